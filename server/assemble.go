@@ -100,7 +100,7 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 	if err != nil {
 		return nil, errors.Join(err, all.close())
 	}
-	taker := newTaker(b, all.savers(), keys.copies)
+	taker := newTaker(b, all.savers(), keys.copies, v.placer)
 	operations := operationsPart(b, newAdmin(b, taker), keys.copies)
 	all = append(all, parts{operations, b.damage.part(b), backupsPart(b, group, taker, keys)}.ownedBy(join.GroupSamples)...)
 	all = append(append(all, b.common.relayPart()), reloads...)

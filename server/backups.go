@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/cluster/policies"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/query/watch"
 	"github.com/varve-db/varve/server/config"
@@ -21,7 +22,7 @@ import (
 type RestoredShard = shards.Plan
 
 // newTaker takes the functions that run before each snapshot.
-func newTaker(b *base, save []func() error, copied *copies.Service) *snapshot.Taker {
+func newTaker(b *base, save []func() error, copied *copies.Service, placer *policies.Placer) *snapshot.Taker {
 	o := snapshot.Options{
 		Folder: filepath.Join(b.config.Storage.Path, config.SnapshotFolder), Save: save, Pending: b.damage.queue.Err,
 		Now: b.node.options.Now, Random: b.node.options.Random, Log: b.node.log,
@@ -34,7 +35,7 @@ func newTaker(b *base, save []func() error, copied *copies.Service) *snapshot.Ta
 	}
 	if b.common != nil {
 		o.Member = b.common.Member
-		o.Lacks = copied.Lacks
+		o.Lacks = func() []string { return append(copied.Lacks(), placer.BackupWarnings()...) }
 	}
 	return snapshot.NewTaker(o)
 }

@@ -841,6 +841,14 @@ paths:
         - {name: keys, in: query, schema: {type: string, enum: [keep, delete]}}
         - {name: lose_data, in: query, description: Lets keep remove the keys that belong to another shard by now., schema: {type: boolean}}
       responses: *shardCommand
+  /api/v1/admin/cluster/accept_loss:
+    post:
+      tags: [admin]
+      summary: Ends the finding and the warnings about lost keys or documents
+      x-example: 'curl -X POST ''http://127.0.0.1:7480/api/v1/admin/cluster/accept_loss?name=all'''
+      parameters:
+        - {name: name, in: query, required: true, description: 'A name of the finding, or all.', schema: {type: string}, example: all}
+      responses: *shardCommand
   /api/v1/admin/cluster/pause:
     post:
       tags: [admin]

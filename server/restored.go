@@ -8,6 +8,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -48,6 +49,9 @@ func loadOrigin(ctx context.Context, n *Node, c config.Config, store *pebblekv.S
 		b.Set(originKey, binary.BigEndian.AppendUint64(nil, uint64(origin)))
 		if now := n.options.Now(); n.folder.reading == nil {
 			gaps.Write(&b, gaps.OfRestore(ctx, store, c.Storage.FutureBound, now), now)
+		}
+		if c.Cluster.On() {
+			keymove.SetBack(&b, n.options.Now())
 		}
 		b.UseReserve() // a node starts on a full disk too
 		if err := store.Apply(&b, kv.Sync); err != nil {

@@ -36,7 +36,7 @@ func (v *values) keyMovesPart(records *record.Store, documents *document.Store, 
 	shards := c.Shards()
 	mover := keymove.New(keymove.Options{
 		Directory: shards.Directory, Client: shards.Client, Samples: c.Group(join.GroupSamples), Keys: v.own,
-		Replicated: v.transactions.Replicated(), Units: v.units, Kinds: kinds,
+		Replicated: v.transactions.Replicated(), Units: v.units, Kinds: kinds, Rows: v.base.rows,
 		Prepare: func(ctx context.Context, name placement.Name) error {
 			if name.Kind != placement.Keyspace {
 				return nil
@@ -54,6 +54,7 @@ func (v *values) keyMovesPart(records *record.Store, documents *document.Store, 
 	shards.ReturnKeys(own)
 	report := func(ctx context.Context) error { return own.ReportQuarantine(ctx, c.SetProblem) }
 	p.jobs = []job{{"quarantine", report}, {"places of keyspaces", own.Run}, {p.name, mover.Run}}
+	p.findings = own.Findings
 	return mover, p
 }
 

@@ -86,6 +86,8 @@ func (v *values) parts(ctx context.Context) (k keyParts, err error) {
 	if err != nil {
 		return k, err
 	}
+	v.placer.WarnOfLosses(served.routes, keys.Unit)
+	v.placer.WarnOfLosses(etcd.routes, keys.Unit)
 	collections, documents := v.documentsPart()
 	k.all = append(k.all, etcd, documents)
 	mongo, err := v.mongoPart(ctx, collections)

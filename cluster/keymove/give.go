@@ -109,7 +109,7 @@ func (g *giving) copy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if g.target, err = g.open(ctx, move.To, methodTake, order{Name: s.Name, Attempt: s.Attempt}); err != nil {
+	if g.target, err = g.open(ctx, move.To, methodTake, order{Name: s.Name, Attempt: s.Attempt, Lost: g.LostAt(s.Name)}); err != nil {
 		return err
 	}
 	if _, err := g.target.Receive(); err != nil { // It has cleared the unit.

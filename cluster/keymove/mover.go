@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/time/rate"
@@ -31,7 +32,7 @@ const (
 	methodRetire = "keymove.retire"
 )
 
-// Options connect a Mover to its node. Prepare, Disk and Registerer may be nil.
+// Options connect a Mover to its node. Rows, Prepare, Disk and Registerer may be nil.
 type Options struct {
 	Directory *directory.Directory
 	Client    *call.Client
@@ -40,6 +41,8 @@ type Options struct {
 	Replicated    kv.Replicated
 	Units         *unit.Catalog
 	Kinds         map[placement.Kind]unit.Kind
+	// Rows writes through the log of the samples.
+	Rows kv.Store
 
 	// Upgraded returns nil once all nodes of all shards know moves.
 	Upgraded func() error
@@ -62,6 +65,8 @@ type Mover struct {
 	o       Options
 	metrics metrics
 	job     atomic.Pointer[job] // nil unless this node leads the first shard
+	losses  atomic.Pointer[losses]
+	current atomic.Bool // The store has no row of SetBack.
 
 	mu   sync.Mutex
 	busy map[placement.Name]chan struct{} // closed when the step for a name ends
@@ -114,6 +119,8 @@ type order struct {
 	Clear bool `json:"clear,omitempty"`
 	// Rows is a frame for the first shard to store.
 	Rows []byte `json:"rows,omitempty"`
+	// Lost tells a target of a loss that nobody has accepted.
+	Lost time.Time `json:"lost,omitzero"`
 }
 
 // step is a call that is being served.

@@ -3,6 +3,7 @@ package keymove
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/kv"
@@ -42,6 +43,15 @@ func (v *Mover) settleName(ctx context.Context, s *step, m *placement.Map, name 
 		return err
 	}
 	row, err := v.o.Units.Stored(name)
+	if err != nil {
+		return err
+	}
+	given := m.SlotsOf(name, shard)
+	lost := given.Without(row.Owned)
+	// A further shard that has keys and other logs was reset or restored.
+	if !lost.Empty() || shard != placement.First && m.Unsettled(shard) && !given.Empty() {
+		err = v.noteLoss(s.fence, name, time.Now())
+	}
 	if err != nil || row.Quarantined {
 		return err
 	}
@@ -52,8 +62,7 @@ func (v *Mover) settleName(ctx context.Context, s *step, m *placement.Map, name 
 		}
 		return kind.Clear(ctx, s.fence, unit.Unit{Name: name, Slots: slots})
 	}
-	given := m.SlotsOf(name, shard)
-	if lost := given.Without(row.Owned); !lost.Empty() { // What lies here of them is only a part of a copy.
+	if !lost.Empty() { // What lies here of them is only a part of a copy.
 		if err := clearSlots(lost); err != nil {
 			return err
 		}

@@ -50,6 +50,9 @@ func (v *Mover) take(ctx context.Context, s *step) error {
 		return err
 	}
 	err = v.during(ctx, s, func(*placement.KeyMove) error {
+		if err := v.noteLoss(s.fence, s.Name, s.Lost); err != nil {
+			return err
+		}
 		return v.editRow(s, s.Name, func(row *unit.Row) error {
 			row.Owned = row.Owned.Union(u.Slots)
 			row.Frozen = u.Slots

@@ -125,6 +125,7 @@ func (p *Placer) Serve(to call.Registry, stores Stores) *Shard {
 		return none, p.Copy(ctx, stores.Records)
 	})
 	methodClear.Serve(to, s.serveClear)
+	methodAccept.Serve(to, s.serveAccept)
 	methodQuarantine.Serve(to, s.serveQuarantine)
 	methodCollections.Serve(to, s.serveCollections)
 	methodWant.Serve(to, func(ctx context.Context, dropped call.Raw) (call.Raw, error) {

@@ -35,6 +35,7 @@ const clusterHelp = `See and change the nodes of a cluster.
   varve cluster pause
   varve cluster resume
   varve cluster restore --shard=2
+  varve cluster accept-loss all
   varve cluster remove n3 --url=http://n1:7480
   varve cluster reset --storage.path=/var/lib/varve
 `
@@ -96,7 +97,7 @@ func (p *program) clusterCommand() *cobra.Command {
 	return newGroup("cluster", "see and change the nodes of a cluster", clusterHelp,
 		p.clusterStatusCommand(), p.clusterSettingsCommand(), p.clusterCompareCommand(),
 		p.clusterGrowCommand(), p.clusterPlanCommand(), p.clusterDrainCommand(), p.clusterPauseCommand(), p.clusterResumeCommand(),
-		p.clusterPlaceCommand(),
+		p.clusterPlaceCommand(), p.clusterAcceptCommand(),
 		p.clusterCheckCommand(), p.clusterRestoreCommand(), p.clusterRemoveCommand(), p.clusterResetCommand())
 }
 

@@ -124,3 +124,9 @@ func TestARefusedRouteCostsItsLine(t *testing.T) {
 		}
 	}
 }
+
+func TestAcceptLoss(t *testing.T) {
+	u := statusUser(t, "accept_loss", `{"accepted":["keyspace/a","shard/1"]}`)
+	u.want(exitOK, "cluster accept-loss all", "accepted: keyspace/a, shard/1")
+	u.want(exitUsage, "cluster accept-loss a b", "takes one name")
+}

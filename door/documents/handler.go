@@ -221,14 +221,22 @@ func (h *Handler) fullName(name string) (string, error) {
 	return name, document.CheckName(name)
 }
 
-// shardOf returns the shard of a request's collection. Any shard lists the collections.
-func (h *Handler) shardOf(request *fasthttp.RequestCtx, s door.Shards) placement.Number {
+// Unit returns the database of a request's collection, or the zero value.
+func (h *Handler) Unit(request *fasthttp.RequestCtx) placement.Name {
 	collection, named := request.UserValue("collection").(string)
 	if !named {
-		return s.Own()
+		return placement.Name{}
 	}
 	name, _ := h.fullName(collection) // the handler refuses a wrong one
-	return s.Map().OwnerOf(document.Unit(name), nil)
+	return document.Unit(name)
+}
+
+// shardOf returns the shard of a request's collection. Any shard lists the collections.
+func (h *Handler) shardOf(request *fasthttp.RequestCtx, s door.Shards) placement.Number {
+	if database := h.Unit(request); database.Kind != "" {
+		return s.Map().OwnerOf(database, nil)
+	}
+	return s.Own()
 }
 
 // hold waits for a place, unless the request has one.

@@ -50,6 +50,15 @@ func (h *Handler) placed() *placement.Map {
 	return h.options.Cluster.Placer.Map()
 }
 
+// Unit returns the keyspace that a request names. Its name is empty if there is none.
+func Unit(ctx *fasthttp.RequestCtx) placement.Name {
+	if t, err := parseTarget(ctx.URI().PathOriginal()); err == nil {
+		return t.space.Unit()
+	}
+	name, _ := ctx.UserValue("name").(string)
+	return placement.Name{Kind: placement.Keyspace, Name: name}
+}
+
 func onFirst(*fasthttp.RequestCtx, door.Shards) placement.Number { return placement.First }
 
 func watchShard(ctx *fasthttp.RequestCtx, s door.Shards) placement.Number {
@@ -180,6 +189,9 @@ func (h *Handler) listParts(ctx *fasthttp.RequestCtx, s door.Shards, parts []pla
 	}
 	oldest := time.Duration(-1)
 	for _, f := range fetched {
+		if warning := f.Header.Get(strict.WarningHeader); warning != "" {
+			strict.Warn(&ctx.Response.Header, warning)
+		}
 		if age, err := time.ParseDuration(f.Header.Get(door.HeaderStale)); err == nil && age > oldest {
 			oldest = age
 			ctx.Response.Header.Set(door.HeaderStale, age.String())

@@ -134,8 +134,9 @@ func (s *Service) Serve(request *fasthttp.RequestCtx, name string, mayName []str
 	checking.Wait()
 	var visible []health.Finding
 	for _, f := range all.Hooks {
+		ofAll := f.Tenant == "" && strings.HasPrefix(f.Kind, "gap-") // Each tenant's queries name such a gap.
 		switch {
-		case f.Tenant == name, whole && (f.Tenant == "" || mayName == nil || slices.Contains(mayName, f.Tenant)):
+		case f.Tenant == name, ofAll, whole && (f.Tenant == "" || mayName == nil || slices.Contains(mayName, f.Tenant)):
 			if !whole {
 				f.Nodes = nil
 			}

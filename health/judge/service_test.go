@@ -148,6 +148,10 @@ func TestFindingsMergeAndStayWithTheirTenants(t *testing.T) {
 				t.Errorf("got %q, want %q; disk: %v", got, want, disk)
 			}
 		}
+		w.own = []health.Finding{{Part: "data", Kind: "gap-lost", Severity: health.Warning}}
+		if r := w.report("c"); r["data"].State != health.Warning {
+			t.Errorf("a tenant lacks a gap of all tenants: %+v", r)
+		}
 	})
 }
 

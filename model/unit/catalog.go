@@ -40,6 +40,8 @@ type Row struct {
 	Stale bool `json:"stale,omitempty"`
 	// Quarantined says that no key is served, moved or cleared until the operator decides.
 	Quarantined bool `json:"quarantined,omitempty"`
+	// Lost is set in a row that only records a loss: see cluster/keymove.
+	Lost time.Time `json:"lost,omitzero"`
 
 	whole  bool // It owns all slots, and none is frozen.
 	damage error
@@ -242,7 +244,7 @@ func (c *Catalog) Store(fence kv.Store, name placement.Name, row Row) error {
 	var b kv.Batch
 	Set(&b, name, row)
 	key := b.Ops()[0].Key
-	if row.Owned == c.absent.Owned && row.Frozen.Empty() && row.Attempt == 0 && !row.Stale && !row.Quarantined {
+	if row.Owned == c.absent.Owned && row.Frozen.Empty() && row.Attempt == 0 && !row.Stale && !row.Quarantined && row.Lost.IsZero() {
 		b.Reset()
 		b.Delete(key)
 	}

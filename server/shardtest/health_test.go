@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -96,5 +98,71 @@ func TestHealthNeedsNoLeader(t *testing.T) {
 		f.kill(2, 3)
 		time.Sleep(10 * time.Second)
 		f.contains("the report", f.findings(1), "cluster problem not-serving", "node-down n2 is", "alerts unknown unanswered")
+	})
+}
+
+// wantLosses expects a node's finding to have some names, and only some paths of all to warn.
+func (f *fleet) wantLosses(i int, names string, warns map[string]bool) {
+	f.t.Helper()
+	for path, want := range warns {
+		if r := f.firstAnswer(i, path); strings.Contains(r.header.Get("Varve-Warning"), "may be missing") != want {
+			f.t.Errorf("at n%d %s gives %v with %v", i, path, r, r.header)
+		}
+	}
+	text := f.findings(i)
+	var got []string
+	for _, m := range regexp.MustCompile(`\{(\w+/\w+) since`).FindAllStringSubmatch(text, -1) {
+		got = append(got, m[1])
+	}
+	slices.Sort(got)
+	if strings.Join(got, " ") != names || strings.Count(text, "keys-lost") > 1 {
+		f.t.Errorf("n%d should list %q:\n%s", i, names, text)
+	}
+}
+
+func TestALossOfKeysStaysUntilItIsAccepted(t *testing.T) {
+	l, place := backedUp(t, 0, 1, 1)
+	l.reference = false
+	withFleet(t, l, func(f *fleet) {
+		const two, split, shop, other = "/kv/v1/two/k", "/kv/v1/split", "/kv/docs/shop.c/1", "/kv/v1/other/k"
+		accept := func(name string) response { return f.ask(2, http.MethodPost, commands+"accept_loss?name="+name, "") }
+		f.declareAt(1, "two", `{"shard":2}`)
+		f.declareAt(1, "split", `{"shard":"all"}`)
+		f.demand(1, http.MethodPut, two, "v")
+		f.demand(1, http.MethodPut, shop, `{}`)
+		f.demand(1, http.MethodPost, commands+"place?database=shop&shard=2", "")
+		f.awaitKeysAtRest()
+		f.backUp(1, place)
+		f.wantLosses(1, "", map[string]bool{two: false, split: false, shop: false})
+
+		f.stop(2)
+		f.must(f.reset(2, false))
+		f.startAndAwait(2)
+		f.wantLosses(1, "database/shop keyspace/split keyspace/two", map[string]bool{two: true, split: true, shop: true, other: false})
+		f.contains("one name", accept("keyspace/split"), "200 ", `["keyspace/split"]`)
+		f.contains("the same again", accept("keyspace/split"), "404 ")
+		f.declareAt(1, "two", `{}`) // The loss moves with the keys.
+		f.awaitKeysAtRest()
+		f.wantLosses(2, "database/shop keyspace/two", map[string]bool{two: true, split: false, other: false})
+		f.contains("all", accept("all"), `["database/shop","keyspace/two"]`)
+
+		f.stop(1)
+		f.nodes[1].folder, _ = f.restoredFolder(place)
+		f.startAndAwait(1)
+		f.contains("the key that came after the backup", f.firstAnswer(1, two), "404 ")
+		f.restart(1)
+		f.declareAt(1, "two", `{"shard":2}`)
+		f.awaitKeysAtRest()
+		f.wantLosses(2, "keyspace/two shard/1", map[string]bool{two: true, other: true, shop: false})
+		f.contains("all", accept("all"), `["keyspace/two","shard/1"]`)
+		f.wantLosses(1, "", map[string]bool{two: false, other: false})
+
+		f.declareAt(1, "two", `{}`)
+		f.awaitKeysAtRest()
+		f.stop(2)
+		time.Sleep(10 * time.Second)
+		f.demand(1, http.MethodPost, commands+"drain?shard=2&lose_data=true", "")
+		f.awaitKeysAtRest()
+		f.wantLosses(1, "database/shop keyspace/split", map[string]bool{shop: true, split: true, two: false})
 	})
 }

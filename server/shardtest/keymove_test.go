@@ -144,6 +144,7 @@ func TestShardsThatAreSetBackServeNoKeyThatHasMoved(t *testing.T) {
 		awaitValue("came", "404", "200 old")
 		awaitValue("left", "200 new", "200 old")
 		f.contains("the log", f.log.String(), "keys are lost")
+		f.wantLosses(1, "keyspace/came keyspace/stays", map[string]bool{"/kv/v1/came/k": true, "/kv/v1/left/k": false})
 		if _, err := f.member(2).Rows().Get([]byte("Kleft\x00\x01k")); err == nil {
 			f.t.Error("the shard keeps a key that has moved away")
 		}

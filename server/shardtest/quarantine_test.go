@@ -110,13 +110,17 @@ func TestAShardThatWasOnlyAwayQuarantinesNothing(t *testing.T) {
 
 func TestAnOlderFolderThatHasServedQuarantinesDeletedKeyspaces(t *testing.T) {
 	t.Run("three nodes that keep running", func(t *testing.T) {
-		withFleet(t, layout{shards: []int{1, 3}}, func(f *fleet) {
+		l, _ := backedUp(t, 0, 1, 3)
+		l.reference = false
+		withFleet(t, l, func(f *fleet) {
 			f.serveOlderFolders(2, 3, 4)
 			f.startAndAwait(1)
 			for i := 1; i <= 4; i++ {
 				f.contains("the deleted key", f.get(i, "/kv/v1/again/old"), "503", "#keys-in-quarantine")
 			}
 			f.awaitQuarantine(2, "keyspace/again,keyspace/gone,keyspace/left")
+			f.contains("the findings", f.findings(1), "cluster problem quarantine", "keyspace/again")
+			f.contains("a backup", f.demand(1, http.MethodPost, "/api/v1/admin/backup", ""), "shard 2: it has keys in quarantine")
 			f.contains("a write", f.ask(3, http.MethodPut, "/kv/v1/again/k", "v"), "503", "#keys-in-quarantine")
 			f.contains("a sound key", f.get(3, "/kv/v1/sound/new"), "200 new")
 			f.contains("the decision", f.quarantine(2, "&name=all&keys=delete"), "200 ")

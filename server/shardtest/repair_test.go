@@ -81,6 +81,10 @@ func TestResetAfterARepairHasLostTheLogs(t *testing.T) {
 			f.wantForty(i, "later")
 			f.contains("the key", f.demand(i, http.MethodGet, "/kv/v1/a/k", ""), "kept")
 		}
+		f.wantLosses(3, "shard/1", map[string]bool{"/kv/v1/a/k": true})
+		f.demand(2, http.MethodPost, commands+"accept_loss?name=shard/1", "")
+		time.Sleep(time.Second)
+		f.wantLosses(3, "", map[string]bool{"/kv/v1/a/k": false})
 	})
 }
 

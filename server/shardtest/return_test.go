@@ -267,6 +267,7 @@ func TestAnOlderFolderServesWithoutShard1AndCatchesUpLater(t *testing.T) {
 		f.awaitReady(1)
 		f.await("the keyspace that came", func() bool { return f.ask(1, http.MethodPut, "/kv/v1/came/k", "new").code == http.StatusCreated })
 		f.contains("the log", f.log.String(), "keys are lost")
+		f.wantLosses(1, "keyspace/came", map[string]bool{"/kv/v1/came/k": true})
 	})
 }
 

@@ -41,7 +41,13 @@ type Overview struct {
 	Measure func() (d Disk, forecast []float64, err error)
 	Width   time.Duration
 
-	rates atomic.Pointer[diskTrend]
+	rates atomic.Pointer[keptRates]
+}
+
+// keptRates has the uptime at which a trend was queried.
+type keptRates struct {
+	trend diskTrend
+	read  time.Duration
 }
 
 // writesOverview has no figures if Unknown says why. Its counts are of the last five minutes.
@@ -170,16 +176,16 @@ const ratesEvery = time.Minute
 
 func (o *Overview) readRates(ctx context.Context) diskTrend {
 	if last := o.rates.Load(); last != nil && (o.Uptime()-last.read).Abs() < ratesEvery {
-		return *last
+		return last.trend
 	}
 	// Without these trends the text says that it counts only samples, so their errors need no other report.
-	trend := diskTrend{width: o.Width, read: o.Uptime()}
+	trend := diskTrend{width: o.Width}
 	self := o.Instances()[0]
 	trend.hours, _ = o.value(ctx, "-86400 * deriv(varve_kv_free_bytes{$}[6h]) and varve_kv_free_bytes{$} offset 1h", self)
 	trend.other, _ = o.value(ctx, "-86400 * (deriv(varve_kv_free_bytes{$}[7d]) + deriv(varve_retention_partitions_bytes{$}[7d]))"+
 		" and last_over_time(varve_kv_free_bytes{$}[6d] offset 1d)", self)
 	if !math.IsNaN(trend.hours) { // Otherwise the queries have failed, or have had little to read.
-		o.rates.Store(&trend)
+		o.rates.Store(&keptRates{trend, o.Uptime()})
 	}
 	return trend
 }
@@ -190,7 +196,6 @@ type diskTrend struct {
 	other   float64   // of all but the partitions, in the last week
 	hours   float64   // of everything, in the last hours
 	width   time.Duration
-	read    time.Duration // the uptime at which the rates were queried
 }
 
 // foresee finds the day on which the free space falls to the reserve.

@@ -1,0 +1,116 @@
+package keymove
+
+import (
+	"encoding/binary"
+	"errors"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/model/unit"
+)
+
+// A shard records a loss before it serves the keys, and keeps the record until the operator accepts the loss.
+// A move takes the record along. It is a row of a kind of its own, which has the slots of an absent row, so
+// that release 0.3.0 finds nothing to settle in it.
+//
+// The first shard cannot list what it has lost by a reset or a restore, since it had all that the map does
+// not name. It records that in a row of the family Node, which needs no later data format.
+
+const lostKind placement.Kind = "lost"
+
+// FirstShard stands for all keys and documents on the first shard.
+var FirstShard = placement.Name{Kind: "shard", Name: "1"}
+
+// setBackKey holds Unix milliseconds: u64, big-endian.
+var setBackKey = keyspace.AppendString([]byte{keyspace.Node}, "keys-set-back")
+
+// SetBack adds to a batch that a member's store was reset or restored. No other member has its history yet.
+func SetBack(b *kv.Batch, now time.Time) {
+	b.Set(setBackKey, binary.BigEndian.AppendUint64(nil, uint64(now.UnixMilli())))
+}
+
+// losses are those of the shard's rows, until changed is closed.
+type losses struct {
+	since   map[placement.Name]time.Time
+	changed <-chan struct{}
+}
+
+func (v *Mover) lostRows() map[placement.Name]time.Time {
+	if last := v.losses.Load(); last != nil && !sleep.Ended(last.changed) {
+		return last.since
+	}
+	rows, changed, _ := v.o.Units.Rows() // Each request for keys reports the error.
+	since := map[placement.Name]time.Time{}
+	for name, row := range rows {
+		if name.Kind == lostKind && !row.Lost.IsZero() {
+			kind, rest, _ := strings.Cut(name.Name, "/")
+			since[placement.Name{Kind: placement.Kind(kind), Name: rest}] = row.Lost
+		}
+	}
+	v.losses.Store(&losses{since, changed})
+	return since
+}
+
+// setBack returns the time of the row, or zero. Only a start writes it, so an absent one stays absent.
+func (v *Mover) setBack() (at time.Time) {
+	if v.current.Load() || v.o.Rows == nil || !v.o.Directory.InFirstShard() {
+		return at
+	}
+	row, err := v.o.Rows.Get(setBackKey)
+	if len(row) == 8 {
+		return time.UnixMilli(int64(binary.BigEndian.Uint64(row))).UTC()
+	}
+	v.current.Store(errors.Is(err, kv.ErrNotFound))
+	return at
+}
+
+// HasLosses reports whether Losses has any. Without one it neither allocates nor reads the store.
+func (v *Mover) HasLosses() bool { return len(v.lostRows()) > 0 || !v.setBack().IsZero() }
+
+// Losses returns the losses on this shard that nobody has accepted, each with its time.
+func (v *Mover) Losses() map[placement.Name]time.Time {
+	all := maps.Clone(v.lostRows())
+	if at := v.setBack(); !at.IsZero() {
+		all[FirstShard] = at
+	}
+	return all
+}
+
+// LostAt returns the time of such a loss that may concern a name, or zero.
+func (v *Mover) LostAt(name placement.Name) time.Time {
+	if at, lost := v.lostRows()[name]; lost {
+		return at
+	}
+	return v.setBack()
+}
+
+// Accept removes the record of a loss.
+func (v *Mover) Accept(fence kv.Store, name placement.Name) error {
+	if name != FirstShard {
+		return v.storeLoss(fence, name, time.Time{})
+	}
+	var b kv.Batch
+	b.Delete(setBackKey)
+	return v.o.Rows.Apply(&b, kv.Sync)
+}
+
+// noteLoss records a loss, unless its time is zero or the name has one.
+func (v *Mover) noteLoss(fence kv.Store, name placement.Name, at time.Time) error {
+	if _, known := v.lostRows()[name]; known || at.IsZero() {
+		return nil
+	}
+	return v.storeLoss(fence, name, at.UTC())
+}
+
+func (v *Mover) storeLoss(fence kv.Store, name placement.Name, at time.Time) error {
+	row := unit.Row{Lost: at}
+	if v.o.Directory.InFirstShard() {
+		row.Owned = placement.Everything
+	}
+	return v.o.Units.Store(fence, placement.Name{Kind: lostKind, Name: string(name.Kind) + "/" + name.Name}, row)
+}
