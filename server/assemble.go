@@ -404,6 +404,7 @@ func queryLimits(n *Node, c config.Config, shared *memory.Budget) query.Options 
 func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, deps api.Deps) *api.API {
 	options := queryLimits(n, c, shared)
 	options.CacheBytes, options.Registerer = cacheBytes(c.Query.CacheBytes, n.resources.Memory), n.registry
+	options.CacheCostMin = n.options.CacheCostMin
 	engine := query.New(options)
 	build := n.options.Build
 	deps.Engine, deps.Runtime, deps.Now = engine, n.runtimeInfo, n.options.Now

@@ -35,6 +35,8 @@ type Options struct {
 	KeepMemoryLimit bool
 	// KeepPace leaves GOGC as it is. Several nodes in one process would each lower it further.
 	KeepPace bool
+	// CacheCostMin is that of query.Options. On virtual time no query takes as long as its default.
+	CacheCostMin time.Duration
 	// Now and Random are the clock and the source of names; defaults: the
 	// process's.
 	Now    func() time.Time
