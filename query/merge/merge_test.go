@@ -146,6 +146,43 @@ func TestWindowsOfOneSeriesInTwoParts(t *testing.T) {
 	}
 }
 
+func TestAMovedCopyOfWindowsCountsOnce(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		a, b  []int64
+		value float64 // of the samples of b
+		count float64 // 0: the answer warns
+	}{
+		{"a copy", []int64{11, 15}, []int64{11, 15}, 1, 2},
+		{"beside other partitions", []int64{1, 11, 15}, []int64{11, 15, 21}, 1, 4},
+		{"with samples on the borders", []int64{5, 10, 15}, []int64{10, 15, 20, 25}, 1, 5},
+		{"other values", []int64{11, 15}, []int64{11, 15}, 2, 0},
+		{"other times", []int64{11, 15}, []int64{11, 16}, 1, 0},
+		{"other times at a border", []int64{12, 15}, []int64{11, 15, 20}, 1, 0},
+	} {
+		var parts []Part[exec.WindowSelection]
+		for n, times := range [][]int64{c.a, c.b} {
+			w := new(window.Windows)
+			w.Append(times, slices.Repeat([]float64{1, c.value}[n:n+1], len(times)), 10)
+			for _, at := range times {
+				w.AppendHistogram(at+30, &histogram.FloatHistogram{}, 10)
+			}
+			parts = append(parts, Part[exec.WindowSelection]{Selection: loneWindows{lone[*window.Windows]{w}}})
+		}
+		for _, read := range []exec.WindowRead{{Width: 10, Part: window.Sums}, {Width: 10}, {Width: 30, Part: window.Extremes}, {Width: 30}} {
+			slices.Reverse(parts)
+			warned := false
+			w, err := Windows(parts, read, Fallback{
+				Coverage: func() ([]plan.Coverage, error) { return []plan.Coverage{{Max: 99}}, nil },
+				Warn:     func(error) { warned = true }, Moves: true,
+			}).Reader().Read(t.Context(), 0)
+			if err != nil || warned != (c.count == 0) || !warned && w.Samples() != 2*c.count {
+				t.Errorf("%s, %+v: %v, warned %t, %v", c.name, read, w, warned, err)
+			}
+		}
+	}
+}
+
 func TestCoverageIsWhatAllShare(t *testing.T) {
 	day := func(n int64, raw bool, widths ...int64) plan.Coverage {
 		return plan.Coverage{Min: n, Max: n, Raw: raw, Widths: widths}

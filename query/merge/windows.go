@@ -26,6 +26,8 @@ type Fallback struct {
 	// Samples selects the same series in all parts.
 	Samples func(mint, maxt int64) (exec.Selection, error)
 	Warn    func(error)
+	// Moves says that history is moving, so a part may have a copy of another one's windows.
+	Moves bool
 }
 
 // Windows returns the series of all parts, which were selected for read, with their windows joined.
@@ -110,6 +112,10 @@ func (r *windowReader) Read(ctx context.Context, i int) (*window.Windows, error)
 		return r.versions[0], nil
 	}
 	remade, doubtful, err := r.conflicts()
+	if len(doubtful) > 0 && r.set.fallback.Moves {
+		r.dropCopies()
+		remade, doubtful, err = r.conflicts()
+	}
 	if err != nil {
 		return nil, err
 	}

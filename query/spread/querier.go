@@ -182,6 +182,7 @@ func (q *Querier) SelectWindows(ctx context.Context, read exec.WindowRead, ms []
 		Coverage: func() ([]plan.Coverage, error) { return q.CoverageOf(ctx, ms), context.Cause(q.views.ctx) },
 		Samples:  func(mint, maxt int64) (exec.Selection, error) { return q.Select(charge.part(ctx), mint, maxt, ms) },
 		Warn:     q.views.warn,
+		Moves:    slices.ContainsFunc(q.views.Map.Holds, func(h placement.Hold) bool { return h.Moves() }),
 	})
 	return s, charge.reach(s.Len())
 }

@@ -143,6 +143,23 @@ func (f moving) replicasAgree(shard placement.Number) {
 	}
 }
 
+// The zones are apart, so that queries fall between an adoption and the map that lowers the hold.
+func TestMovingWindowsStayExact(t *testing.T) {
+	l := layout{shards: []int{1, 1}, reference: true, file: movingFile, zones: 2, apart: 20 * time.Millisecond}
+	withFleet(t, l, func(all *fleet) {
+		f := moving{all, time.Now().Truncate(24 * time.Hour)}
+		f.put(1, -48*time.Hour-2*time.Second, -48*time.Hour-time.Second, -48*time.Hour, -47*time.Hour)
+		f.both(1, http.MethodPost, "/api/v1/admin/tsdb/seal", "")
+		f.both(1, http.MethodPost, "/api/v1/admin/tsdb/downsample", "")
+		time.Sleep(time.Until(f.midnight.Add(62 * time.Second)))
+		f.share(true)
+		f.await("the end of the moves", func() bool {
+			f.same(1, ranged("sum_over_time(m[1h])", f.midnight.Add(-49*time.Hour), f.midnight.Add(-47*time.Hour), time.Hour))
+			return len(f.current().Holds) == 0
+		})
+	})
+}
+
 func TestHistoryMovesThereAndBack(t *testing.T) {
 	l := layout{shards: []int{1}, reference: true, file: movingFile, flags: []string{"--cluster.detour-after=0"}}
 	if os.Getenv("VARVE_SHARD_LONG") != "" {
