@@ -223,6 +223,7 @@ func (s *storm) finish() {
 	s.verify(s.all()...)
 	s.expectAgreement()
 	s.verify(s.all()...)
+	s.expectNoGaps()
 	s.stopAndCheck()
 }
 

@@ -3,7 +3,7 @@
 //
 // Each door has a client that writes and one that reads at each node. A ledger knows which
 // writes were acknowledged, refused or left open, and judges every read. After each fault the
-// storm judges the pauses at the other nodes. At its end all nodes have to agree.
+// storm judges the pauses at the other nodes, and no gap may stay. At its end all nodes have to agree.
 //
 // The tests are behind the build tag e2e, and take their settings from the environment:
 //

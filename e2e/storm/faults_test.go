@@ -123,6 +123,7 @@ func (s *storm) suffer(f fault) {
 	}
 	s.verify(victim)
 	s.expect("the nodes do not differ", patience/3, victim.compare)
+	s.expectNoGaps()
 }
 
 // judgePauses judges the clients of all nodes but the victim. In a mixed cluster the older release

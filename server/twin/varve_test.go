@@ -15,6 +15,7 @@ import (
 
 	"github.com/prometheus/prometheus/util/osutil"
 
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/config"
 )
@@ -26,6 +27,7 @@ type varve struct {
 	client  *http.Client
 	nodes   []*node
 	far     []*node // the single node of the second region, if there is one
+	killed  bool    // a node was
 }
 
 type node struct {
@@ -95,7 +97,7 @@ func (v *varve) launch(nodes ...*node) {
 		v.w.must(err)
 		n.sockets = newSockets(v.outside.network.Host(n.name, n.host))
 		n.process, err = server.Open(context.Background(), c, server.Options{
-			Network: n.sockets, Reload: load, Log: v.w.logger(n.name), KeepMemoryLimit: true, ScrapeHost: host,
+			Network: n.sockets, Reload: load, Log: v.w.logger(n.name), KeepMemoryLimit: true, ScrapeHost: host, CacheCostMin: -1,
 			Disk: func(string) (used, total int64) { return 0, 1 << 40 },
 		})
 		v.w.must(err)
@@ -140,6 +142,7 @@ func (n *node) wait() error {
 // kill leaves what kill -9 does: the files of this moment and closed sockets. The node's
 // goroutines end on a folder that is then thrown away.
 func (v *varve) kill(nodes ...*node) {
+	v.killed = true
 	synctest.Wait()
 	for _, n := range nodes {
 		v.w.must(os.CopyFS(n.name+".killed", os.DirFS(n.name)))
@@ -227,6 +230,7 @@ func (v *varve) request(n *node, method, path string, body []byte, headers ...st
 	defer response.Body.Close()
 	answer, err = io.ReadAll(response.Body)
 	v.w.must(err)
+	v.refuseGaps(n, path, gap.Parse(response.Header.Get(gap.Header)+","+response.Trailer.Get(gap.Header)))
 	return response.StatusCode, answer
 }
 

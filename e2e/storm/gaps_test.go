@@ -1,0 +1,44 @@
+//go:build e2e
+
+package storm
+
+import (
+	"fmt"
+	"net/http"
+
+	"github.com/varve-db/varve/gap"
+)
+
+// expectNoGaps follows the end of a fault. No gap may be pending, and a fault has to explain each lost one.
+func (s *storm) expectNoGaps() {
+	for _, n := range s.all() {
+		if n.Binary != program || n.spare.Load() {
+			continue
+		}
+		s.expect(n.Name+" lists no gap", patience, func() error {
+			var list struct{ Data struct{ Gaps []gap.Gap } }
+			if err := n.decode(s.t.Context(), http.MethodGet, "/api/v1/gaps", "", &list); err != nil {
+				return err
+			}
+			for _, g := range list.Data.Gaps {
+				if g.Pending() || !s.explains(n, g) {
+					return fmt.Errorf("%s is %s: %w", g.Cause, g.State, g.Notice())
+				}
+			}
+			return nil
+		})
+	}
+}
+
+func (s *storm) explains(n *node, lost gap.Gap) bool {
+	replaced := s.suffered["restore the other region"]+s.suffered["replace the other region"] > 0
+	switch lost.Cause {
+	case gap.Cut: // Nobody can tell what the queue of that region had.
+		return replaced
+	case gap.Restore:
+		return replaced && n.region == farRegion
+	case gap.Refill: // It leaves out what is older than the first contact, and the results of rules.
+		return replaced && n.region == farRegion || len(lost.Names) > 0
+	}
+	return false
+}
