@@ -3,44 +3,109 @@ package shardtest
 import (
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"regexp"
 	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/varve-db/varve/backup"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/wire/wiretest"
+	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/server"
 )
 
-// TestAccounts draws a history, a fault and any recipe of the manual, right or wrong for that fault. Each acknowledged
-// sample and key must then be there once, and nothing deleted, unless the command has named that loss.
+// TestAccounts draws a story. Most are of shards: a history, a fault and any recipe of the manual, right or wrong for that
+// fault. The others are of regions, an HA pair or a takeover. After each step, on every read path:
 //
-// Its parts are in the files accounts*_test.go: the ledger, the steps and faults, the recipes, and the checks.
+//  1. Each acknowledged sample is there once, or the request fails, or the answer names a gap that covers it. Nothing
+//     deleted is there. A sample or key is lost only if a step has lost it, and its command has named that loss.
+//  2. A step explains each gap, and none is pending five minutes after the repair.
+//  3. Each recorded value equals the reference's, or it or its input lies in a gap. An alert that differs has varve_gap.
+//
+// Its parts are in the files accounts*_test.go. With -v it logs how often it has reached each step and each kind of gap.
 // VARVE_ACCOUNTS_SEEDS is a count, or a range such as 7-7. A seed fixes the script, but not the order of goroutines.
 func TestAccounts(t *testing.T) {
 	seeds := accountSeeds(t)
+	total := newReach()
+	t.Cleanup(func() { t.Log(total) })
 	for _, seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			if len(seeds) == 1 || os.Getenv(accountSeedsVariable) == "" {
-				playSeed(t, seed)
+				reached := map[string]int{}
+				defer total.add(reached)
+				playSeed(t, seed, reached)
 				return
 			}
 			t.Parallel() // A process runs one cluster at a time.
-			verbose := fmt.Sprint("-test.v=", testing.Verbose())
-			child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestAccounts$", "-test.timeout=10m", verbose)
+			child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestAccounts$", "-test.timeout=10m", "-test.v")
 			child.Env = append(os.Environ(), "GOMAXPROCS="+fmt.Sprint(1+seed%2), fmt.Sprintf("%s=%d-%d", accountSeedsVariable, seed, seed))
 			out, err := child.CombinedOutput()
-			if t.Logf("%.20000s", out); err != nil {
-				t.Error(err)
+			if total.add(parseReach(string(out))); err != nil {
+				t.Errorf("%v\n%.20000s", err, out)
 			}
 		})
 	}
+}
+
+// reach counts, for each thing that can happen, the seeds that have reached it and how often.
+type reach struct {
+	mu           sync.Mutex
+	seeds, times map[string]int
+}
+
+// newReach lists the steps and the expected gaps, so that the log shows those that no seed reaches.
+func newReach() *reach {
+	r := &reach{seeds: map[string]int{olderReset: 0, quarantineEnded: 0}, times: map[string]int{}}
+	steps := slices.Concat(storySteps, regionSteps, regionEndings, pairSteps, takeoverSteps)
+	for kind, moves := range map[string][]storyMove{"step": steps, "fault": storyFaults, "recipe": storyRecipes} {
+		for _, m := range moves {
+			r.seeds[kind+": "+m.name] = 0
+		}
+	}
+	for state, causes := range map[gap.State][]gap.Cause{
+		gap.Filling: {gap.Takeover, gap.Cut, gap.Refill, gap.Owed},
+		gap.Away:    {gap.Takeover, gap.Cut, gap.Refill, gap.Shard, gap.Detour, gap.Recording},
+		gap.Lost:    {gap.Takeover, gap.Refused, gap.GivenUp, gap.Restore, gap.HA, gap.Recording},
+	} {
+		for _, cause := range causes {
+			r.seeds[fmt.Sprint("gap: ", cause, " ", state)] = 0
+		}
+	}
+	return r
+}
+
+func (r *reach) add(ofSeed map[string]int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for name, times := range ofSeed {
+		r.seeds[name] += min(times, 1)
+		r.times[name] += times
+	}
+}
+
+func (r *reach) String() (text string) {
+	for _, name := range slices.Sorted(maps.Keys(r.seeds)) {
+		text += fmt.Sprintf("\n%3d seeds %6d times  %s", r.seeds[name], r.times[name], name)
+	}
+	return "reached:" + text
+}
+
+// parseReach reads the log of one seed.
+func parseReach(log string) map[string]int {
+	reached := map[string]int{}
+	for _, line := range regexp.MustCompile(`1 seeds +(\d+) times  (.*)`).FindAllStringSubmatch(log, -1) {
+		reached[line[2]], _ = strconv.Atoi(line[1]) // It has only digits.
+	}
+	return reached
 }
 
 const accountSeedsVariable = "VARVE_ACCOUNTS_SEEDS"
@@ -49,7 +114,8 @@ func accountSeeds(t *testing.T) (seeds []uint64) {
 	text := os.Getenv(accountSeedsVariable)
 	if text == "" {
 		// A shard is given up, a folder is older, shard 1 is restored, two resets meet a cut, a backup lacks a shard, a follower deletes.
-		return []uint64{12, 20, 36, 84, 117, 238, 282}
+		// An HA buffer is lost, a takeover is stopped, a region is emptied and cut.
+		return []uint64{12, 20, 36, 84, 117, 238, 282, 5, 49, 53}
 	}
 	from, to, isRange := strings.Cut(text, "-")
 	if !isRange {
@@ -69,9 +135,13 @@ func accountSeeds(t *testing.T) (seeds []uint64) {
 // story is the run of one seed.
 type story struct {
 	*fleet
-	random *rand.Rand
-	books  books
-	script []string
+	random  *rand.Rand
+	books   books
+	script  []string
+	began   time.Time
+	reached map[string]int
+	// replicas are those of an HA pair that send, the elected one first.
+	replicas []string
 	// known is the newest map that any node has had.
 	known *placement.Map
 
@@ -103,47 +173,96 @@ type storyMove struct {
 	do     func(s *story)
 }
 
-func playSeed(t *testing.T, seed uint64) {
-	random := rand.New(rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, seed))))
-	l, place := backedUp(t, 0, oneOf(random, 1, 1, 1, 1, 3))
-	l.reference = false
-	drawn := []string{"--cluster.detour-after=" + oneOf(random, "0", "10s"), "--cluster.copy-rate=" + oneOf(random, "1KiB", "50MiB")}
-	l.flags = append(l.flags, drawn...)
+// playSeed chooses the kind of story by the seed's remainder, so that each range of seeds has all.
+func playSeed(t *testing.T, seed uint64, reached map[string]int) {
+	s := &story{
+		random: rand.New(rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, seed)))), reached: reached,
+		books: books{causes: map[gap.Cause]explained{}}, severed: map[[2]int]bool{},
+	}
+	s.script = []string{fmt.Sprintf("%s=%d-%d has this script:", accountSeedsVariable, seed, seed)}
+	switch seed % 20 {
+	case 1, 3, 11, 13:
+		playRegions(t, s)
+	case 5, 15:
+		playPair(t, s)
+	case 9, 19:
+		playTakeover(t, s)
+	default:
+		playShards(t, s, seed)
+	}
+}
+
+// cacheAll has a node keep the result of each range query. On virtual time none takes long enough.
+func cacheAll(o *server.Options) { o.CacheCostMin = -1 }
+
+// open begins the story at a fleet that is ready, and returns its end.
+func (s *story) open(f *fleet) (end func()) {
+	// The collector would take most of the time.
+	debug.SetGCPercent(-1)
+	limit := debug.SetMemoryLimit(400 << 20)
+	s.fleet = f
+	s.began = time.Now()
+	if s.known = placement.Initial(); len(f.layout.shards) > 0 {
+		s.known = f.current()
+	}
+	s.note("the shards have %d nodes, with %s; rules: %t", f.layout.shards, f.layout.flags, f.layout.reference)
+	return func() {
+		debug.SetMemoryLimit(limit)
+		if s.reap(); f.t.Failed() || testing.Verbose() {
+			f.t.Log(strings.Join(s.script, "\n"))
+		}
+		if !f.t.Failed() {
+			s.reached["read: from the cache"] += int(s.figure("varve_query_cache_hits_total", s.witnesses()...))
+		}
+	}
+}
+
+func playShards(t *testing.T, s *story, seed uint64) {
+	l, place := backedUp(t, 0, oneOf(s.random, 1, 1, 1, 1, 3))
+	s.place = place
+	l.options = cacheAll
+	l.flags = append(l.flags, "--cluster.detour-after="+oneOf(s.random, "0", "10s"), "--cluster.copy-rate="+oneOf(s.random, "1KiB", "50MiB"))
+	if l.reference = false; seed%3 == 1 {
+		l = ruled(t, l, storyRules)
+	}
 	inBubble(t, func(t *testing.T) {
-		// Each node would lower GOGC further, and the collector would take most of the time.
-		debug.SetGCPercent(-1)
-		defer debug.SetMemoryLimit(debug.SetMemoryLimit(400 << 20))
 		f := newFleet(t, l, wiretest.New(seed))
 		defer time.Sleep(time.Hour) // fasthttp's workers end
 		defer f.stopAll()
 		f.begin()
-		s := &story{fleet: f, random: random, place: place, known: f.current(), severed: map[[2]int]bool{}}
-		defer func() {
-			if s.reap(); f.t.Failed() || testing.Verbose() {
-				f.t.Logf("%s=%d-%d has this script:\n%s", accountSeedsVariable, seed, seed, strings.Join(s.script, "\n"))
-			}
-		}()
-		s.note("shard 1 has %d nodes, with %s", l.shards[0], drawn)
-		s.play()
+		defer s.open(f)()
+		s.books.pauses = []pause{{to: time.Now().Add(aDay)}} // Rounds fail, and their results are lost with shards.
+		fault := s.draw(storyFaults)
+		if seed%20 == 6 {
+			fault = quarantineFault
+		}
+		s.play(fault, s.draw(storyRecipes))
 	})
 }
 
-func (s *story) play() {
-	fault, recipe := s.draw(storyFaults), s.draw(storyRecipes)
-	history := []func(*story){(*story).growByOne, (*story).placeKeyspace}
+// take notes and counts a move, and does it.
+func (s *story) take(kind string, m storyMove) {
+	s.note("%s: %s", strings.ToUpper(kind), m.name)
+	s.reached[kind+": "+m.name]++
+	m.do(s)
+}
+
+func (s *story) play(fault, recipe storyMove) {
+	history := []storyMove{{name: "grow", do: (*story).growByOne}, {name: "place a keyspace", do: (*story).placeKeyspace}}
 	for range s.random.IntN(2) {
-		history = append(history, s.draw(storySteps).do)
+		history = append(history, s.draw(storySteps))
 	}
-	history = append(history, (*story).backUpAll)
+	history = append(history, storyMove{name: "back up", do: (*story).backUpAll})
 	if fault.name == olderFault {
-		history = append(history, (*story).copyFolders)
+		history = append(history, storyMove{name: "copy the folders", do: (*story).copyFolders})
 	}
 	for range 1 + s.random.IntN(3) {
-		history = append(history, s.draw(storySteps).do)
+		history = append(history, s.draw(storySteps))
 	}
 	s.writeAt(1)
 	for _, step := range history {
-		step(s)
+		s.take("step", step)
+		s.glance()
 		if s.random.IntN(3) > 0 {
 			s.rest()
 		}
@@ -158,16 +277,17 @@ func (s *story) play() {
 		time.Sleep(time.Duration(s.random.IntN(1000)) * time.Millisecond)
 		s.follow()
 	}
-	s.note("FAULT: %s, at shard %d", fault.name, s.victim)
-	fault.do(s)
+	s.note("the victim is shard %d", s.victim)
+	s.mayOpen(gap.Shard, gap.Detour)
+	s.take("fault", fault)
 	s.pass(oneOf(s.random, time.Second, 15*time.Second))
 	if s.random.IntN(4) == 0 {
 		s.deleteSeries()
 	}
 	s.writeAt(s.serving()...)
+	s.glance()
 
-	s.note("RECIPE: %s", recipe.name)
-	recipe.do(s)
+	s.take("recipe", recipe)
 	s.glance()
 	s.writeAt(s.serving()...)
 
@@ -176,6 +296,7 @@ func (s *story) play() {
 	s.audit("after the repair")
 	s.writeAt(s.serving()...)
 	s.rest()
+	s.settle(func() { s.pass(time.Second) })
 	s.audit("in the end")
 	s.checkKept()
 }

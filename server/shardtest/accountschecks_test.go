@@ -5,27 +5,36 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
+	"maps"
 	"net/http"
 	"os"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/varve-db/varve/gap"
 )
 
 // storyChecks read at a node, and fail the test if an answer is wrong. They return an error if the node gives none.
-var storyChecks = []func(s *story, i int) error{(*story).checkSamples, (*story).checkKeys}
+var storyChecks = []func(s *story, i int) error{(*story).checkSamples, (*story).checkKeys, (*story).checkRules}
 
 // check runs all checks at a node, and ends the story at a wrong answer.
 func (s *story) check(i int) (err error) {
 	for _, check := range storyChecks {
 		err = errors.Join(err, check(s, i))
 	}
-	if s.t.Failed() {
-		s.note("n%d has the map %s", i, s.describe(i))
-		s.t.FailNow()
-	}
+	s.endIfWrong(i)
 	return err
+}
+
+func (s *story) endIfWrong(i int) {
+	if !s.t.Failed() {
+		return
+	}
+	if s.note("n%d lists %v", i, s.get(i, gapsPath)); s.member(i) != nil {
+		s.note("n%d has the map %s", i, s.describe(i))
+	}
+	s.t.FailNow()
 }
 
 // describe returns a node's view of the shards in short.
@@ -66,68 +75,125 @@ func (s *story) audit(when string) {
 	}
 }
 
-// glance wants no wrong answer from a node that has heard of the recipe. It needs no answer.
+// witnesses returns the nodes that a user may ask.
+func (s *story) witnesses() []int {
+	if len(s.layout.shards) == 0 && s.nodes[1].end != nil {
+		return []int{1}
+	}
+	return slices.DeleteFunc(s.serving(), func(i int) bool {
+		return s.replaced(i) || len(s.known.Shards) > 1 && s.known.ShardOf(s.nodes[i].name) == nil
+	})
+}
+
+// glance wants no wrong samples from one node of each region, which may leave absent shards out. It needs no answer.
+// After a recipe it asks a node that has heard of it.
 func (s *story) glance() {
-	if next := s.successor; next != nil && next.serves && s.member(next.near) != nil {
-		s.within(5*time.Second, func() bool { return s.check(next.near) == nil })
+	look := func(i int) {
+		parameters := []string{""}
+		if s.books.causes[gap.Shard].pending {
+			parameters = append(parameters, "&partial=allow")
+		}
+		_, _ = s.readAll(i, parameters...)
+		s.endIfWrong(i)
+	}
+	if next := s.successor; next == nil || !next.serves {
+		s.everywhere(look)
+	} else if s.member(next.near) != nil && !s.within(5*time.Second, func() bool { return s.check(next.near) == nil }) {
+		look(next.near)
 	}
 }
 
-// answer decodes a successful response. Any other than 503 fails the test.
-func (s *story) answer(i int, path string, into any) error {
-	r := s.get(i, path)
-	if r.code == http.StatusOK {
-		return json.Unmarshal([]byte(r.body), into)
+// mayOpen explains pending gaps until settle, and what rules record in them.
+func (s *story) mayOpen(causes ...gap.Cause) {
+	for _, cause := range causes {
+		s.books.causes[cause] = explained{pending: true, lost: s.books.causes[cause].lost}
 	}
-	if r.code == http.StatusNotFound && strings.HasPrefix(path, "/kv/") {
-		return nil
-	}
-	if r.code != 0 && r.code != http.StatusServiceUnavailable {
-		s.t.Errorf("WRONG: status %d at n%d for %s: %.400s", r.code, i, path, r.body)
-	}
-	return fmt.Errorf("n%d: %.400s", i, r)
+	s.books.causes[gap.Recording] = explained{pending: true, lost: true}
 }
 
-func (s *story) judge(i int, what string, got reading, covers func(*booking) bool) {
-	for kind, ids := range s.books.compare(got, covers) {
-		s.t.Errorf("WRONG: %s %s at n%d: %d, such as %s", what, kind, i, len(ids), strings.Join(ids[:min(len(ids), 3)], ", "))
+// mayLose explains lost gaps.
+func (s *story) mayLose(causes ...gap.Cause) {
+	for _, cause := range causes {
+		s.books.causes[cause] = explained{pending: s.books.causes[cause].pending, lost: true}
 	}
 }
 
-// checkSamples reads all samples. It also has the shards count them, because one node merges what two have.
-func (s *story) checkSamples(i int) error {
-	var raw, counted struct {
-		Data struct {
-			Result []struct {
-				Metric struct{ G, I string }
-				Value  [2]any
-				Values [][2]any
+func (s *story) judgeGap(a *account, g gap.Gap) {
+	s.reached[fmt.Sprint("gap: ", g.Cause, " ", g.State)]++
+	switch may, happened := s.books.causes[g.Cause]; {
+	case happened && leftOut(g) && (a.what == "recordings" || !g.Allows("__name__", "m")):
+	case g.Pending() && !may.pending, !g.Pending() && !may.lost:
+		s.wrong(a, "has the gap %s, which no step explains", g.ID)
+	case !g.Pending() && g.Max == gap.Open:
+		s.wrong(a, "has the lost gap %s, which never ends", g.ID)
+	}
+}
+
+// leftOut reports whether a gap may be that of the names that the peer's rules write, which no refill copies.
+func leftOut(g gap.Gap) bool { return g.Cause == gap.Refill && !g.Pending() }
+
+const gapsPath = "/api/v1/gaps"
+
+// settle follows the end of all faults. Within five minutes no node may list a pending gap, and then no answer may name one.
+func (s *story) settle(wait func()) {
+	for until := time.Now().Add(5 * time.Minute); ; wait() {
+		var err error
+		s.everywhere(func(int) {
+			for _, i := range s.witnesses() {
+				err = errors.Join(err, s.checkList(i))
 			}
+		})
+		if err == nil {
+			break
+		}
+		if time.Now().After(until) {
+			s.t.Fatalf("WRONG: a gap outlives its cause: %v", err)
 		}
 	}
-	now := time.Now()
-	if err := s.answer(i, instant("m[10d]", now), &raw); err != nil {
+	s.note("no gap is pending")
+	for cause, may := range s.books.causes {
+		s.books.causes[cause] = explained{lost: may.lost}
+	}
+}
+
+// checkList returns an error while a node lists a pending gap.
+func (s *story) checkList(i int) error {
+	a := s.read(i, "list of gaps", gapsPath, "")
+	defer s.endIfWrong(i)
+	if err := s.accept(a); err != nil {
 		return err
 	}
-	got, counts := reading{}, map[string]int{}
-	for _, series := range raw.Data.Result {
-		for _, point := range series.Values {
-			b := booking{group: series.Metric.G, name: series.Metric.I, time: int64(math.Round(point[0].(float64) * 1000))}
-			got[b.id()] = append(got[b.id()], point[1].(string))
-			counts[b.group]++
-		}
+	var list struct{ Data struct{ Gaps []gap.Gap } }
+	s.must(json.Unmarshal([]byte(a.body), &list))
+	a.gaps = list.Data.Gaps
+	for _, g := range a.gaps {
+		s.judgeGap(a, g)
 	}
-	s.judge(i, "samples", got, func(b *booking) bool { return !b.key })
-	if err := s.answer(i, instant("sum by (g) (count_over_time(m[10d]))", now), &counted); err != nil {
+	if slices.ContainsFunc(a.gaps, pendingGap) {
+		return fmt.Errorf("%s n%d lists %s", a.region, i, a.body)
+	}
+	return nil
+}
+
+func (s *story) judge(a *account, got reading, covers func(*booking) bool) {
+	for kind, ids := range s.books.compare(&a.viewpoint, got, covers) {
+		s.wrong(a, "has %d %s, from %s to %s", len(ids), kind, ids[0], ids[len(ids)-1])
+	}
+}
+
+// checkSamples reads on all paths. Unless samples are on their way, the shards have to count just those that the node
+// returns, which merges what two have.
+func (s *story) checkSamples(i int) error {
+	all, err := s.readAll(i, "")
+	if err != nil || len(s.known.Shards) < 2 || s.outpost.globe != nil || s.replicas != nil {
 		return err
 	}
-	for _, sum := range counted.Data.Result {
-		if want := fmt.Sprint(counts[sum.Metric.G]); sum.Value[1] != want {
-			s.t.Errorf("WRONG: samples miscounted at n%d: %s has %s, and the shards count %v", i, sum.Metric.G, want, sum.Value[1])
-		}
+	raw, counted, want := all[0], all[1], map[storyPoint]int{}
+	for p := range s.points(raw) {
+		want[storyPoint{group: p.group, time: raw.asked.UnixMilli()}]++
 	}
-	if len(counted.Data.Result) != len(counts) {
-		s.t.Errorf("WRONG: samples miscounted at n%d: there are %v, and the shards count %v", i, counts, counted.Data.Result)
+	if got := s.points(counted); !maps.Equal(got, want) {
+		s.wrong(counted, "is %v, and the node returns %v", got, want)
 	}
 	return nil
 }
@@ -149,15 +215,19 @@ func (s *story) checkKept() {
 func (s *story) checkKeys(i int) error {
 	for _, space := range storyKeyspaces {
 		var page struct{ Rows []struct{ Key, Value string } }
-		if err := s.answer(i, "/kv/v1/"+space+"?limit=1000", &page); err != nil {
-			return err
+		a := s.read(i, "keys", "/kv/v1/"+space+"?limit=1000", "")
+		if a.code != http.StatusNotFound {
+			if err := s.accept(a); err != nil {
+				return err
+			}
+			s.must(json.Unmarshal([]byte(a.body), &page))
 		}
 		got := reading{}
 		for _, row := range page.Rows {
 			b := booking{key: true, group: space, name: row.Key}
 			got[b.id()] = append(got[b.id()], row.Value)
 		}
-		s.judge(i, "keys", got, func(b *booking) bool { return b.group == space })
+		s.judge(a, got, func(b *booking) bool { return b.group == space })
 	}
 	return nil
 }

@@ -3,16 +3,35 @@ package shardtest
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/tenant"
 )
 
 // books is the ledger of TestAccounts. It has all that was sent, and knows no node.
-type books struct{ entries []*booking }
+type books struct {
+	entries []*booking
+	pauses  []pause
+	// causes has those of gaps that the steps so far explain.
+	causes map[gap.Cause]explained
+}
+
+// explained says in which states a gap may be.
+type explained struct{ pending, lost bool }
+
+const (
+	// namedWithin is how long a sample may be missing without a gap, in another region or in the buffer of an HA pair.
+	namedWithin = 70 * time.Second
+	// lagMax is the lag between regions that is no gap.
+	lagMax = 15 * time.Second
+	// folderLost is the one loss that needs no gap: nothing tells a node that its disk is back at a snapshot.
+	folderLost = "the only folder was lost"
+)
 
 // booking is a sample of the series m{g=group,i=name}, or the key name of the keyspace group. Each has a value of its own.
 type booking struct {
@@ -20,13 +39,18 @@ type booking struct {
 	key         bool
 	time        int64 // of a sample
 	value       string
-	sent        time.Time
+	extra       labels.Label // of a sample, unless it is empty
+
+	sent, answered time.Time
+	region         string // to which it was sent
+	buffered       bool   // Only the standby of a pair has sent it.
 
 	// shards may have it, and have had it since arrived.
 	shards  []placement.Number
 	arrived time.Time
-	// excuse says why it may be missing.
+	// excuse says why it may be missing. If a step has lost it, a sample still needs a gap.
 	excuse string
+	lost   bool
 	// deletion is set if it must be missing.
 	deletion *bookedDeletion
 }
@@ -44,13 +68,31 @@ type bookedDeletion struct {
 
 func (b *booking) id() string {
 	if b.key {
-		return fmt.Sprintf("key %s/%s", b.group, b.name)
+		return "key " + b.group + "/" + b.name
 	}
-	return fmt.Sprintf("sample %s/%s@%d", b.group, b.name, b.time)
+	return "sample " + b.group + "/" + b.name + "@" + strconv.FormatInt(b.time, 10)
+}
+
+func (b *booking) labels() labels.Labels {
+	return labels.FromStrings("__name__", "m", "g", b.group, "i", b.name, b.extra.Name, b.extra.Value).WithoutEmpty()
+}
+
+// accountable reports whether an answer has to return it, or name its gap.
+func (b *booking) accountable() bool { return b.excuse == "" || b.lost && !b.key }
+
+// gone reports whether no answer may have it.
+func (b *booking) gone() bool {
+	return b.deletion != nil && b.deletion.excuse == "" && !b.deletion.pending
+}
+
+// doubtful reports whether a round of a region's rules may or may not count it.
+func (b *booking) doubtful(region string, round time.Time) bool {
+	age := round.Sub(b.answered)
+	return !b.accountable() || age <= 0 || b.buffered && age < namedWithin || b.region != region && age < lagMax
 }
 
 func (b *booking) slot() placement.Slot {
-	return placement.NewHasher(tenant.Default).Labels(labels.FromStrings("__name__", "m", "g", b.group, "i", b.name))
+	return placement.NewHasher(tenant.Default).Labels(b.labels())
 }
 
 // owner returns the shard to which a map sends it.
@@ -76,6 +118,7 @@ func (l *books) add(b booking) *booking {
 	b.value = fmt.Sprint(len(l.entries))
 	b.sent = time.Now()
 	b.arrived = b.sent
+	b.answered = b.sent
 	l.entries = append(l.entries, &b)
 	return &b
 }
@@ -97,6 +140,7 @@ func (l *books) delete(group string, d *bookedDeletion) {
 		if b.group == group && b.deletion == nil {
 			b.deletion = d
 			b.excuse = "a deletion was sent"
+			b.lost = false
 		}
 	}
 }
@@ -116,9 +160,14 @@ func (l *books) hasPending() bool {
 
 // lose lets those entries of a shard be missing that a loss covers.
 func (l *books) lose(shard placement.Number, why string, covers func(*booking) bool) {
+	l.loseAny(why, func(b *booking) bool { return slices.Contains(b.shards, shard) && covers(b) })
+}
+
+func (l *books) loseAny(why string, covers func(*booking) bool) {
 	for _, b := range l.entries {
-		if b.excuse == "" && slices.Contains(b.shards, shard) && covers(b) {
+		if b.excuse == "" && covers(b) {
 			b.excuse = why
+			b.lost = why != folderLost
 		}
 	}
 }
@@ -136,8 +185,55 @@ func (l *books) forget(since time.Time, why string, m *placement.Map) {
 // reading has the values that a read path has returned, by the ids of bookings.
 type reading map[string][]string
 
+func (r reading) add(group, name string, at int64, value float64) {
+	id := (&booking{group: group, name: name, time: at}).id()
+	r[id] = append(r[id], strconv.FormatFloat(value, 'f', -1, 64))
+}
+
+// viewpoint is where and when a read was sent, and the gaps that its answer names.
+type viewpoint struct {
+	region string
+	asked  time.Time
+	placed *placement.Map
+	gaps   []gap.Gap
+	// refilling says that a peer has yet to bring back what a restore has lost.
+	refilling bool
+}
+
+func pendingGap(g gap.Gap) bool { return g.Pending() }
+
+// sees reports whether a read of all samples up to its time asks for an entry.
+func (v *viewpoint) sees(b *booking) bool { return !b.key && b.time <= v.asked.UnixMilli() }
+
+func (v *viewpoint) expects(b *booking) bool {
+	return b.accountable() && (b.region == v.region && !b.buffered || v.asked.Sub(b.answered) >= namedWithin)
+}
+
+// covers wants the gap of an absent shard to be that of the sample's shard, or of shard 1, which has the map.
+func (v *viewpoint) covers(g gap.Gap, b *booking) bool {
+	if b.time < g.Min || b.time > g.Max {
+		return false
+	}
+	absent := func(n placement.Number) bool { return gap.OfShard(int(n)).ID == g.ID }
+	return g.Cause != gap.Shard || absent(placement.First) || slices.ContainsFunc(slices.Concat(b.shards, b.holders(v.placed)), absent)
+}
+
+// lack says what is wrong if the answer lacks an entry. A lost gap does not excuse what no step has lost.
+func (v *viewpoint) lack(b *booking) string {
+	excuses := func(g gap.Gap) bool {
+		return (b.lost || g.Pending() || v.refilling && g.Cause == gap.Restore) && v.covers(g, b)
+	}
+	switch {
+	case !v.expects(b), slices.ContainsFunc(v.gaps, excuses):
+		return ""
+	case b.lost:
+		return "lost without a gap (" + b.excuse + ")"
+	}
+	return "missing"
+}
+
 // compare returns the differences of a reading from the entries that it covers, by their kind.
-func (l *books) compare(got reading, covers func(*booking) bool) map[string][]string {
+func (l *books) compare(v *viewpoint, got reading, covers func(*booking) bool) map[string][]string {
 	wrong := map[string][]string{}
 	for _, b := range l.entries {
 		if !covers(b) {
@@ -145,14 +241,13 @@ func (l *books) compare(got reading, covers func(*booking) bool) map[string][]st
 		}
 		id, kind := b.id(), ""
 		switch values := got[id]; {
-		case len(values) == 0 && b.excuse == "":
-			kind = "lost"
 		case len(values) == 0:
+			kind = v.lack(b)
 		case len(values) > 1:
 			kind = "twice"
 		case values[0] != b.value:
 			kind = "changed"
-		case b.deletion != nil && b.deletion.excuse == "" && !b.deletion.pending:
+		case b.gone():
 			kind = "deleted and back"
 		}
 		if delete(got, id); kind != "" {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/offline"
 )
@@ -133,6 +134,7 @@ func (s *story) dismissNode() {
 
 // found starts a shard's first node on a folder that a command has prepared, and those that are stopped with empty ones.
 func (s *story) found(next *successor, to time.Time, why string) {
+	s.mayLose(gap.Restore)
 	next.near = next.old[0]
 	next.old = next.old[1:]
 	until := time.Now()
@@ -185,10 +187,14 @@ func (s *story) resetSurvivor() {
 	s.found(next, complete, "the reset has named the age of the data")
 }
 
+// An audit takes these steps when an error asks for them.
+const olderReset, quarantineEnded = "step: reset an older folder", "step: end a quarantine"
+
 // resetOlder follows the advice of a shard 1 whose only folder is older than the map. That loses nothing more.
 func (s *story) resetOlder() {
 	if nodes := s.nodesOf(placement.First); len(nodes) == 1 && s.older != nil {
 		s.note("n%d is reset, as it demands", nodes[0])
+		s.reached[olderReset]++
 		s.older = nil
 		s.stop(nodes[0])
 		s.must(s.reset(nodes[0], false))
@@ -206,6 +212,7 @@ func (s *story) endQuarantine() {
 	if list.code != http.StatusOK {
 		return
 	}
+	s.reached[quarantineEnded]++
 	s.books.lose(s.victim, "the quarantine has named it", func(b *booking) bool {
 		return b.key && strings.Contains(list.body, `"keyspace/`+b.group+`"`)
 	})
@@ -232,6 +239,7 @@ func (s *story) restoreShard() {
 	if !s.giveUp(next, fmt.Sprint("restore?replicas=1&shard=", next.shard), &reply) {
 		return
 	}
+	s.mayLose(gap.Restore)
 	said := strings.Join(reply.Data.Shards[0].Warnings, "\n")
 	s.books.lose(next.shard, "the restore has named it", func(b *booking) bool {
 		named := !b.key && strings.Contains(said, "that history is not restored") ||
@@ -248,6 +256,7 @@ func (s *story) giveUpShard() {
 	if !s.giveUp(next, fmt.Sprint("drain?lose_data=true&shard=", next.shard), &reply) {
 		return
 	}
+	s.mayLose(gap.GivenUp)
 	lost := reply.Data.Lost
 	s.books.lose(next.shard, "the drain has named it", func(b *booking) bool {
 		if b.key {
@@ -281,8 +290,8 @@ func (s *story) giveUp(next *successor, command string, reply any) bool {
 
 // restoreAll uses new machines.
 func (s *story) restoreAll() {
-	for i, n := range s.nodes {
-		s.stop(i)
+	for i, n := range s.nodes[1:] {
+		s.stop(i + 1)
 		n.folder = "" // It stays stopped.
 	}
 	for link := range s.severed {
@@ -290,11 +299,8 @@ func (s *story) restoreAll() {
 	}
 	s.mend = nil
 	const why = "the restore has named the time of the backup"
-	for _, b := range s.books.entries {
-		if b.sent.After(s.backedUp) {
-			b.excuse = why
-		}
-	}
+	s.mayLose(gap.Restore)
+	s.books.loseAny(why, func(b *booking) bool { return b.sent.After(s.backedUp) })
 	s.books.forget(s.backedUp, why, &placement.Map{})
 	folder, _ := s.restoredFolder(s.place)
 	first := s.addRestored(folder, 1, 0)

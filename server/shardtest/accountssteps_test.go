@@ -3,12 +3,16 @@ package shardtest
 import (
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/server/config"
 )
 
 var (
@@ -37,6 +41,7 @@ func (s *story) writeAt(nodes ...int) {
 		sending.Go(func() {
 			r := s.ask(i, method, path, body)
 			for _, b := range sent {
+				b.answered = time.Now()
 				b.shards = slices.Compact([]placement.Number{b.owner(before), b.owner(s.mapAt(i))})
 				if b.excuse = doomed; r.code/100 != 2 {
 					b.excuse = "it was not acknowledged"
@@ -46,7 +51,9 @@ func (s *story) writeAt(nodes ...int) {
 	}
 	for _, i := range nodes {
 		batches := map[placement.Number][]*booking{}
-		for _, b := range s.newSamples(i) {
+		samples := s.newSamples(i)
+		s.tellReference(samples)
+		for _, b := range samples {
 			batches[b.owner(s.mapAt(i))] = append(batches[b.owner(s.mapAt(i))], b)
 		}
 		for _, batch := range batches {
@@ -128,6 +135,10 @@ func (s *story) growByOne() {
 	if len(s.serving()) > len(s.known.Serving()) { // One shard of three nodes is enough.
 		replicas = 1
 	}
+	s.growBy(replicas, history)
+}
+
+func (s *story) growBy(replicas int, history string) {
 	names := s.addSpares(1, replicas)
 	query := fmt.Sprintf("replicas=%d&history=%s&spares=%s", replicas, history, strings.Join(names, ","))
 	s.insistOn(http.MethodPost, commands+"grow?"+query, "")
@@ -230,6 +241,9 @@ var storyFaults = []storyMove{
 	{olderFault, 2, (*story).startOlder},
 }
 
+// quarantineFault needs a history that few seeds would draw.
+var quarantineFault = storyMove{name: "an older folder without shard 1", do: (*story).startOlderAlone}
+
 // aim chooses a shard, and one, most or all of its nodes.
 func (s *story) aim() {
 	urn := s.known.Sharers()
@@ -315,11 +329,41 @@ func (s *story) startOlder() {
 	}
 	s.note("n%d starts from the copy", i)
 	s.struck = older.at
+	s.mayLose(gap.Restore)
 	if len(s.nodesOf(s.victim)) == 1 {
-		s.rollBack(s.victim, older.at, time.Now(), "the only folder was lost")
+		why := folderLost
+		if len(s.known.Serving())%2 == 0 {
+			why = "the operator has deleted LOCK in the copy"
+			s.must(os.Remove(filepath.Join(older.path, config.StoreFolder, "LOCK")))
+		}
+		s.note("%s", why)
+		s.rollBack(s.victim, older.at, time.Now(), why)
 	}
 	s.nodes[i].folder = older.path
 	s.start(i)
+}
+
+// startOlderAlone has a copy serve a deleted keyspace while shard 1 is down.
+func (s *story) startOlderAlone() {
+	s.rest()
+	s.keepTwoShards()
+	s.victim = slices.Max(s.known.Sharers())
+	s.hit = s.nodesOf(s.victim)
+	s.hit = s.hit[len(s.hit)-1:]
+	fill := func() {
+		s.insistOn(http.MethodPut, "/kv/spaces/a", fmt.Sprintf(`{"shard":%d}`, s.victim))
+		s.rest()
+		s.writeAt(1)
+	}
+	fill()
+	s.copyFolders()
+	s.insistOn(http.MethodDelete, "/kv/spaces/a", "")
+	s.books.delete("a", s.witnessed(true))
+	fill()
+	s.crash(s.stop, func() {
+		s.startOlder()
+		s.pass(5 * time.Second)
+	}, s.nodesOf(placement.First)...)
 }
 
 // heal repairs all links, and starts all members that are stopped. Then it follows the manual for those that end.

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// response has the code 0 and the error as its body if none came.
+// response has the code 0 and the error as its body if none came. Its header has the trailers too.
 type response struct {
 	code   int
 	header http.Header
@@ -36,6 +36,9 @@ func (f *fleet) ask(i int, method, path, body string, headers ...string) respons
 	text, err := io.ReadAll(reply.Body)
 	if err != nil {
 		return response{body: err.Error()}
+	}
+	for name, values := range reply.Trailer {
+		reply.Header[name] = append(reply.Header[name], values...)
 	}
 	return response{reply.StatusCode, reply.Header, string(text)}
 }

@@ -1,0 +1,171 @@
+package shardtest
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/varve-db/varve/gap"
+)
+
+// storyRound is the interval of rules, and of steady senders.
+const storyRound = 10 * time.Second
+
+// An alert reads g:all, and none reads g:recent. The steadyRules need a steady sender.
+const storyRules, steadyRules = `
+groups:
+- name: story
+  interval: 10s
+  rules:
+  - {record: 'g:all', expr: 'sum by (g) (count_over_time(m[10d]))'}
+  - {record: 'g:chained', expr: 'last_over_time(g:all[1s])'}
+  - {record: 'g:recent', expr: 'sum by (g) (count_over_time(m[30s]))'}
+  - {alert: Stored, expr: 'g:all > 0'}
+  - {alert: Forgotten, expr: 'absent_over_time(m{g="x"}[2d] offset 1d)', for: 30s}
+`, `
+  - {alert: Seen, expr: 'count by (g) (last_over_time(m[40s]))'}
+  - {alert: Silent, expr: 'absent_over_time(m{g="y"}[40s])'}
+`
+
+// storyRanges say how far back each recording counts.
+var storyRanges = map[string]time.Duration{"g:all": 10 * aDay, "g:chained": 10 * aDay, "g:recent": 30 * time.Second}
+
+// ruled adds rules to a layout, and a reference that gets all samples and no deletion. One file gives all the same rounds.
+func ruled(t *testing.T, l layout, rules string) layout {
+	path := filepath.Join(t.TempDir(), "rules.yml")
+	if err := os.WriteFile(path, []byte(rules), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	l.file += fmt.Sprintf("\nrule_files: [%q]\n", path)
+	l.reference = true
+	return l
+}
+
+// pause is a time in which a region may have no results of rules.
+type pause struct {
+	region   string
+	from, to time.Time
+}
+
+// paused books that this region's rules have not run from a time until now.
+func (s *story) paused(from time.Time) {
+	s.books.pauses = append(s.books.pauses, pause{s.outpost.name, from.Add(-storyRound), time.Now().Add(storyRound)})
+}
+
+// checkRules returns an error while a node gives no answer, or its alerts differ without a reason.
+func (s *story) checkRules(i int) error {
+	if !s.layout.reference {
+		return nil
+	}
+	// The input comes first: the gap of a recording outlasts it.
+	input := s.read(i, "input of rules", instant("count(count_over_time(m[10d]))", time.Now()), "")
+	if err := s.accept(input); err != nil {
+		return err
+	}
+	until := time.Now().Add(-time.Second)
+	if s.outpost.globe != nil {
+		until = until.Add(-namedWithin)
+	}
+	for name := range storyRanges {
+		a := s.read(i, "recordings", instant(name+"[1h]", until), "")
+		if err := s.accept(a); err != nil {
+			return err
+		}
+		s.judgeRecordings(a, input.gaps)
+	}
+	return s.compareAlerts(i, len(input.gaps) > 0)
+}
+
+// judgeRecordings wants the reference's values. A smaller or missing one has to lie in a gap, or its input.
+func (s *story) judgeRecordings(a *account, input []gap.Gap) {
+	got, want := s.points(a), s.points(s.read(reference, a.what, a.path, ""))
+	for p := range want {
+		at := time.UnixMilli(p.time)
+		if !slices.ContainsFunc(s.books.pauses, func(o pause) bool { return o.region == a.region && at.After(o.from) && at.Before(o.to) }) {
+			got[p] += 0
+		}
+	}
+	for p, value := range got {
+		if value == want[p] {
+			s.reached["rules: a value equals the reference's"]++
+			continue
+		}
+		from, doubtful := p.time-storyRanges[p.metric].Milliseconds(), 0
+		for _, b := range s.books.entries {
+			if b.group == p.group && from < b.time && b.time <= p.time && b.doubtful(a.region, time.UnixMilli(p.time)) {
+				doubtful++
+			}
+		}
+		switch lack := want[p] - value; {
+		case max(lack, -lack) <= doubtful:
+			s.reached["rules: a value has doubtful input"]++
+		case lack > 0 && slices.ContainsFunc(a.gaps, func(g gap.Gap) bool { return g.Min <= p.time && p.time <= g.Max && !leftOut(g) }):
+			s.reached["rules: a value lies in a gap"]++
+		case lack > 0 && slices.ContainsFunc(input, func(g gap.Gap) bool { return g.Min <= p.time && from < g.Max }):
+			s.reached["rules: a value's input lies in a gap"]++
+		default:
+			s.wrong(a, "has %d for %v (%s), and the reference %d with %d in doubt; the input has the gaps [%s]",
+				value, p, time.UnixMilli(p.time).Format(storyClock), want[p], doubtful, gap.Format(input))
+			return
+		}
+	}
+}
+
+type storyAlert struct{ Alertname, G string }
+
+// firing returns the alerts that fire, each with its annotation varve_gap.
+func (s *story) firing(i int) (map[storyAlert]string, error) {
+	a := s.read(i, "alerts", "/api/v1/alerts", "")
+	if err := s.accept(a); err != nil {
+		return nil, err
+	}
+	var list struct {
+		Data struct {
+			Alerts []struct {
+				Labels      storyAlert
+				Annotations map[string]string
+				State       string
+			}
+		}
+	}
+	s.must(json.Unmarshal([]byte(a.body), &list))
+	all := map[storyAlert]string{}
+	for _, alert := range list.Data.Alerts {
+		if alert.State == "firing" {
+			all[alert.Labels] = alert.Annotations["varve_gap"]
+		}
+	}
+	return all, nil
+}
+
+// compareAlerts leaves out the groups whose history may be deleted.
+func (s *story) compareAlerts(i int, inGap bool) error {
+	got, err := s.firing(i)
+	if err != nil {
+		return err
+	}
+	want, err := s.firing(reference)
+	s.must(err)
+	sure := func(a storyAlert) bool {
+		return slices.ContainsFunc(s.books.entries, func(b *booking) bool {
+			return b.group == a.G && b.accountable() && b.time < s.began.Add(-aDay).UnixMilli()
+		})
+	}
+	for alert, mark := range got {
+		if _, fires := want[alert]; mark != "" {
+			s.reached["rules: an alert has varve_gap"]++
+		} else if !fires && sure(alert) {
+			return fmt.Errorf("%v fires at n%d without varve_gap, and not at the reference", alert, i)
+		}
+	}
+	for alert := range want {
+		if _, fires := got[alert]; !fires && !inGap && sure(alert) {
+			return fmt.Errorf("%v fires at the reference, and not at n%d, which has no gap", alert, i)
+		}
+	}
+	return nil
+}
