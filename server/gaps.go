@@ -1,6 +1,8 @@
 package server
 
 import (
+	"strings"
+
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/gaps"
@@ -35,17 +37,18 @@ func (b *base) openGaps(group lead.Group) part {
 }
 
 func (b *base) gapRoutes() []door.Route {
-	whose := func(ctx *fasthttp.RequestCtx) string { // Who may see the whole node sees all gaps.
-		if name := forwardedCaller(ctx).Tenant; name != tenant.Default {
-			return name
+	list := func(ctx *fasthttp.RequestCtx) {
+		who := callerOf(ctx)
+		tenants := who.name
+		if tenants == tenant.Default { // It also sees the other tenants that its credentials may name.
+			tenants = strings.Join(who.identity.Tenants, tenant.Separator)
 		}
-		return ""
+		succeedAPI(ctx, map[string]any{"gaps": b.gaps.List(tenants)})
 	}
-	list := func(ctx *fasthttp.RequestCtx) { succeedAPI(ctx, map[string]any{"gaps": b.gaps.List(whose(ctx))}) }
 	decide := func(f func(tenant, id string) (any, *door.Refusal)) fasthttp.RequestHandler {
 		return adminAPI(b.config.Web.EnableAdminAPI, answerAPI(func(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
 			id, _ := ctx.UserValue("id").(string)
-			return f(whose(ctx), id)
+			return f(callerOf(ctx).name, id)
 		}))
 	}
 	admin := door.Route{Needs: door.Admin, Runs: door.AtLeader, AtShard1: true, BodyBytesMax: door.Bodyless}

@@ -13,6 +13,7 @@ import (
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/health"
+	"github.com/varve-db/varve/tenant"
 )
 
 const (
@@ -54,9 +55,9 @@ func advice(g *gap.Gap) string {
 }
 
 // Accept has a pending gap act as lost while it lasts. This node has to lead the first shard.
-// A named tenant decides only on its own gaps.
-func (k *Keeper) Accept(tenant, id string) (any, *door.Refusal) {
-	return k.decide(tenant, id, func(g gap.Gap, rows map[string]row) string {
+// A tenant decides on its own gaps, and the default tenant also on those of all tenants.
+func (k *Keeper) Accept(who, id string) (any, *door.Refusal) {
+	return k.decide(who, id, func(g gap.Gap, rows map[string]row) string {
 		switch {
 		case g.Accepted:
 		case !g.Pending():
@@ -72,8 +73,8 @@ func (k *Keeper) Accept(tenant, id string) (any, *door.Refusal) {
 }
 
 // Forget removes a lost gap, or makes an accepted one pending again. See Accept for who may.
-func (k *Keeper) Forget(tenant, id string) (any, *door.Refusal) {
-	return k.decide(tenant, id, func(g gap.Gap, rows map[string]row) string {
+func (k *Keeper) Forget(who, id string) (any, *door.Refusal) {
+	return k.decide(who, id, func(g gap.Gap, rows map[string]row) string {
 		if g.Pending() {
 			return "it is pending: wait for its samples, or run varve gaps accept"
 		}
@@ -85,17 +86,18 @@ func (k *Keeper) Forget(tenant, id string) (any, *door.Refusal) {
 }
 
 // decide lets change edit the rows, or say why it does not.
-func (k *Keeper) decide(tenant, id string, change func(gap.Gap, map[string]row) (whyNot string)) (any, *door.Refusal) {
+func (k *Keeper) decide(who, id string, change func(gap.Gap, map[string]row) (whyNot string)) (any, *door.Refusal) {
 	k.writing.Lock()
 	defer k.writing.Unlock()
-	all := k.List(tenant)
+	all := k.List(who)
 	i := slices.IndexFunc(all, func(g gap.Gap) bool { return g.ID == id })
 	if i < 0 {
-		return nil, door.Refuse(http.StatusNotFound, "not_found", "there is no gap %q: varve gaps lists the gaps", id)
+		return nil, door.Refuse(http.StatusNotFound, "not_found",
+			"the tenant %s has no gap %.40q: varve gaps lists the gaps, and --tenant chooses the tenant", who, id)
 	}
 	g, whyNot := all[i], ""
 	switch {
-	case tenant != "" && g.Tenant != tenant:
+	case g.Tenant == "" && who != tenant.Default:
 		return nil, door.Refuse(http.StatusForbidden, "forbidden", "gap %s is of all tenants: only the default tenant decides on it", id)
 	case g.Cause.FoundByReads():
 		whyNot = "it ends only with its cause. " + g.Advice

@@ -32,10 +32,15 @@ const gapsAcceptHelp = `Treat a pending gap as lost while it lasts. Queries then
 warning, and no rule waits for the gap. Samples that still arrive are stored.
 varve gaps forget makes the gap pending again.
 
+  varve gaps accept 5f1c09aa41d7
+
 `
 
 const gapsForgetHelp = `Remove a lost gap, so that no answer names it any more. This cannot be undone.
 A gap that you have accepted becomes pending again.
+
+  varve gaps forget 0b77e3d29c60
+  varve gaps forget 0b77e3d29c60 --tenant=team
 
 `
 

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -90,8 +91,11 @@ func ranged(query string, start, end time.Time, step time.Duration) string {
 func (f *fleet) same(i int, path string, headers ...string) string {
 	f.t.Helper()
 	want := f.demand(reference, http.MethodGet, path, "", headers...)
-	if got := f.get(i, path, headers...); got.String() != want.String() {
+	if got := f.get(i, path, headers...); restoreInfos.ReplaceAllString(got.String(), "") != want.String() {
 		f.t.Errorf("%s at %s:\n got %.1500s\nwant %.1500s", path, f.nodes[i].name, got, want)
 	}
 	return want.body
 }
+
+// restoreInfos are the gaps of a restored or reset store, which the reference never has.
+var restoreInfos = regexp.MustCompile(`,"infos":\[(,?"samples may be missing: (a store was restored|history has moved)[^"]*")+\]`)
