@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/internal/metric"
 )
 
 // Status is what a node knows of its server's backups.
@@ -81,10 +83,7 @@ func (j *Job) Collectors() []prometheus.Collector {
 		}),
 		gauge("varve_backup_overdue_seconds", "How long a good backup has been due by backup.schedule.", func(s Status) float64 { return s.OverdueSeconds }),
 		gauge("varve_backup_repository_unreadable", "1 while this node cannot read backup.to.", func(s Status) float64 {
-			if s.Unreadable {
-				return 1
-			}
-			return 0
+			return metric.OneIf(s.Unreadable)
 		}),
 		gauge("varve_backup_broken", "Backups in backup.to that cannot be restored, because files are missing or archived.",
 			func(s Status) float64 { return float64(s.Broken) }),

@@ -1,6 +1,10 @@
 package ingest
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/internal/metric"
+)
 
 // metrics are the numbers of a Handler.
 type metrics struct {
@@ -15,52 +19,40 @@ type metrics struct {
 }
 
 func newMetrics(reg prometheus.Registerer, received, decoded, large, parts *gate) *metrics {
-	counters := func(name, help string, labels ...string) *prometheus.CounterVec {
-		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: "varve_ingest_" + name, Help: help}, labels)
-	}
-	gauge := func(name, help string, value func() float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "varve_ingest_" + name, Help: help}, value)
-	}
-	samples := counters("samples_total", "Float samples stored.", "protocol")
-	histograms := counters("histograms_total", "Native histogram samples stored.", "protocol")
-	exemplars := counters("exemplars_total", "Exemplars stored.", "protocol")
+	with := metric.In(reg, "varve_ingest_")
+	samples := with.CounterVec("samples_total", "Float samples stored.", "protocol")
+	histograms := with.CounterVec("histograms_total", "Native histogram samples stored.", "protocol")
+	exemplars := with.CounterVec("exemplars_total", "Exemplars stored.", "protocol")
 	m := &metrics{
-		requests: counters("requests_total", "Requests handled.", "protocol", "code"),
-		refused:  counters("refused_total", "What was refused, by reason and kind.", "reason", "kind"),
-		lines:    counters("unreadable_lines_total", "Lines that could not be read and were left out.", "protocol"),
-		overloaded: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "varve_ingest_overloaded_total", Help: "Requests turned away because too much was in flight.",
-		}),
-		decodeSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "varve_ingest_decode_seconds", Help: "Time to decompress and decode a request.",
-			Buckets: prometheus.ExponentialBuckets(50e-6, 4, 9),
-		}),
+		requests:   with.CounterVec("requests_total", "Requests handled.", "protocol", "code"),
+		refused:    with.CounterVec("refused_total", "What was refused, by reason and kind.", "reason", "kind"),
+		lines:      with.CounterVec("unreadable_lines_total", "Lines that could not be read and were left out.", "protocol"),
+		overloaded: with.Counter("overloaded_total", "Requests turned away because too much was in flight."),
+		decodeSeconds: with.Histogram("decode_seconds",
+			"Time to decompress and decode a request.", prometheus.ExponentialBuckets(50e-6, 4, 9)),
 	}
 	for p, name := range protocolNames[1:] {
 		m.samples[p+1] = samples.WithLabelValues(name)
 		m.histograms[p+1] = histograms.WithLabelValues(name)
 		m.exemplars[p+1] = exemplars.WithLabelValues(name)
 	}
-	if reg != nil {
-		reg.MustRegister(m.requests, m.refused, m.lines, m.overloaded, m.decodeSeconds, samples, histograms, exemplars,
-			gauge("in_flight_bytes", "Bytes of uncompressed bodies and batches in flight.", func() float64 {
-				used, _ := decoded.load()
-				ofParts, _ := parts.load()
-				ofLarge, _ := large.load()
-				return float64(used + ofLarge + ofParts)
-			}),
-			gauge("received_bytes", "Bytes of compressed bodies in flight.", func() float64 {
-				used, _ := received.load()
-				return float64(used)
-			}),
-			gauge("waiting_requests", "Requests waiting for bytes in flight.", func() float64 {
-				_, first := received.load()
-				_, second := decoded.load()
-				_, third := parts.load()
-				_, fourth := large.load()
-				return float64(first + second + third + fourth)
-			}))
-	}
+	with.GaugeFunc("in_flight_bytes", "Bytes of uncompressed bodies and batches in flight.", func() float64 {
+		used, _ := decoded.load()
+		ofParts, _ := parts.load()
+		ofLarge, _ := large.load()
+		return float64(used + ofLarge + ofParts)
+	})
+	with.GaugeFunc("received_bytes", "Bytes of compressed bodies in flight.", func() float64 {
+		used, _ := received.load()
+		return float64(used)
+	})
+	with.GaugeFunc("waiting_requests", "Requests waiting for bytes in flight.", func() float64 {
+		_, first := received.load()
+		_, second := decoded.load()
+		_, third := parts.load()
+		_, fourth := large.load()
+		return float64(first + second + third + fourth)
+	})
 	return m
 }
 

@@ -7,6 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/util/stats"
+
+	"github.com/varve-db/varve/internal/metric"
 )
 
 type metrics struct {
@@ -23,48 +25,28 @@ type metrics struct {
 }
 
 func newMetrics(registerer prometheus.Registerer, g *gate, slots int) *metrics {
-	counter := func(name, help string) prometheus.Counter {
-		return prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
-	}
+	with := metric.In(registerer, "")
 	m := &metrics{
-		queueSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "varve_query_queue_seconds", Help: "How long queries waited for a slot.",
-			Buckets: []float64{0.001, 0.01, 0.1, 1, 10, 60},
-		}),
-		rejected: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "varve_query_rejected_total", Help: "Queries that got no slot, by reason.",
-		}, []string{"reason"}),
-		samples:     counter("varve_query_samples_total", "Samples that queries loaded, a window's once per step."),
-		samplesRead: counter("varve_query_samples_read_total", "Samples that queries read, each once per selector."),
-		series:      counter("varve_query_series_total", "Series that queries' selectors read."),
-		bytes:       counter("varve_query_chunk_bytes_total", "Bytes of chunks that queries decoded."),
-		limits: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "varve_query_limit_exceeded_total", Help: "Queries that ended at a limit, by limit.",
-		}, []string{"limit"}),
-		executed: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "varve_query_executed_total", Help: "Queries that were evaluated, by executor and whether they failed.",
-		}, []string{"executor", "outcome"}),
-		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "varve_query_seconds", Help: "How long queries took, with the time in the queue, by kind: instant or range.",
-			Buckets: []float64{0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100},
-		}, []string{"kind"}),
-		killed: counter("varve_query_killed_total", "Queries that an operator ended."),
+		queueSeconds: with.Histogram("varve_query_queue_seconds",
+			"How long queries waited for a slot.", []float64{0.001, 0.01, 0.1, 1, 10, 60}),
+		rejected:    with.CounterVec("varve_query_rejected_total", "Queries that got no slot, by reason.", "reason"),
+		samples:     with.Counter("varve_query_samples_total", "Samples that queries loaded, a window's once per step."),
+		samplesRead: with.Counter("varve_query_samples_read_total", "Samples that queries read, each once per selector."),
+		series:      with.Counter("varve_query_series_total", "Series that queries' selectors read."),
+		bytes:       with.Counter("varve_query_chunk_bytes_total", "Bytes of chunks that queries decoded."),
+		limits:      with.CounterVec("varve_query_limit_exceeded_total", "Queries that ended at a limit, by limit.", "limit"),
+		executed: with.CounterVec("varve_query_executed_total",
+			"Queries that were evaluated, by executor and whether they failed.", "executor", "outcome"),
+		seconds: with.HistogramVec("varve_query_seconds",
+			"How long queries took, with the time in the queue, by kind: instant or range.",
+			[]float64{0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100}, "kind"),
+		killed: with.Counter("varve_query_killed_total", "Queries that an operator ended."),
 	}
-	if registerer != nil {
-		registerer.MustRegister(m.queueSeconds, m.rejected, m.samples, m.samplesRead, m.series, m.bytes, m.limits, m.executed, m.seconds, m.killed,
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "varve_query_active", Help: "Queries that hold a slot.",
-			}, func() float64 { return float64(g.running()) }),
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "prometheus_engine_queries", Help: "Queries that hold a slot or wait for one.",
-			}, func() float64 { return float64(g.running()) + float64(g.waiting.Load()) }),
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "prometheus_engine_queries_concurrent_max", Help: "Queries that may run at once.",
-			}, func() float64 { return float64(slots) }),
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "varve_query_queue_length", Help: "Queries that wait for a slot.",
-			}, func() float64 { return float64(g.waiting.Load()) }))
-	}
+	with.GaugeFunc("varve_query_active", "Queries that hold a slot.", func() float64 { return float64(g.running()) })
+	with.GaugeFunc("prometheus_engine_queries",
+		"Queries that hold a slot or wait for one.", func() float64 { return float64(g.running()) + float64(g.waiting.Load()) })
+	with.GaugeFunc("prometheus_engine_queries_concurrent_max", "Queries that may run at once.", func() float64 { return float64(slots) })
+	with.GaugeFunc("varve_query_queue_length", "Queries that wait for a slot.", func() float64 { return float64(g.waiting.Load()) })
 	return m
 }
 

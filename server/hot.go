@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/hot"
@@ -35,15 +35,14 @@ func (h *hotState) init(b *base, store *txn.Store) {
 		Family: keyspace.Generic, BytesMax: b.config.Hot.Cache(n.resources.Memory), Now: n.options.Now,
 	})
 	store.Observe(h.cache.Observe)
-	h.limited = promauto.With(n.registry).NewCounter(prometheus.CounterOpts{
-		Name: "varve_kv_rate_limited_total", Help: "HTTP requests refused because of a keyspace's rate or client_rate.",
-	})
+	h.limited = metric.In(n.registry, "varve_kv_").Counter("rate_limited_total",
+		"HTTP requests refused because of a keyspace's rate or client_rate.")
 }
 
 // hotPart reports hot keys.
 func (v *values) hotPart(spaces *keyspaces.Service) part {
 	reports := hotCollector{v, spaces}
-	v.base.node.registry.MustRegister(reports)
+	reports.collectMetrics()
 	report := nodeStatus.On("GET", "/kv/hot", reports.tellHotKeys).Accepting("limit keyspace")
 	report.Over = func(_ *fasthttp.RequestCtx, s door.Shards) placement.Number { return s.Own() }
 	return part{name: "hot keys", routes: []door.Route{report}}

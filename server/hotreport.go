@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/hot"
 	"github.com/varve-db/varve/server/keyspaces"
@@ -62,41 +62,32 @@ func (v hotCollector) tellHotKeys(ctx *fasthttp.RequestCtx) {
 	ctx.SetBody(append(body, '\n'))
 }
 
-var (
-	hotKeyMetric = prometheus.NewDesc("varve_kv_hot_key_requests_per_second",
-		"Estimated requests per second for each of the ten hottest keys of this node. Rank 1 is the hottest of its keyspace; GET /kv/hot names the keys.",
-		[]string{"keyspace", "rank"}, nil)
-	pointReadsMetric = prometheus.NewDesc("varve_kv_point_reads_total",
-		"Reads of single keys on disk, by source: cache, shared (the read of another request) or store.", []string{"source"}, nil)
-	hotCacheMetric = prometheus.NewDesc("varve_kv_hot_cache_bytes", "Bytes of the values in the cache of hot keys.", nil, nil)
-)
-
 type hotCollector struct {
 	*values
 	spaces *keyspaces.Service
 }
 
-// Describe implements prometheus.Collector.
-func (hotCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, metric := range []*prometheus.Desc{hotKeyMetric, pointReadsMetric, hotCacheMetric} {
-		out <- metric
-	}
-}
-
-// Collect implements prometheus.Collector.
-func (v hotCollector) Collect(out chan<- prometheus.Metric) {
-	stats := v.hot.cache.Stats()
-	for source, n := range map[string]int64{"cache": stats.Cached, "shared": stats.Shared, "store": stats.Stored} {
-		out <- prometheus.MustNewConstMetric(pointReadsMetric, prometheus.CounterValue, float64(n), source)
-	}
-	out <- prometheus.MustNewConstMetric(hotCacheMetric, prometheus.GaugeValue, float64(stats.Bytes))
-	if !sleep.Ended(v.base.node.ready) {
-		return
-	}
-	// Keys may be secrets, and a label would stay in every system that scrapes this one.
-	ranks := map[string]int{}
-	for _, k := range hot.Rank(v.hotKeys(), hotKeysInMetric) {
-		ranks[k.Keyspace]++
-		out <- prometheus.MustNewConstMetric(hotKeyMetric, prometheus.GaugeValue, k.PerSecond, k.Keyspace, strconv.Itoa(ranks[k.Keyspace]))
-	}
+func (v hotCollector) collectMetrics() {
+	with := metric.In(v.base.node.registry, "varve_kv_")
+	hotKey := with.Declare("hot_key_requests_per_second",
+		"Estimated requests per second for each of the ten hottest keys of this node. Rank 1 is the hottest of its keyspace; GET /kv/hot names the keys.", "keyspace", "rank")
+	pointReads := with.Declare("point_reads_total",
+		"Reads of single keys on disk, by source: cache, shared (the read of another request) or store.", "source")
+	hotCache := with.Declare("hot_cache_bytes", "Bytes of the values in the cache of hot keys.")
+	with.Collect(func(to metric.Scrape) {
+		stats := v.hot.cache.Stats()
+		for source, n := range map[string]int64{"cache": stats.Cached, "shared": stats.Shared, "store": stats.Stored} {
+			pointReads(to, float64(n), source)
+		}
+		hotCache(to, float64(stats.Bytes))
+		if !sleep.Ended(v.base.node.ready) {
+			return
+		}
+		// Keys may be secrets, and a label would stay in every system that scrapes this one.
+		ranks := map[string]int{}
+		for _, k := range hot.Rank(v.hotKeys(), hotKeysInMetric) {
+			ranks[k.Keyspace]++
+			hotKey(to, k.PerSecond, k.Keyspace, strconv.Itoa(ranks[k.Keyspace]))
+		}
+	})
 }

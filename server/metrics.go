@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/varve-db/varve/internal/machine"
+	"github.com/varve-db/varve/internal/metric"
 )
 
 // Build says which program this is.
@@ -19,6 +20,7 @@ type Build struct {
 }
 
 type metrics struct {
+	with     *metric.Set
 	requests *prometheus.CounterVec
 	seconds  *prometheus.HistogramVec
 	inFlight prometheus.Gauge
@@ -37,37 +39,21 @@ const (
 )
 
 func newMetrics(r prometheus.Registerer) *metrics {
+	with := metric.In(r, "varve_server_")
 	m := &metrics{
-		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "varve_server_requests_total", Help: "HTTP requests handled, by route and status code.",
-		}, []string{"route", "code"}),
-		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "varve_server_request_seconds", Help: "Time until a request's handler returned; streamed bodies follow.",
-			Buckets: []float64{.001, .005, .02, .1, .5, 2, 10, 60},
-		}, []string{"route"}),
-		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "varve_server_requests_in_flight", Help: "HTTP requests being handled.",
-		}),
-		panics: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "varve_server_panics_total", Help: "Handlers that panicked; their requests got 500.",
-		}),
-		denied: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "varve_server_denied_requests_total", Help: "Requests refused with 401, 403, 413 or 503 because of who sent them, by reason.",
-		}, []string{"reason"}),
-		crowded: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "varve_server_refused_connections_total", Help: "Connections refused because their address had too many.",
-		}),
-		reloads: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "varve_server_reloads_total", Help: "Reloads of the configuration, by outcome.",
-		}, []string{"outcome"}),
-		scrapes: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "varve_server_self_scrapes_total", Help: "Times that the node's own metrics were stored.",
-		}),
-		failures: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "varve_server_failed_self_scrapes_total", Help: "Times that the node's own metrics could not be stored.",
-		}),
+		with:     with,
+		requests: with.CounterVec("requests_total", "HTTP requests handled, by route and status code.", "route", "code"),
+		seconds: with.HistogramVec("request_seconds",
+			"Time until a request's handler returned; streamed bodies follow.", []float64{.001, .005, .02, .1, .5, 2, 10, 60}, "route"),
+		inFlight: with.Gauge("requests_in_flight", "HTTP requests being handled."),
+		panics:   with.Counter("panics_total", "Handlers that panicked; their requests got 500."),
+		denied: with.CounterVec("denied_requests_total",
+			"Requests refused with 401, 403, 413 or 503 because of who sent them, by reason.", "reason"),
+		crowded:  with.Counter("refused_connections_total", "Connections refused because their address had too many."),
+		reloads:  with.CounterVec("reloads_total", "Reloads of the configuration, by outcome.", "outcome"),
+		scrapes:  with.Counter("self_scrapes_total", "Times that the node's own metrics were stored."),
+		failures: with.Counter("failed_self_scrapes_total", "Times that the node's own metrics could not be stored."),
 	}
-	r.MustRegister(m.requests, m.seconds, m.inFlight, m.panics, m.denied, m.crowded, m.reloads, m.scrapes, m.failures)
 	for _, outcome := range []string{reloadSucceeded, reloadFailed} {
 		m.reloads.WithLabelValues(outcome) // one that begins with its first failure has not increased
 	}
@@ -80,23 +66,13 @@ func (m *metrics) observe(route string, code int, took time.Duration) {
 }
 
 // reloadGauges report whether the node's files are in force, also under Prometheus's names.
-func reloadGauges(last func() *loaded) []prometheus.Collector {
-	gauge := func(name, help string, value func() float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
-	}
+func reloadGauges(with *metric.Set, last func() *loaded) {
 	const help = "1 if the last reading of the configuration and the rule files succeeded, else 0."
-	succeeded := func() float64 {
-		if last().ok {
-			return 1
-		}
-		return 0
-	}
-	return []prometheus.Collector{
-		gauge("varve_server_last_reload_successful", help, succeeded),
-		gauge("prometheus_config_last_reload_successful", help, succeeded),
-		gauge("prometheus_config_last_reload_success_timestamp_seconds", "Time of the start or of the last successful reload.",
-			func() float64 { return float64(last().at.UnixMilli()) / 1000 }),
-	}
+	succeeded := func() float64 { return metric.OneIf(last().ok) }
+	with.GaugeFunc("varve_server_last_reload_successful", help, succeeded)
+	with.GaugeFunc("prometheus_config_last_reload_successful", help, succeeded)
+	with.GaugeFunc("prometheus_config_last_reload_success_timestamp_seconds", "Time of the start or of the last successful reload.",
+		func() float64 { return float64(last().at.UnixMilli()) / 1000 })
 }
 
 // newRegistry returns a registry with the collectors of the process and the
@@ -108,14 +84,9 @@ func newRegistry(build Build, r machine.Resources) *prometheus.Registry {
 		ConstLabels: prometheus.Labels{"version": build.Version, "revision": build.Revision, "goversion": build.GoVersion},
 	})
 	info.Set(1)
-	memory := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "varve_server_memory_limit_bytes", Help: "Memory that the machine or the container allows.",
-	})
-	memory.Set(float64(r.Memory))
-	cores := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "varve_server_cores", Help: "CPU cores that the machine or the container allows.",
-	})
-	cores.Set(float64(r.Cores))
-	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), info, memory, cores)
+	with := metric.In(registry, "varve_server_")
+	with.Gauge("memory_limit_bytes", "Memory that the machine or the container allows.").Set(float64(r.Memory))
+	with.Gauge("cores", "CPU cores that the machine or the container allows.").Set(float64(r.Cores))
+	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), info)
 	return registry
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/internal/machine"
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/web"
@@ -157,7 +158,7 @@ func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) 
 	n.folder.shelf.Shelf = n.openShelf(c.Storage.Path)
 	n.registry = newRegistry(o.Build, n.resources)
 	n.metrics = newMetrics(n.registry)
-	n.registry.MustRegister(reloadGauges(n.config.loaded.Load)...)
+	reloadGauges(metric.In(n.registry, ""), n.config.loaded.Load)
 	pages, err := web.Load()
 	if err != nil {
 		return nil, err
@@ -217,9 +218,8 @@ func (n *Node) serve(ctx context.Context) error {
 		settings.ConnectionsMax = most
 	}
 	server := newHTTPServer(settings, n.front.handle, n.log)
-	n.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "varve_server_open_connections", Help: "Open HTTP connections.",
-	}, func() float64 { return float64(server.GetOpenConnectionsCount()) }))
+	n.metrics.with.GaugeFunc("open_connections",
+		"Open HTTP connections.", func() float64 { return float64(server.GetOpenConnectionsCount()) })
 	broken := make(chan error, 1)
 	secure := n.access.gate.TLS()
 	incoming := port.BoundHTTP(n.listener, settings.ConnectionsMax, settings.AddressConnectionsMax, secure, n.metrics.crowded.Inc)

@@ -19,10 +19,8 @@ type omissions struct {
 }
 
 func newOmissions(n *Node, c config.Config) omissions {
-	o := omissions{node: n, count: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-		Name: "varve_server_config_omitted", Help: "Parts of the configuration that are left out: a job's kind of discovery, or a section.",
-	}, []string{"what"})}
-	n.registry.MustRegister(o.count)
+	o := omissions{node: n, count: n.metrics.with.GaugeVec("config_omitted",
+		"Parts of the configuration that are left out: a job's kind of discovery, or a section.", "what")}
 	o.report(c)
 	return o
 }

@@ -249,7 +249,7 @@ func (db *DB) Close() error {
 	defer db.dropMu.Unlock()
 	db.current.Close()
 	db.table.ChargeTo(nil)
-	db.metrics.unregister()
+	db.metrics.with.Unregister()
 	return nil
 }
 

@@ -3,19 +3,15 @@ package tsdb
 import (
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/tsdb/compact"
 )
 
-// observe adds what is read off the database when somebody asks, and registers all.
+// observe adds what is read off the database when somebody asks.
 func (m *metrics) observe(db *DB) {
-	gauge := func(name, help string, value func() float64) {
-		m.collectors = append(m.collectors, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "varve_tsdb_" + name, Help: help}, value))
-	}
-	m.collectors = append(m.collectors, prometheus.NewCounterFunc(prometheus.CounterOpts{
-		Name: "varve_tsdb_damaged_log_places_total", Help: "Places of the log that could not be read or accepted and were left out.",
-	}, func() float64 { return float64(db.recovery.damaged.Load()) }))
+	gauge := m.with.GaugeFunc
+	m.with.CounterFunc("damaged_log_places_total", "Places of the log that could not be read or accepted and were left out.",
+		func() float64 { return float64(db.recovery.damaged.Load()) })
 	gauge("series_in_memory", "Series that are in memory.", func() float64 { return float64(db.table.Len()) })
 	gauge("head_samples", "Samples that wait to be flushed.", func() float64 { n, _ := db.unflushed(); return float64(n) })
 	gauge("head_bytes", "Memory of the epochs.", func() float64 { _, n := db.unflushed(); return float64(n) })
@@ -27,41 +23,27 @@ func (m *metrics) observe(db *DB) {
 	gauge("expired_partitions", "Partitions that wait to be rewritten without the series that have expired.", func() float64 { return float64(db.erasable.Load()) })
 	m.addSealing(&db.jobs.Sealing)
 	m.addJobs(&db.downsampling, &db.deletions.job)
-	if m.registerer != nil {
-		for _, c := range m.collectors {
-			m.registerer.MustRegister(c)
-		}
-	}
 }
 
 // addSealing adds what tells how far the running seal is. All are 0 when none runs.
 func (m *metrics) addSealing(p *compact.Progress) {
-	gauge := func(name, help string, value func() float64) {
-		m.collectors = append(m.collectors, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "varve_tsdb_seal" + name, Help: help}, value))
-	}
-	counter := func(name, help string, value func() float64) {
-		m.collectors = append(m.collectors, prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "varve_tsdb_seal_" + name, Help: help}, value))
-	}
-	gauge("s_running", "Seals that are running.", func() float64 {
-		if p.Running.Load() {
-			return 1
-		}
-		return 0
-	})
-	gauge("_series", "Series that the running seal has to merge, each once for every generation that has it.", func() float64 { return float64(p.SeriesAll.Load()) })
-	gauge("_series_done", "Series that the running seal has merged.", func() float64 { return float64(p.Series.Load()) })
-	gauge("_samples", "Samples that the running seal has to merge.", func() float64 { return float64(p.SamplesAll.Load()) })
-	gauge("_samples_done", "Samples that the running seal has written; those that came twice count once.", func() float64 { return float64(p.Samples.Load()) })
-	gauge("_start_time_seconds", "When the running seal began, in seconds since 1970.", func() float64 { return float64(p.Started.Load()) / 1000 })
-	counter("waits_total", "Times that a seal waited for queries.", func() float64 { return float64(p.WaitsTotal.Load()) })
-	counter("waited_seconds_total", "Time that seals waited for queries.", func() float64 { return time.Duration(p.WaitedTotal.Load()).Seconds() })
+	gauge := m.with.GaugeFunc
+	counter := m.with.CounterFunc
+	gauge("seals_running", "Seals that are running.", func() float64 { return metric.OneIf(p.Running.Load()) })
+	gauge("seal_series", "Series that the running seal has to merge, each once for every generation that has it.", func() float64 { return float64(p.SeriesAll.Load()) })
+	gauge("seal_series_done", "Series that the running seal has merged.", func() float64 { return float64(p.Series.Load()) })
+	gauge("seal_samples", "Samples that the running seal has to merge.", func() float64 { return float64(p.SamplesAll.Load()) })
+	gauge("seal_samples_done", "Samples that the running seal has written; those that came twice count once.", func() float64 { return float64(p.Samples.Load()) })
+	gauge("seal_start_time_seconds", "When the running seal began, in seconds since 1970.", func() float64 { return float64(p.Started.Load()) / 1000 })
+	counter("seal_waits_total", "Times that a seal waited for queries.", func() float64 { return float64(p.WaitsTotal.Load()) })
+	counter("seal_waited_seconds_total", "Time that seals waited for queries.", func() float64 { return time.Duration(p.WaitedTotal.Load()).Seconds() })
 }
 
 // addJobs adds what tells how far downsampling and deletions are. All are 0 when there
 // are none.
 func (m *metrics) addJobs(downsampling, deleting *compact.Job) {
 	gauge := func(name, help string, p *compact.Job, value func(f compact.Figures, since time.Time) float64) {
-		m.collectors = append(m.collectors, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "varve_tsdb_" + name, Help: help}, func() float64 { return value(p.Report()) }))
+		m.with.GaugeFunc(name, help, func() float64 { return value(p.Report()) })
 	}
 	partitions := func(f compact.Figures, _ time.Time) float64 { return float64(f.Partitions) }
 	partitionsDone := func(f compact.Figures, _ time.Time) float64 { return float64(f.PartitionsDone) }

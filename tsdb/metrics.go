@@ -5,14 +5,14 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/rollup"
 )
 
 // metrics are the figures of one DB.
 type metrics struct {
-	registerer prometheus.Registerer
-	collectors []prometheus.Collector
+	with *metric.Set
 
 	samples, histograms, exemplars, created prometheus.Counter
 	refusals                                *prometheus.CounterVec
@@ -26,16 +26,13 @@ type metrics struct {
 }
 
 func newMetrics(r prometheus.Registerer) *metrics {
-	m := &metrics{registerer: r}
-	counter := m.counter
+	m := &metrics{with: metric.In(r, "varve_tsdb_")}
+	counter := m.with.Counter
 	m.samples = counter("appended_samples_total", "Float samples stored.")
 	m.histograms = counter("appended_histograms_total", "Native histogram samples stored.")
 	m.exemplars = counter("appended_exemplars_total", "Exemplars stored.")
 	m.created = counter("created_series_total", "Series that came into memory.")
-	m.refusals = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "varve_tsdb_refused_samples_total", Help: "Samples, histograms and exemplars refused, by reason.",
-	}, []string{"reason"})
-	m.collectors = append(m.collectors, m.refusals)
+	m.refusals = m.with.CounterVec("refused_samples_total", "Samples, histograms and exemplars refused, by reason.", "reason")
 	m.conflicts = counter("conflicting_samples_total", "Samples that met another one with the same timestamp and another value.")
 	m.flushes = counter("flushes_total", "Epochs written out as chunks.")
 	m.flushSamples = counter("flushed_samples_total", "Samples written out as chunks.")
@@ -56,22 +53,10 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	m.deletes.samples = counter("deleted_samples_total", "Samples deleted on request.")
 	m.deletes.bytes = counter("deleted_bytes_total", "Bytes of chunks and timestamps that deletions freed.")
 	m.expired = counter("expired_bytes_total", "Bytes of chunks and timestamps that rewrites without expired series freed.")
-	m.sealSeconds = prometheus.NewHistogram(prometheus.HistogramOpts{
-		Name: "varve_tsdb_seal_seconds", Help: "Time that sealing a partition took.", Buckets: prometheus.ExponentialBuckets(0.01, 4, 9),
-	})
-	m.collectors = append(m.collectors, m.sealSeconds)
-	m.flushSeconds = prometheus.NewHistogram(prometheus.HistogramOpts{
-		Name: "varve_tsdb_flush_seconds", Help: "Time that flushing an epoch took.", Buckets: prometheus.ExponentialBuckets(0.01, 3, 9),
-	})
-	m.collectors = append(m.collectors, m.flushSeconds)
+	m.sealSeconds = m.with.Histogram("seal_seconds", "Time that sealing a partition took.", prometheus.ExponentialBuckets(0.01, 4, 9))
+	m.flushSeconds = m.with.Histogram("flush_seconds", "Time that flushing an epoch took.", prometheus.ExponentialBuckets(0.01, 3, 9))
 	m.addPrometheusNames()
 	return m
-}
-
-func (m *metrics) counter(name, help string) prometheus.Counter {
-	c := prometheus.NewCounter(prometheus.CounterOpts{Name: "varve_tsdb_" + name, Help: help})
-	m.collectors = append(m.collectors, c)
-	return c
 }
 
 // downsampled counts a partition of which windows were made.
@@ -86,14 +71,6 @@ func (m *metrics) downsampled(r *rollup.Report) {
 func (m *metrics) deleted(r *DeletionReport) {
 	m.deletes.samples.Add(float64(r.Samples))
 	m.deletes.bytes.Add(float64(max(r.BytesFreed, 0)))
-}
-
-func (m *metrics) unregister() {
-	if m.registerer != nil {
-		for _, c := range m.collectors {
-			m.registerer.Unregister(c)
-		}
-	}
 }
 
 func (m *metrics) appended(o *series.Outcome, created int) {

@@ -3,13 +3,15 @@ package tsdb
 import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/varve-db/varve/internal/metric"
 )
 
 // addPrometheusNames repeats the counters that the alerts of Prometheus's mixin read, under its names.
 func (m *metrics) addPrometheusNames() {
 	repeat := func(name, help string, labels prometheus.Labels, counters ...prometheus.Counter) {
 		options := prometheus.CounterOpts{Name: "prometheus_tsdb_" + name, Help: help, ConstLabels: labels}
-		m.collectors = append(m.collectors, prometheus.NewCounterFunc(options, func() (sum float64) {
+		metric.Add(m.with, prometheus.NewCounterFunc(options, func() (sum float64) {
 			for _, c := range counters {
 				var read dto.Metric
 				_ = c.Write(&read) // A counter's Write does not fail.

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/internal/metric"
 )
 
 const (
@@ -114,21 +116,13 @@ type metrics struct {
 }
 
 func newMetrics(r prometheus.Registerer) metrics {
+	with := metric.In(r, "varve_shard_")
 	m := metrics{
-		calls: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "varve_shard_calls_total", Help: "Calls that this node made to nodes of any shard.",
-		}, []string{"method"}),
-		sent: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "varve_shard_call_sent_bytes_total", Help: "Bytes that this node sent in its calls to shards.",
-		}),
-		received: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "varve_shard_call_received_bytes_total", Help: "Bytes that this node received in response to its calls to shards.",
-		}),
+		calls:    with.CounterVec("calls_total", "Calls that this node made to nodes of any shard.", "method"),
+		sent:     with.Counter("call_sent_bytes_total", "Bytes that this node sent in its calls to shards."),
+		received: with.Counter("call_received_bytes_total", "Bytes that this node received in response to its calls to shards."),
 	}
 	m.calls.WithLabelValues(methodMap)
-	if r != nil {
-		r.MustRegister(m.calls, m.sent, m.received)
-	}
 	return m
 }
 

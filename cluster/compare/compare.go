@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -115,13 +116,9 @@ type Comparer struct {
 
 // New returns a Comparer that has compared nothing yet.
 func New(o Options) *Comparer {
-	c := &Comparer{o: o, soon: make(chan time.Duration, 1), differing: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-		Name: "varve_compare_differing_partitions", Help: "Partitions of which a node has other samples than most nodes, or two nodes different ones, when this node last compared.",
-	}, []string{"node"})}
-	if o.Registerer != nil {
-		o.Registerer.MustRegister(c.differing)
-	}
-	return c
+	with := metric.In(o.Registerer, "varve_compare_")
+	return &Comparer{o: o, soon: make(chan time.Duration, 1), differing: with.GaugeVec("differing_partitions",
+		"Partitions of which a node has other samples than most nodes, or two nodes different ones, when this node last compared.", "node")}
 }
 
 const (

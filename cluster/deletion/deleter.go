@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/replica"
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -74,10 +74,9 @@ type Deleter struct {
 
 // New returns a deleter. It serves calls after Handle.
 func New(o Options) *Deleter {
-	return &Deleter{options: o, done: map[placement.Number]uint64{}, waiting: promauto.With(o.Registerer).NewGaugeVec(prometheus.GaugeOpts{
-		Name: "varve_deletion_waiting_seconds",
-		Help: "Age of the oldest deletion that a shard has yet to carry out. Only the leader of shard 1 reports it.",
-	}, []string{"shard"})}
+	with := metric.In(o.Registerer, "varve_deletion_")
+	return &Deleter{options: o, done: map[placement.Number]uint64{}, waiting: with.GaugeVec("waiting_seconds",
+		"Age of the oldest deletion that a shard has yet to carry out. Only the leader of shard 1 reports it.", "shard")}
 }
 
 // Delete deletes a tenant's samples on all shards. This node has to lead the first one. If the report

@@ -57,7 +57,7 @@ type Options struct {
 // Host runs the groups of a node.
 type Host struct {
 	options Options
-	metrics *metrics
+	metrics prometheus.Collector
 	news    chan struct{} // has an element when there is something to do
 
 	// cycle is held during one. The fields below belong to it.

@@ -4,69 +4,42 @@ import (
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/internal/metric"
 )
 
-// metrics are the figures of all groups of a host, read when they are asked for.
-type metrics struct {
-	host  *Host
-	descs []*prometheus.Desc
-}
-
-// figures are in the order of their values in Collect.
-var figures = []struct {
-	name, help string
-	kind       prometheus.ValueType
-}{
-	{"term", "Term of the group.", prometheus.GaugeValue},
-	{"leader", "1 if this node is the leader of the group.", prometheus.GaugeValue},
-	{"applied_index", "Last entry that this node has applied.", prometheus.GaugeValue},
-	{"committed_index", "Last entry that this node knows to be on a majority.", prometheus.GaugeValue},
-	{"waiting_entries", "Committed entries that this node has not applied yet.", prometheus.GaugeValue},
-	{"kept_bytes", "Bytes of the entries that are kept, roughly.", prometheus.GaugeValue},
-	{"elections_total", "Leaders that this node has seen come.", prometheus.CounterValue},
-	{"failed", "1 where the group has ended on this node.", prometheus.GaugeValue},
-	{"disk_full", "1 if the disk space reserve keeps this node from being the leader.", prometheus.GaugeValue},
-	{"refusing", "1 if this node is the leader and accepts only writes that free disk space.", prometheus.GaugeValue},
-}
-
-func newMetrics(h *Host) *metrics {
-	m := &metrics{host: h}
-	for _, f := range figures {
-		m.descs = append(m.descs, prometheus.NewDesc("varve_log_"+f.name, f.help, []string{"group"}, nil))
-	}
-	return m
-}
-
-// Describe is part of prometheus.Collector.
-func (m *metrics) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range m.descs {
-		ch <- d
-	}
-}
-
-// Collect is part of prometheus.Collector.
-func (m *metrics) Collect(ch chan<- prometheus.Metric) {
-	m.host.mu.RLock()
-	defer m.host.mu.RUnlock()
-	for _, g := range m.host.groups {
-		s := g.Status()
-		g.mu.Lock()
-		elections := g.peers.elections
-		g.mu.Unlock()
-		values := []float64{
-			float64(s.Term), number(s.Leader == s.ID), float64(s.Applied), float64(s.Committed),
-			float64(s.Committed - min(s.Applied, s.Committed)), float64(s.Bytes), float64(elections), number(s.Err != nil),
-			number(s.Full), number(g.Room() != nil),
+// newMetrics returns the figures of all groups of a host, read when they are asked for.
+func newMetrics(h *Host) prometheus.Collector {
+	with := metric.In(nil, "varve_log_")
+	term := with.Declare("term", "Term of the group.", "group")
+	leader := with.Declare("leader", "1 if this node is the leader of the group.", "group")
+	applied := with.Declare("applied_index", "Last entry that this node has applied.", "group")
+	committed := with.Declare("committed_index", "Last entry that this node knows to be on a majority.", "group")
+	waiting := with.Declare("waiting_entries", "Committed entries that this node has not applied yet.", "group")
+	kept := with.Declare("kept_bytes", "Bytes of the entries that are kept, roughly.", "group")
+	elections := with.Declare("elections_total", "Leaders that this node has seen come.", "group")
+	failed := with.Declare("failed", "1 where the group has ended on this node.", "group")
+	full := with.Declare("disk_full", "1 if the disk space reserve keeps this node from being the leader.", "group")
+	refusing := with.Declare("refusing", "1 if this node is the leader and accepts only writes that free disk space.", "group")
+	return with.Collect(func(to metric.Scrape) {
+		h.mu.RLock()
+		defer h.mu.RUnlock()
+		for _, g := range h.groups {
+			s := g.Status()
+			g.mu.Lock()
+			seen := g.peers.elections
+			g.mu.Unlock()
+			group := strconv.Itoa(int(g.id))
+			term(to, float64(s.Term), group)
+			leader(to, metric.OneIf(s.Leader == s.ID), group)
+			applied(to, float64(s.Applied), group)
+			committed(to, float64(s.Committed), group)
+			waiting(to, float64(s.Committed-min(s.Applied, s.Committed)), group)
+			kept(to, float64(s.Bytes), group)
+			elections(to, float64(seen), group)
+			failed(to, metric.OneIf(s.Err != nil), group)
+			full(to, metric.OneIf(s.Full), group)
+			refusing(to, metric.OneIf(g.Room() != nil), group)
 		}
-		for i, v := range values {
-			ch <- prometheus.MustNewConstMetric(m.descs[i], figures[i].kind, v, strconv.Itoa(int(g.id)))
-		}
-	}
-}
-
-func number(b bool) float64 {
-	if b {
-		return 1
-	}
-	return 0
+	})
 }

@@ -89,9 +89,7 @@ func New(o Options) *Queue {
 		o: o, asked: make(chan struct{}, 1), changed: make(chan struct{}),
 		repaired: map[Kind]int64{Samples: 0, Keys: 0, Store: 0}, repairers: map[Kind]Repairer{},
 	}
-	if o.Registerer != nil {
-		o.Registerer.MustRegister(collector{q})
-	}
+	q.collectMetrics()
 	return q
 }
 

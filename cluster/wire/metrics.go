@@ -1,9 +1,13 @@
 package wire
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/internal/metric"
+)
 
 type metrics struct {
-	registry  prometheus.Registerer
+	all       *metric.Set
 	sent      prometheus.Counter
 	received  prometheus.Counter
 	dropped   prometheus.Counter
@@ -11,37 +15,13 @@ type metrics struct {
 }
 
 func newMetrics(r prometheus.Registerer) *metrics {
-	m := &metrics{
-		registry: r,
-		sent: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "varve_wire_sent_bytes_total", Help: "Bytes of messages that were sent to other members of the cluster.",
-		}),
-		received: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "varve_wire_received_bytes_total", Help: "Bytes of messages that came from other members of the cluster.",
-		}),
-		dropped: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "varve_wire_dropped_messages_total", Help: "Messages to members that were not reached, or too slow. The log repeats what is still needed.",
-		}),
-		connected: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "varve_wire_connected_members", Help: "Other members of the cluster with a connection.",
-		}),
-	}
-	if r != nil {
-		r.MustRegister(m.all()...)
-	}
-	return m
-}
-
-func (m *metrics) all() []prometheus.Collector {
-	return []prometheus.Collector{m.sent, m.received, m.dropped, m.connected}
-}
-
-// close makes room for the next Peers of the process.
-func (m *metrics) close() {
-	if m.registry == nil {
-		return
-	}
-	for _, c := range m.all() {
-		m.registry.Unregister(c)
+	with := metric.In(r, "varve_wire_")
+	return &metrics{
+		all:      with,
+		sent:     with.Counter("sent_bytes_total", "Bytes of messages that were sent to other members of the cluster."),
+		received: with.Counter("received_bytes_total", "Bytes of messages that came from other members of the cluster."),
+		dropped: with.Counter("dropped_messages_total",
+			"Messages to members that were not reached, or too slow. The log repeats what is still needed."),
+		connected: with.Gauge("connected_members", "Other members of the cluster with a connection."),
 	}
 }

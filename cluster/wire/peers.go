@@ -218,7 +218,7 @@ func (p *Peers) Close() error {
 	p.mu.Unlock()
 	err := p.lane.Close()
 	p.running.Wait()
-	p.metrics.close()
+	p.metrics.all.Unregister() // for the next Peers of the process
 	return err
 }
 

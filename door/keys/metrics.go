@@ -5,8 +5,9 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/internal/metric"
 )
 
 type metrics struct {
@@ -18,24 +19,14 @@ type metrics struct {
 }
 
 func newMetrics(registerer prometheus.Registerer) *metrics {
-	auto := promauto.With(registerer)
+	with := metric.In(registerer, "varve_kv_")
 	return &metrics{
-		requests: auto.NewCounterVec(prometheus.CounterOpts{
-			Name: "varve_kv_api_requests_total", Help: "Requests to the generic keyspaces.",
-		}, []string{"method", "code"}),
-		seconds: auto.NewHistogram(prometheus.HistogramOpts{
-			Name: "varve_kv_api_request_seconds", Help: "Duration of requests to the generic keyspaces.",
-			Buckets: prometheus.ExponentialBuckets(0.0001, 4, 10),
-		}),
-		swept: auto.NewCounter(prometheus.CounterOpts{
-			Name: "varve_kv_api_swept_keys_total", Help: "Expired keys removed.",
-		}),
-		fetches: auto.NewCounter(prometheus.CounterOpts{
-			Name: "varve_kv_hot_fetches_total", Help: "Fetches of hot keys from other shards.",
-		}),
-		shared: auto.NewCounter(prometheus.CounterOpts{
-			Name: "varve_kv_hot_shared_reads_total", Help: "Reads of hot keys of other shards that needed no fetch of their own.",
-		}),
+		requests: with.CounterVec("api_requests_total", "Requests to the generic keyspaces.", "method", "code"),
+		seconds: with.Histogram("api_request_seconds",
+			"Duration of requests to the generic keyspaces.", prometheus.ExponentialBuckets(0.0001, 4, 10)),
+		swept:   with.Counter("api_swept_keys_total", "Expired keys removed."),
+		fetches: with.Counter("hot_fetches_total", "Fetches of hot keys from other shards."),
+		shared:  with.Counter("hot_shared_reads_total", "Reads of hot keys of other shards that needed no fetch of their own."),
 	}
 }
 

@@ -93,9 +93,7 @@ func New(documents *document.Store, rows *txn.Store, o Options) *Server {
 		buffers: semaphore.NewWeighted(min(buffersBytesMax, max(o.Memory.Limit()/2, messageBytesMax))),
 		account: o.Memory.Lasting(), connections: map[*connection]struct{}{},
 	}
-	if o.Registerer != nil {
-		o.Registerer.MustRegister(newCollector(s))
-	}
+	s.collectMetrics()
 	return s
 }
 

@@ -3,7 +3,7 @@ package redis
 import (
 	"bytes"
 
-	"github.com/prometheus/client_golang/prometheus"
+	"github.com/varve-db/varve/internal/metric"
 )
 
 type disconnectReason int
@@ -26,6 +26,7 @@ type counters struct {
 	peakBytes                          int64
 	traffic                            trafficMeter
 	errors                             map[string]*int64 // by code
+	metrics                            *metric.Set
 }
 
 // countError counts an error reply by its first word. Scripts invent codes, so those beyond the
@@ -74,57 +75,45 @@ func (s *Server) statsLocked() Stats {
 	return stats
 }
 
-func describeMetric(name, help string, labels ...string) *prometheus.Desc {
-	return prometheus.NewDesc(name, help, labels, nil)
-}
-
-var (
-	clientsMetric      = describeMetric("varve_redis_clients", "Connected Redis clients.")
-	blockedMetric      = describeMetric("varve_redis_blocked_clients", "Redis clients that wait in a blocking command.")
-	channelsMetric     = describeMetric("varve_redis_channels", "Channels and patterns with a subscriber.")
-	connectionsMetric  = describeMetric("varve_redis_connections_total", "Connections of Redis clients.")
-	disconnectsMetric  = describeMetric("varve_redis_disconnects_total", "Redis connections that the server closed, by the limit or failure.", "reason")
-	authFailuresMetric = describeMetric("varve_redis_auth_failures_total", "Refused credentials of Redis clients.")
-	limitedMetric      = describeMetric("varve_redis_rate_limited_total", "Redis commands refused because of a database's rate or client_rate.")
-	slowMetric         = describeMetric("varve_redis_slow_commands_total", "Redis commands that entered the slow log.")
-	commandsMetric     = describeMetric("varve_redis_commands_total", "Redis commands, those of scripts and refused ones included.", "command")
-	errorsMetric       = describeMetric("varve_redis_command_errors_total", "Redis commands that returned an error.", "command")
-	secondsMetric      = describeMetric("varve_redis_command_seconds_total", "Time in Redis commands, without waiting for keys or the log.", "command")
-)
-
-// collector reads the counters under the lock, so that commands need no atomic operations.
-type collector struct{ server *Server }
-
-func (c collector) Describe(out chan<- *prometheus.Desc) { prometheus.DescribeByCollect(c, out) }
-
-func (c collector) Collect(out chan<- prometheus.Metric) {
-	s, commands := c.server, c.server.commands.withUnknown()
-	counts := make([]commandCounts, len(commands))
-	s.lock()
-	stats, counted, slow := s.statsLocked(), s.counters, s.slow.total
-	for i, cmd := range commands {
-		counts[i] = cmd.counts
-	}
-	s.unlock()
-
-	for metric, value := range map[*prometheus.Desc]int{clientsMetric: stats.Clients, blockedMetric: stats.Blocked, channelsMetric: stats.Channels} {
-		out <- prometheus.MustNewConstMetric(metric, prometheus.GaugeValue, float64(value))
-	}
-	counter := func(metric *prometheus.Desc, value float64, labels ...string) {
-		out <- prometheus.MustNewConstMetric(metric, prometheus.CounterValue, value, labels...)
-	}
-	counter(connectionsMetric, float64(counted.connections))
-	counter(authFailuresMetric, float64(counted.authFailures))
-	counter(limitedMetric, float64(counted.limited))
-	counter(slowMetric, float64(slow))
-	for reason, name := range reasonNames {
-		counter(disconnectsMetric, float64(counted.disconnects[reason]), name)
-	}
-	for i, cmd := range commands {
-		if n := counts[i]; n != (commandCounts{}) || cmd == s.commands.unknown {
-			counter(commandsMetric, float64(n.calls+n.rejected), cmd.Name)
-			counter(errorsMetric, float64(n.failed+n.rejected), cmd.Name)
-			counter(secondsMetric, n.duration.Seconds(), cmd.Name)
+// collectMetrics reads the counters under the lock, so that commands need no atomic operations.
+func (s *Server) collectMetrics(with *metric.Set) {
+	clientsMetric := with.Declare("clients", "Connected Redis clients.")
+	blockedMetric := with.Declare("blocked_clients", "Redis clients that wait in a blocking command.")
+	channelsMetric := with.Declare("channels", "Channels and patterns with a subscriber.")
+	connectionsMetric := with.Declare("connections_total", "Connections of Redis clients.")
+	disconnectsMetric := with.Declare("disconnects_total", "Redis connections that the server closed, by the limit or failure.", "reason")
+	authFailuresMetric := with.Declare("auth_failures_total", "Refused credentials of Redis clients.")
+	limitedMetric := with.Declare("rate_limited_total", "Redis commands refused because of a database's rate or client_rate.")
+	slowMetric := with.Declare("slow_commands_total", "Redis commands that entered the slow log.")
+	commandsMetric := with.Declare("commands_total", "Redis commands, those of scripts and refused ones included.", "command")
+	errorsMetric := with.Declare("command_errors_total", "Redis commands that returned an error.", "command")
+	secondsMetric := with.Declare("command_seconds_total", "Time in Redis commands, without waiting for keys or the log.", "command")
+	with.Collect(func(to metric.Scrape) {
+		commands := s.commands.withUnknown()
+		counts := make([]commandCounts, len(commands))
+		s.lock()
+		stats, counted, slow := s.statsLocked(), s.counters, s.slow.total
+		for i, cmd := range commands {
+			counts[i] = cmd.counts
 		}
-	}
+		s.unlock()
+
+		clientsMetric(to, float64(stats.Clients))
+		blockedMetric(to, float64(stats.Blocked))
+		channelsMetric(to, float64(stats.Channels))
+		connectionsMetric(to, float64(counted.connections))
+		authFailuresMetric(to, float64(counted.authFailures))
+		limitedMetric(to, float64(counted.limited))
+		slowMetric(to, float64(slow))
+		for reason, name := range reasonNames {
+			disconnectsMetric(to, float64(counted.disconnects[reason]), name)
+		}
+		for i, cmd := range commands {
+			if n := counts[i]; n != (commandCounts{}) || cmd == s.commands.unknown {
+				commandsMetric(to, float64(n.calls+n.rejected), cmd.Name)
+				errorsMetric(to, float64(n.failed+n.rejected), cmd.Name)
+				secondsMetric(to, n.duration.Seconds(), cmd.Name)
+			}
+		}
+	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/varve-db/varve/door"
 	budget "github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/hot"
@@ -135,9 +136,8 @@ func New(set *space.Set, options Options) *Server {
 		s.wakeReceivers()
 	})
 	s.unlock()
-	if options.Registerer != nil {
-		options.Registerer.MustRegister(collector{s})
-	}
+	s.counters.metrics = metric.In(options.Registerer, "varve_redis_")
+	s.collectMetrics(s.counters.metrics)
 	return s
 }
 
@@ -156,8 +156,8 @@ func (s *Server) Close() {
 	s.serving.Wait()
 	s.loops.stop()
 	s.clients.memory.account.Close()
-	if first && s.options.Registerer != nil {
-		s.options.Registerer.Unregister(collector{s})
+	if first {
+		s.counters.metrics.Unregister()
 	}
 }
 

@@ -9,12 +9,12 @@ import (
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/intake"
 	budget "github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/model/pubsub"
@@ -64,9 +64,8 @@ func New(broker *pubsub.Broker, streams *sse.Streams, options Options) *Handler 
 	}
 	h := &Handler{broker: broker, streams: streams, options: options}
 	h.life, h.stop = context.WithCancel(context.Background())
-	messages := promauto.With(options.Registerer).NewCounterVec(prometheus.CounterOpts{
-		Name: "varve_topics_messages_total", Help: "Messages of topics that passed through the HTTP API, by event.",
-	}, []string{"event"})
+	messages := metric.In(options.Registerer, "varve_topics_").CounterVec("messages_total",
+		"Messages of topics that passed through the HTTP API, by event.", "event")
 	h.published, h.delivered = messages.WithLabelValues("published"), messages.WithLabelValues("delivered")
 	h.redelivered, h.acked = messages.WithLabelValues("redelivered"), messages.WithLabelValues("acked")
 	return h

@@ -4,9 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/varve-db/varve/ingest/remotewrite"
+	"github.com/varve-db/varve/internal/metric"
 )
 
 // doubtShown is how long an uncertain range is a problem.
@@ -108,43 +107,27 @@ func (t *Tracker) noteUnseamed(p *pair, d doubt) {
 	}
 }
 
-// doubtMetrics collects the range that covers the recent doubts of each pair and cause.
-type doubtMetrics struct {
-	*Tracker
-	from, to *prometheus.Desc
-}
-
-func newDoubtMetrics(t *Tracker) doubtMetrics {
+// collectDoubts reports the range that covers the recent doubts of each pair and cause.
+func (t *Tracker) collectDoubts(with *metric.Set) {
 	const help = " of the time in which an HA pair's series may have unfilled holes or doubled samples, for an hour after the cause."
-	names := []string{"tenant", "pair", "cause"}
-	return doubtMetrics{
-		t, prometheus.NewDesc("varve_ha_uncertain_from_timestamp_seconds", "Start"+help, names, nil),
-		prometheus.NewDesc("varve_ha_uncertain_to_timestamp_seconds", "End"+help, names, nil),
-	}
-}
-
-// Describe implements prometheus.Collector.
-func (m doubtMetrics) Describe(out chan<- *prometheus.Desc) {
-	out <- m.from
-	out <- m.to
-}
-
-// Collect implements prometheus.Collector.
-func (m doubtMetrics) Collect(out chan<- prometheus.Metric) {
-	ranges, now := map[[3]string]doubt{}, m.options.Now().UnixMilli()
-	m.mu.Lock()
-	for _, p := range m.pairs {
-		for _, d := range p.doubtsLocked() {
-			if name := [3]string{p.Tenant, p.Pair, d.cause}; p.tenure != (tenure{}) && d.recent(now) {
-				all := ranges[name]
-				all.cover(d.from, d.to)
-				ranges[name] = all
+	start := with.Declare("uncertain_from_timestamp_seconds", "Start"+help, "tenant", "pair", "cause")
+	end := with.Declare("uncertain_to_timestamp_seconds", "End"+help, "tenant", "pair", "cause")
+	with.Collect(func(to metric.Scrape) {
+		ranges, now := map[[3]string]doubt{}, t.options.Now().UnixMilli()
+		t.mu.Lock()
+		for _, p := range t.pairs {
+			for _, d := range p.doubtsLocked() {
+				if name := [3]string{p.Tenant, p.Pair, d.cause}; p.tenure != (tenure{}) && d.recent(now) {
+					all := ranges[name]
+					all.cover(d.from, d.to)
+					ranges[name] = all
+				}
 			}
 		}
-	}
-	m.mu.Unlock()
-	for name, d := range ranges { // A pair's name is quoted, so it is valid UTF-8.
-		out <- prometheus.MustNewConstMetric(m.from, prometheus.GaugeValue, float64(d.from)/1000, name[:]...)
-		out <- prometheus.MustNewConstMetric(m.to, prometheus.GaugeValue, float64(d.to)/1000, name[:]...)
-	}
+		t.mu.Unlock()
+		for name, d := range ranges { // A pair's name is quoted, so it is valid UTF-8.
+			start(to, float64(d.from)/1000, name[:]...)
+			end(to, float64(d.to)/1000, name[:]...)
+		}
+	})
 }

@@ -1,33 +1,36 @@
 package ha
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/internal/metric"
+)
 
 type metrics struct {
 	switches, standby, overflow, replayed, overlapping, filled, unfilled prometheus.Counter
 }
 
 func newMetrics(t *Tracker) *metrics {
-	all := []prometheus.Collector{newDoubtMetrics(t)}
-	counter := func(name, help string) prometheus.Counter {
-		c := prometheus.NewCounter(prometheus.CounterOpts{Name: "varve_ha_" + name, Help: help})
-		all = append(all, c)
-		return c
-	}
+	with := metric.In(t.options.Registerer, "varve_ha_")
+	t.collectDoubts(with)
 	gauge := func(name, help string, value func() int64) {
-		all = append(all, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "varve_ha_" + name, Help: help}, func() float64 {
+		with.GaugeFunc(name, help, func() float64 {
 			t.mu.Lock()
 			defer t.mu.Unlock()
 			return float64(value())
-		}))
+		})
 	}
 	m := &metrics{
-		switches:    counter("switches_total", "Switches of an HA pair to another replica."),
-		standby:     counter("standby_samples_total", "Samples accepted from replicas that are not elected."),
-		overflow:    counter("overflow_samples_total", "Samples of standbys that the buffer dropped early, or had no memory to compare."),
-		replayed:    counter("replayed_samples_total", "Samples taken from the buffer after a switch."),
-		overlapping: counter("overlapping_samples_total", "Samples of elected replicas left out because another replica covers their time."),
-		filled:      counter("filled_samples_total", "Samples taken from the buffer to fill what the elected replica skipped."),
-		unfilled:    counter("unfilled_samples_total", "Acknowledged samples of HA pairs that were dropped although they might have filled a hole."),
+		switches: with.Counter("switches_total", "Switches of an HA pair to another replica."),
+		standby:  with.Counter("standby_samples_total", "Samples accepted from replicas that are not elected."),
+		overflow: with.Counter("overflow_samples_total",
+			"Samples of standbys that the buffer dropped early, or had no memory to compare."),
+		replayed: with.Counter("replayed_samples_total", "Samples taken from the buffer after a switch."),
+		overlapping: with.Counter("overlapping_samples_total",
+			"Samples of elected replicas left out because another replica covers their time."),
+		filled: with.Counter("filled_samples_total", "Samples taken from the buffer to fill what the elected replica skipped."),
+		unfilled: with.Counter("unfilled_samples_total",
+			"Acknowledged samples of HA pairs that were dropped although they might have filled a hole."),
 	}
 	gauge("pairs", "HA pairs for which this node elects.", func() (n int64) {
 		for _, p := range t.pairs {
@@ -51,8 +54,5 @@ func newMetrics(t *Tracker) *metrics {
 		})
 		return n
 	})
-	if t.options.Registerer != nil {
-		t.options.Registerer.MustRegister(all...)
-	}
 	return m
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/series"
 )
 
@@ -36,20 +37,15 @@ type Relabeler struct {
 
 // New returns a Relabeler in front of next.
 func New(next Appender, rules Rules, o Options) *Relabeler {
+	with := metric.In(o.Registerer, "varve_relabel_")
 	if o.CacheBytes == 0 {
 		o.CacheBytes = 64 << 20
 	}
 	r := &Relabeler{
 		next: next, options: o,
-		dropped: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "varve_relabel_dropped_samples_total", Help: "Samples and histograms that write_relabel_configs dropped.",
-		}),
-		misses: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "varve_relabel_evaluated_series_total", Help: "Series that write_relabel_configs were evaluated for, because what becomes of them was not known.",
-		}),
-	}
-	if o.Registerer != nil {
-		o.Registerer.MustRegister(r.dropped, r.misses)
+		dropped: with.Counter("dropped_samples_total", "Samples and histograms that write_relabel_configs dropped."),
+		misses: with.Counter("evaluated_series_total",
+			"Series that write_relabel_configs were evaluated for, because what becomes of them was not known."),
 	}
 	r.SetRules(rules)
 	return r

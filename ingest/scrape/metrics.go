@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/internal/metric"
 )
 
 // metrics are this package's own; targetMetrics and those of discovery are added
@@ -17,22 +19,14 @@ type metrics struct {
 }
 
 func newMetrics(r prometheus.Registerer) *metrics {
-	m := &metrics{
-		commits: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "varve_scrape_commits_total", Help: "Scrapes handed to the storage, by whether it took them.",
-		}, []string{"outcome"}),
-		samples: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "varve_scrape_samples_total", Help: "Samples and histograms of scrapes that were stored.",
-		}),
-		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "varve_scrape_refused_samples_total", Help: "Samples, histograms and exemplars of scrapes that were refused, by reason.",
-		}, []string{"reason"}),
-		late: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "varve_scrape_late_markers_total", Help: "Stale markers left out because their series had newer samples.",
-		}),
+	with := metric.In(r, "varve_scrape_")
+	return &metrics{
+		commits: with.CounterVec("commits_total", "Scrapes handed to the storage, by whether it took them.", "outcome"),
+		samples: with.Counter("samples_total", "Samples and histograms of scrapes that were stored."),
+		refused: with.CounterVec("refused_samples_total",
+			"Samples, histograms and exemplars of scrapes that were refused, by reason.", "reason"),
+		late: with.Counter("late_markers_total", "Stale markers left out because their series had newer samples."),
 	}
-	r.MustRegister(m.commits, m.samples, m.refused, m.late)
-	return m
 }
 
 // complaint lets a message through once in a while: targets repeat themselves.

@@ -2,7 +2,8 @@ package blob
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/varve-db/varve/internal/metric"
 )
 
 type metrics struct {
@@ -13,22 +14,18 @@ type metrics struct {
 }
 
 func newMetrics(registerer prometheus.Registerer) *metrics {
-	auto := promauto.With(registerer)
-	gauge := func(name, help string) prometheus.Gauge {
-		return auto.NewGauge(prometheus.GaugeOpts{Name: "varve_blob_" + name, Help: help})
-	}
-	counter := func(name, help string) prometheus.Counter {
-		return auto.NewCounter(prometheus.CounterOpts{Name: "varve_blob_" + name, Help: help})
-	}
+	with := metric.In(registerer, "varve_blob_")
 	return &metrics{
-		uploading:       gauge("uploads", "Large values that are being stored."),
-		downloading:     gauge("downloads", "Large values that are being read."),
-		uploadedBytes:   counter("uploaded_bytes_total", "Bytes of large values that were stored."),
-		downloadedBytes: counter("downloaded_bytes_total", "Bytes of large values that were read."),
-		abandoned:       counter("abandoned_uploads_total", "Uploads without a head that were removed."),
-		orphans:         counter("orphans_removed_total", "Large values whose content was removed after their head was damaged or lost."),
-		damaged:         counter("damaged_reads_total", "Reads of large values that met a missing or damaged chunk."),
-		objectsRemoved:  counter("removed_objects_total", "Objects deleted from the object store."),
-		objectFailures:  counter("object_failures_total", "Uploads, downloads and deletions that the object store failed after all attempts."),
+		uploading:       with.Gauge("uploads", "Large values that are being stored."),
+		downloading:     with.Gauge("downloads", "Large values that are being read."),
+		uploadedBytes:   with.Counter("uploaded_bytes_total", "Bytes of large values that were stored."),
+		downloadedBytes: with.Counter("downloaded_bytes_total", "Bytes of large values that were read."),
+		abandoned:       with.Counter("abandoned_uploads_total", "Uploads without a head that were removed."),
+		orphans: with.Counter("orphans_removed_total",
+			"Large values whose content was removed after their head was damaged or lost."),
+		damaged:        with.Counter("damaged_reads_total", "Reads of large values that met a missing or damaged chunk."),
+		objectsRemoved: with.Counter("removed_objects_total", "Objects deleted from the object store."),
+		objectFailures: with.Counter("object_failures_total",
+			"Uploads, downloads and deletions that the object store failed after all attempts."),
 	}
 }

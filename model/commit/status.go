@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/kv/keyspace"
 )
 
@@ -78,33 +78,26 @@ type metrics struct {
 }
 
 func newMetrics(s *Service) *metrics {
-	with := promauto.With(s.options.Registerer)
+	with := metric.In(s.options.Registerer, "varve_commit_")
 	m := &metrics{
-		outcomes: with.NewCounterVec(prometheus.CounterOpts{
-			Name: "varve_commit_transactions_total", Help: "Transactions over several shards that this node has coordinated.",
-		}, []string{"outcome"}),
-		timed: with.NewCounter(prometheus.CounterOpts{
-			Name: "varve_commit_timed_total", Help: "Transactions that asked this node for commit_wait.",
-		}),
+		outcomes: with.CounterVec("transactions_total", "Transactions over several shards that this node has coordinated.", "outcome"),
+		timed:    with.Counter("timed_total", "Transactions that asked this node for commit_wait."),
 	}
 	for _, outcome := range []string{"committed", "aborted", "unknown"} {
 		m.outcomes.WithLabelValues(outcome)
 	}
-	gauge := func(name, help string, value func() float64) {
-		with.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
-	}
-	gauge("varve_commit_prepared", "Transactions that this node's shard has prepared and not finished.", func() float64 {
+	with.GaugeFunc("prepared", "Transactions that this node's shard has prepared and not finished.", func() float64 {
 		all, _ := s.table.all()
 		return float64(len(all))
 	})
-	gauge("varve_commit_prepared_age_seconds", "How long this node has had the oldest of them.", func() (age float64) {
+	with.GaugeFunc("prepared_age_seconds", "How long this node has had the oldest of them.", func() (age float64) {
 		all, _ := s.table.all()
 		for _, p := range all {
 			age = max(age, time.Since(p.since).Seconds())
 		}
 		return age
 	})
-	gauge("varve_commit_clock_offset_ratio", "Distance of this node's clock from the median, as a share of cluster.clock-offset-max.",
+	with.GaugeFunc("clock_offset_ratio", "Distance of this node's clock from the median, as a share of cluster.clock-offset-max.",
 		func() float64 {
 			ahead, _ := s.options.Offset()
 			return ahead.Abs().Seconds() / s.options.OffsetMax.Seconds()

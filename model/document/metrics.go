@@ -2,7 +2,8 @@ package document
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/varve-db/varve/internal/metric"
 )
 
 type metrics struct {
@@ -15,21 +16,19 @@ type metrics struct {
 }
 
 func newMetrics(registerer prometheus.Registerer) metrics {
-	counter := func(name, help string) prometheus.Counter {
-		return promauto.With(registerer).NewCounter(prometheus.CounterOpts{Name: name, Help: help})
-	}
+	with := metric.In(registerer, "varve_document_")
 	return metrics{
-		scans:           counter("varve_document_collection_scans_total", "Queries that read a collection without an index."),
-		indexed:         counter("varve_document_index_scans_total", "Queries that used an index."),
-		keys:            counter("varve_document_keys_examined_total", "Index entries that queries read."),
-		examined:        counter("varve_document_examined_total", "Documents that queries read."),
-		replans:         counter("varve_document_replans_total", "Queries that changed their plan while they ran."),
-		slow:            counter("varve_document_slow_queries_total", "Queries that were listed as slow."),
-		written:         counter("varve_document_written_total", "Documents inserted or changed."),
-		deleted:         counter("varve_document_deleted_total", "Documents deleted, expired ones included."),
-		expired:         counter("varve_document_expired_total", "Documents deleted by the time to live of an index."),
-		invalid:         counter("varve_document_schema_warnings_total", "Invalid documents that a schema let pass with a warning."),
-		damaged:         counter("varve_document_damaged_rows_total", "Times that a damaged row of a collection was skipped."),
-		backgroundFails: counter("varve_document_background_failures_total", "Steps of background work that failed and will be tried again."),
+		scans:           with.Counter("collection_scans_total", "Queries that read a collection without an index."),
+		indexed:         with.Counter("index_scans_total", "Queries that used an index."),
+		keys:            with.Counter("keys_examined_total", "Index entries that queries read."),
+		examined:        with.Counter("examined_total", "Documents that queries read."),
+		replans:         with.Counter("replans_total", "Queries that changed their plan while they ran."),
+		slow:            with.Counter("slow_queries_total", "Queries that were listed as slow."),
+		written:         with.Counter("written_total", "Documents inserted or changed."),
+		deleted:         with.Counter("deleted_total", "Documents deleted, expired ones included."),
+		expired:         with.Counter("expired_total", "Documents deleted by the time to live of an index."),
+		invalid:         with.Counter("schema_warnings_total", "Invalid documents that a schema let pass with a warning."),
+		damaged:         with.Counter("damaged_rows_total", "Times that a damaged row of a collection was skipped."),
+		backgroundFails: with.Counter("background_failures_total", "Steps of background work that failed and will be tried again."),
 	}
 }

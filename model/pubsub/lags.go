@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/space"
@@ -29,10 +30,9 @@ const (
 // Lags is a prometheus.Collector of how far groups are behind. Run measures them, so a scrape
 // never waits for the lock. Only the node that serves the topics reports them.
 type Lags struct {
+	prometheus.Collector
 	engine func() (Engine, bool)
 	last   atomic.Pointer[measurement]
-
-	lag, pending, oldest, dead, omitted *prometheus.Desc
 }
 
 // measurement is the result of one walk over all topics.
@@ -44,18 +44,9 @@ type measurement struct {
 
 // NewLags returns Lags of the Engine that this node has at the time. engine must not wait.
 func NewLags(engine func() (Engine, bool)) *Lags {
-	ofGroup := func(name, help string) *prometheus.Desc {
-		return prometheus.NewDesc(name, help, []string{"topic", "group"}, nil)
-	}
-	return &Lags{
-		engine:  engine,
-		lag:     ofGroup("varve_topics_lag_messages", "Messages that a group has yet to get, on the leader."),
-		pending: ofGroup("varve_topics_pending_messages", "Messages that a group got and has not acknowledged, on the leader."),
-		oldest:  ofGroup("varve_topics_oldest_age_seconds", "Age of the oldest message that a group has not acknowledged, on the leader."),
-		dead:    ofGroup("varve_topics_dead_letters_total", "Messages that a group gave up after max_deliveries, on the leader."),
-		omitted: prometheus.NewDesc("varve_topics_omitted_groups",
-			"Groups without metrics: those beyond the 1,000 that are furthest behind, and those whose names HTTP refuses.", nil, nil),
-	}
+	l := &Lags{engine: engine}
+	l.Collector = l.collector()
+	return l
 }
 
 // Run measures until ctx ends.
@@ -114,24 +105,26 @@ func (m *measurement) trim() {
 	})
 }
 
-// Describe implements prometheus.Collector.
-func (l *Lags) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{l.lag, l.pending, l.oldest, l.dead, l.omitted} {
-		to <- d
-	}
-}
-
-// Collect implements prometheus.Collector.
-func (l *Lags) Collect(to chan<- prometheus.Metric) {
-	m := l.last.Load()
-	if e, ok := l.engine(); !ok || m == nil || m.set != e.Set {
-		return
-	}
-	to <- prometheus.MustNewConstMetric(l.omitted, prometheus.GaugeValue, float64(m.omitted))
-	for _, g := range m.groups {
-		to <- prometheus.MustNewConstMetric(l.lag, prometheus.GaugeValue, float64(g.Lag), g.Topic, g.Group)
-		to <- prometheus.MustNewConstMetric(l.pending, prometheus.GaugeValue, float64(g.Pending), g.Topic, g.Group)
-		to <- prometheus.MustNewConstMetric(l.oldest, prometheus.GaugeValue, float64(g.OldestAge)/1000, g.Topic, g.Group)
-		to <- prometheus.MustNewConstMetric(l.dead, prometheus.CounterValue, float64(g.DeadLetters), g.Topic, g.Group)
-	}
+func (l *Lags) collector() prometheus.Collector {
+	with := metric.In(nil, "varve_topics_")
+	lag := with.Declare("lag_messages", "Messages that a group has yet to get, on the leader.", "topic", "group")
+	pending := with.Declare("pending_messages", "Messages that a group got and has not acknowledged, on the leader.", "topic", "group")
+	oldest := with.Declare("oldest_age_seconds",
+		"Age of the oldest message that a group has not acknowledged, on the leader.", "topic", "group")
+	dead := with.Declare("dead_letters_total", "Messages that a group gave up after max_deliveries, on the leader.", "topic", "group")
+	omitted := with.Declare("omitted_groups",
+		"Groups without metrics: those beyond the 1,000 that are furthest behind, and those whose names HTTP refuses.")
+	return with.Collect(func(to metric.Scrape) {
+		m := l.last.Load()
+		if e, ok := l.engine(); !ok || m == nil || m.set != e.Set {
+			return
+		}
+		omitted(to, float64(m.omitted))
+		for _, g := range m.groups {
+			lag(to, float64(g.Lag), g.Topic, g.Group)
+			pending(to, float64(g.Pending), g.Topic, g.Group)
+			oldest(to, float64(g.OldestAge)/1000, g.Topic, g.Group)
+			dead(to, float64(g.DeadLetters), g.Topic, g.Group)
+		}
+	})
 }

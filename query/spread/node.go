@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/query/cache"
@@ -115,17 +115,11 @@ func New(o Options) *Node {
 		options: o, origin: rand.Uint64(), lastView: rand.Uint64(),
 		handlers: map[string]Handler{}, views: map[uint64]*View{}, changes: map[string]*changes{},
 	}
-	with := promauto.With(o.Registerer)
+	with := metric.In(o.Registerer, "varve_spread_")
 	n.metrics = metrics{
-		hedges: with.NewCounter(prometheus.CounterOpts{
-			Name: "varve_spread_hedges_total", Help: "Views that a second replica was asked for because the first was slow.",
-		}),
-		partial: with.NewCounter(prometheus.CounterOpts{
-			Name: "varve_spread_partial_responses_total", Help: "Reads that were answered without a shard.",
-		}),
-		restarts: with.NewCounterVec(prometheus.CounterOpts{
-			Name: "varve_spread_restarts_total", Help: "Reads over shards that started again, by reason.",
-		}, []string{"reason"}),
+		hedges:   with.Counter("hedges_total", "Views that a second replica was asked for because the first was slow."),
+		partial:  with.Counter("partial_responses_total", "Reads that were answered without a shard."),
+		restarts: with.CounterVec("restarts_total", "Reads over shards that started again, by reason.", "reason"),
 	}
 	o.Serve(methodPrefix+methodView, call.Method{Versioned: true, Serve: n.serveView})
 	n.Handle(methodRead, answer)

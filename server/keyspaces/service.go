@@ -119,7 +119,7 @@ func Open(ctx context.Context, o Options, units *unit.Catalog) (s *Service, err 
 	if o.On() || WereUsed(o.Folder) {
 		s.want()
 	}
-	o.Registerer.MustRegister(newCollector(s))
+	s.collectMetrics()
 	return s, nil
 }
 

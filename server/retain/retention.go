@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/config"
@@ -89,10 +90,8 @@ func Open(ctx context.Context, keeper Keeper, cluster Cluster, o Options) *Reten
 		r.o.Log.Error("retention step failed", "err", err)
 	}
 	if !r.alone() {
-		r.differ = prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "varve_server_overruled_settings", Help: "Settings of this node that its cluster has otherwise, which counts.",
-		})
-		o.Registerer.MustRegister(r.differ)
+		r.differ = metric.In(o.Registerer, "varve_server_").Gauge("overruled_settings",
+			"Settings of this node that its cluster has otherwise, which counts.")
 		cluster.OnSettings(func() {
 			r.o.Log.Info("the cluster has other settings now")
 			r.logged(r.o.Config())

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -47,17 +47,11 @@ type Disk struct {
 
 // NewDisk returns a Disk that gets its files from create.
 func NewDisk(create func() (File, error), o DiskOptions) *Disk {
+	with := metric.In(o.Registerer, "varve_document_")
 	d := &Disk{create: create, options: o}
-	metrics := promauto.With(o.Registerer)
-	metrics.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "varve_document_spill_bytes", Help: "Bytes in the temporary files of sorts, groups and joins.",
-	}, func() float64 { return float64(d.Bytes()) })
-	d.written = metrics.NewCounter(prometheus.CounterOpts{
-		Name: "varve_document_spilled_bytes_total", Help: "Bytes that sorts, groups and joins wrote to temporary files.",
-	})
-	d.refused = metrics.NewCounter(prometheus.CounterOpts{
-		Name: "varve_document_spill_failures_total", Help: "Writes to temporary files that met a limit or failed.",
-	})
+	with.GaugeFunc("spill_bytes", "Bytes in the temporary files of sorts, groups and joins.", func() float64 { return float64(d.Bytes()) })
+	d.written = with.Counter("spilled_bytes_total", "Bytes that sorts, groups and joins wrote to temporary files.")
+	d.refused = with.Counter("spill_failures_total", "Writes to temporary files that met a limit or failed.")
 	return d
 }
 
