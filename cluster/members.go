@@ -231,10 +231,8 @@ func (m *Members) pulse(ctx context.Context) {
 		for _, l := range letters {
 			m.post(l)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.On(ctx, tick.C) {
 			return
-		case <-tick.C:
 		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"time"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // Store is the database.
@@ -55,14 +57,10 @@ func tick(ctx context.Context, every time.Duration) <-chan time.Time {
 // one.
 func (j *Job) Run(ctx context.Context) error {
 	due := j.tick(ctx, j.every)
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-due:
-		}
+	for sleep.On(ctx, due) {
 		if _, err := j.store.DownsampleDue(ctx); err != nil && ctx.Err() == nil {
 			j.log.Error("downsampling failed", "err", err)
 		}
 	}
+	return nil
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // ErrElsewhere means that another node decides which time is over.
@@ -119,10 +121,7 @@ func (j *Job) SetPolicy(p Policy) {
 	if parts, err := j.store.Partitions(); err == nil { // else the next step reports
 		j.grace.report(parts, j.Clocks(), j.now())
 	}
-	select {
-	case j.changed <- struct{}{}:
-	default:
-	}
+	sleep.Wake(j.changed)
 }
 
 // Inherit takes over the formers of another job, whose data may come to this one's store.

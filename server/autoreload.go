@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -33,12 +34,7 @@ func autoReloadParts(n *Node) parts {
 
 func (a *autoReload) run(ctx context.Context) error {
 	wait, before := a.every, a.applied
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(wait):
-		}
+	for sleep.For(ctx, wait) {
 		wait = a.every
 		switch seen := a.look(); {
 		case seen == a.applied:
@@ -49,6 +45,7 @@ func (a *autoReload) run(ctx context.Context) error {
 			a.apply(seen)
 		}
 	}
+	return nil
 }
 
 // look returns the fingerprint of the files, or what is wrong with them.

@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/internal/machine"
 	"github.com/varve-db/varve/internal/metric"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/web"
@@ -378,10 +379,8 @@ func (n *Node) awaitRequests(ctx context.Context) {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for n.front.inFlight.Load() > 0 {
-		select {
-		case <-ctx.Done():
+		if !sleep.On(ctx, tick.C) {
 			return
-		case <-tick.C:
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	figures "runtime/metrics"
 	"time"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // pace keeps garbage in proportion to what the collector has to look through to
@@ -50,10 +52,8 @@ func (p pace) run(ctx context.Context) error {
 			debug.SetGCPercent(int(next))
 			now = next
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.On(ctx, ticker.C) {
 			return nil
-		case <-ticker.C:
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/varve-db/varve/index"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/series"
@@ -197,7 +198,7 @@ func (db *DB) append(
 	db.metrics.appended(&outcome, created)
 	if e.Bytes() >= db.options.EpochBytesMax {
 		db.turn(e) // not later, when a flush under way has ended: it may take long
-		db.wakeUp()
+		sleep.Wake(db.wake)
 	}
 	return outcome, later, nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb/lifetime"
 	"github.com/varve-db/varve/tsdb/metadata"
@@ -261,21 +262,13 @@ func (db *DB) ChargeIndexTo(use *memory.Use) { db.table.ChargeTo(use) }
 func (db *DB) Run(ctx context.Context) error {
 	tick := time.NewTicker(min(time.Second, db.options.EpochAgeMax))
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		case <-db.wake:
-		}
+	for sleep.OnEither(ctx, tick.C, db.wake) {
 		if err := db.Step(ctx); err != nil && ctx.Err() == nil {
 			db.log.Error("flush failed", "error", err)
-			select {
-			case <-ctx.Done():
-			case <-time.After(5 * time.Second):
-			}
+			sleep.For(ctx, 5*time.Second)
 		}
 	}
+	return nil
 }
 
 // Step does what is due at the present time of the clock: it freezes the epoch

@@ -78,11 +78,9 @@ func (es *epochs) freeze(ctx context.Context) error {
 // for a flush that waits for a request: that one's record may lie behind this entry in the log.
 func (es *epochs) follow(ctx context.Context, id uint64) error {
 	for es.current.Frozen() >= es.options.BacklogMax && !es.closed.Load() && es.store.Disk().Room() < kv.Low {
-		es.wakeUp()
-		select {
-		case <-ctx.Done():
+		sleep.Wake(es.wake)
+		if !sleep.For(ctx, backlogLook) {
 			return ctx.Err()
-		case <-time.After(backlogLook):
 		}
 		// Each flush sets this for a moment, and one more epoch would have appends refused. So it counts only after a wait.
 		if es.current.AwaitsAppends.Load() {
@@ -111,11 +109,6 @@ func (es *epochs) turn(e *view.OpenEpoch) {
 	if es.epoch == e && !es.closed.Load() {
 		es.openEpoch(e.ID + 1)
 	}
-}
-
-// wakeUp has Run look at once what is due.
-func (es *epochs) wakeUp() {
-	sleep.Wake(es.wake)
 }
 
 // openEpoch makes a new epoch the current one. The caller holds epochMu, or is
@@ -168,7 +161,7 @@ func (es *epochs) letGo(epoch uint64) {
 	es.holdMu.Lock()
 	defer es.holdMu.Unlock()
 	es.holds = slices.DeleteFunc(es.holds, func(h uint64) bool { return h == epoch })
-	es.wakeUp()
+	sleep.Wake(es.wake)
 }
 
 // held reports whether an epoch must not be flushed yet.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/varve-db/varve/index"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/metadata"
 	"github.com/varve-db/varve/tsdb/view"
@@ -89,7 +90,7 @@ func (f *follower) followed(e *view.OpenEpoch, index uint64, tenant series.Tenan
 	f.changes.Changes(tenant).note(e.Append(batch, refs))
 	e.Sequence.Add(1)
 	if e.Bytes() >= f.epochs.options.EpochBytesMax {
-		f.epochs.wakeUp()
+		sleep.Wake(f.epochs.wake)
 	}
 }
 

@@ -49,9 +49,7 @@ func NewMonths(db *DB, wanted func() bool) *Months {
 
 // Run calls Step from time to time, until ctx ends.
 func (m *Months) Run(ctx context.Context) error {
-	tick := time.NewTicker(monthLook)
-	defer tick.Stop()
-	for sleep.On(ctx, tick.C) {
+	for range sleep.Ticks(ctx, monthLook) {
 		if _, err := m.Step(ctx); err != nil && ctx.Err() == nil {
 			m.upkeep.log.Warn("month not written, queries read its days", "error", err)
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/view"
@@ -193,10 +194,8 @@ func await(ctx context.Context, what string, done func() (bool, error)) error {
 		if ok, err := done(); ok || err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, backlogLook) {
 			return ctx.Err()
-		case <-time.After(backlogLook):
 		}
 	}
 	return fmt.Errorf("%w: %s", ErrBusy, what)

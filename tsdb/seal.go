@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/chunks/column"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
@@ -67,18 +68,12 @@ const sealLook = 5 * time.Second
 
 // RunSeals seals partitions as they become due, until ctx ends.
 func (u *upkeep) RunSeals(ctx context.Context) error {
-	tick := time.NewTicker(sealLook)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range sleep.Ticks(ctx, sealLook) {
 		if err := u.SealDue(ctx); err != nil && ctx.Err() == nil {
 			u.log.Error("seal failed", "error", err)
 		}
 	}
+	return nil
 }
 
 // SealDue seals the partitions that are due at the present time of the clock. One

@@ -207,11 +207,8 @@ func (s *Shelf) Run(ctx context.Context, needed func() int64, seen func([]Store)
 		if len(stores) > 0 {
 			again = time.After(lookPause)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.OnEither(ctx, again, s.added) {
 			return
-		case <-again:
-		case <-s.added:
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/replica"
 	"github.com/varve-db/varve/internal/metric"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -244,11 +245,7 @@ func (d *Deleter) Run(ctx context.Context) error {
 				d.step(ctx, m, failing)
 				again = time.After(look)
 			}
-			select {
-			case <-again:
-			case <-changed:
-			case <-ctx.Done():
-			}
+			sleep.OnEither(ctx, again, changed)
 		}
 	})
 	return nil

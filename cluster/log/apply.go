@@ -27,13 +27,6 @@ type applying struct {
 	more    chan struct{} // has an element when committed has risen
 }
 
-func (a *applying) wake() {
-	select {
-	case a.more <- struct{}{}:
-	default:
-	}
-}
-
 // apply gives all committed entries to the machine. A slow machine holds up nothing
 // else: the entries wait in the store.
 func (g *Group) apply() {

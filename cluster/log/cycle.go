@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/varve-db/varve/internal/invariant"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -255,7 +256,7 @@ func (g *Group) finish() error {
 	if bytes > 0 {
 		g.applying.bytes += bytes
 		g.applying.committed = max(g.applying.committed, g.state.taken)
-		g.applying.wake()
+		sleep.Wake(g.applying.more)
 	}
 	g.mu.Unlock()
 	g.raw.Advance(r.Ready)

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -165,5 +166,5 @@ func (g *Group) fail(err error) {
 	g.proposals.end(err)
 	g.readers.end(err)
 	g.steering.changes.end(err)
-	g.applying.wake()
+	sleep.Wake(g.applying.more)
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -147,10 +148,7 @@ func (h *Host) group(id uint16) *Group {
 }
 
 func (h *Host) wake() {
-	select {
-	case h.news <- struct{}{}:
-	default:
-	}
+	sleep.Wake(h.news)
 }
 
 // Run drives the groups until ctx ends, or the store fails: then the process must end,

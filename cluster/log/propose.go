@@ -9,6 +9,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 const (
@@ -97,9 +99,7 @@ func (g *Group) Propose(ctx context.Context, data []byte, local any) (result any
 	g.proposals.queue = append(g.proposals.queue, p)
 	g.mu.Unlock()
 	g.host.wake()
-	select {
-	case <-p.done:
-	case <-ctx.Done():
+	if !sleep.On(ctx, p.done) {
 		if err := g.giveUp(p, context.Cause(ctx)); err != nil {
 			return nil, fmt.Errorf("propose: %w", err)
 		}

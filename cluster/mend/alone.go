@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -36,11 +37,7 @@ func (q *Queue) RunAlone(ctx context.Context, store Tables, db *tsdb.DB) error {
 		if len(s.Pending) > 0 {
 			again = time.After(aloneLook)
 		}
-		select {
-		case <-ctx.Done():
-		case <-changed:
-		case <-again:
-		}
+		sleep.OnEither(ctx, changed, again)
 	}
 	return nil
 }

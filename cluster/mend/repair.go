@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/internal/invariant"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -65,11 +66,7 @@ func (q *Queue) work(ctx context.Context, kind Kind, store Tables) {
 			if p != nil {
 				due = time.After(before.due.Sub(q.o.Now()))
 			}
-			select {
-			case <-ctx.Done():
-			case <-changed:
-			case <-due:
-			}
+			sleep.OnEither(ctx, changed, due)
 			continue
 		}
 		source, err := repair(ctx, before.Damage)

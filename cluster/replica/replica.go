@@ -162,9 +162,7 @@ func (r *Replica) Run(ctx context.Context) error {
 	worker.Go(func() { r.chores.run(ctx) })
 	worker.Go(func() { r.drops.run(ctx) })
 	defer worker.Wait()
-	tick := time.NewTicker(releaseLook)
-	defer tick.Stop()
-	for sleep.On(ctx, tick.C) {
+	for range sleep.Ticks(ctx, releaseLook) {
 		r.Release()
 	}
 	return nil

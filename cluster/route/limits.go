@@ -11,6 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tenant"
 )
@@ -99,11 +100,8 @@ func (r *Router) ShareLimits(ctx context.Context) error {
 		if r.options.Directory.Newest().Revision > 0 {
 			tick = ticker.C
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.OnEither(ctx, changed, tick) {
 			return nil
-		case <-changed:
-		case <-tick:
 		}
 	}
 }

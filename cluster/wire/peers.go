@@ -176,7 +176,7 @@ func (p *Peers) Send(to uint64, frame []byte) {
 		p.metrics.dropped.Inc()
 	}
 	if n := len(m.links); n > 0 {
-		signal(m.links[n-1].wake)
+		sleep.Wake(m.links[n-1].wake)
 	}
 }
 
@@ -235,10 +235,8 @@ func (p *Peers) keep(ctx context.Context, m *peer) {
 			if _, linked := p.state(m); !linked {
 				break
 			}
-			select {
-			case <-ctx.Done():
+			if !sleep.On(ctx, m.changed) {
 				return
-			case <-m.changed:
 			}
 		}
 		if time.Since(since) > dialPauseMax {
@@ -349,7 +347,7 @@ func (p *Peers) add(l *link, id uint64) error {
 	if len(m.links) > linksMax {
 		m.links[0].close() // leave takes it off the list
 	}
-	signal(m.changed)
+	sleep.Wake(m.changed)
 	p.running.Go(l.receive)
 	p.running.Go(l.send)
 	return nil
@@ -375,19 +373,12 @@ func (p *Peers) take(l *link) {
 		}
 	}
 	if n := len(m.links); n > 0 {
-		signal(m.links[n-1].wake) // it may be the next to send
+		sleep.Wake(m.links[n-1].wake) // it may be the next to send
 	} else {
 		p.metrics.connected.Dec()
 		if m.address == "" && p.peers[m.id] == m {
 			p.leaveLocked(m)
 		}
 	}
-	signal(m.changed)
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	sleep.Wake(m.changed)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/config"
 )
@@ -115,14 +116,9 @@ func serveOnce(ctx context.Context, c config.Config, o server.Options, hangup <-
 
 // reloadOnHangup reloads the configuration at every SIGHUP until ctx ends.
 func reloadOnHangup(ctx context.Context, node *server.Node, hangup <-chan os.Signal, log *slog.Logger) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-hangup:
-			if err := node.Reload(); err != nil {
-				log.Error("reload failed", "err", err)
-			}
+	for sleep.On(ctx, hangup) {
+		if err := node.Reload(); err != nil {
+			log.Error("reload failed", "err", err)
 		}
 	}
 }

@@ -28,6 +28,7 @@ import (
 
 	"github.com/varve-db/varve/internal/intake"
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // gatewayMethods are the calls by their path behind /v3/.
@@ -123,11 +124,9 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer func() { e.account.Close() }()
 	// The deadline also holds for a body that is only discarded. Only writers of tests have none.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(greetingMax))
-	select {
-	case <-g.stopping:
+	if sleep.Ended(g.stopping) {
 		e.fail(rpctypes.ErrGRPCStopped, false)
 		return
-	default:
 	}
 	if g.serveProbe(ctx, w, r) {
 		return

@@ -47,12 +47,7 @@ func (in *inflow) enterAsGuest(ctx context.Context) bool {
 	ctx, in.guest.leave = context.WithCancel(ctx)
 	go func() {
 		defer func() { <-all.places }()
-		turn := time.NewTicker(guestTurn)
-		defer turn.Stop()
-		for {
-			if !sleep.On(ctx, turn.C) {
-				return
-			}
+		for range sleep.Ticks(ctx, guestTurn) {
 			if all.waiting.Load() > 0 {
 				in.dismiss()
 			}

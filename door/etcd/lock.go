@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -84,12 +83,7 @@ func (s *Server) uninterrupted(ctx context.Context, write func(context.Context) 
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	go func() {
-		if !sleep.On(ctx, s.stopping) {
-			return
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(drainMax / 2):
+		if sleep.On(ctx, s.stopping) && sleep.For(ctx, drainMax/2) {
 			cancel()
 		}
 	}()

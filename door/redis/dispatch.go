@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/space"
@@ -138,12 +139,7 @@ func (c *session) needsUnloadedKeys(cmd *command) bool {
 	if cmd.Flags&memory.WholeKeyspace == 0 {
 		return false
 	}
-	select {
-	case <-c.server.set.Loaded():
-		return false
-	default:
-		return true
-	}
+	return !sleep.Ended(c.server.set.Loaded())
 }
 
 // awaitKeys keeps a command such as SCAN from loading all keys under the lock after a start.

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/series"
 )
 
@@ -57,10 +58,8 @@ func (s *Scraper) Run(ctx context.Context) error {
 			s.Failures.Inc()
 			s.Log.Warn("self-scrape failed", "err", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.On(ctx, ticker.C) {
 			return nil
-		case <-ticker.C:
 		}
 	}
 }

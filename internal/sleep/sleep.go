@@ -25,15 +25,30 @@ func On[T any](ctx context.Context, c <-chan T) bool {
 	}
 }
 
-// OnFor is On for at most d.
-func OnFor(ctx context.Context, c <-chan struct{}, d time.Duration) bool {
+// OnEither is On for the first of two channels. A nil channel never receives.
+func OnEither[A, B any](ctx context.Context, a <-chan A, b <-chan B) bool {
 	select {
-	case <-c:
-	case <-time.After(d):
+	case <-a:
+	case <-b:
 	case <-ctx.Done():
 		return false
 	}
 	return true
+}
+
+// OnFor is On for at most d.
+func OnFor(ctx context.Context, c <-chan struct{}, d time.Duration) bool {
+	return OnEither(ctx, c, time.After(d))
+}
+
+// Ticks yields every d until ctx ends, for the first time after d. A slow loop misses ticks.
+func Ticks(ctx context.Context, d time.Duration) func(yield func() bool) {
+	return func(yield func() bool) {
+		ticker := time.NewTicker(d)
+		defer ticker.Stop()
+		for On(ctx, ticker.C) && yield() {
+		}
+	}
 }
 
 // Wake ends the present or the next wait on c, which has a capacity of 1. It does not block.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 )
@@ -131,14 +132,7 @@ func (r *reclaimer) start(s *Store) {
 	r.end = cancel
 	r.stepMin = s.space.scaled(garbageStepBytes)
 	r.done.Go(func() {
-		ticker := time.NewTicker(reclaimEvery)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-ticker.C:
-			}
+		for range sleep.Ticks(ctx, reclaimEvery) {
 			if err := s.reclaim(ctx); err != nil && ctx.Err() == nil {
 				s.log.Warn("space of deleted rows is not freed yet", "error", err)
 			}

@@ -9,6 +9,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/document/value"
 )
@@ -63,7 +64,7 @@ func (s *Store) CreateIndexes(ctx context.Context, name string, indexes []Index,
 	if err != nil {
 		return Created{}, err
 	}
-	defer s.wake()
+	defer sleep.Wake(s.work)
 	for done := !wait; !done && err == nil; {
 		done, err = s.buildNamed(ctx, name, created.Names, added)
 	}

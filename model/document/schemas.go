@@ -9,6 +9,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/document/expr"
@@ -102,7 +103,7 @@ func (s *Store) SetSchema(ctx context.Context, name string, given Schema) (uint3
 	if err != nil {
 		return 0, err
 	}
-	s.wake()
+	sleep.Wake(s.work)
 	return version, nil
 }
 

@@ -14,7 +14,6 @@ import (
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/memory"
-	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv/changes"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/document/expr"
@@ -115,11 +114,6 @@ func New(rows *txn.Store, options Options) *Store {
 
 func (s *Store) scope(interrupted func() error) expr.Scope {
 	return expr.Scope{Now: s.options.Now(), Random: s.options.Random, Interrupted: interrupted, Hold: s.holdAtOnce}
-}
-
-// wake has Run look for work now.
-func (s *Store) wake() {
-	sleep.Wake(s.work)
 }
 
 func (s *Store) damaged(key []byte, err error) {

@@ -182,10 +182,8 @@ type attempt struct {
 }
 
 func (a *attempt) read(e Engine, db *memory.DB, stamp memory.Stamp) (err error) {
-	select {
-	case <-a.replaced:
+	if sleep.Ended(a.replaced) {
 		return ErrReplaced
-	default:
 	}
 	t := db.Topic(a.Topic, stamp)
 	t.Restored = a.broker.options.Restored.UnixMilli()

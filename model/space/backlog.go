@@ -74,13 +74,9 @@ func (b *backlog) throttle(folded int64) {
 	defer b.mu.Unlock()
 	// The running checkpoint may have begun before the last row of the record was written.
 	for next := b.rounds + 2; b.folded.Load() < folded && b.err == nil && !b.ended && (b.rounds < next || !b.stalled); {
-		b.wake()
+		sleep.Wake(b.due)
 		b.progress.Wait()
 	}
-}
-
-func (b *backlog) wake() {
-	sleep.Wake(b.due)
 }
 
 // await reports whether checkpoints have reached a position. It gives up while they fail.

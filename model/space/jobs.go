@@ -128,13 +128,7 @@ func (s *Set) tendLocked() (more bool) {
 func (s *Set) runSyncs(ctx context.Context) {
 	tick := time.NewTicker(syncInterval)
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		case <-s.target.syncDue:
-		}
+	for sleep.OnEither(ctx, tick.C, s.target.syncDue) {
 		_ = s.Save() // a full disk is tried again; other errors stop the Set
 	}
 }

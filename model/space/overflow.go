@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/space/journal"
 )
@@ -51,7 +52,7 @@ func (s *Set) wantCheckpoint(position journal.Position) {
 	p := &s.backlog.positions
 	for old := p.wanted.Load(); old < uint64(position); old = p.wanted.Load() {
 		if p.wanted.CompareAndSwap(old, uint64(position)) {
-			s.backlog.wake()
+			sleep.Wake(s.backlog.due)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/memory"
 )
 
@@ -37,9 +38,7 @@ type Keyspace struct {
 // Persistence returns the state of the log.
 func (s *Set) Persistence() Persistence {
 	p := Persistence{LastSave: time.UnixMilli(s.savedAt.Load()), LogBytes: s.logBytes() + max(s.inherited.bytes.Load(), 0)}
-	select {
-	case <-s.loaded:
-	default:
+	if !sleep.Ended(s.loaded) {
 		p.Loading = true
 	}
 	return p

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/space/journal"
 )
@@ -51,7 +52,7 @@ type logTarget struct {
 func (t logTarget) Write(b *kv.Batch) error {
 	s := t.set
 	if s.logBytes() >= s.options.SegmentBytes {
-		s.backlog.wake()
+		sleep.Wake(s.backlog.due)
 	}
 	if err := s.extension.store(); err != nil {
 		return t.failed(err)

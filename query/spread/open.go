@@ -252,9 +252,7 @@ func (h *handle) hangUp() {
 func (v *Views) watch(h *handle) {
 	defer h.hangUp()
 	began := time.Now()
-	pings := time.NewTicker(pingEvery)
-	defer pings.Stop()
-	for sleep.On(v.ctx, pings.C) {
+	for range sleep.Ticks(v.ctx, pingEvery) {
 		patience := silentMax
 		if h.replaceable {
 			patience = min(max(silentMin, time.Since(began)), silentMax)

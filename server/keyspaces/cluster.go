@@ -21,6 +21,7 @@ import (
 	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/door/redis"
 	"github.com/varve-db/varve/internal/feature"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/unit"
 	"github.com/varve-db/varve/server/config"
 )
@@ -234,11 +235,7 @@ func (c *clusterPort) followSlots(ctx context.Context, t *Term) {
 		_, rows, _ := c.units.Rows() // each request reports the error
 		placed := c.service.options.Member.Shards().Changed()
 		t.Server.SlotsChanged()
-		select {
-		case <-rows:
-		case <-placed:
-		case <-ctx.Done():
-		}
+		sleep.OnEither(ctx, rows, placed)
 	}
 }
 
@@ -259,10 +256,6 @@ func (c *clusterPort) wantAllShards(ctx context.Context) {
 				c.service.options.Log.Info("the Redis Cluster database stays on shard 1 for now", "reason", err)
 			}
 		}
-		select {
-		case <-changed:
-		case <-again:
-		case <-ctx.Done():
-		}
+		sleep.OnEither(ctx, changed, again)
 	}
 }

@@ -123,11 +123,7 @@ func (s *Service) watchTerm(ctx context.Context, t *Term, users auth.Revision) {
 			resume()
 			resume = nil
 		}
-		select {
-		case <-ctx.Done():
-		case <-v.Changed:
-		case <-check.C:
-		}
+		sleep.OnEither(ctx, v.Changed, check.C)
 		s.options.Gate.Revision() // reads the web configuration again if it has changed
 	}
 }

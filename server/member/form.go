@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/server/config"
 )
@@ -201,11 +202,8 @@ func (m *Member) keepListed(ctx context.Context) error {
 				m.options.Log.Debug("the map does not have this shard's members yet", "error", err)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.OnEither(ctx, again, changed) {
 			return nil
-		case <-again:
-		case <-changed:
 		}
 	}
 }

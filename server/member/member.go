@@ -273,9 +273,7 @@ func (m *Member) groups() map[uint16]*log.Group {
 
 // report tells the others each second how far this node is.
 func (m *Member) report(ctx context.Context) error {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for sleep.On(ctx, tick.C) {
+	for range sleep.Ticks(ctx, time.Second) {
 		figures := cluster.Figures{Applied: map[uint16]uint64{}}
 		figures.Hints = cluster.Hints{Leads: m.Leads(join.GroupSamples), Map: m.shards.Logged().Revision}
 		figures.Hints.Uses = m.keys.levels.Used()

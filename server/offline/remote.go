@@ -91,9 +91,7 @@ func (b Backup) borrowSnapshot(ctx context.Context) (taken snapshot, err error) 
 }
 
 func (b Backup) renew(ctx context.Context, loan string) {
-	tick := time.NewTicker(renewEvery)
-	defer tick.Stop()
-	for sleep.On(ctx, tick.C) {
+	for range sleep.Ticks(ctx, renewEvery) {
 		limited, cancel := context.WithTimeout(ctx, renewEvery)
 		_ = b.ask(limited, http.MethodPut, loan, nil) // the server may be restarting; a lost snapshot fails the copy
 		cancel()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"sync"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/memory/effect"
 )
@@ -85,12 +86,7 @@ func (s *Source) Folding() bool {
 	if s.preview == nil {
 		return false
 	}
-	select {
-	case <-s.preview.ended:
-		return false
-	default:
-		return true
-	}
+	return !sleep.Ended(s.preview.ended)
 }
 
 // Waits reports whether Head would wait.
