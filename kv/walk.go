@@ -37,3 +37,38 @@ func Walk(r Reader, lower, upper []byte, damaged func(key []byte, err error), vi
 		ok = it.SeekGE(next)
 	}
 }
+
+// Scanner is the part of a Reader that reads ranges.
+type Scanner interface {
+	Scan(lower, upper []byte) (Iterator, error)
+}
+
+// Each visits the rows in [lower, upper) in order. Key and value are valid during the call.
+// The first error ends it, whether of the store or of visit.
+func Each(r Scanner, lower, upper []byte, visit func(key, value []byte) error) error {
+	it, err := r.Scan(lower, upper)
+	if err != nil {
+		return err
+	}
+	defer it.Close()
+	for ok := it.SeekGE(lower); ok; ok = it.Next() {
+		value := it.Value()
+		if it.Err() != nil {
+			break
+		}
+		if err := visit(it.Key(), value); err != nil {
+			return err
+		}
+	}
+	return it.Err()
+}
+
+// Any reports whether [lower, upper) has a row.
+func Any(r Scanner, lower, upper []byte) (bool, error) {
+	it, err := r.Scan(lower, upper)
+	if err != nil {
+		return false, err
+	}
+	defer it.Close()
+	return it.SeekGE(lower), it.Err()
+}

@@ -152,14 +152,10 @@ func needsRoom(store *pebblekv.Store) error {
 	if store.Room() == kv.Plenty {
 		return nil
 	}
-	it, err := store.Scan(nil, nil)
-	if err != nil {
+	if used, err := kv.Any(store, nil, nil); used || err != nil {
 		return err
 	}
-	if !it.SeekGE(nil) && it.Err() == nil {
-		err = lack(store, kv.Plenty)
-	}
-	return errors.Join(err, it.Close())
+	return lack(store, kv.Plenty)
 }
 
 // lack says how much space the store needs to have a given room.

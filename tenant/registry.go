@@ -97,25 +97,20 @@ func Open(ctx context.Context, store Store, o Options) (*Registry, error) {
 
 func (r *Registry) load(ctx context.Context) error {
 	lower := []byte{keyspace.Tenants}
-	it, err := r.store.Scan(lower, keyspace.PrefixEnd(lower))
-	if err != nil {
-		return err
-	}
-	defer it.Close()
-	for ok := it.SeekGE(lower); ok; ok = it.Next() {
+	return kv.Each(r.store, lower, keyspace.PrefixEnd(lower), func(key, row []byte) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		id, name, registered, err := decodeRow(it.Key(), it.Value())
+		id, name, registered, err := decodeRow(key, row)
 		if err != nil {
-			return errors.Join(err, it.Err())
+			return err
 		}
 		if twin, ok := r.Find(name); ok {
 			return fmt.Errorf("tenants %d and %d are both called %q: %w", twin.ID, id, name, kv.ErrCorrupt)
 		}
 		r.add(&Tenant{ID: id, Name: name, Registered: registered})
-	}
-	return it.Err()
+		return nil
+	})
 }
 
 func (r *Registry) add(t *Tenant) {

@@ -318,13 +318,8 @@ func (c *checker) logRecords() func(key, value []byte) error {
 
 // flushed reports whether the epoch or a later one is marked as flushed.
 func (c *checker) flushed(epoch uint64) bool {
-	from := epochKey(keyspace.FlushedEpochs, epoch)
-	it, err := c.rows.Reader.Scan(from, []byte{keyspace.FlushedEpochs + 1})
-	if err != nil {
-		return false
-	}
-	defer it.Close()
-	return it.SeekGE(from)
+	found, err := kv.Any(c.rows.Reader, epochKey(keyspace.FlushedEpochs, epoch), []byte{keyspace.FlushedEpochs + 1})
+	return found && err == nil
 }
 
 func (c *checker) metadata(key, value []byte) error {

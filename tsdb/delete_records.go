@@ -87,16 +87,12 @@ func decodeDeletion(key, value []byte) (r deletionRecord, err error) {
 // recorded reads the records, the oldest first.
 func (d *deletions) recorded() (list []deletionRecord, err error) {
 	lower := []byte{keyspace.Deletions}
-	it, err := d.store.Scan(lower, keyspace.PrefixEnd(lower))
-	if err != nil {
-		return nil, fmt.Errorf("read deletions: %w", err)
-	}
-	for ok := it.SeekGE(lower); ok && err == nil; ok = it.Next() {
-		var r deletionRecord
-		r, err = decodeDeletion(it.Key(), it.Value())
+	err = kv.Each(d.store, lower, keyspace.PrefixEnd(lower), func(key, row []byte) error {
+		r, err := decodeDeletion(key, row)
 		list = append(list, r)
-	}
-	if err = errors.Join(err, it.Err(), it.Close()); err != nil {
+		return err
+	})
+	if err != nil {
 		return nil, fmt.Errorf("read deletions: %w", err)
 	}
 	return list, nil

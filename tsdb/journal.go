@@ -201,16 +201,10 @@ func (u *upkeep) Erased(epoch uint64) (all []Erased, err error) {
 
 // scanJournal visits the rows behind a prefix from a number on. An error of visit is damage.
 func (u *upkeep) scanJournal(prefix []byte, from uint64, visit func(value []byte) error) error {
-	lower := journalRow(prefix, from, 0)
-	it, err := u.store.Scan(lower, keyspace.PrefixEnd(prefix))
-	if err != nil {
-		return fmt.Errorf("read the journal: %w", err)
-	}
-	defer it.Close()
-	for ok := it.SeekGE(lower); ok; ok = it.Next() {
-		if err := visit(it.Value()); err != nil {
+	return kv.Each(u.store, journalRow(prefix, from, 0), keyspace.PrefixEnd(prefix), func(_, value []byte) error {
+		if err := visit(value); err != nil {
 			return fmt.Errorf("%w: a row of the journal: %w", kv.ErrCorrupt, err)
 		}
-	}
-	return it.Err()
+		return nil
+	})
 }

@@ -100,17 +100,11 @@ func (l *ledger) load(deleted uint64) error {
 		return nil
 	}
 	lower := keptKey(0)[:3]
-	it, err := l.store.Scan(lower, keyspace.PrefixEnd(lower))
-	if err != nil {
-		return err
-	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	pending := false
-	for ok := it.SeekGE(lower); ok && err == nil; ok = it.Next() {
-		var index uint64
-		var d Deletion
-		index, d, err = decodeKept(it.Value())
+	return kv.Each(l.store, lower, keyspace.PrefixEnd(lower), func(_, row []byte) error {
+		index, d, err := decodeKept(row)
 		l.logged = d.Number
 		switch {
 		case pending:
@@ -120,8 +114,8 @@ func (l *ledger) load(deleted uint64) error {
 		default:
 			l.done = d.Number
 		}
-	}
-	return errors.Join(err, it.Err(), it.Close())
+		return err
+	})
 }
 
 // enter stores a numbered deletion, and reports whether its entry counts. One without selectors

@@ -116,16 +116,11 @@ func (l Log) writableHead(tx *txn.Tx, now time.Time) (Head, error) {
 
 // checkEmpty reports damage if a log without a head has changes, as a repair may leave it.
 func (l Log) checkEmpty(r kv.Reader) error {
-	first := l.appendKey(nil, 0)
-	it, err := r.Scan(first, l.appendKey(nil, math.MaxUint64))
-	if err != nil {
-		return fmt.Errorf("read changes: %w", err)
-	}
-	defer it.Close()
-	if it.SeekGE(first) {
+	found, err := kv.Any(r, l.appendKey(nil, 0), l.appendKey(nil, math.MaxUint64))
+	if found {
 		return fmt.Errorf("%w: a change log has no head", kv.ErrCorrupt)
 	}
-	return it.Err()
+	return err
 }
 
 // Read visits the changes after a position in order, until visit returns false. A payload is

@@ -91,10 +91,6 @@ func dropChunks(ctx context.Context, local Local, blob id) error {
 // mayHaveChunks is false only if it is certain that a value has no chunk.
 func mayHaveChunks(r kv.Reader, blob id) bool {
 	lower, upper := chunkSpan(blob)
-	it, err := r.Scan(lower, upper)
-	if err != nil {
-		return true
-	}
-	found := it.SeekGE(lower)
-	return errors.Join(it.Err(), it.Close()) != nil || found
+	found, err := kv.Any(r, lower, upper)
+	return found || err != nil
 }

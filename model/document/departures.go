@@ -157,10 +157,8 @@ func (s *Store) forgetDepartures(ctx context.Context) error {
 }
 
 // hasCollections is true in doubt.
-func hasCollections(r kv.Reader, database string) (found bool) {
-	err := unit.Walk(r, spanOf(nameKey(database+".")), func(_, _ []byte) (bool, error) {
-		found = true
-		return false, nil
-	})
+func hasCollections(r kv.Reader, database string) bool {
+	names := spanOf(nameKey(database + "."))
+	found, err := kv.Any(r, names.Lower, names.Upper)
 	return found || err != nil
 }

@@ -151,13 +151,10 @@ func (m *Mover) Clear(ctx context.Context, fence kv.Store, u unit.Unit) error {
 	}
 	var b kv.Batch
 	log := changesOf(u.Name.Name)
-	err = unit.Walk(fence, log, func(_, _ []byte) (bool, error) {
-		b.DeleteRange(log.Lower, log.Upper)
-		return false, nil
-	})
-	if err != nil || len(b.Ops()) == 0 {
+	if found, err := kv.Any(fence, log.Lower, log.Upper); !found {
 		return err
 	}
+	b.DeleteRange(log.Lower, log.Upper)
 	return fence.Apply(&b, kv.Sync)
 }
 

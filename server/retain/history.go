@@ -144,13 +144,10 @@ func guess(ctx context.Context, store kv.Reader, own retention.Policy) (retentio
 	if err != nil {
 		return retention.History{}, err
 	}
-	log, err := store.Scan([]byte{keyspace.WriteAhead}, []byte{keyspace.WriteAhead + 1})
-	if err != nil {
-		return retention.History{}, err
-	}
-	defer log.Close()
-	if len(parts) == 0 && !log.SeekGE([]byte{keyspace.WriteAhead}) {
-		return retention.History{Policy: own}, log.Err()
+	if len(parts) == 0 {
+		if logged, err := kv.Any(store, []byte{keyspace.WriteAhead}, []byte{keyspace.WriteAhead + 1}); !logged {
+			return retention.History{Policy: own}, err
+		}
 	}
 	h := retention.History{Unknown: true}
 	total := uint64(0)

@@ -218,7 +218,7 @@ func TestLostRowOfAMemoryKeyspaceIsFoundAndRepaired(t *testing.T) {
 		n := nodes[1]
 		must(t, space.Checkpoint(t.Context(), n.disk, space.Options{}))
 		var keys []string
-		must(t, walk(n.disk, strong.Span{Lower: []byte("S\x00\x00\x00\x01"), Upper: []byte("T")}, func(key, _ []byte) error {
+		must(t, kv.Each(n.disk, []byte("S\x00\x00\x00\x01"), []byte("T"), func(key, _ []byte) error {
 			keys = append(keys, string(key))
 			return nil
 		}))

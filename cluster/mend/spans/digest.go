@@ -97,7 +97,7 @@ func hashSpan(ctx context.Context, rows kv.Reader, s strong.Span, pace func(int)
 	}
 	sum := xxh3.New()
 	var head []byte
-	err := walk(rows, s, func(key, value []byte) error {
+	err := kv.Each(rows, s.Lower, s.Upper, func(key, value []byte) error {
 		head = binary.AppendUvarint(binary.AppendUvarint(head[:0], uint64(len(key))), uint64(len(value)))
 		head = append(head, key...)
 		_, _ = sum.Write(head) // it never fails

@@ -36,7 +36,7 @@ func command(t *testing.T, n *node, words string) (string, error) {
 func garble(t *testing.T, n *node) {
 	t.Helper()
 	must(t, space.Checkpoint(t.Context(), n.disk, space.Options{}))
-	must(t, walk(n.disk, family(keyspace.Structures), func(key, _ []byte) error {
+	must(t, kv.Each(n.disk, []byte{keyspace.Structures}, []byte{keyspace.Structures + 1}, func(key, _ []byte) error {
 		if strings.HasSuffix(string(key), "key") {
 			n.spoil(t, string(key), []byte("garbled"))
 		}

@@ -222,25 +222,6 @@ func describe(s strong.Span) string {
 	return owner.Holds
 }
 
-// walk visits the rows of a span. Unlike kv.Walk it ends at damage.
-func walk(r kv.Reader, s strong.Span, visit func(key, value []byte) error) error {
-	it, err := r.Scan(s.Lower, s.Upper)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = it.Close() }() // it repeats Err
-	for more := it.SeekGE(s.Lower); more; more = it.Next() {
-		value := it.Value()
-		if err := it.Err(); err != nil {
-			return err
-		}
-		if err := visit(it.Key(), value); err != nil {
-			return err
-		}
-	}
-	return it.Err()
-}
-
 // take waits for a turn, which the caller ends by receiving from the channel.
 func take(ctx context.Context, turn chan struct{}) error {
 	if !sleep.Lock(ctx, turn) {

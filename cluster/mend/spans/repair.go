@@ -168,7 +168,7 @@ func writeRows(rows kv.Reader, spans []strong.Span, write func(kind byte, body [
 		return write(frameRows, data)
 	}
 	for _, s := range spans {
-		err := walk(rows, s, func(key, value []byte) error {
+		err := kv.Each(rows, s.Lower, s.Upper, func(key, value []byte) error {
 			b.Set(bytes.Clone(key), bytes.Clone(value))
 			if size += len(key) + len(value); size < rowsFrameBytes {
 				return nil
