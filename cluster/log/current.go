@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"slices"
 	"time"
+
+	"github.com/varve-db/varve/internal/fields"
 )
 
 // A member learns how old its data is from the reports that members send each second anyway:
@@ -41,18 +43,12 @@ func (e echo) append(b []byte) []byte {
 }
 
 // decodeEcho takes anything else for a field of a later version.
-func decodeEcho(rest []byte) (e echo) {
-	if len(rest) == 0 || rest[0] != tagEcho {
-		return e
-	}
-	rest = rest[1:]
-	for _, v := range []*uint64{&e.stamp, &e.seen, &e.last} {
-		number, n := binary.Uvarint(rest)
-		if n <= 0 {
-			return echo{}
-		}
-		*v = number
-		rest = rest[n:]
+func decodeEcho(rest []byte) echo {
+	in := fields.New(rest)
+	tag := in.Byte()
+	e := echo{stamp: in.Uvarint(), seen: in.Uvarint(), last: in.Uvarint()}
+	if tag != tagEcho || in.Bad() {
+		return echo{}
 	}
 	return e
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/varve-db/varve/internal/fields"
 )
 
 // Every second each member tells all others how it stands, so that the fittest one can lead.
@@ -93,33 +95,24 @@ func (r *report) encode(group uint16) []byte {
 }
 
 func decodeReport(body []byte) (r report, err error) {
-	if len(body) == 0 {
-		return r, errFrame
-	}
-	r.handicap = handicap(body[0])
-	body = body[1:]
-	number := func() uint64 {
-		v, n := binary.Uvarint(body)
-		if n <= 0 {
-			err = errFrame
-			return 0
-		}
-		body = body[n:]
-		return v
-	}
-	r.sync = time.Duration(min(number(), uint64(time.Hour.Microseconds()))) * time.Microsecond
-	r.committed = number()
+	in := fields.New(body)
+	r.handicap = handicap(in.Byte())
+	r.sync = time.Duration(min(in.Uvarint(), uint64(time.Hour.Microseconds()))) * time.Microsecond
+	r.committed = in.Uvarint()
 	for _, ids := range []*[]uint64{&r.heard, &r.unreached} {
-		count := number()
+		count := in.Uvarint()
 		if count > idsMax {
 			return r, errFrame
 		}
 		for range count {
-			*ids = append(*ids, number())
+			*ids = append(*ids, in.Uvarint())
 		}
 	}
-	r.echo = decodeEcho(body)
-	return r, err
+	if in.Bad() {
+		return r, errFrame
+	}
+	r.echo = decodeEcho(in.Rest())
+	return r, nil
 }
 
 // standing is what a host knows about its own fitness.

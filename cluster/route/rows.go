@@ -61,7 +61,7 @@ func (w *write) addBatch(b *series.Batch) {
 }
 
 func (e *rowWriter) appendRow(b *series.Batch, r int) {
-	text := appendText(append(e.text, itemSeries), b.Labels(r))
+	text := fields.Append(append(e.text, itemSeries), b.Labels(r))
 	row := &b.Rows[r]
 	for i := row.Samples.Start; i < row.Samples.End; i++ {
 		if start := b.StartOf(i); start == 0 {
@@ -74,11 +74,11 @@ func (e *rowWriter) appendRow(b *series.Batch, r int) {
 	for i := row.Histograms.Start; i < row.Histograms.End; i++ {
 		h := &b.Histograms[i]
 		e.record = chunks.AppendRecord(e.record[:0], h)
-		text = appendText(appendPair(text, itemHistogram, h.Timestamp, uint64(h.Start)), e.record)
+		text = fields.Append(appendPair(text, itemHistogram, h.Timestamp, uint64(h.Start)), e.record)
 	}
 	for i := row.Exemplars.Start; i < row.Exemplars.End; i++ {
 		x := &b.Exemplars[i]
-		text = appendText(appendPair(text, itemExemplar, x.Timestamp, math.Float64bits(x.Value)), b.ExemplarLabels(i))
+		text = fields.Append(appendPair(text, itemExemplar, x.Timestamp, math.Float64bits(x.Value)), b.ExemplarLabels(i))
 	}
 	e.text = text
 }
@@ -114,7 +114,7 @@ func (w *write) addMetadata(b *series.Batch) {
 		start := len(e.text)
 		e.text = append(e.text, itemMetadata)
 		for _, s := range [...]string{m.Metric, string(m.Type), m.Unit, m.Help} {
-			e.text = appendText(e.text, s)
+			e.text = fields.Append(e.text, s)
 		}
 		if len(uses) == 0 || int(uses[0]>>16) != i {
 			w.pieces = append(w.pieces, piece{start, len(e.text), everywhere})
@@ -123,10 +123,6 @@ func (w *write) addMetadata(b *series.Batch) {
 			w.pieces = append(w.pieces, piece{start, len(e.text), placement.Slot(uses[0])})
 		}
 	}
-}
-
-func appendText[T ~string | ~[]byte](dst []byte, text T) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
 }
 
 func appendPair(dst []byte, item byte, time int64, bits uint64) []byte {

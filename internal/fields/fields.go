@@ -2,7 +2,7 @@
 // decoder checks for damage once, at its end: the first failure sticks, and
 // everything after it reads as zero.
 //
-// Above: chunks, tsdb and tsdb/block. Below: nothing.
+// Above: the decoders of rows and messages. Below: nothing.
 // Concurrency: a Reader belongs to one goroutine.
 package fields
 
@@ -118,4 +118,9 @@ func Cut(b []byte) (first, rest []byte, ok bool) {
 	}
 	end := n + int(size)
 	return b[n:end:end], b[end:], true
+}
+
+// Append appends what Cut takes.
+func Append[T ~string | ~[]byte](dst []byte, field T) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(field))), field...)
 }

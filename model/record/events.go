@@ -9,6 +9,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/changes"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -72,12 +73,11 @@ func decodeEvent(b []byte) (e Event, err error) {
 	if len(b) == 0 {
 		return corrupt()
 	}
-	size, n := binary.Uvarint(b[1:])
-	if n <= 0 || size > uint64(len(b)-1-n) {
+	key, rest, ok := fields.Cut(b[1:])
+	if !ok {
 		return corrupt()
 	}
-	e.Kind, e.Key = Kind(b[0]), b[1+n:][:size]
-	rest := b[1+n:][size:]
+	e.Kind, e.Key = Kind(b[0]), key
 	if (e.Kind == Deleted || e.Kind == Expired) && len(rest) == 0 {
 		return e, nil
 	}

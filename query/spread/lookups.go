@@ -177,13 +177,13 @@ func askAll[T any](ctx context.Context, v *Views, q question, decode func(*decod
 	return each(ctx, handles, func(ctx context.Context, h *handle) (value T, _ error) {
 		d, err := v.ask(ctx, h, q)
 		if err == nil {
-			err = hold(series.BudgetFrom(ctx), int64(len(d.rest)))
+			err = hold(series.BudgetFrom(ctx), int64(d.Len()))
 		}
 		if err != nil {
 			return value, err
 		}
 		value = decode(d)
-		return value, d.err
+		return value, d.err()
 	})
 }
 
@@ -258,10 +258,10 @@ func appendExemplars(dst []byte, r exemplar.QueryResult) []byte {
 }
 
 func (d *decoder) exemplars() (list []exemplar.QueryResult) {
-	for len(d.rest) > 0 {
+	for d.Len() > 0 {
 		r := exemplar.QueryResult{SeriesLabels: d.labels()}
-		for range d.count() {
-			e := exemplar.Exemplar{Labels: d.labels(), Ts: d.varint(), Value: math.Float64frombits(d.uvarint()), HasTs: true}
+		for range d.Count(1) {
+			e := exemplar.Exemplar{Labels: d.labels(), Ts: d.Varint(), Value: math.Float64frombits(d.Uvarint()), HasTs: true}
 			r.Exemplars = append(r.Exemplars, e)
 		}
 		list = append(list, r)

@@ -279,26 +279,28 @@ func (v *Views) ask(ctx context.Context, h *handle, q question) (*decoder, error
 	if err != nil {
 		return nil, err
 	}
-	d, began := new(decoder), time.Now()
+	var received []byte
+	began := time.Now()
 	err = v.Call(ctx, h.Shard, methodRead, body, func(frame []byte) error {
-		d.rest = append(d.rest, frame...)
+		received = append(received, frame...)
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	work := query.ShardWork{Shard: int(h.Shard), Reads: 1, Sent: int64(len(body)), Received: int64(len(d.rest)), Time: time.Since(began)}
+	work := query.ShardWork{Shard: int(h.Shard), Reads: 1, Sent: int64(len(body)), Received: int64(len(received)), Time: time.Since(began)}
 	v.mu.Lock()
 	v.fetched = query.AddWork(v.fetched, work)
 	v.mu.Unlock()
+	d := newDecoder(received)
 	v.damaged(h, d.texts())
-	return d, d.err
+	return &d, d.err()
 }
 
 func askJSON[T any](ctx context.Context, v *Views, h *handle, q question) (value T, _ error) {
 	d, err := v.ask(ctx, h, q)
 	if err == nil {
-		err = json.Unmarshal(d.rest, &value)
+		err = json.Unmarshal(d.Rest(), &value)
 	}
 	return value, err
 }

@@ -54,8 +54,8 @@ func selectRemote(ctx context.Context, v *Views, h *handle, q question) (*remote
 		return nil, err
 	}
 	r := &remote{views: v, at: h, budget: series.BudgetFrom(ctx)}
-	size := len(d.rest)
-	r.number = int(d.uvarint())
+	size := d.Len()
+	r.number = int(d.Uvarint())
 	r.labels = d.labelList()
 	if r.budget != nil {
 		if err := r.budget.ChargeSeries(len(r.labels)); err != nil {
@@ -68,13 +68,13 @@ func selectRemote(ctx context.Context, v *Views, h *handle, q question) (*remote
 
 // take keeps the page that an answer of a size ends with, and charges it.
 func (r *remote) take(d *decoder, first, size int) (*page, error) {
-	read := d.varint()
+	read := d.Varint()
 	p := &page{first: first, times: d.bytes(), bytes: size}
-	p.entries = make([][]byte, d.count())
+	p.entries = make([][]byte, d.Count(1))
 	for i := range p.entries {
 		p.entries[i] = d.bytes()
 	}
-	if d.err != nil || len(p.entries) == 0 && first < len(r.labels) {
+	if d.Bad() || len(p.entries) == 0 && first < len(r.labels) {
 		return nil, ErrCorrupt
 	}
 	p.alike = 1<<63 | (pageTimes.Add(uint64(len(p.times))) - uint64(len(p.times)))
@@ -114,7 +114,7 @@ func (r *remote) page(ctx context.Context, i int) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.take(d, i, len(d.rest))
+	return r.take(d, i, d.Len())
 }
 
 // Len implements merge.List.
@@ -135,7 +135,7 @@ func (r *pageReader) entry(ctx context.Context, i int) (d decoder, err error) {
 			return d, err
 		}
 	}
-	return decoder{rest: r.page.entries[i-r.page.first]}, nil
+	return newDecoder(r.page.entries[i-r.page.first]), nil
 }
 
 // Close implements exec.Reader and exec.WindowReader.
@@ -160,21 +160,21 @@ func (r *samplesReader) Read(ctx context.Context, i int) (*chunks.Columns, error
 		return nil, err
 	}
 	c := &r.out
-	at := d.uvarint()
+	at := d.Uvarint()
 	if at >= uint64(len(r.page.times)) {
 		return nil, ErrCorrupt
 	}
 	if c.Alike != r.page.alike+at {
-		times := decoder{rest: r.page.times[at:]}
+		times := newDecoder(r.page.times[at:])
 		c.Alike = 0
-		if c.Times = times.ints(c.Times[:0], times.count()); times.err != nil {
-			return nil, times.err
+		if c.Times = times.ints(c.Times[:0], times.Count(1)); times.Bad() {
+			return nil, times.err()
 		}
 		c.Alike = r.page.alike + at
 		c.Rhythm = column.RhythmOf(c.Times)
 	}
 	d.samples(c)
-	return c, d.err
+	return c, d.err()
 }
 
 type remoteWindows struct{ *remote }
@@ -195,10 +195,10 @@ func (r *windowsReader) Read(ctx context.Context, i int) (*window.Windows, error
 	if err != nil {
 		return nil, err
 	}
-	at := d.uvarint()
+	at := d.Uvarint()
 	if at >= uint64(len(r.page.times)) {
 		return nil, ErrCorrupt
 	}
 	d.windows(&r.out, r.page.times[at:])
-	return &r.out, d.err
+	return &r.out, d.err()
 }

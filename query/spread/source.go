@@ -217,7 +217,7 @@ func (n *Node) Tenants(ctx context.Context, r Request) (names []string, err erro
 			return err
 		}
 		names = d.texts()
-		return d.err
+		return d.err()
 	})
 	return names, err
 }

@@ -24,8 +24,8 @@ var errApproximate = errors.New("approximate answer: the figures of several shar
 	"moved lately counts twice, and the numbers of label values and label pairs are lower bounds")
 
 func fromJSON[T any](d *decoder) (value T) {
-	if json.Unmarshal(d.rest, &value) != nil {
-		d.fail()
+	if json.Unmarshal(d.Rest(), &value) != nil {
+		d.Fail()
 	}
 	return value
 }

@@ -44,7 +44,7 @@ func (d *decoder) used() *used {
 	n := d.ints(nil, 3)
 	return &used{ls.Get(series.MetricName), ls, series.Usage{
 		Samples: n[0], First: n[1], Last: n[2],
-		SampleBytes: math.Float64frombits(d.uvarint()), DiskBytes: math.Float64frombits(d.uvarint()),
+		SampleBytes: math.Float64frombits(d.Uvarint()), DiskBytes: math.Float64frombits(d.Uvarint()),
 	}}
 }
 
@@ -167,14 +167,14 @@ func (s *Source) Usage(ctx context.Context, mint, maxt int64, ms [][]*labels.Mat
 	for i, h := range handles {
 		streams[i] = streamOf(func(visit func(*used) error) error {
 			return v.Call(ctx, h.Shard, methodUsage, body, func(frame []byte) (err error) {
-				d := decoder{rest: frame}
+				d := newDecoder(frame)
 				v.damaged(h, d.texts())
-				for len(d.rest) > 0 && err == nil {
-					if u := d.used(); d.err == nil {
+				for d.Len() > 0 && err == nil {
+					if u := d.used(); !d.Bad() {
 						err = visit(u)
 					}
 				}
-				return cmp.Or(err, d.err)
+				return cmp.Or(err, d.err())
 			})
 		})
 	}

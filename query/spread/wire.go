@@ -11,6 +11,7 @@ import (
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/chunks/column"
 	"github.com/varve-db/varve/chunks/window"
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/series"
 )
 
@@ -33,23 +34,19 @@ const (
 	floatsWhole
 )
 
-func appendBytes[T string | []byte](dst []byte, b T) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
-}
-
 func appendCount(dst []byte, n int) []byte { return binary.AppendUvarint(dst, uint64(n)) }
 
 func appendTexts(dst []byte, texts []string) []byte {
 	dst = appendCount(dst, len(texts))
 	for _, text := range texts {
-		dst = appendBytes(dst, text)
+		dst = fields.Append(dst, text)
 	}
 	return dst
 }
 
 func appendLabels(dst []byte, ls labels.Labels) []byte {
 	var room [512]byte
-	return appendBytes(dst, []byte(series.AppendLabels(room[:0], ls)))
+	return fields.Append(dst, []byte(series.AppendLabels(room[:0], ls)))
 }
 
 func appendLabelList(dst []byte, n int, at func(i int) labels.Labels) []byte {
@@ -61,7 +58,7 @@ func appendLabelList(dst []byte, n int, at func(i int) labels.Labels) []byte {
 		for shared < min(len(previous), len(next)) && previous[shared] == next[shared] {
 			shared++
 		}
-		dst = appendBytes(appendCount(dst, shared), next[shared:])
+		dst = fields.Append(appendCount(dst, shared), next[shared:])
 		previous, next = next, previous
 	}
 	return dst
@@ -96,7 +93,7 @@ func appendSamples(dst []byte, c *chunks.Columns) []byte {
 	dst = appendInts(appendCount(dst, len(c.Starts)), c.Starts)
 	dst = appendCount(dst, len(c.Histograms))
 	for _, s := range c.Histograms {
-		dst = appendBytes(binary.AppendVarint(binary.AppendVarint(dst, s.Time), s.Start), s.Histogram)
+		dst = fields.Append(binary.AppendVarint(binary.AppendVarint(dst, s.Time), s.Start), s.Histogram)
 	}
 	return dst
 }
@@ -137,7 +134,7 @@ func appendWindows(dst []byte, w *window.Windows) []byte {
 			if record = record[:0]; part != nil {
 				record = chunks.AppendFloatHistogram(record, part)
 			}
-			dst = appendBytes(dst, record)
+			dst = fields.Append(dst, record)
 		}
 	}
 	return dst
@@ -145,50 +142,23 @@ func appendWindows(dst []byte, w *window.Windows) []byte {
 
 // decoder reads the forms above. After an error it returns zeros.
 type decoder struct {
-	rest    []byte
-	err     error
+	fields.Reader
 	builder labels.ScratchBuilder
 }
 
-func (d *decoder) fail() {
-	d.rest = nil
-	d.err = ErrCorrupt
-}
+func newDecoder(answer []byte) decoder { return decoder{Reader: fields.New(answer)} }
 
-func (d *decoder) uvarint() uint64 {
-	v, n := binary.Uvarint(d.rest)
-	if n <= 0 {
-		d.fail()
-		return 0
+func (d *decoder) err() error {
+	if d.Bad() {
+		return ErrCorrupt
 	}
-	d.rest = d.rest[n:]
-	return v
+	return nil
 }
 
-func (d *decoder) varint() int64 {
-	v := d.uvarint()
-	return int64(v>>1) ^ -int64(v&1)
-}
-
-// count reads the number of items that follow, each of at least one byte.
-func (d *decoder) count() int {
-	n := d.uvarint()
-	if n > uint64(len(d.rest)) {
-		d.fail()
-		return 0
-	}
-	return int(n)
-}
-
-func (d *decoder) bytes() []byte {
-	n := d.count()
-	b := d.rest[:n:n]
-	d.rest = d.rest[n:]
-	return b
-}
+func (d *decoder) bytes() []byte { return d.Take(d.Uvarint()) }
 
 func (d *decoder) texts() []string {
-	texts := make([]string, d.count())
+	texts := make([]string, d.Count(1))
 	for i := range texts {
 		texts[i] = string(d.bytes())
 	}
@@ -200,18 +170,18 @@ func (d *decoder) labels() labels.Labels { return d.decodeLabels(d.bytes()) }
 func (d *decoder) decodeLabels(encoded series.Labels) labels.Labels {
 	ls, err := encoded.Decode(&d.builder)
 	if err != nil {
-		d.fail()
+		d.Fail()
 	}
 	return ls
 }
 
 func (d *decoder) labelList() []labels.Labels {
-	list := make([]labels.Labels, d.count())
+	list := make([]labels.Labels, d.Count(1))
 	var encoded []byte
 	for i := range list {
-		shared := d.uvarint()
-		if shared > uint64(len(encoded)) || d.err != nil {
-			d.fail()
+		shared := d.Uvarint()
+		if shared > uint64(len(encoded)) || d.Bad() {
+			d.Fail()
 			return nil
 		}
 		encoded = append(encoded[:shared], d.bytes()...)
@@ -226,7 +196,7 @@ func decodeInts[T int64 | float64](d *decoder, dst []T, n int) []T {
 	var last, step int64
 	dst = slices.Grow(dst, n)
 	for i := range n {
-		difference := step + d.varint()
+		difference := step + d.Varint()
 		last += difference
 		if i > 0 {
 			step = difference
@@ -237,17 +207,17 @@ func decodeInts[T int64 | float64](d *decoder, dst []T, n int) []T {
 }
 
 func (d *decoder) floats(dst []float64, n int) []float64 {
-	switch kind := d.uvarint(); {
+	switch kind := d.Uvarint(); {
 	case kind == uint64(floatsWhole):
 		return decodeInts(d, dst, n)
-	case kind != uint64(floatsRaw) || len(d.rest) < 8*n:
-		d.fail()
+	case kind != uint64(floatsRaw) || d.Len() < 8*n:
+		d.Fail()
 		return append(dst, make([]float64, n)...)
 	}
+	raw := d.Take(8 * uint64(n))
 	for i := range n {
-		dst = append(dst, math.Float64frombits(binary.LittleEndian.Uint64(d.rest[8*i:])))
+		dst = append(dst, math.Float64frombits(binary.LittleEndian.Uint64(raw[8*i:])))
 	}
-	d.rest = d.rest[8*n:]
 	return dst
 }
 
@@ -258,15 +228,15 @@ func (d *decoder) samples(c *chunks.Columns) {
 	if len(c.Values) > 0 {
 		c.Known = column.FactsOf(c.Values)
 	}
-	c.Starts = d.ints(c.Starts[:0], d.count())
+	c.Starts = d.ints(c.Starts[:0], d.Count(1))
 	if len(c.Starts) > 0 && len(c.Starts) != len(c.Times) {
-		d.fail()
+		d.Fail()
 	}
 	c.Histograms = c.Histograms[:0]
-	for range d.count() {
-		s := chunks.Sample{Time: d.varint(), Start: d.varint(), Histogram: d.bytes()}
+	for range d.Count(1) {
+		s := chunks.Sample{Time: d.Varint(), Start: d.Varint(), Histogram: d.bytes()}
 		if len(s.Histogram) == 0 {
-			d.fail()
+			d.Fail()
 			return
 		}
 		c.Histograms = append(c.Histograms, s)
@@ -275,21 +245,21 @@ func (d *decoder) samples(c *chunks.Columns) {
 
 func (d *decoder) windows(w *window.Windows, shared []byte) {
 	w.Reset()
-	times := decoder{rest: shared}
-	n := times.count()
+	times := newDecoder(shared)
+	n := times.Count(1)
 	for _, c := range timesOf(w) {
 		*c = times.ints(*c, n)
 	}
-	if times.err != nil {
-		d.fail()
+	if times.Bad() {
+		d.Fail()
 	}
 	for _, c := range valuesOf(w) {
 		*c = d.floats(*c, n)
 	}
-	for range d.count() {
-		h := window.HistogramWindow{End: d.varint(), FirstTime: d.varint(), LastTime: d.varint(), Stale: d.varint()}
-		h.Count = float64(d.varint())
-		flags := d.varint()
+	for range d.Count(1) {
+		h := window.HistogramWindow{End: d.Varint(), FirstTime: d.Varint(), LastTime: d.Varint(), Stale: d.Varint()}
+		h.Count = float64(d.Varint())
+		flags := d.Varint()
 		for bit, set := range [...]*bool{&h.Restarts, &h.Mixed, &h.Torn} {
 			*set = flags&(1<<bit) != 0
 		}
@@ -297,7 +267,7 @@ func (d *decoder) windows(w *window.Windows, shared []byte) {
 			if record := d.bytes(); len(record) > 0 {
 				var err error
 				if *part, err = (chunks.Sample{Histogram: record}).FloatHistogram(); err != nil {
-					d.fail()
+					d.Fail()
 				}
 			}
 		}
@@ -351,10 +321,10 @@ func (p *pageWriter) addWindows(w *window.Windows) {
 
 func (p *pageWriter) addEntry(entry []byte) {
 	p.scratch = entry
-	p.entries = appendBytes(p.entries, entry)
+	p.entries = fields.Append(p.entries, entry)
 	p.count++
 }
 
 func (p *pageWriter) appendTo(dst []byte, read int64) []byte {
-	return append(appendCount(appendBytes(binary.AppendVarint(dst, read), p.times), p.count), p.entries...)
+	return append(appendCount(fields.Append(binary.AppendVarint(dst, read), p.times), p.count), p.entries...)
 }

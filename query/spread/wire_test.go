@@ -37,7 +37,7 @@ func wireSamplesAnswer() []byte {
 }
 
 func decodeAnswer(answer []byte) (*remote, error) {
-	d := &decoder{rest: answer}
+	d := new(newDecoder(answer))
 	r := &remote{labels: d.labelList()}
 	_, err := r.take(d, 0, 0)
 	return r, err
@@ -89,9 +89,9 @@ func FuzzAnswer(f *testing.F) {
 	f.Add(wireSamplesAnswer())
 	f.Add(wireAnswer(func(w *pageWriter) { w.addWindows(wireWindows()) }))
 	f.Fuzz(func(t *testing.T, answer []byte) {
-		(&decoder{rest: answer}).exemplars()
-		(&decoder{rest: answer}).used()
-		(&decoder{rest: answer}).texts()
+		(new(newDecoder(answer))).exemplars()
+		(new(newDecoder(answer))).used()
+		(new(newDecoder(answer))).texts()
 		r, err := decodeAnswer(answer)
 		if err != nil {
 			return

@@ -23,7 +23,7 @@ func Key(tenant series.TenantID, metric string) []byte {
 func Encode(m series.Metadata) []byte {
 	out := []byte{version}
 	for _, text := range []string{string(m.Type), m.Unit, m.Help} {
-		out = appendText(out, text)
+		out = fields.Append(out, text)
 	}
 	return out
 }
@@ -58,10 +58,6 @@ func Decode(key, value []byte) (series.TenantID, series.Metadata, error) {
 	return series.TenantID(tenant), m, nil
 }
 
-func appendText(dst []byte, s string) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
-}
-
 // Row is a row with what it says.
 type Row struct {
 	series.Metadata
@@ -83,8 +79,8 @@ func RowsOf(tenant series.TenantID, list []series.Metadata) []Row {
 func AppendRows(dst []byte, tenant series.TenantID, changed []series.Metadata) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(changed)))
 	for _, m := range changed {
-		dst = appendText(dst, string(Key(tenant, m.Metric)))
-		dst = appendText(dst, string(Encode(m)))
+		dst = fields.Append(dst, string(Key(tenant, m.Metric)))
+		dst = fields.Append(dst, string(Encode(m)))
 	}
 	return dst
 }
