@@ -3,8 +3,6 @@ package chunks
 import (
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
-
-	"github.com/varve-db/varve/series"
 )
 
 // Sample is one sample of any kind, for the paths that are not hot.
@@ -138,11 +136,6 @@ func (s Sample) appendTo(app, previous chunkenc.Appender) (chunkenc.Chunk, bool,
 		return app.AppendHistogram(previous, s.Start, s.Time, h, false)
 	}
 	return app.AppendFloatHistogram(previous, s.Start, s.Time, fh, false)
-}
-
-// HistogramSample returns the sample for a histogram of a batch.
-func HistogramSample(h series.Histogram) Sample {
-	return Sample{Time: h.Timestamp, Start: h.Start, Histogram: AppendRecord(nil, &h)}
 }
 
 // unknownReset returns a copy of h's hint rule: counters read out of context

@@ -70,8 +70,6 @@ func rewordInflux1(ctx *fasthttp.RequestCtx, words string) {
 	replyInflux1(ctx, words)
 }
 
-func rewordInflux2(ctx *fasthttp.RequestCtx, words string) { replyInflux(ctx, words) }
-
 func rewordOTLP(ctx *fasthttp.RequestCtx, words string) {
 	asJSON, _ := otlpType(ctx) // of what is neither, protobuf is the better guess
 	failOTLP(ctx, asJSON, words)

@@ -182,14 +182,7 @@ const joinCost = 30 * time.Nanosecond
 
 // expensive reports whether it is cheaper to keep a result than to compute it.
 func (k *keptResult) expensive(took time.Duration, m promql.Matrix) bool {
-	return k.costMin == 0 || took >= k.costMin+joinCost*time.Duration(pointsOf(m))
-}
-
-func pointsOf(m promql.Matrix) (n int) {
-	for _, s := range m {
-		n += len(s.Floats)
-	}
-	return n
+	return k.costMin == 0 || took >= k.costMin+joinCost*time.Duration(cache.Points(m))
 }
 
 // keep puts a result into the cache, if its points are all that there is to it.
@@ -258,7 +251,7 @@ func (k *keptResult) extend(ctx context.Context, entry *cache.Entry, w *watched,
 		}
 	}
 	matrix := entry.Join(pieces.kept, before, after)
-	if limit := k.engine.options.SamplesMax; limit > 0 && pointsOf(matrix) > limit {
+	if limit := k.engine.options.SamplesMax; limit > 0 && cache.Points(matrix) > limit {
 		return nil, nil, errNotReusable
 	}
 	reused, all := pieces.kept.Count(), k.grid.Count()

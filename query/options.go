@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"log/slog"
 	"time"
 
@@ -82,18 +83,18 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	orDefault(&o.Timeout, 2*time.Minute)
-	orDefault(&o.Lookback, 5*time.Minute)
-	orDefault(&o.ConcurrentMax, 20)
-	orDefault(&o.QueueMax, 500)
-	orDefault(&o.QueueWait, 30*time.Second)
-	orDefault(&o.SamplesMax, 50_000_000)
-	orDefault(&o.PointsMax, 11_000)
-	orDefault(&o.SeriesMax, 5_000_000)
-	orDefault(&o.BytesMax, 4<<30)
-	orDefault(&o.TextMax, 256<<10)
-	orDefault(&o.DepthMax, 1000)
-	orDefault(&o.CacheCostMin, time.Millisecond)
+	o.Timeout = cmp.Or(o.Timeout, 2*time.Minute)
+	o.Lookback = cmp.Or(o.Lookback, 5*time.Minute)
+	o.ConcurrentMax = cmp.Or(o.ConcurrentMax, 20)
+	o.QueueMax = cmp.Or(o.QueueMax, 500)
+	o.QueueWait = cmp.Or(o.QueueWait, 30*time.Second)
+	o.SamplesMax = cmp.Or(o.SamplesMax, 50_000_000)
+	o.PointsMax = cmp.Or(o.PointsMax, 11_000)
+	o.SeriesMax = cmp.Or(o.SeriesMax, 5_000_000)
+	o.BytesMax = cmp.Or(o.BytesMax, 4<<30)
+	o.TextMax = cmp.Or(o.TextMax, 256<<10)
+	o.DepthMax = cmp.Or(o.DepthMax, 1000)
+	o.CacheCostMin = cmp.Or(o.CacheCostMin, time.Millisecond)
 	if o.SubqueryStep == nil {
 		o.SubqueryStep = func() time.Duration { return time.Minute }
 	}
@@ -101,12 +102,6 @@ func (o Options) withDefaults() Options {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	return o
-}
-
-func orDefault[N int | int64 | time.Duration](field *N, value N) {
-	if *field == 0 {
-		*field = value
-	}
 }
 
 func (o Options) parser() parser.Parser {

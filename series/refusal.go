@@ -22,7 +22,6 @@ const (
 	ReasonInvalidUTF8      Reason = "invalid_utf8"
 	ReasonInvalidHistogram Reason = "invalid_histogram"
 	ReasonInvalidExemplar  Reason = "invalid_exemplar"
-	ReasonMixedSamples     Reason = "mixed_samples"
 	ReasonNoSamples        Reason = "no_samples"
 	ReasonTooOld           Reason = "too_old"
 	ReasonDownsampled      Reason = "downsampled"

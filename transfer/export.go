@@ -18,6 +18,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/connect"
 )
 
 // Exported says what an export wrote.
@@ -84,15 +85,7 @@ func (e *Exported) Write(p []byte) (int, error) {
 
 // export asks for an export.
 func export(ctx context.Context, client *http.Client, base string, header http.Header, form url.Values) (*http.Response, error) {
-	q, err := http.NewRequestWithContext(ctx, http.MethodPost, base+"/api/v1/export", strings.NewReader(form.Encode()))
-	if err != nil {
-		return nil, err
-	}
-	for name, values := range header {
-		q.Header[name] = values
-	}
-	q.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	reply, err := client.Do(q)
+	reply, err := connect.PostForm(ctx, client, base+"/api/v1/export", header, form)
 	if err != nil {
 		return nil, err
 	}

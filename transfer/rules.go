@@ -12,7 +12,6 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -21,6 +20,7 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/prompb"
 
+	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/query/plan"
 	"github.com/varve-db/varve/rules/definition"
 )
@@ -207,12 +207,7 @@ func (b *backfill) query(ctx context.Context, r recording, from, to int64) ([]re
 	}
 	setTime(form, "start", from)
 	setTime(form, "end", to)
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, b.server.URL+"/api/v1/query_range", strings.NewReader(form.Encode()))
-	if err != nil {
-		return nil, err
-	}
-	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	reply, err := b.server.HTTP.Do(request)
+	reply, err := connect.PostForm(ctx, b.server.HTTP, b.server.URL+"/api/v1/query_range", nil, form)
 	if err != nil {
 		return nil, err
 	}

@@ -76,7 +76,7 @@ func Settle(ctx context.Context, store Store, o SettleOptions) (found Settled, e
 			return found, fmt.Errorf("look for gaps in the log: %w", err)
 		}
 	}
-	width, err := storedWidth(ctx, store)
+	width, err := WidthIn(ctx, store)
 	if err != nil {
 		return found, err
 	}
@@ -193,8 +193,8 @@ func relist(ctx context.Context, store Store) error {
 	return store.Apply(&batch, kv.Sync)
 }
 
-// storedWidth returns the width of the store's partitions, 0 if it has none yet.
-func storedWidth(ctx context.Context, store Store) (time.Duration, error) {
+// WidthIn returns the width of the store's partitions, 0 if it has none yet.
+func WidthIn(ctx context.Context, store Store) (time.Duration, error) {
 	value, err := store.Get(widthKey)
 	if err == nil && len(value) == 8 {
 		return time.Duration(binary.BigEndian.Uint64(value)) * time.Millisecond, nil

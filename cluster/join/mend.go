@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/varve-db/varve/cluster/log"
@@ -69,10 +70,7 @@ func (n *Node) holds(ctx context.Context, leads func() bool) bool {
 }
 
 func (n *Node) othersLead(ctx context.Context) bool {
-	for _, a := range n.askAll(ctx) {
-		if a.err == nil && a.hello.Life != n.life && a.hello.Cluster == n.Cluster() && a.hello.Leads {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(n.askAll(ctx), func(a answer) bool {
+		return a.err == nil && a.hello.Life != n.life && a.hello.Cluster == n.Cluster() && a.hello.Leads
+	})
 }

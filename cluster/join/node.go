@@ -34,8 +34,8 @@ const (
 )
 
 const (
-	rateDefault   = 50 << 20
-	copiesDefault = 2
+	rateDefault = 50 << 20
+	copiesMax   = 2 // nodes that copy the store at a time
 
 	joiningFolder  = "joining"
 	replacedFolder = "replaced"
@@ -69,10 +69,8 @@ type Options struct {
 	Folder, Store string
 
 	// CopyRate is how many bytes a second this node sends to those that copy its store,
-	// all together; default 50 MiB, below 0: no limit. Copies is how many may copy at a
-	// time; default 2.
+	// all together; default 50 MiB, below 0: no limit.
 	CopyRate int64
-	Copies   int
 
 	// Verify checks each block of the store in a folder, and reports damage as kv.ErrCorrupt.
 	// Free returns the free bytes of a folder's disk. Without them nothing is checked.
@@ -106,7 +104,6 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	o.Store = cmp.Or(o.Store, "store")
 	o.CopyRate = cmp.Or(o.CopyRate, rateDefault)
-	o.Copies = cmp.Or(o.Copies, copiesDefault)
 	if o.Shards.Heard == nil {
 		o.Shards.Heard = func() []Heard { return nil }
 	}
@@ -187,7 +184,7 @@ func Open(o Options) (*Node, error) {
 		return nil, fmt.Errorf("make the data folder: %w", err)
 	}
 	n := &Node{
-		o: o, life: strconv.FormatUint(o.Random(), 36), copies: make(chan struct{}, o.Copies),
+		o: o, life: strconv.FormatUint(o.Random(), 36), copies: make(chan struct{}, copiesMax),
 		address: o.Address, rate: rate.NewLimiter(rate.Inf, chunkBytes), ended: make(chan struct{}),
 		shunned: map[string]time.Time{},
 	}

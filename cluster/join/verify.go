@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"github.com/varve-db/varve/kv"
@@ -74,12 +75,7 @@ func (n *Node) withhold(ctx context.Context, request copyRequest) (damaged bool,
 
 // noneWhole reports whether all nodes have answered, and each member among them is damaged.
 func noneWhole(answers []answer, damaged func(answer) bool) bool {
-	for _, a := range answers {
-		if a.err != nil || a.hello.Member && !damaged(a) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(answers, func(a answer) bool { return a.err != nil || a.hello.Member && !damaged(a) })
 }
 
 func (n *Node) serveSuspicion(w http.ResponseWriter, r *http.Request) {

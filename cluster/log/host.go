@@ -18,12 +18,8 @@ import (
 	"github.com/varve-db/varve/kv"
 )
 
-const (
-	// EntryBytesMax bounds an entry. Callers cut what is larger.
-	EntryBytesMax = 4 << 20
-	// FrameBytesMax bounds a frame.
-	FrameBytesMax = EntryBytesMax + 64<<10
-)
+// EntryBytesMax bounds an entry. Callers cut what is larger.
+const EntryBytesMax = 4 << 20
 
 // Options says what a Host works with. ID, Store and Send have to be set.
 type Options struct {
@@ -31,7 +27,7 @@ type Options struct {
 	ID uint64
 	// Store holds the logs. Its batches have to be durable in their order.
 	Store kv.Store
-	// Send takes a frame for a member, FrameBytesMax at most. It must not block and may drop it. The frame may
+	// Send takes a frame for a member, 64 KiB over EntryBytesMax at most. It must not block and may drop it. The frame may
 	// go to several members and must not be changed.
 	Send func(to uint64, frame []byte)
 	// Now is the clock; the default is time.Now.

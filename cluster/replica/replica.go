@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -60,9 +61,7 @@ type Replica struct {
 
 // New returns a replica without a log: until Open it takes nothing.
 func New(o Options) *Replica {
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	r := &Replica{options: o, log: o.Log, opened: make(chan struct{}), proposed: sync.Pool{New: func() any { return new([]byte) }}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.ledger.changed = make(chan struct{})

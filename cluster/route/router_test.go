@@ -326,7 +326,7 @@ func TestNoAllocationPerSample(t *testing.T) {
 		w.addBatch(b)
 		w.cut(m)
 		decoded.Reset()
-		_ = decodeRows(&decoded, w.body)
+		_ = DecodeRows(&decoded, w.body)
 	})
 	if allocations > 5 || len(decoded.Rows) != 1000 {
 		t.Errorf("%v allocations for %d samples", allocations, len(decoded.Rows))

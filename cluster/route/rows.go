@@ -129,8 +129,8 @@ func appendPair(dst []byte, item byte, time int64, bits uint64) []byte {
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(append(dst, item), uint64(time)), bits)
 }
 
-// decodeRows adds the items of text to dst. Series that dst recognizes are not copied.
-func decodeRows(dst *series.Batch, text []byte) error {
+// DecodeRows adds the items of text to dst. Series that dst recognizes are not copied.
+func DecodeRows(dst *series.Batch, text []byte) error {
 	known := dst.Known()
 	if known != nil {
 		defer known.Rest()
@@ -189,4 +189,13 @@ func decodeReading(dst *series.Batch, item byte, r *fields.Reader) (fault series
 		r.Fail()
 	}
 	return fault
+}
+
+// AppendRows appends the rows of a batch to dst, in the form in which they travel between shards.
+func AppendRows(dst []byte, b *series.Batch) []byte {
+	e := rowWriter{text: dst}
+	for i := range b.Rows {
+		e.appendRow(b, i)
+	}
+	return e.text
 }

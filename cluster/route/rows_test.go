@@ -47,7 +47,7 @@ func TestGoldenBytes(t *testing.T) {
 		t.Errorf("rows: %v\n got %x\nwant %x", err, got, want)
 	}
 	var decoded series.Batch
-	if err := decodeRows(&decoded, want); err != nil || !bytes.Equal(encodeRows(&decoded), want) {
+	if err := DecodeRows(&decoded, want); err != nil || !bytes.Equal(encodeRows(&decoded), want) {
 		t.Errorf("decoded and encoded again: %x, %v", encodeRows(&decoded), err)
 	}
 	packed, found := bytes.CutPrefix(appendPart(nil, head{form: formRows, tenant: "ab"}, want), []byte("\x03\x02ab"))
@@ -70,11 +70,11 @@ func FuzzDecodeRows(f *testing.F) {
 	f.Add(whole[13:])
 	f.Fuzz(func(t *testing.T, text []byte) {
 		var first, second series.Batch
-		if decodeRows(&first, text) != nil {
+		if DecodeRows(&first, text) != nil {
 			return
 		}
 		once := encodeRows(&first)
-		if err := decodeRows(&second, once); err != nil || !bytes.Equal(encodeRows(&second), once) {
+		if err := DecodeRows(&second, once); err != nil || !bytes.Equal(encodeRows(&second), once) {
 			t.Errorf("%x came back as %x: %v", once, encodeRows(&second), err)
 		}
 	})

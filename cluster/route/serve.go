@@ -144,7 +144,7 @@ func (r *Router) putLanding(l *landing) {
 func (l *landing) decode(f form, body []byte) error {
 	switch f {
 	case formRows:
-		return decodeRows(&l.batch, body)
+		return DecodeRows(&l.batch, body)
 	case formVersion1, formVersion2:
 		return l.cutter.DecodePart(int(f), &l.batch, body)
 	}

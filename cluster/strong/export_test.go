@@ -4,7 +4,7 @@ import "github.com/varve-db/varve/kv"
 
 // Parts returns the entries in which a batch travels.
 func Parts(b *kv.Batch) (all [][]byte) {
-	whole, err := encodeRows(b, anyTerm)
+	whole, err := EncodeRows(b, anyTerm)
 	if err != nil {
 		panic(err)
 	}

@@ -80,7 +80,7 @@ func (m *machine) apply(e *log.Entry, data []byte) (void any, err error) {
 
 func (m *machine) rows(e *log.Entry, body []byte) (void any, err error) {
 	defer m.batch.Reset()
-	term, err := decodeRows(body, &m.batch)
+	term, err := DecodeRows(body, &m.batch)
 	if err != nil {
 		return nil, err
 	}

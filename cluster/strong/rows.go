@@ -25,9 +25,9 @@ const (
 	wireDeleteRange
 )
 
-// encodeRows returns the whole entry. It refuses what stores do: once the entry is in the
-// log each replica has to take it.
-func encodeRows(b *kv.Batch, term uint64) ([]byte, error) {
+// EncodeRows returns the whole entry. It refuses what stores do: once the entry is in the
+// log each replica has to take it. The batch counts only under term.
+func EncodeRows(b *kv.Batch, term uint64) ([]byte, error) {
 	size := 2 + binary.MaxVarintLen64
 	for _, op := range b.Ops() {
 		size += 1 + 2*binary.MaxVarintLen32 + len(op.Key) + len(op.Value)
@@ -56,8 +56,8 @@ func encodeRows(b *kv.Batch, term uint64) ([]byte, error) {
 	return data, nil
 }
 
-// decodeRows adds the writes of an entry's body to b. They refer to it.
-func decodeRows(body []byte, b *kv.Batch) (term uint64, err error) {
+// DecodeRows adds the writes of an entry's body to b. They refer to it.
+func DecodeRows(body []byte, b *kv.Batch) (term uint64, err error) {
 	term, n := binary.Uvarint(body)
 	if n <= 0 {
 		return 0, corrupt("term")

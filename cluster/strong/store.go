@@ -62,7 +62,7 @@ func (s *Store) apply(batch *kv.Batch, term uint64) error {
 			return fmt.Errorf("replicate batch: %w", err)
 		}
 	}
-	data, err := encodeRows(batch, term)
+	data, err := EncodeRows(batch, term)
 	if err != nil {
 		return fmt.Errorf("replicate batch: %w", err)
 	}

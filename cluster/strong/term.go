@@ -54,7 +54,7 @@ func (t *Term) Commit(ctx context.Context, batch *kv.Batch) error {
 }
 
 func (t *Term) propose(ctx context.Context, batch *kv.Batch) error {
-	data, err := encodeRows(batch, t.number)
+	data, err := EncodeRows(batch, t.number)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/transfer/keys"
 )
@@ -74,7 +75,8 @@ func (p *program) kvImportCommand() *cobra.Command {
 
 // reportImport prints what became of the lines. Its error names what was left out.
 func (p *program) reportImport(counts keys.Counts) error {
-	fmt.Fprintf(p.stdout, "%s stored, %d expired, %d lines refused\n", keyCount(counts.Stored), counts.Expired, counts.Refused)
+	fmt.Fprintf(p.stdout, "%s stored, %d expired, %d lines refused\n",
+		readable.Plural(counts.Stored, "key"), counts.Expired, counts.Refused)
 	if counts.Defaulted > 0 {
 		fmt.Fprintf(p.stdout, "%d keys named no lifetime and expire after the keyspace's ttl of %s; import with --ttl=never to keep them\n",
 			counts.Defaulted, counts.DefaultTTL)
@@ -93,7 +95,7 @@ func (p *program) kvExportCommand() *cobra.Command {
 	return newKVCommand("export KEYSPACE [PREFIX]", "write JSON lines", kvExportHelp, func(ctx context.Context, c *keys.Client, args []string) error {
 		c.Waiting = p.sayWaiting
 		count, missing, err := c.Export(ctx, optional(args, 0), p.forJSON(p.stdout))
-		fmt.Fprintf(p.stderr, "%s exported\n", keyCount(count))
+		fmt.Fprintf(p.stderr, "%s exported\n", readable.Plural(count, "key"))
 		if err == nil && count+missing.Omitted == 0 {
 			p.sayIfNoKeyspace(ctx, c)
 		}
@@ -120,14 +122,6 @@ func leftOut(m keys.Missing) error {
 		lost = append(lost, errors.New(m.Warning))
 	}
 	return errors.Join(lost...)
-}
-
-// keyCount returns "1 key" or "n keys".
-func keyCount(n int) string {
-	if n == 1 {
-		return "1 key"
-	}
-	return fmt.Sprintf("%d keys", n)
 }
 
 // forJSON returns the writer for lines of a server's JSON. It escapes them if standard output is a terminal.

@@ -86,9 +86,7 @@ func New(store *document.Store, o Options) *Handler {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.Database, o.Timeout = cmp.Or(o.Database, "default"), cmp.Or(o.Timeout, 2*time.Minute)
 	if o.Watch == nil {
 		o.Watch = func(net.Conn, func()) func() { return func() {} }

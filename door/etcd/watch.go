@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -137,9 +138,7 @@ func (w *watchStream) create(ctx context.Context, r *pb.WatchCreateRequest) erro
 	if err != nil {
 		return w.send(&revision.Delivery{ID: watch.ID, Revision: newest, Err: err, Compacted: compacted})
 	}
-	if watch.From == 0 {
-		watch.From = newest + 1
-	}
+	watch.From = cmp.Or(watch.From, newest+1)
 	w.watchers[watch.ID] = &watcherState{from: watch.From, fragment: r.GetFragment(), notify: r.GetProgressNotify(), bytes: bytes}
 	return nil
 }

@@ -2,6 +2,7 @@ package keys
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -84,9 +85,7 @@ func (h *Handler) putLarge(t target, o *record.Operation, body io.Reader, size i
 		Row: t.space.Row(t.key), Body: body, Size: size, SizeMax: int64(t.policy.ValueMax), ContentType: o.ContentType,
 		External: t.policy.External, ExternalAbove: int64(t.policy.ExternalAbove),
 	}
-	if v.SizeMax == 0 {
-		v.SizeMax = int64(h.options.ValueBytesMax)
-	}
+	v.SizeMax = cmp.Or(v.SizeMax, int64(h.options.ValueBytesMax))
 	if size > v.SizeMax {
 		return record.Result{}, tooLargeFor(v.SizeMax)
 	}

@@ -84,9 +84,7 @@ func New(documents *document.Store, rows *txn.Store, o Options) *Server {
 	if o.Random == nil {
 		o.Random = secretNumber
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	s := &Server{
 		documents: documents, rows: rows, options: o, started: o.Now(), commands: commandTable(),
 		cursors: &cursors{most: o.CursorsMax, bytesMax: min(cursorsBytesMax, o.Memory.Limit()), now: o.Now, byID: map[int64]*cursor{}},

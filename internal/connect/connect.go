@@ -9,11 +9,13 @@ package connect
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
@@ -164,4 +166,15 @@ func readSecret(path, given string) (string, error) {
 		return "", fmt.Errorf("read secret: %s must hold one line", path)
 	}
 	return string(secret), nil
+}
+
+// PostForm sends a form, with further headers.
+func PostForm(ctx context.Context, client *http.Client, address string, header http.Header, form url.Values) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(form.Encode()))
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(request.Header, header)
+	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	return client.Do(request)
 }

@@ -2,6 +2,7 @@ package strict
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -81,9 +82,7 @@ func unescaped(quoted []byte) []byte {
 func Explain(err error, into any) error {
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		field := wrong.Field[strings.LastIndexByte(wrong.Field, '.')+1:]
-		if field == "" {
-			field = "it"
-		}
+		field = cmp.Or(field, "it")
 		return fmt.Errorf("%.64s takes %s, and got %.64s", field, kindName(wrong.Type), wrong.Value)
 	}
 	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {

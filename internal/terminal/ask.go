@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/varve-db/varve/internal/connect"
 )
 
 // Client asks a server.
@@ -103,15 +105,7 @@ func (c *Client) Ask(ctx context.Context, q Question) (Answer, error) {
 func (c *Client) Send(ctx context.Context, path string, q Question) (*http.Response, error) {
 	_, form := q.form()
 	address := strings.TrimSuffix(c.Server, "/") + "/api/v1/" + path
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(form.Encode()))
-	if err != nil {
-		return nil, fmt.Errorf("request to %s: %w", c.Server, err)
-	}
-	for name, values := range c.Header {
-		request.Header[name] = values
-	}
-	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	reply, err := c.HTTP.Do(request)
+	reply, err := connect.PostForm(ctx, c.HTTP, address, c.Header, form)
 	if err != nil {
 		return nil, fmt.Errorf("request to %s: %w", c.Server, err)
 	}

@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/record"
@@ -45,22 +44,18 @@ func (s *Service) conclude(name id, d decision, outcome error) {
 func (s *Service) tellLocked(name id, d decision) {
 	s.anchored[name] = telling
 	s.startLocked(func(ctx context.Context) {
-		var all sync.WaitGroup
-		var unconfirmed atomic.Bool
-		for _, v := range d.votes {
+		unconfirmed := call.All(ctx, d.votes, func(ctx context.Context, v vote) error {
 			if s.ended(v.shard, d.revision) {
-				continue
+				return nil
 			}
-			all.Go(func() {
-				if _, err := s.call(ctx, v.shard, methodResolve, request{ID: name, Nonce: v.nonce}); err != nil && v.nonce != 0 {
-					unconfirmed.Store(true)
-				}
-			})
-		}
-		all.Wait()
+			if _, err := s.call(ctx, v.shard, methodResolve, request{ID: name, Nonce: v.nonce}); v.nonce != 0 {
+				return err
+			}
+			return nil
+		})
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if !unconfirmed.Load() && slices.ContainsFunc(d.votes, func(v vote) bool { return v.nonce != 0 }) {
+		if unconfirmed == nil && slices.ContainsFunc(d.votes, func(v vote) bool { return v.nonce != 0 }) {
 			s.anchored[name] = told
 		} else {
 			delete(s.anchored, name)

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
+	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/record"
@@ -33,32 +33,21 @@ type hold struct {
 // that are taken before release returns nil have each transaction whole: their prepared rows are all
 // of aborted ones. A hold ends by itself after ten seconds.
 func (s *Service) Hold(ctx context.Context, shards []placement.Number) (release func() error, err error) {
-	nonces := make([]uint64, len(shards))
-	onAll := func(f func(i int) error) error {
-		failures := make([]error, len(shards))
-		var all sync.WaitGroup
-		for i := range shards {
-			all.Go(func() { failures[i] = f(i) })
-		}
-		all.Wait()
-		return errors.Join(failures...)
-	}
+	holds := call.Each(ctx, shards, func(ctx context.Context, shard placement.Number) (uint64, error) {
+		answer, err := s.call(ctx, shard, methodHold, request{})
+		return answer.Nonce, err
+	})
 	release = func() error {
 		ctx, cancel := context.WithTimeout(s.life, callMax)
 		defer cancel()
-		return onAll(func(i int) (err error) {
-			if nonces[i] != 0 {
-				_, err = s.call(ctx, shards[i], methodRelease, request{Nonce: nonces[i]})
+		return call.All(ctx, holds, func(ctx context.Context, held call.Result[placement.Number, uint64]) (err error) {
+			if held.Reply != 0 {
+				_, err = s.call(ctx, held.From, methodRelease, request{Nonce: held.Reply})
 			}
 			return err
 		})
 	}
-	err = onAll(func(i int) error {
-		answer, err := s.call(ctx, shards[i], methodHold, request{})
-		nonces[i] = answer.Nonce
-		return err
-	})
-	if err != nil {
+	if _, err := call.Replies(holds); err != nil {
 		_ = release() // A hold that stays ends by itself.
 		return nil, fmt.Errorf("finish the transactions over shards: %w", err)
 	}

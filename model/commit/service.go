@@ -1,6 +1,7 @@
 package commit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -96,9 +97,7 @@ func New(records *record.Store, store *txn.Store, table *Table, o Options) *Serv
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	s := &Service{
 		records: records, store: store, table: table, options: o,
 		anchored: map[id]stage{}, turns: map[id]chan struct{}{}, asking: map[id]bool{},

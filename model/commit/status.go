@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -40,16 +40,11 @@ func (s *Service) Waiting(ctx context.Context) []Waiting {
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusMax)
 	defer cancel()
-	shards := m.Serving()
-	found := make([][]Waiting, len(shards))
-	var all sync.WaitGroup
-	for i, shard := range shards {
-		all.Go(func() {
-			answer, _ := s.call(ctx, shard, methodWaiting, request{}) // The status of the shards names one without a leader.
-			found[i] = answer.Waiting
-		})
-	}
-	all.Wait()
+	// The status of the shards names one without a leader.
+	found, _ := call.Replies(call.Each(ctx, m.Serving(), func(ctx context.Context, shard placement.Number) ([]Waiting, error) {
+		answer, err := s.call(ctx, shard, methodWaiting, request{})
+		return answer.Waiting, err
+	}))
 	return slices.Concat(found...)
 }
 

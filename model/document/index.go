@@ -209,9 +209,7 @@ func compileIndex(given Index) (_ *index, err error) {
 	for i := range x.fields {
 		x.fields[i].Collation = by
 	}
-	if x.Name == "" {
-		x.Name = strings.Join(name, "_")
-	}
+	x.Name = cmp.Or(x.Name, strings.Join(name, "_"))
 	if x.Name == "*" || len(x.Name) > indexNameBytesMax || strings.IndexByte(x.Name, 0) >= 0 || !utf8.ValidString(x.Name) {
 		return nil, cannotCreate("name", "it is UTF-8 of at most %d bytes, without zero bytes, and not *", indexNameBytesMax)
 	}

@@ -55,9 +55,7 @@ type Store struct {
 
 // New returns a store. Watchers, expiry and compaction need Run.
 func New(rows *txn.Store, o Options) *Store {
-	if o.RevokeBytesMax == 0 {
-		o.RevokeBytesMax = 8 << 20
-	}
+	o.RevokeBytesMax = cmp.Or(o.RevokeBytesMax, 8<<20)
 	o.Group = cmp.Or(o.Group, lead.Alone)
 	if o.Now == nil {
 		o.Now = time.Now
@@ -65,9 +63,7 @@ func New(rows *txn.Store, o Options) *Store {
 	if o.Random == nil {
 		o.Random = rand.Uint64
 	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	s := &Store{rows: rows, options: o, hub: hub{opened: make(chan struct{}, 1)}}
 	s.SetHistory(o.History)
 	s.damageLog.Interval, s.failureLog.Interval = time.Minute, time.Minute

@@ -1,6 +1,7 @@
 package revision
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -75,9 +76,7 @@ func (s *Stream) Start(ctx context.Context, watch Watch) (newest, compacted int6
 		newest, compacted = v.Revision(), v.Compacted()
 		return nil
 	})
-	if watch.From == 0 {
-		watch.From = newest + 1
-	}
+	watch.From = cmp.Or(watch.From, newest+1)
 	if err != nil {
 		return 0, 0, err
 	}

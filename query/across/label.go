@@ -2,6 +2,7 @@ package across
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/prometheus/common/model"
@@ -68,12 +69,7 @@ func (l *labeler) charge(ctx context.Context) error {
 
 // chooses reports whether a tenant satisfies the matchers on Label.
 func chooses(ms []*labels.Matcher, tenant string) bool {
-	for _, m := range ms {
-		if m.Name == Label && !m.Matches(tenant) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(ms, func(m *labels.Matcher) bool { return m.Name == Label && !m.Matches(tenant) })
 }
 
 // storedMatchers returns the matchers that a tenant's storage gets.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -85,10 +86,10 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	orDefault(&o.ListMax, 1_000_000)
-	orDefault(&o.FormBytesMax, 10<<20)
-	orDefault(&o.ReadSamplesMax, 50_000_000)
-	orDefault(&o.ReadFrameBytes, 1<<20)
+	o.ListMax = cmp.Or(o.ListMax, 1_000_000)
+	o.FormBytesMax = cmp.Or(o.FormBytesMax, 10<<20)
+	o.ReadSamplesMax = cmp.Or(o.ReadSamplesMax, 50_000_000)
+	o.ReadFrameBytes = cmp.Or(o.ReadFrameBytes, 1<<20)
 	if o.ExternalLabels == nil {
 		o.ExternalLabels = func() map[string]string { return nil }
 	}
@@ -96,12 +97,6 @@ func (o Options) withDefaults() Options {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	return o
-}
-
-func orDefault(field *int, value int) {
-	if *field == 0 {
-		*field = value
-	}
 }
 
 // API answers HTTP requests about stored samples.

@@ -94,7 +94,7 @@ func (e *Entry) Join(kept exec.Grid, before, after promql.Matrix) promql.Matrix 
 		points += found[i]
 	}
 	j := joiner{out: make(promql.Matrix, 0, len(e.series)), before: before, after: after}
-	j.arena = make([]promql.FPoint, 0, points+pointsOf(before)+pointsOf(after))
+	j.arena = make([]promql.FPoint, 0, points+Points(before)+Points(after))
 	for i, s := range e.series {
 		if found[i] == 0 {
 			continue
@@ -111,13 +111,6 @@ func (e *Entry) Join(kept exec.Grid, before, after promql.Matrix) promql.Matrix 
 		return nil
 	}
 	return j.out
-}
-
-func pointsOf(m promql.Matrix) (n int) {
-	for _, s := range m {
-		n += len(s.Floats)
-	}
-	return n
 }
 
 // joiner merges three lists of series in label order, whose points follow one
@@ -174,4 +167,12 @@ func (j *joiner) add(s promql.Series, kept func()) {
 	take(&j.after)
 	s.Floats = j.arena[from:len(j.arena):len(j.arena)]
 	j.out = append(j.out, s)
+}
+
+// Points counts the floats of a matrix.
+func Points(m promql.Matrix) (n int) {
+	for _, s := range m {
+		n += len(s.Floats)
+	}
+	return n
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/varve-db/varve/internal/readable"
 )
 
 const (
@@ -78,7 +80,7 @@ func nearest(name string, candidates []string) (best []string) {
 		other := strings.ToLower(candidate)
 		d := math.MaxInt
 		if max(len(other)-len(wanted), len(wanted)-len(other)) <= allowed {
-			d = distance(wanted, other)
+			d = readable.Distance(wanted, other)
 		}
 		if d > allowed {
 			d = math.MaxInt
@@ -97,28 +99,4 @@ func nearest(name string, candidates []string) (best []string) {
 	gap := func(s string) int { return max(len(s)-len(name), len(name)-len(s)) }
 	slices.SortStableFunc(best, func(a, b string) int { return cmp.Compare(gap(a), gap(b)) })
 	return best[:min(len(best), nearestMax)]
-}
-
-// distance counts the insertions, deletions, replacements and swaps of neighbours between two texts.
-func distance(a, b string) int {
-	rows := make([]int, 3*(len(b)+1))
-	older, last, row := rows[:len(b)+1], rows[len(b)+1:2*len(b)+2], rows[2*len(b)+2:]
-	for j := range last {
-		last[j] = j
-	}
-	for i := range len(a) {
-		row[0] = i + 1
-		for j := range len(b) {
-			replace := last[j]
-			if a[i] != b[j] {
-				replace++
-			}
-			row[j+1] = min(replace, row[j]+1, last[j+1]+1)
-			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
-				row[j+1] = min(row[j+1], older[j-1]+1)
-			}
-		}
-		older, last, row = last, row, older
-	}
-	return last[len(b)]
 }

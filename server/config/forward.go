@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -191,9 +192,7 @@ func (c Config) Forwarding(disk uint64) forward.Settings {
 	const queueShare, unknownDisk = 10, 100 << 30
 	f := &c.Scrape.Forward
 	s := forward.Settings{Destinations: f.sent(), QueueBytesMax: f.QueueBytesMax.Bytes, Unreadable: f.file != nil && f.file.mistake != nil}
-	if disk == 0 {
-		disk = unknownDisk
-	}
+	disk = cmp.Or(disk, unknownDisk)
 	if f.QueueBytesMax.Auto {
 		s.QueueBytesMax = disk / queueShare
 	}

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -74,9 +75,7 @@ const plainBytesMax = 200
 // files. It leaves out Common, which the nodes obey anyway.
 func (c Config) Compared() map[string]string {
 	values, common := c.Values(), c.Common().Values()
-	for name, value := range c.Shared() {
-		values[name] = value
-	}
+	maps.Copy(values, c.Shared())
 	for name, value := range values {
 		_, obeyed := common[name]
 		switch {

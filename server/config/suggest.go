@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/varve-db/varve/internal/readable"
 )
 
 // Suggest names the candidate that is nearest to a name that nobody knows, as in
@@ -14,7 +16,7 @@ func Suggest(name string, candidates []string) string {
 	bare := strings.TrimLeft(name, "-")
 	best, bestDistance := -1, min(3, (len(bare)+1)/3)+1
 	for i, c := range candidates {
-		if d := distance(name, c); d < bestDistance {
+		if d := readable.Distance(name, c); d < bestDistance {
 			best, bestDistance = i, d
 		}
 	}
@@ -31,27 +33,4 @@ func Suggest(name string, candidates []string) string {
 		return ""
 	}
 	return fmt.Sprintf(" (did you mean %s?)", candidates[best])
-}
-
-// distance is the number of insertions, deletions, replacements and swaps of neighbours between a and b.
-func distance(a, b string) int {
-	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		before, last, row = last, row, before
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := last[j]
-			if a[i] != b[j] {
-				cost++
-			}
-			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
-				cost = min(cost, before[j-1]+1)
-			}
-			row[j+1] = min(cost, row[j]+1, last[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -106,9 +107,7 @@ func Enter(ctx context.Context, o Options) (m *Member, err error) {
 	}()
 	m.samples = m.newSamples()
 	rate := int64(o.CopyRate)
-	if rate == 0 {
-		rate = -1 // no limit
-	}
+	rate = cmp.Or(rate, -1) // no limit
 	m.node, err = join.Open(join.Options{
 		Port: port, Name: name, Address: m.given(), Nodes: o.Nodes(), Folder: o.Folder, Store: config.StoreFolder,
 		CopyRate: rate, Now: o.Now, Random: o.Random, Log: o.Log,

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/retention"
@@ -134,17 +135,10 @@ func (k Keeper) Waiting(h retention.History, parts []retention.Partition, clocks
 func (w *Waiting) amount() string {
 	var all []string
 	if w.Partitions > 0 {
-		all = append(all, fmt.Sprintf("%s (%s)", countPartitions(w.Partitions), terminal.Bytes(w.Bytes)))
+		all = append(all, fmt.Sprintf("%s (%s)", readable.Plural(w.Partitions, "partition"), terminal.Bytes(w.Bytes)))
 	}
 	if w.PartitionsPartly > 0 {
-		all = append(all, "a part of "+countPartitions(w.PartitionsPartly))
+		all = append(all, "a part of "+readable.Plural(w.PartitionsPartly, "partition"))
 	}
 	return strings.Join(all, " and ")
-}
-
-func countPartitions(n int) string {
-	if n == 1 {
-		return "1 partition"
-	}
-	return fmt.Sprintf("%d partitions", n)
 }

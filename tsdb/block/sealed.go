@@ -221,7 +221,7 @@ func (d *digester) add(ls series.Labels, c *chunks.Columns) {
 		if len(c.Starts) > 0 {
 			start = c.Starts[i]
 		}
-		d.sample(h, t, start, floatBits(c.Values[i]))
+		d.sample(h, t, start, math.Float64bits(c.Values[i]))
 	}
 	for _, s := range c.Histograms {
 		d.sample(h, s.Time, s.Start, xxh3.Hash(chunks.CanonicalHistogram(s.Histogram)))
@@ -265,5 +265,3 @@ func (d *digester) list() []Digest {
 	slices.SortFunc(out, func(a, b Digest) int { return cmp.Compare(a.Start, b.Start) })
 	return out
 }
-
-func floatBits(f float64) uint64 { return math.Float64bits(f) }

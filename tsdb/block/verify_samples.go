@@ -281,7 +281,7 @@ func (v *verifier) entry(f *flushTally, i int, within bounds, before int64) (las
 		return last, err
 	}
 	for k, t := range times {
-		v.digest.sample(one.hash, t, v.starts[k], floatBits(v.values[k]))
+		v.digest.sample(one.hash, t, v.starts[k], math.Float64bits(v.values[k]))
 	}
 	f.count(n, first, last)
 	return last, nil

@@ -155,9 +155,7 @@ func (t *Table) List(tenant series.TenantID, metric string, limit int) []series.
 		}
 		return out
 	}
-	for _, m := range t.tenants[tenant] {
-		out = append(out, m)
-	}
+	out = slices.AppendSeq(out, maps.Values(t.tenants[tenant]))
 	slices.SortFunc(out, func(a, b series.Metadata) int { return strings.Compare(a.Metric, b.Metric) })
 	if limit > 0 && len(out) > limit {
 		out = out[:limit]

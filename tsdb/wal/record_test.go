@@ -181,7 +181,7 @@ func sameRecord(rec *Record, b *series.Batch, refs []index.Ref, register []int) 
 				floats = append(floats, fmt.Sprintf("%d: %d %d %#x", refs[r], b.Timestamps[i], b.StartOf(i), math.Float64bits(b.Values[i])))
 			}
 			for _, h := range b.Histograms[row.Histograms.Start:row.Histograms.End] {
-				others = append(others, fmt.Sprintf("h %d: %+v", refs[r], chunks.HistogramSample(h)))
+				others = append(others, fmt.Sprintf("h %d: %+v", refs[r], histogramSample(h)))
 			}
 		}
 		for r, row := range b.Rows {
@@ -446,4 +446,9 @@ func FuzzDecompressedBytes(f *testing.F) {
 			}
 		}
 	})
+}
+
+// histogramSample returns the sample for a histogram of a batch.
+func histogramSample(h series.Histogram) chunks.Sample {
+	return chunks.Sample{Time: h.Timestamp, Start: h.Start, Histogram: chunks.AppendRecord(nil, &h)}
 }

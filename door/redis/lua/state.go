@@ -1,6 +1,7 @@
 package lua
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"slices"
@@ -96,9 +97,7 @@ func (e *Error) Unwrap() error { return e.Cause }
 
 // New returns a State with the standard libraries, which scripts cannot change.
 func New(options Options) *State {
-	if options.MemoryMax == 0 {
-		options.MemoryMax = memoryDefault
-	}
+	options.MemoryMax = cmp.Or(options.MemoryMax, memoryDefault)
 	s := &State{Globals: &Table{}, options: options, credit: min(creditMin, options.MemoryMax/2), coroutines: map[*coroutine]struct{}{}}
 	s.openBase()
 	s.openString()

@@ -1,6 +1,10 @@
 package bulk
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/varve-db/varve/internal/readable"
+)
 
 const (
 	// notesMax bounds the notes on single lines and columns, and talliesMax those that count cells.
@@ -58,7 +62,7 @@ func (r *tableReader) Notes() []string {
 		all = append(all, fmt.Sprintf("%d more notes of these kinds are left out", r.notes.omitted))
 	}
 	if short := r.notes.shortRows; short.n > 0 {
-		all = append(all, fmt.Sprintf("cells that a row lacks at its end count as empty: %s, the first in line %d", counted(short.n, "row"), short.line))
+		all = append(all, fmt.Sprintf("cells that a row lacks at its end count as empty: %s, the first in line %d", readable.Plural(short.n, "row"), short.line))
 	}
 	var shown, others int64
 	for kind := range changeKinds {
@@ -71,11 +75,11 @@ func (r *tableReader) Notes() []string {
 				others += t.n
 				continue
 			}
-			all = append(all, fmt.Sprintf("the column %.80s has %s, such as %s in line %d, %s", c.Name, counted(t.n, "cell"), t.example, t.line, c.explain(kind)))
+			all = append(all, fmt.Sprintf("the column %.80s has %s, such as %s in line %d, %s", c.Name, readable.Plural(t.n, "cell"), t.example, t.line, c.explain(kind)))
 		}
 	}
 	if others > 0 {
-		all = append(all, fmt.Sprintf("%d more notes on %s are left out", shown-talliesMax, counted(others, "cell")))
+		all = append(all, fmt.Sprintf("%d more notes on %s are left out", shown-talliesMax, readable.Plural(others, "cell")))
 	}
 	return all
 }
@@ -100,11 +104,4 @@ func (c *Column) explain(kind int) string {
 		return fmt.Sprintf("read as a number, which does not keep an E or a last 0; types=%.80s:string keeps codes and versions", c.Name)
 	}
 	return "stored without the ' that marks text for spreadsheets; exact=true keeps it"
-}
-
-func counted(n int64, thing string) string {
-	if n == 1 {
-		return "1 " + thing
-	}
-	return fmt.Sprintf("%d %ss", n, thing)
 }

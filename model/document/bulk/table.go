@@ -2,6 +2,7 @@ package bulk
 
 import (
 	"encoding/hex"
+	"slices"
 	"strings"
 	"time"
 
@@ -106,12 +107,9 @@ func (t *Table) appendString(dst []byte, text string) []byte {
 }
 
 func (t *Table) hasBelow(name string) bool {
-	for _, other := range t.names {
-		if len(other) > len(name) && other[len(name)] == '.' && strings.HasPrefix(other, name) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.names, func(other string) bool {
+		return len(other) > len(name) && other[len(name)] == '.' && strings.HasPrefix(other, name)
+	})
 }
 
 // lookup follows a dotted path, of which a field's name may cover several components.

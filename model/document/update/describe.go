@@ -2,6 +2,7 @@ package update
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 	"strings"
 
@@ -66,10 +67,7 @@ func compareDifferences(a, b difference) int {
 }
 
 func differences(before, after []byte) (changed []difference, removed []string) {
-	old := map[string]value.Value{}
-	for name, v := range value.Fields(before) {
-		old[name] = v
-	}
+	old := maps.Collect(value.Fields(before))
 	for name, v := range value.Fields(after) {
 		if was := old[name]; !value.Identical(was, v) {
 			changed = append(changed, difference{name, was, v})
