@@ -32,13 +32,7 @@ func (a *API) activeQueries(_ context.Context, c *call) (answer, error) {
 	})
 	now := a.deps.Now()
 	return answer{data: text(func(dst []byte) []byte {
-		dst = append(dst, `{"queries":[`...)
-		for i := range list {
-			if i > 0 {
-				dst = append(dst, ',')
-			}
-			q := &list[i]
-			o := openObject(dst)
+		dst = appendObjects(append(dst, `{"queries":`...), list, func(o *object, q query.Active) {
 			o.int("id", int64(q.ID))
 			o.text("query", q.Request.Query)
 			o.number("start", float64(q.Request.Start.UnixMilli())/1000)
@@ -55,9 +49,8 @@ func (a *API) activeQueries(_ context.Context, c *call) (answer, error) {
 			o.origin(q.Request.Origin)
 			o.text("phase", phase(q.Running))
 			o.progress(q.Work)
-			dst = o.close()
-		}
-		return append(dst, "]}"...)
+		})
+		return append(dst, '}')
 	})}, nil
 }
 
@@ -159,14 +152,7 @@ func (a *API) queryLedger(_ context.Context, c *call) (answer, error) {
 	return answer{data: text(func(dst []byte) []byte {
 		whole := openObject(dst)
 		whole.name("entries")
-		whole.dst = append(whole.dst, '[')
-		for i := range list {
-			if i > 0 {
-				whole.dst = append(whole.dst, ',')
-			}
-			whole.dst = appendEntry(whole.dst, &list[i])
-		}
-		whole.dst = append(whole.dst, ']')
+		whole.dst = appendList(whole.dst, list, appendEntry)
 		whole.int("total", int64(total))
 		whole.int("evicted", evicted)
 		return whole.close()

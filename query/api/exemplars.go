@@ -54,15 +54,11 @@ func (a *API) queryExemplars(ctx context.Context, c *call) (answer, error) {
 
 func appendExemplars(dst []byte, of exemplar.QueryResult) []byte {
 	dst = appendLabels(append(dst, `{"seriesLabels":`...), of.SeriesLabels)
-	dst = append(dst, `,"exemplars":[`...)
-	for i, e := range of.Exemplars {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
+	dst = appendList(append(dst, `,"exemplars":`...), of.Exemplars, func(dst []byte, e *exemplar.Exemplar) []byte {
 		dst = appendLabels(append(dst, `{"labels":`...), e.Labels)
 		dst = appendValue(append(dst, `,"value":`...), e.Value)
 		dst = appendTime(append(dst, `,"timestamp":`...), e.Ts)
-		dst = append(dst, '}')
-	}
-	return append(dst, "]}"...)
+		return append(dst, '}')
+	})
+	return append(dst, '}')
 }

@@ -88,17 +88,10 @@ func appendExplanation(dst []byte, x *query.Explanation, texts map[*plan.Node]st
 	o.text("expr", texts[x.Plan.Root])
 	o.text("executor", executorOf(x.Plan.Root))
 	o.name("rules")
-	o.dst = append(o.dst, '[')
-	for i, applied := range x.Plan.Applied {
-		if i > 0 {
-			o.dst = append(o.dst, ',')
-		}
-		rule := openObject(o.dst)
+	o.dst = appendObjects(o.dst, x.Plan.Applied, func(rule *object, applied plan.Applied) {
 		rule.text("rule", applied.Rule)
 		rule.text("change", applied.What)
-		o.dst = rule.close()
-	}
-	o.dst = append(o.dst, ']')
+	})
 	if x.Work != nil {
 		o.name("execution")
 		o.dst = appendWork(o.dst, *x.Work)
@@ -114,12 +107,7 @@ func appendExplanation(dst []byte, x *query.Explanation, texts map[*plan.Node]st
 
 // appendShards appends what each shard did.
 func appendShards(dst []byte, shards []query.ShardWork) []byte {
-	dst = append(dst, '[')
-	for i, s := range shards {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		o := openObject(dst)
+	return appendObjects(dst, shards, func(o *object, s query.ShardWork) {
 		o.int("shard", int64(s.Shard))
 		o.int("plans", int64(s.Plans))
 		o.int("repeatedPlans", int64(s.Discarded))
@@ -127,9 +115,7 @@ func appendShards(dst []byte, shards []query.ShardWork) []byte {
 		o.int("sentBytes", s.Sent)
 		o.int("receivedBytes", s.Received)
 		o.number("seconds", s.Time.Seconds())
-		dst = o.close()
-	}
-	return append(dst, ']')
+	})
 }
 
 // executorOf says who evaluates a tree: one of both, or mixed.
@@ -185,14 +171,7 @@ func (o *object) children(n *plan.Node, appendNode func([]byte, *plan.Node) []by
 		return
 	}
 	o.name("children")
-	o.dst = append(o.dst, '[')
-	for i, child := range n.Children {
-		if i > 0 {
-			o.dst = append(o.dst, ',')
-		}
-		o.dst = appendNode(o.dst, child)
-	}
-	o.dst = append(o.dst, ']')
+	o.dst = appendList(o.dst, n.Children, func(dst []byte, child **plan.Node) []byte { return appendNode(dst, *child) })
 }
 
 func appendSelector(dst []byte, x *query.Explanation, n *plan.Node) []byte {
@@ -214,18 +193,11 @@ func appendSelector(dst []byte, x *query.Explanation, n *plan.Node) []byte {
 
 // appendPieces appends the runs of steps that read in different ways.
 func appendPieces(dst []byte, pieces []plan.Piece) []byte {
-	dst = append(dst, '[')
-	for i, p := range pieces {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		o := openObject(dst)
+	return appendObjects(dst, pieces, func(o *object, p plan.Piece) {
 		o.seconds("start", p.Grid.Start)
 		o.seconds("end", p.Grid.End)
 		o.text("resolution", p.Resolution())
-		dst = o.close()
-	}
-	return append(dst, ']')
+	})
 }
 
 // seconds appends milliseconds as the seconds that parameters have.

@@ -68,16 +68,9 @@ func appendMetadata(dst []byte, list []series.Metadata, limit int) []byte {
 	if limit > 0 && len(list) > limit {
 		list = list[:limit]
 	}
-	dst = append(dst, '[')
-	for i, m := range list {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		o := openObject(dst)
+	return appendObjects(dst, list, func(o *object, m series.Metadata) {
 		o.text("type", string(m.Type))
 		o.text("unit", m.Unit)
 		o.text("help", m.Help)
-		dst = o.close()
-	}
-	return append(dst, ']')
+	})
 }

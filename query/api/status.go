@@ -210,18 +210,11 @@ func appendChurn(dst []byte, c Churn, limit int) []byte {
 
 func (o *object) counts(name string, list []Count, limit int) {
 	o.name(name)
-	o.dst = append(o.dst, '[')
-	for i, count := range list[:min(len(list), limit)] {
-		if i > 0 {
-			o.dst = append(o.dst, ',')
-		}
-		one := openObject(o.dst)
+	o.dst = appendObjects(o.dst, list[:min(len(list), limit)], func(one *object, count Count) {
 		one.text("name", count.Name)
 		one.name("value")
 		one.dst = strconv.AppendUint(one.dst, count.Value, 10)
-		o.dst = one.close()
-	}
-	o.dst = append(o.dst, ']')
+	})
 }
 
 // features lists what is on: the query language's, this API's and what the server

@@ -108,14 +108,7 @@ func appendEscaped(dst []byte, c byte) []byte {
 
 // appendStrings appends a JSON array of strings.
 func appendStrings(dst []byte, list []string) []byte {
-	dst = append(dst, '[')
-	for i, s := range list {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		dst = appendString(dst, s, escapeHTML)
-	}
-	return append(dst, ']')
+	return appendList(dst, list, func(dst []byte, s *string) []byte { return appendString(dst, *s, escapeHTML) })
 }
 
 // appendLabels appends a label set as a JSON object.

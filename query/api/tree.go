@@ -146,14 +146,7 @@ func (o *object) matching(m *parser.VectorMatching) {
 
 func (o *object) call(n *parser.Call) {
 	o.name("args")
-	o.dst = append(o.dst, '[')
-	for i, arg := range n.Args {
-		if i > 0 {
-			o.dst = append(o.dst, ',')
-		}
-		o.dst = appendTree(o.dst, arg)
-	}
-	o.dst = append(o.dst, ']')
+	o.dst = appendList(o.dst, n.Args, func(dst []byte, arg *parser.Expr) []byte { return appendTree(dst, *arg) })
 	o.name("func")
 	function := openObject(o.dst)
 	types := make([]string, len(n.Func.ArgTypes))
@@ -192,18 +185,11 @@ func (o *object) selector(n *parser.VectorSelector, in *parser.MatrixSelector) {
 
 func (o *object) matchers(list []*labels.Matcher) {
 	o.name("matchers")
-	o.dst = append(o.dst, '[')
-	for i, m := range list {
-		if i > 0 {
-			o.dst = append(o.dst, ',')
-		}
-		matcher := openObject(o.dst)
+	o.dst = appendObjects(o.dst, list, func(matcher *object, m *labels.Matcher) {
 		matcher.text("name", m.Name)
 		matcher.text("type", m.Type.String())
 		matcher.text("value", m.Value)
-		o.dst = matcher.close()
-	}
-	o.dst = append(o.dst, ']')
+	})
 }
 
 // bound appends which end of the range an @ modifier names, or null.
@@ -256,4 +242,13 @@ func appendDurationTree(dst []byte, node parser.Expr) []byte {
 	default:
 		return appendTree(dst, node)
 	}
+}
+
+// appendObjects appends an array with one object for each item of a list.
+func appendObjects[T any](dst []byte, list []T, fill func(*object, T)) []byte {
+	return appendList(dst, list, func(dst []byte, item *T) []byte {
+		o := openObject(dst)
+		fill(o, *item)
+		return o.close()
+	})
 }
