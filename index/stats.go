@@ -16,14 +16,12 @@ type Count struct {
 
 // Stats describes what is in a Table.
 type Stats struct {
-	Series          uint64
-	Pairs           uint64
-	SeriesByMetric  []Count // series of each metric name, most first
-	ValuesByLabel   []Count // distinct values of each label name
-	BytesByLabel    []Count // bytes of the distinct values of each label name
-	SeriesByPair    []Count // series of each "name=value"
-	DistinctLabels  uint64
-	DistinctMetrics uint64
+	Series         uint64
+	Pairs          uint64
+	SeriesByMetric []Count // series of each metric name, most first
+	ValuesByLabel  []Count // distinct values of each label name
+	BytesByLabel   []Count // bytes of the distinct values of each label name
+	SeriesByPair   []Count // series of each "name=value"
 }
 
 // Stats returns figures about a tenant's series, at most limit entries a list.
@@ -46,7 +44,6 @@ func (t *Table) Stats(tenant series.TenantID, limit int) Stats {
 			values++
 			if name == "__name__" {
 				s.SeriesByMetric = keepTop(s.SeriesByMetric, limit, n, func() string { return string(value) })
-				s.DistinctMetrics++
 			}
 			s.SeriesByPair = keepTop(s.SeriesByPair, limit, n, func() string { return name + "=" + string(value) })
 		}
@@ -54,7 +51,6 @@ func (t *Table) Stats(tenant series.TenantID, limit int) Stats {
 			continue
 		}
 		s.Pairs += values
-		s.DistinctLabels++
 		s.ValuesByLabel = keepTop(s.ValuesByLabel, limit, values, func() string { return name })
 		s.BytesByLabel = keepTop(s.BytesByLabel, limit, size, func() string { return name })
 	}

@@ -241,7 +241,7 @@ func TestStats(t *testing.T) {
 		t.Errorf("with another tenant %+v, without %+v", again, s)
 	}
 	want := Stats{
-		Series: 2, Pairs: 4, DistinctLabels: 3, DistinctMetrics: 2,
+		Series: 2, Pairs: 4,
 		SeriesByMetric: []Count{{"m", 1}, {"own", 1}}, SeriesByPair: []Count{{"__name__=m", 1}, {"__name__=own", 1}, {"i=0", 1}, {"j=x", 1}},
 		ValuesByLabel: []Count{{"__name__", 2}, {"i", 1}, {"j", 1}}, BytesByLabel: []Count{{"__name__", 4}, {"i", 1}, {"j", 1}},
 	}
@@ -264,7 +264,7 @@ func TestStatsLeaveOutTheGone(t *testing.T) {
 	table.Resolve(0, batchOf(t, labels.FromStrings("__name__", "up", "i", "0")), 2, nil)
 	table.Sweep(2, func([]Ref) {})
 	want := Stats{
-		Series: 1, Pairs: 2, DistinctLabels: 2, DistinctMetrics: 1,
+		Series: 1, Pairs: 2,
 		SeriesByMetric: []Count{{"up", 1}}, SeriesByPair: []Count{{"__name__=up", 1}, {"i=0", 1}},
 		ValuesByLabel: []Count{{"__name__", 1}, {"i", 1}}, BytesByLabel: []Count{{"__name__", 2}, {"i", 1}},
 	}

@@ -21,11 +21,8 @@ type account struct {
 // add counts a part of the request: what its decoder refused, and what the
 // storage made of the rest.
 func (a *account) add(refused series.Refusals, stored series.Outcome) {
-	a.Samples += stored.Samples
-	a.Histograms += stored.Histograms
-	a.Exemplars += stored.Exemplars
 	a.Refused.Merge(refused)
-	a.Refused.Merge(stored.Refused)
+	a.Merge(stored)
 	a.byStorage.Merge(stored.Refused)
 }
 

@@ -53,13 +53,7 @@ func (v hotCollector) tellHotKeys(ctx *fasthttp.RequestCtx) {
 		answer.Keys = slices.DeleteFunc(answer.Keys, func(k hot.Report) bool { return k.Keyspace != name })
 	}
 	answer.Keys = hot.Rank(answer.Keys, limit)
-	body, err := json.Marshal(answer)
-	if err != nil {
-		failAPI(ctx, kindInternal, err.Error())
-		return
-	}
-	ctx.SetContentType("application/json")
-	ctx.SetBody(append(body, '\n'))
+	sendJSON(ctx, answer)
 }
 
 type hotCollector struct {

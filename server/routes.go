@@ -94,8 +94,10 @@ func (n *Node) partlyEarly(all parts) (routes []door.Route) {
 	return routes
 }
 
-func (n *Node) version(ctx *fasthttp.RequestCtx) {
-	body, err := json.Marshal(n.options.Build)
+func (n *Node) version(ctx *fasthttp.RequestCtx) { sendJSON(ctx, n.options.Build) }
+
+func sendJSON(ctx *fasthttp.RequestCtx, v any) {
+	body, err := json.Marshal(v)
 	if err != nil {
 		failAPI(ctx, kindInternal, err.Error())
 		return

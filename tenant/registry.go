@@ -172,9 +172,7 @@ func (r *Registry) register(name string, limit int) (*Tenant, error) {
 		return nil, err
 	}
 	t := &Tenant{ID: id, Name: name, Registered: registered}
-	var batch kv.Batch
-	batch.Set(rowKey(id), encodeRow(name, t.Registered))
-	if err := r.store.Apply(&batch, kv.Sync); err != nil {
+	if err := kv.Put(r.store, rowKey(id), encodeRow(name, t.Registered), kv.Sync); err != nil {
 		return nil, fmt.Errorf("register tenant %q: %w", name, err)
 	}
 	r.add(t)

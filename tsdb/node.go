@@ -123,9 +123,7 @@ func (s *settings) checkWidth(of time.Duration) error {
 		return fmt.Errorf("read partition width: %w", err)
 	}
 	if value == nil {
-		var batch kv.Batch
-		batch.Set(widthKey, binary.BigEndian.AppendUint64(nil, width))
-		return s.store.Apply(&batch, kv.Sync)
+		return kv.Put(s.store, widthKey, binary.BigEndian.AppendUint64(nil, width), kv.Sync)
 	}
 	if stored := binary.BigEndian.Uint64(value); stored != width {
 		return fmt.Errorf("the folder was made with a partition width of %d ms, not %d ms: start with the width it was made with", stored, width)

@@ -9,6 +9,8 @@ import (
 	"io"
 	"net"
 	"slices"
+
+	"github.com/varve-db/varve/cluster/lead"
 )
 
 // Protocol is that of calls on the cluster port.
@@ -156,9 +158,5 @@ func (l *link) shrink() {
 
 // abort closes the connection without the farewell of TLS, which may wait for a dead peer.
 func (l *link) abort() {
-	conn := l.Conn
-	if secured, ok := conn.(interface{ NetConn() net.Conn }); ok {
-		conn = secured.NetConn()
-	}
-	_ = conn.Close()
+	lead.Abort(l.Conn)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"time"
 )
@@ -156,15 +157,7 @@ func Dial(ctx context.Context, g Group, v View, protocol string) (net.Conn, erro
 	if err != nil {
 		return nil, fmt.Errorf("%w at %s: %w", ErrUnreached, v.Address, err)
 	}
-	return &leaderConn{conn, v.OnLoss(func() { abort(conn) })}, nil
-}
-
-// abort closes a connection without the farewell of TLS, which may wait for a dead peer.
-func abort(conn net.Conn) {
-	if secured, ok := conn.(interface{ NetConn() net.Conn }); ok {
-		conn = secured.NetConn()
-	}
-	_ = conn.Close()
+	return &leaderConn{conn, v.OnLoss(func() { Abort(conn) })}, nil
 }
 
 type leaderConn struct {
@@ -193,4 +186,12 @@ func closeWrite(conn net.Conn) error {
 		return half.CloseWrite()
 	}
 	return nil
+}
+
+// Abort closes a connection without the farewell of TLS, which may wait for a dead peer.
+func Abort(conn io.Closer) {
+	if secured, ok := conn.(interface{ NetConn() net.Conn }); ok {
+		conn = secured.NetConn()
+	}
+	_ = conn.Close()
 }

@@ -1,8 +1,6 @@
 package levels
 
 import (
-	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -96,11 +94,7 @@ func (f fleet) merge(nodes []placement.Node, heard []cluster.Member) fleet {
 func Open(o Options) *Levels {
 	l := &Levels{o: o}
 	var stored fleet
-	row, err := l.o.Store.Get(fleetKey)
-	if err == nil {
-		err = json.Unmarshal(row, &stored)
-	}
-	if err != nil && !errors.Is(err, kv.ErrNotFound) {
+	if err := kv.GetJSON(l.o.Store, fleetKey, &stored); err != nil {
 		l.o.Log.Warn("the last versions of the other shards' nodes cannot be read, and are learned anew", "error", err)
 	}
 	l.fleet.stored.Store(&stored)

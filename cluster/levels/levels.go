@@ -3,7 +3,6 @@ package levels
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -129,11 +128,7 @@ func mergeLevels(members []log.Member, stored map[uint64]uint32, heard []cluster
 // Run keeps the row up to date until ctx ends.
 func (l *Levels) Run(ctx context.Context) error {
 	var stored map[uint64]uint32
-	row, err := l.o.Store.Get(levelsKey)
-	if err == nil {
-		err = json.Unmarshal(row, &stored)
-	}
-	if err != nil && !errors.Is(err, kv.ErrNotFound) {
+	if err := kv.GetJSON(l.o.Store, levelsKey, &stored); err != nil {
 		l.o.Log.Warn("the last versions of the members cannot be read, and are learned anew", "error", err)
 	}
 	for {

@@ -88,7 +88,7 @@ func (h *Host) load(id uint16, m Machine) (*Group, error) {
 	if g.members, err = decodeMembers(row); err != nil {
 		return nil, err
 	}
-	inStore, err := appliedRow(o.Store, id)
+	inStore, err := Marked(o.Store, id)
 	if err != nil {
 		return nil, err
 	}

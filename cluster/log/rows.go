@@ -143,8 +143,9 @@ func decodeMembers(b []byte) (*members, error) {
 	return m, nil
 }
 
-// appliedRow returns what the machine has in the store, 0 if there is no row.
-func appliedRow(r kv.Reader, group uint16) (uint64, error) {
+// Marked returns the index of the last entry whose Mark r has, or 0. Read from a snapshot, it
+// says which state of the group's machine the snapshot holds.
+func Marked(r kv.Reader, group uint16) (uint64, error) {
 	b, err := r.Get(groupKey(group, rowApplied))
 	if errors.Is(err, kv.ErrNotFound) {
 		return 0, nil

@@ -18,7 +18,7 @@ func Salvage(store kv.Store, group uint16, floor uint64, founder Member) error {
 		newest, _, _ = keyspace.CutUint64(key[len(prefix)+1:])
 		return true
 	})
-	applied, unread := appliedRow(store, group)
+	applied, unread := Marked(store, group)
 	if err := errors.Join(err, unread); err != nil {
 		return fmt.Errorf("salvage group %d: %w", group, err)
 	}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/resp"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/space"
@@ -307,9 +308,5 @@ func (l *link) close() {
 		l.poke()
 		return
 	}
-	socket := l.socket
-	if secure, ok := socket.(interface{ NetConn() net.Conn }); ok {
-		socket = secure.NetConn()
-	}
-	_ = socket.Close() // it may be closed already
+	lead.Abort(l.socket)
 }

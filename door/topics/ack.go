@@ -36,11 +36,8 @@ func (h *Handler) ack(r *request) error {
 	if err != nil {
 		return err
 	}
-	var n int
-	if err := h.broker.Do(h.life, r.topic, func(t memory.Topic) (err error) {
-		n, err = t.Ack(r.group, ids)
-		return err
-	}); err != nil {
+	n, err := withTopic(h, r, func(t memory.Topic) (int, error) { return t.Ack(r.group, ids) })
+	if err != nil {
 		return err
 	}
 	h.acked.Add(float64(n))
@@ -63,11 +60,8 @@ func (h *Handler) nack(r *request) error {
 	if err != nil {
 		return err
 	}
-	var n int
-	if err := h.broker.Do(h.life, r.topic, func(t memory.Topic) (err error) {
-		n, err = t.Nack(r.group, ids, delay)
-		return err
-	}); err != nil {
+	n, err := withTopic(h, r, func(t memory.Topic) (int, error) { return t.Nack(r.group, ids, delay) })
+	if err != nil {
 		return err
 	}
 	return r.answer(fasthttp.StatusOK, map[string]int{"nacked": n})

@@ -145,11 +145,8 @@ func (h *Handler) list(r *request) error {
 }
 
 func (h *Handler) describe(r *request) error {
-	var info memory.TopicInfo
-	if err := h.broker.Do(h.life, r.topic, func(t memory.Topic) (err error) {
-		info, err = t.Describe()
-		return err
-	}); err != nil {
+	info, err := withTopic(h, r, memory.Topic.Describe)
+	if err != nil {
 		return err
 	}
 	return r.answer(fasthttp.StatusOK, showTopic(r.topic, info))
@@ -164,16 +161,15 @@ func (h *Handler) configure(r *request) error {
 	if err != nil {
 		return err
 	}
-	var created bool
-	if err := h.broker.Do(h.life, r.topic, func(t memory.Topic) (err error) {
+	created, err := withTopic(h, r, func(t memory.Topic) (bool, error) {
 		if given == nil { // a request without a body only makes sure that the topic exists
 			if present, err := t.Settings(); err == nil {
 				wanted = present
 			}
 		}
-		created, err = t.Configure(wanted)
-		return err
-	}); err != nil {
+		return t.Configure(wanted)
+	})
+	if err != nil {
 		return err
 	}
 	return r.answer(createdOrOK(created), showSettings(wanted))
@@ -200,11 +196,8 @@ func (h *Handler) describeGroup(r *request) error {
 	if err != nil {
 		return err
 	}
-	var info memory.GroupInfo
-	if err := h.broker.Do(h.life, r.topic, func(t memory.Topic) (err error) {
-		info, err = t.DescribeGroup(r.group, limit)
-		return err
-	}); err != nil {
+	info, err := withTopic(h, r, func(t memory.Topic) (memory.GroupInfo, error) { return t.DescribeGroup(r.group, limit) })
+	if err != nil {
 		return err
 	}
 	return r.answer(fasthttp.StatusOK, showGroup(info))
@@ -221,12 +214,18 @@ func (h *Handler) createGroup(r *request) error {
 	if err != nil {
 		return err
 	}
-	var created bool
-	if err := h.broker.Do(h.life, r.topic, func(t memory.Topic) (err error) {
-		created, err = t.CreateGroup(r.group, after)
-		return err
-	}); err != nil {
+	created, err := withTopic(h, r, func(t memory.Topic) (bool, error) { return t.CreateGroup(r.group, after) })
+	if err != nil {
 		return err
 	}
 	return r.answer(createdOrOK(created), map[string]bool{"created": created})
+}
+
+// withTopic returns the result of a call on the request's topic.
+func withTopic[T any](h *Handler, r *request, do func(memory.Topic) (T, error)) (result T, err error) {
+	err = h.broker.Do(h.life, r.topic, func(t memory.Topic) (err error) {
+		result, err = do(t)
+		return err
+	})
+	return result, err
 }

@@ -101,10 +101,7 @@ func (r *Relabeler) Append(ctx context.Context, tenant series.TenantID, b *serie
 	if err != nil {
 		return out, err
 	}
-	out.Samples += mine.Samples
-	out.Histograms += mine.Histograms
-	out.Exemplars += mine.Exemplars
-	out.Refused.Merge(mine.Refused)
+	out.Merge(mine)
 	return out, nil
 }
 

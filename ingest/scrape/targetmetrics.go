@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/prometheus/prometheus/scrape"
 
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/series"
 )
 
@@ -83,25 +84,19 @@ func newTargetMetrics(r prometheus.Registerer, targets scrape.TargetsGatherer) *
 		intervalHistogram: newHistogram(with, "interval_length_histogram", between, "interval"),
 		scrapeSeconds: with.NewHistogram(histogramOptions("scrape_duration",
 			"Total duration of the scrape from start to commit completion in seconds.")),
-		jobs: newJobMetrics(with),
+		jobs: newJobMetrics(with, metric.In(r, targetPrefix)),
 	}
 }
 
-func newJobMetrics(with promauto.Factory) jobMetrics {
-	byJob := []string{jobLabel}
-	gauge := func(name, help string) *prometheus.GaugeVec {
-		return with.NewGaugeVec(prometheus.GaugeOpts{Name: targetPrefix + "scrape_pool_" + name, Help: help}, byJob)
-	}
-	counter := func(name, help string) *prometheus.CounterVec {
-		return with.NewCounterVec(prometheus.CounterOpts{Name: targetPrefix + name + "_total", Help: help}, byJob)
-	}
+func newJobMetrics(with promauto.Factory, named *metric.Set) jobMetrics {
 	const syncing = "Actual interval to sync the scrape pool."
 	return jobMetrics{
-		targetLimit:   gauge("target_limit", "Maximum number of targets allowed in this scrape pool."),
-		targets:       gauge("targets", "Current number of targets in this scrape pool."),
-		symbols:       gauge("symboltable_items", "Current number of symbols in table for this scrape pool."),
-		syncs:         counter("scrape_pool_sync", "Total number of syncs that were executed on a scrape pool."),
-		syncFailed:    counter("sync_failed", "Total number of target sync failures."),
+		targetLimit: named.GaugeVec("scrape_pool_target_limit", "Maximum number of targets allowed in this scrape pool.", jobLabel),
+		targets:     named.GaugeVec("scrape_pool_targets", "Current number of targets in this scrape pool.", jobLabel),
+		symbols: named.GaugeVec("scrape_pool_symboltable_items",
+			"Current number of symbols in table for this scrape pool.", jobLabel),
+		syncs:         named.CounterVec("scrape_pool_sync_total", "Total number of syncs that were executed on a scrape pool.", jobLabel),
+		syncFailed:    named.CounterVec("sync_failed_total", "Total number of target sync failures.", jobLabel),
 		syncSeconds:   newSummary(with, "sync_length", syncing, jobLabel),
 		syncHistogram: newHistogram(with, "sync_length_histogram", syncing, jobLabel),
 	}

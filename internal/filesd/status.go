@@ -8,6 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/prometheus/discovery"
 	"github.com/prometheus/prometheus/discovery/file"
+
+	"github.com/varve-db/varve/internal/metric"
 )
 
 // Status is the metrics of all file discoveries, under Prometheus's names, and the
@@ -24,13 +26,10 @@ type Status struct {
 
 // NewStatus returns a Status whose metrics Install adds to r.
 func NewStatus(r prometheus.Registerer) *Status {
+	with := metric.In(nil, "prometheus_sd_file_")
 	s := &Status{
-		readErrors: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "prometheus_sd_file_read_errors_total", Help: "The number of File-SD read errors.",
-		}),
-		watchErrors: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "prometheus_sd_file_watcher_errors_total", Help: "The number of File-SD errors caused by filesystem watch failures.",
-		}),
+		readErrors:  with.Counter("read_errors_total", "The number of File-SD read errors."),
+		watchErrors: with.Counter("watcher_errors_total", "The number of File-SD errors caused by filesystem watch failures."),
 		scans: prometheus.NewSummary(prometheus.SummaryOpts{
 			Name: "prometheus_sd_file_scan_duration_seconds", Help: "The duration of the File-SD scan in seconds.",
 			Objectives: map[float64]float64{0.5: 0.05, 0.9: 0.01, 0.99: 0.001},

@@ -201,11 +201,7 @@ func (s *Store) behind(err error) []byte {
 		return nil
 	}
 	// The table may be one of several that share the file.
-	end := info.Bounds.End
-	next := bytes.Clone(end.Key)
-	if end.IsUpperBoundFor(bytes.Compare, end.Key) {
-		next = append(next, 0)
-	}
+	next := flawOf(*info).Upper
 	if !b.whole && bytes.Compare(b.last, next) < 0 {
 		next = append(bytes.Clone(b.last), 0)
 	}

@@ -40,9 +40,7 @@ func (s logSink) add(_ context.Context, chunk *kv.Batch) error {
 	var pieces errgroup.Group
 	for _, row := range chunk.Ops() {
 		pieces.Go(func() error {
-			var b kv.Batch
-			b.Set(row.Key, row.Value)
-			return s.store.Apply(&b, kv.NoSync)
+			return kv.Put(s.store, row.Key, row.Value, kv.NoSync)
 		})
 	}
 	if err := pieces.Wait(); err != nil {

@@ -77,9 +77,7 @@ func (s *Store) begin(v Value) (*Upload, error) {
 }
 
 func (u *Upload) mark(durability kv.Durability) error {
-	var b kv.Batch
-	b.Set(markKey(u.head.id), encodeAddress(u.head.Object))
-	return u.fenced.Apply(&b, durability)
+	return kv.Put(u.fenced, markKey(u.head.id), encodeAddress(u.head.Object), durability)
 }
 
 // end hands the mark, if it is still there, to the collector.

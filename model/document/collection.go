@@ -184,14 +184,7 @@ func (c *collection) stored(id []byte) (Document, error) {
 	if slices.Compare(id, c.state.ceiling) > 0 {
 		return Document{}, nil
 	}
-	row, err := c.reader.Get(c.documentKey(id))
-	if errors.Is(err, kv.ErrNotFound) {
-		return Document{}, nil
-	}
-	if err != nil {
-		return Document{}, err
-	}
-	return decodeDocument(row)
+	return readDocument(c.reader, c.documentKey(id))
 }
 
 // walk visits the stored documents with ids in (after, last], until visit returns false. It

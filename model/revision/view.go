@@ -254,18 +254,13 @@ var errEnough = errors.New("enough rows")
 var errFar = errors.New("too many rows")
 
 func (v *View) walkRows(lower, upper []byte, visit func(row, value []byte) error) error {
-	return v.scan(lower, upper, func(it kv.Iterator) error {
-		for more := true; more; more = it.Next() {
-			value := it.Value()
-			if it.Err() != nil {
-				break
-			}
-			if err := visit(it.Key(), value); err != nil {
-				return err
-			}
-		}
+	if bytes.Compare(lower, upper) >= 0 {
 		return nil
-	})
+	}
+	if err := kv.Each(v.rows, lower, upper, visit); !errors.Is(err, errEnough) {
+		return err
+	}
+	return nil
 }
 
 // scan calls use with an iterator on the first row within the bounds, if there is one.

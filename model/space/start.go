@@ -65,9 +65,7 @@ func (h *inheritance) addSection(at location, body []byte) error {
 	if err != nil {
 		return err
 	}
-	var b kv.Batch
-	b.Set(entry.key(), entry.encode())
-	return h.catalog.Apply(&b, kv.NoSync)
+	return kv.Put(h.catalog, entry.key(), entry.encode(), kv.NoSync)
 }
 
 func (h *inheritance) endPreviews(err error) {

@@ -2,7 +2,6 @@ package member
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 
 	"github.com/varve-db/varve/kv"
@@ -21,15 +20,8 @@ type Beginning struct {
 
 // ReadBeginning returns nil if the store has none.
 func ReadBeginning(store kv.Reader) (*Beginning, error) {
-	row, err := store.Get(beganKey)
-	if errors.Is(err, kv.ErrNotFound) {
-		return nil, nil
-	}
-	b := new(Beginning)
-	if err == nil {
-		err = json.Unmarshal(row, b)
-	}
-	if err != nil {
+	var b *Beginning
+	if err := kv.GetJSON(store, beganKey, &b); err != nil {
 		return nil, fmt.Errorf("read how the store was begun: %w", err)
 	}
 	return b, nil

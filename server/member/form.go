@@ -100,9 +100,7 @@ func (m *Member) Chartered(store kv.Store, own config.Config) (config.Config, er
 		})
 		return own, err
 	}
-	var b kv.Batch
-	b.Set(directory.Key(directory.KindMap), c.Map.Encode())
-	return own, store.Apply(&b, kv.Sync)
+	return own, kv.Put(store, directory.Key(directory.KindMap), c.Map.Encode(), kv.Sync)
 }
 
 // forming returns an error while this node's shard is not active yet, or is being restored.

@@ -67,18 +67,11 @@ func StoredSettings(store kv.Store) (*config.Common, error) {
 	if err != nil || len(groups) == 0 {
 		return nil, err
 	}
-	row, err := store.Get(settingsKey)
-	if errors.Is(err, kv.ErrNotFound) {
-		return nil, nil
-	}
-	var c config.Common
-	if err == nil {
-		err = json.Unmarshal(row, &c)
-	}
-	if err != nil {
+	var c *config.Common
+	if err := kv.GetJSON(store, settingsKey, &c); err != nil {
 		return nil, fmt.Errorf("read the cluster's settings: %w", err)
 	}
-	return &c, nil
+	return c, nil
 }
 
 // readSettings takes over what the store has, before its database is opened.

@@ -2,7 +2,6 @@ package member
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -21,9 +20,7 @@ var sharedKey = keyspace.AppendString([]byte{keyspace.Node}, "shared")
 func WriteShared(store kv.Store, s config.Shared) error {
 	row, err := json.Marshal(s)
 	if err == nil {
-		var b kv.Batch
-		b.Set(sharedKey, row)
-		err = store.Apply(&b, kv.Sync)
+		err = kv.Put(store, sharedKey, row, kv.Sync)
 	}
 	if err != nil {
 		return fmt.Errorf("store the cluster's settings for keys: %w", err)
@@ -37,11 +34,7 @@ func (m *Member) Shared() (config.Shared, error) { return StoredShared(m.store) 
 // StoredShared returns the shared settings in a store. That of a single node has none.
 func StoredShared(store kv.Reader) (config.Shared, error) {
 	shared := config.Shared{}
-	row, err := store.Get(sharedKey)
-	if err == nil {
-		err = json.Unmarshal(row, &shared)
-	}
-	if err != nil && !errors.Is(err, kv.ErrNotFound) {
+	if err := kv.GetJSON(store, sharedKey, &shared); err != nil {
 		return nil, fmt.Errorf("read the cluster's settings for keys: %w", err)
 	}
 	return shared, nil
