@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -176,10 +177,7 @@ func (q *running) work() Work {
 // Active lists the queries that wait or run, the oldest first.
 func (e *Engine) Active() []Active {
 	e.active.mu.Lock()
-	queries := make([]*running, 0, len(e.active.queries))
-	for _, q := range e.active.queries {
-		queries = append(queries, q)
-	}
+	queries := slices.AppendSeq(make([]*running, 0, len(e.active.queries)), maps.Values(e.active.queries))
 	e.active.mu.Unlock()
 	slices.SortFunc(queries, func(a, b *running) int { return cmp.Compare(a.id, b.id) })
 	list := make([]Active, len(queries))

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/promql"
+
+	"github.com/varve-db/varve/internal/sleep"
 )
 
 // phaseQueue is where a query is that has not got a slot yet.
@@ -53,12 +55,10 @@ func (g *gate) enter(ctx context.Context) error {
 
 // resume waits for a slot again after leave. Work that has begun is not refused.
 func (g *gate) resume(ctx context.Context) error {
-	select {
-	case g.slots <- struct{}{}:
-		return nil
-	case <-ctx.Done():
+	if !sleep.Lock(ctx, g.slots) {
 		return ctx.Err()
 	}
+	return nil
 }
 
 func (g *gate) leave() { <-g.slots }

@@ -5,13 +5,13 @@ import (
 	"context"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 	"unsafe"
 
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/chunks"
+	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/query/cache"
 	"github.com/varve-db/varve/query/exec"
 	"github.com/varve-db/varve/series"
@@ -129,15 +129,11 @@ type sharing struct {
 
 // Select implements exec.Querier.
 func (s sharing) Select(ctx context.Context, mint, maxt int64, ms []*labels.Matcher) (exec.Selection, error) {
-	var text strings.Builder
-	for _, m := range ms {
-		text.WriteString(m.String())
-		text.WriteByte(',')
-	}
-	if mint < s.earliest || maxt == math.MaxInt64 || text.Len() > selectorBytesMax {
+	text := index.MatchersText(ms)
+	if mint < s.earliest || maxt == math.MaxInt64 || len(text) > selectorBytesMax {
 		return s.Querier.Select(ctx, mint, maxt, ms)
 	}
-	reads, key := s.result.shared, readKey{selectorKey{s.result.changes, text.String()}, mint, maxt}
+	reads, key := s.result.shared, readKey{selectorKey{s.result.changes, text}, mint, maxt}
 	read, share := reads.get(key, s.result.mark)
 	if read != nil {
 		return read, read.charge(series.BudgetFrom(ctx))

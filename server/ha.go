@@ -15,6 +15,7 @@ import (
 	"github.com/varve-db/varve/ingest/relabel"
 	"github.com/varve-db/varve/ingest/remotewrite"
 	"github.com/varve-db/varve/internal/feature"
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/tenant"
@@ -41,10 +42,8 @@ type pairing struct {
 func newPairing(b *base, group lead.Group, relabeler *relabel.Relabeler) pairing {
 	n, c := b.node, b.config.Ingest.HA
 	p := pairing{base: b, appender: tenantAppender{relabeler, b.known, n.options.Now}, toShards: b.forwarding(relabeler)}
-	p.unpaired = prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "varve_ha_unpaired_tenants", Help: "Tenants whose recent series have a replica label, so that both replicas are stored.",
-	})
-	n.registry.MustRegister(p.unpaired)
+	p.unpaired = metric.In(n.registry, "varve_ha_").Gauge("unpaired_tenants",
+		"Tenants whose recent series have a replica label, so that both replicas are stored.")
 	o := ha.Options{
 		ReplicaLabel: c.ReplicaLabel, PairLabels: c.PairLabels.List(), Failover: c.Failover,
 		BufferBytesMax: int64(n.resources.Memory / standbyShare),

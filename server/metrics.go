@@ -20,7 +20,6 @@ type Build struct {
 }
 
 type metrics struct {
-	with     *metric.Set
 	requests *prometheus.CounterVec
 	seconds  *prometheus.HistogramVec
 	inFlight prometheus.Gauge
@@ -41,7 +40,6 @@ const (
 func newMetrics(r prometheus.Registerer) *metrics {
 	with := metric.In(r, "varve_server_")
 	m := &metrics{
-		with:     with,
 		requests: with.CounterVec("requests_total", "HTTP requests handled, by route and status code.", "route", "code"),
 		seconds: with.HistogramVec("request_seconds",
 			"Time until a request's handler returned; streamed bodies follow.", []float64{.001, .005, .02, .1, .5, 2, 10, 60}, "route"),

@@ -219,7 +219,7 @@ func (n *Node) serve(ctx context.Context) error {
 		settings.ConnectionsMax = most
 	}
 	server := newHTTPServer(settings, n.front.handle, n.log)
-	n.metrics.with.GaugeFunc("open_connections",
+	metric.In(n.registry, "varve_server_").GaugeFunc("open_connections",
 		"Open HTTP connections.", func() float64 { return float64(server.GetOpenConnectionsCount()) })
 	broken := make(chan error, 1)
 	secure := n.access.gate.TLS()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/ingest/scrape"
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
 )
@@ -19,7 +20,7 @@ type omissions struct {
 }
 
 func newOmissions(n *Node, c config.Config) omissions {
-	o := omissions{node: n, count: n.metrics.with.GaugeVec("config_omitted",
+	o := omissions{node: n, count: metric.In(n.registry, "varve_server_").GaugeVec("config_omitted",
 		"Parts of the configuration that are left out: a job's kind of discovery, or a section.", "what")}
 	o.report(c)
 	return o

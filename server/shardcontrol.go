@@ -55,7 +55,7 @@ func controlPart(b *base, placer *policies.Placer, k keyParts) part {
 	if b.common != nil {
 		c = newControl(b, k)
 		c.Handle(b.common.Shards().Server)
-		b.node.registry.MustRegister(c)
+		b.node.registry.MustRegister(c.Metrics())
 		p.jobs = []job{{"shards", c.Run}}
 	}
 	commits := k.handler.Commits()

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"maps"
 	"net/http"
 	"strings"
 
@@ -83,9 +84,7 @@ func (r *remoteRead) readSelector(ctx context.Context, selector []*labels.Matche
 	if err != nil {
 		return err
 	}
-	for name, values := range r.header {
-		q.Header[name] = values
-	}
+	maps.Copy(q.Header, r.header)
 	q.Header.Set("Content-Type", "application/x-protobuf")
 	q.Header.Set("Content-Encoding", "snappy")
 	q.Header.Set("X-Prometheus-Remote-Read-Version", "0.1.0")

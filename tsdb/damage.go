@@ -2,6 +2,7 @@ package tsdb
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/varve-db/varve/series"
@@ -49,10 +50,7 @@ func (c *catalog) DamagedParts() ([]DamagedPart, error) {
 			found[describeDamage(d)] = true
 		}
 	}
-	list := make([]DamagedPart, 0, len(found))
-	for d := range found {
-		list = append(list, d)
-	}
+	list := slices.AppendSeq(make([]DamagedPart, 0, len(found)), maps.Keys(found))
 	slices.SortFunc(list, func(a, b DamagedPart) int {
 		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Start, b.Start), cmp.Compare(a.Generation, b.Generation), cmp.Compare(a.Part, b.Part))
 	})

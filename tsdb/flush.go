@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/varve-db/varve/chunks"
@@ -167,10 +168,7 @@ func (u *upkeep) split(e *head.Epoch, present int64) ([]*part, error) {
 		return nil
 	})
 	u.table.MarkCurrent(current)
-	list := make([]*part, 0, len(parts))
-	for _, p := range parts {
-		list = append(list, p)
-	}
+	list := slices.AppendSeq(make([]*part, 0, len(parts)), maps.Values(parts))
 	slices.SortFunc(list, func(a, b *part) int {
 		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Start, b.Start))
 	})

@@ -168,9 +168,7 @@ func (s *settlement) tenants() (all []series.TenantID, err error) {
 	for _, g := range v.All() {
 		all = append(all, g.ID.Tenant)
 	}
-	for id := range s.db.SeriesByTenant() {
-		all = append(all, id)
-	}
+	all = slices.AppendSeq(all, maps.Keys(s.db.SeriesByTenant()))
 	slices.Sort(all)
 	return slices.Compact(all), nil
 }

@@ -33,7 +33,7 @@ func (w *world) says(n placement.Number, words string) {
 // metric returns the value that the leader has for a shard, or -1.
 func (w *world) metric(name string, n placement.Number) float64 {
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(w.nodes[locked(w, func() int { return w.leader })])
+	registry.MustRegister(w.nodes[locked(w, func() int { return w.leader })].Metrics())
 	families, err := registry.Gather()
 	if err != nil {
 		w.t.Fatal(err)

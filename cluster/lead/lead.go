@@ -174,14 +174,15 @@ func (c *leaderConn) Close() error {
 // CloseWrite ends the sending half, if the connection has halves. It does so below TLS too,
 // where a leader that is not reading can see it.
 func (c *leaderConn) CloseWrite() error {
-	err := closeWrite(c.Conn)
+	err := CloseWrite(c.Conn)
 	if secured, ok := c.Conn.(interface{ NetConn() net.Conn }); ok && err == nil {
-		err = closeWrite(secured.NetConn())
+		err = CloseWrite(secured.NetConn())
 	}
 	return err
 }
 
-func closeWrite(conn net.Conn) error {
+// CloseWrite tells the other end that nothing more follows, if the connection can do that.
+func CloseWrite(conn net.Conn) error {
 	if half, ok := conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
 	}

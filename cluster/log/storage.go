@@ -331,23 +331,19 @@ func (s *storage) kept() (first, last, bytes uint64) {
 // load reads what the store has of the log. Its last stretch stays in memory.
 func (s *storage) load(before place) error {
 	s.before, s.last = before, before.index
-	it, err := s.store.Scan(groupKey(s.group, rowStretch), groupKey(s.group, rowStretch+1))
-	if err != nil {
-		return fmt.Errorf("read stretches: %w", err)
-	}
-	defer it.Close()
-	for ok := it.SeekGE(groupKey(s.group, rowStretch)); ok; ok = it.Next() {
-		first, rest, err := keyspace.CutUint64(it.Key()[4:])
+	err := kv.Each(s.store, groupKey(s.group, rowStretch), groupKey(s.group, rowStretch+1), func(key, value []byte) error {
+		first, rest, err := keyspace.CutUint64(key[4:])
 		if err != nil || len(rest) > 0 {
-			return fmt.Errorf("read stretches: key %x: %w", it.Key(), kv.ErrCorrupt)
+			return fmt.Errorf("key %x: %w", key, kv.ErrCorrupt)
 		}
-		n, err := cutNumbers(it.Value(), 3)
+		n, err := cutNumbers(value, 3)
 		if err != nil {
-			return fmt.Errorf("read stretch %d: %w", first, err)
+			return fmt.Errorf("stretch %d: %w", first, err)
 		}
 		s.stretches = append(s.stretches, stretch{first, n[0], n[1], int64(n[2])})
-	}
-	if err := it.Err(); err != nil {
+		return nil
+	})
+	if err != nil {
 		return fmt.Errorf("read stretches: %w", err)
 	}
 	if len(s.stretches) == 0 {

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"maps"
 	"sync"
 	"time"
 )
@@ -27,11 +28,7 @@ func (n *notices) due(text string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	now := n.now()
-	for old, at := range n.last {
-		if now.Sub(at) >= noticePause {
-			delete(n.last, old)
-		}
-	}
+	maps.DeleteFunc(n.last, func(_ string, at time.Time) bool { return now.Sub(at) >= noticePause })
 	if _, said := n.last[text]; said || len(n.last) >= noticesMax {
 		return false
 	}

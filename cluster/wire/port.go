@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -284,10 +286,7 @@ func (p *Port) shake(raw net.Conn) {
 func (p *Port) protocols() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	names := make([]string, 0, len(p.lanes)+1)
-	for name := range p.lanes {
-		names = append(names, name)
-	}
+	names := slices.AppendSeq(make([]string, 0, len(p.lanes)+1), maps.Keys(p.lanes))
 	// Without any name every client would be taken, whatever it asks for.
 	return append(names, "varve-none")
 }

@@ -132,10 +132,5 @@ func advised(err error) error {
 }
 
 func (p *program) has(variable string) bool {
-	for _, e := range p.env {
-		if strings.HasPrefix(e, variable+"=") {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(p.env, func(e string) bool { return strings.HasPrefix(e, variable+"=") })
 }

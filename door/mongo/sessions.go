@@ -2,6 +2,7 @@ package mongo
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -203,9 +204,5 @@ func (s *Server) expireSessions() {
 	s.abortTransactions(errExpired, func(t *transaction) bool { return now.After(t.deadline) })
 	s.sessions.mu.Lock()
 	defer s.sessions.mu.Unlock()
-	for owner, one := range s.sessions.byOwner {
-		if one.users == 0 && now.Sub(one.used) > sessionAge {
-			delete(s.sessions.byOwner, owner)
-		}
-	}
+	maps.DeleteFunc(s.sessions.byOwner, func(_ string, one *session) bool { return one.users == 0 && now.Sub(one.used) > sessionAge })
 }

@@ -171,13 +171,6 @@ func closeWith(ctx context.Context, c io.Closer) func() {
 	}
 }
 
-// CloseWrite tells the other end that nothing more follows, if the connection can do that.
-func CloseWrite(conn net.Conn) {
-	if half, ok := conn.(interface{ CloseWrite() error }); ok {
-		_ = half.CloseWrite() // a broken connection ends at its next read
-	}
-}
-
 // AddrPort returns a TCP address without IPv4 mapping. A Unix socket counts as 127.0.0.1:0, and
 // other addresses give the zero value.
 func AddrPort(a net.Addr) netip.AddrPort {

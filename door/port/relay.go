@@ -71,7 +71,7 @@ func (r *Relay) Forward(ctx context.Context, client net.Conn, v lead.View) error
 		if forward(leader, client) != nil {
 			end()
 		}
-		CloseWrite(leader) // replies may still come
+		_ = lead.CloseWrite(leader) // replies may still come
 	})
 	copying.Go(func() {
 		_ = forward(client, leader) // the relay ends either way

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/internal/sleep"
-	"github.com/varve-db/varve/model/memory/effect"
 )
 
 // Messages of PUBLISH travel to the other shards in batches, each a run of field(channel) | field(message).
@@ -35,7 +35,7 @@ func (all *clusterState) post(channel, message []byte) (problem string) {
 	if len(all.outbox)+len(channel)+len(message) > backlogBytesMax {
 		return fmt.Sprintf("TRYAGAIN The messages that wait for the other shards would exceed the limit of %d MiB", backlogBytesMax>>20)
 	}
-	all.outbox = effect.AppendField(effect.AppendField(all.outbox, channel), message)
+	all.outbox = fields.Append(fields.Append(all.outbox, channel), message)
 	sleep.Wake(all.posted)
 	return ""
 }
@@ -77,9 +77,9 @@ func (s *Server) Deliver(batch []byte, gap bool) {
 		}
 	}
 	for ok := true; ok && len(batch) > 0; {
-		channel, rest, _ := effect.CutField(batch)
+		channel, rest, _ := fields.Cut(batch)
 		var message []byte
-		if message, batch, ok = effect.CutField(rest); ok {
+		if message, batch, ok = fields.Cut(rest); ok {
 			s.cluster.channels.publish(plainChannel, channel, message)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -154,11 +155,7 @@ func (d *damage) forget(path string) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for place := range d.blocks {
-		if place.path == path {
-			delete(d.blocks, place)
-		}
-	}
+	maps.DeleteFunc(d.blocks, func(place blockPlace, _ *damagedBlock) bool { return place.path == path })
 	d.number.Store(int32(len(d.blocks)))
 }
 

@@ -134,7 +134,7 @@ func TestSkippingAndMergingGiveWayToAScan(t *testing.T) {
 	store.lower, store.upper = city, append(city, 0xFF)
 	wantEqual(t, "group", f.sameAsScan(newestOfEach, Query{}).Reason, "the index city_1_at_-1 is damaged")
 	wantEqual(t, "distinct", f.sameDistinctAsScan("city", Query{}).Reason, "the index city_1_at_-1 is damaged")
-	store.lower = indexkey.AppendDirected(city, value.Int32(1900), true)
+	store.lower = indexkey.AppendCollated(city, value.Int32(1900), true, nil)
 	e := f.sameAsScan("{'$match':{'city':{'$in':['c1','c5']}}},{'$sort':{'at':-1}},{'$limit':40}", Query{})
 	wantEqual(t, "merge", fmt.Sprint(e.Abandoned.Scans[0].MergedRanges, e.Plan.Kind), "2collection scan")
 }

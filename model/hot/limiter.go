@@ -2,6 +2,7 @@ package hot
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"sync"
 	"time"
@@ -104,9 +105,7 @@ func (l *Limiter) sweepLocked(now time.Time) {
 		return
 	}
 	l.swept = now
-	for name, bucket := range l.buckets {
-		if bucket.TokensAt(now) >= float64(bucket.Burst()) {
-			delete(l.buckets, name)
-		}
-	}
+	maps.DeleteFunc(l.buckets, func(_ bucketName, bucket *rate.Limiter) bool {
+		return bucket.TokensAt(now) >= float64(bucket.Burst())
+	})
 }

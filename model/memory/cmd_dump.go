@@ -7,6 +7,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/model/memory/effect"
 )
 
@@ -46,7 +47,7 @@ func (db *DB) appendDump(dst []byte, e *entry) []byte {
 	start := len(dst)
 	dst = append(append(dst, dumpMagic...), byte(e.kind()))
 	if c := db.collection(e); c != nil {
-		c.cells(func(cell, value []byte) { dst = effect.AppendField(effect.AppendField(dst, cell), value) })
+		c.cells(func(cell, value []byte) { dst = fields.Append(fields.Append(dst, cell), value) })
 	} else {
 		dst = append(dst, e.payload()...)
 	}
@@ -167,8 +168,8 @@ func (r *request) decodeDump(payload []byte) ([]byte, *collection) {
 	}
 	c := r.db.newCollection(kind)
 	for len(body) > 0 && !r.failed() {
-		cell, rest, _ := effect.CutField(body)
-		value, rest, ok := effect.CutField(rest)
+		cell, rest, _ := fields.Cut(body)
+		value, rest, ok := fields.Cut(rest)
 		r.failIf(!ok || !c.setCell(cell, value), errMalformed)
 		body = rest
 	}

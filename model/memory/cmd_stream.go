@@ -5,6 +5,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/model/memory/arena"
 	"github.com/varve-db/varve/model/memory/effect"
 )
@@ -77,12 +78,12 @@ func (r *request) id(id streamID) {
 }
 
 func (r *request) streamEntry(c *collection, ref arena.Ref) {
-	fields := r.db.arena.Value(ref)
+	encoded := r.db.arena.Value(ref)
 	r.Array(2)
 	r.id(c.idAt(ref))
-	for r.Array(countFields(fields)); len(fields) > 0; {
+	for r.Array(countFields(encoded)); len(encoded) > 0; {
 		var field []byte
-		field, fields, _ = effect.CutField(fields)
+		field, encoded, _ = fields.Cut(encoded)
 		r.Bulk(field)
 	}
 }
@@ -207,7 +208,7 @@ func xadd(r *request) {
 	}
 	r.text = r.text[:0]
 	for _, field := range r.args[at+1:] {
-		r.text = effect.AppendField(r.text, field)
+		r.text = fields.Append(r.text, field)
 	}
 	c = r.ensure(c, r.args[1], effect.Stream)
 	c.appendEntry(id, r.text)

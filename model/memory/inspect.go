@@ -8,6 +8,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/model/memory/arena"
 	"github.com/varve-db/varve/model/memory/effect"
 	"github.com/varve-db/varve/model/memory/reply"
@@ -151,7 +152,7 @@ func (c *collection) pageOfEntries(i *Inspection, from string) error {
 		const fieldBytes = 32
 		for rest, room := c.db.arena.Value(ref), ElementBytesMax; len(rest) > 0 && !e.Cut; {
 			var field []byte
-			field, rest, _ = effect.CutField(rest)
+			field, rest, _ = fields.Cut(rest)
 			e.Fields = append(e.Fields, beginning(field, room))
 			e.Cut = len(field) > room || len(rest) > 0 && len(field)+fieldBytes >= room
 			room -= len(field) + fieldBytes

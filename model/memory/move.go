@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/model/memory/effect"
 )
 
@@ -48,7 +49,7 @@ func (db *DB) Export(batch, key []byte, stamp Stamp) ([]byte, error) {
 	if e := db.peek(key); e.exists() {
 		value = db.appendDump(binary.LittleEndian.AppendUint64(nil, uint64(e.expires())), &e)
 	}
-	return effect.AppendField(effect.AppendField(batch, key), value), nil
+	return fields.Append(fields.Append(batch, key), value), nil
 }
 
 // copies is what Import has brought since the last EndImport. The memory limit leaves it out, so it
@@ -99,8 +100,8 @@ func (db *DB) Import(batch []byte, bytesMax int64, stamp Stamp) error {
 
 func (db *DB) setAll(batch []byte) error {
 	for r := (request{db: db}); len(batch) > 0; {
-		key, rest, _ := effect.CutField(batch)
-		value, rest, ok := effect.CutField(rest)
+		key, rest, _ := fields.Cut(batch)
+		value, rest, ok := fields.Cut(rest)
 		if !ok || len(key) > keyBytesMax || len(value) > 0 && len(value) < expiryBytes {
 			return fmt.Errorf("%w: a batch of keys is cut", effect.ErrCorrupt)
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/internal/rdb"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/memory/effect"
@@ -17,7 +18,7 @@ func (db *DB) appendPayload(dst []byte, e *entry) []byte {
 	c := db.collection(e)
 	var rest []byte
 	if c != nil && c.kind == effect.Stream && c.stream.topic != nil {
-		rest = effect.AppendField(effect.AppendField(nil, []byte{cellTopic}), c.stream.topic.encode(nil))
+		rest = fields.Append(fields.Append(nil, []byte{cellTopic}), c.stream.topic.encode(nil))
 	}
 	v := exported(e.payload(), c)
 	return rdb.AppendPayload(dst, &v, rest)
@@ -116,7 +117,7 @@ func (c *collection) exportElements(yield func(*rdb.Element) bool) {
 			e = rdb.Element{Name: name, Score: decodeScore(value)}
 		case effect.Stream:
 			e = rdb.Element{ID: c.idAt(ref).exported(), Fields: e.Fields[:0]}
-			for field, rest, ok := effect.CutField(value); ok; field, rest, ok = effect.CutField(rest) {
+			for field, rest, ok := fields.Cut(value); ok; field, rest, ok = fields.Cut(rest) {
 				e.Fields = append(e.Fields, field)
 			}
 		default:

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/internal/rdb"
 	"github.com/varve-db/varve/model/memory/effect"
 )
@@ -78,7 +79,7 @@ func (r *request) restoreElement(c *collection, e *rdb.Element) bool {
 	case effect.Stream:
 		r.text = r.text[:0]
 		for _, field := range e.Fields {
-			r.text = effect.AppendField(r.text, field)
+			r.text = fields.Append(r.text, field)
 		}
 		c.addEntry(restoredID(e.ID), r.text)
 	}
@@ -105,8 +106,8 @@ func (r *request) restoreState(c *collection, s rdb.StreamState, rest []byte) {
 			}
 		}
 	}
-	if cell, rest, _ := effect.CutField(rest); len(cell) == 1 && cell[0] == cellTopic {
-		settings, _, _ := effect.CutField(rest)
+	if cell, rest, _ := fields.Cut(rest); len(cell) == 1 && cell[0] == cellTopic {
+		settings, _, _ := fields.Cut(rest)
 		r.failIf(!c.setStreamCell(cell, settings), errMalformed)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/model/memory/arena"
 	"github.com/varve-db/varve/model/memory/effect"
 )
@@ -133,7 +134,7 @@ func (s *stream) encode(dst []byte) []byte {
 func (g *group) encode(dst []byte) []byte { return appendInt64(g.last.encode(dst), g.read) }
 
 func (g *group) cell(dst []byte, tag byte, rest []byte) []byte {
-	return append(effect.AppendField(append(dst, tag), g.name), rest...)
+	return append(fields.Append(append(dst, tag), g.name), rest...)
 }
 
 // byName returns the values of a map in the order of their names.
@@ -332,7 +333,7 @@ func (c *collection) setStreamCell(cell, value []byte) bool {
 	if len(cell) == 0 {
 		return false
 	}
-	groupName, rest, inGroup := effect.CutField(cell[1:])
+	groupName, rest, inGroup := fields.Cut(cell[1:])
 	switch tag := cell[0]; {
 	case tag == cellState && len(cell) == 1 && len(value) == 2*idBytes+8:
 		c.setCounters(decodeID(value), decodeID(value[idBytes:]), decodeInt64(value[2*idBytes:]))
@@ -369,7 +370,7 @@ func (c *collection) removeStreamCell(cell []byte) {
 	if len(cell) == 0 {
 		return
 	}
-	groupName, rest, inGroup := effect.CutField(cell[1:])
+	groupName, rest, inGroup := fields.Cut(cell[1:])
 	switch tag, g := cell[0], c.stream.groups[string(groupName)]; {
 	case tag == cellEntry && len(cell) == 1+idBytes:
 		c.deleteEntry(decodeID(cell[1:]))
@@ -384,12 +385,12 @@ func (c *collection) removeStreamCell(cell []byte) {
 }
 
 // countFields returns the number of names and values of an entry, or 0 if it is malformed.
-func countFields(fields []byte) int {
+func countFields(encoded []byte) int {
 	n := 0
-	for ; len(fields) > 0; n += 2 {
+	for ; len(encoded) > 0; n += 2 {
 		var ok bool
-		_, fields, _ = effect.CutField(fields)
-		if _, fields, ok = effect.CutField(fields); !ok {
+		_, encoded, _ = fields.Cut(encoded)
+		if _, encoded, ok = fields.Cut(encoded); !ok {
 			return 0
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/model/memory/arena"
 	"github.com/varve-db/varve/model/memory/effect"
 )
@@ -365,14 +366,14 @@ func (c *collection) deadLetter(g *group, id streamID, deliveries int64) (moved 
 	if e.exists() && (e.kind() != effect.Stream || !target.hasRoomForIDs()) {
 		return false
 	}
-	fields := bytes.Clone(db.arena.Value(entry))
+	encoded := bytes.Clone(db.arena.Value(entry))
 	for _, field := range [][]byte{
 		[]byte("dead_topic"), c.name(), []byte("dead_group"), g.name,
 		[]byte("dead_id"), id.appendText(nil), []byte("dead_deliveries"), strconv.AppendInt(nil, deliveries, 10),
 	} {
-		fields = effect.AppendField(fields, field)
+		encoded = fields.Append(encoded, field)
 	}
-	db.ensureTopic(target, key).appendMessage(fields)
+	db.ensureTopic(target, key).appendMessage(encoded)
 	g.deadLetters++
 	return c.acknowledge(g, id)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/model/memory/effect"
 	"github.com/varve-db/varve/model/memory/reply"
 )
@@ -228,7 +229,7 @@ func (t Topic) Publish(messages []Message) error {
 		for i, m := range messages {
 			r.text = r.text[:0]
 			for _, field := range m.Fields {
-				r.text = effect.AppendField(r.text, field)
+				r.text = fields.Append(r.text, field)
 			}
 			messages[i].ID = MessageID(c.appendMessage(r.text))
 		}
@@ -260,7 +261,7 @@ func (c *collection) message(m handout) Message {
 	message := Message{ID: MessageID(c.idAt(m.entry)), Deliveries: m.deliveries}
 	for rest := bytes.Clone(c.db.arena.Value(m.entry)); len(rest) > 0; {
 		var field []byte
-		field, rest, _ = effect.CutField(rest)
+		field, rest, _ = fields.Cut(rest)
 		message.Fields = append(message.Fields, field)
 	}
 	return message

@@ -11,8 +11,8 @@ import (
 	"runtime/debug"
 	"slices"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/model/memory/effect"
 	"github.com/varve-db/varve/model/memory/rows"
 	"github.com/varve-db/varve/model/space/journal"
 )
@@ -78,7 +78,7 @@ func appendSection(record []byte, at location, body []byte) []byte {
 
 func appendSectionHead(record []byte, at location, size int) []byte {
 	if record = binary.AppendUvarint(record, uint64(at.id)); at.id == namedID {
-		record = effect.AppendField(record, []byte(at.name))
+		record = fields.Append(record, []byte(at.name))
 	}
 	return binary.AppendUvarint(record, uint64(size))
 }
@@ -106,9 +106,9 @@ func eachSection(record []byte, visit func(at location, body []byte) error) (dam
 		id, n := binary.Uvarint(record)
 		var name []byte
 		if record = record[max(n, 0):]; id == namedID {
-			name, record, _ = effect.CutField(record)
+			name, record, _ = fields.Cut(record)
 		}
-		body, rest, ok := effect.CutField(record)
+		body, rest, ok := fields.Cut(record)
 		if n <= 0 || !ok || id >= endDatabaseID && id != namedID {
 			return fmt.Errorf("%w: a section of a record has a wrong id or length", kv.ErrCorrupt)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/memory/effect"
@@ -72,10 +73,10 @@ type digester struct {
 	ended  error // by pace
 }
 
-func (d *digester) add(tag byte, number int64, fields ...[]byte) {
-	b := binary.AppendVarint(append(effect.AppendField(d.buffer[:0], d.prefix), tag), number)
+func (d *digester) add(tag byte, number int64, parts ...[]byte) {
+	b := binary.AppendVarint(append(fields.Append(d.buffer[:0], d.prefix), tag), number)
 	size := 0
-	for _, field := range fields {
+	for _, field := range parts {
 		b = binary.BigEndian.AppendUint64(b, xxh3.Hash(field))
 		size += len(field)
 	}

@@ -1,7 +1,6 @@
 package unit
 
 import (
-	"encoding/binary"
 	"fmt"
 
 	"github.com/varve-db/varve/internal/fields"
@@ -14,8 +13,8 @@ import (
 //	uvarint  size of the key, and the key
 //	uvarint  size of the value or of the range's end, and that
 func AppendOp(frame []byte, op kv.Op) []byte {
-	frame = append(binary.AppendUvarint(append(frame, byte(op.Kind)), uint64(len(op.Key))), op.Key...)
-	return append(binary.AppendUvarint(frame, uint64(len(op.Value))), op.Value...)
+	frame = fields.Append(append(frame, byte(op.Kind)), op.Key)
+	return fields.Append(frame, op.Value)
 }
 
 // DecodeOps returns the writes of a frame, which refer to it. No key is empty.

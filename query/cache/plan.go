@@ -2,6 +2,7 @@ package cache
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -237,12 +238,9 @@ func steady(expr parser.Expr) bool {
 
 // named reports whether a selector asks for one metric name.
 func named(e *parser.VectorSelector) bool {
-	for _, m := range e.LabelMatchers {
-		if m.Name == model.MetricNameLabel && m.Type == labels.MatchEqual && m.Value != "" {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(e.LabelMatchers, func(m *labels.Matcher) bool {
+		return m.Name == model.MetricNameLabel && m.Type == labels.MatchEqual && m.Value != ""
+	})
 }
 
 func steadyAggregate(e *parser.AggregateExpr) bool {

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
+	"maps"
 	"net/netip"
 	"sync"
 	"time"
@@ -190,11 +191,7 @@ func (p *passwords) forgetLocked(now time.Time) {
 		return
 	}
 	p.forgot = now
-	for at, b := range p.tries {
-		if now.Sub(b.at) >= triesMax*triesEvery {
-			delete(p.tries, at)
-		}
-	}
+	maps.DeleteFunc(p.tries, func(_ netip.Prefix, b bucket) bool { return now.Sub(b.at) >= triesMax*triesEvery })
 }
 
 func network(a netip.Addr) netip.Prefix {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -178,7 +179,7 @@ func readEnv(env []string) (map[string]string, error) {
 		}
 		setting, ok := known[name]
 		if !ok {
-			meant := Suggest(name, append(keys(known), clients...))
+			meant := Suggest(name, append(slices.Sorted(maps.Keys(known)), clients...))
 			errs = append(errs, fmt.Errorf("environment variable %s is not a setting%s", name, meant))
 			continue
 		}
@@ -192,14 +193,5 @@ func settingNames() []string {
 	for _, s := range Settings() {
 		names = append(names, s.Name)
 	}
-	return names
-}
-
-func keys(m map[string]string) []string {
-	var names []string
-	for name := range m {
-		names = append(names, name)
-	}
-	slices.Sort(names)
 	return names
 }

@@ -151,7 +151,7 @@ func unknownPrometheusFlag(name string) error {
 	if slices.Contains(settingNames(), name) {
 		return fmt.Errorf("--%s is no flag of Prometheus: set the variable %s", name, EnvName(name))
 	}
-	known := slices.Concat(keys(prometheusSettings), prometheusSwitches, prometheusValues)
+	known := slices.Concat(slices.Sorted(maps.Keys(prometheusSettings)), prometheusSwitches, prometheusValues)
 	return fmt.Errorf("unknown flag: --%s%s", name, Suggest(name, known))
 }
 

@@ -132,7 +132,7 @@ func (t *tsdbSection) reasons(c *Config) (all []string) {
 	if c.Retention.Size > 0 {
 		size = FormatSize(c.Retention.Size)
 	}
-	for _, name := range keys(t.Retention.Size) {
+	for _, name := range slices.Sorted(maps.Keys(t.Retention.Size)) {
 		add("its retention %s of %s is not in force: Varve has %s on size (retention.size) and keeps samples for %s", name, t.Retention.Size[name], size, kept)
 	}
 	if t.Window != nil {

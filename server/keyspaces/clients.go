@@ -77,7 +77,7 @@ func refuse(conn net.Conn, message string) {
 	timer := time.AfterFunc(refusalMax, func() { _ = conn.Close() })
 	defer timer.Stop()
 	if _, err := io.WriteString(conn, "-"+strings.Join(strings.Fields(message), " ")+"\r\n"); err == nil {
-		port.CloseWrite(conn)
+		_ = lead.CloseWrite(conn) // a broken connection ends at its next read
 		_, _ = io.Copy(io.Discard, conn)
 	}
 }

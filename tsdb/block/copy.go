@@ -1,10 +1,5 @@
 package block
 
-import "github.com/varve-db/varve/kv"
-
-// ReadGeneration reads the summaries of a generation, whether or not the directory lists it.
-func ReadGeneration(r kv.Reader, id ID) (Generation, error) { return readSummaries(r, id) }
-
 // AppendKey appends the key that a row of another generation has in this one.
 func (id ID) AppendKey(dst, key []byte) []byte {
 	return append(append(dst, id.Prefix()...), key[prefixBytes:]...)

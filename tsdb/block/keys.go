@@ -330,14 +330,15 @@ func CheckListed(r kv.Reader, key []byte) error {
 	if err != nil {
 		return err
 	}
-	g, err := readSummaries(r, id)
+	g, err := ReadGeneration(r, id)
 	if err == nil && len(g.Flushes) == 0 {
 		err = fmt.Errorf("%w: %s is listed and has no summary", ErrCorrupt, id)
 	}
 	return err
 }
 
-func readSummaries(r kv.Reader, id ID) (Generation, error) {
+// ReadGeneration reads the summaries of a generation, whether or not the directory lists it.
+func ReadGeneration(r kv.Reader, id ID) (Generation, error) {
 	g := Generation{ID: id}
 	lower := append(id.Prefix(), familySummary)
 	it, err := r.Scan(lower, keyspace.PrefixEnd(lower))

@@ -18,7 +18,7 @@ func List(ctx context.Context, r kv.Reader, damaged func(key []byte, err error))
 	for _, row := range directory {
 		id := row.id
 		known[id] = true
-		g, err := readSummaries(r, id)
+		g, err := ReadGeneration(r, id)
 		if err == nil && len(g.Flushes) == 0 {
 			err = fmt.Errorf("%w: no summary", ErrCorrupt)
 		}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 	"github.com/zeebo/xxh3"
@@ -289,10 +290,7 @@ func (v *verifier) entry(f *flushTally, i int, within bounds, before int64) (las
 
 // grow returns a slice of n elements, s if it is large enough.
 func grow[T any](s []T, n int) []T {
-	if cap(s) < n {
-		return make([]T, n)
-	}
-	return s[:n]
+	return slices.Grow(s[:0], n)[:n]
 }
 
 // exemplarRow reads the exemplars of a series.

@@ -61,7 +61,8 @@ func Append(dst []byte, v value.Value) []byte {
 	return appendBody(append(dst, Tag(v.Type)), v.Type, v.Data, nil)
 }
 
-// AppendCollated is AppendDirected with each string, at any depth, replaced by its key under c.
+// AppendCollated is Append for an ascending or a descending field,
+// with each string, at any depth, replaced by its key under c.
 func AppendCollated(dst []byte, v value.Value, descending bool, c *collation.Collation) []byte {
 	start := len(dst)
 	dst = appendBody(append(dst, Tag(v.Type)), v.Type, v.Data, c)
@@ -69,11 +70,6 @@ func AppendCollated(dst []byte, v value.Value, descending bool, c *collation.Col
 		Invert(dst[start:])
 	}
 	return dst
-}
-
-// AppendDirected appends the encoding of v for an ascending or a descending field.
-func AppendDirected(dst []byte, v value.Value, descending bool) []byte {
-	return AppendCollated(dst, v, descending, nil)
 }
 
 // AppendStringPrefix appends the bytes that begin the encodings of all strings with a prefix.

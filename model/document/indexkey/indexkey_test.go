@@ -44,7 +44,7 @@ func samples(t testing.TB) (all []value.Value) {
 
 func checkPair(t *testing.T, a, b value.Value) {
 	for sign, descending := range map[int]bool{1: false, -1: true} {
-		x, y := AppendDirected(nil, a, descending), AppendDirected(nil, b, descending)
+		x, y := AppendCollated(nil, a, descending, nil), AppendCollated(nil, b, descending, nil)
 		if got, want := sign*bytes.Compare(x, y), value.Compare(a, b); got != want {
 			t.Errorf("%s and %s: the keys compare as %d, the values as %d", value.Brief(a), value.Brief(b), got, want)
 		}

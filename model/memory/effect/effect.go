@@ -17,6 +17,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+
+	"github.com/varve-db/varve/internal/fields"
 )
 
 // ErrCorrupt means that bytes are no valid effects, or do not fit the state.
@@ -84,7 +86,7 @@ const (
 	sameKey = 0x80
 )
 
-var fields = [...]uint8{
+var opFields = [...]uint8{
 	SetString:        hasKey | hasNumber | hasValue,
 	PatchString:      hasKey | hasNumber | hasValue,
 	RemoveString:     hasKey,
@@ -104,7 +106,7 @@ var fields = [...]uint8{
 }
 
 // HasKey reports whether effects of this kind name a key.
-func (op Op) HasKey() bool { return fields[op]&hasKey != 0 }
+func (op Op) HasKey() bool { return opFields[op]&hasKey != 0 }
 
 // Effect is one change. Only the fields that its Op names have a meaning.
 type Effect struct {
@@ -127,12 +129,12 @@ func (w *Writer) Append(op Op, key []byte, number int64, cell, value []byte) {
 	if w.Muted {
 		return
 	}
-	has, buf := fields[op], append(w.buf, byte(op))
+	has, buf := opFields[op], append(w.buf, byte(op))
 	if has&hasKey != 0 {
 		if w.keyEnd != 0 && bytes.Equal(buf[w.keyStart:w.keyEnd], key) {
 			buf[len(buf)-1] |= sameKey
 		} else {
-			buf = AppendField(buf, key)
+			buf = fields.Append(buf, key)
 			w.keyStart, w.keyEnd = len(buf)-len(key), len(buf)
 		}
 	}
@@ -140,10 +142,10 @@ func (w *Writer) Append(op Op, key []byte, number int64, cell, value []byte) {
 		buf = binary.AppendUvarint(buf, uint64(number))
 	}
 	if has&hasCell != 0 {
-		buf = AppendField(buf, cell)
+		buf = fields.Append(buf, cell)
 	}
 	if has&hasValue != 0 {
-		buf = AppendField(buf, value)
+		buf = fields.Append(buf, value)
 	}
 	w.buf = buf
 }
@@ -203,15 +205,15 @@ func (r *Reader) Err() error { return r.err }
 
 func (r *Reader) decode(first byte, rest []byte) ([]byte, bool) {
 	r.Op = Op(first &^ sameKey)
-	if r.Op == 0 || int(r.Op) >= len(fields) {
+	if r.Op == 0 || int(r.Op) >= len(opFields) {
 		return nil, false
 	}
-	has, ok := fields[r.Op], true
+	has, ok := opFields[r.Op], true
 	r.Number, r.Cell, r.Value = 0, nil, nil
 	if first&sameKey != 0 {
 		ok = has&hasKey != 0 && r.Key != nil
 	} else if has&hasKey != 0 {
-		r.Key, rest, ok = CutField(rest)
+		r.Key, rest, ok = fields.Cut(rest)
 	}
 	if ok && has&hasNumber != 0 {
 		number, width := binary.Uvarint(rest)
@@ -221,10 +223,10 @@ func (r *Reader) decode(first byte, rest []byte) ([]byte, bool) {
 		r.Number, rest = int64(number), rest[width:]
 	}
 	if ok && has&hasCell != 0 {
-		r.Cell, rest, ok = CutField(rest)
+		r.Cell, rest, ok = fields.Cut(rest)
 	}
 	if ok && has&hasValue != 0 {
-		r.Value, rest, ok = CutField(rest)
+		r.Value, rest, ok = fields.Cut(rest)
 	}
 	return rest, ok
 }
@@ -241,19 +243,4 @@ func (r *Reader) withinLimits() bool {
 		return len(r.Cell) >= scoreBytes && len(r.Value) >= scoreBytes
 	}
 	return true
-}
-
-// AppendField appends the length of field as a uvarint, then its bytes.
-func AppendField(dst, field []byte) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(field))), field...)
-}
-
-// CutField splits off the front of b what AppendField wrote.
-func CutField(b []byte) (field, rest []byte, ok bool) {
-	n, width := binary.Uvarint(b)
-	if width <= 0 || n > uint64(len(b)-width) {
-		return nil, nil, false
-	}
-	end := width + int(n)
-	return b[width:end:end], b[end:], true
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/memory/arena"
 	"github.com/varve-db/varve/model/memory/effect"
@@ -141,7 +142,7 @@ func (w *rowWriter) pack(c *change, head *Head) bool {
 	slices.SortFunc(w.merged[kept:], func(a, b cell) int { return cmp.Compare(a.added, b.added) })
 	w.body = w.body[:0]
 	for _, one := range w.merged {
-		w.body = effect.AppendField(effect.AppendField(w.body, one.name), one.value)
+		w.body = fields.Append(fields.Append(w.body, one.name), one.value)
 	}
 	head.Body = w.body
 	return true
@@ -184,7 +185,7 @@ func (w *rowWriter) writeCell(lower []byte, c cell) {
 	} else {
 		sum := sha256.Sum256(c.name)
 		w.cellKey = append(append(w.cellKey, cellHashed), sum[:]...)
-		front = effect.AppendField(nil, c.name)
+		front = fields.Append(nil, c.name)
 	}
 	if c.removed {
 		w.delete(w.cellKey)

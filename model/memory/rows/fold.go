@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"hash/maphash"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/model/memory/arena"
 	"github.com/varve-db/varve/model/memory/effect"
 )
@@ -161,7 +162,7 @@ func (f *Fold) addToKey(e *effect.Effect) {
 		c.expires = e.Number
 		c.newExpiry = true
 	case effect.PatchString:
-		c.patches = effect.AppendField(binary.AppendUvarint(c.patches, uint64(e.Number)), e.Value)
+		c.patches = fields.Append(binary.AppendUvarint(c.patches, uint64(e.Number)), e.Value)
 	case effect.Rename:
 		f.rename(c, e.Cell)
 	case effect.RemoveCells, effect.RemoveScores:

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/memory/effect"
 )
@@ -25,7 +26,7 @@ func (c *change) eachPatch(yield func(patch) bool) {
 	for rest := c.patches; len(rest) > 0; {
 		offset, width := binary.Uvarint(rest)
 		p := patch{offset: int(offset)}
-		if p.data, rest, _ = effect.CutField(rest[width:]); !yield(p) {
+		if p.data, rest, _ = fields.Cut(rest[width:]); !yield(p) {
 			return
 		}
 	}

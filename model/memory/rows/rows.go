@@ -18,6 +18,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/memory/effect"
 )
@@ -213,8 +214,8 @@ func decodeHead(row []byte) (Head, error) {
 
 func unpack(body []byte, visit func(cell, value []byte)) error {
 	for len(body) > 0 {
-		cell, rest, _ := effect.CutField(body)
-		value, rest, ok := effect.CutField(rest)
+		cell, rest, _ := fields.Cut(body)
+		value, rest, ok := fields.Cut(rest)
 		if !ok {
 			return corrupt("a packed collection is cut short")
 		}
@@ -242,7 +243,7 @@ func decodeCell(afterOwner, row []byte) (cell, value []byte, err error) {
 	if len(afterOwner) > 0 && afterOwner[0] == cellPlain {
 		return afterOwner[1:], row, nil
 	}
-	cell, value, ok := effect.CutField(row)
+	cell, value, ok := fields.Cut(row)
 	sum := sha256.Sum256(cell)
 	if !ok || len(afterOwner) == 0 || afterOwner[0] != cellHashed || !bytes.Equal(afterOwner[1:], sum[:]) {
 		return nil, nil, corrupt("a cell does not match its hash")

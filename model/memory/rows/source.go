@@ -9,8 +9,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/model/memory/effect"
 )
 
 // Source reads a keyspace from its rows. Its methods pass damaged rows to a
@@ -144,7 +144,7 @@ func (s *Source) Whole(key []byte) (head Head, found bool, err error) {
 	if head, found, err = s.Head(key, damaged); head.spilled {
 		var body, next []byte
 		next, err = s.Step(key, head, nil, damaged, func(cell, value []byte) {
-			body = effect.AppendField(effect.AppendField(body, cell), value)
+			body = fields.Append(fields.Append(body, cell), value)
 		})
 		if next == nil {
 			head = Head{Type: head.Type, Expires: head.Expires, Body: body}
