@@ -1,7 +1,6 @@
 package scrape
 
 import (
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -29,20 +28,5 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	}
 }
 
-// complaint lets a message through once in a while: targets repeat themselves.
-type complaint struct {
-	mu   sync.Mutex
-	last time.Time
-}
-
+// complaintEvery is how often a refusal is logged: targets repeat themselves.
 const complaintEvery = 10 * time.Second
-
-func (c *complaint) due(now time.Time) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if now.Sub(c.last) < complaintEvery {
-		return false
-	}
-	c.last = now
-	return true
-}

@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/prometheus/scrape"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/pool"
+	"golang.org/x/time/rate"
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
@@ -105,7 +106,7 @@ type Scraper struct {
 	stored  storage.Queryable
 	options Options
 	metrics *metrics
-	refused complaint
+	refused *rate.Limiter
 
 	newest     *newestTable
 	refusals   *refusedByTarget
@@ -147,6 +148,7 @@ func New(to Appender, stored storage.Queryable, config Config, o Options) *Scrap
 	o = o.withDefaults()
 	s := &Scraper{
 		to: to, stored: stored, options: o, metrics: newMetrics(o.Registerer), initial: config,
+		refused: rate.NewLimiter(rate.Every(complaintEvery), 1),
 		changes: make(chan change), ended: make(chan struct{}),
 		newest: newNewestTable(time.Now()), refusals: newRefusedByTarget(), files: filesd.NewStatus(o.Registerer),
 	}

@@ -194,7 +194,7 @@ func (t *transaction) Commit() error {
 		address.RawQuery = "" // It may hold a token.
 		s.options.Refused(t.cache.config.JobName, address.String(), refused)
 	}
-	if s.refused.due(now) {
+	if s.refused.AllowN(now, 1) {
 		s.options.Log.Warn("scraped samples refused", "target", target, "refused", refused.String())
 	}
 	return nil
