@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // Protocol is how samples are sent.
@@ -121,7 +123,7 @@ func (e *encoder) labelled(tag byte, labels []byte, ms int64, v float64) (sample
 // appendLabels appends labels as remote write 1.0 has them.
 func appendLabels(dst []byte, ls []Label) []byte {
 	for _, l := range ls {
-		n := 2 + uvarintLen(len(l.Name)) + uvarintLen(len(l.Value)) + len(l.Name) + len(l.Value)
+		n := 2 + protowire.SizeBytes(len(l.Name)) + protowire.SizeBytes(len(l.Value))
 		dst = append(dst, 0x0a)
 		dst = binary.AppendUvarint(dst, uint64(n))
 		dst = appendString(dst, 0x0a, l.Name)
@@ -167,12 +169,4 @@ func appendString(dst []byte, tag byte, s string) []byte {
 	dst = append(dst, tag)
 	dst = binary.AppendUvarint(dst, uint64(len(s)))
 	return append(dst, s...)
-}
-
-func uvarintLen(n int) int {
-	width := 1
-	for ; n >= 0x80; n >>= 7 {
-		width++
-	}
-	return width
 }
