@@ -465,5 +465,3 @@ func orNone(n int) int {
 	}
 	return n
 }
-
-const selfJob = self.Job

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/promql"
 
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/ingest/self"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/retention"
@@ -26,7 +27,7 @@ func overviewRoute(b *base, kept *retain.Retention, ruler *ruling) door.Route {
 	now := b.node.options.Now
 	from := ruleBackend{from: backend.Rules{DB: b.db, Engine: ruler.queries}, reads: b.reads, local: ruler.localTenant}
 	o := &overview.Overview{
-		Turn: make(chan struct{}, 1), Labels: fmt.Sprintf("job=%q", selfJob), Instances: b.instances, Width: b.db.Width(),
+		Turn: make(chan struct{}, 1), Labels: fmt.Sprintf("job=%q", self.Job), Instances: b.instances, Width: b.db.Width(),
 		Interval: b.config.SelfScrape.Interval, Uptime: func() time.Duration { return now().Sub(b.node.started) },
 		Measure: func() (overview.Disk, []float64, error) { return b.measureDisk(kept.Job.History().Policy) },
 		Query: func(ctx context.Context, expression string) (promql.Vector, []string, error) {
