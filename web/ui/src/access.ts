@@ -17,9 +17,6 @@ function ask(): Promise<Reply<Access>> {
 // useAccess asks once while the application is open, and again only after a failure.
 export const useAccess = () => useData('access', ask, 5000)
 
-// otherTenant is the caller's tenant, unless that owns the node or is not known.
-export const otherTenant = () => ask().then(({ data }) => (data.wholeNode ? '' : data.tenant), () => '')
-
 // scrapesOf says why a tenant sees nothing that the server scrapes; it is empty if it does.
 export const scrapesOf = (a?: Access) =>
   !a || a.wholeNode ? '' : `What this server scrapes belongs to the tenant anonymous. The tenant ${a.tenant} has only what is sent to it.`

@@ -3,6 +3,7 @@
 import { queryInstant, queryRange, type QueryData } from './api'
 import { lines, series, type Line } from './data'
 import { plainUnits, type Unit, type Units } from './format'
+import type { Gap } from './gaps'
 
 // Range has times in milliseconds and a step in seconds.
 export interface Range { from: number; to: number; step: number }
@@ -18,7 +19,7 @@ export interface Question {
 }
 
 // Answer carries the units of the expression that was asked, whatever is typed meanwhile.
-export interface Answer extends Question { data: QueryData; units: Units; warnings: string[]; infos: string[] }
+export interface Answer extends Question { data: QueryData; units: Units; warnings: string[]; infos: string[]; gaps?: Gap[] }
 
 export const analysis = () => import('./promql/analysis')
 
@@ -29,8 +30,17 @@ export async function ask(question: Question, signal?: AbortSignal, limit?: numb
     at === undefined ? queryRange(expr, range.from - shift, range.to - shift, range.step, signal, limit) : queryInstant(expr, at, signal, limit),
     analysis().then((a) => a.findUnits(expr)).catch(() => plainUnits),
   ])
-  return { ...question, data: reply.data, units, warnings: reply.warnings ?? [], infos: reply.infos ?? [] }
+  return { ...question, data: reply.data, units, warnings: reply.warnings ?? [], infos: reply.infos ?? [], gaps: reply.gaps }
 }
+
+// gapsOf lists each gap of some answers once.
+export function gapsOf(answers: Answer[]): Gap[] {
+  const all = answers.flatMap((a) => (a.gaps ?? []).map((g) => ({ ...g, earlier: !!a.earlier })))
+  return [...new Map(all.map((g) => [JSON.stringify(g), g])).values()]
+}
+
+// gapSentences picks those about gaps from warnings or infos, each once.
+export const gapSentences = (texts: string[]) => [...new Set(texts)].filter((text) => text.startsWith('samples may be missing'))
 
 export const letter = (index: number) => String.fromCharCode(65 + (index % 26))
 

@@ -1,5 +1,7 @@
 // The server's HTTP API. Addresses are relative, so that a route prefix works.
 
+import { parseGaps, type Gap } from './gaps'
+
 export type Labels = Record<string, string>
 export type Point = [number, string]
 export interface NativeHistogram { count: string; sum: string; buckets?: [number, string, string, string][] }
@@ -21,7 +23,7 @@ export interface Stats {
   operators?: Operator
 }
 export interface QueryData { resultType: 'matrix' | 'vector' | 'scalar' | 'string'; result: Series[] | Point; stats?: Stats }
-export interface Reply<T> { data: T; warnings?: string[]; infos?: string[] }
+export interface Reply<T> { data: T; warnings?: string[]; infos?: string[]; gaps?: Gap[] }
 
 export interface PlanNode {
   operator: string; expr: string; executor: string; children?: PlanNode[]; stats?: Record<string, number>
@@ -187,7 +189,7 @@ export async function read<T>(response: Response): Promise<Reply<T>> {
     throw new ApiError(text.slice(0, 300) || `the server returned ${response.status}`, response.status === 404 ? 'not_found' : 'unreadable', response.status)
   }
   if (body.status !== 'success') throw new ApiError(body.error ?? `the server returned ${response.status}`, body.errorType ?? 'unknown', response.status)
-  return { data: body.data as T, warnings: body.warnings, infos: body.infos }
+  return { data: body.data as T, warnings: body.warnings, infos: body.infos, gaps: parseGaps(response.headers.get('X-Varve-Gaps')) }
 }
 
 type Parameters = Record<string, string | number | string[] | undefined>

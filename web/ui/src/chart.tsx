@@ -7,9 +7,11 @@ import { caption, type GraphLine } from './answers'
 import { colour } from './colours'
 import { stack, type Heatmap } from './data'
 import { about, count, formatNumber, placesFor, seriesName, type Unit } from './format'
+import type { Gap } from './gaps'
 import { Legend } from './legend'
 import { MarkControls, MarkLayer, proposal, type Span } from './mark'
 import { sortRows } from './rows'
+import { GapKey, Shading } from './shading'
 import { formatTime } from './time'
 import { traceLink, type Dot } from './traces'
 import type { Drawing } from './route'
@@ -24,6 +26,7 @@ interface Props {
   unit: Unit // of the left axis; lines of other units share the right one
   utc: boolean
   dark: boolean
+  gaps: Gap[]
   exemplars?: Dot[]
   traceURL?: string
   threshold?: number
@@ -341,7 +344,9 @@ export function Chart(p: Props) {
       <div class={trace ? 'plot linked' : 'plot'} ref={host} onClick={() => trace && open(trace, '_blank', 'noopener,noreferrer')}>
         {tip && <Tooltip tip={tip} lines={shown} hidden={hidden} heat={heat} times={p.times} unit={p.unit} places={places} utc={p.utc} dark={p.dark} linked={trace !== ''} />}
         {span && <MarkLayer times={p.times} span={span} onSpan={setSpan} box={box} />}
+        {p.gaps.length > 0 && <Shading gaps={p.gaps} times={p.times} box={box} />}
       </div>
+      {p.gaps.length > 0 && <GapKey gaps={p.gaps} times={p.times} utc={p.utc} />}
       {p.onExplain && p.times.length > 2 && (
         <div class="toolbar slim">
           <button type="button" aria-expanded={span !== null} onClick={() => setSpan(span ? null : proposal(p.times))}>What changed?</button>

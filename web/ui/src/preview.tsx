@@ -1,9 +1,9 @@
 // A graph of an expression over a range up to now, without anything to set.
 
 import { useEffect, useMemo, useState } from 'preact/hooks'
-import { ask, graphLines } from './answers'
+import { ask, gapSentences, gapsOf, graphLines } from './answers'
 import { grid } from './data'
-import { Problem, useData } from './parts'
+import { Problem, useData, Warnings } from './parts'
 import { isDark, useTheme, useUTC } from './store'
 import { autoStep, parseDuration } from './time'
 
@@ -26,11 +26,14 @@ export function Preview({ expr, range, onZoom }: { expr: string; range: string; 
     return { times, lines: graphLines([data], times) }
   }, [data])
   if (error) return <Problem error={error} />
-  if (!drawn || !chart) return <p class="empty coming">Loading…</p>
-  if (drawn.lines.length === 0) return <p class="empty">It had no values in the last {range}.</p>
+  if (!data || !drawn || !chart) return <p class="empty coming">Loading…</p>
+  if (drawn.lines.length === 0) {
+    return <><Warnings all={gapSentences([...data.warnings, ...data.infos])} /><p class="empty">It had no values in the last {range}.</p></>
+  }
   return (
     <>
-      <chart.Chart times={drawn.times} lines={drawn.lines} heat={null} drawing="lines" unit={drawn.lines[0].unit} utc={utc} dark={isDark(theme)} onZoom={onZoom} />
+      <chart.Chart times={drawn.times} lines={drawn.lines} heat={null} drawing="lines" unit={drawn.lines[0].unit}
+        gaps={gapsOf([data])} utc={utc} dark={isDark(theme)} onZoom={onZoom} />
       {drawn.lines.length === seriesShown && <p class="note">The first {seriesShown} series.</p>}
     </>
   )

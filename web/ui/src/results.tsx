@@ -2,7 +2,7 @@
 
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { useAccess } from './access'
-import { ask, graphLines, letter, lineUnit, type Answer, type Question } from './answers'
+import { ask, gapsOf, graphLines, letter, lineUnit, type Answer, type Question } from './answers'
 import { explain, post, type ExemplarSeries } from './api'
 import { grid, heatmap, series } from './data'
 import { visible, type Unit } from './format'
@@ -107,7 +107,7 @@ function Graph({ panel, answers, utc, traceURL, ...actions }: Props & { utc: boo
       {heat && panel.more.length > 0 && <p class="note">A heatmap shows one expression: {letter(first.index)}.</p>}
       {answers.some((a) => a.earlier) && !lines.some((l) => l.earlier) && <p class="note">There are no values a week before.</p>}
       {chart && <chart.Chart times={times} lines={lines} heat={heat} drawing={panel.drawing} unit={heat ? (chosen ?? first.units.bounds) : lines[0].unit}
-        utc={utc} dark={isDark(theme)} exemplars={exemplars} traceURL={traceURL} {...actions} />}
+        utc={utc} dark={isDark(theme)} gaps={gapsOf(answers)} exemplars={exemplars} traceURL={traceURL} {...actions} />}
       {exemplars.length > 0 && <ExemplarList list={exemplars} template={traceURL} utc={utc} />}
     </>
   )

@@ -5,6 +5,7 @@ import { get } from './api'
 import { Damaged, Repairs } from './damage'
 import { formatNumber } from './format'
 import { Forwarding } from './forward'
+import { GapList } from './gaplist'
 import { Memory, MemoryReason } from './memory'
 import { OmittedConfiguration } from './omitted'
 import { Pairs } from './pairs'
@@ -36,6 +37,7 @@ export function StatusPage({ route }: { route: Route }) {
         ['Retention', String(r.storageRetention)], ['Configuration', r.reloadConfigSuccess ? `read ${when(r.lastConfigTime)}` : 'the last reload failed'],
       ]} />}
       {r && access?.wholeNode && <MemoryReason limit={Number(r.GOMEMLIMIT)} />}
+      {access && <GapList access={access} utc={utc} />}
       <OmittedConfiguration />
       {access?.wholeNode && <><Takeover /><Forwarding configured={/^remote_write:/m.test(settings.data?.sections ?? '')} when={time} /></>}
       {access && <Pairs configured={paired} when={time} />}

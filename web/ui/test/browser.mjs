@@ -13,10 +13,12 @@ import { charts } from './browser/charts.mjs'
 import { cluster, placements, shards } from './browser/cluster.mjs'
 import { compare } from './browser/compare.mjs'
 import { write } from './browser/data.mjs'
+import { deliveries } from './browser/deliveries.mjs'
 import { documents } from './browser/documents.mjs'
 import { doors } from './browser/doors.mjs'
 import { explore } from './browser/explore.mjs'
 import { fleet } from './browser/fleet.mjs'
+import { gaps } from './browser/gaps.mjs'
 import { home } from './browser/home.mjs'
 import { incident } from './browser/incident.mjs'
 import { keyboard } from './browser/keyboard.mjs'
@@ -45,7 +47,7 @@ const parts = {
   doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), allPages,
   changed, home, omitted, why, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
   cluster: withBinary(cluster), shards: withBinary(shards), placements: withBinary(placements), regions: withBinary(regions),
-  copies: withBinary(copies), compare, slowMachine, topics, silencing, alerts,
+  copies: withBinary(copies), compare, slowMachine, topics, silencing, alerts, deliveries, gaps,
 }
 const wanted = process.argv.slice(4)
 for (const [name, part] of Object.entries(parts)) {

@@ -7,8 +7,15 @@ import type { Matcher } from './matchers'
 export interface Silence { id: string; matchers: Matcher[]; startsAt: string; endsAt: string; createdBy: string; comment: string; status: { state: string } }
 // Held is a firing alert in the embedded Alertmanager, from whomever.
 export interface Held {
-  labels: Labels; annotations: Labels; startsAt: string; generatorURL?: string
+  labels: Labels; annotations: Labels; startsAt: string; generatorURL?: string; fingerprint?: string
   receivers: { name: string }[]; status: { silencedBy: string[]; inhibitedBy: string[] }
+}
+
+// Outcome is that of the attempts to reach an integration or an external Alertmanager.
+export interface Outcome { lastDelivery?: string; error?: string; lastFailure?: string }
+export interface Receiver { name: string; integrations: (Outcome & { name: string })[] }
+export interface Deliveries {
+  receivers: Receiver[]; alerts: { fingerprint: string; receivers: Receiver[] }[]; alertmanagers: (Outcome & { url: string; shard?: number })[]
 }
 
 // Alertmanagers says where alerts go. Only the embedded one reports what it holds.

@@ -3,7 +3,7 @@
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { useAccess } from '../access'
 import { analysis } from '../answers'
-import type { Labels } from '../api'
+import { get, type Labels } from '../api'
 import { alertChangedLink } from '../changed/link'
 import { parseValue } from '../data'
 import { cell, count, visible, type Unit } from '../format'
@@ -11,18 +11,26 @@ import { Facts, Long, Problem, useData, Warnings } from '../parts'
 import { formatRoute, type Route } from '../route'
 import { useChange } from '../store'
 import { formatDuration } from '../time'
-import { silenceLink, type Alertmanagers } from './alertmanager'
+import { silenceLink, type Alertmanagers, type Deliveries, type Receiver } from './alertmanager'
+import { ExternalLines, ReceiverLines, Receivers, worstOfEach } from './deliveries'
 import { AlertGraph, hoursToShow } from './graph'
 import { allAlerts, countAlerts, loadAlerting } from './load'
 import { fails, listAlerts, roughly, sentLabels, seriesLabels, type Alert, type Listed, type Rule } from './model'
 import { LabelList, Moment, NoRules, queryLink, refreshMs, RuleErrors, SourceErrors, useFilter, useFirst } from './shared'
 import { SilenceForm, Silences, type Silencing } from './silences'
 
-interface Context extends Silencing { managers?: Alertmanagers; mayWrite: boolean }
+interface Context extends Silencing {
+  managers?: Alertmanagers; mayWrite: boolean
+  delivered: Map<string, Receiver[]> // by fingerprint
+  external: Deliveries['alertmanagers']
+}
 
 export function AlertsPage({ route }: { route: Route }) {
   const { data, warnings, error, again } = useData('alerts', loadAlerting, refreshMs)
   const { data: access } = useAccess()
+  const sent = useData('deliveries', (signal) => get<Deliveries>('deliveries', {}, signal), refreshMs)
+  const deliveries = sent.error ? undefined : sent.data
+  const delivered = useMemo(() => new Map(deliveries?.alerts.map((a) => [a.fingerprint, a.receivers])), [deliveries])
   const managers = data?.managers
   const mayWrite = access?.scopes.includes('write') ?? false
   // The matchers of a new silence may come in the address, as in the link of a notification.
@@ -37,7 +45,7 @@ export function AlertsPage({ route }: { route: Route }) {
   const alerts = useMemo(() => allAlerts(data?.groups ?? []), [data])
   const listed = useMemo(() => listAlerts(data?.groups ?? [], state, search), [data, state, search])
   const [shown, more] = useFirst(listed, 40, 'rules')
-  const context: Context = { alerts, managers, mayWrite, onChanged: again }
+  const context: Context = { alerts, managers, mayWrite, delivered, external: worstOfEach(deliveries?.alertmanagers ?? []), onChanged: again }
   if (!data) return error ? <Problem error={error} /> : <p class="empty">Loading…</p>
   const { firing, pending, silenced, inhibited } = countAlerts(data.groups)
   const facts = {
@@ -45,14 +53,17 @@ export function AlertsPage({ route }: { route: Route }) {
     Pending: pending, Rules: rules.length, Failing: rules.filter(fails).length,
   }
   const some = rules.length + alerts.length > 0
-  // Silences come after the rules that need attention.
+  // Silences and receivers come after the rules that need attention.
   const cards = shown.map((l, i) => <RuleCard key={l.key} listed={l} leading={i === 0} context={context} />)
-  if (managers?.silences.length) cards.splice(shown.findLastIndex((l) => l.alerts.length > 0) + 1, 0, <Silences key="silences" silences={managers.silences} {...context} />)
+  const calm = shown.findLastIndex((l) => l.alerts.length > 0) + 1
+  if (deliveries) cards.splice(calm, 0, <Receivers key="receivers" deliveries={deliveries} access={access} />)
+  if (managers?.silences.length) cards.splice(calm, 0, <Silences key="silences" silences={managers.silences} {...context} />)
   return (
     <>
       <Problem error={error ?? data.managersError} />
       {data.managersError && <p class="warning">Silences, and alerts that others sent, are missing.</p>}
       <Warnings all={warnings} />
+      <Warnings all={sent.error && !error ? [`The deliveries are not known: ${sent.error.message}`] : sent.warnings} />
       <SourceErrors errors={data.sourceErrors} />
       <Facts rows={Object.entries(facts).map(([name, n]) => [name, count(n)])} />
       {(some || managers?.embedded) && fields}
@@ -74,6 +85,7 @@ export function AlertsPage({ route }: { route: Route }) {
 // RuleCard opens the graph of the page's leading alert; each further graph costs a click and a query.
 function RuleCard({ listed: { group, rule, alerts }, leading, context }: { listed: Listed; leading: boolean; context: Context }) {
   const active = alerts.length > 0
+  const expected = active && alerts.every((a) => a.labels.severity === 'none') // such as a Watchdog
   const [graphed, setGraphed] = useState(leading && active && !rule.received)
   const [shown, more] = useFirst(alerts, 5, 'alerts')
   const { data: analysed } = useData(active && !rule.received ? rule.query : undefined, async () => {
@@ -82,13 +94,13 @@ function RuleCard({ listed: { group, rule, alerts }, leading, context }: { liste
   })
   const link = (a: Alert) => analysed && queryLink(analysed.alertQuery(rule.query, seriesLabels(a.labels, rule)), `now-${hoursToShow([a], Date.now())}h`)
   return (
-    <section class={`card rule ${rule.state}`} aria-label={visible(rule.name)}>
+    <section class={`card rule ${expected ? '' : rule.state}`} aria-label={visible(rule.name)}>
       <header>
         <div>
           <h2>{visible(rule.name)}</h2>
           {['firing', 'pending'].map((state) => {
             const n = alerts.filter((a) => a.state === state).length
-            return n > 0 && <em class={`state ${state}`}>{count(n)} {state}</em>
+            return n > 0 && <em class={`state ${expected ? '' : state}`}>{count(n)} {state}</em>
           })}
           {fails(rule) ? <em class="state failed">failing</em> : !active && <em class="state">{rule.health === 'ok' ? 'inactive' : 'not yet evaluated'}</em>}
           {group.late && <em class="state pending">late</em>}
@@ -100,7 +112,7 @@ function RuleCard({ listed: { group, rule, alerts }, leading, context }: { liste
         {!rule.received && <button type="button" aria-expanded={graphed} onClick={() => setGraphed(!graphed)}>Graph</button>}
       </header>
       {(active || graphed || fails(rule)) && !rule.received && <Long text={rule.query} />}
-      <RuleErrors rule={rule} />
+      <RuleErrors rule={{ ...rule, warnings: rule.warnings?.filter((text) => !shown.some((a) => a.annotations.varve_gap === text)) }} />
       {shown.map((a) => <AlertRow key={JSON.stringify(a.labels)} alert={a} rule={rule} unit={analysed?.units.values ?? 'short'} query={link(a)} context={context} />)}
       {more}
       {graphed && <AlertGraph rule={rule} alerts={alerts} />}
@@ -116,6 +128,8 @@ function AlertRow({ alert, rule, unit, query, context }: { alert: Alert; rule: R
   const age = Date.now() - Date.parse(alert.activeAt)
   const sent = sentLabels(alert)
   const dropped = Object.keys(sent).length === 0
+  const receivers = context.delivered.get(alert.fingerprint ?? '')
+  const { varve_gap: gap, ...annotations } = alert.annotations
   return (
     <div class="alert">
       <div>
@@ -127,11 +141,14 @@ function AlertRow({ alert, rule, unit, query, context }: { alert: Alert; rule: R
             {rule.received && age < -60e3 ? 'active' : <>active since <Moment at={alert.activeAt} /> ({roughly(age)})</>}
             {alert.state === 'pending' && `, fires in ${roughly((rule.duration ?? 0) * 1000 - age)}`}
             {alert.keepFiringSince && <>, kept firing since <Moment at={alert.keepFiringSince} /></>}
-            {alert.receivers && ` · routed to ${visible(alert.receivers.join(', '))}`}
+            {alert.receivers && !receivers && ` · routed to ${visible(alert.receivers.join(', '))}`}
             {dropped && ' · alert_relabel_configs drops it, so nobody is notified'}
           </span>
         </p>
-        <Annotations annotations={alert.annotations} />
+        <Annotations annotations={annotations} />
+        {gap && <p class="warning"><a href="#/status">In a gap</a>: {visible(gap)}</p>}
+        {receivers?.map((r) => <ReceiverLines key={r.name} receiver={r} prefix="To " />)}
+        {alert.state === 'firing' && !dropped && !rule.received && <ExternalLines all={context.external} />}
       </div>
       <div class="actions">
         {rule.query !== '' && <a class="button" href={alertChangedLink(rule.query, alert.activeAt, Date.now(), labels.job)}>What changed?</a>}

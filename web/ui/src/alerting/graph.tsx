@@ -1,11 +1,11 @@
 // The graph of an alerting rule: what it measures, and its threshold.
 
 import { useMemo } from 'preact/hooks'
-import { analysis, ask, graphLines, type Answer, type Question } from '../answers'
+import { analysis, ask, gapSentences, gapsOf, graphLines, type Answer, type Question } from '../answers'
 import { seriesMax, type Labels } from '../api'
 import { grid, series, shared } from '../data'
 import { count, formatNumber } from '../format'
-import { Problem, useData } from '../parts'
+import { Problem, useData, Warnings } from '../parts'
 import { useChart } from '../results'
 import { isDark, useTheme, useUTC } from '../store'
 import { autoStep, fixedMoment } from '../time'
@@ -47,7 +47,7 @@ async function load(rule: Rule, wanted: Labels[], hours: number, signal: AbortSi
   const answers = await Promise.all(exprs.map((expr, index) => askAlerting({ expr, index, range }, rule, wanted, signal)))
   const times = grid(range.from, range.to, range.step)
   const unit = answers[0].units.values // both sides of a comparison belong on one axis
-  return { data: { exprs, linked, threshold, times, unit, lines: graphLines(answers, times, unit), truncated: answers.some((a) => a.truncated) } }
+  return { data: { answers, exprs, linked, threshold, times, unit, lines: graphLines(answers, times, unit), truncated: answers.some((a) => a.truncated) } }
 }
 
 export function AlertGraph({ rule, alerts }: { rule: Rule; alerts: Alert[] }) {
@@ -59,7 +59,8 @@ export function AlertGraph({ rule, alerts }: { rule: Rule; alerts: Alert[] }) {
   const { data, error } = useData(JSON.stringify([rule.query, hours, wanted]), (signal) => load(rule, wanted, hours, signal), graphRefreshMs)
   if (error ?? chartError) return <Problem error={error ?? chartError} />
   if (!data || !chart) return <p class="empty coming">Loading…</p>
-  const { exprs, linked, threshold, unit } = data
+  const { answers, exprs, linked, threshold, unit } = data
+  const unsaid = gapSentences(answers.flatMap((a) => [...a.warnings, ...a.infos])).filter((text) => !rule.warnings?.includes(text))
   const zoom = (from: number, to: number) => { location.hash = queryLink(linked, fixedMoment(Math.floor(from) * 1000), fixedMoment(Math.ceil(to) * 1000)) }
   return (
     <>
@@ -70,8 +71,9 @@ export function AlertGraph({ rule, alerts }: { rule: Rule; alerts: Alert[] }) {
         <a href={queryLink(linked, `now-${hours}h`)}>Open in Query</a>
       </p>
       {data.lines.length === 0
-        ? <p class="empty">No values in the last {hours} h.</p>
-        : <chart.Chart times={data.times} lines={data.lines} heat={null} drawing="lines" unit={unit} threshold={threshold?.value} utc={utc} dark={isDark(theme)} onZoom={zoom} />}
+        ? <><Warnings all={unsaid} /><p class="empty">No values in the last {hours} h.</p></>
+        : <chart.Chart times={data.times} lines={data.lines} heat={null} drawing="lines" unit={unit} threshold={threshold?.value}
+            gaps={gapsOf(answers)} utc={utc} dark={isDark(theme)} onZoom={zoom} />}
     </>
   )
 }

@@ -19,9 +19,10 @@ export async function loadAlerting(signal: AbortSignal): Promise<Reply<Alerting>
 
 const identity = (labels: Labels) => JSON.stringify(Object.entries(labels).sort())
 
-const routing = ({ status, receivers }: Held): Partial<Alert> => ({
+const routing = ({ status, receivers, fingerprint }: Held): Partial<Alert> => ({
   muted: status.silencedBy.length > 0 ? 'silenced' : status.inhibitedBy.length > 0 ? 'inhibited' : undefined,
   receivers: [...new Set(receivers.map((r) => r.name))],
+  fingerprint,
 })
 
 // mergeHeld gives the rules' alerts their state in the Alertmanager. It appends a group for all

@@ -7,7 +7,7 @@ import { formatDuration } from '../time'
 export interface Alert {
   labels: Labels; annotations: Labels; state: string; activeAt: string; keepFiringSince?: string; value: string
   sentLabels?: Labels // with external labels and relabelled; empty if that drops the alert
-  muted?: 'silenced' | 'inhibited'; receivers?: string[] // in the embedded Alertmanager
+  muted?: 'silenced' | 'inhibited'; receivers?: string[]; fingerprint?: string // in the embedded Alertmanager
   source?: string // the link that the sender of a received alert gave
 }
 

@@ -53,7 +53,7 @@ const keyPath = (space: string, key: string) => `${path(space)}?key=${toParamete
 
 export const downloadLink = (space: string, key: string) => `./kv/${keyPath(space, key)}&download=true`
 
-async function load<T>(path: string, signal: AbortSignal): Promise<Required<Omit<Reply<T>, 'infos'>>> {
+async function load<T>(path: string, signal: AbortSignal): Promise<Required<Omit<Reply<T>, 'infos' | 'gaps'>>> {
   const response = await askKV(path, { signal })
   const stale = response.headers.get('X-Varve-Stale')
   const warnings = [response.headers.get('Varve-Warning'), stale && `This may be ${stale} old.`]

@@ -1,80 +1,67 @@
 // The front page: what needs attention, a tile for each part of the server, and the views.
 
 import { ofNode, useAccess } from '../access'
+import { get } from '../api'
 import { beginning, count, visible } from '../format'
 import { useData } from '../parts'
-import { useUTC } from '../store'
-import { toSecond } from '../time'
 import { listViews, nodeViewLink, viewLink } from '../views/saved'
-import { checks, waitMs, type Check } from './checks'
-import { unknown, type Finding } from './findings'
+import { partLink, partTitle, summary, type Finding, type Line, type Part, type Report } from './report'
 import { FirstSteps } from './steps'
 import './home.css'
 
 const refreshMs = 10000
 const viewsMax = 12
+const detailsMax = 5
+const waitMs = 12000 // twice as long as the server waits for its parts
 
-// useFinding is undefined until there is an answer, and null where no tile is needed. A route that fails
-// or hangs makes it unknown: its last answer may be stale.
-function useFinding(check: Check, wanted: boolean): Finding | null | undefined {
-  const [utc] = useUTC()
-  const load = async (signal: AbortSignal) => ({ data: await check.load(AbortSignal.any([signal, AbortSignal.timeout(waitMs)]), toSecond(utc)) })
-  const { data, error } = useData(wanted ? `${utc}` : undefined, load, refreshMs)
-  if (!wanted) return null
-  if (!error) return data
-  return unknown(error.name === 'TimeoutError' || error instanceof TypeError ? 'The server does not respond.' : error.message)
-}
+const load = (signal: AbortSignal) => get<Report>('status/health', {}, AbortSignal.any([signal, AbortSignal.timeout(waitMs)]))
 
-const names = new Intl.ListFormat('en-GB')
-
-// summary is fine only if every tile is.
-export function summary(all: { title: string; found?: Finding }[]): { state: string; text: string } {
-  const titles = (...states: string[]) => all.filter((t) => t.found && states.includes(t.found.state)).map((t) => t.title)
-  const [wrong, open] = [[...titles('bad'), ...titles('warn')], titles('unknown')]
-  const text = [wrong.length > 0 && `Needs attention: ${names.format(wrong)}.`, open.length > 0 && `Not known: ${names.format(open)}.`]
-  const state = titles('bad').length > 0 ? 'bad' : wrong.length > 0 ? 'warn' : 'unknown'
-  if (wrong.length + open.length > 0) return { state, text: text.filter(Boolean).join(' ') }
-  return all.some((t) => !t.found) ? { state, text: 'Checking…' } : { state: 'good', text: 'Nothing needs attention.' }
-}
+const tones = { off: 'none', ok: 'good', unknown: 'unknown', warning: 'warn', problem: 'bad' }
 
 export function HomePage() {
-  const { data: access, error } = useAccess()
-  // If the server does not say who asks, each tile finds out for itself.
-  const whole = access ? access.wholeNode : !!error
-  const tiles = checks.flatMap((check) => {
-    const found = useFinding(check, whole || !check.wholeNode) // The list of checks is constant.
-    const pending = !access && !error && check.wholeNode
-    return found === null && !pending ? [] : [{ ...check, found: found ?? undefined }]
-  })
-  const { state, text } = summary(tiles)
+  const { data: access } = useAccess()
+  const { data, error } = useData('health', load, refreshMs)
+  const report = error ? undefined : data // After a failure the last report may be stale.
+  const silent = error?.name === 'TimeoutError' || error instanceof TypeError
+  const text = report ? summary(report) : error ? `Not known: ${silent ? 'the server does not respond.' : visible(error.message)}` : 'Checking…'
   return (
     <div class="home">
-      <p class={`overall ${state}`} role="status">{text}</p>
+      <p class={`overall ${tones[report?.state ?? 'unknown']}`} role="status">{text}</p>
       <FirstSteps />
       <div class="tiles">
-        {tiles.map((t) => (t.found || !t.optional) && <Tile key={t.title} {...t} />)}
-        <Views />
+        {report?.parts.map((part) => <Tile key={part.name} part={part} />)}
+        <Views key="views" />
       </div>
-      {access && !access.wholeNode && <p class="note">{ofNode(access, 'Nodes, writes, disk, backups and damage are')}</p>}
+      {access && !access.wholeNode && <p class="note">{ofNode(access, 'Nodes, disk and backups are')}</p>}
     </div>
   )
 }
 
-const words = { good: 'ok', warn: 'warning', bad: 'problem', unknown: 'unknown', none: '' }
-
-function Tile({ title, link, found }: Check & { found?: Finding }) {
+function Tile({ part }: { part: Part }) {
+  const [title, link] = [partTitle(part), partLink(part)]
   return (
-    <section class={`card tile ${found?.state ?? 'none'}`} aria-label={title} aria-busy={!found}>
-      <header><h2><a href={link}>{title}</a></h2>{found && words[found.state] && <em>{words[found.state]}</em>}</header>
-      <p class="figure">{found?.figure ?? '…'}</p>
-      <ul>
-        {found?.lines.map((l, i) => {
-          const text = beginning(visible(l.text), 240)
-          return <li key={i}>{l.link ? <a href={l.link}>{text}</a> : text}</li>
-        })}
-        {!!found?.more && <li>and {count(found.more)} more</li>}
-      </ul>
+    <section class={`card tile ${tones[part.state]}`} aria-label={title}>
+      <header><h2><a href={link}>{title}</a></h2>{part.state !== 'off' && <em>{part.state}</em>}</header>
+      {part.figure && <p class="figure">{visible(part.figure)}</p>}
+      <ul>{part.findings.map((f, i) => <Found key={i} {...f} link={f.link === link ? undefined : f.link} />)}</ul>
     </section>
+  )
+}
+
+const Linked = ({ text, link }: Line) => (link?.startsWith('#/') ? <a href={link}>{visible(text)}</a> : <>{visible(text)}</>)
+
+function Found({ text, link, advice, details = [], nodes }: Finding) {
+  return (
+    <li>
+      <Linked text={text} link={link} />{advice && nodes && ` (${beginning(visible(nodes.join(', ')), 80)})`}
+      {details.length > 0 && (
+        <ul>
+          {details.slice(0, detailsMax).map((d, i) => <li key={i}><Linked text={beginning(d.text, 240)} link={d.link} /></li>)}
+          {details.length > detailsMax && <li>and {count(details.length - detailsMax)} more</li>}
+        </ul>
+      )}
+      {advice && <p class="advice">{visible(advice)}</p>}
+    </li>
   )
 }
 

@@ -3,7 +3,7 @@
 import type { ComponentChildren } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import { scrapesOf, useAccess } from '../access'
-import { analysis } from '../answers'
+import { analysis, gapSentences } from '../answers'
 import { get, seriesMax } from '../api'
 import { changedLink } from '../changed/link'
 import { beginning, count, visible } from '../format'
@@ -129,6 +129,7 @@ function Shown({ panel, state, times }: { panel: Panel; state: QueryState; times
       {failures.map((f) => <Problem key={f.index} error={f.error} />)}
       <Problem error={error} />
       <Warnings all={[...new Set(answers.flatMap((a) => a.warnings))].map((w) => (w === truncated ? cut : w))} />
+      {gapSentences(answers.flatMap((a) => a.infos)).map((text) => <p key={text} class="note">{visible(text)}</p>)}
       {answers.length + failures.length === 0 && <p class="empty coming">{questions.length > 0 && 'Loading…'}</p>}
       {panel.view === 'plan' ? questions.map((q) => <Explained key={q.index} question={q} answers={answers} />) : (
         <Results panel={panel} answers={answers} onZoom={times.zoomTo} onPan={times.shift} onCorrect={rewrite}

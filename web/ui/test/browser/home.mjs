@@ -1,4 +1,5 @@
 // The front page from a fresh server to an incident, and the life of a saved view.
+import { execFile } from 'node:child_process'
 import { eachLook, press, reach } from './looks.mjs'
 import { freePort } from './ownserver.mjs'
 import { eventually, importMetrics, withServer } from './server.mjs'
@@ -13,6 +14,22 @@ async function fill(page, label, text) {
   await page.getByLabel(label).fill(text)
 }
 
+// agreesWithStatus compares each tile with its line of varve status. Numbers change between the two requests.
+export async function agreesWithStatus(s, page) {
+  const plain = (text) => text.replace(/\d[\d,.]*/g, '0').replace(/\s+/g, ' ')
+  const differences = async () => {
+    const [code, lines] = await new Promise((resolve) => {
+      execFile(process.env.BINARY, ['status', '--json', `--url=${s.base}`], (error, out) => resolve([error?.code, JSON.parse(out || '[]')]))
+    })
+    const tiles = await page.locator('.tile:not(.shelf)').evaluateAll((all) => all.map((t) => [t.querySelector('em')?.innerText ?? 'off', t.innerText]))
+    if (tiles.length !== lines.length) return [tiles, lines]
+    if ((code === 3) !== await page.locator('.overall.bad').isVisible()) return [`exit code ${code}`]
+    const sentences = (line) => [line.text, line.advice ?? []].flat().flatMap((text) => plain(text).split('. '))
+    return lines.filter((line, i) => line.state !== tiles[i][0] || !sentences(line).every((text) => plain(tiles[i][1]).includes(text)))
+  }
+  await eventually(differences, [], 'what varve status says and Home does not')
+}
+
 async function fresh(s) {
   await eachLook(s, async (page, look) => {
     const scripts = []
@@ -22,6 +39,7 @@ async function fresh(s) {
     await says(page, 'Disk', /(unknown|warning)[^]*not known yet/) // A machine with little free space gets a warning.
     await says(page, 'Last backup', /Not set up/)
     s.check(!scripts.some((url) => /chart|codemirror/.test(url)), 'the front page loads the chart or the editor')
+    await agreesWithStatus(s, page)
     await look.check('home-fresh')
   })
 }
@@ -105,14 +123,14 @@ async function incident(s) {
     await says(page, 'Writes', /samples\/s[^]*1 sample refused/)
     await link(page, 'Store phone').waitFor()
     s.check(await page.getByText('First steps').count() === 0, 'a server with samples shows the first steps')
+    await agreesWithStatus(s, page)
     await look.check('home-incident')
 
     page.tolerant = true
-    await page.route('**/status/backup', (route) => route.fulfill({ status: 503, body: 'no leader' }))
-    await page.reload()
-    await says(page, 'Last backup', /Not known[^]*no leader/)
-    await says(page, 'Targets', /1 of 1 down/)
-    await press(page, link(page, 'Damage'))
+    await page.route('**/status/health*', (route) => route.fulfill({ status: 503, body: 'no server' }))
+    await page.getByText('Not known: no server').waitFor()
+    s.check(await tile(page, 'Disk').count() === 0, 'a stale verdict stays')
+    await s.go(page, '#/status')
     await fill(page, 'Search settings', 'self-scrape')
     await eventually(() => tile(page, 'Settings').locator('.altered').innerText(), /self-scrape.interval\s+1s changed\s*from 15s/, 'the setting')
     await look.check('status-settings')
@@ -121,7 +139,7 @@ async function incident(s) {
   await post('api/v1/import/prometheus', 'too_old 1 1000\n', { 'X-Scope-OrgID': 'team' })
   await s.go(page, '')
   await page.getByText('not shown to the tenant team').waitFor()
-  await says(page, 'Refused samples', /too old/)
+  await says(page, 'Writes', /too old/)
   s.check(await link(page, 'Store phone').count() === 0, 'a tenant sees the view of another')
   for (const address of ['#/targets', '#/views?builtin=node']) {
     await s.go(page, address)

@@ -1,0 +1,72 @@
+// Whether notifications arrive: for one alert, and for each receiver and external Alertmanager.
+
+import { useState } from 'preact/hooks'
+import { send, type Access } from '../api'
+import { visible } from '../format'
+import { Card, Problem } from '../parts'
+import type { Deliveries, Outcome, Receiver } from './alertmanager'
+import { Ago, useFirst } from './shared'
+
+function Line({ to, outcome: o }: { to: string; outcome: Outcome }) {
+  const delivered = o.lastDelivery && <>delivered <Ago at={o.lastDelivery} /></>
+  return (
+    <p class={o.error ? 'rule-error' : 'note'}>
+      {visible(to)}: {o.error ? <>failed <Ago at={o.lastFailure!} />: {o.error}{delivered && <>; last {delivered}</>}</> : delivered || 'not delivered yet'}
+    </p>
+  )
+}
+
+export function ReceiverLines({ receiver: { name, integrations }, prefix = '' }: { receiver: Receiver; prefix?: string }) {
+  if (integrations.length === 0) return <p class="note">{prefix}{visible(name)}: has no integration, and notifies nobody</p>
+  return <>{integrations.map((i) => <Line key={i.name} to={`${prefix}${name} by ${i.name}`} outcome={i} />)}</>
+}
+
+export const ExternalLines = ({ all }: { all: Deliveries['alertmanagers'] }) => (
+  <>{all.map((a) => <Line to={`Alertmanager ${a.url.split('/')[2]}${a.shard ? ` from shard ${a.shard}` : ''}`} outcome={a} />)}</>
+)
+
+// worstOfEach keeps one line for an Alertmanager to which several shards send.
+export const worstOfEach = (all: Deliveries['alertmanagers']) => {
+  const rank = (o: Outcome) => (o.error ? Number.MAX_SAFE_INTEGER : Date.parse(o.lastDelivery ?? '') || 0)
+  return [...new Map(all.toSorted((a, b) => a.url.localeCompare(b.url) || rank(a) - rank(b)).map((a) => [a.url, a])).values()]
+}
+
+const failing = (r: Receiver) => Number(r.integrations.some((i) => i.error))
+
+export function Receivers({ deliveries, access }: { deliveries: Deliveries; access?: Access }) {
+  const [shown, more] = useFirst(deliveries.receivers.toSorted((a, b) => failing(b) - failing(a)), 5, 'receivers')
+  const mayTest = !!access?.wholeNode && access.scopes.includes('admin')
+  if (shown.length + deliveries.alertmanagers.length === 0) return null
+  const why = access && !mayTest && shown.length > 0 && <span class="note">A test needs the scope admin and the tenant anonymous.</span>
+  return (
+    <Card title="Receivers" aside={why}>
+      {shown.map((r) => <Testable key={r.name} receiver={r} mayTest={mayTest} />)}
+      {more}
+      <ExternalLines all={deliveries.alertmanagers} />
+    </Card>
+  )
+}
+
+function Testable({ receiver, mayTest }: { receiver: Receiver; mayTest: boolean }) {
+  const [test, setTest] = useState<{ sending?: boolean; data?: Receiver; error?: Error }>({})
+  const run = () => {
+    if (test.sending) return // A disabled button would lose the focus.
+    setTest({ sending: true })
+    send<Receiver>('POST', `deliveries/test?receiver=${encodeURIComponent(receiver.name)}`, {}).then(setTest, (error) => setTest({ error }))
+  }
+  return (
+    <div class="receiver">
+      <div>
+        <ReceiverLines receiver={receiver} />
+        <div role="status">
+          {test.sending && <p class="note">Sending…</p>}
+          {test.data?.integrations.map((i) => <p key={i.name}>The test by {i.name} {i.error ? `failed: ${i.error}` : 'was delivered'}.</p>)}
+        </div>
+        <Problem error={test.error} />
+      </div>
+      {mayTest && receiver.integrations.length > 0 && (
+        <button type="button" aria-label={`Send test to ${visible(receiver.name)}`} onClick={run}>Send test</button>
+      )}
+    </div>
+  )
+}
