@@ -36,6 +36,7 @@ type alerting struct {
 	// elsewhere says that one is configured, and that this node is not of the first shard.
 	elsewhere bool
 	warned    atomic.Bool // The log has said that no Alertmanager is configured.
+	unheard   atomic.Bool // config.Config.AlertsUnheard
 }
 
 func newAlerting(b *base, group lead.Group, scraper *scrape.Scraper) *alerting {
@@ -52,13 +53,15 @@ func newAlerting(b *base, group lead.Group, scraper *scrape.Scraper) *alerting {
 	} else {
 		a.elsewhere = b.config.Alertmanager.Loaded != nil
 	}
-	a.warnUnheard(b.config.AlertsUnheard())
+	a.unheard.Store(b.config.AlertsUnheard())
+	a.warnUnheard(a.unheard.Load())
 	return a
 }
 
 func (a *alerting) part(b *base, group lead.Group, ruler *ruling) part {
 	board := &delivery.Board{
-		Elsewhere: a.elsewhere, External: a.outside.Deliveries, Alerting: ruler.Healthy, Group: group, Calls: b.common.calls(),
+		Elsewhere: a.elsewhere, External: a.outside.Deliveries, Alerting: ruler.Healthy, Unheard: a.unheard.Load,
+		Group: group, Calls: b.common.calls(),
 	}
 	if b.common != nil {
 		board.Serve(b.common.Shards().Server)
@@ -105,7 +108,8 @@ func (a *alerting) warnUnheard(unheard bool) {
 func (a *alerting) apply(c config.Config) error {
 	a.omitted.report(c)
 	a.warned.Store(false)
-	a.warnUnheard(c.AlertsUnheard())
+	a.unheard.Store(c.AlertsUnheard())
+	a.warnUnheard(a.unheard.Load())
 	a.outside.SetExternalLabels(c.Scrape.Jobs.ExternalLabels())
 	err := a.outside.Apply(c.Scrape.Jobs.Alerting())
 	if a.embedded != nil {

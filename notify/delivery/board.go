@@ -42,10 +42,12 @@ type Board struct {
 	Embedded  Embedded
 	Elsewhere bool
 	External  func() External
-	// Alerting has the tenants whose alerting rules this node evaluates.
+	// Alerting has the tenants whose alerting rules this node evaluates without a fault.
 	Alerting func() map[string][]uint64
-	Group    lead.Group
-	Calls    *call.Client // nil on a single node
+	// Unheard reports whether rule files have alerting rules, evaluated or not, and no Alertmanager.
+	Unheard func() bool
+	Group   lead.Group
+	Calls   *call.Client // nil on a single node
 }
 
 // Serve lets the first shard ask for this shard's deliveries.

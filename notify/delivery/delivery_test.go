@@ -35,7 +35,7 @@ func TestFindingsOfExternalAlertmanagers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var e External
 		b := Board{
-			Group: lead.Alone, External: func() External { return e },
+			Group: lead.Alone, External: func() External { return e }, Unheard: func() bool { return true },
 			Alerting: func() map[string][]uint64 { return map[string][]uint64{"blue": {1}} },
 		}
 		expect := func(want string) {
@@ -59,7 +59,7 @@ func TestFindingsOfExternalAlertmanagers(t *testing.T) {
 				time.Sleep(time.Minute)
 			}
 		}
-		expect("warning no-alertmanager blue")
+		expect("warning no-alertmanager blue; warning no-alertmanager anonymous")
 		b.Elsewhere = true
 		expect("")
 		e = External{Configured: true, Waiting: time.Now()}

@@ -34,6 +34,9 @@ func (b *Board) Findings(context.Context) []health.Finding {
 	if external := b.External(); external.Configured {
 		all = append(all, judgeExternal(external, alerting)...)
 	} else if b.Embedded == nil && !b.Elsewhere {
+		if b.Unheard() && !slices.Contains(alerting, tenant.Default) {
+			alerting = append(alerting, tenant.Default)
+		}
 		for _, name := range alerting {
 			all = append(all, health.Finding{
 				Kind: "no-alertmanager", Severity: health.Warning, Tenant: name, Figure: "No Alertmanager",
