@@ -45,7 +45,7 @@ const (
 	Detour    Cause = "detour"    // A read is without a shard whose new samples the other shards receive.
 	GivenUp   Cause = "lose-data" // The operator has given a shard up.
 	Restore   Cause = "restore"   // A store is back at an earlier state.
-	Repair    Cause = "repair"    // The operator has accepted the losses of a repair.
+	Repair    Cause = "repair"    // A repair or a start has removed damaged samples.
 	HA        Cause = "ha"        // The buffer of an HA pair's standby is gone.
 	Damage    Cause = "damage"    // Stored samples cannot be read.
 	Recording Cause = "recording" // Rules have recorded results of incomplete input.

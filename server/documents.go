@@ -37,7 +37,7 @@ func (v *values) documentsPart() (store *document.Store, _ part) {
 		Watch: watch.New(watch.Options{}).Conn,
 	})
 	return store, part{
-		name: "documents", routes: v.placer.WarnOfLosses(h.Routes(), h.Unit), cancel: h.Cancel, close: infallible(h.Close),
+		name: "documents", routes: v.losses.Warn(h.Routes(), h.Unit), cancel: h.Cancel, close: infallible(h.Close),
 		jobs: []job{{"documents", func(ctx context.Context) error { store.Run(ctx); return nil }}},
 		follow: func(c config.Config) error {
 			store.SetChangeLimits(c.Documents.ChangesAge, int64(c.Documents.ChangesBytesMax))

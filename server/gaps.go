@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"strings"
 
 	"github.com/valyala/fasthttp"
@@ -33,7 +34,12 @@ func (b *base) openGaps(group lead.Group) part {
 		b.gaps.Serve(b.common.Shards().Server)
 	}
 	b.node.registry.MustRegister(b.gaps)
-	return part{name: "gaps", routes: b.gapRoutes(), jobs: []job{{"gaps", b.gaps.Run}}, leave: b.gaps.Leave, findings: b.gaps.Findings}
+	p := part{name: "gaps", routes: b.gapRoutes(), jobs: []job{{"gaps", b.gaps.Run}}, leave: b.gaps.Leave, findings: b.gaps.Findings}
+	p.recovered = func(ctx context.Context) error {
+		b.gaps.Replayed(ctx, b.db)
+		return nil
+	}
+	return p
 }
 
 func (b *base) gapRoutes() []door.Route {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/server/config"
 )
@@ -37,7 +39,9 @@ func TestOnlyReadersOfATenantSeeItsGaps(t *testing.T) {
 		}
 	}
 	writeFile(t, web, text)
-	n := startFull(t, folder, func(c *config.Config, _ *Options) { c.Web.ConfigFile, c.Web.EnableAdminAPI = web, true })
+	n := startFull(t, folder, func(c *config.Config, o *Options) {
+		c.Web.ConfigFile, c.Web.EnableAdminAPI, o.Now = web, true, time.Now
+	})
 	for _, name := range []string{"all", "own", "other", "team"} {
 		ask := func(method, path string) answer {
 			return n.do(method, "/api/v1/"+path, "", "Authorization", "Bearer "+tokenOf(name))
@@ -52,4 +56,46 @@ func TestOnlyReadersOfATenantSeeItsGaps(t *testing.T) {
 			t.Errorf("%s forgets it: %v", name, got)
 		}
 	}
+}
+
+// editStopped stops a node, and changes its store.
+func editStopped(t *testing.T, n *testNode, folder string, edit func(*pebblekv.Store) error) {
+	t.Helper()
+	n.stop()
+	store, err := pebblekv.Open(filepath.Join(folder, config.StoreFolder), pebblekv.Options{})
+	if err == nil {
+		err = errors.Join(edit(store), store.Close())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+//test:unraced
+func TestASingleNodeTellsOfWhatItsStoreHasLost(t *testing.T) {
+	folder := t.TempDir()
+	start := func() *testNode { return startFull(t, folder, func(*config.Config, *Options) {}) }
+	n := start()
+	tellsOfKeys := func(want bool) {
+		t.Helper()
+		finding, warning := strings.Contains(n.get("/api/v1/status/health").body, "keys-lost"), n.get("/kv/v1/a/k").header.Get("Varve-Warning")
+		if finding != want || (warning != "") != want {
+			t.Errorf("a finding: %v, the warning %q, want %v", finding, warning, want)
+		}
+	}
+	editStopped(t, n, folder, (*pebblekv.Store).MarkRestored)
+	n = start()
+	tellsOfKeys(false) // It has only metrics.
+	n.get("/api/v1/query?query=m").want(t, "a query", 200, "a store was restored")
+	n.do("PUT", "/kv/v1/a/k", "v").want(t, "a key", 201, "")
+	n.do("POST", "/api/v1/import/prometheus", "m 1\n").want(t, "a sample", 204, "")
+	editStopped(t, n, folder, func(store *pebblekv.Store) error {
+		record := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte{keyspace.WriteAhead}, 1000), 1)
+		return errors.Join(store.MarkRestored(), kv.Put(store, record, []byte("nonsense"), kv.Sync))
+	})
+	n = start()
+	n.get("/api/v1/query?query=m").want(t, "a query", 200, "damaged log records")
+	tellsOfKeys(true)
+	n.do("POST", "/api/v1/admin/cluster/accept_loss?name=all", "").want(t, "the acceptance", 200, "shard/1")
+	tellsOfKeys(false)
 }

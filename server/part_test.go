@@ -64,7 +64,7 @@ func TestOrderOfParts(t *testing.T) {
 	want := map[string]string{
 		"early routes": "samples",
 		"early jobs":   "copies, etcd, forward, keyspaces, mongo, notifier, pace, scrape, self-scrape",
-		"recovered":    "log, keyspaces",
+		"recovered":    "log, gaps, keyspaces",
 		"jobs": "alertmanager, damage, documents, downsampling, flushes, gaps, lags of topics, large values, lent snapshots, months, " +
 			"replica labels, retention, rules, scrubber, seals, shares, sweep, sweep of all keys, sweep of changes",
 		"reload": "rules, alerts, samples, keyspaces, forward",
@@ -79,7 +79,7 @@ func TestOrderOfParts(t *testing.T) {
 
 	want["early jobs"] = "cluster, cluster log, copies, etcd, flushes, forward, keyspaces, mongo, notifier, pace, requests of other nodes, " +
 		"scrape, self-scrape, settings"
-	want["recovered"] = "log, keyspaces, settings"
+	want["recovered"] = "log, gaps, keyspaces, settings"
 	want["jobs"] = "alertmanager, commits, deletions, documents, downsampling, gaps, lags of topics, large values, lent snapshots, " +
 		"limits, months, moves of keys, places of keyspaces, quarantine, replica labels, retention, rules, " +
 		"scrubber, seals, shards, shares, sweep, sweep of all keys, sweep of changes"

@@ -50,7 +50,7 @@ func loadOrigin(ctx context.Context, n *Node, c config.Config, store *pebblekv.S
 		if now := n.options.Now(); n.folder.reading == nil {
 			gaps.Write(&b, gaps.OfRestore(ctx, store, c.Storage.FutureBound, now), now)
 		}
-		if c.Cluster.On() {
+		if c.Cluster.On() || n.folder.reading == nil && keymove.HasKeys(store) {
 			keymove.SetBack(&b, n.options.Now())
 		}
 		b.UseReserve() // a node starts on a full disk too

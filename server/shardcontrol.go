@@ -70,7 +70,7 @@ func controlPart(b *base, placer *policies.Placer, k keyParts) part {
 			Accepting("database shard").At(door.AtLeader).OnShard1(),
 		nodeAdmin.On("POST", "/api/v1/admin/cluster/quarantine", adminAPI(enabled, answerLine(placer.DecideQuarantine))).
 			Accepting("shard name keys lose_data").At(door.AtLeader).OnShard1(),
-		nodeAdmin.On("POST", "/api/v1/admin/cluster/accept_loss", answerLine(placer.AcceptLoss)).Accepting("name"),
+		nodeAdmin.On("POST", "/api/v1/admin/cluster/accept_loss", answerLine(policies.NewLosses(placer, b.rows).Accept)).Accepting("name"),
 		change(control.Pause),
 		change(control.Resume),
 		nodeStatus.On("GET", "/api/v1/admin/cluster/plan", shardCommand(c, commits, control.Plan)).

@@ -23,7 +23,7 @@ import (
 
 // keyMovesPart moves keyspaces and databases between shards. It also has the shards follow the policies.
 func (v *values) keyMovesPart(records *record.Store, documents *document.Store, spaces *keyspaces.Service) (*keymove.Mover, part) {
-	p := part{name: "moves of keys"}
+	p := part{name: "moves of keys", findings: v.losses.Findings}
 	c, n := v.base.common, v.base.node
 	if c == nil {
 		return nil, p
@@ -54,7 +54,6 @@ func (v *values) keyMovesPart(records *record.Store, documents *document.Store, 
 	shards.ReturnKeys(own)
 	report := func(ctx context.Context) error { return own.ReportQuarantine(ctx, c.SetProblem) }
 	p.jobs = []job{{"quarantine", report}, {"places of keyspaces", own.Run}, {p.name, mover.Run}}
-	p.findings = own.Findings
 	return mover, p
 }
 

@@ -33,6 +33,7 @@ type values struct {
 	units        *unit.Catalog    // nil: the node is alone
 	placer       *policies.Placer // likewise
 	agreement    *agree.Agreement // likewise
+	losses       policies.Losses
 	streams      *sse.Streams
 	// The doors need sites and regions, whose services need the doors' stores. So their builders fill them in.
 	sites   *cells.Services
@@ -62,6 +63,7 @@ func newValues(b *base, group lead.Group, believed func() time.Time) *values {
 			Policies: v.policies, Units: v.units, Upgraded: feature.Fleet.Bind(c.Use), Log: b.node.log,
 		})
 	}
+	v.losses = policies.NewLosses(v.placer, b.rows)
 	v.hot.init(b, v.transactions)
 	v.sites = &cells.Services{Policies: v.policies}
 	v.streams = sse.New(sse.Options{Alive: b.common.inTouch, Permit: b.node.access.permitStream})
@@ -86,8 +88,8 @@ func (v *values) parts(ctx context.Context) (k keyParts, err error) {
 	if err != nil {
 		return k, err
 	}
-	v.placer.WarnOfLosses(served.routes, keys.Unit)
-	v.placer.WarnOfLosses(etcd.routes, keys.Unit)
+	v.losses.Warn(served.routes, keys.Unit)
+	v.losses.Warn(etcd.routes, keys.Unit)
 	collections, documents := v.documentsPart()
 	k.all = append(k.all, etcd, documents)
 	mongo, err := v.mongoPart(ctx, collections)

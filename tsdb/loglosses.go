@@ -79,6 +79,9 @@ func (l *logLosses) tell() {
 	}
 }
 
+// LogDamaged reports whether the replay has left out damaged records. It follows Recovered.
+func (db *DB) LogDamaged() bool { return db.recovery.damaged.Load() > 0 }
+
 // firstLine is what of an engine's error says it.
 func firstLine(text string) string {
 	text, _, _ = strings.Cut(text, "\n")

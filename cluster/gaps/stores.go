@@ -33,6 +33,27 @@ func OfRestore(ctx context.Context, store kv.Reader, ahead time.Duration, now ti
 	return g
 }
 
+// OfLeaving returns the gap of a member that goes on alone. Complete is when it last had all writes, or zero.
+func OfLeaving(complete, now time.Time) gap.Gap {
+	const late = time.Minute // A sample is written after its time.
+	g := gap.Gap{
+		Cause: gap.Restore, Min: gap.Earliest, Max: now.UnixMilli(), Ordered: true,
+		Text: "this node has left its cluster, and may lack the cluster's last writes",
+	}
+	if !complete.IsZero() {
+		g.Min = min(complete.UnixMilli(), g.Max) - late.Milliseconds()
+	}
+	return g
+}
+
+// Replayed stores a gap if a start has left out damaged records of the log. The next flush removes their last trace.
+func (k *Keeper) Replayed(ctx context.Context, db *tsdb.DB) {
+	if db.LogDamaged() {
+		k.Lose(gap.Gap{Cause: gap.Repair, Min: gap.Earliest, Max: k.o.Now().UnixMilli(), Text: "a start has skipped damaged log records"})
+		_ = k.Sync(ctx) // Run tries again, and logs a failure.
+	}
+}
+
 // OfMovedHistory returns the gap of a shard whose store is older than the history that it has adopted.
 func OfMovedHistory(shard placement.Number, now time.Time) gap.Gap {
 	return gap.Gap{

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,9 +30,25 @@ var FirstShard = placement.Name{Kind: "shard", Name: "1"}
 // setBackKey holds Unix milliseconds: u64, big-endian.
 var setBackKey = keyspace.AppendString([]byte{keyspace.Node}, "keys-set-back")
 
-// SetBack adds to a batch that a member's store was reset or restored. No other member has its history yet.
+// SetBack adds to a batch that a store was reset or restored. No other member has its history yet.
 func SetBack(b *kv.Batch, now time.Time) {
 	b.Set(setBackKey, binary.BigEndian.AppendUint64(nil, uint64(now.UnixMilli())))
+}
+
+// HasKeys reports whether a store has any keys or documents. It is true in doubt. A single node without any records no loss.
+func HasKeys(store kv.Scanner) bool {
+	families := []byte{keyspace.Generic, keyspace.Documents, keyspace.Structures, keyspace.Revisions, keyspace.Policies}
+	return slices.ContainsFunc(families, func(family byte) bool {
+		found, err := kv.Any(store, []byte{family}, []byte{family + 1})
+		return found || err != nil
+	})
+}
+
+// Alone returns the Mover of a single node. Only its methods for losses work.
+func Alone(rows kv.Store) *Mover {
+	v := &Mover{o: Options{Rows: rows}}
+	v.losses.Store(&losses{since: map[placement.Name]time.Time{}})
+	return v
 }
 
 // losses are those of the shard's rows, until changed is closed.

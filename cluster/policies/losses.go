@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/strict"
+	"github.com/varve-db/varve/kv"
 )
 
 // methodAccept takes kind/name or all, and returns the names whose losses the shard has had.
@@ -24,20 +25,37 @@ var methodAccept = call.JSONMethod[string, []string]{Name: "accept-loss", At: ca
 const (
 	acceptWait = 10 * time.Second
 	// lossWarning has neither name nor time, so a response of several shards has it once.
-	lossWarning = "keys or documents may be missing or outdated, because a shard was restored, reset or given up: see varve status"
+	lossWarning = "keys or documents may be missing or outdated, because a store was restored, reset or given up: see varve status"
 )
 
 func lossName(name placement.Name) string { return string(name.Kind) + "/" + name.Name }
 
+// Losses tells of lost keys until somebody accepts the loss.
+type Losses struct {
+	placer *Placer
+	alone  *keymove.Mover
+}
+
+// NewLosses returns those of a member's Placer. A single node passes nil, and has them in rows.
+func NewLosses(p *Placer, rows kv.Store) Losses { return Losses{p, keymove.Alone(rows)} }
+
+// mover returns nil until a member's is built.
+func (l Losses) mover() *keymove.Mover {
+	if l.placer == nil {
+		return l.alone
+	}
+	return l.placer.mover.Load()
+}
+
 // Findings tells of the losses on this shard that nobody has accepted.
-func (s *Shard) Findings(context.Context) []health.Finding {
+func (l Losses) Findings(context.Context) []health.Finding {
 	f := health.Finding{
 		Part: "keys", Kind: "keys-lost", Severity: health.Warning, Figure: "Keys lost", Link: "#/cluster",
-		Text: "Keys or documents may be missing or outdated, because a shard was restored, reset or given up.",
+		Text: "Keys or documents may be missing or outdated, because a store was restored, reset or given up.",
 		Advice: "Import what is missing, and run varve cluster accept-loss with a name, or with all. " +
 			"See docs/operating/SHARD-FAILURES.md#lost-keys",
 	}
-	for name, at := range s.stores.Mover.Losses() {
+	for name, at := range l.mover().Losses() {
 		text := lossName(name) + " since " + at.Format(time.RFC3339)
 		if name == keymove.FirstShard {
 			text += ": any keyspace or database on shard 1"
@@ -50,19 +68,24 @@ func (s *Shard) Findings(context.Context) []health.Finding {
 	if len(f.Details) == 0 {
 		return nil
 	}
+	if l.placer == nil { // It has one loss, of all its keys.
+		f.Details, f.Link = nil, "#/keys"
+		f.Advice = "Import what is missing, and run varve cluster accept-loss all. " +
+			"See docs/operating/BACKUP.md#after-a-restore-reset-or-repair"
+	}
 	slices.SortFunc(f.Details, func(a, b health.Detail) int { return cmp.Compare(a.Text, b.Text) })
 	return []health.Finding{f}
 }
 
-// WarnOfLosses has the reads among some routes warn of a loss of what they read. P is nil on a single node.
-func (p *Placer) WarnOfLosses(routes []door.Route, reads func(*fasthttp.RequestCtx) placement.Name) []door.Route {
+// Warn has the reads among some routes warn of a loss of what they read.
+func (l Losses) Warn(routes []door.Route, reads func(*fasthttp.RequestCtx) placement.Name) []door.Route {
 	for i, r := range routes {
-		if p == nil || r.Needs != door.Read {
+		if r.Needs != door.Read {
 			continue
 		}
 		routes[i].Handle = func(ctx *fasthttp.RequestCtx) {
 			r.Handle(ctx)
-			if mover := p.mover.Load(); mover != nil && mover.HasLosses() && !mover.LostAt(reads(ctx)).IsZero() {
+			if mover := l.mover(); mover != nil && mover.HasLosses() && !mover.LostAt(reads(ctx)).IsZero() {
 				strict.Warn(&ctx.Response.Header, lossWarning)
 			}
 		}
@@ -70,14 +93,14 @@ func (p *Placer) WarnOfLosses(routes []door.Route, reads func(*fasthttp.RequestC
 	return routes
 }
 
-// AcceptLoss has all shards remove the record of a loss. P is nil on a single node.
-func (p *Placer) AcceptLoss(request *fasthttp.RequestCtx) (any, *door.Refusal) {
+// Accept has all shards remove the record of a loss.
+func (l Losses) Accept(request *fasthttp.RequestCtx) (any, *door.Refusal) {
 	name := string(request.QueryArgs().Peek("name"))
 	if name == "" {
 		return nil, door.BadRequest("name takes a name that varve status lists, such as keyspace/carts, or all")
 	}
 	accepted := []string{}
-	if p != nil {
+	if p := l.placer; p != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), acceptWait)
 		defer cancel()
 		for _, r := range methodAccept.AskEach(ctx, p.o.Client.Leader, p.Map().Serving(), name) {
@@ -86,6 +109,11 @@ func (p *Placer) AcceptLoss(request *fasthttp.RequestCtx) (any, *door.Refusal) {
 			}
 			accepted = append(accepted, r.Reply...)
 		}
+	} else if whole := lossName(keymove.FirstShard); l.alone.HasLosses() && (name == "all" || name == whole) {
+		if err := l.alone.Accept(nil, keymove.FirstShard); err != nil {
+			return nil, door.Unavailable("the record of the loss stays: %v", err)
+		}
+		accepted = append(accepted, whole)
 	}
 	if len(accepted) == 0 && name != "all" {
 		return nil, door.Refuse(fasthttp.StatusNotFound, "not_found", "no loss of %.100q is recorded: varve status lists the names", name)

@@ -67,3 +67,17 @@ func TestARestoredShardIsAGapFromItsBackupOn(t *testing.T) {
 		f.contains("the metrics", f.get(1, "/metrics"), `varve_gaps{cause="restore",state="lost"} 1`)
 	})
 }
+
+//test:unraced
+func TestAMemberThatGoesOnAloneHasAGap(t *testing.T) {
+	withFleet(t, layout{shards: []int{1}}, func(f *fleet) {
+		time.Sleep(time.Minute)
+		f.stop(1)
+		time.Sleep(time.Hour)
+		f.must(f.reset(1, true))
+		f.readOnly(f.nodes[1].folder, func() {
+			f.causesNamed(f.get(reference, instant("m", time.Now().Add(-30*time.Minute))), gap.Restore)
+			f.causesNamed(f.get(reference, instant("m", time.Now().Add(-2*time.Hour))))
+		})
+	})
+}
