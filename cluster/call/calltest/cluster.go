@@ -41,8 +41,8 @@ type Node struct {
 	Group leadtest.Group
 	// Silent has the other nodes miss its heartbeats.
 	Silent atomic.Bool
-	// Stop closes its port and its connections.
-	Stop context.CancelFunc
+	// Stop closes its port and its connections, and waits for its handlers.
+	Stop func()
 }
 
 // New returns a cluster whose nodes begin with a map.
@@ -69,12 +69,15 @@ func (c *Cluster) Add(shard placement.Number) *Node {
 	}
 	c.shards[shard] = append(c.shards[shard], n)
 
-	var ctx context.Context
-	ctx, n.Stop = context.WithCancel(c.t.Context())
+	ctx, stop := context.WithCancel(c.t.Context())
 	l, err := n.Host.Listen(ctx, n.Address)
 	c.must(err)
 	var running sync.WaitGroup
 	running.Go(func() { _ = n.Server.Run(ctx, l) })
+	n.Stop = func() {
+		stop()
+		running.Wait()
+	}
 	c.t.Cleanup(running.Wait)
 	c.t.Cleanup(n.Client.Close)
 	return n
