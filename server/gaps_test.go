@@ -83,12 +83,13 @@ func TestASingleNodeTellsOfWhatItsStoreHasLost(t *testing.T) {
 			t.Errorf("a finding: %v, the warning %q, want %v", finding, warning, want)
 		}
 	}
+	n.do("POST", "/api/v1/import/prometheus", "m 1\n").want(t, "a sample", 204, "")
 	editStopped(t, n, folder, (*pebblekv.Store).MarkRestored)
 	n = start()
 	tellsOfKeys(false) // It has only metrics.
 	n.get("/api/v1/query?query=m").want(t, "a query", 200, "a store was restored")
+	n.get("/api/v1/query?query=m+offset+1h&gaps=deny").want(t, "a query before the last write", 200, "")
 	n.do("PUT", "/kv/v1/a/k", "v").want(t, "a key", 201, "")
-	n.do("POST", "/api/v1/import/prometheus", "m 1\n").want(t, "a sample", 204, "")
 	editStopped(t, n, folder, func(store *pebblekv.Store) error {
 		record := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte{keyspace.WriteAhead}, 1000), 1)
 		return errors.Join(store.MarkRestored(), kv.Put(store, record, []byte("nonsense"), kv.Sync))

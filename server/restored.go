@@ -48,7 +48,8 @@ func loadOrigin(ctx context.Context, n *Node, c config.Config, store *pebblekv.S
 		var b kv.Batch
 		b.Set(originKey, binary.BigEndian.AppendUint64(nil, uint64(origin)))
 		if now := n.options.Now(); n.folder.reading == nil {
-			gaps.Write(&b, gaps.OfRestore(ctx, store, c.Storage.FutureBound, now), now)
+			was, _, _ := join.Look(c.Storage.Path, store) // Without its time the gap is longer.
+			gaps.Write(&b, gaps.OfRestore(ctx, store, c.Storage.FutureBound, was.Complete, now), now)
 		}
 		if c.Cluster.On() || n.folder.reading == nil && keymove.HasKeys(store) {
 			keymove.SetBack(&b, n.options.Now())

@@ -10,27 +10,49 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 	"github.com/varve-db/varve/tsdb/block"
+	"github.com/varve-db/varve/tsdb/wal"
 )
 
-// OfRestore returns the gap of a store that starts at an earlier state. The store had that state no earlier than
-// its newest flushed sample, less the time by which a sample may be ahead.
-func OfRestore(ctx context.Context, store kv.Reader, ahead time.Duration, now time.Time) gap.Gap {
+// OfRestore returns the gap of a store that starts at an earlier state. The state is no older than complete, the last record of
+// the log and the newest flushed sample. The gap begins earlier by the time that a sample's timestamp may be off.
+func OfRestore(ctx context.Context, store kv.Reader, off time.Duration, complete, now time.Time) gap.Gap {
 	g := gap.Gap{
 		Cause: gap.Restore, Min: gap.Earliest, Max: now.UnixMilli(), Ordered: true,
 		Text: "a store was restored, reset or repaired, and lacks the writes that came after its state",
 	}
+	state := max(complete.UnixMilli(), lastLogged(store))
 	listed, _ := block.List(ctx, store, func([]byte, error) {}) // What it misses makes the gap longer.
 	for _, generation := range listed.Readable {
 		for _, f := range generation.Flushes {
 			if generation.ID.Resolution == block.Raw {
-				g.Min = max(g.Min, min(f.MaxTime, g.Max)-ahead.Milliseconds())
+				state = max(state, f.MaxTime)
 			}
 		}
 	}
+	if state > 0 {
+		g.Min = min(state, g.Max) - off.Milliseconds()
+	}
 	return g
+}
+
+// lastLogged returns when a single node wrote the last record of its log, or 0.
+func lastLogged(store kv.Reader) int64 {
+	end := []byte{keyspace.WriteAhead + 1}
+	it, err := store.Scan([]byte{keyspace.WriteAhead}, end)
+	if err != nil {
+		return 0
+	}
+	defer func() { _ = it.Close() }() // It has only read.
+	if it.SeekLT(end) {
+		if h, err := wal.DecodeHeader(it.Value()); err == nil {
+			return int64(h.Clock >> 16) // The lower bits count within a millisecond.
+		}
+	}
+	return 0
 }
 
 // OfLeaving returns the gap of a member that goes on alone. Complete is when it last had all writes, or zero.

@@ -55,7 +55,7 @@ func TestARestoredShardIsAGapFromItsBackupOn(t *testing.T) {
 	withFleet(t, l, func(f *fleet) {
 		f.share(false)
 		f.write(1, fortySeries("m", time.Now()))
-		f.demand(2, http.MethodPost, "/api/v1/admin/tsdb/flush", "")
+		time.Sleep(30 * time.Second)
 		f.backUp(1, place)
 		f.kill(2)
 		f.orderRestore(1, "?shard=2")
