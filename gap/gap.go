@@ -151,7 +151,7 @@ func (g *Gap) Widen(other *Gap) {
 func (g *Gap) Times() string {
 	switch {
 	case g.Min <= Earliest && g.Max >= Open:
-		return "at any time"
+		return "for all times"
 	case g.Min <= Earliest:
 		return "until " + TimeText(g.Max)
 	case g.Max >= Open:

@@ -159,7 +159,7 @@ func (g *Group) meetGaps(rule int, at time.Time, list *gap.List, found []gap.Gap
 	}
 	met = t.causes.addInherited(met, l, sources, at, t.env.Gaps.list())
 	for _, one := range met {
-		if r.recording != nil && one.Pending() {
+		if r.recording != nil && (one.Pending() || one.Accepted) { // The samples of an accepted gap may still come.
 			t.env.Gaps.Keeper.Recorded(name, r.name, at.Add(-g.offset), &one)
 		}
 		r.gaps.lacksOwn = r.gaps.lacksOwn || holds(&one) && one.Allows(t.env.Gaps.Region.Name, t.env.Gaps.Region.Value)

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -149,6 +150,32 @@ func TestARegionDiesForGood(t *testing.T) {
 			}
 			n.gaps.Lose(lost) // The operator removes the peer.
 			n.gaps.Publish(gap.Cut, nil)
+		}
+	})
+}
+
+func TestAQuietGapThatOpensAgainAnnotatesItsAlerts(t *testing.T) {
+	inRegion(t, []string{"{alert: B, expr: absent(x)}"}, func(_ *testing.T, n *node) {
+		n.start()
+		for _, want := range []string{"B pending?", "B pending?", "B firing?"} {
+			n.cut(true)
+			n.wantAlerts(1, want)
+			n.gaps.Publish(gap.Cut, nil)
+		}
+	})
+}
+
+func TestARecordingInAnAcceptedGapIsMarked(t *testing.T) {
+	inRegion(t, []string{"{record: r, expr: count(x) or vector(0)}"}, func(t *testing.T, n *node) {
+		n.start()
+		n.cut(false)
+		cut := n.gaps.List("")[0]
+		if _, refused := n.gaps.Accept(cmp.Or(cut.Tenant, "anonymous"), cut.ID); refused != nil {
+			t.Fatal(refused)
+		}
+		n.wait(2)
+		if all := n.gaps.List(""); !slices.ContainsFunc(all, func(g gap.Gap) bool { return g.Cause == gap.Recording && g.Max == gap.Open }) {
+			t.Errorf("got %+v", all)
 		}
 	})
 }

@@ -40,6 +40,11 @@ func (h holding) delays(g *gap.Gap) bool {
 	return h.lasts(g, env.WarmUp) || ofTakeover(g) && g.State == gap.Filling && h.lasts(g, env.OutageTolerance)
 }
 
+// reopened reports whether a gap has opened too long ago to delay alerts. If it is quiet, it has opened again.
+func (h holding) reopened(g *gap.Gap) bool {
+	return h.at.Sub(g.Opened) >= max(h.group.tenant.env.WarmUp, time.Minute)
+}
+
 // keeps reports whether a gap keeps the state of an alert that the query does not return.
 func (h holding) keeps(g *gap.Gap, w *waiting) bool {
 	switch {
@@ -114,7 +119,7 @@ func (h holding) annotate() {
 			return
 		}
 		held := a.waiting[alert.Labels.Hash()] != nil
-		in := h.find(alert.Labels, func(g *gap.Gap) bool { return holds(g) && (held || !g.Quiet) })
+		in := h.find(alert.Labels, func(g *gap.Gap) bool { return holds(g) && (held || !g.Quiet || h.reopened(g)) })
 		if in == nil {
 			in = h.find(alert.Labels, func(g *gap.Gap) bool { return !g.Quiet })
 		}

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"strings"
+	"time"
 
 	"github.com/valyala/fasthttp"
 
@@ -19,6 +20,7 @@ func (b *base) openGaps(group lead.Group) part {
 	o := gaps.Options{
 		Rows: b.rows, Group: group, Further: !d.InFirstShard(), Origin: uint64(b.origin),
 		Oldest: b.db.OldestKept, Now: b.node.options.Now, Log: b.node.log,
+		Interval: func() time.Duration { return b.node.Config().Scrape.Jobs.EvaluationInterval() },
 	}
 	o.Found = func() []gap.Gap {
 		found := gaps.Damaged(b.db, b.known, b.config.Storage.PartitionWidth)

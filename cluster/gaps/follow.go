@@ -23,6 +23,8 @@ type question struct {
 	// Pending is the version of the node's pending gaps. The leader of a further shard adds that of its Rows.
 	Pending string  `json:"pending,omitempty"`
 	Rows    *string `json:"rows,omitempty"`
+
+	own bool // It comes from this node. Only the leader lists dead shards.
 }
 
 // reply has the lists whose versions differ.

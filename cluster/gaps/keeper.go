@@ -40,8 +40,10 @@ type Options struct {
 	Found func() []gap.Gap
 	// Oldest returns the first time that any retention policy keeps. It may be nil.
 	Oldest func() int64
-	Now    func() time.Time
-	Log    *slog.Logger
+	// Interval returns that of rule groups which set none. It may be nil.
+	Interval func() time.Duration
+	Now      func() time.Time
+	Log      *slog.Logger
 }
 
 // Keeper is one node's part in the list.
@@ -169,14 +171,14 @@ func (k *Keeper) Lose(g gap.Gap) {
 	k.noteLocked(lostRow(g, k.o.Now()))
 }
 
-// Recorded notes that a rule stores its result for a time, although its input meets a pending gap. The rule calls it
-// before each such write. It does not wait.
+// Recorded notes that a rule stores its result for a time, although its input meets a pending or accepted gap.
+// The rule calls it before each such write. It does not wait.
 func (k *Keeper) Recorded(tenant, name string, at time.Time, input *gap.Gap) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	g := gap.Gap{
 		Tenant: tenant, Cause: gap.Recording, Source: input.Key(), Opened: input.Opened, Names: []string{name},
-		Max: at.UnixMilli(), Text: "rules have recorded incomplete input, because " + input.Text, Quiet: input.Quiet,
+		Max: at.UnixMilli(), Text: "recorded values may be wrong, as rules ran in this gap: " + input.Text, Quiet: input.Quiet,
 	}
 	switch {
 	case input.Cause == gap.Recording: // A chain of rules has one row.
@@ -212,14 +214,13 @@ func find(gaps []gap.Gap, id string) *gap.Gap {
 	return nil
 }
 
-// lastsLocked reports whether g is a gap of recordings whose cause is still pending.
+// lastsLocked reports whether g is a gap of recordings whose cause lasts, also an accepted one.
 func (k *Keeper) lastsLocked(g *gap.Gap) bool {
 	if g.Cause != gap.Recording {
 		return false
 	}
 	cause := find(k.pending, g.Source)
-	return cause != nil && cause.Opened.Equal(g.Opened) && cause.Quiet == g.Quiet &&
-		!slices.ContainsFunc(k.rows, func(r row) bool { return r.Accepted && r.ID == cause.ID })
+	return cause != nil && cause.Opened.Equal(g.Opened) && cause.Quiet == g.Quiet
 }
 
 // showLocked sets the board.
@@ -246,6 +247,12 @@ func (k *Keeper) showLocked() {
 			endless(&g)
 		}
 		if !n.Quiet {
+			byID[id] = g
+		}
+	}
+	for id, g := range byID {
+		if cause := byID[g.Source]; g.Cause == gap.Recording && g.Pending() && cause.Accepted {
+			g.State, g.Accepted, g.Ended = gap.Lost, true, cause.Ended
 			byID[id] = g
 		}
 	}
@@ -295,8 +302,7 @@ func (k *Keeper) Sync(ctx context.Context) (err error) {
 	}
 	defer k.writing.Unlock()
 	sent := k.unsent()
-	var q question
-	q.Lost = slices.Collect(maps.Values(sent))
+	q := question{Lost: slices.Collect(maps.Values(sent)), own: true}
 	if k.o.Found != nil {
 		q.Found = k.o.Found()
 	}

@@ -214,10 +214,23 @@ func TestAnAcceptanceLastsAsLongAsItsGap(t *testing.T) {
 		time.Sleep(2 * gap.ReopenWithin)
 		further.shows("cut lost")
 		leader.Publish(gap.Cut, nil)
-		time.Sleep(gap.ReopenWithin)
 		further.shows("")
 		leader.Publish(gap.Cut, cut())
 		further.shows("cut away")
+	})
+}
+
+func TestWhatIsRecordedInAnAcceptedGapStaysMarked(t *testing.T) {
+	withNodes(t, func(t *testing.T, leader, _, further, _ node) {
+		leader.Publish(gap.Cut, cut())
+		wantStatus(t, 0)(leader.Accept("a", leader.shows("cut away")[0].ID))
+		further.Recorded("a", "x", time.Now(), &further.shows("cut lost")[0])
+		wantStatus(t, http.StatusConflict)(leader.Forget("a", leader.shows("cut lost, recording lost")[1].ID))
+		healed := time.Now().UnixMilli()
+		leader.Publish(gap.Cut, nil)
+		if g := further.shows("recording lost")[0]; g.Max < healed || g.Max == gap.Open || !strings.Contains(g.Advice, g.ID+" --tenant=a") {
+			t.Errorf("got %+v", g)
+		}
 	})
 }
 

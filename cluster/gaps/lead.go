@@ -28,7 +28,10 @@ func (k *Keeper) tend(q question) error {
 		now := k.o.Now()
 		k.led = cmp.Or(k.led, now)
 		k.replaceLocked(func(g gap.Gap) bool {
-			if g.Cause.FoundByReads() {
+			if g.Cause == gap.Shard || g.Cause == gap.Detour {
+				return q.own
+			}
+			if g.Cause == gap.Damage {
 				return now.Sub(k.openings[g.ID].last) > heardFor && now.Sub(k.led) > heardFor
 			}
 			return now.Sub(k.led) > speakWithin && k.spoke[g.Cause].Before(k.heard)
@@ -44,8 +47,9 @@ func (k *Keeper) tend(q question) error {
 			rows[r.ID] = r
 		}
 		for id, r := range rows {
+			spoken := k.spoke[r.Cause].After(k.heard) || now.Sub(k.led) > speakWithin
 			switch {
-			case r.Max < oldest, r.Accepted && k.openings[id].last.IsZero() && now.Sub(k.led) > speakWithin:
+			case r.Max < oldest, r.Accepted && spoken && find(k.pending, id) == nil: // The next outage is not accepted.
 				delete(rows, id)
 				continue
 			case k.lastsLocked(&r.Gap):

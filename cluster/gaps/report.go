@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/gap"
@@ -37,21 +39,30 @@ func (k *Keeper) List(tenants string) []gap.Gap {
 	all = slices.DeleteFunc(all, func(g gap.Gap) bool { return g.Quiet || !g.Of(tenants) })
 	slices.SortStableFunc(all, func(a, b gap.Gap) int { return b.Opened.Compare(a.Opened) })
 	for i := range all {
-		all[i].Advice = advice(&all[i])
+		all[i].Advice = k.advice(&all[i])
 	}
 	return all
 }
 
-func advice(g *gap.Gap) string {
-	forget := "varve gaps forget " + g.ID
-	switch {
-	case g.Cause == gap.Recording && g.Pending():
-		return "The gap ends with its cause. Repair the results then."
-	case g.Cause == gap.Recording:
-		return fmt.Sprintf("Delete the recorded series of these times, run varve rules backfill --start=%s --end=%s with the rule files, "+
-			"and then %s.", gap.TimeText(g.Min), gap.TimeText(g.Max+999), forget)
+func (k *Keeper) advice(g *gap.Gap) string {
+	const command = "varve gaps forget"
+	flags := ""
+	if g.Tenant != "" && g.Tenant != tenant.Default {
+		flags = " --tenant=" + g.Tenant
 	}
-	return cmp.Or(g.Advice, "Import the samples again if another copy has them. Then run "+forget+".")
+	forget := command + " " + g.ID + flags
+	switch {
+	case g.Cause == gap.Recording && g.Max == gap.Open:
+		return "Wait until gap " + g.Source + " has ended. This gap then says how to repair the recorded values."
+	case g.Cause == gap.Recording:
+		if k.o.Interval != nil {
+			flags += " --interval=" + model.Duration(k.o.Interval()).String()
+		}
+		return fmt.Sprintf("Delete the recorded series of these times, run varve rules backfill --start=%s --end=%s%s "+
+			"with their rules, and then %s.", gap.TimeText(g.Min), gap.TimeText(g.Max+999), flags, forget)
+	}
+	text := cmp.Or(g.Advice, "Import the samples again if you have them elsewhere. Then run "+command+".")
+	return strings.Replace(text, command, forget, 1)
 }
 
 // Accept has a pending gap act as lost while it lasts. This node has to lead the first shard.
@@ -77,6 +88,9 @@ func (k *Keeper) Forget(who, id string) (any, *door.Refusal) {
 	return k.decide(who, id, func(g gap.Gap, rows map[string]row) string {
 		if g.Pending() {
 			return "it is pending: wait for its samples, or run varve gaps accept"
+		}
+		if g.Accepted && g.Cause == gap.Recording {
+			return "rules still record in the accepted gap " + g.Source
 		}
 		delete(rows, id)
 		delete(k.notes, id)
@@ -113,11 +127,11 @@ func (k *Keeper) decide(who, id string, change func(gap.Gap, map[string]row) (wh
 	return g, nil
 }
 
-// Findings returns a warning for each pending gap and each recent loss. Damage and dead shards have findings elsewhere.
+// Findings returns a warning for each pending gap and each recent loss. Damage has findings of its own.
 func (k *Keeper) Findings(context.Context) (all []health.Finding) {
 	told := map[string]int{}
 	for _, g := range k.List("") {
-		if g.Cause.FoundByReads() || !g.Pending() && k.o.Now().Sub(g.Ended) >= findingFor {
+		if g.Cause == gap.Damage || !g.Pending() && k.o.Now().Sub(g.Ended) >= findingFor {
 			continue
 		}
 		f := health.Finding{

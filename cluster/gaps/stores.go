@@ -22,7 +22,7 @@ import (
 func OfRestore(ctx context.Context, store kv.Reader, off time.Duration, complete, now time.Time) gap.Gap {
 	g := gap.Gap{
 		Cause: gap.Restore, Min: gap.Earliest, Max: now.UnixMilli(), Ordered: true,
-		Text: "a store was restored, reset or repaired, and lacks the writes that came after its state",
+		Text: "a store was restored, reset or repaired, and may lack its newest writes",
 	}
 	state := max(complete.UnixMilli(), lastLogged(store))
 	listed, _ := block.List(ctx, store, func([]byte, error) {}) // What it misses makes the gap longer.

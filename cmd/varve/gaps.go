@@ -29,7 +29,8 @@ respond, and lost if the samples will not come.
 `
 
 const gapsAcceptHelp = `Treat a pending gap as lost while it lasts. Queries then have a note in place of the
-warning, and no rule waits for the gap. Samples that still arrive are stored.
+warning, and the gap holds no alert: a firing alert whose series are missing resolves.
+Samples that still arrive are stored.
 varve gaps forget makes the gap pending again.
 
   varve gaps accept 5f1c09aa41d7
@@ -56,6 +57,9 @@ func (p *program) gapsCommand() *cobra.Command {
 	decide := func(use, short, help, method, suffix string) *cobra.Command {
 		cmd := bound(newCommand(use+" ID", short, help, func(ctx context.Context, args []string) error {
 			data, err := callNode(ctx, &reach, method, address, "/api/v1/admin/gaps/"+url.PathEscape(args[0])+suffix)
+			if err != nil && strings.Contains(err.Error(), "admin APIs disabled") {
+				err = fmt.Errorf("%w: start the server with --web.enable-admin-api", err)
+			}
 			if err != nil {
 				return err
 			}
@@ -94,7 +98,7 @@ func writeDecision(w io.Writer, verb string, data []byte) error {
 	}
 	outcome := "is forgotten"
 	if verb == "accept" {
-		outcome = "counts as lost while it lasts"
+		outcome = "counts as lost until its samples arrive. It holds no alert any more"
 	} else if was.Accepted {
 		outcome = "is pending again"
 	}
@@ -155,7 +159,7 @@ func (f *gapsFlag) Set(text string) error {
 // judge returns an error if a result's gaps give the exit code 1.
 func (f *gapsFlag) judge(met []gap.Gap) error {
 	for _, g := range met {
-		if bool(*f) || g.Copied() || g.Cause.FoundByReads() {
+		if bool(*f) || g.Copied() || g.Cause == gap.Shard || g.Cause == gap.Damage {
 			return fmt.Errorf("the result may be incomplete: it meets %s", describeGap(&g))
 		}
 	}

@@ -15,6 +15,7 @@ func TestOnlySomeGapsChangeTheExitCode(t *testing.T) {
 	for header, want := range map[string]int{
 		"cause=cut;state=away": 0, "cause=recording;state=away": 0, "cause=restore;state=lost": 0, "cause=refill;state=lost": 0,
 		"cause=refill;state=filling": 1, "cause=takeover;state=away": 1, "cause=shard;state=away": 1, "cause=damage;state=lost": 1,
+		"cause=detour;state=away": 0,
 	} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set(gap.Header, header)

@@ -24,13 +24,13 @@ export function GapList({ access, utc }: { access: Access; utc: boolean }) {
 }
 
 const effects = {
-  Accept: 'The gap will act as lost: queries stop warning of it, and it holds no alert.',
+  Accept: 'The gap will act as lost: queries stop warning of it, and firing alerts whose series are missing resolve.',
   Forget: 'No answer will mention this loss again. The samples do not come back, and this cannot be undone.',
   Reopen: 'The gap will be pending again, and queries will warn of it.',
 }
 
 // The server refuses to accept or forget a gap that ends only with its cause.
-const endsByItself = (g: Gap) => ['shard', 'detour', 'damage', ...(g.state === 'lost' ? [] : ['recording', 'owed'])].includes(g.cause)
+const endsByItself = (g: Listed) => ['shard', 'detour', 'damage', ...(g.state === 'lost' && !g.accepted ? [] : ['recording', 'owed'])].includes(g.cause)
 
 function Row({ gap: g, access, utc, onChanged }: { gap: Listed; access: Access; utc: boolean; onChanged(): void }) {
   const [asking, setAsking] = useState(false)
@@ -43,7 +43,7 @@ function Row({ gap: g, access, utc, onChanged }: { gap: Listed; access: Access; 
       <p><b>{gapTitle(g)}</b> <span class="note">{visible(facts.filter(Boolean).join(' · '))}</span></p>
       <p>Samples may be missing: {visible(g.text)}. {visible(g.advice ?? '')}</p>
       {(g.names || g.matchers) && <Long text={`${g.names?.join(', ') ?? ''} ${g.matchers ?? ''}`} />}
-      {!endsByItself(g) && (access.wholeNode || g.tenant) && (
+      {!endsByItself(g) && (g.tenant ? g.tenant === access.tenant : access.wholeNode) && (
         <button type="button" disabled={against(access) !== ''} aria-expanded={asking} onClick={() => setAsking(!asking)}>{verb}…</button>
       )}
       {asking && <p>{effects[verb]} <button type="button" class="danger" onClick={() => void run()}>{verb} the gap</button></p>}
