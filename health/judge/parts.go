@@ -277,10 +277,6 @@ func (l *line) forward(ctx context.Context) {
 	if !l.read(ctx, "the destinations", "status/forward", &data) || len(data.Destinations)+len(data.Warnings) == 0 {
 		return
 	}
-	if len(data.Destinations) == 0 {
-		l.say(health.Unknown, "incomplete", "%s", strings.Join(data.Warnings, "; ")).Figure = notKnown
-		return
-	}
 	h, delay := health.OK, 0.0
 	var losing, problems []string
 	for _, d := range data.Destinations {
