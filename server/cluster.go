@@ -74,6 +74,7 @@ func (b *base) openMember(ctx context.Context) (err error) {
 		Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 		Entering: n.entering, Network: n.options.Network, Damage: b.damage.queue, Disk: n.diskForPlans,
 		Download: downloader(b.config.Backup), Aside: n.folder.shelf.Shelf, RowsApplied: func(rows *kv.Batch) { b.gaps.Applied(rows) },
+		Restored: func() time.Time { return b.origin.Time() },
 	})
 	end()
 	if err != nil {

@@ -36,6 +36,8 @@ const (
 	returnLook = 50 * time.Millisecond
 	// returnRest is the longest pause between two tries.
 	returnRest = time.Second
+	// restoredFor is how long after its first start a restored store may still be on its way back, through restarts.
+	restoredFor = time.Hour
 )
 
 // Keys is what the keys of a shard do when its store returns. All methods may be called again.
@@ -205,6 +207,11 @@ func (m *Member) hasOldFolders(ctx context.Context) bool {
 	return lacks() && d.Foreign(heard) == nil && m.Barrier(ctx, join.GroupSamples) == nil && lacks()
 }
 
+// setBack reports whether this store is known to be at an earlier state. A disk snapshot keeps the logs that the map lists.
+func (m *Member) setBack() bool {
+	return m.shards.Unlisted() || m.options.Restored != nil && m.options.Now().Sub(m.options.Restored()) < restoredFor
+}
+
 // repeat implements directory.Options.Repeat. It also names what the store may lack for good.
 func (m *Member) repeat(ctx context.Context, present, next *placement.Map) error {
 	own := m.shards.Shard()
@@ -217,7 +224,7 @@ func (m *Member) repeat(ctx context.Context, present, next *placement.Map) error
 		}
 	}
 	adopted := next.Adopted(present, own)
-	if s := present.Shard(own); s != nil && !m.shards.Unlisted() { // A shard that was only away has adopted nothing else.
+	if s := present.Shard(own); s != nil && !m.setBack() { // A shard that was only away has adopted nothing else.
 		adopted = adopted.Without(s.Slots)
 		for _, h := range next.Holds { // Slots that it got while it was away have their history elsewhere.
 			if h.Shard != own {

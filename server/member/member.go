@@ -52,6 +52,8 @@ type Options struct {
 	Entering   func(*Member)                              // gets the member while it still waits for others; its Status can be asked
 	// RowsApplied follows each batch of WriteRows on this node, from Drive on. It may be nil.
 	RowsApplied func(*kv.Batch)
+	// Restored returns the first start of the store after its last restore, from Run on. It may be nil.
+	Restored func() time.Time
 }
 
 // Member is this node in its cluster.
