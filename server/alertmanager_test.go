@@ -76,7 +76,9 @@ func TestEmbeddedAlertmanager(t *testing.T) {
 	await(t, func() bool {
 		return strings.Contains(received.String(), `"externalURL":"https://varve.example/x/alertmanager"`)
 	})
-	await(t, func() bool { return strings.Contains(n.as("blue", "GET", "/api/v1/deliveries", "").body, "lastDelivery") })
+	await(t, func() bool {
+		return strings.Contains(n.as("blue", "GET", "/api/v1/deliveries", "").body, "lastDelivery")
+	})
 	n.as("green", "GET", "/api/v1/deliveries", "").want(t, "another tenant's deliveries", 200, `[{"name":"webhook[0]"}]}],"alerts":[]`)
 	n.as("blue", "POST", "/api/v1/deliveries/test?receiver=hook", "").want(t, "a tenant's test", 403, "")
 	n.do("POST", "/api/v1/deliveries/test?receiver=hook", "").want(t, "a test", 200, "lastDelivery")

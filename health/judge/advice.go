@@ -41,7 +41,7 @@ var advice = map[string]string{
 	"forward":           "Check the destination, and read its errors at /api/v1/status/forward. See docs/metrics/FORWARDING.md",
 	"forward-missed":    "Export the times that /api/v1/status/forward lists, and import them there. See docs/metrics/FORWARDING.md",
 	"pair":              "Check the senders of the pair, and their external labels. See docs/metrics/HA.md#status",
-	"takeover":          "Keep Prometheus's folder, and read /api/v1/status/takeover. See docs/metrics/FROM-PROMETHEUS.md",
+	"takeover":          "Keep Prometheus's folder, and read /api/v1/status/takeover. See docs/operating/OPERATOR.md#the-history",
 }
 
 // links has the pages of the web UI, by kind or else by part.

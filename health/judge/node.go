@@ -180,6 +180,7 @@ func (s *Service) pastDamage(l *line, ctx context.Context) {
 	var met []string
 	for _, m := range [][3]string{
 		{"varve_tsdb_damaged_rows_total", "damaged row", "left out of query results"},
+		{"varve_space_damaged_rows_total", "damaged row", "of keys in memory skipped"},
 		{"varve_kv_corrupt_tables_total", "damaged file", "in the store"},
 		{"varve_kv_corrupt_blocks_total", "damaged block", "in files of the store"},
 		{"varve_tsdb_damaged_log_places_total", "place", "of the log left out at the start: the last writes may be missing"},
