@@ -40,12 +40,19 @@ func (f *follower) replayInput(ctx context.Context) error {
 		if err := f.applyRepairs(ctx); err != nil {
 			return err
 		}
+		// A source whose snapshot's process was killed can send an empty line, which no offset counts.
+		rest := bytes.TrimLeft(f.input, "\n")
+		f.received -= int64(len(f.input) - len(rest))
+		f.input = rest
+		if len(f.input) > 0 && f.input[0] != '*' {
+			return fmt.Errorf("the source sent %.40q instead of a command", f.input)
+		}
 		size := resp.Length(f.input)
 		if size == 0 {
 			break
 		}
 		args, err := resp.Scalars(f.input[:size]) // nothing overwrites bytes that input has passed
-		if err != nil || f.input[0] != '*' || len(args) == 0 {
+		if err != nil || len(args) == 0 {
 			return fmt.Errorf("the source sent %.40q instead of a command", f.input)
 		}
 		f.input = f.input[size:]

@@ -71,6 +71,21 @@ func TestEarlyExpiryRaisesDoubts(t *testing.T) {
 	}
 }
 
+func TestEmptyLineMovesNoOffset(t *testing.T) {
+	o, c := startTarget(t)
+	f := startFollower(t, o)
+	f.input = []byte("\n")
+	feed(t, f, "set a b")
+	if want := int64(len(resp.AppendRequest(nil, "set", "a", "b"))); f.received != want || f.replay.applied != want {
+		t.Errorf("received %d bytes and applied %d, want %d", f.received, f.replay.applied, want)
+	}
+	c.Expect("b", "GET", "a")
+	f.input = []byte("2")
+	if err := f.replayInput(t.Context()); err == nil {
+		t.Error("the follower waits for the end of what is no command")
+	}
+}
+
 func TestLateDurationIsCopied(t *testing.T) {
 	o, _ := startTarget(t)
 	now := time.Unix(1000, 0)
