@@ -93,6 +93,16 @@ func TestAReadSeesWhatCameAndWent(t *testing.T) {
 	}
 }
 
+func TestAGapThatEndsDuringAReadIsPendingForIt(t *testing.T) {
+	b := NewBoard()
+	b.Set([]Gap{{ID: "1", State: Away, Min: 3, Max: Open}})
+	list := b.List()
+	b.Set([]Gap{{ID: "1", State: Lost, Min: 2, Max: 5}})
+	if got := list.Since(""); len(got) != 1 || got[0].State != Away || got[0].Min != 2 || got[0].Max != Open {
+		t.Errorf("the read has had %+v", got)
+	}
+}
+
 func TestTheStoredFormStays(t *testing.T) {
 	const want = `{"id":"f7353e8ba02a","tenant":"a","cause":"cut","source":"us","state":"lost","opened":"1970-01-01T00:00:01Z",` +
 		`"min":-9007199254740991,"max":5,"matchers":"{\"a.b\"!~\"eu\"}","names":["n"],"text":"t"}`

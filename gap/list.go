@@ -91,6 +91,9 @@ func merged(all, later []Gap, wanted func(*Gap) bool) []Gap {
 			g.Min, g.Max = all[at].Min, all[at].Max
 			all[at] = g
 		case known:
+			if all[at].Pending() && !g.Pending() { // The read may also lack what has arrived meanwhile.
+				g, all[at] = all[at], g
+			}
 			g.Widen(&all[at])
 			g.Quiet = g.Quiet && all[at].Quiet
 			all[at] = g
