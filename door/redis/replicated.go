@@ -280,12 +280,24 @@ func (c *session) executeReplicated(cmd *command, args [][]byte) memory.Outcome 
 // commandRefusal says why a replicated database does not take a data command, or returns "".
 func (c *session) commandRefusal(cmd *command, args [][]byte) string {
 	if refusal := cells.CommandRefusal(cmd.data, args); refusal != "" || !c.tracking.on {
-		return refusal
+		return c.provisional(refusal)
 	}
 	if cmd.Flags&memory.ReadOnly != 0 {
-		return cells.NotAvailable(spelled(cmd.Name)+" with CLIENT TRACKING", unseenChanges)
+		return c.provisional(cells.NotAvailable(spelled(cmd.Name)+" with CLIENT TRACKING", unseenChanges))
 	}
 	return ""
+}
+
+// provisional has the client try again, in place of a refusal, while its database may turn out to be a plain one.
+func (c *session) provisional(refusal string) string {
+	withheld := c.server.options.Withheld
+	if refusal == "" || withheld == nil {
+		return refusal
+	}
+	if err := withheld(c.database); err != nil {
+		return tryAgain + err.Error()
+	}
+	return refusal
 }
 
 // mayReplicate notes that a queued command may be for a replicated database.
@@ -402,7 +414,7 @@ func replicatedGuards() map[string]guard {
 	selected := func(reason string) guard {
 		return func(c *session, cmd *command, _ [][]byte) string {
 			if c.server.Replicated(c.database) {
-				return cells.NotAvailable(spelled(cmd.Name), reason)
+				return c.provisional(cells.NotAvailable(spelled(cmd.Name), reason))
 			}
 			return ""
 		}

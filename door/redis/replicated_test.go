@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -332,4 +333,12 @@ func TestNoLogShowsAKeyOfOtherRegions(t *testing.T) {
 	if strings.Contains(shown, "foreign") || strings.Count(shown, "(redacted)") != 4 || strings.Count(shown, "own") != 2 {
 		t.Errorf("the slow log and MONITOR show %s", shown)
 	}
+}
+
+func TestAWithheldDatabaseRefusesNothingForGood(t *testing.T) {
+	f := startReplicated(t, Options{Withheld: func(int) error { return errors.New("no peer has responded") }})
+	converse(t, f.dial(), `
+		LPUSH l 1 -> -TRYAGAIN no peer has responded
+		EVAL return 0 -> -TRYAGAIN no peer has responded
+		WATCH k -> -TRYAGAIN no peer has responded`)
 }

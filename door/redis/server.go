@@ -49,6 +49,8 @@ type Options struct {
 	Replicated func(*cells.Request) ([][]byte, error)
 	// MayKeep reports whether the list of hot keys, the slow log and MONITOR may have a key of such a database. Nil allows all.
 	MayKeep func(keyspace string, key []byte) bool
+	// Withheld, if set, says why it is not known yet whether a database is replicated, or returns nil. It does not block.
+	Withheld func(database int) error
 	// Version and Port appear in INFO.
 	Version string
 	Port    int
