@@ -4,7 +4,8 @@
 // The way of a part:
 //
 //  1. It starts: it keeps its life only if all peers confirm that they know no later position of it.
-//  2. It pulls pages of each peer's log. A page that reaches the log's end raises its clock.
+//  2. It pulls pages of each peer's log. A page that reaches the log's end raises its clock. A part that is
+//     filling serves reads after such a page of one complete peer, and counts in quorums after those of all peers.
 //  3. Without a valid cursor it runs a full sync, which compares trees of hashes. It does so daily too.
 //  4. While a peer has nothing new, the part sleeps. One long poll for each peer wakes all such parts.
 //  5. The sweep removes expired keys and what deletions have left, and trims the log.

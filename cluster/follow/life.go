@@ -58,7 +58,7 @@ func (p *part) start(ctx context.Context) error {
 		}
 		rows, err := p.chooseLife(tx, asked, confirmed)
 		if err == nil {
-			_, err = p.settle(tx, rows)
+			_, err = p.settle(rows)
 			state = rows.State
 		}
 		if err == nil && full {
@@ -136,7 +136,7 @@ func (p *part) chooseLife(tx *cells.Tx, asked cells.Dot, confirmed bool) (*cells
 		state.Unchecked = true
 		return rows, p.forget(tx, rows)
 	case state.Site != options.Name || state.SiteID != options.ID || asked.Position > known:
-		state.Filling = true
+		state.BeginFilling()
 	case confirmed && asked.Life == state.Life:
 		return rows, nil
 	}
@@ -181,7 +181,7 @@ func (p *part) forget(tx *cells.Tx, rows *cells.Part) error {
 	if err := p.renew(tx, rows); err != nil {
 		return err
 	}
-	rows.State.Filling = true
+	rows.State.BeginFilling()
 	for i, l := range rows.State.Lives {
 		rows.State.Lives[i] = cells.Life{ID: l.ID, Site: l.Site, Heard: max(l.Heard, l.Known)}
 	}

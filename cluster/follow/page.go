@@ -132,6 +132,8 @@ type page struct {
 	ticket ticket
 	asked  time.Time
 	lacks  bool
+	// refills says that this site is behind, and that the page is from a peer that is not filling.
+	refills bool
 	pageAnswer
 }
 
@@ -150,7 +152,9 @@ func (f *follower) fetchPage(ctx context.Context) (_ *page, err error) {
 	if p.ticket.probe {
 		request = pageRequest{}
 	}
+	filled := f.askFilled(ctx, &p.ticket)
 	err = s.call(ctx, f.address, RoutePage, &request, &p.pageAnswer)
+	p.refills = filled && p.cursor.Life == m.cursor.Life // A peer that begins to fill takes a new life.
 	if err == nil && p.ticket.probe {
 		return nil, errBarred
 	}
@@ -160,6 +164,16 @@ func (f *follower) fetchPage(ctx context.Context) (_ *page, err error) {
 		return p, nil
 	}
 	return p, err
+}
+
+// askFilled reports whether the peer says that it is not filling. It asks only if the answer would let this site serve
+// sooner. The request for the page meets the same errors, and reports them.
+func (f *follower) askFilled(ctx context.Context, t *ticket) bool {
+	if !t.behind || t.probe || f.needsSync(t.mark) || len(f.part.peers()) < 2 {
+		return false
+	}
+	answer, err := f.part.site.Exchange(ctx, f.id, f.peer, Exchange{})
+	return err == nil && !answer.Filling
 }
 
 // storePage joins a page's rows with the old clock. Only a complete page then raises the clock. A page that
@@ -173,7 +187,7 @@ func (f *follower) storePage(ctx context.Context, p *page) error {
 	known := len(rows) == 0 && p.cursor == m.cursor && p.ticket.clock.Includes(heard)
 	caughtUp := m.caughtUp == p.ticket.life
 	switch {
-	case p.lost, p.lacks && caughtUp, !p.lacks && known && (m.gap || caughtUp && !p.ticket.fresh):
+	case p.lost, p.lacks && caughtUp, !p.lacks && known && (m.gap || caughtUp && !p.ticket.fresh && !p.refills):
 	case p.lacks:
 		err = f.store(ctx, p.ticket, nil, func(_ *cells.Part, stored *mark) error {
 			stored.caughtUp = p.ticket.life
@@ -223,6 +237,7 @@ func (p *page) join(part *cells.Part, m *mark, rows []cells.KeyRow) (rest []cell
 			"a clock comes only with all rows of its snapshot", p.cursor.Position)
 		part.Raise(p.batch.clock)
 		part.State.Fresh = false
+		part.State.Refilled = part.State.Filling && (part.State.Refilled || p.refills)
 		m.caughtUp = part.State.Life
 	}
 	return nil, nil

@@ -169,7 +169,7 @@ func (p *part) receive(ctx context.Context, heard cells.Clock, brought []cells.K
 		state := &rows.State
 		overtaken = heard.At(state.Life) > state.Entry(state.Life).Known
 		if overtaken {
-			state.Filling = true
+			state.BeginFilling()
 			return p.renew(tx, rows)
 		}
 		err = change(tx, rows)
@@ -210,11 +210,11 @@ func (p *part) wakeAll() {
 }
 
 // settle sets the flags that depend on all peers, and reports whether they have changed.
-func (p *part) settle(tx *cells.Tx, rows *cells.Part) (changed bool, err error) {
+func (p *part) settle(rows *cells.Part) (changed bool, err error) {
 	state := &rows.State
 	level := true
 	for _, f := range p.peers() {
-		m, err := f.readMark(tx, rows)
+		m, err := readMark(rows, f.peer)
 		if err != nil {
 			return false, err
 		}
@@ -224,6 +224,7 @@ func (p *part) settle(tx *cells.Tx, rows *cells.Part) (changed bool, err error) 
 	state.Level = level
 	if level {
 		state.Filling = false
+		state.Refilled = false
 		state.Fresh = false
 	}
 	return changed, nil
@@ -257,10 +258,10 @@ func (m *mark) code(c *coder) {
 }
 
 // readMark takes a damaged row for a missing one, which costs a full sync.
-func (f *follower) readMark(tx *cells.Tx, rows *cells.Part) (m mark, err error) {
-	row, err := tx.Reader.Get(rows.PeerRow(f.peer))
+func readMark(rows *cells.Part, peer string) (m mark, err error) {
+	row, err := rows.Reader().Get(rows.PeerRow(peer))
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
-		return mark{}, fmt.Errorf("read the cursor of %s: %w", f.peer, err)
+		return mark{}, fmt.Errorf("read the cursor of %s: %w", peer, err)
 	}
 	if err != nil || decode(row, &m) != nil {
 		return mark{}, nil
@@ -275,10 +276,10 @@ func (f *follower) lostLocked(m mark) bool {
 
 // ticket is the state in which a request was made.
 type ticket struct {
-	drops, life uint64
-	clock       cells.Clock
-	mark        mark
-	fresh       bool
+	drops, life   uint64
+	clock         cells.Clock
+	mark          mark
+	fresh, behind bool
 	// probe says that the request only asks a barred peer whether it holds the part.
 	probe bool
 }
@@ -286,11 +287,12 @@ type ticket struct {
 // prepare returns the ticket for a request. read, if it is set, sees the same snapshot.
 func (f *follower) prepare(ctx context.Context, read func(*cells.Part) error) (t ticket, err error) {
 	t.drops = f.part.drops.Load()
-	err = f.part.view(ctx, func(tx *cells.Tx, rows *cells.Part) (err error) {
+	err = f.part.view(ctx, func(_ *cells.Tx, rows *cells.Part) (err error) {
 		t.life = rows.State.Life
 		t.fresh = rows.State.Fresh
+		t.behind = rows.State.Behind()
 		t.clock = rows.State.Clock()
-		if t.mark, err = f.readMark(tx, rows); err != nil || read == nil {
+		if t.mark, err = readMark(rows, f.peer); err != nil || read == nil {
 			return err
 		}
 		return read(rows)
@@ -307,7 +309,7 @@ func (f *follower) store(ctx context.Context, t ticket, heard cells.Clock, chang
 		if f.barred.Load() && !t.probe {
 			return errBarred
 		}
-		before, err := f.readMark(tx, rows)
+		before, err := readMark(rows, f.peer)
 		if err != nil {
 			return err
 		}
@@ -317,7 +319,7 @@ func (f *follower) store(ctx context.Context, t ticket, heard cells.Clock, chang
 		}
 		tx.Writer.Set(rows.PeerRow(f.peer), encode(nil, &m))
 		if m.caughtUp != before.caughtUp {
-			_, err = f.part.settle(tx, rows)
+			_, err = f.part.settle(rows)
 		}
 		return err
 	})

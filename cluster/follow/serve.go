@@ -72,7 +72,7 @@ func (s *Site) serve(ctx context.Context, peer string, id cells.PartID, route st
 		return handle(ctx, body, f.serveLife)
 	}
 	if f.barred.Load() {
-		return nil, fmt.Errorf("%s has not admitted %s to these keys of %s", s.options.Name, peer, id.Space)
+		return nil, fmt.Errorf("%s does not share these keys of %s with %s yet", s.options.Name, id.Space, peer)
 	}
 	if _, err := s.started(ctx, id); err != nil {
 		return nil, err

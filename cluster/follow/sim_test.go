@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -185,7 +186,8 @@ func (w *world) newSite(slot int, disk kv.Store, seen picture) *simSite {
 	name := siteNames[slot]
 	net := callFunc(func(ctx context.Context, peer string, id cells.PartID, route string, body []byte) ([]byte, error) {
 		to := w.sites[slices.Index(siteNames, peer)]
-		if route == RouteExchange && !w.carries(to) || route != RouteExchange && w.cut[slot][to.slot] {
+		ofQuorum := route == RouteExchange && !bytes.Equal(body, encode(nil, &exchangeRequest{}))
+		if ofQuorum && !w.carries(to) || !ofQuorum && w.cut[slot][to.slot] {
 			return nil, errors.New("the link is cut")
 		}
 		if w.lively && (route == RoutePage || route == RouteRows) {

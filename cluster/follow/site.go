@@ -319,6 +319,12 @@ func (g gate) Stopped() bool {
 	return g.site.period == 0
 }
 
+// CaughtUp implements cells.Gate. It reads only the store, so it also works on a node that does not lead.
+func (gate) CaughtUp(p *cells.Part, peer string) bool {
+	m, err := readMark(p, peer)
+	return err == nil && m.caughtUp == p.State.Life
+}
+
 // slots bounds how many do something at once.
 type slots chan struct{}
 
@@ -350,7 +356,7 @@ var (
 	// ErrLacks means that a peer does not hold the part.
 	ErrLacks = errors.New("the peer does not hold these keys")
 	// errOutdated means that an answer was dropped, and that a new request will do.
-	errOutdated = errors.New("a site has started or taken a new life meanwhile")
-	errBarred   = callError{errors.New("the peer is not admitted to these keys")}
+	errOutdated = errors.New("one side has restarted meanwhile")
+	errBarred   = callError{errors.New("these keys are not shared with the peer yet")}
 	errStopped  = cells.Refuse(cells.ErrUnavailable, "this node has stopped following these keys")
 )

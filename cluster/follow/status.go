@@ -133,7 +133,7 @@ func (p *part) status(ctx context.Context) PartStatus {
 		status = PartStatus{Part: p.id, Filling: state.Filling, Fresh: state.Fresh, Keys: state.Keys, Checksum: state.Sum}
 		status.Lives = len(state.Lives)
 		for _, f := range p.peers() {
-			m, err := f.readMark(tx, rows)
+			m, err := readMark(rows, f.peer)
 			if err != nil {
 				return err
 			}

@@ -24,8 +24,8 @@ func (p *part) sweep(ctx context.Context) (more bool, err error) {
 	now := options.Believed()
 	var swept cells.Swept
 	var work, trim bool
-	step := func(tx *cells.Tx, rows *cells.Part) (err error) {
-		if work, err = p.settle(tx, rows); err == nil {
+	step := func(_ *cells.Tx, rows *cells.Part) (err error) {
+		if work, err = p.settle(rows); err == nil {
 			swept, err = rows.Sweep(p.horizon(rows.State.Life, now), p.leftover, sweepKeysMax)
 		}
 		return err

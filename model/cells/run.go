@@ -76,7 +76,7 @@ func (r *run) part(prefix string) (*Part, error) {
 		return nil, Refuse(ErrUnavailable, "%s is starting here", r.Space)
 	}
 	if p.State.Fresh {
-		return nil, Refuse(ErrUnavailable, "%s is new here and filling: it has caught up with no other site yet", r.Space)
+		return nil, Refuse(ErrUnavailable, "%s is new here and filling: it has caught up with no peer yet, and %s", r.Space, r.wayOut(p))
 	}
 	for _, guard := range r.Guards {
 		if err := guard(p); err != nil {
@@ -84,7 +84,7 @@ func (r *run) part(prefix string) (*Part, error) {
 		}
 	}
 	r.used = append(r.used, p)
-	r.answer.Filling = r.answer.Filling || p.State.Filling
+	r.answer.Filling = r.answer.Filling || r.behind(p)
 	return p, nil
 }
 

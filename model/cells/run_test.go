@@ -21,6 +21,7 @@ func (*handOver) Leads() bool                        { return true }
 func (*handOver) Observe(func(*kv.Batch) func())     {}
 func (*handOver) Wait(context.Context, string, bool) {}
 func (*handOver) Confirmed(PartID) bool              { return false }
+func (*handOver) CaughtUp(*Part, string) bool        { return false }
 func (*handOver) Stopped() bool                      { return true }
 
 func TestAWriteAtAHandOverGoesToTheNextLeader(t *testing.T) {

@@ -18,6 +18,9 @@ type State struct {
 	SiteID string
 	// Filling says that the site may lack writes which it had, or which a quorum counts on.
 	Filling bool
+	// Refilled says that a filling site has caught up with a peer that was not filling. Its reads are then as fresh
+	// as those of any site in a cut. It still counts in no quorum, and does not write as a home.
+	Refilled bool
 	// Fresh says that a new part has caught up with no peer yet.
 	Fresh bool
 	// Level says that this life has caught up with all peers.
@@ -90,7 +93,7 @@ const stateLayout = 1
 
 // append appends the state. Lives and the checksum are u64, little-endian, and other numbers uvarints:
 //
-//	u8 1, u8 flags: filling, fresh, level, unchecked from bit 0
+//	u8 1, u8 flags: filling, fresh, level, unchecked, refilled from bit 0; a reader ignores further bits
 //	life, checksum, keys, site, its id
 //	count, and for each life: id, site, known, heard, and its end + 1 or 0
 func (s *State) append(dst []byte) []byte {
@@ -114,7 +117,9 @@ func (s *State) append(dst []byte) []byte {
 	return dst
 }
 
-func (s *State) flags() [4]*bool { return [...]*bool{&s.Filling, &s.Fresh, &s.Level, &s.Unchecked} }
+func (s *State) flags() [5]*bool {
+	return [...]*bool{&s.Filling, &s.Fresh, &s.Level, &s.Unchecked, &s.Refilled}
+}
 
 func decodeState(row []byte) (s State, err error) {
 	in := fields.New(row)

@@ -50,6 +50,8 @@ type Gate interface {
 	Confirmed(PartID) bool
 	// Stopped reports whether this node runs no parts. A leader stops them before it hands over.
 	Stopped() bool
+	// CaughtUp reports whether a part has caught up with a peer in its present life.
+	CaughtUp(p *Part, peer string) bool
 }
 
 // SetGate has the requests of Run pass g.

@@ -98,7 +98,7 @@ func (s *Service) runCommands(ctx context.Context, t *Term, r *cells.Request) ([
 	reads := slices.ContainsFunc(r.Commands, func(args [][]byte) bool { return !cells.CommandWrites(args) })
 	alone := reads && r.R == 0 && r.Policy.R == 1 // With R the door asks for this region's rows as they are.
 	if alone {
-		request.Guards = []func(*cells.Part) error{refuseFilling}
+		request.Guards = []func(*cells.Part) error{r.RefuseBehind}
 	}
 	answer, err := NewSites(s).Run(ctx, &request)
 	switch {
@@ -108,15 +108,6 @@ func (s *Service) runCommands(ctx context.Context, t *Term, r *cells.Request) ([
 		return nil, cells.Refuse(cells.ErrUnavailable, "%s", answer.Warning)
 	}
 	return answer.Replies, nil
-}
-
-// refuseFilling stands in for the warning of HTTP, which a reply of Redis cannot carry.
-func refuseFilling(p *cells.Part) error {
-	if !p.State.Filling {
-		return nil
-	}
-	return cells.Refuse(cells.ErrUnavailable, "this region is filling, so it may lack acknowledged writes to %s: "+
-		"wait until it has reached all its peers, or take a lost one out of the policy", p.ID.Space)
 }
 
 // followDatabaseLocked makes database n replicated or not, as its stored policy says. If that is

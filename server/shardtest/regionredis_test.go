@@ -170,11 +170,13 @@ func TestRedisClientsGetNoReadThatMayLackWrites(t *testing.T) {
 		eu.must(err)
 		eu.must(errors.Join(cells.Uncheck(store, keyspace.Regional), store.Close())) // as a repair does
 		w.cut(eu, ap, true)
+		w.cut(eu, us, true)
 		eu.start(1)
 		c.awaitReply("-TRYAGAIN this region is filling", "GET", "k")
 		c.awaitReply("+OK", "SET", "m", "v")
 		eu.contains("HTTP", eu.get(1, "/kv/v1/redis%3A0/k").header, "eu is filling")
-		w.cut(eu, ap, false)
+		eu.contains("the way out", c.here("GET", "k"), "it waits for ap or us", "declare the keyspace without that region")
+		w.cut(eu, us, false) // One complete peer is enough.
 		c.awaitReply(`"v"`, "GET", "k")
 	})
 }
