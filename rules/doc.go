@@ -13,4 +13,5 @@
 // Read group.go first, then alerting.go, schedule.go and ruler.go.
 // restore.go and waiting.go cover outages; move.go covers rules that change their group.
 // shards.go outlines how shards share the groups, and gaps.go what rules do without some samples.
+// regions.go decides which region sends an alert.
 package rules

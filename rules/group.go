@@ -29,16 +29,22 @@ type Group struct {
 	*plan
 	rules   []*rule
 	retired []*retired
-	// unposted are offers that the tenant does not have yet. adopted are those of other groups,
-	// until their alerts are stored here.
-	unposted, adopted []*offer
+	offers  groupOffers
 	// urgent says that alerts must be stored or sent before the next round.
 	urgent bool
 	saved  map[rows.AlertID]savedAlert // what the store holds
 	counts counts
 	held   heldBytes
+	left   leftAlerts
 	// problem is what went wrong in the last round outside of any one rule.
 	problem error
+}
+
+// groupOffers are the states of rules that move from or to a group.
+type groupOffers struct {
+	// unposted are offers that the tenant does not have yet. adopted are those of other groups,
+	// until their alerts are stored here.
+	unposted, adopted []*offer
 }
 
 // plan is a group's definition with the settings that complete it. It is never changed.

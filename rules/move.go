@@ -34,9 +34,9 @@ type offer struct {
 
 // exchangeLocked posts the group's new offers, and adopts those that its rules continue.
 func (g *Group) exchangeLocked() {
-	t, adopted := g.tenant, len(g.adopted)
+	t, adopted := g.tenant, len(g.offers.adopted)
 	t.mu.Lock()
-	for _, o := range g.unposted {
+	for _, o := range g.offers.unposted {
 		t.offers[o.name] = append(t.offers[o.name], o)
 	}
 	if len(t.offers) > 0 {
@@ -46,14 +46,14 @@ func (g *Group) exchangeLocked() {
 			return r.isNew() && o.hasIdentity(r.identity) && !t.definesLocked(o.origin)
 		})
 	}
-	if len(g.unposted) > 0 {
+	if len(g.offers.unposted) > 0 {
 		for _, other := range t.groups {
 			sleep.Wake(other.changed)
 		}
 	}
 	t.mu.Unlock()
-	g.unposted = nil
-	if len(g.adopted) > adopted {
+	g.offers.unposted = nil
+	if len(g.offers.adopted) > adopted {
 		g.publish()
 	}
 }
@@ -72,7 +72,7 @@ func (g *Group) claimLocked(continues func(*rule, *offer) bool) {
 				r.alerting.restored = o.restored && (r.isNew() || r.alerting.restored)
 			}
 			r.written, r.inherited = slices.Concat(r.written, o.written), true
-			g.adopted, g.urgent = append(g.adopted, o), true
+			g.offers.adopted, g.urgent = append(g.offers.adopted, o), true
 		}
 	}
 }
@@ -123,11 +123,11 @@ func (t *tenant) withdraw(o *offer) bool {
 
 // releaseOffers tells the old groups that the adopted alerts are stored here.
 func (g *Group) releaseOffers() {
-	for _, o := range g.adopted {
+	for _, o := range g.offers.adopted {
 		o.stored.Store(true)
 		sleep.Wake(o.from.changed)
 	}
-	g.adopted = nil
+	g.offers.adopted = nil
 }
 
 // dropMoved forgets the retired rules that another group has stored, and reports whether it did.

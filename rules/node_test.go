@@ -65,6 +65,7 @@ type node struct {
 	folder   string
 	files    []string
 	options  Options
+	peers    Peers
 	registry *prometheus.Registry
 	stop     func()
 	broken   error // of the last reload
@@ -151,7 +152,7 @@ func (n *node) start() {
 	})
 }
 
-func (n *node) reload() { n.broken = n.Apply(Settings{Files: n.files}) }
+func (n *node) reload() { n.broken = n.Apply(Settings{Files: n.files, Peers: n.peers}) }
 
 func (n *node) restart(downMinutes int) {
 	n.stop()

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/notifier"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/storage"
@@ -57,9 +56,7 @@ type Settings struct {
 	ExternalURL           url.URL
 	// RulesMax bounds the stored rules of a tenant; 0 sets no bound.
 	RulesMax int
-	// SentElsewhere reports whether somebody else sends an alert of the rule with a fingerprint; see
-	// Ruler.Healthy. It may be nil, and must not block.
-	SentElsewhere func(tenant string, rule uint64, alert labels.Labels) bool
+	Peers    Peers
 }
 
 // Options tune a Ruler. The zero value works.

@@ -20,6 +20,7 @@ type snapshot struct {
 	removed bool
 
 	fingerprints []uint64          // of each rule; 0 if it may lack series of this region
+	claims       [][]uint64        // of each rule's alerts
 	owed         map[int]time.Time // the oldest owed round, by the index of its rule
 }
 
@@ -46,6 +47,7 @@ func (g *Group) publish() {
 	for i, r := range g.rules {
 		s.Rules[i], s.written[i] = r.status(), r.written
 		s.fingerprints = append(s.fingerprints, r.fingerprint)
+		s.claims = append(s.claims, g.claims(r))
 		if r.gaps.lacksOwn {
 			s.fingerprints[i] = 0
 		}

@@ -56,7 +56,7 @@ func (g *Group) addRetired(old *retired, restored bool) {
 	for _, w := range old.alerts {
 		old.offer.alerts = append(old.offer.alerts, *w)
 	}
-	g.retired, g.unposted = append(g.retired, old), append(g.unposted, old.offer)
+	g.retired, g.offers.unposted = append(g.retired, old), append(g.offers.unposted, old.offer)
 }
 
 // isOver reports whether a removed rule has stayed away, and withdraws its offer then. After a

@@ -133,6 +133,8 @@ func (g *Group) send(ctx context.Context, at time.Time) {
 	var due []*promrules.Alert
 	var outgoing []*notifier.Alert
 	var link, linked string
+	before := g.left
+	g.left = leftAlerts{round: at}
 	// A slow round delays the next send, so the time that it took counts like an interval.
 	validUntil := at.Add(validSends * max(g.interval, env.ResendDelay, env.Now().Sub(at)))
 	g.eachAlert(func(rule *origin, a *promrules.Alert, may sending) {
@@ -142,7 +144,7 @@ func (g *Group) send(ctx context.Context, at time.Time) {
 		if a.State == promrules.StatePending || !a.ResolvedAt.After(a.LastSentAt) && !at.After(a.LastSentAt.Add(env.ResendDelay)) {
 			return
 		}
-		if g.leftToOther(rule, a) {
+		if g.leaveToPeer(rule, a, before) {
 			return
 		}
 		if query := rule.query; query != linked {

@@ -55,6 +55,7 @@ func (g *Group) run(ctx context.Context) {
 		case p.interval != interval:
 			interval, last = p.interval, at
 		case at.After(last):
+			g.reclaim(ctx, true)
 			g.round(ctx, at, int64(at.Sub(last)/interval)-1)
 			last = at
 			continue
@@ -62,7 +63,11 @@ func (g *Group) run(ctx context.Context) {
 			g.rewind(last.Sub(at))
 			last = at
 		}
-		timer.Reset(last.Add(interval).Sub(now))
+		next := last.Add(interval)
+		if again := g.reclaim(ctx, false); !again.IsZero() && again.Before(next) {
+			next = again
+		}
+		timer.Reset(next.Sub(env.Now()))
 		turn, retry := g.awaitRepaying()
 		select {
 		case <-ctx.Done():
@@ -81,7 +86,7 @@ func (g *Group) follow() (p *plan, finished bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.followLocked()
-	if g.definition != nil || len(g.retired) > 0 || len(g.saved) > 0 || len(g.adopted) > 0 {
+	if g.definition != nil || len(g.retired) > 0 || len(g.saved) > 0 || len(g.offers.adopted) > 0 {
 		return g.plan, false
 	}
 	g.tenant.mu.Lock()
@@ -125,6 +130,7 @@ func (g *Group) rewind(step time.Duration) {
 			}
 		}
 	}
+	back(&g.left.round, &g.left.again)
 	for _, old := range g.retired {
 		back(&old.since, &old.due)
 	}

@@ -3,17 +3,22 @@ package server
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/notifier"
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/forward"
 	"github.com/varve-db/varve/ingest"
+	"github.com/varve-db/varve/notify/delivery"
 	"github.com/varve-db/varve/region/samples"
+	"github.com/varve-db/varve/rules"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/tenant"
 )
 
 var methodRegionSharing = call.JSONMethod[samples.Report, *samples.Sharing]{Name: "region-sharing", At: call.Leader}
@@ -37,10 +42,13 @@ func regionSamplesParts(b *base, group lead.Group, writes *ingest.Handler, ruler
 		Progress: func(peer string) (forward.Progress, bool) { return b.forwarder.Progress(peer) },
 		Queues:   func() []forward.Status { return b.forwarder.Status() },
 		Paging: func() (map[string][]uint64, bool) {
-			if found := alerts.alertmanagers(); !found.Embedded && (len(found.Active) == 0 || alerts.outside.Failing()) {
-				return nil, len(found.Active) > 0
+			if alerts.outside.Failing() || alerts.embedded != nil && delivery.Failing(alerts.embedded.Receivers()) {
+				return nil, true
 			}
-			return ruler.Healthy(), false
+			if found := alerts.alertmanagers(); !found.Embedded && len(found.Active) == 0 {
+				return nil, false
+			}
+			return ruler.Claims(), false
 		},
 		Deletions: b.queuedDeletions,
 		Admit: func(peer, tenant, digest string) (func(), error) {
@@ -73,14 +81,22 @@ func (b *base) regionLabel() labels.Label {
 	return labels.Label{}
 }
 
-// sentByPeer returns rules.Settings.SentElsewhere.
-func (b *base) sentByPeer() func(string, uint64, labels.Labels) bool {
-	if b.regionLabel().Name == "" || b.config.Cluster.Region.Alerts != config.AlertsOwn {
-		return nil
+func (b *base) rulePeers(alerts *alerting) (p rules.Peers) {
+	if b.regionLabel().Name == "" {
+		return p
 	}
-	return func(tenant string, rule uint64, alert labels.Labels) bool {
-		return b.regions.samples.SentElsewhere(tenant, rule, alert)
+	p.Delivers = func(name string, alert labels.Labels) bool {
+		if name == tenant.Default {
+			name = ""
+		}
+		return len(alerts.outside.Relabel(name, []*notifier.Alert{{Labels: alert}})) > 0
 	}
+	if b.config.Cluster.Region.Alerts == config.AlertsOwn {
+		p.Claimed = func(name string, claim uint64, alert labels.Labels) time.Time {
+			return b.regions.samples.Claimed(name, claim, alert)
+		}
+	}
+	return p
 }
 
 // localSource returns the source of samples that stay in this region. Older versions take its flag for damage.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/notifier"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/storage"
@@ -41,8 +40,7 @@ type ruling struct {
 	slots  int
 	first  bool // the node is alone or of the first shard
 	engine *query.Engine
-
-	sentByPeer func(tenant string, rule uint64, alert labels.Labels) bool // may be nil
+	peers  rules.Peers
 }
 
 func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
@@ -50,7 +48,7 @@ func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 	c := s.config
 	slots := cmp.Or(c.Rules.ConcurrencyMax, max(n.resources.Cores, ruleSlotsMin))
 	r := &ruling{
-		node: n, known: s.known, memory: s.memory, slots: slots, first: s.common.directory().InFirstShard(), sentByPeer: s.sentByPeer(),
+		node: n, known: s.known, memory: s.memory, slots: slots, first: s.common.directory().InFirstShard(), peers: s.rulePeers(alerts),
 	}
 	send := func(id series.TenantID, list ...*notifier.Alert) { alerts.send(id, r.TenantName(id), list) }
 	r.engine = r.newEngine(c)
@@ -93,7 +91,7 @@ func (r *ruling) apply(c config.Config) error {
 		Files: jobs.RuleFiles(), Parser: definition.Parser{Expression: r.engine.Parse, Names: jobs.NameValidation()},
 		Interval: jobs.EvaluationInterval(), QueryOffset: jobs.RuleQueryOffset(),
 		ExternalLabels: jobs.ExternalLabels(), ExternalURL: *r.node.externalURL(), RulesMax: c.Rules.PerTenantMax,
-		SentElsewhere: r.sentByPeer, ExpectEmptyFolders: r.node.options.Prometheus != nil,
+		Peers: r.peers, ExpectEmptyFolders: r.node.options.Prometheus != nil,
 	})
 	if err != nil {
 		return fmt.Errorf("these rule files are not loaded, and the other files are in force: %w", err)

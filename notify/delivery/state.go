@@ -53,6 +53,23 @@ type Receiver struct {
 	Interval time.Duration `json:"-"`
 }
 
+// blipMax is how long attempts may fail before other regions send this one's alerts too.
+const blipMax = 30 * time.Second
+
+// Failing reports whether an integration of any tenant's receivers keeps failing.
+func Failing(byTenant map[string][]Receiver) bool {
+	for _, receivers := range byTenant {
+		for _, r := range receivers {
+			for _, i := range r.Integrations {
+				if i.failing(r.Interval) && time.Since(i.FailingSince) > blipMax {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
 // Alert is a firing alert with the outcome at each of its receivers.
 type Alert struct {
 	Name        string     `json:"name"`

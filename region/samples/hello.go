@@ -2,12 +2,8 @@ package samples
 
 import (
 	"context"
-	"encoding/binary"
 	"maps"
 	"time"
-
-	"github.com/prometheus/prometheus/model/labels"
-	"github.com/zeebo/xxh3"
 
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/forward"
@@ -32,8 +28,9 @@ type hello struct {
 	Progress *forward.Progress `json:"progress,omitempty"`
 	// Again has standing.Again by class, where there was a break.
 	Again map[string]int64 `json:"again,omitempty"`
-	// Rules are the working alerting rules of the shared tenants; see ruleKey.
-	Rules []uint64 `json:"rules,omitempty"`
+	// Claims are those of the shared tenants; see claims.go. Release 0.3.0 has the field rules instead, by which
+	// it leaves all alerts of a rule to the speaker. So that field is neither sent nor read, and both regions page.
+	Claims []uint64 `json:"claims,omitempty"`
 	// Unable ends the promises of earlier hellos. Else they last for pagingFor, since a region that starts or
 	// elects a leader has no working rules until their first round.
 	Unable bool `json:"unable,omitempty"`
@@ -46,7 +43,7 @@ type heard struct {
 	// behind is how far the peer's queues were behind at the last hello that told.
 	behind   time.Duration
 	behindAt time.Time
-	// promised has the last hello that listed each rule.
+	// promised has the last hello that listed each claim.
 	promised map[uint64]time.Time
 }
 
@@ -61,7 +58,7 @@ type paging struct {
 type Report struct {
 	Shard  placement.Number            `json:"shard,omitempty"`
 	Queues map[string]forward.Progress `json:"queues,omitempty"`
-	Rules  map[string][]uint64         `json:"rules,omitempty"`
+	Claims map[string][]uint64         `json:"claims,omitempty"`
 }
 
 type reported struct {
@@ -78,7 +75,7 @@ func (s *Service) report() (r Report) {
 		r.Shard = s.o.Cluster.Shard
 	}
 	if p := s.paging.Load(); s.o.Now().Sub(p.at) < sharingFor {
-		r.Rules = p.rules
+		r.Claims = boundClaims(p.rules)
 	}
 	for _, peer := range s.o.Link.Peers() {
 		if p, ok := s.o.Progress(peer); ok {
@@ -137,22 +134,13 @@ func (s *Service) say(_ context.Context, peer string) (any, error) {
 	now := s.o.Now()
 	h := v.helloTo(peer, reports, now.UnixMilli())
 	h.Unable = s.paging.Load().failing || s.lag(peer) >= pagingFor // With a lag its rules may lack what the peer sees.
-	if h.Unable {
-		return h, nil
-	}
-	for _, r := range reports {
-		for tenant, rules := range r.Rules {
-			if now.Sub(r.at) < sharingFor && s.Shares(peer, tenant) == nil {
-				for _, rule := range rules {
-					h.Rules = append(h.Rules, s.ruleKey(tenant, rule))
-				}
-			}
-		}
+	if !h.Unable {
+		h.Claims = s.claimsFor(peer, reports)
 	}
 	return h, nil
 }
 
-// helloTo returns a hello without rules.
+// helloTo returns a hello without claims.
 func (s *Sharing) helloTo(peer string, reports []reported, now int64) hello {
 	h := hello{Offer: s.offerTo(peer), Time: now, Progress: joinQueues(reports, peer), Again: map[string]int64{}}
 	if h.Progress != nil {
@@ -203,11 +191,6 @@ func joinQueues(reports []reported, peer string) (all *forward.Progress) {
 	return all
 }
 
-// ruleKey covers the label, since regions with different labels could each leave an alert to the other.
-func (s *Service) ruleKey(tenant string, rule uint64) uint64 {
-	return xxh3.Hash(binary.BigEndian.AppendUint64([]byte(tenant+"\xff"+s.o.Label), rule))
-}
-
 // listen decodes the hellos that are new.
 func (s *Service) listen() {
 	all := map[string]*heard{}
@@ -233,18 +216,6 @@ func (s *Service) listen() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.Copy(s.heard, all)
-}
-
-// notePromises adds the rules of a hello to what still holds of those before it. Last may be nil.
-func (h *heard) notePromises(last *heard) {
-	h.promised = make(map[uint64]time.Time, len(h.Rules))
-	if last != nil && !h.Unable {
-		maps.Copy(h.promised, last.promised)
-		maps.DeleteFunc(h.promised, func(_ uint64, at time.Time) bool { return h.at.Sub(at) >= pagingFor })
-	}
-	for _, rule := range h.Rules {
-		h.promised[rule] = h.at
-	}
 }
 
 func (s *Service) heardOf(peer string) *heard {
@@ -287,14 +258,4 @@ func (s *Service) Delivered(peer, tenant string) (p forward.Progress, ok bool) {
 		p.Since = max(p.Since, again+sharingFor.Milliseconds())
 	}
 	return p, p.Through >= p.Since
-}
-
-// SentElsewhere reports whether an alert is left to the peer that its label names. In doubt it is not.
-func (s *Service) SentElsewhere(tenant string, rule uint64, alert labels.Labels) bool {
-	h := s.heardOf(alert.Get(s.o.Label))
-	if h == nil {
-		return false
-	}
-	at, promised := h.promised[s.ruleKey(tenant, rule)]
-	return promised && s.o.Now().Sub(at) < pagingFor
 }

@@ -65,7 +65,15 @@ func TestRulesGoOnWithoutADeadShard(t *testing.T) {
 		eu.contains("the gaps", eu.get(1, "/api/v1/gaps"), `"names":["n","r"]`)
 
 		eu.start(2)
-		time.Sleep(40 * time.Second)
+		for range 4 { // Somebody pages throughout.
+			p.mu.Lock()
+			p.pages = nil
+			p.mu.Unlock()
+			time.Sleep(11 * time.Second)
+			p.mu.Lock()
+			eu.contains("the pages", p.pages, "M eu", "High eu")
+			p.mu.Unlock()
+		}
 		p.expect(w.t, "eu: M eu", "eu: High eu")
 	})
 }
