@@ -2,7 +2,6 @@ package forward
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"net/url"
 	"slices"
@@ -33,6 +32,8 @@ var (
 type Regions interface {
 	// Shares returns nil if a peer gets the samples of a tenant.
 	Shares(peer, tenant string) error
+	// Hides reports whether a series of a shared tenant stays away from a peer, because it names another tenant.
+	Hides(peer string, label func(name string) string) bool
 	// Deletions returns those that the log has behind the records of an epoch, and a digest for Write.
 	Deletions(ctx context.Context, peer, tenant string, epoch uint64) (digest string, later []Deletion, err error)
 	// Write sends a compressed request of remote write 2.0.
@@ -139,7 +140,8 @@ func (s *sender) screen(ctx context.Context, items []item) (kept []item, digest 
 	for _, d := range later {
 		items = s.round.without(items, d)
 	}
-	return items, digest, len(later) > 0, nil
+	kept = s.withoutHidden(items)
+	return kept, digest, len(later) > 0 || len(kept) < len(items), nil
 }
 
 // without takes the samples and exemplars of a deletion out of some items.
@@ -169,13 +171,7 @@ func (r *round) without(items []item, d Deletion) []item {
 // matches is for a table of remote write 2.0.
 func (t *table) matches(s *known, selector []*labels.Matcher) bool {
 	for _, m := range selector {
-		value := ""
-		for pair := range slices.Chunk(t.labels(s)[word:], 2*word) {
-			if t.symbols[binary.LittleEndian.Uint32(pair)] == m.Name {
-				value = t.symbols[binary.LittleEndian.Uint32(pair[word:])]
-			}
-		}
-		if !m.Matches(value) {
+		if !m.Matches(t.value(s, m.Name)) {
 			return false
 		}
 	}

@@ -43,6 +43,8 @@ func (r *otherRegion) answer(a answers) {
 	r.answers = a
 }
 
+func (*otherRegion) Hides(string, func(string) string) bool { return false }
+
 func (r *otherRegion) Shares(_, tenant string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

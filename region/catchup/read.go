@@ -75,6 +75,9 @@ func (s *Service) serveRead(ctx context.Context, c *region.Call) error {
 	}
 	return s.o.Samples.Read(ctx, q.Tenant, func(ctx context.Context, from storage.Queryable, budget *query.Budget) error {
 		p := packer{send: c.Send, own: own}
+		if s.o.Hides != nil {
+			p.hides = func(ls labels.Labels) bool { return s.o.Hides(c.Peer, ls.Get) }
+		}
 		if q.Skipped {
 			p.untold = maps.Clone(own)
 		}
@@ -85,8 +88,9 @@ func (s *Service) serveRead(ctx context.Context, c *region.Call) error {
 // packer cuts series into frames.
 type packer struct {
 	send   func(frame []byte) error
-	own    map[string]bool // metrics that are left out
-	untold map[string]bool // those of own that are yet to be named
+	own    map[string]bool          // metrics that are left out
+	untold map[string]bool          // those of own that are yet to be named
+	hides  func(labels.Labels) bool // may be nil
 	batch  series.Batch
 	labels series.Labels // of the series at hand
 	open   bool          // The batch has its row.
@@ -111,7 +115,7 @@ func (p *packer) read(ctx context.Context, from storage.Queryable, budget *query
 				return err
 			}
 		}
-		if p.own[name] {
+		if p.own[name] || p.hides != nil && p.hides(set.At().Labels()) {
 			continue
 		}
 		p.labels = series.AppendLabels(p.labels[:0], set.At().Labels())

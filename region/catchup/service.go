@@ -82,6 +82,8 @@ type Cluster interface {
 type Options struct {
 	Link    *region.Link
 	Sharing Sharing
+	// Hides is that of forward.Regions. It may be nil.
+	Hides func(peer string, label func(name string) string) bool
 	// Delivered returns up to when a peer's queue is acknowledged, and since when it has lost nothing.
 	Delivered func(peer, tenant string) (forward.Progress, bool)
 	Samples   Samples
