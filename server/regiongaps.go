@@ -57,7 +57,8 @@ func catchUpPart(b *base, group lead.Group, ruler *ruling, deleters func(string)
 	limits.MemoryUse = b.memory.Use("region reads")
 	store := regionStore{b, ruler, query.New(limits), deleters}
 	o := catchup.Options{
-		Link: b.regions.link, Hides: b.regions.samples.Hides, Sharing: b.regions.samples, Samples: store, Shard: store, Rows: b.rows, Ready: b.useRegions, Group: group,
+		Link: b.regions.link, Sharing: b.regions.samples, Samples: store, Shard: store, Rows: b.rows, Ready: b.useRegions, Group: group,
+		Hides:     b.regions.samples.Hides,
 		Delivered: b.regions.samples.Delivered, Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 		Gaps: b.gaps, Label: b.regionLabel().Name,
 	}
