@@ -19,7 +19,8 @@ const kvImportHelp = `Store the JSON lines of FILE, or of standard input, in a k
 {"key":"k","value":"v"}, with "ttl" or "expires" if it expires. The file may also be one
 JSON array of such objects. A bad line is named and left out, and the exit code is then 1.
 A line without a lifetime gets --ttl, or else the ttl of the keyspace's policy; the command
-says how many did.
+says how many did. A keyspace with regions or copies also takes "hash":{"field":"v"},
+"set":["member"] or "zset":{"member":1.5} in place of "value".
 
   varve kv import config config.jsonl
   varve kv import config config.jsonl.gz --url=http://n2:7480
@@ -27,7 +28,8 @@ says how many did.
 `
 
 const kvExportHelp = `Write the keys that begin with PREFIX to standard output, as varve kv import reads them.
-Of a Redis database it writes the strings. If it leaves out keys or concurrent values, the exit code is 1.
+With regions or copies it also writes hashes, sets and sorted sets. Of any other Redis database
+it writes the strings. If it leaves out keys or concurrent values, the exit code is 1.
 An unknown keyspace counts as empty: it gets a note, and the exit code is 0.
 
   varve kv export config

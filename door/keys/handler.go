@@ -202,7 +202,7 @@ func (h *Handler) Routes(admit func(*fasthttp.RequestCtx) bool) []door.Route {
 func (h *Handler) Handle(ctx *fasthttp.RequestCtx) { h.serve(ctx, h.route) }
 
 var (
-	listRule   = strict.Parameters("prefix after limit values r read")
+	listRule   = strict.Parameters("prefix after limit values collections r read")
 	getRule    = strict.Parameters("r read versions").WithConditions()
 	putRule    = strict.Parameters("ttl w").WithConditions()
 	deleteRule = strict.Parameters("w").WithConditions()

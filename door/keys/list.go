@@ -31,7 +31,8 @@ import (
 // there may be more rows, next is the value of after for the next page, pasted
 // or encoded; pages may be shorter than the limit before that. A page shows
 // one moment. A large value has size in place of value. omitted counts the keys that the page
-// passes and cannot show, such as the hashes of a Redis database.
+// passes and cannot show, such as the hashes of a Redis database. With collections=true a keyspace of
+// engine crdt shows those too.
 const pageRows = 100
 
 type pageAnswer struct {
@@ -53,6 +54,7 @@ type rowAnswer struct {
 	Type    string  `json:"content_type,omitempty"`
 	ETag    string  `json:"etag,omitempty"`
 	Expires string  `json:"expires,omitempty"`
+	collectionAnswer
 	// Concurrent counts the values of other sites that Value hides.
 	Concurrent int `json:"concurrent,omitempty"`
 	// Only /kv/browse has these. Size counts the elements of another Kind than string.
@@ -85,6 +87,7 @@ type pageRequest struct {
 	prefix, after []byte
 	limit         int
 	values        bool
+	collections   bool
 	held          *memory.Account
 	slots         *placement.Set // nil: all
 }
@@ -102,8 +105,11 @@ func (h *Handler) pageRequest(args *fasthttp.Args) (pageRequest, error) {
 		r.limit = n
 	}
 	r.limit = min(r.limit, h.options.PageRowsMax)
+	var err error
+	if r.collections, err = boolParameter(args, "collections"); err != nil {
+		return r, err
+	}
 	if args.Has("values") {
-		var err error
 		if r.values, err = strconv.ParseBool(string(args.Peek("values"))); err != nil {
 			return r, door.BadRequest("values is neither true nor false: %q", clip(string(args.Peek("values"))))
 		}

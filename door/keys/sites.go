@@ -189,13 +189,18 @@ func (h *Handler) listOnSites(
 	for _, r := range answer.Rows {
 		switch {
 		case !r.Row.Present(answer.Time):
-		case r.Row.Type() != cells.String || len(r.Key) == 0:
+		case r.Row.Type() != cells.String && !request.collections || len(r.Key) == 0:
 			page.Omitted++
 		default:
 			if _, err := add(r.Key, r.Row.Record()); err != nil {
 				return nil, err
 			}
 			page.Rows[len(page.Rows)-1].Concurrent = r.Row.Hidden()
+			if r.Row.Type() != cells.String && request.values {
+				if err := page.showCollection(r, request); err != nil {
+					return nil, err
+				}
+			}
 		}
 	}
 	return answer.Next, nil

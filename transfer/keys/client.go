@@ -44,14 +44,15 @@ const refusalBytesMax = 4 << 20
 
 // Row is a key as listings, exports and imports have it.
 type Row struct {
-	Key         *string `json:"key,omitempty"`
-	Key64       []byte  `json:"key64,omitempty"`
-	Value       *string `json:"value,omitempty"`
-	Value64     []byte  `json:"value64,omitzero"`
-	Size        int64   `json:"size,omitempty"` // of a large value, which the row leaves out
-	ContentType string  `json:"content_type,omitempty"`
-	ETag        string  `json:"etag,omitempty"`
-	Expires     string  `json:"expires,omitempty"`
+	Key     *string `json:"key,omitempty"`
+	Key64   []byte  `json:"key64,omitempty"`
+	Value   *string `json:"value,omitempty"`
+	Value64 []byte  `json:"value64,omitzero"`
+	Size    int64   `json:"size,omitempty"` // of a large value, which the row leaves out
+	Collection
+	ContentType string `json:"content_type,omitempty"`
+	ETag        string `json:"etag,omitempty"`
+	Expires     string `json:"expires,omitempty"`
 }
 
 // Name returns the key's bytes.
@@ -113,8 +114,12 @@ type Missing struct {
 }
 
 // Scan visits the keys with a prefix, until visit fails.
-func (c *Client) Scan(ctx context.Context, prefix string, values bool, visit func(Row) error) (missing Missing, err error) {
-	path := fmt.Sprintf("/kv/v1/%s?limit=1000&values=%t&prefix=%s", url.PathEscape(c.Space), values, url.QueryEscape(prefix))
+func (c *Client) Scan(ctx context.Context, prefix string, values bool, visit func(Row) error) (Missing, error) {
+	return c.scan(ctx, prefix, "values="+strconv.FormatBool(values), visit)
+}
+
+func (c *Client) scan(ctx context.Context, prefix, parameters string, visit func(Row) error) (missing Missing, err error) {
+	path := fmt.Sprintf("/kv/v1/%s?limit=1000&%s&prefix=%s", url.PathEscape(c.Space), parameters, url.QueryEscape(prefix))
 	path += quorum("&r=", c.R) + "&after="
 	for after := ""; ; {
 		var page struct {

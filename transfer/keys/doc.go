@@ -3,5 +3,5 @@
 //
 // Above: cmd/varve. Below: net/http and internal/intake.
 // Concurrency: a Client may be used together.
-// Read client.go first, then export.go, import.go, watch.go, publish.go and tail.go.
+// Read client.go first, then export.go, import.go, collections.go, watch.go, publish.go and tail.go.
 package keys

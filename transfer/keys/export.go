@@ -41,9 +41,9 @@ func (c *Client) Export(ctx context.Context, prefix string, to io.Writer) (count
 		}
 		return lines.Encode(line)
 	}
-	missing, err = c.Scan(ctx, prefix, true, func(row Row) error {
+	visit := func(row Row) error {
 		row.ETag = ""
-		if row.Value != nil || row.Value64 != nil {
+		if row.Value != nil || row.Value64 != nil || row.types() > 0 {
 			count++
 			return write(row)
 		}
@@ -56,7 +56,13 @@ func (c *Client) Export(ctx context.Context, prefix string, to io.Writer) (count
 		}
 		count++
 		return nil
-	})
+	}
+	if source.replicated {
+		missing, err = c.scan(ctx, prefix, "values=true&collections=true", visit)
+	}
+	if !source.replicated || count == 0 && BlamesContent(err) { // Release 0.3.0 lists no collections, and counts them.
+		missing, err = c.Scan(ctx, prefix, true, visit)
+	}
 	return count, missing, errors.Join(err, buffered.Flush())
 }
 

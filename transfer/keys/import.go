@@ -45,6 +45,7 @@ type Import struct {
 	batch  []*line
 	names  map[string]bool // of the batch
 	bytes  int
+	first  int // line of the batch that is being sent, whose collections go ahead
 }
 
 // Counts says what became of the lines.
@@ -106,7 +107,7 @@ func (i *Import) add(ctx context.Context, l *line, lines *lineReader) error {
 		return nil
 	case l.Size > 0:
 		return i.putLarge(ctx, l, parts)
-	case alone:
+	case alone && l.types() == 0:
 		return i.put(ctx, l)
 	}
 	if i.names == nil {
@@ -136,8 +137,19 @@ func (i *Import) setLifetime(l *line) bool {
 
 func (i *Import) flush(ctx context.Context) error {
 	batch := i.batch
+	if len(batch) == 0 {
+		return nil
+	}
+	i.first = batch[0].number
+	defer func() { i.first = 0 }()
 	i.batch, i.names, i.bytes = nil, nil, 0
-	return i.send(ctx, batch)
+	collections := slices.DeleteFunc(slices.Clone(batch), func(l *line) bool { return l.types() == 0 })
+	for some := range slices.Chunk(collections, collectionsMax) {
+		if err := i.sendCollections(ctx, some); err != nil {
+			return err
+		}
+	}
+	return i.send(ctx, slices.DeleteFunc(batch, func(l *line) bool { return l.types() > 0 }))
 }
 
 // send halves a batch that the server refuses, down to the lines that it refuses.
@@ -216,7 +228,7 @@ func (i *Import) account(batch []*line, err error) error {
 	case BlamesContent(err):
 		i.refuse(batch[0], err)
 	case err != nil:
-		return fmt.Errorf("store from line %d on: %w", batch[0].number, err)
+		return fmt.Errorf("store from line %d on: %w", cmp.Or(i.first, batch[0].number), err)
 	default:
 		i.countStored(batch)
 	}

@@ -100,7 +100,7 @@ func (l *line) decode(text []byte) error {
 	if l.Given != nil && (l.Given[0] != '"' || json.Unmarshal(l.Given, &l.Value) != nil) {
 		l.Value = new(string(l.Given))
 	}
-	values := 0
+	values := l.types()
 	for _, given := range []bool{l.Value != nil, l.Value64 != nil, l.Size > 0} {
 		if given {
 			values++
@@ -112,7 +112,9 @@ func (l *line) decode(text []byte) error {
 	case (l.Key == nil) == (l.Key64 == nil):
 		return errors.New("it needs exactly one of key and key64")
 	case values != 1:
-		return errors.New("it needs exactly one of value, value64 and size")
+		return errors.New("it needs exactly one of value, value64 and size, or of hash, set and zset")
+	case l.types() > 0 && l.ContentType != "":
+		return errors.New("only a value has a content_type")
 	case l.TTL != "" && l.Expires != "":
 		return errors.New("it has both ttl and expires")
 	}

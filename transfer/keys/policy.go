@@ -19,20 +19,24 @@ const LastKnown = "stale=1y"
 type treatment struct {
 	ttl        string // of keys that name none; empty: they never expire
 	keepsTypes bool
+	replicated bool // it has regions or copies
 	unknown    bool // the user may write, but not read the policy
 }
 
 func (c *Client) treatment(ctx context.Context) (treatment, error) {
 	var space struct {
 		Declared bool
-		Policy   struct{ TTL string }
+		Policy   struct{ TTL, Engine string }
 	}
 	path := "/kv/spaces/" + url.PathEscape(c.Space) + "?" + LastKnown
 	err := c.retry(ctx, func() error { return c.Call(ctx, http.MethodGet, path, nil, &space) })
 	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.Status == http.StatusNotFound {
 		return treatment{}, nil // the server has no policies
 	}
-	return treatment{ttl: space.Policy.TTL, keepsTypes: space.Declared && !strings.HasPrefix(c.Space, "redis:")}, err
+	return treatment{
+		replicated: space.Policy.Engine == "crdt", ttl: space.Policy.TTL,
+		keepsTypes: space.Declared && !strings.HasPrefix(c.Space, "redis:"),
+	}, err
 }
 
 func forbidden(err error) bool {
