@@ -61,7 +61,7 @@ func (v *values) copiesCluster(records *record.Store) *copies.Cluster {
 	c := v.base.common
 	return &copies.Cluster{
 		Shard: c.Shards().Shard(), Group: v.own, Client: c.Shards().Client, Heard: c.Heard, Map: c.Shards().Newest,
-		Fenced: c.Shards().Fenced,
+		Fenced: c.Shards().Fenced, Restored: v.losses.Covers,
 		Settled: func() bool {
 			replaced, _ := c.Replaced()
 			return replaced == ""

@@ -104,10 +104,26 @@ func (h *vitals) publish() (reason string) {
 	return reason
 }
 
-// readiness counts stale answers as ready, unless the request has strict=true.
+// copiesObstacle is obstacle for keyspaces with copies, which need no leader.
+func (h *vitals) copiesObstacle() error {
+	p, r := h.phase(), h.reporters.Load()
+	if m := h.member.Load(); r == nil || !p.ready && p != phaseReplaying || m != nil && m.IsSpare() {
+		return errors.New(h.doing())
+	}
+	return r.copies.Serves()
+}
+
+// readiness counts stale answers as ready, unless the request has strict=true. With copies=true it covers only
+// keyspaces with copies.
 func (h *vitals) readiness(ctx *fasthttp.RequestCtx) {
 	text := "Varve is ready.\n"
-	if err := h.obstacle(); err != nil {
+	if ctx.QueryArgs().GetBool("copies") {
+		if err := h.copiesObstacle(); err != nil {
+			failText(ctx, fasthttp.StatusServiceUnavailable, "Varve is not ready: "+err.Error()+".")
+			return
+		}
+		text = "Varve is ready for keyspaces with copies.\n"
+	} else if err := h.obstacle(); err != nil {
 		if ctx.QueryArgs().GetBool("strict") || !h.answersStale() {
 			failText(ctx, fasthttp.StatusServiceUnavailable, "Varve is not ready: "+err.Error()+".")
 			return

@@ -227,6 +227,7 @@ func TestNotReadyDuringRecovery(t *testing.T) {
 	}).serve()
 	await(t, func() bool { return strings.Contains(n.get("/-/ready").body, "opening") })
 	n.get("/-/ready").want(t, "ready", 503, "not ready: opening the store")
+	n.get("/-/ready?copies=true").want(t, "ready for copies", 503, "not ready: opening the store")
 	n.get("/-/healthy").want(t, "healthy", 200, "")
 	n.get("/metrics").want(t, "metrics", 200, "varve_build_info")
 	n.get("/api/v1/query?query=1").want(t, "query", 503, `"errorType":"unavailable"`)

@@ -1049,6 +1049,7 @@ paths:
         - {name: after, in: query, schema: {type: string}, description: 'Only keys above it: a key, or the next of the page before.'}
         - {name: limit, in: query, schema: {type: integer, default: 100}}
         - {name: values, in: query, schema: {type: boolean, default: true}}
+        - {name: collections, in: query, schema: {type: boolean, default: false}, description: 'With regions or copies, also lists hashes, sets and sorted sets.'}
         - {$ref: '#/components/parameters/r'}
         - {$ref: '#/components/parameters/readHome'}
       responses: {'200': {description: Rows; next is the after of the next page., content: {application/json: {schema: {type: object}, example: {rows: [{key: a, value: '1', etag: '"5d"'}], next: a}}}}}
@@ -1623,7 +1624,7 @@ paths:
       parameters: [{name: after, in: query, schema: {type: string}}, {name: filter, in: query, schema: {type: string}}, {name: lookup, in: query, schema: {type: boolean}}]
       responses: {'200': {description: 'Events.'}, '400': {description: 'after is no id of an event.'}, '410': {description: 'The changes after it are not kept.'}}
   /-/healthy: {get: {tags: [status], summary: 200 as long as the process lives, security: [{}], x-example: 'curl http://127.0.0.1:7480/-/healthy', responses: {'200': {description: Alive.}}}}
-  /-/ready: {get: {tags: [status], summary: 200 when the node serves queries; it accepts writes earlier, security: [{}], x-example: 'curl http://127.0.0.1:7480/-/ready', parameters: [{name: strict, in: query, schema: {type: boolean}, description: A node of a cluster that serves only stale reads is not ready., example: true}], responses: {'200': {description: Ready.}, '503': {description: 'It starts or stops, or cannot serve in its cluster; the text says why.'}}}}
+  /-/ready: {get: {tags: [status], summary: 200 when the node serves queries; it accepts writes earlier, security: [{}], x-example: 'curl http://127.0.0.1:7480/-/ready', parameters: [{name: strict, in: query, schema: {type: boolean}, description: A node of a cluster that serves only stale reads is not ready., example: true}, {name: copies, in: query, schema: {type: boolean}, description: Only keyspaces with copies count. They need no leader., example: true}], responses: {'200': {description: Ready.}, '503': {description: 'It starts or stops, or cannot serve in its cluster; the text says why.'}}}}
   /-/reload:
     post: &reload {tags: [admin], summary: Reads the configuration again, x-example: 'curl -X POST http://127.0.0.1:7480/-/reload', responses: {'200': {description: Done.}, '403': {description: Needs --web.enable-lifecycle.}, '500': {description: 'The configuration has a mistake, and nothing has changed; or a rule file has one, and everything else is in force.'}}}
     put: *reload

@@ -63,6 +63,8 @@ func controlPart(b *base, placer *policies.Placer, k keyParts) part {
 	change := func(verb control.Verb) door.Route {
 		return nodeAdmin.On("POST", "/api/v1/admin/cluster/"+string(verb), adminAPI(enabled, shardCommand(c, commits, verb)))
 	}
+	losses := policies.NewLosses(placer, b.rows)
+	losses.AcceptCopies = k.copies.AcceptLosses
 	p.routes = []door.Route{
 		change(control.Grow).Accepting("history replicas spares dry_run"),
 		change(control.Drain).Accepting("shard node spares lose_data dry_run"),
@@ -70,7 +72,7 @@ func controlPart(b *base, placer *policies.Placer, k keyParts) part {
 			Accepting("database shard").At(door.AtLeader).OnShard1(),
 		nodeAdmin.On("POST", "/api/v1/admin/cluster/quarantine", adminAPI(enabled, answerLine(placer.DecideQuarantine))).
 			Accepting("shard name keys lose_data").At(door.AtLeader).OnShard1(),
-		nodeAdmin.On("POST", "/api/v1/admin/cluster/accept_loss", answerLine(policies.NewLosses(placer, b.rows).Accept)).Accepting("name"),
+		nodeAdmin.On("POST", "/api/v1/admin/cluster/accept_loss", answerLine(losses.Accept)).Accepting("name"),
 		change(control.Pause),
 		change(control.Resume),
 		nodeStatus.On("GET", "/api/v1/admin/cluster/plan", shardCommand(c, commits, control.Plan)).

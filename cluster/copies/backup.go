@@ -36,10 +36,12 @@ func (s *Service) Lacks() (warnings []string) {
 			lag, unknown := s.site.Lag(cells.PartID{Space: sp.stored}, []string{node})
 			return lag <= usualLag && unknown == ""
 		})
-		switch {
+		switch lost := s.lossOf(sp.stored).Lost; {
 		case c.shardOf(sp.policy) != c.Shard:
 		case !sp.listed:
 			warnings = append(warnings, lacksKeyspace(sp.name, sp.policy))
+		case !lost.IsZero():
+			warnings = append(warnings, lossText(sp.name, sp.policy.Copies, lost))
 		case !own[sp.stored].complete():
 			warnings = append(warnings, lacksKeys(sp.name))
 		case len(behind) >= sp.policy.W:
@@ -79,6 +81,8 @@ func LacksOffline(ctx context.Context, rows kv.Store, node string) (warnings []s
 		})
 		if missing != nil || !slices.Contains(p.Nodes, node) {
 			warnings = append(warnings, lacksKeyspace(name, p))
+		} else if lost := readLoss(rows, cells.Stored(name, p)).Lost; !lost.IsZero() {
+			warnings = append(warnings, lossText(name, p.Copies, lost))
 		} else if part.State.Filling {
 			warnings = append(warnings, lacksKeys(name))
 		}

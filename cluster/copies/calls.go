@@ -133,7 +133,11 @@ func (n *network) Call(ctx context.Context, peer string, part cells.PartID, rout
 	if route == follow.RouteExchange {
 		method = methodExchange
 	}
-	return n.call(ctx, method, envelope{to: peer, stored: part.Space, route: route, version: n.current().version(part.Space)}, body)
+	reply, err := n.call(ctx, method, envelope{to: peer, stored: part.Space, route: route, version: n.current().version(part.Space)}, body)
+	if err == nil && route == follow.RoutePage {
+		err = n.checkPeer(ctx, part.Space, peer)
+	}
+	return reply, err
 }
 
 // Barrier implements follow.Network. A copy needs no log, so it only follows the policies that the node has.

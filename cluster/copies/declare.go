@@ -26,7 +26,7 @@ const (
 )
 
 // Declare implements cells.Service. It gives a new keyspace its ID and its nodes, which a later declaration keeps.
-// With force it accepts that the keyspace has lost its last copy.
+// With force it accepts that the keyspace has lost keys.
 func (s *Service) Declare(ctx context.Context, name string, p policy.Policy, force bool, store func(policy.Policy) error) error {
 	if err := s.options.Use(); err != nil {
 		return cells.Refuse(cells.ErrUnavailable, "copies cannot be declared yet: %v", err)
@@ -204,12 +204,22 @@ func (s *Service) keepLists(ctx context.Context, h *holding) {
 		if len(members) == 0 || !gone && !begins && len(fill(sp.name, p.Nodes, p.Copies, members)) == len(p.Nodes) {
 			continue
 		}
-		states := s.ask(ctx, p.Nodes, question{}).of(sp.stored)
+		replies := s.ask(ctx, append(s.nodesOf(shard), p.Nodes...), question{})
+		states := replies.of(sp.stored)
+		members = slices.Clone(members)
+		for i, m := range members { // see gone.go
+			r, asked := replies[m.Name]
+			members[i].Silent = !asked || r.err != nil
+		}
 		next := nextList(sp.name, p.Nodes, p.Copies, members, states)
 		if len(next) == 0 || slices.Equal(next, p.Nodes) && !(begins && states[next[0]].complete()) {
 			continue
 		}
-		if err := s.storeList(ctx, sp, next); err != nil && ctx.Err() == nil {
+		err := s.announceList(ctx, sp, next, states)
+		if err == nil {
+			err = s.storeList(ctx, sp, next)
+		}
+		if err != nil && ctx.Err() == nil {
 			s.options.Log.Warn("the nodes of a keyspace cannot be changed now", "keyspace", sp.name, "error", err)
 		}
 	}

@@ -9,6 +9,6 @@
 //   - A node with a new store has a new id, so it is filling, and counts in no read until it has caught up with all.
 //   - A node that is not listed drops its rows only once a listed one has its last change, or it finds a mark of their deletion.
 //
-// Read service.go first, then calls.go, declare.go with list.go, leave.go, unnamed.go and lost.go.
+// Read service.go first, then calls.go, declare.go with list.go, leave.go, unnamed.go, lost.go and gone.go.
 // carry.go runs before a Service exists.
 package copies

@@ -1,6 +1,7 @@
 package copies
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,17 +9,74 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/policy"
+	"github.com/varve-db/varve/model/record"
 )
 
 // A list's version is 1 only until the leader has seen an only copy begin. So a node that is listed alone under a later
-// version, and has no rows, knows that they are lost. It stores that before it begins anew, until a forced declaration.
+// version, and has no rows, knows that they are lost. It stores that before it begins anew. gone.go finds the loss
+// of several copies. Either loss stays until the operator accepts it.
+
+// errLost refuses to call a key absent. No other node would do better.
+var errLost = fmt.Errorf("%w: it has lost keys", cells.ErrUnavailable)
 
 // loss is the row of a keyspace itself in family I.
 type loss struct {
-	Lost time.Time `json:"lost"`
+	// Lost is when the loss was found. It is zero unless it lies after Accepted.
+	Lost     time.Time `json:"lost,omitzero"`
+	Accepted time.Time `json:"accepted,omitzero"`
+	// Gone has the nodes whose rows have vanished, and since when this node knows that.
+	Gone map[string]time.Time `json:"gone,omitempty"`
+}
+
+// join takes the later of each time, so nodes agree in any order.
+func (l *loss) join(lost, accepted time.Time) {
+	if lost.After(l.Lost) {
+		l.Lost = lost
+	}
+	if accepted.After(l.Accepted) {
+		l.Accepted = accepted
+	}
+	if !l.Lost.After(l.Accepted) {
+		l.Lost = time.Time{}
+	}
+}
+
+// raise records a new loss, even if the clock of the last acceptance was ahead.
+func (l *loss) raise(now time.Time) {
+	l.join(l.Accepted.Add(time.Millisecond), l.Accepted)
+	l.join(now.UTC(), l.Accepted)
+}
+
+func (l *loss) accept(now time.Time) {
+	l.join(l.Lost, l.Lost)
+	l.join(l.Lost, now.UTC())
+}
+
+func readLoss(rows kv.Reader, stored string) (l loss) {
+	if row, err := rows.Get(lossKey(stored)); err == nil {
+		_ = json.Unmarshal(row, &l) // The scrubber reports damage.
+	}
+	return l
+}
+
+// editLoss stores what edit changes, and returns the row.
+func (s *Service) editLoss(ctx context.Context, stored string, edit func(*cells.Tx, *loss)) (l loss, err error) {
+	err = s.store.Update(ctx, stored, func(tx *cells.Tx) error {
+		l = readLoss(tx.Reader, stored)
+		before, _ := json.Marshal(l) // Its years have four digits.
+		edit(tx, &l)
+		row, err := json.Marshal(l)
+		if err == nil && !bytes.Equal(row, before) {
+			tx.Writer.Delete(lossKey(stored)) // A batch that deletes passes on a full disk.
+			tx.Writer.Set(lossKey(stored), row)
+		}
+		return err
+	})
+	return l, err
 }
 
 func lossKey(stored string) []byte { return cells.SpacePrefix(keyspace.Copies, stored) }
@@ -36,15 +94,12 @@ func (s *Service) noteLoss(sp *space) {
 	ctx, cancel := context.WithTimeout(context.Background(), passWait)
 	defer cancel()
 	lost := false
-	err := s.store.Update(ctx, sp.stored, func(tx *cells.Tx) error {
+	_, err := s.editLoss(ctx, sp.stored, func(tx *cells.Tx, l *loss) {
 		_, err := tx.Part("")
 		lost = errors.Is(err, cells.ErrNoPart)
 		if lost {
-			row, _ := json.Marshal(loss{tx.Now().UTC()}) // The year has four digits.
-			tx.Writer.Delete(lossKey(sp.stored))         // A batch that deletes passes on a full disk.
-			tx.Writer.Set(lossKey(sp.stored), row)
+			l.raise(tx.Now())
 		}
-		return nil
 	})
 	if !lost {
 		return
@@ -55,21 +110,69 @@ func (s *Service) noteLoss(sp *space) {
 	}
 }
 
-// lostAt returns when this node has begun a keyspace again, or the zero time.
-func (s *Service) lostAt(stored string) time.Time {
-	var l loss
-	if row, err := s.store.Transactions().Rows().Get(lossKey(stored)); err == nil {
-		_ = json.Unmarshal(row, &l) // The scrubber reports damage.
-	}
-	return l.Lost
+func (s *Service) lossOf(stored string) loss { return readLoss(s.store.Transactions().Rows(), stored) }
+
+// acceptLoss ends a loss at this node. If that fails, the status goes on showing the loss.
+func (s *Service) acceptLoss(ctx context.Context, stored string) {
+	_, _ = s.editLoss(ctx, stored, func(tx *cells.Tx, l *loss) { l.accept(tx.Now()) })
 }
 
-// acceptLoss removes the row. If that fails, the status goes on showing the loss.
-func (s *Service) acceptLoss(ctx context.Context, stored string) {
-	_ = s.store.Update(ctx, stored, func(tx *cells.Tx) error {
-		tx.Writer.Delete(lossKey(stored))
+// AcceptLosses ends the losses of the keyspaces that are chosen, and returns their names. A node that is down
+// learns of it from the others.
+func (s *Service) AcceptLosses(ctx context.Context, chosen func(name string) bool) (names []string, _ error) {
+	spaces := slices.DeleteFunc(s.current().sorted(), func(sp *space) bool { return !chosen(sp.name) })
+	var nodes []string
+	for _, sp := range spaces {
+		nodes = append(nodes, sp.policy.Nodes...)
+	}
+	before := s.ask(ctx, nodes, question{})
+	for _, sp := range spaces {
+		if before.keyspace(sp).State != stateLost {
+			continue
+		}
+		after := s.ask(ctx, sp.policy.Nodes, question{Accept: sp.stored})
+		if len(after.of(sp.stored)) == 0 || after.keyspace(sp).State == stateLost {
+			return nil, fmt.Errorf("the nodes of %s have not stored the acceptance", sp.name)
+		}
+		s.options.Log.Warn("loss of keys accepted", "keyspace", sp.name)
+		names = append(names, sp.name)
+	}
+	return names, nil
+}
+
+// refuseAbsent fails a request of a lost keyspace if its result would rest on the absence of a key.
+func (s *Service) refuseAbsent(ctx context.Context, r *cells.Request, why string) error {
+	read := &cells.Request{Space: r.Space, Policy: r.Policy, R: r.R}
+	if r.Writes() {
+		read.R = max(r.R, r.W)
+	}
+	for _, o := range r.Operations {
+		if o.Action != record.Put && o.Action != record.Delete || o.If.Match.Set || o.If.NoneMatch.Set {
+			read.Operations = append(read.Operations, cells.Operation{Key: o.Key})
+		}
+	}
+	for i, args := range r.Commands {
+		one := cells.Request{Space: r.Space, Policy: r.Policy, Commands: r.Commands[i : i+1]}
+		one.Policy.Conditions = "" // Check then refuses a condition.
+		if cells.CommandReveals(args) || one.Check() != nil {
+			for _, key := range one.Keys() {
+				read.Operations = append(read.Operations, cells.Operation{Key: key})
+			}
+		}
+	}
+	if len(read.Operations) == 0 {
 		return nil
-	})
+	}
+	answer, err := s.quorum.Run(ctx, read)
+	if err != nil {
+		return err
+	}
+	for i, result := range answer.Results {
+		if !result.Existed {
+			return cells.Refuse(errLost, "the key %.64q is absent or lost: %s", read.Operations[i].Key, why)
+		}
+	}
+	return nil
 }
 
 // LastCopies returns the keyspaces that lose keys with a node: each other copy is filling, or is no member's.
@@ -102,7 +205,11 @@ func (s *Service) Alone(node string) (names []string) {
 	return names
 }
 
-func lossText(name string, at time.Time) string {
+func lossText(name string, copies int, at time.Time) string {
+	if copies > 1 {
+		return fmt.Sprintf("%s has lost several copies at once, and may lack writes from before %s: import its keys, "+
+			"and run varve cluster accept-loss keyspace/%[1]s", name, at.Format(time.RFC3339))
+	}
 	return fmt.Sprintf("%s has lost its last copy, and began again empty at %s: import its keys, "+
 		"and declare it with ?force=true (varve kv declare --force)", name, at.Format(time.RFC3339))
 }
@@ -112,7 +219,7 @@ func (k Keyspace) Warning() string {
 	var nodes []string
 	for _, c := range k.Nodes {
 		if !c.Lost.IsZero() {
-			return lossText(k.Name, c.Lost)
+			return lossText(k.Name, k.Copies, c.Lost)
 		}
 		nodes = append(nodes, c.Node)
 	}

@@ -1,6 +1,7 @@
 package copies
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -61,6 +62,8 @@ type Cluster struct {
 	Settled func() bool
 	// Fenced returns why other nodes may have taken the place of this shard, or nil. It may be nil.
 	Fenced func() error
+	// Restored reports whether a restore or a reset has left a loss of a keyspace that nobody has accepted. It may be nil.
+	Restored func(name string) bool
 	// Store changes a policy at the first shard's leader. Spread then has the other shards fetch it.
 	Store  func(ctx context.Context, name string, p policy.Policy) error
 	Spread func(ctx context.Context, name string)
@@ -79,9 +82,10 @@ type Service struct {
 	holding   atomic.Pointer[holding]
 	unnamed   atomic.Pointer[[]string]         // the stored names of the copies here that no policy names
 	late      atomic.Pointer[map[string]int64] // as report.Late
-	// turn has an element while the holding is made anew, or rows are dropped. It guards handovers.
+	// turn has an element while the holding is made anew, or rows are dropped. It guards handovers and begun.
 	turn      chan struct{}
 	handovers handovers
+	begun     bool // A holding could be trusted.
 }
 
 // holding is what the policies have said at one time.
@@ -181,6 +185,9 @@ func (s *Service) change(edit func()) *holding {
 		if sp.listed && sp.hadRows && !before.lists(sp.stored) {
 			s.noteLoss(sp)
 		}
+		if sp.listed && !s.begun && len(sp.policy.Nodes) > 1 {
+			s.noteBlank(sp)
+		}
 		if peers, holds := s.handovers.peers(sp, o.Name); holds && !h.unsure {
 			h.held = append(h.held, follow.Held{Part: cells.PartID{Space: sp.stored}, Peers: peers, Version: sp.policy.NodesVersion})
 		}
@@ -188,6 +195,7 @@ func (s *Service) change(edit func()) *holding {
 	if before == nil || !reflect.DeepEqual(before.held, h.held) {
 		s.site.Hold(h.held)
 	}
+	s.begun = s.begun || !h.unsure
 	s.holding.Store(h)
 	return h
 }
@@ -216,7 +224,8 @@ func (s *Service) Run(ctx context.Context, r *cells.Request) (*cells.Answer, err
 // lacksCopy reports whether an error is due to this node alone, and has left nothing behind.
 func lacksCopy(err error) bool {
 	is := func(kind error) bool { return errors.Is(err, kind) }
-	return !is(follow.ErrNoQuorum) && (is(cells.ErrUnavailable) || is(cells.ErrNoPart) || is(kv.ErrCorrupt) || is(kv.ErrFull))
+	return !is(follow.ErrNoQuorum) && !is(errLost) &&
+		(is(cells.ErrUnavailable) || is(cells.ErrNoPart) || is(kv.ErrCorrupt) || is(kv.ErrFull))
 }
 
 func (s *Service) runHere(ctx context.Context, r *cells.Request) (*cells.Answer, error) {
@@ -231,7 +240,7 @@ func (s *Service) runHere(ctx context.Context, r *cells.Request) (*cells.Answer,
 		}
 	}
 	r.Policy = sp.policy
-	answer, err := s.quorum.Run(ctx, r)
+	answer, err := s.runQuorum(ctx, r, stored)
 	if sp = s.current().spaces[stored]; err == nil && r.Writes() && (sp == nil || !sp.listed) {
 		return nil, cells.Refuse(cells.ErrUnconfirmed, "%s was replaced during the write, which may last or not", s.options.Name)
 	}
@@ -242,12 +251,42 @@ func (s *Service) runHere(ctx context.Context, r *cells.Request) (*cells.Answer,
 			answer.Warning = s.options.Name + " has not caught up with " + unknown + " since its start, so it may lack acknowledged writes"
 		}
 	}
-	if err == nil && !r.Writes() {
-		if at := s.lostAt(stored); !at.IsZero() {
-			answer.Warning = lossText(r.Space, at)
+	return answer, err
+}
+
+// runQuorum runs a request, and has it tell of a loss. A read looks for one afterwards, since it may have waited for
+// the copies that found it. A keyspace that is declared with one copy only warns.
+func (s *Service) runQuorum(ctx context.Context, r *cells.Request, stored string) (answer *cells.Answer, err error) {
+	if !r.Writes() {
+		if answer, err = s.quorum.Run(ctx, r); err != nil {
+			return nil, err
 		}
 	}
-	return answer, err
+	var warning string
+	if at := s.lossOf(stored).Lost; !at.IsZero() {
+		warning = lossText(r.Space, r.Policy.Copies, at)
+	}
+	if warning != "" && r.Policy.Copies > 1 {
+		if err := s.refuseAbsent(ctx, r, warning); err != nil {
+			return nil, err
+		}
+	}
+	if answer == nil {
+		return s.quorum.Run(ctx, r)
+	}
+	answer.Warning = cmp.Or(warning, answer.Warning)
+	return answer, nil
+}
+
+// Serves returns why this node cannot use its copies, whatever the other nodes do, or nil.
+func (s *Service) Serves() error {
+	if h := s.holding.Load(); h == nil || h.unsure {
+		return errors.New("the node has yet to learn which copies it has")
+	}
+	if c := s.options.Cluster; c != nil && c.Fenced != nil {
+		return c.Fenced()
+	}
+	return nil
 }
 
 // usualLag is how far the copies of nodes that reach each other may be apart.
@@ -283,6 +322,9 @@ func (s *Service) Maintain(ctx context.Context) error {
 			}
 			if c != nil && c.Shard == placement.First && c.Group.View().Here {
 				s.keepLists(ctx, h)
+			}
+			if c != nil {
+				s.spreadLosses(ctx, h)
 			}
 			busy = s.leave(ctx, time.Since(since) >= leaveAfter) || busy
 		}

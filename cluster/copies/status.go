@@ -68,7 +68,7 @@ type Copy struct {
 	Repairs   uint64 `json:"repairs"`
 	Repairing bool   `json:"repairing"`
 	Peers     []Peer `json:"peers"`
-	// Lost is when the node began the keyspace again empty, since its last copy was gone.
+	// Lost is when the keyspace was found to have lost its last copy, or several at once.
 	Lost time.Time `json:"lost,omitzero"`
 }
 
@@ -103,6 +103,8 @@ type question struct {
 	Doubts []string `json:",omitempty"`
 	// Rows is a plain name. The node is to tell under which stored names it has rows of that.
 	Rows string `json:",omitempty"`
+	// News is for the node to store. It replies with its own, unless Unreadable says why it cannot.
+	News *news `json:",omitempty"`
 }
 
 // report is a node's reply.
@@ -115,6 +117,7 @@ type report struct {
 	Unreadable      string   `json:",omitempty"`
 	// DeletedAt has the time in microseconds of each deletion that has one, and Late of each that the node has later writes for.
 	DeletedAt, Late map[string]int64 `json:",omitempty"`
+	News            *news            `json:",omitempty"`
 
 	err error
 }
@@ -143,7 +146,7 @@ func (s *Service) describe(ctx context.Context) map[string]*Copy {
 			continue
 		}
 		c := &Copy{Node: s.options.Name, State: stateOK, Error: text(part.Err), Keys: part.Keys, Peers: []Peer{}}
-		c.Lost = s.lostAt(sp.stored)
+		c.Lost = s.lossOf(sp.stored).Lost
 		c.Nodes = sp.policy.Nodes
 		c.Version = sp.policy.NodesVersion
 		c.Repairs = s.quorum.Repaired(sp.stored)
@@ -174,7 +177,7 @@ func (s *Service) ask(ctx context.Context, nodes []string, q question) reports {
 	ctx, cancel := context.WithTimeout(ctx, askWait)
 	defer cancel()
 	nodes = slices.Compact(slices.Sorted(slices.Values(nodes)))
-	body, _ := json.Marshal(q) // It has only strings.
+	body, _ := json.Marshal(q) // It has only strings and recent times.
 	own := q
 	own.Leaving = ""
 	ask := func(ctx context.Context, name string) (report, error) {
@@ -206,6 +209,10 @@ func (s *Service) answer(ctx context.Context, from string, q question) (r report
 		s.acceptLoss(ctx, q.Accept)
 	}
 	switch {
+	case q.News != nil:
+		var err error
+		r.News, err = s.hear(ctx, from, *q.News)
+		r.Unreadable = text(err)
 	case len(q.Doubts) > 0:
 		r = s.marked(q.Doubts)
 	case q.Rows != "":

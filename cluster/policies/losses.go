@@ -34,10 +34,12 @@ func lossName(name placement.Name) string { return string(name.Kind) + "/" + nam
 type Losses struct {
 	placer *Placer
 	alone  *keymove.Mover
+	// AcceptCopies ends the losses of keyspaces with copies, which their nodes record. It may be nil.
+	AcceptCopies func(ctx context.Context, chosen func(keyspace string) bool) ([]string, error)
 }
 
 // NewLosses returns those of a member's Placer. A single node passes nil, and has them in rows.
-func NewLosses(p *Placer, rows kv.Store) Losses { return Losses{p, keymove.Alone(rows)} }
+func NewLosses(p *Placer, rows kv.Store) Losses { return Losses{placer: p, alone: keymove.Alone(rows)} }
 
 // mover returns nil until a member's is built.
 func (l Losses) mover() *keymove.Mover {
@@ -45,6 +47,16 @@ func (l Losses) mover() *keymove.Mover {
 		return l.alone
 	}
 	return l.placer.mover.Load()
+}
+
+// Covers reports whether the reads of a keyspace warn of a loss.
+func (l Losses) Covers(keyspace string) bool {
+	mover := l.mover()
+	return mover != nil && mover.HasLosses() && !mover.LostAt(keyspaceName(keyspace)).IsZero()
+}
+
+func keyspaceName(name string) placement.Name {
+	return placement.Name{Kind: placement.Keyspace, Name: name}
 }
 
 // Findings tells of the losses on this shard that nobody has accepted.
@@ -100,9 +112,9 @@ func (l Losses) Accept(request *fasthttp.RequestCtx) (any, *door.Refusal) {
 		return nil, door.BadRequest("name takes a name that varve status lists, such as keyspace/carts, or all")
 	}
 	accepted := []string{}
+	ctx, cancel := context.WithTimeout(context.Background(), acceptWait)
+	defer cancel()
 	if p := l.placer; p != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), acceptWait)
-		defer cancel()
 		for _, r := range methodAccept.AskEach(ctx, p.o.Client.Leader, p.Map().Serving(), name) {
 			if r.Err != nil {
 				return nil, door.Unavailable("shard %d may keep its record of the loss; repeat the request: %v", r.From, r.Err)
@@ -114,6 +126,15 @@ func (l Losses) Accept(request *fasthttp.RequestCtx) (any, *door.Refusal) {
 			return nil, door.Unavailable("the record of the loss stays: %v", err)
 		}
 		accepted = append(accepted, whole)
+	}
+	if l.AcceptCopies != nil {
+		spaces, err := l.AcceptCopies(ctx, func(space string) bool { return name == "all" || name == lossName(keyspaceName(space)) })
+		if err != nil {
+			return nil, door.Unavailable("repeat the request: %v", err)
+		}
+		for _, space := range spaces {
+			accepted = append(accepted, lossName(keyspaceName(space)))
+		}
 	}
 	if len(accepted) == 0 && name != "all" {
 		return nil, door.Refuse(fasthttp.StatusNotFound, "not_found", "no loss of %.100q is recorded: varve status lists the names", name)

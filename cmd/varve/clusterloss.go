@@ -11,8 +11,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-const clusterAcceptHelp = `Accept that keys or documents were lost when a store was restored, reset or given up. Until
-then varve status lists the names, and their reads warn. The command changes no key.
+const clusterAcceptHelp = `Accept that keys or documents were lost when a store was restored, reset or given up, or when a
+keyspace lost its copies. Until then varve status lists the names, and their reads warn. The
+command changes no key.
 
   varve cluster accept-loss keyspace/carts
   varve cluster accept-loss all

@@ -89,7 +89,8 @@ func TestQuorumsNeedExactlyTheirNodes(t *testing.T) {
 		}
 		f.kill(1)
 		f.start(1)
-		f.await("the survivor", func() bool { return f.ask(1, http.MethodPut, users+"alone?w=1", "v").code/100 == 2 })
+		f.await("the survivor", func() bool { return f.get(1, "/-/ready?copies=true").code == http.StatusOK })
+		f.demand(1, http.MethodPut, users+"alone?w=1", "v")
 		if f.member(1) != nil {
 			t.Error("the survivor served only after it had given up on its logs")
 		}

@@ -125,7 +125,7 @@ export interface Copies {
 }
 export interface CopyNode {
   node: string; state: 'ok' | 'filling' | 'no response' | 'no policy'; error?: string; keys: number; repairs: number
-  lost?: string // when the node began the keyspace again empty
+  lost?: string // when the loss of copies was found
   peers: {
     node: string; state: string; error?: string; hints: number; phase?: string; progress?: number; repairError?: string
     comparison?: { ended: number; changed: number; lost: boolean }

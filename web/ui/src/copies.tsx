@@ -30,7 +30,7 @@ const tones = { ok: 'up', filling: 'suspect', degraded: 'suspect', 'no policy': 
 
 export function CopiesCard({ k, when }: { k: Copies; when: When }) {
   const known = (cell: (n: CopyNode) => string) => (n: CopyNode) => n.state !== 'no response' && cell(n)
-  const own = (n: CopyNode) => [n.error ?? [], n.lost ? `began again empty at ${when(n.lost)}` : []].flat()
+  const own = (n: CopyNode) => [n.error ?? [], n.lost ? `may lack writes from before ${when(n.lost)}` : []].flat()
   const hints = (n: CopyNode) => n.peers.filter((p) => p.hints > 0).map((p) => `${count(p.hints)} for ${p.node}`).join(', ') || 'none'
   const applied = quorums(k)
   const state = k.fails && k.state !== 'lost' ? <State text={`${k.fails} fail`} tone="failed" /> : <State text={k.state} tone={tones[k.state]} />

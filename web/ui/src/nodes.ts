@@ -127,7 +127,7 @@ export function judgeCopies(all: Copies[] = [], when: (time: string) => string):
   const [lost, unnamed] = ['lost', 'no policy'].map((state) => all.filter((k) => k.state === state))
   const names = (some: Copies[]) => list([...new Set(some.map((k) => k.keyspace))])
   const reasons = [
-    ...lost.map((k) => `${visible(k.keyspace)} lost its last copy, and began again empty at ${when(k.nodes.find((n) => n.lost)!.lost!)}. `
+    ...lost.map((k) => `${visible(k.keyspace)} lost its last copy or several at once, and may lack writes from before ${when(k.nodes.find((n) => n.lost)!.lost!)}. `
       + 'Import its keys, and then declare it with varve kv declare --force.'),
     ...unnamed.map((k) => `Requests do not see the keys of ${visible(k.keyspace)} on ${list(k.nodes.map((n) => n.node))}. `
       + `Declare it again, or drop them with DELETE /kv/repair/${visible(k.keyspace)}.`),

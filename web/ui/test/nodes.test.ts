@@ -34,7 +34,7 @@ describe('a cluster', () => {
     expect(told('ok').state).toBe('good')
     expect(told('degraded').text).toContain('the copies of k are degraded')
     expect(told('no policy')).toMatchObject({ state: 'warn', text: 'The copies of k have no policy.' })
-    expect(told('lost').reasons).toEqual([expect.stringContaining('began again empty at 10:00')])
+    expect(told('lost').reasons).toEqual([expect.stringContaining('may lack writes from before 10:00')])
     const both = told('lost', node('c', down))
     expect(both).toMatchObject({ state: 'bad', text: 'The keys of k are lost.' })
     expect(both.reasons).toContain('Writes and queries work, but c is down.')

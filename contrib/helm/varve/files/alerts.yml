@@ -365,8 +365,8 @@ groups:
         expr: max by (keyspace) (varve_copies_lost) > 0
         labels: {severity: critical}
         annotations:
-          summary: A keyspace has lost its last copy, and began again empty
-          action: Import its keys. Then declare it with `varve kv declare --force`, which ends this alert.
+          summary: A keyspace has lost its last copy or several at once, and may lack keys
+          action: Import its keys. Then run `varve cluster accept-loss keyspace/NAME`, which ends this alert.
       - alert: VarveCopiesWithoutPolicy
         expr: max by (keyspace) (varve_copies_without_policy) > 0
         for: 5m

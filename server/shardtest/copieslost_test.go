@@ -1,0 +1,104 @@
+package shardtest
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+	"time"
+)
+
+// awaitCopyStates takes pairs of a keyspace and its state.
+func (f *fleet) awaitCopyStates(pairs ...string) {
+	f.t.Helper()
+	for i := 0; i < len(pairs); i += 2 {
+		f.awaitText(1, "/kv/repair/"+pairs[i], `"state":"`+pairs[i+1]+`","hints":0,"repairs"`)
+	}
+}
+
+func TestCopiesThatAreLostTogetherSaySo(t *testing.T) {
+	withFleet(t, layout{shards: []int{5}}, func(f *fleet) {
+		for name, policy := range map[string]string{
+			"pair": `{"nodes":["n4","n5"]}`, "users": `{"nodes":["n1","n4","n5"],"conditions":"local"}`, "wide": `{"copies":5}`,
+		} {
+			f.declareAt(1, name, policy)
+			f.demand(1, http.MethodPut, "/kv/v1/"+name+"/old", "v")
+		}
+		for _, i := range []int{4, 5} { // One after the other loses nothing.
+			f.stop(i)
+			f.empty(i)
+			f.start(i)
+			f.awaitReady(i)
+			f.awaitCopyStates("pair", "ok", "users", "ok", "wide", "ok")
+		}
+		time.Sleep(10 * time.Second)
+
+		f.stop(1)
+		f.demand(4, http.MethodPut, users+"new", "v")
+		f.stop(4, 5)
+		f.empty(4, 5)
+		f.start(1, 4, 5)
+		f.awaitReady(1)
+		f.await("the new copies", func() bool {
+			done := f.get(1, users+"old?r=3").code == http.StatusOK
+			for _, path := range []string{users + "new", "/kv/v1/pair/old"} {
+				f.contains("a lost key", f.get(1, path), "503 ")
+			}
+			return done
+		})
+		f.awaitReady(4, 5)
+		f.awaitCopyStates("pair", "lost", "users", "lost", "wide", "ok")
+		f.restart(4)
+		const lost = "users has lost several copies"
+		for i := 1; i <= 5; i++ {
+			f.contains("a lost key", f.get(i, users+"new?r=1"), "503 ", lost)
+		}
+		f.contains("a key that is left", f.demand(2, http.MethodGet, users+"old", "").header, lost)
+		f.contains("a lock", f.ask(1, http.MethodPut, users+"new", "v", "If-None-Match", "*"), "503 ", lost)
+		for _, command := range []string{`["INCR","new"]`, `["SETNX","new",1]`, `["MGET","old","new"]`} {
+			f.contains(command, f.ask(1, http.MethodPost, "/kv/commands/users", command), "503 ", lost)
+		}
+		f.contains("a listing", f.get(1, "/kv/v1/users"), "200 ", lost)
+		f.contains("health", f.get(2, "/api/v1/status/health"), "copies-lost", "accept-loss keyspace/users")
+		f.contains("a snapshot", f.demand(1, http.MethodPost, "/api/v1/admin/tsdb/snapshot", ""), lost)
+		f.demand(1, http.MethodPost, "/kv/commands/users", `[["DEL","h"],["HSET","h","f",1],["PERSIST","h"],["SET","new","again"]]`)
+		f.has("new", "again", 1)
+
+		f.stop(5)
+		f.contains("the acceptance", f.demand(2, http.MethodPost, commands+"accept_loss?name=keyspace/users", ""), `["keyspace/users"]`)
+		f.start(5)
+		f.awaitCopyStates("pair", "lost", "users", "ok")
+		f.has("absent", "", 1, 4, 5)
+		f.demand(2, http.MethodPost, commands+"accept_loss?name=all", "")
+		f.awaitCopyStates("pair", "ok")
+
+		time.Sleep(10 * time.Second)
+		f.kill(4, 5)
+		for _, i := range []int{4, 5} {
+			f.await("the removal", func() bool {
+				return f.ask(1, http.MethodDelete, fmt.Sprintf("%snodes/n%d?force=true", commands, i), "").code == http.StatusNoContent
+			})
+			time.Sleep(10 * time.Second)
+		}
+		f.awaitCopyStates("pair", "lost", "users", "lost", "wide", "ok")
+	})
+}
+
+func TestNodesThatJoinTogetherAreNoLoss(t *testing.T) {
+	withFleet(t, layout{shards: []int{3}}, func(f *fleet) {
+		f.declareCopies(1, `{"copies":3}`)
+		f.demand(1, http.MethodPut, users+"k?w=3", "v")
+		f.declareAt(1, "young", `{"copies":1}`)
+		f.declareAt(1, "young", `{"copies":3}`)
+		time.Sleep(5 * time.Second)
+		f.awaitCopyStates("young", "ok")
+		f.stop(1, 2, 3)
+		f.must(f.reset(1, false))
+		f.empty(2, 3)
+		f.start(1, 2, 3)
+		f.awaitReady(1, 2, 3)
+		f.await("three copies", func() bool { return len(f.awaitCopies(1)) == 3 })
+		f.has("k?r=1", "v", 1, 2, 3)
+		f.has("absent", "", 1, 2, 3)
+		f.contains("an absent key", f.get(2, users+"absent").header, "restored, reset or given up")
+	})
+}
