@@ -138,7 +138,7 @@ func (l *line) replacement() ([][]any, error) {
 	case Never:
 		return append(commands, []any{"PERSIST", key}), nil
 	}
-	if at, err := time.Parse(time.RFC3339, l.Expires); err == nil {
+	if at, err := l.expiry(); err == nil {
 		return append(commands, []any{"PEXPIREAT", key, at.UnixMilli()}), nil
 	}
 	lifetime, err := model.ParseDuration(l.TTL)

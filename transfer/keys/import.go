@@ -126,7 +126,7 @@ func (i *Import) setLifetime(l *line) bool {
 		}
 		return true
 	}
-	at, err := time.Parse(time.RFC3339, l.Expires)
+	at, err := l.expiry()
 	if err != nil {
 		l.fault = fmt.Errorf("expires is %.40q: write it as 2030-01-02T15:04:05Z", l.Expires)
 	}

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/varve-db/varve/internal/intake"
@@ -119,6 +121,15 @@ func (l *line) decode(text []byte) error {
 		return errors.New("it has both ttl and expires")
 	}
 	return nil
+}
+
+// expiry reads RFC 3339, also with a space for its T or without the colon of its offset.
+func (l *line) expiry() (time.Time, error) {
+	text := strings.Replace(l.Expires, " ", "T", 1)
+	if at, err := time.Parse(time.RFC3339, text); err == nil {
+		return at, nil
+	}
+	return time.Parse("2006-01-02T15:04:05Z0700", text)
 }
 
 // partReader reads a large value from the lines that follow its row.

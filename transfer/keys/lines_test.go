@@ -27,3 +27,12 @@ func FuzzLines(f *testing.F) {
 		}
 	})
 }
+
+func TestAnExpiryNeedsItsZone(t *testing.T) {
+	for text, valid := range map[string]bool{"1970-01-01 00:00:01.5Z": true, "1970-01-01T01:00:01.5+0100": true, "1970-01-01 00:00:01.5": false} {
+		l := line{Row: Row{Expires: text}}
+		if at, err := l.expiry(); (err == nil) != valid || valid && at.UnixMilli() != 1500 {
+			t.Errorf("%s: got %v (%v)", text, at, err)
+		}
+	}
+}
