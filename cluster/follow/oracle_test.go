@@ -32,10 +32,11 @@ type fact struct {
 	of            cells.Type
 	field, value  string
 	stamp, number int64
+	seen          uint64
 }
 
 func factOf(key int, v cells.Version) fact {
-	return fact{key, v.Dot, v.Birth, v.Kind, v.Type, string(v.Field), string(v.Value), v.Stamp, v.Number}
+	return fact{key, v.Dot, v.Birth, v.Kind, v.Type, string(v.Field), string(v.Value), v.Stamp, v.Number, v.Seen}
 }
 
 func factsOf(key int, r cells.Row) (all []fact) {
@@ -68,6 +69,9 @@ type oracle struct {
 	all        []*increment
 	// confirmed has what W sites have acknowledged: true if it was made, false if it was removed.
 	confirmed map[fact]bool
+	deadlines [simKeys][]deadline
+	// skew is how far each site's clock is ahead of the one before.
+	skew time.Duration
 }
 
 func newOracle() *oracle {
@@ -131,6 +135,7 @@ func (o *oracle) observe(s *simSite, why cause) (made, removed []fact) {
 			removed = append(removed, gone...)
 		}
 		o.judgeRow(s, key)
+		o.judgeReturn(s, key, before.rows[key])
 	}
 	return made, removed
 }
@@ -139,7 +144,10 @@ func (o *oracle) follow(s *simSite, before, after []fact, why cause) (made, remo
 	for _, f := range after {
 		judge(!s.dead[f], "a removed version came back")
 		if _, known := o.written[f]; !known {
-			judge(why.writes, "a version appeared that no write had made")
+			if !why.writes {
+				judge(f.kind == cells.Offset, "a version appeared that no write had made")
+				o.judgeOffset(s, f)
+			}
 			o.alive[f.key][f] = true
 			o.written[f] = why.now
 			made = append(made, f)
@@ -149,7 +157,10 @@ func (o *oracle) follow(s *simSite, before, after []fact, why cause) (made, remo
 		if slices.Contains(after, f) {
 			continue
 		}
-		judge(why.writes || !o.alive[f.key][f] || s.mayDrop(f, after), "a join dropped a version that no write had removed")
+		if !why.writes && o.alive[f.key][f] {
+			judge(s.mayDrop(f, after) || o.mayEnd(s, f), "a join dropped a version that no write had removed")
+			o.forget(f)
+		}
 		delete(o.alive[f.key], f)
 		s.dead[f] = true
 		removed = append(removed, f)
@@ -186,12 +197,12 @@ func (o *oracle) judgeRow(s *simSite, key int) {
 	knows := s.knows(key)
 	for f := range o.alive[key] {
 		if knows.Covers(f.dot) && !slices.Contains(has, f) { // The site of a share may drop an offset in the join that brings it.
-			judge(s.mayDrop(f, has), "a site knows the dot of a version that it lacks")
-			delete(o.alive[key], f)
+			judge(s.mayDrop(f, has) || o.mayEnd(s, f), "a site knows the dot of a version that it lacks")
+			o.forget(f)
 		}
 	}
 	for _, f := range has {
-		judge(!f.shows() || row.Expires() == cells.Never || o.written[f].Add(-(simSites-1)*simSkew).UnixMilli() <= row.Expires(),
+		judge(!f.shows() || row.Expires() == cells.Never || o.written[f].Add(-(simSites-1)*o.skew).UnixMilli() <= row.Expires(),
 			"a write is lost to an expiry that lay before it")
 	}
 }
@@ -220,11 +231,11 @@ func judgeSweep(before *picture, key int, all []*simSite) {
 }
 
 // judgeRead looks at the row that a quorum has read.
-func (o *oracle) judgeRead(key int, row cells.Row) {
+func (o *oracle) judgeRead(s *simSite, key int, row cells.Row) {
 	has := factsOf(key, row)
 	for f, there := range o.confirmed {
 		found := slices.Contains(has, f)
-		judge(f.key != key || found == there || there && !o.alive[key][f], "a quorum missed an acknowledged write")
+		judge(f.key != key || found == there || there && (!o.alive[key][f] || o.mayEnd(s, f)), "a quorum missed an acknowledged write")
 	}
 }
 

@@ -27,7 +27,20 @@ var plantedBugs = []plantedBug{
 	{"no-correction", "death", inCells + "part.go", "if changed || joined.Lacks(theirs) {", "if changed {"},
 	{"no-offset", "", inCells + "key.go", "case v.Kind == Share && v.Life != k.dot.Life:", "case false:"},
 	{"present-life-only", "restart", inCells + "state.go", "|| s.Level && ok &&", "|| false && ok &&"},
-	{"expiry-before-write", "expiry", inCells + "read.go", "written = max(written, expiries[i].Seen)", "_ = i"},
+	{"expiry-before-write", "expiry", inCells + "read.go", "last = max(last, int64(v.Seen))", "_ = v"},
+	{"nothing-ends", "expiry,punctual", inCells + "ending.go", "for _, e := range all {", "for _, e := range all[:0] {"},
+	{"later-writes-end", "expiry,punctual", inCells + "ending.go", "(written < e.Number ||", "(written > 0 ||"},
+	{"shares-outlast-their-end", "expiry,punctual", inCells + "ending.go", "v.Kind == Share && r.Cell", "false && r.Cell"},
+	{"dropped-expiry-ends-nothing", "expiry,punctual", inCells + "ending.go", "if e.inForce || !known", "if !known"},
+	{"prolonged-keys-end", "expiry,punctual", inCells + "history.go", "return surely, surely || maybe", "return false, false"},
+	{"creation-persists", "expiry,punctual", inCells + "key.go", "until = Version{}", "until = Version{Stamp: k.stamp}"},
+	{"wait-for-all-peers", "homes,replace", "page.go", "return err == nil && !answer.Filling", "return err != nil && answer.Filling"},
+	{"any-peer-is-complete", "replace", "page.go", "return err == nil && !answer.Filling", "return err == nil || answer.Filling"},
+	{"home-after-one-peer", "homes,replace", "page.go", "part.State.Fresh = false", "part.State.Fresh, part.State.Filling = false, false"},
+	{"passed-write-not-stored", "homes", "exchange.go", "mergeAll(e.Rows, merge)", "mergeAll(nil, merge)"},
+	{"key-in-the-wrong-part", "rules", inCells + "run.go", "r.part(r.Policy.RuleFor(name).Prefix)", `r.part("")`},
+	{"serve-the-barred", "rules", "serve.go", "	if f.barred.Load() {", "if false {"},
+	{"send-to-the-barred", "rules", "serve.go", "if f != nil && f.barred.Load() {", "if f != nil && false {"},
 	{"finite-expiries-only", "expiry", inCells + "key.go", "len(k.row.Cell(None, nil)), expiry)", `len(k.row.Cell(None, nil)), expiry)
 		if end == Never {
 			k.row.Versions = k.row.Versions[1:]

@@ -238,8 +238,13 @@ func (v *vote) show(part *cells.Part) error {
 			return err
 		}
 		p.own = append(p.own, cells.KeyRow{Key: name, Row: k.Row()})
-		if err := part.See(name, p.joined[i]); err != nil {
-			return err
+		for _, r := range p.taken { // One by one, since a join does not tell which versions an expiry has ended.
+			if r.err != nil {
+				continue
+			}
+			if err := part.See(name, r.Rows[i].Row); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -298,6 +303,8 @@ type poll struct {
 	counted int
 	joined  []cells.Row
 	own     []cells.KeyRow
+	// ended marks the keys in whose join an expiry has ended versions. That takes a write, so the pages repair them.
+	ended []bool
 	// hopeless says that the poll has not waited for the rest, since they could not suffice.
 	hopeless bool
 
@@ -383,9 +390,12 @@ func (p *poll) take(r reply) (counts bool) {
 func (p *poll) join(rows []cells.KeyRow) {
 	if p.joined == nil {
 		p.joined = make([]cells.Row, len(p.keys))
+		p.ended = make([]bool, len(p.keys))
 	}
 	for i := range rows {
-		p.joined[i] = cells.Join(p.joined[i], rows[i].Row)
+		met, ended := cells.Meet(p.joined[i], rows[i].Row, p.post.site.options.Now())
+		p.joined[i] = met
+		p.ended[i] = p.ended[i] || ended
 	}
 }
 
@@ -438,7 +448,7 @@ func (p *poll) repairLocked(last reply) {
 	for _, r := range p.taken {
 		var better []cells.KeyRow
 		for i := range r.Rows {
-			if !r.Rows[i].Row.Same(p.joined[i]) {
+			if !p.ended[i] && !r.Rows[i].Row.Same(p.joined[i]) {
 				r.Rows[i].Row = p.joined[i]
 				better = append(better, cells.KeyRow{Key: p.keys[i], Row: p.joined[i]})
 			}

@@ -409,7 +409,7 @@ func (w *world) quorum(s, other *simSite, key int) {
 			return nil, err
 		}
 		w.observe(s, cause{})
-		w.judgeRead(key, s.rows[key])
+		w.judgeRead(s, key, s.rows[key])
 		before := s.state.Clock()
 		made, removed = w.write(s, key)
 		w.reached.Store(new([]*simSite{w.sites[(s.slot+1+w.random.IntN(2))%simSites]}))
@@ -433,7 +433,7 @@ func (w *world) quorum(s, other *simSite, key int) {
 		w.reached.Store(new([]*simSite{}))
 	default:
 		judgeError(err)
-		w.judgeRead(key, a.Rows[0].Row)
+		w.judgeRead(s, key, a.Rows[0].Row)
 	}
 	time.Sleep(quorumWait) // for the repairs
 	q.Close()

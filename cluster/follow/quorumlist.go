@@ -118,7 +118,7 @@ func (q *Quorum) list(ctx context.Context, r *cells.Request, reads int) (*cells.
 	for i, one := range keys {
 		keys[i].Row = here.row(one.Key)
 		for _, s := range byPrefix[r.Policy.RuleFor(one.Key).Prefix] {
-			keys[i].Row = cells.Join(keys[i].Row, s.row(one.Key))
+			keys[i].Row, _ = cells.Meet(keys[i].Row, s.row(one.Key), answer.Time)
 		}
 	}
 	answer.Rows, answer.Next = r.List.Trim(keys, answer.Next, answer.Time)

@@ -28,7 +28,7 @@ const (
 	simSites = 3
 	simKeys  = 8
 	simSteps = 1500
-	// A step takes simTick, and each site's clock is simSkew ahead of the one before.
+	// A step takes simTick, and each site's clock is simSkew ahead of the one before, unless the world is punctual.
 	simTick = 10 * time.Second
 	simSkew = 60 * simTick
 )
@@ -50,7 +50,10 @@ var simKeyNames = func() (names []string) {
 // TestSimulation runs three sites step by step, with cuts, late and lost answers, trimmed logs and wrong clocks.
 // VARVE_SIM_SEEDS says how many seeds it tries, and VARVE_SIM_WITH names the further faults of another world.
 func TestSimulation(t *testing.T) {
-	worlds := []string{"restart,quorum,expiry,loss,trees,types", "restart,rollback,repair,expiry,death,trees,types", "restart,quorum,repair,replace"}
+	worlds := []string{
+		"restart,quorum,expiry,loss,trees,types", "restart,rollback,repair,expiry,death,trees,types", "restart,quorum,repair,replace",
+		"restart,expiry,punctual,rules,trees,types", "restart,homes,replace,expiry,rules",
+	}
 	if with, ok := os.LookupEnv("VARVE_SIM_WITH"); ok {
 		worlds = []string{with}
 	}
@@ -79,13 +82,18 @@ type simSite struct {
 	// unseen says that the store was written since the picture was taken.
 	unseen bool
 	// links has what is under way from each peer.
-	links [simSites]simLink
+	links   [simSites]simLink
+	rescued map[rescue]bool
+	// ruled is the same site with the part of the rule, which the pictures leave out.
+	ruled *simSite
 }
 
 type simLink struct {
 	page   *page
 	sync   *fullSync
 	synced delivery
+	// fromFilled says that the peer was not filling when it sent the page.
+	fromFilled bool
 }
 
 type simBackup struct {
@@ -109,20 +117,35 @@ type world struct {
 	serving *simSite
 	lively  bool
 	values  int
+	home    simHome
+	// residents has the members that the keys of the rule were given.
+	residents [ruleKeys][]string
+	leaked    atomic.Bool
 }
 
 // newWorld returns sites that have met.
 func newWorld(seed uint64, with string) *world {
 	w := &world{oracle: newOracle(), ctx: context.Background(), random: rand.New(rand.NewPCG(seed, 0)), with: strings.Split(with, ",")}
 	w.now = time.Now()
+	w.home.owed = map[fact]bool{}
+	if !w.on("punctual") {
+		w.skew = simSkew
+	}
 	for slot := range w.sites {
 		w.sites[slot] = w.newSite(slot, memkv.New(memkv.Options{}), picture{dead: map[fact]bool{}})
 	}
 	for _, s := range w.sites {
-		judgeError(s.part.start(w.ctx))
+		w.start(s)
 	}
 	w.settle(w.sites[:])
 	return w
+}
+
+func (w *world) start(s *simSite) {
+	judgeError(s.part.start(w.ctx))
+	if w.on("rules") {
+		judgeError(s.ruled.part.start(w.ctx))
+	}
 }
 
 func (w *world) close() {
@@ -157,7 +180,7 @@ func simulate(seed uint64, with string) (complaint string) {
 
 func (w *world) on(fault string) bool { return slices.Contains(w.with, fault) }
 
-func (w *world) time(slot int) time.Time { return w.now.Add(time.Duration(slot) * simSkew) }
+func (w *world) time(slot int) time.Time { return w.now.Add(time.Duration(slot) * w.skew) }
 
 // livelyStore lets a write come before any snapshot of a site that answers.
 type livelyStore struct {
@@ -175,7 +198,7 @@ func (l livelyStore) Snapshot() kv.Snapshot {
 	w := l.world
 	if s := w.serving; s != nil && w.random.IntN(20) == 0 {
 		w.serving = nil
-		w.write(s, w.random.IntN(simKeys))
+		w.request(s, w.random.IntN(simKeys))
 		w.serving = s
 	}
 	return l.Store.Snapshot()
@@ -197,15 +220,23 @@ func (w *world) newSite(slot int, disk kv.Store, seen picture) *simSite {
 		if route == RouteBegin {
 			defer synctest.Wait() // for the scan
 		}
-		return to.Serve(ctx, name, id, route, body)
+		answer, err := to.Serve(ctx, name, id, route, body)
+		w.judgeTraffic(to.slot, body)
+		w.judgeTraffic(slot, answer)
+		return answer, err
 	})
 	options := Options{Name: name, Now: func() time.Time { return w.time(slot) }, Random: w.random.Uint64, PageKeys: 1 + w.random.IntN(5)}
-	s := &simSite{picture: seen, slot: slot, unseen: true}
+	s := &simSite{picture: seen, slot: slot, unseen: true, rescued: map[rescue]bool{}}
 	s.process = newProcess(livelyStore{disk, w, s}, net, options)
 	s.disk = disk
-	s.Hold([]Held{{Part: thePart, Peers: without(siteNames, name)}})
+	held := []Held{{Part: thePart, Peers: without(siteNames, name)}}
+	if w.on("rules") {
+		held = append(held, ruledHeld[slot])
+	}
+	s.Hold(held)
 	s.open()
-	s.part = s.all()[0]
+	s.part = s.findLocked(thePart)
+	s.ruled = &simSite{process: s.process, slot: slot, part: s.findLocked(ruledPart)}
 	return s
 }
 
@@ -214,7 +245,7 @@ func (w *world) restart(slot int, disk kv.Store, seen picture) {
 	w.sites[slot].close()
 	s := w.newSite(slot, disk, seen)
 	w.sites[slot] = s
-	judgeError(s.part.start(w.ctx))
+	w.start(s)
 	judgeError(s.inspect(func(part *cells.Part) error {
 		if part.State.Life == seen.state.Life {
 			w.lose(cells.Dot{Life: seen.state.Life, Position: seen.state.Clock().At(seen.state.Life)}, w.sites[:])
@@ -238,7 +269,7 @@ func (w *world) step() {
 	w.now = w.now.Add(simTick)
 	switch x := w.random.IntN(1000); {
 	case x < 150:
-		w.write(s, key)
+		w.request(s, key)
 	case x < 160:
 		w.cut[a][b] = w.random.IntN(3) == 0
 	case x < 166:
@@ -256,6 +287,10 @@ func (w *world) step() {
 	case x >= 210 && x < 260 && w.on("quorum"):
 		w.quorum(s, w.sites[b], key)
 	case w.cut[a][b]:
+	case x >= 275 && x < 280 && w.on("homes"):
+		w.promote(s)
+	case x >= 800 && w.on("rules"):
+		w.stepOfRule(s, b, key%ruleKeys)
 	case x >= 260 && x < 275 && w.on("trees"):
 		w.compare(s, b)
 	default:
@@ -266,8 +301,8 @@ func (w *world) step() {
 // fail does one of 13 things to a site.
 func (w *world) fail(x int, s *simSite, b, key int) {
 	a := s.slot
-	// A quorum outlasts the loss of one copy at a time.
-	mayLose := !w.on("quorum") || !slices.ContainsFunc(w.sites[:], func(s *simSite) bool { return s.state.Filling })
+	// A quorum or a home outlasts the loss of one copy at a time.
+	mayLose := !w.on("quorum") && !w.on("homes") || !slices.ContainsFunc(w.sites[:], func(s *simSite) bool { return s.state.Filling })
 	switch {
 	case x < 3 && w.on("restart"):
 		w.restart(a, s.disk, s.picture)
@@ -301,6 +336,7 @@ func (w *world) fail(x int, s *simSite, b, key int) {
 		w.cut[a][b] = true // b may be the last that has a write.
 		w.cut[simSites-a-b][b] = true
 		w.restart(a, memkv.New(memkv.Options{}), picture{dead: map[fact]bool{}})
+		w.noteReplaced(w.sites[a])
 	}
 	w.observe(w.sites[a], cause{})
 }
@@ -310,6 +346,7 @@ func (s *simSite) lose(key int) {
 	judgeError(loseRows(s.disk, simKeyNames[key]))
 	s.rows[key] = cells.Row{}
 	s.dead = map[fact]bool{}
+	clear(s.rescued)
 }
 
 // write runs a random command. With types, a key takes all of them, and else it is a hash.
@@ -351,7 +388,11 @@ func (w *world) write(s *simSite, key int) (made, removed []fact) {
 	}
 	reply, err := s.command(thePart.Space, fmt.Sprintln(append([]any{name, simKeyNames[key]}, args...)...))
 	judgeError(err)
+	before := s.rows[key]
 	made, removed = w.observe(s, why)
+	if len(made) > 0 && (name == "SET" || name == "PEXPIRE" || name == "PERSIST") {
+		w.noteDeadline(s, key, before)
+	}
 	adds := !slices.Contains([]string{"DEL", "HDEL", "SREM", "PEXPIRE", "PERSIST"}, name) && !strings.HasPrefix(reply, "-WRONGTYPE")
 	judge(slices.ContainsFunc(made, fact.shows) == adds, "a command made no version, by which it would outlast a concurrent removal")
 	return made, removed
@@ -405,12 +446,17 @@ func (w *world) advance(s *simSite, peer int, prefersSync bool) (quiet bool) {
 		}
 		w.observe(s, cause{})
 	case l.page == nil:
+		l.fromFilled = !w.sites[peer].state.Filling
 		l.page, err = f.fetchPage(w.ctx)
 	default:
 		err = f.storePage(w.ctx, l.page)
 		quiet = err == nil && l.page.complete && len(l.page.batch.entries) == 0 && l.sync == nil && len(f.resync) == 0
-		l.page = nil
+		behind := s.state.Behind()
 		w.observe(s, cause{})
+		if behind && err == nil {
+			judgeRefill(s, l)
+		}
+		l.page = nil
 	}
 	if !errors.Is(err, errOutdated) {
 		judgeError(err)
@@ -457,6 +503,9 @@ func (w *world) end() {
 		w.judgeEnd(all, exact)
 	}
 	rest()
+	if w.on("rules") {
+		w.judgeRule(exact)
+	}
 	if w.on("loss") { // Rows vanish in silence, and the trees are compared.
 		s := all[w.random.IntN(len(all))]
 		for range 3 {

@@ -11,10 +11,11 @@
 // Clocks and rows are never changed once they are returned, but for the row of a Key.
 //
 // Invariants:
-//   - A version goes only if some write has removed it.
+//   - A version goes only if some write has removed it. A merge is such a write for what an expiry has ended.
 //   - A site that knows a dot has its version, or that version was removed. So absence means deletion.
 //   - Row, log entry, clock and checksum change in one transaction.
 //
 // Read clock.go and row.go first, then read.go and key.go, then state.go, part.go and store.go.
+// ending.go and history.go keep expired values from returning. filling.go says when a site serves.
 // request.go and run.go serve the doors; allowed.go, commands.go and scan.go run Redis's commands.
 package cells

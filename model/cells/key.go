@@ -28,6 +28,8 @@ type Key struct {
 	// These are set by the first write.
 	stamp   int64
 	writing Type // The row shows no other.
+	// overwritten says that no earlier value is left, so that a new expiry needs no history.
+	overwritten bool
 }
 
 // Row returns the key's row with a complete context. It is valid until the next write of the key.
@@ -39,6 +41,7 @@ func (k *Key) Present() bool { return k.row.Present(k.part.tx.now) }
 // Set replaces the key by a string with a media type, which may be empty. It keeps the expiry.
 func (k *Key) Set(value []byte, mediaType string) {
 	k.begin(String)
+	k.overwritten = true
 	k.clear(k.row.span(String, nil))
 	k.insert(Version{Kind: Value, Type: String, Field: []byte(mediaType), Value: value})
 }
@@ -73,7 +76,12 @@ func (k *Key) Expire(end int64) {
 		k.Delete()
 	default:
 		k.begin(k.row.Type())
-		k.setExpiry(end, k.stamp)
+		past := history{origin: k.dot}
+		if !k.overwritten {
+			past.periods = k.row.periods()
+		}
+		past.periods = append(past.periods, period{first: k.part.tx.now.UnixMicro(), last: k.stamp})
+		k.setExpiry(end, k.stamp, past)
 	}
 }
 
@@ -130,18 +138,20 @@ func (k *Key) begin(t Type) {
 	until := k.row.expiry()
 	if !k.Present() {
 		k.clear(0, len(k.row.Versions))
-		until = Version{Stamp: k.stamp}
+		until = Version{} // Creating a key removes no end that another site has set.
 	}
+	past := history{until.history().origin, k.row.periods()}
 	k.writing = t
 	first, _ := k.row.span(t, nil)
 	last, _ := k.row.span(t+1, nil)
 	k.clear(last, len(k.row.Versions))
 	k.clear(0, first)
-	k.setExpiry(until.Number, until.Stamp)
+	k.setExpiry(until.Number, until.Stamp, past)
 }
 
-func (k *Key) setExpiry(end, stamp int64) {
+func (k *Key) setExpiry(end, stamp int64, past history) {
 	expiry := Version{Dot: k.dot, Kind: Expiry, Stamp: stamp, Number: end, Seen: uint64(max(k.part.tx.now.UnixMilli(), 0))}
+	expiry.Field = past.encode(&expiry)
 	k.row.Versions = slices.Replace(k.row.Versions, 0, len(k.row.Cell(None, nil)), expiry)
 }
 
@@ -153,8 +163,7 @@ func (k *Key) clear(start, end int) {
 		case k.row.orphan(v):
 			left = append(left, *v)
 		case v.Kind == Share && v.Life != k.dot.Life:
-			offset := Version{Dot: k.dot, Kind: Offset, Type: v.Type, Field: v.Field, Birth: v.Birth, Seen: v.Position, Number: v.Number}
-			left = append(left, offset)
+			left = append(left, v.offset(k.dot))
 		}
 	}
 	slices.SortFunc(left, func(a, b Version) int { return compare(&a, &b) })

@@ -130,7 +130,7 @@ func (p *Part) scan(kind byte, start []byte, visit func(rest, value []byte) (boo
 
 // Merge is the only way in for the rows of other sites, whose contexts are complete. It logs the key if its
 // versions change, which relays them, or if the sender has one that is removed here, which corrects the sender.
-// It keeps name and row.
+// It deletes what the expiries of the two rows have ended. It keeps name and row.
 func (p *Part) Merge(name []byte, theirs Row) (changed bool, err error) {
 	k, err := p.Key(name)
 	if err != nil {
@@ -142,7 +142,15 @@ func (p *Part) Merge(name []byte, theirs Row) (changed bool, err error) {
 	}
 	whole := Join(mine, theirs)
 	invariant.Check(whole.Context.Includes(mine.Context) && whole.Context.Includes(theirs.Context), "a join forgets no dot")
-	joined := whole.tidy(p.State.Owns)
+	joined, ended := whole.end(mine, theirs, p.tx.now, func() Dot {
+		p.log(k)
+		return k.dot
+	})
+	if ended {
+		p.log(k)
+		joined.Context = joined.Context.With(k.dot)
+	}
+	joined = joined.tidy(p.State.Owns)
 	if joined.hasOmitted() {
 		return false, ErrOmitted
 	}
@@ -186,7 +194,7 @@ func (p *Part) See(name []byte, theirs Row) error {
 	}
 	k, err := p.Key(name)
 	if err == nil {
-		k.row = Join(k.row, theirs)
+		k.row, _ = Meet(k.row, theirs, p.tx.now)
 	}
 	return err
 }

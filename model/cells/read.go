@@ -53,13 +53,10 @@ func (r Row) Expires() int64 { return r.expiry().Number }
 // expiry returns the one with the highest stamp among those that end after all writes.
 func (r Row) expiry() Version {
 	expiries := r.Cell(None, nil)
-	var written uint64
-	for i := range expiries {
-		written = max(written, expiries[i].Seen)
-	}
+	written := r.written()
 	var best *Version
 	for i := range expiries {
-		if v := &expiries[i]; (v.Number == Never || v.Number > int64(written)) && v.beats(best) {
+		if v := &expiries[i]; (v.Number == Never || v.Number > written) && v.beats(best) {
 			best = v
 		}
 	}
@@ -67,6 +64,14 @@ func (r Row) expiry() Version {
 		return Version{}
 	}
 	return *best
+}
+
+// written returns the time of the last write in milliseconds.
+func (r Row) written() (last int64) {
+	for _, v := range r.Cell(None, nil) {
+		last = max(last, int64(v.Seen))
+	}
+	return last
 }
 
 // span returns where the versions of a cell are, or would be.

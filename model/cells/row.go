@@ -35,7 +35,8 @@ const (
 	Share
 	// Offset says that a deletion saw the share of Birth at position Seen, with the total Number.
 	Offset
-	// Expiry ends the key at Number, in milliseconds since 1970, or Never. Seen is when it was written.
+	// Expiry ends the key at Number, in milliseconds since 1970, or Never. Seen is when it was written. Stamp is that of
+	// the command that has set it, and 0 if none has. Field is its history.
 	Expiry
 )
 

@@ -159,7 +159,7 @@ func TestConcurrentWrites(t *testing.T) {
 		{"sadd x; sadd y", "sadd x", "srem x; srem y", "set x="},
 		{"", "hset f 1", "sadd x", "set x="},
 		{"", "sadd x", "set 1", "string =1"},
-		{"hset f 0", "expire 5", "hset g 1", "hash f=0 g=1"},
+		{"hset f 0", "expire 5", "hset g 1", "hash g=1"},
 		{"hset f 0", "expire 60", "hset g 1", "hash f=0 g=1 for 50s"},
 		{"set 0; expire 60", "expire 600", "expire 20", "string =0 for 20s"},
 		{"set 0; expire 60", "incr 1", "set 5", "string =6"},
