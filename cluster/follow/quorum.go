@@ -79,13 +79,8 @@ func commandLooks(args [][]byte) bool {
 	switch strings.ToLower(string(args[0])) {
 	case "incr", "incrby", "decr", "decrby", "hincrby":
 		return false
-	case "setnx", "hsetnx":
-		return true
 	}
-	conditional := func(word []byte) bool {
-		return bytes.EqualFold(word, []byte("nx")) || bytes.EqualFold(word, []byte("xx"))
-	}
-	return cells.CommandReveals(args) || slices.ContainsFunc(args[min(2, len(args)):], conditional)
+	return cells.CommandReveals(args) || cells.CommandDepends(args)
 }
 
 // Run implements cells.Runner.

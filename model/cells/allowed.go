@@ -182,14 +182,9 @@ func (r *Request) checkWrite(cmd *memory.Command, args [][]byte) error {
 		if cmd.Flags&memory.DenyOOM != 0 && (len(key) == 0 || len(key) > nameBytesMax) {
 			return Refuse(ErrUnsupported, "the key has %d bytes: a replicated database takes 1 to %d", len(key), nameBytesMax)
 		}
-	}
-	switch {
-	case cmd.Name == "setnx", cmd.Name == "hsetnx", cmd.Name == "delifeq", cmd.Name == "delex" && len(args) > 2:
-		return r.CheckCondition(strings.ToUpper(cmd.Name), args[1])
-	case cmd.Name == "set" && compares(args[3:]):
-		return r.CheckCondition("SET with a comparison", args[1])
-	case cmd.Name == "set" && hasWord(args[3:], "nx"):
-		return r.CheckCondition("SET NX", args[1])
+		if err := r.checkConditions(cmd.Name, args, key); err != nil {
+			return err
+		}
 	}
 	return nil
 }
