@@ -9,6 +9,7 @@
 //	VARVE_REDIS       the same for Redis 8.8
 //	VARVE_JOBS        jobs for each queue
 //	VARVE_REQUESTS    random requests that are compared with Redis
+//	VARVE_CUTS        random cuts whose merges are compared with Valkey, or else with Redis
 //	VARVE_KEYS        keys in the benchmarks of memory
 //	VARVE_LOAD        a part of the names of the rows that BenchmarkProcessorTime runs
 //	VARVE_SHARD_LONG  300,000 keys lie under the clients of Redis Cluster, which may pause for 2 s
