@@ -136,7 +136,6 @@ func (l *lane) lose(items []item, count uint64, cause string) bool {
 
 func (l *lane) gapOf(items []item, count uint64, cause string) Gap {
 	g := Gap{Found: l.sender.now(), Cause: cause, Samples: count, From: math.MaxInt64, Oldest: math.MaxInt64, Newest: math.MinInt64}
-	byRecord := func(x logged, record uint32) int { return cmp.Compare(x.record, record) }
 	record := uint32(0)
 	for i := range items {
 		it := &items[i]
@@ -144,9 +143,9 @@ func (l *lane) gapOf(items []item, count uint64, cause string) Gap {
 		g.Newest = max(g.Newest, it.time)
 		if i == 0 || it.record != record {
 			record = it.record
-			at, _ := slices.BinarySearchFunc(l.sender.round.logged, record, byRecord)
-			g.From = min(g.From, l.sender.round.logged[at].time)
-			g.To = max(g.To, l.sender.round.logged[at].time)
+			at := l.sender.round.loggedAt(record)
+			g.From = min(g.From, at)
+			g.To = max(g.To, at)
 		}
 	}
 	return g

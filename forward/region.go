@@ -44,6 +44,13 @@ type Regions interface {
 type Deletion struct {
 	Selectors [][]*labels.Matcher
 	Min, Max  int64
+	// Spares is the log time from which on records keep their samples; 0: none do.
+	Spares int64
+}
+
+// Takes reports whether a selected series loses its sample of a time, whose record has a log time.
+func (d *Deletion) Takes(at, logged int64) bool {
+	return d.Min <= at && at <= d.Max && (d.Spares == 0 || logged < d.Spares)
 }
 
 // Refusal is the part of a request that a region has refused for good.
@@ -146,18 +153,18 @@ func (s *sender) screen(ctx context.Context, items []item) (kept []item, digest 
 
 // without takes the samples and exemplars of a deletion out of some items.
 func (r *round) without(items []item, d Deletion) []item {
-	within := func(t int64) bool { return d.Min <= t && t <= d.Max }
 	kept := items[:0]
 	for _, it := range items {
 		if slices.ContainsFunc(d.Selectors, func(selector []*labels.Matcher) bool { return r.table.matches(it.series, selector) }) {
+			logged := r.loggedAt(it.record)
 			for link := &it.exemplar; *link != 0; {
-				if x := &r.exemplars[*link-1]; within(x.time) {
+				if x := &r.exemplars[*link-1]; d.Takes(x.time, logged) {
 					*link = x.next
 				} else {
 					link = &x.next
 				}
 			}
-			if within(it.time) {
+			if d.Takes(it.time, logged) {
 				it.kind = kindExemplar
 			}
 		}

@@ -130,6 +130,12 @@ func (r *round) wanted(record []byte) bool {
 // loggedAt returns when a record was written, in Unix milliseconds.
 func loggedAt(h wal.Header) int64 { return int64(h.Clock >> 16) }
 
+// loggedAt returns when the record of an item was written.
+func (r *round) loggedAt(record uint32) int64 {
+	at, _ := slices.BinarySearchFunc(r.logged, record, func(x logged, record uint32) int { return cmp.Compare(x.record, record) })
+	return r.logged[at].time
+}
+
 // take adds an entry, unless the round has items and would get more than most. It adds gaps to the row.
 func (r *round) take(e wal.Entry, to *row, most int, now int64) bool {
 	if e.Epoch != r.read.Epoch {
@@ -210,8 +216,10 @@ func (r *round) addRecord(since int64) (whole bool) {
 	if !ordered { // A record has its floats before its histograms, and a sender may have had no order.
 		slices.SortStableFunc(r.items[first:], func(a, b item) int { return cmp.Compare(a.time, b.time) })
 	}
-	if items := r.items[first:]; len(items) > 0 && r.destination.peer() == "" {
+	if len(r.items) > first {
 		r.logged = append(r.logged, logged{r.table.records, loggedAt(r.record.Header)})
+	}
+	if items := r.items[first:]; len(items) > 0 && r.destination.peer() == "" {
 		r.markOrder(items)
 		r.releaseExemplars(items)
 	}

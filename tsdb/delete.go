@@ -21,6 +21,8 @@ type Deletion struct {
 	Selectors [][]*labels.Matcher
 	Min, Max  int64  // milliseconds
 	Number    uint64 // in a cluster with shards; it only goes into the report
+	// Spares only goes into the journal. Queues for other regions keep the records from this log time on; 0: none.
+	Spares int64 `json:",omitempty"`
 }
 
 // DeletionState is how far a deletion is.

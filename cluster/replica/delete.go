@@ -29,12 +29,13 @@ type Deletion struct {
 	Selectors []string        `json:"selectors"`
 	Min       int64           `json:"minTime"`
 	Max       int64           `json:"maxTime"`
+	Spares    int64           `json:"spares,omitempty"`
 	Numbering
 }
 
 // NewDeletion returns a deletion without a number.
 func NewDeletion(d tsdb.Deletion) Deletion {
-	wanted := Deletion{Tenant: d.Tenant, Min: d.Min, Max: d.Max}
+	wanted := Deletion{Tenant: d.Tenant, Min: d.Min, Max: d.Max, Spares: d.Spares}
 	for _, ms := range d.Selectors {
 		wanted.Selectors = append(wanted.Selectors, tsdb.SelectorText(ms))
 	}
@@ -42,7 +43,7 @@ func NewDeletion(d tsdb.Deletion) Deletion {
 }
 
 func (d *Deletion) parse() (out tsdb.Deletion, err error) {
-	out = tsdb.Deletion{Tenant: d.Tenant, Min: d.Min, Max: d.Max, Number: d.Number}
+	out = tsdb.Deletion{Tenant: d.Tenant, Min: d.Min, Max: d.Max, Number: d.Number, Spares: d.Spares}
 	for _, text := range d.Selectors {
 		ms, err := parser.NewParser(parser.Options{}).ParseMetricSelector(text)
 		if err != nil {
