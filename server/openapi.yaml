@@ -975,7 +975,7 @@ paths:
         - {name: label, in: query, schema: {type: string}, description: 'name=value, added to the series that lack it.'}
       responses:
         '200': {description: The copy is stored. The response lists the copies.}
-        '400': {description: 'The region is no peer, it does not share the tenant, or another copy is under way.'}
+        '400': {description: 'The region is no peer, it does not share the tenant, another copy is under way, or the label would double history.'}
     delete:
       tags: [admin]
       summary: Ends the tenant's copy of history, or else gives up its open gap

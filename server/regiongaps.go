@@ -61,6 +61,8 @@ func catchUpPart(b *base, group lead.Group, ruler *ruling, deleters func(string)
 		Hides:     b.regions.samples.Hides,
 		Delivered: b.regions.samples.Delivered, Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 		Gaps: b.gaps, Label: b.regionLabel().Name,
+		Queues: func() *forward.Forwarder { return b.forwarder }, Resumed: b.regions.samples.Resumed, Oldest: b.db.OldestKept,
+		Unflushed: b.db.Unflushed,
 	}
 	if b.common != nil {
 		o.Cluster = store
@@ -82,16 +84,22 @@ func (b *base) queuedDeletions(ctx context.Context, peer, name string, epoch uin
 	if digest, err = b.regions.catchUp.Digest(ctx, peer, name); err != nil {
 		return "", nil, err
 	}
-	if b.common != nil && b.common.Replica().Deletions().Busy {
-		return "", nil, errors.New("this node has yet to carry out a deletion, and samples wait for it")
+	later, err = regionStore{b: b}.Erased(name, epoch)
+	return digest, later, err
+}
+
+// Erased implements catchup.Shard.
+func (s regionStore) Erased(name string, epoch uint64) (later []forward.Deletion, err error) {
+	if s.b.common != nil && s.b.common.Replica().Deletions().Busy {
+		return nil, errors.New("this node has yet to carry out a deletion, and samples wait for it")
 	}
-	erased, err := b.db.Erased(epoch)
+	erased, err := s.b.db.Erased(epoch)
 	for _, e := range erased {
-		if e.Tenant == b.tenantNumber(name) {
-			later = append(later, forward.Deletion{Selectors: e.Selectors, Min: e.Min, Max: e.Max})
+		if e.Tenant == s.b.tenantNumber(name) {
+			later = append(later, forward.Deletion{Selectors: e.Selectors, Min: e.Min, Max: e.Max, Spares: e.Spares})
 		}
 	}
-	return digest, later, err
+	return later, err
 }
 
 // withRegions completes the query API: deletions reach other regions.
@@ -133,7 +141,10 @@ func (s regionStore) Delete(ctx context.Context, name string, d tsdb.Deletion) (
 	if s.b.common == nil && s.b.tenantNumber(name) == tenant.None {
 		return api.Deleted{}, nil
 	}
-	return s.deleter(name).Delete(ctx, d.Selectors, d.Min, d.Max)
+	if all, is := s.deleter(name).(clusterDeleter); is {
+		return all.erase(ctx, d)
+	}
+	return deleter{s.b.db, s.b.delete, s.b.tenantNumber(name)}.erase(ctx, d)
 }
 
 // Deleting implements catchup.Samples.

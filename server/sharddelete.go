@@ -53,15 +53,19 @@ func (d clusterDeleter) plain() deleter {
 }
 
 // Delete implements api.Deleter.
-func (d clusterDeleter) Delete(ctx context.Context, selectors [][]*labels.Matcher, mint, maxt int64) (gone api.Deleted, err error) {
+func (d clusterDeleter) Delete(ctx context.Context, selectors [][]*labels.Matcher, mint, maxt int64) (api.Deleted, error) {
+	return d.erase(ctx, tsdb.Deletion{Selectors: selectors, Min: mint, Max: maxt})
+}
+
+func (d clusterDeleter) erase(ctx context.Context, wanted tsdb.Deletion) (gone api.Deleted, err error) {
 	if plain := d.plain(); !d.numbered() && plain.tenant != tenant.None {
-		gone, err = plain.Delete(ctx, selectors, mint, maxt)
+		gone, err = plain.erase(ctx, wanted)
 	}
 	// A cluster that has grown meanwhile may have sent samples to another shard before the entry.
 	if err != nil || !d.numbered() {
 		return gone, err
 	}
-	r, err := d.all.Delete(ctx, d.tenant, tsdb.Deletion{Selectors: selectors, Min: mint, Max: maxt})
+	r, err := d.all.Delete(ctx, d.tenant, wanted)
 	if errors.Is(err, deletions.ErrRefused) {
 		err = api.Unavailable(err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/varve-db/varve/forward"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -105,6 +106,9 @@ type historyStore struct{ *base }
 
 func (h historyStore) Append(ctx context.Context, b *series.Batch) (series.Outcome, error) {
 	b.Source = h.localSource() | series.History // It lacks region.label, so another region may have the same series.
+	if s := h.regions.catchUp; s != nil {
+		s.KeepsHistory(tenant.Default, b)
+	}
 	return h.db.Append(ctx, series.DefaultTenant, b)
 }
 

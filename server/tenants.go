@@ -150,7 +150,12 @@ type deleter struct {
 
 // Delete implements api.Deleter.
 func (d deleter) Delete(ctx context.Context, selectors [][]*labels.Matcher, mint, maxt int64) (api.Deleted, error) {
-	r, err := d.remove(ctx, tsdb.Deletion{Tenant: d.tenant, Selectors: selectors, Min: mint, Max: maxt})
+	return d.erase(ctx, tsdb.Deletion{Selectors: selectors, Min: mint, Max: maxt})
+}
+
+func (d deleter) erase(ctx context.Context, wanted tsdb.Deletion) (api.Deleted, error) {
+	wanted.Tenant = d.tenant
+	r, err := d.remove(ctx, wanted)
 	return api.Deleted{Series: r.Series, Samples: r.Samples, Exemplars: r.Exemplars, Windows: r.Windows, Warning: r.Warning}, err
 }
 

@@ -152,7 +152,13 @@ func copyProgress(c catchup.Copy) string {
 
 // report fails if samples were left behind.
 func (c *regionCopier) report(ended catchup.Copy) error {
+	if ended.Refusal != "" {
+		return fmt.Errorf("%w: %s", catchup.ErrRefused, terminal.Text(ended.Refusal))
+	}
 	fmt.Fprintf(c.stdout, "Copied %d samples from %s.\n", ended.Samples, c.from)
+	if ended.Present > 0 {
+		fmt.Fprintf(c.stdout, "Skipped %d samples that this region has already, with or without the label of a copy.\n", ended.Present)
+	}
 	if ended.State == catchup.StateCancelled {
 		return errors.New("the copy was cancelled")
 	}

@@ -64,7 +64,7 @@ func TestTheLeastMarkCounts(t *testing.T) {
 func TestADeletionWaitsForAdmittedBatches(t *testing.T) {
 	tm := &term{
 		Service: &Service{o: Options{Rows: memkv.New(memkv.Options{})}}, ctx: t.Context(), writing: make(chan struct{}, 1),
-		changed: make(chan struct{}), deletions: map[string][]deletion{}, admitted: map[string]int{},
+		changed: make(chan struct{}), deletions: map[string][]deletion{}, intake: intake{admitted: map[string]int{}},
 	}
 	done, err := tm.admit("us", "a", "")
 	d := deletion{ID: 10, Tenant: "a", Regions: []string{"eu", "us"}}
@@ -79,15 +79,14 @@ func TestADeletionWaitsForAdmittedBatches(t *testing.T) {
 		_ = tm.awaitBatches("a")
 		tm.mu.Lock()
 		defer tm.mu.Unlock()
-		left <- tm.admitted["a"]
+		left <- tm.intake.admitted["a"]
 	}()
 	time.Sleep(10 * time.Millisecond) // It only gives a wrong wait the time to end.
 	done()
 	if n := <-left; n != 0 {
 		t.Errorf("the deletion began beside %d batches", n)
 	}
-	d.State = stateDone
-	if err := tm.keep(d); err != nil {
+	if err := tm.amend(&d, func(now *deletion) { now.State = stateDone }); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := tm.admit("us", "a", ""); err == nil {
@@ -108,11 +107,12 @@ func framesOf(t testing.TB, b *series.Batch, wrap func(storage.Queryable) storag
 	if _, err := db.Append(t.Context(), 0, b); err != nil {
 		t.Fatal(err)
 	}
-	p := packer{own: map[string]bool{"recorded": true}, send: func(frame []byte) error {
+	hides := func(ls labels.Labels) bool { return ls.Get("__name__") == "recorded" }
+	p := packer{hides: hides, send: func(frame []byte) error {
 		frames = append(frames, frame)
 		return nil
 	}}
-	err = p.read(t.Context(), wrap(read.NewQueryable(db, 0)), query.NewBudget(0, 0), span{1, 50_000})
+	err = p.read(t.Context(), wrap(read.NewQueryable(db, 0)), query.NewBudget(0, 0), span{1, 50_000}, allSeries())
 	return frames, err
 }
 
@@ -141,7 +141,7 @@ func TestFramesCarryEachSampleExactly(t *testing.T) {
 	var histograms []series.Histogram
 	for _, frame := range frames {
 		var b series.Batch
-		if err := unpack(&b, frame, &History{Name: "region", Value: "us"}); err != nil || string(b.Labels(0).Get("region")) != "us" {
+		if err := unpack(&b, frame); err != nil {
 			t.Fatal(err)
 		}
 		for i, at := range b.Timestamps {
@@ -184,7 +184,7 @@ func FuzzUnpack(f *testing.F) {
 	}
 	f.Add(frames[0])
 	f.Fuzz(func(_ *testing.T, frame []byte) {
-		_ = unpack(new(series.Batch), frame, &History{Name: "a", Value: "b"})
+		_ = unpack(new(series.Batch), frame)
 	})
 }
 
@@ -195,7 +195,7 @@ func TestARenamedRegionCountsNoDeletionsOfItsFormerName(t *testing.T) {
 	}
 	for name, want := range map[string]string{"eu": "a", "ap": ""} {
 		link := region.New(region.Options{Name: name, Store: rows})
-		tm := &term{Service: &Service{o: Options{Link: link, Rows: rows}}, deletions: map[string][]deletion{}}
+		tm := (&Service{o: Options{Link: link, Rows: rows, Now: time.Now}}).newTerm(t.Context())
 		if err := tm.load(); err != nil || tm.digestLocked("us", "a").Sum != want {
 			t.Errorf("%s has the digest %+v: %v", name, tm.digestLocked("us", "a"), err)
 		}

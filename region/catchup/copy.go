@@ -61,8 +61,36 @@ type job struct {
 	// Parted says that the tenant is no longer shared, and that the rest is listed as lost.
 	Parted bool `json:"parted,omitempty"`
 
+	Plan planned `json:"plan,omitzero"`
+
+	pace pace
+}
+
+// pace is how a job has fared in this term.
+type pace struct {
 	width   int64 // of the next slice
 	failure setback
+}
+
+// storeLoss tells of a store that was restored, emptied or given up. Times are Unix milliseconds.
+type storeLoss struct {
+	// Contact is when the regions last had each other's samples, and Found when the loss was noticed.
+	Contact int64 `json:"contact"`
+	Found   int64 `json:"found"`
+	// Unsure says that the peer may lack samples of any time, and that no other gap tells of it.
+	Unsure bool `json:"unsure,omitempty"`
+}
+
+// planned is what a job has to do with history.
+type planned struct {
+	// Loss is set if this region has lost a store, and not only the peer a queue.
+	Loss storeLoss `json:"loss,omitzero"`
+	// Noted says that the pedigree has the job. It gets Brings when the job ends.
+	Noted  bool   `json:"noted,omitempty"`
+	Brings []span `json:"brings,omitempty"`
+	// Refusal says why the job has not begun, and Twins counts the samples that were here with other labels.
+	Refusal string `json:"refusal,omitempty"`
+	Twins   int64  `json:"twins,omitempty"`
 }
 
 // setback is the last error of a job, and since when its steps fail. It is zero after one that has worked.
@@ -140,10 +168,10 @@ func (t *term) noteFailure(key jobKey, err error) {
 	defer t.mu.Unlock()
 	j := t.jobs[key]
 	if err != nil && !errors.Is(err, errChanged) {
-		j.failure = setback{err.Error(), cmp.Or(j.failure.since, t.o.Now())}
-		j.width = max(j.width/2, sliceMin)
+		j.pace.failure = setback{err.Error(), cmp.Or(j.pace.failure.since, t.o.Now())}
+		j.pace.width = max(j.pace.width/2, sliceMin)
 	} else {
-		j.failure = setback{}
+		j.pace.failure = setback{}
 		t.fetched[key.Peer] = t.o.Now()
 	}
 	t.jobs[key] = j
@@ -156,11 +184,11 @@ func (t *term) step(j job) error {
 	if j.After != 0 {
 		return t.plan(j)
 	}
-	if j.width == 0 {
-		j.width = sliceFirst
+	if j.pace.width == 0 {
+		j.pace.width = sliceFirst
 	}
-	slice := span{j.Spans[0].Min, min(j.Spans[0].Max, j.Spans[0].Min+j.width-1)}
-	got, failure := t.fetch(j, slice)
+	slice := span{j.Spans[0].Min, min(j.Spans[0].Max, j.Spans[0].Min+j.pace.width-1)}
+	got, failure := t.fetch(j, slice, nil)
 	if failure != nil && !errors.Is(failure, errIncomplete) {
 		return failure
 	}
@@ -174,9 +202,14 @@ func (t *term) step(j job) error {
 			now.Spans = append(now.Spans, slice)
 			return nil
 		}
-		now.advance(slice, j.width, got)
+		now.advance(slice, j.pace.width, got)
 		ended = !now.open()
 		j = *now
+		if ended {
+			if err := t.learn(j.Tenant, fact{Kind: factCopied, By: t.o.Link.Name(), From: j.Peer, Spans: j.Plan.Brings}); err != nil {
+				return err
+			}
+		}
 		return t.lose(j.losses(slice, got)...)
 	})
 	if ended && err == nil {
@@ -191,45 +224,21 @@ func (j *job) advance(slice span, width int64, got fetched) {
 	j.Done += length([]span{slice})
 	j.Samples += got.samples
 	j.Refused += got.refused
+	j.Plan.Twins += got.twins
+	if got.refused > 0 || got.gone || !got.whole {
+		j.Plan.Brings = minus(j.Plan.Brings, []span{slice})
+	}
 	if got.note != "" {
 		j.Note = got.note
 	}
 	switch n := got.samples + got.refused; {
 	case n > sliceSamplesMax:
-		j.width = max(width/2, sliceMin)
+		j.pace.width = max(width/2, sliceMin)
 	case n < sliceSamplesMin && length([]span{slice}) == width:
-		j.width = min(2*width, timeMax)
+		j.pace.width = min(2*width, timeMax)
 	default:
-		j.width = width
+		j.pace.width = width
 	}
-}
-
-// plan asks the peer for the times of a job's samples.
-func (t *term) plan(j job) error {
-	reply, err := callPeer[spansReply](t.ctx, t.o.Link, j.Peer, routeSpans, spansRequest{Tenant: j.Tenant, After: j.After})
-	if err != nil {
-		return err
-	}
-	spans := union(reply.Spans)
-	history := hull(reply.History)
-	return t.change(j.jobKey, func(now *job) error {
-		if now.Version != j.Version {
-			return errChanged
-		}
-		if a := now.Asked; a != nil {
-			spans = within(spans, a.bounds(history))
-		} else if old := within(spans, history); len(old) > 0 {
-			now.LeftOut = new(hull(old...))
-			spans = without(spans, history)
-			g := now.loss("history", *now.LeftOut, "left out the times that it had before the first contact", adviceCopy(j.Peer))
-			if err := t.lose(g); err != nil {
-				return err
-			}
-		}
-		now.After = 0
-		now.Spans = union(slices.Concat(now.Spans, spans))
-		return nil
-	})
 }
 
 // History is a request for a peer's older samples.
@@ -248,7 +257,7 @@ func (h *History) bounds(history span) span {
 	case h.End != 0:
 		return span{h.Start, h.End}
 	case h.Name != "":
-		return span{h.Start, history.Max}
+		return span{max(h.Start, history.Min), history.Max}
 	}
 	return span{h.Start, timeMax}
 }
@@ -278,7 +287,28 @@ func (s *Service) Copy(ctx context.Context, peer, tenant string, h History) erro
 	if errors.Is(err, errChanged) {
 		return nil
 	}
-	return err
+	if err != nil || h.Name == "" {
+		return err
+	}
+	return t.awaitPlan(ctx, jobKey{peer, tenant, true})
+}
+
+// awaitPlan returns the refusal of a job, if that comes soon.
+func (t *term) awaitPlan(ctx context.Context, key jobKey) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*pause)
+	defer cancel()
+	for {
+		t.mu.Lock()
+		j := t.jobs[key]
+		changed := t.changed
+		t.mu.Unlock()
+		if j.Plan.Refusal != "" {
+			return fmt.Errorf("%w: %s", ErrRefused, j.Plan.Refusal)
+		}
+		if j.After == 0 || !sleep.On(ctx, changed) {
+			return nil
+		}
+	}
 }
 
 // Cancel ends a tenant's copy of history from a peer. If none runs, it gives up the open gap.
@@ -298,6 +328,7 @@ func (s *Service) Cancel(ctx context.Context, peer, tenant string) error {
 			j.After = 0
 			j.Spans = nil
 			j.Cancelled = true
+			j.Plan.Noted = true
 			j.Version = s.o.Random()
 			return nil
 		})

@@ -41,6 +41,14 @@ type arrival struct {
 	rose time.Time
 }
 
+// lookout is what a term has seen between two marks. term.mu guards the maps.
+type lookout struct {
+	publishing sync.Mutex // held from reading the state until its gaps are listed
+	arrivals   map[flow]arrival
+	silent     map[string]int64     // by peer: when it last did not answer
+	restoring  map[string]time.Time // by peer: when a shard was last being restored, until the marks are compared
+}
+
 // standing is what the first shard has stored of a peer.
 type standing struct {
 	peer   string
@@ -49,7 +57,7 @@ type standing struct {
 }
 
 // Recover publishes the gaps that the store knows of. It comes before the node serves reads and rules.
-// A store without a mark asks the peer whether it is new or was emptied.
+// A store without a mark of its own asks the peer whether it is new, emptied or restored.
 func (s *Service) Recover(ctx context.Context) error {
 	if own, _, _ := s.shards(); own != placement.First {
 		return nil
@@ -63,7 +71,7 @@ func (s *Service) Recover(ctx context.Context) error {
 	}
 	var asked sync.WaitGroup
 	for _, one := range all {
-		if one.mark.Have == 0 {
+		if one.mark.Have == 0 || one.mark.Store != s.o.Shard.StoreID() {
 			asked.Go(func() { _ = t.confirm(one.peer) }) // The leader asks again.
 		}
 	}
@@ -119,17 +127,41 @@ func (t *term) keepPublishing() {
 	}
 	for t.ctx.Err() == nil {
 		changed := t.changes()
-		if all, err := t.standings(); err == nil {
-			t.publish(all, !slices.ContainsFunc(t.o.Link.Peers(), awaited))
-		}
+		t.look()
+		_ = t.publishNow(!slices.ContainsFunc(t.o.Link.Peers(), awaited)) // keepSettling reports unreadable rows.
 		sleep.OnFor(t.ctx, changed, pause)
 	}
+}
+
+func (t *term) look() {
+	restores := t.restoresShard()
+	for _, peer := range t.o.Link.Peers() {
+		reaches := t.o.Link.Reaches(peer)
+		t.mu.Lock()
+		if !reaches {
+			t.lookout.silent[peer] = t.o.Now().UnixMilli()
+		}
+		if restores {
+			t.lookout.restoring[peer] = t.o.Now()
+		}
+		t.mu.Unlock()
+	}
+}
+
+func (t *term) publishNow(withCuts bool) error {
+	t.lookout.publishing.Lock()
+	defer t.lookout.publishing.Unlock()
+	all, err := t.standings()
+	if err == nil {
+		t.publish(all, withCuts)
+	}
+	return err
 }
 
 // publish replaces the pending gaps. A job is stored before its mark, and is read after it. So a cut ends only
 // once its refill is listed.
 func (t *term) publish(all []standing, withCuts bool) {
-	t.o.Gaps.Publish(gap.Refill, t.refills(all))
+	t.o.Gaps.Publish(gap.Refill, append(t.refills(all), t.erasures()...))
 	if withCuts {
 		t.o.Gaps.Publish(gap.Cut, t.cuts(all))
 	}
@@ -193,6 +225,7 @@ func (t *term) cut(s *standing, tenant string) (g gap.Gap, open bool) {
 		}
 	}
 	a := t.arrive(flow{s.peer, tenant}, have, theirs-cutFrom)
+	a.have = cmp.Or(a.have, s.reader.Relayed)
 	if a.have == 0 || theirs-a.have < cutFrom {
 		return g, false
 	}
@@ -212,7 +245,7 @@ func (t *term) cut(s *standing, tenant string) (g gap.Gap, open bool) {
 func (t *term) arrive(f flow, have, cutBefore int64) arrival {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	a := t.arrivals[f]
+	a := t.lookout.arrivals[f]
 	if have <= a.have {
 		return a
 	}
@@ -221,7 +254,7 @@ func (t *term) arrive(f flow, have, cutBefore int64) arrival {
 		a.rose = t.o.Now()
 	}
 	a.have = have
-	t.arrivals[f] = a
+	t.lookout.arrivals[f] = a
 	return a
 }
 
@@ -243,7 +276,7 @@ func (t *term) keepSettling() {
 		for i := 0; i < len(all) && err == nil; i++ {
 			err = errors.Join(t.settle(&all[i], all), t.settleJobs(all[i].peer))
 		}
-		t.report("listing gaps", err)
+		t.report("listing gaps", errors.Join(err, t.settleSources(), t.settleSeen(), t.narrowLosses()))
 		sleep.For(t.ctx, pause)
 	}
 }

@@ -1,6 +1,7 @@
 package catchup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,7 +40,7 @@ var (
 // The states of a deletion in one region.
 const (
 	stateStored = ""
-	stateLogged = "logged" // Some shards carry it out later.
+	stateLogged = "logged" // Some shards may have yet to carry it out, or to put back what it spares.
 	stateDone   = "done"
 )
 
@@ -52,12 +53,30 @@ type deletion struct {
 	Selectors []string  `json:"selectors"`
 	Min       int64     `json:"min"`
 	Max       int64     `json:"max"`
-	State     string    `json:"state,omitempty"`
+	// Until is when it ceases to take new writes, by the asker's clock. Release 0.3.0 does not tell.
+	Until int64 `json:"until,omitempty"`
+
+	// The rest is each region's own. Doubts are the times that it has listed as lost.
+	State  string  `json:"state,omitempty"`
+	Here   sparing `json:"here,omitzero"`
+	Doubts []span  `json:"doubts,omitempty"`
 }
+
+// asker returns the region that took the request.
+func (d *deletion) asker() string { return d.Regions[len(d.Regions)-1] }
+
+func (d *deletion) times() span { return hull(span{d.Min, d.Max}) }
 
 func (d *deletion) parse() (tsdb.Deletion, error) {
 	selectors, err := parser.NewParser(parser.Options{}).ParseMetricSelectors(d.Selectors)
-	return tsdb.Deletion{Selectors: selectors, Min: d.Min, Max: d.Max}, err
+	return tsdb.Deletion{Selectors: selectors, Min: d.Min, Max: d.Max, Spares: d.Here.Spares}, err
+}
+
+// intake is what a term knows of the batches from other regions. term.mu guards it.
+type intake struct {
+	admitted map[string]int // batches under way, by tenant
+	taken    map[flow]int64 // when the last one was admitted
+	asking   string         // the tenant whose deletion is being stored, which gets none
 }
 
 // digest stands for a tenant's deletions that name two regions. It is zero if there are none.
@@ -131,27 +150,36 @@ func (s *Service) Admit(peer, tenant, digest string) (done func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.admit(peer, tenant, digest)
+	if done, err = t.admit(peer, tenant, digest); err == nil {
+		t.noteTaken(peer, tenant)
+	}
+	return done, err
+}
+
+func (t *term) noteTaken(peer, tenant string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.intake.taken[flow{peer, tenant}] = t.o.Now().UnixMilli()
 }
 
 func (t *term) admit(peer, tenant, sum string) (done func(), err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
-	case t.underWayLocked(tenant):
+	case t.underWayLocked(tenant), t.intake.asking == tenant:
 		return nil, errUnderWay
 	case t.digestLocked(peer, tenant).Sum != sum:
 		return nil, errDiffer
 	}
-	t.admitted[tenant]++
+	t.intake.admitted[tenant]++
 	return func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.admitted[tenant]--
-		if t.admitted[tenant] > 0 {
+		t.intake.admitted[tenant]--
+		if t.intake.admitted[tenant] > 0 {
 			return
 		}
-		delete(t.admitted, tenant)
+		delete(t.intake.admitted, tenant)
 		if t.underWayLocked(tenant) {
 			t.announceLocked()
 		}
@@ -185,11 +213,12 @@ func (s *Service) Delete(ctx context.Context, tenant string, wanted tsdb.Deletio
 	for _, selector := range wanted.Selectors {
 		d.Selectors = append(d.Selectors, tsdb.SelectorText(selector))
 	}
-	gone, err := t.begin(d)
+	gone, err := t.begin(&d)
 	if err != nil {
 		return gone, err
 	}
 	if lacking := t.awaitPeers(ctx, tenant, peers); len(lacking) > 0 {
+		t.outlastGrace(ctx, &d)
 		gone.Pending = true
 		gone.Warning = strings.TrimPrefix(gone.Warning+"; these regions delete their samples later: "+strings.Join(lacking, ", "), "; ")
 	}
@@ -218,21 +247,28 @@ func (s *Service) sharers(ctx context.Context, tenant string) []string {
 }
 
 // begin stores a deletion that was asked for here, and carries it out.
-func (t *term) begin(d deletion) (api.Deleted, error) {
+func (t *term) begin(d *deletion) (api.Deleted, error) {
 	defer hold(t.deleting)()
 	t.mu.Lock()
 	full := len(t.deletions[d.Tenant]) >= deletionsMax
+	t.intake.asking = d.Tenant
+	d.Until = t.o.Now().Add(grace).UnixMilli()
 	t.mu.Unlock()
+	defer func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.intake.asking = ""
+	}()
 	if full {
 		return api.Deleted{}, fmt.Errorf("the tenant has had %d deletions, which is all that regions keep", deletionsMax)
 	}
 	if _, err := d.parse(); err != nil {
 		return api.Deleted{}, err
 	}
-	if err := t.keep(d); err != nil {
+	if err := t.keep(*d); err != nil {
 		return api.Deleted{}, api.Unavailable(fmt.Errorf("the deletion is not confirmed: %w", err))
 	}
-	gone, err := t.carryOut(d)
+	gone, err := t.erase(d, true)
 	if err != nil {
 		err = fmt.Errorf("the deletion is stored, and is repeated until it succeeds: %w", err)
 	}
@@ -258,38 +294,35 @@ func (t *term) awaitPeers(ctx context.Context, tenant string, peers []string) []
 	}
 }
 
-// keep stores a new deletion, or a later state of a known one.
-func (t *term) keep(d deletion) error {
+// keep stores a deletion, unless it is known.
+func (t *term) keep(d deletion) error { return t.amend(&d, func(*deletion) {}) }
+
+// amend stores a deletion as edit leaves it, and makes d that. Edit gets the stored one, or else d.
+func (t *term) amend(d *deletion, edit func(*deletion)) error {
 	defer hold(t.writing)()
 	t.mu.Lock()
 	i := slices.IndexFunc(t.deletions[d.Tenant], func(known deletion) bool { return known.ID == d.ID })
-	t.mu.Unlock()
-	if i >= 0 && d.State == stateStored {
-		return nil
+	if i >= 0 {
+		*d = t.deletions[d.Tenant][i]
 	}
+	t.mu.Unlock()
+	edit(d)
 	if err := writeRow(t.o.Rows, rowKey(kindDeletion, strconv.FormatUint(d.ID, 16)), d); err != nil {
 		return err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if i >= 0 {
-		t.deletions[d.Tenant][i] = d
+		t.deletions[d.Tenant][i] = *d
 	} else {
-		t.deletions[d.Tenant] = append(t.deletions[d.Tenant], d)
+		t.deletions[d.Tenant] = append(t.deletions[d.Tenant], *d)
 	}
 	t.announceLocked()
 	return nil
 }
 
-// carryOut takes a deletion as far as the shards allow. The caller holds deleting.
-func (t *term) carryOut(d deletion) (gone api.Deleted, err error) {
-	if d.State == stateLogged {
-		if deleting, err := t.o.Samples.Deleting(t.ctx, d.Tenant); deleting || err != nil {
-			return gone, err
-		}
-		d.State = stateDone
-		return gone, t.keep(d)
-	}
+// erase hands a deletion to the shards. First says that no earlier try has erased anything. The caller holds deleting.
+func (t *term) erase(d *deletion, first bool) (gone api.Deleted, err error) {
 	wanted, err := d.parse()
 	if err != nil {
 		return gone, err
@@ -300,18 +333,21 @@ func (t *term) carryOut(d deletion) (gone api.Deleted, err error) {
 	if gone, err = t.o.Samples.Delete(t.ctx, d.Tenant, wanted); err != nil {
 		return gone, err
 	}
-	d.State = stateDone
-	if gone.Pending {
-		d.State = stateLogged
-	}
-	return gone, t.keep(d)
+	return gone, t.amend(d, func(now *deletion) {
+		now.State = stateLogged
+		idle := first && gone.Series+gone.Samples+gone.Exemplars+gone.Windows == 0
+		if !gone.Pending && (idle || now.Here.Spares == 0) {
+			now.State = stateDone
+			now.Here = sparing{}
+		}
+	})
 }
 
 // awaitBatches waits for the batches that were admitted before a deletion was stored.
 func (t *term) awaitBatches(tenant string) error {
 	for t.ctx.Err() == nil {
 		t.mu.Lock()
-		n := t.admitted[tenant]
+		n := t.intake.admitted[tenant]
 		changed := t.changed
 		t.mu.Unlock()
 		if n == 0 {
@@ -322,33 +358,59 @@ func (t *term) awaitBatches(tenant string) error {
 	return t.ctx.Err()
 }
 
-func (t *term) underWay() (all []deletion) {
+// deletionsWhere returns copies, those of each tenant together.
+func (t *term) deletionsWhere(counts func(*deletion) bool) (all []deletion) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, list := range t.deletions {
-		for _, d := range list {
-			if d.State != stateDone {
-				all = append(all, d)
+		for i := range list {
+			if counts(&list[i]) {
+				all = append(all, list[i])
 			}
 		}
 	}
 	return all
 }
 
+func (t *term) underWay() []deletion {
+	return t.deletionsWhere(func(d *deletion) bool { return d.State != stateDone })
+}
+
+// carryOut takes all deletions as far as the shards allow, and reports whether one waits for a shard.
+func (t *term) carryOut() (waits bool, failure error) {
+	defer hold(t.deleting)()
+	fresh, err := t.prepare()
+	if err != nil {
+		return false, err
+	}
+	erased := map[flow][]deletion{}
+	for _, d := range t.underWay() {
+		if d.State == stateStored && d.Here.Spares != 0 {
+			if _, err := t.erase(&d, fresh[d.ID]); err != nil {
+				failure = err
+				continue
+			}
+		}
+		if f := (flow{d.Here.Queue, d.Tenant}); d.State == stateLogged {
+			erased[f] = append(erased[f], d)
+		}
+	}
+	for f, list := range erased {
+		deleting, err := t.o.Samples.Deleting(t.ctx, f.tenant)
+		if !deleting && err == nil {
+			err = t.conclude(list)
+		}
+		waits = waits || deleting
+		failure = cmp.Or(failure, err)
+	}
+	return waits, failure
+}
+
 // finishDeletions carries out those of other regions, and those that a failure or a former leader has left.
 func (t *term) finishDeletions() {
 	for t.ctx.Err() == nil {
 		changed := t.changes()
-		release := hold(t.deleting)
-		var failure error
-		waits := false
-		for _, d := range t.underWay() {
-			if _, err := t.carryOut(d); err != nil {
-				failure = err
-			}
-			waits = waits || d.State == stateLogged
-		}
-		release()
+		waits, failure := t.carryOut()
 		t.report("a deletion", failure)
 		switch {
 		case failure != nil:
@@ -389,7 +451,10 @@ func (t *term) pull(peer string) (rest time.Duration, err error) {
 				return 0, fmt.Errorf("deletion %x cannot be read, or is not for this region and tenant", d.ID)
 			}
 			d.State = stateStored
-			if err := t.keep(d); err != nil {
+			d.Here = sparing{Queue: peer}
+			doubts := hull(d.Doubts...)
+			d.Doubts = nil
+			if err := errors.Join(t.doubt(&d, doubts), t.keep(d)); err != nil {
 				return 0, err
 			}
 		}

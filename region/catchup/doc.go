@@ -7,18 +7,23 @@
 //     peer stores the greatest one that it was told: the echo.
 //  2. A have below the start of the unbroken delivery is a gap. One below the echo is a restore.
 //  3. A copy job is stored before have rises. It covers the sample times of all that the peer has written
-//     since have, and is worked off slice by slice (copy.go, read.go).
+//     since have, and is worked off slice by slice (plan.go, copy.go, fetch.go, read.go).
 //  4. The list of gaps has a cut while have lags (cuts.go), and a refill while a job is open. What no job
 //     brings is stored there as lost, before the state goes that tells of it (losses.go).
+//  5. A finished refill shortens the gap of the restore or the lost shard that has caused it (heal.go).
+//
+// History. Regions tell each other which times each had alone, and who has copied them with which label
+// (pedigree.go). So a refill mixes no histories unasked (plan.go), and no copy stores a sample twice (merge.go).
 //
 // Deletions (deletions.go).
 //
 //  1. A deletion is stored with its end cut to the present, and with the regions that share the tenant.
 //  2. Regions pull those that they lack, and carry out each once.
 //  3. Samples pass between two regions only while both have carried out the same deletions of the tenant.
+//  4. A deletion that arrives late spares what was written after it (spare.go, requeue.go).
 //
-// Above: server. Below: region, cluster/gaps, cluster/route for the form of rows, tsdb, query and kv.
+// Above: server. Below: region, forward, cluster/gaps, cluster/route for the form of rows, tsdb, query and kv.
 // Concurrency: all methods may be called together. The first shard's leader keeps the state in a term.
-// The order of its locks is deleting, writing, mu.
+// The order of its locks is deleting, merging, writing, learning, publishing, mu.
 // Read service.go first, then gaps.go, copy.go and deletions.go.
 package catchup

@@ -2,12 +2,14 @@ package catchup
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/gap"
 )
 
 const (
@@ -39,8 +41,9 @@ type mark struct {
 	Owed map[string]int64 `json:"owed,omitempty"`
 	// Shards are the other ones that have a mark.
 	Shards []placement.Number `json:"shards,omitempty"`
-	// GivenUp is that of the last echo.
-	GivenUp *int `json:"givenUp,omitempty"`
+	// GivenUp is that of the last echo, and Sent its Have.
+	GivenUp *int  `json:"givenUp,omitempty"`
+	Sent    int64 `json:"sent,omitempty"`
 }
 
 func (m *mark) have(tenant string) int64 {
@@ -62,14 +65,22 @@ type reader struct {
 	Blind int64 `json:"blind,omitempty"`
 	// Expected are the tenants of which the peer sends samples, sorted. Their cuts outlast a restart.
 	Expected []string `json:"expected,omitempty"`
+	// Relayed is the have of the region from which this one has copied the peer's samples. It counts until the peer delivers.
+	Relayed int64 `json:"relayed,omitempty"`
 }
 
 // echo is the reply to a have.
 type echo struct {
 	Echo    int64    `json:"echo"`
 	Tenants []string `json:"tenants"` // sorted
-	// GivenUp counts the shards that have ended without their history. Release 0.3.0 does not tell.
+	// GivenUp counts the shards that have ended without their history. Release 0.3.0 does not tell, nor any of the rest.
 	GivenUp *int `json:"givenUp,omitempty"`
+	// Have is how far the region has the caller's samples.
+	Have int64 `json:"have,omitempty"`
+	// Spares says that its deletions spare later writes. Doubts has the times in which they may not have, by deletion.
+	Spares    bool                `json:"spares,omitempty"`
+	Doubts    map[uint64]span     `json:"doubts,omitempty"`
+	Pedigrees map[string]pedigree `json:"pedigrees,omitempty"` // by tenant
 }
 
 // watch looks for gaps, and raises the marks. A process that does not run at the region's address gets no
@@ -81,6 +92,7 @@ func (t *term) watch(peer string) (rest time.Duration, err error) {
 	if _, err := t.meet(t.ctx, peer, t.o.Sharing.Tenants(peer), 0); err != nil { // What a job brings is no history.
 		return 0, err
 	}
+	began := t.o.Now()
 	_, others, _ := t.shards()
 	replies, err := t.askShards(t.ctx, others, Question{Op: opMark, Peer: peer})
 	if err != nil {
@@ -93,7 +105,7 @@ func (t *term) watch(peer string) (rest time.Duration, err error) {
 		restored = true
 		cause = causeGivenUp
 	}
-	told, err := callPeer[echo](t.ctx, t.o.Link, peer, routeHave, least.Have)
+	told, err := t.exchange(peer, least.Have)
 	if err != nil {
 		return 0, err
 	}
@@ -101,7 +113,7 @@ func (t *term) watch(peer string) (rest time.Duration, err error) {
 		least.Have = beginning
 	}
 	restored = restored || least.Have < told.Echo
-	next := mark{Tenants: map[string]int64{}, Owed: map[string]int64{}, Shards: others, GivenUp: told.GivenUp}
+	next := mark{Tenants: map[string]int64{}, Owed: map[string]int64{}, Shards: others, GivenUp: told.GivenUp, Sent: told.Have}
 	maps.Copy(next.Tenants, least.Tenants)
 	for _, tenant := range told.Tenants {
 		p, ok := t.o.Delivered(peer, tenant)
@@ -111,9 +123,9 @@ func (t *term) watch(peer string) (rest time.Duration, err error) {
 		}
 		switch {
 		case restored:
-			err = t.owe(peer, tenant, cause, earlier(have, least.Owed[tenant]))
+			err = t.owe(peer, tenant, cause, earlier(have, least.Owed[tenant]), t.lossOf(peer, cause, first, told))
 		case ok && have > 0 && (have < p.Since || have < least.Have): // The second has missed a round, and maybe a restore.
-			err = t.owe(peer, tenant, causeGap, have)
+			err = t.owe(peer, tenant, causeGap, have, storeLoss{})
 		}
 		if err != nil {
 			return 0, err
@@ -132,11 +144,38 @@ func (t *term) watch(peer string) (rest time.Duration, err error) {
 	if next.Have == 0 || err != nil { // Without a have, the peer has yet to say how far it has delivered.
 		return 0, err
 	}
-	return t.raise(peer, next, least.Have)
+	return t.raise(peer, next, least.Have, began)
+}
+
+// exchange tells a have, and takes over what the echo says of history and deletions.
+func (t *term) exchange(peer string, have int64) (echo, error) {
+	told, err := callPeer[echo](t.ctx, t.o.Link, peer, routeHave, have)
+	for tenant, facts := range told.Pedigrees {
+		err = errors.Join(err, t.learn(tenant, facts...))
+	}
+	return told, errors.Join(err, t.shareDoubts(told.Doubts))
+}
+
+// lossOf describes the loss of a store. First is the first shard's mark.
+func (t *term) lossOf(peer, cause string, first *mark, told echo) storeLoss {
+	loss := storeLoss{Contact: max(told.Echo, beginning), Found: t.o.Now().UnixMilli()}
+	if cause == causeGivenUp { // After a cut, the shard's queue may have had imports of any time.
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		loss.Unsure = max(t.began.UnixMilli(), t.lookout.silent[peer]) > loss.Contact ||
+			first.Sent != 0 && first.Sent < loss.Contact-lateMax
+		loss.Contact = earlier(loss.Contact, first.Sent)
+	}
+	return loss
 }
 
 // raise stores a mark in all shards, and tells the peer.
-func (t *term) raise(peer string, next mark, before int64) (rest time.Duration, err error) {
+func (t *term) raise(peer string, next mark, before int64, compared time.Time) (rest time.Duration, err error) {
+	t.mu.Lock()
+	if t.lookout.restoring[peer].Before(compared) {
+		delete(t.lookout.restoring, peer)
+	}
+	t.mu.Unlock()
 	for _, j := range t.openJobs(peer) {
 		if !j.History {
 			next.Owed[j.Tenant] = j.Owed
@@ -191,12 +230,15 @@ func earlier(a, b int64) int64 {
 }
 
 // owe stores a job for all that a peer has written since a time, or adds that to the open one.
-func (t *term) owe(peer, tenant, cause string, after int64) error {
+func (t *term) owe(peer, tenant, cause string, after int64, loss storeLoss) error {
 	t.o.Log.Warn("samples of another region are missing, and are copied",
 		"peer", peer, "tenant", tenant, "written_since", timeText(after), "cause", cause)
 	return t.change(jobKey{Peer: peer, Tenant: tenant}, func(j *job) error {
 		if !j.open() {
 			*j = job{jobKey: j.jobKey, Began: t.o.Now(), Note: j.Note, LeftOut: j.LeftOut}
+		}
+		if loss.Contact != 0 {
+			j.Plan.Loss = storeLoss{earlier(loss.Contact, j.Plan.Loss.Contact), loss.Found, loss.Unsure || j.Plan.Loss.Unsure}
 		}
 		j.Cause = cause
 		j.Parted = false
@@ -210,7 +252,23 @@ func (t *term) owe(peer, tenant, cause string, after int64) error {
 func (t *term) serveHave(ctx context.Context, peer string, have int64) (echo, error) {
 	tenants := t.o.Sharing.Tenants(peer)
 	r, err := t.meet(ctx, peer, tenants, have)
-	return echo{Echo: r.Echo, Tenants: tenants, GivenUp: new(len(t.givenUp()))}, err
+	told := echo{
+		Echo: r.Echo, Tenants: tenants, GivenUp: new(len(t.givenUp())),
+		Spares: true, Doubts: t.doubtsFor(peer), Pedigrees: map[string]pedigree{},
+	}
+	for _, tenant := range tenants {
+		if facts := t.pedigreeOf(tenant); len(facts) > 0 {
+			told.Pedigrees[tenant] = facts
+		}
+	}
+	m, unread := readRow[mark](t.o.Rows, rowKey(kindMark, peer))
+	if m != nil {
+		told.Have = m.Have
+		for _, owed := range m.Owed {
+			told.Have = earlier(told.Have, owed)
+		}
+	}
+	return told, errors.Join(err, unread)
 }
 
 // meet returns the row of a peer, after it has noted a have, new tenants and ended shards.
@@ -230,19 +288,29 @@ func (t *term) meet(ctx context.Context, peer string, tenants []string, have int
 	if len(fresh) == 0 && (stored == nil || have <= r.Echo && ended == r.Ended) {
 		return r, nil
 	}
+	old := func(tenant string) bool {
+		return stored == nil || t.o.Samples.Registered(tenant).Before(r.Told.Add(-skewMax*time.Millisecond))
+	}
 	var replies []Reply
 	if len(fresh) > 0 {
-		if replies, err = t.askShards(ctx, others, Question{Op: opStored, Tenants: fresh}); err != nil {
+		q := Question{Op: opStored, Peer: peer, Tenants: fresh}
+		if len(r.History) > 0 && slices.ContainsFunc(fresh, old) { // The queue has skipped it so far.
+			q.After = t.o.Now().UnixMilli()
+		}
+		if replies, err = t.askShards(ctx, others, q); err != nil {
 			return r, err
 		}
 	}
 	for i, tenant := range fresh {
 		r.History[tenant] = never
-		if stored != nil && !t.o.Samples.Registered(tenant).Before(r.Told.Add(-skewMax*time.Millisecond)) {
+		if !old(tenant) {
 			continue // It was shared from its start.
 		}
 		for _, reply := range replies {
 			r.History[tenant] = hull(r.History[tenant], reply.Spans[i])
+		}
+		if r.Relayed != 0 { // What a copy from a third region has brought is no history.
+			r.History[tenant] = hull(within([]span{r.History[tenant]}, t.pedigreeOf(tenant).before(t.o.Link.Name(), peer))...)
 		}
 	}
 	if ended != r.Ended {
@@ -251,7 +319,10 @@ func (t *term) meet(ctx context.Context, peer string, tenants []string, have int
 	}
 	r.Echo = max(r.Echo, have)
 	r.Told = t.o.Now()
-	return r, writeRow(t.o.Rows, key, r)
+	if err := writeRow(t.o.Rows, key, r); err != nil || len(fresh) == 0 {
+		return r, err
+	}
+	return r, t.noteContacts()
 }
 
 // spansRequest asks for the sample times of all that a tenant has written since a log time.
@@ -263,6 +334,16 @@ type spansRequest struct {
 type spansReply struct {
 	Spans   []span `json:"spans"`
 	History span   `json:"history"`
+	// Whole says that the region sends all metrics, and tells the rest. Release 0.3.0 does neither.
+	Whole bool     `json:"whole,omitempty"`
+	Facts pedigree `json:"facts,omitempty"`
+	// Shared says that it has ever shared the tenant with a third region. Thirds has its haves of the present ones.
+	Shared bool             `json:"shared,omitempty"`
+	Thirds map[string]int64 `json:"thirds,omitempty"`
+	// Recorded are the metrics of its rules, Oldest is the first time that it keeps, and Lost are its own gaps.
+	Recorded []string  `json:"recorded,omitempty"`
+	Oldest   int64     `json:"oldest,omitempty"`
+	Lost     []gap.Gap `json:"lost,omitempty"`
 }
 
 func (t *term) serveSpans(ctx context.Context, peer string, q spansRequest) (reply spansReply, err error) {
@@ -283,6 +364,10 @@ func (t *term) serveSpans(ctx context.Context, peer string, q spansRequest) (rep
 	reply.History = never
 	if met {
 		reply.History = history
+	}
+	reply.Recorded, err = t.recorded(ctx, q.Tenant)
+	if err := errors.Join(err, t.describe(&reply, peer, q.Tenant)); err != nil {
+		return reply, err
 	}
 	after := q.After - skewMax
 	if _, _, ended := t.shards(); ended != r.Ended || after <= r.Blind {

@@ -9,17 +9,31 @@ import (
 	"github.com/varve-db/varve/gap"
 )
 
-const adviceForget = "Then remove this gap with varve gaps forget."
+const (
+	adviceForget = "Then remove this gap with varve gaps forget."
+	adviceBackup = "Restore a backup without region.name, export these times, and import them here."
+	// The source of a lost queue is the name of its region and one of these.
+	sourceQueue, sourceShard = ", queue", ", shard"
+	sourceDeletion           = "a deletion"
+	// retentionsDiffer is the least difference of two regions' retentions that counts, in milliseconds.
+	retentionsDiffer = 2 * 60 * 60_000
+)
 
 // refills returns the gaps of the open jobs, and of those that an echo has announced.
 func (t *term) refills(all []standing) (refills []gap.Gap) {
 	for _, s := range all {
+		t.mu.Lock()
+		_, restoring := t.lookout.restoring[s.peer]
+		t.mu.Unlock()
 		jobs := slices.DeleteFunc(t.openJobs(s.peer), func(j job) bool { return j.History || j.Parted })
 		told := t.atStart[s.peer]
 		if told.Echo == 0 {
 			told, _ = t.echoOf(s.peer)
 		}
-		if s.mark.Have < told.Echo {
+		if restoring {
+			told.Tenants = s.reader.Expected
+		}
+		if restoring || s.mark.Have < told.Echo {
 			for _, tenant := range told.Tenants {
 				if !t.parted(s.peer, tenant) { // It takes the place of an earlier job's gap.
 					jobs = append(jobs, job{jobKey: jobKey{Peer: s.peer, Tenant: tenant}, After: beginning})
@@ -31,7 +45,7 @@ func (t *term) refills(all []standing) (refills []gap.Gap) {
 		t.mu.Unlock()
 		for _, j := range jobs {
 			g := refill(j.Peer, j.Tenant, j.rest())
-			moved := j.failure.since
+			moved := j.pace.failure.since
 			if moved.IsZero() { // The jobs of a peer take turns.
 				moved = slices.MaxFunc([]time.Time{t.began, j.Began, fetched}, time.Time.Compare)
 			}
@@ -134,11 +148,10 @@ func (j *job) losses(slice span, got fetched) (lost []gap.Gap) {
 	if got.gone {
 		lost = append(lost, j.loss("downsampled", slice, "left out days that are downsampled there", "Query these days in "+j.Peer+"."))
 	}
-	if len(got.skipped) > 0 {
-		g := j.loss("rules", slice, "left out the metrics that its rules record",
+	if !got.whole {
+		g := j.loss("rules", slice, "left out the metrics that its rules record, as it runs release 0.3.0",
 			"If clients send these metrics too, export their series from "+j.Peer+" and import them here.")
-		g.Names = sortedSet(got.skipped)
-		g.Ordered = true // Nearly each refill has it, and mostly nothing is missing.
+		g.Ordered = true // Mostly nothing is missing.
 		lost = append(lost, g)
 	}
 	return lost
@@ -150,7 +163,7 @@ func (t *term) unsent(peer string, first *mark, told echo) (lost []gap.Gap) {
 	add := func(tenant, source string, from, to int64, text string) {
 		lost = append(lost, gap.Gap{
 			Tenant: tenant, Cause: gap.Cut, Source: source, Opened: time.UnixMilli(from), Min: from - lateMax, Max: to, Text: text,
-			Advice: "Import these times again if the senders still have them. " + adviceForget,
+			Advice: "Import these times again if the senders still have them, and repeat any import that was made then. " + adviceForget,
 		})
 	}
 	if first == nil {
@@ -162,11 +175,12 @@ func (t *term) unsent(peer string, first *mark, told echo) (lost []gap.Gap) {
 		return lost
 	}
 	for _, tenant := range t.expected(&standing{peer: peer, mark: *first}) {
+		have := earlier(first.Have, first.Owed[tenant]) // The source of an open job is gone too.
 		switch p, ok := t.o.Delivered(peer, tenant); {
 		case ok && p.Began > first.Have:
-			add(tenant, peer+", queue", first.Have, p.Began, "region "+peer+" has dropped its queue, as in a restore")
+			add(tenant, peer+sourceQueue, have, p.Began, "region "+peer+" has dropped its queue, as in a restore")
 		case first.GivenUp != nil && told.GivenUp != nil && *told.GivenUp > *first.GivenUp:
-			add(tenant, peer+", shard", first.Have, t.o.Now().UnixMilli(), "region "+peer+" has given up a shard with its queue")
+			add(tenant, peer+sourceShard, have, t.o.Now().UnixMilli(), "region "+peer+" has given up a shard with its queue")
 		}
 	}
 	return lost

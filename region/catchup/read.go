@@ -5,16 +5,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
-	"time"
+	"reflect"
+	"slices"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
 	"github.com/varve-db/varve/cluster/route"
-	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/plan"
 	"github.com/varve-db/varve/region"
@@ -26,7 +26,7 @@ const (
 	routeRead    = "read"
 	frameRows    = 'r' // an S2 block of route.AppendRows
 	frameGone    = 'g' // the times of which only windows are left, as text
-	frameSkipped = 's' // a metric that is left out, if the request asks
+	framePreface = 'p' // a preface in JSON, if the request is Whole; again whenever it changes
 
 	// A frame ends at about frameBytes before compression, and none may have more than frameBytesMax.
 	frameBytes, frameBytesMax = 1 << 20, 64 << 20
@@ -38,13 +38,22 @@ const (
 var errIncomplete error = &region.Error{Code: "region-incomplete", Text: "the samples were read with a warning"}
 
 type readRequest struct {
-	Tenant  string `json:"tenant"`
-	Digest  string `json:"digest"`
-	Span    span   `json:"span"`
-	Skipped bool   `json:"skipped,omitempty"` // The caller knows frameSkipped.
+	Tenant string `json:"tenant"`
+	Digest string `json:"digest"`
+	Span   span   `json:"span"`
+	// Whole asks for the metrics of rules too. Release 0.3.0 knows none of the rest.
+	Whole     bool     `json:"whole,omitempty"`
+	Selectors []string `json:"selectors,omitempty"` // none: all series
+	Facts     pedigree `json:"facts,omitempty"`
 }
 
-// serveRead sends a tenant's samples without the results of this region's rules. A deletion that comes
+// preface is what the reader needs to merge the rows behind it.
+type preface struct {
+	Recorded []string `json:"recorded"`
+	Facts    pedigree `json:"facts,omitempty"`
+}
+
+// serveRead sends a tenant's samples. A deletion that comes
 // meanwhile need not wait: the peer either refuses the rest, or deletes it later.
 func (s *Service) serveRead(ctx context.Context, c *region.Call) error {
 	var q readRequest
@@ -63,34 +72,72 @@ func (s *Service) serveRead(ctx context.Context, c *region.Call) error {
 		return err
 	}
 	done()
-	replies, err := t.askAll(ctx, Question{Op: opRecorded, Tenants: []string{q.Tenant}})
+	if c.Believed {
+		if err := t.learn(q.Tenant, q.Facts...); err != nil {
+			return err
+		}
+	}
+	if !q.Whole && len(t.pedigreeOf(q.Tenant).labelled(q.Span)) > 0 {
+		return fmt.Errorf("%w: a copy has labelled these times, and release 0.3.0 would double them: upgrade %s", errIncomplete, c.Peer)
+	}
+	return t.send(ctx, c, q)
+}
+
+func (t *term) send(ctx context.Context, c *region.Call, q readRequest) error {
+	selectors, err := parser.NewParser(parser.Options{}).ParseMetricSelectors(q.Selectors)
 	if err != nil {
 		return err
 	}
-	own := map[string]bool{"ALERTS": true, "ALERTS_FOR_STATE": true}
-	for _, r := range replies {
-		for _, name := range r.Names {
-			own[name] = true
-		}
+	if len(selectors) == 0 {
+		selectors = append(selectors, allSeries())
 	}
-	return s.o.Samples.Read(ctx, q.Tenant, func(ctx context.Context, from storage.Queryable, budget *query.Budget) error {
-		p := packer{send: c.Send, own: own}
-		if s.o.Hides != nil {
-			p.hides = func(ls labels.Labels) bool { return s.o.Hides(c.Peer, ls.Get) }
+	var told preface
+	if told.Recorded, err = t.recorded(ctx, q.Tenant); err != nil {
+		return err
+	}
+	tell := func(always bool) error {
+		facts := t.pedigreeOf(q.Tenant)
+		if !q.Whole || !always && reflect.DeepEqual(facts, told.Facts) {
+			return nil
 		}
-		if q.Skipped {
-			p.untold = maps.Clone(own)
+		told.Facts = facts
+		text, _ := json.Marshal(told) // No field can fail.
+		return c.Send(append([]byte{framePreface}, text...))
+	}
+	send := func(frame []byte) error {
+		if err := errors.Join(t.o.Sharing.Reads(c.Peer, q.Tenant), tell(false)); err != nil { // A line may have narrowed.
+			return err
 		}
-		return p.read(ctx, from, budget, q.Span)
-	})
+		return c.Send(frame)
+	}
+	hides := func(ls labels.Labels) bool {
+		_, recorded := slices.BinarySearch(told.Recorded, ls.Get(series.MetricName))
+		label := func(name string) string {
+			if recorded && name == series.MetricName { // A rule may have read Varve's own metrics of another tenant.
+				return "varve_" + ls.Get(name)
+			}
+			return ls.Get(name)
+		}
+		return recorded && !q.Whole || t.o.Hides != nil && t.o.Hides(c.Peer, label)
+	}
+	err = tell(true)
+	for i := 0; i < len(selectors) && err == nil; i++ {
+		err = t.o.Samples.Read(ctx, q.Tenant, func(ctx context.Context, from storage.Queryable, budget *query.Budget) error {
+			p := packer{send: send, hides: hides}
+			return p.read(ctx, from, budget, q.Span, selectors[i])
+		})
+	}
+	return err
+}
+
+func allSeries() []*labels.Matcher {
+	return []*labels.Matcher{labels.MustNewMatcher(labels.MatchNotEqual, series.MetricName, "")}
 }
 
 // packer cuts series into frames.
 type packer struct {
 	send   func(frame []byte) error
-	own    map[string]bool          // metrics that are left out
-	untold map[string]bool          // those of own that are yet to be named
-	hides  func(labels.Labels) bool // may be nil
+	hides  func(labels.Labels) bool
 	batch  series.Batch
 	labels series.Labels // of the series at hand
 	open   bool          // The batch has its row.
@@ -98,24 +145,16 @@ type packer struct {
 	rows   []byte
 }
 
-func (p *packer) read(ctx context.Context, from storage.Queryable, budget *query.Budget, asked span) error {
+func (p *packer) read(ctx context.Context, from storage.Queryable, budget *query.Budget, asked span, all []*labels.Matcher) error {
 	querier, err := query.Limited(from, budget).Querier(asked.Min, asked.Max)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = querier.Close() }() // It was only read.
-	all := []*labels.Matcher{labels.MustNewMatcher(labels.MatchNotEqual, series.MetricName, "")}
 	set := querier.Select(ctx, false, nil, all...)
 	var it chunkenc.Iterator
 	for set.Next() {
-		name := set.At().Labels().Get(series.MetricName)
-		if p.untold[name] {
-			delete(p.untold, name)
-			if err := p.send(append([]byte{frameSkipped}, name...)); err != nil {
-				return err
-			}
-		}
-		if p.own[name] || p.hides != nil && p.hides(set.At().Labels()) {
+		if p.hides(set.At().Labels()) {
 			continue
 		}
 		p.labels = series.AppendLabels(p.labels[:0], set.At().Labels())
@@ -182,107 +221,4 @@ func (p *packer) flush() error {
 	p.open = false
 	p.bytes = 0
 	return p.send(append([]byte{frameRows}, s2.Encode(nil, p.rows)...))
-}
-
-// fetched is what a slice has brought.
-type fetched struct {
-	samples, refused int64
-	note             string
-	lost, gone       bool     // Samples within the retention were refused, or the peer has only windows.
-	skipped          []string // metrics
-}
-
-// fetch copies one slice of a job.
-func (t *term) fetch(j job, slice span) (got fetched, err error) {
-	digest, err := t.Digest(t.ctx, j.Peer, j.Tenant)
-	if err != nil {
-		return got, err
-	}
-	body, err := json.Marshal(readRequest{Tenant: j.Tenant, Digest: digest, Span: slice, Skipped: true})
-	if err != nil {
-		return got, err
-	}
-	var batch series.Batch
-	err = t.o.Link.Stream(t.ctx, j.Peer, region.Request{Route: routeRead, Body: body}, func(frame []byte) error {
-		t.mu.Lock()
-		t.fetched[j.Peer] = t.o.Now()
-		t.mu.Unlock()
-		if len(frame) > 0 && frame[0] == frameSkipped {
-			got.skipped = append(got.skipped, string(frame[1:]))
-			return nil
-		}
-		if len(frame) > 0 && frame[0] == frameGone {
-			got.gone = true
-			got.note = fmt.Sprintf("%s has only downsampled windows of %s, which are not copied", j.Peer, frame[1:])
-			return nil
-		}
-		outcome, err := t.store(j, digest, frame, &batch)
-		got.samples += int64(outcome.Samples + outcome.Histograms)
-		t.copied.WithLabelValues(j.Peer).Add(float64(outcome.Samples + outcome.Histograms))
-		for _, r := range outcome.Refused.All() {
-			got.lost = got.lost || r.Reason != series.ReasonTooOld
-			got.refused += int64(r.Samples + r.Histograms)
-			got.note = fmt.Sprintf("samples of %s were refused: %s", slice, outcome.Refused)
-		}
-		return err
-	})
-	return got, err
-}
-
-// store appends a frame's samples, unless a deletion has come since they were asked for.
-func (t *term) store(j job, digest string, frame []byte, batch *series.Batch) (outcome series.Outcome, err error) {
-	for try := 1; ; try++ {
-		if err := unpack(batch, frame, j.Asked); err != nil {
-			return outcome, err
-		}
-		done, err := t.Admit(j.Peer, j.Tenant, digest)
-		if err != nil {
-			return outcome, err
-		}
-		outcome, err = t.o.Samples.Append(t.ctx, j.Tenant, batch)
-		done()
-		if err == nil || try == appendTries || !sleep.For(t.ctx, time.Duration(try)*pause/10) {
-			return outcome, err
-		}
-	}
-}
-
-// unpack makes batch the rows of a frame, with the label of a request for history.
-func unpack(batch *series.Batch, frame []byte, asked *History) error {
-	if len(frame) == 0 || frame[0] != frameRows {
-		return errors.New("a frame of samples is of an unknown kind")
-	}
-	if size, err := s2.DecodedLen(frame[1:]); err != nil || size > frameBytesMax {
-		return errors.New("a frame of samples is damaged or too large")
-	}
-	rows, err := s2.Decode(nil, frame[1:])
-	if err != nil {
-		return fmt.Errorf("a frame of samples: %w", err)
-	}
-	batch.Reset()
-	if asked == nil || asked.Name == "" {
-		return route.DecodeRows(batch, rows)
-	}
-	var plain series.Batch
-	if err := route.DecodeRows(&plain, rows); err != nil {
-		return err
-	}
-	var scratch labels.ScratchBuilder
-	for r, row := range plain.Rows {
-		ls, err := plain.Labels(r).Decode(&scratch)
-		if err != nil {
-			return err
-		}
-		if !ls.Has(asked.Name) {
-			ls = labels.NewBuilder(ls).Set(asked.Name, asked.Value).Labels()
-		}
-		batch.AddEncodedRow(series.AppendLabels(nil, ls))
-		for i := row.Samples.Start; i < row.Samples.End; i++ {
-			batch.AddSample(plain.Timestamps[i], plain.StartOf(i), plain.Values[i])
-		}
-		for _, h := range plain.Histograms[row.Histograms.Start:row.Histograms.End] {
-			batch.AddStoredHistogram(h)
-		}
-	}
-	return nil
 }

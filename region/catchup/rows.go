@@ -14,7 +14,7 @@ import (
 // A row is F | kind | names, divided by zero bytes, and holds JSON. All but marks lie in the first shard.
 const (
 	kindJob      = 'c' // peer, tenant, "gap" or "history": a job
-	kindMark     = 'h' // peer: a mark
+	kindMark     = 'h' // peer: a mark; no peer, tenant: a pedigreeRow, which release 0.3.0 checks and ignores
 	kindReader   = 'o' // peer: a reader
 	kindDeletion = 'x' // id: a deletion
 )
@@ -104,5 +104,6 @@ func (t *term) load() error {
 			if slices.Contains(d.Regions, t.o.Link.Name()) {
 				t.deletions[d.Tenant] = append(t.deletions[d.Tenant], d)
 			}
-		}))
+		}),
+		t.loadPedigrees())
 }

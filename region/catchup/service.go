@@ -66,6 +66,8 @@ type Shard interface {
 	StoredSpan(tenant string) (tsdb.Span, error)
 	// Recorded lists the metrics that the shard's rules record.
 	Recorded(tenant string) ([]string, error)
+	// Erased returns the deletions that the log has behind an epoch.
+	Erased(tenant string, epoch uint64) ([]forward.Deletion, error)
 	// StoreID changes with a restore.
 	StoreID() string
 }
@@ -86,11 +88,18 @@ type Options struct {
 	Hides func(peer string, label func(name string) string) bool
 	// Delivered returns up to when a peer's queue is acknowledged, and since when it has lost nothing.
 	Delivered func(peer, tenant string) (forward.Progress, bool)
-	Samples   Samples
-	Shard     Shard
-	Cluster   Cluster
-	Gaps      *gaps.Keeper
-	Label     string // region.label
+	// Resumed returns when a tenant's samples last began to flow to a peer after a break.
+	Resumed func(peer, tenant string) int64
+	Queues  func() *forward.Forwarder
+	// Unflushed returns the oldest epoch that Shard.StoredSpan does not cover.
+	Unflushed func() uint64
+	// Oldest returns the first time that any retention policy keeps.
+	Oldest  func() int64
+	Samples Samples
+	Shard   Shard
+	Cluster Cluster
+	Gaps    *gaps.Keeper
+	Label   string // region.label
 	// Rows is written through the log of Group, which is that of the samples, once Ready returns nil.
 	Rows       kv.Store
 	Ready      func() error
@@ -107,6 +116,7 @@ type Service struct {
 	term    atomic.Pointer[term] // nil unless this node leads the first shard
 	copied  *prometheus.CounterVec
 	atStart map[string]echo // those that Recover has got, by peer
+	seen    observations
 }
 
 // term is what the first shard's leader knows. It ends with the lead.
@@ -120,12 +130,13 @@ type term struct {
 	mu        sync.Mutex
 	jobs      map[jobKey]job
 	deletions map[string][]deletion // by tenant
-	admitted  map[string]int        // batches under way, by tenant
 	problems  map[string]string     // the last failure of each loop
 	echoes    map[string]echo       // the first of each peer
 	fetched   map[string]time.Time  // when a job last got something, by peer
-	arrivals  map[flow]arrival
-	changed   chan struct{} // closed when jobs, echoes or deletions change, or a deletion's last batch ends
+	changed   chan struct{}         // closed when jobs, echoes or deletions change, or a deletion's last batch ends
+	intake    intake
+	lookout   lookout
+	history   lineage
 }
 
 // New returns a service, and adds its routes and its section of the hello to the link.
@@ -133,6 +144,7 @@ func New(o Options) *Service {
 	s := &Service{o: o, copied: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "varve_region_copied_samples_total", Help: "Samples that copy jobs have fetched from another region.",
 	}, []string{"peer"})}
+	s.seen.times = map[observed][]span{}
 	handle(s, routeHave, false, (*term).serveHave)
 	handle(s, routeSpans, true, (*term).serveSpans)
 	handle(s, routeDeletions, true, (*term).serveDeletions)
@@ -199,8 +211,11 @@ func (s *Service) Run(ctx context.Context) error {
 func (s *Service) newTerm(ctx context.Context) *term {
 	return &term{
 		Service: s, ctx: ctx, writing: make(chan struct{}, 1), deleting: make(chan struct{}, 1), changed: make(chan struct{}),
-		jobs: map[jobKey]job{}, deletions: map[string][]deletion{}, admitted: map[string]int{}, problems: map[string]string{},
-		began: s.o.Now(), echoes: map[string]echo{}, fetched: map[string]time.Time{}, arrivals: map[flow]arrival{},
+		jobs: map[jobKey]job{}, deletions: map[string][]deletion{}, problems: map[string]string{},
+		began: s.o.Now(), echoes: map[string]echo{}, fetched: map[string]time.Time{},
+		intake:  intake{admitted: map[string]int{}, taken: map[flow]int64{}},
+		lookout: lookout{arrivals: map[flow]arrival{}, silent: map[string]int64{}, restoring: map[string]time.Time{}},
+		history: lineage{learning: make(chan struct{}, 1), merging: make(chan struct{}, 1), pedigrees: map[string]pedigree{}},
 	}
 }
 
@@ -227,6 +242,7 @@ func (s *Service) lead(ctx context.Context) error {
 				started[peer] = true
 				all.Go(func() { t.repeat(peer, "looking for gaps", t.watch) })
 				all.Go(func() { t.repeat(peer, "fetching deletions", t.pull) })
+				all.Go(func() { t.repeat(peer, "fetching the spared samples", t.refetch) })
 				all.Go(func() { t.work(peer) })
 			}
 		}

@@ -2,27 +2,32 @@ package catchup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/forward"
 )
 
 // Question is what one node of a region asks a shard's leader. Op says which other fields count.
 type Question struct {
-	Op      string   `json:"op"`
-	Peer    string   `json:"peer,omitempty"`
-	Tenants []string `json:"tenants,omitempty"`
-	After   int64    `json:"after,omitempty"`
-	Mark    *mark    `json:"mark,omitempty"`
+	Op        string     `json:"op"`
+	Peer      string     `json:"peer,omitempty"`
+	Tenants   []string   `json:"tenants,omitempty"`
+	After     int64      `json:"after,omitempty"`
+	Mark      *mark      `json:"mark,omitempty"`
+	Deletions []deletion `json:"deletions,omitempty"`
 }
 
 // The questions. The last two go to the first shard.
 const (
-	opMark     = "mark"     // the mark of Peer, which Mark replaces if it is set
-	opWritten  = "written"  // the spans that Tenants have written since After
-	opStored   = "stored"   // one span of each of Tenants
+	opMark    = "mark"    // the mark of Peer, which Mark replaces if it is set
+	opWritten = "written" // the spans that Tenants have written since After
+	opStored  = "stored"  // one span of each of Tenants: all from before the queue for Peer, or from before After
+	// opRequeue puts back what Deletions spare in the queue for Peer. Release 0.3.0 takes it for opMark, and returns no spans.
+	opRequeue  = opMark
 	opRecorded = "recorded" // the metrics that the rules of Tenants record
 	opDigest   = "digest"   // Service.Digest of Peer and each of Tenants
 	opGaps     = "gaps"     // the open gaps, for nodes of release 0.3.0
@@ -30,12 +35,13 @@ const (
 
 // Reply is the reply to a Question.
 type Reply struct {
-	Mark     *mark     `json:"mark,omitempty"`
-	Restored bool      `json:"restored,omitempty"` // Another store has written Mark.
-	Spans    []span    `json:"spans,omitempty"`
-	Names    []string  `json:"names,omitempty"`
-	Gaps     []openGap `json:"gaps,omitempty"`
-	Listed   bool      `json:"listed,omitempty"` // The leader has Gaps in its list too.
+	Mark     *mark          `json:"mark,omitempty"`
+	Restored bool           `json:"restored,omitempty"` // Another store has written Mark.
+	Spans    []span         `json:"spans,omitempty"`
+	Names    []string       `json:"names,omitempty"`
+	Gaps     []openGap      `json:"gaps,omitempty"`
+	Listed   bool           `json:"listed,omitempty"` // The leader has Gaps in its list too.
+	Breaks   forward.Breaks `json:"breaks,omitzero"`
 }
 
 // Answer answers a question. This node has to lead its shard.
@@ -50,8 +56,13 @@ func (s *Service) Answer(ctx context.Context, q Question) (r Reply, err error) {
 	if err := s.o.Group.Barrier(ctx); err != nil {
 		return r, err
 	}
-	if q.Op == opMark {
+	switch {
+	case len(q.Deletions) > 0 && len(q.Tenants) == 1:
+		return s.requeue(ctx, q)
+	case q.Op == opMark:
 		return s.answerMark(q)
+	case q.Op == opStored:
+		return s.answerStored(ctx, q)
 	}
 	for _, tenant := range q.Tenants {
 		if err := s.answerTenant(q, tenant, &r); err != nil {
@@ -90,6 +101,20 @@ func (s *Service) answerMark(q Question) (r Reply, err error) {
 	return r, err
 }
 
+// answerStored reads the log first, since a flush may come between.
+func (s *Service) answerStored(ctx context.Context, q Question) (r Reply, err error) {
+	logged := map[string][]span{}
+	err = s.o.Queues().Unqueued(ctx, q.Peer, s.o.Unflushed(), q.After, func(tenant string, oldest, newest int64) {
+		logged[tenant] = []span{hull(hull(logged[tenant]...), span{oldest, newest})}
+	})
+	for _, tenant := range q.Tenants {
+		stored, failure := s.o.Shard.StoredSpan(tenant)
+		r.Spans = append(r.Spans, hull(hull(logged[tenant]...), span{stored.Min, stored.Max}))
+		err = errors.Join(err, failure)
+	}
+	return r, err
+}
+
 func (s *Service) answerTenant(q Question, tenant string, r *Reply) error {
 	switch q.Op {
 	case opWritten:
@@ -98,10 +123,6 @@ func (s *Service) answerTenant(q Question, tenant string, r *Reply) error {
 			r.Spans = append(r.Spans, span{written.Min, written.Max})
 		}
 		r.Spans = union(r.Spans)
-		return err
-	case opStored:
-		stored, err := s.o.Shard.StoredSpan(tenant)
-		r.Spans = append(r.Spans, span{stored.Min, stored.Max})
 		return err
 	case opRecorded:
 		names, err := s.o.Shard.Recorded(tenant)
@@ -138,6 +159,15 @@ func (s *Service) givenUp() (lost []placement.Number) {
 	return lost
 }
 
+// restoresShard reports whether a shard is returning from a backup.
+func (s *Service) restoresShard() bool {
+	if s.o.Cluster == nil {
+		return false
+	}
+	_, m := s.o.Cluster.Shards()
+	return slices.ContainsFunc(m.Shards, func(shard placement.Shard) bool { return shard.Restore != "" })
+}
+
 // askFirst asks the first shard's leader, from any node.
 func (s *Service) askFirst(ctx context.Context, q Question) (Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, callMax)
@@ -150,7 +180,11 @@ func (s *Service) askFirst(ctx context.Context, q Question) (Reply, error) {
 
 // askShards asks some other shards at once, and then the first one, whose reply comes first.
 func (t *term) askShards(ctx context.Context, others []placement.Number, q Question) ([]Reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, callMax)
+	limit := callMax
+	if len(q.Deletions) > 0 {
+		limit = requeueMax
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	replies, err := call.Replies(call.Each(ctx, others, func(ctx context.Context, shard placement.Number) (Reply, error) {
 		reply, err := t.o.Cluster.Ask(ctx, shard, q)
@@ -169,4 +203,14 @@ func (t *term) askShards(ctx context.Context, others []placement.Number, q Quest
 func (t *term) askAll(ctx context.Context, q Question) ([]Reply, error) {
 	_, others, _ := t.shards()
 	return t.askShards(ctx, others, q)
+}
+
+// recorded returns the metrics that this region's rules write for a tenant, sorted.
+func (t *term) recorded(ctx context.Context, tenant string) ([]string, error) {
+	replies, err := t.askAll(ctx, Question{Op: opRecorded, Tenants: []string{tenant}})
+	names := []string{"ALERTS", "ALERTS_FOR_STATE"}
+	for _, r := range replies {
+		names = append(names, r.Names...)
+	}
+	return sortedSet(names), err
 }

@@ -57,6 +57,21 @@ func without(spans []span, hole span) []span {
 	return append(within(spans, span{-timeMax, hole.Min - 1}), within(spans, span{hole.Max + 1, timeMax})...)
 }
 
+// minus returns the times that lie outside all holes.
+func minus(spans, holes []span) []span {
+	for _, hole := range holes {
+		spans = without(spans, hole)
+	}
+	return union(spans)
+}
+
+// overlap returns the times that lie in both.
+func overlap(a, b []span) []span { return minus(a, minus(a, b)) }
+
+func covers(spans []span, at int64) bool {
+	return slices.ContainsFunc(spans, func(s span) bool { return s.Min <= at && at <= s.Max })
+}
+
 // hull returns the least span that has all times.
 func hull(spans ...span) span {
 	all := never

@@ -38,12 +38,16 @@ type Copy struct {
 	Ended     time.Time `json:"ended,omitzero"`
 	Notes     []string  `json:"notes,omitempty"` // what was not copied
 	LastError string    `json:"lastError,omitempty"`
+	// Present counts the samples that were here already, with or without the label of a copy.
+	Present int64 `json:"present,omitempty"`
+	// Refusal says why a cancelled copy has not begun.
+	Refusal string `json:"refusal,omitempty"`
 }
 
 func (j *job) status() Copy {
 	c := Copy{
 		Peer: j.Peer, Tenant: j.Tenant, History: j.History, Cause: j.Cause, State: StateDone, Progress: 1,
-		Samples: j.Samples, Refused: j.Refused, Began: j.Began, Ended: j.Ended,
+		Samples: j.Samples, Refused: j.Refused, Began: j.Began, Ended: j.Ended, Present: j.Plan.Twins, Refusal: j.Plan.Refusal,
 	}
 	switch {
 	case j.Cancelled:
@@ -52,7 +56,7 @@ func (j *job) status() Copy {
 	case j.open():
 		c.State = StateCopying
 		c.Progress = float64(j.Done) / float64(j.Done+length(j.Spans)+1)
-		c.LastError = j.failure.text
+		c.LastError = j.pace.failure.text
 	}
 	if j.Note != "" {
 		c.Notes = append(c.Notes, j.Note)

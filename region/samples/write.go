@@ -45,6 +45,8 @@ type Storage struct {
 	Writes    *ingest.Handler
 	Recognize func(series.TenantID) series.Known
 	Appender  ingest.Appender
+	// Received sees each batch from a queue. It may be nil.
+	Received func(tenant string, b *series.Batch)
 }
 
 // Deletions implements forward.Regions.
@@ -53,6 +55,16 @@ func (s *Service) Deletions(ctx context.Context, peer, tenant string, epoch uint
 		return "", nil, nil
 	}
 	return s.o.Deletions(ctx, peer, tenant, epoch)
+}
+
+// Resumed returns when a tenant's samples last began to flow to a peer after a break, in Unix milliseconds.
+// The queue has skipped them during the break.
+func (s *Service) Resumed(peer, tenant string) int64 {
+	v := s.view.Load()
+	if v == nil {
+		return 0
+	}
+	return lookUp(v.Classes, classOf(tenant))[peer].Again
 }
 
 // Write implements forward.Regions.
@@ -95,7 +107,12 @@ func (s *Service) serveWrite(ctx context.Context, c *region.Call) error {
 		}
 		return nil
 	}
-	store := func(b *series.Batch) (series.Outcome, error) { return s.Append(ctx, name, b) }
+	store := func(b *series.Batch) (series.Outcome, error) {
+		if s.o.Storage.Received != nil {
+			s.o.Storage.Received(name, b)
+		}
+		return s.Append(ctx, name, b)
+	}
 	outcome, err := s.o.Storage.Writes.Receive(ctx, c.Body, recognize, store)
 	if err == nil {
 		s.loseRefused(ctx, c, outcome.Refused)

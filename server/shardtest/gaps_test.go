@@ -56,7 +56,9 @@ func (f *fleet) put(metric string, ago time.Duration, headers ...string) {
 func (f *fleet) flushAll() {
 	for range 2 {
 		for i := 1; i < len(f.nodes); i++ {
-			f.demand(i, http.MethodPost, "/api/v1/admin/tsdb/flush", "")
+			if f.nodes[i].end != nil {
+				f.demand(i, http.MethodPost, "/api/v1/admin/tsdb/flush", "")
+			}
 		}
 	}
 }
@@ -279,15 +281,20 @@ func TestHistoryIsCopiedOnlyOnRequest(t *testing.T) {
 		us.write(1, lines)
 		us.write(1, lines, orgIDHeader, "kept")
 		us.flushAll()
+		eu.sample("own", 1, old)
+		eu.sample("own", 1, old.Add(-9*aDay))
+		eu.flushAll()
+		folder := eu.copyFolder(1)
 		time.Sleep(2 * time.Second)
 		us.layout.file = strings.Replace(rules, "{", "{peers: '"+w.peers("eu")+"', ", 1)
 		us.must(us.server(1).Reload())
 		time.Sleep(20 * time.Second)
 
-		eu.empty(1) // A restore asks for all that us has ever written.
+		eu.stop(1)
+		eu.nodes[1].folder = folder // A restore asks for all that us has ever written.
 		eu.start(1)
 		eu.await("the copy", func() bool { c := eu.copyJobs(); return len(c) == 1 && c[0].State == catchup.StateDone })
-		all := instant(`sum by (__name__, region) (last_over_time({__name__=~".+"}[30d]))`, time.Now())
+		all := instant(`sum by (__name__, region) (last_over_time(old[30d]))`, time.Now())
 		eu.contains("without a request", eu.get(1, all), `"result":[]`, "before the first contact")
 		eu.contains("the status", eu.regions(1).Warnings, "before the first contact", "varve region copy --from=us")
 
@@ -305,7 +312,7 @@ func TestHistoryIsCopiedOnlyOnRequest(t *testing.T) {
 		eu.await("the copy", func() bool { c := eu.copyJobs(); return len(c) == 2 && c[1].State == catchup.StateDone })
 		got := eu.get(1, instant(`{__name__=~".+"}[30d]`, time.Now()))
 		eu.contains("the history", got, `{"__name__":"old","region":"us"}`, `{"__name__":"old","region":"x"}`)
-		if c := eu.copyJobs()[1]; c.Samples != 2 || strings.Contains(got.body, "ALERTS") {
+		if c := eu.copyJobs()[1]; c.Samples != 3 {
 			t.Errorf("the copy is %+v, and has brought %s", c, got)
 		}
 	})
@@ -363,7 +370,7 @@ func TestADeletionWaitsForAShardThatIsAway(t *testing.T) {
 	})
 }
 
-func TestAQueueThatOverflowsBeforeTheFirstContactIsTold(t *testing.T) {
+func TestAQueueThatOverflowsBeforeTheFirstContactIsCopied(t *testing.T) {
 	a := atlas{sites: []site{
 		{name: "eu", layout: layout{flags: []string{tinyQueue}}}, {name: "us", peers: []string{}, layout: layout{file: allTenants}},
 	}}
@@ -373,6 +380,6 @@ func TestAQueueThatOverflowsBeforeTheFirstContactIsTold(t *testing.T) {
 		eu.overflow()
 		us.layout.file = "region: {peers: '" + w.peers("eu") + "'}"
 		us.must(us.server(1).Reload())
-		us.awaitText(1, "/api/v1/status/regions", "varve region copy --from=eu")
+		us.awaitText(1, instant("lost", time.Now()), `"__name__":"lost"`)
 	})
 }

@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -120,22 +118,22 @@ func TestRemovingAPeerEndsTheWarnings(t *testing.T) {
 	}
 }
 
-func TestAnEmptiedRegionNamesWhatItsRefillLacks(t *testing.T) {
-	rules := filepath.Join(t.TempDir(), "rules.yml")
-	if err := os.WriteFile(rules, []byte("groups: [{name: g, rules: [{record: edge, expr: none}]}]"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	withEUAndUS(t, layout{}, layout{file: fmt.Sprintf("rule_files: [%q]", rules)}, func(w *globe, eu, us *fleet) {
+func TestAnEmptiedRegionGetsTheMetricsOfRulesToo(t *testing.T) {
+	withEUAndUS(t, ruled(t, layout{}, idleRule("mine")), ruled(t, layout{}, idleRule("edge")), func(w *globe, eu, us *fleet) {
 		eu.put("edge", 0)
-		eu.put("control", 0)
+		eu.put("ALERTS", 0)
+		us.put("kept", 0, orgIDHeader, "private")
+		us.sample(`ALERTS{tenant="private"}`, 1, time.Now()) // as from an alert on that tenant's limits
 		w.converge()
 		eu.empty(1)
 		eu.start(1)
-		eu.warnsUntilWhole("control")
-		eu.awaitRegionGaps(15*time.Second, "cut lost us, unsent", "refill lost us, rules")
+		eu.warnsUntilWhole("edge")
+		eu.warnsUntilWhole("ALERTS")
+		eu.awaitRegionGaps(15*time.Second, "cut lost us, unsent", "refill lost us, recorded")
 		us.awaitRegionGaps(20*time.Second, "cut lost eu, queue")
-		for metric, named := range map[string]bool{"edge": true, "control": false} {
-			if r := eu.get(1, instant(metric, time.Now())); strings.Contains(r.body, "its rules record") != named {
+		eu.sums(`ALERTS{tenant="private"}`, 0)
+		for metric, named := range map[string]bool{"mine": true, "edge": false} {
+			if r := eu.get(1, instant(metric, time.Now())); strings.Contains(r.body, "results of rules") != named {
 				eu.t.Errorf("%s: %s", metric, r)
 			}
 		}
@@ -174,6 +172,7 @@ func TestARegionRefillsAShardThatWasGivenUp(t *testing.T) {
 	withEUAndUS(t, layout{shards: []int{1, 1}}, layout{}, func(w *globe, eu, us *fleet) {
 		eu.put("mine", 0)
 		us.put("theirs", 2*aDay)
+		eu.put("kept", 2*aDay, orgIDHeader, "private")
 		w.converge()
 		eu.kill(2)
 		eu.await("the end of shard 2", func() bool {
@@ -182,6 +181,11 @@ func TestARegionRefillsAShardThatWasGivenUp(t *testing.T) {
 		eu.awaitText(1, instant(`count(last_over_time({from=~".+"}[3d]))`, time.Now()), `"16"]`)
 		eu.contains("the copies", eu.copyJobs(), "has given up a shard")
 		us.awaitRegionGaps(20*time.Second, "cut lost eu, shard")
+		time.Sleep(15 * time.Second)
+		past := instant("theirs", time.Now().Add(-2*aDay))
+		eu.causesNamed(eu.get(1, past))
+		eu.causesNamed(eu.get(1, past, orgIDHeader, "private"), gap.GivenUp)
+		eu.causesNamed(eu.get(1, instant("mine", time.Now())), gap.GivenUp) // Its queue is lost.
 	})
 }
 

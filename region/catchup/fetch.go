@@ -1,0 +1,200 @@
+package catchup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/klauspost/compress/s2"
+
+	"github.com/varve-db/varve/cluster/route"
+	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/region"
+	"github.com/varve-db/varve/series"
+)
+
+// fetched is what a slice has brought.
+type fetched struct {
+	samples, refused, twins int64
+	note                    string
+	lost, gone              bool // Samples within the retention were refused, or the peer has only windows.
+	whole                   bool // The peer has left out no metric.
+}
+
+// fetcher copies one slice of a job.
+type fetcher struct {
+	term   *term
+	job    job
+	slice  span
+	digest string
+	spared bool     // It fetches what a deletion has spared, which is no history.
+	both   []string // the metrics that both regions record
+	queued bool     // The queues have delivered what the peer had when it began to read.
+	frame  series.Batch
+	got    fetched
+}
+
+func (t *term) fetch(j job, slice span, selectors []string) (got fetched, err error) {
+	f := fetcher{term: t, job: j, slice: slice, spared: selectors != nil}
+	if f.digest, err = t.Digest(t.ctx, j.Peer, j.Tenant); err != nil {
+		return got, err
+	}
+	if f.both, err = t.recorded(t.ctx, j.Tenant); err != nil {
+		return got, err
+	}
+	body, err := json.Marshal(readRequest{
+		Tenant: j.Tenant, Digest: f.digest, Span: slice, Whole: true, Selectors: selectors, Facts: t.pedigreeOf(j.Tenant),
+	})
+	if err != nil {
+		return got, err
+	}
+	err = t.o.Link.Stream(t.ctx, j.Peer, region.Request{Route: routeRead, Body: body}, f.take)
+	return f.got, err
+}
+
+func (f *fetcher) take(frame []byte) error {
+	peer := f.job.Peer
+	f.term.mu.Lock()
+	f.term.fetched[peer] = f.term.o.Now()
+	f.term.mu.Unlock()
+	if len(frame) > 0 && frame[0] == framePreface {
+		var p preface
+		if err := json.Unmarshal(frame[1:], &p); err != nil {
+			return err
+		}
+		f.got.whole = true
+		f.both = slices.DeleteFunc(f.both, func(name string) bool { return !slices.Contains(p.Recorded, name) })
+		return f.term.learn(f.job.Tenant, p.Facts...)
+	}
+	if len(frame) > 0 && frame[0] == frameGone {
+		f.got.gone = true
+		f.got.note = fmt.Sprintf("%s has only downsampled windows of %s, which are not copied", peer, frame[1:])
+		return nil
+	}
+	outcome, err := f.store(frame)
+	f.got.samples += int64(outcome.Samples + outcome.Histograms)
+	f.term.copied.WithLabelValues(peer).Add(float64(outcome.Samples + outcome.Histograms))
+	for _, r := range outcome.Refused.All() {
+		f.got.lost = f.got.lost || lostByRefusal(r)
+		f.got.refused += int64(r.Samples + r.Histograms)
+		f.got.note = fmt.Sprintf("samples of %s were refused: %s", f.slice, outcome.Refused)
+	}
+	return err
+}
+
+// store appends a frame's samples, unless a deletion has come since they were asked for.
+func (f *fetcher) store(frame []byte) (outcome series.Outcome, err error) {
+	if !f.queued && len(f.merger().adds) > 0 {
+		if err := f.awaitQueues(); err != nil {
+			return outcome, err
+		}
+	}
+	for try := 1; ; try++ {
+		if err := unpack(&f.frame, frame); err != nil {
+			return outcome, err
+		}
+		if _, err := f.term.leading(f.term.ctx); err != nil {
+			return outcome, err
+		}
+		done, err := f.term.admit(f.job.Peer, f.job.Tenant, f.digest)
+		if err != nil {
+			return outcome, err
+		}
+		f.term.noteTaken(byCopy, f.job.Tenant)
+		outcome, err = f.appendFrame()
+		done()
+		if err == nil || errors.Is(err, errIncomplete) || try == appendTries || !sleep.For(f.term.ctx, time.Duration(try)*pause/10) {
+			return outcome, err
+		}
+	}
+}
+
+func (f *fetcher) appendFrame() (outcome series.Outcome, err error) {
+	defer hold(f.term.history.merging)()
+	m := f.merger()
+	batch, err := m.merge(f.term.ctx, f.term.o.Samples, f.job.Tenant, &f.frame)
+	if err == nil && len(batch.Rows) > 0 {
+		outcome, err = f.term.o.Samples.Append(f.term.ctx, f.job.Tenant, batch)
+	}
+	if err == nil {
+		f.got.twins += m.twins
+	}
+	return outcome, err
+}
+
+// merger has a refill add the label with which this region had copied the peer's own history.
+func (f *fetcher) merger() *merger {
+	j := &f.job
+	facts := f.term.pedigreeOf(j.Tenant)
+	m := &merger{known: facts.labelled(f.slice), recorded: f.both, slice: f.slice}
+	if j.Asked != nil && j.Asked.Name != "" {
+		m.adds = pedigree{j.copying(f.term.o.Link.Name(), []span{f.slice})}
+		m.known = m.known.with(m.adds)
+	}
+	if j.Asked != nil || f.spared {
+		return m
+	}
+	m.held = f.term.holdsCopy(j)
+	for _, one := range m.known {
+		one.Spans = within(overlap(one.Spans, facts.own(j.Peer)), f.slice)
+		if one.By == f.term.o.Link.Name() && one.From == j.Peer && len(one.Spans) > 0 {
+			m.adds = append(m.adds, one)
+		}
+	}
+	if len(m.adds) > 0 {
+		since := func(d *deletion) bool { return d.Tenant == j.Tenant && d.Asked.UnixMilli() > m.adds[0].At }
+		for _, d := range f.term.deletionsWhere(since) {
+			wanted, _ := d.parse() // It was parsed before it was stored.
+			m.deleted = append(m.deleted, forward.Deletion{Selectors: wanted.Selectors, Min: d.Min, Max: d.Max})
+		}
+	}
+	return m
+}
+
+// holdsCopy reports whether the last copy of history from a job's peer had ended before the job's samples went missing.
+func (t *term) holdsCopy(j *job) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	last, is := t.jobs[jobKey{j.Peer, j.Tenant, true}]
+	return is && !last.open() && !last.Cancelled && (j.Plan.Loss.Contact == 0 || last.Ended.UnixMilli() < j.Owed)
+}
+
+// awaitQueues keeps a label from a sample that a queue is about to bring without it. A refill waits for no absent region.
+func (f *fetcher) awaitQueues() error {
+	ctx, cancel := context.WithTimeout(f.term.ctx, callMax)
+	defer cancel()
+	began := f.term.o.Now()
+	for _, peer := range f.term.o.Link.Peers() {
+		for !f.term.parted(peer, f.job.Tenant) && (f.job.History || f.term.o.Link.Reaches(peer)) {
+			ahead, _ := f.term.o.Link.Ahead(peer)
+			if p, ok := f.term.o.Delivered(peer, f.job.Tenant); ok && p.Through >= began.Add(ahead).UnixMilli() {
+				break
+			}
+			if !sleep.For(ctx, pause/10) {
+				return fmt.Errorf("a copy with a label waits until %s has delivered its queue", peer)
+			}
+		}
+	}
+	f.queued = true
+	return nil
+}
+
+// unpack makes batch the rows of a frame.
+func unpack(batch *series.Batch, frame []byte) error {
+	if len(frame) == 0 || frame[0] != frameRows {
+		return errors.New("a frame of samples is of an unknown kind")
+	}
+	if size, err := s2.DecodedLen(frame[1:]); err != nil || size > frameBytesMax {
+		return errors.New("a frame of samples is damaged or too large")
+	}
+	rows, err := s2.Decode(nil, frame[1:])
+	if err != nil {
+		return fmt.Errorf("a frame of samples: %w", err)
+	}
+	batch.Reset()
+	return route.DecodeRows(batch, rows)
+}

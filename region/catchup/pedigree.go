@@ -1,0 +1,227 @@
+package catchup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/varve-db/varve/series"
+)
+
+// The kinds of facts.
+const (
+	factOwn    = "own"    // By had samples of these times that it sent to nobody.
+	factMet    = "met"    // By had samples of these times at its first contact with From.
+	factCopies = "copies" // By has begun to copy these times from From, maybe with a label.
+	factMixed  = "mixed"  // A queue has brought By samples of these times, which are some region's own.
+	factCopied = "copied" // By has copied these times from From.
+)
+
+// labelsMax bounds the labels that the copies of a tenant have added.
+const labelsMax = 32
+
+// fact says something about some sample times of a tenant.
+type fact struct {
+	Kind string `json:"kind"`
+	By   string `json:"by"`
+	From string `json:"from,omitempty"`
+	// Name and Value are the label of a copy, which was last asked for at At.
+	Name  string `json:"name,omitempty"`
+	Value string `json:"value,omitempty"`
+	At    int64  `json:"at,omitempty"`
+	Spans []span `json:"spans"`
+}
+
+// pedigree says where a tenant's history comes from. It only grows, and regions pass it on, so a replaced
+// region learns what it had. A value is never changed.
+type pedigree []fact
+
+// pedigreeRow stores a pedigree.
+type pedigreeRow struct {
+	Facts pedigree `json:"facts"`
+}
+
+// lineage has the pedigrees of a term.
+type lineage struct {
+	// learning is held while one changes, and merging from comparing a frame with the store until it is appended.
+	learning, merging chan struct{}
+	pedigrees         map[string]pedigree // by tenant; term.mu guards it
+}
+
+// with returns the union of two pedigrees.
+func (p pedigree) with(more pedigree) pedigree {
+	all := slices.Clone(p)
+	for _, f := range more {
+		i := slices.IndexFunc(all, func(o fact) bool {
+			return o.Kind == f.Kind && o.By == f.By && o.From == f.From && o.Name == f.Name && o.Value == f.Value
+		})
+		f.Spans = union(f.Spans)
+		if i >= 0 {
+			all[i].Spans = union(slices.Concat(all[i].Spans, f.Spans))
+			all[i].At = max(all[i].At, f.At)
+		} else if len(f.Spans) > 0 {
+			all = append(all, f)
+		}
+	}
+	return all
+}
+
+// times returns those of the facts of a kind that count.
+func (p pedigree) times(kind string, counts func(fact) bool) (all []span) {
+	for _, f := range p {
+		if f.Kind == kind && counts(f) {
+			all = append(all, f.Spans...)
+		}
+	}
+	return union(all)
+}
+
+func (p pedigree) own(region string) []span {
+	return p.times(factOwn, func(f fact) bool { return f.By == region })
+}
+
+// before returns the times that a region had before it first met a peer, in any of its stores.
+func (p pedigree) before(region, peer string) span {
+	return hull(append(p.own(region), p.times(factMet, func(f fact) bool { return f.By == region && f.From == peer })...)...)
+}
+
+// adopted returns the times in which a region may have the history of others without a label.
+func (p pedigree) adopted(region, except string) (all []span) {
+	for _, f := range p {
+		if f.Kind == factCopies && f.By == region && f.From != except && f.Name == "" {
+			all = append(all, f.Spans...)
+		}
+	}
+	return all
+}
+
+// labelled returns the copies that have added a label in some times, the last one first.
+func (p pedigree) labelled(times span) pedigree {
+	all := slices.DeleteFunc(slices.Clone(p), func(f fact) bool { return f.Name == "" || len(within(f.Spans, times)) == 0 })
+	slices.SortStableFunc(all, func(a, b fact) int { return cmp.Compare(b.At, a.At) })
+	return all
+}
+
+func (t *term) pedigreeOf(tenant string) pedigree {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.history.pedigrees[tenant]
+}
+
+// learn stores the facts that are new.
+func (t *term) learn(tenant string, facts ...fact) error {
+	defer hold(t.history.learning)()
+	before := t.pedigreeOf(tenant)
+	all := before.with(facts)
+	if reflect.DeepEqual(all, before) {
+		return nil
+	}
+	if err := writeRow(t.o.Rows, rowKey(kindMark, "", tenant), pedigreeRow{all}); err != nil {
+		return err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.history.pedigrees[tenant] = all
+	return nil
+}
+
+// loadPedigrees follows the jobs. It adds what the last copies of release 0.3.0 tell.
+func (t *term) loadPedigrees() error {
+	names, err := rowNames(t.o.Rows, kindMark)
+	for _, name := range names {
+		if tenant, is := strings.CutPrefix(name, "\x00"); is {
+			row, failure := readRow[pedigreeRow](t.o.Rows, rowKey(kindMark, name))
+			if row == nil {
+				return cmp.Or(failure, fmt.Errorf("the record of the copies of tenant %s is damaged", tenant))
+			}
+			t.history.pedigrees[tenant] = row.Facts
+		}
+	}
+	for _, j := range t.jobs {
+		if j.Asked != nil && !j.Plan.Noted && j.After == 0 {
+			times := []span{{j.Asked.Start, cmp.Or(j.Asked.End, j.Began.UnixMilli())}}
+			t.history.pedigrees[j.Tenant] = t.history.pedigrees[j.Tenant].with(pedigree{j.copying(t.o.Link.Name(), times)})
+		}
+	}
+	return errors.Join(err, t.noteContacts())
+}
+
+// noteContacts adds the facts that follow from the rows of readers. Own times are those that all first contacts have found.
+func (t *term) noteContacts() error {
+	defer hold(t.history.learning)()
+	all, err := t.standings()
+	if err != nil {
+		return err
+	}
+	name := t.o.Link.Name()
+	own := map[string][]span{}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, s := range all {
+		for tenant, history := range s.reader.History {
+			if _, seen := own[tenant]; !seen {
+				own[tenant] = []span{always}
+			}
+			own[tenant] = within(own[tenant], history)
+			met := fact{Kind: factMet, By: name, From: s.peer, Spans: []span{history}}
+			t.history.pedigrees[tenant] = t.history.pedigrees[tenant].with(pedigree{met})
+		}
+	}
+	for tenant, times := range own {
+		t.history.pedigrees[tenant] = t.history.pedigrees[tenant].with(pedigree{{Kind: factOwn, By: name, Spans: times}})
+	}
+	return nil
+}
+
+// KeepsHistory notes a batch of history that no queue sends, such as that of a takeover. It does not wait.
+func (s *Service) KeepsHistory(tenant string, b *series.Batch) {
+	s.observe(observed{factOwn, tenant}, timesOf(b))
+}
+
+// Received notes a batch from a queue. It does not wait.
+func (s *Service) Received(tenant string, b *series.Batch) {
+	t := s.term.Load()
+	if t == nil {
+		return
+	}
+	times := timesOf(b)
+	for _, f := range t.pedigreeOf(tenant) {
+		if f.Kind == factOwn {
+			s.observe(observed{factMixed, tenant}, hull(within(f.Spans, times)...))
+		}
+	}
+}
+
+// observed names a fact that writes bring about.
+type observed struct{ kind, tenant string }
+
+// observations are those facts since the node's start.
+type observations struct {
+	mu    sync.Mutex
+	times map[observed][]span
+}
+
+func (s *Service) observe(what observed, times span) {
+	if times.Min > times.Max {
+		return
+	}
+	s.seen.mu.Lock()
+	defer s.seen.mu.Unlock()
+	s.seen.times[what] = []span{hull(hull(s.seen.times[what]...), times)}
+}
+
+// settleSeen stores what observe has noted.
+func (t *term) settleSeen() (err error) {
+	t.seen.mu.Lock()
+	seen := maps.Clone(t.seen.times)
+	t.seen.mu.Unlock()
+	for what, times := range seen {
+		err = errors.Join(err, t.learn(what.tenant, fact{Kind: what.kind, By: t.o.Link.Name(), Spans: times}))
+	}
+	return err
+}

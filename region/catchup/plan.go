@@ -1,0 +1,254 @@
+package catchup
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/varve-db/varve/gap"
+)
+
+// planner decides which times a job copies. It is pure.
+type planner struct {
+	self  string
+	peers []string
+	job   *job
+	offer spansReply
+	facts pedigree
+	// emptied says that this store lacks the history which the region had before it met the peer.
+	emptied bool
+	held    bool // see merger
+}
+
+// plan asks the peer for the times of a job's samples.
+func (t *term) plan(j job) error {
+	reply, err := callPeer[spansReply](t.ctx, t.o.Link, j.Peer, routeSpans, spansRequest{Tenant: j.Tenant, After: j.After})
+	if err != nil {
+		return err
+	}
+	if err := t.learn(j.Tenant, reply.Facts...); err != nil {
+		return err
+	}
+	if err := t.expectThirds(j.Tenant, reply.Thirds); err != nil {
+		return err
+	}
+	recorded, err := t.recorded(t.ctx, j.Tenant)
+	if err != nil {
+		return err
+	}
+	r, err := t.meet(t.ctx, j.Peer, t.o.Sharing.Tenants(j.Peer), 0)
+	if err != nil {
+		return err
+	}
+	had, met := r.History[j.Tenant]
+	if !met {
+		had = never
+	}
+	return t.change(j.jobKey, func(now *job) error {
+		if now.Version != j.Version {
+			return errChanged
+		}
+		p := planner{self: t.o.Link.Name(), peers: t.o.Link.Peers(), job: now, offer: reply, facts: t.pedigreeOf(j.Tenant)}
+		p.held = t.holdsCopy(now)
+		p.emptied = now.Owed == beginning && len(within(p.facts.own(p.self), had)) == 0
+		var spans, history []span
+		var lost []gap.Gap
+		if now.Asked == nil {
+			spans, lost = p.refill()
+			history = overlap(spans, p.facts.own(j.Peer))
+			lost = append(lost, p.beyondThePeer(recorded, t.o.Oldest())...)
+		} else {
+			spans, history = p.history()
+		}
+		begun := history
+		if now.Asked == nil {
+			begun = minus(history, p.labelledHere())
+		} else if now.Asked.Name == "" { // Their samples are twins.
+			copied := p.facts.times(factCopied, func(f fact) bool { return f.By == p.self && f.From == j.Peer })
+			begun = minus(history, overlap(copied, p.labelledHere()))
+		}
+		if err := t.learn(j.Tenant, now.copying(p.self, begun)); err != nil {
+			return err
+		}
+		now.After = 0
+		now.Plan.Loss.Unsure = now.Plan.Loss.Unsure || !reply.Whole
+		now.Spans = union(slices.Concat(now.Spans, spans))
+		now.Plan.Brings = union(slices.Concat(now.Plan.Brings, history))
+		now.Plan.Noted = true
+		return t.lose(append(lost, p.inherited(spans)...)...)
+	})
+}
+
+// copying returns the fact that a region's job copies some times.
+func (j *job) copying(self string, times []span) fact {
+	f := fact{Kind: factCopies, By: self, From: j.Peer, Spans: times}
+	if j.Asked != nil {
+		f.Name = j.Asked.Name
+		f.Value = j.Asked.Value
+		f.At = j.Began.UnixMilli()
+	}
+	return f
+}
+
+// history returns the times of a copy on request, and those that the pedigree notes. It ends a job that it refuses.
+func (p *planner) history() (spans, noted []span) {
+	a := p.job.Asked
+	old := hull(hull(p.facts.own(p.job.Peer)...), p.offer.History)
+	bounds := a.bounds(old)
+	spans = within(union(p.offer.Spans), bounds)
+	noted = within([]span{old}, bounds)
+	if a.Name == "" {
+		return spans, noted
+	}
+	if why := p.objection(spans); why != "" {
+		p.job.Plan.Refusal = why
+		p.job.Cancelled = true
+		return nil, nil
+	}
+	return spans, slices.Concat(noted, spans)
+}
+
+// objection says why a label must not go on some times, or returns "".
+func (p *planner) objection(spans []span) string {
+	a := p.job.Asked
+	peer := p.job.Peer
+	command := "varve region copy --from=" + peer
+	if len(p.facts.labelled(always)) >= labelsMax {
+		return fmt.Sprintf("the tenant has had %d copies with different labels, which is all that regions keep: leave out --label", labelsMax)
+	}
+	for _, f := range p.facts.labelled(hull(spans...)) {
+		if f.From == peer && f.By != p.self && (f.Name != a.Name || f.Value != a.Value) {
+			return fmt.Sprintf("%s has this history with another label: run %s --start=%s --label=%s=%s",
+				f.By, command, timeText(a.Start), f.Name, f.Value)
+		}
+	}
+	if !p.offer.Whole && len(p.peers) > 1 {
+		return peer + " runs release 0.3.0, and cannot tell which samples it has from third regions: upgrade it, or leave out --label"
+	}
+	own := minus(p.facts.own(peer), p.facts.adopted(peer, p.self))
+	shared := minus(spans, own)
+	if !p.offer.Shared || len(shared) == 0 {
+		return ""
+	}
+	why := fmt.Sprintf("%s shares its samples of %s with another region, so a label would double them: run ", peer, hull(shared...))
+	if alone := within(own, hull(spans...)); len(alone) > 0 && alone[0].Min < alone[0].Max {
+		why += fmt.Sprintf("%s --start=%s --end=%s --label=%s=%s for the times that were its own, and then ",
+			command, timeText(alone[0].Min), timeText(alone[0].Max), a.Name, a.Value)
+	}
+	return why + fmt.Sprintf("%s --start=%s without --label", command, timeText(a.Start))
+}
+
+// labelledHere returns the peer's own times that this region has copied with a label.
+func (p *planner) labelledHere() []span {
+	asked := p.facts.times(factCopies, func(f fact) bool { return f.By == p.self && f.From == p.job.Peer && f.Name != "" })
+	return overlap(asked, p.facts.own(p.job.Peer))
+}
+
+// refill returns all times that the peer has written, but for those in which it would mix two histories unasked.
+func (p *planner) refill() (spans []span, lost []gap.Gap) {
+	j := p.job
+	apart, elsewhere := p.apart()
+	spans = union(p.offer.Spans)
+	j.LeftOut = nil
+	if left := minus(overlap(spans, apart), elsewhere); len(left) > 0 {
+		j.LeftOut = new(hull(left...))
+		lost = append(lost, j.loss("history", *j.LeftOut, "left out the times that it had before the first contact", adviceCopy(j.Peer)))
+	}
+	spans = minus(spans, apart)
+	imported := p.facts.times(factMixed, func(fact) bool { return true })
+	if unsure := overlap(overlap(spans, imported), p.labelledHere()); len(unsure) > 0 && !p.held {
+		lost = append(lost, j.loss("label", hull(unsure...), "has put the label of its history on samples that were imported later",
+			"Select the imported series of these times without that label."))
+	}
+	return spans, lost
+}
+
+// apart returns the times that a refill leaves out, and those that the refill from another peer brings.
+func (p *planner) apart() (apart, elsewhere []span) {
+	j := p.job
+	before := []span{p.offer.History}
+	if !p.offer.Whole { // It does not tell of its labels.
+		return union(before), nil
+	}
+	own := p.facts.own(j.Peer)
+	counts := func(region string) bool { return region != j.Peer && (region != p.self || !p.emptied) }
+	apart = overlap(own, slices.Concat(
+		p.facts.times(factMet, func(f fact) bool { return f.From == j.Peer && counts(f.By) }),
+		p.facts.times(factOwn, func(f fact) bool { return counts(f.By) })))
+	if !p.emptied {
+		apart = append(apart, overlap(before, p.facts.own(p.self))...)
+	}
+	apart = minus(apart, p.facts.times(factCopies, func(f fact) bool { return f.By == p.self && f.From == j.Peer }))
+	var mixed []span
+	if !p.held { // The label would go on the history of others too.
+		mixed = overlap(p.labelledHere(), p.facts.adopted(j.Peer, ""))
+	}
+	if j.Plan.Loss.Contact != 0 {
+		third := func(region string) bool { return region != j.Peer && slices.Contains(p.peers, region) }
+		elsewhere = slices.Concat(
+			overlap(apart, p.facts.times(factCopies, func(f fact) bool { return f.By == p.self && third(f.From) && f.Name == "" })),
+			overlap(mixed, p.facts.times(factCopied, func(f fact) bool { return third(f.By) && f.From == j.Peer })))
+	}
+	return union(slices.Concat(apart, mixed)), elsewhere
+}
+
+// beyondThePeer returns the gaps of what a lost store had and the peer has not. Recorded are the metrics of this
+// region's rules, and oldest is the first time that it keeps.
+func (p *planner) beyondThePeer(recorded []string, oldest int64) (lost []gap.Gap) {
+	j := p.job
+	if j.Plan.Loss.Contact == 0 || !p.offer.Whole {
+		return nil
+	}
+	since := j.Owed - lateMax
+	if j.Owed == beginning {
+		since = gap.Earliest
+		copied := p.facts.times(factCopied, func(f fact) bool { return f.From == p.self && slices.Contains(p.peers, f.By) })
+		if alone := minus(p.facts.own(p.self), copied); len(alone) > 0 {
+			lost = append(lost, j.loss("own", hull(alone...), "lacks the history that only this region had", adviceBackup))
+		}
+	}
+	if from := max(oldest, since); p.offer.Oldest > from+retentionsDiffer {
+		lost = append(lost, j.loss("expired", span{from, p.offer.Oldest}, "lacks the times beyond its retention", adviceBackup))
+	}
+	names := slices.DeleteFunc(slices.Clone(recorded), func(name string) bool { return slices.Contains(p.offer.Recorded, name) })
+	if len(names) > 0 {
+		g := j.loss("recorded", span{since, j.Plan.Loss.Found}, "lacks the results of rules that only this region has",
+			"Run varve rules backfill.")
+		g.Names = names
+		lost = append(lost, g)
+	}
+	return lost
+}
+
+// inherited returns the peer's own losses in times that this region has only from there.
+func (p *planner) inherited(spans []span) (lost []gap.Gap) {
+	j := p.job
+	times := hull(spans...)
+	switch {
+	case j.Asked != nil && j.Plan.Refusal == "":
+		times = hull(within([]span{j.Asked.bounds(times)}, span{-timeMax, p.offer.History.Max})...)
+	case j.Plan.Loss.Contact == 0:
+		return nil
+	case j.Owed == beginning:
+		times = always
+	default:
+		times = hull(times, span{j.Owed - lateMax, j.Plan.Loss.Found})
+	}
+	for _, g := range p.offer.Lost {
+		told := slices.Contains([]string{p.self + sourceQueue, p.self + sourceShard}, g.Source) && g.Min >= j.Plan.Loss.Contact-2*lateMax
+		g.Min = max(g.Min, times.Min)
+		g.Max = min(g.Max, times.Max)
+		if g.Min > g.Max || told { // This region has a gap of its own for its lost queue.
+			continue
+		}
+		g.Tenant = j.Tenant
+		g.Ordered = true
+		g.Accepted = false
+		if !strings.HasPrefix(g.Source, sourceDeletion) { // That one reads the same in all regions.
+			g.Text = fmt.Sprintf("the copy from region %s has a gap of that region, with the cause %s", j.Peer, g.Cause)
+			g.Advice = fmt.Sprintf("Run varve gaps in %s to see what is missing. %s", j.Peer, adviceForget)
+		}
+		lost = append(lost, g)
+	}
+	return lost
+}

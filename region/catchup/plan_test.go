@@ -1,0 +1,71 @@
+package catchup
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/varve-db/varve/gap"
+)
+
+// planFromUS is that of a job in eu. The times 10 to 20 were us's own, and it has 10 to 90.
+func planFromUS(j job, facts ...fact) *planner {
+	j.Peer = "us"
+	return &planner{
+		self: "eu", peers: []string{"ap", "us"}, job: &j, facts: pedigree{{Kind: factOwn, By: "us", Spans: []span{{10, 20}}}}.with(facts),
+		offer: spansReply{Whole: true, Shared: true, Spans: []span{{10, 90}}, History: span{10, 50}},
+	}
+}
+
+func TestALabelGoesOnlyOnAPeersOwnHistory(t *testing.T) {
+	early := []span{{0, 20}}
+	for _, c := range []struct {
+		end  int64
+		fact fact
+		want string
+	}{
+		{20, fact{}, ""},
+		{0, fact{}, "--end=1970-01-01T00:00:00.02Z --label=r=us for the times that were its own"},
+		{20, fact{Kind: factCopies, By: "us", From: "ap", Spans: early}, "without --label"},
+		{20, fact{Kind: factCopies, By: "ap", From: "us", Name: "site", Value: "west", Spans: early}, "--label=site=west"},
+	} {
+		p := planFromUS(job{Asked: &History{End: c.end, Name: "r", Value: "us"}}, c.fact)
+		if spans, _ := p.history(); (len(spans) > 0) != (c.want == "") || !strings.Contains(p.job.Plan.Refusal, c.want) {
+			t.Errorf("%+v: got %v, %q", c, spans, p.job.Plan.Refusal)
+		}
+	}
+}
+
+func TestARefillMixesNoHistoriesUnasked(t *testing.T) {
+	ofAP := fact{Kind: factOwn, By: "ap", Spans: []span{{0, 15}}}
+	older := planFromUS(job{})
+	older.offer.Whole = false
+	for name, c := range map[string]struct {
+		*planner
+		from int64
+	}{
+		"one history":   {planFromUS(job{}), 10},
+		"two histories": {planFromUS(job{}, ofAP), 16},
+		"asked before":  {planFromUS(job{}, ofAP, fact{Kind: factCopies, By: "eu", From: "us", Spans: []span{always}}), 10},
+		"release 0.3.0": {older, 51},
+	} {
+		spans, lost := c.refill()
+		if !slices.Equal(spans, []span{{c.from, 90}}) || (len(lost) > 0) != (c.from > 10) {
+			t.Errorf("%s: got %#v, and the gaps %v", name, spans, lost)
+		}
+	}
+}
+
+func TestAReplacedRegionListsWhatItsPeerLacks(t *testing.T) {
+	p := planFromUS(job{Owed: beginning, Plan: planned{Loss: storeLoss{Contact: 80, Found: 90}}})
+	if lost := p.beyondThePeer(nil, 0); len(lost) > 0 {
+		t.Errorf("with equal retentions: %v", lost)
+	}
+	if lost := p.beyondThePeer(nil, -2*retentionsDiffer); len(lost) != 1 || lost[0].Max != p.offer.Oldest {
+		t.Errorf("with a longer retention: %v", lost)
+	}
+	p.offer.Lost = []gap.Gap{{Cause: gap.Repair, Min: 1, Max: 5}, {Cause: gap.Cut, Source: "eu" + sourceQueue, Min: 80, Max: 90}}
+	if lost := p.inherited(p.offer.Spans); len(lost) != 1 || lost[0].Cause != gap.Repair {
+		t.Errorf("of the peer's gaps: %v", lost)
+	}
+}
