@@ -65,7 +65,7 @@ type reach struct {
 // newReach lists the steps and the expected gaps, so that the log shows those that no seed reaches.
 func newReach() *reach {
 	r := &reach{seeds: map[string]int{olderReset: 0, quarantineEnded: 0}, times: map[string]int{}}
-	steps := slices.Concat(storySteps, regionSteps, regionEndings, pairSteps, takeoverSteps)
+	steps := slices.Concat(storySteps, regionSteps, regionEndings, procedureSteps, pairSteps, takeoverSteps)
 	for kind, moves := range map[string][]storyMove{"step": steps, "fault": storyFaults, "recipe": storyRecipes} {
 		for _, m := range moves {
 			r.seeds[kind+": "+m.name] = 0
@@ -115,7 +115,8 @@ func accountSeeds(t *testing.T) (seeds []uint64) {
 	if text == "" {
 		// A shard is given up, a folder is older, shard 1 is restored, two resets meet a cut, a backup lacks a shard, a follower deletes.
 		// An HA buffer is lost, a takeover is stopped, a region is emptied and cut, a disk snapshot lacks moved history.
-		return []uint64{12, 20, 36, 84, 117, 238, 282, 5, 49, 53, 152}
+		// Regions with shards are replaced, delete in a cut, and restore a shard.
+		return []uint64{12, 20, 36, 84, 117, 238, 282, 5, 49, 53, 152, 100_004}
 	}
 	from, to, isRange := strings.Cut(text, "-")
 	if !isRange {
@@ -144,6 +145,8 @@ type story struct {
 	replicas []string
 	// known is the newest map that any node has had.
 	known *placement.Map
+	// knownOf has that of each region on which the story does not act at present.
+	knownOf map[*fleet]*placement.Map
 
 	place    backup.Location
 	backedUp time.Time
@@ -177,9 +180,13 @@ type storyMove struct {
 func playSeed(t *testing.T, seed uint64, reached map[string]int) {
 	s := &story{
 		random: rand.New(rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, seed)))), reached: reached,
-		books: books{causes: map[gap.Cause]explained{}}, severed: map[[2]int]bool{},
+		books: books{causes: map[gap.Cause]explained{}}, severed: map[[2]int]bool{}, knownOf: map[*fleet]*placement.Map{},
 	}
 	s.script = []string{fmt.Sprintf("%s=%d-%d has this script:", accountSeedsVariable, seed, seed)}
+	if seed >= proceduresFrom {
+		playProcedures(t, s)
+		return
+	}
 	switch seed % 20 {
 	case 1, 3, 11, 13:
 		playRegions(t, s)

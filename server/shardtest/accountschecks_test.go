@@ -120,17 +120,13 @@ func (s *story) mayLose(causes ...gap.Cause) {
 
 func (s *story) judgeGap(a *account, g gap.Gap) {
 	s.reached[fmt.Sprint("gap: ", g.Cause, " ", g.State)]++
-	switch may, happened := s.books.causes[g.Cause]; {
-	case happened && leftOut(g) && (a.what == "recordings" || !g.Allows("__name__", "m")):
+	switch may := s.books.causes[g.Cause]; {
 	case g.Pending() && !may.pending, !g.Pending() && !may.lost:
 		s.wrong(a, "has the gap %s, which no step explains", g.ID)
 	case !g.Pending() && g.Max == gap.Open:
 		s.wrong(a, "has the lost gap %s, which never ends", g.ID)
 	}
 }
-
-// leftOut reports whether a gap may be that of the names that the peer's rules write, which no refill copies.
-func leftOut(g gap.Gap) bool { return g.Cause == gap.Refill && !g.Pending() }
 
 const gapsPath = "/api/v1/gaps"
 

@@ -221,7 +221,7 @@ func (v *viewpoint) covers(g gap.Gap, b *booking) bool {
 // lack says what is wrong if the answer lacks an entry. A lost gap does not excuse what no step has lost.
 func (v *viewpoint) lack(b *booking) string {
 	excuses := func(g gap.Gap) bool {
-		return (b.lost || g.Pending() || v.refilling && g.Cause == gap.Restore) && v.covers(g, b)
+		return (b.lost || g.Pending() || v.refilling && (g.Cause == gap.Restore || g.Cause == gap.GivenUp)) && v.covers(g, b)
 	}
 	switch {
 	case !v.expects(b), slices.ContainsFunc(v.gaps, excuses):

@@ -103,7 +103,7 @@ func (s *story) judgeRecordings(a *account, input []gap.Gap) {
 		switch lack := want[p] - value; {
 		case max(lack, -lack) <= doubtful:
 			s.reached["rules: a value has doubtful input"]++
-		case lack > 0 && slices.ContainsFunc(a.gaps, func(g gap.Gap) bool { return g.Min <= p.time && p.time <= g.Max && !leftOut(g) }):
+		case lack > 0 && slices.ContainsFunc(a.gaps, func(g gap.Gap) bool { return g.Min <= p.time && p.time <= g.Max }):
 			s.reached["rules: a value lies in a gap"]++
 		case lack > 0 && slices.ContainsFunc(input, func(g gap.Gap) bool { return g.Min <= p.time && from < g.Max }):
 			s.reached["rules: a value's input lies in a gap"]++

@@ -1,6 +1,7 @@
 package shardtest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -17,6 +18,7 @@ import (
 	promtsdb "github.com/prometheus/prometheus/tsdb"
 
 	"github.com/varve-db/varve/cluster/gaps"
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/ingest/remotewrite"
 	"github.com/varve-db/varve/internal/sleep"
@@ -38,8 +40,13 @@ func (s *story) fleets() []*fleet {
 
 // in has the story act on a region.
 func (s *story) in(f *fleet, act func()) {
-	defer func(before *fleet) { s.fleet = before }(s.fleet)
-	s.fleet = f
+	turn := func(to *fleet) {
+		s.knownOf[s.fleet] = s.known
+		s.fleet = to
+		s.known = cmp.Or(s.knownOf[to], placement.Initial())
+	}
+	defer turn(s.fleet)
+	turn(f)
 	act()
 }
 
@@ -59,7 +66,7 @@ func (s *story) scrape(at time.Time) (samples []*booking) {
 	for n := range 4 {
 		b := booking{group: storyGroups[n%2], name: fmt.Sprint(s.outpost.name, n), time: at.UnixMilli(), region: s.outpost.name}
 		if b.region != "" {
-			b.group = storyGroups[s.outpost.subnet-1]
+			b.group = storyGroups[(s.outpost.subnet-1)%2]
 			b.extra = labels.Label{Name: "region", Value: []string{"", b.region}[n%2]}
 		} else if s.replicas != nil {
 			b.extra = labels.Label{Name: "prometheus", Value: "k8s"}
@@ -211,7 +218,7 @@ func playRegions(t *testing.T, s *story) {
 	}
 	withRegions(t, atlas{reference: true, sites: []site{eu, us}}, func(w *globe) {
 		defer s.open(w.region("eu"))()
-		time.Sleep(15 * time.Second) // A refill leaves out what is older than the first contact.
+		time.Sleep(15 * time.Second) // The regions meet.
 		s.in(w.region("us"), func() { s.paused(time.Time{}) })
 		s.playSteadily(steps...)
 	})
