@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/tenant"
 )
 
 // The states of a peer.
@@ -18,8 +20,24 @@ const (
 	StateRefused     = "refused" // It answers, and its settings or its version do not fit.
 )
 
-// DetailUndeclared names the list of keyspaces that peers share with this region, and that it has not declared.
-const DetailUndeclared = "undeclared"
+// StateDiffers is the state of a keyspace that a peer declares otherwise.
+const StateDiffers = "rules differ"
+
+// The lists of Status.Details that mean a problem.
+const (
+	// DetailUndeclared has the keyspaces that peers share with this region, and that it has not declared.
+	DetailUndeclared = "undeclared"
+	// DetailAwaited has a sentence for each keyspace, tenant or new data folder that waits for regions to agree.
+	DetailAwaited = "awaited"
+)
+
+// TenantText returns a tenant's name as region.tenants spells it.
+func TenantText(name string) string {
+	if name == tenant.Default {
+		return "default"
+	}
+	return name
+}
 
 // Status is the response of /api/v1/status/regions, or one shard's share of it.
 type Status struct {
@@ -58,6 +76,8 @@ type KeyspaceStatus struct {
 	Conflicts int64    `json:"conflicts"`
 	State     string   `json:"state"`
 	LastError string   `json:"lastError,omitempty"`
+	// Awaited are the regions that have yet to agree to the Sites.
+	Awaited []string `json:"awaited,omitempty"`
 	// Keys and Checksum are set if the region holds the keys. Regions that have the same versions have the same checksum.
 	Keys     *uint64 `json:"keys,omitempty"`
 	Checksum string  `json:"checksum,omitempty"`

@@ -72,7 +72,11 @@ func writeRepair(w io.Writer, k server.Copies, started map[string]bool) error {
 	}
 	var failures []error
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "NODE\tFROM\tROWS\tRECEIVED\tREPAIRED")
+	site := "NODE"
+	if k.ID == "" { // Only a keyspace with copies has one.
+		site = "REGION"
+	}
+	fmt.Fprintln(table, site+"\tFROM\tROWS\tRECEIVED\tREPAIRED")
 	for _, n := range k.Nodes {
 		if !started[n.Node] || n.Error != "" {
 			failures = append(failures, fmt.Errorf("%s was not compared: %s", n.Node, orDash(n.Error)))

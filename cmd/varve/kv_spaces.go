@@ -176,7 +176,7 @@ func (p *program) kvDeclareCommand() *cobra.Command {
 		_, err = fmt.Fprintln(p.stdout, space)
 		return err
 	})
-	cmd.Flags().BoolVar(&force, "force", false, forceHelp+", or accept a lost copy")
+	cmd.Flags().BoolVar(&force, "force", false, forceHelp+", or accept a lost copy or region")
 	return cmd
 }
 

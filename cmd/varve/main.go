@@ -146,7 +146,8 @@ func (p *program) exitCode(err error) int {
 	switch {
 	case errors.Is(err, errUsage):
 		return exitUsage
-	case errors.Is(err, judge.ErrDegraded), errors.Is(err, errPeerDown), errors.Is(err, errUndeclared), errors.Is(err, errProblem):
+	case errors.Is(err, judge.ErrDegraded), errors.Is(err, errPeerDown), errors.Is(err, errUndeclared), errors.Is(err, errAwaited),
+		errors.Is(err, errProblem):
 		return exitDegraded
 	case errors.Is(err, judge.ErrNotServing):
 		return exitNotServing

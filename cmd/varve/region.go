@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -33,13 +34,15 @@ const regionStatusHelp = `Show the other regions with their lags, and the replic
 
 A lag says how far this region is behind the peer. QUEUED is the samples that wait here
 for the peer, and CLOCK is how far its clock is ahead. The exit code is 3 if a peer is
-not up, or shares a keyspace that is not declared here.
+not up, shares a keyspace that is not declared here, or has yet to agree to the regions
+of a keyspace or a tenant.
 
 `
 
 var (
 	errPeerDown   = errors.New("a region is not up")
 	errUndeclared = errors.New("a keyspace that a peer shares is not declared here")
+	errAwaited    = errors.New("the regions have yet to agree")
 )
 
 func (p *program) regionCommand() *cobra.Command {
@@ -81,6 +84,10 @@ func regionTrouble(s *region.Status) error {
 	if len(s.Details[region.DetailUndeclared]) > 0 {
 		return errUndeclared
 	}
+	differs := func(k region.KeyspaceStatus) bool { return k.State == region.StateDiffers } // Release 0.3.0 has only this.
+	if len(s.Details[region.DetailAwaited]) > 0 || slices.ContainsFunc(s.Keyspaces, differs) {
+		return errAwaited
+	}
 	return nil
 }
 
@@ -114,7 +121,7 @@ func writeRegions(w io.Writer, s *region.Status, now time.Time) error {
 		return err
 	}
 	if len(s.Keyspaces) > 0 {
-		fmt.Fprintln(table, "KEYSPACE\tRULE\tSITES\tHOME\tUNSENT\tCONFLICTS\tSTATE")
+		fmt.Fprintln(table, "KEYSPACE\tRULE\tREGIONS\tHOME\tUNSENT\tCONFLICTS\tSTATE")
 	}
 	for _, k := range s.Keyspaces {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%d\t%s\n",

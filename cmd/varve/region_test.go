@@ -23,8 +23,8 @@ func TestRegionTables(t *testing.T) {
 	const want = `PEER  STATE        RTT    SAMPLE LAG  QUEUED   KEY LAG  CLOCK
 ap    unreachable  -      -           0 B      1h2m5s   -
 us    up           71 ms  0.4 s       2.0 MiB  0.1 s    +3 ms
-KEYSPACE  RULE  SITES   HOME  UNSENT  CONFLICTS  STATE
-flags     -     eu, us  eu    0       0          filling, 40 %
+KEYSPACE  RULE  REGIONS  HOME  UNSENT  CONFLICTS  STATE
+flags     -     eu, us   eu    0       0          filling, 40 %
 warning: ap: no route
 warning: shard 2 is silent
 `
@@ -38,5 +38,16 @@ warning: shard 2 is silent
 	s.Details = map[string][]any{region.DetailUndeclared: {"carts"}}
 	if lacks := regionTrouble(s); !errors.Is(down, errPeerDown) || well != nil || !errors.Is(lacks, errUndeclared) {
 		t.Errorf("the troubles are %v, %v and %v", down, well, lacks)
+	}
+}
+
+func TestRegionStatusFailsUntilAllAgree(t *testing.T) {
+	for _, s := range []region.Status{
+		{Keyspaces: []region.KeyspaceStatus{{State: region.StateDiffers}}},
+		{Details: map[string][]any{region.DetailAwaited: {"Tenant a"}}},
+	} {
+		if err := regionTrouble(&s); !errors.Is(err, errAwaited) {
+			t.Errorf("%+v: %v", s, err)
+		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/varve-db/varve/health"
@@ -24,8 +25,11 @@ func (l *line) regions(ctx context.Context) {
 			SampleLagSeconds, KeyLagSeconds, ClockOffsetSeconds float64
 		}
 		Keyspaces []struct{ Keyspace, State string }
-		Details   struct{ Undeclared []any }
-		Warnings  []string
+		Details   struct {
+			Undeclared []any
+			Awaited    []string
+		}
+		Warnings []string
 	}
 	if !l.read(ctx, "the regions", "status/regions", &s) || s.Name == "" && len(s.Keyspaces) == 0 {
 		return
@@ -64,6 +68,10 @@ func (l *line) regions(ctx context.Context) {
 	if len(s.Details.Undeclared) > 0 {
 		l.say(health.Problem, "region", "A peer shares a keyspace that this region has not declared")
 	}
+	if len(s.Details.Awaited) > 0 {
+		l.say(health.Problem, "region", "The regions have yet to agree").Details = details(s.Details.Awaited...)
+	}
+	s.Warnings = slices.DeleteFunc(s.Warnings, func(warning string) bool { return slices.Contains(s.Details.Awaited, warning) })
 	if all := union(troubles, s.Warnings); len(all) > 0 {
 		l.say(health.Warning, "region", "It has %s", readable.Counted(len(all), "warning")).Details = details(all...)
 	}

@@ -1,13 +1,14 @@
 // Package samples exchanges the samples of a region with its peers, and decides who may have which tenant.
 //
 // Promise: a sample that a client has written here crosses the link once to each peer that shares its
-// tenant. No sample reaches a region that one of its holders has never allowed.
+// tenant. No sample reaches a region that its writer has not named: see region/residency.
 //
 // Package forward sends each shard's log through this one, and the first shard's leader receives. That
 // leader also decides from the hellos who shares a tenant, and stores the decision before anybody acts on
 // it. All other nodes fetch it. A node without a recent decision neither sends nor drops anything.
 //
-// Above: server. Below: region, forward, ingest and kv.
+// Above: server. Below: region, region/residency, forward, ingest and kv.
 // Concurrency: all methods may be called together. Service.mu is a leaf.
-// Read share.go first, then service.go, write.go and hello.go.
+// Read share.go first, then service.go, write.go and hello.go. claims.go is for alerts, names.go for the
+// own metrics, and older.go for release 0.3.0.
 package samples

@@ -24,6 +24,7 @@ import (
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/region"
+	"github.com/varve-db/varve/region/residency"
 )
 
 const (
@@ -64,10 +65,12 @@ type Options struct {
 	Cluster *Cluster // nil on a single node
 	Storage Storage
 	Gaps    *gaps.Keeper
+	// Restored is when the store was last restored.
+	Restored time.Time
 	// Progress and Queues are those of this node's forwarder.
 	Progress func(peer string) (forward.Progress, bool)
 	Queues   func() []forward.Status
-	// Paging returns the fingerprints of the alerting rules that work at this node, by tenant. Failing says
+	// Paging returns the claims of the alerting rules at this node, by tenant. Failing says
 	// that its Alertmanagers refuse alerts.
 	Paging func() (rules map[string][]uint64, failing bool)
 
@@ -109,6 +112,8 @@ type view struct {
 	*Sharing
 	at   time.Time
 	term uint64 // in which this node has decided it; 0: it was fetched
+	// informed has the peers whose hellos have counted in that term.
+	informed map[string]bool
 }
 
 // New returns a service, and adds its route and its section to the link. Run must follow.
@@ -118,7 +123,12 @@ func New(o Options) *Service {
 		reports: map[placement.Number]reported{}, heard: map[string]*heard{}, refusals: map[way]Refusals{},
 	}
 	s.paging.Store(new(paging))
-	o.Link.Handle(routeWrite, region.Route{Serve: s.serveWrite})
+	o.Link.Handle(routeWrite, region.Route{Serve: func(ctx context.Context, c *region.Call) error {
+		if err := s.checkInformed(c.Peer); err != nil {
+			return fmt.Errorf("%w: %w", region.ErrUnavailable, err)
+		}
+		return s.serveWrite(ctx, c)
+	}})
 	o.Link.Say(section, region.Section{Say: s.say})
 	o.Link.MeasureLag(region.KindSamples, func(peer string) (time.Duration, bool) { return s.lag(peer), s.decides() })
 	return s
@@ -178,17 +188,20 @@ func (s *Service) refresh(ctx context.Context) (err error) {
 // decide completes a view, and stores its sharing if that has changed.
 func (s *Service) decide(ctx context.Context, v *view) (err error) {
 	v.term = s.o.Group.View().OwnTerm()
+	v.informed = map[string]bool{}
 	var before *Sharing
 	if last := s.view.Load(); last != nil && last.term == v.term && v.term != 0 {
 		before = last.Sharing
+		maps.Copy(v.informed, last.informed)
 	} else if before, err = s.load(ctx); err != nil {
 		return err
 	}
-	p := Policy{Peers: s.o.Link.Peers(), Tenants: s.o.Tenants()}
+	p := Policy{Peers: s.o.Link.Peers(), Tenants: s.o.Tenants(), Restored: s.o.Restored.UnixMilli()}
 	offers := map[string]offer{}
 	for _, peer := range p.Peers {
 		if h := s.heardOf(peer); h != nil && v.at.Sub(h.at) < offerFor {
 			offers[peer] = h.Offer
+			v.informed[peer] = true
 		}
 	}
 	v.Sharing = before.next(s.o.Link.Name(), p, offers, v.at.UnixMilli())
@@ -224,7 +237,7 @@ func (s *Service) load(ctx context.Context) (*Sharing, error) {
 	}
 	stored, err := decodeRow(value)
 	if err != nil {
-		s.o.Log.Error("regions are admitted to tenants anew, and former holders are forgotten", "error", err)
+		s.o.Log.Error("the lines of other regions are learned anew from the peers", "error", err)
 	}
 	return stored, nil
 }
@@ -248,9 +261,12 @@ func (s *Service) Shares(peer, tenant string) error {
 	}
 	class := classOf(tenant)
 	is := lookUp(v.Classes, class)[peer]
-	own := allows(lookUp(s.o.Tenants(), tenant), peer) // A reload counts at once.
+	regions := lookUp(s.o.Tenants(), tenant) // A reload counts at once.
+	own := allows(regions, peer)
 	switch why := v.undecided(peer); {
-	case is.Flows && own:
+	case is.Flows && is.Behind:
+		return errors.New(peer + " has yet to hear of a change of region.tenants")
+	case is.Flows && own && residency.Declaration{Regions: regions}.Names(lookUp(v.Lines, class)...):
 		return nil
 	case is.Flows, own != allows(lookUp(v.Lines, class), peer):
 		return errors.New("region.tenants of this node differs from that in force at the leader of shard 1")
@@ -266,10 +282,22 @@ func (s *Service) Reads(peer, tenant string) error {
 	if err = cmp.Or(err, s.Shares(peer, tenant)); err != nil {
 		return err
 	}
-	if why := v.veto(peer, classOf(tenant)); why != "" {
-		return fmt.Errorf("%w: %s", forward.ErrNotShared, why)
+	return v.checkHistory(s.o.Link.Name(), peer, classOf(tenant))
+}
+
+// Receives is Shares for the first shard's leader when it is about to fetch a peer's samples.
+func (s *Service) Receives(peer, tenant string) error {
+	return cmp.Or(s.Shares(peer, tenant), s.checkInformed(peer))
+}
+
+// checkInformed returns nil once this leader has heard a peer. After a restore the peer may believe that this region
+// knows lines which its store has lost.
+func (s *Service) checkInformed(peer string) error {
+	v, err := s.decided()
+	if err == nil && !v.informed[peer] {
+		err = errors.New(s.o.Link.Name() + " has yet to hear region.tenants of " + peer)
 	}
-	return nil
+	return err
 }
 
 // Tenants returns the tenants of this region that a peer shares.

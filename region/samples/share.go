@@ -7,16 +7,22 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
+
+	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/region/residency"
 )
 
 // everyone stands for all regions, and for all tenants that have no line of their own.
-const everyone = "*"
+const everyone = residency.Everyone
 
 // Policy is this region's own word.
 type Policy struct {
 	Peers []string
 	// Tenants has the regions of each tenant. Both may be "*".
 	Tenants map[string][]string
+	// Restored is when the store was last restored, in Unix milliseconds.
+	Restored int64
 }
 
 // classOf returns how hellos and the stored row name a tenant. So a region that must not have a tenant
@@ -52,28 +58,16 @@ type offer struct {
 type line struct {
 	Regions  []string `json:"regions,omitempty"`
 	Admitted bool     `json:"admitted,omitempty"`
-	// Origins has what third regions allow whose samples may be at the sender, and so may pass on in its history.
-	Origins origins `json:"origins,omitempty"`
-}
-
-// origins has the regions that each of some regions has allowed.
-type origins map[string][]string
-
-// with returns o and one more entry. It may change o.
-func (o origins) with(origin string, regions []string) origins {
-	if o == nil {
-		o = origins{}
-	}
-	o[origin] = regions
-	return o
+	// Ledger is missing in release 0.3.0, which tells and is told Origins.
+	Ledger  residency.Ledger `json:"ledger,omitempty"`
+	Origins origins          `json:"origins,omitempty"`
 }
 
 // standing is that of one peer in one class.
 type standing struct {
-	// Allows is the peer's last line that named this region, if it was ever admitted. Its samples may be here.
-	Allows []string `json:"allows,omitempty"`
-	// Origins are all that the peer has told of. Their samples may have come with its history.
-	Origins origins `json:"origins,omitempty"`
+	// Allows repeats the peer's entry in the ledger for release 0.3.0. Only that release writes Origins.
+	Allows  []string `json:"allows,omitempty"`
+	Origins origins  `json:"origins,omitempty"`
 	// Admitted is this region's decision, and Flows says that the peer has made the same one.
 	Admitted bool `json:"admitted,omitempty"`
 	Flows    bool `json:"flows,omitempty"`
@@ -81,6 +75,8 @@ type standing struct {
 	Again int64 `json:"again,omitempty"`
 	// Why says what keeps them from flowing although the own line names the peer.
 	Why string `json:"why,omitempty"`
+	// Behind says that the peer has yet to store the own line. Samples wait, since it could pass them on by an older one.
+	Behind bool `json:"behind,omitempty"`
 }
 
 // Sharing says who shares which tenants. It is never changed. Its JSON is stored, and passes between nodes.
@@ -89,17 +85,17 @@ type Sharing struct {
 	Offers  map[string]offer               `json:"offers"`  // the last of each peer
 	Waits   map[string]string              `json:"waits"`   // by peer: why there is no first decision, or ""
 	Classes map[string]map[string]standing `json:"classes"` // by class and peer
+	// Ledgers has the lines of all regions whose samples may be here, by class.
+	Ledgers map[string]residency.Ledger `json:"ledgers,omitempty"`
 	// Since has the greatest Progress.Since of the other shards, by peer. So a gap outlasts its shard.
 	Since map[string]int64 `json:"since"`
 }
 
 // next returns the sharing under a policy, after some peers have made offers.
-//
-// A peer is admitted to a class once both regions name each other and no other holder objects. It stays
-// admitted while they name each other, so a newcomer cannot part two regions.
 func (s *Sharing) next(own string, p Policy, heard map[string]offer, now int64) *Sharing {
 	n := &Sharing{
 		Lines: map[string][]string{}, Offers: map[string]offer{}, Waits: map[string]string{}, Classes: map[string]map[string]standing{},
+		Ledgers: map[string]residency.Ledger{},
 	}
 	classes := append(slices.Collect(maps.Keys(s.Classes)), everyone)
 	named := map[string]bool{everyone: true}
@@ -121,59 +117,96 @@ func (s *Sharing) next(own string, p Policy, heard map[string]offer, now int64) 
 		}
 	}
 	for _, class := range slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(classes, maps.Keys(named))))) {
-		d := decision{Sharing: n, own: own, peers: p.Peers, class: class, before: lookUp(s.Classes, class)}
-		n.Classes[class] = d.standings(now)
+		d := decision{Sharing: n, own: own, peers: p.Peers, restored: p.Restored, class: class, before: lookUp(s.Classes, class)}
+		n.Classes[class] = d.standings(d.agree(s.ledger(class), heard, now), now)
 	}
 	for peer, why := range s.Waits {
 		if _, stays := n.Offers[peer]; stays && why == "" {
 			n.Waits[peer] = ""
 		}
 	}
-	maps.DeleteFunc(n.Classes, func(class string, all map[string]standing) bool {
-		return !named[class] && reflect.DeepEqual(all, n.Classes[everyone])
-	})
+	for class, all := range n.Classes {
+		if !named[class] && reflect.DeepEqual(all, n.Classes[everyone]) && n.Ledgers[class].Equal(n.Ledgers[everyone]) {
+			delete(n.Classes, class)
+			delete(n.Ledgers, class)
+		}
+	}
 	return n
 }
 
 // decision is about one class.
 type decision struct {
 	*Sharing
-	own    string
-	peers  []string
-	class  string
-	before map[string]standing
+	own      string
+	peers    []string
+	restored int64
+	class    string
+	before   map[string]standing
 }
 
-func (d decision) standings(now int64) map[string]standing {
+// agree stores the ledger of the class, and returns by peer the regions that have yet to agree. The queues relay nothing,
+// so they wait for no region that has left region.peers.
+func (d decision) agree(l residency.Ledger, fresh map[string]offer, now int64) map[string][]string {
+	own := withSelf(d.own, lookUp(d.Lines, d.class))
+	l = l.Declare(d.own, own, now)
+	if !allows(own, everyone) { // No forgotten line can have been wider than that.
+		l = l.Renew(d.own, d.restored)
+	}
+	others := residency.Ledger{}
+	for _, peer := range d.peers {
+		o, heard := d.Offers[peer]
+		if regions := lookUp(o.Lines, d.class).Regions; regions != nil && allows(own, peer) || !heard && slices.Contains(own, peer) {
+			others[peer] = residency.NewDeclaration(regions, 0)
+		}
+	}
+	awaited := map[string][]string{}
+	for _, peer := range d.peers {
+		theirs := lookUp(d.Offers[peer].Lines, d.class)
+		if !allows(theirs.Regions, d.own) {
+			continue
+		}
+		if _, isFresh := fresh[peer]; theirs.Ledger == nil {
+			theirs.Ledger = theirs.assume(l, peer, isFresh)
+		}
+		h := residency.Hello{From: peer, To: d.own, Ledger: theirs.Ledger, Others: others, Only: withSelf(d.own, d.peers)}
+		l, awaited[peer] = l.Hear(h)
+		l = l.Declare(d.own, own, now) // The settings are the latest declaration, also after a restore.
+		for _, other := range awaited[peer] {
+			if _, heard := d.Offers[other]; !heard && other != d.own && !l.Has(other) {
+				d.Waits[peer] = "the lines of a tenant differ, and " + other + " has never answered"
+			}
+		}
+	}
+	d.Ledgers[d.class] = l
+	return awaited
+}
+
+func (d decision) standings(awaited map[string][]string, now int64) map[string]standing {
 	all := map[string]standing{}
-	for peer, was := range d.before {
-		all[peer] = standing{Allows: was.Allows, Origins: maps.Clone(was.Origins), Again: was.Again}
+	ledger := d.Ledgers[d.class]
+	for region, declared := range ledger {
+		if region != d.own {
+			all[region] = standing{Allows: declared.Regions, Again: d.before[region].Again}
+		}
 	}
 	for _, peer := range d.peers {
 		was := d.before[peer]
 		is := all[peer]
 		theirs := lookUp(d.Offers[peer].Lines, d.class)
-		named := allows(theirs.Regions, d.own)
 		switch {
 		case !allows(lookUp(d.Lines, d.class), peer):
-		case !named:
+		case !allows(theirs.Regions, d.own):
 			is.Why = fmt.Sprintf("region.tenants of %s does not name %s", peer, d.own)
-		case was.Admitted:
-			is.Admitted = true
+		case len(awaited[peer]) > 0:
+			is.Why = strings.Join(awaited[peer], ", ") + " must agree: give the tenant the same line in region.tenants of all regions"
 		default:
-			is.Why = d.objection(peer)
-			is.Admitted = is.Why == ""
-		}
-		if named && (is.Admitted || is.Allows != nil) {
-			is.Allows = theirs.Regions
-			for origin, regions := range theirs.Origins {
-				is.Origins = is.Origins.with(origin, regions)
-			}
+			is.Admitted = true
+			is.Behind = theirs.Ledger != nil && !theirs.Ledger.Knows(d.own, ledger[d.own])
 		}
 		is.Flows = is.Admitted && theirs.Admitted
 		switch {
 		case is.Admitted && !is.Flows:
-			is.Why = fmt.Sprintf("%s has not admitted %s: see its status", peer, d.own)
+			is.Why = peer + " waits for another region to agree: see its status"
 		case is.Flows && is.Again == 0:
 			is.Again = -1
 		case is.Flows && !was.Flows:
@@ -184,28 +217,6 @@ func (d decision) standings(now int64) map[string]standing {
 	return all
 }
 
-// objection returns why a new reader is not admitted, or "". A peer that the own line lists by name has to
-// be heard first. Else the order of the hellos would decide.
-func (d decision) objection(reader string) string {
-	own := lookUp(d.Lines, d.class)
-	for _, other := range d.peers {
-		o, heard := d.Offers[other]
-		regions := d.before[other].Allows
-		if theirs := lookUp(o.Lines, d.class).Regions; allows(theirs, d.own) && (regions != nil || allows(own, other)) {
-			regions = theirs
-		}
-		switch {
-		case other == reader:
-		case regions != nil && !allows(regions, reader):
-			return fmt.Sprintf("%s holds it too, and does not allow %s", other, reader)
-		case !heard && slices.Contains(own, other):
-			d.Waits[reader] = other + " holds a tenant too, and has never answered"
-			return d.Waits[reader]
-		}
-	}
-	return ""
-}
-
 // offerTo returns what a peer is told.
 func (s *Sharing) offerTo(peer string) offer {
 	lineOf := func(class string) line {
@@ -214,11 +225,9 @@ func (s *Sharing) offerTo(peer string) offer {
 			return line{}
 		}
 		is := s.Classes[class][peer]
-		l := line{Regions: regions, Admitted: is.Admitted}
-		for origin, allowed := range s.origins(class) {
-			if is.Admitted && origin != peer && (allows(allowed, peer) || is.Origins[origin] != nil) {
-				l.Origins = l.Origins.with(origin, allowed)
-			}
+		l := line{Regions: regions, Admitted: is.Admitted, Ledger: s.Ledgers[class]}
+		if is.Admitted && lookUp(s.Offers[peer].Lines, class).Ledger == nil {
+			l.Origins = s.originsFor(peer, class)
 		}
 		return l
 	}
@@ -242,36 +251,22 @@ func (s *Sharing) undecided(peer string) string {
 	return why
 }
 
-// origins returns the regions whose samples of a class may be here. A peer's own word counts. Of another region,
-// all counts that it has allowed by any peer's word, so that an old report cannot circle for ever.
-func (s *Sharing) origins(class string) (all origins) {
-	standings := lookUp(s.Classes, class)
-	for _, is := range standings {
-		for origin, regions := range is.Origins {
-			all = all.with(origin, slices.Compact(slices.Sorted(slices.Values(slices.Concat(all[origin], regions)))))
+// checkHistory returns nil if a reader may have the stored samples of a class. The whole ledger has to name the reader.
+// And the reader has to know the ledger, since its own history will have those samples.
+func (s *Sharing) checkHistory(own, reader, class string) error {
+	ledger := s.ledger(class)
+	if objectors := ledger.Objectors(reader); len(objectors) > 0 {
+		return fmt.Errorf("%w: its history has samples of %s, which does not allow %s", forward.ErrNotShared, objectors[0], reader)
+	}
+	theirs := lookUp(s.Offers[reader].Lines, class)
+	for origin, declared := range ledger {
+		known := theirs.Ledger.Knows(origin, declared)
+		if theirs.Ledger == nil {
+			known = origin == own || declared.Names(everyone) || theirs.Origins[origin] != nil
+		}
+		if !known && origin != reader {
+			return fmt.Errorf("%s has yet to hear the lines of all regions that have written this tenant", reader)
 		}
 	}
-	for peer, is := range standings {
-		if is.Allows != nil {
-			all = all.with(peer, is.Allows)
-		}
-	}
-	return all
-}
-
-// veto says why a reader may not have the history of a class, or returns "". Each region whose samples may be in it has
-// to allow the reader. And the reader has to know whom that region allows, since its own history will have them.
-func (s *Sharing) veto(reader, class string) string {
-	all := s.origins(class)
-	known := lookUp(s.Offers[reader].Lines, class).Origins
-	for _, origin := range slices.Sorted(maps.Keys(all)) {
-		switch regions := all[origin]; {
-		case origin == reader || allows(regions, everyone):
-		case !allows(regions, reader):
-			return fmt.Sprintf("its history has samples of %s, which does not allow %s", origin, reader)
-		case known[origin] == nil:
-			return fmt.Sprintf("its history has samples of %s, and %s has yet to hear whom that allows", origin, reader)
-		}
-	}
-	return ""
+	return nil
 }

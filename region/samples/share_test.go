@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -50,7 +49,7 @@ func (f *federation) hear(region string, from ...string) {
 		}
 	}
 	f.now++
-	row, err := json.Marshal(f.sharing[region].next(region, Policy{peers, maps.Clone(f.lines[region])}, offers, f.now))
+	row, err := json.Marshal(f.sharing[region].next(region, Policy{Peers: peers, Tenants: maps.Clone(f.lines[region])}, offers, f.now))
 	if err == nil {
 		f.sharing[region], err = decodeRow(row)
 	}
@@ -80,7 +79,7 @@ func (f *federation) expect(tenant, want string) {
 			if !f.standing(from, to, tenant).Flows {
 				continue
 			}
-			if got = append(got, from+">"+to); f.sharing[from].veto(to, classOf(tenant)) != "" {
+			if got = append(got, from+">"+to); f.sharing[from].checkHistory(from, to, classOf(tenant)) != nil {
 				got[len(got)-1] += "?"
 			}
 		}
@@ -117,7 +116,7 @@ func TestAReaderNeedsAllHolders(t *testing.T) {
 	}
 }
 
-func TestALaterHolderKeepsItsHistoryFromAReader(t *testing.T) {
+func TestANewcomerHasToNameAll(t *testing.T) {
 	f := newFederation(t)
 	f.set("us", "a", "*")
 	f.set("ap", "a", "*")
@@ -125,7 +124,7 @@ func TestALaterHolderKeepsItsHistoryFromAReader(t *testing.T) {
 	f.expect("a", "ap>us us>ap")
 	f.set("eu", "a", "eu us")
 	f.settle(everyRegion...)
-	f.expect("a", "ap>us eu>us us>ap? us>eu")
+	f.expect("a", "ap>us us>ap")
 }
 
 // The regions are a chain, and each peers only with its neighbours.
@@ -139,7 +138,7 @@ func TestHistoryCarriesTheWordOfItsOrigin(t *testing.T) {
 	}
 	reads := func(from, to string, want bool) {
 		t.Helper()
-		if why := f.sharing[from].veto(to, classOf("a")); !f.standing(from, to, "a").Flows || why == "" != want {
+		if why := f.sharing[from].checkHistory(from, to, classOf("a")); !f.standing(from, to, "a").Flows || why == nil != want {
 			t.Errorf("%s reads at %s: %+v, %q", to, from, f.standing(from, to, "a"), why)
 		}
 	}
@@ -174,43 +173,35 @@ func TestALineOverridesTheStarWithoutABreakOrAName(t *testing.T) {
 	}
 }
 
-// Policies change and hellos arrive at random. Each region sends its own samples and copies all that it has.
-func TestNoSampleReachesARegionThatItsWriterNeverAllowed(t *testing.T) {
-	choices := []string{"", "*", "eu us", "us ap", "eu ap", "eu us ap"}
-	relayed := 0
-	for seed := range uint64(150) {
-		random := rand.New(rand.NewPCG(seed, 1))
-		f := newFederation(t)
-		allowed, has := map[[2]string]bool{}, map[[2]string]bool{} // by writer and region
-		for range 60 {
-			region, other := everyRegion[random.IntN(3)], everyRegion[random.IntN(3)]
-			if random.IntN(8) == 0 || len(f.lines[region]) == 0 {
-				f.set(region, []string{"a", "*"}[random.IntN(2)], choices[random.IntN(len(choices))])
-			}
-			f.hear(region, other)
-			for _, to := range everyRegion {
-				way := [2]string{region, to}
-				allowed[way] = allowed[way] || allows(lookUp(f.lines[region], "a"), to)
-				if !f.standing(region, to, "a").Flows || !f.standing(to, region, "a").Flows {
-					continue
-				}
-				has[way] = true
-				for _, writer := range everyRegion {
-					if writer != to && has[[2]string{writer, region}] && f.sharing[region].veto(to, classOf("a")) == "" {
-						has[[2]string{writer, to}] = true
-						relayed++
-					}
-				}
-			}
-			for way := range has {
-				if !allowed[way] {
-					t.Fatalf("seed %d: samples of %s have reached %s", seed, way[0], way[1])
-				}
-			}
-		}
+func TestALostRegionKeepsOnlyTheHistoryFromANewOne(t *testing.T) {
+	f := newFederation(t)
+	f.set("eu", "a", "eu us")
+	f.set("us", "a", "eu us")
+	f.settle("eu", "us")
+	f.set("us", "a", "us ap")
+	f.set("ap", "a", "us ap")
+	f.settle("us", "ap")
+	f.expect("a", "eu>us")
+	f.peers = map[string][]string{"us": {"ap"}, "ap": {"us"}}
+	f.settle("us", "ap")
+	f.expect("a", "ap>us eu>us us>ap?")
+}
+
+func TestAPeerOfTheFormerReleaseGoesOn(t *testing.T) {
+	const row = `{"lines":{"*":["ap","eu","us"]},"waits":{"us":""},"offers":{"us":{"settled":true,"lines":{"*":` +
+		`{"regions":["ap","eu","us"],"admitted":true,"origins":{"ap":["eu","us"]}}}}},"classes":{"*":{"us":` +
+		`{"allows":["ap","eu","us"],"origins":{"ap":["eu","us"]},"admitted":true,"flows":true,"again":-1}}}}`
+	s, err := decodeRow([]byte(row))
+	if err != nil {
+		t.Fatal(err)
 	}
-	if relayed == 0 {
-		t.Error("no region has copied the samples of a third")
+	s = s.next("eu", Policy{Peers: []string{"ap", "us"}, Tenants: s.Lines}, s.Offers, 10)
+	is := s.Classes[everyone]["us"]
+	if !is.Flows || is.Behind || is.Again != -1 || s.checkHistory("eu", "us", everyone) != nil {
+		t.Errorf("got %+v", s)
+	}
+	if told := s.offerTo("us").Lines[everyone]; told.Origins["ap"] == nil {
+		t.Errorf("us is told %+v", told)
 	}
 }
 

@@ -90,7 +90,7 @@ func (s *Service) Report(_ context.Context, to *region.Status) {
 		to.Details["refusals"] = append(to.Details["refusals"], r)
 		if s.o.Now().Sub(r.Last) < refusalShown {
 			to.Warnings = append(to.Warnings, fmt.Sprintf("%s refused %d samples of %s from %s to %s, last of the tenant %s: %s",
-				r.To, r.Samples, r.From, r.First.Format(time.RFC3339), r.Last.Format(time.RFC3339), r.Tenant, r.Reason))
+				r.To, r.Samples, r.From, r.First.Format(time.RFC3339), r.Last.Format(time.RFC3339), region.TenantText(r.Tenant), r.Reason))
 		}
 	}
 	if s.decides() {
@@ -126,7 +126,21 @@ func (s *Service) reportWithheld(to *region.Status) {
 				break
 			}
 			to.Details["withheld"] = append(to.Details["withheld"], Withheld{peer, tenant, err.Error()})
-			to.Warnings = append(to.Warnings, fmt.Sprintf("Tenant %s, peer %s: %v", tenant, peer, err))
+			text := fmt.Sprintf("Tenant %s, peer %s: %v", region.TenantText(tenant), peer, err)
+			to.Warnings = append(to.Warnings, text)
+			if s.awaits(peer, tenant) {
+				to.Details[region.DetailAwaited] = append(to.Details[region.DetailAwaited], text)
+			}
 		}
 	}
+}
+
+// awaits reports whether samples that should flow to a peer do not. A peer that only "*" names may keep out of a tenant.
+func (s *Service) awaits(peer, tenant string) bool {
+	v, err := s.sharing()
+	if err != nil || s.Shares(peer, tenant) == nil {
+		return false
+	}
+	class := classOf(tenant)
+	return slices.Contains(lookUp(v.Lines, class), peer) || allows(lookUp(v.Offers[peer].Lines, class).Regions, s.o.Link.Name())
 }

@@ -166,7 +166,8 @@ func TestATenantStaysWhereAllItsHoldersAllow(t *testing.T) {
 		expect(eu, `"a_eu","a_us","b_eu","b_us"`)
 		expect(us, `"a_eu","a_us","b_eu","b_us"`)
 		expect(ap, `"a_ap","b_ap"`)
-		us.contains("the status", us.regions(1).Warnings, "eu holds it too, and does not allow ap", "names usa, which is neither")
+		us.contains("the status", us.regions(1).Warnings, "eu must agree", "names usa, which is neither")
+		us.expect(http.MethodGet, "/api/v1/status/health", "", "The regions have yet to agree")
 		if bytes.Contains(append(w.crossed(eu, ap), w.crossed(us, ap)...), []byte(canary)) || !bytes.Contains(w.crossed(eu, us), []byte(canary)) {
 			eu.t.Error("ap has received the tenant's name, or us has not")
 		}
