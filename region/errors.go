@@ -2,6 +2,7 @@ package region
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/varve-db/varve/cluster/call"
 )
@@ -27,3 +28,8 @@ var (
 	// its shard the data. The link routes the request again, and at last returns ErrUnavailable.
 	ErrNotLeader error = &Error{Code: codeNotLeader, Text: "the node does not lead"}
 )
+
+// LacksRoute reports whether a peer does not know a request's route. Release 0.3.0 has no code for that.
+func LacksRoute(err error) bool {
+	return errors.Is(err, ErrUnavailable) && strings.Contains(err.Error(), ` does not serve "`)
+}

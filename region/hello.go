@@ -12,12 +12,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 )
 
 const (
 	routeHello = "hello"
+	routeNews  = "news"
 	// sectionsMax is how long the sections of a hello may take. helloMax also covers the search for a leader.
 	sectionsMax = time.Second
 	helloMax    = leaderWait + 2*sectionsMax
@@ -88,6 +90,36 @@ func (l *Link) Hear(peer, name string, value any) (Heard, bool) {
 	_, heard := l.hellos.snapshot()
 	last, known := heard[peer][name]
 	return last, known && json.Unmarshal(last.JSON, value) == nil
+}
+
+// HasHeard reports whether this node has ever stored a hello.
+func (l *Link) HasHeard() bool {
+	_, heard := l.hellos.snapshot()
+	return len(heard) > 0
+}
+
+// Serves reports whether a peer has lately given a hello, which it does only once it has recovered.
+func (l *Link) Serves(peer string) bool {
+	_, heard := l.hellos.snapshot()
+	return slices.ContainsFunc(slices.Collect(maps.Values(heard[peer])), func(h Heard) bool { return l.o.Now().Sub(h.At) < pingMax })
+}
+
+// Announce has the leaders of the peers pull a hello now. One that misses this pulls the next hello within a second.
+func (l *Link) Announce(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, pingPause)
+	defer cancel()
+	var all sync.WaitGroup
+	for _, peer := range l.Peers() {
+		all.Go(func() { _, _ = l.Call(ctx, peer, Request{Route: routeNews}) })
+	}
+	all.Wait()
+}
+
+func (l *Link) serveNews(_ context.Context, c *Call) error {
+	if p := l.peer(c.Peer); p != nil {
+		sleep.Wake(p.wake)
+	}
+	return nil
 }
 
 // Changed returns a channel that is closed at the next hello, reload, or change of what Reaches says.

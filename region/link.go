@@ -82,6 +82,7 @@ func New(o Options) *Link {
 	l.hellos.open(o.Store, o.Log)
 	l.Handle(routePing, Route{Runs: Anywhere, Open: true, Serve: l.servePing})
 	l.Handle(routeHello, Route{Open: true, Serve: l.serveHello})
+	l.Handle(routeNews, Route{Serve: l.serveNews})
 	if o.Cluster != nil {
 		o.Cluster.Server.Handle(method, call.Method{Serve: l.servePassed})
 	}

@@ -11,10 +11,14 @@ import (
 
 	"github.com/varve-db/varve/cluster/follow"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/door/keys"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/cells"
+	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
 	"github.com/varve-db/varve/region/homes"
+	"github.com/varve-db/varve/region/recall"
+	"github.com/varve-db/varve/server/keyspaces"
 )
 
 // promoteMax bounds a promotion, with the search for its shard's leader.
@@ -55,6 +59,25 @@ func (v *values) regionKeysPart() part {
 	n.registry.MustRegister(site, service)
 	p.jobs = []job{{p.name, service.Lead}}
 	return p
+}
+
+// recallParts takes the declarations back after the loss of a disk. A node without a region has no such part.
+func (v *values) recallParts(h *keys.Handler, spaces *keyspaces.Service) parts {
+	b := v.base
+	if b.regions.link == nil {
+		return nil
+	}
+	v.recall = recall.Open(recall.Options{
+		Link: b.regions.link, Own: b.store, Rows: v.transactions, Policies: v.policies,
+		Group: v.group, InFirstShard: b.common.member().InFirstShard,
+		Declare: func(ctx context.Context, name string, p policy.Policy) error {
+			return h.Redeclare(homes.Recalled(ctx), name, p)
+		},
+		Ready: b.useRegions, Released: spaces.FollowDatabases, Asked: v.regions.Asked, Now: b.node.options.Now, Log: b.node.log,
+	})
+	spaces.Withhold(v.recall)
+	b.regions.board.Report(v.recall.Report)
+	return parts{{name: "declarations of regions", jobs: []job{{"declarations of regions", v.recall.Run}}}}
 }
 
 // promote makes this region the home of a keyspace, or of one of its rules.

@@ -18,6 +18,7 @@ import (
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/unit"
 	"github.com/varve-db/varve/region/homes"
+	"github.com/varve-db/varve/region/recall"
 	"github.com/varve-db/varve/server/agree"
 	"github.com/varve-db/varve/server/keyspaces"
 )
@@ -38,6 +39,7 @@ type values struct {
 	// The doors need sites and regions, whose services need the doors' stores. So their builders fill them in.
 	sites   *cells.Services
 	regions *homes.Service
+	recall  *recall.Service // nil without a region
 	hot     hotState
 }
 
@@ -97,6 +99,7 @@ func (v *values) parts(ctx context.Context) (k keyParts, err error) {
 		return k, err
 	}
 	k.all = append(k.all, mongo, served, v.commitsPart(handler.Commits()), v.regionKeysPart())
+	k.all = append(k.all, v.recallParts(handler, spaces)...)
 	var moves, copied part
 	k.moves, moves = v.keyMovesPart(handler.Records(), collections, spaces)
 	k.copies, copied = v.copiesPart(handler.Records())
@@ -124,6 +127,9 @@ func (v *values) keysPart(spaces *keyspaces.Service, blobs *blob.Store) (*keys.H
 	options.Cluster.Remarks = func(name string, p policy.Policy) []string { return v.regions.Remarks(name, p) }
 	options.Cluster.CountKey = v.countKey
 	options.Cluster.Commits = v.commitOptions()
+	if b.regions.link != nil {
+		options.Cluster.Withheld = func(name string) error { return v.recall.Await(context.Background(), name) }
+	}
 	if v.placer != nil {
 		options.Cluster.Placer = v.placer
 		options.Cluster.Drops = v.placer

@@ -39,10 +39,19 @@ type Engine interface {
 // InMemory reports whether a request below /kv/v1/ is for the Engine.
 func (h *Handler) InMemory(ctx *fasthttp.RequestCtx) bool {
 	t, err := parseTarget(ctx.URI().PathOriginal())
-	return err == nil && h.findPolicy(&t) == nil && t.policy.Engine == policy.Memory
+	if err != nil {
+		return false
+	}
+	p, _, _ := h.options.Policies.Get(t.space.Name()) // The request reports a damaged policy.
+	return p.Engine == policy.Memory && h.findPolicy(&t) == nil
 }
 
 func (h *Handler) findPolicy(t *target) (err error) {
+	if withheld := h.options.Cluster.Withheld; withheld != nil {
+		if err := withheld(t.space.Name()); err != nil {
+			return err
+		}
+	}
 	if t.policy, t.declared, err = h.options.Policies.Get(t.space.Name()); err != nil {
 		return err
 	}

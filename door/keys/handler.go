@@ -88,6 +88,8 @@ type Cluster struct {
 	Sites cells.Service
 	// CheckHidden refuses a policy, in place of a damaged one, that would hide keys of engine crdt. It may be nil.
 	CheckHidden func(space string, p policy.Policy) error
+	// Withheld refuses a keyspace without a policy while it may be about to get one from another region. It may be nil.
+	Withheld func(space string) error
 	// Remarks says where the policy of such a keyspace misleads. It may be nil.
 	Remarks func(space string, p policy.Policy) []string
 	// CountKey notes, for the report of hot keys, that a command uses a key of such a keyspace, or that a read

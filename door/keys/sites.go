@@ -3,6 +3,7 @@ package keys
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -218,6 +219,24 @@ func (h *Handler) checkHidden(space record.Keyspace, p policy.Policy) error {
 		return cells.Refuse(record.ErrConflict, "%s lies on other shards: export and delete it before it gets copies", space.Name())
 	}
 	return nil
+}
+
+// Redeclare gives a keyspace a policy of engine crdt that another store has had. If this cluster lacks its shard, the
+// keys lie on the first one.
+func (h *Handler) Redeclare(ctx context.Context, name string, p policy.Policy) error {
+	space := record.NewKeyspace([]byte(name))
+	if h.checkPlace(space, p) != nil {
+		p.Shard = 0
+	}
+	p, err := p.Complete(name)
+	if err = errors.Join(err, checkName(name), h.checkVersions(p)); err != nil {
+		return err
+	}
+	_, err = h.declareOnSites(ctx, space, &p, false)
+	if err == nil && h.options.Cluster.Placer != nil {
+		err = h.options.Cluster.Placer.Settle(ctx, space)
+	}
+	return err
 }
 
 func (h *Handler) declareOnSites(ctx context.Context, space record.Keyspace, p *policy.Policy, force bool) (created bool, err error) {

@@ -20,6 +20,7 @@ import (
 	"github.com/varve-db/varve/model/record"
 	"github.com/varve-db/varve/model/unit"
 	"github.com/varve-db/varve/region"
+	"github.com/varve-db/varve/region/residency"
 )
 
 var methodOrder = call.JSONMethod[order, orderReply]{Name: "region-keyspace", At: call.KeysLeader}
@@ -45,6 +46,8 @@ type order struct {
 	Repair *bool `json:",omitempty"`
 
 	Force bool `json:",omitempty"`
+	// Recalled says that the Sites come from a peer's memory, and so may be older than what other peers know.
+	Recalled bool `json:",omitempty"`
 }
 
 type orderReply struct {
@@ -56,6 +59,15 @@ type orderReply struct {
 func conflict(format string, args ...any) error {
 	return cells.Refuse(record.ErrConflict, format, args...)
 }
+
+type recalledKey struct{}
+
+// Recalled marks the context of a declaration that comes back from a peer. That one replaces no policy.
+func Recalled(ctx context.Context) context.Context {
+	return context.WithValue(ctx, recalledKey{}, true)
+}
+
+func recalled(ctx context.Context) bool { return ctx.Value(recalledKey{}) != nil }
 
 // Declare implements cells.Service.
 func (s *Service) Declare(ctx context.Context, name string, p policy.Policy, force bool, store func(policy.Policy) error) error {
@@ -69,7 +81,7 @@ func (s *Service) Declare(ctx context.Context, name string, p policy.Policy, for
 		return err
 	}
 	err := s.declare(ctx, name, p, force, store)
-	if s.declaring.free(); err == nil {
+	if s.declaring.free(); err == nil && !recalled(ctx) {
 		_ = s.give(ctx, order{Space: name, Await: true}) // The keyspace is declared all the same.
 	}
 	return err
@@ -81,8 +93,11 @@ func (s *Service) declare(ctx context.Context, name string, p policy.Policy, for
 	if err := s.checkCount(name, p); err != nil {
 		return err
 	}
-	o := order{Space: name, Sites: &p.Sites, Force: force}
-	before, _, damage := s.o.Policies.Get(name)
+	o := order{Space: name, Sites: &p.Sites, Force: force, Recalled: recalled(ctx)}
+	before, declared, damage := s.o.Policies.Get(name)
+	if declared && o.Recalled && !before.Equal(p) {
+		return nil
+	}
 	if len(before.Regions) > 0 {
 		if err := s.give(ctx, o); err != nil {
 			return err
@@ -212,7 +227,7 @@ func (s *Service) change(ctx context.Context, o order) error {
 	var before *state
 	err := s.o.Store.Update(ctx, o.Space, func(tx *cells.Tx) (err error) {
 		if before, err = s.read(tx.Reader, o.Space); errors.Is(err, kv.ErrCorrupt) && (o.Sites != nil || o.Force) {
-			return nil // The parts stay, and the peers are admitted anew.
+			return nil // The parts stay, and the regions agree anew.
 		}
 		if err == nil && before != nil && o.Sites != nil {
 			err = cmp.Or(before.checkHomes(o.Space, *o.Sites, s.name), checkPrefixes(tx, o.Space, before.Sites, *o.Sites))
@@ -366,9 +381,9 @@ func (s *Service) awaitCopies(ctx context.Context, name string, st *state, prefi
 
 // sharedWithAny reports whether a peer may hold a part, and so may have keys that were deleted here.
 func (st *state) sharedWithAny(prefix string) bool {
-	return slices.ContainsFunc(st.Parts[prefix].Admitted, func(peer string) bool {
+	return slices.ContainsFunc(st.holders(prefix), func(peer string) bool {
 		_, held := st.heldBy(peer, prefix)
-		return held
+		return held && st.Parts[prefix].Ledger.Has(peer)
 	})
 }
 
@@ -393,26 +408,46 @@ func (s *Service) store(tx *cells.Tx, o order) error {
 	}
 	if digest(st.Sites) != digest(*o.Sites) {
 		for peer, r := range st.Reports {
-			st.Reports[peer] = report{Verdict: otherPrefixes, Outside: r.Outside, Parts: r.Parts}
+			r.Verdict = otherPrefixes
+			st.Reports[peer] = r
 		}
 	}
 	before := st.Parts
 	st.Sites = *o.Sites
 	st.Parts = map[string]*part{}
 	for _, rule := range st.Sites.Parts() {
-		st.Parts[rule.Prefix] = cmp.Or(before[rule.Prefix], &part{})
+		st.Parts[rule.Prefix] = before[rule.Prefix]
+		if before[rule.Prefix] == nil {
+			st.Parts[rule.Prefix] = &part{Ledger: s.writersOf(tx, rule.Prefix)}
+		}
 	}
 	st.settle(s.name)
-	for prefix, p := range before {
+	if !o.Recalled {
+		st.declare(tx.Now().UnixMilli(), s.o.Store.Transactions().Origin().Time().UnixMilli(), o.Force)
+	} else if before == nil {
+		st.declare(0, 0, false)
+	}
+	for prefix := range before {
 		if _, err := tx.Part(prefix); !st.holds(prefix) && !errors.Is(err, cells.ErrNoPart) {
 			tx.Drop(prefix)
-		}
-		if o.Force {
-			p.Former = nil
 		}
 	}
 	s.write(tx, o.Space, st)
 	return nil
+}
+
+// writersOf returns the ledger of a part whose state is missing. Keys that have outlasted a damaged state stay here
+// until the declarations of their writers are known again.
+func (s *Service) writersOf(tx *cells.Tx, prefix string) residency.Ledger {
+	l := residency.Ledger{}
+	if p, err := tx.Part(prefix); err == nil {
+		for _, life := range p.State.Lives {
+			if life.Site != "" && life.Site != s.name {
+				l[life.Site] = residency.NewDeclaration([]string{s.name}, 0)
+			}
+		}
+	}
+	return l
 }
 
 // awaitPeers waits a little for a declared keyspace to serve, so that a client can use it at once.

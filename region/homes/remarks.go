@@ -42,6 +42,18 @@ func (s *Service) noteLacked(l lacked) {
 	}
 }
 
+// Asked returns the keyspaces that a peer has lately shared with this region while they had no regions here.
+func (s *Service) Asked(peer string) (names []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for l, asked := range s.lacked {
+		if l.Peer == peer && time.Since(asked) <= lackedFor {
+			names = append(names, l.Keyspace)
+		}
+	}
+	return names
+}
+
 func (s *Service) reportLacked(status *region.Status) {
 	s.mu.Lock()
 	all := maps.Clone(s.lacked)
@@ -54,7 +66,7 @@ func (s *Service) reportLacked(status *region.Status) {
 		}
 		status.Details[region.DetailUndeclared] = append(status.Details[region.DetailUndeclared], l)
 		status.Warnings = append(status.Warnings, fmt.Sprintf(
-			"%s shares the keyspace %s with this region, where clients get a local one: declare it here, or change its regions in %[1]s",
+			"%s shares the keyspace %s with this region, which has not declared it: declare it here, or change its regions in %[1]s",
 			l.Peer, l.Keyspace))
 	}
 }

@@ -1,18 +1,21 @@
 package homes
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/varve-db/varve/cluster/follow"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/region"
 )
@@ -27,7 +30,11 @@ const (
 	argSpace  = "keyspace"
 	argPrefix = "prefix"
 	argDigest = "digest"
+	argStamp  = "stamp"
 )
+
+// errStale means that nothing was done, because the two regions have different ledgers. Their next reports end that.
+var errStale error = &region.Error{Code: "keys-stale", Text: "a change of the keyspace's regions has yet to reach both regions"}
 
 const (
 	// reportEvery is how often a leader asks each peer, and callWait how long it waits for one.
@@ -40,6 +47,8 @@ type question struct {
 	// Changed says that the caller has news, so the peer asks it back at once.
 	Changed bool `json:"changed,omitempty"`
 	Clocks  bool `json:"clocks,omitempty"`
+	// Former has the keyspaces that the caller no longer shares with the peer.
+	Former []string `json:"former,omitempty"`
 }
 
 func (s *Service) wakeOf(peer string) chan bool {
@@ -87,9 +96,15 @@ func (s *Service) askAll(ctx context.Context, peer string, changed bool) {
 	q := question{Digests: map[string]uint64{}, Changed: changed}
 	var names []string
 	for name, st := range all {
-		if slices.Contains(st.peers(), peer) {
-			q.Digests[name] = digest(st.Sites)
-			names = append(names, name)
+		said := st.Reports[peer]
+		// Release 0.3.0 would warn for ever of a keyspace that it has left.
+		if !slices.Contains(st.peers(), peer) || !st.names(peer) && said.Verdict == undeclared && !said.Ledgers {
+			continue
+		}
+		q.Digests[name] = digest(st.Sites)
+		names = append(names, name)
+		if !st.names(peer) {
+			q.Former = append(q.Former, name)
 		}
 	}
 	rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
@@ -114,6 +129,7 @@ func (s *Service) askAll(ctx context.Context, peer string, changed bool) {
 	}
 	if news {
 		_ = s.refresh(ctx) // Lead repeats it, and logs the error.
+		s.wakeAll()
 	}
 }
 
@@ -125,18 +141,31 @@ func (s *Service) hear(ctx context.Context, name, peer string, prefixes uint64, 
 	if st == nil {
 		return false
 	}
-	if before, heard := st.Reports[peer]; !heard || !reflect.DeepEqual(before, st.merged(peer, r)) {
-		news = true
+	if st.learnsFrom(peer, r) {
 		err = s.amend(ctx, name, func(_ *cells.Tx, st *state) error {
 			if digest(st.Sites) != prefixes {
 				return fmt.Errorf("the rules of %s have just changed", name)
 			}
-			st.Reports[peer] = st.merged(peer, r)
+			st.hear(peer, r)
 			return nil
 		})
+		news = err == nil
 	}
 	s.look(name, func(sp *space) { sp.asked[peer] = err })
 	return news
+}
+
+// learnsFrom reports whether a peer's report would change the state.
+func (st *state) learnsFrom(peer string, r report) bool {
+	next := *st
+	next.Reports = maps.Clone(st.Reports)
+	next.Parts = map[string]*part{}
+	for prefix, p := range st.Parts {
+		next.Parts[prefix] = new(*p)
+	}
+	next.hear(peer, r)
+	next.settle(st.Region)
+	return !bytes.Equal(next.encode(), st.encode())
 }
 
 func (s *Service) serveReports(ctx context.Context, c *region.Call) error {
@@ -175,7 +204,9 @@ func (s *Service) reportOf(tx *cells.Tx, name, peer string, q *question) (report
 	st, err := s.read(tx.Reader, name)
 	if p, _, damage := s.o.Policies.Get(name); damage == nil && len(p.Regions) == 0 {
 		st = nil
-		s.noteLacked(lacked{name, peer})
+		if !slices.Contains(q.Former, name) {
+			s.noteLacked(lacked{name, peer})
+		}
 	}
 	r := st.reportTo(peer, q.Digests[name])
 	if err != nil || !q.Clocks {
@@ -198,9 +229,19 @@ func (s *Service) Network() Network { return Network{s} }
 // Network implements follow.Network.
 type Network struct{ s *Service }
 
-// Call implements follow.Network. A quorum read also calls from a node that does not lead, where cluster/follow
-// knows of no barred peer. The questions for a life and for a page have no keys.
+// Call implements follow.Network. It waits a little for a change of the regions to reach both ends.
 func (n Network) Call(ctx context.Context, peer string, id cells.PartID, route string, body []byte) ([]byte, error) {
+	for until := time.Now().Add(briefWait); ; {
+		reply, err := n.call(ctx, peer, id, route, body)
+		if !errors.Is(err, errStale) || time.Now().After(until) || !sleep.For(ctx, lookEvery) {
+			return reply, err
+		}
+	}
+}
+
+// call reads the ledger after the body was made, so the stamp covers all keys in it. A quorum read also calls from a node
+// that does not lead, where cluster/follow knows of no barred peer. The questions for a life and for a page have no keys.
+func (n Network) call(ctx context.Context, peer string, id cells.PartID, route string, body []byte) ([]byte, error) {
 	st, err := n.s.declared(id.Space)
 	if st == nil {
 		return nil, cmp.Or(err, errNoState(id.Space))
@@ -211,6 +252,9 @@ func (n Network) Call(ctx context.Context, peer string, id cells.PartID, route s
 		}
 	}
 	args := map[string]string{argSpace: id.Space, argPrefix: id.Prefix, argDigest: st.digestText()}
+	if p := st.Parts[id.Prefix]; p != nil {
+		args[argStamp] = p.stamp
+	}
 	return n.s.o.Link.Call(ctx, peer, region.Request{Route: routeSync + route, Args: args, Body: body})
 }
 
@@ -219,9 +263,10 @@ func (n Network) Barrier(ctx context.Context) error { return n.s.o.Group.Barrier
 
 func (st *state) digestText() string { return strconv.FormatUint(digest(st.Sites), 16) }
 
-// serveSync lets cluster/follow answer a peer whose prefixes are the same from before the answer until after it.
+// serveSync lets cluster/follow answer a peer whose prefixes and ledger are the same from before the answer until after it.
 func (s *Service) serveSync(ctx context.Context, c *region.Call) error {
 	id := cells.PartID{Space: c.Args[argSpace], Prefix: c.Args[argPrefix]}
+	route := strings.TrimPrefix(c.Route, routeSync)
 	check := func() error {
 		if err := s.o.Units.Get(unitOf(id.Space)).Slots(nil); err != nil {
 			return err
@@ -230,12 +275,15 @@ func (s *Service) serveSync(ctx context.Context, c *region.Call) error {
 		if st != nil && st.digestText() != c.Args[argDigest] {
 			return fmt.Errorf("%w: the rules of %s have other prefixes in %s", region.ErrForbidden, id.Space, s.name)
 		}
-		return err
+		if st == nil || !st.holds(id.Prefix) || route == follow.RouteLife || route == follow.RouteWait { // No key moves.
+			return err
+		}
+		return cmp.Or(s.allows(st, id, c.Peer, true), st.checkStamp(id.Prefix, c.Args[argStamp]))
 	}
 	if err := check(); err != nil {
 		return err
 	}
-	reply, err := s.site.Serve(ctx, c.Peer, id, strings.TrimPrefix(c.Route, routeSync), c.Body)
+	reply, err := s.site.Serve(ctx, c.Peer, id, route, c.Body)
 	if err = cmp.Or(err, check()); err != nil {
 		return err // It may have stored rows. Another try does no harm.
 	}

@@ -240,8 +240,8 @@ func (s *Service) decides(st *state, p *cells.Part, writes bool) error {
 	case writes && !informed:
 		return brief("%s asks its peers whether it is still the home of %s", s.name, subject(name, prefix))
 	case p.State.Filling && !own.Forced:
-		return brief("the home of %s is filling: wait until it has reached all its peers, or run varve region promote --force",
-			subject(name, prefix))
+		return brief("the home of %s is filling, and may lack locks that %s has: wait, or run varve region promote --force",
+			subject(name, prefix), strings.Join(p.Awaited(st.rule(prefix).Regions), " or "))
 	case !p.State.Clock().Includes(own.Promotion.Clock):
 		return brief("%s waits for the last writes of the former home of %s", s.name, subject(name, prefix))
 	}
@@ -254,6 +254,8 @@ type passed struct {
 	Digest  uint64
 	// Keeps has the prefixes of the parts that the caller holds.
 	Keeps []string `json:",omitempty"`
+	// Stamps has the stamp of each of those.
+	Stamps map[string]string `json:",omitempty"`
 }
 
 type passedReply struct {
@@ -267,12 +269,15 @@ func (s *Service) pass(ctx context.Context, r *cells.Request, st *state, prefixe
 	ctx, cancel := context.WithTimeout(ctx, passWait)
 	defer cancel()
 	request := *r
-	p := passed{Request: &request, Digest: digest(st.Sites)}
+	p := passed{Request: &request, Digest: digest(st.Sites), Stamps: map[string]string{}}
 	p.Keeps = slices.DeleteFunc(slices.Clone(prefixes), func(prefix string) bool { return !st.holds(prefix) })
+	for _, prefix := range p.Keeps {
+		p.Stamps[prefix] = st.Parts[prefix].stamp
+	}
 	joins := r.Writes() && len(p.Keeps) > 0
 	request.Rows = r.Rows || joins
 	for _, peer := range regions {
-		if err = s.mayPass(st, r.Space, peer, prefixes); err == nil {
+		if err = cmp.Or(s.mayPass(st, r.Space, peer, prefixes), st.checkReach(r, peer, prefixes)); err == nil {
 			answer, err = s.send(ctx, peer, &p)
 		}
 		if !errors.Is(err, cells.ErrUnavailable) {
@@ -301,10 +306,30 @@ func (s *Service) mayPass(st *state, name, peer string, prefixes []string) error
 	return nil
 }
 
+// checkReach refuses a write from outside of a part if the peer shares it with a region that the policy here does not name.
+func (st *state) checkReach(r *cells.Request, peer string, prefixes []string) error {
+	for _, prefix := range prefixes {
+		if st.holds(prefix) || !r.Writes() {
+			continue
+		}
+		said, heard := st.Reports[peer]
+		if !heard {
+			return brief("%s has yet to tell %s which regions have %s", peer, st.Region, subject(r.Space, prefix))
+		}
+		if further := without(without(said.Parts[prefix].Admitted, st.Region), st.rule(prefix).Regions...); len(further) > 0 {
+			return cells.Refuse(cells.ErrUnavailable, "%s shares %s with %s, which the policy here does not name: declare the same regions",
+				peer, subject(r.Space, prefix), strings.Join(further, ", "))
+		}
+	}
+	return nil
+}
+
 func (s *Service) send(ctx context.Context, peer string, p *passed) (*cells.Answer, error) {
 	reply, err := region.Ask[passedReply](ctx, s.o.Link, peer, region.Request{Route: routeKeys, Args: about(p.Request.Space)}, p)
 	undone := errors.Is(err, region.ErrUnreachable) || errors.Is(err, region.ErrUnavailable) || errors.Is(err, region.ErrForbidden)
 	switch {
+	case errors.Is(err, errStale):
+		return nil, brief("region %s has to serve this request: %v", peer, err)
 	case err != nil && (undone || !p.Request.Writes()):
 		return nil, cells.Refuse(cells.ErrUnavailable, "region %s has to serve this request: %v", peer, err)
 	case err != nil:
@@ -353,7 +378,7 @@ func (s *Service) servePassed(ctx context.Context, c *region.Call) error {
 		}
 	}
 	answer, err := patiently(ctx, func() (*cells.Answer, error) { return s.runPassed(ctx, c.Peer, &p) })
-	if rerouted(err) && !errors.Is(err, cells.ErrUnconfirmed) {
+	if (rerouted(err) || errors.Is(err, errStale)) && !errors.Is(err, cells.ErrUnconfirmed) {
 		return err
 	}
 	return c.ReplyJSON(passedReply{answer, cells.FailureOf(err)})
@@ -374,6 +399,9 @@ func (s *Service) runPassed(ctx context.Context, peer string, p *passed) (_ *cel
 		return nil, cells.Refuse(cells.ErrUnavailable, "the rules of %s have other prefixes in %s", r.Space, s.name)
 	}
 	return s.runHere(ctx, r, func(st *state, part *cells.Part) error {
-		return s.allows(st, part.ID, peer, slices.Contains(p.Keeps, part.ID.Prefix))
+		if err := s.allows(st, part.ID, peer, slices.Contains(p.Keeps, part.ID.Prefix)); err != nil {
+			return err
+		}
+		return st.checkStamp(part.ID.Prefix, p.Stamps[part.ID.Prefix])
 	})
 }

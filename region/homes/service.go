@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -295,7 +294,7 @@ func (s *Service) refresh(ctx context.Context) error {
 	return err
 }
 
-// heldOf lists the parts of a keyspace. A peer that is not admitted may have keys, so it is listed as barred.
+// heldOf lists the parts of a keyspace. A peer that gets no keys yet may have keys, so it is listed as barred.
 func (s *Service) heldOf(name string, st *state, withdrawn []string) (held []follow.Held) {
 	for _, rule := range st.Sites.Parts() {
 		prefix := rule.Prefix
@@ -369,8 +368,7 @@ func readOwn(tx *cells.Tx, name string) (*state, error) {
 
 func (s *Service) write(tx *cells.Tx, name string, st *state) {
 	st.settle(s.name)
-	row, _ := json.Marshal(st) // No field can fail.
-	tx.Writer.Set(cells.SpacePrefix(keyspace.Regional, name), row)
+	tx.Writer.Set(cells.SpacePrefix(keyspace.Regional, name), st.encode())
 }
 
 // amend changes the state of a keyspace in its lane.

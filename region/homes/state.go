@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/policy/sites"
+	"github.com/varve-db/varve/region/residency"
 )
 
 // state is what this region has decided and heard about a keyspace. It is stored as JSON.
@@ -30,9 +31,13 @@ type part struct {
 	Promotion promotion `json:"promotion,omitzero"`
 	// Forced lets this region write as the home while it is filling. No peer hears of it.
 	Forced bool `json:"forced,omitempty"`
-	// Admitted are the peers with which rows are exchanged. Former were so once, and say that they still hold the keys.
+	// Ledger has the declarations of all regions whose writes may be here.
+	Ledger residency.Ledger `json:"ledger,omitempty"`
+	// Admitted are the peers with which rows are exchanged, and Former the rest of the ledger. Release 0.3.0 goes by them.
 	Admitted []string `json:"admitted,omitempty"`
 	Former   []string `json:"former,omitempty"`
+
+	stamp string // of the Ledger as it was stored
 }
 
 // promotion makes a region the home. Its Term is 0 before the first one.
@@ -54,12 +59,13 @@ const (
 	otherPrefixes = "prefixes"
 )
 
-// report is what a region says of a keyspace. A stored one keeps its parts through later verdicts other than
-// undeclared, since that region's keys may still be here.
+// report is what a region says of a keyspace.
 type report struct {
 	Verdict string                `json:"verdict,omitempty"`
 	Outside string                `json:"outside,omitempty"`
 	Parts   map[string]partReport `json:"parts,omitempty"`
+	// Ledgers says that the region keeps ledgers, which release 0.3.0 does not.
+	Ledgers bool `json:"ledgers,omitempty"`
 }
 
 type partReport struct {
@@ -67,6 +73,9 @@ type partReport struct {
 	Home      string    `json:"home,omitempty"` // the declared one
 	Promotion promotion `json:"promotion,omitzero"`
 	Admitted  []string  `json:"admitted,omitempty"`
+	// Ledger is not stored. The hearer stores Awaited in its place: the regions that have yet to agree to both ledgers.
+	Ledger  residency.Ledger `json:"ledger,omitempty"`
+	Awaited []string         `json:"awaited,omitempty"`
 	// Clock is sent on request by a region that keeps the part. It is not stored.
 	Clock *cells.Clock `json:"clock,omitempty"`
 }
@@ -77,7 +86,19 @@ func decodeState(row []byte) (*state, error) {
 	if err != nil || s.Reports == nil || slices.ContainsFunc(s.Sites.Parts(), func(r sites.Rule) bool { return s.Parts[r.Prefix] == nil }) {
 		return nil, fmt.Errorf("%w: the rules of a keyspace with regions cannot be read: declare it again", kv.ErrCorrupt)
 	}
+	for _, rule := range s.Sites.Parts() {
+		p := s.Parts[rule.Prefix]
+		if p.Ledger == nil {
+			s.upgrade(rule.Prefix)
+		}
+		p.stamp = stamp(p.Ledger)
+	}
 	return s, nil
+}
+
+func (s *state) encode() []byte {
+	row, _ := json.Marshal(s) // No field can fail.
+	return row
 }
 
 // digest tells whether two regions put each key into the same part.
@@ -133,100 +154,22 @@ func (s *state) rival(prefix string) string {
 	return ""
 }
 
-// allows returns nil if keys of a part may go to a peer. One that keeps them has to be admitted. One that
-// only passes requests has to be allowed by all holders at present.
-func (s *state) allows(peer, prefix string, keeps bool) error {
-	named := slices.Contains(s.rule(prefix).Regions, peer)
-	switch {
-	case !s.holds(prefix):
-		return cells.Refuse(cells.ErrUnavailable, "%s does not hold these keys", s.Region)
-	case slices.Contains(s.Parts[prefix].Admitted, peer):
-		return nil
-	case !named && (keeps || s.Sites.Outside != sites.Pass):
-		return cells.Refuse(cells.ErrElsewhere, "the policy of %s keeps these keys from %s", s.Region, peer)
-	case keeps:
-		return cells.Refuse(cells.ErrUnavailable, "%s has not admitted %s: %s", s.Region, peer, s.objection(peer, prefix))
-	}
-	if why := s.veto(peer, prefix, true); why != "" {
-		return cells.Refuse(cells.ErrUnavailable, "%s keeps these keys from %s: %s", s.Region, peer, why)
-	}
-	return nil
-}
-
-// veto says why another holder, whose writes may be here, stands against a reader. It returns nothing if none does.
-func (s *state) veto(reader, prefix string, passes bool) string {
-	for _, other := range without(slices.Concat(s.holders(prefix), s.Parts[prefix].Former), reader) {
-		said, heard := s.Reports[other]
-		theirs, held := s.heldBy(other, prefix)
-		switch {
-		case !heard:
-			return other + " has never reported its policy"
-		case !held, slices.Contains(theirs.Regions, reader), passes && said.Outside == sites.Pass:
-		default:
-			return fmt.Sprintf("the policy of %s does not name %s", other, reader)
-		}
-	}
-	return ""
-}
-
-// objection says why a named peer cannot be admitted, or returns nothing. Its writes would be relayed, so it
-// also has to name all who get rows from here.
-func (s *state) objection(peer, prefix string) string {
-	said, heard := s.Reports[peer]
-	theirs, held := s.heldBy(peer, prefix)
-	switch {
-	case !heard:
-		return peer + " has never reported its policy"
-	case said.Verdict == otherPrefixes:
-		return "the rules of " + peer + " have other prefixes"
-	case said.Verdict == stranger:
-		return fmt.Sprintf("the policy of %s does not name %s", peer, s.Region)
-	case !held:
-		return peer + " does not hold these keys"
-	}
-	reached := []string{s.Region}
-	for _, admitted := range s.Parts[prefix].Admitted {
-		reached = append(append(reached, admitted), s.Reports[admitted].Parts[prefix].Admitted...)
-	}
-	for _, region := range reached {
-		if !slices.Contains(theirs.Regions, region) {
-			return fmt.Sprintf("the policy of %s does not name %s", peer, region)
-		}
-	}
-	return s.veto(peer, prefix, false)
-}
-
-// merged returns a peer's new report as it is stored.
-func (s *state) merged(peer string, r report) report {
-	if r.Verdict == stranger || r.Verdict == otherPrefixes {
-		r.Parts = s.Reports[peer].Parts
-		r.Outside = s.Reports[peer].Outside
-	}
-	return r
-}
-
 // settle draws the conclusions from the rules and the reports, for a region of that name.
 func (s *state) settle(region string) {
 	renamed := s.Region != region
 	s.Region = region
 	for prefix, p := range s.Parts {
-		if renamed || !s.holds(prefix) {
-			*p = part{Promotion: p.Promotion}
+		if renamed { // The keys that were written under the old name keep its declaration.
+			p.Ledger = p.Ledger.Declare(region, s.allowed(prefix), 0)
 		}
+		p.Forced = p.Forced && !renamed && s.holds(prefix)
 		named := s.holders(prefix)
-		p.Former = without(slices.Concat(p.Former, p.Admitted), named...)
-		p.Admitted = without(p.Admitted, p.Former...)
-		p.Former = slices.DeleteFunc(p.Former, func(peer string) bool {
-			_, held := s.heldBy(peer, prefix)
-			return !held
-		})
+		p.Admitted = slices.DeleteFunc(slices.Clone(named), func(peer string) bool { return s.allows(peer, prefix, true) != nil })
+		p.Former = without(without(slices.Sorted(maps.Keys(p.Ledger)), region), p.Admitted...)
 		for _, peer := range named {
 			if theirs := s.Reports[peer].Parts[prefix].Promotion; theirs.beats(p.Promotion) {
 				p.Promotion = theirs
 				p.Forced = false
-			}
-			if s.holds(prefix) && !slices.Contains(p.Admitted, peer) && s.objection(peer, prefix) == "" {
-				p.Admitted = append(p.Admitted, peer)
 			}
 		}
 	}
@@ -238,16 +181,16 @@ func (s *state) settle(region string) {
 func (s *state) reportTo(peer string, prefixes uint64) report {
 	switch {
 	case s == nil:
-		return report{Verdict: undeclared}
+		return report{Verdict: undeclared, Ledgers: true}
 	case !s.names(peer) && s.Sites.Outside != sites.Pass:
 		return report{Verdict: stranger}
 	case prefixes != digest(s.Sites):
 		return report{Verdict: otherPrefixes}
 	}
-	r := report{Outside: s.Sites.Outside, Parts: map[string]partReport{}}
+	r := report{Outside: s.Sites.Outside, Parts: map[string]partReport{}, Ledgers: true}
 	for prefix, p := range s.Parts {
 		rule := s.rule(prefix)
-		r.Parts[prefix] = partReport{Regions: rule.Regions, Home: rule.Home, Promotion: p.Promotion, Admitted: p.Admitted}
+		r.Parts[prefix] = partReport{Regions: rule.Regions, Home: rule.Home, Promotion: p.Promotion, Admitted: p.Admitted, Ledger: p.Ledger}
 	}
 	return r
 }
@@ -257,8 +200,10 @@ func (s *state) difference(prefix string) string {
 	for _, peer := range s.holders(prefix) {
 		theirs, known := s.Reports[peer].Parts[prefix]
 		switch verdict := s.Reports[peer].Verdict; {
-		case verdict == stranger, verdict == otherPrefixes:
-			return s.objection(peer, prefix)
+		case verdict == stranger:
+			return fmt.Sprintf("the policy of %s does not name %s", peer, s.Region)
+		case verdict == otherPrefixes:
+			return "the rules of " + peer + " have other prefixes"
 		case known && !slices.Equal(theirs.Regions, s.rule(prefix).Regions):
 			return fmt.Sprintf("%s declares the regions %s", peer, strings.Join(theirs.Regions, ", "))
 		case peer == s.rival(prefix):

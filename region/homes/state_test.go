@@ -13,18 +13,19 @@ import (
 
 func declaredIn(region, regions string) *state {
 	s := &state{Region: region, Parts: map[string]*part{"": {}}, Reports: map[string]report{}}
-	s.declare(regions)
+	s.set(regions)
 	return s
 }
 
-func (s *state) declare(regions string) {
+func (s *state) set(regions string) {
 	s.Sites.Regions = strings.Fields(regions)
+	s.declare(0, 0, false)
 	s.settle(s.Region)
 }
 
 func (s *state) ask(peers ...*state) {
 	for _, peer := range peers {
-		s.Reports[peer.Region] = s.merged(peer.Region, peer.reportTo(s.Region, digest(s.Sites)))
+		s.hear(peer.Region, peer.reportTo(s.Region, digest(s.Sites)))
 		s.settle(s.Region)
 	}
 }
@@ -38,42 +39,56 @@ func (s *state) expectAdmitted(t *testing.T, when, want string) {
 
 func TestAReaderNeedsAllHolders(t *testing.T) {
 	eu, us, ap := declaredIn("eu", "eu us"), declaredIn("us", "ap eu us"), declaredIn("ap", "ap eu us")
-	us.ask(ap)
-	us.expectAdmitted(t, "before eu has reported", "")
 	us.ask(eu)
+	us.expectAdmitted(t, "before ap has reported", "")
+	us.ask(ap, eu, ap)
 	us.expectAdmitted(t, "while eu keeps its keys from ap", "eu")
 
-	us.declare("ap us")
+	us.set("ap us")
 	us.ask(eu, ap)
 	us.expectAdmitted(t, "with the keys of a former holder", "")
-	eu.declare("eu")
+	eu.set("eu")
 	us.ask(eu)
 	us.expectAdmitted(t, "after that holder has stopped naming us", "")
-	us.Reports["eu"] = (*state)(nil).reportTo("us", 0)
-	us.settle("us")
-	us.expectAdmitted(t, "after it has deleted the keyspace", "ap")
-	if peers := us.peers(); !slices.Equal(peers, []string{"ap"}) {
-		t.Errorf("us still asks %v", peers)
+	us.hear("eu", (*state)(nil).reportTo("us", 0))
+	us.ask(ap)
+	us.expectAdmitted(t, "after it has deleted the keyspace, or lost its disk", "")
+	if err := us.allows("ap", "", true); !strings.Contains(err.Error(), "eu must agree") || !strings.Contains(err.Error(), "force=true") {
+		t.Errorf("the refusal is %v", err)
+	}
+	us.declare(0, 0, true)
+	us.ask(ap)
+	ap.ask(us)
+	us.expectAdmitted(t, "after a forced declaration", "ap")
+	ap.expectAdmitted(t, "after a forced declaration", "us")
+	us.settle("sa")
+	us.expectAdmitted(t, "under another name", "")
+}
+
+func TestARestoredDeclarationYieldsToALaterOne(t *testing.T) {
+	eu, us, restored := declaredIn("eu", "ap eu us"), declaredIn("us", "ap eu us"), declaredIn("eu", "ap eu us")
+	us.ask(eu)
+	eu.set("eu us")
+	us.ask(eu)
+	restored.ask(declaredIn("ap", "ap eu us"))
+	restored.ask(us)
+	if slices.Equal(restored.Parts[""].Admitted, []string{"ap", "us"}) || !restored.outdated("") {
+		t.Errorf("got %s", restored.encode())
 	}
 }
 
-func TestANewHolderHasToNameAllWhoGetRows(t *testing.T) {
-	us, ap := declaredIn("us", "ap us"), declaredIn("ap", "ap eu us")
-	us.ask(ap)
-	us.declare("ap eu us")
-	eu := declaredIn("eu", "eu us")
-	us.ask(eu)
-	us.expectAdmitted(t, "while eu does not name ap", "ap")
-	eu.declare("ap eu us")
-	ap.Parts[""].Admitted = []string{"sa"}
-	us.ask(ap, eu)
-	us.expectAdmitted(t, "while eu does not name a peer of ap", "ap")
-	eu.declare("ap eu sa us")
-	us.ask(eu)
-	us.expectAdmitted(t, "at last", "ap eu")
-
-	us.settle("sa")
-	us.expectAdmitted(t, "under another name", "")
+func TestRegionsOfTheFormerReleaseGoOn(t *testing.T) {
+	const row = `{"region":"eu","sites":{"regions":["eu","us"]},"parts":{"":{"admitted":["us"],"former":["ap"]}},"reports":{` +
+		`"us":{"parts":{"":{"regions":["eu","us"],"admitted":["eu"]}}},"ap":{"parts":{"":{"regions":["ap","eu"]}}}}}`
+	eu, err := decodeState([]byte(row))
+	if err != nil || eu.allows("us", "", true) != nil {
+		t.Fatalf("got %+v, %v", eu, err)
+	}
+	for _, c := range [][2]string{{"eu us", "us"}, {"cn eu us", ""}, {"eu us", "us"}} {
+		eu.hear("us", report{Parts: map[string]partReport{"": {Regions: strings.Fields(c[0]), Admitted: []string{"eu"}}}})
+		eu.settle("eu")
+		eu.expectAdmitted(t, "while us declares "+c[0], c[1])
+	}
 }
 
 func TestPassingNeedsAllHolders(t *testing.T) {
@@ -90,6 +105,8 @@ func TestPassingNeedsAllHolders(t *testing.T) {
 	} {
 		us.Sites.Outside = c.here
 		eu.Sites.Outside = c.there
+		us.set("eu us")
+		eu.set("eu us")
 		us.ask(eu)
 		if err := us.allows("ap", "", c.keeps); !errors.Is(err, c.want) {
 			t.Errorf("%+v: %v", c, err)
@@ -99,8 +116,8 @@ func TestPassingNeedsAllHolders(t *testing.T) {
 
 func TestTheHighestTermAndThenNameIsTheHome(t *testing.T) {
 	eu, us := declaredIn("eu", "eu us"), declaredIn("us", "eu us")
-	*eu.Parts[""] = part{Promotion: promotion{Term: 1, Region: "eu"}, Forced: true}
-	*us.Parts[""] = part{Promotion: promotion{Term: 1, Region: "us"}, Forced: true}
+	*eu.Parts[""] = part{Ledger: eu.Parts[""].Ledger, Promotion: promotion{Term: 1, Region: "eu"}, Forced: true}
+	*us.Parts[""] = part{Ledger: us.Parts[""].Ledger, Promotion: promotion{Term: 1, Region: "us"}, Forced: true}
 	us.ask(eu)
 	eu.ask(us)
 	if eu.home("") != "us" || us.home("") != "us" || eu.Parts[""].Forced {
@@ -130,6 +147,20 @@ func TestADeclarationChangesNoHome(t *testing.T) {
 		err := s.checkHomes("flags", sites.Sites{Regions: strings.Fields(c.regions), Home: c.home}, "eu")
 		if errors.Is(err, record.ErrConflict) != c.refused {
 			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestAPassedWriteGoesOnlyToNamedRegions(t *testing.T) {
+	eu, ap := declaredIn("eu", "eu us"), declaredIn("ap", "eu")
+	eu.Sites.Outside = sites.Pass
+	eu.ask(declaredIn("us", "eu us"))
+	write := &cells.Request{Operations: []cells.Operation{{Action: record.Put}}}
+	for regions, want := range map[string]error{"eu": cells.ErrUnavailable, "eu us": nil} {
+		ap.set(regions)
+		ap.ask(eu)
+		if err := ap.checkReach(write, "eu", []string{""}); !errors.Is(err, want) {
+			t.Errorf("with %s: %v", regions, err)
 		}
 	}
 }

@@ -22,7 +22,7 @@ const (
 	// conflictsMax is how many conflicts the status shows, and conflictKeyBytesMax how much of each key.
 	conflictsMax, conflictKeyBytesMax = 100, 256
 
-	stateDiffers = "rules differ"
+	stateOutdated = "declare it again"
 )
 
 // Conflict is a key in which a join has hidden a concurrent value.
@@ -70,12 +70,21 @@ func (s *Service) Report(ctx context.Context, status *region.Status) {
 			followed[p.Part] = p
 		}
 	}
-	for name, st := range all {
-		for prefix := range st.Parts {
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		st := all[name]
+		for _, prefix := range slices.Sorted(maps.Keys(st.Parts)) {
 			row := region.KeyspaceStatus{Keyspace: name, Rule: prefix, Sites: st.rule(prefix).Regions, Home: st.home(prefix)}
 			p := followed[cells.PartID{Space: name, Prefix: prefix}]
 			row.Conflicts = s.o.Conflicts.count(cells.PartID{Space: name, Prefix: prefix})
 			row.State, row.LastError = s.describe(name, prefix, st, &p)
+			if awaited := st.awaited(prefix); len(awaited) > 0 && s.site != nil && row.State != stateOutdated {
+				row.Awaited = awaited
+				row.LastError = strings.TrimPrefix(row.LastError+"; "+st.advice(prefix, awaited), "; ")
+			}
+			if len(row.Awaited) > 0 || row.State == region.StateDiffers || row.State == stateOutdated {
+				text := "Keys of " + subject(name, prefix) + ": " + row.LastError
+				status.Details[region.DetailAwaited] = append(status.Details[region.DetailAwaited], text)
+			}
 			for _, peer := range p.Peers {
 				if peer.State != follow.Lacks {
 					row.Unsent = max(row.Unsent, int64(peer.Unsent))
@@ -105,10 +114,13 @@ func (s *Service) describe(name, prefix string, st *state, p *follow.PartStatus)
 		return "read-only", "this node has no region.name"
 	}
 	if declared, _, _ := s.o.Policies.Get(name); !reflect.DeepEqual(declared.Sites, st.Sites) {
-		return "declare it again", "the keys follow other rules than the policy, after a restore or a declaration that has not finished"
+		return stateOutdated, "the keys follow other rules than the policy, after a restore or a declaration that has not finished"
+	}
+	if st.outdated(prefix) {
+		return stateOutdated, "this region was restored, and its peers know a later declaration of it that allows less: declare it again"
 	}
 	if why := st.difference(prefix); why != "" {
-		return stateDiffers, why
+		return region.StateDiffers, why
 	}
 	for _, peer := range st.holders(prefix) {
 		var failed error
@@ -121,7 +133,9 @@ func (s *Service) describe(name, prefix string, st *state, p *follow.PartStatus)
 			return "not declared in " + peer, ""
 		}
 	}
-	switch {
+	switch awaited := st.awaited(prefix); {
+	case len(awaited) > 0:
+		return "waiting for " + strings.Join(awaited, ", "), ""
 	case !st.holds(prefix):
 		return "not held here", ""
 	case p.Err != nil:
@@ -131,9 +145,6 @@ func (s *Service) describe(name, prefix string, st *state, p *follow.PartStatus)
 	}
 	done := 1.0
 	for _, peer := range p.Peers {
-		if err := st.allows(peer.Peer, prefix, true); err != nil {
-			return "not admitted: " + peer.Peer, st.objection(peer.Peer, prefix)
-		}
 		if peer.Err != nil {
 			state = string(peer.State)
 			cause = peer.Err.Error()

@@ -31,6 +31,7 @@ func (s *Service) serveClient(ctx context.Context, conn net.Conn) {
 	}
 	err := lead.Do(ctx, s.group, leaderWait, func(v lead.View) (again bool, err error) {
 		if t := s.open(v); t != nil {
+			s.awaitDeclarations(ctx)
 			t.Server.ServeConn(ctx, conn)
 			return false, nil
 		}
@@ -67,6 +68,7 @@ func (s *Service) open(v lead.View) *Term {
 func (s *Service) serveRelayed(ctx context.Context, conn net.Conn) {
 	t := s.open(s.group.View())
 	if client, ok := port.TakeRelayed(conn, s.options.Gate, t != nil); ok {
+		s.awaitDeclarations(ctx)
 		t.Server.ServeConn(ctx, client)
 	}
 }

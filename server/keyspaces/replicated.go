@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
 	"github.com/varve-db/varve/model/space"
+	"github.com/varve-db/varve/region/recall"
 )
 
 // commandWait bounds a request of a Redis client to a replicated database.
@@ -86,6 +87,9 @@ func (s *Service) runCommands(ctx context.Context, t *Term, r *cells.Request) ([
 		return nil, err
 	}
 	if r.Policy.Engine != policy.CRDT {
+		if err := s.recall.Refusal(r.Space); err != nil {
+			return nil, err
+		}
 		if s.declaring.TryLock() { // Whoever has it follows the policy afterwards.
 			_ = s.followPolicyLocked(t, r.Space)
 			s.declaring.Unlock()
@@ -110,18 +114,42 @@ func (s *Service) runCommands(ctx context.Context, t *Term, r *cells.Request) ([
 	return answer.Replies, nil
 }
 
+// Withhold has the empty databases refuse their clients while they may be about to get regions. It comes before Run.
+func (s *Service) Withhold(r *recall.Service) { s.recall = r }
+
+// awaitDeclarations spares the first clients of a new region a refusal.
+func (s *Service) awaitDeclarations(ctx context.Context) {
+	if s.recall.Refusal("") != nil && s.recall.Await(ctx, "") == nil {
+		s.FollowDatabases()
+	}
+}
+
+// FollowDatabases looks again which databases are withheld.
+func (s *Service) FollowDatabases() {
+	s.declaring.Lock()
+	defer s.declaring.Unlock()
+	if t := s.Current(); t != nil {
+		for n := range t.Set.Databases() {
+			_ = s.followDatabaseLocked(t, n) // The next command or term tries again.
+		}
+	}
+}
+
 // followDatabaseLocked makes database n replicated or not, as its stored policy says. If that is
 // damaged, an empty database counts as replicated: writes to it could be hidden after the repair.
 func (s *Service) followDatabaseLocked(t *Term, n int) error {
 	if n >= t.Set.Databases() || !s.options.Member.InFirstShard() {
 		return nil
 	}
+	withheld := s.recall.Refusal(space.Name(n)) != nil
 	p, declared, damage := s.options.Policies.Get(space.Name(n))
 	_, err := t.Server.Do(func() {
 		switch {
 		case p.Engine == policy.CRDT, declared && damage != nil:
 			delete(t.undecided, n)
 			_ = t.Server.Replicate(n, damage != nil)
+		case withheld:
+			_ = t.Server.Replicate(n, true)
 		case !t.undecided[n]:
 			t.Server.EndReplication(n)
 		}

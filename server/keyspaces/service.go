@@ -24,6 +24,7 @@ import (
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/space"
 	"github.com/varve-db/varve/model/unit"
+	"github.com/varve-db/varve/region/recall"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/member"
@@ -82,6 +83,7 @@ type Service struct {
 	cluster  *clusterPort // nil: redis.cluster-listen is not set
 	port     *port.Port   // nil: redis.listen is not set
 	relay    port.Relay
+	recall   *recall.Service // nil without a region
 	counters space.Counters
 	term     atomic.Pointer[Term]
 	failure  atomic.Pointer[error] // why the last term did not begin

@@ -231,6 +231,7 @@ func (s *Service) beginTerm(ctx context.Context) (t *Term, err error) {
 		Version: o.Version, Port: s.portNumber(), Now: o.Now, Logger: o.Log, Registerer: o.Registerer,
 		Rates: o.Declared.Rates, Memory: o.Requests, Cluster: s.cluster.door(),
 		MayKeep: o.Declared.MayKeep, KnowsUser: o.Gate.Knows, Confirming: o.Member.Confirming, ReadOnly: o.Declared.ReadOnly,
+		Withheld:   func(n int) error { return s.recall.Refusal(space.Name(n)) },
 		Replicated: func(r *cells.Request) ([][]byte, error) { return s.runCommands(ctx, t, r) },
 	})
 	for n := range t.Set.Databases() {

@@ -456,7 +456,7 @@ func TestKeysStayInTheRegionsThatAllHoldersAllow(t *testing.T) {
 		us.await("the keys of eu", func() bool { return len(us.listedKeys(1, "/kv/v1/k?prefix=canary")) == 4 })
 		us.declareAt(1, "k", `{"regions":["ap","us"],"outside":"pass"}`) // The keys of eu are still there.
 		ap.declareAt(1, "k", `{"regions":["ap","us"],"outside":"pass"}`)
-		us.contains("the cause", us.awaitPart("k", "not admitted: ap").LastError, "the policy of eu does not name ap")
+		us.contains("the cause", us.awaitPart("k", "waiting for eu").LastError, "eu must agree", "force=true")
 		ap.expect(http.MethodGet, "/kv/v1/k", "", "503")
 		ap.declareAt(1, "k", `{"regions":["us"],"outside":"pass"}`)
 		ap.expect(http.MethodGet, "/kv/v1/k/any", "", "503", "the policy of eu does not name ap")

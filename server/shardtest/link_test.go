@@ -58,6 +58,7 @@ func TestPeersFollowAReload(t *testing.T) {
 		eu.await("the link", func() bool {
 			return eu.peer(1, "us").State == region.StateUp && us.peer(2, "eu").State == region.StateUp
 		})
+		us.await("the first answer of eu", func() bool { return len(us.regions(1).Details[region.DetailAwaited]) == 0 })
 		if first, second := us.regions(1), us.regions(2); first.ID != second.ID || len(second.Warnings) > 0 {
 			t.Errorf("the shards say %+v and %+v", first, second)
 		}

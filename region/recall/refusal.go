@@ -1,0 +1,114 @@
+package recall
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/model/cells"
+	"github.com/varve-db/varve/region"
+)
+
+const (
+	// startWait is how long after its start a node expects an answer from peers that it has not reached.
+	startWait = 4 * time.Second
+	// A request waits for up to requestWait, and looks again after each lookEvery.
+	requestWait, lookEvery = 2 * time.Second, 10 * time.Millisecond
+)
+
+func (s *Service) starting() bool {
+	started := s.started.Load()
+	return started == nil || time.Since(*started) < startWait
+}
+
+// current returns the progress. One that refuses nothing is read once a second.
+func (s *Service) current() (*progress, error) {
+	if last := s.last.Load(); last != nil && time.Since(last.at) < askEvery {
+		if p := last.progress; !p.Blank && !p.Restored && len(p.Owed) == 0 {
+			return p, nil
+		}
+	}
+	p, _, err := s.read()
+	return p, err
+}
+
+// Refusal returns an error if a keyspace has no policy, and may be one that this region has shared. The caller reads
+// the policy afterwards. A nil Service refuses nothing.
+func (s *Service) Refusal(name string) error {
+	_, err := s.refusal(name)
+	return err
+}
+
+// Await is Refusal, but waits a little while the refusal is likely to end.
+func (s *Service) Await(ctx context.Context, name string) error {
+	for waited := time.Duration(0); ; waited += lookEvery {
+		if brief, err := s.refusal(name); !brief || waited >= requestWait || !sleep.For(ctx, lookEvery) {
+			return err
+		}
+	}
+}
+
+func (s *Service) refusal(name string) (brief bool, err error) {
+	if s == nil || !s.o.InFirstShard() {
+		return false, nil
+	}
+	if _, declared, _ := s.o.Policies.Get(name); declared {
+		return false, nil
+	}
+	p, err := s.current()
+	if err != nil {
+		return false, err
+	}
+	if o, owes := p.Owed[name]; owes {
+		return o.Policy != nil && o.Error == "", cells.Refuse(cells.ErrUnavailable, "%s", o.text(name))
+	}
+	if !p.Blank && (!p.Restored || !s.starting()) {
+		return false, nil
+	}
+	awaited := p.awaited(s.o.Link.Peers())
+	if len(awaited) == 0 {
+		return false, nil
+	}
+	return s.starting() || slices.ContainsFunc(awaited, s.o.Link.Reaches), cells.Refuse(cells.ErrUnavailable, "%s", blankText(awaited))
+}
+
+func blankText(awaited []string) string {
+	return "this region has a new data folder, and waits for " + strings.Join(awaited, ", ") + " to say which keyspaces it has shared: " +
+		"restore the link, declare the keyspaces that you need now, or take a lost region out of region.peers"
+}
+
+func (o owed) text(name string) string {
+	switch {
+	case o.Policy == nil:
+		return o.Peer + " shares the keyspace " + name + " with this region, which has a new data folder: " +
+			"run varve kv declare " + name + " with the same policy here, or without regions for a local keyspace"
+	case o.Error != "":
+		return "the declaration of " + name + " cannot be taken back from " + o.Peer + ": " + o.Error +
+			"; declare it yourself, without regions if you need its local keys"
+	}
+	return "this region is taking the declaration of " + name + " back from " + o.Peer
+}
+
+// Report is a section of a region.Board.
+func (s *Service) Report(_ context.Context, to *region.Status) {
+	p, err := s.current()
+	if err != nil || !s.o.InFirstShard() { // Requests report the error.
+		return
+	}
+	var texts []string
+	if awaited := p.awaited(s.o.Link.Peers()); p.Blank && len(awaited) > 0 && !s.starting() {
+		texts = append(texts, blankText(awaited))
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.Owed)) {
+		if err := s.Refusal(name); err != nil {
+			texts = append(texts, err.Error())
+		}
+	}
+	for _, text := range texts {
+		to.Warnings = append(to.Warnings, text)
+		to.Details[region.DetailAwaited] = append(to.Details[region.DetailAwaited], text)
+	}
+}
