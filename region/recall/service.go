@@ -109,6 +109,8 @@ func (s *Service) hasRows(families ...byte) bool {
 
 // read returns the progress of this store, and its row. A damaged row counts as none.
 func (s *Service) read() (*progress, []byte, error) {
+	// A leader of release 0.3.0 stores keys without a progress. This look comes first, since it also sees that row.
+	blank := s.blank && !s.hasRows(keyspace.Generic, keyspace.Regional)
 	row, err := s.o.Rows.Rows().Get(rowKey)
 	if err != nil && !errors.Is(err, kv.ErrNotFound) && !errors.Is(err, kv.ErrCorrupt) {
 		return nil, nil, fmt.Errorf("read which declarations this region has taken back: %w", err)
@@ -116,9 +118,7 @@ func (s *Service) read() (*progress, []byte, error) {
 	p := new(progress)
 	found := json.Unmarshal(row, p) == nil && p.Heard != nil && p.Owed != nil
 	if store := fmt.Sprint(s.o.Rows.Origin()); !found || p.Store != store {
-		// A new member of a cluster of release 0.3.0 has got keys from its leader.
-		blank := p.Blank || !found && s.blank && !s.hasRows(keyspace.Generic, keyspace.Regional)
-		p = &progress{Store: store, Blank: blank, Restored: found, Heard: map[string]int64{}, Owed: map[string]owed{}}
+		p = &progress{Store: store, Blank: p.Blank || !found && blank, Restored: found, Heard: map[string]int64{}, Owed: map[string]owed{}}
 	}
 	s.last.Store(&stored{p, time.Now()})
 	return p, row, nil
