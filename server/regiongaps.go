@@ -61,7 +61,7 @@ func catchUpPart(b *base, group lead.Group, ruler *ruling, deleters func(string)
 		Hides:     b.regions.samples.Hides,
 		Delivered: b.regions.samples.Delivered, Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 		Gaps: b.gaps, Label: b.regionLabel().Name,
-		Queues: func() *forward.Forwarder { return b.forwarder }, Resumed: b.regions.samples.Resumed, Oldest: b.db.OldestKept,
+		Queues: func() *forward.Forwarder { return b.forwarder }, Flows: b.regions.samples, Oldest: b.db.OldestKept,
 		Unflushed: b.db.Unflushed,
 	}
 	if b.common != nil {

@@ -39,6 +39,9 @@ type fetcher struct {
 }
 
 func (t *term) fetch(j job, slice span, selectors []string) (got fetched, err error) {
+	if err := t.o.Flows.Receives(j.Peer, j.Tenant); err != nil {
+		return got, err
+	}
 	f := fetcher{term: t, job: j, slice: slice, spared: selectors != nil}
 	if f.digest, err = t.Digest(t.ctx, j.Peer, j.Tenant); err != nil {
 		return got, err

@@ -80,6 +80,14 @@ type Cluster interface {
 	Ask(ctx context.Context, shard placement.Number, q Question) (Reply, error)
 }
 
+// Flows tells how the exchange of a shared tenant stands.
+type Flows interface {
+	// Receives returns nil if this leader may fetch the samples of a tenant from a peer now.
+	Receives(peer, tenant string) error
+	// Resumed returns when a tenant's samples last began to flow to a peer after a break.
+	Resumed(peer, tenant string) int64
+}
+
 // Options connect a Service to its node. All but Cluster, Label and Registerer have to be set.
 type Options struct {
 	Link    *region.Link
@@ -88,9 +96,8 @@ type Options struct {
 	Hides func(peer string, label func(name string) string) bool
 	// Delivered returns up to when a peer's queue is acknowledged, and since when it has lost nothing.
 	Delivered func(peer, tenant string) (forward.Progress, bool)
-	// Resumed returns when a tenant's samples last began to flow to a peer after a break.
-	Resumed func(peer, tenant string) int64
-	Queues  func() *forward.Forwarder
+	Flows     Flows
+	Queues    func() *forward.Forwarder
 	// Unflushed returns the oldest epoch that Shard.StoredSpan does not cover.
 	Unflushed func() uint64
 	// Oldest returns the first time that any retention policy keeps.

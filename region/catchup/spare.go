@@ -93,7 +93,7 @@ func (t *term) sparingOf(d *deletion) sparing {
 	if !slices.Contains(t.o.Link.Peers(), asker) {
 		s.Queue = cmp.Or(d.Here.Queue, d.Regions[0])
 	}
-	s.Passed = s.Queue != asker && asker != own || t.o.Resumed(s.Queue, d.Tenant) > s.Unsure
+	s.Passed = s.Queue != asker && asker != own || t.o.Flows.Resumed(s.Queue, d.Tenant) > s.Unsure
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	unknown := max(t.began.UnixMilli(), t.intake.taken[flow{byCopy, d.Tenant}]) >= s.Unsure

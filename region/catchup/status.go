@@ -129,20 +129,24 @@ func (s *Service) Report(_ context.Context, to *region.Status) {
 	for _, c := range t.copies() {
 		to.Details["copies"] = append(to.Details["copies"], c)
 		if c.State == StateCopying && !c.History {
-			warn("Samples of tenant %s from %s are missing, as %s. %.0f %% are copied.", c.Tenant, c.Peer, c.Cause, 100*c.Progress)
+			warn("Samples of tenant %s from %s are missing, as %s. %.0f %% are copied.",
+				region.TenantText(c.Tenant), c.Peer, c.Cause, 100*c.Progress)
 		}
 		if c.LastError != "" {
-			warn("The copy of tenant %s from %s is held up: %s", c.Tenant, c.Peer, c.LastError)
+			warn("The copy of tenant %s from %s is held up: %s",
+				region.TenantText(c.Tenant), c.Peer, c.LastError)
 		}
 		for _, note := range c.Notes {
 			if c.State == StateCopying || s.o.Now().Sub(c.Ended) < noticeFor {
-				warn("The copy of tenant %s from %s is not complete: %s", c.Tenant, c.Peer, note)
+				warn("The copy of tenant %s from %s is not complete: %s",
+					region.TenantText(c.Tenant), c.Peer, note)
 			}
 		}
 	}
 	for _, p := range t.pending() {
 		to.Details["deletions"] = append(to.Details["deletions"], p)
-		warn("Region %s has yet to confirm a deletion of tenant %s. No samples pass until then.", p.Region, p.Tenant)
+		warn("Region %s has yet to confirm a deletion of tenant %s. No samples pass until then.", p.Region,
+			region.TenantText(p.Tenant))
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
