@@ -155,8 +155,6 @@ func (w *world) close() {
 }
 
 func simulate(seed uint64, with string) (complaint string) {
-	w := newWorld(seed, with)
-	defer w.close()
 	defer func() {
 		if e := recover(); e != nil {
 			found, ok := e.(verdict)
@@ -166,6 +164,8 @@ func simulate(seed uint64, with string) (complaint string) {
 			complaint = string(found)
 		}
 	}()
+	w := newWorld(seed, with)
+	defer w.close()
 	for slot := range w.sites {
 		w.backUp(slot)
 	}
