@@ -61,8 +61,9 @@ func catchUpPart(b *base, group lead.Group, ruler *ruling, deleters func(string)
 		Hides:     b.regions.samples.Hides,
 		Delivered: b.regions.samples.Delivered, Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 		Gaps: b.gaps, Label: b.regionLabel().Name,
-		Queues: func() *forward.Forwarder { return b.forwarder }, Flows: b.regions.samples, Oldest: b.db.OldestKept,
+		Queues: func() *forward.Forwarder { return b.forwarder }, Flows: b.regions.samples,
 		Unflushed: b.db.Unflushed,
+		Kept:      func(name string) (some, all int64) { return b.db.Kept(b.tenantNumber(name), n.options.Now()) },
 	}
 	if b.common != nil {
 		o.Cluster = store

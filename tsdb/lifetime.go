@@ -2,9 +2,12 @@ package tsdb
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/lifetime"
 )
 
@@ -31,6 +34,27 @@ func (db *DB) OldestKept() int64 {
 		return lifetime.Forever
 	}
 	return now.Add(-slices.MaxFunc(rules, func(a, b Lifetime) int { return cmp.Compare(a.Keep, b.Keep) }).Keep).UnixMilli()
+}
+
+// Kept returns from which millisecond on the database keeps some of a tenant's raw samples at a time, and from which all.
+func (db *DB) Kept(tenant series.TenantID, now time.Time) (some, all int64) {
+	some = math.MaxInt64
+	all = db.Horizon()
+	for _, r := range append(slices.Clone(db.lifetimes.AllRules()), Lifetime{}) {
+		if r.Applies != nil && !r.Applies(tenant, block.Raw) {
+			continue
+		}
+		var from int64 = lifetime.Forever
+		if r.Keep != 0 {
+			from = now.Add(-r.Keep).UnixMilli()
+		}
+		some = min(some, from)
+		all = max(all, from)
+		if r.Selectors == nil {
+			break
+		}
+	}
+	return max(some, db.Horizon()), all
 }
 
 // Believe tells which time it is for what removes samples because of their age: the

@@ -148,6 +148,15 @@ func (t *term) look() {
 	}
 }
 
+// compared notes that the jobs are stored which the marks of a time have called for.
+func (t *term) compared(peer string, at time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.lookout.restoring[peer].Before(at) {
+		delete(t.lookout.restoring, peer)
+	}
+}
+
 func (t *term) publishNow(withCuts bool) error {
 	t.lookout.publishing.Lock()
 	defer t.lookout.publishing.Unlock()

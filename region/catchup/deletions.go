@@ -436,6 +436,10 @@ func (t *term) pull(peer string) (rest time.Duration, err error) {
 		if theirs.Sum == own[tenant].Sum || t.o.Sharing.Shares(peer, tenant) != nil {
 			continue
 		}
+		// A deletion flushes, and the first contact takes all that is flushed for history.
+		if _, err := t.meet(t.ctx, peer, t.o.Sharing.Tenants(peer), 0); err != nil {
+			return 0, err
+		}
 		q := pullRequest{Tenant: tenant}
 		t.mu.Lock()
 		for _, d := range t.deletions[tenant] {

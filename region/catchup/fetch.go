@@ -133,7 +133,7 @@ func (f *fetcher) appendFrame() (outcome series.Outcome, err error) {
 func (f *fetcher) merger() *merger {
 	j := &f.job
 	facts := f.term.pedigreeOf(j.Tenant)
-	m := &merger{known: facts.labelled(f.slice), recorded: f.both, slice: f.slice}
+	m := &merger{known: facts.labelled(f.slice), recorded: f.both, own: facts.own(j.Peer), slice: f.slice}
 	if j.Asked != nil && j.Asked.Name != "" {
 		m.adds = pedigree{j.copying(f.term.o.Link.Name(), []span{f.slice})}
 		m.known = m.known.with(m.adds)
@@ -143,7 +143,7 @@ func (f *fetcher) merger() *merger {
 	}
 	m.held = f.term.holdsCopy(j)
 	for _, one := range m.known {
-		one.Spans = within(overlap(one.Spans, facts.own(j.Peer)), f.slice)
+		one.Spans = within(overlap(one.Spans, m.own), f.slice)
 		if one.By == f.term.o.Link.Name() && one.From == j.Peer && len(one.Spans) > 0 {
 			m.adds = append(m.adds, one)
 		}

@@ -113,6 +113,9 @@ func (t *term) watch(peer string) (rest time.Duration, err error) {
 		least.Have = beginning
 	}
 	restored = restored || least.Have < told.Echo
+	if len(told.Tenants) == 0 { // No mark will rise.
+		t.compared(peer, began)
+	}
 	next := mark{Tenants: map[string]int64{}, Owed: map[string]int64{}, Shards: others, GivenUp: told.GivenUp, Sent: told.Have}
 	maps.Copy(next.Tenants, least.Tenants)
 	for _, tenant := range told.Tenants {
@@ -144,7 +147,8 @@ func (t *term) watch(peer string) (rest time.Duration, err error) {
 	if next.Have == 0 || err != nil { // Without a have, the peer has yet to say how far it has delivered.
 		return 0, err
 	}
-	return t.raise(peer, next, least.Have, began)
+	t.compared(peer, began)
+	return t.raise(peer, next, least.Have)
 }
 
 // exchange tells a have, and takes over what the echo says of history and deletions.
@@ -170,12 +174,7 @@ func (t *term) lossOf(peer, cause string, first *mark, told echo) storeLoss {
 }
 
 // raise stores a mark in all shards, and tells the peer.
-func (t *term) raise(peer string, next mark, before int64, compared time.Time) (rest time.Duration, err error) {
-	t.mu.Lock()
-	if t.lookout.restoring[peer].Before(compared) {
-		delete(t.lookout.restoring, peer)
-	}
-	t.mu.Unlock()
+func (t *term) raise(peer string, next mark, before int64) (rest time.Duration, err error) {
 	for _, j := range t.openJobs(peer) {
 		if !j.History {
 			next.Owed[j.Tenant] = j.Owed
@@ -340,9 +339,9 @@ type spansReply struct {
 	// Shared says that it has ever shared the tenant with a third region. Thirds has its haves of the present ones.
 	Shared bool             `json:"shared,omitempty"`
 	Thirds map[string]int64 `json:"thirds,omitempty"`
-	// Recorded are the metrics of its rules, Oldest is the first time that it keeps, and Lost are its own gaps.
+	// Recorded are the metrics of its rules, Fading tells of its retention, and Lost are its own gaps.
 	Recorded []string  `json:"recorded,omitempty"`
-	Oldest   int64     `json:"oldest,omitempty"`
+	Fading   span      `json:"fading,omitzero"`
 	Lost     []gap.Gap `json:"lost,omitempty"`
 }
 

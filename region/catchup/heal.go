@@ -13,7 +13,7 @@ func (t *term) describe(reply *spansReply, peer, tenant string) error {
 	all, err := t.standings()
 	reply.Whole = true
 	reply.Facts = t.pedigreeOf(tenant)
-	reply.Oldest = max(t.o.Oldest(), gap.Earliest)
+	reply.Fading = t.fading(tenant)
 	reply.Thirds = map[string]int64{}
 	for _, s := range all {
 		if _, met := s.reader.History[tenant]; met && s.peer != peer {
@@ -33,6 +33,12 @@ func (t *term) describe(reply *spansReply, peer, tenant string) error {
 		}
 	}
 	return err
+}
+
+// fading returns the times of which the retention keeps only some series. It keeps none before, and all after.
+func (t *term) fading(tenant string) span {
+	some, all := t.o.Kept(tenant)
+	return span{max(some, gap.Earliest), max(all, gap.Earliest)}
 }
 
 // expectThirds notes how far a peer has the samples of the regions that this store has never heard. So their cuts are listed.

@@ -28,6 +28,7 @@ type merger struct {
 	adds     pedigree           // those whose label this copy adds
 	deleted  []forward.Deletion // since those; the peer has kept what they select only with the label
 	recorded []string           // the metrics that both regions record, sorted
+	own      []span             // the peer's own times; at others, the rules of both regions have had the same input
 	slice    span
 	// held says that the store still has those copies. What it lacks was then written later, and gets no label.
 	held bool
@@ -174,6 +175,9 @@ func (m *merger) labelAt(a *arriving, at int64) *fact {
 }
 
 func (m *merger) askedAt(a *arriving, at int64) *fact {
+	if !covers(m.own, at) && m.records(a.labels.Get(series.MetricName)) {
+		return nil
+	}
 	for i := range m.adds {
 		if f := &m.adds[i]; a.added == 0 && !a.labels.Has(f.Name) && covers(f.Spans, at) {
 			return f

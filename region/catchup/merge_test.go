@@ -76,9 +76,11 @@ func TestAMergeDoublesNothing(t *testing.T) {
 		"the way back":         {merger{known: us}, `m{a="."} 10=1`, `m{a=".",r="us"} 10=1; m{r="us"} 10=1`, `m{r="us"} 10=1`},
 		"two regions' series":  {merger{known: both}, `m{r="eu"} 10=1`, `m{r="us"} 10=1`, `m{r="us"} 10=1`},
 		"a later import":       {merger{known: us, adds: us, held: true}, `m{r="us"} 10=1`, `m 10=1 20=1`, `m 20=1`},
-		"the same rounds":      {rules, `m 10=1 30=1`, `m 10=2 20=2 30=2`, `m 20=2`},
-		"other rounds":         {rules, `m 15=1 25=1`, `m 10=2 20=2 30=2 40=2`, `m 30=2 40=2`},
-		"a client's series":    {rules, `m 10=1 40=1`, `m 10=1 20=1 30=1; m{a="b"} 10=1`, `m 20=1 30=1; m{a="b"} 10=1`},
+		"results of shared times": {merger{known: us, adds: us, recorded: []string{"m"}, own: []span{{1, 15}}},
+			`m 10=1 20=1`, `m 10=2 20=2`, `m{r="us"} 10=2`},
+		"the same rounds":   {rules, `m 10=1 30=1`, `m 10=2 20=2 30=2`, `m 20=2`},
+		"other rounds":      {rules, `m 15=1 25=1`, `m 10=2 20=2 30=2 40=2`, `m 30=2 40=2`},
+		"a client's series": {rules, `m 10=1 40=1`, `m 10=1 20=1 30=1; m{a="b"} 10=1`, `m 20=1 30=1; m{a="b"} 10=1`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			db, err := tsdb.Open(t.Context(), memkv.New(memkv.Options{}), tsdb.Options{})

@@ -17,7 +17,8 @@ type planner struct {
 	facts pedigree
 	// emptied says that this store lacks the history which the region had before it met the peer.
 	emptied bool
-	held    bool // see merger
+	held    bool  // see merger
+	queued  int64 // when the peer's queue began, or 0
 }
 
 // plan asks the peer for the times of a job's samples.
@@ -49,6 +50,8 @@ func (t *term) plan(j job) error {
 			return errChanged
 		}
 		p := planner{self: t.o.Link.Name(), peers: t.o.Link.Peers(), job: now, offer: reply, facts: t.pedigreeOf(j.Tenant)}
+		progress, _ := t.o.Delivered(j.Peer, j.Tenant)
+		p.queued = progress.Began
 		p.held = t.holdsCopy(now)
 		p.emptied = now.Owed == beginning && len(within(p.facts.own(p.self), had)) == 0
 		var spans, history []span
@@ -56,7 +59,7 @@ func (t *term) plan(j job) error {
 		if now.Asked == nil {
 			spans, lost = p.refill()
 			history = overlap(spans, p.facts.own(j.Peer))
-			lost = append(lost, p.beyondThePeer(recorded, t.o.Oldest())...)
+			lost = append(lost, p.beyondThePeer(recorded, t.fading(j.Tenant))...)
 		} else {
 			spans, history = p.history()
 		}
@@ -95,6 +98,9 @@ func (p *planner) history() (spans, noted []span) {
 	a := p.job.Asked
 	old := hull(hull(p.facts.own(p.job.Peer)...), p.offer.History)
 	bounds := a.bounds(old)
+	if !p.offer.Shared { // At its first contact, release 0.3.0 has noted only the flushed samples.
+		bounds = a.bounds(hull(old, span{a.Start, p.queued}))
+	}
 	spans = within(union(p.offer.Spans), bounds)
 	noted = within([]span{old}, bounds)
 	if a.Name == "" {
@@ -193,8 +199,8 @@ func (p *planner) apart() (apart, elsewhere []span) {
 }
 
 // beyondThePeer returns the gaps of what a lost store had and the peer has not. Recorded are the metrics of this
-// region's rules, and oldest is the first time that it keeps.
-func (p *planner) beyondThePeer(recorded []string, oldest int64) (lost []gap.Gap) {
+// region's rules, and fading tells of its retention.
+func (p *planner) beyondThePeer(recorded []string, fading span) (lost []gap.Gap) {
 	j := p.job
 	if j.Plan.Loss.Contact == 0 || !p.offer.Whole {
 		return nil
@@ -203,12 +209,17 @@ func (p *planner) beyondThePeer(recorded []string, oldest int64) (lost []gap.Gap
 	if j.Owed == beginning {
 		since = gap.Earliest
 		copied := p.facts.times(factCopied, func(f fact) bool { return f.From == p.self && slices.Contains(p.peers, f.By) })
-		if alone := minus(p.facts.own(p.self), copied); len(alone) > 0 {
+		had := within(p.facts.own(p.self), span{-timeMax, j.Plan.Loss.Contact}) // The new store may have flushed before it met the peer.
+		if alone := minus(had, copied); len(alone) > 0 {
 			lost = append(lost, j.loss("own", hull(alone...), "lacks the history that only this region had", adviceBackup))
 		}
 	}
-	if from := max(oldest, since); p.offer.Oldest > from+retentionsDiffer {
-		lost = append(lost, j.loss("expired", span{from, p.offer.Oldest}, "lacks the times beyond its retention", adviceBackup))
+	expired := span{max(fading.Min, since), p.offer.Fading.Min}
+	if p.offer.Fading.Max > fading.Max+retentionsDiffer {
+		expired.Max = p.offer.Fading.Max
+	}
+	if expired.Max > expired.Min+retentionsDiffer {
+		lost = append(lost, j.loss("expired", expired, "lacks the times beyond its retention", adviceBackup))
 	}
 	names := slices.DeleteFunc(slices.Clone(recorded), func(name string) bool { return slices.Contains(p.offer.Recorded, name) })
 	if len(names) > 0 {

@@ -57,15 +57,23 @@ func TestARefillMixesNoHistoriesUnasked(t *testing.T) {
 }
 
 func TestAReplacedRegionListsWhatItsPeerLacks(t *testing.T) {
-	p := planFromUS(job{Owed: beginning, Plan: planned{Loss: storeLoss{Contact: 80, Found: 90}}})
-	if lost := p.beyondThePeer(nil, 0); len(lost) > 0 {
+	p := planFromUS(job{Owed: beginning, Plan: planned{Loss: storeLoss{Contact: 80, Found: 90}}},
+		fact{Kind: factOwn, By: "eu", Spans: []span{{85, 88}}}) // of the new store
+	if lost := p.beyondThePeer(nil, span{}); len(lost) > 0 {
 		t.Errorf("with equal retentions: %v", lost)
 	}
-	if lost := p.beyondThePeer(nil, -2*retentionsDiffer); len(lost) != 1 || lost[0].Max != p.offer.Oldest {
+	if lost := p.beyondThePeer(nil, span{-2 * retentionsDiffer, 0}); len(lost) != 1 || lost[0].Max != 0 {
 		t.Errorf("with a longer retention: %v", lost)
 	}
 	p.offer.Lost = []gap.Gap{{Cause: gap.Repair, Min: 1, Max: 5}, {Cause: gap.Cut, Source: "eu" + sourceQueue, Min: 80, Max: 90}}
 	if lost := p.inherited(p.offer.Spans); len(lost) != 1 || lost[0].Cause != gap.Repair {
 		t.Errorf("of the peer's gaps: %v", lost)
+	}
+}
+
+func TestALabelReachesTheHistoryThatAnOlderPeerHasNotNoted(t *testing.T) {
+	p := planner{job: &job{Asked: &History{Name: "r", Value: "us"}}, offer: spansReply{Spans: []span{{10, 90}}, History: never}, queued: 50}
+	if spans, _ := p.history(); !slices.Equal(spans, []span{{10, 50}}) {
+		t.Errorf("got %#v", spans)
 	}
 }

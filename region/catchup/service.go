@@ -100,8 +100,8 @@ type Options struct {
 	Queues    func() *forward.Forwarder
 	// Unflushed returns the oldest epoch that Shard.StoredSpan does not cover.
 	Unflushed func() uint64
-	// Oldest returns the first time that any retention policy keeps.
-	Oldest  func() int64
+	// Kept returns from when on the retention keeps some of a tenant's samples, and from when all.
+	Kept    func(tenant string) (some, all int64)
 	Samples Samples
 	Shard   Shard
 	Cluster Cluster

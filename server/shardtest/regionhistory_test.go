@@ -214,3 +214,12 @@ func TestNoCopyDoublesTheHistoriesOfTwoInstallations(t *testing.T) {
 		}
 	})
 }
+
+func TestAReplacedRegionNamesWhatItsPeerKeepsShorter(t *testing.T) {
+	withEUAndUS(t, layout{file: "retention: {policies: [{match: short, keep: 2d}]}"}, layout{}, func(_ *globe, _, us *fleet) {
+		us.sample("short", 1, time.Now().Add(-3*aDay))
+		us.replace()
+		us.contains("an old day", us.get(1, instant("short", time.Now().Add(-3*aDay))), "beyond its retention")
+		us.causesNamed(us.get(1, instant("short", time.Now().Add(-aDay))))
+	})
+}
