@@ -194,6 +194,8 @@ soak-cluster: build bin/varve-$(FIRST) $(if $(OLDER),bin/varve-$(OLDER))
 	VARVE_SIM_SEEDS=$(SEEDS) $(STATIC) go test -timeout 24h -count=1 -run 'Simulation|Replicas|Storm' ./cluster/...
 	VARVE_PLANTED=1 VARVE_ROWS=1000000 $(STATIC) go test -timeout 24h -count=1 -run 'Planted|Vanished' ./cluster/follow
 	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=$(ROUNDS) -run 'Simulated|AnOutage' ./cluster/control
+	VARVE_RESIDENCY_LONG=1 $(STATIC) go test -timeout 24h -count=1 -run Order ./region/...
+	VARVE_ACCOUNTS_SEEDS=100001-100100 $(STATIC) go test -timeout 24h -count=1 -run '^TestAccounts$$' ./server/shardtest
 	VARVE_ACCOUNTS_SEEDS=300 $(STATIC) go test -timeout 24h -count=1 -run '^TestAccounts$$' ./server/shardtest
 	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=1 ./server/shardtest
 	$(MAKE) soak-race
@@ -248,7 +250,7 @@ bench-redis: build
 
 # VARVE_VALKEY and VARVE_REDIS name the binaries of the oracles.
 soak-redis: build
-	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_JOBS=25000 VARVE_REQUESTS=1000000 VARVE_PLANTED=1 $(STATIC) go test -tags e2e -count=1 -timeout 24h -v ./e2e/redis
+	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_JOBS=25000 VARVE_CUTS=50000 VARVE_REQUESTS=1000000 VARVE_PLANTED=1 $(STATIC) go test -tags e2e -count=1 -timeout 24h -v ./e2e/redis
 	VARVE_COMMANDS=500000 $(STATIC) go test -tags e2e -count=1 -timeout 24h -v ./e2e/answers
 
 # VARVE_MONGOD names MongoDB's server, beside which its tools lie. Without it, what needs them is skipped.
