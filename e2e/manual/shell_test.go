@@ -80,7 +80,7 @@ func TestExamples(t *testing.T) {
 func follow(t *testing.T, page string, steps []step) {
 	t.Helper()
 	s := openShell(t)
-	if !slices.ContainsFunc(steps, func(st step) bool { return st.file == "" && serves.MatchString(st.text) }) {
+	if !slices.ContainsFunc(steps, func(st step) bool { return st.file == "" && startsServer(st.text) }) {
 		steps = append([]step{{text: "varve serve"}}, steps...)
 	}
 	for _, st := range steps {
@@ -97,6 +97,11 @@ func follow(t *testing.T, page string, steps []step) {
 			t.Errorf("%s:%d:\n$ %sthe page shows:\n%s\nit prints:\n%s", page, st.line, st.text, strings.Join(st.want, "\n"), got)
 		}
 	}
+}
+
+// startsServer also knows a function of the shell that starts one.
+func startsServer(text string) bool {
+	return serves.MatchString(text) || strings.Contains(text, "() { varve serve ")
 }
 
 // shell is a running bash. Its variables last from step to step.
