@@ -117,7 +117,7 @@ function Keyspaces({ all }: { all: Keyspace[] }) {
       <Listing label="Keyspaces" rows={all} columns={[
         ['Keyspace', (k) => <a href={versionsLink(k.keyspace)}>{visible(k.keyspace)}</a>, 'lead'],
         ['Rule', (k) => (k.rule ? <code class="label">{visible(k.rule)}</code> : ruled.has(k.keyspace) ? 'other keys' : 'all keys')],
-        ['Sites', (k) => list(k.sites ?? [])],
+        ['Regions', (k) => list(k.sites ?? [])],
         ['Home', (k) => k.home || 'none'],
         ['Unsent', (k) => count(k.unsent), 'number'],
         ['Conflicts', (k) => count(k.conflicts), 'number'],
