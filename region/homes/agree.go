@@ -15,12 +15,8 @@ import (
 	"github.com/varve-db/varve/region/residency"
 )
 
-const (
-	// passers stands in a declaration for all regions that only pass requests. No region has such a name.
-	passers = "outside=pass"
-	// upgradedVersion is that of an own declaration from release 0.3.0. It is above what peers have assumed, and below any time.
-	upgradedVersion = 1 << 20
-)
+// passers stands in a declaration for all regions that only pass requests. No region has such a name.
+const passers = "outside=pass"
 
 // allowed returns a declaration as a ledger has it.
 func allowed(regions []string, outside string) []string {
@@ -49,7 +45,7 @@ func (s *state) declare(now, restored int64, force bool) {
 // upgrade gives a part of release 0.3.0 its ledger.
 func (s *state) upgrade(prefix string) {
 	p := s.Parts[prefix]
-	p.Ledger = p.Ledger.Declare(s.Region, s.allowed(prefix), upgradedVersion)
+	p.Ledger = p.Ledger.Declare(s.Region, s.allowed(prefix), residency.Upgraded)
 	for _, peer := range slices.Concat(p.Admitted, p.Former) {
 		regions := s.Reports[peer].Parts[prefix].Regions
 		if slices.Contains(p.Former, peer) || !slices.Contains(regions, s.Region) { // It has left, and its keys are in all of these.
@@ -70,6 +66,7 @@ func (s *state) hear(peer string, r report) {
 			theirs.Admitted = nil
 		}
 		theirs.Ledger = nil
+		theirs.Clock = nil
 		r.Parts[prefix] = theirs
 	}
 	if r.Verdict == stranger || r.Verdict == otherPrefixes {
@@ -105,9 +102,11 @@ func stamp(l residency.Ledger) string {
 	return strconv.FormatUint(xxh3.Hash(text), 16)
 }
 
-// checkStamp returns errStale if a peer has another ledger of a part. A node of release 0.3.0 sends no stamp.
-func (s *state) checkStamp(prefix, theirs string) error {
-	if theirs != "" && theirs != s.Parts[prefix].stamp {
+// checkStamp returns errStale if a peer has another ledger of a part. A node of release 0.3.0 sends no stamp, and
+// may relay to all that its region names. It may lead there since the last report.
+func (s *state) checkStamp(peer, prefix, theirs string) error {
+	p := s.Parts[prefix]
+	if theirs != "" && theirs != p.stamp || theirs == "" && len(p.Ledger.Objectors(s.Reports[peer].Parts[prefix].Regions...)) > 0 {
 		return errStale
 	}
 	return nil

@@ -103,6 +103,9 @@ func (s *Service) askAll(ctx context.Context, peer string, changed bool) {
 		}
 		q.Digests[name] = digest(st.Sites)
 		names = append(names, name)
+		noted := false
+		s.look(name, func(sp *space) { noted = sp.first[peer] != nil })
+		q.Clocks = q.Clocks || !noted
 		if !st.names(peer) {
 			q.Former = append(q.Former, name)
 		}
@@ -121,6 +124,9 @@ func (s *Service) askAll(ctx context.Context, peer string, changed bool) {
 		}
 		for name, r := range reports {
 			if prefixes, open := q.Digests[name]; open {
+				if q.Clocks {
+					s.look(name, func(sp *space) { sp.noteClocks(all[name], peer, r) })
+				}
 				news = s.hear(ctx, name, peer, prefixes, r) || news
 			}
 			delete(q.Digests, name)
@@ -278,7 +284,7 @@ func (s *Service) serveSync(ctx context.Context, c *region.Call) error {
 		if st == nil || !st.holds(id.Prefix) || route == follow.RouteLife || route == follow.RouteWait { // No key moves.
 			return err
 		}
-		return cmp.Or(s.allows(st, id, c.Peer, true), st.checkStamp(id.Prefix, c.Args[argStamp]))
+		return cmp.Or(s.allows(st, id, c.Peer, true), st.checkStamp(c.Peer, id.Prefix, c.Args[argStamp]))
 	}
 	if err := check(); err != nil {
 		return err

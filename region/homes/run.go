@@ -227,9 +227,13 @@ func (s *Service) decides(st *state, p *cells.Part, writes bool) error {
 	}
 	home, own := st.home(prefix), st.Parts[prefix]
 	stopped, informed := false, false
+	ahead := ""
 	s.look(name, func(sp *space) {
 		stopped = slices.Contains(sp.stopped, prefix)
 		informed = home == "" || len(sp.asked) >= len(st.peers()) || time.Since(sp.since) > reportEvery
+		if home == s.name {
+			ahead = s.ahead(sp, st, p)
+		}
 	})
 	switch {
 	case writes && stopped:
@@ -244,6 +248,8 @@ func (s *Service) decides(st *state, p *cells.Part, writes bool) error {
 			subject(name, prefix), strings.Join(p.Awaited(st.rule(prefix).Regions), " or "))
 	case !p.State.Clock().Includes(own.Promotion.Clock):
 		return brief("%s waits for the last writes of the former home of %s", s.name, subject(name, prefix))
+	case ahead != "":
+		return brief("the home of %s may lack locks that %s has: wait, or run varve region promote --force", subject(name, prefix), ahead)
 	}
 	return errRival(st, name, prefix)
 }
@@ -399,9 +405,10 @@ func (s *Service) runPassed(ctx context.Context, peer string, p *passed) (_ *cel
 		return nil, cells.Refuse(cells.ErrUnavailable, "the rules of %s have other prefixes in %s", r.Space, s.name)
 	}
 	return s.runHere(ctx, r, func(st *state, part *cells.Part) error {
-		if err := s.allows(st, part.ID, peer, slices.Contains(p.Keeps, part.ID.Prefix)); err != nil {
+		keeps := slices.Contains(p.Keeps, part.ID.Prefix)
+		if err := s.allows(st, part.ID, peer, keeps); err != nil || !keeps {
 			return err
 		}
-		return st.checkStamp(part.ID.Prefix, p.Stamps[part.ID.Prefix])
+		return st.checkStamp(peer, part.ID.Prefix, p.Stamps[part.ID.Prefix])
 	})
 }

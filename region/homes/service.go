@@ -83,6 +83,7 @@ type space struct {
 	since time.Time
 	// asked has the outcome of the last question to each peer.
 	asked map[string]error
+	first map[string]map[string]firstClock // by peer and prefix
 	// stopped has the parts that take no writes, and withdrawn those that are about to go or to change.
 	stopped, withdrawn []string
 	repair             *repairRun // nil: none was requested
@@ -268,7 +269,7 @@ func (s *Service) refresh(ctx context.Context) error {
 	leading := s.leading
 	for name := range all {
 		if spaces[name] = s.spaces[name]; spaces[name] == nil {
-			spaces[name] = &space{since: time.Now(), asked: map[string]error{}}
+			spaces[name] = &space{since: time.Now(), asked: map[string]error{}, first: map[string]map[string]firstClock{}}
 			added = true
 		}
 		withdrawn[name] = spaces[name].withdrawn

@@ -164,3 +164,30 @@ func TestAPassedWriteGoesOnlyToNamedRegions(t *testing.T) {
 		}
 	}
 }
+
+// The leader of us becomes one of release 0.3.0, which would go on relaying to ap. It has yet to report.
+func TestACallerWithoutAStampMayNameNoFurtherRegion(t *testing.T) {
+	eu := declaredIn("eu", "ap eu us")
+	eu.ask(declaredIn("us", "ap eu us"))
+	if err := eu.checkStamp("us", "", ""); err != nil {
+		t.Error(err)
+	}
+	eu.set("eu us")
+	if err := eu.checkStamp("us", "", ""); !errors.Is(err, errStale) {
+		t.Errorf("got %v", err)
+	}
+}
+
+// A leader of release 0.3.0 stores the state without its ledgers, and so without their versions.
+func TestAFormerLeaderBringsNoWiderDeclarationBack(t *testing.T) {
+	eu, us, ap := declaredIn("eu", "ap eu us"), declaredIn("us", "ap eu us"), declaredIn("ap", "ap eu us")
+	eu.declare(0, 1<<40, false)
+	ap.ask(eu, us)
+	us.ask(eu, ap)
+	eu.set("eu us")
+	us.ask(eu)
+	us.Parts[""].Ledger = nil
+	us.upgrade("")
+	us.ask(ap)
+	us.expectAdmitted(t, "after the report of a region that has missed the change", "eu")
+}

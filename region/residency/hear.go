@@ -60,7 +60,9 @@ func (l Ledger) Hear(h Hello) (next Ledger, awaited []string) {
 func (l Ledger) update(h Hello) Ledger {
 	theirs := maps.Clone(h.Ledger)
 	for region, d := range theirs {
-		if known, has := l[region]; has {
+		if known, has := l[region]; region != h.From && region != h.To && known.doubts(d) {
+			theirs[region] = known // Only that region can tell.
+		} else if has {
 			theirs[region] = known.join(d)
 		}
 	}

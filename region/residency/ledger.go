@@ -8,6 +8,9 @@ import (
 // Everyone stands for all regions in a declaration.
 const Everyone = "*"
 
+// Upgraded is the version of an own declaration from release 0.3.0. It is above what peers have assumed, and below any time.
+const Upgraded = 1 << 20
+
 // Declaration says where one region allows its data.
 type Declaration struct {
 	Regions []string `json:"regions"` // sorted
@@ -31,6 +34,12 @@ func (d Declaration) Names(regions ...string) bool {
 
 func (d Declaration) equal(o Declaration) bool {
 	return d.Version == o.Version && slices.Equal(d.Regions, o.Regions)
+}
+
+// doubts reports whether o names further regions, and may be the older one in spite of its version. That is so if d
+// has lost its version, as under a leader of release 0.3.0.
+func (d Declaration) doubts(o Declaration) bool {
+	return d.Version > 0 && d.Version < Upgraded && o.Version >= Upgraded && !d.Names(o.Regions...)
 }
 
 // join returns the later of two declarations. Of two with one version it keeps what both name.
@@ -117,7 +126,7 @@ func (l Ledger) InForce() []string {
 // Knows reports whether the ledger has a declaration of a region, or a later one.
 func (l Ledger) Knows(region string, d Declaration) bool {
 	own, has := l[region]
-	return has && own.join(d).equal(own)
+	return has && own.join(d).equal(own) && !d.doubts(own)
 }
 
 // Equal reports whether two ledgers have the same declarations.
