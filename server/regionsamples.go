@@ -37,7 +37,7 @@ func regionSamplesParts(b *base, group lead.Group, writes *ingest.Handler, ruler
 	_ = apply(b.config)
 	o := samples.Options{
 		Link: b.regions.link, Label: b.config.Cluster.Region.Label, Tenants: func() map[string][]string { return *tenants.Load() },
-		Group: group, Rows: b.rows, Ready: b.useRegions, Gaps: b.gaps, Restored: b.origin.Time(),
+		Group: group, Rows: b.rows, Own: b.store, Ready: b.useRegions, Gaps: b.gaps, Restored: b.origin.Time(),
 		Storage:  samples.Storage{Registry: b.known, Writes: writes, Recognize: b.recognize, Appender: b.appender()},
 		Progress: func(peer string) (forward.Progress, bool) { return b.forwarder.Progress(peer) },
 		Queues:   func() []forward.Status { return b.forwarder.Status() },

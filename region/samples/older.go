@@ -49,12 +49,31 @@ func (l line) assume(own residency.Ledger, peer string, fresh bool) residency.Le
 	return own.Assume(peer, regions, others)
 }
 
+// moveOrigins puts the line of a region that was never a peer where a leader of release 0.3.0 keeps it up to date.
+func (d decision) moveOrigins(all map[string]standing) {
+	for _, peer := range d.peers {
+		is := all[peer]
+		theirs := lookUp(d.Offers[peer].Lines, d.class)
+		for origin, declared := range d.Ledgers[d.class] {
+			far := origin != d.own && !slices.Contains(d.peers, origin) && all[origin].Again == 0
+			if far && is.Admitted && (theirs.Ledger.Has(origin) || theirs.Origins[origin] != nil) {
+				if is.Origins == nil {
+					is.Origins = origins{}
+				}
+				is.Origins[origin] = declared.Regions
+				all[origin] = standing{}
+			}
+		}
+		all[peer] = is
+	}
+}
+
 // originsFor returns what a peer of release 0.3.0 is told of third regions.
 func (s *Sharing) originsFor(peer, class string) origins {
 	all := origins{}
-	for origin, is := range s.Classes[class] {
-		if origin != peer && allows(is.Allows, peer) {
-			all[origin] = is.Allows
+	for origin, declared := range s.Ledgers[class] {
+		if _, other := s.Classes[class][origin]; other && origin != peer && declared.Names(peer) {
+			all[origin] = declared.Regions
 		}
 	}
 	return all

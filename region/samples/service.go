@@ -61,6 +61,7 @@ type Options struct {
 	// Group is the log of this shard's samples. Its leader may write to Rows once Ready returns nil.
 	Group   lead.Group
 	Rows    kv.Store
+	Own     kv.Store // this node's, past the logs
 	Ready   func() error
 	Cluster *Cluster // nil on a single node
 	Storage Storage
@@ -179,9 +180,13 @@ func (s *Service) refresh(ctx context.Context) (err error) {
 	} else {
 		v.Sharing, err = s.o.Cluster.Exchange(ctx, s.report())
 	}
-	if err == nil {
-		s.view.Store(v)
+	if err != nil {
+		return err
 	}
+	if err = s.keepSpare(v.Ledgers); err != nil {
+		v = nil
+	}
+	s.view.Store(v)
 	return err
 }
 
@@ -209,19 +214,10 @@ func (s *Service) decide(ctx context.Context, v *view) (err error) {
 	if reflect.DeepEqual(v.Sharing, before) {
 		return nil
 	}
-	value, err := json.Marshal(v.Sharing)
-	if err != nil {
-		return err
-	}
-	var b kv.Batch
-	b.UseReserve()
-	b.Delete(RowKey) // A batch that deletes passes on a full disk.
-	b.Set(RowKey, value)
-	if err := s.o.Rows.Apply(&b, kv.Sync); err != nil {
+	if err = put(s.o.Rows, RowKey, v.Sharing); err != nil {
 		s.view.Store(nil) // The store may have either one.
-		return fmt.Errorf("store the sharing: %w", err)
 	}
-	return nil
+	return err
 }
 
 func (s *Service) load(ctx context.Context) (*Sharing, error) {
@@ -230,14 +226,15 @@ func (s *Service) load(ctx context.Context) (*Sharing, error) {
 	}
 	value, err := s.o.Rows.Get(RowKey)
 	if errors.Is(err, kv.ErrNotFound) {
-		return new(Sharing), nil
+		return s.fromSpare(false)
 	}
 	if err != nil {
 		return nil, err
 	}
 	stored, err := decodeRow(value)
 	if err != nil {
-		s.o.Log.Error("the lines of other regions are learned anew from the peers", "error", err)
+		s.o.Log.Error("the lines of other regions are taken from the spare copy of this node", "error", err)
+		return s.fromSpare(true)
 	}
 	return stored, nil
 }

@@ -26,7 +26,7 @@ type Policy struct {
 }
 
 // classOf returns how hellos and the stored row name a tenant. So a region that must not have a tenant
-// does not learn its name from them.
+// cannot read its name there. It can confirm a guess, as it must to find its own tenant of that name: see ADR 0093.
 func classOf(tenant string) string {
 	if tenant == everyone {
 		return everyone
@@ -65,7 +65,7 @@ type line struct {
 
 // standing is that of one peer in one class.
 type standing struct {
-	// Allows repeats the peer's entry in the ledger for release 0.3.0. Only that release writes Origins.
+	// Allows repeats the peer's entry in the ledger for release 0.3.0. Origins has those of regions behind the peer.
 	Allows  []string `json:"allows,omitempty"`
 	Origins origins  `json:"origins,omitempty"`
 	// Admitted is this region's decision, and Flows says that the peer has made the same one.
@@ -214,6 +214,7 @@ func (d decision) standings(awaited map[string][]string, now int64) map[string]s
 		}
 		all[peer] = is
 	}
+	d.moveOrigins(all)
 	return all
 }
 

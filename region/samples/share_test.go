@@ -251,3 +251,43 @@ func TestARequestThatIsTooLargeForTheLinkIsHalved(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// A leader of release 0.3.0 stores the row without its ledgers, and so without their versions.
+func TestAFormerLeaderBringsNoWiderLineBack(t *testing.T) {
+	f := newFederation(t)
+	f.now = 1 << 40
+	for _, region := range everyRegion {
+		f.set(region, "a", "*")
+	}
+	f.settle(everyRegion...)
+	f.set("eu", "a", "eu us")
+	f.settle("eu", "us")
+	f.sharing["us"].Ledgers = nil
+	f.sharing["us"].Offers["eu"].Lines[classOf("a")] = line{Regions: []string{"eu", "us"}, Admitted: true}
+	f.settle("us", "ap")
+	if err := f.sharing["us"].checkHistory("us", "ap", classOf("a")); !errors.Is(err, forward.ErrNotShared) {
+		t.Errorf("the history for ap: %v", err)
+	}
+	f.set("eu", "a", "*")
+	f.settle(everyRegion...)
+	f.expect("a", "ap>eu ap>us eu>ap eu>us us>ap us>eu")
+}
+
+// A leader of release 0.3.0 notes the line of a region that is no peer only among the origins.
+func TestAFormerLeaderCanNarrowTheLineOfAFarRegion(t *testing.T) {
+	f := newFederation(t)
+	f.peers = map[string][]string{"eu": {"us"}, "us": {"eu", "ap"}, "ap": {"us"}}
+	for _, region := range everyRegion {
+		f.set(region, "*", "*")
+	}
+	f.settle(everyRegion...)
+	s := f.sharing["ap"]
+	s.Ledgers = nil
+	if !s.ledger(everyone).Has("eu") {
+		t.Error("eu is forgotten")
+	}
+	s.Classes[everyone]["us"] = standing{Allows: []string{everyone}, Origins: origins{"eu": everyRegion}}
+	if err := s.checkHistory("ap", "sa", everyone); !errors.Is(err, forward.ErrNotShared) {
+		t.Errorf("the history for sa: %v", err)
+	}
+}

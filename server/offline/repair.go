@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/model/cells"
+	"github.com/varve-db/varve/region/samples"
 	"github.com/varve-db/varve/rules/rows"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/keyspaces"
@@ -97,7 +98,7 @@ func (r Repair) Run(ctx context.Context) (err error) {
 		gone, options = weighLoss(old.Lost())
 		if gone { // watchers may have seen what is lost
 			err := errors.Join(store.MarkRestored(), cells.Uncheck(store, keyspace.Regional), cells.Uncheck(store, keyspace.Copies))
-			if err != nil {
+			if err = errors.Join(err, samples.NoteRepair(store)); err != nil {
 				return err
 			}
 		}
