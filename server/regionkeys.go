@@ -69,7 +69,7 @@ func (v *values) recallParts(h *keys.Handler, spaces *keyspaces.Service) parts {
 	}
 	v.recall = recall.Open(recall.Options{
 		Link: b.regions.link, Own: b.store, Rows: v.transactions, Policies: v.policies,
-		Group: v.group, InFirstShard: b.common.member().InFirstShard,
+		Group: v.group, InFirstShard: b.common.member().InFirstShard, Serves: spaces.ServesLocally,
 		Declare: func(ctx context.Context, name string, p policy.Policy) error {
 			return h.Redeclare(homes.Recalled(ctx), name, p)
 		},

@@ -12,6 +12,8 @@ import (
 type deposit struct {
 	// At is a time at which these were the declarations, in Unix milliseconds.
 	At int64 `json:"at"`
+	// Edition is progress.Edition.
+	Edition int64 `json:"edition"`
 	// Policies are those that name the peer. Others are the regions that the remaining ones name.
 	Policies map[string]policy.Policy `json:"policies,omitempty"`
 	Others   []string                 `json:"others,omitempty"`
@@ -34,8 +36,10 @@ type progress struct {
 	Others []string         `json:"others,omitempty"`
 	// Owed are the keyspaces that have yet to be declared here.
 	Owed map[string]owed `json:"owed"`
-	// Seen are those that this store has declared while a peer has yet to answer. So its deposit undoes no deletion.
-	Seen []string `json:"seen,omitempty"`
+	// Edition rises, to the time if that is later, when a keyspace with regions comes or goes. Seen has the last edition
+	// with each. So a deposit undoes no deletion, unless it is from a later state of the data folder.
+	Edition int64            `json:"edition"`
+	Seen    map[string]int64 `json:"seen,omitempty"`
 }
 
 // owed is a keyspace that a peer has told of. Without a Policy only an operator can declare it.
@@ -54,6 +58,9 @@ func regionsOf(p policy.Policy) (all []string) {
 	}
 	return all
 }
+
+// unsure reports whether the store may lack declarations of which no peer has told yet.
+func (p *progress) unsure() bool { return p.Blank || p.Restored }
 
 func (p *progress) unheard(peers []string) []string {
 	return slices.DeleteFunc(slices.Clone(peers), func(peer string) bool {
@@ -75,11 +82,12 @@ func (p *progress) awaited(peers []string) []string {
 }
 
 // next returns the progress after some answers. Declared has the present policies.
-func (p *progress) next(answers map[string]answer, peers []string, declared map[string]policy.Policy) *progress {
+func (p *progress) next(answers map[string]answer, peers []string, declared map[string]policy.Policy, now int64) *progress {
 	n := *p
 	n.Heard = maps.Clone(p.Heard)
 	n.Owed = maps.Clone(p.Owed)
-	n.Seen = slices.Clone(p.Seen)
+	n.Seen = map[string]int64{}
+	maps.Copy(n.Seen, p.Seen)
 	latestFirst := func(a, b string) int { return cmp.Or(cmp.Compare(answers[b].At, answers[a].At), cmp.Compare(a, b)) }
 	for _, peer := range slices.SortedFunc(maps.Keys(answers), latestFirst) {
 		n.learn(peer, answers[peer])
@@ -88,16 +96,48 @@ func (p *progress) next(answers map[string]answer, peers []string, declared map[
 		if o := n.Owed[name]; o.Policy == nil || !o.Policy.Equal(one) { // Else a declaration may have broken off, and is repeated.
 			delete(n.Owed, name)
 		}
-		if len(one.Regions) > 0 && !slices.Contains(n.Seen, name) {
-			n.Seen = append(n.Seen, name)
+	}
+	if came, gone := n.changes(declared); came || gone {
+		n.see(declared, now)
+	}
+	awaits := len(n.awaited(peers)) > 0
+	n.Blank = n.Blank && awaits
+	n.Restored = n.Restored && awaits
+	return &n
+}
+
+// changes reports whether keyspaces with regions have come or gone since the edition.
+func (p *progress) changes(declared map[string]policy.Policy) (came, gone bool) {
+	for name, one := range declared {
+		edition, seen := p.Seen[name]
+		came = came || len(one.Regions) > 0 && (!seen || edition != p.Edition)
+	}
+	for name, edition := range p.Seen {
+		gone = gone || edition == p.Edition && len(declared[name].Regions) == 0
+	}
+	return came, gone
+}
+
+// see begins the next edition.
+func (p *progress) see(declared map[string]policy.Policy, now int64) {
+	p.Edition = max(p.Edition+1, now)
+	for name, one := range declared {
+		if len(one.Regions) > 0 {
+			p.Seen[name] = p.Edition
 		}
 	}
-	n.Seen = n.Seen[max(len(n.Seen)-seenMax, 0):]
-	if len(n.unheard(peers)) == 0 {
-		n.Seen = nil
+	names := slices.SortedFunc(maps.Keys(p.Seen), func(a, b string) int { return cmp.Compare(p.Seen[a], p.Seen[b]) })
+	for _, name := range names[:max(len(names)-seenMax, 0)] {
+		delete(p.Seen, name)
 	}
-	n.Blank = n.Blank && len(n.awaited(peers)) > 0
-	return &n
+}
+
+// misses reports whether a keyspace of a deposit is news to this store.
+func (p *progress) misses(name string, d deposit) bool {
+	// A later deposit with another region of the keyspace would have it, unless it was changed or deleted.
+	outdated := slices.ContainsFunc(regionsOf(d.Policies[name]), func(other string) bool { return p.Heard[other] > d.At })
+	edition, seen := p.Seen[name]
+	return !outdated && p.Owed[name].Policy == nil && (!seen || edition < d.Edition)
 }
 
 func (p *progress) learn(peer string, a answer) {
@@ -105,14 +145,13 @@ func (p *progress) learn(peer string, a answer) {
 		p.Others = a.Others
 	}
 	for name, declared := range a.Policies {
-		// A later deposit with another region of the keyspace would have it, unless it was changed or deleted.
-		outdated := slices.ContainsFunc(regionsOf(declared), func(other string) bool { return p.Heard[other] > a.At })
-		if !outdated && p.Owed[name].Policy == nil && !slices.Contains(p.Seen, name) {
+		if p.misses(name, a.deposit) {
+			p.Edition = max(p.Edition, a.Edition)
 			p.Owed[name] = owed{Peer: peer, Policy: &declared}
 		}
 	}
 	for _, name := range a.Shared {
-		if _, known := p.Owed[name]; p.Blank && !known && !slices.Contains(p.Seen, name) {
+		if _, known := p.Owed[name]; p.unsure() && !known && p.Seen[name] == 0 {
 			p.Owed[name] = owed{Peer: peer}
 		}
 	}
@@ -128,8 +167,8 @@ func (p *progress) depositFor(peer string, peers []string, declared map[string]p
 		}
 	}
 	maps.Copy(all, declared)
-	d := deposit{Policies: map[string]policy.Policy{}}
-	if p.Blank {
+	d := deposit{Edition: p.Edition, Policies: map[string]policy.Policy{}}
+	if p.unsure() {
 		d.Others = p.awaited(peers)
 	}
 	for name, one := range all {

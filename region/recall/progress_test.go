@@ -40,30 +40,30 @@ func (p *progress) expect(t *testing.T, blank bool, owed string) {
 }
 
 func TestOnePeerIsEnoughIfItHasAllKeyspaces(t *testing.T) {
-	blank().next(answerOf("eu", 1, "all ap eu us", "own us"), peers, nil).expect(t, false, "all")
-	p := blank().next(answerOf("eu", 1, "all ap eu us", "asia ap us"), peers, nil)
+	blank().next(answerOf("eu", 1, "all ap eu us", "own us"), peers, nil, 10).expect(t, false, "all")
+	p := blank().next(answerOf("eu", 1, "all ap eu us", "asia ap us"), peers, nil, 10)
 	p.expect(t, true, "all")
-	p.next(answerOf("ap", 1, "all ap eu us", "asia ap us"), peers, nil).expect(t, false, "all asia")
-	p.next(nil, []string{"eu"}, nil).expect(t, false, "all")
+	p.next(answerOf("ap", 1, "all ap eu us", "asia ap us"), peers, nil, 10).expect(t, false, "all asia")
+	p.next(nil, []string{"eu"}, nil, 10).expect(t, false, "all")
 }
 
 func TestAPeerWithoutADepositVouchesForNoOther(t *testing.T) {
-	p := blank().next(map[string]answer{"eu": {Shared: []string{"carts"}}}, peers, nil)
+	p := blank().next(map[string]answer{"eu": {Shared: []string{"carts"}}}, peers, nil, 10)
 	p.expect(t, true, "carts")
-	p.next(map[string]answer{"ap": {}}, peers, policies("carts eu us")).expect(t, false, "")
+	p.next(map[string]answer{"ap": {}}, peers, policies("carts eu us"), 10).expect(t, false, "")
 }
 
 func TestAnOldDepositUndoesNoDeletion(t *testing.T) {
 	both := answerOf("ap", 1, "gone ap eu us", "asia ap us")
 	maps.Copy(both, answerOf("eu", 2, "asia ap us"))
-	blank().next(both, peers, nil).expect(t, false, "asia")
+	blank().next(both, peers, nil, 10).expect(t, false, "asia")
 
-	deletedSince := blank().next(answerOf("eu", 1), peers, policies("asia ap us"))
-	deletedSince.next(answerOf("ap", 2, "asia ap us"), peers, nil).expect(t, false, "")
+	deletedSince := blank().next(answerOf("eu", 1), peers, policies("asia ap us"), 10)
+	deletedSince.next(answerOf("ap", 2, "asia ap us"), peers, nil, 10).expect(t, false, "")
 }
 
 func TestASecondLossKeepsWhatIsOwed(t *testing.T) {
-	p := blank().next(answerOf("eu", 1, "all ap eu us", "asia ap us"), peers, nil)
+	p := blank().next(answerOf("eu", 1, "all ap eu us", "asia ap us"), peers, nil, 10)
 	if d := p.depositFor("eu", peers, nil); len(d.Policies) != 1 || !slices.Contains(d.Others, "ap") {
 		t.Errorf("got %+v", d)
 	}

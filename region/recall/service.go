@@ -28,6 +28,8 @@ const (
 	askEvery, askMax = time.Second, 5 * time.Second
 	// olderWait is how long a peer of release 0.3.0 gets to ask about the keyspaces that it shares.
 	olderWait = 3 * time.Second
+	// restoredFor is how long a store without a progress counts as just restored. Its backup is from release 0.3.0.
+	restoredFor = time.Hour
 )
 
 // rowKey is that of the progress. No keyspace has the empty name.
@@ -50,6 +52,8 @@ type Options struct {
 	// Declare declares a keyspace unless it has another policy. Released is called when Refusal may refuse other keyspaces.
 	Declare  func(ctx context.Context, name string, p policy.Policy) error
 	Released func()
+	// Serves reports whether a Redis database has kept its clients, because it has keys.
+	Serves func(database int) bool
 	// Asked returns the undeclared keyspaces about which a peer has lately asked.
 	Asked func(peer string) []string
 	Now   func() time.Time
@@ -62,6 +66,9 @@ type Service struct {
 	started atomic.Pointer[time.Time] // when Run began
 	blank   bool
 	last    atomic.Pointer[stored]
+	wake    chan struct{}
+	// complete has the outcome of check by peer, and local the keyspaces that were found with keys.
+	complete, local sync.Map
 
 	mu       sync.Mutex
 	deposits map[string]deposit   // the last one for each peer
@@ -76,7 +83,7 @@ type stored struct {
 
 // Open looks whether the store is new, and adds a route and a section to the link. It comes before the link runs.
 func Open(o Options) *Service {
-	s := &Service{o: o, deposits: map[string]deposit{}, older: map[string]time.Time{}}
+	s := &Service{o: o, wake: make(chan struct{}, 1), deposits: map[string]deposit{}, older: map[string]time.Time{}}
 	s.blank = s.markBlank()
 	o.Link.Say(topic, region.Section{Say: s.say, Stored: true})
 	o.Link.Handle(topic, region.Route{Serve: s.serve})
@@ -118,7 +125,8 @@ func (s *Service) read() (*progress, []byte, error) {
 	p := new(progress)
 	found := json.Unmarshal(row, p) == nil && p.Heard != nil && p.Owed != nil
 	if store := fmt.Sprint(s.o.Rows.Origin()); !found || p.Store != store {
-		p = &progress{Store: store, Blank: p.Blank || !found && blank, Restored: found, Heard: map[string]int64{}, Owed: map[string]owed{}}
+		p = &progress{Store: store, Blank: p.Blank || !found && blank, Heard: map[string]int64{}, Owed: map[string]owed{}}
+		p.Restored = found || s.o.Now().Sub(s.o.Rows.Origin().Time()) < restoredFor
 	}
 	s.last.Store(&stored{p, time.Now()})
 	return p, row, nil
@@ -144,8 +152,12 @@ func (s *Service) say(ctx context.Context, peer string) (any, error) {
 	if err = errors.Join(err, failed); err != nil {
 		return nil, err
 	}
-	if _, heard := p.Heard[peer]; !heard {
+	complete, _ := s.checked(peer)
+	if _, heard := p.Heard[peer]; !heard || !complete {
 		return nil, errors.New("this region has yet to ask the peer for its declarations")
+	}
+	if came, _ := p.changes(declared); came {
+		return nil, errors.New("the leader has yet to note a declaration")
 	}
 	d := p.depositFor(peer, s.o.Link.Peers(), declared)
 	s.mu.Lock()
@@ -178,6 +190,9 @@ func (s *Service) serve(_ context.Context, c *region.Call) error {
 // Run takes the declarations back whenever this node leads the first shard's keyspaces, until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
 	s.started.Store(new(time.Now()))
+	var checks sync.WaitGroup
+	defer checks.Wait()
+	checks.Go(func() { s.checkAll(ctx) })
 	lead.While(ctx, s.o.Group, func(ctx context.Context) {
 		for ctx.Err() == nil {
 			policies, link := s.o.Policies.Changed(), s.o.Link.Changed()
@@ -188,7 +203,9 @@ func (s *Service) Run(ctx context.Context) error {
 			case <-ctx.Done():
 			case <-time.After(askEvery):
 			case <-link:
+			case <-s.wake:
 			case <-policies:
+				_, _ = s.note(ctx) // The next round repeats it.
 				s.o.Link.Announce(ctx)
 			}
 		}
@@ -196,20 +213,29 @@ func (s *Service) Run(ctx context.Context) error {
 	return nil
 }
 
-// round stores what the peers answer before it declares, so that those keyspaces stay refused through a crash.
-func (s *Service) round(ctx context.Context) error {
-	peers := s.o.Link.Peers()
+// note brings the stored progress up to the present policies. It returns nil if no more is to be done.
+func (s *Service) note(ctx context.Context) (*progress, error) {
 	p, row, err := s.read()
-	if err != nil || row != nil && !p.Blank && len(p.Owed)+len(p.unheard(peers)) == 0 {
-		return err
+	declared, failed := s.declared()
+	if err = errors.Join(err, failed); err != nil {
+		return nil, err
+	}
+	if came, gone := p.changes(declared); row != nil && !came && !gone && !p.unsure() && len(p.Owed)+len(s.due(p)) == 0 {
+		return nil, nil
 	}
 	if err := errors.Join(s.o.Ready(), s.o.Group.Barrier(ctx)); err != nil {
+		return nil, err
+	}
+	return s.advance(ctx, nil, nil)
+}
+
+// round stores what the peers answer before it declares, so that those keyspaces stay refused through a crash.
+func (s *Service) round(ctx context.Context) error {
+	p, err := s.note(ctx)
+	if p == nil || err != nil {
 		return err
 	}
-	if p, err = s.advance(ctx, nil, nil); err != nil {
-		return err
-	}
-	if p, err = s.advance(ctx, s.askAll(ctx, p.unheard(peers)), nil); err != nil {
+	if p, err = s.advance(ctx, s.askAll(ctx, s.due(p)), nil); err != nil {
 		return err
 	}
 	outcomes := map[string]error{}
@@ -233,8 +259,7 @@ func (s *Service) advance(ctx context.Context, answers map[string]answer, outcom
 	if err = errors.Join(err, failed); err != nil {
 		return nil, err
 	}
-	p = p.next(answers, s.o.Link.Peers(), declared)
-	p.Restored = p.Restored && len(p.Heard) == 0 && s.starting()
+	p = p.next(answers, s.o.Link.Peers(), declared, s.o.Now().UnixMilli())
 	for name, o := range p.Owed {
 		if err, tried := outcomes[name]; err != nil {
 			o.Error = err.Error()

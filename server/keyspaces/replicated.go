@@ -119,9 +119,21 @@ func (s *Service) Withhold(r *recall.Service) { s.recall = r }
 
 // awaitDeclarations spares the first clients of a new region a refusal.
 func (s *Service) awaitDeclarations(ctx context.Context) {
-	if s.recall.Refusal("") != nil && s.recall.Await(ctx, "") == nil {
+	withheld := s.recall.Refusal("") != nil
+	s.recall.AwaitCheck(ctx, "")
+	if withheld && s.recall.Await(ctx, "") == nil {
 		s.FollowDatabases()
 	}
+}
+
+// ServesLocally reports whether a database is neither replicated nor withheld. A follower leaves that to its leader.
+func (s *Service) ServesLocally(n int) (local bool) {
+	t := s.Current()
+	if t == nil {
+		return !s.group.View().Here
+	}
+	_, _ = t.Server.Do(func() { local = n >= t.Set.Databases() || !t.Server.Replicated(n) }) // A closed server serves nothing.
+	return local
 }
 
 // FollowDatabases looks again which databases are withheld.
