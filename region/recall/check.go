@@ -48,8 +48,8 @@ func (s *Service) checkPause() time.Duration {
 
 // check reports whether the store knows all keyspaces of a peer's deposit. If it does not, the leader asks that peer again.
 func (s *Service) check(ctx context.Context, peer string) bool {
-	if !s.o.InFirstShard() {
-		return false
+	if p, err := s.current(); err != nil || !s.o.InFirstShard() || p.unsure() && len(p.unheard([]string{peer})) > 0 {
+		return false // The leader's first question ends a refusal, so it gets the open connection.
 	}
 	ctx, cancel := context.WithTimeout(ctx, askMax)
 	defer cancel()
