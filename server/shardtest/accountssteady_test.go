@@ -277,6 +277,7 @@ func (s *story) refillRegion(meanwhile func()) {
 	time.Sleep(2 * time.Second)
 	s.replaceRegion(meanwhile)
 	if s.random.IntN(2) == 0 {
+		s.fleets()[1].awaitText(1, "/kv/v1/none", "rows") // Before it has its declarations, us refuses keys.
 		s.cutRegions(func() {})
 	} else {
 		s.watch()
