@@ -65,7 +65,7 @@ type reach struct {
 // newReach lists the steps and the expected gaps, so that the log shows those that no seed reaches.
 func newReach() *reach {
 	r := &reach{seeds: map[string]int{olderReset: 0, quarantineEnded: 0}, times: map[string]int{}}
-	steps := slices.Concat(storySteps, regionSteps, regionEndings, procedureSteps, pairSteps, takeoverSteps)
+	steps := slices.Concat(storySteps, scaleOpenings, scaleSteps, regionSteps, regionEndings, procedureSteps, pairSteps, takeoverSteps)
 	for kind, moves := range map[string][]storyMove{"step": steps, "fault": storyFaults, "recipe": storyRecipes} {
 		for _, m := range moves {
 			r.seeds[kind+": "+m.name] = 0
@@ -183,6 +183,10 @@ func playSeed(t *testing.T, seed uint64, reached map[string]int) {
 		books: books{causes: map[gap.Cause]explained{}}, severed: map[[2]int]bool{}, knownOf: map[*fleet]*placement.Map{},
 	}
 	s.script = []string{fmt.Sprintf("%s=%d-%d has this script:", accountSeedsVariable, seed, seed)}
+	if seed >= scaleFrom {
+		playShards(t, s, seed)
+		return
+	}
 	if seed >= proceduresFrom {
 		playProcedures(t, s)
 		return
@@ -243,7 +247,7 @@ func playShards(t *testing.T, s *story, seed uint64) {
 		if seed%20 == 6 {
 			fault = quarantineFault
 		}
-		s.play(fault, s.draw(storyRecipes))
+		s.play(fault, s.draw(storyRecipes), seed >= scaleFrom)
 	})
 }
 
@@ -254,7 +258,7 @@ func (s *story) take(kind string, m storyMove) {
 	m.do(s)
 }
 
-func (s *story) play(fault, recipe storyMove) {
+func (s *story) play(fault, recipe storyMove, scale bool) {
 	history := []storyMove{{name: "grow", do: (*story).growByOne}, {name: "place a keyspace", do: (*story).placeKeyspace}}
 	for range s.random.IntN(2) {
 		history = append(history, s.draw(storySteps))
@@ -265,6 +269,9 @@ func (s *story) play(fault, recipe storyMove) {
 	}
 	for range 1 + s.random.IntN(3) {
 		history = append(history, s.draw(storySteps))
+	}
+	if scale {
+		history = s.scaled(history)
 	}
 	s.writeAt(1)
 	for _, step := range history {

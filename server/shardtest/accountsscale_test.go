@@ -1,0 +1,26 @@
+package shardtest
+
+import "slices"
+
+// This file has what the stories of shards gain from scaleFrom on. Lower seeds keep their scripts.
+
+// scaleFrom is the first seed of these stories.
+const scaleFrom = 200_001
+
+// One of the scaleOpenings is taken while the cluster has one shard and its first samples.
+var scaleOpenings = []storyMove{
+	{"keep the layout", 1, func(*story) {}},
+}
+
+// scaleSteps join a history anywhere after its first grow, also while moves are under way.
+var scaleSteps = []storyMove{
+	{"grow", 1, (*story).growByOne},
+}
+
+// scaled adds an opening and some of the scaleSteps to a history.
+func (s *story) scaled(history []storyMove) []storyMove {
+	for range 2 + s.random.IntN(2) {
+		history = slices.Insert(history, 1+s.random.IntN(len(history)), s.draw(scaleSteps))
+	}
+	return slices.Insert(history, 0, s.draw(scaleOpenings))
+}
