@@ -9,7 +9,7 @@ import (
 )
 
 // Next returns the map that follows m after edit has changed a copy. It raises the revision, and
-// the version if owners or holders have changed.
+// the version if owners, holders or layouts have changed.
 func (m *Map) Next(edit func(next *Map) error) (*Map, error) {
 	next, err := Decode(m.Encode())
 	if err == nil {
@@ -23,7 +23,7 @@ func (m *Map) Next(edit func(next *Map) error) (*Map, error) {
 	next.evenKeys()
 	next.Revision = m.Revision + 1
 	next.Version = m.Version
-	if !next.placesLike(m) {
+	if !next.placesLike(m) || !next.Layouts.Equal(m.Layouts) {
 		next.Version++
 	}
 	for i := range next.Shards {

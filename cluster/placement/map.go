@@ -66,6 +66,8 @@ type Shard struct {
 	Settled string `json:"settled,omitempty"`
 	// Vacated says that it is draining, has no keys, and has handed over what they left behind.
 	Vacated bool `json:"vacated,omitempty"`
+	// Dedicated says that the first shard gets no share of the slots. It stays active.
+	Dedicated bool `json:"dedicated,omitempty"`
 	// Succession has the replacements of its nodes. Read it through Replacement and Map.Replaced.
 	Succession *Succession `json:"succession,omitempty"`
 }
@@ -93,10 +95,12 @@ type Hold struct {
 type Map struct {
 	// Revision rises with every change. At 0 no log has the map: the cluster has never grown.
 	Revision uint64 `json:"revision"`
-	// Version rises when owners or holders change.
+	// Version rises when owners, holders or layouts change.
 	Version uint64  `json:"version"`
 	Shards  []Shard `json:"shards"` // by number, ended ones too
 	Holds   []Hold  `json:"holds,omitempty"`
+	// Layouts say how the series of each tenant get their slots.
+	Layouts Layouts `json:"layouts,omitzero"`
 	// Paused stops the moves of history and of keys.
 	Paused bool `json:"paused,omitempty"`
 	// Command names the operator's last command, so that a call that comes late or twice changes nothing.
@@ -156,6 +160,8 @@ func (m *Map) Check() error {
 			return fmt.Errorf("%w: the slots %s have two owners", ErrCorrupt, owned.Intersect(s.Slots))
 		case s.State != Active && !s.Slots.Empty():
 			return fmt.Errorf("%w: shard %d is %s and owns slots", ErrCorrupt, s.Number, s.State)
+		case s.Dedicated && s.Number != First:
+			return fmt.Errorf("%w: shard %d is dedicated, which only shard 1 can be", ErrCorrupt, s.Number)
 		}
 		owned = owned.Union(s.Slots)
 	}
@@ -169,6 +175,9 @@ func (m *Map) Check() error {
 			return fmt.Errorf("%w: shard %d cannot hold the slots %s", ErrCorrupt, h.Shard, h.Slots)
 		}
 		given[h.Shard] = given[h.Shard].Union(h.Slots)
+	}
+	if err := m.Layouts.check(); err != nil {
+		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	return m.checkPlaced()
 }

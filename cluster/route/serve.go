@@ -159,7 +159,7 @@ func (r *Router) checkSlots(l *landing, version uint64, tenant string) error {
 		return call.ErrOtherMap
 	}
 	owners := m.Owners()
-	l.hasher.Reset(tenant)
+	l.hasher.Reset(tenant, placement.Layout{})
 	for i := range l.batch.Rows {
 		if l.batch.KnownSeries(i) != 0 {
 			continue

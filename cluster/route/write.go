@@ -52,7 +52,7 @@ type write struct {
 func (r *Router) begin(tenant string, f form) *write {
 	w := r.writes.Get().(*write)
 	w.head = head{form: f, tenant: tenant}
-	w.hasher.Reset(tenant)
+	w.hasher.Reset(tenant, placement.Layout{})
 	w.pieces = w.pieces[:0]
 	return w
 }

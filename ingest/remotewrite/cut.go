@@ -28,7 +28,7 @@ func (c *Cutter) MemoryBytes() int {
 
 // Begin sets the tenant of the next request, and the rules and times that it is held to.
 func (c *Cutter) Begin(tenant string, rules series.LabelRules, first, last int64) {
-	c.hasher.Reset(tenant)
+	c.hasher.Reset(tenant, placement.Layout{})
 	c.decoder.rules = rules
 	c.first = first
 	c.last = last

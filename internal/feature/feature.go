@@ -15,9 +15,10 @@ const (
 	Views                                // saved views
 	ExtendedKeys                         // newer effects and rows of memory keyspaces
 	ExtendedDocuments                    // newer rows of collections
+	Scale                                // layouts, a dedicated first shard, caps of series, the deputy, and cancelled moves
 
 	// Newest has the level and the format of this version.
-	Newest = ExtendedDocuments
+	Newest = Scale
 )
 
 // Scope says which nodes need a feature's level before it is used.
@@ -49,6 +50,7 @@ var table = [Newest + 1]struct {
 	ExtendedKeys:   {AllShards, 6, "a hash field expires, a string has more than 64 MiB, or the folder is new and serves Redis clients"},
 	ExtendedDocuments: {AllShards, 7,
 		"a collection has a collation, a hidden index, a long _id or index entry, or a schema that is off or has a new operator"},
+	Scale: {AllShards, 8, "a tenant has a layout, or shard 1 was drained"},
 }
 
 // Level returns the lowest level of a node that understands f.
