@@ -22,6 +22,8 @@ var (
 	ErrUnavailable error = &Error{Code: "region-unavailable", Text: "the region cannot serve the request now"}
 	// ErrForbidden means that the peer's settings do not allow the request. Handlers may wrap it.
 	ErrForbidden error = &Error{Code: "region-forbidden", Text: "the region refuses the request"}
+	// ErrWithheld means that a former writer keeps a tenant's history from the caller, until an operator overrules it.
+	ErrWithheld error = &Error{Code: "history-withheld", Text: "the history is withheld"}
 	// ErrUnanswered means that the request may have been carried out or not.
 	ErrUnanswered error = &Error{Code: "region-unanswered", Text: "the region did not respond"}
 	// ErrNotLeader is for a handler that has done and sent nothing because its node has lost the lead, or
