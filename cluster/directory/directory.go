@@ -60,6 +60,7 @@ type Directory struct {
 	fence   atomic.Pointer[Lease]   // see fence.go
 	lag     atomic.Pointer[lag]     // see behind.go
 	late    atomic.Bool             // likewise
+	away    atomic.Bool             // see questions.go
 	hidden  atomic.Pointer[placement.Set]
 	turn    chan struct{}       // has an element while a job has its turn
 	keyTurn *semaphore.Weighted // see keys.go

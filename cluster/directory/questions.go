@@ -40,3 +40,9 @@ func (d *Directory) SpreadsReads() bool { return d != nil && (d.Sharded() || !d.
 func (d *Directory) Others() []placement.Number {
 	return slices.DeleteFunc(d.Newest().Serving(), func(n placement.Number) bool { return n == d.Shard() })
 }
+
+// FirstAway reports whether the further shards agree that the first one is away. They do not wait for it then.
+func (d *Directory) FirstAway() bool { return d != nil && d.away.Load() }
+
+// SetFirstAway sets what FirstAway reports.
+func (d *Directory) SetFirstAway(away bool) { d.away.Store(away) }
