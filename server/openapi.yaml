@@ -813,10 +813,20 @@ paths:
       x-example: 'curl -X POST ''http://127.0.0.1:7480/api/v1/admin/cluster/drain?shard=3&dry_run=true'''
       x-answer: 404
       parameters:
-        - {name: shard, in: query, description: Either this or node., schema: {type: integer, minimum: 2}, example: 3}
+        - {name: shard, in: query, description: 'Either this or node. Shard 1 gives away its samples and split keys, and stays.', schema: {type: integer, minimum: 1}, example: 3}
         - {name: node, in: query, description: The name of the node to replace., schema: {type: string}}
         - {name: spares, in: query, description: 'The spares that may replace the node, separated by commas; by default all.', schema: {type: string}}
         - {name: lose_data, in: query, description: 'Ends a shard that no node reaches, and gives up its samples and keys. Stop its nodes first.', schema: {type: boolean, default: false}}
+        - *dryRun
+      responses: *shardCommand
+  /api/v1/admin/cluster/cancel:
+    post:
+      tags: [admin]
+      summary: Cancels the drains and the moves of history that are under way
+      x-example: 'curl -X POST ''http://127.0.0.1:7480/api/v1/admin/cluster/cancel?dry_run=true'''
+      x-answer: 404
+      parameters:
+        - {name: shard, in: query, description: 'Cancels only what this shard gives away. Shard 1 gets a share again, also after its drain.', schema: {type: integer, minimum: 1}, example: 3}
         - *dryRun
       responses: *shardCommand
   /api/v1/admin/cluster/place:

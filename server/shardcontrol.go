@@ -17,7 +17,6 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/policies"
 	"github.com/varve-db/varve/door"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/model/commit"
@@ -73,6 +72,7 @@ func controlPart(b *base, placer *policies.Placer, k keyParts) part {
 		nodeAdmin.On("POST", "/api/v1/admin/cluster/quarantine", adminAPI(enabled, answerLine(placer.DecideQuarantine))).
 			Accepting("shard name keys lose_data").At(door.AtLeader).OnShard1(),
 		nodeAdmin.On("POST", "/api/v1/admin/cluster/accept_loss", answerLine(losses.Accept)).Accepting("name"),
+		change(control.Cancel).Accepting("shard dry_run"),
 		change(control.Pause),
 		change(control.Resume),
 		nodeStatus.On("GET", "/api/v1/admin/cluster/plan", shardCommand(c, commits, control.Plan)).
@@ -88,8 +88,7 @@ func newControl(b *base, k keyParts) *control.Control {
 	return control.New(control.Options{
 		Shard: shards.Shard(), Group: m.Group(join.GroupSamples), Maps: shards.Directory, Calls: shards.Client,
 		Measure: b.measure, Spares: m.spares, Describe: m.Describe, Moves: m.Moves, Forwarded: m.forwardedAll,
-		Upgraded: feature.Shards.Bind(m.Has), Replaces: feature.Fleet.Bind(m.Has),
-		Roster: m.Roster, KeyMoves: k.moves.Progress, Pinned: k.copies.Pinned,
+		Has: m.Has, Use: m.Use, Roster: m.Roster, KeyMoves: k.moves.Progress, Pinned: k.copies.Pinned,
 		Inquiry: control.Inquiry{Absent: m.Absent, Alone: k.copies.Alone, GiveUp: b.gaps.GiveUp, Problems: n.health.problems},
 		Deletions: func() (logged, done uint64) {
 			numbers := m.Replica().Deletions()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/feature"
 )
 
 // What callers branch on.
@@ -38,6 +39,7 @@ type Verb string
 const (
 	Grow   Verb = "grow"
 	Drain  Verb = "drain"
+	Cancel Verb = "cancel"
 	Pause  Verb = "pause"
 	Resume Verb = "resume"
 	// Plan estimates a cluster of another size, and changes nothing.
@@ -54,7 +56,7 @@ type Command struct {
 	Replicas int               `json:"replicas,omitempty"`
 	// Spares limits Grow, or the drain of a node, to these nodes, unless it is empty.
 	Spares []string `json:"spares,omitempty"`
-	// Shard is the one to drain. LoseData ends it without its history.
+	// Shard is the one to drain, or the only one whose moves are cancelled. LoseData ends it without its history.
 	Shard    placement.Number `json:"shard,omitempty"`
 	LoseData bool             `json:"loseData,omitempty"`
 	// Node is the one to drain in place of a shard.
@@ -77,6 +79,8 @@ type Outcome struct {
 	MonthlyCost float64 `json:"monthlyCost,omitempty"`
 	Refusal     string  `json:"refusal,omitempty"`
 
+	// Notes are advice, as whole sentences.
+	Notes    []string `json:"notes,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -108,10 +112,7 @@ func (c *Control) Do(ctx context.Context, command Command) (Outcome, error) {
 	if err := command.check(); err != nil {
 		return Outcome{}, &call.Error{Code: "control-invalid", Text: err.Error()}
 	}
-	if err := c.options.Upgraded(); err != nil {
-		return Outcome{}, refuse(err)
-	}
-	if err := c.options.Replaces(); err != nil && command.Node != "" { // An older leader would not see the node's name.
+	if err := c.options.Has(command.needs()); err != nil { // An older leader would misread the command.
 		return Outcome{}, refuse(err)
 	}
 	warnings, err := c.lost(ctx, command) // The leader asks too, unless it runs an older release.
@@ -131,8 +132,22 @@ func (c *Control) Do(ctx context.Context, command Command) (Outcome, error) {
 	if r := outcome.Replacement; r != nil {
 		command.Spares = []string{r.By}
 	}
-	_, _, err = c.send(ctx, order{Command: command, After: m.Command, ID: c.options.Random() | 1})
+	done, _, err := c.send(ctx, order{Command: command, After: m.Command, ID: c.options.Random() | 1})
+	if done.Cancelled != nil { // Moves may have finished since the preview.
+		return done, err
+	}
 	return outcome, err
+}
+
+// needs returns what all nodes have to understand.
+func (command *Command) needs() feature.Feature {
+	switch {
+	case command.Verb == Cancel, command.Verb == Drain && command.Shard == placement.First:
+		return feature.Scale
+	case command.Node != "":
+		return feature.Fleet
+	}
+	return feature.Shards
 }
 
 // lost returns nil unless a command would give up the data of a shard or node that any node reaches.
@@ -175,8 +190,8 @@ func (command *Command) check() error {
 		return errors.New("drain either a node or a shard; the drain of a node loses no data")
 	case command.Verb == Drain && command.Shard == 0 && command.Node == "":
 		return errors.New("name the node to drain, or the shard by its number")
-	case command.Verb == Drain && command.Shard == placement.First:
-		return errors.New("shard 1 cannot be drained: it keeps the map, the settings and all keys that are not placed elsewhere")
+	case command.LoseData && command.Shard == placement.First:
+		return errors.New("shard 1 cannot be given up: it keeps the map, the settings and all keys that are not placed elsewhere")
 	}
 	return nil
 }
@@ -222,6 +237,11 @@ func (c *Control) obey(ctx context.Context, o order) (r receipt, err error) {
 		if r.Outcome, err = decide(next); err != nil && !errors.Is(err, errDone) {
 			return refuse(err)
 		}
+		if err == nil && o.ID != 0 && next.Scaled() {
+			if err := c.options.Use(feature.Scale); err != nil {
+				return refuse(err)
+			}
+		}
 		if err == nil && loses {
 			return c.options.Inquiry.GiveUp(ctx, o.Shard)
 		}
@@ -259,14 +279,14 @@ func (c *Control) prepare(ctx context.Context, command Command) decision {
 	if command.Verb == Pause || command.Verb == Resume {
 		return func(next *placement.Map) (Outcome, error) { return Outcome{}, c.pause(next, command.Verb == Pause) }
 	}
-	if err := c.options.Upgraded(); err != nil {
+	if err := c.options.Has(command.needs()); err != nil {
 		return func(*placement.Map) (Outcome, error) { return Outcome{}, err }
 	}
 	s := c.survey(ctx, m, true)
 	f := &facts{Command: command, survey: s, planner: c.planner(s), spares: c.options.Spares()}
-	f.mixed = c.options.Replaces()
+	f.mixed = c.options.Has(feature.Fleet)
 	f.now = c.options.Now()
-	if c.options.Pinned != nil {
+	if c.options.Pinned != nil && command.Verb == Drain && command.Shard > placement.First {
 		f.pinned = c.options.Pinned(command.Shard)
 	}
 	f.undeleted = c.deleted(s, m.Sharers()...)
@@ -277,6 +297,8 @@ func (c *Control) prepare(ctx context.Context, command Command) decision {
 			return f.grow(next)
 		case Drain:
 			return f.drain(next)
+		case Cancel:
+			return f.cancel(next)
 		case Plan:
 			return f.estimate(next)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/cluster/members"
 	"github.com/varve-db/varve/cluster/move"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/feature"
 )
 
 // The methods of calls.
@@ -82,10 +83,8 @@ type Options struct {
 	Measure func(days bool) (u placement.Usage, full bool, err error)
 	Spares  func() []Spare
 	Inquiry Inquiry
-	// Upgraded returns nil if all nodes understand shards.
-	Upgraded func() error
-	// Replaces returns nil if all nodes understand replacements.
-	Replaces func() error
+	// Has returns nil if all nodes understand a feature. Use also keeps older nodes from joining afterwards.
+	Has, Use func(feature.Feature) error
 	// Roster returns how the nodes of this shard stand, if this node leads it.
 	Roster func() []placement.Presence
 	// Describe records the first shard's nodes and ID in an edit of the map.

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -47,9 +48,9 @@ func (f *facts) grow(m *placement.Map) (o Outcome, err error) {
 	if err := f.majorities(m); err != nil {
 		return o, err
 	}
-	// A full disk may hold up the moves, and keys that do not fit a drain. Growing is the way out of both.
+	// A full disk may hold up the moves, and a drain may not fit. Growing is the way out of both.
 	full := slices.ContainsFunc(m.Serving(), func(n placement.Number) bool { return f.survey[n].full() })
-	if err := moving(m); err != nil && !full && !onlyKeysLeft(m) {
+	if err := moving(m); err != nil && !full && !slices.ContainsFunc(m.Serving(), m.Draining) {
 		return o, err
 	}
 	var open []placement.Spare
@@ -71,6 +72,10 @@ func (f *facts) grow(m *placement.Map) (o Outcome, err error) {
 		nodes := m.Shard(n).Nodes
 		o.Formed = append(o.Formed, Formed{n, nodes})
 		o.Warnings = append(o.Warnings, frailties(n, nodes)...)
+	}
+	if len(m.Serving()) == 1 {
+		o.Notes = append(o.Notes, "Now is the time to choose layouts with varve cluster layout: "+
+			"on several shards, a tenant that is split keeps its layout.")
 	}
 	o.Plan, err = f.preview(m, formed)
 	return o, err
@@ -106,7 +111,7 @@ func (f *facts) drain(m *placement.Map) (o Outcome, err error) {
 	switch {
 	case s == nil:
 		return o, fmt.Errorf("there is no shard %d", n)
-	case s.State == placement.Ended, s.State == placement.Draining && !f.LoseData:
+	case s.State == placement.Ended, s.State == placement.Draining && !f.LoseData, s.Dedicated:
 		return o, errDone
 	case s.History != "", s.State == placement.Forming: // It has never had a sample.
 		m.End(n)
@@ -116,25 +121,46 @@ func (f *facts) drain(m *placement.Map) (o Outcome, err error) {
 	case f.LoseData && f.survey[n].leader() != nil:
 		return o, fmt.Errorf("shard %d has a majority: drain it without --lose-data, and nothing is lost", n)
 	case f.LoseData:
+		dedicated := m.Shard(placement.First).Dedicated
 		o.Plan, err = f.planner.Lose(m, n)
+		if dedicated && !m.Shard(placement.First).Dedicated {
+			o.Warnings = append(o.Warnings, "shard 1 gets slots again, since no other shard takes samples")
+		}
 		return o, err
 	case f.survey[n].leader() == nil:
 		return o, fmt.Errorf("shard %d has no majority: bring its nodes back, or give up its samples with --lose-data", n)
 	}
+	if err := cmp.Or(leavesTwo(m, n), f.pinned, f.movable(m, n)); err != nil {
+		return o, err
+	}
+	if n != placement.First {
+		o.Warnings = displaced(m, n)
+	}
+	o.Plan, err = f.planner.Drain(m, n)
+	return o, err
+}
+
+// leavesTwo returns nil unless a drain leaves a dedicated first shard with less than two others. One could get no detour.
+func leavesTwo(m *placement.Map, drained placement.Number) error {
+	switch left := len(m.Sharers()) - 1; {
+	case left >= 2:
+	case drained == placement.First:
+		return fmt.Errorf("shard 1 cannot be drained: it needs 2 other shards to take its slots, and has %d; run varve cluster grow first", left)
+	case m.Shard(placement.First).Dedicated:
+		return errors.New("shard 1 has no slots, so 2 other shards have to stay: run varve cluster cancel --shard=1 first")
+	}
+	return nil
+}
+
+// movable returns nil if a shard can begin to give history to all others.
+func (f *facts) movable(m *placement.Map, n placement.Number) error {
 	for _, other := range m.Sharers() {
 		if other != n && (m.Shard(other).Detour != nil || f.survey[other].full()) {
-			return o, fmt.Errorf("shard %d takes no samples now, and would get slots: it needs disk space, "+
+			return fmt.Errorf("shard %d takes no samples now, and would get slots: it needs disk space, "+
 				"and a detour ends after five sound minutes", other)
 		}
 	}
-	for _, err := range []error{f.survey.undamaged(n), f.pinned, f.majorities(m), forming(m), moving(m), f.undeleted} {
-		if err != nil {
-			return o, err
-		}
-	}
-	o.Warnings = displaced(m, n)
-	o.Plan, err = f.planner.Drain(m, n)
-	return o, err
+	return cmp.Or(f.survey.undamaged(n), f.majorities(m), forming(m), moving(m), f.undeleted)
 }
 
 // estimate plans a cluster of another size. New nodes are like those of the first shard.
@@ -144,6 +170,10 @@ func (f *facts) estimate(m *placement.Map) (o Outcome, err error) {
 	}
 	sharers := m.Sharers()
 	nodes := 0
+	first := m.Shard(placement.First)
+	if first.Dedicated {
+		nodes = len(first.Nodes)
+	}
 	for _, n := range sharers {
 		nodes += len(m.Shard(n).Nodes)
 	}
@@ -155,7 +185,10 @@ func (f *facts) estimate(m *placement.Map) (o Outcome, err error) {
 	for ; nodes > o.Nodes; sharers = sharers[:len(sharers)-1] {
 		last := sharers[len(sharers)-1]
 		if last == placement.First {
-			return o, fmt.Errorf("shard 1 has %d nodes, and cannot be drained", nodes)
+			return o, fmt.Errorf("shard 1 has %d nodes, and cannot end", nodes)
+		}
+		if first.Dedicated && len(sharers) <= 2 {
+			return o, fmt.Errorf("the cluster needs %d nodes while shard 1 has no slots: varve cluster cancel --shard=1 gives it a share", nodes)
 		}
 		drained = append(drained, last)
 		nodes -= len(m.Shard(last).Nodes)
@@ -211,7 +244,8 @@ func forming(m *placement.Map) error {
 
 // moving returns nil unless history has yet to move or to be erased.
 func moving(m *placement.Map) error {
-	const later = "wait until varve cluster status shows no move"
+	const wait = "wait until varve cluster status shows no move"
+	const later = wait + ", or run varve cluster cancel"
 	for i := range m.Shards {
 		switch s := &m.Shards[i]; {
 		case s.State == placement.Draining:
@@ -221,17 +255,10 @@ func moving(m *placement.Map) error {
 		case len(receivers(m, s.Number)) > 0:
 			return fmt.Errorf("a move is under way: shard %d gives history away; %s", s.Number, later)
 		case !s.Erasing.Empty():
-			return fmt.Errorf("a move is under way: shard %d erases what it gave away; %s", s.Number, later)
+			return fmt.Errorf("a move is under way: shard %d erases what it gave away; %s", s.Number, wait)
 		}
 	}
 	return nil
-}
-
-// onlyKeysLeft reports whether no history has to move or to be erased, and each shard that is drained still has keys.
-func onlyKeysLeft(m *placement.Map) bool {
-	return !slices.ContainsFunc(m.Shards, func(s placement.Shard) bool {
-		return len(receivers(m, s.Number)) > 0 || !s.Erasing.Empty() || s.State == placement.Draining && !m.HasKeys(s.Number)
-	})
 }
 
 // receivers returns the shards to which a holder has yet to give history.

@@ -129,6 +129,7 @@ func (l *loop) round(ctx context.Context) {
 		for i := range m.Shards {
 			l.wait(m.Shards[i].Number, l.tend(ctx, &m.Shards[i], s))
 		}
+		l.giveBack(ctx, m, s)
 		l.give(ctx, m)
 		found.jobs.Replacements = l.replace(ctx, m, s)
 		found.jobs.Progress = l.progress(ctx, m)
@@ -198,7 +199,10 @@ func (l *loop) tend(ctx context.Context, s *placement.Shard, found survey) error
 			}
 		}
 		return l.step(ctx, "drained shard ended", s, func(next *placement.Map) error {
-			next.End(n) // A draining shard gets no further hold, and no keys.
+			if len(next.Gives(n)) > 0 || !next.FreeOfKeys(n) { // The drain was cancelled, and has begun again.
+				return errDone
+			}
+			next.End(n)
 			return nil
 		})
 	case s.Restore != "":
@@ -262,7 +266,7 @@ func (l *loop) give(ctx context.Context, m *placement.Map) {
 	f := facts{survey: l.survey(ctx, m, true)}
 	err := f.majorities(m)
 	if err == nil {
-		err = l.deleted(f.survey, numbers...)
+		err = cmp.Or(l.deleted(f.survey, numbers...), l.mayReturn(f.survey, m.Returning()))
 	}
 	if err == nil {
 		err = l.step(ctx, "new shards got their slots", m.Shard(numbers[0]), func(next *placement.Map) error {

@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/cluster/move"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/bubble"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
 )
 
@@ -145,8 +146,8 @@ func (w *world) options(i int) Options {
 		Shard: placement.First, Group: &w.groups[i], Maps: nodeMaps{w, i}, Calls: w, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 		Settings: func() Settings { return locked(w, func() Settings { return w.settings }) },
 		Spares:   func() []Spare { return locked(w, func() []Spare { return slices.Clone(w.spares) }) },
-		Upgraded: func() error { return locked(w, func() error { return w.mixed }) },
-		Replaces: func() error { return locked(w, func() error { return w.mixed }) },
+		Has:      func(feature.Feature) error { return locked(w, func() error { return w.mixed }) },
+		Use:      func(feature.Feature) error { return nil },
 		Roster: func() []placement.Presence {
 			return locked(w, func() []placement.Presence { return w.rosterLocked(1) })
 		},
@@ -586,7 +587,7 @@ func idly() {}
 
 // calm reports whether nothing is under way.
 func calm(m *placement.Map) bool {
-	return forming(m) == nil && moving(m) == nil && !slices.ContainsFunc(m.Holds, func(h placement.Hold) bool {
+	return forming(m) == nil && moving(m) == nil && len(m.Returning()) == 0 && !slices.ContainsFunc(m.Holds, func(h placement.Hold) bool {
 		return h.Before == placement.Unbounded
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/feature"
 )
 
 const (
@@ -234,7 +235,7 @@ func (l *loop) begin(ctx context.Context, r Replacement, found survey, outage er
 	var started *placement.Replacement
 	err := l.change(ctx, func(next *placement.Map) (err error) {
 		l.options.Describe(next)
-		f := facts{Command: Command{Node: r.Node}, survey: found, spares: l.options.Spares(), mixed: l.options.Replaces(), now: now}
+		f := facts{Command: Command{Node: r.Node}, survey: found, spares: l.options.Spares(), mixed: l.options.Has(feature.Fleet), now: now}
 		started, err = f.replace(next, r.Shard)
 		return err
 	})

@@ -11,7 +11,7 @@ import (
 	"github.com/varve-db/varve/internal/seeds"
 )
 
-// The cluster grows, drains and loses shards for a while, under writes, deletions, new leaders and
+// The cluster grows, drains, cancels and loses shards for a while, under writes, deletions, new leaders and
 // calls that fail or come twice. The world checks the invariants at each change of the map.
 func TestSimulatedClusters(t *testing.T) {
 	seed := seeds.Of(t)
@@ -28,6 +28,9 @@ func TestSimulatedClusters(t *testing.T) {
 					w.resize(size)
 					if size > 1 && (size < 6 || len(runs) > 2) {
 						w.outage()
+					}
+					if size > 2 && (size < 5 || len(runs) > 2) {
+						w.waver()
 					}
 					w.replay()
 				}
@@ -101,11 +104,23 @@ func (w *world) resize(size int) {
 	})
 }
 
+// waver drains any shard, the first too, and cancels that after a random number of steps.
+func (w *world) waver() {
+	all := w.Logged().Sharers()
+	n := all[w.roll(len(all))]
+	if !w.cancelAfter(n, w.roll(30)) {
+		w.await("the end of the drain", calm, w.live)
+		w.do(Command{Verb: Grow})
+	}
+	w.await("the shard's return", calm, w.live)
+	w.expectEven()
+}
+
 // expectEven expects equal shares, and the map at every shard.
 func (w *world) expectEven() {
 	m := w.Logged()
-	share := placement.Slots / len(m.Serving())
-	for _, n := range m.Serving() {
+	share := placement.Slots / len(m.Sharers())
+	for _, n := range m.Sharers() {
 		if has := m.Shard(n).Slots.Len(); has < share || has > share+1 {
 			w.t.Errorf("shard %d has %d slots, and its share is %d", n, has, share)
 		}

@@ -29,12 +29,17 @@ type Status struct {
 	Warnings []string         `json:"warnings"`
 
 	Replacements []Replacement `json:"replacements"` // by shard
+
+	Layouts placement.Layouts `json:"layouts,omitzero"`
 }
 
 // ShardStatus is how one shard stands.
 type ShardStatus struct {
 	Number placement.Number `json:"number"`
 	State  placement.State  `json:"state"`
+	// Dedicated says that the first shard gets no slots, and Draining that a shard's drain has not finished.
+	Dedicated bool `json:"dedicated,omitempty"`
+	Draining  bool `json:"draining,omitempty"`
 	// Summary says in words what the shard does. It is "ok" if there is nothing to say.
 	Summary string       `json:"summary"`
 	Nodes   []NodeStatus `json:"nodes"` // by name
@@ -125,7 +130,7 @@ func (c *Control) Status(ctx context.Context) *Status {
 
 func (c *Control) describe(m *placement.Map, s survey, j *jobs) *Status {
 	status := &Status{
-		Shard: c.options.Shard, Revision: m.Revision, Version: m.Version, Paused: m.Paused,
+		Shard: c.options.Shard, Revision: m.Revision, Version: m.Version, Paused: m.Paused, Layouts: m.Layouts,
 		Spares: append([]Spare{}, c.options.Spares()...), Moves: []Move{}, Keys: describeKeys(m, j), Warnings: []string{},
 	}
 	status.Replacements = replacements(m, j.Replacements)
@@ -189,6 +194,7 @@ func describeShard(m *placement.Map, n placement.Number, all replies) ShardStatu
 	u := all.usage()
 	shard := ShardStatus{
 		Number: n, State: s.State, Nodes: []NodeStatus{}, Majority: all.leader() != nil, Full: all.full(),
+		Dedicated: s.Dedicated, Draining: m.Draining(n),
 		Slots: s.Slots.Len(), Erasing: s.Erasing.Len(), Series: u.Series, Bytes: u.Bytes, MajorityZone: placement.MajorityZone(all.nodes()),
 	}
 	for i := range m.Holds {
@@ -225,7 +231,8 @@ func summarize(m *placement.Map, s *ShardStatus, move *Move, keys string) string
 	serves := s.State == placement.Active || s.State == placement.Draining
 	say(s.State != placement.Active, string(s.State))
 	say(m.Shard(s.Number).Lost, "its samples were given up")
-	say(s.State == placement.Active && m.Shard(s.Number).History != "", "awaits its slots")
+	say(s.Dedicated && s.Draining, "draining")
+	say(s.State == placement.Active && !s.Dedicated && m.Home(s.Number).Empty(), "awaits its slots")
 	responds := slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return n.Up })
 	say(serves && !s.Majority && responds, "no majority")
 	say(serves && !s.Majority && !responds, "no majority, or cut off")

@@ -50,7 +50,7 @@ func (j *job) tendShard(ctx context.Context, n placement.Number) error {
 	}
 	_, err := j.change(ctx, func(next *placement.Map) error {
 		s := next.Shard(n)
-		if s.ID != id || s.State == placement.Ended {
+		if s.ID != id || s.State == placement.Ended || !unsettled && next.Command != m.Command { // A command may have cancelled the drain.
 			return errMoot
 		}
 		s.Settled = id

@@ -20,7 +20,8 @@ type Plan struct {
 	Loads []Load `json:"loads"`
 	Lost  *Loss  `json:"lost,omitempty"`
 	// Keys are the keyspaces and databases that move.
-	Keys []KeyShare `json:"keys,omitempty"`
+	Keys      []KeyShare    `json:"keys,omitempty"`
+	Cancelled *Cancellation `json:"cancelled,omitempty"`
 }
 
 // Load is what each node of a shard carries.

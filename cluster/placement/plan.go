@@ -106,8 +106,12 @@ func (p *Planner) Drain(m *Map, shards ...Number) (Plan, error) {
 }
 
 // Lose ends a shard without its history. It lists the days of which the shard may have had samples.
+// A dedicated first shard gets a share again if no other shard can take the slots.
 func (p *Planner) Lose(m *Map, n Number) (Plan, error) {
 	stock := p.takeStock(m)
+	if len(p.standIns(m, n)) == 0 {
+		m.Shard(First).Dedicated = false
+	}
 	given, err := p.vacate(m, []Number{n})
 	if err != nil {
 		return Plan{}, err
@@ -123,18 +127,20 @@ func (p *Planner) Lose(m *Map, n Number) (Plan, error) {
 	return plan, nil
 }
 
-// vacate makes shards Draining, without slots and without a claim to any. It returns the slots that were theirs.
+// vacate leaves shards without slots and without a claim to any. It returns the slots that were theirs.
+// The first shard stays Active, since the job loop ends a shard that is Draining.
 func (p *Planner) vacate(m *Map, shards []Number) (given Set, err error) {
 	for _, n := range shards {
 		given = given.Union(m.Home(n))
+		if n == First {
+			m.Shard(n).Dedicated = true
+			continue
+		}
 		m.Shard(n).State = Draining
 		m.Shard(n).History = ""
 		m.unwant(n)
 	}
-	transfers, err := m.even(m.Sharers())
-	if err == nil {
-		err = m.rehome(transfers)
-	}
+	err = m.Share()
 	for _, n := range shards {
 		m.Shard(n).Detour = nil
 		if err == nil {
@@ -208,7 +214,7 @@ func (m *Map) End(n Number) {
 // Sharers returns the shards among which the slots are divided, those on a detour too.
 func (m *Map) Sharers() (numbers []Number) {
 	for i := range m.Shards {
-		if s := &m.Shards[i]; s.State == Active && s.History == "" {
+		if s := &m.Shards[i]; s.State == Active && s.History == "" && !s.Dedicated {
 			numbers = append(numbers, s.Number)
 		}
 	}

@@ -31,6 +31,7 @@ const clusterHelp = `See and change the nodes of a cluster.
   varve cluster grow
   varve cluster plan --nodes=30 --price=500
   varve cluster drain --shard=3 --wait
+  varve cluster cancel
   varve cluster check --shards=2
   varve cluster pause
   varve cluster resume
@@ -97,7 +98,7 @@ func (p *program) clusterCommand() *cobra.Command {
 	return newGroup("cluster", "see and change the nodes of a cluster", clusterHelp,
 		p.clusterStatusCommand(), p.clusterSettingsCommand(), p.clusterCompareCommand(),
 		p.clusterGrowCommand(), p.clusterPlanCommand(), p.clusterDrainCommand(), p.clusterPauseCommand(), p.clusterResumeCommand(),
-		p.clusterPlaceCommand(), p.clusterAcceptCommand(),
+		p.clusterCancelCommand(), p.clusterPlaceCommand(), p.clusterAcceptCommand(),
 		p.clusterCheckCommand(), p.clusterRestoreCommand(), p.clusterRemoveCommand(), p.clusterResetCommand())
 }
 

@@ -19,18 +19,19 @@ func (c *shardCommand) drainNode(ctx context.Context) error {
 	if c.shard != 0 || c.loseData {
 		return fmt.Errorf("%w: drain either a node or a shard; the drain of a node loses no data", errUsage)
 	}
-	o, err := c.send(ctx, http.MethodPost, "drain", url.Values{"node": {c.node}})
+	query := url.Values{"node": {c.node}}
+	if c.dryRun {
+		query.Set("dry_run", "true")
+	}
+	o, err := c.send(ctx, http.MethodPost, "drain", query)
 	if err != nil {
 		return err
 	}
 	if o.Replacement == nil {
 		return errors.New("the response names no replacement")
 	}
-	lines := []string{o.Replacement.Summary}
-	for _, warning := range o.Warnings {
-		lines = append(lines, "warning: "+warning)
-	}
-	if err := c.say(lines...); err != nil || !c.wait {
+	lines := withWarnings(&o, o.Replacement.Summary)
+	if err := c.say(lines...); err != nil || !c.wait || c.dryRun {
 		return err
 	}
 	for last := lines[0]; ; {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
@@ -43,11 +44,13 @@ that takes, and the monthly cost. Nothing changes.
 `
 
 const clusterDrainHelp = `Replace a node by a spare, or give the series, history and keys of a shard to the others and
-end it. Drained nodes empty their folders and become spares. Shard 1 cannot be drained, but
-each of its nodes can. A node may be running or down.
+end it. Drained nodes empty their folders and become spares. A node may be running or down.
+Shard 1 gives away only its samples and split keys, and stays. That needs two other shards, and
+the command asks first. varve cluster cancel stops the drain of a shard.
 
   varve cluster drain n5 --wait
-  varve cluster drain --shard=3
+  varve cluster drain --shard=1
+  varve cluster drain --shard=3 --dry-run
   varve cluster drain --shard=3 --wait --yes
   varve cluster drain --shard=3 --lose-data
 
@@ -86,8 +89,10 @@ type shardCommand struct {
 	nodes, shard        uint16
 	price               float64
 	yes, wait, loseData bool
+	dryRun              bool
 
-	own bool // The node that is asked was of the shard to drain, so it ends as a spare.
+	own       bool   // The node that is asked was of the shard to drain, so it ends as a spare.
+	drainedAt uint64 // the revision of a map that had the drain
 }
 
 func (p *program) newShardCommand(use, summary, help string, run shardAction) (*cobra.Command, *shardCommand) {
@@ -113,10 +118,16 @@ func (c *shardCommand) bindGrowth(cmd *cobra.Command) {
 	cmd.Flags().Uint16Var(&c.replicas, "replicas", 3, "nodes of each new shard: 1, 3 or 5")
 }
 
+// bindConsent adds the flags of a command that shows a plan and asks.
+func (c *shardCommand) bindConsent(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&c.yes, "yes", false, "go on without a question")
+	cmd.Flags().BoolVar(&c.dryRun, "dry-run", false, "show the plan, and change nothing")
+}
+
 func (p *program) clusterGrowCommand() *cobra.Command {
 	cmd, c := p.newShardCommand("grow", "form new shards of the spares", clusterGrowHelp, (*shardCommand).grow)
 	c.bindGrowth(cmd)
-	cmd.Flags().BoolVar(&c.yes, "yes", false, "grow without a question")
+	c.bindConsent(cmd)
 	return cmd
 }
 
@@ -133,9 +144,9 @@ func (p *program) clusterDrainCommand() *cobra.Command {
 	cmd.Args = cobra.MaximumNArgs(1)
 	set := cmd.Flags()
 	set.Uint16Var(&c.shard, "shard", 0, "number of the shard")
-	set.BoolVar(&c.wait, "wait", false, "return only when the node is replaced, or the shard has ended")
+	set.BoolVar(&c.wait, "wait", false, "return only when the node is replaced, or the shard is drained")
 	set.BoolVar(&c.loseData, "lose-data", false, "end a shard without a majority, and give up its data")
-	set.BoolVar(&c.yes, "yes", false, "lose data without a question")
+	c.bindConsent(cmd)
 	return cmd
 }
 
@@ -169,12 +180,19 @@ func (c *shardCommand) send(ctx context.Context, method, verb string, query url.
 	return o, err
 }
 
+// preview returns what a command would do.
+func (c *shardCommand) preview(ctx context.Context, verb string, query url.Values) (server.ShardOutcome, error) {
+	query = maps.Clone(query)
+	query.Set("dry_run", "true")
+	return c.send(ctx, http.MethodPost, verb, query)
+}
+
 func (c *shardCommand) say(lines ...string) error {
 	_, err := fmt.Fprintln(c.out, terminal.Lines(strings.Join(lines, "\n")))
 	return err
 }
 
-// agree shows a plan, and asks unless --yes was said.
+// agree shows a plan, and asks unless --yes or --dry-run was said.
 func (c *shardCommand) agree(plan []string) error { return c.agreeTo(plan, "Go on?") }
 
 // stoppedQuestion is the question of a command that gives up a shard's nodes.
@@ -183,7 +201,7 @@ func stoppedQuestion(shard uint16) string {
 }
 
 func (c *shardCommand) agreeTo(plan []string, question string) error {
-	if err := c.say(plan...); err != nil || c.yes {
+	if err := c.say(plan...); err != nil || c.yes || c.dryRun {
 		return err
 	}
 	if c.ask == nil {
@@ -202,16 +220,14 @@ func (c *shardCommand) growth() url.Values {
 
 func (c *shardCommand) grow(ctx context.Context) error {
 	query := c.growth()
-	query.Set("dry_run", "true")
-	o, err := c.send(ctx, http.MethodPost, "grow", query)
+	o, err := c.preview(ctx, "grow", query)
 	if err != nil {
 		return err
 	}
 	lines, spares := describeGrowth(&o)
-	if err := c.agree(lines); err != nil {
+	if err := c.agree(lines); err != nil || c.dryRun {
 		return err
 	}
-	query.Del("dry_run")
 	query.Set("spares", strings.Join(spares, ","))
 	if _, err := c.send(ctx, http.MethodPost, "grow", query); err != nil {
 		return err
@@ -240,24 +256,16 @@ func (c *shardCommand) drain(ctx context.Context) error {
 	query := url.Values{"shard": {strconv.Itoa(int(c.shard))}}
 	if c.loseData {
 		query.Set("lose_data", "true")
-		query.Set("dry_run", "true")
-		o, err := c.send(ctx, http.MethodPost, "drain", query)
-		if err == nil && o.Lost != nil {
-			err = c.agreeTo(describeLoss(c.shard, &o), stoppedQuestion(c.shard))
-		}
-		if err != nil {
+	}
+	previewed := c.loseData || c.shard == 1 || c.dryRun
+	if previewed {
+		if err := c.agreeToDrain(ctx, query); err != nil || c.dryRun {
 			return err
 		}
-		query.Del("dry_run")
 	}
 	o, err := c.send(ctx, http.MethodPost, "drain", query)
-	if err == nil && o.Loads != nil && !c.loseData {
-		lines := []string{fmt.Sprintf("The other shards take %s of new samples from shard %d at once. %s",
-			percent(o.Slots), c.shard, describeMove(&o))}
-		for _, warning := range o.Warnings {
-			lines = append(lines, "warning: "+warning)
-		}
-		err = c.say(lines...)
+	if err == nil && o.Loads != nil && !previewed {
+		err = c.say(describeDrain(c.shard, &o)...)
 	}
 	if err != nil {
 		return err
@@ -265,10 +273,30 @@ func (c *shardCommand) drain(ctx context.Context) error {
 	return c.watchDrain(ctx)
 }
 
-// watchDrain shows how the shard stands. With --wait it goes on until the shard has ended, also while the node is away.
+func (c *shardCommand) agreeToDrain(ctx context.Context, query url.Values) error {
+	o, err := c.preview(ctx, "drain", query)
+	switch {
+	case err != nil:
+		return err
+	case o.Lost != nil:
+		return c.agreeTo(describeLoss(c.shard, &o), stoppedQuestion(c.shard))
+	case o.Loads != nil:
+		return c.agree(describeDrain(c.shard, &o))
+	case c.dryRun:
+		return c.say(fmt.Sprintf("shard %d has no slots to give away", c.shard))
+	}
+	return nil
+}
+
+var errCancelled = errors.New("its drain was cancelled")
+
+// watchDrain shows how the shard stands. With --wait it goes on until the shard is drained, also while the node is away.
 func (c *shardCommand) watchDrain(ctx context.Context) error {
 	for last := ""; ; {
 		summary, ended, err := c.standing(ctx)
+		if errors.Is(err, errCancelled) {
+			return err
+		}
 		if err != nil {
 			summary = err.Error()
 		}
@@ -302,6 +330,14 @@ func (c *shardCommand) standing(ctx context.Context) (summary string, ended bool
 	for _, shard := range s.Sharding.Shards {
 		if uint16(shard.Number) == c.shard {
 			c.own = shard.Number == s.Sharding.Shard
+			switch {
+			case shard.Draining:
+				c.drainedAt = s.Sharding.Revision
+			case shard.Dedicated:
+				return "drained; " + shard.Summary, true, nil
+			case shard.State == "active" && c.drainedAt > 0 && s.Sharding.Revision > c.drainedAt:
+				return "", true, fmt.Errorf("shard %d stays: %w", c.shard, errCancelled)
+			}
 			return shard.Summary, shard.State == "ended", nil
 		}
 	}

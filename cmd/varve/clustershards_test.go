@@ -27,9 +27,10 @@ func TestCommandsForShards(t *testing.T) {
 		"drain": `{"slots": 4096, "replacement": {"summary": "n7 replaces n5"}, "loads": [], "lost": {"slots": 4096, "days": [0, 86400000],
 			"keys": [{"kind": "database", "name": "shop", "slots": 16384}, {"kind": "keyspace", "name": "a", "slots": 4096}]},
 			"warnings": ["the undecided transaction"]}`,
-		"plan":  `{"slots": 8192, "nodes": 6, "monthlyCost": 3000, "refusal": "too full", "loads": [{"shard": 2, "slots": 8192, "series": 50000}]}`,
-		"pause": `{}`,
-		"place": `{"database":"shop","shard":1,"wanted":2}`,
+		"plan":   `{"slots": 8192, "nodes": 6, "monthlyCost": 3000, "refusal": "too full", "loads": [{"shard": 2, "slots": 8192, "series": 50000}]}`,
+		"pause":  `{}`,
+		"cancel": `{"cancelled": {"drains": [2], "ended": [4], "holders": [2], "keys": [{"kind": "database", "name": "shop"}]}}`,
+		"place":  `{"database":"shop","shard":1,"wanted":2}`,
 	}
 	var mu sync.Mutex
 	var changes string
@@ -69,6 +70,13 @@ func TestCommandsForShards(t *testing.T) {
 		{"drain --shard=3 --lose-data --yes", exitOK, "drain?lose_data=true&shard=3", []string{"LOST FOR GOOD",
 			"LOST FOR GOOD: the database shop, 25 % of the keyspace a.", "warning: the undecided transaction"}},
 		{"place --database=shop --shard=2", exitOK, "place?database=shop&shard=2", []string{"shop moves from shard 1 to shard 2"}},
+		{"grow --dry-run --yes", exitOK, "", []string{"shard 2 will be"}},
+		{"drain --shard=3 --lose-data --dry-run", exitOK, "", []string{"LOST FOR GOOD"}},
+		{"drain n2 --wait --dry-run", exitOK, "", []string{"n7 replaces"}},
+		{"drain --shard=1", exitUsage, "", []string{"say --yes"}},
+		{"cancel", exitUsage, "", []string{"shard 2 stays", "shard 4 has no slots yet", "keeps the history", "shop stays", "say --yes"}},
+		{"cancel --dry-run", exitOK, "", []string{"shard 2 stays"}},
+		{"cancel --shard=2 --yes", exitOK, "cancel?shard=2", []string{"cancelled: "}},
 		{"pause", exitOK, "pause?", []string{"are paused"}},
 	} {
 		code, stdout, stderr := ask(t, strings.Fields("cluster "+c.args+" --url="+node.URL)...)

@@ -52,6 +52,12 @@ func writeShards(w io.Writer, s *server.Sharding) error {
 	for _, r := range s.Replacements {
 		fmt.Fprintln(w, r.Summary)
 	}
+	if len(s.Shards) > 0 && s.Shards[0].Dedicated {
+		fmt.Fprintln(w, "shard 1 is dedicated, and gets no slots: varve cluster cancel --shard=1 gives it a share again")
+	}
+	if !s.Layouts.IsZero() {
+		fmt.Fprintf(w, "layouts: new tenants are %s; tenants with another layout: %d\n", s.Layouts.New, len(s.Layouts.Tenants))
+	}
 	if s.Paused {
 		fmt.Fprintln(w, "moves of history and replacements are paused: varve cluster resume lets them go on")
 	}
@@ -118,10 +124,25 @@ func describeGrowth(o *server.ShardOutcome) (lines, spares []string) {
 		takes = "They take"
 	}
 	lines = append(lines, fmt.Sprintf("%s %s of new samples at once. %s", takes, percent(o.Slots), describeMove(o)))
+	return withWarnings(o, lines...), spares
+}
+
+// withWarnings returns lines, followed by the warnings and notes of a plan.
+func withWarnings(o *server.ShardOutcome, lines ...string) []string {
 	for _, warning := range o.Warnings {
 		lines = append(lines, "warning: "+warning)
 	}
-	return lines, spares
+	return append(lines, o.Notes...)
+}
+
+func describeDrain(shard uint16, o *server.ShardOutcome) []string {
+	lines := []string{fmt.Sprintf("The other shards take %s of new samples from shard %d at once. %s",
+		percent(o.Slots), shard, describeMove(o))}
+	if shard == 1 {
+		lines = append(lines, "Shard 1 stays, and keeps the map, the settings, the state of alerts and all keys that are not split.",
+			"Afterwards release 0.3.0 cannot open the folders of this cluster.")
+	}
+	return withWarnings(o, lines...)
 }
 
 func describeMove(o *server.ShardOutcome) string {
@@ -159,10 +180,8 @@ func describeLoss(shard uint16, o *server.ShardOutcome) []string {
 	if keys := o.Lost.Keys; len(keys) > 0 {
 		lines = append(lines, fmt.Sprintf("LOST FOR GOOD: %s.", listKeys(keys)))
 	}
-	for _, warning := range o.Warnings {
-		lines = append(lines, "warning: "+warning)
-	}
-	return append(lines, "If its nodes come back, they set their stores aside: varve serve --read-only reads those, for export.")
+	return append(withWarnings(o, lines...),
+		"If its nodes come back, they set their stores aside: varve serve --read-only reads those, for export.")
 }
 
 func writePlan(w io.Writer, o *server.ShardOutcome) error {
