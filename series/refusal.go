@@ -30,6 +30,9 @@ const (
 	ReasonTooManyOfMetric  Reason = "too_many_series_of_metric"
 )
 
+// ReasonUndecided is a quota's word for a series about which it has to ask other nodes. No refusal has it.
+const ReasonUndecided Reason = "undecided"
+
 // Refusal is the account of one reason: how much it cost, and the first series
 // it struck.
 type Refusal struct {

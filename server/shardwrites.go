@@ -15,6 +15,7 @@ import (
 	"github.com/varve-db/varve/ingest"
 	"github.com/varve-db/varve/ingest/relabel"
 	"github.com/varve-db/varve/ingest/remotewrite"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tenant"
 )
@@ -30,6 +31,7 @@ func (b *base) openRouter(group lead.Group) {
 		Store: unlessClosed{b.db, shards.Directory}, Counts: b.db.Counts(), Tenants: b.known, Log: b.node.log,
 		NewCutter: func() route.Cutter { return new(remotewrite.Cutter) },
 	})
+	b.common.router.UseCaps(shards.Server, feature.Scale.Bind(b.common.Has))
 }
 
 // unlessClosed refuses samples while a restore or a reset keeps the shard from knowing its slots.

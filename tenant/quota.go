@@ -24,13 +24,18 @@ func (r *Registry) Admit(id series.TenantID, ls series.Labels, have int, metricH
 		elsewhere = e.Series
 		ofMetric = e.ByMetric[string(ls.Get(series.MetricName))]
 	}
+	var byCap series.Reason
+	capped := false
+	if c := r.caps.Load(); c != nil && l.SeriesMax > 0 {
+		byCap, capped = (*c).Judge(t, l.SeriesMax, have)
+	}
 	switch {
-	case l.SeriesMax > 0 && have+elsewhere >= l.SeriesMax:
+	case byCap == series.ReasonTooManySeries, !capped && l.SeriesMax > 0 && have+elsewhere >= l.SeriesMax:
 		return series.ReasonTooManySeries
 	case l.SeriesPerMetricMax > 0 && metricHas(l.SeriesPerMetricMax-ofMetric):
 		return series.ReasonTooManyOfMetric
 	}
-	return ""
+	return byCap
 }
 
 // Refused implements tsdb.Quota.
@@ -51,6 +56,10 @@ func (r *Registry) Describe(id series.TenantID, reason series.Reason) string {
 	text := fmt.Sprintf("tenant %s has %d series in memory, which is its limit (active-series)", t.Name, l.SeriesMax)
 	if reason == series.ReasonTooManyOfMetric {
 		text = fmt.Sprintf("tenant %s has %d series of this metric, which is its limit (series-per-metric)", t.Name, l.SeriesPerMetricMax)
+	} else if c := r.caps.Load(); c != nil {
+		if doubt := (*c).Doubt(t); doubt != "" {
+			text = fmt.Sprintf("tenant %s has used this shard's part of its limit of %d series (active-series): %s", t.Name, l.SeriesMax, doubt)
+		}
 	}
 	if label != "" {
 		text += fmt.Sprintf("; among the series refused lately label %q has most values, about %d", label, values)

@@ -64,6 +64,7 @@ type Registry struct {
 	// limits is never nil.
 	limits   atomic.Pointer[LimitSet]
 	delegate atomic.Pointer[Delegate]
+	caps     atomic.Pointer[Caps]
 
 	registerMu sync.Mutex // held while a row is written
 	mu         sync.RWMutex

@@ -1,6 +1,10 @@
 package tenant
 
-import "math"
+import (
+	"math"
+
+	"github.com/varve-db/varve/series"
+)
 
 // Delegate registers a tenant in place of Register, and returns it once this registry has it. Without
 // a tenant or an error, Register goes on by itself.
@@ -27,6 +31,28 @@ type Elsewhere struct {
 
 // SetElsewhere has the limits of series count e, which nobody changes afterwards. It may be nil.
 func (t *Tenant) SetElsewhere(e *Elsewhere) { t.elsewhere.Store(e) }
+
+// Caps holds a shard to its part of each tenant's SeriesMax. It replaces Elsewhere.Series.
+type Caps interface {
+	// Judge is Registry.Admit for that limit. Its reason counts only for a tenant that is capped.
+	Judge(t *Tenant, limit, have int) (reason series.Reason, capped bool)
+	// Doubt says why the tenant's series may be refused below its limit, or is empty.
+	Doubt(t *Tenant) string
+}
+
+// SetCaps has Admit ask c.
+func (r *Registry) SetCaps(c Caps) { r.caps.Store(&c) }
+
+// LimitsSeries reports whether any tenant has a SeriesMax, also one that does not exist yet.
+func (r *Registry) LimitsSeries() bool {
+	set := r.limits.Load()
+	for _, l := range set.Tenants {
+		if l.SeriesMax > 0 {
+			return true
+		}
+	}
+	return set.Default.SeriesMax > 0
+}
 
 // Demand returns how many samples the rate limit has judged since the last call.
 func (t *Tenant) Demand() int {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
@@ -24,6 +26,17 @@ type Quota interface {
 	// were told.
 	Describe(tenant series.TenantID, reason series.Reason) string
 }
+
+// UndecidedError says that the Quota has returned series.ReasonUndecided for so many series. It is an ErrBacklog.
+type UndecidedError struct{ Series int }
+
+// Error implements error.
+func (e UndecidedError) Error() string {
+	return fmt.Sprintf("%d new series wait for room in their tenant's limit", e.Series)
+}
+
+// Unwrap returns ErrBacklog.
+func (UndecidedError) Unwrap() error { return ErrBacklog }
 
 // recognizer is the series.Known of one batch. It takes part in an epoch as an
 // append does, from before the request is decoded: so no series that it has
@@ -338,6 +351,16 @@ func (db *DB) resolve(tenant series.TenantID, batch *series.Batch, epoch uint32,
 	}
 	if beyond && recovering {
 		return refs, created, fmt.Errorf("%w, and some series may be new ones beyond a limit", ErrRecovering)
+	}
+	undecided := map[uint64]struct{}{} // A series may have several rows.
+	for row, reason := range reasons {
+		if reason == series.ReasonUndecided {
+			undecided[xxh3.Hash(batch.Labels(row))] = struct{}{}
+		}
+	}
+	if len(undecided) > 0 {
+		db.metrics.appended(&series.Outcome{}, created)
+		return refs, created, UndecidedError{len(undecided)}
 	}
 	return db.refuseSeries(tenant, batch, refs, reasons, outcome), created, nil
 }

@@ -46,12 +46,13 @@ func (db *DB) Append(ctx context.Context, tenant series.TenantID, batch *series.
 // epoch that the batch enters has to be of that version, or the error is ErrOtherMap. A new map opens
 // an epoch, and a record of an ended epoch counts nowhere, so no sample slips behind a switch.
 //
-// With ErrOtherMap the outcome counts what was stored or refused before, and batch has all the rest.
+// With ErrOtherMap or an UndecidedError the outcome counts what was stored or refused before, and batch has
+// all the rest.
 func (db *DB) AppendAt(ctx context.Context, version uint64, tenant series.TenantID, batch *series.Batch) (series.Outcome, error) {
 	var outcome series.Outcome
 	for rest := batch; rest != nil; {
 		part, later, err := db.append(ctx, version, tenant, rest)
-		if errors.Is(err, ErrTurned) || errors.Is(err, ErrOtherMap) { // what is left of the batch is for the next epoch
+		if errors.Is(err, ErrTurned) || givesBack(err) { // what is left of the batch is for the next epoch
 			db.metrics.refused(part.Refused)
 			outcome.Merge(series.Outcome{Refused: part.Refused})
 		}
@@ -61,7 +62,7 @@ func (db *DB) AppendAt(ctx context.Context, version uint64, tenant series.Tenant
 				continue
 			}
 		}
-		if errors.Is(err, ErrOtherMap) {
+		if givesBack(err) {
 			giveBack(batch, rest, later)
 			return outcome, err
 		}
@@ -75,6 +76,12 @@ func (db *DB) AppendAt(ctx context.Context, version uint64, tenant series.Tenant
 		rest = later
 	}
 	return outcome, nil
+}
+
+// givesBack reports whether the caller goes on with the rest of its batch after err.
+func givesBack(err error) bool {
+	_, undecided := errors.AsType[UndecidedError](err)
+	return undecided || errors.Is(err, ErrOtherMap)
 }
 
 // giveBack makes the rows of rest and later those of batch. Rest may be batch, and later nil.
@@ -166,7 +173,7 @@ func (db *DB) append(
 	epoch := uint32(e.ID)
 	var created int
 	if s.refs, created, err = db.resolve(tenant, batch, epoch, s.refs[:0], &outcome); err != nil {
-		return outcome, nil, err
+		return outcome, later, err
 	}
 	if len(s.refs) == 0 && len(changed) == 0 {
 		db.metrics.refused(outcome.Refused)

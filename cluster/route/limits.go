@@ -23,6 +23,8 @@ const (
 	reportLate = 3 * reportEvery
 	// demandMemory is the time over which a node's demand is averaged.
 	demandMemory = 8 * time.Second
+	// demandSteps is the resolution of a demand, per sample and second.
+	demandSteps = 1000
 	// spareMin is the part of a rate that is shared out beyond the demand, so that no node has none.
 	spareMin = 0.05
 )
@@ -40,6 +42,9 @@ type Counts interface {
 type limits struct {
 	seen atomic.Pointer[placement.Map] // the logged map of which owners is the fingerprint
 
+	caps  caps
+	books books
+
 	mu     sync.Mutex
 	owners uint64
 }
@@ -53,6 +58,14 @@ func (r *Router) followOwners() {
 	}
 }
 
+// loggedOwners returns the logged map and its fingerprint.
+func (r *Router) loggedOwners() (*placement.Map, uint64) {
+	r.limits.mu.Lock()
+	defer r.limits.mu.Unlock()
+	r.followOwnersLocked()
+	return r.limits.seen.Load(), r.limits.owners
+}
+
 func (r *Router) followOwnersLocked() {
 	m := r.options.Directory.Logged()
 	if owners := fingerprint(m); owners != r.limits.owners {
@@ -61,6 +74,7 @@ func (r *Router) followOwnersLocked() {
 			t.SetElsewhere(nil)
 		}
 	}
+	r.limits.caps.follow(m, r.limits.owners, r.options.Directory.Shard())
 	r.limits.seen.Store(m)
 }
 
@@ -80,8 +94,9 @@ type reporter struct {
 	demandAt time.Time
 	complete time.Time // when totals had all shards, under the owners of moved
 	failing  bool
+	claimer  claimer
 
-	// moved counts the series in memory whose slots other shards own, for each tenant with a limit.
+	// moved counts the series in memory whose slots other shards own, for each split tenant with a limit.
 	moved       map[series.TenantID]*figures
 	movedOwners uint64
 	movedLeft   uint64 // Counts.Left before they were counted
@@ -93,21 +108,35 @@ func (r *Router) ShareLimits(ctx context.Context) error {
 	s := reporter{Router: r, demand: map[string]float64{}, demandAt: time.Now()}
 	ticker := time.NewTicker(reportEvery)
 	defer ticker.Stop()
-	for {
+	for regular := true; ctx.Err() == nil; {
 		changed := r.options.Directory.Changed()
-		s.step(ctx)
-		var tick <-chan time.Time
+		led := r.options.Group.View().Changed
+		var tick, again <-chan time.Time
+		if s.step(ctx, regular) {
+			again = time.After(claimAgain)
+		}
 		if r.options.Directory.Newest().Revision > 0 {
 			tick = ticker.C
 		}
-		if !sleep.OnEither(ctx, changed, tick) {
-			return nil
+		regular = false
+		select {
+		case <-changed:
+			regular = true
+		case <-tick:
+			regular = true
+		case <-r.limits.caps.wake:
+			sleep.For(ctx, claimPause)
+		case <-led:
+		case <-again:
+		case <-ctx.Done():
 		}
 	}
+	return nil
 }
 
-func (s *reporter) step(ctx context.Context) {
-	m := s.options.Directory.Logged()
+// step renews the caps. A regular one also shares the other limits. It reports whether the caps are due again soon.
+func (s *reporter) step(ctx context.Context, regular bool) (soon bool) {
+	m, owners := s.loggedOwners()
 	var limited []*tenant.Tenant
 	for _, t := range s.options.Tenants.List() {
 		if l := t.Limits(); !s.single(m) && (l.SamplesPerSecond > 0 || l.SeriesMax > 0 || l.SeriesPerMetricMax > 0) {
@@ -118,14 +147,23 @@ func (s *reporter) step(ctx context.Context) {
 		t.SetRateShare(1)
 		t.SetElsewhere(nil)
 	}
+	s.countMoved(m, owners, limited)
+	soon = s.claimCaps(ctx, limited)
 	if len(limited) == 0 {
 		s.demandAt = time.Now()
-		return
+	} else if regular {
+		s.report(ctx, m, limited)
 	}
-	mine := report{Node: s.options.Node, Shard: s.options.Directory.Shard(), Owners: fingerprint(m), Leads: s.options.Group.View().Here}
-	s.countMoved(m, mine.Owners, limited)
+	return soon
+}
+
+func (s *reporter) report(ctx context.Context, m *placement.Map, limited []*tenant.Tenant) {
+	mine := report{Node: s.options.Node, Shard: s.options.Directory.Shard(), Owners: s.movedOwners, Leads: s.options.Group.View().Here}
 	if mine.Leads {
 		mine.Series = s.countOwn(m, limited)
+	}
+	if s.limits.caps.usedByAll() {
+		maps.DeleteFunc(mine.Series, func(_ string, f *figures) bool { return len(f.Metrics) == 0 })
 	}
 	mine.Demand = s.measureDemand(limited)
 	brief, cancel := context.WithTimeout(ctx, reportEvery)
@@ -145,16 +183,21 @@ func (s *reporter) step(ctx context.Context) {
 // outside the shard's slots, so it only falls until the next switch.
 func (s *reporter) countMoved(m *placement.Map, owners uint64, limited []*tenant.Tenant) {
 	left := s.options.Counts.Left()
+	have := s.options.Counts.ByTenant()
 	moved := map[series.TenantID]*figures{}
 	hashers := map[series.TenantID]*placement.Hasher{}
 	for _, t := range limited {
 		switch l, f := t.Limits(), s.moved[t.ID]; {
 		case l.SeriesMax <= 0 && l.SeriesPerMetricMax <= 0:
+		case m.Layout(t.Name).Whole: // Its owner has all its series, and so the full limits.
+			t.SetElsewhere(nil)
 		case f != nil && owners == s.movedOwners && (f.Series == 0 || left == s.movedLeft):
 			moved[t.ID] = f
+		case have[t.ID] == 0:
+			moved[t.ID] = &figures{}
 		default:
 			moved[t.ID] = &figures{Metrics: map[string]int{}}
-			hashers[t.ID] = placement.NewHasher(t.Name)
+			hashers[t.ID] = m.Hasher(t.Name)
 		}
 	}
 	if len(hashers) > 0 {
@@ -208,7 +251,6 @@ func (s *reporter) countOwn(m *placement.Map, limited []*tenant.Tenant) map[stri
 
 // measureDemand returns the samples per second that have come lately, for the tenants that have any.
 func (s *reporter) measureDemand(limited []*tenant.Tenant) map[string]float64 {
-	const negligible = 0.001
 	passed := time.Since(s.demandAt).Seconds()
 	if passed <= 0 {
 		return s.demand
@@ -216,8 +258,8 @@ func (s *reporter) measureDemand(limited []*tenant.Tenant) map[string]float64 {
 	kept := math.Exp(-passed / demandMemory.Seconds())
 	demand := map[string]float64{}
 	for _, t := range limited {
-		if d := kept*s.demand[t.Name] + (1-kept)*float64(t.Demand())/passed; d > negligible {
-			demand[t.Name] = d
+		if d := kept*s.demand[t.Name] + (1-kept)*float64(t.Demand())/passed; d*demandSteps >= 1 {
+			demand[t.Name] = math.Floor(d*demandSteps) / demandSteps
 		}
 	}
 	s.demand = demand

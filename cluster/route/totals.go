@@ -2,7 +2,7 @@ package route
 
 import (
 	"context"
-	"maps"
+	"math"
 	"sync"
 	"time"
 
@@ -45,6 +45,7 @@ type totals struct {
 	mu      sync.Mutex
 	byNode  map[string]*report
 	byShard map[placement.Number]*report
+	demand  map[string]int64 // the sum over byNode, in demandSteps
 }
 
 func (r *Router) serveLimits(_ context.Context, from report) (total, error) {
@@ -59,14 +60,19 @@ func (t *totals) exchange(from *report, owners []placement.Number) total {
 	if t.byNode == nil {
 		t.byNode = map[string]*report{}
 		t.byShard = map[placement.Number]*report{}
+		t.demand = map[string]int64{}
 	}
-	maps.DeleteFunc(t.byNode, func(node string, r *report) bool { return node == from.Node || from.at.Sub(r.at) > reportLate })
-	sum := total{Complete: true, Series: map[string]*figures{}, Demand: map[string]float64{}}
-	for _, r := range t.byNode {
-		for name, demand := range r.Demand {
-			sum.Demand[name] += demand
+	for node, r := range t.byNode {
+		if node == from.Node || from.at.Sub(r.at) > reportLate {
+			t.addDemandLocked(r, -1)
+			delete(t.byNode, node)
 		}
 	}
+	sum := total{Complete: true, Series: map[string]*figures{}, Demand: map[string]float64{}}
+	for name, demand := range t.demand {
+		sum.Demand[name] = float64(demand) / demandSteps
+	}
+	t.addDemandLocked(from, 1)
 	t.byNode[from.Node] = from
 	if from.Leads {
 		t.byShard[from.Shard] = from
@@ -81,6 +87,15 @@ func (t *totals) exchange(from *report, owners []placement.Number) total {
 		}
 	}
 	return sum
+}
+
+func (t *totals) addDemandLocked(r *report, sign int64) {
+	for name, demand := range r.Demand {
+		t.demand[name] += sign * int64(math.Round(demand*demandSteps))
+		if t.demand[name] == 0 {
+			delete(t.demand, name)
+		}
+	}
 }
 
 func (t *total) addSeries(byTenant map[string]*figures) {
