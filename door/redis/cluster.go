@@ -35,6 +35,10 @@ type Cluster struct {
 	Row func() *unit.Row
 	// Shards says where clients find the others. The result is not changed.
 	Shards func() []Shard
+	// Further says that this is not the first shard, so only the clients of its slots call its functions.
+	Further bool
+	// Scaled fails while a node would take the libraries in a move for damage. It may be nil.
+	Scaled func() error
 }
 
 // clusterState is what a Server keeps for the clients of the cluster listener.

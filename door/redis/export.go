@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,8 @@ const (
 type Export struct {
 	server *Server
 	slots  placement.Set
+	// begun is set by the first Send, and frozen by Freeze.
+	begun, frozen bool
 
 	// The Server's lock guards these.
 	cursor       uint64
@@ -58,6 +61,12 @@ func (s *Server) awaitLoaded(ctx context.Context) error {
 // Send implements unit.Source. A frame leaves only when this shard's log has what it shows.
 // The last one may be empty: the target then checks once more that the keys fit.
 func (e *Export) Send(ctx context.Context, send func(frame []byte) error) error {
+	if !e.begun || e.frozen {
+		e.begun = true
+		if err := e.sendLibraries(ctx, send); err != nil {
+			return err
+		}
+	}
 	var keys []string
 	var frame []byte
 	for first, more := true, true; more; first = false {
@@ -136,7 +145,9 @@ func (e *Export) Freeze(ctx context.Context, mark func() error) error {
 	if err := e.server.doSafely(ctx, func() error { return nil }); err != nil {
 		return err
 	}
-	return mark()
+	err := mark()
+	e.frozen = err == nil
+	return err
 }
 
 // Close implements unit.Source.
@@ -169,6 +180,9 @@ func (s *Server) Import(ctx context.Context, slots placement.Set, frame []byte) 
 		}
 		if err := s.set.Writable(s.cluster.database); err != nil {
 			return err
+		}
+		if list, ok := bytes.CutPrefix(frame, []byte(librariesMark)); ok {
+			return s.importLibrariesLocked(list)
 		}
 		s.cluster.arriving = slots
 		room := s.set.MemoryFor(s.cluster.database)

@@ -164,7 +164,12 @@ func (c *clusterPort) door() *redis.Cluster {
 	if c == nil {
 		return nil
 	}
-	return &redis.Cluster{Row: func() *unit.Row { return c.units.Get(clusterUnit) }, Shards: c.shards}
+	door := &redis.Cluster{Row: func() *unit.Row { return c.units.Get(clusterUnit) }, Shards: c.shards}
+	if m := c.service.options.Member; m != nil {
+		door.Further = m.Shards().Shard() != placement.First
+		door.Scaled = feature.Scale.Bind(m.Has)
+	}
+	return door
 }
 
 // shards implements redis.Cluster.Shards.
