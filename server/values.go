@@ -133,6 +133,7 @@ func (v *values) keysPart(spaces *keyspaces.Service, blobs *blob.Store) (*keys.H
 	if v.placer != nil {
 		options.Cluster.Placer = v.placer
 		options.Cluster.Drops = v.placer
+		options.Cluster.Scaled = feature.Scale.Bind(b.common.Has)
 	}
 	h := keys.New(v.transactions.Rows(), options)
 	routes := append(v.early(h.Routes(v.admitKey)), keys.NewBrowser(h, engine).Routes(v.admitBrowsing)...)

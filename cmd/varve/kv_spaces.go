@@ -29,6 +29,7 @@ A pipe gets a line of arguments for varve kv declare for each keyspace.
 `
 
 const kvDeclareHelp = `Say what a keyspace is. The fields replace its whole policy; docs/keys/KEYS.md lists them.
+Keys on other shards stay there unless you name a shard, such as shard=1.
 
   varve kv declare config watch=true
   varve kv declare sessions engine=memory max_memory=256MiB overflow=disk ttl=12h
@@ -160,6 +161,9 @@ func (p *program) kvDeclareCommand() *cobra.Command {
 				fields[name] = json.RawMessage(value)
 			}
 		}
+		if err := p.keepPlacement(ctx, c, fields); err != nil {
+			return err
+		}
 		body, err := json.Marshal(fields)
 		if err != nil {
 			return err
@@ -178,6 +182,27 @@ func (p *program) kvDeclareCommand() *cobra.Command {
 	})
 	cmd.Flags().BoolVar(&force, "force", false, forceHelp+", or accept a lost copy or region")
 	return cmd
+}
+
+// keepPlacement adds the present shard to a declaration that names none, if the keys would else move to shard 1.
+func (p *program) keepPlacement(ctx context.Context, c *keys.Client, fields map[string]any) error {
+	if fields["shard"] != nil {
+		return nil
+	}
+	var present struct {
+		Policy struct{ Shard json.RawMessage }
+		Shards []struct{ Shard int }
+		Moving bool
+	}
+	err := c.Call(ctx, http.MethodGet, spacePath(c, false), nil, &present)
+	if refusal, ok := errors.AsType[*keys.Refusal](err); ok && refusal.Status != http.StatusServiceUnavailable {
+		return nil // The user may have no right to read. The server then warns of a move.
+	}
+	if n := len(present.Shards); present.Policy.Shard != nil && (present.Moving || n > 0 && present.Shards[n-1].Shard > 1) {
+		fields["shard"] = present.Policy.Shard
+		p.say("%s keeps shard=%s; name a shard to move its keys", c.Space, terminal.Text(strings.Trim(string(present.Policy.Shard), `"`)))
+	}
+	return err
 }
 
 // withOmittedFields adds to the refusal of a declaration which fields of the present policy it leaves out.

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/intake"
 	"github.com/varve-db/varve/internal/memory"
@@ -82,6 +83,10 @@ type Cluster struct {
 	// OldNodes reports whether the cluster may have a node that takes every after for a key.
 	// Pages then have a next that it can read. It may be nil.
 	OldNodes func() bool
+	// Scaled fails while a node would give a prefix with a {tag} to all shards. It may be nil.
+	Scaled func() error
+	// Fits refuses a placement for which the shards have no room. It may be nil.
+	Fits func(ctx context.Context, name placement.Name, wanted placement.Number) error
 	// Commits connects batches to the other shards.
 	Commits commit.Options
 	// Sites has the keyspaces that other regions or nodes write too; nil: there are none.
@@ -194,8 +199,8 @@ func (h *Handler) Routes(admit func(*fasthttp.RequestCtx) bool) []door.Route {
 		transact.On("POST", "/kv/txn", h.HandleTransaction).Accepting("w r read").By(h.transactionShard),
 		command.On("POST", "/kv/commands/{name}", h.HandleCommands).Accepting("w r read").By(h.commandsShard),
 		show.On("GET", "/kv/watch/{name}", h.HandleWatch).Accepting("prefix after").At(door.HereAfterBarrier).By(watchShard),
-		show.On("GET", "/kv/spaces", h.HandleSpaces).Accepting("after sizes"),
-		show.On("GET", "/kv/spaces/{name}", h.HandleSpaces).Accepting("sizes"),
+		show.On("GET", "/kv/spaces", h.HandleSpaces).Accepting("after sizes").By(h.spacesShard),
+		show.On("GET", "/kv/spaces/{name}", h.HandleSpaces).Accepting("sizes").By(h.spacesShard),
 		declare.On("DELETE PUT", "/kv/spaces/{name}", h.HandleSpaces).Accepting("force").By(onFirst),
 	}
 }

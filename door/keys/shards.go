@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
 	"sync"
@@ -96,6 +97,7 @@ func (h *Handler) anchor(s door.Shards, name string) placement.Number {
 	if len(m.Placed) == 0 && !h.options.Policies.AnyCopies() {
 		return highest
 	}
+	scaled := sync.OnceValue(func() bool { return h.options.Cluster.Scaled == nil || h.options.Cluster.Scaled() == nil })
 	for _, o := range h.operationsIn(s.Body(h.options.BatchBytesMax)) {
 		if name != "" {
 			o.Space = name
@@ -108,6 +110,9 @@ func (h *Handler) anchor(s door.Shards, name string) placement.Number {
 			highest = max(highest, m.OwnerOf(unit, key))
 		} else {
 			parts := m.PartsOf(unit)
+			if prefix, err := bytesOf("prefix", o.Prefix, o.Prefix64); err == nil && len(parts) > 1 && scaled() {
+				parts = placement.PartsWithPrefix(parts, prefix)
+			}
 			highest = max(highest, parts[len(parts)-1].Shard)
 		}
 	}
@@ -116,8 +121,9 @@ func (h *Handler) anchor(s door.Shards, name string) placement.Number {
 
 // placedOperation is what routes an operation. One without a key has a prefix.
 type placedOperation struct {
-	Space      string
-	Key, Key64 *string
+	Space            string
+	Key, Key64       *string
+	Prefix, Prefix64 *string
 }
 
 func (h *Handler) operationsIn(body []byte) []placedOperation {
@@ -161,6 +167,9 @@ func (h *Handler) listParts(ctx *fasthttp.RequestCtx, s door.Shards, parts []pla
 	request, err := h.pageRequest(ctx.QueryArgs())
 	if err != nil {
 		return err
+	}
+	if !ctx.QueryArgs().Has("size") { // A size is that of all keys.
+		parts = placement.PartsWithPrefix(parts, request.prefix)
 	}
 	fetched := make([]door.Fetched, len(parts))
 	bytesMax := jsonGrowth * (h.options.PageBytesMax + h.options.ValueBytesMax)
@@ -279,6 +288,39 @@ func (h *Handler) checkPlace(space record.Keyspace, p policy.Policy) error {
 		return conflict("%s is split: declare it on one shard, and add watch once it lies there", space.Name())
 	}
 	return nil
+}
+
+// checkMove refuses a policy whose shards have no room for the keys. It warns of a move that the policy does not name.
+func (h *Handler) checkMove(space record.Keyspace, p policy.Policy) (warning string, err error) {
+	m := h.placed()
+	before := placement.First
+	if present := m.PlaceOf(space.Unit()); present != nil {
+		before = present.Wanted
+	}
+	if before == p.Shard.Number() {
+		return "", nil
+	}
+	if fits := h.options.Cluster.Fits; fits != nil {
+		ctx, end := h.writing()
+		defer end()
+		if err := fits(ctx, space.Unit(), p.Shard.Number()); err != nil {
+			return "", door.Refuse(fasthttp.StatusConflict, "conflict", "%v", err)
+		}
+	}
+	if p.Shard != 0 || onlyOnFirst(m, space.Unit()) {
+		return "", nil
+	}
+	field := fmt.Sprint(before)
+	if before == placement.All {
+		field = `"all"`
+	}
+	return fmt.Sprintf(`the policy names no shard, so all keys of %s move to shard 1: declare it again with "shard":%s to keep its placement`,
+		space.Name(), field), nil
+}
+
+func onlyOnFirst(m *placement.Map, name placement.Name) bool {
+	parts := m.PartsOf(name)
+	return len(parts) == 1 && parts[0].Shard == placement.First
 }
 
 // checkVersions refuses a policy whose shard an older node would not see.

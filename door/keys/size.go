@@ -47,7 +47,8 @@ func (s *sizeAnswer) plus(other *sizeAnswer) *sizeAnswer {
 	return sum
 }
 
-// addSizes measures the keyspaces on disk that rest on this shard, if the request asks for that.
+// addSizes measures the keyspaces on disk that lie on the first shard, if the request asks for that.
+// sumSizes adds the others.
 func (h *Handler) addSizes(args *fasthttp.Args, spaces []spaceAnswer) error {
 	wanted, err := boolParameter(args, "sizes")
 	if !wanted {
@@ -55,10 +56,11 @@ func (h *Handler) addSizes(args *fasthttp.Args, spaces []spaceAnswer) error {
 	}
 	for i := range spaces {
 		s := &spaces[i]
-		if s.Policy.Engine != policy.Disk || len(s.Shards) > 0 {
+		space := record.NewKeyspace([]byte(s.Name))
+		if s.Policy.Engine != policy.Disk || !onlyOnFirst(h.placed(), space.Unit()) {
 			continue
 		}
-		if s.Size, err = h.measure(record.NewKeyspace([]byte(s.Name)), nil, len(spaces)); err != nil {
+		if s.Size, err = h.measure(space, nil, len(spaces)); err != nil {
 			s.Warning = "its size is not known: " + err.Error()
 		}
 	}

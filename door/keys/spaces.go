@@ -26,12 +26,20 @@ type spaceAnswer struct {
 	// Shards has the keys now. Moving says that they are on their way to where the policy wants them.
 	Shards []placeAnswer `json:"shards,omitempty"`
 	Moving bool          `json:"moving,omitempty"`
-	// Size is that of a keyspace on disk whose keys this shard has, if it was asked for.
+	// Size is that of a keyspace on disk, if it was asked for.
 	Size *sizeAnswer `json:"size,omitempty"`
 	// Warning says what a declared policy does not promise.
 	Warning string `json:"warning,omitempty"`
 	// Error says why the policy cannot be read.
 	Error string `json:"error,omitempty"`
+}
+
+// warn adds a warning, which may be empty.
+func (a *spaceAnswer) warn(text string) {
+	if a.Warning != "" && text != "" {
+		a.Warning += "; "
+	}
+	a.Warning += text
 }
 
 type spacesAnswer struct {
@@ -43,6 +51,9 @@ type spacesAnswer struct {
 func (h *Handler) HandleSpaces(ctx *fasthttp.RequestCtx) { h.serve(ctx, h.routeSpaces) }
 
 func (h *Handler) routeSpaces(ctx *fasthttp.RequestCtx) error {
+	if slots, _ := h.wantedSlots(ctx); slots != nil && ctx.IsGet() {
+		return h.measureParts(ctx)
+	}
 	if string(ctx.URI().PathOriginal()) == spacesPath {
 		return h.listSpaces(ctx)
 	}
@@ -147,6 +158,10 @@ func (h *Handler) declare(ctx *fasthttp.RequestCtx, space record.Keyspace) error
 	if err == nil {
 		err = h.checkVersions(p)
 	}
+	moves := ""
+	if err == nil {
+		moves, err = h.checkMove(space, p)
+	}
 	if err != nil {
 		return err
 	}
@@ -175,6 +190,7 @@ func (h *Handler) declare(ctx *fasthttp.RequestCtx, space record.Keyspace) error
 		status = fasthttp.StatusCreated
 	}
 	answer := spaceAnswer{Name: space.Name(), Declared: true, Policy: p, Warning: h.remarks(space.Name(), p, p.Warning())}
+	answer.warn(moves)
 	if h.options.Cluster.Placer != nil {
 		answer.describePlace(h.placed())
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/varve-db/varve/model/unit"
 )
 
-// ShardsMax bounds the shards of a transaction.
-const ShardsMax = 16
+// ShardsMax bounds the shards of a transaction. Only the anchor checks it, and no row depends on it.
+const ShardsMax = 64
 
 const (
 	// A transaction that meets a move lets go of its locks, and pauses ever longer between its tries.
@@ -107,19 +107,10 @@ func (s *Service) run(ctx context.Context, t *transaction) error {
 func (s *Service) split(t *transaction) error {
 	m := s.options.Map()
 	t.revision = m.Revision
-	t.shares = nil
-	for i, o := range t.batch.Operations() {
-		if o.Action != record.ReadPrefix && o.Action != record.CheckPrefix {
-			t.add(m.OwnerOf(o.Space.Unit(), o.Key), i, o)
-			continue
-		}
-		parts := m.PartsOf(o.Space.Unit())
-		for at := range parts {
-			if len(parts) > 1 {
-				o.Slots = &parts[at].Slots
-			}
-			t.add(parts[at].Shard, i, o)
-		}
+	t.divide(m, true)
+	if n := len(t.shares); n > 0 && t.shares[n-1].shard < s.options.Shard {
+		// During an upgrade the entry node takes each prefix to the highest shard of its keyspace.
+		t.divide(m, false)
 	}
 	switch n := len(t.shares); {
 	case n == 0:
@@ -133,6 +124,28 @@ func (s *Service) split(t *transaction) error {
 		return fmt.Errorf("%w: a transaction over shards writes no large value", record.ErrConflict)
 	}
 	return nil
+}
+
+// divide makes the shares. With byTag, a prefix that has a whole {tag} goes only to the shard of that tag.
+func (t *transaction) divide(m *placement.Map, byTag bool) {
+	t.shares = nil
+	for i, o := range t.batch.Operations() {
+		if o.Action != record.ReadPrefix && o.Action != record.CheckPrefix {
+			t.add(m.OwnerOf(o.Space.Unit(), o.Key), i, o)
+			continue
+		}
+		parts := m.PartsOf(o.Space.Unit())
+		isSplit := len(parts) > 1
+		if byTag {
+			parts = placement.PartsWithPrefix(parts, o.Key)
+		}
+		for at := range parts {
+			if isSplit {
+				o.Slots = &parts[at].Slots
+			}
+			t.add(parts[at].Shard, i, o)
+		}
+	}
 }
 
 func (t *transaction) add(shard placement.Number, place int, o record.Operation) {

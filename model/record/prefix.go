@@ -8,6 +8,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/kv/keyspace"
 )
 
@@ -57,6 +58,14 @@ func JoinPrefix(parts Result, c Condition) (Result, error) {
 	}
 	result := Result{Existed: len(parts.Sums) > 0, Tag: prefixTag(sum), Rows: parts.Rows}
 	return result, c.checkPrefix(result)
+}
+
+// prefixSlots returns the slots that a shard has to serve for an operation on a prefix; nil is all.
+func (o *Operation) prefixSlots() *placement.Set {
+	if slot, tagged := placement.PrefixSlot(o.Key); tagged && o.Slots == nil {
+		return new(placement.Range(int(slot), int(slot)+1))
+	}
+	return o.Slots
 }
 
 // readPrefix reads the live records under lower, and checks the operation's condition against

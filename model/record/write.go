@@ -189,7 +189,7 @@ func (w *write) add(row []byte, o *Operation) (Result, error) {
 	}
 	owned := w.options.Units.Get(o.Space.Unit())
 	if o.Action == ReadPrefix || o.Action == CheckPrefix {
-		if err := owned.Slots(o.Slots); err != nil {
+		if err := owned.Slots(o.prefixSlots()); err != nil {
 			return Result{}, err
 		}
 		return w.readPrefix(row, o)

@@ -2,6 +2,7 @@ package committest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/varve-db/varve/model/commit"
 	"github.com/varve-db/varve/model/policy"
 	"github.com/varve-db/varve/model/record"
+	"github.com/varve-db/varve/model/unit"
 )
 
 // lose loses all steps of some names.
@@ -249,13 +251,39 @@ func TestAHoldEndsByItself(t *testing.T) {
 	})
 }
 
-func TestATransactionHasAtMostSixteenShards(t *testing.T) {
+func TestATransactionHasAtMost64Shards(t *testing.T) {
 	withWorld(t, 1, together, func(w *world) {
 		w.edit(func(m *placement.Map) {
 			for i := range commit.ShardsMax + 1 {
 				m.PlaceOf(unitOf("bank")).Give(placement.Range(i, i+1), placement.Number(i+1))
 			}
 		})
-		w.want(w.run(`{"op":"scan","space":"bank","prefix":""}`), 413, "17 shards")
+		w.want(w.run(`{"op":"scan","space":"bank","prefix":""}`), 413, "65 shards")
+	})
+}
+
+func TestAPrefixWithATagHasOneResultAtEitherAnchor(t *testing.T) {
+	withWorld(t, 1, together, func(w *world) {
+		w.want(w.run(put("bank", "{b}/1", "v"), put("bank", "{b}/2", "w")), 200)
+		scanAt := func(shard int, prefix string) (string, error) {
+			b := record.NewBatch(1)
+			w.must(b.Add(record.Operation{Action: record.ReadPrefix, Space: record.NewKeyspace([]byte("bank")), Key: []byte(prefix)}))
+			results, err := w.shards[shard-1].leading().handler.Commits().Write(w.life, b)
+			if err != nil {
+				return "", err
+			}
+			return fmt.Sprint(len(results[0].Rows), " ", results[0].Tag), nil
+		}
+		atOwner, err := scanAt(1, "{b}/")
+		w.must(err)
+		atHighest, err := scanAt(3, "{b}/") // An older node takes it there.
+		if err != nil || atOwner != atHighest || !strings.HasPrefix(atOwner, "2 ") {
+			t.Errorf("%s at its owner, and %s, %v at the highest shard", atOwner, atHighest, err)
+		}
+		for _, prefix := range []string{"{b", "{}{b}", "b}", "{a}"} {
+			if got, err := scanAt(1, prefix); !errors.Is(err, unit.ErrElsewhere) {
+				t.Errorf("shard 1 alone answers for %s: %s, %v", prefix, got, err)
+			}
+		}
 	})
 }
