@@ -983,6 +983,7 @@ paths:
         - {name: start, in: query, required: true, schema: {type: string}, description: Unix seconds or RFC 3339., example: '2026-01-01T00:00:00Z'}
         - {name: end, in: query, schema: {type: string}, description: 'Likewise. The default is the present, and with a label the first contact.'}
         - {name: label, in: query, schema: {type: string}, description: 'name=value, added to the series that lack it.'}
+        - {name: force, in: query, schema: {type: boolean}, description: 'Merges series that both regions have, and copies what was deleted while the peer did not share the tenant.'}
       responses:
         '200': {description: The copy is stored. The response lists the copies.}
         '400': {description: 'The region is no peer, it does not share the tenant, another copy is under way, or the label would double history.'}

@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/region/catchup"
+	"github.com/varve-db/varve/rules"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
@@ -41,7 +42,7 @@ type regionStore struct {
 func catchUpPart(b *base, group lead.Group, ruler *ruling, deleters func(string) api.Deleter) part {
 	route := door.Route{Needs: door.Admin, Runs: door.AtLeader, AtShard1: true, BodyBytesMax: door.Bodyless}
 	p := part{name: "gaps of regions", routes: []door.Route{
-		route.Accepting("from start end label").On("POST", "/api/v1/admin/regions/copy", b.copyHistory),
+		route.Accepting("from start end label force").On("POST", "/api/v1/admin/regions/copy", b.copyHistory),
 		route.Accepting("from").On("DELETE", "/api/v1/admin/regions/copy", b.copyHistory),
 		route.On("GET", "/api/v1/admin/regions/copy", b.copyHistory),
 	}}
@@ -195,20 +196,25 @@ func (s regionStore) StoredSpan(name string) (tsdb.Span, error) {
 	return s.b.db.StoredSpan(s.b.tenantNumber(name))
 }
 
-// Recorded implements catchup.Shard.
-func (s regionStore) Recorded(name string) (metrics []string, err error) {
+// Schedules implements catchup.Shard.
+func (s regionStore) Schedules(name string) (all []catchup.Schedule, err error) {
 	report, err := s.ruler.Report(s.b.tenantNumber(name))
 	if !s.ruler.first {
 		report, err = s.ruler.ReportNamed(name)
 	}
 	for _, group := range report.Groups {
+		var one catchup.Schedule
+		one.Every, one.Phase = rules.Phase(s.b.tenantNumber(name), &group)
 		for _, rule := range group.Rules {
 			if rule.Alerting == nil {
-				metrics = append(metrics, rule.Name)
+				one.Metrics = append(one.Metrics, rule.Name)
+			} else {
+				one.Metrics = append(one.Metrics, catchup.AlertMetrics()...)
 			}
 		}
+		all = append(all, one)
 	}
-	return metrics, err
+	return all, err
 }
 
 // StoreID implements catchup.Shard.

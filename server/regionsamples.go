@@ -64,7 +64,7 @@ func regionSamplesParts(b *base, group lead.Group, writes *ingest.Handler, ruler
 			},
 		}
 	}
-	o.Storage.Received = func(tenant string, batch *series.Batch) { b.regions.catchUp.Received(tenant, batch) }
+	o.Storage.Received = func(peer, name string, s *series.Batch) error { return b.regions.catchUp.Received(peer, name, s) }
 	s := samples.New(o)
 	if b.common != nil {
 		methodRegionSharing.Serve(b.common.Shards().Server, s.Exchange)

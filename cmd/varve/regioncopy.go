@@ -40,7 +40,7 @@ const (
 // regionCopier orders a copy of history, and follows it.
 type regionCopier struct {
 	url, from, start, end, label string
-	cancel                       bool
+	cancel, force                bool
 	reach                        connect.Options
 	stdout, stderr               io.Writer
 }
@@ -54,6 +54,7 @@ func (p *program) regionCopyCommand() *cobra.Command {
 	set.StringVar(&c.start, "start", "", "from this time on, or for so long back")
 	set.StringVar(&c.end, "end", "", "up to this time (default: now; with --label the first contact)")
 	set.StringVar(&c.label, "label", "", "name=value, added to the series that lack it")
+	set.BoolVar(&c.force, "force", false, "merge series that both regions have, and copy what was deleted without the peer")
 	set.BoolVar(&c.cancel, "cancel", false, "end the copy")
 	bindReach(set, &c.reach)
 	return cmd
@@ -105,8 +106,8 @@ func (c *regionCopier) order() (method string, form url.Values, err error) {
 	switch {
 	case c.from == "":
 		return "", nil, errors.New("--from has to name a region")
-	case c.cancel && c.start+c.end+c.label != "", c.start == "" && c.end+c.label != "":
-		return "", nil, errors.New("--end and --label need --start, and --cancel takes none of them")
+	case c.cancel && c.start+c.end+c.label != "", c.start == "" && (c.end+c.label != "" || c.force):
+		return "", nil, errors.New("--end, --label and --force need --start, and --cancel takes none of them")
 	case c.cancel:
 		return http.MethodDelete, form, nil
 	case c.start == "":
@@ -129,6 +130,9 @@ func (c *regionCopier) order() (method string, form url.Values, err error) {
 	}
 	if c.label != "" {
 		form.Set("label", c.label)
+	}
+	if c.force {
+		form.Set("force", "true")
 	}
 	return http.MethodPost, form, nil
 }

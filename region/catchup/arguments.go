@@ -34,5 +34,10 @@ func ParseHistory(args *fasthttp.Args) (h History, err error) {
 	if args.Has("label") && (h.Name == "" || h.Value == "" || h.Name == series.MetricName || !utf8.Valid(args.Peek("label"))) {
 		return h, fmt.Errorf("%w: label has to be like region=us", ErrRefused)
 	}
+	if args.Has("force") {
+		if h.Force, err = strconv.ParseBool(string(args.Peek("force"))); err != nil {
+			return h, fmt.Errorf("%w: force has to be true or false", ErrRefused)
+		}
+	}
 	return h, nil
 }

@@ -91,6 +91,11 @@ type planned struct {
 	// Refusal says why the job has not begun, and Twins counts the samples that were here with other labels.
 	Refusal string `json:"refusal,omitempty"`
 	Twins   int64  `json:"twins,omitempty"`
+	// Checking is set while the job looks for a clash, and says what to do about one. Checked says that there was none.
+	Checking string `json:"checking,omitempty"`
+	Checked  bool   `json:"checked,omitempty"`
+	// Salvage says that the job only looks for samples of a lost queue. That queue's gap stands for all that it lacks.
+	Salvage bool `json:"salvage,omitempty"`
 }
 
 // setback is the last error of a job, and since when its steps fail. It is zero after one that has worked.
@@ -100,6 +105,18 @@ type setback struct {
 }
 
 func (j *job) open() bool { return j.After != 0 || len(j.Spans) > 0 }
+
+// refills reports whether answers have to warn while the job is open.
+func (j *job) refills() bool { return !j.History && !j.Plan.Salvage }
+
+// refuse ends a job. The reason is empty if the operator has cancelled it.
+func (j *job) refuse(why string) {
+	j.After = 0
+	j.Spans = nil
+	j.Cancelled = true
+	j.Plan.Noted = true
+	j.Plan.Refusal = why
+}
 
 // change stores a job as edit leaves it. Edit gets a copy, which is empty if there is no such job.
 func (t *term) change(key jobKey, edit func(*job) error) error {
@@ -149,6 +166,9 @@ func (t *term) work(peer string) {
 		costly := false
 		for _, j := range jobs {
 			err := t.step(j)
+			if errors.Is(err, region.ErrWithheld) && j.History {
+				err = t.giveUp(j, err)
+			}
 			advanced = advanced || err == nil || errors.Is(err, errChanged)
 			costly = costly || errors.Is(err, errIncomplete)
 			t.noteFailure(j.jobKey, err)
@@ -161,6 +181,16 @@ func (t *term) work(peer string) {
 			rest = min(2*rest, failurePauseMax)
 		}
 	}
+}
+
+func (t *term) giveUp(j job, why error) error {
+	return t.change(j.jobKey, func(now *job) error {
+		if now.Version != j.Version {
+			return errChanged
+		}
+		now.refuse(why.Error())
+		return nil
+	})
 }
 
 func (t *term) noteFailure(key jobKey, err error) {
@@ -203,6 +233,10 @@ func (t *term) step(j job) error {
 			return nil
 		}
 		now.advance(slice, j.pace.width, got)
+		if now.Plan.Checking != "" {
+			now.checked(&got.check)
+			return nil
+		}
 		ended = !now.open()
 		j = *now
 		if ended {
@@ -224,9 +258,12 @@ func (j *job) advance(slice span, width int64, got fetched) {
 	j.Done += length([]span{slice})
 	j.Samples += got.samples
 	j.Refused += got.refused
-	j.Plan.Twins += got.twins
+	j.Plan.Twins += got.found.twins
 	if got.refused > 0 || got.gone || !got.whole {
 		j.Plan.Brings = minus(j.Plan.Brings, []span{slice})
+	}
+	if got.found.erased.metrics != nil && j.History {
+		j.Note = fmt.Sprintf("it left out samples that were deleted while %s did not share the tenant: --force copies them", j.Peer)
 	}
 	if got.note != "" {
 		j.Note = got.note
@@ -250,6 +287,8 @@ type History struct {
 	// A label of this Name and Value is added to the series that lack it.
 	Name  string `json:"name,omitempty"`
 	Value string `json:"value,omitempty"`
+	// Force also copies series that clash, and samples whose deletion the peer has missed.
+	Force bool `json:"force,omitempty"`
 }
 
 func (h *History) bounds(history span) span {
@@ -276,7 +315,7 @@ func (s *Service) Copy(ctx context.Context, peer, tenant string, h History) erro
 	}
 	err = t.change(jobKey{peer, tenant, true}, func(j *job) error {
 		switch {
-		case j.open() && j.Asked.Name == h.Name && j.Asked.Value == h.Value && j.Asked.End == h.End && j.Asked.Start <= h.Start:
+		case j.open() && *j.Asked == History{j.Asked.Start, h.End, h.Name, h.Value, h.Force} && j.Asked.Start <= h.Start:
 			return errChanged
 		case j.open():
 			return fmt.Errorf("%w: another copy from %s is under way: wait for it, or cancel it", ErrRefused, peer)
@@ -325,10 +364,7 @@ func (s *Service) Cancel(ctx context.Context, peer, tenant string) error {
 			if err := t.loseRest(j); err != nil {
 				return err
 			}
-			j.After = 0
-			j.Spans = nil
-			j.Cancelled = true
-			j.Plan.Noted = true
+			j.refuse("")
 			j.Version = s.o.Random()
 			return nil
 		})

@@ -24,8 +24,8 @@ const (
 	cutFrom, loudFrom = 15_000, 60_000
 	// lateMax is how much older than its log time a sample of a cut may be, in milliseconds.
 	lateMax = 60_000
-	// helloMax is how long a peer may have gone on after its last hello, in milliseconds.
-	helloMax = 3000
+	// currentWithin is the lag that pauses between hellos explain, in milliseconds.
+	currentWithin = 5000
 	// echoWait is how long an empty store waits for its peers' echoes before it serves.
 	echoWait = 2 * time.Second
 	// settleFor is how long a new leader keeps the cuts that it has heard while it awaits an echo.
@@ -41,12 +41,13 @@ type arrival struct {
 	rose time.Time
 }
 
-// lookout is what a term has seen between two marks. term.mu guards the maps.
+// lookout is what a term has seen between two marks. term.mu guards all but publishing.
 type lookout struct {
 	publishing sync.Mutex // held from reading the state until its gaps are listed
 	arrivals   map[flow]arrival
 	silent     map[string]int64     // by peer: when it last did not answer
 	restoring  map[string]time.Time // by peer: when a shard was last being restored, until the marks are compared
+	birth      birth
 }
 
 // standing is what the first shard has stored of a peer.
@@ -66,6 +67,7 @@ func (s *Service) Recover(ctx context.Context) error {
 	defer cancel()
 	t := s.newTerm(ctx)
 	all, err := t.standings()
+	s.noteBlank(all)
 	if errors.Join(err, t.load()) != nil {
 		return nil // Run reports it, and the region serves what it has.
 	}
@@ -216,6 +218,9 @@ func (t *term) cuts(all []standing) (cuts []gap.Gap) {
 		}
 		cuts[i].Matchers = compiled[others]
 	}
+	for _, s := range all { // Each takes the place of a narrower cut.
+		cuts = append(cuts, t.unheard(&s)...)
+	}
 	return cuts
 }
 
@@ -242,7 +247,7 @@ func (t *term) cut(s *standing, tenant string) (g gap.Gap, open bool) {
 		Tenant: tenant, Cause: gap.Cut, Source: s.peer, State: gap.Away, Quiet: theirs-a.have < loudFrom,
 		Min: a.have - lateMax - max(ahead, 0).Round(time.Minute).Milliseconds(), Max: gap.Open,
 		Text:   fmt.Sprintf("region %s has not delivered its newest samples", s.peer),
-		Advice: fmt.Sprintf("Check the link with varve region status. If %s is gone for good, take it out of region.peers and reload.", s.peer),
+		Advice: adviceLink(s.peer),
 	}
 	if now.Sub(a.rose) < gap.StallAfter {
 		g.State = gap.Filling
@@ -282,38 +287,31 @@ func (t *term) passUnwritten(peer string, m mark, written []string) {
 func (t *term) keepSettling() {
 	for t.ctx.Err() == nil {
 		all, err := t.standings()
-		for i := 0; i < len(all) && err == nil; i++ {
-			err = errors.Join(t.settle(&all[i], all), t.settleJobs(all[i].peer))
+		if err == nil {
+			err = t.settleBirth(all)
 		}
-		t.report("listing gaps", errors.Join(err, t.settleSources(), t.settleSeen(), t.narrowLosses()))
+		for i := 0; i < len(all) && err == nil; i++ {
+			err = errors.Join(t.settle(&all[i]), t.settleJobs(all[i].peer))
+		}
+		t.report("listing gaps", errors.Join(err, t.settleSources(), t.settleSeen(), t.narrowLosses(), t.joinLosses()))
 		sleep.For(t.ctx, pause)
 	}
 }
 
 // settle stores which tenants are expected of a peer. The cut of a tenant that leaves the list is stored as lost first.
-func (t *term) settle(s *standing, all []standing) error {
+func (t *term) settle(s *standing) error {
 	tenants := t.expected(s)
 	stay := slices.DeleteFunc(slices.Clone(tenants), func(tenant string) bool { return t.parted(s.peer, tenant) })
 	if s.reader.Told.IsZero() || slices.Equal(stay, s.reader.Expected) {
 		return nil
 	}
-	last, _ := t.o.Sharing.Contact(s.peer)
-	var lost []gap.Gap
-	for _, g := range t.cuts(all) {
-		if g.Source != s.peer || slices.Contains(stay, g.Tenant) {
+	for _, tenant := range tenants {
+		if slices.Contains(stay, tenant) {
 			continue
 		}
-		have := s.mark.have(g.Tenant)
-		g.Max = cmp.Or(last, max(have, s.reader.Told.UnixMilli())+markEvery.Milliseconds()) + helloMax
-		g.Opened = time.UnixMilli(max(have, g.Min))
-		g.Quiet = false
-		g.Ordered = true
-		g.Text = fmt.Sprintf("region %s was removed before it had delivered its last samples", s.peer)
-		g.Advice = "If the region returns, share the tenant with it again. " + adviceForget
-		lost = append(lost, g)
-	}
-	if err := t.lose(lost...); err != nil {
-		return err
+		if err := t.part(s, tenant); err != nil {
+			return err
+		}
 	}
 	defer hold(t.writing)()
 	key := rowKey(kindReader, s.peer)

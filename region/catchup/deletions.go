@@ -55,6 +55,8 @@ type deletion struct {
 	Max       int64     `json:"max"`
 	// Until is when it ceases to take new writes, by the asker's clock. Release 0.3.0 does not tell.
 	Until int64 `json:"until,omitempty"`
+	// Former are the regions that had ceased to share the tenant.
+	Former []string `json:"former,omitempty"`
 
 	// The rest is each region's own. Doubts are the times that it has listed as lost.
 	State  string  `json:"state,omitempty"`
@@ -195,23 +197,18 @@ func (t *term) underWayLocked(tenant string) bool {
 func (s *Service) Delete(ctx context.Context, tenant string, wanted tsdb.Deletion) (api.Deleted, error) {
 	peers := s.sharers(ctx, tenant)
 	if len(peers) == 0 {
-		return s.o.Samples.Delete(ctx, tenant, wanted)
+		return s.deleteAlone(ctx, tenant, wanted)
 	}
 	t, err := s.leading(ctx)
 	if err != nil {
 		return api.Deleted{}, api.Unavailable(err)
 	}
-	// A region that hears of an open end next week would delete that week.
-	now := s.o.Now()
-	d := deletion{
-		ID: s.o.Random(), Tenant: tenant, Regions: append(slices.Clone(peers), s.o.Link.Name()), Asked: now.UTC(),
-		Min: wanted.Min, Max: min(wanted.Max, now.UnixMilli()),
+	d, err := t.newDeletion(tenant, wanted, peers)
+	if err != nil {
+		return api.Deleted{}, err
 	}
 	if d.Min > d.Max {
 		return api.Deleted{Warning: "a deletion in several regions ends at the present, and this one starts later"}, nil
-	}
-	for _, selector := range wanted.Selectors {
-		d.Selectors = append(d.Selectors, tsdb.SelectorText(selector))
 	}
 	gone, err := t.begin(&d)
 	if err != nil {
@@ -223,6 +220,32 @@ func (s *Service) Delete(ctx context.Context, tenant string, wanted tsdb.Deletio
 		gone.Warning = strings.TrimPrefix(gone.Warning+"; these regions delete their samples later: "+strings.Join(lacking, ", "), "; ")
 	}
 	return gone, nil
+}
+
+// newDeletion cuts the end to the present: a region that hears of an open end next week would delete that week.
+func (t *term) newDeletion(tenant string, wanted tsdb.Deletion, peers []string) (d deletion, err error) {
+	now := t.o.Now()
+	d = deletion{
+		ID: t.o.Random(), Tenant: tenant, Regions: append(slices.Clone(peers), t.o.Link.Name()), Asked: now.UTC(),
+		Min: wanted.Min, Max: min(wanted.Max, now.UnixMilli()),
+	}
+	for _, selector := range wanted.Selectors {
+		d.Selectors = append(d.Selectors, tsdb.SelectorText(selector))
+	}
+	if _, err := d.parse(); err != nil {
+		return d, err
+	}
+	d.Former, err = t.formerHolders(tenant, peers)
+	return d, err
+}
+
+func (t *term) checkRoom(tenant string) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.deletions[tenant]) >= deletionsMax {
+		return fmt.Errorf("the tenant has had %d deletions, which is all that regions keep", deletionsMax)
+	}
+	return nil
 }
 
 // sharers returns the peers that share a tenant, and those of which that is still open after a moment.
@@ -250,7 +273,6 @@ func (s *Service) sharers(ctx context.Context, tenant string) []string {
 func (t *term) begin(d *deletion) (api.Deleted, error) {
 	defer hold(t.deleting)()
 	t.mu.Lock()
-	full := len(t.deletions[d.Tenant]) >= deletionsMax
 	t.intake.asking = d.Tenant
 	d.Until = t.o.Now().Add(grace).UnixMilli()
 	t.mu.Unlock()
@@ -259,10 +281,7 @@ func (t *term) begin(d *deletion) (api.Deleted, error) {
 		defer t.mu.Unlock()
 		t.intake.asking = ""
 	}()
-	if full {
-		return api.Deleted{}, fmt.Errorf("the tenant has had %d deletions, which is all that regions keep", deletionsMax)
-	}
-	if _, err := d.parse(); err != nil {
+	if err := t.checkRoom(d.Tenant); err != nil {
 		return api.Deleted{}, err
 	}
 	if err := t.keep(*d); err != nil {

@@ -11,9 +11,11 @@
 //  4. The list of gaps has a cut while have lags (cuts.go), and a refill while a job is open. What no job
 //     brings is stored there as lost, before the state goes that tells of it (losses.go).
 //  5. A finished refill shortens the gap of the restore or the lost shard that has caused it (heal.go).
+//  6. A lost queue is a gap of all earlier times, and third regions are asked for its samples (queues.go).
+//  7. A new store may lack anything until its peers have answered (birth.go).
 //
 // History. Regions tell each other which times each had alone, and who has copied them with which label
-// (pedigree.go). So a refill mixes no histories unasked (plan.go), and no copy stores a sample twice (merge.go).
+// (pedigree.go). So no job mixes histories unasked (plan.go, clash.go) or stores a sample twice (merge.go).
 //
 // Deletions (deletions.go).
 //
@@ -21,6 +23,7 @@
 //  2. Regions pull those that they lack, and carry out each once.
 //  3. Samples pass between two regions only while both have carried out the same deletions of the tenant.
 //  4. A deletion that arrives late spares what was written after it (spare.go, requeue.go).
+//  5. No copy undoes a deletion that a former holder has missed (former.go).
 //
 // Above: server. Below: region, forward, cluster/gaps, cluster/route for the form of rows, tsdb, query and kv.
 // Concurrency: all methods may be called together. The first shard's leader keeps the state in a term.

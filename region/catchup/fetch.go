@@ -5,13 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/klauspost/compress/s2"
 
 	"github.com/varve-db/varve/cluster/route"
-	"github.com/varve-db/varve/forward"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/series"
@@ -19,10 +17,12 @@ import (
 
 // fetched is what a slice has brought.
 type fetched struct {
-	samples, refused, twins int64
-	note                    string
-	lost, gone              bool // Samples within the retention were refused, or the peer has only windows.
-	whole                   bool // The peer has left out no metric.
+	samples, refused int64
+	note             string
+	lost, gone       bool // Samples within the retention were refused, or the peer has only windows.
+	whole            bool // The peer has left out no metric.
+	found            findings
+	check            tally
 }
 
 // fetcher copies one slice of a job.
@@ -31,9 +31,9 @@ type fetcher struct {
 	job    job
 	slice  span
 	digest string
-	spared bool     // It fetches what a deletion has spared, which is no history.
-	both   []string // the metrics that both regions record
-	queued bool     // The queues have delivered what the peer had when it began to read.
+	spared bool // It fetches what a deletion has spared, which is no history.
+	told   preface
+	queued bool // The queues have delivered what the peer had when it began to read.
 	frame  series.Batch
 	got    fetched
 }
@@ -46,7 +46,7 @@ func (t *term) fetch(j job, slice span, selectors []string) (got fetched, err er
 	if f.digest, err = t.Digest(t.ctx, j.Peer, j.Tenant); err != nil {
 		return got, err
 	}
-	if f.both, err = t.recorded(t.ctx, j.Tenant); err != nil {
+	if _, err = t.recorded(t.ctx, j.Tenant); err != nil {
 		return got, err
 	}
 	body, err := json.Marshal(readRequest{
@@ -65,13 +65,12 @@ func (f *fetcher) take(frame []byte) error {
 	f.term.fetched[peer] = f.term.o.Now()
 	f.term.mu.Unlock()
 	if len(frame) > 0 && frame[0] == framePreface {
-		var p preface
-		if err := json.Unmarshal(frame[1:], &p); err != nil {
+		f.told = preface{}
+		if err := json.Unmarshal(frame[1:], &f.told); err != nil {
 			return err
 		}
 		f.got.whole = true
-		f.both = slices.DeleteFunc(f.both, func(name string) bool { return !slices.Contains(p.Recorded, name) })
-		return f.term.learn(f.job.Tenant, p.Facts...)
+		return f.term.learn(f.job.Tenant, f.told.Facts...)
 	}
 	if len(frame) > 0 && frame[0] == frameGone {
 		f.got.gone = true
@@ -120,11 +119,14 @@ func (f *fetcher) appendFrame() (outcome series.Outcome, err error) {
 	defer hold(f.term.history.merging)()
 	m := f.merger()
 	batch, err := m.merge(f.term.ctx, f.term.o.Samples, f.job.Tenant, &f.frame)
+	if err == nil && m.held && len(m.adds) > 0 { // It brings what a queue should have brought.
+		err = f.term.noteMixed(flow{f.job.Peer, f.job.Tenant}, []span{timesOf(batch)})
+	}
 	if err == nil && len(batch.Rows) > 0 {
 		outcome, err = f.term.o.Samples.Append(f.term.ctx, f.job.Tenant, batch)
 	}
 	if err == nil {
-		f.got.twins += m.twins
+		f.got.found = m.found
 	}
 	return outcome, err
 }
@@ -133,27 +135,35 @@ func (f *fetcher) appendFrame() (outcome series.Outcome, err error) {
 func (f *fetcher) merger() *merger {
 	j := &f.job
 	facts := f.term.pedigreeOf(j.Tenant)
-	m := &merger{known: facts.labelled(f.slice), recorded: f.both, own: facts.own(j.Peer), slice: f.slice}
+	peer := holder{j.Peer, f.told.Kept}
+	if !f.got.whole {
+		peer.kept = facts.own(j.Peer)
+	}
+	var adds pedigree
 	if j.Asked != nil && j.Asked.Name != "" {
-		m.adds = pedigree{j.copying(f.term.o.Link.Name(), []span{f.slice})}
-		m.known = m.known.with(m.adds)
+		adds = pedigree{j.copying(f.term.o.Link.Name(), []span{f.slice})}
+	}
+	m := newMerger(facts, f.term.holder(j.Tenant), peer, f.slice, adds)
+	m.now = f.term.o.Now().UnixMilli()
+	m.found = f.got.found
+	if j.Plan.Checking != "" {
+		m.check = &f.got.check
+	}
+	if j.Asked == nil || !j.Asked.Force {
+		m.missed = f.term.missedBy(j.Peer, j.Tenant, f.told.Born)
 	}
 	if j.Asked != nil || f.spared {
 		return m
 	}
 	m.held = f.term.holdsCopy(j)
 	for _, one := range m.known {
-		one.Spans = within(overlap(one.Spans, m.own), f.slice)
+		one.Spans = within(overlap(one.Spans, peer.kept), f.slice)
 		if one.By == f.term.o.Link.Name() && one.From == j.Peer && len(one.Spans) > 0 {
 			m.adds = append(m.adds, one)
 		}
 	}
 	if len(m.adds) > 0 {
-		since := func(d *deletion) bool { return d.Tenant == j.Tenant && d.Asked.UnixMilli() > m.adds[0].At }
-		for _, d := range f.term.deletionsWhere(since) {
-			wanted, _ := d.parse() // It was parsed before it was stored.
-			m.deleted = append(m.deleted, forward.Deletion{Selectors: wanted.Selectors, Min: d.Min, Max: d.Max})
-		}
+		m.deleted = f.term.filters(func(d *deletion) bool { return d.Tenant == j.Tenant && d.Asked.UnixMilli() > m.adds[0].At })
 	}
 	return m
 }

@@ -25,10 +25,12 @@ const (
 
 // The causes of jobs.
 const (
-	causeGap     = "its queue has lost or skipped samples"
-	causeRestore = "this region was restored"
-	causeGivenUp = "this region has given up a shard"
-	causeAsked   = "varve region copy"
+	causeGap      = "its queue has lost or skipped samples"
+	causeRestore  = "this region was restored"
+	causeReplaced = "this region has a new data folder"
+	causeSalvage  = "a third region has lost its queue"
+	causeGivenUp  = "this region has given up a shard"
+	causeAsked    = "varve region copy"
 )
 
 // mark says how far a shard has the samples of a peer.
@@ -67,6 +69,8 @@ type reader struct {
 	Expected []string `json:"expected,omitempty"`
 	// Relayed is the have of the region from which this one has copied the peer's samples. It counts until the peer delivers.
 	Relayed int64 `json:"relayed,omitempty"`
+	// Vouched are the tenants of which that region also had the peer's whole history.
+	Vouched []string `json:"vouched,omitempty"`
 }
 
 // echo is the reply to a have.
@@ -99,7 +103,8 @@ func (t *term) watch(peer string) (rest time.Duration, err error) {
 		return 0, err
 	}
 	least, restored := leastMark(others, replies)
-	first, cause := replies[0].Mark, causeRestore
+	first := replies[0].Mark
+	cause := t.causeOfLoss(peer, first)
 	if first != nil && slices.ContainsFunc(t.givenUp(), func(n placement.Number) bool { return slices.Contains(first.Shards, n) }) {
 		least = mark{Have: beginning}
 		restored = true
@@ -141,7 +146,10 @@ func (t *term) watch(peer string) (rest time.Duration, err error) {
 		}
 	}
 	if next.Have != 0 {
-		err = t.lose(t.unsent(peer, first, told)...)
+		err = t.losePeerQueue(peer, first, told)
+	}
+	if restored && err == nil {
+		err = t.loseOwnQueue(told, t.lossOf(peer, cause, first, told))
 	}
 	t.passUnwritten(peer, next, told.Tenants)
 	if next.Have == 0 || err != nil { // Without a have, the peer has yet to say how far it has delivered.
@@ -160,6 +168,14 @@ func (t *term) exchange(peer string, have int64) (echo, error) {
 	return told, errors.Join(err, t.shareDoubts(told.Doubts))
 }
 
+// causeOfLoss tells a store that began after the last contact with a peer from one that is back at an earlier state.
+func (t *term) causeOfLoss(peer string, first *mark) string {
+	if told, _ := t.echoOf(peer); first == nil && t.born().At > told.Echo-skewMax {
+		return causeReplaced
+	}
+	return causeRestore
+}
+
 // lossOf describes the loss of a store. First is the first shard's mark.
 func (t *term) lossOf(peer, cause string, first *mark, told echo) storeLoss {
 	loss := storeLoss{Contact: max(told.Echo, beginning), Found: t.o.Now().UnixMilli()}
@@ -176,7 +192,7 @@ func (t *term) lossOf(peer, cause string, first *mark, told echo) storeLoss {
 // raise stores a mark in all shards, and tells the peer.
 func (t *term) raise(peer string, next mark, before int64) (rest time.Duration, err error) {
 	for _, j := range t.openJobs(peer) {
-		if !j.History {
+		if j.refills() {
 			next.Owed[j.Tenant] = j.Owed
 		}
 	}
@@ -235,11 +251,15 @@ func (t *term) owe(peer, tenant, cause string, after int64, loss storeLoss) erro
 	return t.change(jobKey{Peer: peer, Tenant: tenant}, func(j *job) error {
 		if !j.open() {
 			*j = job{jobKey: j.jobKey, Began: t.o.Now(), Note: j.Note, LeftOut: j.LeftOut}
+			j.Plan.Salvage = true
+		}
+		if j.Plan.Salvage || cause != causeSalvage {
+			j.Cause = cause
+			j.Plan.Salvage = cause == causeSalvage
 		}
 		if loss.Contact != 0 {
 			j.Plan.Loss = storeLoss{earlier(loss.Contact, j.Plan.Loss.Contact), loss.Found, loss.Unsure || j.Plan.Loss.Unsure}
 		}
-		j.Cause = cause
 		j.Parted = false
 		j.After = earlier(after, j.After)
 		j.Owed = earlier(after, j.Owed)
@@ -256,7 +276,7 @@ func (t *term) serveHave(ctx context.Context, peer string, have int64) (echo, er
 		Spares: true, Doubts: t.doubtsFor(peer), Pedigrees: map[string]pedigree{},
 	}
 	for _, tenant := range tenants {
-		if facts := t.pedigreeOf(tenant); len(facts) > 0 {
+		if facts := t.pedigreeOf(tenant).withoutSchedules(); len(facts) > 0 {
 			told.Pedigrees[tenant] = facts
 		}
 	}
@@ -339,6 +359,8 @@ type spansReply struct {
 	// Shared says that it has ever shared the tenant with a third region. Thirds has its haves of the present ones.
 	Shared bool             `json:"shared,omitempty"`
 	Thirds map[string]int64 `json:"thirds,omitempty"`
+	// Vouched are those of them whose whole history it has.
+	Vouched []string `json:"vouched,omitempty"`
 	// Recorded are the metrics of its rules, Fading tells of its retention, and Lost are its own gaps.
 	Recorded []string  `json:"recorded,omitempty"`
 	Fading   span      `json:"fading,omitzero"`

@@ -21,6 +21,9 @@ func (t *term) describe(reply *spansReply, peer, tenant string) error {
 			if have := earlier(s.mark.have(tenant), s.mark.Owed[tenant]); slices.Contains(s.reader.Expected, tenant) {
 				reply.Thirds[s.peer] = cmp.Or(have, s.reader.Relayed)
 			}
+			if t.vouches(&s, tenant) {
+				reply.Vouched = append(reply.Vouched, s.peer)
+			}
 		}
 	}
 	for _, g := range t.o.Gaps.Board().List().All() {
@@ -42,14 +45,14 @@ func (t *term) fading(tenant string) span {
 }
 
 // expectThirds notes how far a peer has the samples of the regions that this store has never heard. So their cuts are listed.
-func (t *term) expectThirds(tenant string, haves map[string]int64) error {
+func (t *term) expectThirds(tenant string, offer *spansReply) error {
 	defer hold(t.writing)()
 	all, err := t.standings()
 	if err != nil {
 		return err
 	}
 	for _, s := range all {
-		have := haves[s.peer]
+		have := offer.Thirds[s.peer]
 		if have == 0 || s.mark.Have != 0 || t.parted(s.peer, tenant) {
 			continue
 		}
@@ -59,12 +62,15 @@ func (t *term) expectThirds(tenant string, haves map[string]int64) error {
 			r = reader{History: map[string]span{}, Ended: ended, Told: time.UnixMilli(have)}
 		}
 		r.Relayed = earlier(have, r.Relayed)
+		if slices.Contains(offer.Vouched, s.peer) {
+			r.Vouched = sortedSet(r.Vouched, []string{tenant})
+		}
 		r.Expected = sortedSet(r.Expected, []string{tenant})
 		if err := writeRow(t.o.Rows, rowKey(kindReader, s.peer), r); err != nil {
 			return err
 		}
 	}
-	return t.publishNow(len(haves) > 0)
+	return t.publishNow(len(offer.Thirds) > 0)
 }
 
 // narrowLosses shortens the gap of a restore, or of a shard that was given up, once a peer has brought the samples back.
@@ -103,7 +109,7 @@ func (t *term) healed(g *gap.Gap) (tenants map[string]bool, contact int64) {
 	tenants = map[string]bool{}
 	for _, peer := range t.o.Link.Peers() {
 		m, _ := readRow[mark](t.o.Rows, rowKey(kindMark, peer)) // It rises once all jobs are stored.
-		if m == nil || m.Have < g.Max || slices.ContainsFunc(t.openJobs(peer), func(j job) bool { return !j.History }) {
+		if m == nil || m.Have < g.Max || slices.ContainsFunc(t.openJobs(peer), func(j job) bool { return j.refills() }) {
 			continue
 		}
 		t.mu.Lock()

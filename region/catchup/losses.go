@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/region"
 )
 
 const (
@@ -15,6 +16,7 @@ const (
 	// The source of a lost queue is the name of its region and one of these.
 	sourceQueue, sourceShard = ", queue", ", shard"
 	sourceDeletion           = "a deletion"
+	sourceEqual              = "equal samples"
 	// retentionsDiffer is the least difference of two regions' retentions that counts, in milliseconds.
 	retentionsDiffer = 2 * 60 * 60_000
 )
@@ -25,7 +27,7 @@ func (t *term) refills(all []standing) (refills []gap.Gap) {
 		t.mu.Lock()
 		_, restoring := t.lookout.restoring[s.peer]
 		t.mu.Unlock()
-		jobs := slices.DeleteFunc(t.openJobs(s.peer), func(j job) bool { return j.History || j.Parted })
+		jobs := slices.DeleteFunc(t.openJobs(s.peer), func(j job) bool { return !j.refills() || j.Parted })
 		told := t.atStart[s.peer]
 		if told.Echo == 0 {
 			told, _ = t.echoOf(s.peer)
@@ -63,7 +65,7 @@ func refill(peer, tenant string, rest span) gap.Gap {
 		Tenant: tenant, Cause: gap.Refill, Source: peer, State: gap.Filling, Min: rest.Min, Max: rest.Max,
 		Text: "a gap is being copied from region " + peer,
 		Advice: fmt.Sprintf("Follow the copy with varve region status. If it cannot end, give it up with "+
-			"varve region copy --from=%s --cancel. If %[1]s is gone for good, take it out of region.peers and reload.", peer),
+			"%s --cancel. If %s is gone for good, take it out of region.peers and reload.", copyCommand(peer, tenant), peer),
 	}
 }
 
@@ -84,8 +86,16 @@ func (j *job) loss(kind string, times span, text, advice string) gap.Gap {
 	}
 }
 
-func adviceCopy(peer string) string {
-	return "Fetch these times with varve region copy --from=" + peer + " --start=TIME --end=TIME."
+func copyCommand(peer, tenant string) string {
+	return "varve region copy --from=" + peer + region.TenantFlag(tenant)
+}
+
+func (j *job) adviceCopy() string {
+	return "Fetch these times with " + copyCommand(j.Peer, j.Tenant) + " --start=TIME --end=TIME."
+}
+
+func adviceLink(peer string) string {
+	return "Check the link with varve region status. If " + peer + " is gone for good, take it out of region.peers and reload."
 }
 
 // lose returns nil once some lost gaps are stored. Only then may the state go from which they are known.
@@ -103,14 +113,14 @@ func (t *term) lose(lost ...gap.Gap) error {
 
 // loseRest stores the rest of an open job as lost, once.
 func (t *term) loseRest(j *job) error {
-	if j.History || j.Parted || !j.open() {
+	if !j.refills() || j.Parted || !j.open() {
 		return nil
 	}
 	rest := j.rest()
 	if j.After != 0 {
 		rest.Max = t.o.Now().UnixMilli()
 	}
-	g := j.loss("rest", rest, "was given up", adviceCopy(j.Peer))
+	g := j.loss("rest", rest, "was given up", j.adviceCopy())
 	g.Ordered = true
 	return t.lose(g)
 }
@@ -136,14 +146,40 @@ func (t *term) settleJobs(peer string) error {
 	return nil
 }
 
-// losses returns what a slice of a refill has left out.
+// losses returns what a slice has left out.
 func (j *job) losses(slice span, got fetched) (lost []gap.Gap) {
-	if j.History {
-		return nil
+	add := func(kind string, e extent, text, advice string) {
+		if e.metrics == nil {
+			return
+		}
+		g := j.loss(kind, e.times, text, advice)
+		g.Ordered = true
+		if kind == sourceEqual { // It is the same in both directions.
+			g.Source = kind
+		}
+		if len(e.metrics) <= metricsMax {
+			g.Names = e.metrics
+		}
+		lost = append(lost, g)
 	}
+	if !j.Plan.Salvage {
+		add(sourceEqual, got.found.doubtful,
+			"has counted equal samples of two histories once, as regions have exchanged samples of those times",
+			"If both installations had these series before they met, export them from "+j.Peer+", and import them with a label of their own.")
+	}
+	if j.History {
+		return lost
+	}
+	add("label", got.found.relabelled, "may have put the label of its history on samples that were imported later",
+		"Look at the series that you have imported for these times. Delete those that have got the label, and import them again.")
+	if j.Plan.Salvage {
+		return lost
+	}
+	add("deleted", got.found.erased, "left out series that were deleted while it did not share the tenant",
+		"Repeat that deletion, so that it reaches "+j.Peer+", and then repeat later imports of these series.")
 	if got.lost {
 		lost = append(lost, j.loss("refused", slice, "had samples that this region refused",
-			"Raise the limit that varve region status names. "+adviceCopy(j.Peer)))
+			"Raise the limit that varve region status names. "+j.adviceCopy()))
 	}
 	if got.gone {
 		lost = append(lost, j.loss("downsampled", slice, "left out days that are downsampled there", "Query these days in "+j.Peer+"."))
@@ -153,35 +189,6 @@ func (j *job) losses(slice span, got fetched) (lost []gap.Gap) {
 			"If clients send these metrics too, export their series from "+j.Peer+" and import them here.")
 		g.Ordered = true // Mostly nothing is missing.
 		lost = append(lost, g)
-	}
-	return lost
-}
-
-// unsent returns the gaps of samples that were lost in a queue together with their store, so that no job brings them.
-// First is the first shard's mark, which rises afterwards.
-func (t *term) unsent(peer string, first *mark, told echo) (lost []gap.Gap) {
-	add := func(tenant, source string, from, to int64, text string) {
-		lost = append(lost, gap.Gap{
-			Tenant: tenant, Cause: gap.Cut, Source: source, Opened: time.UnixMilli(from), Min: from - lateMax, Max: to, Text: text,
-			Advice: "Import these times again if the senders still have them, and repeat any import that was made then. " + adviceForget,
-		})
-	}
-	if first == nil {
-		for _, tenant := range told.Tenants {
-			if _, ok := t.o.Delivered(peer, tenant); ok && told.Echo > 0 {
-				add(tenant, peer+", unsent", told.Echo, t.began.UnixMilli(), "this region lost its store with the queue for "+peer)
-			}
-		}
-		return lost
-	}
-	for _, tenant := range t.expected(&standing{peer: peer, mark: *first}) {
-		have := earlier(first.Have, first.Owed[tenant]) // The source of an open job is gone too.
-		switch p, ok := t.o.Delivered(peer, tenant); {
-		case ok && p.Began > first.Have:
-			add(tenant, peer+sourceQueue, have, p.Began, "region "+peer+" has dropped its queue, as in a restore")
-		case first.GivenUp != nil && told.GivenUp != nil && *told.GivenUp > *first.GivenUp:
-			add(tenant, peer+sourceShard, have, t.o.Now().UnixMilli(), "region "+peer+" has given up a shard with its queue")
-		}
 	}
 	return lost
 }

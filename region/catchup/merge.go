@@ -21,38 +21,89 @@ import (
 
 // merger fits the rows of a frame to what this region has, so that a copy doubles nothing. It leaves out:
 //
-//   - a twin: a sample that is here with the same time and value, and with more or fewer of the labels that copies have added;
-//   - a result of the peer's rules for a time of which this region has a result of its own.
+//   - the twin of a sample that is here (twins.go);
+//   - a result of a rule for a round of which this region has a result (rounds.go);
+//   - what was deleted while the peer did not share the tenant (former.go).
 type merger struct {
-	known    pedigree           // the copies of any region that have added a label in these times
-	adds     pedigree           // those whose label this copy adds
-	deleted  []forward.Deletion // since those; the peer has kept what they select only with the label
-	recorded []string           // the metrics that both regions record, sorted
-	own      []span             // the peer's own times; at others, the rules of both regions have had the same input
-	slice    span
+	known   pedigree           // the copies of any region that have added a label in these times
+	adds    pedigree           // those whose label this copy adds
+	deleted []forward.Deletion // since those; the peer has kept what they select only with the label
+	missed  []forward.Deletion // by the peer
+	// here and there compare this region and the peer with each of known. Fresh is here for the label that this copy adds.
+	here, there []kinship
+	fresh       kinship
+
+	rounds  map[string]rounds // by metric
+	longest int64             // of their intervals
+	now     int64
+
+	own   []span // the peer's own times; at others, the rules of both regions have had the same input
+	mixed []span // those in which it has shared samples too
+	slice span
 	// held says that the store still has those copies. What it lacks was then written later, and gets no label.
 	held bool
+	// check is set if nothing is stored (clash.go).
+	check    *tally
+	distinct pedigree
 
+	found findings
+}
+
+// findings are what a merger has to tell.
+type findings struct {
 	twins int64
+	// Doubtful twins may be none, relabelled samples may be no history, and erased ones fall under merger.missed.
+	doubtful, relabelled, erased extent
+}
+
+// extent covers some samples. The zero value has none.
+type extent struct {
+	times   span
+	metrics []string // sorted; more than metricsMax stand for all
+}
+
+// metricsMax bounds the names that a gap lists.
+const metricsMax = 32
+
+func (e *extent) add(a *arriving, at int64) {
+	if e.metrics == nil {
+		e.times = never
+	}
+	e.times = span{min(e.times.Min, at), max(e.times.Max, at)}
+	if i, found := slices.BinarySearch(e.metrics, a.metric); !found && len(e.metrics) <= metricsMax {
+		e.metrics = slices.Insert(slices.Clip(e.metrics), i, a.metric)
+	}
 }
 
 // arriving is a row of a frame.
 type arriving struct {
 	labels labels.Labels
+	metric string
+	rounds rounds
 	added  uint64  // a bit for each of merger.known whose label it has
 	times  []int64 // ascending
 	values map[int64]uint64
 	skip   map[int64]bool
+	tally  tally
+}
+
+// newMerger returns one for a copy that adds some labels.
+func newMerger(facts pedigree, self, peer holder, slice span, adds pedigree) *merger {
+	m := &merger{adds: adds, own: facts.own(peer.name), mixed: facts.mixed(peer.name), slice: slice}
+	m.known = facts.labelled(slice).with(adds)
+	m.rounds, m.longest = facts.roundsByMetric()
+	for _, f := range m.known {
+		m.here = append(m.here, facts.kinship(self, f.From))
+		m.there = append(m.there, facts.kinship(peer, f.From))
+	}
+	m.fresh = facts.kinship(self, peer.name, append(facts.passed(self.name, peer.name), minus(m.own, peer.kept)...)...)
+	m.distinct = facts.distinct(self, peer.name)
+	return m
 }
 
 // concerns reports whether a row has to be compared with the store.
 func (m *merger) concerns(ls series.Labels) bool {
-	return len(m.known) > 0 || m.records(string(ls.Get(series.MetricName)))
-}
-
-func (m *merger) records(metric string) bool {
-	_, found := slices.BinarySearch(m.recorded, metric)
-	return found
+	return len(m.known) > 0 || m.check != nil || m.rounds[string(ls.Get(series.MetricName))] != nil || len(selecting(m.missed, ls)) > 0
 }
 
 // split returns a series without the labels of copies, and which of them it has.
@@ -83,6 +134,8 @@ func (m *merger) merge(ctx context.Context, from Samples, tenant string, frame *
 		}
 		base, added := m.split(ls)
 		a := &arriving{labels: ls, added: added, values: map[int64]uint64{}, skip: map[int64]bool{}}
+		a.metric = ls.Get(series.MetricName)
+		a.rounds = m.rounds[a.metric]
 		for n := row.Samples.Start; n < row.Samples.End; n++ {
 			a.values[frame.Timestamps[n]] = math.Float64bits(frame.Values[n])
 		}
@@ -105,7 +158,16 @@ func (m *merger) merge(ctx context.Context, from Samples, tenant string, frame *
 	err = from.Read(ctx, tenant, func(ctx context.Context, stored storage.Queryable, budget *query.Budget) error {
 		return m.compare(ctx, query.Limited(stored, budget), selector, byBase)
 	})
-	return m.rebuild(frame, rows), err
+	if err != nil {
+		return nil, err
+	}
+	if m.check == nil {
+		return m.rebuild(frame, rows), nil
+	}
+	for _, a := range rows {
+		m.check.add(a.counted())
+	}
+	return new(series.Batch), nil
 }
 
 // histogramBits stands for the value of a histogram.
@@ -134,7 +196,7 @@ func selectorOf(all []labels.Labels) (selector []*labels.Matcher, err error) {
 
 // compare marks the samples that are left out.
 func (m *merger) compare(ctx context.Context, stored storage.Queryable, selector []*labels.Matcher, byBase map[string][]*arriving) error {
-	querier, err := stored.Querier(m.slice.Min, m.slice.Max)
+	querier, err := stored.Querier(m.slice.Min-2*m.longest, m.slice.Max+2*m.longest)
 	if err != nil {
 		return err
 	}
@@ -147,9 +209,13 @@ func (m *merger) compare(ctx context.Context, stored storage.Queryable, selector
 		for _, a := range byBase[base.String()] {
 			it = set.At().Iterator(it)
 			if both := added & a.added; len(m.known) > 0 && (both == added || both == a.added) {
-				m.markTwins(a, ls, it)
+				m.markTwins(a, ls, added, it)
 			}
-			if added == a.added && m.records(ls.Get(series.MetricName)) && it.Err() == nil {
+			if added == a.added && m.check != nil && it.Err() == nil {
+				it = set.At().Iterator(it)
+				m.countCommon(a, it)
+			}
+			if added == a.added && len(a.rounds) > 0 && it.Err() == nil {
 				it = set.At().Iterator(it)
 				m.markResults(a, it)
 			}
@@ -159,7 +225,7 @@ func (m *merger) compare(ctx context.Context, stored storage.Queryable, selector
 		}
 	}
 	for warning := range set.Warnings() {
-		if len(m.known) > 0 { // A twin may be hidden.
+		if len(m.known) > 0 || m.check != nil { // A twin or a clash may be hidden.
 			return fmt.Errorf("%w: %s", errIncomplete, warning)
 		}
 	}
@@ -175,7 +241,7 @@ func (m *merger) labelAt(a *arriving, at int64) *fact {
 }
 
 func (m *merger) askedAt(a *arriving, at int64) *fact {
-	if !covers(m.own, at) && m.records(a.labels.Get(series.MetricName)) {
+	if !covers(m.own, at) && len(a.rounds) > 0 {
 		return nil
 	}
 	for i := range m.adds {
@@ -186,22 +252,41 @@ func (m *merger) askedAt(a *arriving, at int64) *fact {
 	return nil
 }
 
-func (m *merger) markTwins(a *arriving, stored labels.Labels, it chunkenc.Iterator) {
-	equal := labels.Equal(stored, a.labels)
+// markTwins compares a row with a stored series that has more, fewer or the same labels of copies.
+func (m *merger) markTwins(a *arriving, stored labels.Labels, added uint64, it chunkenc.Iterator) {
 	for kind := it.Seek(m.slice.Min); kind != chunkenc.ValNone && it.AtT() <= m.slice.Max; kind = it.Next() {
 		at := it.AtT()
-		value, arrives := a.values[at]
-		if !arrives || a.skip[at] || !slices.ContainsFunc(m.known, func(f fact) bool { return covers(f.Spans, at) }) {
+		if value, arrives := a.values[at]; !arrives || a.skip[at] || valueBits(it, kind) != value {
 			continue
 		}
-		if f := m.labelAt(a, at); f == nil && equal || f != nil && stored.Get(f.Name) == f.Value {
+		if f := m.labelAt(a, at); f == nil && added == a.added || f != nil && stored.Get(f.Name) == f.Value {
 			continue // It goes into this very series.
 		}
-		if valueBits(it, kind) == value {
+		if k := m.kinshipAt(a, added, at); covers(k.possible, at) {
 			a.skip[at] = true
-			m.twins++
+			m.found.twins++
+			if covers(k.doubtful, at) {
+				m.found.doubtful.add(a, at)
+			}
 		}
 	}
+}
+
+// kinshipAt goes by the label in which a row differs from a stored series, and by the side that lacks it.
+func (m *merger) kinshipAt(a *arriving, added uint64, at int64) kinship {
+	if added == a.added {
+		return m.fresh
+	}
+	side := m.here
+	if added > a.added {
+		side = m.there
+	}
+	for i := range m.known {
+		if (added^a.added)&(1<<i) != 0 && covers(m.known[i].Spans, at) && covers(side[i].possible, at) {
+			return side[i]
+		}
+	}
+	return kinship{}
 }
 
 func valueBits(it chunkenc.Iterator, kind chunkenc.ValueType) uint64 {
@@ -213,26 +298,16 @@ func valueBits(it chunkenc.Iterator, kind chunkenc.ValueType) uint64 {
 	return histogramBits(series.Histogram{Float: h})
 }
 
-// markResults leaves out a sample whose time the series has, or that lies between results of this region. Those are
-// the samples that the peer lacks. A series of clients has none, and so arrives whole.
 func (m *merger) markResults(a *arriving, it chunkenc.Iterator) {
-	last := len(a.times) - 1
-	same := make([]bool, last+1)
-	before := make([]bool, last+2) // A result of this region lies directly before the sample.
-	for kind := it.Seek(m.slice.Min); kind != chunkenc.ValNone && it.AtT() <= m.slice.Max; kind = it.Next() {
-		if i, found := slices.BinarySearch(a.times, it.AtT()); found {
-			same[i] = true
-		} else {
-			before[i] = true
-		}
+	var stored []int64
+	for it.Next() != chunkenc.ValNone {
+		stored = append(stored, it.AtT())
 	}
-	for i, at := range a.times {
-		// Beyond its ends a row says nothing of the peer, so an end goes by its inner side.
-		between := last > 0 && (i == 0 || before[i]) && (i == last || before[i+1])
-		if (same[i] || between) && m.labelAt(a, at) == nil {
+	a.rounds.doubles(a.times, stored, m.now, func(at int64) {
+		if m.labelAt(a, at) == nil {
 			a.skip[at] = true
 		}
-	}
+	})
 }
 
 func (m *merger) rebuild(frame *series.Batch, rows []*arriving) *series.Batch {
@@ -242,6 +317,7 @@ func (m *merger) rebuild(frame *series.Batch, rows []*arriving) *series.Batch {
 		var deleted []int
 		open := false
 		ls := frame.Labels(i)
+		missed := selecting(m.missed, ls)
 		copyRow(out, frame, &frame.Rows[i], func(at int64) bool {
 			if a != nil && m.askedAt(a, at) != label {
 				label = m.askedAt(a, at)
@@ -250,6 +326,13 @@ func (m *merger) rebuild(frame *series.Batch, rows []*arriving) *series.Batch {
 			}
 			if a != nil && a.skip[at] || slices.ContainsFunc(deleted, func(n int) bool { return m.deleted[n].Takes(at, 0) }) {
 				return false
+			}
+			if slices.ContainsFunc(missed, func(n int) bool { return m.missed[n].Takes(at, 0) }) {
+				m.found.erased.add(a, at)
+				return false
+			}
+			if label != nil && covers(m.mixed, at) && !m.held {
+				m.found.relabelled.add(a, at)
 			}
 			if !open {
 				open = true

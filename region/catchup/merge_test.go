@@ -61,41 +61,94 @@ func textOf(b *series.Batch) (text string) {
 	return text
 }
 
-func TestAMergeDoublesNothing(t *testing.T) {
-	us := pedigree{{Name: "r", Value: "us", Spans: []span{{1, 50}}}}
-	both := append(pedigree{{Name: "r", Value: "eu", Spans: []span{{1, 50}}}}, us...)
-	rules := merger{recorded: []string{"m"}}
+// merged returns what a merger appends of a frame.
+func merged(t *testing.T, m *merger, stored, frame string) string {
+	db, err := tsdb.Open(t.Context(), memkv.New(memkv.Options{}), tsdb.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	if _, err := db.Append(t.Context(), 0, batchOf(t, stored)); err != nil {
+		t.Fatal(err)
+	}
+	got, err := m.merge(t.Context(), oneStore{db: db}, "a", batchOf(t, frame))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return textOf(got)
+}
+
+// mergerFromUS is that of a copy into eu. Both regions had the times 1 to 50 alone.
+func mergerFromUS(adds pedigree, facts ...fact) *merger {
+	own := []span{{1, 50}}
+	all := pedigree{{Kind: factOwn, By: "eu", Spans: own}, {Kind: factOwn, By: "us", Spans: own}}.with(facts)
+	m := newMerger(all, holder{"eu", own}, holder{"us", own}, span{10, 100}, adds)
+	m.now = 110
+	return m
+}
+
+func labelOf(by, from string) fact {
+	return fact{Kind: factCopies, By: by, From: from, Name: "r", Value: from, Spans: []span{{1, 50}}}
+}
+
+func runsAt(phase, since int64) fact {
+	return fact{Kind: factRuns, Schedule: Schedule{10, phase, []string{"m"}}, Spans: []span{{since, timeMax}}}
+}
+
+func TestAMergeDoublesAndDropsNothing(t *testing.T) {
+	us := labelOf("eu", "us")
+	eu := labelOf("us", "eu")
+	adds := pedigree{us}
+	queued := fact{Kind: factMixed, By: "eu", From: "us", Spans: []span{{10, 20}}}
+	held := mergerFromUS(adds)
+	held.held = true
+	rules := mergerFromUS(nil, runsAt(0, 0), runsAt(3, 0))
 	for name, c := range map[string]struct {
-		merger
+		*merger
 		stored, frame, want string
 	}{
-		"a label":              {merger{known: us, adds: us}, `m 10=1 20=1`, `m 10=1 20=2 60=3`, `m{r="us"} 20=2; m 60=3`},
-		"histograms":           {merger{known: us, adds: us}, `m 10=h1 20=h1`, `m 10=h1 20=h2`, `m{r="us"} 20=h2`},
-		"the same label again": {merger{known: us, adds: us}, `m{r="us"} 10=1`, `m 10=1`, `m{r="us"} 10=1`},
-		"no label afterwards":  {merger{known: us}, `m{r="us"} 10=1 60=1`, `m 10=1 60=1`, `m 60=1`},
-		"the way back":         {merger{known: us}, `m{a="."} 10=1`, `m{a=".",r="us"} 10=1; m{r="us"} 10=1`, `m{r="us"} 10=1`},
-		"two regions' series":  {merger{known: both}, `m{r="eu"} 10=1`, `m{r="us"} 10=1`, `m{r="us"} 10=1`},
-		"a later import":       {merger{known: us, adds: us, held: true}, `m{r="us"} 10=1`, `m 10=1 20=1`, `m 20=1`},
-		"results of shared times": {merger{known: us, adds: us, recorded: []string{"m"}, own: []span{{1, 15}}},
-			`m 10=1 20=1`, `m 10=2 20=2`, `m{r="us"} 10=2`},
-		"the same rounds":   {rules, `m 10=1 30=1`, `m 10=2 20=2 30=2`, `m 20=2`},
-		"other rounds":      {rules, `m 15=1 25=1`, `m 10=2 20=2 30=2 40=2`, `m 30=2 40=2`},
-		"a client's series": {rules, `m 10=1 40=1`, `m 10=1 20=1 30=1; m{a="b"} 10=1`, `m 20=1 30=1; m{a="b"} 10=1`},
+		"equal samples":        {mergerFromUS(adds), `m 10=1 20=1`, `m 10=1 20=2 60=3`, `m{r="us"} 10=1 20=2; m 60=3`},
+		"an import":            {mergerFromUS(adds, queued), `m 10=h1 20=h1 30=h1`, `m 10=h1 20=h2 30=h1`, `m{r="us"} 20=h2 30=h1`},
+		"the same label again": {mergerFromUS(adds), `m{r="us"} 10=1`, `m 10=1`, `m{r="us"} 10=1`},
+		"no label afterwards":  {mergerFromUS(nil, us), `m{r="us"} 10=1 60=1`, `m 10=1 60=1`, `m 60=1`},
+		"no label before": {
+			mergerFromUS(adds, fact{Kind: factCopies, By: "eu", From: "us", Spans: []span{{1, 15}}}), `m 10=1`, `m 10=1 20=1`, `m{r="us"} 20=1`,
+		},
+		"the way back":          {mergerFromUS(nil, eu), `m{a="."} 10=1`, `m{a=".",r="eu"} 10=1; m{r="eu"} 10=1`, `m{r="eu"} 10=1`},
+		"two regions' series":   {mergerFromUS(nil, eu, us), `m 10=1; m{r="eu"} 10=1`, `m{r="us"} 10=1`, `m{r="us"} 10=1`},
+		"a later import":        {held, `m{r="us"} 10=1`, `m 10=1 20=1`, `m 20=1`},
+		"results of a history":  {mergerFromUS(adds, runsAt(0, 0)), `m 10=1 60=1`, `m 10=2 60=2`, `m{r="us"} 10=2`},
+		"the same rounds":       {rules, `m 10=1 30=1`, `m 10=2 20=2 30=2`, `m 20=2`},
+		"other rounds":          {rules, `m 13=1 23=1`, `m 10=2 20=2 30=2 40=2`, `m 40=2`},
+		"rounds that both have": {rules, `m 10=1 20=1`, `m 10=1 13=2 20=1 30=1`, `m 30=1`},
+		"beyond the slice":      {rules, `m 3=1`, `m 10=2 20=2`, `m 20=2`},
+		"a round under way":     {rules, `m 93=1`, `m 80=2 100=2 110=2`, `m 80=2`},
+		"a client's sample":     {rules, `m 13=1 23=1`, `m 10=2 17=5 20=2`, `m 17=5`},
+		"a client's series":     {rules, `m 12=1 22=1`, `m 15=1 25=1`, `m 15=1 25=1`},
+		"earlier schedules":     {mergerFromUS(nil, runsAt(0, 90)), `m 12=1 22=1`, `m 15=1 25=1 35=1`, `m 35=1`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			db, err := tsdb.Open(t.Context(), memkv.New(memkv.Options{}), tsdb.Options{})
-			if err != nil {
-				t.Fatal(err)
+			if got := merged(t, c.merger, c.stored, c.frame); got != textOf(batchOf(t, c.want)) {
+				t.Errorf("got %s, want %s", got, c.want)
 			}
-			defer db.Close()
-			if _, err := db.Append(t.Context(), 0, batchOf(t, c.stored)); err != nil {
-				t.Fatal(err)
-			}
-			c.slice = span{1, 100}
-			got, err := c.merge(t.Context(), oneStore{db: db}, "a", batchOf(t, c.frame))
-			if err != nil || textOf(got) != textOf(batchOf(t, c.want)) {
-				t.Errorf("got %s, %v; want %s", textOf(got), err, c.want)
+			if doubts := c.found.doubtful.metrics != nil; doubts != (name == "an import") {
+				t.Errorf("the doubts are %+v", c.found.doubtful)
 			}
 		})
+	}
+}
+
+func TestAClashNeedsSamplesThatEachSideLacks(t *testing.T) {
+	for frame, want := range map[string]bool{
+		`m 10=1`:                      false,
+		`m 10=1 15=1; m 20=1; n 10=1`: false,
+		`m 10=2 20=1; n 10=1`:         true,
+		`m 15=1`:                      true,
+	} {
+		m := mergerFromUS(nil)
+		m.check = new(tally)
+		if got := merged(t, m, `m 10=1 20=1`, frame); got != "" || m.check.clashes() != want {
+			t.Errorf("%s: got %q and %+v", frame, got, m.check)
+		}
 	}
 }

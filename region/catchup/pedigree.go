@@ -18,12 +18,17 @@ const (
 	factOwn    = "own"    // By had samples of these times that it sent to nobody.
 	factMet    = "met"    // By had samples of these times at its first contact with From.
 	factCopies = "copies" // By has begun to copy these times from From, maybe with a label.
-	factMixed  = "mixed"  // A queue has brought By samples of these times, which are some region's own.
+	factMixed  = "mixed"  // The queue of From has brought By samples of these times, which are own times of either.
 	factCopied = "copied" // By has copied these times from From.
+	factRuns   = "runs"   // A rule group of some region had the Schedule at the start of these times.
 )
 
-// labelsMax bounds the labels that the copies of a tenant have added.
-const labelsMax = 32
+const (
+	// labelsMax bounds the labels that the copies of a tenant have added.
+	labelsMax = 32
+	// mixedMax bounds the spans of a fact that writes bring about.
+	mixedMax = 32
+)
 
 // fact says something about some sample times of a tenant.
 type fact struct {
@@ -35,6 +40,8 @@ type fact struct {
 	Value string `json:"value,omitempty"`
 	At    int64  `json:"at,omitempty"`
 	Spans []span `json:"spans"`
+
+	Schedule Schedule `json:"schedule,omitzero"`
 }
 
 // pedigree says where a tenant's history comes from. It only grows, and regions pass it on, so a replaced
@@ -44,6 +51,7 @@ type pedigree []fact
 // pedigreeRow stores a pedigree.
 type pedigreeRow struct {
 	Facts pedigree `json:"facts"`
+	Kept  []span   `json:"kept,omitempty"`
 }
 
 // lineage has the pedigrees of a term.
@@ -51,6 +59,8 @@ type lineage struct {
 	// learning is held while one changes, and merging from comparing a frame with the store until it is appended.
 	learning, merging chan struct{}
 	pedigrees         map[string]pedigree // by tenant; term.mu guards it
+	// kept has the own times that this very store has had, by tenant. term.mu guards it.
+	kept map[string][]span
 }
 
 // with returns the union of two pedigrees.
@@ -58,17 +68,34 @@ func (p pedigree) with(more pedigree) pedigree {
 	all := slices.Clone(p)
 	for _, f := range more {
 		i := slices.IndexFunc(all, func(o fact) bool {
-			return o.Kind == f.Kind && o.By == f.By && o.From == f.From && o.Name == f.Name && o.Value == f.Value
+			return o.Kind == f.Kind && o.By == f.By && o.From == f.From && o.Name == f.Name && o.Value == f.Value &&
+				o.Schedule.Every == f.Schedule.Every && o.Schedule.Phase == f.Schedule.Phase
 		})
 		f.Spans = union(f.Spans)
 		if i >= 0 {
 			all[i].Spans = union(slices.Concat(all[i].Spans, f.Spans))
 			all[i].At = max(all[i].At, f.At)
+			all[i].Schedule.Metrics = sortedSet(all[i].Schedule.Metrics, f.Schedule.Metrics)
+			if f.Kind == factMixed {
+				all[i].Spans = coarse(all[i].Spans, mixedMax)
+			}
 		} else if len(f.Spans) > 0 {
 			all = append(all, f)
 		}
 	}
-	return all
+	surplus := len(all) - len(all.withoutSchedules()) - schedulesMax
+	return slices.DeleteFunc(all, func(f fact) bool {
+		if f.Kind != factRuns {
+			return false
+		}
+		surplus--
+		return surplus >= 0
+	})
+}
+
+// withoutSchedules leaves out what only a copy needs.
+func (p pedigree) withoutSchedules() pedigree {
+	return slices.DeleteFunc(slices.Clone(p), func(f fact) bool { return f.Kind == factRuns })
 }
 
 // times returns those of the facts of a kind that count.
@@ -113,6 +140,12 @@ func (t *term) pedigreeOf(tenant string) pedigree {
 	return t.history.pedigrees[tenant]
 }
 
+func (t *term) holder(tenant string) holder {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return holder{t.o.Link.Name(), t.history.kept[tenant]}
+}
+
 // learn stores the facts that are new.
 func (t *term) learn(tenant string, facts ...fact) error {
 	defer hold(t.history.learning)()
@@ -121,7 +154,7 @@ func (t *term) learn(tenant string, facts ...fact) error {
 	if reflect.DeepEqual(all, before) {
 		return nil
 	}
-	if err := writeRow(t.o.Rows, rowKey(kindMark, "", tenant), pedigreeRow{all}); err != nil {
+	if err := writeRow(t.o.Rows, rowKey(kindMark, "", tenant), pedigreeRow{all, t.holder(tenant).kept}); err != nil {
 		return err
 	}
 	t.mu.Lock()
@@ -140,6 +173,7 @@ func (t *term) loadPedigrees() error {
 				return cmp.Or(failure, fmt.Errorf("the record of the copies of tenant %s is damaged", tenant))
 			}
 			t.history.pedigrees[tenant] = row.Facts
+			t.history.kept[tenant] = row.Kept
 		}
 	}
 	for _, j := range t.jobs {
@@ -173,6 +207,7 @@ func (t *term) noteContacts() error {
 		}
 	}
 	for tenant, times := range own {
+		t.history.kept[tenant] = union(slices.Concat(t.history.kept[tenant], times))
 		t.history.pedigrees[tenant] = t.history.pedigrees[tenant].with(pedigree{{Kind: factOwn, By: name, Spans: times}})
 	}
 	return nil
@@ -180,39 +215,41 @@ func (t *term) noteContacts() error {
 
 // KeepsHistory notes a batch of history that no queue sends, such as that of a takeover. It does not wait.
 func (s *Service) KeepsHistory(tenant string, b *series.Batch) {
-	s.observe(observed{factOwn, tenant}, timesOf(b))
+	s.observe(flow{tenant: tenant}, timesOf(b))
 }
 
-// Received notes a batch from a queue. It does not wait.
-func (s *Service) Received(tenant string, b *series.Batch) {
-	t := s.term.Load()
-	if t == nil {
-		return
-	}
+// Received notes a batch from a peer's queue, before it is stored. It waits only for a batch that reaches into a history.
+func (s *Service) Received(peer, tenant string, b *series.Batch) error {
 	times := timesOf(b)
-	for _, f := range t.pedigreeOf(tenant) {
-		if f.Kind == factOwn {
-			s.observe(observed{factMixed, tenant}, hull(within(f.Spans, times)...))
-		}
+	from := flow{peer, tenant}
+	s.observe(from, times) // The own times may not be known yet.
+	if t := s.term.Load(); t != nil {
+		return t.noteMixed(from, []span{times})
 	}
+	return nil
 }
 
-// observed names a fact that writes bring about.
-type observed struct{ kind, tenant string }
+func (t *term) noteMixed(from flow, times []span) error {
+	self := t.o.Link.Name()
+	facts := t.pedigreeOf(from.tenant)
+	own := facts.times(factOwn, func(f fact) bool { return f.By == self || f.By == from.peer })
+	known := facts.times(factMixed, func(f fact) bool { return f.By == self && f.From == from.peer })
+	if times = minus(overlap(times, own), known); len(times) == 0 {
+		return nil
+	}
+	return t.learn(from.tenant, fact{Kind: factMixed, By: self, From: from.peer, Spans: times})
+}
 
-// observations are those facts since the node's start.
+// observations are the sample times that have come since the node's start. Those without a peer are history.
 type observations struct {
 	mu    sync.Mutex
-	times map[observed][]span
+	times map[flow][]span
 }
 
-func (s *Service) observe(what observed, times span) {
-	if times.Min > times.Max {
-		return
-	}
+func (s *Service) observe(from flow, times span) {
 	s.seen.mu.Lock()
 	defer s.seen.mu.Unlock()
-	s.seen.times[what] = []span{hull(hull(s.seen.times[what]...), times)}
+	s.seen.times[from] = coarse(union(append(slices.Clip(s.seen.times[from]), times)), mixedMax)
 }
 
 // settleSeen stores what observe has noted.
@@ -220,8 +257,16 @@ func (t *term) settleSeen() (err error) {
 	t.seen.mu.Lock()
 	seen := maps.Clone(t.seen.times)
 	t.seen.mu.Unlock()
-	for what, times := range seen {
-		err = errors.Join(err, t.learn(what.tenant, fact{Kind: what.kind, By: t.o.Link.Name(), Spans: times}))
+	for from, times := range seen {
+		if from.peer != "" {
+			err = errors.Join(err, t.noteMixed(from, times))
+			continue
+		}
+		times = []span{hull(times...)}
+		t.mu.Lock()
+		t.history.kept[from.tenant] = union(slices.Concat(t.history.kept[from.tenant], times))
+		t.mu.Unlock()
+		err = errors.Join(err, t.learn(from.tenant, fact{Kind: factOwn, By: t.o.Link.Name(), Spans: times}))
 	}
 	return err
 }

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/region"
 )
 
 // planner decides which times a job copies. It is pure.
@@ -15,10 +17,10 @@ type planner struct {
 	job   *job
 	offer spansReply
 	facts pedigree
-	// emptied says that this store lacks the history which the region had before it met the peer.
-	emptied bool
-	held    bool  // see merger
-	queued  int64 // when the peer's queue began, or 0
+	// kept is that of this region's holder. Had are the times that this store had when it met the peer.
+	kept, had []span
+	held      bool  // see merger
+	queued    int64 // when the peer's queue began, or 0
 }
 
 // plan asks the peer for the times of a job's samples.
@@ -27,10 +29,13 @@ func (t *term) plan(j job) error {
 	if err != nil {
 		return err
 	}
+	if !reply.Whole && j.Asked != nil && len(t.o.Link.Peers()) == 1 {
+		reply.Facts = pedigree{{Kind: factOwn, By: j.Peer, Spans: []span{reply.History}}}
+	}
 	if err := t.learn(j.Tenant, reply.Facts...); err != nil {
 		return err
 	}
-	if err := t.expectThirds(j.Tenant, reply.Thirds); err != nil {
+	if err := t.expectThirds(j.Tenant, &reply); err != nil {
 		return err
 	}
 	recorded, err := t.recorded(t.ctx, j.Tenant)
@@ -52,34 +57,49 @@ func (t *term) plan(j job) error {
 		p := planner{self: t.o.Link.Name(), peers: t.o.Link.Peers(), job: now, offer: reply, facts: t.pedigreeOf(j.Tenant)}
 		progress, _ := t.o.Delivered(j.Peer, j.Tenant)
 		p.queued = progress.Began
+		p.kept = t.holder(j.Tenant).kept
 		p.held = t.holdsCopy(now)
-		p.emptied = now.Owed == beginning && len(within(p.facts.own(p.self), had)) == 0
-		var spans, history []span
-		var lost []gap.Gap
-		if now.Asked == nil {
-			spans, lost = p.refill()
-			history = overlap(spans, p.facts.own(j.Peer))
-			lost = append(lost, p.beyondThePeer(recorded, t.fading(j.Tenant))...)
-		} else {
-			spans, history = p.history()
+		if now.Owed != beginning || len(within(p.kept, had)) > 0 { // Else another refill has brought them.
+			p.had = []span{had}
 		}
-		begun := history
-		if now.Asked == nil {
-			begun = minus(history, p.labelledHere())
-		} else if now.Asked.Name == "" { // Their samples are twins.
-			copied := p.facts.times(factCopied, func(f fact) bool { return f.By == p.self && f.From == j.Peer })
-			begun = minus(history, overlap(copied, p.labelledHere()))
-		}
-		if err := t.learn(j.Tenant, now.copying(p.self, begun)); err != nil {
-			return err
-		}
-		now.After = 0
-		now.Plan.Loss.Unsure = now.Plan.Loss.Unsure || !reply.Whole
-		now.Spans = union(slices.Concat(now.Spans, spans))
-		now.Plan.Brings = union(slices.Concat(now.Plan.Brings, history))
-		now.Plan.Noted = true
-		return t.lose(append(lost, p.inherited(spans)...)...)
+		return t.adopt(&p, recorded)
 	})
+}
+
+// adopt gives a job its times. The pedigree and the list of gaps learn of them first.
+func (t *term) adopt(p *planner, recorded []string) error {
+	j := p.job
+	var spans, history []span
+	var lost []gap.Gap
+	if j.Asked == nil {
+		spans, lost = p.refill()
+		history = overlap(spans, p.facts.own(j.Peer))
+		lost = append(lost, p.beyondThePeer(recorded, t.fading(j.Tenant))...)
+	} else {
+		spans, history = p.history()
+	}
+	j.After = 0
+	j.Plan.Noted = true
+	if contested := p.contested(spans); len(contested) > 0 {
+		j.Spans = contested
+		j.Plan.Checking = p.wayApart()
+		return nil
+	}
+	begun := history
+	if j.Asked == nil {
+		relayed := minus(overlap(spans, p.facts.adopted(j.Peer, "")), p.kept)
+		begun = minus(slices.Concat(history, relayed), p.labelledHere())
+	} else if j.Asked.Name == "" { // Their samples are twins.
+		copied := p.facts.times(factCopied, func(f fact) bool { return f.By == p.self && f.From == j.Peer })
+		begun = minus(history, overlap(copied, p.labelledHere()))
+	}
+	if err := t.learn(j.Tenant, j.copying(p.self, begun)); err != nil {
+		return err
+	}
+	j.Plan.Loss.Unsure = j.Plan.Loss.Unsure || !p.offer.Whole
+	j.Spans = union(slices.Concat(j.Spans, spans))
+	j.Plan.Brings = union(slices.Concat(j.Plan.Brings, history))
+	return t.lose(append(lost, p.inherited(spans)...)...)
 }
 
 // copying returns the fact that a region's job copies some times.
@@ -104,11 +124,11 @@ func (p *planner) history() (spans, noted []span) {
 	spans = within(union(p.offer.Spans), bounds)
 	noted = within([]span{old}, bounds)
 	if a.Name == "" {
-		return spans, noted
+		relayed := append(p.facts.adopted(p.job.Peer, p.self), p.facts.before(p.job.Peer, p.self))
+		return spans, append(noted, within(relayed, bounds)...)
 	}
 	if why := p.objection(spans); why != "" {
-		p.job.Plan.Refusal = why
-		p.job.Cancelled = true
+		p.job.refuse(why)
 		return nil, nil
 	}
 	return spans, slices.Concat(noted, spans)
@@ -118,7 +138,7 @@ func (p *planner) history() (spans, noted []span) {
 func (p *planner) objection(spans []span) string {
 	a := p.job.Asked
 	peer := p.job.Peer
-	command := "varve region copy --from=" + peer
+	command := copyCommand(peer, p.job.Tenant)
 	if len(p.facts.labelled(always)) >= labelsMax {
 		return fmt.Sprintf("the tenant has had %d copies with different labels, which is all that regions keep: leave out --label", labelsMax)
 	}
@@ -156,17 +176,11 @@ func (p *planner) refill() (spans []span, lost []gap.Gap) {
 	apart, elsewhere := p.apart()
 	spans = union(p.offer.Spans)
 	j.LeftOut = nil
-	if left := minus(overlap(spans, apart), elsewhere); len(left) > 0 {
+	if left := minus(overlap(spans, apart), elsewhere); len(left) > 0 && !j.Plan.Salvage {
 		j.LeftOut = new(hull(left...))
-		lost = append(lost, j.loss("history", *j.LeftOut, "left out the times that it had before the first contact", adviceCopy(j.Peer)))
+		lost = append(lost, j.loss("history", *j.LeftOut, "left out the times that it had before the first contact", j.adviceCopy()))
 	}
-	spans = minus(spans, apart)
-	imported := p.facts.times(factMixed, func(fact) bool { return true })
-	if unsure := overlap(overlap(spans, imported), p.labelledHere()); len(unsure) > 0 && !p.held {
-		lost = append(lost, j.loss("label", hull(unsure...), "has put the label of its history on samples that were imported later",
-			"Select the imported series of these times without that label."))
-	}
-	return spans, lost
+	return minus(spans, apart), lost
 }
 
 // apart returns the times that a refill leaves out, and those that the refill from another peer brings.
@@ -177,25 +191,35 @@ func (p *planner) apart() (apart, elsewhere []span) {
 		return union(before), nil
 	}
 	own := p.facts.own(j.Peer)
-	counts := func(region string) bool { return region != j.Peer && (region != p.self || !p.emptied) }
-	apart = overlap(own, slices.Concat(
+	counts := func(name string) bool { return name != j.Peer && name != p.self }
+	apart = overlap(own, slices.Concat(p.kept, p.had,
 		p.facts.times(factMet, func(f fact) bool { return f.From == j.Peer && counts(f.By) }),
 		p.facts.times(factOwn, func(f fact) bool { return counts(f.By) })))
-	if !p.emptied {
-		apart = append(apart, overlap(before, p.facts.own(p.self))...)
-	}
+	apart = slices.Concat(apart, overlap(before, p.kept), p.unjoined())
 	apart = minus(apart, p.facts.times(factCopies, func(f fact) bool { return f.By == p.self && f.From == j.Peer }))
 	var mixed []span
 	if !p.held { // The label would go on the history of others too.
 		mixed = overlap(p.labelledHere(), p.facts.adopted(j.Peer, ""))
 	}
 	if j.Plan.Loss.Contact != 0 {
-		third := func(region string) bool { return region != j.Peer && slices.Contains(p.peers, region) }
+		third := func(name string) bool { return name != j.Peer && slices.Contains(p.peers, name) }
 		elsewhere = slices.Concat(
 			overlap(apart, p.facts.times(factCopies, func(f fact) bool { return f.By == p.self && third(f.From) && f.Name == "" })),
 			overlap(mixed, p.facts.times(factCopied, func(f fact) bool { return third(f.By) && f.From == j.Peer })))
 	}
 	return union(slices.Concat(apart, mixed)), elsewhere
+}
+
+// unjoined returns this store's own times in which another region has a history that this one has not copied.
+// The peer may have got that history since the first contact.
+func (p *planner) unjoined() (all []span) {
+	for _, f := range p.facts {
+		if f.Kind == factMet && f.From == p.self {
+			copied := p.facts.times(factCopies, func(c fact) bool { return c.By == p.self && (c.From == f.By || c.Name == "") })
+			all = append(all, minus(overlap(f.Spans, p.kept), copied)...)
+		}
+	}
+	return all
 }
 
 // beyondThePeer returns the gaps of what a lost store had and the peer has not. Recorded are the metrics of this
@@ -224,7 +248,7 @@ func (p *planner) beyondThePeer(recorded []string, fading span) (lost []gap.Gap)
 	names := slices.DeleteFunc(slices.Clone(recorded), func(name string) bool { return slices.Contains(p.offer.Recorded, name) })
 	if len(names) > 0 {
 		g := j.loss("recorded", span{since, j.Plan.Loss.Found}, "lacks the results of rules that only this region has",
-			"Run varve rules backfill.")
+			"Run varve rules backfill"+region.TenantFlag(j.Tenant)+".")
 		g.Names = names
 		lost = append(lost, g)
 	}
@@ -245,8 +269,9 @@ func (p *planner) inherited(spans []span) (lost []gap.Gap) {
 	default:
 		times = hull(times, span{j.Owed - lateMax, j.Plan.Loss.Found})
 	}
+	contact := time.UnixMilli(j.Plan.Loss.Contact)
 	for _, g := range p.offer.Lost {
-		told := slices.Contains([]string{p.self + sourceQueue, p.self + sourceShard}, g.Source) && g.Min >= j.Plan.Loss.Contact-2*lateMax
+		told := slices.Contains([]string{p.self + sourceQueue, p.self + sourceShard}, g.Source) && !g.Opened.Before(contact)
 		g.Min = max(g.Min, times.Min)
 		g.Max = min(g.Max, times.Max)
 		if g.Min > g.Max || told { // This region has a gap of its own for its lost queue.
@@ -255,9 +280,13 @@ func (p *planner) inherited(spans []span) (lost []gap.Gap) {
 		g.Tenant = j.Tenant
 		g.Ordered = true
 		g.Accepted = false
-		if !strings.HasPrefix(g.Source, sourceDeletion) { // That one reads the same in all regions.
+		if g.Source == sourceStore {
+			g.Source = j.Peer + sourceQueue
+			g.Text = strings.Replace(g.Text, sourceStore, "region "+j.Peer, 1)
+		}
+		if g.Cause != gap.Cut && !strings.HasPrefix(g.Source, sourceDeletion) { // Those read the same in all regions.
 			g.Text = fmt.Sprintf("the copy from region %s has a gap of that region, with the cause %s", j.Peer, g.Cause)
-			g.Advice = fmt.Sprintf("Run varve gaps in %s to see what is missing. %s", j.Peer, adviceForget)
+			g.Advice = fmt.Sprintf("Run varve gaps%s in %s to see what is missing. %s", region.TenantFlag(j.Tenant), j.Peer, adviceForget)
 		}
 		lost = append(lost, g)
 	}

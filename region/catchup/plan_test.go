@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/varve-db/varve/gap"
 )
@@ -65,7 +66,7 @@ func TestAReplacedRegionListsWhatItsPeerLacks(t *testing.T) {
 	if lost := p.beyondThePeer(nil, span{-2 * retentionsDiffer, 0}); len(lost) != 1 || lost[0].Max != 0 {
 		t.Errorf("with a longer retention: %v", lost)
 	}
-	p.offer.Lost = []gap.Gap{{Cause: gap.Repair, Min: 1, Max: 5}, {Cause: gap.Cut, Source: "eu" + sourceQueue, Min: 80, Max: 90}}
+	p.offer.Lost = []gap.Gap{{Cause: gap.Repair, Min: 1, Max: 5}, {Cause: gap.Cut, Source: "eu" + sourceQueue, Opened: time.UnixMilli(90), Max: 90}}
 	if lost := p.inherited(p.offer.Spans); len(lost) != 1 || lost[0].Cause != gap.Repair {
 		t.Errorf("of the peer's gaps: %v", lost)
 	}
@@ -75,5 +76,16 @@ func TestALabelReachesTheHistoryThatAnOlderPeerHasNotNoted(t *testing.T) {
 	p := planner{job: &job{Asked: &History{Name: "r", Value: "us"}}, offer: spansReply{Spans: []span{{10, 90}}, History: never}, queued: 50}
 	if spans, _ := p.history(); !slices.Equal(spans, []span{{10, 50}}) {
 		t.Errorf("got %#v", spans)
+	}
+}
+
+func TestPrintedCommandsNameTheTenant(t *testing.T) {
+	p := planFromUS(job{jobKey: jobKey{Tenant: "team"}, Asked: &History{Name: "r", Value: "us"}, LeftOut: &span{}})
+	for _, text := range []string{
+		p.objection(p.offer.Spans), p.wayApart(), p.job.adviceCopy(), p.job.status().Notes[0], refill("us", "team", always).Advice,
+	} {
+		if n := strings.Count(text, " --tenant=team "); n == 0 || n != strings.Count(text, "varve region copy") {
+			t.Error(text)
+		}
 	}
 }

@@ -49,8 +49,10 @@ type readRequest struct {
 
 // preface is what the reader needs to merge the rows behind it.
 type preface struct {
-	Recorded []string `json:"recorded"`
-	Facts    pedigree `json:"facts,omitempty"`
+	Facts pedigree `json:"facts,omitempty"`
+	// Kept is that of the sender's holder, and Born that of its birth.
+	Kept []span `json:"kept,omitempty"`
+	Born int64  `json:"born,omitempty"`
 }
 
 // serveRead sends a tenant's samples. A deletion that comes
@@ -91,8 +93,9 @@ func (t *term) send(ctx context.Context, c *region.Call, q readRequest) error {
 	if len(selectors) == 0 {
 		selectors = append(selectors, allSeries())
 	}
-	var told preface
-	if told.Recorded, err = t.recorded(ctx, q.Tenant); err != nil {
+	told := preface{Kept: t.holder(q.Tenant).kept, Born: t.born().At}
+	metrics, err := t.recorded(ctx, q.Tenant)
+	if err != nil {
 		return err
 	}
 	tell := func(always bool) error {
@@ -111,7 +114,7 @@ func (t *term) send(ctx context.Context, c *region.Call, q readRequest) error {
 		return c.Send(frame)
 	}
 	hides := func(ls labels.Labels) bool {
-		_, recorded := slices.BinarySearch(told.Recorded, ls.Get(series.MetricName))
+		_, recorded := slices.BinarySearch(metrics, ls.Get(series.MetricName))
 		label := func(name string) string {
 			if recorded && name == series.MetricName { // A rule may have read Varve's own metrics of another tenant.
 				return "varve_" + ls.Get(name)

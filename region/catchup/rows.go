@@ -14,7 +14,7 @@ import (
 // A row is F | kind | names, divided by zero bytes, and holds JSON. All but marks lie in the first shard.
 const (
 	kindJob      = 'c' // peer, tenant, "gap" or "history": a job
-	kindMark     = 'h' // peer: a mark; no peer, tenant: a pedigreeRow, which release 0.3.0 checks and ignores
+	kindMark     = 'h' // peer: a mark; no peer, tenant: a pedigreeRow; nothing: a birth. Release 0.3.0 ignores both.
 	kindReader   = 'o' // peer: a reader
 	kindDeletion = 'x' // id: a deletion
 )
@@ -105,5 +105,5 @@ func (t *term) load() error {
 				t.deletions[d.Tenant] = append(t.deletions[d.Tenant], d)
 			}
 		}),
-		t.loadPedigrees())
+		t.loadPedigrees(), t.loadBirth())
 }

@@ -64,8 +64,8 @@ type Samples interface {
 type Shard interface {
 	WrittenSince(tenant string, at int64) ([]tsdb.Span, error)
 	StoredSpan(tenant string) (tsdb.Span, error)
-	// Recorded lists the metrics that the shard's rules record.
-	Recorded(tenant string) ([]string, error)
+	// Schedules lists those of the shard's rule groups.
+	Schedules(tenant string) ([]Schedule, error)
 	// Erased returns the deletions that the log has behind an epoch.
 	Erased(tenant string, epoch uint64) ([]forward.Deletion, error)
 	// StoreID changes with a restore.
@@ -123,6 +123,7 @@ type Service struct {
 	term    atomic.Pointer[term] // nil unless this node leads the first shard
 	copied  *prometheus.CounterVec
 	atStart map[string]echo // those that Recover has got, by peer
+	blank   birth           // set if Recover has found an empty store
 	seen    observations
 }
 
@@ -151,7 +152,7 @@ func New(o Options) *Service {
 	s := &Service{o: o, copied: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "varve_region_copied_samples_total", Help: "Samples that copy jobs have fetched from another region.",
 	}, []string{"peer"})}
-	s.seen.times = map[observed][]span{}
+	s.seen.times = map[flow][]span{}
 	handle(s, routeHave, false, (*term).serveHave)
 	handle(s, routeSpans, true, (*term).serveSpans)
 	handle(s, routeDeletions, true, (*term).serveDeletions)
@@ -222,7 +223,9 @@ func (s *Service) newTerm(ctx context.Context) *term {
 		began: s.o.Now(), echoes: map[string]echo{}, fetched: map[string]time.Time{},
 		intake:  intake{admitted: map[string]int{}, taken: map[flow]int64{}},
 		lookout: lookout{arrivals: map[flow]arrival{}, silent: map[string]int64{}, restoring: map[string]time.Time{}},
-		history: lineage{learning: make(chan struct{}, 1), merging: make(chan struct{}, 1), pedigrees: map[string]pedigree{}},
+		history: lineage{
+			learning: make(chan struct{}, 1), merging: make(chan struct{}, 1), pedigrees: map[string]pedigree{}, kept: map[string][]span{},
+		},
 	}
 }
 
@@ -242,6 +245,7 @@ func (s *Service) lead(ctx context.Context) error {
 	all.Go(t.finishDeletions)
 	all.Go(t.keepPublishing)
 	all.Go(t.keepSettling)
+	all.Go(t.keepSchedules)
 	for started := map[string]bool{}; ctx.Err() == nil; {
 		changed := s.o.Link.Changed()
 		for _, peer := range s.o.Link.Peers() {

@@ -42,6 +42,8 @@ type Reply struct {
 	Gaps     []openGap      `json:"gaps,omitempty"`
 	Listed   bool           `json:"listed,omitempty"` // The leader has Gaps in its list too.
 	Breaks   forward.Breaks `json:"breaks,omitzero"`
+
+	Schedules []Schedule `json:"schedules,omitempty"`
 }
 
 // Answer answers a question. This node has to lead its shard.
@@ -125,8 +127,11 @@ func (s *Service) answerTenant(q Question, tenant string, r *Reply) error {
 		r.Spans = union(r.Spans)
 		return err
 	case opRecorded:
-		names, err := s.o.Shard.Recorded(tenant)
-		r.Names = append(r.Names, names...)
+		all, err := s.o.Shard.Schedules(tenant)
+		for _, one := range all {
+			r.Names = append(r.Names, one.Metrics...)
+		}
+		r.Schedules = append(r.Schedules, all...)
 		return err
 	}
 	return fmt.Errorf("this version does not know the question %q", q.Op)
@@ -203,14 +208,4 @@ func (t *term) askShards(ctx context.Context, others []placement.Number, q Quest
 func (t *term) askAll(ctx context.Context, q Question) ([]Reply, error) {
 	_, others, _ := t.shards()
 	return t.askShards(ctx, others, q)
-}
-
-// recorded returns the metrics that this region's rules write for a tenant, sorted.
-func (t *term) recorded(ctx context.Context, tenant string) ([]string, error) {
-	replies, err := t.askAll(ctx, Question{Op: opRecorded, Tenants: []string{tenant}})
-	names := []string{"ALERTS", "ALERTS_FOR_STATE"}
-	for _, r := range replies {
-		names = append(names, r.Names...)
-	}
-	return sortedSet(names), err
 }

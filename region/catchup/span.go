@@ -81,6 +81,21 @@ func hull(spans ...span) span {
 	return all
 }
 
+// coarse joins the closest of some ascending spans until there are no more than a limit.
+func coarse(spans []span, limit int) []span {
+	for len(spans) > limit {
+		at := 1
+		for i := 2; i < len(spans); i++ {
+			if spans[i].Min-spans[i-1].Max < spans[at].Min-spans[at-1].Max {
+				at = i
+			}
+		}
+		spans[at-1].Max = spans[at].Max
+		spans = slices.Delete(spans, at, at+1)
+	}
+	return spans
+}
+
 func length(spans []span) (ms int64) {
 	for _, s := range spans {
 		ms += s.Max - s.Min + 1

@@ -56,6 +56,9 @@ func (j *job) status() Copy {
 	case j.open():
 		c.State = StateCopying
 		c.Progress = float64(j.Done) / float64(j.Done+length(j.Spans)+1)
+		if j.Plan.Checking != "" {
+			c.Progress = 0
+		}
 		c.LastError = j.pace.failure.text
 	}
 	if j.Note != "" {
@@ -63,7 +66,7 @@ func (j *job) status() Copy {
 	}
 	if s := j.LeftOut; s != nil {
 		c.Notes = append(c.Notes, fmt.Sprintf("%s had samples of %s before the first contact, so these times are left out: "+
-			"varve region copy --from=%s --start=%s --end=%s fetches them", j.Peer, s, j.Peer, timeText(s.Min), timeText(s.Max)))
+			"%s --start=%s --end=%s fetches them", j.Peer, s, copyCommand(j.Peer, j.Tenant), timeText(s.Min), timeText(s.Max)))
 	}
 	return c
 }
@@ -169,7 +172,7 @@ func (t *term) openGaps() (all []openGap) {
 			if j.After != 0 {
 				gap.From = -timeMax
 			}
-			if !j.History {
+			if j.refills() {
 				all = append(all, gap)
 			}
 		}

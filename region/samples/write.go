@@ -46,7 +46,7 @@ type Storage struct {
 	Recognize func(series.TenantID) series.Known
 	Appender  ingest.Appender
 	// Received sees each batch from a queue. It may be nil.
-	Received func(tenant string, b *series.Batch)
+	Received func(peer, tenant string, b *series.Batch) error
 }
 
 // Deletions implements forward.Regions.
@@ -109,7 +109,9 @@ func (s *Service) serveWrite(ctx context.Context, c *region.Call) error {
 	}
 	store := func(b *series.Batch) (series.Outcome, error) {
 		if s.o.Storage.Received != nil {
-			s.o.Storage.Received(name, b)
+			if err := s.o.Storage.Received(c.Peer, name, b); err != nil {
+				return series.Outcome{}, err
+			}
 		}
 		return s.Append(ctx, name, b)
 	}
@@ -140,7 +142,7 @@ func (s *Service) loseRefused(ctx context.Context, c *region.Call, refused serie
 		Tenant: c.Args[argTenant], Cause: gap.Refused, Source: c.Peer, Min: gap.Earliest, Max: s.o.Now().UnixMilli(),
 		Text: "this region has refused samples of region " + c.Peer,
 		Advice: "Raise the limit that varve region status names. Fetch these times with varve region copy --from=" + c.Peer +
-			" --start=TIME --end=TIME. Then remove this gap with varve gaps forget.",
+			region.TenantFlag(c.Args[argTenant]) + " --start=TIME --end=TIME. Then remove this gap with varve gaps forget.",
 	}
 	// The batch lacks what the decoder has refused. The body was decoded before, and without pair labels it is one group.
 	plain, _ := s2.Decode(nil, c.Body)

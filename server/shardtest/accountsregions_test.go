@@ -32,6 +32,8 @@ var procedureSteps = []storyMove{
 	{"restore a region or a shard", 2, (*story).restoreInRegion},
 	{"give up a shard of a region", 2, (*story).giveUpInRegion},
 	{"add or remove a region", 3, (*story).addOrRemove},
+	{"lose a region in a cut", 3, (*story).loseInCut},
+	{"replace a region beside an incomplete peer", 2, (*story).replaceBesideNewcomer},
 }
 
 func playProcedures(t *testing.T, s *story) {
@@ -40,7 +42,7 @@ func playProcedures(t *testing.T, s *story) {
 		l, _ := backedUp(t, 0)
 		l.flags = append(l.flags, tinyQueue)
 		l.options = cacheAll
-		sites = append(sites, site{name: name, peers: []string{}, layout: ruled(t, l, idleRule("m"))})
+		sites = append(sites, site{name: name, peers: []string{}, layout: ruled(t, l, beatRule)})
 	}
 	sites[0].shards = []int{1, 1}
 	sites[1].shards = oneOf(s.random, nil, nil, []int{1, 1})
@@ -70,6 +72,7 @@ func playProcedures(t *testing.T, s *story) {
 			s.arrived()
 			s.review()
 			s.everywhere(s.checkLosses)
+			s.everywhere(s.checkCounts)
 		}
 	})
 }
@@ -87,11 +90,20 @@ func (s *story) checkLosses(i int) {
 	var list struct{ Data struct{ Gaps []gap.Gap } }
 	s.must(json.Unmarshal([]byte(s.demand(i, http.MethodGet, gapsPath, "").body), &list))
 	for _, g := range list.Data.Gaps {
-		ofQueue := g.Cause != gap.Refill && g.Min > s.began.Add(-20*time.Minute).UnixMilli()
+		ofQueue := g.Cause == gap.Cut || g.Cause != gap.Refill && g.Min > s.began.Add(-20*time.Minute).UnixMilli()
 		ofDeletion := strings.HasPrefix(g.Source, "a deletion") && s.books.causes[gap.Refill].lost
 		if !ofQueue && !ofDeletion && g.Tenant != "private" {
 			s.t.Fatalf("WRONG: a gap of %s outlives its cause: %+v", s.outpost.name, g)
 		}
+	}
+}
+
+// checkCounts wants each round of a rule once, and both of the equal samples of two histories.
+func (s *story) checkCounts(i int) {
+	s.beats(i, time.Now())
+	wrong := "(sum(sum_over_time(same[30d])) or vector(0)) != sum(sum_over_time(histories[30d]))"
+	if r := s.demand(i, http.MethodGet, instant(wrong, time.Now()), ""); !strings.Contains(r.body, `"result":[]`) {
+		s.t.Fatalf("WRONG: %s has not one equal sample of each history: %s", s.outpost.name, r)
 	}
 }
 
@@ -179,14 +191,18 @@ func (s *story) mayRefill(causes ...gap.Cause) {
 func (s *story) replaceWhole(f *fleet) {
 	s.mayRefill()
 	s.in(f, func() {
-		s.note("%s gets empty folders", f.outpost.name)
-		s.empty(s.witnesses()...)
-		s.known = placement.Initial()
-		s.start(1)
-		s.awaitReady(1)
+		s.emptyAll()
 		s.glance()
 		s.regrow()
 	})
+}
+
+func (s *story) emptyAll() {
+	s.note("%s gets empty folders", s.outpost.name)
+	s.empty(s.witnesses()...)
+	s.known = placement.Initial()
+	s.start(1)
+	s.awaitReady(1)
 }
 
 func (s *story) regrow() {
@@ -196,19 +212,70 @@ func (s *story) regrow() {
 	}
 }
 
-func (s *story) replaceBesideOutage() {
-	if len(s.running()) < 3 {
+// haveRegions adds or removes ap if need be.
+func (s *story) haveRegions(n int) (w *globe, eu, us, ap *fleet) {
+	if len(s.running()) != n {
 		s.addOrRemove()
 		s.live(2 * storyRound)
 		time.Sleep(2 * time.Second)
 	}
+	w = s.outpost.globe
+	return w, w.region("eu"), w.region("us"), w.region("ap")
+}
+
+// loseInCut replaces or removes ap after a cut from one peer or both. What one peer has got must reach the other.
+func (s *story) loseInCut() {
+	w, eu, us, ap := s.haveRegions(3)
+	s.mayRefill()
+	since := time.Now()
+	apart := oneOf(s.random, []*fleet{eu}, []*fleet{us}, []*fleet{eu, us})
+	for _, f := range apart {
+		s.note("ap is cut off from %s", f.outpost.name)
+		w.cut(ap, f, true)
+	}
+	s.everywhere(s.importOldDays)
+	s.live(oneOf(s.random, storyRound, 8*storyRound))
+	time.Sleep(2 * time.Second)
+	s.books.loseAny("its queue is gone", func(b *booking) bool { return len(apart) == 2 && b.region == "ap" && b.sent.After(since) })
+	ap.empty(1)
+	w.cut(ap, eu, false)
+	w.cut(ap, us, false)
+	if s.random.IntN(2) == 0 {
+		s.note("ap is removed")
+		w.join(eu, us)
+	} else {
+		ap.start(1)
+	}
+	time.Sleep(3 * storyRound) // Only a lost gap tells of the samples that are salvaged.
+}
+
+// replaceBesideNewcomer has us reach only ap, which has yet to copy the history.
+func (s *story) replaceBesideNewcomer() {
+	w, eu, us, ap := s.haveRegions(2)
+	s.mayRefill()
+	ap.start(1)
+	ap.awaitReady(1)
+	w.join(eu, us, ap)
+	w.cut(eu, us, true)
+	s.in(us, func() {
+		s.emptyAll()
+		time.Sleep(3 * storyRound)
+		s.must(s.check(1))
+		w.cut(eu, us, false)
+		ap.copyFrom(eu, "")
+		s.regrow()
+	})
+}
+
+func (s *story) replaceBesideOutage() {
+	s.haveRegions(3)
 	s.in(s.fleets()[2], func() {
 		s.crash(s.kill, func() {
 			replaced := oneOf(s.random, s.running()...)
 			s.replaceWhole(replaced)
 			s.live(8 * storyRound)
 			listed := replaced.get(1, gapsPath).body
-			if strings.Contains(listed, "is being copied") || !strings.Contains(listed, "region ap has not delivered") {
+			if strings.Contains(listed, `"text":"a gap is being copied`) || !strings.Contains(listed, `"source":"ap","state":"away"`) {
 				s.t.Fatalf("WRONG: beside one complete peer, %s lists %s", replaced.outpost.name, listed)
 			}
 			s.review()
@@ -269,6 +336,15 @@ func (s *story) addOrRemove() {
 	if s.note("ap joins, with a history: %t", own); own {
 		s.in(ap, func() { s.send(1, s.oldDays("own", 7*aDay, 6*aDay)) })
 	}
+	clash := own && s.random.IntN(2) == 0
+	if clash {
+		s.note("both histories have the same sample")
+		at := time.Now().Add(-150 * time.Hour)
+		eu.sample("same", 1, at)
+		ap.sample("same", 1, at)
+		eu.sample("histories", 2, at)
+		time.Sleep(2 * time.Second)
+	}
 	w.join(eu, us, ap)
 	for range 2 {
 		if own {
@@ -278,4 +354,7 @@ func (s *story) addOrRemove() {
 		ap.copyFrom(oneOf(s.random, eu, us), "")
 	}
 	ap.copyFrom(eu, "region=eu") // a mistake
+	if clash {                   // Its copies were refused.
+		s.replaceWhole(ap)
+	}
 }

@@ -250,7 +250,11 @@ func TestARestoredRegionIsBroughtForward(t *testing.T) {
 				us.put("during", 0)
 				w.cut(eu, us, false)
 				w.converge()
-				eu.contains("the copies", eu.copyJobs(), "this region was restored")
+				cause := "this region was restored"
+				if from == "nothing" {
+					cause = "this region has a new data folder"
+				}
+				eu.contains("the copies", eu.copyJobs(), cause)
 			})
 		})
 	}

@@ -104,10 +104,11 @@ func TestRemovingAPeerEndsTheWarnings(t *testing.T) {
 					eu.must(eu.server(1).Reload())
 				}
 				g := eu.awaitRegionGaps(5*time.Second, "cut lost us")[0]
-				if after := time.UnixMilli(g.Max).Sub(died); after < 0 || after > 25*time.Second {
+				if after := time.UnixMilli(g.Max).Sub(died); after < 55*time.Second {
 					eu.t.Errorf("the gap ends %v after the peer", after)
 				}
 				eu.contains("a query of that time", eu.get(1, instant("m", died)), `"infos"`, "us was removed")
+				time.Sleep(31 * time.Second)
 				eu.same(1, instant("m[30s]", time.Now()))
 				eu.demand(1, http.MethodDelete, "/api/v1/admin/gaps/"+g.ID, "")
 				eu.restart(1)
@@ -129,7 +130,7 @@ func TestAnEmptiedRegionGetsTheMetricsOfRulesToo(t *testing.T) {
 		eu.start(1)
 		eu.warnsUntilWhole("edge")
 		eu.warnsUntilWhole("ALERTS")
-		eu.awaitRegionGaps(15*time.Second, "cut lost us, unsent", "refill lost us, recorded")
+		eu.awaitRegionGaps(15*time.Second, "cut lost this region", "refill lost us, recorded")
 		us.awaitRegionGaps(20*time.Second, "cut lost eu, queue")
 		eu.sums(`ALERTS{tenant="private"}`, 0)
 		for metric, named := range map[string]bool{"mine": true, "edge": false} {
@@ -156,7 +157,7 @@ func TestARefillStallsAndIsGivenUp(t *testing.T) {
 				if how == "removed" {
 					eu.outpost.flags = eu.outpost.flags[:1]
 					eu.restart(1)
-					eu.awaitRegionGaps(5*time.Second, "refill lost us, rest")
+					eu.awaitRegionGaps(5*time.Second, "cut lost us", "refill lost us, rest")
 					return
 				}
 				time.Sleep(gap.StallAfter)
@@ -183,9 +184,8 @@ func TestARegionRefillsAShardThatWasGivenUp(t *testing.T) {
 		us.awaitRegionGaps(20*time.Second, "cut lost eu, shard")
 		time.Sleep(15 * time.Second)
 		past := instant("theirs", time.Now().Add(-2*aDay))
-		eu.causesNamed(eu.get(1, past))
+		eu.causesNamed(eu.get(1, past), gap.Cut) // Its queue is lost.
 		eu.causesNamed(eu.get(1, past, orgIDHeader, "private"), gap.GivenUp)
-		eu.causesNamed(eu.get(1, instant("mine", time.Now())), gap.GivenUp) // Its queue is lost.
 	})
 }
 

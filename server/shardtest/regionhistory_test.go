@@ -152,7 +152,7 @@ func TestAReplacedRegionGetsTimesBeforeTheFirstContact(t *testing.T) {
 		us.sample(`imported{to="us"}`, 2, time.Now().Add(-aDay))
 		us.replace()
 		us.sums("imported", 3)
-		us.causesNamed(us.get(1, instant("imported", time.Now().Add(-aDay))))
+		us.causesNamed(us.get(1, instant("imported", time.Now().Add(-aDay))), gap.Cut)
 		us.contains("a history that nobody has copied", us.get(1, instant("alone", time.Now().Add(-2*aDay))), "only this region had")
 	})
 }
@@ -173,7 +173,7 @@ func TestNoCopyDoublesASharedHistory(t *testing.T) {
 		ap.kill(1)
 		us.replace()
 		us.sums("hist", 1)
-		us.awaitRegionGaps(time.Minute, "cut away ap", "cut lost eu, unsent")
+		us.awaitRegionGaps(time.Minute, "cut away ap", "cut lost this region")
 	}, "ap")
 }
 
@@ -209,8 +209,10 @@ func TestNoCopyDoublesTheHistoriesOfTwoInstallations(t *testing.T) {
 		us.sums("hist", 122)
 		us.sums(`hist{region="us"}`, 20)
 		us.sums("doomed", 0)
-		if g := us.awaitRegionGaps(0, "cut lost eu, unsent", "refill lost eu, label"); g[0].Min != g[0].Max {
-			t.Errorf("only the label of the import is in doubt: %+v", g)
+		for _, g := range us.awaitRegionGaps(0, "cut lost this region", "refill lost equal samples", "refill lost eu, label") {
+			if g.Cause == gap.Refill && g.Min != g.Max {
+				t.Errorf("only the import is in doubt: %+v", g)
+			}
 		}
 	})
 }
@@ -220,6 +222,6 @@ func TestAReplacedRegionNamesWhatItsPeerKeepsShorter(t *testing.T) {
 		us.sample("short", 1, time.Now().Add(-3*aDay))
 		us.replace()
 		us.contains("an old day", us.get(1, instant("short", time.Now().Add(-3*aDay))), "beyond its retention")
-		us.causesNamed(us.get(1, instant("short", time.Now().Add(-aDay))))
+		us.causesNamed(us.get(1, instant("short", time.Now().Add(-aDay))), gap.Cut)
 	})
 }

@@ -1,0 +1,144 @@
+package catchup
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/varve-db/varve/gap"
+)
+
+// A queue is lost with its store or shard, or when its region is removed. Nobody knows which sample times it had, since
+// an import may bring any. So its gap covers all earlier times, and its text says which writes it means.
+// Third regions may have got those writes, and a salvage job copies them from each.
+
+// sourceStore is the source of this region's own lost queues.
+const sourceStore = "this region"
+
+// lostQueue returns the gap of the writes between two log times.
+func lostQueue(tenant, source string, written span, event string) gap.Gap {
+	since := gap.TimeText(written.Min)
+	if written.Min <= beginning {
+		since = "its start"
+	}
+	return gap.Gap{
+		Tenant: tenant, Cause: gap.Cut, Source: source, Opened: time.UnixMilli(written.Max), Min: gap.Earliest, Max: written.Max,
+		Text: fmt.Sprintf("%s, and may not have sent all that was written to it after %s", event, since),
+		Advice: fmt.Sprintf("Varve copies what any other region has got. Repeat the imports that you made there after %s, "+
+			"and import what the senders still have of that time. %s", since, adviceForget),
+	}
+}
+
+// removal returns the gap of a peer that has ceased to share a tenant.
+func (t *term) removal(peer, tenant string, have int64) gap.Gap {
+	_, ahead := t.o.Sharing.Contact(peer)
+	g := lostQueue(tenant, peer, span{have, t.o.Now().Add(max(ahead, 0)).UnixMilli()}, "region "+peer+" was removed")
+	if have == beginning {
+		g.Text = fmt.Sprintf("region %s was removed before it had given this region its history", peer)
+		g.Advice = adviceBackup + " " + adviceForget
+	}
+	g.Ordered = true
+	return g
+}
+
+// part stores what this region may lack of a peer that has ceased to share a tenant. A peer without a lag had an empty
+// queue a moment ago.
+func (t *term) part(s *standing, tenant string) error {
+	have := cmp.Or(max(s.mark.have(tenant), t.arrive(flow{s.peer, tenant}, 0, 0).have), s.reader.Relayed)
+	if have == 0 {
+		return nil
+	}
+	g := t.removal(s.peer, tenant, earlier(have, s.mark.Owed[tenant]))
+	_, ahead := t.o.Sharing.Contact(s.peer)
+	switch lag := t.o.Now().Add(ahead).UnixMilli() - have; {
+	case lag < cutFrom && t.o.Link.Reaches(s.peer):
+		return nil
+	case lag < currentWithin:
+		g.Min = have - lateMax - max(ahead, 0).Milliseconds()
+	}
+	return cmp.Or(t.salvage(s.peer, tenant, earlier(have, s.mark.Owed[tenant])), t.lose(g))
+}
+
+// salvage copies from all third regions what they have stored since a log time of a peer.
+func (t *term) salvage(peer, tenant string, have int64) error {
+	_, ahead := t.o.Sharing.Contact(peer)
+	for _, third := range t.o.Link.Peers() {
+		if third == peer || t.parted(third, tenant) {
+			continue
+		}
+		_, theirs := t.o.Sharing.Contact(third)
+		after := max(have+min(theirs-ahead, 0).Milliseconds(), beginning)
+		if err := t.owe(third, tenant, causeSalvage, after, storeLoss{}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// loseOwnQueue follows the loss of this region's store, or of one of its shards.
+func (t *term) loseOwnQueue(told echo, loss storeLoss) error {
+	var lost []gap.Gap
+	end := loss.Found
+	if born := t.born().At; born > loss.Contact {
+		end = born
+	}
+	for _, tenant := range told.Tenants {
+		g := lostQueue(tenant, sourceStore, span{earlier(loss.Contact, told.Have), end}, "this region has lost a store")
+		g.Advice = "No peer has Varve's own metrics about the tenants that it does not share. " + g.Advice
+		lost = append(lost, g)
+	}
+	return t.lose(lost...)
+}
+
+// losePeerQueue looks whether a peer has lost a queue. First is the first shard's mark, which rises afterwards.
+func (t *term) losePeerQueue(peer string, first *mark, told echo) error {
+	if first == nil {
+		return nil
+	}
+	var lost []gap.Gap
+	for _, tenant := range t.expected(&standing{peer: peer, mark: *first}) {
+		have := earlier(first.Have, first.Owed[tenant]) // The source of an open job is gone too.
+		switch p, ok := t.o.Delivered(peer, tenant); {
+		case ok && p.Began > first.Have:
+			lost = append(lost, lostQueue(tenant, peer+sourceQueue, span{have, p.Began}, "region "+peer+" has lost or dropped its queue"))
+		case first.GivenUp != nil && told.GivenUp != nil && *told.GivenUp > *first.GivenUp:
+			written := span{have, t.o.Now().UnixMilli()}
+			lost = append(lost, lostQueue(tenant, peer+sourceShard, written, "region "+peer+" has given up a shard"))
+		default:
+			continue
+		}
+		if err := t.salvage(peer, tenant, have); err != nil {
+			return err
+		}
+	}
+	return t.lose(lost...)
+}
+
+// joinLosses makes one of the lost gaps that overlap and say the same, as each peer tells of an event. The first stays.
+func (t *term) joinLosses() error {
+	lost := slices.DeleteFunc(slices.Clone(t.o.Gaps.Board().List().All()), func(g gap.Gap) bool {
+		ofRegions := g.Cause == gap.Cut || g.Cause == gap.Refill || g.Cause == gap.Recording && strings.Contains(g.Text, "region ")
+		return g.Pending() || g.Accepted || !ofRegions
+	})
+	slices.SortStableFunc(lost, func(a, b gap.Gap) int { return cmp.Or(cmp.Compare(a.Min, b.Min), a.Opened.Compare(b.Opened)) })
+	last := map[[3]string]*gap.Gap{}
+	for i := range lost {
+		g := &lost[i]
+		key := [3]string{g.Tenant, string(g.Cause), g.Source}
+		if g.Cause == gap.Recording {
+			key[2] = strings.Join(g.Names, " ")
+		}
+		first := last[key]
+		if first == nil || first.Max < g.Min {
+			last[key] = g
+			continue
+		}
+		first.Widen(g)
+		if err := t.o.Gaps.Narrow(t.ctx, g.ID, []gap.Gap{*first}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

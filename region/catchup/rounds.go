@@ -1,0 +1,115 @@
+package catchup
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/varve-db/varve/internal/sleep"
+)
+
+// Each region runs a rule at other times, so a copy must not put one region's results between another's. The pedigree
+// has the schedules that the tenant's rule groups have had in any region. A sample on such a schedule is a result.
+// Any other sample is a client's.
+const (
+	// schedulesMax bounds those of a tenant. The oldest one goes first.
+	schedulesMax = 2000
+	// schedulesEvery is how often a region notes its schedules.
+	schedulesEvery = time.Minute
+)
+
+// Schedule says that a rule group writes some metrics at the milliseconds that leave Phase when divided by Every.
+type Schedule struct {
+	Every   int64    `json:"every"`
+	Phase   int64    `json:"phase"`
+	Metrics []string `json:"metrics"`
+}
+
+func (s *Schedule) has(at int64) bool { return (at-s.Phase)%s.Every == 0 }
+
+// rounds are the facts with the schedules of one metric.
+type rounds []*fact
+
+// roundsByMetric also returns the longest interval.
+func (p pedigree) roundsByMetric() (all map[string]rounds, longest int64) {
+	all = map[string]rounds{}
+	for i := range p {
+		if f := &p[i]; f.Schedule.Every > 0 {
+			longest = max(longest, f.Schedule.Every)
+			for _, metric := range f.Schedule.Metrics {
+				all[metric] = append(all[metric], f)
+			}
+		}
+	}
+	return all, longest
+}
+
+// interval returns that of the rule which has written a sample of a series, or 0 for a client's sample. Before a
+// schedule was first noted, its group may have had another phase. A result then lies one interval from its neighbour.
+func (r rounds) interval(times []int64, i int) (every int64) {
+	at := times[i]
+	for _, f := range r {
+		s := &f.Schedule
+		steady := i > 0 && at-times[i-1] == s.Every || i+1 < len(times) && times[i+1]-at == s.Every
+		if s.has(at) || steady && !covers(f.Spans, at) {
+			every = max(every, s.Every)
+		}
+	}
+	return every
+}
+
+// doubles visits the arriving results that lie within one interval of a stored result of another schedule, and those
+// whose time is taken. Both lists ascend.
+func (r rounds) doubles(arriving, stored []int64, now int64, visit func(at int64)) {
+	for i, kept := range stored {
+		every := r.interval(stored, i)
+		end := kept + every
+		if now < end+every { // The next round may be under way.
+			end += every
+		}
+		for n, _ := slices.BinarySearch(arriving, kept-every+1); n < len(arriving) && arriving[n] < end; n++ {
+			at := arriving[n]
+			both := func(f *fact) bool { return f.Schedule.has(at) && f.Schedule.has(kept) }
+			inStep := (at-kept)%every == 0 || slices.ContainsFunc(r, both)
+			if at == kept || !inStep && r.interval(arriving, n) > 0 {
+				visit(at)
+			}
+		}
+	}
+}
+
+// recorded notes the schedules of this region's rules for a tenant, and returns their metrics, sorted.
+func (t *term) recorded(ctx context.Context, tenant string) ([]string, error) {
+	replies, err := t.askAll(ctx, Question{Op: opRecorded, Tenants: []string{tenant}})
+	if err != nil {
+		return nil, err
+	}
+	names := AlertMetrics()
+	var facts pedigree
+	for _, r := range replies {
+		names = append(names, r.Names...)
+		for _, s := range r.Schedules {
+			s.Metrics = sortedSet(s.Metrics)
+			facts = append(facts, fact{Kind: factRuns, Schedule: s, Spans: []span{{t.o.Now().UnixMilli(), timeMax}}})
+		}
+	}
+	return sortedSet(names), t.learn(tenant, facts...)
+}
+
+// AlertMetrics returns those that an alerting rule writes.
+func AlertMetrics() []string { return []string{"ALERTS", "ALERTS_FOR_STATE"} }
+
+// keepSchedules notes schedules between copies, so that the results of a changed or removed rule stay known.
+func (t *term) keepSchedules() {
+	for sleep.For(t.ctx, schedulesEvery) {
+		var shared []string
+		for _, peer := range t.o.Link.Peers() {
+			shared = sortedSet(shared, t.o.Sharing.Tenants(peer))
+		}
+		for _, tenant := range shared {
+			if _, err := t.recorded(t.ctx, tenant); err != nil {
+				break // A shard is away, which the status tells.
+			}
+		}
+	}
+}
