@@ -31,6 +31,7 @@ const (
 // believedClock turns readings of the wall clock into a time that retention may
 // act upon.
 type believedClock struct {
+	ran      time.Time // see Options.Ran
 	started  bool
 	believed time.Time     // what was returned last
 	at       time.Duration // the monotonic clock then
@@ -51,6 +52,8 @@ func (c *believedClock) read(wall time.Time, elapsed time.Duration, newest time.
 	switch {
 	case c.started:
 		expected = c.believed.Add(elapsed - c.at).Add(driftMax)
+	case c.ran.After(newest):
+		expected = c.ran.Add(aheadMax)
 	case !newest.IsZero():
 		expected = newest.Add(aheadMax)
 	}

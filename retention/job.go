@@ -46,6 +46,8 @@ type Options struct {
 	Policy Policy
 	// Doubts may be nil: then each process judges the clock anew.
 	Doubts Doubts
+	// Ran is when the node last ran. It bears witness as a partition does, and may be the zero time.
+	Ran time.Time
 	// Keeper may be nil: then a policy that keeps less drops at once. History is what the
 	// Keeper of an earlier process saved last.
 	Keeper  Keeper
@@ -108,6 +110,7 @@ func New(store Store, o Options) *Job {
 		store: store, doubts: o.Doubts, now: o.Now, elapsed: o.Elapsed, log: o.Log,
 		metrics: newMetrics(o.Metrics), current: o.Current, changed: make(chan struct{}, 1),
 	}
+	j.clock.ran = o.Ran
 	j.grace = &grace{keeper: o.Keeper, log: o.Log, metrics: &j.metrics, history: o.History}
 	j.grace.set(o.Policy, o.Now())
 	return j

@@ -84,6 +84,9 @@ func (n *Node) tellCluster(ctx *fasthttp.RequestCtx) {
 	}
 	if r := n.health.reporters.Load(); r != nil && n.health.phase().ready {
 		answer.Sharding = r.control.Status(context.Background())
+		if who := callerOf(ctx); who != nil {
+			answer.Sharding.KeepTenants(who.identity.Tenants)
+		}
 		answer.Transactions = r.commits.Waiting(context.Background())
 	}
 	answer.Copies = n.copies()

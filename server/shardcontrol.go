@@ -1,13 +1,11 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -17,10 +15,10 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/policies"
 	"github.com/varve-db/varve/door"
-	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/model/commit"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/diskuse"
 )
 
 // What the commands of varve cluster read.
@@ -87,7 +85,7 @@ func newControl(b *base, k keyParts) *control.Control {
 	shards := m.Shards()
 	return control.New(control.Options{
 		Shard: shards.Shard(), Group: m.Group(join.GroupSamples), Maps: shards.Directory, Calls: shards.Client,
-		Measure: b.measure, Spares: m.spares, Describe: m.Describe, Moves: m.Moves, Forwarded: m.forwardedAll,
+		Measure: b.measurer(k), Spares: m.spares, Describe: m.Describe, Moves: m.Moves, Forwarded: m.forwardedAll,
 		Has: m.Has, Use: m.Use, Roster: m.Roster, KeyMoves: k.moves.Progress, Pinned: k.copies.Pinned,
 		Inquiry: control.Inquiry{Absent: m.Absent, Alone: k.copies.Alone, GiveUp: b.gaps.GiveUp, Problems: n.health.problems},
 		Deletions: func() (logged, done uint64) {
@@ -127,32 +125,23 @@ func (c *clustered) spares() (spares []control.Spare) {
 	return spares
 }
 
-// measure implements control.Options.Measure.
-func (b *base) measure(days bool) (u placement.Usage, full bool, err error) {
-	for _, count := range b.db.SeriesByTenant() {
-		u.Series += int64(count)
+// measurer returns control.Options.Measure.
+func (b *base) measurer(k keyParts) func(bool, []placement.Name) (placement.Usage, bool, error) {
+	node := diskuse.Node{Store: b.store, DB: b.db, Tenants: b.known, Redis: k.slots.Memory}
+	return func(days bool, names []placement.Name) (placement.Usage, bool, error) {
+		u, err := node.Usage(b.common.directory().Newest(), days, names)
+		u.SeriesMax = signed(b.node.resources.Memory / memoryPerSeries)
+		u.DiskUsed, u.DiskTotal = b.node.diskForPlans(b.config.Storage.Path)
+		return u, b.common.OutOfSpace(), err
 	}
-	u.SeriesMax = signed(b.node.resources.Memory / memoryPerSeries)
-	u.DiskUsed, u.DiskTotal = b.node.diskForPlans(b.config.Storage.Path)
-	full = b.common.OutOfSpace()
-	if !days {
-		bytes, err := b.store.Usage([]byte{keyspace.Partitions}, []byte{keyspace.Partitions + 1})
-		u.Bytes = signed(bytes)
-		return u, full, err
+}
+
+// keysFit returns why a keyspace or database does not fit where it is wanted, or nil.
+func (b *base) keysFit(ctx context.Context, name placement.Name, wanted placement.Number) error {
+	if r := b.node.health.reporters.Load(); r != nil && r.control != nil {
+		return r.control.KeysFit(ctx, name, wanted)
 	}
-	partitions, err := b.db.Partitions()
-	places := map[[2]int64]int{}
-	for _, p := range partitions {
-		span := [2]int64{p.Start, p.End}
-		if _, known := places[span]; !known {
-			places[span] = len(u.Days)
-			u.Days = append(u.Days, placement.Day{Start: p.Start, End: p.End})
-		}
-		u.Days[places[span]].Bytes += signed(p.Bytes)
-		u.Bytes += signed(p.Bytes)
-	}
-	slices.SortFunc(u.Days, func(a, b placement.Day) int { return cmp.Compare(b.Start, a.Start) })
-	return u, full, err
+	return nil
 }
 
 // shardCommand returns the handler of a command, which any node takes. A single node passes nil.

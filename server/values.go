@@ -49,6 +49,7 @@ type keyParts struct {
 	uploads part // It ends the large values after the store is closed.
 	handler *keys.Handler
 	copies  *copies.Service
+	slots   keyspaces.Slots
 	moves   *keymove.Mover // nil: the node is alone
 }
 
@@ -62,7 +63,7 @@ func newValues(b *base, group lead.Group, believed func() time.Time) *values {
 		v.units.Guard(c.Shards().Withheld)
 		v.placer = policies.New(policies.Options{
 			Directory: c.directory(), Client: c.calls(), Samples: c.Group(join.GroupSamples), Keys: v.own,
-			Policies: v.policies, Units: v.units, Upgraded: feature.Fleet.Bind(c.Use), Log: b.node.log,
+			Policies: v.policies, Units: v.units, Upgraded: feature.Fleet.Bind(c.Use), Fits: b.keysFit, Log: b.node.log,
 		})
 	}
 	v.losses = policies.NewLosses(v.placer, b.rows)
@@ -86,6 +87,7 @@ func (v *values) parts(ctx context.Context) (k keyParts, err error) {
 	k.all = parts{v.hotPart(spaces), large, redis, v.topicsPart(spaces)}
 	handler, served := v.keysPart(spaces, blobs)
 	k.handler = handler
+	k.slots = keyspaces.NewSlots(spaces)
 	etcd, err := v.etcdPart(ctx, handler)
 	if err != nil {
 		return k, err
@@ -133,6 +135,7 @@ func (v *values) keysPart(spaces *keyspaces.Service, blobs *blob.Store) (*keys.H
 	if v.placer != nil {
 		options.Cluster.Placer = v.placer
 		options.Cluster.Drops = v.placer
+		options.Cluster.Fits = b.keysFit
 		options.Cluster.Scaled = feature.Scale.Bind(b.common.Has)
 	}
 	h := keys.New(v.transactions.Rows(), options)

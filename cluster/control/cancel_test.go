@@ -76,7 +76,7 @@ func TestShard1GivesUpItsSlotsAndStays(t *testing.T) {
 		w.says(1, "ok")
 		w.refused(Command{Verb: Drain, Shard: 3}, "cancel --shard=1 first")
 		w.refused(Command{Verb: Plan, Nodes: 6}, "needs 9 nodes")
-		if o := w.do(Command{Verb: Plan, Nodes: 12}); len(o.Loads) != 3 {
+		if o := w.do(Command{Verb: Plan, Nodes: 12}); len(o.Loads) != 4 || o.Loads[0].Slots != 0 {
 			w.t.Errorf("12 nodes have the loads %+v", o.Loads)
 		}
 

@@ -2,7 +2,9 @@ package control
 
 import (
 	"context"
+	"encoding/json"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -78,9 +80,9 @@ type Options struct {
 	Calls Calls
 
 	Settings func() Settings
-	// Measure returns what this node has, with its days if they are asked for. Full says that the node
-	// leads, and that its shard lacks the disk space to take samples.
-	Measure func(days bool) (u placement.Usage, full bool, err error)
+	// Measure returns what this node has, with its days if they are asked for, and with the bytes of some keys.
+	// Full says that the node leads, and that its shard lacks the disk space to take samples.
+	Measure func(days bool, keys []placement.Name) (u placement.Usage, full bool, err error)
 	Spares  func() []Spare
 	Inquiry Inquiry
 	// Has returns nil if all nodes understand a feature. Use also keeps older nodes from joining afterwards.
@@ -121,8 +123,19 @@ func (c *Control) Handle(s *call.Server) {
 	methodCommand.Serve(s, c.obey)
 }
 
+// serveReport takes an empty question, withDays, or a name in JSON. The last two also ask for the sizes of all placed keys.
 func (c *Control) serveReport(_ context.Context, q call.Raw) (report, error) {
-	return c.report(string(q) == withDays)
+	var keys []placement.Name
+	if len(q) > 0 {
+		for _, p := range c.options.Maps.Newest().Placed {
+			keys = append(keys, p.Name)
+		}
+	}
+	var further placement.Name
+	if json.Unmarshal(q, &further) == nil && !slices.Contains(keys, further) {
+		keys = append(keys, further)
+	}
+	return c.report(string(q) == withDays, keys)
 }
 
 // planner returns a planner for what a survey found.

@@ -2,6 +2,8 @@ package control
 
 import (
 	"cmp"
+	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -119,4 +121,26 @@ func displaced(m *placement.Map, n placement.Number) (warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("%s is placed on shard %d, and goes to shard 1", name, n))
 	}
 	return warnings
+}
+
+// KeysFit returns why a keyspace or database would overload the shards on which it is wanted, or nil.
+// It changes nothing. A size that no node reports refuses nothing: the copy itself stops before a disk is full.
+func (c *Control) KeysFit(ctx context.Context, name placement.Name, wanted placement.Number) error {
+	m := c.options.Maps.Newest()
+	if len(m.Serving()) == 1 {
+		return nil
+	}
+	question, _ := json.Marshal(name) // No field can fail.
+	planner := c.planner(c.surveyWith(ctx, m, question, reportWait))
+	_, err := m.Next(func(next *placement.Map) error {
+		_, err := planner.Change(next, func() error {
+			_ = next.Want(name, wanted) // The caller refuses a wrong shard itself.
+			return nil
+		})
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("%s stays where it is: %w", name, err)
+	}
+	return nil
 }

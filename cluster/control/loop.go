@@ -50,6 +50,8 @@ type loop struct {
 	down map[string]time.Time
 	// spared has the nodes that count as down and that some node reaches, by name.
 	spared map[string]spared
+	// tenants are those that each shard reported when it last had a leader.
+	tenants map[placement.Number][]placement.TenantUsage
 }
 
 type timed struct {
@@ -74,6 +76,7 @@ func (c *Control) Run(ctx context.Context) error {
 		defer bringing.Wait()
 		bringing.Go(func() { c.bringAll(ctx) })
 		l := &loop{Control: c, states: map[timed]state{}, spared: map[string]spared{}}
+		l.tenants = map[placement.Number][]placement.TenantUsage{}
 		for ctx.Err() == nil {
 			changed := c.options.Maps.Changed()
 			l.round(ctx)
@@ -187,6 +190,9 @@ func (l *loop) step(ctx context.Context, event string, seen *placement.Shard, ed
 func (l *loop) tend(ctx context.Context, s *placement.Shard, found survey) error {
 	n := s.Number
 	sound := found[n].sound()
+	if found[n].leader() != nil {
+		l.tenants[n] = found[n].usage().Tenants
+	}
 	lasted := l.since("soundness", n, []any{s.ID, sound, s.Detour != nil})
 	after := l.options.Settings().DetourAfter
 	switch {
@@ -220,7 +226,11 @@ func (l *loop) tend(ctx context.Context, s *placement.Shard, found survey) error
 		return nil
 	}
 	err := l.step(ctx, "slots of a shard that takes no samples lent to the others", s, func(next *placement.Map) error {
-		return l.planner(found).Detour(next, n)
+		p := l.planner(found)
+		if found[n].leader() == nil {
+			p.Usage[n] = placement.Usage{Tenants: l.tenants[n]}
+		}
+		return p.Detour(next, n)
 	})
 	if err != nil {
 		return fmt.Errorf("no detour: %w", err)

@@ -155,7 +155,7 @@ func (w *world) options(i int) Options {
 		Random:   func() uint64 { return locked(w, w.random.Uint64) },
 		Describe: func(next *placement.Map) { next.Shards[0].Nodes, next.Shards[0].ID = firstNodes(), "first" },
 		Moves:    func(context.Context) ([]move.Progress, error) { return nil, nil },
-		Measure: func(days bool) (u placement.Usage, full bool, err error) {
+		Measure: func(days bool, _ []placement.Name) (u placement.Usage, full bool, err error) {
 			w.set(func() { u, full = w.shards[1].measure(days), w.shards[1].full })
 			return u, full, nil
 		},

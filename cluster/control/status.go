@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -57,6 +58,9 @@ type ShardStatus struct {
 	Series int64         `json:"series"`
 	Bytes  int64         `json:"bytes"`
 	Detour *DetourStatus `json:"detour,omitempty"`
+	// KeyBytes are those of keys and documents on disk.
+	KeyBytes int64     `json:"keyBytes,omitempty"`
+	Crowded  *Crowding `json:"crowded,omitempty"`
 	// MajorityZone is the zone that has a majority of its nodes.
 	MajorityZone string `json:"majorityZone,omitempty"`
 	// Waiting says why the job loop cannot take its next step for the shard.
@@ -73,6 +77,20 @@ func (s *Status) ProblemsElsewhere() (all []members.Problem) {
 		}
 	}
 	return all
+}
+
+// KeepTenants removes the names of all other tenants. Nil keeps all, and s may be nil.
+func (s *Status) KeepTenants(names []string) {
+	if s == nil || names == nil {
+		return
+	}
+	s.Layouts.Tenants = maps.Clone(s.Layouts.Tenants)
+	maps.DeleteFunc(s.Layouts.Tenants, func(name string, _ placement.Layout) bool { return !slices.Contains(names, name) })
+	for i := range s.Shards {
+		if c := s.Shards[i].Crowded; c != nil {
+			c.Largest = slices.DeleteFunc(c.Largest, func(t placement.TenantUsage) bool { return !slices.Contains(names, t.Name) })
+		}
+	}
 }
 
 // led reports whether the shard's leader has responded to this node.
@@ -161,6 +179,7 @@ func (c *Control) describe(m *placement.Map, s survey, j *jobs) *Status {
 		status.Shards = append(status.Shards, shard)
 		status.Warnings = append(status.Warnings, frailties(n, s[n].nodes())...)
 	}
+	status.markCrowded(m, s)
 	if refusal := j.Waiting[0]; refusal != "" {
 		status.Warnings = append(status.Warnings, "cluster.grow is auto, but the cluster cannot grow now: "+refusal)
 	}
@@ -194,7 +213,7 @@ func describeShard(m *placement.Map, n placement.Number, all replies) ShardStatu
 	u := all.usage()
 	shard := ShardStatus{
 		Number: n, State: s.State, Nodes: []NodeStatus{}, Majority: all.leader() != nil, Full: all.full(),
-		Dedicated: s.Dedicated, Draining: m.Draining(n),
+		Dedicated: s.Dedicated, Draining: m.Draining(n), KeyBytes: u.KeyBytes,
 		Slots: s.Slots.Len(), Erasing: s.Erasing.Len(), Series: u.Series, Bytes: u.Bytes, MajorityZone: placement.MajorityZone(all.nodes()),
 	}
 	for i := range m.Holds {
@@ -210,6 +229,7 @@ func describeShard(m *placement.Map, n placement.Number, all replies) ShardStatu
 		node.Up = node.Up || presence(all.roster(), r.Name).Entering
 		if r.report != nil {
 			node.Usage = r.report.Usage
+			node.Tenants = nil
 			node.Leads = r.report.Leads
 			shard.Problems = append(shard.Problems, r.report.Problems...)
 		}

@@ -47,8 +47,8 @@ type jobs struct {
 	Replacements []Replacement `json:"replacements,omitempty"`
 }
 
-func (c *Control) report(days bool) (r report, err error) {
-	r.Usage, r.Full, err = c.options.Measure(days)
+func (c *Control) report(days bool, keys []placement.Name) (r report, err error) {
+	r.Usage, r.Full, err = c.options.Measure(days, keys)
 	r.Leads = c.options.Group.View().Here
 	r.Roster = c.options.Roster()
 	if problems := c.options.Inquiry.Problems; problems != nil {
@@ -78,12 +78,14 @@ type reply struct {
 
 // survey asks the nodes of all serving shards at once. It passes over those that are silent.
 func (c *Control) survey(ctx context.Context, m *placement.Map, days bool) survey {
-	request := call.Request{Method: methodReport.Name}
-	wait := reportWait
 	if days {
-		request.Body = []byte(withDays)
-		wait = daysWait
+		return c.surveyWith(ctx, m, []byte(withDays), daysWait)
 	}
+	return c.surveyWith(ctx, m, nil, reportWait)
+}
+
+func (c *Control) surveyWith(ctx context.Context, m *placement.Map, question []byte, wait time.Duration) survey {
+	request := call.Request{Method: methodReport.Name, Body: question}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	s := survey{}
@@ -154,17 +156,29 @@ func (all replies) usage() (u placement.Usage) {
 			u = fullest(u, r.report.Usage)
 		}
 	}
+	if leader := all.leader(); leader != nil { // It alone knows the size of Redis's keys.
+		u.Keys = leader.Keys
+	}
 	return u
 }
 
 func fullest(u, other placement.Usage) placement.Usage {
+	if other.Series > u.Series && u.Days == nil {
+		u.Tenants = other.Tenants
+	}
 	u.Series = max(u.Series, other.Series)
+	u.KeyBytes = max(u.KeyBytes, other.KeyBytes)
+	u.RedisBytes = max(u.RedisBytes, other.RedisBytes)
+	u.RedisBytesMax = max(u.RedisBytesMax, other.RedisBytesMax)
 	if u.SeriesMax == 0 || other.SeriesMax > 0 && other.SeriesMax < u.SeriesMax {
 		u.SeriesMax = other.SeriesMax
 	}
 	if other.Bytes >= u.Bytes {
 		u.Bytes = other.Bytes
 		u.Days = other.Days
+		if other.Days != nil { // The days refer to the tenants.
+			u.Tenants = other.Tenants
+		}
 	}
 	if u.DiskTotal == 0 || other.DiskTotal > 0 && other.DiskRoom() < u.DiskRoom() {
 		u.DiskUsed = other.DiskUsed

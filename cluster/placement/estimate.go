@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -14,14 +13,23 @@ type Plan struct {
 	// Days and Bytes are the history that follows, for one replica.
 	Days  int   `json:"days"`
 	Bytes int64 `json:"bytes"`
-	// Seconds is how long that takes at the copy rate. It is 0 without a limit.
+	// Partitions counts each tenant's day once for each shard that gets a part of it.
+	Partitions int `json:"partitions,omitempty"`
+	// Seconds is how long history and keys take. Bytes count only if the copy rate has a limit.
 	Seconds int64 `json:"seconds"`
 	// Loads are those of the shards afterwards.
 	Loads []Load `json:"loads"`
 	Lost  *Loss  `json:"lost,omitempty"`
 	// Keys are the keyspaces and databases that move.
-	Keys      []KeyShare    `json:"keys,omitempty"`
+	Keys      []KeyTransfer `json:"keys,omitempty"`
 	Cancelled *Cancellation `json:"cancelled,omitempty"`
+}
+
+// KeyTransfer is what has to move of a keyspace or database.
+type KeyTransfer struct {
+	KeyShare
+	// Bytes is nil if a shard has not reported its size.
+	Bytes *int64 `json:"bytes,omitempty"`
 }
 
 // Load is what each node of a shard carries.
@@ -32,6 +40,10 @@ type Load struct {
 	Bytes  int64  `json:"bytes"`
 	// Received is the part of Bytes that has yet to arrive.
 	Received int64 `json:"received"`
+	// KeyBytes are those of keys and documents on disk, and RedisBytes is the memory of the Redis Cluster database.
+	KeyBytes         int64 `json:"keyBytes,omitempty"`
+	KeyBytesReceived int64 `json:"keyBytesReceived,omitempty"`
+	RedisBytes       int64 `json:"redisBytes,omitempty"`
 }
 
 // Loss is what only a lost shard had: the samples of at most Slots slots, on some days.
@@ -45,19 +57,24 @@ type Loss struct {
 
 // stock says of which slots each shard has samples, day by day, before a change.
 type stock struct {
-	usage   map[Number]Usage
-	now     int64
-	density float64
-	owned   []Set // by number
-	holds   []Hold
+	usage  map[Number]Usage
+	now    int64
+	census census
+	loads  map[Number]Load // once the moves that are under way have ended
+	owned  []Set           // by number
+	holds  []Hold
 	// elsewhere caches, by the end of a day, the slots of which a holder has the whole day.
 	elsewhere map[int64]Set
 }
 
 func (p *Planner) takeStock(m *Map) *stock {
-	s := &stock{usage: p.Usage, now: p.Now, density: p.density(m), holds: slices.Clone(m.Holds), elsewhere: map[int64]Set{}}
+	s := &stock{usage: p.Usage, now: p.Now, census: p.takeCensus(m), holds: slices.Clone(m.Holds), elsewhere: map[int64]Set{}}
 	for n := range len(m.Shards) + 1 {
 		s.owned = append(s.owned, m.owned(Number(n)))
+	}
+	s.loads = map[Number]Load{}
+	for _, l := range p.describe(m, s, Set{}).Loads {
+		s.loads[l.Shard] = l
 	}
 	return s
 }
@@ -87,9 +104,9 @@ func (s *stock) timely(n Number, day Day) Set {
 	return s.owned[n].Without(elsewhere).Union(held)
 }
 
-// portion returns the bytes of a day that belong to some of the slots that have samples in it.
-func portion(day Day, some, all Set) int64 {
-	return int64(float64(day.Bytes) * float64(some.Intersect(all).Len()) / float64(max(all.Len(), 1)))
+// portion returns the bytes that belong to some of the slots that share them.
+func portion(bytes int64, some, all Set) int64 {
+	return int64(float64(bytes) * float64(some.Intersect(all).Len()) / float64(max(all.Len(), 1)))
 }
 
 // whole returns a time at or before t that cuts none of a shard's days. Before the oldest day it
@@ -122,7 +139,8 @@ func (s *stock) evenFrom(m *Map, n Number, sharers int) int64 {
 		if kept <= total/int64(sharers)*unevenPercent/100 {
 			break
 		}
-		kept -= portion(day, leaving, s.slots(n, day))
+		whole, _ := m.wholePortion(s.usage[n], day, &leaving)
+		kept -= whole + portion(day.Bytes-day.WholeBytes, leaving, s.slots(n, day))
 		from = day.Start
 	}
 	if from == Unbounded {
@@ -152,41 +170,31 @@ func (s *stock) daysOf(n Number) *Loss {
 	return loss
 }
 
-// describe estimates what the holds of m will move.
+// describe estimates what m will move.
 func (p *Planner) describe(m *Map, s *stock, given Set) Plan {
-	plan := Plan{Slots: given.Len(), Keys: m.keysToMove()}
-	sent := make([]int64, len(m.Shards)+1)
-	received := make([]int64, len(m.Shards)+1)
-	days := map[int64]bool{}
-	for _, from := range m.Serving() {
-		var copied int64 // Each node of an owner fetches from one node of the holder.
-		for _, day := range s.usage[from].Days {
-			moving := m.moving(from, day)
-			if moving.Empty() {
-				continue
-			}
-			days[day.Start] = true
-			has := s.slots(from, day)
-			for i := range m.Shards {
-				bytes := portion(day, moving.Intersect(m.Shards[i].Slots), has)
-				sent[from] += bytes
-				received[i+1] += bytes
-				copied += bytes * int64(max(len(m.Shards[i].Nodes), 1))
-			}
-		}
-		plan.Bytes += sent[from]
+	all := make([]traffic, len(m.Shards)+1)
+	plan := Plan{Slots: given.Len(), Days: s.historyTraffic(m, all), Keys: s.keyTraffic(m, all)}
+	var partitions float64
+	for _, n := range m.Serving() {
+		t := all[n]
+		plan.Bytes += t.samples.out
+		partitions += t.partitions / 2 // Both ends count a partition.
+		seconds := int64(t.partitions * partitionSeconds)
 		if p.CopyRate > 0 {
-			plan.Seconds = max(plan.Seconds, (copied+p.CopyRate-1)/p.CopyRate)
+			seconds += (t.copied + p.CopyRate - 1) / p.CopyRate
 		}
-	}
-	plan.Days = len(days)
-	for _, n := range m.Sharers() {
-		slots := m.Home(n).Len()
+		plan.Seconds = max(plan.Seconds, seconds)
+		if shard := m.Shard(n); shard.State != Active || shard.History != "" {
+			continue
+		}
+		u := s.usage[n]
 		plan.Loads = append(plan.Loads, Load{
-			Shard: n, Slots: slots, Series: int64(s.density * float64(slots)),
-			Bytes: max(s.usage[n].Bytes-sent[n], 0) + received[n], Received: received[n],
+			Shard: n, Slots: m.Home(n).Len(), Series: s.census.series(m, m.Home(n)),
+			Bytes: t.samples.after(u.Bytes), Received: t.samples.in,
+			KeyBytes: t.keys.after(u.KeyBytes), KeyBytesReceived: t.keys.in, RedisBytes: t.redis.after(u.RedisBytes),
 		})
 	}
+	plan.Partitions = int(math.Round(partitions))
 	return plan
 }
 
@@ -198,23 +206,4 @@ func (m *Map) moving(holder Number, day Day) (slots Set) {
 		}
 	}
 	return slots
-}
-
-// judge describes a change, and refuses it if it overloads a shard that gets more than it had.
-func (p *Planner) judge(m *Map, s *stock, given Set) (Plan, error) {
-	plan := p.describe(m, s, given)
-	for _, l := range plan.Loads {
-		u := p.Usage[l.Shard]
-		switch disk := u.DiskUsed + l.Received; {
-		case l.Received > 0 && above(disk, u.DiskTotal):
-			return plan, fmt.Errorf("a disk of shard %d would be %d %% full, and the limit is %d %%",
-				l.Shard, disk*100/u.DiskTotal, fullPercent)
-		case l.Received > 0 && p.BytesMax > 0 && l.Bytes > p.BytesMax:
-			return plan, fmt.Errorf("shard %d would have %d bytes of samples, above the %d of retention.size", l.Shard, l.Bytes, p.BytesMax)
-		case l.Slots > s.owned[l.Shard].Len() && !s.owned[l.Shard].Empty() && above(l.Series, u.SeriesMax):
-			return plan, fmt.Errorf("shard %d would have about %d series, above %d %% of the %d that fit its memory",
-				l.Shard, l.Series, fullPercent, u.SeriesMax)
-		}
-	}
-	return plan, nil
 }

@@ -206,14 +206,3 @@ func (m *Map) giveUpKeys(n Number) {
 		p.Settling = slices.DeleteFunc(p.Settling, func(other Number) bool { return other == n })
 	}
 }
-
-// keysToMove returns how many slots of each name have yet to move, in an edit of Next.
-func (m *Map) keysToMove() (shares []KeyShare) {
-	m.evenKeys()
-	for i := range m.Placed {
-		if left := m.SlotsLeft(&m.Placed[i]); left > 0 {
-			shares = append(shares, KeyShare{m.Placed[i].Name, left})
-		}
-	}
-	return shares
-}

@@ -38,7 +38,7 @@ func TestSlotsOfKeysStayEvenByTheFewestMoves(t *testing.T) {
 	change("its end", 0, func(next *Map) error { return next.Return(1) })
 	change("a drain", slotsOf(m.KeySlots, 3).Len(), func(next *Map) error {
 		plan, err := new(Planner).Drain(next, 3)
-		if slices.Contains(plan.Keys, KeyShare{Name{Database, "3"}, Slots}) || len(plan.Keys) != 6 {
+		if slices.Contains(plan.Keys, KeyTransfer{KeyShare: KeyShare{Name{Database, "3"}, Slots}}) || len(plan.Keys) != 6 {
 			t.Errorf("the plan moves %v", plan.Keys)
 		}
 		return err

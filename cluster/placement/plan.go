@@ -19,31 +19,9 @@ const (
 
 const (
 	dayMillis = int64(24 * time.Hour / time.Millisecond)
-	// fullPercent is how much of its disk, and of its memory for series, a plan may give a node.
-	fullPercent = 80
 	// unevenPercent is how much of its share of the bytes a holder may keep under HistoryAuto.
 	unevenPercent = 115
 )
-
-// Day is the partitions of all tenants that cover one span of time, in Unix milliseconds.
-type Day struct {
-	Start int64 `json:"start"`
-	End   int64 `json:"end"`
-	Bytes int64 `json:"bytes"`
-}
-
-// Usage is what a node has, and what it has room for. A maximum of 0 is not known.
-type Usage struct {
-	Series    int64 `json:"series"` // in memory
-	SeriesMax int64 `json:"seriesMax"`
-	Bytes     int64 `json:"bytes"`    // of samples on disk
-	DiskUsed  int64 `json:"diskUsed"` // by anything
-	DiskTotal int64 `json:"diskTotal"`
-	Days      []Day `json:"days,omitempty"` // the newest first
-}
-
-// DiskRoom returns the bytes that a plan may add to the node's disk. It is negative above the limit.
-func (u Usage) DiskRoom() int64 { return u.DiskTotal/100*fullPercent - u.DiskUsed }
 
 // Planner decides which slots change their owner, and which history follows. Its methods are edits
 // for Map.Next. An error says why the plan is refused.
@@ -105,6 +83,15 @@ func (p *Planner) Drain(m *Map, shards ...Number) (Plan, error) {
 	return p.judge(m, stock, given)
 }
 
+// Change estimates and judges an edit of m that changes no owner, such as the split of a tenant or a new place for keys.
+func (p *Planner) Change(m *Map, edit func() error) (Plan, error) {
+	stock := p.takeStock(m)
+	if err := edit(); err != nil {
+		return Plan{}, err
+	}
+	return p.judge(m, stock, Set{})
+}
+
 // Lose ends a shard without its history. It lists the days of which the shard may have had samples.
 // A dedicated first shard gets a share again if no other shard can take the slots.
 func (p *Planner) Lose(m *Map, n Number) (Plan, error) {
@@ -155,19 +142,19 @@ func (p *Planner) Detour(m *Map, n Number) error {
 	detour := &Detour{Since: p.Now, Slots: m.Home(n)}
 	borrowed := m.owned(n).Without(detour.Slots)
 	before := slices.Clone(m.Holds)
-	density := p.density(m)
+	census := p.takeCensus(m)
 	takers := p.standIns(m, n)
-	had := make([]int, len(takers))
+	had := make([]Set, len(takers))
 	for i, to := range takers {
-		had[i] = m.owned(to).Len()
+		had[i] = m.owned(to)
 	}
 	if err := m.lend(n, takers); err != nil {
 		return err
 	}
 	for i, to := range takers {
 		u := p.Usage[to]
-		if series := u.Series + int64(density*float64(m.owned(to).Len()-had[i])); above(series, u.SeriesMax) {
-			return fmt.Errorf("shard %d would have about %d series, above %d %% of the %d that fit its memory", to, series, fullPercent, u.SeriesMax)
+		if series := u.Series + census.series(m, m.owned(to).Without(had[i])); above(series, u.SeriesMax) {
+			return tooManySeries(to, series, u.SeriesMax)
 		}
 		if above(u.DiskUsed, u.DiskTotal) {
 			return fmt.Errorf("a disk of shard %d is more than %d %% full", to, fullPercent)
@@ -230,18 +217,3 @@ func (p *Planner) standIns(m *Map, n Number) []Number {
 		return other == n || m.Shard(other).Detour != nil || !slices.Contains(p.Sound, other)
 	})
 }
-
-// density returns the series of a slot. It takes the lowest figure, since a shard keeps series in
-// memory for a while after their slots have left.
-func (p *Planner) density(m *Map) (lowest float64) {
-	for n, u := range p.Usage {
-		if slots := m.owned(n).Len(); slots > 0 && u.Series > 0 {
-			if density := float64(u.Series) / float64(slots); lowest == 0 || density < lowest {
-				lowest = density
-			}
-		}
-	}
-	return lowest
-}
-
-func above(used, most int64) bool { return most > 0 && used > most/100*fullPercent }

@@ -64,7 +64,9 @@ type Options struct {
 	Units         *unit.Catalog
 	// Upgraded returns nil once all nodes know placed keys.
 	Upgraded func() error
-	Log      *slog.Logger
+	// Fits returns why a database does not fit where it is wanted, or nil.
+	Fits func(context.Context, placement.Name, placement.Number) error
+	Log  *slog.Logger
 }
 
 // Placer is what doors ask of the shards. It implements keys.Placer and keys.Drops.

@@ -70,7 +70,7 @@ func describeCancel(o *server.ShardOutcome) (lines []string) {
 		lines = append(lines, fmt.Sprintf("%s stays where it is.", name))
 	}
 	if len(o.Keys) > 0 {
-		lines = append(lines, fmt.Sprintf("These keys still move: %s.", listKeys(o.Keys)))
+		lines = append(lines, fmt.Sprintf("These keys still move: %s.", listTransfers(o)))
 	}
 	return withWarnings(o, lines...)
 }

@@ -38,6 +38,7 @@ func writeShards(w io.Writer, s *server.Sharding) error {
 	if err := writePlacedKeys(w, s); err != nil {
 		return err
 	}
+	writeLoads(w, s)
 	var spares []string
 	for _, spare := range s.Spares {
 		name := inZone(spare.Name, spare.Zone)
@@ -72,6 +73,31 @@ func writeShards(w io.Writer, s *server.Sharding) error {
 	}
 	_, err := fmt.Fprintf(w, "\nThis node belongs to shard %d:\n", s.Shard)
 	return err
+}
+
+// writeLoads writes what the table of shards has no column for.
+func writeLoads(w io.Writer, s *server.Sharding) {
+	var keys, redis []string
+	for _, shard := range s.Shards {
+		if shard.KeyBytes > 0 {
+			keys = append(keys, fmt.Sprintf("%s on shard %d", terminal.Bytes(uint64(shard.KeyBytes)), shard.Number))
+		}
+		for _, n := range shard.Nodes {
+			if n.RedisBytes > 0 {
+				redis = append(redis, fmt.Sprintf("%s on shard %d", terminal.Bytes(uint64(n.RedisBytes)), shard.Number))
+			}
+		}
+		if shard.Crowded != nil {
+			fmt.Fprintf(w, "warning: shard %d has far more series than the mean of %s: varve status names its largest tenants\n",
+				shard.Number, shortCount(shard.Crowded.SeriesMean))
+		}
+	}
+	if len(keys) > 0 {
+		fmt.Fprintln(w, "keys and documents on disk:", strings.Join(keys, ", "))
+	}
+	if len(redis) > 0 {
+		fmt.Fprintln(w, "memory of the Redis Cluster database:", strings.Join(redis, ", "))
+	}
 }
 
 // writePlacedKeys writes the table of the keyspaces and databases that do not rest on shard 1.
@@ -149,7 +175,20 @@ func describeMove(o *server.ShardOutcome) string {
 	if len(o.Keys) == 0 {
 		return describeHistory(o)
 	}
-	return fmt.Sprintf("%s These keys move too, and the estimates leave them out: %s.", describeHistory(o), listKeys(o.Keys))
+	return fmt.Sprintf("%s These keys move too: %s.", describeHistory(o), listTransfers(o))
+}
+
+// listTransfers returns the keys that a plan moves, with their sizes.
+func listTransfers(o *server.ShardOutcome) string {
+	texts := make([]string, len(o.Keys))
+	for i, k := range o.Keys {
+		size := "size not known, so the estimates leave it out"
+		if k.Bytes != nil {
+			size = terminal.Bytes(uint64(*k.Bytes))
+		}
+		texts[i] = fmt.Sprintf("%s (%s)", listKeys([]server.KeyShare{k.KeyShare}), size)
+	}
+	return strings.Join(texts, ", ")
 }
 
 func describeHistory(o *server.ShardOutcome) string {
@@ -186,10 +225,11 @@ func describeLoss(shard uint16, o *server.ShardOutcome) []string {
 
 func writePlan(w io.Writer, o *server.ShardOutcome) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "SHARD\tSERIES\tSLOTS\tDISK\tRECEIVES")
+	fmt.Fprintln(table, "SHARD\tSERIES\tSLOTS\tDISK\tRECEIVES\tKEYS\tREDIS")
 	for _, l := range o.Loads {
-		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n",
-			l.Shard, shortCount(l.Series), percent(l.Slots), terminal.Bytes(uint64(l.Bytes)), terminal.Bytes(uint64(l.Received)))
+		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\t%s\t%s\n",
+			l.Shard, shortCount(l.Series), percent(l.Slots), terminal.Bytes(uint64(l.Bytes)), terminal.Bytes(uint64(l.Received)),
+			terminal.Bytes(uint64(l.KeyBytes)), terminal.Bytes(uint64(l.RedisBytes)))
 	}
 	if err := table.Flush(); err != nil {
 		return err

@@ -126,6 +126,7 @@ func (l *line) frailties(s *clusterStatus) {
 	if s.Sharding == nil {
 		return
 	}
+	l.crowding(s)
 	for _, r := range s.Sharding.Replacements {
 		if r.State == "blocked" {
 			l.say(health.Warning, "replacement", "%s", r.Summary)
@@ -134,6 +135,29 @@ func (l *line) frailties(s *clusterStatus) {
 	if all := s.Sharding.Warnings; len(all) > 0 {
 		l.say(health.Warning, "frail", "The shards have %s", readable.Counted(len(all), "warning")).Details = details(all...)
 	}
+}
+
+// crowding adds the shards that have far more series than their share.
+func (l *line) crowding(s *clusterStatus) {
+	s.Sharding.KeepTenants(l.mayName)
+	for _, shard := range s.Sharding.Shards {
+		if shard.Crowded == nil {
+			continue
+		}
+		var texts []string
+		for _, t := range shard.Crowded.Largest {
+			texts = append(texts, fmt.Sprintf("The tenant %s has %d series there, and is %s", t.Name, t.Series, layoutOf(s, t.Name)))
+		}
+		l.say(health.Warning, "shard-crowded", "Shard %d has far more series than its share: %d, and the mean is %d",
+			shard.Number, shard.Series, shard.Crowded.SeriesMean).Details = details(texts...)
+	}
+}
+
+func layoutOf(s *clusterStatus, tenant string) fmt.Stringer {
+	if layout, own := s.Sharding.Layouts.Tenants[tenant]; own {
+		return layout
+	}
+	return s.Sharding.Layouts.New
 }
 
 // copies adds the keyspaces whose copies are not in order.

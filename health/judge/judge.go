@@ -26,6 +26,7 @@ type Get func(ctx context.Context, path string, response any) error
 
 // source is the server that checks read.
 type source struct {
+	mayName []string // the tenants that the caller may name; nil: all
 	get     Get
 	address string // as the client knows it
 	tenant  string // empty for the default one

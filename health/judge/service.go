@@ -122,6 +122,7 @@ func (s *Service) Serve(request *fasthttp.RequestCtx, name string, mayName []str
 	defer cancel()
 	from := s.source(name)
 	from.address = string(request.URI().Scheme()) + "://" + string(request.Host())
+	from.mayName = mayName
 	whole := name == tenant.Default
 	checks := clusterChecks
 	if !whole {

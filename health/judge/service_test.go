@@ -44,7 +44,8 @@ type world struct {
 	t           *testing.T
 	slow        string // hook, leader or the end of a path
 	own, theirs []health.Finding
-	refusal     error // of the leader
+	cluster     string // its status
+	refusal     error  // of the leader
 }
 
 func newWorld(t *testing.T) *world {
@@ -61,6 +62,9 @@ func newWorld(t *testing.T) *world {
 		Route: func(request *fasthttp.RequestCtx, _ string) {
 			delay(string(request.Path()))
 			request.SetBodyString(`{"data":{"alone":true,"reloadConfigSuccess":true,"disk":{"outlook":"lasts"},"to":"b","last":{}}}`)
+			if w.cluster != "" && strings.HasSuffix(string(request.Path()), "/cluster") {
+				request.SetBodyString(w.cluster)
+			}
 			if strings.HasPrefix(string(request.Path()), "/alertmanager") {
 				request.NotFound()
 			}
@@ -114,6 +118,21 @@ func TestWhatIsSilentIsUnknown(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestACrowdedShardNamesOnlyTenantsThatTheCallerMayName(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.cluster = `{"data":{"complete":true,"groups":[{}],"sharding":{"layouts":{"tenants":{"shop":{"whole":true}}},
+			"shards":[{"number":1,"series":900,"crowded":{"seriesMean":450,"largest":[{"name":"shop","series":600}]}}]}}}`
+		if got := fmt.Sprint(w.report(tenant.Default)["cluster"]); !strings.Contains(got, "shop has 600 series there, and is whole") {
+			t.Error(got)
+		}
+		got := fmt.Sprint(w.report(tenant.Default, tenant.Default)["cluster"])
+		if !strings.Contains(got, "shard-crowded") || strings.Contains(got, "shop") {
+			t.Error(got)
+		}
+	})
 }
 
 func TestAnOlderNodeIsNoFinding(t *testing.T) {

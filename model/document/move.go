@@ -57,6 +57,15 @@ func idsOf(r kv.Reader, database string) (map[string]uint64, error) {
 	return ids, nil
 }
 
+// SpansOf returns the rows of a database's collections.
+func SpansOf(r kv.Reader, database string) (spans []unit.Span, err error) {
+	ids, err := idsOf(r, database)
+	for _, id := range ids {
+		spans = append(spans, rowsOf(id))
+	}
+	return spans, err
+}
+
 // Open implements unit.Kind.
 func (m *Mover) Open(_ context.Context, fence kv.Store, u unit.Unit) (unit.Source, error) {
 	rows, err := m.store.options.Units.Copy(fence, unit.CopyHooks{})

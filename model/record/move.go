@@ -35,6 +35,11 @@ func changesOf(name string) unit.Span {
 	return spanOf(keyspace.AppendString([]byte{keyspace.Changes}, name))
 }
 
+// SpansOf returns the rows of a keyspace: its keys, and then its change log.
+func SpansOf(name string) []unit.Span {
+	return []unit.Span{spanOf(NewKeyspace([]byte(name)).prefix), changesOf(name)}
+}
+
 // Open implements unit.Kind.
 func (m *Mover) Open(ctx context.Context, fence kv.Store, u unit.Unit) (unit.Source, error) {
 	o := &m.store.options

@@ -33,6 +33,7 @@ type Keyspace struct {
 	Policy           Policy
 	Stats            memory.Stats
 	Largest, Hottest []memory.KeyStats
+	MemoryFor        int64 // as Set.MemoryFor, for the Redis Cluster database alone
 }
 
 // Persistence returns the state of the log.
@@ -60,13 +61,17 @@ func (s *Set) publishLocked() {
 	var list []Keyspace
 	for n, d := range s.selectable() {
 		if stats := d.db.Stats(); n == 0 || stats.Keys+stats.Changes+stats.Misses > 0 {
-			list = append(list, Keyspace{Name(n), n, s.Policy(n), stats, d.db.Largest(), d.db.Hottest(s.Now())})
+			list = append(list, Keyspace{Name(n), n, s.Policy(n), stats, d.db.Largest(), d.db.Hottest(s.Now()), 0})
 		}
 	}
 	for i, d := range s.named() {
 		if d.removedAt == 0 {
 			name := cmp.Or(d.name, Name(Cluster))
-			list = append(list, Keyspace{name, -1 - i, s.reachablePolicyLocked(d), d.db.Stats(), d.db.Largest(), d.db.Hottest(s.Now())})
+			k := Keyspace{name, -1 - i, s.reachablePolicyLocked(d), d.db.Stats(), d.db.Largest(), d.db.Hottest(s.Now()), 0}
+			if d.name == "" {
+				k.MemoryFor = s.MemoryFor(s.Databases() + i)
+			}
+			list = append(list, k)
 		}
 	}
 	s.status.Store(&list)

@@ -79,7 +79,8 @@ func Open(ctx context.Context, keeper Keeper, cluster Cluster, o Options) *Reten
 	options := retention.Options{Policy: r.policy(), History: history, Doubts: parted, Now: r.o.Now, Log: r.o.Log, Metrics: o.Registerer}
 	var store retention.Store = parted
 	if !r.alone() {
-		store = retained{parted, cluster, r.current}
+		store = retained{parted, cluster, r.current, r.noteRunning}
+		options.Ran = r.lastRan()
 		r.keeper.Cluster = true
 		r.keeper.DiskFull = cluster.AnyFull
 		options.Current = r.current
@@ -193,6 +194,7 @@ type retained struct {
 	Store
 	cluster Cluster
 	current func(context.Context) bool
+	running func(believed time.Time)
 }
 
 // DropBefore implements retention.Store.

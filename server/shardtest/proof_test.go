@@ -73,7 +73,10 @@ func TestADrainWhoseKeysDoNotFitHarmsNoneAndEndsAfterAGrow(t *testing.T) {
 		f.awaitRedisOn(2)
 		c := f.redisAt(1)
 		defer c.leave()
-		const keys = 160 // 60 % of each shard
+		f.await("rest", func() bool { return f.atRest(1, 2) })
+		f.demand(1, http.MethodPost, commands+"pause", "")
+		f.demand(1, http.MethodPost, commands+"drain?shard=2", "") // The keys come after its plan.
+		const keys = 160                                           // 60 % of each shard
 		for i := range keys {
 			var reply string
 			f.await("a master of the slot", func() bool { // The new shard has only just got its slots.
@@ -90,7 +93,7 @@ func TestADrainWhoseKeysDoNotFitHarmsNoneAndEndsAfterAGrow(t *testing.T) {
 				}
 			}
 		}
-		f.demand(1, http.MethodPost, commands+"drain?shard=2", "")
+		f.demand(1, http.MethodPost, commands+"resume", "")
 		f.awaitSummary(2, "the keys do not fit")
 		complete()
 
@@ -99,6 +102,8 @@ func TestADrainWhoseKeysDoNotFitHarmsNoneAndEndsAfterAGrow(t *testing.T) {
 		f.grow(1, 1, "replicas=1")
 		f.await("the end of the drain", func() bool { return f.current().Shard(2).State == placement.Ended })
 		f.awaitKeysAtRest()
+		f.await("rest", func() bool { return f.atRest(1, 2) })
+		f.contains("a drain that cannot fit", f.ask(1, http.MethodPost, commands+"drain?shard=3", ""), "409", "the keys do not fit")
 		c.leave()
 		c.address = clusterAddress(1)
 		complete()
