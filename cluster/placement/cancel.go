@@ -107,6 +107,9 @@ func (m *Map) undrain(s *Shard) {
 
 // Returning returns the sharers that have no share, since their drain was cancelled.
 func (m *Map) Returning() []Number {
+	if m.Command == 0 { // Only a command cancels a drain.
+		return nil
+	}
 	return slices.DeleteFunc(m.Sharers(), func(n Number) bool { return !m.Home(n).Empty() })
 }
 
