@@ -5,6 +5,10 @@ package storm
 import (
 	"fmt"
 	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/gap"
 )
@@ -32,6 +36,9 @@ func (s *storm) expectNoGaps() {
 
 func (s *storm) explains(n *node, lost gap.Gap) bool {
 	replaced := s.suffered["restore the other region"]+s.suffered["replace the other region"] > 0
+	if lost.Cause == gap.Refill && strings.HasPrefix(lost.Text, "a deletion from") && unspared(lost) {
+		return true
+	}
 	switch lost.Cause {
 	case gap.Cut: // Nobody can tell what the queue of that region had.
 		return replaced
@@ -41,4 +48,10 @@ func (s *storm) explains(n *node, lost gap.Gap) bool {
 		return replaced && n.region == farRegion || len(lost.Names) > 0
 	}
 	return false
+}
+
+// unspared reports whether a gap has only series that an upgrade deletes while the new program leads shard 1, and
+// the older one shard 2. That shard cannot put later writes back, nor say that there were none.
+func unspared(lost gap.Gap) bool {
+	return slices.ContainsFunc(lost.Matchers, func(m *labels.Matcher) bool { return strings.HasPrefix(m.Value, "storm_deleted_1_") })
 }
