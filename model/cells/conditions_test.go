@@ -41,3 +41,29 @@ func TestAConditionNeedsOneSiteThatDecides(t *testing.T) {
 		}
 	}
 }
+
+// The sites allow conditions, which shows what each refusal prevents.
+func TestEachRefusedConditionCanMergeIntoWhatNoOrderGives(t *testing.T) {
+	for _, c := range []struct{ before, eu, us, read string }{
+		{"set k a", "del k", "set k b xx", "get k"},
+		{"set k a", "del k", "msetex 1 k b xx", "get k"},
+		{"zadd k 10 p", "zadd k gt 500 p", "zadd k gt 20 p", "zscore k p"},
+		{"zadd k 10 p", "zadd k lt 1 p", "zadd k lt 5 p", "zscore k p"},
+		{"zadd k 10 q", "zadd k 1 p", "zadd k nx 5 p", "zscore k p"},
+		{"zadd k 10 p", "zrem k p", "zadd k xx 5 p", "zscore k p"},
+		{"set k a", "expire k 900", "expire k 10 nx", "ttl k"},
+		{"set k a ex 99", "persist k", "expire k 10 xx", "ttl k"},
+		{"set k a ex 99", "expire k 900 gt", "expire k 200 gt", "ttl k"},
+		{"set k a ex 99", "expire k 10 lt", "expire k 50 lt", "ttl k"},
+	} {
+		all := storyRegions{"eu": newCommandSite(t, 1), "us": newCommandSite(t, 2)}
+		all.tell("eu " + c.before + ", us < eu, eu " + c.eu + ", us " + c.us + ", eu < us")
+		for _, order := range []string{c.eu + "; " + c.us, c.us + "; " + c.eu} {
+			one := newCommandSite(t, 3)
+			one.do(c.before + "; " + order)
+			if merged := all["eu"].do(c.read); merged == one.do(c.read) {
+				t.Errorf("%s gives %s, as the merge does", order, merged)
+			}
+		}
+	}
+}
