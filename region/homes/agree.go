@@ -169,11 +169,22 @@ func (s *state) awaited(prefix string) (awaited []string) {
 	return slices.Compact(awaited)
 }
 
-// advice names the regions that have yet to agree, and the way out.
+// advice names the regions that have yet to agree, and the way out. One that has not answered may have agreed long ago.
 func (s *state) advice(prefix string, awaited []string) string {
 	regions := s.rule(prefix).Regions
-	text := fmt.Sprintf("%s must agree: declare regions=%s there, or change the regions here",
-		strings.Join(awaited, ", "), strings.Join(regions, ","))
+	silent := slices.DeleteFunc(slices.Clone(awaited), func(peer string) bool {
+		_, heard := s.Reports[peer]
+		return heard || !slices.Contains(regions, peer)
+	})
+	var texts []string
+	if len(silent) > 0 {
+		texts = append(texts, strings.Join(silent, ", ")+" must answer first: wait for the link, or declare the keyspace without a lost region")
+	}
+	if differing := without(awaited, silent...); len(differing) > 0 {
+		texts = append(texts, fmt.Sprintf("%s must agree: declare regions=%s there, or change the regions here",
+			strings.Join(differing, ", "), strings.Join(regions, ",")))
+	}
+	text := strings.Join(texts, "; ")
 	if former := without(awaited, regions...); len(former) > 0 {
 		text += fmt.Sprintf(". If %s is lost, declare the keyspace with force=true in a region that has its keys", strings.Join(former, ", "))
 	}

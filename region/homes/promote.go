@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/varve-db/varve/internal/sleep"
@@ -98,7 +99,7 @@ func (s *Service) takeOver(ctx context.Context, name, prefix string, st *state) 
 		return err
 	}
 	if !s.filled(ctx, name, prefix) {
-		return cells.Refuse(cells.ErrUnavailable, "this region is still filling %s: wait, or use --force", subject(name, prefix))
+		return s.errFilling(ctx, name, prefix, st)
 	}
 	asking, cancel := context.WithTimeout(ctx, callWait)
 	defer cancel()
@@ -117,6 +118,21 @@ func (s *Service) takeOver(ctx context.Context, name, prefix string, st *state) 
 		}
 		return nil
 	})
+}
+
+// errFilling names the regions for which a promotion waits.
+func (s *Service) errFilling(ctx context.Context, name, prefix string, st *state) error {
+	awaited := st.holders(prefix)
+	_ = s.o.Store.View(ctx, name, func(tx *cells.Tx) error { // After an error all are awaited.
+		p, err := tx.Part(prefix)
+		if err == nil && p.State.Filling {
+			awaited = p.Awaited(awaited)
+		}
+		return err
+	})
+	return cells.Refuse(cells.ErrUnavailable, "this region is still filling %s, and waits for %s: try again later, "+
+		"or declare the keyspace without a lost region. Use --force only if the home %s is lost",
+		subject(name, prefix), cmp.Or(strings.Join(awaited, ", "), "its start"), st.home(prefix))
 }
 
 func (s *Service) serveHandOver(ctx context.Context, c *region.Call) error {

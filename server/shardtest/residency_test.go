@@ -2,9 +2,11 @@ package shardtest
 
 import (
 	"bytes"
+	"fmt"
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -107,6 +109,7 @@ func TestAReplacedRegionServesWhileAThirdIsDown(t *testing.T) {
 		eu, us, ap := w.region("eu"), w.region("us"), w.region("ap")
 		shareKeyspace("k", inThreeRegions, eu, us, ap)
 		shareKeyspace("h", `{"regions":["ap","eu","us"],"home":"us"}`, eu, us, ap)
+		shareKeyspace("away", `{"regions":["ap","eu","us"],"home":"eu"}`, eu, us, ap)
 		eu.putKeys("k", "old", 2)
 		time.Sleep(5 * time.Second)
 		ap.write(1, manySeries("before", 1, time.Now()))
@@ -128,12 +131,22 @@ func TestAReplacedRegionServesWhileAThirdIsDown(t *testing.T) {
 		us.contains("a lock that ap may have", us.takeLock("h"), "503", "that ap has", "promote --force")
 		eu.write(1, manySeries("after", 1, time.Now()))
 		us.awaitText(1, "/api/v1/query?query=count(before)%2Bcount(after)", `"2"]`)
+		us.expect(http.MethodPost, promotePath+"away", "", "503", "waits for ap:")
+		if why := us.partAt(1, "k").LastError; !strings.Contains(why, "ap must answer") || strings.Contains(why, "must agree") {
+			w.t.Errorf("the advice for a region that is down is %q", why)
+		}
 
 		eu.declareAt(1, "new", inThreeRegions)
 		us.declareAt(1, "new", inThreeRegions)
 		us.putKeys("new", "k", 1)
 		eu.awaitText(1, "/kv/v1/new", "k00")
 		eu.expect(http.MethodGet, "/api/v1/status/regions", "", `"awaited":["ap"]`)
+		eu.contains("a read of keys that ap may have", eu.get(1, "/kv/v1/new/k00").header, "Varve-Warning")
+		shareKeyspace("new", inEUAndUS, eu, us)
+		eu.declareAt(1, "new", inThreeRegions)
+		if got := eu.demand(1, http.MethodGet, "/kv/v1/new/k00", ""); strings.Contains(fmt.Sprint(got.header), "filling") {
+			w.t.Errorf("a keyspace that began without ap has %v", got.header)
+		}
 	})
 }
 
