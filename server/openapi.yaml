@@ -1175,6 +1175,18 @@ paths:
         '404': {description: No keyspace with regions has that name.}
         '409': {description: The keys have no home or lie elsewhere.}
         '503': {description: The present home is out of reach or its last writes have yet to arrive.}
+  /api/v1/admin/regions/overrule:
+    post:
+      tags: [admin]
+      summary: Lets the samples of a removed region go to the regions that share a tenant at present
+      x-example: 'curl -X POST ''http://127.0.0.1:7480/api/v1/admin/regions/overrule?region=ap'''
+      x-answer: 400
+      parameters:
+        - {name: region, in: query, required: true, schema: {type: string}, example: ap}
+        - {name: tenant, in: query, schema: {type: string, default: default}, description: The tenant as region.tenants spells it.}
+      responses:
+        '200': {description: The decision is stored., content: {application/json: {schema: {type: object}, example: {status: success, data: {region: ap, tenant: default, regions: [cn, eu]}}}}}
+        '400': {description: The region is still a peer or has not written the tenant.}
   /kv/browse/{name}:
     parameters: [{name: name, in: path, required: true, schema: {type: string}, example: config}]
     get:

@@ -78,6 +78,8 @@ func (b *base) newLink() {
 // regionPart serves the status of regions, and runs the link if there is one.
 func regionPart(ctx context.Context, b *base) (part, error) {
 	p := part{name: "regions", routes: []door.Route{nodeStatus.On("GET", "/api/v1/status/regions", b.tellRegions)}}
+	overrule := nodeAdmin.On("POST", "/api/v1/admin/regions/overrule", answerLine(b.regions.samples.Overrule))
+	p.routes = append(p.routes, overrule.Accepting("region tenant").At(door.AtLeader).OnShard1())
 	if b.common != nil {
 		methodRegionStatus.Serve(b.common.Shards().Server, func(ctx context.Context, _ struct{}) (region.Status, error) {
 			return b.regions.board.Share(ctx), nil

@@ -50,6 +50,7 @@ func (p *program) regionCommand() *cobra.Command {
 		p.regionStatusCommand(),
 		p.regionCopyCommand(),
 		p.regionPromoteCommand(),
+		p.regionOverruleCommand(),
 	)
 }
 

@@ -2,9 +2,13 @@ package samples
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 	"strings"
 
+	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tenant"
 )
 
 // Hides reports whether a series is one of Varve's own about a tenant that a peer may not have, or not yet. Label
@@ -33,4 +37,20 @@ func namedTenant(label func(name string) string) (name string, own bool) {
 		own = own || strings.HasPrefix(metric, prefix)
 	}
 	return cmp.Or(label("exported_tenant"), label("tenant")), own
+}
+
+// reportHints warns of each peer that can confirm the name of a tenant which it must not have.
+func (s *Service) reportHints(to *region.Status) {
+	v, err := s.sharing()
+	if err != nil {
+		return
+	}
+	names := slices.Sorted(maps.Keys(s.o.Tenants()))
+	for _, peer := range s.o.Link.Peers() {
+		if i := slices.IndexFunc(names, func(name string) bool { return name != tenant.Default && v.hints(peer, name) }); i >= 0 {
+			to.Warnings = append(to.Warnings, peer+" can confirm a guess of the tenant's name "+names[i]+
+				", because region.tenants excepts it from the line *. If the name is secret, list the shared tenants in place of *. "+
+				"Otherwise give "+peer+" the same lines")
+		}
+	}
 }

@@ -101,6 +101,8 @@ type Service struct {
 	view    atomic.Pointer[view]
 	paging  atomic.Pointer[paging]
 	metrics metrics
+	// turn has an element while the view is made anew.
+	turn chan struct{}
 
 	mu       sync.Mutex
 	reports  map[placement.Number]reported // of the other shards
@@ -120,7 +122,7 @@ type view struct {
 // New returns a service, and adds its route and its section to the link. Run must follow.
 func New(o Options) *Service {
 	s := &Service{
-		o: o, started: o.Now(), metrics: newMetrics(o.Registerer),
+		o: o, started: o.Now(), metrics: newMetrics(o.Registerer), turn: make(chan struct{}, 1),
 		reports: map[placement.Number]reported{}, heard: map[string]*heard{}, refusals: map[way]Refusals{},
 	}
 	s.paging.Store(new(paging))
@@ -150,7 +152,7 @@ func (s *Service) Run(ctx context.Context) error {
 	for {
 		changed := s.o.Link.Changed()
 		s.listen()
-		if err := s.refresh(ctx); err != nil && ctx.Err() == nil {
+		if err := s.refresh(ctx, nil); err != nil && ctx.Err() == nil {
 			s.o.Log.Debug("the sharing of tenants is not known", "error", err)
 		}
 		select {
@@ -167,7 +169,10 @@ func (s *Service) decides() bool {
 	return (s.o.Cluster == nil || s.o.Cluster.Shard == placement.First) && s.o.Group.View().Here
 }
 
-func (s *Service) refresh(ctx context.Context) (err error) {
+// refresh renews the view. Edit changes the next sharing at the first shard's leader, or is nil.
+func (s *Service) refresh(ctx context.Context, edit func(*Sharing, Policy) error) (err error) {
+	s.turn <- struct{}{}
+	defer func() { <-s.turn }()
 	if err := s.o.Ready(); err != nil {
 		return err
 	}
@@ -175,9 +180,12 @@ func (s *Service) refresh(ctx context.Context) (err error) {
 	defer cancel()
 	defer s.o.Group.View().OnChange(cancel)() // A new leader does not wait for the old one.
 	v := &view{at: s.o.Now()}
-	if s.decides() {
-		err = s.decide(ctx, v)
-	} else {
+	switch {
+	case s.decides():
+		err = s.decide(ctx, v, edit)
+	case edit != nil:
+		err = kv.ErrNotLeader
+	default:
 		v.Sharing, err = s.o.Cluster.Exchange(ctx, s.report())
 	}
 	if err != nil {
@@ -191,7 +199,7 @@ func (s *Service) refresh(ctx context.Context) (err error) {
 }
 
 // decide completes a view, and stores its sharing if that has changed.
-func (s *Service) decide(ctx context.Context, v *view) (err error) {
+func (s *Service) decide(ctx context.Context, v *view, edit func(*Sharing, Policy) error) (err error) {
 	v.term = s.o.Group.View().OwnTerm()
 	v.informed = map[string]bool{}
 	var before *Sharing
@@ -210,6 +218,11 @@ func (s *Service) decide(ctx context.Context, v *view) (err error) {
 		}
 	}
 	v.Sharing = before.next(s.o.Link.Name(), p, offers, v.at.UnixMilli())
+	if edit != nil {
+		if err := edit(v.Sharing, p); err != nil {
+			return err
+		}
+	}
 	v.Since = s.latestSince(before.Since, p.Peers)
 	if reflect.DeepEqual(v.Sharing, before) {
 		return nil
@@ -273,13 +286,14 @@ func (s *Service) Shares(peer, tenant string) error {
 	return fmt.Errorf("%w: %s", forward.ErrNotShared, cmp.Or(is.Why, "region.tenants of "+s.o.Link.Name()+" does not name "+peer))
 }
 
-// Reads is Shares for stored samples, which may have come from third regions. All of those must allow the peer.
+// Reads is Shares for stored samples, which may have come from third regions. All of those must allow the peer,
+// or the error wraps region.ErrWithheld.
 func (s *Service) Reads(peer, tenant string) error {
 	v, err := s.sharing()
 	if err = cmp.Or(err, s.Shares(peer, tenant)); err != nil {
 		return err
 	}
-	return v.checkHistory(s.o.Link.Name(), peer, classOf(tenant))
+	return v.checkHistory(s.o.Link.Name(), peer, tenant)
 }
 
 // Receives is Shares for the first shard's leader when it is about to fetch a peer's samples.

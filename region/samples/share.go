@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/varve-db/varve/forward"
 	"github.com/varve-db/varve/region/residency"
 )
 
@@ -243,6 +242,14 @@ func (s *Sharing) offerTo(peer string) offer {
 	return o
 }
 
+// hints reports whether offers tell a peer the hash of a tenant that it must not have, and for which it shows no line.
+func (s *Sharing) hints(peer, tenant string) bool {
+	class := classOf(tenant)
+	theirs, heard := s.Offers[peer]
+	return heard && allows(s.Lines[everyone], peer) && !allows(lookUp(s.Lines, class), peer) &&
+		slices.Equal(lookUp(theirs.Lines, class).Regions, theirs.Lines[everyone].Regions)
+}
+
 // undecided returns why samples for a peer have to stay queued, or "".
 func (s *Sharing) undecided(peer string) string {
 	why, known := s.Waits[peer]
@@ -252,12 +259,13 @@ func (s *Sharing) undecided(peer string) string {
 	return why
 }
 
-// checkHistory returns nil if a reader may have the stored samples of a class. The whole ledger has to name the reader.
+// checkHistory returns nil if a reader may have the stored samples of a tenant. The whole ledger has to name the reader.
 // And the reader has to know the ledger, since its own history will have those samples.
-func (s *Sharing) checkHistory(own, reader, class string) error {
+func (s *Sharing) checkHistory(own, reader, tenant string) error {
+	class := classOf(tenant)
 	ledger := s.ledger(class)
-	if objectors := ledger.Objectors(reader); len(objectors) > 0 {
-		return fmt.Errorf("%w: its history has samples of %s, which does not allow %s", forward.ErrNotShared, objectors[0], reader)
+	if err := errWithheld(ledger, own, reader, tenant); err != nil {
+		return err
 	}
 	theirs := lookUp(s.Offers[reader].Lines, class)
 	for origin, declared := range ledger {

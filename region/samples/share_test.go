@@ -10,6 +10,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/region"
 )
 
 // federation is some regions that hear each other when a test says so.
@@ -79,7 +80,7 @@ func (f *federation) expect(tenant, want string) {
 			if !f.standing(from, to, tenant).Flows {
 				continue
 			}
-			if got = append(got, from+">"+to); f.sharing[from].checkHistory(from, to, classOf(tenant)) != nil {
+			if got = append(got, from+">"+to); f.sharing[from].checkHistory(from, to, tenant) != nil {
 				got[len(got)-1] += "?"
 			}
 		}
@@ -138,7 +139,7 @@ func TestHistoryCarriesTheWordOfItsOrigin(t *testing.T) {
 	}
 	reads := func(from, to string, want bool) {
 		t.Helper()
-		if why := f.sharing[from].checkHistory(from, to, classOf("a")); !f.standing(from, to, "a").Flows || why == nil != want {
+		if why := f.sharing[from].checkHistory(from, to, "a"); !f.standing(from, to, "a").Flows || why == nil != want {
 			t.Errorf("%s reads at %s: %+v, %q", to, from, f.standing(from, to, "a"), why)
 		}
 	}
@@ -185,6 +186,57 @@ func TestALostRegionKeepsOnlyTheHistoryFromANewOne(t *testing.T) {
 	f.peers = map[string][]string{"us": {"ap"}, "ap": {"us"}}
 	f.settle("us", "ap")
 	f.expect("a", "ap>us eu>us us>ap?")
+}
+
+func TestAnOverruleHoldsForOneTenantUntilTheWriterReturns(t *testing.T) {
+	f := newFederation(t)
+	f.set("eu", "*", "eu us")
+	f.set("us", "*", "*")
+	f.set("ap", "*", "*")
+	f.settle("eu", "us")
+	f.peers = map[string][]string{"us": {"ap", "sa"}, "ap": {"us"}}
+	f.settle("us", "ap")
+	for writer, want := range map[string]error{"us": errNotOverruled, "ap": errNotOverruled, "typo": errNotOverruled, "eu": nil} {
+		if _, err := f.sharing["us"].overrule("us", f.peers["us"], writer, classOf("a")); !errors.Is(err, want) {
+			t.Errorf("%s: %v", writer, err)
+		}
+	}
+	f.settle("us", "ap")
+	f.expect("a", "ap>us eu>us us>ap")
+	f.expect("b", "ap>us eu>us us>ap?")
+	for _, holder := range []string{"us", "ap"} {
+		if err := f.sharing[holder].checkHistory(holder, "sa", "a"); !errors.Is(err, region.ErrWithheld) {
+			t.Errorf("the history of %s for a later region: %v", holder, err)
+		}
+	}
+	f.peers = nil
+	f.settle(everyRegion...)
+	if f.sharing["eu"].ledger(classOf("a"))["eu"].Names("ap") {
+		t.Error("eu has adopted the overrule")
+	}
+	if is := f.standing("eu", "us", "a"); is.Flows && !is.Behind && f.sharing["us"].checkHistory("us", "ap", "a") == nil {
+		t.Error("new samples of eu reach ap")
+	}
+}
+
+func TestOnlyAnExceptionFromTheStarTellsAHash(t *testing.T) {
+	f := newFederation(t)
+	expect := func(told, warned bool) {
+		t.Helper()
+		f.settle("eu", "us")
+		h, _ := json.Marshal(f.sharing["eu"].helloTo("us", nil, f.now))
+		if strings.Contains(string(h), classOf("secret")) != told || f.sharing["eu"].hints("us", "secret") != warned {
+			t.Errorf("want a hash: %v, and a warning: %v, of %s", told, warned, h)
+		}
+	}
+	f.set("us", "*", "*")
+	f.set("eu", "open", "*")
+	f.set("eu", "secret", "eu")
+	expect(false, false)
+	f.set("eu", "*", "*")
+	expect(true, true)
+	f.set("us", "secret", "eu")
+	expect(true, false)
 }
 
 func TestAPeerOfTheFormerReleaseGoesOn(t *testing.T) {
@@ -265,7 +317,7 @@ func TestAFormerLeaderBringsNoWiderLineBack(t *testing.T) {
 	f.sharing["us"].Ledgers = nil
 	f.sharing["us"].Offers["eu"].Lines[classOf("a")] = line{Regions: []string{"eu", "us"}, Admitted: true}
 	f.settle("us", "ap")
-	if err := f.sharing["us"].checkHistory("us", "ap", classOf("a")); !errors.Is(err, forward.ErrNotShared) {
+	if err := f.sharing["us"].checkHistory("us", "ap", "a"); !errors.Is(err, region.ErrWithheld) {
 		t.Errorf("the history for ap: %v", err)
 	}
 	f.set("eu", "a", "*")
@@ -287,7 +339,7 @@ func TestAFormerLeaderCanNarrowTheLineOfAFarRegion(t *testing.T) {
 		t.Error("eu is forgotten")
 	}
 	s.Classes[everyone]["us"] = standing{Allows: []string{everyone}, Origins: origins{"eu": everyRegion}}
-	if err := s.checkHistory("ap", "sa", everyone); !errors.Is(err, forward.ErrNotShared) {
+	if err := s.checkHistory("ap", "sa", everyone); !errors.Is(err, region.ErrWithheld) {
 		t.Errorf("the history for sa: %v", err)
 	}
 }

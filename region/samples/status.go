@@ -96,6 +96,7 @@ func (s *Service) Report(_ context.Context, to *region.Status) {
 	if s.decides() {
 		s.reportWithheld(to)
 		s.reportStrangers(to)
+		s.reportHints(to)
 	}
 }
 
@@ -117,8 +118,9 @@ func (s *Service) reportWithheld(to *region.Status) {
 	for _, peer := range s.o.Link.Peers() {
 		listed := 0
 		for _, tenant := range tenants {
-			err := s.Reads(peer, tenant)
-			if !errors.Is(err, forward.ErrNotShared) || !allows(lookUp(lines, tenant), peer) {
+			err := s.readsBothWays(peer, tenant)
+			history := errors.Is(err, region.ErrWithheld)
+			if !history && !errors.Is(err, forward.ErrNotShared) || !allows(lookUp(lines, tenant), peer) {
 				continue
 			}
 			if listed++; listed > withheldMax {
@@ -128,11 +130,20 @@ func (s *Service) reportWithheld(to *region.Status) {
 			to.Details["withheld"] = append(to.Details["withheld"], Withheld{peer, tenant, err.Error()})
 			text := fmt.Sprintf("Tenant %s, peer %s: %v", region.TenantText(tenant), peer, err)
 			to.Warnings = append(to.Warnings, text)
-			if s.awaits(peer, tenant) {
+			if history || s.awaits(peer, tenant) {
 				to.Details[region.DetailAwaited] = append(to.Details[region.DetailAwaited], text)
 			}
 		}
 	}
+}
+
+// readsBothWays is Reads, and also fails if the peer withholds its history from this region.
+func (s *Service) readsBothWays(peer, tenant string) error {
+	v, err := s.sharing()
+	if err = cmp.Or(err, s.Reads(peer, tenant)); err != nil {
+		return err
+	}
+	return errWithheld(lookUp(v.Offers[peer].Lines, classOf(tenant)).Ledger, peer, s.o.Link.Name(), tenant)
 }
 
 // awaits reports whether samples that should flow to a peer do not. A peer that only "*" names may keep out of a tenant.
