@@ -365,7 +365,7 @@ groups:
         expr: max by (keyspace) (varve_copies_lost) > 0
         labels: {severity: critical}
         annotations:
-          summary: A keyspace has lost its last copy or several at once, and may lack keys
+          summary: A keyspace has lost as many copies as a write needs, and may lack keys
           action: Import its keys. Then run `varve cluster accept-loss keyspace/NAME`, which ends this alert.
       - alert: VarveCopiesWithoutPolicy
         expr: max by (keyspace) (varve_copies_without_policy) > 0

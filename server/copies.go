@@ -38,6 +38,7 @@ func (v *values) copiesPart(records *record.Store) (*copies.Service, part) {
 	if c != nil {
 		o.Name = c.Name()
 		o.ID = strconv.FormatUint(c.ID(), 10)
+		o.CopyTag = b.regions.copyTag
 		o.Cluster = v.copiesCluster(records)
 	}
 	s := copies.New(b.store, o)

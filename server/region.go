@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"sync/atomic"
 
 	"github.com/valyala/fasthttp"
@@ -12,6 +13,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/internal/copied"
 	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/region/catchup"
@@ -27,6 +29,7 @@ type regions struct {
 	catchUp *catchup.Service // nil without a link
 	board   region.Board
 	raised  atomic.Bool // the store's format
+	copyTag string      // changes when the data folder is copied
 
 	samples *samples.Service // nil without region.name, and until its part is built
 }
@@ -54,6 +57,7 @@ func (b *base) useRegions() error {
 func (b *base) newLink() {
 	n := b.node
 	settings := b.config.Cluster.Region
+	b.noteCopy()
 	if settings.Name == "" {
 		return
 	}
@@ -73,6 +77,25 @@ func (b *base) newLink() {
 	n.registry.MustRegister(link)
 	b.regions.board.Report(link.ReportLags)
 	b.regions.link = link
+}
+
+// noteCopy looks whether the folder is a plain copy. That matters only where other stores may have later writes.
+func (b *base) noteCopy() {
+	if b.node.folder.reading != nil || b.common == nil && b.config.Cluster.Region.Name == "" {
+		return
+	}
+	var err error
+	if b.regions.copyTag, err = copied.Tag(filepath.Join(b.config.Storage.Path, config.StoreFolder)); err != nil {
+		b.node.log.Warn("a later copy of the data folder may pass for the present one", "error", err)
+	}
+}
+
+// soleCopyTag is empty in a cluster, whose nodes have one state and different folders.
+func (b *base) soleCopyTag() string {
+	if b.common != nil {
+		return ""
+	}
+	return b.regions.copyTag
 }
 
 // regionPart serves the status of regions, and runs the link if there is one.

@@ -34,7 +34,7 @@ func (v *values) regionKeysPart() part {
 	})
 	o := homes.Options{
 		Link: link, Store: store, Policies: v.policies, Units: v.units, Group: v.own, Ready: b.useRegions, Conflicts: conflicts,
-		Memory: b.memory.Use("keyspaces"), Log: n.log,
+		Memory: b.memory.Use("keyspaces"), Log: n.log, CopyTag: b.soleCopyTag(),
 	}
 	if b.common != nil {
 		shards := b.common.Shards()
@@ -68,7 +68,7 @@ func (v *values) recallParts(h *keys.Handler, spaces *keyspaces.Service) parts {
 		return nil
 	}
 	v.recall = recall.Open(recall.Options{
-		Link: b.regions.link, Own: b.store, Rows: v.transactions, Policies: v.policies,
+		Link: b.regions.link, Own: b.store, Rows: v.transactions, Policies: v.policies, CopyTag: b.soleCopyTag(),
 		Group: v.group, InFirstShard: b.common.member().InFirstShard, Serves: spaces.ServesLocally,
 		Declare: func(ctx context.Context, name string, p policy.Policy) error {
 			return h.Redeclare(homes.Recalled(ctx), name, p)

@@ -41,7 +41,7 @@ func (s *Service) Lacks() (warnings []string) {
 		case !sp.listed:
 			warnings = append(warnings, lacksKeyspace(sp.name, sp.policy))
 		case !lost.IsZero():
-			warnings = append(warnings, lossText(sp.name, sp.policy.Copies, lost))
+			warnings = append(warnings, lossText(sp.name, sp.policy.Copies, sp.policy.W, lost))
 		case !own[sp.stored].complete():
 			warnings = append(warnings, lacksKeys(sp.name))
 		case len(behind) >= sp.policy.W:
@@ -82,7 +82,7 @@ func LacksOffline(ctx context.Context, rows kv.Store, node string) (warnings []s
 		if missing != nil || !slices.Contains(p.Nodes, node) {
 			warnings = append(warnings, lacksKeyspace(name, p))
 		} else if lost := readLoss(rows, cells.Stored(name, p)).Lost; !lost.IsZero() {
-			warnings = append(warnings, lossText(name, p.Copies, lost))
+			warnings = append(warnings, lossText(name, p.Copies, p.W, lost))
 		} else if part.State.Filling {
 			warnings = append(warnings, lacksKeys(name))
 		}

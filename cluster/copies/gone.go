@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/varve-db/varve/model/cells"
@@ -13,19 +14,16 @@ import (
 // A write is on W nodes, so it may be lost once the rows of W nodes are gone before the others have made up for any:
 //
 //  1. The leader lists only a node whose Service responds. So a node that is listed at its start, and lacks rows of
-//     its own, has lost them. It notes that before it serves.
+//     its own, has lost them. It notes that before it serves. So does a node on a copy of its folder.
 //  2. The leader tells the nodes of the next list before it takes a silent node off the list.
 //  3. A node with such a note trades news with a peer before it takes a page from there. So the first node that
 //     would become complete knows of all others that are not, and tells the loss to all.
 //  4. A node drops its notes once it has caught up with all listed nodes. It repeats a loss until that is accepted.
 
-// goneMin keeps one new disk from being a loss under w=1, which promises nothing in that case.
-const goneMin = 2
-
 // news is what nodes tell each other about the losses of a keyspace.
 type news struct {
-	Stored         string
-	Lost, Accepted time.Time `json:",omitzero"`
+	Stored                  string
+	Lost, Accepted, Several time.Time `json:",omitzero"`
 	// Blank says that the speaker's rows have vanished, and that it has yet to catch up.
 	Blank bool `json:",omitempty"`
 	// Dropped are the nodes that leave the list without handing their rows over.
@@ -41,7 +39,11 @@ func (l *loss) noteGone(node string, sp *space, now time.Time) {
 		l.Gone = map[string]time.Time{}
 	}
 	l.Gone[node] = now
-	if len(l.Gone) >= max(min(sp.policy.W, len(sp.policy.Nodes)), goneMin) {
+	switch {
+	case len(l.Gone) >= max(min(sp.policy.W, len(sp.policy.Nodes)), 2):
+		l.raise(now)
+		l.Several = l.Lost
+	case sp.policy.W == 1 && len(sp.policy.Nodes) > 1:
 		l.raise(now)
 	}
 }
@@ -63,7 +65,7 @@ func (s *Service) noteBlank(sp *space) {
 		if copied {
 			delete(l.Gone, p.State.Site) // That member speaks for itself.
 		}
-		if err != nil || !restored && (copied || p.State.Unchecked) {
+		if err != nil || !restored && (copied || p.State.Unchecked || !strings.HasSuffix(p.State.SiteID, s.options.CopyTag)) {
 			l.noteGone(s.options.Name, sp, tx.Now())
 		}
 	})
@@ -92,6 +94,9 @@ func (s *Service) hear(ctx context.Context, from string, n news) (*news, error) 
 			l.Gone = nil
 		}
 		l.join(n.Lost, n.Accepted)
+		if n.Several.After(l.Several) {
+			l.Several = n.Several
+		}
 		for _, node := range n.Dropped {
 			l.noteGone(node, sp, now)
 		}
@@ -106,7 +111,7 @@ func (s *Service) hear(ctx context.Context, from string, n news) (*news, error) 
 		s.options.Log.Error("a keyspace has lost copies, and may lack acknowledged writes", "keyspace", sp.name)
 	}
 	_, blank := l.Gone[s.options.Name]
-	return &news{Stored: sp.stored, Lost: l.Lost, Accepted: l.Accepted, Blank: blank}, nil
+	return &news{Stored: sp.stored, Lost: l.Lost, Accepted: l.Accepted, Several: l.Several, Blank: blank}, nil
 }
 
 // trade exchanges news with some nodes. A node of release 0.3.0 has none.

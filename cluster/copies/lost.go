@@ -28,6 +28,8 @@ type loss struct {
 	// Lost is when the loss was found. It is zero unless it lies after Accepted.
 	Lost     time.Time `json:"lost,omitzero"`
 	Accepted time.Time `json:"accepted,omitzero"`
+	// Several is the last loss of more than one copy, or of the last one.
+	Several time.Time `json:"several,omitzero"`
 	// Gone has the nodes whose rows have vanished, and since when this node knows that.
 	Gone map[string]time.Time `json:"gone,omitempty"`
 }
@@ -99,6 +101,7 @@ func (s *Service) noteLoss(sp *space) {
 		lost = errors.Is(err, cells.ErrNoPart)
 		if lost {
 			l.raise(tx.Now())
+			l.Several = l.Lost
 		}
 	})
 	if !lost {
@@ -205,13 +208,15 @@ func (s *Service) Alone(node string) (names []string) {
 	return names
 }
 
-func lossText(name string, copies int, at time.Time) string {
-	if copies > 1 {
-		return fmt.Sprintf("%s has lost several copies at once, and may lack writes from before %s: import its keys, "+
-			"and run varve cluster accept-loss keyspace/%[1]s", name, at.Format(time.RFC3339))
+func lossText(name string, copies, w int, at time.Time) string {
+	what := "several copies at once, and may lack writes from before"
+	if copies <= 1 {
+		what = "its last copy, and began again empty at"
+	} else if w == 1 {
+		what = "at least one copy, and with w=1 may lack writes from before"
 	}
-	return fmt.Sprintf("%s has lost its last copy, and began again empty at %s: import its keys, "+
-		"and declare it with ?force=true (varve kv declare --force)", name, at.Format(time.RFC3339))
+	return fmt.Sprintf("%s has lost %s %s: import its keys, and run varve cluster accept-loss keyspace/%[1]s",
+		name, what, at.Format(time.RFC3339))
 }
 
 // Warning says what an operator has to decide about a keyspace, or is empty.
@@ -219,7 +224,7 @@ func (k Keyspace) Warning() string {
 	var nodes []string
 	for _, c := range k.Nodes {
 		if !c.Lost.IsZero() {
-			return lossText(k.Name, k.Copies, c.Lost)
+			return lossText(k.Name, k.Copies, k.W, c.Lost)
 		}
 		nodes = append(nodes, c.Node)
 	}

@@ -8,7 +8,7 @@ import (
 
 var (
 	fillingDesc = describe("varve_copies_filling", "1 while this node's copy of a keyspace counts in no read quorum.")
-	lostDesc    = describe("varve_copies_lost", "1 after a keyspace has lost its last copy or several at once, until that is accepted.")
+	lostDesc    = describe("varve_copies_lost", "1 after a keyspace has lost as many copies as a write needs, until that is accepted.")
 	unnamedDesc = describe("varve_copies_without_policy", "Copies that this node keeps under a name, and that no policy names.")
 	repairsDesc = describe("varve_copies_read_repairs_total", "Keys that reads at this node have repaired, on any node.")
 	hintsDesc   = describe("varve_copies_hints", "Changes of this node's copy that another node has not pulled.", "node")

@@ -33,6 +33,8 @@ const lookEvery = time.Second
 type Options struct {
 	// Name is the node's, and ID tells its store from the earlier ones of that name.
 	Name, ID string
+	// CopyTag changes when the data folder is copied. Its rows may be older then, so they count as gone.
+	CopyTag string
 	// Cluster is nil on a single node, which holds each keyspace alone.
 	Cluster *Cluster
 	// Use returns nil once all nodes understand copies.
@@ -129,7 +131,8 @@ func New(rows kv.Store, o Options) *Service {
 	s.network = &network{Service: s}
 	s.repairs.last = map[string]*repairRun{}
 	s.site = follow.New(s.store, s.network, follow.Options{
-		Name: o.Name, ID: o.ID, Now: o.Now, Random: o.Random, Logger: o.Log, ScrubRate: o.ScrubRate, Believed: o.Believed, Pause: pagePause,
+		Name: o.Name, ID: o.ID + o.CopyTag, Now: o.Now, Random: o.Random, Logger: o.Log,
+		ScrubRate: o.ScrubRate, Believed: o.Believed, Pause: pagePause,
 	})
 	s.quorum = follow.NewQuorum(s.site, s.store)
 	return s
@@ -255,7 +258,8 @@ func (s *Service) runHere(ctx context.Context, r *cells.Request) (*cells.Answer,
 }
 
 // runQuorum runs a request, and has it tell of a loss. A read looks for one afterwards, since it may have waited for
-// the copies that found it. A keyspace that is declared with one copy only warns.
+// the copies that found it. A keyspace that is declared with one copy only warns, and so does one that has lost
+// a single copy under w=1. Both have chosen to go on with one disk.
 func (s *Service) runQuorum(ctx context.Context, r *cells.Request, stored string) (answer *cells.Answer, err error) {
 	if !r.Writes() {
 		if answer, err = s.quorum.Run(ctx, r); err != nil {
@@ -263,10 +267,11 @@ func (s *Service) runQuorum(ctx context.Context, r *cells.Request, stored string
 		}
 	}
 	var warning string
-	if at := s.lossOf(stored).Lost; !at.IsZero() {
-		warning = lossText(r.Space, r.Policy.Copies, at)
+	l := s.lossOf(stored)
+	if !l.Lost.IsZero() {
+		warning = lossText(r.Space, r.Policy.Copies, r.Policy.W, l.Lost)
 	}
-	if warning != "" && r.Policy.Copies > 1 {
+	if warning != "" && r.Policy.Copies > 1 && (r.Policy.W > 1 || l.Several.After(l.Accepted)) {
 		if err := s.refuseAbsent(ctx, r, warning); err != nil {
 			return nil, err
 		}

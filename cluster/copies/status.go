@@ -68,7 +68,7 @@ type Copy struct {
 	Repairs   uint64 `json:"repairs"`
 	Repairing bool   `json:"repairing"`
 	Peers     []Peer `json:"peers"`
-	// Lost is when the keyspace was found to have lost its last copy, or several at once.
+	// Lost is when the keyspace was found to have lost as many copies as a write needs.
 	Lost time.Time `json:"lost,omitzero"`
 }
 

@@ -35,7 +35,7 @@ var advice = map[string]string{
 	"transactions-wait": "Bring back the shard that varve cluster status names. See docs/keys/SHARDS.md#transactions",
 	"frail":             "Give each shard three nodes, in three zones. See docs/operating/CLUSTER-CHANGES.md",
 	"copies":            "Start or replace the nodes that have the copies. See docs/keys/QUORUMS.md",
-	"copies-lost":       "Import the keys, and run varve kv declare --force. See docs/keys/QUORUMS.md",
+	"copies-lost":       "Import the keys, and run varve cluster accept-loss keyspace/NAME. See docs/keys/QUORUMS.md",
 	"copies-unnamed":    "Declare each keyspace again, or drop its copies. See docs/keys/QUORUMS.md#copies-without-a-policy",
 	"peer-down":         "Check the peer, and the link to it. See docs/operating/REGIONS.md",
 	"region":            "Run varve region status in both regions. See docs/operating/REGIONS.md",

@@ -40,6 +40,8 @@ type Options struct {
 	// Group is the log of the keyspaces of this node's shard.
 	Group  lead.Group
 	Shards *Shards // nil on a single node
+	// CopyTag changes when the data folder is copied. Such a folder counts as restored.
+	CopyTag string
 	// Ready returns nil once all nodes know the rows of regions.
 	Ready func() error
 	// Conflicts is what the Store tells of its conflicts.
@@ -160,7 +162,7 @@ func (s *Service) Lead(ctx context.Context) error {
 	lead.While(ctx, s.o.Group, func(ctx context.Context) {
 		var all sync.WaitGroup
 		// A restored store has another origin. So it is filling, and does not write as a home that may have been replaced.
-		s.site.SetID(fmt.Sprint(s.o.Link.ID(), "/", s.o.Store.Transactions().Origin()))
+		s.site.SetID(fmt.Sprint(s.o.Link.ID(), "/", s.o.Store.Transactions().Origin()) + s.o.CopyTag)
 		s.setLeading(true)
 		defer s.setLeading(false)
 		defer all.Wait()

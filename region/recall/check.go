@@ -15,7 +15,7 @@ import (
 const reachWait = time.Second
 
 // checkAll compares the store with each peer's deposit once, until ctx ends. Nothing else tells a restart from the
-// start of an older copy of the data folder.
+// start of an older snapshot of the disk.
 func (s *Service) checkAll(ctx context.Context) {
 	var all sync.WaitGroup
 	defer all.Wait()

@@ -47,6 +47,8 @@ type Options struct {
 	// Group is the log of the first shard's keyspaces, and InFirstShard reports whether Rows belong to that log.
 	Group        lead.Group
 	InFirstShard func() bool
+	// CopyTag changes when the data folder is copied. Such a folder counts as restored.
+	CopyTag string
 	// Ready returns nil once all nodes know the rows of regions.
 	Ready func() error
 	// Declare declares a keyspace unless it has another policy. Released is called when Refusal may refuse other keyspaces.
@@ -124,7 +126,7 @@ func (s *Service) read() (*progress, []byte, error) {
 	}
 	p := new(progress)
 	found := json.Unmarshal(row, p) == nil && p.Heard != nil && p.Owed != nil
-	if store := fmt.Sprint(s.o.Rows.Origin()); !found || p.Store != store {
+	if store := fmt.Sprint(s.o.Rows.Origin()) + s.o.CopyTag; !found || p.Store != store {
 		p = &progress{Store: store, Blank: p.Blank || !found && blank, Heard: map[string]int64{}, Owed: map[string]owed{}}
 		p.Restored = found || s.o.Now().Sub(s.o.Rows.Origin().Time()) < restoredFor
 	}

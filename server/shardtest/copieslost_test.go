@@ -102,3 +102,38 @@ func TestNodesThatJoinTogetherAreNoLoss(t *testing.T) {
 		f.contains("an absent key", f.get(2, users+"absent").header, "restored, reset or given up")
 	})
 }
+
+func TestOneLostDiskUnderW1AndOlderFoldersSaySo(t *testing.T) {
+	needBirths(t)
+	withFleet(t, layout{shards: []int{3}}, func(f *fleet) {
+		f.declareCopies(1, `{"copies":3}`)
+		f.declareAt(1, "fast", `{"copies":3,"w":1,"r":1}`)
+		f.empty(3)
+		f.start(3)
+		f.awaitReady(3)
+		f.awaitCopyStates("users", "ok", "fast", "lost")
+		time.Sleep(10 * time.Second)
+		absent := f.get(1, "/kv/v1/fast/k")
+		f.contains("an absent key", absent, "404")
+		f.contains("its warning", absent.header, "with w=1 may lack writes", "accept-loss keyspace/fast")
+		f.contains("the advice", f.get(2, "/api/v1/status/health"), "accept-loss keyspace/NAME")
+		f.demand(3, http.MethodPost, "/kv/commands/fast", `["INCR","hits"]`)
+		f.demand(2, http.MethodPost, commands+"accept_loss?name=all", "")
+		f.awaitCopyStates("fast", "ok")
+
+		f.stop(1)
+		second, third := f.copyFolder(2), f.copyFolder(3)
+		f.demand(2, http.MethodPut, users+"new", "v")
+		f.stop(2, 3)
+		f.nodes[2].folder = second
+		f.nodes[3].folder = third
+		f.start(1, 2, 3)
+		f.awaitReady(1, 2, 3)
+		f.contains("a lost key", f.get(1, users+"new"), "503 ")
+		f.awaitCopyStates("users", "lost", "fast", "lost")
+		time.Sleep(5 * time.Second)
+		for _, space := range []string{"users", "fast"} {
+			f.contains("a lost key", f.get(1, "/kv/v1/"+space+"/new"), "503 ", "absent or lost")
+		}
+	})
+}

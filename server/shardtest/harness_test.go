@@ -309,6 +309,7 @@ func (f *fleet) kill(nodes ...int) {
 	}
 	f.stop(nodes...)
 	for i, folder := range copies {
+		keepBirth(f.nodes[i].folder, folder)
 		f.nodes[i].folder = folder
 		f.nodes[i].killed = true
 	}

@@ -2,10 +2,12 @@ package shardtest
 
 import (
 	"net/http"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/internal/copied"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -18,6 +20,19 @@ func (f *fleet) restartFrom(folder string) {
 	f.nodes[1].folder = folder
 	f.start(1)
 	f.awaitReady(1)
+}
+
+// keepBirth lets the copy of a folder pass for the folder itself, as after a kill or on a snapshot of the disk.
+func keepBirth(from, to string) {
+	file := filepath.Join(config.StoreFolder, copied.File)
+	_ = os.Remove(filepath.Join(to, file)) // A node without a cluster and a region has no such file.
+	_ = os.Link(filepath.Join(from, file), filepath.Join(to, file))
+}
+
+func needBirths(t *testing.T) {
+	if !copied.Noticed(t.TempDir()) {
+		t.Skip("the file system has no times of birth")
+	}
 }
 
 func (f *fleet) expectHeldLock(space string) {
@@ -63,7 +78,7 @@ func TestARestoreInACutRefusesKeyspacesWithoutKeys(t *testing.T) {
 	})
 }
 
-func TestAnOlderCopyOfAFolderGrantsNoHeldLock(t *testing.T) {
+func TestAnOlderSnapshotGrantsNoHeldLock(t *testing.T) {
 	withRegions(t, atlas{sites: twoSingleNodes}, func(w *globe) {
 		eu, us := w.region("eu"), w.region("us")
 		for _, space := range []string{"h", "again", "left"} {
@@ -73,6 +88,8 @@ func TestAnOlderCopyOfAFolderGrantsNoHeldLock(t *testing.T) {
 		w.cut(eu, us, true)
 		eu.demand(1, http.MethodDelete, "/kv/spaces/left?force=true", "")
 		older, another := eu.copyFolder(1), eu.copyFolder(1)
+		keepBirth(eu.nodes[1].folder, older)
+		keepBirth(eu.nodes[1].folder, another)
 		eu.restart(1) // It takes a new life, of which the copies know nothing.
 		for _, space := range []string{"local", "h"} {
 			eu.contains("a lock after a restart in a cut", eu.takeLock(space), "201")
@@ -95,6 +112,31 @@ func TestAnOlderCopyOfAFolderGrantsNoHeldLock(t *testing.T) {
 		eu.declareAt(1, "meanwhile", inEUAndUS)
 		w.cut(eu, us, false)
 		eu.awaitText(1, "/kv/v1/later", "lock")
+	})
+}
+
+func TestAnOlderCopyOfAFolderGrantsNoHeldLockInACut(t *testing.T) {
+	needBirths(t)
+	withRegions(t, atlas{sites: twoSingleNodes}, func(w *globe) {
+		eu, us := w.region("eu"), w.region("us")
+		shareKeyspace("h", atHomeInEU, eu, us)
+		eu.putKeys("local", "k", 1)
+		older := eu.copyFolder(1)
+		shareKeyspace("later", atHomeInEU, eu, us)
+		for _, space := range []string{"h", "later"} {
+			us.contains("a free lock", us.takeLock(space), "201")
+		}
+		w.cut(eu, us, true)
+		for range 2 {
+			eu.restartFrom(older)
+			time.Sleep(6 * time.Second)
+			eu.contains("a held lock", eu.takeLock("h"), "503", "that us has")
+			eu.contains("a lock of a later keyspace", eu.takeLock("later"), "503", "waits for us")
+		}
+		eu.contains("a local lock", eu.takeLock("local"), "201")
+		w.cut(eu, us, false)
+		eu.expectHeldLock("h")
+		eu.expectHeldLock("later")
 	})
 }
 
