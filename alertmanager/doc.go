@@ -9,8 +9,9 @@
 // All tenants share one configuration. Each has its own alerts, silences and log.
 // The library reads the process's clock, so tests use testing/synctest.
 //
-// Above: server. Below: kv, notify/delivery, and Alertmanager's packages.
+// Above: server. Below: kv, cluster/call, notify/delivery, and Alertmanager's packages.
 // Concurrency: the methods of a Service may be called together. Locks are taken in the
 // order Service.mu, alertStore.mu, journal.mu.
 // Read service.go first, then pipeline.go, which has the steps of one notification.
+// deputy.go has those of a further shard that notifies while the first one is away.
 package alertmanager

@@ -48,6 +48,7 @@ type row struct {
 	key, value []byte
 	alert      storedAlert // for kindAlert
 	expires    time.Time   // for the other kinds
+	updated    time.Time
 }
 
 func rowKey(tenant series.TenantID, kind byte, id []byte) []byte {
@@ -87,6 +88,7 @@ func decodeValue(tenant series.TenantID, kind byte, value []byte) (row, error) {
 			return r, err
 		}
 		r.key = alertKey(tenant, r.alert.Fingerprint())
+		r.updated = r.alert.UpdatedAt
 	case kindSilence:
 		var s silencepb.MeshSilence
 		if err := unmarshalDelimited(value, &s); err != nil {
@@ -96,6 +98,7 @@ func decodeValue(tenant series.TenantID, kind byte, value []byte) (row, error) {
 			return r, errors.New("the silence has no id")
 		}
 		r.key, r.expires = rowKey(tenant, kind, []byte(s.Silence.Id)), s.ExpiresAt.AsTime()
+		r.updated = s.Silence.UpdatedAt.AsTime()
 	case kindNotified:
 		var e nflogpb.MeshEntry
 		if err := unmarshalDelimited(value, &e); err != nil {
@@ -107,6 +110,7 @@ func decodeValue(tenant series.TenantID, kind byte, value []byte) (row, error) {
 		}
 		id := sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%d\x00%s", to.GroupName, to.Integration, to.Idx, e.Entry.GroupKey))
 		r.key, r.expires = rowKey(tenant, kind, id[:]), e.ExpiresAt.AsTime()
+		r.updated = e.Entry.Timestamp.AsTime()
 	}
 	return r, nil
 }

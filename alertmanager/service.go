@@ -32,7 +32,7 @@ type Service struct {
 	inboxMu sync.Mutex
 	inbox   map[series.TenantID]map[model.Fingerprint]*alert.Alert
 
-	mu      sync.Mutex
+	mu      sleep.Mutex
 	config  *Config
 	routing *routing // of config; nil until it is needed
 	session *session // nil while this node does not lead
@@ -43,7 +43,7 @@ type Service struct {
 func New(store kv.Store, c *Config, o Options) *Service {
 	s := &Service{
 		store: store, config: c, options: o.withDefaults(), wake: make(chan struct{}, 1), serving: make(chan struct{}, concurrency),
-		inbox: map[series.TenantID]map[model.Fingerprint]*alert.Alert{}, testing: make(chan struct{}, testsMax),
+		inbox: map[series.TenantID]map[model.Fingerprint]*alert.Alert{}, testing: make(chan struct{}, testsMax), mu: make(sleep.Mutex, 1),
 	}
 	s.metrics = newMetrics(s.options.Registerer, s.tenants)
 	return s

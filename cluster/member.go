@@ -68,7 +68,7 @@ func (p Place) Number() uint16 {
 	return max(p.Shard, 1)
 }
 
-// Hints say what a node does for its shard. They decide nothing.
+// Hints say what a node does for its shard. They decide no ownership.
 type Hints struct {
 	Leads bool   `json:"leads,omitempty"` // the samples
 	Map   uint64 `json:"map,omitempty"`   // the revision that it has logged
@@ -77,6 +77,10 @@ type Hints struct {
 	Redis string `json:"redis,omitempty"`
 	// Process is the random number by which other regions know its process.
 	Process uint64 `json:"process,omitempty"`
+	// MissesFirst says that the first shard does not answer it. Deputy says that it notifies in the place of that
+	// shard, or has yet to hand its notification log back.
+	MissesFirst bool `json:"missesFirst,omitempty"`
+	Deputy      bool `json:"deputy,omitempty"`
 }
 
 // Figures are what a member reports each second.

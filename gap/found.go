@@ -42,11 +42,14 @@ func OfDamage(tenant string, start int64, width time.Duration, repairs bool) Gap
 // Damage reaches a read as a warning, also from the nodes of earlier releases.
 const damageWarning = "incomplete answer: "
 
+// Unconfirmed is the warning of an answer that needs no samples of a first shard which is away. It is no gap.
+const Unconfirmed = damageWarning + "shard 1 is away, so the map of shards and the list of gaps are not confirmed"
+
 var damagedStart = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:]{8}Z`)
 
 // OfWarning returns the gap of a warning of damage. A warning that names no partition may concern any time.
 func OfWarning(tenant, warning string, width time.Duration) (g Gap, isDamage bool) {
-	if !strings.HasPrefix(warning, damageWarning) {
+	if !strings.HasPrefix(warning, damageWarning) || warning == Unconfirmed {
 		return g, false
 	}
 	start, err := time.Parse(time.RFC3339, damagedStart.FindString(warning))

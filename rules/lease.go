@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/prometheus/notifier"
 
@@ -21,6 +22,8 @@ type lease struct {
 	shards Shards
 	id     LeaseID
 	writes atomic.Uint64
+	// answered is when the first shard last confirmed it, and alone when that shard was last away. Only Follow uses them.
+	answered, alone time.Time
 }
 
 func (l *lease) ask(ctx context.Context, q Request) (Reply, error) {
@@ -67,15 +70,23 @@ func (r *Ruler) Follow(ctx context.Context) error {
 	defer view.OnChange(cancel)()
 	r.mu.Lock()
 	_ = r.leadLocked() // it stops the groups of an earlier term
+	if r.leading != nil && r.env.Shards.FirstAway() {
+		r.leading.lease.alone = r.env.Now()
+		if working, _ := r.env.Shards.Working(); !slices.Contains(working, r.env.Shards.Own) {
+			r.resignLocked() // The last map has given its groups to others.
+		}
+	}
 	l := r.leading
 	r.mu.Unlock()
 	if l != nil {
 		if err := r.followEdits(ctx, l); !errors.Is(err, errLeaseEnded) {
 			return err
 		}
-		r.mu.Lock()
-		r.resignLocked()
-		r.mu.Unlock()
+		if !l.lease.ahead(r.env.Now()) {
+			r.mu.Lock()
+			r.resignLocked()
+			r.mu.Unlock()
+		}
 	}
 	if !view.Here {
 		return ErrInactive
@@ -88,7 +99,7 @@ func (r *Ruler) takeLease(ctx context.Context, term uint64) error {
 	if err := r.env.Confirm(ctx); err != nil {
 		return err
 	}
-	held := &lease{shards: r.env.Shards}
+	held := &lease{shards: r.env.Shards, answered: r.env.Now()}
 	reply, err := held.ask(ctx, Request{})
 	if err != nil {
 		return err
@@ -97,13 +108,18 @@ func (r *Ruler) takeLease(ctx context.Context, term uint64) error {
 	if err := r.env.Confirm(ctx); err != nil {
 		return err
 	}
-	contents := r.contentsOf(reply)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.stopped || r.env.Group.View().OwnTerm() != term {
 		return ErrInactive
 	}
-	r.beginLocked(&leadership{term: term, working: reply.Working, revision: reply.Revision, lease: held}, contents)
+	next := &leadership{term: term, working: reply.Working, revision: reply.Revision, lease: held}
+	if last := r.leading; last != nil { // Its memory is ahead of the rows.
+		r.resignLocked()
+		next.kept = r.statesOf(last)
+		held.alone = last.lease.alone
+	}
+	r.beginLocked(next, r.contentsOf(reply))
 	return nil
 }
 
@@ -117,6 +133,9 @@ func (r *Ruler) contentsOf(reply Reply) rows.Contents {
 // followEdits loads the stored groups that have changed. Only Follow changes l.revision.
 func (r *Ruler) followEdits(ctx context.Context, l *leadership) error {
 	reply, err := l.lease.ask(ctx, Request{Revision: l.revision})
+	if err == nil {
+		l.lease.answered = r.env.Now()
+	}
 	if err != nil || reply.Revision == l.revision {
 		return err
 	}

@@ -102,13 +102,16 @@ func alertSamples(a *promrules.Alert, at time.Time) (forState, alert promql.Samp
 func (g *Group) restore(ctx context.Context, at time.Time) {
 	env := g.tenant.env
 	tolerance := env.OutageTolerance + g.interval
+	var err error
 	for _, r := range g.rules {
 		if r.alerting == nil || r.alerting.restored || env.store == nil {
 			continue
 		}
 		r.alerting.restored = true
 		r.alerting.history = g.awaitedHistory()
-		err := g.readForState(ctx, r, r.alerting.waiting, at.Add(-tolerance), at)
+		if err == nil || !env.Shards.Sharded() { // Each read would wait for an absent shard.
+			err = g.readForState(ctx, r, r.alerting.waiting, at.Add(-tolerance), at)
+		}
 		if err != nil {
 			g.problem = fmt.Errorf("read %s of %s: %w", forStateMetric, r.name, err)
 		}

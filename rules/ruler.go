@@ -47,6 +47,8 @@ type leadership struct {
 	stored  map[rows.GroupID]storedGroup
 	// alerts are the stored ones of groups that have not started.
 	alerts map[rows.GroupID][]rows.Alert
+	// kept is the memory of groups that went on without the first shard, until they have started.
+	kept map[rows.GroupID]groupState
 	// running is false while the groups that the term begins with are started.
 	running bool
 	// unconfirmed names the group or namespace of an edit that the store may hold or not.
@@ -150,6 +152,13 @@ func (r *Ruler) beginLocked(l *leadership, contents rows.Contents) {
 			l.alerts[a.Group] = append(l.alerts[a.Group], a)
 		}
 	}
+	for id, state := range l.kept {
+		if l.shardOf(id) != r.env.Shards.Own || state.tenant != r.env.TenantName(id.Tenant) {
+			delete(l.kept, id)
+		} else if len(state.alerts) > 0 && l.alerts[id] == nil {
+			l.alerts[id] = []rows.Alert{} // A group that is gone resolves its alerts.
+		}
+	}
 	r.loadStoredLocked(contents)
 	r.reconcileLocked()
 	l.running = true
@@ -226,12 +235,11 @@ func (r *Ruler) defineLocked(owner series.TenantID, groups map[rows.GroupID]*def
 			continue
 		}
 		if g == nil {
-			g = newGroup(t, id, p, l.alerts[id])
+			g = l.newGroup(t, id, p)
 			if !l.running {
 				g.beginWarmUp()
 			}
 			t.groups[id] = g
-			delete(l.alerts, id)
 			added, changed = append(added, g), append(changed, g)
 			continue
 		}

@@ -54,21 +54,29 @@ func (g *Group) eachAlert(visit func(rule *origin, a *promrules.Alert, may sendi
 
 func formatValue(v float64) string { return strconv.FormatFloat(v, 'e', -1, 64) }
 
+func timesOf(a *promrules.Alert) rows.Times {
+	return rows.Times{Active: a.ActiveAt, Fired: a.FiredAt, KeepFiring: a.KeepFiringSince, Resolved: a.ResolvedAt}
+}
+
+func rowOf(rule *origin, a *promrules.Alert, at time.Time) rows.Alert {
+	return rows.Alert{
+		ID: rows.AlertID{Rule: rule.id, Labels: a.Labels.Hash()}, Labels: a.Labels, Annotations: a.Annotations,
+		Value: formatValue(a.Value), Query: rule.query, Saved: at, Times: timesOf(a),
+	}
+}
+
 // saveAlerts writes the alerts whose state differs from the stored one. A round without a change
 // writes nothing. What fails is tried again in the next round.
 func (g *Group) saveAlerts(ctx context.Context, at time.Time) {
-	if g.tenant.env.store == nil {
+	if g.tenant.env.store == nil || g.tenant.env.Shards.FirstAway() {
 		return
 	}
 	var changes []rows.Alert // zero Times delete the row
 	present := make(map[rows.AlertID]bool, len(g.saved))
 	g.eachAlert(func(rule *origin, a *promrules.Alert, _ sending) {
 		id := rows.AlertID{Rule: rule.id, Labels: a.Labels.Hash()}
-		times := rows.Times{Active: a.ActiveAt, Fired: a.FiredAt, KeepFiring: a.KeepFiringSince, Resolved: a.ResolvedAt}
-		if present[id] = true; g.saved[id] != (savedAlert{times, rule.query}) {
-			changes = append(changes, rows.Alert{
-				ID: id, Labels: a.Labels, Annotations: a.Annotations, Value: formatValue(a.Value), Query: rule.query, Saved: at, Times: times,
-			})
+		if present[id] = true; g.saved[id] != (savedAlert{timesOf(a), rule.query}) {
+			changes = append(changes, rowOf(rule, a, at))
 		}
 	})
 	for id := range g.saved {
@@ -159,16 +167,29 @@ func (g *Group) send(ctx context.Context, at time.Time) {
 	if len(due) == 0 {
 		return
 	}
-	err := env.Confirm(ctx)
-	if held := g.tenant.lease; held != nil && err == nil {
-		err = held.post(ctx, g.id, outgoing)
-	}
-	if err != nil {
+	if err := g.deliver(ctx, outgoing); err != nil {
 		g.problem = fmt.Errorf("send alerts: %w", err)
 		return
 	}
-	env.Send(g.id.Tenant, outgoing...)
 	for _, a := range due {
 		a.LastSentAt = at
 	}
+}
+
+// deliver sends alerts if this node still has the group. The outside Alertmanagers do not wait for a deputy.
+func (g *Group) deliver(ctx context.Context, alerts []*notifier.Alert) error {
+	env := g.tenant.env
+	err := env.Confirm(ctx)
+	alone := env.Shards.FirstAway()
+	if held := g.tenant.lease; held != nil && err == nil && !alone {
+		err = held.post(ctx, g.id, alerts)
+	}
+	if err != nil {
+		return err
+	}
+	env.Send(g.id.Tenant, alerts...)
+	if !alone {
+		return nil
+	}
+	return env.Shards.Deputy(ctx, g.id.Tenant, env.TenantName(g.id.Tenant), alerts)
 }

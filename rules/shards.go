@@ -40,12 +40,15 @@ type Shards struct {
 	Own placement.Number
 	// Sharded reports whether other shards own or hold slots.
 	Sharded func() bool
-	// Working returns the shards that own slots, and a channel that is closed when they may have changed.
+	// Working returns the shards that share the groups, and a channel that is closed when they may have changed.
 	Working func() ([]placement.Number, <-chan struct{})
 	// Ask has the first shard's leader call Serve.
 	Ask func(context.Context, Request) (Reply, error)
 	// Receive takes, in the first shard, the alerts that other shards send. It must not block.
 	Receive func(tenant series.TenantID, alerts ...*notifier.Alert)
+	// FirstAway reports whether the other shards go on without the first one. Deputy takes their alerts meanwhile.
+	FirstAway func() bool
+	Deputy    func(ctx context.Context, tenant series.TenantID, name string, alerts []*notifier.Alert) error
 
 	names *sync.Map // of the first shard's tenants, by their numbers there
 }
@@ -53,6 +56,9 @@ type Shards struct {
 func (s Shards) withDefaults() Shards {
 	s.Own = cmp.Or(s.Own, placement.First)
 	s.names = new(sync.Map)
+	if s.FirstAway == nil {
+		s.FirstAway = func() bool { return false }
+	}
 	if s.Working == nil {
 		alone := []placement.Number{placement.First}
 		s.Sharded = func() bool { return false }
@@ -72,6 +78,8 @@ type LeaseID struct {
 type Request struct {
 	Shard placement.Number `json:"shard"`
 	Lease LeaseID          `json:"lease,omitzero"`
+	// GoesOn says that the caller can go on without a first shard that serves no samples.
+	GoesOn bool `json:"goesOn,omitempty"`
 	// Revision is that of the stored groups that the caller has.
 	Revision uint64 `json:"revision,omitempty"`
 	// Rows and Alerts are of Group. Sequence rises with each write, so that a late one is refused.

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"cmp"
+	"context"
 	"slices"
 	"strings"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/notify"
+	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/tenant"
 )
@@ -27,18 +30,38 @@ const (
 	alertmanagerConcurrency = 8
 )
 
-// newEmbedded returns nil if no embedded Alertmanager is configured.
-func (a *alerting) newEmbedded(b *base, group lead.Group) *alertmanager.Service {
+// openEmbedded builds the embedded Alertmanager or its deputy, if one is configured.
+func (a *alerting) openEmbedded(b *base, group lead.Group) {
 	c := b.config.Alertmanager
 	if c.Loaded == nil {
-		return nil
+		return
 	}
-	return alertmanager.New(b.rows, c.Loaded, alertmanager.Options{
+	o := alertmanager.Options{
 		ExternalURL: a.node.externalURL().JoinPath(alertmanagerPath),
 		Retention:   c.Retention, AlertsMax: c.AlertsMax, SilencesMax: c.SilencesMax, Memory: b.memory.Use("alertmanager"),
 		TenantLabel: notify.TenantLabel, TenantName: a.tenantName, Group: group, Confirm: b.confirm,
 		HTTP: a.node.options.clientOptions(), Log: a.node.log, Registerer: a.node.registry,
-	})
+	}
+	switch m := b.common; {
+	case m == nil:
+		a.embedded = alertmanager.New(b.rows, c.Loaded, o)
+	case m.InFirstShard():
+		o.Confirm = func(ctx context.Context) error { return cmp.Or(b.confirm(ctx), m.watch.MayNotify()) }
+		a.embedded = alertmanager.New(b.rows, c.Loaded, o)
+		a.embedded.ServeDeputy(m.Shards().Server, m.Shards().Closed, a.adoptTenant)
+	default:
+		shards := alertmanager.Shards{Node: m.Name(), Leader: m.calls().Leader, Deputy: m.watch.DeputyShard, Role: m.watch.Role}
+		a.deputy = alertmanager.NewDeputy(c.Loaded, shards, m.Shards().Server, o)
+	}
+}
+
+// adoptTenant numbers a tenant of the deputy, which a restored first shard may lack.
+func (a *alerting) adoptTenant(name string) (series.TenantID, error) {
+	t, err := a.known.Adopt(name)
+	if err != nil {
+		return 0, err
+	}
+	return t.ID, nil
 }
 
 // embeddedRoutes are Alertmanager's API v2. The node that evaluates rules serves them.

@@ -224,6 +224,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	c := b.config
 	n.registry.MustRegister(tenant.NewCollector(b.known, b.db.SeriesByTenant))
 	b.openRouter(group)
+	b.openWatch(group)
 	b.reads = newSampleReads(b)
 	kept, following := b.retention(ctx)
 	settings := settingsDoor{kept, n, b.common}
@@ -269,7 +270,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 		}
 	}
 	// Rules and alerts come first, so that a reload reaches them before it waits for scrapes.
-	all = parts{ruler.part(), alerts.part(b, group, ruler), samples, pairs.part(), b.routerPart(), queries}
+	all = parts{ruler.part(), alerts.part(b, group, ruler), samples, pairs.part(), b.routerPart(), b.watchPart(ruler, alerts), queries}
 	all = append(regionSamplesParts(b, group, writes, ruler, alerts), all...)
 	return append(all, catchUpPart(b, group, ruler, deleters)), kept.Job.Believed
 }

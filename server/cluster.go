@@ -10,6 +10,7 @@ import (
 	"github.com/klauspost/compress/s2"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/away"
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/join"
@@ -41,6 +42,7 @@ type clustered struct {
 	relay *relay.Relay
 
 	router *route.Router // nil until the parts are built
+	watch  *away.Watch   // likewise
 }
 
 // Member returns the node's part in its cluster, or nil. All of it works once the node is ready.

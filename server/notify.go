@@ -33,10 +33,9 @@ type alerting struct {
 	omitted omissions
 
 	embedded *alertmanager.Service // nil: it is off, or runs in the first shard
-	// elsewhere says that one is configured, and that this node is not of the first shard.
-	elsewhere bool
-	warned    atomic.Bool // The log has said that no Alertmanager is configured.
-	unheard   atomic.Bool // config.Config.AlertsUnheard
+	deputy   *alertmanager.Deputy  // nil: it is off, or this node is of the first shard
+	warned   atomic.Bool           // The log has said that no Alertmanager is configured.
+	unheard  atomic.Bool           // config.Config.AlertsUnheard
 }
 
 func newAlerting(b *base, group lead.Group, scraper *scrape.Scraper) *alerting {
@@ -48,11 +47,7 @@ func newAlerting(b *base, group lead.Group, scraper *scrape.Scraper) *alerting {
 		ExternalLabels: jobs.ExternalLabels(), DiscoveryMetrics: scraper.DiscoveryMetrics,
 		Confirm: b.confirm, Client: n.options.notifierClient(), Log: n.log, Registerer: n.registry,
 	})
-	if b.common.directory().InFirstShard() {
-		a.embedded = a.newEmbedded(b, group)
-	} else {
-		a.elsewhere = b.config.Alertmanager.Loaded != nil
-	}
+	a.openEmbedded(b, group)
 	a.unheard.Store(b.config.AlertsUnheard())
 	a.warnUnheard(a.unheard.Load())
 	return a
@@ -60,7 +55,7 @@ func newAlerting(b *base, group lead.Group, scraper *scrape.Scraper) *alerting {
 
 func (a *alerting) part(b *base, group lead.Group, ruler *ruling) part {
 	board := &delivery.Board{
-		Elsewhere: a.elsewhere, External: a.outside.Deliveries, Alerting: ruler.Healthy, Unheard: a.unheard.Load,
+		External: a.outside.Deliveries, Alerting: ruler.Healthy, Unheard: a.unheard.Load,
 		Group: group, Calls: b.common.calls(),
 	}
 	if b.common != nil {
@@ -70,6 +65,10 @@ func (a *alerting) part(b *base, group lead.Group, ruler *ruling) part {
 		name: "alerts", earlyJobs: []job{{"notifier", a.outside.Run}},
 		routes: append(slices.Concat(a.embeddedRoutes(), deliveryRoutes(board)), a.omitted.route()),
 		reload: a.apply, findings: board.Findings,
+	}
+	if a.deputy != nil {
+		board.Deputy = a.deputy.Receivers
+		p.jobs = []job{{"deputy", a.deputy.Run}}
 	}
 	if a.embedded != nil {
 		board.Embedded = a.embedded
@@ -114,12 +113,14 @@ func (a *alerting) apply(c config.Config) error {
 	err := a.outside.Apply(c.Scrape.Jobs.Alerting())
 	if a.embedded != nil {
 		err = errors.Join(err, a.embedded.Apply(c.Alertmanager.Loaded))
+	} else if a.deputy != nil {
+		err = errors.Join(err, a.deputy.Apply(c.Alertmanager.Loaded))
 	}
 	return err
 }
 
 // send passes on the alerts of this node's rules. It waits for neither network nor disk. Outside
-// the first shard, the ruler has posted them to that one already.
+// the first shard, the ruler has posted them to that one or its deputy.
 func (a *alerting) send(id series.TenantID, name string, alerts []*notifier.Alert) {
 	alerts = a.relabel(id, name, alerts)
 	a.warnUnheard(len(alerts) > 0 && !a.node.Config().HasAlertmanager()) // Rules also come by the API.
@@ -157,7 +158,7 @@ func (a *alerting) tenantName(id series.TenantID) string {
 
 func (a *alerting) alertmanagers() (found api.Alertmanagers) {
 	found.Active, found.Dropped = a.outside.Alertmanagers()
-	found.Embedded = a.embedded != nil || a.elsewhere
+	found.Embedded = a.embedded != nil || a.deputy != nil
 	found.Relabel = a.sentLabels
 	return found
 }

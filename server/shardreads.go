@@ -57,7 +57,8 @@ func newSampleReads(b *base) *sampleReads {
 	shards := b.common.Shards()
 	r.spread = spread.New(spread.Options{
 		Directory: shards.Directory, Caller: shards.Client, Serve: shards.Server.Handle, Gaps: b.gaps.Board(),
-		Replica: r, Tenants: b.known.Names, Pulls: query.New(pulls), Registerer: b.node.registry, Logger: b.node.log,
+		FirstAway: shards.FirstAway,
+		Replica:   r, Tenants: b.known.Names, Pulls: query.New(pulls), Registerer: b.node.registry, Logger: b.node.log,
 	})
 	return r
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -29,7 +30,7 @@ const (
 	followMax = time.Second
 )
 
-// working returns the shards that share targets and rule groups.
+// working returns the shards that share the targets.
 func (c *clustered) working() ([]placement.Number, <-chan struct{}) {
 	changed := c.Shards().Changed()
 	return c.Shards().Newest().Working(), changed
@@ -44,9 +45,13 @@ func (c *clustered) ruleShards(alerts *alerting) rules.Shards {
 	ask := func(ctx context.Context, q rules.Request) (rules.Reply, error) {
 		ctx, cancel := context.WithTimeout(ctx, workCallMax)
 		defer cancel()
-		return methodRules.Ask(ctx, shards.Client.Leader, placement.First, q)
+		q.GoesOn = c.watch.Upgraded()
+		return methodRules.Ask(ctx, c.watch.Through(shards.Client.Leader), placement.First, q)
 	}
-	return rules.Shards{Own: shards.Shard(), Sharded: shards.Sharded, Working: c.working, Ask: ask, Receive: alerts.receive}
+	return rules.Shards{
+		Own: shards.Shard(), Sharded: shards.Sharded, Working: c.watch.Working, Ask: ask, Receive: alerts.receive,
+		FirstAway: shards.FirstAway, Deputy: alerts.postToDeputy,
+	}
 }
 
 // leaders implements api.Leaders.
@@ -68,6 +73,9 @@ func (c *clustered) serveWork(ruler *ruling, reads *api.API) job {
 	return job{"shares", func(ctx context.Context) error {
 		if c != nil {
 			methodRules.Serve(c.Shards().Server, func(ctx context.Context, q rules.Request) (rules.Reply, error) {
+				if err := c.watch.Called(q.Shard); err != nil && q.GoesOn {
+					return rules.Reply{}, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
+				}
 				reply, err := ruler.Serve(ctx, q)
 				return reply, tryAgainIfInactive(err)
 			})
@@ -99,6 +107,9 @@ func (l leaders) Ask(ctx context.Context, request []byte) (replies [][]byte, mis
 	ctx, cancel := context.WithTimeout(ctx, workCallMax)
 	defer cancel()
 	working, _ := l.common.working()
+	if evaluating, _ := l.common.watch.Working(); !slices.Contains(working, evaluating[0]) {
+		working = append(evaluating[:1], working...) // Shard 1 has taken all groups.
+	}
 	for _, r := range methodShare.AskEach(ctx, l.common.calls().Leader, working, request) {
 		if r.Err != nil {
 			missing = append(missing, fmt.Errorf("the targets and rule groups of shard %d are missing: %w", r.From, r.Err))
@@ -121,7 +132,9 @@ func (l leaders) Rules(ctx context.Context, name string) (status.Report, error) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, followMax)
 	defer cancel()
-	_ = r.Follow(ctx) // without the first shard, the groups that run are the answer
+	if !l.common.directory().FirstAway() {
+		_ = r.Follow(ctx) // without the first shard, the groups that run are the answer
+	}
 	return r.ReportNamed(name)
 }
 

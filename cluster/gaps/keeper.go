@@ -52,6 +52,7 @@ type Keeper struct {
 	board   *gap.Board
 	wake    chan struct{}
 	writing sleep.Mutex // of rows, and of what is heard
+	pledge  pledge
 
 	mu       sync.Mutex
 	pending  []gap.Gap               // by ID
@@ -77,6 +78,7 @@ func New(o Options) *Keeper {
 	k := &Keeper{
 		o: o, board: gap.NewBoard(), wake: make(chan struct{}, 1), writing: make(sleep.Mutex, 1),
 		spoke: map[gap.Cause]time.Time{}, notes: map[string]*note{}, openings: map[string]opening{},
+		pledge: pledge{mu: make(sleep.Mutex, 1)},
 	}
 	k.load()
 	return k
@@ -301,6 +303,7 @@ func (k *Keeper) Sync(ctx context.Context) (err error) {
 		return ctx.Err()
 	}
 	defer k.writing.Unlock()
+	due, pledgeErr := k.inherit()
 	sent := k.unsent()
 	q := question{Lost: slices.Collect(maps.Values(sent)), own: true}
 	if k.o.Found != nil {
@@ -310,6 +313,9 @@ func (k *Keeper) Sync(ctx context.Context) (err error) {
 		err = k.tend(q)
 	} else {
 		err = k.follow(ctx, q)
+	}
+	if due && err == nil {
+		pledgeErr = k.withdraw()
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -321,7 +327,7 @@ func (k *Keeper) Sync(ctx context.Context) (err error) {
 	if len(sent) > 0 {
 		k.showLocked()
 	}
-	return err
+	return cmp.Or(err, pledgeErr)
 }
 
 // unsent returns the notes that the leader lacks. It drops the quiet ones whose cause has passed unnoticed.

@@ -74,6 +74,7 @@ var layers = []layer{
 	{path: "downsample", row: 4},
 	{path: "web", row: 4},
 	{path: "web/overview", row: 4, testsMay: []string{"retention"}},
+	{path: "cluster/away", row: 4},
 	{path: "cluster/gaps", row: 4},
 	{path: "cluster/gone", row: 4},
 	{path: "cluster/mend", row: 4},

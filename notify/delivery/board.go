@@ -38,10 +38,11 @@ type Embedded interface {
 
 // Board reports the deliveries of a node.
 type Board struct {
-	// Embedded is nil if it is off, or runs in another shard. Elsewhere says the latter.
-	Embedded  Embedded
-	Elsewhere bool
-	External  func() External
+	// Embedded is nil if it is off, or runs in another shard. In the latter case Deputy is set.
+	// It is Embedded.Receivers for a node that may notify in the place of that shard.
+	Embedded Embedded
+	Deputy   func() map[string][]Receiver
+	External func() External
 	// Alerting has the tenants whose alerting rules this node evaluates without a fault.
 	Alerting func() map[string][]uint64
 	// Unheard reports whether rule files have alerting rules, evaluated or not, and no Alertmanager.

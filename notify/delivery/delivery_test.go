@@ -60,7 +60,7 @@ func TestFindingsOfExternalAlertmanagers(t *testing.T) {
 			}
 		}
 		expect("warning no-alertmanager blue; warning no-alertmanager anonymous")
-		b.Elsewhere = true
+		b.Deputy = func() map[string][]Receiver { return nil }
 		expect("")
 		e = External{Configured: true, Waiting: time.Now()}
 		expect("warning alertmanager-not-found")

@@ -29,11 +29,15 @@ func (b *Board) Findings(context.Context) []health.Finding {
 	var all []health.Finding
 	if b.Embedded != nil {
 		all = judgeReceivers(b.Embedded.Receivers())
+	} else if b.Deputy != nil {
+		if receivers := b.Deputy(); len(receivers) > 0 {
+			all = judgeReceivers(receivers)
+		}
 	}
 	alerting := slices.Sorted(maps.Keys(b.Alerting()))
 	if external := b.External(); external.Configured {
 		all = append(all, judgeExternal(external, alerting)...)
-	} else if b.Embedded == nil && !b.Elsewhere {
+	} else if b.Embedded == nil && b.Deputy == nil {
 		if b.Unheard() && !slices.Contains(alerting, tenant.Default) {
 			alerting = append(alerting, tenant.Default)
 		}

@@ -5,6 +5,7 @@
 // takes the view, and then compares the version of the map. Further calls name the view: they
 // select series, fetch pages of samples, or evaluate a part of the query. The coordinator reads its
 // own shard without a connection. A request starts again if the map changes or a replica fails.
+// While the first shard is away, a request does not wait for it, and warns that its map is not confirmed.
 //
 // Above: server, which connects it to the database and to query/api. Below: query, query/merge,
 // cluster/call and cluster/placement.

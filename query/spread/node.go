@@ -79,6 +79,8 @@ type Options struct {
 	Replica Replica
 	// Tenants lists the tenants that this node knows. The first shard knows all.
 	Tenants func() []string
+	// FirstAway reports whether the other shards go on without the first one. It may be nil.
+	FirstAway func() bool
 	// Gaps are those that this node knows. It may be nil.
 	Gaps *gap.Board
 	// Pulls admits the reads of other nodes. It runs no query, so coordinators cannot block each other.

@@ -105,8 +105,22 @@ func (c *choices) mayHedge() bool {
 	return true
 }
 
-// open opens a view on a shard, at a replica without damage if there is one. A failure is in the handle.
+// open opens a view on a shard. A failure is in the handle.
 func (v *Views) open(shard placement.Number, o opening, optional bool) *handle {
+	away := func() bool {
+		return shard == placement.First && v.node.options.FirstAway != nil && v.node.options.FirstAway()
+	}
+	if away() { // A minority of its nodes still serves stale reads.
+		heard := func(r call.Replica) bool { return !r.Silent }
+		optional = o.Stale == 0 || !slices.ContainsFunc(v.node.options.Caller.Replicas(shard), heard)
+	}
+	h := v.search(shard, o, optional)
+	h.away = h.err != nil && shard == placement.First && (optional || away())
+	return h
+}
+
+// search opens the view at a replica without damage, if there is one.
+func (v *Views) search(shard placement.Number, o opening, optional bool) *handle {
 	replicas := v.node.options.Caller.Replicas(shard)
 	wait := openMax
 	if optional {

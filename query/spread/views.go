@@ -39,6 +39,7 @@ type Task struct {
 type handle struct {
 	Ref
 	err         error // why the shard has no view
+	away        bool  // the first shard has none, and the others go on without it
 	replica     call.Replica
 	asked       opening
 	opened      opened
@@ -145,18 +146,26 @@ func (v *Views) present(t times, slots *placement.Set) (present []*handle, _ err
 	if err != nil {
 		return nil, err
 	}
+	var deletions uint64
+	for _, h := range needed {
+		if h == needed[0] || needed[0].away {
+			deletions = max(deletions, h.opened.Health.Deletions)
+		}
+	}
 	for _, h := range needed {
 		switch {
 		case h.err == nil:
-			v.warnOfHealth(h, needed[0])
+			v.warnOfHealth(h, deletions)
 			if v.has(h.Shard, t.Min, slots) {
 				present = append(present, h)
 			}
+		case h.away && !v.has(h.Shard, t.Min, slots):
+			v.warn(errors.New(gap.Unconfirmed))
 		case v.detoured(h.Shard, t.Min):
 			v.warn(fmt.Errorf("shard %d is unavailable, and other shards take its samples: "+
 				"this answer lacks those that only it has received since", h.Shard))
 			v.meet(gap.OfDetour(int(h.Shard), v.Map.Shard(h.Shard).Detour.Since))
-		case v.source.request.Partial, v.source.request.Further && h.Shard != placement.First:
+		case v.source.request.Partial, v.source.request.Further && (h.Shard != placement.First || h.away):
 			v.warn(fmt.Errorf("partial answer: shard %d is unavailable, and its series are left out", h.Shard))
 			v.meet(gap.OfShard(int(h.Shard)))
 			v.mu.Lock()
@@ -169,12 +178,12 @@ func (v *Views) present(t times, slots *placement.Set) (present []*handle, _ err
 	return present, nil
 }
 
-func (v *Views) warnOfHealth(h, first *handle) {
+func (v *Views) warnOfHealth(h *handle, deletions uint64) {
 	if h.opened.Health.Lacking {
 		v.Warn(h.Shard, []string{fmt.Sprintf("incomplete answer: no sound replica of shard %d responds, and a part of its store "+
 			"is damaged and left out", h.Shard)})
 	}
-	if h.opened.Health.Deletions < first.opened.Health.Deletions {
+	if h.opened.Health.Deletions < deletions {
 		v.warn(fmt.Errorf("shard %d has yet to carry out a deletion, so deleted samples may appear", h.Shard))
 	}
 }

@@ -280,6 +280,9 @@ func (m *Member) report(ctx context.Context) error {
 		figures.Hints.Uses = m.keys.levels.Used()
 		figures.Hints.Process = m.shards.process.Load()
 		m.hintAtRedis(&figures.Hints)
+		if add := m.shards.hints.Load(); add != nil {
+			(*add)(&figures.Hints)
+		}
 		for id, g := range m.groups() {
 			s := g.Status()
 			figures.Applied[id], figures.Full = s.Applied, s.Full

@@ -38,7 +38,11 @@ type Shards struct {
 	redis atomic.Pointer[string] // see keyspaces.go
 
 	process atomic.Uint64 // see regions.go
+	hints   atomic.Pointer[func(*cluster.Hints)]
 }
+
+// AddHints lets add complete each heartbeat. It must not block.
+func (s *Shards) AddHints(add func(*cluster.Hints)) { s.hints.Store(&add) }
 
 // Shards may be called once Take has returned.
 func (m *Member) Shards() *Shards { return m.shards }

@@ -1,0 +1,87 @@
+package away
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/notifier"
+
+	"github.com/varve-db/varve/cluster/placement"
+)
+
+// The alert needs no query, since the series of its rule may lie on the lost shard. It has the
+// labels of that rule in docs/alerts.yml, so an Alertmanager takes the two for one alert.
+const (
+	alertAfter  = time.Minute
+	resendEvery = 15 * time.Second
+	validFor    = 4 * time.Minute
+)
+
+// Alert is VarveShardWithoutMajority for one shard. It belongs to the default tenant.
+type Alert = *notifier.Alert
+
+// alarms are the alerts that this node sends. Only Run uses them.
+type alarms struct {
+	send   func(Alert)
+	firing map[placement.Number]*alarm
+}
+
+type alarm struct{ fired, sent time.Time }
+
+// sound sends the alerts, and then appoints the deputy. So a deputy resolves its alert before it stops.
+func (w *Watch) sound(a *alarms) {
+	deputy := w.o.Directory.FirstAway() && w.o.Group.View().Here && w.DeputyShard() == w.o.Directory.Shard()
+	absent, sends := w.absences(deputy)
+	now := w.o.Now()
+	for n, d := range absent {
+		if sends && d >= alertAfter && a.firing[n] == nil {
+			a.firing[n] = &alarm{fired: now}
+		}
+	}
+	for n, one := range a.firing {
+		switch d, serving := absent[n]; {
+		case !serving || d == 0:
+			a.send(newAlert(n, one.fired, now))
+			delete(a.firing, n)
+		case !sends: // Its next sender renews it.
+			delete(a.firing, n)
+		case now.Sub(one.sent) >= resendEvery:
+			one.sent = now
+			a.send(newAlert(n, one.fired, now.Add(validFor)))
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.deputy = deputy
+}
+
+// absences returns how long each serving shard has lacked a leader, and whether this node sends the alerts.
+func (w *Watch) absences(deputy bool) (absent map[placement.Number]time.Duration, sends bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now := w.o.Now()
+	absent = make(map[placement.Number]time.Duration, len(w.shards))
+	for n, s := range w.shards {
+		switch {
+		case n == placement.First && !w.missed.IsZero(): // A restored one has a leader before it serves.
+			absent[n] = now.Sub(w.missed)
+		case w.ledLocked(n), now.Sub(s.called) < heardFor, n == placement.First && w.o.Group.View().Here:
+			absent[n] = 0
+		default:
+			absent[n] = now.Sub(s.led)
+		}
+	}
+	return absent, deputy || !w.serving.IsZero()
+}
+
+func newAlert(shard placement.Number, fired, ends time.Time) Alert {
+	return &notifier.Alert{
+		Labels: labels.FromStrings(
+			labels.AlertName, "VarveShardWithoutMajority", "severity", "critical", "shard", strconv.Itoa(int(shard))),
+		Annotations: labels.FromStrings(
+			"summary", "A shard has no majority, and queries that need its samples fail",
+			"action", "Start its nodes, or repair the network; `varve cluster status` names them. See SHARD-FAILURES."),
+		StartsAt: fired, EndsAt: ends,
+	}
+}

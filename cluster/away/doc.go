@@ -1,0 +1,16 @@
+// Package away decides which shards the others go on without, so that alerts outlive any one shard.
+//
+// The leader of each further shard calls the first shard every second for its rules. That call is the test of both ends:
+//
+//  1. The first shard leaves a shard out of the rule groups once it has not called for 30 s.
+//  2. A further leader that has had no answer for 10 s says so in its heartbeats. The first shard is away while more
+//     than half of the further shards say so. So a shard that is cut off does not go on alone.
+//  3. Meanwhile the deputy notifies. It is the leader of the lowest further shard that owns slots.
+//  4. The first shard's leader, or the deputy, sends an alert for each shard that has lacked a leader for a minute.
+//
+// None of this changes who owns a slot. A wrong verdict costs a second notification, or a warning.
+//
+// Above: server. Below: cluster, cluster/directory, cluster/call and health.
+// Concurrency: all methods may be called together. Heard, Upgraded and the Duties run without the lock.
+// Read watch.go first, then first.go and further.go.
+package away

@@ -1,0 +1,86 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"github.com/prometheus/prometheus/notifier"
+
+	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/cluster/away"
+	"github.com/varve-db/varve/cluster/gaps"
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/health"
+	"github.com/varve-db/varve/internal/feature"
+	"github.com/varve-db/varve/notify"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tenant"
+)
+
+// openWatch comes before the ruler and the Alertmanager.
+func (b *base) openWatch(group lead.Group) {
+	if c := b.common; c != nil {
+		c.watch = away.New(away.Options{
+			Directory: c.directory(), Group: group, Heard: c.Heard, Upgraded: feature.Scale.Bind(c.Has),
+			Now: b.node.options.Now, Log: b.node.log,
+		})
+	}
+}
+
+// watchPart has rules and notifications go on without a shard.
+func (b *base) watchPart(ruler *ruling, alerts *alerting) part {
+	p, c := part{name: "absent shards"}, b.common
+	if c == nil {
+		return p
+	}
+	c.Shards().AddHints(func(h *cluster.Hints) {
+		h.MissesFirst = c.watch.MissesFirst()
+		h.Deputy = alerts.deputy.Owes()
+	})
+	recorded := func(shard placement.Number, since time.Time) []gap.Gap {
+		names, offset := ruler.RecordedBy(shard)
+		return gaps.OfEvaluator(int(shard), names, since.Add(-offset), b.node.options.Now())
+	}
+	duties := away.Duties{
+		Alert: alerts.sendBuiltIn,
+		Alone: func(since time.Time) {
+			b.gaps.Assume(b.regions.samples.Undelivered(since))
+			if err := b.gaps.Pledge(recorded(c.Shards().Shard(), since)); err != nil {
+				b.node.log.Warn("the names that rules record without shard 1 are not stored yet", "err", err)
+			}
+		},
+		Back: func(since time.Time, gone []placement.Number) {
+			for _, shard := range gone {
+				for _, g := range recorded(shard, since) {
+					b.gaps.Lose(g)
+				}
+			}
+			b.gaps.Returned()
+		},
+	}
+	p.jobs = []job{{p.name, func(ctx context.Context) error { return c.watch.Run(ctx, duties) }}}
+	p.findings = func(context.Context) []health.Finding {
+		return append(c.watch.Findings(c.InFirstShard() || ruler.Evaluates(), alerts.deputy != nil), alerts.deputy.Findings()...)
+	}
+	return p
+}
+
+// sendBuiltIn sends an alert of the first shard's leader, or of the deputy.
+func (a *alerting) sendBuiltIn(alert *notifier.Alert) {
+	sent := a.relabel(series.DefaultTenant, "", []*notifier.Alert{alert})
+	a.outside.Send(sent)
+	a.put(series.DefaultTenant, sent)
+	if a.deputy.Acts() {
+		a.deputy.Take(tenant.Default, notify.ModelAlerts(sent))
+	}
+}
+
+// postToDeputy implements rules.Shards.Deputy.
+func (a *alerting) postToDeputy(ctx context.Context, id series.TenantID, name string, alerts []*notifier.Alert) error {
+	if a.deputy == nil {
+		return nil
+	}
+	return a.deputy.Post(ctx, name, notify.ModelAlerts(a.relabel(id, name, alerts)))
+}
