@@ -374,10 +374,10 @@ groups:
         annotations:
           summary: Nodes keep copies of a keyspace that has lost its policy, so requests do not see these keys
           action: Declare the keyspace again, or drop the copies with DELETE /kv/repair/KEYSPACE.
-  # Only the leader of shard 1 has these metrics, once the cluster has grown. VarveNoLeader
-  # covers shard 1 itself. An absent shard holds some of these series and rules, so
-  # VarveShardWithoutMajority and VarveShardOnDetour are sure to come in time only from
-  # somebody else who scrapes the nodes.
+  # Only the leader of shard 1 has these metrics, once the cluster has grown. An absent shard
+  # holds some of these series. So Varve also sends VarveShardWithoutMajority without any rule,
+  # for shard 1 too. VarveShardOnDetour is sure to come in time only from somebody else who
+  # scrapes the nodes.
   - name: varve-shards
     rules:
       - alert: VarveShardWithoutMajority
