@@ -60,7 +60,7 @@ func TestRulesGoOnWithoutADeadShard(t *testing.T) {
 			w.t.Errorf("paged %s", all)
 		}
 		p.mu.Unlock()
-		p.expect(w.t, "eu: M eu", "eu: High eu", "us: M eu", "us: High eu")
+		p.expect(w.t, "eu: M eu", "eu: High eu", "eu: VarveShardWithoutMajority", "us: M eu", "us: High eu")
 		eu.contains("the rules", eu.get(1, "/api/v1/rules"), `"lastError":"shard 2 is unavailable`, `"varve_gap":"samples may be missing: shard 2`)
 		eu.contains("the gaps", eu.get(1, "/api/v1/gaps"), `"names":["n","r"]`)
 
