@@ -26,7 +26,7 @@ func SamplesGone(ctx context.Context, from storage.Queryable, asked plan.Source,
 	if !ok {
 		return nil
 	}
-	view, err := columns.Columns(asked.Min, asked.Max)
+	view, err := ColumnsOf(columns, asked.Min, asked.Max, [][]*labels.Matcher{ms})
 	if err != nil {
 		return err
 	}

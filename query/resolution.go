@@ -20,7 +20,7 @@ import (
 // may look back by two of them more.
 func (v *evaluation) open(ctx context.Context) (err error) {
 	mint, maxt := promql.FindMinMaxTime(v.statement)
-	if v.view, err = v.from.Columns(mint, maxt); err != nil {
+	if v.view, err = v.columns(mint, maxt); err != nil {
 		return err
 	}
 	windows, ok := v.view.(exec.Windowed)
@@ -37,7 +37,7 @@ func (v *evaluation) open(ctx context.Context) (err error) {
 		return nil
 	}
 	_ = v.view.Close() // it has read nothing
-	if v.view, err = v.from.Columns(mint-v.margin, maxt); err != nil {
+	if v.view, err = v.columns(mint-v.margin, maxt); err != nil {
 		return err
 	}
 	v.windows = v.view.(exec.Windowed)

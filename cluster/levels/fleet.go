@@ -71,6 +71,9 @@ func (l *Levels) lastFleet(newest *placement.Map) fleet {
 	if slices.ContainsFunc(newest.Shards, func(s placement.Shard) bool { return s.Succession != nil }) {
 		last.Used = max(last.Used, feature.Fleet.Level())
 	}
+	if newest.Scaled() {
+		last.Used = max(last.Used, feature.Scale.Level())
+	}
 	return last
 }
 
@@ -100,7 +103,7 @@ func Open(o Options) *Levels {
 	l.fleet.stored.Store(&stored)
 	l.fleet.used.Store(stored.Used)
 	for key, needed := range map[string]feature.Feature{
-		keyspace.ExtendedKey: feature.ExtendedKeys, keyspace.DocumentsExtendedKey: feature.ExtendedDocuments,
+		keyspace.ExtendedKey: feature.ExtendedKeys, keyspace.DocumentsExtendedKey: feature.ExtendedDocuments, keyspace.ScaledKey: feature.Scale,
 	} {
 		if _, err := l.o.Store.Get([]byte(key)); err == nil { // from a single node or a backup
 			l.fleet.raise(needed.Level())

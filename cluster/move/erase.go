@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -77,6 +78,26 @@ func cuts(shard placement.Number, before, after *placement.Map) (list []cut, tak
 	return list, taken
 }
 
+// rehashes reports whether after gives other slots to series that this store may have.
+func (v *Mover) rehashes(before, after *placement.Map) bool {
+	if before.Layouts.Version == after.Layouts.Version {
+		return false
+	}
+	had := givenAt(before.Gives(v.o.Directory.Shard()), math.MinInt64).Union(v.o.Directory.Excess(before))
+	return slices.ContainsFunc(v.o.Tenants.List(), func(t *tenant.Tenant) bool {
+		return !before.Layout(t.Name).Equal(after.Layout(t.Name)) && !had.Intersect(before.TenantSlots(t.Name)).Empty()
+	})
+}
+
+// strays returns the cuts of a store that may have series of any slot. The map that changes a layout gives it
+// all slots, so there are some only for a store of the past. It has given these series away since.
+func strays(shard placement.Number, after *placement.Map) []cut {
+	all := &placement.Map{Shards: make([]placement.Shard, shard)}
+	all.Shard(shard).Slots = placement.Everything
+	list, _ := cuts(shard, all, after)
+	return list
+}
+
 // takesOver reports whether after has a shard serve samples that another one has held, in the partitions with a start.
 func takesOver(shard placement.Number, before, after *placement.Map, start int64) bool {
 	s := after.Shard(shard)
@@ -96,6 +117,9 @@ func (v *Mover) Applying(before, after *placement.Map, b *kv.Batch) error {
 		return err
 	}
 	added, takes := cuts(shard, before, after)
+	if v.rehashes(before, after) {
+		added = append(added, strays(shard, after)...)
+	}
 	if len(added) == 0 {
 		return nil
 	}
@@ -173,8 +197,12 @@ func (v *Mover) erasePartition(ctx context.Context, p tsdb.PartitionKey, list []
 	if t == nil {
 		return errors.New("the tenant has no name")
 	}
-	return v.o.DB.EraseSeries(ctx, p, sieve(t.Name, slots), func() error {
-		if !slots.Intersect(given()).Empty() {
+	m := v.o.Directory.Logged()
+	if m.Layout(t.Name).Whole && !slots.Has(placement.WholeSlot(t.Name)) {
+		return nil
+	}
+	return v.o.DB.EraseSeries(ctx, p, sieve(m, t.Name, slots), func() error {
+		if !slots.Intersect(given()).Empty() || v.o.Directory.Logged().Layouts.Rehashed != m.Layouts.Rehashed {
 			return errChanged
 		}
 		return nil
@@ -182,8 +210,8 @@ func (v *Mover) erasePartition(ctx context.Context, p tsdb.PartitionKey, list []
 }
 
 // sieve selects a tenant's series in some slots. One goroutine may use it.
-func sieve(tenant string, slots placement.Set) tsdb.Sieve {
-	hasher := placement.NewHasher(tenant)
+func sieve(m *placement.Map, tenant string, slots placement.Set) tsdb.Sieve {
+	hasher := m.Hasher(tenant)
 	return func(ls series.Labels) bool { return slots.Has(hasher.Encoded(ls)) }
 }
 

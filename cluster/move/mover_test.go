@@ -264,7 +264,7 @@ func (r *replica) stage(a attempt, holder *replica) error {
 	return r.db.Stage(r.t.Context(), tsdb.Offered{
 		Attempt: a.Number, Partition: a.PartitionKey, Open: func() bool { return r.isOpen(a.Number) },
 		Fetch: func(row func(key, value []byte) error) (bool, error) {
-			sent, err := holder.db.Export(r.t.Context(), holder.key, sieve("red", lowSlots), row)
+			sent, err := holder.db.Export(r.t.Context(), holder.key, sieve(placement.Initial(), "red", lowSlots), row)
 			holder.sent = sent.Tally
 			return sent.Incomplete, err
 		},

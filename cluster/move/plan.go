@@ -20,7 +20,8 @@ type plan struct {
 type day struct {
 	start, end int64
 	partitions []Partition
-	slots      int // that the holder has of it
+	whole      map[string]placement.Slot // of the tenants that have one slot; all days share it
+	slots      int                       // that the holder has of it
 }
 
 // pair is the part of a plan that goes to one owner.
@@ -41,9 +42,13 @@ func newPlan(m *placement.Map, holder placement.Number, parts []Partition, now t
 	})
 	given := m.Gives(holder)
 	var days []day
+	whole := map[string]placement.Slot{}
 	for _, p := range parts {
+		if m.Layout(p.Tenant).Whole {
+			whole[p.Tenant] = placement.WholeSlot(p.Tenant)
+		}
 		if len(days) == 0 || days[len(days)-1].start != p.Start {
-			days = append(days, day{start: p.Start, end: p.End, slots: givenAt(given, p.Start).Len()})
+			days = append(days, day{start: p.Start, end: p.End, whole: whole, slots: givenAt(given, p.Start).Len()})
 		}
 		d := &days[len(days)-1]
 		d.partitions = append(d.partitions, p)
@@ -92,8 +97,24 @@ func (p *pair) slots(d *day) (slots placement.Set) {
 	return slots
 }
 
-// share estimates the bytes that some slots have of a partition.
+// next returns the first partition from one on that may have series of some slots, or the number of partitions.
+func (d *day) next(from int, slots *placement.Set) int {
+	if slots.Empty() {
+		return len(d.partitions)
+	}
+	for ; from < len(d.partitions); from++ {
+		if slot, whole := d.whole[d.partitions[from].Tenant]; !whole || slots.Has(slot) {
+			break
+		}
+	}
+	return from
+}
+
+// share estimates the bytes that some slots have of a partition that next has returned.
 func (d *day) share(partition, slots int) int64 {
+	if _, whole := d.whole[d.partitions[partition].Tenant]; whole {
+		return d.partitions[partition].Bytes
+	}
 	return d.partitions[partition].Bytes * int64(slots) / int64(max(d.slots, 1))
 }
 
@@ -101,21 +122,27 @@ func (d *day) share(partition, slots int) int64 {
 func (p *pair) count() {
 	for i := range p.days {
 		d := &p.days[i]
-		slots := p.slots(d).Len()
-		if slots == 0 {
-			continue
+		slots := p.slots(d)
+		k := d.next(0, &slots)
+		if k < len(d.partitions) {
+			p.daysLeft++
 		}
-		p.daysLeft++
-		for k := range d.partitions {
-			p.bytesLeft += d.share(k, slots)
+		for count := slots.Len(); k < len(d.partitions); k = d.next(k+1, &slots) {
+			p.bytesLeft += d.share(k, count)
 		}
 	}
 	p.skip()
 }
 
+// skip passes over the partitions that have nothing for the owner. They count as copied.
 func (p *pair) skip() {
-	for !p.finished() && p.slots(&p.days[p.day]).Empty() {
-		p.day++
+	for ; !p.finished(); p.day++ {
+		d := &p.days[p.day]
+		p.tenant = d.next(p.tenant, new(p.slots(d)))
+		if p.tenant < len(d.partitions) {
+			return
+		}
+		p.tenant = 0
 	}
 }
 
@@ -139,13 +166,12 @@ func (p *pair) advance() (days int, bytes int64) {
 	p.bytesLeft -= bytes
 	p.undescribed[d.partitions[p.tenant].Tenant] = true
 	p.tenant++
-	if p.tenant < len(d.partitions) {
+	present := p.day
+	p.skip()
+	if p.day == present {
 		return 0, bytes
 	}
-	p.tenant = 0
-	p.day++
 	p.daysLeft--
-	p.skip()
 	return 1, bytes
 }
 

@@ -60,6 +60,10 @@ func (v *Mover) serveSend(ctx context.Context, s sending) (call.Raw, error) {
 	if err := v.sameDeletions(&s.Attempt); err != nil {
 		return nil, err
 	}
+	m := v.o.Directory.Logged()
+	if m.Version != call.Version(ctx) {
+		return nil, call.ErrOtherMap
+	}
 	out := sender{mover: v, streams: map[string]*call.Stream{}, frame: []byte{frameRows}}
 	defer out.close()
 	stage := call.Request{Method: methodStage, Version: call.Version(ctx), Body: encode(s.Attempt)}
@@ -78,7 +82,7 @@ func (v *Mover) serveSend(ctx context.Context, s sending) (call.Raw, error) {
 		}
 	}
 	p := tsdb.PartitionKey{Tenant: t.ID, Start: s.Unit.Start}
-	sent, err := v.o.DB.Export(ctx, p, sieve(t.Name, s.Unit.Slots), func(key, value []byte) error { return out.row(ctx, key, value) })
+	sent, err := v.o.DB.Export(ctx, p, sieve(m, t.Name, s.Unit.Slots), func(key, value []byte) error { return out.row(ctx, key, value) })
 	switch {
 	case errors.Is(err, tsdb.ErrNoPartition):
 		return nil, errAbsent

@@ -59,7 +59,7 @@ func TestAStageStopsAtTheDiskReserve(t *testing.T) {
 	err := owner.db.Stage(t.Context(), tsdb.Offered{
 		Attempt: owner.begin().Number, Partition: owner.key, Open: func() bool { return true },
 		Fetch: func(row func(key, value []byte) error) (bool, error) {
-			_, err := holder.db.Export(t.Context(), holder.key, sieve("red", lowSlots), func(key, value []byte) error {
+			_, err := holder.db.Export(t.Context(), holder.key, sieve(placement.Initial(), "red", lowSlots), func(key, value []byte) error {
 				defer func() { *owner.store.room = kv.Reserved }()
 				return row(key, value)
 			})

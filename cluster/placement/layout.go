@@ -66,19 +66,32 @@ func (l Layout) Check() error {
 	return nil
 }
 
+// Crowd says how a layout would divide a tenant's series in memory.
+type Crowd struct {
+	Series int64 `json:"series"`
+	// Lacking is the number of series without one of the labels of Layout.By.
+	Lacking int64 `json:"lacking"`
+	// Largest is the number of series in the fullest slot. Labels are those of Layout.By in one of them.
+	Largest int64  `json:"largest"`
+	Labels  string `json:"labels"`
+}
+
 // Layouts are those of all tenants.
 type Layouts struct {
 	// New is the layout of every tenant that Tenants lacks.
 	New     Layout            `json:"newTenants,omitzero"`
 	Tenants map[string]Layout `json:"tenants,omitempty"`
+	// Version is that of the last map that changed a layout, and Rehashed of the last one that gave stored series other slots.
+	Version  uint64 `json:"version,omitempty"`
+	Rehashed uint64 `json:"rehashed,omitempty"`
 }
 
-// IsZero reports whether all tenants are split by all their labels.
-func (l Layouts) IsZero() bool { return l.New.IsZero() && len(l.Tenants) == 0 }
+// IsZero reports whether no layout was ever chosen.
+func (l Layouts) IsZero() bool { return l.Version == 0 && l.New.IsZero() && len(l.Tenants) == 0 }
 
 // Equal reports whether both have the same entries.
 func (l Layouts) Equal(other Layouts) bool {
-	return l.New.Equal(other.New) && maps.EqualFunc(l.Tenants, other.Tenants, Layout.Equal)
+	return l.Version == other.Version && l.New.Equal(other.New) && maps.EqualFunc(l.Tenants, other.Tenants, Layout.Equal)
 }
 
 func (l Layouts) check() error {
@@ -110,10 +123,7 @@ func (m *Map) TenantSlots(tenant string) (slots Set) {
 		slots.Add(WholeSlot(tenant))
 		return slots
 	}
-	for i := range slots {
-		slots[i] = ^uint64(0)
-	}
-	return slots
+	return Everything
 }
 
 // TenantOwners returns the shards that take a tenant's samples, in order. The map must not change afterwards.

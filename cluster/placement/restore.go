@@ -56,6 +56,9 @@ func (m *Map) Adopted(then *Map, n Number) (adopted Set) {
 			adopted = adopted.Union(m.takenSince(then, other))
 		}
 	}
+	if m.Layouts.Rehashed != then.Layouts.Rehashed && len(then.Serving()) > 1 { // A split brings history to slots that have stayed.
+		adopted = adopted.Union(then.owned(n)).Union(m.owned(n))
+	}
 	return adopted.Intersect(m.givenFrom(n, math.MinInt64))
 }
 

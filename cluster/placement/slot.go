@@ -28,7 +28,6 @@ type Hasher struct {
 	seed   uint64
 	layout Layout
 	text   []byte
-	chosen []byte // the part of a text that layout.By names
 }
 
 // NewHasher returns the hasher of a tenant that is split by all its labels.
@@ -50,66 +49,81 @@ func (h *Hasher) Reset(tenant string, l Layout) {
 
 // Encoded returns the slot of a stored label set.
 func (h *Hasher) Encoded(ls series.Labels) Slot {
+	if h.layout.Whole || h.choose(func(name string) { h.text = appendLabel(h.text, name, ls.Get(name)) }) {
+		return h.sum()
+	}
 	for len(ls) > 0 {
 		name, value, rest, ok := ls.CutPair()
 		if !ok {
 			break
 		}
-		h.Add(name, value)
+		h.text = appendLabel(h.text, name, value)
 		ls = rest
 	}
-	return h.Sum()
+	return h.sum()
 }
 
 // Labels returns the slot of a label set.
 func (h *Hasher) Labels(ls labels.Labels) Slot {
+	if h.layout.Whole || h.choose(func(name string) { h.text = appendLabel(h.text, name, ls.Get(name)) }) {
+		return h.sum()
+	}
 	ls.Range(func(l labels.Label) { h.text = appendLabel(h.text, l.Name, l.Value) })
-	return h.Sum()
-}
-
-// Add takes the next label of a series. The names have to ascend.
-func (h *Hasher) Add(name, value []byte) { h.text = appendLabel(h.text, name, value) }
-
-// Sum returns the slot of the labels that Add took, and forgets them.
-func (h *Hasher) Sum() Slot {
-	slot := h.Text(h.text)
-	h.text = h.text[:0]
-	return slot
+	return h.sum()
 }
 
 // Separator ends each name and each value in the text that is hashed.
 const Separator = 0xff
 
-// Text returns the slot of labels that the caller has joined as Add does.
+// Text returns the slot of labels that the caller has joined. They are valid UTF-8, so none has a Separator.
 func (h *Hasher) Text(text []byte) Slot {
+	if h.choose(func(name string) { h.text = appendLabel(h.text, name, valueIn(text, name)) }) {
+		return h.sum()
+	}
+	return h.Key(text)
+}
+
+// Key returns the tenant's slot for any bytes.
+func (h *Hasher) Key(key []byte) Slot {
 	if h.layout.Whole {
 		return slotOf(h.seed)
 	}
-	if len(h.layout.By) > 0 {
-		text = h.choose(text)
-	}
-	return slotOf(xxh3.HashSeed(text, h.seed))
+	return slotOf(xxh3.HashSeed(key, h.seed))
 }
 
 func slotOf(hash uint64) Slot { return Slot(hash >> (64 - slotBits)) }
 
-// choose returns the labels of a text that the layout names, or the text if it lacks one.
-func (h *Hasher) choose(text []byte) []byte {
-	h.chosen = h.chosen[:0]
-	rest := text
-	for by := h.layout.By; len(by) > 0; {
-		if len(rest) == 0 {
-			return text
-		}
-		var name, value []byte
-		name, rest, _ = bytes.Cut(rest, []byte{Separator})
-		value, rest, _ = bytes.Cut(rest, []byte{Separator})
-		if string(name) == by[0] {
-			h.chosen = appendLabel(h.chosen, name, value)
-			by = by[1:]
+// sum returns the slot of h.text, and forgets that.
+func (h *Hasher) sum() Slot {
+	slot := h.Key(h.text)
+	h.text = h.text[:0]
+	return slot
+}
+
+// choose has add append each label of Layout.By to h.text. It reports whether the series has them all.
+func (h *Hasher) choose(add func(name string)) bool {
+	for _, name := range h.layout.By {
+		before := len(h.text)
+		add(name)
+		if len(h.text) == before {
+			h.text = h.text[:0]
+			return false
 		}
 	}
-	return h.chosen
+	return len(h.layout.By) > 0
+}
+
+// valueIn returns the value of a label in joined labels, or nil.
+func valueIn(text []byte, wanted string) []byte {
+	for len(text) > 0 {
+		var name, value []byte
+		name, text, _ = bytes.Cut(text, []byte{Separator})
+		value, text, _ = bytes.Cut(text, []byte{Separator})
+		if string(name) == wanted {
+			return value
+		}
+	}
+	return nil
 }
 
 // Hashes reports whether a label counts for the slot, unless its value is empty.
@@ -121,7 +135,7 @@ func Hashes[T string | []byte](name T) bool {
 	return true
 }
 
-func appendLabel[T string | []byte](dst []byte, name, value T) []byte {
+func appendLabel[N, V string | []byte](dst []byte, name N, value V) []byte {
 	if len(value) == 0 || !Hashes(name) {
 		return dst
 	}

@@ -10,7 +10,7 @@ import (
 
 // Cutter reads remote write; see remotewrite.Cutter.
 type Cutter interface {
-	Begin(tenant string, rules series.LabelRules, first, last int64)
+	Begin(tenant string, layout placement.Layout, rules series.LabelRules, first, last int64)
 	SymbolBytes(body []byte) int
 	Cut(version int, body []byte, each func(slot placement.Slot, start, end int)) (samples int, ok bool)
 	DecodePart(version int, dst *series.Batch, body []byte) error
@@ -47,13 +47,13 @@ func (r *Router) Forward(ctx context.Context, q Request) (outcome series.Outcome
 	w.body = q.Body
 	if w.head.form == formVersion2 {
 		w.symbols = q.Body[:w.cutter.SymbolBytes(q.Body)]
-		if len(w.symbols)*(len(slotOwners(r.options.Directory.Newest()))-1) > labelGrowth*(len(q.Body)-len(w.symbols)) {
+		if len(w.symbols)*(len(r.options.Directory.Newest().TenantOwners(t.Name))-1) > labelGrowth*(len(q.Body)-len(w.symbols)) {
 			return outcome, false, nil
 		}
 	}
 	limits := t.Limits()
 	first, last := limits.Times(q.Now)
-	w.cutter.Begin(t.Name, limits.Tighten(q.Rules), first, last)
+	w.cutter.Begin(t.Name, w.layout, limits.Tighten(q.Rules), first, last)
 	samples, ok := w.cutter.Cut(q.Version, q.Body, func(slot placement.Slot, start, end int) {
 		w.pieces = append(w.pieces, piece{start, end, slot})
 	})

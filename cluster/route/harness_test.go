@@ -115,7 +115,7 @@ func (f *fleet) stored(m *placement.Map) (lines []string) {
 		set := q.Select(f.t.Context(), true, nil, labels.MustNewMatcher(labels.MatchRegexp, series.MetricName, ".+"))
 		for set.Next() {
 			ls := set.At().Labels()
-			if m != nil && m.Owners()[placement.NewHasher(tenant.Default).Labels(ls)] != n.shard {
+			if m != nil && m.Owners()[m.Hasher(tenant.Default).Labels(ls)] != n.shard {
 				f.t.Errorf("shard %d has %s", n.shard, ls)
 			}
 			it := set.At().Iterator(nil)
@@ -140,6 +140,7 @@ func (n *node) Shard() placement.Number    { return n.shard }
 func (n *node) Logged() *placement.Map     { return n.logged.Load() }
 func (n *node) Newest() *placement.Map     { return n.newest.Load() }
 func (n *node) Changed() <-chan struct{}   { return nil }
+func (n *node) FirstAway() bool            { return false }
 func (n *node) Handle(string, call.Method) {}
 
 // follow has the node's shard log a map.
@@ -186,6 +187,8 @@ func (n *node) Leader(ctx context.Context, shard placement.Number, r call.Reques
 		reply, err = to.serveWrite(ctx, r.Version, r.Body)
 	case methodTenant.Name:
 		reply, err = to.serveTenant(ctx, r.Body)
+	case methodKnown.Name:
+		reply, err = to.serveKnown(ctx, r.Body)
 	case methodLimits.Name:
 		var from report
 		if from, err = call.JSON[report](r.Body, nil); err == nil {

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
@@ -34,6 +36,7 @@ type Directory interface {
 	Logged() *placement.Map
 	Newest() *placement.Map
 	Changed() <-chan struct{}
+	FirstAway() bool
 }
 
 // Caller calls the leader of a shard; see call.Client.
@@ -68,6 +71,8 @@ type Options struct {
 
 // Router is one node's way to all shards for writes.
 type Router struct {
+	deciding *semaphore.Weighted // see PauseTenants
+
 	options Options
 	ingest  Ingest
 	writes  sync.Pool // *write
@@ -78,7 +83,7 @@ type Router struct {
 
 // New returns a router, which takes over the registration of tenants.
 func New(o Options) *Router {
-	r := &Router{options: o}
+	r := &Router{options: o, deciding: semaphore.NewWeighted(decidingMax)}
 	r.writes.New = func() any { return &write{cutter: o.NewCutter()} }
 	r.landed.New = func() any { return &landing{cutter: o.NewCutter()} }
 	o.Tenants.SetDelegate(r.register)
@@ -143,6 +148,9 @@ func (r *Router) deliver(ctx context.Context, w *write) error {
 	until := time.Now().Add(otherMapWait)
 	for pause := pauseMin; ; pause = min(2*pause, pauseMax) {
 		m := r.options.Directory.Newest()
+		if !m.Layout(w.head.tenant).Equal(w.layout) { // A leader checks only the slots of series that are new to it.
+			return fmt.Errorf("the layout of the tenant %q has just changed: %w", w.head.tenant, ErrRetry)
+		}
 		release := r.ingest.HoldParts(w.cut(m))
 		r.sendAll(ctx, m.Version, w)
 		release()

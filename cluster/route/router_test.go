@@ -319,7 +319,7 @@ func TestNoAllocationPerSample(t *testing.T) {
 	each := func(slot placement.Slot, start, end int) { w.pieces = append(w.pieces, piece{start, end, slot}) }
 	allocations := testing.AllocsPerRun(3, func() {
 		for i, body := range [][]byte{v1, v2} {
-			w.cutter.Begin("a", series.LabelRules{}, 0, 1<<62)
+			w.cutter.Begin("a", placement.Layout{}, series.LabelRules{}, 0, 1<<62)
 			w.cutter.Cut(i+1, body, each)
 		}
 		w.pieces = w.pieces[:0]

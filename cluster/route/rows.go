@@ -84,7 +84,7 @@ func (e *rowWriter) appendRow(b *series.Batch, r int) {
 }
 
 // addMetadata follows the pieces of b's rows. Metadata goes to the shards that get rows of its family,
-// and to all if there are none.
+// and to all owners of the tenant's slots if there are none.
 func (w *write) addMetadata(b *series.Batch) {
 	e := &w.rows
 	if e.families == nil {

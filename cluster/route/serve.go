@@ -20,6 +20,8 @@ import (
 var (
 	methodWrite  = call.JSONMethod[call.Raw, receipt]{Name: "write", At: call.Leader, Versioned: true}
 	methodTenant = call.JSONMethod[call.Raw, decision]{Name: "tenant", At: call.Leader}
+	methodKnown  = call.JSONMethod[call.Raw, known]{Name: "tenant.known", At: call.Leader}
+	methodTrial  = call.JSONMethod[trial, placement.Crowd]{Name: "tenant.trial", At: call.Leader}
 	methodLimits = call.JSONMethod[report, total]{Name: "limits", At: call.Leader}
 )
 
@@ -40,6 +42,8 @@ func (r *Router) Serve(to call.Registry, ingest Ingest) {
 		return r.serveWrite(ctx, call.Version(ctx), part)
 	})
 	methodTenant.Serve(to, r.serveTenant)
+	methodKnown.Serve(to, r.serveKnown)
+	methodTrial.Serve(to, r.serveTrial)
 	methodLimits.Serve(to, r.serveLimits)
 }
 
@@ -159,7 +163,7 @@ func (r *Router) checkSlots(l *landing, version uint64, tenant string) error {
 		return call.ErrOtherMap
 	}
 	owners := m.Owners()
-	l.hasher.Reset(tenant, placement.Layout{})
+	l.hasher.Reset(tenant, m.Layout(tenant))
 	for i := range l.batch.Rows {
 		if l.batch.KnownSeries(i) != 0 {
 			continue

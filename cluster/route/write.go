@@ -16,7 +16,7 @@ import (
 // keptBytesMax bounds the memory that a write or a landing keeps for the next one.
 const keptBytesMax = 16 << 20
 
-// everywhere is the slot of a piece that every owner of slots gets.
+// everywhere is the slot of a piece that every owner of the tenant's slots gets.
 const everywhere placement.Slot = placement.Slots
 
 // piece is a series with its samples, or the metadata of a metric, as bytes of a write's body.
@@ -39,6 +39,7 @@ type part struct {
 // write is a request on its way to the shards.
 type write struct {
 	head      head
+	layout    placement.Layout // by which the pieces got their slots
 	hasher    placement.Hasher
 	body      []byte
 	symbols   []byte  // of body; each part begins with them
@@ -52,7 +53,8 @@ type write struct {
 func (r *Router) begin(tenant string, f form) *write {
 	w := r.writes.Get().(*write)
 	w.head = head{form: f, tenant: tenant}
-	w.hasher.Reset(tenant, placement.Layout{})
+	w.layout = r.options.Directory.Newest().Layout(tenant)
+	w.hasher.Reset(tenant, w.layout)
 	w.pieces = w.pieces[:0]
 	return w
 }
@@ -92,7 +94,7 @@ func (w *write) cut(m *placement.Map) int64 {
 			continue
 		}
 		if all == nil {
-			for _, shard := range slotOwners(m) {
+			for _, shard := range m.TenantOwners(w.head.tenant) {
 				all = append(all, &w.parts[shard-1])
 			}
 		}

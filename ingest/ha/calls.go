@@ -50,7 +50,7 @@ func (t *Tracker) home(k key) (shard placement.Number, now tenure, here bool) {
 	}
 	m := d.Newest()
 	now.version = m.Version
-	shard = m.Owners()[placement.NewHasher(k.Tenant).Text([]byte(k.Pair))]
+	shard = m.Owners()[m.Hasher(k.Tenant).Key([]byte(k.Pair))]
 	return shard, now, now.term != 0 && shard == d.Shard()
 }
 

@@ -45,7 +45,7 @@ func TestLongLabelsOfKnownSeriesAreCharged(t *testing.T) {
 func TestCutLeavesWhatUnpacksToMuch(t *testing.T) {
 	var c Cutter
 	for count, want := range map[int]bool{1000: true, 100_000: false} {
-		c.Begin("", series.LabelRules{}, math.MinInt64, math.MaxInt64)
+		c.Begin("", placement.Layout{}, series.LabelRules{}, math.MinInt64, math.MaxInt64)
 		if _, ok := c.Cut(2, oneSymbolInSeries(t, 120, count), func(placement.Slot, int, int) {}); ok != want {
 			t.Errorf("%d series: taken is %v", count, ok)
 		}

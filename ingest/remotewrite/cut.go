@@ -26,9 +26,9 @@ func (c *Cutter) MemoryBytes() int {
 	return c.decoder.MemoryBytes() + c.scratch.MemoryBytes() + cap(c.set.text)
 }
 
-// Begin sets the tenant of the next request, and the rules and times that it is held to.
-func (c *Cutter) Begin(tenant string, rules series.LabelRules, first, last int64) {
-	c.hasher.Reset(tenant, placement.Layout{})
+// Begin sets the tenant of the next request with its layout, and the rules and times that it is held to.
+func (c *Cutter) Begin(tenant string, layout placement.Layout, rules series.LabelRules, first, last int64) {
+	c.hasher.Reset(tenant, layout)
 	c.decoder.rules = rules
 	c.first = first
 	c.last = last

@@ -26,7 +26,9 @@ func cutAgrees(t *testing.T, c *Cutter, version int, body []byte) (cut, decoded 
 	part := slices.Clone(symbols)
 	var fields [][]byte
 	var slots []placement.Slot
-	c.Begin("a", cutRules, math.MinInt64, math.MaxInt64)
+	layouts := []placement.Layout{{}, {By: []string{"a", "job"}}, {}, {By: []string{"z"}}, {Whole: true}}
+	m := &placement.Map{Layouts: placement.Layouts{New: layouts[len(body)%len(layouts)]}}
+	c.Begin("a", m.Layout("a"), cutRules, math.MinInt64, math.MaxInt64)
 	samples, cut := c.Cut(version, body, func(slot placement.Slot, start, end int) {
 		part = append(part, body[start:end]...)
 		fields = append(fields, slices.Concat(symbols, body[start:end]))
@@ -47,7 +49,7 @@ func cutAgrees(t *testing.T, c *Cutter, version int, body []byte) (cut, decoded 
 		err := leader.DecodePart(version, &one, field)
 		want := placement.Slot(placement.Slots)
 		if len(one.Rows) > 0 {
-			want = placement.NewHasher("a").Encoded(one.Labels(0))
+			want = m.Hasher("a").Encoded(one.Labels(0))
 		}
 		if err != nil || slots[i] != want {
 			t.Fatalf("%x: %s has the slot %d, want %d: %v", body, dump(&one), slots[i], want, err)
@@ -129,7 +131,7 @@ func TestCutterKeepsToTheTimes(t *testing.T) {
 		var got []bool
 		for _, times := range [][2]int64{{5, 5}, {6, 9}, {0, 4}} {
 			var c Cutter
-			c.Begin("a", series.LabelRules{}, times[0], times[1])
+			c.Begin("a", placement.Layout{}, series.LabelRules{}, times[0], times[1])
 			_, ok := c.Cut(1, body, func(placement.Slot, int, int) {})
 			got = append(got, ok)
 		}

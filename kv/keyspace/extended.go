@@ -10,3 +10,6 @@ const StructuresLogEnd = string(Structures) + "\x00\x00\x00\x01"
 // DocumentsExtendedKey is an empty row of the family Documents. It is written with each row of a
 // collection that needs format 7, and is never removed.
 const DocumentsExtendedKey = string(Documents) + "e"
+
+// ScaledKey is an empty row of the family Shards. It is written with each map that needs format 8, and is never removed.
+const ScaledKey = string(Shards) + "f"

@@ -30,9 +30,18 @@ type views []view
 
 // Columns implements query.Columnar.
 func (all tenants) Columns(mint, maxt int64) (exec.Querier, error) {
+	return all.ColumnsOf(mint, maxt, nil)
+}
+
+// ColumnsOf implements query.Pruned.
+func (all tenants) ColumnsOf(mint, maxt int64, selectors [][]*labels.Matcher) (exec.Querier, error) {
+	stored := make([][]*labels.Matcher, len(selectors))
+	for i, ms := range selectors {
+		stored[i] = storedSelector(ms)
+	}
 	opened := make(views, 0, len(all))
 	for _, t := range all {
-		q, err := t.Source.Queryable.(query.Columnar).Columns(mint, maxt)
+		q, err := query.ColumnsOf(t.Source.Queryable.(query.Columnar), mint, maxt, stored)
 		if err != nil {
 			_ = opened.Close() // They have read nothing.
 			return nil, err

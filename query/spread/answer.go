@@ -53,6 +53,15 @@ type question struct {
 	Page      *pageRange       `json:"page,omitempty"`
 	Name      string           `json:"name,omitempty"`  // of a label or a metric
 	Limit     int              `json:"limit,omitempty"` // A selection fails beyond it, and a list ends.
+
+	named [][]*labels.Matcher // Selectors, at the node that asks
+}
+
+// selecting returns q with selectors.
+func (q question) selecting(selectors [][]*labels.Matcher) question {
+	q.Selectors = encodeSelectors(selectors)
+	q.named = selectors
+	return q
 }
 
 // pageRange asks for the series of a selection from First on, and none from End on.

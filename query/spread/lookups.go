@@ -170,7 +170,7 @@ func (q *seriesQuerier) Close() error {
 
 // askAll puts a question to the views that have samples of its times, and decodes their answers.
 func askAll[T any](ctx context.Context, v *Views, q question, decode func(*decoder) T) ([]T, error) {
-	handles, err := v.present(q.Times, q.Slots)
+	handles, err := v.present(q.Times, v.selected(q.Slots, q.named...))
 	if err != nil {
 		return nil, err
 	}
@@ -199,7 +199,7 @@ type exemplarQuerier struct {
 
 // Select implements storage.ExemplarQuerier. It orders exemplars as the database does.
 func (q exemplarQuerier) Select(start, end int64, selectors ...[]*labels.Matcher) (merged []exemplar.QueryResult, _ error) {
-	asked := question{Kind: askExemplars, Times: times{start, end}, Selectors: encodeSelectors(selectors)}
+	asked := question{Kind: askExemplars, Times: times{start, end}}.selecting(selectors)
 	lists, err := askAll(q.ctx, q.views, asked, (*decoder).exemplars)
 	all := slices.Concat(lists...)
 	slices.SortFunc(all, func(a, b exemplar.QueryResult) int { return labels.Compare(a.SeriesLabels, b.SeriesLabels) })

@@ -30,8 +30,8 @@ type pushed struct {
 var _ query.Sharded = (*Querier)(nil)
 
 // Evaluators implements query.Sharded.
-func (q *Querier) Evaluators(ctx context.Context, mint, maxt int64) ([]query.Evaluator, error) {
-	tasks, err := q.views.Assign(ctx, max(mint, q.mint), min(maxt, q.maxt))
+func (q *Querier) Evaluators(_ context.Context, mint, maxt int64) ([]query.Evaluator, error) {
+	tasks, err := q.views.Assign(max(mint, q.mint), min(maxt, q.maxt), q.needed)
 	evaluators := make([]query.Evaluator, len(tasks))
 	for i := range tasks {
 		task := &tasks[i]

@@ -25,6 +25,7 @@ import (
 type Querier struct {
 	views      *Views
 	slots      *placement.Set // nil: all
+	needed     *placement.Set // whose shards it may ask; nil: all. See prune.go.
 	mint, maxt int64
 	exact      bool // see Storage.ExactColumns
 
@@ -40,7 +41,7 @@ type ownShare struct {
 }
 
 func (v *Views) querier(slots *placement.Set, t times) *Querier {
-	q := &Querier{views: v, slots: slots, mint: t.Min, maxt: t.Max}
+	q := &Querier{views: v, slots: slots, needed: v.selected(slots), mint: t.Min, maxt: t.Max}
 	q.extentOfAll = sync.OnceValues(func() (extent, error) { return q.extent(nil) })
 	return q
 }
@@ -72,17 +73,17 @@ func (q *Querier) ownShares(h *handle) ([]ownShare, error) {
 }
 
 func (q *Querier) question(kind string, selectors ...[]*labels.Matcher) question {
-	return question{Kind: kind, Slots: q.slots, Times: times{q.mint, q.maxt}, Exact: q.exact, Selectors: encodeSelectors(selectors)}
+	return question{Kind: kind, Slots: q.slots, Times: times{q.mint, q.maxt}, Exact: q.exact}.selecting(selectors)
 }
 
 // extent asks the views that are there. Selections decide whether the answer may lack the others.
 func (q *Querier) extent(ms []*labels.Matcher) (extent, error) {
 	v, t := q.views, times{q.mint, q.maxt}
-	handles, err := v.need(t, q.slots, true)
+	handles, err := v.need(t, q.needed, true)
 	if err != nil {
 		return extent{}, err
 	}
-	handles = slices.DeleteFunc(handles, func(h *handle) bool { return h.err != nil || !v.has(h.Shard, t.Min, q.slots) })
+	handles = slices.DeleteFunc(handles, func(h *handle) bool { return h.err != nil || !v.has(h.Shard, t.Min, q.needed) })
 	found, err := each(v.ctx, handles, func(ctx context.Context, h *handle) (list []extent, _ error) {
 		if len(ms) == 0 && h.asked.Times != nil && *h.asked.Times == t {
 			return []extent{h.opened.Extent}, nil
@@ -139,7 +140,7 @@ func (q *Querier) Mark() (mark uint64, ok bool) {
 	if v.fixed || slices.ContainsFunc(handles, func(h *handle) bool { return h.err != nil }) {
 		return 0, false
 	}
-	if _, err := v.present(times{q.mint, q.maxt}, nil); err != nil { // It warns, be all steps in the cache.
+	if _, err := v.present(times{q.mint, q.maxt}, q.needed); err != nil { // It warns, be all steps in the cache.
 		return 0, false
 	}
 	return v.changes.report(handles, v.began), true
@@ -195,7 +196,11 @@ type selector[S merge.List] struct {
 
 // gather selects in all views at once.
 func gather[S merge.List](ctx context.Context, q *Querier, asked question, charge *seriesCharge, by selector[S]) ([]merge.Part[S], error) {
-	handles, err := q.views.present(times{max(asked.Within.Min, q.mint), q.maxt}, q.slots)
+	needed, err := q.neededBy(asked)
+	if err != nil {
+		return nil, err
+	}
+	handles, err := q.views.present(times{max(asked.Within.Min, q.mint), q.maxt}, needed)
 	if err != nil {
 		return nil, err
 	}

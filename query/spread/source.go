@@ -95,9 +95,7 @@ func (s *Source) begin() {
 
 // Columns implements query.Columnar.
 func (s *Source) Columns(mint, maxt int64) (exec.Querier, error) {
-	q := s.views.querier(nil, times{mint, maxt})
-	_, err := q.extentOfAll()
-	return q, err
+	return s.ColumnsOf(mint, maxt, nil)
 }
 
 // Querier implements storage.Queryable.
@@ -228,7 +226,7 @@ func (n *Node) Queryable(tenant string) storage.Queryable {
 	return storage.QueryableFunc(func(mint, maxt int64) (storage.Querier, error) {
 		s := n.Source(context.Background(), Request{Tenant: tenant})
 		err := s.Run(func() error {
-			_, err := s.views.present(times{mint, maxt}, nil)
+			_, err := s.views.present(times{mint, maxt}, s.views.selected(nil))
 			return err
 		})
 		if err != nil {

@@ -118,7 +118,7 @@ type reach struct {
 
 // DeletionReach implements api.DeletionReacher.
 func (s *Source) DeletionReach(ctx context.Context, mint, maxt int64, ms [][]*labels.Matcher) (from, to int64, warning string, _ error) {
-	asked := question{Kind: askReach, Times: times{mint, maxt}, Selectors: encodeSelectors(ms)}
+	asked := question{Kind: askReach, Times: times{mint, maxt}}.selecting(ms)
 	found, err := askAll(ctx, s.views, asked, fromJSON[reach])
 	for _, r := range found {
 		if r.Times.Min < mint || r.Times.Max > maxt {

@@ -155,7 +155,7 @@ func (s *Source) Usage(ctx context.Context, mint, maxt int64, ms [][]*labels.Mat
 	annotations.Annotations, error,
 ) {
 	v, t := s.views, times{mint, maxt}
-	handles, err := v.present(t, nil)
+	handles, err := v.present(t, v.selected(nil, ms...))
 	if err != nil {
 		return nil, err
 	}

@@ -241,7 +241,7 @@ func (v *View) keep(s share) func(labels.Labels) bool {
 	if s.slots == nil {
 		return nil
 	}
-	hasher := placement.NewHasher(v.tenant)
+	hasher := v.placed.Hasher(v.tenant)
 	return func(ls labels.Labels) bool { return s.slots.Has(hasher.Labels(ls)) }
 }
 

@@ -201,9 +201,10 @@ func (v *Views) all() []*handle {
 	return slices.SortedFunc(maps.Values(v.handles), func(a, b *handle) int { return int(a.Shard) - int(b.Shard) })
 }
 
-// Assign gives each slot to one evaluator: the shard that covers most of a selector's times.
-func (v *Views) Assign(_ context.Context, mint, maxt int64) (tasks []Task, _ error) {
-	present, err := v.present(times{mint, maxt}, nil)
+// Assign gives each slot to one evaluator: the shard that covers most of a selector's times. Only the
+// shards with needed slots take part; nil needs all.
+func (v *Views) Assign(mint, maxt int64, needed *placement.Set) (tasks []Task, _ error) {
+	present, err := v.present(times{mint, maxt}, needed)
 	if err != nil {
 		return nil, err
 	}

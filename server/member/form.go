@@ -100,7 +100,7 @@ func (m *Member) Chartered(store kv.Store, own config.Config) (config.Config, er
 		})
 		return own, err
 	}
-	return own, kv.Put(store, directory.Key(directory.KindMap), c.Map.Encode(), kv.Sync)
+	return own, directory.StoreFirst(store, c.Map)
 }
 
 // forming returns an error while this node's shard is not active yet, or is being restored.
