@@ -27,6 +27,8 @@ type (
 	Sharding = control.Status
 	// ShardOutcome is the response to a command for shards.
 	ShardOutcome = control.Outcome
+	// Layouts are those that were chosen for tenants.
+	Layouts = control.LayoutList
 	// KeyShare is some slots of a keyspace or database, in such a response.
 	KeyShare = placement.KeyShare
 )
@@ -71,6 +73,8 @@ func controlPart(b *base, placer *policies.Placer, k keyParts) part {
 			Accepting("shard name keys lose_data").At(door.AtLeader).OnShard1(),
 		nodeAdmin.On("POST", "/api/v1/admin/cluster/accept_loss", answerLine(losses.Accept)).Accepting("name"),
 		change(control.Cancel).Accepting("shard dry_run"),
+		change(control.Layout).Accepting("tenant new_tenants layout by dry_run"),
+		nodeStatus.On("GET", "/api/v1/admin/cluster/layout", answerLine(c.ServeLayouts)).Accepting("tenant"),
 		change(control.Pause),
 		change(control.Resume),
 		nodeStatus.On("GET", "/api/v1/admin/cluster/plan", shardCommand(c, commits, control.Plan)).
@@ -88,6 +92,7 @@ func newControl(b *base, k keyParts) *control.Control {
 		Measure: b.measurer(k), Spares: m.spares, Describe: m.Describe, Moves: m.Moves, Forwarded: m.forwardedAll,
 		Has: m.Has, Use: m.Use, Roster: m.Roster, KeyMoves: k.moves.Progress, Pinned: k.copies.Pinned,
 		Inquiry: control.Inquiry{Absent: m.Absent, Alone: k.copies.Alone, GiveUp: b.gaps.GiveUp, Problems: n.health.problems},
+		Layouts: control.LayoutOptions{Tenants: m.router, Turn: shards.Turn},
 		Deletions: func() (logged, done uint64) {
 			numbers := m.Replica().Deletions()
 			return numbers.Logged, numbers.Done

@@ -27,5 +27,8 @@ func ReadCommand(verb Verb, args *fasthttp.Args) (Command, error) {
 		Nodes:    int(door.Argument(args, "nodes", count, &wrong)),
 		Price:    door.Argument(args, "price", amount, &wrong),
 	}
+	if verb == Layout && wrong == nil {
+		command.Layout, wrong = readLayout(args)
+	}
 	return command, wrong
 }

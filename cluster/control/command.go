@@ -40,6 +40,7 @@ const (
 	Grow   Verb = "grow"
 	Drain  Verb = "drain"
 	Cancel Verb = "cancel"
+	Layout Verb = "layout"
 	Pause  Verb = "pause"
 	Resume Verb = "resume"
 	// Plan estimates a cluster of another size, and changes nothing.
@@ -65,6 +66,8 @@ type Command struct {
 	Nodes int `json:"nodes,omitempty"`
 	// Price is the monthly cost of a node.
 	Price float64 `json:"price,omitempty"`
+
+	Layout LayoutChoice `json:"layout,omitzero"`
 }
 
 // Outcome is what a command does, or would do.
@@ -78,6 +81,8 @@ type Outcome struct {
 	Nodes       int     `json:"nodes,omitempty"`
 	MonthlyCost float64 `json:"monthlyCost,omitempty"`
 	Refusal     string  `json:"refusal,omitempty"`
+
+	Layout *LayoutChange `json:"layout,omitempty"`
 
 	// Notes are advice, as whole sentences.
 	Notes    []string `json:"notes,omitempty"`
@@ -142,7 +147,7 @@ func (c *Control) Do(ctx context.Context, command Command) (Outcome, error) {
 // needs returns what all nodes have to understand.
 func (command *Command) needs() feature.Feature {
 	switch {
-	case command.Verb == Cancel, command.Verb == Drain && command.Shard == placement.First:
+	case command.Verb == Cancel, command.Verb == Layout, command.Verb == Drain && command.Shard == placement.First:
 		return feature.Scale
 	case command.Node != "":
 		return feature.Fleet
@@ -224,7 +229,8 @@ func (c *Control) obey(ctx context.Context, o order) (r receipt, err error) {
 			return r, refuse(err)
 		}
 	}
-	decide := c.prepare(ctx, o.Command)
+	decide, done := c.prepareOrder(ctx, o)
+	defer done()
 	edit := func(next *placement.Map) (err error) {
 		switch {
 		case o.ID != 0 && next.Command == o.ID:
@@ -275,21 +281,13 @@ type decision func(next *placement.Map) (Outcome, error)
 
 // prepare asks the nodes what a command has to know.
 func (c *Control) prepare(ctx context.Context, command Command) decision {
-	m := c.options.Maps.Logged()
 	if command.Verb == Pause || command.Verb == Resume {
 		return func(next *placement.Map) (Outcome, error) { return Outcome{}, c.pause(next, command.Verb == Pause) }
 	}
-	if err := c.options.Has(command.needs()); err != nil {
+	f, err := c.gather(ctx, command)
+	if err != nil {
 		return func(*placement.Map) (Outcome, error) { return Outcome{}, err }
 	}
-	s := c.survey(ctx, m, true)
-	f := &facts{Command: command, survey: s, planner: c.planner(s), spares: c.options.Spares()}
-	f.mixed = c.options.Has(feature.Fleet)
-	f.now = c.options.Now()
-	if c.options.Pinned != nil && command.Verb == Drain && command.Shard > placement.First {
-		f.pinned = c.options.Pinned(command.Shard)
-	}
-	f.undeleted = c.deleted(s, m.Sharers()...)
 	return func(next *placement.Map) (Outcome, error) {
 		c.options.Describe(next)
 		switch command.Verb {
@@ -304,4 +302,20 @@ func (c *Control) prepare(ctx context.Context, command Command) decision {
 		}
 		return Outcome{}, fmt.Errorf("%q is no command of this version", command.Verb)
 	}
+}
+
+func (c *Control) gather(ctx context.Context, command Command) (*facts, error) {
+	m := c.options.Maps.Logged()
+	if err := c.options.Has(command.needs()); err != nil {
+		return nil, err
+	}
+	s := c.survey(ctx, m, true)
+	f := &facts{Command: command, survey: s, planner: c.planner(s), spares: c.options.Spares()}
+	f.mixed = c.options.Has(feature.Fleet)
+	f.now = c.options.Now()
+	if c.options.Pinned != nil && command.Verb == Drain && command.Shard > placement.First {
+		f.pinned = c.options.Pinned(command.Shard)
+	}
+	f.undeleted = c.deleted(s, m.Sharers()...)
+	return f, nil
 }

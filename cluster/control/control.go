@@ -85,6 +85,7 @@ type Options struct {
 	Measure func(days bool, keys []placement.Name) (u placement.Usage, full bool, err error)
 	Spares  func() []Spare
 	Inquiry Inquiry
+	Layouts LayoutOptions
 	// Has returns nil if all nodes understand a feature. Use also keeps older nodes from joining afterwards.
 	Has, Use func(feature.Feature) error
 	// Roster returns how the nodes of this shard stand, if this node leads it.

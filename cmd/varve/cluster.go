@@ -28,6 +28,7 @@ const clusterHelp = `See and change the nodes of a cluster.
   varve cluster status
   varve cluster settings
   varve cluster compare
+  varve cluster layout shop --whole
   varve cluster grow
   varve cluster plan --nodes=30 --price=500
   varve cluster drain --shard=3 --wait
@@ -98,7 +99,7 @@ func (p *program) clusterCommand() *cobra.Command {
 	return newGroup("cluster", "see and change the nodes of a cluster", clusterHelp,
 		p.clusterStatusCommand(), p.clusterSettingsCommand(), p.clusterCompareCommand(),
 		p.clusterGrowCommand(), p.clusterPlanCommand(), p.clusterDrainCommand(), p.clusterPauseCommand(), p.clusterResumeCommand(),
-		p.clusterCancelCommand(), p.clusterPlaceCommand(), p.clusterAcceptCommand(),
+		p.clusterCancelCommand(), p.clusterLayoutCommand(), p.clusterPlaceCommand(), p.clusterAcceptCommand(),
 		p.clusterCheckCommand(), p.clusterRestoreCommand(), p.clusterRemoveCommand(), p.clusterResetCommand())
 }
 
