@@ -829,6 +829,27 @@ paths:
         - {name: shard, in: query, description: 'Cancels only what this shard gives away. Shard 1 gets a share again, also after its drain.', schema: {type: integer, minimum: 1}, example: 3}
         - *dryRun
       responses: *shardCommand
+  /api/v1/admin/cluster/layout:
+    get:
+      tags: [admin]
+      summary: Lists how the series of tenants lie on the shards
+      x-example: 'curl http://127.0.0.1:7480/api/v1/admin/cluster/layout'
+      x-answer: 404
+      parameters:
+        - {name: tenant, in: query, description: 'Lists only this tenant, which need not exist.', schema: {type: string}}
+      responses: *shardCommand
+    post:
+      tags: [admin]
+      summary: Chooses the layout of a tenant, or of all new tenants
+      x-example: 'curl -X POST ''http://127.0.0.1:7480/api/v1/admin/cluster/layout?tenant=shop&layout=whole&dry_run=true'''
+      x-answer: 404
+      parameters:
+        - {name: tenant, in: query, description: Either this or new_tenants., schema: {type: string}, example: shop}
+        - {name: new_tenants, in: query, description: Chooses for all tenants that do not exist yet., schema: {type: boolean, default: false}}
+        - {name: layout, in: query, required: true, description: 'A whole tenant lies on one shard, and a split one on all.', schema: {type: string, enum: [whole, split]}, example: whole}
+        - {name: by, in: query, description: 'The labels that choose the shard in a split tenant, separated by commas; by default all.', schema: {type: string}}
+        - *dryRun
+      responses: *shardCommand
   /api/v1/admin/cluster/place:
     post:
       tags: [admin]

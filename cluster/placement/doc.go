@@ -5,8 +5,8 @@
 //
 // Above: cluster/directory, and all that routes or moves samples. Below: series.
 // Concurrency: the package is pure. A Map that others can see is never changed: Next copies it.
-// Invariants: every slot has one owner. The version rises when owners or holders change, and for
+// Invariants: every slot has one owner. The version rises when owners, holders or layouts change, and for
 // nothing else. A shard is given no slot that it has yet to erase.
-// Read slot.go first, then map.go, change.go and keys.go.
+// Read slot.go first, then map.go, layout.go, change.go and keys.go.
 // The planner, which decides what changes, begins in plan.go. It estimates in estimate.go, and refuses in judge.go.
 package placement

@@ -62,6 +62,12 @@ func (m *Map) Adopted(then *Map, n Number) (adopted Set) {
 	return adopted.Intersect(m.givenFrom(n, math.MinInt64))
 }
 
+// MissedSplit reports whether a tenant was split after an earlier map of a shard, and the move does not wait for
+// that shard's bound. If no other shard holds its slots either, it has adopted history since.
+func (m *Map) MissedSplit(then *Map, n Number) bool {
+	return m.Layouts.Rehashed != then.Layouts.Rehashed && m.givenFrom(n, Unbounded) == m.owned(n)
+}
+
 // takenSince returns the slots of which an earlier map gives a shard more than m does.
 func (m *Map) takenSince(then *Map, n Number) (taken Set) {
 	for _, had := range then.Gives(n) {

@@ -8,6 +8,7 @@
 // Concurrency: all methods may be called together, once Serve has returned.
 // Invariants: a part is stored only under the version by which it was cut. A leader creates no series
 // of a slot that it does not own. Tenants travel by name, and their numbers stay within a shard.
+// A shard logs a tenant's layout before it learns the tenant, and a part is stored only under the layout by which it was cut.
 // Read router.go first, then write.go, rows.go, forward.go and serve.go.
 // limits.go shares the tenants' limits.
 package route

@@ -126,10 +126,7 @@ func describeLayout(o *server.ShardOutcome) (lines []string) {
 	if !l.To.Whole {
 		say("A split tenant keeps its layout while the cluster has several shards.")
 	}
-	for _, warning := range o.Warnings {
-		say("warning: %s", warning)
-	}
-	return lines
+	return withWarnings(o, lines...)
 }
 
 func (c *layoutCommand) list(ctx context.Context, query url.Values) error {

@@ -225,7 +225,9 @@ func (m *Member) repeat(ctx context.Context, present, next *placement.Map) error
 	}
 	adopted := next.Adopted(present, own)
 	if s := present.Shard(own); s != nil && !m.setBack() { // A shard that was only away has adopted nothing else.
-		adopted = adopted.Without(s.Slots)
+		if !next.MissedSplit(present, own) {
+			adopted = adopted.Without(s.Slots)
+		}
 		for _, h := range next.Holds { // Slots that it got while it was away have their history elsewhere.
 			if h.Shard != own {
 				adopted = adopted.Without(h.Slots)

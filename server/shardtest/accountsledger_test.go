@@ -91,8 +91,8 @@ func (b *booking) doubtful(region string, round time.Time) bool {
 	return !b.accountable() || age <= 0 || b.buffered && age < namedWithin || b.region != region && age < lagMax
 }
 
-func (b *booking) slot() placement.Slot {
-	return placement.NewHasher(tenant.Default).Labels(b.labels())
+func (b *booking) slot(m *placement.Map) placement.Slot {
+	return m.Hasher(tenant.Default).Labels(b.labels())
 }
 
 // owner returns the shard to which a map sends it.
@@ -100,7 +100,7 @@ func (b *booking) owner(m *placement.Map) placement.Number {
 	if b.key {
 		return m.OwnerOf(placement.Name{Kind: placement.Keyspace, Name: b.group}, []byte(b.name))
 	}
-	return m.Owners()[b.slot()]
+	return m.Owners()[b.slot(m)]
 }
 
 // holders returns the shards on which a map lets it lie.
@@ -108,7 +108,7 @@ func (b *booking) holders(m *placement.Map) []placement.Number {
 	if b.key {
 		return []placement.Number{b.owner(m)}
 	}
-	slot := b.slot()
+	slot := b.slot(m)
 	return slices.DeleteFunc(m.Serving(), func(n placement.Number) bool {
 		return !slices.ContainsFunc(m.Gives(n), func(h placement.Hold) bool { return h.Slots.Has(slot) && b.time < h.Before })
 	})

@@ -10,10 +10,13 @@ const scaleFrom = 200_001
 // One of the scaleOpenings is taken while the cluster has one shard and its first samples.
 var scaleOpenings = []storyMove{
 	{"keep the layout", 1, func(*story) {}},
+	{"make the tenant whole", 3, (*story).makeWhole},
+	{"split by a label", 1, (*story).splitByGroup},
 }
 
 // scaleSteps join a history anywhere after its first grow, also while moves are under way.
 var scaleSteps = []storyMove{
+	{"split the tenant", 2, (*story).splitTenant},
 	{"grow", 1, (*story).growByOne},
 }
 

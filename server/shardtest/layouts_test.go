@@ -213,9 +213,7 @@ func TestAStoreFromBeforeASplitCountsNoSeriesTwice(t *testing.T) {
 					f.same(other, instant("sum(sum_over_time(m[3d]))", now), asTenant(own)...)
 					time.Sleep(5 * time.Second)
 				}
-				if c.how != byFolder {
-					f.contains("history that came since", f.get(other, instant("count(m)", then), asTenant(foreign)...), "history has moved")
-				}
+				f.contains("history that came since", f.get(other, instant("count(m)", then), asTenant(foreign)...), "history has moved")
 			})
 		})
 	}
