@@ -329,6 +329,9 @@ func (s *sender) passMap(body []byte) {
 	for _, owner := range m.Owners() {
 		owners = append(owners, byte(owner), byte(owner>>8))
 	}
+	if m.Layouts.Rehashed > 0 { // The series of a split tenant get other owners, though no slot does.
+		owners = fmt.Append(owners, m.Layouts.Rehashed)
+	}
 	hash := xxh3.Hash(owners)
 	waits := hash != passed.Owners && s.peer() == "" // A region takes samples in any order.
 	*passed = mapPassed{Revision: m.Revision, Owners: hash, Waits: waits, Reached: max(passed.Reached, m.Revision)}

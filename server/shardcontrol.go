@@ -64,6 +64,12 @@ func controlPart(b *base, placer *policies.Placer, k keyParts) part {
 	}
 	losses := policies.NewLosses(placer, b.rows)
 	losses.AcceptCopies = k.copies.AcceptLosses
+	layouts := func(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
+		if who := callerOf(ctx); who != nil {
+			return c.ServeLayouts(ctx, who.identity.Tenants)
+		}
+		return c.ServeLayouts(ctx, nil)
+	}
 	p.routes = []door.Route{
 		change(control.Grow).Accepting("history replicas spares dry_run"),
 		change(control.Drain).Accepting("shard node spares lose_data dry_run"),
@@ -74,7 +80,7 @@ func controlPart(b *base, placer *policies.Placer, k keyParts) part {
 		nodeAdmin.On("POST", "/api/v1/admin/cluster/accept_loss", answerLine(losses.Accept)).Accepting("name"),
 		change(control.Cancel).Accepting("shard dry_run"),
 		change(control.Layout).Accepting("tenant new_tenants layout by dry_run"),
-		nodeStatus.On("GET", "/api/v1/admin/cluster/layout", answerLine(c.ServeLayouts)).Accepting("tenant"),
+		nodeStatus.On("GET", "/api/v1/admin/cluster/layout", answerLine(layouts)).Accepting("tenant"),
 		change(control.Pause),
 		change(control.Resume),
 		nodeStatus.On("GET", "/api/v1/admin/cluster/plan", shardCommand(c, commits, control.Plan)).
@@ -91,8 +97,10 @@ func newControl(b *base, k keyParts) *control.Control {
 		Shard: shards.Shard(), Group: m.Group(join.GroupSamples), Maps: shards.Directory, Calls: shards.Client,
 		Measure: b.measurer(k), Spares: m.spares, Describe: m.Describe, Moves: m.Moves, Forwarded: m.forwardedAll,
 		Has: m.Has, Use: m.Use, Roster: m.Roster, KeyMoves: k.moves.Progress, Pinned: k.copies.Pinned,
-		Inquiry: control.Inquiry{Absent: m.Absent, Alone: k.copies.Alone, GiveUp: b.gaps.GiveUp, Problems: n.health.problems},
-		Layouts: control.LayoutOptions{Tenants: m.router, Turn: shards.Turn},
+		Inquiry: control.Inquiry{
+			Absent: m.Absent, Alone: k.copies.Alone, GiveUp: b.gaps.GiveUp, Problems: n.health.problems,
+			Layouts: control.LayoutOptions{Tenants: m.router, Turn: shards.Turn},
+		},
 		Deletions: func() (logged, done uint64) {
 			numbers := m.Replica().Deletions()
 			return numbers.Logged, numbers.Done

@@ -69,6 +69,8 @@ type Inquiry struct {
 	GiveUp func(context.Context, placement.Number) error
 	// Problems returns what is wrong with this node. It may be nil.
 	Problems func() []members.Problem
+	// Layouts is what a change of layout asks.
+	Layouts LayoutOptions
 }
 
 // Options connect a Control to its node.
@@ -85,7 +87,6 @@ type Options struct {
 	Measure func(days bool, keys []placement.Name) (u placement.Usage, full bool, err error)
 	Spares  func() []Spare
 	Inquiry Inquiry
-	Layouts LayoutOptions
 	// Has returns nil if all nodes understand a feature. Use also keeps older nodes from joining afterwards.
 	Has, Use func(feature.Feature) error
 	// Roster returns how the nodes of this shard stand, if this node leads it.

@@ -88,11 +88,11 @@ func (c *Control) prepareOrder(ctx context.Context, o order) (_ decision, done f
 	m := c.options.Maps.Logged()
 	var known []string
 	if err == nil {
-		known, err = c.options.Layouts.KnownTenants(ctx, m)
+		known, err = c.options.Inquiry.Layouts.KnownTenants(ctx, m)
 	}
 	var crowd placement.Crowd
 	if name := o.Layout.Tenant; err == nil && o.ID == 0 && slices.Contains(known, name) && m.MayRehash(name) == nil {
-		crowd, err = c.options.Layouts.TryLayout(ctx, m, name, o.Layout.To)
+		crowd, err = c.options.Inquiry.Layouts.TryLayout(ctx, m, name, o.Layout.To)
 	}
 	return func(next *placement.Map) (Outcome, error) {
 		if err != nil {
@@ -111,11 +111,11 @@ func (c *Control) prepareOrder(ctx context.Context, o order) (_ decision, done f
 func (c *Control) holdTenants(ctx context.Context) (done func(), _ error) {
 	ctx, cancel := context.WithTimeout(ctx, turnWait)
 	defer cancel()
-	endTurn, err := c.options.Layouts.Turn(ctx)
+	endTurn, err := c.options.Inquiry.Layouts.Turn(ctx)
 	if err != nil {
 		return func() {}, fmt.Errorf("wait for the end of a backup, a deletion or a move: %w", err)
 	}
-	resume, err := c.options.Layouts.PauseTenants(ctx)
+	resume, err := c.options.Inquiry.Layouts.PauseTenants(ctx)
 	if err != nil {
 		return endTurn, err
 	}
@@ -181,8 +181,8 @@ type TenantLayout struct {
 }
 
 // ServeLayouts lists the tenants that the map names, or the one that the request names. It asks no other node.
-// A nil Control is that of a single node.
-func (c *Control) ServeLayouts(request *fasthttp.RequestCtx) (any, *door.Refusal) {
+// The caller sees only the allowed tenants, unless that is nil. A nil Control is that of a single node.
+func (c *Control) ServeLayouts(request *fasthttp.RequestCtx, allowed []string) (any, *door.Refusal) {
 	if c == nil {
 		return nil, door.Refuse(fasthttp.StatusNotFound, "bad_data", "this node is of no cluster")
 	}
@@ -196,6 +196,9 @@ func (c *Control) ServeLayouts(request *fasthttp.RequestCtx) (any, *door.Refusal
 	}
 	list := LayoutList{New: m.Layouts.New, Tenants: []TenantLayout{}}
 	for _, name := range names {
+		if allowed != nil && !slices.Contains(allowed, name) {
+			continue
+		}
 		row := TenantLayout{Tenant: name, Layout: m.Layout(name)}
 		if row.Layout.Whole {
 			row.Shard = m.TenantOwners(name)[0]

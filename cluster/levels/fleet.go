@@ -103,7 +103,8 @@ func Open(o Options) *Levels {
 	l.fleet.stored.Store(&stored)
 	l.fleet.used.Store(stored.Used)
 	for key, needed := range map[string]feature.Feature{
-		keyspace.ExtendedKey: feature.ExtendedKeys, keyspace.DocumentsExtendedKey: feature.ExtendedDocuments, keyspace.ScaledKey: feature.Scale,
+		keyspace.ExtendedKey: feature.ExtendedKeys, keyspace.DocumentsExtendedKey: feature.ExtendedDocuments,
+		keyspace.ScaledKey: feature.Scale,
 	} {
 		if _, err := l.o.Store.Get([]byte(key)); err == nil { // from a single node or a backup
 			l.fleet.raise(needed.Level())

@@ -10,5 +10,5 @@
 // of a slot that it does not own. Tenants travel by name, and their numbers stay within a shard.
 // A shard logs a tenant's layout before it learns the tenant, and a part is stored only under the layout by which it was cut.
 // Read router.go first, then write.go, rows.go, forward.go and serve.go.
-// limits.go shares the tenants' limits.
+// limits.go shares the tenants' limits, and caps.go divides those of series.
 package route

@@ -85,7 +85,8 @@ func (r *Router) admission(ctx context.Context, name string) (d decision, err er
 	}
 	ctx, cancel := context.WithTimeout(ctx, knownWait)
 	defer cancel()
-	owners := slices.DeleteFunc(r.options.Directory.Newest().TenantOwners(name), func(n placement.Number) bool { return n == placement.First })
+	owners := r.options.Directory.Newest().TenantOwners(name)
+	owners = slices.DeleteFunc(owners, func(n placement.Number) bool { return n == placement.First })
 	for _, owner := range methodKnown.AskEach(ctx, r.options.Caller.Leader, owners, call.Raw(name)) {
 		if len(owner.Reply.Names) > 0 {
 			return decision{Version: owner.Reply.Version}, nil

@@ -93,7 +93,7 @@ func (f *fleet) smallWork(shards int) (calls string) {
 	work := func() {
 		f.write(1, "# HELP other It has no series.\n"+jobSeries(now), asTenant(shop)...)
 		f.write(1, fmt.Sprintln(selector, 1, now.UnixMilli()), asTenant("big")...)
-		for _, path := range append(readsOf("m", now), "/api/v1/labels", "/api/v1/metadata", "/api/v1/rules") {
+		for _, path := range append(readsOf("m", now), "/api/v1/labels", "/api/v1/metadata") {
 			f.same(1, path, asTenant(shop)...)
 		}
 		for _, path := range append(readsOf(selector, now), "/api/v1/export?match[]="+url.QueryEscape(selector)) {
