@@ -159,10 +159,10 @@ func (f *facts) layout(m *placement.Map, known []string, crowd placement.Crowd) 
 			err = cmp.Or(err, f.movable(m, n))
 		}
 	}
-	if err != nil {
-		return o, err
+	if err == nil {
+		o.Plan, err = f.planner.Change(m, func() error { return m.Rehash(name, to) })
 	}
-	return o, m.Rehash(name, to)
+	return o, err
 }
 
 // LayoutList has the layouts that were chosen.
