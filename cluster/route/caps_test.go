@@ -105,6 +105,7 @@ func (f *cappedFleet) switchTo(m *placement.Map) {
 	}
 }
 
+//test:unraced
 func TestFloodOn33ShardsEndsAtTheLimit(t *testing.T) {
 	withCaps(t, evenMap(1, 33, 33), func(f *cappedFleet) {
 		f.expect(numbered("m", 0, 100), 100, "")
@@ -130,6 +131,7 @@ func TestFloodOn33ShardsEndsAtTheLimit(t *testing.T) {
 	})
 }
 
+//test:unraced
 func TestLoweredCapsStayBookedUntilTheyAreConfirmed(t *testing.T) {
 	withCaps(t, evenMap(1, 33, 33), func(f *cappedFleet) {
 		f.expect(numbered("m", 0, 200), 200, "")
@@ -155,6 +157,7 @@ func TestLoweredCapsStayBookedUntilTheyAreConfirmed(t *testing.T) {
 	})
 }
 
+//test:unraced
 func TestDetourRefusesNoSeries(t *testing.T) {
 	withCaps(t, evenMap(1, 33, 33), func(f *cappedFleet) {
 		f.expect(numbered("m", 0, 1000), 1000, "")
@@ -234,6 +237,8 @@ func TestCapsWaitForTheLastOlderNode(t *testing.T) {
 }
 
 // Shards use a cap until its successor arrives. Calls and replies get lost or come late, and the books change hands.
+//
+//test:unraced
 func TestBooksNeverGrantMoreThanTheLimit(t *testing.T) {
 	const shards, limit = 5, 1000
 	m := evenMap(1, shards, shards)
@@ -309,4 +314,42 @@ func TestOnlyChangedClaimsTravel(t *testing.T) {
 			t.Errorf("round %d takes %d bytes a shard, although only 10 tenants have changed", round, size/shards)
 		}
 	}
+}
+
+func TestWholeTenantHasItsFullLimits(t *testing.T) {
+	m := evenMap(1, 4, 4)
+	m.Layouts.New.Whole = true
+	withCaps(t, m, func(f *cappedFleet) {
+		f.limit(tenant.Limits{SeriesMax: 1000, SeriesPerMetricMax: 600})
+		f.cut.Store(1)
+		time.Sleep(2 * reportLate)
+		f.expect(numbered("m", 0, 700), 600, "series-per-metric")
+		f.expect(numbered("n", 0, 500), 400, "which is its limit (active-series)")
+		if f.claimed.Load() > 0 {
+			f.t.Error("a whole tenant has claims")
+		}
+		f.cut.Store(0)
+		f.switchTo(evenMap(2, 4, 4)) // It is split.
+		time.Sleep(reportLate)
+		f.expect(numbered("m", 0, 600), 600, "")
+		f.expect(numbered("n", 0, 400), 400, "")
+		f.expect(numbered("o", 0, 100), 0, "which is its limit (active-series)")
+	})
+}
+
+//test:unraced
+func TestWholeTenantHasItsFullRateAtAnyNode(t *testing.T) {
+	m := evenMap(1, 4, 4)
+	m.Layouts.New.Whole = true
+	withCaps(t, m, func(f *cappedFleet) {
+		f.limit(tenant.Limits{SamplesPerSecond: 1000})
+		for _, n := range f.nodes {
+			for second := range 60 {
+				if err := n.tenants.ByID(0).Throttle(950, time.Now(), false); err != nil && second >= 40 {
+					f.t.Fatalf("shard %d, second %d: %v", n.shard, second, err)
+				}
+				time.Sleep(time.Second)
+			}
+		}
+	})
 }
