@@ -80,6 +80,8 @@ type Request struct {
 	Lease LeaseID          `json:"lease,omitzero"`
 	// GoesOn says that the caller can go on without a first shard that serves no samples.
 	GoesOn bool `json:"goesOn,omitempty"`
+	// Leaderless are the shards whose leader the caller has not heard for long.
+	Leaderless []placement.Number `json:"leaderless,omitempty"`
 	// Revision is that of the stored groups that the caller has.
 	Revision uint64 `json:"revision,omitempty"`
 	// Rows and Alerts are of Group. Sequence rises with each write, so that a late one is refused.

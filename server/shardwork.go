@@ -46,6 +46,7 @@ func (c *clustered) ruleShards(alerts *alerting) rules.Shards {
 		ctx, cancel := context.WithTimeout(ctx, workCallMax)
 		defer cancel()
 		q.GoesOn = c.watch.Upgraded()
+		q.Leaderless = c.watch.Leaderless()
 		return methodRules.Ask(ctx, c.watch.Through(shards.Client.Leader), placement.First, q)
 	}
 	return rules.Shards{
@@ -73,7 +74,7 @@ func (c *clustered) serveWork(ruler *ruling, reads *api.API) job {
 	return job{"shares", func(ctx context.Context) error {
 		if c != nil {
 			methodRules.Serve(c.Shards().Server, func(ctx context.Context, q rules.Request) (rules.Reply, error) {
-				if err := c.watch.Called(q.Shard); err != nil && q.GoesOn {
+				if err := c.watch.Called(q.Shard, q.Leaderless...); err != nil && q.GoesOn {
 					return rules.Reply{}, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 				}
 				reply, err := ruler.Serve(ctx, q)
@@ -143,7 +144,11 @@ func (r *ruling) localTenant(id series.TenantID) (series.TenantID, error) {
 	if r.first || id == series.DefaultTenant {
 		return id, nil
 	}
-	t, err := r.known.Adopt(r.TenantName(id))
+	register := r.known.Register // It waits until this shard has logged the tenant's layout.
+	if r.node.Member().Shards().FirstAway() {
+		register = r.known.Adopt
+	}
+	t, err := register(r.TenantName(id))
 	if err != nil {
 		return 0, err
 	}

@@ -21,7 +21,6 @@ func (w *Watch) Findings(evaluates, embedded bool) (all []health.Finding) {
 	}
 	const first = placement.First
 	m, own := w.o.Directory.Newest(), w.o.Directory.Shard()
-	owns := func(n placement.Number) bool { return m.Shard(n) != nil && !m.Shard(n).Slots.Empty() }
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, n := range w.leftOut {
@@ -39,7 +38,7 @@ func (w *Watch) Findings(evaluates, embedded bool) (all []health.Finding) {
 	}
 	say("cluster", "shard-1-away", health.Problem, first, "Shard 1 is away, and the other shards go on with their samples and rules. "+
 		"Its keys, new tenants, edits, silences, detours and retention wait.")
-	if owns(first) {
+	if w.owns(first) {
 		say("alerts", "groups-stopped", health.Problem, first, "The rule groups of shard 1 are not evaluated until it returns.")
 	}
 	for _, n := range m.Working() {

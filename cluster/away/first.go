@@ -21,7 +21,7 @@ var errDeputy = errors.New("the deputy of shard 1 has yet to hand its notificati
 
 // Called notes, in the first shard, that the leader of another one has called for its rules. It fails while that
 // shard is better off without this one, which was restored or has begun empty.
-func (w *Watch) Called(n placement.Number) error {
+func (w *Watch) Called(n placement.Number, leaderless ...placement.Number) error {
 	if w.o.Directory.Newest().Shard(n) == nil {
 		return fmt.Errorf("the map of shard 1 has no shard %d", n)
 	}
@@ -30,6 +30,16 @@ func (w *Watch) Called(n placement.Number) error {
 	defer w.mu.Unlock()
 	if s := w.shards[n]; s != nil {
 		s.called = w.o.Now()
+		s.met = true
+	}
+	// A node that has just started believes the caller. Else groups would go back to a dead shard, and lose their memory.
+	for _, other := range leaderless {
+		if s := w.shards[other]; s != nil && !s.met && !slices.Contains(w.leftOut, other) && w.owns(other) {
+			s.led = w.o.Now().Add(-leaveOutAfter)
+			s.called = s.led
+			w.leftOut = append(w.leftOut, other)
+			w.announceLocked()
+		}
 	}
 	if i := slices.Index(w.leftOut, n); i >= 0 {
 		w.leftOut = slices.Delete(w.leftOut, i, i+1)

@@ -41,6 +41,18 @@ func (w *Watch) Upgraded() bool {
 	return w.upgraded
 }
 
+// Leaderless returns the further shards that the first one would have left out by now.
+func (w *Watch) Leaderless() (shards []placement.Number) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for n, s := range w.shards {
+		if n != placement.First && w.o.Now().Sub(s.led) >= leaveOutAfter {
+			shards = append(shards, n)
+		}
+	}
+	return shards
+}
+
 // MissesFirst is the bit in the heartbeats of this node. It counts while the node leads.
 func (w *Watch) MissesFirst() bool {
 	w.mu.Lock()

@@ -56,6 +56,8 @@ type shard struct {
 	misses bool      // by that heartbeat
 	// called is its last call to this node. Until this node leads the first shard, it is led.
 	called time.Time
+	// met says that this node has had a call or a heartbeat of its leader.
+	met bool
 	// wentOn says that it has taken part in the present or last absence of the first shard.
 	wentOn bool
 }
@@ -126,9 +128,15 @@ func (w *Watch) listen() {
 	for _, h := range heard {
 		if s := w.shards[placement.Number(h.Place.Number())]; s != nil && h.Hints.Leads && !h.Heard.Before(s.led) {
 			s.led = h.Heard
+			s.met = true
 			s.misses = h.Hints.MissesFirst
 		}
 	}
+}
+
+func (w *Watch) owns(n placement.Number) bool {
+	s := w.o.Directory.Newest().Shard(n)
+	return s != nil && !s.Slots.Empty()
 }
 
 func (w *Watch) ledLocked(n placement.Number) bool {

@@ -176,3 +176,16 @@ func TestShardsThatDoNotCallAreLeftOut(t *testing.T) {
 		}
 	})
 }
+
+func TestAFirstShardThatStartsBelievesWhoIsDead(t *testing.T) {
+	play(t, placement.First, 4, func(t *testing.T, s *scene) {
+		s.pass(time.Second, func() { s.leaders[4] = cluster.Hints{} })
+		err := s.Called(2, 3, 4)
+		for range 2 {
+			if got, _ := s.Working(); err != nil || fmt.Sprint(got) != "[2 4]" {
+				t.Errorf("the shards %v work: %v", got, err)
+			}
+			s.pass(2*time.Second, s.elect)
+		}
+	})
+}

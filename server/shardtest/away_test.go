@@ -155,7 +155,7 @@ func (c *onCall) wantAlertsWithout(shard int) {
 	}
 	for _, name := range names {
 		if len(sent[name]) != 1 || sent[name][c.nodes[shard].address] > 0 || len(sent) != len(names) {
-			c.t.Fatalf("without shard %d, the senders of %s are wrong: %v", shard, name, sent)
+			c.t.Fatalf("without shard %d, each of %v should have one other sender: %v", shard, names, sent)
 		}
 	}
 }
