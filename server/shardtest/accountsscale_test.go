@@ -16,6 +16,7 @@ var scaleOpenings = []storyMove{
 
 // scaleSteps join a history anywhere after its first grow, also while moves are under way.
 var scaleSteps = []storyMove{
+	{"loss of shard 1", 1, (*story).loseShard1},
 	{"split the tenant", 2, (*story).splitTenant},
 	{"grow", 1, (*story).growByOne},
 }
