@@ -143,10 +143,22 @@ func (c *onCall) listen(d time.Duration) map[string]map[string]int {
 }
 
 // wantAlertsWithout expects the alert of a lost shard within 90 s, and that the others send the alerts of all groups.
-func (c *onCall) wantAlertsWithout(shard int) {
+// A whole tenant on another shard gets a new alert.
+func (c *onCall) wantAlertsWithout(shard int, lose func()) {
 	c.t.Helper()
-	time.Sleep(45 * time.Second)
+	name, lit := c.tenantOn(5), fmt.Sprint(time.Now().Unix())
+	if shard == 5 {
+		name = c.tenantOn(4)
+	}
+	lose()
+	time.Sleep(20 * time.Second)
+	c.light(3+shard%2, lit, 1, asTenant(name)...)
+	time.Sleep(25 * time.Second)
 	sent := c.listen(40 * time.Second)
+	c.want(name+"On"+lit+"0", "firing")
+	maps.DeleteFunc(sent, func(alert string, _ map[string]int) bool {
+		return !strings.HasPrefix(alert, "Always") && !strings.HasPrefix(alert, "Varve")
+	})
 	builtIn := fmt.Sprint("VarveShardWithoutMajority", shard)
 	c.want(builtIn, "firing")
 	names := []string{builtIn}
@@ -166,10 +178,14 @@ func TestAlertsOutliveEachShard(t *testing.T) {
 		killed = []int{1, 2, 3, 4, 5}
 	}
 	withOnCall(t, []int{1, 1, 1, 1, 1}, func(c *onCall) {
+		for _, name := range []string{c.tenantOn(4), c.tenantOn(5)} {
+			c.chooseLayout(1, "layout=whole&tenant="+name)
+			c.light(1, "Off", 0, asTenant(name)...)
+			c.addGroup(0, asTenant(name)...)
+		}
 		c.contains("the senders", c.listen(45*time.Second), "0.2:", "0.3:", "0.4:", "0.5:") // The deputy has its copy by then.
 		for _, shard := range killed {
-			c.kill(shard)
-			c.wantAlertsWithout(shard)
+			c.wantAlertsWithout(shard, func() { c.kill(shard) })
 			c.start(shard)
 			time.Sleep(15 * time.Second)
 			c.want(fmt.Sprint("VarveShardWithoutMajority", shard), "firing resolved")
@@ -178,8 +194,7 @@ func TestAlertsOutliveEachShard(t *testing.T) {
 		c.mu.Lock()
 		delete(c.notified, "VarveShardWithoutMajority2")
 		c.mu.Unlock()
-		c.isolate(true, 2) // It would be the deputy.
-		c.wantAlertsWithout(2)
+		c.wantAlertsWithout(2, func() { c.isolate(true, 2) }) // It would be the deputy.
 		c.contains("the status", c.findings(3), "Shard 2 does not respond, and other shards evaluate its rule groups")
 		c.contains("its own status", c.findings(2), "Shard 2 does not reach shard 1, and sends no alerts")
 		c.want("Always*", "firing")
