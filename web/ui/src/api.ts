@@ -133,13 +133,23 @@ export interface CopyNode {
 }
 export interface Sharding {
   shard: number; paused: boolean; shards: Shard[]; spares: Spare[]; moves: Move[]; warnings: string[]
-  keys?: Placed[]; replacements: Replacement[]
+  keys?: Placed[]; replacements: Replacement[]; layouts?: Layouts
+}
+// Layout says how a tenant's series lie on the shards. An empty one splits them by all their labels.
+export interface Layout { whole?: boolean; by?: string[] }
+export interface Layouts { newTenants?: Layout; tenants?: Record<string, Layout> }
+// Plan estimates a cluster of another size. Loads are those of each node of a shard afterwards.
+export interface Plan {
+  nodes: number; slots: number; days: number; bytes: number; seconds: number; refusal?: string; keys?: { bytes?: number }[]
+  loads: { shard: number; slots: number; series: number; bytes: number; received: number; keyBytes?: number; keyBytesReceived?: number; redisBytes?: number }[] | null
 }
 export interface Shard {
   number: number; state: 'forming' | 'active' | 'draining' | 'ended'; summary: string
   nodes: { name: string; zone?: string; up: boolean; leads: boolean }[]
   majority: boolean; full: boolean
-  slots: number; series: number; bytes: number
+  slots: number; series: number; bytes: number; keyBytes?: number
+  dedicated?: boolean; draining?: boolean // shard 1 gets no slots; a drain has not finished
+  crowded?: { seriesMean: number; largest?: { name: string; whole?: boolean; series: number }[] }
   detour?: { since: string; slots: number } // the other shards take its new samples
 }
 export interface Spare { name: string; address: string; zone?: string; for?: number; diskUsed: number; diskTotal: number }

@@ -12,6 +12,7 @@ import {
 } from './nodes'
 import { Card, Facts, Problem, useData } from './parts'
 import { Placements, Transactions } from './placed'
+import { LayoutsCard, Planner } from './plans'
 import { Moves, Replacements, Shards, Spares } from './shards'
 import { useUTC } from './store'
 import { toSecond } from './time'
@@ -71,6 +72,8 @@ function Together({ c, trail, error }: { c: ClusterStatus; trail: Trail; error?:
         {c.sharding.moves.length > 0 && <Moves moves={c.sharding.moves} paused={c.sharding.paused} />}
         {c.sharding.keys && shards.length > 0 && <Placements all={c.sharding.keys} />}
         {c.sharding.spares.length > 0 && <Spares spares={c.sharding.spares} />}
+        {(shards.length > 0 || c.sharding.layouts) && <LayoutsCard layouts={c.sharding.layouts} />}
+        {shards.length > 0 && <Planner sharding={c.sharding} />}
         {shards.length > 0 && <h2 class="section">Shard {c.sharding.shard}, which this node is part of</h2>}
       </>}
       {nodes.length > 0 && <Facts rows={[

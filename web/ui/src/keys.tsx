@@ -49,10 +49,10 @@ const valueText = (field: string, value: unknown) => (Array.isArray(value) ? lis
 export const policyText = (policy: object) => Object.entries(policy).filter(([field]) => !unlisted.includes(field))
   .map(([field, value]) => (value === true ? field : `${field} ${valueText(field, value)}`)).join(', ')
 
-// loadSpaces asks for the sizes of keyspaces that are replicated or on other shards, one after another. One that is away leaves a gap.
+// loadSpaces asks for the sizes of keyspaces that the list has not measured, one after another. One that is away leaves a gap.
 async function loadSpaces(signal: AbortSignal) {
   const reply = await getKV<Spaces>('spaces?sizes=true', signal)
-  for (const s of reply.data.spaces.filter((one) => one.policy?.engine === 'crdt' || (one.shards && one.policy?.engine === 'disk'))) {
+  for (const s of reply.data.spaces.filter((one) => one.policy?.engine === 'crdt' || (one.shards && one.policy?.engine === 'disk' && !one.size && !one.warning))) {
     await measure(s.name, signal).then(({ data }) => { s.size = data.size }, (e: Error) => {
       s.warning = `${s.warning ? `${s.warning}; ` : ''}its size is not known: ${e.message}`
     })

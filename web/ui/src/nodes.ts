@@ -127,8 +127,8 @@ export function judgeCopies(all: Copies[] = [], when: (time: string) => string):
   const [lost, unnamed] = ['lost', 'no policy'].map((state) => all.filter((k) => k.state === state))
   const names = (some: Copies[]) => list([...new Set(some.map((k) => k.keyspace))])
   const reasons = [
-    ...lost.map((k) => `${visible(k.keyspace)} lost its last copy or several at once, and may lack writes from before ${when(k.nodes.find((n) => n.lost)!.lost!)}. `
-      + 'Import its keys, and then declare it with varve kv declare --force.'),
+    ...lost.map((k) => `${visible(k.keyspace)} has lost copies, and may lack writes from before ${when(k.nodes.find((n) => n.lost)!.lost!)}. `
+      + `Import its keys, and run varve cluster accept-loss keyspace/${visible(k.keyspace)}.`),
     ...unnamed.map((k) => `Requests do not see the keys of ${visible(k.keyspace)} on ${list(k.nodes.map((n) => n.node))}. `
       + `Declare it again, or drop them with DELETE /kv/repair/${visible(k.keyspace)}.`),
   ]

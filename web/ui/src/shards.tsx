@@ -12,7 +12,7 @@ export function Shards({ shards }: { shards: Shard[] }) {
   return (
     <Card title="Shards">
       <table class="result stacked-rows shards">
-        <thead><tr><th>Shard</th><th>Nodes</th><th class="number">Slots</th><th class="number">Series</th><th class="number">Samples on disk</th><th>State</th></tr></thead>
+        <thead><tr><th>Shard</th><th>Nodes</th><th class="number">Slots</th><th class="number">Series</th><th class="number">Samples on disk</th><th class="number">Keys on disk</th><th>State</th></tr></thead>
         <tbody>
           {shards.map((s) => (
             <tr key={s.number}>
@@ -21,11 +21,24 @@ export function Shards({ shards }: { shards: Shard[] }) {
               <td class="number" data-label="Slots" title={`${count(s.slots)} of ${count(slots)}`}>{about(s.slots / slots, 'ratio')}</td>
               <td class="number" data-label="Series">{s.nodes.some((n) => n.up) && count(s.series)}</td>
               <td class="number" data-label="Samples on disk">{s.nodes.some((n) => n.up) && about(s.bytes, 'bytes')}</td>
-              <td class={`words line ${s.state !== 'forming' && (!s.majority || s.full) ? 'reason' : ''}`}>{visible(s.summary)}</td>
+              <td class="number" data-label="Keys on disk">{s.keyBytes && about(s.keyBytes, 'bytes')}</td>
+              <td class={`words line ${s.state !== 'forming' && (!s.majority || s.full) ? 'reason' : ''}`}>{s.dedicated && 'dedicated; '}{visible(s.summary)}</td>
             </tr>
           ))}
         </tbody>
       </table>
+      {shards.map(({ number, crowded }) => crowded && (
+        <p key={number} class="warning">
+          Shard {number} has far more series than the mean of {count(crowded.seriesMean)}.
+          {crowded.largest && ` Its largest tenants: ${list(crowded.largest.map((t) => `${t.name} (${count(t.series)}${t.whole ? ', whole' : ''})`))}.`}
+        </p>
+      ))}
+      {shards.filter((s) => s.draining || s.dedicated).map((s) => (
+        <p key={s.number} class="note">
+          Shard {s.number} {s.draining ? 'is being drained' : 'is dedicated: it has no samples and no split keys'}.
+          {' '}<code>varve cluster cancel --shard={s.number}</code> gives it a share again.
+        </p>
+      ))}
       <p class="note">A node shows lag and problems, such as damaged data, only for its own shard.</p>
     </Card>
   )
@@ -59,6 +72,7 @@ export function Moves({ moves, paused }: { moves: Move[]; paused: boolean }) {
           </div>
         )
       })}
+      <p class="note"><code>varve cluster cancel</code> stops these moves for good. What has moved stays moved.</p>
     </Card>
   )
 }

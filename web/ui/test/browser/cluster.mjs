@@ -100,6 +100,7 @@ export async function shards(outer, binary) {
     await s.shoot(page, 'shards-moving', { fullPage: true })
     await eventually(() => admin('cluster/pause'), true, 'pause')
     await page.getByText('paused until').waitFor()
+    await page.getByText('varve cluster cancel stops these moves').waitFor()
     await verdict.getByText('All is well: 6 nodes are up, in 2 shards.').waitFor()
     s.check((await page.locator('.shards').getByText('50 %').count()) === 2, 'the shards do not show half of the slots each')
     await inspect(s, 'shards', '#/cluster', '.shards .state, progress')
@@ -132,6 +133,7 @@ export async function placements(outer, binary) {
     await ask('PUT', 'kv/spaces/accounts', '{"shard":"all"}')
     await ask('POST', 'api/v1/admin/cluster/place?database=shop&shard=2')
     await ask('PUT', 'kv/v1/config/host', 'db1')
+    for (const key of ['a', 'b']) await ask('PUT', `kv/v1/accounts/${key}`, '1234') // one on each shard
     const page = await s.open()
     const row = (name) => page.getByRole('row', { name }).waitFor(long)
     await s.go(page, '#/cluster')
@@ -154,7 +156,18 @@ export async function placements(outer, binary) {
       })
       for (const text of ['accounts and carts', '1 MiB of 4 MiB', 'waits: there is no spare']) await page.getByText(text).waitFor()
     })
+    await inspect(s, 'plans', '#/cluster', '[aria-label="Planned shards"] td, .wrapped td', async (page) => {
+      await amend(page, 'cluster', (c) => {
+        c.sharding.layouts = { newTenants: { whole: true }, tenants: { anonymous: { by: ['instance', 'job'] } } }
+        c.sharding.shards[0].dedicated = true
+        c.sharding.shards[1].crowded = { seriesMean: 450, largest: [{ name: 'shop', whole: true, series: 600 }] }
+      })
+      await page.getByRole('button', { name: 'Estimate' }).click()
+      const texts = ['split by instance and job', 'whole, on one shard', 'cancel --shard=1', 'shop (600, whole)', /^With 5 nodes, 33.* of keys/]
+      for (const text of texts) await page.getByText(text).waitFor()
+    })
     await s.go(page, '#/keyspaces')
+    await row(/^accounts disk .*2 10 B shards 1/)
     await row(/^carts disk .*shard 2 .*shard 2$/)
     await row(/^config disk .*shard 1, moving .*shard 2$/)
     await page.getByText('this covers only the 8192 of 16384 slots').waitFor()
