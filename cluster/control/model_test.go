@@ -545,6 +545,9 @@ func (w *world) Leader(ctx context.Context, _ placement.Number, r call.Request) 
 	w.set(func() { w.late = append(w.late, r) })
 	for {
 		reply, err := w.pass(ctx, locked(w, func() int { return w.leader }), r)
+		if errors.Is(err, placement.ErrCorrupt) { // No repeat would help.
+			return nil, err
+		}
 		if !errors.Is(err, call.ErrUnavailable) && !locked(w, func() bool { return w.mishapLocked(2) }) {
 			return reply, err
 		}

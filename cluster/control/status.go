@@ -252,7 +252,7 @@ func summarize(m *placement.Map, s *ShardStatus, move *Move, keys string) string
 	say(s.State != placement.Active, string(s.State))
 	say(m.Shard(s.Number).Lost, "its samples were given up")
 	say(s.Dedicated && s.Draining, "draining")
-	say(s.State == placement.Active && m.Shard(s.Number).History != "" || slices.Contains(m.Returning(), s.Number), "awaits its slots")
+	say(s.State == placement.Active && m.Shard(s.Number).History != "" || m.Shard(s.Number).Returning, "awaits its slots")
 	responds := slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return n.Up })
 	say(serves && !s.Majority && responds, "no majority")
 	say(serves && !s.Majority && !responds, "no majority, or cut off")

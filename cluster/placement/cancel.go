@@ -50,7 +50,7 @@ func (p *Planner) Cancel(m *Map, only Number) Plan {
 		if m.keepHistory(s.Number) {
 			c.Holders = append(c.Holders, s.Number)
 		}
-		if m.Draining(s.Number) || s.Dedicated && only == First {
+		if m.Draining(s.Number) || only == s.Number && m.Home(only).Empty() {
 			m.undrain(s)
 			c.Drains = append(c.Drains, s.Number)
 		}
@@ -94,6 +94,7 @@ func (m *Map) keepKeys(n Number) (kept []Name) {
 func (m *Map) undrain(s *Shard) {
 	s.State = Active
 	s.Dedicated = false
+	s.Returning = true
 	s.Vacated = false // Both shards may then delete a retired object, as they may until a drain ends.
 	most := 0
 	for i := range m.Placed {
@@ -107,10 +108,7 @@ func (m *Map) undrain(s *Shard) {
 
 // Returning returns the sharers that have no share, since their drain was cancelled.
 func (m *Map) Returning() []Number {
-	if m.Command == 0 { // Only a command cancels a drain.
-		return nil
-	}
-	return slices.DeleteFunc(m.Sharers(), func(n Number) bool { return !m.Home(n).Empty() })
+	return slices.DeleteFunc(m.Sharers(), func(n Number) bool { return !m.Shard(n).Returning })
 }
 
 // Share divides the slots evenly among the sharers, in an edit of Next. No history follows.

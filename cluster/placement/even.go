@@ -101,6 +101,7 @@ func (m *Map) even(sharers []Number) ([]transfer, error) {
 // A shard on a detour gets its new slots when it returns.
 func (m *Map) rehome(transfers []transfer) error {
 	for _, t := range transfers {
+		m.Shard(t.to).Returning = false
 		if d := m.Shard(t.from).Detour; d != nil {
 			d.Slots = d.Slots.Without(t.slots)
 		}

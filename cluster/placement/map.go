@@ -68,6 +68,8 @@ type Shard struct {
 	Vacated bool `json:"vacated,omitempty"`
 	// Dedicated says that the first shard gets no share of the slots. It stays active.
 	Dedicated bool `json:"dedicated,omitempty"`
+	// Returning says that its drain was cancelled, and that it awaits a share.
+	Returning bool `json:"returning,omitempty"`
 	// Succession has the replacements of its nodes. Read it through Replacement and Map.Replaced.
 	Succession *Succession `json:"succession,omitempty"`
 }

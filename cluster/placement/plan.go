@@ -119,6 +119,7 @@ func (p *Planner) Lose(m *Map, n Number) (Plan, error) {
 func (p *Planner) vacate(m *Map, shards []Number) (given Set, err error) {
 	for _, n := range shards {
 		given = given.Union(m.Home(n))
+		m.Shard(n).Returning = false
 		if n == First {
 			m.Shard(n).Dedicated = true
 			continue
