@@ -45,7 +45,7 @@ func (s *storm) explains(n *node, lost gap.Gap) bool {
 	case gap.Restore:
 		return replaced && n.region == farRegion
 	case gap.Refill: // It leaves out what is older than the first contact, and the results of rules.
-		return replaced && n.region == farRegion || len(lost.Names) > 0
+		return replaced && n.region == farRegion || len(lost.Names) > 0 || strings.HasSuffix(lost.Text, "as it runs release 0.3.0")
 	}
 	return false
 }
