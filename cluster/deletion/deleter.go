@@ -101,6 +101,10 @@ func (d *Deleter) Delete(ctx context.Context, tenant string, wanted tsdb.Deletio
 func (d *Deleter) number(ctx context.Context, next *replica.Deletion) error {
 	limited, cancel := context.WithTimeout(ctx, turnMax)
 	defer cancel()
+	// A store of the past may have a map that lacks shards, and would confirm the deletion without them.
+	if err := d.options.Directory.AwaitOpen(limited); err != nil && d.options.Directory.Behind() != nil {
+		return err
+	}
 	done, err := d.options.Directory.Turn(limited)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("a move or a backup is under way: %w", err)

@@ -265,6 +265,8 @@ func TestRandomChangesOfLayoutsAndShardsKeepAllAnswers(t *testing.T) {
 					w.compare()
 					time.Sleep(oneOf(w.random, 0, 3*time.Second, 3*time.Second))
 				}
+				w.compare() // A restart has emptied the cache, if it was the last step.
+				w.compare()
 				if f.figure("varve_query_cache_hits_total", 1) == 0 {
 					t.Error("no answer came from the cache")
 				}
