@@ -151,6 +151,7 @@ func TestALossOfKeysStaysUntilItIsAccepted(t *testing.T) {
 		f.startAndAwait(1)
 		f.contains("the key that came after the backup", f.firstAnswer(1, two), "404 ")
 		f.restart(1)
+		f.await("the heartbeats of n1", func() bool { return !strings.Contains(f.findings(2), "silent-node") })
 		f.declareAt(1, "two", `{"shard":2}`)
 		f.awaitKeysAtRest()
 		f.wantLosses(2, "keyspace/two shard/1", map[string]bool{two: true, other: true, shop: false})
