@@ -296,10 +296,14 @@ func (c *onCall) loseShard1(way string) {
 }
 
 func TestAShardRestartsWhileShard1IsAway(t *testing.T) {
-	shards := []int{1, 1, 1, 1}
-	if os.Getenv("VARVE_SHARD_LONG") != "" {
-		shards[1] = 3
+	if os.Getenv("VARVE_SHARD_LONG") == "" {
+		t.Skip("it runs with VARVE_SHARD_LONG=1")
 	}
+	restartWithoutShard1(t, 1, 1, 1, 1) // The next deputy has no copy.
+	restartWithoutShard1(t, 1, 3, 1, 1)
+}
+
+func restartWithoutShard1(t *testing.T, shards ...int) {
 	withOnCall(t, shards, func(c *onCall) {
 		third, fourth := c.leader(3), c.leader(4)
 		c.light(1, "Stays", 1)
