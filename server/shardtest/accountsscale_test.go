@@ -19,6 +19,9 @@ var scaleSteps = []storyMove{
 	{"loss of shard 1", 1, (*story).loseShard1},
 	{"split the tenant", 2, (*story).splitTenant},
 	{"grow", 1, (*story).growByOne},
+	{"cancel", 1, (*story).cancelMoves},
+	{"cancel a drain", 2, (*story).cancelADrain},
+	{"dedicate shard 1", 2, (*story).dedicateShard1},
 }
 
 // scaled adds an opening and some of the scaleSteps to a history.

@@ -98,6 +98,7 @@ func (s *story) rest() {
 			return !shard.Erasing.Empty() || shard.History != "" || shard.State == placement.Forming || shard.State == placement.Draining
 		}
 		return !slices.ContainsFunc(m.Shards, busy) && !slices.ContainsFunc(m.Holds, func(h placement.Hold) bool { return h.Moves() }) &&
+			len(m.Returning()) == 0 &&
 			!slices.ContainsFunc(m.Placed, func(p placement.Placed) bool { return !m.Arrived(p.Name) || len(p.Settling) > 0 })
 	})
 	s.note("the moves have ended: %t", rests)
@@ -156,10 +157,10 @@ func (s *story) keepTwoShards() {
 }
 
 func (s *story) drainOne() {
-	if len(s.known.Sharers()) < oneOf(s.random, 2, 3, 3) {
+	if len(s.known.Sharers()) < oneOf(s.random, 2, 3, 3) || s.dedicated() && len(s.known.Sharers()) < 3 {
 		s.growByOne()
 	}
-	s.insistOn(http.MethodPost, fmt.Sprint(commands, "drain?shard=", oneOf(s.random, s.known.Sharers()[1:]...)), "")
+	s.insistOn(http.MethodPost, fmt.Sprint(commands, "drain?shard=", oneOf(s.random, s.staying()[1:]...)), "")
 }
 
 func (s *story) placeKeyspace() {
@@ -246,8 +247,8 @@ var quarantineFault = storyMove{name: "an older folder without shard 1", do: (*s
 
 // aim chooses a shard, and one, most or all of its nodes.
 func (s *story) aim() {
-	urn := s.known.Sharers()
-	for _, n := range s.known.Sharers()[1:] {
+	urn := s.staying()
+	for _, n := range s.staying()[1:] {
 		if slices.Contains(s.inBackup, s.nodesOf(n)[0]) { // More recipes can return it.
 			urn = append(urn, n, n)
 		}
