@@ -119,8 +119,8 @@ func (f *fetcher) appendFrame() (outcome series.Outcome, err error) {
 	defer hold(f.term.history.merging)()
 	m := f.merger()
 	batch, err := m.merge(f.term.ctx, f.term.o.Samples, f.job.Tenant, &f.frame)
-	if err == nil && m.held && len(m.adds) > 0 { // It brings what a queue should have brought.
-		err = f.term.noteMixed(flow{f.job.Peer, f.job.Tenant}, []span{timesOf(batch)})
+	if err == nil && m.later.metrics != nil { // It brings what a queue should have brought.
+		err = f.term.noteMixed(flow{f.job.Peer, f.job.Tenant}, []span{m.later.times})
 	}
 	if err == nil && len(batch.Rows) > 0 {
 		outcome, err = f.term.o.Samples.Append(f.term.ctx, f.job.Tenant, batch)

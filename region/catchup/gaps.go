@@ -149,7 +149,7 @@ func (t *term) watch(peer string) (rest time.Duration, err error) {
 		err = t.losePeerQueue(peer, first, told)
 	}
 	if restored && err == nil {
-		err = t.loseOwnQueue(told, t.lossOf(peer, cause, first, told))
+		err = t.loseOwnQueue(peer, told, t.lossOf(peer, cause, first, told))
 	}
 	t.passUnwritten(peer, next, told.Tenants)
 	if next.Have == 0 || err != nil { // Without a have, the peer has yet to say how far it has delivered.

@@ -41,7 +41,8 @@ type merger struct {
 	mixed []span // those in which it has shared samples too
 	slice span
 	// held says that the store still has those copies. What it lacks was then written later, and gets no label.
-	held bool
+	held  bool
+	later extent
 	// check is set if nothing is stored (clash.go).
 	check    *tally
 	distinct pedigree
@@ -331,7 +332,9 @@ func (m *merger) rebuild(frame *series.Batch, rows []*arriving) *series.Batch {
 				m.found.erased.add(a, at)
 				return false
 			}
-			if label != nil && covers(m.mixed, at) && !m.held {
+			if label != nil && m.held {
+				m.later.add(a, at)
+			} else if label != nil && covers(m.mixed, at) {
 				m.found.relabelled.add(a, at)
 			}
 			if !open {

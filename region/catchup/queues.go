@@ -78,13 +78,13 @@ func (t *term) salvage(peer, tenant string, have int64) error {
 }
 
 // loseOwnQueue follows the loss of this region's store, or of one of its shards.
-func (t *term) loseOwnQueue(told echo, loss storeLoss) error {
+func (t *term) loseOwnQueue(peer string, told echo, loss storeLoss) error {
 	var lost []gap.Gap
 	end := loss.Found
 	if born := t.born().At; born > loss.Contact {
 		end = born
 	}
-	for _, tenant := range told.Tenants {
+	for _, tenant := range sortedSet(told.Tenants, t.expected(&standing{peer: peer})) {
 		g := lostQueue(tenant, sourceStore, span{earlier(loss.Contact, told.Have), end}, "this region has lost a store")
 		g.Advice = "No peer has Varve's own metrics about the tenants that it does not share. " + g.Advice
 		lost = append(lost, g)

@@ -55,6 +55,33 @@ func TestAThirdHistoryIsNeverMixedUnasked(t *testing.T) {
 	}, "ap")
 }
 
+func TestThreeEqualHistoriesSurviveEachReplacement(t *testing.T) {
+	onlyLong(t, true)
+	withInstallations(t, func(w *globe, eu, us *fleet) {
+		ap, at := w.region("ap"), time.Now().Add(-time.Hour)
+		for _, f := range w.fleets {
+			f.sample("same", 1, at)
+		}
+		w.join(eu, us)
+		eu.copyFrom(us, "region=us")
+		us.copyFrom(eu, "region=eu")
+		w.join(eu, us, ap)
+		eu.copyFrom(ap, "region=ap")
+		us.copyFrom(ap, "region=ap")
+		ap.contains("the copy", ap.copyFrom(eu, ""), "would mix them")
+		ap.replace()
+		ap.copyFrom(eu, "")
+		ap.sums("same", 3)
+		for _, replaced := range []*fleet{us, eu, ap} {
+			t.Log("replacing", replaced.outpost.name)
+			replaced.replace()
+			for _, f := range w.fleets {
+				f.sums("same", 3)
+			}
+		}
+	}, "ap")
+}
+
 // beats returns the times of the results of beatRule up to a time, and expects no round twice.
 func (f *fleet) beats(i int, until time.Time) (times []float64) {
 	f.t.Helper()
