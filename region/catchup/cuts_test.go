@@ -87,3 +87,12 @@ func TestAFollowerShowsOnlyTheRefillsOfAnOlderLeader(t *testing.T) {
 		}
 	})
 }
+
+func TestALateMarkLowersNoHave(t *testing.T) {
+	s := &Service{o: Options{Rows: memkv.New(memkv.Options{}), Shard: oneTenant{}}}
+	for _, m := range []*mark{{Have: 20}, {Have: 10}, nil} {
+		if r, err := s.answerMark(Question{Peer: "us", Mark: m}); err != nil || m == nil && r.Mark.Have != 20 {
+			t.Errorf("got %+v, %v", r.Mark, err)
+		}
+	}
+}

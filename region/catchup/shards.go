@@ -92,15 +92,18 @@ func (t *term) answer(q Question) (r Reply, err error) {
 
 func (s *Service) answerMark(q Question) (r Reply, err error) {
 	key := rowKey(kindMark, q.Peer)
-	if q.Mark != nil {
-		m := *q.Mark
-		m.Store = s.o.Shard.StoreID()
-		return r, writeRow(s.o.Rows, key, m)
-	}
 	if r.Mark, err = readRow[mark](s.o.Rows, key); r.Mark != nil {
 		r.Restored = r.Mark.Store != s.o.Shard.StoreID()
 	}
-	return r, err
+	if q.Mark == nil {
+		return r, err
+	}
+	m := *q.Mark
+	m.Store = s.o.Shard.StoreID()
+	if r.Mark != nil && !r.Restored { // The late question of a former leader must not look like a restore.
+		m.Have = max(m.Have, r.Mark.Have)
+	}
+	return Reply{}, writeRow(s.o.Rows, key, m)
 }
 
 // answerStored reads the log first, since a flush may come between.
