@@ -214,3 +214,22 @@ func TestAFormerHolderBringsNoDeletedSeriesBack(t *testing.T) {
 		eu.sums("doomed", 1)
 	})
 }
+
+func TestACopyOfAWithheldHistoryEnds(t *testing.T) {
+	a := atlas{sites: []site{
+		{name: "eu", peers: []string{}, layout: layout{file: "rule_files: []"}},
+		{name: "ap", peers: []string{"eu"}, layout: layout{file: "region: {tenants: 'default: eu, ap'}"}},
+		{name: "cn", peers: []string{}, layout: layout{file: "rule_files: []"}},
+	}}
+	withRegions(t, a, func(w *globe) {
+		eu, ap, cn := w.region("eu"), w.region("ap"), w.region("cn")
+		eu.layout.file += "\nregion: {peers: '" + w.peers("ap") + "'}"
+		eu.must(eu.server(1).Reload())
+		time.Sleep(5 * time.Second)
+		ap.sample("old", 1, time.Now())
+		time.Sleep(5 * time.Second)
+		ap.stop(1)
+		w.join(eu, cn)
+		cn.contains("the copy", cn.copyFrom(eu, ""), `"refusal":`, "varve region overrule ap")
+	})
+}
