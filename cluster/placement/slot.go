@@ -77,6 +77,9 @@ const Separator = 0xff
 
 // Text returns the slot of labels that the caller has joined. They are valid UTF-8, so none has a Separator.
 func (h *Hasher) Text(text []byte) Slot {
+	if !h.layout.Whole && len(h.layout.By) == 0 { // Remote write comes here for each sample.
+		return slotOf(xxh3.HashSeed(text, h.seed))
+	}
 	if h.choose(func(name string) { h.text = appendLabel(h.text, name, valueIn(text, name)) }) {
 		return h.sum()
 	}
