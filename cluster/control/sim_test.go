@@ -110,7 +110,8 @@ func (w *world) waver() {
 	n := all[w.roll(len(all))]
 	if !w.cancelAfter(n, w.roll(30)) {
 		w.await("the end of the drain", calm, w.live)
-		w.do(Command{Verb: Grow})
+		nodes := w.Logged().Shard(n).Nodes // Earlier drains have left further spares.
+		w.do(Command{Verb: Grow, Spares: []string{nodes[0].Name, nodes[1].Name, nodes[2].Name}})
 	}
 	w.await("the shard's return", calm, w.live)
 	w.expectEven()
