@@ -25,6 +25,8 @@ const alertRules = `groups:
   - {alert: Slow, expr: vector(1), for: 1d}
 `
 
+const shardAlert = "VarveShardWithoutMajority"
+
 // alerts raises one alert after another by a sample, and ends each once it is notified.
 // The alert Muted has a silence, and Slow has to stay pending since the same moment.
 type alerts struct {
@@ -159,6 +161,9 @@ func (a *alerts) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	for _, alert := range message.Alerts {
 		id, err := strconv.Atoi(alert.Labels.ID)
 		switch firing := alert.Status == "firing"; {
+		case alert.Labels.Alertname == shardAlert && firing && a.s.refusing.Load():
+			a.s.shardAlerts.Add(1)
+		case alert.Labels.Alertname == shardAlert && !firing:
 		case err != nil || id > a.id || id == a.id && !firing && !a.cleared:
 			a.s.failf("%+v is notified without a reason", alert)
 		case a.open[id] && !firing:

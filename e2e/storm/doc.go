@@ -25,8 +25,8 @@
 // With VARVE_STORM the cluster of TestStorm is one region, and a single node another. regionDoors
 // then write in both, and to a keyspace with copies. TestRegions is the short form of that.
 //
-// TestShards runs the same doors and faults on two shards, through a grow, moves of keys, a drain
-// and a restore. placements says where the doors' keys lie. With VARVE_STORM and VARVE_OLDER it
+// TestShards runs the same doors and faults on two shards, through a grow, a split, moves of keys, a
+// cancel, a drain and a restore. placements says where the doors' keys lie. With VARVE_STORM and VARVE_OLDER it
 // begins as an upgrade. TestUpgradeOfShardsAndRegions upgrades two shards and another region.
 //
 // A new door is a file with a function that returns a door, and a row in doors. A new fault is

@@ -74,6 +74,7 @@ var faults = []fault{
 
 	{name: "freeze a follower under queries", victim: (*storm).follower, run: freezeUnderQueries, pause: pauseMax, shards: 2},
 	{name: "kill the majority of shard 2", victim: ofSecond, run: killMajority, shards: 2},
+	{name: "lose shard 1", victim: ofSecond, run: loseFirstShard, shards: 2},
 	{name: "cut shard 2 off", victim: ofSecond, run: cutShardOff, needs: "nft", shards: 2},
 }
 

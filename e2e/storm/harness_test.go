@@ -38,6 +38,8 @@ type storm struct {
 	excused  int // pauses and failures that a stall of the machine explains
 	// refusing says that ready nodes may refuse requests, as all disks are full or another shard is away.
 	refusing atomic.Bool
+	// shardAlerts counts the notifications that a shard has no majority.
+	shardAlerts atomic.Int64
 	// sharded says that there are nodes for a second shard, and aimsAtSecond that it gets the faults.
 	sharded, aimsAtSecond bool
 	untimed               bool         // the load is light, and pauses are not judged

@@ -24,8 +24,8 @@ import (
 // lookback is short, so that rules work again soon after a detour has begun.
 const lookback = time.Minute
 
-// TestShards grows a cluster to two shards, moves keys, drains the second shard and grows again, while nodes
-// fail. It then restores a backup. The long form adds 20,000 samples a second, and the faults on both shards.
+// TestShards grows a cluster to two shards, splits a whole tenant, moves keys, cancels a drain, drains the second shard and
+// grows again, while nodes fail. It then restores a backup. The long form adds 20,000 samples a second, and the faults on both shards.
 func TestShards(t *testing.T) {
 	length, seed := lengthAndSeed(t)
 	s := newStorm(t, seed)
@@ -56,7 +56,11 @@ func TestShards(t *testing.T) {
 	s.start(spares...)
 	leave := s.door("forwarding").leave
 	leave(true)
+	s.order("layout", "anonymous", "--whole")
 	s.grow()
+	s.order("layout", "anonymous", "--split", "--by=i")
+	s.churn("split", func() error { return s.rests("active", halfOfSlots) })
+	s.settle()
 	s.expectBalance()
 	var backedUp time.Time
 	s.amidMoves(func() {
@@ -80,6 +84,7 @@ func TestShards(t *testing.T) {
 		s.amidMoves(func() { backedUp = s.backUpShards(ofSecond(s)) })
 	}
 	leave(true)
+	s.cancelDrain()
 	s.drain(func() { leave(false) })
 	s.grow()
 	s.finish()
@@ -247,6 +252,36 @@ func (s *storm) grow() {
 	s.verify(s.nodes[0], ofSecond(s))
 }
 
+// order repeats a command of varve cluster until it is accepted.
+func (s *storm) order(arguments ...string) {
+	s.await(arguments[0]+" is accepted", func() error {
+		return s.varve(slices.Concat([]string{"cluster"}, arguments, []string{"--yes", "--url=" + s.any().URL()})...)
+	})
+}
+
+// cancelDrain pauses the moves, so that the drain cannot end first.
+func (s *storm) cancelDrain() {
+	s.order("drain", "--shard=2")
+	s.await("the moves pause", func() error { return s.nodes[0].moves("pause") })
+	s.awaitService(s.nodes...)
+	s.order("cancel")
+	s.await("the moves resume", func() error { return s.nodes[0].moves("resume") })
+	s.churn("cancel", func() error {
+		status, err := s.nodes[0].status()
+		if all := status.Sharding.Shards; len(all) != 2 || all[1].State != "active" || all[1].Slots != halfOfSlots {
+			return cmp.Or(err, fmt.Errorf("the shards are %+v", all))
+		}
+		return status.keysRest()
+	})
+	s.settle()
+	s.verify(ofSecond(s))
+}
+
+func (n *node) moves(verb string) error {
+	_, err := n.call(context.Background(), http.MethodPost, "/api/v1/admin/cluster/"+verb, "")
+	return err
+}
+
 // drain calls meanwhile once it is under way.
 func (s *storm) drain(meanwhile func()) {
 	s.await("drain is accepted", func() error { return s.varve("cluster", "drain", "--shard=2", "--url="+ofSecond(s).URL()) })
@@ -367,6 +402,24 @@ func freezeUnderQueries(s *storm, n *node) {
 func killMajority(s *storm, n *node) {
 	lost := s.shard(true, n)
 	s.outlastDetour(func() { s.kill(lost...) }, func() { s.start(lost...) })
+}
+
+// loseFirstShard keeps shard 1 down until shard 2 has sent the alert that says so.
+func loseFirstShard(s *storm, _ *node) {
+	s.refusing.Store(true)
+	lost, before, began := s.shard(false), s.shardAlerts.Load(), time.Now()
+	s.kill(lost...)
+	s.expect("the alert on shard 1 comes", 90*time.Second, func() error {
+		if s.shardAlerts.Load() == before {
+			return errNotYet
+		}
+		return nil
+	})
+	s.notef("  the alert comes after %v", rounded(time.Since(began)))
+	s.start(lost...)
+	s.awaitService(s.nodes...)
+	s.refusing.Store(false)
+	s.verify(s.nodes...)
 }
 
 // cutShardOff lets a sender reach shard 2, which takes samples in the slots that it has lost.
