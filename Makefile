@@ -29,6 +29,7 @@
 #   make bench-rules    the same rules on Varve and Prometheus
 #   make bench-shards   samples and questions on six nodes, one node and VictoriaMetrics
 #   make bench-cluster  CPU time of three nodes beside one
+#   make bench-scale    CPU time at 2, 10 and 33 shards, and their drains and deaths
 #   make bench-regions  latencies and lags of two regions, 70 ms apart
 #   make bench-redis  CPU time, latency and memory beside redis-server
 #   make soak-redis  long: job queues with kills, random requests beside Redis, planted bugs
@@ -82,7 +83,7 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: run build release chart-files test-release test-kubernetes check lint types test e2e overload clients soak soak-cluster soak-race fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-shards bench-cluster bench-regions bench-redis soak-redis bench-mongo soak-mongo web web-browser clean
+.PHONY: run build release chart-files test-release test-kubernetes check lint types test e2e overload clients soak soak-cluster soak-race fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-shards bench-cluster bench-scale bench-regions bench-redis soak-redis bench-mongo soak-mongo web web-browser clean
 
 run: build
 	$(BINARY) serve
@@ -196,6 +197,7 @@ soak-cluster: build bin/varve-$(FIRST) $(if $(OLDER),bin/varve-$(OLDER))
 	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=$(ROUNDS) -run 'Simulated|AnOutage' ./cluster/control
 	VARVE_RESIDENCY_LONG=1 $(STATIC) go test -timeout 24h -count=1 -run Order ./region/...
 	VARVE_ACCOUNTS_SEEDS=100001-100100 $(STATIC) go test -timeout 24h -count=1 -run '^TestAccounts$$' ./server/shardtest
+	VARVE_ACCOUNTS_SEEDS=200001-200100 $(STATIC) go test -timeout 24h -count=1 -run '^TestAccounts$$' ./server/shardtest
 	VARVE_ACCOUNTS_SEEDS=300 $(STATIC) go test -timeout 24h -count=1 -run '^TestAccounts$$' ./server/shardtest
 	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=1 ./server/shardtest
 	$(MAKE) soak-race
@@ -242,6 +244,9 @@ bench-regions: build
 
 bench-cluster: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -timeout 1h -run '^$$' -bench Cost -benchtime 1x ./e2e/cost
+
+bench-scale: build
+	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -timeout 1h -run '^$$' -bench Scale -benchtime 1x ./e2e/cost
 
 # BENCH picks from ProcessorTime, OneClient, Memory, WhileSaving, LargeKeys and Defaults, which needs
 # the binary of Valkey in VARVE_VALKEY.

@@ -1,4 +1,4 @@
-// Package cost measures the processor time of three nodes beside that of one, on real processes.
+// Package cost measures the processor time of three nodes beside that of one, and that of many shards, on real processes.
 //
 // The benchmark has the build tag e2e. It needs Linux and redis-benchmark.
 //
@@ -6,6 +6,7 @@
 //	VARVE_BASELINE another server, of which three nodes run in place of the one
 //	VARVE_LOAD     a regular expression that picks loads by name
 //	VARVE_ROUNDS   how often each load runs; the median counts (default 3)
+//	VARVE_SHARDS   the last size of BenchmarkScale, at least 10 (default 33)
 //
 // Read cost_test.go first.
 package cost

@@ -61,8 +61,8 @@ func start(b *testing.B, binary string, count int, shards bool) (all nodes) {
 
 func (n *node) call(method, path string) ([]byte, error) { return n.send(method, path, "") }
 
-func (n *node) send(method, path, content string) ([]byte, error) {
-	status, reply := n.Do(method, path, content)
+func (n *node) send(method, path, content string, headers ...string) ([]byte, error) {
+	status, reply := n.Do(method, path, content, headers...)
 	if status/100 != 2 {
 		return nil, fmt.Errorf("%s %s: %d: %s", method, path, status, reply)
 	}

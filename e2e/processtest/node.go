@@ -63,11 +63,14 @@ func (n *Node) Start(defaults ...string) {
 // URL returns the root of the node's HTTP API.
 func (n *Node) URL() string { return "http://" + n.HTTP }
 
-// Do sends one request. Without a response it returns the status 0 and the error.
-func (n *Node) Do(method, path, body string) (status int, reply string) {
+// Do sends one request, with headers as names and values in turn. Without a response it returns the status 0 and the error.
+func (n *Node) Do(method, path, body string, headers ...string) (status int, reply string) {
 	request, err := http.NewRequest(method, n.URL()+path, strings.NewReader(body))
 	if err != nil {
 		return 0, err.Error()
+	}
+	for header := range slices.Chunk(headers, 2) {
+		request.Header.Set(header[0], header[1])
 	}
 	response, err := client.Do(request)
 	if err != nil {
