@@ -34,6 +34,13 @@ func BenchmarkScale(b *testing.B) {
 		}
 	}
 	fmt.Println(strings.Join(table, "\n"))
+	f.step("drain a shard", func() {
+		f.command("drain", fmt.Sprint("--shard=", len(f.all)), "--yes", "--wait")
+	})
+	f.step("drain shard 1", func() { f.command("drain", "--shard=1", "--yes", "--wait") })
+	f.step("lose shard 1", func() { f.lose(1) })
+	f.step("lose shard 4", func() { f.lose(4) })
+	// This step comes last, because it leaves some whole tenants with samples on two shards.
 	f.step("cancel a drain", func() {
 		f.command("pause")
 		f.command("drain", "--shard=3", "--yes")
@@ -41,12 +48,6 @@ func BenchmarkScale(b *testing.B) {
 		f.command("cancel", "--yes")
 		f.command("resume")
 	})
-	f.step("drain a shard", func() {
-		f.command("drain", fmt.Sprint("--shard=", len(f.all)), "--yes", "--wait")
-	})
-	f.step("drain shard 1", func() { f.command("drain", "--shard=1", "--yes", "--wait") })
-	f.step("lose shard 1", func() { f.lose(1) })
-	f.step("lose shard 4", func() { f.lose(4) })
 }
 
 // fleet is a cluster with shards of one node.
@@ -98,9 +99,13 @@ func (f *fleet) command(arguments ...string) {
 func (f *fleet) insist(try func() error) {
 	f.b.Helper()
 	for end := time.Now().Add(10 * time.Minute); ; time.Sleep(time.Second) {
-		if err := try(); err == nil || time.Now().After(end) {
+		err := try()
+		if err == nil || time.Now().After(end) {
 			check(f.b, err)
 			return
+		}
+		if time.Now().Second() == 0 {
+			fmt.Printf("still waiting: %.300s\n", err)
 		}
 	}
 }
@@ -131,7 +136,13 @@ func (f *fleet) growTo(shards int) {
 		names = append(names, n.Name)
 	}
 	f.cluster.Start()
-	f.command("grow", "--replicas=1", "--history=all", "--yes", "--spares="+strings.Join(names, ","))
+	for _, name := range names {
+		processtest.Await(f.b, name+" is a spare", func() bool {
+			_, status := f.all[0].Do(http.MethodGet, "/api/v1/status/cluster", "")
+			return strings.Contains(status, fmt.Sprintf(`"name":%q`, name))
+		})
+	}
+	f.command("grow", "--replicas=1", "--history=all", "--yes")
 	for _, n := range f.all {
 		n.AwaitReady()
 	}
@@ -180,13 +191,13 @@ func (f *fleet) requests() []request {
 	}
 	return []request{
 		{name: "an idle second"},
-		{"write of 20 samples, whole tenant", 1000, func(i int) error { return write(to, time.Now(), whole[i%len(whole)]) }},
-		{"write of 2,000 samples, split tenant", 50, func(i int) error { return write(to, time.Now(), f.targets[i%5*100:][:100]...) }},
-		{"query of 20 series, whole tenant", 1000, func(i int) error { return rates(whole[i%len(whole)].tenant, "") }},
-		{"query of one target's 20 series, split tenant", 1000, func(i int) error {
+		{"write of 20 samples, whole tenant", 300, func(i int) error { return write(to, time.Now(), whole[i%len(whole)]) }},
+		{"write of 2,000 samples, split tenant", 30, func(i int) error { return write(to, time.Now(), f.targets[i%5*100:][:100]...) }},
+		{"query of 20 series, whole tenant", 300, func(i int) error { return rates(whole[i%len(whole)].tenant, "") }},
+		{"query of one target's 20 series, split tenant", 300, func(i int) error {
 			return rates(splitTenant, fmt.Sprintf(`job="app",instance=%q`, targets[i%len(targets)].instance))
 		}},
-		{"query of 10,000 series, split tenant", 30, func(int) error { return rates(splitTenant, "") }},
+		{"query of 10,000 series, split tenant", 20, func(int) error { return rates(splitTenant, "") }},
 	}
 }
 
@@ -196,14 +207,14 @@ func (f *fleet) idleMillisPerSecond(over time.Duration) float64 {
 	return (f.all.processorMicros(f.b) - micros) / 1000 / over.Seconds()
 }
 
-// millisOf returns the median of five rounds, less what the nodes use idly in that time.
+// millisOf returns the median of some rounds, less what the nodes use idly in that time.
 func (f *fleet) millisOf(r request) float64 {
 	if r.send == nil {
 		return f.idleMillisPerSecond(15 * time.Second) // Each node scrapes itself once in that time.
 	}
 	idle := f.idleMillisPerSecond(3 * time.Second)
 	var rounds []float64
-	for range 5 {
+	for range processtest.Number(f.b, "VARVE_ROUNDS", 3) {
 		began, micros := time.Now(), f.all.processorMicros(f.b)
 		for i := range r.count {
 			check(f.b, r.send(i))
@@ -212,5 +223,5 @@ func (f *fleet) millisOf(r request) float64 {
 		rounds = append(rounds, (millis-idle*time.Since(began).Seconds())/float64(r.count))
 	}
 	slices.Sort(rounds)
-	return rounds[2]
+	return rounds[len(rounds)/2]
 }
