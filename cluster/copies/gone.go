@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -22,12 +23,15 @@ import (
 
 // news is what nodes tell each other about the losses of a keyspace.
 type news struct {
-	Stored                  string
-	Lost, Accepted, Several time.Time `json:",omitzero"`
+	Stored                        string
+	Lost, Accepted, Several, Weak time.Time `json:",omitzero"`
 	// Blank says that the speaker's rows have vanished, and that it has yet to catch up.
 	Blank bool `json:",omitempty"`
 	// Dropped are the nodes that leave the list without handing their rows over.
 	Dropped []string `json:",omitempty"`
+	// Store is the speaker's, if it tells of itself. At the time Said it had a notice since Notice, or none.
+	Store        string    `json:",omitempty"`
+	Said, Notice time.Time `json:",omitzero"`
 }
 
 // noteGone counts a node whose rows have vanished.
@@ -39,6 +43,7 @@ func (l *loss) noteGone(node string, sp *space, now time.Time) {
 		l.Gone = map[string]time.Time{}
 	}
 	l.Gone[node] = now
+	l.loseNotice(node, now)
 	switch {
 	case len(l.Gone) >= max(min(sp.policy.W, len(sp.policy.Nodes)), 2):
 		l.raise(now)
@@ -83,8 +88,10 @@ func (s *Service) hear(ctx context.Context, from string, n news) (*news, error) 
 	now := s.options.Now()
 	lag, unknown := s.site.Lag(cells.PartID{Space: sp.stored}, sp.policy.Nodes)
 	known := false
+	var said time.Time
 	l, err := s.editLoss(ctx, sp.stored, func(tx *cells.Tx, l *loss) {
 		known = !l.Lost.IsZero()
+		said = tx.Now()
 		p, err := tx.Part("")
 		level := err == nil && !p.State.Filling && unknown == ""
 		for _, since := range l.Gone {
@@ -97,12 +104,19 @@ func (s *Service) hear(ctx context.Context, from string, n news) (*news, error) 
 		if n.Several.After(l.Several) {
 			l.Several = n.Several
 		}
+		if n.Weak.After(l.Weak) {
+			l.Weak = n.Weak
+		}
 		for _, node := range n.Dropped {
 			l.noteGone(node, sp, now)
 		}
 		if n.Blank && len(l.Gone) > 0 {
 			l.noteGone(from, sp, now)
 		}
+		if n.Store != "" && from != s.options.Name {
+			l.hearNotice(from, &n, now)
+		}
+		maps.DeleteFunc(l.Notices, func(node string, _ notice) bool { return !slices.Contains(sp.policy.Nodes, node) })
 	})
 	if err != nil {
 		return nil, fmt.Errorf("store the losses of %s: %w", sp.name, err)
@@ -111,24 +125,31 @@ func (s *Service) hear(ctx context.Context, from string, n news) (*news, error) 
 		s.options.Log.Error("a keyspace has lost copies, and may lack acknowledged writes", "keyspace", sp.name)
 	}
 	_, blank := l.Gone[s.options.Name]
-	return &news{Stored: sp.stored, Lost: l.Lost, Accepted: l.Accepted, Several: l.Several, Blank: blank}, nil
+	return &news{
+		Stored: sp.stored, Lost: l.Lost, Accepted: l.Accepted, Several: l.Several, Weak: l.Weak, Blank: blank,
+		Store: s.storeID(), Said: said, Notice: l.Notices[s.options.Name].Since,
+	}, nil
 }
 
-// trade exchanges news with some nodes. A node of release 0.3.0 has none.
-func (s *Service) trade(ctx context.Context, stored string, nodes ...string) error {
+// trade exchanges news with some nodes. A node of release 0.3.0 has none. Noticed counts the other nodes that
+// have stored a notice of this one.
+func (s *Service) trade(ctx context.Context, stored string, nodes ...string) (noticed int, _ error) {
 	own, err := s.hear(ctx, s.options.Name, news{Stored: stored})
 	if err != nil {
-		return err
+		return 0, err
 	}
 	for name, r := range s.ask(ctx, nodes, question{News: own}) {
 		if r.Unreadable != "" {
 			r.err = errors.New(r.Unreadable)
 		} else if r.News != nil {
 			_, r.err = s.hear(ctx, name, *r.News)
+			if name != s.options.Name && !own.Notice.IsZero() {
+				noticed++
+			}
 		}
 		err = errors.Join(err, r.err)
 	}
-	return err
+	return noticed, err
 }
 
 // checkPeer is step 3. It follows the peer's reply, so the news is not that of an earlier store.
@@ -137,9 +158,9 @@ func (s *Service) checkPeer(ctx context.Context, stored, peer string) error {
 	if sp == nil || len(s.lossOf(stored).Gone) == 0 {
 		return nil
 	}
-	err := s.trade(ctx, stored, peer)
+	_, err := s.trade(ctx, stored, peer)
 	if err == nil && !s.lossOf(stored).Lost.IsZero() {
-		_ = s.trade(ctx, stored, s.heard(sp.policy.Nodes)...) // spreadLosses repeats it.
+		_, _ = s.trade(ctx, stored, s.heard(sp.policy.Nodes)...) // spreadLosses repeats it.
 	}
 	return err
 }
@@ -156,9 +177,15 @@ func (s *Service) heard(nodes []string) []string {
 func (s *Service) spreadLosses(ctx context.Context, h *holding) {
 	ctx, cancel := context.WithTimeout(ctx, readyWait)
 	defer cancel()
+	s.weak.forgetUnlisted(h)
 	for _, sp := range h.spaces {
-		if l := s.lossOf(sp.stored); sp.listed && (len(l.Gone) > 0 || !l.Lost.IsZero()) {
-			_ = s.trade(ctx, sp.stored, s.heard(sp.policy.Nodes)...)
+		l := s.lossOf(sp.stored)
+		if !sp.listed || len(l.Gone)+len(l.Notices) == 0 && l.Lost.IsZero() {
+			continue
+		}
+		told := s.tellAll(ctx, sp)
+		if _, given := l.Notices[s.options.Name]; given {
+			s.reviewNotice(ctx, sp, told)
 		}
 	}
 }

@@ -32,6 +32,9 @@ type loss struct {
 	Several time.Time `json:"several,omitzero"`
 	// Gone has the nodes whose rows have vanished, and since when this node knows that.
 	Gone map[string]time.Time `json:"gone,omitempty"`
+	// Notices are by node, and Weak is the last loss of a node with one (weak.go).
+	Notices map[string]notice `json:"notices,omitempty"`
+	Weak    time.Time         `json:"weak,omitzero"`
 }
 
 // join takes the later of each time, so nodes agree in any order.
@@ -209,7 +212,7 @@ func (s *Service) Alone(node string) (names []string) {
 }
 
 func lossText(name string, copies, w int, at time.Time) string {
-	what := "several copies at once, and may lack writes from before"
+	what := "several copies at once or one with writes below its w, and may lack writes from before"
 	if copies <= 1 {
 		what = "its last copy, and began again empty at"
 	} else if w == 1 {

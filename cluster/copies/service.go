@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/txn"
@@ -79,6 +80,7 @@ type Service struct {
 	quorum  *follow.Quorum
 	network *network
 	repairs repairs
+	weak    weakWrites
 
 	declaring chan struct{} // has an element while a policy changes
 	holding   atomic.Pointer[holding]
@@ -130,8 +132,9 @@ func New(rows kv.Store, o Options) *Service {
 	s.store = cells.New(txn.New(rows, nil, txn.Options{}), cells.Options{Family: keyspace.Copies, Now: o.Now, Memory: o.Memory})
 	s.network = &network{Service: s}
 	s.repairs.last = map[string]*repairRun{}
+	s.weak = weakWrites{mu: make(sleep.Mutex, 1), spaces: map[string]weakUse{}}
 	s.site = follow.New(s.store, s.network, follow.Options{
-		Name: o.Name, ID: o.ID + o.CopyTag, Now: o.Now, Random: o.Random, Logger: o.Log,
+		Name: o.Name, ID: s.storeID(), Now: o.Now, Random: o.Random, Logger: o.Log,
 		ScrubRate: o.ScrubRate, Believed: o.Believed, Pause: pagePause,
 	})
 	s.quorum = follow.NewQuorum(s.site, s.store)
@@ -243,7 +246,11 @@ func (s *Service) runHere(ctx context.Context, r *cells.Request) (*cells.Answer,
 		}
 	}
 	r.Policy = sp.policy
+	unnoticed := s.giveNotice(ctx, sp, r)
 	answer, err := s.runQuorum(ctx, r, stored)
+	if err == nil {
+		answer.Warning = cmp.Or(answer.Warning, unnoticed)
+	}
 	if sp = s.current().spaces[stored]; err == nil && r.Writes() && (sp == nil || !sp.listed) {
 		return nil, cells.Refuse(cells.ErrUnconfirmed, "%s was replaced during the write, which may last or not", s.options.Name)
 	}
@@ -259,7 +266,7 @@ func (s *Service) runHere(ctx context.Context, r *cells.Request) (*cells.Answer,
 
 // runQuorum runs a request, and has it tell of a loss. A read looks for one afterwards, since it may have waited for
 // the copies that found it. A keyspace that is declared with one copy only warns, and so does one that has lost
-// a single copy under w=1. Both have chosen to go on with one disk.
+// a single copy under w=1 or with weak writes. All have chosen to go on with one disk.
 func (s *Service) runQuorum(ctx context.Context, r *cells.Request, stored string) (answer *cells.Answer, err error) {
 	if !r.Writes() {
 		if answer, err = s.quorum.Run(ctx, r); err != nil {
@@ -271,7 +278,7 @@ func (s *Service) runQuorum(ctx context.Context, r *cells.Request, stored string
 	if !l.Lost.IsZero() {
 		warning = lossText(r.Space, r.Policy.Copies, r.Policy.W, l.Lost)
 	}
-	if warning != "" && r.Policy.Copies > 1 && (r.Policy.W > 1 || l.Several.After(l.Accepted)) {
+	if warning != "" && r.Policy.Copies > 1 && (r.Policy.W > 1 && l.Lost.After(l.Weak) || l.Several.After(l.Accepted)) {
 		if err := s.refuseAbsent(ctx, r, warning); err != nil {
 			return nil, err
 		}

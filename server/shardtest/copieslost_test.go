@@ -137,3 +137,33 @@ func TestOneLostDiskUnderW1AndOlderFoldersSaySo(t *testing.T) {
 		}
 	})
 }
+
+func TestALostWriteBelowThePolicySaysSo(t *testing.T) {
+	withFleet(t, layout{shards: []int{3}}, func(f *fleet) {
+		f.declareCopies(1, `{"copies":3}`)
+		f.declareAt(1, "calm", `{"copies":3}`)
+		f.declareAt(1, "sudden", `{"copies":3}`)
+		f.demand(3, http.MethodPut, "/kv/v1/calm/k?w=1", "v")
+		time.Sleep(65 * time.Second)
+		if warning := f.demand(3, http.MethodPut, users+"sent?w=1", "v").header.Get("Varve-Warning"); warning != "" {
+			t.Errorf("a write beside all nodes warns: %s", warning)
+		}
+		f.isolate(true, 3)
+		f.demand(3, http.MethodPut, users+"unsent?w=1", "v")
+		f.contains("a first write in a cut", f.demand(3, http.MethodPut, "/kv/v1/sudden/k?w=1", "v").header, "may go unnoticed")
+		f.empty(3)
+		f.isolate(false, 3)
+		f.start(3)
+		f.awaitReady(3)
+		f.awaitCopyStates("users", "lost", "calm", "ok")
+		time.Sleep(5 * time.Second)
+		for i := 1; i <= 3; i++ {
+			absent := f.get(i, users+"unsent")
+			f.contains("the lost key", absent, "404")
+			f.contains("its warning", absent.header, "writes below its w")
+		}
+		f.demand(2, http.MethodPost, commands+"accept_loss?name=all", "")
+		time.Sleep(5 * time.Second)
+		f.awaitCopyStates("users", "ok")
+	})
+}
