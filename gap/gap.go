@@ -78,6 +78,9 @@ type Gap struct {
 	Advice string `json:"advice,omitempty"`
 	// Quiet marks a pending gap that only holds alerts. No answer or list shows it.
 	Quiet bool `json:"quiet,omitempty"`
+	// Presumed marks a pending gap that may prove empty within seconds. Answers name it, but recordings leave no gap of
+	// their own. Its source covers their times if samples were missing.
+	Presumed bool `json:"presumed,omitempty"`
 	// Accepted marks a pending gap whose State is Lost by the operator's order.
 	Accepted bool `json:"accepted,omitempty"`
 	// Ordered marks a loss that the operator has ordered or can expect, so that no alert tells of it.

@@ -198,13 +198,15 @@ func (s regionStore) StoredSpan(name string) (tsdb.Span, error) {
 
 // Schedules implements catchup.Shard.
 func (s regionStore) Schedules(name string) (all []catchup.Schedule, err error) {
-	report, err := s.ruler.Report(s.b.tenantNumber(name))
+	id := s.b.tenantNumber(name)
+	report, err := s.ruler.Report(id)
 	if !s.ruler.first {
 		report, err = s.ruler.ReportNamed(name)
+		id = s.ruler.TenantID(name)
 	}
 	for _, group := range report.Groups {
 		var one catchup.Schedule
-		one.Every, one.Phase = rules.Phase(s.b.tenantNumber(name), &group)
+		one.Every, one.Phase = rules.Phase(id, &group)
 		for _, rule := range group.Rules {
 			if rule.Alerting == nil {
 				one.Metrics = append(one.Metrics, rule.Name)
@@ -218,7 +220,9 @@ func (s regionStore) Schedules(name string) (all []catchup.Schedule, err error) 
 }
 
 // StoreID implements catchup.Shard.
-func (s regionStore) StoreID() string { return fmt.Sprint(s.b.storeID(), "/", uint64(s.b.origin)) }
+func (s regionStore) StoreID() string {
+	return fmt.Sprint(s.b.storeID(), "/", uint64(s.b.origin), s.b.soleCopyTag())
+}
 
 // Shards implements catchup.Cluster.
 func (s regionStore) Shards() (placement.Number, *placement.Map) {

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/storage"
 
+	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/query"
@@ -52,12 +53,16 @@ func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 	}
 	send := func(id series.TenantID, list ...*notifier.Alert) { alerts.send(id, r.TenantName(id), list) }
 	r.engine = r.newEngine(c)
-	from := ruleBackend{backend.Rules{DB: s.db, Engine: r.queries}, s.reads, s.appender(), r.localTenant, s.localSource}
+	from := ruleBackend{backend.Rules{DB: s.db, Engine: r.queries}, s.reads, s.appender(), r.localTenant, s.localSource, nil}
+	if s.regions.link != nil {
+		from.note = func(id series.TenantID, batch *series.Batch) { s.regions.catchUp.Records(r.tenantName(id), batch) }
+	}
+	keeper := gaps.ForRules{Keeper: s.gaps}
 	r.Ruler = rules.New(from, s.rows, rules.Options{
 		Send: send, Group: group, Confirm: s.confirm, Shards: s.common.ruleShards(alerts),
 		ResendDelay: c.Rules.ResendDelay, OutageTolerance: c.Rules.OutageTolerance, WarmUp: c.Rules.WarmUp, ConcurrencyMax: slots,
 		Memory: s.memory.Use("alerts").Prefer(), LabelRules: labelRules(c), TenantName: r.tenantName,
-		Gaps: rules.Gaps{Keeper: s.gaps, Gather: from.gather, Lookback: r.engine.Lookback(), Region: s.regionLabel()},
+		Gaps: rules.Gaps{Keeper: keeper, Gather: from.gather, Lookback: r.engine.Lookback(), Region: s.regionLabel()},
 		Now:  n.options.Now, Log: n.log, Registerer: n.registry,
 	})
 	if r.apply(c) != nil { // A broken file does not stop the start. The ruler logs and reports it.
@@ -114,6 +119,7 @@ type ruleBackend struct {
 	to     appender
 	local  func(series.TenantID) (series.TenantID, error) // see localTenant
 	source func() series.Source
+	note   func(series.TenantID, *series.Batch) // nil without a region
 }
 
 // Query implements rules.Backend.
@@ -140,6 +146,9 @@ func (b ruleBackend) Append(ctx context.Context, id series.TenantID, batch *seri
 		return series.Outcome{}, err
 	}
 	batch.Source = b.source()
+	if b.note != nil {
+		b.note(id, batch)
+	}
 	return b.to.Append(ctx, id, batch)
 }
 

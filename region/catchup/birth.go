@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/region/residency"
 )
 
 // birth tells of a store that began empty. Only its peers know whether it replaces another store. So it may lack samples
@@ -23,7 +24,7 @@ func (s *Service) noteBlank(all []standing) {
 		return len(spans) > 0 || err != nil
 	}
 	if !slices.ContainsFunc(all, standing.met) && !slices.ContainsFunc(s.o.Sharing.Named(), written) {
-		s.blank = birth{At: s.o.Now().UnixMilli(), Awaited: s.o.Link.Peers()}
+		s.atStart.blank = birth{At: s.o.Now().UnixMilli(), Awaited: s.o.Link.Peers()}
 	}
 }
 
@@ -36,7 +37,7 @@ func (t *term) loadBirth() error {
 	if stored != nil {
 		t.lookout.birth = *stored
 	} else if !slices.ContainsFunc(all, standing.met) {
-		t.lookout.birth = t.blank
+		t.lookout.birth = t.atStart.blank
 	}
 	return cmp.Or(err, unread)
 }
@@ -47,27 +48,35 @@ func (t *term) born() birth {
 	return t.lookout.birth
 }
 
-// unheard returns the cuts of a peer that a new store awaits. They are listed at once if another peer knew this region.
+// unheard returns the cuts of a peer that a new store awaits. At first they are only presumed, unless a peer knew
+// this region: the regions of a new installation start some seconds apart.
 func (t *term) unheard(s *standing) (cuts []gap.Gap) {
 	b := t.born()
-	if _, answered := t.echoOf(s.peer); answered || s.mark.Have != 0 || !slices.Contains(b.Awaited, s.peer) {
+	first, answered := t.echoOf(s.peer)
+	answered = answered && (first.Echo == 0 || len(first.Tenants) > 0) // Else the peer has yet to admit this store.
+	if answered || s.mark.Have != 0 || !slices.Contains(b.Awaited, s.peer) {
 		return nil
 	}
 	knew := func(peer string) bool {
 		told, _ := t.echoOf(peer)
-		return told.Echo > 0 || t.atStart[peer].Echo > 0
+		return told.Echo > 0 || t.atStart.echoes[peer].Echo > 0
 	}
 	peers := t.o.Link.Peers()
-	if t.o.Now().UnixMilli()-b.At < cutFrom && !slices.ContainsFunc(peers, knew) {
-		return nil
+	g := gap.Gap{
+		Cause: gap.Cut, Source: s.peer, State: gap.Away, Min: gap.Earliest, Max: gap.Open, Advice: adviceLink(s.peer),
+		Text:     fmt.Sprintf("this region has a new data folder, and region %s has yet to say which samples it has", s.peer),
+		Presumed: t.o.Now().UnixMilli()-b.At < cutFrom && !slices.ContainsFunc(peers, knew),
 	}
-	for _, tenant := range sortedSet(t.o.Sharing.Named()) {
-		if !slices.Contains(s.reader.Vouched, tenant) && (!t.parted(s.peer, tenant) || !slices.Contains(peers, s.peer)) {
-			cuts = append(cuts, gap.Gap{
-				Tenant: tenant, Cause: gap.Cut, Source: s.peer, State: gap.Away, Min: gap.Earliest, Max: gap.Open,
-				Text:   fmt.Sprintf("this region has a new data folder, and region %s has yet to say which samples it has", s.peer),
-				Advice: adviceLink(s.peer),
-			})
+	removed := !slices.Contains(peers, s.peer)
+	shared := func(tenant string) bool {
+		return t.o.Flows.Allows(s.peer, tenant) && (removed || !t.parted(s.peer, tenant))
+	}
+	if shared(residency.Everyone) && len(s.reader.Vouched) == 0 { // This store does not know the names of the tenants.
+		return []gap.Gap{g}
+	}
+	for _, g.Tenant = range sortedSet(t.o.Sharing.Named()) {
+		if !slices.Contains(s.reader.Vouched, g.Tenant) && (removed || shared(g.Tenant)) {
+			cuts = append(cuts, g)
 		}
 	}
 	return cuts

@@ -24,8 +24,6 @@ const (
 	cutFrom, loudFrom = 15_000, 60_000
 	// lateMax is how much older than its log time a sample of a cut may be, in milliseconds.
 	lateMax = 60_000
-	// currentWithin is the lag that pauses between hellos explain, in milliseconds.
-	currentWithin = 5000
 	// echoWait is how long an empty store waits for its peers' echoes before it serves.
 	echoWait = 2 * time.Second
 	// settleFor is how long a new leader keeps the cuts that it has heard while it awaits an echo.
@@ -78,7 +76,7 @@ func (s *Service) Recover(ctx context.Context) error {
 		}
 	}
 	asked.Wait()
-	s.atStart = t.echoes
+	s.atStart.echoes = t.echoes
 	t.publish(all, true)
 	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"github.com/varve-db/varve/forward"
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/bubble"
+	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/region"
 )
@@ -89,10 +92,38 @@ func TestAFollowerShowsOnlyTheRefillsOfAnOlderLeader(t *testing.T) {
 }
 
 func TestALateMarkLowersNoHave(t *testing.T) {
-	s := &Service{o: Options{Rows: memkv.New(memkv.Options{}), Shard: oneTenant{}}}
+	s := &Service{o: Options{Rows: memkv.New(memkv.Options{}), Shard: oneTenant{}}, marking: make(chan struct{}, 1)}
 	for _, m := range []*mark{{Have: 20}, {Have: 10}, nil} {
 		if r, err := s.answerMark(Question{Peer: "us", Mark: m}); err != nil || m == nil && r.Mark.Have != 20 {
 			t.Errorf("got %+v, %v", r.Mark, err)
 		}
 	}
+}
+
+// slowOnce holds up its first batch.
+type slowOnce struct {
+	kv.Store
+	used atomic.Bool
+}
+
+func (s *slowOnce) Apply(b *kv.Batch, d kv.Durability) error {
+	if !s.used.Swap(true) {
+		time.Sleep(time.Minute)
+	}
+	return s.Store.Apply(b, d)
+}
+
+func TestTheMarksOfTwoLeadersAtOnceLowerNoHave(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := &Service{o: Options{Rows: &slowOnce{Store: memkv.New(memkv.Options{})}, Shard: oneTenant{}}, marking: make(chan struct{}, 1)}
+		var both sync.WaitGroup
+		for _, have := range []int64{10, 20} {
+			both.Go(func() { _, _ = s.answerMark(Question{Peer: "us", Mark: &mark{Have: have}}) })
+			time.Sleep(time.Second)
+		}
+		both.Wait()
+		if r, err := s.answerMark(Question{Peer: "us"}); err != nil || r.Mark.Have != 20 {
+			t.Errorf("got %+v, %v", r.Mark, err)
+		}
+	})
 }

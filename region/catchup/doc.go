@@ -23,10 +23,10 @@
 //  2. Regions pull those that they lack, and carry out each once.
 //  3. Samples pass between two regions only while both have carried out the same deletions of the tenant.
 //  4. A deletion that arrives late spares what was written after it (spare.go, requeue.go).
-//  5. No copy undoes a deletion that a former holder has missed (former.go).
+//  5. No copy undoes a deletion that a former holder has missed, and that holder lists it as a gap (former.go).
 //
 // Above: server. Below: region, forward, cluster/gaps, cluster/route for the form of rows, tsdb, query and kv.
 // Concurrency: all methods may be called together. The first shard's leader keeps the state in a term.
-// The order of its locks is deleting, merging, writing, learning, publishing, mu.
+// The order of its locks is deleting, merging, writing, marking, learning, publishing, mu.
 // Read service.go first, then gaps.go, copy.go and deletions.go.
 package catchup

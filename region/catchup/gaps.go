@@ -71,6 +71,10 @@ type reader struct {
 	Relayed int64 `json:"relayed,omitempty"`
 	// Vouched are the tenants of which that region also had the peer's whole history.
 	Vouched []string `json:"vouched,omitempty"`
+	// Missed has, by tenant, when the last deletion was asked for that this region has missed and has listed.
+	Missed map[string]int64 `json:"missed,omitempty"`
+	// Traced says that the pedigrees know all times that the peer's queue has brought. Release 0.3.0 drops the field.
+	Traced bool `json:"traced,omitempty"`
 }
 
 // echo is the reply to a have.
@@ -85,6 +89,8 @@ type echo struct {
 	Spares    bool                `json:"spares,omitempty"`
 	Doubts    map[uint64]span     `json:"doubts,omitempty"`
 	Pedigrees map[string]pedigree `json:"pedigrees,omitempty"` // by tenant
+	// Missed stands for the deletions that name the caller as a former holder.
+	Missed []gap.Gap `json:"missed,omitempty"`
 }
 
 // watch looks for gaps, and raises the marks. A process that does not run at the region's address gets no
@@ -162,10 +168,13 @@ func (t *term) watch(peer string) (rest time.Duration, err error) {
 // exchange tells a have, and takes over what the echo says of history and deletions.
 func (t *term) exchange(peer string, have int64) (echo, error) {
 	told, err := callPeer[echo](t.ctx, t.o.Link, peer, routeHave, have)
+	if err == nil && have < told.Echo { // A later leader may have raised the marks since this one has read them.
+		err = t.stillLeads()
+	}
 	for tenant, facts := range told.Pedigrees {
 		err = errors.Join(err, t.learn(tenant, facts...))
 	}
-	return told, errors.Join(err, t.shareDoubts(told.Doubts))
+	return told, errors.Join(err, t.shareDoubts(told.Doubts), t.noteMissed(peer, told.Missed))
 }
 
 // causeOfLoss tells a store that began after the last contact with a peer from one that is back at an earlier state.
@@ -273,7 +282,7 @@ func (t *term) serveHave(ctx context.Context, peer string, have int64) (echo, er
 	r, err := t.meet(ctx, peer, tenants, have)
 	told := echo{
 		Echo: r.Echo, Tenants: tenants, GivenUp: new(len(t.givenUp())),
-		Spares: true, Doubts: t.doubtsFor(peer), Pedigrees: map[string]pedigree{},
+		Spares: true, Doubts: t.doubtsFor(peer), Pedigrees: map[string]pedigree{}, Missed: t.missedGaps(peer, tenants),
 	}
 	for _, tenant := range tenants {
 		if facts := t.pedigreeOf(tenant).withoutSchedules(); len(facts) > 0 {
@@ -299,7 +308,7 @@ func (t *term) meet(ctx context.Context, peer string, tenants []string, have int
 		return r, err
 	}
 	_, others, ended := t.shards()
-	r = reader{History: map[string]span{}, Ended: ended}
+	r = reader{History: map[string]span{}, Ended: ended, Traced: true}
 	if stored != nil {
 		r = *stored
 	}

@@ -28,7 +28,7 @@ func (t *term) refills(all []standing) (refills []gap.Gap) {
 		_, restoring := t.lookout.restoring[s.peer]
 		t.mu.Unlock()
 		jobs := slices.DeleteFunc(t.openJobs(s.peer), func(j job) bool { return !j.refills() || j.Parted })
-		told := t.atStart[s.peer]
+		told := t.atStart.echoes[s.peer]
 		if told.Echo == 0 {
 			told, _ = t.echoOf(s.peer)
 		}
@@ -167,6 +167,8 @@ func (j *job) losses(slice span, got fetched) (lost []gap.Gap) {
 			"has counted equal samples of two histories once, as regions have exchanged samples of those times",
 			"If both installations had these series before they met, export them from "+j.Peer+", and import them with a label of their own.")
 	}
+	add("rounds", got.found.doubled, "may have doubled the results of a former rule",
+		"If a rule has recorded these series, delete these times, and run varve rules backfill with that rule.")
 	if j.History {
 		return lost
 	}

@@ -46,6 +46,8 @@ type merger struct {
 	// check is set if nothing is stored (clash.go).
 	check    *tally
 	distinct pedigree
+	// alone has the times in which each store has only its own history.
+	alone struct{ here, there []span }
 
 	found findings
 }
@@ -55,6 +57,8 @@ type findings struct {
 	twins int64
 	// Doubtful twins may be none, relabelled samples may be no history, and erased ones fall under merger.missed.
 	doubtful, relabelled, erased extent
+	// Doubled samples look like the results of a rule without a known schedule.
+	doubled extent
 }
 
 // extent covers some samples. The zero value has none.
@@ -99,12 +103,19 @@ func newMerger(facts pedigree, self, peer holder, slice span, adds pedigree) *me
 	}
 	m.fresh = facts.kinship(self, peer.name, append(facts.passed(self.name, peer.name), minus(m.own, peer.kept)...)...)
 	m.distinct = facts.distinct(self, peer.name)
+	m.alone.here = minus(self.kept, facts.mixed(self.name))
+	m.alone.there = peer.kept
 	return m
 }
 
 // concerns reports whether a row has to be compared with the store.
 func (m *merger) concerns(ls series.Labels) bool {
-	return len(m.known) > 0 || m.check != nil || m.rounds[string(ls.Get(series.MetricName))] != nil || len(selecting(m.missed, ls)) > 0
+	return len(m.known) > 0 || m.check != nil || m.mayBeResult(string(ls.Get(series.MetricName))) || len(selecting(m.missed, ls)) > 0
+}
+
+// mayBeResult also goes by the custom for names, since no schedule tells of a rule that ended under release 0.3.0.
+func (m *merger) mayBeResult(metric string) bool {
+	return m.rounds[metric] != nil || strings.Contains(metric, ":") || slices.Contains(AlertMetrics(), metric)
 }
 
 // split returns a series without the labels of copies, and which of them it has.
@@ -166,6 +177,7 @@ func (m *merger) merge(ctx context.Context, from Samples, tenant string, frame *
 		return m.rebuild(frame, rows), nil
 	}
 	for _, a := range rows {
+		m.countNamesakes(a)
 		m.check.add(a.counted())
 	}
 	return new(series.Batch), nil
@@ -212,11 +224,11 @@ func (m *merger) compare(ctx context.Context, stored storage.Queryable, selector
 			if both := added & a.added; len(m.known) > 0 && (both == added || both == a.added) {
 				m.markTwins(a, ls, added, it)
 			}
-			if added == a.added && m.check != nil && it.Err() == nil {
+			if m.check != nil && labels.Equal(ls, m.target(a)) && it.Err() == nil {
 				it = set.At().Iterator(it)
 				m.countCommon(a, it)
 			}
-			if added == a.added && len(a.rounds) > 0 && it.Err() == nil {
+			if added == a.added && m.mayBeResult(a.metric) && it.Err() == nil {
 				it = set.At().Iterator(it)
 				m.markResults(a, it)
 			}
@@ -309,6 +321,12 @@ func (m *merger) markResults(a *arriving, it chunkenc.Iterator) {
 			a.skip[at] = true
 		}
 	})
+	fresh := slices.DeleteFunc(slices.Clone(a.times), func(at int64) bool {
+		_, here := slices.BinarySearch(stored, at)
+		return here || a.skip[at] || m.labelAt(a, at) != nil
+	})
+	stored = slices.DeleteFunc(stored, func(at int64) bool { _, there := a.values[at]; return there })
+	alternating(fresh, stored, func(at int64) { m.found.doubled.add(a, at) })
 }
 
 func (m *merger) rebuild(frame *series.Batch, rows []*arriving) *series.Batch {

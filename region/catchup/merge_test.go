@@ -2,9 +2,11 @@ package catchup
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/storage"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
 	"github.com/varve-db/varve/tsdb/read"
@@ -150,5 +153,52 @@ func TestAClashNeedsSamplesThatEachSideLacks(t *testing.T) {
 		if got := merged(t, m, `m 10=1 20=1`, frame); got != "" || m.check.clashes() != want {
 			t.Errorf("%s: got %q and %+v", frame, got, m.check)
 		}
+	}
+}
+
+func TestALabelMakesNoTwoSeriesOne(t *testing.T) {
+	for _, c := range []struct {
+		stored, frame string
+		want          bool
+	}{
+		{`m 10=1`, `m 15=1`, false},
+		{`m{r="x"} 10=1`, `m{r="x"} 15=1`, true},
+		{`m{r="us"} 10=1`, `m{r="us"} 15=1`, true},
+		{`m{r="us"} 10=1`, `m 15=1`, true},
+		{`m{r="us"} 10=1`, `m 10=1 15=1`, false},
+		{`m{r="us"} 60=1`, `m 15=1; m{r="us"} 20=1 60=1`, false},
+		{`n 10=1`, `m 10=1 20=1; n 10=1; m{r="us"} 15=1`, true},
+	} {
+		m := mergerFromUS(pedigree{labelOf("eu", "us")})
+		m.check = new(tally)
+		if got := merged(t, m, c.stored, c.frame); got != "" || m.check.clashes() != c.want {
+			t.Errorf("%+v: got %q and %+v", c, got, m.check)
+		}
+	}
+}
+
+func TestResultsWithoutAScheduleThatAlternateAreAGap(t *testing.T) {
+	for frame, want := range map[string]int{`a:b 15=1 25=1`: 1, `a:b 25=1 35=1`: 0, `a:b 12=1 15=1 22=1 25=1`: 0} {
+		m := mergerFromUS(nil)
+		merged(t, m, `a:b 12=1 22=1`, frame)
+		if lost := new(job).losses(m.slice, fetched{whole: true, found: m.found}); len(lost) != want {
+			t.Errorf("%s: got %+v", frame, lost)
+		}
+	}
+}
+
+func TestALabelDoublesNoImportOfAnOlderRelease(t *testing.T) {
+	rows := memkv.New(memkv.Options{})
+	if err := writeRow(rows, rowKey(kindReader, "us"), json.RawMessage(`{"echo":90,"history":{"a":{"min":1,"max":50}}}`)); err != nil {
+		t.Fatal(err)
+	}
+	link := region.New(region.Options{Name: "eu", Store: rows})
+	tm := (&Service{o: Options{Link: link, Rows: rows, Now: time.Now}}).newTerm(t.Context())
+	if err := tm.load(); err != nil {
+		t.Fatal(err)
+	}
+	m := mergerFromUS(pedigree{labelOf("eu", "us")}, tm.pedigreeOf("a")...)
+	if got := merged(t, m, `m 10=1`, `m 10=1 20=2`); got != textOf(batchOf(t, `m{r="us"} 20=2`)) || m.found.doubtful.metrics == nil {
+		t.Errorf("got %s, and the doubts %+v", got, m.found.doubtful)
 	}
 }

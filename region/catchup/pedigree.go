@@ -202,8 +202,11 @@ func (t *term) noteContacts() error {
 				own[tenant] = []span{always}
 			}
 			own[tenant] = within(own[tenant], history)
-			met := fact{Kind: factMet, By: name, From: s.peer, Spans: []span{history}}
-			t.history.pedigrees[tenant] = t.history.pedigrees[tenant].with(pedigree{met})
+			met := pedigree{{Kind: factMet, By: name, From: s.peer, Spans: []span{history}}}
+			if !s.reader.Traced {
+				met = append(met, untraced(name, s.peer))
+			}
+			t.history.pedigrees[tenant] = t.history.pedigrees[tenant].with(met)
 		}
 	}
 	for tenant, times := range own {
@@ -211,6 +214,11 @@ func (t *term) noteContacts() error {
 		t.history.pedigrees[tenant] = t.history.pedigrees[tenant].with(pedigree{{Kind: factOwn, By: name, Spans: times}})
 	}
 	return nil
+}
+
+// untraced says that a region has run release 0.3.0, which does not note the times that a peer's queue brings.
+func untraced(by, from string) fact {
+	return fact{Kind: factMixed, By: by, From: from, Spans: []span{always}}
 }
 
 // KeepsHistory notes a batch of history that no queue sends, such as that of a takeover. It does not wait.
@@ -240,8 +248,10 @@ func (t *term) noteMixed(from flow, times []span) error {
 	return t.learn(from.tenant, fact{Kind: factMixed, By: self, From: from.peer, Spans: times})
 }
 
-// observations are the sample times that have come since the node's start. Those without a peer are history.
+// observations are the schedules and sample times that have come since the node's start. Times without a peer are history.
 type observations struct {
+	rules *timetable
+
 	mu    sync.Mutex
 	times map[flow][]span
 }

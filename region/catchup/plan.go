@@ -30,7 +30,7 @@ func (t *term) plan(j job) error {
 		return err
 	}
 	if !reply.Whole && j.Asked != nil && len(t.o.Link.Peers()) == 1 {
-		reply.Facts = pedigree{{Kind: factOwn, By: j.Peer, Spans: []span{reply.History}}}
+		reply.Facts = pedigree{{Kind: factOwn, By: j.Peer, Spans: []span{reply.History}}, untraced(j.Peer, t.o.Link.Name())}
 	}
 	if err := t.learn(j.Tenant, reply.Facts...); err != nil {
 		return err

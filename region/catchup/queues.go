@@ -43,8 +43,8 @@ func (t *term) removal(peer, tenant string, have int64) gap.Gap {
 	return g
 }
 
-// part stores what this region may lack of a peer that has ceased to share a tenant. A peer without a lag had an empty
-// queue a moment ago.
+// part stores what this region may lack of a peer that has ceased to share a tenant. A peer that answers without a lag
+// has only drawn the line, and keeps the rest.
 func (t *term) part(s *standing, tenant string) error {
 	have := cmp.Or(max(s.mark.have(tenant), t.arrive(flow{s.peer, tenant}, 0, 0).have), s.reader.Relayed)
 	if have == 0 {
@@ -52,11 +52,8 @@ func (t *term) part(s *standing, tenant string) error {
 	}
 	g := t.removal(s.peer, tenant, earlier(have, s.mark.Owed[tenant]))
 	_, ahead := t.o.Sharing.Contact(s.peer)
-	switch lag := t.o.Now().Add(ahead).UnixMilli() - have; {
-	case lag < cutFrom && t.o.Link.Reaches(s.peer):
+	if lag := t.o.Now().Add(ahead).UnixMilli() - have; lag < cutFrom && t.o.Link.Reaches(s.peer) {
 		return nil
-	case lag < currentWithin:
-		g.Min = have - lateMax - max(ahead, 0).Milliseconds()
 	}
 	return cmp.Or(t.salvage(s.peer, tenant, earlier(have, s.mark.Owed[tenant])), t.lose(g))
 }
@@ -82,7 +79,7 @@ func (t *term) loseOwnQueue(peer string, told echo, loss storeLoss) error {
 	var lost []gap.Gap
 	end := loss.Found
 	if born := t.born().At; born > loss.Contact {
-		end = born
+		end = min(end, born+cutFrom) // Rules have noted no gap while the cut was presumed.
 	}
 	for _, tenant := range sortedSet(told.Tenants, t.expected(&standing{peer: peer})) {
 		g := lostQueue(tenant, sourceStore, span{earlier(loss.Contact, told.Have), end}, "this region has lost a store")

@@ -78,6 +78,21 @@ func (r rounds) doubles(arriving, stored []int64, now int64, visit func(at int64
 	}
 }
 
+// alternating visits the arriving times that take turns with stored ones at one interval. Both lists ascend, and share no time.
+func alternating(arriving, stored []int64, visit func(at int64)) {
+	for i := 1; i < len(arriving); i++ {
+		every := arriving[i] - arriving[i-1]
+		n, _ := slices.BinarySearch(stored, arriving[i-1])
+		if n == len(stored) || stored[n] > arriving[i] {
+			continue
+		}
+		if n > 0 && stored[n]-stored[n-1] == every || n+1 < len(stored) && stored[n+1]-stored[n] == every {
+			visit(arriving[i-1])
+			visit(arriving[i])
+		}
+	}
+}
+
 // recorded notes the schedules of this region's rules for a tenant, and returns their metrics, sorted.
 func (t *term) recorded(ctx context.Context, tenant string) ([]string, error) {
 	replies, err := t.askAll(ctx, Question{Op: opRecorded, Tenants: []string{tenant}})
@@ -88,12 +103,18 @@ func (t *term) recorded(ctx context.Context, tenant string) ([]string, error) {
 	var facts pedigree
 	for _, r := range replies {
 		names = append(names, r.Names...)
-		for _, s := range r.Schedules {
-			s.Metrics = sortedSet(s.Metrics)
-			facts = append(facts, fact{Kind: factRuns, Schedule: s, Spans: []span{{t.o.Now().UnixMilli(), timeMax}}})
-		}
+		facts = append(facts, running(r.Schedules, t.o.Now().UnixMilli())...)
 	}
 	return sortedSet(names), t.learn(tenant, facts...)
+}
+
+// running returns the facts of some schedules that are noted at a time.
+func running(all []Schedule, since int64) (facts pedigree) {
+	for _, s := range all {
+		s.Metrics = sortedSet(s.Metrics)
+		facts = append(facts, fact{Kind: factRuns, Schedule: s, Spans: []span{{since, timeMax}}})
+	}
+	return facts
 }
 
 // AlertMetrics returns those that an alerting rule writes.
@@ -101,7 +122,7 @@ func AlertMetrics() []string { return []string{"ALERTS", "ALERTS_FOR_STATE"} }
 
 // keepSchedules notes schedules between copies, so that the results of a changed or removed rule stay known.
 func (t *term) keepSchedules() {
-	for sleep.For(t.ctx, schedulesEvery) {
+	for sleep.OnFor(t.ctx, t.seen.rules.grown, schedulesEvery) {
 		var shared []string
 		for _, peer := range t.o.Link.Peers() {
 			shared = sortedSet(shared, t.o.Sharing.Tenants(peer))
@@ -111,5 +132,6 @@ func (t *term) keepSchedules() {
 				break // A shard is away, which the status tells.
 			}
 		}
+		sleep.For(t.ctx, markEvery)
 	}
 }

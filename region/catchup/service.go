@@ -68,7 +68,7 @@ type Shard interface {
 	Schedules(tenant string) ([]Schedule, error)
 	// Erased returns the deletions that the log has behind an epoch.
 	Erased(tenant string, epoch uint64) ([]forward.Deletion, error)
-	// StoreID changes with a restore.
+	// StoreID changes with a restore, and with a copy of a single node's folder.
 	StoreID() string
 }
 
@@ -82,6 +82,8 @@ type Cluster interface {
 
 // Flows tells how the exchange of a shared tenant stands.
 type Flows interface {
+	// Allows reports whether this region's own line for a tenant names a peer.
+	Allows(peer, tenant string) bool
 	// Receives returns nil if this leader may fetch the samples of a tenant from a peer now.
 	Receives(peer, tenant string) error
 	// Resumed returns when a tenant's samples last began to flow to a peer after a break.
@@ -122,9 +124,15 @@ type Service struct {
 	o       Options
 	term    atomic.Pointer[term] // nil unless this node leads the first shard
 	copied  *prometheus.CounterVec
-	atStart map[string]echo // those that Recover has got, by peer
-	blank   birth           // set if Recover has found an empty store
+	atStart recovered
 	seen    observations
+	marking chan struct{} // held while a mark is replaced
+}
+
+// recovered is what Recover has found.
+type recovered struct {
+	echoes map[string]echo // by peer
+	blank  birth           // set for an empty store
 }
 
 // term is what the first shard's leader knows. It ends with the lead.
@@ -153,6 +161,8 @@ func New(o Options) *Service {
 		Name: "varve_region_copied_samples_total", Help: "Samples that copy jobs have fetched from another region.",
 	}, []string{"peer"})}
 	s.seen.times = map[flow][]span{}
+	s.seen.rules = newTimetable()
+	s.marking = make(chan struct{}, 1)
 	handle(s, routeHave, false, (*term).serveHave)
 	handle(s, routeSpans, true, (*term).serveSpans)
 	handle(s, routeDeletions, true, (*term).serveDeletions)
@@ -195,10 +205,19 @@ func (s *Service) leading(ctx context.Context) (*term, error) {
 	return t, nil
 }
 
+// stillLeads returns nil if no other term has begun.
+func (t *term) stillLeads() error {
+	if now, _ := t.leading(t.ctx); now != t {
+		return errNotLeading
+	}
+	return nil
+}
+
 // Run works until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	defer all.Wait()
+	all.Go(func() { s.watchRules(ctx) })
 	if s.o.Cluster != nil {
 		all.Go(func() { s.followOlder(ctx) })
 	}

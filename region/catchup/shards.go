@@ -91,6 +91,7 @@ func (t *term) answer(q Question) (r Reply, err error) {
 }
 
 func (s *Service) answerMark(q Question) (r Reply, err error) {
+	defer hold(s.marking)()
 	key := rowKey(kindMark, q.Peer)
 	if r.Mark, err = readRow[mark](s.o.Rows, key); r.Mark != nil {
 		r.Restored = r.Mark.Store != s.o.Shard.StoreID()
@@ -134,7 +135,7 @@ func (s *Service) answerTenant(q Question, tenant string, r *Reply) error {
 		for _, one := range all {
 			r.Names = append(r.Names, one.Metrics...)
 		}
-		r.Schedules = append(r.Schedules, all...)
+		r.Schedules = slices.Concat(r.Schedules, all, s.seen.rules.list(tenant))
 		return err
 	}
 	return fmt.Errorf("this version does not know the question %q", q.Op)

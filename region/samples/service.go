@@ -286,6 +286,11 @@ func (s *Service) Shares(peer, tenant string) error {
 	return fmt.Errorf("%w: %s", forward.ErrNotShared, cmp.Or(is.Why, "region.tenants of "+s.o.Link.Name()+" does not name "+peer))
 }
 
+// Allows reports whether this region's own line for a tenant names a peer.
+func (s *Service) Allows(peer, tenant string) bool {
+	return allows(lookUp(s.o.Tenants(), tenant), peer)
+}
+
 // Reads is Shares for stored samples, which may have come from third regions. All of those must allow the peer,
 // or the error wraps region.ErrWithheld.
 func (s *Service) Reads(peer, tenant string) error {
