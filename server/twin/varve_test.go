@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing/synctest"
@@ -16,6 +17,7 @@ import (
 	"github.com/prometheus/prometheus/util/osutil"
 
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/copied"
 	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/config"
 )
@@ -155,7 +157,10 @@ func (v *varve) kill(nodes ...*node) {
 		n.process.Quit()
 	}
 	for _, n := range nodes {
-		_ = n.wait() // it has lost its listeners
+		_ = n.wait()                                                                      // it has lost its listeners
+		if born := filepath.Join(config.StoreFolder, copied.File); v.w.settings.regions { // Else a region notices the copy.
+			v.w.must(os.Rename(filepath.Join(n.name, born), filepath.Join(n.name+".killed", born)))
+		}
 		v.w.must(os.RemoveAll(n.name))
 		v.w.must(os.Rename(n.name+".killed", n.name))
 	}
