@@ -147,7 +147,7 @@ func (g *Group) setDeadlines(r *rule, w *waiting, at time.Time) {
 	case w.State == promrules.StateFiring:
 		// To an Alertmanager that has let the alert expire, it would be a new one. The last send
 		// was at most ResendDelay before the last evaluation.
-		expired := outage >= validSends*max(g.interval, env.ResendDelay)-env.ResendDelay
+		expired := outage >= g.validFor()-env.ResendDelay
 		// With another expression, this may be a sibling of a rule that is gone.
 		w.muted = (expired || w.storedQuery != r.query && keepFiring == 0) && outage >= keepFiring
 	case w.seen.Before(g.tenant.started) && (!w.hint || w.seen.Sub(w.ActiveAt) < hold): // else it was firing

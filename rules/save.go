@@ -134,6 +134,18 @@ func (g *Group) saveBatch(ctx context.Context, changes []rows.Alert) (n int, err
 // validSends is for how many sends a firing alert stays valid at the Alertmanager.
 const validSends = 4
 
+// validWithShards outlasts the move of a group off a silent shard. It is the validity of the default ResendDelay.
+const validWithShards = 4 * time.Minute
+
+// validFor returns how long a firing alert stays valid at the Alertmanager.
+func (g *Group) validFor() time.Duration {
+	valid := validSends * max(g.interval, g.tenant.env.ResendDelay)
+	if g.tenant.env.Shards.Sharded() {
+		return max(valid, validWithShards)
+	}
+	return valid
+}
+
 // send hands on the alerts that fire or were resolved, if that is news or ResendDelay has passed.
 // The alerts of a failing rule are sent too: otherwise the Alertmanager would resolve them.
 func (g *Group) send(ctx context.Context, at time.Time) {
@@ -144,7 +156,7 @@ func (g *Group) send(ctx context.Context, at time.Time) {
 	before := g.left
 	g.left = leftAlerts{round: at}
 	// A slow round delays the next send, so the time that it took counts like an interval.
-	validUntil := at.Add(validSends * max(g.interval, env.ResendDelay, env.Now().Sub(at)))
+	validUntil := at.Add(max(g.validFor(), validSends*env.Now().Sub(at)))
 	g.eachAlert(func(rule *origin, a *promrules.Alert, may sending) {
 		if may == sendNothing || may == sendResolved && a.State == promrules.StateFiring {
 			return
