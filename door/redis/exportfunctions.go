@@ -31,8 +31,7 @@ func (e *Export) sendLibraries(ctx context.Context, send func(frame []byte) erro
 	}
 	if s.cluster.Scaled != nil {
 		if err := s.cluster.Scaled(); err != nil {
-			s.options.Logger.Warn("slots move without their functions during an upgrade: run FUNCTION LOAD on the new master", "err", err)
-			return nil
+			return fmt.Errorf("the slots would move without their function libraries: upgrade all nodes first (%s)", err.Error())
 		}
 	}
 	return send(frame)
