@@ -68,7 +68,9 @@ func TestShard1GivesUpItsSlotsAndStays(t *testing.T) {
 	withWorld(t, 1, func(w *world) {
 		w.write(60, 2)
 		w.grow(1, placement.HistoryNone)
-		w.refused(Command{Verb: Drain, Shard: 1}, "needs 2 other shards")
+		if _, err := w.nodes[1].Do(w.t.Context(), Command{Verb: Drain, Shard: 1}); !errors.Is(err, ErrInvalid) {
+			w.t.Errorf("with one other shard: %v", err)
+		}
 		w.grow(1, placement.HistoryNone)
 		w.do(Command{Verb: Drain, Shard: 1})
 		w.says(1, "draining; gives history to 2, 3")

@@ -17,7 +17,7 @@ import (
 
 // What callers branch on.
 var (
-	// ErrInvalid means that a command is wrong in any cluster.
+	// ErrInvalid means that a command is wrong in any cluster of this size.
 	ErrInvalid error = &call.Error{Code: "control-invalid", Text: "invalid command"}
 	// ErrRefused means that the cluster cannot carry out a command now. Nothing has changed.
 	ErrRefused error = &call.Error{Code: "control-refused", Text: "refused"}
@@ -109,12 +109,15 @@ type receipt struct {
 	Map     json.RawMessage `json:"map"`
 }
 
+const warnLibraries = "if you use Redis functions, upgrade all nodes first: a node of release 0.3.0 moves slots " +
+	"without their function libraries, and a newer node waits for the upgrade"
+
 // Do carries out a command at the first shard's leader. It returns once the map has the change; the
 // job loop does the rest. An error that wraps neither ErrInvalid nor ErrRefused leaves that open.
 func (c *Control) Do(ctx context.Context, command Command) (Outcome, error) {
 	command.History = cmp.Or(command.History, placement.HistoryAuto)
 	command.Replicas = cmp.Or(command.Replicas, replicasUsual)
-	if err := command.check(); err != nil {
+	if err := cmp.Or(command.check(), c.checkDrainOfFirst(command)); err != nil {
 		return Outcome{}, &call.Error{Code: "control-invalid", Text: err.Error()}
 	}
 	if err := c.options.Has(command.needs()); err != nil { // An older leader would misread the command.
@@ -126,6 +129,12 @@ func (c *Control) Do(ctx context.Context, command Command) (Outcome, error) {
 	}
 	outcome, m, err := c.send(ctx, order{Command: command})
 	outcome.Warnings = append(outcome.Warnings, warnings...)
+	for _, moved := range outcome.Keys {
+		if moved.Kind == placement.Redis && c.options.Has(feature.Scale) != nil {
+			outcome.Warnings = append(outcome.Warnings, warnLibraries)
+			break
+		}
+	}
 	if err != nil || command.DryRun || command.Verb == Plan {
 		return outcome, err
 	}
@@ -142,6 +151,15 @@ func (c *Control) Do(ctx context.Context, command Command) (Outcome, error) {
 		return done, err
 	}
 	return outcome, err
+}
+
+// checkDrainOfFirst finds the drain of the first shard invalid in a cluster that is too small, as release 0.3.0 did.
+func (c *Control) checkDrainOfFirst(command Command) error {
+	m := c.options.Maps.Newest()
+	if command.Verb != Drain || command.Shard != placement.First || m.Shard(placement.First).Dedicated || len(m.Serving()) > 2 {
+		return nil
+	}
+	return leavesTwo(m, placement.First)
 }
 
 // needs returns what all nodes have to understand.

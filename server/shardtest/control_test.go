@@ -60,7 +60,7 @@ func TestCommandsAreCarriedOutOrRefusedWithTheReason(t *testing.T) {
 		refused(1, "grow", "409", "shard 2 needs 3 spares, and has 2")
 		refused(1, "grow?history=some", "400", "auto, all or none")
 		refused(1, "grow?replicas=x", "400", "replicas cannot be")
-		refused(1, "drain?shard=1", "409", "shard 1 cannot be drained")
+		refused(1, "drain?shard=1", "400", "shard 1 cannot be drained")
 		refused(1, "drain?shard=1&lose_data=true", "400", "shard 1 cannot be given up")
 		refused(1, "drain?shard=2", "409", "there is no shard 2")
 		refused(1, "drain?node=n2", "409", "a spare needs no drain")
