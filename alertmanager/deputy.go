@@ -32,7 +32,9 @@ import (
 //     announced might never be resolved.
 
 const (
-	copyEvery = 30 * time.Second
+	// A node asks for news every askEvery, and rests copyRest times as long as a copy took. Refreshes come every copyEvery.
+	askEvery, copyEvery = time.Second, 30 * time.Second
+	copyRest            = 20
 	// deputyLook lies between two looks at the role, and deputyCallMax bounds a call.
 	deputyLook, deputyCallMax = 500 * time.Millisecond, 10 * time.Second
 	// heldFor is added to the end of each firing alert at the deputy.
@@ -64,6 +66,8 @@ type Deputy struct {
 	terms   *lead.Source
 	// owes says that the rows have changes which the first shard lacks.
 	owes atomic.Bool
+	// news is the mark of the copy. Only Run uses it, and only Run changes copied.
+	news int64
 
 	mu      sync.Mutex // a leaf
 	names   []string   // of the tenants, by their numbers here
@@ -164,9 +168,11 @@ func (d *Deputy) Run(ctx context.Context) error {
 			if err := d.handBack(ctx); err != nil {
 				d.service.options.Log.Debug("notifications are not handed back to shard 1 yet", "err", err)
 			}
-		case standsBy && time.Now().After(next):
-			next = time.Now().Add(copyEvery)
-			if err := d.copyRows(ctx); err != nil {
+		case standsBy && !time.Now().Before(next):
+			began := time.Now()
+			err := d.copyRows(ctx)
+			next = began.Add(min(max(askEvery, copyRest*time.Since(began)), copyEvery))
+			if err != nil {
 				next = time.Now().Add(copyEvery / 10)
 			}
 		}
@@ -207,14 +213,18 @@ func (d *Deputy) whileResting(ctx context.Context, shard placement.Number, r cal
 }
 
 func (d *Deputy) copyRows(ctx context.Context) error {
-	copied, err := methodCopy.Ask(ctx, d.whileResting, placement.First, call.None{})
-	if err != nil {
+	if time.Since(d.copied) >= copyEvery {
+		d.news = 0
+	}
+	copied, err := methodCopy.Ask(ctx, d.whileResting, placement.First, d.news)
+	if err != nil || copied.Same {
 		return err
 	}
 	rows, err := copied.decode(d.number, func(a *storedAlert) { a.EndsAt = a.EndsAt.Add(heldFor) })
 	if err != nil {
 		return err
 	}
+	d.news = copied.News
 	b := clearing()
 	for _, r := range rows {
 		b.Set(r.key, r.value)

@@ -26,7 +26,9 @@ func (f *firstShard) send(_ context.Context, _ placement.Number, r call.Request)
 		return nil, call.ErrUnavailable
 	}
 	if r.Method == methodCopy.Name {
-		all, err := p.readState(p.store)
+		known, err := call.JSON[int64](r.Body, nil)
+		must(p.t, err)
+		all, err := p.copyUnless(known)
 		must(p.t, err)
 		return call.Encode(all)
 	}
@@ -65,5 +67,23 @@ func TestTheDeputyEndsNoAlertByItselfAndHandsAllBack(t *testing.T) {
 		if d.Owes() {
 			t.Error("the deputy still has rows to hand back")
 		}
+	})
+}
+
+func TestTheDeputyKnowsOfAnAlertThatHasJustEnded(t *testing.T) {
+	onSite(t, func(t *testing.T, s *site) {
+		var first firstShard
+		p := s.start(Options{TenantName: func(series.TenantID) string { return tenant.Default }})
+		first.Store(p)
+		role := func() (bool, bool) { return true, first.Load() == nil }
+		d := NewDeputy(p.config, Shards{Leader: first.send, Role: role}, &first, Options{HTTP: p.options.HTTP})
+		p.send(0, "Ends", time.Hour)
+		time.Sleep(2 * time.Second)
+		go func() { _ = d.Run(t.Context()) }()
+		time.Sleep(2 * time.Second)
+		p.send(0, "Ends", 0)
+		time.Sleep(3 * time.Second)
+		first.Swap(nil).stop()
+		s.expect(10 * time.Minute)
 	})
 }

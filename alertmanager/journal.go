@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/varve-db/varve/internal/sleep"
@@ -34,6 +36,8 @@ type journal struct {
 	log     *slog.Logger
 	metrics *metrics
 	wake    chan struct{}
+	// news changes after each write of more than refreshes. It begins with the time, so sessions differ.
+	news atomic.Int64
 
 	// Only run uses these.
 	reserveBytes int
@@ -59,10 +63,12 @@ type round struct {
 }
 
 func newJournal(store kv.Store, leads func() bool, log *slog.Logger, m *metrics) *journal {
-	return &journal{
+	j := &journal{
 		store: store, leads: leads, log: log, metrics: m, wake: make(chan struct{}, 1),
 		pending: map[string]*change{}, next: &round{done: make(chan struct{})},
 	}
+	j.news.Store(time.Now().UnixNano())
+	return j
 }
 
 // record notes a change for the next round.
@@ -179,6 +185,9 @@ func (j *journal) write(changes []*change, useReserve bool) error {
 		}
 		if useReserve {
 			j.reserveBytes += size
+		}
+		if slices.ContainsFunc(changes[:count], func(c *change) bool { return !c.refresh }) {
+			j.news.Add(1)
 		}
 		j.forget(changes[:count])
 		changes = changes[count:]

@@ -16,7 +16,7 @@ import (
 
 // The calls by which the deputy copies the state of the first shard, and hands its own back.
 var (
-	methodCopy     = call.JSONMethod[call.None, state]{Name: "alertmanager.copy", At: call.Leader}
+	methodCopy     = call.JSONMethod[int64, state]{Name: "alertmanager.copy", At: call.Leader}
 	methodHandBack = call.JSONMethod[state, call.None]{Name: "alertmanager.hand-back", At: call.Leader}
 )
 
@@ -28,6 +28,9 @@ type state struct {
 	Rows []namedRow `json:"rows"`
 	// LeftOut counts the rows beyond stateBytesMax.
 	LeftOut int `json:"leftOut,omitempty"`
+	// News marks a copy. Same says that the caller has named that mark, and gets no rows.
+	News int64 `json:"news,omitempty"`
+	Same bool  `json:"same,omitempty"`
 }
 
 // namedRow names its tenant, because each shard has its own numbers.
@@ -39,11 +42,11 @@ type namedRow struct {
 
 // ServeDeputy has a node of the first shard answer the deputy, unless closed fails. Number registers a tenant.
 func (s *Service) ServeDeputy(to call.Registry, closed func() error, number func(tenant string) (series.TenantID, error)) {
-	methodCopy.Serve(to, func(context.Context, call.None) (state, error) {
+	methodCopy.Serve(to, func(_ context.Context, known int64) (state, error) {
 		if err := closed(); err != nil {
 			return state{}, err
 		}
-		return s.readState(s.store)
+		return s.copyUnless(known)
 	})
 	methodHandBack.Serve(to, func(_ context.Context, handed state) (call.None, error) {
 		if err := closed(); err != nil {
@@ -51,6 +54,22 @@ func (s *Service) ServeDeputy(to call.Registry, closed func() error, number func
 		}
 		return call.None{}, s.takeBack(handed, number)
 	})
+}
+
+// copyUnless returns the rows, unless only refreshes have come since the copy with a mark. Zero is no mark.
+func (s *Service) copyUnless(known int64) (state, error) {
+	var news int64
+	s.mu.Lock()
+	if s.session != nil {
+		news = s.session.journal.news.Load()
+	}
+	s.mu.Unlock()
+	if news == known && known != 0 {
+		return state{Same: true}, nil
+	}
+	all, err := s.readState(s.store)
+	all.News = news
+	return all, err
 }
 
 func (s *Service) readState(from kv.Reader) (all state, err error) {
