@@ -1,6 +1,7 @@
 package join
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -122,6 +123,9 @@ func (n *Node) obeyMap(d *directory.Directory) error {
 	}
 	err := d.Foreign(p.known)
 	if s := p.known.Shard(p.shard); err == nil && s != nil && p.shard != placement.First && s.ID == "" && p.known.ShardOf(n.o.Name) != s {
+		if own := d.Logged().Shard(p.shard); (own == nil || own.State == placement.Forming) && !s.Lost && s.Restore == "" {
+			return cmp.Or[error](n.end(true), errEnded{"the grow that formed this node's shard was cancelled"}) // It never had data.
+		}
 		err = fmt.Errorf("%w: shard %d was given up before the map had its id", directory.ErrForeign, p.shard)
 	}
 	if err != nil {

@@ -184,3 +184,16 @@ func TestKeysAndDocumentsThatDoNotFitADiskAreRefusedFirst(t *testing.T) {
 		}
 	})
 }
+
+func TestTheNodesOfAGrowThatIsCancelledEarlyBecomeSpares(t *testing.T) {
+	withFleet(t, layout{shards: []int{1}, spares: 1}, func(f *fleet) {
+		f.network.Delay(f.nodes[2].address, f.nodes[1].address, 200*time.Millisecond)
+		f.awaitCommand(1, "grow?replicas=1")
+		f.await("the new shard's store", func() bool { return f.member(2) != nil })
+		if m := f.change(func(next *placement.Map) error { next.End(2); return nil }); m.Shard(2).ID != "" {
+			f.t.Fatal("the map has the id already")
+		}
+		f.awaitStatus(2, "this node is a spare")
+		f.grow(1, 1, "replicas=1")
+	})
+}
