@@ -103,3 +103,21 @@ func TestWithoutTheFirstShardAnOwnerVouchesForATenant(t *testing.T) {
 		t.Errorf("a tenant that no shard knows, after %d calls to shard 1: %v", asked.Load(), err)
 	}
 }
+
+func TestABatchThatMeetsAnotherLayoutIsHashedAgain(t *testing.T) {
+	m, split := wholeMap(1, 2, 2), evenMap(2, 2, 2)
+	f := newFleet(t, m, 2, ingest.Options{})
+	owner := m.TenantOwners(tenant.Default)[0]
+	var once sync.Once
+	f.intercept = func(placement.Number, call.Request) ([]byte, error) {
+		once.Do(func() {
+			f.nodes[0].follow(split)
+			f.nodes[1].follow(split)
+		})
+		return nil, nil
+	}
+	outcome, err := f.nodes[2-owner].Append(t.Context(), series.DefaultTenant, numbered("m", 0, 20))
+	if stored := len(f.stored(split)); err != nil || outcome.Samples != 20 || stored != 20 {
+		t.Errorf("%d samples are confirmed, and %d stored: %v", outcome.Samples, stored, err)
+	}
+}

@@ -23,6 +23,8 @@ import (
 // ErrRetry means that a shard has not confirmed its samples, and that sending them again may succeed.
 var ErrRetry = errors.New("send the samples again")
 
+var errOtherLayout = errors.New("has just got another layout")
+
 const (
 	// otherMapWait is how long a write follows maps that keep changing.
 	otherMapWait = 4 * time.Second
@@ -120,6 +122,12 @@ func (r *Router) Append(ctx context.Context, id series.TenantID, b *series.Batch
 	w.head.source = b.Source
 	w.addBatch(b)
 	err = r.deliver(ctx, w)
+	// Nobody repeats a scrape or a rule. A tenant had one owner before its layout changed, which has stored nothing.
+	if errors.Is(err, errOtherLayout) {
+		w.hashBy(r.options.Directory.Newest())
+		w.addBatch(b)
+		err = r.deliver(ctx, w)
+	}
 	sum, refused := w.sum()
 	sum.Refused = inOrder(refused, b)
 	outcome.Merge(sum)
@@ -149,7 +157,7 @@ func (r *Router) deliver(ctx context.Context, w *write) error {
 	for pause := pauseMin; ; pause = min(2*pause, pauseMax) {
 		m := r.options.Directory.Newest()
 		if !m.Layout(w.head.tenant).Equal(w.layout) { // A leader checks only the slots of series that are new to it.
-			return fmt.Errorf("the layout of the tenant %q has just changed: %w", w.head.tenant, ErrRetry)
+			return fmt.Errorf("the tenant %q %w: %w", w.head.tenant, errOtherLayout, ErrRetry)
 		}
 		release := r.ingest.HoldParts(w.cut(m))
 		r.sendAll(ctx, m.Version, w)

@@ -53,10 +53,16 @@ type write struct {
 func (r *Router) begin(tenant string, f form) *write {
 	w := r.writes.Get().(*write)
 	w.head = head{form: f, tenant: tenant}
-	w.layout = r.options.Directory.Newest().Layout(tenant)
-	w.hasher.Reset(tenant, w.layout)
-	w.pieces = w.pieces[:0]
+	w.hashBy(r.options.Directory.Newest())
 	return w
+}
+
+// hashBy empties a write, and gives it the layout of its tenant.
+func (w *write) hashBy(m *placement.Map) {
+	w.layout = m.Layout(w.head.tenant)
+	w.hasher.Reset(w.head.tenant, w.layout)
+	w.pieces = w.pieces[:0]
+	w.confirmed = w.confirmed[:0]
 }
 
 func (r *Router) end(w *write) {
