@@ -10,6 +10,7 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/tenant"
 )
 
 var methodStanding = call.JSONMethod[call.None, standing]{Name: "standing", At: call.Leader}
@@ -21,6 +22,8 @@ const strangersWait = 15 * time.Second
 type standing struct {
 	Map       json.RawMessage `json:"map"`
 	Deletions uint64          `json:"deletions"`
+	// Tenants are those of a further shard.
+	Tenants []string `json:"tenants,omitempty"`
 
 	revision  uint64 // of Map
 	unchecked bool   // of a goal: the first shard has not answered
@@ -30,7 +33,22 @@ func (m *Member) serveStanding(ctx context.Context, _ call.None) (standing, erro
 	if err := m.Barrier(ctx, join.GroupSamples); err != nil {
 		return standing{}, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 	}
-	return standing{Map: m.shards.Newest().Encode(), Deletions: m.samples.Deletions().Logged}, nil
+	s := standing{Map: m.shards.Newest().Encode(), Deletions: m.samples.Deletions().Logged}
+	if known := m.shards.tenants; known != nil && !m.InFirstShard() {
+		s.Tenants = known.Names()
+	}
+	return s, nil
+}
+
+// ReturnTenants names the shard's tenants. It comes before Run.
+func (s *Shards) ReturnTenants(known *tenant.Registry) { s.tenants = known }
+
+// adoptTenants registers those that a first shard of the past lacks. Reads of all tenants go by its list.
+func (m *Member) adoptTenants(names []string) (err error) {
+	for i := 0; i < len(names) && err == nil && m.shards.tenants != nil; i++ {
+		_, err = m.shards.tenants.Adopt(names[i])
+	}
+	return err
 }
 
 // regain takes one step for a first shard that was reset or restored; see directory.Unsure. This node has
@@ -64,10 +82,10 @@ func (m *Member) regain(ctx context.Context) error {
 	return nil
 }
 
-// hasAllOf hears a shard's map, and reports whether this node has carried out its deletions.
+// hasAllOf hears a shard's map, and reports whether this node has carried out its deletions and knows its tenants.
 func (m *Member) hasAllOf(ctx context.Context, shard placement.Number) bool {
 	s, err := m.standingOf(ctx, shard)
-	return err == nil && s.Deletions <= m.samples.Deletions().Done
+	return err == nil && s.Deletions <= m.samples.Deletions().Done && m.adoptTenants(s.Tenants) == nil
 }
 
 // standingOf asks a shard, and hears its map.

@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/cluster/relay"
 	"github.com/varve-db/varve/cluster/replica"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/tenant"
 )
 
 // unheardAfter is how long a node may miss its heartbeats until calls give it up.
@@ -33,9 +34,10 @@ type Shards struct {
 
 	regaining time.Time // since when; see regain.go
 
-	keys  Keys                   // see back.go
-	mover *move.Mover            // see shardmoves.go
-	redis atomic.Pointer[string] // see keyspaces.go
+	keys    Keys                   // see back.go
+	tenants *tenant.Registry       // see regain.go
+	mover   *move.Mover            // see shardmoves.go
+	redis   atomic.Pointer[string] // see keyspaces.go
 
 	process atomic.Uint64 // see regions.go
 	hints   atomic.Pointer[func(*cluster.Hints)]
