@@ -21,6 +21,8 @@ func (t *Table) Sweep(oldest uint32, removed func([]Ref)) (swept int) {
 type Grace struct {
 	Since     uint32
 	SeriesMax int
+	// Only chooses the tenants, unless it is nil. It is called under the lock of the table.
+	Only func(series.TenantID) bool
 }
 
 // MarkCurrent marks series that receive samples of the present.
@@ -105,7 +107,7 @@ func (t *Table) collectDead(oldest uint32, grace Grace) {
 		for i := range page {
 			e := &page[i]
 			if e.live && !e.seenSince(oldest) {
-				if e.current && grace.SeriesMax > 0 && e.seenSince(grace.Since) {
+				if e.current && grace.SeriesMax > 0 && e.seenSince(grace.Since) && (grace.Only == nil || grace.Only(e.tenant)) {
 					grace.SeriesMax--
 					continue
 				}

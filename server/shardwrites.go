@@ -32,6 +32,8 @@ func (b *base) openRouter(group lead.Group) {
 		NewCutter: func() route.Cutter { return new(remotewrite.Cutter) },
 	})
 	b.common.router.UseCaps(shards.Server, feature.Scale.Bind(b.common.Has))
+	b.db.KeepLive(b.common.router.Limited)
+	shards.ReturnTenants(b.known)
 }
 
 // unlessClosed refuses samples while a restore or a reset keeps the shard from knowing its slots.

@@ -2,9 +2,11 @@ package tsdb
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/varve-db/varve/index"
+	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/head"
 	"github.com/varve-db/varve/tsdb/view"
 )
@@ -19,6 +21,12 @@ const (
 	epochSeriesBytes = 112
 	recentFlushesMax = 4096
 )
+
+// sparing decides which series get the grace.
+type sparing struct {
+	recent  []recentFlush                              // see graceAfter
+	limited atomic.Pointer[func(series.TenantID) bool] // see KeepLive
+}
 
 // recentFlush is when an epoch was flushed.
 type recentFlush struct {
@@ -41,12 +49,29 @@ func hasSampleFrom(s *head.Series, from int64) bool {
 // graceAfter records the flush of e and returns which series its sweep spares. The caller
 // holds flushMu.
 func (u *upkeep) graceAfter(e *view.Epoch, now time.Time) index.Grace {
-	u.recent = slices.DeleteFunc(u.recent, func(f recentFlush) bool { return now.Sub(f.at) > u.gracePeriod() })
-	if len(u.recent) < recentFlushesMax {
-		u.recent = append(u.recent, recentFlush{e.ID, now})
+	u.spared.recent = slices.DeleteFunc(u.spared.recent, func(f recentFlush) bool { return now.Sub(f.at) > u.gracePeriod() })
+	if len(u.spared.recent) < recentFlushesMax {
+		u.spared.recent = append(u.spared.recent, recentFlush{e.ID, now})
 	}
 	if first, _ := e.Range(); first >= u.presentFrom(e) {
-		return index.Grace{}
+		return u.graceOfLimited()
 	}
-	return index.Grace{Since: uint32(u.recent[0].epoch), SeriesMax: int(u.epochs.options.EpochBytesMax / epochSeriesBytes)}
+	return u.grace()
+}
+
+// KeepLive gives some tenants the grace at each flush and erasure. A move ends epochs early too, and a
+// flood could take the place of the live series within a tenant's limit.
+func (u *upkeep) KeepLive(limited func(series.TenantID) bool) { u.spared.limited.Store(&limited) }
+
+// graceOfLimited returns the grace of KeepLive. The caller holds flushMu.
+func (u *upkeep) graceOfLimited() (g index.Grace) {
+	if limited := u.spared.limited.Load(); limited != nil && len(u.spared.recent) > 0 {
+		g = u.grace()
+		g.Only = *limited
+	}
+	return g
+}
+
+func (u *upkeep) grace() index.Grace {
+	return index.Grace{Since: uint32(u.spared.recent[0].epoch), SeriesMax: int(u.epochs.options.EpochBytesMax / epochSeriesBytes)}
 }

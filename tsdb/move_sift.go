@@ -253,7 +253,7 @@ func (u *upkeep) EraseSeries(ctx context.Context, p PartitionKey, goes Sieve, al
 	}
 	u.flushMu.Lock()
 	defer u.flushMu.Unlock()
-	u.table.Sweep(uint32(u.current.OldestEpoch()), u.generations.forget)
+	u.table.SweepExcept(uint32(u.current.OldestEpoch()), u.graceOfLimited(), u.generations.forget)
 	return nil
 }
 

@@ -58,7 +58,7 @@ type flushing struct {
 	generations openGenerations
 	flushed     atomic.Uint64 // the last flushed epoch
 	unsettled   bool          // the epoch flushed next may be stored already, by a flush that failed
-	recent      []recentFlush // see graceAfter
+	spared      sparing
 }
 
 // sealing is what seals keep from one to the next.

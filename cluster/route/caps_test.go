@@ -353,3 +353,26 @@ func TestWholeTenantHasItsFullRateAtAnyNode(t *testing.T) {
 		}
 	})
 }
+
+func TestMovedSeriesThatLeaveTheMemoryFreeNoRoom(t *testing.T) {
+	withCaps(t, evenMap(1, 2, 1), func(f *cappedFleet) {
+		f.expect(numbered("m", 0, 1000), 1000, "")
+		f.switchTo(evenMap(2, 2, 2))
+		f.expect(numbered("m", 0, 1000), 1000, "")
+		time.Sleep(reportLate)
+		first := f.nodes[0].db
+		stayed := 1000 - f.nodes[1].db.Counts().ByTenant()[0]
+		for i := range 3 {
+			b := f.on(1, "m", stayed)
+			for at := range b.Timestamps {
+				b.Timestamps[at] += int64(i + 1)
+			}
+			f.expect(b, stayed, "")
+			f.must(first.Flush(f.t.Context()))
+		}
+		if have := first.Counts().ByTenant()[0]; have != stayed {
+			f.t.Fatalf("shard 1 has %d series in memory, want %d", have, stayed)
+		}
+		f.expect(f.on(1, "more", 100), 0, "which is its limit") // before the next count
+	})
+}
