@@ -76,6 +76,9 @@ func sum(d *replica.Deletion, shares []share) tsdb.DeletionReport {
 			all.State = tsdb.DeletionRunning
 		}
 	}
+	if all.State == tsdb.DeletionRunning && d.Max > d.Asked.UnixMilli() && len(warnings) > 0 {
+		warnings = append(warnings, "the range reaches into the future, so new samples that reach such a shard until then are deleted too")
+	}
 	all.Warning = strings.Join(warnings, "; ")
 	if len(failures) > 0 {
 		all.State = tsdb.DeletionFailed
