@@ -23,13 +23,22 @@ func (c *call) introduce(request *query.Request) {
 		Dashboard: header("X-Dashboard-Uid"), Panel: header("X-Panel-Id"), Datasource: header("X-Datasource-Uid"),
 		Rule: header("X-Rule-Uid"), RuleName: header("X-Rule-Name"), RuleFolder: header("X-Rule-Folder"),
 	}
+	if c.from.Unknown {
+		request.Origin.Name = strings.Clone(c.from.Name)
+	}
+}
+
+// owns reports whether a query is of the caller's tenant.
+func (c *call) owns(o ledger.Origin) bool {
+	if o.Name != "" {
+		return o.Name == c.from.Name
+	}
+	return !c.from.Unknown && o.Tenant == c.from.Tenant
 }
 
 // activeQueries lists the queries that wait or run.
 func (a *API) activeQueries(_ context.Context, c *call) (answer, error) {
-	list := slices.DeleteFunc(a.deps.Engine.Active(), func(q query.Active) bool {
-		return c.from.Unknown || q.Request.Origin.Tenant != c.from.Tenant
-	})
+	list := slices.DeleteFunc(a.deps.Engine.Active(), func(q query.Active) bool { return !c.owns(q.Request.Origin) })
 	now := a.deps.Now()
 	return answer{data: text(func(dst []byte) []byte {
 		dst = appendObjects(append(dst, `{"queries":`...), list, func(o *object, q query.Active) {
@@ -72,8 +81,10 @@ func (a *API) endQuery(_ context.Context, c *call) (answer, error) {
 		return answer{}, invalidParam("id", errors.New("it must be the id of a query that runs"))
 	}
 	var ended <-chan struct{}
-	if !c.from.Unknown {
-		ended = a.deps.Engine.Kill(c.from.Tenant, id)
+	for _, q := range a.deps.Engine.Active() {
+		if q.ID == id && c.owns(q.Request.Origin) {
+			ended = a.deps.Engine.Kill(q.Request.Origin.Tenant, id)
+		}
 	}
 	if ended == nil {
 		return answer{}, &failure{kindNotFound, fmt.Errorf("there is no query %d that waits or runs", id)}
@@ -145,10 +156,7 @@ func (a *API) queryLedger(_ context.Context, c *call) (answer, error) {
 		known := strings.Join(slices.Sorted(maps.Keys(orders)), ", ")
 		return answer{}, invalidParam("sort", fmt.Errorf("%q is none of %s", name, known))
 	}
-	list, total, evicted := a.deps.Engine.Ledger().Entries(c.from.Tenant, order, limit)
-	if c.from.Unknown {
-		list, total = nil, 0
-	}
+	list, total, evicted := a.deps.Engine.Ledger().EntriesFunc(c.owns, order, limit)
 	return answer{data: text(func(dst []byte) []byte {
 		whole := openObject(dst)
 		whole.name("entries")

@@ -18,8 +18,10 @@ import (
 // endpoints answer with nothing.
 type Source struct {
 	Tenant series.TenantID
+	// Name is set with shards, where other shards may have a tenant that is Unknown here.
+	Name string
 	// Unknown means that nothing was ever stored for the tenant. All such have one
-	// number, and are shown no queries.
+	// number, and without a Name they are shown no queries.
 	Unknown     bool
 	Queryable   storage.Queryable
 	Chunks      storage.ChunkQueryable

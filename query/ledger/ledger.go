@@ -15,7 +15,9 @@ import (
 // Origin is for whom and why a query is asked, as Grafana and other clients say in
 // headers. Each text is empty where it is not known.
 type Origin struct {
-	Tenant                       series.TenantID
+	Tenant series.TenantID
+	// Name is that of a tenant for which the node's shard had no number.
+	Name                         string
 	Dashboard, Panel, Datasource string
 	// Rule is the uid of an alerting or recording rule.
 	Rule, RuleName, RuleFolder string
@@ -196,9 +198,14 @@ func Orders() map[string]Order {
 // Entries returns at most limit entries of a tenant, the first in the order; and how
 // many it has, and how many of all were evicted since the start.
 func (l *Ledger) Entries(tenant series.TenantID, by Order, limit int) (list []Entry, total int, evicted int64) {
+	return l.EntriesFunc(func(o Origin) bool { return o.Tenant == tenant }, by, limit)
+}
+
+// EntriesFunc is Entries for the origins that a function chooses.
+func (l *Ledger) EntriesFunc(wanted func(Origin) bool, by Order, limit int) (list []Entry, total int, evicted int64) {
 	l.mu.Lock()
 	for at, e := range l.entries {
-		if at.origin.Tenant == tenant {
+		if wanted(at.origin) {
 			list = append(list, *e)
 		}
 	}
