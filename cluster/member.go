@@ -81,6 +81,8 @@ type Hints struct {
 	// shard, or has yet to hand its notification log back.
 	MissesFirst bool `json:"missesFirst,omitempty"`
 	Deputy      bool `json:"deputy,omitempty"`
+	// OwesGaps says that rules have recorded without the first shard, which may lack their gaps.
+	OwesGaps bool `json:"owesGaps,omitempty"`
 }
 
 // Figures are what a member reports each second.

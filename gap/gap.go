@@ -85,6 +85,22 @@ type Gap struct {
 	Accepted bool `json:"accepted,omitempty"`
 	// Ordered marks a loss that the operator has ordered or can expect, so that no alert tells of it.
 	Ordered bool `json:"ordered,omitempty"`
+	// Spared may be nil. No answer shows it, and no other region gets it.
+	Spared *Spared `json:"-"`
+}
+
+// Spared are the tenants that a gap of all tenants does not concern.
+type Spared struct {
+	Text string // Equal texts spare the same tenants.
+	Has  func(tenant string) bool
+}
+
+// String returns the text, or nothing for nil.
+func (s *Spared) String() string {
+	if s == nil {
+		return ""
+	}
+	return s.Text
 }
 
 // Pending reports whether the samples may still come.
@@ -115,12 +131,15 @@ func digest(parts ...any) string {
 // Of reports whether g concerns one of some tenants, whose names are divided by "|". No name means any tenant.
 func (g *Gap) Of(tenants string) bool {
 	for name := range strings.SplitSeq(tenants, "|") {
-		if name == g.Tenant {
+		if name == g.Tenant || g.Tenant == "" && !g.Spares(name) {
 			return true
 		}
 	}
-	return g.Tenant == "" || tenants == ""
+	return tenants == ""
 }
+
+// Spares reports whether a tenant had no samples where they were lost.
+func (g *Gap) Spares(tenant string) bool { return g.Spared != nil && g.Spared.Has(tenant) }
 
 // Allows reports whether a missing series may have a label.
 func (g *Gap) Allows(name, value string) bool {
@@ -148,6 +167,9 @@ func (g *Gap) Widen(other *Gap) {
 		g.Ended = other.Ended
 	}
 	g.Ordered = g.Ordered && other.Ordered
+	if g.Spared.String() != other.Spared.String() {
+		g.Spared = nil
+	}
 }
 
 // Times describes the range for a person.

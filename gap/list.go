@@ -38,6 +38,9 @@ func Version(gaps []Gap) string {
 		return ""
 	}
 	text, _ := json.Marshal(gaps) // No field can fail.
+	for i := range gaps {
+		text = append(text, gaps[i].Spared.String()...)
+	}
 	return digest(string(text))
 }
 

@@ -18,7 +18,7 @@ import (
 func (b *base) openGaps(group lead.Group) part {
 	d := b.common.directory()
 	o := gaps.Options{
-		Rows: b.rows, Group: group, Further: !d.InFirstShard(), Origin: uint64(b.origin),
+		Rows: b.rows, Group: group, Further: !d.InFirstShard(), Origin: uint64(b.origin), Directory: d,
 		Oldest: b.db.OldestKept, Now: b.node.options.Now, Log: b.node.log,
 		Interval: func() time.Duration { return b.node.Config().Scrape.Jobs.EvaluationInterval() },
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/keymove"
@@ -48,8 +49,12 @@ func loadOrigin(ctx context.Context, n *Node, c config.Config, store *pebblekv.S
 		var b kv.Batch
 		b.Set(originKey, binary.BigEndian.AppendUint64(nil, uint64(origin)))
 		if now := n.options.Now(); n.folder.reading == nil {
-			was, _, _ := join.Look(c.Storage.Path, store) // Without its time the gap is longer.
-			gaps.Write(&b, gaps.OfRestore(ctx, store, c.Storage.FutureBound, was.Complete, now), now)
+			was, _, unread := join.Look(c.Storage.Path, store) // Without its time the gap is longer.
+			then, _ := directory.Stored(store)                 // Without the map it spares no tenant.
+			if unread != nil {
+				then = nil
+			}
+			gaps.WriteRestore(&b, gaps.OfRestore(ctx, store, c.Storage.FutureBound, was.Complete, now), was.Shard, then, now)
 		}
 		if c.Cluster.On() || n.folder.reading == nil && keymove.HasKeys(store) {
 			keymove.SetBack(&b, n.options.Now())

@@ -38,6 +38,7 @@ func (b *base) watchPart(ruler *ruling, alerts *alerting) part {
 	c.Shards().AddHints(func(h *cluster.Hints) {
 		h.MissesFirst = c.watch.MissesFirst()
 		h.Deputy = alerts.deputy.Owes()
+		h.OwesGaps = b.gaps.Owes()
 	})
 	recorded := func(shard placement.Number, since time.Time) []gap.Gap {
 		names, offset := ruler.RecordedBy(shard)

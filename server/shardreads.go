@@ -208,7 +208,7 @@ func (r *sampleReads) Health() spread.Health {
 	damage := r.common.Damage()
 	return spread.Health{
 		Damaged: damage.Has(mend.Samples, mend.Store), Lacking: damage.Has(mend.Store), Deletions: r.common.Replica().Deletions().Done,
-		Incomplete: r.db.IncompleteAnswers(),
+		Incomplete: r.db.IncompleteAnswers(), GapsOwed: r.common.watch.GapsOwed(),
 	}
 }
 
@@ -217,6 +217,7 @@ type session struct {
 	reading *sampleReads
 	http    *fasthttp.RequestCtx // void once the first byte is sent
 	id      series.TenantID
+	name    string
 	from    *spread.Source
 	told    bool // the headers say what the answer lacks
 }
@@ -227,6 +228,7 @@ func (s *session) begin(ctx context.Context, param func(string) string, timeout 
 		return nil, err
 	}
 	r.Tenant = forwardedCaller(s.http).Tenant
+	s.name = r.Tenant
 	s.from = s.reading.spread.Source(ctx, r)
 	return s, nil
 }
@@ -252,6 +254,7 @@ func (r *sampleReads) spreadRequest(http *fasthttp.RequestCtx, param func(string
 func (s *session) Source() api.Source {
 	from := s.from.API()
 	from.Tenant = s.id
+	from.Name = s.name
 	from.Unknown = s.id == tenant.None
 	return from
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/varve-db/varve/cluster"
@@ -18,6 +19,8 @@ const (
 	lookEvery = time.Second
 	// heardFor is how long the heartbeat of a leader counts. It outlasts an election.
 	heardFor = 6 * time.Second
+	// handOverMax is how long after an absence Duties.Back may take to list the gaps of a shard without a leader.
+	handOverMax = 20 * time.Second
 )
 
 // Options connect a Watch to its node.
@@ -33,7 +36,8 @@ type Options struct {
 
 // Watch is one node's knowledge of the absent shards.
 type Watch struct {
-	o Options
+	o    Options
+	owed atomic.Bool // see GapsOwed
 
 	mu     sync.Mutex
 	shards map[placement.Number]*shard // the serving ones
@@ -43,6 +47,8 @@ type Watch struct {
 	missed time.Time
 	// since is when this node has last heard of the first shard. It is zero unless that shard is away.
 	since time.Time
+	// lastAway is the last look at which the first shard was away.
+	lastAway time.Time
 	// serving is since when this node leads a first shard that serves, or zero.
 	serving time.Time
 	deputy  bool
@@ -54,6 +60,7 @@ type Watch struct {
 type shard struct {
 	led    time.Time // the last heartbeat of its leader
 	misses bool      // by that heartbeat
+	owes   bool      // gaps, by that heartbeat
 	// called is its last call to this node. Until this node leads the first shard, it is led.
 	called time.Time
 	// met says that this node has had a call or a heartbeat of its leader.
@@ -130,9 +137,19 @@ func (w *Watch) listen() {
 			s.led = h.Heard
 			s.met = true
 			s.misses = h.Hints.MissesFirst
+			s.owes = h.Hints.OwesGaps
 		}
 	}
+	if !w.since.IsZero() {
+		w.lastAway = now
+	}
+	w.owed.Store(len(serving) > 1 && slices.ContainsFunc(serving, func(n placement.Number) bool {
+		return w.shards[n].owes && (w.ledLocked(n) || now.Sub(w.lastAway) < handOverMax)
+	}))
 }
+
+// GapsOwed reports whether the first shard may lack gaps of the values that rules have recorded without it.
+func (w *Watch) GapsOwed() bool { return w.owed.Load() }
 
 func (w *Watch) owns(n placement.Number) bool {
 	s := w.o.Directory.Newest().Shard(n)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/varve-db/varve/gap"
@@ -30,6 +31,8 @@ type pledge struct {
 	stored map[string]gap.Gap // by tenant
 	// ended says that the first shard has returned.
 	ended bool
+	// owed says that the first shard may lack the notes, or the gaps of step 3. It is read without mu.
+	owed atomic.Bool
 }
 
 // OfEvaluator returns the gaps of a shard's evaluator that has ended while the first shard was away.
@@ -65,6 +68,7 @@ func (k *Keeper) Pledge(gaps []gap.Gap) error {
 	if maps.EqualFunc(all, p.stored, func(a, b gap.Gap) bool { return a.Min == b.Min && len(a.Names) == len(b.Names) }) {
 		return nil
 	}
+	p.owed.Store(true)
 	text, _ := json.Marshal(sorted(all)) // No field can fail.
 	var b kv.Batch
 	b.Delete(pledgeKey) // A deletion lets the batch pass on a full disk.
@@ -113,6 +117,7 @@ func (k *Keeper) inheritLocked() error {
 		return fmt.Errorf("read the gaps of the last leader: %w", err)
 	}
 	if len(left) > 0 {
+		p.owed.Store(true)
 		var b kv.Batch
 		b.Delete(pledgeKey)
 		for _, g := range left {
@@ -142,3 +147,13 @@ func (k *Keeper) withdraw() error {
 	p.stored = nil // A deletion that fails may still be applied.
 	return k.o.Rows.Apply(&b, kv.Sync)
 }
+
+// delivered follows an exchange with the first shard that has left nothing unsent.
+func (p *pledge) delivered() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.owed.Store(p.stored != nil)
+}
+
+// Owes reports whether the first shard may lack gaps of its absence. It counts while this node leads.
+func (k *Keeper) Owes() bool { return k.pledge.owed.Load() }

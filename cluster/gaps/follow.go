@@ -31,7 +31,7 @@ type question struct {
 type reply struct {
 	Under   uint64     `json:"under"` // see row
 	Pending *[]gap.Gap `json:"pending,omitempty"`
-	Rows    *[]gap.Gap `json:"rows,omitempty"`
+	Rows    *[]row     `json:"rows,omitempty"`
 }
 
 // Serve has a member answer the other nodes.
@@ -55,7 +55,7 @@ func (k *Keeper) answer(ctx context.Context, q question) (r reply, err error) {
 		r.Pending = &pending
 	}
 	if q.Rows != nil {
-		if rows := gapsOf(k.rows); gap.Version(rows) != *q.Rows {
+		if rows := append([]row{}, k.rows...); gap.Version(gapsOf(rows)) != *q.Rows {
 			r.Rows = &rows
 		}
 	}
@@ -119,8 +119,8 @@ func (k *Keeper) copyRows(ctx context.Context, own []row, r reply) (err error) {
 		for _, one := range own {
 			delete(rows, one.ID)
 		}
-		for _, g := range *r.Rows {
-			rows[g.ID] = row{g, r.Under}
+		for _, one := range *r.Rows {
+			rows[one.ID] = row{Gap: one.Gap, Under: r.Under}
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/sleep"
@@ -36,6 +37,8 @@ type Options struct {
 	Origin  uint64
 	// Leader calls a shard's leader. It is nil on a single node.
 	Leader call.Send
+	// Directory is nil on a single node.
+	Directory *directory.Directory
 	// Found returns what this node knows of the gaps that reads find by themselves. It may be nil.
 	Found func() []gap.Gap
 	// Oldest returns the first time that any retention policy keeps. It may be nil.
@@ -316,6 +319,9 @@ func (k *Keeper) Sync(ctx context.Context) (err error) {
 	}
 	if due && err == nil {
 		pledgeErr = k.withdraw()
+	}
+	if err == nil {
+		k.pledge.delivered()
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()

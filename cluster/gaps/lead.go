@@ -24,6 +24,7 @@ func (k *Keeper) tend(q question) error {
 	if k.o.Oldest != nil {
 		oldest = k.o.Oldest()
 	}
+	present := k.presentMap()
 	return k.edit(func(rows map[string]row) {
 		now := k.o.Now()
 		k.led = cmp.Or(k.led, now)
@@ -38,7 +39,9 @@ func (k *Keeper) tend(q question) error {
 		}, q.Found)
 		for _, r := range q.Lost {
 			r.Under = 0
+			r.narrow(present)
 			if old, ok := rows[r.ID]; ok {
+				r.Had = nil // It may be the gap of another shard.
 				grown := r.Min < old.Min || r.Max > old.Max
 				if r.Widen(&old.Gap); !grown {
 					r.Ended = old.Ended
@@ -47,6 +50,7 @@ func (k *Keeper) tend(q question) error {
 			rows[r.ID] = r
 		}
 		for id, r := range rows {
+			r.narrow(present)
 			spoken := k.spoke[r.Cause].After(k.heard) || now.Sub(k.led) > speakWithin
 			switch {
 			case r.Max < oldest, r.Accepted && spoken && find(k.pending, id) == nil: // The next outage is not accepted.

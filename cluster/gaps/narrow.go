@@ -21,6 +21,9 @@ func (k *Keeper) Narrow(ctx context.Context, id string, rest []gap.Gap) error {
 		}
 		delete(rows, id)
 		for _, g := range rest {
+			if g.Tenant != "" && g.Spares(g.Tenant) {
+				continue
+			}
 			r := lostRow(g, old.Ended)
 			rows[r.ID] = r
 		}

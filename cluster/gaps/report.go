@@ -36,7 +36,8 @@ func (k *Keeper) List(tenants string) []gap.Gap {
 			}
 		}
 	}
-	all = slices.DeleteFunc(all, func(g gap.Gap) bool { return g.Quiet || !g.Of(tenants) })
+	decides := slices.Contains(strings.Split(tenants, tenant.Separator), tenant.Default) // also on the gaps that spare it
+	all = slices.DeleteFunc(all, func(g gap.Gap) bool { return g.Quiet || !g.Of(tenants) && (!decides || g.Tenant != "") })
 	slices.SortStableFunc(all, func(a, b gap.Gap) int { return b.Opened.Compare(a.Opened) })
 	for i := range all {
 		all[i].Advice = k.advice(&all[i])

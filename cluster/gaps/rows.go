@@ -21,6 +21,8 @@ type row struct {
 	gap.Gap
 	// Under is, in a further shard, the origin of the first shard that had the row, plus one.
 	Under uint64 `json:"under,omitempty"`
+	// Had is what a restored store had, until the first shard has narrowed its gap.
+	Had *share `json:"had,omitempty"`
 }
 
 func key(id string) []byte { return append(slices.Clip(prefix), id...) }

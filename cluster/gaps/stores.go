@@ -77,10 +77,11 @@ func (k *Keeper) Replayed(ctx context.Context, db *tsdb.DB) {
 }
 
 // OfMovedHistory returns the gap of a shard whose store is older than the history that it has adopted.
-func OfMovedHistory(shard placement.Number, now time.Time) gap.Gap {
+func OfMovedHistory(shard placement.Number, present *placement.Map, now time.Time) gap.Gap {
 	return gap.Gap{
 		Cause: gap.Restore, Source: fmt.Sprint(shard), Min: gap.Earliest, Max: now.UnixMilli(), Ordered: true,
-		Text: fmt.Sprintf("history has moved to shard %d after the state to which its store has returned", shard),
+		Text:   fmt.Sprintf("history has moved to shard %d after the state to which its store has returned", shard),
+		Spared: share{Shard: shard}.spared(present),
 	}
 }
 
@@ -88,7 +89,8 @@ func OfMovedHistory(shard placement.Number, now time.Time) gap.Gap {
 func (k *Keeper) GiveUp(ctx context.Context, shard placement.Number) error {
 	k.Lose(gap.Gap{
 		Cause: gap.GivenUp, Source: fmt.Sprint(shard), Min: gap.Earliest, Max: k.o.Now().UnixMilli(), Ordered: true,
-		Text: fmt.Sprintf("shard %d was given up with --lose-data", shard),
+		Text:   fmt.Sprintf("shard %d was given up with --lose-data", shard),
+		Spared: share{Shard: shard}.spared(k.presentMap()),
 	})
 	return k.Sync(ctx)
 }

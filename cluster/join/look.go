@@ -1,6 +1,7 @@
 package join
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -22,6 +23,8 @@ func Look(folder string, store kv.Store) (c Copy, replicated bool, err error) {
 	if row.Complete != 0 {
 		c.Complete = time.UnixMilli(row.Complete).Add(-silentAfter)
 	}
+	i, _ := readIdentity(folder) // Read reports its error.
+	c.Shard = cmp.Or(row.Shard, i.Shard)
 	c.Membership, err = Read(folder)
 	return c, len(groups) > 0, err
 }

@@ -66,6 +66,8 @@ type Health struct {
 	Damaged, Lacking bool
 	// Deletions is the number of the last deletion that it has carried out.
 	Deletions uint64
+	// GapsOwed says that the first shard may lack gaps of its absence.
+	GapsOwed bool `json:",omitempty"`
 	// Incomplete rises whenever a read leaves out damaged data.
 	Incomplete uint64 `json:"-"`
 }

@@ -157,6 +157,7 @@ func (m *Member) standingsOf(ctx context.Context, shards []placement.Number) ([]
 		s, err := m.standingOf(ctx, shard)
 		if err == nil && m.InFirstShard() && s.revision <= m.shards.Logged().Revision {
 			_ = m.shards.Client.Bring(ctx, shard) // An older folder stops serving deleted keys before this node relays to it.
+			_ = m.adoptTenants(s.Tenants)         // Only the leader can, and it takes this step too.
 		}
 		return s, err
 	}))
@@ -240,6 +241,6 @@ func (m *Member) repeat(ctx context.Context, present, next *placement.Map) error
 	m.options.Log.Error("history may be lost: other shards have given it to this one after the time of its store",
 		"shard", own, "slots", adopted.Len())
 	var b kv.Batch
-	gaps.Write(&b, gaps.OfMovedHistory(own, m.options.Now()), m.options.Now())
+	gaps.Write(&b, gaps.OfMovedHistory(own, next, m.options.Now()), m.options.Now())
 	return m.WriteRows(&b)
 }

@@ -45,7 +45,7 @@ receivers: [{name: hook, webhook_configs: [{url: 'http://` + worldAddress + `/ho
 	if err := os.WriteFile(path, []byte(receiver), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	l.flags = append(l.flags, "--alertmanager.config.file="+path, "--rules.alert.resend-delay=25s", "--query.lookback-delta=1h", "--rules.alert.warm-up=1s")
+	l.flags = append(l.flags, "--alertmanager.config.file="+path, "--rules.alert.resend-delay=5s", "--query.lookback-delta=1h", "--rules.alert.warm-up=1s")
 	l.file = "global: {evaluation_interval: 10s}\nalerting: {alertmanagers: [{static_configs: [{targets: ['" + worldAddress + "']}]}]}"
 	withFleet(t, l, func(f *fleet) {
 		c := &onCall{fleet: f, place: place, notified: map[string]string{}, outside: map[string]map[string]int{}}
@@ -353,5 +353,27 @@ func TestShard1IsADeadShardForItsOwnSlotsAndForOtherRegions(t *testing.T) {
 		eu.contains("the status", eu.findings(2), "The rule groups of shard 1 are not evaluated")
 		eu.start(1)
 		eu.await("a whole answer", func() bool { return !strings.Contains(eu.get(2, partial).body, "warnings") })
+	})
+}
+
+func TestAnswersWarnUntilShard1HasTheGapsOfItsAbsence(t *testing.T) {
+	withOnCall(t, []int{1, 1, 1, 1}, func(c *onCall) {
+		c.light(1, "Stays", 1)
+		time.Sleep(3 * time.Second)
+		c.kill(1)
+		time.Sleep(15 * time.Second)
+		during := instant(`{__name__=~"r."}`, time.Now()) + "&partial=allow&timeout=100ms"
+		c.kill(4) // Its notes are gone.
+		time.Sleep(7 * time.Second)
+		c.start(1)
+		c.await("an answer with the gap alone", func() bool {
+			r := c.get(1, during)
+			marked, warned := strings.Contains(r.body, "shard 4 lost its leader"), strings.Contains(r.body, "shard 1 was away, and")
+			if r.code == http.StatusOK && !marked && !warned && !strings.Contains(r.body, "shard 1 is unavailable") {
+				c.t.Fatalf("the answer says nothing of the recorded values: %v", r)
+			}
+			time.Sleep(200 * time.Millisecond)
+			return marked && !warned
+		})
 	})
 }
