@@ -38,9 +38,9 @@ func (s share) with(m *placement.Map) share {
 	return s
 }
 
-// spared returns nil without a map, or without layouts.
+// spared returns nil without a map, and with one that older nodes may share.
 func (s share) spared(m *placement.Map) *gap.Spared {
-	if m == nil || m.Layouts.IsZero() {
+	if m == nil || !m.Scaled() {
 		return nil
 	}
 	text, _ := json.Marshal(scope{s.with(m).Slots, m.Layouts}) // No field can fail.
@@ -55,7 +55,7 @@ func decodeScope(text []byte) *gap.Spared {
 	}
 	then := &placement.Map{Layouts: s.Layouts}
 	return &gap.Spared{Text: string(text), Has: func(tenant string) bool {
-		return then.Layout(tenant).Whole && !s.Slots.Has(placement.WholeSlot(tenant))
+		return s.Slots.Empty() || then.Layout(tenant).Whole && !s.Slots.Has(placement.WholeSlot(tenant))
 	}}
 }
 

@@ -293,6 +293,7 @@ func (c *onCall) loseShard1(way string) {
 		c.want(name, "firing")
 	}
 	c.lacksFindings(3, "shard-1", "deputy", "lost its leader")
+	c.causesNamed(c.get(2, instant("lit", time.Now()))) // A dedicated shard has lost no samples.
 }
 
 func TestAShardRestartsWhileShard1IsAway(t *testing.T) {
