@@ -256,7 +256,7 @@ func (l *line) backup(ctx context.Context) {
 		l.say(health.Warning, "backup-fails", "The next one has been due for %s", Age(b.OverdueSeconds))
 	}
 	for _, warning := range b.Warnings {
-		l.say(health.Problem, "backup-fails", "Newest backup: %s", warning)
+		l.say(health.Problem, "backup-fails", "Newest backup: %s", strings.ReplaceAll(warning, "\n", "; "))
 	}
 	if b.Error != "" {
 		l.say(health.Problem, "backup-fails", "Error: %s", b.Error)
