@@ -48,6 +48,7 @@ type counts struct {
 	unconfirmed                     atomic.Uint64 // those failed samples and histograms that the receiver may have
 	lanes                           atomic.Int64
 	seconds                         prometheus.Histogram
+	withheld                        withheld
 
 	// These are as of the last status. The highest queued timestamp is when the log last grew.
 	pending, highestSent, highestQueued atomic.Int64

@@ -125,6 +125,10 @@ func (f *Forwarder) Unqueued(
 			oldest = min(oldest, h.Timestamp)
 			newest = max(newest, h.Timestamp)
 		}
+		for _, x := range r.Batch.Exemplars {
+			oldest = min(oldest, x.Timestamp)
+			newest = max(newest, x.Timestamp)
+		}
 		visit(f.options.TenantName(r.Tenant), oldest, newest)
 		return nil
 	})

@@ -125,8 +125,15 @@ func (r *round) skips(since int64) bool {
 	}
 	// After the first record that counts, a clock that has stepped back loses nothing.
 	early := loggedAt(*h) < since && r.time <= since
-	return early || h.Source.Base() != series.FromClient ||
-		errors.Is(r.options.Regions.Shares(r.destination.peer(), r.options.TenantName(h.Tenant)), ErrNotShared)
+	if early || h.Source.Base() != series.FromClient {
+		return true
+	}
+	tenant := r.options.TenantName(h.Tenant)
+	unshared := errors.Is(r.options.Regions.Shares(r.destination.peer(), tenant), ErrNotShared)
+	if unshared {
+		r.counts.withheld.note(tenant, max(r.time, loggedAt(*h)))
+	}
+	return unshared
 }
 
 // screen returns the items of one tenant that a region may get at present, in their place.
@@ -136,6 +143,7 @@ func (s *sender) screen(ctx context.Context, items []item) (kept []item, digest 
 	}
 	tenant := s.options.TenantName(items[0].series.tenant)
 	if err := s.options.Regions.Shares(s.peer(), tenant); errors.Is(err, ErrNotShared) {
+		s.state.counts.withheld.note(tenant, s.now())
 		return nil, "", true, nil
 	} else if err != nil {
 		return items, "", false, err

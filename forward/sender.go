@@ -58,6 +58,7 @@ func newSender(f *Forwarder, settings *Settings, d Destination, state *destinati
 
 // run sends until ctx ends.
 func (s *sender) run(ctx context.Context) {
+	s.state.counts.withheld.begin(s.now())
 	s.state.begin()
 	defer s.state.end()
 	for {

@@ -18,6 +18,7 @@ import (
 	"github.com/varve-db/varve/forward"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/api"
+	"github.com/varve-db/varve/query/spread"
 	"github.com/varve-db/varve/region/catchup"
 	"github.com/varve-db/varve/rules"
 	"github.com/varve-db/varve/series"
@@ -168,6 +169,20 @@ func (s regionStore) Read(ctx context.Context, name string, f func(context.Conte
 	}
 	defer leave()
 	return s.b.reads.run(ctx, id, func(from storage.Queryable) error { return f(ctx, from, budget.Streaming()) })
+}
+
+// Extras implements catchup.Samples.
+func (s regionStore) Extras(ctx context.Context, name string, f func(api.Source) error) error {
+	id := s.b.tenantNumber(name)
+	if id == tenant.None {
+		return nil
+	}
+	return s.b.reads.run(ctx, id, func(from storage.Queryable) error {
+		if shards, is := from.(*spread.Source); is {
+			return f(shards.API())
+		}
+		return f(s.b.reads.through(s.b.reads, id))
+	})
 }
 
 // Append implements catchup.Samples.

@@ -12,7 +12,7 @@ import (
 func TestRegionCopyFollowsItsJob(t *testing.T) {
 	var start time.Time
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		job := `"state":"done","samples":9,"notes":["some were refused"]`
+		job := `"state":"done","samples":9,"omitted":"exemplars","notes":["some were refused"]`
 		if r.Method == http.MethodPost && r.FormValue("label") == "region=us" {
 			start, _ = time.Parse(time.RFC3339Nano, r.FormValue("start"))
 			job = `"state":"copying","progress":0.4,"samples":3`
@@ -23,7 +23,8 @@ func TestRegionCopyFollowsItsJob(t *testing.T) {
 	c := regionCopier{url: server.URL, from: "us", start: "30d", label: "region=us", stdout: &out, stderr: &out}
 	err := c.run(t.Context(), nil)
 	server.Close()
-	if want := " 40 %  3 samples\nCopied 9 samples from us.\n"; out.String() != want || !strings.Contains(fmt.Sprint(err), "some were refused") {
+	want := " 40 %  3 samples\nCopied 9 samples from us.\nwarning: the copy left out exemplars\n"
+	if out.String() != want || !strings.Contains(fmt.Sprint(err), "some were refused") {
 		t.Errorf("got %q, %v", out.String(), err)
 	}
 	if days := time.Since(start) / (24 * time.Hour); days != 30 {

@@ -96,6 +96,9 @@ type planned struct {
 	Checked  bool   `json:"checked,omitempty"`
 	// Salvage says that the job only looks for samples of a lost queue. That queue's gap stands for all that it lacks.
 	Salvage bool `json:"salvage,omitempty"`
+	// Extras says that some slices came with exemplars and metadata, and Bare that some came without.
+	Extras bool `json:"extras,omitempty"`
+	Bare   bool `json:"bare,omitempty"`
 }
 
 // setback is the last error of a job, and since when its steps fail. It is zero after one that has worked.
@@ -259,6 +262,8 @@ func (j *job) advance(slice span, width int64, got fetched) {
 	j.Samples += got.samples
 	j.Refused += got.refused
 	j.Plan.Twins += got.found.twins
+	j.Plan.Extras = j.Plan.Extras || got.whole
+	j.Plan.Bare = j.Plan.Bare || !got.whole
 	if got.refused > 0 || got.gone || !got.whole {
 		j.Plan.Brings = minus(j.Plan.Brings, []span{slice})
 	}

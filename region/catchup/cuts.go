@@ -303,11 +303,12 @@ func (t *term) settle(s *standing) error {
 	if s.reader.Told.IsZero() || slices.Equal(stay, s.reader.Expected) {
 		return nil
 	}
+	now := t.o.Now()
 	for _, tenant := range tenants {
 		if slices.Contains(stay, tenant) {
 			continue
 		}
-		if err := t.part(s, tenant); err != nil {
+		if err := t.part(s, tenant, now); err != nil {
 			return err
 		}
 	}

@@ -7,11 +7,11 @@
 //     peer stores the greatest one that it was told: the echo.
 //  2. A have below the start of the unbroken delivery is a gap. One below the echo is a restore.
 //  3. A copy job is stored before have rises. It covers the sample times of all that the peer has written
-//     since have, and is worked off slice by slice (plan.go, copy.go, fetch.go, read.go).
+//     since have, and is worked off slice by slice (plan.go, copy.go, fetch.go, read.go, extras.go).
 //  4. The list of gaps has a cut while have lags (cuts.go), and a refill while a job is open. What no job
 //     brings is stored there as lost, before the state goes that tells of it (losses.go).
 //  5. A finished refill shortens the gap of the restore or the lost shard that has caused it (heal.go).
-//  6. A lost queue is a gap of all earlier times, and third regions are asked for its samples (queues.go).
+//  6. A lost queue is a gap of all earlier times, and third regions are asked for its samples (queues.go, drained.go).
 //  7. A new store may lack anything until its peers have answered (birth.go).
 //
 // History. Regions tell each other which times each had alone, and who has copied them with which label

@@ -36,13 +36,16 @@ type fetcher struct {
 	queued bool // The queues have delivered what the peer had when it began to read.
 	frame  series.Batch
 	got    fetched
+
+	brought   families
+	described map[string][]series.Metadata // by this region
 }
 
 func (t *term) fetch(j job, slice span, selectors []string) (got fetched, err error) {
 	if err := t.o.Flows.Receives(j.Peer, j.Tenant); err != nil {
 		return got, err
 	}
-	f := fetcher{term: t, job: j, slice: slice, spared: selectors != nil}
+	f := fetcher{term: t, job: j, slice: slice, spared: selectors != nil, brought: families{}}
 	if f.digest, err = t.Digest(t.ctx, j.Peer, j.Tenant); err != nil {
 		return got, err
 	}
@@ -51,6 +54,7 @@ func (t *term) fetch(j job, slice span, selectors []string) (got fetched, err er
 	}
 	body, err := json.Marshal(readRequest{
 		Tenant: j.Tenant, Digest: f.digest, Span: slice, Whole: true, Selectors: selectors, Facts: t.pedigreeOf(j.Tenant),
+		Extras: j.Plan.Checking == "",
 	})
 	if err != nil {
 		return got, err
@@ -76,6 +80,9 @@ func (f *fetcher) take(frame []byte) error {
 		f.got.gone = true
 		f.got.note = fmt.Sprintf("%s has only downsampled windows of %s, which are not copied", peer, frame[1:])
 		return nil
+	}
+	if len(frame) > 0 && frame[0] == frameMetadata {
+		return f.describe(frame[1:])
 	}
 	outcome, err := f.store(frame)
 	f.got.samples += int64(outcome.Samples + outcome.Histograms)
@@ -118,14 +125,21 @@ func (f *fetcher) store(frame []byte) (outcome series.Outcome, err error) {
 func (f *fetcher) appendFrame() (outcome series.Outcome, err error) {
 	defer hold(f.term.history.merging)()
 	m := f.merger()
+	exemplars := len(f.frame.Exemplars) > 0
+	if exemplars && m.held {
+		m.held = f.term.holdsExtras(&f.job)
+	}
 	batch, err := m.merge(f.term.ctx, f.term.o.Samples, f.job.Tenant, &f.frame)
-	if err == nil && m.later.metrics != nil { // It brings what a queue should have brought.
+	if err == nil && !exemplars && m.later.metrics != nil { // It brings what a queue should have brought.
 		err = f.term.noteMixed(flow{f.job.Peer, f.job.Tenant}, []span{m.later.times})
 	}
 	if err == nil && len(batch.Rows) > 0 {
+		for i := range batch.Rows {
+			f.brought.add(string(batch.Labels(i).Get(series.MetricName)))
+		}
 		outcome, err = f.term.o.Samples.Append(f.term.ctx, f.job.Tenant, batch)
 	}
-	if err == nil {
+	if err == nil && !exemplars {
 		f.got.found = m.found
 	}
 	return outcome, err
@@ -174,6 +188,14 @@ func (t *term) holdsCopy(j *job) bool {
 	defer t.mu.Unlock()
 	last, is := t.jobs[jobKey{j.Peer, j.Tenant, true}]
 	return is && !last.open() && !last.Cancelled && (j.Plan.Loss.Contact == 0 || last.Ended.UnixMilli() < j.Owed)
+}
+
+// holdsExtras reports whether that copy has brought exemplars too.
+func (t *term) holdsExtras(j *job) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	last := t.jobs[jobKey{j.Peer, j.Tenant, true}].Plan
+	return last.Extras && !last.Bare
 }
 
 // awaitQueues keeps a label from a sample that a queue is about to bring without it. A refill waits for no absent region.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/varve-db/varve/forward"
 	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
 )
 
@@ -131,7 +132,7 @@ func (m *merger) split(ls labels.Labels) (base labels.Labels, added uint64) {
 }
 
 // merge returns what to append of a frame.
-func (m *merger) merge(ctx context.Context, from Samples, tenant string, frame *series.Batch) (*series.Batch, error) {
+func (m *merger) merge(ctx context.Context, from Stored, tenant string, frame *series.Batch) (*series.Batch, error) {
 	rows := make([]*arriving, len(frame.Rows))
 	byBase := map[string][]*arriving{}
 	var bases []labels.Labels
@@ -154,6 +155,9 @@ func (m *merger) merge(ctx context.Context, from Samples, tenant string, frame *
 		for _, h := range frame.Histograms[row.Histograms.Start:row.Histograms.End] {
 			a.values[h.Timestamp] = histogramBits(h)
 		}
+		for n := row.Exemplars.Start; n < row.Exemplars.End; n++ {
+			a.values[frame.Exemplars[n].Timestamp] = exemplarBits(frame.Exemplars[n].Value, frame.ExemplarLabels(n))
+		}
 		a.times = slices.Sorted(maps.Keys(a.values))
 		rows[i] = a
 		key := base.String()
@@ -166,6 +170,10 @@ func (m *merger) merge(ctx context.Context, from Samples, tenant string, frame *
 	selector, err := selectorOf(bases)
 	if err != nil {
 		return nil, err
+	}
+	if len(frame.Exemplars) > 0 {
+		err = from.Extras(ctx, tenant, func(stored api.Source) error { return m.compareExemplars(ctx, stored, selector, byBase) })
+		return m.rebuild(frame, rows), err
 	}
 	err = from.Read(ctx, tenant, func(ctx context.Context, stored storage.Queryable, budget *query.Budget) error {
 		return m.compare(ctx, query.Limited(stored, budget), selector, byBase)
@@ -269,18 +277,22 @@ func (m *merger) askedAt(a *arriving, at int64) *fact {
 func (m *merger) markTwins(a *arriving, stored labels.Labels, added uint64, it chunkenc.Iterator) {
 	for kind := it.Seek(m.slice.Min); kind != chunkenc.ValNone && it.AtT() <= m.slice.Max; kind = it.Next() {
 		at := it.AtT()
-		if value, arrives := a.values[at]; !arrives || a.skip[at] || valueBits(it, kind) != value {
-			continue
+		if value, arrives := a.values[at]; arrives && !a.skip[at] && valueBits(it, kind) == value {
+			m.markTwin(a, stored, added, at)
 		}
-		if f := m.labelAt(a, at); f == nil && added == a.added || f != nil && stored.Get(f.Name) == f.Value {
-			continue // It goes into this very series.
-		}
-		if k := m.kinshipAt(a, added, at); covers(k.possible, at) {
-			a.skip[at] = true
-			m.found.twins++
-			if covers(k.doubtful, at) {
-				m.found.doubtful.add(a, at)
-			}
+	}
+}
+
+// markTwin is for a time at which both have the same value.
+func (m *merger) markTwin(a *arriving, stored labels.Labels, added uint64, at int64) {
+	if f := m.labelAt(a, at); f == nil && added == a.added || f != nil && stored.Get(f.Name) == f.Value {
+		return // It goes into this very series.
+	}
+	if k := m.kinshipAt(a, added, at); covers(k.possible, at) {
+		a.skip[at] = true
+		m.found.twins++
+		if covers(k.doubtful, at) {
+			m.found.doubtful.add(a, at)
 		}
 	}
 }

@@ -43,16 +43,17 @@ func (t *term) removal(peer, tenant string, have int64) gap.Gap {
 	return g
 }
 
-// part stores what this region may lack of a peer that has ceased to share a tenant. A peer that answers without a lag
-// has only drawn the line, and keeps the rest.
-func (t *term) part(s *standing, tenant string) error {
+// part stores what this region may lack of a peer that has ceased to share a tenant by some time.
+// It lacks nothing of a peer that vouches for a drained queue.
+func (t *term) part(s *standing, tenant string, by time.Time) error {
 	have := cmp.Or(max(s.mark.have(tenant), t.arrive(flow{s.peer, tenant}, 0, 0).have), s.reader.Relayed)
 	if have == 0 {
 		return nil
 	}
 	g := t.removal(s.peer, tenant, earlier(have, s.mark.Owed[tenant]))
 	_, ahead := t.o.Sharing.Contact(s.peer)
-	if lag := t.o.Now().Add(ahead).UnixMilli() - have; lag < cutFrom && t.o.Link.Reaches(s.peer) {
+	last := span{have, by.Add(ahead + pause).UnixMilli()}
+	if lag := t.o.Now().Add(ahead).UnixMilli() - have; lag < cutFrom && t.o.Link.Reaches(s.peer) && t.drained(s.peer, tenant, last) {
 		return nil
 	}
 	return cmp.Or(t.salvage(s.peer, tenant, earlier(have, s.mark.Owed[tenant])), t.lose(g))

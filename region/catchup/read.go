@@ -16,6 +16,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/route"
 	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/query/plan"
 	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/series"
@@ -23,10 +24,11 @@ import (
 
 // The reply to a read is a stream of frames. The first byte of each says what follows.
 const (
-	routeRead    = "read"
-	frameRows    = 'r' // an S2 block of route.AppendRows
-	frameGone    = 'g' // the times of which only windows are left, as text
-	framePreface = 'p' // a preface in JSON, if the request is Whole; again whenever it changes
+	routeRead     = "read"
+	frameRows     = 'r' // an S2 block of route.AppendRows
+	frameGone     = 'g' // the times of which only windows are left, as text
+	framePreface  = 'p' // a preface in JSON, if the request is Whole; again whenever it changes
+	frameMetadata = 'm' // a list of series.Metadata in JSON
 
 	// A frame ends at about frameBytes before compression, and none may have more than frameBytesMax.
 	frameBytes, frameBytesMax = 1 << 20, 64 << 20
@@ -45,6 +47,8 @@ type readRequest struct {
 	Whole     bool     `json:"whole,omitempty"`
 	Selectors []string `json:"selectors,omitempty"` // none: all series
 	Facts     pedigree `json:"facts,omitempty"`
+	// Extras asks for exemplars, in frames of rows without samples, and for metadata.
+	Extras bool `json:"extras,omitempty"`
 }
 
 // preface is what the reader needs to merge the rows behind it.
@@ -125,10 +129,14 @@ func (t *term) send(ctx context.Context, c *region.Call, q readRequest) error {
 	}
 	err = tell(true)
 	for i := 0; i < len(selectors) && err == nil; i++ {
+		var p packer
 		err = t.o.Samples.Read(ctx, q.Tenant, func(ctx context.Context, from storage.Queryable, budget *query.Budget) error {
-			p := packer{send: send, hides: hides}
+			p = packer{send: send, hides: hides}
 			return p.read(ctx, from, budget, q.Span, selectors[i])
 		})
+		if err == nil && q.Extras {
+			err = t.o.Samples.Extras(ctx, q.Tenant, func(from api.Source) error { return p.extras(ctx, from, q.Span, selectors[i]) })
+		}
 	}
 	return err
 }
@@ -146,6 +154,7 @@ type packer struct {
 	open   bool          // The batch has its row.
 	bytes  int
 	rows   []byte
+	sent   map[string]*volume // by metric
 }
 
 func (p *packer) read(ctx context.Context, from storage.Queryable, budget *query.Budget, asked span, all []*labels.Matcher) error {
@@ -156,6 +165,7 @@ func (p *packer) read(ctx context.Context, from storage.Queryable, budget *query
 	defer func() { _ = querier.Close() }() // It was only read.
 	set := querier.Select(ctx, false, nil, all...)
 	var it chunkenc.Iterator
+	p.sent = map[string]*volume{}
 	for set.Next() {
 		if p.hides(set.At().Labels()) {
 			continue
@@ -182,12 +192,16 @@ func (p *packer) read(ctx context.Context, from storage.Queryable, budget *query
 }
 
 func (p *packer) series(it chunkenc.Iterator, asked span) error {
+	metric := p.labels.Get(series.MetricName)
+	v := p.sent[string(metric)]
+	if v == nil {
+		v = &volume{times: never}
+		p.sent[string(metric)] = v
+	}
 	for kind := it.Seek(asked.Min); kind != chunkenc.ValNone && it.AtT() <= asked.Max; kind = it.Next() {
-		if !p.open {
-			p.batch.AddEncodedRow(p.labels)
-			p.open = true
-			p.bytes += len(p.labels)
-		}
+		p.openRow()
+		v.samples++
+		v.times = span{min(v.times.Min, it.AtT()), max(v.times.Max, it.AtT())}
 		h := series.Histogram{Timestamp: it.AtT(), Start: it.AtST()}
 		switch kind {
 		case chunkenc.ValFloat:
@@ -213,6 +227,14 @@ func (p *packer) series(it chunkenc.Iterator, asked span) error {
 		}
 	}
 	return it.Err()
+}
+
+func (p *packer) openRow() {
+	if !p.open {
+		p.batch.AddEncodedRow(p.labels)
+		p.open = true
+		p.bytes += len(p.labels)
+	}
 }
 
 func (p *packer) flush() error {

@@ -47,10 +47,17 @@ type Sharing interface {
 	Contact(peer string) (last int64, ahead time.Duration)
 }
 
-// Samples are those of the whole region.
-type Samples interface {
+// Stored reads what the whole region has.
+type Stored interface {
 	// Read calls f, maybe several times, with all that was acknowledged for a tenant.
 	Read(ctx context.Context, tenant string, f func(context.Context, storage.Queryable, *query.Budget) error) error
+	// Extras is Read for exemplars and metadata.
+	Extras(ctx context.Context, tenant string, f func(api.Source) error) error
+}
+
+// Samples are those of the whole region.
+type Samples interface {
+	Stored
 	// Append stores samples that no destination sends on.
 	Append(ctx context.Context, tenant string, b *series.Batch) (series.Outcome, error)
 	// Delete deletes on all shards, and Deleting reports whether one still has a deletion to carry out.
@@ -164,6 +171,7 @@ func New(o Options) *Service {
 	s.seen.rules = newTimetable()
 	s.marking = make(chan struct{}, 1)
 	handle(s, routeHave, false, (*term).serveHave)
+	handle(s, routeDrained, false, (*term).serveDrained)
 	handle(s, routeSpans, true, (*term).serveSpans)
 	handle(s, routeDeletions, true, (*term).serveDeletions)
 	o.Link.Handle(routeRead, region.Route{Open: true, Serve: s.serveRead})

@@ -17,6 +17,7 @@ type Question struct {
 	Peer      string     `json:"peer,omitempty"`
 	Tenants   []string   `json:"tenants,omitempty"`
 	After     int64      `json:"after,omitempty"`
+	Until     int64      `json:"until,omitempty"`
 	Mark      *mark      `json:"mark,omitempty"`
 	Deletions []deletion `json:"deletions,omitempty"`
 }
@@ -29,6 +30,7 @@ const (
 	// opRequeue puts back what Deletions spare in the queue for Peer. Release 0.3.0 takes it for opMark, and returns no spans.
 	opRequeue  = opMark
 	opRecorded = "recorded" // the metrics that the rules of Tenants record
+	opDrained  = "drained"  // whether the queue for Peer has sent all that one tenant has logged from After to Until
 	opDigest   = "digest"   // Service.Digest of Peer and each of Tenants
 	opGaps     = "gaps"     // the open gaps, for nodes of release 0.3.0
 )
@@ -41,6 +43,7 @@ type Reply struct {
 	Names    []string       `json:"names,omitempty"`
 	Gaps     []openGap      `json:"gaps,omitempty"`
 	Listed   bool           `json:"listed,omitempty"` // The leader has Gaps in its list too.
+	Drained  bool           `json:"drained,omitempty"`
 	Breaks   forward.Breaks `json:"breaks,omitzero"`
 
 	Schedules []Schedule `json:"schedules,omitempty"`
@@ -63,6 +66,8 @@ func (s *Service) Answer(ctx context.Context, q Question) (r Reply, err error) {
 		return s.requeue(ctx, q)
 	case q.Op == opMark:
 		return s.answerMark(q)
+	case q.Op == opDrained && len(q.Tenants) == 1:
+		return s.answerDrained(ctx, q)
 	case q.Op == opStored:
 		return s.answerStored(ctx, q)
 	}

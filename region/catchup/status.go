@@ -42,6 +42,8 @@ type Copy struct {
 	Present int64 `json:"present,omitempty"`
 	// Refusal says why a cancelled copy has not begun.
 	Refusal string `json:"refusal,omitempty"`
+	// Omitted says what the peer could not send beside the samples.
+	Omitted string `json:"omitted,omitempty"`
 }
 
 func (j *job) status() Copy {
@@ -60,6 +62,10 @@ func (j *job) status() Copy {
 			c.Progress = 0
 		}
 		c.LastError = j.pace.failure.text
+	}
+	if j.Plan.Bare {
+		c.Omitted = fmt.Sprintf("exemplars and metadata, which release 0.3.0 does not send: upgrade %s, and run %s --start=TIME",
+			j.Peer, copyCommand(j.Peer, j.Tenant))
 	}
 	if j.Note != "" {
 		c.Notes = append(c.Notes, j.Note)
@@ -138,6 +144,9 @@ func (s *Service) Report(_ context.Context, to *region.Status) {
 		if c.LastError != "" {
 			warn("The copy of tenant %s from %s is held up: %s",
 				region.TenantText(c.Tenant), c.Peer, c.LastError)
+		}
+		if c.Omitted != "" && (c.State == StateCopying || s.o.Now().Sub(c.Ended) < noticeFor) {
+			warn("The copy of tenant %s from %s left out %s", region.TenantText(c.Tenant), c.Peer, c.Omitted)
 		}
 		for _, note := range c.Notes {
 			if c.State == StateCopying || s.o.Now().Sub(c.Ended) < noticeFor {
