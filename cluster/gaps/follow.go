@@ -89,8 +89,7 @@ func (k *Keeper) follow(ctx context.Context, q question) error {
 	}
 	if r.Pending != nil && !leads {
 		k.rememberLocked()
-		k.pending = *r.Pending
-		k.showLocked()
+		k.setPendingLocked(*r.Pending)
 	}
 	k.mu.Unlock()
 	if !copies {

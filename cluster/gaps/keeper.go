@@ -133,7 +133,18 @@ func (k *Keeper) replaceLocked(goes func(gap.Gap) bool, gaps []gap.Gap) {
 	if len(byID) != len(k.pending) {
 		sleep.Wake(k.wake)
 	}
-	k.pending = sorted(byID)
+	k.setPendingLocked(sorted(byID))
+}
+
+// setPendingLocked takes a list by ID. A gap that was only presumed leaves no opening, or the next
+// one would hold no alert that has fired since.
+func (k *Keeper) setPendingLocked(pending []gap.Gap) {
+	for _, g := range k.pending {
+		if g.Presumed && find(pending, g.ID) == nil {
+			delete(k.openings, g.ID)
+		}
+	}
+	k.pending = pending
 	k.showLocked()
 }
 

@@ -115,8 +115,8 @@ func accountSeeds(t *testing.T) (seeds []uint64) {
 	if text == "" {
 		// A shard is given up, a folder is older, shard 1 is restored, two resets meet a cut, a backup lacks a shard, a follower deletes.
 		// An HA buffer is lost, a takeover is stopped, a region is emptied and cut, a disk snapshot lacks moved history.
-		// Regions with shards go through four procedures. Layouts meet an older shard 1.
-		return []uint64{12, 20, 36, 84, 117, 238, 282, 5, 49, 53, 152, 100_001, 200_013}
+		// Regions with shards go through four procedures. Layouts meet an older shard 1. New regions are cut.
+		return []uint64{12, 20, 36, 84, 117, 238, 282, 5, 49, 53, 152, 100_001, 200_013, 23}
 	}
 	from, to, isRange := strings.Cut(text, "-")
 	if !isRange {
