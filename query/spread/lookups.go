@@ -210,7 +210,9 @@ func (q exemplarQuerier) Select(start, end int64, selectors ...[]*labels.Matcher
 		}
 		both := append(merged[len(merged)-1].Exemplars, r.Exemplars...)
 		slices.SortFunc(both, compareExemplars)
-		merged[len(merged)-1].Exemplars = slices.CompactFunc(both, exemplar.Exemplar.Equals)
+		merged[len(merged)-1].Exemplars = slices.CompactFunc(both, func(a, b exemplar.Exemplar) bool {
+			return a.Ts == b.Ts && labels.Equal(a.Labels, b.Labels) && cmp.Compare(a.Value, b.Value) == 0 // also for NaN
+		})
 	}
 	return merged, err
 }

@@ -1,6 +1,8 @@
 package read
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -128,15 +130,15 @@ func (q *Querier) readExemplars(r *generationReader, places []place, s *selectio
 func (f *exemplarSeries) result(builder *labels.ScratchBuilder) (exemplar.QueryResult, error) {
 	r := exemplar.QueryResult{SeriesLabels: f.labels}
 	head.SortExemplars(f.exemplars)
+	f.exemplars = slices.CompactFunc(f.exemplars, func(a, b head.Exemplar) bool {
+		return a.Timestamp == b.Timestamp && bytes.Equal(a.Labels, b.Labels) && cmp.Compare(a.Value, b.Value) == 0 // also for NaN
+	})
 	for _, x := range f.exemplars {
 		ls, err := x.Labels.Decode(builder)
 		if err != nil {
 			return r, err
 		}
-		e := exemplar.Exemplar{Labels: ls, Value: x.Value, Ts: x.Timestamp, HasTs: true}
-		if n := len(r.Exemplars); n == 0 || !r.Exemplars[n-1].Equals(e) {
-			r.Exemplars = append(r.Exemplars, e)
-		}
+		r.Exemplars = append(r.Exemplars, exemplar.Exemplar{Labels: ls, Value: x.Value, Ts: x.Timestamp, HasTs: true})
 	}
 	return r, nil
 }
