@@ -66,6 +66,9 @@ func (j *job) status() Copy {
 	if j.Plan.Bare {
 		c.Omitted = fmt.Sprintf("exemplars and metadata, which release 0.3.0 does not send: upgrade %s, and run %s --start=TIME",
 			j.Peer, copyCommand(j.Peer, j.Tenant))
+		if j.Asked != nil && j.Asked.Name != "" {
+			c.Omitted += " with the same --label"
+		}
 	}
 	if j.Note != "" {
 		c.Notes = append(c.Notes, j.Note)
