@@ -80,8 +80,8 @@ func TestOrderOfParts(t *testing.T) {
 	want["early jobs"] = "cluster, cluster log, copies, etcd, flushes, forward, keyspaces, mongo, notifier, pace, requests of other nodes, " +
 		"scrape, self-scrape, settings"
 	want["recovered"] = "log, gaps, keyspaces, settings"
-	want["jobs"] = "alertmanager, commits, deletions, documents, downsampling, gaps, lags of topics, large values, lent snapshots, " +
-		"limits, months, moves of keys, places of keyspaces, quarantine, replica labels, retention, rules, " +
+	want["jobs"] = "absent shards, alertmanager, commits, deletions, documents, downsampling, gaps, lags of topics, large values, " +
+		"lent snapshots, limits, months, moves of keys, places of keyspaces, quarantine, replica labels, retention, rules, " +
 		"scrubber, seals, shards, shares, sweep, sweep of all keys, sweep of changes"
 	want["reload"] = "rules, alerts, samples, settings, forward"
 	want["leave"] = "backups, alerts, gaps, log" // Alertmanager writes its last rows before the handover.
