@@ -85,6 +85,7 @@ func (f *fleet) smallWork(shards int) (calls string) {
 	now, shop := time.Now(), f.tenantOn(2)
 	f.chooseLayout(2, "layout=whole&tenant="+shop)
 	f.chooseLayout(2, "layout=split&by=job&tenant=big")
+	time.Sleep(5 * time.Second) // A write under the last map would be sent twice.
 	job := 0
 	for m := f.current(); m.Owners()[m.Hasher("big").Key(fmt.Appendf(nil, "job\xffx%d\xff", job))] != 2; {
 		job++
