@@ -110,7 +110,8 @@ func (f *fleet) insist(try func() error) {
 	}
 }
 
-var shardAtWork = regexp.MustCompile(`"state":"(forming|draining)"|"erasing":[1-9]|"moves":\[\{|"majority":false,"full":false,"slots":[1-9]`)
+var shardAtWork = regexp.MustCompile(
+	`"state":"(forming|draining)"|"detour":\{|"erasing":[1-9]|"moves":\[\{|"majority":false,"full":false,"slots":[1-9]`)
 
 // step changes the cluster, and checks all tenants at once and after the moves.
 func (f *fleet) step(name string, change func()) {
