@@ -15,7 +15,7 @@ import (
 
 // A deletion does not reach a region that has ceased to share the tenant: that region may have a life of its own.
 // So the deletion names it as a former holder, and no copy takes the deleted samples back from its store of that time.
-// If that store returns, it lists each such deletion as a gap, so that its answers say what the others no longer have.
+// If that store returns, it lists each such deletion as a gap, so that its answers name what the others have deleted.
 
 // missedMax bounds those gaps of a tenant. The oldest one stands for all earlier deletions too.
 const missedMax = 16
