@@ -117,10 +117,12 @@ func (t *term) send(ctx context.Context, c *region.Call, q readRequest) error {
 		}
 		return c.Send(frame)
 	}
+	ever, _ := t.pedigreeOf(q.Tenant).roundsByMetric()
 	hides := func(ls labels.Labels) bool {
 		_, recorded := slices.BinarySearch(metrics, ls.Get(series.MetricName))
 		label := func(name string) string {
-			if recorded && name == series.MetricName { // A rule may have read Varve's own metrics of another tenant.
+			// A rule may have read Varve's own metrics of another tenant.
+			if name == series.MetricName && (recorded || ever[ls.Get(name)] != nil) {
 				return "varve_" + ls.Get(name)
 			}
 			return ls.Get(name)
