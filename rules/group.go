@@ -35,7 +35,7 @@ type Group struct {
 	saved  map[rows.AlertID]savedAlert // what the store holds
 	counts counts
 	held   heldBytes
-	left   leftAlerts
+	peers  groupPeers
 	// problem is what went wrong in the last round outside of any one rule.
 	problem error
 }

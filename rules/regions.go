@@ -28,13 +28,22 @@ const (
 	claimDelayMax = 5 * time.Second
 )
 
-// Peers connects a ruler to other regions. The zero value is that of a node without any. No function may block.
+// Peers connects a ruler to other regions. The zero value is that of a node without any. Only Announce may block.
 type Peers struct {
 	// Claimed returns when the region that an alert names has last made a claim, or the zero time if that is
 	// too long ago. If it is nil, this region sends all alerts.
 	Claimed func(tenant string, claim uint64, alert labels.Labels) time.Time
 	// Delivers reports whether an alert passes this region's relabelling. If it is nil, no alert is claimed.
 	Delivers func(tenant string, alert labels.Labels) bool
+	// Announce gets the Phase and the metrics of a group before its first result. While it fails, the group writes
+	// no samples, and still sends its alerts.
+	Announce func(ctx context.Context, tenant string, every, phase int64, metrics []string) error
+}
+
+// groupPeers is what a group keeps for the sake of other regions.
+type groupPeers struct {
+	left      leftAlerts
+	announced *plan // the last one that Peers.Announce has accepted
 }
 
 // leftAlerts is what a group's last send has left to peers.
@@ -74,7 +83,7 @@ func (g *Group) claims(r *rule) (all []uint64) {
 	return all
 }
 
-// leaveToPeer reports whether a peer sends an alert, and notes that in g.left.
+// leaveToPeer reports whether a peer sends an alert, and notes that in g.peers.left.
 // A region that may have sent an alert also resolves it.
 func (g *Group) leaveToPeer(rule *origin, a *promrules.Alert, before leftAlerts) bool {
 	env := g.tenant.env
@@ -82,21 +91,21 @@ func (g *Group) leaveToPeer(rule *origin, a *promrules.Alert, before leftAlerts)
 		return false
 	}
 	id := rows.AlertID{Rule: rule.id, Labels: a.Labels.Hash()}
-	unsent := before.unsent[id] || a.FiredAt.Equal(g.left.round) && a.LastSentAt.IsZero() && a.FiredAt.After(g.tenant.started)
+	unsent := before.unsent[id] || a.FiredAt.Equal(g.peers.left.round) && a.LastSentAt.IsZero() && a.FiredAt.After(g.tenant.started)
 	if a.State == promrules.StateFiring {
 		sent, soon := g.peerSends(rule, a)
 		if !sent && !soon {
 			return false
 		}
 		if soon {
-			g.left.again = env.Now().Add(g.claimDelay())
+			g.peers.left.again = env.Now().Add(g.claimDelay())
 		}
 	}
 	if unsent {
-		if g.left.unsent == nil {
-			g.left.unsent = map[rows.AlertID]bool{}
+		if g.peers.left.unsent == nil {
+			g.peers.left.unsent = map[rows.AlertID]bool{}
 		}
-		g.left.unsent[id] = true
+		g.peers.left.unsent[id] = true
 	}
 	return unsent || a.State == promrules.StateFiring
 }
@@ -111,7 +120,7 @@ func (g *Group) peerSends(rule *origin, a *promrules.Alert) (sent, soon bool) {
 	works := g.settings.Peers.Claimed(tenant, rule.fingerprint, a.Labels)
 	// A later claim of the rule ends that of the alert. The peer may have seen the end of the alert first, by
 	// its samples or by its round, so a claim from about the time of this group's round still counts.
-	ended := g.left.round.Add(-claimDelayMax)
+	ended := g.peers.left.round.Add(-claimDelayMax)
 	if works.Before(ended) {
 		ended = works
 	}
@@ -134,10 +143,10 @@ func (g *Group) peerSends(rule *origin, a *promrules.Alert) (sent, soon bool) {
 func (g *Group) reclaim(ctx context.Context, beforeRound bool) time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if again := g.left.again; !again.IsZero() && (beforeRound || !g.tenant.env.Now().Before(again)) {
-		g.send(ctx, g.left.round)
+	if again := g.peers.left.again; !again.IsZero() && (beforeRound || !g.tenant.env.Now().Before(again)) {
+		g.send(ctx, g.peers.left.round)
 	}
-	return g.left.again
+	return g.peers.left.again
 }
 
 // Claims returns what this node's groups promise to other regions, by the name of their tenant. The claims of

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"context"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -87,6 +88,27 @@ func TestARegionClaimsNoAlertThatItHoldsOrThatNamesAnother(t *testing.T) {
 			if got := n.Claims()["0"]; len(got) < 2 || !slices.Equal(got, want) {
 				t.Errorf("minute %d: the claims are %v, want %v", minute, got, want)
 			}
+		}
+	})
+}
+
+func TestAGroupWritesOnlyOnAnAnnouncedScheduleAndAlwaysPages(t *testing.T) {
+	simulate(t, func(t *testing.T, n *node) {
+		var calls atomic.Int64
+		n.peers.Announce = func(context.Context, string, int64, int64, []string) error {
+			if calls.Add(1) == 1 {
+				return ErrInactive
+			}
+			return nil
+		}
+		n.reload()
+		n.define("{record: r, expr: vector(1)}, {alert: A, expr: switch}")
+		n.expect(1, "firing", "firing")
+		n.wantSeries("r", 0)
+		n.wait(3)
+		n.wantSeries("r", 1)
+		if calls.Load() != 2 {
+			t.Errorf("got %d calls", calls.Load())
 		}
 	})
 }

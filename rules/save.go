@@ -153,8 +153,8 @@ func (g *Group) send(ctx context.Context, at time.Time) {
 	var due []*promrules.Alert
 	var outgoing []*notifier.Alert
 	var link, linked string
-	before := g.left
-	g.left = leftAlerts{round: at}
+	before := g.peers.left
+	g.peers.left = leftAlerts{round: at}
 	// A slow round delays the next send, so the time that it took counts like an interval.
 	validUntil := at.Add(max(g.validFor(), validSends*env.Now().Sub(at)))
 	g.eachAlert(func(rule *origin, a *promrules.Alert, may sending) {

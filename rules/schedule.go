@@ -130,7 +130,7 @@ func (g *Group) rewind(step time.Duration) {
 			}
 		}
 	}
-	back(&g.left.round, &g.left.again)
+	back(&g.peers.left.round, &g.peers.left.again)
 	for _, old := range g.retired {
 		back(&old.since, &old.due)
 	}

@@ -120,7 +120,11 @@ func (w *writer) write(ctx context.Context) {
 		return
 	}
 	env := w.group.tenant.env
-	stored, err := env.backend.Append(ctx, w.group.id.Tenant, w.batch)
+	var stored series.Outcome
+	err := w.group.announce(ctx)
+	if err == nil {
+		stored, err = env.backend.Append(ctx, w.group.id.Tenant, w.batch)
+	}
 	w.batch.Reset()
 	env.account.batches.Put(w.batch)
 	w.batch, w.bytes = nil, 0

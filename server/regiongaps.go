@@ -234,6 +234,11 @@ func (s regionStore) Schedules(name string) (all []catchup.Schedule, err error) 
 	return all, err
 }
 
+// storeSchedule is rules.Peers.Announce.
+func (b *base) storeSchedule(ctx context.Context, name string, every, phase int64, metrics []string) error {
+	return b.regions.catchUp.Records(ctx, name, catchup.Schedule{Every: every, Phase: phase, Metrics: metrics})
+}
+
 // StoreID implements catchup.Shard.
 func (s regionStore) StoreID() string {
 	return fmt.Sprint(s.b.storeID(), "/", uint64(s.b.origin), s.b.soleCopyTag())

@@ -53,9 +53,9 @@ func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 	}
 	send := func(id series.TenantID, list ...*notifier.Alert) { alerts.send(id, r.TenantName(id), list) }
 	r.engine = r.newEngine(c)
-	from := ruleBackend{backend.Rules{DB: s.db, Engine: r.queries}, s.reads, s.appender(), r.localTenant, s.localSource, nil}
+	from := ruleBackend{backend.Rules{DB: s.db, Engine: r.queries}, s.reads, s.appender(), r.localTenant, s.localSource}
 	if s.regions.link != nil {
-		from.note = func(id series.TenantID, batch *series.Batch) { s.regions.catchUp.Records(r.tenantName(id), batch) }
+		r.peers.Announce = s.storeSchedule
 	}
 	keeper := gaps.ForRules{Keeper: s.gaps}
 	r.Ruler = rules.New(from, s.rows, rules.Options{
@@ -119,7 +119,6 @@ type ruleBackend struct {
 	to     appender
 	local  func(series.TenantID) (series.TenantID, error) // see localTenant
 	source func() series.Source
-	note   func(series.TenantID, *series.Batch) // nil without a region
 }
 
 // Query implements rules.Backend.
@@ -146,9 +145,6 @@ func (b ruleBackend) Append(ctx context.Context, id series.TenantID, batch *seri
 		return series.Outcome{}, err
 	}
 	batch.Source = b.source()
-	if b.note != nil {
-		b.note(id, batch)
-	}
 	return b.to.Append(ctx, id, batch)
 }
 

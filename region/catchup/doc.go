@@ -16,6 +16,7 @@
 //
 // History. Regions tell each other which times each had alone, and who has copied them with which label
 // (pedigree.go). So no job mixes histories unasked (plan.go, clash.go) or stores a sample twice (merge.go).
+// The results of rules are known by their schedules (timetable.go, rounds.go).
 //
 // Deletions (deletions.go).
 //

@@ -159,6 +159,7 @@ func (f *fetcher) merger() *merger {
 	}
 	m := newMerger(facts, f.term.holder(j.Tenant), peer, f.slice, adds)
 	m.now = f.term.o.Now().UnixMilli()
+	m.untimed = m.untimed || !f.got.whole
 	m.found = f.got.found
 	if j.Plan.Checking != "" {
 		m.check = &f.got.check

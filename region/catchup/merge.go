@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/prometheus/prometheus/model/labels"
+	promvalue "github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
@@ -37,6 +38,7 @@ type merger struct {
 	rounds  map[string]rounds // by metric
 	longest int64             // of their intervals
 	now     int64
+	untimed bool // Some region ran release 0.3.0 in the slice, which stores no schedules.
 
 	own   []span // the peer's own times; at others, the rules of both regions have had the same input
 	mixed []span // those in which it has shared samples too
@@ -98,6 +100,7 @@ func newMerger(facts pedigree, self, peer holder, slice span, adds pedigree) *me
 	m := &merger{adds: adds, own: facts.own(peer.name), mixed: facts.mixed(peer.name), slice: slice}
 	m.known = facts.labelled(slice).with(adds)
 	m.rounds, m.longest = facts.roundsByMetric()
+	m.untimed = slices.ContainsFunc(facts, func(f fact) bool { return f.Kind == factTimed && !covers(f.Spans, slice.Min) })
 	for _, f := range m.known {
 		m.here = append(m.here, facts.kinship(self, f.From))
 		m.there = append(m.there, facts.kinship(peer, f.From))
@@ -114,9 +117,9 @@ func (m *merger) concerns(ls series.Labels) bool {
 	return len(m.known) > 0 || m.check != nil || m.mayBeResult(string(ls.Get(series.MetricName))) || len(selecting(m.missed, ls)) > 0
 }
 
-// mayBeResult also goes by the custom for names, since no schedule tells of a rule that ended under release 0.3.0.
+// mayBeResult also goes by the custom for names, since a schedule can be lost.
 func (m *merger) mayBeResult(metric string) bool {
-	return m.rounds[metric] != nil || strings.Contains(metric, ":") || slices.Contains(AlertMetrics(), metric)
+	return m.untimed || m.rounds[metric] != nil || strings.Contains(metric, ":") || slices.Contains(AlertMetrics(), metric)
 }
 
 // split returns a series without the labels of copies, and which of them it has.
@@ -324,21 +327,30 @@ func valueBits(it chunkenc.Iterator, kind chunkenc.ValueType) uint64 {
 }
 
 func (m *merger) markResults(a *arriving, it chunkenc.Iterator) {
-	var stored []int64
-	for it.Next() != chunkenc.ValNone {
+	var stored, onlyHere, fresh []int64 // The last two have no stale markers.
+	for kind := it.Next(); kind != chunkenc.ValNone; kind = it.Next() {
 		stored = append(stored, it.AtT())
+		if _, there := a.values[it.AtT()]; !there && valueBits(it, kind) != promvalue.StaleNaN {
+			onlyHere = append(onlyHere, it.AtT())
+		}
 	}
 	a.rounds.doubles(a.times, stored, m.now, func(at int64) {
 		if m.labelAt(a, at) == nil {
 			a.skip[at] = true
 		}
 	})
-	fresh := slices.DeleteFunc(slices.Clone(a.times), func(at int64) bool {
-		_, here := slices.BinarySearch(stored, at)
-		return here || a.skip[at] || m.labelAt(a, at) != nil
-	})
-	stored = slices.DeleteFunc(stored, func(at int64) bool { _, there := a.values[at]; return there })
-	alternating(fresh, stored, func(at int64) { m.found.doubled.add(a, at) })
+	for _, at := range a.times {
+		switch _, here := slices.BinarySearch(stored, at); {
+		case here || a.skip[at] || m.labelAt(a, at) != nil:
+		case a.values[at] == promvalue.StaleNaN: // The marker of a removed group is on no schedule.
+			a.skip[at] = a.rounds.goesOn(onlyHere, at, m.now)
+		default:
+			fresh = append(fresh, at)
+		}
+	}
+	doubt := func(at int64) { m.found.doubled.add(a, at) }
+	alternating(fresh, onlyHere, doubt)
+	a.rounds.strays(fresh, onlyHere, doubt)
 }
 
 func (m *merger) rebuild(frame *series.Batch, rows []*arriving) *series.Batch {

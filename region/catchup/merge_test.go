@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"time"
 
+	promvalue "github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/tsdbutil"
@@ -41,6 +43,10 @@ func batchOf(t *testing.T, text string) *series.Batch {
 		b.AddSeries(ls)
 		for _, word := range words[1:] {
 			var at, value int64
+			if _, err := fmt.Sscanf(word, "%d=stale", &at); err == nil {
+				b.AddSample(at, 0, math.Float64frombits(promvalue.StaleNaN))
+				continue
+			}
 			if _, err := fmt.Sscanf(strings.Replace(word, "h", "", 1), "%d=%d", &at, &value); err != nil {
 				t.Fatal(err)
 			}
@@ -128,6 +134,8 @@ func TestAMergeDoublesAndDropsNothing(t *testing.T) {
 		"a round under way":     {rules, `m 93=1`, `m 80=2 100=2 110=2`, `m 80=2`},
 		"a client's sample":     {rules, `m 13=1 23=1`, `m 10=2 17=5 20=2`, `m 17=5`},
 		"a client's series":     {rules, `m 12=1 22=1`, `m 15=1 25=1`, `m 15=1 25=1`},
+		"the peer's rule ends":  {rules, `m 23=1 33=1`, `m 10=2 25=stale`, `m 10=2`},
+		"a copied rule ends":    {rules, `m 3=1`, `m 11=stale`, `m 11=stale`},
 		"earlier schedules":     {mergerFromUS(nil, runsAt(0, 90)), `m 12=1 22=1`, `m 15=1 25=1 35=1`, `m 35=1`},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -21,6 +21,7 @@ const (
 	factMixed  = "mixed"  // The queue of From has brought By samples of these times, which are own times of either.
 	factCopied = "copied" // By has copied these times from From.
 	factRuns   = "runs"   // A rule group of some region had the Schedule at the start of these times.
+	factTimed  = "timed"  // By has stored schedules in these times, and has run release 0.3.0 before.
 )
 
 const (
@@ -204,7 +205,7 @@ func (t *term) noteContacts() error {
 			own[tenant] = within(own[tenant], history)
 			met := pedigree{{Kind: factMet, By: name, From: s.peer, Spans: []span{history}}}
 			if !s.reader.Traced {
-				met = append(met, untraced(name, s.peer))
+				met = append(met, untraced(name, s.peer), fact{Kind: factTimed, By: name, Spans: []span{{t.began.UnixMilli(), timeMax}}})
 			}
 			t.history.pedigrees[tenant] = t.history.pedigrees[tenant].with(met)
 		}
@@ -248,10 +249,8 @@ func (t *term) noteMixed(from flow, times []span) error {
 	return t.learn(from.tenant, fact{Kind: factMixed, By: self, From: from.peer, Spans: times})
 }
 
-// observations are the schedules and sample times that have come since the node's start. Times without a peer are history.
+// observations are the sample times that have come since the node's start. Times without a peer are history.
 type observations struct {
-	rules *timetable
-
 	mu    sync.Mutex
 	times map[flow][]span
 }

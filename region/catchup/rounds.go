@@ -78,6 +78,42 @@ func (r rounds) doubles(arriving, stored []int64, now int64, visit func(at int64
 	}
 }
 
+// scheduled returns the longest interval of the schedules that have a time, or 0.
+func (r rounds) scheduled(at int64) (every int64) {
+	for _, f := range r {
+		if f.Schedule.has(at) {
+			every = max(every, f.Schedule.Every)
+		}
+	}
+	return every
+}
+
+// goesOn reports whether a time lies between a stored result and the next one, which may be under way.
+func (r rounds) goesOn(stored []int64, at, now int64) bool {
+	n, _ := slices.BinarySearch(stored, at)
+	if n == 0 {
+		return false
+	}
+	last := stored[n-1]
+	every := r.scheduled(last)
+	return at < last+every && (now < last+2*every || n < len(stored) && stored[n] <= last+every)
+}
+
+// strays visits the arriving times that share an interval with a stored one, if only one of the two is on a schedule.
+// The other schedule may have been lost with a shard. Both lists ascend, and share no time.
+func (r rounds) strays(arriving, stored []int64, visit func(at int64)) {
+	for _, at := range arriving {
+		n, _ := slices.BinarySearch(stored, at)
+		for _, kept := range stored[max(n-1, 0):min(n+1, len(stored))] {
+			theirs := r.scheduled(at)
+			ours := r.scheduled(kept)
+			if min(theirs, ours) == 0 && max(at-kept, kept-at) < max(theirs, ours) {
+				visit(at)
+			}
+		}
+	}
+}
+
 // alternating visits the arriving times that take turns with stored ones at one interval. Both lists ascend, and share no time.
 func alternating(arriving, stored []int64, visit func(at int64)) {
 	for i := 1; i < len(arriving); i++ {
@@ -120,18 +156,16 @@ func running(all []Schedule, since int64) (facts pedigree) {
 // AlertMetrics returns those that an alerting rule writes.
 func AlertMetrics() []string { return []string{"ALERTS", "ALERTS_FOR_STATE"} }
 
-// keepSchedules notes schedules between copies, so that the results of a changed or removed rule stay known.
+// keepSchedules notes schedules between copies, so that they outlast the shard that has stored them.
 func (t *term) keepSchedules() {
-	for sleep.OnFor(t.ctx, t.seen.rules.grown, schedulesEvery) {
-		var shared []string
-		for _, peer := range t.o.Link.Peers() {
-			shared = sortedSet(shared, t.o.Sharing.Tenants(peer))
+	for sleep.For(t.ctx, schedulesEvery) {
+		if t.o.Ready() != nil {
+			continue
 		}
-		for _, tenant := range shared {
+		for _, tenant := range sortedSet(t.o.Sharing.Named()) {
 			if _, err := t.recorded(t.ctx, tenant); err != nil {
 				break // A shard is away, which the status tells.
 			}
 		}
-		sleep.For(t.ctx, markEvery)
 	}
 }

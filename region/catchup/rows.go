@@ -11,10 +11,11 @@ import (
 	"github.com/varve-db/varve/kv/keyspace"
 )
 
-// A row is F | kind | names, divided by zero bytes, and holds JSON. All but marks lie in the first shard.
+// A row is F | kind | names, divided by zero bytes, and holds JSON. All but marks and timetables lie in the first shard.
+// Of kindMark, release 0.3.0 reads only the marks.
 const (
 	kindJob      = 'c' // peer, tenant, "gap" or "history": a job
-	kindMark     = 'h' // peer: a mark; no peer, tenant: a pedigreeRow; nothing: a birth. Release 0.3.0 ignores both.
+	kindMark     = 'h' // peer: a mark; no peer, tenant: a pedigreeRow; byte 1 and tenant: a timetable; nothing: a birth
 	kindReader   = 'o' // peer: a reader
 	kindDeletion = 'x' // id: a deletion
 )

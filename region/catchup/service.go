@@ -133,7 +133,7 @@ type Service struct {
 	copied  *prometheus.CounterVec
 	atStart recovered
 	seen    observations
-	marking chan struct{} // held while a mark is replaced
+	marking chan struct{} // held while a mark or a timetable is replaced
 }
 
 // recovered is what Recover has found.
@@ -168,7 +168,6 @@ func New(o Options) *Service {
 		Name: "varve_region_copied_samples_total", Help: "Samples that copy jobs have fetched from another region.",
 	}, []string{"peer"})}
 	s.seen.times = map[flow][]span{}
-	s.seen.rules = newTimetable()
 	s.marking = make(chan struct{}, 1)
 	handle(s, routeHave, false, (*term).serveHave)
 	handle(s, routeDrained, false, (*term).serveDrained)
@@ -225,7 +224,6 @@ func (t *term) stillLeads() error {
 func (s *Service) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	defer all.Wait()
-	all.Go(func() { s.watchRules(ctx) })
 	if s.o.Cluster != nil {
 		all.Go(func() { s.followOlder(ctx) })
 	}

@@ -20,9 +20,10 @@ type Question struct {
 	Until     int64      `json:"until,omitempty"`
 	Mark      *mark      `json:"mark,omitempty"`
 	Deletions []deletion `json:"deletions,omitempty"`
+	Schedules []Schedule `json:"schedules,omitempty"`
 }
 
-// The questions. The last two go to the first shard.
+// The questions. The last three go to the first shard.
 const (
 	opMark    = "mark"    // the mark of Peer, which Mark replaces if it is set
 	opWritten = "written" // the spans that Tenants have written since After
@@ -31,6 +32,7 @@ const (
 	opRequeue  = opMark
 	opRecorded = "recorded" // the metrics that the rules of Tenants record
 	opDrained  = "drained"  // whether the queue for Peer has sent all that one tenant has logged from After to Until
+	opRuns     = "runs"     // adds Schedules to the pedigree of one tenant
 	opDigest   = "digest"   // Service.Digest of Peer and each of Tenants
 	opGaps     = "gaps"     // the open gaps, for nodes of release 0.3.0
 )
@@ -51,7 +53,7 @@ type Reply struct {
 
 // Answer answers a question. This node has to lead its shard.
 func (s *Service) Answer(ctx context.Context, q Question) (r Reply, err error) {
-	if q.Op == opDigest || q.Op == opGaps {
+	if q.Op == opDigest || q.Op == opGaps || q.Op == opRuns {
 		t, err := s.leading(ctx)
 		if err != nil {
 			return r, err
@@ -82,6 +84,9 @@ func (s *Service) Answer(ctx context.Context, q Question) (r Reply, err error) {
 func (t *term) answer(q Question) (r Reply, err error) {
 	if q.Op == opGaps {
 		return Reply{Gaps: t.openGaps(), Listed: true}, nil
+	}
+	if q.Op == opRuns && len(q.Tenants) == 1 {
+		return r, t.learn(q.Tenants[0], running(q.Schedules, t.o.Now().UnixMilli())...)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -140,8 +145,12 @@ func (s *Service) answerTenant(q Question, tenant string, r *Reply) error {
 		for _, one := range all {
 			r.Names = append(r.Names, one.Metrics...)
 		}
-		r.Schedules = slices.Concat(r.Schedules, all, s.seen.rules.list(tenant))
-		return err
+		stored, unread := s.timetable(tenant)
+		for _, f := range stored {
+			r.Schedules = append(r.Schedules, f.Schedule)
+		}
+		r.Schedules = append(r.Schedules, all...)
+		return errors.Join(err, unread)
 	}
 	return fmt.Errorf("this version does not know the question %q", q.Op)
 }

@@ -1,0 +1,105 @@
+package shardtest
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+)
+
+// recordOnce lets each region write one result of a rule, and removes the rule at once.
+func (w *globe) recordOnce(metric, expr string) {
+	group := fmt.Sprintf("{name: %s, interval: 1s, rules: [{record: %[1]s, expr: '%s'}]}", metric, expr)
+	for _, f := range w.fleets {
+		f.demand(1, http.MethodPost, "/config/v1/rules/"+f.outpost.name, group)
+	}
+	time.Sleep(time.Second)
+	for _, f := range w.fleets {
+		f.demand(1, http.MethodDelete, "/config/v1/rules/"+f.outpost.name, "")
+	}
+}
+
+func TestAScheduleIsStoredBeforeItsFirstResult(t *testing.T) {
+	l := layout{flags: []string{"--rules.enable-api"}}
+	withEUAndUS(t, l, l, func(w *globe, eu, us *fleet) {
+		time.Sleep(5 * time.Second)
+		metrics := []string{"first", "second", "third"}
+		for _, metric := range metrics {
+			w.recordOnce(metric, "vector(1)")
+		}
+		eu.restart(1)
+		us.restart(1)
+		time.Sleep(5 * time.Second)
+		eu.copyFrom(us, "")
+		for _, metric := range metrics {
+			us.sums(metric, 1)
+			eu.sums(metric, 1)
+		}
+		eu.awaitRegionGaps(0)
+	})
+}
+
+func TestTheResultsOfARemovedRuleNameOnlySharedTenants(t *testing.T) {
+	const private = "kunde"
+	a := atlas{tap: true, sites: []site{
+		{name: "eu", layout: layout{flags: []string{"--rules.enable-api"}, file: "region: {tenants: 'default: *; " + private + ": eu'}"}},
+		{name: "us", layout: layout{flags: []string{"--rules.enable-api"}}},
+	}}
+	withRegions(t, a, func(w *globe) {
+		eu, us := w.region("eu"), w.region("us")
+		time.Sleep(5 * time.Second)
+		eu.sample(`varve_tenant_active_series{tenant="`+private+`"}`, 1, time.Now())
+		w.recordOnce("usage", "varve_tenant_active_series")
+		eu.sums("usage", 1)
+		us.copyFrom(eu, "")
+		us.sums("usage", 0)
+		if bytes.Contains(w.crossed(eu, us), []byte(private)) {
+			w.t.Error("the name has crossed the link")
+		}
+	})
+}
+
+func TestRulesStoreTheirSchedulesWhileAShardIsAway(t *testing.T) {
+	onlyLong(t, true)
+	l := layout{flags: []string{"--rules.enable-api"}}
+	sharded := l
+	sharded.shards = []int{1, 1}
+	withEUAndUS(t, sharded, l, func(w *globe, eu, us *fleet) {
+		// The rules have results for three seconds of the first shard's absence.
+		const group = "{name: g%d, interval: 1s, rules: [{record: r%[1]d, labels: {i: i%[1]d}, " +
+			"expr: 'vector(1) and vector(time()) >= %d < %[2]d + 3'}]}"
+		eu.put("m", 0)
+		begin := time.Now().Add(40 * time.Second)
+		for n := range 24 {
+			f := w.fleets[n/12]
+			f.demand(1, http.MethodPost, "/config/v1/rules/"+f.outpost.name, fmt.Sprintf(group, n%12, begin.Unix()))
+		}
+		time.Sleep(10 * time.Second)
+		eu.stop(1)
+		time.Sleep(time.Until(begin) + 10*time.Second)
+		eu.start(1)
+		eu.awaitReady(1)
+		time.Sleep(5 * time.Second)
+		for _, f := range w.fleets {
+			f.demand(1, http.MethodDelete, "/config/v1/rules/"+f.outpost.name, "")
+		}
+		eu.restart(2)
+		time.Sleep(20 * time.Second)
+		results := func(n int) string { return fmt.Sprintf("count_over_time(r%d[1h])", n) }
+		var whole []int
+		for n := range 12 {
+			if strings.Contains(eu.get(1, instant(results(n), time.Now())).body, `"3"]`) {
+				whole = append(whole, n)
+			}
+		}
+		if len(whole) == 0 {
+			w.t.Fatal("no rule has gone on without the first shard")
+		}
+		eu.copyFrom(us, "")
+		for _, n := range whole {
+			eu.wantValue(1, results(n), 3)
+		}
+	})
+}
