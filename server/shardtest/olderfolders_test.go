@@ -110,7 +110,10 @@ func TestAnOlderSnapshotGrantsNoHeldLock(t *testing.T) {
 		w.cut(eu, us, true)
 		eu.restartFrom(another)
 		eu.declareAt(1, "meanwhile", inEUAndUS)
+		time.Sleep(5 * time.Second)
+		eu.demand(1, http.MethodPut, "/kv/v1/h/lock", "second", "If-None-Match", "*") // Nothing tells this start from a restart.
 		w.cut(eu, us, false)
+		eu.awaitText(1, "/api/v1/status/regions", `"keyspace":"h","key":"lock"`)
 		eu.awaitText(1, "/kv/v1/later", "lock")
 	})
 }
