@@ -142,15 +142,16 @@ func (l load) measure(b *testing.B, all nodes) cost {
 }
 
 // compare runs a load on one node and on three in turns, and returns the round with the median factor.
-// With a baseline, three of its nodes take the place of the one.
+// With a baseline, both sides have VARVE_NODES nodes.
 func (l load) compare(b *testing.B, rounds int) (one, three cost) {
 	var results [][2]cost
-	first, count := processtest.Binary(b), 1
+	first, count, size := processtest.Binary(b), 1, 3
 	if baseline := os.Getenv("VARVE_BASELINE"); baseline != "" {
 		first = baseline
-		count = 3
+		size = processtest.Number(b, "VARVE_NODES", size)
+		count = size
 	}
-	sides := []nodes{start(b, first, count, l.shards && count > 1), start(b, processtest.Binary(b), 3, l.shards)}
+	sides := []nodes{start(b, first, count, l.shards && count > 1), start(b, processtest.Binary(b), size, l.shards && size > 1)}
 	for _, all := range sides {
 		l.send(b, all, all.pick(l.log, !l.follower), 0.1)
 	}
@@ -178,7 +179,7 @@ func BenchmarkCost(b *testing.B) {
 	}
 	title := "One node / three"
 	if os.Getenv("VARVE_BASELINE") != "" {
-		title = "Three nodes: baseline / binary"
+		title = "Baseline / binary"
 	}
 	fmt.Println("|", title, "| Processor time, µs | Factor | Fsyncs | Wakeups | Wall time, ms |\n|---|--:|--:|--:|--:|--:|")
 	for _, l := range loads {

@@ -4,6 +4,7 @@
 //
 //	VARVE_BINARY   the server, which has to be built before
 //	VARVE_BASELINE another server, of which three nodes run in place of the one
+//	VARVE_NODES    1 compares single nodes with the baseline (default 3)
 //	VARVE_LOAD     a regular expression that picks loads by name
 //	VARVE_ROUNDS   how often each load runs; the median counts (default 3)
 //	VARVE_SHARDS   the last size of BenchmarkScale, at least 10 (default 33)
