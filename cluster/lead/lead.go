@@ -165,10 +165,11 @@ type leaderConn struct {
 	unwatch func() bool
 }
 
-// Close implements net.Conn.
+// Close implements net.Conn. It does not wait for a leader that has stopped reading.
 func (c *leaderConn) Close() error {
 	c.unwatch()
-	return c.Conn.Close()
+	Abort(c.Conn)
+	return nil
 }
 
 // CloseWrite ends the sending half, if the connection has halves. It does so below TLS too,

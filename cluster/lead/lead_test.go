@@ -57,6 +57,33 @@ func TestDialEndsWithTheView(t *testing.T) {
 	})
 }
 
+// farewellConn closes as TLS does when its peer does not read.
+type farewellConn struct{ net.Conn }
+
+func (c farewellConn) NetConn() net.Conn { return c.Conn }
+
+func (c farewellConn) Close() error {
+	time.Sleep(5 * time.Second)
+	return c.Conn.Close()
+}
+
+func TestCloseDoesNotWaitForTheLeader(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		g := new(leadtest.Group).Follow("busy", func(context.Context) (net.Conn, error) { return farewellConn{near}, nil })
+		conn, err := lead.Dial(t.Context(), g, g.View(), "any")
+		if err != nil {
+			t.Fatal(err)
+		}
+		began := time.Now()
+		_ = conn.Close()
+		took(t, "the close", began, 0, 0)
+		if _, err := far.Write([]byte{0}); err == nil {
+			t.Error("the connection is open")
+		}
+	})
+}
+
 func TestFormerLeaderIsLostOnceItIsSilent(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var silent atomic.Bool
