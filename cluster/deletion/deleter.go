@@ -117,6 +117,7 @@ func (d *Deleter) number(ctx context.Context, next *replica.Deletion) error {
 		next.Number = d.options.Log.Deletions().Logged + 1
 		next.Asked = d.options.Now().UTC()
 		next.Settled = d.settled()
+		next.Apart = liesApart(d.options.Directory.Logged(), next.Min)
 		if next.Number-next.Settled > replica.KeptMax {
 			return fmt.Errorf("a shard has yet to carry out the last %d deletions: bring it back, or drain it", replica.KeptMax)
 		}

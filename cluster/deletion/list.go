@@ -46,12 +46,22 @@ func (d *Deleter) List(ctx context.Context, tenant string) ([]tsdb.DeletionRepor
 	return list, nil
 }
 
-// sum makes one report of those of all shards. A series that lies on two shards counts twice.
+// liesApart reports whether only the owner of each slot has its samples from a time on.
+func liesApart(m *placement.Map, mint int64) bool {
+	return !slices.ContainsFunc(m.Holds, func(h placement.Hold) bool { return h.Before > mint }) &&
+		!slices.ContainsFunc(m.Shards, func(s placement.Shard) bool { return !s.Erasing.Empty() })
+}
+
+const warnUpperBounds = "the counts are upper bounds: a series that has changed its shard may count on both shards, " +
+	"and so may samples that were moving"
+
+// sum makes one report of those of all shards.
 func sum(d *replica.Deletion, shares []share) tsdb.DeletionReport {
 	all := tsdb.DeletionReport{
 		Number: d.Number, Tenant: d.Tenant, Asked: d.Asked, Selectors: d.Selectors, Min: d.Min, Max: d.Max, State: tsdb.DeletionDone,
 	}
 	var warnings, failures []string
+	several := false // shards have deleted series
 	for _, s := range shares {
 		var last tsdb.DeletionReport // of several tries
 		for _, r := range s.Reports {
@@ -59,6 +69,7 @@ func sum(d *replica.Deletion, shares []share) tsdb.DeletionReport {
 				last = r
 			}
 		}
+		several = several || all.Series > 0 && last.Series > 0
 		addCounts(&all, &last)
 		switch pending := s.Done < d.Number; {
 		case pending && s.err != nil:
@@ -78,6 +89,9 @@ func sum(d *replica.Deletion, shares []share) tsdb.DeletionReport {
 	}
 	if all.State == tsdb.DeletionRunning && d.Max > d.Asked.UnixMilli() && len(warnings) > 0 {
 		warnings = append(warnings, "the range reaches into the future, so new samples that reach such a shard until then are deleted too")
+	}
+	if several && !d.Apart {
+		warnings = append(warnings, warnUpperBounds)
 	}
 	all.Warning = strings.Join(warnings, "; ")
 	if len(failures) > 0 {

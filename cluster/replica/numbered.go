@@ -40,6 +40,8 @@ type Numbering struct {
 	Asked      time.Time `json:"asked,omitzero"`
 	// Settled is a number up to which all shards had carried out the deletions by then.
 	Settled uint64 `json:"settled,omitempty"`
+	// Apart says that no series could have samples of the range on two shards then.
+	Apart bool `json:"apart,omitempty"`
 	// Passed are the latest of the deletions that a new shard passes over. It keeps them for a first shard that loses them.
 	Passed []Deletion `json:"passed,omitempty"`
 }

@@ -27,7 +27,7 @@ type Deleted struct {
 	Samples   uint64
 	Exemplars uint64
 	Windows   uint64 // of days that have lost samples
-	Warning   string // says that more went than the range; mostly empty
+	Warning   string // says that more went than the range, or that the counts are not exact; mostly empty
 	Pending   bool   // Some shards delete their samples later. Warning says which.
 }
 

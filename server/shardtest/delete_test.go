@@ -154,3 +154,24 @@ func TestADeletionWaitsForItsTurn(t *testing.T) {
 		f.contains("a further one", f.wantDeleted(1, "m", 503, ""), "a shard has yet to carry out the last 1000 deletions")
 	})
 }
+
+func TestADeletionSaysWhenItsCountsAreUpperBounds(t *testing.T) {
+	withFleet(t, layout{shards: []int{1, 1}}, func(f *fleet) {
+		f.write(1, fortySeries("m", time.Now())+fortySeries("later", time.Now()))
+		f.demand(1, http.MethodPost, commands+"pause", "")
+		f.share(true)
+		time.Sleep(time.Second)
+		f.write(1, fortySeries("m", time.Now())+fortySeries("later", time.Now()))
+		f.contains("the preview", f.get(2, "/api/v1/admin/deletions/preview?match[]=m"), `"series":40,"samples":80,`)
+		f.contains("the warning", f.wantDeleted(2, "m", 204, "80").header.Get("Varve-Warning"), "upper bounds")
+
+		f.demand(1, http.MethodPost, commands+"resume", "")
+		f.awaitMoves()
+		f.wantDeleted(2, "later", 204, "80")
+		list := f.listedDeletions(2)
+		f.contains("the list", list[0].Warning, "upper bounds")
+		if r := list[1]; r.Series != 40 || r.Warning != "" {
+			f.t.Errorf("after the move: %+v", r)
+		}
+	})
+}
