@@ -41,6 +41,8 @@ type scrapeJob struct {
 
 	mu    sync.Mutex // for writes, and for reads by other goroutines
 	loops map[uint64]*loop
+	// elsewhere has the keys of the targets that fall to other shards.
+	elsewhere map[uint64]bool
 }
 
 func newScrapeJob(r *session, c *config.ScrapeConfig) (*scrapeJob, error) {
@@ -66,11 +68,13 @@ func (j *scrapeJob) update(groups []*targetgroup.Group) {
 	j.checkLimit(j.targets)
 	loops := make(map[uint64]*loop, len(wanted))
 	builder := labels.NewBuilder(labels.EmptyLabels())
+	elsewhere := map[uint64]bool{}
 	for key, target := range wanted {
 		l := j.loops[key]
 		if !j.session.scraper.keeps(target.Target, builder) {
+			elsewhere[key] = true
 			if l != nil {
-				l.succeeded.Store(true)
+				l.moved.Store(true)
 			}
 			continue
 		}
@@ -80,7 +84,7 @@ func (j *scrapeJob) update(groups []*targetgroup.Group) {
 		l.target.SetScrapeConfig(j.settings.config, target.own, target.group)
 		loops[key] = l
 	}
-	j.replace(loops)
+	j.replace(loops, elsewhere)
 	j.settings.keepSockets(loops)
 	j.session.metrics.jobs.synced(j.name, len(loops), time.Since(began))
 }
@@ -140,7 +144,7 @@ func (j *scrapeJob) reload(c *config.ScrapeConfig) error {
 		}
 		loops[key] = j.start(key, before.target, kept, before.stopped)
 	}
-	j.replace(loops)
+	j.replace(loops, j.elsewhere)
 	old.closeConnections()
 	j.session.metrics.reloadSeconds.WithLabelValues(time.Duration(c.ScrapeInterval).String()).Observe(time.Since(began).Seconds())
 	return nil
@@ -176,16 +180,17 @@ func (j *scrapeJob) start(key uint64, target *scrape.Target, kept *cache, after 
 		if after != nil {
 			<-after
 		}
-		l.run(key ^ j.seed)
+		l.run(key)
 	})
 	return l
 }
 
 // replace makes loops those of the job. It stops the others and waits for their last scrapes.
-func (j *scrapeJob) replace(loops map[uint64]*loop) {
+func (j *scrapeJob) replace(loops map[uint64]*loop, elsewhere map[uint64]bool) {
 	j.mu.Lock()
 	old := j.loops
 	j.loops = loops
+	j.elsewhere = elsewhere
 	j.mu.Unlock()
 	var ending []*loop
 	for key, l := range old {
@@ -201,10 +206,17 @@ func (j *scrapeJob) replace(loops map[uint64]*loop) {
 
 // stop ends all loops without stale markers.
 func (j *scrapeJob) stop() {
-	j.replace(nil)
+	j.replace(nil, j.elsewhere)
 	j.cancel()
 	j.settings.closeConnections()
 	j.session.metrics.jobs.forget(j.name)
+}
+
+// hasTarget reports whether any shard is to scrape a target.
+func (j *scrapeJob) hasTarget(key uint64) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.elsewhere[key] || j.loops[key] != nil
 }
 
 func (j *scrapeJob) active() []*scrape.Target {

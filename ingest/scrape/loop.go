@@ -36,8 +36,10 @@ type loop struct {
 
 	stop    chan struct{} // closed to end the loop
 	stopped chan struct{} // closed after its last scrape
-	// succeeded says that another loop goes on, here or in another shard, so the series do not end.
+	// succeeded says that another loop goes on with the cache, so the series do not end.
 	succeeded atomic.Bool
+	// moved says that the target has fallen to another shard, which does not know its series.
+	moved atomic.Bool
 }
 
 func newLoop(j *scrapeJob, target *scrape.Target, kept *cache) *loop {
@@ -59,9 +61,10 @@ func newLoop(j *scrapeJob, target *scrape.Target, kept *cache) *loop {
 	return l
 }
 
-// run scrapes until the loop is stopped, and then ends the target's series. phase decides
+// run scrapes until the loop is stopped, and then ends the target's series. The target's key decides
 // when in each interval it scrapes.
-func (l *loop) run(phase uint64) {
+func (l *loop) run(key uint64) {
+	phase := key ^ l.job.seed
 	wait := l.interval - time.Duration(time.Now().UnixNano())%l.interval + time.Duration(phase%uint64(l.interval))
 	if wait > l.interval {
 		wait -= l.interval
@@ -79,7 +82,7 @@ func (l *loop) run(phase uint64) {
 	l.scraper.loops.Add(-1)
 	close(l.stopped)
 	if !l.succeeded.Load() {
-		l.endSeries(ticker)
+		l.endSeries(ticker, key)
 	}
 }
 
@@ -168,7 +171,7 @@ func (l *loop) fetch() (body []byte, contentType string, err error) {
 
 // endSeries writes stale markers for the time of the first scrape that did not happen. It waits
 // for more than another interval: if the target comes back meanwhile, they are refused as late.
-func (l *loop) endSeries(ticker *time.Ticker) {
+func (l *loop) endSeries(ticker *time.Ticker, key uint64) {
 	comes := func(c <-chan time.Time) bool {
 		return sleep.On(l.job.ctx, c)
 	}
@@ -176,7 +179,15 @@ func (l *loop) endSeries(ticker *time.Ticker) {
 		return
 	}
 	at := time.Now()
-	if !comes(ticker.C) || !comes(time.After(l.interval/10)) {
+	rest := l.interval / 10
+	if l.moved.Load() {
+		rest = l.interval / 2 // between two scrapes of the other shard
+	}
+	if !comes(ticker.C) || !comes(time.After(rest)) {
+		return
+	}
+	if l.moved.Load() && l.job.hasTarget(key) {
+		l.endAbsentSeries(at)
 		return
 	}
 	p := l.newPass(at.UnixMilli())
@@ -186,6 +197,24 @@ func (l *loop) endSeries(ticker *time.Ticker) {
 		markers[i] = math.Float64frombits(value.StaleNaN)
 	}
 	p.finish(false, markers)
+}
+
+// endAbsentSeries fetches the page once more, and stores only the stale markers of the series that it lacks.
+// A marker is refused as late if the target's next shard has stored the series since.
+func (l *loop) endAbsentSeries(at time.Time) {
+	body, contentType, _ := l.fetch() // A failure ends all series, as in a scrape.
+	p := l.newPass(time.Now().UnixMilli())
+	if len(body) > 0 {
+		_ = p.takePage(body, contentType) // The next shard reports the error.
+		l.scraper.memory.buffers.Put(body)
+	}
+	p.at = at.UnixMilli()
+	p.takeNothing()
+	if l.job.ctx.Err() != nil { // The fetch says nothing of the target.
+		p.to.release()
+	} else if err := p.to.Commit(); err != nil {
+		l.job.log.Warn("stale markers not stored", "target", l.target, "err", err)
+	}
 }
 
 // reports are the series that Prometheus writes about each scrape, with its descriptions.

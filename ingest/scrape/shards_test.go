@@ -1,13 +1,20 @@
 package scrape
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
+
+	commonconfig "github.com/prometheus/common/config"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/bubble"
 )
 
 // division is the shards that share the targets.
@@ -80,17 +87,6 @@ func TestShardsShareTargets(t *testing.T) {
 		return nil
 	})
 
-	// The markers of targets that are gone come after those that a handover would have written.
-	stayed := scraped(first)
-	first.apply(file(1, 0))
-	gone := stayed[slices.IndexFunc(stayed, func(name string) bool { return name != "t0" })]
-	eventually(t, first.is(fmt.Sprintf("m{instance=%q}", gone), staleNaN))
-	for _, moved := range scraped(second) {
-		if err := first.is(fmt.Sprintf("m{instance=%q}", moved), 1)(); err != nil {
-			t.Errorf("after the handover: %v", err)
-		}
-	}
-
 	// The limit counts the targets of all shards.
 	second.apply(file(targets, targets-1))
 	eventually(t, func() error {
@@ -98,5 +94,28 @@ func TestShardsShareTargets(t *testing.T) {
 			return fmt.Errorf("%v are up above the limit", up)
 		}
 		return nil
+	})
+}
+
+func TestATargetEndsBeforeItsNextShardScrapesIt(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const file = "scrape_configs: [{job_name: j, scrape_interval: 10s, static_configs: [{targets: [%s]}]}]"
+		d := &division{working: []placement.Number{1}}
+		r := start(t, fmt.Sprintf(file, "'127.0.0.1:1', '127.0.0.1:2'"), func(o *Options) {
+			o.Working = d.get
+			o.Shard = 1
+			o.Host = "varve"
+			o.HTTP = append(o.HTTP, commonconfig.WithDialContextFunc(func(context.Context, string, string) (net.Conn, error) {
+				return nil, net.ErrClosed
+			}))
+		})
+		time.Sleep(time.Minute)
+		d.set(2)
+		time.Sleep(time.Second)
+		r.apply(fmt.Sprintf(file, "'127.0.0.1:1'"))
+		time.Sleep(time.Minute)
+		if err := errors.Join(r.is(`up{instance="127.0.0.1:1"}`, 0)(), r.is(`up{instance="127.0.0.1:2"}`, staleNaN)()); err != nil {
+			t.Error(err)
+		}
 	})
 }

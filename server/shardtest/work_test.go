@@ -24,6 +24,7 @@ type world struct {
 	scrapes  map[string][]scrapeSeen // by target
 	outside  map[string][]alertSeen  // by group
 	notified []string                // the states that the receiver heard
+	extra    string                  // ends the page of each target
 }
 
 type scrapeSeen struct {
@@ -60,7 +61,7 @@ func (w *world) ServeHTTP(to http.ResponseWriter, r *http.Request) {
 		by, _, _ := net.SplitHostPort(r.RemoteAddr)
 		w.scrapes[r.URL.Path] = append(w.scrapes[r.URL.Path], scrapeSeen{time.Now(), by})
 		to.Header().Set("Content-Type", "text/plain; version=0.0.4")
-		fmt.Fprint(to, "# HELP m Help.\n# TYPE m gauge\nm{k=\"a\"} 1\nm{k=\"b\"} 1\nm{k=\"c\"} 1\nm{k=\"d\"} 1\nm{k=\"d\"} 2\n")
+		fmt.Fprint(to, "# HELP m Help.\n# TYPE m gauge\nm{k=\"a\"} 1\nm{k=\"b\"} 1\nm{k=\"c\"} 1\nm{k=\"d\"} 1\nm{k=\"d\"} 2\n", w.extra)
 	}
 }
 
@@ -245,6 +246,29 @@ func TestTargetsAndRulesOutlastAGrowAKillAndADrain(t *testing.T) {
 		f.wantSteady(asked, "m", 4*l.targets, began, gapMax)
 		f.wantSteady(asked, "r", l.groups, began, gapMax)
 		w.wantCalm(f.t, l)
+	})
+}
+
+func TestSeriesEndWhileTheirTargetsChangeShards(t *testing.T) {
+	l := workload{targets: 12, interval: 10 * time.Second, folder: t.TempDir()}
+	withFleet(t, l.layout(t, 1, 1), func(f *fleet) {
+		w, stop := serveWorld(f)
+		defer stop()
+		expose := func(extra string) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.extra = extra
+		}
+		expose("ends 1\n")
+		time.Sleep(2 * l.interval)
+		began := time.Now()
+		f.wantValue(1, "count(ends)", l.targets)
+		expose("")
+		f.share(false)
+		time.Sleep(3 * l.interval)
+		f.contains("the ended series", f.get(1, instant("ends", began.Add(l.interval+time.Second))), `"result":[]`)
+		f.wantSteady(1, "m", 4*l.targets, began, 2*l.interval)
+		f.wantSteady(1, "up", l.targets, began, 2*l.interval)
 	})
 }
 
