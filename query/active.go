@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/util/stats"
 
 	"github.com/varve-db/varve/query/exec"
@@ -208,11 +207,11 @@ func (e *Engine) Kill(tenant series.TenantID, id uint64) <-chan struct{} {
 
 // account notes how a query went, and returns its error as its client sees it.
 func (e *Engine) account(ctx context.Context, q *running, err error) error {
-	if _, canceled := errors.AsType[promql.ErrQueryCanceled](err); canceled && errors.Is(context.Cause(ctx), ErrKilled) {
-		err = ErrKilled
-	}
 	if fault, ok := errors.AsType[*exec.PanicError](err); ok {
 		e.options.Logger.Error("query panicked", "query", q.request.Query, "err", err, "stack", fault.Stack)
+	}
+	if errors.Is(context.Cause(ctx), ErrKilled) { // Its storage may have waited, and then answered or failed.
+		err = ErrKilled
 	}
 	took, work := time.Since(q.since), q.work()
 	e.metrics.ended(q.request, work, took, err)

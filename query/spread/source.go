@@ -160,7 +160,7 @@ func (s *Source) Retry(err error) error {
 	cause := context.Cause(s.views.ctx)
 	lost, isLost := errors.AsType[*lostError](cause)
 	switch {
-	case cause == nil || s.ctx.Err() != nil:
+	case cause == nil || s.ctx.Err() != nil || errors.Is(err, query.ErrKilled):
 		return err
 	case isLost && len(s.failed) == 0:
 		s.failed = append(s.failed, lost.Address)

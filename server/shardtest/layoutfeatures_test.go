@@ -138,7 +138,7 @@ func TestANodeListsAndEndsTheQueriesOfATenantThatItsShardLacks(t *testing.T) {
 		f.contains("another tenant", f.ask(2, http.MethodDelete, end, "", other...), "404")
 		f.demand(2, http.MethodDelete, end, "", shop...)
 		f.cut(1, 2, false)
-		<-answer
+		f.contains("the ended query", <-answer, "ended by an operator")
 		f.contains("another ledger", f.get(2, ledger, other...), `"total":0`)
 		f.write(2, jobSeries(time.Now()), shop...) // The shard learns the tenant.
 		f.contains("the ledger", f.get(2, ledger, shop...), "sum(m)")
