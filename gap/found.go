@@ -45,6 +45,10 @@ const damageWarning = "incomplete answer: "
 // Unconfirmed is the warning of an answer that needs no samples of a first shard which is away. It is no gap.
 const Unconfirmed = damageWarning + "shard 1 is away, so the map of shards and the list of gaps are not confirmed"
 
+// Unlisted is the warning of an answer that may meet gaps which only the evaluators of rules know. A read that denies
+// gaps fails at it.
+const Unlisted = "shard 1 was away, and may not list the gaps of all recorded values yet"
+
 var damagedStart = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:]{8}Z`)
 
 // OfWarning returns the gap of a warning of damage. A warning that names no partition may concern any time.

@@ -35,6 +35,18 @@ func TestOnlySomeGapsChangeTheExitCode(t *testing.T) {
 	}
 }
 
+func TestAStrictQueryFailsAtGapsThatAreNotListed(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"status":"success","data":{"resultType":"scalar","result":[1,"1"]},"warnings":[%q]}`, gap.Unlisted)
+	}))
+	defer server.Close()
+	for want, flag := range []string{"--gaps=allow", "--gaps=deny"} {
+		if code, _, said := ask(t, "query", "1", "--url="+server.URL, flag); code != want {
+			t.Errorf("%s: exit code %d, want %d: %s", flag, code, want, said)
+		}
+	}
+}
+
 func TestGapsListsAndDecides(t *testing.T) {
 	const one = `{"id":"ab","cause":"cut","state":"lost","accepted":true,"min":0,"max":9007199254740991,` +
 		`"matchers":"{region!=\"eu\"}","text":"us\u001b is silent","advice":"Wait."}`

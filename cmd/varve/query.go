@@ -132,7 +132,7 @@ func (c *questioner) run(ctx context.Context, args []string) error {
 	if len(answer.Series) == 0 && answer.Kind != "string" {
 		c.sayWhyEmpty(ctx, &client, question)
 	}
-	if slices.ContainsFunc(answer.Warnings, transfer.Incomplete) {
+	if slices.ContainsFunc(answer.Warnings, transfer.Incomplete) || bool(c.gaps) && slices.Contains(answer.Warnings, gap.Unlisted) {
 		return errors.New("the result is incomplete or approximate, as the warnings say")
 	}
 	return c.gaps.judge(gap.Parse(answer.Header.Get(gap.Header)))

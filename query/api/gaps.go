@@ -112,11 +112,11 @@ func (c *call) gaps(warnings annotations.Annotations, read func() []gap.Selectio
 }
 
 // denial returns the error of a call that may meet no gap, and else nil.
-func (c *call) denial(met []gap.Gap) error {
-	if !c.reading.deny || len(met) == 0 {
+func (c *call) denial(met []gap.Gap, warnings annotations.Annotations) error {
+	if !c.reading.deny || len(met) == 0 && warnings[gap.Unlisted] == nil {
 		return nil
 	}
-	var all []error
+	all := []error{warnings[gap.Unlisted]}
 	for _, g := range met[:min(len(met), noticesMax)] {
 		all = append(all, g.Notice())
 	}
@@ -133,7 +133,7 @@ func (c *call) nameGaps(warnings annotations.Annotations) (annotations.Annotatio
 	}
 	met := c.gaps(warnings, c.selections)
 	if len(met) == 0 {
-		return warnings, nil
+		return warnings, c.denial(nil, warnings)
 	}
 	c.http.Response.Header.Set(gap.Header, gap.Format(met))
 	all := annotations.New().Merge(warnings)
@@ -142,5 +142,5 @@ func (c *call) nameGaps(warnings annotations.Annotations) (annotations.Annotatio
 			all.Add(g.Notice())
 		}
 	}
-	return all, c.denial(met)
+	return all, c.denial(met, warnings)
 }

@@ -132,7 +132,8 @@ func (m *missing) send(from source, send func(source) error) error {
 	}
 	cut := false
 	tell := func() error {
-		if _, err := m.call.settle(); err != nil {
+		lacks, err := m.call.settle()
+		if err != nil {
 			return err
 		}
 		if damage := m.damage(); damage != "" && cut {
@@ -144,7 +145,7 @@ func (m *missing) send(from source, send func(source) error) error {
 		if len(met) > 0 {
 			header.Set(gap.Header, gap.Format(met))
 		}
-		if err := m.call.denial(met); err != nil || !m.deny {
+		if err := m.call.denial(met, lacks); err != nil || !m.deny {
 			return err
 		}
 		return m.refusal()

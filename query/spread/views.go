@@ -156,8 +156,8 @@ func (v *Views) present(t times, slots *placement.Set) (present []*handle, _ err
 		switch {
 		case h.err == nil:
 			v.warnOfHealth(h, deletions)
-			if h.opened.Health.GapsOwed && !needed[0].away {
-				v.warn(errGapsOwed)
+			if h.opened.Health.GapsOwed {
+				v.warn(errors.New(gap.Unlisted))
 			}
 			if v.has(h.Shard, t.Min, slots) {
 				present = append(present, h)
@@ -180,8 +180,6 @@ func (v *Views) present(t times, slots *placement.Set) (present []*handle, _ err
 	}
 	return present, nil
 }
-
-var errGapsOwed = errors.New("shard 1 was away, and may not list the gaps of all recorded values yet")
 
 func (v *Views) warnOfHealth(h *handle, deletions uint64) {
 	if h.opened.Health.Lacking {

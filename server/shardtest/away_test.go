@@ -364,6 +364,9 @@ func TestAnswersWarnUntilShard1HasTheGapsOfItsAbsence(t *testing.T) {
 		c.kill(1)
 		time.Sleep(15 * time.Second)
 		during := instant(`{__name__=~"r."}`, time.Now()) + "&partial=allow&timeout=100ms"
+		for _, path := range []string{during, "/api/v1/export?match[]=r0"} {
+			c.contains("a strict read", c.get(2, path+"&gaps=deny"), "422 ", "shard 1 was away, and")
+		}
 		c.kill(4) // Its notes are gone.
 		time.Sleep(7 * time.Second)
 		c.start(1)
