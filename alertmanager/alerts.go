@@ -43,6 +43,7 @@ type alertStore struct {
 	removed func(model.Fingerprints)
 	held    *memory.Account // by all tenants
 	shared  int64           // the memory that requests share
+	deputy  bool            // see Options
 
 	mu          sync.Mutex
 	alerts      map[model.Fingerprint]*heldAlert
@@ -75,7 +76,7 @@ func (s *alertStore) restore(stored storedAlert, bytes int) {
 		wait += lifetime / 4 // a rule gives its alerts four of its intervals
 	}
 	grace := time.Now().Add(min(lifetime, wait))
-	var extra *reprieve
+	extra := s.deputyReprieve(stored.EndsAt)
 	if !stored.Ended && stored.EndsAt.Before(grace) {
 		extra = &reprieve{lapses: stored.EndsAt, replaced: make(chan struct{})}
 		stored.EndsAt = grace
@@ -132,7 +133,7 @@ func (s *alertStore) putLocked(a *alert.Alert) error {
 			a = old.Merge(a)
 		}
 	}
-	held := &heldAlert{Alert: a, ended: a.Resolved()}
+	held := &heldAlert{Alert: a, ended: a.Resolved(), reprieve: s.deputyReprieve(a.EndsAt)}
 	value, err := held.encode()
 	if err != nil {
 		return err

@@ -28,6 +28,7 @@ import (
 //
 //  1. Each node that stands by copies the first shard's rows into its memory.
 //  2. The deputy runs a Service on that copy, or on nothing. No alert times out there, because its sender may be away too.
+//     An alert that nobody renews lapses instead (lapsed.go), so a dead man's switch falls silent.
 //  3. When it stops, it hands its rows back, and the newer ones win (state.go). Otherwise an alert that it has
 //     announced might never be resolved.
 
@@ -89,6 +90,7 @@ func NewDeputy(c *Config, shards Shards, to call.Registry, o Options) *Deputy {
 	d.rows = &deputyRows{Store: memkv.New(memkv.Options{}), ended: memkv.New(memkv.Options{})}
 	o.Group = deputyGroup{lead.Alone, d.terms}
 	o.TenantName = d.name
+	o.deputy = true
 	d.service = New(d.rows, c, o)
 	methodPost.Serve(to, func(_ context.Context, p posted) (call.None, error) {
 		if !d.Acts() {

@@ -3,6 +3,7 @@ package alertmanager
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -85,5 +86,31 @@ func TestTheDeputyKnowsOfAnAlertThatHasJustEnded(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		first.Swap(nil).stop()
 		s.expect(10 * time.Minute)
+	})
+}
+
+func TestTheDeputyRepeatsOnlyAlertsThatAreRenewed(t *testing.T) {
+	onSite(t, func(t *testing.T, s *site) {
+		var first firstShard
+		p := s.start(Options{TenantName: func(series.TenantID) string { return tenant.Default }})
+		first.Store(p)
+		role := func() (bool, bool) { return true, first.Load() == nil }
+		config := parsed(t, strings.Replace(siteConfig, "group_wait:", "repeat_interval: 10m\n  group_wait:", 1))
+		d := NewDeputy(config, Shards{Leader: first.send, Role: role}, &first, Options{HTTP: p.options.HTTP})
+		go func() { _ = d.Run(t.Context()) }()
+		take := func(name model.LabelValue, lease time.Duration) {
+			d.Take(tenant.Default, []model.Alert{{Labels: model.LabelSet{"alertname": name}, StartsAt: time.Now(), EndsAt: time.Now().Add(lease)}})
+		}
+		p.send(0, "Copied", 4*time.Minute)
+		s.expect(time.Minute, "pager firing Copied")
+		first.Swap(nil).stop()
+		s.expect(time.Second)
+		take("Stops", 4*time.Minute)
+		take("Lasts", time.Hour)
+		s.expect(time.Minute, "pager firing Lasts", "pager firing Stops")
+		s.expect(12*time.Minute, "pager firing Lasts")
+		take("Stops", 4*time.Minute)
+		take("Copied", 0)
+		s.expect(2*time.Minute, "pager firing Stops", "pager resolved Copied")
 	})
 }

@@ -18,6 +18,14 @@ type reprieve struct {
 	replaced chan struct{}
 }
 
+// deputyReprieve returns the reprieve that each alert has at the deputy, and nil elsewhere.
+func (s *alertStore) deputyReprieve(ends time.Time) *reprieve {
+	if !s.deputy {
+		return nil
+	}
+	return &reprieve{lapses: ends.Add(-heldFor), replaced: make(chan struct{})}
+}
+
 // withoutLapsed returns the alerts of a flush that may be notified. If no other alert of the group
 // fires, it first gives the senders of lapsed alerts half of the flush's time.
 func (s *alertStore) withoutLapsed(ctx context.Context, alerts []*alert.Alert) []*alert.Alert {

@@ -42,6 +42,9 @@ type Options struct {
 	HTTP       []commonconfig.HTTPClientOption
 	Log        *slog.Logger
 	Registerer prometheus.Registerer
+
+	// deputy says that the ends of firing alerts include heldFor.
+	deputy bool
 }
 
 func (o Options) withDefaults() Options {

@@ -60,7 +60,7 @@ func newTenantState(s *session, id series.TenantID) (t *tenantState, err error) 
 	}
 	t.silencer = silence.NewSilencer(t.silences, t.log, eventrecorder.NopRecorder())
 	t.alerts = &alertStore{
-		tenant: id, limit: o.AlertsMax, journal: s.journal, metrics: s.metrics, removed: t.silencer.PostGC,
+		tenant: id, limit: o.AlertsMax, journal: s.journal, metrics: s.metrics, removed: t.silencer.PostGC, deputy: o.deputy,
 		alerts: map[model.Fingerprint]*heldAlert{}, held: s.held, shared: o.Memory.Limit(), attempts: map[integrationID]delivery.State{},
 	}
 	if id != series.DefaultTenant {
