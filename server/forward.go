@@ -145,7 +145,7 @@ func (b *base) tellForwarding(ctx *fasthttp.RequestCtx) {
 	s.Warnings = append(s.Warnings, b.node.Config().ForwardWarnings()...)
 	for _, other := range methodForwardStatus.AskOthers(b.common.calls(), shardCallMax, struct{}{}) {
 		s.Destinations = append(s.Destinations, other.Reply...)
-		if other.Err != nil {
+		if other.Err != nil && len(b.node.Config().Forwarding(0).Destinations) > 0 { // All shards have the same ones.
 			s.Warnings = append(s.Warnings, fmt.Sprintf("The destinations of shard %d are not known: %v", other.From, other.Err))
 		}
 	}

@@ -73,6 +73,7 @@ func TestAnyNodeHasTheFindingsOfAllShards(t *testing.T) {
 		f.stop(2)
 		time.Sleep(10 * time.Second)
 		f.contains("a dead shard", f.findings(3), "cluster problem shard-down shard 2", "disk unknown silent-node The findings of n2")
+		f.lacksFindings(3, "destinations")
 		f.contains("its keyspace", f.sharding(1).Keys[0].Summary, "shard 2 has no majority")
 
 		f.spoilFamily(2, keyspace.Partitions, 0)
