@@ -22,6 +22,8 @@ type KeyStatus struct {
 	Move      *KeyMove `json:"move,omitempty"`
 	// Summary says in words what happens to it. It is "ok" if nothing does.
 	Summary string `json:"summary"`
+	// Waiting says why the last attempt to move it has failed.
+	Waiting string `json:"waiting,omitempty"`
 }
 
 // KeyPart is the number of slots that a shard has.
@@ -68,6 +70,7 @@ func describeKeys(m *placement.Map, j *jobs) []KeyStatus {
 			s.Summary = "has yet to move"
 		}
 		if progress.Waiting != "" {
+			s.Waiting = progress.Waiting
 			s.Summary += ", waits: " + progress.Waiting
 		}
 	}

@@ -28,6 +28,7 @@ var advice = map[string]string{
 	"cut":               "Repair the network, and give no shard up. See docs/operating/SHARD-FAILURES.md#a-link-is-cut",
 	"shard-down":        "Start its nodes: requests for its samples and keys fail. See docs/operating/SHARD-FAILURES.md#bring-a-shard-back",
 	"shard-crowded":     "Split its whole tenants, or copy metric names into a label. See docs/operating/SHARDS.md#relieve-a-crowded-shard",
+	"move-waits":        "Remove the cause, and the move goes on by itself. See docs/keys/SHARDS.md",
 	"detour":            "Give the shard a majority and disk space, and its slots return. See docs/operating/SHARD-FAILURES.md#detours",
 	"replacement":       "See in varve cluster status what the replacement waits for. See docs/operating/CLUSTER-CHANGES.md",
 	"quarantine":        "Keep or delete the keys. See docs/operating/SHARD-FAILURES.md#keys-in-quarantine",

@@ -127,6 +127,16 @@ func (l *line) frailties(s *clusterStatus) {
 		return
 	}
 	l.crowding(s)
+	var waiting []string
+	for _, k := range s.Sharding.Keys {
+		if k.Waiting != "" {
+			waiting = append(waiting, k.Waiting)
+		}
+	}
+	if len(waiting) > 0 {
+		f := l.say(health.Warning, "move-waits", "%s of keys cannot go on", readable.Counted(len(waiting), "move"))
+		f.Details = details(union(waiting)...)
+	}
 	for _, r := range s.Sharding.Replacements {
 		if r.State == "blocked" {
 			l.say(health.Warning, "replacement", "%s", r.Summary)

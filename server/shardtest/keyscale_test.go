@@ -54,6 +54,7 @@ func TestFunctionsFollowAGrowAndADrain(t *testing.T) {
 		load(2, "early", 3)
 		f.demand(1, http.MethodPost, commands+"drain?shard=2", "")
 		f.await("the conflict", func() bool { return strings.Contains(f.get(1, "/api/v1/status/cluster").body, "library early differs") })
+		f.contains("the status", f.findings(2), "cluster warning move-waits", "library early differs")
 		load(1, "early", 3)
 		f.await("the function on shard 1", func() bool { return ask(1, "FCALL", "late", "1", "a") == ":2" })
 	})
