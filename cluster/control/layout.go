@@ -60,14 +60,17 @@ func readLayout(args *fasthttp.Args) (c LayoutChoice, _ error) {
 	c.Tenant = string(args.Peek("tenant"))
 	kind := string(args.Peek("layout"))
 	c.To.Whole = kind == "whole"
+	by := string(args.Peek("by"))
 	if args.Has("by") {
-		c.To.By = slices.Sorted(strings.SplitSeq(string(args.Peek("by")), ","))
+		c.To.By = slices.Sorted(strings.SplitSeq(by, ","))
 	}
 	switch {
 	case args.GetBool("new_tenants") == (c.Tenant != ""):
 		return c, errors.New("name either a tenant, or say new_tenants=true")
 	case kind != "whole" && kind != "split":
 		return c, fmt.Errorf("layout is %.40q: write whole or split", kind)
+	case strings.ContainsAny(by, " \t;()[]{}\"'="): // Such a name is valid, but a mistake cannot be undone.
+		return c, fmt.Errorf("by is %.80q: write label names with only commas between them", by)
 	case c.Tenant == "":
 		return c, c.To.Check()
 	}
