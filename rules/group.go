@@ -87,6 +87,7 @@ func newGroup(t *tenant, id rows.GroupID, p *plan, stored []rows.Alert) *Group {
 		log: t.env.Log.With("tenant", t.env.TenantName(id.Tenant), "file", id.Source, "group", id.Name),
 	}
 	g.wanted.Store(p)
+	g.peers.progress.Store(&progress{p, t.env.earliestRound()})
 	if p.definition != nil {
 		g.rules = newRules(p.definition)
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -44,6 +45,8 @@ type Peers struct {
 type groupPeers struct {
 	left      leftAlerts
 	announced *plan // the last one that Peers.Announce has accepted
+	// progress is read without the lock of the group.
+	progress atomic.Pointer[progress]
 }
 
 // leftAlerts is what a group's last send has left to peers.

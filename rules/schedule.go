@@ -55,6 +55,7 @@ func (g *Group) run(ctx context.Context) {
 		case p.interval != interval:
 			interval, last = p.interval, at
 		case at.After(last):
+			g.peers.progress.Store(&progress{p, at})
 			g.reclaim(ctx, true)
 			g.round(ctx, at, int64(at.Sub(last)/interval)-1)
 			last = at
@@ -64,6 +65,7 @@ func (g *Group) run(ctx context.Context) {
 			last = at
 		}
 		next := last.Add(interval)
+		g.peers.progress.Store(&progress{p, next})
 		if again := g.reclaim(ctx, false); !again.IsZero() && again.Before(next) {
 			next = again
 		}

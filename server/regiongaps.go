@@ -20,7 +20,7 @@ import (
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/query/spread"
 	"github.com/varve-db/varve/region/catchup"
-	"github.com/varve-db/varve/rules"
+	rulestatus "github.com/varve-db/varve/rules/status"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
@@ -212,26 +212,8 @@ func (s regionStore) StoredSpan(name string) (tsdb.Span, error) {
 }
 
 // Schedules implements catchup.Shard.
-func (s regionStore) Schedules(name string) (all []catchup.Schedule, err error) {
-	id := s.b.tenantNumber(name)
-	report, err := s.ruler.Report(id)
-	if !s.ruler.first {
-		report, err = s.ruler.ReportNamed(name)
-		id = s.ruler.TenantID(name)
-	}
-	for _, group := range report.Groups {
-		var one catchup.Schedule
-		one.Every, one.Phase = rules.Phase(id, &group)
-		for _, rule := range group.Rules {
-			if rule.Alerting == nil {
-				one.Metrics = append(one.Metrics, rule.Name)
-			} else {
-				one.Metrics = append(one.Metrics, catchup.AlertMetrics()...)
-			}
-		}
-		all = append(all, one)
-	}
-	return all, err
+func (s regionStore) Schedules(name string) ([]rulestatus.Schedule, error) {
+	return s.ruler.Schedules(s.b.tenantNumber(name), name)
 }
 
 // storeSchedule is rules.Peers.Announce.

@@ -26,6 +26,8 @@ var (
 	ErrRefused = errors.New("nothing is copied")
 	errNotMet  = fmt.Errorf("%w: the regions have only just met", region.ErrUnavailable)
 	errChanged = errors.New("the job has changed")
+
+	errOpenRounds = errors.New("the last results of the peer's rules wait until this region's rules have ended their rounds of those times")
 )
 
 // jobKey names a job. A peer and a tenant have one for gaps and one for history. Each stays until the next.
@@ -173,7 +175,7 @@ func (t *term) work(peer string) {
 				err = t.giveUp(j, err)
 			}
 			advanced = advanced || err == nil || errors.Is(err, errChanged)
-			costly = costly || errors.Is(err, errIncomplete)
+			costly = costly || errors.Is(err, errIncomplete) || errors.Is(err, errOpenRounds)
 			t.noteFailure(j.jobKey, err)
 		}
 		if !costly {
@@ -234,6 +236,14 @@ func (t *term) step(j job) error {
 		if failure != nil { // The rest goes first.
 			now.Spans = append(now.Spans, slice)
 			return nil
+		}
+		if again := got.found.postponed; again.metrics != nil { // These times only shrink, so the job ends.
+			now.Spans = append(now.Spans, again.times)
+			if again.times == slice {
+				failure = errOpenRounds
+				return t.lose(now.losses(slice, got)...)
+			}
+			now.Done -= length([]span{again.times})
 		}
 		now.advance(slice, j.pace.width, got)
 		if now.Plan.Checking != "" {

@@ -33,6 +33,7 @@ type fetcher struct {
 	digest string
 	spared bool // It fetches what a deletion has spared, which is no history.
 	told   preface
+	open   openRounds
 	queued bool // The queues have delivered what the peer had when it began to read.
 	frame  series.Batch
 	got    fetched
@@ -49,7 +50,7 @@ func (t *term) fetch(j job, slice span, selectors []string) (got fetched, err er
 	if f.digest, err = t.Digest(t.ctx, j.Peer, j.Tenant); err != nil {
 		return got, err
 	}
-	if _, err = t.recorded(t.ctx, j.Tenant); err != nil {
+	if _, f.open, err = t.askRulers(t.ctx, j.Tenant); err != nil {
 		return got, err
 	}
 	body, err := json.Marshal(readRequest{
@@ -158,6 +159,7 @@ func (f *fetcher) merger() *merger {
 		adds = pedigree{j.copying(f.term.o.Link.Name(), []span{f.slice})}
 	}
 	m := newMerger(facts, f.term.holder(j.Tenant), peer, f.slice, adds)
+	m.open = f.open
 	m.now = f.term.o.Now().UnixMilli()
 	m.untimed = m.untimed || !f.got.whole
 	m.found = f.got.found

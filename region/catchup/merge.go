@@ -24,7 +24,7 @@ import (
 // merger fits the rows of a frame to what this region has, so that a copy doubles nothing. It leaves out:
 //
 //   - the twin of a sample that is here (twins.go);
-//   - a result of a rule for a round of which this region has a result (rounds.go);
+//   - a result of a rule for a round of which this region has a result, or may still write one (rounds.go);
 //   - what was deleted while the peer did not share the tenant (former.go).
 type merger struct {
 	known   pedigree           // the copies of any region that have added a label in these times
@@ -36,7 +36,7 @@ type merger struct {
 	fresh       kinship
 
 	rounds  map[string]rounds // by metric
-	longest int64             // of their intervals
+	open    openRounds
 	now     int64
 	untimed bool // Some region ran release 0.3.0 in the slice, which stores no schedules.
 
@@ -62,6 +62,8 @@ type findings struct {
 	doubtful, relabelled, erased extent
 	// Doubled samples look like the results of a rule without a known schedule.
 	doubled extent
+	// Postponed results wait for open rounds.
+	postponed extent
 }
 
 // extent covers some samples. The zero value has none.
@@ -99,7 +101,7 @@ type arriving struct {
 func newMerger(facts pedigree, self, peer holder, slice span, adds pedigree) *merger {
 	m := &merger{adds: adds, own: facts.own(peer.name), mixed: facts.mixed(peer.name), slice: slice}
 	m.known = facts.labelled(slice).with(adds)
-	m.rounds, m.longest = facts.roundsByMetric()
+	m.rounds = facts.roundsByMetric()
 	m.untimed = slices.ContainsFunc(facts, func(f fact) bool { return f.Kind == factTimed && !covers(f.Spans, slice.Min) })
 	for _, f := range m.known {
 		m.here = append(m.here, facts.kinship(self, f.From))
@@ -185,6 +187,9 @@ func (m *merger) merge(ctx context.Context, from Stored, tenant string, frame *s
 		return nil, err
 	}
 	if m.check == nil {
+		for _, a := range rows {
+			m.postpone(a)
+		}
 		return m.rebuild(frame, rows), nil
 	}
 	for _, a := range rows {
@@ -220,7 +225,8 @@ func selectorOf(all []labels.Labels) (selector []*labels.Matcher, err error) {
 
 // compare marks the samples that are left out.
 func (m *merger) compare(ctx context.Context, stored storage.Queryable, selector []*labels.Matcher, byBase map[string][]*arriving) error {
-	querier, err := stored.Querier(m.slice.Min-2*m.longest, m.slice.Max+2*m.longest)
+	margin := 2 * longestInterval(m.rounds)
+	querier, err := stored.Querier(m.slice.Min-margin, m.slice.Max+margin)
 	if err != nil {
 		return err
 	}

@@ -117,7 +117,7 @@ func (t *term) send(ctx context.Context, c *region.Call, q readRequest) error {
 		}
 		return c.Send(frame)
 	}
-	ever, _ := t.pedigreeOf(q.Tenant).roundsByMetric()
+	ever := t.pedigreeOf(q.Tenant).roundsByMetric()
 	hides := func(ls labels.Labels) bool {
 		_, recorded := slices.BinarySearch(metrics, ls.Get(series.MetricName))
 		label := func(name string) string {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/rules/status"
 )
 
 // Each region runs a rule at other times, so a copy must not put one region's results between another's. The pedigree
@@ -30,18 +31,25 @@ func (s *Schedule) has(at int64) bool { return (at-s.Phase)%s.Every == 0 }
 // rounds are the facts with the schedules of one metric.
 type rounds []*fact
 
-// roundsByMetric also returns the longest interval.
-func (p pedigree) roundsByMetric() (all map[string]rounds, longest int64) {
-	all = map[string]rounds{}
+func (p pedigree) roundsByMetric() map[string]rounds {
+	all := map[string]rounds{}
 	for i := range p {
 		if f := &p[i]; f.Schedule.Every > 0 {
-			longest = max(longest, f.Schedule.Every)
 			for _, metric := range f.Schedule.Metrics {
 				all[metric] = append(all[metric], f)
 			}
 		}
 	}
-	return all, longest
+	return all
+}
+
+func longestInterval(all map[string]rounds) (every int64) {
+	for _, r := range all {
+		for _, f := range r {
+			every = max(every, f.Schedule.Every)
+		}
+	}
+	return every
 }
 
 // interval returns that of the rule which has written a sample of a series, or 0 for a client's sample. Before a
@@ -131,17 +139,51 @@ func alternating(arriving, stored []int64, visit func(at int64)) {
 
 // recorded notes the schedules of this region's rules for a tenant, and returns their metrics, sorted.
 func (t *term) recorded(ctx context.Context, tenant string) ([]string, error) {
+	names, _, err := t.askRulers(ctx, tenant)
+	return names, err
+}
+
+// askRulers is recorded, and also returns the open rounds.
+func (t *term) askRulers(ctx context.Context, tenant string) ([]string, openRounds, error) {
 	replies, err := t.askAll(ctx, Question{Op: opRecorded, Tenants: []string{tenant}})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	names := AlertMetrics()
+	open := openRounds{}
 	var facts pedigree
 	for _, r := range replies {
 		names = append(names, r.Names...)
 		facts = append(facts, running(r.Schedules, t.o.Now().UnixMilli())...)
+		for i := range r.Groups {
+			for _, metric := range sortedSet(r.Groups[i].Metrics) {
+				open[metric] = append(open[metric], &r.Groups[i])
+			}
+		}
 	}
-	return sortedSet(names), t.learn(tenant, facts...)
+	return sortedSet(names), open, t.learn(tenant, facts...)
+}
+
+// openRounds has this region's groups by metric. A round is open while it runs, is owed, or may be repeated by the
+// group's next evaluator. A copy asks for them before it reads the store, so it sees the results of all other rounds.
+type openRounds map[string][]*status.Schedule
+
+// postpone leaves out the results before which this region may still write its own. The job fetches them again.
+func (m *merger) postpone(a *arriving) {
+	if a == nil {
+		return
+	}
+	for _, own := range m.open[a.metric] {
+		first, _ := slices.BinarySearch(a.times, own.Open)
+		for n := first; n < len(a.times) && a.times[n] <= m.now+own.Every; n++ { // No rule has written a later sample.
+			at := a.times[n]
+			inStep := (at-own.Phase)%own.Every == 0
+			if !inStep && !a.skip[at] && m.labelAt(a, at) == nil && a.rounds.interval(a.times, n) > 0 {
+				a.skip[at] = true
+				m.found.postponed.add(a, at)
+			}
+		}
+	}
 }
 
 // running returns the facts of some schedules that are noted at a time.

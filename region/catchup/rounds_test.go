@@ -29,6 +29,16 @@ func TestOneLostScheduleIsAGap(t *testing.T) {
 	}
 }
 
+func TestOnlyResultsWaitForAnOpenRound(t *testing.T) {
+	m := mergerFromUS(nil, runsAt(0, 0), runsAt(3, 0))
+	m.open = openRounds{"m": {{Every: 10, Phase: 3, Open: 53}}}
+	const want = `m 50=1 65=1 73=1 500=1; n 60=1`
+	got := merged(t, m, `m 93=1`, `m 50=1 60=1 65=1 70=1 73=1 90=1 500=1; n 60=1`)
+	if got != textOf(batchOf(t, want)) || m.found.postponed.times != (span{60, 70}) {
+		t.Errorf("got %s and %+v, want %s", got, m.found.postponed, want)
+	}
+}
+
 func TestResultsOfAnyNameFromBeforeTheUpgradeAreAGap(t *testing.T) {
 	rows := memkv.New(memkv.Options{})
 	if err := writeRow(rows, rowKey(kindReader, "us"), json.RawMessage(`{"echo":90,"history":{"a":{"min":1,"max":5}}}`)); err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/region"
+	"github.com/varve-db/varve/rules/status"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -72,7 +73,7 @@ type Shard interface {
 	WrittenSince(tenant string, at int64) ([]tsdb.Span, error)
 	StoredSpan(tenant string) (tsdb.Span, error)
 	// Schedules lists those of the shard's rule groups.
-	Schedules(tenant string) ([]Schedule, error)
+	Schedules(tenant string) ([]status.Schedule, error)
 	// Erased returns the deletions that the log has behind an epoch.
 	Erased(tenant string, epoch uint64) ([]forward.Deletion, error)
 	// StoreID changes with a restore, and with a copy of a single node's folder.

@@ -9,6 +9,7 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/rules/status"
 )
 
 // Question is what one node of a region asks a shard's leader. Op says which other fields count.
@@ -48,7 +49,8 @@ type Reply struct {
 	Drained  bool           `json:"drained,omitempty"`
 	Breaks   forward.Breaks `json:"breaks,omitzero"`
 
-	Schedules []Schedule `json:"schedules,omitempty"`
+	Schedules []Schedule        `json:"schedules,omitempty"`
+	Groups    []status.Schedule `json:"groups,omitempty"`
 }
 
 // Answer answers a question. This node has to lead its shard.
@@ -142,14 +144,17 @@ func (s *Service) answerTenant(q Question, tenant string, r *Reply) error {
 		return err
 	case opRecorded:
 		all, err := s.o.Shard.Schedules(tenant)
-		for _, one := range all {
-			r.Names = append(r.Names, one.Metrics...)
-		}
 		stored, unread := s.timetable(tenant)
 		for _, f := range stored {
 			r.Schedules = append(r.Schedules, f.Schedule)
 		}
-		r.Schedules = append(r.Schedules, all...)
+		for _, one := range all {
+			if !one.Elsewhere {
+				r.Names = append(r.Names, one.Metrics...)
+				r.Schedules = append(r.Schedules, Schedule{one.Every, one.Phase, one.Metrics})
+			}
+		}
+		r.Groups = append(r.Groups, all...)
 		return errors.Join(err, unread)
 	}
 	return fmt.Errorf("this version does not know the question %q", q.Op)

@@ -156,6 +156,9 @@ func (t *term) refetch(peer string) (rest time.Duration, err error) {
 		if told.Spares {
 			got, err = t.fetch(job{jobKey: jobKey{Peer: peer, Tenant: d.Tenant}}, d.times(), d.Selectors)
 		}
+		if err == nil && got.found.postponed.metrics != nil {
+			err = errOpenRounds
+		}
 		if err == nil {
 			err = t.release(&d, peer, got.lost)
 		}

@@ -82,8 +82,7 @@ func TestThreeEqualHistoriesSurviveEachReplacement(t *testing.T) {
 	}, "ap")
 }
 
-// beats returns the times of the results of beatRule up to a time, and expects no round twice. Only in a gap of
-// recordings may a region run its first round late, when it has copied the next result already.
+// beats returns the times of the results of beatRule up to a time, and expects no round twice.
 func (f *fleet) beats(i int, until time.Time) (times []float64) {
 	f.t.Helper()
 	var reply struct {
@@ -101,13 +100,7 @@ func (f *fleet) beats(i int, until time.Time) (times []float64) {
 		}
 	}
 	for n := 1; n+1 < len(times); n++ {
-		at := int64(times[n] * 1000)
-		covers := func(g gap.Gap) bool { return g.Cause == gap.Recording && g.Min <= at && at <= g.Max }
-		first := n+2 < len(times) && times[n+2]-times[n] < 10.001 && slices.ContainsFunc(gap.Parse(r.header.Get(gap.Header)), covers)
-		if times[n+1]-times[n-1] > 10.001 {
-			continue
-		}
-		if n++; !first || n+2 < len(times) && times[n+2]-times[n] < 10.001 {
+		if times[n+1]-times[n-1] <= 10.001 {
 			f.t.Fatalf("WRONG: %s has a round twice: %.3f", f.outpost.name, times)
 		}
 	}

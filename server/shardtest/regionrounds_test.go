@@ -103,3 +103,31 @@ func TestRulesStoreTheirSchedulesWhileAShardIsAway(t *testing.T) {
 		}
 	})
 }
+
+// The round finds no input at first. A new shard makes the region repeat it.
+func TestACopyWaitsForARoundThatIsRepeated(t *testing.T) {
+	l := layout{flags: []string{"--rules.enable-api"}}
+	growing := l
+	growing.shards = []int{1}
+	growing.spares = 1
+	withEUAndUS(t, growing, l, func(_ *globe, eu, us *fleet) {
+		us.demand(1, http.MethodPost, "/config/v1/rules/us",
+			"{name: g, interval: 1s, rules: [{record: r, expr: vector(2)}, {record: idle, expr: vector(1)}]}")
+		time.Sleep(5 * time.Second)
+		eu.demand(1, http.MethodPost, "/config/v1/rules/eu",
+			"{name: g, interval: 20s, rules: [{record: r, expr: m}, {record: idle, expr: none}, {record: ran, expr: vector(1)}]}")
+		eu.await("a round", func() bool { return strings.Contains(eu.get(1, instant("ran", time.Now())).body, `"1"]`) })
+		round := time.Now()
+		time.Sleep(2 * time.Second)
+		eu.demand(1, http.MethodPost, fmt.Sprint(copyPath, "?from=us&start=", round.Add(-time.Hour).Unix()), "")
+		time.Sleep(time.Second)
+		eu.sample("m", 1, round.Add(-time.Second))
+		eu.grow(1, 1, "replicas=1&history=all")
+		time.Sleep(20 * time.Second)
+		until := round.Add(2 * time.Second)
+		eu.contains("the repeated round", eu.get(1, instant("min_over_time(r[3s])", until)), `"1"]`)
+		eu.contains("the results after it", eu.get(1, instant("count_over_time(r[2s]) or vector(0)", until)), `"0"]`)
+		eu.contains("the results of empty rounds", eu.get(1, instant("count_over_time(idle[5s])", until)), `"5"]`)
+		eu.contains("the copy", eu.get(1, copyPath), `"state":"done"`)
+	})
+}
