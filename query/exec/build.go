@@ -92,11 +92,9 @@ func (b *builder) build(n *plan.Node) (Operator, error) {
 	if grid.Count() == 0 {
 		return nothing{grid}, nil
 	}
-	switch n.Expr.Type() {
-	case parser.ValueTypeMatrix, parser.ValueTypeString:
-		return nil, ErrUnclaimed
-	}
 	switch n.Kind {
+	case plan.KindRange, plan.KindSubquery, plan.KindString:
+		return nil, ErrUnclaimed
 	case plan.KindParentheses:
 		return b.build(n.Children[0])
 	case plan.KindOnce:

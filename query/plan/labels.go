@@ -58,6 +58,14 @@ func picks(op parser.ItemType) bool {
 
 // guaranteed returns matchers that the labels of all series of n pass.
 func (n *Node) guaranteed() []*labels.Matcher {
+	if !n.passedKnown {
+		n.passed = n.findGuaranteed()
+		n.passedKnown = true
+	}
+	return n.passed
+}
+
+func (n *Node) findGuaranteed() []*labels.Matcher {
 	switch e := n.Expr.(type) {
 	case *parser.VectorSelector, *parser.MatrixSelector:
 		return without(n.Selector.Vector.LabelMatchers, schema.IsMetadataLabel)

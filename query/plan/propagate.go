@@ -31,6 +31,9 @@ func propagate(t *Tree) (lines []string) {
 			return true
 		}
 		toLeft, toRight := n.directions(e)
+		if !toLeft && !toRight {
+			return true
+		}
 		left, right := n.Children[0].guaranteed(), n.Children[1].guaranteed()
 		if toLeft {
 			lines = append(lines, t.send(right, n.Children[0], e)...)
@@ -100,6 +103,7 @@ func (t *Tree) push(m *labels.Matcher, n *Node) []string {
 	if n.Executor != Columnar {
 		return nil
 	}
+	n.passedKnown = false // The nodes above n are not asked again.
 	switch e := n.Expr.(type) {
 	case *parser.VectorSelector, *parser.MatrixSelector:
 		if vs := n.Selector.Vector; vs.Smoothed || vs.Anchored {

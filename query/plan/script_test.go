@@ -71,6 +71,50 @@ func TestLongQueriesArePlanned(t *testing.T) {
 	}
 }
 
+// TestPlanningIsLinear counts the allocations for sums of ten times as many terms.
+func TestPlanningIsLinear(t *testing.T) {
+	allocations := func(terms int) float64 {
+		list := make([]string, terms)
+		for i := range list {
+			list[i] = fmt.Sprintf(`sum(m{pod="p%d"})`, i)
+		}
+		grid := Grid{Step: 1}
+		expr, err := prepared(strings.Join(list, " + "), grid)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return testing.AllocsPerRun(2, func() { Build(expr, grid, Options{}) })
+	}
+	for _, terms := range []int{12, 30} { // Matchers propagate up to 128 terms.
+		if few, many := allocations(terms), allocations(10*terms); many > 11*few {
+			t.Errorf("%d terms take %.0f allocations, and ten times as many %.0f", terms, few, many)
+		}
+	}
+}
+
+// TestOnlyEqualPartsAreShared pairs expressions that differ in one detail.
+func TestOnlyEqualPartsAreShared(t *testing.T) {
+	texts := []string{
+		`-m`, `+m`, `-m{a="b"}`, `-m offset 1m`, `abs(m)`, `ceil(m)`, `m > 1`, `m > 2`, `1 > m`, `m > bool 1`, `m + m`, `m + on () m`,
+		`m + ignoring (a) m`, `m + on (a) m`, `m + on (a) group_left m`, `m + on (a) group_left (b) m`, `m + fill (1) m`,
+		`sum(m)`, `sum without () (m)`, `sum by (a) (m)`, `count_values("a", m)`, `count_values("b", m)`, `info(m)`, `info(m, {a="b"})`, `info(m, {a="c"})`,
+		`rate(m[1m])`, `rate(m[2m])`, `rate(m[1m] @ 1)`, `rate(m[1m] @ 2)`, `rate(m[1m:])`, `rate(m[61s:])`, `rate(m[1m:] offset 1s)`,
+	}
+	grid := Grid{Start: 630_000, End: 930_000, Step: 60_000}
+	for i, left := range texts {
+		for _, right := range texts[i:] {
+			expr, err := prepared("("+left+") or ("+right+")", grid)
+			if err != nil {
+				t.Fatal(err)
+			}
+			tree := Build(expr, grid, Options{SubqueryStep: func(int64) int64 { return 60_000 }})
+			if shared := tree.Root.Unwrap().Children[0].Unwrap().Shared > 0; shared != (left == right) {
+				t.Errorf("%s and %s are shared: %t", left, right, shared)
+			}
+		}
+	}
+}
+
 func planOf(t *testing.T, d *datadriven.TestData) (*Tree, error) {
 	number := func(name string, otherwise int64) int64 {
 		if !d.HasArg(name) {

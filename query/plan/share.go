@@ -1,9 +1,10 @@
 package plan
 
 import (
+	"encoding/binary"
 	"fmt"
 	"slices"
-	"strings"
+	"strconv"
 
 	"github.com/prometheus/prometheus/promql/parser"
 )
@@ -18,11 +19,12 @@ func share(t *Tree) (lines []string) {
 	if len(s.repeated) == 0 {
 		return nil
 	}
-	s.places = map[string][]*Node{}
+	s.classes = map[string]*class{}
+	s.classify(t.Root)
 	s.visit(t.Root)
 	number := 0
-	for _, key := range s.keys {
-		places := s.places[key]
+	for _, c := range s.seen {
+		places := c.places
 		if len(places) < 2 {
 			continue
 		}
@@ -56,18 +58,74 @@ func repeatedMetrics(root *Node) (repeated []string) {
 
 // sharing gathers the places of equal expressions.
 type sharing struct {
-	places   map[string][]*Node
-	keys     []string // in order of first sight
 	repeated []string // see repeatedMetrics; sorted
+	classes  map[string]*class
+	seen     []*class // those with places, in order of first sight
+	key      []byte
+}
+
+// class stands for equal expressions on equal steps.
+type class struct {
+	number int
+	nodes  int
+	reads  bool    // it has a selector
+	places []*Node // that would be evaluated
+}
+
+// classify sets the class of n and of all below it, but of no node that surely equals no other. A
+// key has the numbers of the children's classes, so each part of the query is printed once.
+func (s *sharing) classify(n *Node) {
+	reads, repeated := n.Selector != nil, true
+	if reads {
+		_, repeated = slices.BinarySearch(s.repeated, n.Selector.Vector.Name)
+	}
+	for _, child := range n.Children {
+		s.classify(child)
+		repeated = repeated && child.class != nil
+	}
+	if !repeated {
+		return
+	}
+	s.key = s.key[:0]
+	for _, number := range [...]int64{n.Grid.Start, n.Grid.End, n.Grid.Step, int64(len(n.Children))} {
+		s.key = binary.AppendVarint(s.key, number)
+	}
+	for _, child := range n.Children {
+		s.key = binary.AppendVarint(s.key, int64(child.class.number))
+		reads = reads || child.class.reads
+	}
+	s.key = n.appendOwnText(s.key)
+	n.class = s.classes[string(s.key)]
+	if n.class == nil {
+		n.class = &class{number: len(s.classes), reads: reads}
+		s.classes[string(s.key)] = n.class
+	}
+	n.class.nodes++
+}
+
+// appendOwnText appends all that tells n from another node with the same children.
+func (n *Node) appendOwnText(dst []byte) []byte {
+	dst = append(dst, n.Kind...)
+	if s := n.Selector; s != nil {
+		dst = strconv.AppendBool(dst, s.Vector.SkipHistogramBuckets) // It is not printed.
+		dst = append(dst, s.Vector.String()...)
+	}
+	switch e := n.Expr.(type) {
+	case *parser.ParenExpr, *parser.StepInvariantExpr, *parser.VectorSelector:
+		return dst
+	case interface{ ShortString() string }:
+		return append(dst, e.ShortString()...)
+	}
+	return append(dst, n.Expr.String()...)
 }
 
 func (s *sharing) visit(n *Node) {
-	if key := n.shareKey(s.repeated); key != "" {
-		s.places[key] = append(s.places[key], n)
-		if len(s.places[key]) > 1 {
+	if n.shareable() {
+		n.class.places = append(n.class.places, n)
+		if len(n.class.places) > 1 {
 			return
 		}
-		s.keys = append(s.keys, key)
+		s.seen = append(s.seen, n.class)
 	}
 	if n.Executor != Columnar {
 		return
@@ -77,46 +135,18 @@ func (s *sharing) visit(n *Node) {
 	}
 }
 
-// sharedTextMax bounds the text of what is shared. To print an expression takes up to
-// the square of its length, and each has to be printed that another one may equal; what
-// is inside of a longer one is shared all the same.
+// sharedTextMax bounds the text of what is shared. The plan prints it, which takes up to the
+// square of its length. What is inside of a longer expression is shared all the same.
 const sharedTextMax = 2048
 
-// shareKey returns what is equal for nodes that may be shared, nothing for others.
-func (n *Node) shareKey(repeated []string) string {
+func (n *Node) shareable() bool {
+	if n.class == nil || n.class.nodes < 2 || !n.class.reads || n.Grid.Count() == 0 {
+		return false
+	}
 	switch n.Kind {
 	case KindCall, KindAggregate, KindBinary, KindUnary:
-	default:
-		return ""
+		at := n.Expr.PositionRange()
+		return at.End-at.Start <= sharedTextMax
 	}
-	switch n.Expr.Type() {
-	case parser.ValueTypeMatrix, parser.ValueTypeString:
-		return ""
-	}
-	if at := n.Expr.PositionRange(); n.Grid.Count() == 0 || at.End-at.Start > sharedTextMax {
-		return ""
-	}
-	reads, unique := false, false
-	n.Walk(func(below *Node) bool {
-		if s := below.Selector; s != nil {
-			_, found := slices.BinarySearch(repeated, s.Vector.Name)
-			reads = true
-			unique = unique || !found
-		}
-		return !unique
-	})
-	if !reads || unique {
-		return ""
-	}
-	var key strings.Builder
-	n.Walk(func(below *Node) bool {
-		fmt.Fprintf(&key, "%s %d,", below.Kind, len(below.Children))
-		if s := below.Selector; s != nil {
-			// Whether the buckets of histograms are decoded is not printed.
-			fmt.Fprintf(&key, "%t,", s.Vector.SkipHistogramBuckets)
-		}
-		return true
-	})
-	fmt.Fprintf(&key, "%d %d %d %s", n.Grid.Start, n.Grid.End, n.Grid.Step, n.Expr)
-	return key.String()
+	return false
 }

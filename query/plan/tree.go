@@ -67,6 +67,11 @@ type Node struct {
 	Selector *Selector
 	// Pushed is set where the shards evaluate the node and all below it.
 	Pushed Pushed
+
+	class *class // see sharing.classify
+	// passed is what guaranteed has found, if passedKnown.
+	passed      []*labels.Matcher
+	passedKnown bool
 }
 
 // Selector is what a selector reads.
