@@ -24,11 +24,6 @@ func Limited(from storage.Queryable, budget *Budget) storage.Queryable {
 	})
 }
 
-// LimitedChunks is Limited for storage that is read in chunks.
-func LimitedChunks(from storage.ChunkQueryable, budget *Budget) storage.ChunkQueryable {
-	return limitedChunks{from, budget}
-}
-
 type limitedQuerier struct {
 	storage.Querier
 	budget *Budget
@@ -40,50 +35,18 @@ func (q *limitedQuerier) Select(ctx context.Context, sorted bool, hints *storage
 	}
 	part := &selectorBudget{whole: q.budget, matchers: matchers}
 	set := q.Querier.Select(series.WithBudget(ctx, part), sorted, hints, matchers...)
-	return &limitedSet[storage.Series]{set: set, budget: part}
-}
-
-type limitedChunks struct {
-	from   storage.ChunkQueryable
-	budget *Budget
-}
-
-func (l limitedChunks) ChunkQuerier(mint, maxt int64) (storage.ChunkQuerier, error) {
-	q, err := l.from.ChunkQuerier(mint, maxt)
-	if err != nil {
-		return nil, err
-	}
-	return &limitedChunkQuerier{ChunkQuerier: q, budget: l.budget}, nil
-}
-
-type limitedChunkQuerier struct {
-	storage.ChunkQuerier
-	budget *Budget
-}
-
-func (q *limitedChunkQuerier) Select(ctx context.Context, sorted bool, hints *storage.SelectHints, matchers ...*labels.Matcher) storage.ChunkSeriesSet {
-	part := &selectorBudget{whole: q.budget, matchers: matchers}
-	set := q.ChunkQuerier.Select(series.WithBudget(ctx, part), sorted, hints, matchers...)
-	return &limitedSet[storage.ChunkSeries]{set: set, budget: part}
-}
-
-// set is what a SeriesSet and a ChunkSeriesSet have in common.
-type set[S any] interface {
-	Next() bool
-	At() S
-	Err() error
-	Warnings() annotations.Annotations
+	return &limitedSet{set: set, budget: part}
 }
 
 // limitedSet ends a set once it has given more series than its selector may read.
-type limitedSet[S any] struct {
-	set    set[S]
+type limitedSet struct {
+	set    storage.SeriesSet
 	budget *selectorBudget
 	seen   int64
 	err    error
 }
 
-func (s *limitedSet[S]) Next() bool {
+func (s *limitedSet) Next() bool {
 	if s.err != nil || !s.set.Next() {
 		return false
 	}
@@ -97,13 +60,13 @@ func (s *limitedSet[S]) Next() bool {
 	return s.err == nil
 }
 
-func (s *limitedSet[S]) At() S { return s.set.At() }
+func (s *limitedSet) At() storage.Series { return s.set.At() }
 
-func (s *limitedSet[S]) Err() error {
+func (s *limitedSet) Err() error {
 	if s.err != nil {
 		return s.err
 	}
 	return s.set.Err()
 }
 
-func (s *limitedSet[S]) Warnings() annotations.Annotations { return s.set.Warnings() }
+func (s *limitedSet) Warnings() annotations.Annotations { return s.set.Warnings() }

@@ -114,7 +114,7 @@ func (r *sampleReads) source(ctx *fasthttp.RequestCtx) api.Source {
 func (r *sampleReads) through(o read.Opener, id series.TenantID) api.Source {
 	from := local.Through(r.db, o, id)
 	return api.Source{
-		Tenant: id, Unknown: id == tenant.None, Queryable: from, Chunks: read.NewChunkQueryable(o, id),
+		Tenant: id, Unknown: id == tenant.None, Queryable: from,
 		Exemplars: read.NewExemplarQueryable(o, id), Metadata: metadata{r.db, id}.describe, Cardinality: cardinality{r.db, id}.count,
 		Deleter: deleter{r.db, r.delete, id}, Usage: from,
 	}

@@ -43,7 +43,7 @@ func newNode(t *testing.T) *node {
 	}
 	writes := ingest.New(db, ingest.Options{Now: now})
 	reads := api.New(api.Deps{
-		Engine: query.New(query.Options{}), Queryable: local.New(db, series.DefaultTenant), Chunks: db.ChunkQueryable(series.DefaultTenant), Now: now,
+		Engine: query.New(query.Options{}), Queryable: local.New(db, series.DefaultTenant), Now: now,
 	}, api.Options{ReadFrameBytes: 2000})
 	s := &fasthttp.Server{Handler: func(rc *fasthttp.RequestCtx) {
 		if string(rc.Path()) == "/api/v1/write" {

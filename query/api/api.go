@@ -30,8 +30,6 @@ type Deps struct {
 
 	Engine    *query.Engine
 	Queryable storage.Queryable
-	// Chunks serves streamed remote reads; without it they are encoded anew.
-	Chunks    storage.ChunkQueryable
 	Exemplars storage.ExemplarQueryable
 	// Metadata describes the family called metric, or all when it is empty. Less
 	// than nothing means no limit.

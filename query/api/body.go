@@ -258,8 +258,3 @@ func acceptsGzip(header string) bool {
 	}
 	return false
 }
-
-// whole is a source of bytes that are there already.
-type whole []byte
-
-func (b whole) next(dst []byte) ([]byte, bool, error) { return append(dst, b...), true, nil }

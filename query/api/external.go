@@ -5,7 +5,6 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/storage"
-	"github.com/prometheus/prometheus/util/annotations"
 )
 
 // externalLabels are the external labels of one request.
@@ -56,22 +55,14 @@ func (g givenSelector) wants(ls labels.Labels) bool {
 	return true
 }
 
-// setOf is storage.SeriesSet or storage.ChunkSeriesSet.
-type setOf[S storage.Labels] interface {
-	Next() bool
-	At() S
-	Err() error
-	Warnings() annotations.Annotations
-}
-
 // givenSet leaves out the series that a selector does not want after all.
-type givenSet[S storage.Labels] struct {
-	setOf[S]
+type givenSet struct {
+	storage.SeriesSet
 	selector givenSelector
 }
 
-func (s givenSet[S]) Next() bool {
-	for s.setOf.Next() {
+func (s givenSet) Next() bool {
+	for s.SeriesSet.Next() {
 		if s.selector.wants(s.At().Labels()) {
 			return true
 		}

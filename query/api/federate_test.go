@@ -22,8 +22,7 @@ func TestLargeFamiliesAreOne(t *testing.T) {
 	for i := range small {
 		samples = append(samples, promql.Sample{T: 1000, F: float64(i), Metric: labels.FromStrings("__name__", "small", "i", strconv.Itoa(i))})
 	}
-	e := &exposition{samples: samples, ended: func() error { return nil }}
-	e.encoder = expfmt.NewEncoder(&e.body, expfmt.NewFormat(expfmt.TypeTextPlain))
+	e := newExposition(samples, expfmt.NewFormat(expfmt.TypeTextPlain), nil, func() error { return nil })
 	var body []byte
 	pieces := 0
 	for done := false; !done; pieces++ {

@@ -81,7 +81,7 @@ func depsOf(from storage.Queryable) Deps {
 func depsOfTestStorage(t testing.TB) Deps {
 	db := loaded(t)
 	deps := depsOf(ordered{db})
-	deps.Chunks, deps.Exemplars = db, db
+	deps.Exemplars = db
 	return deps
 }
 

@@ -75,7 +75,9 @@ func BenchmarkPaths(b *testing.B) {
 		}
 		return strings.Join(list, " + ")
 	}
-	form := func(text string) string { return "time=10800&start=3600&end=10800&step=30&query=" + url.QueryEscape(text) }
+	form := func(text string) string {
+		return "time=10800&start=3600&end=10800&step=30&query=" + url.QueryEscape(text)
+	}
 	federate := "/federate?match[]=" + url.QueryEscape(`{live="1"}`)
 	for _, c := range []struct{ name, path, body, accept string }{
 		{"info", "/api/v1/query_range", form(`sum by (zone) (info(rate(c[5m])))`), ""},

@@ -12,7 +12,6 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/prompb"
 	"github.com/prometheus/prometheus/storage"
-	"github.com/prometheus/prometheus/tsdb/chunkenc"
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/gap"
@@ -122,35 +121,6 @@ func readKind(accepted []prompb.ReadRequest_ResponseType) (prompb.ReadRequest_Re
 		accepted, []prompb.ReadRequest_ResponseType{prompb.ReadRequest_SAMPLES, prompb.ReadRequest_STREAMED_XOR_CHUNKS})
 }
 
-func (a *API) readSamples(ctx context.Context, c *call, budget *query.Budget, request *prompb.ReadRequest, lacks *missing) error {
-	response := prompb.ReadResponse{Results: make([]*prompb.QueryResult, len(request.Queries))}
-	external := externalLabels(a.options.ExternalLabels())
-	reader := sampleReader{from: query.Limited(c.from.Queryable, budget), lacks: lacks, left: a.options.ReadSamplesMax}
-	for i, q := range request.Queries {
-		matchers, err := readMatchers(q.Matchers)
-		if err != nil {
-			return badData(err)
-		}
-		response.Results[i], err = reader.result(ctx, q, external.given(matchers))
-		if errors.Is(err, errSamplesMax) {
-			return badData(fmt.Errorf("exceeded sample limit (%d)", a.options.ReadSamplesMax))
-		}
-		if err != nil {
-			return ofStorage(err)
-		}
-		for _, series := range response.Results[i].Timeseries {
-			series.Labels = mergeLabels(series.Labels, external.forRead())
-		}
-	}
-	raw, err := response.Marshal()
-	if err != nil {
-		return &failure{kindInternal, fmt.Errorf("encode remote read: %w", err)}
-	}
-	c.http.SetContentType("application/x-protobuf")
-	c.http.Response.Header.Set("Content-Encoding", "snappy")
-	return a.sendRead(c, whole(snappy.Encode(nil, raw)), lacks, func() bool { return reader.left == a.options.ReadSamplesMax })
-}
-
 // sendRead sends the answer of a remote read. Prometheus reads no header, takes every 2xx, and
 // shows an error as a warning in place of all samples. So an incomplete answer is an error if it
 // is empty, which costs no client a sample, and has the status 206 otherwise.
@@ -176,70 +146,6 @@ func (m *missing) selectedRead(ctx context.Context, set warner, q *prompb.Query,
 		return nil
 	}
 	return m.selected(ctx, set, q.StartTimestampMs, q.EndTimestampMs, ms)
-}
-
-var errSamplesMax = errors.New("too many samples")
-
-// sampleReader reads the queries of an unstreamed remote read.
-type sampleReader struct {
-	from  storage.Queryable
-	lacks *missing
-	left  int // samples that may still be read
-}
-
-// result reads the samples of one query.
-func (r *sampleReader) result(ctx context.Context, q *prompb.Query, selector givenSelector) (*prompb.QueryResult, error) {
-	querier, err := r.from.Querier(q.StartTimestampMs, q.EndTimestampMs)
-	if err != nil {
-		return nil, err
-	}
-	defer querier.Close()
-	result := &prompb.QueryResult{}
-	var iterator chunkenc.Iterator
-	set := givenSet[storage.Series]{querier.Select(ctx, false, readHints(q), selector.matchers...), selector}
-	for {
-		if !set.Next() {
-			if err := set.Err(); err != nil {
-				return nil, err
-			}
-			return result, r.lacks.selectedRead(ctx, fixedWarnings(set.Warnings()), q, selector.matchers)
-		}
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		iterator = set.At().Iterator(iterator)
-		series := &prompb.TimeSeries{Labels: prompb.FromLabels(cloned(set.At().Labels()), nil)}
-		if err := readSeries(series, iterator, &r.left); err != nil {
-			return nil, err
-		}
-		result.Timeseries = append(result.Timeseries, series)
-	}
-}
-
-func readSeries(series *prompb.TimeSeries, from chunkenc.Iterator, left *int) error {
-	for {
-		kind := from.Next()
-		if kind == chunkenc.ValNone {
-			return from.Err()
-		}
-		if *left == 0 {
-			return errSamplesMax
-		}
-		*left--
-		switch kind {
-		case chunkenc.ValFloat:
-			t, v := from.At()
-			series.Samples = append(series.Samples, prompb.Sample{Timestamp: t, Value: v})
-		case chunkenc.ValHistogram:
-			t, h := from.AtHistogram(nil)
-			series.Histograms = append(series.Histograms, prompb.FromIntHistogram(t, h))
-		case chunkenc.ValFloatHistogram:
-			t, h := from.AtFloatHistogram(nil)
-			series.Histograms = append(series.Histograms, prompb.FromFloatHistogram(t, h))
-		default:
-			return fmt.Errorf("unrecognized value type: %s", kind)
-		}
-	}
 }
 
 func readHints(q *prompb.Query) *storage.SelectHints {
@@ -290,17 +196,13 @@ func (x externalLabels) forRead() []prompb.Label {
 
 func byName(x, y prompb.Label) int { return strings.Compare(x.Name, y.Name) }
 
-// mergeLabels adds those of extra, by name, that own has not.
-func mergeLabels(own, extra []prompb.Label) []prompb.Label {
-	if len(extra) == 0 {
-		return own
-	}
-	merged := slices.Clone(own)
-	for _, l := range extra {
-		if _, ok := slices.BinarySearchFunc(own, l, byName); !ok {
-			merged = append(merged, l)
+// readLabels returns the labels of a series, and the external labels that it lacks, in the memory of old.
+func readLabels(old []prompb.Label, own labels.Labels, external []prompb.Label) []prompb.Label {
+	merged := prompb.FromLabels(own, old)
+	for _, l := range external {
+		if at, found := slices.BinarySearchFunc(merged, l, byName); !found {
+			merged = slices.Insert(merged, at, l)
 		}
 	}
-	slices.SortFunc(merged, byName)
 	return merged
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"hash/crc32"
-	"math"
 	"net/http"
 	"net/url"
 	"os"
@@ -155,8 +154,6 @@ func matching(name, pattern string) *prompb.LabelMatcher {
 // TestReadStreams compares what a stream holds with the storage itself.
 func TestReadStreams(t *testing.T) {
 	deps := depsOfTestStorage(t)
-	unchunked := deps
-	unchunked.Chunks = nil
 	q, err := deps.Queryable.Querier(0, 600_000)
 	if err != nil {
 		t.Fatal(err)
@@ -166,11 +163,8 @@ func TestReadStreams(t *testing.T) {
 	if len(want) < 12 {
 		t.Fatalf("%d series", len(want))
 	}
-	for name, c := range map[string]struct {
-		deps  Deps
-		frame int
-	}{"chunks": {deps, 0}, "small frames": {deps, 1}, "from samples": {unchunked, 0}} {
-		s := serve(t, c.deps, Options{ReadFrameBytes: c.frame}, false)
+	for name, frame := range map[string]int{"large frames": 0, "small frames": 1} {
+		s := serve(t, deps, Options{ReadFrameBytes: frame}, false)
 		got := read(t, s, readRequest(t, streamed, matching("__name__", "up|http.*|special.*|nh.*")))
 		if list := flat(t, framed(t, got.body)); got.code != 200 || !slices.Equal(list, want) {
 			t.Errorf("%s: %d, %d series that differ from %d", name, got.code, len(list), len(want))
@@ -253,35 +247,6 @@ func TestReadRefusals(t *testing.T) {
 	}
 	if got := read(t, s, readRequest(t, nil, equals("instance", "localhost:9090"))); got.code != 200 {
 		t.Errorf("41 samples: %d %s", got.code, got.body)
-	}
-}
-
-func TestNewerChunksAreMadePortable(t *testing.T) {
-	chunk := chunkenc.NewXOR2Chunk()
-	app, err := chunk.Appender()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range int64(100) {
-		app.Append(i*1000-500, i*1000, math.Sqrt(float64(i)))
-	}
-	got, err := appendPortable(nil, chunks.Meta{MinTime: 0, MaxTime: 99_000, Chunk: chunk})
-	if err != nil || len(got) != 1 || got[0].Type != prompb.Chunk_XOR || got[0].MaxTimeMs != 99_000 {
-		t.Fatalf("%v, %v", got, err)
-	}
-	plain, err := chunkenc.FromData(chunkenc.EncXOR, got[0].Data)
-	if err != nil {
-		t.Fatal(err)
-	}
-	it := plain.Iterator(nil)
-	for i := range int64(100) {
-		it.Next()
-		if at, v := it.At(); at != i*1000 || v != math.Sqrt(float64(i)) {
-			t.Fatalf("sample %d: %d %g", i, at, v)
-		}
-	}
-	if _, err := appendPortable(nil, chunks.Meta{}); err == nil {
-		t.Error("a chunk that is not there passes")
 	}
 }
 

@@ -6,11 +6,8 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/prompb"
 	"github.com/prometheus/prometheus/storage"
-	"github.com/prometheus/prometheus/tsdb/chunkenc"
-	"github.com/prometheus/prometheus/tsdb/chunks"
 
 	"github.com/varve-db/varve/query"
 )
@@ -26,36 +23,19 @@ func (a *API) readChunks(ctx context.Context, c *call, budget *query.Budget, req
 			return badData(err)
 		}
 		selector := external.given(matchers)
-		set, err := a.chunkSet(ctx, c, budget, q, selector)
-		if err == nil {
-			err = lacks.selectedRead(ctx, set, q, selector.matchers)
-		}
+		querier, err := query.Limited(c.from.Queryable, budget).Querier(q.StartTimestampMs, q.EndTimestampMs)
 		if err != nil {
+			return ofStorage(err)
+		}
+		c.atEnd(func() { _ = querier.Close() })
+		set := givenSet{querier.Select(ctx, true, readHints(q), selector.matchers...), selector}
+		if err := lacks.selectedRead(ctx, set, q, selector.matchers); err != nil {
 			return ofStorage(err)
 		}
 		stream.sets = append(stream.sets, set)
 	}
 	c.http.SetContentType("application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse")
 	return a.sendRead(c, stream, lacks, func() bool { return !stream.wrote })
-}
-
-// chunkSet selects the chunks of a query, from samples if the storage has none.
-func (a *API) chunkSet(ctx context.Context, c *call, budget *query.Budget, q *prompb.Query, selector givenSelector) (storage.ChunkSeriesSet, error) {
-	if c.from.Chunks == nil {
-		querier, err := query.Limited(c.from.Queryable, budget).Querier(q.StartTimestampMs, q.EndTimestampMs)
-		if err != nil {
-			return nil, err
-		}
-		c.atEnd(func() { _ = querier.Close() })
-		set := givenSet[storage.Series]{querier.Select(ctx, true, readHints(q), selector.matchers...), selector}
-		return storage.NewSeriesSetToChunkSet(set), nil
-	}
-	querier, err := query.LimitedChunks(c.from.Chunks, budget).ChunkQuerier(q.StartTimestampMs, q.EndTimestampMs)
-	if err != nil {
-		return nil, err
-	}
-	c.atEnd(func() { _ = querier.Close() })
-	return givenSet[storage.ChunkSeries]{querier.Select(ctx, true, readHints(q), selector.matchers...), selector}, nil
 }
 
 // frames is the source of a streamed remote read. A frame is
@@ -66,50 +46,49 @@ func (a *API) chunkSet(ctx context.Context, c *call, budget *query.Budget, q *pr
 //
 // and a series takes as many frames as its chunks need.
 type frames struct {
-	sets     []storage.ChunkSeriesSet
+	sets     []storage.SeriesSet
 	external []prompb.Label
 	bytesMax int
 	ended    func() error
 	sums     *crc32.Table
 
 	at     int // the set being read
-	opened bool
 	labels []prompb.Label
-	chunks chunks.Iterator
-	more   bool // chunks stands at a chunk
+	chunks chunker
 	frame  []prompb.Chunk
 	wrote  bool // a frame
 }
 
-// next implements source: it appends one frame, or nothing at the end of a series.
-func (f *frames) next(dst []byte) ([]byte, bool, error) {
-	if f.at == len(f.sets) {
-		return dst, true, nil
-	}
+// next implements source: it appends frames until they make a block, because each block costs system calls.
+func (f *frames) next(dst []byte) (_ []byte, done bool, err error) {
+	const roundsMax = 512 // bounds the time of a block whose series have no samples
 	if err := f.ended(); err != nil {
 		return dst, false, err
 	}
-	set := f.sets[f.at]
-	if !f.opened {
-		if !set.Next() {
-			f.at++
-			return dst, f.at == len(f.sets), set.Err()
+	limit := min(len(dst)+blockBytes, wholeBytesMax)
+	for round := 0; round < roundsMax && f.at < len(f.sets) && len(dst) <= limit; round++ {
+		if f.chunks.more() {
+			dst, err = f.write(dst)
+		} else {
+			err = f.nextSeries()
 		}
-		f.opened = true
-		f.labels = mergeLabels(prompb.FromLabels(set.At().Labels(), nil), f.external)
-		f.chunks = set.At().Iterator(f.chunks)
-		f.more = f.chunks.Next()
+		if err != nil {
+			return dst, false, err
+		}
 	}
-	if err := f.gather(); err != nil {
-		return dst, false, err
+	return dst, f.at == len(f.sets), nil
+}
+
+// nextSeries goes on to the next series, or to the next set.
+func (f *frames) nextSeries() error {
+	set := f.sets[f.at]
+	if !set.Next() {
+		f.at++
+		return set.Err()
 	}
-	if len(f.frame) == 0 {
-		f.opened = false
-		return dst, false, f.chunks.Err()
-	}
-	f.wrote = true
-	dst, err := f.write(dst)
-	return dst, false, err
+	s := set.At()
+	f.labels = readLabels(f.labels, s.Labels(), f.external)
+	return f.chunks.reset(s)
 }
 
 // gather takes chunks of the series until a frame is full.
@@ -119,24 +98,24 @@ func (f *frames) gather() error {
 		left -= l.Size()
 	}
 	f.frame = f.frame[:0]
-	for f.more {
-		portable, err := appendPortable(f.frame, f.chunks.At())
+	f.chunks.data = f.chunks.data[:0]
+	for f.chunks.more() && (left > 0 || len(f.frame) == 0) {
+		chunk, err := f.chunks.nextChunk()
 		if err != nil {
 			return err
 		}
-		for _, c := range portable[len(f.frame):] {
-			left -= c.Size()
-		}
-		f.frame = portable
-		f.more = f.chunks.Next()
-		if left <= 0 {
-			return nil
-		}
+		left -= chunk.Size()
+		f.frame = append(f.frame, chunk)
 	}
 	return nil
 }
 
+// write appends the next frame of the series.
 func (f *frames) write(dst []byte) ([]byte, error) {
+	if err := f.gather(); err != nil {
+		return dst, err
+	}
+	f.wrote = true
 	message := prompb.ChunkedReadResponse{
 		ChunkedSeries: []*prompb.ChunkedSeries{{Labels: f.labels, Chunks: f.frame}},
 		QueryIndex:    int64(f.at),
@@ -151,41 +130,3 @@ func (f *frames) write(dst []byte) ([]byte, error) {
 	binary.BigEndian.PutUint32(dst[sumAt:], crc32.Checksum(dst[sumAt+4:], f.sums))
 	return dst, nil
 }
-
-// appendPortable appends a chunk in an encoding that every client of the protocol
-// knows. The newer ones, which carry start timestamps, are written anew without.
-func appendPortable(dst []prompb.Chunk, c chunks.Meta) ([]prompb.Chunk, error) {
-	if c.Chunk == nil {
-		return dst, fmt.Errorf("found not populated chunk returned by SeriesSet at ref: %v", c.Ref)
-	}
-	switch c.Chunk.Encoding() {
-	case chunkenc.EncXOR, chunkenc.EncHistogram, chunkenc.EncFloatHistogram:
-		return appendChunk(dst, c), nil
-	}
-	plain := storage.NewSeriesToChunkEncoder(&startless{chunk: c.Chunk})
-	it := plain.Iterator(nil)
-	for it.Next() {
-		dst = appendChunk(dst, it.At())
-	}
-	return dst, it.Err()
-}
-
-func appendChunk(dst []prompb.Chunk, c chunks.Meta) []prompb.Chunk {
-	return append(dst, prompb.Chunk{
-		MinTimeMs: c.MinTime, MaxTimeMs: c.MaxTime,
-		Type: prompb.Chunk_Encoding(c.Chunk.Encoding()), Data: c.Chunk.Bytes(),
-	})
-}
-
-// startless is a chunk's samples without their start timestamps.
-type startless struct{ chunk chunkenc.Chunk }
-
-func (s *startless) Labels() labels.Labels { return labels.EmptyLabels() }
-
-func (s *startless) Iterator(chunkenc.Iterator) chunkenc.Iterator {
-	return startlessIterator{s.chunk.Iterator(nil)}
-}
-
-type startlessIterator struct{ chunkenc.Iterator }
-
-func (startlessIterator) AtST() int64 { return 0 }

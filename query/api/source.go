@@ -24,7 +24,6 @@ type Source struct {
 	// number, and without a Name they are shown no queries.
 	Unknown     bool
 	Queryable   storage.Queryable
-	Chunks      storage.ChunkQueryable
 	Exemplars   storage.ExemplarQueryable
 	Metadata    func(metric string, limit, limitPerMetric int) map[string][]series.Metadata
 	Cardinality func(ctx context.Context, limit int) (Cardinality, error)
@@ -89,6 +88,6 @@ func (d *Deps) source(rc *fasthttp.RequestCtx) Source {
 		return d.Source(rc)
 	}
 	return Source{
-		Queryable: d.Queryable, Chunks: d.Chunks, Exemplars: d.Exemplars, Metadata: d.Metadata, Cardinality: d.Cardinality,
+		Queryable: d.Queryable, Exemplars: d.Exemplars, Metadata: d.Metadata, Cardinality: d.Cardinality,
 	}
 }

@@ -134,6 +134,18 @@ func (it *iterator) Next() chunkenc.ValueType {
 	return it.kind
 }
 
+// NextFloats is that of chunks.Iterator. It gives no floats while histograms are left.
+func (it *iterator) NextFloats(n int) (times []int64, values []float64) {
+	c, from := &it.columns, it.cursor.float
+	to := from + min(n, len(c.Times)-from)
+	if it.kind != chunkenc.ValFloat || it.cursor.histogram < len(c.Histograms) || to == from {
+		return nil, nil
+	}
+	it.cursor.float = to - 1
+	it.Next()
+	return c.Times[from:to], c.Values[from:to]
+}
+
 // Seek implements chunkenc.Iterator.
 func (it *iterator) Seek(t int64) chunkenc.ValueType {
 	for it.kind == chunkenc.ValNone || it.AtT() < t {
