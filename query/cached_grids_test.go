@@ -79,7 +79,7 @@ type gridTest struct {
 }
 
 func (g *gridTest) world(seed uint64) {
-	w := newWorld(seed)
+	w := newWorld(someChurning(seed))
 	db := w.load(g.T)
 	defer func() { _ = db.Close() }()
 	from := Local(db, series.DefaultTenant)

@@ -28,6 +28,7 @@ type world struct {
 	batches  []afterBatch
 	width    time.Duration
 	long     bool // series of thousands of samples, and steps of many
+	churn    bool // most series live a short time
 	second   bool // it is read together with another database; see skipReaders
 }
 
@@ -61,7 +62,12 @@ func newWorld(seed uint64) *world {
 	w := &world{seed: seed, interval: pick(g.Rand, []int64{1000, 7300, 15_000, 15_000, 30_000, 60_000, 300_000})}
 	w.from = pick(g.Rand, []int64{0, 1_700_000_000_000, 1_700_000_000_000, 1_699_999_990_001, 1_700_006_400_000 - 20*w.interval})
 	g.world, g.count = w, 8+g.IntN(120)
-	if w.long = seed%8 == 7; w.long {
+	w.churn = seed&churning != 0
+	w.long = seed%8 == 7 && !w.churn
+	if w.churn {
+		g.count += 100
+	}
+	if w.long {
 		g.count = 300 + g.IntN(4000)
 	}
 	w.to = w.from + int64(g.count)*w.interval
@@ -89,6 +95,10 @@ func (g *worldMaker) chance(p float64) bool { return g.Float64() < p }
 
 // fill makes a few targets, each of which has some of all metrics.
 func (g *worldMaker) fill() {
+	if g.world.churn {
+		g.fillWithPods()
+		return
+	}
 	targets := 1 + g.IntN(5)
 	if g.chance(0.15) {
 		targets = 20 + g.IntN(30) // rows enough for several workers
@@ -118,6 +128,9 @@ func (g *worldMaker) scrapes() []int64 {
 			t += g.Int64N(jitter)
 		}
 		times = append(times, t)
+	}
+	if g.world.churn {
+		return g.lives(times)
 	}
 	return times
 }
@@ -156,6 +169,9 @@ func (g *worldMaker) add(ls labels.Labels, samples []worldSample) {
 	}
 	if g.chance(0.4) {
 		samples = g.gaps(samples)
+	}
+	if g.world.churn && g.chance(0.4) {
+		g.endLives(samples)
 	}
 	batches := len(g.world.batches)
 	late := g.chance(0.25)

@@ -183,6 +183,7 @@ func newNativeWorld(seed uint64) *world {
 	w := g.world
 	w.series, g.count = nil, pick(g.Rand, []int{20, 60, 60, 150})
 	w.to = w.from + int64(g.count)*w.interval
+	w.churn = g.count == 150 && seed%2 == 0
 	usual := &growing{worldMaker: g}
 	usual.reset()
 	threshold := pick(g.Rand, []float64{0, 0x1p-128, 0.001})

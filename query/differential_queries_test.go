@@ -45,6 +45,9 @@ func (a *asker) chance(p float64) bool { return a.Float64() < p }
 // request asks something, at some time.
 func (a *asker) request() Request {
 	r := Request{Query: a.text()}
+	if a.world.churn && a.chance(0.85) {
+		return a.overLives(r)
+	}
 	span := a.world.to - a.world.from
 	start := a.world.from + a.Int64N(span+a.world.interval)
 	if a.chance(0.3) {

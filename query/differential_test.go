@@ -41,7 +41,7 @@ func TestDifferential(t *testing.T) {
 	if seconds, err := strconv.Atoi(os.Getenv("VARVE_PROMQL_SECONDS")); err == nil {
 		until := time.Now().Add(time.Duration(seconds) * time.Second)
 		for seed := rand.Uint64N(1 << 40); time.Now().Before(until) && d.failed < d.failuresMax; seed++ {
-			d.world(t, seed)
+			d.world(t, someChurning(seed))
 		}
 	} else {
 		worlds := uint64(400)
@@ -54,6 +54,9 @@ func TestDifferential(t *testing.T) {
 		start := time.Now()
 		for seed := uint64(1); seed <= worlds && time.Since(start) < worldsTime; seed++ {
 			d.world(t, seed)
+			if seed%80 == 10 {
+				d.world(t, seed|churning)
+			}
 		}
 	}
 	t.Log(d)

@@ -105,7 +105,7 @@ func CompareWithOneNode(t *testing.T, layout Layout) {
 	d := newDuel()
 	for seed := uint64(1); d.asked < queries && d.failed < d.failuresMax; seed++ {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			w := newWorld(seed)
+			w := newWorld(someChurning(seed))
 			whole := w.local(t)
 			askShards, split := layout(t, seed, World{w})
 			for n := range uint64(perWorld) {

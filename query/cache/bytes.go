@@ -27,7 +27,8 @@ func (e *Entry) append(dst []byte) []byte {
 		dst = fields.Append(dst, note)
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(e.series)))
-	for _, s := range e.series {
+	for i, s := range e.series {
+		dst = binary.AppendUvarint(dst, uint64(len(e.runsOf(i))))
 		dropName := uint64(0)
 		if s.DropName {
 			dropName = 1
@@ -62,7 +63,13 @@ func readEntry(b []byte) *Entry {
 	n := r.Count(1)
 	e.series = make([]promql.Series, 0, n)
 	var builder labels.ScratchBuilder
+	e.ends = make([]int, 0, n)
+	values := fields.New(e.values)
 	for range n {
+		if !wholeRuns(values.Take(r.Uvarint())) || values.Bad() {
+			return nil
+		}
+		e.ends = append(e.ends, values.At())
 		head := r.Uvarint()
 		builder.Reset()
 		for i := uint64(0); i < head>>1 && !r.Bad(); i++ {
@@ -70,17 +77,20 @@ func readEntry(b []byte) *Entry {
 		}
 		e.series = append(e.series, promql.Series{Metric: builder.Labels(), DropName: head&1 != 0})
 	}
-	if r.Bad() || e.grid.Step <= 0 || e.grid.End < e.grid.Start || !e.full() {
+	if r.Bad() || e.grid.Step <= 0 || e.grid.End < e.grid.Start || values.Len() > 0 {
 		return nil
 	}
 	return e
 }
 
-// full reports whether the entry has as many values as it should.
-func (e *Entry) full() bool {
-	n, steps := len(e.series)*floatBytes, e.grid.Count()
-	if n == 0 {
-		return len(e.values) == 0
+// wholeRuns reports whether b ends where a run ends.
+func wholeRuns(b []byte) bool {
+	for len(b) >= runBytes {
+		size := runBytes + floatBytes*int64(binary.LittleEndian.Uint32(b[4:]))
+		if size > int64(len(b)) {
+			return false
+		}
+		b = b[size:]
 	}
-	return len(e.values)%n == 0 && len(e.values)/n == steps
+	return len(b) == 0
 }

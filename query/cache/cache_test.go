@@ -105,7 +105,6 @@ func TestEntryAsBytes(t *testing.T) {
 	if same.buffer = nil; !reflect.DeepEqual(&same, entry) {
 		t.Fatalf("%+v, want %+v", got, entry)
 	}
-	m[1].Floats = m[1].Floats[:2] // the last is Absent
 	for i, s := range got.Join(exec.Grid{Start: 10, End: 50, Step: 10}, nil, nil) {
 		if !labels.Equal(s.Metric, m[i].Metric) || s.DropName != m[i].DropName || len(s.Floats) != len(m[i].Floats) {
 			t.Errorf("%v, want %v", s, m[i])
@@ -144,9 +143,25 @@ func FuzzReadEntry(f *testing.F) {
 	})
 }
 
+// steadyEntry has one series with a point at each step.
+func steadyEntry(steps int) *Entry {
+	points := make([]promql.FPoint, steps)
+	for k := range points {
+		points[k].T = int64(k)
+	}
+	return NewEntry(promql.Matrix{{Floats: points}}, exec.Grid{End: int64(steps - 1), Step: 1})
+}
+
+func TestAnEntryHoldsNoHoles(t *testing.T) {
+	entry := NewEntry(rows("a", times{10, 20, 900_000}, "b", times{5000}), exec.Grid{Start: 10, End: 1_000_000, Step: 10})
+	if got, want := len(entry.values), 3*runBytes+4*floatBytes; got != want {
+		t.Errorf("four points in three runs take %d bytes, want %d", got, want)
+	}
+}
+
 func TestCacheIsBounded(t *testing.T) {
 	c := New(1)
-	entry := NewEntry(rows("a", times{10}), exec.Grid{Start: 10, End: 1_000_000, Step: 10}) // 800 kB
+	entry := steadyEntry(100_000) // 800 kB
 	for i := range 60 {
 		c.Set(fmt.Sprint(i), entry)
 		for last := max(0, i-3); last <= i; last++ {
@@ -163,7 +178,7 @@ func TestCacheIsBounded(t *testing.T) {
 	if c.Get("0") != nil {
 		t.Error("it was not the oldest that went")
 	}
-	c.Set("59", NewEntry(rows("a", times{10}), exec.Grid{Start: 10, End: 20_000_000, Step: 10}))
+	c.Set("59", steadyEntry(2_000_000))
 	if e := c.Get("59"); e == nil || e.grid != entry.grid {
 		t.Error("an entry larger than a share took the place of another")
 	}

@@ -21,49 +21,68 @@ type Entry struct {
 
 	grid   exec.Grid
 	series []promql.Series // in label order, without points
-	values []byte          // floats of each series at each step, Absent where there is none
+	values []byte          // the runs of each series: first step u32, number of steps u32, a float for each step
+	ends   []int           // of the runs of each series in values
 	buffer *[]byte         // of the values, if it came out of a cache
 }
 
 // NewEntry returns the entry of a result, whose series are in order. It returns
 // nil if the result has histograms, or two series with the same labels.
 func NewEntry(m promql.Matrix, grid exec.Grid) *Entry {
-	steps := grid.Count()
 	e := &Entry{
 		grid:   exec.Grid{Start: grid.Start, End: grid.Last(), Step: grid.Step},
-		series: make([]promql.Series, len(m)), values: make([]byte, 0, len(m)*steps*floatBytes),
+		series: make([]promql.Series, len(m)), values: make([]byte, 0, len(m)*runBytes+Points(m)*floatBytes),
+		ends: make([]int, 0, len(m)),
 	}
 	for i, s := range m {
 		if len(s.Histograms) > 0 || i > 0 && labels.Compare(m[i-1].Metric, s.Metric) >= 0 {
 			return nil
 		}
 		e.series[i] = promql.Series{Metric: s.Metric, DropName: s.DropName}
-		e.appendRow(s.Floats, steps)
+		e.appendRow(s.Floats)
 	}
 	return e
 }
 
-const floatBytes = 8
+const (
+	floatBytes = 8
+	runBytes   = 8 // before its floats
+)
 
-// appendRow appends the values of a series.
-func (e *Entry) appendRow(points []promql.FPoint, steps int) {
-	for k := range steps {
-		v := exec.Absent
-		if len(points) > 0 && points[0].T == e.grid.At(k) {
-			v, points = points[0].F, points[1:]
+// appendRow appends the runs of a series: its points at consecutive steps.
+func (e *Entry) appendRow(points []promql.FPoint) {
+	for len(points) > 0 {
+		n := 1
+		for n < len(points) && points[n].T == points[n-1].T+e.grid.Step {
+			n++
 		}
-		e.values = binary.LittleEndian.AppendUint64(e.values, math.Float64bits(v))
+		e.values = binary.LittleEndian.AppendUint32(e.values, uint32((points[0].T-e.grid.Start)/e.grid.Step))
+		e.values = binary.LittleEndian.AppendUint32(e.values, uint32(n))
+		for _, p := range points[:n] {
+			e.values = binary.LittleEndian.AppendUint64(e.values, math.Float64bits(p.F))
+		}
+		points = points[n:]
 	}
+	e.ends = append(e.ends, len(e.values))
 }
 
-// each calls f with the values of a series that there are at n steps from a step
-// on.
-func (e *Entry) each(i, from, n int, f func(step int, v float64)) {
-	row := e.values[(i*e.grid.Count()+from)*floatBytes:][:n*floatBytes]
-	for k := range n {
-		if v := math.Float64frombits(binary.LittleEndian.Uint64(row[k*floatBytes:])); !exec.IsAbsent(v) {
-			f(k, v)
+// runsOf returns the runs of series i.
+func (e *Entry) runsOf(i int) []byte {
+	if i == 0 {
+		return e.values[:e.ends[0]]
+	}
+	return e.values[e.ends[i-1]:e.ends[i]]
+}
+
+// each calls f with the runs that a series has at n steps from a step on. The steps of f count from that step.
+func (e *Entry) each(i, from, n int, f func(step int, floats []byte)) {
+	for runs := e.runsOf(i); len(runs) > 0; {
+		first, steps := int(binary.LittleEndian.Uint32(runs))-from, int(binary.LittleEndian.Uint32(runs[4:]))
+		floats := runs[runBytes:]
+		if begin, end := max(first, 0), min(first+steps, n); begin < end {
+			f(begin, floats[(begin-first)*floatBytes:(end-first)*floatBytes])
 		}
+		runs = floats[steps*floatBytes:]
 	}
 }
 
@@ -90,7 +109,7 @@ func (e *Entry) Join(kept exec.Grid, before, after promql.Matrix) promql.Matrix 
 	points := 0
 	found := make([]int, len(e.series)) // points of the entry's series
 	for i := range e.series {
-		e.each(i, at, n, func(int, float64) { found[i]++ })
+		e.each(i, at, n, func(_ int, floats []byte) { found[i] += len(floats) / floatBytes })
 		points += found[i]
 	}
 	j := joiner{out: make(promql.Matrix, 0, len(e.series)), before: before, after: after}
@@ -101,8 +120,11 @@ func (e *Entry) Join(kept exec.Grid, before, after promql.Matrix) promql.Matrix 
 		}
 		j.until(s.Metric)
 		j.add(s, func() {
-			e.each(i, at, n, func(k int, v float64) {
-				j.arena = append(j.arena, promql.FPoint{T: kept.At(k), F: v})
+			e.each(i, at, n, func(step int, floats []byte) {
+				for k := range len(floats) / floatBytes {
+					v := math.Float64frombits(binary.LittleEndian.Uint64(floats[k*floatBytes:]))
+					j.arena = append(j.arena, promql.FPoint{T: kept.At(step + k), F: v})
+				}
 			})
 		})
 	}

@@ -24,13 +24,14 @@ func newAggregate(q *Query, e *parser.AggregateExpr, grid Grid, child, param Ope
 	a := &aggregate{intake: in}
 	switch e.Op {
 	case parser.SUM, parser.AVG:
-		a.fold = newSums(&a.intake, e.Op == parser.AVG)
+		a.sums = newSums(&a.intake, e.Op == parser.AVG)
+		a.fold = newCelled(&a.intake, a.sums)
 	case parser.COUNT, parser.GROUP:
-		a.fold = newCounts(&a.intake, e.Op == parser.GROUP)
+		a.fold = newCelled(&a.intake, newCounts(&a.intake, e.Op == parser.GROUP))
 	case parser.MIN, parser.MAX:
-		a.fold = newExtremes(&a.intake, e.Op == parser.MAX)
+		a.fold = newCelled(&a.intake, newExtremes(&a.intake, e.Op == parser.MAX))
 	case parser.STDVAR, parser.STDDEV:
-		a.fold = newDeviations(&a.intake, e.Op == parser.STDDEV)
+		a.fold = newCelled(&a.intake, newDeviations(&a.intake, e.Op == parser.STDDEV))
 	case parser.QUANTILE:
 		a.fold = newQuantiles(&a.intake)
 	default:
@@ -55,6 +56,7 @@ type groupFold interface {
 type aggregate struct {
 	intake
 	fold   groupFold
+	sums   *sums // of fold; nil if it is another
 	groups []int // of the rows
 }
 
@@ -68,12 +70,14 @@ func (a *aggregate) Series(ctx context.Context) ([]Series, error) {
 		a.warnQuantile()
 	}
 	drops := newDropNames(a)
-	if _, ok := a.fold.(*sums); ok && !drops.tracks {
+	if a.sums != nil && !drops.tracks {
 		a.child = withDense(a.child)
 	}
 	err := a.run(ctx, func(group, i int, row *Row, s shape) error {
 		if drops.tracks {
-			drops.add(group, i, row)
+			if err := drops.track(group, i, row, s); err != nil {
+				return err
+			}
 		}
 		return a.fold.add(group, i, row, s)
 	})
@@ -111,11 +115,11 @@ func (a *aggregate) Run(ctx context.Context, each Each, sink Sink) error {
 // dropNames finds out which groups lose their metric name: those in which, at the
 // last step with a result, a series took part that loses it.
 type dropNames struct {
-	input  []Series
-	tracks bool // series differ
-	steps  int
-	seen   [][]bool // of group, step
-	drop   [][]bool
+	input      []Series
+	tracks     bool // series differ
+	cells      cells
+	group      int // of the row at hand
+	seen, drop cellColumn[bool]
 	// ignores says that the aggregation ignores histograms; closed that a step of
 	// a group takes no more points.
 	ignores bool
@@ -123,14 +127,15 @@ type dropNames struct {
 }
 
 func newDropNames(a *aggregate) *dropNames {
-	d := &dropNames{input: a.input, steps: a.steps}
+	d := &dropNames{input: a.input}
+	d.cells = cells{in: &a.intake, sink: d, overhead: true}
 	for _, s := range a.input {
 		d.tracks = d.tracks || s.DropName != a.input[0].DropName
 	}
 	switch a.expr.Op {
 	case parser.SUM, parser.AVG:
-		if s, ok := a.fold.(*sums); ok {
-			d.closed = s.closed
+		if a.sums != nil {
+			d.closed = func(group, step int) bool { return a.sums.closed(a.fold.(*celled).find(group, step), step) }
 		}
 	case parser.COUNT, parser.GROUP:
 	default:
@@ -139,14 +144,22 @@ func newDropNames(a *aggregate) *dropNames {
 	return d
 }
 
-// add takes note of a row that is about to be folded into a group.
-func (d *dropNames) add(group, i int, row *Row) {
-	for group >= len(d.seen) {
-		d.seen, d.drop = append(d.seen, make([]bool, d.steps)), append(d.drop, make([]bool, d.steps))
-	}
-	seen, drop := d.seen[group], d.drop[group]
-	for step := range row.Floats {
-		if !row.Has(step) || d.closed != nil && d.closed(group, step) {
+// track takes note of a row that is about to be folded into a group.
+func (d *dropNames) track(group, i int, row *Row, s shape) error {
+	d.group = group
+	return d.cells.add(group, i, row, s)
+}
+
+func (d *dropNames) grow(c *cell, _ int, _ shapeKind) (room int) {
+	d.seen.grow(c)
+	d.drop.grow(c)
+	return c.steps() / 8
+}
+
+func (d *dropNames) add(c *cell, i int, row *Row, _ shapeKind) error {
+	seen, drop := d.seen.of(c), d.drop.of(c)
+	for step := row.First; step < row.End(); step++ {
+		if !row.Has(step) || d.closed != nil && d.closed(d.group, int(c.from)+step) {
 			continue
 		}
 		if !seen[step] {
@@ -157,13 +170,15 @@ func (d *dropNames) add(group, i int, row *Row) {
 		}
 		drop[step] = drop[step] || d.input[i].DropName
 	}
+	return nil
 }
 
 func (d *dropNames) at(group, last int) bool {
 	if !d.tracks {
 		return len(d.input) > 0 && d.input[0].DropName
 	}
-	return d.drop[group][last]
+	c := d.cells.find(group, last)
+	return d.drop.of(c)[last-int(c.from)]
 }
 
 // metricName returns the name of an input series, for annotations.

@@ -96,7 +96,8 @@ const valuePoints = 16
 func (c *countValues) add(group, i int, row *Row, _ shape) error {
 	last, lastRow := uint64(absentBits), int32(0)
 	points, known := 0, len(c.rows)
-	for step, v := range row.Floats {
+	for k, v := range row.Floats {
+		step := row.First + k
 		if IsAbsent(v) {
 			if h := row.Histogram(step); h != nil {
 				c.occurs(c.rowOf(valueKey{group: int32(group), text: h.String()}, i), step)
@@ -113,7 +114,7 @@ func (c *countValues) add(group, i int, row *Row, _ shape) error {
 		c.occurs(lastRow, step)
 		points++
 	}
-	return c.hold((points+3)/4 + valuePoints*(len(c.rows)-known))
+	return c.holdIn((points+3)/4, (points+3)/4+valuePoints*(len(c.rows)-known))
 }
 
 // rowOf returns the row of a value.
@@ -142,32 +143,33 @@ func (c *countValues) occurs(at int32, step int) {
 		return
 	}
 	if r.steps = append(r.steps, int32(step)); 2*len(r.steps) >= c.steps {
-		r.counts = r.count(c.steps)
+		r.counts = make([]float64, c.steps)
+		r.count(r.counts, 0)
 		r.steps = nil
 	}
 }
 
-// count turns occurrences into counts.
-func (r *valueRow) count(steps int) []float64 {
-	counts := make([]float64, steps)
+// count adds the occurrences to counts, which begin at step first.
+func (r *valueRow) count(counts []float64, first int) {
 	for _, step := range r.steps {
-		counts[step]++
+		counts[int(step)-first]++
 	}
-	return counts
 }
 
 func (c *countValues) Run(ctx context.Context, each Each, sink Sink) error {
 	defer c.release()
 	return c.query.runRows(ctx, rowsOf{len(c.rows), c.steps, func(w *Worker, i int, row *Row) error {
-		counts := c.rows[i].counts
-		if counts == nil {
-			counts = c.rows[i].count(c.steps)
+		r := &c.rows[i]
+		row.Floats = r.counts
+		if r.counts == nil {
+			row.First = int(slices.Min(r.steps))
+			row.Floats = w.Floats(int(slices.Max(r.steps)) + 1 - row.First)
+			clear(row.Floats)
+			r.count(row.Floats, row.First)
 		}
-		row.Floats = w.Floats(c.steps)
-		for step, n := range counts {
-			row.Floats[step] = Absent
-			if n > 0 {
-				row.Floats[step] = n
+		for k, n := range row.Floats {
+			if n == 0 {
+				row.Floats[k] = Absent
 			}
 		}
 		return nil

@@ -31,7 +31,7 @@ type intake struct {
 	sizes     []int32  // how many series these groups have
 	number    []int32  // of these groups in order of appearance; -1 until then
 	first     []int32  // by number, the first series that has points
-	held      int64
+	held      holding
 	memory    floats // of what the groups have
 	noted     bool   // that histograms are ignored
 }
@@ -93,9 +93,13 @@ func (in *intake) groupOf(i int) int {
 	return int(in.of[i])
 }
 
+// sizeOf returns how many series the group of series i has.
+func (in *intake) sizeOf(i int) int { return int(in.sizes[in.groupOf(i)]) }
+
 // run runs the child, and gives add the rows that have points with the number of
 // their group.
 func (in *intake) run(ctx context.Context, add func(group, i int, row *Row, s shape) error) error {
+	defer in.held.finish(in.query)
 	shapes := make([]shape, len(in.input))
 	return in.child.Run(ctx, func(_ *Worker, i int, row *Row) error {
 		shapes[i] = shapeOf(row)
@@ -127,14 +131,15 @@ func (in *intake) groupLabels(maker *labelMaker, group int) labels.Labels {
 }
 
 // hold charges what the groups keep in memory, until release.
-func (in *intake) hold(points int) error {
-	in.held += int64(points)
-	return in.query.holdPoints(int64(points))
+func (in *intake) hold(points int) error { return in.held.hold(in.query, int64(points), 0) }
+
+// holdIn is hold for points that lie in more room than they count for.
+func (in *intake) holdIn(points, room int) error {
+	return in.held.hold(in.query, int64(points), int64(room-points))
 }
 
 func (in *intake) release() {
-	in.query.release(in.held)
-	in.held = 0
+	in.held.release(in.query)
 	in.memory.release()
 }
 
@@ -153,7 +158,7 @@ func (in *intake) ignored() {
 // shape says what points a row has.
 type shape struct {
 	kind     shapeKind
-	from, to int // of a run
+	from, to int // of a run, counted from the row's first step
 }
 
 type shapeKind uint8
@@ -230,7 +235,7 @@ type rowRun struct {
 }
 
 // takes counts a row if it has its points there, or if there is none yet.
-func (r *rowRun) takes(s shape) bool {
+func (r *rowRun) takes(s stretch) bool {
 	if r.rows > 0 && (s.from != r.from || s.to != r.to) {
 		return false
 	}
@@ -245,49 +250,4 @@ func (r *rowRun) move(count []float64) {
 		count[step] += r.rows
 	}
 	r.rows = 0
-}
-
-// groupColumns has a value for each step of each group, in pages, so that many
-// groups of few steps are no more expensive than few of many.
-type groupColumns[T any] struct {
-	steps int
-	shift uint // a page has 1<<shift groups
-	pages [][]T
-}
-
-// of returns the column of a group.
-func (c *groupColumns[T]) of(group int) []T {
-	at := (group & (1<<c.shift - 1)) * c.steps
-	return c.pages[group>>c.shift][at : at+c.steps : at+c.steps]
-}
-
-// grow makes room for a group, of which there will be at most so many.
-func (c *groupColumns[T]) grow(group, steps, groups int) {
-	for n := c.missing(group, steps, groups); n > 0; n = c.missing(group, steps, groups) {
-		c.pages = append(c.pages, make([]T, n))
-	}
-}
-
-// growFloats is grow in memory that is given back when the rows have been read.
-func (in *intake) growFloats(c *groupColumns[float64], group int) {
-	for n := c.missing(group, in.steps, len(in.number)); n > 0; n = c.missing(group, in.steps, len(in.number)) {
-		page := in.memory.take(n)
-		clear(page)
-		c.pages = append(c.pages, page)
-	}
-}
-
-// missing returns how many values the page has that a group needs, 0 if it is there.
-func (c *groupColumns[T]) missing(group, steps, groups int) int {
-	const pageValues = 4096
-	if c.steps == 0 {
-		c.steps = steps
-		for steps<<(c.shift+1) <= pageValues && 1<<c.shift < groups {
-			c.shift++
-		}
-	}
-	if group>>c.shift < len(c.pages) {
-		return 0
-	}
-	return steps << c.shift
 }

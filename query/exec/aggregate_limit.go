@@ -10,9 +10,9 @@ import (
 
 // chosen is a selection of the input's points.
 type chosen struct {
-	series []int32 // of the input, that of each row
-	points []chosenPoint
-	ends   []int // of the points of each row
+	series []int32       // of the input, that of each row
+	points []chosenPoint // those of a row in order of steps
+	ends   []int         // of the points of each row
 }
 
 type chosenPoint struct {
@@ -27,18 +27,17 @@ func (c *chosen) append(p ranked, h *histogram.FloatHistogram) {
 	c.ends = append(c.ends, len(c.points))
 }
 
-func (c *chosen) fill(steps int) compute {
-	return func(w *Worker, i int, row *Row) error {
-		from := 0
-		if i > 0 {
-			from = c.ends[i-1]
-		}
-		*row = w.Row(steps)
-		for _, p := range c.points[from:c.ends[i]] {
-			row.Set(int(p.step), p.value, p.histogram)
-		}
-		return nil
+// fill is a compute.
+func (c *chosen) fill(w *Worker, i int, row *Row) error {
+	points := c.points[:c.ends[i]]
+	if i > 0 {
+		points = points[c.ends[i-1]:]
 	}
+	*row = w.Stretch(int(points[0].step), int(points[len(points)-1].step)+1)
+	for _, p := range points {
+		row.Set(int(p.step), p.value, p.histogram)
+	}
+	return nil
 }
 
 // limit is limitk, which takes the first points of a group, and limit_ratio, which
@@ -49,7 +48,7 @@ type limit struct {
 	limits []int64
 	ratios []float64 // one of these is nil
 	failed error
-	taken  [][]int32 // of each group, by step
+	taken  cellColumn[int32]
 	result chosen
 }
 
@@ -94,7 +93,7 @@ func (l *limit) Run(ctx context.Context, each Each, sink Sink) error {
 	case l.nothing():
 		return nil
 	case l.grid.Instant():
-		return l.query.runRows(ctx, rowsOf{len(l.result.series), l.steps, l.result.fill(l.steps)}, each, sink)
+		return l.query.runRows(ctx, rowsOf{len(l.result.series), l.steps, l.result.fill}, each, sink)
 	case l.ratios != nil:
 		return l.child.Run(ctx, chain(l.sample, each), sink)
 	}
@@ -139,9 +138,9 @@ func (l *limit) samples(i, step int) bool {
 func (l *limit) sample(_ *Worker, i int, row *Row) error {
 	var sampler promql.HashRatioSampler
 	offset := sampler.SampleOffset(&l.input[i].Labels)
-	for step, ratio := range l.ratios {
+	for k, ratio := range l.ratios[row.First:row.End()] {
 		if ratio == 0 || !sampler.AddRatioSampleWithOffset(ratio, offset) {
-			row.Set(step, Absent, nil)
+			row.Set(row.First+k, Absent, nil)
 		}
 	}
 	return nil
@@ -149,28 +148,35 @@ func (l *limit) sample(_ *Worker, i int, row *Row) error {
 
 // firstPoints passes on, at each step, the first points of each group.
 func (l *limit) firstPoints(ctx context.Context, each Each, sink Sink) error {
-	l.taken = make([][]int32, len(l.number))
+	groups := cells{in: &l.intake, sink: l, overhead: true}
 	w := &Worker{}
+	var own Row
 	return l.child.Run(ctx, nil, func(i int, row *Row) error {
-		group := l.groupOf(i)
-		if l.taken[group] == nil {
-			l.taken[group] = make([]int32, l.steps)
-			if err := l.hold(l.steps / 4); err != nil {
-				return err
-			}
-		}
 		w.used = 0
-		own, found := w.Row(l.steps), false
-		for step, taken := range l.taken[group] {
-			if row.Has(step) && int64(taken) < l.limits[step] {
-				l.taken[group][step]++
-				own.Set(step, row.Floats[step], row.Histogram(step))
-				found = true
-			}
+		own = Row{First: row.First, Floats: w.Floats(len(row.Floats))}
+		own.put(row)
+		if err := groups.add(l.groupOf(i), i, &own, shape{kind: shapeMixed}); err != nil || own.Empty() {
+			return err
 		}
-		if !found {
-			return nil
-		}
+		own.dropNoHistograms()
 		return give(w, i, &own, each, sink)
 	})
+}
+
+func (l *limit) grow(c *cell, _ int, _ shapeKind) (room int) {
+	l.taken.grow(c)
+	return c.steps() / 4
+}
+
+// add takes the points off part that come too late.
+func (l *limit) add(c *cell, _ int, part *Row, _ shapeKind) error {
+	taken, limits := l.taken.of(c)[part.First:], l.limits[int(c.from)+part.First:]
+	for k := range part.Floats {
+		if int64(taken[k]) >= limits[k] {
+			part.Set(part.First+k, Absent, nil)
+		} else if part.Has(part.First + k) {
+			taken[k]++
+		}
+	}
+	return nil
 }

@@ -80,6 +80,9 @@ var aggregateKinds = []string{
 func TestAggregateChargesWhatItHolds(t *testing.T) {
 	for _, text := range aggregateKinds {
 		for _, samplesMax := range []int64{0, 500} {
+			if samplesMax > 0 && text == "limitk by (x) (3, m)" { // holds only overhead
+				continue
+			}
 			q := &Query{SamplesMax: samplesMax}
 			op := aggregateOver(t, q, text, newAggregateRows(q, 400, 50, true))
 			_, err := op.Series(context.Background())
@@ -100,15 +103,16 @@ func TestAggregateChargesWhatItHolds(t *testing.T) {
 	}
 }
 
-// TestRoomOfHeapsIsCharged ranks groups of one series with one point each, which have heaps
-// at all steps.
+// TestRoomOfHeapsIsCharged ranks groups of one series with a point at every tenth step, which have heaps
+// at the steps between.
 func TestRoomOfHeapsIsCharged(t *testing.T) {
-	for most, fits := range map[int64]bool{2_000_000: false, 4_000_000: true} {
+	for most, fits := range map[int64]bool{500_000: false, 1_000_000: true} {
 		q := &Query{SamplesMax: most}
 		child := newAggregateRows(q, 1000, 1000, false)
-		for i, row := range child.rows {
-			fillAbsent(row.Floats)
-			row.Floats[i] = 1
+		for _, row := range child.rows {
+			for k := 0; k < len(row.Floats); k += 10 {
+				fillAbsent(row.Floats[k+1 : k+10])
+			}
 		}
 		if _, err := aggregateOver(t, q, "topk by (i) (1, m)", child).Series(t.Context()); (err == nil) != fits {
 			t.Errorf("a million heaps in the room of %d samples: %v", most, err)
@@ -118,7 +122,7 @@ func TestRoomOfHeapsIsCharged(t *testing.T) {
 
 // TestValuesAreCharged counts values of which none comes twice.
 func TestValuesAreCharged(t *testing.T) {
-	for most, fits := range map[int64]bool{1_000_000: false, 2_000_000: true} {
+	for most, fits := range map[int64]bool{250_000: false, 500_000: true} {
 		q := &Query{SamplesMax: most}
 		child := newAggregateRows(q, 1000, 100, false)
 		if _, err := aggregateOver(t, q, `count_values ("v", m)`, child).Series(t.Context()); (err == nil) != fits {

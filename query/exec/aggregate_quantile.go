@@ -9,9 +9,26 @@ import (
 // quantiles keeps all floats of its groups.
 type quantiles struct {
 	in      *intake
-	values  [][]float64 // of each group, rows one after the other
-	last    []int       // the last step with a point
-	scratch perWorker[[]float64]
+	groups  []quantileGroup
+	scratch perWorker[quantileScratch]
+}
+
+// quantileGroup is the rows of a group, one after the other. A sparse row counts as a row for each run.
+type quantileGroup struct {
+	values []float64
+	stacks []rowStack
+	own    stretch // from the first point to the last
+}
+
+// rowStack is neighbouring rows with the same steps: all rows of a steady group.
+type rowStack struct {
+	first, steps int32
+	end          int // of its values, which follow those of the stack before
+}
+
+type quantileScratch struct {
+	values []float64
+	alive  sweep
 }
 
 func newQuantiles(in *intake) *quantiles { return &quantiles{in: in} }
@@ -20,51 +37,87 @@ func newQuantiles(in *intake) *quantiles { return &quantiles{in: in} }
 const roomValues = 64 << 10
 
 func (q *quantiles) add(group, i int, row *Row, s shape) error {
-	if group == len(q.values) {
-		room := min(int(q.in.sizes[q.in.groupOf(i)])*q.in.steps, roomValues)
-		q.values, q.last = append(q.values, make([]float64, 0, room)), append(q.last, -1)
+	if group == len(q.groups) {
+		room := min(q.in.sizeOf(i)*int(present(row.Floats)), roomValues)
+		q.groups = append(q.groups, quantileGroup{values: make([]float64, 0, room)})
 	}
 	if s.kind == shapeMixed {
 		q.in.ignored()
 	}
-	last := lastPoint(row.Floats)
-	if last < 0 {
-		return nil
+	g, floats := &q.groups[group], Row{First: row.First, Floats: row.Floats}
+	if s.kind == shapeRun {
+		g.push(&floats, stretch{row.First + s.from, row.First + s.to})
+		return q.in.hold(s.to - s.from)
 	}
-	q.last[group] = max(q.last[group], last)
-	q.values[group] = append(q.values[group], row.Floats...)
-	return q.in.hold(q.in.steps)
+	floats.trim()
+	points, stacks := int(present(floats.Floats)), len(g.stacks)
+	if 2*points > len(floats.Floats) {
+		g.push(&floats, floats.stretch())
+		return q.in.hold(points)
+	}
+	for run := range floats.between(1) {
+		g.push(&floats, run)
+	}
+	return q.in.holdIn(points, points/2+len(g.stacks)-stacks)
 }
 
-func (q *quantiles) finish(group int) (last int, err error) { return q.last[group], nil }
+// push adds the steps s of a row.
+func (g *quantileGroup) push(row *Row, s stretch) {
+	g.values = append(g.values, row.Floats[s.from-row.First:s.to-row.First]...)
+	if n := len(g.stacks); n == 0 || g.stretchOf(n-1) != s {
+		g.stacks = append(g.stacks, rowStack{first: int32(s.from), steps: int32(s.steps())})
+		g.own = g.own.hull(s)
+	}
+	g.stacks[len(g.stacks)-1].end = len(g.values)
+}
+
+func (g *quantileGroup) stretchOf(stack int) stretch {
+	s := g.stacks[stack]
+	return stretch{int(s.first), int(s.first + s.steps)}
+}
+
+// appendAt appends the floats that some stacks have at a step.
+func (g *quantileGroup) appendAt(dst []float64, stacks []int32, step int) []float64 {
+	for _, k := range stacks {
+		s := g.stacks[k]
+		at, values := step-int(s.first), g.values[:s.end]
+		if k > 0 {
+			at += g.stacks[k-1].end
+		}
+		for ; at < len(values); at += int(s.steps) {
+			if v := values[at]; !IsAbsent(v) {
+				dst = append(dst, v)
+			}
+		}
+	}
+	return dst
+}
+
+func (q *quantiles) finish(group int) (last int, err error) { return q.groups[group].own.to - 1, nil }
 
 // valuesMax is about how many values are looked at before the end of the query is noticed.
 const valuesMax = 1 << 16
 
 func (q *quantiles) fill(w *Worker, group int, row *Row) error {
-	row.Floats = w.Floats(q.in.steps)
-	all, scratch := q.values[group], q.scratch.of(w)
-	values, rows, looked := *scratch, len(all)/q.in.steps, 0
-	for step := range row.Floats {
-		if looked += rows; looked > valuesMax {
+	g, scratch := &q.groups[group], q.scratch.of(w)
+	*row = w.Stretch(g.own.from, g.own.to)
+	scratch.alive.reset(len(g.stacks), g.stretchOf)
+	values, looked := scratch.values, 0
+	for k := range row.Floats {
+		step := row.First + k
+		values = g.appendAt(values[:0], scratch.alive.advance(step), step)
+		if looked += len(values); looked > valuesMax {
 			if err := ended(q.in.ctx); err != nil {
 				return err
 			}
 			looked = 0
 		}
-		values = values[:0]
-		for at := step; at < len(all); at += q.in.steps {
-			if v := all[at]; !IsAbsent(v) {
-				values = append(values, v)
-			}
-		}
-		row.Floats[step] = Absent
 		if len(values) > 0 {
-			row.Floats[step] = quantileOf(q.in.parameter.values[step], values)
+			row.Floats[k] = quantileOf(q.in.parameter.values[step], values)
 		}
 	}
-	*scratch = values
-	q.values[group] = nil
+	scratch.values = values
+	*g = quantileGroup{}
 	return nil
 }
 

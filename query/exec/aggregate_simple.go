@@ -6,34 +6,34 @@ import "math"
 type counts struct {
 	in    *intake
 	exist bool
-	runs  []rowRun // of each group, what count does not have yet
-	count groupColumns[float64]
+	runs  []rowRun // of each cell, what count does not have yet
+	count cellColumn[float64]
 }
 
 func newCounts(in *intake, exist bool) *counts { return &counts{in: in, exist: exist} }
 
-func (c *counts) add(group, _ int, row *Row, s shape) error {
-	if group == len(c.runs) {
-		c.runs = append(c.runs, rowRun{})
-		c.in.growFloats(&c.count, group)
-		if err := c.in.hold(c.in.steps); err != nil {
-			return err
-		}
-	}
-	run, count := &c.runs[group], c.count.of(group)
-	if s.kind == shapeRun {
-		if !run.takes(s) {
+func (s *counts) grow(c *cell, _ int, _ shapeKind) (room int) {
+	s.runs = append(s.runs, rowRun{})
+	s.in.growFloats(&s.count, c)
+	return (c.steps() + 1) / 2
+}
+
+func (s *counts) add(c *cell, _ int, row *Row, kind shapeKind) error {
+	run, count := &s.runs[c.number], s.count.of(c)
+	if kind == shapeRun {
+		if !run.takes(row.stretch()) {
 			run.move(count)
-			run.takes(s)
+			run.takes(row.stretch())
 		}
 		return nil
 	}
+	count = count[row.First:]
 	for step, v := range row.Floats {
 		if !IsAbsent(v) {
 			count[step]++
 		}
 	}
-	if s.kind == shapeMixed {
+	if kind == shapeMixed {
 		for step, h := range row.Histograms {
 			if h != nil {
 				count[step]++
@@ -43,16 +43,16 @@ func (c *counts) add(group, _ int, row *Row, s shape) error {
 	return nil
 }
 
-func (c *counts) finish(group int) (last int, err error) {
+func (s *counts) finish(c *cell) (last int, err error) {
 	last = -1
-	count := c.count.of(group)
-	c.runs[group].move(count)
+	count := s.count.of(c)
+	s.runs[c.number].move(count)
 	for step, n := range count {
 		switch {
 		case n == 0:
 			count[step] = Absent
 			continue
-		case c.exist:
+		case s.exist:
 			count[step] = 1
 		}
 		last = step
@@ -60,10 +60,7 @@ func (c *counts) finish(group int) (last int, err error) {
 	return last, nil
 }
 
-func (c *counts) fill(_ *Worker, group int, row *Row) error {
-	row.Floats = c.count.of(group)
-	return nil
-}
+func (s *counts) fill(c *cell, row *Row) { row.Floats = s.count.of(c) }
 
 // lastPoint returns the last step at which a column has a point, -1 if none has.
 func lastPoint(column []float64) int {
@@ -79,28 +76,25 @@ func lastPoint(column []float64) int {
 type extremes struct {
 	in     *intake
 	max    bool
-	groups int
-	values groupColumns[float64]
+	values cellColumn[float64]
 }
 
 func newExtremes(in *intake, largest bool) *extremes { return &extremes{in: in, max: largest} }
 
-func (e *extremes) add(group, _ int, row *Row, s shape) error {
-	if group == e.groups {
-		e.groups++
-		e.in.growFloats(&e.values, group)
-		fillAbsent(e.values.of(group))
-		if err := e.in.hold(e.in.steps); err != nil {
-			return err
-		}
-	}
-	if s.kind == shapeMixed {
+func (e *extremes) grow(c *cell, _ int, _ shapeKind) (room int) {
+	e.in.growFloats(&e.values, c)
+	fillAbsent(e.values.of(c))
+	return (c.steps() + 1) / 2
+}
+
+func (e *extremes) add(c *cell, _ int, row *Row, kind shapeKind) error {
+	if kind == shapeMixed {
 		e.in.ignored()
 	}
 	if e.max {
-		keepLargest(e.values.of(group), row.Floats)
+		keepLargest(e.values.of(c)[row.First:], row.Floats)
 	} else {
-		keepSmallest(e.values.of(group), row.Floats)
+		keepSmallest(e.values.of(c)[row.First:], row.Floats)
 	}
 	return nil
 }
@@ -133,41 +127,35 @@ func keepSmallest(values, row []float64) {
 	}
 }
 
-func (e *extremes) finish(group int) (last int, err error) {
-	return lastPoint(e.values.of(group)), nil
+func (e *extremes) finish(c *cell) (last int, err error) {
+	return lastPoint(e.values.of(c)), nil
 }
 
-func (e *extremes) fill(_ *Worker, group int, row *Row) error {
-	row.Floats = e.values.of(group)
-	return nil
-}
+func (e *extremes) fill(c *cell, row *Row) { row.Floats = e.values.of(c) }
 
 // deviations is stdvar and stddev, after Welford.
 type deviations struct {
-	in     *intake
-	root   bool
-	groups int
-	count  groupColumns[float64]
-	mean   groupColumns[float64]
-	value  groupColumns[float64] // sum of squared distances from the mean
+	in    *intake
+	root  bool
+	count cellColumn[float64]
+	mean  cellColumn[float64]
+	value cellColumn[float64] // sum of squared distances from the mean
 }
 
 func newDeviations(in *intake, root bool) *deviations { return &deviations{in: in, root: root} }
 
-func (d *deviations) add(group, _ int, row *Row, s shape) error {
-	if group == d.groups {
-		d.groups++
-		for _, c := range []*groupColumns[float64]{&d.count, &d.mean, &d.value} {
-			d.in.growFloats(c, group)
-		}
-		if err := d.in.hold(2 * d.in.steps); err != nil {
-			return err
-		}
-	}
-	if s.kind == shapeMixed {
+func (d *deviations) grow(c *cell, _ int, _ shapeKind) (room int) {
+	d.in.growFloats(&d.count, c)
+	d.in.growFloats(&d.mean, c)
+	d.in.growFloats(&d.value, c)
+	return 2 * c.steps()
+}
+
+func (d *deviations) add(c *cell, _ int, row *Row, kind shapeKind) error {
+	if kind == shapeMixed {
 		d.in.ignored()
 	}
-	count, mean, value := d.count.of(group), d.mean.of(group), d.value.of(group)
+	count, mean, value := d.count.of(c)[row.First:], d.mean.of(c)[row.First:], d.value.of(c)[row.First:]
 	for step, v := range row.Floats {
 		if IsAbsent(v) {
 			continue
@@ -181,8 +169,8 @@ func (d *deviations) add(group, _ int, row *Row, s shape) error {
 	return nil
 }
 
-func (d *deviations) finish(group int) (last int, err error) {
-	count, value := d.count.of(group), d.value.of(group)
+func (d *deviations) finish(c *cell) (last int, err error) {
+	count, value := d.count.of(c), d.value.of(c)
 	for step, n := range count {
 		switch {
 		case n == 0:
@@ -196,7 +184,4 @@ func (d *deviations) finish(group int) (last int, err error) {
 	return lastPoint(value), nil
 }
 
-func (d *deviations) fill(_ *Worker, group int, row *Row) error {
-	row.Floats = d.value.of(group)
-	return nil
-}
+func (d *deviations) fill(c *cell, row *Row) { row.Floats = d.value.of(c) }

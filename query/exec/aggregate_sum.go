@@ -13,21 +13,22 @@ import (
 
 // sums is sum and avg: compensated sums of floats and of histograms.
 type sums struct {
-	in     *intake
-	mean   bool
-	groups []sumGroup
-	sum    groupColumns[float64] // or the mean, of incremental points
-	comp   groupColumns[float64] // what rounding took from sum
-	flags  groupColumns[sumFlags]
-	count  groupColumns[float64] // only of means
+	in    *intake
+	mean  bool
+	cells []sumCell
+	sum   cellColumn[float64] // or the mean, of incremental points
+	comp  cellColumn[float64] // what rounding took from sum
+	flags cellColumn[sumFlags]
+	count cellColumn[float64] // only of means
 }
 
-// sumGroup is the state of a group as a whole.
-type sumGroup struct {
+// sumCell is the state of a cell as a whole.
+type sumCell struct {
 	run rowRun // the rows that flags and count do not have yet
 	// slow says that there were other points than tame floats: then each is added
 	// with an eye to what was there.
 	slow       bool
+	opener     int32          // the series of the first row
 	histograms []histogramSum // nil, or one for each step
 	dense      *denseSums     // in place of histograms, while all rows are dense and alike
 	// single says that the group has one series, whose points are the sum, and last
@@ -54,41 +55,35 @@ const (
 
 func newSums(in *intake, mean bool) *sums { return &sums{in: in, mean: mean} }
 
-func (s *sums) add(group, i int, row *Row, sh shape) error {
-	single := sh.kind <= shapeGaps && s.in.sizes[s.in.groupOf(i)] == 1
-	if group == len(s.groups) {
-		if err := s.grow(group, single); err != nil {
-			return err
-		}
-	}
-	g := &s.groups[group]
-	if single {
-		g.single, g.last = true, copyPoints(s.sum.of(group), row.Floats)
+func (s *sums) add(c *cell, i int, row *Row, kind shapeKind) error {
+	g := &s.cells[c.number]
+	if g.single { // the cell has the steps of the row
+		g.last = copyPoints(s.sum.of(c), row.Floats)
 		return nil
 	}
-	if g.slow || sh.kind > shapeGaps {
-		s.settle(group)
+	if g.slow || kind > shapeGaps {
+		s.settle(c)
 		g.slow = true
-		if ok, err := s.addDense(group, i, row); ok {
+		if ok, err := s.addDense(c, i, row); ok {
 			return err
 		}
-		return s.addSlow(group, i, row)
+		return s.addSlow(c, i, row)
 	}
-	sum, comp := s.sum.of(group), s.comp.of(group)
-	if sh.kind == shapeRun {
-		if !g.run.takes(sh) {
-			s.settle(group)
-			g.run.takes(sh)
+	sum, comp := s.sum.of(c)[row.First:], s.comp.of(c)[row.First:]
+	if kind == shapeRun {
+		if !g.run.takes(row.stretch()) {
+			s.settle(c)
+			g.run.takes(row.stretch())
 		}
-		addRun(sum[sh.from:sh.to], comp[sh.from:sh.to], row.Floats[sh.from:sh.to])
+		addRun(sum, comp, row.Floats)
 		return nil
 	}
-	addGaps(sum, comp, s.flags.of(group), row.Floats)
+	addGaps(sum, comp, s.flags.of(c)[row.First:], row.Floats)
 	if s.mean {
-		count := s.count.of(group)
-		for step, v := range row.Floats {
+		count := s.count.of(c)[row.First:]
+		for k, v := range row.Floats {
 			if !IsAbsent(v) {
-				count[step]++
+				count[k]++
 			}
 		}
 	}
@@ -96,36 +91,38 @@ func (s *sums) add(group, i int, row *Row, sh shape) error {
 }
 
 // settle brings flags and count up to date.
-func (s *sums) settle(group int) {
-	run := &s.groups[group].run
+func (s *sums) settle(c *cell) {
+	run := &s.cells[c.number].run
 	if run.rows == 0 {
 		return
 	}
-	for flags, step := s.flags.of(group), run.from; step < run.to; step++ {
+	for flags, step := s.flags.of(c), run.from; step < run.to; step++ {
 		flags[step] |= sumFloat
 	}
 	if s.mean {
-		run.move(s.count.of(group))
+		run.move(s.count.of(c))
 	}
 	run.rows = 0
 }
 
-// grow adds a group; a single one has only points.
-func (s *sums) grow(group int, single bool) error {
-	points := s.in.steps
-	s.groups = append(s.groups, sumGroup{})
-	s.in.growFloats(&s.sum, group)
-	if s.mean {
-		points += points / 2
+// grow adds a cell; a single one has only points.
+func (s *sums) grow(c *cell, i int, kind shapeKind) (room int) {
+	single := kind <= shapeGaps && s.in.sizeOf(i) == 1
+	if s.cells == nil {
+		s.cells = make([]sumCell, 0, len(s.in.sizes))
 	}
-	if !single {
-		s.in.growFloats(&s.comp, group)
-		s.flags.grow(group, s.in.steps, len(s.in.number))
-		if s.mean {
-			s.in.growFloats(&s.count, group)
-		}
+	s.cells = append(s.cells, sumCell{single: single, opener: int32(i)})
+	s.in.growFloats(&s.sum, c)
+	if single {
+		return (c.steps() + 1) / 2
 	}
-	return s.in.hold(points)
+	s.in.growFloats(&s.comp, c)
+	s.flags.grow(c)
+	if !s.mean {
+		return c.steps()
+	}
+	s.in.growFloats(&s.count, c)
+	return c.steps() + c.steps()/2
 }
 
 // copyPoints sets sum to the sum of one row, and returns the last step with a point. A
@@ -177,40 +174,41 @@ func addGaps(sum, comp []float64, flags []sumFlags, row []float64) {
 }
 
 // addSlow adds any points.
-func (s *sums) addSlow(group, i int, row *Row) error {
-	flags := s.flags.of(group)
-	for step, v := range row.Floats {
+func (s *sums) addSlow(c *cell, i int, row *Row) error {
+	flags := s.flags.of(c)
+	for k, v := range row.Floats {
+		step := row.First + k
 		if flags[step]&sumClosed != 0 {
 			continue
 		}
 		if h := row.Histogram(step); h != nil {
-			if err := s.addHistogram(group, i, step, h); err != nil {
+			if err := s.addHistogram(c, i, step, h); err != nil {
 				return err
 			}
 		} else if !IsAbsent(v) {
-			s.addFloat(group, step, v)
+			s.addFloat(c, step, v)
 		}
 	}
 	return nil
 }
 
-// closed reports whether a step of a group ignores further points.
-func (s *sums) closed(group, step int) bool {
-	return group < len(s.groups) && s.flags.of(group)[step]&sumClosed != 0
+// closed reports whether a step of the grid ignores further points. c has the step, or is nil.
+func (s *sums) closed(c *cell, step int) bool {
+	return c != nil && !s.cells[c.number].single && s.flags.of(c)[step-int(c.from)]&sumClosed != 0
 }
 
 // counted counts a point, and returns how many there are.
-func (s *sums) counted(group, step int) float64 {
-	count := &s.count.of(group)[step]
+func (s *sums) counted(c *cell, step int) float64 {
+	count := &s.count.of(c)[step]
 	*count++
 	return *count
 }
 
-func (s *sums) addFloat(group, step int, v float64) {
-	sum, comp, flags := &s.sum.of(group)[step], &s.comp.of(group)[step], &s.flags.of(group)[step]
+func (s *sums) addFloat(c *cell, step int, v float64) {
+	sum, comp, flags := &s.sum.of(c)[step], &s.comp.of(c)[step], &s.flags.of(c)[step]
 	n := 0.0
 	if s.mean {
-		n = s.counted(group, step)
+		n = s.counted(c, step)
 	}
 	first := *flags == 0
 	*flags |= sumFloat
@@ -222,9 +220,9 @@ func (s *sums) addFloat(group, step int, v float64) {
 		*sum, *comp = kahansum.Inc(v, *sum, *comp)
 		return
 	case *flags&sumIncremental == 0:
-		t, c := kahansum.Inc(v, *sum, *comp)
+		t, lost := kahansum.Inc(v, *sum, *comp)
 		if !math.IsInf(t, 0) {
-			*sum, *comp = t, c
+			*sum, *comp = t, lost
 			return
 		}
 		*flags |= sumIncremental
@@ -235,16 +233,16 @@ func (s *sums) addFloat(group, step int, v float64) {
 	*sum, *comp = kahansum.Inc(v/n, q**sum, q**comp)
 }
 
-func (s *sums) addHistogram(group, i, step int, h *histogram.FloatHistogram) error {
-	g, flags := &s.groups[group], &s.flags.of(group)[step]
+func (s *sums) addHistogram(c *cell, i, step int, h *histogram.FloatHistogram) error {
+	g, flags := &s.cells[c.number], &s.flags.of(c)[step]
 	if g.histograms == nil {
-		g.histograms = make([]histogramSum, s.in.steps)
+		g.histograms = make([]histogramSum, c.steps())
 	}
 	sum, first := &g.histograms[step], *flags == 0
 	*flags |= sumHistogram
 	n := 0.0
 	if s.mean {
-		n = s.counted(group, step)
+		n = s.counted(c, step)
 	}
 	if !first && sum.value == nil {
 		return nil // floats came first: there is no result
@@ -309,16 +307,16 @@ func (sum *histogramSum) average(h *histogram.FloatHistogram, n float64, flags *
 	return err == nil && again || reconciled, err
 }
 
-func (s *sums) finish(group int) (last int, err error) {
-	if g := &s.groups[group]; g.single {
+func (s *sums) finish(c *cell) (last int, err error) {
+	if g := &s.cells[c.number]; g.single {
 		return g.last, nil
 	}
-	s.settle(group)
-	s.groups[group].leaveDense()
-	g, sum, comp, flags := &s.groups[group], s.sum.of(group), s.comp.of(group), s.flags.of(group)
+	s.settle(c)
+	s.cells[c.number].leaveDense()
+	g, sum, comp, flags := &s.cells[c.number], s.sum.of(c), s.comp.of(c), s.flags.of(c)
 	var count []float64
 	if s.mean {
-		count = s.count.of(group)
+		count = s.count.of(c)
 	}
 	last = -1
 	for step, f := range flags {
@@ -330,7 +328,7 @@ func (s *sums) finish(group int) (last int, err error) {
 			continue
 		case f&sumHistogram != 0:
 			sum[step] = Absent
-			if g.histograms[step].value = s.total(group, step, f); g.histograms[step].value == nil {
+			if g.histograms[step].value = s.total(c, step, f); g.histograms[step].value == nil {
 				continue
 			}
 		case f == 0:
@@ -349,18 +347,18 @@ func (s *sums) finish(group int) (last int, err error) {
 
 // total returns the sum or mean of the histograms of a step, nil if they do not go
 // together.
-func (s *sums) total(group, step int, f sumFlags) *histogram.FloatHistogram {
+func (s *sums) total(c *cell, step int, f sumFlags) *histogram.FloatHistogram {
 	if f&sumClosed != 0 {
 		return nil
 	}
-	g := &s.groups[group]
+	g := &s.cells[c.number]
 	sum := &g.histograms[step]
 	value, comp := sum.value, sum.comp
 	switch {
 	case f&sumIncrementalHistogram != 0:
 		value = sum.mean
 	case s.mean:
-		n := s.count.of(group)[step]
+		n := s.count.of(c)[step]
 		value.Div(n)
 		if comp != nil {
 			comp.Div(n)
@@ -376,13 +374,12 @@ func (s *sums) total(group, step int, f sumFlags) *histogram.FloatHistogram {
 	return value.Compact(0)
 }
 
-func (s *sums) fill(_ *Worker, group int, row *Row) error {
-	row.Floats = s.sum.of(group)
-	if g := &s.groups[group]; g.histograms != nil {
-		row.Histograms = emptyHistograms(s.in.steps)
+func (s *sums) fill(c *cell, row *Row) {
+	row.Floats = s.sum.of(c)
+	if g := &s.cells[c.number]; g.histograms != nil {
+		row.Histograms = emptyHistograms(c.steps())
 		for step := range g.histograms {
 			row.Histograms[step] = g.histograms[step].value
 		}
 	}
-	return nil
 }

@@ -15,20 +15,16 @@ type topK struct {
 	heaps   topHeaps
 	// bounds are the values that are needed to get into the heaps: a point that is
 	// not beyond them stays out. NaN where it must be looked at.
-	bounds groupColumns[float64]
+	bounds cellColumn[float64]
 	result chosen
 }
 
 // topHeaps are the heaps of all groups.
 type topHeaps struct {
-	groups []topGroup
-	// The next groups get their heaps, and the room in them, from these.
-	spare     [][]ranked
-	spareRoom []ranked
+	cells cells
+	steps cellColumn[[]ranked]
+	spare []ranked // room for the heaps of the next cells
 }
-
-// topGroup has the heap of each step.
-type topGroup [][]ranked
 
 func newTopK(in intake) *topK {
 	return &topK{intake: in, ranking: ranking(in.expr.Op == parser.BOTTOMK)}
@@ -47,8 +43,8 @@ func (t *topK) Series(ctx context.Context) ([]Series, error) {
 		}
 		return nil, failed
 	}
-	t.heaps.groups = make([]topGroup, 0, len(t.sizes))
-	if err := t.run(ctx, t.add); err != nil {
+	t.heaps.cells = cells{in: &t.intake, sink: t}
+	if err := t.run(ctx, t.heaps.cells.add); err != nil {
 		return nil, err
 	}
 	if t.grid.Instant() {
@@ -66,18 +62,19 @@ func (t *topK) Series(ctx context.Context) ([]Series, error) {
 
 func (t *topK) Run(ctx context.Context, each Each, sink Sink) error {
 	defer t.release()
-	return t.query.runHeld(ctx, rowsOf{len(t.result.series), t.steps, t.result.fill(t.steps)}, each, sink)
+	return t.query.runHeld(ctx, rowsOf{len(t.result.series), t.steps, t.result.fill}, each, sink)
 }
 
 // roomMax is how much room a heap gets beforehand.
 const roomMax = 16
 
-// grow makes the heaps of a new group, and charges for them: they have their places and
-// room at all steps, however few points come.
-func (t *topK) grow(group, i int) error {
-	t.growFloats(&t.bounds, group)
-	bounds, most, room := t.bounds.of(group), min(int64(t.sizes[t.groupOf(i)]), roomMax), int64(0)
-	for step, k := range t.limits {
+// grow makes the heaps of a new cell. They have their places and room at all of its steps.
+func (t *topK) grow(c *cell, i int, _ shapeKind) int {
+	t.growFloats(&t.bounds, c)
+	t.heaps.steps.grow(c)
+	bounds, most, room := t.bounds.of(c), min(int64(t.sizeOf(i)), roomMax), int64(0)
+	limits := t.limits[c.from:c.to]
+	for step, k := range limits {
 		bounds[step] = math.NaN()
 		if k < 1 {
 			bounds[step] = math.Inf(1)
@@ -87,14 +84,13 @@ func (t *topK) grow(group, i int) error {
 		}
 		room += max(0, min(k, most))
 	}
-	together := max(1, min(len(t.sizes)-group, 64/t.steps)) // groups that share an allocation
-	arena, heaps := cutFrom(&t.heaps.spareRoom, int(room), together), cutFrom(&t.heaps.spare, t.steps, together)
-	for step, k := range t.limits {
+	together := max(1, min(len(t.sizes)-int(c.number), 64/c.steps())) // cells that share an allocation
+	arena, heaps := cutFrom(&t.heaps.spare, int(room), together), t.heaps.steps.of(c)
+	for step, k := range limits {
 		k = max(0, min(k, most))
 		heaps[step], arena = arena[:0:k], arena[k:]
 	}
-	t.heaps.groups = append(t.heaps.groups, heaps)
-	return t.hold(2*t.steps + int(room))
+	return 2*c.steps() + int(room)
 }
 
 // cutFrom takes n elements from spare. If that has too few, it gets so many times as many.
@@ -107,44 +103,42 @@ func cutFrom[T any](spare *[]T, n, times int) []T {
 	return taken
 }
 
-func (t *topK) add(group, i int, row *Row, s shape) error {
-	if group == len(t.heaps.groups) {
-		if err := t.grow(group, i); err != nil {
-			return err
-		}
-	}
-	if s.kind == shapeMixed && !t.noted {
-		for step, h := range row.Histograms {
-			if h != nil && t.limits[step] >= 1 {
+func (t *topK) add(c *cell, i int, row *Row, kind shapeKind) error {
+	if kind == shapeMixed && !t.noted {
+		for k, h := range row.Histograms {
+			if h != nil && t.limits[int(c.from)+row.First+k] >= 1 {
 				t.ignored()
 				break
 			}
 		}
 	}
-	bounds, more := t.bounds.of(group), 0
+	bounds, more := t.bounds.of(c)[row.First:row.End()], 0
 	if t.ranking {
-		for step, v := range row.Floats {
-			if !(v >= bounds[step]) && t.offer(group, i, step, v) {
+		for k, v := range row.Floats {
+			if !(v >= bounds[k]) && t.offer(c, i, row.First+k, v) {
 				more++
 			}
 		}
 	} else {
-		for step, v := range row.Floats {
-			if !(v <= bounds[step]) && t.offer(group, i, step, v) {
+		for k, v := range row.Floats {
+			if !(v <= bounds[k]) && t.offer(c, i, row.First+k, v) {
 				more++
 			}
 		}
+	}
+	if more == 0 {
+		return nil
 	}
 	return t.hold(more)
 }
 
 // offer gives a point to a heap, and reports whether that has outgrown its room.
-func (t *topK) offer(group, i, step int, v float64) bool {
-	k := t.limits[step]
+func (t *topK) offer(c *cell, i, step int, v float64) bool {
+	k := t.limits[int(c.from)+step]
 	if IsAbsent(v) || k < 1 {
 		return false
 	}
-	heap := &t.heaps.groups[group][step]
+	heap := &t.heaps.steps.of(c)[step]
 	point := ranked{v, int32(i)}
 	more := false
 	switch {
@@ -157,14 +151,15 @@ func (t *topK) offer(group, i, step int, v float64) bool {
 		return false
 	}
 	if int64(len(*heap)) == k {
-		t.bounds.of(group)[step] = (*heap)[0].value
+		t.bounds.of(c)[step] = (*heap)[0].value
 	}
 	return more
 }
 
 // ordered makes the result of an instant: group after group, best first.
 func (t *topK) ordered() {
-	for _, heaps := range t.heaps.groups {
+	for k := range t.heaps.cells.all {
+		heaps := t.heaps.steps.of(&t.heaps.cells.all[k])
 		t.ranking.sort(heaps[0])
 		for _, p := range heaps[0] {
 			t.result.append(p, nil)
@@ -175,7 +170,7 @@ func (t *topK) ordered() {
 // bySeries makes the result in order of series.
 func (t *topK) bySeries() {
 	rows := make([]int32, len(t.input))
-	for _, heaps := range t.heaps.groups {
+	for _, heaps := range t.heaps.steps.pages {
 		for _, heap := range heaps {
 			for _, p := range heap {
 				rows[p.series]++
@@ -193,12 +188,15 @@ func (t *topK) bySeries() {
 		}
 	}
 	t.result.points = make([]chosenPoint, points)
-	for _, heaps := range t.heaps.groups {
-		for step, heap := range heaps {
-			for _, p := range heap {
-				at := &next[rows[p.series]]
-				t.result.points[*at] = chosenPoint{step: int32(step), value: p.value}
-				*at++
+	for group := range t.first {
+		for _, number := range t.heaps.cells.ofGroup(group) {
+			c := &t.heaps.cells.all[number]
+			for step, heap := range t.heaps.steps.of(c) {
+				for _, p := range heap {
+					at := &next[rows[p.series]]
+					t.result.points[*at] = chosenPoint{step: c.from + int32(step), value: p.value}
+					*at++
+				}
 			}
 		}
 	}

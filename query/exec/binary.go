@@ -106,9 +106,9 @@ func (v *vectorScalar) Run(ctx context.Context, each Each, sink Sink) (err error
 			return firstOf(ctx, v.vector, err)
 		}
 	}
-	scalar := Row{Floats: v.values}
 	v.lasts.steps = v.grid.Count()
 	err = v.vector.Run(ctx, chain(func(_ *Worker, i int, row *Row) error {
+		scalar := Row{First: row.First, Floats: v.values[row.First:row.End()]}
 		if v.scalarFirst() {
 			v.arithmetic.row(row, &scalar, row, i, &v.lasts)
 		} else {

@@ -55,19 +55,20 @@ func (a *arithmetic) trims() bool { return a.op == parser.TRIM_LOWER || a.op == 
 // fails reports whether two histograms can make the query fail.
 func (a *arithmetic) fails() bool { return a.op == parser.ADD || a.op == parser.SUB }
 
-// row sets dst, which may be lhs or rhs, to the operation's results. order is that
-// of the row among those whose errors go to lasts.
+// row sets dst, which may be lhs or rhs, to the operation's results. All three have the same
+// stretch. order is that of the row among those whose errors go to lasts.
 func (a *arithmetic) row(dst, lhs, rhs *Row, order int, lasts *lastErrors) {
 	if lhs.Histograms == nil && rhs.Histograms == nil && !a.trims() {
 		a.floats(dst.Floats, lhs.Floats, rhs.Floats)
 		return
 	}
-	for step := range dst.Floats {
+	for k := range dst.Floats {
+		step := dst.First + k
 		if !lhs.Has(step) || !rhs.Has(step) {
 			dst.Set(step, Absent, nil)
 			continue
 		}
-		v, h, keep, info, err := a.point(lhs.Floats[step], rhs.Floats[step], lhs.Histogram(step), rhs.Histogram(step))
+		v, h, keep, info, err := a.point(lhs.Floats[k], rhs.Floats[k], lhs.Histogram(step), rhs.Histogram(step))
 		if info != nil {
 			lasts.set(step, order, info)
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/util/annotations"
@@ -25,9 +24,9 @@ type join struct {
 	// fillMany and fillOne stand in for points that are missing.
 	fillMany, fillOne *float64
 
-	columns []*Row   // of the one side, for each series of the many side, nil if none matches
-	held    *Matrix  // the one side
-	series  []Series // of the result
+	columns []*packedRow // of the one side, for each series of the many side, nil if none matches
+	held    *Matrix      // the one side
+	series  []Series     // of the result
 	lasts   lastErrors
 	notes   annotations.Annotations // of the right side, if it was evaluated first
 }
@@ -101,6 +100,8 @@ func (j *join) Series(ctx context.Context) (_ []Series, err error) {
 	if err != nil {
 		return nil, err
 	}
+	many.release(j.query)
+	one.release(j.query)
 	j.columns = nil
 	j.many = &heldRows{query: j.query, matrix: result}
 	return result.Series, nil
@@ -109,7 +110,7 @@ func (j *join) Series(ctx context.Context) (_ []Series, err error) {
 // oneSide is the one side by group.
 type oneSide struct {
 	groups  *signatures
-	columns []*Row          // the points of each group
+	columns []*packedRow    // the points of each group
 	labels  []labels.Labels // of the group's first series
 }
 
@@ -120,12 +121,12 @@ func (j *join) group(one *Matrix) (*oneSide, error) {
 		return nil, nil
 	}
 	n := len(one.Series)
-	s := &oneSide{groups: newSignatures(j.matching.VectorMatching), columns: make([]*Row, 0, n), labels: make([]labels.Labels, 0, n)}
+	s := &oneSide{groups: newSignatures(j.matching.VectorMatching), columns: make([]*packedRow, 0, n), labels: make([]labels.Labels, 0, n)}
 	s.groups.expect(n)
-	copied := map[int]bool{}
+	several := map[int][]*packedRow{} // the further rows of a group
 	for i := range one.Series {
 		group, row := s.groups.add(one.Series[i].Labels), &one.Rows[i]
-		if row.Histograms != nil && j.arithmetic.fails() {
+		if row.values.Histograms != nil && j.arithmetic.fails() {
 			return nil, nil
 		}
 		if group == len(s.columns) {
@@ -135,61 +136,29 @@ func (j *join) group(one *Matrix) (*oneSide, error) {
 		if !j.matching.sameIncluded(s.labels[group], one.Series[i].Labels) {
 			return nil, nil
 		}
-		if !copied[group] {
-			copied[group] = true
-			s.columns[group] = s.columns[group].clone()
-		}
-		if !s.columns[group].unite(row) {
+		several[group] = append(several[group], row)
+	}
+	var w Worker
+	for group, rows := range several {
+		w.used = 0
+		united, ok := uniteRows(&w, append(rows, s.columns[group]))
+		if !ok {
 			return nil, nil
 		}
-	}
-	if j.fillOne != nil {
-		for group, row := range s.columns {
-			s.columns[group] = row.clone()
-			s.columns[group].fill(*j.fillOne)
+		kept, _ := pack(&united, one.memory.take)
+		s.columns[group] = &kept
+		if err := one.held.hold(j.query, 0, int64(len(kept.values.Floats)/2)); err != nil {
+			return nil, err
 		}
 	}
 	return s, nil
 }
 
-// clone returns a copy of a row.
-func (r *Row) clone() *Row {
-	return &Row{Floats: append([]float64(nil), r.Floats...), Histograms: append([]*histogram.FloatHistogram(nil), r.Histograms...)}
-}
-
-// unite adds the points of other, and reports whether there were none at its steps.
-func (r *Row) unite(other *Row) bool {
-	for step := range r.Floats {
-		switch {
-		case !other.Has(step):
-		case r.Has(step):
-			return false
-		default:
-			r.Set(step, other.Floats[step], other.Histogram(step))
-		}
-	}
-	return true
-}
-
-// fill sets steps without a point to v.
-func (r *Row) fill(v float64) {
-	for step := range r.Floats {
-		if !r.Has(step) {
-			r.Floats[step] = v
-		}
-	}
-}
-
 // plan finds the column for each series of the many side. It returns false if two
 // of them may make one series of the result from the same group.
 func (j *join) plan(side *oneSide, many []Series) bool {
-	j.columns, j.series = make([]*Row, len(many)), make([]Series, 0, min(len(many), 4*rowsAtFirst))
-	var filler *Row
-	if j.fillOne != nil {
-		filler = &Row{Floats: make([]float64, j.grid.Count())}
-		fillAbsent(filler.Floats)
-		filler.fill(*j.fillOne)
-	}
+	j.columns, j.series = make([]*packedRow, len(many)), make([]Series, 0, min(len(many), 4*rowsAtFirst))
+	filler := &packedRow{}
 	seen := newHashed(len(many))
 	for i := range many {
 		group := side.groups.find(many[i].Labels)
@@ -232,23 +201,54 @@ func (j *join) Run(ctx context.Context, each Each, sink Sink) error {
 			n++
 		}
 	}
-	combine := func(_ *Worker, i int, row *Row) error {
-		switch column := j.columns[i]; {
-		case column == nil:
-		case j.swapped:
-			j.arithmetic.row(row, column, row, i, &j.lasts)
-		default:
-			j.arithmetic.row(row, row, column, i, &j.lasts)
-		}
-		return nil
-	}
 	some := someRows{j.many, to}
-	defer j.held.memory.release()
-	if err := some.run(ctx, combine, each, sink); err != nil {
+	defer j.held.release(j.query)
+	if err := some.run(ctx, j.combineRow, each, sink); err != nil {
 		return err
 	}
 	j.query.note(j.notes)
 	return j.lasts.note(j.query, j.arithmetic)
+}
+
+// combineRow makes the row of series i of the many side that of the result.
+func (j *join) combineRow(w *Worker, i int, row *Row) error {
+	var one Row
+	shared := row.stretch().overlap(j.columns[i].stretch())
+	if !shared.empty() {
+		one = j.columns[i].view(w, shared)
+	}
+	switch {
+	case j.fillOne != nil:
+		one = filled(w, &one, row.stretch(), *j.fillOne)
+	case shared.empty():
+		row.erase()
+		return nil
+	default:
+		row.narrow(shared)
+	}
+	if j.swapped {
+		j.arithmetic.row(row, &one, row, i, &j.lasts)
+	} else {
+		j.arithmetic.row(row, row, &one, i, &j.lasts)
+	}
+	return nil
+}
+
+// filled returns the steps s with the points of part, which lies within them, and v elsewhere.
+func filled(w *Worker, part *Row, s stretch, v float64) Row {
+	if present(part.Floats) == int64(s.steps()) {
+		return *part
+	}
+	row := w.Stretch(s.from, s.to)
+	if part.Floats != nil {
+		row.put(part)
+	}
+	for k := range row.Floats {
+		if !row.Has(s.from + k) {
+			row.Floats[k] = v
+		}
+	}
+	return row
 }
 
 // someRows is rows of op: row i becomes that of series to[i] of the result, or of
@@ -288,8 +288,9 @@ func (h *heldRows) Grid() Grid { return h.matrix.Grid }
 func (h *heldRows) Series(context.Context) ([]Series, error) { return h.matrix.Series, nil }
 
 func (h *heldRows) Run(ctx context.Context, each Each, sink Sink) error {
-	return h.query.runHeld(ctx, rowsOf{len(h.matrix.Rows), h.matrix.Grid.Count(), func(_ *Worker, i int, row *Row) error {
-		*row = h.matrix.Rows[i]
+	defer h.matrix.release(h.query)
+	return h.query.runHeld(ctx, rowsOf{len(h.matrix.Rows), h.matrix.Grid.Count(), func(w *Worker, i int, row *Row) error {
+		*row = h.matrix.Rows[i].spend(w)
 		return nil
 	}}, each, sink)
 }

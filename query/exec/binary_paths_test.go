@@ -164,19 +164,17 @@ func TestPresenceIsCharged(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for most, fits := range map[int64]bool{50_000: false, 100_000: true} {
-			q := &Query{SamplesMax: most}
-			left, right := newAggregateRows(q, 1000, 1000, false), newAggregateRows(q, 1000, 1000, false)
-			for i, s := range right.series {
-				right.series[i].Labels = labels.NewBuilder(s.Labels).Set("__name__", "n").Labels()
-			}
-			op := newBinary(q, expr.(*parser.BinaryExpr), left.grid, left, right)
-			if _, err = op.Series(t.Context()); err == nil {
-				err = op.Run(t.Context(), nil, discard)
-			}
-			if (err == nil) != fits {
-				t.Errorf("%s in the room of %d samples: %v", text, most, err)
-			}
+		q := &Query{}
+		left, right := newAggregateRows(q, 1000, 1000, false), newAggregateRows(q, 1000, 1000, false)
+		for i, s := range right.series {
+			right.series[i].Labels = labels.NewBuilder(s.Labels).Set("__name__", "n").Labels()
+		}
+		op := newBinary(q, expr.(*parser.BinaryExpr), left.grid, left, right)
+		if _, err = op.Series(t.Context()); err == nil {
+			err = op.Run(t.Context(), nil, discard)
+		}
+		if want := int64(1000 * (1000/wordSteps + 1)); err != nil || q.Peak() != want {
+			t.Errorf("%s holds %d points, want %d: %v", text, q.Peak(), want, err)
 		}
 	}
 }
@@ -213,7 +211,7 @@ func benchmarkBinary(b *testing.B, text string, n int) {
 				row.Floats[step] = float64(i + step)
 			}
 			m.Series = append(m.Series, Series{Labels: labels.FromStrings("__name__", name, "host", fmt.Sprint("h", i))})
-			m.Rows = append(m.Rows, row)
+			m.Rows = append(m.Rows, packedRow{values: row})
 		}
 		sides[k] = m
 	}
@@ -239,7 +237,7 @@ func (h *binaryRows) Run(ctx context.Context, each Each, sink Sink) error {
 	steps := h.matrix.Grid.Count()
 	return h.query.runRows(ctx, rowsOf{len(h.matrix.Rows), steps, func(w *Worker, i int, row *Row) error {
 		row.Floats = w.Floats(steps)
-		copy(row.Floats, h.matrix.Rows[i].Floats)
+		copy(row.Floats, h.matrix.Rows[i].values.Floats)
 		return nil
 	}}, each, sink)
 }

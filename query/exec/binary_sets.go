@@ -9,47 +9,6 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 )
 
-// presence says at which steps a group has a point.
-type presence []bool
-
-// newPresence returns that of a group, which is charged until the query ends: sixteen steps
-// take as much as a point.
-func (q *Query) newPresence(steps int) (presence, error) {
-	return make(presence, steps), q.holdPoints(int64(steps / 16))
-}
-
-// mark adds the points of a row.
-func (p presence) mark(row *Row) {
-	for step, v := range row.Floats {
-		if !IsAbsent(v) {
-			p[step] = true
-		}
-	}
-	for step, h := range row.Histograms {
-		if h != nil {
-			p[step] = true
-		}
-	}
-}
-
-// remove takes the points off row at the steps where p is as given.
-func (p presence) remove(row *Row, is bool) {
-	for step, present := range p {
-		if present == is {
-			row.Floats[step] = Absent
-		}
-	}
-	if row.Histograms == nil {
-		return
-	}
-	for step, present := range p {
-		if present == is {
-			row.Histograms[step] = nil
-		}
-	}
-	row.dropNoHistograms()
-}
-
 // intersection is lhs where the right side has a point of the group, or where it
 // has none (unless).
 type intersection struct {
@@ -95,16 +54,14 @@ func (x *intersection) Series(ctx context.Context) ([]Series, error) {
 	return out, nil
 }
 
-func (x *intersection) Run(ctx context.Context, each Each, sink Sink) (err error) {
-	masks := make([]presence, x.groups)
+func (x *intersection) Run(ctx context.Context, each Each, sink Sink) error {
+	masks := make([]presence, x.groups) // nil where the left side has no series
 	to := make([]int, len(x.left))
 	n := 0
 	for i, group := range x.left {
 		to[i] = -1
-		if group >= 0 && masks[group] == nil {
-			if masks[group], err = x.query.newPresence(x.grid.Count()); err != nil {
-				return err
-			}
+		if group >= 0 {
+			masks[group] = presence{}
 		}
 		if group >= 0 || x.unless {
 			to[i] = n
@@ -113,8 +70,8 @@ func (x *intersection) Run(ctx context.Context, each Each, sink Sink) (err error
 	}
 	notes, err := x.query.aside(func() error {
 		return x.rhs.Run(ctx, nil, func(i int, row *Row) error {
-			if mask := masks[x.right[i]]; mask != nil {
-				mask.mark(row)
+			if mask := &masks[x.right[i]]; *mask != nil {
+				return mask.mark(x.query, row)
 			}
 			return nil
 		})
@@ -140,9 +97,9 @@ type union struct {
 	grid     Grid
 	lhs, rhs Operator
 
-	left, right []int // groups of the series; -1 if the left side does not have it
-	masks       []presence
-	shared      []bool // by group: whether it has several series on the left
+	left, right []int      // groups of the series; -1 if the left side does not have it
+	masks       []presence // nil where the right side has no series
+	shared      []bool     // by group: whether it has several series on the left
 	mu          sync.Mutex
 	notes       annotations.Annotations // of the right side's series
 	held        *heldRows               // the result, if it had to be made for its series
@@ -168,10 +125,8 @@ func (u *union) Series(ctx context.Context) ([]Series, error) {
 	u.right = groups.findAll(right)
 	u.masks, u.shared = make([]presence, len(groups.known)), make([]bool, len(groups.known))
 	for _, group := range u.right {
-		if group >= 0 && u.masks[group] == nil {
-			if u.masks[group], err = u.query.newPresence(u.grid.Count()); err != nil {
-				return nil, err
-			}
+		if group >= 0 {
+			u.masks[group] = presence{}
 		}
 	}
 	seen := make([]bool, len(groups.known))
@@ -206,16 +161,13 @@ func (u *union) namesClash(left, right []Series) bool {
 // that with the first point.
 func (u *union) hold(ctx context.Context, left, right []Series) ([]Series, error) {
 	m := &Matrix{Grid: u.grid, Series: slices.Concat(left, right)}
-	m.Rows = make([]Row, len(m.Series))
-	var arena floats
+	m.Rows = make([]packedRow, len(m.Series))
 	err := u.run(ctx, nil, func(i int, row *Row) error {
-		if err := u.query.hold(row); err != nil {
-			return err
-		}
-		m.Rows[i] = Row{Floats: arena.take(len(row.Floats)), Histograms: slices.Clone(row.Histograms)}
-		copy(m.Rows[i].Floats, row.Floats)
-		return nil
+		kept, points := pack(row, m.memory.take)
+		m.Rows[i] = kept
+		return m.held.hold(u.query, points, 0)
 	})
+	m.held.finish(u.query)
 	if err != nil {
 		return nil, err
 	}
@@ -225,8 +177,8 @@ func (u *union) hold(ctx context.Context, left, right []Series) ([]Series, error
 	}
 	first := map[uint64]origin{}
 	for i, s := range m.Series {
-		step, found := m.Rows[i].first()
-		if !found {
+		step := m.Rows[i].stretch().from
+		if m.Rows[i].empty() {
 			continue
 		}
 		if o, known := first[s.Labels.Hash()]; !known || step < o.step {
@@ -242,16 +194,6 @@ func (u *union) hold(ctx context.Context, left, right []Series) ([]Series, error
 	return m.Series, nil
 }
 
-// first returns the step of the first point.
-func (r *Row) first() (step int, found bool) {
-	for step := range r.Floats {
-		if r.Has(step) {
-			return step, true
-		}
-	}
-	return 0, false
-}
-
 func (u *union) Run(ctx context.Context, each Each, sink Sink) error {
 	if u.held != nil {
 		return u.held.Run(ctx, each, sink)
@@ -261,8 +203,7 @@ func (u *union) Run(ctx context.Context, each Each, sink Sink) error {
 
 func (u *union) run(ctx context.Context, each Each, sink Sink) error {
 	err := u.lhs.Run(ctx, chain(func(_ *Worker, i int, row *Row) error {
-		u.mark(u.left[i], row)
-		return nil
+		return u.mark(u.left[i], row)
 	}, each), sink)
 	if err != nil {
 		return err
@@ -281,14 +222,13 @@ func (u *union) run(ctx context.Context, each Each, sink Sink) error {
 }
 
 // mark notes where a row of the left side has points.
-func (u *union) mark(group int, row *Row) {
-	mask := u.masks[group]
-	if mask == nil {
-		return
-	}
+func (u *union) mark(group int, row *Row) error {
 	if u.shared[group] {
 		u.mu.Lock()
 		defer u.mu.Unlock()
 	}
-	mask.mark(row)
+	if u.masks[group] == nil {
+		return nil
+	}
+	return u.masks[group].mark(u.query, row)
 }

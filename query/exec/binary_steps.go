@@ -21,8 +21,7 @@ var (
 // fail. It meets errors in the order of Prometheus's engine.
 type stepJoin struct {
 	*join
-	many, one             *Matrix
-	manyGroups, oneGroups []int
+	many, one stepSide
 
 	step    int
 	right   []oneAt // by group
@@ -38,6 +37,31 @@ type stepJoin struct {
 	points    int64          // of the result at this step
 	lastError error          // of the step
 	clashes   bool           // two points of the step have the same labels
+}
+
+// stepSide is a side of a stepJoin.
+type stepSide struct {
+	*Matrix
+	groups []int // of the series
+	alive  sweep
+	now    []int // the series that have a point at the step
+}
+
+func newStepSide(m *Matrix, groups *signatures) stepSide {
+	s := stepSide{Matrix: m, groups: groups.addAll(m.Series)}
+	s.alive.reset(len(m.Rows), func(i int) stretch { return m.Rows[i].stretch() })
+	return s
+}
+
+// advance goes to the next step.
+func (s *stepSide) advance(step int) {
+	now := s.now[:0]
+	for _, i := range s.alive.advance(step) {
+		if row := &s.Rows[i]; row.values.Has(row.place(step)) {
+			now = append(now, int(i))
+		}
+	}
+	s.now = now
 }
 
 // oneAt is the series of the one side that a group has at a step, counted from 1.
@@ -67,8 +91,7 @@ const fillerSeries = -1
 func newStepJoin(j *join, many, one *Matrix) *stepJoin {
 	groups := newSignatures(j.matching.VectorMatching)
 	s := &stepJoin{
-		join: j, many: many, one: one,
-		oneGroups: groups.addAll(one.Series), manyGroups: groups.addAll(many.Series),
+		join: j, one: newStepSide(one, groups), many: newStepSide(many, groups),
 		pairs: map[[2]int]joinPair{}, slots: map[slotKey]int{}, byHash: map[uint64]int{},
 		recent: make([]recentPair, len(many.Series)),
 		result: &Matrix{Grid: j.grid},
@@ -87,35 +110,35 @@ func (s *stepJoin) run(ctx context.Context) (*Matrix, error) {
 			return nil, err
 		}
 		s.points, s.lastError, s.clashes = 0, nil, false
+		s.many.advance(s.step)
+		s.one.advance(s.step)
 		if err := s.evaluate(); err != nil {
 			return nil, err
 		}
 		if err := s.arithmetic.note(s.query, s.lastError); err != nil {
 			return nil, err
 		}
-		if err := s.query.holdPoints(s.points); err != nil {
+		if err := s.result.held.hold(s.query, s.points, 0); err != nil {
 			return nil, err
 		}
 		if s.clashes {
 			return nil, errSameLabels
 		}
 	}
+	s.result.held.finish(s.query)
 	return s.result, nil
 }
 
 // evaluate computes the points of the step.
 func (s *stepJoin) evaluate() error {
-	if s.fillMany == nil && s.fillOne == nil && (!s.any(s.many) || !s.any(s.one)) {
+	if s.fillMany == nil && s.fillOne == nil && (len(s.many.now) == 0 || len(s.one.now) == 0) {
 		return nil // not even an error
 	}
 	if err := s.index(); err != nil {
 		return err
 	}
-	for i := range s.many.Rows {
-		if !s.many.Rows[i].Has(s.step) {
-			continue
-		}
-		group, one := s.manyGroups[i], fillerSeries
+	for _, i := range s.many.now {
+		group, one := s.many.groups[i], fillerSeries
 		if at := s.right[group]; at.step == s.step+1 {
 			one = at.series
 		} else if s.fillOne == nil {
@@ -128,9 +151,9 @@ func (s *stepJoin) evaluate() error {
 	if s.fillMany == nil {
 		return nil
 	}
-	for i := range s.one.Rows {
-		group := s.oneGroups[i]
-		if !s.one.Rows[i].Has(s.step) || s.matched[group] == s.step+1 {
+	for _, i := range s.one.now {
+		group := s.one.groups[i]
+		if s.matched[group] == s.step+1 {
 			continue
 		}
 		if err := s.combine(fillerSeries, i, group); err != nil {
@@ -140,23 +163,10 @@ func (s *stepJoin) evaluate() error {
 	return nil
 }
 
-// any reports whether m has a point at the step.
-func (s *stepJoin) any(m *Matrix) bool {
-	for i := range m.Rows {
-		if m.Rows[i].Has(s.step) {
-			return true
-		}
-	}
-	return false
-}
-
 // index finds the series of the one side that each group has at the step.
 func (s *stepJoin) index() error {
-	for i := range s.one.Rows {
-		if !s.one.Rows[i].Has(s.step) {
-			continue
-		}
-		at := &s.right[s.oneGroups[i]]
+	for _, i := range s.one.now {
+		at := &s.right[s.one.groups[i]]
 		if at.step == s.step+1 {
 			return s.duplicate(s.one.Series[i].Labels, s.one.Series[at.series].Labels)
 		}
@@ -184,14 +194,15 @@ func (s *stepJoin) at(m *Matrix, i int, fill *float64) (float64, *histogram.Floa
 	if i == fillerSeries {
 		return *fill, nil
 	}
-	return m.Rows[i].Floats[s.step], m.Rows[i].Histogram(s.step)
+	values, at := &m.Rows[i].values, m.Rows[i].place(s.step)
+	return values.Float(at), values.Histogram(at)
 }
 
 // combine computes the point of a series of the many side and one of the one side,
 // either of which may be fillerSeries.
 func (s *stepJoin) combine(many, one, group int) error {
-	lf, lh := s.at(s.many, many, s.fillMany)
-	rf, rh := s.at(s.one, one, s.fillOne)
+	lf, lh := s.at(s.many.Matrix, many, s.fillMany)
+	rf, rh := s.at(s.one.Matrix, one, s.fillOne)
 	if s.swapped {
 		lf, lh, rf, rh = rf, rh, lf, lh
 	}
@@ -224,13 +235,27 @@ func (s *stepJoin) combine(many, one, group int) error {
 	}
 	if s.filled[p.out] == now {
 		s.clashes = true
+		return nil
 	}
 	s.filled[p.out] = now
-	s.result.Rows[p.out].Set(s.step, v, h)
+	out := &s.result.Rows[p.out]
+	if out.empty() {
+		out.values.Floats = s.result.memory.take(s.expected(many, one))[:0]
+	}
+	out.append(s.step, v, h)
 	if s.points++; h != nil {
 		s.points += histogramPoints(h.Size()) - 1
 	}
 	return nil
+}
+
+// expected returns about how many points two series make from the step on.
+func (s *stepJoin) expected(many, one int) int {
+	if many == fillerSeries || one == fillerSeries {
+		return 1
+	}
+	a, b := &s.many.Rows[many], &s.one.Rows[one]
+	return min(len(a.values.Floats), len(b.values.Floats), a.stretch().overlap(b.stretch()).to-s.step)
 }
 
 // pair returns what two series make.
@@ -276,9 +301,7 @@ func (s *stepJoin) newPair(many, one, group int) joinPair {
 		out = len(s.result.Series)
 		s.byHash[hash] = out
 		s.result.Series = append(s.result.Series, Series{Labels: metric, DropName: s.arithmetic.bool})
-		row := Row{Floats: make([]float64, s.grid.Count())}
-		fillAbsent(row.Floats)
-		s.result.Rows = append(s.result.Rows, row)
+		s.result.Rows = append(s.result.Rows, packedRow{})
 		s.filled = append(s.filled, 0)
 	}
 	return joinPair{out, slot}

@@ -108,8 +108,11 @@ func (b *block) Floats(n int) []float64 {
 }
 
 // Row returns an empty row of n steps.
-func (b *block) Row(n int) Row {
-	r := Row{Floats: b.Floats(n)}
+func (b *block) Row(n int) Row { return b.Stretch(0, n) }
+
+// Stretch returns an empty row of the steps [from, to).
+func (b *block) Stretch(from, to int) Row {
+	r := Row{First: from, Floats: b.Floats(to - from)}
 	fillAbsent(r.Floats)
 	return r
 }

@@ -77,19 +77,19 @@ func TestLongRowsTakeLittleMemory(t *testing.T) {
 	}
 }
 
-// TestRoomOfRowsIsCharged keeps rows of one point each, as count_values has many.
-func TestRoomOfRowsIsCharged(t *testing.T) {
+// TestHeldRowsLoseTheirHoles keeps rows of two points that lie far apart.
+func TestHeldRowsLoseTheirHoles(t *testing.T) {
 	leaf := &benchLeaf{grid: Grid{End: 999, Step: 1}, series: make([]Series, 1000)}
 	for i := range leaf.series {
 		row := make([]float64, 1000)
 		fillAbsent(row)
-		row[i] = 1
+		row[i], row[(i+500)%1000] = 1, 2
 		leaf.rows = append(leaf.rows, row)
 	}
-	for most, fits := range map[int64]bool{400_000: false, 600_000: true} {
+	for most, fits := range map[int64]bool{1999: false, 2000: true} {
 		leaf.query = &Query{SamplesMax: most}
-		if _, err := leaf.query.collect(t.Context(), leaf); (err == nil) != fits {
-			t.Errorf("a million floats in the room of %d samples: %v", most, err)
+		if m, err := leaf.query.collect(t.Context(), leaf); (err == nil) != fits || m.memory.taken != 2000 {
+			t.Errorf("%d floats in the room of %d samples: %v", m.memory.taken, most, err)
 		}
 	}
 }

@@ -8,9 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/prometheus/common/model"
-	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
@@ -41,7 +39,7 @@ type histogramCall struct {
 	last    *bucketScratch // of sink
 
 	input []Series
-	rows  []Row // of the result
+	rows  []packedRow // of the result
 }
 
 // bucketColumn is what tells the result series of one group apart: nothing, but
@@ -61,17 +59,19 @@ type bucketPlace struct {
 
 // bucketGroup is the series that differ in le alone.
 type bucketGroup struct {
-	input    Series // labels without le
-	bounds   []float64
-	series   []int32     // of the buckets; first in order of input, then by bound
-	buckets  [][]float64 // rows by slot, nil if there is none
-	repeated bool        // two buckets have one bound
-	native   []*histogram.FloatHistogram
-	nativeAt int32        // the series with the histograms, -1 if there is none
-	awaited  atomic.Int32 // series that have not come
-	last     int32        // the last of its series
-	done     bool
-	out      []Row // by column
+	input       Series // labels without le
+	bounds      []float64
+	series      []int32      // of the buckets; first in order of input, then by bound
+	buckets     []packedRow  // by slot
+	repeated    bool         // two buckets have one bound
+	native      *packedRow   // nil if there are no histograms
+	nativeFirst bool         // there is a histogram at step 0
+	held        atomic.Int64 // points of buckets and native
+	nativeAt    int32        // the series with the histograms, -1 if there is none
+	awaited     atomic.Int32 // series that have not come
+	last        int32        // the last of its series
+	done        bool
+	out         []packedRow // by column
 }
 
 func newHistogramCall(q *Query, e *parser.Call, grid Grid, args []Operator) *histogramCall {
@@ -106,6 +106,10 @@ func (h *histogramCall) Series(ctx context.Context) ([]Series, error) {
 		return nil, err
 	}
 	h.annotate(of)
+	for _, s := range h.scratches() {
+		s.held.finish(h.query)
+		s.free = nil
+	}
 	return h.list(), nil
 }
 
@@ -130,11 +134,6 @@ func (h *histogramCall) evaluate(ctx context.Context) error {
 		return err
 	}
 	h.group(h.input)
-	// Each group has a row for each column: of quantiles that change from step to step, one
-	// may take more than a query has.
-	if room := int64(len(h.columns)) * int64(h.grid.Count()/2); len(h.groups) > 0 && h.query.SamplesMax > 0 && room > h.query.SamplesMax {
-		return promql.ErrTooManySamples("query execution")
-	}
 	if err := h.child.Run(ctx, h.arrive, h.pass); err != nil {
 		return err
 	}
@@ -155,8 +154,11 @@ func (h *histogramCall) evaluate(ctx context.Context) error {
 }
 
 func (h *histogramCall) Run(ctx context.Context, each Each, sink Sink) error {
-	return h.query.runRows(ctx, rowsOf{len(h.rows), h.grid.Count(), func(_ *Worker, i int, row *Row) error {
-		*row = h.rows[i]
+	for _, s := range h.scratches() {
+		defer s.held.release(h.query)
+	}
+	return h.query.runRows(ctx, rowsOf{len(h.rows), h.grid.Count(), func(w *Worker, i int, row *Row) error {
+		*row = h.rows[i].spend(w)
 		return nil
 	}}, each, sink)
 }
@@ -276,7 +278,7 @@ func (h *histogramCall) arrange(g *bucketGroup) {
 		bounds[slot], series[slot] = g.bounds[i], g.series[i]
 		h.places[series[slot]].slot = int32(slot)
 	}
-	g.bounds, g.series, g.buckets = bounds, series, make([][]float64, n)
+	g.bounds, g.series, g.buckets = bounds, series, make([]packedRow, n)
 	awaited := int32(n)
 	if g.nativeAt >= 0 {
 		awaited++
@@ -314,17 +316,17 @@ func (h *histogramCall) arrive(w *Worker, i int, row *Row) error {
 			}
 		}
 	}
+	var points int64
 	switch {
 	case p.plain && row.Histograms != nil:
-		g.native = slices.Clone(row.Histograms)
+		g.native = new(packedRow)
+		*g.native, points = pack(row, s.take)
 	case p.slot >= 0:
-		kept := s.take(len(row.Floats))
-		copy(kept, row.Floats)
-		points := int64(len(kept))
-		if err := h.query.holdPoints(points); err != nil {
-			return err
-		}
-		g.buckets[p.slot] = kept
+		g.buckets[p.slot], points = pack(&Row{First: row.First, Floats: row.Floats}, s.take)
+	}
+	g.held.Add(points)
+	if err := h.query.holdPoints(points); err != nil {
+		return err
 	}
 	if p.slot < 0 && !p.plain {
 		return nil
@@ -358,35 +360,37 @@ func (h *histogramCall) finish(g *bucketGroup, s *bucketScratch) error {
 	}
 	g.done = true
 	s.evaluate(h, g)
-	for slot, kept := range g.buckets {
-		if kept != nil {
-			s.free = append(s.free, kept)
-			h.query.release(int64(len(kept)))
-			g.buckets[slot] = nil
-		}
+	for slot := range g.buckets {
+		s.giveBack(&g.buckets[slot])
 	}
-	return h.holdResults(g)
+	if g.native != nil {
+		s.giveBack(g.native)
+	}
+	g.buckets, g.native = nil, nil
+	h.query.release(g.held.Load())
+	return h.holdResults(g, s)
 }
 
-func (h *histogramCall) holdResults(g *bucketGroup) error {
+// columnPoints is how many points a further column of a group counts for. Quantiles that change from
+// step to step make a column for each step.
+const columnPoints = 5
+
+func (h *histogramCall) holdResults(g *bucketGroup, s *bucketScratch) error {
+	points := 0
 	for c := range g.out {
-		if g.out[c].Floats == nil {
-			continue
-		}
-		if err := h.query.hold(&g.out[c]); err != nil {
-			return err
-		}
+		points += len(g.out[c].values.Floats)
 	}
-	return nil
+	return s.held.hold(h.query, int64(points), columnPoints*int64(len(g.out)-1))
 }
 
 // single evaluates the histograms of a series that has le, so that no classic
 // histogram competes with them.
 func (h *histogramCall) single(i int, row *Row, s *bucketScratch) error {
-	g := &bucketGroup{input: h.input[i], native: row.Histograms, nativeAt: int32(i)}
+	g := &bucketGroup{input: h.input[i], native: &packedRow{values: *row}, nativeAt: int32(i)}
 	s.evaluate(h, g)
 	s.alone = append(s.alone, g)
-	return h.holdResults(g)
+	g.native = nil
+	return h.holdResults(g, s)
 }
 
 // outcome is a result series and where Prometheus's engine has it in an instant:
@@ -403,8 +407,8 @@ func (h *histogramCall) list() []Series {
 	var found []outcome
 	add := func(g *bucketGroup, order int32) {
 		for c := range g.out {
-			if g.out[c].Floats != nil {
-				found = append(found, outcome{int32(c), g, g.native != nil && g.native[0] != nil, order})
+			if !g.out[c].empty() {
+				found = append(found, outcome{int32(c), g, g.nativeFirst, order})
 			}
 		}
 	}
@@ -434,7 +438,7 @@ func (h *histogramCall) list() []Series {
 		return int(a.column - b.column)
 	})
 	series := make([]Series, len(found))
-	h.rows = make([]Row, len(found))
+	h.rows = make([]packedRow, len(found))
 	for i, o := range found {
 		series[i] = h.query.withoutName(o.group.input)
 		if h.several {

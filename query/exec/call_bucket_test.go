@@ -228,11 +228,12 @@ func TestForcedSamplesOfNestedCalls(t *testing.T) {
 }
 
 // TestQuantilesOfEachStepAreBounded asks for another quantile at each step, which makes as
-// many rows of each histogram, before there is memory for them.
+// many rows of each histogram. Each row has one point.
 func TestQuantilesOfEachStepAreBounded(t *testing.T) {
-	leaf := &benchLeaf{grid: Grid{End: 999, Step: 1}, series: make([]Series, 1), rows: make([][]float64, 1)}
+	leaf := &benchLeaf{grid: Grid{End: 999, Step: 1}, series: make([]Series, 1), rows: [][]float64{make([]float64, 1000)}}
+	leaf.series[0].Labels = labels.FromStrings("le", "+Inf")
 	expr := callParse(t, `histogram_quantiles(b, "q", time())`)
-	for most, fits := range map[int64]bool{400_000: false, 600_000: true} {
+	for most, fits := range map[int64]bool{999: false, 1000: true} {
 		q := &Query{SamplesMax: most}
 		leaf.query = q
 		op, err := newCall(q, expr, leaf.grid, []Operator{leaf, nil, newNumber(q, callParse(t, "time()"), leaf.grid, nil)})
@@ -240,7 +241,7 @@ func TestQuantilesOfEachStepAreBounded(t *testing.T) {
 			_, err = op.Series(t.Context())
 		}
 		if (err == nil) != fits {
-			t.Errorf("a thousand rows of a thousand steps in the room of %d samples: %v", most, err)
+			t.Errorf("a thousand rows in the room of %d samples: %v", most, err)
 		}
 	}
 }

@@ -148,7 +148,7 @@ func mapRound(row *Row, _ Grid, args [][]float64) {
 			continue
 		}
 		if len(args) > 0 {
-			inverse = 1.0 / args[0][i]
+			inverse = 1.0 / args[0][row.First+i]
 		}
 		row.Floats[i] = math.Floor(v*inverse+0.5) / inverse
 	}
@@ -164,10 +164,10 @@ func mapClamp(row *Row, lowest, highest []float64) {
 			continue
 		}
 		if lowest != nil {
-			low = lowest[i]
+			low = lowest[row.First+i]
 		}
 		if highest != nil {
-			high = highest[i]
+			high = highest[row.First+i]
 		}
 		if high < low {
 			row.Floats[i] = Absent
@@ -180,8 +180,8 @@ func mapClamp(row *Row, lowest, highest []float64) {
 // mapTimestamp gives each point the time of its step.
 func mapTimestamp(row *Row, grid Grid, _ [][]float64) {
 	for i := range row.Floats {
-		if row.Has(i) {
-			row.Floats[i] = float64(grid.At(i)) / 1000
+		if row.Has(row.First + i) {
+			row.Floats[i] = float64(grid.At(row.First+i)) / 1000
 		}
 	}
 	row.Histograms = nil

@@ -82,8 +82,8 @@ func (s *toScalar) Run(ctx context.Context, each Each, sink Sink) error {
 	out := w.Row(s.Grid().Count())
 	many := make([]bool, len(out.Floats))
 	err := s.child.Run(ctx, nil, func(_ int, row *Row) error {
-		for step, v := range row.Floats {
-			switch {
+		for k, v := range row.Floats {
+			switch step := row.First + k; {
 			case IsAbsent(v):
 			case IsAbsent(out.Floats[step]):
 				out.Floats[step] = v
@@ -126,12 +126,12 @@ func (a *absence) Run(ctx context.Context, each Each, sink Sink) error {
 	err := a.child.Run(ctx, nil, func(_ int, row *Row) error {
 		for step, v := range row.Floats {
 			if !IsAbsent(v) {
-				out.Floats[step] = Absent
+				out.Floats[row.First+step] = Absent
 			}
 		}
 		for step, h := range row.Histograms {
 			if h != nil {
-				out.Floats[step] = Absent
+				out.Floats[row.First+step] = Absent
 			}
 		}
 		return nil

@@ -14,11 +14,13 @@ import (
 type bucketScratch struct {
 	free  [][]float64 // rows to use again
 	arena floats      // for results
+	held  holding     // the results
+	room  int         // for how many points a result of the group at hand gets room
 
-	rows    [][]float64 // of the buckets that have one
-	bounds  []float64   // theirs
-	above   []float64   // the bounds of a step's buckets, ascending
-	counts  []float64   // and their counts
+	rows    []*packedRow // of the buckets that have one
+	bounds  []float64    // theirs
+	above   []float64    // the bounds of a step's buckets, ascending
+	counts  []float64    // and their counts
 	buckets promql.Buckets
 
 	alone  []*bucketGroup
@@ -33,33 +35,54 @@ func (s *bucketScratch) take(n int) []float64 {
 	if k := len(s.free); k > 0 {
 		out := s.free[k-1]
 		s.free = s.free[:k-1]
-		return out
+		if n <= cap(out) && cap(out) <= 2*n {
+			return out[:n]
+		}
 	}
 	return make([]float64, n)
+}
+
+// giveBack leaves the memory of a row to take.
+func (s *bucketScratch) giveBack(p *packedRow) {
+	if !p.empty() {
+		s.free = append(s.free, p.values.Floats)
+	}
 }
 
 // evaluate makes the result rows of a group.
 func (s *bucketScratch) evaluate(h *histogramCall, g *bucketGroup) {
 	s.rows, s.bounds = s.rows[:0], s.bounds[:0]
-	for slot, row := range g.buckets {
-		if row != nil {
+	var own stretch
+	s.room = 0
+	if g.native != nil {
+		own = g.native.stretch()
+		_, s.room = g.native.values.counts()
+		g.nativeFirst = g.native.Histogram(0) != nil
+	}
+	for slot := range g.buckets {
+		if row := &g.buckets[slot]; !row.empty() {
 			s.rows, s.bounds = append(s.rows, row), append(s.bounds, g.bounds[slot])
+			own = own.hull(row.stretch())
+			s.room = max(s.room, len(row.values.Floats))
 		}
 	}
-	if len(s.rows) == 0 && g.native == nil {
+	if own.empty() {
 		return
 	}
-	g.out = make([]Row, len(h.columns))
+	if len(h.columns) > len(h.params) { // the columns share the steps
+		s.room = 1
+	}
+	g.out = make([]packedRow, len(h.columns))
 	name := ""
 	if h.query.DelayedNames {
 		name = g.input.Labels.Get(model.MetricNameLabel)
 	}
 	mixed := false
-	for step := range h.grid.Count() {
+	for step := own.from; step < own.to; step++ {
 		s.gather(step)
 		var native *histogram.FloatHistogram
 		if g.native != nil {
-			native = g.native[step]
+			native = g.native.Histogram(step)
 		}
 		switch {
 		case native != nil && len(s.counts) > 0:
@@ -88,7 +111,7 @@ func (s *bucketScratch) gather(step int) {
 	above, counts := s.above[:len(s.rows)], s.counts[:len(s.rows)]
 	n := 0
 	for k, row := range s.rows {
-		v := row[step]
+		v := row.values.Float(row.place(step))
 		above[n], counts[n] = s.bounds[k], v
 		if !IsAbsent(v) {
 			n++
@@ -113,11 +136,10 @@ func (s *bucketScratch) set(h *histogramCall, g *bucketGroup, arg, step int, v f
 		column = h.at[arg][step]
 	}
 	out := &g.out[column]
-	if out.Floats == nil {
-		out.Floats = s.arena.take(h.grid.Count())
-		fillAbsent(out.Floats)
+	if out.empty() {
+		out.values.Floats = s.arena.take(s.room)[:0]
 	}
-	out.Floats[step] = v
+	out.append(step, v, nil)
 }
 
 func (s *bucketScratch) ofNative(h *histogramCall, g *bucketGroup, step int, native *histogram.FloatHistogram, name string) {

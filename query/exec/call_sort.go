@@ -15,8 +15,8 @@ type sorted struct {
 	query   *Query
 	call    *parser.Call
 	child   Operator
-	byValue bool // floats only
-	rows    []Row
+	byValue bool    // floats only
+	held    *Matrix // of an instant, in order
 }
 
 func newSorted(q *Query, e *parser.Call, child Operator) Operator {
@@ -37,7 +37,7 @@ func (s *sorted) Series(ctx context.Context) ([]Series, error) {
 	// timestamp carries the position.
 	in := make(promql.Vector, len(m.Rows))
 	for i, row := range m.Rows {
-		in[i] = promql.Sample{T: int64(i), Metric: m.Series[i].Labels, F: row.Floats[0], H: row.Histogram(0)}
+		in[i] = promql.Sample{T: int64(i), Metric: m.Series[i].Labels, F: row.Float(0), H: row.Histogram(0)}
 	}
 	args := make(parser.Expressions, len(s.call.Args))
 	for i, arg := range s.call.Args {
@@ -45,16 +45,18 @@ func (s *sorted) Series(ctx context.Context) ([]Series, error) {
 	}
 	out, _ := promql.FunctionCalls[s.call.Func.Name]([]promql.Vector{in}, nil, args, &promql.EvalNodeHelper{})
 	series := make([]Series, len(out))
-	s.rows = make([]Row, len(out))
+	rows := make([]packedRow, len(out))
 	for i, sample := range out {
-		series[i], s.rows[i] = m.Series[sample.T], m.Rows[sample.T]
+		series[i], rows[i] = m.Series[sample.T], m.Rows[sample.T]
 	}
+	m.Series, m.Rows = series, rows
+	s.held = m
 	return series, nil
 }
 
 func (s *sorted) Run(ctx context.Context, each Each, sink Sink) error {
 	if s.Grid().Instant() {
-		return giveAll(ctx, &Worker{}, s.rows, each, sink)
+		return (&heldRows{s.query, s.held}).Run(ctx, each, sink)
 	}
 	if s.byValue {
 		each = chain(dropHistograms, each)

@@ -53,6 +53,7 @@ type counted struct {
 	vs     *parser.VectorSelector
 	grid   Grid
 	groups []Counted
+	held   holding
 	firsts bool     // see Census.Firsts
 	series Operator // reads the series
 }
@@ -98,7 +99,8 @@ func (c *counted) Series(ctx context.Context) ([]Series, error) {
 	for i, g := range c.groups {
 		series[i].Labels = g.Labels
 	}
-	return series, c.query.holdPoints(int64(len(c.groups)))
+	defer c.held.finish(c.query)
+	return series, c.held.hold(c.query, int64(len(c.groups)), 0)
 }
 
 // count asks the storage.
@@ -136,7 +138,7 @@ func (c *counted) Run(ctx context.Context, each Each, sink Sink) error {
 	if c.series != nil {
 		return c.series.Run(ctx, each, sink)
 	}
-	defer c.query.release(int64(len(c.groups)))
+	defer c.held.release(c.query)
 	return c.query.runRows(ctx, rowsOf{len(c.groups), 1, func(w *Worker, i int, row *Row) error {
 		row.Floats = w.Floats(1)
 		if row.Floats[0] = 1; c.expr.Op == parser.COUNT {

@@ -26,12 +26,13 @@ import (
 type denseRow struct {
 	class   chunks.Class
 	extents [2]chunks.Extent // have the buckets of all points
-	steps   []int32          // that have points, ascending
+	steps   []int32          // that have points, ascending, counted from the row's first
 	points  []chunks.Dense   // of steps
 	slab    chunks.Slab
 
-	memory  *memory.Account
-	charged int64 // bytes, until release
+	memory   *memory.Account
+	charged  int64 // bytes, until release
+	borrowed bool  // the points are those of another row
 }
 
 var denseRows = sync.Pool{New: func() any { return new(denseRow) }}
@@ -54,8 +55,23 @@ func (d *denseRow) reserve(account *memory.Account, n int) error {
 	return nil
 }
 
+// borrow returns the steps [from, to) of d as a row of their own, which is valid until d is released.
+func (d *denseRow) borrow(from, to int) *denseRow {
+	first, _ := slices.BinarySearch(d.steps, int32(from))
+	end, _ := slices.BinarySearch(d.steps, int32(to))
+	part := &denseRow{class: d.class, extents: d.extents, points: d.points[first:end], borrowed: true}
+	part.steps = slices.Clone(d.steps[first:end])
+	for k := range part.steps {
+		part.steps[k] -= int32(from)
+	}
+	return part
+}
+
 // release leaves the row's memory to others.
 func (d *denseRow) release() {
+	if d.borrowed {
+		return
+	}
 	d.memory.Give(d.charged)
 	d.memory = nil
 	if d.slab.Cap()+12*cap(d.points) <= denseWordsMax {

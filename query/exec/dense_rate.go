@@ -51,8 +51,12 @@ func (s *overSelector) fillCounters(w *Worker, sc *rangeScratch, c *chunks.Count
 		return nil
 	}
 	w.decoded += int64(len(c.Times))
-	f, n, b := s.rangeFunction, s.Grid().Count(), &sc.hBounds
-	b.Set(window.Samples{Times: c.Times}, f.start, f.step, f.span, n)
+	f, b, times := s.rangeFunction, &sc.hBounds, window.Samples{Times: c.Times}
+	own := f.looks().reachOfFloats(&times)
+	if own.empty() {
+		return nil
+	}
+	f.locate(b, &times, own)
 	out := denseRows.Get().(*denseRow)
 	out.class, out.extents = c.Class, c.Extents
 	if f.vs.SkipHistogramBuckets {
@@ -96,7 +100,7 @@ func (s *overSelector) fillCounters(w *Worker, sc *rangeScratch, c *chunks.Count
 			}
 		}
 	}
-	*row = w.Row(n)
+	*row = w.Stretch(own.from, own.to)
 	if len(out.steps) == 0 {
 		out.release()
 		return nil
@@ -219,7 +223,7 @@ func (s *overSelector) countCounters(w *Worker, sc *rangeScratch, c *chunks.Coun
 		if f.query.PerStep == nil {
 			w.looked += n
 		} else {
-			f.query.count(f.first+step, n)
+			f.query.count(f.first+sc.hBounds.First+step, n)
 		}
 	}
 }

@@ -27,10 +27,10 @@ const denseGroupMin = 3
 
 // addDense adds a row in dense form if the group's sums take it. Otherwise it turns the row
 // and the sums into objects, and leaves the row to addSlow.
-func (s *sums) addDense(group, i int, row *Row) (ok bool, err error) {
-	g, d := &s.groups[group], row.dense
-	if d != nil && int(s.in.first[group]) == i && s.in.sizes[s.in.groupOf(i)] >= denseGroupMin {
-		g.dense = &denseSums{class: d.class, steps: make([]*denseSum, s.in.steps), memory: s.in.query.Memory}
+func (s *sums) addDense(c *cell, i int, row *Row) (ok bool, err error) {
+	g, d := &s.cells[c.number], row.dense
+	if d != nil && int(g.opener) == i && g.dense == nil && g.histograms == nil && s.in.sizeOf(i) >= denseGroupMin {
+		g.dense = &denseSums{class: d.class, steps: make([]*denseSum, c.steps()), memory: s.in.query.Memory}
 	}
 	if d == nil || g.dense == nil || !g.dense.takes(d) {
 		g.leaveDense()
@@ -39,8 +39,9 @@ func (s *sums) addDense(group, i int, row *Row) (ok bool, err error) {
 		}
 		return false, nil
 	}
-	flags, held, bytes := s.flags.of(group), int64(0), 0
+	flags, held, bytes := s.flags.of(c), int64(0), 0
 	for k, step := range d.steps {
+		step += int32(row.First)
 		point := &d.points[k]
 		if g.dense.steps[step] == nil {
 			g.dense.steps[step] = new(denseSum)
@@ -51,7 +52,7 @@ func (s *sums) addDense(group, i int, row *Row) (ok bool, err error) {
 		bytes += 8 * g.dense.steps[step].add(point, &g.dense.extents)
 		flags[step] |= sumHistogram
 		if s.mean {
-			s.counted(group, int(step))
+			s.counted(c, int(step))
 		}
 	}
 	d.release()
@@ -123,7 +124,7 @@ func addTame(sum, comp *float64, v float64) {
 
 // leaveDense turns dense sums into the objects that Prometheus's additions would have made. No
 // count is negative, so a sum has an empty bucket only where all of its rows have.
-func (g *sumGroup) leaveDense() {
+func (g *sumCell) leaveDense() {
 	if g.dense == nil {
 		return
 	}

@@ -1,5 +1,5 @@
 // Package exec evaluates PromQL on columns: selectors decode whole series, range
-// functions run over whole step grids, and rows of values flow through operators
+// functions run over all steps that see a series, and rows of values flow through operators
 // without an iterator per sample. What it answers equals Prometheus's engine bit
 // for bit.
 //
@@ -9,7 +9,9 @@
 // Concurrency: a Query belongs to one goroutine, which starts up to
 // Query.Workers more while an operator runs and waits for them.
 // Invariants: rows reach a sink in the order of Series, from one goroutine at a
-// time, whatever the number of workers, so that sums do not depend on it.
-// Read operator.go first, then blocks.go, selector.go and build.go; dense.go for native
+// time, whatever the number of workers, so that sums do not depend on it. A row has
+// only the stretch of steps in which its series lives, and what is held has no long holes.
+// Read row.go and operator.go first, then blocks.go, selector.go and build.go; packed.go,
+// aggregate_cells.go and holding.go for memory; dense.go for native
 // histograms; push.go for what shards evaluate.
 package exec

@@ -95,7 +95,7 @@ func (q *Query) matrix(ctx context.Context, op Operator, series []Series) (promq
 			s.Floats = points[:0:floats]
 			points = points[floats:]
 		}
-		k, t := 0, grid.Start
+		k, t := 0, grid.At(row.First)
 		to := s.Floats[:floats]
 		for _, v := range row.Floats {
 			if !IsAbsent(v) {
@@ -109,7 +109,7 @@ func (q *Query) matrix(ctx context.Context, op Operator, series []Series) (promq
 			s.Histograms = make([]promql.HPoint, 0, histograms)
 			for step, h := range row.Histograms {
 				if h != nil {
-					s.Histograms = append(s.Histograms, promql.HPoint{T: grid.At(step), H: h})
+					s.Histograms = append(s.Histograms, promql.HPoint{T: grid.At(row.First + step), H: h})
 				}
 			}
 		}
@@ -117,21 +117,6 @@ func (q *Query) matrix(ctx context.Context, op Operator, series []Series) (promq
 		return nil
 	})
 	return out, err
-}
-
-// counts returns how many floats and histograms the row has.
-func (r *Row) counts() (floats, histograms int) {
-	for _, v := range r.Floats {
-		if !IsAbsent(v) {
-			floats++
-		}
-	}
-	for _, h := range r.Histograms {
-		if h != nil {
-			histograms++
-		}
-	}
-	return floats, histograms
 }
 
 // nameless removes the metric names of series that say so.

@@ -136,41 +136,23 @@ func (m *merge) Run(ctx context.Context, each Each, sink Sink) error {
 	if m.to == nil {
 		return m.child.Run(ctx, each, sink)
 	}
-	rows := make([]Row, len(m.series))
-	steps := m.Grid().Count()
+	defer m.early.release(m.query)
+	members := make([][]*packedRow, len(m.series))
+	for i, to := range m.to {
+		members[to] = append(members[to], &m.early.Rows[i])
+	}
 	w := &Worker{}
-	add := func(i int, row *Row) error {
-		into := &rows[m.to[i]]
-		if into.Floats == nil {
-			*into = w.Row(steps)
-		}
-		for step := range row.Floats {
-			if !row.Has(step) {
-				continue
-			}
-			if into.Has(step) {
-				return errSameLabels
-			}
-			into.Set(step, row.Floats[step], row.Histogram(step))
-		}
-		return nil
-	}
-	if err := giveAll(ctx, nil, m.early.Rows, nil, add); err != nil {
-		return err
-	}
-	return giveAll(ctx, w, rows, each, sink)
-}
-
-// giveAll passes rows on that are there already.
-func giveAll(ctx context.Context, w *Worker, rows []Row, each Each, sink Sink) error {
-	for i := range rows {
-		if rows[i].Floats == nil {
-			continue
-		}
+	var row Row
+	for i, rows := range members {
 		if err := ended(ctx); err != nil {
 			return err
 		}
-		if err := give(w, i, &rows[i], each, sink); err != nil {
+		w.used = 0
+		var ok bool
+		if row, ok = uniteRows(w, rows); !ok {
+			return errSameLabels
+		}
+		if err := give(w, i, &row, each, sink); err != nil {
 			return err
 		}
 	}

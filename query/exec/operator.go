@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 
-	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/schema"
 )
@@ -24,62 +23,6 @@ func (q *Query) withoutName(s Series) Series {
 		s.Labels = s.Labels.DropReserved(schema.IsMetadataLabel)
 	}
 	return s
-}
-
-// Row is the points of a series at the steps of a grid.
-type Row struct {
-	// Floats has a value for each step, Absent where there is none.
-	Floats []float64
-	// Histograms is nil, or has an entry for each step: where it is not nil the
-	// point is a histogram, and the float is Absent. Histograms may be shared:
-	// they are copied before they are changed.
-	Histograms []*histogram.FloatHistogram
-	// dense has the histograms in place of Histograms, only for an operator that has
-	// called withDense.
-	dense *denseRow
-}
-
-// Has reports whether the row has a point at a step.
-func (r *Row) Has(step int) bool {
-	return !IsAbsent(r.Floats[step]) || r.Histograms != nil && r.Histograms[step] != nil
-}
-
-// Empty reports whether the row has no point.
-func (r *Row) Empty() bool {
-	for _, v := range r.Floats {
-		if !IsAbsent(v) {
-			return false
-		}
-	}
-	for _, h := range r.Histograms {
-		if h != nil {
-			return false
-		}
-	}
-	return true
-}
-
-// Histogram returns the histogram at a step, nil if there is none.
-func (r *Row) Histogram(step int) *histogram.FloatHistogram {
-	if r.Histograms == nil {
-		return nil
-	}
-	return r.Histograms[step]
-}
-
-// Set gives the row a point; h wins over v.
-func (r *Row) Set(step int, v float64, h *histogram.FloatHistogram) {
-	if h == nil {
-		r.Floats[step] = v
-		if r.Histograms != nil {
-			r.Histograms[step] = nil
-		}
-		return
-	}
-	if r.Histograms == nil {
-		r.Histograms = make([]*histogram.FloatHistogram, len(r.Floats))
-	}
-	r.Histograms[step], r.Floats[step] = h, Absent
 }
 
 // Each works on a row of series i, in parallel with others, in no order. It may
@@ -122,12 +65,20 @@ func chain(a, b Each) Each {
 type Matrix struct {
 	Grid   Grid
 	Series []Series
-	Rows   []Row // of Series; those without points are left out of both
+	Rows   []packedRow // of Series; those without points are left out of both
 	memory floats
+	held   holding
+}
+
+// release gives the memory back: nobody looks at the rows any more.
+func (m *Matrix) release(q *Query) {
+	m.held.release(q)
+	m.memory.release()
+	m.Rows = nil
 }
 
 // collect runs op and keeps its rows that have points, in order. The memory is
-// charged to the query until it ends.
+// charged to the query until Matrix.release, or until the query ends.
 func (q *Query) collect(ctx context.Context, op Operator) (*Matrix, error) {
 	series, err := op.Series(ctx)
 	if err != nil {
@@ -140,22 +91,22 @@ func (q *Query) collect(ctx context.Context, op Operator) (*Matrix, error) {
 func (q *Query) collectRows(ctx context.Context, op Operator, series []Series) (*Matrix, error) {
 	m := &Matrix{Grid: op.Grid()}
 	err := op.Run(ctx, nil, func(i int, row *Row) error {
-		if row.Empty() {
+		kept, points := pack(row, m.memory.take)
+		if points == 0 {
 			return nil
 		}
-		if err := q.hold(row); err != nil {
+		if err := m.held.hold(q, points, 0); err != nil {
 			return err
 		}
 		if m.Rows == nil {
 			room := min(len(series)-i, 4*rowsAtFirst)
 			m.Series = make([]Series, 0, room)
-			m.Rows = make([]Row, 0, room)
+			m.Rows = make([]packedRow, 0, room)
 		}
-		kept := Row{Floats: m.memory.take(len(row.Floats)), Histograms: append([]*histogram.FloatHistogram(nil), row.Histograms...)}
-		copy(kept.Floats, row.Floats)
 		m.Series, m.Rows = append(m.Series, series[i]), append(m.Rows, kept)
 		return nil
 	})
+	m.held.finish(q)
 	return m, err
 }
 

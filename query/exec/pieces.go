@@ -29,6 +29,7 @@ type pieced struct {
 	places [][]int32
 	// output returns the series of the result.
 	output func([]Series) []Series
+	parts  perWorker[[]Row] // of the series at hand, one for each piece
 }
 
 func (p *pieced) Grid() Grid { return p.grid }
@@ -86,37 +87,30 @@ func (p *pieced) fill(w *Worker, i int, row *Row) error {
 	if len(p.pieces) == 1 {
 		return p.pieces[0].fill(w, int(p.places[i][0]), row)
 	}
-	first := 0
-	for k, part := range p.pieces {
-		n := part.Grid().Count()
+	parts := p.parts.of(w)
+	*parts = append((*parts)[:0], make([]Row, len(p.pieces))...)
+	first, own := 0, stretch{}
+	for k, piece := range p.pieces {
 		if at := p.places[i][k]; at >= 0 {
-			var of Row
-			if err := part.fill(w, int(at), &of); err != nil {
+			part := &(*parts)[k]
+			if err := piece.fill(w, int(at), part); err != nil {
 				return err
 			}
-			p.put(w, row, first, &of)
+			part.First += first
+			own = own.hull(part.stretch())
 		}
-		first += n
+		first += piece.Grid().Count()
+	}
+	if own.empty() {
+		return nil
+	}
+	*row = w.Stretch(own.from, own.to)
+	for _, part := range *parts {
+		if part.Floats != nil {
+			row.put(&part)
+		}
 	}
 	return nil
-}
-
-// put copies a piece's row into the whole, from step first on.
-func (p *pieced) put(w *Worker, row *Row, first int, of *Row) {
-	if of.Floats == nil {
-		return
-	}
-	if row.Floats == nil {
-		*row = w.Row(p.grid.Count())
-	}
-	copy(row.Floats[first:], of.Floats)
-	if of.Histograms == nil {
-		return
-	}
-	if row.Histograms == nil {
-		row.Histograms = emptyHistograms(p.grid.Count())
-	}
-	copy(row.Histograms[first:], of.Histograms)
 }
 
 // instantPieces returns the operator for a selector of instants, of which some are

@@ -11,6 +11,7 @@ type progress struct {
 	rowsAll atomic.Int64
 	decoded atomic.Int64
 	windows atomic.Int64
+	peak    atomic.Int64 // points
 	busy    atomic.Int64 // nanoseconds
 	inRuns  atomic.Int64 // nanoseconds of the query's own goroutine that busy knows of, waits included
 }
@@ -49,6 +50,6 @@ func (q *Query) Progress() Progress {
 	p := &q.progress
 	return Progress{
 		Rows: p.rows.Load(), RowsAll: p.rowsAll.Load(), Decoded: p.decoded.Load(), Samples: q.samples.Load(), Windows: p.windows.Load(),
-		Held: q.held.Load(), Peak: q.peak.Load(), Busy: time.Duration(max(p.busy.Load(), 0)),
+		Held: q.held.Load(), Peak: p.peak.Load(), Busy: time.Duration(max(p.busy.Load(), 0)),
 	}
 }

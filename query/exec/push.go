@@ -146,7 +146,7 @@ func isConstant(n *plan.Node, depth int) bool {
 
 // pushed returns the coordinator's operator for a marked node.
 func (b *builder) pushed(n *plan.Node) (Operator, error) {
-	parts := &gathered{query: b.query, pusher: b.pusher, node: n, width: n.Grid.Count()}
+	parts := &gathered{query: b.query, pusher: b.pusher, node: n, layout: plainLayout(n.Grid.Count())}
 	if n.Pushed == plan.PushedRows {
 		return parts, nil
 	}
@@ -155,7 +155,7 @@ func (b *builder) pushed(n *plan.Node) (Operator, error) {
 	if err != nil {
 		return nil, err
 	}
-	again, err := b.intake(n, &gathered{query: b.query, pusher: b.pusher, node: n.Children[0], width: n.Grid.Count()})
+	again, err := b.intake(n, &gathered{query: b.query, pusher: b.pusher, node: n.Children[0], layout: plainLayout(n.Grid.Count())})
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +168,7 @@ func (b *builder) pushed(n *plan.Node) (Operator, error) {
 	}
 	a := &aggregate{intake: merged}
 	a.fold = newMergingFold(&a.intake)
-	parts.width = partialWidth(&a.intake)
+	parts.layout = partialLayout(&a.intake)
 	p.Operator = a
 	p.release = a.release
 	return p, nil

@@ -16,7 +16,7 @@ type gathered struct {
 	query  *Query
 	pusher Pusher
 	node   *plan.Node
-	width  int // of a row: the steps, or the columns of a partial result
+	layout rowLayout
 	// tentative says that the operator above calls count or discard.
 	tentative bool
 
@@ -44,7 +44,7 @@ func (g *gathered) Series(ctx context.Context) (_ []Series, err error) {
 	}
 	lists := make([][]remoteSeries, g.replies.Evaluators())
 	for k := range lists {
-		r := &frameReader{next: func() ([]byte, error) { return g.next(ctx, k) }, width: g.width}
+		r := &frameReader{next: func() ([]byte, error) { return g.next(ctx, k) }, layout: g.layout}
 		g.readers = append(g.readers, r)
 		err := r.list(func(origin labels.Labels, s Series) error {
 			lists[k] = append(lists[k], remoteSeries{s, origin, int32(k), int32(len(lists[k]))})
@@ -148,7 +148,7 @@ func (g *gathered) count() {
 		q.progress.rows.Add(r.did.Rows)
 		q.progress.rowsAll.Add(r.did.Rows)
 		q.progress.busy.Add(int64(r.did.Busy))
-		q.peak.Store(max(q.peak.Load(), r.did.Peak))
+		q.progress.peak.Store(max(q.progress.peak.Load(), r.did.Peak))
 		for step := range min(len(q.PerStep), len(r.perStep)) {
 			q.PerStep[step] += r.perStep[step]
 		}

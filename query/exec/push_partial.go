@@ -11,7 +11,7 @@ import (
 // partial is an evaluator's share of sum, count, group, min or max. It has a row for each group, under
 // the labels of the group's first series with points. So the coordinator groups and orders them as it would the series.
 //
-// A row has the columns of the fold, and then the number of the group's series. It is thus never empty:
+// A row has the columns of the fold in the group's stretch, and then the number of the group's series. It is thus never empty:
 // a group of which min and max ignore all points still takes its place in the order.
 type partial struct {
 	intake
@@ -20,12 +20,14 @@ type partial struct {
 	members []float64 // of each group
 }
 
-// partialWidth returns how many floats a row of a partial has.
-func partialWidth(in *intake) int {
+// partialLayout returns the layout of a partial's rows.
+func partialLayout(in *intake) rowLayout {
+	l := plainLayout(in.steps)
+	l.counted = true
 	if in.expr.Op == parser.SUM {
-		return sumColumns*in.steps + 1
+		l.blanks = sumBlanks[:]
 	}
-	return in.steps + 1
+	return l
 }
 
 func (p *partial) Grid() Grid { return p.grid }
@@ -48,11 +50,11 @@ func (p *partial) Series(ctx context.Context) ([]Series, error) {
 	}
 	switch p.expr.Op {
 	case parser.SUM:
-		p.fold = &partialSums{in: &p.intake}
+		p.fold = newPartialSums(&p.intake)
 	case parser.MIN, parser.MAX:
-		p.fold = newExtremes(&p.intake, p.expr.Op == parser.MAX)
+		p.fold = newCelled(&p.intake, newExtremes(&p.intake, p.expr.Op == parser.MAX))
 	default:
-		p.fold = newCounts(&p.intake, p.expr.Op == parser.GROUP)
+		p.fold = newCelled(&p.intake, newCounts(&p.intake, p.expr.Op == parser.GROUP))
 	}
 	err := p.run(ctx, func(group, i int, row *Row, s shape) error {
 		if group == len(p.members) {
@@ -90,7 +92,7 @@ func pick[T any](all []T, at []int32) []T {
 
 func (p *partial) Run(ctx context.Context, each Each, sink Sink) error {
 	defer p.release()
-	width := partialWidth(&p.intake)
+	width := len(partialLayout(&p.intake).blanks)*p.steps + 1
 	if p.census != nil {
 		return p.query.runHeld(ctx, rowsOf{len(p.census.groups), width, func(w *Worker, group int, row *Row) error {
 			count := float64(p.census.groups[group].Count)
@@ -100,7 +102,7 @@ func (p *partial) Run(ctx context.Context, each Each, sink Sink) error {
 	}
 	return p.query.runHeld(ctx, rowsOf{len(p.first), width, func(w *Worker, group int, row *Row) error {
 		err := p.fold.fill(w, group, row)
-		row.Floats = append(append(w.Floats(width)[:0], row.Floats...), p.members[group])
+		row.Floats = append(append(w.Floats(len(row.Floats) + 1)[:0], row.Floats...), p.members[group])
 		return err
 	}}, each, sink)
 }
@@ -109,24 +111,29 @@ func (p *partial) Run(ctx context.Context, each Each, sink Sink) error {
 func newMergingFold(in *intake) groupFold {
 	switch in.expr.Op {
 	case parser.SUM:
-		return &mergedSums{partialSums: partialSums{in: in}}
+		return newMergedSums(in)
 	case parser.MIN, parser.MAX:
-		return mergedExtremes{newExtremes(in, in.expr.Op == parser.MAX)}
+		return uncounted{newCelled(in, mergedExtremes{newExtremes(in, in.expr.Op == parser.MAX)})}
 	}
-	return mergedCounts{newCounts(in, in.expr.Op == parser.GROUP)}
+	return uncounted{newCelled(in, mergedCounts{newCounts(in, in.expr.Op == parser.GROUP)})}
+}
+
+// uncounted folds the one column of a partial's rows, without the number that follows it.
+type uncounted struct{ *celled }
+
+func (u uncounted) add(group, i int, row *Row, _ shape) error {
+	row.Floats = row.Floats[:len(row.Floats)-1]
+	return u.celled.add(group, i, row, shape{kind: shapeWild})
 }
 
 // mergedCounts adds counts up.
 type mergedCounts struct{ *counts }
 
-func (c mergedCounts) add(group, i int, row *Row, _ shape) error {
-	if err := c.counts.add(group, i, &Row{}, shape{}); err != nil { // makes the group
-		return err
-	}
-	count := c.count.of(group)
-	for step := range count {
-		if !IsAbsent(row.Floats[step]) {
-			count[step] += row.Floats[step]
+func (m mergedCounts) add(c *cell, _ int, part *Row, _ shapeKind) error {
+	count := m.count.of(c)[part.First:]
+	for k, v := range part.Floats {
+		if !IsAbsent(v) {
+			count[k] += v
 		}
 	}
 	return nil
@@ -135,18 +142,15 @@ func (c mergedCounts) add(group, i int, row *Row, _ shape) error {
 // mergedExtremes takes the extreme of extremes. Between 0 and -0, and between two NaNs, the order of the series decides.
 type mergedExtremes struct{ *extremes }
 
-func (e mergedExtremes) add(group, i int, row *Row, _ shape) error {
-	part := Row{Floats: row.Floats[:e.in.steps]}
-	if group < e.groups {
-		for step, old := range e.values.of(group) {
-			v := part.Floats[step]
-			tie := old == v || math.IsNaN(old) && math.IsNaN(v) && !IsAbsent(old) && !IsAbsent(v)
-			if tie && math.Float64bits(old) != math.Float64bits(v) {
-				return errNeedsRows
-			}
+func (e mergedExtremes) add(c *cell, i int, part *Row, kind shapeKind) error {
+	for k, old := range e.values.of(c)[part.First:part.End()] {
+		v := part.Floats[k]
+		tie := old == v || math.IsNaN(old) && math.IsNaN(v) && !IsAbsent(old) && !IsAbsent(v)
+		if tie && math.Float64bits(old) != math.Float64bits(v) {
+			return errNeedsRows
 		}
 	}
-	return e.extremes.add(group, i, &part, shape{})
+	return e.extremes.add(c, i, part, kind)
 }
 
 // candidates is an evaluator's share of topk or bottomk: the points that enter its own heaps, even if they leave them again.
@@ -170,6 +174,7 @@ func (c candidates) Series(ctx context.Context) ([]Series, error) {
 	if c.top.limits == nil {
 		return nil, c.top.discard(ctx)
 	}
+	c.top.heaps.cells = cells{in: &c.top.intake, sink: c}
 	if err := c.top.run(ctx, c.offerRow); err != nil {
 		return nil, err
 	}
@@ -179,37 +184,39 @@ func (c candidates) Series(ctx context.Context) ([]Series, error) {
 func (c candidates) offerRow(group, i int, row *Row, s shape) error {
 	r := &c.top.result
 	before := len(r.points)
-	if group == len(c.top.heaps.groups) {
-		for step, v := range row.Floats {
-			if row.Has(step) {
+	if err := c.top.heaps.cells.add(group, i, row, s); err != nil {
+		return err
+	}
+	if int(c.top.first[group]) == i {
+		r.points = r.points[:before]
+		for k, v := range row.Floats {
+			if step := row.First + k; row.Has(step) {
 				r.points = append(r.points, chosenPoint{v, row.Histogram(step), int32(step)})
 			}
 		}
-	} else {
-		c.appendEntering(group, row.Floats)
 	}
 	if len(r.points) > before {
 		r.series = append(r.series, int32(i))
 		r.ends = append(r.ends, len(r.points))
 	}
-	if err := c.top.hold(2 * (len(r.points) - before)); err != nil {
-		return err
-	}
-	return c.top.add(group, i, row, s)
+	return c.top.hold(2 * (len(r.points) - before))
 }
 
-// appendEntering keeps the points that topK.offer is going to take.
-func (c candidates) appendEntering(group int, row []float64) {
-	bounds, smallest := c.top.bounds.of(group), bool(c.top.ranking)
-	for step, v := range row {
-		if smallest && v >= bounds[step] || !smallest && v <= bounds[step] || IsAbsent(v) || c.top.limits[step] < 1 {
+func (c candidates) grow(to *cell, i int, kind shapeKind) int { return c.top.grow(to, i, kind) }
+
+// add keeps the points that topK.offer is going to take, and then offers them.
+func (c candidates) add(to *cell, i int, part *Row, kind shapeKind) error {
+	first, smallest := int(to.from)+part.First, bool(c.top.ranking)
+	bounds, heaps, limits := c.top.bounds.of(to)[part.First:], c.top.heaps.steps.of(to)[part.First:], c.top.limits[first:]
+	for k, v := range part.Floats {
+		if smallest && v >= bounds[k] || !smallest && v <= bounds[k] || IsAbsent(v) || limits[k] < 1 {
 			continue
 		}
-		heap := c.top.heaps.groups[group][step]
-		if int64(len(heap)) < c.top.limits[step] || c.top.ranking.beats(heap[0].value, v) {
-			c.top.result.points = append(c.top.result.points, chosenPoint{value: v, step: int32(step)})
+		if int64(len(heaps[k])) < limits[k] || c.top.ranking.beats(heaps[k][0].value, v) {
+			c.top.result.points = append(c.top.result.points, chosenPoint{value: v, step: int32(first + k)})
 		}
 	}
+	return c.top.add(to, i, part, kind)
 }
 
 func (c candidates) origins() []labels.Labels {

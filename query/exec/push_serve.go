@@ -56,6 +56,10 @@ func (q *Query) serve(ctx context.Context, n *plan.Node, pushed plan.Pushed, w *
 	}
 	w.notes(q.swapNotes(nil))
 	w.listed()
+	w.layout = plainLayout(n.Grid.Count())
+	if p, ok := op.(*partial); ok {
+		w.layout = partialLayout(&p.intake)
+	}
 	return op.Run(ctx, nil, func(i int, row *Row) error {
 		if row.Empty() {
 			return nil

@@ -17,55 +17,47 @@ const (
 
 const mantissaMask = 1<<52 - 1
 
-// partialSums is an evaluator's fold for sum. It takes tame floats only.
-type partialSums struct {
+// sumBlanks are the values of the columns at a step without a point.
+var sumBlanks = [sumColumns]float64{columnTotal: math.Copysign(0, -1), columnLeast: math.Inf(1)}
+
+// boundedSums is the cellFold of sums with their bounds. It takes tame floats only.
+type boundedSums struct {
 	in      *intake
-	groups  int
-	columns [sumColumns]groupColumns[float64]
+	columns [sumColumns]cellColumn[float64]
 	flags   []sumFlags // scratch of addGaps
 }
 
-// of returns the columns of a group, which it adds if it is new.
-func (s *partialSums) of(group int) (c [sumColumns][]float64, err error) {
-	fresh := group == s.groups
+// columnsOf returns the columns of a cell, from one of its steps on.
+func (s *boundedSums) columnsOf(at *cell, first int) (c [sumColumns][]float64) {
 	for k := range c {
-		if fresh {
-			s.in.growFloats(&s.columns[k], group)
-		}
-		c[k] = s.columns[k].of(group)
+		c[k] = s.columns[k].of(at)[first:]
 	}
-	if !fresh {
-		return c, nil
-	}
-	s.groups++
-	for step := range s.in.steps {
-		c[columnTotal][step] = math.Copysign(0, -1)
-		c[columnLeast][step] = math.Inf(1)
-	}
-	// The bounds take memory, but count as no samples: a query within one node's limit stays within it.
-	if err := s.in.query.Memory.Take(int64(s.in.steps) * pointBytes); err != nil {
-		return c, err
-	}
-	return c, s.in.hold(s.in.steps)
+	return c
 }
 
-func (s *partialSums) add(group, _ int, row *Row, sh shape) error {
-	if sh.kind > shapeGaps {
-		return errNeedsRows
+func (s *boundedSums) grow(at *cell, _ int, _ shapeKind) (room int) {
+	for k := range s.columns {
+		s.in.growFloats(&s.columns[k], at)
 	}
-	c, err := s.of(group)
-	if err != nil {
-		return err
-	}
-	if sh.kind == shapeRun {
-		addRun(c[columnSum][sh.from:sh.to], c[columnComp][sh.from:sh.to], row.Floats[sh.from:sh.to])
-	} else {
+	fillWith(s.columns[columnTotal].of(at), sumBlanks[columnTotal])
+	fillWith(s.columns[columnLeast].of(at), sumBlanks[columnLeast])
+	return 2 * at.steps()
+}
+
+func (s *boundedSums) add(at *cell, _ int, part *Row, kind shapeKind) error {
+	c := s.columnsOf(at, part.First)
+	switch kind {
+	case shapeRun:
+		addRun(c[columnSum], c[columnComp], part.Floats)
+	case shapeGaps:
 		if s.flags == nil {
 			s.flags = make([]sumFlags, s.in.steps)
 		}
-		addGaps(c[columnSum], c[columnComp], s.flags, row.Floats)
+		addGaps(c[columnSum], c[columnComp], s.flags, part.Floats)
+	default:
+		return errNeedsRows
 	}
-	addBounds(c[columnTotal], c[columnLeast], row.Floats)
+	addBounds(c[columnTotal], c[columnLeast], part.Floats)
 	return nil
 }
 
@@ -86,9 +78,9 @@ func addBounds(total, least, row []float64) {
 }
 
 // finish widens the bounds to powers of two. These repeat from step to step, and so take almost no bytes.
-func (s *partialSums) finish(group int) (last int, err error) {
-	c, err := s.of(group)
-	for step := range s.in.steps {
+func (s *boundedSums) finish(at *cell) (last int, err error) {
+	c := s.columnsOf(at, 0)
+	for step := range at.steps() {
 		total, least := &c[columnTotal][step], &c[columnLeast][step]
 		if !math.Signbit(*total) {
 			*total += c[columnSum][step]
@@ -96,63 +88,109 @@ func (s *partialSums) finish(group int) (last int, err error) {
 		*total = math.Float64frombits((math.Float64bits(*total) + mantissaMask) &^ mantissaMask)
 		*least = math.Float64frombits(math.Float64bits(*least) &^ mantissaMask)
 	}
-	return s.in.steps - 1, err
+	return at.steps() - 1, nil
 }
 
-func (s *partialSums) fill(w *Worker, group int, row *Row) error {
-	row.Floats = w.Floats(sumColumns * s.in.steps)[:0]
-	for k := range s.columns {
-		row.Floats = append(row.Floats, s.columns[k].of(group)...)
+func (s *boundedSums) fill(at *cell, row *Row) { row.Floats = s.columns[columnSum].of(at) }
+
+// partialSums is an evaluator's fold for sum. Its rows have all columns.
+type partialSums struct {
+	*celled
+	sums *boundedSums
+}
+
+func newPartialSums(in *intake) partialSums {
+	sums := &boundedSums{in: in}
+	return partialSums{newCelled(in, sums), sums}
+}
+
+func (s partialSums) fill(w *Worker, group int, row *Row) error {
+	own, list := s.hull(group), s.ofGroup(group)
+	*row = Row{First: own.from, Floats: w.Floats(sumColumns * own.steps())}
+	for k, blank := range sumBlanks {
+		column := row.Floats[k*own.steps():][:own.steps()]
+		if len(list) > 1 {
+			fillWith(column, blank)
+		}
+		for _, number := range list {
+			at := &s.all[number]
+			copy(column[int(at.from)-own.from:], s.sums.columns[k].of(at))
+		}
 	}
 	return nil
 }
 
 // mergedSums is the coordinator's fold for sum. It adds each partial sum and its compensation as two further terms.
 type mergedSums struct {
-	partialSums
+	*celled
+	sums  provedSums
 	terms []float64 // of each group: its series, and two for each evaluator
+	marks Row       // scratch: has a point where the partial sum at hand has one
 }
 
-func (s *mergedSums) add(group, _ int, row *Row, _ shape) error {
-	c, err := s.of(group)
-	if err != nil {
-		return err
-	}
+func newMergedSums(in *intake) *mergedSums {
+	s := &mergedSums{sums: provedSums{boundedSums: boundedSums{in: in}}}
+	s.celled = newCelled(in, &s.sums)
+	return s
+}
+
+func (s *mergedSums) add(group, i int, row *Row, _ shape) error {
 	if group == len(s.terms) {
 		s.terms = append(s.terms, 0)
 	}
-	steps := s.in.steps
+	steps := len(row.Floats) / sumColumns
 	s.terms[group] += row.Floats[sumColumns*steps] + 2
-	addRun(c[columnSum], c[columnComp], row.Floats[columnSum*steps:][:steps])
-	addRun(c[columnSum], c[columnComp], row.Floats[columnComp*steps:][:steps])
-	for step := range steps {
-		c[columnTotal][step] += row.Floats[columnTotal*steps+step]
-		c[columnLeast][step] = min(c[columnLeast][step], row.Floats[columnLeast*steps+step])
+	s.marks = Row{First: row.First, Floats: append(s.marks.Floats[:0], row.Floats[columnTotal*steps:][:steps]...)}
+	for k, total := range s.marks.Floats {
+		if math.Signbit(total) {
+			s.marks.Floats[k] = Absent
+		}
+	}
+	s.sums.partial = row
+	return s.celled.add(group, i, &s.marks, shape{kind: shapeGaps})
+}
+
+func (s *mergedSums) finish(group int) (last int, err error) {
+	s.sums.terms = s.terms[group]
+	return s.celled.finish(group)
+}
+
+// provedSums is the cellFold of mergedSums.
+type provedSums struct {
+	boundedSums
+	partial *Row    // that is being added
+	terms   float64 // of the group that is being finished
+}
+
+// add adds the partial sum at the steps of marks.
+func (s *provedSums) add(at *cell, _ int, marks *Row, _ shapeKind) error {
+	c, n := s.columnsOf(at, marks.First), len(marks.Floats)
+	steps, values := len(s.partial.Floats)/sumColumns, s.partial.Floats[int(at.from)+marks.First-s.partial.First:]
+	addRun(c[columnSum], c[columnComp], values[columnSum*steps:][:n])
+	addRun(c[columnSum], c[columnComp], values[columnComp*steps:][:n])
+	for k := range n {
+		c[columnTotal][k] += values[columnTotal*steps+k]
+		c[columnLeast][k] = min(c[columnLeast][k], values[columnLeast*steps+k])
 	}
 	return nil
 }
 
-func (s *mergedSums) finish(group int) (last int, err error) {
-	c, err := s.of(group)
+func (s *provedSums) finish(at *cell) (last int, err error) {
+	c := s.columnsOf(at, 0)
 	last = -1
 	for step, total := range c[columnTotal] {
 		sum, comp := &c[columnSum][step], c[columnComp][step]
 		switch {
 		case math.Signbit(total):
 			*sum = Absent
-		case !proved(*sum, comp, s.terms[group], total, c[columnLeast][step]):
+		case !proved(*sum, comp, s.terms, total, c[columnLeast][step]):
 			return 0, errNeedsRows
 		default:
 			*sum += comp
 			last = step
 		}
 	}
-	return last, err
-}
-
-func (s *mergedSums) fill(_ *Worker, group int, row *Row) error {
-	row.Floats = s.columns[columnSum].of(group)
-	return nil
+	return last, nil
 }
 
 // proved reports whether sum+comp rounds to the float that a compensated sum gives in every order. There are n

@@ -25,7 +25,7 @@ const goldenSteps = 5
 
 // goldenFrame has a record of each kind that a complete reply has.
 func goldenFrame() []byte {
-	w := &frameWriter{}
+	w := &frameWriter{layout: plainLayout(goldenSteps)}
 	a, b := labels.FromStrings("__name__", "up", "job", "a"), labels.FromStrings("__name__", "up", "job", "b")
 	_ = w.series(a, Series{Labels: labels.FromStrings("job", "a"), DropName: true})
 	_ = w.series(b, Series{Labels: b})
@@ -48,7 +48,7 @@ func goldenFrame() []byte {
 // readReply prints all that a reply of one frame says.
 func readReply(frame []byte) (string, error) {
 	frames := [][]byte{frame}
-	r := &frameReader{width: goldenSteps, next: func() ([]byte, error) {
+	r := &frameReader{layout: plainLayout(goldenSteps), next: func() ([]byte, error) {
 		if len(frames) == 0 {
 			return nil, io.EOF
 		}
@@ -115,8 +115,11 @@ func FuzzFrames(f *testing.F) {
 		for r := fields.New(frame); r.Len() >= 8; {
 			values = append(values, r.Float())
 		}
-		r, read := fields.New(appendFloats(nil, values)), make([]float64, len(values))
-		readFloats(&r, read)
+		partial := fields.New(frame)
+		rowLayout{goldenSteps, sumBlanks[:], true}.read(&partial, &Worker{})
+		layout := plainLayout(len(values))
+		r := fields.New(layout.append(nil, &Row{Floats: values}))
+		read := spelledOut(layout, layout.read(&r, &Worker{}))
 		same := func(a, b float64) bool { return math.Float64bits(a) == math.Float64bits(b) }
 		if r.Bad() || r.Len() > 0 || !slices.EqualFunc(values, read, same) {
 			t.Errorf("%v came back as %v", values, read)
@@ -124,15 +127,59 @@ func FuzzFrames(f *testing.F) {
 	})
 }
 
+// spelledOut returns the floats of a row at all steps.
+func spelledOut(l rowLayout, row Row) (all []float64) {
+	n := len(row.Floats)
+	if l.counted {
+		n = (n - 1) / len(l.blanks)
+	}
+	for k, blank := range l.blanks {
+		column := slices.Repeat([]float64{blank}, l.steps)
+		copy(column[row.First:], row.Floats[k*n:][:n])
+		all = append(all, column...)
+	}
+	return append(all, row.Floats[len(l.blanks)*n:]...)
+}
+
+// TestStretchesHaveTheBytesOfWholeRows keeps the frames of release 0.3.0, which writes and reads all steps.
+func TestStretchesHaveTheBytesOfWholeRows(t *testing.T) {
+	random := rand.New(rand.NewPCG(seeds.Of(t), 2))
+	values := append([]float64{Absent, 1, 0.1}, sumBlanks[:]...)
+	for range 2000 {
+		steps := 1 + random.IntN(1<<random.IntN(10))
+		l := []rowLayout{plainLayout(steps), {steps, []float64{Absent}, true}, {steps, sumBlanks[:], true}}[random.IntN(3)]
+		row, v, steady := Row{First: random.IntN(steps)}, 1.0, 1<<random.IntN(9)
+		for range len(l.blanks) * random.IntN(steps-row.First+1) {
+			if random.IntN(steady) == 0 {
+				v = values[random.IntN(len(values))]
+			}
+			row.Floats = append(row.Floats, v)
+		}
+		if l.counted {
+			row.Floats = append(row.Floats, 1)
+		}
+		whole := floatWriter{before: absentBits}
+		whole.write(spelledOut(l, row))
+		if got := l.append(nil, &row); !slices.Equal(got, whole.out) {
+			t.Fatalf("%v of %v is written as %x, want %x", row, l, got, whole.out)
+		}
+		r := fields.New(whole.out)
+		read := l.read(&r, &Worker{})
+		if r.Bad() || r.Len() > 0 || len(read.Floats) > len(row.Floats) || !slices.Equal(l.append(nil, &read), whole.out) {
+			t.Fatalf("%v of %v came back as %v", row, l, read)
+		}
+	}
+}
+
 // sumOverShards adds values as evaluators and a coordinator do; ok is false without a proof.
 func sumOverShards(t *testing.T, parts [][]float64) (sum float64, ok bool) {
-	newIntake := func() *intake { return &intake{query: &Query{}, steps: 1, number: []int32{0}} }
-	merged := &mergedSums{partialSums: partialSums{in: newIntake()}}
+	newIntake := func() *intake { return &intake{query: &Query{}, steps: 1, sizes: []int32{2}} }
+	merged := newMergedSums(newIntake())
 	for _, values := range parts {
 		if len(values) == 0 {
 			continue
 		}
-		own, row := &partialSums{in: newIntake()}, Row{}
+		own, row := newPartialSums(newIntake()), Row{}
 		var err error
 		for i := range values {
 			row.Floats = values[i : i+1]
@@ -146,7 +193,7 @@ func sumOverShards(t *testing.T, parts [][]float64) (sum float64, ok bool) {
 		}
 	}
 	_, err := merged.finish(0)
-	return merged.columns[columnSum].of(0)[0], err == nil
+	return merged.sums.columns[columnSum].of(&merged.all[0])[0], err == nil
 }
 
 // TestProvedSumsEqualPrometheus adds usual values, which must be proved, and values that cancel

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"math/bits"
-	"slices"
 	"time"
 
 	"github.com/prometheus/prometheus/model/histogram"
@@ -31,8 +29,7 @@ import (
 //	end         samples, decoded, windows, rows, peak, busy nanoseconds; number of steps; samples of each
 //	needs rows  in place of all else
 //
-// Each float is XORed with the one before, the first with Absent. A byte 1nnnnnnn stands for n+1 zeros.
-// A byte 00lllttt says that l leading and t trailing bytes are zero; the others follow, lowest first.
+// push_floats.go describes the floats.
 const (
 	recordSeries = iota + 1
 	recordListed
@@ -51,16 +48,12 @@ const (
 // frameBytes is from which size on a frame is sent.
 const frameBytes = 64 << 10
 
-const (
-	repeatFlag = 0x80
-	repeatMax  = 128
-)
-
 var errCorruptFrame = errors.New("an evaluator sent a corrupt frame")
 
 // frameWriter writes an evaluator's records.
 type frameWriter struct {
 	send    func(frame []byte) error
+	layout  rowLayout
 	frame   []byte
 	origin  string // of the series before
 	nextRow int
@@ -99,7 +92,7 @@ func (w *frameWriter) row(i int, row *Row) error {
 	w.frame = append(w.frame, recordRow)
 	w.number(int64(i - w.nextRow))
 	w.nextRow = i + 1
-	w.frame = appendFloats(w.frame, row.Floats)
+	w.frame = w.layout.append(w.frame, row)
 	count := int64(0)
 	for _, h := range row.Histograms {
 		if h != nil {
@@ -117,37 +110,11 @@ func (w *frameWriter) row(i int, row *Row) error {
 			w.record = chunks.AppendFloatHistogram(w.record, h)
 		}
 		before = h
-		w.number(int64(step))
+		w.number(int64(row.First + step))
 		w.number(int64(len(w.record)))
 		w.frame = append(w.frame, w.record...)
 	}
 	return w.flushFull()
-}
-
-func appendFloats(dst []byte, values []float64) []byte {
-	at := len(dst)
-	dst = slices.Grow(dst, 9*len(values))[:at+9*len(values)]
-	before, repeats := uint64(absentBits), 0
-	for _, v := range values {
-		diff := math.Float64bits(v) ^ before
-		before ^= diff
-		switch {
-		case diff != 0:
-			leading, trailing := bits.LeadingZeros64(diff)/8, bits.TrailingZeros64(diff)/8
-			dst[at] = byte(leading<<3 | trailing)
-			binary.LittleEndian.PutUint64(dst[at+1:], diff>>(8*trailing))
-			at += 9 - leading - trailing
-			repeats = 0
-		case repeats%repeatMax == 0:
-			dst[at] = repeatFlag
-			at++
-			repeats++
-		default:
-			dst[at-1]++
-			repeats++
-		}
-	}
-	return dst[:at]
 }
 
 func (w *frameWriter) end(did Progress, perStep []int64) {
@@ -180,8 +147,8 @@ func (w *frameWriter) flush() error {
 
 // frameReader reads one evaluator's records: list, then row for each series in order, then finish.
 type frameReader struct {
-	next  func() ([]byte, error)
-	width int // floats of a row
+	next   func() ([]byte, error)
+	layout rowLayout
 
 	frame   fields.Reader
 	origin  []byte
@@ -189,6 +156,7 @@ type frameReader struct {
 	due     int  // the series whose row is next, if pending
 	pending bool // the floats of that row are next in frame
 	ended   bool
+	points  []chosenPoint // scratch
 
 	notes   annotations.Annotations
 	did     Progress
@@ -310,60 +278,42 @@ func (r *frameReader) row(i int, w *Worker, row *Row) (found bool, err error) {
 	}
 	r.pending = false
 	r.due++
-	*row = Row{Floats: w.Floats(r.width)}
-	readFloats(&r.frame, row.Floats)
+	*row = r.layout.read(&r.frame, w)
+	if err := r.readHistograms(w, row); err != nil {
+		return false, err
+	}
+	return len(row.Floats) > 0, nil
+}
+
+// readHistograms adds its histograms to a row, whose stretch they may widen.
+func (r *frameReader) readHistograms(w *Worker, row *Row) error {
+	r.points = r.points[:0]
+	own := row.stretch()
 	var h *histogram.FloatHistogram
 	for range r.frame.Count(2) {
 		step, record := r.frame.Uvarint(), r.text()
 		if len(record) > 0 {
 			_, h, _ = chunks.DecodeHistogram(record) // nil after an error
 		}
-		if h == nil || step >= uint64(r.width) {
-			return false, r.corrupt()
+		if h == nil || step >= uint64(r.layout.steps) || r.layout.counted {
+			return r.corrupt()
 		}
-		row.Set(int(step), 0, h)
+		r.points = append(r.points, chosenPoint{histogram: h, step: int32(step)})
+		own = own.hull(stretch{int(step), int(step) + 1})
 	}
 	if r.frame.Bad() {
-		return false, r.corrupt()
+		return r.corrupt()
 	}
-	return true, nil
-}
-
-func readFloats(from *fields.Reader, dst []float64) {
-	value := uint64(absentBits)
-	for at := 0; at < len(dst) && !from.Bad(); {
-		// This loop reads most values without the reader, whose position would go through memory.
-		rest, used := from.Rest(), 0
-		for ; at < len(dst) && used+9 <= len(rest); at++ {
-			head := uint(rest[used])
-			zeros := head>>3 + head&7
-			if zeros >= 8 {
-				break
-			}
-			value ^= binary.LittleEndian.Uint64(rest[used+1:]) << (8 * zeros & 63) >> (head & 0x38)
-			dst[at] = math.Float64frombits(value)
-			used += 9 - int(zeros)
-		}
-		from.Take(uint64(used))
-		if at == len(dst) {
-			return
-		}
-		head := int(from.Byte())
-		leading, trailing := head>>3, head&7
-		switch {
-		case head >= repeatFlag && head-repeatFlag < len(dst)-at:
-			for range head - repeatFlag + 1 {
-				dst[at] = math.Float64frombits(value)
-				at++
-			}
-		case leading+trailing < 8:
-			value ^= from.Low(8-leading-trailing) << (8 * trailing)
-			dst[at] = math.Float64frombits(value)
-			at++
-		default:
-			from.Fail()
+	if floats := *row; own != floats.stretch() {
+		*row = w.Stretch(own.from, own.to)
+		if len(floats.Floats) > 0 {
+			row.put(&floats)
 		}
 	}
+	for _, p := range r.points {
+		row.Set(int(p.step), 0, p.histogram)
+	}
+	return nil
 }
 
 // finish waits for the end of the reply. The transport may still report an error, or that samples are damaged.

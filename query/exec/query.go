@@ -59,10 +59,10 @@ type Query struct {
 
 // tally counts what a query holds and looks at.
 type tally struct {
-	held    atomic.Int64
-	grown   atomic.Int64 // bytes of labels beyond those that are stored
-	peak    atomic.Int64
-	samples atomic.Int64
+	held     atomic.Int64
+	overhead atomic.Int64 // the part of held that Prometheus does not count: see holding.go
+	grown    atomic.Int64 // bytes of labels beyond those that are stored
+	samples  atomic.Int64
 }
 
 // Samples returns how many samples the steps looked at, windows that overlap
@@ -70,7 +70,7 @@ type tally struct {
 func (q *Query) Samples() int64 { return q.samples.Load() }
 
 // Peak returns how many points were held in memory at most.
-func (q *Query) Peak() int64 { return q.peak.Load() }
+func (q *Query) Peak() int64 { return q.progress.peak.Load() }
 
 // note adds annotations to the answer.
 func (q *Query) note(notes annotations.Annotations) {
@@ -96,33 +96,6 @@ func (q *Query) Notes() annotations.Annotations {
 	return annotations.New().Merge(q.notes)
 }
 
-// hold charges a row that is kept in memory.
-func (q *Query) hold(row *Row) error { return q.holdPoints(row.size()) }
-
-// holdPoints charges n points.
-func (q *Query) holdPoints(n int64) error {
-	held := q.held.Add(n)
-	for peak := q.peak.Load(); held > peak && !q.peak.CompareAndSwap(peak, held); peak = q.peak.Load() {
-	}
-	if q.SamplesMax > 0 && held > q.SamplesMax {
-		return promql.ErrTooManySamples("query execution")
-	}
-	return q.Memory.Take(n * pointBytes)
-}
-
-// release gives back n points.
-func (q *Query) release(n int64) {
-	q.held.Add(-n)
-	q.Memory.Give(n * pointBytes)
-}
-
-// pointBytes is what a point counts for: a value and its time.
-const pointBytes = 16
-
-// size is what a row counts for in memory: its points, or what there is of room for some at
-// all steps, where a float takes half of what it takes with its time.
-func (r *Row) size() int64 { return max(r.points(), int64(len(r.Floats)/2)) }
-
 // points counts a row's points; a histogram counts for its size.
 func (r *Row) points() int64 {
 	if r.Histograms == nil {
@@ -132,7 +105,7 @@ func (r *Row) points() int64 {
 	for i, v := range r.Floats {
 		if !IsAbsent(v) {
 			n++
-		} else if h := r.Histogram(i); h != nil {
+		} else if h := r.Histograms[i]; h != nil {
 			n += histogramPoints(h.Size())
 		}
 	}

@@ -3,7 +3,6 @@ package exec
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"time"
 
 	"github.com/prometheus/common/model"
-	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
@@ -19,7 +17,6 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/varve-db/varve/chunks"
-	"github.com/varve-db/varve/chunks/column"
 	"github.com/varve-db/varve/query/exec/window"
 )
 
@@ -61,6 +58,7 @@ type rangeFunction struct {
 type rangeScratch struct {
 	bounds   window.Bounds
 	alike    uint64        // number of the times that bounds are of, 0 for none
+	params   [][]float64   // at the steps of bounds
 	part     window.Bounds // of bounds
 	scratch  window.Scratch
 	samples  samples
@@ -221,7 +219,7 @@ func (f *rangeFunction) clean(sc *rangeScratch, from *selection, c *chunks.Colum
 	if len(c.Histograms) == 0 {
 		return s, nil
 	}
-	points, err := from.histograms(s.histograms, c, looks{f.start + f.beyond, f.step, f.grid.Count(), f.span + f.before + f.beyond})
+	points, err := from.histograms(s.histograms, c, f.looks())
 	s.histograms = s.histograms[:0]
 	for i, p := range points {
 		if !value.IsStaleNaN(p.H.Sum) {
@@ -232,31 +230,47 @@ func (f *rangeFunction) clean(sc *rangeScratch, from *selection, c *chunks.Colum
 	return s, err
 }
 
-// row evaluates the function over s at all steps.
+// looks returns the windows of all steps.
+func (f *rangeFunction) looks() looks {
+	return looks{f.start + f.beyond, f.step, f.grid.Count(), f.span + f.before + f.beyond}
+}
+
+// locate sets b to the windows of some steps over s.
+func (f *rangeFunction) locate(b *window.Bounds, s *window.Samples, own stretch) {
+	b.Set(*s, f.start+f.beyond+int64(own.from)*f.step, f.step, f.span+f.before+f.beyond, own.steps())
+	b.EvaluatedAt(f.grid.At(own.from), f.grid.Step)
+	b.First = own.from
+}
+
+// row evaluates the function over s, at the steps that may see a sample.
 func (f *rangeFunction) row(w *Worker, sc *rangeScratch, i int, s *samples, row *Row) error {
-	if len(s.Times) == 0 && len(s.histograms) == 0 {
+	own := f.looks().reachOfFloats(&s.Samples)
+	if n := len(s.histograms); n > 0 {
+		own = own.hull(f.looks().touching(s.histograms[0].T, s.histograms[n-1].T))
+		s.alike = 0 // the floats alone do not decide the steps
+	}
+	if own.empty() {
 		return nil
 	}
-	n := f.grid.Count()
-	if len(s.Times) > 0 && (s.alike == 0 || s.alike != sc.alike) {
-		sc.bounds.Set(s.Samples, f.start+f.beyond, f.step, f.span+f.before+f.beyond, n)
-		sc.bounds.EvaluatedAt(f.grid.Start, f.grid.Step)
+	if s.alike == 0 || s.alike != sc.alike {
+		f.locate(&sc.bounds, &s.Samples, own)
 		sc.alike = s.alike
 	}
 	if len(s.histograms) == 0 && f.fast != nil && !(len(s.starts) > 0 && f.usesStarts()) {
-		dst := w.Floats(n)
+		dst := w.Floats(own.steps())
 		fast, err := f.fastRow(sc, dst, s.Samples)
 		if err != nil {
 			return err
 		}
 		if fast {
+			row.First = own.from
 			row.Floats = dst
 			f.countWindows(w, &sc.bounds)
 			f.noteCounter(sc, i, row)
 			return nil
 		}
 	}
-	*row = w.Row(n)
+	*row = w.Stretch(own.from, own.to)
 	if err := f.slowRow(sc, i, s, row); err != nil {
 		return err
 	}
@@ -268,13 +282,12 @@ func (f *rangeFunction) row(w *Worker, sc *rangeScratch, i int, s *samples, row 
 // is noticed: some ten milliseconds of the slowest function.
 const looksMax = 1 << 20
 
-// fastRow evaluates the function at all steps, in parts if that takes long. It
+// fastRow evaluates the function at the steps of the bounds, in parts if that takes long. It
 // returns false if it leaves the series to Prometheus's function.
 func (f *rangeFunction) fastRow(sc *rangeScratch, dst []float64, s window.Samples) (bool, error) {
 	if sc.bounds.Looked <= looksMax || !f.rescans {
-		return f.fast(dst, s, &sc.bounds, f.params, &sc.scratch), nil
+		return f.fast(dst, s, &sc.bounds, f.paramsAt(sc, 0, len(dst)), &sc.scratch), nil
 	}
-	params := make([][]float64, len(f.params))
 	for from := 0; from < len(dst); {
 		if err := ended(f.ctx); err != nil {
 			return false, err
@@ -284,16 +297,22 @@ func (f *rangeFunction) fastRow(sc *rangeScratch, dst []float64, s window.Sample
 			looked += int64(sc.bounds.To[to] - sc.bounds.From[to])
 			to++
 		}
-		for k, values := range f.params {
-			params[k] = values[from:to]
-		}
-		if !f.fast(dst[from:to], s, sc.bounds.Part(&sc.part, from, to), params, &sc.scratch) {
+		if !f.fast(dst[from:to], s, sc.bounds.Part(&sc.part, from, to), f.paramsAt(sc, from, to), &sc.scratch) {
 			return false, nil
 		}
 		sc.bounds.Keep(&sc.part, from)
 		from = to
 	}
 	return true, nil
+}
+
+// paramsAt returns the scalar arguments at steps [from, to) of the worker's bounds.
+func (f *rangeFunction) paramsAt(sc *rangeScratch, from, to int) [][]float64 {
+	sc.params = sc.params[:0]
+	for _, values := range f.params {
+		sc.params = append(sc.params, values[sc.bounds.First:][from:to])
+	}
+	return sc.params
 }
 
 // countWindows counts the samples that the steps look at.
@@ -306,17 +325,12 @@ func (f *rangeFunction) countWindows(w *Worker, b *window.Bounds) {
 		return
 	}
 	for i, from := range b.From {
-		f.query.count(f.first+i, int64(b.To[i]-from))
+		f.query.count(f.first+b.First+i, int64(b.To[i]-from))
 	}
 }
 
 // slowRow asks Prometheus's function for each step.
 func (f *rangeFunction) slowRow(sc *rangeScratch, i int, s *samples, row *Row) error {
-	n := f.grid.Count()
-	if len(s.Times) == 0 {
-		sc.bounds.Set(window.Samples{}, f.start, f.step, f.span, n)
-		sc.alike = 0
-	}
 	sc.points = sc.points[:0]
 	for k, t := range s.Times {
 		sc.points = append(sc.points, promql.FPoint{T: t, F: s.Values[k]})
@@ -325,14 +339,15 @@ func (f *rangeFunction) slowRow(sc *rangeScratch, i int, s *samples, row *Row) e
 	for _, h := range s.histograms {
 		sc.hTimes = append(sc.hTimes, h.T)
 	}
-	sc.hBounds.Set(window.Samples{Times: sc.hTimes}, f.start+f.beyond, f.step, f.span+f.before+f.beyond, n)
+	f.locate(&sc.hBounds, &window.Samples{Times: sc.hTimes}, row.stretch())
 	withStarts, looked := f.usesStarts(), int64(0)
 	slow := promql.FunctionCalls[f.call.Func.Name]
 	sc.helper.StartTimestamps = nil
 	sc.matrix[0].Metric = f.series[i].Labels
-	for step := range n {
-		from, to := sc.bounds.From[step], sc.bounds.To[step]
-		hFrom, hTo := sc.hBounds.From[step], sc.hBounds.To[step]
+	for at := range row.Floats {
+		step := row.First + at
+		from, to := sc.bounds.From[at], sc.bounds.To[at]
+		hFrom, hTo := sc.hBounds.From[at], sc.hBounds.To[at]
 		if from == to && hFrom == hTo {
 			continue
 		}
@@ -459,91 +474,6 @@ func (s *overSelector) fill(w *Worker, i int, row *Row) error {
 	return err
 }
 
-// overSubquery is a range function over the steps of another operator.
-type overSubquery struct {
-	*rangeFunction
-	child Operator
-}
-
-// errSubqueryStep is for steps that are 0 milliseconds, which Prometheus's engine divides
-// by. They must not pass for those of a subquery that names none.
-var errSubqueryStep = errors.New("subquery steps of less than a millisecond are not accepted")
-
-func newOverSubquery(q *Query, c rangeCall, sub *parser.SubqueryExpr, child Operator) (Operator, error) {
-	if sub.Step != 0 && sub.Step.Milliseconds() == 0 {
-		return nil, errSubqueryStep
-	}
-	vs := &parser.VectorSelector{OriginalOffset: sub.OriginalOffset, Timestamp: sub.Timestamp}
-	s := &overSubquery{rangeFunction: newRangeFunction(q, c, vs, sub.Range), child: child}
-	s.start, s.step = (&selection{vs: vs, grid: c.grid, span: s.span}).reference()
-	return s, nil
-}
-
-func (s *overSubquery) Grid() Grid { return s.grid }
-
-func (s *overSubquery) Series(ctx context.Context) ([]Series, error) {
-	series, err := s.child.Series(ctx)
-	if err != nil {
-		return nil, err
-	}
-	out := s.output(series)
-	return out, nil
-}
-
-func (s *overSubquery) Run(ctx context.Context, each Each, sink Sink) error {
-	if err := s.prepare(ctx); err != nil {
-		return err
-	}
-	return s.child.Run(ctx, func(w *Worker, i int, row *Row) error {
-		sc := s.scratchOf(w)
-		input := s.points(sc, row)
-		*row = Row{}
-		if err := s.row(w, sc, i, input, row); err != nil {
-			return err
-		}
-		if row.Floats == nil {
-			*row = w.Row(s.grid.Count())
-		}
-		if each == nil {
-			return nil
-		}
-		return each(w, i, row)
-	}, sink)
-}
-
-// points turns a row of the inner grid into samples.
-func (s *overSubquery) points(sc *rangeScratch, row *Row) *samples {
-	grid := s.child.Grid()
-	k := &sc.compress
-	k.times, k.values = k.times[:0], k.values[:0]
-	out := &sc.samples
-	*out = samples{histograms: out.histograms[:0], histStarts: out.histStarts[:0]}
-	for i, v := range row.Floats {
-		if !IsAbsent(v) {
-			k.times, k.values = append(k.times, grid.At(i)), append(k.values, v)
-		} else if h := row.Histogram(i); h != nil {
-			out.histograms = append(out.histograms, promql.HPoint{T: grid.At(i), H: withoutHint(h)})
-			out.histStarts = append(out.histStarts, 0)
-		}
-	}
-	out.Samples = window.Samples{Times: k.times, Values: k.values}
-	if n := len(k.times); n > 1 && k.times[n-1]-k.times[0] == int64(n-1)*grid.Step {
-		out.Rhythm = column.Rhythm{First: k.times[0], Every: grid.Step}
-	}
-	return out
-}
-
-// withoutHint returns h without a statement about resets: the sample before it in
-// a subquery need not be the one before it in the series.
-func withoutHint(h *histogram.FloatHistogram) *histogram.FloatHistogram {
-	if h.CounterResetHint != histogram.NotCounterReset && h.CounterResetHint != histogram.CounterReset {
-		return h
-	}
-	plain := *h
-	plain.CounterResetHint = histogram.UnknownCounterReset
-	return &plain
-}
-
 // absentOverTime gives a point where none of the child's series has one.
 type absentOverTime struct {
 	child  Operator
@@ -568,7 +498,7 @@ func (a *absentOverTime) Run(ctx context.Context, each Each, sink Sink) error {
 		row.Floats[i] = 1
 	}
 	err := a.child.Run(ctx, nil, func(_ int, found *Row) error {
-		for i := range row.Floats {
+		for i := found.First; i < found.End(); i++ {
 			if found.Has(i) {
 				row.Floats[i] = Absent
 			}

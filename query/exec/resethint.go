@@ -12,21 +12,13 @@ import (
 	"github.com/varve-db/varve/chunks"
 )
 
-// looks are the windows at which a selector looks: n, each as long as span, that end
-// at start and every step after it.
-type looks struct {
-	start, step int64
-	n           int
-	span        int64
-}
-
 // histograms appends the histograms of a series to dst, stale markers too. Where
 // only counts and sums are wanted they have no buckets: then what is known of resets
 // is found out here, as Prometheus's engine does, which knows nothing of samples that
 // lie between two windows and compares none with those before such a gap.
 func (s *selection) histograms(dst []promql.HPoint, c *chunks.Columns, at looks) ([]promql.HPoint, error) {
 	var gaps []int64
-	if s.vs.SkipHistogramBuckets {
+	if s.vs.SkipHistogramBuckets && len(c.Histograms) > 0 {
 		gaps = at.gaps(c)
 	}
 	var last *histogram.FloatHistogram
@@ -62,8 +54,10 @@ func (s *selection) histograms(dst []promql.HPoint, c *chunks.Columns, at looks)
 // the window before.
 func (l looks) gaps(c *chunks.Columns) (starts []int64) {
 	seen := int64(math.MinInt64)
-	for i := range l.n {
-		end := l.start + int64(i)*l.step
+	// Windows before the first sample and after the last histogram make no gap between histograms.
+	own := l.touching(firstFrom(c, math.MinInt64), c.Histograms[len(c.Histograms)-1].Time+1)
+	for i := own.from; i < own.to; i++ {
+		end := l.end(i)
 		if from := end - l.span; from > seen {
 			starts = append(starts, from)
 			seen = firstFrom(c, from)

@@ -135,6 +135,7 @@ type instant struct {
 // lastBounds are the positions at which the steps look, for one column of times.
 type lastBounds struct {
 	alike uint64  // number of the times; 0 for none
+	first int     // the step of at[0]
 	at    []int32 // of the newest sample at or before the step, -1 if it is too old
 	found int64
 	shape window.Newest // of at; none if that is not regular
@@ -245,6 +246,10 @@ func (s *instant) fillWhole(w *Worker, i int, row *Row) error {
 		s.locate(b, samplesOf(c))
 		b.alike = c.Alike
 	}
+	if b.found == 0 {
+		return nil
+	}
+	row.First = b.first
 	row.Floats = w.Floats(len(b.at))
 	if s.take == takesValue && s.query.PerStep == nil {
 		w.looked += b.found - b.lookUp(row.Floats, c.Values, c.Known.Plain)
@@ -262,7 +267,7 @@ func (s *instant) fillWhole(w *Worker, i int, row *Row) error {
 		}
 		row.Floats[step] = v
 		if s.query.PerStep != nil && !IsAbsent(v) {
-			s.query.count(s.first+step, 1)
+			s.query.count(s.first+b.first+step, 1)
 			found--
 		}
 	}
@@ -359,10 +364,18 @@ func (s *instant) other(c *chunks.Columns, at int) float64 {
 	return float64(start) / 1000
 }
 
+// looks returns the windows in which the steps look for a sample.
+func (s *instant) looks() looks {
+	start, step := s.reference()
+	return looks{start, step, s.grid.Count(), s.query.Lookback}
+}
+
 // locate finds where the steps look in the times of c.
 func (s *instant) locate(b *lastBounds, c window.Samples) {
-	start, step := s.reference()
-	n := s.grid.Count()
+	all := s.looks()
+	own := all.reachOfFloats(&c)
+	start, step, n := all.end(own.from), all.step, max(own.steps(), 0)
+	b.first = own.from
 	shape, regular := c.Newest(start, step, s.query.Lookback, n)
 	if regular && shape == b.shape {
 		return
@@ -388,15 +401,16 @@ func (s *instant) locate(b *lastBounds, c window.Samples) {
 
 // fillMixed is fill for series that have histograms.
 func (s *instant) fillMixed(w *Worker, c *chunks.Columns, row *Row) error {
-	*row = w.Row(s.grid.Count())
-	start, step := s.reference()
+	all := s.looks()
+	own := all.reach(c)
 	f, h := 0, 0
-	points, err := s.histograms(nil, c, looks{start, step, len(row.Floats), s.query.Lookback})
-	if err != nil {
+	points, err := s.histograms(nil, c, all)
+	if err != nil || own.empty() {
 		return err
 	}
-	for i := range row.Floats {
-		ref := start + int64(i)*step
+	*row = w.Stretch(own.from, own.to)
+	for i := own.from; i < own.to; i++ {
+		ref := all.end(i)
 		for f < len(c.Times) && c.Times[f] <= ref {
 			f++
 		}

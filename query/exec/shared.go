@@ -18,7 +18,7 @@ type sharedRows struct {
 	noted  bool // the evaluation annotates
 	begun  bool
 	whole  bool // rows is complete
-	rows   []Row
+	rows   []packedRow
 
 	held  atomic.Int64 // points of rows, charged to the query
 	full  atomic.Bool  // no more are kept
@@ -92,7 +92,7 @@ func (p *sharedPlace) Run(ctx context.Context, each Each, sink Sink) error {
 		return p.own.Run(ctx, each, sink)
 	}
 	g.begun = true
-	g.rows = make([]Row, len(g.series))
+	g.rows = make([]packedRow, len(g.series))
 	err := g.watch(func() error { return p.own.Run(ctx, chain(g.keep, each), sink) })
 	g.whole = err == nil && !g.noted && !g.full.Load()
 	if !g.whole {
@@ -113,16 +113,14 @@ func (g *sharedRows) keep(w *Worker, i int, row *Row) error {
 		g.full.Store(true)
 		return nil
 	}
-	n := row.size()
+	kept, n := pack(row, g.arena.of(w).take)
 	held := g.held.Add(n)
-	err := g.query.holdPoints(n)
+	err := g.query.holdOverhead(n)
 	if most := g.query.SamplesMax; err != nil || most > 0 && held > most/sharedPart {
 		g.full.Store(true)
 		return nil
 	}
-	copied := Row{Floats: g.arena.of(w).take(len(row.Floats)), Histograms: slices.Clone(row.Histograms)}
-	copy(copied.Floats, row.Floats)
-	g.rows[i] = copied
+	g.rows[i] = kept
 	return nil
 }
 
@@ -135,19 +133,14 @@ func (g *sharedRows) ran() {
 
 // drop gives the rows' memory back.
 func (g *sharedRows) drop() {
-	g.query.release(g.held.Swap(0))
+	g.query.releaseOverhead(g.held.Swap(0))
 	g.rows, g.whole, g.arena = nil, false, perWorker[floats]{}
 }
 
 // replay gives copies of the rows: whoever takes them may change them.
 func (g *sharedRows) replay(ctx context.Context, grid Grid, each Each, sink Sink) error {
 	return g.query.runRows(ctx, rowsOf{len(g.rows), grid.Count(), func(w *Worker, i int, row *Row) error {
-		kept := &g.rows[i]
-		if kept.Floats == nil {
-			return nil
-		}
-		row.Floats, row.Histograms = w.Floats(len(kept.Floats)), slices.Clone(kept.Histograms)
-		copy(row.Floats, kept.Floats)
+		*row = g.rows[i].unpack(w)
 		return nil
 	}}, each, sink)
 }

@@ -130,13 +130,25 @@ func (r *reference) Series(ctx context.Context) ([]Series, error) {
 
 func (r *reference) Run(ctx context.Context, each Each, sink Sink) error {
 	return r.query.runRows(ctx, rowsOf{len(r.matrix), r.grid.Count(), func(w *Worker, i int, row *Row) error {
-		*row = w.Row(r.grid.Count())
-		for _, p := range r.matrix[i].Floats {
-			row.Floats[(p.T-r.grid.Start)/r.grid.Step] = p.F
+		s, own := &r.matrix[i], stretch{}
+		if n := len(s.Floats); n > 0 {
+			own = stretch{r.stepAt(s.Floats[0].T), r.stepAt(s.Floats[n-1].T) + 1}
 		}
-		for _, p := range r.matrix[i].Histograms {
-			row.Set(int((p.T-r.grid.Start)/r.grid.Step), 0, p.H)
+		if n := len(s.Histograms); n > 0 {
+			own = own.hull(stretch{r.stepAt(s.Histograms[0].T), r.stepAt(s.Histograms[n-1].T) + 1})
+		}
+		if own.empty() {
+			return nil
+		}
+		*row = w.Stretch(own.from, own.to)
+		for _, p := range s.Floats {
+			row.Set(r.stepAt(p.T), p.F, nil)
+		}
+		for _, p := range s.Histograms {
+			row.Set(r.stepAt(p.T), 0, p.H)
 		}
 		return nil
 	}}, each, sink)
 }
+
+func (r *reference) stepAt(t int64) int { return int((t - r.grid.Start) / r.grid.Step) }

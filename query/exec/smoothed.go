@@ -48,10 +48,14 @@ func (s *smoothed) fill(w *Worker, i int, row *Row) error {
 	if err := s.clean(clean, c); err != nil {
 		return err
 	}
-	*row = w.Row(s.grid.Count())
+	own := s.looks().reach(c)
+	if own.empty() {
+		return nil
+	}
+	*row = w.Stretch(own.from, own.to)
 	name := s.series[i].Labels.Get(labels.MetricName)
 	start, step := s.reference()
-	for k := range row.Floats {
+	for k := own.from; k < own.to; k++ {
 		at := start + int64(k)*step
 		from, to := between(len(clean.Times), func(i int) int64 { return clean.Times[i] }, at-s.query.Lookback, at+s.query.Lookback)
 		hFrom, hTo := between(len(clean.histograms), func(i int) int64 { return clean.histograms[i].T }, at-s.query.Lookback, at+s.query.Lookback)
@@ -68,10 +72,16 @@ func (s *smoothed) fill(w *Worker, i int, row *Row) error {
 				row.Set(k, 0, h)
 			}
 		case from < to:
-			row.Floats[k] = floatAt(clean.Times[from:to], clean.Values[from:to], at)
+			row.Floats[k-own.from] = floatAt(clean.Times[from:to], clean.Values[from:to], at)
 		}
 	}
 	return nil
+}
+
+// looks returns the windows around the steps.
+func (s *smoothed) looks() looks {
+	start, step := s.reference()
+	return looks{start + s.query.Lookback, step, s.grid.Count(), 2 * s.query.Lookback}
 }
 
 // clean takes the stale markers off c.
@@ -82,9 +92,7 @@ func (s *smoothed) clean(out *samples, c *chunks.Columns) error {
 			out.Times, out.Values = append(out.Times, c.Times[i]), append(out.Values, v)
 		}
 	}
-	start, step := s.reference()
-	at := looks{start + s.query.Lookback, step, s.grid.Count(), 2 * s.query.Lookback}
-	points, err := s.histograms(out.histograms[:0], c, at)
+	points, err := s.histograms(out.histograms[:0], c, s.looks())
 	out.histograms = points[:0]
 	for _, p := range points {
 		if !value.IsStaleNaN(p.H.Sum) {

@@ -88,19 +88,36 @@ func (p *windowed) read(w *Worker, i int) (*aggregates.Windows, error) {
 	return rows, nil
 }
 
-// locate returns which of the windows that end at ends the steps look at, in the bounds
+// reach returns the steps that may see one of the windows, if they look back so far.
+func (p *windowed) reach(rows *aggregates.Windows, back int64) (own stretch) {
+	s := selection{vs: p.vs, grid: p.Grid(), span: p.of.Span}
+	// A step is answered as of a time less than a window before it.
+	all := looks{n: p.of.Grid.Count(), span: back + p.of.Width}
+	all.start, all.step = s.reference()
+	if n := rows.Len(); n > 0 {
+		own = all.touching(rows.End[0], rows.End[n-1])
+	}
+	if n := len(rows.Histograms); n > 0 {
+		own = own.hull(all.touching(rows.Histograms[0].End, rows.Histograms[n-1].End))
+	}
+	return own
+}
+
+// locate returns which of the windows that end at ends the steps of a row look at, in the bounds
 // of a worker.
-func (p *windowed) locate(of **window.Bounds, ends []int64, back int64) *window.Bounds {
+func (p *windowed) locate(of **window.Bounds, ends []int64, back int64, row *Row) *window.Bounds {
 	if *of == nil {
 		*of = freeBounds.Get().(*window.Bounds)
 	}
 	b, s := *of, selection{vs: p.vs, grid: p.Grid(), span: p.of.Span}
 	b.Start, b.Step = s.reference()
+	b.Start = b.Ref(row.First)
+	b.First = row.First
 	b.Range, b.Width = back, p.of.Width
 	if p.of.Grid.Count() == 1 { // the plan says as of when
 		b.Start, b.Width = p.of.Maxt+p.of.Tail, 1
 	}
-	b.SetWindows(ends, p.of.Grid.Count())
+	b.SetWindows(ends, len(row.Floats))
 	return b
 }
 
@@ -116,9 +133,13 @@ func (s *atWindows) fill(w *Worker, i int, row *Row) error {
 	if err != nil || rows.Empty() {
 		return err
 	}
-	*row = w.Row(s.of.Grid.Count())
+	own := s.reach(rows, s.query.Lookback)
+	if own.empty() {
+		return nil
+	}
+	*row = w.Stretch(own.from, own.to)
 	back := s.of.Head + s.of.Maxt - s.of.Mint + 1 + s.of.Tail
-	b := s.locate(s.bounds.of(w), rows.End, back)
+	b := s.locate(s.bounds.of(w), rows.End, back, row)
 	for step, to := range b.To {
 		if b.From[step] == to {
 			continue
@@ -130,10 +151,10 @@ func (s *atWindows) fill(w *Worker, i int, row *Row) error {
 		if row.Floats[step] = rows.Last[at]; s.take == takesTime {
 			row.Floats[step] = float64(rows.LastTime[at]) / 1000
 		}
-		s.query.count(s.first+step, 1)
+		s.query.count(s.first+row.First+step, 1)
 	}
 	if len(rows.Histograms) > 0 {
-		s.fillHistograms(s.locate(s.ofHistograms.of(w), rows.Histograms.Times().End, back), b, rows, row)
+		s.fillHistograms(s.locate(s.ofHistograms.of(w), rows.Histograms.Times().End, back, row), b, rows, row)
 	}
 	return nil
 }
@@ -166,11 +187,12 @@ func (s *overWindows) fill(w *Worker, i int, row *Row) error {
 		return err
 	}
 	rows := window.Counted(s.counted.of(w), all)
-	if rows.Len()+len(all.Histograms) == 0 {
+	own := s.reach(all, s.of.Span)
+	if rows.Len()+len(all.Histograms) == 0 || own.empty() {
 		return nil
 	}
-	b := s.locate(s.bounds.of(w), rows.End, s.of.Span)
-	row.Floats = w.Floats(s.of.Grid.Count())
+	*row = Row{First: own.from, Floats: w.Floats(own.steps())}
+	b := s.locate(s.bounds.of(w), rows.End, s.of.Span, row)
 	sc := s.function.scratchOf(w)
 	s.rollup(row.Floats, rows, b, &sc.scratch)
 	s.function.countWindows(w, b)

@@ -27,11 +27,11 @@ func (s *atWindows) fillHistograms(b, floats *window.Bounds, rows *aggregates.Wi
 			continue
 		}
 		if s.take == takesTime {
-			row.Set(step, float64(r.LastTime)/1000, nil)
+			row.Set(row.First+step, float64(r.LastTime)/1000, nil)
 		} else {
-			row.Set(step, 0, r.Last)
+			row.Set(row.First+step, 0, r.Last)
 		}
-		s.query.count(s.first+step, histogramPoints(r.Last.Size()))
+		s.query.count(s.first+row.First+step, histogramPoints(r.Last.Size()))
 	}
 }
 
@@ -39,7 +39,7 @@ func (s *atWindows) fillHistograms(b, floats *window.Bounds, rows *aggregates.Wi
 // which has what those of floats do.
 func (s *overWindows) fillHistograms(w *Worker, i int, all aggregates.Histograms, floats *aggregates.Windows, row *Row) {
 	rows := slices.DeleteFunc(slices.Clone(all), func(r aggregates.HistogramWindow) bool { return r.Count == 0 })
-	b := s.locate(s.ofHistograms.of(w), rows.Times().End, s.of.Span)
+	b := s.locate(s.ofHistograms.of(w), rows.Times().End, s.of.Span, row)
 	s.function.countWindows(w, b)
 	of := *s.bounds.of(w)
 	for step, to := range b.To {
@@ -51,7 +51,7 @@ func (s *overWindows) fillHistograms(w *Worker, i int, all aggregates.Histograms
 			o.hasFloats, o.firstFloat, o.lastFloat = true, floats.FirstTime[from], floats.LastTime[to-1]
 		}
 		v, h := o.value()
-		row.Set(step, v, h)
+		row.Set(row.First+step, v, h)
 	}
 }
 

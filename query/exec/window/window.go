@@ -24,6 +24,8 @@ type Bounds struct {
 	Start, Step int64
 	Range       int64
 	Width       int64 // of windows, if samples are: see SetWindows
+	// First is the number that step 0 has in the caller's grid. Only the caller sets and reads it.
+	First int
 	// Step i looks at samples [From[i], To[i]).
 	From, To []int32
 	// Looked is the sum of all windows' lengths.
