@@ -48,11 +48,32 @@ func (es *epochs) enterEpoch() (*view.OpenEpoch, error) {
 	if es.closed.Load() {
 		return nil, ErrClosed
 	}
-	if es.current.Frozen() > es.options.BacklogMax {
+	if es.backlog() > es.options.BacklogMax {
 		return nil, ErrBacklog
 	}
 	es.epoch.Active.Add(1)
 	return es.epoch, nil
+}
+
+// heldShare is how many small epochs that wait for a deletion count as one.
+const heldShare = 64
+
+// backlog returns how many epochs wait for their flush. No flush can take those behind a
+// deletion, and each further deletion opens one. So they count by their memory, also while they
+// are flushed afterwards: writes go on as long as they fit.
+func (es *epochs) backlog() int {
+	if n := es.current.Frozen(); n < es.options.BacklogMax {
+		return n
+	}
+	shares := 0
+	for _, e := range es.current.FrozenEpochs() {
+		if e.CountsByBytes {
+			shares += int(min(1+e.Bytes()*heldShare/es.options.EpochBytesMax, heldShare))
+		} else {
+			shares += heldShare
+		}
+	}
+	return (shares + heldShare - 1) / heldShare
 }
 
 // freeze opens the next epoch and waits for the requests of the last one.
@@ -77,7 +98,7 @@ func (es *epochs) freeze(ctx context.Context) error {
 // too many epochs wait for their flush, unless the disk is too full for one. Nor does it wait
 // for a flush that waits for a request: that one's record may lie behind this entry in the log.
 func (es *epochs) follow(ctx context.Context, id uint64) error {
-	for es.current.Frozen() >= es.options.BacklogMax && !es.closed.Load() && es.store.Disk().Room() < kv.Low {
+	for es.backlog() >= es.options.BacklogMax && !es.closed.Load() && es.store.Disk().Room() < kv.Low {
 		sleep.Wake(es.wake)
 		if !sleep.For(ctx, backlogLook) {
 			return ctx.Err()
@@ -117,6 +138,9 @@ func (es *epochs) openEpoch(id uint64) *view.OpenEpoch {
 	e := view.NewOpenEpoch(id, es.options.Now())
 	if version := es.options.MapVersion; version != nil {
 		e.MapVersion = version()
+	}
+	if old := es.epoch; old != nil && es.held(old.ID) {
+		old.CountsByBytes = !old.Churning(churnSeriesMax) // Bytes leaves labels out
 	}
 	es.epoch = e
 	es.current.Swap(func(v *view.View) { v.Open(e) })

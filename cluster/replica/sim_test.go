@@ -44,6 +44,11 @@ func startNode(n sim.Identity) (sim.Node, error) {
 }
 
 func startNodeWith(n sim.Identity, o pebblekv.Options) (sim.Node, error) {
+	return startNodeOver(n, o, func(s *simNode) kv.Store { return s.store })
+}
+
+// startNodeOver gives the database the store that wrap returns.
+func startNodeOver(n sim.Identity, o pebblekv.Options, wrap func(*simNode) kv.Store) (sim.Node, error) {
 	s := &simNode{id: n.ID}
 	var err error
 	o.FS, o.Now = n.Disk.Files(), time.Now
@@ -63,7 +68,7 @@ func startNodeWith(n sim.Identity, o pebblekv.Options) (sim.Node, error) {
 	}
 	s.replica = New(Options{})
 	s.replica.KeepDeletionsIn(s.store)
-	s.db, err = tsdb.Open(context.Background(), s.store, tsdb.Options{
+	s.db, err = tsdb.Open(context.Background(), wrap(s), tsdb.Options{
 		Now: time.Now, Random: n.Random, Shared: s.replica, EpochAgeMax: 30 * time.Second, Width: time.Hour,
 	})
 	if err != nil {

@@ -145,6 +145,18 @@ func (c *Current) Frozen() int {
 	return n
 }
 
+// FrozenEpochs returns the epochs that wait to be flushed. The caller holds no view, so it must
+// not read their samples.
+func (c *Current) FrozenEpochs() []*Epoch {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.view == nil || len(c.view.Epochs) == 0 {
+		return nil
+	}
+	closed := c.view.Epochs[:len(c.view.Epochs)-1]
+	return slices.DeleteFunc(slices.Clone(closed), func(e *Epoch) bool { return e.Flushed })
+}
+
 // OldestEpoch returns the oldest epoch that is in memory, be it for a reader
 // with an old view: the series that it names must keep their references.
 func (c *Current) OldestEpoch() uint64 {

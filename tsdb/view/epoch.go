@@ -24,6 +24,8 @@ type OpenEpoch struct {
 	Opened   time.Time
 	// MapVersion is that of the map of shards under which the epoch takes appends.
 	MapVersion uint64
+	// CountsByBytes says how a frozen epoch counts towards the backlog.
+	CountsByBytes bool
 	// Counters are those of the batches appended, at most one an origin. They may be read
 	// when the epoch is frozen.
 	Counters []block.CounterRange
