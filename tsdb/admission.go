@@ -145,6 +145,7 @@ type admission struct {
 	outcome   *series.Outcome
 	low, high int64 // the window seen last, known to be admitted: [low, high)
 	added     int   // old partitions that the epoch did not have
+	oldMax    int   // old partitions that the epoch may have; 0 until one is met
 	full      bool  // the epoch reached its partition limit, partly through other requests
 	later     *series.Batch
 	laterRow  int // of batch, that later has last
@@ -274,7 +275,10 @@ func (a *admission) claimPartition(start int64) bool {
 		return true
 	}
 	old := start+2*a.db.options.Width.Milliseconds() <= a.bounds.now.UnixMilli()
-	added, full := a.epoch.Claim(view.Partition{Tenant: a.tenant, Start: start}, old, a.db.options.EpochPartitionsMax)
+	if old && a.oldMax == 0 {
+		a.oldMax = a.db.oldPartitionsMax()
+	}
+	added, full := a.epoch.Claim(view.Partition{Tenant: a.tenant, Start: start}, old, a.oldMax)
 	if full > 0 {
 		a.full = full > a.added
 		return a.full
@@ -283,6 +287,15 @@ func (a *admission) claimPartition(start int64) bool {
 		a.added++
 	}
 	return true
+}
+
+// oldPartitionsMax returns how many old partitions the open epoch may have. While flushes lag it
+// is a tenth. A wide backfill then waits for them in admitNext, and leaves the backlog to others.
+func (es *epochs) oldPartitionsMax() int {
+	if 2*es.backlog() >= es.options.BacklogMax {
+		return max(es.options.EpochPartitionsMax/10, 1)
+	}
+	return es.options.EpochPartitionsMax
 }
 
 // laterRowOf returns the batch of what the epoch has no room for, whose last row is that

@@ -59,10 +59,11 @@ type Options struct {
 	EpochAgeMax   time.Duration
 	EpochBytesMax int64
 	// EpochPartitionsMax bounds the old partitions that one epoch may touch, those
-	// that ended more than their width ago. Default 400.
+	// that ended more than their width ago. Default 4,000: a backfill of whole series
+	// over more partitions takes a flush for each request.
 	EpochPartitionsMax int
 	// BacklogMax bounds the frozen epochs that wait to be flushed; beyond it
-	// Append returns ErrBacklog. Default 4.
+	// Append returns ErrBacklog. Those that wait for a deletion count by their size. Default 4.
 	BacklogMax int
 	// CompressLog compresses large records of the database's own log. Records of a shared
 	// log stay plain, because a replica of the first release could not read them.
@@ -114,7 +115,7 @@ func (o Options) withDefaults() Options {
 		o.EpochBytesMax = 256 << 20
 	}
 	if o.EpochPartitionsMax == 0 {
-		o.EpochPartitionsMax = 400
+		o.EpochPartitionsMax = 4000
 	}
 	if o.BacklogMax == 0 {
 		o.BacklogMax = 4

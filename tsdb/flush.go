@@ -131,9 +131,7 @@ func (u *upkeep) split(e *head.Epoch, present int64) ([]*part, error) {
 			if n := len(starts); n > 0 && t >= starts[n-1] && t < starts[n-1]+width {
 				return
 			}
-			if start := view.StartOf(t, width); !slices.Contains(starts, start) {
-				starts = append(starts, start)
-			}
+			starts = append(starts, view.StartOf(t, width))
 		}
 		if s.Open.Count > 0 {
 			add(s.Open.MinTime)
@@ -156,6 +154,10 @@ func (u *upkeep) split(e *head.Epoch, present int64) ([]*part, error) {
 			add(x.Timestamp)
 		}
 		tenant := u.table.Tenant(s.Ref)
+		if len(starts) > 1 {
+			slices.Sort(starts)
+			starts = slices.Compact(starts)
+		}
 		for _, start := range starts {
 			p := parts[view.Partition{Tenant: tenant, Start: start}]
 			if p == nil {
@@ -215,12 +217,16 @@ func (f *flusher) commit(ctx context.Context, parts []*part) error {
 	if err := f.writer.Cut(); err != nil { // this table must not span other families
 		return err
 	}
-	for _, p := range parts {
+	present := view.StartOf(u.now().UnixMilli(), u.width.Milliseconds())
+	for i, p := range parts {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		if err := f.add(p); err != nil {
 			return err
+		}
+		if p.Start < present && len(parts)-i > openGenerationsMax { // trim would close it
+			u.generations.closeLast()
 		}
 	}
 	if err := u.noteFlush(f.epoch.ID, f.done); err != nil {

@@ -1,6 +1,8 @@
 package tsdb
 
 import (
+	"slices"
+
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/view"
@@ -58,6 +60,14 @@ func (o *openGenerations) trim(present int64) {
 	if n := len(o.list) - openGenerationsMax; n > 0 {
 		o.list = append(o.list[:0:0], o.list[n:]...)
 	}
+}
+
+// closeLast closes the generation that was used last, and frees its ordinals. A flush of
+// thousands of partitions must not hold those of all.
+func (o *openGenerations) closeLast() {
+	last := len(o.list) - 1
+	o.list[last].ordinals = nil
+	o.list = slices.Delete(o.list, last, last+1)
 }
 
 // close forgets the open generations for which gone returns true.

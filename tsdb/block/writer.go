@@ -2,7 +2,6 @@ package block
 
 import (
 	"fmt"
-	"math"
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/index"
@@ -29,6 +28,7 @@ type Writer struct {
 	open     kv.Table
 	key      []byte
 	value    []byte
+	cutter   cutter
 }
 
 // NewWriter returns a writer of tables for ingester.
@@ -153,15 +153,9 @@ type exemplarRow struct {
 // addChunks writes the chunk rows and returns the exemplar rows, whose keys
 // come later.
 func (w *Writer) addChunks(f *Flush, prefix []byte, s *Summary) (exemplars []exemplarRow, conflicts int, err error) {
-	var one head.Series
-	var buffer []byte
-	var cut cutter
 	end := f.ID.Start + f.Width
 	for _, m := range f.Members {
-		if !f.Epoch.One(m.Ref, &one, &buffer) {
-			continue
-		}
-		list, n, err := cut.window(&one, f.ID.Start, end)
+		list, all, n, err := w.cutter.cut(f, m.Ref)
 		if err != nil {
 			return exemplars, conflicts, err
 		}
@@ -181,7 +175,7 @@ func (w *Writer) addChunks(f *Flush, prefix []byte, s *Summary) (exemplars []exe
 			s.ChunkBytes += uint64(len(w.value))
 		}
 		var inside []head.Exemplar
-		for _, x := range one.Exemplars {
+		for _, x := range all {
 			if x.Timestamp >= f.ID.Start && x.Timestamp < end {
 				inside = append(inside, x)
 				s.MinTime, s.MaxTime = min(s.MinTime, x.Timestamp), max(s.MaxTime, x.Timestamp)
@@ -224,52 +218,4 @@ func (w *Writer) addIndex(f *Flush, prefix []byte) (err error) {
 		}
 	}
 	return nil
-}
-
-// cutter takes the part of a series that lies in a window.
-type cutter struct {
-	list    []chunks.Chunk
-	samples []chunks.Sample
-	times   []int64
-	values  []float64
-}
-
-// window returns the chunks of s in [start, end). The open chunk is passed on as
-// it is when it lies inside, has no start timestamp, and nothing else lies between its ends.
-func (c *cutter) window(s *head.Series, start, end int64) (list []chunks.Chunk, conflicts int, err error) {
-	inside := s.Extra
-	for len(inside) > 0 && inside[0].Time < start {
-		inside = inside[1:]
-	}
-	for len(inside) > 0 && inside[len(inside)-1].Time >= end {
-		inside = inside[:len(inside)-1]
-	}
-	open := s.Open
-	if open.Count > 0 && (open.MaxTime < start || open.MinTime >= end) {
-		open.Count = 0
-	}
-	whole := open.MinTime >= start && open.MaxTime < end
-	apart := len(inside) == 0 || inside[len(inside)-1].Time < open.MinTime || inside[0].Time > open.MaxTime
-	c.list = c.list[:0]
-	if open.Count == 0 || whole && apart && s.Start == 0 {
-		if open.Count > 0 {
-			c.list = append(c.list, open)
-		}
-		c.list, err = chunks.Encode(c.list, inside)
-		return c.list, 0, err
-	}
-	c.times, c.values, err = chunks.DecodeFloats(c.times[:0], c.values[:0], open.Data, open.Count)
-	if err != nil {
-		return nil, 0, err
-	}
-	c.samples = c.samples[:0]
-	for i, t := range c.times {
-		if t >= start && t < end {
-			c.samples = append(c.samples, chunks.Sample{Time: t, Start: s.Start, Bits: math.Float64bits(c.values[i])})
-		}
-	}
-	c.samples = append(c.samples, inside...)
-	c.samples, conflicts = chunks.SortAndJoin(c.samples)
-	c.list, err = chunks.Encode(c.list, c.samples)
-	return c.list, conflicts, err
 }

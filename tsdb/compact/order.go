@@ -3,6 +3,7 @@ package compact
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
@@ -96,7 +97,7 @@ func (m *Order) Sort() {
 		order[i] = uint32(i)
 	}
 	slices.SortFunc(order, func(a, b uint32) int {
-		return block.CompareSealed(series.Labels(m.pairs[a]), series.Labels(m.pairs[b]))
+		return comparePairs(m.pairs[a], m.pairs[b])
 	})
 	ranks := make([]uint32, len(order))
 	sorted := make([]string, len(order))
@@ -124,6 +125,17 @@ func (m *Order) Sort() {
 	slices.SortFunc(m.All, func(a, b Member) int {
 		return cmp.Or(slices.Compare(m.set(&a), m.set(&b)), cmp.Compare(a.Input, b.Input))
 	})
+}
+
+// comparePairs is block.CompareSealed of two encoded pairs. Most are short values of one label.
+func comparePairs(a, b string) int {
+	if a != "" && a[0] < 0x80 {
+		n := 1 + int(a[0]) // the name with its length
+		if len(a) > n && len(b) > n && a[:n] == b[:n] && a[n]|b[n] < 0x80 && a[1:n] != labelBound {
+			return strings.Compare(a[n+1:], b[n+1:])
+		}
+	}
+	return block.CompareSealed(series.Labels(a), series.Labels(b))
 }
 
 // labelBound is the label that tells the buckets of a histogram apart.

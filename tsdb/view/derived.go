@@ -21,7 +21,13 @@ func OfTenant(tenant series.TenantID, list []*Generation) []*Generation {
 
 // Of returns those of a list that belong to a partition. The list is in key order.
 func (p Partition) Of(list []*Generation) (out []*Generation) {
-	for _, g := range OfTenant(p.Tenant, list) {
+	list = OfTenant(p.Tenant, list)
+	if n := len(list); n > 0 && list[0].ID.Resolution == list[n-1].ID.Resolution { // then starts ascend
+		first := sort.Search(n, func(i int) bool { return list[i].ID.Start >= p.Start })
+		end := sort.Search(n, func(i int) bool { return list[i].ID.Start > p.Start })
+		list = list[first:end]
+	}
+	for _, g := range list {
 		if g.ID.Start == p.Start {
 			out = append(out, g)
 		}

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -102,7 +103,8 @@ func (v *View) NoteFlushed(epoch uint64) {
 func (v *View) Set(g block.Generation) *Generation {
 	list := v.list(g.ID)
 	i, found := slices.BinarySearchFunc(*list, g.ID, func(h *Generation, id block.ID) int {
-		return slices.Compare(h.ID.Prefix(), id.Prefix())
+		return cmp.Or(cmp.Compare(h.ID.Tenant, id.Tenant), cmp.Compare(h.ID.Resolution, id.Resolution), cmp.Compare(h.ID.Start, id.Start),
+			cmp.Compare(h.ID.Shard, id.Shard), cmp.Compare(h.ID.Generation, id.Generation))
 	})
 	if found {
 		old := (*list)[i]
