@@ -192,7 +192,7 @@ func (e *erasure) run(ctx context.Context) error {
 		e.report.State = DeletionDone
 		return e.upkeep.deletions.pass(e.before)
 	}
-	e.report.State, e.report.Partitions = DeletionDone, len(e.results)+e.thinned
+	e.report.State = DeletionDone
 	record, err := json.Marshal(e.report)
 	if err != nil {
 		return err

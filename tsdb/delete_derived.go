@@ -1,6 +1,7 @@
 package tsdb
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -25,16 +26,16 @@ type erasedWindows struct {
 // foresee reports how many partitions the deletion concerns, and whether it takes more than its
 // range.
 func (e *erasure) foresee(ctx context.Context, parts []view.Partition, windows []*view.Generation) error {
-	thinned := map[view.Partition]bool{}
+	e.thinned = map[view.Partition]int{}
 	for _, g := range windows {
 		if g.Derivation().Partial && !slices.Contains(parts, g.Partition()) {
-			thinned[g.Partition()] = true
+			e.thinned[g.Partition()]++
 		}
 	}
-	e.thinned = len(thinned)
-	e.report.Affected = len(parts) + e.thinned
+	e.report.Affected = len(parts) + len(e.thinned)
 	reach, err := e.upkeep.stored.Reach(ctx, e.Tenant, e.Selectors, e.Min, e.Max)
 	e.report.Warning = reach.Warning()
+	e.tell(e.report, false)
 	return err
 }
 
@@ -46,6 +47,7 @@ func (e *erasure) foresee(ctx context.Context, parts []view.Partition, windows [
 // Windows of a width that is not set are cut too: nobody would make them anew.
 func (e *erasure) rewriteWindows(ctx context.Context, concerned []*view.Generation) error {
 	samples := e.upkeep.lifetimes.ExpiryAt(e.Tenant, block.Raw, e.upkeep.lifetimes.Now())
+	slices.SortStableFunc(concerned, func(a, b *view.Generation) int { return cmp.Compare(a.ID.Start, b.ID.Start) })
 	for _, g := range concerned {
 		w, d := erasedWindows{old: g}, g.Derivation()
 		if d.Partial || !d.Outdated && (g.ID.Start < samples.Last || !e.upkeep.windows.Makes(g.ID.WindowWidth())) {
@@ -56,6 +58,10 @@ func (e *erasure) rewriteWindows(ctx context.Context, concerned []*view.Generati
 		}
 		if d.Partial { // of others the samples tell
 			e.countFreed(g, w.made)
+			if e.thinned[g.Partition()] == 1 {
+				e.report.Partitions++
+			}
+			e.thinned[g.Partition()]--
 		}
 		e.windows = append(e.windows, w)
 		e.advance()
@@ -77,11 +83,12 @@ func (e *erasure) countFreed(old *view.Generation, made *block.Generation) {
 // nothing.
 func (e *erasure) rewriteWindowsOf(ctx context.Context, g *view.Generation) (*block.Generation, error) {
 	u := e.upkeep
-	u.flushMu.Lock()
+	selected, err := e.selectIn(g)
+	if err != nil {
+		return nil, err
+	}
 	id := g.ID
-	id.Generation = u.generations.next
-	u.generations.next++
-	u.flushMu.Unlock()
+	id.Generation = u.takeNumbers(1)
 	derived := *g.Derivation()
 	if e.empties(g.Partition()) {
 		derived.Sources = nil
@@ -91,6 +98,7 @@ func (e *erasure) rewriteWindowsOf(ctx context.Context, g *view.Generation) (*bl
 	all := rollup.NewStoredSeries(block.NewReader(u.store, g.Generation))
 	cursor := all.NewWindowCursor(&block.WindowScratch{})
 	defer cursor.Close()
+	copier := block.WindowCopier{From: cursor, To: writer, Selected: selected}
 	var rows window.Windows
 	for {
 		ls, ordinal, err := all.Next()
@@ -102,6 +110,11 @@ func (e *erasure) rewriteWindowsOf(ctx context.Context, g *view.Generation) (*bl
 		}
 		if err := ctx.Err(); err != nil {
 			return nil, err
+		}
+		if copied, err := copier.Copy(ls, ordinal); err != nil {
+			return nil, err
+		} else if copied {
+			continue
 		}
 		rows.Reset()
 		if err := cursor.Read(ordinal, window.All, &rows); err != nil {

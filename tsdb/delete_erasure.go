@@ -2,17 +2,14 @@ package tsdb
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/chunks"
-	"github.com/varve-db/varve/chunks/column"
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
-	"github.com/varve-db/varve/tsdb/compact"
 	"github.com/varve-db/varve/tsdb/head"
 	"github.com/varve-db/varve/tsdb/view"
 )
@@ -28,14 +25,15 @@ type erasure struct {
 	windows []erasedWindows
 	views   []*view.View // that the results were made of
 	touched distinctSeries
-	thinned int // partitions of which only windows are rewritten
+	// thinned has the partitions of which only windows are rewritten, with how many generations are left to do.
+	thinned map[view.Partition]int
 }
 
 // advance tells that a partition more, or its windows, has been rewritten.
 func (e *erasure) advance() {
 	e.upkeep.deletions.job.Leave(0)
 	e.report.Series = e.touched.count()
-	e.report.Partitions, e.report.Seconds = len(e.results), e.upkeep.now().Sub(e.report.Asked).Seconds()
+	e.report.Seconds = e.upkeep.now().Sub(e.report.Asked).Seconds()
 	e.tell(e.report, false)
 }
 
@@ -82,9 +80,9 @@ func (e *erasure) find(ctx context.Context) (parts []view.Partition, windows []*
 		if n := len(parts); g.ID.Resolution == block.Raw && n > 0 && parts[n-1] == g.Partition() {
 			continue
 		}
-		if found, err := e.concerns(g); err != nil {
+		if selected, err := e.selectIn(g); err != nil {
 			return nil, nil, damageIn(g.Partition(), err)
-		} else if !found {
+		} else if len(selected) == 0 {
 			continue
 		}
 		if g.ID.Resolution == block.Raw {
@@ -96,76 +94,32 @@ func (e *erasure) find(ctx context.Context) (parts []view.Partition, windows []*
 	return parts, windows, nil
 }
 
-// concerns reports whether a generation may hold something to delete.
-func (e *erasure) concerns(g *view.Generation) (bool, error) {
+// selectIn returns the ordinals of a generation's series that may hold something to delete, ascending.
+func (e *erasure) selectIn(g *view.Generation) (selected []uint32, _ error) {
 	overlaps := func(f block.Summary) bool { return f.MinTime <= e.Max && f.MaxTime >= e.Min }
 	if g.ID.Tenant != e.Tenant || !slices.ContainsFunc(g.Flushes, overlaps) {
-		return false, nil
+		return nil, nil
 	}
 	r := block.NewReader(e.upkeep.store, g.Generation)
 	for _, ms := range e.Selectors {
-		found, pending, err := r.Match(index.Prepare(ms))
+		found, _, err := r.Match(index.Prepare(ms))
 		if err != nil {
-			return false, err
+			return nil, err
 		}
-		any := false
-		err = r.Labels(found.ToArray(), func(_ int, ls series.Labels) error {
-			any = any || block.Accepts(pending, ls)
+		candidates := found.ToArray()
+		err = r.Labels(candidates, func(i int, ls series.Labels) error {
+			if satisfies(ls, ms) {
+				selected = append(selected, candidates[i])
+			}
 			return nil
 		})
-		if any || err != nil {
-			return any, err
+		if err != nil {
+			return nil, err
 		}
+		slices.Sort(selected)
+		selected = slices.Compact(selected)
 	}
-	return false, nil
-}
-
-// rewrite makes a sealed generation of what is left of a partition's generations
-// that hold something to delete.
-func (e *erasure) rewrite(ctx context.Context, p view.Partition) error {
-	u := e.upkeep
-	v, id, err := u.beginSeal(p)
-	if err != nil {
-		return err
-	}
-	v = u.current.WithoutEpochs(v, p.Of(v.Generations), nil)
-	e.views = append(e.views, v)
-	now := u.now()
-	report := SealReport{Tenant: p.Tenant, Start: p.Start, End: p.Start + u.width.Milliseconds()}
-	s := &compact.Merge{ID: id, Pace: compact.NewPace(&u.jobs, now, false), Taker: e, Strict: true}
-	for _, g := range v.Generations {
-		if found, err := e.concerns(g); err != nil {
-			return err
-		} else if found {
-			s.Inputs = append(s.Inputs, compact.Input{Reader: block.NewReader(u.store, g.Generation), Held: g})
-		}
-	}
-	if len(s.Inputs) == 0 { // retention was faster
-		return nil
-	}
-	level := column.Fast
-	if now.UnixMilli() >= report.End {
-		level = column.Balanced
-	}
-	s.Writer = block.NewSealWriter(u.store, id, u.width.Milliseconds(), s.Plan(), level)
-	s.Writer.Covers(s.Counters())
-	defer s.Writer.Abandon()
-	defer u.jobs.Sealing.End()
-	sealed, err := s.Run(ctx)
-	if err == nil {
-		err = u.store.Ingest(ctx, s.Tables)
-	}
-	if err != nil {
-		return fmt.Errorf("rewrite %s: %w", id, err)
-	}
-	e.results = append(e.results, sealResult{merge: s, generation: sealed})
-	for _, in := range s.Inputs {
-		for _, f := range in.Held.Flushes {
-			e.report.BytesFreed += int64(f.ChunkBytes)
-		}
-	}
-	e.report.BytesFreed -= int64(sealed.Flushes[0].ChunkBytes)
-	return nil
+	return selected, nil
 }
 
 // From takes what is to go out of a series's samples and exemplars.

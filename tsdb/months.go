@@ -209,7 +209,12 @@ func (u *upkeep) ingestMonth(ctx context.Context, to kv.Ingester, g block.Genera
 	if err != nil {
 		return err
 	}
-	err = to.Ingest(ctx, slices.Concat(manifest, tables))
+	return u.ingestFrom(ctx, to, slices.Concat(manifest, tables))
+}
+
+// ingestFrom stores the tables of to, which is the store or a buffer.
+func (u *upkeep) ingestFrom(ctx context.Context, to kv.Ingester, tables []kv.Table) error {
+	err := to.Ingest(ctx, tables)
 	if rows, buffered := to.(*block.RowBuffer); buffered && err == nil {
 		return rows.Commit(ctx, u.store)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/varve-db/varve/chunks/column"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/compact"
@@ -44,7 +45,7 @@ func (u *upkeep) sealSmall(ctx context.Context, plans []sealPlan) (reports []Sea
 	}
 	u.current.Release(v)
 	for len(small) >= groupPartitionsMin {
-		g := sealGroup{upkeep: u, plans: small[:min(len(small), groupPartitionsMax)]}
+		g := sealGroup{upkeep: u, plans: small[:min(len(small), groupPartitionsMax)], encoders: map[column.Level]*column.Encoder{}}
 		if err := g.seal(ctx); err != nil {
 			if ctx.Err() != nil || errors.Is(err, ErrClosed) {
 				return reports, nil, err
@@ -83,6 +84,10 @@ type sealGroup struct {
 	bytes   uint64
 	results []sealResult
 	reports []SealReport // one for each result
+
+	// The partitions share these.
+	merging  compact.Merge
+	encoders map[column.Level]*column.Encoder
 }
 
 func (g *sealGroup) seal(ctx context.Context) error {
@@ -158,13 +163,17 @@ func (g *sealGroup) merge(ctx context.Context, v *view.View, p sealPlan, number 
 	}
 	started, width := u.now(), u.width.Milliseconds()
 	id := block.ID{Tenant: p.Tenant, Resolution: block.Raw, Start: p.Start, Generation: number}
-	m := compact.Merge{ID: id, Pace: compact.NewPace(&u.jobs, started, p.due)}
+	m := &g.merging
+	m.Reset(id, compact.NewPace(&u.jobs, started, p.due))
 	var held compact.Merge // what switchTo needs, without the merge's buffers
 	for _, in := range inputs {
 		m.Inputs = append(m.Inputs, compact.Input{Reader: block.NewReader(u.store, in.Generation), Held: in})
 		held.Inputs = append(held.Inputs, compact.Input{Held: in})
 	}
-	m.Writer = block.NewSealWriter(&g.rows, id, width, m.Plan(), p.level)
+	if g.encoders[p.level] == nil {
+		g.encoders[p.level] = column.NewEncoder(p.level)
+	}
+	m.Writer = block.NewSealWriterWith(&g.rows, id, width, m.Plan(), g.encoders[p.level])
 	m.Writer.Covers(m.Counters())
 	defer m.Writer.Abandon()
 	defer u.jobs.Sealing.End()

@@ -6,7 +6,6 @@ import (
 	"unsafe"
 
 	"github.com/RoaringBitmap/roaring/v2"
-	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/kv"
@@ -253,15 +252,4 @@ func (r *Reader) ValuesWithin(name string, within *roaring.Bitmap, values map[st
 	}
 	column.add(values, within)
 	return true, nil
-}
-
-// Metric returns the ordinals of the series with the metric name, or, if it is
-// empty, of those without one.
-func (r *Reader) Metric(name string) (*roaring.Bitmap, error) {
-	m, err := labels.NewMatcher(labels.MatchEqual, series.MetricName, name)
-	if err != nil {
-		return nil, err
-	}
-	found, _, err := r.Match(index.Prepare([]*labels.Matcher{m}))
-	return found, err
 }

@@ -1,6 +1,7 @@
 package block
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"math"
@@ -55,13 +56,19 @@ type sealFamilies struct{ values, times, labels, postings, histograms, exemplars
 // NewSealWriter returns a writer of the generation id, whose window is width
 // milliseconds long and whose columns are encoded at level.
 func NewSealWriter(ingester kv.Ingester, id ID, width int64, s Slices, level column.Level) *SealWriter {
+	return NewSealWriterWith(ingester, id, width, s, column.NewEncoder(level))
+}
+
+// NewSealWriterWith is NewSealWriter with the encoder of an earlier writer. A new encoder costs
+// more than the columns of a small partition.
+func NewSealWriterWith(ingester kv.Ingester, id ID, width int64, s Slices, encoder *column.Encoder) *SealWriter {
 	w := &SealWriter{
 		id: id, prefix: id.Prefix(), slices: s,
 		sealFamilies: sealFamilies{
 			values: NewWriter(ingester), times: NewWriter(ingester), labels: NewWriter(ingester),
 			postings: NewWriter(ingester), histograms: NewWriter(ingester), exemplars: NewWriter(ingester),
 		},
-		encoder: column.NewEncoder(level), index: map[string]*runs{},
+		encoder: encoder, index: map[string]*runs{},
 		summary: Summary{Width: width, Shards: 1, MinTime: math.MaxInt64, MaxTime: math.MinInt64},
 	}
 	w.runs = chunks.NewHistogramEncoder(w.encoder)
@@ -116,17 +123,28 @@ func (w *SealWriter) Add(ls series.Labels, c *chunks.Columns, exemplars []head.E
 	}
 	w.digest.add(ls, c)
 	w.count(ls, c, size+w.groupSize()-before)
-	if len(exemplars) > 0 {
-		for _, x := range exemplars {
-			w.summary.MinTime, w.summary.MaxTime = min(w.summary.MinTime, x.Timestamp), max(w.summary.MaxTime, x.Timestamp)
-		}
-		w.summary.Exemplars += uint64(len(exemplars))
-		w.row = appendExemplars(w.row[:0], w.id.Start, exemplars)
-		if err := w.exemplars.Set(w.keyOf(familyExemplars, 0, ordinal), w.row); err != nil {
-			return err
-		}
+	if err := w.addExemplars(ordinal, exemplars); err != nil {
+		return err
 	}
 	return w.addLabels(ordinal, ls)
+}
+
+func (w *SealWriter) addExemplars(ordinal uint32, exemplars []head.Exemplar) error {
+	if len(exemplars) == 0 {
+		return nil
+	}
+	for _, x := range exemplars {
+		w.summary.include(x.Timestamp, x.Timestamp)
+	}
+	w.summary.Exemplars += uint64(len(exemplars))
+	w.row = appendExemplars(w.row[:0], w.id.Start, exemplars)
+	return w.exemplars.Set(w.keyOf(familyExemplars, 0, ordinal), w.row)
+}
+
+// include widens the summary's range of time.
+func (s *Summary) include(first, last int64) {
+	s.MinTime = min(s.MinTime, first)
+	s.MaxTime = max(s.MaxTime, last)
 }
 
 // count keeps the figures of the summary.
@@ -134,19 +152,24 @@ func (w *SealWriter) count(ls series.Labels, c *chunks.Columns, size int) {
 	s := &w.summary
 	s.Samples += uint64(c.Len())
 	if n := len(c.Times); n > 0 {
-		s.MinTime, s.MaxTime = min(s.MinTime, c.Times[0]), max(s.MaxTime, c.Times[n-1])
+		s.include(c.Times[0], c.Times[n-1])
 	}
 	if n := len(c.Histograms); n > 0 {
-		s.MinTime, s.MaxTime = min(s.MinTime, c.Histograms[0].Time), max(s.MaxTime, c.Histograms[n-1].Time)
+		s.include(c.Histograms[0].Time, c.Histograms[n-1].Time)
 	}
+	u := w.useOf(ls)
+	u.Series++
+	u.Samples += uint64(c.Len())
+	u.Bytes += uint64(max(size, 0))
+}
+
+// useOf returns the figures of the metric of the series that is being added.
+func (w *SealWriter) useOf(ls series.Labels) *MetricUse {
 	name := ls.Get(series.MetricName)
 	if n := len(w.use); n == 0 || w.use[n-1].Name != string(name) {
 		w.use = append(w.use, MetricUse{Name: string(name)})
 	}
-	u := &w.use[len(w.use)-1]
-	u.Series++
-	u.Samples += uint64(c.Len())
-	u.Bytes += uint64(max(size, 0))
+	return &w.use[len(w.use)-1]
 }
 
 // groupEnds reports whether the series ls begins a new group of cells.
@@ -175,19 +198,23 @@ func (w *SealWriter) groupSize() (n int) {
 // endGroup writes the cells of the group.
 func (w *SealWriter) endGroup() error {
 	for slice, cell := range w.cells {
-		if cell.Len() == 0 {
-			continue
-		}
-		w.row = cell.AppendTo(w.row[:0])
-		key := keyspace.AppendUint16(w.keyOf(familyValues, w.next-1), uint16(slice))
-		if err := w.values.Set(key, w.row); err != nil {
+		if err := w.writeCell(cell, w.next-1, uint16(slice)); err != nil {
 			return err
 		}
-		w.summary.ChunkBytes += uint64(len(w.row))
-		cell.Reset()
 	}
 	w.group, w.members = w.next, [slicesMax]int{}
 	return nil
+}
+
+// writeCell writes a cell, unless it is empty, and resets it. Last is the last ordinal of its group.
+func (w *SealWriter) writeCell(cell *column.CellWriter, last uint32, slice uint16) error {
+	if cell.Len() == 0 {
+		return nil
+	}
+	w.row = cell.AppendTo(w.row[:0])
+	w.summary.ChunkBytes += uint64(len(w.row))
+	cell.Reset()
+	return w.values.Set(keyspace.AppendUint16(w.keyOf(familyValues, last), slice), w.row)
 }
 
 // addFloats adds the series's floats to the cells of their slices.
@@ -276,6 +303,11 @@ func (w *SealWriter) addLabels(ordinal uint32, ls series.Labels) error {
 		set.add(ordinal)
 		rest = after
 	}
+	return w.addSet(ls)
+}
+
+// addSet adds the label set of the last series to the row being built.
+func (w *SealWriter) addSet(ls series.Labels) error {
 	w.set.add(ls)
 	if w.set.count == labelsPerRow {
 		return w.endLabels()
@@ -327,17 +359,21 @@ func (w *SealWriter) Finish() (Generation, []kv.Table, error) {
 
 // addIndex writes the postings.
 func (w *SealWriter) addIndex() error {
-	pairs := make([]series.Labels, 0, len(w.index))
-	for pair := range w.index {
-		pairs = append(pairs, series.Labels(pair))
+	type posting struct {
+		key []byte // behind the family
+		set *runs
 	}
-	slices.SortFunc(pairs, series.Compare)
+	list := make([]posting, 0, len(w.index))
+	for pair, set := range w.index {
+		w.key = append(w.key[:0], pair...)
+		name, value, _, _ := series.Labels(w.key).CutPair()
+		list = append(list, posting{keyspace.AppendString(keyspace.AppendString(make([]byte, 0, len(pair)+2), name), value), set})
+	}
+	slices.SortFunc(list, func(a, b posting) int { return bytes.Compare(a.key, b.key) })
 	var err error
-	for _, pair := range pairs {
-		name, value, _, _ := pair.CutPair()
-		key := keyspace.AppendString(keyspace.AppendString(w.keyOf(familyPostings), name), value)
-		w.key = keyspace.AppendUint32(key, 0)
-		if w.row, err = w.index[string(pair)].append(w.row[:0]); err != nil {
+	for _, p := range list {
+		w.key = keyspace.AppendUint32(append(w.keyOf(familyPostings), p.key...), 0)
+		if w.row, err = p.set.append(w.row[:0]); err != nil {
 			return err
 		}
 		if err := w.postings.Set(w.key, w.row); err != nil {
@@ -388,9 +424,6 @@ const (
 // not yet.
 func (w *SealWriter) timeSlice(target uint64, slice int, times []int64) (column.Slice, error) {
 	d := &w.dates
-	if d.byHash == nil || len(d.byHash) >= timeHashesMax {
-		d.byHash = map[[16]byte]uint32{}
-	}
 	if d.recent == nil || d.held >= timesHeldMax {
 		d.recent, d.held = map[targetSlice]timeColumn{}, 0
 	}
@@ -401,23 +434,37 @@ func (w *SealWriter) timeSlice(target uint64, slice int, times []int64) (column.
 			return column.Slice{Column: recent.id, Offset: uint32(offset), Length: length}, nil
 		}
 	}
-	hash := column.HashTimes(times)
-	id, known := d.byHash[hash]
-	if !known {
-		id = d.next
-		d.next++
-		d.byHash[hash] = id
-		w.row = w.encoder.AppendTimes(w.row[:0], times)
-		if err := w.times.Set(w.keyOf(familyTimes, id), w.row); err != nil {
-			return column.Slice{}, err
-		}
-		d.bytes += uint64(len(w.row))
+	id, err := w.storeTimes(times, nil)
+	if err != nil {
+		return column.Slice{}, err
 	}
 	if recent := d.recent[place]; len(times) >= len(recent.times) {
 		d.held += len(times) - len(recent.times)
 		d.recent[place] = timeColumn{id, append(recent.times[:0], times...)}
 	}
 	return column.Slice{Column: id, Length: length}, nil
+}
+
+// storeTimes returns the number of the column that has exactly these timestamps. It stores the
+// column if it is new. Row is its encoding, or nil.
+func (w *SealWriter) storeTimes(times []int64, row []byte) (uint32, error) {
+	d := &w.dates
+	if d.byHash == nil || len(d.byHash) >= timeHashesMax {
+		d.byHash = map[[16]byte]uint32{}
+	}
+	hash := column.HashTimes(times)
+	if id, known := d.byHash[hash]; known {
+		return id, nil
+	}
+	if row == nil {
+		w.row = w.encoder.AppendTimes(w.row[:0], times)
+		row = w.row
+	}
+	id := d.next
+	d.next++
+	d.byHash[hash] = id
+	d.bytes += uint64(len(row))
+	return id, w.times.Set(w.keyOf(familyTimes, id), row)
 }
 
 // targetOf hashes the labels that tell from where a series was scraped.

@@ -44,9 +44,7 @@ func (w *WindowWriter) Add(ls series.Labels, rows *window.Windows) error {
 	}
 	ordinal := w.next
 	w.next++
-	if n := len(w.use); n == 0 || w.use[n-1].Name != name {
-		w.use = append(w.use, MetricUse{Name: name})
-	}
+	u := w.useOf(ls)
 	before := w.cell.Size()
 	for from := 0; from < rows.Len(); from += window.RowsMax {
 		to := min(from+window.RowsMax, rows.Len())
@@ -63,7 +61,6 @@ func (w *WindowWriter) Add(ls series.Labels, rows *window.Windows) error {
 			return fmt.Errorf("encode histograms of series %d: %w", ordinal, err)
 		}
 	}
-	u := &w.use[len(w.use)-1]
 	u.Series++
 	u.Bytes += uint64(w.cell.Size() - before)
 	return w.addLabels(ordinal, ls)
@@ -77,11 +74,14 @@ func (w *WindowWriter) addRows(rows *window.Windows, from, to int, add func(shap
 	if err != nil {
 		return err
 	}
-	s := &w.summary
-	s.MinTime, s.MaxTime = min(s.MinTime, firstTime(rows, from)), max(s.MaxTime, lastTime(rows, to-1))
-	s.Samples += uint64(to - from)
-	w.use[len(w.use)-1].Samples += uint64(to - from)
+	w.countRows(rows, from, to)
 	return add(id)
+}
+
+func (w *WindowWriter) countRows(rows *window.Windows, from, to int) {
+	w.summary.include(firstTime(rows, from), lastTime(rows, to-1))
+	w.summary.Samples += uint64(to - from)
+	w.use[len(w.use)-1].Samples += uint64(to - from)
 }
 
 // firstTime and lastTime are those of the samples and the stale marker of a row.

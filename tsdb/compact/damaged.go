@@ -4,10 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/RoaringBitmap/roaring/v2"
-
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 )
 
@@ -54,63 +51,4 @@ func (s *Merge) keepDamaged() (incomplete bool, err error) {
 			"generation", in.Held.ID.String(), "files", files, "error", in.lost)
 	}
 	return incomplete, nil
-}
-
-// metricNames adds the names of the metrics of an input to names.
-func (s *Merge) metricNames(in *Input, names map[string]struct{}) error {
-	err := in.LabelValues(series.MetricName, nil, names)
-	if !block.IsDamage(err) {
-		return err
-	}
-	if err := s.findByLabels(in); err != nil {
-		return err
-	}
-	for name := range in.metrics {
-		names[name] = struct{}{}
-	}
-	return nil
-}
-
-// metricOf returns the series of an input that have a metric name.
-func (s *Merge) metricOf(in *Input, name string) (*roaring.Bitmap, error) {
-	if in.metrics == nil {
-		found, err := in.Metric(name)
-		if !block.IsDamage(err) {
-			return found, err
-		}
-		if err := s.findByLabels(in); err != nil {
-			return nil, err
-		}
-	}
-	if found := in.metrics[name]; found != nil {
-		return found, nil
-	}
-	return roaring.New(), nil
-}
-
-// findByLabels finds the series of each metric without postings.
-func (s *Merge) findByLabels(in *Input) error {
-	const part = 1 << 16
-	in.metrics = map[string]*roaring.Bitmap{}
-	ordinals := make([]uint32, 0, part)
-	for from := uint32(0); from < in.Series(); from += uint32(len(ordinals)) {
-		ordinals = ordinals[:0]
-		for n := from; n < in.Series() && len(ordinals) < part; n++ {
-			ordinals = append(ordinals, n)
-		}
-		err := in.Labels(ordinals, func(i int, ls series.Labels) error {
-			name := ls.Get(series.MetricName)
-			found := in.metrics[string(name)]
-			if found == nil {
-				found = roaring.New()
-				in.metrics[string(name)] = found
-			}
-			found.Add(ordinals[i])
-			return nil
-		})
-		if err := s.leaveOut(in, err); err != nil {
-			return err
-		}
-	}
-	return nil
 }

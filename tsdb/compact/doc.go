@@ -9,4 +9,5 @@
 // can be read. Members of an Order with equal labels are neighbours once it is sorted, in
 // the order of their inputs.
 // Read plan.go first, then merge.go and order.go; pace.go says when a job pauses and ends.
+// copy.go has what a deletion does in place of a merge.
 package compact

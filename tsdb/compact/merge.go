@@ -6,8 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/RoaringBitmap/roaring/v2"
-
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
@@ -19,6 +17,7 @@ import (
 // What a seal holds in memory. It is one goroutine, there is one at a time, and
 // none of this grows with the number of samples:
 //
+//   - the names of all metrics, and 12 bytes for each run of their series in an input;
 //   - the label sets of one metric at a time, or of a block of small ones, see
 //     Order: for a fleet some 60 bytes a series of the largest metric;
 //   - the samples of neighbouring series, at most sealBlockSamples: 32 MiB, or
@@ -51,8 +50,13 @@ type Merge struct {
 
 	block  int // series that are read together
 	metric Order
-	sealed block.SealedReader
+	sealed *block.SealedReader // large, so nil until a sealed input is read
 	sealScratch
+}
+
+// Reset prepares s for another partition. It keeps the memory for labels and rows.
+func (s *Merge) Reset(id block.ID, pace Pace) {
+	*s = Merge{ID: id, Pace: pace, metric: s.metric, sealScratch: s.sealScratch}
 }
 
 // Taker takes samples out that are to go.
@@ -116,10 +120,7 @@ func (s *sealScratch) forget(i int) {
 type Input struct {
 	*block.Reader
 	Held *view.Generation
-	// metrics are the series by metric, found through their labels as the postings cannot
-	// be read; else nil.
-	metrics map[string]*roaring.Bitmap
-	lost    error // why some rows are left out, if any are
+	lost error // why some rows are left out, if any are
 }
 
 // Plan divides the inputs' range of time, and their series into blocks, and
@@ -139,11 +140,16 @@ func (s *Merge) Plan() block.Slices {
 		}
 	}
 	each := samples / uint64(max(largest.Series(), 1))
-	s.block = int(min(max(sealBlockSamples/max(each, 1), 1), BlockSeries))
+	s.block = blockSeries(each)
 	s.Pace.env.Sealing.begin(s.Pace.started, series, samples)
 	plan := block.PlanSlices(start, end, each)
 	_ = sliceChurn(&plan, largest.Reader) // Run meets the same rows, and reports them
 	return plan
+}
+
+// blockSeries returns how many series are read together, if each has so many samples.
+func blockSeries(each uint64) int {
+	return int(min(max(sealBlockSamples/max(each, 1), 1), BlockSeries))
 }
 
 func sliceChurn(plan *block.Slices, largest *block.Reader) (err error) {
@@ -165,25 +171,36 @@ func (s *Merge) Counters() (all []block.CounterRange) {
 // Run writes all series in order, metric by metric, small ones together.
 func (s *Merge) Run(ctx context.Context) (_ block.Generation, err error) {
 	defer Guard(&err)
-	names := map[string]struct{}{"": {}}
+	metrics := metricRuns{}
 	for i := range s.Inputs {
-		if err := s.metricNames(&s.Inputs[i], names); err != nil {
+		if err := s.listMetrics(metrics, uint32(i)); err != nil {
 			return block.Generation{}, err
 		}
 	}
-	for rest := slices.Sorted(maps.Keys(names)); len(rest) > 0; {
+	if err := s.addMetrics(ctx, metrics); err != nil {
+		return block.Generation{}, err
+	}
+	return s.finish()
+}
+
+func (s *Merge) addMetrics(ctx context.Context, metrics metricRuns) error {
+	for rest := slices.Sorted(maps.Keys(metrics)); len(rest) > 0; {
 		if err := s.step(ctx); err != nil {
-			return block.Generation{}, err
+			return err
 		}
-		n, err := s.findMetrics(rest)
+		n, err := s.findMetrics(metrics, rest)
 		if err != nil {
-			return block.Generation{}, err
+			return err
 		}
 		rest = rest[n:]
 		if err := s.addMetric(ctx); err != nil {
-			return block.Generation{}, err
+			return err
 		}
 	}
+	return nil
+}
+
+func (s *Merge) finish() (block.Generation, error) {
 	generation, tables, err := s.Writer.Finish()
 	s.Tables = tables
 	if err == nil {
@@ -195,29 +212,24 @@ func (s *Merge) Run(ctx context.Context) (_ block.Generation, err error) {
 // findMetrics finds the series of the first metrics of names, as many as it takes
 // to fill a block, and puts them in the order of the result. It returns how many
 // metrics it took.
-func (s *Merge) findMetrics(names []string) (taken int, err error) {
-	sets := make([]*roaring.Bitmap, len(s.Inputs))
-	for largest := uint64(0); taken < len(names) && largest < uint64(s.block); taken++ {
-		for i := range s.Inputs {
-			found, err := s.metricOf(&s.Inputs[i], names[taken])
-			if err != nil {
-				return 0, err
+func (s *Merge) findMetrics(metrics metricRuns, names []string) (taken int, err error) {
+	sets, total := make([][]uint32, len(s.Inputs)), 0
+	for largest := 0; taken < len(names) && largest < s.block; taken++ {
+		for _, r := range metrics[names[taken]] {
+			set := slices.Grow(sets[r.input], int(r.end-r.first))
+			for ordinal := r.first; ordinal < r.end; ordinal++ {
+				set = append(set, ordinal)
 			}
-			if taken == 0 {
-				sets[i] = found
-			} else {
-				sets[i].Or(found)
-			}
-			largest = max(largest, sets[i].GetCardinality())
+			sets[r.input] = set
+			total += int(r.end - r.first)
+			largest = max(largest, len(set))
 		}
+		delete(metrics, names[taken])
 	}
-	total := uint64(0)
-	for _, set := range sets {
-		total += set.GetCardinality()
-	}
-	s.metric.Reset(int(total))
+	s.metric.Reset(total)
 	for i := range s.Inputs {
-		in, ordinals := &s.Inputs[i], sets[i].ToArray()
+		slices.Sort(sets[i])
+		in, ordinals := &s.Inputs[i], slices.Compact(sets[i]) // a series that is set aside may have two names
 		passedOver := len(ordinals)
 		err := in.Labels(ordinals, func(at int, ls series.Labels) error {
 			passedOver--
@@ -288,7 +300,7 @@ func (s *Merge) addBlock(ctx context.Context, list []Member, ends []int) error {
 			s.labels = s.metric.AppendLabels(s.labels[:0], first)
 			s.exemplars[at] = s.Taker.From(s.labels, &s.columns, s.exemplars[at])
 		}
-		if s.columns.Len() > 0 || len(s.exemplars[at]) > 0 {
+		if s.Writer != nil && (s.columns.Len() > 0 || len(s.exemplars[at]) > 0) {
 			head.SortExemplars(s.exemplars[at])
 			s.labels = s.metric.AppendLabels(s.labels[:0], first)
 			if err := s.Writer.Add(s.labels, &s.columns, s.exemplars[at]); err != nil {
@@ -354,6 +366,9 @@ func (s *Merge) readFlushed(in *Input, places []sealPlace, ordinals []uint32, nu
 
 // readSealed adds the samples of a sealed generation.
 func (s *Merge) readSealed(in *Input, places []sealPlace, ordinals []uint32, number *int) error {
+	if s.sealed == nil {
+		s.sealed = new(block.SealedReader)
+	}
 	f := &in.Held.Flushes[0]
 	wanted := block.Range{Min: f.MinTime, Max: f.MaxTime, Charge: s.countRead}
 	err := s.sealed.Floats(in.Reader, ordinals, wanted, func(i int, c chunks.Chunk) {

@@ -1,0 +1,41 @@
+package compact
+
+import (
+	"context"
+
+	"github.com/varve-db/varve/tsdb/block"
+)
+
+// Copy takes the place of Plan and Run for one sealed input. It copies the input's bytes without
+// what o names, and asks no Taker. The Writer must have the input's slices.
+func (s *Merge) Copy(ctx context.Context, o block.Omission) (g block.Generation, err error) {
+	defer Guard(&err)
+	in := &s.Inputs[0]
+	s.Pace.env.Sealing.begin(s.Pace.started, uint64(in.Series()), in.Held.Flushes[0].Samples)
+	if err := s.step(ctx); err != nil {
+		return g, err
+	}
+	if err := s.Writer.Copy(in.Reader, o, func(series, samples int) error { return s.advance(ctx, series, samples) }); err != nil {
+		return g, err
+	}
+	return s.finish()
+}
+
+// Visit shows the Taker some series, merged as in Run, and needs no Writer. Selected has ascending
+// ordinals for each input.
+func (s *Merge) Visit(ctx context.Context, selected [][]uint32) (err error) {
+	defer Guard(&err)
+	defer s.Pace.env.Sealing.End()
+	each := uint64(1) // samples of a series
+	metrics := metricRuns{}
+	for i, in := range s.Inputs {
+		for _, f := range in.Held.Flushes {
+			each += f.Samples / uint64(max(in.Series(), 1))
+		}
+		if err := s.listByLabels(metrics, uint32(i), selected[i]); err != nil {
+			return err
+		}
+	}
+	s.block = blockSeries(each)
+	return s.addMetrics(ctx, metrics)
+}
