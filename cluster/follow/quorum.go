@@ -134,9 +134,9 @@ func (q *Quorum) run(ctx context.Context, r *cells.Request, writes, reads int) (
 }
 
 // mayLack reports whether this site counts in no read of a part. A node learns that its copy is filling only when the
-// part starts. In a region the leader does so for all nodes.
+// part starts, and p may be a snapshot from before that. In a region the leader does so for all nodes.
 func (q *Quorum) mayLack(r *cells.Request, p *cells.Part) bool {
-	return p.State.Filling || r.Policy.Copies > 0 && !gate{q.site}.Confirmed(p.ID)
+	return p.State.Filling || r.Policy.Copies > 0 && (p.State.SiteID != q.site.options.ID || !gate{q.site}.Confirmed(p.ID))
 }
 
 // peers returns the other sites that hold a rule's keys.

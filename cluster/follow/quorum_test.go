@@ -447,3 +447,14 @@ func (w *world) carries(to *simSite) bool {
 	time.Sleep(time.Millisecond)
 	return slices.Contains(*w.reached.Load(), to)
 }
+
+func TestASnapshotOfACopiedStoreCountsInNoReadAfterThePartHasStarted(t *testing.T) {
+	withVoters(t, sites.Sites{Copies: 3, Nodes: siteNames}, func(v *voters) {
+		for id, want := range map[string]bool{v.sites["a"].options.ID: false, "the source of the copy": true} {
+			snapshot := &cells.Part{ID: thePart, State: cells.State{SiteID: id}}
+			if got := v.quorums["a"].mayLack(&cells.Request{Policy: v.policy}, snapshot); got != want {
+				v.t.Errorf("a snapshot with the id %q may lack writes: %v", id, got)
+			}
+		}
+	})
+}
