@@ -43,7 +43,7 @@ func (e envelope) seal(method string, body []byte) call.Request {
 	for _, text := range [...]string{e.from, e.to, e.stored, e.route} {
 		sealed = append(binary.AppendUvarint(sealed, uint64(len(text))), text...)
 	}
-	return call.Request{Method: method, Body: append(binary.AppendUvarint(sealed, e.version), body...)}
+	return call.Request{Method: method, Version: takesLosses, Body: append(binary.AppendUvarint(sealed, e.version), body...)}
 }
 
 // Handle has a server pass the calls of other nodes to s.
@@ -134,6 +134,9 @@ func (n *network) Call(ctx context.Context, peer string, part cells.PartID, rout
 		method = methodExchange
 	}
 	reply, err := n.call(ctx, method, envelope{to: peer, stored: part.Space, route: route, version: n.current().version(part.Space)}, body)
+	if err == nil {
+		reply, err = n.detachLoss(ctx, peer, reply)
+	}
 	if err == nil && route == follow.RoutePage {
 		err = n.checkPeer(ctx, part.Space, peer)
 	}
@@ -161,6 +164,9 @@ func (s *Service) serveSync(ctx context.Context, c *call.Call, e envelope) error
 	}
 	if err != nil {
 		return err
+	}
+	if c.Version >= takesLosses {
+		reply = s.attachLoss(e, reply)
 	}
 	return c.Reply(reply)
 }

@@ -7,8 +7,9 @@
 // Invariants:
 //   - A write counts on a node only if that node had the writer's list before and after it stored the rows.
 //   - A node with a new store has a new id, so it is filling, and counts in no read until it has caught up with all.
+//   - A peer's reply counts in a quorum only once this node has stored the loss that the peer knows.
 //   - A node that is not listed drops its rows only once a listed one has its last change, or it finds a mark of their deletion.
 //
-// Read service.go first, then calls.go, declare.go with list.go, leave.go, unnamed.go, lost.go and gone.go.
+// Read service.go first, then calls.go, declare.go with list.go, leave.go, unnamed.go, lost.go, gone.go and lostreply.go.
 // carry.go runs before a Service exists.
 package copies

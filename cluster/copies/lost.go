@@ -61,6 +61,12 @@ func (l *loss) accept(now time.Time) {
 	l.join(l.Lost, now.UTC())
 }
 
+// refuses reports whether no key may be called absent. A keyspace that is declared with one copy only warns, and so
+// does one that has lost a single copy under w=1 or with weak writes. All have chosen to go on with one disk.
+func (l *loss) refuses(p policy.Policy) bool {
+	return !l.Lost.IsZero() && p.Copies > 1 && (p.W > 1 && l.Lost.After(l.Weak) || l.Several.After(l.Accepted))
+}
+
 func readLoss(rows kv.Reader, stored string) (l loss) {
 	if row, err := rows.Get(lossKey(stored)); err == nil {
 		_ = json.Unmarshal(row, &l) // The scrubber reports damage.

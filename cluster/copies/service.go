@@ -265,8 +265,7 @@ func (s *Service) runHere(ctx context.Context, r *cells.Request) (*cells.Answer,
 }
 
 // runQuorum runs a request, and has it tell of a loss. A read looks for one afterwards, since it may have waited for
-// the copies that found it. A keyspace that is declared with one copy only warns, and so does one that has lost
-// a single copy under w=1 or with weak writes. All have chosen to go on with one disk.
+// the copies that found it. A write looks again after it has read the other copies.
 func (s *Service) runQuorum(ctx context.Context, r *cells.Request, stored string) (answer *cells.Answer, err error) {
 	if !r.Writes() {
 		if answer, err = s.quorum.Run(ctx, r); err != nil {
@@ -278,16 +277,34 @@ func (s *Service) runQuorum(ctx context.Context, r *cells.Request, stored string
 	if !l.Lost.IsZero() {
 		warning = lossText(r.Space, r.Policy.Copies, r.Policy.W, l.Lost)
 	}
-	if warning != "" && r.Policy.Copies > 1 && (r.Policy.W > 1 && l.Lost.After(l.Weak) || l.Several.After(l.Accepted)) {
+	if l.refuses(r.Policy) {
 		if err := s.refuseAbsent(ctx, r, warning); err != nil {
 			return nil, err
 		}
+	} else if answer == nil && len(r.Policy.Nodes) > 1 {
+		return s.writeUnlessLost(ctx, r, stored)
 	}
 	if answer == nil {
 		return s.quorum.Run(ctx, r)
 	}
 	answer.Warning = cmp.Or(warning, answer.Warning)
 	return answer, nil
+}
+
+// writeUnlessLost runs a write, and begins it anew if a loss becomes known before it has changed anything.
+func (s *Service) writeUnlessLost(ctx context.Context, r *cells.Request, stored string) (*cells.Answer, error) {
+	guarded := *r
+	guarded.Guards = append(slices.Clip(r.Guards), func(*cells.Part) error {
+		if l := s.lossOf(stored); l.refuses(r.Policy) {
+			return errLost
+		}
+		return nil
+	})
+	answer, err := s.quorum.Run(ctx, &guarded)
+	if errors.Is(err, errLost) {
+		return s.runQuorum(ctx, r, stored)
+	}
+	return answer, err
 }
 
 // Serves returns why this node cannot use its copies, whatever the other nodes do, or nil.

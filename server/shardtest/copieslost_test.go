@@ -1,11 +1,57 @@
 package shardtest
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"net"
 	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/server"
 )
+
+// callFaults are faults of the connections that nodes dial. Each may hold the address of a node.
+type callFaults struct {
+	deaf atomic.Value // No node can call it, but its own calls work.
+	mute atomic.Value // What it sends is lost. A cut alone delivers that when it heals, even for a node that has ended.
+}
+
+func (c *callFaults) install(o *server.Options) { o.Network = faultyDialer{o.Network, c} }
+
+type faultyDialer struct {
+	wire.Network
+	faults *callFaults
+}
+
+func (d faultyDialer) Dial(ctx context.Context, address string) (net.Conn, error) {
+	if host, _, _ := net.SplitHostPort(address); d.faults.deaf.Load() == host {
+		return nil, errors.New("connection refused")
+	}
+	conn, err := d.Network.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return faultyConn{conn, d.faults}, nil
+}
+
+type faultyConn struct {
+	net.Conn
+	faults *callFaults
+}
+
+func (c faultyConn) Write(b []byte) (int, error) {
+	if host, _, _ := net.SplitHostPort(c.LocalAddr().String()); c.faults.mute.Load() == host {
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
+}
 
 // awaitCopyStates takes pairs of a keyspace and its state.
 func (f *fleet) awaitCopyStates(pairs ...string) {
@@ -138,8 +184,58 @@ func TestOneLostDiskUnderW1AndOlderFoldersSaySo(t *testing.T) {
 	})
 }
 
+func TestANodeThatNobodyTellsOfALossLearnsItFromItsQuorum(t *testing.T) {
+	needBirths(t)
+	var faults callFaults
+	withFleet(t, layout{shards: []int{3}, options: faults.install}, func(f *fleet) {
+		requests := map[string]func() response{
+			"read":   func() response { return f.get(1, "/kv/v1/read/new") },
+			"listed": func() response { return f.get(1, "/kv/v1/listed") },
+			"locks":  func() response { return f.ask(1, http.MethodPut, "/kv/v1/locks/new", "v", "If-None-Match", "*") },
+		}
+		for space := range requests {
+			f.declareAt(1, space, `{"copies":3,"conditions":"local"}`)
+			f.awaitCopyStates(space, "ok")
+		}
+		f.stop(1)
+		second, third := f.copyFolder(2), f.copyFolder(3)
+		for space := range requests {
+			f.demand(2, http.MethodPut, "/kv/v1/"+space+"/new", "v")
+		}
+		f.stop(2, 3)
+		f.nodes[2].folder = second
+		f.nodes[3].folder = third
+		f.start(1, 2) // n2 catches up with n1 before any node can know of the loss.
+		f.awaitReady(1, 2)
+		time.Sleep(5 * time.Second)
+		f.stop(1)
+		f.start(3)
+		for space := range requests {
+			f.awaitText(2, "/kv/repair/"+space, `"node":"n2","state":"ok","list"`)
+		}
+
+		faults.deaf.Store(f.nodes[1].address)
+		f.start(1)
+		var clients sync.WaitGroup
+		for space, request := range requests {
+			clients.Go(func() {
+				lost := space + " has lost several copies"
+				r := request()
+				for try := 0; try < 300 && r.code == http.StatusServiceUnavailable && !strings.Contains(r.body, lost); try++ {
+					time.Sleep(100 * time.Millisecond)
+					r = request()
+				}
+				f.contains("the first answer", r, lost)
+			})
+		}
+		clients.Wait()
+		faults.deaf.Store("")
+	})
+}
+
 func TestALostWriteBelowThePolicySaysSo(t *testing.T) {
-	withFleet(t, layout{shards: []int{3}}, func(f *fleet) {
+	var faults callFaults
+	withFleet(t, layout{shards: []int{3}, options: faults.install}, func(f *fleet) {
 		f.declareCopies(1, `{"copies":3}`)
 		f.declareAt(1, "calm", `{"copies":3}`)
 		f.declareAt(1, "sudden", `{"copies":3}`)
@@ -149,9 +245,13 @@ func TestALostWriteBelowThePolicySaysSo(t *testing.T) {
 			t.Errorf("a write beside all nodes warns: %s", warning)
 		}
 		f.isolate(true, 3)
+		synctest.Wait() // n3 has answered the requests for pages that it had.
+		faults.mute.Store(f.nodes[3].address)
 		f.demand(3, http.MethodPut, users+"unsent?w=1", "v")
+		time.Sleep(100 * time.Millisecond) // n3 tries to send the key.
 		f.contains("a first write in a cut", f.demand(3, http.MethodPut, "/kv/v1/sudden/k?w=1", "v").header, "may go unnoticed")
 		f.empty(3)
+		faults.mute.Store("")
 		f.isolate(false, 3)
 		f.start(3)
 		f.awaitReady(3)
