@@ -73,11 +73,6 @@ func (db *DB) Queryable(tenant series.TenantID) storage.Queryable {
 	return read.NewQueryable(db, tenant)
 }
 
-// ChunkQueryable returns the tenant's samples in Prometheus's chunk encodings.
-func (db *DB) ChunkQueryable(tenant series.TenantID) storage.ChunkQueryable {
-	return read.NewChunkQueryable(db, tenant)
-}
-
 // ExemplarQueryable returns the tenant's exemplars.
 func (db *DB) ExemplarQueryable(tenant series.TenantID) storage.ExemplarQueryable {
 	return read.NewExemplarQueryable(db, tenant)

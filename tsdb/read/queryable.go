@@ -31,34 +31,6 @@ func (q queryable) Querier(mint, maxt int64) (storage.Querier, error) {
 	return q.opener.Querier(q.tenant, mint, maxt)
 }
 
-// NewChunkQueryable returns a tenant's samples in Prometheus's chunk encodings.
-func NewChunkQueryable(o Opener, tenant series.TenantID) storage.ChunkQueryable {
-	return chunkQueryable{o, tenant}
-}
-
-type chunkQueryable struct {
-	opener Opener
-	tenant series.TenantID
-}
-
-// ChunkQuerier implements storage.ChunkQueryable.
-func (q chunkQueryable) ChunkQuerier(mint, maxt int64) (storage.ChunkQuerier, error) {
-	querier, err := q.opener.Querier(q.tenant, mint, maxt)
-	if err != nil {
-		return nil, err
-	}
-	return chunkQuerier{querier}, nil
-}
-
-// chunkQuerier is a Querier whose series come as chunks. It encodes them anew:
-// Prometheus's chunks hold at most 120 samples and must not overlap.
-type chunkQuerier struct{ *Querier }
-
-// Select implements storage.ChunkQuerier.
-func (q chunkQuerier) Select(ctx context.Context, sort bool, hints *storage.SelectHints, ms ...*labels.Matcher) storage.ChunkSeriesSet {
-	return storage.NewSeriesSetToChunkSet(q.Querier.Select(ctx, sort, hints, ms...))
-}
-
 // Select implements storage.Querier. The series come in label order.
 func (q *Querier) Select(ctx context.Context, _ bool, hints *storage.SelectHints, ms ...*labels.Matcher) storage.SeriesSet {
 	mint, maxt, limit := q.mint, q.maxt, 0
