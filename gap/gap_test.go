@@ -74,6 +74,18 @@ func TestSelectionsCoverThoseOfPrometheus(t *testing.T) {
 	}
 }
 
+func TestInfoMeetsGapsAtTheTimeOfEvaluation(t *testing.T) {
+	now := time.Unix(90_000, 0)
+	g := Gap{Min: now.UnixMilli() - 1000, Max: now.UnixMilli(), Names: []string{"target_info"}}
+	for _, text := range []string{"info(a)", "info(a offset 1h or b offset 2h)", `info(label_replace(vector(1), "job", "a", "", ""))`} {
+		expr, err := parser.NewParser(parser.Options{EnableExperimentalFunctions: true}).ParseExpr(text)
+		must(t, err)
+		if !slices.ContainsFunc(Selections(expr, now, now, 5*time.Minute), g.Meets) {
+			t.Errorf("%s meets no gap", text)
+		}
+	}
+}
+
 func TestAReadSeesWhatCameAndWent(t *testing.T) {
 	b := NewBoard()
 	list := b.List()

@@ -66,6 +66,7 @@ func (w *walk) visit(node parser.Node, at Selection) {
 		for i := first; i < len(w.found); i++ {
 			w.found[i] = Selection{Min: w.found[i].Min - w.lookback.Milliseconds(), Max: w.found[i].Max}
 		}
+		w.add(&parser.VectorSelector{}, at, 0, nil) // It looks there unless all its series share their modifiers.
 	}
 }
 
