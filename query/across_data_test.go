@@ -102,9 +102,6 @@ func CompareWithOneTenant(t *testing.T, join Join) {
 			whole, askBoth := w.local(t), join(t, seed, World{a}, World{b})
 			for n := range uint64(80) {
 				r, p := shardedRequest(w, n), d.pairs[n/2%4]
-				if p.one.options.DelayedNameRemoval && strings.Contains(r.Query, "info(") {
-					continue // Prometheus's engine evaluates all of it, in the order of a map
-				}
 				r.Query = namingTenants(p.one.parser, r.Query, rand.New(rand.NewPCG(seed, n)))
 				if n < 2 { // No matcher is left for the storage.
 					r.Query = `{__tenant_id__="b"}`

@@ -3,7 +3,6 @@ package query
 import (
 	"context"
 	"errors"
-	"sort"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -25,8 +24,7 @@ import (
 // leaves it to the engine.
 func (e *Engine) columnar(ctx context.Context, from Columnar, r Request, query promql.Query, budget *Budget) (*Result, error) {
 	statement := query.Statement().(*parser.EvalStmt)
-	switch statement.Expr.Type() {
-	case parser.ValueTypeMatrix, parser.ValueTypeString:
+	if exec.UnclaimedResult(statement.Expr) != "" {
 		return nil, exec.ErrUnclaimed
 	}
 	done := query.Stats()
@@ -115,7 +113,12 @@ func (v *evaluation) run(ctx context.Context, grid exec.Grid) (parser.Value, ann
 		return nil, nil, err
 	}
 	inner := v.timers.GetTimer(stats.InnerEvalTime).Start()
-	value, err := q.Eval(ctx, op, v.statement.Interval == 0, v.statement.Expr.Type())
+	var value parser.Value
+	if kind := v.statement.Expr.Type(); kind == parser.ValueTypeMatrix {
+		value, err = q.EvalRange(ctx, op)
+	} else {
+		value, err = q.Eval(ctx, op, v.statement.Interval == 0, kind)
+	}
 	inner.Stop()
 	v.samples.TotalSamples += q.Samples()
 	v.samples.PeakSamples = max(v.samples.PeakSamples, int(q.Peak()))
@@ -185,13 +188,7 @@ func (v *evaluation) unwatched() *exec.Query {
 		r := r
 		r.Lookback, r.Query = s.LookbackDelta, e.partOf(r.Query, expr)
 		v.referred.Store(true)
-		matrix, notes, err := e.reference(ctx, Limited(v.from, budget), r, grid)
-		if call, ok := exec.Unwrap(expr).(*parser.Call); ok && call.Func.Name == "info" {
-			// At an instant its series come in another order each time, and an expression
-			// that stands twice in a query may be evaluated twice.
-			sort.Sort(matrix)
-		}
-		return matrix, notes, err
+		return e.reference(ctx, Limited(v.from, budget), r, grid)
 	}
 	return q
 }

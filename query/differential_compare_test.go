@@ -81,7 +81,7 @@ var place = regexp.MustCompile(` \((\d+:\d+|invalid position)\)$`)
 // overlook takes off an answer what parts of a query that are evaluated on the
 // reference do not say as the whole would: the order, where annotations point, as
 // a part is evaluated as it is printed, and, where any part may be one, annotations
-// about buckets that the whole does not decode.
+// about buckets that the whole does not decode. The reference gives the series of info in any order.
 func overlook(a answer, r Request, mixed bool) answer {
 	if !mixed && !strings.Contains(r.Query, "info(") {
 		return a
@@ -90,7 +90,7 @@ func overlook(a answer, r Request, mixed bool) answer {
 	if mixed {
 		a.notes = nil
 	}
-	return a.unplaced()
+	return a
 }
 
 // unplaced returns a without the places of its annotations.

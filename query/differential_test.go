@@ -130,7 +130,7 @@ func (p *pair) claims(expr parser.Expr) bool {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte{p.salt})
 	_, _ = h.Write([]byte(expr.String()))
-	return h.Sum32()%3 != 0
+	return h.Sum32()%3 != 0 || isInfo(expr) // The reference would give each place of info another order.
 }
 
 func (d *duel) String() string {
@@ -227,7 +227,7 @@ func (d *duel) differs(ctx context.Context, from Columnar, p *pair, c contender,
 	if how == "" {
 		return ""
 	}
-	parts := c.engine == p.mixed || strings.Contains(r.Query, "info(") // that the reference evaluates
+	parts := c.engine == p.mixed || strings.Contains(r.Query, "info(") // whose series come in label order
 	// The reference reads on to the end of the query, and late samples behind the last
 	// step decide whether it trusts the reset hints of those before.
 	if last := lastStep(r); last != r && difference(askFor(p.reference, last), got) == "" {

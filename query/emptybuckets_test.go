@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/storage"
 
 	"github.com/varve-db/varve/series"
@@ -77,7 +78,7 @@ func TestAnnotationsPointIntoTheQueryAsTyped(t *testing.T) {
 	if err := app.Commit(); err != nil {
 		t.Fatal(err)
 	}
-	engine := New(Options{DelayedNameRemoval: true})
+	engine := New(Options{DelayedNameRemoval: true, Claims: func(e parser.Expr) bool { return !isInfo(e) }})
 	for text, column := range map[string]string{
 		"info( quantile_over_time(2,up[5m]))":               "(1:26)",
 		"1 +  info(quantile_over_time(2,  up[5m])  )":       "(1:30)",

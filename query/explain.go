@@ -99,10 +99,8 @@ func (e *Engine) unplanned(columns bool, r Request, expr parser.Expr) string {
 		return "the engine's options select it"
 	case !columns:
 		return "the storage has no columns"
-	case expr.Type() == parser.ValueTypeMatrix || expr.Type() == parser.ValueTypeString:
-		return "the columnar executor has no " + parser.DocumentedType(expr.Type()) + " as a result"
 	}
-	return ""
+	return exec.UnclaimedResult(expr)
 }
 
 // lookUp counts the series of all selectors.

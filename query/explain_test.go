@@ -186,11 +186,11 @@ func TestExplain(t *testing.T) {
 		t.Error(got)
 	}
 	matrix := Request{Query: `m[1m]`, Start: time.Unix(300, 0), End: time.Unix(300, 0)}
-	if got := counts(plain, matrix); got != `m has 10; m[1m] is left: the columnar executor has no range vector as a result` {
+	if got := counts(plain, matrix); got != `m has 10` {
 		t.Error(got)
 	}
 	r.Query = `sum(info(m))`
-	if got := counts(plain, r); got != `info(m) is left: the columnar executor has no operator for info; m has 10` {
+	if got := counts(plain, r); got != `target_info has 0; m has 10` {
 		t.Error(got)
 	}
 	if _, err := plain.Explain(t.Context(), from, Request{Query: `m +`, Start: time.Unix(math.MaxInt32, 0)}); err == nil {

@@ -35,7 +35,7 @@ func TestDeadlineEndsOneSeries(t *testing.T) {
 		long = `label_join(` + long + `, "a", "", "a", "a")`
 	}
 	for text, r := range map[string]Request{
-		`info(quantile_over_time(0.5, (time() * vector(1))[1000h:1m]))`:  {Start: now, End: now.Add(10_000 * time.Minute), Step: time.Minute},
+		`info(quantile_over_time(0.5, (time() * vector(1))[1000h:1m]))`:  {Start: now, End: now.Add(10_000 * time.Minute), Step: time.Minute, Reference: true},
 		`label_replace(` + long + `, "x", "$1", "a", "(.*9){300}b")`:     {Start: now},
 		`1 + label_replace(` + long + `, "x", "$1", "a", "(.*9){300}b")`: {Start: now},
 	} {

@@ -13,8 +13,8 @@ import (
 	"github.com/varve-db/varve/tsdb"
 )
 
-// TestNamesOfAPartGoWithTheQuery has info, which Prometheus's engine evaluates as a
-// part, return two series that differ in a name alone that is removed late. No point
+// TestNamesOfAPartGoWithTheQuery has info return
+// two series that differ in a name alone that is removed late. No point
 // meets them, so the query as a whole has no error.
 func TestNamesOfAPartGoWithTheQuery(t *testing.T) {
 	now := time.Date(2026, 1, 4, 12, 0, 0, 0, time.UTC)

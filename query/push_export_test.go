@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -110,9 +109,6 @@ func CompareWithOneNode(t *testing.T, layout Layout) {
 			askShards, split := layout(t, seed, World{w})
 			for n := range uint64(perWorld) {
 				r, p := shardedRequest(w, n), d.pairs[n/2%4]
-				if p.one.options.DelayedNameRemoval && strings.Contains(r.Query, "info(") {
-					continue // Prometheus's engine evaluates all of it, in the order of a map
-				}
 				result, err := askShards(p.one, r)
 				got := answerOf(r.Query, result, err)
 				if err == nil {

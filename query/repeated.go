@@ -69,7 +69,7 @@ func (e *expressions) putLocked(text string, expr parser.Expr) {
 // prepare is build for the columnar executor, which takes an expression as it is.
 func (e *Engine) prepare(ctx context.Context, from storage.Queryable, r Request) (promql.Query, error) {
 	expr := e.expressions.get(r.Query)
-	if expr == nil {
+	if expr == nil || r.Step != 0 && expr.Type() == parser.ValueTypeMatrix { // build refuses the latter
 		return e.build(ctx, from, r)
 	}
 	q := &repeated{

@@ -44,8 +44,8 @@ func TestRepeatedQueries(t *testing.T) {
 		`c * step()`:                             false,
 		`c offset (range() / 10)`:                false,
 		`count(c{h="end"})`:                      false, // for the word
-		`c[5m]`:                                  false, // left to Prometheus's engine
-		`"text"`:                                 false,
+		`c[5m]`:                                  true,  // and still no range query
+		`"text"`:                                 false, // left to Prometheus's engine
 		`c # ` + fmt.Sprintf("%01024d", 0) + `.`: false, // too long
 	} {
 		for k := range 3 {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/query"
@@ -15,7 +16,7 @@ import (
 	"github.com/varve-db/varve/tsdb/tsdbtest"
 )
 
-// explaining serves storage in columns, with three series of m.
+// explaining serves storage in columns, with three series of m. It leaves info to the reference.
 func explaining(t *testing.T) *server {
 	s := tsdbtest.New(t, tsdbtest.Modes[0])
 	t.Cleanup(func() { _ = s.Close() })
@@ -32,7 +33,7 @@ func explaining(t *testing.T) *server {
 		t.Fatal(err)
 	}
 	deps := depsOf(local.New(s.DB(), series.DefaultTenant))
-	deps.Engine = query.New(query.Options{})
+	deps.Engine = query.New(query.Options{Claims: func(e parser.Expr) bool { return e.String() != "info(m_total)" }})
 	return serve(t, deps, Options{}, false)
 }
 
@@ -61,7 +62,8 @@ func TestExplain(t *testing.T) {
 				`"from":300.001,"to":600,"resolution":"raw","series":1}}]}}`},
 		{"query=info(m_total)&time=600&executor=reference",
 			`{"expr":"info(m_total)","executor":"reference","rules":[],"plan":` +
-				`{"operator":"call","expr":"info(m_total)","executor":"reference","reason":"the request selects it",` + once + `,"children":[` +
+				`{"operator":"call","expr":"info(m_total)","executor":"reference","reason":"the request selects it",` + once + `,"selector":{` +
+				`"matchers":[{"name":"__name__","type":"=","value":"target_info"}],"from":300.001,"to":600,"resolution":"raw","series":0},"children":[` +
 				`{"operator":"selector","expr":"m_total","executor":"reference",` + once + `,"selector":{` +
 				`"matchers":[{"name":"__name__","type":"=","value":"m_total"}],` +
 				`"from":300.001,"to":600,"resolution":"raw","series":3}}]}}`},
@@ -88,7 +90,7 @@ func TestExplainMixed(t *testing.T) {
 	}
 	for _, part := range []string{
 		`"rules":[{"rule":"once","change":"scalar(m_total @ 300.000) is evaluated at one step"},{"rule":"share","change":"info(m_total) is evaluated once for 2 places"}]`,
-		`"reason":"the columnar executor has no operator for info"`, `"shared":1`, `"once":true`,
+		`"reason":"kept from the columnar executor by the engine's options"`, `"shared":1`, `"once":true`,
 	} {
 		if !strings.Contains(a.body, part) {
 			t.Errorf("no %s in %s", part, a.body)

@@ -134,7 +134,7 @@ func (a *analysis) selector(e *parser.VectorSelector, window time.Duration, s sc
 
 func (a *analysis) call(e *parser.Call, s scope) {
 	if e.Func.Name == "info" {
-		a.failed = true // Prometheus's engine goes through maps
+		a.failed = true // The series of all steps decide which info series it reads, and so its errors.
 		return
 	}
 	if _, unsafe := promql.AtModifierUnsafeFunctions[e.Func.Name]; unsafe && s.once && !s.fixed {

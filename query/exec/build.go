@@ -12,7 +12,7 @@ import (
 )
 
 // ErrUnclaimed says that no operator evaluates the expression as a whole, as one
-// that results in a range vector or a string.
+// that results in a string.
 var ErrUnclaimed = errors.New("left to Prometheus's engine")
 
 // Plan returns the plan of an expression that promql.PreprocessExpr has prepared.
@@ -64,7 +64,7 @@ func fromPlan(q *Query, tree *plan.Tree, pusher Pusher) (Operator, error) {
 		q.meter = newMeter(q, tree)
 	}
 	b := builder{query: q, groups: map[int]*sharedRows{}, pusher: pusher}
-	return b.build(tree.Root)
+	return b.root(tree.Root)
 }
 
 type builder struct {
@@ -193,6 +193,9 @@ func (b *builder) call(n *plan.Node, e *parser.Call, grid Grid) (Operator, error
 			return nil, err
 		}
 	}
+	if e.Func.Name == "info" {
+		return newInfo(b.query, n.Selector.Vector, grid, args[0]), nil
+	}
 	if ranged == nil {
 		return newCall(b.query, e, grid, args)
 	}
@@ -244,10 +247,10 @@ func (b *builder) overRange(c rangeCall, arg *plan.Node) (Operator, error) {
 	return nil, fmt.Errorf("unhandled range vector of type: %T", arg.Expr)
 }
 
-// hasOperator reports whether newCall or overRange makes an operator for a call.
+// hasOperator reports whether builder.call makes an operator for a call.
 func hasOperator(e *parser.Call) bool {
 	switch e.Func.Name {
-	case "time", "pi", "min_of", "max_of", "scalar", "vector", "absent",
+	case "time", "pi", "min_of", "max_of", "scalar", "vector", "absent", "info",
 		"sort", "sort_desc", "sort_by_label", "sort_by_label_desc", "label_replace", "label_join",
 		"histogram_quantile", "histogram_quantiles", "histogram_fraction":
 		return true

@@ -63,7 +63,7 @@ func TestPlansAreBuilt(t *testing.T) {
 			left++
 		}
 	}
-	if left != 1 { // info
+	if left != 0 {
 		t.Errorf("%d of %d are left to the reference", left, len(texts))
 	}
 }

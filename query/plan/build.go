@@ -174,6 +174,11 @@ func (t *Tree) operation(n *Node) {
 			n.Children = append(n.Children, child)
 			return
 		}
+		if e.Func.Name == "info" { // Its second argument only has the form of a selector.
+			t.read(n, infoSelector(e), 0)
+			t.add(n, e.Args[0], n.Grid)
+			return
+		}
 		for _, arg := range e.Args {
 			t.add(n, arg, n.Grid)
 		}

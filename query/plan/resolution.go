@@ -29,6 +29,7 @@ var answerable = map[string]bool{
 // that of the samples.
 func resolution(t *Tree) []string {
 	r := &resolver{tree: t, warned: map[warning][]Source{}}
+	r.samplesOnly = t.Root.Unwrap().Kind == KindSubquery
 	r.visit(t.Root, "")
 	t.Infos, t.Warnings = r.infos(), r.warnings()
 	return slices.Concat(t.Infos, t.Warnings)
@@ -39,6 +40,8 @@ type resolver struct {
 	tree   *Tree
 	read   []Source             // of all selectors, with those that are read raw
 	warned map[warning][]Source // the parts that each warning names
+	// samplesOnly is set in a result that is a range vector, and in info, which compares the times of samples.
+	samplesOnly bool
 }
 
 // warning is the text before and after the parts of time that it names.
@@ -47,9 +50,12 @@ type warning struct{ before, after string }
 // visit resolves the selectors below n. function is the one that a range vector, or
 // a selector whose timestamps are asked for, is an argument of.
 func (r *resolver) visit(n *Node, function string) {
+	if n.Kind == KindCall && n.Selector != nil && !r.samplesOnly {
+		r.samplesOnly = true
+		defer func() { r.samplesOnly = false }()
+	}
 	if n.Selector != nil {
 		r.resolve(n, function)
-		return
 	}
 	for _, child := range n.Children {
 		inner := ""
@@ -233,7 +239,7 @@ func (r *resolver) reading(n *Node, function string, parts []Coverage) *reading 
 		d.what = vs.String()
 	}
 	counter := function == "rate" || function == "increase"
-	d.able = n.Executor == Columnar && (answerable[function] || function == "" && d.span == 0) &&
+	d.able = n.Executor == Columnar && !r.samplesOnly && (answerable[function] || function == "" && d.span == 0) &&
 		!vs.Anchored && !vs.Smoothed && !(counter && o.StartTimestamps) &&
 		!(vs.Timestamp != nil && (n.Grid.Count() > 1 || function == "timestamp"))
 	return d

@@ -52,7 +52,7 @@ type Node struct {
 	// Expr is the part's expression, rewritten.
 	Expr parser.Expr
 	// Children are the operands in the order in which they are written: of an
-	// aggregation the vector, then the parameter; of a call all arguments.
+	// aggregation the vector, then the parameter; of a call all arguments, but of info the first.
 	Children []*Node
 	Executor Executor
 	// Why says what keeps the topmost node of a subtree on the reference.
@@ -63,7 +63,7 @@ type Node struct {
 	Once bool
 	// Shared numbers the nodes that are evaluated once for all of them, from 1.
 	Shared int
-	// Selector is what KindSelector and KindRange read.
+	// Selector is what KindSelector and KindRange read, and the info series of a call of info.
 	Selector *Selector
 	// Pushed is set where the shards evaluate the node and all below it.
 	Pushed Pushed

@@ -156,7 +156,7 @@ func TestLayoutsAreChosenOrRefusedWithTheReason(t *testing.T) {
 		}
 		for _, query := range []string{
 			`m{job="j1"}`, `sum(m{job=~"j1|j2|j3"}) / sum(m{job="j4"})`, `m{job=""}`, `sum(m{job="a",job="b"})`, `absent(m{job="a",job="b"})`,
-			`info(m{job="j1"})`, `max_over_time(sum(m{job="j5"})[5m:1s])`, `vector(1)`,
+			`m{job="j1"} or info(label_replace(vector(1), "job", "j2", "", ""))`, `info(m{job="j1"})`, `max_over_time(sum(m{job="j5"})[5m:1s])`, `vector(1)`,
 		} {
 			if f.get(reference, instant(query, now)).code == http.StatusOK {
 				f.same(2, instant(query, now))
