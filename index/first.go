@@ -70,7 +70,7 @@ func (t *Table) First(q LabelQuery) (refs []Ref, ok bool) {
 // firstSeries returns a list of that size or more.
 func (s *snapshot) firstSeries(q LabelQuery, size int) *firstSeries {
 	key := memoKey{kind: memoFirstSeries, number: uint32(q.Tenant), text: MatchersText(q.Matchers)}
-	kept, _ := s.table.reads.memo.get(key).(*firstSeries)
+	kept, _ := s.table.reads.memo.Get(key).(*firstSeries)
 	l := least[Ref]{size: size, compare: s.comparer()}
 	switch {
 	case kept == nil || kept.size < size || kept.at.series > s.start.series || s.start.series-kept.at.series > offeredMax:
@@ -180,7 +180,7 @@ func (s *search) witness(q LabelQuery, refs []Ref) (found bool, visited int) {
 // firstPairs returns a list of that size or more.
 func (s *snapshot) firstPairs(name string, size int) *firstValues {
 	key := memoKey{kind: memoFirstValues, name: name}
-	kept, _ := s.table.reads.memo.get(key).(*firstValues)
+	kept, _ := s.table.reads.memo.Get(key).(*firstValues)
 	pairs := s.pairsOf(name) // fetched afterwards, so that it has all that were tested
 	value := s.valueOf(name)
 	l := least[pairID]{size: size, compare: func(a, b pairID) int { return bytes.Compare(value(a), value(b)) }}

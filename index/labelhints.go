@@ -51,7 +51,7 @@ func (s *search) possibleNames() []labelName {
 	}
 	ids := s.conditions[s.base].ids
 	key := memoKey{kind: memoNames, number: uint32(ids[0])}
-	hint, _ := s.table.reads.memo.get(key).(*nameHint)
+	hint, _ := s.table.reads.memo.Get(key).(*nameHint)
 	if hint == nil {
 		hint = new(nameHint)
 	}

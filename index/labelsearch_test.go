@@ -141,8 +141,8 @@ func TestNameHintsFollowTheTable(t *testing.T) {
 				}
 			},
 		})
-		if !slices.Equal(got, want) || len(table.reads.memo.kept) != 1 {
-			t.Errorf("names of %s are %v, want %v; %d hints", metric, got, want, len(table.reads.memo.kept))
+		if !slices.Equal(got, want) || table.reads.memo.results() != 1 {
+			t.Errorf("names of %s are %v, want %v; %d hints", metric, got, want, table.reads.memo.results())
 		}
 	}
 	add("first", "a", 1, 300)

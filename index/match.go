@@ -314,7 +314,7 @@ const acceptedMin = 256
 // It tests only those that came since the same matcher was last asked for.
 func (s *snapshot) testPairs(m Matcher) (ids []pairID) {
 	key := memoKey{kind: memoAccepted, number: uint32(m.Type), name: m.Name, text: m.Value}
-	a, _ := s.table.reads.memo.get(key).(*accepted)
+	a, _ := s.table.reads.memo.Get(key).(*accepted)
 	pairs := s.pairsOf(m.Name) // fetched afterwards, so that it has all that were tested
 	if a == nil || a.tested < len(pairs) {
 		grown := &accepted{bits: make([]uint64, len(pairs)/64+1), tested: len(pairs)}

@@ -274,18 +274,28 @@ func TestKeptMatchesFollowTheTable(t *testing.T) {
 			}
 		}
 	}
-	if len(table.reads.memo.kept) != 2 {
-		t.Errorf("%d results are kept", len(table.reads.memo.kept))
+	if table.reads.memo.results() != 2 {
+		t.Errorf("%d results are kept", table.reads.memo.results())
 	}
 }
 
+func (m memo) results() int {
+	n, _ := m.Size()
+	return n
+}
+
+func (m memo) bytes() int {
+	_, bytes := m.Size()
+	return bytes
+}
+
 func TestMemoIsBounded(t *testing.T) {
-	var m memo
+	m := newMemo()
 	for i := range uint32(100) {
 		m.put(memoKey{number: i % 50}, i, memoBytesMax/10)
 	}
-	if m.put(memoKey{name: "large"}, 0, memoBytesMax); m.bytes > memoBytesMax || len(m.kept) != 9 || m.get(memoKey{number: 49}) != uint32(99) {
-		t.Errorf("%d results of %d bytes are kept", len(m.kept), m.bytes)
+	if m.put(memoKey{name: "large"}, 0, memoBytesMax); m.bytes() > memoBytesMax || m.results() != 9 || m.Get(memoKey{number: 49}) != uint32(99) {
+		t.Errorf("%d results of %d bytes are kept", m.results(), m.bytes())
 	}
 }
 
@@ -297,16 +307,16 @@ func TestMemoIsCharged(t *testing.T) {
 	for i := range uint32(20) {
 		m.put(memoKey{number: i}, i, size)
 	}
-	if m.bytes > limit/memoShare || m.bytes < size || held() < m.bytes || held() > m.bytes+2<<20 {
-		t.Errorf("%d bytes are kept, and %d are charged", m.bytes, held())
+	if m.bytes() > limit/16 || m.bytes() < size || held() < m.bytes() || held() > m.bytes()+2<<20 {
+		t.Errorf("%d bytes are kept, and %d are charged", m.bytes(), held())
 	}
-	if m.clear(); held() != 0 {
+	if m.Clear(); held() != 0 {
 		t.Errorf("%d bytes are charged for nothing", held())
 	}
 	request := budget.Use("queries").Open(nil)
 	defer request.Close()
 	request.Add(limit)
-	if m.put(memoKey{}, 0, size); m.bytes != 0 || held() != 0 {
-		t.Errorf("%d bytes are kept beside a spent budget", m.bytes)
+	if m.put(memoKey{}, 0, size); m.bytes() != 0 || held() != 0 {
+		t.Errorf("%d bytes are kept beside a spent budget", m.bytes())
 	}
 }

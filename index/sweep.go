@@ -64,7 +64,7 @@ func (t *Table) freeBatch(removed func([]Ref)) int {
 	if t.unposted > 0 { // a pair without postings may belong to a series of Replay
 		return 0
 	}
-	t.reads.memo.clear()
+	t.reads.memo.Clear()
 	n := min(len(t.dead), sweepBatch)
 	if n == 0 {
 		t.trim()

@@ -101,6 +101,7 @@ func New(o Options) *Table {
 	}
 	t := &Table{seed: o.Seed, now: o.Now, top: 1, slots: make([]slot, 1024), tenants: map[series.TenantID]int{}, steps: steps{bytesMax: stepsBytesMax}}
 	t.pairs.init(o.Seed)
+	t.reads.memo = newMemo()
 	return t
 }
 

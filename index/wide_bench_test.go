@@ -31,7 +31,7 @@ func BenchmarkWideLabel(b *testing.B) {
 			for name, read := range reads {
 				b.Run(name, func(b *testing.B) {
 					for b.Loop() {
-						table.reads.memo.clear()
+						table.reads.memo.Clear()
 						read()
 					}
 				})
