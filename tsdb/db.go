@@ -250,14 +250,17 @@ func (db *DB) Close() error {
 	db.dropMu.Lock()
 	defer db.dropMu.Unlock()
 	db.current.Close()
-	db.table.ChargeTo(nil)
+	db.ChargeIndexTo(nil)
 	db.metrics.with.Unregister()
 	return nil
 }
 
 // ChargeIndexTo charges to use what the index of series in memory keeps of matchers and label
-// searches.
-func (db *DB) ChargeIndexTo(use *memory.Use) { db.table.ChargeTo(use) }
+// searches, and the summaries of sealed generations.
+func (db *DB) ChargeIndexTo(use *memory.Use) {
+	db.table.ChargeTo(use)
+	db.readable.Summaries.ChargeTo(use)
+}
 
 // Run freezes and flushes epochs as they fall due, until ctx ends.
 func (db *DB) Run(ctx context.Context) error {

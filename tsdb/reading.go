@@ -35,11 +35,15 @@ const factsBytes = 64 << 20
 // database keeps for all its readers.
 const timesCacheBytes = 64 << 20
 
+// summariesBytes bounds the summaries of sealed generations, each of about 130 bytes a series.
+const summariesBytes = 128 << 20
+
 // openReading makes what queriers read.
 func (db *DB) openReading() {
 	r := &db.readable
 	r.Rows, r.Series, r.Width = db.store, db.table, db.options.Width.Milliseconds()
 	r.Times, r.Facts = block.NewTimesCache(timesCacheBytes), block.NewFacts(factsBytes)
+	r.Summaries = read.NewSummaries(summariesBytes)
 	r.Lifetimes, r.Horizon = db.lifetimes, &db.horizon
 	r.Views, r.Damages = db.current, db.damages
 	r.CensusSeriesMin = block.SelectedFew

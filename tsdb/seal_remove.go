@@ -10,14 +10,16 @@ import (
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb/block"
+	"github.com/varve-db/varve/tsdb/read"
 )
 
 // rowRemover removes the rows of generations.
 type rowRemover struct {
-	store Store
-	log   *slog.Logger
-	times *block.TimesCache
-	facts *block.Facts
+	store     Store
+	log       *slog.Logger
+	times     *block.TimesCache
+	facts     *block.Facts
+	summaries read.Summaries
 	// sealsWanted is above 0 while somebody waits for a seal.
 	sealsWanted *atomic.Int64
 	// grouped has the IDs of the inputs of group seals, until their rows are removed.
@@ -30,6 +32,7 @@ type rowRemover struct {
 func (r *rowRemover) Remove(g block.Generation) {
 	r.times.Forget(g.ID)
 	r.facts.ForgetOf(g.ID)
+	r.summaries.ForgetOf(g.ID)
 	if err := r.excise(context.Background(), g); err != nil {
 		// The rows are unreadable already; the next start removes them.
 		r.log.Warn("dropped generation not removed yet", "generation", g.ID.String(), "error", err)

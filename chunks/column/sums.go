@@ -13,6 +13,12 @@ type Total struct{ Sum, Most float64 }
 
 func (t Total) exact() bool { return t.Most < exactIntMax }
 
+// TotalOf adds up whole numbers, and reports whether their sum is exact.
+func TotalOf(values []float64) (t Total, exact bool) {
+	t.add(values)
+	return t, t.exact()
+}
+
 // Total returns the total up to the end of the part that was decoded last, whose places
 // hold sums (Facts).
 func (d *Decoder) Total() Total { return d.total }

@@ -21,6 +21,11 @@ func (s *overSelector) fillDense(w *Worker, i int, row *Row) error {
 	if *s.reader.of(w) == nil {
 		s.acceptCounters(s.readerOf(w))
 	}
+	if s.rangeFunction.span >= summarySpanMin {
+		if done, err := s.fillSummarized(w, i, row); done || err != nil {
+			return err
+		}
+	}
 	c, err := s.read(w, i)
 	if err != nil {
 		return err

@@ -61,3 +61,12 @@ type SievingReader interface {
 	// others may have any contents.
 	Sieve(pick func(times *chunks.Columns) column.Sieve)
 }
+
+// SummaryReader is a Reader that summarizes a long range without decoding all of it.
+type SummaryReader interface {
+	Reader
+	// Summarize returns an exact summary of all samples of series i, which is not empty, and
+	// how many samples it decoded. The summary is valid until the next call. It is nil if the
+	// series must be read.
+	Summarize(ctx context.Context, i int, kind chunks.SummaryKind) (summary *chunks.Summary, decoded int, err error)
+}

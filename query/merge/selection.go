@@ -206,6 +206,16 @@ func (r *reader) Last(ctx context.Context, i int, from, to int64) (t int64, v fl
 	return t, v, nil, ok, nil
 }
 
+// Summarize implements exec.SummaryReader for the series that one part has.
+func (r *reader) Summarize(ctx context.Context, i int, kind chunks.SummaryKind) (summary *chunks.Summary, decoded int, err error) {
+	if places := r.set.placesOf(i); len(places) == 1 {
+		if part, can := r.aloneIn(places[0].part).(exec.SummaryReader); can {
+			return part.Summarize(ctx, int(places[0].series), kind)
+		}
+	}
+	return nil, 0, nil
+}
+
 // Close implements exec.Reader.
 func (r *reader) Close() {
 	for _, readers := range [...][]exec.Reader{r.alone, r.joining} {

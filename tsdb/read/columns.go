@@ -93,6 +93,8 @@ type ColumnReader struct {
 	times   sharedTimes
 	out     chunks.Columns
 	*columnMemory
+
+	summarizer *summarizer // nil until Summarize needs it
 }
 
 // columnMemory is what one reader leaves to the next.

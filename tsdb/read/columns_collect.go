@@ -42,13 +42,17 @@ func (r *ColumnReader) findSources(ctx context.Context, i int) error {
 	if err := r.collectMemory(&r.set.entries[i]); err != nil {
 		return err
 	}
+	r.sortSources()
+	return nil
+}
+
+func (r *ColumnReader) sortSources() {
 	for k := 1; k < len(r.sources); k++ {
 		if r.sources[k-1].MinTime >= r.sources[k].MinTime {
 			slices.SortStableFunc(r.sources, func(a, b source) int { return a.Compare(b.Chunk) })
 			break
 		}
 	}
-	return nil
 }
 
 // collectRows finds what is stored of series i.

@@ -27,6 +27,7 @@ type Storage struct {
 	Views     *view.Current
 	Times     *block.TimesCache // of sealed generations
 	Facts     *block.Facts      // of sealed generations
+	Summaries Summaries
 	Lifetimes *lifetime.InForce
 	Horizon   *atomic.Int64 // samples before it are gone
 	Damages   *Damages
