@@ -36,9 +36,12 @@ func (t *Table) SearchNames(q LabelQuery) []string {
 		return s.usedNames(q)
 	}
 	var names []string
-	if s.isLarge(0) {
-		names = s.searchNames(q)
-	} else {
+	switch hint := s.hint(""); {
+	case s.proves(q, hint):
+		names = slices.Clone(hint.names)
+	case s.isLarge(0):
+		names = s.searchNames(q, s.possibleNames(hint))
+	default:
 		names = s.namesOf(q.inRange(s.match(q.Since, nil)))
 	}
 	slices.Sort(names)
@@ -53,6 +56,11 @@ func (t *Table) SearchValues(q LabelQuery, name string) []string {
 	pairs := s.pairsOf(name)
 	if !possible || len(pairs) == 0 {
 		return nil
+	}
+	if name == series.MetricName {
+		if hint := s.hint(name); s.proves(q, hint) {
+			return slices.Clone(hint.names[:q.cut(len(hint.names))])
+		}
 	}
 	ids, sorted := s.firstValues(q, name, len(pairs))
 	if !sorted {
@@ -216,9 +224,8 @@ func (s *search) isLarge(values int) bool {
 	return n*searchShare >= s.live && n >= values
 }
 
-func (s *search) searchNames(q LabelQuery) []string {
+func (s *search) searchNames(q LabelQuery, names []labelName) []string {
 	l := labelSearch{search: s, query: q, named: map[string]bool{}}
-	names := s.possibleNames()
 	for i := range names {
 		l.open = append(l.open, postingsCursor{name: &names[i], pair: int32(len(names[i].pairs) - 1)})
 	}

@@ -154,3 +154,39 @@ func TestNameHintsFollowTheTable(t *testing.T) {
 	add("second", "c", 2, 200)
 	expect("second", "__name__", "c", "n")
 }
+
+// TestHintedSearches compares searches within one job with a look at every series, while two
+// tenants add series and sweeps remove them.
+func TestHintedSearches(t *testing.T) {
+	r, table := rand.New(rand.NewPCG(8, 1)), New(Options{})
+	resolveSets(table, 0, 99, searchSets(r, "p", 5000))
+	for epoch := uint32(3); epoch < 40; epoch++ {
+		for i := range 60 {
+			ls := labels.FromStrings("__name__", fmt.Sprint("m", epoch/8+r.Uint32N(3)), "job", "j", fmt.Sprint("l", i%2, epoch/6), fmt.Sprint(epoch, i), "half", fmt.Sprint(r.IntN(2)))
+			resolveSets(table, series.TenantID(i%2), epoch, []labels.Labels{ls})
+		}
+		table.Sweep(epoch-3, func([]Ref) {})
+		for range 8 {
+			ms := append(selector(labels.MatchEqual, "job", "j"), selector(labels.MatchNotEqual, "half", fmt.Sprint(r.IntN(6)))...)
+			oneIn := Ref(1 + 20*(r.IntN(3)/2))
+			q := LabelQuery{Tenant: series.TenantID(r.IntN(2)), Matchers: ms, Since: epoch - r.Uint32N(3), Limit: 2 * r.IntN(2)}
+			q.InRange = func(refs []Ref, marked []bool) {
+				for i, ref := range refs {
+					marked[i] = ref%oneIn == 0
+				}
+			}
+			names, metrics := map[string]bool{}, map[string]bool{}
+			for _, ref := range q.inRange(table.Match(q.Tenant, ms, q.Since, nil)) {
+				ls, _ := table.AppendLabels(nil, ref).Decode(new(labels.ScratchBuilder))
+				ls.Range(func(l labels.Label) { names[l.Name] = true })
+				metrics[ls.Get("__name__")] = true
+			}
+			if got, want := table.SearchNames(q), slices.Sorted(maps.Keys(names)); !slices.Equal(got, want[:q.cut(len(want))]) {
+				t.Fatalf("epoch %d: label names %v, want %v", epoch, got, want)
+			}
+			if got, want := table.SearchValues(q, "__name__"), slices.Sorted(maps.Keys(metrics)); !slices.Equal(got, want[:q.cut(len(want))]) {
+				t.Fatalf("epoch %d: metric names %v, want %v", epoch, got, want)
+			}
+		}
+	}
+}

@@ -23,7 +23,7 @@ type memoKey struct {
 type memoKind uint8
 
 const (
-	memoNames       memoKind = iota // *nameHint, by the number of a pair
+	memoNames       memoKind = iota // *nameHint, by the number of a pair, a label and the tenant
 	memoAccepted                    // *accepted, by a matcher's type, name and text
 	memoFirstValues                 // *firstValues, by name
 	memoFirstSeries                 // *firstSeries, by the number of a tenant and the text of matchers
