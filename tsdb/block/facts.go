@@ -54,6 +54,7 @@ const (
 	factRuns                      // []spanRun; the name is made by Activity.runs
 	factTwins                     // *Twins
 	factMatched                   // *roaring.Bitmap; the name is made by matching.differing
+	factChunks                    // keptChunks; the name is made by FewChunks
 	factAnswer                    // anything; the name is the question
 )
 
@@ -196,7 +197,7 @@ type ValueColumn struct {
 const valueSeriesMin = 8
 
 // With makes r keep facts and use those that are kept. Of a generation that is not sealed it
-// keeps only selections.
+// keeps only selections, and the chunks of few series.
 func (r *Reader) With(facts *Facts) *Reader {
 	r.selections = facts
 	if r.Sealed() {

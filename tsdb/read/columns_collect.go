@@ -225,7 +225,13 @@ func (r *ColumnReader) loadReader(reader int, entries []entry) error {
 		}
 		g.held.RowsRead.Add(uint64(len(r.ordinals)))
 		from := rowOrigin{reader: reader, list: r.set.lists[reader] + k, flush: int64(f.Flush), start: g.held.ID.Start}
-		err := g.Chunks(f.Flush, r.ordinals, func(i int, row []byte) error { return r.addRow(i, row, &from) })
+		add := func(i int, row []byte) error { return r.addRow(i, row, &from) }
+		var err error
+		if r.scratch.Few {
+			err = g.FewChunks(f.Flush, r.ordinals, add)
+		} else {
+			err = g.Chunks(f.Flush, r.ordinals, add)
+		}
 		if err := r.set.q.tolerate(err, g.held.ID, int64(f.Flush)); err != nil {
 			return err
 		}

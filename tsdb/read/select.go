@@ -3,6 +3,7 @@ package read
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -139,12 +140,7 @@ func (q *Querier) collect() {
 		if g.ID.Tenant != q.tenant || g.ID.Start > q.maxt || g.End() <= q.mint {
 			continue
 		}
-		r := generationReader{held: g}
-		for _, f := range g.Flushes {
-			if f.MinTime <= q.maxt && f.MaxTime >= q.mint && !q.view.InMemory(f.Epoch) {
-				r.flushes = append(r.flushes, f)
-			}
-		}
+		r := generationReader{held: g, flushes: q.flushesOf(g)}
 		if len(r.flushes) > 0 {
 			r.Reader = block.NewReader(q.storage.Rows, g.Generation).With(q.storage.Facts)
 			q.readers = append(q.readers, r)
@@ -153,6 +149,27 @@ func (q *Querier) collect() {
 			}
 		}
 	}
+}
+
+// flushesOf returns the flushes of g that overlap the range and are not in memory. They are
+// mostly neighbours, and then share the view's memory.
+func (q *Querier) flushesOf(g *view.Generation) (flushes []block.Summary) {
+	first := 0
+	for i := range g.Flushes {
+		f := &g.Flushes[i]
+		if f.MinTime > q.maxt || f.MaxTime < q.mint || q.view.InMemory(f.Epoch) {
+			continue
+		}
+		if len(flushes) == 0 {
+			first = i
+		}
+		if first+len(flushes) == i {
+			flushes = slices.Clip(g.Flushes[first : i+1])
+		} else {
+			flushes = append(flushes, *f)
+		}
+	}
+	return flushes
 }
 
 // Earliest returns the time from which on the querier reads all series: later than
