@@ -360,8 +360,16 @@ func (c *Counters) addRun(chunk *Chunk) bool {
 // addTotals adds the counts of all buckets to above, for the samples [from, to).
 func (r *histogramRun) addTotals(from, to int) {
 	totals := r.above[from:to]
-	for i := range 1 + len(r.positive) + len(r.negative) {
-		for k, v := range r.ints[i*r.stride+from:][:len(totals)] {
+	i, columns := 0, 1+len(r.positive)+len(r.negative)
+	counts := func(i int) []int64 { return r.ints[i*r.stride+from:][:len(totals)] }
+	for ; i+4 <= columns; i += 4 {
+		a, b, c, d := counts(i), counts(i+1), counts(i+2), counts(i+3)
+		for k := range totals {
+			totals[k] += a[k] + b[k] + c[k] + d[k]
+		}
+	}
+	for ; i < columns; i++ {
+		for k, v := range counts(i) {
 			totals[k] += v
 		}
 	}
@@ -398,15 +406,25 @@ func (c *Counters) addOfRun(l *runLayout, i int, first, last bool) bool {
 		counts, at, cells := c.emptySide(k), -int(spans[0].Offset), r.ints[r.stride+i:]
 		for _, s := range spans {
 			at += int(s.Offset)
-			own, cell, stride := counts[at:][:s.Length], int(places[0])*r.stride, r.stride
-			for b := range own { // neighbouring buckets have neighbouring columns
-				all |= cells[cell]
-				own[b] = float64(cells[cell])
-				cell += stride
-			}
+			own := counts[at:][:s.Length]
+			all |= gatherCounts(own, cells[int(places[0])*r.stride:], r.stride) // neighbouring buckets have neighbouring columns
 			at += len(own)
 			places = places[len(own):]
 		}
 	}
 	return uint64(all)>>exactBits == 0 && (!unknown || c.compare())
+}
+
+// gatherCounts sets dst to cells that lie stride apart, and returns the bits that any of them
+// has. Inlined, the loop would lack registers.
+//
+//go:noinline
+func gatherCounts(dst []float64, cells []int64, stride int) (all int64) {
+	at := 0
+	for i := range dst {
+		all |= cells[at]
+		dst[i] = float64(cells[at])
+		at += stride
+	}
+	return all
 }

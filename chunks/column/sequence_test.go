@@ -202,3 +202,16 @@ func FuzzIntegersBetween(f *testing.F) {
 		}
 	})
 }
+
+func TestSumRowWeighsEveryBit(t *testing.T) {
+	for width := 1; width <= sumWidthMax; width++ {
+		row, want := make([]byte, 8*width), uint64(0)
+		for bit := range 64 * width {
+			row[bit/8] |= 1 << (bit % 8)
+			want += 1 << (bit % width)
+			if got := sumRow(row, width, 8); got != want {
+				t.Fatalf("width %d, up to bit %d: %d, want %d", width, bit, got, want)
+			}
+		}
+	}
+}

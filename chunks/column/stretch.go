@@ -1,10 +1,5 @@
 package column
 
-import (
-	"encoding/binary"
-	"math/bits"
-)
-
 // stretch is the positions [from, to) of a column. The zero value stands for no stretch.
 type stretch struct{ from, to int }
 
@@ -60,7 +55,14 @@ func (s *streams) packedBetween(c *cursor, n int, wanted stretch) {
 		passed := max(min(p.passed-at, len(u)), 0)
 		sum += unpackBetween(u, src, width, stretch{passed, min(wanted.to-at, len(u))})
 		for _, position := range c.take(patches) {
-			switch high := c.uvarint(); {
+			var high uint64
+			if rest := c.src[c.off:]; len(rest) > 0 && rest[0] < 0x80 {
+				high = uint64(rest[0])
+				c.off++
+			} else {
+				high = c.uvarint()
+			}
+			switch {
 			case int(position) >= len(u) || high>>(64-width) != 0:
 				c.fail("bad patch")
 				return
@@ -84,7 +86,7 @@ func unpackBetween(u []uint64, src []byte, width int, wanted stretch) (sum uint6
 			row, apart = src[at/8*min(width, 1):], 32
 		}
 		switch {
-		case at < wanted.from && width < len(bitPlanes):
+		case at < wanted.from && width <= sumWidthMax:
 			sum += sumRow(row, width, apart)
 			continue
 		case full:
@@ -97,28 +99,4 @@ func unpackBetween(u []uint64, src []byte, width int, wanted stretch) (sum uint6
 		}
 	}
 	return sum
-}
-
-// bitPlanes have, for each width and each word of a row, the bits of each weight. Wider values
-// are faster to unpack than to count.
-var bitPlanes = func() (planes [7][6][6]uint64) {
-	for width := range planes {
-		for bit := range width * laneSize {
-			planes[width][bit/64][bit%width] |= 1 << (bit % 64)
-		}
-	}
-	return planes
-}()
-
-// sumRow adds up 64 packed values, whose words are so many bytes apart. It counts the bits of
-// each weight.
-func sumRow(src []byte, width, apart int) uint64 {
-	sum := 0
-	for k := range width {
-		word := binary.LittleEndian.Uint64(src[k*apart:])
-		for weight, plane := range bitPlanes[width][k][:width] {
-			sum += bits.OnesCount64(word&plane) << (weight & 7)
-		}
-	}
-	return uint64(sum)
 }
