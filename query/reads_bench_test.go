@@ -73,9 +73,13 @@ func BenchmarkRuleOverSealedDays(b *testing.B) {
 		}
 	}
 	for _, name := range []string{"rate", "sum_over_time", "max_over_time"} {
-		for _, span := range []string{"30d", "3d", "2d"} {
+		at := time.UnixMilli(thinnedFrom + 30*day + 13*hour)
+		b.Run(name+"/30d from samples", func(b *testing.B) { // two steps take no summaries
+			repeatRequest(b, db, Request{Query: "sum(" + name + "(c[30d]))", Start: at, End: at.Add(time.Minute), Step: time.Minute})
+		})
+		for _, span := range []string{"30d", "3d"} {
 			b.Run(name+"/"+span, func(b *testing.B) {
-				repeatRequest(b, db, Request{Query: fmt.Sprintf("sum(%s(c[%s]))", name, span), Start: time.UnixMilli(thinnedFrom + 30*day + 13*hour)})
+				repeatRequest(b, db, Request{Query: fmt.Sprintf("sum(%s(c[%s]))", name, span), Start: at})
 			})
 		}
 	}

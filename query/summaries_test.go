@@ -13,8 +13,11 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 
+	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv/memkv"
+	"github.com/varve-db/varve/query/exec"
+	"github.com/varve-db/varve/query/merge"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -187,5 +190,31 @@ func TestSummariesSpareDecoding(t *testing.T) {
 	}
 	if budget.Held()[0].Bytes == 0 {
 		t.Error("the summaries are not charged")
+	}
+}
+
+// TestSummariesOfMergedSelections merges two sources as those of shards are. Only a series that
+// one source has may be summarized there.
+func TestSummariesOfMergedSelections(t *testing.T) {
+	w := newLongWorld(t, 1, hour)
+	var parts []merge.Part[exec.Selection]
+	for tenant, which := range []string{"0|1", "1|2"} {
+		q, err := Local(w.db, series.TenantID(tenant)).Columns(0, math.MaxInt64)
+		w.must(nil, err)
+		defer q.Close()
+		set, err := q.Select(t.Context(), 0, math.MaxInt64, []*labels.Matcher{labels.MustNewMatcher(labels.MatchRegexp, "i", which)})
+		w.must(nil, err)
+		parts = append(parts, merge.Part[exec.Selection]{Selection: set})
+	}
+	reader := merge.Samples(parts).Reader().(exec.SummaryReader)
+	defer reader.Close()
+	for i := range 3 {
+		summary, _, err := reader.Summarize(t.Context(), i, chunks.SummaryEnds)
+		w.must(nil, err)
+		c, err := reader.Read(t.Context(), i)
+		w.must(nil, err)
+		if (summary == nil) != (i == 1) || summary != nil && (summary.Count != c.Len() || summary.Last != c.Values[c.Len()-1]) {
+			t.Errorf("series %d has the summary %+v", i, summary)
+		}
 	}
 }

@@ -88,7 +88,10 @@ func (u *upkeep) open(r resources, readable *read.Storage, o *Options) {
 	u.moves.floor.Store(math.MinInt64)
 	u.stored = readable
 	readable.Promised = u.windows.Promised
-	u.rows = rowRemover{store: r.store, log: r.log, times: readable.Times, facts: readable.Facts, summaries: readable.Summaries, sealsWanted: &u.jobs.Wanted}
+	u.rows = rowRemover{
+		store: r.store, log: r.log, times: readable.Times, facts: readable.Facts, summaries: readable.Summaries,
+		sealsWanted: &u.jobs.Wanted,
+	}
 	e := &u.jobs
 	e.Store, e.Log, e.Now, e.Pause = r.store, r.log, r.now, o.Yield
 	e.Ended = func() error {

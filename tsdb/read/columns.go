@@ -85,10 +85,9 @@ type ColumnReader struct {
 	set     *ColumnSet
 	cursors []*block.SealedCursor // by reader of the querier, made when needed
 	reads   uint
-	charged int64 // bytes, to the set's budget
-	owed    int64 // to be charged yet
-	mint    int64 // from when on the series being read is read
-	jitter  int   // series still to be read without a timeline
+	bill    struct{ charged, owed int64 } // bytes: charged to the set's budget, and to be charged yet
+	mint    int64                         // from when on the series being read is read
+	jitter  int                           // series still to be read without a timeline
 	pick    func(times *chunks.Columns) column.Sieve
 	times   sharedTimes
 	out     chunks.Columns
@@ -201,7 +200,7 @@ func (r *ColumnReader) Close() {
 	if r.columnMemory == nil {
 		return
 	}
-	if r.set.budget != nil && r.owed > 0 {
+	if r.set.budget != nil && r.bill.owed > 0 {
 		_ = r.payBytes() // it is read already
 	}
 	for i, c := range r.cursors {

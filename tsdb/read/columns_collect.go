@@ -102,8 +102,8 @@ func (r *ColumnReader) charge() error {
 const chargedShare = 64
 
 func (r *ColumnReader) chargeBytes(n int64) error {
-	r.owed += n
-	if r.set.budget == nil || r.owed <= r.charged/chargedShare {
+	r.bill.owed += n
+	if r.set.budget == nil || r.bill.owed <= r.bill.charged/chargedShare {
 		return nil
 	}
 	return r.payBytes()
@@ -111,8 +111,8 @@ func (r *ColumnReader) chargeBytes(n int64) error {
 
 // payBytes charges what is owed.
 func (r *ColumnReader) payBytes() error {
-	n := r.owed
-	r.owed, r.charged = 0, r.charged+n
+	n := r.bill.owed
+	r.bill.owed, r.bill.charged = 0, r.bill.charged+n
 	return r.set.budget.ChargeBytes(n)
 }
 

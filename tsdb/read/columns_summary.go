@@ -69,7 +69,7 @@ func (r *ColumnReader) Summarize(ctx context.Context, i int, kind chunks.Summary
 		return nil, s.decoded, nil
 	}
 	for _, kept := range s.kept {
-		r.owed += 8 * int64(kept.Count)
+		r.bill.owed += 8 * int64(kept.Count)
 	}
 	return &s.all, s.decoded, r.charge()
 }
