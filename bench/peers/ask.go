@@ -23,6 +23,7 @@ type asked struct {
 	Median    float64    `json:"median_ms"`
 	P99       float64    `json:"p99_ms"` // the slowest, with less than a hundred requests
 	CPU       float64    `json:"cpu_ms"` // the mean over the requests
+	FirstCPU  float64    `json:"first_cpu_ms,omitempty"`
 	Bytes     int        `json:"reply_bytes"`
 	Series    int        `json:"series"`
 	Answer    comparison `json:"answer"` // against Prometheus's
@@ -227,8 +228,15 @@ func (s *running) prepare(r *fasthttp.Request, q question, end time.Time) {
 	if q.gzip {
 		r.Header.Set(fasthttp.HeaderAcceptEncoding, "gzip")
 	}
-	if q.kind == export {
+	switch q.kind {
+	case export:
 		r.SetRequestURI(s.process.base + "/api/v1/export?" + url.Values{"match[]": {q.query}}.Encode())
+		return
+	case federation:
+		r.SetRequestURI(s.process.base + "/federate?" + url.Values{"match[]": {q.query}}.Encode())
+		return
+	case readSamples, readChunks:
+		s.prepareRead(r, q, end)
 		return
 	}
 	if q.kind == labelValues || q.kind == labelNames || q.kind == seriesList {

@@ -95,7 +95,6 @@ func measureVariables(ctx context.Context, o options, servers []*running) (setRe
 // measureChurn imports two days of 10,000 active series: one without churn, and one whose
 // pods live ten minutes. It asks at noon of each. The memory of loading includes the seal.
 func measureChurn(ctx context.Context, o options, servers []*running) (setReport, error) {
-	const day = 24 * hour
 	// Prometheus would be measured while it cuts two days into blocks.
 	servers = slices.DeleteFunc(slices.Clone(servers), func(s *running) bool { return s.name == "prometheus" })
 	steady := fleet{active: o.queries.scaled(10_000), scrapes: 287, interval: 5 * minute, start: time.Now().Truncate(day).Add(-3 * day)}

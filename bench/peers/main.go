@@ -7,7 +7,8 @@
 // `varve bench ingest`, which treats all alike.
 //
 // Read main.go first, then servers.go and measure.go; for the queries
-// queries.go, questions.go and ask.go; for -what=rules rules.go; for several nodes cluster.go.
+// queries.go, questions.go and ask.go; for -what=rules rules.go; for several nodes cluster.go;
+// for series that begin and end history.go, then edges.go and week.go.
 package main
 
 import (

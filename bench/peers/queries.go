@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +23,7 @@ type queryOptions struct {
 	sets       string
 	match      string
 	output     string
+	keep       string
 	varveFlags string
 	repeats    int
 	repeatsMin int
@@ -35,7 +37,8 @@ type queryOptions struct {
 }
 
 func (o *queryOptions) register(f *flag.FlagSet) {
-	f.StringVar(&o.sets, "sets", "main,tsbs,histogram", "queries: data sets, in this order; there are jitter, hour, big and those of sets.go besides")
+	f.StringVar(&o.sets, "sets", "main,tsbs,histogram", "queries: data sets, in this order; there are jitter, hour, big and those of sets.go besides; edges is all of edges.go")
+	f.StringVar(&o.keep, "keep", "", "queries: folder in which week keeps its data and the peers' results for the next run")
 	f.Float64Var(&o.scale, "scale", 1, "queries: share of their full size that hour and the sets of sets.go have")
 	f.IntVar(&o.quiet, "quiet", settleQuiet, "queries: seconds for which the servers are idle before they are asked")
 	f.StringVar(&o.match, "match", "", "queries: ask only those whose title or text matches this regular expression")
@@ -43,7 +46,7 @@ func (o *queryOptions) register(f *flag.FlagSet) {
 	f.StringVar(&o.varveFlags, "varve-flags", "", "further flags of varve serve, separated by spaces")
 	f.IntVar(&o.repeats, "repeats", 11, "queries: turns in which each is asked, up to ten times each")
 	f.IntVar(&o.repeatsMin, "repeats-min", 3, "queries: turns in which even slow ones are asked")
-	f.DurationVar(&o.budget, "budget", 25*time.Second, "queries: time for one on all servers, beyond which it is asked less often")
+	f.DurationVar(&o.budget, "budget", 25*time.Second, "queries: time for one on all servers, beyond which it is asked less often; in week, the timeout of one")
 	f.IntVar(&o.hosts, "hosts", 1000, "queries: hosts of main and jitter, of 3 series each")
 	f.IntVar(&o.cpuHosts, "tsbs-hosts", 500, "queries: hosts of tsbs, of 10 series each")
 	f.IntVar(&o.bucketHosts, "histogram-hosts", 300, "queries: hosts of histogram, of 12 series each")
@@ -108,6 +111,9 @@ type setReport struct {
 	Sealing  float64   `json:"sealing_seconds"`
 	Outcomes []outcome `json:"outcomes"`
 	Memory   []memory  `json:"memory"`
+	Notes    []string  `json:"notes,omitempty"`
+	// ByCPU says that the targets are ratios of CPU time, and that a peer may fail.
+	ByCPU bool `json:"by_cpu,omitempty"`
 }
 
 // running is a server with data.
@@ -132,7 +138,7 @@ func measureQueries(ctx context.Context, o options, servers []server, scratch st
 		return fmt.Errorf("parse -match: %w", err)
 	}
 	var reports []setReport
-	for name := range strings.SplitSeq(o.queries.sets, ",") {
+	for name := range strings.SplitSeq(strings.ReplaceAll(o.queries.sets, "edges", edgeSets), ",") {
 		r, err := measureNamed(ctx, o, name, arrange(servers, filepath.Join(scratch, name)))
 		if err != nil {
 			return fmt.Errorf("measure data set %s: %w", name, err)
@@ -141,12 +147,16 @@ func measureQueries(ctx context.Context, o options, servers []server, scratch st
 			continue
 		}
 		reports = append(reports, r)
-		fmt.Print(setTable(r), "\n", clusterTable(r, servers))
+		if r.ByCPU {
+			fmt.Println(cpuTable(r))
+		} else {
+			fmt.Print(setTable(r), "\n", clusterTable(r, servers))
+		}
 		if err := writeReports(o.queries.output, reports); err != nil {
 			return err
 		}
 	}
-	if len(reports) > 0 {
+	if slices.ContainsFunc(reports, func(r setReport) bool { return r.Memory != nil }) {
 		fmt.Println(memoryTable(reports))
 	}
 	return judge(reports)
@@ -359,12 +369,16 @@ func newOutcome(q question, state string, results []asked) outcome {
 	return o
 }
 
-// judge returns errAnswers if Varve gave a wrong answer, or any server none.
+// judge returns errAnswers if Varve gave a wrong answer, or any server none. In a report by
+// CPU time, only Varve must answer, and only what Prometheus answers.
 func judge(reports []setReport) error {
 	wrong := 0
 	for _, r := range reports {
 		for _, o := range r.Outcomes {
 			for _, s := range o.Servers {
+				if r.ByCPU && (s.Server != "varve" || o.of("prometheus").Error != "") {
+					continue
+				}
 				if s.Error != "" || strings.HasPrefix(s.Server, "varve") && !s.Answer.equal() {
 					fmt.Fprintf(os.Stderr, "%s, %s, %q on %s: %s\n", o.Set, o.State, o.Query, s.Server, cmp.Or(s.Error, s.Answer.String()))
 					wrong++

@@ -19,6 +19,9 @@ const (
 	labelNames   kind = "label names"
 	seriesList   kind = "series"
 	export       kind = "export"
+	federation   kind = "federation"
+	readSamples  kind = "remote read"
+	readChunks   kind = "streamed remote read"
 )
 
 // question is one row of the table.
@@ -40,6 +43,11 @@ type question struct {
 	gzip bool
 	// panels are queries that are asked one after the other in place of query, and measured as one.
 	panels []string
+
+	// Only a trial heeds these.
+	moving  bool   // each request asks about the next minute
+	noRival string // a peer that the ratios leave out
+	state   string // of Varve's data; default sealed
 }
 
 // parts yields the requests that a question consists of.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // scenario measures a set that brings its own load. The servers are not started yet; the
@@ -46,6 +47,22 @@ func scenarioNamed(name string) scenario {
 		"restart": measureRestart,
 		"growth":  measureGrowth,
 		"tenants": measureTenants,
+
+		// The sets of edges.go.
+		"limit":        trialOf(name, tryLimit),
+		"shortlived":   trialOf(name, tryShortLived),
+		"month":        trialOf(name, tryMonth),
+		"deletion":     trialOf(name, tryDeletion),
+		"backfill":     trialOf(name, tryBackfill),
+		"paths":        trialOf(name, tryPaths),
+		"federation":   trialOf(name, tryFederation),
+		"terms":        trialOf(name, tryTerms),
+		"single":       trialOf(name, trySingle),
+		"names":        trialOf(name, tryNames),
+		"sealednative": trialOf(name, trySealedNative),
+
+		// Rules and dashboards over a week of a large cluster.
+		"week": measureWeek,
 	}[name]
 }
 
@@ -81,13 +98,19 @@ func (o queryOptions) scaled(n int) int { return max(1, int(float64(n)*o.scale))
 // isVarve reports whether the server is Varve or its baseline.
 func (s *running) isVarve() bool { return s.name == "varve" || s.name == "baseline" || s.isCluster() }
 
-// open starts the server on its folder, with further flags.
+// open starts the server on its folder, with further flags. These replace flags of the same name.
 func (s *running) open(ctx context.Context, flags ...string) (err error) {
 	if err := os.MkdirAll(s.dir, 0o755); err != nil {
 		return err
 	}
 	flagged := s.server
-	flagged.args = func(dir, address string) []string { return append(s.args(dir, address), flags...) }
+	flagged.args = func(dir, address string) []string {
+		return append(slices.DeleteFunc(s.args(dir, address), func(arg string) bool {
+			name, _, _ := strings.Cut(arg, "=")
+			return slices.ContainsFunc(flags, func(flag string) bool { return strings.HasPrefix(flag, name+"=") })
+		}), flags...)
+	}
+	s.client = client{} // it keeps the old address
 	s.process, err = start(ctx, flagged, s.dir)
 	return err
 }

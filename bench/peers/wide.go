@@ -63,9 +63,6 @@ func measureWide(ctx context.Context, o options, servers []*running) (setReport,
 		func() error { return askWide(ctx, fmt.Sprint(n/10, " series"), wideQuestions()[:1], own, end) },
 		func() error {
 			discard(own)
-			for _, s := range own {
-				s.client = client{} // it keeps the old address
-			}
 			return load(servers, n)
 		},
 		func() error { return askWide(ctx, fmt.Sprint(n, " series"), questions, servers, end) },

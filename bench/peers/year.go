@@ -16,7 +16,7 @@ const monthsQuiet = 12
 // measureYear asks about a year of hourly samples. Prometheus is left out: it would write
 // and compact 4,380 blocks first.
 func measureYear(ctx context.Context, o options, servers []*running) (setReport, error) {
-	const day, year = 24 * hour, 365 * 24 * hour
+	const year = 365 * day
 	servers = slices.DeleteFunc(slices.Clone(servers), func(s *running) bool { return s.name == "prometheus" })
 	set := countersAndBuckets("year", o.queries.scaled(1000))
 	set.Interval, set.Span = hour, year
