@@ -161,6 +161,10 @@ func (s *running) askBriefly(ctx context.Context, q question, end time.Time, lim
 	err := s.measure(ctx, q, end, 1, &r)
 	r.sum()
 	r.FirstCPU = r.CPU
+	if err == nil && q.moving { // a cache may keep only what is asked for twice
+		q.ago -= minute
+		_, err = s.ask(ctx, q, end)
+	}
 	if err == nil && (r.Median < 1000 || q.moving) {
 		r = asked{Server: s.name, FirstCPU: r.CPU}
 		for began, row := time.Now(), 1; err == nil && time.Since(began) < limit && (!q.moving || q.ago > 0); row *= 2 {
