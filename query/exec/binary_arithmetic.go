@@ -7,7 +7,6 @@ import (
 
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/promql/parser"
-	"github.com/prometheus/prometheus/promql/parser/posrange"
 	"github.com/prometheus/prometheus/util/annotations"
 )
 
@@ -20,21 +19,22 @@ type arithmetic struct {
 	// that of the vector in scalar < vector.
 	keepsRight bool
 
-	pos posrange.PositionRange
 	// mismatches says that an operation does not go with its operands, by whether
-	// the left and the right one are histograms.
-	mismatches [2][2]error
+	// the left and the right one are histograms. Few queries need these errors.
+	mismatches func() *[2][2]error
 }
 
 func newArithmetic(e *parser.BinaryExpr) *arithmetic {
-	a := &arithmetic{expr: e, op: e.Op, bool: e.ReturnBool, pos: e.PositionRange()}
-	kinds := [2]string{"float", "histogram"}
-	for l, left := range kinds {
-		for r, right := range kinds {
-			a.mismatches[l][r] = annotations.NewIncompatibleTypesInBinOpInfo(left, parser.ItemTypeStr[e.Op], right, a.pos)
+	return &arithmetic{expr: e, op: e.Op, bool: e.ReturnBool, mismatches: sync.OnceValue(func() *[2][2]error {
+		var errs [2][2]error
+		kinds := [2]string{"float", "histogram"}
+		for l, left := range kinds {
+			for r, right := range kinds {
+				errs[l][r] = annotations.NewIncompatibleTypesInBinOpInfo(left, parser.ItemTypeStr[e.Op], right, e.PositionRange())
+			}
 		}
-	}
-	return a
+		return &errs
+	})}
 }
 
 // changesMetric reports whether the result is another metric than the operands.
@@ -120,14 +120,14 @@ func (a *arithmetic) point(l, r float64, lh, rh *histogram.FloatHistogram) (v fl
 		case parser.TRIM_LOWER:
 			return 0, lh.Copy().TrimBuckets(r, false), true, nil, nil
 		}
-		return 0, nil, false, nil, a.mismatches[1][0]
+		return 0, nil, false, nil, a.mismatches()[1][0]
 	case rh != nil:
 		if a.op == parser.MUL {
 			return 0, rh.Copy().Mul(l).Compact(0), true, nil, nil
 		}
-		return 0, nil, false, nil, a.mismatches[0][1]
+		return 0, nil, false, nil, a.mismatches()[0][1]
 	case a.trims():
-		return 0, nil, false, nil, a.mismatches[0][0]
+		return 0, nil, false, nil, a.mismatches()[0][0]
 	}
 	v, keep = a.numbers(l, r)
 	return v, nil, keep, nil, nil
@@ -148,7 +148,7 @@ func (a *arithmetic) histograms(lh, rh *histogram.FloatHistogram) (v float64, h 
 		operation = annotations.HistogramSub
 		h, collision, reconciled, err = lh.Copy().Sub(rh)
 	default:
-		return 0, nil, false, nil, a.mismatches[1][1]
+		return 0, nil, false, nil, a.mismatches()[1][1]
 	}
 	if err != nil {
 		return 0, nil, false, nil, err
@@ -157,10 +157,10 @@ func (a *arithmetic) histograms(lh, rh *histogram.FloatHistogram) (v float64, h 
 		h.CounterResetHint = histogram.GaugeType
 	}
 	if collision {
-		err = annotations.NewHistogramCounterResetCollisionWarning(a.pos, operation)
+		err = annotations.NewHistogramCounterResetCollisionWarning(a.expr.PositionRange(), operation)
 	}
 	if reconciled {
-		info = annotations.NewMismatchedCustomBucketsHistogramsInfo(a.pos, operation)
+		info = annotations.NewMismatchedCustomBucketsHistogramsInfo(a.expr.PositionRange(), operation)
 	}
 	return 0, h.Compact(0), true, info, err
 }
@@ -243,7 +243,7 @@ func (a *arithmetic) note(q *Query, err error) error {
 	case errors.Is(err, annotations.PromQLInfo) || errors.Is(err, annotations.PromQLWarning):
 		q.noteError(err)
 	case errors.Is(err, histogram.ErrHistogramsIncompatibleSchema):
-		q.noteError(annotations.NewIncompatibleBucketLayoutInBinOpWarning(parser.ItemTypeStr[a.op], a.pos))
+		q.noteError(annotations.NewIncompatibleBucketLayoutInBinOpWarning(parser.ItemTypeStr[a.op], a.expr.PositionRange()))
 	default:
 		return err
 	}

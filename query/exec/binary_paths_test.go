@@ -183,7 +183,7 @@ func TestBinaryHistogramErrorFails(t *testing.T) {
 	a := newArithmetic(&parser.BinaryExpr{Op: parser.ADD, LHS: &parser.NumberLiteral{}, RHS: &parser.NumberLiteral{}})
 	q := &Query{}
 	lasts := lastErrors{steps: 2}
-	lasts.set(0, 3, a.mismatches[0][1])
+	lasts.set(0, 3, a.mismatches()[0][1])
 	lasts.set(0, 1, fmt.Errorf("invalid"))
 	if err := lasts.note(q, a); err != nil || len(q.Notes()) != 1 {
 		t.Errorf("the last row's error counts: %v %v", err, q.Notes())

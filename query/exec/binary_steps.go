@@ -44,11 +44,12 @@ type stepSide struct {
 	*Matrix
 	groups []int // of the series
 	alive  sweep
-	now    []int // the series that have a point at the step
+	now    []int     // the series that have a point at the step
+	floats []float64 // by series: the float at the step, for those of now
 }
 
 func newStepSide(m *Matrix, groups *signatures) stepSide {
-	s := stepSide{Matrix: m, groups: groups.addAll(m.Series)}
+	s := stepSide{Matrix: m, groups: groups.addAll(m.Series), floats: make([]float64, len(m.Rows))}
 	s.alive.reset(len(m.Rows), func(i int) stretch { return m.Rows[i].stretch() })
 	return s
 }
@@ -57,7 +58,9 @@ func newStepSide(m *Matrix, groups *signatures) stepSide {
 func (s *stepSide) advance(step int) {
 	now := s.now[:0]
 	for _, i := range s.alive.advance(step) {
-		if row := &s.Rows[i]; row.values.Has(row.place(step)) {
+		row := &s.Rows[i]
+		s.floats[i] = row.values.Float(row.place(step))
+		if !IsAbsent(s.floats[i]) || row.Histogram(step) != nil {
 			now = append(now, int(i))
 		}
 	}
@@ -190,19 +193,21 @@ func (s *stepJoin) duplicate(a, b labels.Labels) error {
 }
 
 // at returns the point of a series, or the fill value.
-func (s *stepJoin) at(m *Matrix, i int, fill *float64) (float64, *histogram.FloatHistogram) {
+func (s *stepJoin) at(side *stepSide, i int, fill *float64) (float64, *histogram.FloatHistogram) {
 	if i == fillerSeries {
 		return *fill, nil
 	}
-	values, at := &m.Rows[i].values, m.Rows[i].place(s.step)
-	return values.Float(at), values.Histogram(at)
+	if v := side.floats[i]; !IsAbsent(v) {
+		return v, nil
+	}
+	return Absent, side.Rows[i].Histogram(s.step)
 }
 
 // combine computes the point of a series of the many side and one of the one side,
 // either of which may be fillerSeries.
 func (s *stepJoin) combine(many, one, group int) error {
-	lf, lh := s.at(s.many.Matrix, many, s.fillMany)
-	rf, rh := s.at(s.one.Matrix, one, s.fillOne)
+	lf, lh := s.at(&s.many, many, s.fillMany)
+	rf, rh := s.at(&s.one, one, s.fillOne)
 	if s.swapped {
 		lf, lh, rf, rh = rf, rh, lf, lh
 	}
