@@ -46,6 +46,7 @@ func (w *twins) query() string {
 		w.compareQuery(text, rounded, graph)
 		w.compareQuery(text, rounded, graph)
 	}
+	w.queryPods()
 	return ""
 }
 

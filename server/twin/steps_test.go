@@ -328,6 +328,7 @@ func (w *twins) writeHistory(from, until time.Time, every time.Duration) {
 			s.Values, s.Timestamps = append(s.Values, v), append(s.Timestamps, ms)
 		})
 	}
+	w.addPods(history, until, every)
 	var taken []*exported
 	for _, name := range slices.Sorted(maps.Keys(history)) {
 		s, own := history[name], labels.FromMap(history[name].Metric)
