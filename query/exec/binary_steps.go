@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
@@ -56,11 +57,14 @@ func newStepSide(m *Matrix, groups *signatures) stepSide {
 
 // advance goes to the next step.
 func (s *stepSide) advance(step int) {
-	now := s.now[:0]
-	for _, i := range s.alive.advance(step) {
-		row := &s.Rows[i]
-		s.floats[i] = row.values.Float(row.place(step))
-		if !IsAbsent(s.floats[i]) || row.Histogram(step) != nil {
+	alive, rows, floats := s.alive.advance(step), s.Rows, s.floats
+	// A loop of loads alone lets the processor wait for many rows at once.
+	for _, i := range alive {
+		floats[i] = rows[i].values.Float(rows[i].place(step))
+	}
+	now := slices.Grow(s.now[:0], len(alive))
+	for _, i := range alive {
+		if !IsAbsent(floats[i]) || rows[i].Histogram(step) != nil {
 			now = append(now, int(i))
 		}
 	}
@@ -92,12 +96,13 @@ const fillerSeries = -1
 
 // newStepJoin prepares the join of two matrices.
 func newStepJoin(j *join, many, one *Matrix) *stepJoin {
+	room := min(len(many.Series), 4*rowsAtFirst)
 	groups := newSignatures(j.matching.VectorMatching)
 	s := &stepJoin{
 		join: j, one: newStepSide(one, groups), many: newStepSide(many, groups),
-		pairs: map[[2]int]joinPair{}, slots: map[slotKey]int{}, byHash: map[uint64]int{},
+		pairs: make(map[[2]int]joinPair, room), slots: make(map[slotKey]int, room), byHash: make(map[uint64]int, room),
 		recent: make([]recentPair, len(many.Series)),
-		result: &Matrix{Grid: j.grid},
+		result: &Matrix{Grid: j.grid, Rows: make([]packedRow, 0, room)},
 	}
 	s.right, s.matched = make([]oneAt, len(groups.known)), make([]int, len(groups.known))
 	for i := range s.recent {

@@ -202,6 +202,7 @@ func (h *histogramCall) makeColumns() {
 func (h *histogramCall) group(input []Series) {
 	known := make(map[string]int32, len(input)/8+1)
 	h.places = make([]bucketPlace, len(input))
+	h.groups = make([]bucketGroup, 0, len(input)/8+1)
 	var first []int32 // series of each group
 	var key []byte
 	previous := int32(-1)

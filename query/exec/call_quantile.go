@@ -18,6 +18,7 @@ type bucketScratch struct {
 	room  int         // for how many points a result of the group at hand gets room
 
 	rows    []*packedRow // of the buckets that have one
+	aligned [][]float64  // their floats, if all have the stretch of the group
 	bounds  []float64    // theirs
 	above   []float64    // the bounds of a step's buckets, ascending
 	counts  []float64    // and their counts
@@ -72,6 +73,7 @@ func (s *bucketScratch) evaluate(h *histogramCall, g *bucketGroup) {
 	if len(h.columns) > len(h.params) { // the columns share the steps
 		s.room = 1
 	}
+	s.align(own)
 	g.out = make([]packedRow, len(h.columns))
 	name := ""
 	if h.query.DelayedNames {
@@ -79,7 +81,7 @@ func (s *bucketScratch) evaluate(h *histogramCall, g *bucketGroup) {
 	}
 	mixed := false
 	for step := own.from; step < own.to; step++ {
-		s.gather(step)
+		s.gather(step, step-own.from)
 		var native *histogram.FloatHistogram
 		if g.native != nil {
 			native = g.native.Histogram(step)
@@ -103,14 +105,33 @@ func (s *bucketScratch) evaluate(h *histogramCall, g *bucketGroup) {
 	}
 }
 
-// gather collects the buckets that have a point at a step.
-func (s *bucketScratch) gather(step int) {
+// align lists the floats of the rows, if all have the steps own and no holes were taken out.
+func (s *bucketScratch) align(own stretch) {
+	s.aligned = s.aligned[:0]
+	for _, row := range s.rows {
+		if len(row.values.Floats) != own.steps() {
+			s.aligned = s.aligned[:0]
+			return
+		}
+		s.aligned = append(s.aligned, row.values.Floats)
+	}
+}
+
+// gather collects the buckets that have a point at a step. at is the step's position in aligned rows.
+func (s *bucketScratch) gather(step, at int) {
 	if cap(s.counts) < len(s.rows) {
 		s.above, s.counts = make([]float64, len(s.rows)), make([]float64, len(s.rows))
 	}
 	above, counts := s.above[:len(s.rows)], s.counts[:len(s.rows)]
 	n := 0
-	for k, row := range s.rows {
+	for k, row := range s.aligned {
+		v := row[at]
+		above[n], counts[n] = s.bounds[k], v
+		if !IsAbsent(v) {
+			n++
+		}
+	}
+	for k, row := range s.rows[len(s.aligned):] { // all or none
 		v := row.values.Float(row.place(step))
 		above[n], counts[n] = s.bounds[k], v
 		if !IsAbsent(v) {

@@ -26,6 +26,11 @@ func pack(row *Row, take func(n int) []float64) (p packedRow, points int64) {
 		return p, 0
 	}
 	points = int64(n)
+	if floats == len(row.Floats) && row.Histograms == nil {
+		p.values = Row{First: row.First, Floats: take(n)}
+		copy(p.values.Floats, row.Floats)
+		return p, points
+	}
 	own := *row
 	if histograms > 0 {
 		points = row.points()

@@ -38,7 +38,7 @@ func (s *sweep) advance(step int) []int32 {
 	if len(fresh) == 0 && step < s.ending {
 		return old
 	}
-	s.active, s.spare = s.spare[:0], old
+	s.active, s.spare = slices.Grow(s.spare[:0], len(fresh)+len(old)), old
 	s.ending = math.MaxInt
 	for len(fresh)+len(old) > 0 {
 		var i int32
