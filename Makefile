@@ -162,7 +162,9 @@ soak: build soak-mongo
 	VARVE_FILTERS=50000 VARVE_SHORTCUTS=300 VARVE_STREAM_SEEDS=200 VARVE_KILLS=50 VARVE_PLANTED=1 $(STATIC) go test -timeout 24h -count=1 ./model/document
 	VARVE_SEED=random VARVE_TWIN_SEEDS=300 $(STATIC) go test -timeout 24h -count=1 ./server/twin
 	VARVE_SCRAPE_SEEDS=1000 $(STATIC) go test -timeout 24h -count=1 -run LoopsAgree ./ingest/scrape
-	VARVE_NATIVE_WORLDS=500 $(STATIC) go test -timeout 24h -count=1 -run NativeRates ./query
+	VARVE_NATIVE_WORLDS=500 VARVE_SUMMARY_WORLDS=200 VARVE_INFO_WORLDS=1000 $(STATIC) go test -timeout 24h -count=1 \
+		-run 'NativeRates|SummariesAnswer|InfoAndRangeVectors' ./query
+	VARVE_COPY_SEEDS=1000 $(STATIC) go test -timeout 24h -count=1 -run CopyEquals ./tsdb/block
 	VARVE_CHANGES_SEEDS=20 $(STATIC) go test -timeout 24h -count=1 -run 'Planted|Healthy' ./query/changes
 	VARVE_LIFE_SEEDS=1000 GOGC=400 $(STATIC) go test -timeout 24h -count=1 ./server/lifetest
 	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=1 ./server/shardtest
