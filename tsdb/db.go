@@ -284,7 +284,7 @@ func (db *DB) Step(ctx context.Context) error {
 	db.epochMu.RUnlock()
 	if open.Sequence.Load() > 0 {
 		switch state := stateOf(open, db.options.Now()); {
-		case state.due(&db.options):
+		case state.due(&db.options) && !db.turnWaits(): // the turn would wait for the flush below
 			if err := db.freeze(ctx); err != nil && !errors.Is(err, ErrFollowing) {
 				return err
 			}

@@ -78,7 +78,7 @@ func (u *upkeep) DeleteBefore(ctx context.Context, epoch uint64, d Deletion) (De
 	for {
 		r, err := u.delete(ctx, d, epoch)
 		if err == nil {
-			u.epochs.letGo(epoch)
+			u.endHold(ctx, epoch)
 			return r, nil
 		}
 		if again, err := u.passOver(err); !again {
@@ -104,8 +104,20 @@ func (u *upkeep) PassDeletion(ctx context.Context, epoch uint64, d Deletion, cau
 	if err := u.deletions.pass(epoch); err != nil {
 		return err
 	}
-	u.epochs.letGo(epoch)
+	u.endHold(ctx, epoch)
 	return nil
+}
+
+// endHold lets the epochs behind a deletion be flushed. It flushes a full backlog itself, because
+// Step may wait behind an entry of the log that waits for this flush.
+func (u *upkeep) endHold(ctx context.Context, epoch uint64) {
+	u.epochs.letGo(epoch)
+	if !u.epochs.turnWaits() {
+		return
+	}
+	if err := u.flushFrozen(ctx); err != nil && ctx.Err() == nil {
+		u.log.Error("flush failed", "error", err)
+	}
 }
 
 // delete is Delete of what lies before an epoch of a shared log; 0: of all there is.

@@ -2,6 +2,7 @@ package tsdb
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -48,11 +49,27 @@ func (es *epochs) enterEpoch() (*view.OpenEpoch, error) {
 	if es.closed.Load() {
 		return nil, ErrClosed
 	}
-	if es.backlog() > es.options.BacklogMax {
+	if es.backlog() > es.options.BacklogMax || es.turnWaits() && es.full(es.epoch) {
+		if es.held(es.epoch.ID) {
+			return nil, errBehindDeletion
+		}
 		return nil, ErrBacklog
 	}
 	es.epoch.Active.Add(1)
 	return es.epoch, nil
+}
+
+var errBehindDeletion = fmt.Errorf("%w: they wait for a deletion, and fill their share of storage.memory; "+
+	"/api/v1/admin/deletions shows its progress", ErrBacklog)
+
+// turnWaits reports whether a further epoch would stop the shared log, and so all reads, until a
+// flush ends. A leader then keeps its epoch open, and refuses appends once that epoch is full.
+func (es *epochs) turnWaits() bool {
+	return es.options.Shared != nil && es.backlog() >= es.options.BacklogMax && es.store.Disk().Room() < kv.Low
+}
+
+func (es *epochs) full(e *view.OpenEpoch) bool {
+	return e.Bytes() >= es.options.EpochBytesMax || e.Churning(churnSeriesMax)
 }
 
 // heldShare is how many small epochs that wait for a deletion count as one.
@@ -86,6 +103,9 @@ func (es *epochs) freeze(ctx context.Context) error {
 	}
 	if shared := es.options.Shared; shared != nil {
 		es.epochMu.Unlock()
+		if es.held(old.ID) && es.turnWaits() {
+			return errBehindDeletion
+		}
 		return shared.Turn(ctx, old.ID)
 	}
 	es.openEpoch(old.ID + 1)
@@ -98,7 +118,7 @@ func (es *epochs) freeze(ctx context.Context) error {
 // too many epochs wait for their flush, unless the disk is too full for one. Nor does it wait
 // for a flush that waits for a request: that one's record may lie behind this entry in the log.
 func (es *epochs) follow(ctx context.Context, id uint64) error {
-	for es.backlog() >= es.options.BacklogMax && !es.closed.Load() && es.store.Disk().Room() < kv.Low {
+	for !es.closed.Load() && es.turnWaits() {
 		sleep.Wake(es.wake)
 		if !sleep.For(ctx, backlogLook) {
 			return ctx.Err()
