@@ -61,5 +61,10 @@ func execReference(ctx context.Context, query promql.Query) *promql.Result {
 			contexts.Delete(place)
 		}
 	}()
-	return query.Exec(ctx)
+	var late annotations.Annotations
+	result := query.Exec(context.WithValue(ctx, lateWarningsKey{}, &late))
+	if len(late) > 0 {
+		result.Warnings.Merge(late)
+	}
+	return result
 }

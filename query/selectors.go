@@ -27,7 +27,14 @@ func Limited(from storage.Queryable, budget *Budget) storage.Queryable {
 type limitedQuerier struct {
 	storage.Querier
 	budget *Budget
+	late   *annotations.Annotations // see lateWarningsKey; nil outside Prometheus's engine
+	sets   []storage.SeriesSet      // whose warnings go there
 }
+
+// lateWarningsKey names the annotations in a context to which a querier adds its warnings when it
+// closes. Prometheus's engine takes a set's warnings before it reads any sample, and storage finds
+// damaged samples only while it reads them.
+type lateWarningsKey struct{}
 
 func (q *limitedQuerier) Select(ctx context.Context, sorted bool, hints *storage.SelectHints, matchers ...*labels.Matcher) storage.SeriesSet {
 	if hints != nil && (hints.Func == "absent" || hints.Func == "absent_over_time") {
@@ -35,7 +42,18 @@ func (q *limitedQuerier) Select(ctx context.Context, sorted bool, hints *storage
 	}
 	part := &selectorBudget{whole: q.budget, matchers: matchers}
 	set := q.Querier.Select(series.WithBudget(ctx, part), sorted, hints, matchers...)
+	if late, ok := ctx.Value(lateWarningsKey{}).(*annotations.Annotations); ok {
+		q.late = late
+		q.sets = append(q.sets, set)
+	}
 	return &limitedSet{set: set, budget: part}
+}
+
+func (q *limitedQuerier) Close() error {
+	for _, set := range q.sets {
+		q.late.Merge(set.Warnings())
+	}
+	return q.Querier.Close()
 }
 
 // limitedSet ends a set once it has given more series than its selector may read.
