@@ -51,16 +51,14 @@ const longDays = 6
 // longWorld is a database of some days, with the same series in two tenants.
 type longWorld struct {
 	*rand.Rand
-	t  *testing.T
-	db *tsdb.DB
+	t     *testing.T
+	db    *tsdb.DB
+	store *flawedStore
 }
 
 func newLongWorld(t *testing.T, seed uint64, interval int64) *longWorld {
-	now := func() time.Time { return time.UnixMilli(thinnedFrom + longDays*day + hour) }
-	db, err := tsdb.Open(t.Context(), memkv.New(memkv.Options{}), tsdb.Options{Now: now, BacklogMax: 100})
-	w := &longWorld{rand.New(rand.NewPCG(seed, 3)), t, db}
-	w.must(nil, err)
-	t.Cleanup(func() { _ = db.Close() })
+	w := &longWorld{Rand: rand.New(rand.NewPCG(seed, 3)), t: t, store: &flawedStore{Store: memkv.New(memkv.Options{})}}
+	w.open()
 	for tenant := range series.TenantID(2) {
 		var batch series.Batch
 		for i := range 2 * len(longShapes) {
@@ -80,10 +78,18 @@ func newLongWorld(t *testing.T, seed uint64, interval int64) *longWorld {
 				}
 			}
 		}
-		w.must(db.Append(t.Context(), tenant, &batch))
+		w.must(w.db.Append(t.Context(), tenant, &batch))
 	}
-	w.must(db.Seal(t.Context()))
+	w.must(w.db.Seal(t.Context()))
 	return w
+}
+
+func (w *longWorld) open() {
+	now := func() time.Time { return time.UnixMilli(thinnedFrom + longDays*day + hour) }
+	db, err := tsdb.Open(w.t.Context(), w.store, tsdb.Options{Now: now, BacklogMax: 100})
+	w.must(nil, err)
+	w.t.Cleanup(func() { _ = db.Close() })
+	w.db = db
 }
 
 func longLabels(i int) labels.Labels {
