@@ -204,6 +204,12 @@ func TestChurnGetsSlices(t *testing.T) {
 	for _, within := range [][2]int64{{yesterday, yesterday + dayMillis - 1}, {pods[9].first, pods[9].first + 3_600_000}} {
 		checkActivePods(t, db, pods, within, []*labels.Matcher{matcher(t, labels.MatchRegexp, "job", ".+")})
 	}
+	for i := range 12 { // ranges with the same first or last slice, and series that lie far apart
+		ms := []*labels.Matcher{matcher(t, labels.MatchRegexp, "pod", []string{".+", ".*[1-3]", ".*[1-3]7"}[i%3])}
+		matching := slices.DeleteFunc(slices.Clone(pods), func(p podLife) bool { return !labels.Selector(ms).Matches(p.labels) })
+		from, to := int64(i%2*700+r.IntN(300)), int64(1100+i/4*3600+r.IntN(300))
+		checkActivePods(t, db, matching, [2]int64{yesterday + from*podInterval, yesterday + to*podInterval}, ms)
+	}
 	if report, err := Check(t.Context(), store, CheckOptions{}); err != nil || report.Damaged > 0 {
 		t.Error(report, err)
 	}

@@ -13,7 +13,8 @@ import (
 
 // Activity tells which series of a generation have samples in a time range.
 //
-// A generation consists of periods: its slices if it is sealed, else its flushes. The first
+// A generation consists of periods: its slices if it is sealed, else its flushes. The slices
+// between the first and the last of a range are one period, so a series costs at most three. The first
 // query that asks for a series in a period reads the times of its first and last sample
 // there, from rows that it would read anyway. They stay in Facts: four bytes a series, or
 // as runs where a query asks for most series of a page (Filter).
@@ -25,9 +26,9 @@ type Activity struct {
 	periods []period // that overlap the range
 }
 
-// period is a slice or a flush. Its time is divided into ticks, numbered from 1.
+// period is neighbouring slices, or a flush. Its time is divided into ticks, numbered from 1.
 type period struct {
-	number   uint32
+	number   uint32 // of the flush; or of the first slice in the high half, and the last in the low
 	series   uint32 // higher ordinals came with later flushes
 	min, max int64  // milliseconds, inclusive
 	from, to uint32 // ticks of the range that is asked for
@@ -73,19 +74,30 @@ func (r *Reader) Activity(flushes []Summary, mint, maxt int64, facts *Facts, tim
 			include(period{number: f.Flush, series: f.FirstOrdinal + f.NewSeries, min: f.MinTime, max: f.MaxTime})
 			continue
 		}
-		plan := f.Sealed.Slices
-		for slice, last := plan.of(mint), plan.of(maxt); slice <= last; slice++ {
-			p := period{number: uint32(slice), series: r.ordinals, min: f.MinTime, max: f.MaxTime}
-			if slice > 0 {
-				p.min = plan.end(slice - 1)
-			}
-			if slice < plan.Count-1 {
-				p.max = plan.end(slice) - 1
-			}
-			include(p)
+		first, last := f.Sealed.Slices.of(mint), f.Sealed.Slices.of(maxt)
+		if first < last {
+			include(r.periodOfSlices(first, first))
 		}
+		if first+1 < last {
+			include(r.periodOfSlices(first+1, last-1))
+		}
+		include(r.periodOfSlices(last, last))
 	}
 	return a
+}
+
+// periodOfSlices returns the period of the slices [first, last] of a sealed generation.
+func (r *Reader) periodOfSlices(first, last int) period {
+	f := &r.generation.Flushes[0]
+	plan := f.Sealed.Slices
+	p := period{number: uint32(first<<16 | last), series: r.ordinals, min: f.MinTime, max: f.MaxTime}
+	if first > 0 {
+		p.min = plan.end(first - 1)
+	}
+	if last < plan.Count-1 {
+		p.max = plan.end(last) - 1
+	}
+	return p
 }
 
 // Mark sets active[i] if the span of series ordinals[i] in a period overlaps the range,

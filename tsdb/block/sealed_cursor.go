@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"math/bits"
 	"slices"
 
 	"github.com/varve-db/varve/chunks/column"
@@ -101,6 +102,7 @@ type SealedCursor struct {
 	lost     error  // why some of their slices may be missing
 	leapt    bool   // c.it has come to where it stands past damage
 	cells    []*sealedCell
+	wheel    *cellWheel // nil until many cells are open
 	table    *timesTable
 	badTimes map[uint32]error // timestamp columns that cannot be read
 }
@@ -183,16 +185,24 @@ func (c *SealedCursor) Entries(dst []SealedEntry, ordinal uint32) ([]SealedEntry
 			c.opened = false
 			return dst, err
 		}
+		if c.wheel == nil && len(c.cells) >= wheelCellsMin {
+			c.wheel = new(cellWheel)
+		}
+		c.wheel.forget()
 	}
 	lost := c.lost
-	for i, s := range c.cells {
+	for due := c.wheel.turn(ordinal, len(c.cells)); due != 0; due &= due - 1 {
+		i := bits.TrailingZeros32(due)
+		s := c.cells[i]
 		if ordinal < s.upcoming && ordinal > s.asked {
+			c.wheel.put(i, s.upcoming)
 			continue
 		}
 		cell := c.scratch.enter(s)
 		first, end := cell.FindFrom(s.next, ordinal)
 		if s.next, s.asked, s.upcoming = end, ordinal, math.MaxUint32; end < cell.Len() {
 			s.upcoming = cell.Series(end)
+			c.wheel.put(i, s.upcoming)
 		}
 		for entry := first; entry < end; entry++ {
 			at := cell.Times(entry)
@@ -201,10 +211,12 @@ func (c *SealedCursor) Entries(dst []SealedEntry, ordinal uint32) ([]SealedEntry
 				if lost = err; IsPartial(err) {
 					continue
 				}
+				c.wheel.forget()
 				return dst, err
 			}
 			from, length, n := uint64(at.Offset), uint64(at.Length), uint64(len(times.All))
 			if length == 0 || from+length > n {
+				c.wheel.forget()
 				return dst, fmt.Errorf("%w: slice [%d, %d) of %d timestamps", ErrCorrupt, from, from+length, n)
 			}
 			dst = append(dst, SealedEntry{
