@@ -72,6 +72,9 @@ type growth struct {
 	factors   []float64
 	perSecond bool      // they are divided by the seconds of the range
 	stretches []stretch // only where no steps are steady
+	// young are the edges of consecutive steps from youngFrom on, at which a counter was near 0.
+	young     []edge
+	youngFrom int
 }
 
 // growthOf returns the growth of all steps but those in (from, to).
@@ -81,6 +84,7 @@ func (b *Bounds) growthOf(s *Samples, perSecond bool, from, to int) []float64 {
 		return g.factors
 	}
 	g.perSecond = perSecond
+	g.young = g.young[:0]
 	factors := grown(&g.factors, len(b.From))
 	if len(b.gaps.alike) > 0 {
 		b.fillBetweenGaps(factors, s)
@@ -259,10 +263,25 @@ func (c *counter) increases(dst []float64, from, to int) {
 		// side of rounding.
 		if v*float64(to-from-1) > grew*1.2 {
 			dst[i] = grew * factor
+		} else if k := i - b.growth.youngFrom; k >= 0 && k < len(b.growth.young) {
+			dst[i] = grew * c.factor(&b.growth.young[k], v, grew)
 		} else {
 			e := c.edge(i)
+			b.growth.keepYoung(i, &e)
 			dst[i] = grew * c.factor(&e, v, grew)
 		}
+	}
+}
+
+// keepYoung keeps the edge of step i for the next series with the same times, if the step
+// continues the earliest run. The counters of a target are near 0 in all windows that hold its start.
+func (g *growth) keepYoung(i int, e *edge) {
+	if len(g.young) == 0 || i < g.youngFrom {
+		g.young = g.young[:0]
+		g.youngFrom = i
+	}
+	if i == g.youngFrom+len(g.young) {
+		g.young = append(g.young, *e)
 	}
 }
 

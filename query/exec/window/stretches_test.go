@@ -39,3 +39,30 @@ func TestStretchesEqualPrometheus(t *testing.T) {
 		t.Errorf("only %d stretches", stretches)
 	}
 }
+
+// TestYoungCountersShareEdges computes counters with the same times, which are near 0 at different steps.
+func TestYoungCountersShareEdges(t *testing.T) {
+	r := rand.New(rand.NewPCG(5, 6))
+	var b Bounds
+	var scratch Scratch
+	kept := 0
+	for range 40 {
+		s := Samples{Values: make([]float64, 60)}
+		for k := range int64(60) {
+			s.Times = append(s.Times, k*1000+r.Int64N(900))
+		}
+		b.Set(s, r.Int64N(5000), 700, 2000+r.Int64N(50_000), 80)
+		for i := range 8 {
+			v := float64(r.IntN(2) * 1000)
+			for k := range s.Values {
+				v = v*float64(min(r.IntN(15), 1)) + r.Float64()
+				s.Values[k] = v
+			}
+			compare(t, []string{"increase", "rate"}[i/4], s, &b, 700, 0, nil, &scratch)
+		}
+		kept += len(b.growth.young)
+	}
+	if kept < 400 {
+		t.Errorf("only %d edges were kept", kept)
+	}
+}
