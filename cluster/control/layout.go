@@ -1,6 +1,7 @@
 package control
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -60,7 +61,7 @@ func readLayout(args *fasthttp.Args) (c LayoutChoice, _ error) {
 	c.Tenant = string(args.Peek("tenant"))
 	kind := string(args.Peek("layout"))
 	c.To.Whole = kind == "whole"
-	by := string(args.Peek("by"))
+	by := string(bytes.Join(args.PeekMulti("by"), []byte(",")))
 	if args.Has("by") {
 		c.To.By = slices.Sorted(strings.SplitSeq(by, ","))
 	}

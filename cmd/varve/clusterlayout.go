@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -34,7 +35,7 @@ Any node takes a change, if it was started with --web.enable-admin-api.
 type layoutCommand struct {
 	*shardCommand
 	whole, split, newTenants bool
-	by                       string
+	by                       []string
 }
 
 func (p *program) clusterLayoutCommand() (cmd *cobra.Command) {
@@ -45,7 +46,7 @@ func (p *program) clusterLayoutCommand() (cmd *cobra.Command) {
 	set := cmd.Flags()
 	set.BoolVar(&c.whole, "whole", false, "keep all series on one shard")
 	set.BoolVar(&c.split, "split", false, "divide the series among all shards")
-	set.StringVar(&c.by, "by", "", "with --split: the labels that choose the shard, such as job,instance")
+	set.StringArrayVar(&c.by, "by", nil, "with --split: the `labels` that choose the shard, such as job,instance; may be repeated")
 	set.BoolVar(&c.newTenants, "new-tenants", false, "choose for all tenants that do not exist yet")
 	c.bindConsent(cmd)
 	return cmd
@@ -54,7 +55,7 @@ func (p *program) clusterLayoutCommand() (cmd *cobra.Command) {
 func (c *layoutCommand) run(ctx context.Context, tenant string) error {
 	query := url.Values{"tenant": {tenant}}
 	switch {
-	case c.whole && c.split, c.by != "" && !c.split:
+	case c.whole && c.split, len(c.by) > 0 && !c.split:
 		return fmt.Errorf("%w: say either --whole or --split; --by goes with --split", errUsage)
 	case !c.whole && !c.split:
 		return c.list(ctx, query)
@@ -67,8 +68,8 @@ func (c *layoutCommand) run(ctx context.Context, tenant string) error {
 	if c.whole {
 		query.Set("layout", "whole")
 	}
-	if c.by != "" {
-		query.Set("by", c.by)
+	if len(c.by) > 0 {
+		query.Set("by", strings.Join(c.by, ","))
 	}
 	o, err := c.preview(ctx, "layout", query)
 	if err != nil {

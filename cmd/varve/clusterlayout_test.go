@@ -29,6 +29,7 @@ func TestLayoutShowsItsPlanAndAsks(t *testing.T) {
 		{"shop --split --by=job", exitUsage, "", "say --yes"},
 		{"shop --split --by=job --dry-run --yes", exitOK, "", `{job="a"}, with 4 of 9 series`},
 		{"shop --split --by=job --yes", exitOK, "by=job&layout=split&tenant=shop", "also need shard 2"},
+		{"shop --split --by=job --by=pod --yes", exitOK, "by=job%2Cpod&layout=split&tenant=shop", "also need shard 2"},
 		{"--new-tenants --whole --yes", exitOK, "layout=whole&new_tenants=true", "new tenants are"},
 		{"--whole", exitUsage, "", "name either a tenant"},
 		{"shop --by=job", exitUsage, "", "--by goes with --split"},
