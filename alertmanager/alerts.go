@@ -58,6 +58,7 @@ type heldAlert struct {
 	*alert.Alert
 	bytes     int
 	ended     bool       // as its row says
+	copied    bool       // the deputy has it from its rows, and no sender has spoken since
 	delivered []string   // the groups that have delivered its resolution
 	reprieve  *reprieve  // nil: it has its own lifetime
 	failures  []*failure // the last attempt of each integration, if it failed
@@ -85,7 +86,7 @@ func (s *alertStore) restore(stored storedAlert, bytes int) {
 	a := alert.New(stored.Alert, earlier(stored.UpdatedAt, time.Now()), stored.Timeout)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.alerts[a.Fingerprint()] = &heldAlert{Alert: a, bytes: bytes, ended: stored.Ended, reprieve: extra}
+	s.alerts[a.Fingerprint()] = &heldAlert{Alert: a, bytes: bytes, ended: stored.Ended, copied: s.deputy, reprieve: extra}
 	s.bytes += bytes
 	s.held.Add(int64(bytes + alertOverhead))
 }

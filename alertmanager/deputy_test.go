@@ -114,3 +114,28 @@ func TestTheDeputyRepeatsOnlyAlertsThatAreRenewed(t *testing.T) {
 		s.expect(2*time.Minute, "pager firing Stops", "pager resolved Copied")
 	})
 }
+
+func TestAPageForAnAlertThatEndedAfterTheCopySaysSoAndIsResolved(t *testing.T) {
+	for _, absence := range []time.Duration{time.Minute, 90 * time.Minute} { // The second outlasts the notification log.
+		onSite(t, func(t *testing.T, s *site) {
+			o := Options{TenantName: func(series.TenantID) string { return tenant.Default }}
+			var first firstShard
+			p := s.start(o)
+			first.Store(p)
+			role := func() (bool, bool) { return true, first.Load() == nil }
+			config := parsed(t, strings.Replace(siteConfig, "group_wait:", "repeat_interval: 10m\n  group_wait:", 1))
+			d := NewDeputy(config, Shards{Leader: first.send, Role: role}, &first, Options{HTTP: p.options.HTTP})
+			go func() { _ = d.Run(t.Context()) }()
+			sent := time.Now().UTC().Format(time.RFC3339)
+			p.send(0, "Ends", 4*time.Minute)
+			s.expect(3 * time.Second)
+			first.Store(nil)
+			p.send(0, "Ends", 0)
+			s.expect(time.Second)
+			p.stop()
+			s.expect(absence, "pager firing Ends", "shard 1 is away, and this is the alert's last known state, of "+sent+": it may have ended since")
+			first.Store(s.start(o))
+			s.expect(6*time.Minute, "pager resolved Ends")
+		})
+	}
+}

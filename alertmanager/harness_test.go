@@ -97,6 +97,9 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	for _, a := range m.Alerts {
 		s.received = append(s.received, m.Receiver+" "+a.Status+" "+a.Labels["alertname"])
+		if text := a.Annotations[unconfirmedAnnotation]; text != "" {
+			s.received = append(s.received, text)
+		}
 	}
 	s.groupKeys = append(s.groupKeys, m.GroupKey)
 	s.mu.Unlock()

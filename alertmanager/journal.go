@@ -42,6 +42,7 @@ type journal struct {
 	// Only run uses these.
 	reserveBytes int
 	failing      bool
+	keepExpired  time.Duration // how long rows stay after they have expired
 
 	mu      sync.Mutex
 	pending map[string]*change
@@ -119,7 +120,7 @@ func (j *journal) run(ctx context.Context) {
 		case <-j.wake:
 		case <-write.C:
 		case now := <-sweep.C:
-			j.sweep(now)
+			j.sweep(now.Add(-j.keepExpired))
 		}
 	}
 	j.next.err = ErrInactive

@@ -6,9 +6,13 @@ import (
 	"time"
 
 	"github.com/prometheus/alertmanager/alert"
+	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/internal/sleep"
 )
+
+// unconfirmedAnnotation marks an alert that the deputy notifies by its last known state.
+const unconfirmedAnnotation = "varve_unconfirmed"
 
 // reprieve is the extra lifetime that a stored alert gets at a start. Once its own lifetime is over
 // the alert has lapsed: until its sender speaks, nobody knows whether it fires.
@@ -62,6 +66,29 @@ func (s *alertStore) splitLapsed(alerts []*alert.Alert) (known []*alert.Alert, l
 		}
 	}
 	return known, lapsed
+}
+
+// markUnconfirmed annotates the firing alerts of a flush that the deputy has only copied, or that have lapsed there.
+// They may have ended. The stored alerts stay as they are.
+func (s *alertStore) markUnconfirmed(alerts []*alert.Alert) []*alert.Alert {
+	if !s.deputy {
+		return alerts
+	}
+	alerts = slices.Clone(alerts)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i, a := range alerts {
+		held := s.alerts[a.Fingerprint()]
+		if held == nil || a.Resolved() || !held.copied && time.Now().Before(held.reprieve.lapses) {
+			continue
+		}
+		text := "shard 1 is away, and this is the alert's last known state, of " +
+			held.UpdatedAt.UTC().Format(time.RFC3339) + ": it may have ended since"
+		marked := *a
+		marked.Annotations = a.Annotations.Merge(model.LabelSet{unconfirmedAnnotation: model.LabelValue(text)})
+		alerts[i] = &marked
+	}
+	return alerts
 }
 
 func anyFiring(alerts []*alert.Alert) bool {

@@ -91,7 +91,7 @@ func (p *pipeline) Exec(ctx context.Context, log *slog.Logger, alerts ...*alert.
 	}
 	receiver, _ := notify.ReceiverName(ctx)
 	group, _ := notify.GroupKey(ctx)
-	ctx, sent, err := p.stages.Exec(ctx, log, alerts...)
+	ctx, sent, err := p.stages.Exec(ctx, log, p.alerts.markUnconfirmed(alerts)...)
 	if err == nil && len(resolved) > 0 {
 		p.alerts.journal.trySync()
 		for _, a := range resolved {

@@ -31,6 +31,9 @@ func openSession(store kv.Store, term uint64, r *routing, o Options, m *metrics)
 	s := &session{term: term, started: time.Now(), options: o, metrics: m, tenants: map[series.TenantID]*tenantState{}}
 	s.held = o.Memory.Lasting()
 	s.journal = newJournal(store, s.leads, o.Log, m)
+	if o.deputy {
+		s.journal.keepExpired = o.Retention // See prolong.
+	}
 	if _, err := s.tenant(series.DefaultTenant); err != nil {
 		return nil, err
 	}

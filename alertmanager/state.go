@@ -9,6 +9,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/prometheus/alertmanager/nflog/nflogpb"
+	"google.golang.org/protobuf/encoding/protodelim"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
@@ -117,6 +121,9 @@ func (s *Service) takeBack(handed state, number func(string) (series.TenantID, e
 		a.EndsAt = now
 		a.UpdatedAt = now.Add(-lifetime)
 	})
+	for i := 0; i < len(rows) && err == nil; i++ {
+		err = rows[i].prolong(now.Add(s.options.Retention))
+	}
 	if err != nil {
 		return err
 	}
@@ -135,6 +142,24 @@ func (s *Service) takeBack(handed state, number func(string) (series.TenantID, e
 	return errors.Join(err, s.followTermLocked())
 }
 
+// prolong keeps a log entry with firing alerts until a time. The deputy does not repeat a lapsed alert, so the
+// entry may have expired. Without the entry, the receiver would never get the resolution.
+func (r *row) prolong(until time.Time) error {
+	if r.kind != kindNotified {
+		return nil
+	}
+	var e nflogpb.MeshEntry
+	if err := unmarshalDelimited(r.value, &e); err != nil || len(e.Entry.FiringAlerts) == 0 {
+		return err
+	}
+	e.ExpiresAt = timestamppb.New(until)
+	var value bytes.Buffer
+	_, err := protodelim.MarshalTo(&value, &e)
+	r.value = value.Bytes()
+	r.expires = until
+	return err
+}
+
 // isNews reports whether a deputy's row replaces the stored one. A first shard that was cut off keeps alerts
 // firing for lack of samples, so the end of an alert also replaces a later renewal.
 func (s *Service) isNews(r row) bool {
@@ -146,5 +171,5 @@ func (s *Service) isNews(r row) bool {
 	if r.alert.Ended && !own.alert.Ended && own.alert.StartsAt.Before(r.alert.EndsAt) {
 		return true
 	}
-	return err != nil || r.updated.After(own.updated)
+	return err != nil || r.updated.After(own.updated) || r.updated.Equal(own.updated) && r.expires.After(own.expires)
 }
