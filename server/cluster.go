@@ -41,8 +41,9 @@ type clustered struct {
 	http  *fasthttp.Server
 	relay *relay.Relay
 
-	router *route.Router // nil until the parts are built
-	watch  *away.Watch   // likewise
+	router  *route.Router // nil until the parts are built
+	watch   *away.Watch   // likewise
+	unended func() int    // of the scraper; likewise
 }
 
 // Member returns the node's part in its cluster, or nil. All of it works once the node is ready.

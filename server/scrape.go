@@ -49,11 +49,16 @@ func newScraper(b *base, to *relabel.Relabeler, group lead.Group) *scrape.Scrape
 	if b.common != nil {
 		o.Working = b.common.working
 		o.Shard = b.common.Shards().Shard()
+		o.Lookback = b.config.Query.LookbackDelta
 	}
 	if b.common != nil || n.options.Network != (wire.TCP{}) { // a test's network has no names
 		o.Host = cmp.Or(n.options.ScrapeHost, "varve")
 	}
-	return scrape.New(to, b.reads.queryable(series.DefaultTenant), b.config.Scrape.Jobs, o)
+	s := scrape.New(to, b.reads.queryable(series.DefaultTenant), b.config.Scrape.Jobs, o)
+	if b.common != nil {
+		b.common.unended = s.Unended
+	}
+	return s
 }
 
 func labelRules(c config.Config) series.LabelRules {

@@ -100,6 +100,7 @@ func newControl(b *base, k keyParts) *control.Control {
 		Inquiry: control.Inquiry{
 			Absent: m.Absent, Alone: k.copies.Alone, GiveUp: b.gaps.GiveUp, Problems: n.health.problems,
 			Layouts: control.LayoutOptions{Tenants: m.router, Turn: shards.Turn},
+			Unended: m.unended, AtLimit: n.access.refused.ledger.AtSeriesLimit,
 		},
 		Deletions: func() (logged, done uint64) {
 			numbers := m.Replica().Deletions()

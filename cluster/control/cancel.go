@@ -24,6 +24,9 @@ func (f *facts) cancel(m *placement.Map) (o Outcome, err error) {
 	if o.Cancelled.Empty() {
 		return o, errDone
 	}
+	if len(m.Returning()) > 0 {
+		o.Warnings = append(o.Warnings, f.survey.limitWarnings()...)
+	}
 	return o, nil
 }
 

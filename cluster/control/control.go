@@ -69,6 +69,10 @@ type Inquiry struct {
 	GiveUp func(context.Context, placement.Number) error
 	// Problems returns what is wrong with this node. It may be nil.
 	Problems func() []members.Problem
+	// Unended counts the targets whose stale markers this node has yet to write. It may be nil.
+	Unended func() int
+	// AtLimit returns the tenants whose senders have met a limit on series at this node since a time. It may be nil.
+	AtLimit func(since time.Time) []string
 	// Layouts is what a change of layout asks.
 	Layouts LayoutOptions
 }

@@ -77,6 +77,7 @@ func (f *facts) grow(m *placement.Map) (o Outcome, err error) {
 		o.Notes = append(o.Notes, "Now is the time to choose layouts with varve cluster layout: "+
 			"on several shards, a tenant that is split keeps its layout.")
 	}
+	o.Warnings = append(o.Warnings, f.survey.limitWarnings()...)
 	o.Plan, err = f.preview(m, formed)
 	return o, err
 }
@@ -136,6 +137,7 @@ func (f *facts) drain(m *placement.Map) (o Outcome, err error) {
 	if n != placement.First {
 		o.Warnings = displaced(m, n)
 	}
+	o.Warnings = append(o.Warnings, f.survey.limitWarnings()...)
 	o.Plan, err = f.planner.Drain(m, n)
 	return o, err
 }

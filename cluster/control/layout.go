@@ -164,6 +164,7 @@ func (f *facts) layout(m *placement.Map, known []string, crowd placement.Crowd) 
 		}
 	}
 	if err == nil {
+		o.Warnings = append(o.Warnings, f.survey.limitWarnings()...)
 		o.Plan, err = f.planner.Change(m, func() error { return m.Rehash(name, to) })
 	}
 	return o, err

@@ -25,6 +25,8 @@ const (
 	// settleFor is how long the spares have to stay the same until the setting forms shards of them.
 	// Several new shards then come in one change, and history moves once.
 	settleFor = 10 * time.Second
+	// reportLateMax is how long the end of a drain waits for a report of the shard's leader.
+	reportLateMax = 10 * time.Second
 	// bringEvery is how often a shard gets a map that it should have already. A reset may have taken it.
 	bringEvery = time.Minute
 )
@@ -199,6 +201,12 @@ func (l *loop) tend(ctx context.Context, s *placement.Shard, found survey) error
 	case s.State == placement.Ended && s.Resting:
 		return l.wake(ctx, s)
 	case s.State == placement.Draining && len(l.options.Maps.Logged().Gives(n)) == 0 && l.options.Maps.Logged().FreeOfKeys(n):
+		switch leader := found[n].leader(); {
+		case leader == nil && lasted < reportLateMax:
+			return nil
+		case leader != nil && leader.Unended > 0:
+			return fmt.Errorf("it has yet to write the stale markers of %d former targets, which takes up to three scrape intervals", leader.Unended)
+		}
 		if forwarded := l.options.Forwarded; forwarded != nil {
 			if err := forwarded(ctx, n); err != nil {
 				return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -18,6 +19,8 @@ const (
 	withDays = "days"
 	// reportWait is how long a node may take for its report, and daysWait for one with days.
 	reportWait, daysWait = 2 * time.Second, 10 * time.Second
+	// atLimitFor is how long a tenant counts as being at its limit after a refusal.
+	atLimitFor = 5 * time.Minute
 )
 
 // report is what a node says of itself.
@@ -31,6 +34,9 @@ type report struct {
 	Hears map[placement.Number]hearing `json:"hears,omitempty"`
 	// Problems are the node's own. Release 0.3.0 leaves them out.
 	Problems []members.Problem `json:"problems,omitempty"`
+	// Unended and AtLimit are as in Inquiry. AtLimit comes only with days. Release 0.3.0 leaves both out.
+	Unended int      `json:"unended,omitempty"`
+	AtLimit []string `json:"atLimit,omitempty"`
 	// Roster comes from a shard's leader alone.
 	Roster []placement.Presence `json:"roster,omitempty"`
 	// Jobs come from the first shard's leader alone.
@@ -53,6 +59,12 @@ func (c *Control) report(days bool, keys []placement.Name) (r report, err error)
 	r.Roster = c.options.Roster()
 	if problems := c.options.Inquiry.Problems; problems != nil {
 		r.Problems = problems()
+	}
+	if unended := c.options.Inquiry.Unended; unended != nil {
+		r.Unended = unended()
+	}
+	if atLimit := c.options.Inquiry.AtLimit; atLimit != nil && days {
+		r.AtLimit = atLimit(c.options.Now().Add(-atLimitFor))
 	}
 	r.Hears = c.hearings()
 	_, r.Deleted = c.options.Deletions()
@@ -134,6 +146,25 @@ func (s survey) undamaged(n placement.Number) error {
 	}
 	return fmt.Errorf("shard %d has damaged data, and no sound node to repair it from: start such a node, run varve check --repair "+
 		"on its stopped node, or restore the shard (docs/operating/DAMAGE.md#with-shards). Then drain it", n)
+}
+
+// limitWarnings is for a plan that gives series another shard, where they count as new ones.
+func (s survey) limitWarnings() []string {
+	var names []string
+	for _, shard := range s {
+		for _, r := range shard {
+			if r.report != nil {
+				names = append(names, r.report.AtLimit...)
+			}
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	return []string{fmt.Sprintf("tenants are at a limit on series (%.500s): a series that moves counts as new on its next shard, and is refused "+
+		"if another series takes its place first; raise active-series or series-per-metric, or drop the surplus series at their senders",
+		strings.Join(slices.Compact(names), ", "))}
 }
 
 // leader returns the report of the shard's leader, or nil. A leader steps down without a majority.

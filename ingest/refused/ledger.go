@@ -145,6 +145,21 @@ func oldest[K comparable, V any](all map[K]V, at func(V) time.Time) (found K) {
 	return found
 }
 
+// AtSeriesLimit returns the tenants that have met a limit on series since a time, in no order.
+func (l *Ledger) AtSeriesLimit(since time.Time) (tenants []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for name, p := range l.tenants {
+		for _, e := range p.entries {
+			if (e.Reason == series.ReasonTooManySeries || e.Reason == series.ReasonTooManyOfMetric) && e.Last.After(since) {
+				tenants = append(tenants, name)
+				break
+			}
+		}
+	}
+	return tenants
+}
+
 // List returns a tenant's entries of the last day.
 func (l *Ledger) List(tenant string, now time.Time) List {
 	l.mu.Lock()

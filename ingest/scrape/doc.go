@@ -10,7 +10,8 @@
 //
 // With shards, each leader discovers all targets and scrapes its share. A target that
 // changes its shard keeps its instants, so it misses at most one scrape. Its former shard
-// ends the series that have left its page meanwhile. An Append is whole only within each shard.
+// ends the series that have left its page meanwhile, and a drain waits for that (Unended).
+// An Append is whole only within each shard.
 //
 // Above: server, which reads the file and wires the storage. Below: Prometheus's
 // discovery, relabelling and parsers, series for the batch; the storage is an Appender to

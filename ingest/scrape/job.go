@@ -176,7 +176,13 @@ func (j *scrapeJob) checkLimit(targets int) {
 // loop before it, or nil.
 func (j *scrapeJob) start(key uint64, target *scrape.Target, kept *cache, after <-chan struct{}) *loop {
 	l := newLoop(j, target, kept)
+	var counted int64
+	if l.interval < l.scraper.options.Lookback {
+		counted = 1
+	}
+	l.scraper.unended.Add(counted)
 	j.session.running.Go(func() {
+		defer l.scraper.unended.Add(-counted)
 		if after != nil {
 			<-after
 		}

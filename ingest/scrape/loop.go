@@ -69,10 +69,14 @@ func (l *loop) run(key uint64) {
 	if wait > l.interval {
 		wait -= l.interval
 	}
+	due := time.Now().Add(wait)
 	select {
 	case <-time.After(wait):
 	case <-l.stop:
 		close(l.stopped)
+		if l.moved.Load() && l.cache.scrapes > 0 { // A reload has handed it the series of another loop.
+			l.endSeries(time.After(time.Until(due)), time.After(time.Until(due)+l.interval), key)
+		}
 		return
 	}
 	ticker := time.NewTicker(l.interval)
@@ -82,7 +86,7 @@ func (l *loop) run(key uint64) {
 	l.scraper.loops.Add(-1)
 	close(l.stopped)
 	if !l.succeeded.Load() {
-		l.endSeries(ticker, key)
+		l.endSeries(ticker.C, ticker.C, key)
 	}
 }
 
@@ -171,11 +175,12 @@ func (l *loop) fetch() (body []byte, contentType string, err error) {
 
 // endSeries writes stale markers for the time of the first scrape that did not happen. It waits
 // for more than another interval: if the target comes back meanwhile, they are refused as late.
-func (l *loop) endSeries(ticker *time.Ticker, key uint64) {
+// The channels tell when that scrape and the next one are due.
+func (l *loop) endSeries(first, second <-chan time.Time, key uint64) {
 	comes := func(c <-chan time.Time) bool {
 		return sleep.On(l.job.ctx, c)
 	}
-	if !comes(ticker.C) {
+	if !comes(first) {
 		return
 	}
 	at := time.Now()
@@ -183,7 +188,7 @@ func (l *loop) endSeries(ticker *time.Ticker, key uint64) {
 	if l.moved.Load() {
 		rest = l.interval / 2 // between two scrapes of the other shard
 	}
-	if !comes(ticker.C) || !comes(time.After(rest)) {
+	if !comes(second) || !comes(time.After(rest)) {
 		return
 	}
 	if l.moved.Load() && l.job.hasTarget(key) {

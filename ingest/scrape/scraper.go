@@ -62,6 +62,8 @@ type Options struct {
 	// have changed. This node scrapes those that fall to Shard. It is nil on a single node.
 	Working func() ([]placement.Number, <-chan struct{})
 	Shard   placement.Number
+	// Lookback is how long queries find a series that has no stale marker. Only Unended uses it.
+	Lookback time.Duration
 	// Host decides when in its interval a target is scraped. Nodes with the same one keep the
 	// instants when they take over. The default is the machine's name.
 	Host string
@@ -123,8 +125,9 @@ type Scraper struct {
 	ended   chan struct{} // closed when Run has returned
 	live    atomic.Pointer[session]
 
-	loops  atomic.Int64 // that scrape
-	memory *reused
+	loops   atomic.Int64 // that scrape
+	unended atomic.Int64
+	memory  *reused
 }
 
 // reused is the memory that the scrapes of all targets share.
@@ -190,6 +193,10 @@ func (s *Scraper) Apply(ctx context.Context, config Config) error {
 
 // StoredChanged must be called when Options.Stored begins to give other answers.
 func (s *Scraper) StoredChanged() { s.newest.forget(time.Now()) }
+
+// Unended counts the targets that this node scrapes, or whose stale markers it has yet to write.
+// It leaves out targets whose series end by the lookback before a marker is due.
+func (s *Scraper) Unended() int { return int(s.unended.Load()) }
 
 // Run scrapes until ctx ends, and returns when no scrape is under way any more.
 // Like Prometheus it leaves no stale markers then: whoever starts again goes on

@@ -98,10 +98,18 @@ func TestShardsShareTargets(t *testing.T) {
 }
 
 func TestATargetEndsBeforeItsNextShardScrapesIt(t *testing.T) {
+	t.Run("steady", func(t *testing.T) { endMovedTarget(t, 0) })
+	t.Run("just reloaded", func(t *testing.T) { endMovedTarget(t, 100) })
+}
+
+// endMovedTarget applies a sample_limit just before the move.
+func endMovedTarget(t *testing.T, limit int) {
 	bubble.Test(t, func(t *testing.T) {
-		const file = "scrape_configs: [{job_name: j, scrape_interval: 10s, static_configs: [{targets: [%s]}]}]"
+		const file = "scrape_configs: [{job_name: j, scrape_interval: 10s, sample_limit: %d, static_configs: [{targets: [%s]}]}]"
 		d := &division{working: []placement.Number{1}}
-		r := start(t, fmt.Sprintf(file, "'127.0.0.1:1', '127.0.0.1:2'"), func(o *Options) {
+		const both = "'127.0.0.1:1', '127.0.0.1:2'"
+		r := start(t, fmt.Sprintf(file, 0, both), func(o *Options) {
+			o.Lookback = time.Minute
 			o.Working = d.get
 			o.Shard = 1
 			o.Host = "varve"
@@ -110,10 +118,15 @@ func TestATargetEndsBeforeItsNextShardScrapesIt(t *testing.T) {
 			}))
 		})
 		time.Sleep(time.Minute)
+		r.apply(fmt.Sprintf(file, limit, both))
 		d.set(2)
 		time.Sleep(time.Second)
-		r.apply(fmt.Sprintf(file, "'127.0.0.1:1'"))
+		unended := r.scraper.Unended()
+		r.apply(fmt.Sprintf(file, limit, "'127.0.0.1:1'"))
 		time.Sleep(time.Minute)
+		if left := r.scraper.Unended(); unended != 2 || left != 0 {
+			t.Errorf("%d targets are unended after the move, and %d a minute later", unended, left)
+		}
 		if err := errors.Join(r.is(`up{instance="127.0.0.1:1"}`, 0)(), r.is(`up{instance="127.0.0.1:2"}`, staleNaN)()); err != nil {
 			t.Error(err)
 		}

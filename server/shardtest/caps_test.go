@@ -82,7 +82,12 @@ func TestAMoveLeavesLiveSeriesInTheirLimit(t *testing.T) {
 		f.contains("the first series", write("live"), "204")
 		f.give(placement.Everything.Without(f.current().TenantSlots("shop0")), 2, true)
 		f.awaitMoves()
+		const drain = "drain?shard=2&dry_run=true"
+		if plan := f.awaitCommand(2, drain); strings.Contains(plan.body, "at a limit") {
+			f.t.Errorf("the plan before any refusal: %s", plan)
+		}
 		f.contains("a flood", write("flood"), "refused 10 samples (too_many_series)")
+		f.contains("the plan", f.awaitCommand(2, drain), "tenants are at a limit on series (shop0)")
 		f.contains("the live series", write("live"), "204")
 	})
 }

@@ -267,6 +267,17 @@ func TestSeriesEndWhileTheirTargetsChangeShards(t *testing.T) {
 		f.share(false)
 		time.Sleep(3 * l.interval)
 		f.contains("the ended series", f.get(1, instant("ends", began.Add(l.interval+time.Second))), `"result":[]`)
+
+		// The drain has so little to move that it could end before the markers are due.
+		expose("drained 1\n")
+		time.Sleep(l.interval + time.Second)
+		f.wantValue(1, "count(drained)", l.targets)
+		expose("")
+		gone := time.Now().Add(l.interval + time.Second)
+		f.demand(1, http.MethodPost, commands+"drain?shard=2", "")
+		f.await("the end of the drain", func() bool { return len(f.current().Serving()) == 1 })
+		time.Sleep(time.Until(gone))
+		f.contains("the series that ended in the drain", f.get(1, instant("drained", gone)), `"result":[]`)
 		f.wantSteady(1, "m", 4*l.targets, began, 2*l.interval)
 		f.wantSteady(1, "up", l.targets, began, 2*l.interval)
 	})
