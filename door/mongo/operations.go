@@ -167,5 +167,8 @@ func (r *request) killSessions(context.Context) error {
 	}
 	r.server.abortTransactions(errEnded, func(t *transaction) bool { return meant(t.user, t.sessionID) })
 	r.server.cursors.kill(func(c *cursor) bool { return meant(c.user, c.session) })
+	if shards := r.server.options.Shards; r.where == "killSessions" && shards != nil && shards.Placed() {
+		r.reply("info", "only the operations, transactions and cursors on shard 1 are ended")
+	}
 	return nil
 }

@@ -59,6 +59,7 @@ func (s *Server) ServeClusterConn(ctx context.Context, conn net.Conn, replica st
 	k := &clusterSession{replica: replica}
 	c := &session{cluster: k, database: s.cluster.database}
 	c.call.Hide = k.hides
+	c.call.MayHide = k.mayHide
 	s.serveSession(ctx, conn, c)
 }
 

@@ -268,6 +268,7 @@ func TestSlotsMoveWithTheirChanges(t *testing.T) {
 	to.Expect("*[]", "KEYS", "*")
 	to.Expect(`*["0" *[]]`, "SCAN", "0", "COUNT", "10000")
 	to.Expect("nil", "RANDOMKEY")
+	to.Expect(":0", "DBSIZE")
 	to.Expect("-TRYAGAIN", "FLUSHDB")
 	from.Expect("-TRYAGAIN", "FLUSHALL")
 	run("DEL {a}gone", "XACK {a}stream g 1", "RPUSH {a}in x", "SET b other", "EVAL return(redis.call('HSET','{a}hash','f',2)) 0")

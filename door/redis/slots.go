@@ -264,6 +264,9 @@ func (c *session) flushRefusal() string {
 // hides reports whether a key is a copy that a move has brought or left.
 func (k *clusterSession) hides(key []byte) bool { return errors.Is(k.row.Key(key), unit.ErrElsewhere) }
 
+// mayHide reports whether the shard may have such copies.
+func (k *clusterSession) mayHide() bool { return !k.row.Whole() && (k.row.Attempt != 0 || k.row.Stale) }
+
 // SlotsChanged has to be called when the shard's row or the map has changed. It resumes the requests
 // that wait for a move, and ends what clients wait for in slots that have left.
 func (s *Server) SlotsChanged() {

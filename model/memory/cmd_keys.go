@@ -44,7 +44,21 @@ func keyType(r *request) {
 	}
 }
 
-func dbsize(r *request) { r.Int(r.db.keyCount()) }
+func dbsize(r *request) {
+	var hidden int64
+	if r.call.MayHide != nil && r.call.MayHide() {
+		if err := r.db.loadAll(); err != nil {
+			r.fail("IOERR cannot load keys from disk: " + err.Error())
+			return
+		}
+		for ref := range r.db.keys.All {
+			if r.hides(r.db.arena.Name(ref)) {
+				hidden++
+			}
+		}
+	}
+	r.Int(r.db.keyCount() - hidden)
+}
 
 func flushdb(r *request) {
 	if len(r.args) > 1 {

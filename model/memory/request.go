@@ -40,6 +40,8 @@ type Call struct {
 	Other *DB
 	// Hide names keys that KEYS, SCAN and RANDOMKEY leave out, in a DB that does not overflow. It may be nil.
 	Hide func(key []byte) bool
+	// MayHide reports whether the DB may have such keys. DBSIZE then visits all keys. It may be nil.
+	MayHide func() bool
 	// Payload is the measure of the payload of a RESTORE. With the zero value only the limit of 256 MiB holds.
 	Payload Measure
 	// Wait is set when a command blocks for the first time.

@@ -27,6 +27,8 @@ func TestMongoCommitIsKnownAfterAKillAndAMove(t *testing.T) {
 		commit := bson.D{{Key: "commitTransaction", Value: 1}, {Key: "recoveryToken", Value: bson.M{"database": "shop"}}}
 
 		f.demand(1, http.MethodPost, place+"2", "")
+		kill := f.mongoMessageTo("admin", bson.E{Key: "killSessions", Value: bson.A{}})
+		f.contains("killSessions", f.talk(1, "27017", kill), ok, "on shard 1 are ended")
 		begin("done")
 		f.contains("a commit without its token", step(1, "done", "admin", bson.D{commit[0]}), ok)
 		begin("killed")
