@@ -165,10 +165,7 @@ func (s *Service) serveSync(ctx context.Context, c *call.Call, e envelope) error
 	if err != nil {
 		return err
 	}
-	if c.Version >= takesLosses {
-		reply = s.attachLoss(e, reply)
-	}
-	return c.Reply(reply)
+	return c.Reply(s.attachLoss(c.Version, e, reply))
 }
 
 func (s *Service) checkList(e envelope) error {

@@ -21,8 +21,8 @@ const (
 )
 
 // attachLoss puts a keyspace's loss, if it has one, before an answer that was read earlier.
-func (s *Service) attachLoss(e envelope, answer []byte) []byte {
-	if e.route != follow.RouteExchange && e.route != follow.RouteList && e.route != follow.RoutePage {
+func (s *Service) attachLoss(callerVersion uint64, e envelope, answer []byte) []byte {
+	if callerVersion < takesLosses || e.route != follow.RouteExchange && e.route != follow.RouteList && e.route != follow.RoutePage {
 		return answer
 	}
 	l := s.lossOf(e.stored)
