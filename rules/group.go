@@ -144,11 +144,15 @@ func (g *Group) runRule(ctx context.Context, w *writer, rule int, at time.Time) 
 	}
 	r.began = now()
 	samples, err := g.evaluate(ctx, rule, at)
+	var taken map[uint64]bool
+	if err == nil && len(samples) > 0 {
+		taken, err = g.taken(ctx, rule, at.Add(-g.offset))
+	}
 	if ctx.Err() != nil {
 		return false
 	}
 	if r.err = err; err == nil {
-		w.addResult(ctx, r, samples, at.Add(-g.offset))
+		w.addResult(ctx, r, samples, taken, at.Add(-g.offset))
 	}
 	r.took = now().Sub(r.began)
 	return true

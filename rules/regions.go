@@ -45,6 +45,9 @@ type Peers struct {
 type groupPeers struct {
 	left      leftAlerts
 	announced *plan // the last one that Peers.Announce has accepted
+	// begun is the last plan with a query offset that has had a result, first at begunAt (taken.go).
+	begun   *plan
+	begunAt time.Time
 	// progress is read without the lock of the group.
 	progress atomic.Pointer[progress]
 }

@@ -40,8 +40,8 @@ func (w *writer) holdsInputOf(r *rule) bool {
 	return len(w.results) > 0 && (r.inputs.Unnamed || slices.ContainsFunc(r.inputs.Metrics, func(name string) bool { return w.metrics[name] }))
 }
 
-// addResult adds a rule's samples, and stale markers for the series that it no longer returns.
-func (w *writer) addResult(ctx context.Context, r *rule, samples promql.Vector, at time.Time) {
+// addResult adds a rule's samples unless their series is taken, and stale markers for the series that it no longer returns.
+func (w *writer) addResult(ctx context.Context, r *rule, samples promql.Vector, taken map[uint64]bool, at time.Time) {
 	if len(samples) == 0 && len(r.written) == 0 {
 		return
 	}
@@ -54,6 +54,9 @@ func (w *writer) addResult(ctx context.Context, r *rule, samples promql.Vector, 
 		w.metrics[name] = true
 	}
 	for _, s := range samples {
+		if len(taken) > 0 && taken[s.Metric.Hash()] {
+			continue
+		}
 		if err := w.addSample(ctx, s); err != nil {
 			r.err = err
 		}

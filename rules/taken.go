@@ -1,0 +1,76 @@
+package rules
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
+	"github.com/prometheus/prometheus/tsdb/chunkenc"
+)
+
+// A plan with a query offset begins by writing into the past. A copy may have put another region's results there
+// before it could know of the plan. Each such result stands for the round before it, which the group leaves out.
+
+// taken returns the hashes of a rule's series that have a result for the round whose samples have a time.
+func (g *Group) taken(ctx context.Context, rule int, at time.Time) (map[uint64]bool, error) {
+	if g.settings.Peers.Announce == nil || g.offset <= 0 {
+		return nil, nil
+	}
+	if g.peers.begun != g.plan {
+		g.peers.begun = g.plan
+		g.peers.begunAt = g.tenant.env.Now()
+	}
+	if at.After(g.peers.begunAt) {
+		return nil, nil
+	}
+	r := g.rules[rule]
+	found, err := g.readResults(ctx, r, at.UnixMilli()+1, at.Add(g.interval).UnixMilli()-1)
+	if err != nil {
+		err = fmt.Errorf("a result may double one that was copied from another region: %w", err)
+		if g.link(rule).alerted { // The alert matters more.
+			r.warn([]string{err.Error()})
+			return found, nil
+		}
+	}
+	return found, err
+}
+
+func (g *Group) readResults(ctx context.Context, r *rule, from, to int64) (found map[uint64]bool, err error) {
+	q, err := g.tenant.env.backend.Queryable(g.id.Tenant).Querier(from, to)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, q.Close()) }()
+	found = map[uint64]bool{}
+	var it chunkenc.Iterator
+	for _, metric := range r.outputs() {
+		selector := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, model.MetricNameLabel, metric)}
+		if r.alerting != nil {
+			selector = append(selector, labels.MustNewMatcher(labels.MatchEqual, labels.AlertName, r.name))
+		}
+		set := q.Select(ctx, false, nil, selector...)
+		for err == nil && set.Next() {
+			it = set.At().Iterator(it)
+			found[set.At().Labels().Hash()] = hasValue(it, from, to)
+			err = it.Err()
+		}
+		err = errors.Join(err, set.Err())
+	}
+	return found, err
+}
+
+func hasValue(it chunkenc.Iterator, from, to int64) bool {
+	for kind := it.Seek(from); kind != chunkenc.ValNone && it.AtT() <= to; kind = it.Next() {
+		if kind != chunkenc.ValFloat {
+			return true
+		}
+		if _, v := it.At(); !value.IsStaleNaN(v) {
+			return true
+		}
+	}
+	return false
+}
