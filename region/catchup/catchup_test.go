@@ -108,7 +108,7 @@ func framesOf(t testing.TB, b *series.Batch, wrap func(storage.Queryable) storag
 		t.Fatal(err)
 	}
 	hides := func(ls labels.Labels) bool { return ls.Get("__name__") == "recorded" }
-	p := packer{hides: hides, send: func(frame []byte) error {
+	p := packer{hides: hides, withholds: func(labels.Labels) []span { return nil }, send: func(frame []byte) error {
 		frames = append(frames, frame)
 		return nil
 	}}

@@ -27,7 +27,8 @@ var (
 	errNotMet  = fmt.Errorf("%w: the regions have only just met", region.ErrUnavailable)
 	errChanged = errors.New("the job has changed")
 
-	errOpenRounds = errors.New("the last results of the peer's rules wait until this region's rules have ended their rounds of those times")
+	errOpenRounds = errors.New("results of the peer's rules wait until this region's rules have ended their rounds of those times, " +
+		"and until release 0.3.0 leads none of its shards")
 )
 
 // jobKey names a job. A peer and a tenant have one for gaps and one for history. Each stays until the next.
@@ -101,6 +102,8 @@ type planned struct {
 	// Extras says that some slices came with exemplars and metadata, and Bare that some came without.
 	Extras bool `json:"extras,omitempty"`
 	Bare   bool `json:"bare,omitempty"`
+	// Counted are the times that the job has fetched. A second fetch leaves out the samples that are here.
+	Counted []span `json:"counted,omitempty"`
 }
 
 // setback is the last error of a job, and since when its steps fail. It is zero after one that has worked.
@@ -237,6 +240,7 @@ func (t *term) step(j job) error {
 			now.Spans = append(now.Spans, slice)
 			return nil
 		}
+		now.count(slice, got)
 		if again := got.found.postponed; again.metrics != nil { // These times only shrink, so the job ends.
 			now.Spans = append(now.Spans, again.times)
 			if again.times == slice {
@@ -266,19 +270,32 @@ func (t *term) step(j job) error {
 	return errors.Join(failure, err)
 }
 
-// advance counts a slice that was cut at a width.
+// count adds the samples of a slice to the report.
+func (j *job) count(slice span, got fetched) {
+	j.Samples += got.samples
+	j.Plan.Twins += got.found.twins
+	if len(minus([]span{slice}, j.Plan.Counted)) > 0 {
+		j.Refused += got.refused
+	}
+	j.Refused = max(j.Refused, got.refused)
+	if j.Plan.Checking == "" {
+		j.Plan.Counted = union(append(slices.Clip(j.Plan.Counted), slice))
+	}
+}
+
+// advance ends a slice that was cut at a width.
 func (j *job) advance(slice span, width int64, got fetched) {
 	j.Done += length([]span{slice})
-	j.Samples += got.samples
-	j.Refused += got.refused
-	j.Plan.Twins += got.found.twins
 	j.Plan.Extras = j.Plan.Extras || got.whole
 	j.Plan.Bare = j.Plan.Bare || !got.whole
-	if got.refused > 0 || got.gone || !got.whole {
+	if got.refused > 0 || got.gone || !got.whole || got.withheld.metrics != nil {
 		j.Plan.Brings = minus(j.Plan.Brings, []span{slice})
 	}
 	if got.found.erased.metrics != nil && j.History {
 		j.Note = fmt.Sprintf("it left out samples that were deleted while %s did not share the tenant: --force copies them", j.Peer)
+	}
+	if got.withheld.metrics != nil && !j.Plan.Salvage {
+		j.Note = "it left out series that name a tenant which this region may not have: varve gaps lists their metrics"
 	}
 	if got.note != "" {
 		j.Note = got.note

@@ -17,7 +17,7 @@
 // History. Regions tell each other which times each had alone, and who has copied them with which label
 // (pedigree.go). So no job mixes histories unasked (plan.go, clash.go) or stores a sample twice (merge.go).
 // The results of rules are known by their schedules (timetable.go, rounds.go). A job fetches a result again while
-// an earlier round of this region is open.
+// an earlier round of this region is open. Where schedules may be unknown, any series may be a result (untimed.go).
 //
 // Deletions (deletions.go).
 //

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/klauspost/compress/s2"
@@ -22,6 +23,7 @@ type fetched struct {
 	lost, gone       bool // Samples within the retention were refused, or the peer has only windows.
 	whole            bool // The peer has left out no metric.
 	found            findings
+	withheld         extent
 	check            tally
 }
 
@@ -61,6 +63,10 @@ func (t *term) fetch(j job, slice span, selectors []string) (got fetched, err er
 		return got, err
 	}
 	err = t.o.Link.Stream(t.ctx, j.Peer, region.Request{Route: routeRead, Body: body}, f.take)
+	if f.got.found.results.metrics != nil {
+		_, open, failure := t.askRulers(t.ctx, j.Tenant)
+		err = errors.Join(err, failure, t.lose(j.doubts(findings{doubled: open.overtaken(f.open, f.got.found.results)})...))
+	}
 	return f.got, err
 }
 
@@ -75,6 +81,7 @@ func (f *fetcher) take(frame []byte) error {
 			return err
 		}
 		f.got.whole = true
+		f.got.withheld = extent{f.told.WithheldTimes, f.told.Withheld}
 		return f.term.learn(f.job.Tenant, f.told.Facts...)
 	}
 	if len(frame) > 0 && frame[0] == frameGone {
@@ -134,6 +141,9 @@ func (f *fetcher) appendFrame() (outcome series.Outcome, err error) {
 	if err == nil && !exemplars && m.later.metrics != nil { // It brings what a queue should have brought.
 		err = f.term.noteMixed(flow{f.job.Peer, f.job.Tenant}, []span{m.later.times})
 	}
+	if doubts := f.job.doubts(m.found); err == nil && m.check == nil && !reflect.DeepEqual(doubts, f.job.doubts(f.got.found)) {
+		err = f.term.lose(doubts...)
+	}
 	if err == nil && len(batch.Rows) > 0 {
 		for i := range batch.Rows {
 			f.brought.add(string(batch.Labels(i).Get(series.MetricName)))
@@ -161,8 +171,11 @@ func (f *fetcher) merger() *merger {
 	m := newMerger(facts, f.term.holder(j.Tenant), peer, f.slice, adds)
 	m.open = f.open
 	m.now = f.term.o.Now().UnixMilli()
-	m.untimed = m.untimed || !f.got.whole
+	m.counted = within(j.Plan.Counted, f.slice)
 	m.found = f.got.found
+	if !f.got.whole {
+		m.untimed = []span{f.slice}
+	}
 	if j.Plan.Checking != "" {
 		m.check = &f.got.check
 	}

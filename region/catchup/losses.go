@@ -146,29 +146,43 @@ func (t *term) settleJobs(peer string) error {
 	return nil
 }
 
+// lossOf returns the gap of some samples, if there are any.
+func (j *job) lossOf(kind string, e extent, text, advice string) []gap.Gap {
+	if e.metrics == nil {
+		return nil
+	}
+	g := j.loss(kind, e.times, text, advice)
+	g.Ordered = true
+	if kind == sourceEqual { // It is the same in both directions.
+		g.Source = kind
+	}
+	if len(e.metrics) <= metricsMax {
+		g.Names = e.metrics
+	}
+	return []gap.Gap{g}
+}
+
+// doubts returns the gaps of results. They are stored before the samples, since a second try would not find them again.
+func (j *job) doubts(found findings) []gap.Gap {
+	return slices.Concat(
+		j.lossOf("rounds", found.doubled, "may have doubled the results of a rule whose schedule it did not know",
+			"If a rule has recorded these series, delete these times, and run varve rules backfill with that rule."),
+		j.lossOf("seams", found.seams, "may lack one round of a rule wherever the results of two regions meet",
+			"If each round counts, as in sum_over_time, delete these times, and run varve rules backfill."))
+}
+
 // losses returns what a slice has left out.
 func (j *job) losses(slice span, got fetched) (lost []gap.Gap) {
 	add := func(kind string, e extent, text, advice string) {
-		if e.metrics == nil {
-			return
-		}
-		g := j.loss(kind, e.times, text, advice)
-		g.Ordered = true
-		if kind == sourceEqual { // It is the same in both directions.
-			g.Source = kind
-		}
-		if len(e.metrics) <= metricsMax {
-			g.Names = e.metrics
-		}
-		lost = append(lost, g)
+		lost = append(lost, j.lossOf(kind, e, text, advice)...)
 	}
 	if !j.Plan.Salvage {
 		add(sourceEqual, got.found.doubtful,
 			"has counted equal samples of two histories once, as regions have exchanged samples of those times",
 			"If both installations had these series before they met, export them from "+j.Peer+", and import them with a label of their own.")
+		add("withheld", got.withheld, "left out series that name a tenant which this region may not have, as a rule may have recorded them",
+			"If these series may be here, export them from "+j.Peer+", and import them.")
 	}
-	add("rounds", got.found.doubled, "may have doubled the results of a former rule",
-		"If a rule has recorded these series, delete these times, and run varve rules backfill with that rule.")
 	if j.History {
 		return lost
 	}

@@ -32,13 +32,16 @@ type merger struct {
 	deleted []forward.Deletion // since those; the peer has kept what they select only with the label
 	missed  []forward.Deletion // by the peer
 	// here and there compare this region and the peer with each of known. Fresh is here for the label that this copy adds.
-	here, there []kinship
-	fresh       kinship
+	kin struct {
+		here, there []kinship
+		fresh       kinship
+	}
+	counted []span // the times that the job has fetched before
 
 	rounds  map[string]rounds // by metric
 	open    openRounds
 	now     int64
-	untimed bool // Some region ran release 0.3.0 in the slice, which stores no schedules.
+	untimed []span // of the slice, in which the schedules of both regions may be unknown
 
 	own   []span // the peer's own times; at others, the rules of both regions have had the same input
 	mixed []span // those in which it has shared samples too
@@ -64,6 +67,9 @@ type findings struct {
 	doubled extent
 	// Postponed results wait for open rounds.
 	postponed extent
+	// Results are the copied samples of the metrics of rules, and seams the holes beside them.
+	results, seams extent
+	end            frameEnd
 }
 
 // extent covers some samples. The zero value has none.
@@ -75,13 +81,13 @@ type extent struct {
 // metricsMax bounds the names that a gap lists.
 const metricsMax = 32
 
-func (e *extent) add(a *arriving, at int64) {
+func (e *extent) add(metric string, at int64) {
 	if e.metrics == nil {
 		e.times = never
 	}
 	e.times = span{min(e.times.Min, at), max(e.times.Max, at)}
-	if i, found := slices.BinarySearch(e.metrics, a.metric); !found && len(e.metrics) <= metricsMax {
-		e.metrics = slices.Insert(slices.Clip(e.metrics), i, a.metric)
+	if i, found := slices.BinarySearch(e.metrics, metric); !found && len(e.metrics) <= metricsMax {
+		e.metrics = slices.Insert(slices.Clip(e.metrics), i, metric)
 	}
 }
 
@@ -92,6 +98,7 @@ type arriving struct {
 	rounds rounds
 	added  uint64  // a bit for each of merger.known whose label it has
 	times  []int64 // ascending
+	whole  span    // the times in which the row has all of the peer's samples
 	values map[int64]uint64
 	skip   map[int64]bool
 	tally  tally
@@ -102,12 +109,13 @@ func newMerger(facts pedigree, self, peer holder, slice span, adds pedigree) *me
 	m := &merger{adds: adds, own: facts.own(peer.name), mixed: facts.mixed(peer.name), slice: slice}
 	m.known = facts.labelled(slice).with(adds)
 	m.rounds = facts.roundsByMetric()
-	m.untimed = slices.ContainsFunc(facts, func(f fact) bool { return f.Kind == factTimed && !covers(f.Spans, slice.Min) })
+	_, untimed := facts.untimed()
+	m.untimed = within(untimed, slice)
 	for _, f := range m.known {
-		m.here = append(m.here, facts.kinship(self, f.From))
-		m.there = append(m.there, facts.kinship(peer, f.From))
+		m.kin.here = append(m.kin.here, facts.kinship(self, f.From))
+		m.kin.there = append(m.kin.there, facts.kinship(peer, f.From))
 	}
-	m.fresh = facts.kinship(self, peer.name, append(facts.passed(self.name, peer.name), minus(m.own, peer.kept)...)...)
+	m.kin.fresh = facts.kinship(self, peer.name, append(facts.passed(self.name, peer.name), minus(m.own, peer.kept)...)...)
 	m.distinct = facts.distinct(self, peer.name)
 	m.alone.here = minus(self.kept, facts.mixed(self.name))
 	m.alone.there = peer.kept
@@ -116,12 +124,13 @@ func newMerger(facts pedigree, self, peer holder, slice span, adds pedigree) *me
 
 // concerns reports whether a row has to be compared with the store.
 func (m *merger) concerns(ls series.Labels) bool {
-	return len(m.known) > 0 || m.check != nil || m.mayBeResult(string(ls.Get(series.MetricName))) || len(selecting(m.missed, ls)) > 0
+	return len(m.known)+len(m.counted) > 0 || m.check != nil ||
+		m.mayBeResult(string(ls.Get(series.MetricName))) || len(selecting(m.missed, ls)) > 0
 }
 
 // mayBeResult also goes by the custom for names, since a schedule can be lost.
 func (m *merger) mayBeResult(metric string) bool {
-	return m.untimed || m.rounds[metric] != nil || strings.Contains(metric, ":") || slices.Contains(AlertMetrics(), metric)
+	return len(m.untimed) > 0 || m.rounds[metric] != nil || strings.Contains(metric, ":") || slices.Contains(AlertMetrics(), metric)
 }
 
 // split returns a series without the labels of copies, and which of them it has.
@@ -151,7 +160,7 @@ func (m *merger) merge(ctx context.Context, from Stored, tenant string, frame *s
 			return nil, err
 		}
 		base, added := m.split(ls)
-		a := &arriving{labels: ls, added: added, values: map[int64]uint64{}, skip: map[int64]bool{}}
+		a := &arriving{labels: ls, added: added, whole: m.slice, values: map[int64]uint64{}, skip: map[int64]bool{}}
 		a.metric = ls.Get(series.MetricName)
 		a.rounds = m.rounds[a.metric]
 		for n := row.Samples.Start; n < row.Samples.End; n++ {
@@ -180,6 +189,7 @@ func (m *merger) merge(ctx context.Context, from Stored, tenant string, frame *s
 		err = from.Extras(ctx, tenant, func(stored api.Source) error { return m.compareExemplars(ctx, stored, selector, byBase) })
 		return m.rebuild(frame, rows), err
 	}
+	m.boundRows(frame, rows)
 	err = from.Read(ctx, tenant, func(ctx context.Context, stored storage.Queryable, budget *query.Budget) error {
 		return m.compare(ctx, query.Limited(stored, budget), selector, byBase)
 	})
@@ -238,7 +248,7 @@ func (m *merger) compare(ctx context.Context, stored storage.Queryable, selector
 		base, added := m.split(ls)
 		for _, a := range byBase[base.String()] {
 			it = set.At().Iterator(it)
-			if both := added & a.added; len(m.known) > 0 && (both == added || both == a.added) {
+			if both := added & a.added; len(m.known)+len(m.counted) > 0 && (both == added || both == a.added) {
 				m.markTwins(a, ls, added, it)
 			}
 			if m.check != nil && labels.Equal(ls, m.target(a)) && it.Err() == nil {
@@ -295,13 +305,16 @@ func (m *merger) markTwins(a *arriving, stored labels.Labels, added uint64, it c
 // markTwin is for a time at which both have the same value.
 func (m *merger) markTwin(a *arriving, stored labels.Labels, added uint64, at int64) {
 	if f := m.labelAt(a, at); f == nil && added == a.added || f != nil && stored.Get(f.Name) == f.Value {
-		return // It goes into this very series.
+		a.skip[at] = a.skip[at] || covers(m.counted, at) // It goes into this very series.
+		return
 	}
 	if k := m.kinshipAt(a, added, at); covers(k.possible, at) {
 		a.skip[at] = true
-		m.found.twins++
+		if !covers(m.counted, at) {
+			m.found.twins++
+		}
 		if covers(k.doubtful, at) {
-			m.found.doubtful.add(a, at)
+			m.found.doubtful.add(a.metric, at)
 		}
 	}
 }
@@ -309,11 +322,11 @@ func (m *merger) markTwin(a *arriving, stored labels.Labels, added uint64, at in
 // kinshipAt goes by the label in which a row differs from a stored series, and by the side that lacks it.
 func (m *merger) kinshipAt(a *arriving, added uint64, at int64) kinship {
 	if added == a.added {
-		return m.fresh
+		return m.kin.fresh
 	}
-	side := m.here
+	side := m.kin.here
 	if added > a.added {
-		side = m.there
+		side = m.kin.there
 	}
 	for i := range m.known {
 		if (added^a.added)&(1<<i) != 0 && covers(m.known[i].Spans, at) && covers(side[i].possible, at) {
@@ -354,9 +367,11 @@ func (m *merger) markResults(a *arriving, it chunkenc.Iterator) {
 			fresh = append(fresh, at)
 		}
 	}
-	doubt := func(at int64) { m.found.doubled.add(a, at) }
+	doubt := func(at int64) { m.found.doubled.add(a.metric, at) }
 	alternating(fresh, onlyHere, doubt)
 	a.rounds.strays(fresh, onlyHere, doubt)
+	m.doubtUntimed(a, fresh, onlyHere, stored)
+	a.rounds.seams(a.times, fresh, stored, func(at int64) { m.found.seams.add(a.metric, at) })
 }
 
 func (m *merger) rebuild(frame *series.Batch, rows []*arriving) *series.Batch {
@@ -377,13 +392,16 @@ func (m *merger) rebuild(frame *series.Batch, rows []*arriving) *series.Batch {
 				return false
 			}
 			if slices.ContainsFunc(missed, func(n int) bool { return m.missed[n].Takes(at, 0) }) {
-				m.found.erased.add(a, at)
+				m.found.erased.add(a.metric, at)
 				return false
 			}
 			if label != nil && m.held {
-				m.later.add(a, at)
+				m.later.add(a.metric, at)
 			} else if label != nil && covers(m.mixed, at) {
-				m.found.relabelled.add(a, at)
+				m.found.relabelled.add(a.metric, at)
+			}
+			if a != nil && label == nil && len(a.rounds) > 0 {
+				m.found.results.add(a.metric, at)
 			}
 			if !open {
 				open = true

@@ -189,7 +189,7 @@ func TestResultsWithoutAScheduleThatAlternateAreAGap(t *testing.T) {
 	for frame, want := range map[string]int{`a:b 15=1 25=1`: 1, `a:b 25=1 35=1`: 0, `a:b 12=1 15=1 22=1 25=1`: 0} {
 		m := mergerFromUS(nil)
 		merged(t, m, `a:b 12=1 22=1`, frame)
-		if lost := new(job).losses(m.slice, fetched{whole: true, found: m.found}); len(lost) != want {
+		if lost := new(job).doubts(m.found); len(lost) != want {
 			t.Errorf("%s: got %+v", frame, lost)
 		}
 	}

@@ -15,13 +15,14 @@ import (
 
 // The kinds of facts.
 const (
-	factOwn    = "own"    // By had samples of these times that it sent to nobody.
-	factMet    = "met"    // By had samples of these times at its first contact with From.
-	factCopies = "copies" // By has begun to copy these times from From, maybe with a label.
-	factMixed  = "mixed"  // The queue of From has brought By samples of these times, which are own times of either.
-	factCopied = "copied" // By has copied these times from From.
-	factRuns   = "runs"   // A rule group of some region had the Schedule at the start of these times.
-	factTimed  = "timed"  // By has stored schedules in these times, and has run release 0.3.0 before.
+	factOwn     = "own"     // By had samples of these times that it sent to nobody.
+	factMet     = "met"     // By had samples of these times at its first contact with From.
+	factCopies  = "copies"  // By has begun to copy these times from From, maybe with a label.
+	factMixed   = "mixed"   // The queue of From has brought By samples of these times, which are own times of either.
+	factCopied  = "copied"  // By has copied these times from From.
+	factRuns    = "runs"    // A rule group of some region had the Schedule at the start of these times.
+	factTimed   = "timed"   // By has stored schedules in these times, and has run release 0.3.0 before.
+	factUntimed = "untimed" // A shard of By may have stored no schedules for these times, or has lost them.
 )
 
 const (

@@ -32,6 +32,9 @@ func (t *term) plan(j job) error {
 	if !reply.Whole && j.Asked != nil && len(t.o.Link.Peers()) == 1 {
 		reply.Facts = pedigree{{Kind: factOwn, By: j.Peer, Spans: []span{reply.History}}, untraced(j.Peer, t.o.Link.Name())}
 	}
+	if _, others, ended := t.shards(); len(others)+ended > 0 && j.Plan.Loss.Contact != 0 && j.Cause != causeReplaced {
+		reply.Facts = append(reply.Facts, t.untimedUntil(j.Plan.Loss.Found)) // Other shards may have a lost shard's results.
+	}
 	if err := t.learn(j.Tenant, reply.Facts...); err != nil {
 		return err
 	}

@@ -57,6 +57,9 @@ type preface struct {
 	// Kept is that of the sender's holder, and Born that of its birth.
 	Kept []span `json:"kept,omitempty"`
 	Born int64  `json:"born,omitempty"`
+	// Withheld and WithheldTimes are the extent of what term.withholding has left out.
+	Withheld      []string `json:"withheld,omitempty"`
+	WithheldTimes span     `json:"withheldTimes,omitzero"`
 }
 
 // serveRead sends a tenant's samples. A deletion that comes
@@ -117,30 +120,30 @@ func (t *term) send(ctx context.Context, c *region.Call, q readRequest) error {
 		}
 		return c.Send(frame)
 	}
-	ever := t.pedigreeOf(q.Tenant).roundsByMetric()
 	hides := func(ls labels.Labels) bool {
 		_, recorded := slices.BinarySearch(metrics, ls.Get(series.MetricName))
-		label := func(name string) string {
-			// A rule may have read Varve's own metrics of another tenant.
-			if name == series.MetricName && (recorded || ever[ls.Get(name)] != nil) {
-				return "varve_" + ls.Get(name)
-			}
-			return ls.Get(name)
-		}
-		return recorded && !q.Whole || t.o.Hides != nil && t.o.Hides(c.Peer, label)
+		return recorded && !q.Whole || t.o.Hides != nil && t.o.Hides(c.Peer, ls.Get)
 	}
+	var p packer
 	err = tell(true)
 	for i := 0; i < len(selectors) && err == nil; i++ {
-		var p packer
 		err = t.o.Samples.Read(ctx, q.Tenant, func(ctx context.Context, from storage.Queryable, budget *query.Budget) error {
-			p = packer{send: send, hides: hides}
+			p = packer{send: send, hides: hides, withholds: t.withholding(c.Peer, q.Tenant, metrics), withheld: p.withheld}
 			return p.read(ctx, from, budget, q.Span, selectors[i])
 		})
 		if err == nil && q.Extras {
 			err = t.o.Samples.Extras(ctx, q.Tenant, func(from api.Source) error { return p.extras(ctx, from, q.Span, selectors[i]) })
 		}
 	}
-	return err
+	if err != nil || p.withheld.metrics == nil {
+		return err
+	}
+	if !q.Whole {
+		return fmt.Errorf("%w: some series name another tenant, and release 0.3.0 cannot list them as a gap: upgrade %s", errIncomplete, c.Peer)
+	}
+	told.Withheld = p.withheld.metrics
+	told.WithheldTimes = p.withheld.times
+	return tell(true)
 }
 
 func allSeries() []*labels.Matcher {
@@ -157,6 +160,9 @@ type packer struct {
 	bytes  int
 	rows   []byte
 	sent   map[string]*volume // by metric
+
+	withholds func(labels.Labels) []span
+	withheld  extent
 }
 
 func (p *packer) read(ctx context.Context, from storage.Queryable, budget *query.Budget, asked span, all []*labels.Matcher) error {
@@ -175,7 +181,7 @@ func (p *packer) read(ctx context.Context, from storage.Queryable, budget *query
 		p.labels = series.AppendLabels(p.labels[:0], set.At().Labels())
 		p.open = false
 		it = set.At().Iterator(it)
-		if err := p.series(it, asked); err != nil {
+		if err := p.series(it, asked, p.withholds(set.At().Labels())); err != nil {
 			return err
 		}
 	}
@@ -193,7 +199,7 @@ func (p *packer) read(ctx context.Context, from storage.Queryable, budget *query
 	return nil
 }
 
-func (p *packer) series(it chunkenc.Iterator, asked span) error {
+func (p *packer) series(it chunkenc.Iterator, asked span, withheld []span) error {
 	metric := p.labels.Get(series.MetricName)
 	v := p.sent[string(metric)]
 	if v == nil {
@@ -201,6 +207,10 @@ func (p *packer) series(it chunkenc.Iterator, asked span) error {
 		p.sent[string(metric)] = v
 	}
 	for kind := it.Seek(asked.Min); kind != chunkenc.ValNone && it.AtT() <= asked.Max; kind = it.Next() {
+		if covers(withheld, it.AtT()) {
+			p.withheld.add(string(metric), it.AtT())
+			continue
+		}
 		p.openRow()
 		v.samples++
 		v.times = span{min(v.times.Min, it.AtT()), max(v.times.Max, it.AtT())}
@@ -212,12 +222,11 @@ func (p *packer) series(it chunkenc.Iterator, asked span) error {
 			p.bytes += sampleBytes
 		case chunkenc.ValHistogram:
 			_, h.Int = it.AtHistogram(nil)
-			p.bytes += h.Int.ToFloat(nil).Size()
 		default:
 			_, h.Float = it.AtFloatHistogram(nil)
-			p.bytes += h.Float.Size()
 		}
 		if kind != chunkenc.ValFloat {
+			p.bytes += histogramBytes(h)
 			if reason, detail := p.batch.AddHistogram(h); reason != "" {
 				return fmt.Errorf("%w: %s", errIncomplete, detail)
 			}
@@ -229,6 +238,13 @@ func (p *packer) series(it chunkenc.Iterator, asked span) error {
 		}
 	}
 	return it.Err()
+}
+
+func histogramBytes(h series.Histogram) int {
+	if h.Int != nil {
+		return h.Int.ToFloat(nil).Size()
+	}
+	return h.Float.Size()
 }
 
 func (p *packer) openRow() {

@@ -122,6 +122,34 @@ func (r rounds) strays(arriving, stored []int64, visit func(at int64)) {
 	}
 }
 
+// seams visits the ends of each hole that a copy leaves where two schedules meet. Such a hole lasts between one and two
+// intervals: a further result would double a round, and without it a window may lack one. All lists ascend.
+func (r rounds) seams(arriving, copied, stored []int64, visit func(at int64)) {
+	if len(r) == 0 {
+		return
+	}
+	all := slices.Concat(copied, stored)
+	slices.Sort(all)
+	for i := 1; i < len(all); i++ {
+		before := r.interval(all, i-1)
+		after := r.interval(all, i)
+		if hole := all[i] - all[i-1]; min(before, after) == 0 || hole <= max(before, after) || hole >= 2*max(before, after) {
+			continue
+		}
+		if n, _ := slices.BinarySearch(arriving, all[i-1]+1); n < len(arriving) && arriving[n] < all[i] || oneIn(copied, all[i-1], all[i]) {
+			visit(all[i-1] + 1)
+			visit(all[i] - 1)
+		}
+	}
+}
+
+// oneIn reports whether an ascending list has exactly one of two times.
+func oneIn(times []int64, a, b int64) bool {
+	_, first := slices.BinarySearch(times, a)
+	_, second := slices.BinarySearch(times, b)
+	return first != second
+}
+
 // alternating visits the arriving times that take turns with stored ones at one interval. Both lists ascend, and share no time.
 func alternating(arriving, stored []int64, visit func(at int64)) {
 	for i := 1; i < len(arriving); i++ {
@@ -155,11 +183,10 @@ func (t *term) askRulers(ctx context.Context, tenant string) ([]string, openRoun
 	for _, r := range replies {
 		names = append(names, r.Names...)
 		facts = append(facts, running(r.Schedules, t.o.Now().UnixMilli())...)
-		for i := range r.Groups {
-			for _, metric := range sortedSet(r.Groups[i].Metrics) {
-				open[metric] = append(open[metric], &r.Groups[i])
-			}
+		if !r.Timed {
+			facts = append(facts, t.untimedUntil(t.o.Now().Truncate(schedulesEvery).Add(2*schedulesEvery).UnixMilli()))
 		}
+		open.addShard(&r)
 	}
 	return sortedSet(names), open, t.learn(tenant, facts...)
 }
@@ -167,6 +194,37 @@ func (t *term) askRulers(ctx context.Context, tenant string) ([]string, openRoun
 // openRounds has this region's groups by metric. A round is open while it runs, is owed, or may be repeated by the
 // group's next evaluator. A copy asks for them before it reads the store, so it sees the results of all other rounds.
 type openRounds map[string][]*status.Schedule
+
+// addShard adds the groups of a reply. A leader of release 0.3.0 tells of no rounds, so all of them count as open.
+func (o openRounds) addShard(r *Reply) {
+	groups := r.Groups
+	if !r.Timed {
+		groups = []status.Schedule{{Every: timeMax, Open: -timeMax, Metrics: append(AlertMetrics(), r.Names...)}}
+	}
+	for i := range groups {
+		for _, metric := range sortedSet(groups[i].Metrics) {
+			o[metric] = append(o[metric], &groups[i])
+		}
+	}
+}
+
+// overtaken returns the copied results whose rounds a group has opened since the copy asked for the earlier rounds.
+// The group and the copy may have missed each other's samples.
+func (o openRounds) overtaken(earlier openRounds, copied extent) (e extent) {
+	for metric, groups := range o {
+		if len(copied.metrics) <= metricsMax && !slices.Contains(copied.metrics, metric) {
+			continue
+		}
+		for _, g := range groups {
+			known := slices.ContainsFunc(earlier[metric], func(before *status.Schedule) bool { return before.Open <= g.Open })
+			if !known && g.Open <= copied.times.Max {
+				e.add(metric, max(g.Open, copied.times.Min))
+				e.add(metric, copied.times.Max)
+			}
+		}
+	}
+	return e
+}
 
 // postpone leaves out the results before which this region may still write its own. The job fetches them again.
 func (m *merger) postpone(a *arriving) {
@@ -180,7 +238,7 @@ func (m *merger) postpone(a *arriving) {
 			inStep := (at-own.Phase)%own.Every == 0
 			if !inStep && !a.skip[at] && m.labelAt(a, at) == nil && a.rounds.interval(a.times, n) > 0 {
 				a.skip[at] = true
-				m.found.postponed.add(a, at)
+				m.found.postponed.add(a.metric, at)
 			}
 		}
 	}

@@ -51,6 +51,7 @@ type Reply struct {
 
 	Schedules []Schedule        `json:"schedules,omitempty"`
 	Groups    []status.Schedule `json:"groups,omitempty"`
+	Timed     bool              `json:"timed,omitempty"` // The leader tells of both. One of release 0.3.0 has only Names.
 }
 
 // Answer answers a question. This node has to lead its shard.
@@ -154,6 +155,7 @@ func (s *Service) answerTenant(q Question, tenant string, r *Reply) error {
 				r.Schedules = append(r.Schedules, Schedule{one.Every, one.Phase, one.Metrics})
 			}
 		}
+		r.Timed = true
 		r.Groups = append(r.Groups, all...)
 		return errors.Join(err, unread)
 	}

@@ -160,7 +160,7 @@ func (t *term) refetch(peer string) (rest time.Duration, err error) {
 			err = errOpenRounds
 		}
 		if err == nil {
-			err = t.release(&d, peer, got.lost)
+			err = t.release(&d, peer, got.lost || got.withheld.metrics != nil)
 		}
 		if err != nil {
 			return 0, err

@@ -121,6 +121,7 @@ func (s *story) mayLose(causes ...gap.Cause) {
 func (s *story) judgeGap(a *account, g gap.Gap) {
 	s.reached[fmt.Sprint("gap: ", g.Cause, " ", g.State)]++
 	switch may := s.books.causes[g.Cause]; {
+	case isSeam(g):
 	case g.Pending() && !may.pending, !g.Pending() && !may.lost:
 		s.wrong(a, "has the gap %s, which no step explains", g.ID)
 	case !g.Pending() && g.Max == gap.Open:

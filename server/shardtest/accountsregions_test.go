@@ -92,7 +92,7 @@ func (s *story) checkLosses(i int) {
 	for _, g := range list.Data.Gaps {
 		ofQueue := g.Cause == gap.Cut || g.Cause != gap.Refill && g.Min > s.began.Add(-20*time.Minute).UnixMilli()
 		ofDeletion := strings.HasPrefix(g.Source, "a deletion") && s.books.causes[gap.Refill].lost
-		if !ofQueue && !ofDeletion && g.Tenant != "private" {
+		if !ofQueue && !ofDeletion && !isSeam(g) && g.Tenant != "private" {
 			s.t.Fatalf("WRONG: a gap of %s outlives its cause: %+v", s.outpost.name, g)
 		}
 	}

@@ -22,7 +22,9 @@ func (f *fleet) awaitRegionGaps(wait time.Duration, want ...string) []gap.Gap {
 	for until := time.Now().Add(wait); ; time.Sleep(200 * time.Millisecond) {
 		var reply struct{ Data struct{ Gaps []gap.Gap } }
 		f.must(json.Unmarshal([]byte(f.demand(len(f.nodes)-1, http.MethodGet, "/api/v1/gaps", "").body), &reply))
-		all := slices.DeleteFunc(reply.Data.Gaps, func(g gap.Gap) bool { return g.Cause != gap.Cut && g.Cause != gap.Refill && g.Cause != gap.Refused })
+		all := slices.DeleteFunc(reply.Data.Gaps, func(g gap.Gap) bool {
+			return g.Cause != gap.Cut && g.Cause != gap.Refill && g.Cause != gap.Refused || isSeam(g)
+		})
 		var got []string
 		for _, g := range all {
 			got = append(got, fmt.Sprint(g.Cause, " ", g.State, " ", g.Source))
@@ -130,7 +132,7 @@ func TestAnEmptiedRegionGetsTheMetricsOfRulesToo(t *testing.T) {
 		eu.start(1)
 		eu.warnsUntilWhole("edge")
 		eu.warnsUntilWhole("ALERTS")
-		eu.awaitRegionGaps(15*time.Second, "cut lost this region", "refill lost us, recorded")
+		eu.awaitRegionGaps(15*time.Second, "cut lost this region", "refill lost us, recorded", "refill lost us, withheld")
 		us.awaitRegionGaps(20*time.Second, "cut lost eu, queue")
 		eu.sums(`ALERTS{tenant="private"}`, 0)
 		for metric, named := range map[string]bool{"mine": true, "edge": false} {

@@ -7,7 +7,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/gap"
 )
+
+// isSeam reports whether a gap lies between two regions' results. That depends on the paths of their rule files.
+func isSeam(g gap.Gap) bool { return strings.HasSuffix(g.Source, ", seams") && len(g.Names) > 0 }
 
 // recordOnce lets each region write one result of a rule, and removes the rule at once.
 func (w *globe) recordOnce(metric, expr string) {
@@ -55,6 +60,7 @@ func TestTheResultsOfARemovedRuleNameOnlySharedTenants(t *testing.T) {
 		eu.sums("usage", 1)
 		us.copyFrom(eu, "")
 		us.sums("usage", 0)
+		us.awaitRegionGaps(0, "refill lost eu, withheld")
 		if bytes.Contains(w.crossed(eu, us), []byte(private)) {
 			w.t.Error("the name has crossed the link")
 		}
@@ -129,5 +135,34 @@ func TestACopyWaitsForARoundThatIsRepeated(t *testing.T) {
 		eu.contains("the results after it", eu.get(1, instant("count_over_time(r[2s]) or vector(0)", until)), `"0"]`)
 		eu.contains("the results of empty rounds", eu.get(1, instant("count_over_time(idle[5s])", until)), `"5"]`)
 		eu.contains("the copy", eu.get(1, copyPath), `"state":"done"`)
+	})
+}
+
+func TestAHistoryWithoutSchedulesNamesOnlySharedTenants(t *testing.T) {
+	withInstallations(t, func(w *globe, eu, us *fleet) {
+		eu.demand(1, http.MethodPost, "/api/v1/import/prometheus", "m 1", orgIDHeader, "kunde")
+		eu.sample(`usage{tenant="kunde"}`, 1, time.Now())
+		eu.sample(`usage{tenant="customer"}`, 2, time.Now())
+		w.join(eu, us)
+		us.contains("the copy", us.copyFrom(eu, ""), "name a tenant")
+		us.sums("usage", 2)
+		us.awaitRegionGaps(0, "refill lost eu, withheld")
+	})
+}
+
+func TestAQueryOffsetAfterACopyDoublesNoRound(t *testing.T) {
+	l := layout{flags: []string{"--rules.enable-api"}}
+	withEUAndUS(t, l, l, func(_ *globe, eu, us *fleet) {
+		const group = "{name: g, interval: 1s, query_offset: %ds, rules: [{record: r, expr: vector(1)}]}"
+		time.Sleep(5 * time.Second)
+		us.demand(1, http.MethodPost, "/config/v1/rules/us", fmt.Sprintf(group, 0))
+		time.Sleep(10 * time.Second)
+		copied := time.Now().Add(-time.Second)
+		eu.copyFrom(us, "")
+		eu.demand(1, http.MethodPost, "/config/v1/rules/eu", fmt.Sprintf(group, 7))
+		time.Sleep(20 * time.Second)
+		for _, until := range []time.Time{copied, copied.Add(12 * time.Second)} {
+			eu.contains("the rounds", eu.get(1, instant("count_over_time(r[5s])", until)), `"5"]`)
+		}
 	})
 }
