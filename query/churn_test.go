@@ -91,25 +91,39 @@ func TestShortLivesFitTheLimitOfPrometheus(t *testing.T) {
 	}
 }
 
-// BenchmarkShortLivesCostTheirSamples has ten times the series and ten times the steps in its second half.
+// BenchmarkShortLivesCostTheirSamples reports by how much ten times the series and ten times the
+// steps raise the CPU time. Both sizes take turns, so that a busy machine slows them alike.
 func BenchmarkShortLivesCostTheirSamples(b *testing.B) {
-	for _, hours := range []int{2, 20} {
+	engine := New(Options{FillModifiers: true})
+	open := func(hours int) func(b *testing.B, query string) float64 {
 		w := podsWorld(100, hours, false)
 		db := w.load(b)
+		b.Cleanup(func() { db.Close() })
 		w.series = nil
-		engine := New(Options{FillModifiers: true})
-		for _, q := range podQueries {
-			b.Run(fmt.Sprintf("%s/%dh", q.name, hours), func(b *testing.B) {
-				b.ReportAllocs()
-				for b.Loop() {
-					result, err := engine.Run(b.Context(), Local(db, series.DefaultTenant), w.graph(q.text))
-					if err != nil {
-						b.Fatal(err)
-					}
-					result.Close()
+		return func(b *testing.B, query string) (millis float64) {
+			before, runs := processorTime(b), 20/hours
+			for range runs {
+				result, err := engine.Run(b.Context(), Local(db, series.DefaultTenant), w.graph(query))
+				if err != nil {
+					b.Fatal(err)
 				}
-			})
+				result.Close()
+			}
+			return (processorTime(b) - before).Seconds() * 1e3 / float64(runs)
 		}
-		db.Close()
+	}
+	short, long := open(2), open(20)
+	for _, q := range podQueries {
+		b.Run(q.name, func(b *testing.B) {
+			short(b, q.text)
+			long(b, q.text)
+			var shortMillis, longMillis float64
+			for b.Loop() {
+				shortMillis += short(b, q.text)
+				longMillis += long(b, q.text)
+			}
+			b.ReportMetric(longMillis/float64(b.N), "cpu-ms/20h")
+			b.ReportMetric(longMillis/shortMillis, "20h/2h")
+		})
 	}
 }
