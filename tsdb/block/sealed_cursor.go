@@ -104,6 +104,7 @@ type SealedCursor struct {
 	cells    []*sealedCell
 	wheel    *cellWheel // nil until many cells are open
 	table    *timesTable
+	times    timesRows
 	badTimes map[uint32]error // timestamp columns that cannot be read
 }
 
@@ -167,6 +168,7 @@ func (c *SealedCursor) findHistograms() error {
 func (c *SealedCursor) Close() error {
 	c.scratch.keep(c.cells[:cap(c.cells)])
 	c.cells, c.opened = nil, false
+	c.times.close()
 	if c.it == nil {
 		return nil
 	}
@@ -444,7 +446,7 @@ func (c *SealedCursor) timesColumn(number uint32) (*timesColumn, error) {
 
 // decodeTimes reads a timestamp column from the store.
 func (c *SealedCursor) decodeTimes(number uint32) ([]int64, error) {
-	row, err := c.reader.store.Get(c.reader.key(familyTimes, number))
+	row, err := c.times.get(c.reader, number)
 	if err != nil {
 		return nil, fmt.Errorf("read timestamp column %d: %w", number, missing(err))
 	}

@@ -123,6 +123,9 @@ func stack(lists [][]entry, rows []rowPlace) {
 func (b *selectionBuilder) merge(x, y []entry) []entry {
 	out := make([]entry, 0, max(len(x), len(y)))
 	for len(x) > 0 && len(y) > 0 {
+		if len(out) == cap(out) { // once, where append would copy a long list several times
+			out = slices.Grow(out, len(x)+len(y))
+		}
 		switch c := labels.Compare(x[0].labels, y[0].labels); {
 		case c < 0:
 			out, x = append(out, x[0]), x[1:]
