@@ -62,6 +62,7 @@ var podQueries = []struct{ name, text string }{
 	{"avg-by-set", `avg by (set) (ch)`},
 	{"stddev-by-set", `stddev by (set) (ch)`},
 	{"topk-by-set", `topk by (set) (1, ch)`},
+	{"topk-by-pod", `topk by (pod) (1, max by (pod, node) (chinfo))`},
 	{"limitk-by-set", `limitk by (set) (1, ch)`},
 	{"values", `count_values by (set) ("v", ch)`},
 	{"sets", `count((ch and lim > 100) or (lim unless ch > 50))`},

@@ -13,6 +13,7 @@ type chosen struct {
 	series []int32       // of the input, that of each row
 	points []chosenPoint // those of a row in order of steps
 	ends   []int         // of the points of each row
+	whole  []packedRow   // by series of the input: rows in place of points; may be nil
 }
 
 type chosenPoint struct {
@@ -27,8 +28,14 @@ func (c *chosen) append(p ranked, h *histogram.FloatHistogram) {
 	c.ends = append(c.ends, len(c.points))
 }
 
+func (c *chosen) isWhole(series int) bool { return c.whole != nil && !c.whole[series].empty() }
+
 // fill is a compute.
 func (c *chosen) fill(w *Worker, i int, row *Row) error {
+	if series := int(c.series[i]); c.isWhole(series) {
+		*row = c.whole[series].spend(w)
+		return nil
+	}
 	points := c.points[:c.ends[i]]
 	if i > 0 {
 		points = points[c.ends[i-1]:]

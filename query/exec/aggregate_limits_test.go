@@ -103,18 +103,18 @@ func TestAggregateChargesWhatItHolds(t *testing.T) {
 	}
 }
 
-// TestRoomOfHeapsIsCharged ranks groups of one series with a point at every tenth step, which have heaps
+// TestRoomOfHeapsIsCharged ranks groups of two series with a point at every tenth step, which have heaps
 // at the steps between.
 func TestRoomOfHeapsIsCharged(t *testing.T) {
 	for most, fits := range map[int64]bool{500_000: false, 1_000_000: true} {
 		q := &Query{SamplesMax: most}
-		child := newAggregateRows(q, 1000, 1000, false)
+		child := newAggregateRows(q, 200, 10_000, false)
 		for _, row := range child.rows {
 			for k := 0; k < len(row.Floats); k += 10 {
 				fillAbsent(row.Floats[k+1 : k+10])
 			}
 		}
-		if _, err := aggregateOver(t, q, "topk by (i) (1, m)", child).Series(t.Context()); (err == nil) != fits {
+		if _, err := aggregateOver(t, q, "topk by (x) (1, m)", child).Series(t.Context()); (err == nil) != fits {
 			t.Errorf("a million heaps in the room of %d samples: %v", most, err)
 		}
 	}

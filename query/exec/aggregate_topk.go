@@ -3,11 +3,13 @@ package exec
 import (
 	"context"
 	"math"
+	"slices"
 
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
-// topK is topk and bottomk: a heap for each step of each group.
+// topK is topk and bottomk: a heap for each step of each group. A group that has at most k
+// series needs no heaps over time, because all of its floats win.
 type topK struct {
 	intake
 	ranking ranking
@@ -44,7 +46,14 @@ func (t *topK) Series(ctx context.Context) ([]Series, error) {
 		return nil, failed
 	}
 	t.heaps.cells = cells{in: &t.intake, sink: t}
-	if err := t.run(ctx, t.heaps.cells.add); err != nil {
+	least := slices.Min(t.limits)
+	err := t.run(ctx, func(group, i int, row *Row, s shape) error {
+		if !t.grid.Instant() && int64(t.sizeOf(i)) <= least {
+			return t.keepWhole(i, row, s)
+		}
+		return t.heaps.cells.add(group, i, row, s)
+	})
+	if err != nil {
 		return nil, err
 	}
 	if t.grid.Instant() {
@@ -63,6 +72,19 @@ func (t *topK) Series(ctx context.Context) ([]Series, error) {
 func (t *topK) Run(ctx context.Context, each Each, sink Sink) error {
 	defer t.release()
 	return t.query.runHeld(ctx, rowsOf{len(t.result.series), t.steps, t.result.fill}, each, sink)
+}
+
+// keepWhole keeps all floats of series i.
+func (t *topK) keepWhole(i int, row *Row, s shape) error {
+	if s.kind == shapeMixed {
+		t.ignored()
+	}
+	if t.result.whole == nil {
+		t.result.whole = make([]packedRow, len(t.input))
+	}
+	kept, points := pack(&Row{First: row.First, Floats: row.Floats}, t.memory.take)
+	t.result.whole[i] = kept
+	return t.hold(int(points))
 }
 
 // roomMax is how much room a heap gets beforehand.
@@ -181,7 +203,7 @@ func (t *topK) bySeries() {
 	var next []int
 	points := 0
 	for series, n := range rows {
-		if n > 0 {
+		if n > 0 || t.result.isWhole(series) {
 			rows[series] = int32(len(next))
 			t.result.series, next = append(t.result.series, int32(series)), append(next, points)
 			points += int(n)
