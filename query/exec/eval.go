@@ -29,7 +29,7 @@ func (q *Query) Eval(ctx context.Context, op Operator, instant bool, kind parser
 		if err != nil {
 			return nil, err
 		}
-		slices.SortStableFunc(matrix, func(a, b promql.Series) int { return labels.Compare(a.Metric, b.Metric) })
+		slices.SortFunc(matrix, func(a, b promql.Series) int { return labels.Compare(a.Metric, b.Metric) })
 		return matrix, nil
 	}
 	vector, err := q.vector(ctx, op, series)
