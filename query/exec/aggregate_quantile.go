@@ -10,6 +10,7 @@ import (
 type quantiles struct {
 	in      *intake
 	groups  []quantileGroup
+	room    int64 // the floats for which all groups got room beforehand
 	scratch perWorker[quantileScratch]
 }
 
@@ -36,9 +37,17 @@ func newQuantiles(in *intake) *quantiles { return &quantiles{in: in} }
 // roomValues is for how many values a group gets room beforehand, at most.
 const roomValues = 64 << 10
 
+// roomAheadMax bounds the floats of room that no charged point pays for. The later rows of a group
+// may be much shorter than its first.
+const roomAheadMax = 64 * roomValues
+
 func (q *quantiles) add(group, i int, row *Row, s shape) error {
 	if group == len(q.groups) {
 		room := min(q.in.sizeOf(i)*int(present(row.Floats)), roomValues)
+		if q.room > 2*q.in.held.points+roomAheadMax {
+			room = 0
+		}
+		q.room += int64(room)
 		q.groups = append(q.groups, quantileGroup{values: make([]float64, 0, room)})
 	}
 	if s.kind == shapeMixed {

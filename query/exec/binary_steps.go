@@ -265,7 +265,10 @@ func (s *stepJoin) expected(many, one int) int {
 		return 1
 	}
 	a, b := &s.many.Rows[many], &s.one.Rows[one]
-	return min(len(a.values.Floats), len(b.values.Floats), a.stretch().overlap(b.stretch()).to-s.step)
+	if a.runs != nil || b.runs != nil { // They may share few steps, and room is not charged.
+		return 1
+	}
+	return min(a.values.End(), b.values.End()) - s.step
 }
 
 // pair returns what two series make.
