@@ -173,7 +173,7 @@ func TestPresenceIsCharged(t *testing.T) {
 		if _, err = op.Series(t.Context()); err == nil {
 			err = op.Run(t.Context(), nil, discard)
 		}
-		if want := int64(1000 * (1000/wordSteps + 1)); err != nil || q.Peak() != want {
+		if want := int64(1000 * (1000 / wordSteps)); err != nil || q.Peak() != want {
 			t.Errorf("%s holds %d points, want %d: %v", text, q.Peak(), want, err)
 		}
 	}

@@ -23,9 +23,10 @@ func (p presence) search(first int) (at int, found bool) {
 	return at, at < len(p) && p[at].first == first
 }
 
-// mark adds the points of a row. New words are charged until the query ends.
+// mark adds the points of a row. New words are charged until the query ends. The first word
+// is charged with the series.
 func (p *presence) mark(q *Query, row *Row) error {
-	before := len(*p)
+	before := max(len(*p), 1)
 	for first := row.First / wordSteps * wordSteps; first < row.End(); first += wordSteps {
 		s := row.stretch().overlap(stretch{first, first + wordSteps})
 		word := uint64(1)<<s.steps() - 1
@@ -43,7 +44,7 @@ func (p *presence) mark(q *Query, row *Row) error {
 			*p = slices.Insert(*p, at, presenceWord{first, word})
 		}
 	}
-	if len(*p) == before {
+	if len(*p) <= before {
 		return nil
 	}
 	return q.holdOverhead(int64(len(*p) - before))

@@ -66,7 +66,8 @@ type bucketGroup struct {
 	repeated    bool         // two buckets have one bound
 	native      *packedRow   // nil if there are no histograms
 	nativeFirst bool         // there is a histogram at step 0
-	held        atomic.Int64 // points of buckets and native
+	held        atomic.Int64 // points of buckets
+	nativeBytes int64        // of native, which takes memory but counts against no limit of samples
 	nativeAt    int32        // the series with the histograms, -1 if there is none
 	awaited     atomic.Int32 // series that have not come
 	last        int32        // the last of its series
@@ -318,15 +319,19 @@ func (h *histogramCall) arrive(w *Worker, i int, row *Row) error {
 		}
 	}
 	var points int64
+	var err error
 	switch {
 	case p.plain && row.Histograms != nil:
 		g.native = new(packedRow)
 		*g.native, points = pack(row, s.take)
+		g.nativeBytes = points * pointBytes
+		err = h.query.Memory.Take(g.nativeBytes)
 	case p.slot >= 0:
 		g.buckets[p.slot], points = pack(&Row{First: row.First, Floats: row.Floats}, s.take)
+		g.held.Add(points)
+		err = h.query.holdOverhead(points) // A group that lacks a row waits for the end of its block.
 	}
-	g.held.Add(points)
-	if err := h.query.holdPoints(points); err != nil {
+	if err != nil {
 		return err
 	}
 	if p.slot < 0 && !p.plain {
@@ -366,9 +371,10 @@ func (h *histogramCall) finish(g *bucketGroup, s *bucketScratch) error {
 	}
 	if g.native != nil {
 		s.giveBack(g.native)
+		h.query.Memory.Give(g.nativeBytes)
 	}
 	g.buckets, g.native = nil, nil
-	h.query.release(g.held.Load())
+	h.query.releaseOverhead(g.held.Load())
 	return h.holdResults(g, s)
 }
 
@@ -381,7 +387,7 @@ func (h *histogramCall) holdResults(g *bucketGroup, s *bucketScratch) error {
 	for c := range g.out {
 		points += len(g.out[c].values.Floats)
 	}
-	return s.held.hold(h.query, int64(points), columnPoints*int64(len(g.out)-1))
+	return s.held.hold(h.query, int64(points), columnPoints*int64(len(g.out)-len(h.params)))
 }
 
 // single evaluates the histograms of a series that has le, so that no classic

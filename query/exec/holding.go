@@ -47,6 +47,10 @@ func (q *Query) releaseOverhead(n int64) {
 	q.overhead.Add(-n)
 }
 
+// excuse lets as many points as a row has count as overhead until the query ends. Prometheus's engine
+// does not count the points of a smoothed selector and of absent_over_time, even in a result.
+func (q *Query) excuse(row *Row) { q.overhead.Add(row.points()) }
+
 // holding is what one operator has charged. One goroutine uses it at a time.
 type holding struct{ points, overhead int64 }
 

@@ -34,7 +34,7 @@ type Query struct {
 	Reference func(ctx context.Context, expr parser.Expr, grid Grid) (promql.Matrix, annotations.Annotations, error)
 	// Charge bounds the selectors' reads: it returns the context for those of one.
 	Charge func(ctx context.Context, vs *parser.VectorSelector) context.Context
-	// SamplesMax bounds the points that are held in memory; 0 means no bound. Memory
+	// SamplesMax bounds the points that are held in memory (holding.go); 0 means no bound. Memory
 	// is charged for them, and for what is added to labels; nil bounds nothing.
 	SamplesMax int64
 	Memory     *memory.Account

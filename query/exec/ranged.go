@@ -476,12 +476,13 @@ func (s *overSelector) fill(w *Worker, i int, row *Row) error {
 
 // absentOverTime gives a point where none of the child's series has one.
 type absentOverTime struct {
+	query  *Query
 	child  Operator
 	series Series
 }
 
 func newAbsentOverTime(q *Query, call *parser.Call, child Operator) Operator {
-	return &absentOverTime{child: child, series: Series{Labels: absentLabels(call.Args[0]), DropName: true}}
+	return &absentOverTime{query: q, child: child, series: Series{Labels: absentLabels(call.Args[0]), DropName: true}}
 }
 
 func (a *absentOverTime) Grid() Grid { return a.child.Grid() }
@@ -508,6 +509,7 @@ func (a *absentOverTime) Run(ctx context.Context, each Each, sink Sink) error {
 	if err != nil {
 		return err
 	}
+	a.query.excuse(&row)
 	return give(w, 0, &row, each, sink)
 }
 

@@ -75,6 +75,7 @@ func (s *smoothed) fill(w *Worker, i int, row *Row) error {
 			row.Floats[k-own.from] = floatAt(clean.Times[from:to], clean.Values[from:to], at)
 		}
 	}
+	s.query.excuse(row)
 	return nil
 }
 

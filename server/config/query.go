@@ -25,7 +25,7 @@ type Query struct {
 
 func (q *Query) settings() []Setting {
 	return []Setting{
-		{Name: "query.max-samples", Default: "auto", Help: "Samples that one query may hold in memory, and steps of a subquery. auto is what a quarter of the memory holds, at most 50 million.",
+		{Name: "query.max-samples", Default: "auto", Help: "Samples that one query may hold in memory, and steps of a subquery. Its intermediate results may take three times as much again (at least 16 MiB), within the memory that all requests share. auto is what a quarter of the memory holds, at most 50 million.",
 			value: autoCountValue{&q.SamplesMax}},
 		{Name: "query.max-series", Default: "5000000", Help: "Series that one selector of a query may read; 0 sets no bound.",
 			value: countValue{&q.SeriesMax}},
