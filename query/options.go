@@ -42,7 +42,7 @@ type Options struct {
 	BytesMax int64
 	// TextMax is how many bytes a query's text may have; default 256 KiB.
 	TextMax int
-	// DepthMax is how deep a query may be nested; default 1,000.
+	// DepthMax is how deep a query may be nested; default 2,500.
 	DepthMax int
 
 	// Memory is what all requests share; nil bounds nothing but each for itself.
@@ -93,7 +93,7 @@ func (o Options) withDefaults() Options {
 	o.SeriesMax = cmp.Or(o.SeriesMax, 5_000_000)
 	o.BytesMax = cmp.Or(o.BytesMax, 4<<30)
 	o.TextMax = cmp.Or(o.TextMax, 256<<10)
-	o.DepthMax = cmp.Or(o.DepthMax, 1000)
+	o.DepthMax = cmp.Or(o.DepthMax, 2500)
 	o.CacheCostMin = cmp.Or(o.CacheCostMin, time.Millisecond)
 	if o.SubqueryStep == nil {
 		o.SubqueryStep = func() time.Duration { return time.Minute }

@@ -98,6 +98,15 @@ func TestExplainMixed(t *testing.T) {
 	}
 }
 
+//test:unraced
+func TestLongSumHasBoundedStatistics(t *testing.T) {
+	form := values("query", "1"+strings.Repeat("+1", 1999), "time", "600", "stats", "all")
+	a := explaining(t).ask(t, http.MethodPost, "/api/v1/query", form).succeeded(t)
+	if !strings.Contains(a.body, `[600,"2000"]`) || len(a.body) > 2*costTextBytesMax {
+		t.Errorf("%d bytes: %.200s", len(a.body), a.body)
+	}
+}
+
 // TestExplainExecutes asks for what the operators took, in an explanation and in the
 // statistics of an answer.
 func TestExplainExecutes(t *testing.T) {

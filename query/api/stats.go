@@ -44,18 +44,27 @@ func appendStats(dst []byte, result *query.Result) []byte {
 	dst = strconv.AppendInt(append(dst, `,"chunkBytes":`...), result.Budget.Bytes(), 10)
 	dst = appendWork(append(dst, `},"execution":`...), result.Work)
 	if result.Plan != nil {
-		dst = appendCosts(append(dst, `,"operators":`...), result.Costs, result.Plan.Root)
+		dst = appendCosts(append(dst, `,"operators":`...), result.Costs, result.Plan.Root, new(int))
 	}
 	return append(dst, '}')
 }
 
-// appendCosts appends what the operators of a plan took, as a tree.
-func appendCosts(dst []byte, costs map[*plan.Node]exec.Cost, n *plan.Node) []byte {
+// costTextBytesMax bounds the expressions of the operators, which grow by the query's depth times its
+// length. Beyond it only those without operands are printed.
+const costTextBytesMax = 1 << 20
+
+// appendCosts appends what the operators of a plan took, as a tree. printed counts the bytes of their expressions.
+func appendCosts(dst []byte, costs map[*plan.Node]exec.Cost, n *plan.Node, printed *int) []byte {
 	o := openObject(dst)
 	o.text("operator", string(n.Kind))
-	o.text("expr", n.Expr.String())
+	text := "..."
+	if *printed < costTextBytesMax || len(n.Children) == 0 {
+		text = n.Expr.String()
+	}
+	*printed += len(text)
+	o.text("expr", text)
 	o.cost(costs, n)
-	o.children(n, func(dst []byte, child *plan.Node) []byte { return appendCosts(dst, costs, child) })
+	o.children(n, func(dst []byte, child *plan.Node) []byte { return appendCosts(dst, costs, child, printed) })
 	return o.close()
 }
 
