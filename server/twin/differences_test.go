@@ -66,7 +66,7 @@ var differences = []difference{
 		"Only the storage knows the series' newest sample then, and it answers after the scrape is counted. No other sample differs."},
 	// prometheus.handOver
 	{"a shard gets its first slots or loses its last", "There are no shards.",
-		"All rules start again, as under a new leader, and repeat a round of the last 10 s. A target that changes its shard starts again too, without stale markers.",
+		"All rules start again, as under a new leader, and repeat a round of the last 10 s. A target that changes its shard starts again too, and only the series that have ended get stale markers.",
 		"Only in a cluster with shards."},
 	// differsByRounding
 	{"`sum_over_time`, `avg_over_time`, `rate` or `increase` with downsampling", "Samples are added in order.",
