@@ -108,6 +108,7 @@ func (n *Node) appendOwnText(dst []byte) []byte {
 	dst = append(dst, n.Kind...)
 	if s := n.Selector; s != nil {
 		dst = strconv.AppendBool(dst, s.Vector.SkipHistogramBuckets) // It is not printed.
+		dst = strconv.AppendBool(dst, len(s.Pieces) > 0)             // Inside of info it reads no windows.
 		dst = append(dst, s.Vector.String()...)
 	}
 	switch e := n.Expr.(type) {
