@@ -92,6 +92,25 @@ func TestShortLivesFitTheLimitOfPrometheus(t *testing.T) {
 	}
 }
 
+func TestCountWithoutPartnersIsNotRead(t *testing.T) {
+	w := podsWorld(2, 1, false)
+	from := w.local(t)
+	for text, reads := range map[string]int64{
+		`count(ch == 0) / count(ch)`:          1,
+		`count(ch == 1) / count(ch)`:          2,
+		`count(ch == 0) / fill (0) count(ch)`: 2,
+		`count(ch == 0) / quantile(2, ch)`:    2,
+	} {
+		want := ask(t.Context(), New(Options{FillModifiers: true, ReferenceOnly: true}), from, w.graph(text))
+		result, err := New(Options{FillModifiers: true}).Run(t.Context(), from, w.graph(text))
+		if how := difference(want, answerOf(text, result, err)); how != "" {
+			t.Errorf("%s: %s", text, how)
+		} else if got := result.Budget.Series(); got != 12*reads {
+			t.Errorf("%s reads %d series, want %d", text, got, 12*reads)
+		}
+	}
+}
+
 // BenchmarkShortLivesCostTheirSamples reports by how much ten times the series and ten times the
 // steps raise the CPU time. Both sizes take turns, so that a busy machine slows them alike.
 func BenchmarkShortLivesCostTheirSamples(b *testing.B) {

@@ -62,6 +62,9 @@ func (j *join) open(ctx context.Context) (one *Matrix, many []Series, err error)
 	if many, err = j.many.Series(ctx); err != nil {
 		return nil, nil, err
 	}
+	if len(many) == 0 && j.fillMany == nil && j.query.PerStep == nil && onlyCounts(j.one) {
+		return &Matrix{Grid: j.grid}, nil, nil // as in count(up == 0) / count(up), while all targets are up
+	}
 	j.notes, err = j.query.aside(func() error {
 		one, err = j.query.collect(ctx, j.one)
 		return err
@@ -70,6 +73,16 @@ func (j *join) open(ctx context.Context) (one *Matrix, many []Series, err error)
 		err = firstOf(ctx, j.many, err)
 	}
 	return one, many, err
+}
+
+// onlyCounts reports whether op counts the series of a selector. No sample makes that fail or annotate.
+func onlyCounts(op Operator) bool {
+	a, ok := op.(*aggregate)
+	if !ok || a.expr.Op != parser.COUNT {
+		return false
+	}
+	_, ok = a.child.(*instant)
+	return ok
 }
 
 func (j *join) Series(ctx context.Context) (_ []Series, err error) {
