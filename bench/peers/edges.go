@@ -164,8 +164,7 @@ func tryFederation(ctx context.Context, t *trial) {
 	t.ask(ctx, question{title: "`" + host + "`", kind: instantQuery, query: host, state: asItLies, target: 0.6})
 }
 
-// tryTerms asks for a sum of 200 terms. A longer sum has parentheses around each 500 terms,
-// because Varve refuses a query that is nested more than 1,000 levels deep.
+// tryTerms asks for a sum of 200 terms.
 func tryTerms(ctx context.Context, t *trial) {
 	t.flags = map[string][]string{"victoria-metrics": {"-search.maxQueryLen=1MB"}}
 	terms := make([]string, 10*t.scaled(20))
@@ -174,11 +173,7 @@ func tryTerms(ctx context.Context, t *trial) {
 	}
 	t.load(ctx, steadyHistory(len(terms), hour, tick, func(i int) []bench.Member { return pageOf(bench.CountGauge, 1, "m", fmt.Sprint("pod=p", i)) }))
 	for _, n := range []int{len(terms) / 10, len(terms)} {
-		var groups []string
-		for group := range slices.Chunk(terms[:n], 500) {
-			groups = append(groups, "("+strings.Join(group, " + ")+")")
-		}
-		t.ask(ctx, question{title: fmt.Sprintf("a sum of %d terms", n), kind: instantQuery, query: strings.Join(groups, " + "), target: 1})
+		t.ask(ctx, question{title: fmt.Sprintf("a sum of %d terms", n), kind: instantQuery, query: strings.Join(terms[:n], " + "), target: 1})
 	}
 }
 
