@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/query/spread"
@@ -90,6 +91,9 @@ func (b *base) queuedDeletions(ctx context.Context, peer, name string, epoch uin
 	later, err = regionStore{b: b}.Erased(name, epoch)
 	return digest, later, err
 }
+
+// Upgraded implements catchup.Cluster.
+func (s regionStore) Upgraded() bool { return s.b.common.Has(feature.Scale) == nil }
 
 // Erased implements catchup.Shard.
 func (s regionStore) Erased(name string, epoch uint64) (later []forward.Deletion, err error) {

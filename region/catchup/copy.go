@@ -266,6 +266,9 @@ func (t *term) step(j job) error {
 	if ended && err == nil {
 		t.o.Log.Info("samples copied from another region",
 			"peer", j.Peer, "tenant", j.Tenant, "cause", j.Cause, "samples", j.Samples, "refused", j.Refused)
+		if warning := j.untimedWarning(t.pedigreeOf(j.Tenant)); warning != "" { // The next job takes its place in the status.
+			t.o.Log.Warn("a copy has met unknown schedules", "peer", j.Peer, "tenant", j.Tenant, "warning", warning)
+		}
 	}
 	return errors.Join(failure, err)
 }

@@ -308,7 +308,7 @@ func (t *term) meet(ctx context.Context, peer string, tenants []string, have int
 		return r, err
 	}
 	_, others, ended := t.shards()
-	r = reader{History: map[string]span{}, Ended: ended, Traced: true}
+	r = reader{History: map[string]span{}, Ended: ended, Traced: t.upgraded()}
 	if stored != nil {
 		r = *stored
 	}

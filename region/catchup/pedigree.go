@@ -196,6 +196,7 @@ func (t *term) noteContacts() error {
 	}
 	name := t.o.Link.Name()
 	own := map[string][]span{}
+	upgraded := t.upgraded()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, s := range all {
@@ -206,9 +207,10 @@ func (t *term) noteContacts() error {
 			own[tenant] = within(own[tenant], history)
 			met := pedigree{{Kind: factMet, By: name, From: s.peer, Spans: []span{history}}}
 			if !s.reader.Traced {
-				met = append(met, untraced(name, s.peer), fact{Kind: factTimed, By: name, Spans: []span{{t.began.UnixMilli(), timeMax}}})
+				met = append(met, untraced(name, s.peer))
 			}
-			t.history.pedigrees[tenant] = t.history.pedigrees[tenant].with(met)
+			facts := t.history.pedigrees[tenant].with(met)
+			t.history.pedigrees[tenant] = facts.with(t.upgradeFacts(facts, upgraded))
 		}
 	}
 	for tenant, times := range own {

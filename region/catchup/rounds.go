@@ -179,12 +179,12 @@ func (t *term) askRulers(ctx context.Context, tenant string) ([]string, openRoun
 	}
 	names := AlertMetrics()
 	open := openRounds{}
-	var facts pedigree
+	facts := t.upgradeFacts(t.pedigreeOf(tenant), t.upgraded())
 	for _, r := range replies {
 		names = append(names, r.Names...)
 		facts = append(facts, running(r.Schedules, t.o.Now().UnixMilli())...)
 		if !r.Timed {
-			facts = append(facts, t.untimedUntil(t.o.Now().Truncate(schedulesEvery).Add(2*schedulesEvery).UnixMilli()))
+			facts = append(facts, t.stillUntimed())
 		}
 		open.addShard(&r)
 	}
@@ -209,8 +209,11 @@ func (o openRounds) addShard(r *Reply) {
 }
 
 // overtaken returns the copied results whose rounds a group has opened since the copy asked for the earlier rounds.
-// The group and the copy may have missed each other's samples.
+// The group and the copy may have missed each other's samples. After a failed question o is nil, and any round may be open.
 func (o openRounds) overtaken(earlier openRounds, copied extent) (e extent) {
+	if o == nil {
+		return copied
+	}
 	for metric, groups := range o {
 		if len(copied.metrics) <= metricsMax && !slices.Contains(copied.metrics, metric) {
 			continue

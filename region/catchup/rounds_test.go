@@ -2,6 +2,7 @@ package catchup
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 	"time"
 
@@ -139,6 +140,46 @@ func TestAnOffsetThatRisesDuringAFetchIsAGap(t *testing.T) {
 		later := openRounds{"m": {{Open: open}}, "n": {{Open: 1}}}
 		if got := later.overtaken(m.open, m.found.results); got.times != want {
 			t.Errorf("open from %d: got %+v", open, got)
+		}
+	}
+}
+
+func TestAFailedCheckAfterAFetchIsAGap(t *testing.T) {
+	copied := extent{span{30, 50}, []string{"m"}}
+	if got := openRounds(nil).overtaken(openRounds{}, copied); got.times != copied.times {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestAJobWarnsOfTimesWithUnknownSchedules(t *testing.T) {
+	facts := pedigree{{Kind: factTimed, By: "eu", Spans: []span{{50, timeMax}}}}
+	var j job
+	j.count(span{50, 90}, fetched{})
+	if got := j.untimedWarning(facts); got != "" {
+		t.Errorf("after the upgrade: %s", got)
+	}
+	j.count(span{10, 49}, fetched{})
+	for bare, want := range map[bool]span{false: {10, 49}, true: {10, 90}} {
+		j.Plan.Bare = bare
+		if got := j.untimedWarning(facts); !strings.Contains(got, want.String()) {
+			t.Errorf("got %q, want %s", got, want)
+		}
+	}
+}
+
+func TestSchedulesAreUnknownUntilTheLastNodeIsUpgraded(t *testing.T) {
+	now := time.UnixMilli(0)
+	link := region.New(region.Options{Name: "eu", Store: memkv.New(memkv.Options{})})
+	tm := (&Service{o: Options{Link: link, Now: func() time.Time { return now }}}).newTerm(t.Context())
+	if got := tm.upgradeFacts(nil, false); got != nil {
+		t.Errorf("a region that has never run release 0.3.0 notes %+v", got)
+	}
+	facts := pedigree{untraced("eu", "us")}
+	for hour, upgraded := range []bool{false, false, true, false, true} { // The version of a new node is unknown at first.
+		now = now.Add(time.Hour)
+		facts = facts.with(tm.upgradeFacts(facts, upgraded))
+		if unknown, _ := facts.untimed(); covers(unknown, now.UnixMilli()-1) != (hour <= 2) {
+			t.Errorf("hour %d: got %v", hour, unknown)
 		}
 	}
 }

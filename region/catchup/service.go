@@ -86,6 +86,8 @@ type Cluster interface {
 	Shards() (placement.Number, *placement.Map)
 	// Ask has a shard's leader call Service.Answer.
 	Ask(ctx context.Context, shard placement.Number, q Question) (Reply, error)
+	// Upgraded reports whether all nodes are known to be newer than release 0.3.0.
+	Upgraded() bool
 }
 
 // Flows tells how the exchange of a shared tenant stands.

@@ -44,6 +44,8 @@ type Copy struct {
 	Refusal string `json:"refusal,omitempty"`
 	// Omitted says what the peer could not send beside the samples.
 	Omitted string `json:"omitted,omitempty"`
+	// Warning names the times in which the copy may have doubled results of rules.
+	Warning string `json:"warning,omitempty"`
 }
 
 func (j *job) status() Copy {
@@ -97,7 +99,9 @@ func (t *term) copies() []Copy {
 	defer t.mu.Unlock()
 	for _, j := range t.jobs {
 		if slices.Contains(peers, j.Peer) {
-			all = append(all, j.status())
+			c := j.status()
+			c.Warning = j.untimedWarning(t.history.pedigrees[j.Tenant])
+			all = append(all, c)
 		}
 	}
 	slices.SortFunc(all, func(a, b Copy) int {
@@ -148,14 +152,18 @@ func (s *Service) Report(_ context.Context, to *region.Status) {
 			warn("The copy of tenant %s from %s is held up: %s",
 				region.TenantText(c.Tenant), c.Peer, c.LastError)
 		}
-		if c.Omitted != "" && (c.State == StateCopying || s.o.Now().Sub(c.Ended) < noticeFor) {
+		if c.State != StateCopying && s.o.Now().Sub(c.Ended) >= noticeFor {
+			continue
+		}
+		if c.Warning != "" {
+			warn("The copy of tenant %s from %s %s", region.TenantText(c.Tenant), c.Peer, c.Warning)
+		}
+		if c.Omitted != "" {
 			warn("The copy of tenant %s from %s left out %s", region.TenantText(c.Tenant), c.Peer, c.Omitted)
 		}
 		for _, note := range c.Notes {
-			if c.State == StateCopying || s.o.Now().Sub(c.Ended) < noticeFor {
-				warn("The copy of tenant %s from %s is not complete: %s",
-					region.TenantText(c.Tenant), c.Peer, note)
-			}
+			warn("The copy of tenant %s from %s is not complete: %s",
+				region.TenantText(c.Tenant), c.Peer, note)
 		}
 	}
 	for _, p := range t.pending() {

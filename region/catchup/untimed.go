@@ -1,6 +1,7 @@
 package catchup
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -12,6 +13,7 @@ import (
 // schedulesMax schedules. Any sample of those times may be a rule's result, whatever its name. So a copy
 //
 //   - lists a gap for each series of which each of the two regions has samples that the other lacks;
+//   - warns of all those times, since it compares only the samples of one slice and frame;
 //   - withholds each series that names a tenant which the reader may not have, and the reader lists a gap.
 
 // untimed returns the times in which some region's schedules may be unknown, and those in which that holds for several.
@@ -37,6 +39,40 @@ func (p pedigree) untimed() (some, several []span) {
 // untimedUntil returns the fact that this region may have results of unknown schedules up to a time.
 func (t *term) untimedUntil(end int64) fact {
 	return fact{Kind: factUntimed, By: t.o.Link.Name(), Spans: []span{{-timeMax, end}}}
+}
+
+// stillUntimed returns such a fact that outlasts the next turn of keepSchedules.
+func (t *term) stillUntimed() fact {
+	return t.untimedUntil(t.o.Now().Truncate(schedulesEvery).Add(2 * schedulesEvery).UnixMilli())
+}
+
+func (t *term) upgraded() bool { return t.o.Cluster == nil || t.o.Cluster.Upgraded() }
+
+// upgradeFacts returns what a pedigree lacks about this region's upgrade from release 0.3.0. Schedules count as
+// stored only once all nodes are upgraded, since an older node may lead between two questions.
+func (t *term) upgradeFacts(p pedigree, upgraded bool) pedigree {
+	own := func(f fact) bool { return f.By == t.o.Link.Name() }
+	wasOlder := slices.Contains(p.times(factMixed, own), always) // See untraced.
+	switch {
+	case !wasOlder || len(p.times(factTimed, own)) > 0:
+		return nil
+	case !upgraded:
+		return pedigree{t.stillUntimed()}
+	}
+	return pedigree{{Kind: factTimed, By: t.o.Link.Name(), Spans: []span{{t.o.Now().UnixMilli(), timeMax}}}}
+}
+
+// untimedWarning is empty unless a job has fetched times in which the schedules of both regions may be unknown.
+func (j *job) untimedWarning(p pedigree) string {
+	times := j.Plan.Counted
+	if _, several := p.untimed(); !j.Plan.Bare {
+		times = overlap(times, several)
+	}
+	if len(times) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("may have doubled results of rules from %s, as some schedules of those times are unknown: "+
+		"if a recorded series has two results in one interval, delete those times, and run varve rules backfill", hull(times...))
 }
 
 // withholding returns the times of a series that a peer does not get, since a rule may have recorded them from Varve's
