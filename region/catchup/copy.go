@@ -119,6 +119,9 @@ func (j *job) refills() bool { return !j.History && !j.Plan.Salvage }
 
 // refuse ends a job. The reason is empty if the operator has cancelled it.
 func (j *job) refuse(why string) {
+	if why == "" && j.Plan.Checking == "" { // A failed or running fetch may have stored a part of these times.
+		j.Plan.Counted = union(slices.Concat(j.Plan.Counted, j.Spans))
+	}
 	j.After = 0
 	j.Spans = nil
 	j.Cancelled = true

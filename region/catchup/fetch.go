@@ -24,6 +24,7 @@ type fetched struct {
 	whole            bool // The peer has left out no metric.
 	found            findings
 	withheld         extent
+	stored           extent // only of what a deletion has spared
 	check            tally
 }
 
@@ -146,7 +147,11 @@ func (f *fetcher) appendFrame() (outcome series.Outcome, err error) {
 	}
 	if err == nil && len(batch.Rows) > 0 {
 		for i := range batch.Rows {
-			f.brought.add(string(batch.Labels(i).Get(series.MetricName)))
+			metric := string(batch.Labels(i).Get(series.MetricName))
+			f.brought.add(metric)
+			if f.spared {
+				f.got.stored.addRow(metric, batch, i)
+			}
 		}
 		outcome, err = f.term.o.Samples.Append(f.term.ctx, f.job.Tenant, batch)
 	}

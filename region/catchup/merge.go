@@ -81,6 +81,16 @@ type extent struct {
 // metricsMax bounds the names that a gap lists.
 const metricsMax = 32
 
+func (e *extent) addRow(metric string, b *series.Batch, i int) {
+	row := &b.Rows[i]
+	for _, at := range b.Timestamps[row.Samples.Start:row.Samples.End] {
+		e.add(metric, at)
+	}
+	for _, h := range b.Histograms[row.Histograms.Start:row.Histograms.End] {
+		e.add(metric, h.Timestamp)
+	}
+}
+
 func (e *extent) add(metric string, at int64) {
 	if e.metrics == nil {
 		e.times = never

@@ -167,6 +167,31 @@ func TestAJobWarnsOfTimesWithUnknownSchedules(t *testing.T) {
 	}
 }
 
+func TestACancelledJobWarnsOfWhatItMayHaveStored(t *testing.T) {
+	facts := pedigree{{Kind: factTimed, By: "eu", Spans: []span{{50, timeMax}}}}
+	for why, warns := range map[string]bool{"": true, "the histories clash": false} {
+		j := job{Spans: []span{{10, 90}}}
+		j.refuse(why)
+		if got := j.untimedWarning(facts); (got != "") != warns {
+			t.Errorf("reason %q: got %q", why, got)
+		}
+	}
+}
+
+func TestSparedSamplesWithUnknownSchedulesAreAGap(t *testing.T) {
+	facts := pedigree{{Kind: factTimed, By: "eu", Spans: []span{{50, timeMax}}}}
+	var j job
+	for _, harmless := range []extent{{}, {span{50, 90}, []string{"m"}}} {
+		if got := j.untimedGaps(facts, fetched{stored: harmless}); got != nil {
+			t.Errorf("%+v: got %+v", harmless, got)
+		}
+	}
+	got := j.untimedGaps(facts, fetched{stored: extent{span{10, 90}, []string{"m"}}})
+	if len(got) != 1 || got[0].Min != 10 || got[0].Max != 49 || len(got[0].Names) != 1 {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestSchedulesAreUnknownUntilTheLastNodeIsUpgraded(t *testing.T) {
 	now := time.UnixMilli(0)
 	link := region.New(region.Options{Name: "eu", Store: memkv.New(memkv.Options{})})

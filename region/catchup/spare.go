@@ -154,7 +154,9 @@ func (t *term) refetch(peer string) (rest time.Duration, err error) {
 		}
 		got := fetched{lost: true}
 		if told.Spares {
-			got, err = t.fetch(job{jobKey: jobKey{Peer: peer, Tenant: d.Tenant}}, d.times(), d.Selectors)
+			j := job{jobKey: jobKey{Peer: peer, Tenant: d.Tenant}}
+			got, err = t.fetch(j, d.times(), d.Selectors)
+			err = errors.Join(err, t.lose(j.untimedGaps(t.pedigreeOf(d.Tenant), got)...))
 		}
 		if err == nil && got.found.postponed.metrics != nil {
 			err = errOpenRounds
