@@ -62,6 +62,8 @@ func (w *SealWriter) Copy(from *Reader, o Omission, step func(series, samples in
 	old := &from.generation.Flushes[0]
 	c := sealCopier{Omission: o, from: from, to: w, step: step, columns: make([]uint32, old.Sealed.Columns)}
 	c.sealed.use(from)
+	c.sealed.rows = new(timesRows)
+	defer c.sealed.rows.close()
 	if err := c.survey(old.Sealed); err != nil {
 		return err
 	}

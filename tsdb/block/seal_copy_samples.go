@@ -72,7 +72,7 @@ func (c *sealCopier) locate(at column.Slice) (column.Slice, error) {
 		if len(times) < len(c.sealed.times[at.Column]) {
 			return c.storePart(at.Column, times)
 		}
-		row, err := c.from.store.Get(c.from.key(familyTimes, at.Column))
+		row, err := c.sealed.rows.get(c.from, at.Column)
 		if err != nil {
 			return at, err
 		}

@@ -81,8 +81,9 @@ type SealedReader struct {
 	times   map[uint32][]int64 // decoded columns of reader
 	held    int
 	reader  *Reader
-	floats  []float64 // unused end of the last allocation
-	row     []byte    // of histograms, with timestamps
+	floats  []float64  // unused end of the last allocation
+	row     []byte     // of histograms, with timestamps
+	rows    *timesRows // may be nil; whoever sets it closes it
 }
 
 // timesHeld bounds the timestamps that a SealedReader keeps.
@@ -220,7 +221,7 @@ func (s *SealedReader) alloc(n int) []float64 {
 func (s *SealedReader) timesOf(at column.Slice) ([]int64, error) {
 	times, ok := s.times[at.Column]
 	if !ok {
-		row, err := s.reader.store.Get(s.reader.key(familyTimes, at.Column))
+		row, err := s.rows.get(s.reader, at.Column)
 		if err != nil {
 			return nil, fmt.Errorf("read timestamp column %d: %w", at.Column, missing(err))
 		}

@@ -21,8 +21,14 @@ type timesRows struct {
 	at    uint32 // the column that was asked for last
 }
 
-// get returns the row of a column, which is valid until the next call.
+// get returns the row of a column, which is valid until the next call. A nil t looks each row up.
 func (t *timesRows) get(r *Reader, number uint32) ([]byte, error) {
+	if t == nil {
+		return r.store.Get(r.key(familyTimes, number))
+	}
+	if t.it != nil && t.at == number { // walk has found it, or would have closed the iterator
+		return t.it.Value(), nil
+	}
 	t.asked++
 	if t.asked == timesLookups+1 {
 		if it, err := r.store.Scan(r.key(familyTimes), r.key(familyTimes+1)); err == nil {
