@@ -80,8 +80,11 @@ func tryMonth(ctx context.Context, t *trial) {
 
 // twentyMetrics returns the counters m0 to m19 of some hosts.
 func twentyMetrics(hosts int, span, every time.Duration) history {
-	return steadyHistory(20*hosts, span, every, func(i int) []bench.Member {
-		return pageOf(bench.Counter, 0, fmt.Sprint("m", i%20), fmt.Sprint("job=api instance=h", i/20))
+	return steadyHistory(hosts, span, every, func(host int) (page []bench.Member) {
+		for metric := range 20 {
+			page = append(page, pageOf(bench.Counter, 0, fmt.Sprint("m", metric), fmt.Sprint("job=api instance=h", host))...)
+		}
+		return page
 	})
 }
 
