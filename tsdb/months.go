@@ -186,11 +186,7 @@ func (u *upkeep) mergeWindowMonth(ctx context.Context, id block.ID, sources []*v
 // monthIngester returns where a month is written. A small one takes one file, not one for each
 // family of rows: many tenants would otherwise bring tens of thousands.
 func (u *upkeep) monthIngester(sources []*view.Generation) kv.Ingester {
-	weight := uint64(0)
-	for _, g := range sources {
-		weight += generationWeight(g.Generation)
-	}
-	if weight <= smallMonthBytesMax {
+	if totalWeight(sources) <= smallMonthBytesMax {
 		return new(block.RowBuffer)
 	}
 	return u.store

@@ -115,6 +115,7 @@ func measureGenerations(store kv.Reader, all []block.Generation, stored int) ([]
 // measureRun fills in the disk space of neighbouring generations. Their span also holds what seals
 // and deletions have left of their inputs, and the store counts a whole block for each such rest.
 // So it measures them one by one too, if they are few or the result is unlikely, and takes the lower sum.
+// The same goes for a medium generation, whose summary may share a block with those of its group.
 func measureRun(usage kv.SpaceUser, run []block.Generation, sizes []uint64, few bool) error {
 	_, upper := run[len(run)-1].ID.Span()
 	together, err := usage.Usage(run[0].ID.Prefix(), upper)
@@ -125,7 +126,8 @@ func measureRun(usage kv.SpaceUser, run []block.Generation, sizes []uint64, few 
 	for i, g := range run {
 		sizes[i] = uint64(float64(generationWeight(g)) / float64(weight) * float64(together))
 	}
-	if err != nil || generationWeight(run[0]) > smallBytesMax || !few && together <= weight+uint64(len(run))*tablesBytes {
+	first := generationWeight(run[0])
+	if err != nil || first > mediumBytesMax || first <= smallBytesMax && !few && together <= weight+uint64(len(run))*tablesBytes {
 		return err
 	}
 	alone := make([]uint64, len(run))

@@ -20,6 +20,9 @@ const (
 	groupPartitionsMin = 32
 	groupPartitionsMax = 512
 	groupBytesMax      = 16 << 20 // of rows in memory
+	// mediumBytesMax is the weight up to which a partition joins a group. Above smallBytesMax
+	// it gets a file of its own, which a deletion or a drop removes whole.
+	mediumBytesMax = 16 * smallBytesMax
 )
 
 // sealSmall seals the small partitions among plans in groups, if there are many. It returns
@@ -66,13 +69,16 @@ func (p sealPlan) inputsIn(v *view.View) []*view.Generation {
 	return slices.DeleteFunc(p.Of(v.Generations), func(g *view.Generation) bool { return !p.takes(g) })
 }
 
-// groupable reports whether the inputs are small, and need a merge.
-func groupable(inputs []*view.Generation) bool {
-	weight := uint64(0)
-	for _, g := range inputs {
+func totalWeight(generations []*view.Generation) (weight uint64) {
+	for _, g := range generations {
 		weight += generationWeight(g.Generation)
 	}
-	return weight <= smallBytesMax && (len(inputs) > 1 || len(inputs) == 1 && inputs[0].Flushes[0].Sealed == nil)
+	return weight
+}
+
+// groupable reports whether the inputs are small or medium, and need a merge.
+func groupable(inputs []*view.Generation) bool {
+	return totalWeight(inputs) <= mediumBytesMax && (len(inputs) > 1 || len(inputs) == 1 && inputs[0].Flushes[0].Sealed == nil)
 }
 
 // sealGroup is one seal of several partitions.
@@ -177,8 +183,12 @@ func (g *sealGroup) merge(ctx context.Context, v *view.View, p sealPlan, number 
 	m.Writer.Covers(m.Counters())
 	defer m.Writer.Abandon()
 	defer u.jobs.Sealing.End()
+	keep := g.rows.Ingest
+	if totalWeight(inputs) > smallBytesMax {
+		keep = g.rows.IngestApart
+	}
 	sealed, err := m.Run(ctx)
-	if err != nil || m.SetAside > 0 || g.rows.Ingest(ctx, m.Tables) != nil {
+	if err != nil || m.SetAside > 0 || keep(ctx, m.Tables) != nil {
 		return false
 	}
 	for _, t := range m.Tables {
@@ -212,7 +222,9 @@ func (g *sealGroup) commit(ctx context.Context) error {
 			continue
 		}
 		for _, in := range r.merge.Inputs {
-			u.rows.grouped.Store(in.Held.ID, nil)
+			if generationWeight(in.Held.Generation) <= smallBytesMax {
+				u.rows.grouped.Store(in.Held.ID, nil)
+			}
 		}
 	}
 	return err

@@ -74,6 +74,34 @@ func TestGroupSealWritesTheSameRows(t *testing.T) {
 	}
 }
 
+// ingestCounter notes how many tables each ingest has.
+type ingestCounter struct {
+	Store
+	ingests []int
+}
+
+func (c *ingestCounter) Ingest(ctx context.Context, tables []kv.Table) error {
+	c.ingests = append(c.ingests, len(tables))
+	return c.Store.Ingest(ctx, tables)
+}
+
+func TestMediumPartitionsOfAGroupGetOneFileEach(t *testing.T) {
+	store := &ingestCounter{Store: memkv.New(memkv.Options{})}
+	db := openDB(t, store, testOptions())
+	backfill{2, 2, groupPartitionsMin, 1}.write(t, db)
+	backfill{1100, 20, 2, 1}.write(t, db)
+	mustFlush(t, db)
+	want := readAll(t, db, series.DefaultTenant)
+	store.ingests = nil
+	if _, err := db.Seal(t.Context()); err != nil || !reflect.DeepEqual(store.ingests, []int{3}) {
+		t.Fatalf("ingests of %v tables, want one of 3; %v", store.ingests, err)
+	}
+	if !reflect.DeepEqual(readAll(t, db, series.DefaultTenant), want) {
+		t.Error("the samples differ")
+	}
+	sealedRows(t, store, groupPartitionsMin)
+}
+
 // TestGroupSealSurvivesFailedWrites fails the ingest, the switch and the first removal, before
 // and after they take effect.
 func TestGroupSealSurvivesFailedWrites(t *testing.T) {

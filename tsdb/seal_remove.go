@@ -22,7 +22,7 @@ type rowRemover struct {
 	summaries read.Summaries
 	// sealsWanted is above 0 while somebody waits for a seal.
 	sealsWanted *atomic.Int64
-	// grouped has the IDs of the inputs of group seals, until their rows are removed.
+	// grouped has the IDs of the small inputs of group seals, until their rows are removed.
 	grouped sync.Map
 	// tail is the log, whose rows dropLog removes.
 	tail logTail

@@ -69,7 +69,7 @@ func loopWithCPUTime(b *testing.B, work func()) {
 }
 
 func BenchmarkBackfillOfThinDays(b *testing.B) {
-	for _, f := range []backfill{{500, 20, 60, 24}, {200, 20, 100, 1}, {200, 20, 1000, 1}} {
+	for _, f := range []backfill{{500, 20, 60, 24}, {200, 20, 100, 1}, {200, 20, 1000, 1}, {2000, 20, 1000, 1}} {
 		b.Run(f.String(), func(b *testing.B) { loopWithCPUTime(b, func() { f.sealedOnDisk(b) }) })
 	}
 }

@@ -25,12 +25,25 @@ func (b *RowBuffer) Ingest(_ context.Context, tables []kv.Table) error {
 	return nil
 }
 
+// IngestApart is Ingest for tables that share their file with no others.
+func (b *RowBuffer) IngestApart(ctx context.Context, tables []kv.Table) error {
+	for _, t := range tables {
+		t.(*bufferedTable).file = len(b.tables) + 1
+	}
+	return b.Ingest(ctx, tables)
+}
+
 // Commit ingests all kept rows into store at once.
 func (b *RowBuffer) Commit(ctx context.Context, store kv.Ingester) error {
 	slices.SortFunc(b.tables, func(x, y *bufferedTable) int { return bytes.Compare(x.rows[0].key, y.rows[0].key) })
 	w := NewWriter(store)
 	defer w.Abandon()
-	for _, t := range b.tables {
+	for i, t := range b.tables {
+		if i > 0 && t.file != b.tables[i-1].file {
+			if err := w.Cut(); err != nil {
+				return err
+			}
+		}
 		for _, row := range t.rows {
 			if err := w.Set(row.key, row.value); err != nil {
 				return err
@@ -49,6 +62,7 @@ type bufferedRow struct{ key, value []byte }
 type bufferedTable struct {
 	rows []bufferedRow
 	size uint64
+	file int // neighbours with the same number share a file
 }
 
 func (t *bufferedTable) Set(key, value []byte) error {
