@@ -18,9 +18,6 @@ const (
 	copyFew   = 16
 )
 
-// oneTableBytesMax is the weight up to which a rewritten generation takes one file.
-const oneTableBytesMax = 4 * smallBytesMax
-
 // rewrite stores what is left of a partition's generations that hold something to delete. It
 // copies sealed ones as bytes, and merges all others into one.
 func (e *erasure) rewrite(ctx context.Context, p view.Partition) error {
@@ -105,7 +102,7 @@ func (e *erasure) write(
 		}
 	}
 	var to kv.Ingester = u.store
-	if weight <= oneTableBytesMax {
+	if weight <= mediumBytesMax {
 		to = new(block.RowBuffer)
 	}
 	level := column.Fast

@@ -22,7 +22,7 @@ const (
 	groupBytesMax      = 16 << 20 // of rows in memory
 	// mediumBytesMax is the weight up to which a partition joins a group. Above smallBytesMax
 	// it gets a file of its own, which a deletion or a drop removes whole.
-	mediumBytesMax = 16 * smallBytesMax
+	mediumBytesMax = 4 * smallBytesMax
 )
 
 // sealSmall seals the small partitions among plans in groups, if there are many. It returns
