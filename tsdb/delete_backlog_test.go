@@ -6,12 +6,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/varve-db/varve/internal/bubble"
 )
 
 // withFullBacklog runs test on a leader whose backlog is full behind a deletion. Its open epoch
 // is due by age, and has room.
 func withFullBacklog(t *testing.T, test func(t *testing.T, l *testLog, held uint64)) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l, db, _, _ := replicated(t)
 		l.replicas = l.replicas[:1]
 		held := l.epoch
