@@ -163,7 +163,7 @@ func (n *node) start() {
 		}
 		return f.Hold()
 	}
-	db, err := tsdb.Open(n.t.Context(), n.disk, tsdb.Options{LogHold: hold, BacklogMax: 20})
+	db, err := tsdb.Open(n.t.Context(), n.disk, tsdb.Options{LogHold: hold, BacklogMax: 20, EpochPartitionsMax: 400})
 	n.must(err)
 	n.rows = &fused{Store: n.disk}
 	n.registry = prometheus.NewPedanticRegistry()

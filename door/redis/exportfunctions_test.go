@@ -69,7 +69,7 @@ func TestAMoveWithLibrariesWaitsForOlderNodes(t *testing.T) {
 	m.source.cluster.Scaled = nil
 	m.source.must(m.finish())
 	m.own.Expect(":1", "FCALL", "f", "0")
-	m.own.Expect(":1", "DBSIZE")
+	m.expectStored(1)
 }
 
 func FuzzDecodeLibraries(f *testing.F) {

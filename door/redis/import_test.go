@@ -56,6 +56,14 @@ func (m *tightMove) expectRefusal() {
 	}
 }
 
+// expectStored counts the target's keys with the copies, which DBSIZE leaves out.
+func (m *tightMove) expectStored(keys int) {
+	m.source.t.Helper()
+	if got := m.own.Do("INFO", "keyspace"); !strings.Contains(got, fmt.Sprintf("keys=%d,", keys)) {
+		m.source.t.Errorf("got %s, want %d keys", got, keys)
+	}
+}
+
 // expectLimit expects the target to refuse a write before it has taken so many further keys.
 func (m *tightMove) expectLimit(more int) {
 	m.source.t.Helper()
@@ -75,7 +83,7 @@ func TestCopiesThatDoNotFitTakeNoRoomFromTheTarget(t *testing.T) {
 			m.expectRefusal()
 			setKeys(m.own, "{b}", 60, 90) // while the copies are there
 			m.target.must(m.target.Clear(t.Context(), upperSlots))
-			m.own.Expect(":90", "DBSIZE")
+			m.expectStored(90)
 			if eviction == "noeviction" {
 				m.expectLimit(20)
 			}
@@ -94,7 +102,7 @@ func TestCopiesOfAnEarlierLeaderTakeNoRoom(t *testing.T) {
 			m.target.must(m.target.awaitLoaded(t.Context()))
 			setKeys(m.own, "{b}", 60, 90)
 			m.target.must(m.target.Clear(t.Context(), upperSlots))
-			m.own.Expect(":90", "DBSIZE")
+			m.expectStored(90)
 			if eviction == "noeviction" {
 				m.expectLimit(20)
 			}
@@ -106,7 +114,7 @@ func TestAMoveIsRefusedAtItsEndIfClientsHaveTakenTheRoom(t *testing.T) {
 	m := newTightMove(t, "allkeys-lru", 60)
 	m.target.must(m.send())
 	setKeys(m.own, "{b}", 0, 60)
-	m.own.Expect(":120", "DBSIZE")
+	m.expectStored(120)
 	m.expectRefusal()
 
 	setKeys(m.own, "{b}", 60, 150) // which evicts copies
