@@ -29,7 +29,8 @@ const (
 	claimDelayMax = 5 * time.Second
 )
 
-// Peers connects a ruler to other regions. The zero value is that of a node without any. Only Announce may block.
+// Peers connects a ruler to other regions. The zero value is that of a node without any.
+// Only Announce and AwaitCopies may block.
 type Peers struct {
 	// Claimed returns when the region that an alert names has last made a claim, or the zero time if that is
 	// too long ago. If it is nil, this region sends all alerts.
@@ -39,6 +40,8 @@ type Peers struct {
 	// Announce gets the Phase and the metrics of a group before its first result. While it fails, the group writes
 	// no samples, and still sends its alerts.
 	Announce func(ctx context.Context, tenant string, every, phase int64, metrics []string) error
+	// AwaitCopies returns once no copy stores results without knowing the present Schedules. It may be nil.
+	AwaitCopies func(ctx context.Context, tenant string)
 }
 
 // groupPeers is what a group keeps for the sake of other regions.

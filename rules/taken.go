@@ -21,6 +21,9 @@ func (g *Group) taken(ctx context.Context, rule int, at time.Time) (map[uint64]b
 		return nil, nil
 	}
 	if g.peers.begun != g.plan {
+		if await := g.settings.Peers.AwaitCopies; await != nil {
+			await(ctx, g.tenant.env.TenantName(g.id.Tenant))
+		}
 		g.peers.begun = g.plan
 		g.peers.begunAt = g.tenant.env.Now()
 	}
@@ -30,13 +33,9 @@ func (g *Group) taken(ctx context.Context, rule int, at time.Time) (map[uint64]b
 	r := g.rules[rule]
 	found, err := g.readResults(ctx, r, at.UnixMilli()+1, at.Add(g.interval).UnixMilli()-1)
 	if err != nil {
-		err = fmt.Errorf("a result may double one that was copied from another region: %w", err)
-		if g.link(rule).alerted { // The alert matters more.
-			r.warn([]string{err.Error()})
-			return found, nil
-		}
+		return nil, fmt.Errorf("the results are not stored, as those that were copied from other regions cannot be read: %w", err)
 	}
-	return found, err
+	return found, nil
 }
 
 func (g *Group) readResults(ctx context.Context, r *rule, from, to int64) (found map[uint64]bool, err error) {
@@ -58,7 +57,7 @@ func (g *Group) readResults(ctx context.Context, r *rule, from, to int64) (found
 			found[set.At().Labels().Hash()] = hasValue(it, from, to)
 			err = it.Err()
 		}
-		err = errors.Join(err, set.Err())
+		err = errors.Join(err, set.Err(), errors.Join(set.Warnings().AsErrors()...))
 	}
 	return found, err
 }

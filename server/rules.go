@@ -56,6 +56,7 @@ func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 	from := ruleBackend{backend.Rules{DB: s.db, Engine: r.queries}, s.reads, s.appender(), r.localTenant, s.localSource}
 	if s.regions.link != nil {
 		r.peers.Announce = s.storeSchedule
+		r.peers.AwaitCopies = func(ctx context.Context, name string) { s.regions.catchUp.AwaitCopies(ctx, name) }
 	}
 	keeper := gaps.ForRules{Keeper: s.gaps}
 	r.Ruler = rules.New(from, s.rows, rules.Options{

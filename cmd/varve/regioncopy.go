@@ -163,9 +163,6 @@ func (c *regionCopier) report(ended catchup.Copy) error {
 	if ended.Present > 0 {
 		fmt.Fprintf(c.stdout, "Skipped %d samples that this region has already, with or without the label of a copy.\n", ended.Present)
 	}
-	if ended.Warning != "" {
-		fmt.Fprintln(c.stderr, "warning: the copy", terminal.Text(ended.Warning))
-	}
 	if ended.Omitted != "" {
 		fmt.Fprintln(c.stderr, "warning: the copy left out", terminal.Text(ended.Omitted))
 	}

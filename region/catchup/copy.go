@@ -119,9 +119,6 @@ func (j *job) refills() bool { return !j.History && !j.Plan.Salvage }
 
 // refuse ends a job. The reason is empty if the operator has cancelled it.
 func (j *job) refuse(why string) {
-	if why == "" && j.Plan.Checking == "" { // A failed or running fetch may have stored a part of these times.
-		j.Plan.Counted = union(slices.Concat(j.Plan.Counted, j.Spans))
-	}
 	j.After = 0
 	j.Spans = nil
 	j.Cancelled = true
@@ -269,9 +266,6 @@ func (t *term) step(j job) error {
 	if ended && err == nil {
 		t.o.Log.Info("samples copied from another region",
 			"peer", j.Peer, "tenant", j.Tenant, "cause", j.Cause, "samples", j.Samples, "refused", j.Refused)
-		if warning := j.untimedWarning(t.pedigreeOf(j.Tenant)); warning != "" { // The next job takes its place in the status.
-			t.o.Log.Warn("a copy has met unknown schedules", "peer", j.Peer, "tenant", j.Tenant, "warning", warning)
-		}
 	}
 	return errors.Join(failure, err)
 }
@@ -303,6 +297,9 @@ func (j *job) advance(slice span, width int64, got fetched) {
 	if got.withheld.metrics != nil && !j.Plan.Salvage {
 		j.Note = "it left out series that name a tenant which this region may not have: varve gaps lists their metrics"
 	}
+	if got.found.repeats.metrics != nil && j.History {
+		j.Note = "it left out samples that may repeat a rule's results: varve gaps lists their metrics"
+	}
 	if got.note != "" {
 		j.Note = got.note
 	}
@@ -325,7 +322,7 @@ type History struct {
 	// A label of this Name and Value is added to the series that lack it.
 	Name  string `json:"name,omitempty"`
 	Value string `json:"value,omitempty"`
-	// Force also copies series that clash, and samples whose deletion the peer has missed.
+	// Force also copies series that clash, samples that may repeat results, and samples whose deletion the peer has missed.
 	Force bool `json:"force,omitempty"`
 }
 

@@ -17,7 +17,9 @@
 // History. Regions tell each other which times each had alone, and who has copied them with which label
 // (pedigree.go). So no job mixes histories unasked (plan.go, clash.go) or stores a sample twice (merge.go).
 // The results of rules are known by their schedules (timetable.go, rounds.go). A job fetches a result again while
-// an earlier round of this region is open. Where schedules may be unknown, any series may be a result (untimed.go).
+// an earlier round of this region is open, and a group that opens past rounds waits for the frame at hand (order.go).
+// Where schedules may be unknown, any series may be a result (untimed.go). A job then leaves out the samples that may
+// repeat a result of this region (repeats.go, inquiry.go).
 //
 // Deletions (deletions.go).
 //

@@ -1,6 +1,7 @@
 package catchup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,7 +25,6 @@ type fetched struct {
 	whole            bool // The peer has left out no metric.
 	found            findings
 	withheld         extent
-	stored           extent // only of what a deletion has spared
 	check            tally
 }
 
@@ -41,6 +41,7 @@ type fetcher struct {
 	frame  series.Batch
 	got    fetched
 
+	inquiry   *inquiry
 	brought   families
 	described map[string][]series.Metadata // by this region
 }
@@ -49,26 +50,35 @@ func (t *term) fetch(j job, slice span, selectors []string) (got fetched, err er
 	if err := t.o.Flows.Receives(j.Peer, j.Tenant); err != nil {
 		return got, err
 	}
-	f := fetcher{term: t, job: j, slice: slice, spared: selectors != nil, brought: families{}}
+	f := fetcher{term: t, job: j, slice: slice, spared: selectors != nil, brought: families{}, inquiry: newInquiry()}
 	if f.digest, err = t.Digest(t.ctx, j.Peer, j.Tenant); err != nil {
 		return got, err
 	}
 	if _, f.open, err = t.askRulers(t.ctx, j.Tenant); err != nil {
 		return got, err
 	}
-	body, err := json.Marshal(readRequest{
-		Tenant: j.Tenant, Digest: f.digest, Span: slice, Whole: true, Selectors: selectors, Facts: t.pedigreeOf(j.Tenant),
-		Extras: j.Plan.Checking == "",
-	})
+	q := readRequest{Span: slice, Selectors: selectors, Facts: t.pedigreeOf(j.Tenant), Extras: j.Plan.Checking == ""}
+	for {
+		err := f.read(q, f.take)
+		if err != nil && !errors.Is(err, errCrowded) {
+			return f.got, err
+		}
+		if failure := f.inquiry.settle(f.read, f.take); failure != nil || err == nil {
+			return f.got, failure
+		}
+		f.job.Plan.Counted = []span{slice}
+	}
+}
+
+func (f *fetcher) read(q readRequest, each func(frame []byte) error) error {
+	q.Tenant = f.job.Tenant
+	q.Digest = f.digest
+	q.Whole = true
+	body, err := json.Marshal(q)
 	if err != nil {
-		return got, err
+		return err
 	}
-	err = t.o.Link.Stream(t.ctx, j.Peer, region.Request{Route: routeRead, Body: body}, f.take)
-	if f.got.found.results.metrics != nil {
-		_, open, failure := t.askRulers(t.ctx, j.Tenant)
-		err = errors.Join(err, failure, t.lose(j.doubts(findings{doubled: open.overtaken(f.open, f.got.found.results)})...))
-	}
-	return f.got, err
+	return f.term.o.Link.Stream(f.term.ctx, f.job.Peer, region.Request{Route: routeRead, Body: body}, each)
 }
 
 func (f *fetcher) take(frame []byte) error {
@@ -100,6 +110,9 @@ func (f *fetcher) take(frame []byte) error {
 		f.got.lost = f.got.lost || lostByRefusal(r)
 		f.got.refused += int64(r.Samples + r.Histograms)
 		f.got.note = fmt.Sprintf("samples of %s were refused: %s", f.slice, outcome.Refused)
+	}
+	if err == nil && f.inquiry.crowded() {
+		return errCrowded
 	}
 	return err
 }
@@ -133,30 +146,46 @@ func (f *fetcher) store(frame []byte) (outcome series.Outcome, err error) {
 
 func (f *fetcher) appendFrame() (outcome series.Outcome, err error) {
 	defer hold(f.term.history.merging)()
+	ctx := f.term.ctx
 	m := f.merger()
 	exemplars := len(f.frame.Exemplars) > 0
+	ordered := !exemplars && m.check == nil && m.mayHaveResults(&f.frame)
+	if ordered { // See order.go.
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, callMax)
+		defer cancel()
+		if _, f.open, err = f.term.askRulers(ctx, f.job.Tenant); err != nil {
+			return outcome, err
+		}
+		m = f.merger()
+	}
 	if exemplars && m.held {
 		m.held = f.term.holdsExtras(&f.job)
 	}
-	batch, err := m.merge(f.term.ctx, f.term.o.Samples, f.job.Tenant, &f.frame)
+	batch, err := m.merge(ctx, f.term.o.Samples, f.job.Tenant, &f.frame)
 	if err == nil && !exemplars && m.later.metrics != nil { // It brings what a queue should have brought.
 		err = f.term.noteMixed(flow{f.job.Peer, f.job.Tenant}, []span{m.later.times})
 	}
 	if doubts := f.job.doubts(m.found); err == nil && m.check == nil && !reflect.DeepEqual(doubts, f.job.doubts(f.got.found)) {
 		err = f.term.lose(doubts...)
 	}
-	if err == nil && len(batch.Rows) > 0 {
-		for i := range batch.Rows {
-			metric := string(batch.Labels(i).Get(series.MetricName))
-			f.brought.add(metric)
-			if f.spared {
-				f.got.stored.addRow(metric, batch, i)
-			}
+	if err := cmp.Or(err, ctx.Err()); err != nil {
+		return outcome, err
+	}
+	for _, b := range []*series.Batch{batch, &m.doubt.waiting} {
+		for i := range b.Rows {
+			f.brought.add(string(b.Labels(i).Get(series.MetricName)))
 		}
-		outcome, err = f.term.o.Samples.Append(f.term.ctx, f.job.Tenant, batch)
+	}
+	if len(batch.Rows) > 0 {
+		outcome, err = f.term.o.Samples.Append(ctx, f.job.Tenant, batch)
+	}
+	if err != nil && ordered {
+		f.term.history.failed = f.term.o.Now()
 	}
 	if err == nil && !exemplars {
 		f.got.found = m.found
+		f.inquiry.keep(&m.doubt.waiting)
 	}
 	return outcome, err
 }
@@ -168,6 +197,7 @@ func (f *fetcher) merger() *merger {
 	peer := holder{j.Peer, f.told.Kept}
 	if !f.got.whole {
 		peer.kept = facts.own(j.Peer)
+		facts = facts.with(pedigree{{Kind: factUntimed, By: j.Peer, Spans: []span{always}}})
 	}
 	var adds pedigree
 	if j.Asked != nil && j.Asked.Name != "" {
@@ -178,13 +208,12 @@ func (f *fetcher) merger() *merger {
 	m.now = f.term.o.Now().UnixMilli()
 	m.counted = within(j.Plan.Counted, f.slice)
 	m.found = f.got.found
-	if !f.got.whole {
-		m.untimed = []span{f.slice}
-	}
+	m.doubt.inquiry = f.inquiry
+	m.doubt.forced = j.Asked != nil && j.Asked.Force
 	if j.Plan.Checking != "" {
 		m.check = &f.got.check
 	}
-	if j.Asked == nil || !j.Asked.Force {
+	if !m.doubt.forced {
 		m.missed = f.term.missedBy(j.Peer, j.Tenant, f.told.Born)
 	}
 	if j.Asked != nil || f.spared {

@@ -162,25 +162,12 @@ func (j *job) lossOf(kind string, e extent, text, advice string) []gap.Gap {
 	return []gap.Gap{g}
 }
 
-const (
-	textDoubled   = "may have doubled the results of a rule whose schedule it did not know"
-	adviceDoubled = "If a rule has recorded these series, delete these times, and run varve rules backfill with that rule."
-)
-
-// untimedGaps stands for untimedWarning after a fetch that no status lists.
-func (j *job) untimedGaps(p pedigree, got fetched) []gap.Gap {
-	_, several := p.untimed()
-	times := within(several, got.stored.times)
-	if len(times) == 0 {
-		return nil
-	}
-	return j.lossOf("rounds", extent{hull(times...), got.stored.metrics}, textDoubled, adviceDoubled)
-}
-
 // doubts returns the gaps of results. They are stored before the samples, since a second try would not find them again.
 func (j *job) doubts(found findings) []gap.Gap {
 	return slices.Concat(
-		j.lossOf("rounds", found.doubled, textDoubled, adviceDoubled),
+		j.lossOf("rounds", found.repeats, "left out samples that may repeat a rule's results",
+			"If a rule has recorded these series, this region has its own results. If clients have sent them, run "+
+				copyCommand(j.Peer, j.Tenant)+" --force --start=TIME --end=TIME, or export them from "+j.Peer+" and import them."),
 		j.lossOf("seams", found.seams, "may lack one round of a rule wherever the results of two regions meet",
 			"If each round counts, as in sum_over_time, delete these times, and run varve rules backfill."))
 }

@@ -25,6 +25,7 @@ import (
 //
 //   - the twin of a sample that is here (twins.go);
 //   - a result of a rule for a round of which this region has a result, or may still write one (rounds.go);
+//   - a sample that may be such a result, where schedules are unknown (repeats.go);
 //   - what was deleted while the peer did not share the tenant (former.go).
 type merger struct {
 	known   pedigree           // the copies of any region that have added a label in these times
@@ -38,10 +39,10 @@ type merger struct {
 	}
 	counted []span // the times that the job has fetched before
 
-	rounds  map[string]rounds // by metric
-	open    openRounds
-	now     int64
-	untimed []span // of the slice, in which the schedules of both regions may be unknown
+	rounds map[string]rounds // by metric
+	open   openRounds
+	now    int64
+	doubt  suspicion
 
 	own   []span // the peer's own times; at others, the rules of both regions have had the same input
 	mixed []span // those in which it has shared samples too
@@ -63,13 +64,12 @@ type findings struct {
 	twins int64
 	// Doubtful twins may be none, relabelled samples may be no history, and erased ones fall under merger.missed.
 	doubtful, relabelled, erased extent
-	// Doubled samples look like the results of a rule without a known schedule.
-	doubled extent
+	// Repeats were left out, since they may be results of a rule without a known schedule.
+	repeats extent
 	// Postponed results wait for open rounds.
 	postponed extent
-	// Results are the copied samples of the metrics of rules, and seams the holes beside them.
-	results, seams extent
-	end            frameEnd
+	// Seams are the holes beside copied results.
+	seams extent
 }
 
 // extent covers some samples. The zero value has none.
@@ -80,16 +80,6 @@ type extent struct {
 
 // metricsMax bounds the names that a gap lists.
 const metricsMax = 32
-
-func (e *extent) addRow(metric string, b *series.Batch, i int) {
-	row := &b.Rows[i]
-	for _, at := range b.Timestamps[row.Samples.Start:row.Samples.End] {
-		e.add(metric, at)
-	}
-	for _, h := range b.Histograms[row.Histograms.Start:row.Histograms.End] {
-		e.add(metric, h.Timestamp)
-	}
-}
 
 func (e *extent) add(metric string, at int64) {
 	if e.metrics == nil {
@@ -108,7 +98,6 @@ type arriving struct {
 	rounds rounds
 	added  uint64  // a bit for each of merger.known whose label it has
 	times  []int64 // ascending
-	whole  span    // the times in which the row has all of the peer's samples
 	values map[int64]uint64
 	skip   map[int64]bool
 	tally  tally
@@ -119,8 +108,9 @@ func newMerger(facts pedigree, self, peer holder, slice span, adds pedigree) *me
 	m := &merger{adds: adds, own: facts.own(peer.name), mixed: facts.mixed(peer.name), slice: slice}
 	m.known = facts.labelled(slice).with(adds)
 	m.rounds = facts.roundsByMetric()
-	_, untimed := facts.untimed()
-	m.untimed = within(untimed, slice)
+	m.doubt.untimed = facts.untimed()
+	m.doubt.unknown = m.doubt.untimed.times()
+	m.doubt.inquiry = newInquiry()
 	for _, f := range m.known {
 		m.kin.here = append(m.kin.here, facts.kinship(self, f.From))
 		m.kin.there = append(m.kin.there, facts.kinship(peer, f.From))
@@ -138,9 +128,13 @@ func (m *merger) concerns(ls series.Labels) bool {
 		m.mayBeResult(string(ls.Get(series.MetricName))) || len(selecting(m.missed, ls)) > 0
 }
 
-// mayBeResult also goes by the custom for names, since a schedule can be lost.
+// mayBeResult reports whether the rules of two regions may have written a metric.
 func (m *merger) mayBeResult(metric string) bool {
-	return len(m.untimed) > 0 || m.rounds[metric] != nil || strings.Contains(metric, ":") || slices.Contains(AlertMetrics(), metric)
+	return m.rounds[metric] != nil || (len(m.doubt.untimed) > 1 || m.doubt.untimed[allRegions] != nil) && m.lacksSchedules()
+}
+
+func (m *merger) lacksSchedules() bool {
+	return !m.doubt.forced && len(within(m.doubt.unknown, m.slice)) > 0
 }
 
 // split returns a series without the labels of copies, and which of them it has.
@@ -170,7 +164,7 @@ func (m *merger) merge(ctx context.Context, from Stored, tenant string, frame *s
 			return nil, err
 		}
 		base, added := m.split(ls)
-		a := &arriving{labels: ls, added: added, whole: m.slice, values: map[int64]uint64{}, skip: map[int64]bool{}}
+		a := &arriving{labels: ls, added: added, values: map[int64]uint64{}, skip: map[int64]bool{}}
 		a.metric = ls.Get(series.MetricName)
 		a.rounds = m.rounds[a.metric]
 		for n := row.Samples.Start; n < row.Samples.End; n++ {
@@ -199,7 +193,6 @@ func (m *merger) merge(ctx context.Context, from Stored, tenant string, frame *s
 		err = from.Extras(ctx, tenant, func(stored api.Source) error { return m.compareExemplars(ctx, stored, selector, byBase) })
 		return m.rebuild(frame, rows), err
 	}
-	m.boundRows(frame, rows)
 	err = from.Read(ctx, tenant, func(ctx context.Context, stored storage.Queryable, budget *query.Budget) error {
 		return m.compare(ctx, query.Limited(stored, budget), selector, byBase)
 	})
@@ -209,6 +202,9 @@ func (m *merger) merge(ctx context.Context, from Stored, tenant string, frame *s
 	if m.check == nil {
 		for _, a := range rows {
 			m.postpone(a)
+		}
+		if err := m.leaveOutRepeats(ctx, from, tenant, frame, rows); err != nil {
+			return nil, err
 		}
 		return m.rebuild(frame, rows), nil
 	}
@@ -265,7 +261,7 @@ func (m *merger) compare(ctx context.Context, stored storage.Queryable, selector
 				it = set.At().Iterator(it)
 				m.countCommon(a, it)
 			}
-			if added == a.added && m.mayBeResult(a.metric) && it.Err() == nil {
+			if added == a.added && len(a.rounds) > 0 && it.Err() == nil {
 				it = set.At().Iterator(it)
 				m.markResults(a, it)
 			}
@@ -275,7 +271,7 @@ func (m *merger) compare(ctx context.Context, stored storage.Queryable, selector
 		}
 	}
 	for warning := range set.Warnings() {
-		if len(m.known) > 0 || m.check != nil { // A twin or a clash may be hidden.
+		if len(m.known) > 0 || m.check != nil || len(m.rounds) > 0 { // A twin, a clash or a result may be hidden.
 			return fmt.Errorf("%w: %s", errIncomplete, warning)
 		}
 	}
@@ -377,10 +373,6 @@ func (m *merger) markResults(a *arriving, it chunkenc.Iterator) {
 			fresh = append(fresh, at)
 		}
 	}
-	doubt := func(at int64) { m.found.doubled.add(a.metric, at) }
-	alternating(fresh, onlyHere, doubt)
-	a.rounds.strays(fresh, onlyHere, doubt)
-	m.doubtUntimed(a, fresh, onlyHere, stored)
 	a.rounds.seams(a.times, fresh, stored, func(at int64) { m.found.seams.add(a.metric, at) })
 }
 
@@ -409,9 +401,6 @@ func (m *merger) rebuild(frame *series.Batch, rows []*arriving) *series.Batch {
 				m.later.add(a.metric, at)
 			} else if label != nil && covers(m.mixed, at) {
 				m.found.relabelled.add(a.metric, at)
-			}
-			if a != nil && label == nil && len(a.rounds) > 0 {
-				m.found.results.add(a.metric, at)
 			}
 			if !open {
 				open = true

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/varve-db/varve/series"
 )
@@ -60,7 +61,9 @@ type pedigreeRow struct {
 type lineage struct {
 	// learning is held while one changes, and merging from comparing a frame with the store until it is appended.
 	learning, merging chan struct{}
-	pedigrees         map[string]pedigree // by tenant; term.mu guards it
+	// failed is when an append of results last failed. It needs merging.
+	failed    time.Time
+	pedigrees map[string]pedigree // by tenant; term.mu guards it
 	// kept has the own times that this very store has had, by tenant. term.mu guards it.
 	kept map[string][]span
 }

@@ -107,21 +107,6 @@ func (r rounds) goesOn(stored []int64, at, now int64) bool {
 	return at < last+every && (now < last+2*every || n < len(stored) && stored[n] <= last+every)
 }
 
-// strays visits the arriving times that share an interval with a stored one, if only one of the two is on a schedule.
-// The other schedule may have been lost with a shard. Both lists ascend, and share no time.
-func (r rounds) strays(arriving, stored []int64, visit func(at int64)) {
-	for _, at := range arriving {
-		n, _ := slices.BinarySearch(stored, at)
-		for _, kept := range stored[max(n-1, 0):min(n+1, len(stored))] {
-			theirs := r.scheduled(at)
-			ours := r.scheduled(kept)
-			if min(theirs, ours) == 0 && max(at-kept, kept-at) < max(theirs, ours) {
-				visit(at)
-			}
-		}
-	}
-}
-
 // seams visits the ends of each hole that a copy leaves where two schedules meet. Such a hole lasts between one and two
 // intervals: a further result would double a round, and without it a window may lack one. All lists ascend.
 func (r rounds) seams(arriving, copied, stored []int64, visit func(at int64)) {
@@ -150,21 +135,6 @@ func oneIn(times []int64, a, b int64) bool {
 	return first != second
 }
 
-// alternating visits the arriving times that take turns with stored ones at one interval. Both lists ascend, and share no time.
-func alternating(arriving, stored []int64, visit func(at int64)) {
-	for i := 1; i < len(arriving); i++ {
-		every := arriving[i] - arriving[i-1]
-		n, _ := slices.BinarySearch(stored, arriving[i-1])
-		if n == len(stored) || stored[n] > arriving[i] {
-			continue
-		}
-		if n > 0 && stored[n]-stored[n-1] == every || n+1 < len(stored) && stored[n+1]-stored[n] == every {
-			visit(arriving[i-1])
-			visit(arriving[i])
-		}
-	}
-}
-
 // recorded notes the schedules of this region's rules for a tenant, and returns their metrics, sorted.
 func (t *term) recorded(ctx context.Context, tenant string) ([]string, error) {
 	names, _, err := t.askRulers(ctx, tenant)
@@ -188,6 +158,9 @@ func (t *term) askRulers(ctx context.Context, tenant string) ([]string, openRoun
 		}
 		open.addShard(&r)
 	}
+	if t.lossUnplanned(tenant, replies) {
+		facts = append(facts, t.untimedUntil(t.o.Now().UnixMilli()))
+	}
 	return sortedSet(names), open, t.learn(tenant, facts...)
 }
 
@@ -208,27 +181,6 @@ func (o openRounds) addShard(r *Reply) {
 	}
 }
 
-// overtaken returns the copied results whose rounds a group has opened since the copy asked for the earlier rounds.
-// The group and the copy may have missed each other's samples. After a failed question o is nil, and any round may be open.
-func (o openRounds) overtaken(earlier openRounds, copied extent) (e extent) {
-	if o == nil {
-		return copied
-	}
-	for metric, groups := range o {
-		if len(copied.metrics) <= metricsMax && !slices.Contains(copied.metrics, metric) {
-			continue
-		}
-		for _, g := range groups {
-			known := slices.ContainsFunc(earlier[metric], func(before *status.Schedule) bool { return before.Open <= g.Open })
-			if !known && g.Open <= copied.times.Max {
-				e.add(metric, max(g.Open, copied.times.Min))
-				e.add(metric, copied.times.Max)
-			}
-		}
-	}
-	return e
-}
-
 // postpone leaves out the results before which this region may still write its own. The job fetches them again.
 func (m *merger) postpone(a *arriving) {
 	if a == nil {
@@ -239,7 +191,8 @@ func (m *merger) postpone(a *arriving) {
 		for n := first; n < len(a.times) && a.times[n] <= m.now+own.Every; n++ { // No rule has written a later sample.
 			at := a.times[n]
 			inStep := (at-own.Phase)%own.Every == 0
-			if !inStep && !a.skip[at] && m.labelAt(a, at) == nil && a.rounds.interval(a.times, n) > 0 {
+			result := a.rounds.interval(a.times, n) > 0 || !m.doubt.forced && covers(m.doubt.unknown, at)
+			if result && !inStep && !a.skip[at] && m.labelAt(a, at) == nil {
 				a.skip[at] = true
 				m.found.postponed.add(a.metric, at)
 			}

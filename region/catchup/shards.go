@@ -35,7 +35,7 @@ const (
 	opDrained  = "drained"  // whether the queue for Peer has sent all that one tenant has logged from After to Until
 	opRuns     = "runs"     // adds Schedules to the pedigree of one tenant
 	opDigest   = "digest"   // Service.Digest of Peer and each of Tenants
-	opGaps     = "gaps"     // the open gaps, for nodes of release 0.3.0
+	opGaps     = "gaps"     // the open gaps, for nodes of release 0.3.0; with a tenant, the wait of AwaitCopies
 )
 
 // Reply is the reply to a Question.
@@ -60,6 +60,9 @@ func (s *Service) Answer(ctx context.Context, q Question) (r Reply, err error) {
 		t, err := s.leading(ctx)
 		if err != nil {
 			return r, err
+		}
+		if q.Op == opGaps && len(q.Tenants) == 1 {
+			return r, t.awaitAppends(ctx, q.Tenants[0])
 		}
 		return t.answer(q)
 	}
@@ -157,7 +160,9 @@ func (s *Service) answerTenant(q Question, tenant string, r *Reply) error {
 		}
 		r.Timed = true
 		r.Groups = append(r.Groups, all...)
-		return errors.Join(err, unread)
+		lost, unmarked := s.marksShowLoss()
+		r.Restored = lost
+		return errors.Join(err, unread, unmarked)
 	}
 	return fmt.Errorf("this version does not know the question %q", q.Op)
 }

@@ -156,7 +156,6 @@ func (t *term) refetch(peer string) (rest time.Duration, err error) {
 		if told.Spares {
 			j := job{jobKey: jobKey{Peer: peer, Tenant: d.Tenant}}
 			got, err = t.fetch(j, d.times(), d.Selectors)
-			err = errors.Join(err, t.lose(j.untimedGaps(t.pedigreeOf(d.Tenant), got)...))
 		}
 		if err == nil && got.found.postponed.metrics != nil {
 			err = errOpenRounds

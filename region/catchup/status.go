@@ -44,8 +44,6 @@ type Copy struct {
 	Refusal string `json:"refusal,omitempty"`
 	// Omitted says what the peer could not send beside the samples.
 	Omitted string `json:"omitted,omitempty"`
-	// Warning names the times in which the copy may have doubled results of rules.
-	Warning string `json:"warning,omitempty"`
 }
 
 func (j *job) status() Copy {
@@ -99,9 +97,7 @@ func (t *term) copies() []Copy {
 	defer t.mu.Unlock()
 	for _, j := range t.jobs {
 		if slices.Contains(peers, j.Peer) {
-			c := j.status()
-			c.Warning = j.untimedWarning(t.history.pedigrees[j.Tenant])
-			all = append(all, c)
+			all = append(all, j.status())
 		}
 	}
 	slices.SortFunc(all, func(a, b Copy) int {
@@ -154,9 +150,6 @@ func (s *Service) Report(_ context.Context, to *region.Status) {
 		}
 		if c.State != StateCopying && s.o.Now().Sub(c.Ended) >= noticeFor {
 			continue
-		}
-		if c.Warning != "" {
-			warn("The copy of tenant %s from %s %s", region.TenantText(c.Tenant), c.Peer, c.Warning)
 		}
 		if c.Omitted != "" {
 			warn("The copy of tenant %s from %s left out %s", region.TenantText(c.Tenant), c.Peer, c.Omitted)

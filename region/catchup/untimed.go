@@ -1,39 +1,62 @@
 package catchup
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/series"
 )
 
-// In some times the pedigree may lack schedules: a region has run release 0.3.0, has lost a shard, or has had over
-// schedulesMax schedules. Any sample of those times may be a rule's result, whatever its name. So a copy
+// In some times the pedigree may lack schedules: a region was alone, has run release 0.3.0, has lost a shard, or has had
+// over schedulesMax schedules. Any sample of those times may be a rule's result, whatever its name. So a copy
 //
-//   - lists a gap for each series of which each of the two regions has samples that the other lacks;
-//   - warns of all those times, since it compares only the samples of one slice and frame;
+//   - leaves out a sample that may repeat a result of this region, and lists a gap (repeats.go);
 //   - withholds each series that names a tenant which the reader may not have, and the reader lists a gap.
 
-// untimed returns the times in which some region's schedules may be unknown, and those in which that holds for several.
-func (p pedigree) untimed() (some, several []span) {
+// untimed has such times by region.
+type untimed map[string][]span
+
+const allRegions = ""
+
+func (p pedigree) untimed() untimed {
+	u := untimed{}
 	schedules := 0
 	for _, f := range p {
 		switch f.Kind {
 		case factRuns:
 			schedules++
 		case factTimed: // Its peers of that time may be gone.
-			several = append(several, minus([]span{always}, f.Spans)...)
-		case factUntimed:
-			several = append(several, overlap(some, f.Spans)...)
-			some = append(some, f.Spans...)
+			u[allRegions] = append(u[allRegions], minus([]span{always}, f.Spans)...)
+		case factUntimed, factOwn:
+			u[f.By] = append(u[f.By], f.Spans...)
 		}
 	}
 	if schedules >= schedulesMax {
-		several = []span{always}
+		u[allRegions] = []span{always}
 	}
-	return union(slices.Concat(some, several)), union(several)
+	return u
+}
+
+// times returns those of any region.
+func (u untimed) times() (all []span) {
+	for _, spans := range u {
+		all = append(all, spans...)
+	}
+	return union(all)
+}
+
+// inTwo reports whether two times may have results of unknown schedules from different regions.
+func (u untimed) inTwo(a, b int64) bool {
+	for one, first := range u {
+		for other, second := range u {
+			if (one != other || one == allRegions) && covers(first, a) && covers(second, b) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // untimedUntil returns the fact that this region may have results of unknown schedules up to a time.
@@ -44,6 +67,36 @@ func (t *term) untimedUntil(end int64) fact {
 // stillUntimed returns such a fact that outlasts the next turn of keepSchedules.
 func (t *term) stillUntimed() fact {
 	return t.untimedUntil(t.o.Now().Truncate(schedulesEvery).Add(2 * schedulesEvery).UnixMilli())
+}
+
+// marksShowLoss reports whether this shard was restored, or another one given up, and watch has yet to act on that.
+func (s *Service) marksShowLoss() (bool, error) {
+	for _, peer := range s.o.Link.Peers() {
+		m, err := readRow[mark](s.o.Rows, rowKey(kindMark, peer))
+		if err != nil {
+			return false, err
+		}
+		marked := func(n placement.Number) bool { return slices.Contains(m.Shards, n) }
+		if m != nil && (m.Store != s.o.Shard.StoreID() || slices.ContainsFunc(s.givenUp(), marked)) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// lossUnplanned reports whether a shard may have lost a tenant's schedules, and no refill has noted that yet.
+func (t *term) lossUnplanned(tenant string, replies []Reply) bool {
+	if _, others, ended := t.shards(); len(others)+ended == 0 {
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, j := range t.jobs {
+		if j.Tenant == tenant && j.After != 0 && !j.Parted && j.Plan.Loss.Contact != 0 && j.Cause != causeReplaced {
+			return true
+		}
+	}
+	return slices.ContainsFunc(replies, func(r Reply) bool { return r.Restored })
 }
 
 func (t *term) upgraded() bool { return t.o.Cluster == nil || t.o.Cluster.Upgraded() }
@@ -62,26 +115,12 @@ func (t *term) upgradeFacts(p pedigree, upgraded bool) pedigree {
 	return pedigree{{Kind: factTimed, By: t.o.Link.Name(), Spans: []span{{t.o.Now().UnixMilli(), timeMax}}}}
 }
 
-// untimedWarning is empty unless a job has fetched times in which the schedules of both regions may be unknown.
-func (j *job) untimedWarning(p pedigree) string {
-	times := j.Plan.Counted
-	if _, several := p.untimed(); !j.Plan.Bare {
-		times = overlap(times, several)
-	}
-	if len(times) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("may have doubled results of rules from %s, as some schedules of those times are unknown: "+
-		"if a recorded series has two results in one interval, delete those times, and run varve rules backfill", hull(times...))
-}
-
 // withholding returns the times of a series that a peer does not get, since a rule may have recorded them from Varve's
-// own metrics about another tenant. A region's own history may be from before it stored schedules.
+// own metrics about another tenant.
 func (t *term) withholding(peer, tenant string, recorded []string) func(labels.Labels) []span {
 	facts := t.pedigreeOf(tenant)
 	ever := facts.roundsByMetric()
-	unknown, _ := facts.untimed()
-	unknown = append(unknown, facts.times(factOwn, func(fact) bool { return true })...)
+	unknown := facts.untimed().times()
 	return func(ls labels.Labels) []span {
 		asOwn := func(name string) string {
 			if name == series.MetricName {
@@ -96,50 +135,5 @@ func (t *term) withholding(peer, tenant string, recorded []string) func(labels.L
 			return []span{always}
 		}
 		return unknown
-	}
-}
-
-// doubtUntimed takes the times of a series that only the peer has, and those that only this region has.
-func (m *merger) doubtUntimed(a *arriving, fresh, onlyHere, stored []int64) {
-	untimed := within(m.untimed, a.whole)
-	sift := func(times, all []int64) (left []int64, unknown bool) {
-		for _, at := range times {
-			if covers(untimed, at) {
-				i, _ := slices.BinarySearch(all, at)
-				unknown = unknown || a.rounds.interval(all, i) == 0
-				left = append(left, at)
-			}
-		}
-		return left, unknown
-	}
-	fresh, theirs := sift(fresh, a.times)
-	onlyHere, ours := sift(onlyHere, stored)
-	if len(fresh) > 0 && len(onlyHere) > 0 && (theirs || ours) {
-		m.found.doubled.add(a.metric, fresh[0])
-		m.found.doubled.add(a.metric, fresh[len(fresh)-1])
-	}
-}
-
-// frameEnd is the last sample of a full frame. The next frame may go on with its series.
-type frameEnd struct {
-	labels labels.Labels
-	at     int64
-}
-
-// boundRows narrows arriving.whole of the series that span frames.
-func (m *merger) boundRows(frame *series.Batch, rows []*arriving) {
-	if a := rows[0]; a != nil && labels.Equal(a.labels, m.found.end.labels) {
-		a.whole.Min = m.found.end.at + 1
-	}
-	size := len(frame.Timestamps) * sampleBytes
-	for i := range rows {
-		size += len(frame.Labels(i))
-	}
-	for _, h := range frame.Histograms {
-		size += histogramBytes(h)
-	}
-	if a := rows[len(rows)-1]; a != nil && len(a.times) > 0 && size >= frameBytes {
-		a.whole.Max = a.times[len(a.times)-1]
-		m.found.end = frameEnd{a.labels, a.whole.Max}
 	}
 }

@@ -166,3 +166,24 @@ func TestAQueryOffsetAfterACopyDoublesNoRound(t *testing.T) {
 		}
 	})
 }
+
+func TestSlowResultsOfUnknownSchedulesNeedForce(t *testing.T) {
+	withInstallations(t, func(w *globe, eu, us *fleet) {
+		at := time.Now().Add(-5 * time.Hour)
+		eu.sample("slow", 1, at)
+		us.sample("slow", 10, at.Add(time.Hour))
+		eu.sample("slow", 1, at.Add(4*time.Hour))
+		eu.sample("sent", 1, at.Add(time.Hour))
+		us.sample("sent", 1, at.Add(time.Hour))
+		us.sample("sent", 1, at.Add(80*time.Minute))
+		w.join(eu, us)
+		order := fmt.Sprint(copyPath, "?from=us&start=", at.Add(time.Minute).Unix(), "&end=", at.Add(2*time.Hour).Unix())
+		eu.demand(1, http.MethodPost, order, "")
+		time.Sleep(5 * time.Second)
+		eu.contains("the results", eu.get(1, instant("sum_over_time(slow[1d])", time.Now())), `"2"]`, "may repeat a rule")
+		eu.sums("sent", 2)
+		eu.demand(1, http.MethodPost, order+"&force=true", "")
+		time.Sleep(5 * time.Second)
+		eu.contains("the samples", eu.get(1, instant("sum_over_time(slow[1d])", time.Now())), `"12"]`)
+	})
+}
