@@ -34,8 +34,13 @@ const (
 // dist holds one release for the host, which all tests share.
 var dist string
 
+var longForms = os.Getenv("VARVE_SHARD_LONG") != ""
+
 func TestMain(m *testing.M) {
-	var err error
+	err := os.Unsetenv("VARVE_SHARD_LONG") // The binary refuses a variable that is no setting.
+	if err != nil {
+		log.Fatal(err)
+	}
 	if dist, err = os.MkdirTemp("", "varve-dist-"); err != nil {
 		log.Fatal(err)
 	}

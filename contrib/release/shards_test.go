@@ -165,7 +165,7 @@ func TestChartHasAHookOnlyWhenItRemovesAShard(t *testing.T) {
 
 // skipUnlessLong guards the tests that grow a cluster. They need TMPDIR on a disk that is less than 80 % full.
 func skipUnlessLong(t *testing.T) {
-	if os.Getenv("VARVE_SHARD_LONG") == "" {
+	if !longForms {
 		t.Skip("set VARVE_SHARD_LONG=1 to run shards as processes")
 	}
 }
