@@ -45,6 +45,7 @@ type rangeFunction struct {
 	vs      *parser.VectorSelector // as Prometheus's function wants to see it
 	seen    parser.Expressions     // arguments with vs in place
 	series  []Series               // of the input
+	metric  string                 // of all series, if the selector names one
 
 	argument posrange.PositionRange // of the range vector; subqueries have none
 
@@ -194,7 +195,11 @@ func firstAbsent(values []float64) int {
 // clean takes the stale markers off c.
 func (f *rangeFunction) clean(sc *rangeScratch, from *selection, c *chunks.Columns) (*samples, error) {
 	s := &sc.samples
-	*s = samples{Samples: samplesOf(c), alike: c.Alike, starts: c.Starts, histograms: s.histograms[:0], histStarts: s.histStarts[:0]}
+	s.Samples = samplesOf(c)
+	s.alike = c.Alike
+	s.starts = c.Starts
+	s.histograms = s.histograms[:0]
+	s.histStarts = s.histStarts[:0]
 	at := -1
 	if !c.Known.Plain {
 		at = firstAbsent(c.Values)
@@ -400,7 +405,10 @@ func (f *rangeFunction) noteCounter(sc *rangeScratch, i int, row *Row) {
 	if name := f.call.Func.Name; name != "rate" && name != "increase" {
 		return
 	}
-	name := f.series[i].Labels.Get(model.MetricNameLabel)
+	name := f.metric
+	if name == "" {
+		name = f.series[i].Labels.Get(model.MetricNameLabel)
+	}
 	if name == "" || name == sc.noted || strings.HasSuffix(name, "_total") || strings.HasSuffix(name, "_sum") ||
 		strings.HasSuffix(name, "_count") || strings.HasSuffix(name, "_bucket") {
 		return
@@ -432,6 +440,7 @@ func newOverSelector(q *Query, c rangeCall, ms *parser.MatrixSelector) *overSele
 		s.beyond, s.selection.after = q.Lookback, q.Lookback
 	}
 	s.pick = s.sieve()
+	s.metric = vs.Name
 	return s
 }
 

@@ -47,6 +47,9 @@ func (s *overSelector) sumsOf(times *chunks.Columns) column.Sieve {
 
 // endsOf tells at which values of a counter that never falls the windows look.
 func (s *overSelector) endsOf(times *chunks.Columns) column.Sieve {
+	if s.rangeFunction.step < 3*times.Rhythm.Every { // Most samples are ends.
+		return column.Sieve{Rising: true}
+	}
 	c := samplesOf(times)
 	sieve := c.Ends(s.rangeFunction.start, s.rangeFunction.step, s.rangeFunction.span, s.Grid().Count())
 	sieve.Rising = true

@@ -140,9 +140,15 @@ func (r *ColumnReader) collectSealed(e *entry) error {
 			if times.First > r.set.maxt || times.Last < r.set.mint {
 				continue
 			}
-			r.sources = append(r.sources, source{reader: int(row.reader), sealed: at})
+			r.sources = append(r.sources, source{}) // A copy of a literal would wait for the stores of its fields.
 			s := &r.sources[len(r.sources)-1]
-			s.Chunk = chunks.Chunk{Encoding: chunks.EncColumns, Count: len(times.All), MinTime: times.First, MaxTime: times.Last}.WithList(r.set.lists[row.reader], position)
+			s.Chunk = s.WithList(r.set.lists[row.reader], position)
+			s.reader = int(row.reader)
+			s.sealed = at
+			s.Encoding = chunks.EncColumns
+			s.Count = len(times.All)
+			s.MinTime = times.First
+			s.MaxTime = times.Last
 			position++
 		}
 	}

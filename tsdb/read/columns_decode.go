@@ -58,8 +58,8 @@ func (r *ColumnReader) decodeColumns(total, from, to int) (at int, err error) {
 	r.runs = r.runs[:0]
 	var times block.Times
 	if from < to {
-		for _, s := range r.sources[from:to] {
-			r.runs = append(r.runs, &r.entries[s.sealed])
+		for i := from; i < to; i++ {
+			r.runs = append(r.runs, &r.entries[r.sources[i].sealed])
 		}
 		times = block.Join(r.runs)
 	}
@@ -84,7 +84,9 @@ func (r *ColumnReader) decodeColumns(total, from, to int) (at int, err error) {
 		r.times.settle(out)
 	}
 	if r.pick != nil {
-		part.Sieve = r.pick(out).Behind(-part.From)
+		if part.Sieve = r.pick(out); part.Sieve.Every > 0 {
+			part.Sieve = part.Sieve.Behind(-part.From)
+		}
 	}
 	if r.plain = r.plain[:0]; part.Sieve.Sums && !sealed {
 		r.plain = append(r.plain, r.values[:total]...)
