@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -201,4 +202,29 @@ func TestEpochsBehindADeletionAreBounded(t *testing.T) {
 	}
 	leader.letGo(held)
 	mustAppend(t, leader, 0, sharedBatch(0, 1, testNow.UnixMilli())) // before their flush
+}
+
+// TestADeletionDoesNotInflateThePartitions guards retention by size, which would drop days that fit.
+func TestADeletionDoesNotInflateThePartitions(t *testing.T) {
+	db, closeDB := (&powerLossRound{t: t}).open(vfs.NewMem())
+	defer closeDB()
+	const days = 40
+	fillTenants(t, db, 1, days, 0)
+	mustSeal(t, db)
+	d := deletionOf(t, "__name__", ".+")
+	d.Tenant = 1
+	steadyLabels("1", 1).Range(func(l labels.Label) {
+		d.Selectors[0] = append(d.Selectors[0], matcher(t, labels.MatchEqual, l.Name, l.Value))
+	})
+	if r, err := db.Delete(t.Context(), d); err != nil || r.Partitions != days {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	parts, err := db.Partitions()
+	var sum uint64
+	for _, p := range parts {
+		sum += p.Bytes
+	}
+	if err != nil || sum == 0 || sum > days*2*tablesBytes {
+		t.Errorf("%d small partitions take %d bytes: %v", len(parts), sum, err)
+	}
 }

@@ -40,7 +40,32 @@ func (c *catalog) Partitions() ([]Partition, error) {
 	for i, g := range v.All() {
 		all[i] = g.Generation
 	}
-	return describePartitions(c.readable.Rows, all)
+	parts, err := describePartitions(c.readable.Rows, all)
+	if whole, ok := c.readable.Rows.(kv.Store); ok && err == nil {
+		err = fitToFiles(parts, whole.Disk())
+	}
+	return parts, err
+}
+
+// fitToFiles scales the estimates down to what the store's files hold. A deletion cuts tables into
+// pieces, each of which counts a whole block, so retention by size would drop partitions that fit.
+func fitToFiles(parts []Partition, disk kv.Disk) error {
+	files, ok := disk.(interface{ FileBytes() (uint64, error) })
+	if !ok {
+		return nil
+	}
+	held, err := files.FileBytes()
+	var estimated uint64
+	for i := range parts {
+		estimated += parts[i].Bytes
+	}
+	if err != nil || estimated <= held {
+		return err
+	}
+	for i := range parts {
+		parts[i].Bytes = uint64(float64(parts[i].Bytes) / float64(estimated) * float64(held))
+	}
+	return nil
 }
 
 // describePartitions describes the partitions of generations, which are in key order.

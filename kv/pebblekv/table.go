@@ -310,6 +310,16 @@ func (s *Store) Usage(lower, upper []byte) (uint64, error) {
 	return n, wrap("usage", err)
 }
 
+// FileBytes returns the exact size of the files that hold live rows, without the log.
+func (s *Store) FileBytes() (uint64, error) {
+	if err := s.enter("file bytes"); err != nil {
+		return 0, err
+	}
+	defer s.leave()
+	m := s.db.Metrics()
+	return m.Table.Local.LiveSize + m.BlobFiles.Local.LiveSize, nil
+}
+
 // lastKey is above every key that is in use: no family begins with 0xFF.
 var lastKey = []byte("\xff\xff\xff\xff\xff\xff\xff\xff")
 
