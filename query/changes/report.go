@@ -15,6 +15,7 @@ const (
 	Fell     Kind = "fell"
 	Appeared Kind = "appeared"
 	Vanished Kind = "vanished"
+	Replaced Kind = "rollout"
 )
 
 // Report is the result of a search. Times are seconds since 1970.
@@ -24,6 +25,12 @@ type Report struct {
 	Start         int64 `json:"start"`
 	End           int64 `json:"end"`
 	Step          int64 `json:"step"`
+	// Onset is the time of the first point that shows the change, or 0. The range begins there, whatever range was asked for.
+	Onset int64 `json:"onset,omitempty"`
+	// Findings are the likely causes among Labels, Metrics and Rollouts, the best first. The list is empty if there is no fault.
+	Findings []*Finding `json:"findings"`
+	// Rollouts has the harmless rollouts too.
+	Rollouts []*Finding `json:"rollouts"`
 	// Expression is the expression as a whole; nil if it has no values.
 	Expression *Finding `json:"expression"`
 	// Labels explain the expression's change, and Metrics are other metrics that changed. The best come first.
@@ -33,6 +40,8 @@ type Report struct {
 	Selector string `json:"selector"`
 	Searched int    `json:"searched"`
 	Series   int    `json:"series"`
+	// Followed are the selectors that led into other jobs.
+	Followed []string `json:"followed,omitempty"`
 	// Notes say in words what the search could not do, and what it left out.
 	Notes []string `json:"notes"`
 }
@@ -43,6 +52,12 @@ type Finding struct {
 	Metric string `json:"metric,omitempty"`
 	Form   string `json:"form"`
 	Kind   Kind   `json:"kind"`
+	// Sentence says what Points show. Template has {before}, {during}, {from} and {until} in place of its figures and times.
+	Sentence string `json:"sentence"`
+	Template string `json:"template"`
+	// Job is that of the series, if they have the same.
+	Job     string   `json:"job,omitempty"`
+	Rollout *Rollout `json:"rollout,omitempty"`
 	// Labels select the series, which also share the labels Implied.
 	Labels  map[string]string `json:"labels"`
 	Implied map[string]string `json:"implied,omitempty"`
@@ -62,6 +77,20 @@ type Finding struct {
 	Points []Value `json:"points"`
 
 	change change
+}
+
+// Rollout is a replacement of pods, or of their version. The points of its finding count the new pods.
+type Rollout struct {
+	// From and Until are the times of the first point with a new pod, and of the first with the most.
+	From  int64 `json:"from"`
+	Until int64 `json:"until"`
+	// Old and New count the pods.
+	Old int `json:"old"`
+	New int `json:"new"`
+	// Label has the value Version in the new pods, and had Previous in the old. All are empty if no label tells a version.
+	Label    string `json:"label,omitempty"`
+	Version  string `json:"version,omitempty"`
+	Previous string `json:"previous,omitempty"`
 }
 
 // Names lists the first namesMax of Count names. Label is set if they are values of a label.
