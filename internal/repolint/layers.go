@@ -175,6 +175,7 @@ var reserved = []guard{
 	{path: "tsdb/tsdbtest", tests: true, why: "it is storage for test scripts"},
 	{path: "cluster/call/calltest", tests: true, why: "its nodes have no logs"},
 	{path: "server/member/membertest", tests: true, why: "a grow forms shards through cluster/control"},
+	{path: "query/changes/fleettest", users: []string{"query/changes/fleettest"}, tests: true, why: "it generates incidents for tests"},
 	{path: "kv/kvtest", tests: true, why: "the conformance suite is for tests"},
 	{path: "github.com/cockroachdb/pebble/v2", users: []string{"kv/pebblekv", "internal/fault", "internal/sim"}, tests: true,
 		why: "kv/pebblekv alone speaks to Pebble; others ask kv for a capability"},
