@@ -78,7 +78,7 @@ var faults = []incident{
 	}},
 	{"pod-fails", (*world).podFails},
 	{"pod-route-slow", func(w *world) {
-		w.ask(aboutLatency)
+		w.ask([]string{aboutLatency[0], aboutLatency[2]}) // Too few requests are slow to move the 95th percentile.
 		place := and(w.someRoute(), "pod", w.somePod().name)
 		w.cause(place, durations)
 		w.affect("latency", place, w.between(15, 30))
