@@ -45,7 +45,6 @@ type rangeFunction struct {
 	vs      *parser.VectorSelector // as Prometheus's function wants to see it
 	seen    parser.Expressions     // arguments with vs in place
 	series  []Series               // of the input
-	metric  string                 // of all series, if the selector names one
 
 	argument posrange.PositionRange // of the range vector; subqueries have none
 
@@ -405,7 +404,7 @@ func (f *rangeFunction) noteCounter(sc *rangeScratch, i int, row *Row) {
 	if name := f.call.Func.Name; name != "rate" && name != "increase" {
 		return
 	}
-	name := f.metric
+	name := f.vs.Name
 	if name == "" {
 		name = f.series[i].Labels.Get(model.MetricNameLabel)
 	}
@@ -440,7 +439,6 @@ func newOverSelector(q *Query, c rangeCall, ms *parser.MatrixSelector) *overSele
 		s.beyond, s.selection.after = q.Lookback, q.Lookback
 	}
 	s.pick = s.sieve()
-	s.metric = vs.Name
 	return s
 }
 
