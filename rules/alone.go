@@ -91,7 +91,7 @@ func (r *Ruler) Evaluates() bool {
 }
 
 // RecordedBy returns the sorted names that the groups of a shard record, by tenant, and their greatest query offset.
-// It goes by this node's lease, and returns no names without one.
+// It goes by this node's lease, and returns no names without one. Groups with catch_up wait for the first shard, and are left out.
 func (r *Ruler) RecordedBy(shard placement.Number) (names map[string][]string, offset time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -106,7 +106,7 @@ func (r *Ruler) RecordedBy(shard placement.Number) (names map[string][]string, o
 		}
 		recorded := map[string]bool{}
 		for group, p := range plans {
-			if p.definition == nil || r.leading.shardOf(group) != shard {
+			if p.definition == nil || p.catchesUp() || r.leading.shardOf(group) != shard {
 				continue
 			}
 			for _, rule := range p.definition.Rules {

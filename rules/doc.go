@@ -13,6 +13,7 @@
 // Read group.go first, then alerting.go, schedule.go and ruler.go.
 // restore.go and waiting.go cover outages; move.go covers rules that change their group.
 // shards.go outlines how shards share the groups, and gaps.go what rules do without some samples.
+// inorder.go covers groups with catch_up, which miss no round.
 // alone.go covers the time in which the first shard is away.
 // regions.go decides which region sends an alert.
 package rules

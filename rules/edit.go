@@ -8,8 +8,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/prometheus/prometheus/model/rulefmt"
-
 	"github.com/varve-db/varve/internal/intake"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -82,6 +80,11 @@ func (r *Ruler) Put(e Edit, d Draft) (uint64, error) {
 	version := l.stored[id].version
 	if err := errors.Join(e.check(version), r.checkNotFile(id), r.checkRoom(l, id, len(group.Rules)), r.checkBytes(l, id, &group)); err != nil {
 		return 0, err
+	}
+	if use := r.env.Shards.UseCatchUp; use != nil && group.CatchUp != nil {
+		if err := use(); err != nil {
+			return 0, fmt.Errorf("%w: catch_up needs this release on all nodes: %w", ErrInvalid, err)
+		}
 	}
 	value, err := rows.Encode(rows.Group{Version: version + 1, Changed: r.env.Now().UTC(), Author: e.Author, YAML: d.text})
 	if err != nil {
@@ -245,7 +248,7 @@ func (r *Ruler) commit(l *leadership, scope rows.GroupID, batch *kv.Batch, apply
 // Definition is a group as its author wrote it. A group of a file has version 0.
 type Definition struct {
 	Namespace string
-	Group     rulefmt.RuleGroup
+	Group     definition.Written
 	Version   uint64
 	Changed   time.Time
 }
@@ -271,7 +274,7 @@ func (r *Ruler) Definitions(scope rows.GroupID) (found []Definition, err error) 
 	for path, f := range r.files {
 		for _, g := range f.groups {
 			if covers(scope, rows.GroupID{Source: path, Name: g.Name}) {
-				found = append(found, Definition{Namespace: path, Group: g.RuleGroup})
+				found = append(found, Definition{Namespace: path, Group: g.Written})
 			}
 		}
 	}

@@ -52,6 +52,8 @@ type Gaps struct {
 	// Lookback is that of the queries, and Region the label of this region's series.
 	Lookback time.Duration
 	Region   labels.Label
+	// Oldest returns the millisecond from which retention keeps all series of a selector. It may be nil.
+	Oldest func(tenant string, selector []*labels.Matcher) int64
 
 	// One group at a time stores its owed rounds, and one evaluates such a round.
 	storing, repaying sleep.Mutex

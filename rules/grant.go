@@ -90,6 +90,11 @@ func (r *Ruler) Serve(ctx context.Context, q Request) (Reply, error) {
 		return Reply{}, err
 	case q.Lease == LeaseID{}:
 		return r.grant(l, q.Shard, revision)
+	case q.Confirm:
+		if err := r.env.Confirm(ctx); err != nil {
+			return Reply{}, err
+		}
+		return l.grants.use(q, func(*grant) error { return nil })
 	case len(q.Rows) > 0:
 		return l.grants.use(q, func(held *grant) error { return held.write(r.env.store, q) })
 	case len(q.Alerts) > 0:

@@ -19,7 +19,6 @@ import (
 type Group struct {
 	id     rows.GroupID
 	tenant *tenant
-	log    *slog.Logger
 	// wanted is the plan to follow from the next round on. changed wakes the goroutine for it.
 	wanted   atomic.Pointer[plan]
 	changed  chan struct{}
@@ -36,6 +35,8 @@ type Group struct {
 	counts counts
 	held   heldBytes
 	peers  groupPeers
+	// sequence is nil unless the group runs with catch_up.
+	sequence *sequence
 	// problem is what went wrong in the last round outside of any one rule.
 	problem error
 }
@@ -84,7 +85,6 @@ func NewGroup(d definition.Group, backend Backend, s Settings) *Group {
 func newGroup(t *tenant, id rows.GroupID, p *plan, stored []rows.Alert) *Group {
 	g := &Group{
 		id: id, tenant: t, plan: p, changed: make(chan struct{}, 1), saved: map[rows.AlertID]savedAlert{},
-		log: t.env.Log.With("tenant", t.env.TenantName(id.Tenant), "file", id.Source, "group", id.Name),
 	}
 	g.wanted.Store(p)
 	g.peers.progress.Store(&progress{p, t.env.earliestRound()})
@@ -158,10 +158,15 @@ func (g *Group) runRule(ctx context.Context, w *writer, rule int, at time.Time) 
 	return true
 }
 
+func (g *Group) log() *slog.Logger {
+	env := g.tenant.env
+	return env.Log.With("tenant", env.TenantName(g.id.Tenant), "file", g.id.Source, "group", g.id.Name)
+}
+
 // logProblem logs a problem unless the group was troubled before.
 func (g *Group) logProblem(troubled bool) {
 	if g.problem != nil && !troubled {
-		g.log.Warn("rule group has a problem", "err", g.problem)
+		g.log().Warn("rule group has a problem", "err", g.problem)
 	}
 }
 
@@ -175,22 +180,22 @@ func (g *Group) count(began time.Time, missed int64) {
 	c.skipped += missed * int64(len(g.rules))
 	late := missed > 0 || c.took > g.interval
 	if late && !c.late {
-		g.log.Warn("rule group is late", "missed", missed, "took", c.took, "interval", g.interval, "slowest_rule", g.slowest())
+		g.log().Warn("rule group is late", "missed", missed, "took", c.took, "interval", g.interval, "slowest_rule", g.slowest())
 	}
 	c.late = late
 	for _, r := range g.rules {
 		switch {
 		case r.err != nil && !r.failing:
-			g.log.Warn("rule failed", "rule", r.name, "err", r.err)
+			g.log().Warn("rule failed", "rule", r.name, "err", r.err)
 		case r.err == nil && r.failing:
-			g.log.Info("rule works again", "rule", r.name)
+			g.log().Info("rule works again", "rule", r.name)
 		}
 		if r.failing = r.err != nil; r.failing {
 			c.failures++
 			continue
 		}
 		if len(r.warnings) > 0 && !r.warned {
-			g.log.Warn("query of a rule has warnings", "rule", r.name, "warnings", r.warnings)
+			g.log().Warn("query of a rule has warnings", "rule", r.name, "warnings", r.warnings)
 		}
 		r.warned = len(r.warnings) > 0
 	}
@@ -221,8 +226,10 @@ func (g *Group) replan(p *plan) {
 		before[i] = r.origin
 	}
 	slower := p.interval > g.interval
+	former := g.plan
 	g.plan, g.rules = p, nil
 	g.tenant.dropChains()
+	g.resequence(former)
 	if p.definition != nil {
 		g.rules = newRules(p.definition)
 	}

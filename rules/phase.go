@@ -42,10 +42,19 @@ func (t *tenant) schedules() (all []status.Schedule) {
 	}
 	add := func(g *Group, p *plan, round time.Time, elsewhere bool) {
 		if p.definition != nil {
-			every, phase := g.phase(p.interval, p.offset)
+			every, phase := g.phase(p)
 			all = append(all, status.Schedule{
 				Every: every, Phase: phase, Metrics: p.outputs(), Open: round.Add(-p.offset).UnixMilli(), Elsewhere: elsewhere,
 			})
+		}
+		if p.catchesUp() && !elsewhere {
+			last, s := &all[len(all)-1], g.snapshot.Load()
+			last.Open = t.env.Now().Add(-owedMax - p.offset).UnixMilli()
+			last.CatchUp = true
+			last.Owed = s.resumed == p
+			if last.Owed {
+				last.Open = max(last.Open, s.due.Add(-p.offset).UnixMilli())
+			}
 		}
 	}
 	earliest := t.env.earliestRound()
@@ -87,7 +96,11 @@ func (p *plan) outputs() (metrics []string) {
 	return metrics
 }
 
-func (g *Group) phase(interval, offset time.Duration) (every, phase int64) {
+func (g *Group) phase(p *plan) (every, phase int64) {
+	interval, offset := p.interval, p.offset
+	if p.catchesUp() {
+		return interval.Milliseconds(), 0
+	}
 	result := g.slot(time.Unix(0, 0).Add(offset+interval), interval).Add(-offset)
 	return interval.Milliseconds(), result.UnixMilli() % interval.Milliseconds()
 }
@@ -98,7 +111,7 @@ func (g *Group) announce(ctx context.Context) error {
 	if announce == nil || g.peers.announced == g.plan || len(g.rules) == 0 {
 		return nil
 	}
-	every, phase := g.phase(g.interval, g.offset)
+	every, phase := g.phase(g.plan)
 	err := announce(ctx, g.tenant.env.TenantName(g.id.Tenant), every, phase, g.outputs())
 	if err == nil {
 		g.peers.announced = g.plan

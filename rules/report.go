@@ -22,6 +22,10 @@ type snapshot struct {
 	fingerprints []uint64          // of each rule; 0 if it may lack series of this region
 	claims       [][]uint64        // of each rule's alerts
 	owed         map[int]time.Time // the oldest owed round, by the index of its rule
+
+	// due is when the next round of a group with catch_up is due. resumed is the plan for which that is certain.
+	due     time.Time
+	resumed *plan
 }
 
 // Status describes the group after its last round.
@@ -40,6 +44,19 @@ func (g *Group) publish() {
 	}}
 	if g.definition.Stored {
 		s.Source = "api"
+	}
+	s.CatchUp = g.catchesUp()
+	if q := g.sequence; q != nil {
+		s.due = q.began
+		if !q.next.IsZero() {
+			s.due = q.next.Add(g.offset)
+		}
+		if q.starts != nil {
+			s.resumed = g.plan
+		}
+		if q.obstacle != nil {
+			s.Waiting = q.obstacle.Error()
+		}
 	}
 	if g.problem != nil {
 		s.LastError = g.problem.Error()
@@ -116,7 +133,12 @@ func (r *Ruler) Report(id series.TenantID) (status.Report, error) {
 	report := status.Report{SourceErrors: r.sourceErrorsLocked()[id]}
 	if t := r.leading.tenants[id]; t != nil {
 		for _, s := range t.snapshots() {
-			report.Groups = append(report.Groups, s.Group)
+			group := s.Group
+			if !s.due.IsZero() {
+				group.Lag = max(r.env.Now().Sub(s.due), 0).Seconds()
+				group.Late = group.Late || group.Lag > group.Interval
+			}
+			report.Groups = append(report.Groups, group)
 		}
 	}
 	status.MarkFailedInputs(report.Groups)

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -85,6 +86,9 @@ func (g *Group) evaluate(ctx context.Context, rule int, at time.Time) (promql.Ve
 	r.samplesRead, r.series, r.warnings = answer.SamplesRead, len(answer.Vector), nil
 	r.gaps.lacksOwn = false
 	r.warn(answer.Warnings)
+	if g.sequence != nil {
+		err = cmp.Or(g.awaitGaps(list, answer.Found...), err)
+	}
 	if err != nil {
 		return nil, err
 	}

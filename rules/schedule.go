@@ -27,7 +27,7 @@ func (g *Group) slot(now time.Time, interval time.Duration) time.Time {
 }
 
 // run evaluates the group at each of its slots until ctx ends, or until it is removed and has
-// nothing left to do. Slots that pass during a round are skipped, except for the last.
+// nothing left to do. Slots that pass during a round are skipped, except for the last. For catch_up see inorder.go.
 func (g *Group) run(ctx context.Context) {
 	env := g.tenant.env
 	timer := time.NewTimer(0)
@@ -42,6 +42,12 @@ func (g *Group) run(ctx context.Context) {
 			return
 		}
 		if g.catchUp(ctx) {
+			continue
+		}
+		if p.catchesUp() {
+			sleep.OnFor(ctx, g.changed, g.advance(ctx))
+			interval, last = p.interval, env.Now()
+			g.peers.progress.Store(&progress{p, last})
 			continue
 		}
 		now := env.Now()
@@ -114,7 +120,7 @@ func (g *Group) wake() {
 func (g *Group) rewind(step time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.log.Warn("clock stepped back, rules go on at the new time", "step", step)
+	g.log().Warn("clock stepped back, rules go on at the new time", "step", step)
 	back := func(times ...*time.Time) {
 		for _, t := range times {
 			if !t.IsZero() {

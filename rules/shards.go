@@ -49,6 +49,8 @@ type Shards struct {
 	// FirstAway reports whether the other shards go on without the first one. Deputy takes their alerts meanwhile.
 	FirstAway func() bool
 	Deputy    func(ctx context.Context, tenant series.TenantID, name string, alerts []*notifier.Alert) error
+	// UseCatchUp fails while a node would refuse a stored group with that key. It is nil on a single node.
+	UseCatchUp func() error
 
 	names *sync.Map // of the first shard's tenants, by their numbers there
 }
@@ -78,6 +80,8 @@ type LeaseID struct {
 type Request struct {
 	Shard placement.Number `json:"shard"`
 	Lease LeaseID          `json:"lease,omitzero"`
+	// Confirm only asks whether the lease lasts.
+	Confirm bool `json:"confirm,omitempty"`
 	// GoesOn says that the caller can go on without a first shard that serves no samples.
 	GoesOn bool `json:"goesOn,omitempty"`
 	// Leaderless are the shards whose leader the caller has not heard for long.

@@ -22,8 +22,10 @@ const batchBytesMax = 1 << 20
 // writer gathers the samples of one round, so that its rules share an fsync.
 type writer struct {
 	group *Group
-	batch *series.Batch // nil while it is empty
-	bytes int
+	// fenced has each write confirm that this node still evaluates the group.
+	fenced bool
+	batch  *series.Batch // nil while it is empty
+	bytes  int
 	// results are the rules with samples in the batch, metrics what they write.
 	results []result
 	metrics map[string]bool
@@ -125,6 +127,12 @@ func (w *writer) write(ctx context.Context) {
 	env := w.group.tenant.env
 	var stored series.Outcome
 	err := w.group.announce(ctx)
+	if err == nil && w.fenced {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, writeMax)
+		defer cancel()
+		err = w.group.confirm(ctx)
+	}
 	if err == nil {
 		stored, err = env.backend.Append(ctx, w.group.id.Tenant, w.batch)
 	}

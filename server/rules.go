@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/notifier"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/storage"
@@ -19,6 +20,7 @@ import (
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/local/backend"
+	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tenant"
 )
 
@@ -59,11 +61,14 @@ func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 		r.peers.AwaitCopies = func(ctx context.Context, name string) { s.regions.catchUp.AwaitCopies(ctx, name) }
 	}
 	keeper := gaps.ForRules{Keeper: s.gaps}
+	oldest := func(name string, selector []*labels.Matcher) int64 {
+		return max(s.db.Horizon(), retain.Policy(s.common.obeyed(n.Config())).Oldest(name, selector, n.options.Now()))
+	}
 	r.Ruler = rules.New(from, s.rows, rules.Options{
 		Send: send, Group: group, Confirm: s.confirm, Shards: s.common.ruleShards(alerts),
 		ResendDelay: c.Rules.ResendDelay, OutageTolerance: c.Rules.OutageTolerance, WarmUp: c.Rules.WarmUp, ConcurrencyMax: slots,
 		Memory: s.memory.Use("alerts").Prefer(), LabelRules: labelRules(c), TenantName: r.tenantName,
-		Gaps: rules.Gaps{Keeper: keeper, Gather: from.gather, Lookback: r.engine.Lookback(), Region: s.regionLabel()},
+		Gaps: rules.Gaps{Keeper: keeper, Gather: from.gather, Lookback: r.engine.Lookback(), Region: s.regionLabel(), Oldest: oldest},
 		Now:  n.options.Now, Log: n.log, Registerer: n.registry,
 	})
 	if r.apply(c) != nil { // A broken file does not stop the start. The ruler logs and reports it.

@@ -3,7 +3,6 @@ package server
 import (
 	"errors"
 
-	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
@@ -51,7 +50,7 @@ func (r *ruling) listGroups(ctx *fasthttp.RequestCtx) {
 		failText(ctx, fasthttp.StatusNotFound, "no rule groups found")
 		return
 	}
-	byNamespace := map[string][]rulefmt.RuleGroup{}
+	byNamespace := map[string][]definition.Written{}
 	for _, d := range found {
 		byNamespace[d.Namespace] = append(byNamespace[d.Namespace], d.Group)
 	}
@@ -74,7 +73,7 @@ func (r *ruling) getGroup(ctx *fasthttp.RequestCtx) {
 	answerRules(ctx, found[0].Group)
 }
 
-func answerRules[T rulefmt.RuleGroup | map[string][]rulefmt.RuleGroup](ctx *fasthttp.RequestCtx, groups T) {
+func answerRules[T definition.Written | map[string][]definition.Written](ctx *fasthttp.RequestCtx, groups T) {
 	text, err := definition.Encode(groups)
 	if err != nil {
 		failAPI(ctx, kindInternal, err.Error())

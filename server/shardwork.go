@@ -11,6 +11,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/rules"
 	"github.com/varve-db/varve/rules/status"
@@ -51,7 +52,7 @@ func (c *clustered) ruleShards(alerts *alerting) rules.Shards {
 	}
 	return rules.Shards{
 		Own: shards.Shard(), Sharded: shards.Sharded, Working: c.watch.Working, Ask: ask, Receive: alerts.receive,
-		FirstAway: shards.FirstAway, Deputy: alerts.postToDeputy,
+		FirstAway: shards.FirstAway, Deputy: alerts.postToDeputy, UseCatchUp: feature.Scale.Bind(c.Use),
 	}
 }
 

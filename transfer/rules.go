@@ -68,6 +68,9 @@ func OpenRules(patterns []string, server *Target, f Filter, interval time.Durati
 				if call := rangeDependent.FindString(g.Inputs[i].Query); call != "" {
 					return nil, fmt.Errorf("%s: rule %s cannot be backfilled, because it uses %s", file.Path, r.Record, call)
 				}
+				if g.CatchesUp() && slices.Contains(g.Inputs[i].Metrics, r.Record) {
+					return nil, fmt.Errorf("%s: rule %s cannot be backfilled, because it reads its own results: use a file without this rule", file.Path, r.Record)
+				}
 				all = append(all, recording{g.Inputs[i], r.Record, g.RuleLabels(i), cmp.Or(time.Duration(g.Interval), interval).Milliseconds()})
 			}
 		}

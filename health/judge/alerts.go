@@ -8,12 +8,16 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/readable"
 )
+
+// rulesLagMax is the lag of a group with catch_up that a restart does not explain.
+const rulesLagMax = 10 * time.Minute
 
 // firingAlert is an alert of the server's rules, or one that its Alertmanager holds.
 type firingAlert struct {
@@ -37,7 +41,9 @@ func (l *line) alerts(ctx context.Context) {
 	var data struct {
 		SourceErrors []struct{ File, Error string }
 		Groups       []struct {
-			Rules []struct {
+			Name, Waiting string
+			Lag           float64
+			Rules         []struct {
 				Name, Type, Health, LastError string
 				Alerts                        []firingAlert
 			}
@@ -47,9 +53,13 @@ func (l *line) alerts(ctx context.Context) {
 		return
 	}
 	var own, held []firingAlert
-	var failing []string
+	var failing, behind []string
 	rules, pending, waiting := 0, 0, 0
 	for _, group := range data.Groups {
+		if group.Lag > rulesLagMax.Seconds() {
+			why := cmp.Or(group.Waiting, "it is catching up")
+			behind = append(behind, fmt.Sprintf("group %s lags by %.0f min: %s", group.Name, group.Lag/60, why))
+		}
 		for _, rule := range group.Rules {
 			if rule.Type == "alerting" {
 				rules++
@@ -74,6 +84,9 @@ func (l *line) alerts(ctx context.Context) {
 	}
 	if len(failing) > 0 {
 		l.say(health.Warning, "rules-fail", "%s cannot be evaluated", readable.Counted(len(failing), "rule")).Details = details(failing...)
+	}
+	if len(behind) > 0 {
+		l.say(health.Warning, "rules-fail", "%s far behind", readable.Counted(len(behind), "rule group")).Details = details(behind...)
 	}
 	for _, broken := range data.SourceErrors {
 		f := l.say(health.Warning, "rules-fail", "%s cannot be loaded", readable.Counted(len(data.SourceErrors), "rule file"))

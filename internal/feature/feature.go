@@ -15,7 +15,7 @@ const (
 	Views                                // saved views
 	ExtendedKeys                         // newer effects and rows of memory keyspaces
 	ExtendedDocuments                    // newer rows of collections
-	Scale                                // layouts, a dedicated first shard, caps of series, the deputy, and cancelled moves
+	Scale                                // layouts, a dedicated first shard, caps of series, the deputy, cancelled moves, and catch_up
 
 	// Newest has the level and the format of this version.
 	Newest = Scale

@@ -181,7 +181,8 @@ func (o openRounds) addShard(r *Reply) {
 	}
 }
 
-// postpone leaves out the results before which this region may still write its own. The job fetches them again.
+// postpone leaves out the results before which this region may still write its own. The job fetches them again,
+// unless a group with catch_up owes their rounds. That group waits for the job, and its running totals differ from the peer's.
 func (m *merger) postpone(a *arriving) {
 	if a == nil {
 		return
@@ -192,9 +193,11 @@ func (m *merger) postpone(a *arriving) {
 			at := a.times[n]
 			inStep := (at-own.Phase)%own.Every == 0
 			result := a.rounds.interval(a.times, n) > 0 || !m.doubt.forced && covers(m.doubt.unknown, at)
-			if result && !inStep && !a.skip[at] && m.labelAt(a, at) == nil {
+			if result && (!inStep || own.CatchUp) && !a.skip[at] && m.labelAt(a, at) == nil {
 				a.skip[at] = true
-				m.found.postponed.add(a.metric, at)
+				if !own.Owed {
+					m.found.postponed.add(a.metric, at)
+				}
 			}
 		}
 	}

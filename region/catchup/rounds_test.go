@@ -19,6 +19,17 @@ func TestOnlyResultsWaitForAnOpenRound(t *testing.T) {
 	}
 }
 
+func TestACopyLeavesOwedRoundsToTheirGroup(t *testing.T) {
+	for _, owed := range []bool{false, true} {
+		m := mergerFromUS(nil, runsAt(0, 0))
+		m.open = openRounds{"m": {{Every: 10, Open: 60, CatchUp: true, Owed: owed}}}
+		got := merged(t, m, `m 10=1`, `m 50=1 60=1 70=1`)
+		if again := m.found.postponed.times == (span{60, 70}); got != textOf(batchOf(t, `m 50=1`)) || again == owed {
+			t.Errorf("owed is %t: got %s and %+v", owed, got, m.found.postponed)
+		}
+	}
+}
+
 func TestResultsOfAnyNameFromBeforeTheUpgradeAreAGap(t *testing.T) {
 	rows := memkv.New(memkv.Options{})
 	if err := writeRow(rows, rowKey(kindReader, "us"), json.RawMessage(`{"echo":90,"history":{"a":{"min":1,"max":5}}}`)); err != nil {

@@ -11,12 +11,12 @@ import (
 )
 
 // FileReport is what CheckFiles found in one file. Warnings are about valid rules that may not
-// do what their author expects.
+// do what their author expects. Notes are warnings that fail no strict check.
 type FileReport struct {
-	Path          string
-	Groups, Rules int
-	Errors        []error
-	Warnings      []string
+	Path            string
+	Groups, Rules   int
+	Errors          []error
+	Warnings, Notes []string
 }
 
 // CheckFiles checks the rule files that match the patterns, as one set.
@@ -27,7 +27,7 @@ func (p Parser) CheckFiles(patterns []string) []FileReport {
 		for _, g := range f.Groups {
 			for i, r := range g.Rules {
 				if r.Record != "" {
-					l.recorded[r.Record] = append(l.recorded[r.Record], place{g.Source, g.Name, i})
+					l.recorded[r.Record] = append(l.recorded[r.Record], place{g.Source, g.Name, i, g.CatchesUp()})
 				}
 			}
 		}
@@ -38,8 +38,16 @@ func (p Parser) CheckFiles(patterns []string) []FileReport {
 		for _, g := range f.Groups {
 			report.Rules += len(g.Rules)
 			for j := range g.Rules {
+				rule := fmt.Sprintf("group %q, rule %d, %q: ", g.Name, j+1, g.RuleName(j))
 				for _, warning := range l.warnings(g, j) {
-					report.Warnings = append(report.Warnings, fmt.Sprintf("group %q, rule %d, %q: %s", g.Name, j+1, g.RuleName(j), warning))
+					report.Warnings = append(report.Warnings, rule+warning)
+				}
+				for _, note := range p.miscounts(g, j) {
+					if g.CatchesUp() {
+						report.Warnings = append(report.Warnings, rule+note)
+					} else {
+						report.Notes = append(report.Notes, rule+note)
+					}
 				}
 			}
 		}
@@ -60,6 +68,7 @@ func (g Group) RuleLabels(i int) labels.Labels {
 type place struct {
 	source, group string
 	index         int
+	lags          bool // Its group has catch_up.
 }
 
 type linter struct {
@@ -80,12 +89,23 @@ func (l linter) warnings(g Group, i int) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("label %q depends on the value, and each change starts a new alert: use an annotation", label.Name))
 		}
 	})
+	for _, p := range l.recorded[g.Rules[i].Record] {
+		if g.CatchesUp() && (p.source != g.Source || p.group != g.Name) {
+			warnings = append(warnings, fmt.Sprintf("group %q records the same metric: with catch_up, both rules must be in one group", p.group))
+		}
+	}
 	for _, metric := range g.Inputs[i].Metrics {
 		places := l.recorded[metric]
 		own := slices.IndexFunc(places, func(p place) bool { return p.source == g.Source && p.group == g.Name })
 		switch {
 		case own >= 0 && places[own].index > i:
 			warnings = append(warnings, fmt.Sprintf("a later rule records %s, so this rule reads the previous round's value", metric))
+		case own < 0 && len(places) > 0 && places[0].lags && g.CatchesUp():
+			warnings = append(warnings,
+				fmt.Sprintf("group %q records %s: with catch_up, both rules must be in one group", places[0].group, metric))
+		case own < 0 && len(places) > 0 && places[0].lags:
+			warnings = append(warnings,
+				fmt.Sprintf("group %q records %s with catch_up, so it is absent while that group lags", places[0].group, metric))
 		case own < 0 && len(places) > 0:
 			warnings = append(warnings, fmt.Sprintf("group %q records %s, so its value may be one interval old", places[0].group, metric))
 		}

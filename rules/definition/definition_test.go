@@ -82,7 +82,7 @@ func FuzzGroup(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if sent, err := Decode([]byte(text)); err != nil || fmt.Sprint(sent) != fmt.Sprint(g.RuleGroup) {
+		if sent, err := Decode([]byte(text)); err != nil || fmt.Sprint(sent.RuleGroup) != fmt.Sprint(g.RuleGroup) {
 			t.Errorf("sent %v (%v), got %v", sent, err, g.RuleGroup)
 		}
 	})

@@ -20,7 +20,7 @@ import (
 
 // Group is a valid rule group.
 type Group struct {
-	rulefmt.RuleGroup
+	Written
 	// Source is the path of the group's file, or its namespace if it is Stored.
 	Source string
 	Stored bool
@@ -89,49 +89,62 @@ func inputsOf(expr parser.Expr) Inputs {
 	return in
 }
 
-// parse parses a rule file in UTF-8.
-func (p Parser) parse(source string, text []byte) ([]Group, []error) {
+func (p Parser) expressions() expressions {
 	e := expressions{parser.NewParser(parser.Options{EnableExperimentalFunctions: true}), p.Expression, map[string]Inputs{}}
 	if e.parse == nil {
 		e.parse = e.Parser.ParseExpr
 	}
+	return e
+}
+
+// parse parses a rule file in UTF-8.
+func (p Parser) parse(source string, text []byte) ([]Group, []error) {
+	e := p.expressions()
+	var document yaml.Node
 	// rulefmt reads on after a syntax error, which the YAML decoder does not always survive.
-	if err := yaml.Unmarshal(text, new(yaml.Node)); err != nil {
+	if err := yaml.Unmarshal(text, &document); err != nil {
 		return nil, []error{intake.ExplainYAML(text, err)}
 	}
 	parsed, errs := rulefmt.Parse(text, p.IgnoreUnknownFields, cmp.Or(p.Names, model.UTF8Validation), e, slog.New(slog.DiscardHandler))
+	if len(errs) > 0 && acceptCatchUp(errs[0]) {
+		p.IgnoreUnknownFields = true
+		return p.parse(source, text)
+	}
 	if len(errs) > 0 {
 		errs[0] = explainDuration(text, errs[0])
 		return nil, errs
 	}
 	groups := make([]Group, len(parsed.Groups))
 	for i, g := range parsed.Groups {
-		groups[i] = Group{RuleGroup: g, Source: source}
+		groups[i] = Group{Written: Written{RuleGroup: g}, Source: source}
 		for _, r := range g.Rules {
 			groups[i].Inputs = append(groups[i].Inputs, e.inputs[r.Expr])
 		}
+	}
+	if err := readCatchUp(&document, groups); err != nil {
+		return nil, []error{err}
 	}
 	return groups, nil
 }
 
 // Decode reads one group, in YAML or JSON, without checking its rules.
-func Decode(content []byte) (rulefmt.RuleGroup, error) {
+func Decode(content []byte) (Written, error) {
 	// Grafana and mimirtool send two fields that Prometheus does not have.
 	var sent struct {
-		rulefmt.RuleGroup `yaml:",inline"`
-		SourceTenants     []string        `yaml:"source_tenants"`
-		EvaluationDelay   *model.Duration `yaml:"evaluation_delay"`
-		Groups            yaml.Node       `yaml:"groups"`
+		Written         `yaml:",inline"`
+		SourceTenants   []string        `yaml:"source_tenants"`
+		EvaluationDelay *model.Duration `yaml:"evaluation_delay"`
+		Groups          yaml.Node       `yaml:"groups"`
 	}
 	text, err := intake.WholeWithin(content, SentBytesMax)
 	if err != nil {
-		return sent.RuleGroup, err
+		return sent.Written, err
 	}
 	if len(text) > GroupBytesMax {
-		return sent.RuleGroup, fmt.Errorf("the group has %d bytes, more than the %d that are accepted", len(text), GroupBytesMax)
+		return sent.Written, fmt.Errorf("the group has %d bytes, more than the %d that are accepted", len(text), GroupBytesMax)
 	}
 	if err := checkKeys(text); err != nil {
-		return sent.RuleGroup, err
+		return sent.Written, err
 	}
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	decoder.KnownFields(true)
@@ -146,7 +159,7 @@ func Decode(content []byte) (rulefmt.RuleGroup, error) {
 		err = errors.New("source_tenants is not supported: a rule reads its own tenant")
 	}
 	sent.QueryOffset = cmp.Or(sent.QueryOffset, sent.EvaluationDelay)
-	return sent.RuleGroup, err
+	return sent.Written, err
 }
 
 // GroupBytesMax bounds the text of a single group.
@@ -172,7 +185,7 @@ func (p Parser) Group(namespace string, content []byte) (Group, error) {
 		return Group{}, fmt.Errorf("the group's labels take %d bytes in all its rules, more than the %d that are accepted", shared, sharedBytesMax)
 	}
 	// Only whole files can be validated. Positions in this file would mislead the sender.
-	file, err := Encode(map[string][]rulefmt.RuleGroup{"groups": {decoded}})
+	file, err := Encode(map[string][]Written{"groups": {decoded}})
 	if err != nil {
 		return Group{}, err
 	}
@@ -189,7 +202,7 @@ func (p Parser) Group(namespace string, content []byte) (Group, error) {
 }
 
 // textBytes is the length of all texts in the rules of a group.
-func textBytes(g rulefmt.RuleGroup) (n int) {
+func textBytes(g Written) (n int) {
 	for _, r := range g.Rules {
 		n += len(r.Record) + len(r.Alert) + len(r.Expr) + pairBytes(r.Labels) + pairBytes(r.Annotations)
 	}

@@ -37,6 +37,10 @@ type Group struct {
 	Missed      int64  `json:"missedEvaluations"`
 	SlowestRule string `json:"slowestRule,omitempty"`
 	LastError   string `json:"lastError,omitempty"`
+	// CatchUp says that the group has that key. Lag is how long its oldest owed round has been due, and Waiting why.
+	CatchUp bool    `json:"catchUp,omitempty"`
+	Lag     float64 `json:"lag,omitempty"`
+	Waiting string  `json:"waiting,omitempty"`
 }
 
 // Rule is a rule after its last evaluation.

@@ -57,6 +57,9 @@ func (f RuleFiles) Check(out io.Writer, patterns []string) (warnings int, err er
 		for _, warning := range r.Warnings {
 			fmt.Fprintf(&s, "%s: warning: %s\n", r.Path, warning)
 		}
+		for _, note := range r.Notes {
+			fmt.Fprintf(&s, "%s: note: %s\n", r.Path, note)
+		}
 		if warnings += len(r.Warnings); len(r.Errors) > 0 {
 			invalid++
 		} else {

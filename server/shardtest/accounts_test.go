@@ -30,6 +30,7 @@ import (
 //     deleted is there. A sample or key is lost only if a step has lost it, and its command has named that loss.
 //  2. A step explains each gap, and none is pending five minutes after the repair.
 //  3. Each recorded value equals the reference's, or it or its input lies in a gap. An alert that differs has varve_gap.
+//     A group with catch_up skips no round outside of a gap.
 //
 // Its parts are in the files accounts*_test.go. With -v it logs how often it has reached each step and each kind of gap.
 // VARVE_ACCOUNTS_SEEDS is a count, or a range such as 7-7. A seed fixes the script, but not the order of goroutines.

@@ -3,6 +3,7 @@ package shardtest
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +19,13 @@ const storyRound = 10 * time.Second
 // An alert reads g:all, and none reads g:recent. The steadyRules need a steady sender.
 const storyRules, steadyRules = `
 groups:
+- name: owed
+  interval: 10s
+  query_offset: 20s
+  catch_up: true
+  rules:
+  - {record: 'g:owed', expr: 'sum by (g) (count_over_time(m[30s]))'}
+  - {record: 'g:rounds', expr: 'sum(last_over_time(g:rounds[1h] offset 1ms)) + 1 or vector(1)'}
 - name: story
   interval: 10s
   rules:
@@ -32,7 +40,9 @@ groups:
 `
 
 // storyRanges say how far back each recording counts.
-var storyRanges = map[string]time.Duration{"g:all": 10 * aDay, "g:chained": 10 * aDay, "g:recent": 30 * time.Second}
+var storyRanges = map[string]time.Duration{
+	"g:all": 10 * aDay, "g:chained": 10 * aDay, "g:recent": 30 * time.Second, "g:owed": 30 * time.Second,
+}
 
 // ruled adds rules to a layout, and a reference that gets all samples and no deletion. One file gives all the same rounds.
 func ruled(t *testing.T, l layout, rules string) layout {
@@ -70,22 +80,52 @@ func (s *story) checkRules(i int) error {
 	if s.outpost.globe != nil {
 		until = until.Add(-namedWithin)
 	}
+	rounds := s.read(i, "rounds", instant("g:rounds[1h]", time.Now()), "")
+	if err := s.accept(rounds); err != nil {
+		return err
+	}
+	done := s.judgeRounds(rounds)
 	for name := range storyRanges {
 		a := s.read(i, "recordings", instant(name+"[1h]", until), "")
 		if err := s.accept(a); err != nil {
 			return err
 		}
-		s.judgeRecordings(a, input.gaps)
+		s.judgeRecordings(a, input.gaps, done)
 	}
 	return s.compareAlerts(i, len(input.gaps) > 0)
 }
 
+// judgeRounds wants the running total of the group with catch_up to count each round, except in a gap. It returns the total by time.
+func (s *story) judgeRounds(a *account) map[int64]int {
+	done := map[int64]int{}
+	for p, value := range s.points(a) {
+		done[p.time] = value
+	}
+	times := slices.Sorted(maps.Keys(done))
+	for i := 1; i < len(times); i++ {
+		switch from, to := times[i-1], times[i]; {
+		case to-from == storyRound.Milliseconds() && done[to] == done[from]+1:
+			s.reached["catch_up: a round follows the last one"]++
+		case slices.ContainsFunc(a.gaps, func(g gap.Gap) bool { return g.Min <= to && from <= g.Max }):
+			s.reached["catch_up: a round lies in a gap"]++
+		default:
+			s.wrong(a, "counts %d at %s, and then %d at %s", done[from], gap.TimeText(from), done[to], gap.TimeText(to))
+			return done
+		}
+	}
+	return done
+}
+
 // judgeRecordings wants the reference's values. A smaller or missing one has to lie in a gap, or its input.
-func (s *story) judgeRecordings(a *account, input []gap.Gap) {
+func (s *story) judgeRecordings(a *account, input []gap.Gap, done map[int64]int) {
 	got, want := s.points(a), s.points(s.read(reference, a.what, a.path, ""))
 	for p := range want {
 		at := time.UnixMilli(p.time)
-		if !slices.ContainsFunc(s.books.pauses, func(o pause) bool { return o.region == a.region && at.After(o.from) && at.Before(o.to) }) {
+		if p.metric == "g:owed" { // No pause excuses a round.
+			if done[p.time] > 0 {
+				got[p] += 0
+			}
+		} else if !slices.ContainsFunc(s.books.pauses, func(o pause) bool { return o.region == a.region && at.After(o.from) && at.Before(o.to) }) {
 			got[p] += 0
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -175,6 +176,9 @@ func (s *story) playSteadily(steps ...storyMove) {
 	}
 	s.live(namedWithin)
 	s.review()
+	s.everywhere(func(i int) {
+		s.await("the owed rounds", func() bool { return strings.Contains(s.get(i, instant("g:rounds[40s]", time.Now())).body, "values") })
+	})
 }
 
 // reshard grows or drains the first region, if it is a cluster.

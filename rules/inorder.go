@@ -1,0 +1,269 @@
+package rules
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
+
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/sleep"
+)
+
+// How a group with catch_up misses no round. In the files inorder*.go, the time of a round is that of its samples.
+//
+//  1. Rounds lie on the multiples of the interval, whatever the group's name, offset, node or region.
+//  2. Each metric gets a sample in each round, if only a stale marker. So the samples say which rounds are owed. An
+//     evaluator begins with each metric's newest round, which may be half written (inorder_resume.go).
+//  3. A rule runs only once all earlier results are confirmed. It never replaces a value, so a round can be repeated.
+//  4. A round waits for its input. A former evaluator's writes end before its successor reads (inorder_wait.go).
+//  5. A round is given up only after its lost gap is stored.
+
+const (
+	// owedMax is how long a round stays owed.
+	owedMax = 24 * time.Hour
+	// failuresMax is how often the rules of a round may fail by their own fault.
+	failuresMax = 5
+	// retryMax is the longest pause between two attempts at a round.
+	retryMax = 5 * time.Second
+)
+
+// sequence is how far a group with catch_up has come.
+type sequence struct {
+	began time.Time
+	// fence is when the last write of a former evaluator has ended. It is on the clock of timers, which never steps.
+	fence time.Time
+	// next is the oldest owed round. starts has each metric's first round; it is nil until the samples are read.
+	next   time.Time
+	starts map[string]time.Time
+	// seam is a metric's newest result if that lies between two rounds. It is zero once its gap is stored.
+	seam time.Time
+	// continues says that the group has stored results, and ran that this evaluator has ended a round.
+	continues, ran bool
+	// punctual says that the last round began on time.
+	punctual bool
+	// unwritten says that the last write has failed.
+	unwritten bool
+	// recovered is the end of an outage whose backlog may still arrive, or zero.
+	recovered time.Time
+	failures  int
+	obstacle  error // of the last attempt
+}
+
+// ruleFault is a failure that no absent shard or leader explains.
+type ruleFault struct{ error }
+
+func (p *plan) catchesUp() bool { return p.definition != nil && p.definition.CatchesUp() }
+
+// roundUntil returns the last round that is not after a time.
+func (p *plan) roundUntil(at time.Time) time.Time {
+	return time.UnixMilli(at.UnixMilli() - at.UnixMilli()%p.interval.Milliseconds()).UTC()
+}
+
+// advance attempts the oldest owed round, and returns the pause before the next attempt.
+func (g *Group) advance(ctx context.Context) time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.catchesUp() {
+		return 0
+	}
+	defer g.publish()
+	env := g.tenant.env
+	if g.sequence == nil {
+		g.sequence = &sequence{began: env.Now(), recovered: env.Now()}
+		if env.Group != lead.Alone {
+			g.sequence.fence = time.Now().Add(writeMax)
+		}
+	}
+	s := g.sequence
+	if pause := time.Until(s.fence); pause > 0 {
+		return pause
+	}
+	s.obstacle = g.attempt(ctx)
+	if _, own := errors.AsType[ruleFault](s.obstacle); own {
+		s.failures++
+		g.counts.failures++
+		return min(g.interval/(2*failuresMax), retryMax) // A rule that always fails does not make its group lag.
+	}
+	if s.obstacle == nil {
+		return min(s.next.Add(g.offset).Sub(env.Now()), g.interval)
+	}
+	pause := min(g.interval, retryMax)
+	if !errors.Is(s.obstacle, errBacklog) {
+		s.recovered = env.Now().Add(pause)
+	}
+	return pause
+}
+
+// attempt runs the next round if it is due. The error says why the round is still owed.
+func (g *Group) attempt(ctx context.Context) error {
+	s, now := g.sequence, g.tenant.env.Now()
+	if s.next.Sub(now) > 3*g.interval+time.Minute {
+		g.lose(g.outputs(), now.Add(-g.offset), s.next, "the clock has stepped back")
+		s.next = time.Time{}
+		s.starts = nil
+	}
+	// A copy for which a new evaluator has waited may have brought results.
+	if s.starts == nil || !s.ran && errors.Is(s.obstacle, errGap) && g.awaitGaps(g.tenant.env.Gaps.list()) == nil {
+		if err := g.resume(ctx); err != nil {
+			return err
+		}
+	}
+	if now.Before(s.next.Add(g.offset)) {
+		return nil
+	}
+	if err := g.awaitInput(ctx); err != nil {
+		return err
+	}
+	givenUp, err := g.giveUp(ctx)
+	if err != nil {
+		return err
+	}
+	g.problem = nil
+	for i, r := range g.rules {
+		if s.next.Before(s.starts[r.name]) {
+			continue
+		}
+		if err := g.record(ctx, i, givenUp); err != nil {
+			return err
+		}
+	}
+	s.next = s.next.Add(g.interval)
+	s.failures = 0
+	s.continues, s.ran = true, true
+	g.endRetired(ctx, now.UTC()) // An earlier definition may have left series and alerts.
+	g.saveAlerts(ctx, now.UTC())
+	g.send(ctx, now.UTC())
+	g.count(now, 0)
+	g.recount()
+	return nil
+}
+
+// record stores what a rule's next round lacks. In a round that is given up, a rule that fails ends its
+// series, so that no later rule counts the last result again.
+func (g *Group) record(ctx context.Context, i int, givenUp bool) error {
+	r, at, env := g.rules[i], g.sequence.next, g.tenant.env
+	taken, open, err := g.readRound(ctx, r.name, at)
+	if err != nil {
+		return err
+	}
+	r.began = env.Now()
+	defer func() { r.took = env.Now().Sub(r.began) }()
+	samples, err := g.evaluateNext(ctx, i)
+	if errors.Is(err, errGap) {
+		return err
+	}
+	r.err = err
+	if err == nil || givenUp {
+		w := writer{group: g, fenced: true}
+		r.written = nil
+		if !slices.ContainsFunc(g.rules[i+1:], func(other *rule) bool { return other.name == r.name }) {
+			r.written = open
+			if len(samples)+len(open)+len(taken) == 0 {
+				r.written = r.bareSeries()
+			}
+		}
+		w.addResult(ctx, r, samples, taken, at)
+		if !w.flush(ctx) {
+			g.sequence.unwritten = true
+			return r.err
+		}
+	}
+	if r.err == nil || givenUp {
+		return nil
+	}
+	if err := g.confirm(ctx); err != nil {
+		return err
+	}
+	return ruleFault{fmt.Errorf("rule %s fails: %w", r.name, r.err)}
+}
+
+// bareSeries has the rule's name and labels. It gets the stale markers that end no series.
+func (r *rule) bareSeries() []labels.Labels {
+	return []labels.Labels{labels.NewBuilder(r.labels).Set(model.MetricNameLabel, r.name).Labels()}
+}
+
+// evaluateNext is evaluate for the next round. Late rounds take turns, so that they leave the slots to other rules.
+func (g *Group) evaluateNext(ctx context.Context, rule int) (promql.Vector, error) {
+	if turn := g.tenant.env.Gaps.repaying; !g.sequence.punctual {
+		if !sleep.Lock(ctx, turn) {
+			return nil, ctx.Err()
+		}
+		defer turn.Unlock()
+	}
+	return g.evaluate(ctx, rule, g.sequence.next.Add(g.offset))
+}
+
+// giveUp stores the lost gaps up to the next round. It reports whether that round lies in one.
+func (g *Group) giveUp(ctx context.Context) (givenUp bool, err error) {
+	s, next := g.sequence, g.oldestOwed()
+	if !s.seam.IsZero() {
+		g.lose(g.outputs(), s.seam, g.roundUntil(s.seam).Add(2*g.interval), "the times of its rounds have changed")
+	}
+	if next.After(s.next) {
+		g.lose(g.outputs(), s.next, next, "they were owed for more than 24 hours")
+	}
+	why := ""
+	if s.failures >= failuresMax {
+		why = "a rule has failed five times"
+	} else if g.inputExpired(next) {
+		why = "their input has expired"
+	}
+	if why != "" {
+		g.lose(g.outputs(), next, next.Add(g.interval), why)
+	}
+	if keeper := g.tenant.env.Gaps.Keeper; keeper != nil && (why != "" || next.After(s.next) || !s.seam.IsZero()) {
+		if err := keeper.Sync(ctx); err != nil {
+			return false, fmt.Errorf("store the gap of lost rounds: %w", err)
+		}
+	}
+	missed := int64(next.Sub(s.next) / g.interval)
+	g.counts.rounds += missed
+	g.counts.roundsMissed += missed
+	s.seam = time.Time{}
+	s.next = next
+	return why != "", nil
+}
+
+// oldestOwed returns the next round that is not too old.
+func (g *Group) oldestOwed() time.Time {
+	return later(g.sequence.next, g.roundUntil(g.tenant.env.Now().Add(-g.offset-owedMax)))
+}
+
+// lose notes the gap of rounds that are given up.
+func (g *Group) lose(names []string, from, before time.Time, why string) {
+	if keeper := g.tenant.env.Gaps.Keeper; keeper != nil && len(names) > 0 {
+		keeper.Lose(gap.Gap{
+			Tenant: g.tenant.env.TenantName(g.id.Tenant), Cause: gap.Owed, Source: g.gapSource(),
+			Min: from.UnixMilli(), Max: before.UnixMilli() - 1, Names: slices.Compact(slices.Sorted(slices.Values(names))),
+			Text:   fmt.Sprintf("the group %s has given up rounds, as %s", g.id.Name, why),
+			Advice: "A running total stays short by these rounds. For other rules, run varve rules backfill. Then run varve gaps forget.",
+		})
+	}
+}
+
+// resequence follows a change of the plan. Owed rounds are lost if no group with catch_up has their metric any more.
+func (g *Group) resequence(before *plan) {
+	s := g.sequence
+	if s == nil {
+		return
+	}
+	if due := g.tenant.env.Now().Add(-before.offset); !s.next.IsZero() && due.Sub(s.next) > lateAfter {
+		recordings := g.chains().recordings
+		dropped := slices.DeleteFunc(before.outputs(), func(name string) bool {
+			return slices.ContainsFunc(recordings[name], func(l *link) bool { return l.plan.catchesUp() })
+		})
+		g.lose(dropped, s.next, due, "rules or the key catch_up were removed while it lagged")
+	}
+	s.starts = nil
+	s.failures = 0
+	if !g.catchesUp() {
+		g.sequence = nil
+	}
+}

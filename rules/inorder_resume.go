@@ -1,0 +1,108 @@
+package rules
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/tsdb/chunkenc"
+)
+
+// resume finds the owed rounds in the stored results. A group without any begins with the round that was due at its start.
+func (g *Group) resume(ctx context.Context) error {
+	s, env := g.sequence, g.tenant.env
+	if owed := g.storedDebt(); len(owed.Names) > 0 || g.snapshot.Load().owed != nil { // It got the key during a takeover.
+		g.lose(owed.Names, time.UnixMilli(owed.Min), env.Now(), "it got the key catch_up while it waited")
+		for _, r := range g.rules {
+			r.gaps.debt = nil
+		}
+		g.problem = nil
+		if g.storeDebts(ctx); g.problem != nil {
+			return g.problem
+		}
+	}
+	starts := map[string]time.Time{}
+	s.seam = time.Time{}
+	for _, name := range g.outputs() {
+		newest, err := g.newestResult(ctx, name)
+		switch {
+		case err != nil:
+			return err
+		case newest.IsZero():
+		case newest.Equal(g.roundUntil(newest)):
+			starts[name] = newest
+		default: // The range of the very next round would count some samples again.
+			starts[name] = g.roundUntil(newest).Add(2 * g.interval)
+			if s.seam.IsZero() || newest.Before(s.seam) {
+				s.seam = newest
+			}
+		}
+	}
+	s.starts = starts
+	s.continues = len(starts) > 0
+	s.punctual = false
+	s.next = g.roundUntil(cmp.Or(s.next, s.began.Add(-g.offset)))
+	if s.continues {
+		s.next = slices.MinFunc(slices.Collect(maps.Values(starts)), time.Time.Compare)
+	}
+	return nil
+}
+
+// newestResult returns the time of a metric's last round within outageMax, or zero.
+func (g *Group) newestResult(ctx context.Context, name string) (newest time.Time, err error) {
+	now := g.tenant.env.Now()
+	to := now.Add(g.interval) // The last evaluator's clock may be ahead.
+	for width := 3*g.interval + g.offset; err == nil && newest.IsZero() && now.Sub(to) < outageMax+g.offset; width *= 2 {
+		err = g.eachResult(ctx, name, to.Add(-width), to, func(_ labels.Labels, round time.Time, _ bool) {
+			newest = later(newest, round)
+		})
+		to = to.Add(-width)
+	}
+	return newest, err
+}
+
+// readRound returns the hashes of a metric's series that have a value in a round, and the other series that have not ended.
+func (g *Group) readRound(ctx context.Context, name string, at time.Time) (taken map[uint64]bool, open []labels.Labels, err error) {
+	taken = map[uint64]bool{}
+	from := at.Add(-max(g.tenant.env.Gaps.Lookback, g.interval))
+	err = g.eachResult(ctx, name, from, at, func(series labels.Labels, last time.Time, stale bool) {
+		switch {
+		case stale:
+		case last.Equal(at):
+			taken[series.Hash()] = true
+		default:
+			open = append(open, series.Copy())
+		}
+	})
+	return taken, open, err
+}
+
+// eachResult visits the last sample of each series of a metric in a span of time, and says whether it is a stale marker.
+// It passes over the markers between two rounds, such as those of a removed rule.
+func (g *Group) eachResult(ctx context.Context, name string, from, to time.Time, visit func(labels.Labels, time.Time, bool)) error {
+	s := survey{tenant: g.tenant}
+	selector := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, model.MetricNameLabel, name)}
+	err := s.each(ctx, selector, from.UnixMilli(), to.UnixMilli(), func(series labels.Labels, it chunkenc.Iterator) bool {
+		var last time.Time
+		var ended bool
+		for kind := it.Seek(from.UnixMilli()); kind != chunkenc.ValNone && it.AtT() <= to.UnixMilli(); kind = it.Next() {
+			if stale := isStale(kind, it); !stale || it.AtT()%g.interval.Milliseconds() == 0 {
+				last = time.UnixMilli(it.AtT()).UTC()
+				ended = stale
+			}
+		}
+		if !last.IsZero() {
+			visit(series, last, ended)
+		}
+		return true
+	})
+	if err != nil {
+		return fmt.Errorf("read the results of %s: %w", name, err)
+	}
+	return nil
+}

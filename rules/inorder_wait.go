@@ -1,0 +1,136 @@
+package rules
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/varve-db/varve/gap"
+)
+
+const (
+	// writeMax bounds a write of a group with catch_up, from before its evaluator is confirmed.
+	writeMax = 10 * time.Second
+	// lateAfter is the delay of a round from which the node may have stood still.
+	lateAfter = 2 * time.Second
+)
+
+var (
+	errGap       = errors.New("the input has a gap")
+	errBacklog   = errors.New("senders may still deliver the samples of an outage")
+	errFirstAway = errors.New("shard 1 is away")
+)
+
+// confirm fails unless this node still evaluates the group.
+func (g *Group) confirm(ctx context.Context) error {
+	if g.tenant.env.Shards.FirstAway() {
+		return errFirstAway
+	}
+	err := g.tenant.env.Confirm(ctx)
+	if held := g.tenant.lease; held != nil && err == nil {
+		_, err = held.ask(ctx, Request{Confirm: true})
+	}
+	return cmp.Or(err, ctx.Err())
+}
+
+// awaitInput says why the next round, which is due, cannot run yet.
+func (g *Group) awaitInput(ctx context.Context) error {
+	s, env := g.sequence, g.tenant.env
+	now := env.Now()
+	punctual := now.Sub(s.next.Add(g.offset)) < lateAfter
+	if s.punctual && !punctual && s.failures == 0 {
+		s.recovered = now
+	}
+	s.punctual = punctual
+	if env.Shards.FirstAway() {
+		return errFirstAway
+	}
+	if err := cmp.Or(g.checkOwnsMetrics(), g.awaitGaps(env.Gaps.list())); err != nil {
+		return err
+	}
+	if s.unwritten && len(g.rules) > 0 { // A marker between two rounds finds the end of the senders' outage.
+		w := writer{group: g, fenced: true}
+		w.addStale(ctx, g.rules[0].bareSeries(), s.next.Add(-time.Millisecond))
+		if w.write(ctx); w.err != nil {
+			return w.err
+		}
+		s.unwritten = false
+	}
+	if s.continues && env.WarmUp > 0 && now.Sub(s.recovered) < env.WarmUp {
+		if err := g.awaitBacklog(ctx); err != nil {
+			return err
+		}
+	}
+	s.recovered = time.Time{}
+	return nil
+}
+
+// checkOwnsMetrics fails a rule whose metric another group records too, or whose input may lag.
+func (g *Group) checkOwnsMetrics() error {
+	recordings := g.chains().recordings
+	for _, r := range g.rules {
+		for _, name := range append([]string{r.name}, r.inputs.Metrics...) {
+			for _, l := range recordings[name] {
+				if l.group != g && (name == r.name || l.plan.catchesUp()) {
+					r.began = g.tenant.env.Now()
+					r.err = fmt.Errorf("group %q records %s: with catch_up, both rules must be in one group", l.plan.definition.Name, name)
+					return r.err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// selections returns what all rules read in a round.
+func (g *Group) selections(round time.Time) (read []gap.Selection) {
+	for i := range g.rules {
+		read = append(read, g.link(i).selections(round.Add(g.offset), g.tenant.env.Gaps.Lookback)...)
+	}
+	return read
+}
+
+// awaitGaps returns errGap if the next round has to wait for a gap since a list, or for one that a query has found.
+func (g *Group) awaitGaps(list *gap.List, found ...gap.Gap) error {
+	env := g.tenant.env
+	for _, one := range gap.Meeting(list.Since(env.TenantName(g.id.Tenant), found...), g.selections(g.oldestOwed())) {
+		recent := env.WarmUp > 0 && env.Now().Sub(one.Opened) < env.OutageTolerance
+		if one.Pending() && (recent || one.Cause == gap.Shard || one.Cause == gap.Detour) {
+			return fmt.Errorf("%w: %s", errGap, one.Text)
+		}
+	}
+	return nil
+}
+
+// awaitBacklog fails until each series that the owed rounds read has ended, or has a sample from after the outage.
+func (g *Group) awaitBacklog(ctx context.Context) error {
+	round, chains := g.oldestOwed(), g.chains()
+	s := survey{input: input{resumed: true}, tenant: g.tenant, start: round.UnixMilli(), end: g.tenant.env.Now().UnixMilli()}
+	for _, read := range g.selections(round) {
+		if slices.ContainsFunc(chains.recorders(read.Matchers), func(l *link) bool { return l.group == g }) {
+			continue
+		}
+		if _, err := s.selector(ctx, read.Matchers, g.sequence.recovered.UnixMilli()); err != nil || !s.resumed {
+			return cmp.Or(err, errBacklog)
+		}
+	}
+	return nil
+}
+
+// inputExpired reports whether retention may have removed input of a round since the round was due. A range
+// that reaches beyond the retention anyway counts once all of it has expired.
+func (g *Group) inputExpired(round time.Time) bool {
+	env := g.tenant.env
+	if env.Gaps.Oldest == nil || g.sequence.punctual {
+		return false
+	}
+	lag := env.Now().Sub(round.Add(g.offset)).Milliseconds()
+	return slices.ContainsFunc(g.selections(round), func(read gap.Selection) bool {
+		oldest := env.Gaps.Oldest(env.TenantName(g.id.Tenant), read.Matchers)
+		expired := func(at int64) bool { return at < oldest && oldest <= at+lag-lateAfter.Milliseconds() }
+		return expired(read.Min) || expired(read.Max)
+	})
+}

@@ -1,0 +1,131 @@
+package shardtest
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/sleep"
+)
+
+const totalGroup = `{name: g%d, catch_up: true, interval: 15s, query_offset: 30s, rules: [
+  {record: step%[1]d, expr: 'sum without (pod) (increase(requests_total[15s] anchored))'},
+  {record: total%[1]d, expr: 'step%[1]d + last_over_time(total%[1]d[1h] offset 1ms) or step%[1]d or last_over_time(total%[1]d[1h] offset 1ms)'}]}`
+
+// scrapePods queues the samples of 200 pods that restart and are replaced, until ctx ends. It returns their requests.
+func scrapePods(ctx context.Context, queue chan<- string) (total int) {
+	defer close(queue)
+	random := rand.New(rand.NewPCG(1, 1))
+	var pods [200]struct{ generation, count int }
+	for first := true; sleep.For(ctx, 10*time.Second); first = false {
+		var lines strings.Builder
+		for i := range pods {
+			switch p, fate := &pods[i], random.IntN(50); {
+			case first || fate == 0:
+				p.generation++
+				p.count = 0
+			case fate == 1:
+				p.count = 0
+			default:
+				p.count += fate
+				total += fate
+			}
+			fmt.Fprintf(&lines, "requests_total{job=\"j%d\",pod=\"%d-%d\"} %d %d\n", i%8, i, pods[i].generation, pods[i].count, time.Now().UnixMilli())
+		}
+		queue <- lines.String()
+	}
+	return total
+}
+
+func TestCatchUpKeepsTotalsExact(t *testing.T) {
+	for name, c := range map[string]struct {
+		shards []int
+		kills  int
+		outage time.Duration
+	}{"short": {[]int{1, 1}, 1, time.Minute}, "one shard": {[]int{3}, 20, 5 * time.Minute}, "two shards": {[]int{3, 3}, 20, 5 * time.Minute}} {
+		t.Run(name, func(t *testing.T) {
+			onlyLong(t, name != "short")
+			withFleet(t, layout{shards: c.shards, flags: []string{"--rules.alert.warm-up=30s"}}, func(f *fleet) {
+				const groups = 4 // Each shard gets some.
+				if len(c.shards) > 1 {
+					f.share(false)
+				}
+				for g := range groups {
+					f.await("the level of all nodes", func() bool {
+						return f.ask(1, http.MethodPost, "/config/v1/rules/x", fmt.Sprintf(totalGroup, g)).code == http.StatusAccepted
+					})
+				}
+				f.contains("the group", f.get(1, "/config/v1/rules/x/g0"), "catch_up: true")
+				total := f.whilePodsRun(func() { f.troubleEvaluators(c.kills, c.outage) })
+				ended := time.Now()
+				for g := range groups {
+					f.await("the last round", func() bool {
+						time.Sleep(2 * time.Second)
+						return strings.Contains(f.get(1, instant(fmt.Sprintf("total%d[15s]", g), ended.Add(15*time.Second))).body, "values")
+					})
+					f.wantValue(1, fmt.Sprintf("sum(total%d)", g), total)
+					f.wantValue(1, fmt.Sprintf("sum(sum_over_time(step%d[1d]))", g), total)
+					f.wantValue(1, fmt.Sprintf("sum(resets(total%d[1d]))", g), 0)
+				}
+				if r := f.get(1, gapsPath); strings.Contains(r.body, `"lost"`) {
+					f.t.Errorf("the gaps are %s", r)
+				}
+			})
+		})
+	}
+}
+
+// whilePodsRun sends the samples of scrapePods in order, to any node that takes them.
+func (f *fleet) whilePodsRun(do func()) (total int) {
+	ctx, cancel := context.WithCancel(f.t.Context())
+	defer cancel()
+	queue := make(chan string, 1000)
+	var running sync.WaitGroup
+	running.Go(func() { total = scrapePods(ctx, queue) })
+	running.Go(func() {
+		i := 1
+		for lines := range queue {
+			for !f.t.Failed() && f.ask(i, http.MethodPost, "/api/v1/import/prometheus", lines).code/100 != 2 {
+				i = 1 + i%(len(f.nodes)-1)
+				time.Sleep(time.Second)
+			}
+		}
+	})
+	do()
+	cancel()
+	running.Wait()
+	return total
+}
+
+// troubleEvaluators kills leaders, cuts one off for so long that its groups move, and then kills all nodes.
+func (f *fleet) troubleEvaluators(kills int, outage time.Duration) {
+	random := rand.New(rand.NewPCG(2, 2))
+	shards := len(f.layout.shards)
+	down := func(d time.Duration, nodes ...int) {
+		f.kill(nodes...)
+		time.Sleep(d)
+		f.start(nodes...)
+		f.awaitReady(nodes...)
+	}
+	for n := range kills {
+		// The kill meets a round.
+		time.Sleep(time.Until(time.Now().Add(45*time.Second).Truncate(15*time.Second)) + time.Duration(random.IntN(3000))*time.Microsecond)
+		down(8*time.Second, f.leader(placement.Number(1+n%shards)))
+	}
+	paused := f.leader(placement.Number(shards))
+	f.isolate(true, paused)
+	time.Sleep(45 * time.Second)
+	f.isolate(false, paused)
+	time.Sleep(45 * time.Second)
+	var all []int
+	for i := 1; i < len(f.nodes); i++ {
+		all = append(all, i)
+	}
+	down(outage, all...)
+}
