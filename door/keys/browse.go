@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
@@ -20,6 +19,7 @@ import (
 // The key is a parameter, because a browser rewrites a path with a segment such as "..".
 //
 //	GET  ?prefix=&after=&limit=   a page of keys of all types, with their sizes and without values
+//	GET  ?separators=&match=      sorted names, with counts by prefix (browsetree.go)
 //	GET  ?size=true               the size of a keyspace that is not in memory (size.go)
 //	GET  ?key=&from=              the beginning of a string, or a page of a collection (browsekey.go)
 //	GET  ?key=&download=true      a whole string
@@ -65,7 +65,8 @@ func (b *Browser) Routes(admit func(*fasthttp.RequestCtx) bool) []door.Route {
 
 // browseRoutes makes a route into one that reads and one that edits.
 func browseRoutes(r door.Route, readsAtLeader func(*fasthttp.RequestCtx) bool, parameters string) []door.Route {
-	read := r.On("GET", r.Path, r.Handle).At(door.AfterBarrier).Accepting("prefix after limit key from download" + parameters)
+	read := r.On("GET", r.Path, r.Handle).At(door.AfterBarrier)
+	read = read.Accepting("prefix after limit key from download separators match type" + parameters)
 	read.Needs = door.Read
 	read.AtLeaderIf = readsAtLeader
 	read.BodyBytesMax = door.Bodyless
@@ -95,9 +96,30 @@ func (b *Browser) shard(ctx *fasthttp.RequestCtx, s door.Shards) placement.Numbe
 	case len(parts) == 1 || ctx.IsPost():
 		return parts[0].Shard
 	default:
-		b.h.serve(ctx, func(ctx *fasthttp.RequestCtx) error { return b.h.listParts(ctx, s, parts) })
+		b.h.serve(ctx, func(ctx *fasthttp.RequestCtx) error { return b.listParts(ctx, s, parts) })
 		return placement.All
 	}
+}
+
+// listParts folds a tree at this node. The shards send ordinary pages, since only those end at a common key.
+func (b *Browser) listParts(ctx *fasthttp.RequestCtx, s door.Shards, parts []placement.Part) error {
+	if !wantsTree(ctx.QueryArgs()) {
+		return b.h.listParts(ctx, s, parts)
+	}
+	var args fasthttp.Args
+	ctx.QueryArgs().CopyTo(&args)
+	for _, name := range treeParameters {
+		args.Del(name)
+	}
+	err := b.h.sendListing(ctx, pageSource{measure: measureStored, read: func(r pageRequest) (pageAnswer, error) {
+		asked := placement.PartsWithPrefix(parts, r.prefix)
+		args.SetBytesV("prefix", r.prefix)
+		args.Set("after", strict.Next(r.after))
+		args.SetUint("limit", min(r.limit, 1+2*r.limit/len(asked)))
+		pages, err := b.h.fetchParts(ctx, s, asked, args.String())
+		return mergePages(pages, r.limit*len(asked)), err
+	}})
+	return unlessRelayed(err)
 }
 
 func (b *Browser) route(ctx *fasthttp.RequestCtx) error {
@@ -110,7 +132,7 @@ func (b *Browser) route(ctx *fasthttp.RequestCtx) error {
 	case err != nil:
 		return err
 	case !t.hasKey && !ctx.IsPost() && !download:
-		return b.list(ctx, t)
+		return b.h.sendListing(ctx, pagesOf(t, func(r pageRequest) (pageAnswer, error) { return b.readPage(ctx, t, r) }))
 	case !t.hasKey:
 		return errKeyMissing
 	}
@@ -157,10 +179,9 @@ func explained(err error) error {
 	return err
 }
 
-func (b *Browser) list(ctx *fasthttp.RequestCtx, t target) error {
-	request, err := b.h.pageRequest(ctx.QueryArgs())
-	size, wrongSize := boolParameter(ctx.QueryArgs(), "size")
-	if err = cmp.Or(err, wrongSize); err == nil {
+func (b *Browser) readPage(ctx *fasthttp.RequestCtx, t target, request pageRequest) (pageAnswer, error) {
+	size, err := boolParameter(ctx.QueryArgs(), "size")
+	if err == nil {
 		request.slots, err = b.h.wantedSlots(ctx)
 	}
 	page := pageAnswer{Rows: []rowAnswer{}}
@@ -186,11 +207,8 @@ func (b *Browser) list(ctx *fasthttp.RequestCtx, t target) error {
 			return len(page.Rows) < request.limit && read < b.h.options.PageBytesMax, nil
 		})
 	}
-	if err != nil {
-		return err
-	}
 	page.Next = strict.Next(next)
-	return door.Respond(ctx, fasthttp.StatusOK, page)
+	return page, err
 }
 
 const stringType = "string"
@@ -216,8 +234,10 @@ func (b *Browser) listInMemory(t target, request pageRequest, page *pageAnswer) 
 		found.Rows = found.Rows[:request.limit]
 		next = found.Rows[request.limit-1].After
 	}
-	for _, row := range found.Rows {
-		page.Rows = append(page.Rows, summary(row.Key, row.Type.String(), int64(row.Size), row.Expires))
+	page.Rows = make([]rowAnswer, len(found.Rows))
+	for i, row := range found.Rows {
+		page.Rows[i] = summary(row.Key, row.Type.String(), int64(row.Size), row.Expires)
+		page.Rows[i].memoryBytes = row.MemoryBytes
 	}
 	if found.Hashed {
 		page.Searched = new(memory.Searched(next))

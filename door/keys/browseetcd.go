@@ -54,7 +54,7 @@ func (h *Handler) HandleEtcd(ctx *fasthttp.RequestCtx, store *revision.Store) {
 		case err != nil:
 			return err
 		case !ctx.QueryArgs().Has("key") && !ctx.IsPost() && !download:
-			return c.list()
+			return h.sendListing(ctx, pageSource{read: c.readPage})
 		case len(c.key) == 0:
 			return errKeyMissing
 		case ctx.IsPost():
@@ -75,11 +75,7 @@ type etcdCall struct {
 
 var errPageFull = errors.New("the page is full")
 
-func (c *etcdCall) list() error {
-	request, err := c.h.pageRequest(c.http.QueryArgs())
-	if err != nil {
-		return err
-	}
+func (c *etcdCall) readPage(request pageRequest) (pageAnswer, error) {
 	span := revision.Span{Start: request.prefix}
 	if len(request.prefix) > 0 {
 		span.End = keyspace.PrefixEnd(request.prefix)
@@ -89,7 +85,7 @@ func (c *etcdCall) list() error {
 	}
 	page := pageAnswer{Rows: []rowAnswer{}}
 	size := 0
-	err = c.store.Read(c.ctx, func(v *revision.View) error {
+	err := c.store.Read(c.ctx, func(v *revision.View) error {
 		return v.Walk(span, 0, func(e revision.Entry) error {
 			if n := len(page.Rows); n == request.limit || size > editBytesMax {
 				page.Next = strict.Next(page.Rows[n-1].key())
@@ -103,9 +99,9 @@ func (c *etcdCall) list() error {
 		})
 	})
 	if err != nil && !errors.Is(err, errPageFull) {
-		return err
+		return page, err
 	}
-	return door.Respond(c.http, fasthttp.StatusOK, page)
+	return page, nil
 }
 
 // load returns errNoKey for an absent key.

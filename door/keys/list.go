@@ -60,6 +60,8 @@ type rowAnswer struct {
 	// Only /kv/browse has these. Size counts the elements of another Kind than string.
 	Kind string      `json:"type,omitempty"`
 	Etcd *etcdAnswer `json:"etcd,omitempty"`
+
+	memoryBytes int64 // for a tree
 }
 
 // setValue shows the size of a large value, and the bytes of any other. A damaged head has neither.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -171,13 +172,37 @@ func (h *Handler) listParts(ctx *fasthttp.RequestCtx, s door.Shards, parts []pla
 	if !ctx.QueryArgs().Has("size") { // A size is that of all keys.
 		parts = placement.PartsWithPrefix(parts, request.prefix)
 	}
+	pages, err := h.fetchParts(ctx, s, parts, "")
+	if err != nil {
+		return unlessRelayed(err)
+	}
+	return door.Respond(ctx, fasthttp.StatusOK, mergePages(pages, request.limit))
+}
+
+// errRelayed says that the refusal of a shard is the response already.
+var errRelayed = errors.New("a shard has refused")
+
+func unlessRelayed(err error) error {
+	if errors.Is(err, errRelayed) {
+		return nil
+	}
+	return err
+}
+
+// fetchParts returns a page of each part. A query that is not empty replaces that of the request.
+func (h *Handler) fetchParts(ctx *fasthttp.RequestCtx, s door.Shards, parts []placement.Part, query string) ([]pageAnswer, error) {
 	fetched := make([]door.Fetched, len(parts))
 	bytesMax := jsonGrowth * (h.options.PageBytesMax + h.options.ValueBytesMax)
 	var all sync.WaitGroup
 	for i := range parts {
 		all.Go(func() {
 			slots := parts[i].Slots.String()
-			fetched[i] = s.Fetch(parts[i].Shard, bytesMax, func(r *http.Request) { r.Header.Set(door.HeaderSlots, slots) })
+			fetched[i] = s.Fetch(parts[i].Shard, bytesMax, func(r *http.Request) {
+				r.Header.Set(door.HeaderSlots, slots)
+				if query != "" {
+					r.URL.RawQuery = query
+				}
+			})
 		})
 	}
 	all.Wait()
@@ -187,13 +212,13 @@ func (h *Handler) listParts(ctx *fasthttp.RequestCtx, s door.Shards, parts []pla
 	for i, f := range fetched {
 		if f.Status != http.StatusOK {
 			f.Send(ctx)
-			return nil
+			return nil, errRelayed
 		}
 		if err := held.Take(int64(readCopies * len(f.Body))); err != nil {
-			return err
+			return nil, err
 		}
 		if err := json.Unmarshal(f.Body, &pages[i]); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	oldest := time.Duration(-1)
@@ -206,7 +231,7 @@ func (h *Handler) listParts(ctx *fasthttp.RequestCtx, s door.Shards, parts []pla
 			ctx.Response.Header.Set(door.HeaderStale, age.String())
 		}
 	}
-	return door.Respond(ctx, fasthttp.StatusOK, mergePages(pages, request.limit))
+	return pages, nil
 }
 
 // mergePages returns the first rows of pages. It ends where the first of them ends that has a next: that shard

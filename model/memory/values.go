@@ -93,6 +93,8 @@ type Listed struct {
 	Others int
 	// Size is set by Summaries: the bytes of a string, or the elements of a collection that is in memory.
 	Size int
+	// MemoryBytes is set by Summaries. It is 0 for a key that is only on disk.
+	MemoryBytes int64
 }
 
 // List returns the next strings whose keys have a prefix. An ordered DB lists them in the order
@@ -133,10 +135,14 @@ func Searched(after []byte) float64 {
 
 func (db *DB) summarize(k *walkedKey, after []byte) Listed {
 	row := Listed{Key: bytes.Clone(k.key), After: after, Value: Value{Type: k.kind, Expires: k.expires}}
+	e := db.find(k.key)
+	if e.exists() {
+		row.MemoryBytes = db.size(&e)
+	}
 	if k.kind == effect.String {
 		row.Size = len(k.value)
 		row.Bytes = beginning(k.value, summaryBytes)
-	} else if e := db.find(k.key); e.exists() {
+	} else if e.exists() {
 		row.Size = db.collection(&e).len()
 	}
 	return row

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 )
 
@@ -30,13 +31,26 @@ func TestEveryNodeBrowsesAllKeys(t *testing.T) {
 			for _, space := range []string{"a", "m"} {
 				page := f.get(i, "/kv/browse/"+space+"?after=5&limit=1")
 				f.contains("a page", page, `{"rows":[{"key":"6","size":3,"type":"string"}],"next":"6"}`)
+				tree := f.get(i, "/kv/browse/"+space+"?match=%5B2-6%5D&from=2&limit=1")
+				f.contains("a tree", tree, `"row":{"key":"3","size":3,"type":"string"}}],"keys":4,`)
 			}
 		}
+
+		for batch := range 5 {
+			var puts []string
+			for k := range 500 {
+				puts = append(puts, fmt.Sprintf(`{"op":"put","key":"u:%d %03d","value":"x"}`, batch, k))
+			}
+			f.demand(1, http.MethodPost, "/kv/v1/a", `{"operations":[`+strings.Join(puts, ",")+`]}`)
+		}
+		f.contains("a tree of several pages", f.get(2, "/kv/browse/a?separators=:&limit=1"),
+			`{"names":[{"name64":"dTo=","group":true,"keys":2500,"bytes":20000}],"keys":2508,"bytes":20032,"measure":"stored"}`)
 
 		const key = "/kv/browse/users?key=k"
 		f.declareCopies(1, `{"copies":3}`)
 		f.demand(2, http.MethodPost, "/kv/commands/users", `[["SET","k","v"],["ZADD","z",1.5,"m"]]`)
 		f.contains("replicated keys", f.get(4, "/kv/browse/users"), `{"key":"z","size":1,"type":"zset"}`)
+		f.contains("replicated keys of a type", f.get(4, "/kv/browse/users?type=zset"), `"type":"zset"}}],"keys":1,`)
 		f.contains("a replicated collection", f.get(3, "/kv/browse/users?key=z"), `[{"name64":"bQ==","value64":"MS41"}]`)
 		f.contains("an edit without a lock", f.editAsShown(2, 3, key), "409 ", "conditions=local")
 		f.declareCopies(1, `{"copies":3,"conditions":"local"}`)
