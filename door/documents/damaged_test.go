@@ -27,6 +27,10 @@ func TestExportCountsDamagedDocuments(t *testing.T) {
 		if err != nil || d.rows.Apply(&damage, kv.Sync) != nil {
 			t.Fatal("the document cannot be damaged:", err)
 		}
+		if padding == 1 {
+			d.do(500, "GET", "/users/_export?whole", "")
+			d.do(500, "POST", "/users/_export", "[]")
+		}
 		body, response := d.do(200, "GET", "/users/_export", "")
 		if got := response.Header.Get(headerDamaged) + response.Trailer.Get(headerDamaged); got != "1" || strings.Count(body, "\n") != 2 {
 			t.Errorf("documents of %d bytes: %d lines, %q damaged", padding, strings.Count(body, "\n"), got)

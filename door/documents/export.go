@@ -14,7 +14,7 @@ import (
 const headerDocuments = "Varve-Documents"
 
 func (c *call) export() error {
-	p := c.request()
+	p := c.pipelineRequest()
 	q, options, format := p.query(), p.bulkOptions(), p.text("format")
 	write := extjson.Append
 	if p.flag("canonical") {
@@ -23,16 +23,26 @@ func (c *call) export() error {
 	if format != "csv" && (options.Fields != nil || options.Delimiter != 0 || options.Exact) {
 		p.fail(badRequest("format", "fields, delimiter and exact belong to csv; JSON takes a projection"))
 	}
+	q.SkipDamaged = !p.flag("whole") // headerDamaged says so, but a browser sees no trailer
+	stages, isPipeline := p.aggregation(), p.hasPipeline(q)
 	if p.err != nil {
 		return p.err
 	}
-	q.SkipDamaged = true // headerDamaged says so
+	open := func() (*document.Cursor, error) {
+		if !isPipeline {
+			return c.open(q, c.streamPlaces)
+		}
+		if err := c.hold(c.streamPlaces); err != nil {
+			return nil, err
+		}
+		return c.store.Aggregate(c.ctx, c.name, stages)
+	}
 	// An empty file for a mistyped name would pass for a backup.
 	collection, err := c.store.Describe(c.ctx, c.name)
 	if err != nil {
 		return err
 	}
-	if value.Len(q.Filter) == 0 && q.Skip+q.Limit == 0 {
+	if !isPipeline && value.Len(q.Filter) == 0 && q.Skip+q.Limit == 0 {
 		c.http.Response.Header.Set(headerDocuments, strconv.FormatInt(collection.Documents, 10))
 	}
 	l := layout{contentType: "application/x-ndjson", write: func(dst []byte, doc value.Value) []byte { return append(write(dst, doc), '\n') }}
@@ -40,11 +50,11 @@ func (c *call) export() error {
 	case "json":
 		l = layout{contentType: "application/json", head: "[\n", between: ",\n", tail: "\n]\n", write: write}
 	case "csv":
-		if l, err = c.tableLayout(q, options); err != nil {
+		if l, err = c.tableLayout(open, options); err != nil {
 			return err
 		}
 	}
-	cursor, err := c.open(q, c.streamPlaces)
+	cursor, err := open()
 	if err != nil {
 		return err
 	}
@@ -57,19 +67,29 @@ func (c *call) export() error {
 }
 
 // tableLayout reads the results once for their columns, unless the request names them.
-func (c *call) tableLayout(q document.Query, o bulk.Options) (layout, error) {
+func (c *call) tableLayout(open func() (*document.Cursor, error), o bulk.Options) (layout, error) {
+	var check func(doc []byte) error
 	if o.Fields == nil {
-		var err error
-		if o.Fields, err = c.columns(q); err != nil {
+		paths, err := c.columns(open)
+		if err != nil {
 			return layout{}, err
+		}
+		o.Fields = paths.List()
+		// The second reading may meet other documents.
+		check = func(doc []byte) error {
+			if err := paths.Add(doc); err != nil || len(paths.List()) == len(o.Fields) {
+				return err
+			}
+			return badRequest("fields", "the field %.100q appeared after the columns were chosen; name the columns, or export JSON",
+				paths.List()[len(o.Fields)])
 		}
 	}
 	table := bulk.NewTable(o.Fields, cmp.Or(o.Delimiter, ','), o.Exact)
-	return layout{contentType: "text/csv; charset=utf-8", head: table.Header(), write: table.AppendRow}, nil
+	return layout{contentType: "text/csv; charset=utf-8", head: table.Header(), write: table.AppendRow, check: check}, nil
 }
 
-func (c *call) columns(q document.Query) ([]string, error) {
-	cursor, err := c.open(q, c.streamPlaces)
+func (c *call) columns(open func() (*document.Cursor, error)) (*bulk.Paths, error) {
+	cursor, err := open()
 	if err != nil {
 		return nil, err
 	}
@@ -80,5 +100,5 @@ func (c *call) columns(q document.Query) ([]string, error) {
 			return nil, err
 		}
 	}
-	return paths.List(), cursor.Err()
+	return &paths, cursor.Err()
 }

@@ -38,6 +38,15 @@ func (p *parameters) aggregation() document.Aggregation {
 	return document.Aggregation{Stages: p.documents("pipeline"), Hint: q.Hint, Collation: q.Collation, Let: q.Let}
 }
 
+// hasPipeline reports whether a pipeline takes the place of q, and refuses a request with both.
+func (p *parameters) hasPipeline(q document.Query) bool {
+	_, has := p.values["pipeline"]
+	if has && (q.Filter != nil || q.Sort != nil || q.Projection != nil || q.Skip+q.Limit != 0) {
+		p.fail(badRequest("pipeline", "goes only with hint, collation and let; put the rest into its stages"))
+	}
+	return has
+}
+
 // writer returns how documents become JSON.
 func (p *parameters) writer() func([]byte, value.Value) []byte {
 	if p.flag("exact") {
@@ -156,6 +165,10 @@ func (c *call) aggregate() error {
 	p := c.pipelineRequest()
 	p.require("pipeline", "it is an array of stages")
 	stages := p.aggregation()
+	// A stage that writes stays the last one, so that its refusal gives the true reason.
+	if limit := p.count("limit"); limit > 0 && document.Target(c.name, stages.Stages) == "" {
+		stages.Stages = append(stages.Stages, value.Field("$limit", value.Int64(limit)).Data)
+	}
 	if err := cmp.Or(p.err, c.hold(c.streamPlaces)); err != nil {
 		return err
 	}
@@ -171,10 +184,7 @@ func (c *call) aggregate() error {
 func (c *call) explain() error {
 	p := c.pipelineRequest()
 	q, stages := p.query(), p.aggregation()
-	_, isPipeline := p.values["pipeline"]
-	if isPipeline && (q.Filter != nil || q.Sort != nil || q.Projection != nil || q.Skip+q.Limit != 0) {
-		p.fail(badRequest("pipeline", "goes only with hint, collation and let; put the rest into its stages"))
-	}
+	isPipeline := p.hasPipeline(q)
 	err := cmp.Or(p.err, c.hold(c.queryPlaces))
 	if err != nil {
 		return err

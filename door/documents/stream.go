@@ -32,6 +32,7 @@ type layout struct {
 	contentType         string
 	head, between, tail string
 	write               func(dst []byte, doc value.Value) []byte
+	check               func(doc []byte) error // refuses a document of which write would lose a part; may be nil
 }
 
 // results is the body of an answer, made from a cursor while the client reads it. An error
@@ -154,6 +155,9 @@ func (r *results) fill(ctx context.Context) {
 				r.piece = append(r.piece, r.between...)
 			}
 			r.piece = r.write(r.piece, value.Document(r.cursor.Document()))
+			if r.check != nil {
+				r.err = r.check(r.cursor.Document())
+			}
 		} else if r.err = r.cursor.Err(); r.err == nil {
 			r.piece, r.err = append(r.piece, r.tail...), io.EOF
 			r.header.Set(headerDamaged, strconv.Itoa(r.cursor.Damaged()))
