@@ -219,6 +219,7 @@ func (db *DB) listHashed(p *Listing, prefix, after []byte) error {
 		return db.walk(binary.BigEndian.AppendUint64(nil, from), func(k *walkedKey) bool { return visit(k, binary.BigEndian.Uint64(k.place)) })
 	}
 	items, end := db.hashedFrom(from, prefix)
+	p.Rows = slices.Grow(p.Rows, min(len(items), pageValuesMax))
 	for _, item := range items {
 		if k := db.walked(item.Ref); !visit(&k, item.Key) {
 			return nil
@@ -233,14 +234,18 @@ func (db *DB) listHashed(p *Listing, prefix, after []byte) error {
 // hashedFrom returns the keys with a prefix whose hashes lie in [from, end), in that order. An
 // end of 0 is behind all hashes.
 func (db *DB) hashedFrom(from uint64, prefix []byte) (items []arena.Item, end uint64) {
-	count := pageKeysMax
-	if len(prefix) == 0 {
-		count = pageValuesMax + pageValuesMax/4
-	}
-	refs, cursor := db.keys.Scan(nil, arena.CursorAt(from), count)
-	for _, ref := range refs {
-		if key := db.arena.Name(ref); bytes.HasPrefix(key, prefix) && db.arena.Hash(key) >= from {
-			items = append(items, arena.Item{Key: db.arena.Hash(key), Ref: ref})
+	const stride = pageValuesMax / 8
+	var refs []arena.Ref
+	cursor := arena.CursorAt(from)
+	for range pageKeysMax / stride {
+		refs, cursor = db.keys.Scan(refs[:0], cursor, stride)
+		for _, ref := range refs {
+			if key := db.arena.Name(ref); bytes.HasPrefix(key, prefix) && db.arena.Hash(key) >= from {
+				items = append(items, arena.Item{Key: db.arena.Hash(key), Ref: ref})
+			}
+		}
+		if cursor == 0 || len(items) >= pageValuesMax {
+			break
 		}
 	}
 	slices.SortFunc(items, func(a, b arena.Item) int { return cmp.Compare(a.Key, b.Key) })
