@@ -7,6 +7,7 @@ import { Reasons, useWriting } from './browse/ask'
 import { NewDocument } from './browse/document'
 import { SlowQueries, type SlowQuery } from './browse/explain'
 import { Find } from './browse/find'
+import { Loading } from './browse/progress'
 import { count, counted, formatNumber, visible } from './format'
 import { Card, Facts, Long, Problem, useData, Warnings } from './parts'
 import { formatRoute, type Route } from './route'
@@ -47,6 +48,7 @@ export function DocumentsPage({ route }: { route: Route }) {
   return (
     <>
       <Problem error={error ?? access.error} />
+      {!data && !error && !access.error && <Card title="Documents"><Loading /></Card>}
       {data && data.unreached.length > 0 && <Warnings all={[`The uses and slow queries of ${data.unreached.join(', ')} are missing: no response.`]} />}
       {data && (name === null ? <Stored overview={data} /> : <>
         <p class="way-up"><a href={formatRoute('documents', new URLSearchParams())}>All collections</a></p>

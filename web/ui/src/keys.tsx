@@ -1,6 +1,7 @@
 // The parts of the keyspaces page that cover both engines: hot keys, and policies.
 
 import { getKV, type KeyPart } from './api'
+import { Loading } from './browse/progress'
 import { keyOf, keysLink, measure, roughly, type Size } from './browse/source'
 import { formatNumber, quoted, visible } from './format'
 import { list } from './nodes'
@@ -28,6 +29,7 @@ export function HotKeys() {
   return (
     <Card title="Hot keys" aside={<span class="note">estimated over the last 20 seconds</span>}>
       <Problem error={error} />
+      {!data && !error && <Loading />}
       {data && data.unreached.length > 0 && <p class="warning" role="status">These nodes did not respond: {visible(data.unreached.join(', '))}.</p>}
       {data && (data.keys.length === 0 ? <p class="empty">No key stands out.</p> : (
         <Bars unit="requests per second" onPick={open} rows={data.keys.map((k) => ({
@@ -66,6 +68,7 @@ export function Policies() {
   return (
     <Card title="Keyspaces over HTTP" aside={data?.next && <span class="note">the first {data.spaces.length}</span>}>
       <Problem error={error} />
+      {!data && !error && <Loading />}
       {data && (data.spaces.length === 0 ? <p class="empty">There is none yet. The first PUT to /kv/v1/NAME/KEY creates one.</p> : (
         <table class="result stacked-rows" aria-label="Policies">
           <thead><tr><th>Keyspace</th><th>Engine</th><th class="number">Keys</th><th class="number">Size</th>{placed && <th>Lies on</th>}<th>Policy</th></tr></thead>

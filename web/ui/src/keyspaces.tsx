@@ -2,6 +2,8 @@
 
 import { ofNode, useAccess } from './access'
 import { get } from './api'
+import { MemoryByPrefix } from './browse/prefixes'
+import { Loading } from './browse/progress'
 import { keysLink } from './browse/source'
 import { count, counted, formatNumber, quoted, visible } from './format'
 import { HotKeys, Policies } from './keys'
@@ -46,6 +48,7 @@ function AllKeyspaces({ route }: { route: Route }) {
   return (
     <>
       <Problem error={error ?? access.error} />
+      {!data && !absent && !error && !access.error && <Card title="Keyspaces in memory"><Loading /></Card>}
       {absent ? <Card title="Keyspaces in memory"><p class="empty">{absent}</p></Card> : data && <Served status={data} name={route.parameters.get('name') ?? `redis:${route.parameters.get('database')}`} />}
       {access.data?.wholeNode && <><HotKeys /><Policies /></>}
     </>
@@ -106,13 +109,14 @@ function Overview({ all, chosen }: { all: Keyspace[]; chosen?: Keyspace }) {
 function Details({ keyspace: k }: { keyspace: Keyspace }) {
   const types = k.types.filter((t) => t.keys > 0).sort((a, b) => b.bytes - a.bytes)
   return (
-    <div class="columns">
+    <div class="columns even">
       <Card title={`Memory by type in ${k.name}`}>
         <Bars unit="bytes" rows={types.map((t) => ({ name: t.type, value: t.bytes, text: `${counted(t.keys, 'key')} · ${bytes(t.bytes)}` }))} />
       </Card>
       <Card title={`Largest keys in ${k.name}`} aside={k.name !== 'redis:cluster' && <a href={keysLink({ space: k.name })}>Browse its keys</a>}>
         <Bars unit="bytes" rows={k.largest.map((l) => ({ name: l.key || '""', value: l.bytes, text: `${l.type}${l.type === 'string' ? '' : ` of ${count(l.elements)}`} · ${bytes(l.bytes)}` }))} />
       </Card>
+      {k.name !== 'redis:cluster' && <MemoryByPrefix key={k.name} space={k.name} keys={k.keys} />}
     </div>
   )
 }

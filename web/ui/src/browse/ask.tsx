@@ -107,11 +107,11 @@ export const Reasons = ({ all }: { all: (string | undefined)[] }) => (
 )
 
 // Pager leads to the first page and to the next. The browser's way back leads to the one before.
-export const Pager = ({ first, next, more = 'Next page' }: { first?: string; next?: string; more?: string }) => (
+export const Pager = ({ first, next }: { first?: string; next?: string }) => (
   first || next ? (
     <div class="toolbar pager">
       {first && <a key="first" class="button" href={first}>First page</a>}
-      {next && <a key="next" class="button" href={next}>{more}</a>}
+      {next && <a key="next" class="button" href={next}>Next page</a>}
     </div>
   ) : null
 )

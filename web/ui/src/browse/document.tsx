@@ -11,12 +11,21 @@ import { indented, member } from './json'
 // A Finding is the state of the documents page. Its id is JSON.
 export interface Finding {
   collection: string; filter?: string; sort?: string; projection?: string; cursor?: string; id?: string; explain?: string
+  pipeline?: string // takes the place of filter, sort and projection
 }
 
 export const documentsLink = (view: Finding) =>
   formatRoute('documents', new URLSearchParams(Object.entries(view).filter(([, value]) => value)))
 
 export const collectionPath = (collection: string) => `docs/${encodeURIComponent(collection)}`
+
+// askQuery sends the query or the pipeline of a view to a route of its collection. Empty parameters are left out.
+export function askQuery(view: Finding, route: string, more: Record<string, string>, signal: AbortSignal) {
+  const { collection, pipeline, filter = '', sort = '', projection = '' } = view
+  const all = pipeline ? more : { filter: filter.trim(), sort: sort.trim(), projection: projection.trim(), ...more }
+  const query = new URLSearchParams(Object.entries(all).filter(([, value]) => value !== ''))
+  return askKV(`${collectionPath(collection)}/${route}?${query}`, pipeline ? { method: 'POST', body: pipeline, signal } : { signal })
+}
 
 // idSegment writes an id so that the server cannot take a number for a string.
 export function idSegment(id: string): string {
@@ -60,7 +69,7 @@ export function OneDocument({ view, turn, onChange }: { view: Finding; turn: num
   }
   return (
     <section class="card stored" aria-label="Document">
-      <header><h2 ref={heading} tabIndex={-1}><Long text={view.id!} /></h2><a href={list}>Close</a></header>
+      <header><h2 ref={heading} tabIndex={-1}><Long text={view.id!.replace(/^\{"\$oid":"(\w+)"\}$/, '$1')} /></h2><a href={list}>Close</a></header>
       <Problem error={error} />
       {data === null && <p class="empty">There is no such document. Somebody may have deleted it.</p>}
       {data && !error && <>

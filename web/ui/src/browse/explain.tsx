@@ -32,11 +32,11 @@ export function story({ plan, keys_examined: keys, documents_examined: documents
 
 const Advice = ({ index }: { index?: string }) => (index ? <p class="warning">An index on <code>{visible(index)}</code> would help.</p> : null)
 
-export function Explained({ explanation: e, collection }: { explanation: Explanation; collection: string }) {
+export function Explained({ explanation: e, collection, subject }: { explanation: Explanation; collection: string; subject: string }) {
   return (
     <section class="explained" aria-label="Explanation">
       <p role="status">
-        The first page has {counted(e.returned, 'document')} and took {formatNumber(e.seconds, 'seconds', 3)}. {visible(story(e))}
+        {subject} has {counted(e.returned, 'document')} and took {formatNumber(e.seconds, 'seconds', 3)}. {visible(story(e))}
       </p>
       <Advice index={e.suggested_index} />
       {e.suggested_index && (

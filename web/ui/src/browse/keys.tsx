@@ -3,14 +3,15 @@
 import { useState } from 'preact/hooks'
 import { ofNode, useAccess } from '../access'
 import { get } from '../api'
-import { beginning, formatNumber } from '../format'
 import { Card, Problem, useData, Warnings } from '../parts'
 import type { Route } from '../route'
 import { useChange } from '../store'
-import { Field, Pager, Reasons, useWriting } from './ask'
+import { Field, Reasons, useWriting } from './ask'
 import { NewKey } from './edits'
-import { Key, remaining } from './key'
-import { etcd, keyOf, keysLink, kindName, listKeys, listSpaces, sizeText, type Page, type Row, type View } from './source'
+import { Key } from './key'
+import { Loading } from './progress'
+import { etcd, keysLink, kindName, listSpaces, type Kind, type View } from './source'
+import { KeyTree } from './tree'
 import '../operate.css'
 
 interface Choice { name: string; group: string }
@@ -40,6 +41,7 @@ export function KeysPage({ route }: { route: Route }) {
     <>
       <Problem error={choices.error ?? access.error} />
       <Warnings all={choices.warnings} />
+      {!choices.data && !choices.error && !access.error && <Card title="Keys"><Loading /></Card>}
       {choices.data && <Browser view={view} choices={choices.data} onCreate={choices.again} />}
     </>
   )
@@ -50,7 +52,7 @@ function Browser({ view, choices, onCreate }: { view: View; choices: Choice[]; o
   const [creating, setCreating] = useState(false)
   const refusal = useWriting()
   const refresh = () => setTurn((n) => n + 1)
-  const { space, prefix, after, key } = view
+  const { space, prefix, match, type, by, key } = view
   return (
     <>
       <Card title="Keys" aside={<button type="button" disabled={refusal !== ''} onClick={() => setCreating(true)}>New key</button>}>
@@ -60,25 +62,33 @@ function Browser({ view, choices, onCreate }: { view: View; choices: Choice[]; o
       {creating && <NewKey view={view} onClose={(created) => {
         setCreating(false)
         if (!created) return
-        location.assign(keysLink(created.space === space ? { space, prefix, ...created } : created))
+        location.assign(keysLink(created.space === space ? { space, prefix, by, ...created } : created))
         onCreate()
         refresh()
       }} />}
       {space === undefined ? <p class="empty">There is no keyspace yet. The first key creates one.</p> : (
         <div class={key === undefined ? undefined : 'browsing'}>
           {key !== undefined && <Key key={JSON.stringify([space, key])} view={view} turn={turn} onChange={refresh} />}
-          <KeyList key={JSON.stringify([space, prefix, after])} view={view} turn={turn} />
+          <KeyTree key={JSON.stringify([space, prefix, match, type, by])} view={view} turn={turn} />
         </div>
       )}
     </>
   )
 }
 
+const kinds: Kind[] = ['string', 'hash', 'list', 'set', 'zset', 'stream']
+const groupings = [['', ': and /'], [':', ': colon'], ['/', '/ slash'], ['.', '. dot'], ['_', '_ underscore'], ['-', '- hyphen'], ['none', 'nothing']]
+
 function Search({ view, choices, onAgain }: { view: View; choices: Choice[]; onAgain(): void }) {
-  const { space } = view
-  const [prefix, setPrefix] = useState(view.prefix ?? '')
-  useChange(JSON.stringify([space, view.prefix]), () => setPrefix(view.prefix ?? ''))
-  const search = () => (prefix === (view.prefix ?? '') && !view.after ? onAgain() : location.assign(keysLink({ space, prefix })))
+  const { space, type, by } = view
+  const given = { prefix: view.prefix ?? '', match: view.match ?? '' }
+  const [typed, setTyped] = useState(given)
+  useChange(JSON.stringify([space, given]), () => setTyped(given))
+  const search = (change?: View) => {
+    const link = keysLink({ space, ...typed, type, by, ...change })
+    return link === keysLink({ space, ...given, type, by }) ? onAgain() : location.assign(link)
+  }
+  const onlyStrings = space === etcd || choices.some((c) => c.name === space && c.group === groups.disk)
   return (
     <form class="search-data" role="search" onSubmit={(e) => { e.preventDefault(); search() }}>
       <label class="field"><span>Keyspace</span>
@@ -90,69 +100,22 @@ function Search({ view, choices, onAgain }: { view: View; choices: Choice[]; onA
           <optgroup label="etcd"><option value={etcd}>etcd’s keys</option></optgroup>
         </select>
       </label>
-      <Field label="Prefix" value={prefix} set={setPrefix} hint={'such as user: or \\xff'} />
+      <Field label="Prefix" value={typed.prefix} set={(prefix) => setTyped((t) => ({ ...t, prefix }))} hint={'such as user: or \\xff'} />
+      <Field label="Pattern" value={typed.match} set={(match) => setTyped((t) => ({ ...t, match }))} hint="such as user:*:profile" />
+      {(type || !onlyStrings) && (
+        <label class="field"><span>Of type</span>
+          <select aria-label="Of type" value={type ?? ''} onChange={(e) => search({ type: e.currentTarget.value })}>
+            <option value="">any</option>
+            {kinds.map((kind) => <option key={kind} value={kind}>{kindName(kind)}</option>)}
+          </select>
+        </label>
+      )}
+      <label class="field"><span>Group by</span>
+        <select aria-label="Group by" value={by ?? ''} onChange={(e) => search({ by: e.currentTarget.value })}>
+          {groupings.map(([value, text]) => <option key={value} value={value}>{text}</option>)}
+        </select>
+      </label>
       <button type="submit" class="primary" disabled={space === undefined}>Search</button>
     </form>
-  )
-}
-
-function KeyList({ view, turn }: { view: View; turn: number }) {
-  const { data, warnings, error, loading } = useData(`keys ${turn}`, (signal) => listKeys(view, signal))
-  const { space, prefix } = view
-  const unfinished = data?.next !== undefined && data.searched !== undefined && prefix
-  return (
-    <Card title={`Keys in ${space === etcd ? 'etcd' : space}`} class="key-list"
-      aside={loading && <span class="spinner" role="status" aria-label="Searching" />}>
-      <Problem error={error} />
-      <Warnings all={warnings} />
-      {data && !error && (data.rows.length > 0 ? <Rows view={view} rows={data.rows} /> : <p class="empty">{nothing(view, data)}</p>)}
-      {data?.searched !== undefined && (data.rows.length > 1 || unfinished) && (
-        <p class="note" role="status">
-          This database is a hash table, so its keys come in no order.
-          {unfinished && ` A search reads all of them in short steps, and has read ${formatNumber(data.searched, 'ratio', 2)} so far.`}
-        </p>
-      )}
-      <Pager first={view.after && keysLink({ space, prefix })} next={data?.next && keysLink({ space, prefix, after: data.next })}
-        more={unfinished ? 'Search further' : undefined} />
-    </Card>
-  )
-}
-
-function nothing({ prefix, after }: View, page: Page): string {
-  if (page.next) return 'No key was found so far.'
-  if (after) return 'There are no further keys.'
-  return prefix ? 'No key has this prefix. It is no pattern: * stands for itself.' : 'There are no keys here.'
-}
-
-// A collection whose elements are not in memory has no size.
-const figure = ({ type, size = 0, etcd }: Row) =>
-  (etcd ? `revision ${etcd.revision}` : size > 0 || type === 'string' ? sizeText(type, size) : '')
-
-function Rows({ view, rows }: { view: View; rows: Row[] }) {
-  const ofEtcd = view.space === etcd
-  return (
-    <table class="result stacked-rows wrapped keyspaces" aria-label="Keys">
-      <thead>
-        <tr><th>Key</th><th>{ofEtcd ? 'Version' : 'Type'}</th><th class="number">{ofEtcd ? 'Changed' : 'Size'}</th><th>{ofEtcd ? 'Lease' : 'Expires'}</th></tr>
-      </thead>
-      <tbody>
-        {rows.map((row) => {
-          const key = keyOf(row)
-          return (
-            <tr key={key}>
-              <td class="line">
-                <a href={keysLink({ ...view, key, from: undefined })} aria-current={key === view.key}>
-                  <code>{key.trim() === '' ? `"${key}"` : beginning(key, 200)}</code>
-                </a>
-                {Boolean(row.concurrent) && <> <em class="state suspect">concurrent values</em></>}
-              </td>
-              <td class="when" data-label={ofEtcd ? 'Version' : undefined}>{row.etcd?.version ?? kindName(row.type)}</td>
-              <td class="number">{figure(row)}</td>
-              <td class="when" data-label={ofEtcd ? 'Lease' : 'Expires'}>{row.etcd?.lease ?? (row.expires && remaining(row.expires))}</td>
-            </tr>
-          )
-        })}
-      </tbody>
-    </table>
   )
 }

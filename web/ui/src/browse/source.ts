@@ -12,7 +12,6 @@ export const etcd = 'etcd:keys'
 export type Kind = 'string' | 'hash' | 'list' | 'set' | 'zset' | 'stream'
 export interface Revisions { revision: number; created: number; version: number; lease?: string; lease_ttl?: number }
 export interface Row { key?: string; key64?: string; type: Kind; size?: number; expires?: string; concurrent?: number; etcd?: Revisions }
-export interface Page { rows: Row[]; next?: string; searched?: number; warning?: string }
 export interface Element { name64: string; value64?: string; fields64?: string[]; cut?: boolean }
 export interface Shown {
   type: Kind; size: number; etag: string; expires?: string; content_type?: string; value64?: string
@@ -26,7 +25,7 @@ export interface Edit {
 export interface Size { keys: number; bytes: number; accuracy: 'exact' | 'estimated' | 'at least' }
 
 // A View is the state of the keys page.
-export interface View { space?: string; prefix?: string; after?: string; key?: string; from?: string }
+export interface View { space?: string; prefix?: string; match?: string; type?: string; by?: string; key?: string; from?: string }
 
 export const keysLink = (view: View) =>
   formatRoute('keys', new URLSearchParams(Object.entries(view).filter(([name, value]) => value || (name === 'key' && value === ''))))
@@ -48,32 +47,16 @@ export function roughly(size: Size, figure: 'keys' | 'bytes'): string {
   return (size.accuracy === 'exact' ? '' : 'at least ') + (figure === 'keys' ? count(n) : formatNumber(n, 'bytes'))
 }
 
-const path = (space: string) => (space === etcd ? 'etcd' : `browse/${encodeURIComponent(space)}`)
+export const path = (space: string) => (space === etcd ? 'etcd' : `browse/${encodeURIComponent(space)}`)
 const keyPath = (space: string, key: string) => `${path(space)}?key=${toParameter(unescape(key))}`
 
 export const downloadLink = (space: string, key: string) => `./kv/${keyPath(space, key)}&download=true`
 
-async function load<T>(path: string, signal: AbortSignal): Promise<Required<Omit<Reply<T>, 'infos' | 'gaps'>>> {
+export async function load<T>(path: string, signal: AbortSignal): Promise<Required<Omit<Reply<T>, 'infos' | 'gaps'>>> {
   const response = await askKV(path, { signal })
   const stale = response.headers.get('X-Varve-Stale')
   const warnings = [response.headers.get('Varve-Warning'), stale && `This may be ${stale} old.`]
   return { data: await response.json() as T, warnings: warnings.filter((w): w is string => Boolean(w)) }
-}
-
-const pageRows = 50
-const searchMillis = 2000
-
-// listKeys fills a page. Each step of the server is short and may find nothing, so it goes on for a while.
-export async function listKeys({ space = '', prefix = '', after = '' }: View, signal: AbortSignal): Promise<Reply<Page>> {
-  const [rows, warnings, end] = [[] as Row[], new Set<string>(), Date.now() + searchMillis]
-  for (;;) {
-    const query = `prefix=${toParameter(unescape(prefix))}&after=${encodeURIComponent(after)}&limit=${pageRows - rows.length}`
-    const reply = await load<Page>(`${path(space)}?${query}`, signal)
-    rows.push(...reply.data.rows)
-    for (const w of [...reply.warnings, reply.data.warning]) if (w) warnings.add(w)
-    after = reply.data.next ?? ''
-    if (!after || rows.length >= pageRows || Date.now() > end) return { data: { ...reply.data, rows }, warnings: [...warnings] }
-  }
 }
 
 // showKey gives null for a key that is not there.

@@ -45,7 +45,8 @@ async function onDisk(s, page, look, at) {
   await ask(at, 'PUT', 'v1/config/app%2F..%2F100%25%FF?ttl=2h', `{"id":9007199254740993,"note":"${markup}"}`, { 'Content-Type': 'application/json' })
   const stored = () => ask(at, 'GET', 'v1/config/app%2F..%2F100%25%FF')
   await s.go(page, '#/keys?space=config', at)
-  await follow('Next page')
+  await click('user:')
+  await click('Show more')
   await sees('user:99')
   await type('Prefix', 'app/')
   await click('Search')
@@ -97,6 +98,46 @@ async function inRedis(s, page, look, at) {
   await sees('kind: login, user: ada')
 }
 
+async function inTree(s, page, look, at) {
+  const { click, follow, sees, type } = hands(s, page)
+  const names = () => page.getByRole('table', { name: 'Keys' }).locator('code').allTextContents()
+  await s.go(page, '#/keyspaces', at)
+  await sees(/^40,000 keys · /)
+  await look.check('prefixes')
+  await follow('Browse its keys')
+  await sees(/^40,009 keys, .* of memory/)
+  await click('user:')
+  await click('user:1:')
+  await sees('user:1:visits')
+  const tree = (await names()).join(' ')
+  s.check(tree === 'cart:7 session: user: user:0: user:1: user:1:profile user:1:visits user:2: events queue', `the tree is ${tree}`)
+  await look.check('key-tree')
+  await page.getByLabel('Of type').selectOption('hash')
+  await sees(/^4 keys, /)
+  await type('Pattern', 'user:*:profile')
+  await click('Search')
+  await sees(/^3 keys, /)
+  await sees('user:2:profile')
+
+  // A count that breaks off says that it is partial, and goes on from there.
+  page.tolerant = true
+  await page.route(/browse.*after=\w/, (route) => route.abort(), { times: 1 })
+  await s.go(page, '#/keys?space=redis:0', at)
+  await sees('The counts are partial')
+  await sees(/^at least [\d,]+ keys$/)
+  await look.check('key-partial')
+  await click('Count further')
+  await sees(/^40,009 keys, /)
+  page.tolerant = false
+
+  await page.route('**/status/keyspaces', () => {})
+  for (const [hash, name] of [['#/keyspaces', 'Keyspaces in memory'], ['#/keys', 'Keys']]) {
+    await page.goto(at + hash)
+    await page.locator('.card', { has: page.getByRole('heading', { name, exact: true }) }).getByText('Loading…').waitFor()
+  }
+  await page.unroute('**/status/keyspaces')
+}
+
 async function inEtcd(s, page, look, at) {
   const { click, sees, type, confirm, closed } = hands(s, page)
   await s.go(page, '#/keys?space=etcd:keys', at)
@@ -121,18 +162,49 @@ export async function browseKeys(s) {
     await ask(at, 'PUT', 'v1/config/film', Uint8Array.from({ length: 2 << 20 }, (_, i) => i % 128))
     await send(port, [
       ['HSET', 'cart:7', markup, '1', 'coupon', 'WINTER'], ['RPUSH', 'queue', ...times(5000, (i) => `letter ${i}`)],
-      ['XADD', 'events', '*', 'kind', 'login', 'user', 'ada'], ['MSET', ...times(60000, (i) => `session:${i}`)],
+      ['XADD', 'events', '*', 'kind', 'login', 'user', 'ada'], ['MSET', ...times(80000, (i) => `session:${i}`)],
+      ...times(3, (i) => ['HSET', `user:${i}:profile`, 'name', 'Ada']), ...times(3, (i) => ['INCR', `user:${i}:visits`]),
     ])
     await eachLook(s, async (page, look) => {
-      for (const task of [inRedis, inEtcd, onDisk]) await task(s, page, look, at)
+      for (const task of [inTree, inRedis, inEtcd, onDisk]) await task(s, page, look, at)
     }, { at })
   })
+}
+
+async function inTable(s, page, look, at) {
+  const { click, sees, type } = hands(s, page)
+  const exported = async (format) => {
+    const [download] = await Promise.all([page.waitForEvent('download'), click(`Export ${format}`)])
+    return text(await download.createReadStream())
+  }
+  await s.go(page, '#/documents?collection=shop.payments', at)
+  for (const cell of [/^[\da-f]{24}$/, /^2026-01-1\d \d\d:\d\d:00$/, /^19\.90$/, /^9007199254740993$/]) await sees(cell)
+  const all = JSON.parse(await exported('JSON'))
+  s.check(all.length === 150 && all[149].account.$numberLong === '9007199254740993', 'the export has lost documents or digits')
+  await look.check('document-table')
+  await click('Pipeline')
+  await sees('These are the first 100 results')
+  await type('Stages', '[{$group: {_id: "$account", sum: {$sum: "$amount"}}}]')
+  await click('Explain')
+  await sees('The result has 1 document')
+  await sees(/^2985\.00$/)
+  const table = await exported('CSV')
+  s.check(table === '_id,sum\n9007199254740993,2985.00\n', `the export of a pipeline is ${table}`)
+  await look.check('pipeline')
+  page.tolerant = true
+  await type('Stages', '[{$out: "orders"}]')
+  await click('Run')
+  await sees('it needs the MongoDB protocol and the scope write')
 }
 
 export async function browseDocuments(s) {
   if (!process.env.BINARY) return
   await withServer('global: {}\n', [], async (at) => {
     await ask(at, 'POST', 'docs/shop.orders', JSON.stringify(times(300, (i) => ({ total: i, city: `town ${i % 100}`, note: markup }))))
+    await ask(at, 'POST', 'docs/shop.payments', JSON.stringify(times(150, (i) => ({
+      at: { $date: '2026-01-15T12:00:00Z' }, amount: { $numberDecimal: '19.90' }, account: { $numberLong: '9007199254740993' },
+      payer: { name: `customer ${i}`, tags: ['new'] },
+    }))))
     await eachLook(s, async (page, look) => {
       const { click, follow, sees, type, confirm, closed } = hands(s, page)
       await s.go(page, '#/documents', at)
@@ -146,7 +218,7 @@ export async function browseDocuments(s) {
       await type('Projection', 'total')
       await click('Find')
       await follow('Next page')
-      await sees('total: 279')
+      await sees(/^279$/)
 
       const typed = '"_id":"../a%","n":{"$numberLong":"5"},"x":1.0,"at":{"$date":"2026-01-31T19:40:00Z"},"by":{"$oid":"0123456789abcdef01234567"}'
       await click('New document')
@@ -163,6 +235,7 @@ export async function browseDocuments(s) {
       await look.check('document')
       await click('Delete for good')
       await sees('20 of 300')
+      await inTable(s, page, look, at)
     }, { at })
   })
 }
