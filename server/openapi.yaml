@@ -1219,7 +1219,10 @@ paths:
         - {name: after, in: query, schema: {type: string}, description: 'The next of the page before, which may have been empty.'}
         - {name: limit, in: query, schema: {type: integer, default: 100, maximum: 1000}}
         - {name: key, in: query, schema: {type: string}, description: 'Shows this key: the first 256 KiB of a string, or about 100 elements.'}
-        - {name: from, in: query, schema: {type: string}, description: The next of the page of elements before.}
+        - {name: from, in: query, schema: {type: string}, description: 'With key, the next of the page of elements before. In a count, only the names behind this name.'}
+        - {name: separators, in: query, schema: {type: string}, description: 'Counts keys in groups, which end at the first of these characters behind prefix. The response is one step of the count: its first names (groups, then keys), and its total keys and bytes. Add up the steps until there is no next, and keep the first limit names.'}
+        - {name: match, in: query, schema: {type: string}, description: 'Counts only keys that match this pattern of SCAN. The response is as with separators.'}
+        - {name: type, in: query, schema: {type: string, enum: [string, hash, list, set, zset, stream]}, description: 'Counts only keys of this type. The response is as with separators.'}
         - {name: download, in: query, schema: {type: boolean}, description: Sends the whole string of key.}
         - {name: size, in: query, schema: {type: boolean}, description: 'Tells the size of a keyspace of engine disk or crdt, over all shards.'}
       responses:
@@ -1251,7 +1254,10 @@ paths:
         - {name: after, in: query, schema: {type: string}, description: 'The next of the page before, which may have been empty.'}
         - {name: limit, in: query, schema: {type: integer, default: 100, maximum: 1000}}
         - {name: key, in: query, schema: {type: string}, description: 'Shows this key: the first 256 KiB of a string, or about 100 elements.'}
-        - {name: from, in: query, schema: {type: string}, description: The next of the page of elements before.}
+        - {name: from, in: query, schema: {type: string}, description: 'With key, the next of the page of elements before. In a count, only the names behind this name.'}
+        - {name: separators, in: query, schema: {type: string}, description: 'Counts keys in groups, which end at the first of these characters behind prefix. The response is one step of the count: its first names (groups, then keys), and its total keys and bytes. Add up the steps until there is no next, and keep the first limit names.'}
+        - {name: match, in: query, schema: {type: string}, description: 'Counts only keys that match this pattern of SCAN. The response is as with separators.'}
+        - {name: type, in: query, schema: {type: string, enum: [string, hash, list, set, zset, stream]}, description: 'Counts only keys of this type. The response is as with separators.'}
         - {name: download, in: query, schema: {type: boolean}, description: Sends the whole string of key.}
       responses:
         '200': {description: 'rows and next; or the key with its type, size, etag, expires, and value64 or elements. refusals says which edits cannot work.'}
@@ -1536,7 +1542,7 @@ paths:
       tags: [keyspaces]
       summary: 'Runs a pipeline'
       x-example: 'curl ''http://127.0.0.1:7480/kv/docs/users/_aggregate?pipeline=%5B%5D'''
-      parameters: [{name: pipeline, in: query, schema: {type: string}}, {name: hint, in: query, schema: {type: string}}, {$ref: '#/components/parameters/collation'}, {$ref: '#/components/parameters/let'}]
+      parameters: [{name: pipeline, in: query, schema: {type: string}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {$ref: '#/components/parameters/collation'}, {$ref: '#/components/parameters/let'}]
       responses: {'200': {description: 'documents, streamed.'}, '400': {description: 'The request has a mistake; path names the place.'}}
     post:
       tags: [keyspaces]
@@ -1564,7 +1570,7 @@ paths:
       tags: [keyspaces]
       summary: 'Streams documents as JSON lines, a JSON array or CSV'
       x-example: 'curl ''http://127.0.0.1:7480/kv/docs/users/_export?format=csv'''
-      parameters: [{name: filter, in: query, schema: {type: string}}, {name: projection, in: query, schema: {type: string}}, {name: sort, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {$ref: '#/components/parameters/collation'}, {$ref: '#/components/parameters/let'}, {name: format, in: query, schema: {type: string}}, {name: fields, in: query, schema: {type: string}}, {name: delimiter, in: query, schema: {type: string}}, {name: canonical, in: query, schema: {type: boolean}}, {name: exact, in: query, schema: {type: boolean}, description: 'In CSV, puts no apostrophe before text that looks like a formula.'}]
+      parameters: [{name: filter, in: query, schema: {type: string}}, {name: projection, in: query, schema: {type: string}}, {name: sort, in: query, schema: {type: string}}, {name: skip, in: query, schema: {type: integer}}, {name: limit, in: query, schema: {type: integer}}, {name: hint, in: query, schema: {type: string}}, {$ref: '#/components/parameters/collation'}, {$ref: '#/components/parameters/let'}, {name: format, in: query, schema: {type: string}}, {name: fields, in: query, schema: {type: string}}, {name: delimiter, in: query, schema: {type: string}}, {name: canonical, in: query, schema: {type: boolean}}, {name: exact, in: query, schema: {type: boolean}, description: 'In CSV, puts no apostrophe before text that looks like a formula.'}, {name: pipeline, in: query, schema: {type: string}, description: 'Exports the results of these stages.'}, {name: whole, in: query, schema: {type: boolean}, description: 'Fails at a damaged document instead of skipping it.'}]
       responses: {'200': {description: 'The file.'}, '400': {description: 'The request has a mistake; path names the place.'}}
     post:
       tags: [keyspaces]
