@@ -235,9 +235,10 @@ func (b *Browser) listInMemory(t target, request pageRequest, page *pageAnswer) 
 		next = found.Rows[request.limit-1].After
 	}
 	page.Rows = make([]rowAnswer, len(found.Rows))
+	page.memoryBytes = make([]int64, len(found.Rows))
 	for i, row := range found.Rows {
 		page.Rows[i] = summary(row.Key, row.Type.String(), int64(row.Size), row.Expires)
-		page.Rows[i].memoryBytes = row.MemoryBytes
+		page.memoryBytes[i] = row.MemoryBytes
 	}
 	if found.Hashed {
 		page.Searched = new(memory.Searched(next))

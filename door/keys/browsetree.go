@@ -181,7 +181,14 @@ func (t *tree) fold(source pageSource, request pageRequest) error {
 		for i := range page.Rows {
 			key := page.Rows[i].key()
 			keyBytes += len(key)
-			t.countKey(key, &page.Rows[i])
+			var size int64
+			switch source.measure {
+			case measureMemory:
+				size = page.memoryBytes[i]
+			case measureStored:
+				size = int64(len(key)) + page.Rows[i].Size
+			}
+			t.countKey(key, &page.Rows[i], size)
 		}
 		if t.work.Exhausted() {
 			return door.BadRequest("match needs too many steps for these keys: use a shorter pattern")
@@ -197,7 +204,7 @@ func (t *tree) fold(source pageSource, request pageRequest) error {
 	return nil
 }
 
-func (t *tree) countKey(key []byte, row *rowAnswer) {
+func (t *tree) countKey(key []byte, row *rowAnswer, size int64) {
 	if t.kind != "" && row.Kind != t.kind || len(t.match) > 0 && !t.work.Filter(t.match, key) {
 		return
 	}
@@ -207,10 +214,7 @@ func (t *tree) countKey(key []byte, row *rowAnswer) {
 	}
 	a := &t.answer
 	name.Keys = 1
-	name.Bytes = row.memoryBytes
-	if a.Measure == measureStored {
-		name.Bytes = int64(len(key)) + row.Size
-	}
+	name.Bytes = size
 	a.Keys++
 	a.Bytes += name.Bytes
 	switch i, found := slices.BinarySearchFunc(a.Names, name, compareNames); {

@@ -43,6 +43,8 @@ type pageAnswer struct {
 	// Only /kv/browse has these. Searched is the share of a hash table that lies before Next.
 	Searched *float64    `json:"searched,omitempty"`
 	Size     *sizeAnswer `json:"size,omitempty"`
+
+	memoryBytes []int64 // of each row of a keyspace in memory, for a tree
 }
 
 type rowAnswer struct {
@@ -60,8 +62,6 @@ type rowAnswer struct {
 	// Only /kv/browse has these. Size counts the elements of another Kind than string.
 	Kind string      `json:"type,omitempty"`
 	Etcd *etcdAnswer `json:"etcd,omitempty"`
-
-	memoryBytes int64 // for a tree
 }
 
 // setValue shows the size of a large value, and the bytes of any other. A damaged head has neither.
