@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/query/why"
 	rulestatus "github.com/varve-db/varve/rules/status"
 	"github.com/varve-db/varve/series"
 )
@@ -36,6 +37,8 @@ type shareRequest struct {
 	Pool    string `json:"pool,omitempty"`
 	// Families adds metadata to the targets, and leaves out those that it does not match.
 	Families *familyFilter `json:"families,omitempty"`
+	// Named is a selector whose targets are to be summarized.
+	Named string `json:"named,omitempty"`
 }
 
 // share is a leader's reply.
@@ -45,6 +48,7 @@ type share struct {
 	Rules   rulestatus.Report `json:"rules,omitzero"`
 	// Inputs are those of each rule of each group, which the JSON of a report lacks.
 	Inputs [][][]string `json:"inputs,omitempty"`
+	Named  *why.Targets `json:"named,omitempty"`
 }
 
 // sharedTarget adds what the JSON of a Target lacks.
@@ -74,6 +78,9 @@ func (a *API) DescribeShare(ctx context.Context, request []byte) (reply []byte, 
 		err = a.eachFamily(a.deps.Scraping.Active(), *q.Families, func(t Target, families []series.Metadata) {
 			s.Targets = append(s.Targets, sharedTarget{Target: t, Metadata: families})
 		})
+	case q.Named != "":
+		s.Named = new(why.Targets)
+		*s.Named, err = a.ownNamedTargets(ctx, q.Named)
 	case q.Targets:
 		for _, t := range inPool(a.deps.Scraping.Active(), q.Pool) {
 			s.Targets = append(s.Targets, sharedTarget{Target: t, Refusals: t.LastRefused.All()})

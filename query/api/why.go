@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/varve-db/varve/query/why"
+	"github.com/varve-db/varve/series"
 )
 
 // queryWhy says why a query has no series. It takes the times as queryExplain does.
@@ -16,7 +17,11 @@ func (a *API) queryWhy(ctx context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	report, err := why.Empty(ctx, a.deps.Engine, c.from.Queryable, request, a.deps.Now())
+	from := why.Source{Samples: c.from.Queryable}
+	if c.from.Tenant == series.DefaultTenant { // As for /api/v1/targets.
+		from.Targets = a.namedTargets
+	}
+	report, err := why.Empty(ctx, a.deps.Engine, from, request, a.deps.Now())
 	if err != nil {
 		return answer{}, invalidQuery(err)
 	}

@@ -6,5 +6,6 @@
 // Above: query/api. Below: query, which evaluates; the storage is any Queryable.
 // Concurrency: each call of Empty is independent.
 // Invariants: a finding rests only on probes that succeeded. A correction was run, and returned series.
-// Read why.go first, then parts.go, selector.go and join.go.
+// A correction keeps the question: it removes no matcher or comparison, and only respells a value.
+// Read why.go first, then parts.go, selector.go, spelling.go, targets.go and join.go.
 package why

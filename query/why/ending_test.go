@@ -31,7 +31,7 @@ func TestWorkGrowsNoFasterThanTheQuery(t *testing.T) {
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		report, err := Empty(t.Context(), f.engine, f.from, request(text, 0), asked)
+		report, err := Empty(t.Context(), f.engine, Source{Samples: f.from}, request(text, 0), asked)
 		runtime.ReadMemStats(&after)
 		if bytes := after.TotalAlloc - before.TotalAlloc; err != nil || len(report.Findings) != findings || bytes > 100<<20 {
 			t.Errorf("%.30s: %d findings, %d MiB, %v", text, len(report.Findings), bytes>>20, err)
@@ -61,7 +61,7 @@ func TestSearchEndsWithItsRequest(t *testing.T) {
 		q, err := f.from.Querier(mint, maxt)
 		return ending{q, end}, err
 	})
-	if report, err := Empty(ctx, f.engine, from, request(`up{a="b"} + up{c="d"}`, 0), asked); !errors.Is(err, errTimeout) {
+	if report, err := Empty(ctx, f.engine, Source{Samples: from}, request(`up{a="b"} + up{c="d"}`, 0), asked); !errors.Is(err, errTimeout) {
 		t.Errorf("%+v, %v", report, err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
-func (s *search) binary(ctx context.Context, place *parser.Expr, n *parser.BinaryExpr, c scope) {
+func (s *search) binary(ctx context.Context, n *parser.BinaryExpr, c scope) {
 	filters := n.Op.IsComparisonOperator() && !n.ReturnBool
 	switch {
 	case n.Op == parser.LUNLESS:
@@ -22,7 +22,7 @@ func (s *search) binary(ctx context.Context, place *parser.Expr, n *parser.Binar
 		}
 	case s.descend(ctx, c, &n.LHS, &n.RHS):
 	case filters && !s.count(ctx, withBool(n), c).empty():
-		s.comparison(ctx, place, n, c)
+		s.comparison(ctx, n, c)
 	case n.LHS.Type() == parser.ValueTypeVector && n.RHS.Type() == parser.ValueTypeVector:
 		s.join(ctx, n, c)
 	default:
@@ -37,7 +37,7 @@ func withBool(n *parser.BinaryExpr) *parser.BinaryExpr {
 	return &all
 }
 
-func (s *search) comparison(ctx context.Context, place *parser.Expr, n *parser.BinaryExpr, c scope) {
+func (s *search) comparison(ctx context.Context, n *parser.BinaryExpr, c scope) {
 	kept := n.LHS
 	if kept.Type() != parser.ValueTypeVector {
 		kept = n.RHS
@@ -48,8 +48,7 @@ func (s *search) comparison(ctx context.Context, place *parser.Expr, n *parser.B
 	} else {
 		text += s.values(ctx, "Without the comparison", kept, c)
 	}
-	edits := []edit{{text: "remove the comparison", query: with(s, place, kept)}}
-	s.add(Finding{Kind: KindComparison, Expr: n.String(), Text: text, edits: edits})
+	s.add(Finding{Kind: KindComparison, Expr: n.String(), Text: text})
 }
 
 // values describes the range of a part's floats in a sentence.
@@ -107,10 +106,13 @@ func (s *search) join(ctx context.Context, n *parser.BinaryExpr, c scope) {
 	if more := len(differing) - listedMax; more > 0 {
 		f.Text += fmt.Sprintf(" They differ in %d more.", more)
 	}
+	pairsHosts := func(name string) bool {
+		return namesHost(name) && len(valuesOf(left.sets, name)) > 0 && len(valuesOf(right.sets, name)) > 0
+	}
 	if len(differing) == 0 {
 		f.Text += fmt.Sprintf(" Their labels differ in combination, as in %s and %s.",
 			code(left.sets[0].MatchLabels(true, names...).String()), code(right.sets[0].MatchLabels(true, names...).String()))
-	} else {
+	} else if !slices.ContainsFunc(differing, pairsHosts) {
 		f.edits = s.joinEdits(n, differing)
 	}
 	s.add(f)

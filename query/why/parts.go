@@ -101,7 +101,7 @@ func (s *search) explain(ctx context.Context, place *parser.Expr, c scope) {
 	case *parser.Call:
 		s.call(ctx, n, c)
 	case *parser.BinaryExpr:
-		s.binary(ctx, place, n, c)
+		s.binary(ctx, n, c)
 	}
 }
 

@@ -30,11 +30,13 @@ const errTimeout = promql.ErrQueryTimeout("the search")
 
 // prober asks the engine and the index.
 type prober struct {
+	from     Source
 	group    *query.Group
 	lookback time.Duration
 	request  query.Request
 	now      time.Time
 	results  map[probe]result
+	targets  map[string]Targets // by selector
 	spent    int
 	cut      error // the last limit that a probe has met
 	warnings annotations.Annotations

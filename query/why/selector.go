@@ -21,6 +21,8 @@ type emptySelector struct {
 	base []*labels.Matcher
 	// near is the time from which suggestions come.
 	near span
+	// undelivered says that its target is down or dropped. Other labels would name another target.
+	undelivered bool
 }
 
 func isName(m *labels.Matcher) bool {
@@ -31,18 +33,22 @@ func isName(m *labels.Matcher) bool {
 func (s *search) selector(ctx context.Context, n *parser.VectorSelector, c scope, place *parser.Expr) {
 	c = s.moved(c, timing{n.Timestamp, n.StartOrEnd, n.OriginalOffset, n.OriginalOffsetExpr != nil})
 	ms := n.LabelMatchers
+	near := span{c.start - s.lookback.Milliseconds(), c.end}
 	if s.exists(ctx, always, ms...) {
+		s.target(ctx, n, c, true)
+		s.numbers(ctx, n, near)
 		s.otherTime(ctx, n, c, place)
 		return
 	}
 	first := slices.IndexFunc(ms, isName)
 	if first < 0 || ms[first].Value == "" { // The parser demands a matcher that needs a value.
-		first = slices.IndexFunc(ms, func(m *labels.Matcher) bool { return !m.Matches("") })
+		first = slices.IndexFunc(ms, needsValue)
 	}
-	if first < 0 {
+	if first < 0 || s.numbers(ctx, n, always) {
 		return
 	}
-	e := &emptySelector{search: s, node: n, near: span{c.start - s.lookback.Milliseconds(), c.end}}
+	e := &emptySelector{search: s, node: n, near: near}
+	e.undelivered = s.target(ctx, n, c, false)
 	if !s.exists(ctx, always, ms[first]) {
 		e.blame(ctx, ms[first])
 		return
@@ -75,6 +81,9 @@ func metricOf(n *parser.VectorSelector) string {
 }
 
 func (e *emptySelector) report(kind Kind, text string, edits []edit) {
+	if e.undelivered && kind != KindMetric {
+		edits = nil
+	}
 	e.add(Finding{Kind: kind, Expr: e.node.String(), Text: text, Metric: metricOf(e.node), edits: edits})
 }
 
@@ -118,14 +127,6 @@ func (e *emptySelector) use(old *labels.Matcher, kind labels.MatchType, name, va
 	return []edit{{text: "use " + code(text), query: with(e.search, e.node, replaced(e.node, old, by))}}
 }
 
-// remove returns the edit that leaves out a matcher, unless that is the base.
-func (e *emptySelector) remove(m *labels.Matcher) []edit {
-	if e.base == nil {
-		return nil
-	}
-	return []edit{{text: "remove " + code(m.String()), query: with(e.search, e.node, replaced(e.node, m, nil))}}
-}
-
 // blame explains a matcher that no series of the base has ever matched.
 func (e *emptySelector) blame(ctx context.Context, m *labels.Matcher) {
 	hasLabel := append(slices.Clone(e.base), labels.MustNewMatcher(labels.MatchNotEqual, m.Name, ""))
@@ -143,7 +144,7 @@ func (e *emptySelector) blame(ctx context.Context, m *labels.Matcher) {
 		text = "No metric is called " + code(m.Value) + "."
 		show = plain
 	}
-	if advice, edits := e.asPattern(m, values); edits != nil {
+	if advice, edits := e.asPattern(m, values); advice != "" {
 		e.report(kind, text+advice, edits)
 		return
 	}
@@ -151,18 +152,29 @@ func (e *emptySelector) blame(ctx context.Context, m *labels.Matcher) {
 	var near []string
 	if m.Type == labels.MatchEqual || m.Type == labels.MatchRegexp {
 		near = nearest(m.Value, values)
+		for _, value := range e.meant(ctx, m, values, near) {
+			edits = append(edits, e.use(m, labels.MatchEqual, m.Name, value)...)
+		}
 	}
-	for _, value := range near {
-		edits = append(edits, e.use(m, labels.MatchEqual, m.Name, value)...)
+	if near == nil && !isName(m) {
+		near = values
 	}
-	switch {
-	case near != nil:
-		text += thereAre(near, show)
-	case len(values) > 0 && !isName(m):
-		text += thereAre(values, show)
-		edits = e.remove(m)
+	e.report(kind, text+thereAre(near, show), edits)
+}
+
+// meant returns the values that ask the same question as a matcher. Near are the values most like its own.
+func (e *emptySelector) meant(ctx context.Context, m *labels.Matcher, values, near []string) []string {
+	if m.Name == model.MetricNameLabel {
+		return slices.DeleteFunc(slices.Clone(near), func(name string) bool { return digits(name) != digits(m.Value) })
 	}
-	e.report(kind, text, edits)
+	same := respellings(m, values)
+	if len(same) != 1 || !needsValue(m) {
+		return nil
+	}
+	if slip(m.Value, same[0]) && e.exists(ctx, always, m) { // A value that other metrics have is no slip.
+		return nil
+	}
+	return same
 }
 
 // asPattern recognizes a regular expression after =, and one that matches only a part of a value or
@@ -170,7 +182,7 @@ func (e *emptySelector) blame(ctx context.Context, m *labels.Matcher) {
 func (e *emptySelector) asPattern(m *labels.Matcher, values []string) (advice string, edits []edit) {
 	attempt := func(pattern, text string) {
 		by, err := labels.NewMatcher(labels.MatchRegexp, m.Name, pattern)
-		if err != nil || edits != nil {
+		if err != nil || advice != "" {
 			return
 		}
 		if i := slices.IndexFunc(values, by.Matches); i >= 0 {
@@ -187,7 +199,16 @@ func (e *emptySelector) asPattern(m *labels.Matcher, values []string) (advice st
 			part = "(" + part + ")"
 		}
 		attempt("(?i)"+m.Value, " There is %s, in another case.")
-		attempt(".*"+part+".*", " A regular expression has to match the whole value, such as %s.")
+		const whole = " A regular expression has to match the whole value, such as %s."
+		switch {
+		case holdsNumber(m.Name):
+		case m.Name == "pod": // A workload's name begins those of its pods.
+			attempt(part+"-.*", whole)
+		case namesHost(m.Name) || digits(m.Value[len(m.Value)-1:]) != "": // web1 must not become web10.
+			attempt(part+":.*", whole)
+		default:
+			attempt(".*"+part+".*", whole)
+		}
 	}
 	return advice, edits
 }
@@ -218,7 +239,6 @@ func (e *emptySelector) missingLabel(ctx context.Context, m *labels.Matcher) {
 	}
 	if near == nil {
 		advice = thereAre(names, plain)
-		edits = e.remove(m)
 	}
 	e.report(KindLabel, text+advice, edits)
 }
@@ -239,18 +259,13 @@ func (e *emptySelector) apart(ctx context.Context, ms []*labels.Matcher) {
 		return
 	}
 	texts := make([]string, len(ms))
-	var edits []edit
 	for i, m := range ms {
-		if e.ended(ctx) {
-			return
-		}
 		texts[i] = code(m.String())
-		edits = append(edits, e.remove(m)...)
 	}
 	text := fmt.Sprintf("No %s has %s together, although each matches some.", e.subject(), enumerate(texts))
 	last := len(ms) - 1
 	if values := e.list(ctx, e.near, ms[last].Name, slices.Concat(e.base, ms[:last])); len(values) > 0 {
 		text += fmt.Sprintf(" With %s, %s has %s.", enumerate(texts[:last]), code(ms[last].Name), some(values, strconv.Quote))
 	}
-	e.report(KindApart, text, edits)
+	e.report(KindApart, text, nil)
 }

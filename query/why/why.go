@@ -25,6 +25,7 @@ const (
 	KindLabel      Kind = "label"      // no series has the label
 	KindValue      Kind = "value"      // no series has a value that the matcher accepts
 	KindApart      Kind = "apart"      // matchers match, but not the same series
+	KindTarget     Kind = "target"     // the scrape target is down or dropped
 	KindTime       Kind = "time"       // the series have samples only at other times
 	KindWindow     Kind = "window"     // a window holds too few samples
 	KindComparison Kind = "comparison" // it filters out every series
@@ -47,7 +48,9 @@ type Finding struct {
 	// Text is whole sentences, with code between backticks.
 	Text string `json:"text"`
 	// Metric is the name that an empty selector asks for, if it has one.
-	Metric      string       `json:"metric,omitempty"`
+	Metric string `json:"metric,omitempty"`
+	// Job is the scrape job of a target that this server knows.
+	Job         string       `json:"job,omitempty"`
 	Corrections []Correction `json:"corrections"`
 
 	edits []edit
@@ -79,12 +82,22 @@ const (
 	editsMax = 4
 )
 
+// Source is what the asker may read.
+type Source struct {
+	Samples storage.Queryable
+	// Targets describes the targets of a selector without a metric's name. It may be nil.
+	Targets func(ctx context.Context, selector string) (Targets, annotations.Annotations)
+}
+
 // Empty explains why r has no series, within the limits of one query. If one of them ends the search
 // early, the report has a warning.
-func Empty(ctx context.Context, engine *query.Engine, from storage.Queryable, r query.Request, now time.Time) (report Report, err error) {
-	p := &prober{request: r, lookback: cmp.Or(r.Lookback, engine.Lookback()), now: now, results: map[probe]result{}}
+func Empty(ctx context.Context, engine *query.Engine, from Source, r query.Request, now time.Time) (report Report, err error) {
+	p := &prober{
+		from: from, request: r, lookback: cmp.Or(r.Lookback, engine.Lookback()), now: now,
+		results: map[probe]result{}, targets: map[string]Targets{},
+	}
 	r.Query = "# Why is this empty?\n" + r.Query
-	err = engine.RunGroup(ctx, from, r, func(ctx context.Context, g *query.Group) (err error) {
+	err = engine.RunGroup(ctx, from.Samples, r, func(ctx context.Context, g *query.Group) (err error) {
 		p.group = g
 		report, err = p.report(ctx)
 		return err

@@ -44,6 +44,18 @@ const data = `load 30s
 	paused{job="shop"} 1x20 _x300 1x10
 	early_half{job="shop"} 1x150 stale
 	late_half{job="shop"} _x200 1x100
+	size_bucket{job="depot",le="1.0"} 0+1x360
+	size_bucket{job="depot",le="10.0"} 0+2x360
+	size_bucket{job="depot",le="+Inf"} 0+3x360
+	size_bucket{job="shop",le="1"} 0+1x20
+	size_bucket{job="shop",le="1.0"} _x21 0+1x300
+	pause{quantile="0.5"} 1x360
+	load1{job="hosts",instance="web10:9100"} 1x360
+	fans{job="hosts",instance="web2:9100"} 1x20
+	disks{job="host",instance="web3:9100"} 1x360
+	disks{job="hots",instance="web4:9100"} 1x360
+	up{job="hosts",instance="web10:9100"} 1x20
+	up{job="hosts",instance="web2:9100"} 1x20 _x100 0x20
 	odd{note="a` + "`" + `b"} 1x360
 `
 
@@ -81,7 +93,7 @@ func request(text string, step time.Duration) query.Request {
 // explain returns a report as lines, and has Prometheus's engine confirm each correction.
 func (f fixture) explain(t *testing.T, r query.Request) (lines []string) {
 	t.Helper()
-	report, err := Empty(t.Context(), f.engine, f.from, r, asked.Add(time.Hour))
+	report, err := Empty(t.Context(), f.engine, Source{Samples: f.from}, r, asked.Add(time.Hour))
 	if err != nil {
 		t.Fatalf("%s: %v", r.Query, err)
 	}
@@ -169,8 +181,19 @@ func TestCorrectionsReturnSeries(t *testing.T) {
 			corrected++
 		}
 	}
-	if corrected < 20 {
+	if corrected < 10 {
 		t.Errorf("only %d queries have a correction", corrected)
+	}
+}
+
+func TestSlipsAreNotOtherNames(t *testing.T) {
+	for pair, want := range map[string]bool{
+		"shopp shop": true, "sohp shop": true, "chckout checkout": true, "shop shop": false, "http https": false, "zone-a zone-b": false,
+		"east-1 east-1a": false, "rack12 rack21": false, "rack1 rack11": false, "sda sdaa": false, "prod preprod": false,
+	} {
+		if a, b, _ := strings.Cut(pair, " "); slip(a, b) != want || slip(b, a) != want {
+			t.Errorf("%s: want %t", pair, want)
+		}
 	}
 }
 
@@ -180,7 +203,7 @@ func TestProbesAreBounded(t *testing.T) {
 	for i := range 2 * probesMax {
 		matchers = append(matchers, fmt.Sprintf(`job!="%d"`, i))
 	}
-	report, err := Empty(t.Context(), f.engine, f.from, request(`up{`+strings.Join(matchers, ",")+`,job="x"}`, 0), asked)
+	report, err := Empty(t.Context(), f.engine, Source{Samples: f.from}, request(`up{`+strings.Join(matchers, ",")+`,job="x"}`, 0), asked)
 	warnings, _ := report.Warnings.AsStrings("", 0, 0)
 	if err != nil || len(report.Findings) > 0 || len(warnings) != 1 || !strings.Contains(warnings[0], "more than 200 probes") {
 		t.Errorf("%+v, %v", report, err)
@@ -206,7 +229,7 @@ func TestAFailedLookupIsNoFinding(t *testing.T) {
 		q, err := f.from.Querier(mint, maxt)
 		return failing{q}, err
 	})
-	if report, err := Empty(t.Context(), f.engine, from, request("gone", 0), asked); !errors.Is(err, io.ErrUnexpectedEOF) {
+	if report, err := Empty(t.Context(), f.engine, Source{Samples: from}, request("gone", 0), asked); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("%+v, %v", report, err)
 	}
 }

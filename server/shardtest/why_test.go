@@ -53,3 +53,43 @@ func TestEmptyResultsAreExplainedOverShards(t *testing.T) {
 		f.contains("refusals of another tenant", f.get(2, "/api/v1/status/refused"), `"senders":[]`)
 	})
 }
+
+func TestEmptyResultsNameTheirTarget(t *testing.T) {
+	// Nothing listens at these addresses of the simulated network.
+	const file = `
+global: {scrape_interval: 2s}
+scrape_configs:
+- {job_name: web, params: {token: [hidden]}, static_configs: [{targets: ['127.0.0.9:1', '127.0.0.9:2', '127.0.0.9:3', '127.0.0.9:4']}]}
+- job_name: staging
+  static_configs: [{targets: ['127.0.0.9:5'], labels: {env: stage, __meta_pod: cart}}]
+  relabel_configs: [{action: keep, source_labels: [env], regex: prod}, {source_labels: [__meta_pod], target_label: pod}]
+`
+	for nodes, shards := range map[int][]int{3: {3}, 2: {1, 1}} {
+		withFleet(t, layout{shards: shards, file: file}, func(f *fleet) {
+			if len(shards) > 1 {
+				f.share(false)
+			}
+			f.write(1, fmt.Sprintf("m{job=\"web\",instance=\"127.0.0.9:6\"} 1 %d\n", time.Now().UnixMilli()))
+			time.Sleep(15 * time.Second)
+			for query, want := range map[string]string{
+				`m{instance="127.0.0.9:1"}`: "The target `127.0.0.9:1` of the job `web` is down: `",
+				`other{job="web"}`:          "4 matching targets are down.",
+				`up{job="staging"}`:         "Rule 1 is `keep \\\"prod\\\"`, and the target has `env=\\\"stage\\\"`.",
+				`m{pod="cart",code="200"}`:  "Relabelling drops the target `127.0.0.9:5` of the job `staging`.",
+				`up{job="web",zone="a"}`:    `"findings":[{"kind":"label"`,
+			} {
+				path := "/api/v1/query_why?query=" + url.QueryEscape(query)
+				for i := 1; i <= nodes; i++ {
+					got := f.get(i, path)
+					f.contains(query, got, want)
+					if strings.Contains(got.body, `"query":`) || strings.Contains(got.body, "hidden") || strings.Contains(got.body, "warnings") {
+						t.Errorf("%s at node %d has a correction, a secret or a warning: %s", query, i, got)
+					}
+					for _, tenants := range []string{"blue", "blue|red"} {
+						f.contains(tenants, f.get(i, path, "X-Scope-OrgID", tenants), `"findings":[{"kind":"metric"`)
+					}
+				}
+			}
+		})
+	}
+}

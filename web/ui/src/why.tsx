@@ -9,7 +9,7 @@ import { formatRoute } from './route'
 import './why.css'
 
 interface Correction { text: string; query: string; start?: number; end?: number }
-interface Finding { kind: string; expr: string; text: string; metric?: string; corrections: Correction[] }
+interface Finding { kind: string; expr: string; text: string; metric?: string; job?: string; corrections: Correction[] }
 interface Report { empty: boolean; findings: Finding[] }
 
 interface Props {
@@ -40,7 +40,7 @@ export function Why({ answer, tag, onQuery, onRange }: Props) {
       {data && !data.empty && <p>The query has series by now. Run it again.</p>}
       {data?.findings.map((f) => (
         <div key={f.text} class="finding">
-          <p><Coded text={f.text} /></p>
+          <p><Coded text={f.text} /> {f.job && <a href={formatRoute('targets', new URLSearchParams({ job: f.job }))}>Show the job’s targets</a>}</p>
           {f.corrections.map((c) => (
             <div key={c.text} class="correction">
               <button type="button" onClick={() => correct(c)}><span><Coded text={c.text} /></span></button>

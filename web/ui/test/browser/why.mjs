@@ -2,13 +2,13 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { eachLook, press } from './looks.mjs'
-import { withServer } from './ownserver.mjs'
+import { freePort, withServer } from './ownserver.mjs'
 
 const pod = (i) => `    - {targets: ['127.0.0.1:${10000 + i}'], labels: {__meta_kubernetes_namespace: shop, __meta_kubernetes_pod_name: cart-${i}, ` +
   `__meta_kubernetes_pod_label_env: ${i % 4 ? 'prod' : 'dev'}}}`
 
 // No rule keeps a pod, so nothing is sent to their addresses.
-const configuration = (own) => `scrape_configs:
+const configuration = (own, closed) => `scrape_configs:
 - job_name: pods
   params: {token: [opensesame]}
   relabel_configs:
@@ -19,6 +19,7 @@ const configuration = (own) => `scrape_configs:
   static_configs:
 ${Array.from({ length: 10000 }, (_, i) => pod(i)).join('\n')}
 - job_name: mainframes
+- {job_name: broken, scrape_interval: 1s, static_configs: [{targets: ['${closed}']}]}
 - job_name: exporter
   scrape_interval: 1s
   params: {token: [opensesame]}
@@ -31,7 +32,7 @@ async function fill(at) {
   const lines = Array.from({ length: 60 }, (_, i) => {
     const time = now - (60 - i) * 30000
     return `requests_total{job="shop",code="200"} ${i * 90} ${time}\nrequests_total{job="shop",code="500"} ${i * 3} ${time}\n` +
-      `served_total{job="shop"} ${i * 93} ${time}\nbatch_rows ${i} ${time - 5 * 3600e3}\n`
+      `served_total{job="shop"} ${i * 93} ${time}\ntook_bucket{le="1.0"} ${i} ${time}\nbatch_rows ${i} ${time - 5 * 3600e3}\n`
   })
   const send = (body) => fetch(at + 'api/v1/import/prometheus', { method: 'POST', body, headers: { 'User-Agent': 'nightly-import/2.1' } })
   await send(lines.join(''))
@@ -75,6 +76,21 @@ async function emptyResults(s, at, page, look) {
   await ask('batch_rows', look.phone ? '&v0=table' : '')
   await correct('Go to that time', look.phone ? '.result.values' : '.legend')
 
+  await ask('sum(rate(took_bucket{le="1"}[5m]))')
+  await correct('Use le="1.0"', '.legend')
+  for (const [expr, cause] of [
+    ['served_total{job="broken"}', /of the job broken is down: .*refused/],
+    ['up{job="mainframes"}', /no valid target for the job mainframes/],
+    ['up{pod="cart-9998"}', /Rule 3 is keep "production", and the target has env="prod"/],
+  ]) {
+    await ask(expr)
+    await page.getByText(cause).waitFor()
+    s.check((await page.locator('.why button').count()) === 0, `${expr} has a correction`)
+  }
+  await look.check('why-target')
+  await press(page, page.getByRole('link', { name: 'Show the job’s targets' }))
+  await page.getByRole('button', { name: 'Rule 3 drops 7,500' }).waitFor()
+
   await ask('served_total', '&e0=orders_total')
   await page.getByText('Samples of orders_total were refused: too old.').waitFor()
   await look.check('why-refused-hint')
@@ -90,7 +106,7 @@ export async function why(s) {
   if (!process.env.BINARY) return
   const exporter = createServer((_, response) => response.setHeader('Content-Type', 'text/plain').end('twice 1\ntwice 2\n')).listen(0, '127.0.0.1')
   await once(exporter, 'listening')
-  await withServer(configuration(`127.0.0.1:${exporter.address().port}`), [], async (at) => {
+  await withServer(configuration(`127.0.0.1:${exporter.address().port}`, `127.0.0.1:${await freePort()}`), [], async (at) => {
     await fill(at)
     await eachLook(s, async (page, look) => {
       await targets(s, at, page, look)
