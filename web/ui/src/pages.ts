@@ -23,7 +23,7 @@ export const pages = {
 
   query: { title: 'Query', group: 'Metrics', load: () => QueryPage },
   changed: { title: 'What changed?', group: 'Metrics', load: async () => (await import('./changed/page')).ChangedPage },
-  explore: { title: 'Explore', group: 'Metrics', load: async () => (await import('./explore')).ExplorePage },
+  explore: { title: 'Explore', group: 'Metrics', load: async () => (await import('./explore/page')).ExplorePage },
   targets: { title: 'Targets', group: 'Metrics', load: async () => (await import('./targets')).TargetsPage },
   refused: { title: 'Refused samples', group: 'Metrics', load: async () => (await import('./refused')).RefusedPage },
   cardinality: { title: 'Cardinality', group: 'Metrics', load: async () => (await import('./cardinality')).CardinalityPage },

@@ -6,8 +6,6 @@ import { errorAt } from '../src/codemirror'
 import { colour } from '../src/colours'
 import { damaged, missing } from '../src/damage'
 import { classicHeatmap, grid, lines, matches, nativeHeatmap, shared, stack, telling } from '../src/data'
-import { family } from '../src/explore'
-import { graphFor } from '../src/metric'
 import { beginning, cell, csv, formatNumber, placesFor, seriesName, unitNames, visible, type Unit } from '../src/format'
 import { jobs, remarks } from '../src/health'
 import { summary } from '../src/memory'
@@ -93,7 +91,7 @@ describe('texts of others', () => {
     expect(seriesName({ a: turned, b: 'zzz123' })).toBe('{a="\\u202ezzz\\u2066\\u200f\\u061c", b="zzz123"}')
     expect(lines([{ metric: { a: turned } }, { metric: { a: '1' } }], [0], 1)[0].brief).toBe('a="\\u202ezzz\\u2066\\u200f\\u061c"')
     expect(seriesName({ __name__: 'a\u202e', 'b\u202e': '1' })).toBe('{"a\\u202e", "b\\u202e"="1"}')
-    expect(graphFor('a', 'gauge', { b: '\x9b\x7f' })).toBe('a{b="\\u009b\\u007f"}')
+    expect(seriesName({ __name__: 'a', b: '\x9b\x7f' })).toBe('a{b="\\u009b\\u007f"}')
   })
   it('stay as they are otherwise', () => {
     for (const text of ['שלום 123', 'سلام', '👩‍🚀', 'a\\u202e', 'sum(a)\n\t+ 1']) expect(visible(text)).toBe(text)
@@ -209,16 +207,6 @@ describe('finding metrics', () => {
     expect(sorted[0]).toBe('cpu')
     expect(sorted).not.toContain('nothing')
     expect(matches('node_cpu_seconds_total', 'ncst')).not.toBeNull()
-  })
-  it('graphs them by their type', () => {
-    expect(graphFor('a_total', 'counter')).toBe('sum(rate(a_total[5m]))')
-    expect(graphFor('a_bucket', '')).toBe('histogram_quantile(0.99, sum by (le) (rate(a_bucket[5m])))')
-    expect(graphFor('a_sum', 'histogram')).toBe('sum(rate(a_sum[5m]))')
-    expect(graphFor('a', 'histogram')).toBe('histogram_quantile(0.99, sum(rate(a[5m])))')
-    expect(graphFor('a.b', 'gauge')).toBe('{"a.b"}')
-    expect(graphFor('a_total', 'counter', { path: '$&' })).toBe('sum(rate(a_total{path="$&"}[5m]))')
-    expect(graphFor('a.b', 'gauge', { 'c.d': '1' })).toBe('{"a.b", "c.d"="1"}')
-    expect(family('a_seconds_bucket', { a_seconds: [{ type: 'histogram', unit: '', help: 'h' }] })?.help).toBe('h')
   })
 })
 

@@ -5,16 +5,16 @@ async function explore(s) {
   const page = await s.open()
   await s.go(page, '#/explore')
   await page.getByLabel('Find a metric').fill('packed wait')
-  await page.locator('.found button').first().click()
-  await page.getByText('4 series in the last hour').waitFor()
+  await page.locator('.overview .open').first().click()
+  await page.getByRole('heading', { name: 'shop_queue_length' }).waitFor()
   await page.getByLabel('Find a metric').fill('shprqt')
-  await page.locator('.found button', { hasText: 'shop_requests_total' }).click()
-  await page.locator('details summary', { hasText: 'service' }).waitFor()
+  await page.locator('.overview .open', { hasText: 'shop_requests_total' }).click()
+  await page.locator('.breakdown .open', { hasText: 'service' }).waitFor()
   await page.locator('.chart .legend b').first().waitFor() // a graph of it is there at once
   await page.getByRole('link', { name: 'Graph it' }).click()
   await page.locator('.panel .legend b').first().waitFor()
   s.check(decodeURIComponent(page.url()).includes('rate(shop_requests_total'), 'a counter is not graphed as a rate')
-  for (const [name, wanted] of [['shop_request_seconds_bucket', /histogram_quantile\(0\.99,\+sum\+by\+\(le\)/], ['shop_rpc_duration_seconds', /histogram_quantile\(0\.99,\+sum\(rate/], ['shop_queue_length', /e0=shop_queue_length&?/]]) {
+  for (const [name, wanted] of [['shop_request_seconds_bucket', /histogram_quantile\(0\.99,\+sum\+by\+\(le\)/], ['shop_rpc_duration_seconds', /histogram_quantile\(0\.99,\+sum\(rate/], ['shop_queue_length', /e0=avg\(shop_queue_length\)/]]) {
     await s.go(page, `#/explore?metric=${name}`)
     await page.getByRole('link', { name: 'Graph it' }).click()
     await page.locator('.panel .legend b').first().waitFor()
@@ -30,7 +30,7 @@ async function cardinality(s) {
     await s.go(page, '#/cardinality')
     await page.locator('.card', { has: page.getByRole('heading', { name: card }) }).locator('.bars button').first().click()
     await page.waitForFunction((w) => location.hash.startsWith(w), where)
-    await page.locator(where === '#/query' ? '.panel tbody tr' : 'details summary').first().waitFor()
+    await page.locator(where === '#/query' ? '.panel tbody tr' : '.breakdown .open').first().waitFor()
   }
   await page.context().close()
 }

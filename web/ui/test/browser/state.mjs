@@ -58,11 +58,12 @@ async function deletion(s) {
 async function metric(s) {
   const page = await s.open()
   await s.go(page, '#/explore?metric=shop_requests_total&range=7d')
-  await page.locator('details summary', { hasText: 'service' }).waitFor()
-  await later(page, /api\/v1\/series/, 1000)
-  await page.locator('.found button', { hasText: 'demo_old' }).click()
+  await page.locator('.breakdown .open', { hasText: 'service' }).waitFor()
+  await later(page, /api\/v1\/labels/, 1000)
+  await page.getByLabel('Find a metric').fill('demo_old')
+  await page.locator('.overview .open', { hasText: 'demo_old' }).click()
   await page.getByRole('heading', { name: 'demo_old' }).waitFor()
-  s.check((await page.locator('details summary').count()) === 0, 'a metric is shown with the labels of another')
+  s.check((await page.locator('.breakdown .open').count()) === 0, 'a metric is shown with the labels of another')
   await page.context().close()
 }
 

@@ -1,11 +1,12 @@
 // A graph of an expression over a range up to now, without anything to set.
 
 import { useEffect, useMemo, useState } from 'preact/hooks'
-import { ask, gapSentences, gapsOf, graphLines } from './answers'
-import { grid } from './data'
-import { Problem, useData, Warnings } from './parts'
-import { isDark, useTheme, useUTC } from './store'
-import { autoStep, parseDuration } from './time'
+import { ask, gapSentences, gapsOf, graphLines } from '../answers'
+import { grid } from '../data'
+import { Problem, useData, Warnings } from '../parts'
+import { isDark, useTheme, useUTC } from '../store'
+import { autoStep, parseDuration } from '../time'
+import { emptyText } from './picture'
 
 const seriesShown = 50
 
@@ -14,10 +15,10 @@ export function Preview({ expr, range, onZoom }: { expr: string; range: string; 
   const step = autoStep(length, 240)
   const [theme] = useTheme()
   const [utc] = useUTC()
-  const [chart, setChart] = useState<typeof import('./chart') | null>(null)
-  useEffect(() => void import('./chart').then(setChart, () => undefined), [])
+  const [chart, setChart] = useState<typeof import('../chart') | null>(null)
+  useEffect(() => void import('../chart').then(setChart, () => undefined), [])
   const { data, error } = useData('preview ' + expr, async (signal) => {
-    const to = Math.floor(Date.now() / 1000 / step) * step * 1000
+    const to = Math.floor(Date.now() / 1000) * 1000
     return { data: await ask({ expr, index: 0, range: { from: to - length, to, step } }, signal, seriesShown) }
   })
   const drawn = useMemo(() => {
@@ -27,11 +28,13 @@ export function Preview({ expr, range, onZoom }: { expr: string; range: string; 
   }, [data])
   if (error) return <Problem error={error} />
   if (!data || !drawn || !chart) return <p class="empty coming">Loading…</p>
+  const warnings = <Warnings all={[...data.warnings.filter((w) => !w.startsWith('results truncated')), ...gapSentences(data.infos)]} />
   if (drawn.lines.length === 0) {
-    return <><Warnings all={gapSentences([...data.warnings, ...data.infos])} /><p class="empty">It had no values in the last {range}.</p></>
+    return <>{warnings}<p class="empty">{emptyText(expr, range)}.</p></>
   }
   return (
     <>
+      {warnings}
       <chart.Chart times={drawn.times} lines={drawn.lines} heat={null} drawing="lines" unit={drawn.lines[0].unit}
         gaps={gapsOf([data])} utc={utc} dark={isDark(theme)} onZoom={onZoom} />
       {drawn.lines.length === seriesShown && <p class="note">The first {seriesShown} series.</p>}
