@@ -43,7 +43,7 @@ async function targets(s, at, page, look) {
   await s.go(page, '#/targets', at)
   await page.getByText('Relabelling leaves no target.').waitFor()
   await page.getByText('Discovery has found no valid target.').waitFor()
-  await press(page, page.getByRole('button', { name: /^Relabelling of http/ }))
+  await press(page, page.getByRole('button', { name: /^Relabelling of http.*token/ }))
   await page.getByText('Sets team="core"').waitFor()
   s.check(!(await page.content()).includes('opensesame'), 'an active target shows a token')
   await look.check('why-jobs')
