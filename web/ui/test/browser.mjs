@@ -43,7 +43,7 @@ await write(s.base)
 const withBinary = (part) => (s) => process.env.BINARY && part(s, process.env.BINARY)
 const parts = {
   // These come first, since the samples of the shared server end some minutes after its start.
-  speed, charts, keyboard, queryPage, state, rest, explore, incident, sites, texts,
+  speed, charts, keyboard, queryPage, state, rest, incident, sites, texts, explore,
   doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), allPages,
   changed, home, omitted, why, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
   cluster: withBinary(cluster), shards: withBinary(shards), placements: withBinary(placements), regions: withBinary(regions),
