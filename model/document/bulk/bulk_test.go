@@ -45,6 +45,8 @@ func read(t testing.TB, text io.Reader, o Options) (got string, messages string)
 	return strings.Join(items, " "), messages + strings.Join(r.Notes(), "\n")
 }
 
+var dated = Options{Format: CSV, Types: map[string]string{"d": "date"}}
+
 var files = []struct {
 	name, text, want, says string
 	options                Options
@@ -57,6 +59,11 @@ var files = []struct {
 	{name: "indented array", text: "[\n  {\n    \"a\": x,\n    \"b\": [\n      {\"inner\": 1}\n    ]\n  },\n  {\n    \"a\": 2\n  }\n]\n", want: `!2 {"a":2}`, says: "in line 3"},
 	{name: "fenced", text: "```json\n[{\"a\":1}]\n```\n", want: `{"a":1}`},
 	{name: "empty"},
+	{name: "days as text", text: "d,n\n31.01.2024,1\n", want: `{"d":"31.01.2024","n":1}`, says: `types=d:date reads cells such as "31.01.2024"`},
+	{name: "days with points", text: "d\n31.01.2024 8:30\n31.02.2024\n", want: `{"d":{"$date":"2024-01-31T08:30:00Z"}} !3`, options: dated},
+	{name: "month first", text: "d\n1/2/2024\n1/13/2024\n", want: `{"d":{"$date":"2024-01-02T00:00:00Z"}} {"d":{"$date":"2024-01-13T00:00:00Z"}}`, options: dated},
+	{name: "day or month first", text: "d\n1/2/2024\n", want: `!2`, options: dated},
+	{name: "day and month first", text: "d\n13/1/2024\n1/13/2024\n", want: `!2 !3`, options: dated},
 
 	{name: "types", text: "n,zip,ok,at,tags,a.b,a.c\n1,02134,TRUE,2026-03-01,\"[1,2]\",x,\n2.5,10001,false,,[],,\"y,\"\"z\"\"\nw\"\n",
 		want: `{"n":1,"zip":"02134","ok":true,"at":{"$date":"2026-03-01T00:00:00Z"},"tags":[1,2],"a":{"b":"x"}} ` +

@@ -24,6 +24,7 @@ type Column struct {
 	declared bool
 	comma    bool // is the decimal mark
 	exact    bool
+	dates    dateForm // of a declared column, beside ISO 8601
 	changes  [changeKinds]tally
 }
 
@@ -112,7 +113,9 @@ func (r *tableReader) nameRowLabels() string {
 
 // explainText tells of a column that stays text though it looks like something else.
 func (r *tableReader) explainText(c *Column, cells []string) {
-	if most(cells, otherDate.MatchString) {
+	if dates := most(cells, otherDate.MatchString); dates && findDateForm(cells) != nil {
+		r.notes.add("the column %s is kept as text: types=%[1]s:date reads cells such as %.40[2]q as dates", c.Name, cells[0])
+	} else if dates {
 		r.notes.add("the column %s is kept as text: dates are read as 2026-03-01 or 2026-03-01T12:00:00Z, not as %.40q", c.Name, cells[0])
 	} else if i := slices.IndexFunc(cells, amount.MatchString); i >= 0 && most(cells, func(cell string) bool { return amount.MatchString(cell) || isNumber(cell) }) {
 		r.notes.add("the column %s is kept as text: numbers are read without a currency or a percent sign, not as %.40q", c.Name, cells[i])
@@ -171,6 +174,9 @@ func (c *Column) findType(cells []string, o Options) error {
 				return malformed("%s in the column %s has two readings; say decimal=point, decimal=comma or types=%[2]s:string", cell, c.Name)
 			}
 		}
+	}
+	if c.Type == "date" {
+		c.dates = findDateForm(cells)
 	}
 	if c.declared {
 		return nil
@@ -294,6 +300,8 @@ func (c *Column) convert(cell string) (v value.Value) {
 	case "date":
 		if isoDate.MatchString(cell) {
 			v, _ = expr.Convert(value.String(cell), value.TypeDate)
+		} else if iso := c.dates.iso(cell); iso != "" {
+			v, _ = expr.Convert(value.String(iso), value.TypeDate)
 		}
 	case "json":
 		if id := objectID(cell); id.Type != value.TypeMissing {
