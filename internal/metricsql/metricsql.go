@@ -1,4 +1,4 @@
-// Package metricsql tells how to write in PromQL what only VictoriaMetrics's MetricsQL has.
+// Package metricsql tells how to write in PromQL what only VictoriaMetrics's MetricsQL or Grafana has.
 //
 // Above: query. Below: nothing. Explain may be called by many goroutines.
 package metricsql
@@ -13,6 +13,8 @@ type form struct {
 	inError, inQuery *regexp.Regexp
 	// In these texts, $1 and $2 stand for the groups of the expression that matched.
 	metricsQL, promQL string
+	// lacksRange marks a mistake that people also make who have never used MetricsQL.
+	lacksRange bool
 }
 
 func function(name string) *regexp.Regexp {
@@ -51,17 +53,28 @@ var forms = []form{
 	{inError: function(`rollup(?:_\w+)?`), metricsQL: `rollup(m[5m], "max")`, promQL: `max_over_time(m[5m])`},
 	{
 		inError:   withoutRange(`quantile_over_time`),
-		metricsQL: `quantile_over_time(0.9, m)`, promQL: `quantile_over_time(0.9, m[5m])`,
+		metricsQL: `quantile_over_time(0.9, m)`, promQL: `quantile_over_time(0.9, m[5m])`, lacksRange: true,
 	},
 	{
 		inError:   withoutRange(`(i?rate|increase|i?delta|deriv|changes|resets|\w+_over_time)`),
-		metricsQL: `$1(m)`, promQL: `$1(m[5m])`,
+		metricsQL: `$1(m)`, promQL: `$1(m[5m])`, lacksRange: true,
 	},
 }
 
+// variable finds a variable of Grafana in its group. It skips strings and comments, where $ is valid.
+var variable = regexp.MustCompile(`"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\x60[^\x60]*\x60|#.*|(\$\w{1,80}|\$\{[\w:.]{1,80}\}|\[\[\w{1,80}\]\])`)
+
+// matchesMax bounds the strings and comments that the search for a variable passes.
+const matchesMax = 1000
+
 // Explain adds the PromQL form to the error of a query that fails to parse because it is MetricsQL.
-// It returns other errors as they are.
+// It names a variable that Grafana would have replaced. It returns other errors as they are.
 func Explain(query string, err error) error {
+	for _, m := range variable.FindAllStringSubmatch(query, matchesMax) {
+		if m[1] != "" {
+			return fmt.Errorf("%w; `%s` is a variable of Grafana: replace it with its value, such as `5m` for an interval", err, m[1])
+		}
+	}
 	message := err.Error()
 	for _, f := range forms {
 		pattern, text := f.inError, message
@@ -72,6 +85,9 @@ func Explain(query string, err error) error {
 		if groups := pattern.FindStringSubmatchIndex(text); groups != nil {
 			from := pattern.ExpandString(nil, f.metricsQL, text, groups)
 			to := pattern.ExpandString(nil, f.promQL, text, groups)
+			if f.lacksRange {
+				return fmt.Errorf("%w; add a range: `%s` is written `%s` in PromQL", err, from, to)
+			}
 			return fmt.Errorf("%w; MetricsQL's `%s` is written `%s` in PromQL", err, from, to)
 		}
 	}

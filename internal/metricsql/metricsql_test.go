@@ -23,7 +23,7 @@ func advice(t *testing.T, query string) (from, to string) {
 	if !errors.As(explained, new(parser.ParseErrors)) || !strings.HasPrefix(explained.Error(), err.Error()) {
 		t.Errorf("%s: %v has lost the parser's error", query, explained)
 	}
-	forms := regexp.MustCompile("MetricsQL's `(.+)` is written `(.+)` in PromQL$").FindStringSubmatch(explained.Error())
+	forms := regexp.MustCompile("(?:MetricsQL's|add a range:) `(.+)` is written `(.+)` in PromQL$").FindStringSubmatch(explained.Error())
 	if forms == nil {
 		return "", ""
 	}
@@ -69,6 +69,20 @@ func TestTheManualSaysWhatErrorsSay(t *testing.T) {
 	for _, row := range rows {
 		if from, to := advice(t, row[1]); from != row[1] || to != row[2] {
 			t.Errorf("the manual has %s, and the error gives %s for %s", row[0], to, from)
+		}
+	}
+}
+
+func TestMistakesThatAreNoMetricsQL(t *testing.T) {
+	for query, want := range map[string]string{
+		`rate(x{a="$b"}[$__rate_interval])`: "`$__rate_interval` is a variable of Grafana",
+		`topk(${n}, x)`:                     "`${n}` is a variable",
+		`sum by ([[label]]) (x)`:            "`[[label]]` is a variable",
+		`rate(x{a="$b"}) # $c`:              "add a range",
+	} {
+		_, err := promQL.ParseExpr(query)
+		if got := Explain(query, err).Error(); !strings.Contains(got, want) || strings.Contains(got, "MetricsQL") {
+			t.Errorf("%s: %s", query, got)
 		}
 	}
 }

@@ -63,7 +63,7 @@ func TestAnswersAreThoseOfPrometheus(t *testing.T) {
 	for _, want := range list {
 		got := s.do(t, want.method, want.path, want.form)
 		got.body = strings.TrimSuffix(got.body, "\n")
-		got.body = strings.Replace(got.body, "; MetricsQL's `rate(m)` is written `rate(m[5m])` in PromQL", "", 1)
+		got.body = strings.Replace(got.body, "; add a range: `rate(m)` is written `rate(m[5m])` in PromQL", "", 1)
 		if got.code != want.code || got.body != want.body {
 			t.Errorf("%s %s %s\n got %d %s\nwant %d %s", want.method, want.path, want.form, got.code, clip(got.body), want.code, clip(want.body))
 		}
