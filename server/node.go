@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"math/rand/v2"
 	"net"
@@ -53,6 +54,8 @@ type Options struct {
 	Prometheus *config.Prometheus
 	// Takeover copies the history of that Prometheus. It may be nil.
 	Takeover Takeover
+	// Manual has the pages that the web UI shows as help. It may be nil.
+	Manual fs.FS
 }
 
 func (o Options) withDefaults() Options {
@@ -160,7 +163,7 @@ func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) 
 	n.registry = newRegistry(o.Build, n.resources)
 	n.metrics = newMetrics(n.registry)
 	reloadGauges(metric.In(n.registry, ""), n.config.loaded.Load)
-	pages, err := web.Load()
+	pages, err := web.Load(o.Manual)
 	if err != nil {
 		return nil, err
 	}

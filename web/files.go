@@ -33,22 +33,25 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-
 	"connect-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'"
 
 // Files are the files of the application, ready to be sent.
-type Files struct{ byPath map[string]file }
+type Files struct {
+	byPath map[string]file
+	manual fs.FS
+}
 
 type file struct {
 	plain []byte
-	// packed compresses the file when it is first asked for, so that a start does not wait.
+	// packed compresses the file when it is first asked for, so that a start does not wait. It may be nil.
 	packed           func() ([]byte, error)
 	kind, tag, cache string
 }
 
-// Load prepares the files.
-func Load() (*Files, error) {
+// Load prepares the files. manual has the pages of the manual, and may be nil.
+func Load(manual fs.FS) (*Files, error) {
 	texts, sum, err := read()
 	if err != nil {
 		return nil, fmt.Errorf("load the web application: %w", err)
 	}
-	f := &Files{byPath: map[string]file{}}
+	f := &Files{byPath: map[string]file{}, manual: manual}
 	folder := assets + sum[:16] + "/"
 	for name, text := range texts {
 		at, cache := folder+name, "private, max-age=31536000, immutable"
@@ -102,6 +105,9 @@ func (f *Files) Paths() []string { return append([]string{"/", assets + "*"}, pr
 func (f *Files) Handle(ctx *fasthttp.RequestCtx) {
 	found, ok := f.byPath[string(ctx.Path())]
 	if !ok {
+		found, ok = f.manualPage(string(ctx.Path()))
+	}
+	if !ok {
 		ctx.SetStatusCode(fasthttp.StatusNotFound)
 		return
 	}
@@ -115,7 +121,7 @@ func (f *Files) Handle(ctx *fasthttp.RequestCtx) {
 		return
 	}
 	ctx.SetContentType(found.kind)
-	if ctx.Request.Header.HasAcceptEncoding("gzip") {
+	if found.packed != nil && ctx.Request.Header.HasAcceptEncoding("gzip") {
 		if packed, err := found.packed(); err == nil {
 			h.Set("Content-Encoding", "gzip")
 			ctx.SetBody(packed)

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/valyala/fasthttp"
 )
@@ -54,7 +55,7 @@ func ask(t *testing.T, f *Files, path string, headers ...string) *fasthttp.Reque
 }
 
 func TestFilesAreServed(t *testing.T) {
-	f, err := Load()
+	f, err := Load(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +123,7 @@ func TestTheFirstLoadIsSmall(t *testing.T) {
 // TestNothingComesFromElsewhere looks for addresses of other hosts in the page,
 // and for absolute ones, which a route prefix would break.
 func TestNothingComesFromElsewhere(t *testing.T) {
-	f, err := Load()
+	f, err := Load(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,4 +163,28 @@ func sourceSum(ui fs.FS) (string, error) {
 		return err
 	})
 	return hex.EncodeToString(h.Sum(nil)), err
+}
+
+func TestTheManualIsServed(t *testing.T) {
+	page := &fstest.MapFile{Data: []byte("# Keys")}
+	f, err := Load(fstest.MapFS{"keys/KEYS.md": page})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const path = manualFolder + "keys/KEYS.md"
+	got := &ask(t, f, path, "Accept-Encoding", "gzip").Response
+	if string(got.Body()) != "# Keys" || !bytes.HasPrefix(got.Header.ContentType(), []byte("text/plain")) {
+		t.Errorf("the page is %s", got)
+	}
+	for _, want := range []int{304, 200} {
+		if code := ask(t, f, path, "If-None-Match", string(got.Header.Peek("ETag"))).Response.StatusCode(); code != want {
+			t.Errorf("%s asked again: %d, want %d", page.Data, code, want)
+		}
+		page.Data = []byte("# Keys of the next version")
+	}
+	for _, name := range []string{"", "keys", "keys/NONE.md"} {
+		if code := ask(t, f, manualFolder+name).Response.StatusCode(); code != 404 {
+			t.Errorf("%q: %d", name, code)
+		}
+	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/varve-db/varve/docs"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/config"
@@ -75,6 +76,7 @@ func (p *program) serveWith(ctx context.Context, o server.Options) error {
 			"advice", "varve prometheus takes over that history, and varve import prometheus-tsdb copies it")
 	}
 	o.Build = build()
+	o.Manual = docs.Manual
 	o.Log = log
 	o.Level = level
 	o.KeepMemoryLimit = p.has("GOMEMLIMIT")

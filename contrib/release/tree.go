@@ -31,7 +31,7 @@ func plainFile(content []byte) file { return file{content: content, mode: 0o644}
 func (t tree) addFolder(prefix, folder string) error {
 	files := os.DirFS(folder)
 	return fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
+		if err != nil || entry.IsDir() || path.Ext(name) == ".go" {
 			return err
 		}
 		content, err := fs.ReadFile(files, name)

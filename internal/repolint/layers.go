@@ -19,7 +19,7 @@ type layer struct {
 // layers is the table of the house style.
 var layers = []layer{
 	{path: "e2e", row: 8},
-	{path: "cmd", row: 7, may: []string{"server", "region", "bench", "transfer", "gap", "health", "internal"}},
+	{path: "cmd", row: 7, may: []string{"server", "region", "bench", "transfer", "gap", "health", "docs", "internal"}},
 	{path: "server/lifetest", row: 7}, // a test that calls what the commands call
 	{path: "server/shardtest", row: 7},
 	{path: "server", row: 6},
@@ -146,6 +146,7 @@ var layers = []layer{
 	{path: "cluster", row: 1, step: 2},
 	{path: "cluster/members", row: 1, step: 3},
 
+	{path: "docs", row: 0},
 	{path: "health", row: 0},
 	{path: "cluster/lead", row: 0},
 	{path: "cluster/lead/leadtest", row: 0, step: 1, tests: true},
@@ -171,6 +172,7 @@ var reserved = []guard{
 		why: "only server knows which engine is behind kv.Store"},
 	{path: "tsdb", from: []string{"query"}, tests: true,
 		why: "query reads any storage through its own interfaces; server/local adapts the database to them"},
+	{path: "docs", users: []string{"cmd"}, why: "an edit of the manual would rebuild the importer, and run its tests again"},
 	{path: "door", from: []string{"model"}, why: "a data model knows no protocol"},
 	{path: "tsdb/tsdbtest", tests: true, why: "it is storage for test scripts"},
 	{path: "cluster/call/calltest", tests: true, why: "its nodes have no logs"},

@@ -1,7 +1,8 @@
 // The line on the storage page that says how old the last backup is.
 
 import { get } from './api'
-import { about, formatNumber } from './format'
+import { lasting } from './duration'
+import { formatNumber } from './format'
 import type { Remark } from './health'
 import { useData } from './parts'
 
@@ -24,9 +25,9 @@ export function backupRemark(s: BackupStatus): Remark {
   if (s.to === '') return { state: 'warn', text: 'This server makes no backups of its own: set backup.to.' }
   const late = !s.running && (s.overdueSeconds ?? 0) > lateSeconds
   const sentences = [
-    s.last ? `The last good backup is ${about(s.ageSeconds ?? 0, 'seconds')} old: ${formatNumber(s.last.bytes, 'bytes')} in ${s.to}.` : `No good backup is known in ${s.to}.`,
+    s.last ? `The last good backup is ${lasting(s.ageSeconds ?? 0)} old: ${formatNumber(s.last.bytes, 'bytes')} in ${s.to}.` : `No good backup is known in ${s.to}.`,
     s.running && `One is running: ${formatNumber(s.doneBytes ?? 0, 'bytes')} of ${formatNumber(s.totalBytes ?? 0, 'bytes')}.`,
-    late && `The next has been due for ${about(s.overdueSeconds ?? 0, 'seconds')}.`,
+    late && `The next has been due for ${lasting(s.overdueSeconds ?? 0)}.`,
     ...(s.warnings ?? []).map((warning) => `Newest backup: ${warning}.`),
     s.error && `Error: ${s.error}`,
   ]

@@ -5,7 +5,9 @@ import { useRef } from 'preact/hooks'
 import { ofNode, useAccess } from './access'
 import { get, type ClusterNode, type ClusterStatus } from './api'
 import { CopiesCard } from './copies'
-import { about, formatNumber, visible } from './format'
+import { lasting } from './duration'
+import { formatNumber, visible } from './format'
+import { Manual } from './manual/links'
 import {
   follow, judge, judgeCopies, lags, lagText, list, present, secondsLeft, shardsOf, trouble, withCopies,
   type Trail, type Trouble, type Verdict,
@@ -97,7 +99,7 @@ function Copy({ from, done, total }: { from: string; done: number; total: number
     <Card title="Copying">
       <div class="running">
         <b>Data of {visible(from)}</b>
-        <span class="cost">{formatNumber(done, 'bytes')} of {formatNumber(total, 'bytes')}{left !== undefined && `, about ${about(left, 'seconds')} left`}</span>
+        <span class="cost">{formatNumber(done, 'bytes')} of {formatNumber(total, 'bytes')}{left !== undefined && `, about ${lasting(left)} left`}</span>
         <progress max={total} value={done} aria-label="Copied" />
       </div>
     </Card>
@@ -112,7 +114,7 @@ function Member({ n, trail, now, when, refused }: MemberProps) {
   const behind = lags(n, trail)
   const ago = now && n.heard ? (Date.parse(now) - Date.parse(n.heard)) / 1000 : 0
   const rows: [string, ComponentChildren][] = [
-    ...(n.state === 'up' ? [] : [['Heard', n.heard ? `${when(n.heard)}, ${formatNumber(ago, 'seconds', 2)} ago` : 'not yet'] as [string, string]]),
+    ...(n.state === 'up' ? [] : [['Heard', n.heard ? `${when(n.heard)}, ${lasting(ago)} ago` : 'not yet'] as [string, string]]),
     ['Role', (n.role === 'voter' ? 'votes' : 'keeps a copy, has no vote') + (n.leads.length ? `, leader of ${list(n.leads)}` : '')],
     ['Lag', behind.length > 0 ? lagText(behind) : lacks[wrong] ?? 'none'],
     ['Version', visible(n.version)], ['Address', <code>{visible(n.http || n.address)}</code>],
@@ -128,25 +130,21 @@ function Member({ n, trail, now, when, refused }: MemberProps) {
 const lacks: Partial<Record<Trouble, string>> = { copying: 'until the copy ends', outrun: 'more than the log has', down: 'unknown', silent: 'unknown' }
 const states: Record<string, string> = { suspect: 'silent', unknown: 'not heard' }
 
-// Manual leads to a section of the manual. Write `to` as a literal, so that the test of the manual follows it.
-const Manual = ({ to, part }: { to: string; part: string }) =>
-  <a href={`https://github.com/varve-db/varve/blob/main/${to}`} target="_blank" rel="noreferrer">“{part}” in {to.split('#')[0]}</a>
-
 function ToDo({ wrong, name, refused }: { wrong: Trouble; name: string; refused: boolean }) {
   const node = visible(name)
   const steps: ComponentChildren[] = {
     down: refused ? [
       <>Start it again, or another one that is down. Requests are served as soon as enough nodes vote.</>,
-      <>If most nodes are lost for good, <code>varve cluster reset</code> goes on with the data of one that is left. Read <Manual to="docs/operating/CLUSTER-FAILURES.md#most-nodes-are-lost" part="Most nodes are lost" /> first.</>,
+      <>If most nodes are lost for good, <code>varve cluster reset</code> goes on with the data of one that is left. Read <Manual to="docs/operating/CLUSTER-FAILURES.md#most-nodes-are-lost" /> first.</>,
     ] : [
       <>Start it again. It catches up by itself, however long it was away.</>,
       <>If its disk or machine is lost, start a new node with the same settings, the name {node} and an empty folder. It copies the data and takes the place.</>,
-      <>If it is not to come back, take it out of the cluster: <code>varve cluster remove {node}</code>. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-is-down" part="A node is down" /> has more.</>,
+      <>If it is not to come back, take it out of the cluster: <code>varve cluster remove {node}</code>. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-is-down" /> has more.</>,
     ],
     silent: [<>Wait for half a minute: then it is back, or down.</>],
     outrun: [<>Nothing. If it takes long, its log says why.</>],
     copying: [<>Nothing: it takes part again once it has everything.</>],
-    late: [<>Wait. If its lag keeps growing, its disk, CPU or network is too slow: watch it with <code>varve cluster status</code>. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-is-behind" part="A node is behind" /> has more.</>],
+    late: [<>Wait. If its lag keeps growing, its disk, CPU or network is too slow: watch it with <code>varve cluster status</code>. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-is-behind" /> has more.</>],
     '': [],
   }[wrong]
   return <><h3>What to do</h3><ol class="steps">{steps.map((step, i) => <li key={i}>{step}</li>)}</ol></>
@@ -163,7 +161,7 @@ function Alone() {
         <li>Start Varve on the two new ones with an empty folder, where a is this machine, and b and c are the new ones: <code>varve serve --cluster.join=a,b,c --cluster.secret-file=cluster.secret</code></li>
         <li>Start this node again with the same two settings added to its own. It keeps its data and goes on serving, while the others copy it.</li>
       </ol>
-      <p class="note">Then this page shows how far they are. <Manual to="docs/operating/CLUSTER-CHANGES.md#from-one-node-to-three" part="From one node to three" /> has more.</p>
+      <p class="note">Then this page shows how far they are. <Manual to="docs/operating/CLUSTER-CHANGES.md#from-one-node-to-three" /> has more.</p>
     </Card>
   )
 }

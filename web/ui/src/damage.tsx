@@ -2,6 +2,7 @@
 
 import { get, metrics, type Damage, type DamagedPart } from './api'
 import { count, counted, formatNumber } from './format'
+import { Manual } from './manual/links'
 import { Card, Problem, useData } from './parts'
 import { formatTime } from './time'
 
@@ -62,7 +63,7 @@ export function Damaged({ since, utc }: { since: string; utc: boolean }) {
         <li>With the node stopped, <code>varve check --repair</code> makes the folder usable, and keeps the damaged one beside it. Where acknowledged data is gone it says what, and changes nothing without <code>--accept-loss</code>.</li>
         <li>Senders that still hold their samples fill the gap when they send them again.</li>
       </ol>
-      <p class="note">A member of a cluster needs none of this: it repairs itself. The manual (docs/operating/DAMAGE.md#on-a-single-node) has more.</p>
+      <p class="note">A member of a cluster needs none of this: it repairs itself. <Manual to="docs/operating/DAMAGE.md#on-a-single-node" /> has more.</p>
     </Card>
   )
 }

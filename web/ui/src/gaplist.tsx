@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks'
 import { against } from './access'
 import { change, get, remove, type Access } from './api'
 import { visible } from './format'
+import { Prose } from './manual/links'
 import type { Gap } from './gaps'
 import { Card, Long, Problem, useData, Warnings } from './parts'
 import { gapTimes, gapTitle } from './shading'
@@ -41,7 +42,7 @@ function Row({ gap: g, access, utc, onChanged }: { gap: Listed; access: Access; 
   return (
     <div class="gap">
       <p><b>{gapTitle(g)}</b> <span class="note">{visible(facts.filter(Boolean).join(' · '))}</span></p>
-      <p>Samples may be missing: {visible(g.text)}. {visible(g.advice ?? '')}</p>
+      <p>Samples may be missing: {visible(g.text)}. <Prose text={g.advice ?? ''} /></p>
       {(g.names || g.matchers) && <Long text={`${g.names?.join(', ') ?? ''} ${g.matchers ?? ''}`} />}
       {!endsByItself(g) && (g.tenant ? g.tenant === access.tenant : access.wholeNode) && (
         <button type="button" disabled={against(access) !== ''} aria-expanded={asking} onClick={() => setAsking(!asking)}>{verb}…</button>

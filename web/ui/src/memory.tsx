@@ -1,13 +1,13 @@
 // What requests hold of the memory that they share, and what is kept beside them.
 
 import { get, type MemoryBasis, type MemoryStatus } from './api'
-import { count, formatNumber } from './format'
+import { count, counted, formatNumber } from './format'
 import { Card, Problem, useData } from './parts'
 
 // summary says in a sentence how much is taken, and whether somebody waits for it.
 export function summary(m: MemoryStatus): string {
   const held = m.uses.reduce((n, u) => n + u.bytes, 0)
-  const waiting = m.waiting === 0 ? 'nobody waits' : m.waiting === 1 ? '1 request waits' : `${count(m.waiting)} requests wait`
+  const waiting = m.waiting === 0 ? 'nobody waits' : m.waiting === 1 ? '1 request waits' : `${counted(m.waiting, 'request')} ${m.waiting === 1 ? 'waits' : 'wait'}`
   return `${formatNumber(held, 'bytes')} of ${formatNumber(m.limitBytes, 'bytes')} are taken, ${waiting}`
 }
 

@@ -20,6 +20,7 @@ interface Entry {
 export const pages = {
   home: { title: 'Home', group: 'Overview', load: () => HomePage },
   views: { title: 'Views', group: 'Overview', load: async () => (await import('./views/page')).ViewsPage },
+  manual: { title: 'Manual', group: 'Overview', load: async () => (await import('./manual/page')).ManualPage },
 
   query: { title: 'Query', group: 'Metrics', load: () => QueryPage },
   changed: { title: 'What changed?', group: 'Metrics', load: async () => (await import('./changed/page')).ChangedPage },

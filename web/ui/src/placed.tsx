@@ -1,6 +1,7 @@
 // The parts of the cluster page about keys over shards: where they lie, and transactions that wait.
 
 import type { KeyPart, Placed, WaitingTransaction } from './api'
+import { lasting } from './duration'
 import { about, count, counted, visible } from './format'
 import { list } from './nodes'
 import { Card } from './parts'
@@ -51,7 +52,7 @@ export function Transactions({ all }: { all: WaitingTransaction[] }) {
               <td class="lead">{t.id}</td>
               <td data-label="On">shard {t.shard}</td>
               <td data-label="Waits for">shard {t.anchor}</td>
-              <td class="number" data-label="Age">{about(t.seconds, 'seconds')}</td>
+              <td class="number" data-label="Age">{lasting(t.seconds)}</td>
               <td class="number" data-label="Locked keys">{count(t.keys)}</td>
               <td data-label="Keyspaces">{list(t.keyspaces ?? [])}</td>
             </tr>

@@ -2,6 +2,7 @@
 
 import { useState } from 'preact/hooks'
 import { get, type Layout, type Layouts, type Plan, type Sharding } from './api'
+import { lasting } from './duration'
 import { about, count, counted, visible } from './format'
 import { list } from './nodes'
 import { Card, Problem, useData } from './parts'
@@ -57,7 +58,7 @@ function planText(p: Plan): string {
   if (keys.some((k) => k.bytes === undefined)) moved.push('keys of unknown size')
   else if (keys.length > 0) moved.push(`${about(keys.reduce((sum, k) => sum + k.bytes!, 0), 'bytes')} of keys`)
   return `With ${counted(p.nodes, 'node')}, ${about(p.slots / slots, 'ratio')} of the slots change their shard. `
-    + `That moves ${list(moved)}${p.seconds > 0 ? `, in about ${about(p.seconds, 'seconds')}` : ''}.`
+    + `That moves ${list(moved)}${p.seconds > 0 ? `, in about ${lasting(p.seconds)}` : ''}.`
 }
 
 function Estimate({ plan }: { plan: Plan }) {

@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks'
 import { get } from './api'
-import { count, counted, visible } from './format'
+import { counted, visible } from './format'
 import { Listing } from './listing'
 import { Card, Problem, useData, Warnings } from './parts'
 import { replaceRoute, type Route } from './route'
@@ -63,7 +63,7 @@ export function RefusedPage({ route }: { route: Route }) {
           ['Last', (r) => when(r.last), 'when'],
           ['Last example', (r) => <>{r.series && <div><code>{visible(r.series)}</code></div>}{visible(r.detail)}</>, 'line'],
         ]} />}
-        {data && data.forgotten > 0 && <p class="warning">{count(data.forgotten)} older rows have made room for these.</p>}
+        {data && data.forgotten > 0 && <p class="warning">{counted(data.forgotten, 'older row')} made room for these.</p>}
         <p class="note">
           Each node keeps this list in memory, until a day after a sender's last refusal. Senders repeat a request that was throttled or
           met an overload or a full disk. Failed scrapes and dropped targets are under <a href="#/targets">Targets</a>.

@@ -1,7 +1,7 @@
 // What retention would remove: by the policies in force, or by others before they are.
 
 import { get, postText, type RetentionReport, type RetentionStatus } from './api'
-import { count, formatNumber } from './format'
+import { count, counted, formatNumber } from './format'
 import type { Remark } from './health'
 import { Card, Problem, useData } from './parts'
 import { useUTC } from './store'
@@ -21,10 +21,10 @@ export function subject(r: RetentionReport, i: number): string {
 export function total(r: RetentionReport): string {
   const sum = (f: (p: RetentionReport['policies'][number]) => number) => r.policies.reduce((n, p) => n + f(p), 0)
   const samples = sum((p) => p.samples)
-  const age = samples === 0 ? 'Nothing is old enough to go' : `${count(samples)} samples would go, about ${formatNumber(sum((p) => p.bytesEstimated), 'bytes')}`
+  const age = samples === 0 ? 'Nothing is old enough to go' : `${counted(samples, 'sample')} would go, about ${formatNumber(sum((p) => p.bytesEstimated), 'bytes')}`
   if (r.size.limit === 0) return age + '.'
   const limit = `the limit of ${formatNumber(r.size.limit, 'bytes')}`
-  return `${age}; ` + (r.size.partitions === 0 ? `${limit} removes nothing besides.` : `for ${limit} ${count(r.size.partitions)} partitions besides, ${formatNumber(r.size.bytes, 'bytes')}.`)
+  return `${age}; ` + (r.size.partitions === 0 ? `${limit} removes nothing besides.` : `for ${limit} ${counted(r.size.partitions, 'partition')} besides, ${formatNumber(r.size.bytes, 'bytes')}.`)
 }
 
 // notices are what an operator has to act on: data that is about to go, then policies that do not fit.

@@ -1,6 +1,7 @@
 // The parts of the cluster page about shards, moves of history, replacements and spares.
 
 import type { Move, Replacement, Shard, Spare } from './api'
+import { lasting } from './duration'
 import { about, count, counted, visible } from './format'
 import { list } from './nodes'
 import { Card } from './parts'
@@ -55,7 +56,7 @@ export function moveText(m: Move, paused: boolean): string {
   if (m.bytes > 0) parts.push(`${about(m.bytesDone, 'bytes')} of about ${about(m.bytes, 'bytes')}`)
   if (paused) parts.push('paused until varve cluster resume')
   else if (m.waiting) parts.push(`waits: ${visible(m.waiting)}`)
-  else if (m.secondsLeft > 0) parts.push(`about ${about(m.secondsLeft, 'seconds')} left`)
+  else if (m.secondsLeft > 0) parts.push(`about ${lasting(m.secondsLeft)} left`)
   return parts.join(', ') || 'the days are being counted'
 }
 

@@ -23,6 +23,7 @@ import { home } from './browser/home.mjs'
 import { incident } from './browser/incident.mjs'
 import { keyboard } from './browser/keyboard.mjs'
 import { keyspaces } from './browser/keyspaces.mjs'
+import { manual } from './browser/manual.mjs'
 import { omitted } from './browser/omitted.mjs'
 import { allPages } from './browser/pages.mjs'
 import { queryPage } from './browser/query.mjs'
@@ -47,7 +48,7 @@ const parts = {
   doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), allPages,
   changed, home, omitted, why, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
   cluster: withBinary(cluster), shards: withBinary(shards), placements: withBinary(placements), regions: withBinary(regions),
-  copies: withBinary(copies), compare, slowMachine, topics, silencing, alerts, deliveries, gaps,
+  copies: withBinary(copies), compare, slowMachine, topics, silencing, alerts, manual, deliveries, gaps,
 }
 const wanted = process.argv.slice(4)
 for (const [name, part] of Object.entries(parts)) {

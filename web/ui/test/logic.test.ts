@@ -265,7 +265,7 @@ describe('the node', () => {
     expect(jobs(long, 12_000)).toEqual([
       { name: 'Downsampling', text: '2 of 90 partitions, 25 of 900 samples, since 2 s', done: 25, of: 900 },
       { name: 'Deleting samples', text: '1 of 4 partitions, since 1 s', done: 1, of: 4 },
-      { name: 'Removing what has expired', text: '3 partitions wait to be rewritten' },
+      { name: 'Removing what has expired', text: '3 partitions waiting to be rewritten' },
     ])
   })
   it('places partitions on lanes', () => {

@@ -7,6 +7,7 @@ import { get, type Labels } from '../api'
 import { alertChangedLink } from '../changed/link'
 import { parseValue } from '../data'
 import { cell, count, visible, type Unit } from '../format'
+import { isLink, Prose } from '../manual/links'
 import { Facts, Long, Problem, useData, Warnings } from '../parts'
 import { formatRoute, type Route } from '../route'
 import { useChange } from '../store'
@@ -162,13 +163,11 @@ function AlertRow({ alert, rule, unit, query, context }: { alert: Alert; rule: R
   )
 }
 
-const isLink = (text: string) => /^https?:\/\/\S+$/.test(text.trim())
-
 function Annotations({ annotations }: { annotations: Labels }) {
   return (
     <>
       {Object.entries(annotations).sort(([a], [b]) => Number(b === 'summary') - Number(a === 'summary')).map(([name, text]) => (
-        <p key={name}><span class="note">{visible(name)}</span> {isLink(text) ? <a href={text} target="_blank" rel="noopener noreferrer">{visible(text)}</a> : visible(text)}</p>
+        <p key={name}><span class="note">{visible(name)}</span> <Prose text={text} /></p>
       ))}
     </>
   )

@@ -1,6 +1,7 @@
 // One key: what is known of it, its value by type, and the buttons that change it.
 
 import { useMemo, useState } from 'preact/hooks'
+import { lasting } from '../duration'
 import { count, counted, formatNumber, visible } from '../format'
 import { Long, Problem, useData, Warnings } from '../parts'
 import { useUTC } from '../store'
@@ -14,7 +15,7 @@ import { downloadLink, keysLink, kindName, showKey, sizeText, type Element, type
 
 export function remaining(expires: string): string {
   const seconds = Math.ceil((Date.parse(expires) - Date.now()) / 1000)
-  return seconds > 0 ? `in ${formatNumber(seconds, 'seconds', 3)}` : 'now'
+  return seconds > 0 ? `in ${lasting(seconds)}` : 'now'
 }
 
 export function Key({ view, turn, onChange }: { view: View; turn: number; onChange(): void }) {
@@ -76,7 +77,7 @@ function Traits({ view, shown: { type, size, expires, content_type, etcd, concur
     Expires: expires ? `${toSecond(utc)(expires)}, ${remaining(expires)}` : 'never',
     ...(etcd && {
       Revision: String(etcd.revision), 'Created at revision': String(etcd.created), Version: String(etcd.version),
-      Lease: etcd.lease ? `${etcd.lease}, granted for ${formatNumber(etcd.lease_ttl ?? 0, 'seconds')}` : 'none',
+      Lease: etcd.lease ? `${etcd.lease}, granted for ${lasting(etcd.lease_ttl ?? 0)}` : 'none',
     }),
   })
   const name = toText(unescape(view.key!))

@@ -3,6 +3,7 @@
 import { ofNode, useAccess } from '../access'
 import { get } from '../api'
 import { beginning, count, visible } from '../format'
+import { Prose } from '../manual/links'
 import { useData } from '../parts'
 import { listViews, nodeViewLink, viewLink } from '../views/saved'
 import { partLink, partTitle, summary, type Finding, type Line, type Part, type Report } from './report'
@@ -60,7 +61,7 @@ function Found({ text, link, advice, details = [], nodes }: Finding) {
           {details.length > detailsMax && <li>and {count(details.length - detailsMax)} more</li>}
         </ul>
       )}
-      {advice && <p class="advice">{visible(advice)}</p>}
+      {advice && <p class="advice"><Prose text={advice} /></p>}
     </li>
   )
 }

@@ -24,7 +24,7 @@ export async function agreesWithStatus(s, page) {
     const tiles = await page.locator('.tile:not(.shelf)').evaluateAll((all) => all.map((t) => [t.querySelector('em')?.innerText ?? 'off', t.innerText]))
     if (tiles.length !== lines.length) return [tiles, lines]
     if ((code === 3) !== await page.locator('.overall.bad').isVisible()) return [`exit code ${code}`]
-    const sentences = (line) => [line.text, line.advice ?? []].flat().flatMap((text) => plain(text).split('. '))
+    const sentences = (line) => [line.text, line.advice ?? []].flat().flatMap((text) => plain(text.replace(/docs\/\S+/, '')).split('. '))
     return lines.filter((line, i) => line.state !== tiles[i][0] || !sentences(line).every((text) => plain(tiles[i][1]).includes(text)))
   }
   await eventually(differences, [], 'what varve status says and Home does not')

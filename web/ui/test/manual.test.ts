@@ -1,0 +1,51 @@
+import type { VNode } from 'preact'
+import { expect, test } from 'vitest'
+import { Prose } from '../src/manual/links'
+import { markdown } from '../src/manual/markdown'
+
+// drawn writes elements as tag‹children›, with the address or id of each.
+function drawn(node: unknown): string {
+  if (Array.isArray(node)) return node.map(drawn).join('')
+  if (!node || typeof node !== 'object') return String(node ?? '')
+  const { type, props } = node as VNode<{ href?: string; id?: string; children?: unknown }>
+  if (typeof type !== 'string') return drawn((type as (props: unknown) => unknown)(props))
+  return `${type}${props.href || props.id ? `=${props.href ?? props.id}` : ''}‹${drawn(props.children)}›`
+}
+
+test.each([
+  ['1. a\n\n   <!-- repeat -->\n   ```sh\n   # b\n     c\n   ```\n2. **d `*`**\n   - e', 'ol‹li‹p‹a›pre‹# b\n  c››li‹p‹strong‹d code‹*›››ul‹li‹p‹e›››››'],
+  ['| a |\n|---|\n| `b\\|c` |', 'div‹table‹thead‹tr‹th‹a›››tbody‹tr‹td‹code‹b|c››››››'],
+  ['[a](#b) [c](../start/INSTALL.md)', 'p‹a=#/manual?page=keys/KEYS&section=b‹a› a=#/manual?page=start/INSTALL‹c››'],
+  ['<b>a</b> [b](javascript:c)![d](e.png)', 'p‹<b>a</b> b›'],
+  ['```\nopen', 'pre‹open›'],
+])('renders %j', (text, want) => expect(drawn(markdown(text, 'keys/KEYS'))).toBe(want))
+
+test('any mix of marks renders', () => {
+  const marks = ['\n', '\n', ' ', '- ', '1. ', '# ', '```', '`', '*', '|', '[a](', ')', '//', '\\', '<!--', 'a']
+  let seed = 1
+  const next = () => marks[(seed = (seed * 48271) % 2147483647) % marks.length]
+  for (let i = 0; i < 5000; i++) expect(drawn(markdown(Array.from({ length: 20 }, next).join(''), 'README'))).not.toMatch(/a=(?!https:|#\/)/)
+})
+
+test('each page renders without leftover marks, and its links lead to sections', () => {
+  const files = import.meta.glob<string>(['../../../docs/*/*.md', '../../../docs/README.md', '!../../../docs/internals/*'], { query: '?raw', import: 'default', eager: true })
+  const pages = new Map(Object.entries(files).map(([path, text]) => {
+    const page = path.slice('../../../docs/'.length, -'.md'.length)
+    return [page, drawn(markdown(text, page))]
+  }))
+  expect(pages.size).toBeGreaterThan(60)
+  for (const [page, text] of pages) {
+    expect.soft(text.replace(/(code|pre)‹[^›]*›/g, '').match(/.{0,40}(`|\*\*|\]\(|<!--|\|-|‹#+ ).{0,20}/)?.[0], page).toBeUndefined()
+    for (const [link, to, section] of text.matchAll(/page=([\w/-]+)&section=([^‹]+)/g)) {
+      expect.soft(pages.get(to)?.includes(`=section-${section}‹`), `${page}: ${link}`).toBe(true)
+    }
+  }
+})
+
+test.each([
+  ['Run `varve gaps` (https://a.example/b).', 'Run code‹varve gaps› (a=https://a.example/b‹https://a.example/b›).'],
+  ['https://a.example/b_(c)', 'a=https://a.example/b_(c)‹https://a.example/b_(c)›'],
+  ['See docs/operating/DAMAGE.md.', 'See a=#/manual?page=operating/DAMAGE‹“Damage” in the manual›.'],
+  ['http://pod:7480/v/#/manual?page=operating/GAPS&section=a-gap-is-lost', 'a=#/manual?page=operating/GAPS&section=a-gap-is-lost‹“A gap is lost” in the manual›'],
+  ['one ` and <b>', 'one ` and <b>'],
+])('shows the text %j', (text, want) => expect(drawn(Prose({ text }))).toBe(want))
