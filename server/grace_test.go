@@ -238,7 +238,7 @@ func TestRestoreNamesSeriesThatHaveAged(t *testing.T) {
 	_, said := restoreAt(t, folder, noon.Add(day), n.options.Random)
 	for _, text := range []string{
 		"downsample.widths=none", "and retention.policies: [{match: ['a'], keep: 2d2h}] in the configuration file",
-		"aged     10 samples or windows in 1 partitions by {match: ['a'], keep: 2d2h}", "removes them at once",
+		"aged     10 samples or windows in 1 partition by {match: ['a'], keep: 2d2h}", "removes them at once",
 	} {
 		if !strings.Contains(said, text) {
 			t.Errorf("the restore lacks %q:\n%s", text, said)

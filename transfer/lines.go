@@ -9,12 +9,14 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/varve-db/varve/ingest/csv"
 	"github.com/varve-db/varve/ingest/influx"
 	"github.com/varve-db/varve/ingest/text"
 	"github.com/varve-db/varve/internal/intake"
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/series/jsonl"
 )
@@ -101,10 +103,11 @@ type lineFile struct {
 	stdin   io.Reader
 	format  Format
 	options LineOptions
-	whole   bool  // it can only be read from its start to its end
-	once    bool  // it is a pipe
-	bytes   int64 // of a part
-	strings *int  // of the last reading
+	whole   bool         // it can only be read from its start to its end
+	once    bool         // it is a pipe
+	bytes   int64        // of a part
+	strings *int         // of the last reading
+	oddTime atomic.Int64 // see watchTimes
 }
 
 // OpenLines reads a file of lines, however it was saved or compressed: see intake; -
@@ -153,7 +156,7 @@ func (l *lineFile) Skipped() []string {
 	if l.strings == nil || *l.strings == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("%d values of string fields, because a sample is a number", *l.strings)}
+	return []string{fmt.Sprintf("%s of string fields, because a sample is a number", readable.Plural(*l.strings, "value"))}
 }
 
 // Close implements Source.
@@ -188,6 +191,7 @@ func (l *lineFile) Read(ctx context.Context, part Part, to Sink) error {
 		return err
 	}
 	l.strings = how.strings
+	how.decode = l.watchTimes(how.decode)
 	if l.path == "-" {
 		return how.readText(ctx, l.stdin, l.options.Page, to)
 	}

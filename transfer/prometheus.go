@@ -21,6 +21,8 @@ import (
 	"github.com/prometheus/prometheus/tsdb"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 	"github.com/prometheus/prometheus/tsdb/wlog"
+
+	"github.com/varve-db/varve/internal/readable"
 )
 
 // prometheusTSDB is a Prometheus's data folder.
@@ -179,7 +181,8 @@ func (p *prometheusTSDB) Skipped() []string {
 	if spare == 0 {
 		return p.skipped
 	}
-	return append(slices.Clone(p.skipped), fmt.Sprintf("%d samples, because another replica has the same series at those times", spare))
+	return append(slices.Clone(p.skipped), fmt.Sprintf("%s, because another replica has the same series at those times",
+		readable.Plural(spare, "sample")))
 }
 
 // Warnings implements Warner.

@@ -60,7 +60,7 @@ func (r Report) WriteText(w io.Writer) error {
 	fmt.Fprintf(&s, "  histograms  %d\n  exemplars   %d\n", r.Histograms, r.Exemplars)
 	fmt.Fprintf(&s, "  parts       %d", r.Parts)
 	if r.Skipped > 0 {
-		fmt.Fprintf(&s, ", and %d that were done before", r.Skipped)
+		fmt.Fprintf(&s, ", and %d done before", r.Skipped)
 	}
 	fmt.Fprintf(&s, "\n  requests    %d, %.1f MiB, %d sent again\n", r.Requests, float64(r.Bytes)/(1<<20), r.Retries)
 	fmt.Fprintf(&s, "  took        %s, %.0f samples/s\n", r.Took.Round(time.Millisecond), float64(r.Samples+r.Histograms)/max(r.Took.Seconds(), 1e-3))

@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/prometheus/prompb"
 
 	"github.com/varve-db/varve/internal/connect"
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/query/plan"
 	"github.com/varve-db/varve/rules/definition"
 )
@@ -111,7 +112,7 @@ func inputsFirst(all []recording) (ordered []recording) {
 }
 
 // Name implements Source.
-func (b *backfill) Name() string { return fmt.Sprintf("%d recording rules", len(b.rules)) }
+func (b *backfill) Name() string { return readable.Plural(len(b.rules), "recording rule") }
 
 // Close implements Source.
 func (b *backfill) Close() error { return nil }

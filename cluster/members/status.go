@@ -128,5 +128,8 @@ func (n *NodeStatus) Lacks() string {
 	if most == 0 {
 		return "none"
 	}
+	if most == 1 {
+		return "1 entry"
+	}
 	return fmt.Sprintf("%d entries", most)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/varve-db/varve/bench"
 	"github.com/varve-db/varve/internal/connect"
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
 )
 
@@ -277,7 +278,7 @@ func benchQuery(ctx context.Context, f *queryBenchFlags, args []string, stdout i
 	}
 	for _, r := range results {
 		if err == nil && r.Failed > 0 {
-			err = fmt.Errorf("%d requests for %q failed: %s", r.Failed, r.Query, r.Error)
+			err = fmt.Errorf("%s for %q failed: %s", readable.Plural(r.Failed, "request"), r.Query, r.Error)
 		}
 	}
 	return err

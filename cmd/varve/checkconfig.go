@@ -65,6 +65,9 @@ func (p *program) checkConfigs(files, flags []string) error {
 	var errs []error
 	for _, file := range files {
 		err := p.checkConfig(append(slices.Clone(flags), fileFlag+file))
+		if err != nil {
+			err = cmp.Or(checkKind(file, kindSettings), err)
+		}
 		if err != nil && !strings.Contains(err.Error(), file) {
 			err = fmt.Errorf("%s: %w", file, err)
 		}

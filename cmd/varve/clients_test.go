@@ -282,7 +282,7 @@ func TestLossesAreReported(t *testing.T) {
 		t.Errorf("a publish was repeated: %q", asked())
 	}
 	u, _ = scripted(t, `200 {}`)
-	u.want(exitFailed, "docs export a", "2 damaged documents were left out")
+	u.want(exitFailed, "docs export a", "damaged documents were left out: 2")
 	u, _ = scripted(t, `503 {"error":"full","inserted":2000,"stopped_at_line":2001}`)
 	u.want(exitFailed, "docs import a", "2,000 documents inserted", "stopped at line 2001: full")
 }

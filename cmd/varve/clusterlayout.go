@@ -121,7 +121,7 @@ func describeLayout(o *server.ShardOutcome) (lines []string) {
 	case len(l.To.By) > 0 && crowd.Series > 0:
 		say("The largest group that stays on one shard is %s, with %d of %d series.", crowd.Labels, crowd.Largest, crowd.Series)
 		if crowd.Lacking > 0 {
-			say("%d series lack one of the labels, and are split by all their labels.", crowd.Lacking)
+			say("%d series without one of the labels will be split by all labels.", crowd.Lacking)
 		}
 	}
 	if !l.To.Whole {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
 )
 
@@ -91,7 +92,8 @@ func (p *program) clusterCompare(ctx context.Context, c *clusterStatus) error {
 }
 
 func (c *comparison) write(w io.Writer) error {
-	fmt.Fprintf(w, "compared with %s: %d partitions, %d more cannot be compared yet\n", orDash(strings.Join(c.Nodes, ", ")), c.Compared, c.Waiting)
+	fmt.Fprintf(w, "compared with %s: %s, %d more cannot be compared yet\n",
+		orDash(strings.Join(c.Nodes, ", ")), readable.Plural(c.Compared, "partition"), c.Waiting)
 	if len(c.Missing) > 0 {
 		fmt.Fprintf(w, "no response from %s\n", strings.Join(c.Missing, ", "))
 	}
@@ -116,12 +118,12 @@ func (c *keysComparison) write(w io.Writer) {
 		fmt.Fprintf(w, "keys not compared: %s\n", terminal.Text(c.Skipped))
 		return
 	}
-	fmt.Fprintf(w, "keys compared on %s: %d spans\n", orDash(strings.Join(c.Nodes, ", ")), c.Spans)
+	fmt.Fprintf(w, "keys compared on %s: %s\n", orDash(strings.Join(c.Nodes, ", ")), readable.Plural(c.Spans, "span"))
 	for _, name := range slices.Sorted(maps.Keys(c.Absent)) {
 		fmt.Fprintf(w, "keys of %s not compared: %s\n", name, terminal.Text(c.Absent[name]))
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Unread)) {
-		fmt.Fprintf(w, "%s cannot read %d spans: its log says why\n", name, c.Unread[name])
+		fmt.Fprintf(w, "%s cannot read %s: its log says why\n", name, readable.Plural(c.Unread[name], "span"))
 	}
 	for _, d := range c.Differences {
 		who := "and no majority agrees, so nothing is changed"

@@ -146,7 +146,7 @@ func (p *program) docsExportCommand() *cobra.Command {
 			return fmt.Errorf("the export is incomplete: %w", err)
 		}
 		if damaged := cmp.Or(response.Trailer.Get("Varve-Damaged"), response.Header.Get("Varve-Damaged"), "0"); damaged != "0" {
-			return fmt.Errorf("%s damaged documents were left out", damaged)
+			return fmt.Errorf("damaged documents were left out: %s", damaged)
 		}
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/connect"
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/transfer"
 )
@@ -72,7 +73,8 @@ func (e *exporter) run(ctx context.Context, _ []string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(e.stderr, "exported %d lines, %.1f MiB in %s\n", done.Lines, float64(done.Bytes)/(1<<20), done.Took.Round(time.Millisecond))
+	fmt.Fprintf(e.stderr, "exported %s, %.1f MiB in %s\n",
+		readable.Plural(done.Lines, "line"), float64(done.Bytes)/(1<<20), done.Took.Round(time.Millisecond))
 	if done.Caveat != "" {
 		fmt.Fprintln(e.stderr, "varve: warning:", terminal.Text(done.Caveat))
 	}

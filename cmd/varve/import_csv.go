@@ -18,6 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/transfer"
 )
@@ -135,8 +136,8 @@ func (t *tableImporter) run(ctx context.Context, args []string) error {
 		}
 		err = t.send(ctx, from, false)
 		if count := one.unmarked.Load(); count > 0 {
-			fmt.Fprintf(t.stdout, "%s: %d labels are stored without the ' that marks text for spreadsheets; --exact keeps it\n",
-				one.options.Name, count)
+			fmt.Fprintf(t.stdout, "%s: %s stored without the ' that marks text for spreadsheets; --exact keeps it\n",
+				one.options.Name, readable.Plural(count, "label"))
 		}
 		if err != nil && !errors.Is(err, errLost) {
 			return err
@@ -341,7 +342,7 @@ func (t *tableImporter) hints() (h transfer.TableHints, page transfer.CodePage, 
 
 // show tells what was found out of a file, and how to say the same by flags.
 func (t *tableImporter) show(path string, g transfer.TableGuess) error {
-	fmt.Fprintf(t.stdout, "%s: %d rows from line %d on\n", path, g.Rows, g.Line)
+	fmt.Fprintf(t.stdout, "%s: %s from line %d on\n", path, readable.Plural(g.Rows, "row"), g.Line)
 	for _, title := range g.Titles {
 		fmt.Fprintf(t.stdout, "  line %d has numbers, but is left out as a title: %s\n", title.Line, oneLine(title.Text))
 	}

@@ -118,7 +118,7 @@ func TestALabelThatLooksLikeAFormulaSurvivesCSV(t *testing.T) {
 		t.Fatalf("%v: %s", err, exported)
 	}
 	const format = "--format=1:time:rfc3339,2:label:a,3:metric:"
-	if told := run("import", "csv", path, format+"plain"); !strings.Contains(told, "1 labels are stored without the '") {
+	if told := run("import", "csv", path, format+"plain"); !strings.Contains(told, "1 label stored without the '") {
 		t.Errorf("the import says %s", told)
 	}
 	run("import", "csv", path, format+"kept", "--exact")
@@ -153,7 +153,7 @@ func TestImportCSVStopsAtRowsThatMeet(t *testing.T) {
 		{[]string{both, "--label=status"}, nil, "samples     2\n"},
 		{[]string{both, "--keep-greatest"}, errLost, "lost        2 (conflicting_values)"},
 		{[]string{write("Free memory-data-2024-01-31 10_45_00.csv", `"Time","{job=""node""}"`+"\n@,1.5 KiB\n")}, nil, `Free_memory{job="node"}`},
-		{[]string{write("flux.csv", ",result,table,_time,_value,_field\n,,0,@,1,f\n,,1,@,x,g\n"), "--format=influx"}, nil, "skipped     1 values"},
+		{[]string{write("flux.csv", ",result,table,_time,_value,_field\n,,0,@,1,f\n,,1,@,x,g\n"), "--format=influx"}, nil, "skipped     1 value "},
 	} {
 		out, err := importTable(t, nil, append(c.args, "--yes", "--url="+address)...)
 		if !errors.Is(err, c.err) || !strings.Contains(out+fmt.Sprint(err), c.want) {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/connect"
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/transfer/keys"
 )
@@ -114,7 +115,7 @@ func newKVCommand(use, summary, help string, run func(ctx context.Context, c *ke
 		_, wanted, _ := strings.Cut(use, " ")
 		most := len(strings.Fields(wanted))
 		if len(args) < most-strings.Count(wanted, "[") || len(args) > most && !strings.Contains(wanted, "...") {
-			return fmt.Errorf("%w: %s takes %s, and got %d arguments", errUsage, cmd.CommandPath(), wanted, len(args))
+			return fmt.Errorf("%w: %s takes %s, and got %s", errUsage, cmd.CommandPath(), wanted, readable.Plural(len(args), "argument"))
 		}
 		client, err := reach.Client(1)
 		if err != nil {
@@ -291,7 +292,7 @@ func (p *program) kvScanCommand() *cobra.Command {
 			p.sayIfNoKeyspace(ctx, c)
 		}
 		if missing.Omitted > 0 {
-			fmt.Fprintf(p.stderr, "varve: note: %d keys are not listed: %s\n", missing.Omitted, whyOmitted)
+			fmt.Fprintf(p.stderr, "varve: note: %s not listed: %s\n", readable.Plural(missing.Omitted, "key"), whyOmitted)
 		}
 		if missing.Stale != "" {
 			p.warnOfKey("the list may be " + missing.Stale + " old")

@@ -24,20 +24,20 @@ func TestKVRoundTripKeepsOrCounts(t *testing.T) {
 			t.Errorf("engine %s: %d keys expire, want 1", engine, n)
 		}
 	}
-	k.want(exitOK, "import s "+plain, "1 keys named no lifetime and expire after the keyspace's ttl of 1h")
+	k.want(exitOK, "import s "+plain, "1 key named no lifetime and will expire after the keyspace's ttl of 1h")
 	before := expiring("s")
 	k.want(exitOK, "import s --ttl=never "+plain)
 	if after := expiring("s"); before != 2 || after != 1 {
 		t.Errorf("%d keys expire without --ttl and %d with it, want 2 and 1", before, after)
 	}
 
-	k.want(exitFailed, "import redis:0 "+k.file(`{"key":"k","value":"v","content_type":"a/b"}`), "1 key stored", "1 keys were stored without their content type")
+	k.want(exitFailed, "import redis:0 "+k.file(`{"key":"k","value":"v","content_type":"a/b"}`), "1 key stored", "1 key lost the content type")
 	k.want(exitOK, "export redis:0", "1 key exported")
 	response, err := http.Post(k.url+"/kv/topics/orders/messages", "text/plain", strings.NewReader("a stream is no string"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	response.Body.Close()
-	k.want(exitFailed, "export redis:0", `"key":"k"`, "1 key exported", "1 keys were left out")
-	k.want(exitOK, "scan redis:0", "1 keys are not listed")
+	k.want(exitFailed, "export redis:0", `"key":"k"`, "1 key exported", "1 key left out")
+	k.want(exitOK, "scan redis:0", "1 key not listed")
 }

@@ -20,9 +20,10 @@ import (
 	"github.com/varve-db/varve/transfer/keys"
 )
 
-const kvSpacesHelp = `List the keyspaces that are declared or have keys on disk, with their policies.
+const kvSpacesHelp = `List the keyspaces that are declared or have keys, with their policies.
 A terminal gets a table, in which ~ marks an estimate, ≥ a lower bound and ? an unknown size.
-A pipe gets a line of arguments for varve kv declare for each keyspace.
+A pipe gets a line of arguments for varve kv declare for each keyspace. Standard error
+then names the Redis databases that are not declared.
 
   varve kv spaces
 
@@ -86,22 +87,32 @@ func (p *program) kvSpacesCommand() *cobra.Command {
 	cmd := newKVCommand("spaces", "list keyspaces", kvSpacesHelp, func(ctx context.Context, c *keys.Client, _ []string) error {
 		table := readable.Table{Right: []int{2, 3}}
 		table.Add("KEYSPACE", "ENGINE", "KEYS", "SIZE", "POLICY")
-		var inMemory map[string]spaceSize
-		if sizes {
-			inMemory = sizesInMemory(ctx, c)
-		}
+		inMemory := sizesInMemory(ctx, c)
 		err := eachKeyspace(ctx, c, sizes, func(space declaredSpace) {
 			if sizes {
 				table.Add(space.row(sizeOf(ctx, c, space, inMemory))...)
 			} else {
 				fmt.Fprintln(p.stdout, space)
 			}
+			delete(inMemory, space.Name)
 			if space.Warning != "" {
 				fmt.Fprintln(p.stderr, "warning:", terminal.Text(space.Name+": "+space.Warning))
 			}
 		})
-		if err != nil || !sizes {
+		if err != nil {
 			return err
+		}
+		for _, name := range slices.Sorted(maps.Keys(inMemory)) {
+			switch size := inMemory[name]; {
+			case size.Keys == 0 || !strings.HasPrefix(name, "redis:"):
+			case sizes:
+				table.Add(declaredSpace{Name: name, Policy: map[string]json.RawMessage{"engine": []byte(`"memory"`)}}.row(size)...)
+			default:
+				p.say("note: %s has %s and needs no declaration; --table lists it", name, readable.Counted(size.Keys, "key"))
+			}
+		}
+		if !sizes {
+			return nil
 		}
 		return table.Write(p.stdout, p.columns())
 	})

@@ -157,6 +157,6 @@ func kvBadLines(k keysAt) {
 	}, "\r\n")), "4 keys stored, 1 expired, 4 lines refused", "line 4: ", "line 5: ", "line 6: ", "line 9: ")
 	k.want(exitOK, "scan lines --values", `"value":"second"`, `"value":"{\"n\": 1}"`, `"expires":"209`)
 	k.want(exitFailed, "import array "+k.file("\ufeff[\r\n"+`{"key":"a","value":1},`+"\r\n"+`{"kye":"b"}, {"key":"c","value":"v"}]`),
-		"2 keys stored, 0 expired, 1 lines refused", "line 3: ", "the fields are key, key64")
+		"2 keys stored, 0 expired, 1 line refused", "line 3: ", "the fields are key, key64")
 	k.want(exitFailed, "import no,name "+k.file("{}"), "no name for a keyspace")
 }

@@ -64,7 +64,7 @@ func (p *program) kvImportCommand() *cobra.Command {
 			Progress: func(counts keys.Counts) {
 				if time.Since(told) >= kvProgressEvery {
 					told = time.Now()
-					fmt.Fprintf(p.stderr, "%d keys stored\n", counts.Stored)
+					fmt.Fprintf(p.stderr, "%s stored\n", readable.Plural(counts.Stored, "key"))
 				}
 			},
 		}
@@ -77,18 +77,19 @@ func (p *program) kvImportCommand() *cobra.Command {
 
 // reportImport prints what became of the lines. Its error names what was left out.
 func (p *program) reportImport(counts keys.Counts) error {
-	fmt.Fprintf(p.stdout, "%s stored, %d expired, %d lines refused\n",
-		readable.Plural(counts.Stored, "key"), counts.Expired, counts.Refused)
+	fmt.Fprintf(p.stdout, "%s stored, %d expired, %s refused\n",
+		readable.Plural(counts.Stored, "key"), counts.Expired, readable.Plural(counts.Refused, "line"))
 	if counts.Defaulted > 0 {
-		fmt.Fprintf(p.stdout, "%d keys named no lifetime and expire after the keyspace's ttl of %s; import with --ttl=never to keep them\n",
-			counts.Defaulted, counts.DefaultTTL)
+		fmt.Fprintf(p.stdout, "%s named no lifetime and will expire after the keyspace's ttl of %s; import with --ttl=never to keep such keys\n",
+			readable.Plural(counts.Defaulted, "key"), counts.DefaultTTL)
 	}
 	var lost []error
 	if counts.Refused > 0 {
-		lost = append(lost, fmt.Errorf("%d lines were refused", counts.Refused))
+		lost = append(lost, fmt.Errorf("the import refused %s", readable.Plural(counts.Refused, "line")))
 	}
 	if counts.Untyped > 0 {
-		lost = append(lost, fmt.Errorf("%d keys were stored without their content type: only a declared keyspace keeps it, and no Redis database", counts.Untyped))
+		lost = append(lost, fmt.Errorf("%s lost the content type: only a declared keyspace keeps it, and no Redis database",
+			readable.Plural(counts.Untyped, "key")))
 	}
 	return errors.Join(lost...)
 }
@@ -115,10 +116,12 @@ func (p *program) kvExportCommand() *cobra.Command {
 func leftOut(m keys.Missing) error {
 	var lost []error
 	if m.Omitted > 0 {
-		lost = append(lost, fmt.Errorf("%d keys were left out: %s; Redis commands read the other types", m.Omitted, whyOmitted))
+		lost = append(lost, fmt.Errorf("%s left out: %s; Redis commands read the other types",
+			readable.Plural(m.Omitted, "key"), whyOmitted))
 	}
 	if m.Concurrent > 0 {
-		lost = append(lost, fmt.Errorf("%d concurrent values were left out: ?versions=all shows those of a key", m.Concurrent))
+		lost = append(lost, fmt.Errorf("%s left out: ?versions=all shows those of a key",
+			readable.Plural(m.Concurrent, "concurrent value")))
 	}
 	if m.Warning != "" {
 		lost = append(lost, errors.New(m.Warning))

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/connect"
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/region/catchup"
@@ -147,7 +148,7 @@ func (c *regionCopier) ask(ctx context.Context, method string, form url.Values) 
 }
 
 func copyProgress(c catchup.Copy) string {
-	line := fmt.Sprintf("%3.0f %%  %d samples", 100*c.Progress, c.Samples)
+	line := fmt.Sprintf("%3.0f %%  %s", 100*c.Progress, readable.Plural(c.Samples, "sample"))
 	if c.LastError != "" {
 		line += "  held up: " + terminal.Text(c.LastError)
 	}
@@ -159,9 +160,9 @@ func (c *regionCopier) report(ended catchup.Copy) error {
 	if ended.Refusal != "" {
 		return fmt.Errorf("%w: %s", catchup.ErrRefused, terminal.Text(ended.Refusal))
 	}
-	fmt.Fprintf(c.stdout, "Copied %d samples from %s.\n", ended.Samples, c.from)
+	fmt.Fprintf(c.stdout, "Copied %s from %s.\n", readable.Plural(ended.Samples, "sample"), c.from)
 	if ended.Present > 0 {
-		fmt.Fprintf(c.stdout, "Skipped %d samples that this region has already, with or without the label of a copy.\n", ended.Present)
+		fmt.Fprintf(c.stdout, "Skipped %s that this region has already, with or without the label of a copy.\n", readable.Plural(ended.Present, "sample"))
 	}
 	if ended.Omitted != "" {
 		fmt.Fprintln(c.stderr, "warning: the copy left out", terminal.Text(ended.Omitted))

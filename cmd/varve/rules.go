@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -78,9 +79,16 @@ func (p *program) rulesCheckCommand() *cobra.Command {
 	var strict bool
 	var files offline.RuleFiles
 	cmd := newCommand("check FILE...", "check rule files", rulesCheckHelp, withFiles(func(_ context.Context, paths []string) error {
+		otherKinds := checkKinds(paths, kindRules)
+		if otherKinds != nil {
+			files.UnknownFieldAdvice = ""
+		}
 		warnings, err := files.Check(p.stdout, paths)
-		if err == nil && strict && warnings > 0 {
-			err = fmt.Errorf("--strict allows no warnings, and there are %d", warnings)
+		if err != nil {
+			return errors.Join(err, otherKinds)
+		}
+		if strict && warnings > 0 {
+			err = fmt.Errorf("--strict allows no warnings, and the check found %d", warnings)
 		}
 		return err
 	}))
@@ -97,7 +105,10 @@ func (p *program) rulesTestCommand() *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("%w: --run: %w", errUsage, err)
 		}
-		return files.Test(ctx, p.stdout, paths, only)
+		if err := files.Test(ctx, p.stdout, paths, only); err != nil {
+			return errors.Join(err, checkKinds(paths, kindRuleTests))
+		}
+		return nil
 	}))
 	cmd.Flags().StringArrayVar(&names, "run", nil, "regular expression for the names of tests; several are alternatives (default: all)")
 	bindUnknownFields(cmd, &files)

@@ -14,7 +14,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/varve-db/varve/health/judge"
 	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/transfer/keys"
 )
@@ -138,7 +137,7 @@ func (p *program) writeTopics(all []json.RawMessage) error {
 		for _, g := range t.Groups {
 			oldest := "-"
 			if g.Oldest > 0 {
-				oldest = judge.Age(g.Oldest)
+				oldest = readable.Age(g.Oldest)
 			}
 			table.Add(append(slices.Clone(topic), g.Name, readable.Count(g.Lag), readable.Count(g.Pending), oldest)...)
 		}

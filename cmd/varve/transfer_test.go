@@ -124,7 +124,7 @@ func TestMoveAPrometheus(t *testing.T) {
 		t.Errorf("got %s, %v", out, err)
 	}
 	file := filepath.Join(t.TempDir(), "moved.jsonl.zst")
-	if _, said, err := exportFrom(t, "--url="+first, "--match=moved_total", "-o", file); err != nil || !strings.Contains(said, "exported 1 lines") {
+	if _, said, err := exportFrom(t, "--url="+first, "--match=moved_total", "-o", file); err != nil || !strings.Contains(said, "exported 1 line,") {
 		t.Errorf("got %s, %v", said, err)
 	}
 	if out, err := importInto(t, "", "jsonl", file, "--url="+third); err != nil || !strings.Contains(out, "lost        nothing") {
@@ -144,7 +144,7 @@ func TestMoveAPrometheus(t *testing.T) {
 			t.Errorf("%s: the file gives another answer", question)
 		}
 	}
-	if _, said, err := exportFrom(t, "--url="+first); err == nil || !strings.Contains(err.Error(), "native histogram samples were left out") || !strings.Contains(said, "exported 1 lines") {
+	if _, said, err := exportFrom(t, "--url="+first); err == nil || !strings.Contains(err.Error(), "native histogram samples were left out") || !strings.Contains(said, "exported 1 line,") {
 		t.Errorf("got %s, %v", said, err)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"net/url"
 	"slices"
 	"strings"
@@ -128,16 +127,3 @@ func details(texts ...string) (all []health.Detail) {
 
 // search returns a link to a page of the web UI, which ends in ? or &.
 func search(page, text string) string { return "#/" + page + "search=" + url.QueryEscape(text) }
-
-// Age writes a time span in whole units.
-func Age(seconds float64) string {
-	for _, unit := range []struct {
-		name    string
-		seconds float64
-	}{{"d", 86400}, {"h", 3600}, {"min", 60}} {
-		if seconds >= 2*unit.seconds {
-			return fmt.Sprintf("%.0f %s", math.Floor(seconds/unit.seconds), unit.name)
-		}
-	}
-	return fmt.Sprintf("%.0f s", max(seconds, 0))
-}

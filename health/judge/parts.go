@@ -28,7 +28,7 @@ func (l *line) server(ctx context.Context) {
 	if !l.read(ctx, "the version", "status/buildinfo", &built) || !l.read(ctx, "the uptime", "status/runtimeinfo", &run) {
 		return
 	}
-	up := Age(run.ServerTime.Sub(run.StartTime).Seconds())
+	up := readable.Age(run.ServerTime.Sub(run.StartTime).Seconds())
 	l.fine("Varve %s at %s, up for %s", built.VarveVersion, l.address, up).Figure = "Up for " + up
 	if run.DataFormat > 0 {
 		l.fine("Its folder has data format %d", run.DataFormat)
@@ -247,13 +247,13 @@ func (l *line) backup(ctx context.Context) {
 	case b.Last == nil:
 		l.say(health.Warning, "no-backup", "No good backup is known in %s", b.To).Figure = "None yet"
 	default:
-		f := l.fine("The last one is %s old: %s in %s", Age(b.AgeSeconds), readable.Bytes.Format(b.Last.Bytes), b.To)
-		f.Figure = Age(b.AgeSeconds) + " ago"
+		f := l.fine("The last one is %s old: %s in %s", readable.Age(b.AgeSeconds), readable.Bytes.Format(b.Last.Bytes), b.To)
+		f.Figure = readable.Age(b.AgeSeconds) + " ago"
 	}
 	if b.Running {
 		l.fine("One is running")
 	} else if b.OverdueSeconds > backupLateSeconds {
-		l.say(health.Warning, "backup-fails", "The next one has been due for %s", Age(b.OverdueSeconds))
+		l.say(health.Warning, "backup-fails", "The next one has been due for %s", readable.Age(b.OverdueSeconds))
 	}
 	for _, warning := range b.Warnings {
 		l.say(health.Problem, "backup-fails", "Newest backup: %s", strings.ReplaceAll(warning, "\n", "; "))
@@ -295,7 +295,7 @@ func (l *line) forward(ctx context.Context) {
 			h = health.Problem
 		}
 	}
-	f := l.say(h, "forward", "%s, at most %s behind", readable.Counted(len(data.Destinations), "destination"), Age(delay))
+	f := l.say(h, "forward", "%s, at most %s behind", readable.Counted(len(data.Destinations), "destination"), readable.Age(delay))
 	f.Figure = readable.Counted(len(data.Destinations), "destination")
 	f.Details = details(problems...)
 	if slices.Sort(losing); len(losing) > 0 {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/varve-db/varve/health"
+	"github.com/varve-db/varve/internal/readable"
 )
 
 // takeover is the line about the copy of Prometheus's history. A copy that is held up is a problem, and
@@ -39,7 +40,7 @@ func (l *line) takeover(ctx context.Context) {
 		notes = append(notes, fmt.Sprintf("Prometheus lacks %s from %s to %s", r.Match, r.Start, r.End))
 	}
 	if more := len(s.Unrepeated) - len(shown) + s.Unlisted; more > 0 {
-		notes = append(notes, fmt.Sprintf("and %d more ranges: see unrepeated in /api/v1/status/takeover", more))
+		notes = append(notes, fmt.Sprintf("and %s: see unrepeated in /api/v1/status/takeover", readable.Plural(more, "more range")))
 	}
 	if s.ExpiredBefore != "" {
 		notes = append(notes, "Samples before "+s.ExpiredBefore+" are beyond the retention, and are left out")

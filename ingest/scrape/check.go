@@ -149,7 +149,7 @@ func (k *checker) discoveries(configs discovery.Configs) {
 		}
 	}
 	if k.invalid > invalidTargetsMax {
-		k.add(false, "%d more targets are invalid", k.invalid-invalidTargetsMax)
+		k.add(false, "further invalid targets: %d", k.invalid-invalidTargetsMax)
 	}
 	switch {
 	case !listed || k.kept > 0:

@@ -1,6 +1,7 @@
 package readable
 
 import (
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -100,4 +101,17 @@ func Counted[N int | int64](n N, noun string) string {
 		noun += "s"
 	}
 	return Count(n) + " " + noun
+}
+
+// Age writes a time span in whole units.
+func Age(seconds float64) string {
+	for _, unit := range []struct {
+		name    string
+		seconds float64
+	}{{"d", 86400}, {"h", 3600}, {"min", 60}} {
+		if seconds >= 2*unit.seconds {
+			return fmt.Sprintf("%.0f %s", math.Floor(seconds/unit.seconds), unit.name)
+		}
+	}
+	return fmt.Sprintf("%.0f s", max(seconds, 0))
 }

@@ -91,3 +91,11 @@ func TestWrapLosesOnlySpaces(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAgeHasNoFraction(t *testing.T) {
+	for seconds, want := range map[float64]string{80.1: "80 s", 3654: "60 min", 7620: "2 h", 300000: "3 d"} {
+		if got := Age(seconds); got != want {
+			t.Errorf("%v s: %s, want %s", seconds, got, want)
+		}
+	}
+}

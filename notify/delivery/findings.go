@@ -142,7 +142,7 @@ func judge(subject string, ways []Integration, interval, warningMax time.Duratio
 		how = "fails in part"
 	case age >= problemAfter:
 		f.Severity = health.Problem
-		how = "has failed for " + readable.Seconds.Format(age.Truncate(time.Minute).Seconds())
+		how = "has failed for " + readable.Age(age.Seconds())
 	}
 	f.Text = fmt.Sprintf("%s %s: %s.", subject, how, last.Error)
 	if len(ways) > 1 {

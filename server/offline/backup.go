@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/platform"
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/server/config"
@@ -151,14 +152,15 @@ func (b Backup) Run(ctx context.Context) (err error) {
 
 // describe returns the report of a backup for a person.
 func describe(r backup.Result, pruned bool) string {
-	text := fmt.Sprintf("backup   %s\nsize     %s in %d files\ncopied   %s in %d files\n", terminal.Text(r.Name),
-		terminal.Bytes(uint64(r.Bytes)), r.Files, terminal.Bytes(uint64(r.CopiedBytes)), r.CopiedFiles)
+	text := fmt.Sprintf("backup   %s\nsize     %s in %s\ncopied   %s in %s\n", terminal.Text(r.Name),
+		terminal.Bytes(uint64(r.Bytes)), readable.Plural(r.Files, "file"),
+		terminal.Bytes(uint64(r.CopiedBytes)), readable.Plural(r.CopiedFiles, "file"))
 	text += shardsLine(r.Report)
 	for _, warning := range r.Warnings {
 		text += "warning  " + terminal.Text(warning) + "\n"
 	}
 	if pruned {
-		text += fmt.Sprintf("removed  %d older backups, %s\n", len(r.Removed), terminal.Bytes(uint64(r.Freed)))
+		text += fmt.Sprintf("removed  %s, %s\n", readable.Plural(len(r.Removed), "older backup"), terminal.Bytes(uint64(r.Freed)))
 	}
 	return text
 }
@@ -200,7 +202,7 @@ func (b Backup) snapshotOffline(ctx context.Context, taken *snapshot) (dir strin
 		return "", err
 	}
 	if len(flaws) > 0 {
-		damage := fmt.Sprintf("damaged data: %s: %s (1 of %d findings)", flaws[0].File, flaws[0].Reason, len(flaws))
+		damage := fmt.Sprintf("damaged data: %s: %s (1 of %s)", flaws[0].File, flaws[0].Reason, readable.Plural(len(flaws), "finding"))
 		if replicated && !b.Damaged {
 			return "", fmt.Errorf("this node has %s: back up another node, or accept it with --damaged", damage)
 		}
@@ -261,7 +263,7 @@ func (c Console) list(entries []backup.Entry) error {
 	err := c.report(entries, text.String())
 	broken := backup.Broken(entries)
 	if len(broken) > 0 {
-		err = errors.Join(err, fmt.Errorf("%d of the %d backups cannot be restored", len(broken), len(entries)))
+		err = errors.Join(err, fmt.Errorf("%d of %s cannot be restored", len(broken), readable.Plural(len(entries), "backup")))
 	}
 	for _, e := range broken {
 		err = errors.Join(err, e.Unreadable)
@@ -289,7 +291,8 @@ func (b Backups) Verify(ctx context.Context, name string) (err error) {
 		verdict = "as made"
 		warnings += "warning  " + terminal.Text(warning) + "\n"
 	}
-	text := fmt.Sprintf("backup   %s\n%-8s %s in %d files\n", report.Name, verdict, terminal.Bytes(uint64(report.Bytes)), report.Files)
+	text := fmt.Sprintf("backup   %s\n%-8s %s in %s\n",
+		report.Name, verdict, terminal.Bytes(uint64(report.Bytes)), readable.Plural(report.Files, "file"))
 	return b.report(backup.Result{Report: report, Warnings: m.Warnings}, text+shardsLine(report)+warnings)
 }
 
@@ -352,8 +355,8 @@ func (r Restore) Run(ctx context.Context) (err error) {
 	if err := errors.Join(os.RemoveAll(temporary), platform.SyncFolder(r.Path)); err != nil {
 		return fmt.Errorf("restore %s: %w", m.Name, err)
 	}
-	text := fmt.Sprintf("restored %s\nsize     %s in %d files\ninto     %s\n%s",
-		report.Name, terminal.Bytes(uint64(report.Bytes)), report.Files, r.Path, going)
+	text := fmt.Sprintf("restored %s\nsize     %s in %s\ninto     %s\n%s",
+		report.Name, terminal.Bytes(uint64(report.Bytes)), readable.Plural(report.Files, "file"), r.Path, going)
 	for _, warning := range warnings {
 		text += "warning  " + terminal.Text(warning) + "\n"
 	}

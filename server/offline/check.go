@@ -17,6 +17,7 @@ import (
 	"github.com/varve-db/varve/cluster/replica"
 	"github.com/varve-db/varve/forward"
 	"github.com/varve-db/varve/ingest/ha"
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -63,7 +64,7 @@ func (c Inspection) Run(ctx context.Context) error {
 		err = writeCheck(c.Out, report)
 	}
 	if err == nil && report.Damaged > 0 {
-		err = fmt.Errorf("%w: %d findings", ErrDamaged, report.Damaged)
+		err = fmt.Errorf("%w: %s", ErrDamaged, readable.Plural(report.Damaged, "finding"))
 	}
 	return err
 }
@@ -163,18 +164,20 @@ func writeCheck(w io.Writer, r tsdb.CheckReport) error {
 		value string
 	}{
 		{"generations", fmt.Sprintf("%d, of which %d sealed", r.Generations, r.Sealed)},
-		{"waiting to go", fmt.Sprintf("%d dropped generations", r.Dropped)},
+		{"waiting to go", readable.Plural(r.Dropped, "dropped generation")},
 		{"series", fmt.Sprintf("%d", r.Series)},
 		{"samples", fmt.Sprintf("%d", r.Samples)},
 		{"exemplars", fmt.Sprintf("%d", r.Exemplars)},
 		{"size", fmt.Sprintf("%s in partitions, %.2f bytes per raw sample", terminal.Bytes(r.PartitionBytes), r.BytesPerSample)},
-		{"log", fmt.Sprintf("%d records with %d samples not flushed yet", r.LogRecords, r.LogSamples)},
-		{"metadata", fmt.Sprintf("%d metrics", r.Metadata)},
-		{"keyspaces", fmt.Sprintf("%d keys on disk; those of memory keyspaces are checked, but not counted", r.Generic)},
-		{"read", fmt.Sprintf("%d rows, %s", r.Rows, terminal.Bytes(r.Bytes))},
+		{"log", fmt.Sprintf("%s with %s not flushed yet",
+			readable.Plural(int64(r.LogRecords), "record"), readable.Plural(int64(r.LogSamples), "sample"))},
+		{"metadata", readable.Plural(int64(r.Metadata), "metric")},
+		{"keyspaces", fmt.Sprintf("%s on disk; those of memory keyspaces are checked, but not counted",
+			readable.Plural(int64(r.Generic), "key"))},
+		{"read", fmt.Sprintf("%s, %s", readable.Plural(int64(r.Rows), "row"), terminal.Bytes(r.Bytes))},
 		{"digest", r.Digest},
 		{"sealed digest", r.SealedDigest},
-		{"damage", fmt.Sprintf("%d findings", r.Damaged)},
+		{"damage", readable.Plural(r.Damaged, "finding")},
 	} {
 		fmt.Fprintf(&s, "%-14s %s\n", row.name, row.value)
 	}

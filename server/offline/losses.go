@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -235,7 +236,7 @@ func describeLoss(l tsdb.Loss) string {
 		what = "an unknown number of " + unit
 	}
 	if l.Exemplars > 0 {
-		what += fmt.Sprintf(" and %d exemplars", l.Exemplars)
+		what += " and " + readable.Plural(int64(l.Exemplars), "exemplar")
 	}
 	if len(l.Metrics) > 0 && l.Left > 0 {
 		what += ", among them of " + strings.Join(l.Metrics, ", ")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/common/model"
 
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/retention"
@@ -137,8 +138,12 @@ func (o Outlook) String() string {
 		if o.doubted {
 			when = "within a day of its start"
 		}
-		fmt.Fprintf(&s, "aged     %d samples or windows in %d partitions by %s: a server with\n         these settings removes them %s; to keep them start it with longer ones\n",
-			a.Samples, a.Partitions, terminal.Text(a.Policy), when)
+		aged := readable.Plural(int64(a.Samples), "sample") + " or window"
+		if a.Samples != 1 {
+			aged += "s"
+		}
+		fmt.Fprintf(&s, "aged     %s in %s by %s: a server with\n         these settings removes them %s; to keep them start it with longer ones\n",
+			aged, readable.Plural(a.Partitions, "partition"), terminal.Text(a.Policy), when)
 	}
 	if e := o.Expires; e != nil {
 		fmt.Fprintf(&s, "expires  %s: a server with the default\n         retention.time=%s drops %s; to keep them set it to more, or to 0\n",
@@ -148,7 +153,8 @@ func (o Outlook) String() string {
 }
 
 func (e *expiring) amount() string {
-	return fmt.Sprintf("%d of %d partitions, %s, up to %s", e.Partitions, e.Of, terminal.Bytes(e.Bytes), e.End.Format(time.DateOnly))
+	return fmt.Sprintf("%d of %s, %s, up to %s",
+		e.Partitions, readable.Plural(e.Of, "partition"), terminal.Bytes(e.Bytes), e.End.Format(time.DateOnly))
 }
 
 func (e *expiring) when() string {

@@ -15,6 +15,7 @@ import (
 	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/mend/spans"
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -197,10 +198,11 @@ func (r Repair) write(report repairReport) error {
 	}
 	for _, l := range report.Log {
 		const clock = "2006-01-02 15:04:05.000"
-		fmt.Fprintf(&s, "lost: %d records of the log, written from %s to %s\n", l.Records, l.From.Format(clock), l.To.Format(clock))
+		fmt.Fprintf(&s, "lost: %s of the log, written from %s to %s\n",
+			readable.Plural(int64(l.Records), "record"), l.From.Format(clock), l.To.Format(clock))
 	}
 	if report.Nameless > 0 {
-		fmt.Fprintf(&s, "lost: %d samples whose series only such records name\n", report.Nameless)
+		fmt.Fprintf(&s, "lost: %s whose series only such records name\n", readable.Plural(report.Nameless, "sample"))
 	}
 	if report.Repaired {
 		fmt.Fprintf(&s, "repaired; the damaged store is kept in %s\n", report.Kept)

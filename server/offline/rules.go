@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/rules"
 	"github.com/varve-db/varve/rules/definition"
@@ -67,7 +68,7 @@ func (f RuleFiles) Check(out io.Writer, patterns []string) (warnings int, err er
 		}
 	}
 	if _, err = io.WriteString(out, s.String()); err == nil && invalid > 0 {
-		err = fmt.Errorf("%d of %d rule files are invalid", invalid, len(reports))
+		err = fmt.Errorf("%d of %s failed the check", invalid, readable.Plural(len(reports), "rule file"))
 	}
 	return warnings, err
 }
@@ -97,7 +98,7 @@ func (f RuleFiles) Test(ctx context.Context, out io.Writer, paths []string, only
 		}
 	}
 	if failed > 0 {
-		return fmt.Errorf("%d of %d test files failed", failed, len(paths))
+		return fmt.Errorf("%d of %s failed", failed, readable.Plural(len(paths), "test file"))
 	}
 	return nil
 }

@@ -1,0 +1,48 @@
+package transfer
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/varve-db/varve/series"
+)
+
+const yearMillis = 365 * 24 * 3600 * 1000
+
+// watchTimes wraps a decoder, and keeps a time in 1970 or in the far future for Warnings.
+func (l *lineFile) watchTimes(decode func(*series.Batch, []byte) error) func(*series.Batch, []byte) error {
+	return func(dst *series.Batch, line []byte) error {
+		err := decode(dst, line)
+		if n := len(dst.Timestamps); n > 0 {
+			if t := dst.Timestamps[n-1]; t > 0 && t < yearMillis || t > 10_000*yearMillis {
+				l.oddTime.Store(t)
+			}
+		}
+		return err
+	}
+}
+
+// Warnings implements Warner. It names the unit in which an odd time would lie between 2000 and next year.
+func (l *lineFile) Warnings() []string {
+	assumed := map[Format]time.Duration{JSONLines: time.Millisecond, Exposition: time.Millisecond, OpenMetrics: time.Second}[l.format]
+	if l.format == Influx {
+		assumed, _ = time.ParseDuration("1" + l.options.Precision) // Another name gives 0, and no warning.
+	}
+	names := map[time.Duration]string{
+		time.Second: "seconds", time.Millisecond: "milliseconds", time.Microsecond: "microseconds", time.Nanosecond: "nanoseconds",
+	}
+	for i, precision := range []string{"ns", "us", "ms", "s"} {
+		unit := time.Duration(math.Pow10(3 * i))
+		meant := float64(l.oddTime.Load()) * float64(unit) / float64(max(assumed, 1))
+		if assumed == 0 || meant < 30*yearMillis || meant > float64(l.options.Now.UnixMilli()+yearMillis) {
+			continue
+		}
+		advice := "this format needs " + names[assumed]
+		if l.format == Influx {
+			advice = "import the file with --precision=" + precision
+		}
+		return []string{fmt.Sprintf("timestamps seem to be in %s: %s", names[unit], advice)}
+	}
+	return nil
+}
