@@ -3,6 +3,9 @@
 # VarveDown, VarveDiskFull and VarveSelfScrapeFails belong where somebody else scrapes
 # the node: it stores nothing then, its own metrics neither. A test evaluates every
 # expression and writes the table in reference/METRICS.md.
+#
+# Each runbook_url opens the manual that Varve serves. If a Prometheus evaluates these
+# rules, put the address of a Varve in place of the template at the start of each URL.
 groups:
   - name: varve
     rules:
@@ -12,7 +15,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No node reports
-          action: Start it; the last line of its log says why it ended. See TROUBLESHOOTING, *The server does not start*.
+          action: Start it; the last line of its log says why it ended.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-does-not-start'
       - alert: VarveDiskFull
         expr: rate(varve_kv_full_refusals_total[5m]) > 0
         for: 1m
@@ -20,6 +24,7 @@ groups:
         annotations:
           summary: The disk reserve is reached and writes get 503
           action: Make space, or lower `retention.size`; senders keep their samples, and writing goes on by itself.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-full'
       - alert: VarveDiskFillsSoon
         expr: predict_linear(varve_kv_free_bytes[6h], 86400) < varve_kv_reserve_bytes and varve_kv_free_bytes >= 0
         for: 1h
@@ -27,26 +32,30 @@ groups:
         annotations:
           summary: At this rate the disk reserve is reached within a day
           action: Enlarge the disk, or bound the data with `retention.size` or `retention.time`; the cardinality page shows what grows.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-full'
       - alert: VarveDamagedData
         expr: varve_mend_pending > 0 or varve_kv_set_aside_bytes > 0 or increase(varve_space_damaged_rows_total[1h]) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: A node has damaged data that is not repaired
-          action: The status page says what is damaged, and why it stays. See DAMAGE.
+          action: The status page says what is damaged, and why it stays.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=data-is-damaged'
       - alert: VarveDamageRepaired
         expr: increase(varve_mend_repairs_total[6h]) > 0
         labels: {severity: warning}
         annotations:
           summary: A node has repaired damaged data from another replica
-          action: Look at its disk. See DAMAGE.
+          action: Look at its disk.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=data-is-damaged'
       - alert: VarveCheckpointsFail
         expr: increase(varve_space_checkpoint_failures_total[5m]) > 0
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: Checkpoints of Redis keys fail, and writes are refused once their log is full
-          action: The server's log says why; see IN-MEMORY.
+          action: The server's log says why.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=background-work-fails'
       - alert: VarveBackupOverdue
         expr: varve_backup_overdue_seconds > 0
         for: 2h
@@ -54,6 +63,7 @@ groups:
         annotations:
           summary: A scheduled backup is due, and no good one has been made since
           action: The Storage page and the log say why. If a backup takes longer than this alert waits, raise `for`.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/BACKUP&section=a-backup-fails'
       - alert: VarveBackupsUnreadable
         expr: varve_backup_repository_unreadable > 0
         for: 15m
@@ -61,19 +71,22 @@ groups:
         annotations:
           summary: A node cannot read the repository of backups, so it makes none and does not know the last one
           action: The Storage page and the log of that node say why. Check `backup.to` and the keys for S3.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/BACKUP&section=a-backup-fails'
       - alert: VarveBackupsBroken
         expr: varve_backup_broken > 0
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: A stored backup cannot be restored, because its files are missing or archived
-          action: '`varve backup --list` marks it. Check the lifecycle rules of the bucket; see BACKUP.'
+          action: "`varve backup --list` marks it. Check the lifecycle rules of the bucket."
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/BACKUP&section=a-backup-is-broken'
       - alert: VarveBackupsFail
         expr: increase(varve_backup_failures_total[1h]) > 0
         labels: {severity: info}
         annotations:
           summary: A backup has failed, or older ones could not be removed
           action: The Storage page and the log of that node say why. The backup is tried again.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/BACKUP&section=a-backup-fails'
       - alert: VarveRequestsFail
         expr: sum by (instance, route) (rate(varve_server_requests_total{code=~"5.."}[5m])) > 0.1
         for: 5m
@@ -81,12 +94,14 @@ groups:
         annotations:
           summary: Requests fail with 5xx
           action: The responses and the log say why; 503 is overload, a deadline, a full disk or a start.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=requests-fail'
       - alert: VarvePanics
         expr: increase(varve_server_panics_total[1h]) > 0 or increase(varve_query_panics_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: A handler panicked
           action: This is a bug; report it with the stack from the log. The node goes on.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-request-panics'
       - alert: VarveWritesRefused
         expr: sum by (instance, reason) (rate(varve_ingest_refused_total[5m])) > 0
         for: 15m
@@ -94,6 +109,7 @@ groups:
         annotations:
           summary: Samples break a rule and are refused
           action: Fix the sender, or raise the limit that the response and the log name.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=samples-are-refused'
       - alert: VarveOverloaded
         expr: rate(varve_ingest_overloaded_total[5m]) > 0
         for: 5m
@@ -101,6 +117,7 @@ groups:
         annotations:
           summary: Write requests are turned away because too much is in flight
           action: Look at the duration of fsyncs and at CPU usage; senders retry refused requests.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-slow'
       - alert: VarveScrapesLost
         expr: rate(varve_scrape_commits_total{outcome="failure"}[5m]) > 0
         for: 5m
@@ -108,6 +125,7 @@ groups:
         annotations:
           summary: Scrapes are lost because storage does not take them
           action: The log says why, mostly a full disk or a limit.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-full'
       - alert: VarveScrapeJobFails
         expr: varve_scrape_failed_jobs > 0
         for: 5m
@@ -115,6 +133,7 @@ groups:
         annotations:
           summary: A scrape job cannot be built, has an invalid target, or its discovery fails
           action: The missing targets have no series `up`. The Targets page names the job and the reason, and so does `varve check-config`.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-target-is-down-or-missing'
       - alert: VarveFlushesLag
         expr: varve_tsdb_frozen_epochs > 2
         for: 10m
@@ -122,12 +141,14 @@ groups:
         annotations:
           summary: Flushes do not keep up; beyond 4 waiting epochs writes get 503
           action: The disk or the CPU is too slow for the ingestion rate; look for flush failures in the log.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-slow'
       - alert: VarveSealsFail
         expr: increase(varve_tsdb_seal_failures_total[3h]) > 0
         labels: {severity: warning}
         annotations:
           summary: A partition could not be sealed
           action: The log names it and the cause. It stays readable, takes more space, and is tried again after an hour.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=background-work-fails'
       - alert: VarveSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(varve_kv_fsync_seconds_bucket[5m]))) > 0.2
         for: 10m
@@ -135,30 +156,35 @@ groups:
         annotations:
           summary: One fsync in a hundred takes more than 200 ms, and every write waits for it
           action: Find what else uses the disk, or take a faster one; `storage.sync=interval:100ms` trades the last interval for speed.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-slow'
       - alert: VarveStoreFails
         expr: increase(varve_kv_background_errors_total[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: Flushes or compactions of the store fail
           action: Look at the disk (`dmesg`, SMART) and the log.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=background-work-fails'
       - alert: VarveRetentionFails
         expr: increase(varve_retention_failed_steps_total[1h]) > 3
         labels: {severity: warning}
         annotations:
           summary: Expired data is not dropped and the disk fills
           action: The log names the partition and the cause.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=background-work-fails'
       - alert: VarveRetentionWillDrop
         expr: varve_retention_grace_partitions > 0
         labels: {severity: critical}
         annotations:
           summary: A change of the retention settings gives up stored data, which is dropped when `retention.grace` ends
           action: The Storage page, the log and `/api/v1/status/retention` say what goes and when. Put the earlier settings back to keep it. If the change is meant, wait or set `retention.grace` to 0.
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/RETENTION&section=undo-a-change'
       - alert: VarveClockAhead
         expr: varve_retention_clock_ahead_seconds > 0
         labels: {severity: warning}
         annotations:
           summary: The clock jumped ahead, and retention waits
           action: Fix the clock within a day; a clock that is right now needs nothing.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-clock-is-wrong'
       - alert: VarveMemory
         expr: process_resident_memory_bytes / on (instance, job) varve_server_memory_limit_bytes > 0.95
         for: 10m
@@ -166,6 +192,7 @@ groups:
         annotations:
           summary: Memory is nearly used up
           action: Smaller queries (`query.max-samples`, `query.max-concurrency`), fewer series, or more memory.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-runs-out-of-memory'
       - alert: VarveQueriesRejected
         expr: sum by (instance, reason) (rate(varve_query_rejected_total{reason!="canceled"}[5m])) > 0
         for: 5m
@@ -173,6 +200,7 @@ groups:
         annotations:
           summary: Queries get no slot
           action: The queries page names the costly ones; narrow them, or raise `query.max-concurrency`.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=requests-fail'
       - alert: VarveDeniedRequests
         expr: sum by (instance, reason) (rate(varve_server_denied_requests_total[15m])) > 1
         for: 15m
@@ -180,6 +208,7 @@ groups:
         annotations:
           summary: Many requests are denied for who sends them
           action: A sender has an old password or token, or somebody tries some; `admin call` in the log has addresses of those to administration.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=logins-fail'
       - alert: VarveReloadFailed
         expr: varve_server_last_reload_successful == 0
         for: 5m
@@ -187,52 +216,60 @@ groups:
         annotations:
           summary: The configuration or a rule file has a mistake; its old version stays in force
           action: The log names the line.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CONFIGURATION&section=reload'
       - alert: VarveSelfScrapeFails
         expr: increase(varve_server_failed_self_scrapes_total[1h]) > 3
         labels: {severity: warning}
         annotations:
           summary: The node cannot store even its own samples
           action: See the log; this is mostly a full disk.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-full'
       - alert: VarveHAPairsSwitchOften
         expr: increase(varve_ha_switches_total[1h]) > 5 * clamp_min(varve_ha_pairs, 1)
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: HA pairs keep switching between their replicas
-          action: /api/v1/status/ha names the pairs. Raise ha.failover above their scrape interval, or look at their network.
+          action: "`/api/v1/status/ha` names the pairs. Raise `ha.failover` above their scrape interval, or look at their network."
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=an-ha-pair-has-a-fault'
       - alert: VarveHABufferFull
         expr: increase(varve_ha_overflow_samples_total[5m]) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: The buffer for standbys of HA pairs is full, so a switch would leave a gap
-          action: Give the node more memory, or lower ha.failover.
+          action: Give the node more memory, or lower `ha.failover`.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=an-ha-pair-has-a-fault'
       - alert: VarveHASamplesUnfilled
         expr: increase(varve_ha_unfilled_samples_total[15m]) > 0
         labels: {severity: warning}
         annotations:
           summary: Samples of a standby were dropped although they might have filled holes in an HA pair's series
-          action: Look at the log and at varve_ha_overflow_samples_total. Limits in the guide to HA pairs lists the causes.
+          action: Look at the log and at `varve_ha_overflow_samples_total`.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=an-ha-pair-has-a-fault'
       - alert: VarveHAReplicaLags
         expr: varve_ha_lag_seconds > 60
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: A replica of an HA pair sends old samples, so it could not take over
-          action: /api/v1/status/ha names the replica. Look at its remote write queue and its clock.
+          action: "`/api/v1/status/ha` names the replica. Look at its remote write queue and its clock."
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=an-ha-pair-has-a-fault'
       - alert: VarveHASendersDiffer
         expr: varve_ha_foreign_senders > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: Senders share an HA pair but send different series, which are stored late
-          action: /api/v1/status/ha names the senders. Tell them apart by a label in ha.pair-labels, or look at the elected replica's targets.
+          action: "`/api/v1/status/ha` names the senders. Tell them apart by a label in `ha.pair-labels`, or look at the elected replica's targets."
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=an-ha-pair-has-a-fault'
       - alert: VarveHATimeUncertain
         expr: varve_ha_uncertain_to_timestamp_seconds > 0
         labels: {severity: warning}
         annotations:
           summary: A buffer of an HA pair was lost, or samples got no seam, so series may have holes or doubled samples
-          action: /api/v1/status/ha names the pair and the time. After a lost buffer, the storage of the standby has the missing samples.
+          action: "`/api/v1/status/ha` names the pair and the time. After a lost buffer, the storage of the standby has the missing samples."
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=an-ha-pair-has-a-fault'
   # Of a cluster. Without a leader nothing can be stored, so VarveNoLeader and
   # VarveNodeWaits, too, need somebody else who scrapes the nodes.
       - alert: VarveSamplesLost
@@ -241,6 +278,7 @@ groups:
         annotations:
           summary: Samples of another region will not arrive
           action: Run `varve gaps`, and follow its advice. The alert ends an hour after the loss.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/GAPS&section=a-gap-is-lost'
       - alert: VarveTakeoverWaits
         expr: varve_takeover_waiting > 0
         for: 15m
@@ -248,12 +286,14 @@ groups:
         annotations:
           summary: The copy of Prometheus's history cannot go on
           action: Remove the cause that `/api/v1/status/takeover` names; the copy then resumes by itself.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-takeover-waits'
       - alert: VarveTakeoverLostData
         expr: varve_takeover_losses > 0
         labels: {severity: info}
         annotations:
           summary: A part of Prometheus's history was not copied
           action: Read the losses at `/api/v1/status/takeover`. The alert ends at a restart without Prometheus's files.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/GAPS&section=a-gap-is-lost'
   - name: varve-notifications
     rules:
       - alert: VarveNotificationsFail
@@ -263,6 +303,7 @@ groups:
         annotations:
           summary: A receiver does not take notifications
           action: The log names the receiver and its response. Route this alert to a second receiver.
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/ALERTS&section=an-alert-does-not-arrive'
       - alert: VarveAlertsNotDelivered
         expr: increase(prometheus_notifications_dropped_total[5m]) > 0 or increase(varve_alertmanager_refused_alerts_total[5m]) > 0
         for: 10m
@@ -270,6 +311,7 @@ groups:
         annotations:
           summary: An Alertmanager is unreachable or refuses alerts
           action: The log names the address or the limit.
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/ALERTS&section=an-alert-does-not-arrive'
   - name: varve-cluster
     rules:
       - alert: VarveNoLeader
@@ -278,7 +320,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No majority of the nodes reach each other, and writes get 503
-          action: Start the nodes that are down, or repair the network between them; `varve cluster status` names them. See CLUSTER-FAILURES, *A node is down*.
+          action: Start the nodes that are down, or repair the network between them; `varve cluster status` names them.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveNodeDown
         expr: max(varve_cluster_members{state="down"}) > 0
         for: 2m
@@ -286,6 +329,7 @@ groups:
         annotations:
           summary: A node of the cluster has not been heard for half a minute
           action: Start it, or replace it before another one fails; `varve cluster status` names it.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveNodeBehind
         expr: max by (node) (varve_cluster_lag_entries) > 0
         for: 10m
@@ -293,26 +337,30 @@ groups:
         annotations:
           summary: A replica lags behind the leader and does not catch up
           action: Look at its log, its disk and its CPU.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-behind'
       - alert: VarveNodeStopped
         expr: max by (instance, group) (varve_log_failed) > 0
         labels: {severity: critical}
         annotations:
           summary: A node has stopped to take what the others store, because it could not apply an entry as they did
           action: The log names the cause. Stop the node, move its data folder away, and start it with an empty one, so that it copies that of another node.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveNodesDiffer
         expr: max by (node) (varve_compare_differing_partitions) > 0 or max by (node) (varve_cluster_problem{kind="keys"}) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: A node of the cluster has other samples or keys than the others
-          action: A node that is outvoted repairs itself; without a majority nothing changes. See CLUSTER-FAILURES, *Nodes have different data*.
+          action: A node that is outvoted repairs itself; without a majority nothing changes.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=nodes-have-different-data'
       - alert: VarveKeysInQuarantine
         expr: max by (node) (varve_cluster_problem{kind="quarantine"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: A shard has returned with an older store, and refuses some keys
-          action: Keep or delete the keys that `varve cluster status` names. See SHARD-FAILURES, *Keys in quarantine*.
+          action: Keep or delete the keys that `varve cluster status` names.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/SHARD-FAILURES&section=keys-in-quarantine'
       - alert: VarveSettingsOverruled
         expr: varve_server_overruled_settings > 0
         for: 1h
@@ -320,20 +368,23 @@ groups:
         annotations:
           summary: A node is configured to keep other data than its cluster does
           action: Look at `varve cluster settings`, and correct the node's flags or apply them to all.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-CHANGES&section=settings-that-differ'
       - alert: VarveSettingsDiffer
         expr: max by (node) (varve_cluster_problem{kind="settings"}) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: A node has other settings, rules or users than its cluster
-          action: Look at `varve cluster settings`, and make the nodes equal before that one becomes the leader. See CLUSTER-CHANGES, *Settings that differ*.
+          action: Look at `varve cluster settings`, and make the nodes equal before that one becomes the leader.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-CHANGES&section=settings-that-differ'
       - alert: VarveNodeNotReady
         expr: max by (node) (varve_cluster_problem{kind="unready"}) > 0 or varve_cluster_ready == 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: Requests do not work on a node of the cluster
-          action: "`varve cluster status` has the reason. See CLUSTER, *Readiness*."
+          action: "`varve cluster status` has the reason."
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-node-does-not-serve'
       - alert: VarveNodeWaits
         expr: varve_cluster_waiting > 0 and (varve_cluster_copy_bytes == 0 or changes(varve_cluster_copied_bytes[10m]) == 0)
         for: 15m
@@ -341,6 +392,7 @@ groups:
         annotations:
           summary: A node does not get into its cluster, or its copy of the data is stuck
           action: "`varve cluster status` at that node says for whom or what it waits."
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-node-does-not-serve'
       - alert: VarveClocksDiffer
         expr: max by (node) (abs(varve_cluster_clock_ahead_seconds)) > 10
         for: 5m
@@ -348,32 +400,37 @@ groups:
         annotations:
           summary: The clocks of two nodes are more than ten seconds apart
           action: Have them set by NTP; the leader's clock judges which samples are too old or too far ahead.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-clock-is-wrong'
       - alert: VarveManyElections
         expr: sum by (group) (increase(varve_log_elections_total[1h])) > 20
         labels: {severity: warning}
         annotations:
           summary: The nodes elect leaders again and again, and writes pause each time
           action: Look for slow fsyncs (`varve_kv_fsync_seconds`) and a network that loses packets.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-slow'
       - alert: VarveCopyBehind
         expr: max by (keyspace, node) (varve_copies_lag_seconds) > 300
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: The copies of a keyspace cannot follow one of its nodes, so writes have fewer copies
-          action: Bring the node back or replace it. /kv/repair/KEYSPACE has the error.
+          action: Bring the node back or replace it. `/kv/repair/KEYSPACE` has the error.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveKeyspaceLost
         expr: max by (keyspace) (varve_copies_lost) > 0
         labels: {severity: critical}
         annotations:
           summary: A keyspace has lost as many copies as a write needs, and may lack keys
           action: Import its keys. Then run `varve cluster accept-loss keyspace/NAME`, which ends this alert.
+          runbook_url: '{{ $externalURL }}/#/manual?page=keys/QUORUMS&section=lost-copies'
       - alert: VarveCopiesWithoutPolicy
         expr: max by (keyspace) (varve_copies_without_policy) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Nodes keep copies of a keyspace that has lost its policy, so requests do not see these keys
-          action: Declare the keyspace again, or drop the copies with DELETE /kv/repair/KEYSPACE.
+          action: Declare the keyspace again, or drop the copies with `DELETE /kv/repair/KEYSPACE`.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=copies-have-no-policy'
   # Only the leader of shard 1 has these metrics, once the cluster has grown. An absent shard
   # holds some of these series. So Varve also sends VarveShardWithoutMajority without any rule,
   # for shard 1 too. VarveShardOnDetour is sure to come in time only from somebody else who
@@ -386,13 +443,15 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A shard has no majority, and queries that need its samples fail
-          action: Start its nodes, or repair the network; `varve cluster status` names them. See SHARD-FAILURES.
+          action: Start its nodes, or repair the network; `varve cluster status` names them.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/SHARD-FAILURES&section=bring-a-shard-back'
       - alert: VarveTransactionPrepared
         expr: varve_commit_prepared_age_seconds > 60
         labels: {severity: critical}
         annotations:
           summary: A transaction over shards has locked keys for more than a minute
           action: Give its anchor a majority; `varve cluster status` names that shard and the keyspaces.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/SHARD-FAILURES&section=bring-a-shard-back'
       - alert: VarveCommitWaitRefused
         expr: varve_commit_clock_offset_ratio > 0.4 and on () max(varve_commit_timed_total) > 0
         for: 1m
@@ -400,38 +459,44 @@ groups:
         annotations:
           summary: The clock of a node is too far from the others for commit_wait
           action: Have the clocks set by NTP, or raise `cluster.clock-offset-max` on all nodes.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-clock-is-wrong'
       - alert: VarveShardOnDetour
         expr: max by (shard) (varve_cluster_shard_detour) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: The other shards take the new samples of a shard
-          action: Give the shard a majority and disk space. Its slots return once it has been sound for five minutes. See SHARD-FAILURES.
+          action: Give the shard a majority and disk space. Its slots return once it has been sound for five minutes.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/SHARD-FAILURES&section=detours'
       - alert: VarveMoveStalled
         expr: max by (shard) (varve_cluster_shard_move_idle_seconds) > 3600
         labels: {severity: warning}
         annotations:
           summary: A shard has made no progress in moving or erasing history for an hour
           action: "`varve cluster status` says for what it waits. A move needs all nodes of both shards."
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-move-or-a-replacement-waits'
       - alert: VarveKeyMoveStalled
         expr: max(varve_cluster_key_move_idle_seconds) > 900
         labels: {severity: warning}
         annotations:
           summary: A move of keys between shards has made no progress for 15 minutes
           action: "`varve cluster status` says for what it waits. A move needs a majority of both shards, and disk space on the target."
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-move-or-a-replacement-waits'
       - alert: VarveDeletionStalled
         expr: max by (shard) (varve_deletion_waiting_seconds) > 3600
         labels: {severity: warning}
         annotations:
           summary: A shard has not carried out a deletion for an hour
           action: The Storage page says why. Give the shard a majority and disk space; the deletion goes on by itself.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/SHARD-FAILURES&section=detours'
       - alert: VarveReplacementBlocked
         expr: max(varve_cluster_replacements{state="blocked"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: A node is down or drained, and no spare can take its place
-          action: Start the node, or a spare; `varve cluster status` says for what a replacement waits. See CLUSTER-CHANGES.
+          action: Start the node, or a spare; `varve cluster status` says for what a replacement waits.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-move-or-a-replacement-waits'
       - alert: VarveShardInOneZone
         expr: max by (shard) (varve_cluster_shard_majority_in_one_zone) > 0
         for: 30m
@@ -439,6 +504,7 @@ groups:
         annotations:
           summary: One zone has a majority of a shard's nodes, so the shard fails with that zone
           action: Replace one of these nodes by a node in another zone; `varve cluster status` names the zone.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-shard-has-too-few-nodes-or-zones'
   - name: varve-forwarding
     rules:
       - alert: VarveForwardingBehind
@@ -447,35 +513,40 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Samples wait for a destination of remote_write
-          action: Read its last error at /api/v1/status/forward. The samples stay queued.
+          action: Read its last error at `/api/v1/status/forward`. The samples stay queued.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=forwarding-is-behind'
       - alert: VarveForwardingQueueFilling
         expr: max by (remote_name) (varve_forward_queue_bytes / varve_forward_queue_max_bytes) > 0.8
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: The queue of a destination is almost full, and its oldest samples will not be sent
-          action: Bring the destination back, or raise forward.max-queue-bytes and reload.
+          action: Bring the destination back, or raise `forward.max-queue-bytes` and reload.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=forwarding-is-behind'
       - alert: VarveForwardingGap
         expr: time() - max by (remote_name) (varve_forward_last_gap_timestamp_seconds) < 3600
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: A destination has missed samples
-          action: /api/v1/status/forward has the times and the cause. Export that range, and import it there.
+          action: "`/api/v1/status/forward` has the times and the cause. Export that range, and import it there."
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-destination-lacks-samples'
       - alert: VarveForwardingUnconfirmed
         expr: time() - max by (remote_name) (varve_forward_last_inferred_timestamp_seconds) < 3600
         for: 1m
         labels: {severity: info}
         annotations:
           summary: A response of a destination was lost, so it probably has some samples but has not confirmed them
-          action: /api/v1/status/forward has the times in lastInferred. Compare that range if every sample counts.
+          action: "`/api/v1/status/forward` has the times in `lastInferred`. Compare that range if every sample counts."
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-destination-lacks-samples'
       - alert: VarveForwardingRefused
         expr: sum by (remote_name) (increase(prometheus_remote_storage_samples_failed_total[5m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: A destination refuses samples, which are not sent again
-          action: Read its last refusal at /api/v1/status/forward.
+          action: Read its last refusal at `/api/v1/status/forward`.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-destination-lacks-samples'
   - name: varve-regions
     rules:
       - alert: VarveRegionUnreachable
@@ -484,26 +555,30 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A node does not reach another region, so samples and keys wait
-          action: varve region status has the last error. Check the network, region.peers and the secret.
+          action: "`varve region status` has the last error. Check the network, `region.peers` and the secret."
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-region-is-unreachable-or-behind'
       - alert: VarveRegionBehind
         expr: max by (instance, peer, kind) (varve_region_lag_seconds) > 60
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: This region lacks more than a minute of another region's samples or keys
-          action: Run varve region status in both regions. Check the link's bandwidth, and this region's disks.
+          action: Run `varve region status` in both regions. Check the link's bandwidth, and this region's disks.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-region-is-unreachable-or-behind'
       - alert: VarveReplicatedRowsLost
         expr: increase(varve_crdt_checksum_failures_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: A scan found rows of a replicated keyspace missing, and this region fetches them from its peers
-          action: Run varve scrub, and check the disk.
+          action: Run `varve scrub`, and check the disk.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=data-is-damaged'
       - alert: VarveManyLives
         expr: max by (instance, keyspace) (varve_crdt_lives) >= 256
         labels: {severity: warning}
         annotations:
           summary: A replicated keyspace has seen many starts during cuts, which slows its replication
           action: Stop the restarts. To shed the lives, export the keyspace and import it under a new name.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=restarts-slow-a-replicated-keyspace'
       - alert: VarveRegionClockOffset
         expr: max by (instance, peer) (abs(varve_region_clock_offset_seconds)) > 1
         for: 5m
@@ -511,13 +586,15 @@ groups:
         annotations:
           summary: The clocks of two regions differ, so one wins conflicts and expires keys early
           action: Synchronize the clocks with NTP.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-clock-is-wrong'
       - alert: VarveRegionGapOpen
         expr: max by (peer) (varve_region_open_gaps) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: Samples of another region are missing, and their copy has not ended
-          action: '`varve region status` has its progress and its last error.'
+          action: "`varve region status` has its progress and its last error."
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/GAPS&section=a-gap-is-filling'
       - alert: VarveRegionDeletionPending
         expr: max by (peer) (varve_region_pending_deletions) > 0
         for: 1h
@@ -525,13 +602,15 @@ groups:
         annotations:
           summary: Another region may still have samples that were deleted
           action: Bring that region back, or run `varve region status` there.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-region-is-unreachable-or-behind'
       - alert: VarveRegionRulesDiffer
         expr: max by (instance, keyspace) (varve_crdt_rules_differ) == 1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: Two regions declare a keyspace differently, so keys may not flow and writes may be refused
-          action: varve region status says what differs. Declare the keyspace alike in all regions.
+          action: "`varve region status` says what differs. Declare the keyspace alike in all regions."
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-region-is-unreachable-or-behind'
   # Only the leader has the metrics of topics.
   - name: varve-data
     rules:
@@ -542,6 +621,7 @@ groups:
         annotations:
           summary: A group has not acknowledged a message that is more than ten minutes old
           action: The Topics page shows its consumers and pending messages. Start or add consumers, or delete a group that nobody reads.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=consumers-fall-behind'
       - alert: VarveTopicLagGrows
         expr: max by (topic, group) (varve_topics_lag_messages) > 1000 and max by (topic, group) (deriv(varve_topics_lag_messages[10m])) > 0
         for: 15m
@@ -549,12 +629,14 @@ groups:
         annotations:
           summary: A group gets messages more slowly than they are published
           action: Add consumers, or raise `max_pending`, before retention removes unread messages or the memory is full.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=consumers-fall-behind'
       - alert: VarveTopicDeadLetters
         expr: sum by (topic, group) (increase(varve_topics_dead_letters_total[1h])) > 0 or sum by (topic, group) (varve_topics_dead_letters_total unless varve_topics_dead_letters_total offset 1h) > 0
         labels: {severity: warning}
         annotations:
           summary: A group has given up messages after `max_deliveries`
           action: Read the dead letters on the Topics page, repair the consumer, and publish them again.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=consumers-fall-behind'
       - alert: VarveTopicGroupsOmitted
         expr: max(varve_topics_omitted_groups) > 0
         for: 1h
@@ -562,12 +644,14 @@ groups:
         annotations:
           summary: Some groups have no metrics, and so no alerts
           action: Delete the groups that nobody reads. The 1,000 that are furthest behind have metrics.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=consumers-fall-behind'
       - alert: VarveDocumentsOrEtcdDamaged
         expr: increase(varve_document_damaged_rows_total[1h]) > 0 or increase(varve_etcd_damaged_rows_total[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: Reads have skipped damaged rows of documents or of etcd's keys
-          action: Run `varve scrub`, and check the disk. See DAMAGE.
+          action: Run `varve scrub`, and check the disk.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=data-is-damaged'
       - alert: VarveDocumentUpkeepFails
         expr: increase(varve_document_background_failures_total[10m]) > 0
         for: 30m
@@ -575,6 +659,7 @@ groups:
         annotations:
           summary: Background work on documents keeps failing, so indexes may not be built and documents may not expire
           action: The log names the step and the cause.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=background-work-fails'
       - alert: VarveDocumentQueriesSlow
         expr: rate(varve_document_slow_queries_total[5m]) > 1
         for: 15m
@@ -582,20 +667,23 @@ groups:
         annotations:
           summary: More than one query of documents per second is slow
           action: The Documents page lists them with their plans. Add an index.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=queries-of-documents-are-slow'
       - alert: VarveMongoLoginsFail
         expr: rate(varve_mongo_login_failures_total[15m]) > 0.1
         for: 15m
         labels: {severity: info}
         annotations:
           summary: Logins of MongoDB clients keep failing
-          action: A client has an old password, or somebody tries some. See MONGODB, *Users*.
+          action: A client has an old password, or somebody tries some.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=logins-fail'
       - alert: VarveEtcdCallsFail
         expr: sum by (instance) (rate(varve_etcd_calls_total{code=~"Internal|DataLoss|Unavailable|ResourceExhausted|DeadlineExceeded"}[5m])) / sum by (instance) (rate(varve_etcd_calls_total[5m])) > 0.05
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: More than 5 % of the calls of etcd's clients fail
-          action: "Split `varve_etcd_calls_total` by `code`. Unavailable points to the leader, and ResourceExhausted to a full disk or a range that is too large."
+          action: Split `varve_etcd_calls_total` by `code`. Unavailable points to the leader, and ResourceExhausted to a full disk or a range that is too large.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=calls-of-etcd-clients-fail'
   - name: varve-rules
     rules:
       - alert: VarveRulesNotLoaded
@@ -605,6 +693,7 @@ groups:
         annotations:
           summary: A rule file or a stored group cannot be loaded
           action: Correct what the Rules page names, then reload.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=rules-fail-or-are-late'
       - alert: VarveRulesFailing
         expr: increase(varve_rules_evaluation_failures_total[5m]) > 0
         for: 15m
@@ -612,6 +701,7 @@ groups:
         annotations:
           summary: Rules fail, so results and alerts may be missing
           action: Read their errors on the Rules page.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=rules-fail-or-are-late'
       - alert: VarveRulesLate
         expr: increase(varve_rules_group_iterations_missed_total[5m]) > 0
         for: 15m
@@ -619,3 +709,4 @@ groups:
         annotations:
           summary: A rule group takes longer than its interval
           action: Split the group, or raise its interval. The Rules page names its slowest rule.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=rules-fail-or-are-late'

@@ -70,6 +70,7 @@ func (b *base) watchPart(ruler *ruling, alerts *alerting) part {
 
 // sendBuiltIn sends an alert of the first shard's leader, or of the deputy.
 func (a *alerting) sendBuiltIn(alert *notifier.Alert) {
+	away.AddRunbook(alert, a.node.externalURL().String())
 	sent := a.relabel(series.DefaultTenant, "", []*notifier.Alert{alert})
 	a.outside.Send(sent)
 	a.put(series.DefaultTenant, sent)

@@ -21,6 +21,13 @@ const (
 // Alert is VarveShardWithoutMajority for one shard. It belongs to the default tenant.
 type Alert = *notifier.Alert
 
+// AddRunbook gives an alert the runbook_url of its rule. base is the node's external URL.
+func AddRunbook(a Alert, base string) {
+	a.Annotations = labels.NewBuilder(a.Annotations).Set("runbook_url", base+runbook).Labels()
+}
+
+const runbook = "/#/manual?page=operating/SHARD-FAILURES&section=bring-a-shard-back"
+
 // alarms are the alerts that this node sends. Only Run uses them.
 type alarms struct {
 	send   func(Alert)
@@ -81,7 +88,7 @@ func newAlert(shard placement.Number, fired, ends time.Time) Alert {
 			labels.AlertName, "VarveShardWithoutMajority", "severity", "critical", "shard", strconv.Itoa(int(shard))),
 		Annotations: labels.FromStrings(
 			"summary", "A shard has no majority, and queries that need its samples fail",
-			"action", "Start its nodes, or repair the network; `varve cluster status` names them. See SHARD-FAILURES."),
+			"action", "Start its nodes, or repair the network; `varve cluster status` names them."),
 		StartsAt: fired, EndsAt: ends,
 	}
 }

@@ -16,7 +16,7 @@ func (w *Watch) Findings(evaluates, embedded bool) (all []health.Finding) {
 	say := func(part, kind string, severity health.Severity, lacking placement.Number, format string, args ...any) {
 		all = append(all, health.Finding{
 			Part: part, Kind: kind, Severity: severity, Text: fmt.Sprintf(format, args...), Link: "#/cluster",
-			Advice: fmt.Sprintf("Start the nodes of shard %d, or repair their links. See docs/operating/SHARD-FAILURES.md.", lacking),
+			Advice: fmt.Sprintf("Start the nodes of shard %d, or repair their links. See docs/operating/SHARD-FAILURES.md#bring-a-shard-back", lacking),
 		})
 	}
 	const first = placement.First

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -188,4 +189,20 @@ func TestAFirstShardThatStartsBelievesWhoIsDead(t *testing.T) {
 			s.pass(2*time.Second, s.elect)
 		}
 	})
+}
+
+func TestTheAlertHasTheTextsOfItsRule(t *testing.T) {
+	text, err := os.ReadFile("../../docs/alerts.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := newAlert(2, time.Time{}, time.Time{})
+	AddRunbook(a, "{{ $externalURL }}")
+	_, rule, _ := strings.Cut(string(text), "- alert: "+a.Name())
+	rule, _, _ = strings.Cut(strings.ReplaceAll(rule, "'", ""), "- alert: ")
+	for _, name := range []string{"summary", "action", "runbook_url"} {
+		if line := name + ": " + a.Annotations.Get(name) + "\n"; !strings.Contains(rule, line) {
+			t.Errorf("the rule lacks %s", line)
+		}
+	}
 }

@@ -93,7 +93,8 @@ func TestChartReloads(t *testing.T) {
 func TestChartShipsAlertsAndDashboards(t *testing.T) {
 	o := render(t, "{dashboards: {enabled: true}, prometheusRule: {enabled: true, labels: {release: main}}}")
 	var alerts map[string]any
-	must(t, yaml.Unmarshal([]byte(read(t, repository+"/docs/alerts.yml")), &alerts))
+	public := strings.NewReplacer("{{ $externalURL }}/#/manual?page=", "https://github.com/varve-db/varve/blob/main/docs/", "&section=", ".md#")
+	must(t, yaml.Unmarshal([]byte(public.Replace(read(t, repository+"/docs/alerts.yml"))), &alerts))
 	if rule := o["PrometheusRule/varve"].(*prometheusRule); !reflect.DeepEqual(rule.Spec, alerts) || rule.Labels["release"] != "main" {
 		t.Errorf("the PrometheusRule with the labels %v differs from docs/alerts.yml: run make chart-files", rule.Labels)
 	}

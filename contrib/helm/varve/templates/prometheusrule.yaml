@@ -8,5 +8,7 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  {{- .Files.Get "files/alerts.yml" | fromYaml | toYaml | nindent 2 }}
+  {{- /* Prometheus does not serve the manual, and Varve may be down. */}}
+  {{- $own := `[{][{] [$]externalURL [}][}]/#/manual[?]page=([^&]+)&section=` }}
+  {{- regexReplaceAll $own (.Files.Get "files/alerts.yml") "https://github.com/varve-db/varve/blob/main/docs/${1}.md#" | fromYaml | toYaml | nindent 2 }}
 {{- end }}
