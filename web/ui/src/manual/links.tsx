@@ -4,7 +4,7 @@ import { visible } from '../format'
 
 export const manualLink = (page: string, section = '') => `#/manual?page=${page}${section && `&section=${section}`}`
 
-const sentence = (name: string) => name[0].toUpperCase() + name.slice(1).toLowerCase().replaceAll('-', ' ')
+const sentence = (name: string) => name[0].toUpperCase() + name.slice(1).toLowerCase().replaceAll('-', ' ').replace(' ha ', ' HA ')
 
 // Manual leads to a section of the manual. Write `to` as a literal, so that the test of the manual follows it.
 export function Manual({ to }: { to: string }) {
