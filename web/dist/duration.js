@@ -1,0 +1,1 @@
+var e=[[86400,`d`],[3600,`h`],[60,`min`],[1,`s`]];function t(t){let n=Math.round(t),r=e.findIndex(([e])=>n>=e);if(r<0)return`0 s`;let[[i,a],o]=[e[r],e.at(r+1)],s=o?Math.floor(n%i/o[0]):0;return`${Math.floor(n/i)} ${a}${s>0?` ${s} ${o[1]}`:``}`}export{t};
