@@ -249,7 +249,9 @@ func (g *Group) replan(p *plan) {
 		old[j] = nil
 	}
 	for _, r := range old {
-		if r != nil {
+		// With catch_up the metric's next round ends its old series. A marker from here could pass for a later round.
+		continued := r == nil || former.catchesUp() && g.caughtUp(r.name)
+		if !continued {
 			g.retire(r)
 		}
 	}

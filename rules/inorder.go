@@ -255,10 +255,7 @@ func (g *Group) resequence(before *plan) {
 		return
 	}
 	if due := g.tenant.env.Now().Add(-before.offset); !s.next.IsZero() && due.Sub(s.next) > lateAfter {
-		recordings := g.chains().recordings
-		dropped := slices.DeleteFunc(before.outputs(), func(name string) bool {
-			return slices.ContainsFunc(recordings[name], func(l *link) bool { return l.plan.catchesUp() })
-		})
+		dropped := slices.DeleteFunc(before.outputs(), g.caughtUp)
 		g.lose(dropped, s.next, due, "rules or the key catch_up were removed while it lagged")
 	}
 	s.starts = nil
@@ -266,4 +263,9 @@ func (g *Group) resequence(before *plan) {
 	if !g.catchesUp() {
 		g.sequence = nil
 	}
+}
+
+// caughtUp reports whether any of the tenant's groups records a metric with catch_up.
+func (g *Group) caughtUp(name string) bool {
+	return slices.ContainsFunc(g.chains().recordings[name], func(l *link) bool { return l.plan.catchesUp() })
 }

@@ -116,6 +116,12 @@ func TestCatchUpIsExact(t *testing.T) {
 		},
 		"another name and offset": func(c *counting) { c.edit("name: g", "name: h", "20s", "7s") },
 		"another interval":        func(c *counting) { c.live(1); c.edit("1m,", "2m,", "[1m]", "[2m]") },
+		"other labels while it lags": func(c *counting) {
+			c.cut(true)
+			c.live(2)
+			c.edit("name: g", "name: h", "record: step,", "record: step, labels: {a: b},", "step +", "sum(step) +", "or step", "or sum(step)")
+			c.gaps.Publish(gap.Cut, nil)
+		},
 		"a second recorder": func(c *counting) {
 			c.writeFile("1.yml", "{record: step, expr: nothing}")
 			c.reload()
