@@ -9,6 +9,7 @@ var advice = map[string]string{
 	"reload-failed":     "Correct the mistake that the log names, and reload. See docs/operating/CONFIGURATION.md#reload",
 	"firing":            "Remove the cause of each alert, or silence it. See docs/operating/MONITORING.md#when-an-alert-fires",
 	"rules-fail":        "Remove the cause of each error: these rules may hide alerts. See docs/operating/TROUBLESHOOTING.md#rules-fail-or-are-late",
+	"rules-lag":         "Remove what each group waits for: it gives up a round after 24 hours. See docs/metrics/AGGREGATION.md#a-group-lags",
 	"targets-down":      "Start each target, or correct its address. See docs/operating/TROUBLESHOOTING.md#a-target-is-down-or-missing",
 	"jobs-fail":         "Correct the discovery and the relabelling of these jobs. See docs/operating/TROUBLESHOOTING.md#a-target-is-down-or-missing",
 	"writes-unknown":    "Check self-scrape.interval and the log, unless the server has just started.",
@@ -50,5 +51,5 @@ var advice = map[string]string{
 var links = map[string]string{
 	"server": "#/status", "alerts": "#/alerts", "targets": "#/targets", "disk": "#/storage", "backup": "#/storage",
 	"cluster": "#/cluster", "regions": "#/regions", "forward": "#/status",
-	"rules-fail": "#/rules?state=failing", "refused": "#/refused", "damage": "#/status",
+	"rules-fail": "#/rules?state=failing", "rules-lag": "#/rules?state=late", "refused": "#/refused", "damage": "#/status",
 }

@@ -86,7 +86,7 @@ func (l *line) alerts(ctx context.Context) {
 		l.say(health.Warning, "rules-fail", "%s cannot be evaluated", readable.Counted(len(failing), "rule")).Details = details(failing...)
 	}
 	if len(behind) > 0 {
-		l.say(health.Warning, "rules-fail", "%s far behind", readable.Counted(len(behind), "rule group")).Details = details(behind...)
+		l.say(health.Warning, "rules-lag", "%s far behind", readable.Counted(len(behind), "rule group")).Details = details(behind...)
 	}
 	for _, broken := range data.SourceErrors {
 		f := l.say(health.Warning, "rules-fail", "%s cannot be loaded", readable.Counted(len(data.SourceErrors), "rule file"))

@@ -45,6 +45,7 @@ type world struct {
 	slow        string // hook, leader or the end of a path
 	own, theirs []health.Finding
 	cluster     string // its status
+	rules       string // their report
 	refusal     error  // of the leader
 }
 
@@ -64,6 +65,9 @@ func newWorld(t *testing.T) *world {
 			request.SetBodyString(`{"data":{"alone":true,"reloadConfigSuccess":true,"disk":{"outlook":"lasts"},"to":"b","last":{}}}`)
 			if w.cluster != "" && strings.HasSuffix(string(request.Path()), "/cluster") {
 				request.SetBodyString(w.cluster)
+			}
+			if w.rules != "" && strings.HasSuffix(string(request.Path()), "/rules") {
+				request.SetBodyString(w.rules)
 			}
 			if strings.HasPrefix(string(request.Path()), "/alertmanager") {
 				request.NotFound()
@@ -118,6 +122,18 @@ func TestWhatIsSilentIsUnknown(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAGroupThatIsFarBehindIsAWarning(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.rules = `{"data":{"groups":[{"name":"near","lag":130},{"name":"far","lag":900,"waiting":"shard 1 is away"}]}}`
+		part := w.report(tenant.Default)["alerts"]
+		text, _ := json.Marshal(part)
+		if part.State != health.Warning || !strings.Contains(string(text), `[{"text":"group far lags by 15 min: shard 1 is away"}]`) {
+			t.Errorf("got %s", text)
+		}
+	})
 }
 
 func TestACrowdedShardNamesOnlyTenantsThatTheCallerMayName(t *testing.T) {
