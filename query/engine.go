@@ -109,11 +109,18 @@ type Request struct {
 	Client net.Addr
 	User   string
 	Origin ledger.Origin
+	// Observer may be nil. The queries of a Group do not call it.
+	Observer Observer
 
 	running  *running
 	admitted bool // its Group has a slot
 
 	subqueryStep int64 // see evaluation.subqueryStep
+}
+
+// Observer sees each valid query before it runs, also one that then fails or is answered from the cache.
+type Observer interface {
+	Parsed(parser.Expr)
 }
 
 // Result is the answer to a Request. Close gives its memory back.
@@ -187,6 +194,9 @@ func (e *Engine) run(ctx context.Context, from storage.Queryable, r Request, bud
 	query, err := build(ctx, Limited(from, budget), r)
 	if err != nil {
 		return nil, err
+	}
+	if statement, ok := query.Statement().(*parser.EvalStmt); ok && r.Observer != nil {
+		r.Observer.Parsed(statement.Expr)
 	}
 	r.NoCache = r.NoCache || r.Measure
 	ctx, r.running = e.active.begin(ctx, r, budget)

@@ -36,6 +36,7 @@ import (
 	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
+	"github.com/varve-db/varve/web/views"
 )
 
 // base is what all parts stand on: the open store, and how a single node or a member reaches it.
@@ -226,6 +227,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	b.openRouter(group)
 	b.openWatch(group)
 	b.reads = newSampleReads(b)
+	recording := b.openRecorder(group)
 	kept, following := b.retention(ctx)
 	settings := settingsDoor{kept, n, b.common}
 	relabeler := newRelabeler(n, c, b.appender())
@@ -236,6 +238,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	reads := newQueryAPI(n, c, b.memory, b.withRegions(deleters, api.Deps{
 		Source: b.reads.source, Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report,
 		Leaders: b.common.leaders(ruler), Gaps: api.Gaps{Board: b.gaps.Board(), Tenants: readTenants, Width: c.Storage.PartitionWidth},
+		Reads: b.reads.recorder, Views: views.New(b.rows, nil, n.options.Now).Queries,
 	}))
 	pairs := newPairing(b, group, relabeler)
 	writes := ingest.New(pairs.appender, ingestOptions(b, pairs))
@@ -272,7 +275,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	// Rules and alerts come first, so that a reload reaches them before it waits for scrapes.
 	all = parts{ruler.part(), alerts.part(b, group, ruler), samples, pairs.part(), b.routerPart(), b.watchPart(ruler, alerts), queries}
 	all = append(regionSamplesParts(b, group, writes, ruler, alerts), all...)
-	return append(all, catchUpPart(b, group, ruler, deleters)), kept.Job.Believed
+	return append(all, catchUpPart(b, group, ruler, deleters), recording), kept.Job.Believed
 }
 
 func newAdmin(b *base, taker *snapshot.Taker) *admin {

@@ -615,6 +615,19 @@ paths:
         - {$ref: '#/components/parameters/limit'}
       responses: *object
   /api/v1/status/cardinality/days: {get: {tags: [status], summary: Disk space by day, x-example: 'curl http://127.0.0.1:7480/api/v1/status/cardinality/days', parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/partial'}], responses: *object}}
+  /api/v1/status/usage:
+    get:
+      tags: [status]
+      summary: Series, bytes and last reader of each metric, and a policy for the unread metrics
+      x-example: 'curl http://127.0.0.1:7480/api/v1/status/usage'
+      parameters:
+        - {$ref: '#/components/parameters/tenant'}
+        - {name: since, in: query, description: A metric is unread if nobody has read it for so long., schema: {type: string, default: 30d}}
+        - {name: ignore, in: query, description: Selectors whose reads do not count., schema: {type: array, items: {type: string}}}
+        - {name: accept_missed, in: query, description: Gives the policy although past reads may be missing., schema: {type: boolean}}
+        - {name: limit, in: query, description: Rows of metrics. It does not shorten the policy., schema: {type: integer}}
+        - {name: timeout, in: query, schema: {type: string}}
+      responses: *object
   /api/v1/status/damage: {get: {tags: [status], summary: 'Damage that awaits repair, past repairs, and the progress of the scrubber', x-example: 'curl http://127.0.0.1:7480/api/v1/status/damage', responses: *object}}
   /api/v1/status/backup: {get: {tags: [status], summary: 'The last good backup in backup.to, the next one, and errors', x-example: 'curl http://127.0.0.1:7480/api/v1/status/backup', responses: *object}}
   /api/v1/status/disk: {get: {tags: [status], summary: 'Size of the data folder, by purpose', x-example: 'curl http://127.0.0.1:7480/api/v1/status/disk', responses: *object}}

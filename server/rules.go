@@ -15,6 +15,7 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/query/reads"
 	"github.com/varve-db/varve/rules"
 	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/series"
@@ -137,6 +138,8 @@ func (b ruleBackend) gather(ctx context.Context, id series.TenantID, text string
 	if id, err = b.local(id); err != nil {
 		return a, err
 	}
+	name, _ := b.reads.tenantName(id) // Without a name the read counts for all tenants.
+	b.from.Observer = reads.Client{To: b.reads.recorder, Tenants: name, Reader: reads.Rule}
 	a.Found, err = b.reads.gather(ctx, id, partial, func(from storage.Queryable) (err error) {
 		a.Vector, a.SamplesRead, a.Warnings, err = b.from.QueryFrom(ctx, from, text, at)
 		return err

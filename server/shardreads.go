@@ -21,6 +21,7 @@ import (
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/query/cache"
+	"github.com/varve-db/varve/query/reads"
 	"github.com/varve-db/varve/query/spread"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/local"
@@ -43,6 +44,8 @@ type sampleReads struct {
 	spread *spread.Node               // nil on a single node
 	paths  map[string]bool            // of the query API
 	last   atomic.Pointer[api.Source] // most requests are of the same tenant as the one before
+
+	recorder *reads.Recorder
 }
 
 func newSampleReads(b *base) *sampleReads {

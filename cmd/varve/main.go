@@ -100,6 +100,7 @@ func (p *program) rootCommand() *cobra.Command {
 		p.retentionCommand(),
 		p.healthCommand(),
 		p.gapsCommand(),
+		p.usageCommand(),
 		p.scrubCommand(),
 		p.completionCommand(root),
 		p.manCommand(),

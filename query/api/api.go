@@ -14,6 +14,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/query/reads"
 	"github.com/varve-db/varve/query/watch"
 	"github.com/varve-db/varve/series"
 )
@@ -27,6 +28,9 @@ type Deps struct {
 	// Deleter replaces that of the Source, also for an unknown tenant. It may be nil.
 	Deleter func(*fasthttp.RequestCtx) Deleter
 	Gaps    Gaps
+	// Reads records which metrics are read. It needs Gaps.Tenants, and Views, which returns the queries of saved views.
+	Reads *reads.Recorder
+	Views func(series.TenantID) ([]string, error)
 
 	Engine    *query.Engine
 	Queryable storage.Queryable

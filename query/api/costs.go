@@ -23,6 +23,8 @@ func (c *call) introduce(request *query.Request) {
 		Dashboard: header("X-Dashboard-Uid"), Panel: header("X-Panel-Id"), Datasource: header("X-Datasource-Uid"),
 		Rule: header("X-Rule-Uid"), RuleName: header("X-Rule-Name"), RuleFolder: header("X-Rule-Folder"),
 	}
+	c.observer = c.clientOf(&request.Origin)
+	request.Observer = &c.observer
 	if c.from.Unknown {
 		request.Origin.Name = strings.Clone(c.from.Name)
 	}

@@ -31,6 +31,7 @@ func (a *API) queryExemplars(ctx context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	c.client().Parsed(expr)
 	selectors := parser.ExtractSelectors(expr)
 	if len(selectors) == 0 || c.from.Exemplars == nil {
 		return answer{data: newListPart(nil, appendExemplars)}, nil

@@ -40,6 +40,7 @@ func (a *API) export(ctx context.Context, c *call) error {
 	if len(l.selectors) == 0 {
 		return badData(errors.New("no match[] parameter provided"))
 	}
+	c.client().Selected(l.selectors...)
 	e := &exported{ended: c.goesOn(ctx)}
 	if e.rows, err = exportedRows(c.params); err != nil {
 		return err

@@ -80,6 +80,7 @@ func (a *API) newest(ctx context.Context, budget *query.Budget, selectors [][]*l
 		given[i] = external.given(selector)
 		stored[i] = given[i].matchers
 	}
+	lacks.call.client().Selected(stored...)
 	found, warnings, err := query.Newest(ctx, lacks.call.from.Queryable, budget, asked, stored)
 	if err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/query/reads"
 	"github.com/varve-db/varve/query/watch"
 )
 
@@ -24,9 +25,10 @@ type call struct {
 	ends   []func()
 	room   [4]func() // for those
 
-	reading reading
-	session Session             // of from; nil if it has none
-	read    *prompb.ReadRequest // of a remote read: a body can be read only once
+	reading  reading
+	observer reads.Client        // of its query
+	session  Session             // of from; nil if it has none
+	read     *prompb.ReadRequest // of a remote read: a body can be read only once
 }
 
 // atEnd makes f run once the body has been written or given up, last added first.

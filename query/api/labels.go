@@ -77,6 +77,7 @@ func (a *API) cap(l lookup) int {
 
 // list collects strings from one or several selections and lists them in order.
 func (a *API) list(ctx context.Context, c *call, l lookup, ask func(context.Context, storage.Querier, *storage.LabelHints, []*labels.Matcher) ([]string, annotations.Annotations, error)) (answer, error) {
+	c.client().LookedUp(l.selectors)
 	ctx, _, leave, err := a.deps.Engine.Admit(ctx, l.timeout)
 	if err != nil {
 		return answer{}, err

@@ -23,6 +23,7 @@ func (a *API) readChunks(ctx context.Context, c *call, budget *query.Budget, req
 			return badData(err)
 		}
 		selector := external.given(matchers)
+		c.client().Selected(selector.matchers)
 		querier, err := query.Limited(c.from.Queryable, budget).Querier(q.StartTimestampMs, q.EndTimestampMs)
 		if err != nil {
 			return ofStorage(err)

@@ -74,6 +74,7 @@ type sampleReader struct {
 
 // addResult adds the result of one query to the body.
 func (r *sampleReader) addResult(ctx context.Context, q *prompb.Query, selector givenSelector) error {
+	r.lacks.call.client().Selected(selector.matchers)
 	querier, err := r.from.Querier(q.StartTimestampMs, q.EndTimestampMs)
 	if err != nil {
 		return err

@@ -27,6 +27,7 @@ func (a *API) Routes() []door.Route {
 	search := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Accepts: changesRule, AcrossTenants: true}
 	why := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Accepts: whyRule, AcrossTenants: true}
 	ownStatus := door.Route{Needs: door.Read, Runs: door.Here}
+	unread := ownStatus.At(door.AtLeader).OnShard1().Accepting("since ignore accept_missed limit timeout")
 	admin := door.Route{Needs: door.Admin, Runs: door.AtLeader}
 	preview := door.Route{Needs: door.Admin, Runs: door.AtLeader, Accepts: previewRule}
 	tsdb := door.Route{Needs: door.Admin, Runs: door.AtLeader, Foreign: true}
@@ -65,6 +66,7 @@ func (a *API) Routes() []door.Route {
 		v1(status, get, "/status/tsdb", a.cardinality),
 		v1(ownStatus.Accepting("date compare match[] label sort limit timeout partial"), get, "/status/cardinality", a.dailyCardinality),
 		v1(ownStatus.Accepting("partial"), get, "/status/cardinality/days", a.storedDays),
+		v1(unread, get, "/status/usage", a.metricUsage),
 		v1(ownStatus, get, "/status/active_queries", a.activeQueries),
 		v1(admin.At(door.Here).Accepting("id"), "DELETE", "/status/active_queries", a.endQuery),
 		v1(ownStatus.Accepting("sort limit"), get, "/status/query_ledger", a.queryLedger),

@@ -23,6 +23,7 @@ func (a *API) series(ctx context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	c.client().LookedUp(l.selectors)
 	ctx, budget, leave, err := a.deps.Engine.Admit(ctx, l.timeout)
 	if err != nil {
 		return answer{}, err

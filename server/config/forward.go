@@ -22,7 +22,7 @@ const (
 )
 
 // agentDefaults replace the defaults of some settings on an agent.
-var agentDefaults = map[string]string{WidthSetting: "2h", retentionSetting: "2h", "rules.enable-api": "false"}
+var agentDefaults = map[string]string{WidthSetting: "2h", retentionSetting: "2h", "rules.enable-api": "false", usageSetting: "false"}
 
 // Forward says where samples are sent.
 type Forward struct {

@@ -264,6 +264,7 @@ func (p *Prometheus) wanted(file dividedFile) (map[string]placed, error) {
 		"storage.path":         {text: filepath.Join(p.Folder, "varve")},
 		"http.listen":          {text: ":9090"},
 		"rules.enable-api":     {text: "false"},
+		usageSetting:           {text: "false"},
 		"self-scrape.interval": {text: "0"}, // A job of the file scrapes the server.
 	}
 	maps.Copy(all, p.settings)

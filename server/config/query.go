@@ -21,6 +21,7 @@ type Query struct {
 	BytesMax       uint64
 	CacheBytes     AutoSize
 	BodyBytesMax   uint64
+	Usage          Usage
 }
 
 func (q *Query) settings() []Setting {

@@ -14,6 +14,7 @@ func (c Config) ForReading() Config {
 	r.Storage.DiskReserve = AutoSize{}
 	r.Retention.Time = 0
 	r.SelfScrape.Interval = 0
+	r.Query.Usage.Record = false
 	return r
 }
 

@@ -23,6 +23,7 @@ func OpenStore(dir string, o pebblekv.Options) (*pebblekv.Store, error) {
 	path := filepath.Join(dir, openedFile)
 	recorded, _ := os.ReadFile(path) // without it the store counts as opened by another version
 	before, used := lastOpening(dir)
+	note := ReadNote(dir)
 	store, err := pebblekv.Open(dir, o)
 	if err != nil {
 		return nil, err
@@ -34,7 +35,10 @@ func OpenStore(dir string, o pebblekv.Options) (*pebblekv.Store, error) {
 		now, _ := lastOpening(dir)
 		err = os.WriteFile(path, []byte(now), 0o600)
 	}
-	// Neither failure may keep a full or damaged store from being opened. The next start tries again.
+	if note != nil {
+		err = errors.Join(err, WriteNote(dir, note))
+	}
+	// No such failure may keep a full or damaged store from being opened. The next start tries again.
 	if err != nil && o.Logger != nil {
 		o.Logger.Warn("opening of the store not recorded", "err", err)
 	}

@@ -25,6 +25,8 @@ type Rules struct {
 	DB *tsdb.DB
 	// Engine returns the engine in force.
 	Engine func() *query.Engine
+	// Observer sees each query. It may be nil.
+	Observer query.Observer
 }
 
 // NewRules returns db with an engine of default limits. Subqueries without a step use step.
@@ -41,7 +43,7 @@ func (r Rules) Query(ctx context.Context, tenant series.TenantID, text string, a
 
 // QueryFrom is Query over any storage.
 func (r Rules) QueryFrom(ctx context.Context, from storage.Queryable, text string, at time.Time) (promql.Vector, int64, []string, error) {
-	result, err := r.Engine().Run(ctx, from, query.Request{Query: text, Start: at})
+	result, err := r.Engine().Run(ctx, from, query.Request{Query: text, Start: at, Observer: r.Observer})
 	if err != nil {
 		return nil, 0, nil, err
 	}

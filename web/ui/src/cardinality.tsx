@@ -8,6 +8,7 @@ import { Bars, Card, Facts, Problem, useData } from './parts'
 import { formatRoute, type Route } from './route'
 import { useUTC } from './store'
 import { formatTime } from './time'
+import { Unread } from './unread'
 import { countBy, narrow, tableLink } from './usage'
 
 const open = (expr: string) => { location.hash = tableLink(expr) }
@@ -81,6 +82,11 @@ export function CardinalityPage({ route }: { route: Route }) {
   return (
     <>
       <Daily choices={choices} choose={choose} />
+      <h2 class="section">Who reads what</h2>
+      <Unread limit={Number(choices.limit || rowsDefault)} onPick={(name, date) => {
+        choose({ date, match: narrow('', '__name__', '=', name), label: '', compare: '' })
+        scrollTo(0, 0)
+      }} />
       <h2 class="section">In memory now, all series</h2>
       <InMemory limit={Number(choices.limit || rowsDefault)} choose={choose} />
     </>

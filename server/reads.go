@@ -1,0 +1,31 @@
+package server
+
+import (
+	"path/filepath"
+
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/query/reads"
+	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/retain"
+)
+
+// openRecorder comes before the rules and the query API, whose reads it records.
+func (b *base) openRecorder(group lead.Group) part {
+	dir := filepath.Join(b.config.Storage.Path, config.StoreFolder)
+	o := reads.Options{
+		Off: !b.config.Query.Usage.Record, Rows: b.rows, Group: group, Further: !b.common.directory().InFirstShard(),
+		Note: retain.ReadNote(dir), Keep: func(note []byte) error { return retain.WriteNote(dir, note) },
+		Origin: int64(b.origin), Now: b.node.options.Now, Log: b.node.log,
+	}
+	if b.common != nil {
+		o.Name = b.common.Name()
+		o.Leader = b.common.calls().Leader
+		o.Nodes = b.common.Readers
+	}
+	r := reads.Open(o)
+	if b.common != nil {
+		r.Serve(b.common.Shards().Server)
+	}
+	b.reads.recorder = r
+	return part{name: "reads", jobs: []job{{"reads", r.Run}}, findings: r.Findings, close: infallible(r.Close)}
+}
