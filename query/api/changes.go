@@ -16,7 +16,7 @@ import (
 	"github.com/varve-db/varve/query/changes"
 )
 
-var changesRule = strict.Parameters("query start end baseline job match[] limit timeout partial gaps")
+var changesRule = strict.Parameters("query start end baseline job jobs match[] limit timeout partial gaps")
 
 // The findings in each list of a response, and the length of the range.
 const (
@@ -49,7 +49,7 @@ func (a *API) queryChanges(ctx context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, invalidQuery(err)
 	}
-	c.readsSeries(r.Start.Add(-cmp.Or(r.Baseline, 4*r.End.Sub(r.Start))), r.End, nil)
+	c.readsSeries(time.Unix(report.ReadFrom, 0), r.End, nil)
 	return marshalledAnswer(report, warnings)
 }
 
@@ -89,6 +89,10 @@ func (a *API) changesRequest(p *params) (r changes.Request, err error) {
 		return r, invalidParam("limit", fmt.Errorf("it must be at most %d", findingsMax))
 	}
 	r.Limit = cmp.Or(r.Limit, findingsDefault)
+	r.Jobs = changes.Jobs(p.get("jobs"))
+	if r.Jobs != "" && r.Jobs != changes.OwnJobs && r.Jobs != changes.NearJobs && r.Jobs != changes.AllJobs {
+		return r, invalidParam("jobs", errors.New("it must be own, near or all"))
+	}
 	sets, err := a.selectors(p.all("match[]"))
 	switch {
 	case err != nil:

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/varve-db/varve/query/changes/fleettest"
 )
 
 // BenchmarkJob searches 15 minutes, and the hour before, of a job with 500 metrics and a sample every 15 seconds.
@@ -54,6 +56,32 @@ func BenchmarkJob(b *testing.B) {
 			b.ReportMetric((cpuTime(b)-began).Seconds()/float64(b.N), "cpu-s/op")
 		})
 	}
+}
+
+// BenchmarkFleet searches 50,000 series with a sample every 30 seconds for a cause that lies in another job.
+func BenchmarkFleet(b *testing.B) {
+	in := newIncident(b, fleettest.Options{Kind: "pod-throttled", Seed: 1, Marking: fleettest.Late, Series: 50_000,
+		Interval: 30 * time.Second, History: 4 * time.Hour, OneDay: true})
+	if err := in.db.Flush(b.Context()); err != nil {
+		b.Fatal(err)
+	}
+	run := func(name string, scope ...*labels.Matcher) {
+		b.Run(name, func(b *testing.B) {
+			in.TB = b
+			began := cpuTime(b)
+			for b.Loop() {
+				in.ask(scope...)
+			}
+			b.ReportMetric((cpuTime(b)-began).Seconds()/float64(b.N), "cpu-s/op")
+			b.ReportMetric(float64(len(in.fleet.Series)), "series")
+			b.ReportMetric(float64(in.report.Series), "rows")
+			if !in.namesAllCauses() {
+				b.Error(in.story())
+			}
+		})
+	}
+	run("default")
+	run("alljobs", labels.MustNewMatcher(labels.MatchRegexp, "job", ".+"))
 }
 
 func cpuTime(b *testing.B) time.Duration {

@@ -30,7 +30,7 @@ func TestATableStopsMeasuringWhenItsSearchEnds(t *testing.T) {
 			}
 			return nil
 		})
-		spots := table.locate(1)
+		spots := table.spots(1)
 		if whole := allowed == math.MaxInt; whole != (len(spots) == 1) || whole != (table.singles[len(rows)-1].kind != "") {
 			t.Errorf("after %d looks at the context: %d spots, and the last row is %q", allowed, len(spots), table.singles[len(rows)-1].kind)
 		}

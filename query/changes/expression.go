@@ -29,8 +29,11 @@ type shape struct {
 
 // takeApart finds the series below the aggregations of an expression. parse parses a part of it anew.
 func takeApart(e parser.Expr, parse func(string) (parser.Expr, error)) shape {
+	return printer{parse: parse}.takeApart(e)
+}
+
+func (p printer) takeApart(e parser.Expr) shape {
 	e, wrap := unwrap(e)
-	p := printer{parse}
 	s := p.shapeOf(e)
 	show := s.views[0].show
 	s.views[0].show = func(ms []*labels.Matcher) string { return wrap(show(ms)) }
@@ -79,7 +82,8 @@ func unwrapBinary(n *parser.BinaryExpr) (parser.Expr, func(string) string) {
 
 // printer writes queries about parts of an expression.
 type printer struct {
-	parse func(string) (parser.Expr, error)
+	parse   func(string) (parser.Expr, error)
+	without [][]*labels.Matcher // series that a query without matchers leaves out
 }
 
 func (p printer) shapeOf(e parser.Expr) shape {
@@ -204,6 +208,9 @@ func (p printer) quantile(q, x parser.Expr) shape {
 func (p printer) filtered(x parser.Expr, ms []*labels.Matcher) string {
 	text := x.String()
 	if len(ms) == 0 {
+		for _, hidden := range p.without {
+			text = "(" + text + ") unless (" + p.filtered(x, hidden) + ")"
+		}
 		return text
 	}
 	if own, err := p.parse(text); err == nil && keepsLabels(own) {

@@ -18,11 +18,11 @@ type spot struct {
 	by      []*column // whose values in the first row select the group; the finest comes first
 	peers   []group   // other values of by[0] that changed in the same way
 	routine bool      // series came or went, as they do all the time
+	young   bool      // the rows are new pods, and the change is the one that they cause in a larger group
 }
 
-// locate returns up to n spots that share no rows.
-func (t *table) locate(n int) (spots []spot) {
-	open := t.all()
+// locate returns up to n spots among the open rows. They share no rows.
+func (t *table) locate(open []int32, n int) (spots []spot) {
 	for len(spots) < n && len(open) > 0 && t.ended() == nil {
 		g := t.descend(t.group(open))
 		if !g.significant() {
@@ -32,8 +32,8 @@ func (t *table) locate(n int) (spots []spot) {
 			break
 		}
 		s := t.widen(g, open)
-		if s.presence() && len(spots) > 0 {
-			// Its labels must not select the rows of an earlier spot, which would fill the gap.
+		if s.presence() && len(open) < len(t.rows) {
+			// Its labels must not select other rows, which would fill the gap.
 			s.by = t.describe(s.group, t.all())
 		}
 		s.routine = s.presence() && (slices.ContainsFunc(s.by, t.churning) || len(s.by) > 1 && t.churns)
@@ -53,6 +53,12 @@ func (s spot) marks(n int) []bool {
 		}
 	}
 	return marked
+}
+
+// outside returns the rows, of a table of n, that belong neither to the spot nor to its peers.
+func (s spot) outside(rows []int32, n int) []int32 {
+	taken := s.marks(n)
+	return slices.DeleteFunc(slices.Clone(rows), func(r int32) bool { return taken[r] })
 }
 
 func (t *table) group(rows []int32) group {
@@ -125,8 +131,15 @@ func byStrength(a, b group) int {
 
 // strongestRow finds a change of one series that is lost in every sum. There are many rows, so it asks for more certainty.
 func (t *table) strongestRow(rows []int32) (best group) {
-	for i := 0; i < len(rows) && t.ended() == nil; i++ {
-		g := t.group(rows[i : i+1 : i+1])
+	finest := slices.Chunk(rows, 1)
+	if t.coarse {
+		finest = slices.Values(cells(rows, t.columns))
+	}
+	for cell := range finest {
+		if t.ended() != nil {
+			break
+		}
+		g := t.group(cell)
 		if g.z >= 1.5*zMin && !(g.presence() && t.churns) && byStrength(g, best) > 0 {
 			best = g
 		}
@@ -188,6 +201,10 @@ func (t *table) widen(g group, open []int32) spot {
 			s.peers = slices.DeleteFunc(siblings, func(p group) bool {
 				return p.rows[0] == g.rows[0] || p.z < zMin*2/3 || !p.follows(g.change)
 			})
+			if len(s.peers) <= namesMax && !g.presence() {
+				// A sibling of which only a small part changed has another cause.
+				s.peers = slices.DeleteFunc(s.peers, func(p group) bool { return 2*len(t.descend(p).rows) < min(len(p.rows), len(g.rows)) })
+			}
 		}
 	}
 	if len(s.peers) > 0 {

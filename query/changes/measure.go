@@ -41,6 +41,20 @@ func (c change) relative() float64 {
 	return min(1, math.Abs(c.delta)/max(math.Abs(c.expected), math.Abs(c.expected+c.delta)))
 }
 
+// exceeds reports whether a change is at least a part of its value. In a line that is nearly constant, such as
+// an availability, every certain change counts.
+func (c change) exceeds(part float64) bool {
+	return c.relative() >= part || c.significant() && c.noise <= 0.002*math.Abs(c.expected)
+}
+
+// magnitude tells large changes apart, which strength does not. It grows from 0.7 to 1 at a factor of 20.
+func (c change) magnitude() float64 {
+	if c.presence() {
+		return 0.8
+	}
+	return 0.7 + 0.1*min(-math.Log(1-c.relative()), 3)
+}
+
 // strength is between 0 and 1, and high for a change that is both certain and large.
 func (c change) strength() float64 {
 	return math.Log1p(min(c.z, zMax)) / math.Log1p(zMax) * math.Sqrt(c.relative())

@@ -19,6 +19,7 @@ const (
 	formValue    = "value"
 	formRestarts = "restarts"
 	formAge      = "age"
+	formPods     = "pods" // of a rollout
 )
 
 // scan reads a metric in the forms that suit it, and passes each table to use. names are all of the job, ascending.
@@ -34,7 +35,7 @@ func (s *search) scan(ctx context.Context, name string, names []string, use func
 	}
 	// The metric may have fewer samples than the expression. A missed restart leaves no gap that would show it.
 	if t.patchy() || v.form == formRestarts {
-		if g.interval, err = s.sampleInterval(ctx, s.apply("%s", name, nil), 120, 360, 1800); err != nil {
+		if g.interval, err = s.sampleInterval(ctx, s.selector(name, s.scope), 120, 360, 1800); err != nil {
 			return err
 		}
 		g.interval = max(g.interval, s.grid.interval)
@@ -99,29 +100,46 @@ func (s *search) viewOf(name string, typed model.MetricType, names []string, g g
 	return s.average(name, formValue, "avg_over_time(%s"+window+")"), typed != model.MetricTypeGauge
 }
 
-// apply puts the selector of a metric into a pattern.
-func (s *search) apply(pattern, name string, ms []*labels.Matcher) string {
-	selector := &parser.VectorSelector{LabelMatchers: slices.Concat([]*labels.Matcher{equal("__name__", name)}, s.scope, ms)}
+// selector prints the selector of a metric.
+func (s *search) selector(name string, ms []*labels.Matcher) string {
+	selector := &parser.VectorSelector{LabelMatchers: []*labels.Matcher{equal("__name__", name)}}
+	for _, m := range ms {
+		// A label's value makes other matchers of that label needless.
+		exact := func(o *labels.Matcher) bool {
+			return o.Name == m.Name && o.Type == labels.MatchEqual && m.Matches(o.Value)
+		}
+		if i := slices.IndexFunc(ms, exact); i < 0 || ms[i] == m {
+			selector.LabelMatchers = append(selector.LabelMatchers, m)
+		}
+	}
 	if model.LegacyValidation.IsValidMetricName(name) {
 		// A metric may be called like a keyword.
 		if e, err := s.group.Parse(name); err == nil && e.Type() == parser.ValueTypeVector {
 			selector.Name = name
 		}
 	}
-	return fmt.Sprintf(pattern, selector)
+	return selector.String()
+}
+
+// apply returns a function that puts a selector of a metric, within the present scope, into a pattern.
+func (s *search) apply(pattern, name string) func([]*labels.Matcher) string {
+	scope := s.scope
+	return func(ms []*labels.Matcher) string {
+		return fmt.Sprintf(pattern, s.selector(name, slices.Concat(scope, ms)))
+	}
 }
 
 func (s *search) sum(name, form, pattern string) *view {
 	return &view{
-		metric: name, form: form, sources: []source{{query: s.apply(pattern, name, nil)}}, counts: form == formRate && wholeNumbers(name),
-		show: func(ms []*labels.Matcher) string { return "sum(" + s.apply(pattern, name, ms) + ")" },
+		metric: name, form: form, sources: []source{{query: s.apply(pattern, name)(nil)}}, counts: form == formRate && wholeNumbers(name),
+		show: s.apply("sum("+pattern+")", name),
 	}
 }
 
 func (s *search) average(name, form, pattern string) *view {
 	return &view{
-		metric: name, form: form, sources: []source{{query: s.apply(pattern, name, nil), role: averaged}}, ratio: true,
-		show: func(ms []*labels.Matcher) string { return "avg(" + s.apply(pattern, name, ms) + ")" },
+		metric: name, form: form, sources: []source{{query: s.apply(pattern, name)(nil), role: averaged}}, ratio: true,
+		show: s.apply("avg("+pattern+")", name),
 	}
 }
 

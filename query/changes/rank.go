@@ -23,12 +23,6 @@ const (
 	daySeconds  = 24 * 60 * 60
 )
 
-// candidate is a finding that has no figures yet.
-type candidate struct {
-	*Finding
-	view *view
-}
-
 // explain fills the report's Expression and Labels.
 func (s *search) explain(ctx context.Context) error {
 	shape := takeApart(s.expr, s.group.Parse)
@@ -41,13 +35,19 @@ func (s *search) explain(ctx context.Context) error {
 		s.note("The expression has no values in the range or before it.")
 		return nil
 	}
-	whole.change = s.grid.measure(values)
+	whole.origin.change = s.grid.measure(values)
 	// The user has seen a change here, so less certainty is enough.
-	if whole.change.z >= zMin/2 {
-		whole.Kind = whole.change.kind
+	if whole.origin.change.z >= zMin/2 {
+		whole.Kind = whole.origin.change.kind
 	}
 	if err := s.complete(ctx, whole); err != nil {
 		return err
+	}
+	if s.report.Onset != 0 && whole.Kind == Steady && !s.firing {
+		// The graph does not bear the onset out, so the range goes back.
+		s.report.Onset = 0
+		s.setGrid(newGrid(s.request, s.grid.interval))
+		return s.explain(ctx)
 	}
 	s.report.Expression = whole
 	if from := &shape.views[0].sources[0]; from.role == tail {
@@ -83,13 +83,14 @@ func (s *search) explainBy(ctx context.Context, v *view) error {
 	}
 	s.history = s.history || t.fitEnd > t.first
 	whole := t.group(t.all())
+	s.report.Expression.origin.places = t.places(whole.rows)
 	var found []*Finding
-	for _, spot := range t.locate(expressionSpots) {
+	for _, spot := range t.spots(expressionSpots) {
 		f := t.finding(v, spot)
 		f.Score = spot.strength()
 		if whole.z >= zMin/2 && !v.extreme {
 			f.Share = math.Round(100*t.share(spot, whole.change)) / 100
-			f.Score *= f.Share
+			f.Score *= math.Sqrt(f.Share)
 			if f.Share < shareMin {
 				continue
 			}
@@ -109,10 +110,37 @@ func (s *search) explainBy(ctx context.Context, v *view) error {
 		if err := s.complete(ctx, f); err != nil {
 			return err
 		}
+		if f.Share > 0 && v.sources[0].role == tail {
+			if f.Share, err = s.shareOfQuantile(ctx, f); err != nil {
+				return err
+			}
+		}
 	}
+	found = slices.DeleteFunc(found, func(f *Finding) bool { return f.Kind == Steady })
 	slices.SortStableFunc(found, byRank)
 	s.report.Labels = append(s.report.Labels, found[:min(len(found), s.request.Limit)]...)
 	return nil
+}
+
+// shareOfQuantile draws the expression without a finding's series, since quantiles do not add up. 0 means unknown.
+func (s *search) shareOfQuantile(ctx context.Context, f *Finding) (float64, error) {
+	peers := cmp.Or(f.Peers, &Names{})
+	if peers.Count > len(peers.First) || s.group.Spent() > scanPart/2 {
+		return 0, nil
+	}
+	p := printer{parse: s.group.Parse, without: [][]*labels.Matcher{matchers(f.Labels)}}
+	for _, peer := range peers.First {
+		set := maps.Clone(f.Labels)
+		set[peers.Label] = peer
+		p.without = append(p.without, matchers(set))
+	}
+	rest, err := s.line(ctx, p.takeApart(s.expr).views[0].show(nil), s.grid)
+	whole := s.report.Expression
+	share := 1 - (mean(rest[s.grid.before:])-mean(rest[:s.grid.before]))/float64(whole.During-whole.Before)
+	if !finite(share) {
+		return 0, err
+	}
+	return math.Round(100*min(max(share, 0), 1)) / 100, err
 }
 
 func byRank(a, b *Finding) int {
@@ -127,10 +155,21 @@ func byRank(a, b *Finding) int {
 
 // finding names a spot. It holds on to nothing of the table.
 func (t *table) finding(v *view, s spot) *Finding {
-	f := &Finding{Metric: v.metric, Form: v.form, Kind: s.kind, Labels: map[string]string{}, Implied: map[string]string{}, change: s.change}
-	for _, c := range t.shared(s.group) {
+	f := &Finding{Metric: v.metric, Form: v.form, Kind: s.kind, Labels: map[string]string{}, Implied: map[string]string{}}
+	f.origin = origin{view: v, change: s.change}
+	taken := s.marks(len(t.rows))
+	f.origin.places = t.places(slices.DeleteFunc(t.all(), func(r int32) bool { return !taken[r] }))
+	if s.young {
+		f.Kind = Appeared
+	}
+	selected := group{rows: selectRows(t.all(), s.by, s.rows[0])}
+	job := t.rows[s.rows[0]].labels.Get("job")
+	if !slices.ContainsFunc(selected.rows, func(r int32) bool { return t.rows[r].labels.Get("job") != job }) {
+		f.Job = strings.Clone(job)
+	}
+	for _, c := range t.shared(selected) {
 		value := strings.Clone(c.values[c.of[s.rows[0]]])
-		if slices.Contains(s.by, c) {
+		if slices.ContainsFunc(s.by, func(by *column) bool { return by.name == c.name }) {
 			f.Labels[c.name] = value
 		} else if value != "" && len(s.by) > 0 {
 			f.Implied[c.name] = value
@@ -153,14 +192,10 @@ func matchers(set map[string]string) (ms []*labels.Matcher) {
 	return ms
 }
 
-// candidates scores the spots of a metric. A spot gains if it has the shape of the expression's change, and its labels.
-func (s *search) candidates(v *view, t *table) (found []candidate) {
+// score rates the spots of a metric. A spot gains if it has the shape of the expression's change, and its place.
+func (s *search) score(v *view, t *table, a *area) (found []*Finding) {
 	s.history = s.history || t.fitEnd > t.first
-	lead := s.report.Expression
-	if len(s.report.Labels) > 0 {
-		lead = s.report.Labels[0]
-	}
-	for _, spot := range t.locate(metricSpots) {
+	for _, spot := range t.spots(metricSpots) {
 		if spot.routine || spot.relative() < relativeMin {
 			continue
 		}
@@ -168,23 +203,51 @@ func (s *search) candidates(v *view, t *table) (found []candidate) {
 		if s.repeatsExpression(f) {
 			continue
 		}
-		f.Score = spot.strength() / 2
-		if f.Kind == Vanished {
-			f.Score *= 0.9 // What replaces a series says more than its end.
+		f.Score = spot.strength() * spot.magnitude() / 2
+		if s.inExpression(f) {
+			f.Score /= 2 // It shows the symptom again.
 		}
-		if lead != nil && lead.Kind != Steady {
+		if f.Kind == Vanished {
+			f.Score *= 0.7 // What replaces a series says more than its end.
+		}
+		if a.followed != nil {
+			f.narrow(a.followed, t)
+			f.Score *= 0.9 // The whole job has the siblings, and so the better labels.
+		}
+		f.Score *= s.likeness(f, t.sum(spot.rows).values)
+		found = append(found, f)
+	}
+	return found
+}
+
+// narrow says in a finding that its table had only the series of a matcher.
+func (f *Finding) narrow(m *labels.Matcher, t *table) {
+	switch {
+	case !slices.ContainsFunc(t.columns, func(c column) bool { return c.name == m.Name }):
+		f.Labels[m.Name] = strings.Clone(t.rows[0].labels.Get(m.Name))
+	case f.Labels[m.Name] == "":
+		f.Within = m.String()
+	}
+}
+
+// likeness is the factor by which a finding gains from the lead that it resembles most.
+func (s *search) likeness(f *Finding, values []float64) (most float64) {
+	for _, lead := range s.leads() {
+		factor := 1 + 0.5*lead.origin.places.nearness(f.origin.places)
+		if f.overlaps(lead) {
+			factor = max(factor, 1.25)
+		}
+		if lead.Kind != Steady {
 			points := make([]float64, len(lead.Points))
 			for i, p := range lead.Points {
 				points[i] = float64(p)
 			}
-			f.Score *= 0.7 + 0.6*math.Abs(correlation(points, t.sum(spot.rows).values))
+			r := correlation(points, values)
+			factor *= 0.4 + 0.9*r*r
 		}
-		if slices.ContainsFunc(s.report.Labels, f.overlaps) {
-			f.Score *= 1.5
-		}
-		found = append(found, candidate{f, v})
+		most = max(most, factor)
 	}
-	return found
+	return cmp.Or(most, 1)
 }
 
 // overlaps reports whether one finding is selected by a label value that the other has too.
@@ -214,9 +277,10 @@ func (f *Finding) covers(other *Finding) bool {
 // repeatsExpression reports whether f is about a metric of the expression, in series that already explain it.
 func (s *search) repeatsExpression(f *Finding) bool {
 	same := func(o *Finding) bool { return o != nil && o.covers(f) }
-	if !same(s.report.Expression) && !slices.ContainsFunc(s.report.Labels, same) {
-		return false
-	}
+	return (same(s.report.Expression) || slices.ContainsFunc(s.report.Labels, same)) && s.inExpression(f)
+}
+
+func (s *search) inExpression(f *Finding) bool {
 	for _, selector := range selectors(s.expr) {
 		name := metricName(selector)
 		if name == f.Metric || f.Form == formMean && (name == f.Metric+"_bucket" || name == f.Metric+"_sum") {
@@ -226,38 +290,44 @@ func (s *search) repeatsExpression(f *Finding) bool {
 	return false
 }
 
-// rank fills the report's Metrics with the best candidates, one for each metric and form.
-func (s *search) rank(ctx context.Context, candidates []candidate) error {
-	slices.SortStableFunc(candidates, func(a, b candidate) int { return byRank(a.Finding, b.Finding) })
-	early, cancel := withPartOfTime(ctx)
+// rank fills the report's Metrics with the best candidates, one for each job, metric and form.
+func (s *search) rank(ctx context.Context, candidates []*Finding) error {
+	slices.SortStableFunc(candidates, byRank)
+	early, cancel := withPartOfTime(ctx, scanPart)
 	defer cancel()
 	var fresh, daily []*Finding
 	var failed Names
 	var reason string
-	listed := map[*view]bool{}
+	listed := map[[3]string]bool{}
 	weaker := 0
 	for _, c := range candidates {
-		if listed[c.view] || c.foldInto(fresh) {
-			listed[c.view] = true
+		key := [3]string{c.Job, c.Metric, c.Form}
+		if listed[key] || c.foldInto(fresh) {
+			listed[key] = true
 			continue
 		}
 		if len(fresh) == s.request.Limit {
 			weaker++
 			continue
 		}
-		c.Query = c.view.show(matchers(c.Labels))
-		err := s.complete(early, c.Finding)
+		ms := matchers(c.Labels)
+		if c.Job != "" && c.Peers == nil { // Peers may be in other jobs.
+			ms = append(ms, equal("job", c.Job))
+		}
+		c.Query = c.origin.view.show(ms)
+		err := s.complete(early, c)
 		switch {
 		case err != nil && (early.Err() != nil || skippable(err)):
 			failed.add(c.Metric)
 			reason = err.Error()
 		case err != nil:
 			return err
+		case c.Kind == Steady: // Its graph does not show the change.
 		case !c.Daily:
-			fresh = append(fresh, c.Finding)
-			listed[c.view] = true
+			fresh = append(fresh, c)
+			listed[key] = true
 		case !c.foldInto(daily):
-			daily = append(daily, c.Finding)
+			daily = append(daily, c)
 		}
 	}
 	s.report.Metrics = append(append(s.report.Metrics, fresh...), daily...)
@@ -273,11 +343,11 @@ func (s *search) rank(ctx context.Context, candidates []candidate) error {
 // foldInto adds f to a finding that tells the same story, if there is one.
 func (f *Finding) foldInto(list []*Finding) bool {
 	for _, other := range list {
-		if !other.covers(f) {
+		if !other.covers(f) || f.Job != other.Job || f.Within != other.Within {
 			continue
 		}
-		a, b := f.change.delta/f.change.expected, other.change.delta/other.change.expected
-		if f.change.presence() || f.Form == other.Form && math.Abs(a-b) <= 0.15*math.Abs(b) && finite(b) {
+		a, b := f.origin.change.delta/f.origin.change.expected, other.origin.change.delta/other.origin.change.expected
+		if f.origin.change.presence() || f.Form == other.Form && math.Abs(a-b) <= 0.15*min(math.Abs(b), 2*math.Abs(1+b)) && finite(b) {
 			if other.Alike == nil {
 				other.Alike = &Names{}
 			}
@@ -294,20 +364,13 @@ func (s *search) complete(ctx context.Context, f *Finding) error {
 	if err != nil {
 		return err
 	}
-	f.Score = math.Round(1000*f.Score) / 1000
-	f.Before = Value(mean(values[:s.grid.before]))
-	f.During = Value(mean(values[s.grid.before:]))
-	for _, v := range values {
-		f.Points = append(f.Points, Value(v))
-	}
+	f.setPoints(values, s.grid)
 	today := s.grid.measure(values)
-	if f.Metric == "" && !f.change.presence() && f.Kind != Steady && f.Before != f.During && finite(float64(f.During-f.Before)) {
-		// What scales the expression may reverse the direction.
-		f.Kind = Fell
-		if f.During > f.Before {
-			f.Kind = Rose
-		}
+	f.Kind = f.kindOfGraph(values, today, s.grid)
+	if f.Kind != f.origin.change.kind && (f.origin.change.presence() || today.presence()) {
+		f.Peers = nil // They did what the search saw, not what the graph shows.
 	}
+	f.writeSentence()
 	earlier := s.grid
 	earlier.end -= daySeconds
 	if f.Kind == Steady || s.grid.end-s.report.Start > daySeconds/2 {

@@ -40,8 +40,12 @@ type Report struct {
 	Selector string `json:"selector"`
 	Searched int    `json:"searched"`
 	Series   int    `json:"series"`
-	// Followed are the selectors that led into other jobs.
+	// Followed are the matchers that led into other jobs.
 	Followed []string `json:"followed,omitempty"`
+	// OtherJobs counts the jobs that were searched besides those of Selector.
+	OtherJobs int `json:"otherJobs"`
+	// ReadFrom is the earliest time that the search for the onset or the baseline has read.
+	ReadFrom int64 `json:"-"`
 	// Notes say in words what the search could not do, and what it left out.
 	Notes []string `json:"notes"`
 }
@@ -61,6 +65,8 @@ type Finding struct {
 	// Labels select the series, which also share the labels Implied.
 	Labels  map[string]string `json:"labels"`
 	Implied map[string]string `json:"implied,omitempty"`
+	// Within narrows Labels to the pods or hosts that were followed into another job.
+	Within string `json:"within,omitempty"`
 	// Peers are other values of one of Labels that changed in the same way.
 	Peers *Names `json:"peers,omitempty"`
 	// Alike are other metrics that changed in the same series by the same factor.
@@ -76,7 +82,14 @@ type Finding struct {
 	During Value   `json:"during"`
 	Points []Value `json:"points"`
 
+	origin origin
+}
+
+// origin is what the search knows of a finding before its query has run.
+type origin struct {
+	view   *view
 	change change
+	places places
 }
 
 // Rollout is a replacement of pods, or of their version. The points of its finding count the new pods.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -35,10 +34,13 @@ const (
 type Request struct {
 	Query      string
 	Start, End time.Time
-	// Baseline is how long before Start the comparison begins; zero means four times the range.
+	// Baseline is how long before Start the comparison begins; zero means four times the range,
+	// and lets the search move the range to where the change began.
 	Baseline time.Duration
 	// Scope selects the other metrics; nil means those of the expression's jobs.
 	Scope []*labels.Matcher
+	// Jobs is by default NearJobs, or with a Scope OwnJobs.
+	Jobs Jobs
 	// Limit is the most findings in each list.
 	Limit int
 	// TypeOf returns the type of a metric, or nothing if it is not known.
@@ -50,11 +52,17 @@ type search struct {
 	request  Request
 	expr     parser.Expr
 	grid     grid
-	scope    []*labels.Matcher
+	scope    []*labels.Matcher // of the metrics that are being read
 	report   *Report
 	warnings annotations.Annotations
 	// history tells whether any table has had a baseline. Without one, all series would seem to be new.
 	history bool
+	// firing means that the onset is where the condition of the expression began to hold.
+	firing bool
+	// What the scan of the metrics has found, and what it has skipped for each reason.
+	candidates []*Finding
+	rollouts   []*Finding
+	skipped    map[string]*Names
 }
 
 // Find searches with the queries of a group. If time runs short or a metric exceeds a limit, the report says what it lacks.
@@ -66,29 +74,31 @@ func Find(ctx context.Context, group *query.Group, r Request) (*Report, annotati
 	if expr.Type() != parser.ValueTypeVector || len(selectors(expr)) == 0 {
 		return nil, nil, &query.InvalidError{Err: errors.New("the expression must select series and return an instant vector")}
 	}
-	s := &search{group: group, request: r, expr: expr, report: &Report{Labels: []*Finding{}, Metrics: []*Finding{}, Notes: []string{}}}
-	if err := s.chooseGrid(ctx); err != nil {
-		return nil, nil, err
+	if r.Scope == nil {
+		r.Jobs = cmp.Or(r.Jobs, NearJobs)
 	}
-	if err := s.explain(ctx); err != nil {
-		return nil, nil, err
-	}
-	if err := s.chooseScope(ctx); err != nil {
-		return nil, nil, err
-	}
-	candidates, err := s.scanAll(ctx)
-	if err != nil {
-		return nil, nil, err
+	s := &search{group: group, request: r, expr: expr, skipped: map[string]*Names{}}
+	s.report = &Report{Findings: []*Finding{}, Rollouts: []*Finding{}, Labels: []*Finding{}, Metrics: []*Finding{}, Notes: []string{}}
+	s.report.ReadFrom = r.Start.Unix()
+	for _, step := range []func(context.Context) error{s.chooseGrid, s.findOnset, s.explain, s.chooseScope, s.scanAll} {
+		if err := step(ctx); err != nil {
+			return nil, nil, err
+		}
 	}
 	if !s.history {
 		s.report.Labels = []*Finding{}
 		s.note("There are too few samples before the range to compare it with. Mark a later or a shorter range.")
 		return s.report, s.warnings, nil
 	}
-	if err := s.rank(ctx, candidates); err != nil {
+	if err := s.rankRollouts(ctx); err != nil {
 		return nil, nil, err
 	}
-	if !slices.ContainsFunc(slices.Concat(s.report.Labels, s.report.Metrics), func(f *Finding) bool { return !f.Daily }) {
+	if err := s.rank(ctx, s.candidates); err != nil {
+		return nil, nil, err
+	}
+	s.rankCauses()
+	all := slices.Concat(s.report.Findings, s.report.Labels, s.report.Metrics)
+	if !slices.ContainsFunc(all, func(f *Finding) bool { return !f.Daily }) {
 		s.note("Nothing that was searched stands out from its noise, its trend and the day before.")
 	}
 	return s.report, s.warnings, nil
@@ -127,18 +137,23 @@ func (s *search) chooseGrid(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.grid = newGrid(s.request, cmp.Or(interval, 60))
+	s.setGrid(newGrid(s.request, cmp.Or(interval, 60)))
+	return nil
+}
+
+func (s *search) setGrid(g grid) {
+	s.grid = g
+	s.report.ReadFrom = min(s.report.ReadFrom, g.time(0)-g.step)
 	s.report.BaselineStart = s.grid.time(0)
 	s.report.Start = s.grid.time(s.grid.before - 1)
 	s.report.End = s.grid.end
 	s.report.Step = s.grid.step
-	return nil
 }
 
 // sampleInterval estimates the seconds between the samples of a selector's densest series. It uses the first window
 // that holds three samples, and returns 0 if none does.
 func (s *search) sampleInterval(ctx context.Context, selector string, windows ...int64) (int64, error) {
-	probe := newGrid(s.request, 1)
+	probe := cmp.Or(s.grid, newGrid(s.request, 1))
 	for _, window := range windows {
 		window = max(probe.step, window)
 		most := 0.0
@@ -184,7 +199,7 @@ func (s *search) chooseScope(ctx context.Context) error {
 	}
 	slices.Sort(jobs)
 	jobs = slices.Compact(jobs)
-	if len(s.report.Labels) > 0 && len(jobs) > 1 {
+	if len(s.report.Labels) > 0 && len(jobs) > 1 && s.fault() {
 		best := s.report.Labels[0]
 		if job := best.Labels["job"] + best.Implied["job"]; job != "" {
 			jobs = []string{job}
@@ -205,96 +220,17 @@ func (s *search) chooseScope(ctx context.Context) error {
 			s.scope = append(s.scope, m)
 		}
 	}
-	if len(jobs) == 1 {
-		s.scope = append(s.scope, equal("job", jobs[0]))
-	} else if len(jobs) > 1 {
-		for i, job := range jobs {
-			jobs[i] = regexp.QuoteMeta(job)
-		}
-		m, err := labels.NewMatcher(labels.MatchRegexp, "job", strings.Join(jobs, "|"))
-		s.scope = append(s.scope, m)
-		return err
+	if len(jobs) > 0 {
+		s.scope = append(s.scope, oneOf("job", jobs, ""))
 	}
 	return nil
 }
 
-// scanAll returns the changes of each metric in the scope. It leaves a quarter of the time and of the bytes for ranking them.
-func (s *search) scanAll(ctx context.Context) (candidates []candidate, _ error) {
-	s.report.Selector = (&parser.VectorSelector{LabelMatchers: s.scope}).String()
-	names, warnings, err := s.group.LabelValues(ctx, "__name__", s.grid.span(), metricsMax+1, s.scope)
-	if err != nil {
-		return nil, err
-	}
-	s.warn(warnings)
-	s.scope = slices.DeleteFunc(slices.Clone(s.scope), func(m *labels.Matcher) bool { return m.Name == "__name__" })
-	if len(names) > metricsMax {
-		names = names[:metricsMax]
-		s.note("Only the first %d metrics were searched. Narrow the search with a selector.", metricsMax)
-	}
-	early, cancel := withPartOfTime(ctx)
-	defer cancel()
-	var late, spent, large, sparse, effects Names
-	var limit error
-	for _, name := range names {
-		if name == "ALERTS" || name == "ALERTS_FOR_STATE" {
-			effects.add(name)
-			continue
-		}
-		if early.Err() != nil {
-			late.add(name)
-			continue
-		}
-		if s.group.Spent() > scanPart {
-			spent.add(name)
-			continue
-		}
-		empty := false
-		err := s.scan(early, name, names, func(v *view, t *table) {
-			empty = len(t.rows) == 0
-			s.report.Series += len(t.rows)
-			if found := s.candidates(v, t); early.Err() == nil {
-				candidates = append(candidates, found...)
-			}
-		})
-		switch {
-		case early.Err() != nil:
-			late.add(name)
-		case err == nil && empty:
-			sparse.add(name)
-		case err == nil:
-			s.report.Searched++
-		case skippable(err):
-			large.add(name)
-			limit = err
-		default:
-			return nil, err
-		}
-	}
-	s.group.Release()
-	s.noteSkipped(late, "the time ran out")
-	s.noteSkipped(spent, "the search has read nearly as many bytes as a query may")
-	s.noteSkipped(large, fmt.Sprint(limit))
-	s.noteSkipped(sparse, "there are too few samples")
-	s.noteSkipped(effects, "alerts are effects of a change")
-	return candidates, ctx.Err()
-}
-
-// withPartOfTime returns a context that ends after scanPart of the time that ctx has left.
-func withPartOfTime(ctx context.Context) (context.Context, context.CancelFunc) {
+// withPartOfTime returns a context that ends after a part of the time that ctx has left.
+func withPartOfTime(ctx context.Context, part float64) (context.Context, context.CancelFunc) {
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		return context.WithCancel(ctx)
 	}
-	return context.WithTimeout(ctx, time.Duration(scanPart*float64(time.Until(deadline))))
-}
-
-func (s *search) noteSkipped(names Names, reason string) {
-	if names.Count == 0 {
-		return
-	}
-	list := strings.Join(names.First, ", ")
-	if more := names.Count - len(names.First); more > 0 {
-		list += fmt.Sprintf(" and %d more", more)
-	}
-	s.note("Not searched, because %s: %s.", reason, list)
+	return context.WithTimeout(ctx, time.Duration(part*float64(time.Until(deadline))))
 }

@@ -29,6 +29,8 @@ type table struct {
 	// transient marks the rows that begin or end; churns tells whether that is routine in the baseline.
 	transient []bool
 	churns    bool
+	// coarse means that columns lacks some labels, so that several rows may agree in all columns.
+	coarse bool
 	// ended fails once the search is over. The table then finds nothing more, and its user has to ask too.
 	ended func() error
 }

@@ -31,7 +31,7 @@ func TestChangesEqualOneNodes(t *testing.T) {
 				failed += load * 60
 				fmt.Fprintf(&lines, "failed_total{job=\"shop\",pod=\"%d\"} %d %d\n", pod, failed, at)
 				fmt.Fprintf(&lines, "served_total{job=\"shop\",pod=\"%d\"} %d %d\n", pod, minute*6000, at)
-				fmt.Fprintf(&lines, "queue{job=\"shop\",pod=\"%d\"} %d %d\n", pod, load*(20+(minute*minute+pod)%3), at)
+				fmt.Fprintf(&lines, "queue{job=\"broker\",pod=\"%d\"} %d %d\n", pod, load*(20+(minute*minute+pod)%3), at)
 			}
 		}
 		f.write(1, lines.String())
@@ -49,7 +49,7 @@ func TestChangesEqualOneNodes(t *testing.T) {
 		for _, finding := range slices.Concat(r.Labels, r.Metrics, []*changes.Finding{r.Expression}) {
 			checkFinding(f, r, finding)
 		}
-		for _, bad := range []string{"&baseline=1s", "&limit=101", "&match[]=a&match[]=b"} {
+		for _, bad := range []string{"&baseline=1s", "&limit=101", "&jobs=some", "&match[]=a&match[]=b"} {
 			if got := f.get(2, path+bad); got.code != http.StatusBadRequest {
 				f.t.Errorf("%s: %s", bad, got)
 			}

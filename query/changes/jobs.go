@@ -1,0 +1,242 @@
+package changes
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
+)
+
+// Jobs says how far a search goes beyond its scope.
+type Jobs string
+
+// The choices of jobs.
+const (
+	// OwnJobs stays in the scope.
+	OwnJobs Jobs = "own"
+	// NearJobs follows a fault's pods and hosts into the other jobs, and then reads nearSeriesMax of their other series.
+	NearJobs Jobs = "near"
+	// AllJobs reads as much of all jobs as the limits of a query allow, even if there is no fault.
+	AllJobs Jobs = "all"
+)
+
+const (
+	nearSeriesMax = 50_000
+	// querySeries is the least number of series that a metric counts as.
+	querySeries = 10
+	// otherJobsMax and followedMax bound the other jobs, and the pods or hosts that are followed into them.
+	otherJobsMax = 500
+	followedMax  = 50
+)
+
+// area is the metrics of a selector.
+type area struct {
+	scope    []*labels.Matcher
+	job      string          // if the area is another job
+	followed *labels.Matcher // if the area is some pods or hosts in all other jobs
+	names    []string
+	next     int // index into names
+	series   int // read so far
+}
+
+// scanAll collects the changes of the scope's metrics, and then those of other jobs.
+// It leaves a quarter of the time and of the bytes for ranking them.
+func (s *search) scanAll(ctx context.Context) error {
+	early, cancel := withPartOfTime(ctx, scanPart)
+	defer cancel()
+	defer s.group.Release()
+	own := s.scope
+	s.report.Selector = selectorText(own)
+	err := s.scanAreas(early, []*area{{scope: own}}, math.MaxInt)
+	if err == nil && len(own) > 0 && (s.request.Jobs == AllJobs || s.request.Jobs == NearJobs && s.fault()) {
+		err = s.scanOthers(early, own)
+	}
+	if err != nil && early.Err() == nil && !skippable(err) {
+		return err
+	} else if err != nil {
+		s.note("Not all jobs were searched, because %v.", err)
+	}
+	for _, reason := range slices.Sorted(maps.Keys(s.skipped)) {
+		s.noteSkipped(*s.skipped[reason], reason)
+	}
+	return ctx.Err()
+}
+
+func selectorText(ms []*labels.Matcher) string {
+	return (&parser.VectorSelector{LabelMatchers: ms}).String()
+}
+
+func (s *search) scanOthers(ctx context.Context, own []*labels.Matcher) error {
+	ownJobs, err := s.labelValues(ctx, "job", otherJobsMax, own)
+	if err != nil {
+		return err
+	}
+	cluster := slices.DeleteFunc(slices.Clone(own), func(m *labels.Matcher) bool { return m.Name != "cluster" })
+	others := slices.Clone(cluster)
+	for _, job := range ownJobs {
+		others = append(others, labels.MustNewMatcher(labels.MatchNotEqual, "job", job))
+	}
+	jobs, err := s.labelValues(ctx, "job", otherJobsMax, cluster)
+	if err != nil {
+		return err
+	}
+	var followed, rest []*area
+	for _, m := range s.trails() {
+		followed = append(followed, &area{scope: append(slices.Clone(others), m), followed: m})
+	}
+	narrow := slices.ContainsFunc(own, func(m *labels.Matcher) bool { return m.Name != "job" && m.Name != "cluster" })
+	for _, job := range jobs {
+		scope := append(slices.Clone(cluster), equal("job", job))
+		if !slices.Contains(ownJobs, job) {
+			rest = append(rest, &area{scope: scope, job: job})
+		} else if narrow && s.request.Jobs == AllJobs {
+			rest = append(rest, &area{scope: scope}) // Only a part of this job has been read.
+		}
+	}
+	most := nearSeriesMax
+	if s.request.Jobs == AllJobs {
+		most = math.MaxInt
+	}
+	if err := s.scanAreas(ctx, followed, most); err != nil {
+		return err
+	}
+	return s.scanAreas(ctx, rest, most)
+}
+
+// trails select the pods and the hosts of the change in other jobs.
+func (s *search) trails() (ms []*labels.Matcher) {
+	leads := s.leads()
+	for _, lead := range leads[:min(len(leads), 2)] {
+		pods, hosts := slices.Collect(maps.Keys(lead.origin.places.pods)), slices.Collect(maps.Keys(lead.origin.places.hosts))
+		if len(pods) > 0 && len(pods) <= followedMax {
+			ms = append(ms, oneOf("pod", pods, ""))
+		}
+		if len(hosts) > 0 && len(hosts) <= 2 { // A change on many hosts is not about a host.
+			ms = append(ms, oneOf("node", hosts, ""), oneOf("instance", hosts, "(:[0-9]+)?"))
+		}
+	}
+	slices.SortFunc(ms, func(a, b *labels.Matcher) int { return cmp.Compare(b.String(), a.String()) })
+	return slices.CompactFunc(ms, func(a, b *labels.Matcher) bool { return a.String() == b.String() })
+}
+
+// labelValues says so if there are more than limit.
+func (s *search) labelValues(ctx context.Context, name string, limit int, ms []*labels.Matcher) ([]string, error) {
+	values, warnings, err := s.group.LabelValues(ctx, name, s.grid.span(), limit+1, ms)
+	s.warn(warnings)
+	if len(values) > limit {
+		what := map[string]string{"job": "jobs", "__name__": "metrics"}[name]
+		s.note("Only the first %d %s were searched. Narrow the search with a selector.", limit, what)
+	}
+	return values[:min(len(values), limit)], err
+}
+
+// scanAreas reads about seriesMax series at most. The area that has cost least goes next, so a large job hides no small one.
+func (s *search) scanAreas(ctx context.Context, areas []*area, seriesMax int) (err error) {
+	for _, a := range areas {
+		if a.names, err = s.labelValues(ctx, "__name__", metricsMax, a.scope); err != nil {
+			return err
+		}
+		a.scope = slices.DeleteFunc(slices.Clone(a.scope), func(m *labels.Matcher) bool { return m.Name == "__name__" })
+	}
+	for read := 0; ; {
+		areas = slices.DeleteFunc(areas, func(a *area) bool { return a.next == len(a.names) })
+		if len(areas) == 0 {
+			return nil
+		}
+		a := slices.MinFunc(areas, func(a, b *area) int { return cmp.Compare(a.series, b.series) })
+		switch {
+		case ctx.Err() != nil:
+			s.skipRest(a, "the time ran out")
+		case s.group.Spent() > scanPart:
+			s.skipRest(a, "the search has read nearly as many bytes as a query may")
+		case read >= seriesMax:
+			s.skipRest(a, fmt.Sprintf("only a search of all jobs reads more than %d series of other jobs", seriesMax))
+		default:
+			before := s.report.Series
+			if err := s.scanNext(ctx, a); err != nil {
+				return err
+			}
+			cost := max(s.report.Series-before, querySeries)
+			a.series += cost
+			read += cost
+		}
+	}
+}
+
+// scanNext reads the next metric of an area.
+func (s *search) scanNext(ctx context.Context, a *area) error {
+	if a.next == 0 && a.followed != nil {
+		s.report.Followed = append(s.report.Followed, a.followed.String())
+	} else if a.next == 0 && a.job != "" {
+		s.report.OtherJobs++
+	}
+	name := a.names[a.next]
+	a.next++
+	if name == "ALERTS" || name == "ALERTS_FOR_STATE" {
+		s.skip(name, "alerts are effects of a change")
+		return nil
+	}
+	s.scope = a.scope
+	empty := false
+	err := s.scan(ctx, name, a.names, func(v *view, t *table) {
+		empty = len(t.rows) == 0
+		s.report.Series += len(t.rows)
+		if found := s.score(v, t, a); ctx.Err() == nil {
+			s.candidates = append(s.candidates, found...)
+			s.collectRollouts(name, t)
+		}
+	})
+	switch {
+	case ctx.Err() != nil:
+		s.skip(name, "the time ran out")
+	case err == nil && empty:
+		s.skip(name, "there are too few samples")
+	case err == nil:
+		s.report.Searched++
+	case skippable(err):
+		s.skip(name, err.Error())
+	default:
+		return err
+	}
+	return nil
+}
+
+func (s *search) skipRest(a *area, reason string) {
+	if a.job != "" || a.followed != nil {
+		s.skip(fmt.Sprintf("%d of the %d metrics of %s", len(a.names)-a.next, len(a.names), a.scope[len(a.scope)-1]), reason)
+	} else {
+		for _, name := range a.names[a.next:] {
+			s.skip(name, reason)
+		}
+	}
+	a.next = len(a.names)
+}
+
+func (s *search) skip(name, reason string) {
+	if s.skipped[reason] == nil && len(s.skipped) >= warningsMax {
+		reason = "of other limits"
+	}
+	if s.skipped[reason] == nil {
+		s.skipped[reason] = &Names{}
+	}
+	if !slices.Contains(s.skipped[reason].First, name) {
+		s.skipped[reason].add(name)
+	}
+}
+
+func (s *search) noteSkipped(names Names, reason string) {
+	if names.Count == 0 {
+		return
+	}
+	list := strings.Join(names.First, ", ")
+	if more := names.Count - len(names.First); more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	s.note("Not searched, because %s: %s.", reason, list)
+}

@@ -1,0 +1,108 @@
+package changes
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+)
+
+var subjects = map[string]string{
+	formExpression: "The expression", formNumerator: "The numerator", formDenominator: "The denominator",
+	formCount: "The rate of observations",
+	formRate:  "The rate", formMean: "The mean", formQuantile: "The 90th percentile", formValue: "The average value",
+	formRestarts: "The number of restarts", formAge: "The age",
+}
+
+func (f *Finding) setPoints(values []float64, g grid) {
+	f.Score = math.Round(1000*f.Score) / 1000
+	f.Before = Value(mean(values[:g.before]))
+	f.During = Value(mean(values[g.before:]))
+	f.Points = make([]Value, len(values))
+	for i, v := range values {
+		f.Points[i] = Value(v)
+	}
+}
+
+// kindOfGraph returns what the points of a finding show, given their change. The labels of a finding may select
+// more series than the search compared, so the graph has the last word.
+func (f *Finding) kindOfGraph(values []float64, shown change, g grid) Kind {
+	first, last := ends(values)
+	difference := float64(f.During - f.Before)
+	switch {
+	case last < 0 || f.Kind == Steady:
+		return Steady
+	case first >= g.before-g.before/8 && last >= g.before:
+		return Appeared
+	case shown.kind == Vanished:
+		return Vanished
+	case shown.presence() || !finite(difference) || shown.z < 1 || f.origin.change.presence() && !shown.significant():
+		return Steady
+	}
+	// The means may contradict the change, if it went against a trend.
+	base, _ := fitLine(values[:g.before])
+	offTrend := float64(f.During) - base.at((g.before+g.points)/2)
+	if difference*shown.delta <= 0 && offTrend*shown.delta <= 0 {
+		return Steady
+	}
+	return shown.kind
+}
+
+// writeSentence needs the finding's kind and points.
+func (f *Finding) writeSentence() {
+	digits := 3
+	for f.Before != f.During && digits < 9 && fmt.Sprintf("%.*g", digits, f.Before) == fmt.Sprintf("%.*g", digits, f.During) {
+		digits++
+	}
+	figure := func(v Value) string {
+		if !finite(float64(v)) {
+			return "no value"
+		}
+		return fmt.Sprintf("%.*g", digits, v)
+	}
+	clock := func(t int64) string { return time.Unix(t, 0).UTC().Format("15:04 UTC") }
+	r := cmp.Or(f.Rollout, &Rollout{})
+	f.Template = f.template()
+	f.Sentence = strings.NewReplacer("{before}", figure(f.Before), "{during}", figure(f.During),
+		"{from}", clock(r.From), "{until}", clock(r.Until)).Replace(f.Template)
+}
+
+func (f *Finding) template() string {
+	const both = ": {before} before, and {during} in the range."
+	subject := subjects[f.Form]
+	switch {
+	case f.Kind == Replaced:
+		return f.Rollout.template()
+	case f.Kind == Appeared:
+		return "These series are new. " + subject + " is {during}."
+	case f.Kind == Vanished && finite(float64(f.Points[len(f.Points)-1])):
+		return "These series paused. " + subject + " was {before}."
+	case f.Kind == Vanished:
+		return "These series stopped. " + subject + " was {before}."
+	case f.Kind == Steady:
+		return subject + " as a whole shows no clear change" + both
+	case f.Kind == Rose && f.During > f.Before, f.Kind == Fell && f.During < f.Before:
+		return subject + " " + string(f.Kind) + " from {before} to {during}."
+	}
+	return subject + " " + string(f.Kind) + " against its trend" + both
+}
+
+func (r *Rollout) template() string {
+	text := fmt.Sprintf("A rollout started %d pods", r.New)
+	if r.New == 1 {
+		text = "A rollout started 1 pod"
+	}
+	if r.Version != "" {
+		text += " with version " + r.Version
+	}
+	if r.From == r.Until {
+		text += " at {from}."
+	} else {
+		text += " between {from} and {until}."
+	}
+	if r.Previous != "" {
+		text += " The version before was " + r.Previous + "."
+	}
+	return text
+}
