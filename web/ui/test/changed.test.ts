@@ -1,15 +1,25 @@
 import { expect, test } from 'vitest'
 import { alertChangedLink } from '../src/changed/link'
-import { details, measured, nowhere, sentence, type Finding } from '../src/changed/model'
+import { details, measured, nowhere, sections, sentence, series, type Finding } from '../src/changed/model'
 
-const finding = (more: Partial<Finding>): Finding => ({ form: 'mean', kind: 'rose', labels: {}, query: '', before: 0.04, during: 0.5, points: [], ...more })
+const finding = (more: Partial<Finding>): Finding => ({
+  form: 'mean', kind: 'rose', template: 'From {before} to {during}.', labels: {}, query: '', before: 0.04, during: 0.5, points: [], ...more,
+})
 
-test('a finding is a sentence', () => {
-  expect(sentence(finding({}), 'seconds')).toBe('The mean rose from 40 ms to 500 ms (13 times as much).')
-  expect(sentence(finding({ kind: 'fell', during: 0.03 }), 'seconds')).toBe('The mean fell from 40 ms to 30 ms (−25\u00a0%).')
-  expect(sentence(finding({ before: 0 }), 'seconds')).toBe('The mean rose from 0 s to 500 ms.')
-  expect(sentence(finding({ kind: 'fell' }), 'seconds')).toBe('The mean fell against its trend: 40 ms before, and 500 ms in the range.')
-  expect(sentence(finding({ kind: 'appeared', before: null }), 'seconds')).toBe('These series are new. The mean is 500 ms.')
+test('a finding is shown once, with its job', () => {
+  const [a, b, c, d, e] = [...'abcde'].map((query) => finding({ query, daily: query === 'e' }))
+  expect(sections({ findings: [a, b, c, d], labels: [a], rollouts: [b], metrics: [c, d, e] }))
+    .toEqual({ causes: [a, b, c], others: [d], daily: [e] })
+  expect(series(finding({ metric: 'm', job: 'j', within: 'pod=~"a|b"' }))).toBe('job="j", pod=~"a|b"')
+})
+
+test('a sentence gets units and times', () => {
+  const said = (more: Partial<Finding>) => sentence(finding(more), 'seconds', String)
+  expect(said({})).toBe('From 40 ms to 500 ms (13 times as much).')
+  expect(said({ during: 0.03 })).toBe('From 40 ms to 30 ms (−25\u00a0%).')
+  expect(said({ before: 0 })).toBe('From 0 s to 500 ms.')
+  expect(said({ template: '{before}, and {during}.', before: null })).toBe('no value, and 500 ms.')
+  expect(said({ template: 'Between {from} and {until}.', rollout: { from: 1, until: 2 } })).toBe('Between 1 and 2.')
   expect(details(finding({ share: 0.9, peers: { label: 'pod', count: 3, first: ['a', 'b'] } })))
     .toEqual(['The same happened in pod a, b and 1 more.', 'Together they explain 90 % of the change.'])
 })
@@ -20,7 +30,7 @@ test('figures of another query than the user wrote are named', () => {
 })
 
 test('an expression without values is not called unchanged', () => {
-  expect([null, finding({ kind: 'steady' })].map(nowhere)).toEqual(['There are no values to compare.', 'No label value changed.'])
+  expect([null, finding({ kind: 'steady' })].map(nowhere)).toEqual(['There are no values to compare.', expect.stringMatching(/^No fault/)])
 })
 
 test('the range of an alert begins before it, and ends after half an hour', () => {

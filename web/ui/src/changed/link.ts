@@ -9,7 +9,7 @@ export function changedLink(expr: string, start: number, end: number, job?: stri
   return formatRoute('changed', parameters)
 }
 
-// alertChangedLink marks the first half hour of an alert, and the two minutes before it, in which its cause began.
+// alertChangedLink marks the first half hour of an alert. The server moves the range back to where the change began.
 // The expression keeps all its series, since the search compares the alert's with the others.
 export function alertChangedLink(expr: string, activeAt: string, now = Date.now(), job?: string): string {
   const start = Date.parse(activeAt) / 1000 - 120

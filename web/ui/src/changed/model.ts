@@ -5,20 +5,16 @@ import { about, count, counted, labelPair, type Unit } from '../format'
 
 export interface Names { label?: string; count: number; first: string[] }
 export interface Finding {
-  metric?: string; form: string; kind: 'steady' | 'rose' | 'fell' | 'appeared' | 'vanished'
+  metric?: string; form: string; kind: 'steady' | 'rose' | 'fell' | 'appeared' | 'vanished' | 'rollout'
+  template: string; job?: string; within?: string; rollout?: { from: number; until: number; version?: string }
   labels: Labels; implied?: Labels; peers?: Names; alike?: Names; share?: number; daily?: boolean
   query: string; before: number | null; during: number | null; points: (number | null)[]
 }
 // Report has times in seconds.
 export interface Report {
-  baselineStart: number; start: number; end: number; step: number
-  expression: Finding | null; labels: Finding[]; metrics: Finding[]
-  selector: string; searched: number; series: number; notes: string[]
-}
-
-const subjects: Record<string, string> = {
-  expression: 'The expression', numerator: 'The numerator', denominator: 'The denominator', count: 'The rate of observations',
-  rate: 'The rate', mean: 'The mean', p90: 'The 90th percentile', value: 'The average value', restarts: 'Restarts', age: 'The age',
+  baselineStart: number; start: number; end: number; step: number; onset?: number
+  expression: Finding | null; findings: Finding[]; rollouts: Finding[]; labels: Finding[]; metrics: Finding[]
+  selector: string; followed?: string[]; otherJobs: number; searched: number; series: number; notes: string[]
 }
 
 export const pairs = (labels: Labels) => Object.entries(labels).map(([name, value]) => labelPair(name, value)).join(', ')
@@ -31,17 +27,24 @@ function factor(before: number, during: number): string {
   return percent === 0 ? '' : ` (${percent > 0 ? '+' : '−'}${Math.abs(percent)}\u00a0%)`
 }
 
-// sentence says what happened. The figures are means, and a trend can hide a change in them.
-export function sentence({ form, kind, before, during }: Finding, unit: Unit): string {
-  const subject = subjects[form] ?? 'The value'
+// sentence puts figures with units, and the user's times, into the server's sentence.
+export function sentence({ template, before, during, rollout }: Finding, unit: Unit, clock: (seconds: number) => string): string {
   const text = (v: number | null) => (v === null ? 'no value' : about(v, unit))
-  if (kind === 'appeared') return `These series are new. ${subject} is ${text(during)}.`
-  if (kind === 'vanished') return `These series stopped. ${subject} was ${text(before)}.`
-  const both = `${text(before)} before, and ${text(during)} in the range`
-  if (kind === 'steady') return `${subject} as a whole kept to its noise and trend: ${both}.`
-  if (form === 'restarts') return kind === 'rose' ? 'Processes restarted more often than before.' : 'Processes restarted less often than before.'
-  if (before === null || during === null || during > before !== (kind === 'rose')) return `${subject} ${kind} against its trend: ${both}.`
-  return `${subject} ${kind} from ${text(before)} to ${text(during)}${factor(before, during)}.`
+  if (rollout) return template.replace('{from}', clock(rollout.from)).replace('{until}', clock(rollout.until))
+  const times = template.endsWith('to {during}.') ? factor(before!, during!) : ''
+  return template.replace('{before}', text(before)).replace('{during}', text(during) + times)
+}
+
+// series names the series of a finding. A metric's job is named too, as it may not be that of the expression.
+export function series({ metric, job, labels, within }: Finding): string {
+  return [pairs(metric && job ? { job, ...labels } : labels), within].filter(Boolean).join(', ') || 'all series'
+}
+
+// sections puts each finding into one part of the page.
+export function sections({ findings, rollouts, labels, metrics }: Pick<Report, 'findings' | 'rollouts' | 'labels' | 'metrics'>) {
+  const causes = findings.slice(0, 3)
+  const others = [...rollouts, ...labels, ...metrics].filter((f) => !causes.some((c) => c.query === f.query))
+  return { causes, others: others.filter((f) => !f.daily), daily: others.filter((f) => f.daily) }
 }
 
 // measured is the query behind the figures of an expression, if that is not what the user wrote: the search drops
@@ -51,10 +54,10 @@ export function measured(expr: string, { query }: Finding): string | undefined {
   return bare(expr) === bare(query) ? undefined : query
 }
 
-// nowhere says why no label value is listed.
+// nowhere says why no cause is listed.
 export function nowhere(expression: Finding | null): string {
   if (!expression) return 'There are no values to compare.'
-  return expression.kind === 'steady' ? 'No label value changed.' : 'No label value stands out from the others.'
+  return expression.daily ? 'No fault found: the change is a daily one.' : 'No fault found: neither the expression nor a part of it changed enough.'
 }
 
 const listed = (names: Names, most: number) => {

@@ -8,14 +8,16 @@ import { RecordedNames } from '../refine'
 import { encodeQuery, formatRoute, newPanel, type Route } from '../route'
 import { useUTC } from '../store'
 import { fixedMoment, formatDuration, formatTime } from '../time'
-import { details, measured, nowhere, pairs, sentence, type Finding, type Report } from './model'
+import { details, measured, nowhere, sections, sentence, series, type Finding, type Report } from './model'
 import './changed.css'
 
 interface Loaded extends Report { units: Map<string, Unit> }
 
 async function load(parameters: URLSearchParams, signal: AbortSignal) {
-  const [query, start, end, job, limit] = ['expr', 'start', 'end', 'job', 'limit'].map((name) => parameters.get(name) ?? undefined)
-  const [reply, { findUnits }] = await Promise.all([post<Report>('query_changes', { query, start, end, job, limit }, signal), analysis()])
+  const [query, start, end, job, limit, baseline, jobs = 'near'] = ['expr', 'start', 'end', 'job', 'limit', 'baseline', 'jobs']
+    .map((name) => parameters.get(name) ?? undefined)
+  const asked = post<Report>('query_changes', { query, start, end, job, jobs, limit, baseline }, signal)
+  const [reply, { findUnits }] = await Promise.all([asked, analysis()])
   const { expression, labels, metrics } = reply.data
   const queries = [...(expression ? [expression] : []), ...labels, ...metrics].map((f) => f.query)
   const units = await Promise.all(queries.map(async (q) => [q, (await findUnits(q).catch(() => plainUnits)).values] as const))
@@ -38,8 +40,7 @@ function Introduction() {
   return (
     <section class="card changed">
       <h2>What changed?</h2>
-      <p>Varve compares a range of a graph with the time before it. It ranks the label values that explain the change, and the
-        job's other metrics that changed too.</p>
+      <p>Varve finds where a change in a graph began. It ranks the likely causes: label values, rollouts, and metrics of any job.</p>
       <ul>
         <li>Draw a graph in <a href="#/query">Query</a>, press <b>What changed?</b> below it, and mark the range.</li>
         <li>Or follow <b>What changed?</b> beside one of the <a href="#/alerts">alerts</a>.</li>
@@ -49,6 +50,9 @@ function Introduction() {
 }
 
 const limitMax = 100
+
+// A remark is a note that does not mean that the search was cut.
+const remark = (note: string) => /^(Nothing|Weaker|Not searched, because (alerts|there are too few))/.test(note)
 
 function Search({ parameters }: { parameters: URLSearchParams }) {
   const [utc] = useUTC()
@@ -64,8 +68,8 @@ function Search({ parameters }: { parameters: URLSearchParams }) {
     e.preventDefault()
     location.hash = linkWith('job', String(new FormData(e.currentTarget as HTMLFormElement).get('job')).trim())
   }
-  const fresh = (list: Finding[]) => list.filter((f) => !f.daily)
-  const daily = report ? [...report.labels, ...report.metrics].filter((f) => f.daily) : []
+  const parts = report && sections(report)
+  const marked = Number(parameters.get('end')) - Number(parameters.get('start'))
   const whole = report?.expression && measured(expr, report.expression)
   return (
     <div class="changed">
@@ -74,7 +78,10 @@ function Search({ parameters }: { parameters: URLSearchParams }) {
           <h2>What changed?</h2>
           <Long text={expr} />
           {report?.expression && (
-            <p>{sentence(report.expression, unitOf(report.expression, report))}{report.expression.daily && ' It did the same a day earlier.'}</p>
+            <p>
+              {report.onset && <b>The change shows from {clock(report.onset, report, utc)}. </b>}
+              <Sentence finding={report.expression} report={report} />{report.expression.daily && ' It did the same a day earlier.'}
+            </p>
           )}
           {whole && <p class="note">The figures are those of <code>{breakable(whole)}</code>.</p>}
           {report && (
@@ -82,6 +89,7 @@ function Search({ parameters }: { parameters: URLSearchParams }) {
               {formatDuration((report.end - report.start) * 1000)} from {formatTime(report.start * 1000, utc)}, against
               the {formatDuration((report.start - report.baselineStart + report.step) * 1000)} before.
               {' '}<a href={graphLink(expr, report)}>Mark another range</a>
+              {report.onset && marked > 0 && <> · <a href={linkWith('baseline', String(4 * marked))}>Keep the range as marked</a></>}
             </p>
           )}
         </div>
@@ -89,28 +97,31 @@ function Search({ parameters }: { parameters: URLSearchParams }) {
       </section>
       <Problem error={error} />
       <Warnings all={warnings} />
-      {!report && !error && <p class="empty" role="status"><span class="spinner" /> Searching the labels and the job's metrics…</p>}
-      {report && (
+      {!report && !error && <p class="empty" role="status"><span class="spinner" /> Searching labels, rollouts and metrics…</p>}
+      {report && parts && (
         <>
-          {report.notes.map((text) => <p key={text} class={/^(Nothing|Weaker)/.test(text) ? 'note' : 'warning'}>{visible(text)}</p>)}
-          <Findings title="Where" list={fresh(report.labels)} report={report} none={nowhere(report.expression)} />
+          {report.notes.filter((text) => !remark(text)).map((text) => <p key={text} class="warning">{visible(text)}</p>)}
+          <Findings title="Likely causes" list={parts.causes} report={report} none={nowhere(report.expression)} />
           <RecordedNames expr={expr} onExpand={(text) => { location.hash = linkWith('expr', text) }} />
-          <Findings title="What else changed" list={fresh(report.metrics)} report={report} none="No other metric stands out." />
-          {daily.length > 0 && (
+          <Findings title="What else changed" list={parts.others} report={report} none="No other metric stands out." />
+          {parts.daily.length > 0 && (
             <details open={report.expression?.daily}>
-              <summary>{counted(daily.length, 'change')} that also happened a day earlier</summary>
-              <Findings title="As a day earlier" list={daily} report={report} none="" />
+              <summary>{counted(parts.daily.length, 'change')} that also happened a day earlier</summary>
+              <Findings title="As a day earlier" list={parts.daily} report={report} none="" />
             </details>
           )}
+          {report.notes.filter(remark).map((text) => <p key={text} class="note">{visible(text)}</p>)}
           <form class="toolbar" onSubmit={chooseJob}>
             <span class="note">
               Searched {counted(report.searched, 'metric')} with {count(report.series)} series
-              {report.selector && <> of <code>{visible(report.selector)}</code></>}.
+              {report.selector && <> of <code>{visible(report.selector)}</code></>}
+              {report.otherJobs > 0 && ` and ${counted(report.otherJobs, 'other job')}`}.
             </span>
+            {parameters.get('jobs') !== 'all' && <a class="button" href={linkWith('jobs', 'all')}>Search all jobs</a>}
             {report.notes.some((text) => text.startsWith('Weaker')) && !parameters.has('limit') && (
               <a class="button" href={linkWith('limit', String(limitMax))}>Show weaker changes</a>
             )}
-            <label>Another job <input name="job" defaultValue={parameters.get('job') ?? ''} /></label>
+            <label>Begin with job <input name="job" defaultValue={parameters.get('job') ?? ''} /></label>
             <button type="submit">Search</button>
           </form>
         </>
@@ -119,7 +130,17 @@ function Search({ parameters }: { parameters: URLSearchParams }) {
   )
 }
 
-const unitOf = (f: Finding, report: Loaded): Unit => (f.form === 'age' ? 'seconds' : f.form === 'restarts' ? 'short' : report.units.get(f.query)!)
+function unitOf(f: Finding, report: Loaded): Unit {
+  if (f.rollout || f.form === 'restarts') return 'short'
+  return f.form === 'age' ? 'seconds' : report.units.get(f.query)!
+}
+
+const clock = (t: number, report: Report, utc: boolean) => formatTime(t * 1000, utc).slice(report.end - report.baselineStart > 86400 ? 5 : 11, 16)
+
+function Sentence({ finding, report }: { finding: Finding; report: Loaded }) {
+  const [utc] = useUTC()
+  return <>{visible(sentence(finding, unitOf(finding, report), (t) => clock(t, report, utc)))}</>
+}
 
 function Findings({ title, list, report, none }: { title: string; list: Finding[]; report: Loaded; none: string }) {
   return (
@@ -131,12 +152,12 @@ function Findings({ title, list, report, none }: { title: string; list: Finding[
             <li key={f.query} class="card">
               <h3>
                 <a href={graphLink(f.query, report)} title={visible(f.query)}>
-                  {f.metric && <b>{breakable(f.metric)} </b>}
-                  <span>{breakable(pairs(f.labels) || 'all series')}</span>
+                  <b>{breakable(f.metric ?? (f.rollout ? 'Rollout' : 'Where it changed'))} </b>
+                  <span>{breakable(series(f))}</span>
                 </a>
               </h3>
               <Spark finding={f} report={report} />
-              <p>{sentence(f, unitOf(f, report))}</p>
+              <p><Sentence finding={f} report={report} /></p>
               <p class="note">{visible(details(f).join(' '))}</p>
             </li>
           ))}
@@ -149,15 +170,13 @@ function Findings({ title, list, report, none }: { title: string; list: Finding[
 // Spark is a small graph with the range shaded. Its axis includes zero, so that a small change looks small.
 function Spark({ finding, report }: { finding: Finding; report: Loaded }) {
   const [utc] = useUTC()
-  const { points } = finding
+  const points = finding.rollout ? finding.points.map((v) => v ?? 0) : finding.points
   const values = points.filter((v) => v !== null)
   const [low, high] = [Math.min(0, ...values), Math.max(0, ...values)]
   const x = (i: number) => (100 * i) / (points.length - 1)
   const y = (v: number) => 96 - (92 * (v - low)) / (high - low || 1)
   const path = points.map((v, i) => (v === null ? '' : `${(points[i - 1] ?? null) === null ? 'M' : 'L'}${x(i)} ${y(v)}h0`)).join('')
   const start = x((report.start - report.baselineStart) / report.step)
-  const days = report.end - report.baselineStart > 86400
-  const clock = (t: number) => formatTime(t * 1000, utc).slice(days ? 5 : 11, 16)
   return (
     <div class="spark" aria-hidden="true">
       <span>{about(-low > high ? low : high, unitOf(finding, report))}</span>
@@ -165,7 +184,7 @@ function Spark({ finding, report }: { finding: Finding; report: Loaded }) {
         <rect x={start} width={100 - start} height="100" />
         <path d={path} />
       </svg>
-      <div><time>{clock(report.baselineStart)}</time><time>{clock(report.end)}</time></div>
+      <div><time>{clock(report.baselineStart, report, utc)}</time><time>{clock(report.end, report, utc)}</time></div>
     </div>
   )
 }
