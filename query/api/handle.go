@@ -64,6 +64,16 @@ func rcNote(rc *fasthttp.RequestCtx) (error, bool) {
 // ignoredParams narrow a request in VictoriaMetrics.
 var ignoredParams = []string{"extra_label", "extra_filters", "extra_filters[]"}
 
+// ignored returns a warning for each of ignoredParams that the request has.
+func (c *call) ignored() (warnings []error) {
+	for _, name := range ignoredParams {
+		if len(c.params.all(name)) > 0 {
+			warnings = append(warnings, fmt.Errorf("the parameter %s is ignored: put its matchers into the selectors", name))
+		}
+	}
+	return warnings
+}
+
 // json makes a handler of f that answers in the API's JSON.
 func (a *API) json(name string, f func(context.Context, *call) (answer, error)) func(*fasthttp.RequestCtx) {
 	run := func(ctx context.Context, c *call) error {
@@ -87,10 +97,8 @@ func (a *API) json(name string, f func(context.Context, *call) (answer, error)) 
 		if note, ok := rcNote(c.http); ok {
 			answer.warnings = answer.warnings.Add(note)
 		}
-		for _, name := range ignoredParams {
-			if len(c.params.all(name)) > 0 {
-				answer.warnings = answer.warnings.Add(fmt.Errorf("the parameter %s is ignored: put its matchers into the selectors", name))
-			}
+		for _, warning := range c.ignored() {
+			answer.warnings = answer.warnings.Add(warning)
 		}
 		c.http.SetContentType("application/json")
 		return c.send(envelope(answer))
@@ -100,7 +108,13 @@ func (a *API) json(name string, f func(context.Context, *call) (answer, error)) 
 
 // plain makes a handler of f, which answers as it likes, and in text when it fails.
 func (a *API) plain(name string, f func(context.Context, *call) error) func(*fasthttp.RequestCtx) {
-	return a.serve(name, f, failText)
+	run := func(ctx context.Context, c *call) error {
+		for _, warning := range c.ignored() {
+			c.http.Response.Header.Add("Varve-Warning", warning.Error())
+		}
+		return f(ctx, c)
+	}
+	return a.serve(name, run, failText)
 }
 
 func (a *API) serve(name string, run func(context.Context, *call) error, fail func(*fasthttp.RequestCtx, *failure)) func(*fasthttp.RequestCtx) {
