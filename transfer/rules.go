@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/prompb"
+	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/readable"
@@ -69,10 +70,11 @@ func OpenRules(patterns []string, server *Target, f Filter, interval time.Durati
 				if call := rangeDependent.FindString(g.Inputs[i].Query); call != "" {
 					return nil, fmt.Errorf("%s: rule %s cannot be backfilled, because it uses %s", file.Path, r.Record, call)
 				}
-				if g.CatchesUp() && slices.Contains(g.Inputs[i].Metrics, r.Record) {
+				rule := recording{g.Inputs[i], r.Record, g.RuleLabels(i), cmp.Or(time.Duration(g.Interval), interval).Milliseconds()}
+				if rule.readsItself() || g.CatchesUp() && slices.Contains(rule.Metrics, r.Record) {
 					return nil, fmt.Errorf("%s: rule %s cannot be backfilled, because it reads its own results: use a file without this rule", file.Path, r.Record)
 				}
-				all = append(all, recording{g.Inputs[i], r.Record, g.RuleLabels(i), cmp.Or(time.Duration(g.Interval), interval).Milliseconds()})
+				all = append(all, rule)
 			}
 		}
 	}
@@ -80,6 +82,23 @@ func OpenRules(patterns []string, server *Target, f Filter, interval time.Durati
 		return nil, errors.New("the files have no recording rules")
 	}
 	return &backfill{server, f, inputsFirst(all), map[string]bool{}}, nil
+}
+
+// readsItself reports whether a selector names the rule's metric, and no label of the rule excludes
+// its results. One range query evaluates many rounds, so no round would see the round before it.
+func (r recording) readsItself() bool {
+	if !slices.Contains(r.Metrics, r.name) {
+		return false
+	}
+	expr, err := parser.NewParser(parser.Options{EnableExperimentalFunctions: true}).ParseExpr(r.Query)
+	if err != nil {
+		return true
+	}
+	own := labels.NewBuilder(r.labels).Set(model.MetricNameLabel, r.name).Labels()
+	excludes := func(m *labels.Matcher) bool { return own.Has(m.Name) && !m.Matches(own.Get(m.Name)) }
+	return slices.ContainsFunc(parser.ExtractSelectors(expr), func(selector []*labels.Matcher) bool {
+		return !slices.ContainsFunc(selector, excludes)
+	})
 }
 
 // inputsFirst puts each rule after the rules of other names that it reads. Apart from that, the
