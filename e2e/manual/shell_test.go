@@ -79,7 +79,7 @@ func TestExamples(t *testing.T) {
 // follow takes the steps of a page. Unless the page starts a server, a default one runs.
 func follow(t *testing.T, page string, steps []step) {
 	t.Helper()
-	s := openShell(t)
+	s := openShell(t, pageTimeout)
 	if !slices.ContainsFunc(steps, func(st step) bool { return st.file == "" && startsServer(st.text) }) {
 		steps = append([]step{{text: "varve serve"}}, steps...)
 	}
@@ -112,7 +112,7 @@ type shell struct {
 	statuses *bufio.Scanner
 }
 
-func openShell(t *testing.T) *shell {
+func openShell(t *testing.T, timeout time.Duration) *shell {
 	t.Helper()
 	s := &shell{t: t, home: t.TempDir()}
 	binary, err := filepath.Abs(os.Getenv("VARVE_BINARY"))
@@ -121,7 +121,7 @@ func openShell(t *testing.T) *shell {
 	}
 	s.must(os.Mkdir(filepath.Join(s.home, "work"), 0o700))
 	s.must(os.Symlink(binary, filepath.Join(s.home, "varve")))
-	ctx, cancel := context.WithTimeout(context.Background(), pageTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	bash := exec.CommandContext(ctx, isolated[0], slices.Concat(isolated[1:], []string{"bash"})...)
 	bash.Dir = filepath.Join(s.home, "work")
 	// Debian's python3 has Debian's client libraries. With keys, nothing looks for a cloud's.
@@ -171,7 +171,7 @@ func (s *shell) run(commands string) (output string, succeeded bool) {
 	text, err := os.ReadFile(filepath.Join(s.home, "output"))
 	s.must(err)
 	if !answered {
-		s.t.Fatalf("the shell ended, or the page took more than %v, in:\n%s\n%s", pageTimeout, commands, text)
+		s.t.Fatalf("the shell ended, or ran out of time, in:\n%s\n%s", commands, text)
 	}
 	return string(text), s.statuses.Text() == "0"
 }

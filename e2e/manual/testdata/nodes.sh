@@ -1,0 +1,97 @@
+# The installations of the drills. The node nN listens on 127.0.0.N. It has the data folder nN,
+# and the files nN.flags, nN.yml and nN.log.
+
+node=n1
+url() { echo "http://127.0.0.${1#n}:7480"; }
+at() { node=$1; export VARVE_URL=$(url "$1"); }
+retry() { local end=$((SECONDS + 90)); until "$@"; do ((SECONDS < end)) || return; sleep 1; done; }
+says() { local text; text=$(cat); echo "$text"; grep -Eq -- "$1" <<<"$text"; }
+lacks() { local text; text=$(cat); echo "$text"; [ -n "$text" ] && ! grep -Eq -- "$1" <<<"$text"; }
+each() { local n; for n in "${@:2}"; do "$1" "$n" || return; done; }
+
+# Settings
+
+flag() { printf '%s\n' "${@:2}" >>"$1.flags"; }
+unflag() { sed -i "/^--$2/d" "$1.flags"; }
+config() { printf '%s\n' "${@:2}" >"$1.yml"; }
+machine() {
+	config "$1" 'retention: {time: 90d}'
+	flag "$1" --storage.path="$1" --config.file="$1.yml" --http.listen="127.0.0.${1#n}:7480" --web.enable-admin-api
+}
+clustered() {
+	echo 0123456789abcdef0123456789abcdef >secret
+	flag "$1" --cluster.name="$1" --cluster.listen="127.0.0.${1#n}:7481" --cluster.secret-file=secret \
+		--cluster.join="${2:-127.0.0.1,127.0.0.2,127.0.0.3}"
+}
+sharded() { machine "$1" && clustered "$1" 127.0.0.1 && flag "$1" --backup.to=backups --cluster.detour-after="${detour:-0}"; }
+spare() { sharded "$1" && flag "$1" --cluster.spare && start "$1"; }
+
+# Processes
+
+down() { ! kill -0 "$(cat "$1.pid" 2>/dev/null)" 2>/dev/null; }
+start() { down "$1" || return 0; varve serve $(cat "$1.flags") >>"$1.log" 2>&1 </dev/null & echo $! >"$1.pid"; }
+stop() { down "$1" || kill "-${2:-TERM}" "$(cat "$1.pid")"; retry down "$1"; }
+crash() { stop "$1" KILL; }
+lose() { crash "$1" && rm -r "$1"; }
+ready() { retry curl -sf -o /dev/null "$(url "$1")/-/ready"; }
+restart() { stop "$1" && start "$1" && ready "$1"; }
+reload() { kill -HUP "$(cat "$1.pid")"; }
+aside() { mv "$1" "$1.old"; }
+sudo() { if [ "$1" = -u ]; then shift 2; fi; "$@"; }
+systemctl() { "${1/disable/stop}" "$node"; }
+
+# Data: 100 series named orders with a sample of two days ago, a key and a document.
+
+api() { curl -sS --fail-with-body "$(url "$node")$1" "${@:2}"; }
+samples() { seq -f "$1{till=\"%g\"} 1 $(date -d "${2:-2} days ago 12:00" +%s)000" 100; }
+send() { samples "$@" | api /api/v1/import/prometheus --data-binary @-; }
+fill() { retry send orders && retry api /kv/v1/carts/ann -X PUT -d book && api /kv/docs/rooms -d '{"_id":"attic"}'; }
+has() { api /api/v1/query -d "query=count(last_over_time($1[80d])) or vector(0)" "${@:3}" | says ",\"${2:-100}\"]"; }
+whole() { has orders && api /kv/v1/carts/ann | says book && api /kv/docs/rooms/attic; }
+gap_ids() { varve gaps --json | jq -r '.. | .id? // empty'; }
+voters() { varve cluster status >status.txt; local code=$?; cat status.txt; ((code == 0 && $(grep -c ' voter ' status.txt) == $1)); }
+settled() { varve cluster status >status.txt; cat status.txt; (($(grep -Ec '^[0-9].* ok$' status.txt) == $1)); }
+
+# sealed puts the node's samples into tables, and stops the node. flip changes a bit of its largest table.
+sealed() { curl -sf -X POST "$(url "$1")/api/v1/admin/tsdb/seal" && restart "$1" && stop "$1"; }
+flip() {
+	local table=$(ls -S "$1"/store/*.sst | head -n 1)
+	printf "\\$(printf %o $(($(od -An -tu1 -j20 -N1 "$table") ^ 1)))" | dd of="$table" bs=1 seek=20 conv=notrunc
+}
+
+# Installations
+
+empty() { machine "$1" && flag "$@" && start "$1" && ready "$1"; }
+single() { empty n1 "$@" && fill; }
+cluster() { each machine n1 n2 n3 && each clustered n1 n2 n3 && each start n1 n2 n3 && each ready n1 n2 n3 && fill && retry voters 3; }
+# shards forms so many shards of one node each.
+shards() {
+	sharded n1 && start n1 && ready n1 || return
+	local n
+	for n in $(seq 2 "$1"); do
+		spare "n$n" && retry varve cluster grow --replicas=1 --yes && retry settled "$n" || return
+	done
+	fill
+}
+regions() {
+	echo 0123456789abcdef0123456789abcdef >secret
+	each machine n1 n2
+	echo 'region: {secret-file: secret, peers: [eu=127.0.0.1:7482, us=127.0.0.2:7482]}' | tee -a n1.yml n2.yml
+	flag n1 --region.name=eu --region.listen=127.0.0.1:7482
+	flag n2 --region.name=us --region.listen=127.0.0.2:7482
+	each start n1 n2 && each ready n1 n2 && retry varve region status && fill
+}
+# restored is a node that lacks the series refunds after a restore. refunds.jsonl has them.
+restored() {
+	single && varve backup --to=backups && send refunds && varve export --match=refunds --start=-5d -o refunds.jsonl &&
+		lose n1 && varve restore --from=backups --storage.path=n1 && restart n1
+}
+# secured is a node with the tokens admin.token and old.token.
+secured() {
+	openssl rand -hex 32 >admin.token && openssl rand -hex 32 >old.token
+	config web tokens: '- {name: admin, token_file: admin.token, scopes: [read, admin]}' '- {name: old, token_file: old.token, scopes: [read]}'
+	flag n1 --web.config.file=web.yml && restart n1
+}
+# forwarding makes n1 forward its samples to a node.
+forwarding() { config n1 "remote_write: [{name: far, url: '$(url "$1")/api/v1/write'}]" && reload n1; }
+forwards() { api /api/v1/import/prometheus -d 'probe 1' && (at "$1" && has probe 1); }
