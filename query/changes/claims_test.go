@@ -208,6 +208,9 @@ func (c claim) isAlike(metric string) bool {
 	for name, value := range c.f.Labels {
 		pairs = append(pairs, fmt.Sprintf("%s=%q", name, value))
 	}
+	if c.f.Job != "" {
+		pairs = append(pairs, fmt.Sprintf("job=%q", c.f.Job))
+	}
 	fill := strings.NewReplacer("$M", metric, "$L", strings.Join(pairs, ","))
 	forms := []string{strings.ReplaceAll(c.f.Query, c.f.Metric, metric), `avg($M{$L})`, `sum(rate($M{$L}[4m]))`, `sum(rate($M_count{$L}[4m]))`,
 		`sum(rate($M_sum{$L}[4m])) / sum(rate($M_count{$L}[4m]))`, `histogram_quantile(0.9, sum by (le) (rate($M_bucket{$L}[4m])))`,

@@ -107,11 +107,12 @@ func (s *search) explainBy(ctx context.Context, v *view) error {
 		return err
 	}
 	for _, f := range found {
+		peers := f.Peers
 		if err := s.complete(ctx, f); err != nil {
 			return err
 		}
-		if f.Share > 0 && v.sources[0].role == tail {
-			if f.Share, err = s.shareOfQuantile(ctx, f); err != nil {
+		if f.Share > 0 && (v.ratio || f.Peers != peers) {
+			if f.Share, err = s.shareOfGraph(ctx, f); err != nil {
 				return err
 			}
 		}
@@ -122,8 +123,8 @@ func (s *search) explainBy(ctx context.Context, v *view) error {
 	return nil
 }
 
-// shareOfQuantile draws the expression without a finding's series, since quantiles do not add up. 0 means unknown.
-func (s *search) shareOfQuantile(ctx context.Context, f *Finding) (float64, error) {
+// shareOfGraph draws the expression without a finding's series, since quantiles and ratios do not add up. 0 means unknown.
+func (s *search) shareOfGraph(ctx context.Context, f *Finding) (float64, error) {
 	peers := cmp.Or(f.Peers, &Names{})
 	if peers.Count > len(peers.First) || s.group.Spent() > scanPart/2 {
 		return 0, nil
@@ -367,8 +368,8 @@ func (s *search) complete(ctx context.Context, f *Finding) error {
 	f.setPoints(values, s.grid)
 	today := s.grid.measure(values)
 	f.Kind = f.kindOfGraph(values, today, s.grid)
-	if f.Kind != f.origin.change.kind && (f.origin.change.presence() || today.presence()) {
-		f.Peers = nil // They did what the search saw, not what the graph shows.
+	if err := s.checkPeers(ctx, f); err != nil {
+		return err
 	}
 	f.writeSentence()
 	earlier := s.grid
@@ -381,6 +382,32 @@ func (s *search) complete(ctx context.Context, f *Finding) error {
 	}
 	then := s.grid.measure(values)
 	f.Daily = then.kind == today.kind && then.z >= zMin/3 && (then.presence() || 2*math.Abs(then.delta) >= math.Abs(then.scaled(today)))
+	return nil
+}
+
+// checkPeers draws the named peers of a finding. If some do not show its kind of change, it keeps only the others.
+func (s *search) checkPeers(ctx context.Context, f *Finding) error {
+	if f.Peers == nil {
+		return nil
+	}
+	var kept *Names
+	set := maps.Clone(f.Labels)
+	for _, value := range f.Peers.First {
+		set[f.Peers.Label] = value
+		values, err := s.line(ctx, f.origin.view.show(matchers(set)), s.grid)
+		if err != nil {
+			return err
+		}
+		peer := Finding{Kind: f.Kind, origin: f.origin}
+		peer.setPoints(values, s.grid)
+		if peer.kindOfGraph(values, s.grid.measure(values), s.grid) == f.Kind {
+			kept = cmp.Or(kept, &Names{Label: f.Peers.Label})
+			kept.add(value)
+		}
+	}
+	if kept == nil || kept.Count < len(f.Peers.First) {
+		f.Peers = kept
+	}
 	return nil
 }
 
