@@ -42,8 +42,8 @@ func (f *Finding) kindOfGraph(values []float64, shown change, g grid) Kind {
 	}
 	// The means may contradict the change, if it went against a trend.
 	base, _ := fitLine(values[:g.before])
-	offTrend := float64(f.During) - base.at((g.before+g.points)/2)
-	if difference*shown.delta <= 0 && offTrend*shown.delta <= 0 {
+	offTrend := float64(f.During) - (base.at(g.before)+base.at(g.points-1))/2
+	if difference*shown.delta <= 0 && offTrend/shown.delta < 0.5 {
 		return Steady
 	}
 	return shown.kind
