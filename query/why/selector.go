@@ -206,8 +206,10 @@ func (e *emptySelector) asPattern(m *labels.Matcher, values []string) (advice st
 			attempt(part+"-.*", whole)
 		case namesHost(m.Name) || digits(m.Value[len(m.Value)-1:]) != "": // web1 must not become web10.
 			attempt(part+":.*", whole)
-		default:
+		case m.Name == model.MetricNameLabel:
 			attempt(".*"+part+".*", whole)
+		default: // prod must not become preprod.
+			attempt(part+".*", whole)
 		}
 	}
 	return advice, edits
