@@ -165,7 +165,8 @@ soak: build soak-mongo
 	VARVE_NATIVE_WORLDS=500 VARVE_SUMMARY_WORLDS=200 VARVE_INFO_WORLDS=1000 $(STATIC) go test -timeout 24h -count=1 \
 		-run 'NativeRates|SummariesAnswer|InfoAndRangeVectors' ./query
 	VARVE_COPY_SEEDS=1000 $(STATIC) go test -timeout 24h -count=1 -run CopyEquals ./tsdb/block
-	VARVE_CHANGES_SEEDS=20 $(STATIC) go test -timeout 24h -count=1 -run 'Planted|Healthy' ./query/changes
+	VARVE_CHANGES_SEEDS=20 $(STATIC) go test -timeout 24h -count=1 -run 'Incidents|EverySentence' ./query/changes
+	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_DRILLS=1 $(STATIC) go test -tags e2e -count=1 -timeout 1h -parallel 4 -run TestDrills ./e2e/manual
 	VARVE_LIFE_SEEDS=1000 GOGC=400 $(STATIC) go test -timeout 24h -count=1 ./server/lifetest
 	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=1 ./server/shardtest
 	VARVE_SHARD_QUERIES=20000 $(STATIC) go test -timeout 24h -count=1 -run 'DifferentialOverShards|DifferentialAcrossTenants' ./query
