@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -33,20 +34,24 @@ func (s *search) otherTime(ctx context.Context, n *parser.VectorSelector, c scop
 		s.add(f)
 		return
 	}
-	last, found := s.lastSample(ctx, bare, span{math.MinInt64, c.end})
+	nearest, found := s.lastSample(ctx, bare, span{math.MinInt64, c.end})
 	if !found {
-		last, found = s.lastSample(ctx, bare, span{c.end, s.now.UnixMilli()})
+		nearest, found = s.firstSample(ctx, bare, span{c.end, s.now.UnixMilli()})
 	}
-	when := time.UnixMilli(last).UTC().Format("2006-01-02 15:04:05 UTC")
-	if age := s.now.UnixMilli() - last; age > 0 {
+	when := time.UnixMilli(nearest).UTC().Format("2006-01-02 15:04:05 UTC")
+	if age := s.now.UnixMilli() - nearest; age > 0 {
 		when += ", " + roughly(age) + " ago"
 	}
 	switch {
 	case !found:
-	case last > c.end:
-		f.Text += " Its samples are all later. The last one is from " + when + "."
-		f.edits = s.goTo(last - c.end)
-	case last > c.start && s.request.Step > 0 && c.subqueries == nil:
+	case nearest > c.end:
+		f.Text += " Its samples are all later. The first one is from " + when + "."
+		// A rate or a graph needs more than the first sample.
+		if newest, ok := s.lastSample(ctx, bare, span{c.end, s.now.UnixMilli()}); ok {
+			f.edits = s.goTo(newest - c.end)
+			f.edits[0].text = "go to the last sample"
+		}
+	case nearest > c.start && s.request.Step > 0 && c.subqueries == nil:
 		f.Text = code(bare.String()) + " has samples in this range, but only between the steps. The last of them is from " + when + "."
 		if place != nil {
 			window := &parser.MatrixSelector{VectorSelector: n, Range: s.request.Step}
@@ -55,7 +60,7 @@ func (s *search) otherTime(ctx context.Context, n *parser.VectorSelector, c scop
 		}
 	default:
 		f.Text += " The last one before them is from " + when + "."
-		f.edits = s.goTo(last - c.end)
+		f.edits = s.goTo(nearest - c.end)
 	}
 	s.add(f)
 }
@@ -75,7 +80,7 @@ func (s *search) lastSample(ctx context.Context, n *parser.VectorSelector, in sp
 	}
 	to := in.to
 	for length := int64(firstSpan); length <= lastSpan && to > in.from; length *= spanGrowth {
-		if at, found = s.narrow(ctx, n, to, length); found {
+		if at, found = s.narrow(ctx, n, to, length, slices.Max); found {
 			return at, true
 		}
 		to -= length
@@ -83,8 +88,21 @@ func (s *search) lastSample(ctx context.Context, n *parser.VectorSelector, in sp
 	return 0, false
 }
 
-// narrow is lastSample for the span of a length that ends at to.
-func (s *search) narrow(ctx context.Context, n *parser.VectorSelector, to, length int64) (at int64, found bool) {
+// firstSample is like lastSample. The span lacks its start.
+func (s *search) firstSample(ctx context.Context, n *parser.VectorSelector, in span) (at int64, found bool) {
+	if in.to <= in.from || !s.exists(ctx, in, n.LabelMatchers...) {
+		return 0, false
+	}
+	to := in.from
+	for length := int64(firstSpan); length <= lastSpan && to < in.to && !found; length *= spanGrowth {
+		to += length
+		at, found = s.narrow(ctx, n, to, length, slices.Min)
+	}
+	return at, found
+}
+
+// narrow finds a sample in the span of a length that ends at to. pick chooses among the windows that have samples.
+func (s *search) narrow(ctx context.Context, n *parser.VectorSelector, to, length int64, pick func([]int64) int64) (at int64, found bool) {
 	for length > precision {
 		step := max(length/spanSteps, precision)
 		text := fmt.Sprintf("count(last_over_time(%s[%dms]))", n, step)
@@ -92,7 +110,7 @@ func (s *search) narrow(ctx context.Context, n *parser.VectorSelector, to, lengt
 		if got.empty() { // Within a window that had samples, this means that they are downsampled.
 			break
 		}
-		to = got.times[len(got.times)-1]
+		to = pick(got.times)
 		length = step
 		found = true
 	}
