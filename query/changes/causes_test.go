@@ -82,7 +82,7 @@ func TestASlowCanaryIsNamed(t *testing.T) {
 	s.minutes(70, stepAt(9, math.NaN(), 9), "latency", "pod", "cart-6f8b4-d", "version", "2")
 	r := s.latest(Request{Query: "avg(latency)"})
 	if len(r.Findings) < 2 || r.Findings[0].Labels["pod"] != "cart-6f8b4-d" ||
-		r.Findings[1].Sentence != "A rollout started 1 pod with version 2 at 23:51 UTC. The version before was 1." {
+		r.Findings[1].Sentence != "A rollout started 1 pod with version 2 between 23:50 UTC and 23:51 UTC. The version before was 1." {
 		t.Error(describe(r), r.Rollouts)
 	}
 }
@@ -110,5 +110,27 @@ func TestAHostIsFollowedIntoAJobThatIsTooLarge(t *testing.T) {
 	if len(r.Findings) != 2 || r.Findings[1].Query != `avg(avg_over_time(load{instance="h2:9100",job="node"}[3m]))` ||
 		!strings.Contains(fmt.Sprint(r.Notes), "more than 10 series") {
 		t.Error(describe(r))
+	}
+}
+
+func TestAChangeInTheBaselineIsSaid(t *testing.T) {
+	s := newStore(t)
+	s.minutes(300, func(ago int) float64 { return stepAt(120, 1, 3)(ago) - stepAt(40, 0, 2)(ago) }, "recovered")
+	r := s.latest(Request{Query: "recovered"})
+	if !strings.Contains(r.Expression.Sentence, "already changed") || strings.Contains(fmt.Sprint(r.Notes), "the day before") {
+		t.Error(r.Expression.Sentence, r.Notes)
+	}
+}
+
+func TestWhatHasSamplesCountsOnce(t *testing.T) {
+	s := newStore(t)
+	s.minutes(70, stepAt(9, 1, 5), "latency", "job", "shop", "instance", "h:80")
+	s.minutes(70, stepAt(9, 1, 5), "load", "job", "node", "instance", "h:9100")
+	s.minutes(1, stepAt(0, 1, 1), "young_total", "job", "shop")
+	s.add(labels.FromStrings("__name__", "later", "job", "later"), []int64{testNow.Unix() - 9000, testNow.Unix() + 60}, stepAt(0, 1, 1))
+	s.commit()
+	r := s.latest(Request{Query: "latency"})
+	if r.Searched != 2 || r.Series != 2 || r.OtherJobs != 1 || !strings.HasSuffix(fmt.Sprint(r.Notes), "too few samples: young_total.]") {
+		t.Errorf("%+v", r)
 	}
 }

@@ -83,10 +83,13 @@ var readings = []struct {
 	{`.+ shows no clear change: (.+) before, and (.+) in the range`, func(c claim, w []string) bool {
 		return c.hasMeans(w[1], w[2]) && !c.hasStep()
 	}},
+	{`.+ already changed or varied before the range: (.+) on average before, and (.+) in the range`, func(c claim, w []string) bool {
+		return c.hasMeans(w[1], w[2]) && slices.Max(c.baseline)-slices.Min(c.baseline) > math.Abs(c.during-c.before)/2
+	}},
 	{`These series are new`, func(c claim, _ []string) bool { return c.shows(Appeared) }},
 	{`These series stopped`, func(c claim, _ []string) bool { return c.shows(Vanished) && math.IsNaN(c.points[len(c.points)-1]) }},
 	{`These series paused`, func(c claim, _ []string) bool { return c.shows(Vanished) && !math.IsNaN(c.points[len(c.points)-1]) }},
-	{`A rollout started (\d+) pods?(?: with \w+ (\S+))? (?:between (.+) and|at) (.+)`, claim.hasRollout},
+	{`A rollout started (\d+) pods?(?: with \w+ (\S+))? between (.+) and (.+)`, claim.hasRollout},
 	{`The \w+ before was (\S+)`, func(c claim, w []string) bool {
 		return c.rolledOut(func(r fleettest.Rollout) bool { return strings.HasSuffix(w[1], r.From) })
 	}},
@@ -132,17 +135,14 @@ func (c claim) hasStep() bool {
 	return len(early) > 0 && (c.during > 3*slices.Max(early) || c.during < slices.Min(early)/3)
 }
 
-// hasRollout takes the number of pods, their version, and the times of the first and the last pod.
+// hasRollout takes the number of pods, their version, and the minutes before the first and after the last pod.
 func (c claim) hasRollout(w []string) bool {
 	most := slices.Max(slices.Concat([]float64{0}, c.baseline, c.marked))
-	reached := func(pods float64) string {
+	reached := func(pods float64, shift int64) string {
 		i := slices.IndexFunc(c.points, func(v float64) bool { return v >= pods })
-		return time.Unix(c.in.report.BaselineStart+int64(i)*c.in.report.Step, 0).UTC().Format("15:04 UTC")
+		return time.Unix(c.in.report.BaselineStart+int64(i)*c.in.report.Step+shift, 0).UTC().Format("15:04 UTC")
 	}
-	if w[3] == "" {
-		w[3] = w[4]
-	}
-	return readsAs(w[1], most) && w[3] == reached(1) && w[4] == reached(most) &&
+	return readsAs(w[1], most) && w[3] == reached(1, -c.in.report.Step) && w[4] == reached(most, 59) &&
 		c.rolledOut(func(r fleettest.Rollout) bool { return w[2] == "" || strings.HasSuffix(w[2], r.To) })
 }
 

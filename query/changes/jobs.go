@@ -158,13 +158,12 @@ func (s *search) scanAreas(ctx context.Context, areas []*area, seriesMax int) (e
 		case read >= seriesMax:
 			s.skipRest(a, fmt.Sprintf("only a search of all jobs reads more than %d series of other jobs", seriesMax))
 		default:
-			before := s.report.Series
+			before := a.series
 			if err := s.scanNext(ctx, a); err != nil {
 				return err
 			}
-			cost := max(s.report.Series-before, querySeries)
-			a.series += cost
-			read += cost
+			a.series = max(a.series, before+querySeries)
+			read += a.series - before
 		}
 	}
 }
@@ -173,8 +172,6 @@ func (s *search) scanAreas(ctx context.Context, areas []*area, seriesMax int) (e
 func (s *search) scanNext(ctx context.Context, a *area) error {
 	if a.next == 0 && a.followed != nil {
 		s.report.Followed = append(s.report.Followed, a.followed.String())
-	} else if a.next == 0 && a.job != "" {
-		s.report.OtherJobs++
 	}
 	name := a.names[a.next]
 	a.next++
@@ -186,25 +183,51 @@ func (s *search) scanNext(ctx context.Context, a *area) error {
 	empty := false
 	err := s.scan(ctx, name, a.names, func(v *view, t *table) {
 		empty = len(t.rows) == 0
-		s.report.Series += len(t.rows)
+		a.series += len(t.rows)
 		if found := s.score(v, t, a); ctx.Err() == nil {
 			s.candidates = append(s.candidates, found...)
 			s.collectRollouts(name, t)
+			s.count(name, t, a)
 		}
 	})
+	var present []float64
+	if err == nil && empty { // The index also lists metrics that have samples only at other times.
+		present, err = s.line(ctx, "count(last_over_time("+s.selector(name, a.scope)+brackets(s.grid.step)+"))", s.grid)
+	}
 	switch {
 	case ctx.Err() != nil:
 		s.skip(name, "the time ran out")
-	case err == nil && empty:
+	case err == nil && slices.ContainsFunc(present, finite):
 		s.skip(name, "there are too few samples")
 	case err == nil:
-		s.report.Searched++
 	case skippable(err):
 		s.skip(name, err.Error())
 	default:
 		return err
 	}
 	return nil
+}
+
+// count adds to the report's figures what is new in the table of a metric.
+func (s *search) count(name string, t *table, a *area) {
+	byJob := map[string]int{}
+	for _, r := range t.rows {
+		byJob[r.labels.Get("job")]++
+	}
+	for job, n := range byJob {
+		job = strings.Clone(job)
+		if s.rows[name] == nil {
+			s.rows[name] = map[string]int{}
+		}
+		more := max(n-s.rows[name][job], 0)
+		s.rows[name][job] += more
+		s.report.Series += more
+		if job != "" && (a.job != "" || a.followed != nil) {
+			s.otherJobs[job] = true
+		}
+	}
+	s.report.Searched = len(s.rows)
+	s.report.OtherJobs = len(s.otherJobs)
 }
 
 func (s *search) skipRest(a *area, reason string) {

@@ -36,13 +36,13 @@ type Report struct {
 	// Labels explain the expression's change, and Metrics are other metrics that changed. The best come first.
 	Labels  []*Finding `json:"labels"`
 	Metrics []*Finding `json:"metrics"`
-	// Selector chose the metrics. Searched of them were read, which gave Series rows.
+	// Selector chose the metrics. Searched counts the names that gave rows, also in other jobs, and Series those rows.
 	Selector string `json:"selector"`
 	Searched int    `json:"searched"`
 	Series   int    `json:"series"`
 	// Followed are the matchers that led into other jobs.
 	Followed []string `json:"followed,omitempty"`
-	// OtherJobs counts the jobs that were searched besides those of Selector.
+	// OtherJobs counts the jobs that gave rows, besides those of Selector.
 	OtherJobs int `json:"otherJobs"`
 	// ReadFrom is the earliest time that the search for the onset or the baseline has read.
 	ReadFrom int64 `json:"-"`
@@ -90,11 +90,13 @@ type origin struct {
 	view   *view
 	change change
 	places places
+	// unsettled is set with the points. It means that the baseline has no single level.
+	unsettled bool
 }
 
 // Rollout is a replacement of pods, or of their version. The points of its finding count the new pods.
 type Rollout struct {
-	// From and Until are the times of the first point with a new pod, and of the first with the most.
+	// From and Until are whole minutes. There was no new pod at From, and the most were reached by Until.
 	From  int64 `json:"from"`
 	Until int64 `json:"until"`
 	// Old and New count the pods.

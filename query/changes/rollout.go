@@ -163,8 +163,8 @@ func (s *search) rankRollouts(ctx context.Context) error {
 		}
 		f.setPoints(values, s.grid)
 		most := slices.MaxFunc(values, cmp.Compare)
-		f.Rollout.From = s.grid.time(first)
-		f.Rollout.Until = s.grid.time(slices.Index(values, most))
+		f.Rollout.From = s.grid.time(first-1) / 60 * 60
+		f.Rollout.Until = (s.grid.time(slices.Index(values, most)) + 59) / 60 * 60
 		f.Rollout.New = int(most)
 		f.writeSentence()
 		s.report.Rollouts = append(s.report.Rollouts, f)

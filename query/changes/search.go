@@ -63,6 +63,9 @@ type search struct {
 	candidates []*Finding
 	rollouts   []*Finding
 	skipped    map[string]*Names
+	// rows has the most rows that a table had, by metric and job. Areas overlap, and nothing may count twice.
+	rows      map[string]map[string]int
+	otherJobs map[string]bool
 }
 
 // Find searches with the queries of a group. If time runs short or a metric exceeds a limit, the report says what it lacks.
@@ -78,6 +81,8 @@ func Find(ctx context.Context, group *query.Group, r Request) (*Report, annotati
 		r.Jobs = cmp.Or(r.Jobs, NearJobs)
 	}
 	s := &search{group: group, request: r, expr: expr, skipped: map[string]*Names{}}
+	s.rows = map[string]map[string]int{}
+	s.otherJobs = map[string]bool{}
 	s.report = &Report{Findings: []*Finding{}, Rollouts: []*Finding{}, Labels: []*Finding{}, Metrics: []*Finding{}, Notes: []string{}}
 	s.report.ReadFrom = r.Start.Unix()
 	for _, step := range []func(context.Context) error{s.chooseGrid, s.findOnset, s.explain, s.chooseScope, s.scanAll} {
@@ -98,7 +103,9 @@ func Find(ctx context.Context, group *query.Group, r Request) (*Report, annotati
 	}
 	s.rankCauses()
 	all := slices.Concat(s.report.Findings, s.report.Labels, s.report.Metrics)
-	if !slices.ContainsFunc(all, func(f *Finding) bool { return !f.Daily }) {
+	if len(all) == 0 {
+		s.note("Nothing that was searched stands out from its noise and its trend.")
+	} else if !slices.ContainsFunc(all, func(f *Finding) bool { return !f.Daily }) {
 		s.note("Nothing that was searched stands out from its noise, its trend and the day before.")
 	}
 	return s.report, s.warnings, nil

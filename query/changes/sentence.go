@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 )
@@ -19,10 +20,18 @@ func (f *Finding) setPoints(values []float64, g grid) {
 	f.Score = math.Round(1000*f.Score) / 1000
 	f.Before = Value(mean(values[:g.before]))
 	f.During = Value(mean(values[g.before:]))
+	f.origin.unsettled = unsettled(values[:g.before], float64(f.During))
 	f.Points = make([]Value, len(values))
 	for i, v := range values {
 		f.Points[i] = Value(v)
 	}
+}
+
+// unsettled reports whether the mean of a baseline is far from that of the range, and one of its own points is half as far.
+func unsettled(baseline []float64, during float64) bool {
+	before := mean(baseline)
+	apart := math.Abs(during - before)
+	return apart > faultMin*math.Abs(before) && slices.ContainsFunc(baseline, func(v float64) bool { return math.Abs(v-before) > apart/2 })
 }
 
 // kindOfGraph returns what the points of a finding show, given their change. The labels of a finding may select
@@ -80,6 +89,8 @@ func (f *Finding) template() string {
 		return "These series paused. " + subject + " was {before}."
 	case f.Kind == Vanished:
 		return "These series stopped. " + subject + " was {before}."
+	case f.Kind == Steady && f.origin.unsettled:
+		return subject + " already changed or varied before the range: {before} on average before, and {during} in the range."
 	case f.Kind == Steady:
 		return subject + " as a whole shows no clear change" + both
 	case f.Kind == Rose && f.During > f.Before, f.Kind == Fell && f.During < f.Before:
@@ -96,11 +107,7 @@ func (r *Rollout) template() string {
 	if r.Version != "" {
 		text += " with version " + r.Version
 	}
-	if r.From == r.Until {
-		text += " at {from}."
-	} else {
-		text += " between {from} and {until}."
-	}
+	text += " between {from} and {until}."
 	if r.Previous != "" {
 		text += " The version before was " + r.Previous + "."
 	}
