@@ -93,7 +93,7 @@ func TestRetentionCommand(t *testing.T) {
 	at, signed := "--url="+n.url, "--auth.token-file="+s.admin
 	ask(at).want(t, "without a token", 1, "credentials are needed")
 	ask(at, "--auth.token-file="+s.reader).want(t, "with the token of a reader", 1, "admin")
-	// Of 40 days the last 30 stay, and the one that begins before: 9 go, or 8.
+	// Of 40 days the last 30 stay: 10 go, or 9.
 	ask(at, signed).want(t, "by the server's policies", 0, "keep", "30d", "e2e_short", "(all others)")
 	var report struct {
 		Policies []struct{ Partitions, Samples int }
@@ -110,15 +110,15 @@ func TestRetentionCommand(t *testing.T) {
 			t.Errorf("%s: %d samples in %d partitions go, want %d", what, p.Samples, p.Partitions, short)
 		}
 	}
-	expect("the server's policies", ask(at, signed, "--json"), 9)
-	expect("those of a file", ask(at, signed, "--json", "--config.file="+planned), 29)
+	expect("the server's policies", ask(at, signed, "--json"), 10)
+	expect("those of a file", ask(at, signed, "--json", "--config.file="+planned), 30)
 	ask(at, signed, "--config.file="+file("wrong.yml", "retention.policies: [{keep: 0}]\n")).want(t, "a mistake", 2, "keeps nothing")
 	if short, long := n.count("e2e_short"), n.count("e2e_long"); long != "40" || short != "30" && short != "31" {
 		t.Errorf("after the questions there are %s and %s samples", short, long)
 	}
 	n.stopGracefully()
 	folder := "--storage.path=" + n.Folder
-	expect("a folder, by the policies of a file", ask(folder, "--json", "--config.file="+planned), 29)
+	expect("a folder, by the policies of a file", ask(folder, "--json", "--config.file="+planned), 30)
 	ask(folder).want(t, "a folder, by the defaults", 0, "90d")
 	ask("--storage.path="+filepath.Join(t.TempDir(), "none")).want(t, "no folder", 1, "open data folder")
 }

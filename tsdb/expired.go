@@ -1,11 +1,14 @@
 package tsdb
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/RoaringBitmap/roaring/v2"
+	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/chunks/window"
@@ -16,8 +19,8 @@ import (
 	"github.com/varve-db/varve/tsdb/view"
 )
 
-// LifetimeUse is what a lifetime gives up: of the series whose lifetime it is, what
-// they have in partitions that ended before.
+// LifetimeUse is what a lifetime gives up: of the series whose lifetime it is, the
+// samples on disk that have expired.
 type LifetimeUse struct {
 	Partitions int
 	Series     uint64 // one that is in two generations counts twice
@@ -28,8 +31,8 @@ type LifetimeUse struct {
 }
 
 // Expired returns what each lifetime of a list, in force or not, gives up at a time
-// of what is on disk. Where a generation's series have several lifetimes it reads
-// those of them that have expired.
+// of what is on disk. Where a generation's series have several lifetimes, or only its
+// beginning has expired, it reads the series.
 func (c *catalog) Expired(ctx context.Context, list []Lifetime, now time.Time) ([]LifetimeUse, error) {
 	v, err := c.readable.Views.Acquire()
 	if err != nil {
@@ -83,12 +86,15 @@ type expiredCount struct {
 
 	sealed block.SealedReader
 	chunks []chunks.Chunk
+	walk   chunks.Iterator
+	// losers are the series in which the last call of samples has counted any.
+	losers roaring.Bitmap
 }
 
 // add counts what a generation has.
 func (c *expiredCount) add(g block.Generation, e *lifetime.Expiry) error {
 	end := view.EndOf(g)
-	if end > e.Last {
+	if g.ID.Start >= e.Last {
 		return nil
 	}
 	if err := c.ctx.Err(); err != nil {
@@ -99,7 +105,7 @@ func (c *expiredCount) add(g block.Generation, e *lifetime.Expiry) error {
 	if err != nil {
 		return err
 	}
-	sets := []*roaring.Bitmap{nil}
+	sets := []*roaring.Bitmap{roaring.Flip(roaring.New(), 0, uint64(r.Series()))}
 	if len(e.Cutoffs) > 1 {
 		if sets, err = read.SplitSeries(e, r); err != nil {
 			return err
@@ -107,14 +113,16 @@ func (c *expiredCount) add(g block.Generation, e *lifetime.Expiry) error {
 	}
 	for i, set := range sets {
 		cutoff := &e.Cutoffs[i]
-		if cutoff.Oldest < end || set != nil && set.IsEmpty() {
+		if cutoff.Oldest <= g.ID.Start || set.IsEmpty() {
 			continue
 		}
 		n, samples := total[0].Series, total[0].Samples
-		if set != nil && set.GetCardinality() < uint64(r.Series()) {
-			n = set.GetCardinality()
-			if samples, err = c.samples(g, r, set.ToArray()); err != nil {
+		if cutoff.Oldest < end || set.GetCardinality() < uint64(r.Series()) {
+			if samples, err = c.samples(g, r, set.ToArray(), cutoff.Oldest); err != nil {
 				return err
+			}
+			if n = c.losers.GetCardinality(); n == 0 {
+				continue
 			}
 		}
 		use := &c.use[cutoff.Rule]
@@ -138,15 +146,33 @@ func (c *expiredCount) note(use *LifetimeUse, rule int, id block.ID) {
 	c.last[rule] = id
 }
 
-// samples counts the samples, or the windows, of series of a generation.
-func (c *expiredCount) samples(g block.Generation, r *block.Reader, ordinals []uint32) (n uint64, err error) {
+// samples counts the samples, or the windows, that series of a generation have before oldest.
+func (c *expiredCount) samples(g block.Generation, r *block.Reader, ordinals []uint32, oldest int64) (n uint64, err error) {
+	c.losers.Clear()
 	if g.ID.Resolution != block.Raw {
-		return c.windows(r, ordinals)
+		return c.windows(r, ordinals, oldest)
 	}
-	addRow := func(_ int, row []byte) error {
+	var some []uint32
+	var unreadable error
+	addChunk := func(i int, x chunks.Chunk) {
+		if x.MinTime >= oldest {
+			return
+		}
+		c.losers.Add(some[i])
+		if x.MaxTime < oldest {
+			n += uint64(x.Count)
+			return
+		}
+		c.walk.Reset([]chunks.Chunk{x}, x.MinTime, oldest-1)
+		for c.walk.Next() != chunkenc.ValNone {
+			n++
+		}
+		unreadable = cmp.Or(unreadable, c.walk.Err())
+	}
+	addRow := func(i int, row []byte) error {
 		c.chunks, err = chunks.DecodeList(c.chunks[:0], row, g.ID.Start, 0)
 		for _, x := range c.chunks {
-			n += uint64(x.Count)
+			addChunk(i, x)
 		}
 		return err
 	}
@@ -156,7 +182,7 @@ func (c *expiredCount) samples(g block.Generation, r *block.Reader, ordinals []u
 		if err := c.ctx.Err(); err != nil {
 			return 0, err
 		}
-		some := ordinals[from:min(from+part, len(ordinals))]
+		some = ordinals[from:min(from+part, len(ordinals))]
 		for _, f := range g.Flushes {
 			if !r.Sealed() {
 				if err := r.Chunks(f.Flush, some, addRow); err != nil {
@@ -165,7 +191,7 @@ func (c *expiredCount) samples(g block.Generation, r *block.Reader, ordinals []u
 				continue
 			}
 			wanted := block.Range{Min: f.MinTime, Max: f.MaxTime, Charge: func(int64) error { return nil }}
-			err := c.sealed.Floats(r, some, wanted, func(_ int, x chunks.Chunk) { n += uint64(x.Count) })
+			err := c.sealed.Floats(r, some, wanted, addChunk)
 			if err == nil {
 				err = c.sealed.Histograms(r, some, wanted, addRow)
 			}
@@ -174,10 +200,10 @@ func (c *expiredCount) samples(g block.Generation, r *block.Reader, ordinals []u
 			}
 		}
 	}
-	return n, nil
+	return n, unreadable
 }
 
-func (c *expiredCount) windows(r *block.Reader, ordinals []uint32) (n uint64, err error) {
+func (c *expiredCount) windows(r *block.Reader, ordinals []uint32, oldest int64) (n uint64, err error) {
 	cursor := r.NewWindowCursor(&block.WindowScratch{})
 	defer cursor.Close()
 	var rows window.Windows
@@ -189,7 +215,16 @@ func (c *expiredCount) windows(r *block.Reader, ordinals []uint32) (n uint64, er
 		if err := cursor.Read(ordinal, window.Times, &rows); err != nil {
 			return 0, err
 		}
-		n += uint64(rows.Len() + len(rows.Histograms))
+		expired, _ := slices.BinarySearch(rows.End, oldest)
+		for i := range rows.Histograms {
+			if rows.Histograms[i].End < oldest {
+				expired++
+			}
+		}
+		if expired > 0 {
+			n += uint64(expired)
+			c.losers.Add(ordinal)
+		}
 	}
 	return n, nil
 }

@@ -29,7 +29,7 @@ type Report struct {
 }
 
 // policyGoing is what goes for a policy: of the series that it is the first to be about,
-// what they have in partitions that are old enough as a whole.
+// the samples on disk that have expired.
 type policyGoing struct {
 	Tenant     string   `json:"tenant,omitempty"`
 	Match      []string `json:"match,omitempty"`
@@ -145,6 +145,7 @@ func (r *Report) write(w io.Writer) error {
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%d\t%d\t%s\n", p.Keep, terminal.Text(p.Tenant), p.Resolution, match, p.Partitions, p.Series, p.Samples, terminal.Bytes(p.BytesEstimated))
 	}
+	fmt.Fprintln(t, "\nA series counts again in each partition. Samples that are not flushed yet expire too, but are not counted.")
 	if r.Size.Limit > 0 {
 		fmt.Fprintf(t, "\nabove %s: %d partitions, %s\n", terminal.Bytes(r.Size.Limit), r.Size.Partitions, terminal.Bytes(r.Size.Bytes))
 	}

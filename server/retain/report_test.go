@@ -17,6 +17,8 @@ keep     tenant  resolution  match         partitions  series  samples  bytes (e
 1w       a       raw         up            1           2       3        2.0 KiB
 forever          any         (all others)  0           0       0        0 B
 
+A series counts again in each partition. Samples that are not flushed yet expire too, but are not counted.
+
 above 1.0 KiB: 2 partitions, 4.0 KiB
 `
 	if out.String() != want {

@@ -77,7 +77,7 @@ export function Retention() {
       </div>
       <Problem error={failed} />
       {report && <>
-        <p class="note" role="status">As of {formatTime(Math.floor(Date.parse(report.asOf) / 1000) * 1000, utc)}: {total(report)} This was a look only.</p>
+        <p class="note" role="status">As of {formatTime(Math.floor(Date.parse(report.asOf) / 1000) * 1000, utc)}: {total(report)} Samples that are not flushed yet are not counted. This was a look only.</p>
         {report.grace?.map((g) => <p key={g.text} class="note">{g.text}</p>)}
         <div class="scroll" tabIndex={0} role="region" aria-label="Retention">
           <table class="result stacked-rows">
