@@ -12,7 +12,9 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+	"time"
 
+	"github.com/prometheus/common/model"
 	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/connect"
@@ -107,9 +109,21 @@ func (r *usageReport) reasons() string {
 	return text
 }
 
+// summary claims nothing about a time whose reads are not known.
+func (r *usageReport) summary() string {
+	if r.KnownSeconds == 0 {
+		return "Reads are not known, so a metric that seems unread may have readers."
+	}
+	period := "that time"
+	if since, err := model.ParseDuration(r.Since); err == nil && time.Duration(since).Seconds() <= float64(r.KnownSeconds) {
+		period = r.Since
+	}
+	return fmt.Sprintf("Reads are known for %s. Of the bytes of %s, %d %% were not read in %s.",
+		readable.Age(float64(r.KnownSeconds)), r.Date, 100*r.UnreadBytes/max(r.Bytes, 1), period)
+}
+
 func (r *usageReport) writeTable(w io.Writer) error {
-	fmt.Fprintf(w, "Reads are known for %s. Of the bytes of %s, %d %% were not read in %s.\n\n",
-		readable.Counted(r.KnownSeconds/(24*60*60), "day"), r.Date, 100*r.UnreadBytes/max(r.Bytes, 1), r.Since)
+	fmt.Fprintf(w, "%s\nThe list has only the metrics with samples on %s.\n\n", r.summary(), r.Date)
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "METRIC\tSERIES\tA DAY\tLAST READ\tBY")
 	for _, m := range r.Metrics {

@@ -2,6 +2,7 @@
 
 import { useState } from 'preact/hooks'
 import { get } from './api'
+import { lasting } from './duration'
 import { count, counted, visible } from './format'
 import { breakable, Card, download, Problem, useData } from './parts'
 import { formatAmount } from './usage'
@@ -30,7 +31,8 @@ export function Unread({ limit, onPick }: { limit: number; onPick(name: string, 
           <button type="button" disabled={loading || !r?.policy} onClick={() => download('unread.yml', 'application/yaml', r!.policy!)}>Download policy</button>
         </div>
         <Problem error={error} />
-        {r && <p><strong>{Math.floor((100 * r.unreadBytes) / Math.max(1, r.bytes))} %</strong> of the bytes of {r.date} were not read. Reads are known for {counted(Math.floor(r.knownSeconds / 86400), 'day')}.</p>}
+        {r?.knownSeconds === 0 && <p>Reads are not known, so a metric that seems unread may have readers.</p>}
+        {r && r.knownSeconds > 0 && <p><strong>{Math.floor((100 * r.unreadBytes) / Math.max(1, r.bytes))} %</strong> of the bytes of {r.date} were not read in the last {lasting(Math.min(r.knownSeconds, parseInt(since) * 86400))}. Reads are known for {lasting(r.knownSeconds)}.</p>}
         {reasons.length > 0 && <div class="note">No policy is advised:<ul>{reasons.map((text) => <li key={text}>{visible(text)}</li>)}</ul></div>}
         {r?.broad?.map((b) => (
           <p key={b.selector} class="note">
@@ -53,7 +55,7 @@ export function Unread({ limit, onPick }: { limit: number; onPick(name: string, 
             </tbody>
           </table>
         )}
-        {r && <p class="note">{count(rows.length)} of {counted(r.metricCount, 'metric')}. The policy keeps unread metrics for two days, and leaves out new and built-in metrics. Varve never applies it by itself.</p>}
+        {r && <p class="note">{count(rows.length)} of {counted(r.metricCount, 'metric')}. The list has only the metrics with samples on {r.date}. The policy keeps unread metrics for two days, and leaves out new and built-in metrics. Varve never applies it by itself.</p>}
       </Card>
     </section>
   )

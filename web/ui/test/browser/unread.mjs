@@ -13,6 +13,7 @@ export async function unread(s) {
     await s.go(page, '#/cardinality')
     await card.getByText('recording began').waitFor()
     s.check(await card.getByRole('button', { name: 'Download policy' }).isDisabled(), 'a new server offers a policy')
+    await card.getByText(/not read in the last \d+ (s|min)/).waitFor()
     await look.check('unread-young')
 
     const metrics = [{ name: 'apiserver_watch_events_total', series: 41200, bytes: 9e7, unread: true }, { name: 'http_requests_total', series: 88000, bytes: 2e8, lastRead: '2026-12-27', by: 'dashboard' }]
