@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/prometheus/prompb"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/query/plan"
@@ -44,6 +45,7 @@ type recording struct {
 	name   string
 	labels labels.Labels
 	step   int64 // milliseconds
+	reads  []gap.Selection
 }
 
 // rangeDependent finds the functions that mean something else in a range query than in a rule.
@@ -70,8 +72,12 @@ func OpenRules(patterns []string, server *Target, f Filter, interval time.Durati
 				if call := rangeDependent.FindString(g.Inputs[i].Query); call != "" {
 					return nil, fmt.Errorf("%s: rule %s cannot be backfilled, because it uses %s", file.Path, r.Record, call)
 				}
-				rule := recording{g.Inputs[i], r.Record, g.RuleLabels(i), cmp.Or(time.Duration(g.Interval), interval).Milliseconds()}
-				if rule.readsItself() || g.CatchesUp() && slices.Contains(rule.Metrics, r.Record) {
+				reads, err := selectionsOf(g.Inputs[i].Query, f)
+				if err != nil {
+					return nil, fmt.Errorf("%s: rule %s: %w", file.Path, r.Record, err)
+				}
+				rule := recording{g.Inputs[i], r.Record, g.RuleLabels(i), cmp.Or(time.Duration(g.Interval), interval).Milliseconds(), reads}
+				if g.CatchesUp() && slices.Contains(rule.Metrics, r.Record) {
 					return nil, fmt.Errorf("%s: rule %s cannot be backfilled, because it reads its own results: use a file without this rule", file.Path, r.Record)
 				}
 				all = append(all, rule)
@@ -84,21 +90,49 @@ func OpenRules(patterns []string, server *Target, f Filter, interval time.Durati
 	return &backfill{server, f, inputsFirst(all), map[string]bool{}}, nil
 }
 
-// readsItself reports whether a selector names the rule's metric, and no label of the rule excludes
-// its results. One range query evaluates many rounds, so no round would see the round before it.
-func (r recording) readsItself() bool {
-	if !slices.Contains(r.Metrics, r.name) {
-		return false
-	}
-	expr, err := parser.NewParser(parser.Options{EnableExperimentalFunctions: true}).ParseExpr(r.Query)
+// selectionsOf returns what a query reads over the times of a filter. Only their ends are exact.
+func selectionsOf(query string, f Filter) ([]gap.Selection, error) {
+	expr, err := parser.NewParser(parser.Options{EnableExperimentalFunctions: true}).ParseExpr(query)
 	if err != nil {
-		return true
+		return nil, err
 	}
-	own := labels.NewBuilder(r.labels).Set(model.MetricNameLabel, r.name).Labels()
-	excludes := func(m *labels.Matcher) bool { return own.Has(m.Name) && !m.Matches(own.Get(m.Name)) }
-	return slices.ContainsFunc(parser.ExtractSelectors(expr), func(selector []*labels.Matcher) bool {
-		return !slices.ContainsFunc(selector, excludes)
+	parser.Inspect(expr, func(node parser.Node, _ []parser.Node) error {
+		if call, ok := node.(*parser.Call); ok && call.Func.Name == "info" { // For gaps, info reads all series.
+			names := slices.DeleteFunc(slices.Concat(parser.ExtractSelectors(&parser.Call{Args: call.Args[1:]})...),
+				func(m *labels.Matcher) bool { return m.Name != model.MetricNameLabel })
+			if len(names) == 0 {
+				names = append(names, labels.MustNewMatcher(labels.MatchEqual, model.MetricNameLabel, "target_info"))
+			}
+			*call = parser.Call{Func: &parser.Function{}, Args: parser.Expressions{call.Args[0], &parser.VectorSelector{LabelMatchers: names}}}
+		}
+		return nil
 	})
+	return gap.Selections(expr, f.Start, f.End, 0), nil
+}
+
+// checkUnread refuses a result that its own rule or an earlier one selects. One range query
+// evaluates many rounds, so that rule has run without the result.
+func (b *backfill) checkUnread(rule int, result map[string]recorded) error {
+	name := b.rules[rule].name
+	otherMetric := func(m *labels.Matcher) bool { return m.Name == model.MetricNameLabel && !m.Matches(name) }
+	for i, reader := range b.rules[:rule+1] {
+		for _, read := range reader.reads {
+			if slices.ContainsFunc(read.Matchers, otherMetric) {
+				continue
+			}
+			for _, s := range result {
+				switch {
+				case len(s.points) == 0 || int64(s.points[0].Timestamp) > read.Max || !labels.Selector(read.Matchers).Matches(s.labels):
+				case i == rule:
+					return fmt.Errorf("rule %s cannot be backfilled, because it reads its own result %s: use a file without this rule", name, s.labels)
+				default:
+					return fmt.Errorf("rule %[1]s cannot be backfilled, because rule %[2]s has already run without its result %[3]s: "+
+						"delete what this run has stored, then put %[1]s first, or leave out both rules if they read each other", name, reader.name, s.labels)
+				}
+			}
+		}
+	}
+	return nil
 }
 
 // inputsFirst puts each rule after the rules of other names that it reads. Apart from that, the
@@ -185,7 +219,11 @@ func (b *backfill) record(ctx context.Context, part Part, from, last int64, p *p
 	ask := func(from, last int64) ([]recorded, error) { return b.query(ctx, r, max(from-r.step, part.from), last) }
 	result, err := ask(from, last)
 	if err == nil {
-		return r.pack(p, result, from, last)
+		joined := r.relabel(result)
+		if err := b.checkUnread(part.index, joined); err != nil {
+			return err
+		}
+		return r.pack(p, joined, from, last)
 	}
 	warned, ok := errors.AsType[*incompleteError](err)
 	if !ok {
@@ -288,8 +326,8 @@ func (a rangeAnswer) series() ([]recorded, error) {
 }
 
 // pack adds the points from one time to another, and a stale marker wherever a series ends.
-func (r recording) pack(p *packer, result []recorded, from, to int64) error {
-	for _, s := range r.relabel(result) {
+func (r recording) pack(p *packer, result map[string]recorded, from, to int64) error {
+	for _, s := range result {
 		p.begin(s.labels)
 		for i, point := range s.points {
 			at, next := int64(point.Timestamp), to+r.step

@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -8,21 +9,39 @@ import (
 	"time"
 )
 
-func TestBackfillRefusesARuleThatReadsItself(t *testing.T) {
+func TestBackfillRefusesAResultThatWasAlreadyRead(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "rules.yml")
-	for expr, refused := range map[string]bool{
-		`total + orders or orders`:      true,
-		`total{verb="all",job="a"} + 1`: true,
-		`sum(total{verb=~"get|put"})`:   false,
-		`orders`:                        false,
+	const input = `{record: x, labels: {a: b}, expr: 'vector(1)'}, `
+	for rules, refused := range map[string]bool{
+		`{record: r, expr: 'r + x or x'}`:                             true,
+		`{record: r, expr: 'count by (a) ({a="b"})'}`:                 true,
+		`{record: r, expr: 'next or x'}, {record: next, expr: r + 1}`: true,
+		`{record: r, expr: 'r offset 1m or x'}`:                       true,
+		`{record: r, expr: 'r offset 1d or x'}`:                       false,
+		`{record: x, expr: 'sum without (a) (x{a!=""})'}`:             false,
+		`{record: r, expr: 'count({a="b"})'}`:                         false,
+		`{record: next, expr: r + 1}, {record: r, expr: x}`:           false,
 	} {
-		text := "groups: [{name: g, rules: [{record: total, labels: {verb: all}, expr: '" + expr + "'}]}]"
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		if err := os.WriteFile(path, []byte("groups: [{name: g, rules: ["+input+rules+"]}]"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, err := OpenRules([]string{path}, nil, Filter{Start: daysAgo(2), End: daysAgo(1)}, time.Minute)
-		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "its own results") {
-			t.Errorf("%s: got %v", expr, err)
+		n := newNode(t)
+		from, err := OpenRules([]string{path}, n.target(), Filter{Start: daysAgo(1).Add(-3 * time.Minute), End: daysAgo(1)}, time.Minute)
+		if err == nil {
+			_, err = Import(t.Context(), from, n.target(), Options{})
+		}
+		stored := n.contents(t)
+		if (err != nil) != refused || (len(stored) <= 4) != refused || refused && !strings.Contains(fmt.Sprint(err), "cannot be backfilled") {
+			t.Errorf("%s: got %v, and %d samples", rules, err, len(stored))
+		}
+	}
+}
+
+func TestInfoSelectsOnlyItsMetrics(t *testing.T) {
+	for query, want := range map[string]string{`info(x)`: "target_info", `info(x, {a="b"})`: "target_info", `info(x, {__name__="y"})`: "y"} {
+		got, err := selectionsOf(query, Filter{})
+		if err != nil || len(got) != 2 || got[0].Matchers[0].Value != "x" || got[1].Matchers[0].Value != want {
+			t.Errorf("%s selects %v (%v)", query, got, err)
 		}
 	}
 }
