@@ -47,8 +47,9 @@ type Answer struct {
 // Gaps tells a Ruler which samples may be missing. With the zero value none are.
 type Gaps struct {
 	Keeper Keeper
-	// Gather is Backend.Query that can leave out the further shards which do not respond. It may be nil.
-	Gather func(ctx context.Context, tenant series.TenantID, text string, at time.Time, partial bool) (Answer, error)
+	// Gather is Backend.Query that leaves out the further shards which do not respond. It may be nil.
+	// A lookback other than 0 replaces the engine's.
+	Gather func(ctx context.Context, tenant series.TenantID, text string, at time.Time, lookback time.Duration) (Answer, error)
 	// Lookback is that of the queries, and Region the label of this region's series.
 	Lookback time.Duration
 	Region   labels.Label

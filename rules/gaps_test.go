@@ -224,7 +224,7 @@ func TestRulesWithoutAShard(t *testing.T) {
 		inRegion(t, groups, func(_ *testing.T, n *node) {
 			var found atomic.Value
 			found.Store([]gap.Gap{})
-			n.options.Gaps.Gather = func(ctx context.Context, id series.TenantID, text string, at time.Time, _ bool) (a Answer, err error) {
+			n.options.Gaps.Gather = func(ctx context.Context, id series.TenantID, text string, at time.Time, _ time.Duration) (a Answer, err error) {
 				a.Found = found.Load().([]gap.Gap)
 				a.Vector, _, _, err = n.Query(ctx, id, text, at)
 				return a, err

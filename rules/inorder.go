@@ -24,6 +24,7 @@ import (
 //  3. A rule runs only once all earlier results are confirmed. It never replaces a value, so a round can be repeated.
 //  4. A round waits for its input. A former evaluator's writes end before its successor reads (inorder_wait.go).
 //  5. A round is given up only after its lost gap is stored.
+//  6. After an outage, a round looks back as far as its series were silent (inorder_silence.go).
 
 const (
 	// owedMax is how long a round stays owed.
@@ -52,6 +53,7 @@ type sequence struct {
 	unwritten bool
 	// recovered is the end of an outage whose backlog may still arrive, or zero.
 	recovered time.Time
+	watch     watch
 	failures  int
 	obstacle  error // of the last attempt
 }
@@ -137,6 +139,7 @@ func (g *Group) attempt(ctx context.Context) error {
 	s.next = s.next.Add(g.interval)
 	s.failures = 0
 	s.continues, s.ran = true, true
+	s.watch.endRound()
 	g.endRetired(ctx, now.UTC()) // An earlier definition may have left series and alerts.
 	g.saveAlerts(ctx, now.UTC())
 	g.send(ctx, now.UTC())

@@ -53,11 +53,10 @@ func (g *Group) resume(ctx context.Context) error {
 	return nil
 }
 
-// newestResult returns the time of a metric's last round within outageMax, or zero.
+// newestResult returns the time of a metric's last round, or zero.
 func (g *Group) newestResult(ctx context.Context, name string) (newest time.Time, err error) {
-	now := g.tenant.env.Now()
-	to := now.Add(g.interval) // The last evaluator's clock may be ahead.
-	for width := 3*g.interval + g.offset; err == nil && newest.IsZero() && now.Sub(to) < outageMax+g.offset; width *= 2 {
+	to := g.tenant.env.Now().Add(g.interval) // The last evaluator's clock may be ahead.
+	for width := 3*g.interval + g.offset; err == nil && newest.IsZero() && to.Unix() > 0; width *= 2 {
 		err = g.eachResult(ctx, name, to.Add(-width), to, func(_ labels.Labels, round time.Time, _ bool) {
 			newest = later(newest, round)
 		})

@@ -31,12 +31,20 @@ type counting struct {
 func whileCounting(t *testing.T, test func(t *testing.T, c *counting)) {
 	inRegion(t, nil, func(t *testing.T, n *node) {
 		c := &counting{node: n, count: -1}
+		n.options.Gaps.Gather = c.gather
 		time.Sleep(30 * time.Second)
 		n.start()
 		c.edit()
 		c.live(3)
 		test(t, c)
 	})
+}
+
+func (c *counting) gather(ctx context.Context, id series.TenantID, text string, at time.Time, lookback time.Duration) (a Answer, err error) {
+	from := c.Rules
+	from.Lookback = lookback
+	a.Vector, _, _, err = from.Query(ctx, id, text, at)
+	return a, err
 }
 
 // edit loads totalRules with some texts replaced.
@@ -94,6 +102,15 @@ func TestCatchUpIsExact(t *testing.T) {
 		},
 		"an input that ends in an outage": func(c *counting) { c.restart(1); c.wait(3) },
 		"a long silence":                  func(c *counting) { c.wait(70); c.count-- },
+		"an outage without scrapes":       func(c *counting) { c.restart(8) },
+		"two outages without scrapes":     func(c *counting) { c.restart(8); c.wait(4); c.restart(1) },
+		"a target that returns later than another": func(c *counting) {
+			c.restart(3)
+			for range 8 {
+				c.store(time.Now(), 0, "m", "pod", "other")
+				c.wait(1)
+			}
+		},
 		"a full disk": func(c *counting) {
 			c.send(0)
 			c.disk.full.Store(true)
@@ -172,6 +189,23 @@ func TestCatchUpNamesTheRoundsThatItGivesUp(t *testing.T) {
 			c.edit("1m,", "30m,")
 			c.restart(26 * 60)
 			c.wait(3)
+		},
+		"owed for more": func(c *counting) {
+			c.live(27)
+			c.edit("1m,", "30m,")
+			c.stop()
+			c.skew.Store(int64(100 * 24 * time.Hour))
+			c.start()
+			c.wait(3)
+		},
+		"arrived after":            func(c *counting) { c.restart(1); c.wait(4); c.send(4); c.live(2) },
+		"arrived after its rounds": func(c *counting) { c.restart(1); c.wait(4); c.send(4); c.wait(62) },
+		"cannot look back": func(c *counting) {
+			c.edit("anchored))", "anchored)) unless ended")
+			c.store(time.Now(), 1, "ended")
+			c.restart(8)
+			c.live(4)
+			c.wantShort(1, lostRounds)
 		},
 		"input has expired": func(c *counting) {
 			c.stop()

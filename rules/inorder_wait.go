@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
+
 	"github.com/varve-db/varve/gap"
 )
 
@@ -64,6 +66,9 @@ func (g *Group) awaitInput(ctx context.Context) error {
 			return err
 		}
 	}
+	if s.continues && !s.recovered.IsZero() {
+		s.watch.begin(now)
+	}
 	s.recovered = time.Time{}
 	return nil
 }
@@ -107,10 +112,10 @@ func (g *Group) awaitGaps(list *gap.List, found ...gap.Gap) error {
 
 // awaitBacklog fails until each series that the owed rounds read has ended, or has a sample from after the outage.
 func (g *Group) awaitBacklog(ctx context.Context) error {
-	round, chains := g.oldestOwed(), g.chains()
+	round := g.oldestOwed()
 	s := survey{input: input{resumed: true}, tenant: g.tenant, start: round.UnixMilli(), end: g.tenant.env.Now().UnixMilli()}
 	for _, read := range g.selections(round) {
-		if slices.ContainsFunc(chains.recorders(read.Matchers), func(l *link) bool { return l.group == g }) {
+		if g.records(read.Matchers) {
 			continue
 		}
 		if _, err := s.selector(ctx, read.Matchers, g.sequence.recovered.UnixMilli()); err != nil || !s.resumed {
@@ -118,6 +123,11 @@ func (g *Group) awaitBacklog(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// records reports whether a selector reads results of this group.
+func (g *Group) records(selector []*labels.Matcher) bool {
+	return slices.ContainsFunc(g.chains().recorders(selector), func(l *link) bool { return l.group == g })
 }
 
 // inputExpired reports whether retention may have removed input of a round since the round was due. A range

@@ -82,12 +82,13 @@ func newRules(d *definition.Group) []*rule {
 func (g *Group) evaluate(ctx context.Context, rule int, at time.Time) (promql.Vector, error) {
 	r := g.rules[rule]
 	list := g.tenant.env.Gaps.list()
-	answer, err := g.tenant.query(ctx, r.query, at.Add(-g.offset))
+	lookback, unwatched := g.watchInput(ctx, rule)
+	answer, err := g.tenant.query(ctx, r.query, at.Add(-g.offset), lookback)
 	r.samplesRead, r.series, r.warnings = answer.SamplesRead, len(answer.Vector), nil
 	r.gaps.lacksOwn = false
 	r.warn(answer.Warnings)
 	if g.sequence != nil {
-		err = cmp.Or(g.awaitGaps(list, answer.Found...), err)
+		err = cmp.Or(g.awaitGaps(list, answer.Found...), err, unwatched)
 	}
 	if err != nil {
 		return nil, err

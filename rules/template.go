@@ -221,7 +221,7 @@ func (e *expansion) reset(ctx context.Context, f field) {
 
 func (e *expansion) execute(ctx context.Context, text string, data any) (string, error) {
 	query := func(ctx context.Context, text string, at time.Time) (promql.Vector, error) {
-		answer, err := e.group.tenant.query(ctx, text, at)
+		answer, err := e.group.tenant.query(ctx, text, at, 0)
 		if e.rule != nil {
 			e.rule.warn(answer.Warnings)
 		}

@@ -84,7 +84,7 @@ func newTenant(env *environment, id series.TenantID) *tenant {
 
 // query waits for a slot of the tenant, then for one of the node. So one tenant's slow rules
 // leave room for the others.
-func (t *tenant) query(ctx context.Context, text string, at time.Time) (a Answer, err error) {
+func (t *tenant) query(ctx context.Context, text string, at time.Time, lookback time.Duration) (a Answer, err error) {
 	// A stored rule runs again after a restart, so its panic would keep the node down.
 	defer func() {
 		if cause := recover(); cause != nil {
@@ -99,7 +99,7 @@ func (t *tenant) query(ctx context.Context, text string, at time.Time) (a Answer
 		defer func() { <-slots }()
 	}
 	if gather := t.env.Gaps.Gather; gather != nil {
-		a, err = gather(ctx, t.id, text, at, true)
+		a, err = gather(ctx, t.id, text, at, lookback)
 	} else {
 		a.Vector, a.SamplesRead, a.Warnings, err = t.env.backend.Query(ctx, t.id, text, at)
 	}

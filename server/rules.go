@@ -130,11 +130,16 @@ type ruleBackend struct {
 
 // Query implements rules.Backend.
 func (b ruleBackend) Query(ctx context.Context, id series.TenantID, text string, at time.Time) (promql.Vector, int64, []string, error) {
-	a, err := b.gather(ctx, id, text, at, false)
+	a, err := b.ask(ctx, id, text, at, false)
 	return a.Vector, a.SamplesRead, a.Warnings, err
 }
 
-func (b ruleBackend) gather(ctx context.Context, id series.TenantID, text string, at time.Time, partial bool) (a rules.Answer, err error) {
+func (b ruleBackend) gather(ctx context.Context, id series.TenantID, text string, at time.Time, back time.Duration) (rules.Answer, error) {
+	b.from.Lookback = back
+	return b.ask(ctx, id, text, at, true)
+}
+
+func (b ruleBackend) ask(ctx context.Context, id series.TenantID, text string, at time.Time, partial bool) (a rules.Answer, err error) {
 	if id, err = b.local(id); err != nil {
 		return a, err
 	}

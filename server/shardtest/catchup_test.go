@@ -81,6 +81,29 @@ func TestCatchUpKeepsTotalsExact(t *testing.T) {
 	}
 }
 
+func TestCatchUpLooksBackOverAnOutage(t *testing.T) {
+	withFleet(t, layout{shards: []int{1, 1}, flags: []string{"--query.lookback-delta=20s"}}, func(f *fleet) {
+		f.share(false)
+		f.await("the level of all nodes", func() bool {
+			return f.ask(1, http.MethodPost, "/config/v1/rules/x", fmt.Sprintf(totalGroup, 0)).code == http.StatusAccepted
+		})
+		scrape := func(count int, pause time.Duration) {
+			time.Sleep(15 * time.Second)
+			for pod := range 8 {
+				f.write(1, fmt.Sprintf("requests_total{pod=\"%d\"} %d\n", pod, count))
+			}
+			time.Sleep(pause)
+		}
+		scrape(0, 15*time.Second)
+		f.kill(1, 2)
+		time.Sleep(10 * time.Minute)
+		f.start(1, 2)
+		f.awaitReady(1, 2)
+		scrape(5, 50*time.Second)
+		f.wantValue(1, "sum(last_over_time(total0[1m]))", 40)
+	})
+}
+
 // whilePodsRun sends the samples of scrapePods in order, to any node that takes them.
 func (f *fleet) whilePodsRun(do func()) (total int) {
 	ctx, cancel := context.WithCancel(f.t.Context())

@@ -27,6 +27,8 @@ type Rules struct {
 	Engine func() *query.Engine
 	// Observer sees each query. It may be nil.
 	Observer query.Observer
+	// Lookback replaces the engine's, unless it is 0.
+	Lookback time.Duration
 }
 
 // NewRules returns db with an engine of default limits. Subqueries without a step use step.
@@ -43,7 +45,7 @@ func (r Rules) Query(ctx context.Context, tenant series.TenantID, text string, a
 
 // QueryFrom is Query over any storage.
 func (r Rules) QueryFrom(ctx context.Context, from storage.Queryable, text string, at time.Time) (promql.Vector, int64, []string, error) {
-	result, err := r.Engine().Run(ctx, from, query.Request{Query: text, Start: at, Observer: r.Observer})
+	result, err := r.Engine().Run(ctx, from, query.Request{Query: text, Start: at, Lookback: r.Lookback, Observer: r.Observer})
 	if err != nil {
 		return nil, 0, nil, err
 	}
