@@ -2,6 +2,7 @@ package server
 
 import (
 	"path/filepath"
+	"slices"
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/query/reads"
@@ -15,7 +16,7 @@ func (b *base) openRecorder(group lead.Group) part {
 	o := reads.Options{
 		Off: !b.config.Query.Usage.Record, Rows: b.rows, Group: group, Further: !b.common.directory().InFirstShard(),
 		Note: retain.ReadNote(dir), Keep: func(note []byte) error { return retain.WriteNote(dir, note) },
-		Origin: int64(b.origin), Now: b.node.options.Now, Log: b.node.log,
+		Origin: int64(b.origin), Now: b.node.options.Now, Log: b.node.log, Regions: b.regions.sharing,
 	}
 	if b.common != nil {
 		o.Name = b.common.Name()
@@ -28,4 +29,12 @@ func (b *base) openRecorder(group lead.Group) part {
 	}
 	b.reads.recorder = r
 	return part{name: "reads", jobs: []job{{"reads", r.Run}}, findings: r.Findings, close: infallible(r.Close)}
+}
+
+// sharing returns the peers that this region's line for a tenant names.
+func (r *regions) sharing(tenant string) []string {
+	if r.samples == nil {
+		return nil
+	}
+	return slices.DeleteFunc(r.link.Peers(), func(peer string) bool { return !r.samples.Allows(peer, tenant) })
 }

@@ -69,6 +69,10 @@ func TestExamples(t *testing.T) {
 				t.Fatalf("%s: %v", page, err)
 			}
 			t.Logf("%d steps run, %d blocks are marked and skipped", len(steps), skipped)
+			const day = 24 * time.Hour
+			if left := time.Until(time.Now().Truncate(day).Add(day)); filepath.Base(page) == "COST.md" && left < time.Minute {
+				time.Sleep(left) // The page's read counts only for its UTC day.
+			}
 			if len(steps) > 0 {
 				follow(t, page, steps)
 			}

@@ -71,7 +71,8 @@ func newWorld(t testing.TB, names ...string) *world {
 	w := &world{TB: t, now: time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)}
 	o := Options{
 		Name: "leader", Rows: memkv.New(memkv.Options{}), Group: lead.Alone, Nodes: func() []Node { return w.nodes },
-		Keep: func([]byte) error { return nil }, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler),
+		Regions: func(string) []string { return nil },
+		Keep:    func([]byte) error { return nil }, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler),
 	}
 	w.leader = Open(o)
 	o.Name, o.Further = "node", true

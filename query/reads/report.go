@@ -110,6 +110,10 @@ func (r *Recorder) Report(ctx context.Context, q Question) (*Report, annotations
 	}
 	s.readRows(rows)
 	s.readStanding()
+	if peers := r.o.Regions(q.Tenant); len(peers) > 0 {
+		s.report.Missed = append(s.report.Missed,
+			"the tenant is shared with other regions, whose reads are unknown here: "+strings.Join(peers, ", "))
+	}
 	for _, step := range []func(context.Context) error{s.measure, s.findOld, s.resolve} {
 		if err := step(ctx); err != nil {
 			return nil, nil, err

@@ -125,6 +125,25 @@ func TestEachWayOfReadingKeepsAMetric(t *testing.T) {
 	})
 }
 
+func TestAnotherRegionAndAPendingGapForbidThePolicy(t *testing.T) {
+	withEUAndUS(t, layout{}, layout{}, func(w *globe, eu, us *fleet) {
+		const accepting = "5s&accept_missed=true"
+		eu.writeOld(1, []string{"read", "unread"})
+		eu.usage(1, "5s")
+		time.Sleep(10 * time.Second)
+		eu.get(1, instant("read", time.Now()))
+		if r := eu.usage(1, "5s"); r.Policy != "" || len(eu.usage(1, "5s", orgIDHeader, "private").Missed) > 0 {
+			eu.t.Errorf("only a shared tenant must be refused: %+v", r)
+		}
+		eu.contains("the accepted policy", eu.usage(1, accepting).Policy, "|unread", "unknown here: us")
+		w.cut(eu, us, true)
+		cut := eu.awaitRegionGaps(2*time.Minute, "cut away us")[0]
+		if r := eu.usage(1, accepting); r.Policy != "" || !strings.Contains(fmt.Sprint(r.Obstacles), cut.Text) {
+			eu.t.Errorf("at a pending gap: %+v", r)
+		}
+	})
+}
+
 // expressionsIn returns those of a rule file or a dashboard, without Grafana's variables.
 func expressionsIn(n *yaml.Node) (all []string) {
 	for i, child := range n.Content {
