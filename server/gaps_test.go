@@ -99,4 +99,18 @@ func TestASingleNodeTellsOfWhatItsStoreHasLost(t *testing.T) {
 	tellsOfKeys(true)
 	n.do("POST", "/api/v1/admin/cluster/accept_loss?name=all", "").want(t, "the acceptance", 200, "shard/1")
 	tellsOfKeys(false)
+
+	n.do("PUT", "/kv/v1/redis:0/k", "v").want(t, "a key in memory", 201, "")
+	entry := keyspace.AppendString([]byte{keyspace.Catalog}, "redis:1")
+	editStopped(t, n, folder, func(store *pebblekv.Store) error { return kv.Put(store, entry, []byte("nonsense"), kv.Sync) })
+	n = start()
+	n.get("/kv/v1/redis:0/k").want(t, "a key beside a damaged row", 200, "v")
+	tellsOfKeys(true)
+	editStopped(t, n, folder, func(store *pebblekv.Store) error {
+		var b kv.Batch
+		b.Delete(entry)
+		return store.Apply(&b, kv.Sync)
+	})
+	n = start()
+	tellsOfKeys(true) // The loss outlasts the damaged row.
 }

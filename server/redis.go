@@ -64,7 +64,7 @@ func (v *values) redisPart(ctx context.Context) (*keyspaces.Service, part, error
 		options.Member = v.base.common.Member
 		options.Settle = v.agreement.Obey
 	}
-	service, err := keyspaces.Open(ctx, options, v.units)
+	service, err := keyspaces.Open(ctx, options, v.units, v.losses.NoteDamage)
 	if err != nil {
 		return nil, part{}, err
 	}
@@ -76,7 +76,7 @@ func (v *values) redisPart(ctx context.Context) (*keyspaces.Service, part, error
 	}
 	p := part{
 		name: "keyspaces", earlyJobs: []job{{"keyspaces", service.Run}}, recovered: service.Started, routes: []door.Route{status},
-		follow: service.Follow, save: service.Save, close: service.Close,
+		follow: service.Follow, save: service.Save, close: service.Close, findings: service.Findings,
 	}
 	if v.base.common == nil {
 		p.reload = func(c config.Config) error { return service.Reload(c.Redis) }

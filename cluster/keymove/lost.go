@@ -73,9 +73,9 @@ func (v *Mover) lostRows() map[placement.Name]time.Time {
 	return since
 }
 
-// setBack returns the time of the row, or zero. Only a start writes it, so an absent one stays absent.
+// setBack returns the time of the row, or zero. Only a start and NoteDamage write it.
 func (v *Mover) setBack() (at time.Time) {
-	if v.current.Load() || v.o.Rows == nil || !v.o.Directory.InFirstShard() {
+	if v.current.Load() && !v.damaged.Load() || v.o.Rows == nil || !v.o.Directory.InFirstShard() {
 		return at
 	}
 	row, err := v.o.Rows.Get(setBackKey)
@@ -84,6 +84,18 @@ func (v *Mover) setBack() (at time.Time) {
 	}
 	v.current.Store(errors.Is(err, kv.ErrNotFound))
 	return at
+}
+
+// NoteDamage records a loss of any keys of a single node, unless it has that record.
+func (v *Mover) NoteDamage(now time.Time) error {
+	v.damaged.Store(true)
+	if !v.setBack().IsZero() {
+		return nil
+	}
+	var b kv.Batch
+	SetBack(&b, now)
+	b.UseReserve()
+	return v.o.Rows.Apply(&b, kv.Sync)
 }
 
 // HasLosses reports whether Losses has any. Without one it neither allocates nor reads the store.

@@ -67,6 +67,7 @@ type Mover struct {
 	job     atomic.Pointer[job] // nil unless this node leads the first shard
 	losses  atomic.Pointer[losses]
 	current atomic.Bool // The store has no row of SetBack.
+	damaged atomic.Bool // NoteDamage may have written that row since.
 
 	mu   sync.Mutex
 	busy map[placement.Name]chan struct{} // closed when the step for a name ends

@@ -25,7 +25,7 @@ var methodAccept = call.JSONMethod[string, []string]{Name: "accept-loss", At: ca
 const (
 	acceptWait = 10 * time.Second
 	// lossWarning has neither name nor time, so a response of several shards has it once.
-	lossWarning = "keys or documents may be missing or outdated, because a store was restored, reset or given up: see varve status"
+	lossWarning = "keys or documents may be missing or outdated, because a store was damaged, restored, reset or given up: see varve status"
 )
 
 func lossName(name placement.Name) string { return string(name.Kind) + "/" + name.Name }
@@ -55,6 +55,20 @@ func (l Losses) Covers(keyspace string) bool {
 	return mover != nil && mover.HasLosses() && !mover.LostAt(keyspaceName(keyspace)).IsZero()
 }
 
+// Unaccepted reports whether this shard has a loss that nobody has accepted. It is true while that is unknown.
+func (l Losses) Unaccepted() bool {
+	mover := l.mover()
+	return mover == nil || mover.HasLosses()
+}
+
+// NoteDamage records that a single node has skipped damaged keys. A member fetches them from a replica.
+func (l Losses) NoteDamage(now time.Time) error {
+	if l.placer != nil {
+		return nil
+	}
+	return l.alone.NoteDamage(now)
+}
+
 func keyspaceName(name string) placement.Name {
 	return placement.Name{Kind: placement.Keyspace, Name: name}
 }
@@ -63,7 +77,7 @@ func keyspaceName(name string) placement.Name {
 func (l Losses) Findings(context.Context) []health.Finding {
 	f := health.Finding{
 		Part: "keys", Kind: "keys-lost", Severity: health.Warning, Figure: "Keys lost", Link: "#/cluster",
-		Text: "Keys or documents may be missing or outdated, because a store was restored, reset or given up.",
+		Text: "Keys or documents may be missing or outdated, because a store was damaged, restored, reset or given up.",
 		Advice: "Import what is missing, and run varve cluster accept-loss with a name, or with all. " +
 			"See docs/operating/SHARD-FAILURES.md#lost-keys",
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/model/space/journal"
@@ -108,9 +109,23 @@ func (s *Set) warnOfHidden(ids []uint32) {
 			return false
 		})
 	}
+	s.inherited.hidden = hidden
 	if len(hidden) > 0 {
 		o.Log.Warn("redis.databases or durability none hides stored keys: undo the change to get them back", "databases", hidden)
 	}
+}
+
+// Findings names the databases that had hidden keys at Open.
+func (s *Set) Findings() (found []health.Finding) {
+	for _, n := range s.inherited.hidden {
+		found = append(found, health.Finding{
+			Part: "keys", Kind: "keys-hidden", Severity: health.Warning,
+			Text: fmt.Sprintf("Database %d has stored keys that redis.databases or the durability none hides.", n),
+			Advice: "Undo that setting to get the keys back. To remove them, then run FLUSHDB and change the setting again. " +
+				"See docs/keys/IN-MEMORY.md#a-policy-for-each-database",
+		})
+	}
+	return found
 }
 
 func (e catalogEntry) key() []byte {

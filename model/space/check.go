@@ -3,6 +3,7 @@ package space
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 
 	"github.com/varve-db/varve/kv"
@@ -44,6 +45,9 @@ func CheckRow(key, value []byte) error {
 func (o *Options) damaged(key []byte, err error) {
 	if o.disk != nil && o.disk.Doubt(append([]byte{keyspace.Structures}, key...), err) != nil {
 		return
+	}
+	if note := o.Counters.NoteDamage; note != nil {
+		err = errors.Join(err, note(o.Now()))
 	}
 	if o.Counters.DamagedRows.Add(1) <= damageLoggedMax {
 		o.Log.Error("damaged row of a memory keyspace is skipped", "key", fmt.Sprintf("%.128q", key), "error", err)

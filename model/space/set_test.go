@@ -126,6 +126,21 @@ func TestHiddenKeysAreNamed(t *testing.T) {
 	if !strings.Contains(log.String(), `databases="[0 9]"`) {
 		t.Errorf("the log says %s", &log)
 	}
+	for _, n := range []int{0, 9} {
+		s = openSet(t, store, Options{Policies: policies})
+		if found := s.Findings(); len(found) == 0 || !strings.HasPrefix(found[0].Text, fmt.Sprint("Database ", n)) {
+			t.Errorf("database %d: %v", n, found)
+		}
+		must(t, s.Close())
+		s = openSet(t, store, Options{})
+		do(t, s, n, "FLUSHDB")
+		must(t, s.Close())
+	}
+	s = openSet(t, store, Options{Policies: policies})
+	if found := s.Findings(); len(found) > 0 {
+		t.Errorf("after FLUSHDB: %v", found)
+	}
+	must(t, s.Close())
 }
 
 func TestExpiryAndTheClock(t *testing.T) {

@@ -26,6 +26,7 @@ type inheritance struct {
 	bytes    atomic.Int64 // not yet folded; they do not hold writers back
 	folded   chan struct{}
 	turn     chan uint64 // of the loaders; it passes on the seed of the last step
+	hidden   []int       // the databases whose stored keys the options put out of reach
 }
 
 // inherit reads the log. It folds a short one at once, and a damaged one too: nothing may be

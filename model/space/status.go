@@ -17,6 +17,9 @@ type Counters struct {
 	CheckpointNanoseconds atomic.Int64
 	DamagedRows           atomic.Int64
 	RoomWaits             atomic.Int64 // of writers, for a checkpoint that lets keys be dropped
+
+	// NoteDamage stores the fact that DamagedRows has grown, since a checkpoint removes a damaged record. It may be nil.
+	NoteDamage func(now time.Time) error
 }
 
 // Persistence is the state of the log.

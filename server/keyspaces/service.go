@@ -101,8 +101,10 @@ type Service struct {
 }
 
 // Open takes the ports. Clients wait until Run. Units is nil on a node that is alone.
-func Open(ctx context.Context, o Options, units *unit.Catalog) (s *Service, err error) {
+// noteDamage is that of space.Counters.
+func Open(ctx context.Context, o Options, units *unit.Catalog, noteDamage func(time.Time) error) (s *Service, err error) {
 	s = &Service{options: o, group: o.Member.Keyspaces(), own: o.Member.Keyspaces(), wanted: make(chan struct{})}
+	s.counters.NoteDamage = noteDamage
 	s.declaring = make(sleep.Mutex, 1)
 	s.relay = port.Relay{Section: "redis", Gate: o.Gate, Group: s.group, Protocol: relayProtocol}
 	s.topics.Store(int64(o.TopicsDatabase))

@@ -1,12 +1,14 @@
 package keyspaces
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"time"
 	"unicode/utf8"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/space"
 )
@@ -146,4 +148,12 @@ func readable(text string) string {
 		return strconv.Quote(text)
 	}
 	return text
+}
+
+// Findings returns those of the keyspaces, if this node serves them.
+func (s *Service) Findings(context.Context) []health.Finding {
+	if term := s.Current(); term != nil {
+		return term.Set.Findings()
+	}
+	return nil
 }
