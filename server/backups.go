@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/policies"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/model/blob"
 	"github.com/varve-db/varve/query/watch"
 	"github.com/varve-db/varve/server/config"
 )
@@ -28,6 +29,8 @@ func newTaker(b *base, save []func() error, copied *copies.Service, placer *poli
 		Now: b.node.options.Now, Random: b.node.options.Random, Log: b.node.log,
 		Checkpoint: func(dir string) error { return b.store.Checkpoint(filepath.Join(dir, config.StoreFolder)) },
 		Verify:     func(ctx context.Context) error { return b.damage.verify(ctx, b.store) },
+		Dropped:    func() []string { return blob.BackupLacks(b.store) },
+		Notes:      func() []string { return blob.BackupNotes(b.store) },
 		Damage: func() ([]string, error) {
 			known, err := damageOf(b.store, b.db)()
 			return known.places(), err

@@ -19,11 +19,14 @@ func (v *values) blobsParts() (store *blob.Store, large, uploads part, _ error) 
 		return nil, large, uploads, fmt.Errorf("kv.s3.endpoint: %w", err)
 	}
 	options := blob.Options{
-		Objects: s3.New(client, s3client.PartBytes), KeepObjects: c.KeepObjects, Group: v.own,
+		Objects: s3.New(client, s3client.PartBytes), KeepObjects: c.KeepObjects, Group: v.own, Hold: v.losses.Unaccepted,
 		Replicated: v.transactions.Replicated(), Head: record.Head, Now: n.options.Now, Log: n.log, Registerer: n.registry,
 	}
 	if v.base.common == nil {
 		options.Disk = v.base.store
+	}
+	if backups := v.base.config.Backup; backups.To != "" {
+		options.BackupsKept = backups.Schedule.Span(n.options.Now(), backups.Keep)
 	}
 	store = blob.New(v.base.values, options)
 	uploads = part{name: "uploads", close: infallible(func() {
@@ -31,7 +34,7 @@ func (v *values) blobsParts() (store *blob.Store, large, uploads part, _ error) 
 		client.Close()
 	})}
 	return store, part{
-		name: "large values", jobs: []job{{"large values", store.Run}}, close: infallible(store.Close),
+		name: "large values", jobs: []job{{"large values", store.Run}}, close: infallible(store.Close), findings: store.Findings,
 		follow: func(c config.Config) error {
 			store.SetKeepObjects(c.Blobs.KeepObjects)
 			return nil

@@ -120,7 +120,13 @@ func (b *Backups) ServeLease(request *fasthttp.RequestCtx) (any, *door.Refusal) 
 	if err := b.taker.options.Verify(ctx); err != nil {
 		return nil, door.Unavailable("verify the store: %v", err)
 	}
-	return b.taker.serve(request, b.Leases.grant)
+	return b.taker.serve(request, func(allowed Tolerance) (Taken, error) {
+		taken, err := b.Leases.grant(allowed)
+		if notes := b.taker.options.Notes; err == nil && notes != nil {
+			taken.Notes = notes()
+		}
+		return taken, err
+	})
 }
 
 // ServeStatus returns the settings and the job's status.

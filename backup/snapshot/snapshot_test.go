@@ -159,3 +159,14 @@ func TestAStopEndsTheVerification(t *testing.T) {
 	n.ask(n.ServeLease, "", 503, "verify the store: the node stops")
 	n.ask(n.ServeBackUp, "", 503, "the backup was ended: the node stops")
 }
+
+func TestAStaleSnapshotSaysWhatWasDroppedAheadOfTheLog(t *testing.T) {
+	n := open(t, t.TempDir(), "")
+	n.behind = time.Minute
+	for _, states := range [][2][]string{{{"hollow"}, nil}, {nil, {"hollow"}}} {
+		dropped := states[0]
+		n.taking = func() { dropped = states[1] }
+		n.taker.options.Dropped = func() []string { return dropped }
+		n.ask(n.taker.ServeTake, "stale=1h", 200, "hollow")
+	}
+}

@@ -42,6 +42,8 @@ type Taken struct {
 	// Stale is the time of which it may lack the writes; empty: it is current.
 	Stale    string   `json:"stale,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Notes say what a good snapshot relies on. Only a lease has them.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // ErrNotTaken means that this node cannot give the snapshot that is asked for. Another may.
@@ -63,6 +65,8 @@ type Options struct {
 	Damage     func() ([]string, error)    // the damaged places that the store knows
 	Pending    func() error                // the queued damage; it may be nil
 	Lacks      func() []string             // what only other nodes have; it may be nil
+	Dropped    func() []string             // what a stale member has removed ahead of its log; it may be slow, or nil
+	Notes      func() []string             // for Taken.Notes; it may be nil
 	Now        func() time.Time
 	Random     func() uint64
 	Log        *slog.Logger
@@ -138,14 +142,26 @@ func (t *Taker) Take(ctx context.Context, allowed Tolerance, prefix string) (tak
 		}
 	}
 	taken.Name = fmt.Sprintf("%s%s-%016x", prefix, t.options.Now().UTC().Format("20060102T150405Z0700"), t.options.Random())
+	dropped := t.dropped(taken)
 	if err := t.copyInto(t.Path(taken.Name)); err != nil {
 		return taken, err
 	}
+	if len(dropped) == 0 { // The member may drop content, or catch up, during the copy.
+		dropped = t.dropped(taken)
+	}
+	taken.Warnings = append(taken.Warnings, dropped...)
 	t.options.Log.Info("snapshot taken", "name", taken.Name)
 	for _, warning := range taken.Warnings {
 		t.options.Log.Warn("snapshot is incomplete", "name", taken.Name, "reason", warning)
 	}
 	return taken, nil
+}
+
+func (t *Taker) dropped(taken Taken) []string {
+	if taken.Stale == "" || t.options.Dropped == nil {
+		return nil
+	}
+	return t.options.Dropped()
 }
 
 // Path returns the folder of a snapshot.

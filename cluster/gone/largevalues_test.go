@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"net"
+	"strings"
 	"testing"
 
 	"github.com/varve-db/varve/kv"
@@ -67,5 +68,8 @@ func TestFullNodeDropsOnlyWhatTheLeaderHasDeleted(t *testing.T) {
 	}
 	if err := errors.Join(blob.Verify(full, live), blob.Verify(full, uploading)); err != nil || blob.Verify(full, deleted) == nil {
 		t.Errorf("the deleted value is there, or another one is not: %v", err)
+	}
+	if got := blob.BackupLacks(full); len(got) != 1 || !strings.Contains(got[0], " 1 large value,") || blob.BackupLacks(leader) != nil {
+		t.Errorf("a backup of the follower says %q, and one of the leader %q", got, blob.BackupLacks(leader))
 	}
 }

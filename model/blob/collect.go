@@ -127,7 +127,7 @@ func (s *Store) removeUpload(store kv.Store, mark note) error {
 // collectObjects deletes the objects that are due and that no Reader of this node uses. A row
 // goes after its object; after a failure it moves to a later time, so that it blocks no others.
 func (s *Store) collectObjects(ctx context.Context, store kv.Store) error {
-	if s.options.Objects == nil {
+	if s.options.Objects == nil || s.held() {
 		return nil
 	}
 	upper := retiredKey(s.options.Now().Add(time.Millisecond), id{})

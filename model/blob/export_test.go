@@ -57,3 +57,6 @@ func (k *oneKey) PutHeadFirst(v Value) error {
 	b.Set(headKey, u.head.encode())
 	return k.store.Apply(&b, kv.Sync)
 }
+
+// SetHold replaces Options.Hold.
+func (k *oneKey) SetHold(held bool) { k.options.Hold = func() bool { return held } }

@@ -402,3 +402,15 @@ func TestSilentObjectStoreDelaysNoChunks(t *testing.T) {
 		}
 	}
 }
+
+func TestHeldObjectsAreDeletedLater(t *testing.T) {
+	e := newExternal(t, s3client.Options{})
+	e.SetHold(true)
+	e.MustPut(e.value(blob.Content(1, 5000), true))
+	e.MustPut(e.value(blob.Content(2, 5000), true))
+	if err := e.later(); err != nil || len(e.objects()) != 2 || len(e.Findings(t.Context())) != 1 {
+		t.Errorf("objects %q, findings %v, %v", e.objects(), e.Findings(t.Context()), err)
+	}
+	e.SetHold(false)
+	e.wantObjects(1)
+}

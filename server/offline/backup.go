@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -22,6 +23,7 @@ import (
 	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/pebblekv"
+	"github.com/varve-db/varve/model/blob"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/keyspaces"
 	"github.com/varve-db/varve/server/retain"
@@ -90,7 +92,7 @@ type Backup struct {
 type snapshot struct {
 	dir      string
 	release  func() error
-	notes    []string // warnings that leave the backup a good one
+	Notes    []string `json:"notes,omitempty"` // warnings that leave the backup a good one
 	Stale    string   `json:"stale,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -119,7 +121,7 @@ func (b Backup) Run(ctx context.Context) (err error) {
 	options := b.Options
 	options.Progress = b.progress("backed up")
 	options.Warnings = taken.Warnings
-	result := backup.Result{Warnings: append(taken.notes, taken.Warnings...)}
+	result := backup.Result{Warnings: append(taken.Notes, taken.Warnings...)}
 	lock := backup.Lock{Holder: fmt.Sprintf("%s%016x", backup.CommandHolder, options.Random()), Work: backup.CommandBackup, Now: options.Now}
 	err = lock.Hold(ctx, to, func(ctx context.Context) (err error) {
 		result.Report, err = backup.Save(ctx, os.DirFS(taken.dir), to, options)
@@ -194,8 +196,9 @@ func (b Backup) snapshotOffline(ctx context.Context, taken *snapshot) (dir strin
 	if err != nil {
 		return "", err
 	}
+	taken.Notes = blob.BackupNotes(store)
 	if replicated {
-		taken.notes = []string{"the folder is of a cluster's node; " + Age(was, b.Options.Now())}
+		taken.Notes = append(taken.Notes, "the folder is of a cluster's node; "+Age(was, b.Options.Now()))
 	}
 	flaws, err := store.VerifyTables(ctx)
 	if err != nil {
@@ -213,7 +216,7 @@ func (b Backup) snapshotOffline(ctx context.Context, taken *snapshot) (dir strin
 		if err != nil {
 			return "", err
 		}
-		taken.Warnings = append(taken.Warnings, lacks...)
+		taken.Warnings = slices.Concat(taken.Warnings, lacks, blob.BackupLacks(store))
 	}
 	dir = filepath.Join(b.Path, config.SnapshotFolder, fmt.Sprintf("backup-%016x", b.Options.Random()))
 	if err := os.MkdirAll(dir, 0o750); err != nil {
