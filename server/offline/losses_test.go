@@ -158,6 +158,9 @@ func (l *lossLedger) repair(t *testing.T, dir string) {
 		l.withLoss++
 		accepted, err := runRepair(t, dir, true)
 		must(t, err)
+		if saved, err := os.ReadFile(filepath.Join(accepted.Kept, "LOST.txt")); !strings.Contains(string(saved), report.text()) {
+			t.Errorf("the saved list is %q: %v", saved, err)
+		}
 		if accepted.Repaired, accepted.Kept = false, ""; !reflect.DeepEqual(accepted, report) {
 			t.Errorf("the list was\n%+v\nand with the loss accepted\n%+v", report, accepted)
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -157,6 +158,11 @@ func (r Repair) finish(old *pebblekv.Salvage, report repairReport, loss bool) er
 		return err
 	}
 	report.Repaired = true
+	if loss { // Nothing else names the lost keys.
+		if err := os.WriteFile(filepath.Join(report.Kept, "LOST.txt"), []byte(report.text()), 0o600); err != nil {
+			fmt.Fprintln(r.Progress, "keep the list of losses, which is not saved:", err)
+		}
+	}
 	return r.write(report)
 }
 
@@ -186,6 +192,11 @@ func (r Repair) write(report repairReport) error {
 		encoder.SetIndent("", "  ")
 		return encoder.Encode(report)
 	}
+	_, err := io.WriteString(r.Out, report.text())
+	return err
+}
+
+func (report *repairReport) text() string {
 	var s strings.Builder
 	for _, d := range report.Damage {
 		fmt.Fprintf(&s, "damaged: %s, offset %d: %s\n", d.File, d.Offset, d.Reason)
@@ -210,6 +221,5 @@ func (r Repair) write(report repairReport) error {
 	if report.Disowned {
 		s.WriteString(adviceDisowned + "\n")
 	}
-	_, err := io.WriteString(r.Out, s.String())
-	return err
+	return s.String()
 }
