@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -255,7 +256,15 @@ func (p *Prometheus) Load(from Sources) (Config, error) {
 		}
 		delete(wanted, name)
 	}
-	return loadWanted(Sources{Args: args, Env: from.Env, ReadFile: file.replacing(path, from.ReadFile)}, wanted, omitted)
+	c, err := loadWanted(Sources{Args: args, Env: from.Env, ReadFile: file.replacing(path, from.ReadFile)}, wanted, omitted)
+	wal := filepath.Join(p.Folder, "wal")
+	if segments, _ := os.ReadDir(wal); err == nil && p.Agent && len(segments) > 0 { // It is no setting, so config.strict allows it.
+		*c.Scrape.omitted = append(*c.Scrape.omitted, Omission{
+			Name: wal, File: commandLine, Line: 1,
+			Reason: "Varve does not send what Prometheus has left in this log: look for a hole at the destination, then delete the folder",
+		})
+	}
+	return c, err
 }
 
 // wanted returns the settings that Prometheus's defaults, flags and file stand for. Defaults have no place.

@@ -125,3 +125,15 @@ func FuzzPrometheus(f *testing.F) {
 		}
 	})
 }
+
+func TestTheLogOfAnAgentIsListedAsLeftOut(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.MkdirAll(filepath.Join("old", "wal", "checkpoint.1"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for line, want := range map[string]int{"--agent --storage.agent.path=old": 1, "--agent": 0, "--storage.tsdb.path=old": 0} {
+		if c, err := loadPrometheus(line, "", "VARVE_CONFIG_STRICT=true"); err != nil || len(c.Omitted()) != want {
+			t.Errorf("%s: %v, %v", line, c.Omitted(), err)
+		}
+	}
+}
