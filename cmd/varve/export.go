@@ -73,7 +73,7 @@ func (e *exporter) run(ctx context.Context, _ []string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(e.stderr, "exported %s, %.1f MiB in %s\n",
+	fmt.Fprintf(e.stderr, "exported %s, %.1f MiB in %s (the format has no exemplars, start timestamps or metadata)\n",
 		readable.Plural(done.Lines, "line"), float64(done.Bytes)/(1<<20), done.Took.Round(time.Millisecond))
 	if done.Caveat != "" {
 		fmt.Fprintln(e.stderr, "varve: warning:", terminal.Text(done.Caveat))

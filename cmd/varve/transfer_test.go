@@ -144,6 +144,9 @@ func TestMoveAPrometheus(t *testing.T) {
 			t.Errorf("%s: the file gives another answer", question)
 		}
 	}
+	if _, said, err := exportFrom(t, "--url="+first, "--match=moved_total"); err != nil || !strings.Contains(said, "no exemplars") {
+		t.Errorf("the summary does not say what the format lacks: %s, %v", said, err)
+	}
 	if _, said, err := exportFrom(t, "--url="+first); err == nil || !strings.Contains(err.Error(), "native histogram samples were left out") || !strings.Contains(said, "exported 1 line,") {
 		t.Errorf("got %s, %v", said, err)
 	}
