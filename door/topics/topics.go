@@ -78,6 +78,7 @@ type groupAnswer struct {
 	Lag           int              `json:"lag"`
 	Pending       int              `json:"pending"`
 	OldestAge     float64          `json:"oldest_age_seconds,omitempty"`
+	Missed        int64            `json:"missed,omitempty"`
 	Consumers     []consumerAnswer `json:"consumers,omitempty"`
 	Oldest        []pendingAnswer  `json:"oldest_pending,omitempty"`
 }
@@ -111,7 +112,7 @@ func showTopic(name string, info memory.TopicInfo) topicAnswer {
 }
 
 func showGroup(g memory.GroupInfo) groupAnswer {
-	out := groupAnswer{Name: g.Name, LastDelivered: g.LastDelivered.String(), Lag: g.Lag, Pending: g.Pending}
+	out := groupAnswer{Name: g.Name, LastDelivered: g.LastDelivered.String(), Lag: g.Lag, Pending: g.Pending, Missed: g.Missed}
 	out.OldestAge = float64(g.OldestAge) / 1000
 	for _, c := range g.Consumers {
 		out.Consumers = append(out.Consumers, consumerAnswer{c.Name, c.Pending, time.UnixMilli(c.Seen).UTC()})

@@ -106,6 +106,7 @@ type group struct {
 	changed signal      // for the readers of other doors
 
 	deadLetters int64 // since the topic was loaded
+	missed      int64 // likewise; see GroupInfo.Missed
 }
 
 type consumer struct {

@@ -173,12 +173,23 @@ func (c *collection) dropOldest(n int) (more bool) {
 		return false
 	}
 	more, n = n > tendMax, min(n, tendMax)
-	if last := c.idAt(c.order.At(n - 1).Ref); c.stream.maxDeleted.less(last) {
-		c.setCounters(c.stream.last, last, c.stream.added)
-	}
+	c.noteTrim(n)
 	c.deleteRange(0, n)
 	c.announce("xtrim")
 	return more
+}
+
+// noteTrim lets the readers and groups of a topic learn that its n oldest messages are about to go.
+func (c *collection) noteTrim(n int) {
+	last := c.idAt(c.order.At(n - 1).Ref)
+	if c.stream.maxDeleted.less(last) {
+		c.setCounters(c.stream.last, last, c.stream.added)
+	}
+	for _, g := range c.stream.groups {
+		if g.last.less(last) { // A pending message may still get its ack, so settleOverdue counts it.
+			g.missed += int64(n - c.rankAfter(c.order, g.last))
+		}
+	}
 }
 
 // tendTopics applies retention and timeouts to some topics. It reports whether more is due.
@@ -332,6 +343,7 @@ func (c *collection) settleOverdue(g *group) (more bool) {
 			g.woken = 0
 			return true
 		case entry == 0:
+			g.missed++
 			c.acknowledge(g, id)
 		case !c.deadLetter(g, id, d.count):
 			c.reschedule(g, id, c.settings().AckTimeout)

@@ -78,6 +78,8 @@ type GroupInfo struct {
 	Lag, Pending  int
 	// OldestAge is the age of the oldest message without an ack, delivered or not, in milliseconds.
 	OldestAge int64
+	// Missed counts the messages that were removed without the group's ack, since the topic was loaded.
+	Missed int64
 	// Consumers and Oldest are set by DescribeGroup only.
 	Consumers []ConsumerInfo
 	Oldest    []PendingInfo
@@ -194,7 +196,9 @@ func (t Topic) Describe() (info TopicInfo, err error) {
 
 func (c *collection) describeGroup(g *group) GroupInfo {
 	lag, age := c.backlog(g, c.db.stamp.Now)
-	return GroupInfo{Name: string(g.name), LastDelivered: MessageID(g.last), Lag: lag, Pending: g.pending.Len(), OldestAge: age}
+	return GroupInfo{
+		Name: string(g.name), LastDelivered: MessageID(g.last), Lag: lag, Pending: g.pending.Len(), OldestAge: age, Missed: g.missed,
+	}
 }
 
 // DescribeGroup returns the state of a group with its consumers and its oldest pending messages.

@@ -10,6 +10,8 @@ type GroupLag struct {
 	OldestAge int64
 	// DeadLetters counts the messages that the group has given up since the topic was loaded.
 	DeadLetters int64
+	// Missed is as in GroupInfo.
+	Missed int64
 }
 
 // FirstLags is the cursor with which a walk of AppendLags begins.
@@ -30,7 +32,7 @@ func (db *DB) AppendLags(dst []GroupLag, cursor, count int, now int64) (lags []G
 		topic := string(c.name())
 		for name, g := range c.stream.groups {
 			lag, age := c.backlog(g, now)
-			dst = append(dst, GroupLag{topic, name, lag, g.pending.Len(), age, g.deadLetters})
+			dst = append(dst, GroupLag{topic, name, lag, g.pending.Len(), age, g.deadLetters, g.missed})
 		}
 		count -= len(c.stream.groups)
 	}

@@ -310,3 +310,26 @@ func TestATickMovesTheDeadLettersOfFewGroups(t *testing.T) {
 	s.pass(0)
 	s.script(fmt.Sprint("xlen dead -> :", groups*messages))
 }
+
+func TestReadersAndGroupsLearnOfRemovedMessages(t *testing.T) {
+	for _, removal := range []string{"xtrim t maxlen 1", "xtrim t minid 4", "xadd t maxlen 2 5 f v", "xadd t 5 f v\nxadd t 6 f v\nxadd t 7 f v"} {
+		s := newSession(t, Options{})
+		s.configure("t", TopicSettings{AckTimeout: 10, MaxLength: 4})
+		s.script(`xadd t 1 f v
+			xadd t 2 f v
+			xadd t 3 f v
+			xadd t 4 f v
+			xgroup create t g 0
+			xreadgroup group g one count 2 streams t >`)
+		s.script(removal + "\nxack t g 1 -> :1")
+		s.pass(10)
+		for after, missed := range map[MessageID]bool{{2, 0}: true, {3, 0}: false} {
+			if page, err := s.Topic("t", s.Stamp).Read(after, acceptAll); err != nil || page.Missed != missed {
+				t.Errorf("%s: after %s missed is %v; %v", removal, after, page.Missed, err)
+			}
+		}
+		if lags, _ := s.AppendLags(nil, FirstLags, 10, s.Stamp.Now); lags[0].Missed != 2 {
+			t.Errorf("%s: %+v, want a pending and an unread message as missed", removal, lags)
+		}
+	}
+}

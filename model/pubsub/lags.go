@@ -112,6 +112,8 @@ func (l *Lags) collector() prometheus.Collector {
 	oldest := with.Declare("oldest_age_seconds",
 		"Age of the oldest message that a group has not acknowledged, on the leader.", "topic", "group")
 	dead := with.Declare("dead_letters_total", "Messages that a group gave up after max_deliveries, on the leader.", "topic", "group")
+	missed := with.Declare("missed_messages_total",
+		"Messages that retention or a trim removed before a group acknowledged them, on the leader.", "topic", "group")
 	omitted := with.Declare("omitted_groups",
 		"Groups without metrics: those beyond the 1,000 that are furthest behind, and those whose names HTTP refuses.")
 	return with.Collect(func(to metric.Scrape) {
@@ -124,6 +126,7 @@ func (l *Lags) collector() prometheus.Collector {
 			lag(to, float64(g.Lag), g.Topic, g.Group)
 			pending(to, float64(g.Pending), g.Topic, g.Group)
 			oldest(to, float64(g.OldestAge)/1000, g.Topic, g.Group)
+			missed(to, float64(g.Missed), g.Topic, g.Group)
 			dead(to, float64(g.DeadLetters), g.Topic, g.Group)
 		}
 	})

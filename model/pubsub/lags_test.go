@@ -100,7 +100,8 @@ func TestLagsCountPendingMessagesAndDeadLetters(t *testing.T) {
 			return err
 		})
 		l := NewLags(func() (Engine, bool) { return e, true })
-		want := "map[dead_letters_total g t:1 lag_messages g t:3 oldest_age_seconds g t:15 omitted_groups:0 pending_messages g t:1]"
+		want := "map[dead_letters_total g t:1 lag_messages g t:3 missed_messages_total g t:0 " +
+			"oldest_age_seconds g t:15 omitted_groups:0 pending_messages g t:1]"
 		if got := fmt.Sprint(scrapeLags(t, l)); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
@@ -123,7 +124,7 @@ func TestLagsKeepTheGroupsThatAreFurthestBehind(t *testing.T) {
 		addGroup(t, e, "y", "busy", 1)
 		got := scrapeLags(t, NewLags(func() (Engine, bool) { return e, true }))
 		_, busy := got["lag_messages busy y"]
-		if len(got) != 4*lagsMax+1 || got["omitted_groups"] != lagsMax+308 || got["lag_messages stuck z"] != 1 || busy {
+		if len(got) != 5*lagsMax+1 || got["omitted_groups"] != lagsMax+308 || got["lag_messages stuck z"] != 1 || busy {
 			t.Errorf("%d series, %v groups omitted, lag %v, busy: %v", len(got), got["omitted_groups"], got["lag_messages stuck z"], busy)
 		}
 	})
