@@ -59,9 +59,11 @@ func neededRights(method string, request any) door.Rights {
 		return door.Read
 	case pb.Lease_LeaseGrant_FullMethodName, pb.Lease_LeaseRevoke_FullMethodName, pb.Lease_LeaseKeepAlive_FullMethodName:
 		return door.Write
-	case lockMethod:
+	case leaderMethod, observeMethod:
+		return door.Read
+	case lockMethod, campaignMethod, proclaimMethod:
 		return door.Read | door.Write
-	case unlockMethod:
+	case unlockMethod, resignMethod:
 		return door.Write
 	case pb.KV_Put_FullMethodName, pb.KV_DeleteRange_FullMethodName:
 		return changeRights(request.(interface{ GetPrevKv() bool }))

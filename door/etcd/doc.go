@@ -12,5 +12,5 @@
 //
 // Above: server. Below: door, model/revision, cluster/lead.
 // Concurrency: Run is called once; ServeConn and ServePeer may be called beside it.
-// Read server.go first, then calls.go, kv.go, txn.go, watch.go, lock.go and forward.go.
+// Read server.go first, then calls.go, kv.go, txn.go, watch.go, lock.go, election.go and forward.go.
 package etcd

@@ -133,9 +133,12 @@ func FuzzGateway(f *testing.F) {
 	g := newGateway(start(f, Options{}).Server)
 	f.Fuzz(func(t *testing.T, path uint8, body string) {
 		w := httptest.NewRecorder()
-		g.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v3/"+paths[int(path)%len(paths)], strings.NewReader(body)))
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond) // locks and elections may wait
+		defer cancel()
+		g.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/v3/"+paths[int(path)%len(paths)], strings.NewReader(body)))
 		for line := range bytes.Lines(w.Body.Bytes()) {
-			if w.Code == http.StatusInternalServerError || !json.Valid(line) {
+			refusal := bytes.HasPrefix(line, []byte(`{"code":2,`)) // etcd gives those of elections the status 500
+			if w.Code == http.StatusInternalServerError && !refusal || !json.Valid(line) {
 				t.Fatalf("%d %s", w.Code, w.Body)
 			}
 		}

@@ -36,20 +36,23 @@ const (
 
 var errLockLost = status.Error(codes.Unknown, "mutex: session is expired") // etcd's words
 
-// lockWaiter is one call of Lock.
+// lockWaiter is one call of Lock or Campaign. Both need the same rights.
 type lockWaiter struct {
-	*Server
-	queue revision.Span
-	key   []byte
-	put   int64 // the revision in which it has put the key
+	server  *Server
+	queue   revision.Span
+	key     []byte
+	lease   int64
+	created int64 // the key's create revision
+	put     int64 // the revision in which it has put the key
 	// mayHold says that an earlier call has put the key, and may have got the lock.
 	mayHold bool
 }
 
-// lock waits for a lock, and returns its key and the revision at which the caller had it.
-func (s *Server) lock(ctx context.Context, name []byte, lease int64) (key []byte, newest int64, err error) {
-	if len(name) > lockNameBytesMax {
-		return nil, 0, status.Errorf(codes.InvalidArgument, "the name of a lock has %d bytes, the limit is %d", len(name), lockNameBytesMax)
+// lock waits for a lock, and returns its holder and the revision at which the caller had it.
+func (s *Server) lock(ctx context.Context, name, value []byte, lease int64) (w *lockWaiter, newest int64, err error) {
+	queue, err := queueSpan(name)
+	if err != nil {
+		return nil, 0, err
 	}
 	select {
 	case s.locks <- struct{}{}:
@@ -57,16 +60,12 @@ func (s *Server) lock(ctx context.Context, name []byte, lease int64) (key []byte
 	default:
 		return nil, 0, rpctypes.ErrGRPCRequestTooManyRequests
 	}
-	if lease == 0 {
-		granted, err := leaseService{Server: s}.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: lockLeaseSeconds})
-		if err != nil {
-			return nil, 0, err
-		}
-		lease = granted.GetID()
+	lease, err = s.ensureLease(ctx, lease)
+	if err != nil {
+		return nil, 0, err
 	}
-	prefix := fmt.Appendf(nil, "%s/", name)
-	w := &lockWaiter{Server: s, queue: revision.Span{Start: prefix, End: keyspace.PrefixEnd(prefix)}, key: fmt.Appendf(nil, "%s%x", prefix, lease)}
-	if err := s.uninterrupted(ctx, func(ctx context.Context) error { return w.enqueue(ctx, lease) }); err != nil {
+	w = &lockWaiter{server: s, queue: queue, key: fmt.Appendf(nil, "%s%x", queue.Start, lease), lease: lease}
+	if err := s.uninterrupted(ctx, func(ctx context.Context) error { return w.enqueue(ctx, value) }); err != nil {
 		return nil, 0, err
 	}
 	if newest, err = w.await(ctx); err != nil && !w.mayHold && !errors.Is(err, errLockLost) {
@@ -74,7 +73,26 @@ func (s *Server) lock(ctx context.Context, name []byte, lease int64) (key []byte
 			s.options.Log.Warn("key of an abandoned etcd lock stays until its lease ends", "lease", lease, "err", err)
 		}
 	}
-	return w.key, newest, err
+	return w, newest, err
+}
+
+// queueSpan returns the keys of a lock or an election.
+func queueSpan(name []byte) (revision.Span, error) {
+	if len(name) > lockNameBytesMax {
+		return revision.Span{}, status.Errorf(codes.InvalidArgument,
+			"the name of a lock or an election has %d bytes, the limit is %d", len(name), lockNameBytesMax)
+	}
+	prefix := fmt.Appendf(nil, "%s/", name)
+	return revision.Span{Start: prefix, End: keyspace.PrefixEnd(prefix)}, nil
+}
+
+// ensureLease grants a lease to a call that names none.
+func (s *Server) ensureLease(ctx context.Context, lease int64) (int64, error) {
+	if lease != 0 {
+		return lease, nil
+	}
+	granted, err := leaseService{Server: s}.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: lockLeaseSeconds})
+	return granted.GetID(), err
 }
 
 // uninterrupted runs a write whose outcome must be known, also if the client leaves. A stop of
@@ -90,9 +108,9 @@ func (s *Server) uninterrupted(ctx context.Context, write func(context.Context) 
 	return write(ctx)
 }
 
-func (w *lockWaiter) enqueue(ctx context.Context, lease int64) error {
+func (w *lockWaiter) enqueue(ctx context.Context, value []byte) error {
 	for try := 1; ; try++ {
-		response, err := kvService{Server: w.Server}.Put(ctx, &pb.PutRequest{Key: w.key, Lease: lease, PrevKv: true})
+		response, err := kvService{Server: w.server}.Put(ctx, &pb.PutRequest{Key: w.key, Value: value, Lease: w.lease, PrevKv: true})
 		if try == enqueueTries || !errors.Is(toStatus(err), rpctypes.ErrGRPCTimeoutDueToLeaderFail) {
 			w.put = response.GetHeader().GetRevision()
 			w.mayHold = response.GetPrevKv() != nil
@@ -102,7 +120,7 @@ func (w *lockWaiter) enqueue(ctx context.Context, lease int64) error {
 }
 
 func (w *lockWaiter) leave(ctx context.Context) error {
-	_, err := kvService{Server: w.Server}.Txn(ctx, &pb.TxnRequest{
+	_, err := kvService{Server: w.server}.Txn(ctx, &pb.TxnRequest{
 		Compare: []*pb.Compare{{Key: w.key, Target: pb.Compare_MOD, TargetUnion: &pb.Compare_ModRevision{ModRevision: w.put}}},
 		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: w.key}}}},
 	})
@@ -111,15 +129,15 @@ func (w *lockWaiter) leave(ctx context.Context) error {
 
 // await returns once the key is the first of the queue. A new leader ends the wait.
 func (w *lockWaiter) await(ctx context.Context) (newest int64, err error) {
-	term := w.cluster.State().Term
+	term := w.server.cluster.State().Term
 	leaderless := func() (bool, error) {
-		state := w.cluster.State()
+		state := w.server.cluster.State()
 		if state.Leader != 0 && state.Term != term {
 			return false, rpctypes.ErrGRPCLeaderChanged
 		}
 		return state.Leader == 0, nil
 	}
-	err = w.guard(ctx, lockMethod, w.options.Now(), leaderless, func(ctx context.Context) (err error) {
+	err = w.server.guard(ctx, lockMethod, w.server.options.Now(), leaderless, func(ctx context.Context) (err error) {
 		for err == nil {
 			var before []byte
 			if before, newest, err = w.predecessor(ctx); err != nil || before == nil {
@@ -135,7 +153,7 @@ func (w *lockWaiter) await(ctx context.Context) (newest int64, err error) {
 
 // predecessor returns the key that is before the own one in the queue, or nil.
 func (w *lockWaiter) predecessor(ctx context.Context) (key []byte, newest int64, err error) {
-	err = w.read(ctx, false, func(v *revision.View) error {
+	err = w.server.read(ctx, false, func(v *revision.View) error {
 		newest = v.Revision()
 		own, found, err := v.Find(w.key)
 		if err != nil {
@@ -144,6 +162,7 @@ func (w *lockWaiter) predecessor(ctx context.Context) (key []byte, newest int64,
 		if !found {
 			return errLockLost
 		}
+		w.created = own.Created
 		var created int64
 		x := execution{view: v, canceled: ctx.Err}
 		return x.walk(w.queue, 0, func(e revision.Entry) error {
@@ -159,7 +178,7 @@ func (w *lockWaiter) predecessor(ctx context.Context) (key []byte, newest int64,
 
 // awaitDeletion returns when one of the keys was deleted from a revision on, or may have been.
 func (w *lockWaiter) awaitDeletion(ctx context.Context, from int64, keys ...[]byte) error {
-	stream := w.store.NewStream()
+	stream := w.server.store.NewStream()
 	defer stream.Close()
 	for id, key := range keys {
 		_, _, err := stream.Start(ctx, revision.Watch{ID: int64(id), Span: revision.Only(key), From: from, NoPuts: true})

@@ -24,7 +24,7 @@ func (n *node) askLock(ctx context.Context, lease int64) <-chan error {
 	_, _ = pb.NewLeaseClient(n.conn).LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: lease, TTL: 600}) // else Lock fails
 	ended := make(chan error, 1)
 	go func() {
-		request, response := newLockMessage("LockRequest"), newLockMessage("LockResponse")
+		request, response := newMessage("LockRequest"), newMessage("LockResponse")
 		request.set("name", []byte("l"))
 		request.set("lease", lease)
 		err := n.conn.Invoke(ctx, lockMethod, request, response)
@@ -38,9 +38,9 @@ func (n *node) askLock(ctx context.Context, lease int64) <-chan error {
 }
 
 func (n *node) unlock(key string) {
-	request := newLockMessage("UnlockRequest")
+	request := newMessage("UnlockRequest")
 	request.set("key", []byte(key))
-	must(n.t, n.conn.Invoke(n.t.Context(), unlockMethod, request, newLockMessage("UnlockResponse")))
+	must(n.t, n.conn.Invoke(n.t.Context(), unlockMethod, request, newMessage("UnlockResponse")))
 }
 
 func (n *node) wantQueue(want string) {

@@ -121,6 +121,7 @@ func (s *Server) register(r grpc.ServiceRegistrar) {
 	pb.RegisterMaintenanceServer(r, maintenanceService{Server: s})
 	pb.RegisterAuthServer(r, authService{Server: s})
 	s.registerLocks(r)
+	s.registerElections(r)
 }
 
 func (s *Server) newGRPC(unary grpc.UnaryServerInterceptor, stream grpc.StreamServerInterceptor, more ...grpc.ServerOption) *grpc.Server {

@@ -233,17 +233,11 @@ func (w *watchStream) send(d *revision.Delivery) error {
 		}
 		return w.client.Send(response)
 	}
-	// The events stay in memory until the client has room for them.
-	var held int64
-	for i := range d.Events {
-		held += int64(d.Events[i].Bytes())
+	held, err := w.chargeEvents(d)
+	if err != nil {
+		return err
 	}
-	if held > unchargedBytes {
-		if err := w.kept.Overdraw(held); errors.Is(err, memory.ErrBusy) {
-			return status.Error(codes.Unavailable, err.Error()) // clients resume behind their last event
-		} else if err != nil {
-			return err
-		}
+	if held > 0 {
 		defer w.kept.Give(held)
 	}
 	state, size := w.watchers[d.ID], 0
@@ -265,4 +259,20 @@ func (w *watchStream) send(d *revision.Delivery) error {
 	}
 	w.metrics.events.Add(float64(len(d.Events)))
 	return w.client.Send(response)
+}
+
+// chargeEvents charges large events, which stay in memory until the client has room for them.
+// The caller gives the bytes back to s.kept.
+func (s *Server) chargeEvents(d *revision.Delivery) (held int64, err error) {
+	for i := range d.Events {
+		held += int64(d.Events[i].Bytes())
+	}
+	if held <= unchargedBytes {
+		return 0, nil
+	}
+	err = s.kept.Overdraw(held)
+	if errors.Is(err, memory.ErrBusy) {
+		return 0, status.Error(codes.Unavailable, err.Error()) // clients resume behind their last event
+	}
+	return held, err
 }
