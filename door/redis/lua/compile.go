@@ -74,6 +74,8 @@ type compiler struct {
 	loops   int
 	nesting int
 	line    int
+	// The function uses "...", or a local variable with the name arg.
+	usesDots, usesArg bool
 }
 
 // CompileWithin returns source as a function; name appears in its error messages.
@@ -150,6 +152,7 @@ func (c *compiler) closeScope(locals int) { c.locals = c.locals[:locals] }
 func (c *compiler) resolve(name string) variable {
 	for slot, local := range slices.Backward(c.locals) {
 		if local == name {
+			c.usesArg = c.usesArg || name == "arg"
 			return variable{scopeLocal, slot}
 		}
 	}
@@ -173,7 +176,7 @@ func (c *compiler) closure(e *ast.FunctionExpr) expression {
 	proto := &prototype{chunk: c.proto.chunk, parameters: len(e.ParList.Names), variadic: e.ParList.HasVargs}
 	inner := &compiler{parent: c, proto: proto, nesting: c.nesting, line: c.line}
 	inner.declare(e.ParList.Names...)
-	proto.body = inner.block(e.Stmts)
+	proto.body = inner.functionBody(e.Stmts)
 	proto.depth = max(1, proto.depth-c.nesting)
 	return func(s *State) Value {
 		s.Charge(functionBytes + len(proto.captures)*upvalueBytes)
@@ -190,6 +193,28 @@ func (c *compiler) closure(e *ast.FunctionExpr) expression {
 			f.upvalues[i] = slot.cell()
 		}
 		return f.value()
+	}
+}
+
+// functionBody gives a function with "..." the local variable arg of Lua 5.1. That is a table of the
+// extra arguments with their count in n, or nil if the body uses "...".
+func (c *compiler) functionBody(statements []ast.Stmt) statement {
+	if !c.proto.variadic {
+		return c.block(statements)
+	}
+	slot := c.declare("arg")
+	body := c.block(statements)
+	if c.usesDots || !c.usesArg {
+		return body
+	}
+	return func(s *State) flow {
+		s.Step(s.varargs)
+		t := s.NewTable(s.varargs)
+		t.array = append(t.array, s.stack[s.base-s.varargs:s.base]...)
+		t.trim()
+		s.stack[s.base+slot] = t.Value()
+		s.Set(t, String("n"), Int(s.varargs))
+		return body(s)
 	}
 }
 

@@ -216,6 +216,7 @@ func (c *compiler) allValues(node ast.Expr) pusher {
 	if !c.proto.variadic {
 		c.fail("cannot use '...' outside a vararg function near '...'")
 	}
+	c.usesDots = true
 	return func(s *State) {
 		s.Step(s.varargs)
 		s.Return(s.stack[s.base-s.varargs : s.base]...)

@@ -44,6 +44,7 @@ func TestMemoryIsBounded(t *testing.T) {
 		"local f while true do local g=f f=function() return g end end",
 		"local function f() return ('x'):rep(1e5)==f() end f()",
 		"local function f(...) return 1,f(1,...) end f()",
+		"local function f(...) return f(arg,1,2,3) end f()",
 		"local s=('x'):rep(1e4) s:gsub('.',s)",
 		"local s=('x'):rep(1e5) table.concat({s:byte(1,100)},s)",
 		"local t={} for i=1,100 do t[i]=('x'):rep(1e5):gmatch('x') end",
