@@ -40,8 +40,6 @@ func (u *Update) parsePath(dotted, place string) (value.Path, error) {
 		return nil, value.Errorf(value.BadValue, place, "a path must not begin with a positional operator")
 	case first >= 0 && slices.Contains(path[first+1:], "$"):
 		return nil, value.Errorf(value.BadValue, place, "a path has at most one positional operator $; use $[name]")
-	case path[0][0] == '$' && !value.IsReferenceField(path[0]):
-		return nil, value.Errorf(value.DollarPrefixedFieldName, place, "a field at the top of a document must not begin with $")
 	}
 	for _, component := range path {
 		if name, ok := identifier(component); ok && name != "" && u.filters[name] == nil {

@@ -1,8 +1,6 @@
 package update
 
 import (
-	"strings"
-
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/varve-db/varve/model/document/expr"
@@ -62,10 +60,10 @@ func Compile(spec value.Value, o Options) (*Update, error) {
 	switch first, _ := value.First(spec.Data); {
 	case spec.Type == value.TypeArray:
 		err = u.compilePipeline(spec, o)
-	case strings.HasPrefix(first, "$") && !value.IsReferenceField(first):
+	case looksLikeOperator(first):
 		err = u.compileOperators(spec.Data, o)
 	default:
-		u.replacement, err = spec.Data, checkTopLevel(spec.Data)
+		u.replacement, err = spec.Data, checkReplacement(spec.Data)
 	}
 	if err == nil {
 		err = u.checkFiltersAreUsed()
@@ -112,7 +110,7 @@ func (u *Update) apply(doc bson.Raw, filter *match.Filter, inserting bool) (resu
 		result = withID(u.replacement, id)
 	case u.reshape != nil:
 		if result, err = u.reshape(doc); err == nil {
-			result, err = withID(result, id), checkTopLevel(result)
+			result = withID(result, id)
 		}
 	default:
 		result, err = u.applyOperators(doc, filter, inserting)
@@ -152,16 +150,6 @@ func replaceID(doc bson.Raw, id value.Value) bson.Raw {
 		}
 	}
 	return b.Raw()
-}
-
-func checkTopLevel(doc bson.Raw) error {
-	for name := range value.Fields(doc) {
-		if strings.HasPrefix(name, "$") && !value.IsReferenceField(name) {
-			return value.Errorf(value.DollarPrefixedFieldName, "update."+name,
-				"a field of a replacement must not begin with $; an update has either operators or fields")
-		}
-	}
-	return nil
 }
 
 // seed adds the equalities of a filter to the tree. A replacement takes only _id.
@@ -270,5 +258,8 @@ func (u *Update) applyOperators(doc bson.Raw, filter *match.Filter, inserting bo
 		tree = r.tree
 	}
 	v, err := tree.document(doc)
+	if err == nil && !inserting {
+		err = u.checkDollarFields(doc, v.Data)
+	}
 	return v.Data, err
 }
