@@ -21,6 +21,8 @@ const (
 	eventsMax = 1000
 	// eventStages keep each event apart and in its order.
 	eventStages = "$match $project $addFields $set $unset $replaceRoot $replaceWith $redact"
+	// whenAvailable asks for a stored image of a changed document. No collection has images, so it gets null.
+	whenAvailable = "whenAvailable"
 )
 
 // eventStream is the stream of a collection or of a database.
@@ -56,7 +58,9 @@ func (r *request) watch(ctx context.Context, stages []bson.Raw, size int64) erro
 	if err != nil {
 		return err
 	}
-	from := &changeSource{stream: stream, stages: rest, position: stream.Token(), lookup: options.Lookup}
+	from := &changeSource{stream: stream, stages: rest, position: stream.Token()}
+	from.wantsAfter = options.Lookup || first.text("fullDocument") == whenAvailable
+	from.wantsBefore = first.text("fullDocumentBeforeChange") == whenAvailable
 	c := r.newCursor(name, from)
 	c.timeLeft = 0
 	return r.replyBatch(ctx, c, batch{first: true, most: size})
@@ -67,10 +71,10 @@ func watchOptions(a *arguments) (o document.WatchOptions) {
 	a.allow("resumeAfter startAfter startAtOperationTime fullDocument fullDocumentBeforeChange", refused)
 	a.refuse(refused)
 	full := a.text("fullDocument")
-	if o.Lookup = full == "updateLookup"; !o.Lookup && full != "" && full != "default" {
-		a.fail(unsupported("fullDocument other than default and updateLookup"))
+	if o.Lookup = full == "updateLookup"; !o.Lookup && full != "" && full != "default" && full != whenAvailable {
+		a.fail(unsupported("fullDocument other than default, whenAvailable and updateLookup"))
 	}
-	if before := a.text("fullDocumentBeforeChange"); before != "" && before != "off" {
+	if before := a.text("fullDocumentBeforeChange"); before != "" && before != "off" && before != whenAvailable {
 		a.fail(unsupported("an image from before a change (fullDocumentBeforeChange)"))
 	}
 	for _, field := range []string{"resumeAfter", "startAfter"} {
@@ -97,10 +101,11 @@ func watchOptions(a *arguments) (o document.WatchOptions) {
 type changeSource struct {
 	stream  eventStream
 	stages  *pipeline.Pipeline
-	lookup  bool
 	pending []document.Event // read from the stream, and not handed out
 	// position is behind all events that the client has got or that its stages have dropped.
 	position string
+	// The client has asked for the document before or after a change.
+	wantsBefore, wantsAfter bool
 }
 
 func (s *changeSource) fill(ctx context.Context, b *batch) (more bool, err error) {
@@ -159,8 +164,8 @@ func (s *changeSource) handOut(ctx context.Context, b *batch) (invalid bool, err
 
 func (s *changeSource) describe(e *document.Event, id bson.Raw) bson.Raw {
 	full := toValue(e.Document)
-	if e.Document == nil && s.lookup && e.Operation == "update" {
-		full = value.Null // the document is deleted by now
+	if e.Document == nil && s.wantsAfter && e.Operation == "update" {
+		full = value.Null // the document is deleted by now, or was not looked up
 	}
 	fields := []any{
 		"_id", id, "operationType", e.Operation, "clusterTime", clusterTime(e.Time), "wallTime", e.Time,
@@ -180,9 +185,12 @@ func (s *changeSource) describe(e *document.Event, id bson.Raw) bson.Raw {
 		if e.Truncated == nil {
 			truncated = value.Array()
 		}
-		fields = append(fields, "updateDescription", object("updatedFields", updated, "removedFields", e.Removed, "truncatedArrays", truncated), "fullDocument", full)
+		fields = append(fields, "updateDescription", object("updatedFields", updated, "removedFields", e.Removed, "truncatedArrays", truncated))
 	}
-	return object(fields...)
+	if s.wantsBefore && listed("update replace delete", e.Operation) {
+		fields = append(fields, "fullDocumentBeforeChange", value.Null)
+	}
+	return object(append(fields, "fullDocument", when(e.Operation == "update", full))...)
 }
 
 func (s *changeSource) held() (n int) {

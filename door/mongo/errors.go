@@ -136,6 +136,8 @@ func (r *request) replyError(err error) {
 	switch {
 	case r.step != nil:
 		labels = r.step.labels(e.Code)
+	case e.Code == changeStreamFatal:
+		labels = append(labels, "NonResumableChangeStreamError")
 	case r.command == nil, e.Code != notPrimary && e.Code != leaderChanged && e.Code != shutdownInProgress:
 	case r.command.name == "getMore" || r.command.name == "aggregate":
 		labels = append(labels, "ResumableChangeStreamError")
