@@ -40,6 +40,7 @@ func (p peer) fillShop(t *testing.T) {
 		p.do(t, parseCommand(t, fmt.Sprintf("{'insert': 'c%d', 'documents': [{'_id': 'B', 'mail': 'b'}, {'_id': '%s', 'mail': '%s'}]}",
 			i, strings.Repeat("a", 5000), strings.Repeat("m", 40_000))))
 	}
+	p.do(t, parseCommand(t, "{'insert': 'c2', 'documents': [{'_id': 'invalid', 'mail': 'root'}], 'bypassDocumentValidation': true}"))
 }
 
 // shop describes the documents and the unique indexes of what fillShop has stored.
@@ -89,6 +90,10 @@ func TestTheManualsCommandsMoveADump(t *testing.T) {
 		"capped collection":      "'create': 'odd', 'capped': true, 'size': 4096",
 		"clustered collection":   "'create': 'odd', 'clusteredIndex': {'key': {'_id': 1}, 'unique': true}",
 		"time-series collection": "'create': 'odd', 'timeseries': {'timeField': 'at'}",
+		"locale .ja.":            "'createIndexes': 'odd', 'indexes': [{'key': {'a': 1}, 'name': 'x', 'collation': {'locale': 'ja'}}]",
+		"locale .zh.":            "'create': 'odd', 'collation': {'locale': 'zh'}",
+		"caseLevel":              "'create': 'odd', 'collation': {'locale': 'sv', 'caseLevel': true}",
+		"maxVariable":            "'create': 'odd', 'collation': {'locale': 'en', 'alternate': 'shifted', 'maxVariable': 'space'}",
 		"a view":                 "'create': 'odd', 'viewOn': 'c1', 'pipeline': []",
 	} {
 		t.Run(named, func(t *testing.T) {
