@@ -117,6 +117,7 @@ async function past(s) {
   await list.getByLabel('Forget this favourite').click()
   await page.reload()
   await page.getByRole('button', { name: 'History', exact: true }).click()
+  await list.locator('li').first().waitFor()
   same(await listed(), ['shop_stock_bytes'], 'a favourite that was forgotten is asked again by the reload, and so')
   await page.context().close()
 }
@@ -249,7 +250,7 @@ async function views(s) {
   const exact = await page.locator('.panel td.number').evaluateAll((all) => all.map((x) => Number(x.title)))
   s.check(exact.every((v, i) => i === 0 || v >= exact[i - 1]), 'the table is not sorted by value')
   await s.go(page, pages.plan)
-  await page.locator('.operator').nth(2).waitFor()
+  await page.locator('.operator', { hasText: 'busy' }).first().waitFor() // The plan may come before the result.
   const plan = await page.locator('.plan').innerText()
   s.check(/busy/.test(plan) && /samples/.test(plan) && /12 series/.test(plan), `the plan says ${plan}`)
   await s.go(page, pages.json)
@@ -263,10 +264,14 @@ async function mistakes(s) {
   const page = await s.open()
   page.tolerant = true
   await s.go(page, '#/query?e0=' + e('rate(a['))
-  s.check(await page.locator('.problem').first().isVisible(), 'a mistake is not shown')
-  await page.locator('.cm-lintRange-error, .cm-lintPoint-error').first().hover()
-  await page.locator('.cm-diagnostic').first().waitFor()
-  s.check((await page.locator('.cm-diagnostic').first().innerText()).length > 5, 'the mark says nothing')
+  await page.locator('.problem').first().waitFor()
+  let said = ''
+  for (let i = 0; i < 10 && !said; i++) { // A run of the linter closes the tooltip.
+    await page.mouse.move(0, 0)
+    await page.locator('.cm-lintRange-error, .cm-lintPoint-error').first().hover()
+    said = await page.locator('.cm-diagnostic').first().innerText({ timeout: 3000 }).catch(() => '')
+  }
+  s.check(said.length > 5, 'the mark says nothing')
   await page.context().close()
 }
 
