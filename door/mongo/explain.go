@@ -53,11 +53,17 @@ func (r *request) explainCommand(ctx context.Context, a *arguments, verbosity st
 		rejected = append(rejected, planStages(p, nil))
 	}
 	e.Plan.Reason = e.Reason
-	r.reply("explainVersion", "1", "queryPlanner", object("namespace", name, "parsedQuery", query.Filter, "indexFilterSet", false,
-		"winningPlan", planStages(e.Plan, nil), "rejectedPlans", rejected))
+	found := []any{"queryPlanner", object("namespace", name, "parsedQuery", query.Filter, "indexFilterSet", false,
+		"winningPlan", planStages(e.Plan, nil), "rejectedPlans", rejected)}
 	if verbosity != "queryPlanner" {
-		r.reply("executionStats", object("executionSuccess", true, "nReturned", value.Int(e.Returned), "executionTimeMillis", int(e.Seconds*1000),
+		found = append(found, "executionStats", object("executionSuccess", true, "nReturned", value.Int(e.Returned), "executionTimeMillis", int(e.Seconds*1000),
 			"totalKeysExamined", value.Int(e.KeysExamined), "totalDocsExamined", value.Int(e.DocumentsExamined), "executionStages", planStages(e.Plan, &e)))
+	}
+	r.reply("explainVersion", "1")
+	r.reply(found...)
+	if planned, rest := e.Pipeline[:e.PlannedStages], e.Pipeline[e.PlannedStages:]; len(rest) > 0 && len(a.doc) <= smallBytes {
+		cursor := object("$cursor", object(append(found, "pipeline", []bson.Raw(planned))...))
+		r.reply("stages", append([]bson.Raw{cursor}, rest...))
 	}
 	r.reply("command", when(len(a.doc) <= smallBytes, a.doc), "serverInfo", object("host", r.server.options.Host, "version", version))
 	return nil

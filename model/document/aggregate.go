@@ -18,6 +18,9 @@ import (
 	"github.com/varve-db/varve/model/document/value"
 )
 
+// resultBytesMax bounds a result of a pipeline. As in MongoDB, stages may add a little to the largest document.
+const resultBytesMax = value.DocumentBytesMax + 16<<10
+
 // stages runs the part of a pipeline that follows its query.
 type stages struct {
 	pull     func() (bson.Raw, error, bool)
@@ -25,6 +28,7 @@ type stages struct {
 	cancel   context.CancelFunc
 	returned int64
 	scope    expr.Scope
+	pipeline *pipeline.Pipeline
 
 	watched <-chan struct{} // of the context of the last call
 	pulling *atomic.Bool    // a call with that context is running
@@ -57,10 +61,15 @@ func (s *Store) ExplainAggregate(ctx context.Context, name string, a Aggregation
 	if err != nil {
 		return Explanation{}, err
 	}
-	return cursor.explainAll(ctx)
+	e, err := cursor.explainAll(ctx)
+	e.Pipeline, e.PlannedStages = cursor.stages.pipeline.Stages()
+	if Target(name, a.Stages) != "" {
+		e.Pipeline = append(e.Pipeline, a.Stages[len(a.Stages)-1])
+	}
+	return e, err
 }
 
-// Aggregate runs a pipeline. Its leading $match, $sort, $skip and $limit go through the planner.
+// Aggregate runs a pipeline. The planner takes the $match, $sort, $skip and $limit that can run first.
 // With $out or $merge it writes all results before it returns, and the cursor is empty.
 func (s *Store) Aggregate(ctx context.Context, name string, a Aggregation) (*Cursor, error) {
 	t, err := parseTarget(name, a.Stages)
@@ -136,24 +145,33 @@ func (c *collection) aggregate(ctx context.Context, source value.Value, a Aggreg
 		}
 		return s.lookup(ctx, database+"."+source.Collection, q, source)
 	}
+	between := scope
+	between.SizeLimit = expr.SizeLimit(s.options.SortBytesMax)
 	p, err := pipeline.Compile(source, pipeline.Options{
-		Scope: scope, Read: read, BytesMax: s.options.SortBytesMax, Hold: allowed.hold, Files: allowed.temporaryFiles(a.NoDisk),
+		Scope: between, Read: read, BytesMax: s.options.SortBytesMax, Hold: allowed.hold, Files: allowed.temporaryFiles(a.NoDisk),
 	})
 	if err != nil {
 		return nil, err
 	}
 	head := p.Head()
-	cursor, err := c.open(ctx, query{
+	q := query{
 		operation: "aggregate", filter: head.Filter, order: head.Order, skip: head.Skip, limit: head.Limit,
 		hint: value.Clone(value.FromRaw(a.Hint)), allowance: allowed, noDisk: a.NoDisk, collation: scope.Collation,
 		countOnly: head.NoFields && head.Order == nil, groupBy: head.OnePer, groupLast: head.Last,
-	})
+	}
+	var drawnKeys int64
+	if head.Sample > 0 && q.hint.Type == value.TypeMissing {
+		q.filter, drawnKeys = c.drawSample(ctx, head.Sample)
+		q.collation = c.definition.collation // it compares only ids
+	}
+	cursor, err := c.open(ctx, q)
 	if err != nil {
 		return nil, err
 	}
+	cursor.reading.counts.keys += drawnKeys
 	// The stages outlive this call. Each Next passes the end of its context on to them.
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	cursor.stages = &stages{cancel: cancel, scope: scope, unwatch: func() bool { return false }}
+	cursor.stages = &stages{cancel: cancel, scope: scope, pipeline: p, unwatch: func() bool { return false }}
 	cursor.stages.pull, cursor.stages.end = iter.Pull2(p.Rest(running, cursor.results(running)))
 	return cursor, nil
 }
@@ -221,6 +239,9 @@ func (s *stages) next(ctx context.Context) (bson.Raw, bool, error) {
 		return nil, false, err
 	}
 	body, err, found := s.pull()
+	if err == nil && len(body) > resultBytesMax {
+		return nil, false, value.At(value.CheckSize(len(body)), "pipeline")
+	}
 	if found {
 		s.returned++
 	}

@@ -17,6 +17,7 @@ type cache struct {
 	recent     atomic.Pointer[recent]
 	definition atomic.Pointer[definition]
 	analysis   atomic.Pointer[analysis]
+	stretches  atomic.Pointer[stretches]
 	// outdated is set by a query that wanted newer statistics.
 	outdated atomic.Bool
 

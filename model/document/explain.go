@@ -9,6 +9,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/model/document/extjson"
 	"github.com/varve-db/varve/model/document/plan"
 	"github.com/varve-db/varve/model/document/value"
 )
@@ -42,6 +43,21 @@ type Explanation struct {
 	Seconds           float64 `json:"seconds" bson:"seconds"`
 	// SuggestedIndex is the key, as JSON, of an index that would spare the query most of its reading.
 	SuggestedIndex string `json:"suggested_index,omitempty" bson:"-"`
+	// Pipeline has the stages of an aggregation as they ran. Plan stands for the first PlannedStages.
+	Pipeline      StageList `json:"pipeline,omitempty" bson:"-"`
+	PlannedStages int       `json:"planned_stages,omitempty" bson:"-"`
+}
+
+// StageList is the stages of a pipeline.
+type StageList []bson.Raw
+
+// MarshalJSON writes the stages as a request has them.
+func (l StageList) MarshalJSON() ([]byte, error) {
+	var all value.Builder
+	for _, stage := range l {
+		all.Push(value.Document(stage))
+	}
+	return extjson.Append(nil, all.Array()), nil
 }
 
 // SlowQuery is a query that took longer than Options.SlowQuery.

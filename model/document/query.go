@@ -208,6 +208,9 @@ func (c *collection) planner(q query) (*plan.Planner, error) {
 	if q.limit > 0 && q.skip < math.MaxInt64-q.limit {
 		request.Limit = q.skip + q.limit
 	}
+	if !q.skipDamaged {
+		request.Skip = q.skip
+	}
 	if q.skip == 0 && q.limit == 0 {
 		request.Group = plan.Group{Path: q.groupBy, Last: q.groupLast, Items: q.groupItems}
 	}

@@ -172,6 +172,11 @@ func (r *reading) keysOnly() bool {
 	return r.query.countOnly && !r.plan.Sorts && r.plan.Scans[r.at].Exact && len(r.earlier) == 0
 }
 
+// skipsUnread reports whether the query skips the next match, and its entry proves the match.
+func (r *reading) skipsUnread() bool {
+	return r.counts.found < r.query.skip && r.plan.SkipsByKeys() && len(r.earlier) == 0 && !r.query.skipDamaged
+}
+
 // fromCounters reports whether the query counts all documents, whose number is known.
 func (r *reading) fromCounters() bool {
 	f := r.query.filter
@@ -286,6 +291,10 @@ func (r *reading) examine(ctx context.Context) (bool, error) {
 		if r.id = indexkey.SplitID(scan.Index.Fields, r.id); r.id == nil {
 			return false, fmt.Errorf("%w: an entry of the index %s has no id", kv.ErrCorrupt, scan.Index.Name)
 		}
+	}
+	if r.skipsUnread() {
+		r.document = Document{Body: noFields}
+		return true, nil
 	}
 	repeats := scan.Repeats || len(r.plan.Scans) > 1
 	if repeats && !r.seen.add(r.id) {

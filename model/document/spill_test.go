@@ -106,7 +106,7 @@ func TestTemporaryFilesEndWithTheirQuery(t *testing.T) {
 	f := mailFixture(t, 400)
 	for _, text := range []string{"{'$sort':{'text':1}}", "{'$unset':'a'},{'$sort':{'n':1}}", "{'$group':{'_id':'$text'}}", selfJoin} {
 		small := f.spilling(spill.DiskOptions{}, func() {})
-		cursor, err := small.Aggregate(t.Context(), users, Aggregation{Stages: stagesOf(text + ",{'$skip':2}")})
+		cursor, err := small.Aggregate(t.Context(), users, Aggregation{Stages: stagesOf(text + ",{'$unwind':'$_id'},{'$skip':2}")})
 		must(t, err)
 		wantEqual(t, text+" has a file", cursor.Next(t.Context()) && small.options.Spill.Bytes() > 0, true)
 		cursor.Close()
@@ -115,7 +115,8 @@ func TestTemporaryFilesEndWithTheirQuery(t *testing.T) {
 		if _, err = f.spilling(spill.DiskOptions{}, cancel).runStages(ctx, text, Aggregation{}); !errors.Is(err, context.Canceled) {
 			t.Errorf("%s after a cancellation: %v", text, err)
 		}
-		_, err = f.spilling(spill.DiskOptions{BytesMax: 20 << 10}, func() {}).runStages(t.Context(), text+",{'$unset':'a'},{'$limit':3}", Aggregation{})
+		const few = ",{'$unwind':'$_id'},{'$limit':3}" // no sort learns of this limit
+		_, err = f.spilling(spill.DiskOptions{BytesMax: 20 << 10}, func() {}).runStages(t.Context(), text+few, Aggregation{})
 		if text == selfJoin {
 			must(t, err) // it goes on without a table
 		} else {

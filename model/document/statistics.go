@@ -81,6 +81,9 @@ func (s *Store) statisticsRoom(own *cache) int {
 		if a := c.analysis.Load(); a != nil && c != own {
 			room -= a.bytes
 		}
+		if known := c.stretches.Load(); known != nil && c != own {
+			room -= known.bytes
+		}
 	}
 	return room
 }

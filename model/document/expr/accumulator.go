@@ -252,7 +252,7 @@ func (c *collector) Add(v value.Value) (int, error) {
 	if len(c.seen) == 1 {
 		grown += 256 // the first table of the map
 	}
-	return grown, c.items.Check()
+	return grown, nil
 }
 
 func (c *collector) Result() value.Value { return c.items.Array() }

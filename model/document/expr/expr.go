@@ -36,6 +36,8 @@ type Scope struct {
 	// Hold is told of the bytes that a large evaluation takes, and of those that it gives back as
 	// a negative number. Its error ends the evaluation. It may be nil.
 	Hold func(bytes int) error
+	// SizeLimit bounds the documents and arrays that expressions and stages handle.
+	SizeLimit SizeLimit
 	// Worked, if set, sums the work of all evaluations, which then share one limit. They must not
 	// run together.
 	Worked *int
@@ -52,6 +54,7 @@ type Expression struct {
 	interrupted func() error
 	hold        func(bytes int) error
 	worked      *int
+	sizeLimit   SizeLimit
 	random      bool
 	// A constant and a bare field path need no frame.
 	constant value.Value
@@ -66,6 +69,7 @@ type frame struct {
 	root      value.Value
 	locals    []value.Value
 	workBytes int
+	sizeLimit SizeLimit
 	err       error
 
 	interrupted func() error
@@ -107,7 +111,7 @@ func Compile(spec value.Value, scope Scope, place string) (*Expression, error) {
 
 func (c *compiler) expression(run evaluator) *Expression {
 	return &Expression{
-		run: run, slots: c.slots, random: c.random,
+		run: run, slots: c.slots, random: c.random, sizeLimit: c.scope.SizeLimit,
 		interrupted: c.scope.Interrupted, hold: c.scope.Hold, worked: c.scope.Worked,
 	}
 }
@@ -132,7 +136,10 @@ func (e *Expression) Eval(doc []byte) (value.Value, error) {
 }
 
 func (e *Expression) evalInFrame(doc []byte) (value.Value, error) {
-	f := frame{root: value.Document(doc), locals: make([]value.Value, e.slots), interrupted: e.interrupted, hold: e.hold}
+	f := frame{
+		root: value.Document(doc), locals: make([]value.Value, e.slots),
+		interrupted: e.interrupted, hold: e.hold, sizeLimit: e.sizeLimit,
+	}
 	if e.worked != nil {
 		f.workBytes = *e.worked
 	}
@@ -175,7 +182,7 @@ func (s Scope) extend(let []byte, place string, eval func(*Expression) (value.Va
 		}
 		v, err := eval(e)
 		if size += len(v.Data); err == nil {
-			err = value.CheckSize(size / 2)
+			err = s.SizeLimit.Check(size / 2)
 		}
 		if err != nil {
 			return s, value.At(err, place)
@@ -207,8 +214,10 @@ func (f *frame) charge(v value.Value, place string) bool {
 	}
 	if f.workBytes > workBytesMax {
 		f.fail(value.Errorf(value.ExceededMemoryLimit, "", "the expression handles more than 1 GiB for one document"), place)
-	} else if err := value.CheckSize(len(v.Data)); err != nil {
-		f.fail(err, place)
+	} else if len(v.Data) > value.DocumentBytesMax {
+		if err := f.sizeLimit.checkValue(v); err != nil {
+			f.fail(err, place)
+		}
 	}
 	return f.err == nil
 }
@@ -399,7 +408,7 @@ func (c *compiler) object(spec value.Value, place string) (evaluator, error) {
 
 // grown is charge for a value that was just added to b.
 func (f *frame) grown(b *value.Builder, v value.Value, place string) bool {
-	if err := b.Check(); err != nil {
+	if err := f.sizeLimit.Check(b.Size()); err != nil {
 		f.fail(err, place)
 	}
 	f.setLive(f.liveBytes+len(v.Data), place)

@@ -255,7 +255,7 @@ func applyUntil(decides func(sofar []value.Value) bool, call function, args []ev
 			if values[i] = arg(f); !f.charge(values[i], place) {
 				return value.Missing
 			}
-			if total += len(values[i].Data); total > 4*value.DocumentBytesMax {
+			if total += len(values[i].Data); total > 4*value.DocumentBytesMax && f.sizeLimit.Check(total) != nil {
 				return f.fail(failure(value.ExceededMemoryLimit, "the arguments take more than 64 MiB"), place)
 			}
 			if decides != nil && decides(values[:i+1]) {

@@ -8,5 +8,5 @@
 // Above: model/document, update, door/mongo. Below: spill, project, order, match, expr, value.
 // Concurrency: a Pipeline is immutable; its runs are independent.
 // Invariant: a pushed document is valid only during the push; a stage copies what it keeps.
-// Read pipeline.go first, then stages.go.
+// Read pipeline.go first, then stages.go and reorder.go.
 package pipeline

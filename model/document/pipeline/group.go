@@ -131,8 +131,8 @@ func (g *grouping) sortedBy(field order.Field) stage {
 }
 
 // checkResult refuses a document that a stage made too large or too deep.
-func checkResult(doc bson.Raw, place string) error {
-	if err := value.CheckSize(len(doc)); err != nil {
+func (o *Options) checkResult(doc bson.Raw, place string) error {
+	if err := o.Scope.SizeLimit.Check(len(doc)); err != nil {
 		return value.At(err, place)
 	}
 	return value.At(value.CheckDepth(value.Document(doc)), place)

@@ -221,7 +221,7 @@ func (g *groups) result(one *group) (bson.Raw, error) {
 	g.buffer = endDocument(doc)
 	clear(one.accumulators)
 	one.id.Type, one.accumulators = value.TypeMissing, one.accumulators[:0]
-	return g.buffer, checkResult(g.buffer, g.place)
+	return g.buffer, g.options.checkResult(g.buffer, g.place)
 }
 
 // beginDocument, appendField and endDocument are value.Builder for a buffer that is used again.

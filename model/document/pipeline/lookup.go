@@ -61,7 +61,8 @@ func (o Options) lookup(operand value.Value, place string) (stage, error) {
 	j.usesLet = mentions(j.stages, own)
 	j.constant = j.local == nil && !mentions(j.stages, o.varying) && !isRandom(j.stages)
 	j.fixed = slices.DeleteFunc(linksOf(j.pipeline.head.Filter), link.isBlank)
-	return stage{join: j, open: func(ctx context.Context, next sink) sink {
+	keeps := func(field string) bool { return field != j.as[0] }
+	return stage{join: j, keeps: keeps, open: func(ctx context.Context, next sink) sink {
 		return j.options.reshaping(func(doc bson.Raw) (bson.Raw, error) { return j.extend(ctx, doc) })(ctx, next)
 	}}, o.checkCollection(j.from, place+".from")
 }
@@ -95,12 +96,12 @@ func (j *join) extend(ctx context.Context, doc bson.Raw) (bson.Raw, error) {
 			return nil, err
 		}
 		found.Push(value.Document(other))
-		if err := found.Check(); err != nil {
+		if err := j.options.Scope.SizeLimit.Check(found.Size()); err != nil {
 			return nil, value.At(err, j.place)
 		}
 	}
 	doc = withField(doc, j.as, found.Array())
-	return doc, cmp.Or(memory.resize(0), checkResult(doc, j.place))
+	return doc, cmp.Or(memory.resize(0), j.options.checkResult(doc, j.place))
 }
 
 // unwound is the join and an $unwind of its result in one. It builds no array, so a document may
@@ -112,7 +113,7 @@ func (j *join) unwound(u *unwinding) func(context.Context, sink) sink {
 			if err == nil {
 				err = j.options.while(2*len(other), func() error {
 					joined := withField(doc, j.as, value.Document(other))
-					if err := checkResult(joined, j.place); err != nil {
+					if err := j.options.checkResult(joined, j.place); err != nil {
 						return err
 					}
 					return u.emit(ctx, joined, value.Int64(n), next)

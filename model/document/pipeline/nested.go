@@ -48,7 +48,7 @@ func (o Options) facet(operand value.Value, place string) (stage, error) {
 		names, pipelines = append(names, name), append(pipelines, p)
 	}
 	return stage{open: func(ctx context.Context, next sink) sink {
-		f := &facets{results: make([]value.Builder, n), place: place, memory: holding{hold: o.Hold}}
+		f := &facets{options: &o, results: make([]value.Builder, n), place: place, memory: holding{hold: o.Hold}}
 		for i, p := range pipelines {
 			f.all = append(f.all, connect(ctx, p.stages, f.collector(i)))
 		}
@@ -67,6 +67,7 @@ func (o Options) facet(operand value.Value, place string) (stage, error) {
 
 // facets is one run of the pipelines of a $facet.
 type facets struct {
+	options     *Options
 	all, hungry []sink
 	results     []value.Builder
 	bytes       int
@@ -77,7 +78,7 @@ type facets struct {
 func (f *facets) collector(i int) sink {
 	return sink{finish: func() error { return nil }, push: func(doc bson.Raw) error {
 		f.bytes += len(doc)
-		if err := value.CheckSize(f.bytes); err != nil {
+		if err := f.options.Scope.SizeLimit.Check(f.bytes); err != nil {
 			return value.At(err, f.place)
 		}
 		if err := f.memory.resize(2 * f.bytes); err != nil { // the results are copied into one document
@@ -111,7 +112,7 @@ func (f *facets) result(names []string) (bson.Raw, error) {
 		b.Add(names[i], f.results[i].Array())
 	}
 	doc := b.Raw()
-	return doc, checkResult(doc, f.place)
+	return doc, f.options.checkResult(doc, f.place)
 }
 
 func (o Options) checkCollection(name, place string) error {

@@ -85,6 +85,8 @@ type Head struct {
 	// whole. Further documents do no harm as long as all come in Order.
 	OnePer value.Path
 	Last   bool
+	// Sample, unless it is 0, says that the stages need only that many random documents.
+	Sample int64
 }
 
 // stage is one compiled stage. open connects it to the next for one run.
@@ -97,7 +99,13 @@ type stage struct {
 	order     *order.Order
 	join      *join
 	unwinding *unwinding
-	number    int64 // of $skip and $limit
+	number    int64 // of $skip, $limit and $sample
+
+	// keeps reports whether each result has a top-level field as the document that it comes from
+	// has it. It is nil for a stage whose results depend on several documents.
+	keeps  func(field string) bool
+	unwind value.Value // the operand of the $unwind that a $lookup has taken in
+	place  string      // of a $match
 }
 
 // sink takes the documents of one run. finish is called once after the last push, unless a push failed.
@@ -106,7 +114,7 @@ type sink struct {
 	finish func() error
 }
 
-// Compile checks and compiles an array of stages. It copies them.
+// Compile checks and compiles an array of stages. It copies them, and orders them as reorder.go says.
 func Compile(stages value.Value, o Options) (*Pipeline, error) {
 	o.Place, o.BytesMax = cmp.Or(o.Place, "pipeline"), cmp.Or(o.BytesMax, 64<<20)
 	if stages.Type != value.TypeArray {
@@ -119,6 +127,7 @@ func Compile(stages value.Value, o Options) (*Pipeline, error) {
 		return nil, value.Errorf(value.FailedToParse, o.Place, "a pipeline has at most %d stages and %d levels", stagesMax, nestingMax)
 	}
 	p := &Pipeline{interrupted: o.Scope.Interrupted}
+	written := make([]stage, 0, value.Len(stages.Data))
 	for i, spec := range value.Items(value.Clone(stages)) {
 		at := value.Item(o.Place, i)
 		if spec.Type != value.TypeDocument {
@@ -136,7 +145,10 @@ func Compile(stages value.Value, o Options) (*Pipeline, error) {
 		if s.reshape != nil {
 			s.open = o.reshaping(s.reshape)
 		}
-		p.append(s)
+		written = append(written, s)
+	}
+	for i, s := range written {
+		p.stages = o.arrange(p.stages, s, written[i+1:])
 	}
 	for i, s := range p.stages {
 		if s.order != nil {
@@ -147,15 +159,15 @@ func Compile(stages value.Value, o Options) (*Pipeline, error) {
 	return p, nil
 }
 
-// append adds a stage. A $lookup takes in an $unwind of its result.
-func (p *Pipeline) append(s stage) {
-	if last := len(p.stages) - 1; last >= 0 && s.unwinding != nil {
-		if j := p.stages[last].join; j != nil && slices.Equal(j.as, s.unwinding.path) {
-			p.stages[last] = stage{name: "$lookup", open: j.unwound(s.unwinding)}
-			return
+// Stages returns the stages in the order in which they run, and how many of them Head stands for.
+func (p *Pipeline) Stages() (all []bson.Raw, inHead int) {
+	for _, s := range p.stages {
+		all = append(all, value.Field(s.name, s.operand).Data)
+		if s.unwind.Type != value.TypeMissing {
+			all = append(all, value.Field("$unwind", s.unwind).Data)
 		}
 	}
-	p.stages = append(p.stages, s)
+	return all, p.headSize
 }
 
 // Head returns what the leading $match, $sort, $skip and $limit stages ask for.
@@ -222,6 +234,9 @@ func (p *Pipeline) findHead() {
 	rest := p.stages[p.headSize:]
 	needed := needsOf(rest)
 	p.head.NoFields = !needed.all && len(needed.fields) == 0
+	if len(p.stages) > 0 && p.stages[0].name == "$sample" {
+		p.head.Sample = p.stages[0].number
+	}
 	if taken == 0 && len(rest) > 0 && rest[0].name == "$group" {
 		p.head.OnePer, p.head.Last = onePerValue(rest[0].operand)
 	}

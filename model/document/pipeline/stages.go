@@ -30,14 +30,13 @@ func (o Options) stage(name string, operand value.Value, place string) (stage, e
 	}
 	switch name {
 	case "$match":
-		filter, err := match.CompileAt(operand.Data, o.Scope, place)
-		return stage{filter: filter, open: matching(filter)}, err
+		return o.match(operand, place)
 	case "$project":
 		return projecting(project.CompileStage(operand.Data, o.Scope, place))
 	case "$addFields", "$set":
 		return projecting(project.CompileAddFields(operand.Data, o.Scope, place))
 	case "$unset":
-		return unset(operand, place)
+		return o.unset(operand, place)
 	case "$replaceRoot":
 		specs, err := expr.Parameters(operand, "newRoot", place)
 		if err != nil {
@@ -80,6 +79,11 @@ func (o Options) stage(name string, operand value.Value, place string) (stage, e
 	return stage{}, value.Errorf(40324, place, "unknown or unsupported stage %s", name)
 }
 
+func (o *Options) match(operand value.Value, place string) (stage, error) {
+	filter, err := match.CompileAt(operand.Data, o.Scope, place)
+	return stage{name: "$match", operand: operand, place: place, filter: filter, open: matching(filter)}, err
+}
+
 func matching(filter *match.Filter) func(context.Context, sink) sink {
 	return func(_ context.Context, next sink) sink {
 		return sink{finish: next.finish, push: func(doc bson.Raw) error {
@@ -116,10 +120,10 @@ func (o *Options) reshapeCharged(ctx context.Context, reshape func(bson.Raw) (bs
 }
 
 func projecting(p *project.Projection, err error) (stage, error) {
-	return stage{reshape: func(doc bson.Raw) (bson.Raw, error) { return p.Apply(doc, nil) }}, err
+	return stage{keeps: p.Keeps, reshape: func(doc bson.Raw) (bson.Raw, error) { return p.Apply(doc, nil) }}, err
 }
 
-func unset(operand value.Value, place string) (stage, error) {
+func (o Options) unset(operand value.Value, place string) (stage, error) {
 	names := []value.Value{operand}
 	if operand.Type == value.TypeArray {
 		names = value.Items(operand)
@@ -134,7 +138,7 @@ func unset(operand value.Value, place string) (stage, error) {
 		}
 		spec.Add(value.Text(name), value.False)
 	}
-	return projecting(project.CompileStage(spec.Raw(), expr.Scope{}, place))
+	return projecting(project.CompileStage(spec.Raw(), expr.Scope{SizeLimit: o.Scope.SizeLimit}, place))
 }
 
 func (o Options) replaceWith(spec value.Value, place string) (stage, error) {
@@ -217,7 +221,7 @@ func (o Options) sample(operand value.Value, place string) (stage, error) {
 	if !ok || size < 0 || o.Scope.Random == nil {
 		return stage{}, value.Errorf(28747, place, "takes a size that is not negative, and is not allowed where results must repeat")
 	}
-	return stage{open: func(ctx context.Context, next sink) sink {
+	return stage{number: size, open: func(ctx context.Context, next sink) sink {
 		var kept []bson.Raw
 		var seen int64
 		keptBytes, memory := 0, holding{hold: o.Hold}
@@ -270,12 +274,16 @@ func (o Options) unwind(operand value.Value, place string) (_ stage, err error) 
 	if u.path, err = value.ParseFieldPath(dotted, place); err == nil && specs[1].Type != value.TypeMissing {
 		u.indexPath, err = value.ParseFieldPath(value.Text(specs[1]), place+".includeArrayIndex")
 	}
-	return stage{unwinding: &u, open: func(ctx context.Context, next sink) sink {
+	return stage{unwinding: &u, keeps: u.keeps, open: func(ctx context.Context, next sink) sink {
 		return sink{finish: next.finish, push: func(doc bson.Raw) error {
 			// The document and its copy without the array stay while later stages run.
 			return o.while(2*len(doc), func() error { return u.push(ctx, doc, next) })
 		}}
 	}}, err
+}
+
+func (u *unwinding) keeps(field string) bool {
+	return field != u.path[0] && (u.indexPath == nil || field != u.indexPath[0])
 }
 
 func (u *unwinding) emit(ctx context.Context, doc bson.Raw, index value.Value, next sink) error {

@@ -72,7 +72,22 @@ func (p *Planner) cost(plan *Plan, o outlook, matches float64) (cost, share floa
 	case p.query.Limit > 0 && needed < share*matches:
 		share = needed / matches
 	}
-	return cost*share + opening, share
+	spared := min(p.unread(plan), keys*share) * max(cost/keys-keyCost, 0)
+	return cost*share - spared + opening, share
+}
+
+// unread returns how many matches a plan would still skip by their keys. Without an order it
+// counts none, so that the pages of a query come from one plan.
+func (p *Planner) unread(plan *Plan) float64 {
+	switch {
+	case p.query.Order == nil || !plan.SkipsByKeys():
+		return 0
+	case plan == p.running:
+		return max(float64(p.query.Skip)-p.found, 0)
+	case p.running != nil && !p.running.Sorts:
+		return 0
+	}
+	return float64(p.query.Skip)
 }
 
 // stoppedShare returns the part of a union's whole cost that is left if its ordered scans stop at the limit.

@@ -67,5 +67,10 @@ func (plan *Plan) keys(o outlook) (sum float64) {
 	return max(sum, 1)
 }
 
+// SkipsByKeys reports whether a query can skip matches without reading their documents.
+func (plan *Plan) SkipsByKeys() bool {
+	return !plan.Sorts && len(plan.Scans) == 1 && plan.Scans[0].Exact
+}
+
 // Forced reports whether the plan has no rival.
 func (plan *Plan) Forced() bool { return plan.forced != "" }

@@ -66,6 +66,8 @@ type Query struct {
 	Collation *collation.Collation
 	// Limit is how many matches are needed, skipped ones included; 0 means all.
 	Limit int64
+	// Skip is how many of the first matches are only counted.
+	Skip int64
 	// CountOnly says that nobody needs the documents.
 	CountOnly bool
 	// Group needs a query without a limit.

@@ -17,6 +17,8 @@ type run struct {
 	computed    map[*node]value.Value
 	interrupted func() error
 	arrays      int // around the present value
+	sizeLimit   expr.SizeLimit
+	addedBytes  int // of the computed values, on all levels
 }
 
 // Apply returns the projection of doc in new memory, or doc if p is nil.
@@ -25,7 +27,7 @@ func (p *Projection) Apply(doc bson.Raw, filter *match.Filter) (bson.Raw, error)
 	if p == nil {
 		return doc, nil
 	}
-	r := run{mode: p.mode, root: doc, filter: filter, interrupted: p.interrupted}
+	r := run{mode: p.mode, root: doc, filter: filter, interrupted: p.interrupted, sizeLimit: p.sizeLimit}
 	v, err := r.document(p.root, doc, false)
 	if err == nil && p.root.adds {
 		err = value.CheckDepth(v)
@@ -34,6 +36,14 @@ func (p *Projection) Apply(doc bson.Raw, filter *match.Filter) (bson.Raw, error)
 		return nil, err
 	}
 	return v.Data, nil
+}
+
+// Keeps reports whether a top-level field stays exactly as it is.
+func (p *Projection) Keeps(field string) bool {
+	if n := p.root.byName[field]; n != nil {
+		return n.action == include
+	}
+	return p.mode != inclusion
 }
 
 // document keeps the fields of doc in their order, and adds computed ones in the order of the projection.
@@ -72,7 +82,7 @@ func (r *run) document(n *node, doc []byte, selected bool) (value.Value, error) 
 			}
 		}
 	}
-	err := b.Check()
+	err := r.sizeLimit.Check(b.Size())
 	return b.Document(), err
 }
 
@@ -81,8 +91,11 @@ func (r *run) add(b *value.Builder, n *node, v value.Value, selected bool) error
 	if err != nil {
 		return err
 	}
+	if n.action == compute {
+		r.addedBytes += len(v.Data)
+	}
 	b.Add(n.name, v)
-	return b.Check()
+	return r.sizeLimit.Check(max(b.Size(), r.addedBytes))
 }
 
 func (r *run) field(n *node, v value.Value, selected bool) (value.Value, error) {
@@ -148,7 +161,7 @@ func (r *run) below(n *node, v value.Value, selected bool) (value.Value, error) 
 			}
 			if err == nil && item.Type != value.TypeMissing {
 				b.Push(item)
-				err = b.Check()
+				err = r.sizeLimit.Check(b.Size())
 			}
 			if err != nil {
 				return value.Missing, err

@@ -42,6 +42,7 @@ type Projection struct {
 	root        *node
 	mode        mode
 	interrupted func() error // may be nil
+	sizeLimit   expr.SizeLimit
 }
 
 // node is one component of the named paths.
@@ -105,7 +106,7 @@ func (c *compiler) compile(spec bson.Raw, place string) (*Projection, error) {
 	if c.mode == inclusion && id == nil {
 		c.root.child("_id").action = include
 	}
-	return &Projection{root: c.root, mode: c.mode, interrupted: c.scope.Interrupted}, nil
+	return &Projection{root: c.root, mode: c.mode, interrupted: c.scope.Interrupted, sizeLimit: c.scope.SizeLimit}, nil
 }
 
 func (c *compiler) fields(prefix value.Path, spec []byte, place string) error {

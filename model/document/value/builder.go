@@ -39,8 +39,11 @@ func (b *Builder) Push(v Value) {
 // Len returns the number of fields or items so far.
 func (b *Builder) Len() int { return b.count }
 
+// Size returns the bytes of the content so far.
+func (b *Builder) Size() int { return len(b.data) + 1 }
+
 // Check returns an error once the content is larger than a document may be.
-func (b *Builder) Check() error { return CheckSize(len(b.data) + 1) }
+func (b *Builder) Check() error { return CheckSize(b.Size()) }
 
 // Raw ends the document and empties the Builder.
 func (b *Builder) Raw() bson.Raw {

@@ -159,6 +159,11 @@ func (p *Pattern) KeepLinear() error {
 	return nil
 }
 
+// Backtracks reports whether a search may try many ways, and so may exceed its limits.
+func (p *Pattern) Backtracks() bool {
+	return p.linear == nil || p.lineFeedDiffers && strings.ContainsAny(p.Source, "*+?{|")
+}
+
 func (p *Pattern) backtracksOn(text string) bool {
 	return p.linear == nil || p.lineFeedDiffers && strings.HasSuffix(text, "\n")
 }
