@@ -30,12 +30,14 @@ func joinWith(collection string) string {
 		{'$group': {'_id': 1, 'n': {'$sum': {'$size': '$same'}}}}`)
 }
 
-// growingQueries have small answers, which must be equal. The collection few has a hundredth of all.
-var growingQueries = []struct {
+type timedQuery struct {
 	name    string
 	repeats int
 	command string
-}{
+}
+
+// growingQueries have small answers, which must be equal. The collection few has a hundredth of all.
+var growingQueries = []timedQuery{
 	{"$lookup of a hundredth in a hundredth", 1, joinWith("few")},
 	{"$group by mail", 1, pipelineOn("all", "{'$group': {'_id': '$mail', 'n': {'$sum': 1}}}, {'$match': {'n': {'$gt': 1}}}, {'$count': 'n'}")},
 	{"$sort behind $set", 1, pipelineOn("all", "{'$set': {'k': {'$add': ['$score', 1]}}}, {'$sort': {'k': 1, '_id': 1}}, {'$skip': LAST}")},
@@ -56,9 +58,13 @@ func BenchmarkQueriesBesideMongoDB(b *testing.B) {
 		p.fill(b, "all", count)
 		p.fill(b, "few", count/100)
 	}
+	compareQueries(b, peers, count, growingQueries)
+}
+
+func compareQueries(b *testing.B, peers [2]peer, count int, queries []timedQuery) {
 	fmt.Printf("\n| Processor ms, %d documents | MongoDB | Varve | Ratio | Varve's first run | Varve's peak, MiB |\n|---|--:|--:|--:|--:|--:|\n", count)
 	picked, rounds := regexp.MustCompile(os.Getenv("VARVE_LOAD")), processtest.Number(b, "VARVE_ROUNDS", 3)
-	for _, q := range growingQueries {
+	for _, q := range queries {
 		if !picked.MatchString(q.name) {
 			continue
 		}
