@@ -37,7 +37,7 @@ func toRefusal(err error) *door.Refusal {
 		return door.Refuse(fasthttp.StatusNotFound, "not_found", "there is no such document")
 	case errors.Is(err, document.ErrConditionFailed):
 		return door.Refuse(fasthttp.StatusPreconditionFailed, "precondition_failed", "the version is not the expected one; read it again")
-	case errors.Is(err, unit.ErrElsewhere), errors.Is(err, unit.ErrFrozen):
+	case errors.Is(err, unit.ErrElsewhere), errors.Is(err, unit.ErrFrozen), errors.Is(err, document.ErrClaimed):
 		return door.Unavailable("%v", err)
 	case shared.Status != fasthttp.StatusInternalServerError: // It may wrap the error of a context too.
 	case errors.Is(err, context.Canceled):

@@ -45,7 +45,7 @@ type Options struct {
 	WriteWait time.Duration
 	// MayRead reports whether the caller of a write may see stored values; nil: all may.
 	MayRead func(*fasthttp.RequestCtx) bool
-	// Watch calls gone when the client of a read has left, until stop is called. It may be nil.
+	// Watch calls gone when the client of a read or a waiting write has left, until stop is called. It may be nil.
 	Watch func(conn net.Conn, gone func()) (stop func())
 	// Gather sends a GET to the other nodes of a cluster, unless request came from one of
 	// them. It returns their answers by name, with nil for a node that gave none. It may be nil.
@@ -117,7 +117,7 @@ func (h *Handler) Routes() []door.Route {
 		return route(methods, path, whileClientStays(serve), parameters)
 	}
 	write := func(methods, path string, serve func(*call) error, parameters string) door.Route {
-		r := route(methods, path, serve, parameters)
+		r := route(methods, path, asWaiter(serve), parameters)
 		r.Accepts = r.Accepts.ChangingFields()
 		r.Needs = door.Write
 		return r.At(door.AtLeader)

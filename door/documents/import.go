@@ -187,7 +187,7 @@ func (im *importer) flush() (err error) {
 	if len(im.docs) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(im.life, im.options.Timeout)
+	ctx, cancel := context.WithTimeout(document.WithWaiter(im.life, im.call), im.options.Timeout)
 	defer cancel()
 	done := 0
 	if im.upsert {

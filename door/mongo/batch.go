@@ -173,7 +173,7 @@ func (r *request) killCursors(context.Context) error {
 }
 
 // storeSource reads a cursor of the store. It reads one document ahead, so that the last batch
-// can say that it is the last.
+// can say that it is the last. Behind a full batch of a live cursor it does not: that document may change.
 type storeSource struct {
 	cursor *document.Cursor
 	ahead  bson.Raw
@@ -187,18 +187,24 @@ func (s *storeSource) fill(ctx context.Context, b *batch) (more bool, err error)
 		s.cursor.Pause()
 		return true, nil
 	}
+	if err := s.cursor.Refresh(); err != nil {
+		return false, err
+	}
 	if s.ahead != nil {
 		b.add(s.ahead)
 		s.ahead = nil
 	}
-	for s.cursor.Next(ctx) {
+	for !b.full() || !s.cursor.Live() {
+		if !s.cursor.Next(ctx) {
+			return false, s.cursor.Err()
+		}
 		if doc := s.cursor.Document(); !b.add(doc) {
 			s.ahead = bytes.Clone(doc)
-			s.cursor.Pause()
-			return true, nil
+			break
 		}
 	}
-	return false, s.cursor.Err()
+	s.cursor.Pause()
+	return true, nil
 }
 
 func (s *storeSource) held() int { return len(s.ahead) + s.cursor.Bytes() }

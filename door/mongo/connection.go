@@ -48,6 +48,9 @@ type connection struct {
 	timeout   *time.Timer // closes conn
 	peeked    chan struct{}
 
+	write      pendingWrite
+	transacted bool // it has run a command of a transaction
+
 	login    Login
 	exchange *exchange
 	running  atomic.Pointer[operation]

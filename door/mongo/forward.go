@@ -191,7 +191,11 @@ func (r *request) forward(ctx context.Context) error {
 	var reply []byte
 	length := 0
 	if err == nil && !r.NoReply {
+		stayed := c.onLeaving(func() { _ = leader.Close() }) // the leader ends only a write that waits
 		reply, length, err = readStart(leader, r.out[:0], messageBytesMax)
+		if !stayed() {
+			err = errKilled
+		}
 	}
 	if !stop() || err != nil {
 		c.leaveLeader()

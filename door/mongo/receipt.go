@@ -97,6 +97,7 @@ func skipNumber(tx *txn.Tx, hour uint32, owner []byte, number int64) {
 func (o *outcome) step(ctx context.Context, writer *document.Writer, w *writeCommand) error {
 	// A receipt is rewritten whole. The steps grow with it, so that the work stays linear.
 	end := min(o.done+max(stepStatements, len(o.upserted)+len(o.failures)), w.statements())
+	first := o.done
 	for o.done < end && !o.ends(w) && writer.Tx().Size() < stepBytes {
 		if w.documents != nil {
 			result, err := writer.Insert(firstDocuments(w.documents[o.done:end]), w.options)
@@ -107,6 +108,9 @@ func (o *outcome) step(ctx context.Context, writer *document.Writer, w *writeCom
 			continue
 		}
 		result, err := writer.Write(ctx, w.writes[o.done], w.options)
+		if errors.Is(err, document.ErrClaimed) && o.done > first {
+			break // the next transaction begins with this statement, and waits
+		}
 		if err != nil && value.AsError(err) == nil {
 			return err
 		}

@@ -69,6 +69,9 @@ func (r *request) run(ctx context.Context) error {
 	}
 	if r.step != nil {
 		defer r.pinSession()()
+	} else if r.command.traits&writes != 0 {
+		r.connection.write.replies = !r.NoReply
+		defer r.connection.endWrite()
 	}
 	if r.command.traits&writes == 0 && !r.NoReply {
 		var cancel context.CancelCauseFunc

@@ -23,7 +23,9 @@ const (
 	// buffersBytesMax bounds the large messages and batches of all connections together. So does
 	// half of the memory that requests share, if the largest message fits into that.
 	buffersBytesMax = 256 << 20
-	upkeepInterval  = 10 * time.Second
+	// parkedBytesMax bounds the large messages of writes that wait for a transaction.
+	parkedBytesMax = messageBytesMax
+	upkeepInterval = 10 * time.Second
 )
 
 // Options tune a Server. The zero value works.
@@ -61,7 +63,8 @@ type Server struct {
 	cursors   *cursors
 	sessions  sessions
 	buffers   *semaphore.Weighted
-	account   *memory.Account // holds what buffers has handed out
+	parked    *semaphore.Weighted
+	account   *memory.Account // holds what buffers and parked have handed out
 
 	lastConnection, lastOperation atomic.Int32
 	lastTimestamp                 atomic.Uint64
@@ -89,6 +92,7 @@ func New(documents *document.Store, rows *txn.Store, o Options) *Server {
 		documents: documents, rows: rows, options: o, started: o.Now(), commands: commandTable(),
 		cursors: &cursors{most: o.CursorsMax, bytesMax: min(cursorsBytesMax, o.Memory.Limit()), now: o.Now, byID: map[int64]*cursor{}},
 		buffers: semaphore.NewWeighted(min(buffersBytesMax, max(o.Memory.Limit()/2, messageBytesMax))),
+		parked:  semaphore.NewWeighted(parkedBytesMax),
 		account: o.Memory.Lasting(), connections: map[*connection]struct{}{},
 	}
 	s.collectMetrics()
@@ -131,7 +135,8 @@ func (s *Server) serve(ctx context.Context, c *connection) {
 		defer s.mu.Unlock()
 		delete(s.connections, c)
 	}()
-	c.serve(ctx)
+	defer s.sessions.detach(c)
+	c.serve(document.WithWaiter(ctx, c))
 }
 
 // CloseCursors aborts all transactions, and closes the cursors that no command reads. Call it after

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	transactionTimeMax = time.Minute
+	transactionTimeMax = document.TransactionTimeMax
 	transactionsMax    = 1000
 	// transactionsBytesMax bounds the memory of all open transactions. So does half of what requests share.
 	transactionsBytesMax = 512 << 20
@@ -68,6 +68,7 @@ type transaction struct {
 	deadline        time.Time
 	committed       bool        // belongs to the session's turn
 	needs           door.Rights // of its commands; belongs to the session's turn
+	connection      int32       // of its latest command; belongs to sessions.mu
 	hasCursors      atomic.Bool
 }
 
@@ -140,7 +141,12 @@ func (s *sessions) count() int {
 // beginTransaction opens the transaction of a command's step.
 func (r *request) beginTransaction(ctx context.Context) (*transaction, error) {
 	s, held := r.server, int64(0)
-	opened, err := s.documents.Begin(ctx, r.step.database, func(bytes int) error { return s.holdWrites(&held, int64(bytes)) })
+	var previous *document.Transaction
+	if last := r.step.session.last; last != nil {
+		previous = last.Transaction
+	}
+	hold := func(bytes int) error { return s.holdWrites(&held, int64(bytes)) }
+	opened, err := s.documents.BeginAfter(ctx, previous, r.step.database, hold)
 	if err != nil {
 		return nil, err
 	}

@@ -141,7 +141,7 @@ func TestTransactionsAreBounded(t *testing.T) {
 		c.do(object("find", "c", "lsid", lsid, "txnNumber", 1, "autocommit", false, "startTransaction", true))
 	}
 	c.step("{'find':'c',@b2+}", "1000 transactions are open", transient)
-	c.want(addOne+"'ordered':true}", "'upserted'") // idle transactions block no writer
+	c.want(addOne+"'ordered':true}", "'upserted'") // a transaction claims nothing in a collection that it creates
 
 	s.ahead.Add(int64(transactionTimeMax + time.Second))
 	c.step("{COMMIT,@a1}", "60 seconds", transient)
@@ -157,11 +157,11 @@ func TestDriverRunsConflictingTransactionsAgain(t *testing.T) {
 		must(c.InsertOne(t.Context(), object("n", 0)))
 		session := must(c.Database().Client().StartSession())
 		must(session.WithTransaction(t.Context(), func(ctx context.Context) (any, error) {
-			result, err := c.UpdateOne(ctx, object(), parse("{'$inc':{'n':1}}"))
+			check(t, c.FindOne(ctx, object()).Err())
 			if runs++; runs == 1 {
 				must(c.UpdateOne(t.Context(), object(), parse("{'$inc':{'n':10}}")))
 			}
-			return result, err
+			return c.UpdateOne(ctx, object(), parse("{'$inc':{'n':1}}"))
 		}))
 		session.EndSession(t.Context())
 		expect(t, "runs", runs, 2)

@@ -153,6 +153,7 @@ func (r *request) fate(ctx context.Context, cause error) error {
 
 // runStep runs the handler. An error aborts the transaction, and so does a panic.
 func (r *request) runStep(ctx context.Context, t *transaction) error {
+	r.server.sessions.attach(t, r.connection)
 	if r.step.ends {
 		defer r.server.endTransaction(t, errAborted)
 		return r.command.handle(r, ctx)

@@ -85,7 +85,9 @@ func withinTransaction(ctx context.Context, c *mongo.Collection, run func(contex
 			return runs, err
 		}
 		if err = run(mongo.NewSessionContext(ctx, session)); err != nil {
-			_ = session.AbortTransaction(ctx) // err says more
+			aborting, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second) // or it would hold its accounts
+			_ = session.AbortTransaction(aborting)                                           // err says more
+			cancel()
 			continue
 		}
 		for again := true; again; again = says("UnknownTransactionCommitResult") {

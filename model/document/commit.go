@@ -29,6 +29,7 @@ func (t *Transaction) Commit(ctx context.Context, record func(*txn.Tx)) error {
 		return err
 	}
 	defer t.release()
+	defer t.store.claims.free(t)
 	if len(t.drafts) == 0 {
 		return nil
 	}
@@ -74,7 +75,7 @@ func (t *Transaction) join(ctx context.Context, tx *txn.Tx) error {
 	if t.fence != nil && tx.Follows(t.fence) != nil {
 		return conflict("the leader has changed")
 	}
-	if t.store.options.Units.Lapses(Unit(t.database)) != t.lapses {
+	if t.store.options.Units.Lapses(Unit(t.database)) != t.lapses.Load() {
 		return conflict("the database has moved")
 	}
 	waiting, cancel := context.WithTimeout(ctx, joinWait)
@@ -135,7 +136,7 @@ func (t *Transaction) replay(ctx context.Context, w *Writer) error {
 			return err
 		}
 		if before.Version != d.versions[id] {
-			return changedDocument(w.name)
+			return t.lose(w.collection, w.documentKey([]byte(id)))
 		}
 		after, err := readDocument(t.overlay, append(rowKey(d.cache.id, kindDocument), id...))
 		if err != nil {

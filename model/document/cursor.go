@@ -35,6 +35,9 @@ func (c *collection) open(ctx context.Context, q query) (*Cursor, error) {
 	if err != nil {
 		return nil, err
 	}
+	if _, within := c.reader.(*draftRows); within {
+		planner.PreferOrder()
+	}
 	cursor := &Cursor{reading: reading{collection: c, query: q, planner: planner}}
 	if q.after != "" {
 		err = cursor.resume(q.after)

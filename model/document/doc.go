@@ -8,7 +8,7 @@
 //  2. The transaction reads the name again, and the state row. That row names the definition
 //     (indexes, schema), so a cached one is never stale.
 //  3. For each document, all checks come before its first write. Its row and its index entries
-//     change together.
+//     change together. One check is that no open Transaction has claimed it (claims.go).
 //  4. The counters and the events of all documents are written last.
 //
 // A query reads one snapshot. Package plan chooses its scans, and reading.go fetches, migrates

@@ -290,8 +290,12 @@ func (w *Writer) advance(ctx context.Context, p pass, visit func(id []byte, stor
 			ended = false
 			return false
 		}
-		done, count, read = append(done[:0], id...), count+1, read+len(stored.Body)
 		failure = visit(id, stored)
+		if count > 0 && errors.Is(failure, ErrClaimed) { // the next step begins with this document, and waits
+			failure, ended = nil, false
+			return false
+		}
+		done, count, read = append(done[:0], id...), count+1, read+len(stored.Body)
 		return failure == nil
 	})
 	p.Done, p.Seen = done, p.Seen+int64(count)

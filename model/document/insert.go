@@ -50,6 +50,8 @@ func (s *Store) Insert(ctx context.Context, name string, documents []bson.Raw, o
 	for next := 0; next < len(documents); {
 		first, tentative := next, result
 		err := s.Transact(ctx, name, func(w *Writer) (err error) {
+			tentative = result // an earlier call may have met a claim
+			clear(result.IDs[first:next])
 			next, err = w.insertFrom(documents, first, o, &tentative, w.full)
 			return err
 		})

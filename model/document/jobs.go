@@ -77,7 +77,8 @@ func (s *Store) step(ctx context.Context, name string) (more bool) {
 		return false
 	}
 	if c.uncounted || len(d.Pending) > 0 || slices.ContainsFunc(d.indexes, isBuilding) {
-		more = s.report("build or migrate", name, s.transactExisting(ctx, name, func(w *Writer) error { return w.continueWork(ctx) }))
+		brief := WithWaiter(ctx, background{})
+		more = s.report("build or migrate", name, s.transactExisting(brief, name, func(w *Writer) error { return w.continueWork(ctx) }))
 	}
 	for _, x := range d.indexes {
 		if x.ExpireAfterSeconds != nil && x.ready() {
@@ -116,8 +117,9 @@ func (s *Store) expire(ctx context.Context, name string, known *cache, x *index)
 	if err != nil {
 		return false, err
 	}
+	st.query.operation = "expire"
 	q := st.query
-	q.operation, q.hint, q.after = "expire", value.String(x.Name), sweep.token
+	q.hint, q.after = value.String(x.Name), sweep.token
 	q.skipDamaged = true
 	cursor, err := s.find(ctx, name, q)
 	if isRefusal(err) && q.after != "" { // the rule or the index has changed, so a new sweep begins
@@ -166,7 +168,7 @@ func sameExpiry(id uint64, x *index) func(*collection) error {
 // whether there was none.
 func (s *Store) report(work, name string, err error) bool {
 	expected := isRefusal(err) || errors.Is(err, kv.ErrNotLeader) || errors.Is(err, kv.ErrClosed) || errors.Is(err, context.Canceled)
-	if err != nil && !expected {
+	if err != nil && !expected && !errors.Is(err, ErrClaimed) {
 		s.metrics.backgroundFails.Inc()
 		s.options.Logger.Warn("background work on documents failed", "work", work, "collection", name, "error", err)
 	}

@@ -161,6 +161,9 @@ func (m *mergeStage) run(ctx context.Context, results *Cursor) error {
 		err := m.store.Transact(ctx, m.name, func(w *Writer) error {
 			for taken = 0; taken < len(batch) && (taken == 0 || !w.overdue()); taken++ {
 				err := m.write(ctx, w, batch[taken])
+				if taken > 0 && errors.Is(err, ErrClaimed) {
+					break // the next transaction begins with this document, and waits
+				}
 				if err != nil && !isRefusal(err) {
 					return err
 				}

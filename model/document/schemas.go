@@ -217,12 +217,15 @@ func (w *Writer) migrateSome(ctx context.Context) error {
 		if isRefusal(err) { // an index cannot hold it
 			failure, err = err, w.replace(id, stored.Body, Document{stored.Body, w.nextVersion()})
 		}
+		if err != nil {
+			return err
+		}
 		if failure == nil {
 			d.Migration.Rewritten++
 		} else if d.Migration.Failed++; d.Migration.Error == "" {
 			d.Migration.Error = fmt.Sprintf("document %s: %v", value.Brief(value.Get(stored.Body, idName)), failure)
 		}
-		return err
+		return nil
 	})
 	if err != nil {
 		return err

@@ -131,7 +131,12 @@ func (w *Writer) modifyListed(ctx context.Context, st *statement, limit int) err
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := w.modify(ctx, st, st.ids[0]); err != nil {
+		err := w.modify(ctx, st, st.ids[0])
+		switch claimed := errors.Is(err, ErrClaimed); {
+		case claimed && st.query.operation == "expire": // the next sweep returns to the document
+		case claimed && n > 0 && limit != math.MaxInt:
+			return nil // the next transaction begins with this document, and waits
+		case err != nil:
 			return err
 		}
 		st.ids = st.ids[1:]

@@ -74,6 +74,7 @@ type Store struct {
 	traffic     traffic
 	spares      spares
 	running     running
+	claims      claims
 	work        chan struct{} // wakes Run
 	damage      atomic.Int64
 	keepChanges atomic.Pointer[changes.Limits] // nil: those of options

@@ -2,6 +2,7 @@ package document
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -14,6 +15,7 @@ const transactionBytes = 2 << 20
 
 // Transact runs change as one transaction on a collection. It creates the collection if change
 // writes to it. The caller bounds the size of the transaction. Within a Transaction, it is a step of that.
+// Outside, change runs again after ErrClaimed, and its earlier writes are dropped.
 func (s *Store) Transact(ctx context.Context, name string, change func(*Writer) error) error {
 	if err := CheckName(name); err != nil {
 		return err
@@ -21,6 +23,19 @@ func (s *Store) Transact(ctx context.Context, name string, change func(*Writer) 
 	if t := transactionIn(ctx); t != nil {
 		return t.write(ctx, name, change)
 	}
+	for {
+		err := s.transactPlain(ctx, name, change)
+		met, claimed := errors.AsType[claimedError](err)
+		if !claimed {
+			return err
+		}
+		if err := met.claim.await(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *Store) transactPlain(ctx context.Context, name string, change func(*Writer) error) error {
 	defer s.running.end(s.running.begin(s.options.Now))
 	for {
 		known := s.cached(name)
@@ -29,6 +44,7 @@ func (s *Store) Transact(ctx context.Context, name string, change func(*Writer) 
 			if w, err = s.begin(ctx, tx, name, known); err != nil {
 				return err
 			}
+			w.role.plain = true
 			if err := change(w); err != nil {
 				return err
 			}

@@ -2,10 +2,13 @@ package document
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/txn"
@@ -13,11 +16,12 @@ import (
 	"github.com/varve-db/varve/model/unit"
 )
 
-// A Transaction holds no lock while it is open:
+// A Transaction holds no lane while it is open:
 //
 //  1. Begin takes a snapshot of the store.
 //  2. Writes run as always, but on an overlay of that snapshot. Reads see the overlay.
-//  3. Each write records its events, and the versions that its documents have in the snapshot.
+//  3. Each write claims its documents (claims.go). It records its events, and the versions that
+//     the documents have in the snapshot.
 //  4. Commit (commit.go) checks those versions, and writes the documents again on the present rows.
 
 // MongoDB's codes for the errors of a Transaction.
@@ -28,6 +32,8 @@ const (
 )
 
 const (
+	// TransactionTimeMax bounds how long a Transaction holds back other writers.
+	TransactionTimeMax = time.Minute
 	// TransactionBytesMax bounds the documents, index entries and events that a Transaction writes.
 	TransactionBytesMax = 64 << 20
 	// draftRowBytes is what a written row takes in memory besides its key and value.
@@ -39,16 +45,18 @@ const (
 var errCommitBegun = value.Errorf(NoSuchTransaction, "", "the transaction is aborted: its commit has failed")
 
 // Transaction reads one snapshot of a database with its own writes, and commits all of them or
-// none. Calls within it must not overlap. Abort and Err may be called at any time.
+// none. Calls within it must not overlap. Abort, Err and KeepClaims may be called at any time.
 type Transaction struct {
 	store    *Store
 	database string
 	snapshot kv.Snapshot
-	fence    kv.Store // nil on a single node
-	lapses   uint64   // of the database on this shard, before the snapshot
+	fence    kv.Store      // nil on a single node
+	lapses   atomic.Uint64 // of the database on this shard, before the snapshot
 	hold     func(bytes int) error
 	drafts   map[string]*draft // by name
 	bytes    int               // as TransactionBytesMax counts them
+	claimant claimant
+	lost     losses
 
 	mu      sync.Mutex
 	overlay *txn.Overlay
@@ -76,6 +84,12 @@ func transactionIn(ctx context.Context) *Transaction {
 // Begin opens a Transaction, which the caller commits or aborts before the kv.Store closes. It
 // calls hold for the memory of its writes, and gives that back with a negative number.
 func (s *Store) Begin(ctx context.Context, database string, hold func(bytes int) error) (*Transaction, error) {
+	return s.BeginAfter(ctx, nil, database, hold)
+}
+
+// BeginAfter is Begin for a client whose previous Transaction has ended, or is nil. After a
+// conflict the new one counts as its next run (rerun.go).
+func (s *Store) BeginAfter(ctx context.Context, previous *Transaction, database string, hold func(bytes int) error) (*Transaction, error) {
 	t := &Transaction{store: s, database: database, hold: hold, drafts: map[string]*draft{}, users: 1}
 	if !s.rows.Leads() {
 		return nil, fmt.Errorf("begin a transaction: %w", kv.ErrNotLeader)
@@ -83,22 +97,35 @@ func (s *Store) Begin(ctx context.Context, database string, hold func(bytes int)
 	if replicated := s.rows.Replicated(); replicated != nil {
 		t.fence = replicated.Fence()
 	}
-	err := s.options.Units.Read(ctx, Unit(database), func(row *unit.Row) (err error) {
+	t.claimant.began = s.options.Now()
+	t.claimant.freed = make(chan struct{})
+	t.KeepClaims(TransactionTimeMax)
+	t.lapses.Store(s.options.Units.Lapses(Unit(database)))
+	err := t.reserve(ctx, previous)
+	if err == nil {
+		err = t.takeSnapshot(ctx)
+	}
+	if err != nil {
+		s.claims.free(t)
+		return nil, fmt.Errorf("begin a transaction: %w", err)
+	}
+	t.overlay = txn.NewOverlay(t.snapshot)
+	return t, nil
+}
+
+func (t *Transaction) takeSnapshot(ctx context.Context) error {
+	s := t.store
+	return s.options.Units.Read(ctx, Unit(t.database), func(row *unit.Row) (err error) {
 		if t.snapshot != nil {
 			_ = t.snapshot.Close() // nothing was read
 			t.snapshot = nil
 		}
-		t.lapses = s.options.Units.Lapses(Unit(database))
+		t.lapses.Store(s.options.Units.Lapses(Unit(t.database)))
 		if err = row.Slots(nil); err == nil {
 			t.snapshot, err = s.rows.ViewAll(ctx)
 		}
 		return err
 	})
-	if err != nil {
-		return nil, fmt.Errorf("begin a transaction: %w", err)
-	}
-	t.overlay = txn.NewOverlay(t.snapshot)
-	return t, nil
 }
 
 // Within returns a context with which the reads and writes of the Store belong to t.
@@ -116,6 +143,7 @@ func (t *Transaction) Err() error {
 // Abort drops the writes, unless t has ended before. Later calls within t fail with cause.
 func (t *Transaction) Abort(cause error) {
 	if t.end(cause) == nil {
+		t.store.claims.free(t)
 		t.release()
 	}
 }
@@ -177,13 +205,13 @@ func (t *Transaction) cacheLocked(name string) (*cache, error) {
 	return t.store.newCache(id), err
 }
 
-// view is Store.view within t. It does not see later writes.
+// view is Store.view within t. It sees later writes only after Cursor.Refresh.
 func (t *Transaction) view(name string) (*collection, error) {
 	rows, known, err := t.rows(name)
 	if err != nil {
 		return nil, err
 	}
-	c, err := t.store.load(rows, name, known)
+	c, err := t.store.load(&draftRows{rows, t, t.bytes}, name, known)
 	if err != nil {
 		t.release()
 		return nil, err
@@ -205,7 +233,10 @@ func (t *Transaction) write(ctx context.Context, name string, change func(*Write
 		return err
 	}
 	before := w.definition
-	if err := change(w); err != nil || !w.changed {
+	if d := t.drafts[name]; !w.creates && (d == nil || !d.created) { // nobody else can write a collection that t creates
+		w.role.claimsFor = t
+	}
+	if err := cmp.Or(change(w), t.Err()); err != nil || !w.changed {
 		return err
 	}
 	if t.drafts[name] == nil {
@@ -240,7 +271,7 @@ func (t *Transaction) keep(ctx context.Context, w *Writer, step *txn.Overlay) er
 	if err := t.recordVersions(w.name, batch); err != nil {
 		return err
 	}
-	charge := draftCopies * (size + draftRowBytes*len(batch.Ops()))
+	charge := draftCopies*(size+draftRowBytes*len(batch.Ops())) + claimBytes*w.tally.claimed
 	if err := t.hold(charge); err != nil {
 		return err
 	}
@@ -251,8 +282,7 @@ func (t *Transaction) keep(ctx context.Context, w *Writer, step *txn.Overlay) er
 	return t.ended
 }
 
-// recordVersions notes the documents that t writes for the first time. It fails early if one has
-// changed already.
+// recordVersions notes the documents that t writes for the first time.
 func (t *Transaction) recordVersions(name string, batch *kv.Batch) error {
 	d := t.drafts[name]
 	prefix := rowKey(d.cache.id, kindDocument)
@@ -264,13 +294,6 @@ func (t *Transaction) recordVersions(name string, batch *kv.Batch) error {
 		then, err := readDocument(t.snapshot, op.Key)
 		if err != nil {
 			return err
-		}
-		now, err := readDocument(t.store.rows.Rows(), op.Key)
-		if err != nil {
-			return err
-		}
-		if now.Version != then.Version && !d.created {
-			return changedDocument(name)
 		}
 		d.versions[string(id)] = then.Version
 	}
@@ -291,8 +314,4 @@ func readDocument(rows kv.Reader, key []byte) (Document, error) {
 
 func conflict(format string, args ...any) error {
 	return value.Errorf(value.WriteConflict, "", "Write conflict: %s. Run the transaction again", fmt.Sprintf(format, args...))
-}
-
-func changedDocument(name string) error {
-	return conflict("another write has changed a document of %s that the transaction writes", name)
 }

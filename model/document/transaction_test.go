@@ -76,6 +76,7 @@ func TestCommitMeetsWhatHappenedMeanwhile(t *testing.T) {
 			open := f.drafted(Write{Filter: parse("{'u':0}"), Delete: true}, setting(1, "'n':50"), setting(9, "'n':50,'u':9"))
 			_, err := f.Write(open.Within(ctx), "app.log", setting(1, "'a':1"))
 			must(t, err)
+			open.KeepClaims(0) // the commit has to find the conflict by itself
 			c.meanwhile(f)
 			seen, err := f.Count(open.Within(ctx), users, Query{Filter: parse("{'n':{'$in':[2,50]}}")})
 			must(t, err)

@@ -173,7 +173,11 @@ func (b *bulk) runSome(ctx context.Context, w *Writer) (results []Result, open *
 			results = append(results, Result{Err: err})
 			continue
 		}
-		if st.result.Err = w.run(ctx, st, b.step); st.result.Err != nil && !isRefusal(st.result.Err) {
+		st.result.Err = w.run(ctx, st, b.step)
+		if errors.Is(st.result.Err, ErrClaimed) && len(results) > len(b.results) {
+			break // the next transaction begins with this write, and waits
+		}
+		if st.result.Err != nil && !isRefusal(st.result.Err) {
 			return nil, nil, st.result.Err
 		}
 		if st.result.Err == nil && (st.large || len(st.ids) > 0) {
@@ -234,12 +238,13 @@ func (b *bulk) drain(ctx context.Context, st *statement) error {
 // commit runs a step on a copy of st, which counts once it is durable. What a step did before
 // a document was refused stays.
 func (b *bulk) commit(ctx context.Context, st *statement, step func(*Writer, *statement) error) error {
-	next := *st
+	var next statement
 	var refusal error
 	err := b.store.Transact(ctx, b.name, func(w *Writer) error {
 		if err := b.guard(w.collection); err != nil {
 			return err
 		}
+		next = *st
 		if refusal = step(w, &next); isRefusal(refusal) {
 			return nil
 		}

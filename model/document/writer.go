@@ -27,10 +27,11 @@ type Writer struct {
 	creates bool
 	changed bool
 	events  eventBuffer
-	tally   struct{ written, deleted, invalid int }
+	tally   struct{ written, deleted, invalid, claimed int }
+	role    role
 
-	edits    []indexEdit // by index
-	key, row []byte
+	edits   []indexEdit // by index
+	scratch struct{ key, row []byte }
 }
 
 // indexEdit is what one document changes in one index.
@@ -60,6 +61,9 @@ func (w *Writer) replace(id []byte, before bson.Raw, after Document) error {
 	if w.definition.foreign != nil {
 		return w.definition.foreign
 	}
+	if err := w.claimDocument(id); err != nil {
+		return err
+	}
 	if _, given := value.First(after.Body); before == nil && len(given.Data) > shortIDBytesMax {
 		if err := w.extend("an _id of more than 4 KiB"); err != nil {
 			return err
@@ -76,6 +80,9 @@ func (w *Writer) replace(id []byte, before bson.Raw, after Document) error {
 		if err := w.prepare(&w.edits[i], x, id, before, after.Body); err != nil {
 			return err
 		}
+		if err := w.claimEntries(&w.edits[i], x, id); err != nil {
+			return err
+		}
 		if size += indexkey.Size(w.edits[i].added); size > indexkey.EntriesBytesMax {
 			return indexkey.TooManyEntries()
 		}
@@ -85,16 +92,16 @@ func (w *Writer) replace(id []byte, before bson.Raw, after Document) error {
 			w.apply(&w.edits[i], i, id)
 		}
 	}
-	w.key = append(append(w.key[:0], rowKey(w.id, kindDocument)...), id...)
+	w.scratch.key = append(append(w.scratch.key[:0], rowKey(w.id, kindDocument)...), id...)
 	if before != nil {
 		w.state.documents--
 	}
 	if after.Body == nil {
-		w.tx.Delete(w.key)
-		w.tx.Garbage(w.key, len(before))
+		w.tx.Delete(w.scratch.key)
+		w.tx.Garbage(w.scratch.key, len(before))
 	} else {
-		w.row = encodeDocument(w.row, after)
-		w.tx.Set(w.key, w.row)
+		w.scratch.row = encodeDocument(w.scratch.row, after)
+		w.tx.Set(w.scratch.key, w.scratch.row)
 		w.state.documents++
 		w.state.raiseCeiling(id)
 	}
@@ -121,8 +128,8 @@ func (w *Writer) prepare(e *indexEdit, x *index, id []byte, before, after bson.R
 		return err
 	}
 	for _, entry := range e.added {
-		w.key, _ = x.appendRow(append(w.key[:0], e.prefix...), entry, id)
-		switch holder, err := w.tx.Get(w.key); {
+		w.scratch.key, _ = x.appendRow(append(w.scratch.key[:0], e.prefix...), entry, id)
+		switch holder, err := w.tx.Get(w.scratch.key); {
 		case err == nil && !bytes.Equal(holder, id):
 			return duplicate(w.name, x.Index, x.values(after, entry))
 		case err != nil && !errors.Is(err, kv.ErrNotFound):
@@ -135,13 +142,13 @@ func (w *Writer) prepare(e *indexEdit, x *index, id []byte, before, after bson.R
 func (w *Writer) apply(e *indexEdit, position int, id []byte) {
 	x, counters := w.definition.indexes[position], &w.state.indexes[position]
 	for _, entry := range e.removed {
-		w.key, _ = x.appendRow(append(w.key[:0], e.prefix...), entry, id)
-		w.tx.Delete(w.key)
+		w.scratch.key, _ = x.appendRow(append(w.scratch.key[:0], e.prefix...), entry, id)
+		w.tx.Delete(w.scratch.key)
 	}
 	for _, entry := range e.added {
 		var row []byte
-		w.key, row = x.appendRow(append(w.key[:0], e.prefix...), entry, id)
-		w.tx.Set(w.key, row)
+		w.scratch.key, row = x.appendRow(append(w.scratch.key[:0], e.prefix...), entry, id)
+		w.tx.Set(w.scratch.key, row)
 	}
 	counters.count(e.removed, -1)
 	counters.count(e.added, 1)

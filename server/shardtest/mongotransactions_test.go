@@ -2,8 +2,10 @@ package shardtest
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"testing"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 )
@@ -44,5 +46,45 @@ func TestMongoCommitIsKnownAfterAKillAndAMove(t *testing.T) {
 		f.demand(1, http.MethodPost, place+"2", "")
 		f.contains("after the move back", step(2, "moved", "admin", commit), "TransientTransactionError")
 		f.contains("the documents", f.get(1, "/kv/docs/shop.c"), `[{"_id":"done"}]`)
+	})
+}
+
+func TestALostLeaderFreesTheDocumentsOfItsTransactions(t *testing.T) {
+	l := layout{shards: []int{3}, flagsOf: map[int][]string{}}
+	for i := 1; i <= 3; i++ {
+		l.flagsOf[i] = []string{fmt.Sprintf("--mongo.listen=127.0.0.%d:27017", i)}
+	}
+	withFleet(t, l, func(f *fleet) {
+		old := f.leader(1)
+		entry := old%3 + 1
+		send := func(database, session, command string) (reply func() string) {
+			var fields bson.D
+			const numbered = `{%s,"lsid":{"id":{"$uuid":"00000000-0000-4000-8000-00000000000%s"}},"txnNumber":{"$numberLong":"1"}}`
+			f.must(bson.UnmarshalExtJSON(fmt.Appendf(nil, numbered, command, session), false, &fields))
+			conn, err := f.client.Transport.(*http.Transport).DialContext(f.t.Context(), "tcp", f.nodes[entry].address+":27017")
+			f.must(err)
+			f.t.Cleanup(func() { _ = conn.Close() })
+			f.must(conn.SetDeadline(time.Now().Add(40 * time.Second))) // less than a transaction's lifetime
+			_, err = conn.Write(f.mongoMessageTo(database, fields...))
+			f.must(err)
+			return func() string {
+				_, err := io.CopyN(io.Discard, conn, 21)
+				f.must(err)
+				body, err := bson.ReadDocument(conn)
+				f.must(err)
+				return body.String()
+			}
+		}
+		const add = `"update":"c","updates":[{"q":{"_id":1},"u":{"$inc":{"n":%d}},"upsert":true}]`
+		f.contains("the first write", send("shop", "a", fmt.Sprintf(add, 1))(), "upserted")
+		f.contains("the transaction", send("shop", "b", fmt.Sprintf(add, 10)+`,"autocommit":false,"startTransaction":true`)(), "nModified")
+		waiting := send("shop", "c", fmt.Sprintf(add, 100))
+		time.Sleep(15 * time.Second) // longer than a command waits for a leader
+		f.contains("while the write waits", f.get(entry, "/kv/docs/shop.c"), `"n":1}`)
+		f.kill(old)
+		f.contains("the waiting write", waiting(), "RetryableWriteError")
+		f.contains("the driver's second try", send("shop", "c", fmt.Sprintf(add, 100))(), "nModified")
+		f.contains("the commit", send("admin", "b", `"commitTransaction":1,"autocommit":false`)(), "TransientTransactionError")
+		f.contains("the document", f.get(entry, "/kv/docs/shop.c"), `"n":101}`)
 	})
 }
