@@ -24,7 +24,8 @@ import (
 //  3. A rule runs only once all earlier results are confirmed. It never replaces a value, so a round can be repeated.
 //  4. A round waits for its input. A former evaluator's writes end before its successor reads (inorder_wait.go).
 //  5. A round is given up only after its lost gap is stored.
-//  6. After an outage, a round looks back as far as its series were silent (inorder_silence.go).
+//  6. A round looks back as far as its series were silent (inorder_silence.go).
+//  7. After an outage, input that arrives after its round becomes a lost gap (inorder_late.go).
 
 const (
 	// owedMax is how long a round stays owed.

@@ -1,11 +1,13 @@
 package rules
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -13,53 +15,16 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 )
 
-// A series that is silent after an outage has ended, was not scraped, or has a backlog. Only its return tells which.
-
-// watchMax is how long after an outage a group watches for such a return.
-const watchMax = time.Hour
-
-// watch follows the input of a group after an outage.
-type watch struct {
-	recovered time.Time
-	trails    map[string]*trail // by range selector
-}
-
-// trail is what the rounds have seen of one selector. Times are milliseconds.
-type trail struct {
-	end int64 // of the current round's range
-	// earlier and current have each series' newest sample before and in the current round, by hash.
-	earlier, current map[uint64]int64
-	// done says that all series are back, or that watchMax has passed.
-	done bool
-}
-
-// begin starts the watch, or prolongs it.
-func (w *watch) begin(recovered time.Time) {
-	w.recovered = recovered
-	if w.trails == nil {
-		w.trails = map[string]*trail{}
-	}
-}
-
-// endRound ends the watch unless a selector of this round still needs it.
-func (w *watch) endRound() {
-	done := true
-	for _, t := range w.trails {
-		done = done && t.done
-		t.done = true
-	}
-	if done {
-		w.trails = nil
-	}
-}
+// narrowMax bounds the values of one label in the search for anchors.
+const narrowMax = 1000
 
 // watchInput returns the lookback with which a rule's next round finds all its anchors, or 0 for the usual one.
 func (g *Group) watchInput(ctx context.Context, rule int) (lookback time.Duration, err error) {
-	s, gaps := g.sequence, g.tenant.env.Gaps
-	if s == nil || s.watch.trails == nil {
+	s := g.sequence
+	if s == nil {
 		return 0, nil
 	}
-	onlyAnchors := gaps.Gather != nil // A longer lookback must change nothing else.
+	onlyAnchors := g.tenant.env.Gaps.Gather != nil // A longer lookback must change nothing else.
 	parser.Inspect(g.link(rule).expr, func(node parser.Node, path []parser.Node) error {
 		switch n := node.(type) {
 		case *parser.Call:
@@ -67,102 +32,63 @@ func (g *Group) watchInput(ctx context.Context, rule int) (lookback time.Duratio
 		case *parser.VectorSelector:
 			ranged := slices.ContainsFunc(path, func(p parser.Node) bool { _, is := p.(*parser.MatrixSelector); return is })
 			onlyAnchors = onlyAnchors && ranged && !n.Smoothed
-			if ranged && !g.records(n.LabelMatchers) {
-				silence, failure := g.followTrail(ctx, n)
+			if ranged && s.watch.trails != nil && !g.records(n.LabelMatchers) {
+				err = errors.Join(err, g.followTrail(ctx, n))
+			}
+		case *parser.MatrixSelector:
+			if v, ok := n.VectorSelector.(*parser.VectorSelector); ok && v.Anchored {
+				end := s.next.Add(-v.OriginalOffset)
+				needed, failure := g.findAnchors(ctx, v.LabelMatchers, end.Add(-cmp.Or(n.Range, g.interval)).UnixMilli(), end.UnixMilli())
+				lookback = max(lookback, needed)
 				err = errors.Join(err, failure)
-				if n.Anchored && silence >= gaps.Lookback {
-					lookback = max(lookback, silence+g.interval)
-				}
 			}
 		}
 		return nil
 	})
 	if err == nil && lookback > 0 && !onlyAnchors {
-		return 0, g.loseNow(ctx, s.next.Add(-lookback), "a rule that also reads instant values cannot look back over an outage")
+		return 0, g.loseNow(ctx, s.next.Add(-lookback), "a rule that also reads instant values cannot look back over a silence")
 	}
 	return lookback, err
 }
 
-// followTrail returns the longest silence that a series ends in the next round. It stores a gap if earlier rounds have missed samples.
-func (g *Group) followTrail(ctx context.Context, v *parser.VectorSelector) (silence time.Duration, err error) {
-	end := g.sequence.next.Add(-v.OriginalOffset)
-	start := end.Add(-g.interval).UnixMilli()
-	t, err := g.moveTrail(ctx, v, start, end.UnixMilli())
-	if err != nil {
-		return 0, err
-	}
-	watched := end.Sub(g.sequence.watch.recovered)
-	t.done = watched > 0
-	since := start
-	for series, last := range t.earlier {
-		_, back := t.current[series]
-		if back {
-			silence = max(silence, time.Duration(start-last)*time.Millisecond)
+// findAnchors is watchInput for one range. Like PromQL it passes over stale markers, which a failed scrape writes too.
+func (g *Group) findAnchors(ctx context.Context, selector []*labels.Matcher, start, end int64) (lookback time.Duration, err error) {
+	s, reach := survey{tenant: g.tenant}, start-g.tenant.env.Gaps.Lookback.Milliseconds()
+	var adrift []labels.Labels // They have a value in the range, and no anchor.
+	err = s.each(ctx, selector, reach, end, func(series labels.Labels, it chunkenc.Iterator) bool {
+		kind := it.Seek(reach + 1)
+		for kind != chunkenc.ValNone && isStale(kind, it) {
+			kind = it.Next()
 		}
-		if back || watched >= watchMax {
-			since = min(since, last)
-		} else {
-			t.done = false
-		}
-	}
-	stored, err := g.newestSamples(ctx, v.LabelMatchers, since, start)
-	maps.DeleteFunc(stored, func(series uint64, last int64) bool { return last <= t.earlier[series] })
-	if err == nil && len(stored) > 0 {
-		err = g.loseNow(ctx, time.UnixMilli(since).Add(v.OriginalOffset), "input has arrived after its rounds")
-		maps.Copy(t.earlier, stored)
-	}
-	return silence, err
-}
-
-// moveTrail brings a selector's trail to a round. A new trail begins with the series that were written last.
-func (g *Group) moveTrail(ctx context.Context, v *parser.VectorSelector, start, end int64) (t *trail, err error) {
-	trails := g.sequence.watch.trails
-	if t = trails[v.String()]; t == nil {
-		s := survey{tenant: g.tenant, start: start}
-		stopped, err := s.lastBeforeStart(ctx, v.LabelMatchers)
-		if err != nil {
-			return nil, err
-		}
-		t = &trail{}
-		if t.earlier, err = g.newestSamples(ctx, v.LabelMatchers, stopped-g.tenant.env.Gaps.Lookback.Milliseconds(), start); err != nil {
-			return nil, err
-		}
-		trails[v.String()] = t
-	}
-	if end > t.end {
-		maps.Copy(t.earlier, t.current)
-		maps.DeleteFunc(t.earlier, func(_ uint64, last int64) bool { return start-last > (owedMax + watchMax).Milliseconds() })
-	}
-	t.end = end
-	t.current, err = g.newestSamples(ctx, v.LabelMatchers, start, end)
-	return t, err
-}
-
-// newestSamples returns the time of each series' newest value in a range that is open on the left.
-func (g *Group) newestSamples(ctx context.Context, selector []*labels.Matcher, start, end int64) (map[uint64]int64, error) {
-	s, newest := survey{tenant: g.tenant}, map[uint64]int64{}
-	err := s.each(ctx, selector, start, end, func(series labels.Labels, it chunkenc.Iterator) bool {
-		last := start
-		for kind := it.Seek(start); kind != chunkenc.ValNone && it.AtT() <= end; kind = it.Next() {
-			if !isStale(kind, it) {
-				last = it.AtT()
-			}
-		}
-		if last > start {
-			newest[series.Hash()] = last
+		if kind != chunkenc.ValNone && start < it.AtT() && it.AtT() <= end {
+			adrift = append(adrift, series.Copy())
 		}
 		return true
 	})
-	return newest, err
-}
-
-// loseNow stores a lost gap from a time to the end of the next round.
-func (g *Group) loseNow(ctx context.Context, from time.Time, why string) error {
-	g.lose(g.outputs(), from, g.sequence.next.Add(g.interval), why)
-	if keeper := g.tenant.env.Gaps.Keeper; keeper != nil {
-		if err := keeper.Sync(ctx); err != nil {
-			return fmt.Errorf("store the gap of lost rounds: %w", err)
+	if err != nil || len(adrift) == 0 {
+		return 0, err
+	}
+	anchors, err := g.newestSamples(ctx, slices.Concat(selector, narrowTo(adrift)), reach-owedMax.Milliseconds(), reach)
+	for _, series := range adrift {
+		if at, found := anchors[series.Hash()]; found {
+			lookback = max(lookback, time.Duration(start-at+1)*time.Millisecond)
 		}
 	}
-	return nil
+	return lookback, err
+}
+
+// narrowTo returns matchers for some series and few others. So a new pod does not make a round read a day of all pods.
+func narrowTo(list []labels.Labels) (matchers []*labels.Matcher) {
+	list[0].Range(func(l labels.Label) {
+		values := map[string]bool{}
+		for _, series := range list {
+			if values[regexp.QuoteMeta(series.Get(l.Name))] = true; len(values) > narrowMax {
+				return
+			}
+		}
+		if m, err := labels.NewMatcher(labels.MatchRegexp, l.Name, strings.Join(slices.Sorted(maps.Keys(values)), "|")); err == nil {
+			matchers = append(matchers, m)
+		}
+	})
+	return matchers
 }

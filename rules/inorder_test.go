@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql"
 
 	"github.com/varve-db/varve/cluster/lead/leadtest"
@@ -101,7 +103,7 @@ func TestCatchUpIsExact(t *testing.T) {
 			c.restart(1)
 		},
 		"an input that ends in an outage": func(c *counting) { c.restart(1); c.wait(3) },
-		"a long silence":                  func(c *counting) { c.wait(70); c.count-- },
+		"a long silence":                  func(c *counting) { c.wait(70) },
 		"an outage without scrapes":       func(c *counting) { c.restart(8) },
 		"two outages without scrapes":     func(c *counting) { c.restart(8); c.wait(4); c.restart(1) },
 		"a target that returns later than another": func(c *counting) {
@@ -110,6 +112,20 @@ func TestCatchUpIsExact(t *testing.T) {
 				c.store(time.Now(), 0, "m", "pod", "other")
 				c.wait(1)
 			}
+		},
+		"a restart while one target is silent": func(c *counting) {
+			for range 2 {
+				for range 8 {
+					c.store(time.Now(), 0, "m", "pod", "other")
+					c.wait(1)
+				}
+				c.restart(1)
+			}
+		},
+		"failed scrapes, and a new pod at their end": func(c *counting) {
+			c.store(time.Now(), math.Float64frombits(value.StaleNaN), "m")
+			c.wait(8)
+			c.store(time.Now(), 0, "m", "pod", "(new")
 		},
 		"a full disk": func(c *counting) {
 			c.send(0)
