@@ -16,7 +16,7 @@ func (b *base) openRecorder(group lead.Group) part {
 	o := reads.Options{
 		Off: !b.config.Query.Usage.Record, Rows: b.rows, Group: group, Further: !b.common.directory().InFirstShard(),
 		Note: retain.ReadNote(dir), Keep: func(note []byte) error { return retain.WriteNote(dir, note) },
-		Origin: int64(b.origin), Now: b.node.options.Now, Log: b.node.log, Regions: b.regions.sharing,
+		Origin: int64(b.origin), Now: b.node.options.Now, Log: b.node.log, Regions: b.regions.sharing, Tenants: b.known.Names,
 	}
 	if b.common != nil {
 		o.Name = b.common.Name()

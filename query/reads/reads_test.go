@@ -63,6 +63,7 @@ type world struct {
 	leader, node *Recorder
 	options      Options // of node
 	nodes        []Node
+	regions      []string
 	cut          error
 	question     Question
 }
@@ -71,8 +72,8 @@ func newWorld(t testing.TB, names ...string) *world {
 	w := &world{TB: t, now: time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)}
 	o := Options{
 		Name: "leader", Rows: memkv.New(memkv.Options{}), Group: lead.Alone, Nodes: func() []Node { return w.nodes },
-		Regions: func(string) []string { return nil },
-		Keep:    func([]byte) error { return nil }, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler),
+		Regions: func(string) []string { return w.regions }, Tenants: func() []string { return []string{"anonymous"} },
+		Keep: func([]byte) error { return nil }, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler),
 	}
 	w.leader = Open(o)
 	o.Name, o.Further = "node", true
@@ -196,6 +197,7 @@ func TestMissedReadsForbidThePolicy(t *testing.T) {
 		{lapseStopped, func(w *world) { w.node.Close(); w.now = w.now.Add(2 * day); w.start() }},
 		{lapseOff, func(w *world) { w.options.Off = true; w.start(); w.node.Close(); w.options.Off = false; w.start() }},
 		{lapseRemoved, func(w *world) { w.nodes = w.nodes[:1] }},
+		{lapseShared, func(w *world) { w.regions = []string{"us"}; w.must(w.leader.tend(w.Context())); w.regions = nil }},
 		{lapseRestore, func(w *world) { w.leader.o.Origin++ }},
 		{lapseMemory, func(w *world) { w.node.pendingBytes += setBytesMax; w.read("anonymous", "b") }},
 		{lapseOverflow, func(w *world) {
@@ -225,6 +227,24 @@ func TestMissedReadsForbidThePolicy(t *testing.T) {
 			t.Errorf("a month later: %q", r.Missed)
 		}
 	}
+}
+
+func TestAShortStayOfAnOlderNodeIsALapse(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w, began := newWorld(t), time.Now()
+		w.leader.o.Nodes = func() []Node {
+			if time.Since(began).Truncate(2*time.Second) == 10*time.Second {
+				return append(slices.Clip(w.nodes), Node{Name: "guest", Older: true})
+			}
+			return w.nodes
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), sendEvery/2)
+		defer cancel()
+		w.must(w.leader.Run(ctx))
+		if missed := fmt.Sprint(w.report().Missed); !strings.Contains(missed, lapseRemoved) {
+			t.Errorf("the report misses %s", missed)
+		}
+	})
 }
 
 // join adds a node, which may first run an older release.

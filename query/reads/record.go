@@ -61,6 +61,7 @@ type Options struct {
 	Nodes  func() []Node
 	// Regions returns the other regions that may have the samples of a tenant.
 	Regions func(tenant string) []string
+	Tenants func() []string
 	// Note is what Keep got last. It is nil if the store was replaced, or an older release has opened it since.
 	Note []byte
 	// Keep stores a note on the node's own disk. A failure must leave no older note.

@@ -108,12 +108,13 @@ func (r *Recorder) Report(ctx context.Context, q Question) (*Report, annotations
 	if err != nil {
 		return nil, nil, fmt.Errorf("load the recorded reads: %w", err)
 	}
-	s.readRows(rows)
-	s.readStanding()
 	if peers := r.o.Regions(q.Tenant); len(peers) > 0 {
 		s.report.Missed = append(s.report.Missed,
 			"the tenant is shared with other regions, whose reads are unknown here: "+strings.Join(peers, ", "))
+		rows = slices.DeleteFunc(rows, func(e entry) bool { return e.key == lapse(q.Tenant, lapseShared) })
 	}
+	s.readRows(rows)
+	s.readStanding()
 	for _, step := range []func(context.Context) error{s.measure, s.findOld, s.resolve} {
 		if err := step(ctx); err != nil {
 			return nil, nil, err

@@ -42,6 +42,7 @@ const (
 	lapseChain    = "a node ran an older release, or its store was replaced"
 	lapseRemoved  = "a node was removed, and may not have stored its last reads"
 	lapseRestore  = "the store was restored, reset or repaired"
+	lapseShared   = "the tenant was shared with other regions, whose reads are unknown here"
 	lapseOverflow = "clients used more than 10,000 metric names or 200 selectors without a name in one day"
 	lapseMemory   = "the reads of all tenants filled the 32 MiB that a node keeps for them"
 	lapseRows     = "the oldest reads were dropped, to keep 50,000 for a tenant and a million in all"
@@ -161,7 +162,17 @@ func (r *Recorder) store(ctx context.Context, m message) error {
 
 // tend finds the lapses that no node can tell of, and sweeps once a day.
 func (r *Recorder) tend(ctx context.Context) error {
-	return errors.Join(r.edit(ctx, r.compareOrigin), r.edit(ctx, r.compareNodes), r.edit(ctx, r.sweep))
+	return errors.Join(r.edit(ctx, r.compareOrigin), r.edit(ctx, r.compareNodes), r.edit(ctx, r.findShared), r.edit(ctx, r.sweep))
+}
+
+// findShared returns lapses that last to the day's end, so each is written once a day.
+func (r *Recorder) findShared(*kv.Batch) (found []entry, err error) {
+	for _, name := range r.o.Tenants() {
+		if len(r.o.Regions(name)) > 0 {
+			found = append(found, entry{lapse(name, lapseShared), dayOf(r.o.Now().Unix()) + daySeconds})
+		}
+	}
+	return found, nil
 }
 
 func (r *Recorder) compareOrigin(b *kv.Batch) ([]entry, error) {
@@ -207,6 +218,19 @@ func (r *Recorder) compareNodes(b *kv.Batch) (found []entry, err error) {
 		}
 	}
 	return found, err
+}
+
+// watchNodes notices a member that stays for less than sendEvery. It touches the rows only after a change.
+func (r *Recorder) watchNodes(ctx context.Context) {
+	var noted []Node
+	same := func(a, b Node) bool { return a.Name == b.Name && a.Older == b.Older }
+	for range sleep.Ticks(ctx, time.Second) {
+		if !r.leads() {
+			noted = nil
+		} else if nodes := r.nodes(); !slices.EqualFunc(nodes, noted, same) && r.edit(ctx, r.compareNodes) == nil {
+			noted = nodes
+		}
+	}
 }
 
 // sweepBytesMax bounds one write of a sweep. The next minute continues it.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/varve-db/varve/cluster/call"
@@ -104,6 +105,11 @@ func (r *Recorder) Serve(to call.Registry) {
 
 // Run sends entries, and tends the rows while this node leads.
 func (r *Recorder) Run(ctx context.Context) error {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	if r.o.Nodes != nil && !r.o.Further {
+		watching.Go(func() { r.watchNodes(ctx) })
+	}
 	for range sleep.Ticks(ctx, sendEvery) {
 		if r.o.Off && r.o.Leader == nil {
 			continue
