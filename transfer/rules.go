@@ -38,6 +38,8 @@ type backfill struct {
 	rules  []recording // each after those that it reads
 
 	incomplete map[string]bool // names of the rules of which evaluations were left out
+	tried      int             // The rules before this one have had a trial.
+	trial      *trial          // nil while results are stored
 }
 
 type recording struct {
@@ -87,7 +89,7 @@ func OpenRules(patterns []string, server *Target, f Filter, interval time.Durati
 	if len(all) == 0 {
 		return nil, errors.New("the files have no recording rules")
 	}
-	return &backfill{server, f, inputsFirst(all), map[string]bool{}}, nil
+	return &backfill{server: server, filter: f, rules: inputsFirst(all), incomplete: map[string]bool{}}, nil
 }
 
 // selectionsOf returns what a query reads over the times of a filter. Only their ends are exact.
@@ -108,31 +110,6 @@ func selectionsOf(query string, f Filter) ([]gap.Selection, error) {
 		return nil
 	})
 	return gap.Selections(expr, f.Start, f.End, 0), nil
-}
-
-// checkUnread refuses a result that its own rule or an earlier one selects. One range query
-// evaluates many rounds, so that rule has run without the result.
-func (b *backfill) checkUnread(rule int, result map[string]recorded) error {
-	name := b.rules[rule].name
-	otherMetric := func(m *labels.Matcher) bool { return m.Name == model.MetricNameLabel && !m.Matches(name) }
-	for i, reader := range b.rules[:rule+1] {
-		for _, read := range reader.reads {
-			if slices.ContainsFunc(read.Matchers, otherMetric) {
-				continue
-			}
-			for _, s := range result {
-				switch {
-				case len(s.points) == 0 || int64(s.points[0].Timestamp) > read.Max || !labels.Selector(read.Matchers).Matches(s.labels):
-				case i == rule:
-					return fmt.Errorf("rule %s cannot be backfilled, because it reads its own result %s: use a file without this rule", name, s.labels)
-				default:
-					return fmt.Errorf("rule %[1]s cannot be backfilled, because rule %[2]s has already run without its result %[3]s: "+
-						"delete what this run has stored, then put %[1]s first, or leave out both rules if they read each other", name, reader.name, s.labels)
-				}
-			}
-		}
-	}
-	return nil
 }
 
 // inputsFirst puts each rule after the rules of other names that it reads. Apart from that, the
@@ -195,6 +172,9 @@ func (b *backfill) Read(ctx context.Context, part Part, to Sink) error {
 	if i := slices.IndexFunc(r.Metrics, func(name string) bool { return name != r.name && b.incomplete[name] }); i >= 0 {
 		b.leaveOut(r, part.from, part.to, fmt.Sprintf("it reads %s, which is incomplete", r.Metrics[i]), to)
 		return nil
+	}
+	if err := b.tryAhead(ctx, part); err != nil {
+		return err
 	}
 	for from, steps := part.from, int64(backfillSteps); from <= part.to; {
 		last := min(from+(steps-1)*r.step, part.to)

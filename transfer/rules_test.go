@@ -13,14 +13,19 @@ func TestBackfillRefusesAResultThatWasAlreadyRead(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "rules.yml")
 	const input = `{record: x, labels: {a: b}, expr: 'vector(1)'}, `
 	for rules, refused := range map[string]bool{
-		`{record: r, expr: 'r + x or x'}`:                             true,
-		`{record: r, expr: 'count by (a) ({a="b"})'}`:                 true,
-		`{record: r, expr: 'next or x'}, {record: next, expr: r + 1}`: true,
-		`{record: r, expr: 'r offset 1m or x'}`:                       true,
-		`{record: r, expr: 'r offset 1d or x'}`:                       false,
-		`{record: x, expr: 'sum without (a) (x{a!=""})'}`:             false,
-		`{record: r, expr: 'count({a="b"})'}`:                         false,
-		`{record: next, expr: r + 1}, {record: r, expr: x}`:           false,
+		`{record: r, expr: 'r + x or x'}`:                                          true,
+		`{record: r, expr: 'count by (a) ({a="b"})'}`:                              true,
+		`{record: r, expr: 'next or x'}, {record: next, expr: r + 1}`:              true,
+		`{record: next, expr: r + 1}, {record: r, expr: 'next or x'}`:              true,
+		`{record: p, expr: 'q or x'}, {record: q, expr: 'p or x'}`:                 true,
+		`{record: p, expr: 'count({a="b"})'}, {record: q, expr: x}`:                true,
+		`{record: p, expr: 'q{a="c"} or x'}, {record: q, expr: 'p{a="c"} or x'}`:   false,
+		`{record: p, labels: {a: d}, expr: q}, {record: q, expr: 'p{a="c"} or x'}`: false,
+		`{record: r, expr: 'r offset 1m or x'}`:                                    true,
+		`{record: r, expr: 'r offset 1d or x'}`:                                    false,
+		`{record: x, expr: 'sum without (a) (x{a!=""})'}`:                          false,
+		`{record: r, expr: 'count({a="b"})'}`:                                      false,
+		`{record: next, expr: r + 1}, {record: r, expr: x}`:                        false,
 	} {
 		if err := os.WriteFile(path, []byte("groups: [{name: g, rules: ["+input+rules+"]}]"), 0o600); err != nil {
 			t.Fatal(err)
