@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -44,36 +45,51 @@ func scrapePods(ctx context.Context, queue chan<- string) (total int) {
 }
 
 func TestCatchUpKeepsTotalsExact(t *testing.T) {
+	kills := func(n int, outage time.Duration) func(*fleet, *atomic.Bool) {
+		return func(f *fleet, _ *atomic.Bool) { f.troubleEvaluators(n, outage) }
+	}
+	const noDetour = "--cluster.detour-after=1h"
 	for name, c := range map[string]struct {
-		shards []int
-		kills  int
-		outage time.Duration
-	}{"short": {[]int{1, 1}, 1, time.Minute}, "one shard": {[]int{3}, 20, 5 * time.Minute}, "two shards": {[]int{3, 3}, 20, 5 * time.Minute}} {
+		shards  []int
+		flags   []string
+		trouble func(f *fleet, stalled *atomic.Bool)
+	}{
+		"short":                {[]int{1, 1}, nil, kills(1, time.Minute)},
+		"one shard":            {[]int{3}, nil, kills(20, 5*time.Minute)},
+		"two shards":           {[]int{3, 3}, nil, kills(20, 5*time.Minute)},
+		"a half-written round": {[]int{1, 1}, []string{noDetour}, (*fleet).killInHalfARound},
+		"a deposed evaluator":  {[]int{3, 1, 1}, []string{noDetour, "--rules.alert.warm-up=70s"}, (*fleet).deposeEvaluator},
+	} {
 		t.Run(name, func(t *testing.T) {
 			onlyLong(t, name != "short")
-			withFleet(t, layout{shards: c.shards, flags: []string{"--rules.alert.warm-up=30s"}}, func(f *fleet) {
+			withFleet(t, layout{shards: c.shards, flags: append([]string{"--rules.alert.warm-up=30s"}, c.flags...)}, func(f *fleet) {
 				const groups = 4 // Each shard gets some.
 				if len(c.shards) > 1 {
 					f.share(false)
 				}
+				var as []string
+				if len(c.shards) == 3 { // Shard 3 gets all input and results.
+					as = asTenant(f.tenantOn(3))
+					f.chooseLayout(1, "layout=whole&tenant="+f.tenantOn(3))
+				}
 				for g := range groups {
 					f.await("the level of all nodes", func() bool {
-						return f.ask(1, http.MethodPost, "/config/v1/rules/x", fmt.Sprintf(totalGroup, g)).code == http.StatusAccepted
+						return f.ask(1, http.MethodPost, "/config/v1/rules/x", fmt.Sprintf(totalGroup, g), as...).code == http.StatusAccepted
 					})
 				}
-				f.contains("the group", f.get(1, "/config/v1/rules/x/g0"), "catch_up: true")
-				total := f.whilePodsRun(func() { f.troubleEvaluators(c.kills, c.outage) })
+				f.contains("the group", f.get(1, "/config/v1/rules/x/g0", as...), "catch_up: true")
+				total := f.whilePodsRun(c.trouble, as...)
 				ended := time.Now()
 				for g := range groups {
 					f.await("the last round", func() bool {
 						time.Sleep(2 * time.Second)
-						return strings.Contains(f.get(1, instant(fmt.Sprintf("total%d[15s]", g), ended.Add(15*time.Second))).body, "values")
+						return strings.Contains(f.get(1, instant(fmt.Sprintf("total%d[15s]", g), ended.Add(15*time.Second)), as...).body, "values")
 					})
-					f.wantValue(1, fmt.Sprintf("sum(total%d)", g), total)
-					f.wantValue(1, fmt.Sprintf("sum(sum_over_time(step%d[1d]))", g), total)
-					f.wantValue(1, fmt.Sprintf("sum(resets(total%d[1d]))", g), 0)
+					f.wantValue(1, fmt.Sprintf("sum(total%d)", g), total, as...)
+					f.wantValue(1, fmt.Sprintf("sum(sum_over_time(step%d[1d]))", g), total, as...)
+					f.wantValue(1, fmt.Sprintf("sum(resets(total%d[1d]))", g), 0, as...)
 				}
-				if r := f.get(1, gapsPath); strings.Contains(r.body, `"lost"`) {
+				if r := f.get(1, gapsPath, as...); strings.Contains(r.body, `"lost"`) {
 					f.t.Errorf("the gaps are %s", r)
 				}
 			})
@@ -104,8 +120,9 @@ func TestCatchUpLooksBackOverAnOutage(t *testing.T) {
 	})
 }
 
-// whilePodsRun sends the samples of scrapePods in order, to any node that takes them.
-func (f *fleet) whilePodsRun(do func()) (total int) {
+// whilePodsRun sends the samples of scrapePods in order, to any node that takes them. They queue up while stalled is set.
+func (f *fleet) whilePodsRun(do func(f *fleet, stalled *atomic.Bool), headers ...string) (total int) {
+	var stalled atomic.Bool
 	ctx, cancel := context.WithCancel(f.t.Context())
 	defer cancel()
 	queue := make(chan string, 1000)
@@ -114,16 +131,46 @@ func (f *fleet) whilePodsRun(do func()) (total int) {
 	running.Go(func() {
 		i := 1
 		for lines := range queue {
-			for !f.t.Failed() && f.ask(i, http.MethodPost, "/api/v1/import/prometheus", lines).code/100 != 2 {
+			for !f.t.Failed() && (stalled.Load() || f.ask(i, http.MethodPost, "/api/v1/import/prometheus", lines, headers...).code/100 != 2) {
 				i = 1 + i%(len(f.nodes)-1)
 				time.Sleep(time.Second)
 			}
 		}
 	})
-	do()
+	do(f, &stalled)
 	cancel()
 	running.Wait()
 	return total
+}
+
+// killInHalfARound fills the disk of shard 2, which still answers reads. So only shard 1 stores its part of a round.
+func (f *fleet) killInHalfARound(*atomic.Bool) {
+	time.Sleep(time.Minute)
+	flags := f.nodes[2].flags
+	f.fill(2, true)
+	f.await("a half-written round", func() bool {
+		time.Sleep(5 * time.Second)
+		return strings.Contains(f.get(1, instant("min(timestamp(step0)) < max(timestamp(step0))", time.Now())).body, `"value"`)
+	})
+	f.kill(1, 2)
+	f.nodes[2].flags = flags
+	f.start(1, 2)
+	f.awaitReady(1, 2)
+}
+
+// deposeEvaluator cuts shard 2 off from shard 1's leader, which moves its groups after 30 s. The successors wait for a
+// stalled sender. Shard 2 still reaches the samples, and would write rounds that lack the sender's backlog.
+// It must reach a follower of shard 1, since each read needs that shard.
+func (f *fleet) deposeEvaluator(stalled *atomic.Bool) {
+	time.Sleep(time.Minute)
+	first, evaluator := f.leader(placement.First), f.leader(2)
+	f.cut(first, evaluator, true)
+	time.Sleep(15 * time.Second)
+	stalled.Store(true)
+	time.Sleep(time.Minute)
+	f.contains("the groups of shard 2", f.get(evaluator, "/metrics"), "varve_rules_group_rules{")
+	stalled.Store(false)
+	f.cut(first, evaluator, false)
 }
 
 // troubleEvaluators kills leaders, cuts one off for so long that its groups move, and then kills all nodes.
