@@ -16,6 +16,7 @@ func (db *DB) Apply(effects []byte) error {
 	defer db.arena.Sweep()
 	r := effect.NewReader(effects)
 	for r.Next() {
+		db.recycler.views.reset()
 		switch r.Op {
 		case effect.Flush:
 			db.clear()

@@ -194,8 +194,8 @@ func (r *request) pop(c *collection, side end, count int64, nested bool) {
 	if from == to {
 		return
 	}
-	for _, item := range c.order.Range(from, to, bool(side)) {
-		name, value := r.db.arena.Record(item.Ref)
+	for _, ref := range c.ranked(from, to, side) {
+		name, value := r.db.arena.Record(ref)
 		if c.kind == effect.List {
 			r.Bulk(value)
 			continue

@@ -252,10 +252,10 @@ func (q *geoQuery) search() (matches []geoMatch) {
 		return nil
 	}
 	for _, scores := range q.shape.Ranges() {
-		for _, item := range q.set.order.Range(q.set.below(scores.Min, false), q.set.below(scores.Max, false), false) {
-			score := q.set.scoreAt(item.Ref)
+		for _, ref := range q.set.ranked(q.set.below(scores.Min, false), q.set.below(scores.Max, false), front) {
+			score := q.set.scoreAt(ref)
 			if meters, inside := q.shape.Contains(geo.Position(score)); inside {
-				matches = append(matches, geoMatch{q.db.arena.Name(item.Ref), score, meters})
+				matches = append(matches, geoMatch{q.db.arena.Name(ref), score, meters})
 			}
 			if q.stopEarly && int64(len(matches)) == q.count {
 				return matches

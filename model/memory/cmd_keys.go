@@ -230,7 +230,7 @@ func (db *DB) encoding(e *entry) string {
 		return "intset"
 	case c.deadlines != nil && c.fitsListpack(c.listedMax()):
 		return "listpackex"
-	case c.kind == effect.List && c.bytes <= 8<<10, c.index.Len() > 0 && c.fitsListpack(c.listedMax()):
+	case c.kind == effect.List && c.bytes <= 8<<10, c.kind != effect.List && c.kind != effect.Stream && c.fitsListpack(c.listedMax()):
 		return "listpack"
 	}
 	return [effect.Types]string{"raw", "quicklist", "hashtable", "skiplist", "hashtable", "stream"}[e.kind()]

@@ -81,6 +81,9 @@ func (r *request) moveElement(from, to end) {
 	if r.failed() {
 		return
 	}
+	if target.owner == source.owner {
+		target = source // A second view would go stale.
+	}
 	rank, _ := from.take(0, source.len(), 1)
 	r.text = append(r.text[:0], source.element(rank)...)
 	source.deleteRange(rank, rank+1)
@@ -122,8 +125,8 @@ func lrange(r *request) {
 	start, stop, c := r.integer(2), r.integer(3), r.readCollection(r.args[1], effect.List)
 	from, to := span(start, stop, c.len())
 	r.Array(to - from)
-	for _, item := range c.order.Range(from, to, false) {
-		r.Bulk(r.db.arena.Value(item.Ref))
+	for _, ref := range c.ranked(from, to, front) {
+		r.Bulk(r.db.arena.Value(ref))
 	}
 }
 
@@ -139,8 +142,8 @@ func ltrim(r *request) {
 
 // search returns the rank in [from, to) nearest to side that holds value, or -1.
 func (c *collection) search(value []byte, side end, from, to int) int {
-	for rank, item := range c.order.Range(from, to, bool(side)) {
-		if bytes.Equal(c.db.arena.Value(item.Ref), value) {
+	for rank, ref := range c.ranked(from, to, side) {
+		if bytes.Equal(c.db.arena.Value(ref), value) {
 			return rank
 		}
 	}
@@ -202,8 +205,8 @@ func lpos(r *request) {
 	c, side := r.readCollection(r.args[1], effect.List), end(nth < 0)
 	from, to := side.take(0, c.len(), compared)
 	matches, found := int64(0), 0
-	for rank, item := range c.order.Range(from, to, bool(side)) {
-		if !bytes.Equal(r.db.arena.Value(item.Ref), r.args[2]) {
+	for rank, ref := range c.ranked(from, to, side) {
+		if !bytes.Equal(r.db.arena.Value(ref), r.args[2]) {
 			continue
 		}
 		if matches++; matches >= max(nth, -nth) {

@@ -1,6 +1,10 @@
 package memory
 
-import "github.com/varve-db/varve/model/memory/effect"
+import (
+	"github.com/varve-db/varve/internal/fields"
+	"github.com/varve-db/varve/model/memory/arena"
+	"github.com/varve-db/varve/model/memory/effect"
+)
 
 func sadd(r *request) {
 	if c := r.lookupCollection(r.args[1], effect.Set); !r.failed() {
@@ -41,7 +45,7 @@ func smove(r *request) {
 		return
 	}
 	target := r.lookupCollection(r.args[2], effect.Set)
-	if r.flag(source.get(r.args[3]) != nil) && source != target && !r.failed() {
+	if r.flag(source.get(r.args[3]) != nil) && source.owner != target.owner && !r.failed() {
 		source.delete(r.args[3])
 		source.announce("srem")
 		r.ensure(target, r.args[2], effect.Set).addMembers(r.args[3:])
@@ -58,11 +62,25 @@ func spop(r *request) {
 		r.Null()
 	}
 	r.names(refs)
-	for _, ref := range refs {
-		c.delete(r.db.arena.Name(ref))
-	}
+	r.deleteMembers(c, refs)
 	if len(refs) > 0 {
 		c.announce("spop")
+	}
+}
+
+func (r *request) deleteMembers(c *collection, refs []arena.Ref) {
+	if c.packed == nil {
+		for _, ref := range refs {
+			c.delete(r.db.arena.Name(ref))
+		}
+		return
+	}
+	r.text = r.text[:0] // The first deletion moves the other members.
+	for _, ref := range refs {
+		r.text = fields.Append(r.text, r.db.arena.Name(ref))
+	}
+	for name, rest, ok := fields.Cut(r.text); ok; name, rest, ok = fields.Cut(rest) {
+		c.delete(name)
 	}
 }
 

@@ -120,7 +120,7 @@ func zrank(side end) func(*request) {
 		withScore := len(r.args) == 4
 		r.failIf(withScore && !r.is(3, "withscore"), errSyntax)
 		c := r.readCollection(r.args[1], effect.SortedSet)
-		value := c.get(r.args[2])
+		rank, value := c.rankOf(r.args[2])
 		switch {
 		case value == nil && withScore:
 			r.NullArray()
@@ -131,7 +131,6 @@ func zrank(side end) func(*request) {
 		case withScore:
 			r.Array(2)
 		}
-		rank := c.order.Rank(r.db.arena, scoreKey(decodeScore(value)), r.args[2])
 		if side == back {
 			rank = c.len() - 1 - rank
 		}
@@ -206,7 +205,7 @@ func (c *collection) belowName(limit []byte, inclusive bool) int {
 		if limit[0] == '-' || limit[0] == '+' {
 			return limit[0] == '-'
 		}
-		order := bytes.Compare(c.db.arena.Name(c.order.At(rank).Ref), limit[1:])
+		order := bytes.Compare(c.db.arena.Name(c.at(rank)), limit[1:])
 		return order > 0 || order == 0 && !inclusive
 	})
 }
@@ -288,16 +287,16 @@ func zrange(kind rangeKind, side end) func(*request) {
 
 func (r *request) storeRange(c *collection, from, to int) {
 	result := r.db.newCollection(effect.SortedSet)
-	for _, item := range c.order.Range(from, to, false) {
-		result.setCell(r.db.arena.Record(item.Ref))
+	for _, ref := range c.ranked(from, to, front) {
+		result.setCell(r.db.arena.Record(ref))
 	}
 	r.store(r.args[1], result, "zrangestore")
 }
 
 func (r *request) members(c *collection, from, to int, side end, withScores bool) {
 	r.pairs(to-from, withScores)
-	for _, item := range c.order.Range(from, to, bool(side)) {
-		name, value := r.db.arena.Record(item.Ref)
+	for _, ref := range c.ranked(from, to, side) {
+		name, value := r.db.arena.Record(ref)
 		r.pair(withScores)
 		if r.Bulk(name); withScores {
 			r.Double(decodeScore(value))

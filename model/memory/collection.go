@@ -2,6 +2,7 @@ package memory
 
 import (
 	"encoding/binary"
+	"iter"
 	"math"
 
 	"github.com/varve-db/varve/model/memory/arena"
@@ -10,7 +11,7 @@ import (
 
 // Bytes on the Go heap of a collection with its handle, and of a tree's root.
 const (
-	collectionBytes = 104
+	collectionBytes = 120
 	treeBytes       = 64
 )
 
@@ -25,8 +26,10 @@ const (
 //	stream      see stream.go     -      ID            the record
 //
 // A collection without an owner is a command's scratch value: it logs nothing.
+// A view of a packed collection has neither index nor order; see packing.go.
 type collection struct {
 	db        *DB
+	packed    *packed // nil unless it is a view
 	index     arena.Index
 	order     *arena.Tree
 	stream    *stream
@@ -44,7 +47,7 @@ func (db *DB) newCollection(kind effect.Type) *collection {
 		return c
 	}
 	c := &collection{db: db, kind: kind}
-	if kind != effect.Hash && kind != effect.Set {
+	if c.ordered() {
 		c.order = &arena.Tree{}
 	}
 	if kind == effect.Stream {
@@ -55,10 +58,15 @@ func (db *DB) newCollection(kind effect.Type) *collection {
 
 func (c *collection) exists() bool { return c.owner != 0 }
 
+func (c *collection) ordered() bool { return c.kind != effect.Hash && c.kind != effect.Set }
+
 // empty reports whether the collection has no cells. A stream always has one.
 func (c *collection) empty() bool { return c.len() == 0 && c.kind != effect.Stream }
 
 func (c *collection) len() int {
+	if c.packed != nil {
+		return c.packed.count
+	}
 	if c.order != nil {
 		return c.order.Len()
 	}
@@ -68,6 +76,10 @@ func (c *collection) len() int {
 // get returns the value of a field or member, or nil if it is absent.
 func (c *collection) get(name []byte) []byte {
 	a := c.db.arena
+	if c.packed != nil {
+		_, value := c.packed.find(a.Hash(name), name)
+		return value
+	}
 	if ref := c.index.Find(a, a.Hash(name), name); ref != 0 {
 		return a.Value(ref)
 	}
@@ -78,6 +90,24 @@ func (c *collection) get(name []byte) []byte {
 func (c *collection) put(name, value []byte) bool {
 	a := c.db.arena
 	hash := a.Hash(name)
+	if p := c.packed; p != nil {
+		switch at, old := p.find(hash, name); {
+		case old == nil:
+			if c.saveOrUnpack(p.insert(a, at, nameMark(hash), name, value)) {
+				c.log(effect.AddCell, name, value)
+				return true
+			}
+		case c.kind == effect.Set:
+			return false
+		case len(old) == len(value):
+			copy(old, value)
+			c.log(effect.UpdateCell, name, value)
+			return false
+		case c.saveOrUnpack(p.replace(a, at, name, value)):
+			c.log(effect.UpdateCell, name, value)
+			return false
+		}
+	}
 	ref := c.index.Find(a, hash, name)
 	if ref == 0 {
 		c.index.InsertListed(a, hash, c.addRecord(name, value), c.listedMax())
@@ -106,6 +136,15 @@ func (c *collection) listedMax() int {
 func (c *collection) delete(name []byte) bool {
 	a := c.db.arena
 	hash := a.Hash(name)
+	if p := c.packed; p != nil {
+		at, value := p.find(hash, name)
+		if value != nil {
+			c.log(effect.RemoveCell, name, nil)
+			p.remove(a, at, 1)
+			c.save()
+		}
+		return value != nil
+	}
 	ref := c.index.Find(a, hash, name)
 	if ref == 0 {
 		return false
@@ -123,6 +162,10 @@ func (c *collection) delete(name []byte) bool {
 
 // deleteRange removes the ranks [from, to) of a list, sorted set or stream.
 func (c *collection) deleteRange(from, to int) {
+	if c.packed != nil {
+		c.deletePacked(from, to)
+		return
+	}
 	a := c.db.arena
 	for ; to > from; to-- {
 		item := c.order.RemoveAt(to - 1)
@@ -138,8 +181,67 @@ func (c *collection) deleteRange(from, to int) {
 	}
 }
 
+func (c *collection) deletePacked(from, to int) {
+	if from >= to {
+		return
+	}
+	if c.kind == effect.List {
+		for rank := to - 1; rank >= from; rank-- {
+			c.logPosition(effect.RemoveCell, c.position(rank), nil)
+		}
+	} else {
+		for _, ref := range c.ranked(from, to, back) {
+			c.log(effect.RemoveCell, c.db.arena.Name(ref), nil)
+		}
+	}
+	c.packed.remove(c.db.arena, c.packed.locate(from), to-from)
+	c.save()
+}
+
+// at returns the element with a rank, in a collection that is ordered or packed.
+func (c *collection) at(rank int) arena.Ref {
+	if p := c.packed; p != nil {
+		return p.ref(p.locate(rank))
+	}
+	return c.order.At(rank).Ref
+}
+
+// ranked yields the ranks [from, to) of such a collection, beginning at one side.
+func (c *collection) ranked(from, to int, side end) iter.Seq2[int, arena.Ref] {
+	return func(yield func(int, arena.Ref) bool) {
+		rank, step := from, 1
+		if side == back {
+			rank, step = to-1, -1
+		}
+		var items []arena.Item
+		for i := 0; from <= rank && rank < to; rank, i = rank+step, i+step {
+			if i < 0 || i >= len(items) {
+				items, i = c.run(rank, from, to)
+			}
+			if !yield(rank, items[i].Ref) {
+				return
+			}
+		}
+	}
+}
+
+// run returns some neighbouring elements, and the index among them of a rank in [from, to).
+func (c *collection) run(rank, from, to int) ([]arena.Item, int) {
+	if c.packed != nil {
+		return c.packed.items(from, to), rank - from
+	}
+	return c.order.Leaf(rank)
+}
+
 // records yields the elements, in order if the type has one.
 func (c *collection) records(yield func(arena.Ref) bool) {
+	if p := c.packed; p != nil {
+		heads, offset := p.heads(), 0
+		for i := 0; i < len(heads) && yield(p.part(offset, heads[i])); i += headBytes {
+			offset += int(heads[i])
+		}
+		return
+	}
 	if c.order == nil {
 		c.index.All(yield)
 		return
@@ -155,6 +257,12 @@ func (c *collection) records(yield func(arena.Ref) bool) {
 func (c *collection) cells(visit func(cell, value []byte)) {
 	if c.kind == effect.List {
 		var cell [8]byte
+		if c.packed != nil {
+			for rank, ref := range c.ranked(0, c.len(), front) {
+				visit(binary.BigEndian.AppendUint64(cell[:0], c.position(rank)), c.db.arena.Value(ref))
+			}
+			return
+		}
 		for _, item := range c.order.Range(0, c.len(), false) {
 			visit(binary.BigEndian.AppendUint64(cell[:0], item.Key), c.db.arena.Value(item.Ref))
 		}
@@ -194,7 +302,7 @@ func (c *collection) setCell(cell, value []byte) bool {
 		if rank, found := c.findPosition(position); found {
 			c.setElement(rank, value)
 		} else {
-			c.addElement(position, value)
+			c.addElement(rank, position, value)
 		}
 	default:
 		return c.kind == effect.Stream && c.setStreamCell(cell, value)
@@ -221,6 +329,11 @@ func (c *collection) removeCell(cell []byte) {
 // release frees a collection without an owner. The next newCollection may reuse it.
 func (c *collection) release() {
 	a := c.db.arena
+	if c.packed != nil {
+		c.packed.count = 0
+		c.packed.resize(a, 0)
+		return
+	}
 	for ref := range c.records {
 		a.Free(ref)
 	}
@@ -247,11 +360,15 @@ func (c *collection) announce(event string) {
 	c.db.announce(classes[c.kind], event, c.db.arena.Name(c.owner))
 	if c.empty() {
 		c.db.discard(c.owner, 'g', "del")
+		c.owner = 0 // A packed key was removed through another view.
 	}
 }
 
 // account brings the statistics up to date with the collection's size.
 func (c *collection) account() {
+	if c.packed != nil { // save has done it
+		return
+	}
 	size := collectionBytes + c.bytes + c.index.Bytes()
 	if c.order != nil {
 		size += treeBytes + c.order.Bytes()

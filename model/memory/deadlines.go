@@ -50,6 +50,7 @@ func (c *collection) deadline(field []byte) int64 {
 
 // setDeadline makes a field expire at a positive time.
 func (c *collection) setDeadline(field []byte, at int64) {
+	c.unpack()
 	if c.deadlines == nil {
 		c.deadlines = &deadlines{place: -1}
 	}

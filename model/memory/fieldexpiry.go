@@ -36,7 +36,7 @@ func (db *DB) expireDueFields() (more bool) {
 
 // expireFieldsOf is step 2.
 func (db *DB) expireFieldsOf(e *entry) {
-	if c := db.collection(e); c != nil && c.hasOverdue() {
+	if c := db.unpacked(e); c != nil && c.hasOverdue() {
 		c.expireFields(fieldExpiriesPerLookup)
 		*e = db.find(e.key)
 	}
@@ -130,8 +130,8 @@ func (c *collection) liveRecords(yield func(arena.Ref) bool) {
 
 // randomLive returns a random element that is not overdue. It removes as many fields as it has drawn in vain.
 func (c *collection) randomLive() arena.Ref {
-	if c.order != nil { // The index may still have members that were trimmed.
-		return c.order.At(c.db.random.IntN(c.len())).Ref
+	if c.order != nil || c.packed != nil { // The index may still have members that were trimmed.
+		return c.at(c.db.random.IntN(c.len()))
 	}
 	for {
 		for range fieldExpiriesPerLookup {

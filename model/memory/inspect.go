@@ -93,7 +93,9 @@ func (db *DB) Inspect(key []byte, from string, bytesMax int) (i Inspection, foun
 var errFrom = fmt.Errorf("%w: from is not the next of a page of this key", ErrRefused)
 
 func (db *DB) tag(e *entry) string {
-	if c := db.collection(e); c != nil {
+	if c := db.collection(e); e.isPacked() {
+		return fmt.Sprintf("%x-%s-%x", db.arena.Hash(c.packed.data), c.kind, e.expires())
+	} else if c != nil {
 		return fmt.Sprintf("%x-%x-%x", db.arena.Hash([]byte("tag")), c.version, e.expires())
 	}
 	return fmt.Sprintf("%x-%x", xxh3.Hash(e.payload()), e.expires())
@@ -102,9 +104,13 @@ func (db *DB) tag(e *entry) string {
 // page adds the elements from a rank, or from a cursor of the hash table. It returns the next one, or 0.
 func (c *collection) page(i *Inspection, from uint64) (next uint64) {
 	a := c.db.arena
-	if c.order == nil {
+	if !c.ordered() {
 		var refs []arena.Ref
-		refs, next = c.index.Scan(nil, from, PageElements)
+		if c.packed == nil {
+			refs, next = c.index.Scan(nil, from, PageElements)
+		} else { // Earlier pages may have come from a hash table.
+			refs = slices.DeleteFunc(slices.Collect(c.records), func(ref arena.Ref) bool { return arena.CursorAt(a.Hash(a.Name(ref))) < from })
+		}
 		for _, ref := range refs {
 			if name, value := a.Record(ref); !c.pastDeadline(name) {
 				e := NewElement(name, value)
@@ -118,7 +124,7 @@ func (c *collection) page(i *Inspection, from uint64) (next uint64) {
 	first := int(min(from, uint64(c.len())))
 	end := min(first+PageElements, c.len())
 	for rank := first; rank < end; rank++ {
-		name, value := a.Record(c.order.At(rank).Ref)
+		name, value := a.Record(c.at(rank))
 		if c.kind == effect.List {
 			name = strconv.AppendInt(nil, int64(rank), 10)
 		} else {

@@ -11,12 +11,11 @@ import (
 //
 //	flags u8 | access u32 | payload | expiry i64, with flagExpires
 //
-// The flags hold the type. The payload is a string, or the u32 handle of a collection.
+// The flags hold the type. The payload is a string, or the handle of a collection: see packing.go.
 const (
 	flagExpires = 0x80
 	entryHeader = 5
 	expiryBytes = 8
-	handleBytes = 4
 )
 
 // entry is the result of looking up a key, present or not. It is valid until the
@@ -121,15 +120,25 @@ func (db *DB) discard(ref arena.Ref, class byte, event string) {
 
 // collection returns the collection of a key, or nil for a string or an absent key.
 func (db *DB) collection(e *entry) *collection {
-	if !e.exists() || e.kind() == effect.String {
+	if e.isPacked() {
+		return db.viewPacked(e)
+	}
+	return db.unpacked(e)
+}
+
+// unpacked is collection that also returns nil for a packed key.
+func (db *DB) unpacked(e *entry) *collection {
+	if !e.exists() || e.kind() == effect.String || e.raw[entryHeader] != unpackedMark {
 		return nil
 	}
-	return db.collections[binary.LittleEndian.Uint32(e.payload())]
+	return db.collections[handleIndex(e.raw[entryHeader:])]
 }
 
 func (db *DB) size(e *entry) int64 {
 	size := db.arena.Size(e.ref)
-	if c := db.collection(e); c != nil {
+	if e.isPacked() {
+		size += db.arena.Size(handleBlock(e.payload()))
+	} else if c := db.unpacked(e); c != nil {
 		size += c.accounted
 	}
 	return size
@@ -168,33 +177,30 @@ func (db *DB) patchString(e *entry, offset int, data []byte) {
 func (db *DB) setExpiry(e *entry, expires int64) {
 	size := len(e.payload())
 	db.reshape(e, e.kind(), expires, size, size)
-	if c := db.collection(e); c != nil {
+	if c := db.unpacked(e); c != nil {
 		c.owner = e.ref
 	}
 	db.effects.Append(effect.SetExpiry, e.key, expires, nil, nil)
 }
 
 // attach makes a collection without an owner the value of a key, and logs all its cells.
-func (db *DB) attach(e *entry, c *collection, expires int64) {
+// It returns the collection that takes the place of c.
+func (db *DB) attach(e *entry, c *collection, expires int64) *collection {
 	if e.exists() {
 		db.remove(e)
 	} else {
 		db.notify('n', "new", e.key)
 	}
-	handle := uint32(len(db.collections))
-	if last := len(db.vacant) - 1; last >= 0 {
-		handle, db.vacant = db.vacant[last], db.vacant[:last]
-		db.collections[handle] = c
-	} else {
-		db.collections = append(db.collections, c)
+	if total, fits := c.packedBytes(); fits {
+		c = c.pack(total)
 	}
-	binary.LittleEndian.PutUint32(db.reshape(e, c.kind, expires, handleBytes, 0), handle)
-	c.owner = e.ref
-	c.account()
+	handle := db.reshape(e, c.kind, expires, handleBytes, 0)
+	c.bind(e.ref, handle)
 	c.logWhole(e.key, expires)
-	if c.order != nil {
+	if c.ordered() {
 		db.wake(e.key)
 	}
+	return c
 }
 
 // logWhole logs the creation of the collection with all its cells.
@@ -254,9 +260,8 @@ func (db *DB) unlist(e *entry) *collection {
 	total.bytes -= db.size(e)
 	c, op := db.collection(e), effect.RemoveString
 	if c != nil {
-		handle := binary.LittleEndian.Uint32(e.payload())
-		db.collections[handle], db.vacant = nil, append(db.vacant, handle)
-		c.owner, c.accounted, op = 0, 0, effect.RemoveCollection
+		c.unbind(e.payload())
+		op = effect.RemoveCollection
 		if c.kind == effect.Stream {
 			db.wake(e.key)
 		}

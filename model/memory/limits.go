@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"github.com/varve-db/varve/model/memory/arena"
 	"github.com/varve-db/varve/model/memory/effect"
 )
 
@@ -104,10 +105,10 @@ func (r *request) checkVisits(a *algebra) {
 	if visits <= visitsMax {
 		return
 	}
-	seen := map[*collection]bool{}
+	seen := map[arena.Ref]bool{}
 	for _, input := range a.inputs {
-		if !seen[input.collection] {
-			seen[input.collection] = true
+		if !seen[input.owner] {
+			seen[input.owner] = true
 			visits -= input.visits()
 		}
 	}

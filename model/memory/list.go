@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 	"math/bits"
+	"sort"
 
 	"github.com/varve-db/varve/model/memory/arena"
 	"github.com/varve-db/varve/model/memory/effect"
@@ -16,11 +17,22 @@ const (
 	positionStep  = 1 << 20
 )
 
-func (c *collection) element(rank int) []byte { return c.db.arena.Value(c.order.At(rank).Ref) }
+func (c *collection) element(rank int) []byte { return c.db.arena.Value(c.at(rank)) }
+
+func (c *collection) position(rank int) uint64 {
+	if c.packed != nil {
+		return firstPosition + uint64(c.packed.step(rank)*positionStep)
+	}
+	return c.order.At(rank).Key
+}
 
 func (c *collection) findPosition(position uint64) (rank int, found bool) {
-	rank = c.order.Rank(nil, position, nil)
-	return rank, rank < c.len() && c.order.At(rank).Key == position
+	if c.packed != nil {
+		rank = sort.Search(c.len(), func(i int) bool { return c.position(i) >= position })
+	} else {
+		rank = c.order.Rank(nil, position, nil)
+	}
+	return rank, rank < c.len() && c.position(rank) == position
 }
 
 // insertElement gives value the rank, which is in [0, len].
@@ -32,11 +44,11 @@ func (c *collection) insertElement(rank int, value []byte) {
 	}
 	switch half := (high - low) / 2; {
 	case c.len() == 0:
-		c.addElement(firstPosition, value)
+		c.addElement(rank, firstPosition, value)
 	case rank == 0:
-		c.addElement(high-min(half, positionStep), value)
+		c.addElement(rank, high-min(half, positionStep), value)
 	default:
-		c.addElement(low+min(half, positionStep), value)
+		c.addElement(rank, low+min(half, positionStep), value)
 	}
 }
 
@@ -44,16 +56,16 @@ func (c *collection) insertElement(rank int, value []byte) {
 func (c *collection) positionsAround(from, to int) (low, high uint64) {
 	high = math.MaxUint64
 	if from > 0 {
-		low = c.order.At(from - 1).Key
+		low = c.position(from - 1)
 	}
 	if to < c.len() {
-		high = c.order.At(to).Key
+		high = c.position(to)
 	}
 	return low, high
 }
 
 // spread renumbers the smallest window around rank that is sparse enough. Wider
-// windows must be sparser, which keeps the amortized cost logarithmic.
+// windows must be sparser, which keeps the amortized cost logarithmic. A packed list is always sparse enough.
 func (c *collection) spread(rank int) {
 	for reach := 4; ; reach *= 2 {
 		from, to := max(rank-reach, 0), min(rank+reach, c.len())
@@ -76,12 +88,18 @@ func (c *collection) spread(rank int) {
 	}
 }
 
-func (c *collection) addElement(position uint64, value []byte) {
-	c.order.Insert(nil, arena.Item{Key: position, Ref: c.addRecord(nil, value)})
+func (c *collection) addElement(rank int, position uint64, value []byte) {
+	if p := c.packed; p == nil || !c.saveOrUnpack(p.insertPosition(c.db.arena, rank, position, value)) {
+		c.order.Insert(nil, arena.Item{Key: position, Ref: c.addRecord(nil, value)})
+	}
 	c.logPosition(effect.AddCell, position, value)
 }
 
 func (c *collection) setElement(rank int, value []byte) {
+	if p := c.packed; p != nil && c.saveOrUnpack(p.replace(c.db.arena, p.locate(rank), nil, value)) {
+		c.logPosition(effect.UpdateCell, c.position(rank), value)
+		return
+	}
 	item := c.order.At(rank)
 	c.order.Move(rank, c.updateRecord(item.Ref, value))
 	c.logPosition(effect.UpdateCell, item.Key, value)

@@ -76,7 +76,9 @@ func (db *DB) loadValue(key []byte, head rows.Head) (more bool, err error) {
 		db.loseKey(key, fmt.Errorf("%w: a %s has no elements", kv.ErrCorrupt, c.kind))
 		c.release()
 	default:
+		used := db.recycler.views.used // A command that loads a key may hold views.
 		db.attach(&e, c, p.expires)
+		db.recycler.views.used = used
 		l.remaining--
 	}
 	return p.cursor != nil, nil

@@ -277,7 +277,7 @@ func (db *DB) dropOne() bool {
 	if at := best.expires(); at != 0 && at <= o.due.Time {
 		o.due = rows.Expiry{Time: at}
 	}
-	o.fields.dropped(db.collection(&best))
+	o.fields.dropped(db.unpacked(&best))
 	o.complete, o.fill.missed = false, true
 	db.loader.remaining++
 	db.stats.drops++

@@ -25,6 +25,7 @@ type recycler struct {
 	unlinked []disposal // oldest first
 	bytes    int64      // of unlinked
 	refs     []arena.Ref
+	views    viewPool
 }
 
 // disposal is a removed collection, or a range that was trimmed from one.

@@ -91,6 +91,7 @@ type request struct {
 // Exec runs a command and writes its reply, unless it blocks.
 func (db *DB) Exec(cmd *Command, call *Call) Outcome {
 	db.setStamp(call.Stamp)
+	db.recycler.views.reset()
 	r := &db.request
 	r.Writer, r.call, r.args, r.start, r.blocked = call.Reply, call, call.Args, len(call.Reply.Buf), false
 	r.globs = glob.Work{}
@@ -232,10 +233,20 @@ func (r *request) collection(e *entry, kind effect.Type) *collection {
 
 // ensure returns c, or a new collection at key if c is absent. The command must fill it.
 func (r *request) ensure(c *collection, key []byte, kind effect.Type) *collection {
-	if !c.exists() {
-		e := r.db.find(key)
-		c = r.db.newCollection(kind)
-		r.db.attach(&e, c, 0)
+	if c.exists() {
+		return c
+	}
+	e := r.db.find(key)
+	if kind == effect.Stream {
+		return r.db.attach(&e, r.db.newCollection(kind), 0)
+	}
+	c = r.db.attach(&e, r.db.newPacked(kind), 0)
+	elements := len(r.args) - 2
+	if kind == effect.Hash || kind == effect.SortedSet {
+		elements /= 2
+	}
+	if elements > packedElementsMax {
+		c.unpack() // while that costs nothing
 	}
 	return c
 }
@@ -245,8 +256,7 @@ func (r *request) ensure(c *collection, key []byte, kind effect.Type) *collectio
 func (r *request) store(key []byte, result *collection, event string) {
 	r.length(result.len())
 	if e := r.lookup(key); !result.empty() {
-		r.db.attach(&e, result, 0)
-		result.announce(event)
+		r.db.attach(&e, result, 0).announce(event)
 	} else if e.exists() {
 		r.db.discard(e.ref, 'g', "del")
 	}

@@ -13,11 +13,19 @@ type member struct {
 	name []byte
 	hash uint64
 	ref  arena.Ref
+	at   place // in a packed collection
 }
 
 func (c *collection) findMember(name []byte) member {
 	hash := c.db.arena.Hash(name)
-	return member{name, hash, c.index.Find(c.db.arena, hash, name)}
+	if c.packed == nil {
+		return member{name: name, hash: hash, ref: c.index.Find(c.db.arena, hash, name)}
+	}
+	at, value := c.packed.find(hash, name)
+	if value == nil {
+		return member{name: name, hash: hash}
+	}
+	return member{name, hash, c.packed.ref(at), at}
 }
 
 // scoreAt returns the score of a member. The members of a plain set score 1.
@@ -36,6 +44,18 @@ func (c *collection) setScore(m member, score float64) {
 	var value [8]byte
 	binary.LittleEndian.PutUint64(value[:], math.Float64bits(score))
 	a, op := c.db.arena, effect.UpdateCell
+	if p := c.packed; p != nil {
+		to := p.seek(scoreKey(score), m.name)
+		if m.ref != 0 {
+			p.rescore(m.at, to, m.name, value[:])
+			c.log(effect.UpdateCell, m.name, value[:])
+			return
+		}
+		if c.saveOrUnpack(p.insert(a, to, nameMark(m.hash), m.name, value[:])) {
+			c.log(effect.AddCell, m.name, value[:])
+			return
+		}
+	}
 	if m.ref == 0 {
 		m.ref, op = c.addRecord(m.name, value[:]), effect.AddCell
 		c.index.Insert(a, m.hash, m.ref)
@@ -53,7 +73,22 @@ func (c *collection) below(score float64, inclusive bool) int {
 	if inclusive {
 		key++
 	}
+	if c.packed != nil {
+		return c.packed.seek(key, nil).rank
+	}
 	return c.order.Rank(nil, key, nil)
+}
+
+// rankOf returns the rank and the encoded score of a member. The score is nil if the member is absent.
+func (c *collection) rankOf(name []byte) (rank int, score []byte) {
+	if c.packed != nil {
+		at, score := c.packed.find(c.db.arena.Hash(name), name)
+		return at.rank, score
+	}
+	if score = c.get(name); score != nil {
+		rank = c.order.Rank(c.db.arena, scoreKey(decodeScore(score)), name)
+	}
+	return rank, score
 }
 
 func decodeScore(value []byte) float64 {

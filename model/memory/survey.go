@@ -15,7 +15,7 @@ const (
 	compactElementsMax = 1024
 )
 
-// survey is a slow walk over all keys. It finds the largest, and moves records out
+// survey is a slow walk over all keys. It finds the largest, packs collections that have shrunk, and moves records out
 // of sparse pages, which would else stay mapped after the sizes of values changed.
 type survey struct {
 	cursor  uint64
@@ -47,6 +47,8 @@ func (db *DB) survey() bool {
 	s.refs, s.cursor = db.keys.Scan(s.refs[:0], s.cursor, int(count))
 	for _, ref := range s.refs {
 		e := db.view(ref)
+		db.recycler.views.reset()
+		db.repack(&e)
 		db.considerLargest(ref, db.size(&e))
 		if s.compacting {
 			db.compact(&e)
@@ -60,6 +62,10 @@ func (db *DB) survey() bool {
 
 func (db *DB) compact(e *entry) {
 	hash, expires, c := db.arena.Hash(e.key), e.expires(), db.collection(e)
+	if e.isPacked() {
+		c.packed.block = db.arena.Compact(c.packed.block)
+		c.save()
+	}
 	rank := db.rank(e.ref)
 	moved := db.arena.Compact(e.ref)
 	if moved != e.ref {
@@ -67,7 +73,7 @@ func (db *DB) compact(e *entry) {
 		db.moveInOrder(rank, moved)
 		db.moveExpiry(expires, e.ref, expires, moved)
 	}
-	if c == nil {
+	if c == nil || c.packed != nil {
 		return
 	}
 	if c.owner = moved; c.len() > compactElementsMax {

@@ -20,6 +20,7 @@ func (c *collection) cutRange(from, to int) {
 		c.deleteRange(from, to)
 		return
 	}
+	c.unpack()
 	relog := db.effects.Muted || c.leavesLittle(from, to) // That needs no format 6.
 	if !relog && !db.extended() || scored && !c.index.Hide(c.wasTrimmed) {
 		c.deleteRange(from, to)

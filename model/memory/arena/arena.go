@@ -68,6 +68,13 @@ func (a *Arena) Add(name []byte, valueLen int) (Ref, []byte) {
 
 // Record returns the name and the value of a record. The value may be changed in place.
 func (a *Arena) Record(ref Ref) (name, value []byte) {
+	if ref >= partMark {
+		address := ref % (1 << addressBits)
+		middle := int(uint8(ref >> (addressBits + 8)))
+		end := middle + int(uint8(ref>>addressBits))
+		b := a.pages[address/pageBytes].data[address%pageBytes:]
+		return b[:middle:middle], b[middle:end:end]
+	}
 	b := a.bytes(ref)
 	start, nameLen, valueLen := shortHeader, int(b[0]), int(b[1])
 	if nameLen == longMark {

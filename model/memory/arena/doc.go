@@ -5,5 +5,5 @@
 // Above: model/memory. Below: internal/offheap.
 // Concurrency: none; the caller holds one lock over an Arena and all built on it.
 // Invariant: the bytes of a record are valid until it is freed or resized.
-// Read arena.go first, then index.go and tree.go.
+// Read arena.go first, then index.go and tree.go. block.go keeps many short records in one allocation.
 package arena

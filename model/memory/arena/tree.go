@@ -76,7 +76,7 @@ func (t *Tree) rank(p *probe) int {
 
 // At returns the item with a rank in [0, Len).
 func (t *Tree) At(rank int) Item {
-	items, i := t.leaf(rank)
+	items, i := t.Leaf(rank)
 	return items[i]
 }
 
@@ -91,7 +91,7 @@ func (t *Tree) Range(from, to int, reverse bool) iter.Seq2[int, Item] {
 		var items []Item
 		for i := 0; from <= rank && rank < to; rank, i = rank+step, i+step {
 			if i < 0 || i >= len(items) {
-				items, i = t.leaf(rank)
+				items, i = t.Leaf(rank)
 			}
 			if !yield(rank, items[i]) {
 				return
@@ -164,7 +164,8 @@ func (t *Tree) Move(rank int, to Ref) {
 	n.items[rank].Ref = to
 }
 
-func (t *Tree) leaf(rank int) ([]Item, int) {
+// Leaf returns a run of items, and the index in it of the item with a rank in [0, Len).
+func (t *Tree) Leaf(rank int) ([]Item, int) {
 	n := &t.root
 	for n.children != nil {
 		var i int
