@@ -26,7 +26,7 @@ const (
 	loadKeys     = 256
 	loadPauseMax = 5 * time.Millisecond
 	// After burstBytes of log, a checkpointPause with less than quietBytes leads to Options.Rest.
-	burstBytes, quietBytes = 32 << 20, 64 << 10
+	burstBytes, quietBytes = 16 << 20, 64 << 10
 )
 
 // AfterExpiry has f called under the lock after each round of active expiry. It needs the lock.
