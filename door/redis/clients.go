@@ -298,7 +298,7 @@ func (all *clients) unpause() {
 func (c *session) pausedFor(cmd *command) bool {
 	all := &c.server.clients
 	return all.pause != nil && len(c.out.ahead.replies) == 0 &&
-		(all.pausedAll || cmd.mayWrite() || cmd.Name == "exec" && c.transaction.writes)
+		(all.pausedAll || cmd.mayWrite() || cmd.Name == "pfcount" || cmd.Name == "exec" && (c.transaction.writes || c.transaction.pfcount))
 }
 
 // passesPause reports whether a request that pausedFor holds back may run, because only writes wait.

@@ -89,10 +89,12 @@ func saveAndSay(status string) handler {
 			c.reply.Error(syntaxError)
 			return
 		}
+		changes := c.server.totals().Changes
 		var err error
 		if c.unlocked(func() { err = c.server.set.Save() }); err != nil {
 			c.reply.Error("ERR " + err.Error())
 		} else {
+			c.server.counters.savedChanges = changes
 			c.reply.Simple(status)
 		}
 	}
@@ -151,6 +153,7 @@ func (s *Server) totals() (total memory.Stats) {
 		total.Expired += stats.Expired
 		total.ExpiredFields += stats.ExpiredFields
 		total.Evicted += stats.Evicted
+		total.Changes += stats.Changes
 	}
 	s.counters.peakBytes = max(s.counters.peakBytes, total.UsedBytes)
 	return total

@@ -23,7 +23,7 @@ var deviations = map[string]string{
 	"eval":            "See [Scripts](../keys/REDIS.md#scripts).",
 	"hello":           "Its AUTH option is refused inside MULTI.",
 	"hotkeys|get":     "As in Valkey 9.2, but always on, and only for keys that stand out: see [HOT-KEYS.md](../keys/HOT-KEYS.md).",
-	"info":            "See [Monitoring](../keys/REDIS.md#monitoring).",
+	"info":            "See [Monitoring](../keys/REDIS.md#monitoring). `rdb_changes_since_last_save` counts writes of keys since the last SAVE or BGSAVE, although the log has them.",
 	"latency|latest":  "Is empty, as LATENCY HISTORY is: SLOWLOG has the slow commands.",
 	"memory|stats":    "Has only totals.",
 	"memory|usage":    "Counts Varve's structures and ignores SAMPLES.",

@@ -137,7 +137,7 @@ func generalDeviations() []string {
 		"Ranges by name (BYLEX) in a sorted set with differing scores are unspecified, as in Redis, and may differ.",
 		"A distance of the geo commands may differ in its last digit.",
 		"A restart resets the idle time and the frequency of every key.",
-		"Lists, streams and small collections take about twice the memory that Redis needs for short elements.",
+		"Streams and long lists take about twice the memory that Redis needs for short elements. Small collections are [packed](../operating/SIZING.md#memory-of-keys).",
 		"HELP subcommands have their own wording.",
 	}
 }

@@ -154,6 +154,7 @@ func (c *session) infoPersistence() pairs {
 	p := set.Persistence()
 	return pairs{
 		"loading", 0, "async_loading", oneIf(p.Loading), "rdb_bgsave_in_progress", 0, "rdb_last_save_time", p.LastSave.Unix(),
+		"rdb_changes_since_last_save", max(c.server.totals().Changes-c.server.counters.savedChanges, 0),
 		"rdb_last_bgsave_status", status, "aof_enabled", oneIf(set.Policy(c.database).Durability != space.None),
 		"aof_rewrite_in_progress", 0, "aof_last_write_status", status, "aof_current_size", p.LogBytes,
 		"aof_rewrite_scheduled", 0, "aof_last_bgrewrite_status", status, "rdb_last_cow_size", 0, "aof_last_cow_size", 0,

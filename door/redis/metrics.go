@@ -24,6 +24,7 @@ type counters struct {
 	connections, authFailures, limited int64
 	disconnects                        [len(reasonNames)]int64
 	peakBytes                          int64
+	savedChanges                       int64 // the changes of keys before the last SAVE or BGSAVE
 	traffic                            trafficMeter
 	errors                             map[string]*int64 // by code
 	metrics                            *metric.Set

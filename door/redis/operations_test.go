@@ -71,6 +71,13 @@ func TestInfoCountsWhatHappened(t *testing.T) {
 	c.Await("blocked_clients:1", "INFO")
 	c.Expect("+OK", "CLIENT", "UNPAUSE")
 	c.Expect("blocked_clients:0", "INFO")
+	c.Await("rdb_changes_since_last_save:2", "INFO")
+	c.Expect("+OK", "SAVE")
+	c.Expect("rdb_changes_since_last_save:0", "INFO")
+	c.Expect("+OK", "CLIENT", "PAUSE", "600000", "WRITE")
+	paused.Send("PFCOUNT", "visitors")
+	c.Await("blocked_clients:1", "INFO")
+	c.Expect("+OK", "CLIENT", "UNPAUSE")
 }
 
 func TestLatencyQuantilesAreWithinAnEighth(t *testing.T) {

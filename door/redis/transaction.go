@@ -19,6 +19,7 @@ type transaction struct {
 	conflict bool // a watched key has changed
 	waits    bool // a queued command has that trait
 	writes   bool
+	pfcount  bool // is queued; a pause of writes holds it back, as in Redis
 	count    int
 	requests []byte // as on the wire
 	parser   resp.Parser
@@ -68,6 +69,7 @@ func (c *session) queue(cmd *command, args [][]byte) {
 	}
 	t.requests, t.count = resp.AppendRequest(t.requests, args...), t.count+1
 	t.waits = t.waits || cmd.has(waits)
+	t.pfcount = t.pfcount || cmd.Name == "pfcount"
 	t.writes = t.writes || !t.failed && !t.conflict && cmd.mayWrite() && !c.server.scripts.storesNothing(cmd, args)
 	c.reply.Simple("QUEUED")
 }

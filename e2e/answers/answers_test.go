@@ -103,7 +103,7 @@ func (c *comparison) keepsOlderReading(args [][]byte) bool {
 		return slices.ContainsFunc(args, func(arg []byte) bool { return string(arg) == word })
 	}
 	if len(args) < 2 || !bytes.HasPrefix(args[0], []byte("sort")) || has("BY") || has("ALPHA") {
-		return (has("lrem") || has("lset") || has("lindex") || has("lpos")) && has("-9223372036854775808") ||
+		return (has("lrem") || has("lset") || has("lindex")) && has("-9223372036854775808") ||
 			has("lset") && has("9223372036854775807")
 	}
 	elements := c.answer(memorytest.Args("sort_ro", string(args[1]), "by", "nosort"), time.Now().UnixMilli()).reply.texts()

@@ -191,7 +191,7 @@ func lpos(r *request) {
 	for i := 3; i < len(r.args); i++ {
 		switch {
 		case r.option(&i, "rank", 1):
-			nth = r.integer(i)
+			nth = r.between(i, -math.MaxInt64, math.MaxInt64)
 			r.failIf(nth == 0, "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... "+
 				"or use negative to start from the end of the list")
 		case r.option(&i, "count", 1):
