@@ -280,6 +280,9 @@ func (c *collection) cells(visit func(cell, value []byte)) {
 
 // clone returns a copy without an owner in a DB. It includes what no cell has: when consumers were seen.
 func (c *collection) clone(target *DB) *collection {
+	if p := c.packed; p != nil && target == c.db { // Marks depend on the seed of a DB.
+		return c.copyPacked(p.data, p.firstStep)
+	}
 	clone := target.newCollection(c.kind)
 	c.cells(func(cell, value []byte) { clone.setCell(cell, value) })
 	if c.kind == effect.Stream {

@@ -109,7 +109,9 @@ func (c *collection) page(i *Inspection, from uint64) (next uint64) {
 		if c.packed == nil {
 			refs, next = c.index.Scan(nil, from, PageElements)
 		} else { // Earlier pages may have come from a hash table.
-			refs = slices.DeleteFunc(slices.Collect(c.records), func(ref arena.Ref) bool { return arena.CursorAt(a.Hash(a.Name(ref))) < from })
+			refs = slices.DeleteFunc(slices.Collect(c.records), func(ref arena.Ref) bool {
+				return arena.CursorAt(a.Hash(a.Name(ref))) < from
+			})
 		}
 		for _, ref := range refs {
 			if name, value := a.Record(ref); !c.pastDeadline(name) {

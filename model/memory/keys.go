@@ -191,8 +191,11 @@ func (db *DB) attach(e *entry, c *collection, expires int64) *collection {
 	} else {
 		db.notify('n', "new", e.key)
 	}
-	if total, fits := c.packedBytes(); fits {
-		c = c.pack(total)
+	if c.packed == nil {
+		if view := c.pack(packedElementsMax, packedBytesMax); view != nil {
+			c.release()
+			c = view
+		}
 	}
 	handle := db.reshape(e, c.kind, expires, handleBytes, 0)
 	c.bind(e.ref, handle)

@@ -66,13 +66,17 @@ func (p *packed) locate(rank int) place {
 func sumSizes(heads []byte) int {
 	var lanes uint64
 	for ; len(heads) >= 8; heads = heads[8:] {
-		lanes += binary.LittleEndian.Uint64(heads) & 0x00ff_00ff_00ff_00ff
+		lanes += sizeLanes(heads)
 	}
 	for i := 0; i < len(heads); i += headBytes {
 		lanes += uint64(heads[i])
 	}
-	return int(lanes * 0x0001_0001_0001_0001 >> 48)
+	return sumLanes(lanes)
 }
+
+func sizeLanes(heads []byte) uint64 { return binary.LittleEndian.Uint64(heads) & 0x00ff_00ff_00ff_00ff }
+
+func sumLanes(lanes uint64) int { return int(lanes * 0x0001_0001_0001_0001 >> 48) }
 
 // part returns the element whose body has an offset and a size.
 func (p *packed) part(offset int, size uint8) arena.Ref {
@@ -132,17 +136,29 @@ func (p *packed) find(hash uint64, name []byte) (place, []byte) {
 // seek returns the place of the first member that does not sort before a scoreKey and a name.
 func (p *packed) seek(key uint64, name []byte) (at place) {
 	heads := p.heads()
-	for high := p.count; at.rank < high; {
-		middle := (at.rank + high) >> 1
-		start := at.offset + sumSizes(heads[at.rank*headBytes:middle*headBytes])
-		score := start + int(heads[middle*headBytes]) - scoreBytes
-		if k := scoreKey(decodeScore(p.data[score:])); k < key || k == key && bytes.Compare(p.data[start:score], name) < 0 {
-			at = place{middle + 1, score + scoreBytes}
-		} else {
-			high = middle
+	// Unlike bisection, strides let the processor load many cache lines together.
+	const stride = 8
+	for ; at.rank+stride <= p.count; at.rank += stride {
+		run := heads[at.rank*headBytes:][:stride*headBytes]
+		end := at.offset + sumLanes(sizeLanes(run)+sizeLanes(run[8:]))
+		if k := p.keyBefore(end); k > key || k == key && string(p.data[end-int(run[len(run)-headBytes]):end-scoreBytes]) >= string(name) {
+			break
 		}
+		at.offset = end
+	}
+	for ; at.rank < p.count; at.rank++ {
+		end := at.offset + int(heads[at.rank*headBytes])
+		if k := p.keyBefore(end); k > key || k == key && string(p.data[at.offset:end-scoreBytes]) >= string(name) {
+			break
+		}
+		at.offset = end
 	}
 	return at
+}
+
+// keyBefore returns the scoreKey of the member whose body ends at an offset.
+func (p *packed) keyBefore(end int) uint64 {
+	return scoreKey(decodeScore(p.data[end-scoreBytes : end]))
 }
 
 func (p *packed) step(rank int) int64 {

@@ -134,59 +134,49 @@ func (c *collection) unbind(handle []byte) {
 	c.db.vacant = append(c.db.vacant, handleIndex(handle))
 }
 
-// packedBytes returns the size that an unpacked collection would have, and whether it can be packed.
-func (c *collection) packedBytes() (total int, fits bool) {
+// pack returns a view without an owner that has the elements of an unpacked collection. It returns
+// nil if they do not fit.
+func (c *collection) pack(elementsMax, bytesMax int) *collection {
 	const paddingMax = 7 // of a record
-	n := c.len()
-	if c.packed != nil || c.kind == effect.Stream || c.deadlines != nil || n > packedElementsMax ||
-		c.bytes > int64(packedBytesMax+n*paddingMax) || c.db.recycler.has(c) {
-		return 0, false
+	a, n := c.db.arena, c.len()
+	if c.kind == effect.Stream || c.deadlines != nil || n > elementsMax ||
+		c.bytes > int64(bytesMax+n*paddingMax) || c.db.recycler.has(c) {
+		return nil
 	}
-	if n == 0 {
-		return 0, true
+	var firstStep int64
+	if c.kind == effect.List && n > 0 {
+		firstStep = stepOf(c.position(0))
 	}
-	if c.kind == effect.List {
-		first := stepOf(c.position(0))
-		for _, item := range c.order.Range(0, n, false) {
-			if item.Key%positionStep != 0 || !stepsFit(first, stepOf(item.Key)) {
-				return 0, false
-			}
-		}
-	}
-	for ref := range c.records {
-		name, value := c.db.arena.Record(ref)
-		size := bodyBytes(c.kind, name, value)
-		if size > bodyBytesMax {
-			return 0, false
-		}
-		total += size + headBytes
-	}
-	return total, total <= packedBytesMax
-}
-
-// pack releases a collection without an owner, and returns a view with its elements. Total is its packedBytes.
-func (c *collection) pack(total int) *collection {
-	a, view := c.db.arena, c.db.newPacked(c.kind)
-	p := view.packed
-	p.count = c.len()
-	p.resize(a, total)
-	if c.kind == effect.List && p.count > 0 {
-		p.firstStep = stepOf(c.position(0))
-	}
-	heads, at := p.heads(), place{}
+	bodies, heads := make([]byte, 0, packedBytesMax), make([]byte, 0, packedElementsMax*headBytes)
 	for ref := range c.records {
 		name, value := a.Record(ref)
-		size := bodyBytes(c.kind, name, value)
-		putBody(p.data[at.offset:], c.kind, name, value)
-		heads[at.rank*headBytes] = byte(size)
-		if c.kind == effect.List {
-			heads[at.rank*headBytes+1] = byte(stepOf(c.position(at.rank)))
-		} else {
-			heads[at.rank*headBytes+1] = nameMark(a.Hash(name))
+		size, offset := bodyBytes(c.kind, name, value), len(bodies)
+		if size > bodyBytesMax || offset+size+n*headBytes > bytesMax {
+			return nil
 		}
-		at = place{at.rank + 1, at.offset + size}
+		bodies = bodies[:offset+size]
+		putBody(bodies[offset:], c.kind, name, value)
+		if c.kind != effect.List {
+			heads = append(heads, byte(size), nameMark(a.Hash(name)))
+			continue
+		}
+		position := c.position(len(heads) / headBytes)
+		if position%positionStep != 0 || !stepsFit(firstStep, stepOf(position)) {
+			return nil
+		}
+		heads = append(heads, byte(size), byte(stepOf(position)))
 	}
-	c.release()
+	return c.copyPacked(append(bodies, heads...), firstStep)
+}
+
+// copyPacked returns a view without an owner. Data is the packed form of the collection.
+func (c *collection) copyPacked(data []byte, firstStep int64) *collection {
+	view := c.db.newPacked(c.kind)
+	p := view.packed
+	p.count = c.len()
+	p.firstStep = firstStep
+	p.resize(c.db.arena, len(data))
+	copy(p.data, data)
 	return view
 }
 
@@ -202,13 +192,14 @@ func (db *DB) newPacked(kind effect.Type) *collection {
 // repack packs the collection of a key if it fits with room to grow, so that no key changes its form all the time.
 func (db *DB) repack(e *entry) {
 	c := db.unpacked(e)
-	if c == nil || c.len() > packedElementsMax*7/8 {
+	if c == nil {
 		return
 	}
-	if total, fits := c.packedBytes(); fits && total <= packedBytesMax*7/8 {
+	if view := c.pack(packedElementsMax*7/8, packedBytesMax*7/8); view != nil {
 		db.resized(c.kind, e.ref, c.accounted, 0)
 		c.unbind(e.payload())
-		c.pack(total).bind(e.ref, e.payload())
+		c.release()
+		view.bind(e.ref, e.payload())
 	}
 }
 

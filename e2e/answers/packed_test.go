@@ -1,0 +1,34 @@
+//go:build e2e
+
+package answers
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/varve-db/varve/internal/seeds"
+	"github.com/varve-db/varve/model/memory"
+	"github.com/varve-db/varve/model/memory/memorytest"
+)
+
+func TestSameAnswersAcrossPacking(t *testing.T) {
+	commands, _ := strconv.Atoi(os.Getenv("VARVE_COMMANDS"))
+	c := &comparison{subject: newSubject(t, "3"), agreed: map[string]int{}, differing: map[string]bool{}}
+	c.oracles = []*oracle{startOracle(t, "VARVE_VALKEY", "3")}
+	random := rand.New(rand.NewPCG(seeds.Of(t), 0))
+	for i := 0; i < cmp.Or(commands, 8000) && !c.diverged; i++ {
+		c.run(memorytest.Tide(random, i))
+		c.databases[0].Tick(memory.Stamp{Now: time.Now().UnixMilli()}) // It packs what has shrunk.
+		if i%100 == 0 {
+			c.steps = nil
+			for _, key := range []string{"s", "h", "z", "l"} {
+				c.read(key)
+			}
+		}
+	}
+	t.Logf("replies: %v", c.agreed)
+}
