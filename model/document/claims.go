@@ -151,6 +151,18 @@ func (w *Writer) claimEntries(e *indexEdit, x *index, id []byte) error {
 	return nil
 }
 
+// claimDuplicate is for a unique key that a document has. If another writer has given the key to
+// another document, MongoDB reports that conflict in place of the duplicate.
+func (w *Writer) claimDuplicate(key []byte) error {
+	if !w.contends() {
+		return nil
+	}
+	if _, err := w.store.rows.Rows().Get(key); errors.Is(err, kv.ErrNotFound) && !w.store.claims.find(xxh3.Hash128(key)).holds() {
+		return nil // it was only removed
+	}
+	return w.claim(key)
+}
+
 // claim returns nil if the Writer may write a row. An error aborts its Transaction.
 func (w *Writer) claim(key []byte) (err error) {
 	t, hash := w.role.claimsFor, xxh3.Hash128(key)

@@ -116,6 +116,17 @@ func TestInsertWaitsForAUniqueValue(t *testing.T) {
 	})
 }
 
+func TestClaimOfAUniqueValueThatHasChangedHands(t *testing.T) {
+	f := newFixture(t)
+	must(t, f.createIndex("{'key':{'u':1},'unique':true}", true))
+	f.write(setting(1, "'u':1"))
+	first, second := f.drafted().Within(t.Context()), f.drafted().Within(t.Context())
+	f.write(setting(1, "'u':2"))
+	wantCode(t, errorOf(f.Write(first, users, setting(3, "'u':1"))), value.DuplicateKey)
+	f.write(setting(2, "'u':1"))
+	wantCode(t, errorOf(f.Write(second, users, setting(4, "'u':1"))), value.WriteConflict)
+}
+
 func TestBackgroundWorkLeavesAClaimedDocumentForLater(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)

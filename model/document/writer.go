@@ -2,6 +2,7 @@ package document
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -131,7 +132,7 @@ func (w *Writer) prepare(e *indexEdit, x *index, id []byte, before, after bson.R
 		w.scratch.key, _ = x.appendRow(append(w.scratch.key[:0], e.prefix...), entry, id)
 		switch holder, err := w.tx.Get(w.scratch.key); {
 		case err == nil && !bytes.Equal(holder, id):
-			return duplicate(w.name, x.Index, x.values(after, entry))
+			return cmp.Or(w.claimDuplicate(w.scratch.key), duplicate(w.name, x.Index, x.values(after, entry)))
 		case err != nil && !errors.Is(err, kv.ErrNotFound):
 			return fmt.Errorf("check the unique index %s: %w", x.Name, err)
 		}
