@@ -106,13 +106,7 @@ func (g *Group) moveTrail(ctx context.Context, v *parser.VectorSelector, start, 
 func (g *Group) newestSamples(ctx context.Context, selector []*labels.Matcher, start, end int64) (map[uint64]int64, error) {
 	s, newest := survey{tenant: g.tenant}, map[uint64]int64{}
 	err := s.each(ctx, selector, start, end, func(series labels.Labels, it chunkenc.Iterator) bool {
-		last := start
-		for kind := it.Seek(start); kind != chunkenc.ValNone && it.AtT() <= end; kind = it.Next() {
-			if !isStale(kind, it) {
-				last = it.AtT()
-			}
-		}
-		if last > start {
+		if last, _ := lastValue(it, start, end); last > start {
 			newest[series.Hash()] = last
 		}
 		return true

@@ -51,7 +51,8 @@ func (g *Group) watchInput(ctx context.Context, rule int) (lookback time.Duratio
 	return lookback, err
 }
 
-// findAnchors is watchInput for one range. Like PromQL it passes over stale markers, which a failed scrape writes too.
+// findAnchors is watchInput for one range. A series that returns after a stale marker is a gap: it may have been
+// counted under other labels meanwhile.
 func (g *Group) findAnchors(ctx context.Context, selector []*labels.Matcher, start, end int64) (lookback time.Duration, err error) {
 	s, reach := survey{tenant: g.tenant}, start-g.tenant.env.Gaps.Lookback.Milliseconds()
 	var adrift []labels.Labels // They have a value in the range, and no anchor.
@@ -68,13 +69,37 @@ func (g *Group) findAnchors(ctx context.Context, selector []*labels.Matcher, sta
 	if err != nil || len(adrift) == 0 {
 		return 0, err
 	}
-	anchors, err := g.newestSamples(ctx, slices.Concat(selector, narrowTo(adrift)), reach-owedMax.Milliseconds(), reach)
+	wanted := map[uint64]bool{}
 	for _, series := range adrift {
-		if at, found := anchors[series.Hash()]; found {
+		wanted[series.Hash()] = true
+	}
+	oldest, ended := reach-owedMax.Milliseconds(), start
+	err = s.each(ctx, slices.Concat(selector, narrowTo(adrift)), oldest, start, func(series labels.Labels, it chunkenc.Iterator) bool {
+		switch at, stale := lastValue(it, oldest, start); {
+		case at == oldest || !wanted[series.Hash()]:
+		case stale:
+			ended = min(ended, at)
+		default:
 			lookback = max(lookback, time.Duration(start-at+1)*time.Millisecond)
 		}
+		return true
+	})
+	if err == nil && ended < start {
+		from := g.sequence.next.Add(-max(lookback+g.interval, time.Duration(end-ended)*time.Millisecond))
+		return 0, g.loseNow(ctx, from, "a series has returned after its stale marker")
 	}
 	return lookback, err
+}
+
+// lastValue returns the time of the newest value in a range, or its start, and whether a stale marker follows.
+func lastValue(it chunkenc.Iterator, start, end int64) (at int64, stale bool) {
+	at = start
+	for kind := it.Seek(start); kind != chunkenc.ValNone && it.AtT() <= end; kind = it.Next() {
+		if stale = isStale(kind, it); !stale {
+			at = it.AtT()
+		}
+	}
+	return at, stale
 }
 
 // narrowTo returns matchers for some series and few others. So a new pod does not make a round read a day of all pods.

@@ -122,8 +122,7 @@ func TestCatchUpIsExact(t *testing.T) {
 				c.restart(1)
 			}
 		},
-		"failed scrapes, and a new pod at their end": func(c *counting) {
-			c.store(time.Now(), math.Float64frombits(value.StaleNaN), "m")
+		"a silence, and a new pod at its end": func(c *counting) {
 			c.wait(8)
 			c.store(time.Now(), 0, "m", "pod", "(new")
 		},
@@ -216,6 +215,12 @@ func TestCatchUpNamesTheRoundsThatItGivesUp(t *testing.T) {
 		},
 		"arrived after":            func(c *counting) { c.restart(1); c.wait(4); c.send(4); c.live(2) },
 		"arrived after its rounds": func(c *counting) { c.restart(1); c.wait(4); c.send(4); c.wait(62) },
+		"returned after its stale marker": func(c *counting) {
+			c.store(time.Now(), math.Float64frombits(value.StaleNaN), "m")
+			c.wait(8)
+			c.live(4)
+			c.wantShort(1, lostRounds)
+		},
 		"cannot look back": func(c *counting) {
 			c.edit("anchored))", "anchored)) unless ended")
 			c.store(time.Now(), 1, "ended")
