@@ -266,6 +266,7 @@ bench-mongo: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -timeout 3h -run '^$$' -bench . -benchtime 1x -v ./e2e/mongo
 
 soak-mongo: build
+	VARVE_PIPELINES=30000 $(STATIC) go test -count=1 -run Reordered ./model/document
 	VARVE_SEED=random VARVE_OPERATIONS=50000 VARVE_PLANTED=1 $(STATIC) go test -timeout 24h -count=1 -v ./door/mongo/twin
 	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -count=1 -v ./e2e/mongo
 
