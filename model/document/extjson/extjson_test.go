@@ -1,4 +1,4 @@
-package extjson
+package extjson_test
 
 import (
 	"encoding/json"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/model/document/documenttest"
+	"github.com/varve-db/varve/model/document/extjson"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -31,8 +32,8 @@ var readable = map[string]string{
 
 func TestParse(t *testing.T) {
 	for text, want := range readable {
-		if v, err := Parse([]byte(text)); err != nil || string(Append(nil, v)) != want {
-			t.Errorf("%s gives %s, %v; want %s", text, Append(nil, v), err, want)
+		if v, err := extjson.Parse([]byte(text)); err != nil || string(extjson.Append(nil, v)) != want {
+			t.Errorf("%s gives %s, %v; want %s", text, extjson.Append(nil, v), err, want)
 		}
 	}
 }
@@ -58,7 +59,7 @@ func TestErrorsNameThePlace(t *testing.T) {
 		`{"$binary":1}`:          "malformed",
 		strings.Repeat("[", 1e6): "deeper than 100",
 	} {
-		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := extjson.Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40s: %v; want %s", text, err, want)
 		}
 	}
@@ -68,12 +69,12 @@ func TestAgreesWithTheDriver(t *testing.T) {
 	g := documenttest.NewGenerator(seeds.Of(t))
 	for i := range 500 {
 		doc := g.Document(i)
-		for _, text := range [][]byte{Append(nil, value.Document(doc)), AppendCanonical(nil, value.Document(doc))} {
+		for _, text := range [][]byte{extjson.Append(nil, value.Document(doc)), extjson.AppendCanonical(nil, value.Document(doc))} {
 			var theirs bson.Raw
 			if err := bson.UnmarshalExtJSON(text, false, &theirs); err != nil {
 				t.Fatalf("%s: %v", text, err)
 			}
-			ours, err := Parse(text)
+			ours, err := extjson.Parse(text)
 			if err != nil || bson.Raw(ours.Data).String() != theirs.String() || !value.Equal(ours, value.Document(doc)) {
 				t.Fatalf("%s\nis read as %s, %v", text, ours, err)
 			}
@@ -86,15 +87,15 @@ func FuzzParse(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		v, err := Parse(text)
+		v, err := extjson.Parse(text)
 		if err != nil {
 			return
 		}
-		if err := value.ValidateDepth(value.Field("v", v).Data, 2*levelsMax); err != nil {
+		if err := value.ValidateDepth(value.Field("v", v).Data, 2*extjson.LevelsMax); err != nil {
 			t.Fatal(err)
 		}
-		written := Append(nil, v)
-		if again, err := Parse(written); !json.Valid(written) || value.CheckDepth(v) == nil && (err != nil || !value.Equal(v, again)) {
+		written := extjson.Append(nil, v)
+		if again, err := extjson.Parse(written); !json.Valid(written) || value.CheckDepth(v) == nil && (err != nil || !value.Equal(v, again)) {
 			t.Fatalf("%s is read back as %s, %v", written, again, err)
 		}
 	})
@@ -104,7 +105,7 @@ func BenchmarkParse(b *testing.B) {
 	text := []byte(`{"_id":12345,"name":"Ada Lovelace","address":{"city":"New York","zip":"10001"},"tags":["premium","new"],"score":17.25}`)
 	b.Run("ours", func(b *testing.B) {
 		for b.Loop() {
-			_, _ = Parse(text)
+			_, _ = extjson.Parse(text)
 		}
 	})
 	b.Run("driver", func(b *testing.B) {
