@@ -216,8 +216,9 @@ paths:
         - {$ref: '#/components/parameters/query'}
         - {name: start, in: query, required: true, schema: {type: string}, description: The start of the range.}
         - {name: end, in: query, schema: {type: string}, description: The end of the range; at the latest and by default now.}
-        - {name: baseline, in: query, schema: {type: string}, description: How long before start the comparison begins; by default four times the range.}
+        - {name: baseline, in: query, schema: {type: string}, description: How long before start the comparison begins; by default four times the range. Without it the range moves to where the change began.}
         - {name: job, in: query, schema: {type: string}, description: Whose metrics are searched; by default the jobs of the query.}
+        - {name: jobs, in: query, schema: {type: string, enum: [own, near, all]}, description: How far the search goes into other jobs; by default near unless job or a selector is given.}
         - {name: 'match[]', in: query, schema: {type: string}, description: One selector for the series that are searched.}
         - {name: limit, in: query, schema: {type: integer, default: 12, maximum: 100}, description: The most findings in each list.}
         - {$ref: '#/components/parameters/timeout'}
