@@ -4,6 +4,7 @@ package redis
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -33,7 +34,7 @@ func BenchmarkSmallCollections(b *testing.B) {
 	var filling sync.WaitGroup
 	for i, row := range rows {
 		for j, s := range pairs[i] {
-			before[i][j] = s.residentBytes()
+			before[i][j] = s.anonymousBytes()
 			filling.Go(func() { s.fill(row.keys*scale, row.request) })
 		}
 	}
@@ -44,7 +45,7 @@ func BenchmarkSmallCollections(b *testing.B) {
 		keys := float64(row.keys * scale)
 		var resident figures
 		for j, s := range pairs[i] {
-			resident[j] = (s.residentBytes() - before[i][j]) / keys
+			resident[j] = (s.anonymousBytes() - before[i][j]) / keys
 		}
 		var used float64
 		_, info, _ := strings.Cut(pairs[i][1].dial().Do("INFO", "memory"), "used_memory:")
@@ -52,4 +53,14 @@ func BenchmarkSmallCollections(b *testing.B) {
 		check(b, err)
 		fmt.Printf("| %s | %.0f | %.0f | %.0f | %.2f | %.0f |\n", row.name, keys, resident[0], resident[1], resident.ratio(), used/keys)
 	}
+}
+
+// anonymousBytes leaves out the pages of the binary, which the kernel may drop during the wait.
+func (s *server) anonymousBytes() float64 {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", s.Pid()))
+	check(s.t, err)
+	var size, resident, shared int
+	_, err = fmt.Sscan(string(text), &size, &resident, &shared)
+	check(s.t, err)
+	return float64((resident - shared) * os.Getpagesize())
 }
