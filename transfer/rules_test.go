@@ -14,7 +14,7 @@ func TestBackfillRefusesAResultThatWasAlreadyRead(t *testing.T) {
 	const input = `{record: x, labels: {a: b}, expr: 'vector(1)'}, `
 	for rules, refused := range map[string]bool{
 		`{record: r, expr: 'r + x or x'}`:                                          true,
-		`{record: r, expr: 'count by (a) ({a="b"})'}`:                              true,
+		`{record: r, expr: 'count by (a) ({a="b"})'}`:                              false,
 		`{record: r, expr: 'next or x'}, {record: next, expr: r + 1}`:              true,
 		`{record: next, expr: r + 1}, {record: r, expr: 'next or x'}`:              true,
 		`{record: p, expr: 'q or x'}, {record: q, expr: 'p or x'}`:                 true,

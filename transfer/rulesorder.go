@@ -58,8 +58,11 @@ func (r recording) mayMatch(read gap.Selection) bool {
 	})
 }
 
+func onName(m *labels.Matcher) bool { return m.Name == model.MetricNameLabel }
+
 // checkUnread refuses a result that its own rule or an earlier one selects. One range query
-// evaluates many rounds, so that rule has run without the result.
+// evaluates many rounds, so that rule has run without the result. A selector without a name
+// is not meant for the rule's own results.
 func (b *backfill) checkUnread(rule int, result map[string]recorded) error {
 	t := trial{first: rule}
 	if b.trial != nil {
@@ -68,7 +71,7 @@ func (b *backfill) checkUnread(rule int, result map[string]recorded) error {
 	name := b.rules[rule].name
 	for i, reader := range b.rules[:max(rule, t.cycle)+1] {
 		for _, read := range reader.reads {
-			if !b.rules[rule].mayMatch(read) {
+			if !b.rules[rule].mayMatch(read) || i == rule && !slices.ContainsFunc(read.Matchers, onName) {
 				continue
 			}
 			for _, s := range result {
