@@ -60,13 +60,13 @@ func TestOrderOfParts(t *testing.T) {
 		}
 	}
 	// Large values wait for their uploads only when the closed store has ended those.
-	const closes = "copies, keys, mongo, documents, etcd, keyspaces, large values, queries, %stransactions, store, uploads"
+	const closes = "copies, keys, mongo, documents, etcd, keyspaces, large values, reads, queries, %stransactions, store, uploads"
 	want := map[string]string{
 		"early routes": "samples",
 		"early jobs":   "copies, etcd, forward, keyspaces, mongo, notifier, pace, scrape, self-scrape",
 		"recovered":    "log, gaps, keyspaces",
 		"jobs": "alertmanager, damage, documents, downsampling, flushes, gaps, lags of topics, large values, lent snapshots, months, " +
-			"replica labels, retention, rules, scrubber, seals, shares, sweep, sweep of all keys, sweep of changes",
+			"reads, replica labels, retention, rules, scrubber, seals, shares, sweep, sweep of all keys, sweep of changes",
 		"reload": "rules, alerts, samples, keyspaces, forward",
 		"follow": "large values, keyspaces, etcd, documents",
 		"save":   "keyspaces",
@@ -81,7 +81,7 @@ func TestOrderOfParts(t *testing.T) {
 		"scrape, self-scrape, settings"
 	want["recovered"] = "log, gaps, keyspaces, settings"
 	want["jobs"] = "absent shards, alertmanager, commits, deletions, documents, downsampling, gaps, lags of topics, large values, " +
-		"lent snapshots, limits, months, moves of keys, places of keyspaces, quarantine, replica labels, retention, rules, " +
+		"lent snapshots, limits, months, moves of keys, places of keyspaces, quarantine, reads, replica labels, retention, rules, " +
 		"scrubber, seals, shards, shares, sweep, sweep of all keys, sweep of changes"
 	want["reload"] = "rules, alerts, samples, settings, forward"
 	want["leave"] = "backups, alerts, gaps, log" // Alertmanager writes its last rows before the handover.
