@@ -161,10 +161,10 @@ func (in *incident) namesRolloutOnce(r fleettest.Rollout) bool {
 	return len(named) == 1 && strings.HasSuffix(named[0].Rollout.Version, r.To)
 }
 
-// isRollout allows for a scrape's interval and a step.
+// isRollout allows for a scrape's interval and a step. The report's bounds are rounded outward to whole minutes.
 func (in *incident) isRollout(f *Finding, r fleettest.Rollout) bool {
 	slack := 60 + in.report.Step
-	return f.Rollout.From >= r.Start.Unix()-slack && f.Rollout.From <= r.Start.Unix()+slack && f.Rollout.Until <= r.End.Unix()+slack
+	return f.Rollout.From >= r.Start.Unix()-slack-59 && f.Rollout.From <= r.Start.Unix()+slack && f.Rollout.Until <= r.End.Unix()+slack+59
 }
 
 // story gives the question, the truth and the answer. Times are minutes from the end.
