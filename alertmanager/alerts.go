@@ -173,7 +173,7 @@ func (s *alertStore) admitLocked(bytes, otherBytes int, known bool) error {
 	case !known && len(s.alerts) >= s.limit:
 		return fmt.Errorf("the tenant has %d alerts, the limit of alertmanager.max-alerts", len(s.alerts))
 	case otherBytes+bytes > room:
-		return fmt.Errorf("the tenant's alerts would take more than %d bytes: raise alertmanager.max-alerts", room)
+		return fmt.Errorf("the tenant's alerts would use more than %d bytes: raise alertmanager.max-alerts", room)
 	}
 	growth := int64(otherBytes + bytes - s.bytes)
 	if !known {
@@ -182,9 +182,9 @@ func (s *alertStore) admitLocked(bytes, otherBytes int, known bool) error {
 	switch {
 	case growth <= 0:
 	case int64(s.bytes+len(s.alerts)*alertOverhead)+growth > s.shared/tenantShare:
-		return fmt.Errorf("the tenant's alerts would take more than %d KiB of memory: raise storage.memory", s.shared/tenantShare>>10)
+		return fmt.Errorf("the tenant's alerts would use more than %d KiB of memory: raise storage.memory", s.shared/tenantShare>>10)
 	case s.held.Held()+growth > s.shared/totalShare:
-		return fmt.Errorf("the alerts of all tenants would take more than %d KiB of memory: raise storage.memory", s.shared/totalShare>>10)
+		return fmt.Errorf("the alerts of all tenants would use more than %d KiB of memory: raise storage.memory", s.shared/totalShare>>10)
 	}
 	return nil
 }

@@ -17,9 +17,9 @@ func TestAlertsAreChargedAndBounded(t *testing.T) {
 			return p.ask(tenant, "POST", "alerts", fmt.Sprintf(`[{"labels":{"alertname":%q},"annotations":{"a":%q}}]`, name, strings.Repeat("x", 200_000)))
 		}
 		contains(t, post(0, "A"), "200 ")
-		contains(t, post(0, "B"), "the tenant's alerts would take more than 256 KiB")
+		contains(t, post(0, "B"), "the tenant's alerts would use more than 256 KiB")
 		contains(t, post(1, "A"), "200 ")
-		contains(t, post(2, "A"), "all tenants would take more than 512 KiB")
+		contains(t, post(2, "A"), "all tenants would use more than 512 KiB")
 		for range 10 {
 			contains(t, post(0, "A"), "200 ")
 		}

@@ -25,7 +25,7 @@ func markDamage(ctx context.Context, in Repository, f File, err error) error {
 	}
 	text := err.Error() + "\n"
 	if failed := in.Put(ctx, f.mark(), strings.NewReader(text), int64(len(text))); failed != nil {
-		return fmt.Errorf("%w (the damage was not recorded, so lists and later backups take the object for sound: %w)", err, failed)
+		return fmt.Errorf("%w (the damage was not recorded, so lists and later backups mistake the object for sound: %w)", err, failed)
 	}
 	return err
 }

@@ -75,7 +75,7 @@ func (j *Job) Collectors() []prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return value(j.Status()) })
 	}
 	return []prometheus.Collector{
-		gauge("varve_backup_last_success_timestamp_seconds", "When the newest good backup in backup.to was taken; 0 if none is known.", func(s Status) float64 {
+		gauge("varve_backup_last_success_timestamp_seconds", "When the newest good backup in backup.to was made; 0 if none is known.", func(s Status) float64 {
 			if s.Last == nil {
 				return 0
 			}

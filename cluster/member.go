@@ -133,7 +133,7 @@ func (a *about) encode() ([]byte, error) {
 	}
 	text, err := json.Marshal(a)
 	if err == nil && len(text) > memberlist.MetaMaxSize {
-		err = fmt.Errorf("name, addresses and version of this node take %d bytes, the limit is %d", len(text), memberlist.MetaMaxSize)
+		err = fmt.Errorf("name, addresses and version of this node use %d bytes, the limit is %d", len(text), memberlist.MetaMaxSize)
 	}
 	return text, err
 }

@@ -123,7 +123,7 @@ func newCollector(f *Forwarder) *collector {
 		c.values = append(c.values, perDestination{describe(name, help), prometheus.GaugeValue, read})
 	}
 	for k, what := range [kinds]string{"samples", "histograms", "exemplars"} {
-		counter(remoteStorage+what+"_total", "Number of "+what+" that the destination took.",
+		counter(remoteStorage+what+"_total", "Number of "+what+" that the destination accepted.",
 			func(n *counts) *atomic.Uint64 { return &n.sent[k] })
 		counter(remoteStorage+what+"_failed_total", "Number of "+what+" that it refused for good.",
 			func(n *counts) *atomic.Uint64 { return &n.failed[k] })
@@ -137,7 +137,7 @@ func newCollector(f *Forwarder) *collector {
 	}
 	counter(remoteStorage+"bytes_total", "Compressed bytes of samples sent.", func(n *counts) *atomic.Uint64 { return &n.bytes })
 	counter(remoteStorage+"metadata_total", "Descriptions of metrics sent.", func(n *counts) *atomic.Uint64 { return &n.metadata })
-	counter(remoteStorage+"metadata_failed_total", "Descriptions of metrics not taken.",
+	counter(remoteStorage+"metadata_failed_total", "Descriptions of metrics not accepted.",
 		func(n *counts) *atomic.Uint64 { return &n.metadataFailed })
 	gauge(remoteStorage+"samples_pending", "Samples of the present round.",
 		func(_ *Status, n *counts) float64 { return float64(n.pending.Load()) })

@@ -83,7 +83,7 @@ const (
 	limitBytes   = "bytes of chunks"
 	limitSamples = "samples in memory"
 	limitSteps   = "steps of a subquery"
-	limitMemory  = "bytes of memory, which is all that requests may take together"
+	limitMemory  = "bytes of memory, which is all that requests may use together"
 )
 
 // samples names the limit of samples in memory, if that is what err is about, and

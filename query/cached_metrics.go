@@ -19,7 +19,7 @@ func newResultMetrics(registerer prometheus.Registerer, c *cache.Cache) *resultM
 		misses: with.Counter("misses_total", "Range queries of which no kept result was of use."),
 		unsuited: with.Counter("unsuited_total",
 			"Range queries whose results are not kept, as a step's result may depend on the other steps."),
-		reused:   with.Counter("reused_steps_total", "Steps of range queries that were taken from kept results."),
+		reused:   with.Counter("reused_steps_total", "Steps of range queries that were read from kept results."),
 		computed: with.Counter("computed_steps_total", "Steps of range queries that were computed because no kept result had them."),
 	}
 	with.GaugeFunc("bytes", "Memory for kept results, which is outside the Go heap.", func() float64 { return float64(c.Bytes()) })

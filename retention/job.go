@@ -302,7 +302,7 @@ func (j *Job) noteHeld(bytes uint64, keepMin time.Duration) {
 		j.metrics.held.Inc()
 	}
 	if bytes > 0 && !j.held {
-		j.log.Warn("partitions take more space than they may, and none is old enough to go", "bytes_above", bytes, "keep_min", keepMin)
+		j.log.Warn("partitions use more space than they may, and none is old enough to go", "bytes_above", bytes, "keep_min", keepMin)
 	}
 	j.held = bytes > 0
 }

@@ -238,7 +238,7 @@ func (p *ruleParser) reachable(earlier Rules, r *Rule) {
 			p.fail(r.line, "contradicts the retention policy of line %d, which matches the same series and keeps them %s", before.line, KeepText(before.Keep))
 			return
 		default:
-			p.fail(r.line, "this retention policy is never reached: the one of line %d comes first and takes all that this one selects", before.line)
+			p.fail(r.line, "this retention policy is never reached: the one of line %d comes first and matches all that this one selects", before.line)
 			return
 		}
 	}

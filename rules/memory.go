@@ -91,7 +91,7 @@ func (m *roundMeter) keep(bytes int64) error {
 }
 
 func overShare(whose string, limit int64) error {
-	return fmt.Errorf("the alerts of %s would take more than %d MiB with their labels and annotations (it follows storage.memory); "+
+	return fmt.Errorf("the alerts of %s would use more than %d MiB with their labels and annotations (it follows storage.memory); "+
 		"resolved alerts, also those of deleted rules, count for %.0f minutes while their resolution is sent again", whose, limit>>20, resolvedKept.Minutes())
 }
 

@@ -231,7 +231,7 @@ func (e *expansion) execute(ctx context.Context, text string, data any) (string,
 	expander.Funcs(map[string]any{"step": func() (string, error) {
 		stepsMax := stepsBase + stepsPerAlert*len(e.samples)
 		if e.steps++; e.steps > stepsMax {
-			return "", fmt.Errorf("the template takes more than %d steps", stepsMax)
+			return "", fmt.Errorf("the template needs more than %d steps", stepsMax)
 		}
 		return "", e.interrupted(ctx)
 	}})

@@ -60,7 +60,7 @@ func (p patterns) compile(pattern, text string, stepsMax int64) (*regexp.Regexp,
 }
 
 func tooManySteps(stepsMax int64) error {
-	return fmt.Errorf("the regular expression may take more than %d steps in this text", stepsMax)
+	return fmt.Errorf("the regular expression may need more than %d steps in this text", stepsMax)
 }
 
 // instructions estimates the size of a compiled pattern. The parser has bounded its repetitions.

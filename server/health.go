@@ -27,7 +27,7 @@ var (
 	phaseStarting   = phase{name: "starting"}
 	phaseRecovering = phase{name: "opening the store"}
 	phaseFull       = phase{name: "the disk is full, waiting for space to open the store"}
-	phaseReplaying  = phase{name: replaying + ", writes are taken"}
+	phaseReplaying  = phase{name: replaying + ", writes are accepted"}
 	phaseReady      = phase{name: "ready", ready: true}
 	phaseStopping   = phase{name: "stopping"}
 )

@@ -34,7 +34,7 @@ func (v hotCollector) tellHotKeys(ctx *fasthttp.RequestCtx) {
 	limit, err := hotKeysDefault, error(nil)
 	if text := string(ctx.QueryArgs().Peek("limit")); text != "" {
 		if limit, err = strconv.Atoi(text); err != nil || limit < 1 || limit > hotKeysMax {
-			failAPI(ctx, kindBadData, "limit takes a number from 1 to "+strconv.Itoa(hotKeysMax))
+			failAPI(ctx, kindBadData, "limit expects a number from 1 to "+strconv.Itoa(hotKeysMax))
 			return
 		}
 	}

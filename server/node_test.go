@@ -240,7 +240,7 @@ func TestNotReadyDuringRecovery(t *testing.T) {
 	}
 	close(opened)
 	await(t, func() bool { return strings.Contains(n.get("/-/ready").body, "replaying") })
-	n.get("/-/ready").want(t, "ready", 503, "writes are taken")
+	n.get("/-/ready").want(t, "ready", 503, "writes are accepted")
 	n.do("POST", "/api/v1/write", "x").want(t, "write", 200, "served")
 	n.get("/api/v1/query?query=1").want(t, "query", 503, "replaying")
 	var passed fasthttp.RequestCtx

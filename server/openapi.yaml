@@ -46,7 +46,7 @@ paths:
   /write:
     post: &influx
       tags: [write]
-      summary: InfluxDB's line protocol, as versions 1 and 2 take it
+      summary: InfluxDB's line protocol, as versions 1 and 2 accept it
       x-example: 'curl --data-binary ''cpu,host=h1 usage_user=1.5'' ''http://127.0.0.1:7480/write?db=telegraf'''
       parameters:
         - {$ref: '#/components/parameters/tenant'}
@@ -180,7 +180,7 @@ paths:
   /api/v1/query_explain:
     get: &explain
       tags: [read]
-      summary: How a query would be evaluated; with execute=true, what each part took
+      summary: How a query would be evaluated; with execute=true, what each part cost
       x-example: 'curl http://127.0.0.1:7480/api/v1/query_explain --data-urlencode ''query=sum(rate(http_requests_total[5m]))'' -d execute=true'
       parameters:
         - {$ref: '#/components/parameters/tenant'}
@@ -981,7 +981,7 @@ paths:
   /api/v1/admin/deletions:
     get:
       tags: [admin]
-      summary: Deletions, with what they took away
+      summary: Deletions, with what they removed
       x-example: 'curl http://127.0.0.1:7480/api/v1/admin/deletions'
       parameters: [{$ref: '#/components/parameters/tenant'}]
       responses: *object
@@ -1414,7 +1414,7 @@ paths:
     parameters: [{name: topic, in: path, required: true, schema: {type: string}, example: orders}, {name: group, in: path, required: true, schema: {type: string}, example: billing}]
     get:
       tags: [keyspaces]
-      summary: 'Takes messages for a consumer; needs the scopes read and write'
+      summary: 'Delivers messages to a consumer; needs the scopes read and write'
       x-example: 'curl ''http://127.0.0.1:7480/kv/topics/returns/groups/billing/messages?wait=30s'''
       x-answer: 404
       parameters:

@@ -19,7 +19,7 @@ const (
 	// etcdRelayWait bounds a client's handshake, its wait for the first shard, and a refusal.
 	etcdRelayWait = 5 * time.Second
 
-	etcdNotRelayed = "shard 1 serves etcd's clients and does not take this one: " +
+	etcdNotRelayed = "shard 1 serves etcd's clients and does not accept this one: " +
 		"give all nodes etcd.listen and the same web.config.file"
 )
 

@@ -78,14 +78,14 @@ func TestOwnRoutesRefuseWhatTheyDoNotUnderstand(t *testing.T) {
 				n.do(method, path, "", "If-Match", "").want(t, name, 400, "If-Match is empty")
 				n.do(method, path, "", "If-None-Match", "").want(t, name, 400, "If-None-Match is empty")
 				if method != http.MethodGet && !rule.Conditional() {
-					n.do(method, path, "", "If-Match", "*").want(t, name, 400, "takes no If-Match")
+					n.do(method, path, "", "If-Match", "*").want(t, name, 400, "accepts no If-Match")
 				}
 				n.do(method, path+"?_id=1", "").want(t, name, 400, `unknown parameter \"_id\"`)
 				if method != http.MethodGet {
 					n.do(method, path, "", "If-Unmodified-Since", "Sat, 01 Jan 2000 00:00:00 GMT").want(t, name, 400, "If-Unmodified-Since")
 				}
 				if method != http.MethodGet && method != http.MethodDelete && !slices.Contains(rule.Names(), "ttl") {
-					n.do(method, path, "", "Varve-TTL", "1s").want(t, name, 400, "single key takes Varve-TTL")
+					n.do(method, path, "", "Varve-TTL", "1s").want(t, name, 400, "single key accepts Varve-TTL")
 				}
 				if !readsBody.MatchString(method + " " + pattern) {
 					n.do(method, path, `{"prefix":"a"}`).want(t, name, 400, "reads no body")
@@ -241,7 +241,7 @@ func TestHalfUnderstoodRequestsChangeNothing(t *testing.T) {
 		{"POST", "/kv/docs/c/_delete?_id.x=2", `{"filter":{}}`, "unknown parameter", nil},
 		{"DELETE", "/kv/v1/s/k?ttl=1h", "", "the parameters are w", nil},
 		{"POST", "/kv/v1/s", batch(`"if_match":""`), "operation 0: if_match is empty", nil},
-		{"POST", "/kv/v1/s", batch(`"ttl":30`), "ttl takes a string", nil},
+		{"POST", "/kv/v1/s", batch(`"ttl":30`), "ttl expects a string", nil},
 		{"POST", "/kv/v1/s", batch(`"ifmatch":"*"`), "operations (with op, key, key64, value", nil},
 		{"POST", "/kv/v1/s", batch(`"if_match":"*"`), "give each put a ttl", []string{"Varve-TTL", "1s"}},
 		{"POST", "/kv/txn", batch(`"space":"s","if_match":""`), "if_match is empty", nil},

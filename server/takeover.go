@@ -92,7 +92,7 @@ func takeoverMetrics(t Takeover) []prometheus.Collector {
 	return []prometheus.Collector{
 		gauge("pending_parts", "Parts of Prometheus's data folder that are yet to be copied.", func(n, _ int, _ bool) int { return n }),
 		gauge("losses", "Damaged files and other reasons for which data of Prometheus was not copied.", func(_, n int, _ bool) int { return n }),
-		gauge("waiting", "1 while an error or a lack of disk space holds up the copy of Prometheus's data.", func(_, _ int, waiting bool) int {
+		gauge("waiting", "1 while an error or a lack of disk space holds up the takeover of Prometheus's data.", func(_, _ int, waiting bool) int {
 			if waiting {
 				return 1
 			}

@@ -59,7 +59,7 @@ func (t *Target) write(ctx context.Context, q request, c *counts) error {
 	c.keepReplicaLabel(a.header.Get(remotewrite.HeaderReplicaLabel))
 	switch {
 	case a.status == http.StatusAccepted:
-		return fmt.Errorf("write to %s: status 202: the server takes the samples for those of an HA pair's standby, and does not store them: "+
+		return fmt.Errorf("write to %s: status 202: the server mistakes the samples for those of an HA pair's standby, and does not store them: "+
 			"let the header %s through, or drop the replica label with --drop-label", t.URL, remotewrite.HeaderImport)
 	case a.status/100 == 2 && !confirmed:
 		return fmt.Errorf("write to %s: the server does not say what it wrote: does it speak remote write 2.0?", t.URL)

@@ -18,7 +18,7 @@ func (m *metrics) observe(db *DB) {
 	gauge("facts_cache_bytes", "What is kept to find series again: values of labels, newest samples, selections and cells of sealed generations, and series found in memory.", func() float64 { return float64(db.readable.Facts.Bytes()) })
 	gauge("times_cache_bytes", "Decoded timestamps of sealed generations that are kept.", func() float64 { return float64(db.readable.Times.Bytes()) })
 	gauge("frozen_epochs", "Epochs that wait to be flushed.", func() float64 { return float64(max(0, db.current.Frozen())) })
-	gauge("epoch_age_seconds", "Age of the epoch that takes appends.", db.epochSeconds)
+	gauge("epoch_age_seconds", "Age of the epoch that accepts appends.", db.epochSeconds)
 	gauge("generations", "Generations on disk.", func() float64 { return float64(db.generationCount()) })
 	gauge("expired_partitions", "Partitions that wait to be rewritten without the series that have expired.", func() float64 { return float64(db.erasable.Load()) })
 	m.addSealing(&db.jobs.Sealing)

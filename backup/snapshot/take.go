@@ -47,7 +47,7 @@ type Taken struct {
 }
 
 // ErrNotTaken means that this node cannot give the snapshot that is asked for. Another may.
-var ErrNotTaken = errors.New("no snapshot taken")
+var ErrNotTaken = errors.New("no snapshot made")
 
 // snapshotName matches the end of the names that Take makes.
 var snapshotName = regexp.MustCompile(`\d{8}T\d{6}Z-[0-9a-f]{16}$`)
@@ -150,7 +150,7 @@ func (t *Taker) Take(ctx context.Context, allowed Tolerance, prefix string) (tak
 		dropped = t.dropped(taken)
 	}
 	taken.Warnings = append(taken.Warnings, dropped...)
-	t.options.Log.Info("snapshot taken", "name", taken.Name)
+	t.options.Log.Info("snapshot made", "name", taken.Name)
 	for _, warning := range taken.Warnings {
 		t.options.Log.Warn("snapshot is incomplete", "name", taken.Name, "reason", warning)
 	}

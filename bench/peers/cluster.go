@@ -21,7 +21,7 @@ import (
 // replicas is how many nodes a shard has.
 const replicas = 3
 
-var errCluster = errors.New("a cluster takes only the made-up loads, captures and the plain data sets")
+var errCluster = errors.New("a cluster accepts only the made-up loads, captures and the plain data sets")
 
 // clusterOf returns a server of several nodes on this machine, whose use is added up. The first three
 // found the cluster, and the others begin as spares.

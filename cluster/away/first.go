@@ -73,7 +73,7 @@ func (w *Watch) leaveOut() {
 		return
 	}
 	if serves && len(silent) > 0 {
-		w.o.Log.Warn("shards do not respond, and the others take their rule groups", "shards", silent)
+		w.o.Log.Warn("shards do not respond, and the others get their rule groups", "shards", silent)
 	}
 	w.leftOut = silent
 	w.announceLocked()

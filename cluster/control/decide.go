@@ -125,7 +125,7 @@ func (f *facts) drain(m *placement.Map) (o Outcome, err error) {
 		dedicated := m.Shard(placement.First).Dedicated
 		o.Plan, err = f.planner.Lose(m, n)
 		if dedicated && !m.Shard(placement.First).Dedicated {
-			o.Warnings = append(o.Warnings, "shard 1 gets slots again, since no other shard takes samples")
+			o.Warnings = append(o.Warnings, "shard 1 gets slots again, since no other shard accepts samples")
 		}
 		return o, err
 	case f.survey[n].leader() == nil:
@@ -147,7 +147,7 @@ func leavesTwo(m *placement.Map, drained placement.Number) error {
 	switch left := len(m.Sharers()) - 1; {
 	case left >= 2:
 	case drained == placement.First:
-		return fmt.Errorf("shard 1 cannot be drained: it needs 2 other shards to take its slots, and has %d; run varve cluster grow first", left)
+		return fmt.Errorf("shard 1 cannot be drained: it needs 2 other shards to get its slots, and has %d; run varve cluster grow first", left)
 	case m.Shard(placement.First).Dedicated:
 		return errors.New("shard 1 has no slots, so 2 other shards have to stay: run varve cluster cancel --shard=1 first")
 	}
@@ -158,7 +158,7 @@ func leavesTwo(m *placement.Map, drained placement.Number) error {
 func (f *facts) movable(m *placement.Map, n placement.Number) error {
 	for _, other := range m.Sharers() {
 		if other != n && (m.Shard(other).Detour != nil || f.survey[other].full()) {
-			return fmt.Errorf("shard %d takes no samples now, and would get slots: it needs disk space, "+
+			return fmt.Errorf("shard %d accepts no samples now, and would get slots: it needs disk space, "+
 				"and a detour ends after five sound minutes", other)
 		}
 	}

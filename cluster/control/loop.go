@@ -233,7 +233,7 @@ func (l *loop) tend(ctx context.Context, s *placement.Shard, found survey) error
 	case n == placement.First && !found[n].full(): // This node leads it, so its report was only late.
 		return nil
 	}
-	err := l.step(ctx, "slots of a shard that takes no samples lent to the others", s, func(next *placement.Map) error {
+	err := l.step(ctx, "slots of a shard that accepts no samples lent to the others", s, func(next *placement.Map) error {
 		p := l.planner(found)
 		if found[n].leader() == nil {
 			p.Usage[n] = placement.Usage{Tenants: l.tenants[n]}

@@ -15,8 +15,8 @@ func (c *Control) Metrics() prometheus.Collector {
 	slots := with.Declare("shard_slots", "Slots that a shard owns, of 16384.", "shard")
 	series := with.Declare("shard_series", "Series that a shard has in memory.", "shard")
 	leader := with.Declare("shard_leaderless", "1 while a shard has no majority, as far as the leader of shard 1 can tell.", "shard")
-	full := with.Declare("shard_full", "1 while a shard lacks the disk space to take samples.", "shard")
-	detour := with.Declare("shard_detour", "1 while other shards take the slots of a shard.", "shard")
+	full := with.Declare("shard_full", "1 while a shard lacks the disk space to accept samples.", "shard")
+	detour := with.Declare("shard_detour", "1 while other shards get the slots of a shard.", "shard")
 	zone := with.Declare("shard_majority_in_one_zone", "1 if one zone has a majority of a shard's nodes.", "shard")
 	moveIdle := with.Declare("shard_move_idle_seconds",
 		"Time since a shard last got on with moving or erasing history; 0 without such work or while paused.", "shard")

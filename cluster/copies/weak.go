@@ -64,7 +64,7 @@ func (s *Service) giveNotice(ctx context.Context, sp *space, r *cells.Request) s
 	if use.told {
 		return ""
 	}
-	return "too few nodes know that " + s.options.Name + " takes writes below the policy's w, so their loss with its disk may go unnoticed"
+	return "too few nodes know that " + s.options.Name + " accepts writes below the policy's w, so their loss with its disk may go unnoticed"
 }
 
 // tellAll trades news with the nodes that send heartbeats. It reports whether W nodes then have this node's notice.

@@ -72,7 +72,7 @@ func admit(ctx context.Context, g *log.Group, who log.Member, now time.Time) err
 		}
 	}
 	if len(s.Members) >= 2*nodesMax {
-		return fmt.Errorf("the cluster has %d members, and takes no more", len(s.Members))
+		return fmt.Errorf("the cluster has %d members, and accepts no more", len(s.Members))
 	}
 	return g.Change(ctx, changes...)
 }

@@ -214,7 +214,7 @@ func (w *watcher) look(ctx context.Context) error {
 		return n.become(i)
 	}
 	if i := n.known(); i.Fresh && whole {
-		n.o.Log.Info("the cluster is complete and takes writes", "cluster", i.Cluster)
+		n.o.Log.Info("the cluster is complete and accepts writes", "cluster", i.Cluster)
 		i.Fresh = false
 		return n.become(i)
 	}

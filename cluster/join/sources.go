@@ -128,7 +128,7 @@ func (c *copying) lastResort(ctx context.Context, cluster string, members []answ
 	if err := c.copy(ctx, from.named, copyRequest{Cluster: cluster, Verifies: true, Damaged: true}); err != nil {
 		return err
 	}
-	n.o.Log.Error("no member has a whole store, so this node takes a damaged one", "from", from.hello.Name)
+	n.o.Log.Error("no member has a whole store, so this node accepts a damaged one", "from", from.hello.Name)
 	old := filepath.Join(n.o.Folder, replacedFolder)
 	if _, err := os.Stat(old); err != nil {
 		if !n.stored() {

@@ -27,7 +27,7 @@ var ErrSplit = errors.New("this node was reset, but its old cluster still has a 
 var errDiverged = errors.New("this node keeps its store, which has acknowledged writes that the cluster lacks")
 
 const (
-	adviceSplit = "Two clusters would take different writes. To rejoin the old one, move this folder away and start the node empty. " +
+	adviceSplit = "Two clusters would accept different writes. To rejoin the old one, move this folder away and start the node empty. " +
 		"To go on with this data, stop the old nodes"
 	adviceDiverged = "has acknowledged writes that the cluster lacks, probably because another node was restored from a disk snapshot. " +
 		`It keeps its store and takes no part. Do not empty its folder: see docs/operating/CLUSTER-FAILURES.md#a-node-has-writes-that-the-cluster-lacks`
@@ -92,7 +92,7 @@ func (n *Node) Unrivalled(ctx context.Context, quiet *time.Time) error {
 	}
 	text := ""
 	if err != nil {
-		text = "was reset or restored, and does not take the place of the old nodes: " + err.Error()
+		text = "was reset or restored, and does not replace the old nodes: " + err.Error()
 	}
 	n.o.Problem(problemRival, text)
 	if err != nil {

@@ -28,7 +28,7 @@ func newMetrics(r prometheus.Registerer, idleSeconds func() float64) metrics {
 		sent: with.NewCounter(prometheus.CounterOpts{Name: prefix + "move_sent_bytes_total", Help: "Bytes of keys sent to other shards."}),
 		lost: with.NewCounter(prometheus.CounterOpts{
 			Name: prefix + "losses_total",
-			Help: "Keyspaces and databases whose slots this shard took without their keys, after a shard was lost or set back.",
+			Help: "Keyspaces and databases whose slots this shard got without their keys, after a shard was lost or set back.",
 		}),
 	}
 	m.attempts.WithLabelValues("committed")

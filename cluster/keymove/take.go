@@ -33,7 +33,7 @@ func (v *Mover) take(ctx context.Context, s *step) error {
 	}
 	u := unit.Unit{Name: s.Name}
 	err = v.during(ctx, s, func(k *placement.KeyMove) error {
-		invariant.Check(k.To == v.o.Directory.Shard(), "only the target of the logged map takes keys", uint64(k.To), s.Attempt)
+		invariant.Check(k.To == v.o.Directory.Shard(), "only the target of the logged map accepts keys", uint64(k.To), s.Attempt)
 		u.Slots = k.Slots
 		if err := v.enter(s, func(row unit.Row) bool { return row.Owned.Intersect(k.Slots).Empty() }); err != nil {
 			return err

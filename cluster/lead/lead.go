@@ -15,7 +15,7 @@ var (
 	// or no majority of the nodes can be reached.
 	ErrNoLeader = errors.New("no majority of the cluster's nodes can be reached")
 	// ErrIncomplete means that a new cluster waits for its nodes.
-	ErrIncomplete = errors.New("the new cluster takes writes once all nodes of cluster.join are there")
+	ErrIncomplete = errors.New("the new cluster accepts writes once all nodes of cluster.join are there")
 	// ErrUnreached means that no connection to the leader could be opened, so nothing was sent.
 	ErrUnreached = errors.New("the leader cannot be reached")
 	// ErrNoDoor means that the other node answers, but does not serve the protocol.

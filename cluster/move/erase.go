@@ -154,11 +154,11 @@ func (v *Mover) erase(ctx context.Context) error {
 	}
 	// The map's epoch has to be open, and after a start the log before it has to be in memory again.
 	if err := v.o.Group.Barrier(ctx); err != nil {
-		return fmt.Errorf("erase what other shards have taken: %w", err)
+		return fmt.Errorf("erase what other shards have received: %w", err)
 	}
 	held, err := v.o.DB.Erasable(ctx)
 	if err != nil {
-		return fmt.Errorf("erase what other shards have taken: %w", err)
+		return fmt.Errorf("erase what other shards have received: %w", err)
 	}
 	var failed error
 	newestFirst := func(a, b tsdb.PartitionKey) int {
@@ -228,6 +228,6 @@ func (v *Mover) endNotes(revision uint64) error {
 	}
 	v.notes = next
 	v.publish(next)
-	v.o.Log.Info("series that other shards have taken are erased", "map_revision", revision)
+	v.o.Log.Info("series that other shards have received are erased", "map_revision", revision)
 	return nil
 }

@@ -78,7 +78,7 @@ func (v *Mover) serveSend(ctx context.Context, s sending) (call.Raw, error) {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 		if len(refusal) > 0 {
-			out.refusal = fmt.Errorf("%s cannot take %s: %s; %s", name, s.Unit.name(), refusal, wayOn)
+			out.refusal = fmt.Errorf("%s cannot accept %s: %s; %s", name, s.Unit.name(), refusal, wayOn)
 		}
 	}
 	p := tsdb.PartitionKey{Tenant: t.ID, Start: s.Unit.Start}

@@ -76,7 +76,7 @@ func (m *Map) owned(n Number) Set {
 func (m *Map) Switch(slots Set, to Number, moveFrom int64) error {
 	target := m.Shard(to)
 	if target == nil || target.State != Active || to != First && target.ID == "" {
-		return fmt.Errorf("shard %d takes no slots: it is not active", to)
+		return fmt.Errorf("shard %d accepts no slots: it is not active", to)
 	}
 	slots = slots.Without(target.Slots)
 	if pending := slots.Intersect(target.Erasing); !pending.Empty() {

@@ -59,7 +59,7 @@ type transfer struct {
 // fewest because no shard both gives and takes, and those that have most keep the remainder.
 func (m *Map) even(sharers []Number) ([]transfer, error) {
 	if len(sharers) == 0 {
-		return nil, errors.New("no shard is left to take the slots")
+		return nil, errors.New("no shard is left to get the slots")
 	}
 	homes := make([]Set, len(m.Shards)+1)
 	surplus := make([]int, len(m.Shards)+1)
@@ -134,7 +134,7 @@ func (m *Map) lend(from Number, takers []Number) error {
 	switch {
 	case rest.Empty():
 	case len(takers) == 0:
-		return errors.New("no other shard takes samples")
+		return errors.New("no other shard accepts samples")
 	default:
 		return fmt.Errorf("the other shards have yet to erase %d of its slots", rest.Len())
 	}

@@ -136,7 +136,7 @@ func (m *Map) Goal(p *Placed) []Part {
 // Want records on which shard a name is to lie, in an edit of Next. Moves then take it there.
 func (m *Map) Want(n Name, shard Number) error {
 	if s := m.Shard(shard); shard != All && (s == nil || s.State != Active || s.History != "") {
-		return fmt.Errorf("shard %d takes no keys: it is not active", shard)
+		return fmt.Errorf("shard %d accepts no keys: it is not active", shard)
 	}
 	i, found := m.findPlaced(n)
 	if !found && shard != First && len(m.Placed) >= PlacedMax {

@@ -147,7 +147,7 @@ func (p *Placer) PlaceDatabase(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
 	case wrongName != nil || strings.Contains(database, "."):
 		return nil, door.BadRequest("database: %.100q is no name of a database", database)
 	case err != nil || number == 0:
-		return nil, door.BadRequest("shard takes the number of a shard: a database lies whole on one")
+		return nil, door.BadRequest("shard expects the number of a shard: a database lies whole on one")
 	case p == nil || !p.o.Directory.Grown():
 		return nil, door.Refuse(fasthttp.StatusConflict, "conflict", "there is only one shard: varve cluster grow adds another")
 	}

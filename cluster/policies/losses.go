@@ -123,7 +123,7 @@ func (l Losses) Warn(routes []door.Route, reads func(*fasthttp.RequestCtx) place
 func (l Losses) Accept(request *fasthttp.RequestCtx) (any, *door.Refusal) {
 	name := string(request.QueryArgs().Peek("name"))
 	if name == "" {
-		return nil, door.BadRequest("name takes a name that varve status lists, such as keyspace/carts, or all")
+		return nil, door.BadRequest("name expects a name that varve status lists, such as keyspace/carts, or all")
 	}
 	accepted := []string{}
 	ctx, cancel := context.WithTimeout(context.Background(), acceptWait)

@@ -63,7 +63,7 @@ func (p *Placer) DecideQuarantine(ctx *fasthttp.RequestCtx) (any, *door.Refusal)
 	case p == nil:
 		return nil, door.Refuse(fasthttp.StatusConflict, "conflict", "a single node has no quarantine")
 	case err != nil || !slices.Contains(p.o.Directory.Newest().Serving(), placement.Number(shard)):
-		return nil, door.BadRequest("shard takes the number of a shard that serves")
+		return nil, door.BadRequest("shard expects the number of a shard that serves")
 	}
 	switch list, err := methodQuarantine.Ask(context.Background(), p.o.Client.Leader, placement.Number(shard), verdict); {
 	case err != nil:

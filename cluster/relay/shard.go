@@ -27,7 +27,7 @@ func (r *Relay) AtFirstShard(ctx *fasthttp.RequestCtx) {
 	q := r.begin(ctx)
 	if q.caller.Relayed {
 		ctx.SetConnectionClose()
-		r.o.Unavailable(ctx, "the node that was taken for one of shard 1 is of another shard")
+		r.o.Unavailable(ctx, "the node that was mistaken for one of shard 1 is of another shard")
 		return
 	}
 	q.serveAt(r.leaderOf(placement.First))

@@ -234,7 +234,7 @@ func (r *Replica) drop(t int64) {
 			err = r.db.DropBefore(ctx, t)
 		}
 		if err != nil && ctx.Err() == nil {
-			r.log.Error("expired partitions not dropped on this replica, the next drop takes them", "before", t, "error", err)
+			r.log.Error("expired partitions not dropped on this replica, the next drop removes them", "before", t, "error", err)
 		}
 	})
 }

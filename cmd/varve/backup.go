@@ -102,7 +102,7 @@ func (p *program) backupCommand() *cobra.Command {
 	set.BoolVar(&b.Options.Trust, "trust-upload", false, "do not read back what was uploaded")
 	set.IntVar(&b.Options.Parallel, "parallel", 4, "files copied at a time")
 	set.IntVar(&b.Keep.Last, "keep-last", 0, "afterwards remove backups but for so many of the newest")
-	bindDuration(set, &b.Keep.Within, "keep-within", 0, "afterwards remove backups but for those taken within this time")
+	bindDuration(set, &b.Keep.Within, "keep-within", 0, "afterwards remove backups but for those made within this time")
 	bindReach(set, &b.reach)
 	return cmd
 }

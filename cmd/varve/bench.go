@@ -24,7 +24,7 @@ const benchHelp = `Measure a server, this one or another.
   varve bench query --step=60s 'sum(rate(http_requests_total[5m]))'
 `
 
-const benchIngestHelp = `Send samples to a server and report what it took.
+const benchIngestHelp = `Send samples to a server and report what it accepted.
 
   varve bench ingest --series=100000 --duration=1m
   varve bench ingest --file=node.tsd --copies=50 --protocol=2 --json
@@ -82,7 +82,7 @@ func benchIngestCommand(stdout io.Writer) *cobra.Command {
 
 	set.IntVar(&f.fleet.SamplesPerRequest, "samples-per-request", 2000, "samples in a request")
 	set.IntVar(&f.fleet.Connections, "connections", 2, "connections; the series of a target stay on one")
-	set.Float64Var(&f.to.Rate, "rate", 0, "samples per second; 0 for as many as the server takes")
+	set.Float64Var(&f.to.Rate, "rate", 0, "samples per second; 0 for as many as the server accepts")
 	set.Float64Var(&f.to.Speed, "speed", 0, "sample time over wall time: 1 is real time, 0 no limit")
 	set.IntVar(&f.to.Samples, "samples", 0, "stop after so many samples")
 	bindDuration(set, &f.to.Duration, "duration", 0, "stop after this time (default 30s unless --samples or --file is set)")

@@ -27,7 +27,7 @@ the Alertmanager's file with its templates, and the web configuration.
   varve check-config prometheus.yml --config.strict
   varve check-config varve.yml --alertmanager.config.file=alertmanager.yml --web.config.file=web.yml
 
-It takes the flags and the environment of varve serve. It reads the certificates, credentials
+It accepts the flags and the environment of varve serve. It reads the certificates, credentials
 and target files that the jobs name, and opens no connection. A part that Varve would leave
 out, a job that cannot work and a retention policy that does not fit downsample.widths are
 warnings, and with --config.strict errors. Alerting rules without any Alertmanager are always

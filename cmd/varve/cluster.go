@@ -62,7 +62,7 @@ whether an upgrade may go on:
 
 const clusterRemoveHelp = `Remove a node that does not come back. The others then need no word of it any more
 for a majority, and keep no log for it. To replace it, start the new node with the
-old one's name instead: it takes its place by itself.
+old one's name instead: it replaces the old node by itself.
 
   varve cluster remove n3
   varve cluster remove n3 --url=http://n1:7480 --keep-voters
@@ -72,7 +72,7 @@ without the other, and an acknowledged write may be on its disk alone. With
 --keep-voters both vote: each write is on two disks, and writes stop when either fails.
 
 The command asks all nodes, and refuses while any of them reaches the node.
-Any running node takes the request, if it was started with --web.enable-admin-api.
+Any running node accepts the request, if it was started with --web.enable-admin-api.
 
 `
 
@@ -84,7 +84,7 @@ is that of a single node again.
   varve cluster reset --storage.path=/var/lib/varve --alone --yes
 
 This is for a node that leaves its cluster, and for a cluster that has lost most of
-its nodes for good. What the others took and this one did not get is not in it.
+its nodes for good. What the others accepted and this one did not get is not in it.
 Unless the node leaves with --alone, stop the other old nodes first; --yes confirms that. At its
 start the node asks all nodes, and refuses while any of them reaches the old cluster's leader.
 
@@ -166,7 +166,7 @@ func (p *program) clusterRemoveCommand() *cobra.Command {
 
 func (p *program) clusterRemove(ctx context.Context, c *clusterRemove, args []string) error {
 	if len(args) != 1 {
-		return fmt.Errorf("%w: varve cluster remove takes the name of one node, as varve cluster status shows it", errUsage)
+		return fmt.Errorf("%w: varve cluster remove needs the name of one node, as varve cluster status shows it", errUsage)
 	}
 	path := "/api/v1/admin/cluster/nodes/" + url.PathEscape(args[0])
 	choices := url.Values{}
@@ -213,7 +213,7 @@ func (c *clusterRemove) votersLeft(ctx context.Context, removed string) ([]strin
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	return nil, errors.New("the node that took the request has not applied the removal yet")
+	return nil, errors.New("the node that received the request has not applied the removal yet")
 }
 
 // safetyOf says what a cluster with these voters promises.

@@ -21,7 +21,7 @@ queries find all of it. The command shows the plan and asks first.
 
 A shard that was being drained gets its share again. A new shard that has no slots yet ends.
 --shard=1 also gives shard 1 a share after its drain has finished. Detours and replacements
-of nodes go on. Any node takes the request, if it was started with --web.enable-admin-api.
+of nodes go on. Any node accepts the request, if it was started with --web.enable-admin-api.
 
 `
 

@@ -27,7 +27,7 @@ that names their values reads only that shard. A change shows its plan and asks 
 
 Any layout can be chosen while the cluster has one shard, or before the tenant's first write.
 Later a whole tenant can be split, and a split tenant keeps its layout.
-Any node takes a change, if it was started with --web.enable-admin-api.
+Any node accepts a change, if it was started with --web.enable-admin-api.
 
 `
 
@@ -108,7 +108,7 @@ func describeLayout(o *server.ShardOutcome) (lines []string) {
 	case len(l.Holders) == 0:
 		say("Tenant %s is %s, and will be %s. Shard 1 has all samples, so nothing moves.", l.Tenant, l.From, l.To)
 	default:
-		say("Tenant %s is whole, and will be %s. All shards take its new samples at once. %s", l.Tenant, l.To, describeHistory(o))
+		say("Tenant %s is whole, and will be %s. All shards get its new samples at once. %s", l.Tenant, l.To, describeHistory(o))
 	}
 	for _, n := range l.Holders {
 		say("Until the history has moved, the queries of all tenants for earlier times also need shard %d.", n)

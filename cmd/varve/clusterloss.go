@@ -24,7 +24,7 @@ func (p *program) clusterAcceptCommand() *cobra.Command {
 	cmd, _ := p.newShardCommand("accept-loss NAME", "end the warnings about lost keys", clusterAcceptHelp, (*shardCommand).acceptLoss)
 	cmd.Args = func(_ *cobra.Command, args []string) error {
 		if len(args) != 1 {
-			return fmt.Errorf("%w: varve cluster accept-loss takes one name that varve status lists, or all", errUsage)
+			return fmt.Errorf("%w: varve cluster accept-loss needs one name that varve status lists, or all", errUsage)
 		}
 		return nil
 	}

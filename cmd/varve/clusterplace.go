@@ -16,7 +16,7 @@ for about a second at the end of the move. A keyspace is placed by its policy.
 
   varve cluster place --database=shop --shard=2
 
-Any node takes the request, if shard 1's nodes were started with --web.enable-admin-api.
+Any node accepts the request, if shard 1's nodes were started with --web.enable-admin-api.
 
 `
 

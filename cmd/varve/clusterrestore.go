@@ -24,14 +24,14 @@ asks first.
 
 Without --shard it completes a cluster whose shard 1 was made by varve restore. With
 --shard it brings one lost shard back into a running cluster. That shard first carries out
-the deletions since the backup. The samples that it took since are lost.
+the deletions since the backup. The samples that it received since are lost.
 
 Stop the shard's old nodes first. The command asks all nodes, and refuses while any of them
 reaches one. It cannot notice a node that is cut off from all of them. --yes also confirms
 that the old nodes are stopped.
 
 If there are too few spares, the shard's own nodes restore it, once they run with empty
-folders. All nodes need backup.to. Any node takes the request, if it was started with
+folders. All nodes need backup.to. Any node accepts the request, if it was started with
 --web.enable-admin-api.
 
 `
@@ -69,7 +69,7 @@ func (c *shardCommand) restore(ctx context.Context, name string) error {
 			nodes = append(nodes, n.Name)
 		}
 		lines = append(lines, fmt.Sprintf("shard %d will be %s, from the backup %s (%s).", s.Shard, strings.Join(nodes, ", "), s.Backup,
-			terminal.Bytes(uint64(s.Bytes))), "It lacks the samples that it took after "+s.Taken.Format(time.RFC3339)+".")
+			terminal.Bytes(uint64(s.Bytes))), "It lacks the samples that it received after "+s.Taken.Format(time.RFC3339)+".")
 		for _, warning := range s.Warnings {
 			lines = append(lines, "warning: "+warning)
 		}

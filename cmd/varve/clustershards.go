@@ -22,7 +22,7 @@ import (
 	"github.com/varve-db/varve/server"
 )
 
-const clusterGrowHelp = `Form new shards of the spares, each in three zones if it can. They take their share of
+const clusterGrowHelp = `Form new shards of the spares, each in three zones if it can. They get their share of
 new samples at once, and history follows in the background. The command shows the plan
 and asks first.
 
@@ -31,7 +31,7 @@ and asks first.
 
 A spare is a node with an empty folder that was started with --cluster.spare. With
 --history=auto the newest two days move, and older ones until the disks are about even.
-Any node takes the request, if it was started with --web.enable-admin-api.
+Any node accepts the request, if it was started with --web.enable-admin-api.
 
 `
 
@@ -57,7 +57,7 @@ the command asks first. varve cluster cancel stops the drain of a shard.
 --lose-data is for a shard that has lost its majority for good. It ends the shard at once,
 and gives up its samples and keys. Stop the shard's nodes first: the command asks all nodes,
 and refuses while any of them reaches one. A node that comes back sets its store aside.
-Any node takes the request, if it was started with --web.enable-admin-api.
+Any node accepts the request, if it was started with --web.enable-admin-api.
 
 `
 

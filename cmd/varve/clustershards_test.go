@@ -57,7 +57,7 @@ func TestCommandsForShards(t *testing.T) {
 			"keyspace  a     all     1 (100 %)  moves (2.0 KiB sent)\n",
 		}},
 		{"grow", exitUsage, "", []string{
-			"shard 2 will be n4 (a), n5 (b).\nIt takes 50 % of new samples at once. 77 days (350.0 GiB) follow in about 6 h.", "say --yes",
+			"shard 2 will be n4 (a), n5 (b).\nIt gets 50 % of new samples at once. 77 days (350.0 GiB) follow in about 6 h.", "say --yes",
 		}},
 		{"grow --yes --history=all", exitOK, "grow?history=all&replicas=3&spares=n4%2Cn5", []string{"the cluster grows"}},
 		{"plan --nodes=6 --price=500", exitOK, "", []string{"2      50.0k   50 %", "cost 3000 a month", "would refuse this: too full"}},

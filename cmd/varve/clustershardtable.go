@@ -145,9 +145,9 @@ func describeGrowth(o *server.ShardOutcome) (lines, spares []string) {
 		}
 		lines = append(lines, fmt.Sprintf("shard %d will be %s.", f.Shard, strings.Join(nodes, ", ")))
 	}
-	takes := "It takes"
+	takes := "It gets"
 	if len(o.Formed) > 1 {
-		takes = "They take"
+		takes = "They get"
 	}
 	lines = append(lines, fmt.Sprintf("%s %s of new samples at once. %s", takes, percent(o.Slots), describeMove(o)))
 	return withWarnings(o, lines...), spares
@@ -162,7 +162,7 @@ func withWarnings(o *server.ShardOutcome, lines ...string) []string {
 }
 
 func describeDrain(shard uint16, o *server.ShardOutcome) []string {
-	lines := []string{fmt.Sprintf("The other shards take %s of new samples from shard %d at once. %s",
+	lines := []string{fmt.Sprintf("The other shards get %s of new samples from shard %d at once. %s",
 		percent(o.Slots), shard, describeMove(o))}
 	if shard == 1 {
 		lines = append(lines, "Shard 1 stays, and keeps the map, the settings, the state of alerts and all keys that are not split.",
@@ -212,7 +212,7 @@ func describeLoss(shard uint16, o *server.ShardOutcome) []string {
 		days = fmt.Sprintf("%s to %s", date(all[0]), date(all[len(all)-1]))
 	}
 	lines := []string{
-		fmt.Sprintf("shard %d ends at once, and the other shards take its slots.", shard),
+		fmt.Sprintf("shard %d ends at once, and the other shards get its slots.", shard),
 		fmt.Sprintf("LOST FOR GOOD: the samples of up to %s of all series, of %s (UTC), and its late samples of other days.",
 			percent(o.Lost.Slots), days),
 	}

@@ -78,7 +78,7 @@ func clusterNews(s *member.Status) (lines []string) {
 		lines = append(lines, fmt.Sprintf("%s copies the data of %s: %s of %s", s.Node, c.From, terminal.Bytes(uint64(c.Done)), terminal.Bytes(uint64(c.Total))))
 	}
 	if !s.Complete && len(s.Groups) > 0 {
-		lines = append(lines, "the cluster is new: it takes writes once all nodes of cluster.join are there")
+		lines = append(lines, "the cluster is new: it accepts writes once all nodes of cluster.join are there")
 	}
 	for _, g := range s.Groups {
 		if g.Leader == "" {

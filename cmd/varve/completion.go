@@ -33,7 +33,7 @@ func (p *program) completionCommand(root *cobra.Command) *cobra.Command {
 		case "powershell":
 			return root.GenPowerShellCompletionWithDesc(p.stdout)
 		}
-		return fmt.Errorf("%w: varve completion takes one shell: %s", errUsage, strings.Join(shells, ", "))
+		return fmt.Errorf("%w: varve completion needs one shell: %s", errUsage, strings.Join(shells, ", "))
 	})
 	cmd.ValidArgs = shells
 	return cmd

@@ -113,7 +113,7 @@ func (i *importer) bindSending(set *pflag.FlagSet) {
 
 func (i *importer) run(ctx context.Context, args []string) error {
 	if len(args) != 2 {
-		return fmt.Errorf("%w: varve import takes a kind and a source, as in varve import jsonl history.jsonl; the kinds are %s csv redis", errUsage, strings.Join(importKinds, " "))
+		return fmt.Errorf("%w: varve import needs a kind and a source, as in varve import jsonl history.jsonl; the kinds are %s csv redis", errUsage, strings.Join(importKinds, " "))
 	}
 	if len(i.labels.replica) > 0 && args[0] != "prometheus-tsdb" {
 		return fmt.Errorf("%w: --replica-label is for prometheus-tsdb", errUsage)

@@ -103,7 +103,7 @@ func (t *tableImporter) command() *cobra.Command {
 
 func (t *tableImporter) run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return fmt.Errorf("%w: varve import csv takes files; see varve import csv --help", errUsage)
+		return fmt.Errorf("%w: varve import csv needs files; see varve import csv --help", errUsage)
 	}
 	if t.options.State != "" && len(args) > 1 {
 		return fmt.Errorf("%w: --state is for one file", errUsage)

@@ -115,7 +115,7 @@ func newKVCommand(use, summary, help string, run func(ctx context.Context, c *ke
 		_, wanted, _ := strings.Cut(use, " ")
 		most := len(strings.Fields(wanted))
 		if len(args) < most-strings.Count(wanted, "[") || len(args) > most && !strings.Contains(wanted, "...") {
-			return fmt.Errorf("%w: %s takes %s, and got %s", errUsage, cmd.CommandPath(), wanted, readable.Plural(len(args), "argument"))
+			return fmt.Errorf("%w: %s needs %s, and got %s", errUsage, cmd.CommandPath(), wanted, readable.Plural(len(args), "argument"))
 		}
 		client, err := reach.Client(1)
 		if err != nil {

@@ -19,7 +19,7 @@ const kvImportHelp = `Store the JSON lines of FILE, or of standard input, in a k
 {"key":"k","value":"v"}, with "ttl" or "expires" if it expires. The file may also be one
 JSON array of such objects. A bad line is named and left out, and the exit code is then 1.
 A line without a lifetime gets --ttl, or else the ttl of the keyspace's policy; the command
-says how many did. A keyspace with regions or copies also takes "hash":{"field":"v"},
+says how many did. A keyspace with regions or copies also accepts "hash":{"field":"v"},
 "set":["member"] or "zset":{"member":1.5} in place of "value".
 
   varve kv import config config.jsonl

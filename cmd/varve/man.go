@@ -23,7 +23,7 @@ func (p *program) manCommand() *cobra.Command {
 
 func (p *program) writeManPages(_ context.Context, args []string) error {
 	if len(args) != 1 {
-		return fmt.Errorf("%w: varve man takes one folder", errUsage)
+		return fmt.Errorf("%w: varve man needs one folder", errUsage)
 	}
 	if err := os.MkdirAll(args[0], 0o755); err != nil {
 		return err

@@ -21,7 +21,7 @@ const prometheusHelp = `varve prometheus runs the database with Prometheus's fla
   varve prometheus --storage.tsdb.retention.time=30d --web.enable-remote-write-receiver
 
 It keeps its data in the folder varve within --storage.tsdb.path, copies Prometheus's history
-there in the background, and changes none of Prometheus's files. It listens on :9090, and takes
+there in the background, and changes none of Prometheus's files. It listens on :9090, and accepts
 writes only where a flag enables a receiver. /api/v1/status/omitted lists the flags without effect.
 
 Variables such as VARVE_STORAGE_MEMORY give the settings of varve serve, and win over the flags.

@@ -59,7 +59,7 @@ such as 2026-01-31, 2026-01 and 2026-01-31T12:00:05+01:00, local unless they nam
 On a terminal the table is readable: shared labels stand above it, and values are
 rounded and have units. --format=table has every label and digit, as a pipe gets them.
 
-In CSV a label that a spreadsheet would take for a formula has a ' in front of it,
+In CSV a label that a spreadsheet would mistake for a formula has a ' in front of it,
 unless --exact is given.
 
 A result that is incomplete or approximate is printed with a warning. The exit code is
@@ -94,7 +94,7 @@ func (c *questioner) checkArguments(cmd *cobra.Command, args []string) error {
 		return unexpected(cmd, args[n-1])
 	}
 	if len(args) != 1 {
-		return fmt.Errorf("%w: varve query takes one query, in quotes; %d arguments were given", errUsage, len(args))
+		return fmt.Errorf("%w: varve query needs one query, in quotes; %d arguments were given", errUsage, len(args))
 	}
 	return c.check(cmd.Flags())
 }

@@ -108,7 +108,7 @@ func (c *regionCopier) order() (method string, form url.Values, err error) {
 	case c.from == "":
 		return "", nil, errors.New("--from has to name a region")
 	case c.cancel && c.start+c.end+c.label != "", c.start == "" && (c.end+c.label != "" || c.force):
-		return "", nil, errors.New("--end, --label and --force need --start, and --cancel takes none of them")
+		return "", nil, errors.New("--end, --label and --force need --start, and --cancel accepts none of them")
 	case c.cancel:
 		return http.MethodDelete, form, nil
 	case c.start == "":

@@ -128,5 +128,5 @@ func TestARefusedRouteCostsItsLine(t *testing.T) {
 func TestAcceptLoss(t *testing.T) {
 	u := statusUser(t, "accept_loss", `{"accepted":["keyspace/a","shard/1"]}`)
 	u.want(exitOK, "cluster accept-loss all", "accepted: keyspace/a, shard/1")
-	u.want(exitUsage, "cluster accept-loss a b", "takes one name")
+	u.want(exitUsage, "cluster accept-loss a b", "needs one name")
 }

@@ -45,7 +45,7 @@ creates the topic. After a failure the command stops, and names the line.
 `
 
 const topicTailHelp = `Print the last messages of a topic, and new ones as they arrive. The command reads without
-a group, so it takes nothing from consumers, and it resumes after a lost connection. If
+a group, so it removes nothing from consumers, and it resumes after a lost connection. If
 retention removed messages before it read them, it warns, and the exit code is 1.
 
   varve topic tail orders

@@ -169,7 +169,7 @@ func TestImportSaysWhatIsLost(t *testing.T) {
 
 func TestTransferUsage(t *testing.T) {
 	for args, want := range map[string]string{
-		"":                                        "takes a kind and a source",
+		"":                                        "needs a kind and a source",
 		"csv x":                                   "not \"csv\"",
 		"jsonl x --match=up":                      "files are imported whole",
 		"remote-read http://x":                    "needs --start",

@@ -104,7 +104,7 @@ func (r *usageReport) writePolicy(w io.Writer) error {
 func (r *usageReport) reasons() string {
 	text := "\n  - " + strings.Join(slices.Concat(r.Obstacles, r.Missed), "\n  - ")
 	if len(r.Obstacles) == 0 {
-		text += "\nReads may be missing. Choose a shorter --since, or take that risk with --accept-missed."
+		text += "\nReads may be missing. Choose a shorter --since, or accept that risk with --accept-missed."
 	}
 	return text
 }

@@ -91,7 +91,7 @@ func (c *call) condition() (cond document.Condition, err error) {
 	case "*":
 		cond.Absent = true
 	default:
-		return cond, badRequest(fasthttp.HeaderIfNoneMatch, "takes only * in a write")
+		return cond, badRequest(fasthttp.HeaderIfNoneMatch, "accepts only * in a write")
 	}
 	tags := c.http.Request.Header.PeekAll(fasthttp.HeaderIfMatch)
 	if len(tags) == 0 {
@@ -99,7 +99,7 @@ func (c *call) condition() (cond document.Condition, err error) {
 	}
 	text := strings.TrimSpace(string(tags[0]))
 	if len(tags) > 1 || text == "" || strings.Contains(text, ",") {
-		return cond, badRequest(fasthttp.HeaderIfMatch, "takes * or one entity tag")
+		return cond, badRequest(fasthttp.HeaderIfMatch, "accepts * or one entity tag")
 	}
 	if cond.Exists = true; text == "*" {
 		return cond, nil
@@ -251,7 +251,7 @@ func checkOperators(update value.Value) error {
 		update.Type == value.TypeDocument && strings.HasPrefix(name, "$") && !value.IsReferenceField(name) {
 		return nil
 	}
-	return value.Errorf(value.FailedToParse, "update", `takes operators such as {"$set": {"age": 31}}, or an array of stages`)
+	return value.Errorf(value.FailedToParse, "update", `expects operators such as {"$set": {"age": 31}}, or an array of stages`)
 }
 
 func (c *call) remove() error {

@@ -96,7 +96,7 @@ func (c *call) create() error {
 	p := c.request()
 	collation := p.document("collation")
 	if p.err != nil {
-		return badRequest("", "PUT without an id creates an empty collection and takes only a collation; POST inserts a document")
+		return badRequest("", "PUT without an id creates an empty collection and accepts only a collation; POST inserts a document")
 	}
 	c.http.SetStatusCode(fasthttp.StatusCreated)
 	return c.store.CreateWith(c.ctx, c.name, collation, nil)
@@ -105,7 +105,7 @@ func (c *call) create() error {
 // drop refuses parameters: whoever sends a filter does not mean the whole collection.
 func (c *call) drop() error {
 	if p := c.request(); p.err != nil {
-		return badRequest("", "DELETE without an id drops the whole collection and takes nothing; POST _delete takes a filter")
+		return badRequest("", "DELETE without an id drops the whole collection and accepts nothing; POST _delete accepts a filter")
 	}
 	c.http.SetStatusCode(fasthttp.StatusNoContent)
 	return c.store.Drop(c.ctx, c.name)
@@ -217,7 +217,7 @@ func (c *call) setSchema() error {
 		s.Standard = true
 	}
 	if len(p.values) == 0 {
-		p.require("schema", "write {} to take any document")
+		p.require("schema", "write {} to match any document")
 	}
 	if p.err != nil {
 		return p.err

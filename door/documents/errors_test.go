@@ -50,7 +50,7 @@ func TestErrorResponses(t *testing.T) {
 			"the store has not confirmed the write yet: it may still happen"},
 		{memory.ErrBusy, 503, "unavailable", memory.ErrBusy.Error()},
 		{&memory.TooLargeError{Max: 1 << 20}, 413, "too_large",
-			"the request needs more than 1 MiB of memory, which is all that requests may take together (it follows storage.memory)"},
+			"the request needs more than 1 MiB of memory, which is all that requests may use together (it follows storage.memory)"},
 		{memory.ErrEnded, 503, "unavailable", "the server is shutting down"},
 		{context.Canceled, 503, "unavailable", "the server is shutting down"},
 		{context.DeadlineExceeded, 503, "timeout",
@@ -82,7 +82,7 @@ func TestBodyErrors(t *testing.T) {
 	}{
 		{strings.NewReader("12"), 4, "the body cannot be read: it ends after 2 of 4 bytes"},
 		{strings.NewReader(strings.Repeat(" ", 1<<17)), 1 << 18, "the body cannot be read: it ends after 131072 of 262144 bytes"},
-		{strings.NewReader(""), bodyBytesMax + 1, "the body has more than 64 MiB; _import takes any number of documents"},
+		{strings.NewReader(""), bodyBytesMax + 1, "the body has more than 64 MiB; _import accepts any number of documents"},
 	} {
 		var ctx fasthttp.RequestCtx
 		ctx.Request.SetBodyStream(c.from, c.announced)

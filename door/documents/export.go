@@ -21,7 +21,7 @@ func (c *call) export() error {
 		write = extjson.AppendCanonical
 	}
 	if format != "csv" && (options.Fields != nil || options.Delimiter != 0 || options.Exact) {
-		p.fail(badRequest("format", "fields, delimiter and exact belong to csv; JSON takes a projection"))
+		p.fail(badRequest("format", "fields, delimiter and exact belong to csv; JSON accepts a projection"))
 	}
 	q.SkipDamaged = !p.flag("whole") // headerDamaged says so, but a browser sees no trailer
 	stages, isPipeline := p.aggregation(), p.hasPipeline(q)

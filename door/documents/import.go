@@ -117,13 +117,13 @@ func (p *parameters) bulkOptions() bulk.Options {
 	if text := p.text("delimiter"); text != "" {
 		text = cmp.Or(map[string]string{"tab": "\t", `\t`: "\t", "semicolon": ";", "comma": ","}[text], text)
 		if o.Delimiter = text[0]; len(text) > 1 || text[0] >= utf8.RuneSelf || strings.ContainsAny(text, "\"\r\n") {
-			p.fail(badRequest("delimiter", "takes one character, or comma, semicolon or tab"))
+			p.fail(badRequest("delimiter", "expects one character, or comma, semicolon or tab"))
 		}
 	}
 	for _, item := range p.list("types") {
 		at := strings.LastIndexByte(item, ':')
 		if at < 0 || !slices.Contains(bulk.Types, item[at+1:]) {
-			p.fail(badRequest("types", "takes column:type, with the types %s", strings.Join(bulk.Types, ", ")))
+			p.fail(badRequest("types", "expects column:type, with the types %s", strings.Join(bulk.Types, ", ")))
 			break
 		}
 		o.Types[item[:at]] = item[at+1:]

@@ -50,7 +50,7 @@ func (c *call) openBody() (*intake.Text, *door.Body, error) {
 }
 
 func bodyTooLarge(int) error {
-	return door.TooLarge("the body has more than 64 MiB; _import takes any number of documents")
+	return door.TooLarge("the body has more than 64 MiB; _import accepts any number of documents")
 }
 
 // body reads the body as one JSON value. An empty one is Missing.
@@ -132,7 +132,7 @@ func (p *parameters) set(name string, v value.Value, known []string) {
 	_, twice := p.values[name]
 	switch {
 	case len(known) == 0:
-		p.fail(badRequest(name, "unknown parameter; this request takes none"))
+		p.fail(badRequest(name, "unknown parameter; this request accepts none"))
 	case !slices.Contains(known, name) && slices.Contains(known, "filter"):
 		p.fail(badRequest(name, "unknown parameter; conditions go inside filter, and the parameters are %s", strings.Join(known, ", ")))
 	case !slices.Contains(known, name):
@@ -154,7 +154,7 @@ func (p *parameters) fail(err error) {
 func (p *parameters) typed(name string, t value.Type, wanted string) value.Value {
 	v := p.values[name]
 	if v.Type != t && v.Type != value.TypeMissing {
-		p.fail(badRequest(name, "takes %s, not %s", wanted, value.Brief(v)))
+		p.fail(badRequest(name, "expects %s, not %s", wanted, value.Brief(v)))
 		return value.Missing
 	}
 	return v
@@ -173,7 +173,7 @@ func (p *parameters) document(name string) bson.Raw {
 func (p *parameters) documents(name string) (docs []bson.Raw) {
 	for i, item := range value.Items(p.typed(name, value.TypeArray, "an array of documents")) {
 		if item.Type != value.TypeDocument {
-			p.fail(badRequest(value.Item(name, i), "takes a document, not %s", value.Brief(item)))
+			p.fail(badRequest(value.Item(name, i), "expects a document, not %s", value.Brief(item)))
 			return nil
 		}
 		docs = append(docs, item.Data)
@@ -189,7 +189,7 @@ func (p *parameters) text(name string) string {
 func (p *parameters) choice(name string, choices ...string) string {
 	text := p.text(name)
 	if text != "" && !slices.Contains(choices, text) {
-		p.fail(badRequest(name, "takes one of %s, not %.40q", strings.Join(choices, " "), text))
+		p.fail(badRequest(name, "expects one of %s, not %.40q", strings.Join(choices, " "), text))
 	}
 	return text
 }
@@ -201,7 +201,7 @@ func (p *parameters) flag(name string) bool {
 func (p *parameters) count(name string) int64 {
 	n, ok := value.Integer(p.values[name])
 	if n < 0 || !ok && p.values[name].Type != value.TypeMissing {
-		p.fail(badRequest(name, "takes an integer that is not negative, not %s", value.Brief(p.values[name])))
+		p.fail(badRequest(name, "expects an integer that is not negative, not %s", value.Brief(p.values[name])))
 	}
 	return n
 }
@@ -218,7 +218,7 @@ func (p *parameters) list(name string) (names []string) {
 		}
 	}
 	if slices.ContainsFunc(names, func(s string) bool { return s == "" || strings.Contains(s, "\x00") }) {
-		p.fail(badRequest(name, "takes names of fields"))
+		p.fail(badRequest(name, "expects names of fields"))
 		return nil
 	}
 	return names

@@ -63,7 +63,7 @@ func (c *call) insert() error {
 func (c *call) insertMany(items []value.Value) error {
 	const itemsMax = 100_000
 	if len(items) > itemsMax {
-		return door.TooLarge("the array has more than %d documents; _import takes any number", itemsMax)
+		return door.TooLarge("the array has more than %d documents; _import accepts any number", itemsMax)
 	}
 	docs := make([]bson.Raw, len(items))
 	for i, item := range items {
@@ -122,7 +122,7 @@ func (c *call) delete() error {
 	p := c.request()
 	w := p.write()
 	if w.Delete = true; w.Return == document.After {
-		p.fail(badRequest("return", "takes only before in a deletion"))
+		p.fail(badRequest("return", "accepts only before in a deletion"))
 	}
 	if p.err != nil {
 		return p.err

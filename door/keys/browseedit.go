@@ -98,7 +98,7 @@ func (b *Browser) edit(ctx *fasthttp.RequestCtx, t target) error {
 		ctx.SetStatusCode(fasthttp.StatusNoContent)
 		return b.createString(t, e)
 	case !database || t.policy.Engine != policy.Memory:
-		return door.BadRequest("only a Redis database in memory takes edits of other types than string")
+		return door.BadRequest("only a Redis database in memory accepts edits of other types than string")
 	}
 	ctx.SetStatusCode(fasthttp.StatusNoContent)
 	if t.policy.Engine != policy.Memory {

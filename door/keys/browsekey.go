@@ -164,7 +164,7 @@ func (b *Browser) showOnSites(t target, from string) (*shownKey, error) {
 	if row.Type() == cells.String {
 		one.setString(one.stored.Payload, one.stored.ContentType)
 	} else {
-		one.Refusals[memory.Set] = "commands on a replicated collection take no condition: send them to /kv/commands/" + t.space.Name()
+		one.Refusals[memory.Set] = "commands on a replicated collection accept no condition: send them to /kv/commands/" + t.space.Name()
 		one.Refusals[memory.Expire] = one.Refusals[memory.Set]
 		if err := one.addCells(*row, from); err != nil {
 			return nil, err

@@ -39,7 +39,7 @@ func (page *pageAnswer) showCollection(r cells.KeyRow, request pageRequest) erro
 		row.addElement(t, field, value)
 	}
 	if size > cells.KeyBytesMax || count > cells.FieldsMax {
-		page.Warning = cmp.Or(page.Warning, fmt.Sprintf("the key %.64q has %d bytes in %d fields, and an import takes %d and %d: split it first",
+		page.Warning = cmp.Or(page.Warning, fmt.Sprintf("the key %.64q has %d bytes in %d fields, and an import accepts %d and %d: split it first",
 			r.Key, size, count, cells.KeyBytesMax, cells.FieldsMax))
 	}
 	if err := request.held.Take(int64(copies*size + elementBytes*count)); err != nil {

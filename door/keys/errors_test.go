@@ -55,7 +55,7 @@ func TestErrorResponses(t *testing.T) {
 			"the store has not confirmed the write yet: it may still happen"},
 		{door.RefusalFor(memory.ErrBusy), 503, "unavailable", memory.ErrBusy.Error()},
 		{door.RefusalFor(&memory.TooLargeError{Max: 1 << 20}), 413, "too_large",
-			"the request needs more than 1 MiB of memory, which is all that requests may take together (it follows storage.memory)"},
+			"the request needs more than 1 MiB of memory, which is all that requests may use together (it follows storage.memory)"},
 		{ErrUnavailable, 503, "unavailable", ErrUnavailable.Error()},
 		{fmt.Errorf("%w: %w", ErrUnavailable, kv.ErrFull), 503, "full",
 			"the disk space reserve is reached: writes are refused until there is space"},

@@ -53,7 +53,7 @@ func (h *Handler) versions(ctx *fasthttp.RequestCtx, t target) error {
 		return door.BadRequest("versions is %q: use all, or leave it out", clip(asked))
 	}
 	if wanted, err := headerCondition(ctx); err != nil || wanted.Match.Set || wanted.NoneMatch.Set {
-		return door.BadRequest("versions=all takes no condition")
+		return door.BadRequest("versions=all accepts no condition")
 	}
 	row, got, err := h.readRow(t)
 	if err != nil {

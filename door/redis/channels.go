@@ -151,7 +151,7 @@ func (all *channels) publish(k channelKind, channel, message []byte) int {
 				count += deliver(all.subscribers[patternChannel][string(pattern)], "pmessage", pattern, channel, message)
 			} else if work.Exhausted() {
 				for _, c := range all.subscribers[patternChannel][string(pattern)] {
-					c.cutOff(reasonOutput, "the patterns of subscribers take too many steps for one message")
+					c.cutOff(reasonOutput, "the patterns of subscribers need too many steps for one message")
 				}
 			}
 		}

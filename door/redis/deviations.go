@@ -29,7 +29,7 @@ var deviations = map[string]string{
 	"memory|usage":    "Counts Varve's structures and ignores SAMPLES.",
 	"monitor":         "Leaves out AUTH and HELLO, which may hold passwords. Refused inside MULTI.",
 	"publish":         "A client that gets its own message gets it after the reply.",
-	"replconf":        "Takes only what redis-cli --rdb sends.",
+	"replconf":        "Accepts only what redis-cli --rdb sends.",
 	"save":            "Syncs the log and writes no file. Other clients go on meanwhile.",
 	"script|load":     "The least recently used scripts are dropped beyond the [limits](../keys/REDIS.md#limits).",
 	"slowlog|get":     "Lists a script, but not the commands inside it. Leaves out AUTH, HELLO and CONFIG SET.",

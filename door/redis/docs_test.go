@@ -107,9 +107,9 @@ func commandReference(table *commandTable) string {
 	}
 	text += "\nThese need the scope `admin`: " + list(admin...) + ".\n"
 	text += "\nThese data commands need `write` without `read`, except for `SET` with `GET` or a comparison, and `ZADD … INCR`: " + list(blindWrites...) + ".\n"
-	text += "\n## Replicated databases\n\nA [replicated database](../keys/REPLICATED.md#redis-clients) takes these writes: " +
+	text += "\n## Replicated databases\n\nA [replicated database](../keys/REPLICATED.md#redis-clients) accepts these writes: " +
 		list(replicatedWrites...) + ". It refuses `ZADD … INCR`. " +
-		"A write with a condition [needs a home](../keys/MERGES.md#commands-that-need-a-home).\n\nIt takes all reads except " + list(refusedReads...) + ".\n"
+		"A write with a condition [needs a home](../keys/MERGES.md#commands-that-need-a-home).\n\nIt accepts all reads except " + list(refusedReads...) + ".\n"
 	text += "\n## Deviations from Redis 7.2\n\n- " + strings.Join(generalDeviations(), "\n- ") + "\n\n| Command | Deviation |\n|---|---|\n"
 	for _, cmd := range table.sorted {
 		if names := differing[cmd.Deviation]; cmd.Deviation != "" && names[0] == cmd.Name {
@@ -137,7 +137,7 @@ func generalDeviations() []string {
 		"Ranges by name (BYLEX) in a sorted set with differing scores are unspecified, as in Redis, and may differ.",
 		"A distance of the geo commands may differ in its last digit.",
 		"A restart resets the idle time and the frequency of every key.",
-		"Streams and long lists take about twice the memory that Redis needs for short elements. Small collections are [packed](../operating/SIZING.md#memory-of-keys).",
+		"Streams and long lists use about twice the memory that Redis needs for short elements. Small collections are [packed](../operating/SIZING.md#memory-of-keys).",
 		"HELP subcommands have their own wording.",
 	}
 }

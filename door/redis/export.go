@@ -188,7 +188,7 @@ func (s *Server) Import(ctx context.Context, slots placement.Set, frame []byte) 
 		room := s.set.MemoryFor(s.cluster.database)
 		err := s.set.DB(s.cluster.database).Import(frame, room-room*(100-importPercent)/100, s.set.Stamp())
 		if errors.Is(err, memory.ErrFull) {
-			return fmt.Errorf("the keys do not fit: with its own they would take over %d %% of the %s that it has for them; "+
+			return fmt.Errorf("the keys do not fit: with its own they would use over %d %% of the %s that it has for them; "+
 				"raise redis.max-memory or the database's max-memory, delete keys, or run varve cluster grow", importPercent, humanBytes(room))
 		}
 		return err

@@ -36,7 +36,7 @@ func TestErrorResponses(t *testing.T) {
 		{fmt.Errorf("%w: %w", pubsub.ErrUnavailable, budget.ErrBusy), 503, "unavailable",
 			"topics are not available: " + budget.ErrBusy.Error()},
 		{fmt.Errorf("%w: %w", pubsub.ErrUnavailable, &budget.TooLargeError{Max: 1 << 20}), 413, "too_large",
-			"the request needs more than 1 MiB of memory, which is all that requests may take together (it follows storage.memory)"},
+			"the request needs more than 1 MiB of memory, which is all that requests may use together (it follows storage.memory)"},
 		{memory.ErrNoTopic, 404, "not_found", `there is no topic "t": PUT creates it, and so does the first message`},
 		{memory.ErrNoGroup, 404, "not_found", `the topic "t" has no group "g": PUT creates it`},
 		{memory.ErrWrongType, 409, "conflict", `the Redis key "t" holds something other than a stream`},

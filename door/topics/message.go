@@ -64,7 +64,7 @@ func (c *content) fields() (fields [][]byte, err error) {
 	}
 	for _, pair := range c.Fields64 {
 		if len(pair) != 2 {
-			return nil, errors.New("fields64 takes pairs of name and value")
+			return nil, errors.New("fields64 expects pairs of name and value")
 		}
 		fields = append(fields, pair...)
 	}

@@ -48,7 +48,7 @@ func (r *request) reading() (reading, error) {
 		out.back, backErr = r.count("back", 0, pageMax)
 	case r.IsHead():
 		return out, door.Refuse(fasthttp.StatusMethodNotAllowed, "method_not_allowed",
-			"HEAD would take messages without showing them: use GET")
+			"HEAD would consume messages without showing them: use GET")
 	case !out.events:
 		out.Consumer.Name = cmp.Or(out.Consumer.Name, pollConsumer)
 	case out.Consumer.Name == "":

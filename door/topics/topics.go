@@ -42,7 +42,7 @@ func (s settings) complete(topic string) (memory.TopicSettings, error) {
 	out.AckTimeout, timeoutErr = parseMillis("ack_timeout", s.AckTimeout, memory.TopicSettingMax)
 	switch {
 	case min(s.MaxLength, s.MaxPending, s.MaxDeliveries) < 0 || max(s.MaxLength, s.MaxPending, s.MaxDeliveries) > memory.TopicSettingMax:
-		return out, door.BadRequest("max_length, max_pending and max_deliveries take 1 to %d, or 0 for no limit",
+		return out, door.BadRequest("max_length, max_pending and max_deliveries expect 1 to %d, or 0 for no limit",
 			int64(memory.TopicSettingMax))
 	case s.AckTimeout == "":
 		out.AckTimeout = memory.DefaultTopicSettings().AckTimeout

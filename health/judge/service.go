@@ -114,7 +114,7 @@ func (s *Service) Serve(request *fasthttp.RequestCtx, name string, mayName []str
 	if text := string(request.QueryArgs().Peek("timeout")); text != "" {
 		d, err := model.ParseDuration(text)
 		if err != nil || d <= 0 {
-			return nil, door.Refuse(fasthttp.StatusBadRequest, "bad_data", "timeout takes a duration such as 5s")
+			return nil, door.Refuse(fasthttp.StatusBadRequest, "bad_data", "timeout expects a duration such as 5s")
 		}
 		wait = min(time.Duration(d), timeoutMax)
 	}

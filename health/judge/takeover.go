@@ -26,9 +26,9 @@ func (l *line) takeover(ctx context.Context) {
 	case "copying":
 		l.say(health.Warning, "takeover", "%d %% of Prometheus's history is copied, so queries may lack older samples", s.Percent)
 	case "waiting":
-		l.say(health.Problem, "takeover", "The copy of Prometheus's history waits at %d %%: %s", s.Percent, s.Error)
+		l.say(health.Problem, "takeover", "The takeover of Prometheus's history waits at %d %%: %s", s.Percent, s.Error)
 	case "done":
-		l.fine("The copy of Prometheus's history has ended")
+		l.fine("The takeover of Prometheus's history has ended")
 	}
 	var notes []string
 	for _, loss := range slices.Concat(s.Lost, s.Warnings) {

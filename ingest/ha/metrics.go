@@ -25,10 +25,10 @@ func newMetrics(t *Tracker) *metrics {
 		standby:  with.Counter("standby_samples_total", "Samples accepted from replicas that are not elected."),
 		overflow: with.Counter("overflow_samples_total",
 			"Samples of standbys that the buffer dropped early, or had no memory to compare."),
-		replayed: with.Counter("replayed_samples_total", "Samples taken from the buffer after a switch."),
+		replayed: with.Counter("replayed_samples_total", "Samples stored from the buffer after a switch."),
 		overlapping: with.Counter("overlapping_samples_total",
 			"Samples of elected replicas left out because another replica covers their time."),
-		filled: with.Counter("filled_samples_total", "Samples taken from the buffer to fill what the elected replica skipped."),
+		filled: with.Counter("filled_samples_total", "Samples stored from the buffer to fill what the elected replica skipped."),
 		unfilled: with.Counter("unfilled_samples_total",
 			"Acknowledged samples of HA pairs that were dropped although they might have filled a hole."),
 	}

@@ -120,7 +120,7 @@ func (d *Decoder) unfit(k kind, temporality uint64) (series.Reason, error) {
 var (
 	errNoData      = errors.New("it has no data of a known kind")
 	errNoValue     = errors.New("a data point has no value: it is called asDouble or asInt in JSON")
-	errDelta       = errors.New("delta temporality is not taken; let the sender use cumulative temporality, or the server add deltas up")
+	errDelta       = errors.New("delta temporality is not accepted; let the sender use cumulative temporality, or the server add deltas up")
 	errTemporality = errors.New("its aggregation temporality is neither delta nor cumulative")
 )
 

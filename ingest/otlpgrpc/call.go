@@ -25,7 +25,7 @@ const (
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	if kind := r.Header.Get("Content-Type"); r.Method != http.MethodPost || !strings.HasPrefix(kind, grpcType) {
-		http.Error(w, "this port takes only gRPC: send OTLP over HTTP to the HTTP port", http.StatusUnsupportedMediaType)
+		http.Error(w, "this port accepts only gRPC: send OTLP over HTTP to the HTTP port", http.StatusUnsupportedMediaType)
 		return
 	}
 	stream := http.NewResponseController(w)

@@ -20,7 +20,7 @@ type metrics struct {
 func newMetrics(r prometheus.Registerer) *metrics {
 	with := metric.In(r, "varve_scrape_")
 	return &metrics{
-		commits: with.CounterVec("commits_total", "Scrapes handed to the storage, by whether it took them.", "outcome"),
+		commits: with.CounterVec("commits_total", "Scrapes handed to the storage, by whether it accepted them.", "outcome"),
 		samples: with.Counter("samples_total", "Samples and histograms of scrapes that were stored."),
 		refused: with.CounterVec("refused_samples_total",
 			"Samples, histograms and exemplars of scrapes that were refused, by reason.", "reason"),

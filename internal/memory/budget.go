@@ -23,7 +23,7 @@ type TooLargeError struct {
 
 // Error names the limit.
 func (e *TooLargeError) Error() string {
-	return fmt.Sprintf("the request needs more than %d MiB of memory, which is all that requests may take together (it follows storage.memory)", e.Max>>20)
+	return fmt.Sprintf("the request needs more than %d MiB of memory, which is all that requests may use together (it follows storage.memory)", e.Max>>20)
 }
 
 // Options tune a Budget; the zero value works.

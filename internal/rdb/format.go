@@ -83,7 +83,7 @@ var (
 	ErrCorrupt     = errors.New("the RDB data is damaged")
 	ErrTruncated   = errors.New("the RDB data is cut short")
 	ErrUnsupported = errors.New("the RDB data cannot be read")
-	ErrAppendOnly  = errors.New("this is an append-only file, not an RDB file: let Redis load it, and take the running server or the file that SAVE writes")
+	ErrAppendOnly  = errors.New("this is an append-only file, not an RDB file: let Redis load it, and import the running server or the file that SAVE writes")
 )
 
 // Type is the type of a record.

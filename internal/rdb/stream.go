@@ -28,7 +28,7 @@ func (r *Reader) readStream() (s StreamState) {
 		count += r.readEntries()
 	}
 	if stored := in.length(); stored != uint64(count) { // old servers miscounted, and later ones keep the count
-		r.remark(fmt.Sprintf("%s claims %d entries and has %d, which are taken", r.subject("stream"), stored, count))
+		r.remark(fmt.Sprintf("%s claims %d entries and has %d, which are imported", r.subject("stream"), stored, count))
 	}
 	s.Last = in.id()
 	s.Added = count

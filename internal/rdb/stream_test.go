@@ -18,7 +18,7 @@ func streamFile(length, last byte) []byte {
 }
 
 func TestStreamWithAWrongLengthKeepsItsEntries(t *testing.T) {
-	for length, want := range map[byte]string{2: "", 4: `the stream "events" claims 4 entries and has 2, which are taken`} {
+	for length, want := range map[byte]string{2: "", 4: `the stream "events" claims 4 entries and has 2, which are imported`} {
 		r, err := NewReader(bufio.NewReader(bytes.NewReader(streamFile(length, 2))), nil)
 		if err != nil || !r.Next() {
 			t.Fatal(err)

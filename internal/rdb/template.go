@@ -136,7 +136,7 @@ func (r *Reader) holdTemplateBytes(more int64) bool {
 	in.buffers += more
 	in.checkTotal(r.templates.bytes)
 	if r.templates.bytes > templateBytesMax {
-		in.fail(ErrUnsupported, "the templates of hashes take more than the limit of 1 GiB")
+		in.fail(ErrUnsupported, "the templates of hashes use more than the limit of 1 GiB")
 	}
 	if in.err == nil && in.beforeUnpacking != nil {
 		in.err = in.beforeUnpacking(in.buffers, more)

@@ -83,7 +83,7 @@ func Explain(err error, into any) error {
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		field := wrong.Field[strings.LastIndexByte(wrong.Field, '.')+1:]
 		field = cmp.Or(field, "it")
-		return fmt.Errorf("%.64s takes %s, and got %.64s", field, kindName(wrong.Type), wrong.Value)
+		return fmt.Errorf("%.64s expects %s, and got %.64s", field, kindName(wrong.Type), wrong.Value)
 	}
 	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
 		return fmt.Errorf("unknown field %.64s; the fields are %s", name, strings.Join(fieldNames(reflect.TypeOf(into)), ", "))

@@ -138,7 +138,7 @@ func (r Rule) CheckForm(form url.Values) error {
 
 func (r Rule) unknown(name string) error {
 	if len(r.names) == 0 {
-		return fmt.Errorf("unknown parameter %.64q; this request takes none", name)
+		return fmt.Errorf("unknown parameter %.64q; this request accepts none", name)
 	}
 	return fmt.Errorf("unknown parameter %.64q; the parameters are %s", name, strings.Join(r.names, ", "))
 }
@@ -157,7 +157,7 @@ func (r Rule) CheckHeaders(h *fasthttp.RequestHeader) error {
 				return EmptyCondition(name)
 			}
 			if !r.conditional && !h.IsGet() && !h.IsHead() {
-				return fmt.Errorf("this request takes no %s: only a single key, document or rule group has an entity tag", name)
+				return fmt.Errorf("this request accepts no %s: only a single key, document or rule group has an entity tag", name)
 			}
 		}
 	}
@@ -166,7 +166,7 @@ func (r Rule) CheckHeaders(h *fasthttp.RequestHeader) error {
 	case len(h.PeekAll(fasthttp.HeaderIfUnmodifiedSince)) > 0:
 		return errors.New("the header If-Unmodified-Since is not supported: use If-Match with an entity tag")
 	case len(h.PeekAll(ttlHeader)) > 0 && !slices.Contains(r.names, "ttl"):
-		err := errors.New("only the PUT of a single key takes " + ttlHeader + ": in a batch give each put a ttl, and let documents expire by an index")
+		err := errors.New("only the PUT of a single key accepts " + ttlHeader + ": in a batch give each put a ttl, and let documents expire by an index")
 		if h.IsDelete() || len(bytes.Join(h.PeekAll(ttlHeader), nil)) == 0 {
 			return Harmless{err}
 		}

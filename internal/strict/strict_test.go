@@ -59,10 +59,10 @@ func TestDecode(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"items":[{"key":"k"}]} `:  "<nil>",
 		`{"items":[{"kye":"k"}]}`:   `unknown field "kye"; the fields are items (with key, count)`,
-		`{"items":[{"key":1}]}`:     "key takes a string, and got number",
-		`{"items":[{"count":"1"}]}`: "count takes an integer, and got string",
-		`{"items":{}}`:              "items takes a list, and got object",
-		`[]`:                        "it takes an object, and got array",
+		`{"items":[{"key":1}]}`:     "key expects a string, and got number",
+		`{"items":[{"count":"1"}]}`: "count expects an integer, and got string",
+		`{"items":{}}`:              "items expects a list, and got object",
+		`[]`:                        "it expects an object, and got array",
 		`{}{}`:                      ErrTrailing.Error(),
 	} {
 		var into struct {

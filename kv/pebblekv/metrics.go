@@ -109,7 +109,7 @@ var stateRows = []plainRow{
 		func(s *Store, _ *pebble.Metrics) float64 { return float64(s.SetAsideBytes()) }},
 	{"log_bytes", "Bytes of live data in the write-ahead log.",
 		func(_ *Store, m *pebble.Metrics) float64 { return float64(m.WAL.Size) }},
-	{"disk_bytes", "Bytes that the store takes on disk.",
+	{"disk_bytes", "Bytes that the store uses on disk.",
 		func(_ *Store, m *pebble.Metrics) float64 { return float64(m.DiskSpaceUsage()) }},
 	{"free_bytes", "Free bytes of the disk, or -1 if the file system does not report them.",
 		func(s *Store, _ *pebble.Metrics) float64 {

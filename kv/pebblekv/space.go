@@ -221,7 +221,7 @@ func (s *space) dropBallast() bool {
 func (s *space) makeRoom() error {
 	free, known := s.left(0)
 	if (s.room() == kv.Stuck || known && free < startBytesMin) && s.dropBallast() {
-		s.log.Warn("disk is full, the space set aside is taken for the start", "folder", s.dir)
+		s.log.Warn("disk is full, the space set aside is used for the start", "folder", s.dir)
 		free, known = s.left(0)
 	}
 	if !known || free >= startBytesMin {

@@ -180,7 +180,7 @@ func (r *Request) checkCommand(args [][]byte, writing bool) error {
 func (r *Request) checkWrite(cmd *memory.Command, args [][]byte) error {
 	for _, key := range cmd.Keys(make([][]byte, 0, 1), args) {
 		if cmd.Flags&memory.DenyOOM != 0 && (len(key) == 0 || len(key) > nameBytesMax) {
-			return Refuse(ErrUnsupported, "the key has %d bytes: a replicated database takes 1 to %d", len(key), nameBytesMax)
+			return Refuse(ErrUnsupported, "the key has %d bytes: a replicated database accepts 1 to %d", len(key), nameBytesMax)
 		}
 		if err := r.checkConditions(cmd.Name, args, key); err != nil {
 			return err

@@ -19,7 +19,7 @@ const (
 	holdLook = 10 * time.Millisecond
 )
 
-var errLapsed = errors.New("transactions went on before all checkpoints were taken")
+var errLapsed = errors.New("transactions went on before all checkpoints were made")
 
 // hold keeps this node from anchoring transactions.
 type hold struct {

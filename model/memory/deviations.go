@@ -9,7 +9,7 @@ const (
 
 var commandDeviations = map[string]string{
 	"bitop":       "DIFF, DIFF1, ANDOR and ONE of Redis 8 are missing.",
-	"dump":        "The payload is not compressed. Valkey does not take a hash whose fields expire, which has the form of Redis 7.4.",
+	"dump":        "The payload is not compressed. Valkey does not accept a hash whose fields expire, which has the form of Redis 7.4.",
 	"flushdb":     "ASYNC is accepted, and memory is freed before the reply.",
 	"hrandfield":  deviationRandom,
 	"lcs":         "The product of the two lengths is at most 32 million.",

@@ -13,8 +13,8 @@ func (p Policy) completeCRDT(name string) (Policy, error) {
 	_, database := Database(name)
 	err := cmp.Or(
 		p.checkNames(), p.checkRanges(),
-		refuseIf(database && p.Copies+len(p.Nodes) != 0, "%s cannot take copies: the connections of Redis clients need a leader", name),
-		refuseIf(database && (p.TTL != 0 || p.Shard != 0), "%s takes neither ttl nor shard", name),
+		refuseIf(database && p.Copies+len(p.Nodes) != 0, "%s cannot have copies: the connections of Redis clients need a leader", name),
+		refuseIf(database && (p.TTL != 0 || p.Shard != 0), "%s accepts neither ttl nor shard", name),
 		refuseIf(p.Watch || p.WatchAge != 0 || p.WatchBytes != 0, "watch needs one order of all changes, which engine crdt does not have"),
 		refuseIf(p.Shard == Split, `engine crdt keeps a keyspace on one shard, so shard cannot be "all"`),
 		refuseIf(p.External != "" || p.ExternalAbove != 0, "external needs engine disk, and engine is crdt"),

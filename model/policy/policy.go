@@ -113,7 +113,7 @@ func (p Policy) Complete(name string) (Policy, error) {
 	p.Engine = cmp.Or(p.Engine, Undeclared(name).Engine)
 	if _, ok := Database(name); ok {
 		if !p.Equal(Policy{Engine: Memory, Rate: p.Rate, ClientRate: p.ClientRate}) {
-			return p, invalid("%s takes only rate and client_rate, or regions: the setting redis.policies has the rest", name)
+			return p, invalid("%s accepts only rate and client_rate, or regions: the setting redis.policies has the rest", name)
 		}
 		return p, p.checkRanges()
 	}

@@ -88,7 +88,7 @@ func (s *Stream) Start(ctx context.Context, watch Watch) (newest, compacted int6
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.index.count >= watchersMax || h.index.bytes >= watchedBytesMax {
-		return newest, compacted, fmt.Errorf("%w: this node has %d watchers, whose keys take %d bytes", ErrTooMany, h.index.count, h.index.bytes)
+		return newest, compacted, fmt.Errorf("%w: this node has %d watchers, whose keys use %d bytes", ErrTooMany, h.index.count, h.index.bytes)
 	}
 	s.watchers[w.ID] = w
 	h.index.insert(w)

@@ -93,7 +93,7 @@ func (s *Set) CheckDeclaration(name string, p Policy) error {
 	case p.Durability == None && !s.database(n).db.InMemory():
 		return fmt.Errorf("durability none needs all keys in memory, and some are on disk only: turn overflow off first")
 	case old.Durability == None && s.database(n).db.Stats().UsedBytes > relogBytesMax:
-		return fmt.Errorf("durability changes from none only while the keys take at most %d MiB: export and import them", relogBytesMax>>20)
+		return fmt.Errorf("durability changes from none only while the keys use at most %d MiB: export and import them", relogBytesMax>>20)
 	}
 	return nil
 }

@@ -98,7 +98,7 @@ func (a *API) changesRequest(p *params) (r changes.Request, err error) {
 	case err != nil:
 		return r, invalidParam("match[]", err)
 	case len(sets) > 1:
-		return r, invalidParam("match[]", errors.New("a search takes one selector"))
+		return r, invalidParam("match[]", errors.New("a search accepts one selector"))
 	case len(sets) == 1:
 		r.Scope = sets[0]
 	}

@@ -165,7 +165,7 @@ func (v *Views) present(t times, slots *placement.Set) (present []*handle, _ err
 		case h.away && !v.has(h.Shard, t.Min, slots):
 			v.warn(errors.New(gap.Unconfirmed))
 		case v.detoured(h.Shard, t.Min):
-			v.warn(fmt.Errorf("shard %d is unavailable, and other shards take its samples: "+
+			v.warn(fmt.Errorf("shard %d is unavailable, and other shards receive its samples: "+
 				"this answer lacks those that only it has received since", h.Shard))
 			v.meet(gap.OfDetour(int(h.Shard), v.Map.Shard(h.Shard).Detour.Since))
 		case v.source.request.Partial, v.source.request.Further && (h.Shard != placement.First || h.away):

@@ -159,7 +159,7 @@ func (s *search) call(ctx context.Context, n *parser.Call, c scope) {
 		text := fmt.Sprintf("%s needs the label `le`, and the series of %s lack it.", function, input)
 		s.add(Finding{Kind: KindBuckets, Expr: n.String(), Text: text, edits: s.bucketEdits(operand), oneOf: true})
 	case strings.HasPrefix(name, "histogram_") && !slices.Contains(needBuckets, name):
-		s.other(n, name, " It takes only native histograms.")
+		s.other(n, name, " It accepts only native histograms.")
 	default:
 		s.other(n, name, "")
 	}

@@ -65,7 +65,7 @@ func refill(peer, tenant string, rest span) gap.Gap {
 		Tenant: tenant, Cause: gap.Refill, Source: peer, State: gap.Filling, Min: rest.Min, Max: rest.Max,
 		Text: "a gap is being copied from region " + peer,
 		Advice: fmt.Sprintf("Follow the copy with varve region status. If it cannot end, give it up with "+
-			"%s --cancel. If %s is gone for good, take it out of region.peers and reload.", copyCommand(peer, tenant), peer),
+			"%s --cancel. If %s is gone for good, remove it from region.peers and reload.", copyCommand(peer, tenant), peer),
 	}
 }
 
@@ -95,7 +95,7 @@ func (j *job) adviceCopy() string {
 }
 
 func adviceLink(peer string) string {
-	return "Check the link with varve region status. If " + peer + " is gone for good, take it out of region.peers and reload."
+	return "Check the link with varve region status. If " + peer + " is gone for good, remove it from region.peers and reload."
 }
 
 // lose returns nil once some lost gaps are stored. Only then may the state go from which they are known.

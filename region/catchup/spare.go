@@ -237,7 +237,7 @@ func (t *term) erasures() (all []gap.Gap) {
 		g := d.gap(d.times())
 		g.State = gap.Filling
 		g.Text = "a deletion has arrived late, and the samples that were written after it are being put back"
-		g.Advice = "Check with varve region status that all regions are up. If one is gone for good, take it out of region.peers and reload."
+		g.Advice = "Check with varve region status that all regions are up. If one is gone for good, remove it from region.peers and reload."
 		if len(all) == 0 || all[len(all)-1].Tenant != g.Tenant {
 			all = append(all, g)
 		}

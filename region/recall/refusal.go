@@ -114,7 +114,7 @@ func (p *progress) waitText(awaited []string) string {
 		folder = "a new data folder"
 	}
 	return "this region has " + folder + ", and waits for " + strings.Join(awaited, ", ") + " to say which keyspaces it has shared: " +
-		"restore the link, declare the keyspaces that you need now, or take a lost region out of region.peers"
+		"restore the link, declare the keyspaces that you need now, or remove a lost region from region.peers"
 }
 
 func (o owed) text(name string) string {

@@ -75,7 +75,7 @@ func (s *Service) Overrule(request *fasthttp.RequestCtx) (any, *door.Refusal) {
 func (s *Sharing) overrule(own string, peers []string, writer, class string) ([]string, error) {
 	ledger := s.ledger(class)
 	if writer == own || slices.Contains(peers, writer) {
-		return nil, fmt.Errorf("%w: %s is not removed: change region.tenants there, or take it out of region.peers", errNotOverruled, writer)
+		return nil, fmt.Errorf("%w: %s is not removed: change region.tenants there, or remove it from region.peers", errNotOverruled, writer)
 	}
 	if !ledger.Has(writer) {
 		return nil, fmt.Errorf("%w: the tenant has no samples of %.100q here: varve region status has the command", errNotOverruled, writer)

@@ -182,7 +182,7 @@ func (p Parser) Group(namespace string, content []byte) (Group, error) {
 	}
 	shared := len(decoded.Rules) * pairBytes(decoded.Labels)
 	if shared > sharedBytesMax {
-		return Group{}, fmt.Errorf("the group's labels take %d bytes in all its rules, more than the %d that are accepted", shared, sharedBytesMax)
+		return Group{}, fmt.Errorf("the group's labels use %d bytes in all its rules, more than the %d that are accepted", shared, sharedBytesMax)
 	}
 	// Only whole files can be validated. Positions in this file would mislead the sender.
 	file, err := Encode(map[string][]Written{"groups": {decoded}})

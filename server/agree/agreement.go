@@ -185,7 +185,7 @@ func (a *Agreement) Run(ctx context.Context) error {
 		own := a.own
 		a.mu.Unlock()
 		if err := a.propose(own); err != nil && ctx.Err() == nil {
-			a.o.Log.Warn("the cluster did not take the settings that all nodes have; the attempt is repeated", "error", err)
+			a.o.Log.Warn("the cluster did not accept the settings that all nodes have; the attempt is repeated", "error", err)
 		}
 		_ = a.Obey() // it publishes its failure
 		a.tell()
@@ -214,7 +214,7 @@ func (a *Agreement) propose(own config.Config) error {
 		before, ok := taken[name]
 		return ok && before == value
 	})
-	a.o.Log.Info("the cluster takes settings that all nodes have", "settings", next)
+	a.o.Log.Info("the cluster adopts settings that all nodes have", "settings", next)
 	return nil
 }
 
@@ -236,7 +236,7 @@ func (a *Agreement) tell() {
 		switch {
 		case slices.Contains(a.told, line):
 		case d.Unanimous():
-			a.o.Log.Info("the cluster takes a setting once all nodes are up and have it", "setting", d.Setting, "values", d.String())
+			a.o.Log.Info("the cluster adopts a setting once all nodes are up and have it", "setting", d.Setting, "values", d.String())
 		default:
 			a.o.Log.Warn("nodes have different settings", "setting", d.Setting, "values", d.String())
 		}

@@ -25,7 +25,7 @@ func (b *Blobs) settings() []Setting {
 			value: boolValue{&b.S3.Insecure}},
 		{Name: "kv.s3.path-style", Default: "false", Help: "Put the bucket into the path, not into the host name.",
 			value: boolValue{&b.S3.PathStyle}},
-		{Name: "kv.s3.timeout", Default: "1m", Help: "Longest wait for the S3 server to take or send more bytes. A request is sent up to eight times.",
+		{Name: "kv.s3.timeout", Default: "1m", Help: "Longest wait for the S3 server to accept or send more bytes. A request is sent up to eight times.",
 			value: durationValue{&b.Timeout}},
 		{Name: "kv.s3.keep-deleted", Default: "1h", Help: "Time for which the object of a deleted or replaced value stays. Downloads at other nodes and restored backups rely on it.",
 			value: durationValue{&b.KeepObjects}},

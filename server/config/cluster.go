@@ -78,9 +78,9 @@ func (c *Cluster) settings() []Setting {
 		{Name: "cluster.grow", Default: GrowManual, value: choiceValue{&c.Grow, []string{GrowManual, GrowAuto}},
 			Help: "With auto, the cluster forms a new shard as soon as three spares for it are there."},
 		{Name: "cluster.detour-after", Default: "30s", value: durationValue{&c.DetourAfter},
-			Help: "How long a shard may take no samples until the other shards take them in its place; 0: never."},
+			Help: "How long a shard may accept no samples until the other shards receive them in its place; 0: never."},
 		{Name: "cluster.replace-after", Default: "30m", value: durationValue{&c.ReplaceAfter},
-			Help: "How long a node may be down until a spare takes its place; 0: never."},
+			Help: "How long a node may be down until a spare replaces it; 0: never."},
 	}
 }
 

@@ -37,7 +37,7 @@ func (h *HTTP) settings() []Setting {
 			value: durationValue{&h.ReadTimeout}},
 		{Name: "http.min-body-rate", Default: "1KiB", Help: "How long a body of a known size may take to arrive: 30 s plus its size at this many bytes per second, at most http.read-timeout. 0 leaves it to http.read-timeout.",
 			value: sizeValue{&h.BodyRateMin}},
-		{Name: "http.write-timeout", Default: "10m", Help: "Time for a client to take a response.",
+		{Name: "http.write-timeout", Default: "10m", Help: "Time for a client to receive a response.",
 			value: durationValue{&h.WriteTimeout}},
 		{Name: "http.idle-timeout", Default: "2m", Help: "Time after which a connection without requests is closed.",
 			value: durationValue{&h.IdleTimeout}},

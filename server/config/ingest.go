@@ -31,7 +31,7 @@ func (i *Ingest) settings() []Setting {
 			value: sizeValue{&i.DecodedBytesMax}},
 		{Name: "ingest.max-line-bytes", Default: "16MiB", Help: "Size of a line of Influx's protocol, text or JSON lines, which are read piece by piece: their bodies may be of any size.",
 			value: sizeValue{&i.LineBytesMax}},
-		{Name: "ingest.max-in-flight-bytes", Default: "auto", Help: "Bytes that all write requests together may take while they are served; others wait. auto is a sixteenth of the memory.",
+		{Name: "ingest.max-in-flight-bytes", Default: "auto", Help: "Bytes that all write requests together may use while they are served; others wait. auto is a sixteenth of the memory.",
 			value: autoSizeValue{&i.InFlightBytesMax}},
 		{Name: "ingest.max-waiting", Default: "1024", Help: "Write requests that wait for their turn; more get 503, and senders retry them.",
 			value: countValue{&i.WaitingMax}},

@@ -123,7 +123,7 @@ func ParsePrometheus(args []string) (*Prometheus, error) {
 			return nil, fmt.Errorf("unexpected argument %q: flags are written as --name=value", args[i])
 		case slices.Contains(prometheusSwitches, positive):
 			if hasValue {
-				return nil, fmt.Errorf("--%s takes no value: write --%s or --no-%[2]s", name, positive)
+				return nil, fmt.Errorf("--%s accepts no value: write --%s or --no-%[2]s", name, positive)
 			}
 			value = strconv.FormatBool(name == positive)
 			name = positive
@@ -161,7 +161,7 @@ func (p *Prometheus) take(name, value string, at Omission) error {
 	at.Name = "--" + name
 	if setting := prometheusSettings[name]; setting != "" {
 		if _, twice := p.settings[setting]; twice {
-			return fmt.Errorf("--%s is given twice, and Varve takes one value", name)
+			return fmt.Errorf("--%s is given twice, and Varve accepts one value", name)
 		}
 		p.settings[setting] = placed{value, at}
 		return nil

@@ -82,7 +82,7 @@ func TestPrometheusRefusals(t *testing.T) {
 		{line: "--storage.memory=1GiB", want: "set the variable VARVE_STORAGE_MEMORY"},
 		{line: "--web.listen-address=:1 --web.listen-address=:2", want: "given twice"},
 		{line: "--config.file --agent", want: "needs a value"},
-		{line: "--web.enable-admin-api=false", want: "takes no value"},
+		{line: "--web.enable-admin-api=false", want: "accepts no value"},
 		{line: "--log.level=info --storage.tsdb.retention.time=long", want: `command line:2: --storage.tsdb.retention.time: "long" is not`},
 		{file: "storage:\n  tsdb:\n    retention: {time: long}", want: `prometheus.yml:3: storage.tsdb.retention.time: "long" is not`},
 		{file: "storage: {tsdb: {retention: {tme: 1y}}}", want: "retention.tme: unknown field"},

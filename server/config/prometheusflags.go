@@ -51,5 +51,5 @@ func PrometheusAdvice(args []string) string {
 	if len(lines) == 0 {
 		return ""
 	}
-	return "\nThese flags are Prometheus's:" + strings.Join(slices.Compact(lines), "") + "\nvarve prometheus takes them as they are."
+	return "\nThese flags are Prometheus's:" + strings.Join(slices.Compact(lines), "") + "\nvarve prometheus accepts them as they are."
 }

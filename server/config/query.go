@@ -26,7 +26,7 @@ type Query struct {
 
 func (q *Query) settings() []Setting {
 	return []Setting{
-		{Name: "query.max-samples", Default: "auto", Help: "Samples that one query may hold in memory, and steps of a subquery. Its intermediate results may take three times as much again (at least 16 MiB), within the memory that all requests share. auto is what a quarter of the memory holds, at most 50 million.",
+		{Name: "query.max-samples", Default: "auto", Help: "Samples that one query may hold in memory, and steps of a subquery. Its intermediate results may use three times as much again (at least 16 MiB), within the memory that all requests share. auto is what a quarter of the memory holds, at most 50 million.",
 			value: autoCountValue{&q.SamplesMax}},
 		{Name: "query.max-series", Default: "5000000", Help: "Series that one selector of a query may read; 0 sets no bound.",
 			value: countValue{&q.SeriesMax}},
@@ -44,7 +44,7 @@ func (q *Query) settings() []Setting {
 			value: coarsestValue{&q.Coarsest}},
 		{Name: "query.max-bytes", Default: "4GiB", Help: "Bytes of chunks that one query may decode; 0 sets no bound.",
 			value: sizeValue{&q.BytesMax}},
-		{Name: "query.cache-bytes", Default: "auto", Help: "Memory for results of range queries, so that a refresh computes only what is new; 0 keeps none, and what is kept takes 32MiB at least. auto is a thirty-second of the memory, at most 512MiB.",
+		{Name: "query.cache-bytes", Default: "auto", Help: "Memory for results of range queries, so that a refresh computes only what is new; 0 keeps none, and what is kept uses 32MiB at least. auto is a thirty-second of the memory, at most 512MiB.",
 			value: autoSizeValue{&q.CacheBytes}},
 		{Name: "query.max-points", Default: "11000", Help: "Steps that one range query may have.",
 			value: countValue{&q.PointsMax}},

@@ -61,7 +61,7 @@ func (r *Retention) settings() []Setting {
 	return []Setting{
 		{Name: "retention.time", Default: "90d", Live: true, Help: "Retention of series that match no policy; 0 keeps them for ever.",
 			value: durationValue{&r.Time}},
-		{Name: "retention.size", Default: "0", Live: true, Help: "Space that all partitions together may take; the oldest are dropped above it. 0 sets no bound.",
+		{Name: "retention.size", Default: "0", Live: true, Help: "Space that all partitions together may use; the oldest are dropped above it. 0 sets no bound.",
 			value: sizeValue{&r.Size}},
 		{Name: "retention.min-time", Default: "0", Live: true, Help: "Age up to which nothing is dropped for retention.size.",
 			value: durationValue{&r.TimeMin}},

@@ -58,7 +58,7 @@ func (s *Storage) settings() []Setting {
 			value: durationValue{&s.EpochAge}},
 		{Name: "storage.future-bound", Default: "10m", Help: "How far ahead of this machine's clock a sample may be; later ones are refused.",
 			value: durationValue{&s.FutureBound}},
-		{Name: "storage.month-copies", Default: "true", Live: true, Help: "Keep a merged copy of days with few samples a series, for faster queries over months. It takes up to as much disk space as those days. There are no copies while retention.size is set.",
+		{Name: "storage.month-copies", Default: "true", Live: true, Help: "Keep a merged copy of days with few samples a series, for faster queries over months. It uses up to as much disk space as those days. There are no copies while retention.size is set.",
 			value: boolValue{&s.MonthCopies}},
 		{Name: "storage.scrub-rate", Default: "10MiB", Help: "Bytes per second that the scrubber reads while it checks the store for damage; 0: no limit.",
 			value: sizeValue{&s.ScrubRate}},

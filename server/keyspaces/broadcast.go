@@ -62,7 +62,7 @@ func (c *clusterPort) broadcast(ctx context.Context, t *Term, running *sync.Wait
 				running.Go(func() { c.sendMessages(ctx, shard.Number, q) })
 			}
 			if q.push(batch) {
-				c.service.options.Log.Warn("messages of Redis clients are dropped, because a shard does not take them", "shard", shard.Number)
+				c.service.options.Log.Warn("messages of Redis clients are dropped, because a shard does not accept them", "shard", shard.Number)
 			}
 		}
 	}

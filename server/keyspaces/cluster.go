@@ -122,7 +122,7 @@ func (c *clusterPort) serveClient(ctx context.Context, conn net.Conn) {
 		return err != nil, err
 	})
 	if errors.Is(err, lead.ErrNoDoor) {
-		err = errors.New("the master of this shard takes no clients: redis.cluster-listen has to be set on all nodes")
+		err = errors.New("the master of this shard accepts no clients: redis.cluster-listen has to be set on all nodes")
 	}
 	if err != nil && ctx.Err() == nil {
 		refuse(conn, "CLUSTERDOWN "+err.Error())

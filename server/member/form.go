@@ -87,7 +87,7 @@ func (m *Member) Chartered(store kv.Store, own config.Config) (config.Config, er
 		own = own.Obey(*s.Common)
 	}
 	if own, err = own.Share(s.Shared); err != nil {
-		return own, fmt.Errorf("take the cluster's settings for keys: %w", err)
+		return own, fmt.Errorf("adopt the cluster's settings for keys: %w", err)
 	}
 	if err := WriteBeginning(store, s.Began); err != nil {
 		return own, err

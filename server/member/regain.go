@@ -63,7 +63,7 @@ func (m *Member) regain(ctx context.Context) error {
 		return unasked || len(s.Nodes) > 0 && m.hasAllOf(ctx, s.Number), nil
 	})
 	if newest := m.shards.Newest(); newest.Revision > logged.Revision {
-		m.options.Log.Info("shard 1 takes a newer map from another shard", "revision", newest.Revision, "own_revision", logged.Revision)
+		m.options.Log.Info("shard 1 adopts a newer map from another shard", "revision", newest.Revision, "own_revision", logged.Revision)
 		return m.shards.Regain(ctx)
 	}
 	if m.shards.regaining.IsZero() {

@@ -373,10 +373,10 @@ func (r Restore) nextSteps(report backup.Report) string {
 	}
 	if r.Shard > uint16(placement.First) {
 		return fmt.Sprintf("The folder has shard %d, for export: varve serve --read-only --storage.path=%s\n"+
-			"No cluster takes it. To bring the shard back, run varve cluster restore --shard=%[1]d.\n", r.Shard, r.Path)
+			"No cluster accepts it. To bring the shard back, run varve cluster restore --shard=%[1]d.\n", r.Shard, r.Path)
 	}
 	return fmt.Sprintf(`The folder has shard 1 of %d. Queries and writes are refused until all shards are there.
-If the other shards still run, leave them and their folders alone, and take only step 1.
+If the other shards still run, leave them and their folders alone, and follow only step 1.
 Shard 1 lacks what it got since the backup, also the history and the keys that other shards have moved to it.
 All policies of keyspaces, such as a ttl, return to the backup: declare later ones again.
   1. Start this node with --cluster.join, and the other nodes of shard 1 with empty folders.

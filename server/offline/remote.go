@@ -67,7 +67,7 @@ func (b Backup) borrowSnapshot(ctx context.Context) (taken snapshot, err error) 
 		err = reply.check(config.LentPrefix)
 	}
 	if err != nil {
-		return taken, fmt.Errorf("take a snapshot: %w", err)
+		return taken, fmt.Errorf("make a snapshot: %w", err)
 	}
 	loan := loansRoute + "/" + url.PathEscape(reply.Name)
 	renewing, stop := context.WithCancel(ctx)
@@ -122,7 +122,7 @@ func (b Backup) snapshotOfOlderServer(ctx context.Context) (taken snapshot, err 
 		err = reply.check("")
 	}
 	if err != nil {
-		return taken, fmt.Errorf("take a snapshot: %w (an older server needs web.enable-admin-api for it)", err)
+		return taken, fmt.Errorf("make a snapshot: %w (an older server needs web.enable-admin-api for it)", err)
 	}
 	taken = reply.snapshot
 	taken.dir = filepath.Join(b.Path, config.SnapshotFolder, reply.Name)

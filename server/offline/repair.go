@@ -83,7 +83,7 @@ func (r Repair) Run(ctx context.Context) (err error) {
 	}
 	report := repairReport{Lost: []tsdb.Loss{}, Log: []tsdb.LogLoss{}, Rows: []rowLoss{}}
 	gone := false
-	fmt.Fprintf(r.Progress, "\rrepairing, which takes up to %s of disk ", terminal.Bytes(uint64(old.Needs())))
+	fmt.Fprintf(r.Progress, "\rrepairing, which uses up to %s of disk ", terminal.Bytes(uint64(old.Needs())))
 	err = old.Build(ctx, func(store *pebblekv.Store) error {
 		if _, err := keyspaces.CopyTail(store, filepath.Join(r.Path, config.StoreFolder)); err != nil {
 			return err

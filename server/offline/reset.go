@@ -94,6 +94,6 @@ func Age(c Copy, now time.Time) string {
 	if c.Complete.IsZero() {
 		return "it is not known how old its data is"
 	}
-	return fmt.Sprintf("its data was complete at %s, %s ago; what the cluster took later may be missing",
+	return fmt.Sprintf("its data was complete at %s, %s ago; what the cluster accepted later may be missing",
 		c.Complete.Format("2006-01-02 15:04:05"), now.Sub(c.Complete).Round(time.Second))
 }

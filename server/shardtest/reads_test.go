@@ -159,7 +159,7 @@ func TestReadsWithoutAShard(t *testing.T) {
 			return next.Switch(next.Shard(2).Slots, 1, placement.Unbounded)
 		})
 		f.contains("before the detour", f.get(1, old), "503 ")
-		f.contains("after the detour", f.get(1, instant("count(c_total)", r.at(19))), "200 ", "other shards take its samples")
+		f.contains("after the detour", f.get(1, instant("count(c_total)", r.at(19))), "200 ", "other shards receive its samples")
 	})
 }
 

@@ -50,7 +50,7 @@ var differences = []difference{
 		"They are resolved after two intervals, or at the next start. The resolution is repeated for 15 minutes.",
 		"The receiver learns of the end without waiting for the expiry."},
 	// lastGoodLoader
-	{"a reload with a broken rule file", "It fails, and no rule changes.", "It fails, but the configuration and the other rule files take effect.",
+	{"a reload with a broken rule file", "It fails, and no rule changes.", "It fails, but the configuration and the other rule files apply.",
 		"One team's mistake must not hold up the rules of the others."},
 	{"a reload changes an external label", "`$externalLabels` changes only in groups that were edited too.", "It changes in all groups.",
 		"Otherwise a group's alerts would depend on when it was last edited."},

@@ -31,7 +31,7 @@ func (r Reach) Warning() string {
 		}
 		return open
 	}
-	return fmt.Sprintf("only windows are left at a border of the range, and they cannot be cut: the deletion takes whole windows, from %s to %s",
+	return fmt.Sprintf("only windows are left at a border of the range, and they cannot be cut: the deletion removes whole windows, from %s to %s",
 		text(r.Min, "the beginning"), text(r.Max, "the end"))
 }
 

@@ -90,7 +90,7 @@ func (o *Overview) Serve(request *fasthttp.RequestCtx) (any, *door.Refusal) {
 	case "disk":
 		return map[string]any{only: o.disk(ctx)}, nil
 	}
-	return nil, door.Refuse(fasthttp.StatusBadRequest, "bad_data", "only takes writes or disk")
+	return nil, door.Refuse(fasthttp.StatusBadRequest, "bad_data", "only accepts writes or disk")
 }
 
 // value evaluates an expression in which $ stands for the labels of some nodes' own series.
@@ -206,7 +206,7 @@ func (d Disk) foresee(t diskTrend) Disk {
 		return d.says("fills", "At the rate of the last hours, the disk is full in "+inDays(d.Days)+".")
 	}
 	if t.samples == nil {
-		return d.says("unknown", fmt.Sprintf("When the disk will be full is not known yet. That takes a whole partition of samples (%s).",
+		return d.says("unknown", fmt.Sprintf("When the disk will be full is not known yet. That needs a whole partition of samples (%s).",
 			model.Duration(t.width)))
 	}
 	caveat := ""

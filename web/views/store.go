@@ -94,7 +94,7 @@ func (s *Store) Put(ctx context.Context, e Edit, v View) (View, error) {
 			return err
 		}
 		if len(value) > BytesMax { // JSON's escapes may have made it larger than the request
-			return fmt.Errorf("%w: it takes more than %d KiB", ErrInvalid, BytesMax>>10)
+			return fmt.Errorf("%w: it uses more than %d KiB", ErrInvalid, BytesMax>>10)
 		}
 		if v.Name != e.Name {
 			batch.Delete(rowKey(e.Tenant, e.Name))

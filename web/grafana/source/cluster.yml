@@ -15,7 +15,7 @@ stats:
     queries:
       - ['', 'max(varve_cluster_members{$i,state="down"})']
   - title: Logs without a leader
-    about: Such a log takes no writes. Without a majority the nodes cannot store this metric either, so scrape them from outside.
+    about: Such a log accepts no writes. Without a majority the nodes cannot store this metric either, so scrape them from outside.
     alarm: true
     queries:
       - ['', 'max(varve_cluster_leaderless_groups{$i})']
@@ -43,7 +43,7 @@ rows:
         queries:
           - ['{{state}}', 'max by (state) (varve_cluster_members{$i})']
       - title: Leaders
-        about: Logs of which each node is the leader. A log without a leader takes no writes.
+        about: Logs of which each node is the leader. A log without a leader accepts no writes.
         queries:
           - ['{{instance}}', 'sum by (instance) (varve_log_leader{$i})']
           - ['logs without a leader', 'max(varve_cluster_leaderless_groups{$i})']

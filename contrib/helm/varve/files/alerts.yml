@@ -123,7 +123,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Scrapes are lost because storage does not take them
+          summary: Scrapes are lost because storage does not accept them
           action: The log says why, mostly a full disk or a limit.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-full'
       - alert: VarveScrapeJobFails
@@ -147,7 +147,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A partition could not be sealed
-          action: The log names it and the cause. It stays readable, takes more space, and is tried again after an hour.
+          action: The log names it and the cause. It stays readable, uses more space, and is tried again after an hour.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=background-work-fails'
       - alert: VarveSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(varve_kv_fsync_seconds_bucket[5m]))) > 0.2
@@ -155,7 +155,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: One fsync in a hundred takes more than 200 ms, and every write waits for it
-          action: Find what else uses the disk, or take a faster one; `storage.sync=interval:100ms` trades the last interval for speed.
+          action: Find what else uses the disk, or use a faster one; `storage.sync=interval:100ms` trades the last interval for speed.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-slow'
       - alert: VarveStoreFails
         expr: increase(varve_kv_background_errors_total[1h]) > 0
@@ -252,7 +252,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: A replica of an HA pair sends old samples, so it could not take over
+          summary: A replica of an HA pair sends old samples, so it could not replace the other replica
           action: "`/api/v1/status/ha` names the replica. Look at its remote write queue and its clock."
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=an-ha-pair-has-a-fault'
       - alert: VarveHASendersDiffer
@@ -284,8 +284,8 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The copy of Prometheus's history cannot go on
-          action: Remove the cause that `/api/v1/status/takeover` names; the copy then resumes by itself.
+          summary: The takeover of Prometheus's history cannot go on
+          action: Remove the cause that `/api/v1/status/takeover` names; the takeover then resumes by itself.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-takeover-waits'
       - alert: VarveTakeoverLostData
         expr: varve_takeover_losses > 0
@@ -301,7 +301,7 @@ groups:
         for: 15m
         labels: {severity: critical}
         annotations:
-          summary: A receiver does not take notifications
+          summary: A receiver does not accept notifications
           action: The log names the receiver and its response. Route this alert to a second receiver.
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/ALERTS&section=an-alert-does-not-arrive'
       - alert: VarveAlertsNotDelivered
@@ -342,7 +342,7 @@ groups:
         expr: max by (instance, group) (varve_log_failed) > 0
         labels: {severity: critical}
         annotations:
-          summary: A node has stopped to take what the others store, because it could not apply an entry as they did
+          summary: A node no longer stores what the others store, because it could not apply an entry as they did
           action: The log names the cause. Stop the node, move its data folder away, and start it with an empty one, so that it copies that of another node.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveNodesDiffer
@@ -465,7 +465,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The other shards take the new samples of a shard
+          summary: The other shards receive the new samples of a shard
           action: Give the shard a majority and disk space. Its slots return once it has been sound for five minutes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/SHARD-FAILURES&section=detours'
       - alert: VarveMoveStalled
@@ -494,7 +494,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: A node is down or drained, and no spare can take its place
+          summary: A node is down or drained, and no spare can replace it
           action: Start the node, or a spare; `varve cluster status` says for what a replacement waits.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-move-or-a-replacement-waits'
       - alert: VarveShardInOneZone
