@@ -149,25 +149,29 @@ func rounding(mode value.Rounding) function {
 	}
 }
 
-// floating computes in doubles; an argument below least fails with code.
-func floating(compute func(float64) float64, least float64, code int32) function {
+// floating computes in doubles or in decimals; an argument below least fails with code.
+func floating(compute func(float64) float64, decimal func(value.Value) value.Value, least float64, code int32) function {
 	return numeric(func(args []value.Value) (value.Value, error) {
 		if value.Float(args[0]) < least {
 			return refuse(code, "a positive number", args[0])
 		}
-		return floatResult(compute(value.Float(args[0])), args)
+		return floatResult(compute(value.Float(args[0])), args, func() value.Value { return decimal(args[0]) })
 	})
 }
 
-// floatResult is a decimal if an argument is one, though with the precision of a double.
-func floatResult(f float64, args []value.Value) (value.Value, error) {
+// floatResult is a decimal if an argument is one. Then f, the result in doubles, decides only the special cases.
+func floatResult(f float64, args []value.Value, decimal func() value.Value) (value.Value, error) {
 	if !slices.ContainsFunc(args, isDecimal) {
 		return value.Double(f), nil
 	}
 	if slices.ContainsFunc(args, beyondDoubles) || math.IsInf(f, 0) && value.Rat(args[0]) != nil {
 		return value.Missing, failure(value.NotImplemented, "decimals beyond the range of doubles are not supported here")
 	}
-	return value.ToDecimal(value.Double(f)), nil
+	special := func(v value.Value) bool { return value.Rat(v) == nil }
+	if slices.ContainsFunc(args, special) || !value.Truthy(args[0]) {
+		return value.ToDecimal(value.Double(f)), nil
+	}
+	return decimal(), nil
 }
 
 func isDecimal(v value.Value) bool { return v.Type == value.TypeDecimal }
@@ -212,7 +216,7 @@ func logarithm(args []value.Value) (value.Value, error) {
 	if x <= 0 || base <= 0 || base == 1 {
 		return value.Missing, failure(28758, "takes a positive number and a positive base other than 1")
 	}
-	return floatResult(math.Log(x)/math.Log(base), args)
+	return floatResult(math.Log(x)/math.Log(base), args, func() value.Value { return value.DecimalLog(args[0], args[1]) })
 }
 
 func power(args []value.Value) (value.Value, error) {
@@ -222,7 +226,7 @@ func power(args []value.Value) (value.Value, error) {
 	}
 	result := raise(base, exponent)
 	if !value.IsInt(args[0]) || !value.IsInt(args[1]) || math.Abs(result) > 0x1p63 || exponent < 0 && math.Abs(base) != 1 {
-		return floatResult(result, args)
+		return floatResult(result, args, func() value.Value { return value.DecimalPow(args[0], args[1]) })
 	}
 	x, _ := value.Integer(args[0])
 	y, _ := value.Integer(args[1])

@@ -173,10 +173,7 @@ func (d decimal) over(o decimal) decimal {
 		// One more digit keeps an inexact quotient from looking like a tie.
 		return decimal{digits.Add(digits.Mul(digits, ten), big.NewInt(int64(digits.Sign()))), exponent - 1}
 	}
-	for ; exponent < ideal && rest.Rem(digits, ten).Sign() == 0; exponent++ {
-		digits.Quo(digits, ten)
-	}
-	return decimal{digits, exponent}
+	return decimal{digits, exponent}.trimmed(ideal)
 }
 
 // scaled returns the digits of d for a smaller exponent.
