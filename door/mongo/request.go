@@ -69,6 +69,7 @@ func (r *request) run(ctx context.Context) error {
 	}
 	if r.step != nil {
 		defer r.pinSession()()
+		defer r.connection.endWrite() // the start of a transaction may wait too
 	} else if r.command.traits&writes != 0 {
 		r.connection.write.replies = !r.NoReply
 		defer r.connection.endWrite()

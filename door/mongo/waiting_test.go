@@ -74,3 +74,20 @@ func TestTransactionOutlivesItsConnection(t *testing.T) {
 	second.step(addOne+"@b1+}", "another open transaction", transient)
 	second.step("{COMMIT,@a1}", "'ok':1")
 }
+
+func TestRetriedBatchJobReservesItsCollection(t *testing.T) {
+	s := start(t, Options{})
+	job, other := s.dial(), s.dial()
+	job.want(object("insert", "c", "documents", numbered(50, 0)), "'n':50")
+	const all = "{'update':'c','updates':[{'q':{},'u':{'$inc':{'n':1}},'multi':true}],"
+	for _, run := range []string{"1", "2", "3"} {
+		job.step("{'find':'c',@a"+run+"+}", "'ok':1")
+		other.want("{'update':'c','updates':[{'q':{'_id':4"+run+"},'u':{'n':1}}]}", "'n':1")
+		job.step(all+"@a"+run+"}", "WriteConflict", transient)
+	}
+	job.step("{'find':'c','comment':'"+strings.Repeat("x", smallBytes)+"',@a4+}", "'ok':1")
+	other.step(addOne+"@b1+}", "has reserved test.c", transient)
+	job.step(all+"@a4}", "'n':50")
+	job.step("{COMMIT,@a4}", "'ok':1")
+	expect(t, "the memory is back", s.parked.TryAcquire(parkedBytesMax), true)
+}

@@ -41,8 +41,12 @@ type claim struct {
 type claims struct {
 	some atomic.Bool // spares plain writes the lookup
 
-	mu    sync.Mutex
-	byKey map[claimKey]claim
+	escalating sync.Mutex // is held while a Transaction reserves areas; it comes before mu
+
+	mu        sync.Mutex
+	byKey     map[claimKey]claim
+	areas     map[*Transaction][]area // in which each has claimed rows
+	restUntil time.Time               // no Transaction reserves areas before
 }
 
 // claimant is what a Transaction knows of its claims.
@@ -51,6 +55,15 @@ type claimant struct {
 	keep  atomic.Int64  // nanoseconds after began at which the claims lapse
 	freed chan struct{} // is closed under claims.mu
 	keys  []claimKey    // belong to claims.mu
+
+	keepReserved atomic.Int64 // as keep, for reservations
+	escalated    bool         // it has reserved areas
+}
+
+func (c *claims) count(t *Transaction) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(t.claimant.keys)
 }
 
 func (c *claims) find(key claimKey) claim {
@@ -64,7 +77,8 @@ func (c *claims) swap(key claimKey, old, next claim) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	owner := &next.owner.claimant
-	if now, taken := c.byKey[key]; taken && now != old || sleep.Ended(owner.freed) {
+	now, taken := c.byKey[key]
+	if taken && now != old || sleep.Ended(owner.freed) {
 		return false
 	}
 	if c.byKey == nil {
@@ -72,7 +86,9 @@ func (c *claims) swap(key claimKey, old, next claim) bool {
 		c.some.Store(true)
 	}
 	c.byKey[key] = next
-	owner.keys = append(owner.keys, key)
+	if now.owner != next.owner {
+		owner.keys = append(owner.keys, key)
+	}
 	return true
 }
 
@@ -89,6 +105,11 @@ func (c *claims) free(t *Transaction) {
 		c.byKey = nil
 		c.some.Store(false)
 	}
+	if t.claimant.escalated {
+		now := t.store.options.Now()
+		c.restUntil = now.Add(min(now.Sub(t.claimant.began), restMax))
+	}
+	delete(c.areas, t)
 	t.claimant.keys = nil
 	close(t.claimant.freed)
 }
@@ -101,7 +122,7 @@ func (c claim) holds() bool {
 	}
 	s := t.store
 	age := s.options.Now().Sub(t.claimant.began)
-	if age >= time.Duration(t.claimant.keep.Load()) || c.reserved && age >= reservationTime {
+	if age >= time.Duration(t.claimant.keep.Load()) || c.reserved && age >= time.Duration(t.claimant.keepReserved.Load()) {
 		return false
 	}
 	if t.fence != nil && (!s.rows.Leads() || s.rows.Replicated().Fence() != t.fence) {
@@ -128,12 +149,12 @@ func (w *Writer) contends() bool {
 	return w.role.claimsFor != nil || w.role.plain && w.store.claims.some.Load()
 }
 
-func (w *Writer) claimDocument(id []byte) error {
+func (w *Writer) claimDocument(id []byte, adds bool) error {
 	if !w.contends() {
 		return nil
 	}
 	w.scratch.key = append(append(w.scratch.key[:0], rowKey(w.id, kindDocument)...), id...)
-	return w.claim(w.scratch.key)
+	return w.claim(w.scratch.key, adds)
 }
 
 // claimEntries claims the unique keys that an edit adds. One that it removes needs no claim: it is
@@ -144,7 +165,7 @@ func (w *Writer) claimEntries(e *indexEdit, x *index, id []byte) error {
 	}
 	for _, entry := range e.added {
 		w.scratch.key, _ = x.appendRow(append(w.scratch.key[:0], e.prefix...), entry, id)
-		if err := w.claim(w.scratch.key); err != nil {
+		if err := w.claim(w.scratch.key, true); err != nil {
 			return err
 		}
 	}
@@ -160,32 +181,57 @@ func (w *Writer) claimDuplicate(key []byte) error {
 	if _, err := w.store.rows.Rows().Get(key); errors.Is(err, kv.ErrNotFound) && !w.store.claims.find(xxh3.Hash128(key)).holds() {
 		return nil // it was only removed
 	}
-	return w.claim(key)
+	return w.claim(key, true)
 }
 
 // claim returns nil if the Writer may write a row. An error aborts its Transaction.
-func (w *Writer) claim(key []byte) (err error) {
-	t, hash := w.role.claimsFor, xxh3.Hash128(key)
-	switch found := w.store.claims.find(hash); {
-	case t == nil && found.holds():
-		return claimedError{found}
-	case t == nil, found == claim{owner: t}:
+func (w *Writer) claim(key []byte, adds bool) error {
+	a := area{collection: w.id, adds: adds}
+	if t := w.role.claimsFor; t != nil {
+		err := w.takeClaim(t, a, key)
+		if err != nil {
+			t.Abort(err)
+		}
+		return err
+	}
+	for _, hash := range [...]claimKey{xxh3.Hash128(key), a.key()} {
+		if found := w.store.claims.find(hash); found.holds() {
+			return claimedError{found}
+		}
+	}
+	return nil
+}
+
+func (w *Writer) takeClaim(t *Transaction, a area, key []byte) error {
+	all, hash := &w.store.claims, xxh3.Hash128(key)
+	found := all.find(hash)
+	if found == (claim{owner: t}) {
 		return nil
-	case found.owner != t && !found.yields && found.holds(), !w.store.claims.swap(hash, found, claim{owner: t}):
-		t.lost.last = w.now // the next run keeps the reservations
-		err = conflict("another open transaction has written the same document or unique value of %s", w.name)
-	default:
-		w.tally.claimed++
-		err = t.checkUnchanged(w.collection, key)
 	}
-	if err != nil {
-		t.Abort(err)
+	if all.enter(t, a) {
+		if whole := all.find(a.key()); whole.owner != t && whole.holds() {
+			t.recordDefeat(a, whole.owner)
+			return conflict("another transaction has reserved %s after repeated conflicts", w.name)
+		}
 	}
-	return err
+	for {
+		yields := found.owner == t || found.yields || found.reserved && t.claimant.escalated
+		if !yields && found.holds() || sleep.Ended(t.claimant.freed) {
+			t.recordDefeat(a, found.owner)
+			return conflict("another open transaction has written the same document or unique value of %s", w.name)
+		}
+		if all.swap(hash, found, claim{owner: t}) {
+			break
+		}
+		found = all.find(hash)
+	}
+	w.tally.claimed++
+	t.renewReservations(w.now)
+	return t.checkUnchanged(w.name, a, key)
 }
 
 // checkUnchanged compares a row of the snapshot with the present one. No such row is empty.
-func (t *Transaction) checkUnchanged(c *collection, key []byte) error {
+func (t *Transaction) checkUnchanged(name string, a area, key []byte) error {
 	then, err := t.snapshot.Get(key)
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		return err
@@ -197,5 +243,5 @@ func (t *Transaction) checkUnchanged(c *collection, key []byte) error {
 	if bytes.Equal(then, now) {
 		return nil
 	}
-	return t.lose(c, key)
+	return t.lose(name, a, key)
 }

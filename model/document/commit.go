@@ -136,7 +136,7 @@ func (t *Transaction) replay(ctx context.Context, w *Writer) error {
 			return err
 		}
 		if before.Version != d.versions[id] {
-			return t.lose(w.collection, w.documentKey([]byte(id)))
+			return t.lose(w.name, area{collection: w.id, adds: d.versions[id] == 0}, w.documentKey([]byte(id)))
 		}
 		after, err := readDocument(t.overlay, append(rowKey(d.cache.id, kindDocument), id...))
 		if err != nil {

@@ -42,19 +42,28 @@ func WithWaiter(ctx context.Context, w Waiter) context.Context {
 
 // await returns nil once the claim no longer holds.
 func (c claim) await(ctx context.Context) error {
-	wait := func(ctx context.Context) error {
-		for ctx.Err() == nil && c.holds() {
-			sleep.OnFor(ctx, c.owner.claimant.freed, lapseInterval)
-		}
+	return waitAsCaller(ctx, func(ctx context.Context) error {
+		c.outlast(ctx)
 		if ctx.Err() != nil {
 			return fmt.Errorf("%w: %w", ErrClaimed, context.Cause(ctx))
 		}
 		return nil
-	}
+	})
+}
+
+// waitAsCaller runs wait through the context's Waiter, if it has one.
+func waitAsCaller(ctx context.Context, wait func(context.Context) error) error {
 	if w, ok := ctx.Value(waiterKey{}).(Waiter); ok {
 		return w.Wait(ctx, wait)
 	}
 	return wait(ctx)
+}
+
+// outlast returns once the claim no longer holds, or ctx has ended.
+func (c claim) outlast(ctx context.Context) {
+	for ctx.Err() == nil && c.holds() {
+		sleep.OnFor(ctx, c.owner.claimant.freed, lapseInterval)
+	}
 }
 
 // background is the Waiter of Run. The next round tries again.

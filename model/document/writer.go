@@ -62,7 +62,7 @@ func (w *Writer) replace(id []byte, before bson.Raw, after Document) error {
 	if w.definition.foreign != nil {
 		return w.definition.foreign
 	}
-	if err := w.claimDocument(id); err != nil {
+	if err := w.claimDocument(id, before == nil); err != nil {
 		return err
 	}
 	if _, given := value.First(after.Body); before == nil && len(given.Data) > shortIDBytesMax {
