@@ -69,7 +69,8 @@ func TestStagesMoveForward(t *testing.T) {
 	f.index("{'n':1}")
 	f.fill(400, func(i int) string { return fmt.Sprintf("'n':%d,'tags':%s", i, []string{"[]", "[1]"}[min(i, 1)]) })
 	short := strings.NewReplacer("JOIN", "{'$lookup':{'from':'users','localField':'n','foreignField':'_id','as':'x'}}",
-		"DIVIDE", "'$expr':{'$divide':[1,'$n']}", "SET", "{'$set':{'z':'$n'}}")
+		"DIVIDE", "'$expr':{'$divide':[1,'$n']}", "SET", "{'$set':{'z':{'$abs':'$n'}}}", "RENAME", "{'$project':{'z':'$n'}}",
+		"GROUP", "{'$group':{'_id':'$n','c':{'$sum':1}}}", "PAIRS", "{'$group':{'_id':{'a':'$z','b':'$x.y'}}}")
 	for _, c := range []struct {
 		written, run string // run is empty if nothing moves
 		documents    int64
@@ -80,6 +81,15 @@ func TestStagesMoveForward(t *testing.T) {
 		{"{'$sort':{'n':-1}},JOIN,{'$skip':390},{'$limit':2}", "{'$sort':{'n':-1}},{'$skip':390},{'$limit':2},JOIN", 2},
 		{"{'$project':{'n':1}},{'$match':{'n':7,DIVIDE}}", "{'$match':{'n':7,DIVIDE}},{'$project':{'n':1}}", 1},
 		{"{'$set':{'z':{'$divide':[1,'$n']}}},{'$match':{'n':7}}", "{'$match':{'n':7}},{'$set':{'z':{'$divide':[1,'$n']}}}", 1},
+		{"{'$unwind':'$tags'},{'$match':{'n':7}},{'$sort':{'s':1}}", "{'$match':{'n':7}},{'$unwind':'$tags'},{'$sort':{'s':1}}", 1},
+		{"RENAME,{'$match':{'z':7}}", "{'$match':{'n':7}},RENAME", 1},
+		{"RENAME,{'$match':{'$expr':{'$eq':['$z',7]}}}", "{'$match':{'$expr':{'$eq':['$n',7]}}},RENAME", 1},
+		{"GROUP,{'$match':{'c':1,'_id':7}}", "{'$match':{'n':7}},GROUP,{'$match':{'c':1}}", 1},
+		{"RENAME,PAIRS,{'$match':{'_id.a':7,'_id.b':1}}", "{'$match':{'n':7}},RENAME,PAIRS,{'$match':{'_id.b':1}}", 1},
+		{"RENAME,{'$match':{'n':7}}", "", 400},
+		{"{'$set':{'tags.z':'$n'}},{'$match':{'tags.z':7}}", "", 400},
+		{"GROUP,{'$match':{'_id':{'$type':'int'}}}", "", 400},
+		{"GROUP,{'$match':{'$expr':{'$eq':['$_id',null]}}}", "", 400},
 		{"{'$unwind':'$tags'},{'$match':{DIVIDE}}", "", 400},
 		{"{'$unwind':'$tags'},{'$match':{'s':{'$regex':'(?=a)'}}}", "", 400},
 		{"SET,{'$match':{'z':7,DIVIDE}}", "", 400},
@@ -96,6 +106,22 @@ func TestStagesMoveForward(t *testing.T) {
 		wantEqual(t, c.written, strings.ReplaceAll(string(run), `"`, "'"), "["+short.Replace(cmp.Or(c.run, c.written))+"]")
 		wantEqual(t, c.written+": documents", e.DocumentsExamined, c.documents)
 	}
+}
+
+func TestSkipByAnIndexReadsOnlyItsPage(t *testing.T) {
+	f := newFixture(t)
+	f.index("{'n':1}")
+	f.fill(400, func(i int) string { return fmt.Sprintf("'n':%d", i) })
+	e, err := f.Explain(t.Context(), users, Query{Sort: parse("{'n':-1}"), Skip: 330, Limit: 10})
+	must(t, err)
+	wantEqual(t, "documents", e.DocumentsExamined, 10)
+}
+
+func TestPatternDoesNotSplitACollatedGroup(t *testing.T) {
+	f := newFixture(t)
+	f.insert(parseAll("{'_id':1,'s':'a'}", "{'_id':2,'s':'A'}")...)
+	got, _ := f.aggregated("{'$group':{'_id':'$s','n':{'$sum':1}}},{'$match':{'_id':{'$regex':'a'}}}", Query{Collation: parse(caseless)})
+	wantEqual(t, "groups", got, show(parse("{'_id':'a','n':2}")))
 }
 
 func TestDrawnSamplesStayUniform(t *testing.T) {

@@ -103,9 +103,10 @@ type stage struct {
 
 	// keeps reports whether each result has a top-level field as the document that it comes from
 	// has it. It is nil for a stage whose results depend on several documents.
-	keeps  func(field string) bool
-	unwind value.Value // the operand of the $unwind that a $lookup has taken in
-	place  string      // of a $match
+	keeps   func(field string) bool
+	renames renames
+	unwind  value.Value // the operand of the $unwind that a $lookup has taken in
+	place   string      // of a $match
 }
 
 // sink takes the documents of one run. finish is called once after the last push, unless a push failed.
@@ -142,6 +143,7 @@ func Compile(stages value.Value, o Options) (*Pipeline, error) {
 			return nil, err
 		}
 		s.name, s.operand = name, operand
+		s.renames = o.renamesOf(name, operand)
 		if s.reshape != nil {
 			s.open = o.reshaping(s.reshape)
 		}

@@ -20,7 +20,8 @@ const (
 // arrange adds a stage as early as it may run:
 //
 //  1. A condition of a $match passes the stages that keep the top-level fields which it reads.
-//     One that can fail moves only where it meets no further document.
+//     One that can fail moves only where it meets no further document. Any other condition also
+//     passes renames, and a $group whose key it tests (rename.go).
 //  2. A $skip or $limit passes the stages that give one document for each.
 //  3. A $sort passes those of them that keep its fields, once a $limit bounds it.
 //  4. A $lookup takes in an $unwind of its result.
@@ -92,13 +93,13 @@ func (o *Options) arrangeFilter(stages []stage, s stage, partial bool) []stage {
 	if len(stages) > passedMax || before(stages, (*stage).selects) == 0 {
 		return append(stages, s)
 	}
-	byPosition := positionConditions(stages, s, partial)
+	byPosition, rewritten := o.positionConditions(stages, s, partial)
 	arranged := slices.Clone(stages)
 	for at := len(stages); at >= 0; at-- {
 		part, ok := s, byPosition[at] != nil
-		if ok && len(byPosition) > 1 {
+		if ok && (rewritten || len(byPosition) > 1) {
 			var err error
-			if part, err = o.filterStage(byPosition[at], s.place); err != nil { // $and has made it too deep or too long
+			if part, err = o.match(conjunction(byPosition[at]), s.place); err != nil { // $and has made it too deep or too long
 				return append(stages, s)
 			}
 		}
@@ -125,7 +126,7 @@ func mayStop(stages []stage) bool {
 // positionConditions returns the conditions of a $match by the stage before which they run. A partial
 // run stops early or serves a join, so its plan decides which documents a leading filter meets. Then
 // a condition that can fail stays, and no condition joins a leading filter that can fail.
-func positionConditions(stages []stage, s stage, partial bool) map[int][]value.Value {
+func (o *Options) positionConditions(stages []stage, s stage, partial bool) (_ map[int][]value.Value, rewritten bool) {
 	specs := appendConditions(nil, s.operand)
 	if len(specs) > conditionsMax {
 		specs = []value.Value{s.operand}
@@ -137,30 +138,48 @@ func positionConditions(stages []stage, s stage, partial bool) map[int][]value.V
 	byPosition := map[int][]value.Value{}
 	guarded := before(stages, (*stage).oneForEach) // behind all that drops documents
 	for _, spec := range specs {
-		var read needs
-		read.filter(spec)
-		at := max(first, before(stages, func(s *stage) bool { return s.selects() || s.keepsAll(read) }))
+		fallible := s.canFail(spec)
+		at, moved := o.advanceCondition(stages[first:], spec, fallible)
+		at += first
+		rewritten = rewritten || !value.Identical(moved, spec)
 		for at < len(stages) && stages[at].filters() { // filters keep their order
 			at++
 		}
-		switch fallible := s.canFail(spec); {
+		switch {
 		case fallible && (partial || isRandom(spec)):
 			at = len(stages)
 		case fallible:
 			at = max(at, guarded)
 		}
 		guarded = max(guarded, at)
-		byPosition[at] = append(byPosition[at], spec)
+		byPosition[at] = append(byPosition[at], moved)
 	}
-	return byPosition
+	return byPosition, rewritten
 }
 
-func (o *Options) filterStage(conditions []value.Value, place string) (stage, error) {
-	spec := conditions[0]
-	if len(conditions) > 1 {
-		spec = value.Field("$and", value.Array(conditions...))
+// advanceCondition returns the earliest position of a condition, and how it reads there.
+func (o *Options) advanceCondition(stages []stage, condition value.Value, fallible bool) (int, value.Value) {
+	for rewrites := 0; ; rewrites++ {
+		var read needs
+		read.filter(condition)
+		at := before(stages, func(s *stage) bool { return s.selects() || s.keepsAll(read) })
+		if at == 0 || fallible || read.all || rewrites == rewritesMax {
+			return at, condition
+		}
+		earlier, ok := o.conditionBefore(&stages[at-1], condition)
+		if !ok {
+			return at, condition
+		}
+		stages = stages[:at-1]
+		condition = earlier
 	}
-	return o.match(spec, place)
+}
+
+func conjunction(conditions []value.Value) value.Value {
+	if len(conditions) == 1 {
+		return conditions[0]
+	}
+	return value.Field("$and", value.Array(conditions...))
 }
 
 // appendConditions appends filters that together mean spec, in the order in which spec tests them.
