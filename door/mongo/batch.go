@@ -53,10 +53,16 @@ func (b *batch) add(doc bson.Raw) bool {
 		b.starved = size <= limit
 		return false
 	}
+	b.push(doc)
+	return true
+}
+
+// push appends a document whatever its size.
+func (b *batch) push(doc bson.Raw) {
+	r := b.request
 	r.out = append(r.out, byte(value.TypeDocument))
 	r.out = append(append(strconv.AppendInt(r.out, b.count, 10), 0), doc...)
 	b.count++
-	return true
 }
 
 // batchSize returns the size of the first batch that a command asks for.
@@ -173,7 +179,8 @@ func (r *request) killCursors(context.Context) error {
 }
 
 // storeSource reads a cursor of the store. It reads one document ahead, so that the last batch
-// can say that it is the last. Behind a full batch of a live cursor it does not: that document may change.
+// can say that it is the last. A live cursor keeps no such document, because its transaction may
+// change it. So the batch of a live cursor ends with the document that exceeds its bytes.
 type storeSource struct {
 	cursor *document.Cursor
 	ahead  bson.Raw
@@ -195,11 +202,16 @@ func (s *storeSource) fill(ctx context.Context, b *batch) (more bool, err error)
 		s.ahead = nil
 	}
 	for !b.full() || !s.cursor.Live() {
+		live := s.cursor.Live() && !b.single
 		if !s.cursor.Next(ctx) {
 			return false, s.cursor.Err()
 		}
 		if doc := s.cursor.Document(); !b.add(doc) {
-			s.ahead = bytes.Clone(doc)
+			if live {
+				b.push(doc)
+			} else {
+				s.ahead = bytes.Clone(doc)
+			}
 			break
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	driver "go.mongodb.org/mongo-driver/v2/mongo"
 )
 
 var stepMark = regexp.MustCompile(`@([a-z]+)(\d*)(\+?)`)
@@ -57,5 +59,33 @@ func TestTransactionRepliesAreMongoDBs(t *testing.T) {
 				t.Errorf("%s: %s:%d: %s\n got%s\nwant%s", name, path, i, lines[i-1], got, lines[i])
 			}
 		}
+	}
+}
+
+//test:unraced
+func TestBatchThatEndsByBytesKeepsNoStaleDocument(t *testing.T) {
+	c := startFollower(start(t, asRouter()), Options{}).connect()
+	must(c.InsertMany(t.Context(), numbered(2, batchBytesMax/3)))
+	must(c.InsertMany(t.Context(), []any{object("_id", 2, "text", strings.Repeat("x", 15<<20)), object("_id", 3), object("_id", 5)}))
+	session := must(c.Database().Client().StartSession())
+	defer session.EndSession(t.Context())
+	ctx := driver.NewSessionContext(t.Context(), session)
+	for name, open := range map[string]func() (*driver.Cursor, error){
+		"find":      func() (*driver.Cursor, error) { return c.Find(ctx, object()) },
+		"aggregate": func() (*driver.Cursor, error) { return c.Aggregate(ctx, []any{object("$unset", "a")}) },
+	} {
+		check(t, session.StartTransaction())
+		cursor := must(open())
+		first := cursor.RemainingBatchLength()
+		must(c.DeleteMany(ctx, object("_id", object("$gte", first, "$lt", 5))))
+		must(c.InsertOne(ctx, object("_id", 4)))
+		var ids []int64
+		for cursor.Next(ctx) {
+			ids = append(ids, cursor.Current.Lookup("_id").AsInt64())
+		}
+		if !slices.Equal(ids[first:], []int64{4, 5}) {
+			t.Errorf("%s: the batches are %v and %v: %v", name, ids[:first], ids[first:], cursor.Err())
+		}
+		check(t, session.AbortTransaction(ctx))
 	}
 }
