@@ -12,19 +12,21 @@ import (
 // drill carries out a procedure of the manual on an installation that needs it.
 // testdata/README.md describes the files.
 type drill struct {
-	file  string
-	name  string
-	steps []step
+	file    string
+	name    string
+	heading string
+	needs   []string // programs that a machine may lack
+	steps   []step
 }
 
 var (
 	drillTitle  = regexp.MustCompile(`^== ([\w-]+): (.+)$`)
 	quotation   = regexp.MustCompile("`[^`]+`")
-	placeholder = regexp.MustCompile(`\b(COLLECTION|END|FILE|ID|KEYSPACE|METRIC|NAME|START)\b`)
+	placeholder = regexp.MustCompile(`\$?\b(COLLECTION|DESTINATION|END|FILE|FROM|ID|KEYSPACE|METRIC|NAME|NEW|NODE|OLD|START|TO)\b`)
 	// local turns the folders and hosts of a package into those of testdata/nodes.sh.
 	local = strings.NewReplacer(
 		"/var/lib/varve-backups", "backups", "/var/lib/varve", "${node}", "/etc/varve/varve.yml", "${node}.yml",
-		"varve.yml", "${node}.yml", "//n1:", "//127.0.0.1:", "//n7:", "//127.0.0.3:",
+		"varve.yml", "${node}.yml", "//n1:", "//127.0.0.1:", "//n7:", "//127.0.0.3:", "=old:", "=127.0.0.2:",
 	)
 )
 
@@ -63,7 +65,9 @@ func parseDrills(file, text, page string) ([]drill, error) {
 		switch {
 		case line == "" || verb == "#":
 		case title != nil && strings.Contains(page, "# "+title[2]+"\n"):
-			all = append(all, drill{file: file, name: title[1]})
+			all = append(all, drill{file: file, name: title[1], heading: title[2]})
+		case len(all) > 0 && verb == "needs":
+			all[len(all)-1].needs = strings.Fields(command)
 		case len(all) > 0 && (repeats || verb == "given" || verb == "do"):
 			for _, quoted := range quotation.FindAllString(command, -1) {
 				words := strings.Trim(quoted, "`")

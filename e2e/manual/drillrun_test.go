@@ -4,6 +4,7 @@ package manual
 
 import (
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 )
@@ -19,11 +20,20 @@ func TestDrills(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	docs, err := filepath.Abs(root + "/docs")
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, d := range drills(t) {
 		t.Run(d.name, func(t *testing.T) {
 			t.Parallel()
 			s := openShell(t, drillTimeout)
-			s.run(string(nodes))
+			for _, program := range d.needs {
+				if _, ok := s.run("command -v " + program); !ok {
+					t.Skipf("the drill needs %s in PATH", program)
+				}
+			}
+			s.run("docs='" + docs + "'\n" + string(nodes))
 			for _, st := range d.steps {
 				got, ok := s.run(st.text)
 				for deadline := time.Now().Add(repeatTimeout); !ok && st.repeats && time.Now().Before(deadline); {

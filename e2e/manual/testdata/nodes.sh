@@ -1,5 +1,5 @@
 # The installations of the drills. The node nN listens on 127.0.0.N. It has the data folder nN,
-# and the files nN.flags, nN.yml and nN.log.
+# and the files nN.flags, nN.yml and nN.log. The file nN.command replaces "varve serve".
 
 node=n1
 url() { echo "http://127.0.0.${1#n}:7480"; }
@@ -29,7 +29,8 @@ spare() { sharded "$1" && flag "$1" --cluster.spare && start "$1"; }
 # Processes
 
 down() { ! kill -0 "$(cat "$1.pid" 2>/dev/null)" 2>/dev/null; }
-start() { down "$1" || return 0; varve serve $(cat "$1.flags") >>"$1.log" 2>&1 </dev/null & echo $! >"$1.pid"; }
+program() { cat "$1.command" 2>/dev/null || echo varve serve; }
+start() { down "$1" || return 0; $(program "$1") $(cat "$1.flags") >>"$1.log" 2>&1 </dev/null & echo $! >"$1.pid"; }
 stop() { down "$1" || kill "-${2:-TERM}" "$(cat "$1.pid")"; retry down "$1"; }
 crash() { stop "$1" KILL; }
 lose() { crash "$1" && rm -r "$1"; }
@@ -45,6 +46,11 @@ systemctl() { "${1/disable/stop}" "$node"; }
 api() { curl -sS --fail-with-body "$(url "$node")$1" "${@:2}"; }
 samples() { seq -f "$1{till=\"%g\"} 1 $(date -d "${2:-2} days ago 12:00" +%s)000" 100; }
 send() { samples "$@" | api /api/v1/import/prometheus --data-binary @-; }
+# noise sends 150,000 random samples of five days ago.
+noise() {
+	awk -v t="$(date -d '5 days ago 0:00' +%s)" 'BEGIN { for (i = 0; i < 150000; i++) printf "noise{n=\"%d\"} %.15f %d000\n", i % 100, rand(), t + i / 2 }' |
+		api /api/v1/import/prometheus --data-binary @-
+}
 fill() { retry send orders && retry api /kv/v1/carts/ann -X PUT -d book && api /kv/docs/rooms -d '{"_id":"attic"}'; }
 has() { api /api/v1/query -d "query=count(last_over_time($1[80d])) or vector(0)" "${@:3}" | says ",\"${2:-100}\"]"; }
 whole() { has orders && api /kv/v1/carts/ann | says book && api /kv/docs/rooms/attic; }
@@ -58,6 +64,34 @@ flip() {
 	local table=$(ls -S "$1"/store/*.sst | head -n 1)
 	printf "\\$(printf %o $(($(od -An -tu1 -j20 -N1 "$table") ^ 1)))" | dd of="$table" bs=1 seek=20 conv=notrunc
 }
+
+# finds succeeds if the report of health has a kind of finding, and cured if it has none of that kind.
+finds() { api /api/v1/status/health | says "\"kind\":\"($1)\""; }
+cured() { varve health && api /api/v1/status/health | lacks "\"kind\":\"($1)\""; }
+
+# Faults
+
+# disk gives a node a small disk. crowd fills that disk with an old snapshot, except for so many KiB.
+disk() { mkdir "$1" && mount -t tmpfs -o size=128m disk "$1"; }
+crowd() { mkdir -p "$1/snapshots/old" && fallocate -l "$(($(df -k --output=avail "$1" | tail -n 1) - ${2:-3000}))K" "$1/snapshots/old/000001.sst"; }
+# slow delays each fsync of a node while the program nightly-report runs.
+slow() {
+	(exec -a nightly-report strace -fqq -o /dev/null -p "$(cat "$1.pid")" -e trace=fsync,fdatasync -e "inject=fsync,fdatasync:delay_enter=$2") &
+	echo $! >report.pid
+}
+wall() { nft "add table ip wall; add chain ip wall in { type filter hook input priority 0; }; add rule ip wall in $* drop"; }
+
+# Other programs
+
+exporter() { prometheus-node-exporter --web.listen-address=127.0.0.1:9100 --collector.disable-defaults "$@" &>exporter.log & }
+# scraping adds the job shop to the settings of a node.
+scraping() { echo "scrape_configs: [{job_name: shop, scrape_interval: 5s, static_configs: [{targets: [$2]}]}]" >>"$1.yml"; }
+# other starts another program as a node.
+other() { echo "$2" >"$1.command" && flag "$1" "${@:3}" && start "$1"; }
+always() { config rules 'groups: [{name: shop, interval: 5s, rules: [{alert: Always, expr: vector(1)}]}]'; }
+# pager writes an alertmanager.yml whose receiver stores each notification at a node.
+pager() { config alertmanager 'route: {receiver: on-call, group_wait: 1s}' "receivers: [{name: on-call, webhook_configs: [{url: '$(url "$1")/kv/docs/pages'}]}]"; }
+alertmanager() { other "$1" prometheus-alertmanager --config.file=alertmanager.yml --storage.path="$1" --cluster.listen-address= --web.listen-address=127.0.0.1:9093; }
 
 # Installations
 
@@ -81,6 +115,12 @@ regions() {
 	flag n2 --region.name=us --region.listen=127.0.0.2:7482
 	each start n1 n2 && each ready n1 n2 && retry varve region status && fill
 }
+# third adds the region ap, on n3. replicated declares the keyspace flags at some nodes, and writes a key.
+third() {
+	sed -i 's/2:7482]/2:7482, ap=127.0.0.3:7482]/' n[12].yml && cp n1.yml n3.yml && each reload n1 n2 &&
+		flag n3 --region.name=ap --region.listen=127.0.0.3:7482 && restart n3 && retry varve region status --url="$(url n3)"
+}
+replicated() { local n; for n in "${@:2}"; do retry varve kv declare flags $1 --url="$(url "$n")" || return; done; retry varve kv put flags checkout on; }
 # restored is a node that lacks the series refunds after a restore. refunds.jsonl has them.
 restored() {
 	single && varve backup --to=backups && send refunds && varve export --match=refunds --start=-5d -o refunds.jsonl &&
