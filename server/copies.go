@@ -47,6 +47,7 @@ func (v *values) copiesPart(records *record.Store) (*copies.Service, part) {
 		c.KeepStoreWhile(s.HasRows)
 	}
 	v.sites.Copies = s
+	v.copies = s
 	n.registry.MustRegister(s)
 	return s, part{
 		name: "copies", earlyJobs: []job{{"copies", s.Maintain}}, close: infallible(s.Close),

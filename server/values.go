@@ -36,9 +36,10 @@ type values struct {
 	agreement    *agree.Agreement // likewise
 	losses       policies.Losses
 	streams      *sse.Streams
-	// The doors need sites and regions, whose services need the doors' stores. So their builders fill them in.
+	// The doors need sites, regions and copies, whose services need the doors' stores. So their builders fill them in.
 	sites   *cells.Services
 	regions *homes.Service
+	copies  *copies.Service
 	recall  *recall.Service // nil without a region
 	hot     hotState
 }
@@ -127,6 +128,7 @@ func (v *values) keysPart(spaces *keyspaces.Service, blobs *blob.Store) (*keys.H
 	options.Cluster.Sites = keyspaces.NewSites(spaces)
 	options.Cluster.CheckHidden = v.checkHidden
 	options.Cluster.Remarks = func(name string, p policy.Policy) []string { return v.regions.Remarks(name, p) }
+	options.Cluster.Hidden = func(name, id string) string { return v.copies.Hidden(name, id) }
 	options.Cluster.CountKey = v.countKey
 	options.Cluster.Commits = v.commitOptions()
 	if b.regions.link != nil {

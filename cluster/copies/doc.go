@@ -10,6 +10,6 @@
 //   - A peer's reply counts in a quorum only once this node has stored the loss that the peer knows.
 //   - A node that is not listed drops its rows only once a listed one has its last change, or it finds a mark of their deletion.
 //
-// Read service.go first, then calls.go, declare.go with list.go, leave.go, unnamed.go, lost.go, gone.go and lostreply.go.
-// carry.go runs before a Service exists.
+// Read service.go first, then calls.go, declare.go with list.go, leave.go, unnamed.go with hidden.go, lost.go, gone.go
+// and lostreply.go. carry.go runs before a Service exists.
 package copies

@@ -126,7 +126,7 @@ func (s *Service) leave(ctx context.Context, due bool) (more bool) {
 			s.options.Log.Warn("the rows of a keyspace cannot be dropped now", "keyspace", stored, "error", err)
 		}
 	}
-	s.noteUnnamed(unnamed)
+	s.noteUnnamed(ctx, unnamed)
 	return len(leaving) > 0
 }
 

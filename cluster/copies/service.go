@@ -86,6 +86,7 @@ type Service struct {
 	holding   atomic.Pointer[holding]
 	unnamed   atomic.Pointer[[]string]         // the stored names of the copies here that no policy names
 	late      atomic.Pointer[map[string]int64] // as report.Late
+	announced announcements
 	// turn has an element while the holding is made anew, or rows are dropped. It guards handovers and begun.
 	turn      chan struct{}
 	handovers handovers

@@ -103,6 +103,9 @@ type question struct {
 	Doubts []string `json:",omitempty"`
 	// Rows is a plain name. The node is to tell under which stored names it has rows of that.
 	Rows string `json:",omitempty"`
+	// Announces says that Unnamed lists the caller's copies without a policy.
+	Announces bool     `json:",omitempty"`
+	Unnamed   []string `json:",omitempty"`
 	// News is for the node to store. It replies with its own, unless Unreadable says why it cannot.
 	News *news `json:",omitempty"`
 }
@@ -213,6 +216,8 @@ func (s *Service) answer(ctx context.Context, from string, q question) (r report
 		var err error
 		r.News, err = s.hear(ctx, from, *q.News)
 		r.Unreadable = text(err)
+	case q.Announces:
+		s.announced.store(from, announcement{stored: q.Unnamed, at: s.options.Now()})
 	case len(q.Doubts) > 0:
 		r = s.marked(q.Doubts)
 	case q.Rows != "":

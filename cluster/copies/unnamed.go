@@ -117,9 +117,12 @@ func (s *Service) allNodes() []string {
 	return s.nodesOf(s.options.Cluster.Map().Serving()...)
 }
 
-// noteUnnamed keeps the list for the status, and logs what is new in it.
-func (s *Service) noteUnnamed(all []string) {
+// noteUnnamed keeps the list for the status, announces it, and logs what is new in it.
+func (s *Service) noteUnnamed(ctx context.Context, all []string) {
 	before := s.unnamed.Swap(&all)
+	if len(all) > 0 || before != nil && len(*before) > 0 {
+		s.announceUnnamed(ctx, all)
+	}
 	for _, stored := range all {
 		if name, id := split(stored); before == nil || !slices.Contains(*before, stored) {
 			s.options.Log.Warn("this node keeps a copy that no policy names: declare the keyspace again with its id",

@@ -83,7 +83,9 @@ func (b *Browser) target(ctx *fasthttp.RequestCtx) (t target, err error) {
 	t.key = ctx.QueryArgs().Peek("key")
 	t.hasKey = ctx.QueryArgs().Has("key")
 	t.request = ctx
-	return t, b.h.findPolicy(&t)
+	err = b.h.findPolicy(&t)
+	b.h.warnOfHidden(ctx, &t)
+	return t, err
 }
 
 func (b *Browser) shard(ctx *fasthttp.RequestCtx, s door.Shards) placement.Number {

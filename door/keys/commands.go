@@ -63,6 +63,7 @@ func (h *Handler) commands(ctx *fasthttp.RequestCtx) (err error) {
 	if err := h.findPolicy(&t); err != nil {
 		return err
 	}
+	h.warnOfHidden(ctx, &t)
 	if t.policy.Engine != policy.CRDT {
 		return door.BadRequest("commands need a keyspace with regions or copies, and %s has engine %s", t.space.Name(), t.policy.Engine)
 	}

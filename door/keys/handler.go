@@ -95,6 +95,8 @@ type Cluster struct {
 	CheckHidden func(space string, p policy.Policy) error
 	// Withheld refuses a keyspace without a policy while it may be about to get one from another region. It may be nil.
 	Withheld func(space string) error
+	// Hidden returns a warning if nodes have copies of a keyspace with another ID than its policy. It may be nil.
+	Hidden func(space, id string) string
 	// Remarks says where the policy of such a keyspace misleads. It may be nil.
 	Remarks func(space string, p policy.Policy) []string
 	// CountKey notes, for the report of hot keys, that a command uses a key of such a keyspace, or that a read
@@ -252,6 +254,7 @@ func (h *Handler) route(ctx *fasthttp.RequestCtx) error {
 		return err
 	}
 	t.request = ctx
+	h.warnOfHidden(ctx, &t)
 	method := string(ctx.Method())
 	if !t.hasKey {
 		switch method {

@@ -133,6 +133,9 @@ func (h *Handler) list(ctx *fasthttp.RequestCtx, t target) error {
 	if err != nil {
 		return err
 	}
+	if !t.declared { // An export then fails. A keyspace that was declared anew is complete in itself.
+		page.Warning = h.warnOfHidden(ctx, &t)
+	}
 	return door.Respond(ctx, fasthttp.StatusOK, page)
 }
 

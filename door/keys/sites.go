@@ -207,6 +207,18 @@ func (h *Handler) listOnSites(
 	return answer.Next, nil
 }
 
+// warnOfHidden says in the response that copies without a policy have the keyspace's name. It returns the warning, or "".
+func (h *Handler) warnOfHidden(ctx *fasthttp.RequestCtx, t *target) string {
+	if h.options.Cluster.Hidden == nil {
+		return ""
+	}
+	warning := h.options.Cluster.Hidden(t.space.Name(), t.policy.ID)
+	if warning != "" {
+		strict.Warn(&ctx.Response.Header, warning)
+	}
+	return warning
+}
+
 // checkHidden refuses a policy that would hide keys which the record store of this shard does not see.
 func (h *Handler) checkHidden(space record.Keyspace, p policy.Policy) error {
 	before, _, damage := h.options.Policies.Get(space.Name())

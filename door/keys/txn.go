@@ -173,6 +173,7 @@ func (h *Handler) decodeTransaction(ctx *fasthttp.RequestCtx, body []byte, reque
 		err := checkName(o.Space)
 		if err == nil {
 			err = h.findPolicy(&t)
+			h.warnOfHidden(ctx, &t)
 		}
 		if i == 0 {
 			first = t

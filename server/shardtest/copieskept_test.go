@@ -35,6 +35,13 @@ func TestCopiesOutlastARestoreOfShard1(t *testing.T) {
 		f.await("the status", func() bool { return strings.Count(f.get(1, clusterStatus).body, `"state":"no policy","keys":1`) == 2 })
 		time.Sleep(2 * time.Minute)
 		f.contains("the metrics", f.get(2, "/metrics"), `varve_copies_without_policy{keyspace="users"} 1`)
+		const hidden = "users has copies without a policy"
+		for i := 1; i <= 2; i++ {
+			f.contains("a read", f.ask(i, http.MethodGet, users+"k", "").header, hidden)
+			f.contains("a write", f.ask(i, http.MethodPut, users+"new", "v").header, hidden)
+			f.contains("a transaction", f.ask(i, http.MethodPost, "/kv/txn", `{"operations":[{"op":"get","space":"users","key":"k"}]}`).header, hidden)
+			f.contains("a listing", f.get(i, "/kv/v1/users"), `"warning":"`+hidden)
+		}
 
 		f.contains("a drain", f.ask(1, http.MethodPost, commands+"drain?shard=2", ""), "409 ", "no policy names the copies of users")
 		f.demand(1, http.MethodDelete, "/kv/spaces/users", "") // It deletes the plain keyspace of that name.
@@ -44,6 +51,12 @@ func TestCopiesOutlastARestoreOfShard1(t *testing.T) {
 		f.contains("a declared keyspace", f.ask(1, http.MethodDelete, "/kv/repair/users", ""), "404 ")
 		f.demand(2, http.MethodDelete, "/kv/repair/waste", "")
 		f.await("the end of waste", func() bool { return !strings.Contains(f.get(1, clusterStatus).body, "no policy") })
+		time.Sleep(2 * time.Second)
+		for _, name := range []string{"users", "waste", "deleted"} {
+			if warning := f.ask(1, http.MethodGet, "/kv/v1/"+name, "").header.Get("Varve-Warning"); strings.Contains(warning, "policy") {
+				t.Errorf("%s still warns: %s", name, warning)
+			}
+		}
 		f.declareAt(1, "waste", policy)
 		f.contains("a dropped key", f.get(1, "/kv/v1/waste/k"), "404 ")
 		f.has("k", "v", 1, 2)
