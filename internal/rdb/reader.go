@@ -99,6 +99,9 @@ func (r *Reader) Offset() int64 { return r.in.before + int64(r.in.used) }
 // Rest returns the unread bytes of a payload. Redis and Valkey ignore what follows a value.
 func (r *Reader) Rest() []byte { return r.in.window[r.in.used:] }
 
+// RemarkCluster is the remark about a file from one node of a cluster.
+const RemarkCluster = "the source is a node of a cluster, and has only its own slots: import each master"
+
 // readOp reports whether the op has completed a record.
 func (r *Reader) readOp(op byte) bool {
 	in := &r.in
@@ -119,6 +122,7 @@ func (r *Reader) readOp(op byte) bool {
 		in.skipLengths(2)
 	case opSlotSizes:
 		in.skipLengths(3)
+		r.remark(RemarkCluster)
 	case opModuleData:
 		r.remark("the data that module type " + moduleName(in.length()) + " keeps beside keys is skipped")
 		r.skipModuleData()
@@ -128,6 +132,9 @@ func (r *Reader) readOp(op byte) bool {
 		r.Type = Property
 		r.Key = in.text(r.Key)
 		r.Text = in.text(r.Text)
+		if string(r.Key) == "slot-info" { // Valkey's form of opSlotSizes
+			r.remark(RemarkCluster)
+		}
 		return true
 	case opFunction:
 		r.Type = Function

@@ -104,7 +104,7 @@ func (m *importer) openSource(ctx context.Context, from Server) (*conn, facts, e
 	}
 	_, m.report.expectedKeys = about.keys()
 	if about["cluster_enabled"] == "1" {
-		m.warn("the source is a node of a cluster, and has only its own slots: import each master")
+		m.warn(rdb.RemarkCluster)
 	}
 	if about["role"] == "slave" {
 		m.warn("the source is a replica, and may be behind its master")

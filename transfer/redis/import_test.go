@@ -182,3 +182,13 @@ func TestLateCommandsRaiseDoubts(t *testing.T) {
 		}
 	}
 }
+
+func TestAFileOfOneClusterNodeIsReportedAsAPart(t *testing.T) {
+	o, _ := startTarget(t, space.Policy{})
+	for _, slot := range []string{"\xf4\x01\x01\x00", "\xfa\x09slot-info\x051,1,0"} {
+		file := "REDIS0012\xfe\x00" + slot + "\x00\x01k\x01v\xff" + strings.Repeat("\x00", 8)
+		report, err := ImportFile(t.Context(), strings.NewReader(file), o)
+		must(t, err)
+		wantReport(t, report, "import each master")
+	}
+}
