@@ -130,6 +130,16 @@ func TestInfluxWrites(t *testing.T) {
 	})
 }
 
+func TestInfluxWarnsOfStringFields(t *testing.T) {
+	d := open(t, true, Options{})
+	for _, body := range []string{`m f=1,s="x"`, "m f=1"} {
+		resp := d.ask(t, "POST", "/write", []byte(body))
+		if warned := len(resp.Header.Peek("Varve-Warning")) > 0; resp.StatusCode() != 204 || warned != (body != "m f=1") {
+			t.Errorf("%s: %v", body, resp)
+		}
+	}
+}
+
 func TestInfluxErrors(t *testing.T) {
 	bothWays(t, Options{}, func(t *testing.T, d *fixture) {
 		body := "m f=1 1000000\nbroken\n\nm f=2 -5000000\nm g=x 1\n\"unclosed f=\"x\nm f=3 3000000\n"

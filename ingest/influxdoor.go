@@ -36,7 +36,8 @@ func (h *Handler) storeInflux(ctx *fasthttp.RequestCtx, a *account) (status int,
 			return lineFormat{}, err
 		}
 		w.influx.Begin(o)
-		return lineFormat{decode: w.influx.Line, split: influx.Split, open: never}, nil
+		w.influx.Strings = 0
+		return lineFormat{decode: w.influx.Line, split: influx.Split, open: never, skipped: &w.influx.Strings}, nil
 	})
 	status, words = h.verdict(ctx, a, err)
 	if err == nil && !a.faultless() {

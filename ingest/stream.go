@@ -6,6 +6,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/series"
 )
 
@@ -18,6 +19,8 @@ type lineFormat struct {
 	split func([]byte) int
 	// open reports whether lines that come may change what was decoded last.
 	open func() bool
+	// skipped counts the string fields that decode has left out. It may be nil.
+	skipped *int
 	// rows means that decode counts lines, empty ones too, which mean nothing otherwise.
 	rows bool
 }
@@ -40,7 +43,11 @@ func (h *Handler) streamed(ctx *fasthttp.RequestCtx, a *account, begin func(*wor
 	if err != nil {
 		return err
 	}
-	return h.stream(ctx, f, w, a)
+	err = h.stream(ctx, f, w, a)
+	if f.skipped != nil && *f.skipped > 0 {
+		strict.Warn(&ctx.Response.Header, "string fields were skipped, because a sample is a number")
+	}
+	return err
 }
 
 // stream reads, decodes and stores a body of lines piece by piece, so that one of

@@ -138,7 +138,7 @@ func (s *parsing) takeSample(i int, r *reading, ownTime, again bool) (bool, erro
 	if s.loop.scraper.options.StartTimestamps {
 		r.start = s.parser.StartTimestamp()
 	}
-	s.readExemplars(r)
+	s.readExemplars(e, r)
 	if s.family != nil && !belongs(e.line.name, s.family) {
 		s.family = nil
 	}
@@ -151,12 +151,12 @@ func (s *parsing) takeSample(i int, r *reading, ownTime, again bool) (bool, erro
 		if s.family != nil {
 			s.to.describe(*s.family)
 		}
-		_ = s.to.addExemplars(s.exemplars) // one that breaks a rule does not fail the scrape
+		_ = s.to.addExemplars(e.line.text, s.exemplars) // one that breaks a rule does not fail the scrape
 	}
 	return accepted, nil
 }
 
-func (s *parsing) readExemplars(r *reading) {
+func (s *parsing) readExemplars(e *entry, r *reading) {
 	s.exemplars = s.exemplars[:0]
 	for {
 		n := len(s.exemplars)
@@ -166,6 +166,7 @@ func (s *parsing) readExemplars(r *reading) {
 		}
 		if !x.HasTs {
 			if r.h != nil || r.fh != nil {
+				s.to.refuseExemplar(e.line.text, series.ReasonInvalidExemplar, "a native histogram needs exemplars with a timestamp")
 				continue // it could not be told from its repeats
 			}
 			x.Ts = r.at

@@ -337,6 +337,26 @@ func TestRefusedSamplesAreCounted(t *testing.T) {
 	}
 }
 
+func TestARefusedExemplarIsReportedWithItsTarget(t *testing.T) {
+	p := serve(t, "a_total 1 # {t=\"1\",t=\"2\"} 1\n# EOF\n")
+	p.mu.Lock()
+	p.kind = "application/openmetrics-text; version=1.0.0"
+	p.mu.Unlock()
+	r := start(t, "", nil)
+	r.apply(job("", p.address()))
+	eventually(t, r.is("a_total", 1))
+	eventually(t, func() error {
+		r.scraper.refusals.mu.Lock()
+		defer r.scraper.refusals.mu.Unlock()
+		for _, refused := range r.scraper.refusals.committed {
+			if first := refused.Last.All()[0]; first.Exemplars == 1 && first.Series == "a_total" {
+				return nil
+			}
+		}
+		return errors.New("no target reports the exemplar")
+	})
+}
+
 func TestApplyAfterTheEnd(t *testing.T) {
 	r := start(t, "", nil)
 	r.stop()

@@ -79,7 +79,7 @@ func (t *transaction) Append(ref storage.SeriesRef, ls labels.Labels, st, at int
 		name = strings.Clone(name) // its bytes may be the page's
 		t.describe(series.Metadata{Metric: name, Type: cmp.Or(m.Type, model.MetricTypeUnknown), Unit: m.Unit, Help: m.Help})
 	}
-	return ref, t.addExemplars(opts.Exemplars)
+	return ref, t.addExemplars(ls.Get(series.MetricName), opts.Exemplars)
 }
 
 // addEntry is Append for a sample of one of the cache's entries.
@@ -132,12 +132,13 @@ func (t *transaction) add(one sample, number uint32, ls labels.Labels, r *readin
 }
 
 // addExemplars adds exemplars to the row begun last. What breaks a rule is left
-// out and named.
-func (t *transaction) addExemplars(list []exemplar.Exemplar) error {
+// out, and reported under the name of the series.
+func (t *transaction) addExemplars(name string, list []exemplar.Exemplar) error {
 	var partial *storage.AppendPartialError
 	for i, e := range list {
 		t.batch.BeginLabelsFrom(e.Labels)
 		if reason, detail := t.batch.AddExemplar(e.Ts, e.Value, t.scraper.options.LabelRules); reason != "" {
+			t.refuseExemplar(name, reason, detail)
 			if partial == nil {
 				partial = &storage.AppendPartialError{}
 			}
@@ -145,6 +146,10 @@ func (t *transaction) addExemplars(list []exemplar.Exemplar) error {
 		}
 	}
 	return partial.ToError()
+}
+
+func (t *transaction) refuseExemplar(name string, reason series.Reason, detail string) {
+	t.refused.Add(reason, 0, 0, 1, func() (string, string) { return name, "exemplar: " + detail })
 }
 
 // reportSuffix ends the names under which Prometheus's loop keeps its own series, which no

@@ -158,6 +158,9 @@ func appendRefusal(dst []byte, r *series.Refusal) []byte {
 	o := openObject(dst)
 	o.text("reason", string(r.Reason))
 	o.int("samples", int64(r.Samples+r.Histograms))
+	if r.Exemplars > 0 {
+		o.int("exemplars", int64(r.Exemplars))
+	}
 	o.text("series", r.Series)
 	o.text("detail", r.Detail)
 	return o.close()
