@@ -122,6 +122,16 @@ func (d Destination) Ignored() (keys []string) {
 	return keys
 }
 
+// Warnings names the tuning that has no effect. Unlike an ignored key, it changes neither what is sent nor where.
+func Warnings(all []Destination) (warnings []string) {
+	for _, d := range all {
+		if d.config.QueueConfig.MinShards > 1 {
+			warnings = append(warnings, "min_shards of "+d.Name+" has no effect: Varve sends up to max_shards requests at once")
+		}
+	}
+	return warnings
+}
+
 func (d Destination) url() *url.URL { return d.config.URL.URL }
 
 // secretParameter matches a parameter of a query that may hold a login. InfluxDB calls its password p.

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -159,6 +160,25 @@ func (f *Forwarder) current() (*Settings, map[string]*destination, <-chan struct
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.settings, f.destinations, f.changed
+}
+
+// DeletionWarning names the destinations that keep or still get a tenant's deleted samples, or returns "".
+func (f *Forwarder) DeletionWarning(tenant string) string {
+	settings, _, _ := f.current()
+	if settings == nil || !settings.sends(tenant) {
+		return ""
+	}
+	var names []string
+	for _, d := range settings.Destinations {
+		if !strings.HasPrefix(d.Name, regionScheme) {
+			names = append(names, d.Name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "the deletion does not reach the destinations of remote_write, and queued samples are still sent: " +
+		"wait for the queue, and repeat the deletion at " + strings.Join(names, ", ")
 }
 
 func (f *Forwarder) now() int64 { return f.options.Now().UnixMilli() }

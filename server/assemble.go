@@ -239,6 +239,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 		Source: b.reads.source, Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report,
 		Leaders: b.common.leaders(ruler), Gaps: api.Gaps{Board: b.gaps.Board(), Tenants: readTenants, Width: c.Storage.PartitionWidth},
 		Reads: b.reads.recorder, Views: views.New(b.rows, nil, n.options.Now).Queries,
+		Undeleted: func(ctx *fasthttp.RequestCtx) string { return b.forwarder.DeletionWarning(forwardedCaller(ctx).Tenant) },
 	}))
 	pairs := newPairing(b, group, relabeler)
 	writes := ingest.New(pairs.appender, ingestOptions(b, pairs))

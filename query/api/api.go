@@ -27,7 +27,9 @@ type Deps struct {
 	Source func(*fasthttp.RequestCtx) Source
 	// Deleter replaces that of the Source, also for an unknown tenant. It may be nil.
 	Deleter func(*fasthttp.RequestCtx) Deleter
-	Gaps    Gaps
+	// Undeleted returns a warning about the stores that a request's deletion does not reach, or "". It may be nil.
+	Undeleted func(*fasthttp.RequestCtx) string
+	Gaps      Gaps
 	// Reads records which metrics are read. It needs Gaps.Tenants, and Views, which returns the queries of saved views.
 	Reads *reads.Recorder
 	Views func(series.TenantID) ([]string, error)

@@ -5,10 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/internal/strict"
 )
 
 // Deleter deletes samples of one tenant.
@@ -56,10 +60,29 @@ func (a *API) deleteSeries(ctx context.Context, c *call) error {
 		}
 	}
 	gone.tell(&c.http.Response.Header)
+	a.warnOfDeletion(c)
 	if gone.Pending {
 		return accepted(c, gone.Warning)
 	}
 	return noContent(c)
+}
+
+// warnOfDeletion names the stores that keep the samples, and an unknown parameter. Prometheus accepts such a parameter,
+// but a misspelt start or end widens the deletion.
+func (a *API) warnOfDeletion(c *call) {
+	header := &c.http.Response.Header
+	for _, name := range slices.Sorted(maps.Keys(c.params.values)) {
+		if name != "match[]" && name != "start" && name != "end" {
+			strict.Warn(header, fmt.Sprintf("the deletion has ignored %.64q: it reads only match[], start and end", name))
+			break
+		}
+	}
+	if a.deps.Undeleted == nil {
+		return
+	}
+	if warning := a.deps.Undeleted(c.http); warning != "" {
+		strict.Warn(header, warning)
+	}
 }
 
 // deleter returns nil if there is nothing to delete.

@@ -166,12 +166,14 @@ func (f *Forward) Warnings() []string {
 	if f.Agent && len(f.sent()) == 0 {
 		return []string{"the agent has no remote_write, so it forwards nothing, and its samples end with its retention"}
 	}
-	return nil
+	return forward.Warnings(f.sent())
 }
 
 // ForwardWarnings says why samples are not sent as the configuration suggests.
-func (c Config) ForwardWarnings() []string {
-	all := c.Scrape.Forward.Warnings()
+func (c Config) ForwardWarnings() (all []string) {
+	if len(c.Scrape.Forward.sent()) == 0 { // Tuning without effect does not concern the status.
+		all = c.Scrape.Forward.Warnings()
+	}
 	for _, o := range c.Scrape.Forward.omitted() {
 		all = append(all, o.String())
 	}

@@ -49,3 +49,10 @@ func TestWhoForwards(t *testing.T) {
 		t.Errorf("a tenant sees the destinations:\n%s", shown)
 	}
 }
+
+func TestMinShardsWarnsAndPassesAStrictStart(t *testing.T) {
+	c, err := load("remote_write: [{url: 'http://127.0.0.1:1', queue_config: {min_shards: 4}}]", nil, "--config.file=varve.yml", "--config.strict")
+	if said := fmt.Sprint(c.Scrape.Forward.Warnings()); err != nil || !strings.Contains(said, "min_shards") || len(c.ForwardWarnings()) > 0 {
+		t.Error(err, said, c.ForwardWarnings())
+	}
+}
