@@ -54,7 +54,7 @@ func (e topicEngines) served() (pubsub.Engine, bool) {
 	if term == nil || !e.first {
 		return pubsub.Engine{}, false
 	}
-	return pubsub.Engine{Server: term.Server, Set: term.Set, Database: term.TopicsDatabase}, true
+	return pubsub.Engine{Server: term.Server, Set: term.Set, Database: term.TopicsDatabase, Began: term.Began}, true
 }
 
 func (e topicEngines) start(ctx context.Context) (pubsub.Engine, error) {
@@ -62,7 +62,7 @@ func (e topicEngines) start(ctx context.Context) (pubsub.Engine, error) {
 	if err != nil {
 		return pubsub.Engine{}, err
 	}
-	return pubsub.Engine{Server: term.Server, Set: term.Set, Database: term.TopicsDatabase}, nil
+	return pubsub.Engine{Server: term.Server, Set: term.Set, Database: term.TopicsDatabase, Began: term.Began}, nil
 }
 
 // relayToLeader returns nil for a node that is alone.

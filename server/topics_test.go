@@ -20,6 +20,9 @@ func TestTopicsSurviveRestartAndBackup(t *testing.T) {
 	n.do("PUT", "/kv/topics/a%2Fb/groups/g", "").want(t, "group", 201, "")
 	n.do("POST", "/kv/topics/a%2Fb/messages", "hello").want(t, "publish", 201, "")
 	n.get("/kv/topics/a%2Fb/groups/g/messages").want(t, "receive", 200, `"data":"hello","deliveries":1`)
+	for _, path := range []string{"", "/a%2Fb", "/a%2Fb/groups/g"} {
+		n.get("/kv/topics"+path).want(t, "the start of the count", 200, `"missed_since":"20`)
+	}
 	await(t, func() bool { return n.front.inFlight.Load() == 0 })
 	polled := make(chan error)
 	go func() {

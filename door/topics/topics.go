@@ -79,6 +79,7 @@ type groupAnswer struct {
 	Pending       int              `json:"pending"`
 	OldestAge     float64          `json:"oldest_age_seconds,omitempty"`
 	Missed        int64            `json:"missed,omitempty"`
+	MissedSince   time.Time        `json:"missed_since,omitzero"`
 	Consumers     []consumerAnswer `json:"consumers,omitempty"`
 	Oldest        []pendingAnswer  `json:"oldest_pending,omitempty"`
 }
@@ -96,7 +97,7 @@ type pendingAnswer struct {
 	Due        time.Time `json:"due"`
 }
 
-func showTopic(name string, info memory.TopicInfo) topicAnswer {
+func showTopic(name string, info memory.TopicInfo, since time.Time) topicAnswer {
 	out := topicAnswer{Name: name, Length: info.Length, Bytes: info.Bytes, Published: info.Published, Last: info.Last.String(), Groups: []groupAnswer{}}
 	out.DeadLetters = info.DeadLetters
 	if info.Configured {
@@ -106,13 +107,14 @@ func showTopic(name string, info memory.TopicInfo) topicAnswer {
 		out.First = info.First.String()
 	}
 	for _, g := range info.Groups {
-		out.Groups = append(out.Groups, showGroup(g))
+		out.Groups = append(out.Groups, showGroup(g, since))
 	}
 	return out
 }
 
-func showGroup(g memory.GroupInfo) groupAnswer {
+func showGroup(g memory.GroupInfo, since time.Time) groupAnswer {
 	out := groupAnswer{Name: g.Name, LastDelivered: g.LastDelivered.String(), Lag: g.Lag, Pending: g.Pending, Missed: g.Missed}
+	out.MissedSince = since
 	out.OldestAge = float64(g.OldestAge) / 1000
 	for _, c := range g.Consumers {
 		out.Consumers = append(out.Consumers, consumerAnswer{c.Name, c.Pending, time.UnixMilli(c.Seen).UTC()})
@@ -132,6 +134,10 @@ func (h *Handler) list(r *request) error {
 	if err != nil {
 		return err
 	}
+	since, err := h.broker.CountsSince(h.life)
+	if err != nil {
+		return err
+	}
 	page := struct {
 		Topics []topicAnswer `json:"topics"`
 		Next   string        `json:"next,omitempty"`
@@ -140,7 +146,7 @@ func (h *Handler) list(r *request) error {
 		page.Next = url.QueryEscape(next)
 	}
 	for _, t := range topics {
-		page.Topics = append(page.Topics, showTopic(t.Name, t.TopicInfo))
+		page.Topics = append(page.Topics, showTopic(t.Name, t.TopicInfo, since))
 	}
 	return r.answer(fasthttp.StatusOK, page)
 }
@@ -150,7 +156,11 @@ func (h *Handler) describe(r *request) error {
 	if err != nil {
 		return err
 	}
-	return r.answer(fasthttp.StatusOK, showTopic(r.topic, info))
+	since, err := h.broker.CountsSince(h.life)
+	if err != nil {
+		return err
+	}
+	return r.answer(fasthttp.StatusOK, showTopic(r.topic, info, since))
 }
 
 func (h *Handler) configure(r *request) error {
@@ -201,7 +211,11 @@ func (h *Handler) describeGroup(r *request) error {
 	if err != nil {
 		return err
 	}
-	return r.answer(fasthttp.StatusOK, showGroup(info))
+	since, err := h.broker.CountsSince(h.life)
+	if err != nil {
+		return err
+	}
+	return r.answer(fasthttp.StatusOK, showGroup(info, since))
 }
 
 func (h *Handler) createGroup(r *request) error {

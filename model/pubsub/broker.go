@@ -42,6 +42,8 @@ type Engine struct {
 	Set *space.Set
 	// Database is the number of the database that has the topics.
 	Database int
+	// Began is when this node began to serve the topics. The counts of missed messages start then.
+	Began time.Time
 }
 
 // Options tune a Broker. The zero value works.
@@ -80,6 +82,12 @@ func (b *Broker) Do(ctx context.Context, topic string, f func(memory.Topic) erro
 	return b.do(ctx, func(e Engine, db *memory.DB, stamp memory.Stamp) error {
 		return f(b.writable(e, db.Topic(topic, stamp)))
 	})
+}
+
+// CountsSince returns the time before which missed messages are not counted.
+func (b *Broker) CountsSince(ctx context.Context) (time.Time, error) {
+	e, err := b.current(ctx)
+	return e.Began.UTC().Truncate(time.Millisecond), err
 }
 
 // Publish appends all messages or none, and sets their IDs. In a database that overflows it

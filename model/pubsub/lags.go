@@ -89,7 +89,7 @@ func (m *measurement) trim() {
 		if order := cmp.Or(cmp.Compare(b.OldestAge/minute, a.OldestAge/minute), cmp.Compare(b.DeadLetters, a.DeadLetters)); order != 0 {
 			return order
 		}
-		return cmp.Or(strings.Compare(a.Topic, b.Topic), strings.Compare(a.Group, b.Group))
+		return cmp.Or(cmp.Compare(b.Missed, a.Missed), strings.Compare(a.Topic, b.Topic), strings.Compare(a.Group, b.Group))
 	})
 	kept := make(map[groupName]bool, min(len(m.groups), lagsMax))
 	m.groups = slices.DeleteFunc(m.groups, func(g memory.GroupLag) bool {

@@ -42,6 +42,7 @@ type Term struct {
 	Server *redis.Server
 	// TopicsDatabase is the number of the database that has the topics.
 	TopicsDatabase int
+	Began          time.Time
 
 	lead *strong.Term  // nil: the node is alone
 	rows *strong.Lease // nil: the node is alone
@@ -190,7 +191,7 @@ func (s *Service) beginTerm(ctx context.Context) (t *Term, err error) {
 	if !sleep.Ended(s.wanted) || !s.own.View().Here {
 		return nil, errFollows
 	}
-	t, o, options := &Term{undecided: map[int]bool{}}, &s.options, s.spaceOptions()
+	t, o, options := &Term{Began: s.options.Now(), undecided: map[int]bool{}}, &s.options, s.spaceOptions()
 	options.Rest = s.rest
 	store := o.Store
 	if o.Member != nil {

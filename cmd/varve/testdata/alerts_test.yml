@@ -147,6 +147,16 @@ tests:
           - {labels: '{alertname="VarveTopicDeadLetters", group="known"}', value: 1}
           - {labels: '{alertname="VarveTopicDeadLetters", group="new"}', value: 1}
           - {labels: '{alertname="VarveTopicGroupsOmitted"}', value: 1}
+  - name: missed messages are reported beyond a restart
+    interval: 1m
+    input_series:
+      - {series: 'varve_build_info{instance="n1"}', values: 1x10}
+      - {series: 'varve_topics_missed_messages_total{instance="n1", topic="t", group="slow"}', values: 0 0 7 0x7}
+    promql_expr_test:
+      - expr: count by (alertname, group) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - {labels: '{alertname="VarveTopicMessagesMissed", group="slow"}', value: 1}
   - name: lost samples, but not those of recordings
     interval: 1m
     input_series:

@@ -637,6 +637,13 @@ groups:
           summary: A group has given up messages after `max_deliveries`
           action: Read the dead letters on the Topics page, repair the consumer, and publish them again.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=consumers-fall-behind'
+      - alert: VarveTopicMessagesMissed
+        expr: sum by (topic, group) (increase(varve_topics_missed_messages_total[1h])) > 0 or sum by (topic, group) (varve_topics_missed_messages_total unless varve_topics_missed_messages_total offset 1h) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Retention or a trim has removed messages before a group acknowledged them
+          action: Add consumers, or raise `max_length` and `max_age`. Have the publishers send the lost messages again.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=consumers-fall-behind'
       - alert: VarveTopicGroupsOmitted
         expr: max(varve_topics_omitted_groups) > 0
         for: 1h
