@@ -1036,7 +1036,7 @@ paths:
     post:
       tags: [admin]
       summary: What retention would remove now, by policy
-      description: The body may have other retention policies, a list as the configuration file has it; else those in force count. Samples are counted, bytes are estimated by them.
+      description: The body may have other retention policies, a list as the configuration file has it, or a JSON object of all retention settings; else those in force count. Samples are counted, bytes are estimated by them.
       x-example: 'curl -X POST -d ''[{match: "up", keep: 7d}]'' http://127.0.0.1:7480/api/v1/admin/retention/dry_run'
       requestBody: {content: {application/yaml: {schema: {type: string}, example: '[{match: "up", keep: 7d}]'}}}
       responses:

@@ -23,7 +23,7 @@ const retentionHelp = `Report what retention would remove now, by policy. Nothin
 What waits for the end of retention.grace is named below the table.
 
   varve retention --dry-run                                  by the policies of the server at 127.0.0.1:7480
-  varve retention --dry-run --config.file=varve.yml          by those of a file, before it is taken over
+  varve retention --dry-run --config.file=varve.yml          by the settings of a file, before you reload
   varve retention --dry-run --storage.path=data --config.file=varve.yml   of a folder that no server uses
 
 `
@@ -33,7 +33,7 @@ type retainer struct {
 	dryRun, json       bool
 	url, path, file    string
 	reach              connect.Options
-	stdout             io.Writer
+	stdout, stderr     io.Writer
 	env                []string
 	readConfiguredFile func(path string) ([]byte, error)
 }
@@ -56,24 +56,41 @@ func (r *retainer) run(ctx context.Context, _ []string) error {
 	if r.path != "" {
 		return offline.RetentionPreview{Config: c, Now: time.Now, JSON: r.json, Out: r.stdout}.Run(ctx)
 	}
-	policies := ""
-	if r.file != "" {
-		policies = "[]"
-		if list := c.Retention.Policies; list != nil && len(*list) > 0 {
-			policies = list.YAML("")
-		}
+	if r.file == "" {
+		return r.ask(ctx, "")
+	}
+	return r.try(ctx, c.Common())
+}
+
+// try asks what the settings of the file would remove. Release 0.3.0 can try only their policies.
+func (r *retainer) try(ctx context.Context, settings config.Common) error {
+	all, err := json.Marshal(settings)
+	if err != nil {
+		return err
+	}
+	if err = r.ask(ctx, string(all)); err == nil {
+		fmt.Fprintln(r.stderr, "varve: note: this report goes by the file and the defaults; the server's flags and variables would override them")
+		return nil
+	}
+	if !strings.Contains(err.Error(), "retention policies must be a list") {
+		return err
+	}
+	fmt.Fprintln(r.stderr, "varve: warning: a node runs an older release, so this report ignores the file's retention.time and retention.size")
+	policies := "[]"
+	if list := settings.Retention.Policies; list != nil && len(*list) > 0 {
+		policies = list.YAML("")
 	}
 	return r.ask(ctx, policies)
 }
 
 func (p *program) retentionCommand() *cobra.Command {
-	r := retainer{stdout: p.stdout, env: p.env, readConfiguredFile: p.readFile}
+	r := retainer{stdout: p.stdout, stderr: p.stderr, env: p.env, readConfiguredFile: p.readFile}
 	cmd := newCommand("retention", "report what retention would remove", retentionHelp, r.run)
 	set := cmd.Flags()
 	set.BoolVar(&r.dryRun, "dry-run", false, "report what would be removed")
 	bindAddress(set, &r.url, "address of the server")
 	set.StringVar(&r.path, "storage.path", "", "data folder that no server uses, instead of a server")
-	set.StringVar(&r.file, "config.file", "", "file whose retention policies count instead of the server's")
+	set.StringVar(&r.file, "config.file", "", "file whose retention settings count instead of the server's")
 	set.BoolVar(&r.json, "json", false, "report in JSON")
 	bindReach(set, &r.reach)
 	return cmd

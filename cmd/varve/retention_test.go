@@ -1,6 +1,10 @@
 package main
 
 import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -41,5 +45,30 @@ func TestCheckConfigReportsPoliciesThatDoNotFit(t *testing.T) {
 		if code, _, errs := call(t, nil, "check-config", file, "--config.strict"); code != exitFailed || strings.Contains(errs, file+want) != fails {
 			t.Errorf("with config.strict: exit %d, %s", code, errs)
 		}
+	}
+}
+
+func TestDryRunTriesAllRetentionSettingsOfTheFile(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "varve.yml")
+	if err := os.WriteFile(file, []byte("retention: {time: 30d, size: 5GiB, policies: [{match: up, keep: 2d}]}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	code, out, errs := call(t, nil, "retention", "--dry-run", "--json", "--config.file="+file, "--url="+serveVarve(t))
+	for _, want := range []string{`"keep":"2d"`, `"keep":"30d"`, `"limit":5368709120`} {
+		if code != exitOK || !strings.Contains(out, want) {
+			t.Errorf("exit %d, and %s%s lacks %s", code, out, errs, want)
+		}
+	}
+	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); !strings.HasPrefix(string(body), "- keep: 2d") {
+			fmt.Fprint(w, `{"status":"error","error":"policies:1: retention policies must be a list"}`)
+			return
+		}
+		fmt.Fprint(w, `{"status":"success","data":{}}`)
+	}))
+	defer older.Close()
+	code, _, errs = call(t, nil, "retention", "--dry-run", "--config.file="+file, "--url="+older.URL)
+	if code != exitOK || !strings.Contains(errs, "ignores the file's retention.time") {
+		t.Errorf("at an older server: exit %d, %s", code, errs)
 	}
 }

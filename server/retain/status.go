@@ -1,6 +1,7 @@
 package retain
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"time"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/retention"
+	"github.com/varve-db/varve/server/config"
 )
 
 // retentionStatus is what counts on this node, with what waits to be dropped.
@@ -75,8 +77,13 @@ func (r *Retention) ServeDryRun(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
 	return report, nil
 }
 
-// tried returns the policy in force, with other rules if policies has any text.
+// tried returns the policy of a JSON object of settings. A list replaces only the rules of the policy in force.
 func (r *Retention) tried(policies []byte) (p retention.Policy, err error) {
+	if bytes.HasPrefix(bytes.TrimSpace(policies), []byte("{")) {
+		var settings config.Common
+		err = settings.UnmarshalJSON(policies)
+		return settings.Policy(), err
+	}
 	p = r.Job.History().Policy
 	if len(policies) > 0 {
 		p.Rules, err = retention.ParseText(policies)
