@@ -293,6 +293,8 @@ func TestAnEmptyResultIsExplained(t *testing.T) {
 	if out := u.want(exitOK, "query a", `varve: No \x1b.`, `varve query 'b{c='\''d'\''}' --time=5`); out != "(no series)\n" {
 		t.Errorf("a script gets %q", out)
 	}
+	u, _ = scripted(t, empty, `200 {"data":{"findings":[{"text":"No.","corrections":[{"text":"Use b","query":"b"}]}]}}`)
+	u.want(exitOK, "query a --time=2020-06-15", "varve query 'b' --time=2020-06-")
 	u, _ = scripted(t, empty, "404 not found")
 	u.want(exitOK, "query up", "varve query varve_build_info")
 }

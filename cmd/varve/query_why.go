@@ -42,6 +42,10 @@ func (c *questioner) sayWhyEmpty(ctx context.Context, client *terminal.Client, q
 				try += fmt.Sprintf(" --start=%.3f --end=%.3f", fix.Start, fix.End)
 			case fix.End != 0:
 				try += fmt.Sprintf(" --time=%.3f", fix.End)
+			case c.start != "":
+				try += " --start=" + q.Start.Format(time.RFC3339) + " --end=" + q.End.Format(time.RFC3339)
+			case c.at != "now":
+				try += " --time=" + q.End.Format(time.RFC3339)
 			}
 			say(fix.Text + ":")
 			fmt.Fprintln(c.stderr, "  "+terminal.Text(try))
