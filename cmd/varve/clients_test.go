@@ -44,6 +44,7 @@ func (u user) want(code int, line string, parts ...string) string {
 	u.t.Helper()
 	var out, errs strings.Builder
 	p := program{args: shellWords(line), env: u.env, stdin: strings.NewReader(u.stdin), stdout: &out, stderr: &errs, screen: u.screen}
+	p.readFile = os.ReadFile
 	got := p.run(u.t.Context())
 	all := strings.Join(strings.Fields(out.String()+errs.String()), " ")
 	if got != code || strings.Contains(all, "s3cret") || strings.Contains(all, "\x1b") {

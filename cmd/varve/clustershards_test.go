@@ -65,7 +65,7 @@ func TestCommandsForShards(t *testing.T) {
 		{"drain n2 --wait", exitFailed, "drain?node=n2", []string{"n2 stays"}},
 		{"drain n5 --shard=2", exitUsage, "", []string{"either a node or"}},
 		{"drain", exitUsage, "", []string{"--shard"}},
-		{"drain --shard=3 --wait", exitOK, "drain?shard=3", []string{"take 25 % of new samples from shard 3", "shard 3: ended"}},
+		{"drain --shard=3 --wait", exitOK, "drain?shard=3", []string{"get 25 % of new samples from shard 3", "shard 3: ended"}},
 		{"drain --shard=2 --lose-data", exitUsage, "", []string{"25 % of all series, of 1970-01-01 to 1970-01-02", "say --yes"}},
 		{"drain --shard=3 --lose-data --yes", exitOK, "drain?lose_data=true&shard=3", []string{"LOST FOR GOOD",
 			"LOST FOR GOOD: the database shop, 25 % of the keyspace a.", "warning: the undecided transaction"}},

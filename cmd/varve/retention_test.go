@@ -1,10 +1,6 @@
 package main
 
 import (
-	"fmt"
-	"io"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -53,22 +49,8 @@ func TestDryRunTriesAllRetentionSettingsOfTheFile(t *testing.T) {
 	if err := os.WriteFile(file, []byte("retention: {time: 30d, size: 5GiB, policies: [{match: up, keep: 2d}]}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	code, out, errs := call(t, nil, "retention", "--dry-run", "--json", "--config.file="+file, "--url="+serveVarve(t))
-	for _, want := range []string{`"keep":"2d"`, `"keep":"30d"`, `"limit":5368709120`} {
-		if code != exitOK || !strings.Contains(out, want) {
-			t.Errorf("exit %d, and %s%s lacks %s", code, out, errs, want)
-		}
-	}
-	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if body, _ := io.ReadAll(r.Body); !strings.HasPrefix(string(body), "- keep: 2d") {
-			fmt.Fprint(w, `{"status":"error","error":"policies:1: retention policies must be a list"}`)
-			return
-		}
-		fmt.Fprint(w, `{"status":"success","data":{}}`)
-	}))
-	defer older.Close()
-	code, _, errs = call(t, nil, "retention", "--dry-run", "--config.file="+file, "--url="+older.URL)
-	if code != exitOK || !strings.Contains(errs, "ignores the file's retention.time") {
-		t.Errorf("at an older server: exit %d, %s", code, errs)
-	}
+	line := "retention --dry-run --json --config.file=" + file
+	user{t: t}.want(exitOK, line+" --url="+serveVarve(t), `"keep":"2d"`, `"keep":"30d"`, `"limit":5368709120`)
+	older, _ := scripted(t, `400 {"error":"policies:1: retention policies must be a list"}`, `200 {"status":"success","data":{}}`)
+	older.want(exitOK, line, "ignores the file's retention.time")
 }
