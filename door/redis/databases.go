@@ -47,7 +47,7 @@ func (c *session) flushAll(args [][]byte) {
 			}
 		}
 	})
-	c.reply.OK()
+	c.okUnless(c.unflushed())
 }
 
 func (c *session) swapDatabases(args [][]byte) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/varve-db/varve/door/redis/script"
 	"github.com/varve-db/varve/internal/platform"
+	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/memory"
 	"github.com/varve-db/varve/model/space"
 )
@@ -203,11 +204,15 @@ func (c *session) infoKeyspace() (fields pairs) {
 	first, end := c.databases()
 	for n := range end - first {
 		stats := c.server.set.DB(first + n).Stats()
+		var doubt string
 		if d := c.server.databases[first+n].replicated; d != nil {
-			stats = memory.Stats{Keys: d.keys}
+			stats = memory.Stats{Keys: d.keys, Expiring: d.expiring}
+			if !c.hasCounted(d) || d.expiring == cells.ExpiringMax {
+				doubt = ",exact=0"
+			}
 		}
 		if stats.Keys > 0 {
-			fields = append(fields, fmt.Sprint("db", n), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0", stats.Keys, stats.Expiring))
+			fields = append(fields, fmt.Sprint("db", n), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0", stats.Keys, stats.Expiring)+doubt)
 		}
 	}
 	return fields

@@ -41,7 +41,10 @@ var ErrNotEmpty = errors.New("the database has keys")
 type replicatedDatabase struct {
 	hot     *hot.SharedTracker
 	cursors cursorTable
-	keys    int64 // at the last INFO
+	// keys and expiring are from the last count that succeeded. counted says that no count has failed since.
+	keys, expiring int64
+	counted        bool
+	warned         bool // of a pattern that gets no events
 }
 
 // aheadReplies are the replies of a session's next commands, which have run.
@@ -104,7 +107,7 @@ func (c *session) runsAhead(cmd *command, args [][]byte) bool {
 	return false
 }
 
-// runAhead runs the waiting data commands, or counts the keys for INFO.
+// runAhead runs the waiting data commands, or counts the keys for INFO or FLUSHALL.
 func (c *session) runAhead(cmd *command) {
 	if cmd.has(countsKeys) {
 		c.countReplicated()
@@ -384,12 +387,29 @@ func (c *session) countReplicated() {
 		}
 		var replies [][]byte
 		var err error
-		request := cells.Request{Space: space.Name(n), Commands: [][][]byte{{[]byte("dbsize")}}, R: 1}
+		request := cells.Request{Space: space.Name(n), Commands: [][][]byte{{[]byte("dbsize")}}, R: 1, Expiring: true}
 		c.unlocked(func() { replies, err = c.server.options.Replicated(&request) })
-		if err == nil {
-			d.keys, _ = memory.ParseInt(bytes.Trim(replies[0], ":\r\n"))
+		d.counted = err == nil
+		if d.counted {
+			keys, expiring, _ := bytes.Cut(replies[0], []byte("\n"))
+			d.keys, _ = memory.ParseInt(bytes.Trim(keys, ":\r\n"))
+			d.expiring, d.counted = memory.ParseInt(bytes.Trim(expiring, ":\r\n"))
 		}
 	}
+}
+
+// hasCounted reports whether the counts of a database are current. Transactions and scripts cannot leave the lock to count.
+func (c *session) hasCounted(d *replicatedDatabase) bool { return d.counted && !c.nested }
+
+// unflushed returns the error reply of a FLUSHALL that may have left keys in a replicated database, or "".
+func (c *session) unflushed() string {
+	for n, end := c.databases(); n < end; n++ {
+		if d := c.server.databases[n].replicated; d != nil && (d.keys > 0 || !c.hasCounted(d)) {
+			return fmt.Sprintf("ERR FLUSHALL has emptied only the local databases, and not the replicated database %d: %s",
+				n, cells.FlushReason)
+		}
+	}
+	return ""
 }
 
 // shown returns a command as the slow log and MONITOR may have it. They get nothing of a key that other regions hold.
@@ -454,13 +474,29 @@ func guardSelect(c *session, _ *command, args [][]byte) string {
 	return ""
 }
 
-func guardNotifications(c *session, _ *command, args [][]byte) string {
+func guardNotifications(c *session, cmd *command, args [][]byte) string {
 	for _, channel := range args[1:] {
 		kind, rest, _ := bytes.Cut(channel, []byte("@"))
 		number, _, _ := bytes.Cut(rest, []byte("__"))
 		if (string(kind) == "__keyspace" || string(kind) == "__keyevent") && c.cluster == nil && c.server.namesReplicated(number) {
 			return cells.NotAvailable(fmt.Sprintf("The channel %.128s", channel), unseenChanges)
 		}
+		anyDatabase := bytes.ContainsAny(number, "*?[") || len(number) == 0
+		if cmd.Name == "psubscribe" && c.cluster == nil && bytes.HasPrefix(kind, []byte("__key")) && anyDatabase {
+			c.warnOfPattern(channel)
+		}
 	}
 	return ""
+}
+
+// warnOfPattern logs once for each replicated database that a pattern lacks its events. The pattern still serves the
+// other databases, and the protocol has no warnings.
+func (c *session) warnOfPattern(pattern []byte) {
+	for n := range c.server.databases {
+		if d := c.server.databases[n].replicated; d != nil && !d.warned {
+			d.warned = true
+			c.server.options.Logger.Warn("a subscriber's pattern gets no keyspace notifications of a replicated database",
+				"database", n, "pattern", fmt.Sprintf("%.128s", pattern), "client", c.about.address)
+		}
+	}
 }

@@ -227,7 +227,8 @@ func TestNoCommandReachesTheSetInSilence(t *testing.T) {
 		EVAL redis.call('select',0) 0 -> SELECT in a script N/A
 		SUBSCRIBE a __keyevent@0__:expired -> __keyevent@0__:expired N/A
 		PSUBSCRIBE __keyspace@0__:* -> N/A
-		FLUSHALL -> +OK
+		FLUSHALL -> not the replicated database 0
+		EXISTS k -> :0
 		CLIENT TRACKING on -> +OK
 		SELECT 0 -> +OK
 		GET k -> GET with CLIENT TRACKING N/A
@@ -237,6 +238,32 @@ func TestNoCommandReachesTheSetInSilence(t *testing.T) {
 		if stats := f.set.DB(0).Stats(); stats.Keys+stats.Hits+stats.Misses > 0 {
 			t.Errorf("the Set's database was used: %+v", stats)
 		}
+	})
+}
+
+func TestFlushAllAndInfoCountAReplicatedDatabase(t *testing.T) {
+	eachCarrier(t, func(t *testing.T, inLoop bool) {
+		f := startReplicated(t, Options{})
+		f.inLoop = inLoop
+		converse(t, f.dial(), `
+			SELECT 1 -> +OK
+			FLUSHALL -> +OK
+			SELECT 0 -> +OK
+			SET a 1 -> +OK
+			SET b 1 EX 1000 -> +OK
+			SET c 1 EX 1000 -> +OK
+			SELECT 1 -> +OK
+			MULTI -> +OK
+			FLUSHALL -> +QUEUED
+			EXEC -> not the replicated database 0
+			INFO keyspace -> db0:keys=3,expires=2,avg_ttl=0\r
+			EVAL return(redis.call('info','keyspace')) 0 -> avg_ttl=0,exact=0
+			PSUBSCRIBE __key* -> psubscribe`)
+		_, _ = f.Do(func() {
+			if !f.databases[0].replicated.warned {
+				t.Error("the pattern got no warning")
+			}
+		})
 	})
 }
 

@@ -37,6 +37,7 @@ type scratch struct {
 	db      *memory.DB
 	loading effect.Writer
 	names   [][]byte
+	keys    []*Key // of the present command, sorted
 }
 
 func (s *Store) takeScratch() *scratch {
@@ -54,7 +55,6 @@ type commandRun struct {
 	scratch  *scratch
 	out      reply.Writer
 	rowBytes int
-	keys     []*Key // of the present command, sorted
 }
 
 func (r *run) command() error {
@@ -75,6 +75,7 @@ func (r *run) command() error {
 		}
 		ends = append(ends, len(c.out.Buf))
 	}
+	c.scratch.keys = nil                // The pool must not hold rows.
 	r.tx.store.scratches.Put(c.scratch) // After an error it may have keys.
 	r.answer.Replies = make([][]byte, len(ends))
 	start := 0
@@ -110,7 +111,7 @@ func (c *commandRun) execute(args [][]byte) error {
 	stamp := memory.Stamp{Now: c.tx.now.UnixMilli(), Seed: uint64(c.tx.now.UnixNano())}
 	outcome := db.Exec(cmd, &memory.Call{Args: args, Stamp: stamp, Reply: &c.out})
 	effects := bytes.Clone(db.TakeEffects()) // The rows keep parts of them.
-	for _, k := range c.keys {
+	for _, k := range c.scratch.keys {
 		db.Delete(k.name)
 	}
 	db.TakeEffects()
@@ -123,7 +124,7 @@ func (c *commandRun) execute(args [][]byte) error {
 // load finds the keys of a command, and puts them into the scratch DB.
 func (c *commandRun) load(cmd *memory.Command, t traits, args [][]byte) error {
 	s := c.scratch
-	c.keys = c.keys[:0]
+	c.scratch.keys = c.scratch.keys[:0]
 	for _, name := range s.distinct(cmd.Keys(s.names[:0], args)) {
 		k, err := c.key(name)
 		if err != nil {
@@ -140,13 +141,13 @@ func (c *commandRun) load(cmd *memory.Command, t traits, args [][]byte) error {
 		if err := c.charge(c.rowBytes, cap(c.out.Buf)); err != nil {
 			return err
 		}
-		c.keys = append(c.keys, k)
+		c.scratch.keys = append(c.scratch.keys, k)
 	}
 	var fields [][]byte
 	if clear(s.names); t&namedFields != 0 {
 		fields = s.distinct(append(s.names[:0], args[2:]...))
 	}
-	for _, k := range c.keys {
+	for _, k := range c.scratch.keys {
 		if k.Present() {
 			s.describe(k, t&(noFields|namedFields) != 0, fields)
 		}
@@ -202,7 +203,7 @@ func (k *Key) shownType() Type {
 
 // edit writes what a command has done.
 func (c *commandRun) edit(name string, t traits, args [][]byte, effects []byte) error {
-	first := c.keys[0]
+	first := c.scratch.keys[0]
 	created := !first.Present()
 	var err error
 	switch {
@@ -242,8 +243,8 @@ func (c *commandRun) editKeys(effects []byte, keepsExpiry bool) error {
 		if !e.Op.HasKey() {
 			continue
 		}
-		at, _ := slices.BinarySearchFunc(c.keys, e.Key, func(k *Key, name []byte) int { return bytes.Compare(k.name, name) })
-		switch k := c.keys[at]; e.Op {
+		at, _ := slices.BinarySearchFunc(c.scratch.keys, e.Key, func(k *Key, name []byte) int { return bytes.Compare(k.name, name) })
+		switch k := c.scratch.keys[at]; e.Op {
 		case effect.SetString:
 			if err := c.checkValue(e.Value); err != nil {
 				return err

@@ -38,6 +38,8 @@ type Request struct {
 	// W and R override those of the policy, if they are set. AtHome has the home serve a read.
 	W, R   int  `json:",omitempty"`
 	AtHome bool `json:",omitempty"`
+	// Expiring has DBSIZE add a second integer to its reply: the keys with a TTL, up to ExpiringMax.
+	Expiring bool `json:"-"`
 	// Rows asks for Answer.Rows and Answer.Lives.
 	Rows bool `json:",omitempty"`
 

@@ -16,6 +16,8 @@ import (
 const (
 	scanRowsMax = 10_000
 	keysRowsMax = 100_000
+	// ExpiringMax bounds the count of keys with a TTL, which reads a row for each key.
+	ExpiringMax = 10_000
 )
 
 // keyScan is a call of SCAN or KEYS. It goes through the parts in the order of their prefixes.
@@ -85,12 +87,13 @@ func (c *commandRun) heldParts() (parts []*Part, err error) {
 
 // countKeys leaves out the keys that have expired and wait for the sweep.
 func (c *commandRun) countKeys(parts []*Part) error {
-	var n int64
+	var n, expiring int64
 	for _, p := range parts {
 		n += int64(p.State.Keys)
 		err := p.Expiring(func(end int64, _ []byte) bool {
 			if end > c.tx.now.UnixMilli() {
-				return false
+				expiring++
+				return c.Expiring && expiring < ExpiringMax
 			}
 			n--
 			return true
@@ -100,6 +103,9 @@ func (c *commandRun) countKeys(parts []*Part) error {
 		}
 	}
 	c.out.Int(n)
+	if c.Expiring {
+		c.out.Int(min(expiring, ExpiringMax))
+	}
 	return nil
 }
 
