@@ -25,7 +25,7 @@ func TestSameAnswersAcrossPacking(t *testing.T) {
 		c.databases[0].Tick(memory.Stamp{Now: time.Now().UnixMilli()}) // It packs what has shrunk.
 		if i%100 == 0 {
 			c.steps = nil
-			for _, key := range []string{"s", "h", "z", "l"} {
+			for _, key := range []string{"s", "h", "z", "l", "i", "n", "y"} {
 				c.read(key)
 			}
 		}

@@ -46,7 +46,7 @@ func (db *DB) applyToKey(change *effect.Effect) bool {
 	case op == effect.SetString:
 		db.setString(&e, change.Value, change.Number)
 	case op == effect.CreateCollection:
-		db.attach(&e, db.newCollection(effect.Type(change.Number)), 0)
+		db.attach(&e, db.newSized(effect.Type(change.Number), 0), 0)
 	case op == effect.Rename:
 		from := db.find(change.Cell)
 		if !from.exists() || e.exists() {

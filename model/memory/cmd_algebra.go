@@ -76,8 +76,8 @@ func (a *algebra) members(yield func(name []byte, score float64) bool) {
 	}
 	for _, driver := range drivers {
 		for ref := range driver.records {
-			name := driver.db.arena.Name(ref)
-			if score, ok := a.filter(filters, name, zeroIfNaN(driver.scoreAt(ref)*driver.weight)); ok && !yield(name, score) {
+			name, value := driver.db.arena.Record(ref)
+			if score, ok := a.filter(filters, name, zeroIfNaN(driver.scoreIn(value)*driver.weight)); ok && !yield(name, score) {
 				return
 			}
 		}
@@ -86,15 +86,29 @@ func (a *algebra) members(yield func(name []byte, score float64) bool) {
 
 func (a *algebra) filter(filters []weighted, name []byte, score float64) (float64, bool) {
 	for _, input := range filters {
-		ref := input.findMember(name).ref
-		if (ref != 0) != (a.operation == intersection) {
+		value := input.get(name)
+		if (value != nil) != (a.operation == intersection) {
 			return 0, false
 		}
-		if ref != 0 {
-			score = a.aggregate(score, input.scoreAt(ref)*input.weight)
+		if value != nil {
+			score = a.aggregate(score, input.scoreIn(value)*input.weight)
 		}
 	}
 	return score, true
+}
+
+// sizeMax returns how many members the result can have.
+func (a *algebra) sizeMax() int {
+	n := a.inputs[0].len()
+	for _, input := range a.inputs[1:] {
+		switch a.operation {
+		case union:
+			n += input.len()
+		case intersection:
+			n = min(n, input.len())
+		}
+	}
+	return n
 }
 
 func (a *algebra) count() (n int64) {
@@ -121,7 +135,7 @@ func combineSets(operation setOperation) func(*request) {
 		if r.failed() {
 			return
 		}
-		result := r.db.newCollection(effect.Set)
+		result := r.db.newSized(effect.Set, a.sizeMax())
 		for name := range a.members {
 			result.put(name, nil)
 		}
@@ -156,7 +170,7 @@ func combineSorted(operation setOperation) func(*request) {
 		if r.failed() {
 			return
 		}
-		result := r.db.newCollection(effect.SortedSet)
+		result := r.db.newSized(effect.SortedSet, a.sizeMax())
 		for name, score := range a.members {
 			m := result.findMember(name)
 			if m.ref != 0 {

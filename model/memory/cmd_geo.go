@@ -237,7 +237,7 @@ func (q *geoQuery) run(firstOption int, event string) {
 		q.replyMatches(matches)
 		return
 	}
-	result := q.db.newCollection(effect.SortedSet)
+	result := q.db.newSized(effect.SortedSet, len(matches))
 	for _, m := range matches {
 		if q.storeDistance {
 			m.score = zeroIfNaN(m.meters / q.shape.Unit)

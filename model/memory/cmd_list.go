@@ -142,6 +142,9 @@ func ltrim(r *request) {
 
 // search returns the rank in [from, to) nearest to side that holds value, or -1.
 func (c *collection) search(value []byte, side end, from, to int) int {
+	if c.packed != nil {
+		return c.packed.search(value, side, from, to)
+	}
 	for rank, ref := range c.ranked(from, to, side) {
 		if bytes.Equal(c.db.arena.Value(ref), value) {
 			return rank
@@ -204,6 +207,13 @@ func lpos(r *request) {
 	}
 	c, side := r.readCollection(r.args[1], effect.List), end(nth < 0)
 	from, to := side.take(0, c.len(), compared)
+	if first := c.search(r.args[2], side, from, to); first < 0 {
+		to = from
+	} else if side == back {
+		to = first + 1
+	} else {
+		from = first
+	}
 	matches, found := int64(0), 0
 	for rank, ref := range c.ranked(from, to, side) {
 		if !bytes.Equal(r.db.arena.Value(ref), r.args[2]) {

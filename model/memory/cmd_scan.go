@@ -140,7 +140,7 @@ func (r *request) elements(c *collection) []arena.Ref {
 	for ref := range c.liveRecords {
 		r.refs = append(r.refs, ref)
 	}
-	if c.kind == effect.Set && c.integersOnly() {
+	if c.kind == effect.Set && !c.packed.hasIntegers() && c.integersOnly() {
 		slices.SortFunc(r.refs, func(a, b arena.Ref) int {
 			x, _ := ParseInt(r.db.arena.Name(a))
 			y, _ := ParseInt(r.db.arena.Name(b))
@@ -151,6 +151,9 @@ func (r *request) elements(c *collection) []arena.Ref {
 }
 
 func (c *collection) integersOnly() bool {
+	if c.packed.hasIntegers() {
+		return true
+	}
 	for ref := range c.records {
 		if _, ok := ParseInt(c.db.arena.Name(ref)); !ok || c.len() > intsetMax {
 			return false

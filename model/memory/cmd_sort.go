@@ -60,7 +60,7 @@ func sortKey(r *request) {
 	items := r.sortItems(r.collection(&e, kind), &o)
 	from, to := front.skip(0, len(items), o.offset)
 	from, to = front.take(from, to, o.count)
-	result := r.db.newCollection(effect.List)
+	result := r.db.newSized(effect.List, (to-from)*len(o.get))
 	if o.storeAt == 0 {
 		r.Array((to - from) * len(o.get))
 	}

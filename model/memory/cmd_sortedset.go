@@ -205,7 +205,13 @@ func (c *collection) belowName(limit []byte, inclusive bool) int {
 		if limit[0] == '-' || limit[0] == '+' {
 			return limit[0] == '-'
 		}
-		order := bytes.Compare(c.db.arena.Name(c.at(rank)), limit[1:])
+		var name []byte
+		if p := c.packed; p != nil {
+			name = p.data[p.locate(rank).offset:][:p.bodyBytes(rank)-p.width]
+		} else {
+			name = c.db.arena.Name(c.at(rank))
+		}
+		order := bytes.Compare(name, limit[1:])
 		return order > 0 || order == 0 && !inclusive
 	})
 }
@@ -286,9 +292,10 @@ func zrange(kind rangeKind, side end) func(*request) {
 }
 
 func (r *request) storeRange(c *collection, from, to int) {
-	result := r.db.newCollection(effect.SortedSet)
+	result := r.db.newSized(effect.SortedSet, to-from)
 	for _, ref := range c.ranked(from, to, front) {
-		result.setCell(r.db.arena.Record(ref))
+		name, score := r.db.arena.Record(ref)
+		result.setScore(result.findMember(name), decodeScore(score))
 	}
 	r.store(r.args[1], result, "zrangestore")
 }

@@ -76,6 +76,12 @@ func (c *collection) len() int {
 // get returns the value of a field or member, or nil if it is absent.
 func (c *collection) get(name []byte) []byte {
 	a := c.db.arena
+	if c.packed.hasIntegers() {
+		if _, found := c.packed.findInteger(name); found {
+			return []byte{}
+		}
+		return nil
+	}
 	if c.packed != nil {
 		_, value := c.packed.find(a.Hash(name), name)
 		return value
@@ -89,6 +95,16 @@ func (c *collection) get(name []byte) []byte {
 // put sets a field of a hash or adds a member to a set. It reports whether the name is new.
 func (c *collection) put(name, value []byte) bool {
 	a := c.db.arena
+	if p := c.packed; p.hasIntegers() {
+		if n, ok := ParseInt(name); !ok {
+			c.saveOrUnpack(p.integersToText(a))
+		} else if rank, found := p.seekInteger(n); found {
+			return false
+		} else if c.saveOrUnpack(p.insertInteger(a, rank, n)) {
+			c.log(effect.AddCell, name, value)
+			return true
+		}
+	}
 	hash := a.Hash(name)
 	if p := c.packed; p != nil {
 		switch at, old := p.find(hash, name); {
@@ -135,6 +151,15 @@ func (c *collection) listedMax() int {
 // delete removes a field or member and reports whether it was there.
 func (c *collection) delete(name []byte) bool {
 	a := c.db.arena
+	if p := c.packed; p.hasIntegers() {
+		rank, found := p.findInteger(name)
+		if found {
+			c.log(effect.RemoveCell, name, nil)
+			p.removeInteger(a, rank)
+			c.save()
+		}
+		return found
+	}
 	hash := a.Hash(name)
 	if p := c.packed; p != nil {
 		at, value := p.find(hash, name)
@@ -200,13 +225,15 @@ func (c *collection) deletePacked(from, to int) {
 
 // at returns the element with a rank, in a collection that is ordered or packed.
 func (c *collection) at(rank int) arena.Ref {
-	if p := c.packed; p != nil {
+	if p := c.packed; p.hasIntegers() {
+		return p.spell(c.db.arena, rank)
+	} else if p != nil {
 		return p.ref(p.locate(rank))
 	}
 	return c.order.At(rank).Ref
 }
 
-// ranked yields the ranks [from, to) of such a collection, beginning at one side.
+// ranked yields the ranks [from, to) of such a collection other than a set of integers, beginning at one side.
 func (c *collection) ranked(from, to int, side end) iter.Seq2[int, arena.Ref] {
 	return func(yield func(int, arena.Ref) bool) {
 		rank, step := from, 1
@@ -214,28 +241,38 @@ func (c *collection) ranked(from, to int, side end) iter.Seq2[int, arena.Ref] {
 			rank, step = to-1, -1
 		}
 		var items []arena.Item
-		for i := 0; from <= rank && rank < to; rank, i = rank+step, i+step {
-			if i < 0 || i >= len(items) {
-				items, i = c.run(rank, from, to)
+		p, i := c.packed, 0 // i is an index of items, or an offset in p
+		if p != nil && from < to {
+			i = p.locate(rank + countTrue(side == back)).offset
+		}
+		for ; from <= rank && rank < to; rank += step {
+			var ref arena.Ref
+			if p != nil {
+				size := p.bodyBytes(rank)
+				ref = p.part(min(i, i+step*size), uint8(size))
+				i += step * size
+			} else {
+				if i < 0 || i >= len(items) {
+					items, i = c.order.Leaf(rank)
+				}
+				ref = items[i].Ref
+				i += step
 			}
-			if !yield(rank, items[i].Ref) {
+			if !yield(rank, ref) {
 				return
 			}
 		}
 	}
 }
 
-// run returns some neighbouring elements, and the index among them of a rank in [from, to).
-func (c *collection) run(rank, from, to int) ([]arena.Item, int) {
-	if c.packed != nil {
-		return c.packed.items(from, to), rank - from
-	}
-	return c.order.Leaf(rank)
-}
-
 // records yields the elements, in order if the type has one.
 func (c *collection) records(yield func(arena.Ref) bool) {
-	if p := c.packed; p != nil {
+	if p := c.packed; p.hasIntegers() {
+		for rank := 0; rank < p.count && yield(p.spell(c.db.arena, rank)); {
+			rank++
+		}
+		return
+	} else if p != nil {
 		heads, offset := p.heads(), 0
 		for i := 0; i < len(heads) && yield(p.part(offset, heads[i])); i += headBytes {
 			offset += int(heads[i])
@@ -255,8 +292,8 @@ func (c *collection) records(yield func(arena.Ref) bool) {
 
 // cells visits all that setCell needs to rebuild the collection.
 func (c *collection) cells(visit func(cell, value []byte)) {
+	cell := &c.db.recycler.cell
 	if c.kind == effect.List {
-		var cell [8]byte
 		if c.packed != nil {
 			for rank, ref := range c.ranked(0, c.len(), front) {
 				visit(binary.BigEndian.AppendUint64(cell[:0], c.position(rank)), c.db.arena.Value(ref))
@@ -269,7 +306,11 @@ func (c *collection) cells(visit func(cell, value []byte)) {
 		return
 	}
 	for ref := range c.records {
-		visit(c.db.arena.Record(ref))
+		name, value := c.db.arena.Record(ref)
+		if c.kind == effect.SortedSet && len(value) != scoreBytes {
+			value = putScore(cell[:], decodeScore(value))
+		}
+		visit(name, value)
 	}
 	if c.kind == effect.Stream {
 		c.streamCells(visit)
@@ -281,9 +322,9 @@ func (c *collection) cells(visit func(cell, value []byte)) {
 // clone returns a copy without an owner in a DB. It includes what no cell has: when consumers were seen.
 func (c *collection) clone(target *DB) *collection {
 	if p := c.packed; p != nil && target == c.db { // Marks depend on the seed of a DB.
-		return c.copyPacked(p.data, p.firstStep)
+		return c.copyPacked(p.data, p.firstStep, p.width)
 	}
-	clone := target.newCollection(c.kind)
+	clone := target.newSized(c.kind, c.len())
 	c.cells(func(cell, value []byte) { clone.setCell(cell, value) })
 	if c.kind == effect.Stream {
 		clone.stream.copyConsumerTimes(c.stream)
@@ -334,7 +375,8 @@ func (c *collection) release() {
 	a := c.db.arena
 	if c.packed != nil {
 		c.packed.count = 0
-		c.packed.resize(a, 0)
+		c.packed.reserved = false
+		c.packed.move(a, 0)
 		return
 	}
 	for ref := range c.records {
@@ -369,7 +411,11 @@ func (c *collection) announce(event string) {
 
 // account brings the statistics up to date with the collection's size.
 func (c *collection) account() {
-	if c.packed != nil { // save has done it
+	if p := c.packed; p != nil {
+		if p.reserved { // Else save has done it.
+			p.fit(c.db.arena)
+			c.save()
+		}
 		return
 	}
 	size := collectionBytes + c.bytes + c.index.Bytes()

@@ -18,5 +18,5 @@
 // the table, and each cmd_*.go has one group of commands. overflow.go outlines a DB that is
 // larger than its memory, values.go, inspect.go and edit.go serve doors that send no commands,
 // and move.go takes keys to another DB. trim.go, recycle.go and loadstep.go spread the work on a
-// large collection over many calls. packing.go and packed.go keep a small collection in one block.
+// large collection over many calls. packing.go and packed*.go keep a small collection in one block.
 package memory

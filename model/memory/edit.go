@@ -119,13 +119,13 @@ func (c *collection) shown(name []byte) (value []byte, found bool) {
 		_, ref := c.findID(c.order, streamID(id))
 		return nil, ok && ref != 0
 	}
-	switch ref := c.findMember(name).ref; {
-	case ref == 0, c.pastDeadline(name):
+	switch value := c.get(name); {
+	case value == nil, c.pastDeadline(name):
 		return nil, false
 	case c.kind == effect.SortedSet:
-		return reply.AppendDouble(nil, c.scoreAt(ref)), true
+		return reply.AppendDouble(nil, decodeScore(value)), true
 	default:
-		return c.db.arena.Value(ref), true
+		return value, true
 	}
 }
 

@@ -94,7 +94,7 @@ var errFrom = fmt.Errorf("%w: from is not the next of a page of this key", ErrRe
 
 func (db *DB) tag(e *entry) string {
 	if c := db.collection(e); e.isPacked() {
-		return fmt.Sprintf("%x-%s-%x", db.arena.Hash(c.packed.data), c.kind, e.expires())
+		return fmt.Sprintf("%x-%s%d-%x", db.arena.Hash(c.packed.data), c.kind, c.packed.width, e.expires())
 	} else if c != nil {
 		return fmt.Sprintf("%x-%x-%x", db.arena.Hash([]byte("tag")), c.version, e.expires())
 	}

@@ -55,11 +55,18 @@ func (e *entry) inPieces() bool { return len(e.payload()) > effect.StringBytesMa
 
 // find looks a key up, expired or not.
 func (db *DB) find(key []byte) entry {
-	e := entry{key: key, hash: db.arena.Hash(key)}
-	if e.ref = db.keys.Find(db.arena, e.hash, key); e.ref != 0 {
+	e := entry{key: key}
+	db.findEntry(&e)
+	return e
+}
+
+// findEntry completes an entry that has only its key.
+// To return an entry through each layer costs a third of a short command.
+func (db *DB) findEntry(e *entry) {
+	e.hash = db.arena.Hash(e.key)
+	if e.ref = db.keys.Find(db.arena, e.hash, e.key); e.ref != 0 {
 		e.raw = db.arena.Value(e.ref)
 	}
-	return e
 }
 
 // view returns the entry at ref for reading: it has no hash, and its key lies in the arena.
@@ -70,26 +77,36 @@ func (db *DB) view(ref arena.Ref) entry {
 
 // peek looks a key up and expires it if it is due.
 func (db *DB) peek(key []byte) entry {
-	e := db.find(key)
-	if db.expired(&e) {
+	e := entry{key: key}
+	db.peekEntry(&e)
+	return e
+}
+
+func (db *DB) peekEntry(e *entry) {
+	db.findEntry(e)
+	if db.expired(e) {
 		db.expire(e.ref)
 		e.ref, e.raw = 0, nil
 	} else if len(db.timers.hashes) > 0 {
-		db.expireFieldsOf(&e)
+		db.expireFieldsOf(e)
 	}
-	return e
 }
 
 // lookup is peek that counts as a use of the key.
 func (db *DB) lookup(key []byte) entry {
-	e := db.peek(key)
+	e := entry{key: key}
+	db.lookupEntry(&e)
+	return e
+}
+
+func (db *DB) lookupEntry(e *entry) {
+	db.peekEntry(e)
 	if e.exists() {
-		db.touch(&e)
+		db.touch(e)
 	}
 	if db.stats.hot.Due() {
-		db.stats.hot.Queue(key, e.hash, db.stamp.Now)
+		db.stats.hot.Queue(e.key, e.hash, db.stamp.Now)
 	}
-	return e
 }
 
 func (db *DB) expired(e *entry) bool {

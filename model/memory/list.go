@@ -28,6 +28,9 @@ func (c *collection) position(rank int) uint64 {
 
 func (c *collection) findPosition(position uint64) (rank int, found bool) {
 	if c.packed != nil {
+		if c.len() == 0 || c.position(c.len()-1) < position {
+			return c.len(), false
+		}
 		rank = sort.Search(c.len(), func(i int) bool { return c.position(i) >= position })
 	} else {
 		rank = c.order.Rank(nil, position, nil)

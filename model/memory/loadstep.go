@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/memory/effect"
 	"github.com/varve-db/varve/model/memory/rows"
@@ -60,7 +61,8 @@ func (db *DB) loadValue(key []byte, head rows.Head) (more bool, err error) {
 			l.remaining--
 			return false, nil
 		}
-		p = partLoad{collection: db.newCollection(head.Type), expires: head.Expires}
+		defer db.recycler.views.rewind(db.recycler.views.used) // A command that loads a key may hold views.
+		p = partLoad{collection: db.newFor(head.Type, storedElements(head), len(head.Body)), expires: head.Expires}
 	}
 	delete(l.partial, string(key))
 	switch c, err := p.collection, db.loadCells(key, head, &p); {
@@ -76,12 +78,23 @@ func (db *DB) loadValue(key []byte, head rows.Head) (more bool, err error) {
 		db.loseKey(key, fmt.Errorf("%w: a %s has no elements", kv.ErrCorrupt, c.kind))
 		c.release()
 	default:
-		used := db.recycler.views.used // A command that loads a key may hold views.
 		db.attach(&e, c, p.expires)
-		db.recycler.views.used = used
 		l.remaining--
 	}
 	return p.cursor != nil, nil
+}
+
+// storedElements counts the cells of a head. Cells in rows of their own count as too many to pack,
+// because a view does not last until the next step.
+func storedElements(head rows.Head) int {
+	if head.Spilled() {
+		return packedElementsMax + 1
+	}
+	n := 0
+	for _, rest, ok := fields.Cut(head.Body); ok; _, rest, ok = fields.Cut(rest) {
+		n++
+	}
+	return n / 2
 }
 
 func (db *DB) loadCells(key []byte, head rows.Head, p *partLoad) (err error) {

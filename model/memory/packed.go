@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math"
-	"slices"
 
 	"github.com/varve-db/varve/model/memory/arena"
 	"github.com/varve-db/varve/model/memory/effect"
@@ -32,14 +31,16 @@ const (
 //
 // A step is a position in units of positionStep, counted from firstPosition. Every change
 // invalidates all Refs and slices of elements, and its arguments must not lie in the block.
+// packednumbers.go has the scores, and another layout for a set of integers.
 type packed struct {
 	block     arena.Ref // 0 while there is no element
 	data      []byte    // its capacity is the size of the block
 	count     int
 	firstStep int64
+	width     int // of a score or an integer
 	kind      effect.Type
+	reserved  bool   // the block was sized by a guess, until fit
 	handle    []byte // in the key's record; nil without an owner
-	scratch   []arena.Item
 }
 
 // place is where an element lies, or would lie.
@@ -56,10 +57,24 @@ func (p *packed) end() place { return place{p.count, len(p.data) - p.count*headB
 
 // locate returns the place of a rank in [0, count].
 func (p *packed) locate(rank int) place {
-	if 2*rank <= p.count {
-		return place{rank, sumSizes(p.heads()[:rank*headBytes])}
+	end := p.end().offset
+	if rank == p.count {
+		return place{rank, end}
 	}
-	return place{rank, p.end().offset - sumSizes(p.heads()[rank*headBytes:])}
+	// Ranks are often random, so the sum has few branches: the last load ends at the rank, and is cut.
+	before := p.data[:end+rank*headBytes]
+	if len(before) < 8 {
+		return place{rank, sumSizes(before[end:])}
+	}
+	lanes := sizeLanes(before[len(before)-8:]) >> (64 - uint(rank)%4*16)
+	heads := before[end:]
+	for ; len(heads) >= 32; heads = heads[32:] {
+		lanes += sizeLanes(heads) + sizeLanes(heads[8:]) + sizeLanes(heads[16:]) + sizeLanes(heads[24:])
+	}
+	for ; len(heads) >= 8; heads = heads[8:] {
+		lanes += sizeLanes(heads)
+	}
+	return place{rank, sumLanes(lanes)}
 }
 
 // sumSizes adds four sizes at a time, in lanes of 16 bits.
@@ -85,7 +100,7 @@ func (p *packed) part(offset int, size uint8) arena.Ref {
 	case effect.List:
 		name = 0
 	case effect.SortedSet:
-		name -= scoreBytes
+		name -= uint8(p.width)
 	case effect.Hash:
 		name = p.data[offset]
 		offset++
@@ -96,16 +111,27 @@ func (p *packed) part(offset int, size uint8) arena.Ref {
 
 func (p *packed) ref(at place) arena.Ref { return p.part(at.offset, uint8(p.bodyBytes(at.rank))) }
 
-// items returns the ranks [from, to) without keys. The next call overwrites them.
-func (p *packed) items(from, to int) []arena.Item {
-	p.scratch = slices.Grow(p.scratch[:0], to-from)[:to-from]
-	items, heads, offset := p.scratch, p.heads()[from*headBytes:], p.locate(from).offset
-	for i := range items {
-		size := heads[i*headBytes]
-		items[i].Ref = p.part(offset, size)
-		offset += int(size)
+// search is collection.search.
+func (p *packed) search(value []byte, side end, from, to int) int {
+	heads := p.heads()
+	if side == back {
+		for rest := p.data[:p.locate(to).offset]; from < to; to-- {
+			start := len(rest) - int(heads[(to-1)*headBytes])
+			if bytes.Equal(rest[start:], value) {
+				return to - 1
+			}
+			rest = rest[:start]
+		}
+		return -1
 	}
-	return items
+	for rest := p.data[p.locate(from).offset:]; from < to; from++ {
+		size := heads[from*headBytes]
+		if bytes.Equal(rest[:size], value) {
+			return from
+		}
+		rest = rest[size:]
+	}
+	return -1
 }
 
 // find returns the place and the value of a name. For an absent name they are the end and nil.
@@ -122,7 +148,7 @@ func (p *packed) find(hash uint64, name []byte) (place, []byte) {
 		nameLen := len(body)
 		switch p.kind {
 		case effect.SortedSet:
-			nameLen -= scoreBytes
+			nameLen -= p.width
 		case effect.Hash:
 			nameLen = int(body[0])
 			body = body[1:]
@@ -133,22 +159,26 @@ func (p *packed) find(hash uint64, name []byte) (place, []byte) {
 	}
 }
 
-// seek returns the place of the first member that does not sort before a scoreKey and a name.
-func (p *packed) seek(key uint64, name []byte) (at place) {
+// seek returns the place of the first member that does not sort before a score and a name.
+func (p *packed) seek(score float64, name []byte) (at place) {
+	if p.count == 0 || p.scoreBefore(p.end().offset) < score {
+		return p.end()
+	}
 	heads := p.heads()
 	// Unlike bisection, strides let the processor load many cache lines together.
 	const stride = 8
 	for ; at.rank+stride <= p.count; at.rank += stride {
 		run := heads[at.rank*headBytes:][:stride*headBytes]
 		end := at.offset + sumLanes(sizeLanes(run)+sizeLanes(run[8:]))
-		if k := p.keyBefore(end); k > key || k == key && string(p.data[end-int(run[len(run)-headBytes]):end-scoreBytes]) >= string(name) {
+		start := end - int(run[len(run)-headBytes])
+		if s := p.scoreBefore(end); s > score || s == score && string(p.data[start:end-p.width]) >= string(name) {
 			break
 		}
 		at.offset = end
 	}
 	for ; at.rank < p.count; at.rank++ {
 		end := at.offset + int(heads[at.rank*headBytes])
-		if k := p.keyBefore(end); k > key || k == key && string(p.data[at.offset:end-scoreBytes]) >= string(name) {
+		if s := p.scoreBefore(end); s > score || s == score && string(p.data[at.offset:end-p.width]) >= string(name) {
 			break
 		}
 		at.offset = end
@@ -156,10 +186,34 @@ func (p *packed) seek(key uint64, name []byte) (at place) {
 	return at
 }
 
-// keyBefore returns the scoreKey of the member whose body ends at an offset.
-func (p *packed) keyBefore(end int) uint64 {
-	return scoreKey(decodeScore(p.data[end-scoreBytes : end]))
+// below returns how many members score less. It is a faster seek without a name.
+func (p *packed) below(score float64) (rank int) {
+	heads, data, width, end := p.heads(), p.data, p.width, 0
+	for ; len(heads) >= 32; heads = heads[32:] {
+		next := end + sumLanes(sizeLanes(heads)+sizeLanes(heads[8:])+sizeLanes(heads[16:])+sizeLanes(heads[24:]))
+		if decodeScore(data[next-width:next]) >= score {
+			break
+		}
+		end = next
+	}
+	for ; len(heads) >= 8; heads = heads[8:] {
+		next := end + sumLanes(sizeLanes(heads))
+		if decodeScore(data[next-width:next]) >= score {
+			break
+		}
+		end = next
+	}
+	for ; len(heads) >= headBytes; heads = heads[headBytes:] {
+		end += int(heads[0])
+		if decodeScore(data[end-width:end]) >= score {
+			break
+		}
+	}
+	return p.count - len(heads)/headBytes
 }
+
+// scoreBefore returns the score of the member whose body ends at an offset.
+func (p *packed) scoreBefore(end int) float64 { return decodeScore(p.data[end-p.width : end]) }
 
 func (p *packed) step(rank int) int64 {
 	return p.firstStep + int64(p.heads()[rank*headBytes+1]-byte(p.firstStep))
@@ -194,8 +248,10 @@ func (p *packed) insert(a *arena.Arena, at place, mark byte, name, value []byte)
 		return false
 	}
 	head := p.end().offset + at.rank*headBytes
-	p.resize(a, old+size+headBytes)
-	copy(p.data[head+size+headBytes:], p.data[head:old])
+	p.grow(a, old+size+headBytes)
+	if head < old {
+		copy(p.data[head+size+headBytes:], p.data[head:old])
+	}
 	copy(p.data[at.offset+size:], p.data[at.offset:head])
 	putBody(p.data[at.offset:], p.kind, name, value)
 	p.data[head+size] = byte(size)
@@ -226,9 +282,9 @@ func (p *packed) replace(a *arena.Arena, at place, name, value []byte) bool {
 		if size > bodyBytesMax || total > packedBytesMax {
 			return false
 		}
-		p.resize(a, max(old, total))
+		p.grow(a, max(old, total))
 		copy(p.data[at.offset+size:], p.data[at.offset+oldSize:old])
-		p.resize(a, total)
+		p.shrink(a, total)
 		p.heads()[at.rank*headBytes] = byte(size)
 	}
 	putBody(p.data[at.offset:], p.kind, name, value)
@@ -237,7 +293,7 @@ func (p *packed) replace(a *arena.Arena, at place, name, value []byte) bool {
 
 // rescore gives a member another score, and moves it to the place that seek has returned for that score.
 func (p *packed) rescore(from, to place, name, score []byte) {
-	heads, size := p.heads(), len(name)+scoreBytes
+	heads, size := p.heads(), len(name)+len(score)
 	head := binary.LittleEndian.Uint16(heads[from.rank*headBytes:])
 	if to.rank > from.rank {
 		copy(p.data[from.offset:], p.data[from.offset+size:to.offset])
@@ -261,17 +317,43 @@ func (p *packed) remove(a *arena.Arena, at place, n int) {
 	copy(p.data[at.offset:], p.data[at.offset+size:head])
 	copy(p.data[head-size:], p.data[head+n*headBytes:])
 	p.count -= n
-	p.resize(a, len(p.data)-size-n*headBytes)
+	p.shrink(a, len(p.data)-size-n*headBytes)
 }
 
-// resize keeps the beginning of data. A block may stay a third empty, so that an element that
-// comes and goes does not move it.
-func (p *packed) resize(a *arena.Arena, size int) {
-	const slackBytes = 8
-	if size > 0 && size <= cap(p.data) && cap(p.data) <= size+size/2+slackBytes {
-		p.data = p.data[:size]
-		return
+// grow gives data a size, and keeps its beginning.
+func (p *packed) grow(a *arena.Arena, size int) {
+	if size > cap(p.data) {
+		p.move(a, size)
 	}
+	p.data = p.data[:size]
+}
+
+// shrink cuts data. A block may stay a third empty, so that an element that comes and goes does not move it.
+func (p *packed) shrink(a *arena.Arena, size int) {
+	const slackBytes = 8
+	p.data = p.data[:size]
+	if size == 0 || cap(p.data) > size+size/2+slackBytes {
+		p.move(a, size)
+	}
+}
+
+// reserve gives an empty collection a block, so that it does not move for each element.
+func (p *packed) reserve(a *arena.Arena, size int) {
+	p.move(a, min(size, packedBytesMax))
+	p.data = p.data[:0]
+	p.reserved = true
+}
+
+// fit gives back what reserve has allocated in vain.
+func (p *packed) fit(a *arena.Arena) {
+	if p.reserved && !a.Fits(p.block, len(p.data)) {
+		p.move(a, len(p.data))
+	}
+	p.reserved = false
+}
+
+// move brings the beginning of data into a new block, or frees the block for size 0.
+func (p *packed) move(a *arena.Arena, size int) {
 	oldBlock, old := p.block, p.data
 	p.block, p.data = 0, nil
 	if size > 0 {

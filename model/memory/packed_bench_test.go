@@ -14,6 +14,7 @@ import (
 func BenchmarkCollections(b *testing.B) {
 	for _, commands := range [][]string{
 		{"sadd k m#", "sismember k m#", "smembers k", "srandmember k", "sadd k new;srem k new", "del k;sadd k a b c d e f g h i j"},
+		{"sadd k 1000#", "sismember k 1000#", "smembers k", "srandmember k", "sadd k 5;srem k 5"},
 		{"hset k f# value", "hget k f#", "hgetall k", "hset k f# other", "hset k new v;hdel k new", "del k;hset k name ada city london born 1815"},
 		{"zadd k # m#", "zscore k m#", "zrank k m#", "zcount k 3 #", "zrange k 0 9", "zincrby k 1 m#", "zadd k # new;zrem k new", "copy k c replace", "zunionstore c 1 k"},
 		{"rpush k job#", "llen k", "lindex k #", "lrange k 0 9", "lpush k job#;rpop k", "del k;rpush k job"},

@@ -38,7 +38,8 @@ func TestPackingChangesNeitherRepliesNorEffects(t *testing.T) {
 			slices.Sort(want)
 		}
 		effects := s.TakeEffects()
-		if !slices.Equal(got, want) || !bytes.Equal(effects, plain.TakeEffects()) {
+		sameEffects := bytes.Equal(effects, plain.TakeEffects()) || key == "n" // Stored results follow the order of their inputs.
+		if !slices.Equal(got, want) || !sameEffects {
 			t.Fatalf("command %d, %s: the effects differ, or the replies %q and %q", i, args, got, want)
 		}
 		must(t, replica.Apply(effects))
@@ -55,7 +56,7 @@ func TestPackingChangesNeitherRepliesNorEffects(t *testing.T) {
 			}
 		}
 	}
-	for _, key := range []string{"s", "h", "z", "l"} {
+	for _, key := range []string{"s", "h", "z", "l", "i"} {
 		if packings[key] < 2 || unpackings[key] < 2 {
 			t.Errorf("%s was packed %d times and unpacked %d times", key, packings[key], unpackings[key])
 		}
@@ -74,9 +75,9 @@ func TestSmallCollectionsTakeWhatIsCounted(t *testing.T) {
 		return int64(stats.HeapAlloc)
 	}
 	for command, bytesMax := range map[string]int64{
-		"sadd key:# 1 2 3 4 5 6 7 8 9 10":          85,
+		"sadd key:# 1 2 3 4 5 6 7 8 9 10":          75,
 		"hset key:# name ada city london":          80,
-		"zadd key:# 1 aaaa 2 bbbb 3 cccc 4 dddd":   110,
+		"zadd key:# 1 aaaa 2 bbbb 3 cccc 4 dddd":   85,
 		"rpush key:# aaaaa bbbbb ccccc ddddd eeee": 90,
 	} {
 		s := newSession(t, Options{NoEffects: true})
@@ -122,6 +123,48 @@ func TestPackedCollectionsAtTheirEdges(t *testing.T) {
 	s.Tick(s.Stamp)
 	s.script("sscan big " + cursor + " -> *2 0 *2 198 199")
 	s.checkReplica()
+}
+
+func TestWiderNumbersMayUnpack(t *testing.T) {
+	s := newSession(t, Options{})
+	long := strings.Repeat("m", bodyBytesMax-widthMin)
+	s.do("zadd long 1 " + long)
+	s.repeat(120, "zadd full # 0123456789#")
+	s.repeat(120, "sadd wide 1000000000000000#")
+	for key, script := range map[string]string{
+		"long": "zincrby long 0.5 " + long + " -> 1.5\nzcard long -> :1",
+		"full": "zadd full 0.5 01234567897 -> :0\nzrange full 1 2 withscores -> *4 01234567897 0.5 01234567891 1",
+		"wide": "sadd wide 007 -> :1\nsmismember wide 7 007 10000000000000007 -> *3 :0 :1 :1",
+	} {
+		wasPacked := s.isPacked(key)
+		if s.script(script); !wasPacked || s.isPacked(key) {
+			t.Errorf("%s was not unpacked by its change", key)
+		}
+	}
+	s.checkReplica()
+	s.drain()
+}
+
+func TestLoadedAndRestoredKeysTakeNoMore(t *testing.T) {
+	s, d := newSession(t, Options{}), newDisk(t)
+	s.script(`sadd s 300 100 200 200 200 200
+		sadd w100 7 8 text
+		zadd z 1 a 70000 b
+		hset h a 1 b 2
+		lpush l a b c`)
+	d.checkpoint(s.TakeEffects())
+	loaded := d.open(Options{})
+	loaded.script("sort s by w* -> *3 100 200 300") // It loads a set while it holds the members of s.
+	for _, key := range memorytest.Args("s", "z", "h", "l") {
+		e := s.find(key)
+		want := s.size(&e)
+		s.exec(memorytest.Args("restore", "r", "0", string(s.appendPayload(nil, &e)), "replace"))
+		restored, _ := s.Usage([]byte("r"), s.Stamp)
+		if got, _ := loaded.Usage(key, s.Stamp); got != want || restored != want {
+			t.Errorf("%s has %d bytes, %d when loaded, and %d when restored", key, want, got, restored)
+		}
+	}
+	loaded.drain()
 }
 
 //test:unraced

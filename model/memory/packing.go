@@ -3,6 +3,7 @@ package memory
 import (
 	"encoding/binary"
 	"slices"
+	"strconv"
 
 	"github.com/varve-db/varve/model/memory/arena"
 	"github.com/varve-db/varve/model/memory/effect"
@@ -10,18 +11,19 @@ import (
 
 // A small collection is packed, and has nothing on the Go heap. Effects and rows do not show its form.
 //
-//  1. attach packs a collection that fits. The survey packs one that fits again.
+//  1. newSized begins packed, and attach packs any other collection that fits. The survey packs one that fits again.
 //  2. Each lookup of the key makes a view: a collection that lasts for one command. A change goes
 //     through to the key's handle at once, and makes other views of that key stale.
 //  3. A change that does not fit unpacks the view, which then stays as the key's collection.
 //
 // The handle is the payload of the key. It has one size, so that the key's record never moves:
 //
-//	packed    count u8     | bytes u16 | first step i26, block u38
+//	packed    count u8     | width u4, bytes u12 | first step i26, block u38
 //	unpacked  unpackedMark | index in DB.collections u32 | unused
 const (
 	handleBytes  = 11
 	unpackedMark = 0xff
+	sizeBits     = 12
 	blockBits    = 38
 	stepMax      = 1<<(63-blockBits) - 1
 
@@ -37,6 +39,9 @@ type viewPool struct {
 
 // reset ends all views.
 func (v *viewPool) reset() { v.used = 0 }
+
+// rewind ends the views that were made since so many were used.
+func (v *viewPool) rewind(used int) { v.used = used }
 
 func (e *entry) isPacked() bool {
 	return e.exists() && e.kind() != effect.String && e.raw[entryHeader] != unpackedMark
@@ -71,7 +76,9 @@ func (db *DB) viewPacked(e *entry) *collection {
 	p.count = int(handle[0])
 	p.firstStep = int64(binary.LittleEndian.Uint64(handle[3:])) >> blockBits
 	p.block = handleBlock(handle)
-	p.data = db.arena.Block(p.block)[:binary.LittleEndian.Uint16(handle[1:])]
+	sizes := binary.LittleEndian.Uint16(handle[1:])
+	p.width = int(sizes >> sizeBits)
+	p.data = db.arena.Block(p.block)[:sizes%(1<<sizeBits)]
 	c.kind = p.kind
 	c.owner = e.ref
 	c.bytes = int64(cap(p.data))
@@ -82,8 +89,11 @@ func (db *DB) viewPacked(e *entry) *collection {
 // save brings the handle and the statistics up to date with a view.
 func (c *collection) save() {
 	p := c.packed
+	if p.handle == nil {
+		return
+	}
 	p.handle[0] = byte(p.count)
-	binary.LittleEndian.PutUint16(p.handle[1:], uint16(len(p.data)))
+	binary.LittleEndian.PutUint16(p.handle[1:], uint16(p.width<<sizeBits|len(p.data)))
 	binary.LittleEndian.PutUint64(p.handle[3:], uint64(p.firstStep)<<blockBits|uint64(p.block))
 	c.bytes = int64(cap(p.data))
 	if c.bytes != c.accounted {
@@ -107,6 +117,7 @@ func (c *collection) bind(owner arena.Ref, handle []byte) {
 	c.owner = owner
 	if c.packed != nil {
 		c.packed.handle = handle
+		c.packed.fit(c.db.arena)
 		c.save()
 		return
 	}
@@ -137,12 +148,23 @@ func (c *collection) unbind(handle []byte) {
 // pack returns a view without an owner that has the elements of an unpacked collection. It returns
 // nil if they do not fit.
 func (c *collection) pack(elementsMax, bytesMax int) *collection {
-	const paddingMax = 7 // of a record
+	const paddingMax = 7 + scoreBytes - widthMin // what a record has more than a packed element
 	a, n := c.db.arena, c.len()
 	if c.kind == effect.Stream || c.deadlines != nil || n > elementsMax ||
 		c.bytes > int64(bytesMax+n*paddingMax) || c.db.recycler.has(c) {
 		return nil
 	}
+	if view := c.packIntegers(); view != nil {
+		return view
+	}
+	var width int
+	if c.kind == effect.SortedSet {
+		width = widthMin
+		for ref := range c.records {
+			width = max(width, scoreWidth(c.scoreAt(ref)))
+		}
+	}
+	var score [scoreBytes]byte
 	var firstStep int64
 	if c.kind == effect.List && n > 0 {
 		firstStep = stepOf(c.position(0))
@@ -150,6 +172,9 @@ func (c *collection) pack(elementsMax, bytesMax int) *collection {
 	bodies, heads := make([]byte, 0, packedBytesMax), make([]byte, 0, packedElementsMax*headBytes)
 	for ref := range c.records {
 		name, value := a.Record(ref)
+		if width != 0 {
+			value = putScore(score[:width], decodeScore(value))
+		}
 		size, offset := bodyBytes(c.kind, name, value), len(bodies)
 		if size > bodyBytesMax || offset+size+n*headBytes > bytesMax {
 			return nil
@@ -166,26 +191,51 @@ func (c *collection) pack(elementsMax, bytesMax int) *collection {
 		}
 		heads = append(heads, byte(size), byte(stepOf(position)))
 	}
-	return c.copyPacked(append(bodies, heads...), firstStep)
+	return c.copyPacked(append(bodies, heads...), firstStep, width)
 }
 
 // copyPacked returns a view without an owner. Data is the packed form of the collection.
-func (c *collection) copyPacked(data []byte, firstStep int64) *collection {
+func (c *collection) copyPacked(data []byte, firstStep int64, width int) *collection {
 	view := c.db.newPacked(c.kind)
 	p := view.packed
 	p.count = c.len()
 	p.firstStep = firstStep
-	p.resize(c.db.arena, len(data))
+	p.width = width
+	p.move(c.db.arena, len(data))
 	copy(p.data, data)
 	return view
 }
 
-// newPacked returns an empty view, which has to be attached before a change.
+// newSized returns an empty collection without an owner, for about so many elements. The caller
+// attaches or releases it within the command.
+func (db *DB) newSized(kind effect.Type, elements int) *collection {
+	if kind == effect.Stream || elements > packedElementsMax {
+		return db.newCollection(kind)
+	}
+	c := db.newPacked(kind)
+	if elements > 1 {
+		c.packed.reserve(db.arena, packedBytesMax)
+	}
+	return c
+}
+
+// newFor is newSized for a collection that is decoded from so many bytes.
+func (db *DB) newFor(kind effect.Type, elements, bytes int) *collection {
+	if bytes > packedBytesMax+elements*(scoreBytes-widthMin) {
+		return db.newCollection(kind)
+	}
+	return db.newSized(kind, elements)
+}
+
+// newPacked returns an empty view without an owner.
 func (db *DB) newPacked(kind effect.Type) *collection {
 	c := db.nextView()
-	*c.packed = packed{kind: kind, scratch: c.packed.scratch}
+	*c.packed = packed{kind: kind}
+	if kind == effect.Set || kind == effect.SortedSet {
+		c.packed.width = widthMin
+	}
 	c.kind = kind
-	c.owner, c.accounted = 0, 0
+	c.owner, c.bytes, c.accounted = 0, 0, 0
 	return c
 }
 
@@ -215,19 +265,32 @@ func (c *collection) unpack() {
 	if i := slices.Index(db.recycler.views.views, c); i >= 0 {
 		db.recycler.views.views[i] = view
 	}
-	for rank, part := range view.ranked(0, p.count, front) {
-		name, value := a.Record(part)
-		ref := c.addRecord(name, value)
-		if c.kind == effect.List {
-			c.order.Insert(nil, arena.Item{Key: view.position(rank), Ref: ref})
-			continue
+	var number [integerTextMax]byte
+	if p.hasIntegers() {
+		for rank := range p.count {
+			name := strconv.AppendInt(number[:0], p.integer(rank), 10)
+			c.index.Insert(a, a.Hash(name), c.addRecord(name, nil))
 		}
-		c.index.InsertListed(a, a.Hash(name), ref, c.listedMax())
-		if c.kind == effect.SortedSet {
-			c.order.Insert(a, arena.Item{Key: scoreKey(decodeScore(value)), Ref: ref})
+	} else {
+		for rank, part := range view.ranked(0, p.count, front) {
+			name, value := a.Record(part)
+			if c.kind == effect.SortedSet {
+				value = putScore(number[:scoreBytes], decodeScore(value))
+			}
+			ref := c.addRecord(name, value)
+			if c.kind == effect.List {
+				c.order.Insert(nil, arena.Item{Key: view.position(rank), Ref: ref})
+				continue
+			}
+			c.index.InsertListed(a, a.Hash(name), ref, c.listedMax())
+			if c.kind == effect.SortedSet {
+				c.order.Insert(a, arena.Item{Key: scoreKey(decodeScore(value)), Ref: ref})
+			}
 		}
 	}
-	c.accounted = view.accounted
-	c.bind(view.owner, p.handle)
+	if view.exists() {
+		c.accounted = view.accounted
+		c.bind(view.owner, p.handle)
+	}
 	view.release()
 }

@@ -113,6 +113,8 @@ func (c *collection) exportElements(yield func(*rdb.Element) bool) {
 		switch name, value := c.db.arena.Record(ref); c.kind {
 		case effect.List:
 			e.Name = value
+		case effect.Set:
+			e.Name = name
 		case effect.SortedSet:
 			e = rdb.Element{Name: name, Score: decodeScore(value)}
 		case effect.Stream:

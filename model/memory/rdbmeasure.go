@@ -18,6 +18,8 @@ type Measure struct {
 	Bytes int64
 	// Work is about the memory that building and logging the value take.
 	Work int64
+	// Elements counts those of a collection.
+	Elements int
 	// Refusal is the reply to a payload that must not be built, or "".
 	Refusal string
 }
@@ -54,6 +56,7 @@ func MeasurePayload(payload []byte, workMax int64, hold func(bytes int64) error)
 	if read {
 		m.Bytes = max(m.Bytes, int64(len(in.Text)))
 		in.Elements(func(*rdb.Element) bool {
+			m.Elements++
 			if in.Type == rdb.List {
 				elementWork += listElementWork
 			} else {

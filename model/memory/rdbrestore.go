@@ -23,7 +23,11 @@ func (r *request) decodePayload(payload []byte, c *collection) ([]byte, *collect
 		return in.Text, nil
 	default:
 		if c == nil {
-			c = r.db.newCollection(effect.Type(in.Type))
+			elements := packedElementsMax
+			if r.call != nil {
+				elements = r.call.Payload.Elements
+			}
+			c = r.db.newFor(effect.Type(in.Type), elements, len(payload))
 		}
 		state := in.Elements(func(e *rdb.Element) bool { return r.restoreElement(c, e) })
 		if err := in.Err(); err != nil {

@@ -25,6 +25,7 @@ type recycler struct {
 	unlinked []disposal // oldest first
 	bytes    int64      // of unlinked
 	refs     []arena.Ref
+	cell     [8]byte // a position or score, while collection.cells visits it
 	views    viewPool
 }
 

@@ -157,18 +157,26 @@ func (r *request) now() int64 { return r.db.stamp.Now }
 
 // lookup finds a key of any type that the command means to change.
 func (r *request) lookup(key []byte) entry {
-	if r.failed() {
-		return entry{}
+	e := entry{key: key}
+	r.lookupEntry(&e)
+	return e
+}
+
+func (r *request) lookupEntry(e *entry) {
+	switch {
+	case r.failed():
+		e.key = nil
+	case r.call != nil && r.call.NoTouch && r.cmd.Name != "touch":
+		r.db.peekEntry(e)
+	default:
+		r.db.lookupEntry(e)
 	}
-	if r.call != nil && r.call.NoTouch && r.cmd.Name != "touch" {
-		return r.db.peek(key)
-	}
-	return r.db.lookup(key)
 }
 
 // read is lookup that counts as a hit or a miss.
 func (r *request) read(key []byte) entry {
-	e := r.lookup(key)
+	e := entry{key: key}
+	r.lookupEntry(&e)
 	r.countRead(&e)
 	return e
 }
@@ -211,12 +219,15 @@ func (r *request) lookupString(key []byte) entry {
 
 // readCollection and lookupCollection return an empty collection for an absent key.
 func (r *request) readCollection(key []byte, kind effect.Type) *collection {
-	e := r.read(key)
+	e := entry{key: key}
+	r.lookupEntry(&e)
+	r.countRead(&e)
 	return r.collection(&e, kind)
 }
 
 func (r *request) lookupCollection(key []byte, kind effect.Type) *collection {
-	e := r.lookup(key)
+	e := entry{key: key}
+	r.lookupEntry(&e)
 	return r.collection(&e, kind)
 }
 
@@ -247,6 +258,13 @@ func (r *request) ensure(c *collection, key []byte, kind effect.Type) *collectio
 	}
 	if elements > packedElementsMax {
 		c.unpack() // while that costs nothing
+	} else if elements > 1 && r.cmd.Arity < 0 {
+		size := elements * (headBytes + bodyBytes(kind, nil, nil) + countTrue(kind == effect.SortedSet))
+		for _, arg := range r.args[2:] {
+			size += len(arg)
+		}
+		c.packed.reserve(r.db.arena, size)
+		c.save()
 	}
 	return c
 }
@@ -255,9 +273,13 @@ func (r *request) ensure(c *collection, key []byte, kind effect.Type) *collectio
 // replies with the number of elements.
 func (r *request) store(key []byte, result *collection, event string) {
 	r.length(result.len())
-	if e := r.lookup(key); !result.empty() {
+	e := r.lookup(key)
+	if !result.empty() {
 		r.db.attach(&e, result, 0).announce(event)
-	} else if e.exists() {
+		return
+	}
+	result.release()
+	if e.exists() {
 		r.db.discard(e.ref, 'g', "del")
 	}
 }

@@ -1,7 +1,6 @@
 package memory
 
 import (
-	"encoding/binary"
 	"math"
 
 	"github.com/varve-db/varve/model/memory/arena"
@@ -28,12 +27,14 @@ func (c *collection) findMember(name []byte) member {
 	return member{name, hash, c.packed.ref(at), at}
 }
 
-// scoreAt returns the score of a member. The members of a plain set score 1.
-func (c *collection) scoreAt(ref arena.Ref) float64 {
+func (c *collection) scoreAt(ref arena.Ref) float64 { return decodeScore(c.db.arena.Value(ref)) }
+
+// scoreIn returns the score in the value of a member. The members of a plain set score 1.
+func (c *collection) scoreIn(value []byte) float64 {
 	if c.kind == effect.Set {
 		return 1
 	}
-	return decodeScore(c.db.arena.Value(ref))
+	return decodeScore(value)
 }
 
 // setScore adds or moves a member.
@@ -42,16 +43,21 @@ func (c *collection) setScore(m member, score float64) {
 		score = 0 // drops the sign of a negative zero
 	}
 	var value [8]byte
-	binary.LittleEndian.PutUint64(value[:], math.Float64bits(score))
+	putScore(value[:], score)
 	a, op := c.db.arena, effect.UpdateCell
+	if p := c.packed; p != nil && scoreWidth(score) > p.width {
+		c.saveOrUnpack(p.widenScores(a, scoreWidth(score)))
+		m = c.findMember(m.name)
+	}
 	if p := c.packed; p != nil {
-		to := p.seek(scoreKey(score), m.name)
+		var room [scoreBytes]byte
+		to, short := p.seek(score, m.name), putScore(room[:p.width], score)
 		if m.ref != 0 {
-			p.rescore(m.at, to, m.name, value[:])
+			p.rescore(m.at, to, m.name, short)
 			c.log(effect.UpdateCell, m.name, value[:])
 			return
 		}
-		if c.saveOrUnpack(p.insert(a, to, nameMark(m.hash), m.name, value[:])) {
+		if c.saveOrUnpack(p.insert(a, to, nameMark(m.hash), m.name, short)) {
 			c.log(effect.AddCell, m.name, value[:])
 			return
 		}
@@ -74,7 +80,7 @@ func (c *collection) below(score float64, inclusive bool) int {
 		key++
 	}
 	if c.packed != nil {
-		return c.packed.seek(key, nil).rank
+		return c.packed.below(keyScore(key))
 	}
 	return c.order.Rank(nil, key, nil)
 }
@@ -91,8 +97,12 @@ func (c *collection) rankOf(name []byte) (rank int, score []byte) {
 	return rank, score
 }
 
-func decodeScore(value []byte) float64 {
-	return math.Float64frombits(binary.LittleEndian.Uint64(value))
+// keyScore undoes scoreKey. The key after that of infinity gives NaN, which no score reaches.
+func keyScore(key uint64) float64 {
+	if key < 1<<63 {
+		return math.Float64frombits(^key)
+	}
+	return math.Float64frombits(key - 1<<63)
 }
 
 func scoreKey(score float64) uint64 { return effect.ScoreKey(score) }

@@ -31,7 +31,7 @@ const (
 // to the operating system when the page's last record is freed.
 type Arena struct {
 	seed    uint64
-	pages   []page // page 0 is unused, so that no record has Ref 0
+	pages   []page // page 0 is Scratch, so that no record has Ref 0
 	vacant  []uint32
 	open    [classes][]uint32 // pages with room; allocation takes the last
 	retired [][]byte          // empty pages, mapped until Sweep
@@ -208,7 +208,7 @@ func (a *Arena) Wasted() int64 { return a.mapped - a.used }
 
 // Reset frees all records. Every Index and Tree on the Arena must be discarded.
 func (a *Arena) Reset() {
-	for _, p := range a.pages {
+	for _, p := range a.pages[1:] {
 		if p.data != nil {
 			offheap.Unmap(p.data)
 		}

@@ -18,6 +18,20 @@ func (a *Arena) Block(ref Ref) []byte {
 	return p.data[start : start+p.block : start+p.block]
 }
 
+// Scratch returns the same 4 KiB each time. For Part they are block 0.
+func (a *Arena) Scratch() []byte {
+	if a.pages[0].data == nil {
+		a.pages[0].data = make([]byte, 4<<10)
+	}
+	return a.pages[0].data
+}
+
+// Fits reports whether a new block for size bytes would have the size of this block.
+func (a *Arena) Fits(ref Ref, size int) bool {
+	_, block := sizeClass(size)
+	return int64(block) == a.Size(ref)
+}
+
 // Part returns a Ref that only Record, Name and Value take. It is valid until the block changes.
 func Part(block Ref, offset int, nameLen, valueLen uint8) Ref {
 	return partMark | Ref(nameLen)<<(addressBits+8) | Ref(valueLen)<<addressBits | (block*8 + Ref(offset))

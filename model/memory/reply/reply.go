@@ -82,9 +82,16 @@ func (w *Writer) Bulk(b []byte) {
 	if !w.Reserve(len(b)) {
 		return
 	}
-	w.header('$', int64(len(b)))
-	w.Buf = append(w.Buf, b...)
-	w.Buf = append(w.Buf, '\r', '\n')
+	if len(b) < 10 {
+		w.Buf = append(w.Buf, '$', '0'+byte(len(b)), '\r', '\n')
+	} else {
+		w.header('$', int64(len(b)))
+	}
+	start := len(w.Buf)
+	w.Buf = w.Buf[:start+len(b)+2]
+	room := w.Buf[start:]
+	room[len(b)], room[len(b)+1] = '\r', '\n'
+	copy(room, b)
 }
 
 // BulkString is Bulk for a string.
@@ -206,6 +213,10 @@ func AppendDouble(dst []byte, f float64) []byte {
 func (w *Writer) header(kind byte, n int64) {
 	if uint64(n) < 10 {
 		w.Buf = append(w.Buf, kind, '0'+byte(n), '\r', '\n')
+		return
+	}
+	if uint64(n) < 100 {
+		w.Buf = append(w.Buf, kind, '0'+byte(n)/10, '0'+byte(n)%10, '\r', '\n')
 		return
 	}
 	w.Buf = append(strconv.AppendInt(append(w.Buf, kind), n, 10), '\r', '\n')
