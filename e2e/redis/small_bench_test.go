@@ -13,7 +13,7 @@ import (
 	"github.com/varve-db/varve/e2e/processtest"
 )
 
-// BenchmarkSmallCollections compares the growth of resident memory, 100 s after the last write.
+// BenchmarkSmallCollections compares the growth of resident memory, 100 s after the last write and its checkpoint.
 // VARVE_SCALE multiplies the keys. All servers run side by side.
 func BenchmarkSmallCollections(b *testing.B) {
 	valkey, binary, scale := newerServer(b, "VARVE_VALKEY"), processtest.Binary(b), processtest.Number(b, "VARVE_SCALE", 1)
@@ -39,8 +39,12 @@ func BenchmarkSmallCollections(b *testing.B) {
 		}
 	}
 	filling.Wait()
+	for _, p := range pairs {
+		p[1].awaitIdle()
+	}
 	time.Sleep(100 * time.Second)
-	fmt.Print("\n| Bytes a key | Keys | Valkey resident | Varve resident | Ratio | `used_memory` |\n|---|--:|--:|--:|--:|--:|\n")
+	fmt.Print("\n| Bytes a key | Keys | Valkey resident | Varve resident | Ratio | `used_memory` | MB beside it | Peak, MB |\n")
+	fmt.Println("|---|--:|--:|--:|--:|--:|--:|--:|")
 	for i, row := range rows {
 		keys := float64(row.keys * scale)
 		var resident figures
@@ -51,7 +55,15 @@ func BenchmarkSmallCollections(b *testing.B) {
 		_, info, _ := strings.Cut(pairs[i][1].dial().Do("INFO", "memory"), "used_memory:")
 		_, err := fmt.Sscanf(info, "%f", &used)
 		check(b, err)
-		fmt.Printf("| %s | %.0f | %.0f | %.0f | %.2f | %.0f |\n", row.name, keys, resident[0], resident[1], resident.ratio(), used/keys)
+		fmt.Printf("| %s | %.0f | %.0f | %.0f | %.2f | %.0f | %.0f | %.0f |\n", row.name, keys, resident[0], resident[1], resident.ratio(),
+			used/keys, (resident[1]*keys-used)/1e6, float64(pairs[i][1].peakResidentBytes())/1e6)
+	}
+}
+
+// awaitIdle waits for the checkpoints, which can take minutes while the servers share few cores.
+func (s *server) awaitIdle() {
+	for before := 0.0; s.processorSeconds()-before > 0.1; time.Sleep(5 * time.Second) {
+		before = s.processorSeconds()
 	}
 }
 

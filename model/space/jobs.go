@@ -27,6 +27,8 @@ const (
 	loadPauseMax = 5 * time.Millisecond
 	// After burstBytes of log, a checkpointPause with less than quietBytes leads to Options.Rest.
 	burstBytes, quietBytes = 16 << 20, 64 << 10
+	// A second Rest follows after settlePauses. Compactions that outlast the first one leave garbage.
+	settlePauses = 30
 )
 
 // AfterExpiry has f called under the lock after each round of active expiry. It needs the lock.
@@ -140,11 +142,13 @@ func (s *Set) runCheckpoints(ctx context.Context) {
 	defer aged.Stop()
 	positions := &s.backlog.positions
 	rested, quiet := -s.inherited.log.Bytes, false
+	settling := 0 // quiet pauses until the second Rest
 	for more, failing := false, false; ctx.Err() == nil; {
 		if quiet && !more {
 			s.options.Rest(ctx)
 			rested = s.log.Bytes()
 			quiet = false
+			settling = settlePauses
 		}
 		if !more && !failing && !s.checkpointDue() {
 			poll, written := checkpointPause, s.log.Bytes()
@@ -157,7 +161,13 @@ func (s *Set) runCheckpoints(ctx context.Context) {
 			case <-s.backlog.due:
 				continue
 			case <-time.After(poll):
-				quiet = poll == checkpointPause && written-rested >= burstBytes && s.log.Bytes()-written < quietBytes
+				paused := poll == checkpointPause && s.log.Bytes()-written < quietBytes
+				quiet = paused && written-rested >= burstBytes
+				if paused && !quiet && settling > 0 {
+					if settling--; settling == 0 {
+						s.options.Rest(ctx)
+					}
+				}
 				if !quiet {
 					continue
 				}

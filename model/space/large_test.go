@@ -218,6 +218,10 @@ func TestAPauseAfterMuchLogFoldsItAndRests(t *testing.T) {
 				t.Errorf("round %d: %d rests, %d bytes of log", round, rests.Load(), left)
 			}
 		}
+		time.Sleep(4 * settlePauses * checkpointPause)
+		if rests.Load() != 2 {
+			t.Errorf("%d rests after a long pause, want 2", rests.Load())
+		}
 	})
 }
 
