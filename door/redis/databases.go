@@ -47,7 +47,7 @@ func (c *session) flushAll(args [][]byte) {
 			}
 		}
 	})
-	c.okUnless(c.unflushed())
+	c.reply.OK()
 }
 
 func (c *session) swapDatabases(args [][]byte) {

@@ -107,7 +107,7 @@ func (c *session) runsAhead(cmd *command, args [][]byte) bool {
 	return false
 }
 
-// runAhead runs the waiting data commands, or counts the keys for INFO or FLUSHALL.
+// runAhead runs the waiting data commands, or counts the keys for INFO.
 func (c *session) runAhead(cmd *command) {
 	if cmd.has(countsKeys) {
 		c.countReplicated()
@@ -400,17 +400,6 @@ func (c *session) countReplicated() {
 
 // hasCounted reports whether the counts of a database are current. Transactions and scripts cannot leave the lock to count.
 func (c *session) hasCounted(d *replicatedDatabase) bool { return d.counted && !c.nested }
-
-// unflushed returns the error reply of a FLUSHALL that may have left keys in a replicated database, or "".
-func (c *session) unflushed() string {
-	for n, end := c.databases(); n < end; n++ {
-		if d := c.server.databases[n].replicated; d != nil && (d.keys > 0 || !c.hasCounted(d)) {
-			return fmt.Sprintf("ERR FLUSHALL has emptied only the local databases, and not the replicated database %d: %s",
-				n, cells.FlushReason)
-		}
-	}
-	return ""
-}
 
 // shown returns a command as the slow log and MONITOR may have it. They get nothing of a key that other regions hold.
 func (c *session) shown(cmd *command, args [][]byte) [][]byte {
