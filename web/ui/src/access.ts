@@ -23,8 +23,8 @@ export const scrapesOf = (a?: Access) =>
 
 // against says why somebody may not change or end anything; it is empty if they may.
 export function against(a: Access): string {
-  if (!a.scopes.includes('admin')) return `This takes the scope admin, which ${a.user} does not have.`
-  return a.adminAPI ? '' : 'The server takes such requests when it runs with --web.enable-admin-api.'
+  if (!a.scopes.includes('admin')) return `This needs the scope admin, which ${a.user} does not have.`
+  return a.adminAPI ? '' : 'The server accepts such requests when it runs with --web.enable-admin-api.'
 }
 
 // ofNode says why something of the whole node is not shown; it is empty if it is.

@@ -138,8 +138,8 @@ function ToDo({ wrong, name, refused }: { wrong: Trouble; name: string; refused:
       <>If most nodes are lost for good, <code>varve cluster reset</code> goes on with the data of one that is left. Read <Manual to="docs/operating/CLUSTER-FAILURES.md#most-nodes-are-lost" /> first.</>,
     ] : [
       <>Start it again. It catches up by itself, however long it was away.</>,
-      <>If its disk or machine is lost, start a new node with the same settings, the name {node} and an empty folder. It copies the data and takes the place.</>,
-      <>If it is not to come back, take it out of the cluster: <code>varve cluster remove {node}</code>. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-is-down" /> has more.</>,
+      <>If its disk or machine is lost, start a new node with the same settings, the name {node} and an empty folder. It copies the data and replaces the old node.</>,
+      <>If it is not to come back, remove it from the cluster: <code>varve cluster remove {node}</code>. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-is-down" /> has more.</>,
     ],
     silent: [<>Wait for half a minute: then it is back, or down.</>],
     outrun: [<>Nothing. If it takes long, its log says why.</>],

@@ -6,7 +6,7 @@ import './operate.css'
 
 const purposes = [
   ['partitionBytes', 'In partitions', 'Samples, their index and downsampled copies.'],
-  ['logBytes', 'Log', 'Recent writes. Its files are allocated ahead and reused, so they take space on an idle node too.'],
+  ['logBytes', 'Log', 'Recent writes. Its files are allocated ahead and reused, so they use space on an idle node too.'],
   ['ballastBytes', 'Reserve', 'The file BALLAST. The node frees it when the disk is full, so that deletions still work.'],
   ['otherTableBytes', 'Other rows', 'Keyspaces, metadata, monthly copies of small days for faster queries, and removed rows that wait for a compaction.'],
   ['snapshotBytes', 'Snapshots', 'Files that only snapshots hold. Delete a snapshot’s folder to free them.'],

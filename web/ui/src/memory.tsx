@@ -8,7 +8,7 @@ import { Card, Problem, useData } from './parts'
 export function summary(m: MemoryStatus): string {
   const held = m.uses.reduce((n, u) => n + u.bytes, 0)
   const waiting = m.waiting === 0 ? 'nobody waits' : m.waiting === 1 ? '1 request waits' : `${counted(m.waiting, 'request')} ${m.waiting === 1 ? 'waits' : 'wait'}`
-  return `${formatNumber(held, 'bytes')} of ${formatNumber(m.limitBytes, 'bytes')} are taken, ${waiting}`
+  return `${formatNumber(held, 'bytes')} of ${formatNumber(m.limitBytes, 'bytes')} are used, ${waiting}`
 }
 
 const sources: Record<string, string> = {

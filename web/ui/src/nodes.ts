@@ -100,7 +100,7 @@ function shardFaults(c: ClusterStatus, when: (time: string) => string): { faults
   for (const { number, detour } of shards) {
     if (!detour) continue
     faults.push(`shard ${number} is on a detour`)
-    reasons.push(`The other shards have taken the new samples of shard ${number} since ${when(detour.since)}.`)
+    reasons.push(`The other shards have received the new samples of shard ${number} since ${when(detour.since)}.`)
   }
   if (c.sharding?.replacements.some((r) => r.state === 'blocked')) faults.push('the replacement of a node is blocked')
   if (c.transactions) faults.push('transactions over shards wait')
@@ -168,7 +168,7 @@ export function judge(c: ClusterStatus, trail: Trail, when: (time: string) => st
   }
   const ended = groups.filter((g) => g.error)
   if (ended.length > 0) {
-    reasons.unshift(...ended.map((g) => `It takes no more ${visible(g.name)}: ${visible(g.error)}`))
+    reasons.unshift(...ended.map((g) => `It accepts no more ${visible(g.name)}: ${visible(g.error)}`))
     return verdict('bad', 'This node no longer follows the others: look at its log, and start it again.')
   }
   // Who is heard is one matter, whether there is a majority another: the leaders tell.
@@ -178,7 +178,7 @@ export function judge(c: ClusterStatus, trail: Trail, when: (time: string) => st
   if (leaderless.length > 0 && working.length > 0) reasons.push(`The keys of ${list(working)} need no leader, and can be read and written.`)
   if (leaderless.length > 0 && up < needed) return verdict('bad', `Writes and queries are refused: ${up} of ${voters.length} voting nodes can be heard, and ${needed} are needed.`)
   if (leaderless.length > 0) return verdict('warn', `Requests wait until the nodes have elected a leader of the ${list(leaderless)}.`)
-  if (c.complete === false) return verdict('warn', 'The cluster is new: it takes writes once all of its nodes have joined.')
+  if (c.complete === false) return verdict('warn', 'The cluster is new: it accepts writes once all of its nodes have joined.')
 
   if (c.notReady) return verdict('bad', 'Requests do not work on this node.')
   const [worst, ...outages] = shards.map((s) => outage(s, c.sharding?.keys ?? [])).filter(Boolean)

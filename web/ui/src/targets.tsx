@@ -18,11 +18,11 @@ import './operate.css'
 interface Scraped extends Target {
   discoveredLabels?: Labels
   refusedSamples?: number; lastRefusal?: string
-  lastRefused?: { reason: string; samples: number; series: string; detail: string }[]
+  lastRefused?: { reason: string; samples: number; exemplars?: number; series: string; detail: string }[]
 }
 
 // refusals says what the latest scrape with a refusal lost, a line a reason.
-export const refusals = (t: Scraped) => (t.lastRefused ?? []).map((r) => `${count(r.samples)} ${r.reason}, first in ${r.series}: ${r.detail}`)
+export const refusals = (t: Scraped) => (t.lastRefused ?? []).map((r) => `${count(r.samples + (r.exemplars ?? 0))} ${r.reason}, first in ${r.series}: ${r.detail}`)
 
 // chosen are the targets with a health and a text in their address or labels,
 // those in trouble first.
@@ -79,7 +79,7 @@ export function TargetsPage({ route }: { route: Route }) {
         <Card title="Targets">
           <p class="empty">
             {foreign || 'This server has no targets. They come from scrape_configs in its configuration. ' +
-              'It still takes what is sent to it, and stores its own metrics.'}
+              'It still accepts what is sent to it, and stores its own metrics.'}
           </p>
         </Card>
       )}

@@ -244,8 +244,8 @@ describe('the node', () => {
   })
   it('tells who holds the memory', () => {
     const use = { name: 'queries', bytes: 3 << 20, peakBytes: 9 << 20, refused: 0 }
-    expect(summary({ limitBytes: 64 << 20, waiting: 0, uses: [use, { ...use, name: 'writes', bytes: 1 << 20 }], kept: [] })).toBe('4 MiB of 64 MiB are taken, nobody waits')
-    expect(summary({ limitBytes: 64 << 20, waiting: 1, uses: [], kept: [] })).toBe('0 B of 64 MiB are taken, 1 request waits')
+    expect(summary({ limitBytes: 64 << 20, waiting: 0, uses: [use, { ...use, name: 'writes', bytes: 1 << 20 }], kept: [] })).toBe('4 MiB of 64 MiB are used, nobody waits')
+    expect(summary({ limitBytes: 64 << 20, waiting: 1, uses: [], kept: [] })).toBe('0 B of 64 MiB are used, 1 request waits')
   })
   it('knows what somebody may', () => {
     const anybody: Access = { user: '', tenant: 'anonymous', scopes: ['read', 'write', 'admin'], wholeNode: true, adminAPI: true }

@@ -70,10 +70,10 @@ describe('a cluster', () => {
   it('says what a node on its way waits for', () => {
     expect(said(cluster([], { groups: [], waiting: 'responses from b' }))).toMatchObject({ state: 'warn', reasons: ['It waits for this: responses from b.'] })
     expect(said(cluster([], { groups: [], copy: { from: 'b:7481', done: 1, total: 2 } })).text).toContain('copies the data of b:7481')
-    expect(said(cluster([a, b], { complete: false })).text).toContain('takes writes once all')
+    expect(said(cluster([a, b], { complete: false })).text).toContain('accepts writes once all')
   })
   it('says when a node has stopped to follow', () => {
-    expect(said(cluster([a, b, c], { groups: [{ ...group, error: 'disk is gone' }] }))).toMatchObject({ state: 'bad', reasons: ['It takes no more samples: disk is gone'] })
+    expect(said(cluster([a, b, c], { groups: [{ ...group, error: 'disk is gone' }] }))).toMatchObject({ state: 'bad', reasons: ['It accepts no more samples: disk is gone'] })
   })
   it('warns of what is half done', () => {
     const copying = { role: 'learner', copying: true, state: 'unknown', heard: null }
@@ -137,7 +137,7 @@ describe('a cluster of shards', () => {
     expect(beside({ majority: false }).text).toBe('Shard 2 has no majority: writes of its series and queries that need its samples fail.')
     expect(beside({ majority: false, slots: 0, detour })).toEqual({
       state: 'bad', text: 'Shard 2 has no majority: queries that need its samples fail.',
-      reasons: ['The other shards have taken the new samples of shard 2 since 11:00.'],
+      reasons: ['The other shards have received the new samples of shard 2 since 11:00.'],
     })
     expect(beside({ full: true }).text).toContain('full disks')
     expect(beside({}, { shard: 2, shards: [shard(1, { majority: false }), shard(2)] }).text).toContain('keys and documents')

@@ -75,7 +75,7 @@ export function AlertsPage({ route }: { route: Route }) {
       {rules.length > 0 && access?.wholeNode && managers && !managers.embedded && managers.outside.length === 0 && (
         <p class="warning">Nobody is notified: this server knows no Alertmanager. Set --alertmanager.config.file, or name one under alerting in the configuration.</p>
       )}
-      {managers?.embedded && access && !mayWrite && <p class="note">Silencing takes the scope write, which {access.user} does not have.</p>}
+      {managers?.embedded && access && !mayWrite && <p class="note">Silencing needs the scope write, which {access.user} does not have.</p>}
       {some && listed.length === 0 && <p class="empty">No alert matches.</p>}
       {cards}
       {more}

@@ -19,7 +19,7 @@ export async function askKV(path: string, options: RequestInit = {}): Promise<Re
 export function useWriting(): string {
   const { data } = useAccess()
   if (!data) return 'Your scopes are not known yet.'
-  return data.scopes.includes('write') ? '' : `Changes take the scope write, which ${data.user} does not have.`
+  return data.scopes.includes('write') ? '' : `Changes need the scope write, which ${data.user} does not have.`
 }
 
 // named shortens a name for a title or a question.

@@ -19,7 +19,7 @@ interface Props {
 // useForbidden says why the caller may not change topics; it is empty if they may.
 export function useForbidden(): string {
   const { data } = useAccess()
-  return !data || data.scopes.includes('write') ? '' : `Changes take the scope write, which ${data.user} does not have.`
+  return !data || data.scopes.includes('write') ? '' : `Changes need the scope write, which ${data.user} does not have.`
 }
 
 export function Action(p: Props) {

@@ -68,7 +68,7 @@ function GroupView({ topic, name, onChanged }: { topic: Topic; name: string; onC
   return (
     <Card title={`Group ${name}`} aside={aside}>
       <Problem error={error} />
-      {consumers.length === 0 ? <p class="empty">No consumer has taken a message lately.</p> : <Listing label="Consumers" rows={consumers} columns={consumerColumns} />}
+      {consumers.length === 0 ? <p class="empty">No consumer has received a message lately.</p> : <Listing label="Consumers" rows={consumers} columns={consumerColumns} />}
       {more}
       {group.oldest_pending && (
         <>

@@ -109,7 +109,7 @@ export async function shards(outer, binary) {
     await verdict.getByText('Writes and queries work, but f does not respond').waitFor()
     await end(nodes[4])
     await verdict.getByText('Shard 2 has no majority').waitFor()
-    await verdict.getByText('have taken the new samples of shard 2').waitFor(long)
+    await verdict.getByText('have received the new samples of shard 2').waitFor(long)
     await s.shoot(page, 'shards-detour', { fullPage: true })
     await page.context().close()
   } finally {

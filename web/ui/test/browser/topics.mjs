@@ -97,7 +97,7 @@ async function viewer(s) {
   const page = await s.open(as('viewer'))
   await page.goto(`${s.base}#/topics?topic=shop%2Forders&group=billing`)
   await page.getByText(markup).waitFor()
-  await page.getByText('Changes take the scope write').waitFor()
+  await page.getByText('Changes need the scope write').waitFor()
   s.check((await page.locator('[aria-haspopup=dialog]:enabled').count()) === 0, 'a viewer may open a change of a topic')
   const graph = new URLSearchParams((await page.getByRole('link', { name: 'Graph' }).getAttribute('href')).split('?')[1]).get('e0')
   await eventually(async () => (await ask(s, 'GET', `api/v1/query?query=${graph}`)).data.result[0]?.value[1], '26', 'the lag as a metric')
