@@ -646,7 +646,7 @@ paths:
   /api/v1/status/forward: {get: {tags: [status], summary: 'Delay, queue, last error and gaps of each destination of remote_write', x-example: 'curl http://127.0.0.1:7480/api/v1/status/forward', responses: *object}}
   /api/v1/status/regions: {get: {tags: [status], summary: 'State and lag of the other regions, and of replicated keyspaces', x-example: 'curl http://127.0.0.1:7480/api/v1/status/regions', responses: *object}}
   /api/v1/status/retention: {get: {tags: [status], summary: 'Retention in force, data that waits to be dropped, and policies that do not fit', x-example: 'curl http://127.0.0.1:7480/api/v1/status/retention', responses: *object}}
-  /api/v1/status/takeover: {get: {tags: [status], summary: 'Progress and losses of the copy of Prometheus''s data by varve prometheus', description: 'unrepeated lists up to 1000 ranges (match, start, end) that the node has and Prometheus lacks, and unlisted counts further ones. Samples before expiredBefore are beyond the retention.', x-example: 'curl http://127.0.0.1:7480/api/v1/status/takeover', responses: *object}}
+  /api/v1/status/takeover: {get: {tags: [status], summary: 'Progress and losses of the takeover of Prometheus''s data by varve prometheus', description: 'unrepeated lists up to 1000 ranges (match, start, end) that the node has and Prometheus lacks, and unlisted counts further ones. Samples before expiredBefore are beyond the retention.', x-example: 'curl http://127.0.0.1:7480/api/v1/status/takeover', responses: *object}}
   /api/v1/status/tsdb/blocks: {get: {tags: [status], summary: Generations on disk, x-example: 'curl http://127.0.0.1:7480/api/v1/status/tsdb/blocks', responses: *object}}
   /api/v1/status/active_queries:
     get:

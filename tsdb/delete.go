@@ -148,7 +148,8 @@ func (u *upkeep) delete(ctx context.Context, d Deletion, before uint64) (Deletio
 			"partitions", e.report.Partitions, "series", e.report.Series, "samples", e.report.Samples, "windows", e.report.Windows,
 			"bytes_freed", e.report.BytesFreed, "seconds", took.Seconds())
 		if e.report.Warning != "" {
-			u.log.Warn("deletion removed more than its range", "tenant", d.Tenant, "selectors", e.report.Selectors, "detail", e.report.Warning)
+			u.log.Warn("deletion removed more than its range", "tenant", d.Tenant, "selectors", e.report.Selectors,
+				"detail", e.report.Warning)
 		}
 	}
 	return e.report, err
