@@ -85,7 +85,12 @@ func accumulate(name string) collated {
 // fold accumulates the arguments, or the items of a single array.
 func fold(a Accumulator, args []value.Value) (value.Value, error) {
 	if len(args) == 1 && args[0].Type == value.TypeArray {
-		args = value.Items(args[0])
+		for c := value.NewCursor(args[0].Data); c.Next(); {
+			if _, err := a.Add(c.Value); err != nil {
+				return value.Missing, err
+			}
+		}
+		return a.Result(), nil
 	}
 	for _, v := range args {
 		if _, err := a.Add(v); err != nil {

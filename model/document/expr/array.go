@@ -142,7 +142,10 @@ func reverse(args []value.Value) (value.Value, error) {
 	return value.Array(items...), nil
 }
 
-func numberRange(args []value.Value) (value.Value, error) {
+// rangeItemsMax is how many numbers fit into the 100 MiB that MongoDB allows for a $range.
+const rangeItemsMax = (100<<20 - 40) / 16
+
+func numberRange(args []value.Value, r room) (value.Value, error) {
 	numbers := [3]int{0, 0, 1}
 	for i, v := range args {
 		n, ok := smallInteger(v)
@@ -153,9 +156,12 @@ func numberRange(args []value.Value) (value.Value, error) {
 	}
 	var b value.Builder
 	end, step := int64(numbers[1]), int64(numbers[2])
+	if (end-int64(numbers[0]))/step > rangeItemsMax {
+		return value.Missing, failure(value.ExceededMemoryLimit, "the range has more than %d numbers, which is the limit", rangeItemsMax)
+	}
 	for n := int64(numbers[0]); step > 0 && n < end || step < 0 && n > end; n += step {
 		b.Push(value.Int(n))
-		if err := b.Check(); err != nil {
+		if err := r.fit(b.Size()); err != nil {
 			return value.Missing, err
 		}
 	}
@@ -285,11 +291,11 @@ func (c *compiler) zip(operand value.Value, place string) (evaluator, error) {
 	}
 	inputs, inputsErr := c.arguments(specs[0], place+".inputs")
 	defaults, err := c.compile(specs[1], place+".defaults")
-	call := func(args []value.Value) (value.Value, error) { return zipArrays(args[1:], args[0], longest) }
-	return applyUntil(endsWithNull, call, slices.Insert(inputs, 0, defaults), place), cmp.Or(inputsErr, err)
+	call := func(args []value.Value, r room) (value.Value, error) { return zipArrays(args[1:], args[0], longest, r) }
+	return applyGrowing(endsWithNull, call, slices.Insert(inputs, 0, defaults), place), cmp.Or(inputsErr, err)
 }
 
-func zipArrays(inputs []value.Value, defaults value.Value, longest bool) (value.Value, error) {
+func zipArrays(inputs []value.Value, defaults value.Value, longest bool, r room) (value.Value, error) {
 	cursors, fillers := make([]value.Cursor, len(inputs)), make([]value.Value, len(inputs))
 	copy(fillers, value.Items(defaults))
 	for i, v := range inputs {
@@ -302,7 +308,7 @@ func zipArrays(inputs []value.Value, defaults value.Value, longest bool) (value.
 		cursors[i] = value.NewCursor(v.Data)
 	}
 	var rows, row value.Builder
-	for rows.Check() == nil {
+	for {
 		ended := 0
 		for i := range cursors {
 			if !cursors[i].Next() {
@@ -314,9 +320,11 @@ func zipArrays(inputs []value.Value, defaults value.Value, longest bool) (value.
 		if ended == len(inputs) || ended > 0 && !longest {
 			return rows.Array(), nil
 		}
+		if err := r.fit(rows.Size() + row.Size()); err != nil {
+			return value.Missing, err
+		}
 		rows.Push(row.Array())
 	}
-	return value.Missing, rows.Check()
 }
 
 func quantifier(decisive bool, code int32) function {

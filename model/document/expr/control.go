@@ -7,7 +7,8 @@ import (
 	"github.com/varve-db/varve/model/document/value"
 )
 
-// control compiles the operators that do not evaluate each argument exactly once, or that take constants.
+// control compiles the operators that do not evaluate each argument exactly once, that need constants,
+// or that ask for their memory.
 func (c *compiler) control(name string, operand value.Value, place string) (evaluator, error) {
 	switch name {
 	case "$literal", "$const":
@@ -36,6 +37,14 @@ func (c *compiler) control(name string, operand value.Value, place string) (eval
 		return c.setField("field input value", operand, place)
 	case "$unsetField":
 		return c.setField("field input", operand, place)
+	case "$range":
+		args, err := c.counted(operand, 2, 3, place)
+		return applyGrowing(nil, numberRange, args, place), err
+	case "$split":
+		args, err := c.counted(operand, 2, 2, place)
+		return applyGrowing(nil, split, args, place), err
+	case "$regexFind", "$regexFindAll":
+		return c.regexFind(name == "$regexFindAll", operand, place)
 	case "$zip":
 		return c.zip(operand, place)
 	case "$rand":

@@ -54,7 +54,7 @@ func (c *compiler) datePart(operator string, operand value.Value, place string) 
 	if operator == "$isoWeekYear" {
 		build = value.Int64
 	}
-	return c.named(named{"date timezone?", dated("d0 z1", func(t time.Time, _ []value.Value) (value.Value, error) {
+	return c.named(operator, named{"date timezone?", dated("d0 z1", func(t time.Time, _ []value.Value) (value.Value, error) {
 		return build(int64(part(t))), nil
 	})}, operand, place)
 }

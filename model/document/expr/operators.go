@@ -80,14 +80,14 @@ var positionals = map[string]positional{
 
 	"$concat": {0, many, concat}, "$toLower": {1, 1, changeCase('A', 'a')}, "$toUpper": {1, 1, changeCase('a', 'A')},
 	"$substr": {3, 3, substringBytes}, "$substrBytes": {3, 3, substringBytes}, "$substrCP": {3, 3, substringRunes},
-	"$strLenBytes": {1, 1, lengthBytes}, "$strLenCP": {1, 1, lengthRunes}, "$split": {2, 2, nullable(split)},
+	"$strLenBytes": {1, 1, lengthBytes}, "$strLenCP": {1, 1, lengthRunes},
 	"$indexOfBytes": {2, 4, indexInString(false)}, "$indexOfCP": {2, 4, indexInString(true)},
 	"$strcasecmp": {2, 2, compareFolded},
 
 	"$size": {1, 1, size}, "$arrayElemAt": {2, 2, nullable(itemAt)},
 	"$first": {1, 1, nullable(endItem(0))}, "$last": {1, 1, nullable(endItem(-1))},
 	"$concatArrays": {0, many, concatArrays},
-	"$slice":        {2, 3, slice}, "$reverseArray": {1, 1, nullable(reverse)}, "$range": {2, 3, numberRange},
+	"$slice":        {2, 3, slice}, "$reverseArray": {1, 1, nullable(reverse)},
 	"$arrayToObject": {1, 1, nullable(arrayToObject)}, "$objectToArray": {1, 1, nullable(objectToArray)},
 	"$allElementsTrue": {1, 1, quantifier(false, 17040)}, "$anyElementTrue": {1, 1, quantifier(true, 17041)},
 
@@ -125,12 +125,10 @@ var nameds = map[string]named{
 	"$ltrim":   {"input chars?", trim(strings.TrimLeft)},
 	"$rtrim":   {"input chars?", trim(strings.TrimRight)},
 
-	"$replaceOne":   {"input find replacement", replace(1)},
-	"$replaceAll":   {"input find replacement", replace(-1)},
-	"$regexMatch":   {"input regex options?", regexMatch},
-	"$regexFind":    {"input regex options?", regexFind},
-	"$regexFindAll": {"input regex options?", regexFindAll},
-	"$getField":     {"field input", getField},
+	"$replaceOne": {"input find replacement", replace(1)},
+	"$replaceAll": {"input find replacement", replace(-1)},
+	"$regexMatch": {"input regex options?", regexMatch},
+	"$getField":   {"field input", getField},
 
 	"$firstN": several("$firstN"), "$lastN": several("$lastN"), "$minN": several("$minN"), "$maxN": several("$maxN"),
 
@@ -153,10 +151,11 @@ func (c *compiler) operator(name string, operand value.Value, place string) (eva
 		if c.scope.Legacy {
 			op.call = withAllDigits(op.call, coercedArguments[name])
 		}
-		return apply(op.call, args, place), err
+		return apply(op.call, chargeItems(name, args, place), place), err
 	}
 	if op, ok := comparers[name]; ok {
 		args, err := c.counted(operand, op.least, op.most, place)
+		args = chargeItems(name, args, place)
 		by := c.scope.Collation
 		call := func(values []value.Value) (value.Value, error) { return op.call(values, by) }
 		if name == "$indexOfArray" {
@@ -172,10 +171,10 @@ func (c *compiler) operator(name string, operand value.Value, place string) (eva
 	}
 	if name == "$dateFromParts" && value.Get(documentBytes(operand), "isoWeekYear").Type != value.TypeMissing {
 		const parameters = "isoWeekYear isoWeek? isoDayOfWeek? hour? minute? second? millisecond? timezone?"
-		return c.named(named{parameters, dateFromParts(true)}, operand, place)
+		return c.named(name, named{parameters, dateFromParts(true)}, operand, place)
 	}
 	if op, ok := nameds[name]; ok {
-		return c.named(op, operand, place)
+		return c.named(name, op, operand, place)
 	}
 	return c.control(name, operand, place)
 }
@@ -194,13 +193,19 @@ func (c *compiler) counted(operand value.Value, least, most int, place string) (
 	return nil, value.Errorf(28667, place, "takes %d to %d arguments, not %d", least, most, len(args))
 }
 
-func (c *compiler) named(op named, operand value.Value, place string) (evaluator, error) {
-	args, err := c.namedArguments(operand, op.parameters, place)
+func (c *compiler) named(name string, op named, operand value.Value, place string) (evaluator, error) {
+	args, m, err := c.withMemo(operand, op.parameters, place)
+	return apply(func(values []value.Value) (value.Value, error) { return op.call(values, m) }, chargeItems(name, args, place), place), err
+}
+
+// withMemo is namedArguments for an operator that has a memo.
+func (c *compiler) withMemo(operand value.Value, parameters, place string) ([]evaluator, *memo, error) {
+	args, err := c.namedArguments(operand, parameters, place)
 	m := &memo{scope: c.scope}
 	if err == nil && c.scope.Repeatable && !c.scope.Legacy {
 		err = value.At(m.checkConstantPattern(operand), place)
 	}
-	return apply(func(values []value.Value) (value.Value, error) { return op.call(values, m) }, args, place), err
+	return args, m, err
 }
 
 func (c *compiler) namedArguments(operand value.Value, parameters, place string) ([]evaluator, error) {
@@ -251,6 +256,11 @@ func apply(call function, args []evaluator, place string) evaluator {
 
 // applyUntil is apply without the arguments behind one that decides the result.
 func applyUntil(decides func(sofar []value.Value) bool, call function, args []evaluator, place string) evaluator {
+	return applyGrowing(decides, func(values []value.Value, _ room) (value.Value, error) { return call(values) }, args, place)
+}
+
+// applyGrowing is applyUntil for a function that asks for its memory.
+func applyGrowing(decides func(sofar []value.Value) bool, call growing, args []evaluator, place string) evaluator {
 	return func(f *frame) value.Value {
 		values, total := make([]value.Value, len(args)), 0
 		for i, arg := range args {
@@ -265,7 +275,7 @@ func applyUntil(decides func(sofar []value.Value) bool, call function, args []ev
 				break
 			}
 		}
-		v, err := call(values)
+		v, err := call(values, room{f, f.liveBytes, place})
 		if err != nil {
 			return f.fail(err, place)
 		}

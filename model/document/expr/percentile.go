@@ -73,7 +73,7 @@ func (c *compiler) percentile(name string, operand value.Value, place string) (e
 	}
 	input, err := c.compile(spec, place+".input")
 	call := func(args []value.Value) (value.Value, error) { return fold(&percentiles{ranks: ranks}, args) }
-	return apply(call, []evaluator{input}, place), err
+	return apply(call, chargeItems("$percentile", []evaluator{input}, place), place), err
 }
 
 func (p *percentiles) Add(v value.Value) (int, error) {

@@ -22,7 +22,7 @@ func count(v value.Value) (int, error) {
 	case !whole:
 		code = 5787903
 	case n > 0:
-		return int(min(n, value.DocumentBytesMax)), nil // more do not fit into a result
+		return int(min(n, workBytesMax)), nil // more do not fit into a result
 	}
 	_, err := refuse(code, "a positive integer as n", v)
 	return 0, err
@@ -235,7 +235,7 @@ func (c *compiler) sortArray(name string, operand value.Value, place string) (ev
 			return refuse(2942504, "an array as input", args[0])
 		}
 		return sortedEnd(name, value.Items(args[0]), n, compare), nil
-	}), []evaluator{input, size}, place), cmp.Or(inputErr, err)
+	}), chargeItems("$sortArray", []evaluator{input, size}, place), place), cmp.Or(inputErr, err)
 }
 
 func sortedEnd(name string, items []value.Value, n int64, compare func(a, b value.Value) int) value.Value {

@@ -128,7 +128,10 @@ func lengthRunes(args []value.Value) (value.Value, error) {
 	return value.Int(int64(utf8.RuneCountInString(value.Text(args[0])))), nil
 }
 
-func split(args []value.Value) (value.Value, error) {
+func split(args []value.Value, r room) (value.Value, error) {
+	if slices.ContainsFunc(args, value.IsNullish) {
+		return value.Null, nil
+	}
 	if args[0].Type != value.TypeString {
 		return refuse(40085, "a string", args[0])
 	}
@@ -141,7 +144,7 @@ func split(args []value.Value) (value.Value, error) {
 	var b value.Builder
 	for part := range strings.SplitSeq(value.Text(args[0]), value.Text(args[1])) {
 		b.Push(value.String(part))
-		if err := b.Check(); err != nil {
+		if err := r.fit(b.Size()); err != nil {
 			return value.Missing, err
 		}
 	}
@@ -291,26 +294,58 @@ func regexMatch(args []value.Value, m *memo) (value.Value, error) {
 	return value.Bool(found), err
 }
 
-func regexFind(args []value.Value, m *memo) (value.Value, error) {
-	found, err := findMatches(args, m, 1)
-	if _, first := value.First(found.Data); first.Type != value.TypeMissing {
-		return first, nil
+func (c *compiler) regexFind(all bool, operand value.Value, place string) (evaluator, error) {
+	args, m, err := c.withMemo(operand, "input regex options?", place)
+	return applyGrowing(nil, func(values []value.Value, r room) (value.Value, error) {
+		if all {
+			return findMatches(values, m, many, r)
+		}
+		found, err := findMatches(values, m, 1, r)
+		if _, first := value.First(found.Data); first.Type != value.TypeMissing {
+			return first, nil
+		}
+		return value.Null, err
+	}, args, place), err
+}
+
+// matchesBytesMax is MongoDB's limit for the result of $regexFindAll.
+const matchesBytesMax = 64 << 20
+
+func fitMatches(r room, size int) error {
+	if size > matchesBytesMax {
+		return failure(51151, "the matches need more than 64 MiB, which is the limit")
 	}
-	return value.Null, err
+	return r.fit(size)
 }
 
-func regexFindAll(args []value.Value, m *memo) (value.Value, error) {
-	return findMatches(args, m, many)
+// findSpans searches for up to most matches, and adds their memory to r. A search cannot be
+// resumed, so it begins again with more room whenever it has filled what was charged.
+func findSpans(text string, pattern *value.Pattern, most int, r *room) ([][]int, error) {
+	const firstBytes, growth = 64 << 10, 4
+	spanBytes, resultBytes := 32+8*pattern.Groups, 40+3*pattern.Groups // of a match; setLive doubles both
+	before := r.taken
+	for n := min(most, 2+firstBytes/spanBytes); ; n = min(growth*n, len(text)+2) {
+		r.taken = before + n*spanBytes
+		if err := r.fit(0); err != nil {
+			return nil, err
+		}
+		found, err := pattern.FindAll(text, n, r.frame.interrupted)
+		r.taken = before + len(found)*spanBytes
+		if err != nil || len(found) < n || n == most {
+			return found, err
+		}
+		if err := fitMatches(*r, n*resultBytes); err != nil {
+			return nil, err
+		}
+	}
 }
 
-func findMatches(args []value.Value, m *memo, most int) (value.Value, error) {
+func findMatches(args []value.Value, m *memo, most int, r room) (value.Value, error) {
 	text, pattern, err := search(args, m)
 	if pattern == nil {
 		return value.Array(), err
 	}
-	// More matches than this do not fit into a document, which the builder notices.
-	most = min(most, value.DocumentBytesMax/(40+3*pattern.Groups)+1)
-	found, err := pattern.FindAll(text, most, m.scope.Interrupted)
+	found, err := findSpans(text, pattern, most, &r)
 	if err != nil {
 		return value.Missing, err
 	}
@@ -319,7 +354,10 @@ func findMatches(args []value.Value, m *memo, most int) (value.Value, error) {
 	for _, spans := range found {
 		index += utf8.RuneCountInString(text[offset:spans[0]])
 		offset = spans[0]
-		for i := 2; i < len(spans) && captures.Check() == nil; i += 2 {
+		for i := 2; i < len(spans); i += 2 {
+			if err := fitMatches(r, all.Size()+captures.Size()+spans[i+1]-spans[i]); err != nil {
+				return value.Missing, err
+			}
 			if spans[i] < 0 {
 				captures.Push(value.Null)
 			} else {
@@ -330,7 +368,7 @@ func findMatches(args []value.Value, m *memo, most int) (value.Value, error) {
 		match.Add("idx", value.Int(int64(index)))
 		match.Add("captures", captures.Array())
 		all.Push(match.Document())
-		if err := all.Check(); err != nil {
+		if err := fitMatches(r, all.Size()); err != nil {
 			return value.Missing, err
 		}
 	}
