@@ -110,7 +110,8 @@ func (d httpDoor) prepare(request string) func(context.Context) (string, error) 
 		if err != nil {
 			return "", err
 		}
-		if response.Header.Get("Content-Type") == "text/event-stream" || strings.HasSuffix(target, "/watch") { // it has no end
+		endless := strings.HasSuffix(target, "/watch") || strings.HasSuffix(target, "/observe")
+		if endless || response.Header.Get("Content-Type") == "text/event-stream" {
 			_, err := io.CopyN(io.Discard, response.Body, 1)
 			return strconv.Itoa(response.StatusCode), err
 		}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"strconv"
 	"strings"
@@ -171,4 +172,33 @@ func TestEtcdctl(t *testing.T) {
 			t.Errorf("etcdctl %s prints %q, want %q", step[0], got, step[1])
 		}
 	}
+}
+
+func TestEtcdctlElect(t *testing.T) {
+	t.Parallel()
+	etcdctl, varve := program(t, "etcdctl"), startVarve(t)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	elect := func(argument string) (*exec.Cmd, func(string)) {
+		cmd := exec.CommandContext(ctx, etcdctl, "--endpoints", varve.address, "--dial-timeout=60s", "elect", "jobs", argument)
+		cmd.Env = []string{"ETCDCTL_API=3"}
+		out, err := cmd.StdoutPipe()
+		must(t, err)
+		must(t, cmd.Start())
+		t.Cleanup(func() { _ = cmd.Wait() }) // ctx has killed it
+		return cmd, func(want string) {
+			var key, got string
+			if _, err := fmt.Fscan(out, &key, &got); got != want {
+				t.Fatalf("etcdctl elect jobs %s prints %q, want %q: %v", argument, got, want, err)
+			}
+		}
+	}
+	blue, bluePrints := elect("blue")
+	bluePrints("blue")
+	_, observerPrints := elect("--listen")
+	observerPrints("blue")
+	_, greenPrints := elect("green")
+	must(t, blue.Process.Signal(os.Interrupt))
+	greenPrints("green")
+	observerPrints("green")
 }
