@@ -259,6 +259,7 @@ func scripted(t *testing.T, replies ...string) (u user, asked func() []string) {
 		seen = append(seen, r.URL.RequestURI())
 		_, _ = fmt.Sscan(reply, &status)
 		w.Header().Set("Varve-Damaged", "2")
+		w.Header().Set("Varve-Omitted", "indexes")
 		w.WriteHeader(status)
 		fmt.Fprint(w, reply[4:])
 	}))
@@ -283,7 +284,7 @@ func TestLossesAreReported(t *testing.T) {
 		t.Errorf("a publish was repeated: %q", asked())
 	}
 	u, _ = scripted(t, `200 {}`)
-	u.want(exitFailed, "docs export a", "damaged documents were left out: 2")
+	u.want(exitFailed, "docs export a", "damaged documents were left out: 2", "before an import: indexes")
 	u, _ = scripted(t, `503 {"error":"full","inserted":2000,"stopped_at_line":2001}`)
 	u.want(exitFailed, "docs import a", "2,000 documents inserted", "stopped at line 2001: full")
 }

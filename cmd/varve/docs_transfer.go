@@ -145,6 +145,9 @@ func (p *program) docsExportCommand() *cobra.Command {
 		if err := p.copyOut(response.Body); err != nil {
 			return fmt.Errorf("the export is incomplete: %w", err)
 		}
+		if omitted := response.Header.Get("Varve-Omitted"); omitted != "" {
+			fmt.Fprintf(p.stderr, "note: the export has only documents; declare these again before an import: %s\n", terminal.Lines(omitted))
+		}
 		if damaged := cmp.Or(response.Trailer.Get("Varve-Damaged"), response.Header.Get("Varve-Damaged"), "0"); damaged != "0" {
 			return fmt.Errorf("damaged documents were left out: %s", damaged)
 		}

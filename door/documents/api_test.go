@@ -248,3 +248,17 @@ func eventually(t *testing.T, holds func() bool) {
 		}
 	}
 }
+
+func TestExportNamesWhatItOmits(t *testing.T) {
+	d := openDoor(t, Options{})
+	for _, step := range [][4]string{
+		{"POST", "/users", `{"a": 1}`, ""},
+		{"POST", "/users/_indexes", `{"key": {"a": 1}}`, "indexes"},
+		{"PUT", "/users/_schema", `{"schema": {"required": ["a"]}}`, "indexes, schema"},
+	} {
+		d.do(0, step[0], step[1], step[2])
+		if _, response := d.do(200, "GET", "/users/_export", ""); response.Header.Get(headerOmitted) != step[3] {
+			t.Errorf("after %s the header is %q", step[1], response.Header.Get(headerOmitted))
+		}
+	}
+}

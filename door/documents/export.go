@@ -3,6 +3,7 @@ package documents
 import (
 	"cmp"
 	"strconv"
+	"strings"
 
 	"github.com/varve-db/varve/model/document"
 	"github.com/varve-db/varve/model/document/bulk"
@@ -12,6 +13,9 @@ import (
 
 // headerDocuments tells how many documents a collection had when its export began, for a display of progress.
 const headerDocuments = "Varve-Documents"
+
+// headerOmitted lists what the collection has besides its documents.
+const headerOmitted = "Varve-Omitted"
 
 func (c *call) export() error {
 	p := c.pipelineRequest()
@@ -45,6 +49,9 @@ func (c *call) export() error {
 	if !isPipeline && value.Len(q.Filter) == 0 && q.Skip+q.Limit == 0 {
 		c.http.Response.Header.Set(headerDocuments, strconv.FormatInt(collection.Documents, 10))
 	}
+	if omitted := omittedByExport(collection); omitted != "" && !isPipeline {
+		c.http.Response.Header.Set(headerOmitted, omitted)
+	}
 	l := layout{contentType: "application/x-ndjson", write: func(dst []byte, doc value.Value) []byte { return append(write(dst, doc), '\n') }}
 	switch format {
 	case "json":
@@ -64,6 +71,20 @@ func (c *call) export() error {
 		return err
 	}
 	return c.stream(cursor, l, progress)
+}
+
+func omittedByExport(c document.Collection) string {
+	var omitted []string
+	if len(c.Indexes) > 1 { // the first is that of _id
+		omitted = append(omitted, "indexes")
+	}
+	if c.Schema != nil {
+		omitted = append(omitted, "schema")
+	}
+	if c.Collation != nil {
+		omitted = append(omitted, "collation")
+	}
+	return strings.Join(omitted, ", ")
 }
 
 // tableLayout reads the results once for their columns, unless the request names them.

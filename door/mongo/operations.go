@@ -122,7 +122,11 @@ func (r *request) killOp(context.Context) error {
 			o.cancel(errKilled)
 		}
 	}
-	r.reply("info", "attempting to kill op")
+	info := "attempting to kill op"
+	if shards := r.server.options.Shards; shards != nil && shards.Placed() {
+		info += "; only the operations on shard 1 are covered"
+	}
+	r.reply("info", info)
 	return r.err
 }
 

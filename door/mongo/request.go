@@ -96,7 +96,12 @@ func (r *request) runAnywhere(ctx context.Context) error {
 
 func (r *request) execute(ctx context.Context) (err error) {
 	began := r.server.options.Now()
-	defer func() { r.command.record(r.server.options.Now().Sub(began), err) }()
+	defer func() {
+		r.command.record(r.server.options.Now().Sub(began), err)
+		if err == nil {
+			r.replyIgnored()
+		}
+	}()
 	if r.command.traits&(reads|writes) == 0 {
 		return r.handle(ctx)
 	}
@@ -111,6 +116,20 @@ func (r *request) execute(ctx context.Context) (err error) {
 		err = r.handle(ctx)
 	}
 	return withCause(ctx, err)
+}
+
+// replyIgnored names the options that have no effect. Many URLs have them, so they are not refused.
+func (r *request) replyIgnored() {
+	var ignored []string
+	if value.Truthy(r.get("apiStrict")) {
+		ignored = append(ignored, "apiStrict")
+	}
+	if value.Truthy(value.Get(r.object("writeConcern"), "wtimeout")) {
+		ignored = append(ignored, "wtimeout")
+	}
+	if ignored != nil {
+		r.reply("ignored", ignored)
+	}
 }
 
 // withCause adds why an operation's context has ended to an error that this may have caused.

@@ -168,3 +168,9 @@ func TestDriverRunsConflictingTransactionsAgain(t *testing.T) {
 		s.dial().want("{'find':'c'}", "'n':11")
 	}
 }
+
+func TestKillOpSaysWhichShardItCovers(t *testing.T) {
+	o := asRouter()
+	o.Shards = twoShards{o.Cluster, o.Cluster}
+	start(t, o).dial().want("{'killOp':1,'op':99,'$db':'admin'}", "only the operations on shard 1 are covered")
+}

@@ -18,7 +18,7 @@ var mongod = flag.String("mongod", "", "address of a replica set's primary whose
 
 // unstable are fields that differ between runs or servers without a meaning for programs.
 const unstable = "errmsg errInfo codeName $clusterTime operationTime electionId opTime uuid commitQuorum retriedStmtIds " +
-	"clusterTime wallTime postBatchResumeToken _data invalidated"
+	"clusterTime wallTime postBatchResumeToken _data invalidated ignored"
 
 // comparableReply sorts the fields of a reply, and leaves out unstable ones and, if only is set, all others.
 func comparableReply(v value.Value, only string, sorted bool) value.Value {

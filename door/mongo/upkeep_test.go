@@ -35,3 +35,9 @@ func TestWhatADumpMayHoldIsRefusedByName(t *testing.T) {
 	c.want("{'createIndexes': 'c', 'indexes': [{'weights': {'a': 1}, 'key': {'_fts': 'text', '_ftsx': 1}, 'name': 'x'}]}", "text index")
 	c.want("{'applyOps': [], '$db': 'admin'}", "--preserveUUID")
 }
+
+func TestReplyNamesIgnoredOptions(t *testing.T) {
+	c := startFollower(start(t, asRouter()), Options{}).dial()
+	c.want("{'insert':'c','documents':[{}],'apiVersion':'1','apiStrict':true,'writeConcern':{'wtimeout':9}}", "'ignored':['apiStrict','wtimeout']")
+	expect(t, "a plain reply lacks the field", c.want("{'count':'c'}", "'n':1").Lookup("ignored").IsZero(), true)
+}
