@@ -10,11 +10,11 @@ groups:
   - name: varve
     rules:
       - alert: VarveDown
-        expr: absent(varve_build_info)
+        expr: absent(varve_build_info) or (up == 0 and on (job, instance) last_over_time(varve_build_info[1w]))
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: No node reports
+          summary: No node reports, or a scraped node does not respond
           action: Start it; the last line of its log says why it ended.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-does-not-start'
       - alert: VarveDiskFull

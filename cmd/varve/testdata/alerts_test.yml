@@ -190,3 +190,15 @@ tests:
           - {labels: '{alertname="VarveDocumentQueriesSlow"}', value: 1}
           - {labels: '{alertname="VarveMongoLoginsFail"}', value: 1}
           - {labels: '{alertname="VarveEtcdCallsFail"}', value: 1}
+  - name: a scraped node is down beside the server that watches it
+    interval: 1m
+    input_series:
+      - {series: 'varve_build_info{job="varve", instance="watcher"}', values: 1x30}
+      - {series: 'varve_build_info{job="varve", instance="n1"}', values: 1x4 stale}
+      - {series: 'up{job="varve", instance="n1"}', values: 1x4 0x25}
+      - {series: 'up{job="node", instance="n1"}', values: 0x30}
+    promql_expr_test:
+      - expr: count by (alertname, job, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="VarveDown", job="varve", instance="n1"}', value: 1}
