@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"net/http"
 	"net/url"
@@ -37,9 +38,10 @@ type backfill struct {
 	filter Filter
 	rules  []recording // each after those that it reads
 
-	incomplete map[string]bool // names of the rules of which evaluations were left out
-	tried      int             // The rules before this one have had a trial.
-	trial      *trial          // nil while results are stored
+	incomplete map[string]bool   // names of the rules of which evaluations were left out
+	overLimit  map[string]string // a warning by the name of a rule
+	tried      int               // The rules before this one have had a trial.
+	trial      *trial            // nil while results are stored
 }
 
 type recording struct {
@@ -48,6 +50,7 @@ type recording struct {
 	labels labels.Labels
 	step   int64 // milliseconds
 	reads  []gap.Selection
+	limit  int // of its group; 0: none
 }
 
 // rangeDependent finds the functions that mean something else in a range query than in a rule.
@@ -78,7 +81,8 @@ func OpenRules(patterns []string, server *Target, f Filter, interval time.Durati
 				if err != nil {
 					return nil, fmt.Errorf("%s: rule %s: %w", file.Path, r.Record, err)
 				}
-				rule := recording{g.Inputs[i], r.Record, g.RuleLabels(i), cmp.Or(time.Duration(g.Interval), interval).Milliseconds(), reads}
+				step := cmp.Or(time.Duration(g.Interval), interval).Milliseconds()
+				rule := recording{g.Inputs[i], r.Record, g.RuleLabels(i), step, reads, g.Limit}
 				if g.CatchesUp() && slices.Contains(rule.Metrics, r.Record) {
 					return nil, fmt.Errorf("%s: rule %s cannot be backfilled, because it reads its own results: use a file without this rule", file.Path, r.Record)
 				}
@@ -89,7 +93,7 @@ func OpenRules(patterns []string, server *Target, f Filter, interval time.Durati
 	if len(all) == 0 {
 		return nil, errors.New("the files have no recording rules")
 	}
-	return &backfill{server: server, filter: f, rules: inputsFirst(all), incomplete: map[string]bool{}}, nil
+	return &backfill{server: server, filter: f, rules: inputsFirst(all), incomplete: map[string]bool{}, overLimit: map[string]string{}}, nil
 }
 
 // selectionsOf returns what a query reads over the times of a filter. Only their ends are exact.
@@ -203,6 +207,7 @@ func (b *backfill) record(ctx context.Context, part Part, from, last int64, p *p
 		if err := b.checkUnread(part.index, joined); err != nil {
 			return err
 		}
+		b.checkLimit(r, result)
 		return r.pack(p, joined, from, last)
 	}
 	warned, ok := errors.AsType[*incompleteError](err)
@@ -229,6 +234,29 @@ func (b *backfill) record(ctx context.Context, part Part, from, last int64, p *p
 	b.leaveOut(r, from, last, warned.warning, p.to)
 	return nil
 }
+
+// checkLimit notes the first round of a rule that a running group would fail.
+func (b *backfill) checkLimit(r recording, result []recorded) {
+	if r.limit <= 0 || len(result) <= r.limit || b.trial != nil || b.overLimit[r.name] != "" {
+		return
+	}
+	counts := map[model.Time]int{}
+	for _, s := range result {
+		for _, point := range s.points {
+			counts[point.Timestamp]++
+		}
+	}
+	for _, at := range slices.Sorted(maps.Keys(counts)) {
+		if counts[at] > r.limit {
+			b.overLimit[r.name] = fmt.Sprintf("rule %s exceeds its group's limit of %d, first with %d series at %s: "+
+				"backfill stores such rounds, but a running group fails them", r.name, r.limit, counts[at], gap.TimeText(int64(at)))
+			return
+		}
+	}
+}
+
+// Warnings implements Warner.
+func (b *backfill) Warnings() []string { return slices.Sorted(maps.Values(b.overLimit)) }
 
 // leaveOut reports evaluations that are not stored.
 func (b *backfill) leaveOut(r recording, from, last int64, why string, to Sink) {

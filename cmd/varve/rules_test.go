@@ -121,3 +121,8 @@ func TestRulesCommandsNameInvisibleMistakes(t *testing.T) {
 		wantRules(t, 1, want, "test", ruleFile(t, text))
 	}
 }
+
+func TestBackfillTellsOfRoundsAboveTheLimit(t *testing.T) {
+	file := ruleFile(t, `groups: [{name: g, limit: 1, rules: [{record: r, expr: 'vector(1) or label_replace(vector(2), "a", "b", "", "")'}]}]`)
+	wantRules(t, 0, "rule r exceeds its group's limit of 1, first with 2 series", "backfill", "--url="+serveVarve(t), "--start=-5m", file)
+}
