@@ -38,6 +38,7 @@ type Cause string
 // The causes. Their names are stored, and stand in answers and metrics.
 const (
 	Takeover  Cause = "takeover"  // Prometheus's folder is not copied, or not all of it.
+	Import    Cause = "import"    // varve import has not sent all of its source.
 	Cut       Cause = "cut"       // Another region does not deliver.
 	Refill    Cause = "refill"    // This region copies what another one's queue no longer has.
 	Refused   Cause = "refused"   // This region has refused samples of another one.
@@ -70,13 +71,15 @@ type Gap struct {
 	// Min and Max are the first and the last millisecond.
 	Min int64 `json:"min"`
 	Max int64 `json:"max"`
+	// WrittenAfter is the millisecond from which a restored store lacks writes, or 0. Such a write may be older than Min.
+	WrittenAfter int64 `json:"writtenAfter,omitempty"`
 	// Matchers, and the sorted metric Names, hold for all missing series. Empty ones hold for any series.
 	Matchers Matchers `json:"matchers,omitempty"`
 	Names    []string `json:"names,omitempty"`
 	// Text ends the sentence "samples may be missing: ". Advice says in whole sentences what to do.
 	Text   string `json:"text"`
 	Advice string `json:"advice,omitempty"`
-	// Quiet marks a pending gap that only holds alerts. No answer or list shows it.
+	// Quiet marks a pending gap that only holds alerts, and fails reads that deny gaps. No other answer or list shows it.
 	Quiet bool `json:"quiet,omitempty"`
 	// Presumed marks a pending gap that may prove empty within seconds. Answers name it, but recordings leave no gap of
 	// their own. Its source covers their times if samples were missing.

@@ -365,7 +365,7 @@ func openDB(ctx context.Context, n *Node, c config.Config, store kv.Store, o tsd
 		CompressLog:   c.Storage.LogCompression,
 		EpochBytesMax: min(max(int64(n.resources.Memory/epochShare), epochBytesMin), cmp.Or(o.EpochBytesMax, epochBytesMax)),
 		Yield:         o.Yield, Quota: o.Quota, Shared: o.Shared, MapVersion: o.MapVersion, LogHold: o.LogHold,
-		Journal: c.Cluster.Region.Name != "",
+		Journal: c.Cluster.Region.Name != "", LateWrites: true,
 	})
 }
 

@@ -19,7 +19,7 @@ func (b *base) openGaps(group lead.Group) part {
 	d := b.common.directory()
 	o := gaps.Options{
 		Rows: b.rows, Group: group, Further: !d.InFirstShard(), Origin: uint64(b.origin), Directory: d,
-		Oldest: b.db.OldestKept, Now: b.node.options.Now, Log: b.node.log,
+		Oldest: b.db.OldestKept, Late: b.db.LateWrites, Now: b.node.options.Now, Log: b.node.log,
 		Interval: func() time.Duration { return b.node.Config().Scrape.Jobs.EvaluationInterval() },
 	}
 	o.Found = func() []gap.Gap {
@@ -60,7 +60,12 @@ func (b *base) gapRoutes() []door.Route {
 		}))
 	}
 	admin := door.Route{Needs: door.Admin, Runs: door.AtLeader, AtShard1: true, BodyBytesMax: door.Bodyless}
+	write := door.Route{Needs: door.Write, Runs: door.AtLeader, AtShard1: true, BodyBytesMax: door.Bodyless}
+	progress := func(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
+		return b.gaps.ServeImport(callerOf(ctx).name, ctx.QueryArgs())
+	}
 	return []door.Route{
+		write.Accepting(gaps.ImportParameters).On("POST", "/api/v1/gaps/import", answerAPI(progress)),
 		tenantStatus.On("GET", "/api/v1/gaps", list),
 		admin.On("POST", "/api/v1/admin/gaps/{id}/accept", decide(b.gaps.Accept)),
 		admin.On("DELETE", "/api/v1/admin/gaps/{id}", decide(b.gaps.Forget)),

@@ -956,6 +956,22 @@ paths:
       parameters: [{$ref: '#/components/parameters/tenant'}]
       responses:
         '200': {description: 'The newest gap comes first. Min and max are Unix milliseconds; a range without a start or an end has -9007199254740991 or 9007199254740991.', content: {application/json: {schema: {$ref: '#/components/schemas/Success'}, example: {status: success, data: {gaps: [{id: 5f1c09aa41d7, tenant: anonymous, cause: cut, source: us, state: away, opened: '2026-01-01T10:03:15Z', min: 1767261720000, max: 9007199254740991, matchers: '{region!~"eu"}', text: region us does not respond, advice: Check the link.}]}}}}}
+  /api/v1/gaps/import:
+    post:
+      tags: [write]
+      summary: Lists the times that an import has yet to send as a gap
+      x-example: "curl -X POST 'http://127.0.0.1:7480/api/v1/gaps/import?id=old-1&state=done&min=0&max=1767261720000'"
+      parameters:
+        - {$ref: '#/components/parameters/tenant'}
+        - {name: id, in: query, required: true, schema: {type: string}, description: 'SOURCE-RUN. A run that is done also ends the gaps of other runs of its source.'}
+        - {name: state, in: query, required: true, schema: {type: string, enum: [running, failed, done]}, description: A running import that is silent for two minutes has failed.}
+        - {name: min, in: query, required: true, schema: {type: integer}, description: 'The first Unix millisecond that is left, or with done the first of the whole import.'}
+        - {name: max, in: query, required: true, schema: {type: integer}, description: The last such millisecond.}
+        - {name: match, in: query, schema: {type: string}, description: A selector that all imported series match.}
+      responses:
+        '204': {description: The gap is stored or has ended.}
+        '400': {description: A parameter is missing or wrong.}
+        '409': {description: The tenant has 16 running imports.}
   /api/v1/admin/gaps/{id}:
     parameters: &gapID [{name: id, in: path, required: true, schema: {type: string}, example: 5f1c09aa41d7}]
     delete:

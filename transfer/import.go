@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -94,6 +95,10 @@ type Options struct {
 	State string
 	// Progress gets a line that rewrites itself; nil for none.
 	Progress io.Writer
+	// Gap has the server list the times that are left as a gap, if the source knows them.
+	Gap bool
+	// Warn learns that the server has not followed Gap. It may be nil.
+	Warn func(text string)
 }
 
 func (o Options) withDefaults() Options {
@@ -127,6 +132,7 @@ type run struct {
 	counts     *counts
 	progress   *progress
 	duplicates *duplicates
+	announcer  *announcer
 }
 
 // Import reads all of from and sends it. The report says what came of it, also
@@ -160,6 +166,9 @@ func runImport(ctx context.Context, from Source, to *Target, o Options, c *count
 		progress: newProgress(o.Progress, time.Now, parts, c), duplicates: newDuplicates(),
 	}
 	defer r.duplicates.ledger.close()
+	if o.Gap {
+		r.announcer = newAnnouncer(from, parts, s, to)
+	}
 	var senders sync.WaitGroup
 	for range o.Connections {
 		senders.Go(r.send)
@@ -169,8 +178,9 @@ func runImport(ctx context.Context, from Source, to *Target, o Options, c *count
 	close(r.queue)
 	senders.Wait()
 	stop()
-	if cause := context.Cause(inner); cause != nil {
-		return cause
+	err = cmp.Or(context.Cause(inner), err)
+	if warning := r.announcer.close(ctx, err != nil); warning != "" && o.Warn != nil {
+		o.Warn(warning)
 	}
 	return err
 }
@@ -180,6 +190,7 @@ func (r *run) read(from Source, parts []Part, s *state) error {
 	var unsettled []string // parts that are done unless their samples conflict
 	for i, p := range parts {
 		r.progress.at(i)
+		r.announcer.reached(i)
 		if s.isDone(p.id()) {
 			r.counts.skip()
 			continue
@@ -206,6 +217,7 @@ func (r *run) read(from Source, parts []Part, s *state) error {
 		}
 	}
 	r.progress.at(len(parts))
+	r.announcer.reached(len(parts))
 	return r.settle(unsettled, s)
 }
 
@@ -234,6 +246,7 @@ func (r *run) Batch(b *series.Batch) error {
 	if len(b.Rows) == 0 && len(b.Metadata) == 0 {
 		return nil
 	}
+	r.announcer.open(r.ctx)
 	q := requestOf(b)
 	q.done = &r.part
 	r.duplicates.watch(b)

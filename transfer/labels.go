@@ -27,6 +27,8 @@ type Relabelled struct {
 	stored map[string]bool // the server's metrics before the import; nil: unknown
 	shares string          // the first of them that the source has
 
+	recorders recorders
+
 	drops   []drop
 	scratch series.Labels
 
@@ -92,6 +94,7 @@ func (s relabelSink) Batch(b *series.Batch) error {
 			s.from.dropFrom(b, i)
 		}
 		s.from.observe(b.Labels(i))
+		s.from.recorders.observe(b, i)
 	}
 	return s.Sink.Batch(b)
 }

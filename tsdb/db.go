@@ -77,6 +77,8 @@ type Options struct {
 	LogHold func() uint64
 	// Journal has flushes and deletions noted, for WrittenSince and Erased.
 	Journal bool
+	// LateWrites has the flushes of old samples noted, for DB.LateWrites.
+	LateWrites bool
 	// MapVersion returns the version of the map of shards when an epoch opens; nil: it is 0.
 	MapVersion func() uint64
 	// Yield is called by work that nobody waits for, such as seals that are due,

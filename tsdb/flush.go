@@ -229,6 +229,7 @@ func (f *flusher) commit(ctx context.Context, parts []*part) error {
 			u.generations.closeLast()
 		}
 	}
+	u.noteLateWrite(f.epoch.OpenEpoch)
 	if err := u.noteFlush(f.epoch.ID, f.done); err != nil {
 		return err
 	}

@@ -11,5 +11,5 @@
 // Above: server, and the sources. Below: gap, cluster/call and kv.
 // Concurrency: all methods may be called together. The order of locks is writing, pledge.mu, mu.
 // Read keeper.go first, then lead.go and follow.go. rows.go has the stored form, and report.go what operators see.
-// alone.go covers the time in which the first shard is away.
+// alone.go covers the time in which the first shard is away. imports.go has the gaps of imports, which are pending rows.
 package gaps

@@ -20,6 +20,8 @@ const askMax = 6 * time.Second
 type question struct {
 	Lost  []row     `json:"lost,omitempty"`
 	Found []gap.Gap `json:"found,omitempty"`
+	// Older has earlier starts for the gaps of restores, by ID.
+	Older map[string]int64 `json:"older,omitempty"`
 	// Pending is the version of the node's pending gaps. The leader of a further shard adds that of its Rows.
 	Pending string  `json:"pending,omitempty"`
 	Rows    *string `json:"rows,omitempty"`
@@ -41,7 +43,7 @@ func (k *Keeper) answer(ctx context.Context, q question) (r reply, err error) {
 	if !k.leads() {
 		return r, call.ErrNotLeader
 	}
-	if len(q.Lost)+len(q.Found) > 0 {
+	if len(q.Lost)+len(q.Found)+len(q.Older) > 0 {
 		if !sleep.Lock(ctx, k.writing) {
 			return r, ctx.Err()
 		}

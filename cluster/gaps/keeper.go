@@ -43,6 +43,8 @@ type Options struct {
 	Found func() []gap.Gap
 	// Oldest returns the first time that any retention policy keeps. It may be nil.
 	Oldest func() int64
+	// Late returns the late writes of this node. It may be nil.
+	Late func() gap.LateWrites
 	// Interval returns that of rule groups which set none. It may be nil.
 	Interval func() time.Duration
 	Now      func() time.Time
@@ -56,6 +58,8 @@ type Keeper struct {
 	wake    chan struct{}
 	writing sleep.Mutex // of rows, and of what is heard
 	pledge  pledge
+	began   time.Time
+	older   map[string]int64 // by ID; writing guards it
 
 	mu       sync.Mutex
 	pending  []gap.Gap               // by ID
@@ -65,6 +69,7 @@ type Keeper struct {
 	rows     []row                   // by ID
 	notes    map[string]*note        // by ID
 	openings map[string]opening      // by Key
+	imports  map[string]time.Time    // by ID: when each last spoke
 }
 
 // note is a gap that is yet to be stored, or that of recordings which go on.
@@ -81,7 +86,7 @@ func New(o Options) *Keeper {
 	k := &Keeper{
 		o: o, board: gap.NewBoard(), wake: make(chan struct{}, 1), writing: make(sleep.Mutex, 1),
 		spoke: map[gap.Cause]time.Time{}, notes: map[string]*note{}, openings: map[string]opening{},
-		pledge: pledge{mu: make(sleep.Mutex, 1)},
+		pledge: pledge{mu: make(sleep.Mutex, 1)}, began: o.Now(), imports: map[string]time.Time{},
 	}
 	k.load()
 	return k
@@ -236,6 +241,10 @@ func (k *Keeper) lastsLocked(g *gap.Gap) bool {
 		return false
 	}
 	cause := find(k.pending, g.Source)
+	at, stored := slices.BinarySearchFunc(k.rows, g.Source, func(r row, id string) int { return cmp.Compare(r.ID, id) })
+	if stored && k.rows[at].Pending() { // that of an import, or of owed rounds
+		cause = &k.rows[at].Gap
+	}
 	return cause != nil && cause.Opened.Equal(g.Opened) && cause.Quiet == g.Quiet
 }
 
@@ -284,7 +293,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		err := k.Sync(ctx)
 		k.mu.Lock()
 		noted, pause := len(k.notes) > 0, restFor
-		if k.o.Leader != nil || noted || len(k.pending) > 0 || err != nil {
+		if k.o.Leader != nil || noted || len(k.pending)+len(k.imports) > 0 || err != nil {
 			pause = stepEvery
 		}
 		k.mu.Unlock()
@@ -319,7 +328,7 @@ func (k *Keeper) Sync(ctx context.Context) (err error) {
 	defer k.writing.Unlock()
 	due, pledgeErr := k.inherit()
 	sent := k.unsent()
-	q := question{Lost: slices.Collect(maps.Values(sent)), own: true}
+	q := question{Lost: slices.Collect(maps.Values(sent)), Older: k.olderWrites(), own: true}
 	if k.o.Found != nil {
 		q.Found = k.o.Found()
 	}

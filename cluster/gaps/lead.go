@@ -49,6 +49,8 @@ func (k *Keeper) tend(q question) error {
 			}
 			rows[r.ID] = r
 		}
+		coverOlder(rows, q.Older)
+		k.loseSilentImportsLocked(rows, now)
 		for id, r := range rows {
 			r.narrow(present)
 			spoken := k.spoke[r.Cause].After(k.heard) || now.Sub(k.led) > speakWithin
@@ -91,6 +93,9 @@ func bound(rows map[string]row) {
 			}
 			if list[at].Widen(&list[at+1].Gap); list[at].Text != list[at+1].Text {
 				list[at].Text = "several gaps with the cause " + string(list[at].Cause) + " are merged"
+			}
+			if list[at].Cause == gap.Import {
+				list[at].Source = "several" // No single import ends it.
 			}
 			rows[list[at].ID] = list[at]
 			delete(rows, list[at+1].ID)

@@ -74,6 +74,8 @@ func (k *Keeper) Accept(who, id string) (any, *door.Refusal) {
 		case g.Accepted:
 		case !g.Pending():
 			return "it is lost already: varve gaps forget removes it"
+		case g.Cause == gap.Import:
+			return "its import runs: stop the import, and run it again with --gap=false"
 		case g.Cause == gap.Recording || g.Cause == gap.Owed:
 			return "it ends with the gap of the rules' input: accept that one"
 		default:

@@ -17,12 +17,19 @@ import (
 	"github.com/varve-db/varve/tsdb/wal"
 )
 
+// No store knows the sample times of the writes that it lacks.
+const (
+	olderToo      = ", also imports of samples from before this gap"
+	adviceRestore = "Repeat the imports, deletions and writes of keys that the store lacks. " +
+		"Import the other samples if you have them elsewhere. Then run varve gaps forget."
+)
+
 // OfRestore returns the gap of a store that starts at an earlier state. The state is no older than complete, the last record of
 // the log and the newest flushed sample. The gap begins earlier by the time that a sample's timestamp may be off.
 func OfRestore(ctx context.Context, store kv.Reader, off time.Duration, complete, now time.Time) gap.Gap {
 	g := gap.Gap{
 		Cause: gap.Restore, Min: gap.Earliest, Max: now.UnixMilli(), Ordered: true,
-		Text: "a store was restored, reset or repaired, and may lack its newest writes",
+		Text: "a store was restored, reset or repaired, and may lack its newest writes" + olderToo, Advice: adviceRestore,
 	}
 	state := max(complete.UnixMilli(), lastLogged(store))
 	listed, _ := block.List(ctx, store, func([]byte, error) {}) // What it misses makes the gap longer.
@@ -35,7 +42,16 @@ func OfRestore(ctx context.Context, store kv.Reader, off time.Duration, complete
 	}
 	if state > 0 {
 		g.Min = min(state, g.Max) - off.Milliseconds()
+		g.WrittenAfter = max(g.Min, complete.UnixMilli())
 	}
+	return g
+}
+
+// OfCopy is OfRestore for a folder that was copied, which may only have moved.
+func OfCopy(ctx context.Context, store kv.Reader, off time.Duration, now time.Time) gap.Gap {
+	g := OfRestore(ctx, store, off, time.Time{}, now)
+	g.Text = "the data folder is a copy, and may lack the newest writes of its original" + olderToo
+	g.Advice = "If you have only moved the folder of a stopped server, nothing is missing. " + g.Advice
 	return g
 }
 
@@ -60,7 +76,7 @@ func OfLeaving(complete, now time.Time) gap.Gap {
 	const late = time.Minute // A sample is written after its time.
 	g := gap.Gap{
 		Cause: gap.Restore, Min: gap.Earliest, Max: now.UnixMilli(), Ordered: true,
-		Text: "this node has left its cluster, and may lack the cluster's last writes",
+		Text: "this node has left its cluster, and may lack the cluster's last writes" + olderToo, Advice: adviceRestore,
 	}
 	if !complete.IsZero() {
 		g.Min = min(complete.UnixMilli(), g.Max) - late.Milliseconds()

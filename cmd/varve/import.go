@@ -37,6 +37,9 @@ called again. Sending something twice does no harm. Exits with 1 if anything of 
 source is not in the server afterwards, and says what and why. The report warns of a
 label that all imported series share and stored ones lack, such as an external label.
 
+While it copies a server or a folder of Prometheus, the times that are left are a gap:
+queries of those times warn, and rules wait. See varve gaps.
+
 `
 
 // importKinds are the sources that importer.open knows. Tables and keys have subcommands.
@@ -88,6 +91,7 @@ func (i *importer) command() *cobra.Command {
 	set.StringVar(&i.db, "db", "", "label db of series in the line protocol")
 	set.StringVar(&i.null, "null", "stale", "what null means in JSON lines: stale, the marker of a series' end, or nan")
 	set.StringSliceVar(&i.labels.replica, "replica-label", nil, "label of Thanos's blocks that names a replica; the replicas become one series")
+	set.BoolVar(&i.options.Gap, "gap", true, "list the times that are left as a gap; with --gap=false no rule waits and no query warns")
 	i.bindSending(set)
 	return cmd
 }
@@ -141,11 +145,13 @@ func (i *importer) send(ctx context.Context, from transfer.Source, mayHaveExtern
 	relabelled.NoExternalLabels = !mayHaveExternalLabels
 	stored := to.StoredLabels(ctx)
 	relabelled.NoteStored(ctx, to)
+	relabelled.NoteRules(ctx, to, i.now)
 	var report importReport
+	i.options.Warn = func(text string) { report.Warnings = append(report.Warnings, text) }
 	report.Report, err = transfer.Import(ctx, relabelled, to, i.options)
 	report.Stopped = err != nil
 	if report.Samples+report.Histograms > 0 {
-		report.Warnings = relabelled.Warnings(ctx, to, stored)
+		report.Warnings = append(report.Warnings, relabelled.Warnings(ctx, to, stored)...)
 		report.Unchecked = relabelled.Unchecked()
 	}
 	if name := report.ReplicaLabel; name != "" {

@@ -105,7 +105,11 @@ func (c *call) gaps(warnings annotations.Annotations, read func() []gap.Selectio
 			}
 		}
 	}
-	if met = gap.Loud(c.reading.list.Since(c.reading.tenants, met...)); len(met) == 0 {
+	met = c.reading.list.Since(c.reading.tenants, met...)
+	if !c.reading.deny {
+		met = gap.Loud(met)
+	}
+	if len(met) == 0 {
 		return nil
 	}
 	return gap.Meeting(met, read())

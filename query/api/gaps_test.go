@@ -46,7 +46,7 @@ func getNamed(t *testing.T, s *server, path string) (n named) {
 func TestEachReadNamesTheGapsThatItMeets(t *testing.T) {
 	for _, state := range []gap.State{gap.Away, gap.Lost} {
 		g := gap.Gap{ID: "1", Tenant: "a", Cause: gap.Cut, State: state, Min: 400_000, Max: gap.Open, Names: []string{"m"}}
-		others := []gap.Gap{{ID: "2", Tenant: "b", Max: gap.Open}, {ID: "3", Quiet: true, Max: gap.Open}, gap.OfShard(2)}
+		others := []gap.Gap{{ID: "2", Tenant: "b", Max: gap.Open}, {ID: "3", Quiet: true, Max: gap.Open, Min: g.Min, Names: g.Names}, gap.OfShard(2)}
 		s := serve(t, withGaps(depsOfTestStorage(t), append(others, g)...), Options{}, false)
 		for path, meets := range map[string]bool{
 			"query?query=m": true, "query?query=up": false, "query?query=m+offset+1h": false, "query?query=m&time=399": false,
@@ -119,5 +119,14 @@ func TestAReadWithoutGapsAllocatesNothingForThem(t *testing.T) {
 	})
 	if n > 0 {
 		t.Errorf("%v allocations", n)
+	}
+}
+
+func TestOnlyAReadThatDeniesGapsMeetsAQuietOne(t *testing.T) {
+	s := serve(t, withGaps(depsOfTestStorage(t), gap.Gap{ID: "1", Quiet: true, Max: gap.Open}), Options{}, false)
+	for said, want := range map[string]int{"allow": http.StatusOK, "deny": http.StatusUnprocessableEntity} {
+		if got := getNamed(t, s, "/api/v1/query?query=m&gaps="+said); got.status != want {
+			t.Errorf("gaps=%s: %+v", said, got)
+		}
 	}
 }

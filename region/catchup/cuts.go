@@ -37,6 +37,8 @@ type flow struct{ peer, tenant string }
 type arrival struct {
 	have int64
 	rose time.Time
+	// queued has the sample times that the peer has written during a cut. It is nil until the peer has told them.
+	queued *span
 }
 
 // lookout is what a term has seen between two marks. term.mu guards all but publishing.
@@ -247,10 +249,43 @@ func (t *term) cut(s *standing, tenant string) (g gap.Gap, open bool) {
 		Text:   fmt.Sprintf("region %s has not delivered its newest samples", s.peer),
 		Advice: adviceLink(s.peer),
 	}
+	if a.queued != nil {
+		g.Min = max(min(g.Min, a.queued.Min), gap.Earliest)
+	}
+	if a.queued == nil || !t.o.Link.Reaches(s.peer) {
+		g.Text += ", nor any older samples that were imported there meanwhile"
+	}
 	if now.Sub(a.rose) < gap.StallAfter {
 		g.State = gap.Filling
 	}
 	return g, true
+}
+
+// askQueued asks a peer that answers during a cut which sample times it has yet to deliver.
+func (t *term) askQueued(peer string) (rest time.Duration, _ error) {
+	for _, g := range t.o.Gaps.Board().List().All() {
+		if g.Cause != gap.Cut || g.Source != peer || g.Quiet || g.Max != gap.Open {
+			continue
+		}
+		f := flow{peer, g.Tenant}
+		have := t.arrive(f, 0, 0).have
+		if have == 0 {
+			continue
+		}
+		offer, err := callPeer[spansReply](t.ctx, t.o.Link, peer, routeSpans, spansRequest{g.Tenant, have})
+		if err != nil {
+			continue // The gap's text says what its range leaves out.
+		}
+		rest = markEvery
+		t.mu.Lock()
+		if a := t.lookout.arrivals[f]; a.have == have || !a.rose.IsZero() { // Else the cut has ended.
+			a.queued = new(hull(offer.Spans...))
+			t.lookout.arrivals[f] = a
+			t.announceLocked()
+		}
+		t.mu.Unlock()
+	}
+	return rest, nil
 }
 
 // arrive raises the have of a flow. A rise from before a log time is progress in a cut.
@@ -264,6 +299,9 @@ func (t *term) arrive(f flow, have, cutBefore int64) arrival {
 	a.rose = time.Time{}
 	if a.have != 0 && have <= cutBefore {
 		a.rose = t.o.Now()
+	}
+	if cutBefore != 0 && have > cutBefore {
+		a.queued = nil
 	}
 	a.have = have
 	t.lookout.arrivals[f] = a

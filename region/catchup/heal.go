@@ -86,6 +86,7 @@ func (t *term) narrowLosses() error {
 		}
 		tail := g
 		tail.Min = contact - lateMax
+		tail.WrittenAfter = 0 // The refill has brought the older samples.
 		tail.Text = textNarrowed
 		rest := []gap.Gap{tail}
 		for _, tenant := range sortedSet(t.o.Sharing.Named()) {

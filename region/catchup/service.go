@@ -282,6 +282,7 @@ func (s *Service) lead(ctx context.Context) error {
 				all.Go(func() { t.repeat(peer, "looking for gaps", t.watch) })
 				all.Go(func() { t.repeat(peer, "fetching deletions", t.pull) })
 				all.Go(func() { t.repeat(peer, "fetching the spared samples", t.refetch) })
+				all.Go(func() { t.repeat(peer, "asking for the queue", t.askQueued) })
 				all.Go(func() { t.work(peer) })
 			}
 		}

@@ -1,0 +1,139 @@
+package gaps
+
+import (
+	"errors"
+	"maps"
+	"net/http"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/gap"
+)
+
+// An import tells the first shard's leader which times it has yet to send.
+//
+//  1. These times are a pending row, so they outlast a restart and a change of leader.
+//  2. The row is lost when the import fails, or has not spoken for gap.StallAfter.
+//  3. An import that ends well removes its times from the gaps of all runs with the same source.
+
+const (
+	// importsMax bounds the running imports of a tenant, and matchBytesMax the selector of each.
+	importsMax, matchBytesMax = 16, 1024
+	// ImportParameters are those that ServeImport reads.
+	ImportParameters = "id state min max match"
+)
+
+// importID is the source and the run.
+var importID = regexp.MustCompile(`^\w{1,32}-\w{1,32}$`)
+
+// ServeImport stores the progress of a tenant's import. This node has to lead the first shard.
+func (k *Keeper) ServeImport(tenant string, args *fasthttp.Args) (any, *door.Refusal) {
+	g, state, err := parseImport(tenant, args)
+	if err != nil {
+		return nil, door.BadRequest("%v", err)
+	}
+	k.writing.Lock()
+	defer k.writing.Unlock()
+	var refused *door.Refusal
+	if err := k.edit(func(rows map[string]row) { refused = k.noteImportLocked(rows, g, state) }); err != nil {
+		return nil, door.Unavailable("%v", err)
+	}
+	return nil, refused
+}
+
+func parseImport(tenant string, args *fasthttp.Args) (g gap.Gap, state string, wrong error) {
+	millisecond := func(text string) (int64, error) {
+		at, err := strconv.ParseInt(text, 10, 64)
+		return min(max(at, gap.Earliest), gap.Open), err
+	}
+	g = gap.Gap{
+		Tenant: tenant, Cause: gap.Import, Source: string(args.Peek("id")), State: gap.Filling, Ordered: true,
+		Min: door.Argument(args, "min", millisecond, &wrong), Max: door.Argument(args, "max", millisecond, &wrong),
+		Text: "varve import is still copying history", Advice: "Wait until the import has ended.",
+	}
+	state = string(args.Peek("state"))
+	switch match := args.Peek("match"); {
+	case wrong != nil:
+	case !importID.MatchString(g.Source):
+		wrong = errors.New("id has to be SOURCE-RUN, each of up to 32 letters or digits")
+	case state != "running" && state != "failed" && state != "done":
+		wrong = errors.New("state has to be running, failed or done")
+	case !args.Has("min") || !args.Has("max"):
+		wrong = errors.New("min and max have to be set")
+	case len(match) > 0 && len(match) <= matchBytesMax: // Without its selector the gap covers more.
+		wrong = g.Matchers.UnmarshalText(match)
+	}
+	return g, state, wrong
+}
+
+// noteImportLocked edits the rows. G has the times that are left, or all times of an import that is done.
+func (k *Keeper) noteImportLocked(rows map[string]row, g gap.Gap, state string) *door.Refusal {
+	now := k.o.Now()
+	g.Max = min(g.Max, now.UnixMilli())
+	before := rows[g.Key()]
+	delete(rows, g.Key())
+	source, _, _ := strings.Cut(g.Source, "-")
+	running := 0
+	for id, r := range rows {
+		if r.Cause != gap.Import || r.Tenant != g.Tenant {
+			continue
+		}
+		if r.Pending() {
+			running++
+		}
+		if state == "done" && strings.HasPrefix(r.Source, source+"-") {
+			trimRow(rows, id, &g)
+		}
+	}
+	// All imports of a tenant share an opening, so that a series of them holds rules only once.
+	g.Opened = k.openingLocked("imports of "+g.Tenant, before.Opened)
+	switch {
+	case state == "done", g.Min > g.Max:
+	case state == "failed":
+		loseImport(rows, g, now)
+		bound(rows)
+	case running >= importsMax:
+		return door.Refuse(http.StatusConflict, "bad_data", "the tenant has %d running imports already", running)
+	default:
+		rows[g.Key()] = row{Gap: g.Identified()}
+		k.imports[g.Key()] = now
+	}
+	return nil
+}
+
+// trimRow removes the times that have arrived from both ends of a row.
+func trimRow(rows map[string]row, id string, arrived *gap.Gap) {
+	r := rows[id]
+	if arrived.Min <= r.Min {
+		r.Min = max(r.Min, arrived.Max+1)
+	} else if arrived.Max >= r.Max {
+		r.Max = min(r.Max, arrived.Min-1)
+	}
+	rows[id] = r
+	if r.Min > r.Max {
+		delete(rows, id)
+	}
+}
+
+func loseImport(rows map[string]row, g gap.Gap, now time.Time) {
+	g.Text = "varve import has stopped before its end"
+	g.Advice = "Run the same import again, which ends this gap. If you do not need the rest, run varve gaps forget."
+	r := lostRow(g, now)
+	rows[r.ID] = r
+}
+
+// loseSilentImportsLocked ends the gaps of imports that were killed or cut off.
+func (k *Keeper) loseSilentImportsLocked(rows map[string]row, now time.Time) {
+	maps.DeleteFunc(k.imports, func(_ string, spoke time.Time) bool { return now.Sub(spoke) >= gap.StallAfter })
+	for id, r := range rows {
+		if r.Cause == gap.Import && r.Pending() && k.imports[id].IsZero() && now.Sub(k.led) >= gap.StallAfter {
+			delete(rows, id)
+			loseImport(rows, r.Gap, now)
+		}
+	}
+}

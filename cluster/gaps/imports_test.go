@@ -1,0 +1,68 @@
+package gaps
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/gap"
+)
+
+// hears returns the status of the refusal of an import's progress, or 0.
+func (n node) hears(tenant, format string, values ...any) int {
+	var args fasthttp.Args
+	args.Parse(fmt.Sprintf(format, values...))
+	if _, refused := n.ServeImport(tenant, &args); refused != nil {
+		return refused.Status
+	}
+	return 0
+}
+
+func TestASilentImportIsLostUntilItsTimesArrive(t *testing.T) {
+	withNodes(t, func(t *testing.T, leader, heir, further, _ node) {
+		at := time.Now().UnixMilli() - 100
+		tell := func(tenant, id, state string, from, to int64) {
+			leader.hears(tenant, "id=%s&state=%s&min=%d&max=%d", id, state, at+from, at+to)
+		}
+		for range 3 {
+			tell("a", "p-1", "running", 0, 50)
+			time.Sleep(time.Minute)
+		}
+		further.Recorded("a", "r", time.Now(), &further.shows("import filling")[0])
+		heir.shows("import filling, recording away")
+		time.Sleep(gap.StallAfter)
+		tell("b", "p-2", "done", 0, 50)
+		tell("a", "q-1", "done", 0, 50)
+		tell("a", "p-2", "done", 0, 9)
+		tell("a", "p-3", "done", 21, 60)
+		if g := further.shows("import lost, recording lost")[0]; g.Min != at+10 || g.Max != at+20 {
+			t.Errorf("the rest is %+v", g)
+		}
+		tell("a", "p-4", "done", 10, 20)
+		further.shows("recording lost")
+	})
+}
+
+func TestImportsAreCheckedAndBounded(t *testing.T) {
+	withNodes(t, func(t *testing.T, leader, _, _, _ node) {
+		for _, wrong := range []string{"id=p", "state=x", "min=x", "match={"} {
+			if got := leader.hears("a", "%s&id=p-1&state=running&min=0&max=1", wrong); got != 400 {
+				t.Errorf("%s: %d", wrong, got)
+			}
+		}
+		began := time.Now()
+		for i := range importsMax + 1 {
+			if got := leader.hears("a", "id=p-%d&state=running&min=0&max=%d", i, gap.Open); (got == 0) != (i < importsMax) {
+				t.Errorf("import %d: %d", i, got)
+			}
+			time.Sleep(time.Second)
+		}
+		for _, g := range leader.List("a") {
+			if _, refused := leader.Accept("a", g.ID); refused == nil || g.Opened.After(began) || g.Max == gap.Open {
+				t.Errorf("%+v, %v", g, refused)
+			}
+		}
+	})
+}
