@@ -18,6 +18,8 @@
 // A bucket may lose, archive or damage objects later. The next backup uploads those again that it
 // needs, and a survey names the backups that stay broken (survey.go).
 //
+// Beside the store, a backup lists its values in S3 (external.go) and its late writes (later.go).
+//
 // Above: server, which takes the snapshot that is copied and opens what is
 // restored. Below: internal/s3client.
 // Concurrency: a Repository may be used by several goroutines. Backups into one

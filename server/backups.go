@@ -31,6 +31,8 @@ func newTaker(b *base, save []func() error, copied *copies.Service, placer *poli
 		Verify:     func(ctx context.Context) error { return b.damage.verify(ctx, b.store) },
 		Dropped:    func() []string { return blob.BackupLacks(b.store) },
 		Notes:      func() []string { return blob.BackupNotes(b.store) },
+		Objects:    func() ([]string, error) { return blob.Addresses(b.store) },
+		Server:     backup.Server(b.config.Blobs.S3), Late: b.db.LateWrites,
 		Damage: func() ([]string, error) {
 			known, err := damageOf(b.store, b.db)()
 			return known.places(), err

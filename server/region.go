@@ -79,9 +79,9 @@ func (b *base) newLink() {
 	b.regions.link = link
 }
 
-// noteCopy looks whether the folder is a plain copy. That matters only where other stores may have later writes.
+// noteCopy looks whether the folder is a plain copy. It follows loadOrigin, which looks too.
 func (b *base) noteCopy() {
-	if b.node.folder.reading != nil || b.common == nil && b.config.Cluster.Region.Name == "" {
+	if b.node.folder.reading != nil {
 		return
 	}
 	var err error

@@ -5,16 +5,20 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"path/filepath"
 
+	"github.com/varve-db/varve/backup"
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/internal/copied"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/kv/txn"
+	"github.com/varve-db/varve/model/blob"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -33,7 +37,14 @@ func loadOrigin(ctx context.Context, n *Node, c config.Config, store *pebblekv.S
 		return 0, err
 	}
 	restored, err := store.Restored()
-	if err != nil || !restored {
+	if err != nil {
+		return origin, err
+	}
+	dir := filepath.Join(c.Storage.Path, config.StoreFolder)
+	if !restored && !c.Cluster.On() && n.folder.reading == nil && copied.Fresh(dir) {
+		err = markCopy(ctx, n, c, store)
+	}
+	if !restored {
 		return origin, err
 	}
 	alone, err := onlyMember(c, store)
@@ -54,7 +65,9 @@ func loadOrigin(ctx context.Context, n *Node, c config.Config, store *pebblekv.S
 			if unread != nil {
 				then = nil
 			}
-			gaps.WriteRestore(&b, gaps.OfRestore(ctx, store, c.Storage.FutureBound, was.Complete, now), was.Shard, then, now)
+			lost := gaps.OfRestore(ctx, store, c.Storage.FutureBound, was.Complete, now)
+			lost.Min = min(lost.Min, backup.OldestLost(dir))
+			gaps.WriteRestore(&b, lost, was.Shard, then, now)
 		}
 		if c.Cluster.On() || n.folder.reading == nil && keymove.HasKeys(store) {
 			keymove.SetBack(&b, n.options.Now())
@@ -65,7 +78,20 @@ func loadOrigin(ctx context.Context, n *Node, c config.Config, store *pebblekv.S
 		}
 		n.log.Info("the store is restored: watches, change streams and cursors from before have to begin anew", "first_position", uint64(origin))
 	}
-	return origin, store.ClearRestored()
+	return origin, errors.Join(store.ClearRestored(), backup.ForgetOldestLost(dir))
+}
+
+// markCopy is for a single node's plain copy. Its original may have later writes, and use the same objects in S3.
+func markCopy(ctx context.Context, n *Node, c config.Config, store kv.Store) error {
+	var b kv.Batch
+	b.UseReserve()
+	if c.Cluster.Region.Name == "" { // A region lists a gap of its own.
+		gaps.Write(&b, gaps.OfCopy(ctx, store, c.Storage.FutureBound, n.options.Now()), n.options.Now())
+	}
+	if blob.HasObjects(store) {
+		keymove.SetBack(&b, n.options.Now())
+	}
+	return store.Apply(&b, kv.Sync)
 }
 
 // storedOrigin returns 0 for a store that was never restored. Damage must not stop a start.

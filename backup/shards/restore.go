@@ -147,7 +147,25 @@ func (s *Service) restore(ctx context.Context, o restoreOrder) (reply restoreRep
 	if err != nil && reply.Refusal == "" {
 		return reply, fmt.Errorf("%w: %w", call.ErrUnavailable, err)
 	}
+	checkExternal(ctx, from, reply.Shards)
 	return reply, nil
+}
+
+// checkExternal adds to each plan what its shard lacks of its values in S3.
+func checkExternal(ctx context.Context, from backup.Repository, plans []Plan) {
+	ctx, cancel := backup.BoundCheck(ctx, orderMax/6)
+	defer cancel()
+	for i, p := range plans {
+		m, err := backup.Load(ctx, from, p.Backup)
+		if err == nil {
+			m, err = m.Part(uint16(p.Shard), "")
+		}
+		check := backup.ExternalCheck{Unchecked: fmt.Sprint(err)}
+		if err == nil {
+			check = backup.CheckExternal(ctx, from, m, backup.Server{}, nil)
+		}
+		plans[i].Warnings = slices.Concat(p.Warnings, check.Warnings())
+	}
 }
 
 // planRestore edits the map by an order.
@@ -322,5 +340,8 @@ func (d Download) Run(ctx context.Context, at backup.Location, storeFolder strin
 		return err
 	}
 	_, err = backup.Restore(ctx, from, m, root, backup.Options{Progress: d.Progress})
+	if err == nil {
+		_, err = backup.NoteLaterWrites(ctx, from, m, d.Folder)
+	}
 	return errors.Join(err, root.Close())
 }

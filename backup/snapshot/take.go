@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,7 +17,9 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/backup"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/gap"
 )
 
 // Member is what a snapshot asks of a cluster's member.
@@ -67,9 +70,13 @@ type Options struct {
 	Lacks      func() []string             // what only other nodes have; it may be nil
 	Dropped    func() []string             // what a stale member has removed ahead of its log; it may be slow, or nil
 	Notes      func() []string             // for Taken.Notes; it may be nil
-	Now        func() time.Time
-	Random     func() uint64
-	Log        *slog.Logger
+	// Objects returns the sorted addresses of the values at Server. If it is set, Late has to be set too.
+	Objects func() ([]string, error)
+	Server  backup.Server
+	Late    func() gap.LateWrites
+	Now     func() time.Time
+	Random  func() uint64
+	Log     *slog.Logger
 }
 
 // Taker takes the snapshots of one node.
@@ -143,7 +150,7 @@ func (t *Taker) Take(ctx context.Context, allowed Tolerance, prefix string) (tak
 	}
 	taken.Name = fmt.Sprintf("%s%s-%016x", prefix, t.options.Now().UTC().Format("20060102T150405Z0700"), t.options.Random())
 	dropped := t.dropped(taken)
-	if err := t.copyInto(t.Path(taken.Name)); err != nil {
+	if err := t.copyInto(t.Path(taken.Name), prefix != ""); err != nil {
 		return taken, err
 	}
 	if len(dropped) == 0 { // The member may drop content, or catch up, during the copy.
@@ -226,17 +233,34 @@ func (t *Taker) checkDamage(allowed bool, taken *Taken) error {
 }
 
 // copyInto leaves nothing behind when it fails.
-func (t *Taker) copyInto(dir string) error {
+func (t *Taker) copyInto(dir string, forBackup bool) error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return fmt.Errorf("make folder: %w", err)
 	}
-	if err := t.options.Checkpoint(dir); err != nil {
+	if err := t.checkpoint(dir, forBackup); err != nil {
 		if removeErr := os.RemoveAll(dir); removeErr != nil {
 			t.options.Log.Warn("remains of a failed snapshot could not be removed", "folder", dir, "err", removeErr)
 		}
 		return err
 	}
 	return nil
+}
+
+// checkpoint describes the snapshot of a backup. A value that the store has before and after the copy is surely in the copy.
+func (t *Taker) checkpoint(dir string, forBackup bool) error {
+	if !forBackup || t.options.Objects == nil {
+		return t.options.Checkpoint(dir)
+	}
+	before, err := t.options.Objects()
+	if err = cmp.Or(err, t.options.Checkpoint(dir)); err != nil {
+		return err
+	}
+	after, err := t.options.Objects()
+	both := slices.DeleteFunc(before, func(address string) bool {
+		_, stays := slices.BinarySearch(after, address)
+		return !stays
+	})
+	return cmp.Or(err, backup.Describe(dir, backup.External{Server: &t.options.Server, Objects: both}, t.options.Late()))
 }
 
 func (t *Taker) report(name string, err error) {

@@ -56,6 +56,12 @@ func (f *backupFlags) run(ctx context.Context, _ []string) error {
 			return fmt.Errorf("%w: with --%s, say where backups are: --to=/mnt/backups or --to=s3://bucket/path", errUsage, name)
 		}
 	}
+	if f.verify == "" && f.values != (offline.ValueServer{}) {
+		return fmt.Errorf("%w: the flags --kv.s3.* are for --verify", errUsage)
+	}
+	if err := checkValuesFlags(f.values); err != nil {
+		return err
+	}
 	if f.offline {
 		f.URL = ""
 	}
@@ -63,7 +69,7 @@ func (f *backupFlags) run(ctx context.Context, _ []string) error {
 	if f.Client, err = f.reach.Client(1); err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
-	look := offline.Backups{Repository: f.Repository, Console: f.Console}
+	look := offline.Backups{Repository: f.Repository, Console: f.Console, Values: f.values}
 	switch {
 	case f.list && f.Where == "":
 		return f.ListOnServer(ctx)
@@ -80,6 +86,7 @@ type backupFlags struct {
 	offline.Backup
 	offline, list bool
 	verify        string
+	values        offline.ValueServer
 	reach         connect.Options
 	set           *pflag.FlagSet
 }
@@ -91,13 +98,14 @@ func (p *program) backupCommand() *cobra.Command {
 	set := cmd.Flags()
 	b.set = set
 	repositoryFlags(set, &b.Repository, "to")
+	valuesFlags(set, &b.values)
 	set.StringVar(&b.Path, "storage.path", "./data", "data folder, for --offline or if the server sees it under another path")
 	bindAddress(set, &b.URL, "address of the server that uses the folder")
 	set.BoolVar(&b.offline, "offline", false, "no server uses the folder")
 	bindDuration(set, &b.Stale, "stale", 0, "accept data up to this old from a cluster's node that cannot catch up")
 	set.BoolVar(&b.Damaged, "damaged", false, "accept a cluster's node with damaged data")
 	set.BoolVar(&b.list, "list", false, "list the backups instead of making one")
-	set.StringVar(&b.verify, "verify", "", "read this backup, or latest, and compare its checksums, instead of making one")
+	set.StringVar(&b.verify, "verify", "", "check the files and the values in S3 of this backup, or of latest, instead of making one")
 	set.BoolVar(&b.JSON, "json", false, "report in JSON")
 	set.BoolVar(&b.Options.Trust, "trust-upload", false, "do not read back what was uploaded")
 	set.IntVar(&b.Options.Parallel, "parallel", 4, "files copied at a time")
@@ -125,6 +133,9 @@ func (p *program) restoreCommand() *cobra.Command {
 		if r.Where == "" {
 			return fmt.Errorf("%w: say where backups are: --from=/mnt/backups or --from=s3://bucket/path", errUsage)
 		}
+		if err := checkValuesFlags(r.Values); err != nil {
+			return err
+		}
 		if _, err := os.Stat(filepath.Join(r.Path, config.StoreFolder)); err == nil && ifEmpty {
 			fmt.Fprintf(p.stderr, "%s holds a store: nothing is restored\n", r.Path)
 			return nil
@@ -133,6 +144,7 @@ func (p *program) restoreCommand() *cobra.Command {
 	})
 	set := cmd.Flags()
 	repositoryFlags(set, &r.Repository, "from")
+	valuesFlags(set, &r.Values)
 	set.StringVar(&r.Name, "backup", "latest", "which backup")
 	set.StringVar(&r.Path, "storage.path", "./data", "data folder to make")
 	set.Uint16Var(&r.Shard, "shard", 1, "which shard of the backup; any but the first is only for varve serve --read-only")
@@ -151,4 +163,18 @@ func repositoryFlags(set *pflag.FlagSet, r *offline.Repository, name string) {
 	set.StringVar(&r.Bucket.Region, "s3.region", "", "region of the bucket")
 	set.BoolVar(&r.Bucket.Insecure, "s3.insecure", false, "plain HTTP")
 	set.BoolVar(&r.Bucket.PathStyle, "s3.path-style", false, "the bucket is in the path, not the host name")
+}
+
+func valuesFlags(set *pflag.FlagSet, s *offline.ValueServer) {
+	set.StringVar(&s.Endpoint, "kv.s3.endpoint", "", "host and port of the S3 server of large values (default: as the backup says)")
+	set.StringVar(&s.Region, "kv.s3.region", "", "region of the buckets at --kv.s3.endpoint")
+	set.BoolVar(&s.Insecure, "kv.s3.insecure", false, "plain HTTP to --kv.s3.endpoint")
+	set.BoolVar(&s.PathStyle, "kv.s3.path-style", false, "at --kv.s3.endpoint the bucket is in the path")
+}
+
+func checkValuesFlags(s offline.ValueServer) error {
+	if s.Endpoint == "" && s != (offline.ValueServer{}) {
+		return fmt.Errorf("%w: the other flags --kv.s3.* need --kv.s3.endpoint", errUsage)
+	}
+	return nil
 }

@@ -69,7 +69,8 @@ func (c *shardCommand) restore(ctx context.Context, name string) error {
 			nodes = append(nodes, n.Name)
 		}
 		lines = append(lines, fmt.Sprintf("shard %d will be %s, from the backup %s (%s).", s.Shard, strings.Join(nodes, ", "), s.Backup,
-			terminal.Bytes(uint64(s.Bytes))), "It lacks the samples that it received after "+s.Taken.Format(time.RFC3339)+".")
+			terminal.Bytes(uint64(s.Bytes))),
+			"It lacks the samples that it received after "+s.Taken.Format(time.RFC3339)+", also imports of older days.")
 		for _, warning := range s.Warnings {
 			lines = append(lines, "warning: "+warning)
 		}

@@ -26,6 +26,14 @@ func Tag(dir string) (string, error) {
 	return tag, nil
 }
 
+// Fresh reports whether the folder was copied after the last call of Tag.
+func Fresh(dir string) bool {
+	path := filepath.Join(dir, File)
+	text, _ := os.ReadFile(path) // as in Tag
+	born := birth(path)
+	return born != "" && !strings.HasPrefix(string(text), born+" ")
+}
+
 // renew replaces the file, so that an older text which is copied over it does not fit.
 func renew(path, tag string) error {
 	file, err := os.OpenFile(path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -21,7 +22,7 @@ const (
 	searchObjectsEvery = 5 * time.Minute
 )
 
-// objectSearch is a result of hasObjects.
+// objectSearch is a result of HasObjects.
 type objectSearch struct {
 	at    time.Time
 	found bool
@@ -53,17 +54,18 @@ func (s *Store) Findings(context.Context) (found []health.Finding) {
 
 func (s *Store) held() bool { return s.options.Hold != nil && s.options.Hold() }
 
-// hadObjects returns a recent result of hasObjects.
+// hadObjects returns a recent result of HasObjects.
 func (s *Store) hadObjects() bool {
 	last, now := s.external.Load(), s.options.Now()
 	if last == nil || now.Sub(last.at).Abs() >= searchObjectsEvery {
-		last = &objectSearch{now, hasObjects(s.store)}
+		last = &objectSearch{now, HasObjects(s.store)}
 		s.external.Store(last)
 	}
 	return last.found
 }
 
-func hasObjects(r kv.Reader) (found bool) {
+// HasObjects reports whether any value lies in an object store.
+func HasObjects(r kv.Reader) (found bool) {
 	_ = walkOwners(r, func(o owner) bool { // An unreadable store has findings of its own.
 		found = o.address != ""
 		return !found
@@ -71,9 +73,22 @@ func hasObjects(r kv.Reader) (found bool) {
 	return found
 }
 
+// Addresses returns those of all values in an object store, sorted. The list is never nil.
+func Addresses(r kv.Reader) ([]string, error) {
+	all := []string{}
+	err := walkOwners(r, func(o owner) bool {
+		if o.address != "" {
+			all = append(all, o.address)
+		}
+		return true
+	})
+	slices.Sort(all)
+	return all, err
+}
+
 // BackupNotes says what a backup of r relies on.
 func BackupNotes(r kv.Reader) []string {
-	if !hasObjects(r) {
+	if !HasObjects(r) {
 		return nil
 	}
 	return []string{"the backup has only the addresses of values in S3: once it is older than kv.s3.keep-deleted, " +

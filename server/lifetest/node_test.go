@@ -119,6 +119,7 @@ func (l *life) kill(n *node) {
 	quiet()
 	copied := l.t.TempDir()
 	l.must(os.CopyFS(copied, os.DirFS(n.folder)))
+	l.must(os.Remove(copied + "/store/BORN")) // Else the node notices the copy.
 	l.stop(n)
 	n.folder = copied
 }

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -32,6 +31,9 @@ import (
 
 // Repository is where backups are: a folder, or s3://bucket/path.
 type Repository = backup.Location
+
+// ValueServer is the S3 server of large values.
+type ValueServer = backup.Server
 
 // Console is where a command tells what it does.
 type Console struct {
@@ -149,29 +151,7 @@ func (b Backup) Run(ctx context.Context) (err error) {
 	return errors.Join(err, b.report(struct {
 		backup.Result
 		Stale string `json:"stale,omitempty"`
-	}{result, taken.Stale}, describe(result, prunes)))
-}
-
-// describe returns the report of a backup for a person.
-func describe(r backup.Result, pruned bool) string {
-	text := fmt.Sprintf("backup   %s\nsize     %s in %s\ncopied   %s in %s\n", terminal.Text(r.Name),
-		terminal.Bytes(uint64(r.Bytes)), readable.Plural(r.Files, "file"),
-		terminal.Bytes(uint64(r.CopiedBytes)), readable.Plural(r.CopiedFiles, "file"))
-	text += shardsLine(r.Report)
-	for _, warning := range r.Warnings {
-		text += "warning  " + terminal.Text(warning) + "\n"
-	}
-	if pruned {
-		text += fmt.Sprintf("removed  %s, %s\n", readable.Plural(len(r.Removed), "older backup"), terminal.Bytes(uint64(r.Freed)))
-	}
-	return text
-}
-
-func shardsLine(r backup.Report) string {
-	if r.Shards == 0 {
-		return ""
-	}
-	return fmt.Sprintf("shards   %d\n", r.Shards)
+	}{result, taken.Stale}, result.Text(prunes)))
 }
 
 // snapshotOffline opens the store of a folder that no server uses, and copies it. It notes in
@@ -222,7 +202,9 @@ func (b Backup) snapshotOffline(ctx context.Context, taken *snapshot) (dir strin
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return "", fmt.Errorf("make folder: %w", err)
 	}
-	if err := store.Checkpoint(filepath.Join(dir, config.StoreFolder)); err != nil {
+	objects, err := blob.Addresses(store)
+	err = errors.Join(err, backup.Describe(dir, backup.External{Objects: objects}, tsdb.LateWritesIn(store)))
+	if err := errors.Join(err, store.Checkpoint(filepath.Join(dir, config.StoreFolder))); err != nil {
 		return "", errors.Join(err, os.RemoveAll(dir))
 	}
 	return dir, nil
@@ -232,6 +214,7 @@ func (b Backup) snapshotOffline(ctx context.Context, taken *snapshot) (dir strin
 type Backups struct {
 	Repository
 	Console
+	Values backup.Server // With an endpoint, it replaces the server of large values that a backup names.
 }
 
 // List names the backups in a repository; its error names those that cannot be restored.
@@ -249,21 +232,7 @@ func (b Backups) List(ctx context.Context) (err error) {
 }
 
 func (c Console) list(entries []backup.Entry) error {
-	var text strings.Builder
-	for _, e := range entries {
-		fmt.Fprintf(&text, "%s  %s  %10s", terminal.Text(e.Name), e.Taken.Format(time.RFC3339), terminal.Bytes(uint64(e.Bytes)))
-		if e.Shards > 0 {
-			fmt.Fprintf(&text, "  %d shards", e.Shards)
-		}
-		if e.Broken != "" {
-			fmt.Fprintf(&text, "  BROKEN: %s", terminal.Text(e.Broken))
-		}
-		text.WriteByte('\n')
-		for _, warning := range e.Warnings {
-			fmt.Fprintf(&text, "  warning: %s\n", terminal.Text(warning))
-		}
-	}
-	err := c.report(entries, text.String())
+	err := c.report(entries, backup.ListText(entries))
 	broken := backup.Broken(entries)
 	if len(broken) > 0 {
 		err = errors.Join(err, fmt.Errorf("%d of %s cannot be restored", len(broken), readable.Plural(len(entries), "backup")))
@@ -289,14 +258,12 @@ func (b Backups) Verify(ctx context.Context, name string) (err error) {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	verdict, warnings := "whole", ""
-	for _, warning := range m.Warnings {
-		verdict = "as made"
-		warnings += "warning  " + terminal.Text(warning) + "\n"
+	v := backup.Verified{Result: backup.Result{Report: report, Warnings: m.Warnings}}
+	v.External = backup.CheckExternal(ctx, from, m, b.Values, nil)
+	if err := v.External.Err(); err != nil {
+		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	text := fmt.Sprintf("backup   %s\n%-8s %s in %s\n",
-		report.Name, verdict, terminal.Bytes(uint64(report.Bytes)), readable.Plural(report.Files, "file"))
-	return b.report(backup.Result{Report: report, Warnings: m.Warnings}, text+shardsLine(report)+warnings)
+	return errors.Join(ctx.Err(), b.report(v, v.Text()))
 }
 
 // Restore makes a data folder from a backup.
@@ -308,6 +275,7 @@ type Restore struct {
 	Shard  uint16 // whose store it gets; 0: the first
 	Random func() uint64
 	Now    func() time.Time // default time.Now
+	Values backup.Server    // see Backups
 }
 
 // restoring is the folder beside the data folder in which one is put together.
@@ -329,7 +297,6 @@ func (r Restore) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	warnings := m.Warnings
 	shard := max(r.Shard, uint16(placement.First))
 	if m.Shards != nil || shard != uint16(placement.First) {
 		if m, err = m.Part(shard, ""); err != nil {
@@ -348,7 +315,11 @@ func (r Restore) Run(ctx context.Context) (err error) {
 	if err := errors.Join(err, root.Close()); err != nil { // Windows does not remove an open folder.
 		return fmt.Errorf("restore %s: %w", m.Name, err)
 	}
-	going, err := r.prepare(ctx, filepath.Join(temporary, config.StoreFolder), m.Name)
+	going, objects, err := r.prepare(ctx, filepath.Join(temporary, config.StoreFolder), m.Name)
+	if err != nil {
+		return fmt.Errorf("restore %s: %w", m.Name, err)
+	}
+	oldest, err := backup.NoteLaterWrites(ctx, from, m, filepath.Join(temporary, config.StoreFolder))
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", m.Name, err)
 	}
@@ -360,55 +331,40 @@ func (r Restore) Run(ctx context.Context) (err error) {
 	}
 	text := fmt.Sprintf("restored %s\nsize     %s in %s\ninto     %s\n%s",
 		report.Name, terminal.Bytes(uint64(report.Bytes)), readable.Plural(report.Files, "file"), r.Path, going)
-	for _, warning := range warnings {
-		text += "warning  " + terminal.Text(warning) + "\n"
-	}
-	return r.report(restored{report, going, warnings}, text+r.nextSteps(report))
-}
-
-// nextSteps says how the other shards of a backup are restored.
-func (r Restore) nextSteps(report backup.Report) string {
-	if report.Shards == 0 {
-		return ""
-	}
-	if r.Shard > uint16(placement.First) {
-		return fmt.Sprintf("The folder has shard %d, for export: varve serve --read-only --storage.path=%s\n"+
-			"No cluster accepts it. To bring the shard back, run varve cluster restore --shard=%[1]d.\n", r.Shard, r.Path)
-	}
-	return fmt.Sprintf(`The folder has shard 1 of %d. Queries and writes are refused until all shards are there.
-If the other shards still run, leave them and their folders alone, and follow only step 1.
-Shard 1 lacks what it got since the backup, also the history and the keys that other shards have moved to it.
-All policies of keyspaces, such as a ttl, return to the backup: declare later ones again.
-  1. Start this node with --cluster.join, and the other nodes of shard 1 with empty folders.
-  2. Only if no other shard is left: start their nodes with --cluster.spare and empty folders. Give all nodes this place as --backup.to.
-  3. Run varve cluster restore.
-`, report.Shards)
+	ctx, cancel := backup.BoundCheck(ctx, time.Minute)
+	defer cancel()
+	warnings := slices.Concat(m.Warnings, backup.CheckExternal(ctx, from, m, r.Values, objects).Warnings())
+	text += "lacks    " + m.Lacks(oldest) + "\n" + backup.WarningLines(warnings) + report.NextSteps(r.Shard, r.Path)
+	return r.report(restored{report, going, m.Lacks(oldest), warnings}, text)
 }
 
 // restored is the report of a restore.
 type restored struct {
 	backup.Report
 	Outlook
+	Lacks string `json:"lacks"`
 	// Warnings say what the backup lacks.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// prepare gives a restored store an identity of its own, and returns what expires of it.
-func (r Restore) prepare(ctx context.Context, dir, name string) (going Outlook, err error) {
+// prepare gives a restored store an identity of its own, and returns what expires of it, and its values in S3.
+func (r Restore) prepare(ctx context.Context, dir, name string) (going Outlook, objects []string, err error) {
 	store, err := retain.OpenStore(dir, pebblekv.Options{})
 	if err != nil {
-		return going, err
+		return going, nil, err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	if err := tsdb.Reidentify(store, r.Random); err != nil {
-		return going, err
+		return going, nil, err
 	}
 	if _, err := directory.EditStored(store, func(m *placement.Map) { m.Detach(name, m.Revision) }); err != nil {
-		return going, err
+		return going, nil, err
 	}
 	now := time.Now()
 	if r.Now != nil {
 		now = r.Now()
 	}
-	return outlookOf(ctx, store, now)
+	objects, unread := blob.Addresses(store)
+	going, err = outlookOf(ctx, store, now)
+	return going, objects, errors.Join(err, unread)
 }

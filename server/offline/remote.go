@@ -43,7 +43,7 @@ func (b Backup) runOnServer(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("back up: %w", err)
 	}
-	return b.report(result, describe(result, len(result.Removed) > 0))
+	return b.report(result, result.Text(len(result.Removed) > 0))
 }
 
 // ListOnServer has the server list the backups in its backup.to.

@@ -157,10 +157,9 @@ func (v *varve) kill(nodes ...*node) {
 		n.process.Quit()
 	}
 	for _, n := range nodes {
-		_ = n.wait()                                                                      // it has lost its listeners
-		if born := filepath.Join(config.StoreFolder, copied.File); v.w.settings.regions { // Else a region notices the copy.
-			v.w.must(os.Rename(filepath.Join(n.name, born), filepath.Join(n.name+".killed", born)))
-		}
+		_ = n.wait()                                           // it has lost its listeners
+		born := filepath.Join(config.StoreFolder, copied.File) // Else the node notices the copy.
+		v.w.must(os.Rename(filepath.Join(n.name, born), filepath.Join(n.name+".killed", born)))
 		v.w.must(os.RemoveAll(n.name))
 		v.w.must(os.Rename(n.name+".killed", n.name))
 	}

@@ -1,0 +1,94 @@
+package backup
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/varve-db/varve/internal/readable"
+	"github.com/varve-db/varve/internal/terminal"
+)
+
+// Text returns the report of a backup for a person.
+func (r Result) Text(pruned bool) string {
+	text := fmt.Sprintf("backup   %s\nsize     %s in %s\ncopied   %s in %s\n", terminal.Text(r.Name),
+		terminal.Bytes(uint64(r.Bytes)), readable.Plural(r.Files, "file"),
+		terminal.Bytes(uint64(r.CopiedBytes)), readable.Plural(r.CopiedFiles, "file"))
+	text += r.shardsLine() + WarningLines(r.Warnings)
+	if pruned {
+		text += fmt.Sprintf("removed  %s, %s\n", readable.Plural(len(r.Removed), "older backup"), terminal.Bytes(uint64(r.Freed)))
+	}
+	return text
+}
+
+func (r Report) shardsLine() string {
+	if r.Shards == 0 {
+		return ""
+	}
+	return fmt.Sprintf("shards   %d\n", r.Shards)
+}
+
+// WarningLines returns warnings as lines of a report.
+func WarningLines(warnings []string) (text string) {
+	for _, warning := range warnings {
+		text += "warning  " + terminal.Text(warning) + "\n"
+	}
+	return text
+}
+
+// Verified is the report of a backup whose files are sound.
+type Verified struct {
+	Result
+	External ExternalCheck `json:"external,omitzero"`
+}
+
+// Text returns the report for a person.
+func (v Verified) Text() string {
+	verdict := "whole"
+	if len(v.Warnings) > 0 || v.External.Found < v.External.Values {
+		verdict = "as made"
+	}
+	text := fmt.Sprintf("backup   %s\n%-8s %s in %s\n", v.Name, verdict, terminal.Bytes(uint64(v.Bytes)), readable.Plural(v.Files, "file"))
+	if v.External.Values > 0 {
+		text += fmt.Sprintf("in S3    %d of %s found\n", v.External.Found, readable.Plural(v.External.Values, "value"))
+	}
+	return text + v.shardsLine() + WarningLines(v.Warnings) + WarningLines(v.External.Warnings())
+}
+
+// ListText returns a list of backups for a person.
+func ListText(entries []Entry) string {
+	var text strings.Builder
+	for _, e := range entries {
+		fmt.Fprintf(&text, "%s  %s  %10s", terminal.Text(e.Name), e.Taken.Format(time.RFC3339), terminal.Bytes(uint64(e.Bytes)))
+		if e.Shards > 0 {
+			fmt.Fprintf(&text, "  %d shards", e.Shards)
+		}
+		if e.Broken != "" {
+			fmt.Fprintf(&text, "  BROKEN: %s", terminal.Text(e.Broken))
+		}
+		text.WriteByte('\n')
+		for _, warning := range e.Warnings {
+			fmt.Fprintf(&text, "  warning: %s\n", terminal.Text(warning))
+		}
+	}
+	return text.String()
+}
+
+// NextSteps says how the other shards of a backup are restored, after one was restored into a folder.
+func (r Report) NextSteps(shard uint16, folder string) string {
+	if r.Shards == 0 {
+		return ""
+	}
+	if shard > 1 {
+		return fmt.Sprintf("The folder has shard %d, for export: varve serve --read-only --storage.path=%s\n"+
+			"No cluster accepts it. To bring the shard back, run varve cluster restore --shard=%[1]d.\n", shard, folder)
+	}
+	return fmt.Sprintf(`The folder has shard 1 of %d. Queries and writes are refused until all shards are there.
+If the other shards still run, leave them and their folders alone, and follow only step 1.
+Shard 1 lacks what it got since the backup, also the history and the keys that other shards have moved to it.
+All policies of keyspaces, such as a ttl, return to the backup: declare later ones again.
+  1. Start this node with --cluster.join, and the other nodes of shard 1 with empty folders.
+  2. Only if no other shard is left: start their nodes with --cluster.spare and empty folders. Give all nodes this place as --backup.to.
+  3. Run varve cluster restore.
+`, r.Shards)
+}
