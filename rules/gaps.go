@@ -139,8 +139,8 @@ func (g *Group) meetGaps(rule int, at time.Time, list *gap.List, found []gap.Gap
 	}
 	name := t.env.TenantName(t.id)
 	all = slices.DeleteFunc(all, func(one gap.Gap) bool {
-		// Recordings keep their order by mustWait.
-		return !one.Of(name) || one.Cause == gap.Damage || r.recording != nil && one.Cause == gap.Owed && one.Pending()
+		// Recordings keep their order by mustWait, which only the first shard asks.
+		return !one.Of(name) || one.Cause == gap.Damage || r.recording != nil && one.Cause == gap.Owed && one.Pending() && t.env.first()
 	})
 	if len(all) == 0 && !t.causes.any.Load() {
 		return nil, nil

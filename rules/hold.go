@@ -25,8 +25,9 @@ type holding struct {
 
 func (h holding) alerting() *alerting { return h.group.rules[h.rule].alerting }
 
+// ofTakeover reports whether a gap is that of history on its way, or of the rounds that wait for such history.
 func ofTakeover(g *gap.Gap) bool {
-	return g.Pending() && (g.Cause == gap.Takeover || g.Cause == gap.Owed)
+	return g.Pending() && (g.Cause == gap.Takeover || g.Cause == gap.Import || g.Cause == gap.Owed)
 }
 
 // lasts reports whether a gap still holds alerts under a bound. A dead shard has none: queries fail without it.

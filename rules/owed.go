@@ -10,7 +10,7 @@ import (
 	"github.com/varve-db/varve/internal/sleep"
 )
 
-// How a recording waits for a takeover. A stored value cannot be corrected, but a late one is right.
+// How a recording waits for a takeover or an import. A stored value cannot be corrected, but a late one is right.
 //
 //  1. The rule owes a round whose range meets what is left to copy, or which reads a round that another
 //     rule owes. It then owes all later rounds too.
@@ -35,13 +35,11 @@ func (g *Group) patience(rule int) time.Duration {
 
 // mustWait reports whether it is too early for a recording's round.
 func (g *Group) mustWait(rule int, at time.Time) bool {
-	env, l := g.tenant.env, g.link(rule)
-	if left := g.tenant.takeover(); left != nil && left.State == gap.Filling && env.Now().Sub(left.Opened) < g.patience(rule) &&
-		slices.ContainsFunc(l.selections(at, env.Gaps.Lookback), left.Meets) {
+	if slices.ContainsFunc(g.tenant.env.Gaps.list().All(), func(left gap.Gap) bool { return g.awaits(rule, at, &left) }) {
 		return true
 	}
 	// The oldest owed round of all waits for no other one, so a cycle of rules goes on.
-	return slices.ContainsFunc(l.sources, func(source *link) bool {
+	return slices.ContainsFunc(g.link(rule).sources, func(source *link) bool {
 		switch source.group {
 		case nil:
 			return false
@@ -52,6 +50,20 @@ func (g *Group) mustWait(rule int, at time.Time) bool {
 		next, owes := source.group.snapshot.Load().owed[source.index]
 		return owes && next.Before(at)
 	})
+}
+
+// awaits reports whether a round waits for the history that a gap has left. An import sends its newest times last,
+// and may run beside production. So it does not long hold up a rule whose present input is whole.
+func (g *Group) awaits(rule int, at time.Time, left *gap.Gap) bool {
+	env := g.tenant.env
+	if left.Cause != gap.Takeover && left.Cause != gap.Import || left.State != gap.Filling || !left.Of(env.TenantName(g.id.Tenant)) {
+		return false
+	}
+	meets := func(at time.Time) bool {
+		return slices.ContainsFunc(g.link(rule).selections(at, env.Gaps.Lookback), left.Meets)
+	}
+	waited := env.Now().Sub(left.Opened)
+	return waited < g.patience(rule) && meets(at) && (left.Cause == gap.Takeover || waited < env.WarmUp || meets(env.Now()))
 }
 
 // deferRecordings adds a round to the debts of the recordings that cannot run it now.
@@ -80,7 +92,7 @@ func (g *Group) deferRecordings(ctx context.Context, at time.Time) {
 		}
 		if d := r.gaps.debt; d != nil {
 			d.last = at
-			r.warnings = []string{"the rule waits for history from Prometheus's data folder, and then evaluates its rounds since " +
+			r.warnings = []string{"the rule waits for Prometheus's history or an import, and then evaluates its rounds since " +
 				gap.TimeText(d.next.UnixMilli())}
 		}
 	}
@@ -162,7 +174,7 @@ func (g *Group) owedGap(names []string, d *debt) gap.Gap {
 	owed := gap.Gap{
 		Tenant: g.tenant.env.TenantName(g.id.Tenant), Cause: gap.Owed, Source: g.gapSource(), State: gap.Filling,
 		Opened: d.opened.UTC(), Min: d.next.Add(-g.offset).UnixMilli(), Max: gap.Open, Names: names,
-		Text:   fmt.Sprintf("recordings of the group %s wait for Prometheus's history", g.id.Name),
+		Text:   fmt.Sprintf("recordings of the group %s wait for Prometheus's history or an import", g.id.Name),
 		Advice: "The rules catch up by themselves.",
 	}
 	return owed.Identified()
@@ -181,7 +193,7 @@ func (e *environment) storedDebts() (stored []gap.Gap) {
 // loseRounds turns owed rounds into a lost gap.
 func (e *environment) loseRounds(owed gap.Gap, before time.Time) {
 	owed.Max = max(owed.Min, before.UnixMilli()-1)
-	owed.Text = "recordings have skipped rounds in which they waited for Prometheus's history"
+	owed.Text = "recordings have skipped rounds in which they waited for Prometheus's history or an import"
 	owed.Advice = "Run varve rules backfill for these rules and times, and then varve gaps forget."
 	e.Gaps.Keeper.Lose(owed)
 }
