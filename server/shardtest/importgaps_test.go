@@ -66,3 +66,20 @@ func TestAnImportIsAGapUntilItHasEnded(t *testing.T) {
 		f.causesNamed(f.get(2, all))
 	})
 }
+
+//test:unraced
+func TestARecordingWaitsForAnImportThroughARestartOfItsCluster(t *testing.T) {
+	l := rulesOf(t, "eu", `{name: g, rules: [{record: r, expr: 'sum(count_over_time(old[9d]))'}]}`)
+	l.shards = []int{3}
+	withFleet(t, l, func(f *fleet) {
+		ended := make(chan error)
+		go func() { ended <- f.importDays(2, slowHistory{first: time.Now().Add(-4 * aDay), failAt: -1}) }()
+		time.Sleep(7 * time.Second)
+		f.restart(1, 2, 3)
+		f.must(<-ended)
+		time.Sleep(15 * time.Second)
+		f.wantValue(1, "min_over_time(r[1h])", 3)
+		f.wantValue(1, "count_over_time(r[45s] offset 5s)", 45/5)
+		f.contains("the list", f.get(1, "/api/v1/gaps"), `"gaps":[]`)
+	})
+}
