@@ -198,6 +198,7 @@ func (g *Group) send(messages []*pb.Message) {
 	var last load
 	var frame []byte
 	for _, m := range messages {
+		g.addChecksum(m)
 		to, next := m.GetTo(), loadOf(m)
 		if next.first == nil || next != last {
 			var err error
@@ -212,13 +213,13 @@ func (g *Group) send(messages []*pb.Message) {
 
 // load is what tells messages with entries of one Ready apart, but for the receiver.
 type load struct {
-	first                        *pb.Entry // nil: none
+	first                        *pb.Entry // nil: the frame is not shared
 	entries                      int
 	term, index, logTerm, commit uint64
 }
 
 func loadOf(m *pb.Message) load {
-	if m.GetType() != pb.MsgApp || len(m.Entries) == 0 {
+	if m.GetType() != pb.MsgApp || len(m.Entries) == 0 || m.Context != nil {
 		return load{}
 	}
 	return load{m.Entries[0], len(m.Entries), m.GetTerm(), m.GetIndex(), m.GetLogTerm(), m.GetCommit()}
