@@ -373,7 +373,8 @@ func (s *Service) awaitCopies(ctx context.Context, name string, st *state, prefi
 		}
 	}
 	if len(open) > 0 {
-		return conflict("no other region has the last change of %s: wait for one, or add force=true to lose what only this region has",
+		return conflict("no other region has the last change of %s. If another region keeps these keys, let it catch up and try again. "+
+			"Otherwise add --force (in the API, force=true) to lose what only this region has",
 			subject(name, slices.Min(slices.Collect(maps.Keys(open)))))
 	}
 	return nil

@@ -353,7 +353,7 @@ func TestRestoresAndClonesOfARegionLoseNoKey(t *testing.T) {
 		eu.expect(http.MethodPost, "/kv/commands/k", `["HGETALL","none"]`, "200")
 		eu.expect(http.MethodPut, "/kv/v1/k/new", "v", "400", "no region.name")
 		eu.expect(http.MethodPut, "/kv/spaces/new", inEUAndUS, "400", "region.name")
-		eu.expect(http.MethodDelete, "/kv/spaces/k", "", "409", "force=true")
+		eu.expect(http.MethodDelete, "/kv/spaces/k", "", "409", "--force", "force=true")
 		eu.expect(http.MethodDelete, "/kv/spaces/k?force=true", "", "204")
 	})
 }
