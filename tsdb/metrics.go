@@ -22,6 +22,7 @@ type metrics struct {
 	downsamples                             struct{ failures, samples, windows, bytes, seconds prometheus.Counter }
 	deletes                                 struct{ samples, bytes prometheus.Counter }
 	expired                                 prometheus.Counter
+	failedSeals                             prometheus.Gauge
 	flushSeconds, sealSeconds               prometheus.Histogram
 }
 
@@ -42,6 +43,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	m.damaged = counter("damaged_rows_total", "Flushes and indexes found damaged and left out of query results.")
 	m.seals.incomplete = counter("incomplete_seals_total", "Generations that were sealed without rows that cannot be read, whose files are kept.")
 	m.seals.failures = counter("seal_failures_total", "Seals that failed.")
+	m.failedSeals = m.with.Gauge("failed_seals", "Partitions whose seal failed, and that wait for the next attempt.")
 	m.seals.samples = counter("sealed_samples_total", "Samples written into sealed generations.")
 	m.seals.in = counter("seal_read_bytes_total", "Bytes of chunks that seals read.")
 	m.seals.out = counter("seal_written_bytes_total", "Bytes of chunks and timestamps that seals wrote.")

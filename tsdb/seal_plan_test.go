@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/kv/memkv"
@@ -30,6 +31,10 @@ func TestSealsOfDroppedPartitions(t *testing.T) {
 	now = now.Add(time.Minute)
 	if err := db.SealDue(ctx); !errors.Is(err, errInjected) || len(db.lastSeal) != 3 || len(db.sealRests) != 3 {
 		t.Fatalf("%v; seals %v, rests %v", err, db.lastSeal, db.sealRests)
+	}
+	var failed dto.Metric
+	if err := errors.Join(db.SealDue(ctx), db.metrics.failedSeals.Write(&failed)); err != nil || failed.GetGauge().GetValue() != 3 {
+		t.Errorf("%v; %v seals count as failed", err, failed.GetGauge().GetValue())
 	}
 	store.setFault(nil)
 	if err := db.DropBefore(ctx, now.Truncate(24*time.Hour).UnixMilli()-dayMillis); err != nil {

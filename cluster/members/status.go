@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/aside"
+	"github.com/varve-db/varve/cluster/placement"
 )
 
 // Status is how the cluster stands, as this node sees it.
@@ -52,6 +53,7 @@ type NodeStatus struct {
 	RaftID  string     `json:"raftId"` // of this life of its store
 	Address string     `json:"address"`
 	HTTP    string     `json:"http"`
+	Zone    string     `json:"zone,omitempty"` // empty: it has none, or was not heard
 	Version string     `json:"version"`
 	Self    bool       `json:"self"`
 	State   string     `json:"state"` // up, suspect, down, unknown
@@ -110,6 +112,17 @@ const (
 	RoleVoter   = "voter"
 	RoleLearner = "learner"
 )
+
+// MajorityZone returns the zone that has a majority of several voters, or nothing.
+func (s *Status) MajorityZone() string {
+	var voters []placement.Node
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; n.Role == RoleVoter {
+			voters = append(voters, placement.Node{Zone: n.Zone})
+		}
+	}
+	return placement.MajorityZone(voters)
+}
 
 // Lacks says how far behind a node is.
 func (n *NodeStatus) Lacks() string {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -41,18 +42,30 @@ func writeCluster(w io.Writer, data []byte) error {
 		if err := writeShards(w, s.Sharding); err != nil {
 			return err
 		}
+	} else if zone := s.MajorityZone(); zone != "" {
+		fmt.Fprintf(w, "warning: most voters are in zone %s: the cluster stops if that zone fails\n", zone)
 	}
 	for _, line := range clusterNews(&s.Status) {
 		fmt.Fprintln(w, line)
 	}
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "NODE\tSTATE\tROLE\tLEADS\tLAG\tHTTP\tVERSION")
+	zoned := slices.ContainsFunc(s.Nodes, func(n member.NodeStatus) bool { return n.Zone != "" })
+	endRow := func(zone string) {
+		if zoned {
+			fmt.Fprint(table, "\t", zone)
+		}
+		fmt.Fprintln(table)
+	}
+	fmt.Fprint(table, "NODE\tSTATE\tROLE\tLEADS\tLAG\tHTTP\tVERSION")
+	endRow("ZONE")
 	for _, n := range s.Nodes {
 		self := ""
 		if n.Self {
 			self = " (this)"
 		}
-		fmt.Fprintf(table, "%s%s\t%s\t%s\t%s\t%s\t%s\t%s\n", n.Name, self, n.State, n.Role, orDash(strings.Join(n.Leads, ", ")), n.Lacks(), orDash(n.HTTP), orDash(n.Version))
+		fmt.Fprintf(table, "%s%s\t%s\t%s\t%s\t%s\t%s\t%s", n.Name, self, n.State, n.Role,
+			orDash(strings.Join(n.Leads, ", ")), n.Lacks(), orDash(n.HTTP), orDash(n.Version))
+		endRow(orDash(n.Zone))
 	}
 	return table.Flush()
 }

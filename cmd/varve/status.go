@@ -20,6 +20,7 @@ import (
 const statusHelp = `Show on one screen what fires, what is down, the writes, the disk, the last backup and
 the cluster. Regions, forwarding, HA pairs and a takeover get a line if the server has them.
 Any node reports on all shards, and says what to do about each warning and problem.
+A spare reports only on itself.
 
   varve status
   varve status --url=http://n2:7480 --json

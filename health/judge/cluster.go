@@ -124,6 +124,9 @@ func (l *line) frailties(s *clusterStatus) {
 		l.say(health.Warning, "frail", "Only one node votes, and nothing can be written without it")
 	}
 	if s.Sharding == nil {
+		if zone := s.MajorityZone(); zone != "" {
+			l.say(health.Warning, "frail", "Most voters are in zone %s: the cluster stops if that zone fails", zone)
+		}
 		return
 	}
 	l.crowding(s)

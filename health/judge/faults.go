@@ -24,6 +24,7 @@ const stateUp = "up"
 // clusterStatus is the data of /api/v1/status/cluster.
 type clusterStatus struct {
 	Alone    bool
+	Spare    bool
 	NotReady string
 	members.Status
 	Sharding     *control.Status

@@ -28,7 +28,7 @@ func (s *Service) share(ctx context.Context, q question) (own share) {
 	p, from := s.parts.Load(), s.source(tenant.Default)
 	var checking sync.WaitGroup
 	if q.Whole {
-		checks := append(slices.Clip(nodeChecks), check{"disk", s.pastDamage})
+		checks := append(slices.Clip(nodeChecks), check{"disk", s.store})
 		if p.Members != nil {
 			checks = append(checks, check{"cluster", func(l *line, _ context.Context) { l.member(p.Members()) }})
 		}
@@ -167,12 +167,25 @@ func (s *Service) count() (map[string]float64, error) {
 	return sums, nil
 }
 
-// pastDamage tells of the damage that the node has met since its start, unless it has repaired all of it.
-func (s *Service) pastDamage(l *line, ctx context.Context) {
+// store judges the node's store by its metrics.
+func (s *Service) store(l *line, ctx context.Context) {
 	sums, err := within(ctx, s, s.count)
 	if err != nil {
 		l.fail("the metrics", err)
 	}
+	node := cmp.Or(s.parts.Load().Name, "The server")
+	if sums["varve_kv_background_failing"] > 0 {
+		l.say(health.Problem, "background-fails", "%s cannot flush or compact its store", node).Figure = "Store fails"
+	}
+	if n := int64(sums["varve_tsdb_failed_seals"]); n > 0 {
+		l.say(health.Warning, "background-fails", "%s could not seal %s, and tries again within an hour",
+			node, readable.Counted(n, "partition"))
+	}
+	l.pastDamage(node, sums)
+}
+
+// pastDamage tells of the damage that the node has met since its start, unless it has repaired all of it.
+func (l *line) pastDamage(node string, sums map[string]float64) {
 	aside := sums["varve_kv_set_aside_bytes"]
 	if sums["varve_mend_repairs_total"] > 0 && sums["varve_mend_pending"] == 0 && aside == 0 {
 		return
@@ -193,6 +206,6 @@ func (s *Service) pastDamage(l *line, ctx context.Context) {
 		met = append(met, readable.Bytes.Format(aside)+" of damaged files set aside in the folder store/damaged")
 	}
 	if len(met) > 0 {
-		l.say(health.Warning, "damage", "%s has met damaged data", cmp.Or(s.parts.Load().Name, "The server")).Details = details(met...)
+		l.say(health.Warning, "damage", "%s has met damaged data", node).Details = details(met...)
 	}
 }

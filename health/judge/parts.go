@@ -211,9 +211,13 @@ func (l *line) disk(ctx context.Context) {
 	if f := l.say(h, kind, "%s. %s", sizes, d.Text); d.FreeBytes >= 0 {
 		f.Figure = readable.Bytes.Format(d.FreeBytes) + " free"
 	}
-	if len(d.SetAside) > 0 {
-		f := l.say(health.Warning, "set-aside", "%s has %s set aside", cmp.Or(d.Node, "It"), readable.Counted(len(d.SetAside), "store"))
-		for _, store := range d.SetAside {
+	l.setAside(cmp.Or(d.Node, "It"), d.SetAside)
+}
+
+func (l *line) setAside(node string, stores []members.SetAside) {
+	if len(stores) > 0 {
+		f := l.say(health.Warning, "set-aside", "%s has %s set aside", node, readable.Counted(len(stores), "store"))
+		for _, store := range stores {
 			f.Details = append(f.Details, health.Detail{Text: store.String()})
 		}
 	}

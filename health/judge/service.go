@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/health"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/tenant"
 )
 
@@ -124,6 +125,11 @@ func (s *Service) Serve(request *fasthttp.RequestCtx, name string, mayName []str
 	from.address = string(request.URI().Scheme()) + "://" + string(request.Host())
 	from.mayName = mayName
 	whole := name == tenant.Default
+	if whole && !sleep.Ended(s.o.Ready) && s.parts.Load().Name == "" {
+		if found := from.spare(ctx); found != nil {
+			return newReport(found), nil
+		}
+	}
 	checks := clusterChecks
 	if !whole {
 		checks = []check{{"writes", (*line).refused}}

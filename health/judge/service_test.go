@@ -213,3 +213,34 @@ func TestEachKindLeadsToItsSteps(t *testing.T) {
 		}
 	}
 }
+
+func TestFailingBackgroundWorkIsAFinding(t *testing.T) {
+	for name, want := range map[string]health.Severity{
+		"varve_kv_background_failing": health.Problem, "varve_tsdb_failed_seals": health.Warning,
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			gauge := prometheus.NewGauge(prometheus.GaugeOpts{Name: name})
+			w.o.Metrics.(*prometheus.Registry).MustRegister(gauge)
+			for value, want := range []health.Severity{health.OK, want} {
+				gauge.Set(float64(value))
+				if got := w.report(tenant.Default)["disk"]; got.State != want {
+					t.Errorf("%s is %d: %+v", name, value, got)
+				}
+			}
+		})
+	}
+}
+
+func TestASpareListsItsStoresAndWhatItLacks(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.Service = New(w.o)
+		w.o.Ready = make(chan struct{})
+		w.cluster = `{"data":{"spare":true,"node":"n3","waiting":"a response","setAside":[{"node":"n2"},{"node":"n3"}]}}`
+		r := w.report(tenant.Default)
+		if len(r) != 3 || r["cluster"].State != health.Problem || r["disk"].Findings[0].Text != "n3 has 1 store set aside." {
+			t.Errorf("%+v", r)
+		}
+	})
+}

@@ -21,6 +21,9 @@ const (
 	// statistics of tables that cannot be read. Until then it keeps the files of all
 	// tables that it had when it began.
 	statisticsPause = 20 * time.Second
+	// failingFor is how long background work counts as failing after an error. The engine
+	// tries again sooner. The log gets one such error in that time.
+	failingFor = 30 * time.Second
 )
 
 // events takes what Pebble reports: it is Pebble's logger, builds its listener,
@@ -28,6 +31,7 @@ const (
 type events struct {
 	log   *slog.Logger
 	fatal func(error)
+	now   func() time.Time
 	// opened is set when the store is, and failed when it cannot go on.
 	opened, failed atomic.Bool
 
@@ -41,6 +45,8 @@ type events struct {
 	mu           sync.Mutex
 	corruptFiles map[string]struct{}
 	failedWork   map[string]struct{} // damaged files that background work has met
+	// Background work last failed at failedAt, for another cause than damage. The log last said so at loggedAt.
+	failedAt, loggedAt time.Time
 
 	closing    chan struct{}
 	closeOnce  sync.Once
@@ -50,7 +56,7 @@ type events struct {
 
 func newEvents(options Options) *events {
 	return &events{
-		log: options.Logger, fatal: options.Fatal, corruptFiles: map[string]struct{}{},
+		log: options.Logger, fatal: options.Fatal, now: options.Now, corruptFiles: map[string]struct{}{},
 		failedWork: map[string]struct{}{}, uncounted: map[string]struct{}{}, closing: make(chan struct{}),
 	}
 }
@@ -147,14 +153,33 @@ func (e *events) backgroundError(err error) {
 	if errors.Is(err, pebble.ErrCancelledCompaction) { // An ingest or excise came between, and the engine tries again.
 		return
 	}
-	e.backgroundErrors.Add(1)
+	failures := e.backgroundErrors.Add(1)
 	info := pebble.ExtractDataCorruptionInfo(err)
-	if info == nil || e.first(e.failedWork, info.Path) {
-		e.log.Error("background work failed", "error", err.Error())
+	if info == nil && e.noteFailure() || info != nil && e.first(e.failedWork, info.Path) {
+		e.log.Error("background work failed", "error", err.Error(), "failures", failures)
 	}
 	if collectsStatistics() {
 		e.pauseStatistics(info, err)
 	}
+}
+
+// noteFailure records a failure of background work, and reports whether to log it.
+func (e *events) noteFailure() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.failedAt = e.now()
+	if e.failedAt.Sub(e.loggedAt) < failingFor {
+		return false
+	}
+	e.loggedAt = e.failedAt
+	return true
+}
+
+// failing reports whether background work has failed within failingFor.
+func (e *events) failing() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return !e.failedAt.IsZero() && e.now().Sub(e.failedAt) < failingFor
 }
 
 // pauseStatistics slows down the engine's collector of statistics, which goes through

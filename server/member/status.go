@@ -54,7 +54,7 @@ func (m *Member) Status() Status {
 		s.Nodes = []NodeStatus{{
 			Name: m.name, RaftID: strconv.FormatUint(m.node.ID(), 10), Address: m.node.Address(), HTTP: reachable(m.options.HTTP, m.node.Address()),
 			Version: m.options.Version, Self: true, State: cluster.Up.String(), Heard: &now, Role: roleLearner,
-			Leads: []string{}, Applied: map[string]uint64{}, Lag: map[string]uint64{}, Copying: p.From != "",
+			Leads: []string{}, Applied: map[string]uint64{}, Lag: map[string]uint64{}, Copying: p.From != "", Zone: m.options.Zone,
 		}}
 		if m.IsSpare() {
 			s.Nodes[0].Role = roleSpare
@@ -226,6 +226,7 @@ func (w *wholeCluster) meet(member log.MemberStatus) *NodeStatus {
 		return n
 	}
 	n.State, n.Version, n.Heard, n.Full = known.State.String(), known.Version, &known.Heard, known.Full
+	n.Zone = known.Place.Zone
 	n.HTTP = reachable(known.HTTP, known.Address)
 	return n
 }

@@ -168,3 +168,20 @@ func TestALossOfKeysStaysUntilItIsAccepted(t *testing.T) {
 		f.wantLosses(1, "database/shop keyspace/split", map[string]bool{shop: true, split: true, two: false})
 	})
 }
+
+func TestAHealthySpareHasNoFindings(t *testing.T) {
+	withFleet(t, layout{shards: []int{1}, spares: 1}, func(f *fleet) {
+		time.Sleep(2 * time.Second)
+		if got := f.findings(2); got != "" {
+			f.t.Error(got)
+		}
+	})
+}
+
+func TestOneShardWarnsOfACrowdedZone(t *testing.T) {
+	inB := []string{"--cluster.zone=b"}
+	withFleet(t, layout{shards: []int{3}, flagsOf: map[int][]string{2: inB, 3: inB}}, func(f *fleet) {
+		time.Sleep(2 * time.Second)
+		f.contains("the findings", f.findings(2), "cluster warning frail Most voters are in zone b")
+	})
+}
