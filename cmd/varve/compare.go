@@ -25,6 +25,7 @@ compare samples hourly, and keys daily. Comparing keys reads all of them.
   varve cluster compare --url=http://n2:7480 --json
 
 Exits with 1 if nodes differ, if one cannot read its keys, or if one knows of damage.
+A node that is left out does not change the exit code: the last line reports it.
 varve scrub looks for damage of samples.
 
 `
@@ -109,6 +110,9 @@ func (c *comparison) write(w io.Writer) error {
 	}
 	if c.Keys != nil {
 		c.Keys.write(w)
+	}
+	if len(c.Missing) > 0 || c.Keys != nil && (c.Keys.Skipped != "" || len(c.Keys.Absent) > 0) {
+		fmt.Fprintln(w, "the comparison is incomplete: not all nodes were compared. Remove the cause above, and compare again")
 	}
 	return nil
 }

@@ -43,6 +43,7 @@ func TestClusterCompareReportsKeys(t *testing.T) {
 	}{
 		{`{"nodes":["n1","n2"],"spans":7,"absent":{"n3":"its disk is full"}}`, "keys compared on n1, n2: 7 spans\nkeys of n3 not compared: its disk is full\n", exitOK},
 		{`{"skipped":"n3 runs an older version"}`, "keys not compared: n3 runs an older version\n", exitOK},
+		{`{"absent":{"n3":"it lags"}}`, "it lags\nthe comparison is incomplete", exitOK},
 		{`{"unread":{"n2":1}}`, "n2 cannot read 1 span:", exitFailed},
 		{`{"differences":[{"holds":"memory keyspaces","lower":"Uw==","outvoted":["n2"]}]}`, `memory keyspaces, from "S": nodes differ, n2 is outvoted`, exitFailed},
 		{`{"differences":[{"holds":"memory keyspaces","lower":"Uw=="}]}`, "no majority agrees", exitFailed},
