@@ -13,6 +13,7 @@ import (
 
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb/lifetime"
@@ -296,5 +297,7 @@ func (db *DB) Step(ctx context.Context) error {
 			db.flushMu.Unlock()
 		}
 	}
-	return db.flushFrozen(ctx)
+	err := db.flushFrozen(ctx)
+	db.metrics.failing.flush.Set(metric.OneIf(err != nil))
+	return err
 }

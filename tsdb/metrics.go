@@ -22,7 +22,7 @@ type metrics struct {
 	downsamples                             struct{ failures, samples, windows, bytes, seconds prometheus.Counter }
 	deletes                                 struct{ samples, bytes prometheus.Counter }
 	expired                                 prometheus.Counter
-	failedSeals                             prometheus.Gauge
+	failing                                 struct{ flush, seals prometheus.Gauge }
 	flushSeconds, sealSeconds               prometheus.Histogram
 }
 
@@ -36,6 +36,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	m.refusals = m.with.CounterVec("refused_samples_total", "Samples, histograms and exemplars refused, by reason.", "reason")
 	m.conflicts = counter("conflicting_samples_total", "Samples that met another one with the same timestamp and another value.")
 	m.flushes = counter("flushes_total", "Epochs written out as chunks.")
+	m.failing.flush = m.with.Gauge("flush_failing", "1 if the last attempt to write an epoch out failed.")
 	m.flushSamples = counter("flushed_samples_total", "Samples written out as chunks.")
 	m.flushBytes = counter("flushed_chunk_bytes_total", "Bytes of chunks written out.")
 	m.flushSeries = counter("flushed_new_series_total", "Series whose labels were written into a generation.")
@@ -43,7 +44,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	m.damaged = counter("damaged_rows_total", "Flushes and indexes found damaged and left out of query results.")
 	m.seals.incomplete = counter("incomplete_seals_total", "Generations that were sealed without rows that cannot be read, whose files are kept.")
 	m.seals.failures = counter("seal_failures_total", "Seals that failed.")
-	m.failedSeals = m.with.Gauge("failed_seals", "Partitions whose seal failed, and that wait for the next attempt.")
+	m.failing.seals = m.with.Gauge("failed_seals", "Partitions whose seal failed, and that wait for the next attempt.")
 	m.seals.samples = counter("sealed_samples_total", "Samples written into sealed generations.")
 	m.seals.in = counter("seal_read_bytes_total", "Bytes of chunks that seals read.")
 	m.seals.out = counter("seal_written_bytes_total", "Bytes of chunks and timestamps that seals wrote.")

@@ -31,7 +31,7 @@ func (u *upkeep) planSeals(v *view.View, now time.Time) []sealPlan {
 	defer u.sealMu.Unlock()
 	over := func(_ view.Partition, until time.Time) bool { return !now.Before(until) }
 	maps.DeleteFunc(u.sealRests, over)
-	u.metrics.failedSeals.Set(float64(len(u.sealRests)))
+	u.metrics.failing.seals.Set(float64(len(u.sealRests)))
 	maps.DeleteFunc(u.downsampleRests, over)
 	seals := make(map[view.Partition]time.Time, len(u.lastSeal)) // of partitions that are left
 	defer func() { u.lastSeal = seals }()

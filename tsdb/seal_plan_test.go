@@ -33,7 +33,7 @@ func TestSealsOfDroppedPartitions(t *testing.T) {
 		t.Fatalf("%v; seals %v, rests %v", err, db.lastSeal, db.sealRests)
 	}
 	var failed dto.Metric
-	if err := errors.Join(db.SealDue(ctx), db.metrics.failedSeals.Write(&failed)); err != nil || failed.GetGauge().GetValue() != 3 {
+	if err := errors.Join(db.SealDue(ctx), db.metrics.failing.seals.Write(&failed)); err != nil || failed.GetGauge().GetValue() != 3 {
 		t.Errorf("%v; %v seals count as failed", err, failed.GetGauge().GetValue())
 	}
 	store.setFault(nil)
@@ -82,5 +82,22 @@ func TestExpiredSamplesWaitForNoOthers(t *testing.T) {
 	parts, err := db.Partitions()
 	if err != nil || len(parts) != len(downsampleWidths) || parts[0].Resolution == block.Raw {
 		t.Errorf("%+v are left, %v", parts, err)
+	}
+}
+
+func TestFailingFlushShowsUntilOneSucceeds(t *testing.T) {
+	store := &faultyStore{Store: memkv.New(memkv.Options{})}
+	db := openDB(t, store, testOptions())
+	appendPoints(t, db, labels.FromStrings("__name__", "up"), point{testNow.UnixMilli(), 1})
+	if err := db.freeze(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for _, fails := range []bool{true, false} {
+		store.setFault(func(string) (before, after bool) { return fails, false })
+		var m dto.Metric
+		err := errors.Join(db.Step(t.Context()), db.metrics.failing.flush.Write(&m))
+		if got := m.GetGauge().GetValue(); (got == 1) != fails {
+			t.Errorf("the gauge is %v after %v", got, err)
+		}
 	}
 }

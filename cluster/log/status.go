@@ -68,6 +68,8 @@ func (g *Group) Status() Status {
 type Lag struct {
 	// Leaderless is how long this node has known no leader. It also grows while its disk hangs.
 	Leaderless time.Duration
+	// Writing is how long the write of the logs that is under way has lasted.
+	Writing time.Duration
 	// Entries is how many committed entries are not applied here, as far as this node knows.
 	Entries uint64
 	// Late says that some of them were committed seconds ago.
@@ -82,12 +84,16 @@ type Lag struct {
 // Lag returns how far this node is from serving the group. It is cheaper than Status.
 func (g *Group) Lag() Lag {
 	now := g.host.options.Now()
+	var writing time.Duration
+	if since := g.host.writingSince.Load(); since != 0 {
+		writing = now.Sub(time.Unix(0, since))
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s, applied := &g.steering, g.applying.applied
 	return Lag{
 		Leaderless: now.Sub(s.led), Entries: max(g.committedLocked(), applied) - applied, Late: applied < s.committed[lateSeconds],
-		Applied: applied, Flowing: g.applying.committed > s.committed[lateSeconds],
+		Applied: applied, Flowing: g.applying.committed > s.committed[lateSeconds], Writing: writing,
 	}
 }
 

@@ -174,7 +174,7 @@ func (s *Service) store(l *line, ctx context.Context) {
 		l.fail("the metrics", err)
 	}
 	node := cmp.Or(s.parts.Load().Name, "The server")
-	if sums["varve_kv_background_failing"] > 0 {
+	if sums["varve_kv_background_failing"] > 0 || sums["varve_tsdb_flush_failing"] > 0 {
 		l.say(health.Problem, "background-fails", "%s cannot flush or compact its store", node).Figure = "Store fails"
 	}
 	if n := int64(sums["varve_tsdb_failed_seals"]); n > 0 {

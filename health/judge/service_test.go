@@ -216,7 +216,8 @@ func TestEachKindLeadsToItsSteps(t *testing.T) {
 
 func TestFailingBackgroundWorkIsAFinding(t *testing.T) {
 	for name, want := range map[string]health.Severity{
-		"varve_kv_background_failing": health.Problem, "varve_tsdb_failed_seals": health.Warning,
+		"varve_kv_background_failing": health.Problem, "varve_tsdb_flush_failing": health.Problem,
+		"varve_tsdb_failed_seals": health.Warning,
 	} {
 		bubble.Test(t, func(t *testing.T) {
 			w := newWorld(t)

@@ -31,7 +31,6 @@ const (
 type events struct {
 	log   *slog.Logger
 	fatal func(error)
-	now   func() time.Time
 	// opened is set when the store is, and failed when it cannot go on.
 	opened, failed atomic.Bool
 
@@ -41,12 +40,11 @@ type events struct {
 	corrupt                      atomic.Uint64 // damaged tables
 	backlog                      backlog
 	flaws                        flaws
+	failures                     failures
 
 	mu           sync.Mutex
 	corruptFiles map[string]struct{}
 	failedWork   map[string]struct{} // damaged files that background work has met
-	// Background work last failed at failedAt, for another cause than damage. The log last said so at loggedAt.
-	failedAt, loggedAt time.Time
 
 	closing    chan struct{}
 	closeOnce  sync.Once
@@ -56,7 +54,7 @@ type events struct {
 
 func newEvents(options Options) *events {
 	return &events{
-		log: options.Logger, fatal: options.Fatal, now: options.Now, corruptFiles: map[string]struct{}{},
+		log: options.Logger, fatal: options.Fatal, failures: failures{now: options.Now}, corruptFiles: map[string]struct{}{},
 		failedWork: map[string]struct{}{}, uncounted: map[string]struct{}{}, closing: make(chan struct{}),
 	}
 }
@@ -153,33 +151,41 @@ func (e *events) backgroundError(err error) {
 	if errors.Is(err, pebble.ErrCancelledCompaction) { // An ingest or excise came between, and the engine tries again.
 		return
 	}
-	failures := e.backgroundErrors.Add(1)
+	count := e.backgroundErrors.Add(1)
 	info := pebble.ExtractDataCorruptionInfo(err)
-	if info == nil && e.noteFailure() || info != nil && e.first(e.failedWork, info.Path) {
-		e.log.Error("background work failed", "error", err.Error(), "failures", failures)
+	if info == nil && e.failures.noteFailure() || info != nil && e.first(e.failedWork, info.Path) {
+		e.log.Error("background work failed", "error", err.Error(), "failures", count)
 	}
 	if collectsStatistics() {
 		e.pauseStatistics(info, err)
 	}
 }
 
+// failures tracks the background work that fails for another cause than damage.
+type failures struct {
+	now func() time.Time
+
+	mu                 sync.Mutex
+	failedAt, loggedAt time.Time
+}
+
 // noteFailure records a failure of background work, and reports whether to log it.
-func (e *events) noteFailure() bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.failedAt = e.now()
-	if e.failedAt.Sub(e.loggedAt) < failingFor {
+func (f *failures) noteFailure() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.failedAt = f.now()
+	if f.failedAt.Sub(f.loggedAt) < failingFor {
 		return false
 	}
-	e.loggedAt = e.failedAt
+	f.loggedAt = f.failedAt
 	return true
 }
 
 // failing reports whether background work has failed within failingFor.
-func (e *events) failing() bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return !e.failedAt.IsZero() && e.now().Sub(e.failedAt) < failingFor
+func (f *failures) failing() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return !f.failedAt.IsZero() && f.now().Sub(f.failedAt) < failingFor
 }
 
 // pauseStatistics slows down the engine's collector of statistics, which goes through

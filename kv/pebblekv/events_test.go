@@ -16,11 +16,11 @@ func TestFailingBackgroundWorkIsKnownAndRarelyLogged(t *testing.T) {
 		e.backgroundError(syscall.ENOSPC)
 		now = now.Add(fullPause)
 	}
-	if lines := strings.Count(text.String(), "\n"); lines != 2 || !e.failing() {
-		t.Errorf("%d lines, failing: %v", lines, e.failing())
+	if lines := strings.Count(text.String(), "\n"); lines != 2 || !e.failures.failing() {
+		t.Errorf("%d lines, failing: %v", lines, e.failures.failing())
 	}
 	now = now.Add(failingFor)
-	if e.failing() {
+	if e.failures.failing() {
 		t.Error("the work still counts as failing")
 	}
 }

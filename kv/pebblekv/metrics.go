@@ -96,7 +96,7 @@ var workRows = []plainRow{
 // stateRows tell how things are.
 var stateRows = []plainRow{
 	{"background_failing", "1 if a flush or compaction failed in the last 30 seconds, for another cause than damage.",
-		func(s *Store, _ *pebble.Metrics) float64 { return metric.OneIf(s.events.failing()) }},
+		func(s *Store, _ *pebble.Metrics) float64 { return metric.OneIf(s.events.failures.failing()) }},
 	{"cache_bytes", "Bytes of blocks in the cache.",
 		func(_ *Store, m *pebble.Metrics) float64 { return float64(m.BlockCache.Size) }},
 	{"memtable_bytes", "Bytes allocated by memtables.",

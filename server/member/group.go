@@ -172,6 +172,14 @@ func (g *group) obstacle(opened *log.Group) error {
 	if err := g.m.leading.behind(func(log.Lag) bool { return true }); err != nil {
 		return err
 	}
+	return noLeader(opened.Lag())
+}
+
+// noLeader returns lead.ErrNoLeader. A node handles no message while it writes its logs, so the error names a stalled disk.
+func noLeader(lag log.Lag) error {
+	if lag.Writing >= lostAfter {
+		return fmt.Errorf("this node's disk has stalled for %s, so %w", lag.Writing.Round(time.Second), lead.ErrNoLeader)
+	}
 	return lead.ErrNoLeader
 }
 

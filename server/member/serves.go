@@ -56,8 +56,8 @@ func (g *group) reachesLeader() error {
 	if opened == nil {
 		return nil // It has passed no barrier either.
 	}
-	if d := opened.Lag().Leaderless; d >= leaderlessAfter {
-		return fmt.Errorf("%w: the log of the %s has had no leader here for %s", lead.ErrNoLeader, g.name, d.Round(time.Second))
+	if lag := opened.Lag(); lag.Leaderless >= leaderlessAfter {
+		return fmt.Errorf("%w: the log of the %s has had no leader here for %s", noLeader(lag), g.name, lag.Leaderless.Round(time.Second))
 	}
 	return g.m.leading.reach.failure(g.View().Address)
 }
