@@ -2,13 +2,16 @@ package tsdb
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
@@ -35,6 +38,30 @@ type Loss struct {
 	Left uint64 `json:"left"`
 	// Metrics are known to lack samples, at most lossMetricsMax. Others may lack some too.
 	Metrics []string `json:"metrics"`
+}
+
+// String says what is gone of a partition.
+func (l Loss) String() string {
+	unit := "samples"
+	if l.Resolution != "raw" {
+		unit = "windows of " + l.Resolution
+	}
+	what := fmt.Sprintf("%d %s", l.Samples, unit)
+	switch {
+	case l.Uncounted && l.Left == 0:
+		what = "all " + unit
+	case l.Uncounted && l.Samples > 0:
+		what = "at least " + what
+	case l.Uncounted:
+		what = "an unknown number of " + unit
+	}
+	if l.Exemplars > 0 {
+		what += " and " + readable.Plural(int64(l.Exemplars), "exemplar")
+	}
+	if len(l.Metrics) > 0 && l.Left > 0 {
+		what += ", among them of " + strings.Join(l.Metrics, ", ")
+	}
+	return fmt.Sprintf("tenant %d (%s), %s: %s", l.Tenant, cmp.Or(l.Name, "name unknown"), l.From.Format("2006-01-02 15:04"), what)
 }
 
 const lossMetricsMax = 1000

@@ -2,14 +2,12 @@ package offline
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -218,28 +216,4 @@ func brokenValues(store kv.Store) (names []string, err error) {
 		return true
 	})
 	return names, err
-}
-
-// describeLoss says what is gone of a partition.
-func describeLoss(l tsdb.Loss) string {
-	unit := "samples"
-	if l.Resolution != "raw" {
-		unit = "windows of " + l.Resolution
-	}
-	what := fmt.Sprintf("%d %s", l.Samples, unit)
-	switch {
-	case l.Uncounted && l.Left == 0:
-		what = "all " + unit
-	case l.Uncounted && l.Samples > 0:
-		what = "at least " + what
-	case l.Uncounted:
-		what = "an unknown number of " + unit
-	}
-	if l.Exemplars > 0 {
-		what += " and " + readable.Plural(int64(l.Exemplars), "exemplar")
-	}
-	if len(l.Metrics) > 0 && l.Left > 0 {
-		what += ", among them of " + strings.Join(l.Metrics, ", ")
-	}
-	return fmt.Sprintf("tenant %d (%s), %s: %s", l.Tenant, cmp.Or(l.Name, "name unknown"), l.From.Format(dayLayout), what)
 }

@@ -202,7 +202,7 @@ func (report *repairReport) text() string {
 		fmt.Fprintf(&s, "damaged: %s, offset %d: %s\n", d.File, d.Offset, d.Reason)
 	}
 	for _, l := range report.Lost {
-		fmt.Fprintf(&s, "lost: %s\n", describeLoss(l))
+		fmt.Fprintf(&s, "lost: %s\n", l)
 	}
 	for _, l := range report.Rows {
 		fmt.Fprintf(&s, "lost: %s\n", l)
