@@ -325,6 +325,9 @@ func (n *Node) follow(all parts, assembled *config.Config) {
 
 // enter begins a phase with the routes that are served in it.
 func (n *Node) enter(p phase, routes *table) {
+	if p == phaseReplaying && n.Config().Storage.ReadOnly {
+		p.name = replaying
+	}
 	n.front.routes.Store(routes)
 	n.health.set(p)
 	n.log.Info(p.name, "address", n.Address(), "after", n.options.Now().Sub(n.started).Round(time.Millisecond))

@@ -16,7 +16,7 @@ import (
 const silentAfter = 3 * time.Second
 
 var (
-	errTaken = errors.New("a node of this name is alive in the cluster: names have to be unique")
+	errTaken = errors.New("a node of this name is alive in the cluster: give each node its own cluster.name")
 	errLast  = errors.New("it is the only member that votes")
 	errOld   = errors.New("the cluster writes formats that the node's version cannot read: upgrade it")
 )

@@ -116,7 +116,7 @@ func clash(a, b answer) error {
 	case x.Life == y.Life:
 		return fmt.Errorf("%s and %s are the same node, %q: name each node once", a.named, b.named, x.Name)
 	case x.Name == y.Name:
-		return fmt.Errorf("%s and %s have the same name, %q: names have to be unique", a.named, b.named, x.Name)
+		return fmt.Errorf("%s and %s have the same name, %q: give each node its own cluster.name", a.named, b.named, x.Name)
 	case x.Cluster != "" && y.Cluster != "" && x.Cluster != y.Cluster:
 		return fmt.Errorf("%q at %s belongs to cluster %s, %q at %s to cluster %s: empty the folder of one whose data is not needed",
 			x.Name, a.named, x.Cluster, y.Name, b.named, y.Cluster)

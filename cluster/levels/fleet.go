@@ -41,7 +41,7 @@ func (f fleet) allHave(needed uint32, nodes []placement.Node) error {
 	for _, n := range nodes {
 		switch has, known := f.Others[n.Name]; {
 		case !known:
-			return fmt.Errorf("%w: the version of %s is not known yet", ErrMixedVersions, n.Name)
+			return unknownVersionError(n.Name)
 		case has < needed:
 			return fmt.Errorf("%w: %s runs an older version", ErrMixedVersions, n.Name)
 		}

@@ -13,12 +13,21 @@ import (
 // ErrMixedVersions means that a member could not apply what this version would write.
 var ErrMixedVersions = errors.New("not all nodes of the cluster are upgraded")
 
+// unknownVersionError names a node that has not told its version. The node may be older, so it counts as ErrMixedVersions.
+type unknownVersionError string
+
+func (node unknownVersionError) Error() string {
+	return "the version of " + string(node) + " is not known yet: try again when all nodes are ready"
+}
+
+func (unknownVersionError) Unwrap() error { return ErrMixedVersions }
+
 // allUnderstand returns nil if all members have a level. A member that is down and unknown to
 // the gossip is passed over: it must not block the others.
 func (l *Levels) allUnderstand(needed uint32) error {
 	members := l.o.Samples()
 	if members == nil {
-		return fmt.Errorf("%w: their versions are not known yet", ErrMixedVersions)
+		return unknownVersionError("the other nodes")
 	}
 	known := l.o.HeardInShard()
 	for _, peer := range inDoubt(members, l.lastLevels(), needed) {
@@ -42,7 +51,7 @@ func peerUpgraded(known []cluster.Member, needed uint32, id uint64, address stri
 	case i >= 0 && known[i].Level < needed:
 		return fmt.Errorf("%w: %s runs %s", ErrMixedVersions, known[i].Name, known[i].Version)
 	case i < 0 && silent < cluster.DownAfter:
-		return fmt.Errorf("%w: the version of %s is not known yet", ErrMixedVersions, address)
+		return unknownVersionError(address)
 	}
 	return nil
 }

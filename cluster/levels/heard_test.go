@@ -28,3 +28,10 @@ func TestRowsWaitForOlderMembers(t *testing.T) {
 		t.Errorf("a member without named keyspaces stops the rules: %v", err)
 	}
 }
+
+func TestUnknownVersionAsksForNoUpgrade(t *testing.T) {
+	const want = "the version of n1 is not known yet: try again when all nodes are ready"
+	if err := peerUpgraded(nil, 1, 1, "n1", 0); err == nil || err.Error() != want {
+		t.Error(err)
+	}
+}

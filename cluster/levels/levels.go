@@ -94,7 +94,7 @@ func allHave(needed uint32, members []log.Member, last map[uint64]uint32) error 
 	for _, one := range members {
 		switch has, known := last[one.ID]; {
 		case !known:
-			return fmt.Errorf("%w: the version of %s is not known yet", ErrMixedVersions, one.Name)
+			return unknownVersionError(one.Name)
 		case has < needed:
 			return fmt.Errorf("%w: %s runs an older version", ErrMixedVersions, one.Name)
 		}
