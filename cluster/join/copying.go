@@ -57,6 +57,9 @@ func (c *copying) run(ctx context.Context, cluster string, answers []answer) err
 	if !n.located() {
 		return errors.New("an address of this node that others reach: name it")
 	}
+	if err := c.endFormer(ctx, cluster, members); err != nil {
+		return c.waitsFor(err, answers)
+	}
 	if now := n.o.Now(); c.id == 0 || now.Sub(c.when) > readmitAfter {
 		c.id, c.when = newID(n.o.Random), now
 	}
@@ -64,11 +67,11 @@ func (c *copying) run(ctx context.Context, cluster string, answers []answer) err
 		return err
 	}
 	_, err := c.copyWhole(ctx, cluster, members)
-	if err != nil && c.hopeless(answers) {
+	if err != nil && !c.keepsStore() && c.hopeless(answers) {
 		err = c.lastResort(ctx, cluster, members)
 	}
 	if err != nil {
-		return fmt.Errorf("a whole copy of a member's store: %w", err)
+		return c.waitsFor(err, answers)
 	}
 	return n.become(identity{Stage: stageCopied, Cluster: cluster, Name: n.o.Name, ID: c.id})
 }

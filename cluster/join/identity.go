@@ -56,6 +56,10 @@ type identity struct {
 	Moved bool `json:"moved,omitempty"`
 	// Source names the member of which a joining node has fetched a copy.
 	Source string `json:"source,omitempty"`
+	// KeepStore says that a joining node's store is damaged or repaired. Only a whole copy may replace that store.
+	KeepStore bool `json:"keep_store,omitempty"`
+	// Former is the member that a joining node was until it met damage. It is dropped before the others learn of a new id.
+	Former *identity `json:"former,omitempty"`
 	// Mark rises every now and then, in the store and then here, and Store is the store's
 	// own identity. One that was put back from a backup has others.
 	Mark  uint64 `json:"mark,omitempty"`

@@ -37,10 +37,34 @@ func (n *Node) Mend(ctx context.Context, cause error) error {
 		if !n.spared(ctx) {
 			return fmt.Errorf("%w; %w", cause, ErrNotSpared)
 		}
+		if i := n.known(); errors.Is(cause, kv.ErrCorrupt) && stage == stageMember && i.Diverged == "" {
+			return n.suspend(i, cause)
+		}
 	default:
 		return cause
 	}
 	return n.Renounce(cause.Error())
+}
+
+// suspend is Renounce for a damaged store. Until a whole copy has arrived, Reinstate can undo it.
+func (n *Node) suspend(i identity, cause error) error {
+	if i.Stage == stageMember { // Another part may have met the damage first.
+		n.o.Log.Warn("this node needs a new copy of its store", "reason", cause, "raft_id", i.ID)
+		if err := n.become(identity{Stage: stageJoining, Cluster: i.Cluster, Name: n.o.Name, KeepStore: true, Former: &i}); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("%w: %s", ErrAnew, cause.Error())
+}
+
+// Reinstate gives the vote back to a folder that waits for a copy, once its store has exactly the rows of before the damage.
+// The store has forgotten nothing, so the others take the node for a member that was down.
+func Reinstate(folder string) error {
+	i, err := readIdentity(folder)
+	if err != nil || i.Stage != stageJoining || i.Former == nil {
+		return err
+	}
+	return i.Former.write(folder)
 }
 
 // spared reports whether another member leads, and keeps doing so: then a majority has all

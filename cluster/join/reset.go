@@ -107,14 +107,14 @@ func reset(folder string, store kv.Store, o ResetOptions) (c Copy, err error) {
 }
 
 // Disown takes the vote from a member's folder whose store is about to lose rows. At the next
-// start the node copies another member's store, unless Reset comes first.
+// start the node copies another member's whole store, unless Reset comes first.
 // It reports whether the folder was a member's.
 func Disown(folder string) (bool, error) {
 	i, err := readIdentity(folder)
 	if err != nil || i.Cluster == "" || i.Leaving || i.Diverged != "" {
 		return false, err // the last two take no part in a cluster, and their stores must stay
 	}
-	return true, identity{Stage: stageJoining, Cluster: i.Cluster, Name: i.Name, Shard: i.Shard}.write(folder)
+	return true, identity{Stage: stageJoining, Cluster: i.Cluster, Name: i.Name, Shard: i.Shard, KeepStore: true}.write(folder)
 }
 
 // Leave removes all of a cluster from a store that was reset to be alone, once its logs have

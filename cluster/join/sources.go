@@ -107,6 +107,33 @@ func (c *copying) verify(ctx context.Context, cluster string, from answer) error
 	return errors.Join(fmt.Errorf("the copy of %s is damaged: %v", from.hello.Name, err), os.RemoveAll(folder))
 }
 
+// endFormer gives up the id of a damaged store for good, but fetches a whole copy first.
+func (c *copying) endFormer(ctx context.Context, cluster string, members []answer) (err error) {
+	i := c.node.known()
+	if i.Former == nil {
+		return nil
+	}
+	if c.node.stored() {
+		if i.Source, err = c.copyWhole(ctx, cluster, members); err != nil {
+			return err
+		}
+	}
+	i.Former = nil
+	return c.node.become(i)
+}
+
+// keepsStore reports whether the node's own store may be better than a damaged copy.
+func (c *copying) keepsStore() bool { return c.node.known().KeepStore && c.node.stored() }
+
+// waitsFor says why there is no copy yet, and whether a person has to act.
+func (c *copying) waitsFor(cause error, answers []answer) error {
+	if c.keepsStore() && noneWhole(answers, c.damaged) {
+		return fmt.Errorf("a whole copy of a member's store. No member has one, so this node keeps its own store "+
+			`(see "All nodes are damaged" in docs/operating/DAMAGE.md): %w`, cause)
+	}
+	return fmt.Errorf("a whole copy of a member's store: %w", cause)
+}
+
 // hopeless reports whether all members have been damaged for lastResortAfter.
 func (c *copying) hopeless(answers []answer) bool {
 	now := c.node.o.Now()

@@ -21,7 +21,8 @@ import (
 //  3. The source verifies its own files before it believes that: the copier's disk may be at fault.
 //  4. An older copier verifies nothing, so the source does it, and holds back the last file.
 //
-// Only when no member has a whole store is a damaged one copied, see copying.lastResort.
+// Only when no member has a whole store is a damaged one copied, see copying.lastResort. It never replaces
+// a store that is damaged or repaired.
 
 // suspicion tells a member that a copy of its store was damaged.
 type suspicion struct {

@@ -178,7 +178,10 @@ func TestDamagedStoreIsTheLastResort(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		all := virtual(t, "a", "b", "c")
 		running := startThree(t, all)
-		running[2].disown()
+		must(t, running[2].stop())
+		if err := running[2].node.Renounce("it is behind"); !errors.Is(err, join.ErrAnew) {
+			t.Fatal(err)
+		}
 		all[0].flip("*.sst")
 		all[1].flip("*.sst")
 		running[2] = all[2].start()
@@ -193,6 +196,54 @@ func TestDamagedStoreIsTheLastResort(t *testing.T) {
 			t.Fatalf("kept stores: %v", kept)
 		}
 		must(t, pebblekv.Verify(t.Context(), kept[0]))
+	})
+}
+
+// keepsItsStore expects that the node still waits when the last resort is due.
+func (x *process) keepsItsStore() {
+	x.t.Helper()
+	time.Sleep(80 * time.Second)
+	if p := x.member().Progress(); !strings.Contains(p.Waiting, "keeps its own store") {
+		x.t.Fatalf("%+v", p)
+	}
+}
+
+func TestCorrectedStoreVotesAgain(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		all := virtual(t, "a", "b", "c")
+		running := startThree(t, all)
+		id := running[2].member().ID()
+		must(t, running[2].stop())
+		all[0].flip("*.sst") // Neither source knows of its damage.
+		all[1].flip("*.sst")
+		format := filepath.Join(all[2].folder, "store", "FORMAT")
+		whole, err := os.ReadFile(format)
+		must(t, errors.Join(err, os.WriteFile(format, []byte("damaged"), 0o600)))
+		c := all[2].start()
+		c.keepsItsStore()
+		running[0].voting(t, 3, 0)
+		write(t, running, "two")
+		must(t, errors.Join(c.stop(), os.WriteFile(format, whole, 0o600), join.Reinstate(c.folder)))
+		c = c.start()
+		c.holds(t, "one", "two")
+		if c.member().ID() != id {
+			t.Error("the node has another id")
+		}
+		must(t, c.whole())
+	})
+}
+
+func TestRepairedStoreOutlastsDamagedSources(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		all := virtual(t, "a", "b", "c")
+		startThree(t, all)[2].disown()
+		must(t, join.Reinstate(all[2].folder)) // A store with a loss gets no vote.
+		all[0].known.Store(new("a block"))
+		all[1].known.Store(new("a block"))
+		c := all[2].start()
+		c.keepsItsStore()
+		all[1].known.Store(nil)
+		c.holds(t, "one")
 	})
 }
 
