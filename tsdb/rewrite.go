@@ -14,10 +14,10 @@ import (
 
 // A damaged table has to leave the store: compactions would fail on it for good, and so would every
 // copy of the store. It may also hold rows of sound partitions. So DamagedIn finds the partitions
-// that it costs, the caller hides them, and RewriteRows writes all others anew.
+// that it costs, the caller replaces or hides them, and RewriteRows writes all others anew.
 
 // DamagedIn reads the rows in [lower, upper), and returns the partitions that cannot be read there,
-// unless they are hidden. It drops the months that have rows there.
+// also those that no view has. It drops the months that have rows there.
 func (u *upkeep) DamagedIn(ctx context.Context, lower, upper []byte) (damaged []PartitionKey, err error) {
 	err = u.dropMonths(func(id block.ID) bool { return clip(id, lower, upper) != nil })
 	if err != nil {
@@ -29,19 +29,33 @@ func (u *upkeep) DamagedIn(ctx context.Context, lower, upper []byte) (damaged []
 	}
 	v = u.current.WithoutEpochs(v, v.Generations, v.Derived)
 	defer u.current.Release(v)
-	for _, g := range v.All() {
-		span := clip(g.ID, lower, upper)
-		if span == nil || slices.Contains(damaged, keyOf(g.ID)) {
+	ids := slices.DeleteFunc(u.stored.StillUnreadable(), block.ID.IsMonth)
+	for _, g := range slices.Concat(v.All(), u.allHidden()) {
+		ids = append(ids, g.ID)
+	}
+	for _, id := range ids {
+		span := clip(id, lower, upper)
+		if span == nil || slices.Contains(damaged, keyOf(id)) {
 			continue
 		}
 		err := span.visit(u.store, func(_, _ []byte) error { return ctx.Err() })
 		if unreadable(err) {
-			damaged = append(damaged, keyOf(g.ID))
+			damaged = append(damaged, keyOf(id))
 		} else if err != nil {
-			return nil, fmt.Errorf("read %s: %w", g.ID, err)
+			return nil, fmt.Errorf("read %s: %w", id, err)
 		}
 	}
 	return damaged, nil
+}
+
+// allHidden returns the generations of the hidden partitions.
+func (u *upkeep) allHidden() (all []*view.Generation) {
+	u.hiddenMu.Lock()
+	defer u.hiddenMu.Unlock()
+	for _, list := range u.hidden {
+		all = append(all, list...)
+	}
+	return all
 }
 
 // rowSpan is rows of one generation.
@@ -149,11 +163,7 @@ func (u *upkeep) spansIn(lower, upper []byte) (spans []*rowSpan, err error) {
 	for _, id := range u.moves.stage().ids() {
 		add(id, false)
 	}
-	u.hiddenMu.Lock()
-	defer u.hiddenMu.Unlock()
-	for _, list := range u.hidden {
-		addAll(list, true)
-	}
+	addAll(u.allHidden(), true)
 	slices.SortFunc(spans, func(a, b *rowSpan) int { return bytes.Compare(a.lower, b.lower) })
 	return spans, nil
 }

@@ -46,6 +46,8 @@ type Partitions struct {
 	o     PartitionOptions
 	queue *Queue
 	rate  *rate.Limiter
+	// fetched are the partitions whose copy has arrived while damaged tables were pending. Only the repairer uses it.
+	fetched map[tsdb.PartitionKey]bool
 }
 
 // causes are those of the flaws that a database reports.
@@ -81,7 +83,7 @@ func (q *Queue) Watch(db *tsdb.DB, repairs bool) error {
 // NewPartitions registers the repairer of samples with q.
 func NewPartitions(q *Queue, o PartitionOptions) *Partitions {
 	const burstBytes = 1 << 20
-	r := &Partitions{o: o, queue: q, rate: rate.NewLimiter(rate.Inf, burstBytes)}
+	r := &Partitions{o: o, queue: q, rate: rate.NewLimiter(rate.Inf, burstBytes), fetched: map[tsdb.PartitionKey]bool{}}
 	if o.Rate > 0 {
 		r.rate.SetLimit(rate.Limit(o.Rate))
 	}
@@ -102,6 +104,9 @@ func (r *Partitions) repair(ctx context.Context, d Damage) (source string, err e
 	}
 	if d.Partition == nil {
 		source, err = r.removeTables(ctx, &d)
+		if err == nil && r.pendingTables() <= 1 {
+			clear(r.fetched)
+		}
 	} else {
 		source, err = r.replace(ctx, &d)
 	}
@@ -154,17 +159,54 @@ func (r *Partitions) replace(ctx context.Context, d *Damage) (source string, err
 	if errors.Is(err, errLost) {
 		r.o.DB.Unmark(p)
 	}
-	if block.IsDamage(err) && r.queue.HasRows([]byte{keyspace.Partitions}, []byte{keyspace.Partitions + 1}) {
+	if !r.queue.HasRows([]byte{keyspace.Partitions}, []byte{keyspace.Partitions + 1}) {
+		return source, err
+	}
+	r.fetched[p] = err == nil || block.IsDamage(err)
+	if block.IsDamage(err) {
 		err = fmt.Errorf("%w: a damaged table has to leave the store first: %w", ErrWait, err)
 	}
 	return source, err
 }
 
+// pendingTables counts the damage of tables that have rows of partitions.
+func (r *Partitions) pendingTables() (n int) {
+	for _, p := range r.queue.Status().Pending {
+		if p.overlaps([]byte{keyspace.Partitions}, []byte{keyspace.Partitions + 1}) {
+			n++
+		}
+	}
+	return n
+}
+
+// awaitCopies queues the partitions that a damaged table costs, and returns ErrWait until a copy of each has arrived.
+func (r *Partitions) awaitCopies(table *Damage, damaged []tsdb.PartitionKey) (wait error) {
+	pending := r.queue.Status().Pending
+	for _, p := range damaged {
+		if r.fetched[p] {
+			continue
+		}
+		d := Damage{Kind: Samples, Cause: Unreadable, Partition: (*Partition)(&p), Reason: table.Reason}
+		wait = fmt.Errorf("%w: the table stays until the %s are replaced", ErrWait, d.What())
+		switch i := slices.IndexFunc(pending, func(other Pending) bool { return other.joins(&d) }); {
+		case i < 0 || pending[i].Cause == Incomplete:
+			r.o.DB.Mark(p)
+			if err := r.queue.Note(d); err != nil {
+				return err
+			}
+		case pending[i].Error != "":
+			wait = fmt.Errorf("%w: %s", wait, strings.TrimPrefix(pending[i].Error, ErrWait.Error()+": "))
+		}
+	}
+	return wait
+}
+
 // rewriteBytesMax bounds the rows that are rewritten to remove a table: flushes wait for it.
 const rewriteBytesMax = 1 << 30
 
-// removeTables takes damaged tables out of the store. Before it does, it hides and queues the
-// partitions that they cost, and makes sure that another replica can read each of them.
+// removeTables takes damaged tables out of the store, once copies have replaced the partitions that they cost.
+// Until then varve check --repair may correct the tables. A table can also make the copy unreadable. Then that
+// partition is hidden and fetched again, if another replica can still read it.
 func (r *Partitions) removeTables(ctx context.Context, d *Damage) (source string, err error) {
 	if gone, err := d.FilesGone(r.o.Store); gone || err != nil {
 		return "", err
@@ -176,6 +218,9 @@ func (r *Partitions) removeTables(ctx context.Context, d *Damage) (source string
 		return "", err
 	}
 	damaged, err := r.o.DB.DamagedIn(ctx, d.Lower, d.Upper)
+	if err == nil {
+		err = r.awaitCopies(d, damaged)
+	}
 	if err != nil {
 		return "", err
 	}

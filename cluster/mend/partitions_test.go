@@ -4,9 +4,11 @@ import (
 	"bufio"
 	"bytes"
 	"compress/gzip"
+	"context"
 	"errors"
 	"io"
 	"math"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -191,6 +193,52 @@ func TestWithoutASoundSourceNothingChanges(t *testing.T) {
 			t.Error("the source has not noticed its own damage")
 		}
 	})
+}
+
+// The table has the only bytes from which varve check --repair can correct the damage.
+func TestTableStaysUntilItsPartitionIsReplaced(t *testing.T) {
+	for name, spoil := range map[string]func(g *group, path string){
+		"without a summary": func(g *group, path string) {
+			g.b.stop()
+			flip(g.t, path, -20)
+			g.b.start()
+			g.a.down = true
+		},
+		"hidden": func(g *group, _ string) {
+			g.b.spoil()
+			g.must(g.b.db.Hide(daysAgo(2), tsdb.MissedDeletion, errors.New("a block")))
+			g.a.down = true
+		},
+		"with a source that responds once": func(g *group, _ string) {
+			g.b.spoil()
+			g.b.partitions.o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+				g.a.down = true
+				return g.b.dial(ctx, address)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inGroup(t, func(t *testing.T, g *group) {
+				g.write("m", 2)
+				g.must(g.b.db.Flush(t.Context()))
+				g.c.down = true
+				path, _ := g.b.largestTable()
+				spoil(g, path)
+				g.b.scrub()
+				g.b.mend()
+				rows, err := g.b.store.RowsIn(filepath.Base(path))
+				g.must(err)
+				repairs := g.b.queue.Status().Repairs
+				if n, _ := g.b.count("m"); n < metricSamples && (len(rows) == 0 || len(repairs) > 0) {
+					t.Errorf("b has %d samples, %d spans of the table, and the repairs %+v", n, len(rows), repairs)
+				}
+				g.c.down = false
+				g.b.mend()
+				g.b.has("m", metricSamples)
+				g.b.sound()
+			})
+		})
+	}
 }
 
 func TestAmongEarlierReleasesTheStoreIsCopied(t *testing.T) {
