@@ -66,6 +66,33 @@ func (l Loss) String() string {
 
 const lossMetricsMax = 1000
 
+// Lacking returns the ranges of the generations whose rows are missing or make no sense, in a store whose files are whole.
+// Discarded partitions count too, because a flush that went with its summary leaves no trace.
+func Lacking(ctx context.Context, store kv.Reader, discarded []PartitionKey) (gone []KeyRange, err error) {
+	listed, err := block.List(ctx, store, func([]byte, error) {})
+	if err != nil {
+		return nil, err
+	}
+	lacks := func(id block.ID) {
+		if !id.IsMonth() { // A month is a copy.
+			gone = append(gone, KeyRange{id.Prefix(), append(id.Prefix(), math.MaxUint8)})
+		}
+	}
+	for _, g := range listed.Damaged {
+		lacks(g.ID)
+	}
+	for _, g := range listed.Readable {
+		found, err := block.Verify(ctx, store, g.ID, nil)
+		if err != nil {
+			return nil, err
+		}
+		if found.Damaged > 0 || !found.Readable || slices.Contains(discarded, keyOf(g.ID)) {
+			lacks(g.ID)
+		}
+	}
+	return gone, nil
+}
+
 // lose returns the loss of a generation's partition and resolution, which is listed from then on.
 func (s *settlement) lose(id block.ID) *Loss {
 	id.Shard, id.Generation = 0, 0

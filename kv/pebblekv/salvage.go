@@ -262,6 +262,11 @@ func (s *Salvage) DoubtReplaced(families []byte) {
 	}
 }
 
+// NoteMissing adds rows to Lost that no file has any more.
+func (s *Salvage) NoteMissing(from, to []byte) {
+	s.lose(Lost{File: s.files.PathBase(s.dir), Reason: "rows are missing or make no sense", Acknowledged: true, From: from, To: to})
+}
+
 // rewritten reports whether it matters which version of a family's row wins.
 func rewritten(family byte) bool {
 	return !slices.Contains([]byte{keyspace.Partitions, keyspace.Generations, keyspace.FlushedEpochs, keyspace.MetricMetadata}, family)

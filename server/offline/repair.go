@@ -15,6 +15,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/join"
+	"github.com/varve-db/varve/cluster/mend"
 	"github.com/varve-db/varve/cluster/mend/spans"
 	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
@@ -50,42 +51,61 @@ type repairReport struct {
 	Kept     string `json:"kept,omitempty"` // the damaged store's new folder
 	// Disowned says that the folder is a cluster member's, and that its store does not vote again.
 	Disowned bool `json:"disowned,omitempty"`
+	// Differing names data that a member was to replace, such as samples that have missed a deletion.
+	Differing []string `json:"differing,omitempty"`
 }
 
 // What a repair tells about the folder of a cluster's member.
 const (
 	adviceMember = "this folder belongs to a cluster. If the other nodes have a leader, start the node, which replaces what is damaged, " +
 		"or move the folder away and start it with an empty one. If most nodes are damaged, run varve cluster reset on a sound one " +
-		`(see "Most nodes do not start" in docs/operating/DAMAGE.md). Only if none is sound, --accept-loss repairs the folder without the data, ` +
-		"and varve cluster reset goes on with it"
+		`(see "Most nodes do not start" in docs/operating/DAMAGE.md). --accept-loss repairs the folder without the lost data, and ends its vote. ` +
+		"Use it to export from the folder, or before varve cluster reset if no node is sound"
 	adviceDisowned = "the repaired store differs from those of the other nodes, so it does not vote again: at its next start the node copies " +
-		"their data. If they are lost, run varve cluster reset to go on with this store"
+		"their data. If they are lost or damaged, run varve cluster reset to go on with this store"
 )
 
-// Run repairs the folder, or inspects it if its files are whole.
-func (r Repair) Run(ctx context.Context) (err error) {
-	old, err := pebblekv.Examine(ctx, filepath.Join(r.Path, config.StoreFolder), pebblekv.Options{})
+// Run repairs the folder, or inspects it if its files and partitions are whole.
+func (r Repair) Run(ctx context.Context) error { return r.run(ctx, false) }
+
+// inspect looks at a store whose files are whole. A node may have removed a damaged table from it.
+func (r Repair) inspect(ctx context.Context, dir string, known mend.Record) error {
+	store, err := pebblekv.Open(dir, pebblekv.Options{ReadOnly: true, Reserve: -1})
 	if err != nil {
 		return err
 	}
-	closed := false
-	defer func() {
-		if !closed {
-			err = errors.Join(err, old.Close())
-		}
-	}()
-	if len(old.Lost()) == 0 {
-		closed = true
-		if err := old.Close(); err != nil {
-			return err
-		}
-		return r.Inspection.Run(ctx)
+	lacking, _ := tsdb.Lacking(ctx, store, known.Discarded) // The inspection reports a failure.
+	if err := store.Close(); err != nil {
+		return err
 	}
-	report := repairReport{Lost: []tsdb.Loss{}, Log: []tsdb.LogLoss{}, Rows: []rowLoss{}}
+	if len(lacking) > 0 {
+		return r.run(ctx, true)
+	}
+	if err := r.Inspection.Run(ctx); err != nil {
+		return err
+	}
+	return join.Reinstate(r.Path) // An earlier repair may have ended before this step.
+}
+
+func (r Repair) run(ctx context.Context, lacksRows bool) (err error) {
+	dir := filepath.Join(r.Path, config.StoreFolder)
+	known, err := mend.ReadRecord(r.Path, dir)
+	if err != nil {
+		return err
+	}
+	old, err := pebblekv.Examine(ctx, dir, pebblekv.Options{})
+	if err != nil {
+		return err
+	}
+	if len(old.Lost()) == 0 && !lacksRows {
+		return errors.Join(old.Close(), r.inspect(ctx, dir, known))
+	}
+	defer func() { err = errors.Join(err, old.Close()) }()
+	report := repairReport{Lost: []tsdb.Loss{}, Log: []tsdb.LogLoss{}, Rows: []rowLoss{}, Differing: known.Differing}
 	gone := false
 	fmt.Fprintf(r.Progress, "\rrepairing, which uses up to %s of disk ", terminal.Bytes(uint64(old.Needs())))
 	err = old.Build(ctx, func(store *pebblekv.Store) error {
-		if _, err := keyspaces.CopyTail(store, filepath.Join(r.Path, config.StoreFolder)); err != nil {
+		if _, err := keyspaces.CopyTail(store, dir); err != nil {
 			return err
 		}
 		replica, err := join.WasReplica(r.Path, store)
@@ -94,6 +114,15 @@ func (r Repair) Run(ctx context.Context) (err error) {
 		}
 		if replica {
 			old.DoubtReplaced(spans.Families())
+		}
+		if _, o := weighLoss(old.Lost()); !o.Relist && (!o.Verify || len(known.Discarded) > 0) {
+			lacking, err := tsdb.Lacking(ctx, store, known.Discarded)
+			if err != nil {
+				return err
+			}
+			for _, keys := range lacking {
+				old.NoteMissing(keys.From, keys.To)
+			}
 		}
 		report.Damage = old.Lost()
 		var options tsdb.SettleOptions
@@ -119,7 +148,7 @@ func (r Repair) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	return r.finish(old, report, gone || len(report.Lost)+len(report.Rows) > 0)
+	return r.finish(old, report, gone || len(report.Lost)+len(report.Rows)+len(report.Differing) > 0)
 }
 
 // settle puts the samples right, and the logs of a member if they may have lost rows.
@@ -163,7 +192,7 @@ func (r Repair) finish(old *pebblekv.Salvage, report repairReport, loss bool) er
 			fmt.Fprintln(r.Progress, "keep the list of losses, which is not saved:", err)
 		}
 	}
-	return r.write(report)
+	return errors.Join(join.Reinstate(r.Path), r.write(report)) // Disown has left nothing to reinstate.
 }
 
 // weighLoss finds out what has to be put right, and whether acknowledged writes are gone
@@ -211,6 +240,9 @@ func (report *repairReport) text() string {
 		const clock = "2006-01-02 15:04:05.000"
 		fmt.Fprintf(&s, "lost: %s of the log, written from %s to %s\n",
 			readable.Plural(int64(l.Records), "record"), l.From.Format(clock), l.To.Format(clock))
+	}
+	for _, what := range report.Differing {
+		fmt.Fprintf(&s, "differs from the cluster: %s\n", what)
 	}
 	if report.Nameless > 0 {
 		fmt.Fprintf(&s, "lost: %s whose series only such records name\n", readable.Plural(report.Nameless, "sample"))
