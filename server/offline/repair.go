@@ -247,6 +247,9 @@ func (report *repairReport) text() string {
 	if report.Nameless > 0 {
 		fmt.Fprintf(&s, "lost: %s whose series only such records name\n", readable.Plural(report.Nameless, "sample"))
 	}
+	if len(report.Rows) > 0 {
+		s.WriteString("a key or document among the losses may also have an older value, or be back from a deletion\n")
+	}
 	if report.Repaired {
 		fmt.Fprintf(&s, "repaired; the damaged store is kept in %s\n", report.Kept)
 	}
