@@ -18,6 +18,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -197,19 +198,22 @@ func TestWithoutASoundSourceNothingChanges(t *testing.T) {
 
 // The table has the only bytes from which varve check --repair can correct the damage.
 func TestTableStaysUntilItsPartitionIsReplaced(t *testing.T) {
-	for name, spoil := range map[string]func(g *group, path string){
-		"without a summary": func(g *group, path string) {
+	for name, spoil := range map[string]func(g *group){
+		"without a summary": func(g *group) {
+			// One table gets the samples and their summary.
+			g.must(g.b.db.RewriteRows(g.t.Context(), []byte{keyspace.Partitions}, []byte{keyspace.Partitions + 1}))
+			path, _ := g.b.largestTable()
 			g.b.stop()
 			flip(g.t, path, -20)
 			g.b.start()
 			g.a.down = true
 		},
-		"hidden": func(g *group, _ string) {
+		"hidden": func(g *group) {
 			g.b.spoil()
 			g.must(g.b.db.Hide(daysAgo(2), tsdb.MissedDeletion, errors.New("a block")))
 			g.a.down = true
 		},
-		"with a source that responds once": func(g *group, _ string) {
+		"with a source that responds once": func(g *group) {
 			g.b.spoil()
 			g.b.partitions.o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 				g.a.down = true
@@ -222,8 +226,8 @@ func TestTableStaysUntilItsPartitionIsReplaced(t *testing.T) {
 				g.write("m", 2)
 				g.must(g.b.db.Flush(t.Context()))
 				g.c.down = true
+				spoil(g)
 				path, _ := g.b.largestTable()
-				spoil(g, path)
 				g.b.scrub()
 				g.b.mend()
 				rows, err := g.b.store.RowsIn(filepath.Base(path))
