@@ -17,8 +17,8 @@ import (
 )
 
 // A list's version is 1 only until the leader has seen an only copy begin. So a node that is listed alone under a later
-// version, and has no rows, knows that they are lost. It stores that before it begins anew. gone.go finds the loss
-// of several copies. Either loss stays until the operator accepts it.
+// version or at its start, and has no rows, knows that they are lost. It stores that before it begins anew. gone.go finds
+// the loss of several copies. Either loss stays until the operator accepts it.
 
 // errLost refuses to call a key absent. No other node would do better.
 var errLost = fmt.Errorf("%w: it has lost keys", cells.ErrUnavailable)

@@ -189,7 +189,8 @@ func (s *Service) change(edit func()) *holding {
 	for _, sp := range h.sorted() {
 		s.handovers.correct(sp)
 		sp.listed = !h.unsure && slices.Contains(sp.policy.Nodes, o.Name)
-		if sp.listed && sp.hadRows && !before.lists(sp.stored) {
+		aloneAtStart := o.Cluster != nil && !s.begun && len(sp.policy.Nodes) == 1 // A declaration needs a running node.
+		if sp.listed && (sp.hadRows || aloneAtStart) && !before.lists(sp.stored) {
 			s.noteLoss(sp)
 		}
 		if sp.listed && !s.begun && len(sp.policy.Nodes) > 1 {

@@ -99,6 +99,17 @@ func TestAnOnlyCopyThatIsLostSaysSo(t *testing.T) {
 	})
 }
 
+func TestAnOnlyCopyThatIsLostJustAfterItsDeclarationSaysSo(t *testing.T) {
+	withFleet(t, layout{shards: []int{3}}, func(f *fleet) {
+		f.demand(1, http.MethodPut, "/kv/spaces/users", `{"copies":1,"nodes":["n3"]}`)
+		f.demand(1, http.MethodPut, users+"k", "v")
+		f.empty(3)
+		f.start(3)
+		f.awaitReady(3)
+		f.await("the loss", func() bool { return f.copies(1).State == "lost" })
+	})
+}
+
 func TestCopiesJustAfterANodeHasFailed(t *testing.T) {
 	withFleet(t, layout{shards: []int{3}}, func(f *fleet) {
 		f.declareCopies(1, `{"copies":3}`)
