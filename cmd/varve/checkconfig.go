@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -85,7 +86,7 @@ func (p *program) checkConfig(flags []string) error {
 	for _, omitted := range c.Omitted() {
 		fmt.Fprintf(&report, "warning: %s\n", omitted)
 	}
-	for _, warning := range slices.Concat(c.RetentionWarnings(), c.Backup.Warnings(), c.Scrape.Forward.Warnings()) {
+	for _, warning := range slices.Concat(c.RetentionWarnings(), c.Backup.Warnings(), c.Scrape.Forward.Warnings(), secretWarnings(c)) {
 		fmt.Fprintf(&report, "warning: %s\n", warning)
 	}
 	if c.AlertsUnheard() {
@@ -128,4 +129,18 @@ func describeValid(c config.Config) string {
 	}
 	fmt.Fprintf(&s, "%s: ok (scrape jobs: %d)\n", cmp.Or(c.File, "settings"), len(c.Scrape.Jobs.JobNames()))
 	return s.String()
+}
+
+// secretWarnings names the ports for other nodes that a start would refuse to open.
+func secretWarnings(c config.Config) (all []string) {
+	check := func(section string, used bool, listen, files string) {
+		host, _, _ := net.SplitHostPort(listen) // The settings are valid.
+		if ip := net.ParseIP(host); used && files == "" && (host == "" || ip != nil && !ip.IsLoopback()) {
+			all = append(all, fmt.Sprintf("the server does not start with %s.listen=%s unless you set %[1]s.secret-file", section, listen))
+		}
+	}
+	cluster, region := c.Cluster, c.Cluster.Region
+	check("cluster", cluster.On(), cluster.Listen, cluster.SecretFile+cluster.CertFile)
+	check("region", region.Name != "", region.Listen, region.SecretFile+region.CertFile)
+	return all
 }

@@ -63,3 +63,12 @@ func TestCheckConfig(t *testing.T) {
 		t.Errorf("the checks left files behind: %v (%v)", entries, err)
 	}
 }
+
+func TestCheckConfigWarnsOfAPortWithoutASecret(t *testing.T) {
+	for listen, warns := range map[string]bool{":7482": true, "127.0.0.1:7482": false} {
+		code, out, errs := call(t, nil, "check-config", "--region.name=eu", "--region.listen="+listen)
+		if code != exitOK || strings.Contains(out, "region.secret-file") != warns {
+			t.Errorf("%s: exit %d, %s%s", listen, code, out, errs)
+		}
+	}
+}
