@@ -72,6 +72,7 @@ func (p *program) clusterSettings(ctx context.Context, c *clusterSettings) error
 		_, err := fmt.Fprintf(p.stdout, "%s\n", data)
 		return err
 	}
+	fmt.Fprintln(p.stderr, "varve: note: only this node's retention and downsampling are compared; ask each node for its own")
 	return writeAsText(p.stdout, func(w io.Writer) error { return writeSettings(w, data) })
 }
 
