@@ -54,6 +54,8 @@ type Parts struct {
 	Charter func(context.Context) (Charter, error)
 	// Damaged says what of the store is damaged or being repaired.
 	Damaged func() error
+	// Differs reports damage that a copy of the store would not show. It may be nil.
+	Differs func() bool
 	// Found takes the error of a checkpoint that could not be made, or not be verified.
 	Found func(error)
 	// LevelFloor is the lowest level among the members. A node below it is not admitted.

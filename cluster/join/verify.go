@@ -58,6 +58,13 @@ func (n *Node) damage() string {
 	return ""
 }
 
+func (n *Node) differs() bool {
+	n.mu.Lock()
+	parts := n.parts
+	n.mu.Unlock()
+	return parts != nil && parts.Differs != nil && parts.Differs()
+}
+
 // withhold returns an error if this node is damaged and the request should go to another one.
 // Otherwise it reports whether the store is given although it is damaged.
 func (n *Node) withhold(ctx context.Context, request copyRequest) (damaged bool, err error) {
@@ -65,6 +72,7 @@ func (n *Node) withhold(ctx context.Context, request copyRequest) (damaged bool,
 	switch {
 	case damage == "":
 		return false, nil
+	case n.differs(): // The copier would serve deleted or wrong rows as sound ones.
 	case request.Damaged:
 		return true, nil
 	// An older copier cannot ask for a damaged store, so this node looks for a whole one.

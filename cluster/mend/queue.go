@@ -192,6 +192,13 @@ func (q *Queue) HasRows(lower, upper []byte) bool {
 	return slices.ContainsFunc(q.pending, func(p *Pending) bool { return p.overlaps(lower, upper) })
 }
 
+// Differs reports whether damage is pending that no checksum shows. Only this queue knows of it, so a copy of the store would not.
+func (q *Queue) Differs() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return slices.ContainsFunc(q.pending, func(p *Pending) bool { return weights[p.Cause] > weights[Unreadable] })
+}
+
 // Err returns nil, or ErrDamaged with what is pending.
 func (q *Queue) Err() error {
 	q.mu.Lock()

@@ -14,7 +14,7 @@ import (
 func (m *Member) parts() join.Parts {
 	return join.Parts{
 		Store: m.store, Peers: book{m}, Groups: m.groups(),
-		Damaged: m.Damage().Err, Found: m.queueFindings, LevelFloor: m.LevelFloor,
+		Damaged: m.Damage().Err, Differs: m.Damage().Differs, Found: m.queueFindings, LevelFloor: m.LevelFloor,
 		Directory: m.shards.Directory, Charter: m.charter, Needed: m.needed, Current: m.current,
 	}
 }
