@@ -74,7 +74,7 @@ func (f *facts) grow(m *placement.Map) (o Outcome, err error) {
 		o.Warnings = append(o.Warnings, frailties(n, nodes)...)
 	}
 	if len(m.Serving()) == 1 {
-		o.Notes = append(o.Notes, "Now is the time to choose layouts with varve cluster layout: "+
+		o.Notes = append(o.Notes, "Choose layouts before you confirm this grow, with varve cluster layout: "+
 			"on several shards, a tenant that is split keeps its layout.")
 	}
 	o.Warnings = append(o.Warnings, f.survey.limitWarnings()...)
