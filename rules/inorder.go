@@ -25,7 +25,7 @@ import (
 //  4. A round waits for its input. A former evaluator's writes end before its successor reads (inorder_wait.go).
 //  5. A round is given up only after its lost gap is stored.
 //  6. A round looks back as far as its series were silent (inorder_silence.go).
-//  7. After an outage, input that arrives after its round becomes a lost gap (inorder_late.go).
+//  7. Input that arrives after its round becomes a lost gap (inorder_late.go).
 
 const (
 	// owedMax is how long a round stays owed.
@@ -79,7 +79,7 @@ func (g *Group) advance(ctx context.Context) time.Duration {
 	defer g.publish()
 	env := g.tenant.env
 	if g.sequence == nil {
-		g.sequence = &sequence{began: env.Now(), recovered: env.Now()}
+		g.sequence = &sequence{began: env.Now(), recovered: env.Now(), watch: watch{trails: map[string]*trail{}}}
 		if env.Group != lead.Alone {
 			g.sequence.fence = time.Now().Add(writeMax)
 		}
@@ -264,6 +264,9 @@ func (g *Group) resequence(before *plan) {
 	}
 	s.starts = nil
 	s.failures = 0
+	if g.interval != before.interval {
+		clear(s.watch.trails)
+	}
 	if !g.catchesUp() {
 		g.sequence = nil
 	}

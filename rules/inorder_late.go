@@ -11,14 +11,17 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 )
 
+// Each round looks for samples that have arrived after their rounds: within the lookback, and in the silence of each
+// series that returns.
+//
 // A series that is silent after an outage has ended, was not scraped, or has a backlog. Only its return tells which.
 
-// watchMax is how long after an outage a group watches for such a return.
+// watchMax is how long after an outage, or after a series' last sample, a group watches for such a return.
 const watchMax = time.Hour
 
-// watch follows the input of a group after an outage.
+// watch follows the input of a group.
 type watch struct {
-	recovered time.Time
+	recovered time.Time         // the end of an outage; zero once all trails are done
 	trails    map[string]*trail // by range selector
 }
 
@@ -29,25 +32,20 @@ type trail struct {
 	earlier, current map[uint64]int64
 	// done says that all series are back, or that watchMax has passed.
 	done bool
+	// followed says that a rule of the current round has the selector.
+	followed bool
 }
 
-// begin starts the watch, or prolongs it.
-func (w *watch) begin(recovered time.Time) {
-	w.recovered = recovered
-	if w.trails == nil {
-		w.trails = map[string]*trail{}
-	}
-}
-
-// endRound ends the watch unless a selector of this round still needs it.
+// endRound forgets the outage unless a selector of this round still needs it.
 func (w *watch) endRound() {
+	maps.DeleteFunc(w.trails, func(_ string, t *trail) bool { return !t.followed })
 	done := true
 	for _, t := range w.trails {
 		done = done && t.done
-		t.done = true
+		t.followed = false
 	}
 	if done {
-		w.trails = nil
+		w.recovered = time.Time{}
 	}
 }
 
@@ -59,11 +57,13 @@ func (g *Group) followTrail(ctx context.Context, v *parser.VectorSelector) error
 	if err != nil {
 		return err
 	}
-	watched := end.Sub(g.sequence.watch.recovered)
+	recovered := g.sequence.watch.recovered
+	watched := end.Sub(recovered)
+	t.followed = true
 	t.done = watched > 0
-	since := start
+	since := start - g.trailReach().Milliseconds()
 	for series, last := range t.earlier {
-		if _, back := t.current[series]; back || watched >= watchMax {
+		if _, back := t.current[series]; back || watched >= watchMax && !recovered.IsZero() {
 			since = min(since, last)
 		} else {
 			t.done = false
@@ -78,6 +78,9 @@ func (g *Group) followTrail(ctx context.Context, v *parser.VectorSelector) error
 	return err
 }
 
+// trailReach is how far back each round looks for late samples.
+func (g *Group) trailReach() time.Duration { return max(g.tenant.env.Gaps.Lookback, g.interval) }
+
 // moveTrail brings a selector's trail to a round. A new trail begins with the series that were written last.
 func (g *Group) moveTrail(ctx context.Context, v *parser.VectorSelector, start, end int64) (t *trail, err error) {
 	trails := g.sequence.watch.trails
@@ -88,14 +91,18 @@ func (g *Group) moveTrail(ctx context.Context, v *parser.VectorSelector, start, 
 			return nil, err
 		}
 		t = &trail{}
-		if t.earlier, err = g.newestSamples(ctx, v.LabelMatchers, stopped-g.tenant.env.Gaps.Lookback.Milliseconds(), start); err != nil {
+		if t.earlier, err = g.newestSamples(ctx, v.LabelMatchers, stopped-g.trailReach().Milliseconds(), start); err != nil {
 			return nil, err
 		}
 		trails[v.String()] = t
 	}
 	if end > t.end {
 		maps.Copy(t.earlier, t.current)
-		maps.DeleteFunc(t.earlier, func(_ uint64, last int64) bool { return start-last > (owedMax + watchMax).Milliseconds() })
+		kept := watchMax + g.trailReach()
+		if !g.sequence.watch.recovered.IsZero() {
+			kept += owedMax
+		}
+		maps.DeleteFunc(t.earlier, func(_ uint64, last int64) bool { return start-last > kept.Milliseconds() })
 	}
 	t.end = end
 	t.current, err = g.newestSamples(ctx, v.LabelMatchers, start, end)

@@ -32,7 +32,7 @@ func (g *Group) watchInput(ctx context.Context, rule int) (lookback time.Duratio
 		case *parser.VectorSelector:
 			ranged := slices.ContainsFunc(path, func(p parser.Node) bool { _, is := p.(*parser.MatrixSelector); return is })
 			onlyAnchors = onlyAnchors && ranged && !n.Smoothed
-			if ranged && s.watch.trails != nil && !g.records(n.LabelMatchers) {
+			if ranged && !g.records(n.LabelMatchers) {
 				err = errors.Join(err, g.followTrail(ctx, n))
 			}
 		case *parser.MatrixSelector:

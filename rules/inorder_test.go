@@ -213,6 +213,8 @@ func TestCatchUpNamesTheRoundsThatItGivesUp(t *testing.T) {
 			c.start()
 			c.wait(3)
 		},
+		"input has arrived":        func(c *counting) { c.wait(2); c.send(2); c.wait(1) },
+		"has arrived after":        func(c *counting) { c.wait(20); c.send(20); c.live(2) },
 		"arrived after":            func(c *counting) { c.restart(1); c.wait(4); c.send(4); c.live(2) },
 		"arrived after its rounds": func(c *counting) { c.restart(1); c.wait(4); c.send(4); c.wait(62) },
 		"returned after its stale marker": func(c *counting) {

@@ -67,7 +67,7 @@ func (g *Group) awaitInput(ctx context.Context) error {
 		}
 	}
 	if s.continues && !s.recovered.IsZero() {
-		s.watch.begin(now)
+		s.watch.recovered = now
 	}
 	s.recovered = time.Time{}
 	return nil
