@@ -14,6 +14,6 @@
 // restore.go and waiting.go cover outages; move.go covers rules that change their group.
 // shards.go outlines how shards share the groups, and gaps.go what rules do without some samples.
 // inorder.go covers groups with catch_up, which miss no round.
-// alone.go covers the time in which the first shard is away.
+// alone.go covers the time in which the first shard is away, and missed.go the rounds that an absent shard costs.
 // regions.go decides which region sends an alert.
 package rules

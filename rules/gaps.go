@@ -2,7 +2,7 @@ package rules
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -58,6 +58,8 @@ type Gaps struct {
 
 	// One group at a time stores its owed rounds, and one evaluates such a round.
 	storing, repaying sleep.Mutex
+	// missed says that the first shard may lack a gap of missed rounds.
+	missed *atomic.Bool
 }
 
 func (s *Gaps) list() *gap.List {
@@ -154,7 +156,7 @@ func (g *Group) meetGaps(rule int, at time.Time, list *gap.List, found []gap.Gap
 	met := gap.Meeting(all, read)
 	for _, one := range met {
 		if one.Cause == gap.Shard && one.Pending() && !l.alerted {
-			return nil, errors.New("shard " + one.Source + " is unavailable, and no alert needs a partial result of this rule")
+			return nil, fmt.Errorf("shard %s is unavailable, and %w", one.Source, errNoPartial)
 		}
 		if !one.Quiet && !one.Cause.FoundByReads() {
 			r.warn([]string{one.Notice().Error()})

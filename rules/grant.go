@@ -144,7 +144,11 @@ func (r *Ruler) grant(l *leadership, shard placement.Number, revision uint64) (R
 		return Reply{}, err
 	}
 	contents.Alerts = slices.DeleteFunc(contents.Alerts, func(a rows.Alert) bool { return l.shardOf(a.Group) != shard })
-	return r.withRows(Reply{Lease: id, Working: l.working, Revision: revision}, contents)
+	due, err := r.env.readDueRounds()
+	if err != nil {
+		return Reply{}, err
+	}
+	return r.withRows(Reply{Lease: id, Working: l.working, Due: due, Revision: revision}, contents)
 }
 
 // readGroups reads the stored groups of all tenants, without their alerts.

@@ -131,6 +131,7 @@ func (g *Group) round(ctx context.Context, at time.Time, missed int64) {
 	if ctx.Err() != nil {
 		return
 	}
+	g.noteFailures(ctx, at)
 	g.logProblem(troubled)
 	g.count(began, missed)
 	g.publish()

@@ -113,7 +113,7 @@ func (r *Ruler) takeLease(ctx context.Context, term uint64) error {
 	if r.stopped || r.env.Group.View().OwnTerm() != term {
 		return ErrInactive
 	}
-	next := &leadership{term: term, working: reply.Working, revision: reply.Revision, lease: held}
+	next := &leadership{term: term, working: reply.Working, revision: reply.Revision, due: reply.Due, lease: held}
 	if last := r.leading; last != nil { // Its memory is ahead of the rows.
 		r.resignLocked()
 		next.kept = r.statesOf(last)

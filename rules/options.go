@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/url"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -104,6 +105,7 @@ func (o Options) withDefaults() Options {
 		o.Confirm = func(context.Context) error { return nil }
 	}
 	o.Shards = o.Shards.withDefaults()
+	o.Gaps.missed = new(atomic.Bool)
 	o.Gaps.storing = make(sleep.Mutex, 1)
 	o.Gaps.repaying = make(sleep.Mutex, 1)
 	if o.TenantName == nil {

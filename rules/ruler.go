@@ -33,6 +33,7 @@ type Ruler struct {
 	files   map[string]file // by path
 	leading *leadership     // nil: this node does not evaluate
 	ledIn   uint64          // the term of the last leadership
+	lastDue DueRounds       // at its end
 	stopped bool
 }
 
@@ -49,6 +50,8 @@ type leadership struct {
 	alerts map[rows.GroupID][]rows.Alert
 	// kept is the memory of groups that went on without the first shard, until they have started.
 	kept map[rows.GroupID]groupState
+	// due is what the first shard has stored. Once the groups run, only keepDueRounds uses it.
+	due DueRounds
 	// running is false while the groups that the term begins with are started.
 	running bool
 	// unconfirmed names the group or namespace of an edit that the store may hold or not.
@@ -132,7 +135,11 @@ func (r *Ruler) leadLocked() error {
 	if err != nil {
 		return err
 	}
-	r.beginLocked(&leadership{term: term, working: working, grants: newGrants()}, contents)
+	due, err := r.env.readDueRounds()
+	if err != nil {
+		return err
+	}
+	r.beginLocked(&leadership{term: term, working: working, due: due, grants: newGrants()}, contents)
 	return nil
 }
 
@@ -162,11 +169,13 @@ func (r *Ruler) beginLocked(l *leadership, contents rows.Contents) {
 	r.loadStoredLocked(contents)
 	r.reconcileLocked()
 	l.running = true
+	running.Go(func() { r.keepDueRounds(ctx, l) })
 }
 
 func (r *Ruler) resignLocked() {
 	if r.leading != nil {
 		r.leading.stop()
+		r.lastDue = r.dueRoundsLocked()
 		r.leading.grants.end()
 		r.leading = nil
 	}
@@ -238,6 +247,7 @@ func (r *Ruler) defineLocked(owner series.TenantID, groups map[rows.GroupID]*def
 			g = l.newGroup(t, id, p)
 			if !l.running {
 				g.beginWarmUp()
+				r.inheritDueRoundLocked(g)
 			}
 			t.groups[id] = g
 			added, changed = append(added, g), append(changed, g)

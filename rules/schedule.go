@@ -45,6 +45,7 @@ func (g *Group) run(ctx context.Context) {
 			continue
 		}
 		if p.catchesUp() {
+			g.setDueRound(time.Time{})
 			sleep.OnFor(ctx, g.changed, g.advance(ctx))
 			interval, last = p.interval, env.Now()
 			g.peers.progress.Store(&progress{p, last})
@@ -61,7 +62,7 @@ func (g *Group) run(ctx context.Context) {
 		case p.interval != interval:
 			interval, last = p.interval, at
 		case at.After(last):
-			g.peers.progress.Store(&progress{p, at})
+			g.goOnWith(ctx, p, at)
 			g.reclaim(ctx, true)
 			g.round(ctx, at, int64(at.Sub(last)/interval)-1)
 			last = at
@@ -71,7 +72,7 @@ func (g *Group) run(ctx context.Context) {
 			last = at
 		}
 		next := last.Add(interval)
-		g.peers.progress.Store(&progress{p, next})
+		g.goOnWith(ctx, p, next)
 		if again := g.reclaim(ctx, false); !again.IsZero() && again.Before(next) {
 			next = again
 		}
@@ -103,6 +104,7 @@ func (g *Group) follow() (p *plan, finished bool) {
 		return g.plan, false // it was defined again just now
 	}
 	delete(g.tenant.groups, g.id)
+	delete(g.tenant.due, g.id)
 	return nil, true
 }
 

@@ -51,6 +51,10 @@ type Shards struct {
 	Deputy    func(ctx context.Context, tenant series.TenantID, name string, alerts []*notifier.Alert) error
 	// UseCatchUp fails while a node would refuse a stored group with that key. It is nil on a single node.
 	UseCatchUp func() error
+	// Upgraded reports whether there are further shards, and all nodes store due rounds. It is nil on a single node.
+	Upgraded func() bool
+	// Unavailable is in the error of a query that lacks a shard.
+	Unavailable error
 
 	names *sync.Map // of the first shard's tenants, by their numbers there
 }
@@ -99,9 +103,10 @@ type Request struct {
 type Reply struct {
 	// Ended says that the request was refused, because its lease has ended.
 	Ended bool `json:"ended,omitempty"`
-	// Lease and Working are those of a grant.
+	// Lease, Working and Due are those of a grant.
 	Lease   LeaseID            `json:"lease,omitzero"`
 	Working []placement.Number `json:"working,omitempty"`
+	Due     DueRounds          `json:"due,omitempty"`
 	// Rows are all stored groups, unless the caller has Revision already. A grant adds the alerts of
 	// the shard's groups. Tenants has the names of their tenants.
 	Revision uint64                     `json:"revision,omitempty"`

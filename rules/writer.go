@@ -141,7 +141,7 @@ func (w *writer) write(ctx context.Context) {
 	w.batch, w.bytes = nil, 0
 	if err != nil {
 		env.metrics.writeFailures.Inc()
-		w.err = fmt.Errorf("store results: %w", err)
+		w.err = fmt.Errorf("%w: %w", errUnwritten, err)
 		return
 	}
 	env.metrics.samplesWritten.Add(float64(stored.Samples + stored.Histograms))

@@ -53,6 +53,7 @@ func (c *clustered) ruleShards(alerts *alerting) rules.Shards {
 	return rules.Shards{
 		Own: shards.Shard(), Sharded: shards.Sharded, Working: c.watch.Working, Ask: ask, Receive: alerts.receive,
 		FirstAway: shards.FirstAway, Deputy: alerts.postToDeputy, UseCatchUp: feature.Scale.Bind(c.Use),
+		Upgraded: c.watch.Upgraded, Unavailable: api.ErrUnavailable,
 	}
 }
 

@@ -150,8 +150,11 @@ func (s *story) watch() {
 // crash kills or stops nodes, and starts them again after something else.
 func (s *story) crash(end func(...int), meanwhile func(), nodes ...int) {
 	s.note("%s %d end", s.outpost.name, nodes)
-	defer s.paused(time.Now())
+	if len(s.known.Sharers()) < 2 { // With shards, each missed round has to lie in a gap.
+		defer s.paused(time.Now())
+	}
 	if len(s.known.Shards) > 1 {
+		s.mayLose(gap.Owed)
 		s.mayOpen(gap.Shard, gap.Detour)
 	}
 	end(nodes...)
