@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/varve-db/varve/cluster/call"
@@ -23,6 +24,10 @@ const (
 	leadsMax = 2500 * time.Millisecond
 	// leadsPause follows a round in which no node has led.
 	leadsPause = 200 * time.Millisecond
+	// goneAfter is how long WatchTenures waits for a shard's next leader. It outlasts an election.
+	goneAfter = 10 * time.Second
+	// unfollowed is the tenure of a shard that has no keys.
+	unfollowed = ""
 )
 
 // Leaders knows who leads the keys of each shard. It follows the first shard always, and the others once the map places keys.
@@ -30,13 +35,16 @@ type Leaders struct {
 	directory *directory.Directory
 	client    *call.Client
 	own       lead.Group
-	others    sync.Map // the *otherShard of each placement.Number
+	others    sync.Map      // the *otherShard of each placement.Number
+	watches   atomic.Uint64 // counts the calls of WatchTenures that have ended
 }
 
 // otherShard is a group without a log: it never leads, and passes no barrier. It dials as the node's own group does.
 type otherShard struct {
 	lead.Group
 	source *lead.Source
+	// tenure names the leader and its term. It is nil while no leader responds.
+	tenure atomic.Pointer[string]
 }
 
 // View implements lead.Group.
@@ -65,7 +73,7 @@ func (l *Leaders) other(shard placement.Number) *otherShard {
 	if !known {
 		source := lead.NewSource(func(address string) bool { return l.silent(shard, address) })
 		source.Set(lead.View{Err: errAway(shard)})
-		s, _ = l.others.LoadOrStore(shard, &otherShard{l.own, source})
+		s, _ = l.others.LoadOrStore(shard, &otherShard{Group: l.own, source: source})
 	}
 	return s.(*otherShard)
 }
@@ -78,15 +86,16 @@ func (l *Leaders) silent(shard placement.Number, address string) bool {
 	return !slices.ContainsFunc(l.client.Replicas(shard), func(r call.Replica) bool { return r.Address == address && !r.Silent })
 }
 
-// serveLeads replies with one byte if this node leads the keyspaces. A body says that the caller thinks so.
+// serveLeads replies with its tenure if this node leads the keyspaces. A body says that the caller thinks so.
 func (l *Leaders) serveLeads(ctx context.Context, known call.Raw) (call.Raw, error) {
 	if v := l.own.View(); v.Here && len(known) > 0 {
 		sleep.OnFor(ctx, v.Changed, leadsHold)
 	}
-	if !l.own.View().Here {
+	v := l.own.View()
+	if !v.Here {
 		return nil, nil
 	}
-	return call.Raw{1}, nil
+	return fmt.Appendf(nil, "%d.%d", v.Term, l.watches.Load()), nil
 }
 
 // Run keeps the views of the other shards until ctx ends.
@@ -113,6 +122,7 @@ func (l *Leaders) follow(ctx context.Context, shard placement.Number) {
 		changed := l.directory.Changed()
 		newest := l.directory.Newest()
 		if shard != placement.First && (len(newest.Placed) == 0 || !slices.Contains(newest.Serving(), shard)) {
+			l.other(shard).tenure.Store(new(unfollowed))
 			source.Set(away)
 			sleep.On(ctx, changed)
 			continue
@@ -149,11 +159,39 @@ func (l *Leaders) findLeader(ctx context.Context, shard placement.Number, last s
 		reply, err := methodLeads.Ask(limited, l.client.To(r.Address), shard, known)
 		cancel()
 		if len(reply) > 0 {
+			l.other(shard).tenure.Store(new(r.Address + " " + string(reply)))
 			return r.Address, true
 		}
+		l.other(shard).tenure.Store(nil)
 		if err == nil && address == "" {
 			address = r.Address
 		}
 	}
 	return address, false
+}
+
+// FirstLed reports, in a further shard, whether a leader of the first shard has answered the last call.
+func (l *Leaders) FirstLed() bool { return l.other(placement.First).tenure.Load() != nil }
+
+// WatchTenures calls lost whenever another shard's leader may have lost what it had in memory: it has a successor, has
+// been silent for goneAfter, or its shard has ended. It returns when ctx ends, which counts as such a loss at the other shards.
+func (l *Leaders) WatchTenures(ctx context.Context, lost func()) {
+	defer l.watches.Add(1)
+	known, silence := map[any]string{}, map[any]time.Duration{}
+	for ok := true; ok; ok = sleep.For(ctx, leadsPause) {
+		for shard, s := range l.others.Range {
+			tenure := known[shard]
+			silence[shard] += leadsPause
+			if heard := s.(*otherShard).tenure.Load(); heard != nil {
+				tenure = *heard
+				silence[shard] = 0
+			} else if silence[shard] > goneAfter {
+				tenure = "gone"
+			}
+			if known[shard] != unfollowed && known[shard] != tenure {
+				lost()
+			}
+			known[shard] = tenure
+		}
+	}
 }

@@ -230,6 +230,9 @@ func (c *clusterPort) runTerm(ctx context.Context, t *Term, running *sync.WaitGr
 	}
 	running.Go(func() { c.followSlots(ctx, t) })
 	running.Go(func() { c.broadcast(ctx, t, running) })
+	running.Go(func() {
+		c.service.options.Member.Shards().Leaders.WatchTenures(ctx, func() { t.Server.Deliver(nil, true) })
+	})
 	if c.service.options.Member.InFirstShard() {
 		running.Go(func() { c.wantAllShards(ctx) })
 	}

@@ -232,3 +232,26 @@ func TestRedisSlotsStayUntilTheShardHasTheListener(t *testing.T) {
 		f.contains("the status", f.get(1, "/api/v1/status/keyspaces"), "only the 8192 of 16384 slots")
 	})
 }
+
+func TestSubscribersAreDisconnectedIfAnotherMasterMayHaveLostMessages(t *testing.T) {
+	withFleet(t, withRedisListeners(layout{shards: []int{1, 1}}, 2), func(f *fleet) {
+		f.share(false)
+		f.awaitRedisOn(2)
+		for _, returns := range []bool{true, false} {
+			publisher, subscriber := f.redisAt(2), f.redisAt(1)
+			f.contains("subscribe", subscriber.here("SUBSCRIBE", "news"), "subscribe")
+			time.Sleep(12 * time.Second)
+			f.contains("without a failure", subscriber.here("PING"), "pong")
+			f.cut(1, 2, true)
+			f.contains("publish", publisher.here("PUBLISH", "news", "lost"), ":0")
+			publisher.leave()
+			f.kill(2)
+			if returns {
+				f.start(2)
+			}
+			time.Sleep(14 * time.Second)
+			f.contains("the subscriber", subscriber.here("PING"), resptest.Closed)
+			subscriber.leave()
+		}
+	})
+}
