@@ -39,7 +39,7 @@ func (d *Directory) Listed() error {
 // KeysClosed returns why this node's shard does not know which keys it has, or nil.
 func (d *Directory) KeysClosed() error {
 	m := d.Logged()
-	if d.Shard() == placement.First && len(m.Serving()) == 1 {
+	if d.Shard() == placement.First && len(m.Serving()) == 1 && (!d.unsureOf(m) || !d.SeveralShards()) {
 		return nil
 	}
 	if err := d.Listed(); err != nil {

@@ -64,7 +64,7 @@ func (d *Directory) displaced() error {
 	if s := m.Shard(d.Shard()); s != nil && s.Restore != "" {
 		return fmt.Errorf("shard %d is being restored from the backup %s", s.Number, s.Restore)
 	}
-	if d.unsureOf(m) && len(m.Shards) > 1 { // With one shard left, others may have been formed since.
+	if d.unsureOf(m) && d.Grown() { // With one shard left, others may have been formed since.
 		return d.whyUnsure(m)
 	}
 	return nil

@@ -30,6 +30,7 @@
 // It hands each store that may hold the only copy of a write to cluster/aside.
 // maps.go learns the map. replace.go swaps a member for the successor that the map names.
 // restore.go has a founder begin with a store from a backup.
+// knock.go keeps a first shard from serving as if it had never grown.
 //
 // Above: server. Below: cluster/directory, cluster/log, cluster/wire, tsdb.
 // Concurrency: Enter, Take and Run are called one after the other, all else at any time.

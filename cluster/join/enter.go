@@ -78,6 +78,9 @@ func (n *Node) Enter(ctx context.Context) error {
 				sleep.For(ctx, locatePause)
 			}
 		case d.found:
+			if err := n.refuseEmptyFirst(ctx); err != nil {
+				return fmt.Errorf("enter the cluster: %w", err)
+			}
 			if err := n.found(d.charter); err != nil {
 				return err
 			}

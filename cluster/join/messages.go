@@ -72,6 +72,8 @@ type hello struct {
 	Revision uint64 `json:"revision,omitempty"`
 	// Floor is its Parts.LevelFloor.
 	Floor uint32 `json:"floor,omitempty"`
+	// Listens says that it starts in the first shard, and that no further shard has brought it the map.
+	Listens bool `json:"listens,omitempty"`
 	// Progress is how far it is on its way in.
 	Progress Progress `json:"progress,omitzero"`
 }

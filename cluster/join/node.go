@@ -204,6 +204,7 @@ func Open(o Options) (*Node, error) {
 	if err := os.RemoveAll(filepath.Join(o.Folder, copiesFolder)); err != nil {
 		return nil, fmt.Errorf("remove old copies: %w", err)
 	}
+	n.place.opened = o.Now()
 	n.client = newClient(o.Port)
 	n.server = n.newServer()
 	requests := plainListener{o.Port.Accept(Protocol)}

@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/cluster/aside"
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
@@ -50,6 +51,8 @@ type Parts struct {
 
 	// Directory gets the newer maps that other nodes have.
 	Directory *directory.Directory
+	// FirstLed reports whether a leader of the first shard responds. Only further shards ask.
+	FirstLed func() bool
 	// Charter returns what a new shard begins with, as of now. Only the first shard is asked.
 	Charter func(context.Context) (Charter, error)
 	// Damaged says what of the store is damaged or being repaired.
@@ -92,6 +95,9 @@ func (n *Node) Run(ctx context.Context, p Parts) error {
 	if p.Directory != nil {
 		all.Go(func() { n.pullMaps(ctx, p.Directory) })
 		all.Go(func() { n.probeUnheard(ctx) })
+	}
+	if p.FirstLed != nil && n.Shard() != placement.First {
+		all.Go(func() { n.knock(ctx, p.FirstLed) })
 	}
 	w := &watcher{node: n, parts: p, known: map[uint64]bool{}, began: n.o.Now(), led: n.o.Now(), marked: n.o.Now()}
 	for {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/placement"
 )
 
 // plainListener hides that connections are encrypted: the HTTP server would look for
@@ -46,6 +47,7 @@ func (n *Node) newServer() *http.Server {
 	mux.HandleFunc("POST "+pathCopy, n.serveCopy)
 	mux.HandleFunc("POST "+pathSuspect, n.serveSuspicion)
 	mux.HandleFunc("GET "+pathMap, func(w http.ResponseWriter, _ *http.Request) { reply(w, n.Map()) })
+	mux.HandleFunc("POST "+pathMap, n.serveKnock)
 	mux.HandleFunc("GET "+pathCharter, n.serveCharter)
 	mux.HandleFunc("GET "+pathSight, n.serveSight)
 	return &http.Server{
@@ -93,6 +95,7 @@ func (n *Node) hello() hello {
 		Member: i.Stage == stageMember || i.Stage == stageFounding, Data: n.store.data && i.Stage == stageNone,
 		Damage: fmt.Sprintf("%.500s", damage), Shard: further(n.place.shard), Spare: n.place.shard == noShard,
 	}
+	h.Listens = n.parts == nil && n.place.shard == placement.First && n.place.brought == nil
 	h.Progress = n.progress
 	h.Progress.Waiting = fmt.Sprintf("%.300s", h.Progress.Waiting)
 	if h.Member {

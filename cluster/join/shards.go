@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/varve-db/varve/cluster/aside"
 	"github.com/varve-db/varve/cluster/placement"
@@ -60,6 +61,9 @@ type place struct {
 	outsiders int            // how many of the named nodes are spares or of further shards
 	// entering has the nodes that this leader does not hear and that are on their way in, by name.
 	entering map[string]Progress
+	// opened is when the node began to answer, and brought the map that a further shard has sent since. See knock.go.
+	opened  time.Time
+	brought *placement.Map
 }
 
 // further returns a shard's number as files and messages have it. They leave out the first one.

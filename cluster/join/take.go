@@ -52,6 +52,9 @@ func (n *Node) take(store kv.Store, last func() (uint64, error)) error {
 	if row.Cluster != "" && row.Shard != i.Shard {
 		return fmt.Errorf("it is of shard %d, and this node of shard %d: move the store away", max(row.Shard, 1), n.Shard())
 	}
+	if err := n.refuseUngrown(store); err != nil {
+		return err
+	}
 	var b kv.Batch
 	switch i.Stage {
 	case stageFounding:

@@ -56,7 +56,8 @@ func (s *Shards) ReturnKeys(k Keys) { s.keys = k }
 // withholdAtStart closes a store that other shards may be ahead of.
 func (m *Member) withholdAtStart(d *directory.Directory) {
 	logged := d.Logged()
-	if s := logged.Shard(d.Shard()); s != nil && s.State != placement.Forming && len(logged.Serving()) > 1 && !d.Unsure() {
+	several := len(logged.Serving()) > 1 || len(d.Newest().Serving()) > 1
+	if s := logged.Shard(d.Shard()); s != nil && s.State != placement.Forming && several && !d.Unsure() {
 		d.Withhold(fmt.Errorf("this node of shard %d has yet to compare its store with the other shards", d.Shard()), m.hadLeader)
 	}
 }

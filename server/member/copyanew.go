@@ -15,7 +15,7 @@ func (m *Member) parts() join.Parts {
 	return join.Parts{
 		Store: m.store, Peers: book{m}, Groups: m.groups(),
 		Damaged: m.Damage().Err, Differs: m.Damage().Differs, Found: m.queueFindings, LevelFloor: m.LevelFloor,
-		Directory: m.shards.Directory, Charter: m.charter, Needed: m.needed, Current: m.current,
+		Directory: m.shards.Directory, Charter: m.charter, Needed: m.needed, Current: m.current, FirstLed: m.shards.Leaders.FirstLed,
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -141,14 +142,43 @@ func TestAnEmptiedShardIsNotFoundedAgain(t *testing.T) {
 	})
 }
 
-func TestAnEmptiedFirstShardStops(t *testing.T) {
-	withFleet(t, layout{shards: []int{1, 1}}, func(f *fleet) {
-		f.empty(1)
+func TestAFirstShardThatKnowsNoOtherShardNeverServes(t *testing.T) {
+	withFleet(t, layout{shards: []int{1}, spares: 1, zones: 2, apart: 35 * time.Millisecond}, func(f *fleet) {
+		f.stop(1)
+		older := map[string]string{"empty": f.t.TempDir(), "copied": f.t.TempDir(), "reset": f.t.TempDir()}
+		f.must(os.CopyFS(older["copied"], os.DirFS(f.nodes[1].folder)))
+		f.must(os.CopyFS(older["reset"], os.DirFS(f.nodes[1].folder)))
 		f.start(1)
-		if err := f.failure(1); !errors.Is(err, directory.ErrForeign) {
-			f.t.Errorf("it ended with: %v", err)
+		f.awaitReady(1)
+		f.form(2, 2)
+		newest := f.nodes[1].folder
+		for _, kind := range []string{"empty", "reset", "copied"} {
+			f.stop(1)
+			f.nodes[1].folder = older[kind]
+			if kind == "reset" {
+				f.must(f.reset(1, false))
+			}
+			f.start(1)
+			for until := time.Now().Add(5 * time.Second); time.Now().Before(until); time.Sleep(50 * time.Millisecond) {
+				codes := []int{
+					f.ask(1, http.MethodPut, "/kv/v1/default/k", "v").code / 100,
+					f.ask(1, http.MethodPost, "/api/v1/import/prometheus", "m 1").code / 100,
+					f.get(1, instant("m", time.Now())).code / 100,
+				}
+				if slices.Contains(codes, 2) {
+					f.t.Fatalf("the %s folder serves: %v", kind, codes)
+				}
+			}
+			if kind == "copied" {
+				f.contains(kind, f.get(1, "/-/ready"), "older than the map")
+			} else if err := f.failure(1); !errors.Is(err, directory.ErrForeign) {
+				f.t.Errorf("the %s folder ended with: %v", kind, err)
+			}
 		}
-		f.awaitReady(2)
+		f.stop(1)
+		f.nodes[1].folder = newest
+		f.start(1)
+		f.awaitReady(1, 2)
 	})
 }
 
