@@ -41,6 +41,7 @@ type alertStore struct {
 	journal *journal
 	metrics *metrics
 	removed func(model.Fingerprints)
+	lose    func(kind delivery.Loss, count int, example string)
 	held    *memory.Account // by all tenants
 	shared  int64           // the memory that requests share
 	deputy  bool            // see Options
@@ -113,6 +114,7 @@ func (s *alertStore) Put(_ context.Context, alerts ...*alert.Alert) error {
 		return nil
 	}
 	s.metrics.refused.Add(float64(refused))
+	s.lose(delivery.Refused, refused, last.Error())
 	return fmt.Errorf("%d of %d alerts refused, such as %w", refused, len(alerts), last)
 }
 
@@ -251,6 +253,12 @@ func (s *alertStore) expire(t time.Time) {
 }
 
 func (s *alertStore) removeLocked(held *heldAlert) {
+	for _, f := range held.failures {
+		if f.news {
+			s.metrics.missed.Inc()
+			s.lose(delivery.Missed, 1, fmt.Sprintf("%.100q for %s of the receiver %s", held.Name(), f.at.name, f.at.receiver))
+		}
+	}
 	delete(s.alerts, held.Fingerprint())
 	s.bytes -= held.bytes
 	s.held.Give(int64(held.bytes + alertOverhead))

@@ -31,19 +31,28 @@ type integrationID struct{ receiver, name string }
 type failure struct {
 	at integrationID
 	delivery.State
+	// news says that the attempt was no repetition for the alert.
+	news bool
 }
 
-// recordAttempt notes the outcome of a notification. An empty reason is a delivery.
-func (s *alertStore) recordAttempt(at integrationID, interval time.Duration, reason string, alerts []*alert.Alert) {
+// recordAttempt notes the outcome of a notification. An empty reason is a delivery. Told has the sorted
+// hashes of the alerts that the receiver knows to fire.
+func (s *alertStore) recordAttempt(at integrationID, interval time.Duration, reason string, alerts []*alert.Alert, told []uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	failed := &failure{at, s.attempts[at]}
+	failed := &failure{at, s.attempts[at], true}
 	failed.Record(reason, interval)
 	s.attempts[at] = failed.State
+	repeated := &failure{at, failed.State, false}
 	for _, a := range alerts {
 		if held := s.alerts[a.Fingerprint()]; held != nil {
 			held.failures = slices.DeleteFunc(held.failures, func(f *failure) bool { return f.at == at })
-			if reason != "" {
+			if reason == "" {
+				continue
+			}
+			if _, known := slices.BinarySearch(told, logHash(a)); known && !a.Resolved() {
+				held.failures = append(held.failures, repeated)
+			} else {
 				held.failures = append(held.failures, failed)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -57,6 +58,8 @@ type Shards struct {
 	Deputy func() placement.Number
 	// Role reports whether this node may become the deputy, and whether it is the deputy.
 	Role func() (standsBy, acts bool)
+	// Succeeds reports whether another node may have been the deputy since the copy. It may be nil.
+	Succeeds func() bool
 }
 
 // Deputy is the embedded Alertmanager on a node of a further shard. It mostly rests.
@@ -91,6 +94,7 @@ func NewDeputy(c *Config, shards Shards, to call.Registry, o Options) *Deputy {
 	o.Group = deputyGroup{lead.Alone, d.terms}
 	o.TenantName = d.name
 	o.deputy = true
+	o.lacks = d.lacks
 	d.service = New(d.rows, c, o)
 	methodPost.Serve(to, func(_ context.Context, p posted) (call.None, error) {
 		if !d.Acts() {
@@ -259,19 +263,34 @@ func (d *Deputy) Findings() []health.Finding {
 	if !d.Acts() {
 		return nil
 	}
+	text := d.lacks()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	text := "It has the silences of " + d.copied.UTC().Format(time.RFC3339) + "."
-	if d.copied.IsZero() {
-		text = "It has no copy of the silences, so it also notifies of silenced alerts."
-	} else if d.leftOut > 0 {
-		text += fmt.Sprintf(" Its copy lacks %d silences, alerts or log entries beyond %d MiB.", d.leftOut, stateBytesMax>>20)
+	if !d.copied.IsZero() {
+		text = strings.TrimSpace("It has the silences of " + d.copied.UTC().Format(time.RFC3339) + ". " + text)
 	}
 	return []health.Finding{{
 		Part: "notifications", Kind: "deputy", Severity: health.Warning, Figure: "By the deputy", Link: "#/cluster",
 		Text:   d.shards.Node + " notifies in place of shard 1. " + text,
 		Advice: "Bring shard 1 back to change silences. Until then, do not restart " + d.shards.Node + ".",
 	}}
+}
+
+// lacks says in whole sentences what the deputy does not know, or returns nothing.
+func (d *Deputy) lacks() string {
+	succeeds := d.shards.Succeeds != nil && d.shards.Succeeds()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var all []string
+	if d.copied.IsZero() {
+		all = append(all, "The deputy has no copy of the silences, so it also notifies of silenced alerts.")
+	} else if d.leftOut > 0 {
+		all = append(all, fmt.Sprintf("The deputy lacks %d silences, alerts or log entries beyond %d MiB.", d.leftOut, stateBytesMax>>20))
+	}
+	if succeeds || d.copied.IsZero() {
+		all = append(all, "The deputy does not know what an earlier deputy has notified, so those alerts may get no resolution.")
+	}
+	return strings.Join(all, " ")
 }
 
 // deputyRows also remembers the alerts whose resolution was delivered, up to stateBytesMax. The first shard may

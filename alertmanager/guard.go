@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/prometheus/alertmanager/alert"
@@ -56,7 +57,12 @@ func (g guard) Notify(ctx context.Context, alerts ...*alert.Alert) notify.Notify
 // attempt calls the receiver, and records the outcome unless a reload or a stop cuts the call off.
 func (g guard) attempt(ctx context.Context, alerts []*alert.Alert) notify.NotifyVerdict {
 	record := func(reason string) {
-		g.tenant.alerts.recordAttempt(integrationID{g.name.GroupName, g.receiver.String()}, g.pause, reason, alerts)
+		var told []uint64
+		group, _ := notify.GroupKey(ctx)
+		if last, err := g.tenant.notified.Query(nflog.QGroupKey(group), nflog.QReceiver(g.name)); err == nil && reason != "" {
+			told = slices.Sorted(slices.Values(last[0].FiringAlerts))
+		}
+		g.tenant.alerts.recordAttempt(integrationID{g.name.GroupName, g.receiver.String()}, g.pause, reason, alerts, told)
 	}
 	ended := make(chan notify.NotifyVerdict)
 	go func() { ended <- g.receiver.Notify(ctx, alerts...) }()

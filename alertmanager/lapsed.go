@@ -14,6 +14,9 @@ import (
 // unconfirmedAnnotation marks an alert that the deputy notifies by its last known state.
 const unconfirmedAnnotation = "varve_unconfirmed"
 
+// deputyAnnotation says in each notification what the deputy does not know.
+const deputyAnnotation = "varve_deputy"
+
 // reprieve is the extra lifetime that a stored alert gets at a start. Once its own lifetime is over
 // the alert has lapsed: until its sender speaks, nobody knows whether it fires.
 type reprieve struct {
@@ -89,6 +92,20 @@ func (s *alertStore) markUnconfirmed(alerts []*alert.Alert) []*alert.Alert {
 		alerts[i] = &marked
 	}
 	return alerts
+}
+
+// markLacks annotates all alerts of a flush if the deputy lacks state. The stored alerts stay as they are.
+func markLacks(alerts []*alert.Alert, lacks func() string) []*alert.Alert {
+	if lacks == nil || lacks() == "" {
+		return alerts
+	}
+	note := model.LabelSet{deputyAnnotation: model.LabelValue("Shard 1 is away. " + lacks())}
+	marked := make([]*alert.Alert, len(alerts))
+	for i, a := range alerts {
+		marked[i] = new(*a)
+		marked[i].Annotations = a.Annotations.Merge(note)
+	}
+	return marked
 }
 
 func anyFiring(alerts []*alert.Alert) bool {

@@ -8,8 +8,8 @@ import (
 )
 
 type metrics struct {
-	active, unsaved        prometheus.Gauge
-	writeFailures, refused prometheus.Counter
+	active, unsaved                prometheus.Gauge
+	writeFailures, refused, missed prometheus.Counter
 	// stages owns the library's metrics of notifications. They are hundreds of series, so
 	// all tenants share them.
 	stages *notify.PipelineBuilder
@@ -29,9 +29,12 @@ func newMetrics(r prometheus.Registerer, tenants tenantCollector) *metrics {
 		refused: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "varve_alertmanager_refused_alerts_total", Help: "Alerts refused as invalid or above a limit.",
 		}),
+		missed: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "varve_alertmanager_missed_notifications_total", Help: "Alerts that ended before a failing integration got them or their end.",
+		}),
 		stages: notify.NewPipelineBuilder(r, featurecontrol.NoopFlags{}, eventrecorder.NopRecorder()),
 	}
-	r.MustRegister(m.active, m.unsaved, m.writeFailures, m.refused, tenants)
+	r.MustRegister(m.active, m.unsaved, m.writeFailures, m.refused, m.missed, tenants)
 	return m
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/notify/delivery"
 	"github.com/varve-db/varve/series"
 )
 
@@ -38,6 +39,9 @@ type Options struct {
 	// Confirm is called before each attempt to notify. After an error the attempt waits.
 	Confirm func(ctx context.Context) error
 
+	// Losses gets what is not notified. It may be nil.
+	Losses *delivery.Losses
+
 	// HTTP changes the clients of receivers, for example how they dial.
 	HTTP       []commonconfig.HTTPClientOption
 	Log        *slog.Logger
@@ -45,6 +49,8 @@ type Options struct {
 
 	// deputy says that the ends of firing alerts include heldFor.
 	deputy bool
+	// lacks is Deputy.lacks, or nil.
+	lacks func() string
 }
 
 func (o Options) withDefaults() Options {

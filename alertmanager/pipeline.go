@@ -37,6 +37,7 @@ type pipeline struct {
 	inhibitor  *inhibit.Inhibitor
 	dispatcher *dispatch.Dispatcher
 	stages     notify.Stage
+	lacks      func() string  // see Options
 	running    sync.WaitGroup // inhibitor, dispatcher and flushes
 
 	mu      sync.Mutex
@@ -44,7 +45,7 @@ type pipeline struct {
 }
 
 func startPipeline(t *tenantState, r *routing) *pipeline {
-	p := &pipeline{routing: r, alerts: t.alerts, route: dispatch.NewRoute(r.file.Route, nil)}
+	p := &pipeline{routing: r, alerts: t.alerts, route: dispatch.NewRoute(r.file.Route, nil), lacks: t.session.options.lacks}
 	// Receivers such as PagerDuty merge incidents by the group's key, so it names the tenant.
 	p.route.Walk(func(route *dispatch.Route) {
 		for name := range t.alerts.labels {
@@ -91,7 +92,7 @@ func (p *pipeline) Exec(ctx context.Context, log *slog.Logger, alerts ...*alert.
 	}
 	receiver, _ := notify.ReceiverName(ctx)
 	group, _ := notify.GroupKey(ctx)
-	ctx, sent, err := p.stages.Exec(ctx, log, p.alerts.markUnconfirmed(alerts)...)
+	ctx, sent, err := p.stages.Exec(ctx, log, markLacks(p.alerts.markUnconfirmed(alerts), p.lacks)...)
 	if err == nil && len(resolved) > 0 {
 		p.alerts.journal.trySync()
 		for _, a := range resolved {

@@ -125,7 +125,12 @@ func unmarshalDelimited(value []byte, into proto.Message) error {
 
 // scanRows visits the rows of known kinds. It logs damaged rows and goes on behind them.
 // A row's value is valid during its visit.
-func scanRows(store kv.Reader, log *slog.Logger, visit func(row) error) (err error) {
+func scanRows(store kv.Reader, log *slog.Logger, visit func(row) error) error {
+	return scanRowsAndDamage(store, log, visit, func() {})
+}
+
+// scanRowsAndDamage also calls damaged for each row or block that it leaves out.
+func scanRowsAndDamage(store kv.Reader, log *slog.Logger, visit func(row) error, damaged func()) (err error) {
 	from := []byte{keyspace.Alertmanager}
 	rows, err := store.Scan(from, keyspace.PrefixEnd(from))
 	if err != nil {
@@ -136,6 +141,7 @@ func scanRows(store kv.Reader, log *slog.Logger, visit func(row) error) (err err
 		for more := rows.SeekGE(from); more; more = rows.Next() {
 			r, err := decodeRow(rows.Key(), rows.Value())
 			if err != nil {
+				damaged()
 				log.Error("damaged row of the Alertmanager left out", "key", fmt.Sprintf("%x", rows.Key()), "err", err)
 			} else if r.key != nil {
 				if err := visit(r); err != nil {
@@ -146,6 +152,7 @@ func scanRows(store kv.Reader, log *slog.Logger, visit func(row) error) (err err
 		if !errors.Is(rows.Err(), kv.ErrCorrupt) {
 			return rows.Err()
 		}
+		damaged()
 		log.Error("damaged rows of the Alertmanager left out", "err", rows.Err())
 		next := kv.BehindDamage(rows.Err())
 		if bytes.Compare(next, from) <= 0 {

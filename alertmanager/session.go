@@ -8,7 +8,9 @@ import (
 
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/notify/delivery"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tenant"
 )
 
 // session is the state of all tenants during one term of leadership. A node that is alone
@@ -37,16 +39,18 @@ func openSession(store kv.Store, term uint64, r *routing, o Options, m *metrics)
 	if _, err := s.tenant(series.DefaultTenant); err != nil {
 		return nil, err
 	}
-	err := scanRows(store, o.Log, func(stored row) error {
+	damaged := func() { o.Losses.Note(tenant.Default, delivery.Damaged, 1, "the log has its key") }
+	err := scanRowsAndDamage(store, o.Log, func(stored row) error {
 		t, err := s.tenant(stored.tenant)
 		if err != nil {
 			return err
 		}
 		if err := t.restore(stored); err != nil {
+			damaged()
 			t.log.Error("damaged row of the Alertmanager left out", "key", fmt.Sprintf("%x", stored.key), "err", err)
 		}
 		return nil
-	})
+	}, damaged)
 	if err != nil {
 		s.held.Close()
 		return nil, fmt.Errorf("read the state of the Alertmanager: %w", err)

@@ -63,6 +63,12 @@ func newTenantState(s *session, id series.TenantID) (t *tenantState, err error) 
 		tenant: id, limit: o.AlertsMax, journal: s.journal, metrics: s.metrics, removed: t.silencer.PostGC, deputy: o.deputy,
 		alerts: map[model.Fingerprint]*heldAlert{}, held: s.held, shared: o.Memory.Limit(), attempts: map[integrationID]delivery.State{},
 	}
+	t.alerts.lose = func(kind delivery.Loss, count int, example string) {
+		if kind == delivery.Missed {
+			t.log.Warn("notification given up, as its alert has ended while the receiver failed", "alert", example)
+		}
+		o.Losses.Note(t.name, kind, count, example)
+	}
 	if id != series.DefaultTenant {
 		t.alerts.labels = model.LabelSet{o.TenantLabel: model.LabelValue(t.name)}
 	}

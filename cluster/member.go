@@ -83,6 +83,8 @@ type Hints struct {
 	Deputy      bool `json:"deputy,omitempty"`
 	// OwesGaps says that rules have recorded without the first shard, which may lack their gaps.
 	OwesGaps bool `json:"owesGaps,omitempty"`
+	// RulesStopped says that it cannot run its rule groups until the first shard returns.
+	RulesStopped bool `json:"rulesStopped,omitempty"`
 }
 
 // Figures are what a member reports each second.

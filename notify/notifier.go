@@ -19,6 +19,8 @@ import (
 	"github.com/prometheus/prometheus/notifier"
 
 	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/notify/delivery"
+	"github.com/varve-db/varve/tenant"
 )
 
 const (
@@ -39,6 +41,9 @@ type Options struct {
 	Confirm func(ctx context.Context) error
 	// DiscoveryMetrics returns metrics that are shared with another user of Registerer.
 	DiscoveryMetrics func() (*discovery.SDMetrics, error)
+
+	// Losses gets what is not sent. It may be nil.
+	Losses *delivery.Losses
 
 	// Client replaces the clients that the configuration describes. It is for tests.
 	Client *http.Client
@@ -211,6 +216,7 @@ func (n *Notifier) Send(alerts []*notifier.Alert) {
 	if over := len(n.waiting) - QueueMax; over > 0 {
 		n.waiting = slices.Delete(n.waiting, 0, over)
 		n.dropped.Add(float64(over))
+		n.options.Losses.Note(tenant.Default, delivery.Dropped, over, "too many alerts waited for an external Alertmanager")
 	}
 	n.mu.Unlock()
 	sleep.Wake(n.wake)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"reflect"
 	"slices"
@@ -40,6 +41,7 @@ type session struct {
 	finding  sync.WaitGroup
 
 	accepted, failed atomic.Int64 // when the last such request ended, in Unix nanoseconds
+	outage           atomic.Int64 // when the first request failed after the last accepted one, or 0
 	attempts         attempts
 }
 
@@ -75,11 +77,12 @@ func startSession(o Options) (*session, error) {
 				reason = delivery.StatusReason(response.StatusCode)
 			}
 			s.attempts.record(request.URL.String(), reason)
+			s.noteOutage(reason == "", o.Losses)
 			outcome.Store(time.Now().UnixNano())
 			return response, err
 		},
 	}
-	s.sender = notifier.NewManager(options, model.UTF8Validation, o.Log)
+	s.sender = notifier.NewManager(options, model.UTF8Validation, slog.New(dropWatcher{o.Log.Handler(), o.Losses}))
 	s.finding.Go(func() { _ = s.found.Run() }) // its error is that its context ended
 	targets := make(chan map[string][]*targetgroup.Group)
 	s.sending.Go(func() { s.sender.Run(targets) })

@@ -40,7 +40,7 @@ func (a *alerting) openEmbedded(b *base, group lead.Group) {
 		ExternalURL: a.node.externalURL().JoinPath(alertmanagerPath),
 		Retention:   c.Retention, AlertsMax: c.AlertsMax, SilencesMax: c.SilencesMax, Memory: b.memory.Use("alertmanager"),
 		TenantLabel: notify.TenantLabel, TenantName: a.tenantName, Group: group, Confirm: b.confirm,
-		HTTP: a.node.options.clientOptions(), Log: a.node.log, Registerer: a.node.registry,
+		HTTP: a.node.options.clientOptions(), Log: a.node.log, Registerer: a.node.registry, Losses: &a.losses,
 	}
 	switch m := b.common; {
 	case m == nil:
@@ -51,6 +51,7 @@ func (a *alerting) openEmbedded(b *base, group lead.Group) {
 		a.embedded.ServeDeputy(m.Shards().Server, m.Shards().Closed, a.adoptTenant)
 	default:
 		shards := alertmanager.Shards{Node: m.Name(), Leader: m.calls().Leader, Deputy: m.watch.DeputyShard, Role: m.watch.Role}
+		shards.Succeeds = m.watch.Succeeds
 		a.deputy = alertmanager.NewDeputy(c.Loaded, shards, m.Shards().Server, o)
 	}
 }

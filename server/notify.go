@@ -31,6 +31,7 @@ type alerting struct {
 	known   *tenant.Registry
 	outside *notify.Notifier
 	omitted omissions
+	losses  delivery.Losses
 
 	embedded *alertmanager.Service // nil: it is off, or runs in the first shard
 	deputy   *alertmanager.Deputy  // nil: it is off, or this node is of the first shard
@@ -45,7 +46,7 @@ func newAlerting(b *base, group lead.Group, scraper *scrape.Scraper) *alerting {
 	a.omitted.failures = scraper.Failures
 	a.outside = notify.New(jobs.Alerting(), notify.Options{
 		ExternalLabels: jobs.ExternalLabels(), DiscoveryMetrics: scraper.DiscoveryMetrics,
-		Confirm: b.confirm, Client: n.options.notifierClient(), Log: n.log, Registerer: n.registry,
+		Confirm: b.confirm, Client: n.options.notifierClient(), Log: n.log, Registerer: n.registry, Losses: &a.losses,
 	})
 	a.openEmbedded(b, group)
 	a.unheard.Store(b.config.AlertsUnheard())
@@ -56,7 +57,7 @@ func newAlerting(b *base, group lead.Group, scraper *scrape.Scraper) *alerting {
 func (a *alerting) part(b *base, group lead.Group, ruler *ruling) part {
 	board := &delivery.Board{
 		External: a.outside.Deliveries, Alerting: ruler.Healthy, Unheard: a.unheard.Load,
-		Group: group, Calls: b.common.calls(),
+		Group: group, Calls: b.common.calls(), Losses: &a.losses,
 	}
 	if b.common != nil {
 		board.Serve(b.common.Shards().Server)

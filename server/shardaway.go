@@ -38,6 +38,7 @@ func (b *base) watchPart(ruler *ruling, alerts *alerting) part {
 	c.Shards().AddHints(func(h *cluster.Hints) {
 		h.MissesFirst = c.watch.MissesFirst()
 		h.Deputy = alerts.deputy.Owes()
+		h.RulesStopped = c.watch.RulesStopped()
 		h.OwesGaps = b.gaps.Owes()
 	})
 	recorded := func(shard placement.Number, since time.Time) []gap.Gap {
@@ -45,7 +46,7 @@ func (b *base) watchPart(ruler *ruling, alerts *alerting) part {
 		return gaps.OfEvaluator(int(shard), names, since.Add(-offset), b.node.options.Now())
 	}
 	duties := away.Duties{
-		Alert: alerts.sendBuiltIn,
+		Alert: alerts.sendBuiltIn, Evaluates: ruler.Evaluates,
 		Alone: func(since time.Time) {
 			b.gaps.Assume(b.regions.samples.Undelivered(since))
 			if err := b.gaps.Pledge(recorded(c.Shards().Shard(), since)); err != nil {

@@ -18,7 +18,7 @@ const (
 	validFor    = 4 * time.Minute
 )
 
-// Alert is VarveShardWithoutMajority for one shard. It belongs to the default tenant.
+// Alert is VarveShardWithoutMajority or VarveRuleGroupsStopped for one shard. It belongs to the default tenant.
 type Alert = *notifier.Alert
 
 // AddRunbook gives an alert the runbook_url of its rule. base is the node's external URL.
@@ -31,7 +31,13 @@ const runbook = "/#/manual?page=operating/SHARD-FAILURES&section=bring-a-shard-b
 // alarms are the alerts that this node sends. Only Run uses them.
 type alarms struct {
 	send   func(Alert)
-	firing map[placement.Number]*alarm
+	firing map[subject]*alarm
+}
+
+// subject is what an alert is about: a shard's majority, or its rule groups.
+type subject struct {
+	shard placement.Number
+	rules bool
 }
 
 type alarm struct{ fired, sent time.Time }
@@ -61,34 +67,43 @@ func (w *Watch) sound(a *alarms) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.deputy = deputy
+	// The verdict can lapse during an election, so only a leader of the first shard ends the absence.
+	w.succeeds = !w.since.IsZero() && !deputy || w.succeeds && (deputy || !w.ledLocked(placement.First))
 }
 
 // absences returns how long each serving shard has lacked a leader, and whether this node sends the alerts.
-func (w *Watch) absences(deputy bool) (absent map[placement.Number]time.Duration, sends bool) {
+// Rule groups that have stopped count from the start of the first shard's absence.
+func (w *Watch) absences(deputy bool) (absent map[subject]time.Duration, sends bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.o.Now()
-	absent = make(map[placement.Number]time.Duration, len(w.shards))
+	absent = make(map[subject]time.Duration, len(w.shards))
 	for n, s := range w.shards {
 		switch {
 		case n == placement.First && !w.missed.IsZero(): // A restored one has a leader before it serves.
-			absent[n] = now.Sub(w.missed)
+			absent[subject{shard: n}] = now.Sub(w.missed)
 		case w.ledLocked(n), now.Sub(s.called) < heardFor, n == placement.First && w.o.Group.View().Here:
-			absent[n] = 0
+			absent[subject{shard: n}] = 0
 		default:
-			absent[n] = now.Sub(s.led)
+			absent[subject{shard: n}] = now.Sub(s.led)
+		}
+		if !w.since.IsZero() && w.owns(n) && (n == placement.First || s.stopped || !w.ledLocked(n)) {
+			absent[subject{n, true}] = now.Sub(w.since)
 		}
 	}
 	return absent, deputy || !w.serving.IsZero()
 }
 
-func newAlert(shard placement.Number, fired, ends time.Time) Alert {
+func newAlert(about subject, fired, ends time.Time) Alert {
+	name, summary := "VarveShardWithoutMajority", "A shard has no majority, and queries that need its samples fail"
+	action := "Start its nodes, or repair the network; `varve cluster status` names them."
+	if about.rules {
+		name, summary = "VarveRuleGroupsStopped", "The rule groups of a shard neither alert nor record until shard 1 returns"
+		action = "Start the nodes of shard 1, or repair the network; `varve cluster status` names them."
+	}
 	return &notifier.Alert{
-		Labels: labels.FromStrings(
-			labels.AlertName, "VarveShardWithoutMajority", "severity", "critical", "shard", strconv.Itoa(int(shard))),
-		Annotations: labels.FromStrings(
-			"summary", "A shard has no majority, and queries that need its samples fail",
-			"action", "Start its nodes, or repair the network; `varve cluster status` names them."),
-		StartsAt: fired, EndsAt: ends,
+		Labels:      labels.FromStrings(labels.AlertName, name, "severity", "critical", "shard", strconv.Itoa(int(about.shard))),
+		Annotations: labels.FromStrings("summary", summary, "action", action),
+		StartsAt:    fired, EndsAt: ends,
 	}
 }

@@ -7,6 +7,7 @@
 //     than half of the further shards say so. So a shard that is cut off does not go on alone.
 //  3. Meanwhile the deputy notifies. It is the leader of the lowest further shard that owns slots.
 //  4. The first shard's leader, or the deputy, sends an alert for each shard that has lacked a leader for a minute.
+//     The deputy also sends an alert for each shard whose rule groups have stopped.
 //
 // None of this changes who owns a slot. A wrong verdict costs a second notification, or a warning.
 //

@@ -96,6 +96,7 @@ func (w *Watch) agree(ctx context.Context, duties Duties, began time.Time) time.
 	if agreed {
 		duties.Alone(began)
 	}
+	w.stopped.Store(agreed && leads && duties.Evaluates != nil && !duties.Evaluates())
 	w.declare(agreed, leads, began)
 	if back {
 		duties.Back(began, w.takeGone(leads))
@@ -171,4 +172,14 @@ func (w *Watch) Role() (standsBy, acts bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.upgraded && w.DeputyShard() == w.o.Directory.Shard(), w.deputy
+}
+
+// RulesStopped is a bit in the heartbeats of this node: it was elected while the first shard is away, and has no lease.
+func (w *Watch) RulesStopped() bool { return w.stopped.Load() }
+
+// Succeeds reports whether another node may have been the deputy in the present absence.
+func (w *Watch) Succeeds() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.succeeds
 }

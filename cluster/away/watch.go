@@ -36,8 +36,9 @@ type Options struct {
 
 // Watch is one node's knowledge of the absent shards.
 type Watch struct {
-	o    Options
-	owed atomic.Bool // see GapsOwed
+	o       Options
+	owed    atomic.Bool // see GapsOwed
+	stopped atomic.Bool // see RulesStopped
 
 	mu     sync.Mutex
 	shards map[placement.Number]*shard // the serving ones
@@ -52,15 +53,18 @@ type Watch struct {
 	// serving is since when this node leads a first shard that serves, or zero.
 	serving time.Time
 	deputy  bool
-	leftOut []placement.Number
-	changed chan struct{} // is closed when Working may have changed
+	// succeeds says that this node has seen the present absence without being the deputy.
+	succeeds bool
+	leftOut  []placement.Number
+	changed  chan struct{} // is closed when Working may have changed
 }
 
 // shard is what a node has heard of one shard. The times begin when the node learns of the shard.
 type shard struct {
-	led    time.Time // the last heartbeat of its leader
-	misses bool      // by that heartbeat
-	owes   bool      // gaps, by that heartbeat
+	led     time.Time // the last heartbeat of its leader
+	misses  bool      // by that heartbeat
+	owes    bool      // gaps, by that heartbeat
+	stopped bool      // its rule groups, by that heartbeat
 	// called is its last call to this node. Until this node leads the first shard, it is led.
 	called time.Time
 	// met says that this node has had a call or a heartbeat of its leader.
@@ -76,6 +80,8 @@ type Duties struct {
 	// Back is called once the first shard answers again. Gone are the shards that went on without it, and have no
 	// leader now. Only one leader is told of them.
 	Back func(since time.Time, gone []placement.Number)
+	// Evaluates reports whether this node runs its rule groups. It may be nil.
+	Evaluates func() bool
 	// Alert must not block.
 	Alert func(Alert)
 }
@@ -88,7 +94,7 @@ func New(o Options) *Watch {
 // Run watches until ctx ends. It rests while the cluster has one shard.
 func (w *Watch) Run(ctx context.Context, duties Duties) error {
 	d := w.o.Directory
-	alarms := alarms{send: duties.Alert, firing: map[placement.Number]*alarm{}}
+	alarms := alarms{send: duties.Alert, firing: map[subject]*alarm{}}
 	var began time.Time // of the absence that Duties.Back has yet to end
 	for ctx.Err() == nil {
 		changed := d.Changed()
@@ -138,6 +144,7 @@ func (w *Watch) listen() {
 			s.met = true
 			s.misses = h.Hints.MissesFirst
 			s.owes = h.Hints.OwesGaps
+			s.stopped = h.Hints.RulesStopped
 		}
 	}
 	if !w.since.IsZero() {

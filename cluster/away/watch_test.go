@@ -196,7 +196,7 @@ func TestTheAlertHasTheTextsOfItsRule(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := newAlert(2, time.Time{}, time.Time{})
+	a := newAlert(subject{shard: 2}, time.Time{}, time.Time{})
 	AddRunbook(a, "{{ $externalURL }}")
 	_, rule, _ := strings.Cut(string(text), "- alert: "+a.Name())
 	rule, _, _ = strings.Cut(strings.ReplaceAll(rule, "'", ""), "- alert: ")

@@ -47,6 +47,7 @@ type Board struct {
 	Alerting func() map[string][]uint64
 	// Unheard reports whether rule files have alerting rules, evaluated or not, and no Alertmanager.
 	Unheard func() bool
+	Losses  *Losses
 	Group   lead.Group
 	Calls   *call.Client // nil on a single node
 }

@@ -21,10 +21,10 @@ const (
 	externalWarningMax = time.Hour
 )
 
-// Findings judges the part notifications. Only a leader notifies, so other nodes have no findings.
+// Findings judges the part notifications. Only a leader notifies, so other nodes have only their losses.
 func (b *Board) Findings(context.Context) []health.Finding {
 	if b.Group.View().OwnTerm() == 0 {
-		return nil
+		return b.Losses.Findings()
 	}
 	var all []health.Finding
 	if b.Embedded != nil {
@@ -53,7 +53,7 @@ func (b *Board) Findings(context.Context) []health.Finding {
 		all[i].Part = "notifications"
 		all[i].Link = "#/alerts"
 	}
-	return all
+	return append(all, b.Losses.Findings()...)
 }
 
 func ofTenant(name string) string {

@@ -27,6 +27,7 @@ type onCall struct {
 	twice bool
 
 	mu       sync.Mutex
+	lacks    string                    // what deputies have said of themselves
 	notified map[string]string         // the states that the receiver has heard, by alert
 	outside  map[string]map[string]int // the senders since the last look, by alert
 }
@@ -79,8 +80,8 @@ func (c *onCall) addGroup(i int, headers ...string) {
 func (c *onCall) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	var hook struct {
 		Alerts []struct {
-			Status string
-			Labels map[string]string
+			Status              string
+			Labels, Annotations map[string]string
 		}
 	}
 	var into any = &hook
@@ -97,6 +98,7 @@ func (c *onCall) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 		l := a.Labels
 		name := l["varve_tenant"] + l["alertname"] + l["shard"] + l["case"] + l["g"]
 		if a.Status != "" {
+			c.lacks += a.Annotations["varve_deputy"]
 			c.notified[name] = strings.TrimSpace(c.notified[name] + " " + a.Status)
 			continue
 		}
@@ -302,6 +304,33 @@ func TestAShardRestartsWhileShard1IsAway(t *testing.T) {
 	}
 	restartWithoutShard1(t, 1, 1, 1, 1) // The next deputy has no copy.
 	restartWithoutShard1(t, 1, 3, 1, 1)
+}
+
+func TestNotificationsSayWhatANewDeputyLacks(t *testing.T) {
+	for nodes, want := range map[int]string{1: "no copy of the silences", 3: "away. The deputy does not know what an earlier deputy"} {
+		withOnCall(t, []int{1, nodes, 1}, func(c *onCall) {
+			lacks := func() string {
+				c.mu.Lock()
+				defer c.mu.Unlock()
+				return c.lacks
+			}
+			time.Sleep(3 * time.Second)
+			c.kill(1)
+			time.Sleep(30 * time.Second)
+			if lacks() != "" {
+				c.t.Errorf("the first deputy says %s", lacks())
+			}
+			c.restart(c.leader(2))
+			time.Sleep(70 * time.Second)
+			c.contains("the notifications", lacks(), want)
+			c.contains("the status", c.findings(2), "may get no resolution")
+			c.want("VarveRuleGroupsStopped2", "firing")
+			c.start(1)
+			time.Sleep(20 * time.Second)
+			c.want("VarveRuleGroupsStopped2", "firing resolved")
+			c.want("VarveRuleGroupsStopped3", "")
+		})
+	}
 }
 
 func restartWithoutShard1(t *testing.T, shards ...int) {
