@@ -84,7 +84,7 @@ func (l Losses) Findings(context.Context) []health.Finding {
 	for name, at := range l.mover().Losses() {
 		text := lossName(name) + " since " + at.Format(time.RFC3339)
 		if name == keymove.FirstShard {
-			text += ": any keyspace or database on shard 1"
+			text += ": any keyspace or database on shard 1, and the policy of any keyspace"
 		}
 		f.Details = append(f.Details, health.Detail{Text: text})
 		if f.Since.IsZero() || at.Before(f.Since) {
