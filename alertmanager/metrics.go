@@ -30,7 +30,8 @@ func newMetrics(r prometheus.Registerer, tenants tenantCollector) *metrics {
 			Name: "varve_alertmanager_refused_alerts_total", Help: "Alerts refused as invalid or above a limit.",
 		}),
 		missed: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "varve_alertmanager_missed_notifications_total", Help: "Alerts that ended before a failing integration got them or their end.",
+			Name: "varve_alertmanager_missed_notifications_total",
+			Help: "Alerts that ended before a failing integration got them or their end.",
 		}),
 		stages: notify.NewPipelineBuilder(r, featurecontrol.NoopFlags{}, eventrecorder.NopRecorder()),
 	}
