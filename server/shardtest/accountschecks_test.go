@@ -109,6 +109,9 @@ func (s *story) mayOpen(causes ...gap.Cause) {
 		s.books.causes[cause] = explained{pending: true, lost: s.books.causes[cause].lost}
 	}
 	s.books.causes[gap.Recording] = explained{pending: true, lost: true}
+	if slices.Contains(causes, gap.Shard) {
+		s.mayLose(gap.Owed)
+	}
 }
 
 // mayLose explains lost gaps.

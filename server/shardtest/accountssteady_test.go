@@ -154,7 +154,6 @@ func (s *story) crash(end func(...int), meanwhile func(), nodes ...int) {
 		defer s.paused(time.Now())
 	}
 	if len(s.known.Shards) > 1 {
-		s.mayLose(gap.Owed)
 		s.mayOpen(gap.Shard, gap.Detour)
 	}
 	end(nodes...)
