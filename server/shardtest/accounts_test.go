@@ -243,7 +243,7 @@ func playShards(t *testing.T, s *story, seed uint64) {
 		defer f.stopAll()
 		f.begin()
 		defer s.open(f)()
-		s.books.pauses = []pause{{to: time.Now().Add(aDay)}} // Rounds fail, and their results are lost with shards.
+		s.paused(time.Time{})
 		fault := s.draw(storyFaults)
 		if seed%20 == 6 {
 			fault = quarantineFault
