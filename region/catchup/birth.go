@@ -96,7 +96,7 @@ func (t *term) settleBirth(all []standing) error {
 		}
 		if slices.Contains(t.o.Link.Peers(), peer) {
 			told, answered := t.echoOf(peer)
-			return s.mark.Have != 0 || answered && told.Echo == 0
+			return s.mark.Have != 0 || answered && told.Echo == 0 && s.met() // Else a restart would forget the peer.
 		}
 		for _, g := range t.unheard(&s) {
 			lost = append(lost, t.removal(peer, g.Tenant, beginning))

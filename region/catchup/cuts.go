@@ -39,6 +39,8 @@ type arrival struct {
 	rose time.Time
 	// queued has the sample times that the peer has written during a cut. It is nil until the peer has told them.
 	queued *span
+	// silent is the last contact with a peer that has fallen silent before its first delivery, by its clock.
+	silent int64
 }
 
 // lookout is what a term has seen between two marks. term.mu guards all but publishing.
@@ -200,11 +202,12 @@ func (t *term) cuts(all []standing) (cuts []gap.Gap) {
 	}
 	current := map[string]string{} // by tenant: the rest of a pattern
 	for _, s := range all {
-		for _, tenant := range t.expected(&s) {
+		expected := t.expected(&s)
+		for _, tenant := range sortedSet(expected, t.undecided(&s)) {
 			if g, open := t.cut(&s, tenant); open {
 				g.Quiet = g.Quiet && !loud[flow{s.peer, tenant}]
 				cuts = append(cuts, g)
-			} else {
+			} else if _, sends := slices.BinarySearch(expected, tenant); sends {
 				current[tenant] += "|" + regexp.QuoteMeta(s.peer)
 			}
 		}
@@ -240,7 +243,10 @@ func (t *term) cut(s *standing, tenant string) (g gap.Gap, open bool) {
 	}
 	a := t.arrive(flow{s.peer, tenant}, have, theirs-cutFrom)
 	a.have = cmp.Or(a.have, s.reader.Relayed)
-	if a.have == 0 || theirs-a.have < cutFrom {
+	if a.have == 0 {
+		return t.firstCut(s, tenant)
+	}
+	if theirs-a.have < cutFrom {
 		return g, false
 	}
 	g = gap.Gap{
@@ -259,6 +265,36 @@ func (t *term) cut(s *standing, tenant string) (g gap.Gap, open bool) {
 		g.State = gap.Filling
 	}
 	return g, true
+}
+
+// undecided returns the tenants that a silent peer may share, if it has never delivered.
+func (t *term) undecided(s *standing) []string {
+	if s.mark.Have != 0 || s.reader.Relayed != 0 || t.o.Link.Reaches(s.peer) {
+		return nil
+	}
+	return slices.DeleteFunc(t.o.Sharing.Named(), func(tenant string) bool {
+		return !t.o.Flows.Allows(s.peer, tenant) || t.parted(s.peer, tenant)
+	})
+}
+
+// firstCut is cut for a peer that has answered, and has yet to say since when it has a queue.
+func (t *term) firstCut(s *standing, tenant string) (g gap.Gap, open bool) {
+	last, ahead := t.o.Sharing.Contact(s.peer)
+	if last == 0 && s.met() {
+		last = t.began.UnixMilli()
+	}
+	theirs := t.o.Now().Add(ahead).UnixMilli()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	a := t.lookout.arrivals[flow{s.peer, tenant}]
+	if a.silent == 0 && theirs-last >= cutFrom {
+		a.silent = last
+		t.lookout.arrivals[flow{s.peer, tenant}] = a
+	}
+	return gap.Gap{
+		Tenant: tenant, Cause: gap.Cut, Source: s.peer, State: gap.Away, Quiet: theirs-a.silent < loudFrom, Min: gap.Earliest, Max: gap.Open,
+		Text: fmt.Sprintf("region %s fell silent before it had confirmed any delivery", s.peer), Advice: adviceLink(s.peer),
+	}, a.silent != 0
 }
 
 // askQueued asks a peer that answers during a cut which sample times it has yet to deliver.

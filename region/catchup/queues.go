@@ -47,9 +47,10 @@ func (t *term) removal(peer, tenant string, have int64) gap.Gap {
 // It lacks nothing of a peer that vouches for a drained queue.
 func (t *term) part(s *standing, tenant string, by time.Time) error {
 	have := cmp.Or(max(s.mark.have(tenant), t.arrive(flow{s.peer, tenant}, 0, 0).have), s.reader.Relayed)
-	if have == 0 {
+	if have == 0 && t.o.Link.Reaches(s.peer) {
 		return nil
 	}
+	have = max(have, beginning)
 	g := t.removal(s.peer, tenant, earlier(have, s.mark.Owed[tenant]))
 	_, ahead := t.o.Sharing.Contact(s.peer)
 	last := span{have, by.Add(ahead + pause).UnixMilli()}

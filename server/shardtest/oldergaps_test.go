@@ -75,3 +75,22 @@ func TestACutCoversTheImportsInThePeersQueue(t *testing.T) {
 		eu.awaitRegionGaps(time.Minute)
 	})
 }
+
+//test:unraced
+func TestAPeerThatDiesAsTheRegionsMeetIsACut(t *testing.T) {
+	for _, after := range []time.Duration{300 * time.Millisecond, time.Second} {
+		t.Run(after.String(), func(t *testing.T) {
+			withRegions(t, atlas{sites: []site{{name: "eu"}, {name: "us"}}}, func(w *globe) {
+				eu, us := w.region("eu"), w.region("us")
+				time.Sleep(after)
+				us.kill(1)
+				time.Sleep(65 * time.Second)
+				eu.awaitRegionGaps(0, "cut away us")
+				eu.restart(1)
+				eu.awaitRegionGaps(65*time.Second, "cut away us")
+				us.start(1)
+				eu.awaitRegionGaps(30 * time.Second)
+			})
+		})
+	}
+}
