@@ -292,7 +292,8 @@ func (t *term) firstCut(s *standing, tenant string) (g gap.Gap, open bool) {
 		t.lookout.arrivals[flow{s.peer, tenant}] = a
 	}
 	return gap.Gap{
-		Tenant: tenant, Cause: gap.Cut, Source: s.peer, State: gap.Away, Quiet: theirs-a.silent < loudFrom, Min: gap.Earliest, Max: gap.Open,
+		Tenant: tenant, Cause: gap.Cut, Source: s.peer, State: gap.Away, Quiet: theirs-a.silent < loudFrom,
+		Min: gap.Earliest, Max: gap.Open,
 		Text: fmt.Sprintf("region %s fell silent before it had confirmed any delivery", s.peer), Advice: adviceLink(s.peer),
 	}, a.silent != 0
 }
