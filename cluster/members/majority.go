@@ -12,7 +12,20 @@ import (
 // ProblemDouble is about two voters of one name.
 const ProblemDouble = "double"
 
-// voting returns the names of the voters that work, and how many voters there are.
+// ProblemDiverged is about a node that has writes which the cluster lacks.
+const ProblemDiverged = "diverged"
+
+// DiskStalled is in the text of ProblemUnready while a write of the node's logs hangs.
+const DiskStalled = "this node's disk has stalled"
+
+// TakesNoPart reports whether a node says that it confirms no writes, although it may be up.
+func (s *Status) TakesNoPart(name string) bool {
+	return slices.ContainsFunc(s.Problems, func(p Problem) bool {
+		return p.Node == name && (p.Kind == ProblemDiverged || p.Kind == ProblemUnready && strings.Contains(p.Text, DiskStalled))
+	})
+}
+
+// voting returns the names of the voters that are up, and how many voters there are.
 func (s *Status) voting() (working []string, voters int) {
 	var now time.Time // by the node's clock
 	for i := range s.Nodes {
@@ -36,12 +49,14 @@ func (s *Status) voting() (working []string, voters int) {
 // Needed reports whether the shard has no majority without the running node of this name.
 func (s *Status) Needed(name string) bool {
 	working, voters := s.voting()
+	working = slices.DeleteFunc(working, func(other string) bool { return other != name && s.TakesNoPart(other) })
 	return slices.Contains(working, name) && len(working)-1 <= voters/2
 }
 
 // Caution says which nodes have to be left alone because voters have failed, or nothing.
 func (s *Status) Caution() string {
 	working, voters := s.voting()
+	working = slices.DeleteFunc(working, s.TakesNoPart)
 	majority := voters/2 + 1
 	if len(working) == voters || len(working) > majority {
 		return ""

@@ -45,3 +45,17 @@ func TestAdviceKeepsTheMajority(t *testing.T) {
 		}
 	}
 }
+
+func TestAVoterThatTakesNoPartDoesNotCount(t *testing.T) {
+	for p, want := range map[Problem]bool{
+		{"c", ProblemDiverged, "x"}: true, {"c", ProblemUnready, DiskStalled + " for 4s"}: true, {"c", ProblemUnready, "starting"}: false,
+	} {
+		s := Status{Problems: []Problem{p}}
+		for _, name := range []string{"a", "b", "c"} {
+			s.Nodes = append(s.Nodes, NodeStatus{Name: name, State: "up", Role: RoleVoter})
+		}
+		if strings.Contains(s.Caution(), "Do not stop or empty a or b.") != want || s.Needed("a") != want {
+			t.Errorf("%v: caution %q, needed: %v", p, s.Caution(), s.Needed("a"))
+		}
+	}
+}

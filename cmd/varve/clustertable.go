@@ -63,8 +63,12 @@ func writeCluster(w io.Writer, data []byte) error {
 		if n.Self {
 			self = " (this)"
 		}
+		lag := n.Lacks()
+		if s.TakesNoPart(n.Name) {
+			lag = "stopped"
+		}
 		fmt.Fprintf(table, "%s%s\t%s\t%s\t%s\t%s\t%s\t%s", n.Name, self, n.State, n.Role,
-			orDash(strings.Join(n.Leads, ", ")), n.Lacks(), orDash(n.HTTP), orDash(n.Version))
+			orDash(strings.Join(n.Leads, ", ")), lag, orDash(n.HTTP), orDash(n.Version))
 		endRow(orDash(n.Zone))
 	}
 	return table.Flush()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/members"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/sleep"
 )
@@ -178,7 +179,7 @@ func (g *group) obstacle(opened *log.Group) error {
 // noLeader returns lead.ErrNoLeader. A node handles no message while it writes its logs, so the error names a stalled disk.
 func noLeader(lag log.Lag) error {
 	if lag.Writing >= lostAfter {
-		return fmt.Errorf("this node's disk has stalled for %s, so %w", lag.Writing.Round(time.Second), lead.ErrNoLeader)
+		return fmt.Errorf("%s for %s, so %w", members.DiskStalled, lag.Writing.Round(time.Second), lead.ErrNoLeader)
 	}
 	return lead.ErrNoLeader
 }
