@@ -27,7 +27,7 @@ const (
 	loadPauseMax = 5 * time.Millisecond
 	// After burstBytes of log, a checkpointPause with less than quietBytes leads to Options.Rest.
 	burstBytes, quietBytes = 16 << 20, 64 << 10
-	// A second Rest follows after settlePauses. Compactions that outlast the first one leave garbage.
+	// A second Rest follows after settlePauses in a row. Compactions may outlast the first Rest, and so may the burst.
 	settlePauses = 30
 )
 
@@ -148,7 +148,6 @@ func (s *Set) runCheckpoints(ctx context.Context) {
 			s.options.Rest(ctx)
 			rested = s.log.Bytes()
 			quiet = false
-			settling = settlePauses
 		}
 		if !more && !failing && !s.checkpointDue() {
 			poll, written := checkpointPause, s.log.Bytes()
@@ -163,10 +162,11 @@ func (s *Set) runCheckpoints(ctx context.Context) {
 			case <-time.After(poll):
 				paused := poll == checkpointPause && s.log.Bytes()-written < quietBytes
 				quiet = paused && written-rested >= burstBytes
-				if paused && !quiet && settling > 0 {
-					if settling--; settling == 0 {
-						s.options.Rest(ctx)
-					}
+				if quiet || !paused && settling > 0 {
+					settling = settlePauses
+				} else if settling > 0 {
+					settling--
+					quiet = settling == 0
 				}
 				if !quiet {
 					continue

@@ -218,6 +218,11 @@ func TestAPauseAfterMuchLogFoldsItAndRests(t *testing.T) {
 				t.Errorf("round %d: %d rests, %d bytes of log", round, rests.Load(), left)
 			}
 		}
+		do(t, s, 0, command)
+		time.Sleep((settlePauses + 5) * checkpointPause)
+		if left := s.Persistence().LogBytes; left != 0 {
+			t.Errorf("the second rest has left %d bytes of log", left)
+		}
 		time.Sleep(4 * settlePauses * checkpointPause)
 		if rests.Load() != 2 {
 			t.Errorf("%d rests after a long pause, want 2", rests.Load())
