@@ -13,7 +13,7 @@ func OfShard(number int) Gap {
 	g := Gap{
 		Cause: Shard, Source: strconv.Itoa(number), State: Away, Min: Earliest, Max: Open,
 		Text:   fmt.Sprintf("shard %d does not respond", number),
-		Advice: "Run varve cluster status, and start the shard's nodes or repair their links.",
+		Advice: "Run varve cluster status, and start the shard's nodes or repair their links. If the shard is lost, restore it.",
 	}
 	return g.Identified()
 }
