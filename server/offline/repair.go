@@ -31,7 +31,7 @@ import (
 )
 
 // ErrLoss says that a repair would give up acknowledged data, and was not told to.
-var ErrLoss = errors.New("what was acknowledged is gone")
+var ErrLoss = errors.New("acknowledged data may be gone")
 
 // Repair makes a data folder usable that is damaged.
 type Repair struct {
