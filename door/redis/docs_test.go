@@ -132,12 +132,12 @@ func generalDeviations() []string {
 		"A reply that can repeat a value (MGET, HMGET, SORT, XREAD, XCLAIM, random members) has at most 256 MiB.",
 		"The name of a consumer or of its group has at most 1 KiB.",
 		"A score of -0 is stored as 0. A score always has the fewest digits that identify it; Redis rarely prints more.",
-		"KEYS, SCAN and DBSIZE count a hash whose fields have all expired until it is read or cleaned up. On disk that can take minutes.",
+		"KEYS, SCAN and DBSIZE count a hash whose fields have all expired until it is read or cleaned up, as in Valkey. On disk that can take minutes.",
 		"No field of a hash begins with the 12 bytes ff d3 1b 8e f6 07 a9 c0 5c e4 92 01, which mark stored expiry times.",
 		"Ranges by name (BYLEX) in a sorted set with differing scores are unspecified, as in Redis, and may differ.",
 		"A distance of the geo commands may differ in its last digit.",
 		"A restart resets the idle time and the frequency of every key.",
-		"Streams and long lists use about twice the memory that Redis needs for short elements. Small collections are [packed](../operating/SIZING.md#memory-of-keys).",
+		"Streams and long lists use about twice the memory that Redis needs for short elements. Collections of up to 128 elements and 2 KiB are [packed](../operating/SIZING.md#memory-of-keys).",
 		"HELP subcommands have their own wording.",
 	}
 }

@@ -1,7 +1,7 @@
 package memory
 
 const (
-	deviationCursor = "A cursor is valid until the server restarts or the leader changes."
+	deviationCursor = "After a restart or a change of leader, an older cursor may skip keys, as in Redis."
 	deviationRandom = "A negative count is at least -16777216."
 	deviationTrim   = "Trimming with ~ removes whole blocks of 100 entries or about 4 KiB. Their borders may differ from those of Redis. " +
 		"KEEPREF, DELREF and ACKED of Redis 8 are missing."
