@@ -87,7 +87,7 @@ func (db *DB) loadValue(key []byte, head rows.Head) (more bool, err error) {
 // storedElements counts the cells of a head. Cells in rows of their own count as too many to pack,
 // because a view does not last until the next step.
 func storedElements(head rows.Head) int {
-	if head.Spilled() {
+	if head.Spilled() || len(head.Body) > packedBytesMax+packedElementsMax*(scoreBytes-widthMin) {
 		return packedElementsMax + 1
 	}
 	n := 0
