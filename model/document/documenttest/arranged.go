@@ -92,7 +92,7 @@ var (
 func (g *Generator) filteredGroup() []string {
 	key, path := pick(g, `"$g"`, `"$g"`, `"$u"`, `"$s"`, `"$a"`, `"$tags"`, `"$a.b"`), "_id"
 	if g.oneIn(3) {
-		key = `{p: ` + key + `, q: {$gt: ["$d", 0]}}`
+		key = `{p: ` + key + pick(g, `, q: {$gt: ["$d", 0]}}`, `}`)
 		path = "_id.p"
 	}
 	condition := pick(g, `"KEY": 1`, `"KEY": null`, `"KEY": "a"`, `"KEY": {$ne: null}`, `"KEY": {$gte: 2}`, `"KEY": {$lte: null}`,

@@ -168,10 +168,19 @@ func floatResult(f float64, args []value.Value, decimal func() value.Value) (val
 		return value.Missing, failure(value.NotImplemented, "decimals beyond the range of doubles are not supported here")
 	}
 	special := func(v value.Value) bool { return value.Rat(v) == nil }
-	if slices.ContainsFunc(args, special) || !value.Truthy(args[0]) {
-		return value.ToDecimal(value.Double(f)), nil
+	if !slices.ContainsFunc(args, special) && value.Truthy(args[0]) {
+		return decimal(), nil
 	}
-	return decimal(), nil
+	if slices.ContainsFunc(args, special) && slices.ContainsFunc(args, roundsToInteger) {
+		return value.Missing, failure(value.NotImplemented, "a decimal with so many digits is not supported beside infinity or NaN")
+	}
+	return value.ToDecimal(value.Double(f)), nil
+}
+
+// roundsToInteger reports whether a number becomes another, whole number as a double. Special cases depend on 1 and on odd numbers.
+func roundsToInteger(v value.Value) bool {
+	f := value.Float(v)
+	return f == math.Trunc(f) && !value.Equal(v, value.Double(f))
 }
 
 func isDecimal(v value.Value) bool { return v.Type == value.TypeDecimal }

@@ -37,8 +37,27 @@ func (o Options) group(operand value.Value, place string) (stage, error) {
 	if err != nil {
 		return stage{}, err
 	}
-	g, err := o.grouping(key.Eval, withField(operand.Data, value.Path{"_id"}, value.Missing), place)
+	g, err := o.grouping(groupKey(id, key.Eval), withField(operand.Data, value.Path{"_id"}, value.Missing), place)
 	return stage{open: g.open}, err
+}
+
+// groupKey turns the missing value of a key with one field into null, as MongoDB does. A key with several fields leaves it out.
+func groupKey(id value.Value, eval func([]byte) (value.Value, error)) func([]byte) (value.Value, error) {
+	if id.Type != value.TypeDocument || value.Len(id.Data) != 1 {
+		return eval
+	}
+	name, _ := value.First(id.Data)
+	if strings.HasPrefix(name, "$") {
+		return eval
+	}
+	null := value.Field(name, value.Null)
+	return func(doc []byte) (value.Value, error) {
+		key, err := eval(doc)
+		if err == nil && value.Len(key.Data) == 0 {
+			return null, nil
+		}
+		return key, err
+	}
 }
 
 func (o Options) sortByCount(operand value.Value, place string) (stage, error) {
