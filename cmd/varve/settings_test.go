@@ -35,7 +35,8 @@ func TestClusterSettings(t *testing.T) {
 		}
 		return out.String()
 	}
-	want := "retention.policies  - keep: 1w tenant: \"a\"\nretention.time      1y  not counted: 30d on n2\n"
+	want := "varve: note: only this node's retention and downsampling are compared; ask each node for its own\n" +
+		"retention.policies  - keep: 1w tenant: \"a\"\nretention.time      1y  not counted: 30d on n2\n"
 	if got := run(); got != want {
 		t.Errorf("it says\n%s\nwant\n%s", got, want)
 	}
