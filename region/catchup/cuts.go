@@ -280,7 +280,8 @@ func (t *term) undecided(s *standing) []string {
 // firstCut is cut for a peer that has answered, and has yet to say since when it has a queue.
 func (t *term) firstCut(s *standing, tenant string) (g gap.Gap, open bool) {
 	last, ahead := t.o.Sharing.Contact(s.peer)
-	if last == 0 && s.met() {
+	_, answered := t.echoOf(s.peer) // An echo ends the cut of a new store, and may come before the first hello.
+	if last == 0 && (s.met() || answered && !t.o.Link.Reaches(s.peer)) {
 		last = t.began.UnixMilli()
 	}
 	theirs := t.o.Now().Add(ahead).UnixMilli()

@@ -127,3 +127,17 @@ func TestTheMarksOfTwoLeadersAtOnceLowerNoHave(t *testing.T) {
 		}
 	})
 }
+
+func TestAPeerThatDiesBetweenItsEchoAndItsHelloIsACut(t *testing.T) {
+	now := time.Unix(100, 0)
+	o := Options{Rows: memkv.New(memkv.Options{}), Sharing: oneTenant{}, Shard: oneTenant{}, Now: func() time.Time { return now }}
+	o.Link = region.New(region.Options{Name: "eu", Store: o.Rows})
+	tm := (&Service{o: o}).newTerm(t.Context())
+	tm.echoes = map[string]echo{"us": {}}
+	now = now.Add(2 * time.Minute)
+	for peer, want := range map[string]bool{"us": true, "ap": false} {
+		if g, open := tm.firstCut(&standing{peer: peer}, "a"); open != want || g.Quiet {
+			t.Errorf("%s: open %v, gap %+v", peer, open, g)
+		}
+	}
+}
