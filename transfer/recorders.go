@@ -48,6 +48,7 @@ func (r *recorders) observe(b *series.Batch, row int) {
 	metric, samples := b.Labels(row).Get(series.MetricName), b.Rows[row].Samples
 	if rule := r.byMetric[string(metric)]; rule != "" && (samples.Start == samples.End || b.Timestamps[samples.Start] < r.before) {
 		r.warning = fmt.Sprintf("recording rules read imported metrics, as %s reads %s. Their rounds before the import lacked these "+
-			"samples: if those rounds read the imported times, delete their results, and run varve rules backfill", rule, metric)
+			"samples: if those rounds read the imported times, delete their results, and run varve rules backfill. "+
+			"Rules do not wait for a file, or for an import in another region, so check their rounds during the import too", rule, metric)
 	}
 }
