@@ -36,7 +36,7 @@ func TestEmptyResultsAreExplainedOverShards(t *testing.T) {
 		var lines strings.Builder
 		for pod := range 20 {
 			fmt.Fprintf(&lines, "errors{job=\"shop\",pod=\"p%d\",code=\"500\"} 1 %d\nserved{job=\"shop\",pod=\"p%[1]d\"} 9 %[2]d\n", pod, now.UnixMilli())
-			fmt.Fprintf(&lines, "gone{pod=\"p%d\"} 1 %d\n", pod, now.Add(-time.Hour-time.Duration(pod)*time.Minute).UnixMilli())
+			fmt.Fprintf(&lines, "gone{pod=\"p%d\"} 1 %d\n", pod, now.Add(-time.Hour-10*time.Second-time.Duration(pod)*time.Minute).UnixMilli())
 		}
 		f.write(1, lines.String(), blue...)
 		why := func(query string) string {
