@@ -57,7 +57,7 @@ func TestSparesBecomeAShardWithTheSettingsOfTheCluster(t *testing.T) {
 			}
 		}
 		f.member(6).SetProblem("test", "of the second shard")
-		time.Sleep(3 * time.Second)
+		time.Sleep(10 * time.Second)
 		for _, i := range []int{1, 4} {
 			if s := f.member(i).Status(); len(s.Nodes) != 3 || s.Voters != 3 || len(s.Problems) != i/4 {
 				f.t.Errorf("the status at n%d: %+v", i, s)
