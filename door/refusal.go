@@ -69,7 +69,7 @@ func RefusalFor(err error) *Refusal {
 	case NeedsRepair(err), errors.Is(err, sse.ErrUnavailable), errors.Is(err, memory.ErrBusy):
 		return Unavailable("%v", err)
 	case errors.Is(err, kv.ErrNotLeader):
-		return Unavailable("another node takes writes now, or none does yet")
+		return Unavailable("another node accepts writes now, or none does yet")
 	case errors.Is(err, kv.ErrUnconfirmed):
 		return Unavailable("the store has not confirmed the write yet: it may still happen")
 	case errors.Is(err, txn.ErrBusy):

@@ -742,7 +742,7 @@ paths:
       summary: Rewrites every partition into one sealed generation
       x-example: 'curl -X POST http://127.0.0.1:7480/api/v1/admin/tsdb/seal'
       responses:
-        '200': {description: What each partition held and takes now., content: {application/json: {schema: {$ref: '#/components/schemas/Success'}, example: {status: success, data: {partitions: [{tenant: 0, minTime: 1893369600000, maxTime: 1893456000000, inputs: 2, numSeries: 700, numSamples: 4032000}]}}}}}
+        '200': {description: What each partition held and uses now., content: {application/json: {schema: {$ref: '#/components/schemas/Success'}, example: {status: success, data: {partitions: [{tenant: 0, minTime: 1893369600000, maxTime: 1893456000000, inputs: 2, numSeries: 700, numSamples: 4032000}]}}}}}
         '503': {$ref: '#/components/responses/Disabled'}
     put: *seal
   /api/v1/admin/tsdb/downsample:

@@ -34,6 +34,6 @@ func TestWriterWithoutReadSeesNoStoredValue(t *testing.T) {
 			t.Errorf("%s %s shows a writer %d %s %v", c.path, c.body, a.code, a.body, a.header)
 		}
 	}
-	n.do("PATCH", "/kv/docs/c/1", `{"$inc":{"n":"x"}}`, "Authorization", writer).want(t, "a mistake in the request", 400, "takes a number")
+	n.do("PATCH", "/kv/docs/c/1", `{"$inc":{"n":"x"}}`, "Authorization", writer).want(t, "a mistake in the request", 400, "needs a number")
 	n.do("POST", "/kv/txn", `{"operations":[{"op":"put","space":"s","key":"k","value":"v"}]}`, "Authorization", writer).want(t, "a put", 200, "")
 }

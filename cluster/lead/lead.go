@@ -19,7 +19,7 @@ var (
 	// ErrUnreached means that no connection to the leader could be opened, so nothing was sent.
 	ErrUnreached = errors.New("the leader cannot be reached")
 	// ErrNoDoor means that the other node answers, but does not serve the protocol.
-	ErrNoDoor = errors.New("the other node does not take such connections now")
+	ErrNoDoor = errors.New("the other node does not accept such connections now")
 )
 
 // Do repeats a failed try under an unchanged view after retryMin, and then ever more slowly.

@@ -33,7 +33,7 @@ const (
 )
 
 // errBusy means that the leader takes no samples at present, and that no other node of its shard does.
-var errBusy error = &call.Error{Code: "busy", Text: "it takes no samples at present"}
+var errBusy error = &call.Error{Code: "busy", Text: "it accepts no samples at present"}
 
 // Serve lets other nodes send their parts here. It comes before the first Append.
 func (r *Router) Serve(to call.Registry, ingest Ingest) {

@@ -191,7 +191,7 @@ func explained(err error) error {
 		return err
 	}
 	if strings.Contains(alert.Err.Error(), "application protocol") {
-		return fmt.Errorf("the other node does not take such connections now: %w", err)
+		return fmt.Errorf("the other node does not accept such connections now: %w", err)
 	}
 	return fmt.Errorf("the other node does not accept this node's certificate (have both the same secret or CA?): %w", err)
 }

@@ -104,7 +104,7 @@ func TestOnePortServesAllProtocols(t *testing.T) {
 			t.Fatalf("%s answered %q, %v", protocol, word, err)
 		}
 	}
-	if _, err := ask(b, a.Addr().String(), wire.ProtocolLog); err == nil || !strings.Contains(err.Error(), "does not take such connections now") {
+	if _, err := ask(b, a.Addr().String(), wire.ProtocolLog); err == nil || !strings.Contains(err.Error(), "does not accept such connections now") {
 		t.Fatal(err)
 	}
 	if _, err := ask(a, b.Addr().String(), wire.ProtocolLog); err == nil {

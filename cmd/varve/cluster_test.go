@@ -197,7 +197,7 @@ func TestClusterTable(t *testing.T) {
 warning: transaction 01234567 has locked keys of ["a"] on shard 1 for 70 s, and waits for shard 2
 cluster c1
 no leader of samples: writes and up-to-date reads fail
-n2 has stopped to take samples: disk on fire
+n2 has stopped applying samples: disk on fire
 n2 has reached its disk space reserve
 NODE       STATE    ROLE     LEADS      LAG         HTTP     VERSION
 n1         up       voter    keyspaces  none        n1:7480  1.2.3

@@ -102,7 +102,7 @@ func clusterNews(s *member.Status) (lines []string) {
 			lines = append(lines, "no leader of "+g.Name+": writes and up-to-date reads fail")
 		}
 		if g.Error != "" {
-			lines = append(lines, s.Node+" has stopped to take "+g.Name+": "+g.Error)
+			lines = append(lines, s.Node+" has stopped applying "+g.Name+": "+g.Error)
 		}
 	}
 	for i := range s.Nodes {

@@ -43,7 +43,7 @@ func TestErrorResponses(t *testing.T) {
 		{txn.ErrTooLarge, 413, "too_large", txn.ErrTooLarge.Error()},
 		{errors.New("<broken>"), 500, "internal", "<broken>"},
 		{fullOn{"on a and b"}, 503, "full", "the disk space reserve is reached: writes are refused until there is space"},
-		{kv.ErrNotLeader, 503, "unavailable", "another node takes writes now, or none does yet"},
+		{kv.ErrNotLeader, 503, "unavailable", "another node accepts writes now, or none does yet"},
 		{fmt.Errorf("%w: %w", txn.ErrBusy, context.DeadlineExceeded), 503, "unavailable", "other writes wait for the store"},
 		{fmt.Errorf("%w: %w", txn.ErrBusy, context.Canceled), 503, "unavailable", "other writes wait for the store"},
 		{fmt.Errorf("%w: %w", kv.ErrUnconfirmed, context.DeadlineExceeded), 503, "unavailable",

@@ -47,7 +47,7 @@ func TestErrorResponses(t *testing.T) {
 		{txn.ErrTooLarge, 413, "too_large", txn.ErrTooLarge.Error()},
 		{errors.New("<broken>"), 500, "internal", "<broken>"},
 		{fullOn{"on a and b"}, 503, "full", "the disk space reserve is reached on a and b: writes are refused until there is space"},
-		{kv.ErrNotLeader, 503, "unavailable", "nothing was written: another node takes writes now, or none does yet"},
+		{kv.ErrNotLeader, 503, "unavailable", "nothing was written: another node accepts writes now, or none does yet"},
 		{fmt.Errorf("%w: %w", txn.ErrBusy, context.DeadlineExceeded), 503, "unavailable",
 			"nothing was written: other writes wait for the store"},
 		{record.ErrBusy, 503, "unavailable", "nothing was written: other writes wait for the store"},

@@ -160,7 +160,7 @@ func (r *request) killCursors(context.Context) error {
 	r.require("cursors")
 	ids := r.typed("cursors", value.TypeArray)
 	if value.Len(ids.Data) > statementsMax {
-		r.fail(errorf(invalidLength, "killCursors takes up to %d cursors", statementsMax))
+		r.fail(errorf(invalidLength, "killCursors accepts up to %d cursors", statementsMax))
 	}
 	if r.err != nil {
 		return r.err

@@ -137,7 +137,7 @@ func (r *request) authenticate(context.Context) error {
 	case !r.server.needsLogin():
 		return errNoUsers
 	case mechanism != mechanismX509 || !encrypted || c.forwarded:
-		return errorf(mechanismUnavailable, "mechanism %.40s is not available: authenticate takes %s over TLS", mechanism, mechanismX509)
+		return errorf(mechanismUnavailable, "mechanism %.40s is not available: authenticate accepts %s over TLS", mechanism, mechanismX509)
 	}
 	login, err := r.server.options.Users.CheckCertificate(secure.ConnectionState().VerifiedChains)
 	if err != nil {

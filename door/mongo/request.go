@@ -182,7 +182,7 @@ func (r *request) readCommon() {
 	}
 	for _, s := range r.Sequences {
 		if s.Name != r.command.sequence || r.has(s.Name) {
-			r.fail(errorf(unknownField, "%s takes no sequence '%.100s', or has such a field already", r.where, s.Name))
+			r.fail(errorf(unknownField, "%s accepts no sequence '%.100s', or has such a field already", r.where, s.Name))
 		}
 	}
 	if r.command.traits&adminOnly != 0 && r.database != "admin" {

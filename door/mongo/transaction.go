@@ -52,9 +52,9 @@ func (r *request) readStep() {
 	case st.ends && st.starts, !st.ends && !listed(stepCommands, r.command.name):
 		r.fail(errorf(document.NotInTransaction, "%s cannot run within a transaction, or start one", r.where))
 	case !st.ends && r.has("writeConcern"):
-		r.fail(errorf(value.InvalidOptions, "only the commit or the abort of a transaction takes a writeConcern"))
+		r.fail(errorf(value.InvalidOptions, "only the commit or the abort of a transaction accepts a writeConcern"))
 	case !st.starts && r.has("readConcern"):
-		r.fail(errorf(value.InvalidOptions, "only the first command of a transaction takes a readConcern"))
+		r.fail(errorf(value.InvalidOptions, "only the first command of a transaction accepts a readConcern"))
 	}
 	database := r.database
 	if st.ends {

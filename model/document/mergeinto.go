@@ -59,15 +59,15 @@ func (m *mergeStage) parseOn(on value.Value) error {
 		fields = value.Items(on)
 	case value.TypeString:
 	default:
-		return value.Errorf(51186, place, "takes a path or an array of paths")
+		return value.Errorf(51186, place, "needs a path or an array of paths")
 	}
 	if len(fields) == 0 || len(fields) > indexkey.FieldsMax {
-		return value.Errorf(51187, place, "takes 1 to %d paths", indexkey.FieldsMax)
+		return value.Errorf(51187, place, "needs 1 to %d paths", indexkey.FieldsMax)
 	}
 	for _, field := range fields {
 		switch _, err := value.ParseFieldPath(value.Text(field), place); {
 		case field.Type != value.TypeString:
-			return value.Errorf(51134, place, "takes paths, not %s", value.Brief(field))
+			return value.Errorf(51134, place, "needs paths, not %s", value.Brief(field))
 		case err != nil:
 			return err
 		case slices.Contains(m.on, value.Text(field)):
@@ -104,7 +104,7 @@ func (m *mergeStage) mode(given value.Value, field string, wrongType int32, choi
 	case slices.Contains(choices, value.Text(given)):
 		return value.Text(given), nil
 	}
-	return "", value.Errorf(code, m.place+"."+field, "takes one of %q, not %s", choices, value.Brief(given))
+	return "", value.Errorf(code, m.place+"."+field, "accepts one of %q, not %s", choices, value.Brief(given))
 }
 
 // parseLet also checks the pipeline that uses the variables.
@@ -112,7 +112,7 @@ func (m *mergeStage) parseLet(let value.Value) error {
 	place, root := m.place+".let", value.String("$$ROOT")
 	switch {
 	case let.Type != value.TypeMissing && let.Type != value.TypeDocument:
-		return value.Errorf(value.TypeMismatch, place, "takes a document")
+		return value.Errorf(value.TypeMismatch, place, "needs a document")
 	case m.matched != "" && let.Type != value.TypeMissing:
 		return value.Errorf(51199, place, "needs a pipeline in whenMatched")
 	case m.matched != "":

@@ -46,7 +46,7 @@ func compileWrite(w Write, o WriteOptions, scope expr.Scope) (*statement, error)
 	case w.Delete == (w.Update.Type != 0), w.Delete && (w.Upsert || w.Return == After):
 		return nil, value.Errorf(value.FailedToParse, "", "a write has either an update, or deletes without upsert and without returning the new document")
 	case w.Many && (w.Return != NoImage || w.If != Condition{} || value.Len(w.Sort) > 0):
-		return nil, value.Errorf(value.FailedToParse, "", "a write of many documents takes no sort and no condition, and returns no document")
+		return nil, value.Errorf(value.FailedToParse, "", "a write of many documents accepts no sort and no condition, and returns no document")
 	}
 	q, err := compileQuery(Query{Filter: w.Filter, Projection: w.Projection, Sort: w.Sort, Hint: w.Hint}, scope)
 	if err != nil {

@@ -321,7 +321,7 @@ func (r *request) loadKeys() {
 		return
 	}
 	if e := r.db.find(keys[len(keys)-1]); r.db.collection(&e) != nil && r.db.size(&e) > most {
-		r.checkLoad(fmt.Errorf("%w: a collection has to fit in half of it, and %.64q takes more than %d bytes", ErrFull, e.key, most))
+		r.checkLoad(fmt.Errorf("%w: a collection has to fit in half of it, and %.64q needs more than %d bytes", ErrFull, e.key, most))
 	}
 }
 

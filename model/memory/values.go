@@ -35,7 +35,7 @@ func (db *DB) Admit(keys [][]byte, grows bool, stamp Stamp) error {
 	db.setStamp(stamp)
 	db.arena.Sweep()
 	if grows && !db.makeRoom() {
-		return fmt.Errorf("%w: the keys take %d of %d bytes", ErrFull, db.used(), db.options.MaxMemory)
+		return fmt.Errorf("%w: the keys use %d of %d bytes", ErrFull, db.used(), db.options.MaxMemory)
 	}
 	return db.loadKeys(keys, grows)
 }

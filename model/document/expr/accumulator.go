@@ -44,7 +44,7 @@ func CompileAccumulation(name string, operand value.Value, scope Scope, place st
 		return nil, value.Errorf(15952, place, "unknown or unsupported accumulator %s", name)
 	}
 	if operand.Type == value.TypeArray {
-		return nil, value.Errorf(40237, place, "an accumulator takes one argument, not an array")
+		return nil, value.Errorf(40237, place, "an accumulator needs one argument, not an array")
 	}
 	input, err := Compile(operand, scope, place)
 	create := func(value.Value) (Accumulator, error) { return newAccumulator(name, scope.Collation), nil }

@@ -18,7 +18,7 @@ func add(args []value.Value) (value.Value, error) {
 		case value.IsNullish(v):
 			return value.Null, nil
 		case v.Type == value.TypeDate && sum.Type == value.TypeDate:
-			err = failure(16612, "takes only one date")
+			err = failure(16612, "accepts only one date")
 		case v.Type == value.TypeDate:
 			sum, err = shiftDate(v, sum, value.Add)
 		case !value.IsNumber(v):
@@ -93,7 +93,7 @@ func remainder(args []value.Value) (value.Value, error) {
 
 func checkDivision(args []value.Value, typeCode, zeroCode int32) error {
 	if !value.IsNumber(args[0]) || !value.IsNumber(args[1]) {
-		return failure(typeCode, "takes numbers, not %s and %s", value.TypeName(args[0].Type), value.TypeName(args[1].Type))
+		return failure(typeCode, "needs numbers, not %s and %s", value.TypeName(args[0].Type), value.TypeName(args[1].Type))
 	}
 	if !value.Truthy(args[1]) {
 		return failure(zeroCode, "cannot divide by zero")
@@ -223,7 +223,7 @@ func raise(base, exponent float64) float64 {
 func logarithm(args []value.Value) (value.Value, error) {
 	x, base := value.Float(args[0]), value.Float(args[1])
 	if x <= 0 || base <= 0 || base == 1 {
-		return value.Missing, failure(28758, "takes a positive number and a positive base other than 1")
+		return value.Missing, failure(28758, "needs a positive number and a positive base other than 1")
 	}
 	return floatResult(math.Log(x)/math.Log(base), args, func() value.Value { return value.DecimalLog(args[0], args[1]) })
 }

@@ -239,12 +239,12 @@ func (c *compiler) setField(parameters string, operand value.Value, place string
 	case operator == "$literal" || operator == "$const":
 		field = literal
 	case operator != "":
-		return nil, value.Errorf(4161106, place+".field", "takes a constant")
+		return nil, value.Errorf(4161106, place+".field", "needs a constant")
 	case strings.HasPrefix(value.Text(field), "$"):
-		return nil, value.Errorf(4161108, place+".field", "takes a constant; use $literal for a name that begins with $")
+		return nil, value.Errorf(4161108, place+".field", "needs a constant; use $literal for a name that begins with $")
 	}
 	if field.Type != value.TypeString || strings.Contains(value.Text(field), "\x00") {
-		return nil, value.Errorf(4161107, place+".field", "takes a string without a zero byte")
+		return nil, value.Errorf(4161107, place+".field", "needs a string without a zero byte")
 	}
 	return applyUntil(endsWithNull, replaceField, append(args, constant(value.Missing))[:3], place), nil
 }
@@ -279,15 +279,15 @@ func (c *compiler) zip(operand value.Value, place string) (evaluator, error) {
 	width, longest := value.Len(specs[0].Data), value.Truthy(specs[2])
 	switch defaults := value.Len(specs[1].Data); {
 	case specs[0].Type != value.TypeArray || specs[1].Type != value.TypeArray:
-		return nil, value.Errorf(34461, place, "takes arrays of expressions as inputs and defaults")
+		return nil, value.Errorf(34461, place, "needs arrays of expressions as inputs and defaults")
 	case specs[2].Type != value.TypeMissing && specs[2].Type != value.TypeBool:
-		return nil, value.Errorf(34463, place, "takes true or false as useLongestLength")
+		return nil, value.Errorf(34463, place, "needs true or false as useLongestLength")
 	case width == 0:
-		return nil, value.Errorf(34465, place, "takes at least one input")
+		return nil, value.Errorf(34465, place, "needs at least one input")
 	case defaults > 0 && !longest:
-		return nil, value.Errorf(34466, place, "takes defaults only with useLongestLength")
+		return nil, value.Errorf(34466, place, "accepts defaults only with useLongestLength")
 	case defaults > 0 && defaults != width:
-		return nil, value.Errorf(34467, place, "takes as many defaults as inputs")
+		return nil, value.Errorf(34467, place, "needs as many defaults as inputs")
 	}
 	inputs, inputsErr := c.arguments(specs[0], place+".inputs")
 	defaults, err := c.compile(specs[1], place+".defaults")

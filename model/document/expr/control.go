@@ -50,7 +50,7 @@ func (c *compiler) control(name string, operand value.Value, place string) (eval
 	case "$rand":
 		random := c.scope.Random
 		if random == nil || len(operand.Data) != 5 || operand.Type != value.TypeDocument && operand.Type != value.TypeArray {
-			return nil, value.Errorf(3040500, place, "takes {}, and is not allowed where results must repeat")
+			return nil, value.Errorf(3040500, place, "needs {}, and is not allowed where results must repeat")
 		}
 		c.random = true
 		return func(*frame) value.Value { return value.Double(random()) }, nil
@@ -105,7 +105,7 @@ func (c *compiler) branches(operand value.Value, place string) (evaluator, error
 		return nil, err
 	}
 	if specs[0].Type != value.TypeArray || value.Len(specs[0].Data) == 0 {
-		return nil, value.Errorf(40068, place+".branches", "takes an array with at least one branch")
+		return nil, value.Errorf(40068, place+".branches", "needs an array with at least one branch")
 	}
 	var branches [][]evaluator
 	for i, spec := range value.Items(specs[0]) {
@@ -138,7 +138,7 @@ func (c *compiler) let(operand value.Value, place string) (evaluator, error) {
 		return nil, err
 	}
 	if specs[0].Type != value.TypeDocument {
-		return nil, value.Errorf(value.FailedToParse, place+".vars", "takes a document")
+		return nil, value.Errorf(value.FailedToParse, place+".vars", "needs a document")
 	}
 	var names []string
 	var inits []evaluator
@@ -291,7 +291,7 @@ func (c *compiler) reduceItems(operand value.Value, place string) (evaluator, er
 // ItemOrderIn compiles how $sortArray and $push order items: 1 or -1 for whole
 // items, or a document of paths with directions.
 func ItemOrderIn(spec value.Value, by *collation.Collation, place string) (func(a, b value.Value) int, error) {
-	wrong := value.Errorf(value.BadValue, place, "takes 1, -1, or a document of fields with 1 or -1")
+	wrong := value.Errorf(value.BadValue, place, "needs 1, -1, or a document of fields with 1 or -1")
 	if n, ok := value.Integer(spec); ok && (n == 1 || n == -1) {
 		return func(a, b value.Value) int { return int(n) * by.Compare(a, b) }, nil
 	}

@@ -186,11 +186,11 @@ func (c *compiler) counted(operand value.Value, least, most int, place string) (
 	case err != nil || len(args) >= least && len(args) <= most:
 		return args, err
 	case least == most:
-		return nil, value.Errorf(16020, place, "takes exactly %d arguments, not %d", least, len(args))
+		return nil, value.Errorf(16020, place, "needs exactly %d arguments, not %d", least, len(args))
 	case most == many:
-		return nil, value.Errorf(28667, place, "takes at least %d arguments, not %d", least, len(args))
+		return nil, value.Errorf(28667, place, "needs at least %d arguments, not %d", least, len(args))
 	}
-	return nil, value.Errorf(28667, place, "takes %d to %d arguments, not %d", least, most, len(args))
+	return nil, value.Errorf(28667, place, "needs %d to %d arguments, not %d", least, most, len(args))
 }
 
 func (c *compiler) named(name string, op named, operand value.Value, place string) (evaluator, error) {
@@ -231,7 +231,7 @@ func Parameters(operand value.Value, parameters, place string) ([]value.Value, e
 	list := strings.ReplaceAll(parameters, "?", "")
 	names := strings.Fields(list)
 	if operand.Type != value.TypeDocument {
-		return nil, value.Errorf(value.FailedToParse, place, "takes a document with the fields %s", strings.Join(names, ", "))
+		return nil, value.Errorf(value.FailedToParse, place, "needs a document with the fields %s", strings.Join(names, ", "))
 	}
 	specs := make([]value.Value, len(names))
 	for name, spec := range value.Fields(operand.Data) {
@@ -268,7 +268,7 @@ func applyGrowing(decides func(sofar []value.Value) bool, call growing, args []e
 				return value.Missing
 			}
 			if total += len(values[i].Data); total > 4*value.DocumentBytesMax && f.sizeLimit.Check(total) != nil {
-				return f.fail(failure(value.ExceededMemoryLimit, "the arguments take more than 64 MiB"), place)
+				return f.fail(failure(value.ExceededMemoryLimit, "the arguments need more than 64 MiB"), place)
 			}
 			if decides != nil && decides(values[:i+1]) {
 				values = values[:i+1]
@@ -317,7 +317,7 @@ func failure(code int32, format string, args ...any) error {
 
 // refuse says that an argument is not what the operator takes.
 func refuse(code int32, wanted string, v value.Value) (value.Value, error) {
-	return value.Missing, failure(code, "takes %s, not %s (%s)", wanted, value.Brief(v), value.TypeName(v.Type))
+	return value.Missing, failure(code, "needs %s, not %s (%s)", wanted, value.Brief(v), value.TypeName(v.Type))
 }
 
 // smallInteger returns v if it is a whole number that fits an int32.

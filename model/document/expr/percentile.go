@@ -25,7 +25,7 @@ func parsePercentile(name string, operand value.Value, scope Scope, place string
 		return input, nil, err
 	}
 	if value.Text(specs[1]) != "approximate" {
-		return input, nil, value.Errorf(value.BadValue, place+".method", `takes only "approximate"`)
+		return input, nil, value.Errorf(value.BadValue, place+".method", `accepts only "approximate"`)
 	}
 	if name == "$percentile" {
 		ranks, err = parseRanks(specs[2], scope, place+".p")
@@ -40,16 +40,16 @@ func parseRanks(spec value.Value, scope Scope, place string) (ranks []float64, e
 		return nil, err
 	}
 	if c.readsRoot || c.random {
-		return nil, value.Errorf(7750300, place, "takes constants")
+		return nil, value.Errorf(7750300, place, "needs constants")
 	}
 	list, err := c.expression(run).Eval(nil)
 	if list.Type != value.TypeArray || value.Len(list.Data) == 0 {
-		return nil, cmp.Or(err, value.Errorf(7750301, place, "takes an array of numbers from 0 to 1"))
+		return nil, cmp.Or(err, value.Errorf(7750301, place, "needs an array of numbers from 0 to 1"))
 	}
 	for _, item := range value.Fields(list.Data) {
 		p := value.Float(item)
 		if !value.IsNumber(item) || math.IsNaN(p) || p < 0 || p > 1 {
-			return nil, value.Errorf(7750303, place, "takes numbers from 0 to 1, not %s", value.Brief(item))
+			return nil, value.Errorf(7750303, place, "needs numbers from 0 to 1, not %s", value.Brief(item))
 		}
 		ranks = append(ranks, p)
 	}

@@ -90,7 +90,7 @@ func compileTop(name string, operand value.Value, scope Scope, place string) (*A
 	}
 	sort, err := order.CompileAt(documentBytes(specs[0]), place+".sortBy")
 	if sort == nil {
-		return nil, cmp.Or(err, value.Errorf(5788604, place+".sortBy", "takes a document of fields with 1 or -1"))
+		return nil, cmp.Or(err, value.Errorf(5788604, place+".sortBy", "needs a document of fields with 1 or -1"))
 	}
 	sort = sort.Collated(scope.Collation)
 	input, err := Compile(specs[1], scope, place+".output")

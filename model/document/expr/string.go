@@ -78,7 +78,7 @@ func substringBytes(args []value.Value) (value.Value, error) {
 	start, okStart := value.Truncate(args[1])
 	count, okCount := value.Truncate(args[2])
 	if !okStart || !okCount || start < 0 {
-		return value.Missing, failure(16034, "takes numbers as start and length, and a start that is not negative")
+		return value.Missing, failure(16034, "needs numbers as start and length, and a start that is not negative")
 	}
 	text = text[min(start, int64(len(text))):]
 	if text != "" && !utf8.RuneStart(text[0]) {
@@ -108,7 +108,7 @@ func substringRunes(args []value.Value) (value.Value, error) {
 	start, okStart := smallInteger(args[1])
 	count, okCount := smallInteger(args[2])
 	if !okStart || !okCount || start < 0 || count < 0 {
-		return value.Missing, failure(34450, "takes integers that are not negative as start and length")
+		return value.Missing, failure(34450, "needs integers that are not negative as start and length")
 	}
 	text = text[runeOffset(text, start):]
 	return value.String(text[:runeOffset(text, count)]), err

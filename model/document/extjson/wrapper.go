@@ -67,5 +67,5 @@ func convert(name string, operand value.Value, to value.Type, fields int) (value
 	if wanted == "" {
 		wanted = "a number that fits the type " + value.TypeName(to)
 	}
-	return value.Missing, fmt.Errorf("%s takes %s, not %s", name, wanted, value.Brief(operand))
+	return value.Missing, fmt.Errorf("%s needs %s, not %s", name, wanted, value.Brief(operand))
 }

@@ -56,7 +56,7 @@ func Size(entries [][]byte) (size int) {
 
 // TooManyEntries returns the error for a document whose entries exceed EntriesBytesMax.
 func TooManyEntries() error {
-	return value.Errorf(keyTooLong, "", "the index entries of one document take more than %d bytes", EntriesBytesMax)
+	return value.Errorf(keyTooLong, "", "the index entries of one document need more than %d bytes", EntriesBytesMax)
 }
 
 // SplitID returns the id at the end of an entry, or nil if the entry is damaged.
@@ -227,7 +227,7 @@ func (g *Generator) emit(steps []step, field int) {
 	}
 	switch {
 	case len(g.partial) > EntryBytesMax:
-		g.err = value.Errorf(keyTooLong, "", "the values of an index entry take %d bytes, the limit is %d", len(g.partial), EntryBytesMax)
+		g.err = value.Errorf(keyTooLong, "", "the values of an index entry need %d bytes, the limit is %d", len(g.partial), EntryBytesMax)
 	case len(g.buffer)+entryOverhead*len(g.ends) > EntriesBytesMax:
 		g.err = TooManyEntries()
 	default:

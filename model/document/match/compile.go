@@ -139,7 +139,7 @@ func (c *compiler) topLevel(name string, operand value.Value, place string) (*No
 
 func (c *compiler) jsonSchema(operand value.Value, place string) (*Node, error) {
 	if c.pulls {
-		return nil, value.Errorf(value.QueryFeatureNotAllowed, place, "$pull takes no $jsonSchema")
+		return nil, value.Errorf(value.QueryFeatureNotAllowed, place, "$pull accepts no $jsonSchema")
 	}
 	schema, err := shape.Compile(operand, place)
 	if err != nil {
@@ -178,12 +178,12 @@ func (c *compiler) impliedEqualities(e value.Value) (implied []*Node) {
 
 func (c *compiler) logical(op Op, operand value.Value, place string) (*Node, error) {
 	if operand.Type != value.TypeArray || value.Len(operand.Data) == 0 {
-		return nil, value.Errorf(value.BadValue, place, "%s takes an array with at least one filter", op)
+		return nil, value.Errorf(value.BadValue, place, "%s needs an array with at least one filter", op)
 	}
 	n := &Node{Op: op}
 	for i, item := range value.Items(operand) {
 		if item.Type != value.TypeDocument {
-			return nil, value.Errorf(value.BadValue, value.Item(place, i), "%s takes filters, not %s", op, value.Brief(item))
+			return nil, value.Errorf(value.BadValue, value.Item(place, i), "%s needs filters, not %s", op, value.Brief(item))
 		}
 		child, err := c.document(item.Data, value.Item(place, i))
 		if err == nil {
@@ -281,7 +281,7 @@ func (c *compiler) operator(name string, path value.Path, operand value.Value, p
 	switch name {
 	case "$ne":
 		if operand.Type == value.TypeRegex {
-			return nil, value.Errorf(value.BadValue, place, "$ne takes no regular expression; use $not")
+			return nil, value.Errorf(value.BadValue, place, "$ne accepts no regular expression; use $not")
 		}
 		n, err := comparison(Eq, path, operand, place)
 		return &Node{Op: Not, Children: []*Node{n}}, err
@@ -336,7 +336,7 @@ func (c *compiler) regex(path value.Path, regex, options value.Value, place stri
 	source, flags := value.Text(regex), value.Text(options)
 	switch {
 	case options.Type != value.TypeString && options.Type != value.TypeMissing:
-		return nil, value.Errorf(value.BadValue, place, "$options takes a string")
+		return nil, value.Errorf(value.BadValue, place, "$options needs a string")
 	case regex.Type == value.TypeRegex:
 		var own string
 		if source, own = regex.Regex(); own != "" && flags != "" {
@@ -344,7 +344,7 @@ func (c *compiler) regex(path value.Path, regex, options value.Value, place stri
 		}
 		flags += own
 	case regex.Type != value.TypeString:
-		return nil, value.Errorf(value.BadValue, place, "$regex takes a string, not %s", value.Brief(regex))
+		return nil, value.Errorf(value.BadValue, place, "$regex needs a string, not %s", value.Brief(regex))
 	}
 	if c.patterns++; c.patterns > patternsMax {
 		return nil, value.Errorf(value.BadValue, place, "a filter has at most %d regular expressions", patternsMax)
@@ -359,20 +359,20 @@ func (c *compiler) regex(path value.Path, regex, options value.Value, place stri
 
 func (c *compiler) chargeTable(size int, place string) error {
 	if c.tablesBytes += size; c.tablesBytes > tablesBytesMax {
-		return value.Errorf(value.BadValue, place, "the regular expressions and bit masks of a filter take more than %d MiB when compiled", tablesBytesMax>>20)
+		return value.Errorf(value.BadValue, place, "the regular expressions and bit masks of a filter need more than %d MiB when compiled", tablesBytesMax>>20)
 	}
 	return nil
 }
 
 func (c *compiler) in(path value.Path, operand value.Value, place string) (*Node, error) {
 	if operand.Type != value.TypeArray {
-		return nil, value.Errorf(value.BadValue, place, "takes an array, not %s", value.Brief(operand))
+		return nil, value.Errorf(value.BadValue, place, "needs an array, not %s", value.Brief(operand))
 	}
 	n := &Node{Op: In, Path: path, Operand: operand}
 	for i, item := range value.Items(operand) {
 		switch {
 		case isOperators(item) || item.Type == value.TypeUndefined:
-			return nil, value.Errorf(value.BadValue, value.Item(place, i), "takes values, not %s", value.Brief(item))
+			return nil, value.Errorf(value.BadValue, value.Item(place, i), "needs values, not %s", value.Brief(item))
 		case item.Type == value.TypeRegex:
 			regex, err := c.regex(path, item, value.Missing, value.Item(place, i))
 			if err != nil {
@@ -394,7 +394,7 @@ func (c *compiler) sortValues(in *Node) *Node {
 
 func (c *compiler) not(path value.Path, operand value.Value, place string) (*Node, error) {
 	if operand.Type != value.TypeRegex && !isOperators(operand) {
-		return nil, value.Errorf(value.BadValue, place, "$not takes a regular expression or a document of operators")
+		return nil, value.Errorf(value.BadValue, place, "$not needs a regular expression or a document of operators")
 	}
 	n, err := c.field(path, operand, place)
 	if err != nil {
@@ -405,7 +405,7 @@ func (c *compiler) not(path value.Path, operand value.Value, place string) (*Nod
 
 func (c *compiler) all(path value.Path, operand value.Value, place string) (*Node, error) {
 	if operand.Type != value.TypeArray {
-		return nil, value.Errorf(value.BadValue, place, "$all takes an array, not %s", value.Brief(operand))
+		return nil, value.Errorf(value.BadValue, place, "$all needs an array, not %s", value.Brief(operand))
 	}
 	items := value.Items(operand)
 	if len(items) == 0 && path != nil {
@@ -417,7 +417,7 @@ func (c *compiler) all(path value.Path, operand value.Value, place string) (*Nod
 	for i, item := range items {
 		name, _ := value.First(item.Data)
 		if isOperators(item) != isOperators(items[0]) || isOperators(item) && name != "$elemMatch" {
-			return nil, value.Errorf(value.BadValue, value.Item(place, i), "$all takes only values or only $elemMatch")
+			return nil, value.Errorf(value.BadValue, value.Item(place, i), "$all accepts only values or only $elemMatch")
 		}
 		n, err := c.field(path, item, value.Item(place, i))
 		if err == nil {
@@ -432,7 +432,7 @@ func (c *compiler) all(path value.Path, operand value.Value, place string) (*Nod
 
 func (c *compiler) elemMatch(path value.Path, operand value.Value, place string) (*Node, error) {
 	if operand.Type != value.TypeDocument {
-		return nil, value.Errorf(value.BadValue, place, "$elemMatch takes a document, not %s", value.Brief(operand))
+		return nil, value.Errorf(value.BadValue, place, "$elemMatch needs a document, not %s", value.Brief(operand))
 	}
 	defer func(nested bool) { c.nested = nested }(c.nested)
 	c.nested = true
@@ -458,7 +458,7 @@ func (n *Node) parseTypes(place string) error {
 		names = value.Items(n.Operand)
 	}
 	if len(names) == 0 {
-		return value.Errorf(value.FailedToParse, place, "$type takes at least one type")
+		return value.Errorf(value.FailedToParse, place, "$type needs at least one type")
 	}
 	for _, name := range names {
 		switch t, ok := value.ParseType(name); {
@@ -469,7 +469,7 @@ func (n *Node) parseTypes(place string) error {
 		case name.Type == value.TypeString || value.IsNumber(name):
 			return value.Errorf(value.BadValue, place, "%s is no type", value.Brief(name))
 		default:
-			return value.Errorf(value.TypeMismatch, place, "$type takes the name or number of a type")
+			return value.Errorf(value.TypeMismatch, place, "$type needs the name or number of a type")
 		}
 	}
 	slices.Sort(n.types)
@@ -480,14 +480,14 @@ func (n *Node) parseTypes(place string) error {
 func (n *Node) parseSize(place string) error {
 	size, ok := value.Integer(n.Operand)
 	if !ok || size < 0 || size > math.MaxInt32 {
-		return value.Errorf(value.BadValue, place, "$size takes an integer that is not negative, not %s", value.Brief(n.Operand))
+		return value.Errorf(value.BadValue, place, "$size needs an integer that is not negative, not %s", value.Brief(n.Operand))
 	}
 	n.numbers = []int64{size}
 	return nil
 }
 
 func (n *Node) parseModulus(place string) error {
-	wrong := value.Errorf(value.BadValue, place, "$mod takes [divisor, remainder], with a divisor other than 0")
+	wrong := value.Errorf(value.BadValue, place, "$mod needs [divisor, remainder], with a divisor other than 0")
 	if n.Operand.Type != value.TypeArray {
 		return wrong
 	}
@@ -505,10 +505,10 @@ func (n *Node) parseModulus(place string) error {
 }
 
 func (n *Node) parseBits(place string) error {
-	wrong := value.Errorf(value.BadValue, place, "%s takes a mask that is not negative, or an array of bit positions", n.Op)
+	wrong := value.Errorf(value.BadValue, place, "%s needs a mask that is not negative, or an array of bit positions", n.Op)
 	mask := n.Operand
 	if value.IsNumber(mask) {
-		wrong = value.Errorf(value.FailedToParse, place, "%s takes a mask that is an integer and not negative", n.Op)
+		wrong = value.Errorf(value.FailedToParse, place, "%s needs a mask that is an integer and not negative", n.Op)
 	}
 	if number, ok := value.Integer(mask); ok && number >= 0 {
 		mask = value.Int64(number)

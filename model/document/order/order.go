@@ -49,9 +49,9 @@ func CompileAt(spec bson.Raw, place string) (*Order, error) {
 		case err != nil:
 			return nil, err
 		case !value.IsNumber(direction):
-			return nil, value.Errorf(15974, at, "takes 1 (ascending) or -1 (descending), not %s", value.Brief(direction))
+			return nil, value.Errorf(15974, at, "needs 1 (ascending) or -1 (descending), not %s", value.Brief(direction))
 		case n != 1 && n != -1:
-			return nil, value.Errorf(15975, at, "takes 1 (ascending) or -1 (descending), not %s", value.Brief(direction))
+			return nil, value.Errorf(15975, at, "needs 1 (ascending) or -1 (descending), not %s", value.Brief(direction))
 		case len(o.Fields) == fieldsMax:
 			return nil, value.Errorf(13103, place, "a sort has at most %d fields", fieldsMax)
 		}

@@ -63,7 +63,7 @@ func groupKey(id value.Value, eval func([]byte) (value.Value, error)) func([]byt
 func (o Options) sortByCount(operand value.Value, place string) (stage, error) {
 	name, _ := value.First(operand.Data)
 	if !strings.HasPrefix(value.Text(operand), "$") && (operand.Type != value.TypeDocument || !strings.HasPrefix(name, "$")) {
-		return stage{}, value.Errorf(40148, place, "takes a path that begins with $, or an expression")
+		return stage{}, value.Errorf(40148, place, "needs a path that begins with $, or an expression")
 	}
 	key, err := expr.Compile(operand, o.Scope, place)
 	if err != nil {
@@ -88,7 +88,7 @@ func (o Options) bucket(operand value.Value, place string) (stage, error) {
 		valid = valid && value.Rank(bounds[i].Type) == value.Rank(bounds[0].Type) && compare(bounds[i-1], bounds[i]) < 0
 	}
 	if !valid {
-		return stage{}, value.Errorf(40194, place+".boundaries", "takes at least two ascending values of one type")
+		return stage{}, value.Errorf(40194, place+".boundaries", "needs at least two ascending values of one type")
 	}
 	fallback, outputs := specs[2], specs[3]
 	if compare(fallback, bounds[0]) >= 0 && compare(fallback, bounds[len(bounds)-1]) < 0 {
@@ -97,7 +97,7 @@ func (o Options) bucket(operand value.Value, place string) (stage, error) {
 	if outputs.Type == value.TypeMissing {
 		outputs = countOutput
 	} else if outputs.Type != value.TypeDocument {
-		return stage{}, value.Errorf(40196, place+".output", "takes a document")
+		return stage{}, value.Errorf(40196, place+".output", "needs a document")
 	}
 	by, err := expr.Compile(specs[0], o.Scope, place+".groupBy")
 	if err != nil {
@@ -130,7 +130,7 @@ func (o Options) grouping(key func([]byte) (value.Value, error), outputs []byte,
 		}
 		accumulator, operand := value.First(spec.Data)
 		if spec.Type != value.TypeDocument || value.Len(spec.Data) != 1 || !strings.HasPrefix(accumulator, "$") {
-			return nil, value.Errorf(40234, at, "takes one accumulator, such as {\"$sum\": 1}")
+			return nil, value.Errorf(40234, at, "needs one accumulator, such as {\"$sum\": 1}")
 		}
 		at += "." + accumulator
 		accumulation, err := expr.CompileAccumulation(accumulator, operand, o.Scope, at)

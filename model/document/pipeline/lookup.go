@@ -44,7 +44,7 @@ func (o Options) lookup(operand value.Value, place string) (stage, error) {
 		}
 	}
 	if j.let.Type != value.TypeMissing && j.let.Type != value.TypeDocument {
-		return stage{}, value.Errorf(value.FailedToParse, place+".let", "takes a document")
+		return stage{}, value.Errorf(value.FailedToParse, place+".let", "needs a document")
 	}
 	var own []string
 	for name := range value.Fields(j.let.Data) {

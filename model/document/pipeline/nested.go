@@ -30,7 +30,7 @@ func (o Options) facet(operand value.Value, place string) (stage, error) {
 		return stage{}, value.Errorf(40600, place, "$facet is not allowed inside $facet")
 	}
 	if n == 0 || n > facetsMax {
-		return stage{}, value.Errorf(40169, place, "takes 1 to %d pipelines", facetsMax)
+		return stage{}, value.Errorf(40169, place, "needs 1 to %d pipelines", facetsMax)
 	}
 	// The pipelines run side by side, so more than four share four times the memory of one.
 	o.inFacet, o.BytesMax = true, o.BytesMax/max(n, 4)*4
@@ -117,7 +117,7 @@ func (f *facets) result(names []string) (bson.Raw, error) {
 
 func (o Options) checkCollection(name, place string) error {
 	if name == "" {
-		return value.Errorf(value.FailedToParse, place, "takes the name of a collection of the same database")
+		return value.Errorf(value.FailedToParse, place, "needs the name of a collection of the same database")
 	}
 	if o.Read == nil {
 		return value.Errorf(value.NotImplemented, place, "other collections cannot be read here")

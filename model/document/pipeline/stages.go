@@ -26,7 +26,7 @@ var misplacedWrite = map[string]int32{"": 40601, "$facet": 40600, "$lookup": 510
 
 func (o Options) stage(name string, operand value.Value, place string) (stage, error) {
 	if code, ok := needsDocument[name]; ok && operand.Type != value.TypeDocument {
-		return stage{}, value.Errorf(code, place, "takes a document, not %s", value.Brief(operand))
+		return stage{}, value.Errorf(code, place, "needs a document, not %s", value.Brief(operand))
 	}
 	switch name {
 	case "$match":
@@ -48,7 +48,7 @@ func (o Options) stage(name string, operand value.Value, place string) (stage, e
 	case "$sort":
 		by, err := order.CompileAt(operand.Data, place)
 		if err == nil && by == nil {
-			err = value.Errorf(15976, place, "takes at least one field")
+			err = value.Errorf(15976, place, "needs at least one field")
 		}
 		return stage{order: by.Collated(o.Scope.Collation)}, err
 	case "$skip":
@@ -131,7 +131,7 @@ func (o Options) unset(operand value.Value, place string) (stage, error) {
 	var spec value.Builder
 	for _, name := range names {
 		if name.Type != value.TypeString {
-			return stage{}, value.Errorf(31002, place, "takes a path or an array of paths")
+			return stage{}, value.Errorf(31002, place, "needs a path or an array of paths")
 		}
 		if _, err := value.ParseFieldPath(value.Text(name), place); err != nil {
 			return stage{}, err
@@ -158,7 +158,7 @@ func (o Options) replaceWith(spec value.Value, place string) (stage, error) {
 func skip(operand value.Value, place string) (stage, error) {
 	n, ok := value.Integer(operand)
 	if !ok || n < 0 {
-		return stage{}, value.Errorf(5107200, place, "takes an integer that is not negative, not %s", value.Brief(operand))
+		return stage{}, value.Errorf(5107200, place, "needs an integer that is not negative, not %s", value.Brief(operand))
 	}
 	return stage{number: n, open: func(_ context.Context, next sink) sink {
 		left := n
@@ -175,10 +175,10 @@ func skip(operand value.Value, place string) (stage, error) {
 func limit(operand value.Value, place string) (stage, error) {
 	n, ok := value.Integer(operand)
 	if !ok || n < 0 {
-		return stage{}, value.Errorf(5107201, place, "takes a positive integer, not %s", value.Brief(operand))
+		return stage{}, value.Errorf(5107201, place, "needs a positive integer, not %s", value.Brief(operand))
 	}
 	if n == 0 {
-		return stage{}, value.Errorf(15958, place, "takes a positive integer, not 0")
+		return stage{}, value.Errorf(15958, place, "needs a positive integer, not 0")
 	}
 	return stage{number: n, open: func(_ context.Context, next sink) sink {
 		left := n
@@ -195,7 +195,7 @@ func limit(operand value.Value, place string) (stage, error) {
 func count(operand value.Value, place string) (stage, error) {
 	name := value.Text(operand)
 	if path, err := value.ParseFieldPath(name, place); err != nil || len(path) > 1 {
-		return stage{}, value.Errorf(40156, place, "takes the name of a field, without dots and without a leading $")
+		return stage{}, value.Errorf(40156, place, "needs the name of a field, without dots and without a leading $")
 	}
 	return stage{open: func(ctx context.Context, next sink) sink {
 		var n int64
@@ -219,7 +219,7 @@ func (o Options) sample(operand value.Value, place string) (stage, error) {
 	}
 	size, ok := value.Truncate(specs[0])
 	if !ok || size < 0 || o.Scope.Random == nil {
-		return stage{}, value.Errorf(28747, place, "takes a size that is not negative, and is not allowed where results must repeat")
+		return stage{}, value.Errorf(28747, place, "needs a size that is not negative, and is not allowed where results must repeat")
 	}
 	return stage{number: size, open: func(ctx context.Context, next sink) sink {
 		var kept []bson.Raw
@@ -265,10 +265,10 @@ func (o Options) unwind(operand value.Value, place string) (_ stage, err error) 
 	}
 	dotted, ok := strings.CutPrefix(value.Text(specs[0]), "$")
 	if !ok {
-		return stage{}, value.Errorf(28818, place, "takes a path that begins with $, such as \"$tags\"")
+		return stage{}, value.Errorf(28818, place, "needs a path that begins with $, such as \"$tags\"")
 	}
 	if specs[2].Type != value.TypeBool && specs[2].Type != value.TypeMissing {
-		return stage{}, value.Errorf(28809, place+".preserveNullAndEmptyArrays", "takes true or false")
+		return stage{}, value.Errorf(28809, place+".preserveNullAndEmptyArrays", "needs true or false")
 	}
 	u := unwinding{preserve: value.Truthy(specs[2])}
 	if u.path, err = value.ParseFieldPath(dotted, place); err == nil && specs[1].Type != value.TypeMissing {

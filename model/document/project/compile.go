@@ -79,7 +79,7 @@ func Compile(spec bson.Raw, scope expr.Scope) (*Projection, error) {
 // CompileStage compiles the operand of $project.
 func CompileStage(spec bson.Raw, scope expr.Scope, place string) (*Projection, error) {
 	if value.Len(spec) == 0 {
-		return nil, value.Errorf(51272, place, "takes at least one field")
+		return nil, value.Errorf(51272, place, "needs at least one field")
 	}
 	return (&compiler{scope: scope}).compile(spec, place)
 }
@@ -194,7 +194,7 @@ func (n *node) parseSlice(operand value.Value) bool {
 func (c *compiler) positional(path value.Path, v value.Value, place string) error {
 	switch {
 	case v.Type != value.TypeBool && !value.IsNumber(v) || !value.Truthy(v):
-		return value.Errorf(31395, place, "the positional operator $ takes 1")
+		return value.Errorf(31395, place, "the positional operator $ needs 1")
 	case c.has[positional]:
 		return value.Errorf(31276, place, "a projection has at most one positional operator $")
 	}

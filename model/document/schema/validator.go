@@ -191,7 +191,7 @@ func (v *Validator) validateLocked(doc any, size int) (err error) {
 	defer func() {
 		r := recover()
 		if costly, ok := r.(tooCostly); ok {
-			err = cmp.Or(costly.search, fmt.Errorf("the schema takes more than %d steps for it", limit))
+			err = cmp.Or(costly.search, fmt.Errorf("the schema needs more than %d steps for it", limit))
 		} else if r != nil {
 			panic(r)
 		}

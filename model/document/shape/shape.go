@@ -115,13 +115,13 @@ func (s *Schema) compile(spec value.Value, place string) (*node, error) {
 
 func (s *Schema) charge(bytes int, place string) error {
 	if s.Bytes += bytes; s.Bytes > bytesMax {
-		return value.Errorf(value.BadValue, place, "the schema takes more than %d MiB when compiled", bytesMax>>20)
+		return value.Errorf(value.BadValue, place, "the schema needs more than %d MiB when compiled", bytesMax>>20)
 	}
 	return nil
 }
 
 func (k keyword) wrong(code int32, wanted string) error {
-	return value.Errorf(code, k.place, "takes %s, not %s", wanted, value.Brief(k.operand))
+	return value.Errorf(code, k.place, "needs %s, not %s", wanted, value.Brief(k.operand))
 }
 
 // needs checks the type of the operand.

@@ -35,7 +35,7 @@ func compileUnset(value.Value, expr.Scope, string) (modifier, error) { return se
 func arithmetic(multiply bool) compileFunc {
 	return func(operand value.Value, _ expr.Scope, place string) (modifier, error) {
 		if !value.IsNumber(operand) {
-			return nil, value.Errorf(value.TypeMismatch, place, "takes a number, not %s", value.Brief(operand))
+			return nil, value.Errorf(value.TypeMismatch, place, "needs a number, not %s", value.Brief(operand))
 		}
 		return func(old value.Value) (value.Value, error) {
 			switch {
@@ -92,11 +92,11 @@ func currentDate(operand value.Value, scope expr.Scope, place string) (modifier,
 		stamp := bsoncore.AppendTimestamp(nil, uint32(scope.Now.Unix()), uint32(scope.Now.Nanosecond()/1000+1))
 		return set(value.Value{Type: value.TypeTimestamp, Data: stamp}), nil
 	}
-	return nil, value.Errorf(value.BadValue, place, `takes true, {"$type": "date"} or {"$type": "timestamp"}`)
+	return nil, value.Errorf(value.BadValue, place, `needs true, {"$type": "date"} or {"$type": "timestamp"}`)
 }
 
 func bitwise(operand value.Value, _ expr.Scope, place string) (modifier, error) {
-	wrong := value.Errorf(value.BadValue, place, "takes a document of and, or and xor with integers")
+	wrong := value.Errorf(value.BadValue, place, "needs a document of and, or and xor with integers")
 	if operand.Type != value.TypeDocument || value.Len(operand.Data) == 0 {
 		return nil, wrong
 	}
@@ -156,7 +156,7 @@ func modifiers(operand value.Value, parameters, place string) (each, specs []val
 		return nil, nil, value.Errorf(value.BadValue, e.Path, "%s", e.Message)
 	}
 	if specs[0].Type != value.TypeArray {
-		return nil, nil, value.Errorf(value.BadValue, place+".$each", "takes an array, not %s", value.Brief(specs[0]))
+		return nil, nil, value.Errorf(value.BadValue, place+".$each", "needs an array, not %s", value.Brief(specs[0]))
 	}
 	return value.Items(specs[0]), specs, nil
 }
@@ -169,7 +169,7 @@ func push(operand value.Value, scope expr.Scope, place string) (modifier, error)
 	position, hasPosition := value.Integer(specs[1])
 	keep, hasSlice := value.Integer(specs[2])
 	if !hasPosition && specs[1].Type != value.TypeMissing || !hasSlice && specs[2].Type != value.TypeMissing {
-		return nil, value.Errorf(value.BadValue, place, "$position and $slice take integers")
+		return nil, value.Errorf(value.BadValue, place, "$position and $slice need integers")
 	}
 	var compare func(a, b value.Value) int
 	if specs[3].Type != value.TypeMissing {
@@ -223,7 +223,7 @@ func addToSet(operand value.Value, scope expr.Scope, place string) (modifier, er
 func pop(operand value.Value, _ expr.Scope, place string) (modifier, error) {
 	end, _ := value.Integer(operand)
 	if end != 1 && end != -1 {
-		return nil, value.Errorf(value.FailedToParse, place, "takes 1 for the last item or -1 for the first, not %s", value.Brief(operand))
+		return nil, value.Errorf(value.FailedToParse, place, "needs 1 for the last item or -1 for the first, not %s", value.Brief(operand))
 	}
 	return onItems(false, value.TypeMismatch, func(items []value.Value) []value.Value {
 		if end < 0 {
@@ -249,7 +249,7 @@ func pull(operand value.Value, scope expr.Scope, place string) (modifier, error)
 
 func pullAll(operand value.Value, scope expr.Scope, place string) (modifier, error) {
 	if operand.Type != value.TypeArray {
-		return nil, value.Errorf(value.BadValue, place, "takes an array, not %s", value.Brief(operand))
+		return nil, value.Errorf(value.BadValue, place, "needs an array, not %s", value.Brief(operand))
 	}
 	unwanted := value.Items(operand)
 	slices.SortFunc(unwanted, scope.Collation.Compare)

@@ -51,7 +51,7 @@ func (u *Update) parsePath(dotted, place string) (value.Path, error) {
 
 func (u *Update) parseRename(from value.Path, operand value.Value, place string) (value.Path, error) {
 	if operand.Type != value.TypeString || strings.Contains(value.Text(operand), "\x00") {
-		return nil, value.Errorf(value.BadValue, place, "takes the new path as a string")
+		return nil, value.Errorf(value.BadValue, place, "needs the new path as a string")
 	}
 	to, err := u.parsePath(value.Text(operand), place)
 	switch {
@@ -60,7 +60,7 @@ func (u *Update) parseRename(from value.Path, operand value.Value, place string)
 	case to.HasPrefix(from) || from.HasPrefix(to):
 		return nil, value.Errorf(value.BadValue, place, "the old and the new path must not contain each other")
 	case isDynamic(from) || isDynamic(to):
-		return nil, value.Errorf(value.BadValue, place, "$rename takes no positional operator")
+		return nil, value.Errorf(value.BadValue, place, "$rename accepts no positional operator")
 	}
 	return to, nil
 }
@@ -70,13 +70,13 @@ func (u *Update) compileFilters(o Options) error {
 		return nil
 	}
 	if o.ArrayFilters.Type != value.TypeArray || value.Validate(o.ArrayFilters.Data) != nil {
-		return value.Errorf(value.TypeMismatch, "arrayFilters", "takes an array of filters")
+		return value.Errorf(value.TypeMismatch, "arrayFilters", "needs an array of filters")
 	}
 	u.filters = map[string]*match.Filter{}
 	for i, spec := range value.Items(o.ArrayFilters) {
 		place := value.Item("arrayFilters", i)
 		if spec.Type != value.TypeDocument {
-			return value.Errorf(value.TypeMismatch, place, "takes a filter, not %s", value.Brief(spec))
+			return value.Errorf(value.TypeMismatch, place, "needs a filter, not %s", value.Brief(spec))
 		}
 		filter, err := match.CompileAt(spec.Data, o.Scope, place)
 		if err != nil {
@@ -85,7 +85,7 @@ func (u *Update) compileFilters(o Options) error {
 		names := slices.Compact(firstComponents(filter.Root))
 		switch {
 		case slices.Contains(names, "$expr"):
-			return value.Errorf(value.QueryFeatureNotAllowed, place, "an array filter takes neither $expr nor $jsonSchema")
+			return value.Errorf(value.QueryFeatureNotAllowed, place, "an array filter accepts neither $expr nor $jsonSchema")
 		case len(names) != 1:
 			return value.Errorf(value.FailedToParse, place, "all paths of an array filter begin with one name, such as {\"item.price\": 5}")
 		case names[0] == "" || names[0][0] < 'a' || names[0][0] > 'z':

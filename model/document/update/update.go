@@ -199,7 +199,7 @@ func (u *Update) compileOperators(spec []byte, o Options) error {
 			return value.Errorf(value.FailedToParse, place, "unknown update operator: %s", operator)
 		}
 		if fields.Type != value.TypeDocument {
-			return value.Errorf(value.FailedToParse, place, "takes a document of fields, not %s", value.Brief(fields))
+			return value.Errorf(value.FailedToParse, place, "needs a document of fields, not %s", value.Brief(fields))
 		}
 		for dotted, operand := range value.Fields(fields.Data) {
 			c := change{place: value.Member(place, dotted), onlyInsert: operator == "$setOnInsert"}

@@ -95,7 +95,7 @@ func (p *Pattern) compile(re2 bool) error {
 		return err
 	}
 	if p.measure(tree, 1); p.Bytes > programBytesMax {
-		return invalidPattern(fmt.Errorf("it takes more than %d MiB when compiled; lower its counts in {}", programBytesMax>>20))
+		return invalidPattern(fmt.Errorf("it needs more than %d MiB when compiled; lower its counts in {}", programBytesMax>>20))
 	}
 	p.Prefix = anchoredPrefix(tree)
 	p.Groups = len(slices.DeleteFunc(tree.CapNames(), func(name string) bool { return name == finalLineFeed })) - 1

@@ -11,7 +11,7 @@ const (
 )
 
 // Refusal is the reply to a command whose Work is exhausted.
-const Refusal = "ERR matching the pattern takes more than the limit of 134217728 steps"
+const Refusal = "ERR matching the pattern needs more than the limit of 134217728 steps"
 
 // Work counts the steps of one command, since a match can take len(pattern) times len(s) of
 // them. The zero value is ready.
