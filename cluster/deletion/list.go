@@ -55,6 +55,15 @@ func liesApart(m *placement.Map, mint int64) bool {
 const warnUpperBounds = "the counts are upper bounds: a series that has changed its shard may count on both shards, " +
 	"and so may samples that were moving"
 
+// warnLaterWrites says which writes a shard erases if it carries a deletion out after the response.
+func warnLaterWrites(d *replica.Deletion) string {
+	if d.Max > d.Asked.UnixMilli() {
+		return "the range reaches into the future, so new samples that reach such a shard until then are deleted too"
+	}
+	return "samples of the range that reach such a shard until then are deleted too, " +
+		"so write corrections only when /api/v1/admin/deletions lists the deletion as done"
+}
+
 // sum makes one report of those of all shards.
 func sum(d *replica.Deletion, shares []share) tsdb.DeletionReport {
 	all := tsdb.DeletionReport{
@@ -87,8 +96,8 @@ func sum(d *replica.Deletion, shares []share) tsdb.DeletionReport {
 			all.State = tsdb.DeletionRunning
 		}
 	}
-	if all.State == tsdb.DeletionRunning && d.Max > d.Asked.UnixMilli() && len(warnings) > 0 {
-		warnings = append(warnings, "the range reaches into the future, so new samples that reach such a shard until then are deleted too")
+	if all.State == tsdb.DeletionRunning && len(warnings) > 0 {
+		warnings = append(warnings, warnLaterWrites(d))
 	}
 	if several && !d.Apart {
 		warnings = append(warnings, warnUpperBounds)

@@ -1,7 +1,10 @@
 package deletion
 
 import (
+	"errors"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/varve-db/varve/cluster/replica"
 	"github.com/varve-db/varve/tsdb"
@@ -16,5 +19,20 @@ func TestProgressAddsUpOverShards(t *testing.T) {
 	r := sum(&replica.Deletion{Numbering: replica.Numbering{Number: 2}}, shares)
 	if r.State != tsdb.DeletionRunning || r.Partitions != 4 || r.Affected != 7 {
 		t.Errorf("%+v, want 4 of 7 partitions", r)
+	}
+}
+
+func TestPendingDeletionWarnsOfLaterWrites(t *testing.T) {
+	for end, want := range map[int64]string{500: "write corrections only when", 2000: "reaches into the future"} {
+		d := &replica.Deletion{Numbering: replica.Numbering{Number: 1}, Max: end}
+		d.Asked = time.UnixMilli(1000)
+		shares := []share{{shard: 2, err: errors.New("no majority")}}
+		if got := sum(d, shares).Warning; !strings.Contains(got, want) {
+			t.Errorf("end %d: warning %q, want %q", end, got, want)
+		}
+		shares[0].Done = 1
+		if got := sum(d, shares).Warning; strings.Contains(got, "deleted too") {
+			t.Errorf("end %d: a finished deletion warns %q", end, got)
+		}
 	}
 }
