@@ -202,6 +202,7 @@ func appendChurn(dst []byte, c Churn, limit int) []byte {
 	o.time("since", c.Since)
 	o.name("seriesCreated")
 	o.dst = strconv.AppendUint(o.dst, c.Series, 10)
+	o.bool("listsAreEstimates", true)
 	o.counts("seriesCreatedByMetricName", c.SeriesByMetric, limit)
 	o.counts("valuesCreatedByLabelName", c.ValuesByLabel, limit)
 	o.counts("seriesCreatedByLabelValuePair", c.SeriesByPair, limit)

@@ -40,7 +40,8 @@ func TestStatus(t *testing.T) {
 		"/api/v1/status/tsdb?limit=1": `{"headStats":{"numSeries":10,"numLabelPairs":9,"chunkCount":8,"minTime":-7,"maxTime":6},` +
 			`"seriesCountByMetricName":[{"name":"up","value":5}],"labelValueCountByLabelName":[],"memoryInBytesByLabelName":[],` +
 			`"seriesCountByLabelValuePair":[{"name":"a=b","value":3}],` +
-			`"churn":{"since":"2026-01-02T03:04:00Z","seriesCreated":12,"seriesCreatedByMetricName":[{"name":"up","value":9}],` +
+			`"churn":{"since":"2026-01-02T03:04:00Z","seriesCreated":12,"listsAreEstimates":true,` +
+			`"seriesCreatedByMetricName":[{"name":"up","value":9}],` +
 			`"valuesCreatedByLabelName":[],"seriesCreatedByLabelValuePair":[]}}`,
 	} {
 		if got := s.get(t, path); got.body != `{"status":"success","data":`+want+`}` {
