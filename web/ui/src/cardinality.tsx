@@ -116,9 +116,9 @@ function InMemory({ limit, choose }: { limit: number; choose(changed: Partial<Ch
         <Card title="Labels with the most values"><Bars unit="values" rows={data?.labelValueCountByLabelName ?? []} onPick={toLabel} /></Card>
         <Card title="Label pairs with the most series"><Bars unit="series" rows={data?.seriesCountByLabelValuePair ?? []} onPick={(p) => void toPair(p)} /></Card>
         {born && <>
-          <Card title="New in the last hour, by metric"><Bars unit="new series" rows={born.seriesCreatedByMetricName} onPick={toSeries} /></Card>
-          <Card title="Labels with the most new values"><Bars unit="new values" rows={born.valuesCreatedByLabelName} onPick={toLabel} /></Card>
-          <Card title="New in the last hour, by label pair"><Bars unit="new series" rows={born.seriesCreatedByLabelValuePair} onPick={(p) => void toPair(p)} /></Card>
+          <Card title="New in the last hour, by metric (estimate)"><Bars unit="new series" rows={born.seriesCreatedByMetricName} onPick={toSeries} /></Card>
+          <Card title="Labels with the most new values (estimate)"><Bars unit="new values" rows={born.valuesCreatedByLabelName} onPick={toLabel} /></Card>
+          <Card title="New in the last hour, by label pair (estimate)"><Bars unit="new series" rows={born.seriesCreatedByLabelValuePair} onPick={(p) => void toPair(p)} /></Card>
         </>}
         <Card title="Encoded samples by metric, all sealed days, without index" class="whole">
           {bytes.length === 0 && <p class="note">{(access && ofNode(access, 'These are')) || 'Counted of sealed partitions.'}</p>}
