@@ -48,6 +48,17 @@ func (m *Manifest) Bytes() int64 {
 	return n
 }
 
+// Caveats returns the warnings, and one more unless the store is known to have been verified before the backup.
+// Servers have always verified their own backups, and so has each release that writes externalFile.
+// Version proves nothing: it may be "development", and is that of the command, not of the server.
+func (m *Manifest) Caveats() []string {
+	if m.Source != "" || slices.ContainsFunc(m.Files, func(f File) bool { return path.Base(f.Path) == externalFile }) {
+		return m.Warnings
+	}
+	return append(slices.Clip(m.Warnings), "the backup is of release 0.3.0 or older, and does not say whether its store was sound: "+
+		"to find damage that it has copied, run varve check on the restored folder")
+}
+
 const (
 	storeFormat      = 1
 	shardsFormat     = 2 // A release that knows no shards must neither restore nor prune it.

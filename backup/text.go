@@ -1,8 +1,11 @@
 package backup
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/varve-db/varve/internal/readable"
@@ -91,4 +94,33 @@ All policies of keyspaces, such as a ttl, return to the backup: declare later on
   2. Only if no other shard is left: start their nodes with --cluster.spare and empty folders. Give all nodes this place as --backup.to.
   3. Run varve cluster restore.
 `, r.Shards)
+}
+
+// ListError names the backups that cannot be restored.
+func ListError(entries []Entry) (err error) {
+	broken := Broken(entries)
+	if len(broken) > 0 {
+		err = fmt.Errorf("%d of %s cannot be restored", len(broken), readable.Plural(len(entries), "backup"))
+	}
+	for _, e := range broken {
+		err = errors.Join(err, e.Unreadable)
+	}
+	return err
+}
+
+// ShowProgress returns an Options.Progress that writes a line for each tenth, or else one line that rewrites itself.
+func ShowProgress(to io.Writer, lines bool, verb string) func(done, total int64) {
+	var mu sync.Mutex // held while writing
+	told := int64(0)  // percent
+	return func(done, total int64) {
+		mu.Lock()
+		defer mu.Unlock()
+		percent := done * 100 / max(total, 1)
+		if !lines {
+			fmt.Fprintf(to, "\r%s %3d %% of %s ", verb, percent, terminal.Bytes(uint64(total)))
+		} else if percent/10 > told/10 {
+			told = percent
+			fmt.Fprintf(to, "%s %d %% of %s\n", verb, percent, terminal.Bytes(uint64(total)))
+		}
+	}
 }

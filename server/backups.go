@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/policies"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/model/blob"
 	"github.com/varve-db/varve/query/watch"
 	"github.com/varve-db/varve/server/config"
@@ -31,8 +32,10 @@ func newTaker(b *base, save []func() error, copied *copies.Service, placer *poli
 		Verify:     func(ctx context.Context) error { return b.damage.verify(ctx, b.store) },
 		Dropped:    func() []string { return blob.BackupLacks(b.store) },
 		Notes:      func() []string { return blob.BackupNotes(b.store) },
-		Objects:    func() ([]string, error) { return blob.Addresses(b.store) },
 		Server:     backup.Server(b.config.Blobs.S3), Late: b.db.LateWrites,
+		Objects: func(dir string) ([]string, error) {
+			return pebblekv.ReadCheckpoint(filepath.Join(dir, config.StoreFolder), blob.Addresses)
+		},
 		Damage: func() ([]string, error) {
 			known, err := damageOf(b.store, b.db)()
 			return known.places(), err

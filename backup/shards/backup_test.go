@@ -79,7 +79,7 @@ func (f *fleet) start(on *calltest.Node) *node {
 	n := &node{Node: on, verify: context.Cause, taken: func() {}}
 	log := slog.New(slog.DiscardHandler)
 	taker := snapshot.NewTaker(snapshot.Options{
-		Objects: func() ([]string, error) { return nil, nil }, Late: func() gap.LateWrites { return nil },
+		Objects: func(string) ([]string, error) { return nil, nil }, Late: func() gap.LateWrites { return nil },
 		Folder: f.t.TempDir(), Now: time.Now, Random: rand.New(rand.NewPCG(1, 2)).Uint64, Log: log,
 		Verify: func(ctx context.Context) error { return n.verify(ctx) },
 		Damage: func() ([]string, error) { return nil, nil },

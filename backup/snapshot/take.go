@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"github.com/varve-db/varve/backup"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/kv"
 )
 
 // Member is what a snapshot asks of a cluster's member.
@@ -70,8 +70,9 @@ type Options struct {
 	Lacks      func() []string             // what only other nodes have; it may be nil
 	Dropped    func() []string             // what a stale member has removed ahead of its log; it may be slow, or nil
 	Notes      func() []string             // for Taken.Notes; it may be nil
-	// Objects returns the sorted addresses of the values at Server. If it is set, Late has to be set too.
-	Objects func() ([]string, error)
+	// Objects returns the sorted addresses of the values at Server, as the store in a snapshot's folder has them.
+	// If it is set, Late has to be set too.
+	Objects func(dir string) ([]string, error)
 	Server  backup.Server
 	Late    func() gap.LateWrites
 	Now     func() time.Time
@@ -150,7 +151,12 @@ func (t *Taker) Take(ctx context.Context, allowed Tolerance, prefix string) (tak
 	}
 	taken.Name = fmt.Sprintf("%s%s-%016x", prefix, t.options.Now().UTC().Format("20060102T150405Z0700"), t.options.Random())
 	dropped := t.dropped(taken)
-	if err := t.copyInto(t.Path(taken.Name), prefix != ""); err != nil {
+	err = t.checkpoint(t.Path(taken.Name))
+	if err == nil && prefix != "" && t.options.Objects != nil {
+		err = t.describe(allowed.Damaged, &taken)
+	}
+	if err != nil {
+		t.Discard(taken.Name)
 		return taken, err
 	}
 	if len(dropped) == 0 { // The member may drop content, or catch up, during the copy.
@@ -232,35 +238,24 @@ func (t *Taker) checkDamage(allowed bool, taken *Taken) error {
 	return nil
 }
 
-// copyInto leaves nothing behind when it fails.
-func (t *Taker) copyInto(dir string, forBackup bool) error {
+func (t *Taker) checkpoint(dir string) error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return fmt.Errorf("make folder: %w", err)
 	}
-	if err := t.checkpoint(dir, forBackup); err != nil {
-		if removeErr := os.RemoveAll(dir); removeErr != nil {
-			t.options.Log.Warn("remains of a failed snapshot could not be removed", "folder", dir, "err", removeErr)
-		}
-		return err
-	}
-	return nil
+	return t.options.Checkpoint(dir)
 }
 
-// checkpoint describes the snapshot of a backup. A value that the store has before and after the copy is surely in the copy.
-func (t *Taker) checkpoint(dir string, forBackup bool) error {
-	if !forBackup || t.options.Objects == nil {
-		return t.options.Checkpoint(dir)
+// describe adds the files that a backup has beside its store. It reads the checkpoint, because the node's store goes on.
+// It judges damage as checkDamage does.
+func (t *Taker) describe(damageAllowed bool, taken *Taken) error {
+	dir := t.Path(taken.Name)
+	objects, err := t.options.Objects(dir)
+	if errors.Is(err, kv.ErrCorrupt) && (t.options.Member == nil || damageAllowed) {
+		taken.Warnings = append(taken.Warnings, "the snapshot has damaged data, so it lists no values in S3: "+err.Error())
+	} else if err != nil {
+		return fmt.Errorf("%w: read the checkpoint: %w", ErrNotTaken, err)
 	}
-	before, err := t.options.Objects()
-	if err = cmp.Or(err, t.options.Checkpoint(dir)); err != nil {
-		return err
-	}
-	after, err := t.options.Objects()
-	both := slices.DeleteFunc(before, func(address string) bool {
-		_, stays := slices.BinarySearch(after, address)
-		return !stays
-	})
-	return cmp.Or(err, backup.Describe(dir, backup.External{Server: &t.options.Server, Objects: both}, t.options.Late()))
+	return backup.Describe(dir, backup.External{Server: &t.options.Server, Objects: objects}, t.options.Late())
 }
 
 func (t *Taker) report(name string, err error) {

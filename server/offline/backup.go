@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/varve-db/varve/backup"
@@ -43,21 +42,8 @@ type Console struct {
 	JSON     bool      // write the report as JSON
 }
 
-// progress returns what is told of progress, by several goroutines.
 func (c Console) progress(verb string) func(done, total int64) {
-	var mu sync.Mutex // held while writing
-	told := int64(0)  // percent
-	return func(done, total int64) {
-		mu.Lock()
-		defer mu.Unlock()
-		percent := done * 100 / max(total, 1)
-		if !c.Lines {
-			fmt.Fprintf(c.Progress, "\r%s %3d %% of %s ", verb, percent, terminal.Bytes(uint64(total)))
-		} else if percent/10 > told/10 {
-			told = percent
-			fmt.Fprintf(c.Progress, "%s %d %% of %s\n", verb, percent, terminal.Bytes(uint64(total)))
-		}
-	}
+	return backup.ShowProgress(c.Progress, c.Lines, verb)
 }
 
 func (c Console) report(v any, text string) error {
@@ -232,15 +218,7 @@ func (b Backups) List(ctx context.Context) (err error) {
 }
 
 func (c Console) list(entries []backup.Entry) error {
-	err := c.report(entries, backup.ListText(entries))
-	broken := backup.Broken(entries)
-	if len(broken) > 0 {
-		err = errors.Join(err, fmt.Errorf("%d of %s cannot be restored", len(broken), readable.Plural(len(entries), "backup")))
-	}
-	for _, e := range broken {
-		err = errors.Join(err, e.Unreadable)
-	}
-	return err
+	return errors.Join(c.report(entries, backup.ListText(entries)), backup.ListError(entries))
 }
 
 // Verify reads a backup and compares all its checksums.
@@ -258,7 +236,7 @@ func (b Backups) Verify(ctx context.Context, name string) (err error) {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	v := backup.Verified{Result: backup.Result{Report: report, Warnings: m.Warnings}}
+	v := backup.Verified{Result: backup.Result{Report: report, Warnings: m.Caveats()}}
 	v.External = backup.CheckExternal(ctx, from, m, b.Values, nil)
 	if err := v.External.Err(); err != nil {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
@@ -333,7 +311,7 @@ func (r Restore) Run(ctx context.Context) (err error) {
 		report.Name, terminal.Bytes(uint64(report.Bytes)), readable.Plural(report.Files, "file"), r.Path, going)
 	ctx, cancel := backup.BoundCheck(ctx, time.Minute)
 	defer cancel()
-	warnings := slices.Concat(m.Warnings, backup.CheckExternal(ctx, from, m, r.Values, objects).Warnings())
+	warnings := slices.Concat(m.Caveats(), backup.CheckExternal(ctx, from, m, r.Values, objects).Warnings())
 	text += "lacks    " + m.Lacks(oldest) + "\n" + backup.WarningLines(warnings) + report.NextSteps(r.Shard, r.Path)
 	return r.report(restored{report, going, m.Lacks(oldest), warnings}, text)
 }
