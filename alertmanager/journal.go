@@ -148,6 +148,9 @@ func (j *journal) writeRound() {
 		return
 	}
 	j.metrics.writeFailures.Inc()
+	if !errors.Is(err, ErrInactive) {
+		j.metrics.lastError.Set(err)
+	}
 	j.metrics.unsaved.Set(float64(len(j.changes(true))))
 	switch {
 	case j.failing:

@@ -5,11 +5,14 @@ import (
 	"github.com/prometheus/alertmanager/featurecontrol"
 	"github.com/prometheus/alertmanager/notify"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/health"
 )
 
 type metrics struct {
 	active, unsaved                prometheus.Gauge
 	writeFailures, refused, missed prometheus.Counter
+	lastError                      health.LastError
 	// stages owns the library's metrics of notifications. They are hundreds of series, so
 	// all tenants share them.
 	stages *notify.PipelineBuilder

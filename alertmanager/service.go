@@ -52,6 +52,7 @@ func New(store kv.Store, c *Config, o Options) *Service {
 // Run notifies whenever this node leads, until ctx ends. It must be called once.
 func (s *Service) Run(ctx context.Context) error {
 	defer s.Close()
+	defer s.metrics.lastError.Watch(ctx, "Alertmanager")()
 	sweep := time.NewTicker(sweepInterval)
 	defer sweep.Stop()
 	for failed := false; ctx.Err() == nil; {
@@ -65,6 +66,7 @@ func (s *Service) Run(ctx context.Context) error {
 		failed = fails
 		var retry <-chan time.Time
 		if fails {
+			s.metrics.lastError.Set(err)
 			retry = time.After(retryInterval)
 		}
 		select {

@@ -1,6 +1,7 @@
 // Package health has the words in which Varve says how it is: a finding, its severity, and the
-// report of GET /api/v1/status/health. It is pure.
+// report of GET /api/v1/status/health. Jobs remembers which background jobs keep failing.
 //
 // Above: the parts of a node, which return findings; those who judge and display them.
-// Read health.go first.
+// Concurrency: all of jobs.go may be called together.
+// Read health.go first, then jobs.go.
 package health

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 )
 
@@ -142,12 +143,16 @@ func (j *Job) Run(ctx context.Context) error {
 	ticker := time.NewTicker(stepInterval)
 	defer ticker.Stop()
 	for {
-		if err := j.Step(ctx, j.now()); err != nil && ctx.Err() == nil {
+		err := j.Step(ctx, j.now())
+		health.NoteJob(ctx, "retention", err)
+		if err != nil && ctx.Err() == nil {
 			j.metrics.failures.Inc()
 			j.log.Error("retention step failed", "err", err)
 		}
 		// One partition at a time: a rewrite is work, and what has expired is not read.
-		if erased, err := j.store.Erase(ctx); err != nil && ctx.Err() == nil {
+		erased, err := j.store.Erase(ctx)
+		health.NoteJob(ctx, "removal of expired series", err)
+		if err != nil && ctx.Err() == nil {
 			j.metrics.failures.Inc()
 			j.log.Error("partition not rewritten without what has expired", "err", err)
 		} else if erased {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/rules/definition"
@@ -86,6 +87,10 @@ func (r *Ruler) Run(ctx context.Context) error {
 			r.env.Log.Error("stored rules not loaded", "err", err)
 		}
 		failing = failed
+		if !failed {
+			err = nil
+		}
+		health.NoteJob(ctx, "loading of stored rules", err)
 		r.loseOrphanedDebts(ctx)
 		select {
 		case <-ctx.Done():

@@ -249,7 +249,7 @@ func (n *Node) serve(ctx context.Context) error {
 // runParts starts all parts, which were assembled by a Config, serves, and stops them.
 func (n *Node) runParts(ctx context.Context, all parts, assembled *config.Config, server *fasthttp.Server, broken <-chan error) error {
 	doing := &n.health.progress
-	jobs, endJobs := context.WithCancel(context.WithoutCancel(ctx))
+	jobs, endJobs := context.WithCancel(n.health.judge.ForJobs(context.WithoutCancel(ctx)))
 	defer endJobs()
 	var running sync.WaitGroup
 	failed := make(chan error, 1)

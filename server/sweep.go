@@ -7,6 +7,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door/keys"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 )
 
@@ -50,15 +51,15 @@ const (
 // rows, but they take space.
 func (v *values) sweeps(h *keys.Handler) []job {
 	return []job{
-		v.sweep("sweep", sweepEvery, func(ctx context.Context) (bool, error) {
+		v.sweep("expiry of keys", sweepEvery, func(ctx context.Context) (bool, error) {
 			did, err := h.SweepDue(ctx, v.clock.now(), sweepDueRows)
 			return !did.Round, err
 		}),
-		v.sweep("sweep of all keys", sweepAllEvery, func(ctx context.Context) (bool, error) {
+		v.sweep("search for expired keys", sweepAllEvery, func(ctx context.Context) (bool, error) {
 			did, err := h.Sweep(ctx, v.clock.now(), sweepAllRows)
 			return did.Removed > 0, err
 		}),
-		v.sweep("sweep of changes", trimEvery, func(ctx context.Context) (bool, error) {
+		v.sweep("trimming of changes of keys", trimEvery, func(ctx context.Context) (bool, error) {
 			return false, h.Records().TrimChanges(ctx, v.clock.now())
 		}),
 	}
@@ -70,6 +71,7 @@ func (v *values) sweep(name string, every time.Duration, step func(context.Conte
 		for again := true; again; {
 			began := time.Now()
 			more, err := step(ctx)
+			health.NoteJob(ctx, name, err)
 			if err != nil && ctx.Err() == nil {
 				v.base.node.log.Warn("sweep of expired keys failed", "err", err)
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/metric"
@@ -270,7 +271,9 @@ func (db *DB) Run(ctx context.Context) error {
 	tick := time.NewTicker(min(time.Second, db.options.EpochAgeMax))
 	defer tick.Stop()
 	for sleep.OnEither(ctx, tick.C, db.wake) {
-		if err := db.Step(ctx); err != nil && ctx.Err() == nil {
+		err := db.Step(ctx)
+		health.NoteJob(ctx, "flushes", err)
+		if err != nil && ctx.Err() == nil {
 			db.log.Error("flush failed", "error", err)
 			sleep.For(ctx, 5*time.Second)
 		}

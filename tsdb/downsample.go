@@ -1,12 +1,14 @@
 package tsdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/compact"
@@ -34,6 +36,7 @@ func (u *upkeep) DownsampleDue(ctx context.Context) (int, error) {
 		return 0, nil
 	}
 	reports, err := u.downsample(ctx, true)
+	health.NoteJob(ctx, "downsampling", cmp.Or(err, u.restingError(u.downsampleRests)))
 	return len(reports), err
 }
 
@@ -74,7 +77,7 @@ func (u *upkeep) downsamplePartition(ctx context.Context, p view.Partition, back
 	defer u.sealMu.Unlock()
 	started := u.now()
 	report := rollup.Report{Tenant: p.Tenant, Start: p.Start, End: p.Start + u.width.Milliseconds()}
-	if background && started.Before(u.downsampleRests[p]) {
+	if background && started.Before(u.downsampleRests[p].until) {
 		return report, nil
 	}
 	v, err := u.current.Acquire()
@@ -110,7 +113,7 @@ func (u *upkeep) downsamplePartition(ctx context.Context, p view.Partition, back
 	if err != nil {
 		if ctx.Err() == nil {
 			u.metrics.downsamples.failures.Inc()
-			u.downsampleRests[p] = started.Add(compact.SealRetry)
+			u.downsampleRests[p] = retryPause{started.Add(compact.SealRetry), err}
 		}
 		return report, fmt.Errorf("downsample %s: %w", d.ID(), err)
 	}

@@ -1,6 +1,7 @@
 package tsdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/chunks/column"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb/block"
@@ -19,7 +21,7 @@ import (
 
 const (
 	monthLook = 10 * time.Second
-	// monthRetry is the pause after a failure, a full disk, or a finding of short-lived series.
+	// monthRetry is the pause after a full disk, or a finding of short-lived series.
 	monthRetry = 24 * time.Hour
 	// monthRestFactor keeps a month whose days change all the time to 2 % of a core.
 	monthRestFactor    = 50
@@ -38,13 +40,13 @@ const (
 type Months struct {
 	upkeep *upkeep
 	wanted func() bool
-	rests  map[block.ID]time.Time // months that are not written before a time
-	paused time.Time              // the same for all
+	rests  map[block.ID]retryPause // months that are not written before a time
+	paused time.Time               // the same for all
 }
 
 // NewMonths returns the job for a database. It removes all months while wanted returns false.
 func NewMonths(db *DB, wanted func() bool) *Months {
-	return &Months{upkeep: &db.upkeep, wanted: wanted, rests: map[block.ID]time.Time{}}
+	return &Months{upkeep: &db.upkeep, wanted: wanted, rests: map[block.ID]retryPause{}}
 }
 
 // Run calls Step from time to time, until ctx ends.
@@ -60,6 +62,8 @@ func (m *Months) Run(ctx context.Context) error {
 // Step removes damaged and unwanted months, writes those that are due, and returns how many
 // it wrote.
 func (m *Months) Step(ctx context.Context) (written int, failed error) {
+	var resting error
+	defer func() { health.NoteJob(ctx, "monthly copies", cmp.Or(failed, resting)) }()
 	u, allowed := m.upkeep, m.allowed()
 	err := u.dropMonths(func(id block.ID) bool { return !allowed || u.damages.Affects(id) })
 	if err != nil || !allowed {
@@ -73,13 +77,15 @@ func (m *Months) Step(ctx context.Context) (written int, failed error) {
 		return u.lifetimes.ExpiryAt(id.Tenant, id.Resolution, u.lifetimes.Now()).First
 	})
 	u.current.Release(v)
-	maps.DeleteFunc(m.rests, func(_ block.ID, until time.Time) bool { return !u.now().Before(until) })
+	maps.DeleteFunc(m.rests, func(_ block.ID, r retryPause) bool { return !u.now().Before(r.until) })
 	for _, plan := range plans {
-		if _, rests := m.rests[plan.ID]; rests || ctx.Err() != nil {
+		if r, rests := m.rests[plan.ID]; rests || ctx.Err() != nil {
+			resting = cmp.Or(resting, r.cause)
 			continue
 		}
 		took, err := u.writeMonth(ctx, plan)
 		rest := monthRetry
+		var cause error
 		switch {
 		case err == nil:
 			written++
@@ -87,9 +93,11 @@ func (m *Months) Step(ctx context.Context) (written int, failed error) {
 		case errors.Is(err, errDropped):
 			rest = 0
 		case !errors.Is(err, errShortLived):
-			failed = errors.Join(failed, fmt.Errorf("write %s: %w", plan.ID, err))
+			rest = compact.SealRetry
+			cause = fmt.Errorf("write %s: %w", plan.ID, err)
+			failed = errors.Join(failed, cause)
 		}
-		m.rests[plan.ID] = u.now().Add(rest)
+		m.rests[plan.ID] = retryPause{u.now().Add(rest), cause}
 		if !m.allowed() { // the month may have reached the disk reserve, and writes wait for the space
 			return written, errors.Join(failed, u.dropMonths(func(block.ID) bool { return true }))
 		}

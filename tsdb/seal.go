@@ -1,6 +1,7 @@
 package tsdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/chunks/column"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
@@ -69,7 +71,9 @@ const sealLook = 5 * time.Second
 // RunSeals seals partitions as they become due, until ctx ends.
 func (u *upkeep) RunSeals(ctx context.Context) error {
 	for range sleep.Ticks(ctx, sealLook) {
-		if err := u.SealDue(ctx); err != nil && ctx.Err() == nil {
+		err := u.SealDue(ctx)
+		health.NoteJob(ctx, "seals", cmp.Or(err, u.restingError(u.sealRests)))
+		if err != nil && ctx.Err() == nil {
 			u.log.Error("seal failed", "error", err)
 		}
 	}
@@ -159,7 +163,7 @@ func (u *upkeep) sealPartition(ctx context.Context, plan sealPlan) (SealReport, 
 	if err != nil {
 		if ctx.Err() == nil {
 			u.metrics.seals.failures.Inc()
-			u.sealRests[p] = started.Add(compact.SealRetry)
+			u.sealRests[p] = retryPause{started.Add(compact.SealRetry), err}
 		}
 		return report, fmt.Errorf("seal %s: %w", id, err)
 	}

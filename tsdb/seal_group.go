@@ -125,7 +125,7 @@ func (g *sealGroup) seal(ctx context.Context) error {
 	if err := g.commit(ctx); err != nil {
 		for _, p := range g.plans {
 			if ctx.Err() == nil {
-				u.sealRests[p.Partition] = started.Add(compact.SealRetry)
+				u.sealRests[p.Partition] = retryPause{started.Add(compact.SealRetry), err}
 			}
 		}
 		return err

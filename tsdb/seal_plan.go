@@ -1,6 +1,7 @@
 package tsdb
 
 import (
+	"fmt"
 	"maps"
 	"time"
 
@@ -29,7 +30,7 @@ func (p sealPlan) takes(g *view.Generation) bool {
 func (u *upkeep) planSeals(v *view.View, now time.Time) []sealPlan {
 	u.sealMu.Lock()
 	defer u.sealMu.Unlock()
-	over := func(_ view.Partition, until time.Time) bool { return !now.Before(until) }
+	over := func(_ view.Partition, r retryPause) bool { return !now.Before(r.until) }
 	maps.DeleteFunc(u.sealRests, over)
 	u.metrics.failing.seals.Set(float64(len(u.sealRests)))
 	maps.DeleteFunc(u.downsampleRests, over)
@@ -104,5 +105,25 @@ func countIn(s *compact.State, g *view.Generation, now time.Time) {
 func (s *sealing) rests(p view.Partition, now time.Time) bool {
 	s.sealMu.Lock()
 	defer s.sealMu.Unlock()
-	return now.Before(s.sealRests[p])
+	return now.Before(s.sealRests[p].until)
+}
+
+// retryPause keeps a job from a partition or a month until a time.
+type retryPause struct {
+	until time.Time
+	cause error // nil: the work has not failed
+}
+
+// restingError returns the latest failure in sealRests or downsampleRests, or nil.
+func (u *upkeep) restingError(rests map[view.Partition]retryPause) (err error) {
+	u.sealMu.Lock()
+	defer u.sealMu.Unlock()
+	var latest time.Time
+	for p, r := range rests {
+		if r.until.After(latest) {
+			latest = r.until
+			err = fmt.Errorf("partition %s, next attempt at %s: %w", formatTime(p.Start), formatTime(r.until.UnixMilli()), r.cause)
+		}
+	}
+	return err
 }

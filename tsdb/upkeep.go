@@ -33,7 +33,7 @@ type upkeep struct {
 	downsampling compact.Job
 	// windows says which are to be made; downsampleRests is as sealRests.
 	windows         *rollup.Wanted
-	downsampleRests map[view.Partition]time.Time
+	downsampleRests map[view.Partition]retryPause
 }
 
 // resources are what upkeep works with. Others use them too.
@@ -65,7 +65,7 @@ type flushing struct {
 type sealing struct {
 	sealMu    sleep.Mutex // one seal at a time
 	lastSeal  map[view.Partition]time.Time
-	sealRests map[view.Partition]time.Time // those whose seal failed: not before this time
+	sealRests map[view.Partition]retryPause // those whose seal failed
 	// jobs is what seals, deletions and downsampling share; sealMu does not guard it.
 	jobs compact.Env
 	rows rowRemover
@@ -81,7 +81,9 @@ type dropping struct {
 // open makes what jobs share. Times and facts are of generations that may be removed.
 func (u *upkeep) open(r resources, readable *read.Storage, o *Options) {
 	u.resources, u.deletions.store = r, r.store
-	u.lastSeal, u.sealRests, u.downsampleRests = map[view.Partition]time.Time{}, map[view.Partition]time.Time{}, map[view.Partition]time.Time{}
+	u.lastSeal = map[view.Partition]time.Time{}
+	u.sealRests = map[view.Partition]retryPause{}
+	u.downsampleRests = map[view.Partition]retryPause{}
 	u.sealMu = make(sleep.Mutex, 1)
 	u.flushMu = make(sleep.Mutex, 1)
 	u.windows = rollup.NewWanted(r.lifetimes, r.width)

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/health"
 )
 
 // The names of snapshots that the node removes by itself begin with these.
@@ -43,7 +45,7 @@ type Leases struct {
 func (l *Leases) grant(allowed Tolerance) (taken Taken, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.expireLocked()
+	_ = l.expireLocked() // Run tries again.
 	if len(l.names(LentPrefix)) >= leasesMax {
 		return taken, fmt.Errorf("%w: %d backups of this node are running, which is the limit; one that was killed counts for %s", ErrNotTaken, leasesMax, leaseLife)
 	}
@@ -92,20 +94,28 @@ func (l *Leases) Run(ctx context.Context) error {
 	lead.Every(ctx, lead.Alone, expiryInterval, nil, func(context.Context) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.expireLocked()
+		health.NoteJob(ctx, "removal of abandoned snapshots", l.expireLocked())
 	})
 	return nil
 }
 
-func (l *Leases) expireLocked() {
-	l.removeAll(removedPrefix)
+// expireLocked logs its failures, and returns the first one.
+func (l *Leases) expireLocked() (failed error) {
+	report := func(name string, err error) {
+		l.taker.report(name, err)
+		failed = cmp.Or(failed, err)
+	}
+	for _, name := range l.names(removedPrefix) {
+		report(name, os.RemoveAll(l.taker.Path(name)))
+	}
 	for _, name := range l.names(LentPrefix) {
 		info, err := os.Stat(l.taker.Path(name))
 		if err == nil && l.taker.options.Now().Sub(info.ModTime()).Abs() > leaseLife {
 			l.taker.options.Log.Warn("snapshot of an abandoned backup is removed", "name", name)
-			l.taker.report(name, l.remove(name))
+			report(name, l.remove(name))
 		}
 	}
+	return failed
 }
 
 func (l *Leases) touch(name string) error {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
@@ -126,6 +127,7 @@ const (
 	every      = time.Hour
 	// afterDifference is when a comparison looks whether the last one's differences are repaired.
 	afterDifference = time.Minute
+	afterFailure    = 10 * time.Minute
 )
 
 // Run compares hourly, and sooner after a difference, until ctx ends.
@@ -139,8 +141,11 @@ func (c *Comparer) Run(ctx context.Context) error {
 		case <-time.After(wait):
 		}
 		wait = every
-		if _, err := c.Compare(ctx); err != nil && ctx.Err() == nil {
+		_, err := c.Compare(ctx)
+		health.NoteJob(ctx, "comparison of samples", err)
+		if err != nil && ctx.Err() == nil {
 			c.o.Log.Warn("replicas not compared", "error", err)
+			wait = afterFailure
 		}
 	}
 }

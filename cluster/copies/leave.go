@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/model/cells"
 )
 
@@ -93,6 +94,8 @@ func (s *Service) HasRows() bool {
 
 // leave takes the next step with the rows that this node is not to keep, and reports whether there are some.
 func (s *Service) leave(ctx context.Context, due bool) (more bool) {
+	ctx, end := health.BeginRound(ctx, "copies")
+	defer end()
 	parts, err := s.store.Parts()
 	if err != nil {
 		return true // The damage is queued, and the node gets a new store.
@@ -123,6 +126,7 @@ func (s *Service) leave(ctx context.Context, due bool) (more bool) {
 			continue
 		}
 		if err := s.drop(ctx, stored); err != nil && ctx.Err() == nil {
+			health.NoteJob(ctx, "removal of the copy of "+stored, err)
 			s.options.Log.Warn("the rows of a keyspace cannot be dropped now", "keyspace", stored, "error", err)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
@@ -301,6 +302,10 @@ func (k *Keeper) Run(ctx context.Context) error {
 			k.o.Log.Warn("gaps are not stored yet, and this node keeps them in memory", "err", err)
 		}
 		failed = err != nil && noted
+		if !failed {
+			err = nil
+		}
+		health.NoteJob(ctx, "storing of gaps", err)
 		sleep.For(ctx, stepsApart)
 		if sleep.OnFor(ctx, k.wake, pause-stepsApart); ctx.Err() != nil {
 			return nil

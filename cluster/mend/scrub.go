@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
@@ -70,6 +71,9 @@ func (q *Queue) Scrub() {
 	sleep.Wake(q.asked)
 }
 
+// scrubJob succeeds with each step that moves the cursor, since a pass may last for hours.
+const scrubJob = "scrubber"
+
 // errAsked ends a pass that has to begin again.
 var errAsked = errors.New("a new pass is wanted")
 
@@ -95,8 +99,10 @@ func (q *Queue) RunScrubber(ctx context.Context, o ScrubOptions) error {
 				p.Finished = q.o.Now()
 				p.Passes++
 				p.Error = ""
+				health.NoteJob(ctx, scrubJob, nil)
 			case ctx.Err() == nil && !errors.Is(err, errAsked):
 				p.Error = err.Error()
+				health.NoteJob(ctx, scrubJob, err)
 				q.o.Log.Warn("the scrubber is held up", "error", err)
 			}
 		})
@@ -149,6 +155,7 @@ func (s *scrubber) pass(ctx context.Context) error {
 			return err
 		}
 		s.at.File = f.Number
+		health.NoteJob(ctx, scrubJob, nil)
 		s.update(false, nil)
 	}
 	for s.at.Key != nil {
@@ -157,6 +164,7 @@ func (s *scrubber) pass(ctx context.Context) error {
 			return fmt.Errorf("check rows: %w", err)
 		}
 		s.at.Key = next
+		health.NoteJob(ctx, scrubJob, nil)
 		s.update(false, nil)
 	}
 	s.at = cursor{}

@@ -18,6 +18,7 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/document"
@@ -163,6 +164,7 @@ func (s *Shard) Run(ctx context.Context) error {
 	failing := false
 	lead.Every(ctx, group, followInterval, nil, func(ctx context.Context) {
 		err := step(ctx)
+		health.NoteJob(ctx, "policies of keyspaces", err)
 		if err != nil && !failing && ctx.Err() == nil {
 			s.o.Log.Warn("the policies of keyspaces cannot be followed now", "error", err)
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
@@ -229,12 +230,19 @@ func (r *Replica) drop(t int64) {
 	// It waits for a flush under way. Should the process end before, the next horizon
 	// includes this one.
 	r.drops.add(func(ctx context.Context) {
-		err := r.db.DropBefore(ctx, t)
-		for errors.Is(err, kv.ErrFull) && sleep.For(ctx, fullPause) { // it makes room as soon as there is some
-			err = r.db.DropBefore(ctx, t)
-		}
-		if err != nil && ctx.Err() == nil {
-			r.log.Error("expired partitions not dropped on this replica, the next drop removes them", "before", t, "error", err)
+		for {
+			err := r.db.DropBefore(ctx, t)
+			health.NoteJob(ctx, "retention of this replica", err)
+			if errors.Is(err, kv.ErrFull) && sleep.For(ctx, fullPause) { // it makes room as soon as there is some
+				continue
+			}
+			if err == nil || ctx.Err() != nil || errors.Is(err, tsdb.ErrClosed) {
+				return
+			}
+			r.log.Error("expired partitions not dropped on this replica yet", "before", t, "error", err)
+			if !r.drops.idleFor(ctx, time.Minute) { // The next drop includes this one.
+				return
+			}
 		}
 	})
 }
@@ -262,6 +270,16 @@ func (c *chores) next() func(context.Context) {
 	f := c.list[0]
 	c.list = c.list[1:]
 	return f
+}
+
+// idleFor lets the running chore wait for d. It returns false as soon as another chore waits, or ctx ends.
+func (c *chores) idleFor(ctx context.Context, d time.Duration) bool {
+	idle := func() bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return len(c.list) == 0
+	}
+	return idle() && sleep.OnFor(ctx, c.more, d) && idle()
 }
 
 // run carries out what is added until ctx ends.

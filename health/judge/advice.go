@@ -53,6 +53,12 @@ var advice = map[string]string{
 		"See docs/operating/TROUBLESHOOTING.md#a-destination-lacks-samples",
 	"pair":     "Check the senders of the pair, and their external labels. See docs/operating/TROUBLESHOOTING.md#an-ha-pair-has-a-fault",
 	"takeover": "Keep Prometheus's folder, and read /api/v1/status/takeover. See docs/operating/TROUBLESHOOTING.md#the-takeover-waits",
+
+	"job-keeps-failing":   "Remove the cause of the job's last error. See docs/operating/TROUBLESHOOTING.md#a-job-keeps-failing",
+	"clock":               "Check the clocks. If they are right, do nothing. See docs/operating/TROUBLESHOOTING.md#a-clock-is-wrong",
+	"retention-will-drop": "If the change is a mistake, undo it before the grace ends. See docs/metrics/RETENTION.md#undo-a-change",
+	"settings-overruled":  "Run varve cluster settings. See docs/operating/CLUSTER-CHANGES.md#settings-that-differ",
+	"deletion-waits":      "Give each shard a majority and disk space. See docs/operating/SHARD-FAILURES.md#bring-a-shard-back",
 }
 
 // links has the pages of the web UI, by kind or else by part.

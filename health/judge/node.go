@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"slices"
 	"sync"
@@ -28,7 +29,7 @@ func (s *Service) share(ctx context.Context, q question) (own share) {
 	p, from := s.parts.Load(), s.source(tenant.Default)
 	var checking sync.WaitGroup
 	if q.Whole {
-		checks := append(slices.Clip(nodeChecks), check{"disk", s.store})
+		checks := append(slices.Clip(nodeChecks), check{"disk", s.store}, check{"server", s.failingJobs})
 		if p.Members != nil {
 			checks = append(checks, check{"cluster", func(l *line, _ context.Context) { l.member(p.Members()) }})
 		}
@@ -143,36 +144,38 @@ func (s *Service) get(path, name string) (body []byte, _ error) {
 // countEvery is how often reports gather the node's metrics.
 const countEvery = 10 * time.Second
 
-// counted has the sum of each metric at a time.
+// counted has the sum of each metric at a time, and the greatest magnitude of each gauge.
 type counted struct {
-	at   time.Time
-	sums map[string]float64
+	at          time.Time
+	sums, peaks map[string]float64
 }
 
-func (s *Service) count() (map[string]float64, error) {
+func (s *Service) count() (counted, error) {
 	if last := s.counted.Load(); last != nil && time.Since(last.at) < countEvery {
-		return last.sums, nil
+		return *last, nil
 	}
 	families, err := s.o.Metrics.Gather()
 	if err != nil {
-		return nil, err
+		return counted{}, err
 	}
-	sums := map[string]float64{}
+	c := counted{time.Now(), map[string]float64{}, map[string]float64{}}
 	for _, family := range families {
 		for _, m := range family.GetMetric() {
-			sums[family.GetName()] += m.GetCounter().GetValue() + m.GetGauge().GetValue()
+			c.peaks[family.GetName()] = max(c.peaks[family.GetName()], math.Abs(m.GetGauge().GetValue()))
+			c.sums[family.GetName()] += m.GetCounter().GetValue() + m.GetGauge().GetValue()
 		}
 	}
-	s.counted.Store(&counted{time.Now(), sums})
-	return sums, nil
+	s.counted.Store(&c)
+	return c, nil
 }
 
 // store judges the node's store by its metrics.
 func (s *Service) store(l *line, ctx context.Context) {
-	sums, err := within(ctx, s, s.count)
+	c, err := within(ctx, s, s.count)
 	if err != nil {
 		l.fail("the metrics", err)
 	}
+	sums := c.sums
 	node := cmp.Or(s.parts.Load().Name, "The server")
 	if sums["varve_kv_background_failing"] > 0 || sums["varve_tsdb_flush_failing"] > 0 {
 		l.say(health.Problem, "background-fails", "%s cannot flush or compact its store", node).Figure = "Store fails"
@@ -182,6 +185,7 @@ func (s *Service) store(l *line, ctx context.Context) {
 			node, readable.Counted(n, "partition"))
 	}
 	l.pastDamage(node, sums)
+	l.waits(node, c.peaks)
 }
 
 // pastDamage tells of the damage that the node has met since its start, unless it has repaired all of it.
@@ -194,6 +198,9 @@ func (l *line) pastDamage(node string, sums map[string]float64) {
 	for _, m := range [][3]string{
 		{"varve_tsdb_damaged_rows_total", "damaged row", "left out of query results"},
 		{"varve_space_damaged_rows_total", "damaged row", "of keys in memory skipped"},
+		{"varve_document_damaged_rows_total", "read", "met a damaged row of documents"},
+		{"varve_etcd_damaged_rows_total", "read", "met a damaged row of etcd's keys"},
+		{"varve_crdt_checksum_failures_total", "scan", "found rows of replicated keys lost"},
 		{"varve_kv_corrupt_tables_total", "damaged file", "in the store"},
 		{"varve_kv_corrupt_blocks_total", "damaged block", "in files of the store"},
 		{"varve_tsdb_damaged_log_places_total", "place", "of the log left out at the start: the last writes may be missing"},

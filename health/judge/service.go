@@ -84,11 +84,12 @@ type Service struct {
 	parts   atomic.Pointer[Parts]
 	lines   sync.Map // the parts of each hook's last findings, by its name
 	counted atomic.Pointer[counted]
+	jobs    health.Jobs
 }
 
 // New returns a Service that knows only the node's routes.
 func New(o Options) *Service {
-	s := &Service{o: o}
+	s := &Service{o: o, jobs: health.Jobs{Excused: lacksLeader}}
 	s.parts.Store(&Parts{})
 	return s
 }

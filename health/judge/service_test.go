@@ -217,7 +217,8 @@ func TestEachKindLeadsToItsSteps(t *testing.T) {
 func TestFailingBackgroundWorkIsAFinding(t *testing.T) {
 	for name, want := range map[string]health.Severity{
 		"varve_kv_background_failing": health.Problem, "varve_tsdb_flush_failing": health.Problem,
-		"varve_tsdb_failed_seals": health.Warning,
+		"varve_tsdb_failed_seals": health.Warning, "varve_document_damaged_rows_total": health.Warning,
+		"varve_retention_clock_ahead_seconds": health.Warning, "varve_retention_grace_partitions": health.Warning,
 	} {
 		bubble.Test(t, func(t *testing.T) {
 			w := newWorld(t)

@@ -5,12 +5,15 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/metric"
 )
 
 // metrics are this package's own; targetMetrics and those of discovery are added
 // once there is something to scrape.
 type metrics struct {
+	unstored health.LastError // of commits
+
 	commits *prometheus.CounterVec
 	samples prometheus.Counter
 	refused *prometheus.CounterVec

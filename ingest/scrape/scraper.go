@@ -203,6 +203,7 @@ func (s *Scraper) Unended() int { return int(s.unended.Load()) }
 // with the same series. It must be called once.
 func (s *Scraper) Run(ctx context.Context) error {
 	defer close(s.ended)
+	defer s.metrics.unstored.Watch(ctx, "storing of scrapes")()
 	group := cmp.Or(s.options.Group, lead.Alone)
 	view := group.View()
 	reshared := s.share()

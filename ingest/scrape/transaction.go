@@ -3,6 +3,7 @@ package scrape
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -177,6 +178,9 @@ func (t *transaction) Commit() error {
 	outcome, err := t.store(&refused)
 	if err != nil {
 		s.metrics.commits.WithLabelValues("failure").Inc()
+		if !errors.Is(err, context.Canceled) { // Its target has gone.
+			s.metrics.unstored.Set(err)
+		}
 		return fmt.Errorf("store a scrape: %w", err)
 	}
 	s.metrics.commits.WithLabelValues("success").Inc()

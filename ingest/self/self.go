@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/series"
 )
@@ -54,7 +55,9 @@ func (s *Scraper) Run(ctx context.Context) error {
 	ticker := time.NewTicker(s.Every)
 	defer ticker.Stop()
 	for {
-		if err := s.step(ctx, s.Now()); err != nil && ctx.Err() == nil {
+		err := s.step(ctx, s.Now())
+		health.NoteJob(ctx, "self-scrape", err)
+		if err != nil && ctx.Err() == nil {
 			s.Failures.Inc()
 			s.Log.Warn("self-scrape failed", "err", err)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 )
@@ -28,15 +29,17 @@ const (
 func (s *Store) Run(ctx context.Context) error {
 	var objects sync.WaitGroup
 	defer objects.Wait()
-	objects.Go(func() { s.repeat(ctx, nil, func() error { return s.collectObjects(ctx, s.fence()) }) })
+	objects.Go(func() {
+		s.repeat(ctx, nil, func(period context.Context) error { return s.collectObjects(period, s.fence()) })
+	})
 	s.repeat(ctx, s.wake, s.collectRows)
 	return nil
 }
 
 // repeat calls collect at intervals and when it is woken, while this node leads.
-func (s *Store) repeat(ctx context.Context, wake <-chan struct{}, collect func() error) {
-	lead.Every(ctx, s.options.Group, collectEvery, wake, func(context.Context) {
-		if err := collect(); err != nil && ctx.Err() == nil && !errors.Is(err, kv.ErrNotLeader) {
+func (s *Store) repeat(ctx context.Context, wake <-chan struct{}, collect func(context.Context) error) {
+	lead.Every(ctx, s.options.Group, collectEvery, wake, func(period context.Context) {
+		if err := collect(period); err != nil && period.Err() == nil && !errors.Is(err, kv.ErrNotLeader) {
 			s.options.Log.Warn("content of large values is not removed yet", "error", err)
 		}
 	})
@@ -48,11 +51,13 @@ func (s *Store) Collect(ctx context.Context) error {
 	if s.options.Replicated != nil && !s.options.Replicated.Leads() {
 		return nil
 	}
-	return errors.Join(s.collectRows(), s.collectObjects(ctx, s.fence()))
+	return errors.Join(s.collectRows(ctx), s.collectObjects(ctx, s.fence()))
 }
 
-func (s *Store) collectRows() error {
-	return errors.Join(s.collectUploads(s.fence()), s.collectOrphans(s.fence()))
+func (s *Store) collectRows(ctx context.Context) error {
+	err := errors.Join(s.collectUploads(s.fence()), s.collectOrphans(s.fence()))
+	health.NoteJob(ctx, "removal of large values", err)
+	return err
 }
 
 // note is a mark, or the row of a retired object.
@@ -127,7 +132,9 @@ func (s *Store) removeUpload(store kv.Store, mark note) error {
 // collectObjects deletes the objects that are due and that no Reader of this node uses. A row
 // goes after its object; after a failure it moves to a later time, so that it blocks no others.
 func (s *Store) collectObjects(ctx context.Context, store kv.Store) error {
+	const job = "removal of objects in S3"
 	if s.options.Objects == nil || s.held() {
+		health.NoteJob(ctx, job, nil)
 		return nil
 	}
 	upper := retiredKey(s.options.Now().Add(time.Millisecond), id{})
@@ -141,16 +148,31 @@ func (s *Store) collectObjects(ctx context.Context, store kv.Store) error {
 		b.Delete(due[i].key)
 		if err := s.options.Objects.Remove(ctx, due[i].address); err != nil {
 			failures = append(failures, s.objectsFailed(err))
-			s.retireObject(&b, due[i].id, due[i].address, removeAgainAfter)
+			again := s.retireObject(&b, due[i].id, due[i].address, removeAgainAfter)
+			s.unremoved.Store(&again)
 		} else {
 			s.metrics.objectsRemoved.Inc()
 		}
 		err = store.Apply(&b, kv.NoSync)
 	}
-	if err = errors.Join(append(failures, err)...); err != nil {
+	err = errors.Join(append(failures, err)...)
+	if err != nil || !s.awaitsRetry(store) {
+		health.NoteJob(ctx, job, err)
+	}
+	if err != nil {
 		return fmt.Errorf("remove objects: %w", err)
 	}
 	return nil
+}
+
+// awaitsRetry reports whether the last object whose deletion failed still waits for the next attempt.
+func (s *Store) awaitsRetry(store kv.Store) bool {
+	key := s.unremoved.Load()
+	if key == nil {
+		return false
+	}
+	_, err := store.Get(*key)
+	return err == nil
 }
 
 func (s *Store) beingRead(blob id) bool {

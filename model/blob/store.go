@@ -86,7 +86,8 @@ type Store struct {
 
 	orphans     orphanSearch
 	external    atomic.Pointer[objectSearch]
-	keepObjects atomic.Int64 // Options.KeepObjects, as SetKeepObjects has changed it
+	unremoved   atomic.Pointer[[]byte] // the row of the last object whose deletion failed
+	keepObjects atomic.Int64           // Options.KeepObjects, as SetKeepObjects has changed it
 
 	mu      sync.Mutex
 	closed  bool
@@ -130,8 +131,10 @@ func (s *Store) retireContent(b *kv.Batch, blob id, address string) {
 	}
 }
 
-func (s *Store) retireObject(b *kv.Batch, blob id, address string, after time.Duration) {
-	b.Set(retiredKey(s.options.Now().Add(after), blob), encodeAddress(address))
+func (s *Store) retireObject(b *kv.Batch, blob id, address string, after time.Duration) (key []byte) {
+	key = retiredKey(s.options.Now().Add(after), blob)
+	b.Set(key, encodeAddress(address))
+	return key
 }
 
 // Close ends all readers and refuses new transfers. It is called before the kv.Store is closed.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/record"
 )
@@ -81,6 +82,7 @@ func (s *Service) Tend(ctx context.Context) {
 	if err == nil {
 		_, err = s.finish(ctx)
 	}
+	health.NoteJob(ctx, "transactions over shards", err)
 	if err != nil && ctx.Err() == nil && !errors.Is(err, kv.ErrNotLeader) {
 		s.options.Log.Warn("transactions over shards cannot be finished", "error", err)
 	}

@@ -1,13 +1,16 @@
 package document
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/document/value"
 )
@@ -24,14 +27,18 @@ func (s *Store) Run(ctx context.Context) {
 }
 
 func (s *Store) analyzeOutdated(ctx context.Context) {
+	ctx, end := health.BeginRound(ctx, "statistics of documents")
+	defer end()
 	for _, name := range s.outdatedNames() {
-		s.report("analyze", name, s.Analyze(ctx, name))
+		s.reportJob(ctx, "analyze", name, s.Analyze(ctx, name))
 	}
 }
 
 // takeTurns lets the collections work in turn, one transaction each, until all are done or the
 // next round is due.
 func (s *Store) takeTurns(ctx context.Context) {
+	ctx, end := health.BeginRound(ctx, "documents")
+	defer end()
 	next := time.Now().Add(s.options.Interval)
 	for busy := s.round(ctx); len(busy) > 0 && ctx.Err() == nil; {
 		busy = slices.DeleteFunc(busy, func(name string) bool { return !s.step(ctx, name) })
@@ -43,10 +50,10 @@ func (s *Store) takeTurns(ctx context.Context) {
 
 // round does the leader's work that concerns no single collection, and returns those to look at.
 func (s *Store) round(ctx context.Context) (names []string) {
-	s.report("remove dropped collections", "", s.removeDropped(ctx))
-	s.report("forget drops and renames", "", s.forgetDepartures(ctx))
+	s.reportJob(ctx, "remove dropped collections", "", s.removeDropped(ctx))
+	s.reportJob(ctx, "forget drops and renames", "", s.forgetDepartures(ctx))
 	all, err := s.listRows(ctx, nameKey(""))
-	s.report("list collections", "", err)
+	s.reportJob(ctx, "list collections", "", err)
 	for _, one := range all {
 		if s.serves(one.key) == nil {
 			names = append(names, one.key)
@@ -60,16 +67,16 @@ func (s *Store) round(ctx context.Context) (names []string) {
 func (s *Store) step(ctx context.Context, name string) (more bool) {
 	c, err := s.view(ctx, name)
 	if err != nil {
-		return s.report("read", name, err)
+		return s.reportJob(ctx, "read", name, err)
 	}
 	d := c.definition
 	trim, err := changeLog(c.id).Due(c.reader, s.options.Now(), s.changeLimits())
 	c.release()
-	if c.id == 0 || c.undefined != nil || !s.report("read changes", name, err) && !isLost(err) {
+	if c.id == 0 || c.undefined != nil || !s.reportJob(ctx, "read changes", name, err) && !isLost(err) {
 		return false
 	}
 	if trim {
-		s.report("trim changes", name, s.transactExisting(ctx, name, func(w *Writer) error {
+		s.reportJob(ctx, "trim changes", name, s.transactExisting(ctx, name, func(w *Writer) error {
 			return changeLog(w.id).Trim(w.tx, w.now, s.changeLimits())
 		}))
 	}
@@ -78,15 +85,27 @@ func (s *Store) step(ctx context.Context, name string) (more bool) {
 	}
 	if c.uncounted || len(d.Pending) > 0 || slices.ContainsFunc(d.indexes, isBuilding) {
 		brief := WithWaiter(ctx, background{})
-		more = s.report("build or migrate", name, s.transactExisting(brief, name, func(w *Writer) error { return w.continueWork(ctx) }))
+		err := s.transactExisting(brief, name, func(w *Writer) error { return w.continueWork(ctx) })
+		more = s.reportJob(ctx, "build or migrate", name, err)
 	}
+	noteFailedBuilds(ctx, name, d.indexes)
 	for _, x := range d.indexes {
 		if x.ExpireAfterSeconds != nil && x.ready() {
 			left, err := s.expire(ctx, name, c.cache, x)
-			more = s.report("expire", name, err) && left || more
+			more = s.reportJob(ctx, "expire", name, err) && left || more
 		}
 	}
 	return more
+}
+
+// noteFailedBuilds tells of the builds that have ended without an index. It leaves out their messages, which quote documents.
+func noteFailedBuilds(ctx context.Context, name string, indexes []*index) {
+	for _, x := range indexes {
+		if x.Failure != nil {
+			health.NoteJob(ctx, "documents of "+name+": build "+x.Name,
+				fmt.Errorf("the index has failed with code %d: read its error in _indexes, and create it again or drop it", x.Failure.Code))
+		}
+	}
 }
 
 func isBuilding(x *index) bool { return x.Build != nil }
@@ -162,6 +181,14 @@ func sameExpiry(id uint64, x *index) func(*collection) error {
 		}
 		return nil
 	}
+}
+
+// reportJob is report for the work of a round. A refusal counts too: it is expected only for a moment.
+func (s *Store) reportJob(ctx context.Context, work, name string, err error) bool {
+	if err != nil && !errors.Is(err, ErrClaimed) {
+		health.NoteJob(ctx, "documents of "+cmp.Or(name, "all collections")+": "+work, err)
+	}
+	return s.report(work, name, err)
 }
 
 // report logs a failure of background work, which the next round tries again. It returns

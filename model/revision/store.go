@@ -15,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/txn"
 )
@@ -81,8 +82,11 @@ func (s *Store) Run(ctx context.Context) {
 }
 
 func (s *Store) repeat(ctx context.Context, name string, interval time.Duration, job func(context.Context) error) {
-	lead.Every(ctx, s.options.Group, interval, nil, func(context.Context) {
-		if err := job(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, kv.ErrNotLeader) {
+	title := "etcd: " + name
+	lead.Every(ctx, s.options.Group, interval, nil, func(period context.Context) {
+		err := job(ctx)
+		health.NoteJob(period, title, err)
+		if err != nil && ctx.Err() == nil && !errors.Is(err, kv.ErrNotLeader) {
 			s.failureLog.Do(func() { s.options.Log.Warn("upkeep of etcd's keys failed", "job", name, "error", err) })
 		}
 	})

@@ -177,6 +177,9 @@ func (s *Set) runCheckpoints(ctx context.Context) {
 		reached := positions.reached.Load()
 		segment, err := s.checkpointOnce(ctx)
 		s.backlog.report(segment.Bytes, err)
+		if err != nil && ctx.Err() == nil {
+			s.options.Counters.LastError.Set(err)
+		}
 		if err != nil && !failing && ctx.Err() == nil {
 			s.options.Log.Error("checkpoint of the memory keyspaces failed and is retried", "error", err)
 		}

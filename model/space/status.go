@@ -5,12 +5,16 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/model/memory"
 )
 
 // Counters count the work of the log and its checkpoints.
 type Counters struct {
+	// LastError gets the failures of checkpoints.
+	LastError health.LastError
+
 	LoggedBytes           atomic.Int64
 	Checkpoints           atomic.Int64
 	CheckpointFailures    atomic.Int64

@@ -20,6 +20,7 @@ import (
 	"github.com/varve-db/varve/cluster/follow"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -181,6 +182,10 @@ func (s *Service) Lead(ctx context.Context) error {
 			if failing = err != nil; first {
 				all.Go(func() { s.site.Run(ctx) })
 			}
+			if rerouted(err) {
+				err = nil
+			}
+			health.NoteJob(ctx, "keyspaces with regions", err)
 			for _, peer := range without(s.o.Link.Peers(), asking...) {
 				asking = append(asking, peer)
 				all.Go(func() { s.keepAsking(ctx, peer) })

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/space"
 	"github.com/varve-db/varve/server/auth"
@@ -184,7 +185,9 @@ func (a *Agreement) Run(ctx context.Context) error {
 		}
 		own := a.own
 		a.mu.Unlock()
-		if err := a.propose(own); err != nil && ctx.Err() == nil {
+		err := a.propose(own)
+		health.NoteJob(ctx, "agreement on settings", err)
+		if err != nil && ctx.Err() == nil {
 			a.o.Log.Warn("the cluster did not accept the settings that all nodes have; the attempt is repeated", "error", err)
 		}
 		_ = a.Obey() // it publishes its failure

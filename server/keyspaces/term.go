@@ -72,6 +72,7 @@ func (s *Service) checkpoint(ctx context.Context) error {
 func (s *Service) runTerms(ctx context.Context) {
 	checkpoints := time.NewTicker(followerCheckpoint)
 	defer checkpoints.Stop()
+	defer s.counters.LastError.Watch(ctx, "keys in memory")()
 	for ctx.Err() == nil {
 		v := s.own.View()
 		wanted := s.wanted
@@ -102,6 +103,7 @@ func (s *Service) runTerms(ctx context.Context) {
 			s.failure.Store(nil)
 			continue
 		}
+		s.counters.LastError.Set(err)
 		if s.failure.Swap(&err) == nil {
 			s.options.Log.Error("memory keyspaces failed on this node and are retried", "error", err)
 		}

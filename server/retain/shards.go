@@ -15,6 +15,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/member"
 )
@@ -82,6 +83,7 @@ func (r *Retention) Serve(to call.Registry) (run func(context.Context) error) {
 		failing := false
 		lead.Every(ctx, r.cluster.Group(join.GroupSamples), settingsInterval, nil, func(ctx context.Context) {
 			_, err := follow(ctx, struct{}{})
+			health.NoteJob(ctx, "retention settings of shard 1", err)
 			if err != nil && !failing && ctx.Err() == nil {
 				r.o.Log.Warn("the settings of shard 1 are not known, and retention waits for them", "error", err)
 			}

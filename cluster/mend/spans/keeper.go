@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/strong"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -89,10 +90,17 @@ func (k *Keeper) Run(ctx context.Context, questions net.Listener) {
 		k.mu.Lock()
 		due := k.o.Now().Sub(k.digestAt) >= every
 		k.mu.Unlock()
-		if !due || !k.o.Store.Leads() {
+		const job = "comparison of keys"
+		if !k.o.Store.Leads() {
+			health.NoteJob(ctx, job, nil)
 			continue
 		}
-		if _, err := k.compareAsLeader(ctx); err != nil && ctx.Err() == nil {
+		if !due {
+			continue
+		}
+		_, err := k.compareAsLeader(ctx)
+		health.NoteJob(ctx, job, err)
+		if err != nil && ctx.Err() == nil {
 			k.o.Log.Warn("keys of the replicas not compared", "error", err)
 		}
 	}
