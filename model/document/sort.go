@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 
+	"github.com/varve-db/varve/model/document/order"
 	"github.com/varve-db/varve/model/document/spill"
 )
 
@@ -62,12 +63,13 @@ func (r *reading) newSorter() *sorter {
 func (c *Cursor) fillSorter(ctx context.Context, s *sorter) error {
 	r := &c.reading
 	var key, kept []byte
+	keys := order.SortKeys{Order: r.query.order}
 	for {
 		found, err := r.next(ctx)
 		if !found {
 			return err
 		}
-		if key, err = r.query.order.AppendKey(key[:0], r.document.Body); err != nil {
+		if key, err = keys.Append(key[:0], r.document.Body); err != nil {
 			return err
 		}
 		key = append(key, r.id...)

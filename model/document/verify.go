@@ -137,6 +137,9 @@ func (c *collection) rebuild(ctx context.Context) (r rebuilt, err error) {
 				continue
 			}
 			entries, arrays, err := x.entries(&g, d.Body, id)
+			if len(entries) > 0 {
+				err = g.CheckTexts()
+			}
 			if err != nil && len(r.problems) == 0 {
 				r.problems = append(r.problems, fmt.Sprintf("the index %s cannot hold a stored document: %v", x.Name, err))
 			}

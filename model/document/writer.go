@@ -125,6 +125,9 @@ func (w *Writer) prepare(e *indexEdit, x *index, id []byte, before, after bson.R
 		return value.At(err, "index "+x.Name)
 	}
 	e.removed, e.added = withoutCommon(e.removed, e.added)
+	if err := e.after.CheckTexts(); err != nil && len(e.added) > 0 {
+		return value.At(err, "index "+x.Name)
+	}
 	if err := w.extendForEntries(e.added, id); err != nil || !x.Unique {
 		return err
 	}

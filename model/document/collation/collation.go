@@ -15,6 +15,7 @@ type Collation struct {
 	options
 	language *locale
 	table    *table
+	asStored bool
 }
 
 // Same reports whether both have the same locale and options.
@@ -61,8 +62,11 @@ func (c *Collation) compareTexts(a, b string) int {
 	if order := c.compareASCII(a, b); order != 0 {
 		return order
 	}
+	if max(len(a), len(b)) > ShortBytesMax {
+		return c.compareLong(a, b)
+	}
 	var x, y [256]byte
-	return bytes.Compare(c.AppendKey(x[:0], a), c.AppendKey(y[:0], b))
+	return bytes.Compare(c.appendShortKey(x[:0], a), c.appendShortKey(y[:0], b))
 }
 
 // compareASCII spares most comparisons their keys. It returns 0 unless the first letters that differ decide.
@@ -70,7 +74,7 @@ func (c *Collation) compareASCII(a, b string) int {
 	if c.shifted() {
 		return 0
 	}
-	for i := range min(len(a), len(b), weighedBytesMax) {
+	for i := range min(len(a), len(b)) {
 		if a[i]|b[i] >= utf8.RuneSelf || c.numeric && digit(rune(a[i])) >= 0 {
 			break
 		}

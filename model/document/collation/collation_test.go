@@ -87,7 +87,7 @@ func TestBadAndUnsupportedCollationsAreRefused(t *testing.T) {
 
 func TestNestedTextsAreCollatedAndNamesAreNot(t *testing.T) {
 	c := parse(t, "{'locale':'en','strength':2}")
-	long := strings.Repeat("-", weighedBytesMax)
+	long := strings.Repeat("-", ShortBytesMax)
 	var all sync.WaitGroup
 	for pair, want := range map[[2]string]int{
 		{"{'a':['x',{'b':'Y'},1]}", "{'a':['X',{'b':'y'},1.0]}"}: 0,
@@ -95,7 +95,7 @@ func TestNestedTextsAreCollatedAndNamesAreNot(t *testing.T) {
 		{"{'a':['a',1]}", "{'a':['A']}"}:                         1,
 		{"{'a':'x'}", "{'A':'x'}"}:                               1,
 		{"{'a':{'$code':'x'}}", "{'a':{'$code':'X'}}"}:           1,
-		{"{'a':'" + long + "a'}", "{'a':'" + long + "B'}"}:       1,
+		{"{'a':'" + long + "a'}", "{'a':'" + long + "B'}"}:       -1,
 	} {
 		if testing.Short() && len(pair[0]) > len(long) {
 			continue

@@ -4,5 +4,5 @@
 // Concurrency: a Collation is immutable, and may be used together.
 // Invariant: all comparisons go by the keys of AppendKey, so an index and a filter never disagree.
 //
-// Read collation.go first, then spec.go, key.go and weigh.go.
+// Read collation.go first, then spec.go, key.go, weigh.go and long.go.
 package collation

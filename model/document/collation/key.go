@@ -3,6 +3,7 @@ package collation
 import (
 	"slices"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"golang.org/x/text/collate"
@@ -27,48 +28,97 @@ const (
 	behind = 0xFF
 )
 
-// weighedBytesMax bounds the memory of a key, which can be 24 times its text. The rest of a longer
-// text counts by its bytes. No index entry holds so many letters.
-const weighedBytesMax = 1 << 20
+type level int
+
+const (
+	letters level = iota
+	accents
+	cases
+	variants
+	punctuation
+	codePoints
+)
+
+const punctuationEnd = "\x00\x00"
 
 // pooledBytesMax is the longest text whose buffers are kept.
 const pooledBytesMax = 16 << 10
 
-// AppendKey appends bytes that sort as the text does.
+// AppendKey appends bytes that are equal for equal texts. They sort as the texts do, unless two
+// keys agree in their first KeyBytesMax.
 func (c *Collation) AppendKey(dst []byte, text string) []byte {
 	if c == nil {
 		return append(dst, text...)
 	}
-	if len(text) > weighedBytesMax {
-		return append(append(c.AppendKey(dst, text[:weighedBytesMax]), 0), text[weighedBytesMax:]...)
+	if len(text) <= ShortBytesMax {
+		if key := c.appendShortKey(dst, text); len(key)-len(dst) <= KeyBytesMax {
+			return key
+		}
 	}
-	pool := &c.table.plain
-	if c.shifted() {
-		pool = &c.table.shifted
-	}
-	w := pool.Get().(*weigher)
+	return c.appendLongKey(dst, text)
+}
+
+// appendShortKey weighs a text at once, and appends its whole key.
+func (c *Collation) appendShortKey(dst []byte, text string) []byte {
+	w := c.weighers().Get().(*weigher)
 	w.weigh(c, text)
 	dst = append(dst, w.primaries...)
-	if c.strength >= 2 {
-		dst = c.appendAccents(append(dst, nextLevel), w.secondaries)
-	}
-	if c.caseLevel {
-		dst = c.appendCases(append(dst, nextLevel), w)
-	}
-	if c.strength >= 3 {
-		dst = c.appendVariants(append(dst, nextLevel), w.tertiaries)
-	}
-	if c.strength >= 4 && c.shifted() {
-		dst = append(append(append(dst, nextLevel), w.quaternaries...), 0, 0)
-	}
-	if c.strength == 5 {
-		w.text = appendDecomposed(w.text[:0], text)
-		dst = append(append(dst, nextLevel), w.text...)
+	for l := accents; l <= codePoints; l++ {
+		if !c.has(l) {
+			continue
+		}
+		dst = c.appendLevel(append(dst, nextLevel), l, w, text)
+		if l == punctuation {
+			dst = append(dst, punctuationEnd...)
+		}
 	}
 	if len(text) <= pooledBytesMax {
-		pool.Put(w)
+		c.weighers().Put(w)
 	}
 	return dst
+}
+
+func (c *Collation) weighers() *sync.Pool {
+	if c.shifted() {
+		return &c.table.shifted
+	}
+	return &c.table.plain
+}
+
+func (c *Collation) has(l level) bool {
+	switch l {
+	case accents:
+		return c.strength >= 2
+	case cases:
+		return c.caseLevel
+	case variants:
+		return c.strength >= 3
+	case punctuation:
+		return c.strength >= 4 && c.shifted()
+	case codePoints:
+		return c.strength == 5
+	default:
+		return true
+	}
+}
+
+// appendLevel appends one level of the text that w has weighed.
+func (c *Collation) appendLevel(dst []byte, l level, w *weigher, text string) []byte {
+	switch l {
+	case accents:
+		return c.appendAccents(dst, w.secondaries)
+	case cases:
+		return c.appendCases(dst, w)
+	case variants:
+		return c.appendVariants(dst, w.tertiaries)
+	case punctuation:
+		return append(dst, w.quaternaries...)
+	case codePoints:
+		w.text = appendDecomposed(w.text[:0], text)
+		return append(dst, w.text...)
+	default:
+		return append(dst, w.primaries...)
+	}
 }
 
 func appendPrimary(dst []byte, primary uint32) []byte {

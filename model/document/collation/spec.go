@@ -69,7 +69,7 @@ func Parse(spec bson.Raw) (*Collation, error) {
 	case o.shifted() && o.maxVariable == "space":
 		return nil, value.Errorf(value.NotImplemented, "collation", `maxVariable "space" is not supported with alternate "shifted"`)
 	}
-	return &Collation{o, language, language.table()}, nil
+	return &Collation{options: o, language: language, table: language.table()}, nil
 }
 
 // shifted reports whether spaces and punctuation count only from strength 4.

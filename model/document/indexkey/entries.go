@@ -34,8 +34,14 @@ type Field struct {
 
 // Append appends v as the field's entries have it.
 func (f *Field) Append(dst []byte, v value.Value) []byte {
+	if f.cuts(v) {
+		return AppendCollated(dst, v, f.Descending, f.Collation.AsStored())
+	}
 	return AppendCollated(dst, v, f.Descending, f.Collation)
 }
+
+// cuts reports whether the field's entries follow the collation for only a part of v.
+func (f *Field) cuts(v value.Value) bool { return f.Collation != nil && collation.HasLongText(v) }
 
 // NewField returns the field for a path.
 func NewField(path value.Path, descending bool) Field {
@@ -84,6 +90,7 @@ type Generator struct {
 	id      []byte
 	arrays  [FieldsMax]Arrays
 	present bool // a field exists
+	cut     bool // a field cuts its value
 	err     error
 
 	positional [][]value.Value // by field
@@ -106,6 +113,7 @@ type step struct {
 func (g *Generator) Entries(fields []Field, sparse bool, doc, id []byte) ([][]byte, []Arrays, error) {
 	g.fields, g.id, g.present, g.err = fields, id, false, nil
 	g.stack, g.buffer, g.ends, g.entries = g.stack[:0], g.buffer[:0], g.ends[:0], g.entries[:0]
+	g.cut = false
 	clear(g.arrays[:len(fields)])
 	for i := range fields {
 		g.stack = append(g.stack, step{value: value.Document(doc), final: fields[i].Positional})
@@ -210,16 +218,27 @@ func (g *Generator) enter(steps []step, item value.Value) {
 	g.stack = g.stack[:base]
 }
 
+// CheckTexts refuses the last entries if one has a text that is too long for its collation. Only
+// release 0.3.0 has stored such entries, and Entries still makes them so that they can be removed.
+func (g *Generator) CheckTexts() error {
+	if g.cut {
+		return value.Errorf(keyTooLong, "", "an index with a collation accepts strings of at most %d bytes", collation.ShortBytesMax)
+	}
+	return nil
+}
+
 // emit completes g.partial from a field on.
 func (g *Generator) emit(steps []step, field int) {
 	for ; field < len(steps) && !g.fields[field].Positional; field++ {
 		g.partial = g.fields[field].Append(g.partial, steps[field].value)
+		g.cut = g.cut || g.fields[field].cuts(steps[field].value)
 	}
 	if field < len(steps) {
 		base := len(g.partial)
 		for _, v := range g.positional[field] {
 			if g.err == nil {
 				g.partial = g.fields[field].Append(g.partial[:base], v)
+				g.cut = g.cut || g.fields[field].cuts(v)
 				g.emit(steps, field+1)
 			}
 		}

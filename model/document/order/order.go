@@ -72,6 +72,7 @@ func (o *Order) Collated(c *collation.Collation) *Order {
 }
 
 // AppendKey appends bytes that sort as the Key of doc does. No such key begins with another.
+// A sort calls it through SortKeys.
 func (o *Order) AppendKey(dst []byte, doc bson.Raw) ([]byte, error) {
 	var few [4]value.Value
 	key := slices.Grow(few[:0], len(o.Fields))[:len(o.Fields)]

@@ -23,8 +23,9 @@ func (o Options) sorting(by *order.Order, following []stage) func(context.Contex
 	return func(ctx context.Context, next sink) sink {
 		sorter := &spill.Sorter{Options: o.spilling(ctx, o.BytesMax), Keep: keep}
 		var key, trimmed []byte
+		keys := order.SortKeys{Order: by}
 		push := func(doc bson.Raw) (err error) {
-			if key, err = by.AppendKey(reusable(key), doc); err != nil || !sorter.Wants(key) {
+			if key, err = keys.Append(reusable(key), doc); err != nil || !sorter.Wants(key) {
 				return err
 			}
 			if !needed.all {

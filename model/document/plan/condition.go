@@ -20,6 +20,7 @@ type condition struct {
 	collation *collation.Collation // of the query
 	collated  bool                 // values have strings, as keys of the collation
 	binary    bool                 // values have the prefix of a pattern, which no collation keeps together
+	long      bool                 // a text is too long for its key to bound an index, so values prove nothing
 
 	exact       bool // an entry in values proves that part holds
 	scalarExact bool // exact, in an index that met no array on the path
@@ -41,7 +42,7 @@ func conditions(parts []*match.Node, texts *collation.Collation) []*condition {
 	for _, part := range parts {
 		all = appendConditions(all, part, condition{part: part, collation: texts})
 	}
-	return all
+	return slices.DeleteFunc(all, func(c *condition) bool { return c.long })
 }
 
 // appendConditions adds the conditions of n, which lies at the path and in the scopes of outer.
@@ -220,7 +221,13 @@ func (c *condition) tightenNull() {
 // point returns the values that equal v under the query's collation.
 func (c *condition) point(v value.Value) interval {
 	c.collated = c.collated || collation.Affects(v)
-	return prefixed(indexkey.AppendCollated(make([]byte, 0, len(v.Data)+8), v, false, c.collation), v)
+	if c.collation != nil && collation.HasLongText(v) {
+		c.long = true
+		return bracket(v.Type)
+	}
+	key := indexkey.AppendCollated(make([]byte, 0, len(v.Data)+8), v, false, c.collation)
+	c.long = c.long || c.collation != nil && len(key) > collation.KeyBytesMax
+	return prefixed(key, v)
 }
 
 // fits reports whether the values are keys of an index with a collation.

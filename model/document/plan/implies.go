@@ -33,7 +33,7 @@ func (c conjunction) implies(n *match.Node, texts *collation.Collation) bool {
 		return true
 	}
 	wanted := condition{collation: texts}
-	if !wanted.bound(n) {
+	if !wanted.bound(n) || wanted.long {
 		return false
 	}
 	return slices.ContainsFunc(c.conditions, func(known *condition) bool {
