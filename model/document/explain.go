@@ -83,6 +83,7 @@ func (s *Store) Explain(ctx context.Context, name string, q Query) (Explanation,
 }
 
 func (c *Cursor) explainAll(ctx context.Context) (Explanation, error) {
+	c.reading.explains = true
 	for more := true; more; {
 		more = c.Next(ctx)
 	}

@@ -42,6 +42,7 @@ type reading struct {
 	abandoned  *plan.Report
 	keysMax    int64 // from which the plan is reconsidered
 	switches   int
+	explains   bool
 
 	earlier []region // what abandoned plans have returned
 	at      int      // the scan of the plan that walker reads
@@ -51,6 +52,7 @@ type reading struct {
 	keys    indexkey.Generator
 	counts  counts
 	quota   quota
+	advice  advice
 	damaged int // documents and blocks that were left out
 
 	// The current document, valid until the reading moves.
@@ -92,6 +94,7 @@ func (r *reading) start(chosen *plan.Plan, behind []byte) {
 		r.keysMax = math.MaxInt64
 	}
 	r.seen, r.counts.steps, r.counts.found = seenIDs{partial: behind != nil}, 0, 0
+	r.advice = advice{}
 	r.walk()
 	r.walker.Entry = behind
 }
@@ -316,7 +319,9 @@ func (r *reading) examine(ctx context.Context) (bool, error) {
 	if r.document, err = r.collection.decode(ctx, row); err != nil {
 		return false, err
 	}
-	if matches, err := r.query.filter.Match(r.document.Body); err != nil || !matches {
+	matches, err := r.query.filter.Match(r.document.Body)
+	r.observe(matches)
+	if err != nil || !matches {
 		return false, err
 	}
 	if r.query.groupItems { // a repeat does no harm, and a skipped document may have other items

@@ -2,8 +2,10 @@ package document
 
 import (
 	"bytes"
+	"time"
 
 	"github.com/varve-db/varve/model/document/extjson"
+	"github.com/varve-db/varve/model/document/plan"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -13,6 +15,44 @@ const (
 	suggestWasteMin = 10
 )
 
+// An explanation shows its first documents to the advisor, and then ever fewer. Another query needs
+// advice only if it is slow, so it also pauses between samples, and a quick query shows none.
+const (
+	sampleDivisor    = 64
+	samplesUntilSlow = 256
+	// These are about how long a scan takes for a document, and for each of its bytes.
+	documentTime = 300 * time.Nanosecond
+	byteTime     = time.Nanosecond
+)
+
+// advice samples the documents of one plan.
+type advice struct {
+	advisor *plan.Advisor // nil before the first sample
+	// These count documents: all, those up to the last sample, and those before which no sample is due.
+	read, sampled, due int64
+	work               time.Duration // since the last sample
+}
+
+// observe counts the current document, and shows it to the advisor if a sample is due.
+func (r *reading) observe(matches bool) {
+	a := &r.advice
+	a.read++
+	a.work += documentTime + byteTime*time.Duration(len(r.document.Body))
+	pause := r.collection.store.options.SlowQuery / samplesUntilSlow
+	if a.read < a.due || !r.explains && a.work < pause {
+		return
+	}
+	if a.advisor == nil {
+		a.advisor = r.planner.NewAdvisor()
+	}
+	a.advisor.Observe(r.document.Body, r.id, matches, float64(a.read-a.sampled))
+	a.sampled = a.read
+	// Uneven gaps keep the samples out of step with values that repeat.
+	uneven := int64(uint64(a.read) * 0x9E3779B97F4A7C15 >> 40)
+	a.due = a.read + uneven%(2*a.read/sampleDivisor+1)
+	a.work = -time.Duration(uneven) % (pause + 1)
+}
+
 // suggestIndex returns the key of an index that a closed cursor has lacked, or "".
 func (c *Cursor) suggestIndex() string {
 	r := &c.reading
@@ -20,8 +60,12 @@ func (c *Cursor) suggestIndex() string {
 	if read < suggestRowsMin || read < suggestWasteMin*(c.skipped+c.returned) {
 		return ""
 	}
+	advisor := r.advice.advisor
+	if advisor == nil {
+		advisor = r.planner.NewAdvisor()
+	}
 	var key value.Builder
-	for _, f := range r.planner.MissingIndex() {
+	for _, f := range advisor.Suggest(r.plan, plan.Outcome{Keys: r.counts.steps, Documents: r.advice.read, Matches: r.counts.found}) {
 		key.Add(f.Path.String(), direction(f.Descending))
 	}
 	if key.Len() == 0 {

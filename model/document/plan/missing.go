@@ -5,44 +5,63 @@ import (
 
 	"github.com/varve-db/varve/model/document/indexkey"
 	"github.com/varve-db/varve/model/document/match"
+	"github.com/varve-db/varve/model/document/value"
 )
 
-// missingFieldsMax bounds the fields of a suggested index.
-const missingFieldsMax = 4
+// These bound the fields of a suggested index, and the ranges of a filter that get candidates.
+const (
+	missingFieldsMax = 4
+	missingRangesMax = 3
+)
 
-// MissingIndex returns the fields of an index for the query: those that it compares for equality, those
-// of its sort, and one that it bounds by a range. It returns nil if no index can help, if the
-// query has a hint, or if an index begins with these fields.
-func (p *Planner) MissingIndex() (fields []indexkey.Field) {
+// missingIndexes returns the candidates for a suggestion, the preferred ones first. Each has the
+// fields that the query compares for equality, perhaps those of its sort, and perhaps one that it
+// bounds by a range. No index begins with a candidate. A query with a hint has none.
+func (p *Planner) missingIndexes() (all [][]indexkey.Field) {
 	if p.query.Hint != nil || p.query.Natural != 0 {
 		return nil
 	}
-	add := func(f indexkey.Field) {
-		if len(fields) < missingFieldsMax && !slices.ContainsFunc(fields, samePath(f)) {
-			fields = append(fields, f)
-		}
-	}
+	var equal, ranges []indexkey.Field
 	for _, c := range p.filter.conditions {
-		if c.narrows() && !slices.ContainsFunc(c.values, func(i interval) bool { return !i.isPoint() }) {
-			add(indexkey.Field{Path: c.path})
+		switch {
+		case !c.narrows() || !c.fits(p.indexes[0].Fields[0].Collation):
+		case c.values.arePoints():
+			equal = p.withField(equal, c.path, false)
+		case len(ranges) < missingRangesMax:
+			ranges = p.withField(ranges, c.path, false)
 		}
 	}
-	equal := len(fields)
+	starts := [][]indexkey.Field{equal}
 	if p.query.Order != nil {
 		for _, f := range p.query.Order.Fields {
-			add(indexkey.Field{Path: f.Path, Descending: f.Descending})
+			starts[0] = p.withField(starts[0], f.Path, f.Descending)
+		}
+		starts = append(starts, equal)
+	}
+	for _, start := range starts {
+		for _, f := range ranges {
+			all = append(all, p.withField(start, f.Path, false))
+		}
+		if len(ranges) == 0 {
+			all = append(all, start)
 		}
 	}
-	for _, c := range p.filter.conditions {
-		if f := (indexkey.Field{Path: c.path}); c.narrows() && !slices.ContainsFunc(fields, samePath(f)) {
-			add(f)
-			break
-		}
+	return slices.DeleteFunc(all, func(fields []indexkey.Field) bool {
+		return slices.ContainsFunc(p.indexes, func(x Index) bool { return x.beginsWith(fields, len(equal)) })
+	})
+}
+
+// withField returns a copy of fields with one more, if an index can have it. A new index gets the collection's collation.
+func (p *Planner) withField(fields []indexkey.Field, path value.Path, descending bool) []indexkey.Field {
+	if _, err := value.ParseFieldPath(path.String(), ""); err != nil || len(path) > indexkey.PathDepthMax {
+		return fields
 	}
-	if slices.ContainsFunc(p.indexes, func(x Index) bool { return x.beginsWith(fields, equal) }) {
-		return nil
+	f := indexkey.NewField(path, descending)
+	f.Collation = p.indexes[0].Fields[0].Collation
+	if len(fields) == missingFieldsMax || slices.ContainsFunc(fields, samePath(f)) {
+		return fields
 	}
-	return fields
+	return append(slices.Clip(fields), f)
 }
 
 func samePath(f indexkey.Field) func(indexkey.Field) bool {
