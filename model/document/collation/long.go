@@ -66,6 +66,9 @@ func cutKey(parts iter.Seq[[]byte]) (key []byte) {
 	cut := false
 	for part := range parts {
 		kept := min(len(part), KeyBytesMax-len(key))
+		if len(key)+kept > ShortBytesMax {
+			key = slices.Grow(key, KeyBytesMax+sha256.Size-len(key)) // once, in place of many copies
+		}
 		key = append(key, part[:kept]...)
 		rest.Write(part[kept:])
 		cut = cut || kept < len(part)
