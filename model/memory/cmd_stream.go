@@ -149,9 +149,7 @@ func (c *collection) trim(o *trimOptions) (n int) {
 		}
 	}
 	if n > 0 {
-		if c.stream.topic != nil { // A plain stream keeps the max-deleted-entry-id that Redis has.
-			c.noteTrim(n)
-		}
+		c.noteTrim(n)
 		c.cutRange(0, n)
 		c.announce("xtrim")
 	}

@@ -95,9 +95,14 @@ func (c *collection) deleteByID(id streamID, d deletion) int64 {
 			c.acknowledge(g, id)
 		}
 	}
+	removed := c.removedFront()
 	if !c.deleteEntry(id) {
 		return entryAbsent
 	}
+	if c.len() == 0 || id.less(c.firstID()) {
+		removed = id
+	}
+	c.stream.front = streamFront{removed, c.lostEntries()}
 	if c.stream.maxDeleted.less(id) {
 		c.stream.maxDeleted = id
 	}

@@ -90,6 +90,14 @@ type stream struct {
 	added            int64
 	groups           map[string]*group
 	topic            *topic // nil for a plain stream
+	front            streamFront
+}
+
+// streamFront is the newest entry that was removed from the start of a stream. It is not stored, so it
+// holds only while the stream has lost as many entries as it had then.
+type streamFront struct {
+	last streamID
+	lost int64
 }
 
 type group struct {

@@ -245,8 +245,8 @@ type Page struct {
 	Messages []Message
 	// Last is where a read outside a group goes on.
 	Last MessageID
-	// Missed says that messages after the given ID were removed before this read, or that a
-	// restore has lost the message with that ID.
+	// Missed says that messages after the given ID may have been removed before this read, or
+	// that a restore has lost the message with that ID.
 	Missed bool
 
 	// The other fields tell a consumer that got no messages what to wait for, beside its key.
@@ -281,9 +281,9 @@ func (c *collection) resolve(id MessageID) streamID {
 // Read returns the messages after an ID while accept, which gets their bytes, takes them.
 func (t Topic) Read(after MessageID, accept func(size int) bool) (page Page, err error) {
 	err = t.exec(ReadOnly, func(_ *request, c *collection) {
-		last, removed := c.resolve(after), c.stream.maxDeleted
+		last, removed := c.resolve(after), c.removedFront()
 		from := c.rankAfter(c.order, last)
-		if page.Missed = from == 0 && last.less(removed) && (c.len() == 0 || removed.less(c.firstID())); page.Missed {
+		if page.Missed = from == 0 && last.less(removed); page.Missed {
 			last = removed
 		} else if t.Restored > 0 && c.lostByRestore(last, from, uint64(t.Restored)) {
 			page.Missed, last = true, c.placeBefore(from)
@@ -321,10 +321,30 @@ func (c *collection) placeBefore(rank int) streamID {
 	if rank > 0 {
 		return c.idAt(c.order.At(rank - 1).Ref)
 	}
-	if removed := c.stream.maxDeleted; c.len() == 0 || removed.less(c.firstID()) {
-		return removed
+	return c.removedFront()
+}
+
+func (c *collection) lostEntries() int64 { return c.stream.added - int64(c.len()) }
+
+// removedFront returns the newest ID that was removed before the first entry. A plain stream does
+// not store its trims, so after a load that is the newest ID which may have been removed.
+func (c *collection) removedFront() streamID {
+	s := c.stream
+	most := s.last
+	if c.len() > 0 {
+		most = c.firstID().previous()
 	}
-	return streamID{}
+	recorded := !s.maxDeleted.zero() && !most.less(s.maxDeleted)
+	if lost := c.lostEntries(); s.front.lost != lost || most.less(s.front.last) {
+		s.front = streamFront{most, lost}
+		if s.topic != nil && recorded {
+			s.front.last = s.maxDeleted
+		}
+	}
+	if recorded && s.front.last.less(s.maxDeleted) {
+		return s.maxDeleted
+	}
+	return s.front.last
 }
 
 // Preview passes the bytes of each message that comes next to more, until that returns false.

@@ -333,3 +333,23 @@ func TestReadersAndGroupsLearnOfRemovedMessages(t *testing.T) {
 		}
 	}
 }
+
+func TestAReaderOfAPlainStreamLearnsOfTrims(t *testing.T) {
+	s := newSession(t, Options{})
+	expect := func(key string, want map[uint64]bool) {
+		t.Helper()
+		for after, missed := range want {
+			if page, err := s.Topic(key, s.Stamp).Read(MessageID{after, 0}, acceptAll); err != nil || page.Missed != missed {
+				t.Errorf("%s after %d: missed is %v; %v", key, after, page.Missed, err)
+			}
+		}
+	}
+	s.script("xadd t 1 f v\nxadd t 2 f v\nxadd t 3 f v\nxadd t 4 f v\nxadd t 5 f v")
+	expect("t", map[uint64]bool{0: false, 1: false})
+	s.script("xtrim t maxlen 3\nxdel t 4")
+	expect("t", map[uint64]bool{1: true, 2: false, 3: false})
+	s.script("copy t loaded") // A copy has only what is stored.
+	expect("loaded", map[uint64]bool{1: true, 2: true, 3: false})
+	s.script("xtrim t maxlen 0\nxadd t 9 f v")
+	expect("t", map[uint64]bool{3: true, 5: false})
+}
