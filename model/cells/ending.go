@@ -31,11 +31,13 @@ func viewDot() Dot { return Dot{Position: 1} }
 
 // Meet returns the join of two rows as a read has to show it. If expiries have ended versions, the row must not be stored.
 func Meet(a, b Row, now time.Time) (met Row, ended bool) {
-	return Join(a, b).end(a, b, now, viewDot)
+	met, ended, _ = Join(a, b).end(a, b, now, viewDot)
+	return met, ended
 }
 
 // end returns the join of a and b without what their expiries have ended. It calls dot if it leaves an offset.
-func (r Row) end(a, b Row, now time.Time, dot func() Dot) (_ Row, ended bool) {
+// doubtful says that it has ended a value which a site may have prolonged in time.
+func (r Row) end(a, b Row, now time.Time, dot func() Dot) (_ Row, ended, doubtful bool) {
 	joined := r
 	written := r.written()
 	var room [4]ending
@@ -50,14 +52,25 @@ func (r Row) end(a, b Row, now time.Time, dot func() Dot) (_ Row, ended bool) {
 		case joined.hasExpiry(e.Dot) && !r.hasExpiry(e.Dot): // An earlier deadline has ended it.
 		case due:
 			if surely, maybe := r.replaced(e.Version); !surely {
+				before := r.countValues()
 				r = r.without(e.victims(maybe), dot)
+				doubtful = doubtful || maybe && r.countValues() < before
 			}
 		case e.dropped && e.renews(r.expiry()) && e.other.Shows() && r.hasExpiry(e.other.expiry().Dot):
 			r = r.without([]Version{*e.Version}, dot)
 		}
 	}
 	untouched := len(r.Versions) == len(joined.Versions) && (len(r.Versions) == 0 || &r.Versions[0] == &joined.Versions[0])
-	return r, !untouched && !r.Same(joined)
+	return r, !untouched && !r.Same(joined), doubtful
+}
+
+func (r Row) countValues() (n int) {
+	for i := range r.Versions {
+		if kind := r.Versions[i].Kind; kind != Expiry && kind != Offset {
+			n++
+		}
+	}
+	return n
 }
 
 // appendEndings appends the expiries of own that are in force there, or that the join keeps.

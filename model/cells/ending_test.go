@@ -39,6 +39,10 @@ var endingStories = []struct{ name, story, read, want string }{
 			", 1m, us expire k 3, eu < us, eu expire k 3" + strings.Repeat(", 2s, us expire k 3", 30), "scard k", ":1",
 	},
 	{"sliding too slowly", "eu sadd k a, us < eu, eu expire k 1" + strings.Repeat(", 2s, us expire k 3", 30), "scard k", ":0"},
+	{
+		"prolonged without proof", "us sadd k a; expire k 99, eu < us, 5s, eu expire k 2, 1s, us expire k 99" +
+			strings.Repeat(", 10s, us expire k 99", 30), "scard k", ":0",
+	},
 	{"a new key", "eu sadd k a; expire k 2, us < eu, eu sadd k b, us del k; sadd k c, 4s", "smembers k; ttl k", `*["c"] :-1`},
 	{"a new key in time", "eu sadd k a; expire k 2, us < eu, eu sadd k b, us del k; sadd k c", "smembers k; ttl k", `*["b" "c"] :-1`},
 	{"a clock that went back", "1h, eu sadd k a, -1h, eu expire k 2, us < eu, eu persist k, 4s, eu sadd k b", "scard k", ":2"},
@@ -76,12 +80,17 @@ func TestWhatHasExpiredStaysEnded(t *testing.T) {
 		for _, heal := range []string{"eu < us, eu < ap, us < eu, ap < eu", "us < eu, ap < us, eu < ap, us < ap"} {
 			t.Run(c.name, func(t *testing.T) {
 				all := storyRegions{}
+				conflict := false
 				for i, name := range []string{"eu", "us", "ap", "old"} {
 					all[name] = newCommandSite(t, uint64(1+i))
+					all[name].store.options.Conflict = func(PartID, []byte) { conflict = true }
 				}
 				all.tell(c.story + ", " + heal + ", old < eu")
 				for _, s := range all {
 					s.expect(c.read, c.want)
+				}
+				if want := c.name == "prolonged without proof"; conflict != want {
+					t.Errorf("a conflict is recorded: %t, want %t", conflict, want)
 				}
 			})
 		}

@@ -142,7 +142,7 @@ func (p *Part) Merge(name []byte, theirs Row) (changed bool, err error) {
 	}
 	whole := Join(mine, theirs)
 	invariant.Check(whole.Context.Includes(mine.Context) && whole.Context.Includes(theirs.Context), "a join forgets no dot")
-	joined, ended := whole.end(mine, theirs, p.tx.now, func() Dot {
+	joined, ended, doubtful := whole.end(mine, theirs, p.tx.now, func() Dot {
 		p.log(k)
 		return k.dot
 	})
@@ -165,7 +165,7 @@ func (p *Part) Merge(name []byte, theirs Row) (changed bool, err error) {
 	if changed || joined.Lacks(theirs) {
 		p.log(k)
 	}
-	if changed && !joined.Same(theirs) && joined.Hidden() > max(mine.Hidden(), theirs.Hidden()) {
+	if doubtful || changed && !joined.Same(theirs) && joined.Hidden() > max(mine.Hidden(), theirs.Hidden()) {
 		p.tx.conflicts = append(p.tx.conflicts, conflict{p.ID, name})
 	}
 	return changed, nil

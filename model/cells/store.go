@@ -24,7 +24,8 @@ type Options struct {
 	Now    func() time.Time
 	// Units says which keyspaces this shard serves; nil: all.
 	Units *unit.Catalog
-	// Conflict, if set, is told of each key in which a stored join has hidden a concurrent value.
+	// Conflict, if set, is told of each key in which a stored join has hidden a concurrent value, or has
+	// ended a value that a site may have prolonged in time.
 	Conflict func(part PartID, key []byte)
 	// Memory is charged for the rows and replies of a request while it runs; nil bounds nothing.
 	Memory *memory.Use
