@@ -204,12 +204,14 @@ func (c *session) infoKeyspace() (fields pairs) {
 	first, end := c.databases()
 	for n := range end - first {
 		stats := c.server.set.DB(first + n).Stats()
-		var doubt string
+		exact := stats.Stored == 0 && (c.cluster == nil || !c.cluster.mayHide())
 		if d := c.server.databases[first+n].replicated; d != nil {
 			stats = memory.Stats{Keys: d.keys, Expiring: d.expiring}
-			if !c.hasCounted(d) || d.expiring == cells.ExpiringMax {
-				doubt = ",exact=0"
-			}
+			exact = c.hasCounted(d) && d.expiring != cells.ExpiringMax
+		}
+		var doubt string
+		if !exact {
+			doubt = ",exact=0"
 		}
 		if stats.Keys > 0 {
 			fields = append(fields, fmt.Sprint("db", n), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0", stats.Keys, stats.Expiring)+doubt)

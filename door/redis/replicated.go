@@ -13,6 +13,7 @@ import (
 	"github.com/varve-db/varve/model/cells"
 	"github.com/varve-db/varve/model/hot"
 	"github.com/varve-db/varve/model/memory"
+	"github.com/varve-db/varve/model/memory/glob"
 	"github.com/varve-db/varve/model/memory/reply"
 	"github.com/varve-db/varve/model/record"
 	"github.com/varve-db/varve/model/space"
@@ -44,7 +45,6 @@ type replicatedDatabase struct {
 	// keys and expiring are from the last count that succeeded. counted says that no count has failed since.
 	keys, expiring int64
 	counted        bool
-	warned         bool // of a pattern that gets no events
 }
 
 // aheadReplies are the replies of a session's next commands, which have run.
@@ -81,6 +81,7 @@ func (s *Server) Replicate(n int, ifEmpty bool) error {
 		}
 	}
 	s.invalidateAll()
+	s.endNotifications(n)
 	return nil
 }
 
@@ -107,7 +108,7 @@ func (c *session) runsAhead(cmd *command, args [][]byte) bool {
 	return false
 }
 
-// runAhead runs the waiting data commands, or counts the keys for INFO.
+// runAhead runs the waiting data commands, or counts the keys for INFO and FLUSHALL.
 func (c *session) runAhead(cmd *command) {
 	if cmd.has(countsKeys) {
 		c.countReplicated()
@@ -293,11 +294,15 @@ func (c *session) commandRefusal(cmd *command, args [][]byte) string {
 
 // provisional has the client try again, in place of a refusal, while its database may turn out to be a plain one.
 func (c *session) provisional(refusal string) string {
-	withheld := c.server.options.Withheld
+	return c.server.provisional(c.database, refusal)
+}
+
+func (s *Server) provisional(n int, refusal string) string {
+	withheld := s.options.Withheld
 	if refusal == "" || withheld == nil {
 		return refusal
 	}
-	if err := withheld(c.database); err != nil {
+	if err := withheld(n); err != nil {
 		return tryAgain + err.Error()
 	}
 	return refusal
@@ -432,7 +437,7 @@ func replicatedGuards() map[string]guard {
 	return map[string]guard{
 		"eval": scripts, "eval_ro": scripts, "evalsha": scripts, "evalsha_ro": scripts, "fcall": scripts, "fcall_ro": scripts,
 		"watch":        selected(unseenChanges),
-		"flushall":     selected(cells.FlushReason),
+		"flushall":     guardFlush,
 		"memory|usage": selected("its keys are on disk"),
 		"client|tracking": func(c *session, cmd *command, args [][]byte) string {
 			if is(args[2], "off") {
@@ -463,29 +468,75 @@ func guardSelect(c *session, _ *command, args [][]byte) string {
 	return ""
 }
 
-func guardNotifications(c *session, cmd *command, args [][]byte) string {
-	for _, channel := range args[1:] {
-		kind, rest, _ := bytes.Cut(channel, []byte("@"))
-		number, _, _ := bytes.Cut(rest, []byte("__"))
-		if (string(kind) == "__keyspace" || string(kind) == "__keyevent") && c.cluster == nil && c.server.namesReplicated(number) {
-			return cells.NotAvailable(fmt.Sprintf("The channel %.128s", channel), unseenChanges)
-		}
-		anyDatabase := bytes.ContainsAny(number, "*?[") || len(number) == 0
-		if cmd.Name == "psubscribe" && c.cluster == nil && bytes.HasPrefix(kind, []byte("__key")) && anyDatabase {
-			c.warnOfPattern(channel)
+// guardFlush allows FLUSHALL only if it leaves no keys behind.
+func guardFlush(c *session, _ *command, _ [][]byte) string {
+	if c.server.Replicated(c.database) {
+		return c.provisional(cells.NotAvailable("FLUSHALL", cells.FlushReason))
+	}
+	for n, end := c.databases(); n < end; n++ {
+		if d := c.server.databases[n].replicated; d != nil && (d.keys > 0 || !c.hasCounted(d)) {
+			reason := fmt.Sprintf("database %d would keep its keys, so nothing was deleted; use FLUSHDB in each local database", n)
+			return c.server.provisional(n, cells.NotAvailable("FLUSHALL", reason))
 		}
 	}
 	return ""
 }
 
-// warnOfPattern logs once for each replicated database that a pattern lacks its events. The pattern still serves the
-// other databases, and the protocol has no warnings.
-func (c *session) warnOfPattern(pattern []byte) {
-	for n := range c.server.databases {
-		if d := c.server.databases[n].replicated; d != nil && !d.warned {
-			d.warned = true
-			c.server.options.Logger.Warn("a subscriber's pattern gets no keyspace notifications of a replicated database",
-				"database", n, "pattern", fmt.Sprintf("%.128s", pattern), "client", c.about.address)
+func guardNotifications(c *session, cmd *command, args [][]byte) string {
+	for n, end := c.databases(); n < end; n++ {
+		if !c.server.Replicated(n) {
+			continue
+		}
+		for _, name := range args[1:] {
+			if asksForEvents(name, cmd.Name == "psubscribe", n) {
+				reason := fmt.Sprintf("database %d sends no notifications; put the number of a local database behind the @", n)
+				return c.server.provisional(n, cells.NotAvailable(fmt.Sprintf("The channel %.128s", name), reason))
+			}
 		}
 	}
+	return ""
+}
+
+// endNotifications disconnects the subscribers of a database's notifications. They get the refusal when they subscribe again.
+func (s *Server) endNotifications(n int) {
+	for _, kind := range []channelKind{plainChannel, patternChannel} {
+		for name, subscribers := range s.channels.subscribers[kind] {
+			if !asksForEvents([]byte(name), kind == patternChannel, n) {
+				continue
+			}
+			for _, c := range subscribers {
+				c.cutOff(reasonOutput, "it subscribes to the notifications of a database that has become replicated")
+			}
+		}
+	}
+}
+
+// asksForEvents reports whether a channel or a pattern is meant for the notifications of database n.
+// A pattern without __key, such as *, is one for ordinary channels.
+func asksForEvents(name []byte, pattern bool, n int) bool {
+	kind, rest, numbered := bytes.Cut(name, []byte("@"))
+	if !bytes.Contains(kind, []byte("__key")) {
+		return false
+	}
+	number := fmt.Sprintf("%d__:", n)
+	return slices.ContainsFunc([]string{"__keyspace@", "__keyevent@"}, func(start string) bool {
+		switch {
+		case !pattern:
+			return bytes.HasPrefix(name, []byte(start+number))
+		case numbered: // The star of __key*@1__:* is not meant to match another number.
+			return mayBeginWith(kind, start[:len(start)-1]) && mayBeginWith(rest, number)
+		}
+		return mayBeginWith(name, start+number)
+	})
+}
+
+// mayBeginWith reports whether a beginning of the pattern matches a text.
+func mayBeginWith(pattern []byte, text string) bool {
+	var work glob.Work
+	for end := range min(len(pattern), literalBytesMax) {
+		if work.Match(pattern[:end+1], []byte(text)) {
+			return true
+		}
+	}
+	return false
 }

@@ -227,8 +227,9 @@ func TestNoCommandReachesTheSetInSilence(t *testing.T) {
 		EVAL redis.call('select',0) 0 -> SELECT in a script N/A
 		SUBSCRIBE a __keyevent@0__:expired -> __keyevent@0__:expired N/A
 		PSUBSCRIBE __keyspace@0__:* -> N/A
-		FLUSHALL -> +OK
-		EXISTS k -> :0
+		FLUSHALL -> database 0 would keep its keys
+		EVAL redis.call('flushall') 0 -> FLUSHALL N/A
+		EXISTS k -> :1
 		CLIENT TRACKING on -> +OK
 		SELECT 0 -> +OK
 		GET k -> GET with CLIENT TRACKING N/A
@@ -253,16 +254,27 @@ func TestInfoCountsAReplicatedDatabase(t *testing.T) {
 			SET b 1 EX 1000 -> +OK
 			SET c 1 EX 1000 -> +OK
 			SELECT 1 -> +OK
-			FLUSHALL -> +OK
+			FLUSHALL -> N/A
 			INFO keyspace -> db0:keys=3,expires=2,avg_ttl=0\r
-			EVAL return(redis.call('info','keyspace')) 0 -> avg_ttl=0,exact=0
-			PSUBSCRIBE __key* -> psubscribe`)
-		_, _ = f.Do(func() {
-			if !f.databases[0].replicated.warned {
-				t.Error("the pattern got no warning")
-			}
-		})
+			EVAL return(redis.call('info','keyspace')) 0 -> avg_ttl=0,exact=0`)
 	})
+}
+
+func TestNoSubscriberWaitsForTheEventsOfAReplicatedDatabase(t *testing.T) {
+	f := startReplicated(t, Options{})
+	local, later := f.dial(), f.dial()
+	for _, pattern := range []string{"__key*", "__key*__:*", "__keyevent@*__:expired", "__key*@0__:*", "__keyspace@[01]__:k", "*__keyevent@0*"} {
+		converse(t, local, "PSUBSCRIBE "+pattern+" -> database 0 sends no notifications")
+	}
+	for _, pattern := range []string{"*", "__keys:*", "__key*@1__:*", "__keyevent@[13]__:*", "__keyspace@10__:*"} {
+		converse(t, local, "PSUBSCRIBE "+pattern+" -> psubscribe")
+	}
+	converse(t, later, "SUBSCRIBE __keyevent@2__:expired -> subscribe")
+	if err := f.replicate(2); err != nil {
+		t.Fatal(err)
+	}
+	later.Expect(resptest.Closed)
+	converse(t, local, "PING -> pong")
 }
 
 func TestOnlyAnEmptyDatabaseBecomesReplicated(t *testing.T) {
