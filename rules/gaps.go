@@ -53,8 +53,10 @@ type Gaps struct {
 	// Lookback is that of the queries, and Region the label of this region's series.
 	Lookback time.Duration
 	Region   labels.Label
-	// Oldest returns the millisecond from which retention keeps all series of a selector. It may be nil.
-	Oldest func(tenant string, selector []*labels.Matcher) int64
+	// Expiries returns one or more milliseconds. Retention keeps each series of a selector from one of them on. It may be nil.
+	Expiries func(tenant string, selector []*labels.Matcher) []int64
+	// Changes returns those of a tenant, up to date for the shards with samples from a time on. Nil: all times may have changed.
+	Changes func(ctx context.Context, tenant series.TenantID, from time.Time) (Changes, error)
 
 	// One group at a time stores its owed rounds, and one evaluates such a round.
 	storing, repaying sleep.Mutex

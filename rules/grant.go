@@ -95,6 +95,10 @@ func (r *Ruler) Serve(ctx context.Context, q Request) (Reply, error) {
 			return Reply{}, err
 		}
 		return l.grants.use(q, func(*grant) error { return nil })
+	case q.Ledgers:
+		reply, _ := l.grants.use(q, func(*grant) error { return nil })
+		reply.Ledgers, err = r.env.readLedgers(q.Group.Tenant)
+		return reply, err
 	case len(q.Rows) > 0:
 		return l.grants.use(q, func(held *grant) error { return held.write(r.env.store, q) })
 	case len(q.Alerts) > 0:

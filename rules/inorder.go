@@ -79,7 +79,7 @@ func (g *Group) advance(ctx context.Context) time.Duration {
 	defer g.publish()
 	env := g.tenant.env
 	if g.sequence == nil {
-		g.sequence = &sequence{began: env.Now(), recovered: env.Now(), watch: watch{trails: map[string]*trail{}}}
+		g.sequence = &sequence{began: env.Now(), recovered: env.Now()}
 		if env.Group != lead.Alone {
 			g.sequence.fence = time.Now().Add(writeMax)
 		}
@@ -128,6 +128,9 @@ func (g *Group) attempt(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := g.countInput(ctx); err != nil {
+		return err
+	}
 	g.problem = nil
 	for i, r := range g.rules {
 		if s.next.Before(s.starts[r.name]) {
@@ -140,12 +143,15 @@ func (g *Group) attempt(ctx context.Context) error {
 	s.next = s.next.Add(g.interval)
 	s.failures = 0
 	s.continues, s.ran = true, true
-	s.watch.endRound()
 	g.endRetired(ctx, now.UTC()) // An earlier definition may have left series and alerts.
 	g.saveAlerts(ctx, now.UTC())
 	g.send(ctx, now.UTC())
 	g.count(now, 0)
 	g.recount()
+	if g.tenant.env.Now().Before(s.next.Add(g.offset)) { // Owed rounds come first.
+		g.publish()
+		g.audit(ctx)
+	}
 	return nil
 }
 
@@ -264,9 +270,6 @@ func (g *Group) resequence(before *plan) {
 	}
 	s.starts = nil
 	s.failures = 0
-	if g.interval != before.interval {
-		clear(s.watch.trails)
-	}
 	if !g.catchesUp() {
 		g.sequence = nil
 	}

@@ -2,123 +2,255 @@ package rules
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"maps"
+	"math"
+	"slices"
 	"time"
 
+	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
+
+	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/rules/ledger"
 )
 
-// Each round looks for samples that have arrived after their rounds: within the lookback, and in the silence of each
-// series that returns.
+// How a group with catch_up notices input that arrives after its round, at any age.
 //
-// A series that is silent after an outage has ended, was not scraped, or has a backlog. Only its return tells which.
+//  1. Before its queries, a round counts the samples of each selector into a ledger. So a query reads at least these.
+//  2. The ledgers are stored before the round's results (inorder_rows.go).
+//  3. The storage says how far back the tenant's writes have reached. A new evaluator assumes all times.
+//  4. These times are counted again: the lookback in step 1, and older times by an audit between two rounds.
+//  5. A count that has grown enters the ledger only after its lost gap is stored.
 
-// watchMax is how long after an outage, or after a series' last sample, a group watches for such a return.
-const watchMax = time.Hour
+// auditShare is the part of an interval after which an audit begins no further read.
+const auditShare = 20
+
+// Changes tells how far back the writes of a tenant have reached. Marks hold only for equal Changes.
+type Changes interface {
+	// Mark returns the present moment.
+	Mark() uint64
+	// Since returns the earliest sample time that may have changed after a mark.
+	Since(mark uint64) int64
+}
 
 // watch follows the input of a group.
 type watch struct {
-	recovered time.Time         // the end of an outage; zero once all trails are done
-	trails    map[string]*trail // by range selector
+	names []string // the group's metrics in order; nil until the trails are loaded
+	// trails also has the selectors of earlier definitions. turn is the trail of the last audit.
+	trails   []*trail
+	turn     int
+	obsolete [][]byte // the keys of rows that the next write deletes
+	changes  Changes
+	mark     uint64
 }
 
-// trail is what the rounds have seen of one selector. Times are milliseconds.
+// trail is what the rounds have seen of one selector.
 type trail struct {
-	end int64 // of the current round's range
-	// earlier and current have each series' newest sample before and in the current round, by hash.
-	earlier, current map[uint64]int64
-	// done says that all series are back, or that watchMax has passed.
-	done bool
-	// followed says that a rule of the current round has the selector.
-	followed bool
+	ledger.Ledger
+	selector []*labels.Matcher
+	text     string
+	// The other fields are of the current round. end is the last millisecond that it reads.
+	used   bool
+	end    int64
+	adrift []labels.Labels
+	err    error
 }
 
-// endRound forgets the outage unless a selector of this round still needs it.
-func (w *watch) endRound() {
-	maps.DeleteFunc(w.trails, func(_ string, t *trail) bool { return !t.followed })
-	done := true
-	for _, t := range w.trails {
-		done = done && t.done
-		t.followed = false
+// trailOf returns a selector's trail, which may be new.
+func (w *watch) trailOf(selector []*labels.Matcher) *trail {
+	text, _ := gap.Matchers(selector).MarshalText() // It cannot fail.
+	if i := slices.IndexFunc(w.trails, func(t *trail) bool { return t.text == string(text) }); i >= 0 {
+		return w.trails[i]
 	}
-	if done {
-		w.recovered = time.Time{}
-	}
+	t := &trail{selector: selector, text: string(text)}
+	w.trails = append(w.trails, t)
+	return t
 }
 
-// followTrail stores a gap if earlier rounds have missed samples.
-func (g *Group) followTrail(ctx context.Context, v *parser.VectorSelector) error {
-	end := g.sequence.next.Add(-v.OriginalOffset)
-	start := end.Add(-g.interval).UnixMilli()
-	t, err := g.moveTrail(ctx, v, start, end.UnixMilli())
-	if err != nil {
+// follows reports whether a selector may read more than the group's own results.
+func (w *watch) follows(selector []*labels.Matcher) bool {
+	return len(selector) > 0 && !slices.ContainsFunc(selector, func(m *labels.Matcher) bool {
+		return m.Name == model.MetricNameLabel && m.Type == labels.MatchEqual && slices.Contains(w.names, m.Value)
+	})
+}
+
+// countInput takes steps 1 to 3 for the next round. A selector that cannot be read fails only its rules.
+func (g *Group) countInput(ctx context.Context) error {
+	if err := g.loadTrails(ctx); err != nil {
 		return err
 	}
-	recovered := g.sequence.watch.recovered
-	watched := end.Sub(recovered)
-	t.followed = true
-	t.done = watched > 0
-	since := start - g.trailReach().Milliseconds()
-	for series, last := range t.earlier {
-		if _, back := t.current[series]; back || watched >= watchMax && !recovered.IsZero() {
-			since = min(since, last)
-		} else {
-			t.done = false
+	g.aimTrails()
+	if err := g.touchTrails(ctx); err != nil {
+		return err
+	}
+	if err := g.rewindTrails(ctx); err != nil {
+		return err
+	}
+	interval, lookback := g.interval.Milliseconds(), g.tenant.env.Gaps.Lookback.Milliseconds()
+	for _, t := range g.sequence.watch.trails {
+		start := t.end - interval
+		if t.used {
+			t.Extend(start, t.end)
+		}
+		if t.Age(interval, g.expiries(t.selector)); !t.used {
+			continue
+		}
+		from := start - max(lookback, interval) // The last round's results have touched its span.
+		count := t.Recount(from, t.end)
+		t.adrift, t.err = g.readInput(ctx, gap.Selection{Min: from + 1, Max: t.end, Matchers: t.selector}, start, count)
+		if t.err != nil {
+			t.Abandon(count)
+		} else if err := g.settle(ctx, t, count); err != nil {
+			return err
 		}
 	}
-	stored, err := g.newestSamples(ctx, v.LabelMatchers, since, start)
-	maps.DeleteFunc(stored, func(series uint64, last int64) bool { return last <= t.earlier[series] })
-	if err == nil && len(stored) > 0 {
-		err = g.loseNow(ctx, time.UnixMilli(since).Add(v.OriginalOffset), "input has arrived after its rounds")
-		maps.Copy(t.earlier, stored)
-	}
-	return err
+	return g.storeTrails(ctx)
 }
 
-// trailReach is how far back each round looks for late samples.
-func (g *Group) trailReach() time.Duration { return max(g.tenant.env.Gaps.Lookback, g.interval) }
+// aimTrails finds how far the next round reads each selector.
+func (g *Group) aimTrails() {
+	w := &g.sequence.watch
+	for _, t := range w.trails {
+		t.used = false
+		t.end = gap.Earliest
+		t.adrift = nil
+	}
+	for i := range g.rules {
+		parser.Inspect(g.link(i).expr, func(node parser.Node, path []parser.Node) error {
+			if v, ok := node.(*parser.VectorSelector); ok && w.follows(v.LabelMatchers) {
+				end := g.sequence.next.Add(-v.OriginalOffset)
+				for _, outer := range path {
+					if subquery, ok := outer.(*parser.SubqueryExpr); ok {
+						end = end.Add(-subquery.OriginalOffset)
+					}
+				}
+				t := w.trailOf(v.LabelMatchers)
+				t.used = true
+				t.end = max(t.end, end.UnixMilli())
+			}
+			return nil
+		})
+	}
+	w.dropOldTrails()
+}
 
-// moveTrail brings a selector's trail to a round. A new trail begins with the series that were written last.
-func (g *Group) moveTrail(ctx context.Context, v *parser.VectorSelector, start, end int64) (t *trail, err error) {
-	trails := g.sequence.watch.trails
-	if t = trails[v.String()]; t == nil {
-		s := survey{tenant: g.tenant, start: start}
-		stopped, err := s.lastBeforeStart(ctx, v.LabelMatchers)
+// touchTrails takes step 3.
+func (g *Group) touchTrails(ctx context.Context) error {
+	w, earliest := &g.sequence.watch, int64(math.MinInt64)
+	if ask := g.tenant.env.Gaps.Changes; ask != nil {
+		changes, err := ask(ctx, g.id.Tenant, g.sequence.next)
 		if err != nil {
-			return nil, err
+			return fmt.Errorf("look for late input: %w", err)
 		}
-		t = &trail{}
-		if t.earlier, err = g.newestSamples(ctx, v.LabelMatchers, stopped-g.trailReach().Milliseconds(), start); err != nil {
-			return nil, err
+		mark := changes.Mark()
+		if changes == w.changes {
+			earliest = changes.Since(w.mark)
 		}
-		trails[v.String()] = t
+		w.changes = changes
+		w.mark = mark
 	}
-	if end > t.end {
-		maps.Copy(t.earlier, t.current)
-		kept := watchMax + g.trailReach()
-		if !g.sequence.watch.recovered.IsZero() {
-			kept += owedMax
-		}
-		maps.DeleteFunc(t.earlier, func(_ uint64, last int64) bool { return start-last > kept.Milliseconds() })
+	for _, t := range w.trails {
+		t.Touch(earliest)
 	}
-	t.end = end
-	t.current, err = g.newestSamples(ctx, v.LabelMatchers, start, end)
-	return t, err
+	return nil
 }
 
-// newestSamples returns the time of each series' newest value in a range that is open on the left.
-func (g *Group) newestSamples(ctx context.Context, selector []*labels.Matcher, start, end int64) (map[uint64]int64, error) {
-	s, newest := survey{tenant: g.tenant}, map[uint64]int64{}
-	err := s.each(ctx, selector, start, end, func(series labels.Labels, it chunkenc.Iterator) bool {
-		if last, _ := lastValue(it, start, end); last > start {
-			newest[series.Hash()] = last
+// rewindTrails forgets the counts of an earlier attempt at the next round, unless that attempt has stored a value.
+func (g *Group) rewindTrails(ctx context.Context) error {
+	w := &g.sequence.watch
+	counted := func(t *trail) bool { return t.used && t.End() >= t.end }
+	if !slices.ContainsFunc(w.trails, counted) {
+		return nil
+	}
+	for _, name := range w.names {
+		if taken, _, err := g.readRound(ctx, name, g.sequence.next); err != nil || len(taken) > 0 {
+			return err
+		}
+	}
+	for _, t := range w.trails {
+		if counted(t) {
+			t.Rewind(t.end - g.interval.Milliseconds())
+		}
+	}
+	return nil
+}
+
+// readInput adds the values of a selection to a count, which may be nil. It returns the series that are adrift:
+// they have a value after start, and no anchor in the lookback before start.
+func (g *Group) readInput(ctx context.Context, read gap.Selection, start int64, count *ledger.Count) (adrift []labels.Labels, err error) {
+	s, reach := survey{tenant: g.tenant}, start-g.tenant.env.Gaps.Lookback.Milliseconds()
+	err = s.each(ctx, read.Matchers, read.Min, read.Max, func(series labels.Labels, it chunkenc.Iterator) bool {
+		_, own := slices.BinarySearch(g.sequence.watch.names, series.Get(model.MetricNameLabel))
+		hash, first := labels.StableHash(series), reach
+		for kind := it.Seek(read.Min); kind != chunkenc.ValNone; kind = it.Next() {
+			at, bits := sampleBits(kind, it)
+			if at > read.Max || bits == value.StaleNaN {
+				continue
+			}
+			if first == reach {
+				first = max(at, reach)
+			}
+			if !own {
+				count.Add(hash, at, bits)
+			}
+		}
+		if first > start {
+			adrift = append(adrift, series.Copy())
 		}
 		return true
 	})
-	return newest, err
+	return adrift, err
+}
+
+// sampleBits returns the time and the value of a sample. A histogram's sum stands for its value.
+func sampleBits(kind chunkenc.ValueType, it chunkenc.Iterator) (at int64, bits uint64) {
+	if kind != chunkenc.ValFloat {
+		at, h := it.AtFloatHistogram(nil)
+		return at, math.Float64bits(h.Sum)
+	}
+	at, v := it.At()
+	return at, math.Float64bits(v)
+}
+
+// settle takes step 5.
+func (g *Group) settle(ctx context.Context, t *trail, count *ledger.Count) error {
+	if from, late := t.Late(count); late {
+		if err := g.loseNow(ctx, time.UnixMilli(from), "input has arrived after its rounds"); err != nil {
+			t.Abandon(count)
+			return err
+		}
+	}
+	t.Accept(count)
+	return nil
+}
+
+// audit takes step 4 for old times. The selectors take turns, and the next round's audit goes on with the rest.
+func (g *Group) audit(ctx context.Context) {
+	w, end := &g.sequence.watch, time.Now().Add(g.interval/auditShare)
+	for idle := 0; idle < len(w.trails) && time.Now().Before(end); idle++ {
+		w.turn = (w.turn + 1) % len(w.trails)
+		t := w.trails[w.turn]
+		count := t.Audit()
+		if count == nil {
+			continue
+		}
+		idle = -1
+		from, to, last := count.Next()
+		_, err := g.readInput(ctx, gap.Selection{Min: from + 1, Max: to, Matchers: t.selector}, to, count)
+		if err != nil {
+			t.Abandon(count)
+		} else if last {
+			err = g.settle(ctx, t, count)
+		}
+		if err = errors.Join(err, ctx.Err()); err != nil {
+			g.problem = fmt.Errorf("look for late input: %w", err)
+			return
+		}
+	}
 }
 
 // loseNow stores a lost gap from a time to the end of the next round.

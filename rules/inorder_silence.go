@@ -13,6 +13,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
+
+	"github.com/varve-db/varve/gap"
 )
 
 // narrowMax bounds the values of one label in the search for anchors.
@@ -32,8 +34,8 @@ func (g *Group) watchInput(ctx context.Context, rule int) (lookback time.Duratio
 		case *parser.VectorSelector:
 			ranged := slices.ContainsFunc(path, func(p parser.Node) bool { _, is := p.(*parser.MatrixSelector); return is })
 			onlyAnchors = onlyAnchors && ranged && !n.Smoothed
-			if ranged && !g.records(n.LabelMatchers) {
-				err = errors.Join(err, g.followTrail(ctx, n))
+			if s.watch.follows(n.LabelMatchers) {
+				err = errors.Join(err, s.watch.trailOf(n.LabelMatchers).err)
 			}
 		case *parser.MatrixSelector:
 			if v, ok := n.VectorSelector.(*parser.VectorSelector); ok && v.Anchored {
@@ -55,17 +57,7 @@ func (g *Group) watchInput(ctx context.Context, rule int) (lookback time.Duratio
 // counted under other labels meanwhile.
 func (g *Group) findAnchors(ctx context.Context, selector []*labels.Matcher, start, end int64) (lookback time.Duration, err error) {
 	s, reach := survey{tenant: g.tenant}, start-g.tenant.env.Gaps.Lookback.Milliseconds()
-	var adrift []labels.Labels // They have a value in the range, and no anchor.
-	err = s.each(ctx, selector, reach, end, func(series labels.Labels, it chunkenc.Iterator) bool {
-		kind := it.Seek(reach + 1)
-		for kind != chunkenc.ValNone && isStale(kind, it) {
-			kind = it.Next()
-		}
-		if kind != chunkenc.ValNone && start < it.AtT() && it.AtT() <= end {
-			adrift = append(adrift, series.Copy())
-		}
-		return true
-	})
+	adrift, err := g.findAdrift(ctx, gap.Selection{Min: reach + 1, Max: end, Matchers: selector}, start)
 	if err != nil || len(adrift) == 0 {
 		return 0, err
 	}
@@ -89,6 +81,16 @@ func (g *Group) findAnchors(ctx context.Context, selector []*labels.Matcher, sta
 		return 0, g.loseNow(ctx, from, "a series has returned after its stale marker")
 	}
 	return lookback, err
+}
+
+// findAdrift is readInput without a count. It reads nothing if countInput has read the same range.
+func (g *Group) findAdrift(ctx context.Context, read gap.Selection, start int64) ([]labels.Labels, error) {
+	if w := &g.sequence.watch; w.follows(read.Matchers) {
+		if t := w.trailOf(read.Matchers); t.end == read.Max && t.end-start == g.interval.Milliseconds() {
+			return t.adrift, nil
+		}
+	}
+	return g.readInput(ctx, read, start, nil)
 }
 
 // lastValue returns the time of the newest value in a range, or its start, and whether a stale marker follows.

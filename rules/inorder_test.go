@@ -232,7 +232,7 @@ func TestCatchUpNamesTheRoundsThatItGivesUp(t *testing.T) {
 		},
 		"input has expired": func(c *counting) {
 			c.stop()
-			c.options.Gaps.Oldest = func(string, []*labels.Matcher) int64 { return time.Now().Add(-10 * time.Minute).UnixMilli() }
+			c.options.Gaps.Expiries = func(string, []*labels.Matcher) []int64 { return []int64{time.Now().Add(-10 * time.Minute).UnixMilli()} }
 			c.outage(1)
 			c.live(1)
 			c.wantShort(0)
@@ -302,7 +302,7 @@ func TestADeposedEvaluatorWritesNoRound(t *testing.T) {
 		c.store(late, 1000, "m")
 		close(backend.pause)
 		c.live(1)
-		c.wantShort(0)
+		c.wantShort(0, lostRounds)
 		c.wantSeries("sum_over_time(step[1h]) == total", 1)
 	})
 }

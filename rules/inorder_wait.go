@@ -66,9 +66,6 @@ func (g *Group) awaitInput(ctx context.Context) error {
 			return err
 		}
 	}
-	if s.continues && !s.recovered.IsZero() {
-		s.watch.recovered = now
-	}
 	s.recovered = time.Time{}
 	return nil
 }
@@ -130,16 +127,24 @@ func (g *Group) records(selector []*labels.Matcher) bool {
 	return slices.ContainsFunc(g.chains().recorders(selector), func(l *link) bool { return l.group == g })
 }
 
+// expiries is Gaps.Expiries for the group's tenant.
+func (g *Group) expiries(selector []*labels.Matcher) []int64 {
+	if env := g.tenant.env; env.Gaps.Expiries != nil {
+		return env.Gaps.Expiries(env.TenantName(g.id.Tenant), selector)
+	}
+	return []int64{gap.Earliest}
+}
+
 // inputExpired reports whether retention may have removed input of a round since the round was due. A range
 // that reaches beyond the retention anyway counts once all of it has expired.
 func (g *Group) inputExpired(round time.Time) bool {
 	env := g.tenant.env
-	if env.Gaps.Oldest == nil || g.sequence.punctual {
+	if g.sequence.punctual {
 		return false
 	}
 	lag := env.Now().Sub(round.Add(g.offset)).Milliseconds()
 	return slices.ContainsFunc(g.selections(round), func(read gap.Selection) bool {
-		oldest := env.Gaps.Oldest(env.TenantName(g.id.Tenant), read.Matchers)
+		oldest := slices.Max(g.expiries(read.Matchers))
 		expired := func(at int64) bool { return at < oldest && oldest <= at+lag-lateAfter.Milliseconds() }
 		return expired(read.Min) || expired(read.Max)
 	})

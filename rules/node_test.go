@@ -135,6 +135,7 @@ func (n *node) start() {
 	n.gaps = keeper
 	n.options.Gaps.Keeper = keeper
 	n.options.Gaps.Lookback = n.Engine().Lookback()
+	n.options.Gaps.Changes = func(_ context.Context, id series.TenantID, _ time.Time) (Changes, error) { return db.Changes(id), nil }
 	if n.atStart != nil {
 		n.atStart()
 	}

@@ -112,11 +112,7 @@ func (g *Group) saveBatch(ctx context.Context, changes []rows.Alert) (n int, err
 		batch.Set(key, value)
 		size += len(value)
 	}
-	if held := g.tenant.lease; held != nil {
-		err = held.save(ctx, g.id, &batch)
-	} else {
-		err = g.tenant.env.store.Apply(&batch, kv.Sync)
-	}
+	err = g.apply(ctx, &batch)
 	for _, change := range changes[:n] {
 		switch {
 		case errors.Is(err, kv.ErrUnconfirmed):
@@ -129,6 +125,14 @@ func (g *Group) saveBatch(ctx context.Context, changes []rows.Alert) (n int, err
 		}
 	}
 	return n, err
+}
+
+// apply writes rows of the group in the first shard.
+func (g *Group) apply(ctx context.Context, batch *kv.Batch) error {
+	if held := g.tenant.lease; held != nil {
+		return held.save(ctx, g.id, batch)
+	}
+	return g.tenant.env.store.Apply(batch, kv.Sync)
 }
 
 // validSends is for how many sends a firing alert stays valid at the Alertmanager.

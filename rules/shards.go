@@ -86,6 +86,8 @@ type Request struct {
 	Lease LeaseID          `json:"lease,omitzero"`
 	// Confirm only asks whether the lease lasts.
 	Confirm bool `json:"confirm,omitempty"`
+	// Ledgers asks for those of the tenant of Group.
+	Ledgers bool `json:"ledgers,omitempty"`
 	// GoesOn says that the caller can go on without a first shard that serves no samples.
 	GoesOn bool `json:"goesOn,omitempty"`
 	// Leaderless are the shards whose leader the caller has not heard for long.
@@ -112,6 +114,8 @@ type Reply struct {
 	Revision uint64                     `json:"revision,omitempty"`
 	Rows     []rows.Raw                 `json:"rows,omitempty"`
 	Tenants  map[series.TenantID]string `json:"tenants,omitempty"`
+	// Ledgers are the rows of inorder_rows.go.
+	Ledgers []rows.Raw `json:"ledgers,omitempty"`
 }
 
 func (e *environment) first() bool { return e.Shards.Own == placement.First }

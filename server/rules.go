@@ -62,15 +62,18 @@ func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 		r.peers.AwaitCopies = func(ctx context.Context, name string) { s.regions.catchUp.AwaitCopies(ctx, name) }
 	}
 	keeper := gaps.ForRules{Keeper: s.gaps}
-	oldest := func(name string, selector []*labels.Matcher) int64 {
-		return max(s.db.Horizon(), retain.Policy(s.common.obeyed(n.Config())).Oldest(name, selector, n.options.Now()))
+	expiries := func(name string, selector []*labels.Matcher) []int64 {
+		return retain.Policy(s.common.obeyed(n.Config())).Expiries(name, selector, n.options.Now(), s.db.Horizon())
 	}
 	r.Ruler = rules.New(from, s.rows, rules.Options{
 		Send: send, Group: group, Confirm: s.confirm, Shards: s.common.ruleShards(alerts),
 		ResendDelay: c.Rules.ResendDelay, OutageTolerance: c.Rules.OutageTolerance, WarmUp: c.Rules.WarmUp, ConcurrencyMax: slots,
 		Memory: s.memory.Use("alerts").Prefer(), LabelRules: labelRules(c), TenantName: r.tenantName,
-		Gaps: rules.Gaps{Keeper: keeper, Gather: from.gather, Lookback: r.engine.Lookback(), Region: s.regionLabel(), Oldest: oldest},
-		Now:  n.options.Now, Log: n.log, Registerer: n.registry,
+		Gaps: rules.Gaps{
+			Keeper: keeper, Gather: from.gather, Lookback: r.engine.Lookback(), Region: s.regionLabel(),
+			Expiries: expiries, Changes: from.changes,
+		},
+		Now: n.options.Now, Log: n.log, Registerer: n.registry,
 	})
 	if r.apply(c) != nil { // A broken file does not stop the start. The ruler logs and reports it.
 		n.config.loaded.Store(&loaded{n.started, false})
@@ -150,6 +153,18 @@ func (b ruleBackend) ask(ctx context.Context, id series.TenantID, text string, a
 		return err
 	})
 	return a, err
+}
+
+func (b ruleBackend) changes(ctx context.Context, id series.TenantID, from time.Time) (rules.Changes, error) {
+	id, err := b.local(id)
+	if err != nil || !b.reads.common.directory().SpreadsReads() {
+		return b.from.DB.Changes(id), err
+	}
+	name, err := b.reads.tenantName(id)
+	if err != nil {
+		return nil, err
+	}
+	return b.reads.spread.Changes(ctx, name, from.UnixMilli())
 }
 
 // Append implements rules.Backend.

@@ -1,11 +1,13 @@
 package spread
 
 import (
+	"context"
 	"math"
 	"slices"
 	"sync"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/query/cache"
 )
 
 const (
@@ -38,6 +40,20 @@ type changes struct {
 type change struct {
 	number   uint64
 	earliest int64
+}
+
+// Changes returns those of a tenant, after each shard with samples from a time on has reported.
+func (n *Node) Changes(ctx context.Context, tenant string, from int64) (cache.Changes, error) {
+	s := n.Source(ctx, Request{Tenant: tenant})
+	defer s.Close()
+	err := s.Run(func() error {
+		handles, err := s.views.present(times{from, from}, s.views.selected(nil))
+		if err == nil {
+			s.views.changes.report(handles, s.views.began)
+		}
+		return err
+	})
+	return s.Changes(), err
 }
 
 func (n *Node) changesOf(tenant string) *changes {

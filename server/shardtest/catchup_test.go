@@ -120,6 +120,40 @@ func TestCatchUpLooksBackOverAnOutage(t *testing.T) {
 	})
 }
 
+func TestCatchUpNoticesOldInputInAnyShard(t *testing.T) {
+	withFleet(t, layout{shards: []int{1, 1}, flags: []string{"--query.lookback-delta=20s", "--rules.alert.warm-up=0"}}, func(f *fleet) {
+		const groups = 4 // Each shard gets some.
+		f.share(false)
+		for g := range groups {
+			f.await("the level of all nodes", func() bool {
+				rules := strings.Replace(fmt.Sprintf(totalGroup, g), "requests_total", fmt.Sprintf(`requests_total{pod=~"all|%d"}`, g%2), 1)
+				return f.ask(1, http.MethodPost, "/config/v1/rules/x", rules).code == http.StatusAccepted
+			})
+		}
+		old := time.Now().UnixMilli()
+		write := func(series string) { f.write(1, fmt.Sprintf("%s 1 %d\n", series, old)) }
+		wantGaps := func(want int) {
+			f.t.Helper()
+			time.Sleep(30 * time.Second)
+			if r := f.get(1, gapsPath); strings.Count(r.body, "input has arrived after its rounds") != want {
+				f.t.Fatalf("want %d gaps: %s", want, r)
+			}
+		}
+		write(`requests_total{pod="all"}`)
+		time.Sleep(90 * time.Second)
+		write(`requests_total{pod="all"}`)
+		write(`unrelated`)
+		wantGaps(0)
+		write(`requests_total{pod="0"}`)
+		wantGaps(groups / 2)
+		write(`requests_total{pod="1"}`)
+		f.kill(1, 2)
+		f.start(1, 2)
+		f.awaitReady(1, 2)
+		wantGaps(groups)
+	})
+}
+
 // whilePodsRun sends the samples of scrapePods in order, to any node that takes them. They queue up while stalled is set.
 func (f *fleet) whilePodsRun(do func(f *fleet, stalled *atomic.Bool), headers ...string) (total int) {
 	var stalled atomic.Bool
