@@ -25,9 +25,15 @@ type rule struct {
 	origin
 	labels    labels.Labels
 	inputs    definition.Inputs
-	recording *promrules.RecordingRule
+	recording *recording
 	alerting  *alerting
 	outcome
+}
+
+// recording is a rule that records a metric.
+type recording struct {
+	*promrules.RecordingRule
+	namesakes *namesakes // nil: no other rule of the group records the metric
 }
 
 // outcome is what the last evaluation of a rule left.
@@ -67,7 +73,7 @@ func newRules(d *definition.Group) []*rule {
 		r.id = ruleID(r.identity, repeats[r.identity])
 		repeats[r.identity]++
 		if text.Alert == "" {
-			r.recording = promrules.NewRecordingRule(r.name, noExpression, r.labels)
+			r.recording = &recording{RecordingRule: promrules.NewRecordingRule(r.name, noExpression, r.labels)}
 		} else {
 			r.alerting = newAlerting(text, r.labels, d.Stored)
 			r.fingerprint = fingerprint(r)
@@ -75,6 +81,7 @@ func newRules(d *definition.Group) []*rule {
 		}
 		list[i] = r
 	}
+	joinNamesakes(list)
 	return list
 }
 
@@ -98,7 +105,9 @@ func (g *Group) evaluate(ctx context.Context, rule int, at time.Time) (promql.Ve
 	case err != nil:
 		return nil, err
 	case r.recording != nil:
-		return r.recording.Eval(ctx, g.offset, at, given(answer.Vector), nil, g.definition.Limit)
+		samples, err := r.recording.Eval(ctx, g.offset, at, given(answer.Vector), nil, g.definition.Limit)
+		r.warn(r.recording.namesakes.collisions(rule, at, samples))
+		return samples, err
 	}
 	g.recall(ctx, r, at, met)
 	samples, err := r.evaluateAlerts(ctx, g, at, answer.Vector, holding{g, rule, at, met})

@@ -168,14 +168,21 @@ func (e *expansion) fields(ctx context.Context, fields []field) [][]string {
 		}
 		values[i] = e.field(ctx, fields[i])
 		for j := 0; j < len(values[i]) && e.err == nil; j++ {
-			value := values[i][j]
-			// The copy frees what is cut off.
-			values[i][j] = strings.ToValidUTF8(strings.Clone(value[:min(len(value), expandedBytesMax)]), "\uFFFD")
+			values[i][j] = boundText(values[i][j])
 			e.keep(len(values[i][j]))
 		}
 		_ = e.interrupted(ctx) // it sets e.err
 	}
 	return values
+}
+
+// boundText returns a valid copy of an expanded text. The copy frees what is cut off.
+func boundText(text string) string {
+	const mark = " <cut at 64 KiB>"
+	if len(text) > expandedBytesMax {
+		text = text[:expandedBytesMax-len(mark)] + mark
+	}
+	return strings.ToValidUTF8(strings.Clone(text), "\uFFFD")
 }
 
 // field expands one template. Parsing costs far more than executing, so it first tries all

@@ -51,6 +51,13 @@ func FuzzTemplate(f *testing.F) {
 	})
 }
 
+func TestACutTextSaysSo(t *testing.T) {
+	got, _ := expandForTwo(t, `{{ printf "%70000d" 1 }}`, false)
+	if len(got[0]) != expandedBytesMax || !strings.HasSuffix(got[0], "<cut at 64 KiB>") {
+		t.Errorf("%d bytes: %q", len(got[0]), strings.TrimSpace(got[0]))
+	}
+}
+
 func TestRunawayTemplatesEnd(t *testing.T) {
 	for _, text := range []string{
 		"{{ with 1 }}{{ range 99999999999 }}{{ end }}{{ end }}",
