@@ -166,7 +166,7 @@ func (g *Group) meetGaps(rule int, at time.Time, list *gap.List, found []gap.Gap
 	}
 	met = t.causes.addInherited(met, l, sources, at, t.env.Gaps.list())
 	for _, one := range met {
-		if r.recording != nil && (one.Pending() || one.Accepted) { // The samples of an accepted gap may still come.
+		if r.recording != nil && (one.Pending() || one.Accepted || one.Cause == gap.Import) { // Their samples may still come.
 			t.env.Gaps.Keeper.Recorded(name, r.name, at.Add(-g.offset), &one)
 		}
 		r.gaps.lacksOwn = r.gaps.lacksOwn || holds(&one) && one.Allows(t.env.Gaps.Region.Name, t.env.Gaps.Region.Value)
