@@ -268,7 +268,7 @@ func TestSlotsMoveWithTheirChanges(t *testing.T) {
 	to.Expect("*[]", "KEYS", "*")
 	to.Expect(`*["0" *[]]`, "SCAN", "0", "COUNT", "10000")
 	to.Expect("nil", "RANDOMKEY")
-	converse(t, to, "INFO keyspace -> ,exact=0")
+	converse(t, to, "INFO stats -> local_keyspace_exact:0")
 	to.Expect(":0", "DBSIZE")
 	to.Expect("-TRYAGAIN", "FLUSHDB")
 	from.Expect("-TRYAGAIN", "FLUSHALL")

@@ -47,7 +47,7 @@ func serverCommands() []row {
 		{"info", -1, inScripts | countsKeys, (*session).info},
 		{"time", 1, inScripts, (*session).time},
 		{"role", 1, 0, (*session).role},
-		{"flushall", -1, needsWrite | inScripts | countsKeys, (*session).flushAll},
+		{"flushall", -1, needsWrite | inScripts, (*session).flushAll},
 		{"swapdb", 3, needsWrite | inScripts, (*session).swapDatabases},
 		{"save", 1, needsAdmin | waits | notInMulti, saveAndSay("OK")},
 		{"bgsave", -1, needsAdmin | waits | notInMulti, saveAndSay("Background saving started")},

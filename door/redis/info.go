@@ -187,7 +187,18 @@ func (c *session) infoStats() pairs {
 		"client_query_buffer_limit_disconnections", s.counters.disconnects[reasonInput],
 		"client_output_buffer_limit_disconnections", s.counters.disconnects[reasonOutput],
 		"acl_access_denied_auth", s.counters.authFailures, "acl_access_denied_cmd", s.clients.denials.commands,
+		"local_keyspace_exact", oneIf(c.countsLocalKeysExactly()),
 	}
+}
+
+// countsLocalKeysExactly judges the lines of infoKeyspace for local databases. Older exporters drop a line with a fourth field.
+func (c *session) countsLocalKeysExactly() bool {
+	for n, end := c.databases(); n < end; n++ {
+		if c.server.set.DB(n).Stats().Stored > 0 {
+			return false
+		}
+	}
+	return c.cluster == nil || !c.cluster.mayHide()
 }
 
 func (s *Server) infoCommands() (fields pairs) {
@@ -204,14 +215,12 @@ func (c *session) infoKeyspace() (fields pairs) {
 	first, end := c.databases()
 	for n := range end - first {
 		stats := c.server.set.DB(first + n).Stats()
-		exact := stats.Stored == 0 && (c.cluster == nil || !c.cluster.mayHide())
+		var doubt string
 		if d := c.server.databases[first+n].replicated; d != nil {
 			stats = memory.Stats{Keys: d.keys, Expiring: d.expiring}
-			exact = c.hasCounted(d) && d.expiring != cells.ExpiringMax
-		}
-		var doubt string
-		if !exact {
-			doubt = ",exact=0"
+			if !c.hasCounted(d) || d.expiring == cells.ExpiringMax {
+				doubt = ",exact=0"
+			}
 		}
 		if stats.Keys > 0 {
 			fields = append(fields, fmt.Sprint("db", n), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0", stats.Keys, stats.Expiring)+doubt)

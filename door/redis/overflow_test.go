@@ -96,7 +96,7 @@ func TestOthersGoOnWhileARequestReadsTheDisk(t *testing.T) {
 			}()
 			f.await("the disk is asked", func() bool { return store.reads.Load() > before })
 			other.Expect(":1", "DBSIZE")
-			converse(t, other, "INFO keyspace -> ,exact=0")
+			converse(t, other, "INFO stats -> local_keyspace_exact:0")
 			store.gate.Unlock()
 			if got := <-replied; !strings.Contains(got, "stored") {
 				t.Errorf("%q: %s", requests, got)

@@ -45,6 +45,7 @@ type replicatedDatabase struct {
 	// keys and expiring are from the last count that succeeded. counted says that no count has failed since.
 	keys, expiring int64
 	counted        bool
+	warned         bool // of a pattern that gets no events
 }
 
 // aheadReplies are the replies of a session's next commands, which have run.
@@ -108,7 +109,7 @@ func (c *session) runsAhead(cmd *command, args [][]byte) bool {
 	return false
 }
 
-// runAhead runs the waiting data commands, or counts the keys for INFO and FLUSHALL.
+// runAhead runs the waiting data commands, or counts the keys for INFO.
 func (c *session) runAhead(cmd *command) {
 	if cmd.has(countsKeys) {
 		c.countReplicated()
@@ -437,7 +438,7 @@ func replicatedGuards() map[string]guard {
 	return map[string]guard{
 		"eval": scripts, "eval_ro": scripts, "evalsha": scripts, "evalsha_ro": scripts, "fcall": scripts, "fcall_ro": scripts,
 		"watch":        selected(unseenChanges),
-		"flushall":     guardFlush,
+		"flushall":     selected(cells.FlushReason),
 		"memory|usage": selected("its keys are on disk"),
 		"client|tracking": func(c *session, cmd *command, args [][]byte) string {
 			if is(args[2], "off") {
@@ -468,27 +469,13 @@ func guardSelect(c *session, _ *command, args [][]byte) string {
 	return ""
 }
 
-// guardFlush allows FLUSHALL only if it leaves no keys behind.
-func guardFlush(c *session, _ *command, _ [][]byte) string {
-	if c.server.Replicated(c.database) {
-		return c.provisional(cells.NotAvailable("FLUSHALL", cells.FlushReason))
-	}
-	for n, end := c.databases(); n < end; n++ {
-		if d := c.server.databases[n].replicated; d != nil && (d.keys > 0 || !c.hasCounted(d)) {
-			reason := fmt.Sprintf("database %d would keep its keys, so nothing was deleted; use FLUSHDB in each local database", n)
-			return c.server.provisional(n, cells.NotAvailable("FLUSHALL", reason))
-		}
-	}
-	return ""
-}
-
 func guardNotifications(c *session, cmd *command, args [][]byte) string {
 	for n, end := c.databases(); n < end; n++ {
 		if !c.server.Replicated(n) {
 			continue
 		}
 		for _, name := range args[1:] {
-			if asksForEvents(name, cmd.Name == "psubscribe", n) {
+			if c.waitsInVain(name, cmd.Name == "psubscribe", n) {
 				reason := fmt.Sprintf("database %d sends no notifications; put the number of a local database behind the @", n)
 				return c.server.provisional(n, cells.NotAvailable(fmt.Sprintf("The channel %.128s", name), reason))
 			}
@@ -501,14 +488,30 @@ func guardNotifications(c *session, cmd *command, args [][]byte) string {
 func (s *Server) endNotifications(n int) {
 	for _, kind := range []channelKind{plainChannel, patternChannel} {
 		for name, subscribers := range s.channels.subscribers[kind] {
-			if !asksForEvents([]byte(name), kind == patternChannel, n) {
-				continue
-			}
 			for _, c := range subscribers {
-				c.cutOff(reasonOutput, "it subscribes to the notifications of a database that has become replicated")
+				if c.waitsInVain([]byte(name), kind == patternChannel, n) {
+					c.cutOff(reasonOutput, "it subscribes to the notifications of a database that has become replicated")
+				}
 			}
 		}
 	}
+}
+
+// waitsInVain reports whether a subscription is for the events of the replicated database n, and not for those of the
+// client's own local database. A pattern for both is served, as by release 0.3.0. The first one is logged.
+func (c *session) waitsInVain(name []byte, pattern bool, n int) bool {
+	if !asksForEvents(name, pattern, n) {
+		return false
+	}
+	if c.server.Replicated(c.database) || !asksForEvents(name, pattern, c.database) {
+		return true
+	}
+	if d := c.server.databases[n].replicated; !d.warned {
+		d.warned = true
+		c.server.options.Logger.Warn("a subscriber's pattern gets no keyspace notifications of a replicated database",
+			"database", n, "pattern", fmt.Sprintf("%.128s", name), "client", c.about.address)
+	}
+	return false
 }
 
 // asksForEvents reports whether a channel or a pattern is meant for the notifications of database n.

@@ -227,9 +227,8 @@ func TestNoCommandReachesTheSetInSilence(t *testing.T) {
 		EVAL redis.call('select',0) 0 -> SELECT in a script N/A
 		SUBSCRIBE a __keyevent@0__:expired -> __keyevent@0__:expired N/A
 		PSUBSCRIBE __keyspace@0__:* -> N/A
-		FLUSHALL -> database 0 would keep its keys
-		EVAL redis.call('flushall') 0 -> FLUSHALL N/A
-		EXISTS k -> :1
+		FLUSHALL -> +OK
+		EXISTS k -> :0
 		CLIENT TRACKING on -> +OK
 		SELECT 0 -> +OK
 		GET k -> GET with CLIENT TRACKING N/A
@@ -254,7 +253,8 @@ func TestInfoCountsAReplicatedDatabase(t *testing.T) {
 			SET b 1 EX 1000 -> +OK
 			SET c 1 EX 1000 -> +OK
 			SELECT 1 -> +OK
-			FLUSHALL -> N/A
+			FLUSHALL -> +OK
+			INFO stats -> local_keyspace_exact:1
 			INFO keyspace -> db0:keys=3,expires=2,avg_ttl=0\r
 			EVAL return(redis.call('info','keyspace')) 0 -> avg_ttl=0,exact=0`)
 	})
@@ -269,12 +269,23 @@ func TestNoSubscriberWaitsForTheEventsOfAReplicatedDatabase(t *testing.T) {
 	for _, pattern := range []string{"*", "__keys:*", "__key*@1__:*", "__keyevent@[13]__:*", "__keyspace@10__:*"} {
 		converse(t, local, "PSUBSCRIBE "+pattern+" -> psubscribe")
 	}
+	wide := f.dial()
+	converse(t, wide, `
+		SELECT 1 -> +OK
+		PSUBSCRIBE __key*@0__:* -> database 0 sends no notifications
+		PSUBSCRIBE __keyevent@*__:expired -> psubscribe`)
 	converse(t, later, "SUBSCRIBE __keyevent@2__:expired -> subscribe")
 	if err := f.replicate(2); err != nil {
 		t.Fatal(err)
 	}
 	later.Expect(resptest.Closed)
 	converse(t, local, "PING -> pong")
+	converse(t, wide, "PING -> pong")
+	_, _ = f.Do(func() {
+		if !f.databases[0].replicated.warned {
+			t.Error("the pattern got no warning")
+		}
+	})
 }
 
 func TestOnlyAnEmptyDatabaseBecomesReplicated(t *testing.T) {

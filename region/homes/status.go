@@ -185,7 +185,7 @@ func (s *Service) lag(peer string) (time.Duration, bool) {
 
 var (
 	conflictsDesc = prometheus.NewDesc("varve_crdt_conflicts_total",
-		"Joins that have hidden a concurrent value of a key with regions.", []string{"keyspace"}, nil)
+		"Joins that have hidden a concurrent value of a key with regions, or have expired it in doubt.", []string{"keyspace"}, nil)
 	differsDesc = prometheus.NewDesc("varve_crdt_rules_differ",
 		"1 while another region declares a keyspace with other regions, homes or prefixes. Leaders report it.", []string{"keyspace"}, nil)
 )
