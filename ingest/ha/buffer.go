@@ -43,8 +43,13 @@ type held struct {
 	open     []remotewrite.Stamp
 	oldest   int64 // of open, at first
 	trimmed  bool  // It was stored, but for the samples before a border.
+	slow     bool  // It has only samples of slow series, which wait longer than the rest of their request.
 	released bool
 }
+
+// replayable reports whether a switch stores the request. A slow one is left to the fill, because the seam
+// would read all series of the pair back to its time.
+func (h *held) replayable() bool { return !h.trimmed && !h.slow }
 
 func (h *held) bytes() int64 {
 	return int64(cap(h.snappy) + len(h.Pair) + len(h.Replica) + heldBytes + stampBytes*cap(h.open))
@@ -89,6 +94,12 @@ func (t *Tracker) popLocked(r *replica) {
 func (t *Tracker) releaseLocked(r *replica, h *held) {
 	h.released = true
 	t.giveLocked(r, h.bytes())
+}
+
+func (t *Tracker) takeLocked(r *replica, n int64) {
+	r.bytes += n
+	t.buffered += n
+	t.options.Memory.Add(n)
 }
 
 func (t *Tracker) giveLocked(r *replica, n int64) {
@@ -180,9 +191,7 @@ func (t *Tracker) pushLocked(r *replica, h *held) {
 		return
 	}
 	r.buffer = append(r.buffer, h)
-	r.bytes += h.bytes()
-	t.buffered += h.bytes()
-	t.options.Memory.Add(h.bytes())
+	t.takeLocked(r, h.bytes())
 }
 
 // bufferExpired reports whether a switch would no longer need a request: it came more than Failover before the elected
@@ -217,7 +226,7 @@ func (t *Tracker) replay(ctx context.Context, p *pair, name string) error {
 	for {
 		t.mu.Lock()
 		r := t.replicaLocked(p, name)
-		i := slices.IndexFunc(r.buffer, func(h *held) bool { return !h.trimmed })
+		i := slices.IndexFunc(r.buffer, (*held).replayable)
 		if i < 0 {
 			t.mu.Unlock()
 			return nil

@@ -20,5 +20,5 @@
 // compares the replicas, and senders.go tells a sender's labels from an exporter's. arrivals.go keeps a series
 // whole when it changes its pair, and leave.go empties the buffers of a node that stops or is a home no longer.
 // ledger.go enters the buffers in the rows, and doubts.go reports the times in which a series may be wrong.
-// losses.go tells the list of gaps of buffers that were lost or too small.
+// losses.go tells the list of gaps of buffers that were lost or too small. slow.go shrinks the requests that wait long.
 package ha

@@ -105,6 +105,7 @@ func (t *Tracker) warn(p *pair, message string, args ...any) {
 //  3. Decode the claimed samples, read their stored series, and choose the samples that lie in holes.
 //  4. Record in the row how far they reach, so that the next home keeps the elected replica's backlog off them.
 //  5. Store them.
+//  6. Cut the requests that wait only for slow series down to their open samples.
 func (t *Tracker) fillPair(ctx context.Context, p *pair) (more bool, err error) {
 	r := t.beginRound(p)
 	if r == nil {
@@ -121,6 +122,9 @@ func (t *Tracker) fillPair(ctx context.Context, p *pair) (more bool, err error) 
 		}
 	}
 	r.finish(err == nil)
+	if err == nil {
+		r.shrinkSlow()
+	}
 	return more && err == nil, err
 }
 
@@ -140,7 +144,7 @@ func (t *Tracker) beginRound(p *pair) *round {
 	for _, sender := range p.replicas {
 		for _, h := range sender.buffer {
 			// The replay stores the rest of the elected replica's buffer.
-			if len(h.open) > 0 && (h.trimmed || h.Replica != p.row.Replica || r.silent) {
+			if len(h.open) > 0 && (!h.replayable() || h.Replica != p.row.Replica || r.silent) {
 				r.parts = append(r.parts, &part{held: h, sender: sender, standby: h.Replica != p.row.Replica, waiting: len(h.open)})
 			}
 		}
@@ -169,7 +173,7 @@ func (r *round) claimPart(part *part) (open int) {
 	all := r.pair.tracks
 	watched := all.since + r.patience().Milliseconds()
 	age := r.now.Sub(part.arrived)
-	late := age > lagMax*r.options.Failover && age > 2*r.patience()
+	late := r.isLate(age)
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	stamps := part.open
@@ -181,10 +185,6 @@ func (r *round) claimPart(part *part) (open int) {
 			continue
 		}
 		due := r.leaving.Load() || r.isDue(k, s.At, age, late)
-		if late && !due { // The series is too slow to tell whether a sample is missing.
-			k.waived = true
-			continue
-		}
 		stamps[open] = s
 		if !due {
 			stamps[open], stamps[part.waiting] = stamps[part.waiting], stamps[open]
@@ -197,19 +197,27 @@ func (r *round) claimPart(part *part) (open int) {
 	return open
 }
 
+// isLate reports whether a request of this age waits no longer for an elected replica that lags.
+func (r *round) isLate(age time.Duration) bool {
+	return age > lagMax*r.options.Failover && age > 2*r.patience()
+}
+
 // isDue reports whether the elected replica has had its time for a sample near at.
 func (r *round) isDue(k *track, at int64, age time.Duration, late bool) bool {
 	interval := k.interval()
-	expected := max(at, k.elected.last+interval)
+	expected := k.elected.last + interval
+	if k.elected.last != 0 && interval > r.patience().Milliseconds() { // The patience would end before its next sample.
+		expected = k.elected.last + interval*max(replaces(at-k.elected.last, interval), 1)
+	}
 	switch {
 	case late:
-		return k.elected.last+interval <= r.now.Add(-r.patience()).UnixMilli() || at < k.elected.last
+		return expected <= r.now.Add(-r.patience()).UnixMilli() || at < k.elected.last || r.silent
 	case interval == 0:
 		return false
 	case at < k.elected.last:
 		return k.elected.step+k.standby.step > 0 || at <= r.passed
 	}
-	return expected <= r.passed || r.silent && age >= 2*r.patience()
+	return max(at, expected) <= r.passed || r.silent && age >= 2*r.patience()
 }
 
 func (r *round) claimLocked(part *part, s remotewrite.Stamp, k *track) {
@@ -226,10 +234,6 @@ func (r *round) claimLocked(part *part, s remotewrite.Stamp, k *track) {
 	all.claims[s.Series] = max(all.claims[s.Series], s.At)
 	all.until = max(all.until, s.At)
 	k.born = false
-	if k.waived && s.At > k.elected.last {
-		k.waived = false
-		r.metrics.unfilled.Inc()
-	}
 	if s.At > k.elected.last+g.interval+r.patience().Milliseconds() && s.At <= r.passed && s.At > r.row.Since && part.standby {
 		g.lacking = true
 		part.lacking++
@@ -337,13 +341,17 @@ func (r *round) finish(done bool) {
 	}
 	for name, sender := range r.pair.replicas {
 		r.judgeLocked(r.pair, name, sender)
-		elected := name == r.pair.row.Replica
 		sender.buffer = slices.DeleteFunc(sender.buffer, func(h *held) bool {
-			gone := len(h.open) == 0 && (h.trimmed || !elected && r.bufferExpired(r.pair, h, r.passed+r.patience().Milliseconds()))
+			gone := len(h.open) == 0 && r.spentLocked(h)
 			if gone {
 				r.releaseLocked(sender, h)
 			}
 			return gone
 		})
 	}
+}
+
+// spentLocked reports whether no switch would store a request any more.
+func (r *round) spentLocked(h *held) bool {
+	return !h.replayable() || h.Replica != r.pair.row.Replica && r.bufferExpired(r.pair, h, r.passed+r.patience().Milliseconds())
 }

@@ -34,28 +34,12 @@ func TestAStopFillsWhatIsOpen(t *testing.T) {
 }
 
 func TestWhatIsDroppedUnfilledIsCounted(t *testing.T) {
-	slow := func(skipped int) func(*watched) {
-		return func(w *watched) {
-			for s := 0; s <= 4800; s += 40 {
-				w.during(s, s, func(int) {
-					w.accept(add(new(series.Batch), "other", "a", s, 1))
-					if s%1200 == 0 && s != skipped {
-						w.accept(one("a", s))
-					} else if s%1200 == 800 && s > 2400 {
-						w.accept(one("b", s))
-					}
-				})
-			}
-		}
-	}
 	for name, c := range map[string]struct {
 		run  func(*watched)
 		want float64
 	}{
-		"a healthy pair":        {func(w *watched) { w.during(1, 400, w.scrapes(0, 0)) }, 0},
-		"a healthy slow series": {slow(-1), 0},
-		"a slow series":         {slow(3600), 1},
-		"an old sample":         {func(w *watched) { w.expect(one("b", -4*3600), 202) }, 1},
+		"a healthy pair": {func(w *watched) { w.during(1, 400, w.scrapes(0, 0)) }, 0},
+		"an old sample":  {func(w *watched) { w.expect(one("b", -4*3600), 202) }, 1},
 		"a full buffer": {func(w *watched) {
 			w.options.BufferBytesMax = 1
 			w.send("b", 15, 202)

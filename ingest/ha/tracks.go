@@ -20,6 +20,9 @@ func isHole(gap, interval int64) bool         { return 2*gap > 3*interval }
 func farAfter(distance, interval int64) bool  { return 20*distance >= 11*interval }
 func farBefore(distance, interval int64) bool { return 5*distance >= 2*interval }
 
+// replaces returns which of the samples after a stored one a sample at this distance would replace, counted from 1.
+func replaces(distance, interval int64) int64 { return (20*distance + 9*interval) / (20 * interval) }
+
 // tracks is what a home remembers of each series of a pair. It spares the home a read of the stored samples
 // while the elected replica skips nothing.
 type tracks struct {
@@ -49,7 +52,6 @@ type track struct {
 	filler, sender   uint16 // the replicas of filled and of standby
 	born             bool   // from is the first sample
 	ended            bool   // elected.last is a stale marker
-	waived           bool   // a standby's sample after elected.last was dropped before it was due
 }
 
 // rhythm finds the interval of one replica's samples.
@@ -85,15 +87,13 @@ func leastKnown(a, b int32) int64 {
 	return int64(min(a, b))
 }
 
-// stored notes a sample of the elected replica, and reports whether it ends a hole that a waived sample would have filled.
-func (k *track) stored(s remotewrite.Stamp) (unfilled bool) {
+// stored notes a sample of the elected replica.
+func (k *track) stored(s remotewrite.Stamp) {
 	before := k.elected.last
 	if s.At <= before {
-		return false
+		return
 	}
 	k.elected.advance(s.At)
-	unfilled = k.waived && isHole(s.At-before, k.interval())
-	k.waived = false
 	k.ended = s.Stale
 	switch interval := k.interval(); {
 	case before == 0, isHole(s.At-before, interval):
@@ -107,7 +107,6 @@ func (k *track) stored(s remotewrite.Stamp) (unfilled bool) {
 	default:
 		k.widest = max(k.widest, k.elected.gap)
 	}
-	return unfilled
 }
 
 // offered notes a sample of a standby. One standby at a time shows the interval.
@@ -178,8 +177,8 @@ func (t *Tracker) noteStored(all *tracks, stamps []remotewrite.Stamp) {
 		if !watchable(s.At, now) {
 			continue
 		}
-		if k := t.trackLocked(all, s.Series, now); k != nil && k.stored(s) {
-			t.metrics.unfilled.Inc()
+		if k := t.trackLocked(all, s.Series, now); k != nil {
+			k.stored(s)
 		}
 	}
 }
@@ -242,10 +241,6 @@ func (t *Tracker) sweepTracks(all *tracks, now time.Time) {
 		if k.interval() == 0 && !k.ended {
 			kept = max(kept, lookBackMax.Milliseconds())
 		}
-		gone := now.UnixMilli()-all.since-1000*int64(k.touched) > kept
-		if gone && k.waived {
-			t.metrics.unfilled.Inc()
-		}
-		return gone
+		return now.UnixMilli()-all.since-1000*int64(k.touched) > kept
 	})
 }
