@@ -77,14 +77,14 @@ func (t *Tracker) replicaLocked(p *pair, name string) *replica {
 
 func (t *Tracker) forgetReplicaLocked(p *pair, name string) {
 	for r := p.replicas[name]; len(r.buffer) > 0; {
-		t.popLocked(r)
+		t.popLocked(p, r)
 	}
 	delete(p.replicas, name)
 }
 
 // popLocked drops the oldest request of a buffer.
-func (t *Tracker) popLocked(r *replica) {
-	t.metrics.unfilled.Add(float64(len(r.buffer[0].open)))
+func (t *Tracker) popLocked(p *pair, r *replica) {
+	t.noteUnfilled(p, r.buffer[0], len(r.buffer[0].open))
 	t.releaseLocked(r, r.buffer[0])
 	r.buffer[0] = nil
 	r.buffer = r.buffer[1:]
@@ -153,7 +153,7 @@ func (t *Tracker) hold(ctx context.Context, p *pair, q *request) error {
 	t.heardLocked(p, r, q)
 	r.offered += q.Samples + q.Histograms
 	t.metrics.standby.Add(float64(q.Samples + q.Histograms))
-	t.pushLocked(r, h)
+	t.pushLocked(p, r, h)
 	return nil
 }
 
@@ -177,16 +177,16 @@ func (t *Tracker) newHeld(p *pair, q *request, sender uint16) (*held, error) {
 }
 
 // pushLocked appends a request to a buffer. The replica's oldest requests make room.
-func (t *Tracker) pushLocked(r *replica, h *held) {
+func (t *Tracker) pushLocked(p *pair, r *replica, h *held) {
 	full := func() bool { return t.buffered+h.bytes() > t.options.BufferBytesMax }
 	for full() && len(r.buffer) > 0 && (!h.trimmed || r.buffer[0].trimmed) {
 		t.metrics.overflow.Add(float64(r.buffer[0].Samples + r.buffer[0].Histograms))
 		r.spilled.add(r.buffer[0])
-		t.popLocked(r)
+		t.popLocked(p, r)
 	}
 	if full() {
 		t.metrics.overflow.Add(float64(h.Samples + h.Histograms))
-		t.metrics.unfilled.Add(float64(len(h.open)))
+		t.noteUnfilled(p, h, len(h.open))
 		r.spilled.add(h)
 		return
 	}
@@ -212,7 +212,7 @@ func (t *Tracker) expireLocked(p *pair, newest int64) {
 			continue
 		}
 		for len(r.buffer) > 0 && len(r.buffer[0].open) == 0 && t.bufferExpired(p, r.buffer[0], newest) {
-			t.popLocked(r)
+			t.popLocked(p, r)
 		}
 		if len(r.buffer) == 0 && p.stored.Sub(r.heard) > max(forgetAfter, t.options.Failover) {
 			t.forgetReplicaLocked(p, name)
@@ -244,7 +244,7 @@ func (t *Tracker) replay(ctx context.Context, p *pair, name string) error {
 		if err != nil || !outcome.Refused.Empty() {
 			t.options.Log.Warn("buffered samples refused", "tenant", p.Tenant, "pair", p.Pair,
 				"refused", outcome.Refused.String(), "err", err)
-			t.countRefused(outcome, err, h.Samples+h.Histograms)
+			t.noteUnfilled(p, h, countRefused(outcome, err, h.Samples+h.Histograms))
 		}
 		t.metrics.replayed.Add(float64(outcome.Samples + outcome.Histograms))
 		t.mu.Lock()
@@ -258,14 +258,14 @@ func (t *Tracker) replay(ctx context.Context, p *pair, name string) error {
 }
 
 // countRefused counts the buffered samples that the storage has refused for good. An error refuses all that were offered.
-func (t *Tracker) countRefused(outcome series.Outcome, err error, offered int) {
+func countRefused(outcome series.Outcome, err error, offered int) (n int) {
 	if err != nil {
-		t.metrics.unfilled.Add(float64(offered))
-		return
+		return offered
 	}
 	for _, one := range outcome.Refused.All() {
-		t.metrics.unfilled.Add(float64(one.Samples + one.Histograms))
+		n += one.Samples + one.Histograms
 	}
+	return n
 }
 
 // holdTrimmed keeps a request of the elected replica for the fill, which looks closer than a border does.
@@ -284,6 +284,6 @@ func (t *Tracker) holdTrimmed(ctx context.Context, p *pair, q *request) error {
 	if t.leaving.Load() {
 		return errLeaving
 	}
-	t.pushLocked(t.replicaLocked(p, q.Replica), h)
+	t.pushLocked(p, t.replicaLocked(p, q.Replica), h)
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 // doubtShown is how long an uncertain range is a problem.
 const doubtShown = time.Hour
 
-const causeLostBuffer, causeNoSeam = "lost_buffer", "no_seam"
+const causeLostBuffer, causeNoSeam, causeUnfilled = "lost_buffer", "no_seam", "unfilled"
 
 // Uncertain is a time in which a pair's series may have holes, or the samples of two replicas.
 type Uncertain struct {
@@ -41,6 +41,11 @@ func (d doubt) problem(pair string) string {
 		return fmt.Sprintf("in the HA pair %s, a node has crashed or was cut off with buffered samples of the standby: "+
 			"what the elected replica skipped %s may not be filled. The standby's own storage has these samples", pair, span)
 	}
+	if d.cause == causeUnfilled {
+		return fmt.Sprintf("in the HA pair %s, buffered samples were dropped, because the memory was full, they were more than %v old, "+
+			"or they were refused: what the elected replica skipped %s may not be filled. The standby's own storage has these samples",
+			pair, lookBackMax, span)
+	}
 	return fmt.Sprintf("in the HA pair %s, samples %s were stored without a check against those of another replica, because they were "+
 		"more than %v old or the memory for series was full: series may be doubled there, and counters may seem to reset",
 		pair, span, lookBackMax)
@@ -60,6 +65,11 @@ func lostBuffers(leases []lease, read int64) (all []doubt) {
 func (p *pair) doubtsLocked() []doubt {
 	all := lostBuffers(p.ledger.others, p.ledger.read)
 	if d := p.ledger.unseamed; d.cause != "" {
+		all = append(all, d)
+	}
+	p.tracks.mu.Lock()
+	defer p.tracks.mu.Unlock()
+	if d := p.tracks.unfilled; d.cause != "" {
 		all = append(all, d)
 	}
 	return all
@@ -104,6 +114,27 @@ func (t *Tracker) noteUnseamed(p *pair, d doubt) {
 	known.arose = now
 	if !before.recent(now) {
 		t.options.Log.Warn("HA samples stored without a seam", "tenant", p.Tenant, "pair", p.Pair, "problem", d.problem(p.Pair))
+	}
+}
+
+// noteUnfilled notes n samples of a request that are dropped although they might have filled holes.
+func (t *Tracker) noteUnfilled(p *pair, h *held, n int) {
+	if n == 0 {
+		return
+	}
+	t.metrics.unfilled.Add(float64(n))
+	p.tracks.mu.Lock()
+	defer p.tracks.mu.Unlock()
+	p.tracks.coverUnfilledLocked(h.Oldest, h.Newest, t.options.Now().UnixMilli())
+}
+
+// coverUnfilledLocked widens the time of such samples. A sample that comes again is no news.
+func (all *tracks) coverUnfilledLocked(from, to, now int64) {
+	end, before := now+aheadMax.Milliseconds(), all.unfilled // JSON has no form for a stray timestamp.
+	all.unfilled.cover(min(max(from, 0), end), min(max(to, 0), end))
+	all.unfilled.cause = causeUnfilled
+	if all.unfilled != before {
+		all.unfilled.arose = now
 	}
 }
 

@@ -192,3 +192,18 @@ func TestAGuessEndsWhenItsValueComesBesideOthers(t *testing.T) {
 		}
 	}
 }
+
+func TestDroppedSamplesOfTheStandbyAreNamed(t *testing.T) {
+	for want, drop := range map[string]func(*node){
+		"from 2026-03-01T08:00:00Z to 2026-03-01T08:00:00Z": func(n *node) { n.expect(one("b", -4*3600), 202) },
+		"from 2026-03-01T12:00:15Z to 2026-03-01T12:00:15Z": func(n *node) {
+			n.options.BufferBytesMax = 1
+			n.send("b", 15, 202)
+		},
+	} {
+		n := newNode(t, nil)
+		n.send("a", 0, 204)
+		drop(n)
+		n.contains(n.expectProblems(1), "Cause:unfilled", "buffered samples were dropped", want)
+	}
+}

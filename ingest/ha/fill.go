@@ -288,7 +288,7 @@ func (r *round) carryOut(ctx context.Context) error {
 		}
 		if err != nil || !outcome.Refused.Empty() {
 			r.warn(r.pair, "buffered samples refused", "refused", outcome.Refused.String(), "err", err)
-			r.countRefused(outcome, err, len(part.open)-part.waiting)
+			r.noteUnfilled(r.pair, part.held, countRefused(outcome, err, len(part.open)-part.waiting))
 		}
 		r.metrics.filled.Add(float64(outcome.Samples + outcome.Histograms))
 	}

@@ -33,6 +33,8 @@ type tracks struct {
 	// claims has the newest sample of each series that a running fill may store.
 	claims map[uint64]int64
 	until  int64 // No claim and no filled sample is later.
+	// unfilled covers the samples that were dropped although they might have filled holes.
+	unfilled doubt
 
 	numbered uint16 // the last number that a replica got. Tracker.mu guards it.
 
@@ -194,12 +196,14 @@ func (t *Tracker) noteOffered(all *tracks, stamps []remotewrite.Stamp, sender ui
 		all.series.warm(stamps, i)
 		if !watchable(s.At, now) {
 			t.metrics.unfilled.Inc()
+			all.coverUnfilledLocked(s.At, s.At, now)
 			continue
 		}
 		k := t.trackLocked(all, s.Series, now)
 		if k == nil {
 			t.metrics.overflow.Inc()
 			t.metrics.unfilled.Inc()
+			all.coverUnfilledLocked(s.At, s.At, now)
 			continue
 		}
 		if sender != 0 {
