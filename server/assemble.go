@@ -230,7 +230,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	recording := b.openRecorder(group)
 	kept, following := b.retention(ctx)
 	settings := settingsDoor{kept, n, b.common}
-	relabeler := newRelabeler(n, c, b.appender())
+	relabeler := newRelabeler(b)
 	scraper := newScraper(b, relabeler, group)
 	alerts := newAlerting(b, group, scraper)
 	ruler := newRuling(b, group, alerts)

@@ -26,9 +26,11 @@ const (
 )
 
 // newRelabeler stands between all doors and the storage.
-func newRelabeler(n *Node, c config.Config, to relabel.Appender) *relabel.Relabeler {
-	return relabel.New(to, c.Scrape.Relabel, relabel.Options{
+func newRelabeler(b *base) *relabel.Relabeler {
+	n, c := b.node, b.config
+	return relabel.New(b.appender(), c.Scrape.Relabel, relabel.Options{
 		LabelRules: labelRules(c), Registerer: n.registry,
+		Read: b.reads.run, Lookback: c.Query.LookbackDelta, Now: n.options.Now, Log: n.log,
 		CacheBytes: int64(min(max(n.resources.Memory/relabelShare, relabelBytesMin), relabelBytesMax)),
 	})
 }

@@ -72,6 +72,10 @@ func TestScrapingFromTheFile(t *testing.T) {
 		t.Errorf("another tenant sees what is scraped: %s", other.body)
 	}
 
+	file("write_relabel_configs: [{regex: pod, action: labeldrop}]\n")
+	n.do("POST", "/-/reload", "").want(t, "other rules", 200, "")
+	await(t, has(`a_total{pod=""} and on() absent(a_total{pod="p1"})`, `"1"`))
+
 	file(fmt.Sprintf("- {job_name: two, scrape_interval: 200ms, static_configs: [{targets: [%q]}]}\n", address))
 	n.do("POST", "/-/reload", "").want(t, "reload", 200, "")
 	await(t, has(`go_threads{job="two"}`, `"5"`))

@@ -2,9 +2,12 @@ package relabel
 
 import (
 	"context"
+	"log/slog"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/prometheus/storage"
 
 	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/series"
@@ -23,16 +26,30 @@ type Options struct {
 	// 64 MiB. What has not been seen for long makes room.
 	CacheBytes int64
 	Registerer prometheus.Registerer
+
+	// Read calls f with a tenant's stored samples. With it, a change of the rules ends the old series with
+	// stale markers, which takes up to CacheBytes again and needs the fields below.
+	Read func(ctx context.Context, id series.TenantID, f func(storage.Queryable) error) error
+	// Lookback is how long queries find a series that has no stale marker.
+	Lookback time.Duration
+	Now      func() time.Time
+	Log      *slog.Logger
 }
 
 // Relabeler is an Appender that applies rules to what it hands on.
 type Relabeler struct {
 	next    Appender
 	options Options
-	table   atomic.Pointer[table] // nil: there are no rules
+	state   atomic.Pointer[state]
 
 	dropped prometheus.Counter
 	misses  prometheus.Counter
+}
+
+// state is replaced as a whole.
+type state struct {
+	table  *table  // nil: there are no rules
+	change *change // nil: they have not changed lately
 }
 
 // New returns a Relabeler in front of next.
@@ -47,7 +64,7 @@ func New(next Appender, rules Rules, o Options) *Relabeler {
 		misses: with.Counter("evaluated_series_total",
 			"Series that write_relabel_configs were evaluated for, because what becomes of them was not known."),
 	}
-	r.SetRules(rules)
+	r.state.Store(&state{table: newTable(rules, o)})
 	return r
 }
 
@@ -55,29 +72,50 @@ func New(next Appender, rules Rules, o Options) *Relabeler {
 // stays. Batches under way keep those that they began with. It reports whether the
 // rules changed.
 func (r *Relabeler) SetRules(rules Rules) bool {
-	if t := r.table.Load(); t != nil && t.text == rules.YAML() {
+	before := r.state.Load()
+	if t := before.table; t == nil && rules.file == nil || t != nil && t.text == rules.YAML() {
 		return false
 	}
-	if rules.file == nil {
-		return r.table.Swap(nil) != nil
+	next := &state{table: newTable(rules, r.options)}
+	if r.options.Read != nil {
+		next.change = newChange(before, r.options)
 	}
-	r.table.Store(newTable(rules, r.options))
+	r.state.Store(next)
 	return true
 }
 
 // HasRules reports whether Append may change a batch.
-func (r *Relabeler) HasRules() bool { return r.table.Load() != nil }
+func (r *Relabeler) HasRules() bool { return *r.state.Load() != state{} }
 
 // Append applies the rules to the batch and hands it on. What a rule drops is
 // counted as stored: it is dealt with as its owner wants, and the sender shall
 // neither send it again nor call it lost. A series that the rules leave without
 // a name, or with labels beyond the limits, is refused.
 func (r *Relabeler) Append(ctx context.Context, tenant series.TenantID, b *series.Batch) (series.Outcome, error) {
-	t := r.table.Load()
-	if t == nil {
+	s := r.state.Load()
+	if s.change != nil {
+		if r.options.Now().Sub(s.change.at) <= backlogMax {
+			return r.appendEnding(ctx, s, tenant, b)
+		}
+		r.state.CompareAndSwap(s, &state{table: s.table})
+	}
+	if s.table == nil {
 		return r.next.Append(ctx, tenant, b)
 	}
-	var mine series.Outcome
+	mine := r.apply(s.table, b)
+	out, err := r.next.Append(ctx, tenant, b)
+	if err != nil {
+		return out, err
+	}
+	out.Merge(mine)
+	return out, nil
+}
+
+// apply changes the batch by a table, which may be nil. It returns what the rules have dropped or refused.
+func (r *Relabeler) apply(t *table, b *series.Batch) (mine series.Outcome) {
+	if t == nil {
+		return mine
+	}
 	kept := 0
 	r.misses.Add(float64(t.each(b, func(row int, o *outcome) {
 		switch {
@@ -97,12 +135,7 @@ func (r *Relabeler) Append(ctx context.Context, tenant series.TenantID, b *serie
 	})))
 	b.Rows = b.Rows[:kept]
 	r.dropped.Add(float64(mine.Samples + mine.Histograms))
-	out, err := r.next.Append(ctx, tenant, b)
-	if err != nil {
-		return out, err
-	}
-	out.Merge(mine)
-	return out, nil
+	return mine
 }
 
 func refuse(to *series.Outcome, b *series.Batch, row int, o *outcome) {
@@ -115,7 +148,11 @@ func refuse(to *series.Outcome, b *series.Batch, row int, o *outcome) {
 // Stored returns the labels under which a series with the labels ls is stored,
 // and whether it is.
 func (r *Relabeler) Stored(ls series.Labels) (series.Labels, bool) {
-	t := r.table.Load()
+	return r.state.Load().table.stored(ls)
+}
+
+// stored is Stored for one table, which may be nil.
+func (t *table) stored(ls series.Labels) (series.Labels, bool) {
 	if t == nil {
 		return ls, true
 	}

@@ -163,18 +163,18 @@ func TestRandomRules(t *testing.T) {
 		var want []string
 		for _, ls := range sent {
 			lb := labels.NewBuilder(ls)
-			if relabel.ProcessBuilder(lb, r.table.Load().rules...) {
+			if relabel.ProcessBuilder(lb, r.state.Load().table.rules...) {
 				want = append(want, lb.Labels().String()+" [1]")
 			}
 			stored, ok := r.Stored(series.AppendLabels(nil, ls))
-			if ok != relabel.ProcessBuilder(labels.NewBuilder(ls), r.table.Load().rules...) || ok && stored.String()+" [1]" != want[len(want)-1] {
+			if ok != relabel.ProcessBuilder(labels.NewBuilder(ls), r.state.Load().table.rules...) || ok && stored.String()+" [1]" != want[len(want)-1] {
 				t.Fatalf("seed %d: %s is said to be stored as %s, %v", seed, ls, stored, ok)
 			}
 		}
 		if !slices.Equal(to.rows, want) {
 			t.Fatalf("seed %d: got %v, want %v", seed, to.rows, want)
 		}
-		table := r.table.Load()
+		table := r.state.Load().table
 		if size := table.young.bytes + table.old.bytes; size > small+2048 {
 			t.Fatalf("%d bytes are remembered", size)
 		}

@@ -55,7 +55,11 @@ func newGeneration() *generation {
 	return &generation{positions: map[string]uint32{}, entries: make([]entry, 1)}
 }
 
+// newTable returns nil if there are no rules.
 func newTable(rules Rules, o Options) *table {
+	if rules.file == nil {
+		return nil
+	}
 	return &table{
 		rules: rules.file.List, text: rules.YAML(), limits: o.LabelRules, share: o.CacheBytes / 2,
 		workers: sync.Pool{New: func() any { return &worker{builder: labels.NewBuilder(labels.EmptyLabels())} }},
