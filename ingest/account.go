@@ -14,6 +14,7 @@ type account struct {
 	series.Outcome
 	byStorage series.Refusals // which Refused has, too
 	points    int64           // data points of OTLP of which not all was stored
+	warning   string          // what OTLP has left out of stored data points
 	lines     badLines
 	standby   Amounts // which were accepted and not stored
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/ingest/influx"
+	"github.com/varve-db/varve/internal/strict"
 )
 
 // influxVersion is what senders of line protocol are told that they speak to.
@@ -37,13 +38,25 @@ func (h *Handler) storeInflux(ctx *fasthttp.RequestCtx, a *account) (status int,
 		}
 		w.influx.Begin(o)
 		w.influx.Strings = 0
-		return lineFormat{decode: w.influx.Line, split: influx.Split, open: never, skipped: &w.influx.Strings}, nil
+		return lineFormat{decode: w.influx.Line, split: influx.Split, open: never, warn: warnInflux}, nil
 	})
 	status, words = h.verdict(ctx, a, err)
 	if err == nil && !a.faultless() {
 		words = "partial write: " + words // by which senders know not to repeat it
 	}
 	return status, words
+}
+
+// warnInflux names what InfluxDB would have kept of a write.
+func warnInflux(ctx *fasthttp.RequestCtx, w *worker) {
+	say := func(text string) { strict.Warn(&ctx.Response.Header, text) }
+	if w.influx.Strings > 0 {
+		say("string fields were skipped, because a sample is a number")
+	}
+	w.influx.Changed.Warn(say)
+	if policy := ctx.QueryArgs().Peek("rp"); len(policy) > 0 && string(policy) != "autogen" {
+		say("the retention policy in rp has no effect, because the server's retention applies")
+	}
 }
 
 // influxOptions reads the parameters of a write.

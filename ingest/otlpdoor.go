@@ -44,7 +44,10 @@ func (h *Handler) OTLP(ctx *fasthttp.RequestCtx) {
 		contentType, respond = jsonType, otlp.AppendResponseJSON
 	}
 	ctx.SetContentType(contentType)
-	ctx.SetBody(respond(nil, a.points, words))
+	if words != "" && a.warning != "" {
+		words += "; "
+	}
+	ctx.SetBody(respond(nil, a.points, words+a.warning))
 }
 
 // otlpType reports whether a request is in JSON.
@@ -87,6 +90,7 @@ func (h *Handler) storeOTLP(ctx *fasthttp.RequestCtx, asJSON bool, a *account) e
 	w.batch.Patience = h.arrivals.patience(ctx.ConnID(), ctx.ConnRequestNum(), ctx.Time())
 	err := h.store(ctx, &w.batch, a)
 	a.points = w.otlp.Rejected(a.byStorage)
+	a.warning = w.otlp.Warning()
 	return err
 }
 

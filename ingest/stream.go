@@ -6,7 +6,6 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/series"
 )
 
@@ -19,8 +18,8 @@ type lineFormat struct {
 	split func([]byte) int
 	// open reports whether lines that come may change what was decoded last.
 	open func() bool
-	// skipped counts the string fields that decode has left out. It may be nil.
-	skipped *int
+	// warn says in the response what decode has left out or changed. It may be nil.
+	warn func(*fasthttp.RequestCtx, *worker)
 	// rows means that decode counts lines, empty ones too, which mean nothing otherwise.
 	rows bool
 }
@@ -44,8 +43,8 @@ func (h *Handler) streamed(ctx *fasthttp.RequestCtx, a *account, begin func(*wor
 		return err
 	}
 	err = h.stream(ctx, f, w, a)
-	if f.skipped != nil && *f.skipped > 0 {
-		strict.Warn(&ctx.Response.Header, "string fields were skipped, because a sample is a number")
+	if f.warn != nil {
+		f.warn(ctx, w)
 	}
 	return err
 }

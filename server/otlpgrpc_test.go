@@ -119,3 +119,28 @@ client_certificates: [{name: collector, san: localhost, scopes: [write]}]
 	settings.Certificates = []tls.Certificate{pair}
 	n.grpcSender(t, credentials.NewTLS(settings)).send(shipment{name: "certificate", count: 1}, "OK")
 }
+
+func TestOTLPWarnsOfExemplarsWithoutTheirAttributes(t *testing.T) {
+	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.OTLP.GRPCListen = "127.0.0.1:0" })
+	client := pmetricotlp.NewGRPCClient(n.grpcSender(t, insecure.NewCredentials()).conn)
+	const warning = "attributes of 1 exemplar were left out"
+	for _, length := range []int{128, 127} {
+		body := fmt.Sprintf(`{"resourceMetrics":[{"scopeMetrics":[{"metrics":[{"name":"m","sum":{"aggregationTemporality":2,"dataPoints":[
+			{"timeUnixNano":"%d","asDouble":1,"exemplars":[{"asDouble":1,"filteredAttributes":[{"key":"k","value":{"stringValue":%q}}]}]}
+			]}}]}]}]}`, noon.UnixNano(), strings.Repeat("ä", length))
+		request := pmetricotlp.NewExportRequest()
+		if err := request.UnmarshalJSON([]byte(body)); err != nil {
+			t.Fatal(err)
+		}
+		response, err := client.Export(t.Context(), request)
+		if err != nil || response.PartialSuccess().RejectedDataPoints() != 0 {
+			t.Fatal(response, err)
+		}
+		overHTTP := n.do("POST", "/v1/metrics", body, "Content-Type", "application/json")
+		for _, got := range []string{response.PartialSuccess().ErrorMessage(), overHTTP.body} {
+			if strings.Contains(got, warning) != (length == 128) {
+				t.Errorf("a value of %d characters: %q", length, got)
+			}
+		}
+	}
+}

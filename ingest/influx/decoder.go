@@ -40,6 +40,8 @@ type Options struct {
 type Decoder struct {
 	// Strings counts the fields that were skipped because they are strings.
 	Strings int
+	// Changed says what else was not stored as it was written, since Begin.
+	Changed Changes
 
 	options  Options
 	given    []tag // of the options
@@ -71,6 +73,7 @@ const databaseLabel = "db"
 // Begin makes o the options of the lines that follow.
 func (d *Decoder) Begin(o Options) {
 	o.Rules = o.Rules.WithDefaults()
+	d.Changed = Changes{}
 	d.options, d.given = o, d.given[:0]
 	d.simple = o.Rules.NameBytesMax >= shortBytes && o.Rules.ValueBytesMax >= shortBytes && o.Rules.BytesMax >= 2*shortBytes*o.Rules.LabelsMax
 	d.now = o.Precision.round(o.Now)
@@ -162,7 +165,7 @@ func (d *Decoder) readFields(b []byte) (rest []byte, err error) {
 			for n = 0; n < len(b) && b[n] != ',' && b[n] != ' '; {
 				n++
 			}
-			value, ok := number(b[:n])
+			value, ok := d.number(b[:n])
 			if !ok {
 				return nil, fmt.Errorf("%w: field %q has the value %q, which is no number, truth value or quoted string", ErrMalformed, clip(name), clip(b[:n]))
 			}
@@ -209,16 +212,22 @@ func stringEnd(b []byte) int {
 }
 
 // number reads a value that is not a string.
-func number(b []byte) (float64, bool) {
+func (d *Decoder) number(b []byte) (float64, bool) {
 	if len(b) == 0 {
 		return 0, false
 	}
 	switch last := b[len(b)-1]; last {
 	case 'i':
 		v, ok := decimal.Int(b[:len(b)-1])
+		if ok && !fitsFloat(uint64(max(v, -v))) {
+			d.Changed.Integers = true
+		}
 		return float64(v), ok
 	case 'u':
 		v, err := strconv.ParseUint(string(b[:len(b)-1]), 10, 64)
+		if err == nil && !fitsFloat(v) {
+			d.Changed.Integers = true
+		}
 		return float64(v), err == nil
 	case 't', 'T', 'e', 'E', 'f', 'F':
 		switch string(b) {
@@ -239,6 +248,7 @@ func (d *Decoder) timestamp(b []byte) (int64, error) {
 	}
 	t, ok := decimal.Int(b)
 	if ok {
+		d.Changed.Times = d.Changed.Times || d.options.Precision.cuts(t)
 		t, ok = d.options.Precision.toMillis(t)
 	}
 	if !ok {

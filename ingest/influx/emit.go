@@ -53,8 +53,12 @@ func (d *Decoder) completeTags() {
 		})
 		d.tags = append(d.tags, d.given...)
 	}
-	if d.options.Database != "" && !slices.ContainsFunc(d.tags, func(t tag) bool { return string(t.name) == databaseLabel }) {
-		d.tags = append(d.tags, d.database)
+	if d.options.Database != "" {
+		if i := slices.IndexFunc(d.tags, func(t tag) bool { return string(t.name) == databaseLabel }); i < 0 {
+			d.tags = append(d.tags, d.database)
+		} else if string(d.tags[i].value) != d.options.Database {
+			d.Changed.Database = true
+		}
 	}
 	if len(d.tags) > fewTags { // one by one they would take the square of their number
 		slices.SortStableFunc(d.tags, func(a, b tag) int {

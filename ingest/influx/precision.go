@@ -54,6 +54,14 @@ func (p Precision) toMillis(t int64) (int64, bool) {
 	return ms, true
 }
 
+// cuts reports whether toMillis loses digits of t.
+func (p Precision) cuts(t int64) bool {
+	if p.perMilli > 0 {
+		return t%p.perMilli != 0
+	}
+	return p.millis == 0 && t%1e6 != 0
+}
+
 // round rounds ms, a time in milliseconds, down to the unit.
 func (p Precision) round(ms int64) int64 {
 	if p.millis > 1 {
