@@ -245,6 +245,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	writes := ingest.New(pairs.appender, ingestOptions(b, pairs))
 	samples := part{
 		name:        "samples",
+		findings:    b.db.ConflictFindings,
 		earlyRoutes: b.writeRoutes(writes),
 		earlyJobs:   []job{{"scrape", scraper.Run}, {"pace", n.runPace}},
 		routes:      slices.Concat(settings.routes(), viewRoutes(b), []door.Route{b.refusedRoute(), overviewRoute(b, kept, ruler)}),

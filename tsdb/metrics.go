@@ -16,7 +16,8 @@ type metrics struct {
 
 	samples, histograms, exemplars, created prometheus.Counter
 	refusals                                *prometheus.CounterVec
-	conflicts, flushSamples, flushBytes     prometheus.Counter
+	conflicts                               conflictCounter
+	flushSamples, flushBytes                prometheus.Counter
 	flushes, flushSeries, dropped, damaged  prometheus.Counter
 	seals                                   struct{ failures, incomplete, samples, in, out prometheus.Counter }
 	downsamples                             struct{ failures, samples, windows, bytes, seconds prometheus.Counter }
@@ -34,7 +35,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	m.exemplars = counter("appended_exemplars_total", "Exemplars stored.")
 	m.created = counter("created_series_total", "Series that came into memory.")
 	m.refusals = m.with.CounterVec("refused_samples_total", "Samples, histograms and exemplars refused, by reason.", "reason")
-	m.conflicts = counter("conflicting_samples_total", "Samples that met another one with the same timestamp and another value.")
+	m.conflicts.total = counter("conflicting_samples_total", "Samples that met another one with the same timestamp and another value.")
 	m.flushes = counter("flushes_total", "Epochs written out as chunks.")
 	m.failing.flush = m.with.Gauge("flush_failing", "1 if the last attempt to write an epoch out failed.")
 	m.flushSamples = counter("flushed_samples_total", "Samples written out as chunks.")
@@ -95,7 +96,7 @@ func (m *metrics) flushed(f *flusher, took time.Duration) {
 	m.flushSamples.Add(float64(f.samples))
 	m.flushBytes.Add(float64(f.chunkBytes))
 	m.flushSeries.Add(float64(f.newSeries))
-	m.conflicts.Add(float64(f.conflicts) + float64(f.epoch.Conflicts()))
+	m.conflicts.count(int64(f.conflicts) + f.epoch.Conflicts())
 	m.flushSeconds.Observe(took.Seconds())
 }
 
@@ -103,6 +104,6 @@ func (m *metrics) sealed(r *SealReport) {
 	m.seals.samples.Add(float64(r.Samples))
 	m.seals.in.Add(float64(r.BytesIn))
 	m.seals.out.Add(float64(r.BytesOut))
-	m.conflicts.Add(float64(r.Conflicts))
+	m.conflicts.count(int64(r.Conflicts))
 	m.sealSeconds.Observe(r.Took.Seconds())
 }
