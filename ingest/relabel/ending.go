@@ -46,7 +46,9 @@ type change struct {
 	mu      sync.Mutex
 	seen    map[uint64]uint8 // It is emptied at seenMax entries, which only repeats steps 1 and 2.
 	seenMax int
-	failed  time.Time // the last read that has failed
+	groups  map[group]alive // is emptied likewise
+	grouped int             // its entries
+	failed  time.Time       // the last read that has failed
 }
 
 // ending is a stored series that may need a stale marker.
@@ -54,11 +56,14 @@ type ending struct {
 	sent        uint64 // the key of the sender's series
 	labels      series.Labels
 	first, last int64 // of the sender's new samples
+	newest      int64 // of the stored samples
+	alive       bool  // There is such a sample, and it is no stale marker.
 }
 
 // newChange follows the state whose rules are replaced.
 func newChange(before *state, o Options) *change {
 	c := &change{at: o.Now(), seed: maphash.MakeSeed(), seen: map[uint64]uint8{}, seenMax: int(o.CacheBytes / seenBytes)}
+	c.groups = map[group]alive{}
 	if before.change != nil && c.at.Sub(before.change.at) <= backlogMax {
 		c.former = slices.Clone(before.change.former)
 	}
@@ -134,7 +139,7 @@ func (r *Relabeler) findEndings(s *state, tenant series.TenantID, b *series.Batc
 		}
 		for _, t := range c.former {
 			if old, stored := t.stored(ls); stored && !bytes.Equal(old, present) {
-				all = append(all, ending{sent, bytes.Clone(old), max(first, from), last})
+				all = append(all, ending{sent: sent, labels: bytes.Clone(old), first: max(first, from), last: last})
 			}
 		}
 		if len(all) == found {
@@ -164,26 +169,24 @@ func (r *Relabeler) addMarkers(ctx context.Context, c *change, tenant series.Ten
 		return 0, nil
 	}
 	b.Spell() // A batch that knows series holds up a flush, so it must not wait for a read.
-	stored, err := r.readNewest(ctx, tenant, all)
-	if err != nil {
+	if err := r.readNewest(ctx, c, tenant, all); err != nil {
 		r.options.Log.Warn("series of earlier write_relabel_configs get their stale markers with a later sample", "err", err)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.failed = r.options.Now()
 		return 0, nil
 	}
-	markers, waiting := 0, map[uint64]bool{}
+	marked, waiting := map[uint64]bool{}, map[uint64]bool{}
 	for _, e := range all {
-		switch old := stored[string(e.labels)]; {
-		case !old.alive || c.has(c.key(tenant, e.labels), written):
-		case old.at >= e.last: // The sender repeats a request, or sends older samples.
+		switch old := c.key(tenant, e.labels); {
+		case !e.alive || marked[old] || c.has(old, written):
+		case e.newest >= e.last: // The sender repeats a request, or sends older samples.
 			waiting[e.sent] = true
 		default:
 			b.AddEncodedRow(e.labels)
-			b.AddSample(max(e.first, old.at+1), 0, math.Float64frombits(value.StaleNaN))
-			old.alive = false
-			markers++
+			b.AddSample(max(e.first, e.newest+1), 0, math.Float64frombits(value.StaleNaN))
+			marked[old] = true
 		}
 	}
-	return markers, slices.DeleteFunc(all, func(e ending) bool { return waiting[e.sent] })
+	return len(marked), slices.DeleteFunc(all, func(e ending) bool { return waiting[e.sent] })
 }

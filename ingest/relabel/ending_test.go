@@ -71,7 +71,7 @@ func (c *changing) send(second int, names ...string) {
 	known := c.db.Recognize(c.tenant)
 	b.Recognize(known)
 	for _, name := range names {
-		b.AddSeries(labels.FromStrings(series.MetricName, name, "path", "(a|b"))
+		b.AddSeries(labels.FromStrings(series.MetricName, name, "instance", "h"))
 		b.AddSample(at.UnixMilli(), 0, 1)
 	}
 	known.Rest()
@@ -88,7 +88,7 @@ func (c *changing) samples() string {
 	}
 	defer q.Close()
 	var words []string
-	for set := q.Select(c.t.Context(), true, nil, labels.MustNewMatcher(labels.MatchNotEqual, "path", "")); set.Next(); {
+	for set := q.Select(c.t.Context(), true, nil, labels.MustNewMatcher(labels.MatchNotEqual, "instance", "")); set.Next(); {
 		words = append(words, set.At().Labels().Get(series.MetricName))
 		for it := set.At().Iterator(nil); it.Next() != chunkenc.ValNone; {
 			at, v := it.At()
@@ -108,7 +108,7 @@ func TestAChangeOfTheRulesEndsTheOldSeries(t *testing.T) {
 		"renamed":          {func(c *changing) { c.send(10, "a", "k"); c.send(20, "a", "k") }, "a 0 10x b 10 20 k 10 20", 1},
 		"changed twice":    {func(c *changing) { c.rename("a", "c"); c.send(10, "a") }, "a 0 10x c 10", 1},
 		"changed back":     {func(c *changing) { c.send(10, "a"); c.SetRules(Rules{}); c.send(20, "a") }, "a 0 10x 20 b 10 20x", 2},
-		"an older sample":  {func(c *changing) { c.send(-10, "a"); c.send(10, "a") }, "a 0 10x b -10 10", 2},
+		"an older sample":  {func(c *changing) { c.send(-10, "a"); c.send(10, "a") }, "a 0 10x b -10 10", 1},
 		"a backlog":        {func(c *changing) { c.now = noon.Add(time.Hour); c.send(10, "a") }, "a 0 10x b 10", 1},
 		"after a lookback": {func(c *changing) { c.send(301, "a") }, "a 0 b 301", 0},
 		"two tenants":      {func(c *changing) { c.tenant++; c.send(5, "a"); c.tenant--; c.send(10, "a") }, "a 0 10x b 10", 2},
@@ -134,7 +134,7 @@ func TestAChangeOfTheRulesEndsTheOldSeries(t *testing.T) {
 			c.send(10, "a")
 			c.appendErr = nil
 			c.send(10, "a")
-		}, "a 0 10x b 10", 2},
+		}, "a 0 10x b 10", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newChanging(t)

@@ -28,7 +28,7 @@ type Options struct {
 	Registerer prometheus.Registerer
 
 	// Read calls f with a tenant's stored samples. With it, a change of the rules ends the old series with
-	// stale markers, which takes up to CacheBytes again and needs the fields below.
+	// stale markers, which needs the fields below and up to twice CacheBytes more.
 	Read func(ctx context.Context, id series.TenantID, f func(storage.Queryable) error) error
 	// Lookback is how long queries find a series that has no stale marker.
 	Lookback time.Duration
