@@ -18,20 +18,13 @@ import (
 	"github.com/varve-db/varve/server/config"
 )
 
-// Bounds of the memory for label sets whose relabelling is known.
-const (
-	relabelShare    = 64
-	relabelBytesMin = 8 << 20
-	relabelBytesMax = 512 << 20
-)
-
 // newRelabeler stands between all doors and the storage.
 func newRelabeler(b *base) *relabel.Relabeler {
 	n, c := b.node, b.config
 	return relabel.New(b.appender(), c.Scrape.Relabel, relabel.Options{
 		LabelRules: labelRules(c), Registerer: n.registry,
 		Read: b.reads.run, Lookback: c.Query.LookbackDelta, Now: n.options.Now, Log: n.log,
-		CacheBytes: int64(min(max(n.resources.Memory/relabelShare, relabelBytesMin), relabelBytesMax)),
+		CacheBytes: relabel.CacheBytesFor(int64(n.resources.Memory)),
 	})
 }
 

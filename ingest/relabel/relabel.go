@@ -36,6 +36,12 @@ type Options struct {
 	Log      *slog.Logger
 }
 
+// CacheBytesFor returns Options.CacheBytes for a node with this much memory.
+func CacheBytesFor(memoryBytes int64) int64 {
+	const share, bytesMin, bytesMax = 64, 8 << 20, 512 << 20
+	return min(max(memoryBytes/share, bytesMin), bytesMax)
+}
+
 // Relabeler is an Appender that applies rules to what it hands on.
 type Relabeler struct {
 	next    Appender
