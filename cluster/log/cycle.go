@@ -39,6 +39,7 @@ type round struct {
 	busy    bool   // see spread.go
 	stall   stall
 	feed    feed
+	chain   chain
 }
 
 // take gives Raft what came since the last round, and returns whether there is something
@@ -80,7 +81,9 @@ func (g *Group) take(now time.Time, ticks int) (active bool) {
 // receive gives Raft the messages of others.
 func (g *Group) receive(now time.Time) {
 	crowded, spare := g.crowded(), g.spare()
-	for _, m := range lastHeartbeatResponses(g.inbox.take()) {
+	messages, newest := g.inbox.take()
+	g.awaitChain(newest)
+	for _, m := range lastHeartbeatResponses(messages) {
 		if g.diverges(m) {
 			continue
 		}
@@ -216,6 +219,7 @@ func (g *Group) save(b *kv.Batch) {
 	if g.unsaved.state || g.unsaved.members {
 		g.state.released = max(g.state.before.index, g.released.Load())
 		b.Set(groupKey(g.id, rowState), g.state.encode())
+		g.saveChain(b)
 	}
 	g.unsaved.state, g.unsaved.members = false, false
 }
@@ -235,6 +239,8 @@ func (g *Group) finish() error {
 			return err
 		}
 		g.state.taken = e.GetIndex()
+		r.chain.extend(e)
+		g.compareChain()
 		if e.GetIndex() > g.applying.resumed {
 			bytes += len(e.GetData()) + entryOverhead
 		}

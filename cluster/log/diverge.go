@@ -23,7 +23,7 @@ import (
 //     message's context: index u64 | CRC-32 u32. Release 0.3.0 sends none, and ignores it.
 //  3. A leader refuses the confirmation of an entry that it lacks.
 //
-// An entry that was cut or cannot be read proves nothing.
+// These checks stop a member before it applies the leader's entries. chain.go finds the remaining differences.
 
 const (
 	checksumBytes = 8 + 4
@@ -113,6 +113,7 @@ func (g *Group) addChecksum(m *pb.Message) {
 	if m.GetType() != pb.MsgApp || g.peers.progress[m.GetTo()].match > 0 || !g.holds(place{m.GetIndex(), m.GetLogTerm()}) {
 		return
 	}
+	g.sendChain(m.GetTo())
 	for back := range min(emptyEntriesMax, m.GetIndex()) {
 		if e := g.entryAt(m.GetIndex() - back); len(e.GetData()) > 0 {
 			m.Context = checksumOf(e)

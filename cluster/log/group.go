@@ -99,6 +99,9 @@ func (h *Host) load(id uint16, m Machine) (*Group, error) {
 	if err := g.resume(inStore); err != nil {
 		return nil, err
 	}
+	if err := g.loadChain(); err != nil {
+		return nil, err
+	}
 	g.readers.life = o.Random()
 	g.raw, err = raft.NewRawNode(&raft.Config{
 		ID: o.ID, Storage: g.log, Applied: g.state.taken,

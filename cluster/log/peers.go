@@ -23,6 +23,7 @@ type inbox struct {
 	messages []*pb.Message
 	bytes    int
 	notice   notice
+	link     leaderLink
 	heard    map[uint64]time.Time
 	full     map[uint64]bool      // disks of members, as far as they have told this node
 	busy     map[uint64]time.Time // when members last told that they are
@@ -66,6 +67,8 @@ func (h *Host) Receive(from uint64, frame []byte) {
 		}
 	case frameStanding:
 		err = g.receiveStanding(from, body)
+	case frameChain:
+		err = g.receiveChain(body)
 	case frameBusy:
 		var busy bool
 		if busy, err = decodeFlag(body); err == nil {
@@ -104,12 +107,14 @@ func (b *inbox) put(m *pb.Message, from uint64, size int, now time.Time) {
 	}
 }
 
-func (b *inbox) take() []*pb.Message {
+func (b *inbox) take() ([]*pb.Message, leaderLink) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	messages := b.messages
 	b.messages, b.bytes = nil, 0
-	return messages
+	newest := b.link
+	b.link = leaderLink{}
+	return messages, newest
 }
 
 // peers is what the leader knows of the others. Group.mu guards it.
@@ -167,10 +172,12 @@ func (g *Group) observe(now time.Time) {
 	if !due {
 		return
 	}
+	g.round.chain.due = true
 	if g.round.role == raft.StateLeader {
 		for _, id := range g.members.all() {
 			if id != g.host.options.ID {
 				g.host.options.Send(id, encodeNotice(g.id, notice{held, known[id].behind}))
+				g.sendChain(id)
 			}
 		}
 	} else {

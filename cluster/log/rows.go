@@ -15,6 +15,7 @@ import (
 // The rows of a group all begin with R | group u16 (big-endian, as all numbers here):
 //
 //	a                       what the machine has in the store: version u8, index u64
+//	c                       the running checksum (chain.go): version u8, origin u64, index u64, sum u64
 //	e | index u64 | kind u8 an entry: its bytes, as they were proposed
 //	m                       the members: JSON of members
 //	s                       the state, as below
@@ -26,6 +27,7 @@ import (
 // byte by byte. All rows of a cycle are in one batch.
 const (
 	rowApplied byte = 'a'
+	rowChain   byte = 'c'
 	rowEntry   byte = 'e'
 	rowMembers byte = 'm'
 	rowState   byte = 's'
@@ -94,6 +96,23 @@ func decodeState(b []byte) (s state, err error) {
 		*n = numbers[i]
 	}
 	return s, nil
+}
+
+// appendNumbers appends what cutNumbers reads.
+func appendNumbers(b []byte, numbers ...uint64) []byte {
+	b = append(b, rowVersion)
+	for _, n := range numbers {
+		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	return b
+}
+
+func readNumbers(r kv.Reader, key []byte, n int) ([]uint64, error) {
+	row, err := r.Get(key)
+	if err != nil {
+		return nil, err
+	}
+	return cutNumbers(row, n)
 }
 
 // cutNumbers takes a version and n numbers from a row's value.

@@ -353,6 +353,9 @@ func (c *trial) settle() {
 		if err := errors.Join(s.Err, k.Err); err != nil {
 			c.judge.blame("node %d has ended: %v", id, err)
 		}
+		if reason := r.groups[0].Diverged(); reason != "" {
+			c.judge.blame("node %d has diverged: %s", id, reason)
+		}
 		applied[fmt.Sprint(s.Applied, s.Committed, k.Applied, k.Committed, r.ledger.digest())] = true
 		c.Note(id, s.Term, s.Applied, k.Term, k.Applied, r.ledger.digest())
 		if !r.ledger.knows(c.acked) {

@@ -203,6 +203,7 @@ func testOtherIdentity(t *testing.T) {
 
 func FuzzReceive(f *testing.F) {
 	f.Add(encodeNotice(1, notice{5, true}))
+	f.Add(appendNumbers([]byte{frameChain, 0, 1}, 1, 1, 1, 0))
 	f.Add([]byte{frameEntries, 0, 1, 4, 8, 3, 40, 7, kindData, 1, 2, 'a', 'b'})
 	f.Add([]byte{frameMessage, 0, 1, 8, 8, 24, 2, 32, 1})
 	f.Fuzz(func(t *testing.T, frame []byte) {
