@@ -4,7 +4,7 @@
 // A snapshot of a whole disk keeps it, and passes unnoticed. So does any copy on other systems than Linux, or on a
 // file system without such times.
 //
-// Above: server. Below: the operating system.
+// Above: server, and the repair of kv/pebblekv. Below: the operating system.
 // Concurrency: the caller holds the folder's lock.
 // Read copied.go first.
 package copied

@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
+	"github.com/varve-db/varve/internal/copied"
 	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -440,6 +441,14 @@ func (s *Salvage) build(ctx context.Context, made string, settle func(*Store) er
 		err = into.MarkRestored()
 	}
 	if err != nil {
+		return err
+	}
+	// A link keeps the file's time of birth, so the next start still knows whether the folder is a copy.
+	err = vfs.LinkOrCopy(s.files, s.files.PathJoin(s.dir, copied.File), s.files.PathJoin(made, copied.File))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := syncDir(s.files, made); err != nil {
 		return err
 	}
 	return settle(into)
