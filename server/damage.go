@@ -49,7 +49,7 @@ func (m *mending) part(o *base) part {
 		ctx.SetStatusCode(fasthttp.StatusAccepted)
 	}
 	return part{
-		name:   "damage",
+		name: "damage", findings: m.queue.Findings,
 		jobs:   []job{{"scrubber", func(ctx context.Context) error { return m.queue.RunScrubber(ctx, m.scrubbing(o)) }}},
 		routes: []door.Route{nodeStatus.On("GET", "/api/v1/status/damage", tell), nodeAdmin.On("POST", "/api/v1/admin/scrub", scrub)},
 	}

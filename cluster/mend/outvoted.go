@@ -8,9 +8,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/prompb"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
@@ -21,7 +23,7 @@ import (
 )
 
 // A majority can be wrong too. So the samples of an outvoted partition stay in a file for a week,
-// as JSON lines that varve import reads. That format has no native histograms.
+// as JSON lines that varve import reads. That format has no native histograms, so a folder beside the file has them.
 const (
 	outvotedFolder = "outvoted"
 	outvotedKept   = 7 * 24 * time.Hour
@@ -42,16 +44,17 @@ func (r *Partitions) keepOutvoted(ctx context.Context, p tsdb.PartitionKey) erro
 		return fmt.Errorf("keep the outvoted samples: %w", err)
 	}
 	packed := gzip.NewWriter(file)
-	err = r.export(ctx, p, packed)
+	histograms := &histogramFiles{folder: strings.TrimSuffix(path, ".jsonl.gz") + "-histograms"}
+	err = r.export(ctx, p, packed, histograms)
 	if err = errors.Join(err, packed.Close(), file.Sync(), file.Close(), platform.SyncFolder(folder)); err != nil {
-		return fmt.Errorf("keep the outvoted samples: %w", errors.Join(err, os.Remove(path)))
+		return fmt.Errorf("keep the outvoted samples: %w", errors.Join(err, os.Remove(path), os.RemoveAll(histograms.folder)))
 	}
 	r.queue.removeOutvoted()
 	r.queue.o.Log.Warn("outvoted samples are kept for a week", "file", path)
 	return nil
 }
 
-func (r *Partitions) export(ctx context.Context, p tsdb.PartitionKey, w io.Writer) error {
+func (r *Partitions) export(ctx context.Context, p tsdb.PartitionKey, w io.Writer, histograms *histogramFiles) error {
 	q, err := r.o.DB.Queryable(p.Tenant).Querier(p.Start, p.Start+r.o.DB.Width().Milliseconds()-1)
 	if err != nil {
 		return err
@@ -59,23 +62,32 @@ func (r *Partitions) export(ctx context.Context, p tsdb.PartitionKey, w io.Write
 	defer func() { _ = q.Close() }()
 	set := q.Select(ctx, true, nil, labels.MustNewMatcher(labels.MatchRegexp, series.MetricName, ".*"))
 	for set.Next() {
-		if err := exportSeries(set.At(), w); err != nil {
+		if err := exportSeries(set.At(), w, histograms); err != nil {
 			return err
 		}
 	}
-	return set.Err()
+	return errors.Join(set.Err(), histograms.flush())
 }
 
-func exportSeries(s storage.Series, w io.Writer) error {
+func exportSeries(s storage.Series, w io.Writer, histograms *histogramFiles) error {
 	var times []int64
 	var values []float64
 	it := s.Iterator(nil)
 	for more := true; more; {
 		kind := it.Next()
 		more = kind != chunkenc.ValNone
-		if kind == chunkenc.ValFloat {
+		var err error
+		switch kind {
+		case chunkenc.ValFloat:
 			t, v := it.At()
 			times, values = append(times, t), append(values, v)
+		case chunkenc.ValHistogram:
+			err = histograms.add(s.Labels(), prompb.FromIntHistogram(it.AtHistogram(nil)))
+		case chunkenc.ValFloatHistogram:
+			err = histograms.add(s.Labels(), prompb.FromFloatHistogram(it.AtFloatHistogram(nil)))
+		}
+		if err != nil {
+			return err
 		}
 		if len(times) == lineSamplesMax || !more && len(times) > 0 {
 			if _, err := w.Write(jsonl.AppendLine(nil, s.Labels(), times, values)); err != nil {
@@ -96,7 +108,7 @@ func (q *Queue) removeOutvoted() {
 		if err != nil || q.o.Now().Sub(written) < outvotedKept {
 			continue
 		}
-		if err := os.Remove(filepath.Join(folder, f.Name())); err != nil {
+		if err := os.RemoveAll(filepath.Join(folder, f.Name())); err != nil {
 			q.o.Log.Warn("an old file of outvoted samples cannot be removed", "error", err)
 		}
 	}

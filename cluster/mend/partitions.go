@@ -25,6 +25,7 @@ type Peer struct {
 // PartitionStore is the store below the database.
 type PartitionStore interface {
 	Tables
+	kv.Checkpointer
 	Disk() kv.Disk
 }
 
@@ -109,6 +110,9 @@ func (r *Partitions) repair(ctx context.Context, d Damage) (source string, err e
 		}
 	} else {
 		source, err = r.replace(ctx, &d)
+		if err == nil {
+			r.releaseTables(*d.Partition)
+		}
 	}
 	if errors.Is(err, tsdb.ErrBusy) || errors.Is(err, kv.ErrFull) {
 		err = fmt.Errorf("%w: %w", ErrWait, err)
@@ -206,7 +210,7 @@ const rewriteBytesMax = 1 << 30
 
 // removeTables takes damaged tables out of the store, once copies have replaced the partitions that they cost.
 // Until then varve check --repair may correct the tables. A table can also make the copy unreadable. Then that
-// partition is hidden and fetched again, if another replica can still read it.
+// partition is hidden and fetched again, if another replica can still read it. A checkpoint keeps the table meanwhile.
 func (r *Partitions) removeTables(ctx context.Context, d *Damage) (source string, err error) {
 	if gone, err := d.FilesGone(r.o.Store); gone || err != nil {
 		return "", err
@@ -237,12 +241,22 @@ func (r *Partitions) removeTables(ctx context.Context, d *Damage) (source string
 			return "", err
 		}
 	}
-	for _, p := range damaged {
-		if err := r.o.DB.Hide(p, tsdb.Discarded, errors.New(d.Reason)); err != nil {
-			return "", err
+	return source, r.discard(ctx, d, damaged)
+}
+
+// discard removes damaged tables, and hides the partitions that lose rows by that.
+func (r *Partitions) discard(ctx context.Context, d *Damage, damaged []tsdb.PartitionKey) error {
+	if len(damaged) > 0 {
+		if err := r.keepTables(d); err != nil {
+			return err
 		}
 	}
-	return source, r.o.DB.RewriteRows(ctx, d.Lower, d.Upper)
+	for _, p := range damaged {
+		if err := r.o.DB.Hide(p, tsdb.Discarded, errors.New(d.Reason)); err != nil {
+			return err
+		}
+	}
+	return r.o.DB.RewriteRows(ctx, d.Lower, d.Upper)
 }
 
 // FilesGone reports whether the damage is of tables, and all of them have left the store.
