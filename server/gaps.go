@@ -37,6 +37,9 @@ func (b *base) openGaps(group lead.Group) part {
 	}
 	b.node.registry.MustRegister(b.gaps)
 	p := part{name: "gaps", routes: b.gapRoutes(), jobs: []job{{"gaps", b.gaps.Run}}, leave: b.gaps.Leave, findings: b.gaps.Findings}
+	if folder := movedFolder(b.node, b.config, b.store); b.common != nil {
+		p.jobs = append(p.jobs, job{"moved", func(ctx context.Context) error { return folder.Settle(ctx, b.common.Logs(), b.gaps) }})
+	}
 	p.recovered = func(ctx context.Context) error {
 		b.gaps.Replayed(ctx, b.db)
 		return nil

@@ -81,7 +81,7 @@ func TestOrderOfParts(t *testing.T) {
 		"scrape, self-scrape, settings"
 	want["recovered"] = "log, gaps, keyspaces, settings"
 	want["jobs"] = "absent shards, alertmanager, commits, deletions, documents, downsampling, gaps, lags of topics, large values, " +
-		"lent snapshots, limits, months, moves of keys, places of keyspaces, quarantine, reads, replica labels, retention, rules, " +
+		"lent snapshots, limits, months, moved, moves of keys, places of keyspaces, quarantine, reads, replica labels, retention, rules, " +
 		"scrubber, seals, shards, shares, sweep, sweep of all keys, sweep of changes"
 	want["reload"] = "rules, alerts, samples, settings, forward"
 	want["leave"] = "backups, alerts, gaps, log" // Alertmanager writes its last rows before the handover.

@@ -12,13 +12,12 @@ import (
 	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/keymove"
-	"github.com/varve-db/varve/cluster/log"
+	"github.com/varve-db/varve/cluster/moved"
 	"github.com/varve-db/varve/internal/copied"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/kv/txn"
-	"github.com/varve-db/varve/model/blob"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -41,13 +40,17 @@ func loadOrigin(ctx context.Context, n *Node, c config.Config, store *pebblekv.S
 		return origin, err
 	}
 	dir := filepath.Join(c.Storage.Path, config.StoreFolder)
-	if !restored && !c.Cluster.On() && n.folder.reading == nil && copied.Fresh(dir) {
-		err = markCopy(ctx, n, c, store)
+	folder := movedFolder(n, c, store)
+	if !restored && n.folder.reading == nil && copied.Fresh(dir) {
+		err = folder.Mark(ctx)
 	}
 	if !restored {
 		return origin, err
 	}
-	alone, err := onlyMember(c, store)
+	alone, err := folder.Alone()
+	if err == nil && !alone {
+		err = folder.Mark(ctx)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -81,17 +84,11 @@ func loadOrigin(ctx context.Context, n *Node, c config.Config, store *pebblekv.S
 	return origin, errors.Join(store.ClearRestored(), backup.ForgetOldestLost(dir))
 }
 
-// markCopy is for a single node's plain copy. Its original may have later writes, and use the same objects in S3.
-func markCopy(ctx context.Context, n *Node, c config.Config, store kv.Store) error {
-	var b kv.Batch
-	b.UseReserve()
-	if c.Cluster.Region.Name == "" { // A region lists a gap of its own.
-		gaps.Write(&b, gaps.OfCopy(ctx, store, c.Storage.FutureBound, n.options.Now()), n.options.Now())
+func movedFolder(n *Node, c config.Config, store kv.Store) moved.Folder {
+	return moved.Folder{
+		Path: c.Storage.Path, Store: store, InCluster: c.Cluster.On(), InRegion: c.Cluster.Region.Name != "",
+		Off: c.Storage.FutureBound, Now: n.options.Now, Log: n.log,
 	}
-	if blob.HasObjects(store) {
-		keymove.SetBack(&b, n.options.Now())
-	}
-	return store.Apply(&b, kv.Sync)
 }
 
 // storedOrigin returns 0 for a store that was never restored. Damage must not stop a start.
@@ -107,16 +104,4 @@ func storedOrigin(n *Node, store kv.Reader) (txn.Origin, error) {
 	}
 	n.log.Error("the time of the last restore is damaged: positions from before it may be accepted", "error", err)
 	return 0, nil
-}
-
-// onlyMember reports whether no other node has this store's history.
-func onlyMember(c config.Config, store kv.Reader) (bool, error) {
-	if !c.Cluster.On() {
-		return true, nil
-	}
-	own, err := join.Read(c.Storage.Path)
-	if err != nil {
-		return false, err
-	}
-	return log.Alone(store, join.GroupValues, own.ID)
 }

@@ -40,6 +40,7 @@ type round struct {
 	stall   stall
 	feed    feed
 	chain   chain
+	doubt   doubting
 }
 
 // take gives Raft what came since the last round, and returns whether there is something
@@ -84,7 +85,7 @@ func (g *Group) receive(now time.Time) {
 	messages, newest := g.inbox.take()
 	g.awaitChain(newest)
 	for _, m := range lastHeartbeatResponses(messages) {
-		if g.diverges(m) {
+		if g.diverges(m) || g.withholdsVote(m, now) {
 			continue
 		}
 		switch m.GetType() {
@@ -177,6 +178,9 @@ func (g *Group) write(b *kv.Batch, now time.Time) (sync bool) {
 		old, term, vote, commit := g.state, r.HardState.GetTerm(), r.HardState.GetVote(), r.HardState.GetCommit()
 		invariant.Check(term >= old.term && commit >= old.commit, "term and commit index never fall", old.term, term, old.commit, commit)
 		invariant.Check(term > old.term || old.vote == 0 || vote == old.vote, "a member votes once in a term", term, old.vote, vote)
+		if vote != 0 && (term > old.term || old.vote == 0) {
+			g.noteVote(b)
+		}
 		g.state.term, g.state.vote, g.state.commit = term, vote, commit
 		g.unsaved.state = true
 	}

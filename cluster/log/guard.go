@@ -26,6 +26,7 @@ func (g *Group) guard(part func() error) {
 		switch x := recover().(type) {
 		case nil:
 		case broken:
+			g.host.forgotten = g.host.forgotten || errors.Is(x.error, ErrForgotten)
 			g.fail(x.error)
 		case error: // of storage
 			var read readError

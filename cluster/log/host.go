@@ -66,6 +66,8 @@ type Host struct {
 	active   []*Group
 	sync     bool
 	busy     bool // a group was, in the last cycle
+	// forgotten says that a group has ended with ErrForgotten. The other groups are in the same store, so they do not vote.
+	forgotten bool
 
 	// room is how much there was on the disk at the last tick: see room.go. Stuck says that
 	// the batch waits for space. Meanwhile nobody leads, as far as this node can tell.

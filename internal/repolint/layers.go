@@ -89,6 +89,7 @@ var layers = []layer{
 	{path: "cluster/keymove", row: 4, step: 2},
 	{path: "cluster/relay", row: 4, step: 2},
 	{path: "cluster/policies", row: 4, step: 2},
+	{path: "cluster/moved", row: 4, step: 3},
 	{path: "cluster/control", row: 4, step: 3},
 
 	{path: "notify/delivery", row: 3}, // what notify and alertmanager share

@@ -12,7 +12,7 @@ func (m *Member) Confirming() (replicas int, clustered bool) {
 		return 0, false
 	}
 	voters := 0
-	for _, one := range m.groups()[join.GroupValues].Status().Members {
+	for _, one := range m.Logs()[join.GroupValues].Status().Members {
 		if one.Role == log.Voter {
 			voters++
 		}

@@ -38,7 +38,7 @@ func (m *Member) openMending(db *tsdb.DB) error {
 
 // unfit keeps a node out of repairs that may hold the only copy of writes which the others lost.
 func (m *Member) unfit() error {
-	for _, g := range m.groups() {
+	for _, g := range m.Logs() {
 		if g.Diverged() != "" {
 			return errors.New("its log differs from the leader's")
 		}

@@ -40,7 +40,7 @@ func (m *Member) LevelFloor() uint32 { return m.keys.levels.Floor() }
 
 // logMembers returns the members of both logs, each once.
 func (m *Member) logMembers() (all []log.Member) {
-	for _, g := range m.groups() {
+	for _, g := range m.Logs() {
 		for _, one := range g.Status().Members {
 			if !slices.ContainsFunc(all, func(other log.Member) bool { return other.ID == one.ID }) {
 				all = append(all, one.Member)

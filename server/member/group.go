@@ -68,7 +68,7 @@ func (l *leading) open(m *Member) {
 	l.host.SetStarting(true)
 	l.mu.Unlock()
 	m.samples.Log().Follow(m.values.Group())
-	for id, opened := range m.groups() {
+	for id, opened := range m.Logs() {
 		g := m.group(id)
 		g.log.Store(opened)
 		g.change(func() { g.incomplete = !m.Complete() })

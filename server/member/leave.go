@@ -117,7 +117,7 @@ func applyAll(ctx context.Context, o Options, store kv.Engine, was join.Copy, op
 			}
 		})
 	}
-	for _, g := range m.groups() {
+	for _, g := range m.Logs() {
 		if err := g.Barrier(ctx); err != nil {
 			return err
 		}

@@ -268,7 +268,8 @@ func (b book) Set(id uint64, address string) {
 // Remove implements join.Book.
 func (b book) Remove(id uint64) { b.m.peers.Remove(id) }
 
-func (m *Member) groups() map[uint16]*log.Group {
+// Logs returns both logs, from Open on.
+func (m *Member) Logs() map[uint16]*log.Group {
 	return map[uint16]*log.Group{join.GroupSamples: m.samples.Log(), join.GroupValues: m.values.Group()}
 }
 
@@ -283,7 +284,7 @@ func (m *Member) report(ctx context.Context) error {
 		if add := m.shards.hints.Load(); add != nil {
 			(*add)(&figures.Hints)
 		}
-		for id, g := range m.groups() {
+		for id, g := range m.Logs() {
 			s := g.Status()
 			figures.Applied[id], figures.Full = s.Applied, s.Full
 		}

@@ -69,7 +69,7 @@ func (m *Member) Status() Status {
 		w.silent = cluster.Down.String()
 	}
 	for _, id := range []uint16{join.GroupSamples, join.GroupValues} {
-		s.Groups = append(s.Groups, w.add(id, m.groups()[id].Status(), r.due(id)))
+		s.Groups = append(s.Groups, w.add(id, m.Logs()[id].Status(), r.due(id)))
 	}
 	differing := m.comparer.Last().Differing
 	voters := map[string]bool{}
@@ -104,7 +104,7 @@ const lagAfter = 3
 
 func (m *Member) committed() map[uint16]uint64 {
 	now := map[uint16]uint64{}
-	for id, g := range m.groups() {
+	for id, g := range m.Logs() {
 		now[id] = g.Status().Committed
 	}
 	return now

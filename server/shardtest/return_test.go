@@ -51,6 +51,9 @@ func (c comeback) keep(f *fleet, place backup.Location) (back func()) {
 		if c.how == byRestore && c.shard == 1 {
 			folder, _ = f.restoredFolder(place)
 		}
+		if c.how == byFolder { // as a disk snapshot, which lists no gap
+			keepBirth(f.nodes[c.shard].folder, folder)
+		}
 		if f.nodes[c.shard].folder = folder; c.how == byReset {
 			f.must(f.reset(c.shard, false))
 		}

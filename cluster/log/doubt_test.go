@@ -1,0 +1,75 @@
+package log
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/varve-db/varve/kv"
+)
+
+// startCopy starts a member whose store is in doubt.
+func (s *stepped) startCopy(id uint64, words string) *Group {
+	g := s.start(id, words)
+	for _, want := range []bool{false, true} { // The first step makes the store this member's.
+		if marked, err := MarkDoubt(g.log.store, id, -5); marked != want || err != nil {
+			s.Fatalf("marked: %t, %v", marked, err)
+		}
+		s.run(tick)
+	}
+	return s.restart(id)
+}
+
+func TestCopyLeavesTheElectionToOthers(t *testing.T) {
+	s := &stepped{T: t}
+	g := s.startCopy(1, "2")
+	s.run(time.Minute) // Alone, it uses up none of its time.
+	s.start(2, "2")
+	s.run(3 * time.Second)
+	whole := s.start(3, "2 2confirmed")
+	s.run(6 * time.Second)
+	if leader, _ := g.Leader(); leader != 3 || g.Doubt().Voted || whole.Diverged() != "" {
+		t.Errorf("the leader is %d, the doubt %+v, the difference %q", leader, g.Doubt(), whole.Diverged())
+	}
+}
+
+func TestCopyThatIsNeededRecordsItsVote(t *testing.T) {
+	s := &stepped{T: t}
+	g := s.startCopy(1, "2")
+	s.start(2, "2")
+	s.run(3 * abstainFor)
+	if leader, _ := g.Leader(); leader == 0 {
+		t.Fatal("nobody leads")
+	}
+	_, err := MarkDoubt(g.log.store, 1, 9)
+	s.must(err)
+	if g = s.restart(1); *g.Doubt() != (Doubt{Since: -5, Voted: true}) {
+		t.Errorf("after a second copy the doubt is %+v", g.Doubt())
+	}
+	s.must(g.Trust())
+	if d := s.restart(1).Doubt(); d != nil {
+		t.Errorf("the doubt is back: %+v", d)
+	}
+}
+
+func TestMemberThatForgotVotesInNoGroup(t *testing.T) {
+	s := &stepped{T: t}
+	s.start(3, "2")
+	s.must(s.elect("2").raw.Propose([]byte("confirmed")))
+	s.run(time.Second)
+	older := s.start(3, "2")
+	s.run(time.Second)
+	if err := older.Status().Err; !errors.Is(err, ErrForgotten) {
+		t.Fatalf("the older store goes on: %v", err)
+	}
+	for _, g := range s.groups[2:] {
+		var b kv.Batch
+		s.must(errors.Join(Found(&b, 2, 1, Member{ID: 1}, Member{ID: 2}, Member{ID: 3}), g.log.store.Apply(&b, kv.Sync)))
+		_, err := g.host.Group(2, idleMachine{})
+		s.must(err)
+	}
+	s.run(3 * abstainFor)
+	if vote := older.host.group(2).state.vote; vote != 0 {
+		t.Errorf("it has voted for %d in its other group", vote)
+	}
+}

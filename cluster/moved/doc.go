@@ -1,0 +1,9 @@
+// Package moved deals with a data folder that is a copy. The folder may only have moved, or may be an older state.
+//
+// A node without other members lists a gap at once. Any other member lists the gap only if it has had to vote
+// before it caught up with a leader: cluster/log/doubt.go says why.
+//
+// Above: server. Below: cluster/log, cluster/join, cluster/gaps.
+// Concurrency: Mark comes before the logs are opened, and Settle runs beside them.
+// Read moved.go first.
+package moved
