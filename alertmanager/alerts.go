@@ -148,6 +148,9 @@ func (s *alertStore) putLocked(a *alert.Alert) error {
 		// A known alert must stay firing, or resolve: only its new texts are refused.
 		short := *a
 		short.Annotations, short.GeneratorURL = old.Annotations, old.GeneratorURL
+		if !a.Annotations.Equal(old.Annotations) {
+			short.Annotations = old.Annotations.Merge(model.LabelSet{"varve_outdated": "newer annotations exceed a limit of size"})
+		}
 		held.Alert = &short
 		if value, err = held.encode(); err != nil {
 			return err

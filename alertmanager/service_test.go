@@ -251,6 +251,13 @@ func TestLimitsCostOnlyWhatExceedsThem(t *testing.T) {
 		contains(t, p.ask(0, "POST", "alerts", `[{"labels":{"alertname":"Huge"},`+huge+`},{"labels":{"alertname":"A"}}]`), "the limit is 262144")
 		contains(t, p.ask(0, "POST", "alerts", `[{"labels":{"alertname":"B"}},{"labels":{"alertname":"C"}}]`), "alertmanager.max-alerts")
 		s.expect(flush, "pager firing A", "pager firing B")
+		for _, texts := range []string{huge, `"annotations":{}`} {
+			time.Sleep(time.Millisecond)
+			contains(t, p.ask(0, "POST", "alerts", `[{"labels":{"alertname":"A"},`+texts+`}]`), "200 ")
+			if got := p.ask(0, "GET", "alerts", ""); strings.Contains(got, "varve_outdated") != (texts == huge) {
+				t.Errorf("after annotations of %d bytes: %s", len(texts), got)
+			}
+		}
 		contains(t, p.ask(0, "POST", "alerts", `[{"labels":{"alertname":"A"},`+huge+`,"endsAt":"`+time.Now().Format(time.RFC3339)+`"}]`), "200 ")
 		s.expect(flush, "pager resolved A")
 		p.send(0, "C", lease)
