@@ -142,24 +142,33 @@ func (l *LastError) Set(err error) { l.err.Store(&err) }
 // Watch treats each minute as an attempt of a job, which has failed if Set was called. It passes over the first
 // failed minute, because one short fault may touch two minutes. Stop waits for its end.
 func (l *LastError) Watch(ctx context.Context, name string) (stop func()) {
+	failed := false
+	return PollJob(ctx, name, func() error {
+		err, again := *cmp.Or(l.err.Swap(nil), new(error)), failed
+		failed = err != nil
+		if !again {
+			return nil
+		}
+		return err
+	})
+}
+
+// PollJob calls check each minute, as an attempt of a job. Stop waits for its end.
+func PollJob(ctx context.Context, name string, check func() error) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	var watching sync.WaitGroup
-	watching.Go(func() {
-		for failed := false; ; {
+	var polling sync.WaitGroup
+	polling.Go(func() {
+		for {
 			select {
 			case <-ctx.Done():
 				return
 			case <-time.After(watchEvery):
+				NoteJob(ctx, name, check())
 			}
-			err := *cmp.Or(l.err.Swap(nil), new(error))
-			if failed {
-				NoteJob(ctx, name, err)
-			}
-			failed = err != nil
 		}
 	})
 	return func() {
 		cancel()
-		watching.Wait()
+		polling.Wait()
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
@@ -155,6 +156,7 @@ func (l *Link) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer end()
+	defer health.PollJob(ctx, "reload of the region's certificates", l.port.LoadCertificates)()
 	server := call.NewServer(nil, lead.Alone, lead.Alone)
 	server.Handle(method, call.Method{Serve: l.serveEntered})
 	failed := make(chan error, 1)

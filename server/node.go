@@ -18,6 +18,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/door/port"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/machine"
 	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/internal/sleep"
@@ -251,6 +252,7 @@ func (n *Node) runParts(ctx context.Context, all parts, assembled *config.Config
 	doing := &n.health.progress
 	jobs, endJobs := context.WithCancel(n.health.judge.ForJobs(context.WithoutCancel(ctx)))
 	defer endJobs()
+	defer health.PollJob(jobs, "reload of the web configuration", n.front.access.gate.Err)()
 	var running sync.WaitGroup
 	failed := make(chan error, 1)
 	start := func(list ...job) {

@@ -13,6 +13,7 @@ import (
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
@@ -89,6 +90,7 @@ func (n *Node) Run(ctx context.Context, p Parts) error {
 	for id := range p.Groups {
 		all.Go(func() { n.leadGroup(ctx, id, p.Groups) })
 	}
+	defer health.PollJob(ctx, "reload of the cluster's certificates", n.o.Port.LoadCertificates)()
 	all.Go(func() { n.locate(ctx) })
 	all.Go(func() { n.verifySuspected(ctx, p) })
 	all.Go(func() { n.watchSplit(ctx) })
@@ -126,6 +128,8 @@ func (n *Node) nextLook(ctx context.Context) bool {
 // leadGroup changes the members of a group whenever this node leads it.
 func (n *Node) leadGroup(ctx context.Context, id uint16, groups map[uint16]*log.Group) {
 	g := groups[id]
+	var failure health.LastError
+	defer failure.Watch(ctx, fmt.Sprint("change of the members of log ", id))()
 	for n.nextLook(ctx) {
 		s := g.Status()
 		if s.Leader != s.ID {
@@ -139,6 +143,7 @@ func (n *Node) leadGroup(ctx context.Context, id uint16, groups map[uint16]*log.
 		err := g.Change(limited, changes...)
 		cancel()
 		if err != nil && !errors.Is(err, log.ErrNotLeader) && ctx.Err() == nil {
+			failure.Set(err)
 			n.o.Log.Warn("members of the cluster not changed", "group", id, "error", err)
 		}
 		for _, m := range changes {

@@ -218,6 +218,16 @@ func ignoreClosed(err error) error {
 	return err
 }
 
+// LoadCertificates reads the operator's certificates, if there are any. After an error the former ones stay in use.
+func (p *Port) LoadCertificates() error {
+	if p.prover.root != nil {
+		return nil
+	}
+	p.prover.mu.Lock()
+	defer p.prover.mu.Unlock()
+	return p.prover.load()
+}
+
 // identity logs why changed certificates are not used.
 func (p *Port) identity() *identity {
 	id, err := p.prover.identity()

@@ -60,6 +60,7 @@ type Gate struct {
 	changed   func()
 	passwords *passwords
 	current   atomic.Pointer[state]
+	failure   atomic.Bool // of the last reading
 	followers followers
 
 	looked atomic.Int64     // when files were looked at last, in nanoseconds
@@ -124,6 +125,14 @@ func (g *Gate) Reload() error {
 	return g.reloadLocked()
 }
 
+// Err says that the files were refused when they were last read. It leaves out the cause, which may quote them.
+func (g *Gate) Err() error {
+	if !g.failure.Load() {
+		return nil
+	}
+	return fmt.Errorf("%w: the former one stays in force, and the log says why", ErrSettings)
+}
+
 func (g *Gate) reloadLocked() error {
 	before := g.current.Load()
 	next, stamps, err := read(g.path)
@@ -131,6 +140,7 @@ func (g *Gate) reloadLocked() error {
 	if err == nil && before.file != nil && !next.open {
 		err = next.file.omission(before.file)
 	}
+	g.failure.Store(err != nil)
 	if err != nil {
 		return fmt.Errorf("read the web configuration: %w", err)
 	}

@@ -253,15 +253,15 @@ func TestChangedFilesAreReadAgain(t *testing.T) {
 	}
 	write("web.yml", "tokens: [{nam: agent}]")
 	c.advance(lookEvery)
-	if who(renewed) != "agent" {
-		t.Error("a broken file undid what was in force")
+	if who(renewed) != "agent" || g.Err() == nil {
+		t.Error("a broken file undid what was in force, or is not reported")
 	}
 	if err := g.Reload(); err == nil || !strings.Contains(err.Error(), "field nam not found") {
 		t.Errorf("reload of a broken file: %v", err)
 	}
 	write("web.yml", "tokens: [{name: a-new-name, token_file: agent.token}]")
 	c.advance(lookEvery)
-	if who(renewed) != "a-new-name" {
+	if who(renewed) != "a-new-name" || g.Err() != nil {
 		t.Error("a mended file is not in force")
 	}
 }
