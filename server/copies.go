@@ -31,7 +31,7 @@ func (v *values) copiesPart(records *record.Store) (*copies.Service, part) {
 	n := b.node
 	o := copies.Options{
 		Name: singleSite, ID: strconv.FormatUint(uint64(b.origin), 10), Use: b.useRegions, Policies: v.policies,
-		ScrubRate: signed(b.config.Storage.ScrubRate), Believed: v.clock.now, Now: n.options.Now, Random: n.options.Random, Log: n.log,
+		ScrubRate: signed(b.config.Storage.ScrubRate), Believed: v.clock.Now, Now: n.options.Now, Random: n.options.Random, Log: n.log,
 		Memory: b.memory.Use("keyspaces"), Transactions: v.transactions,
 	}
 	c := b.common

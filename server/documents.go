@@ -22,7 +22,7 @@ func (v *values) documentsPart() (store *document.Store, _ part) {
 		Now: n.options.Now, Logger: n.log, Registerer: n.registry, SlowQuery: c.SlowQuery,
 		SortBytesMax: int(sortBytesMax), Memory: v.base.memory.Use("documents"), Spill: v.openSpill(),
 		CacheBytes: int64(n.resources.Memory / 8), // about what the store takes for blocks
-		ChangesAge: c.ChangesAge, ChangesBytes: int64(c.ChangesBytesMax), Group: v.own, GuardedNow: v.clock.now, Units: v.units,
+		ChangesAge: c.ChangesAge, ChangesBytes: int64(c.ChangesBytesMax), Group: v.own, GuardedNow: v.clock.Now, Units: v.units,
 	}
 	if v.placer != nil {
 		options.Everywhere = func(ctx context.Context, database string) ([]document.Collection, error) {

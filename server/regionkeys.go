@@ -51,7 +51,7 @@ func (v *values) regionKeysPart() part {
 		return p
 	}
 	site := follow.New(store, service.Network(), follow.Options{
-		Name: link.Name(), Now: n.options.Now, Believed: v.clock.now, Logger: n.log, ScrubRate: int64(b.config.Storage.ScrubRate),
+		Name: link.Name(), Now: n.options.Now, Believed: v.clock.Now, Logger: n.log, ScrubRate: int64(b.config.Storage.ScrubRate),
 	})
 	quorum := follow.NewQuorum(site, store)
 	service.Connect(site, quorum)

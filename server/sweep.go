@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/varve-db/varve/cluster/lead"
@@ -10,26 +9,6 @@ import (
 	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 )
-
-// expiryClock is the time by which keys and documents expire. It goes on from the time that retention
-// believed last, so a wall clock that jumps ahead removes nothing.
-type expiryClock struct {
-	believed func() time.Time // It changes only with a step of retention.
-
-	mu         sync.Mutex
-	last, seen time.Time // what believed returned, and since when
-}
-
-func (c *expiryClock) now() time.Time {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	believed := c.believed()
-	if !believed.Equal(c.last) || c.seen.IsZero() {
-		c.last = believed
-		c.seen = time.Now()
-	}
-	return c.last.Add(time.Since(c.seen))
-}
 
 const (
 	sweepEvery   = time.Second
@@ -52,15 +31,15 @@ const (
 func (v *values) sweeps(h *keys.Handler) []job {
 	return []job{
 		v.sweep("expiry of keys", sweepEvery, func(ctx context.Context) (bool, error) {
-			did, err := h.SweepDue(ctx, v.clock.now(), sweepDueRows)
+			did, err := h.SweepDue(ctx, v.clock.Now(), sweepDueRows)
 			return !did.Round, err
 		}),
 		v.sweep("search for expired keys", sweepAllEvery, func(ctx context.Context) (bool, error) {
-			did, err := h.Sweep(ctx, v.clock.now(), sweepAllRows)
+			did, err := h.Sweep(ctx, v.clock.Now(), sweepAllRows)
 			return did.Removed > 0, err
 		}),
 		v.sweep("trimming of changes of keys", trimEvery, func(ctx context.Context) (bool, error) {
-			return false, h.Records().TrimChanges(ctx, v.clock.now())
+			return false, h.Records().TrimChanges(ctx, v.clock.Now())
 		}),
 	}
 }

@@ -8,21 +8,6 @@ import (
 	"github.com/varve-db/varve/server/config"
 )
 
-// TestSweepTimeGoesOn expects that keys expire between two steps of retention.
-func TestSweepTimeGoesOn(t *testing.T) {
-	believed := noon
-	s := &expiryClock{believed: func() time.Time { return believed }}
-	first := s.now()
-	time.Sleep(2 * time.Millisecond)
-	if passed := s.now().Sub(first); first.Before(noon) || passed < 2*time.Millisecond || passed > time.Minute {
-		t.Errorf("%s passed since %s", passed, first)
-	}
-	believed = noon.Add(-time.Hour)
-	if now := s.now(); now.After(noon) {
-		t.Errorf("%s is believed, not %s", now, believed)
-	}
-}
-
 func TestDocumentsDoNotExpireByAClockThatJumpsAhead(t *testing.T) {
 	var jump atomic.Int64
 	n := startFull(t, t.TempDir(), func(_ *config.Config, o *Options) {

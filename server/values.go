@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/model/unit"
 	"github.com/varve-db/varve/region/homes"
 	"github.com/varve-db/varve/region/recall"
+	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/agree"
 	"github.com/varve-db/varve/server/keyspaces"
 )
@@ -28,7 +29,7 @@ type values struct {
 	base         *base
 	group        lead.Group // the log of the first shard's keyspaces
 	own          lead.Group // that of this node's shard
-	clock        expiryClock
+	clock        retention.ExpiryClock
 	transactions *txn.Store
 	policies     *policy.Catalog
 	units        *unit.Catalog    // nil: the node is alone
@@ -55,7 +56,8 @@ type keyParts struct {
 }
 
 func newValues(b *base, group lead.Group, believed func() time.Time) *values {
-	v := &values{base: b, group: group, own: b.common.member().Group(join.GroupValues), clock: expiryClock{believed: believed}}
+	v := &values{base: b, group: group, own: b.common.member().Group(join.GroupValues)}
+	v.clock.Believed = believed
 	v.transactions = txn.New(b.values, b.replicated, txn.Options{Origin: b.origin})
 	v.policies = policy.NewCatalog(v.transactions, b.node.log)
 	if c := b.common; c != nil {
