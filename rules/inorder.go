@@ -169,6 +169,7 @@ func (g *Group) record(ctx context.Context, i int, givenUp bool) error {
 	if errors.Is(err, errGap) {
 		return err
 	}
+	r.warn(g.sequence.watch.warnings(r.began))
 	r.err = err
 	if err == nil || givenUp {
 		w := writer{group: g, fenced: true}

@@ -29,6 +29,9 @@ import (
 // auditShare is the part of an interval after which an audit begins no further read.
 const auditShare = 20
 
+// doubtShown is how long the rules of a group warn of deleted input.
+const doubtShown = 24 * time.Hour
+
 // Changes tells how far back the writes of a tenant have reached. Marks hold only for equal Changes.
 type Changes interface {
 	// Mark returns the present moment.
@@ -46,6 +49,9 @@ type watch struct {
 	obsolete [][]byte // the keys of rows that the next write deletes
 	changes  Changes
 	mark     uint64
+	// doubts warn of the deletion of input that was found at doubted.
+	doubts  []string
+	doubted time.Time
 }
 
 // trail is what the rounds have seen of one selector.
@@ -224,8 +230,26 @@ func (g *Group) settle(ctx context.Context, t *trail, count *ledger.Count) error
 			return err
 		}
 	}
+	if from, deleted := t.Deleted(count); deleted {
+		g.sequence.watch.doubt(time.UnixMilli(from), g.tenant.env.Now())
+	}
 	t.Accept(count)
 	return nil
+}
+
+// doubt notes that input was deleted from a time on. A deletion is no gap, since the results are mostly right.
+func (w *watch) doubt(from, now time.Time) {
+	w.doubted = now
+	w.doubts = []string{"input of about " + from.UTC().Format(time.RFC3339) + " was deleted, and the results still count it; " +
+		"if samples of the deleted times were written during the deletion or soon after it, the results lack them without a gap"}
+}
+
+// warnings returns the doubts that the group's rules show.
+func (w *watch) warnings(now time.Time) []string {
+	if now.Sub(w.doubted) > doubtShown {
+		return nil
+	}
+	return w.doubts
 }
 
 // audit takes step 4 for old times. The selectors take turns, and the next round's audit goes on with the rest.

@@ -5,7 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
+
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/tsdb"
 )
 
 func TestCatchUpNoticesInputOfAnyAge(t *testing.T) {
@@ -57,5 +60,23 @@ func TestCatchUpIgnoresLateSamplesThatChangeNoRound(t *testing.T) {
 		c.restart(0)
 		c.live(2)
 		c.wantShort(0)
+	})
+}
+
+func TestCatchUpWarnsOfADeletionThatHidesLateInput(t *testing.T) {
+	whileCounting(t, func(t *testing.T, c *counting) {
+		at := time.Now()
+		c.live(40)
+		if warnings := c.groups()[0].Rules[0].Warnings; len(warnings) > 0 {
+			t.Fatalf("before the deletion: %q", warnings)
+		}
+		input := [][]*labels.Matcher{{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}}
+		_, err := c.DB.Delete(t.Context(), tsdb.Deletion{Selectors: input, Max: at.Add(20 * time.Minute).UnixMilli()})
+		must(t, err)
+		c.store(at, 7, "m", "pod", "late")
+		c.live(3)
+		if warnings := c.groups()[0].Rules[0].Warnings; len(warnings) != 1 || !strings.Contains(warnings[0], "was deleted") {
+			t.Errorf("the rule warns of %q", warnings)
+		}
 	})
 }

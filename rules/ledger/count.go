@@ -109,8 +109,17 @@ func (c *Count) partsOf(s span) []span {
 }
 
 // Late returns the start of the first span in which a count has found more samples, or other values.
-// Fewer samples are no fault: the rounds have read them before they were deleted or expired.
 func (l *Ledger) Late(c *Count) (from int64, found bool) {
+	return l.find(c, func(was, now span) bool { return now.count >= was.count && now.sum != was.sum })
+}
+
+// Deleted returns the start of the first span that has lost samples, although no retention was passing it.
+// The rounds have read those samples. But the count cannot show that no others have arrived meanwhile.
+func (l *Ledger) Deleted(c *Count) (from int64, found bool) {
+	return l.find(c, func(was, now span) bool { return now.count < was.count && !was.expiring })
+}
+
+func (l *Ledger) find(c *Count, differs func(was, now span) bool) (from int64, found bool) {
 	for _, s := range l.spans {
 		if !c.covers(s) || s.count == unknown {
 			continue
@@ -119,7 +128,7 @@ func (l *Ledger) Late(c *Count) (from int64, found bool) {
 		for _, part := range c.partsOf(s) {
 			now.absorb(part)
 		}
-		if now.count >= s.count && now.sum != s.sum {
+		if differs(s, now) {
 			return s.from, true
 		}
 	}
@@ -137,6 +146,7 @@ func (l *Ledger) Accept(c *Count) {
 		for _, part := range c.partsOf(s) {
 			part.expire(l.interval, c.expiries)
 			part.dirty = s.dirty
+			part.expiring = s.expiring && s.dirty
 			spans = append(spans, part)
 		}
 	}

@@ -39,6 +39,8 @@ type span struct {
 	reached int64
 	// dirty asks for a recount, and splits for a recount in pieces.
 	dirty, splits bool
+	// expiring says that retention may have removed samples since the last count.
+	expiring bool
 }
 
 // End returns the last time of the ledger.
@@ -120,6 +122,7 @@ func (s *span) expire(margin int64, expiries []int64) (next int64) {
 		s.count = unknown
 	}
 	s.dirty = s.dirty || passed != s.passed || reached < s.reached
+	s.expiring = s.expiring || passed != s.passed || next > s.from-margin
 	s.reached = reached
 	s.passed = passed
 	return next
@@ -134,6 +137,7 @@ func (s *span) absorb(next span) bool {
 	s.count = max(s.count+next.count, unknown)
 	s.sum += next.sum
 	s.dirty = s.dirty || next.dirty
+	s.expiring = s.expiring || next.expiring
 	return true
 }
 

@@ -31,6 +31,9 @@ func (w *world) settle(c *Count) {
 	if from, late := w.Late(c); late {
 		w.found = append(w.found, from)
 	}
+	if from, deleted := w.Deleted(c); deleted { // No expiry may look like a deletion.
+		w.found = append(w.found, from)
+	}
 	w.Accept(c)
 }
 
