@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/varve-db/varve/tenant"
 )
 
 // The states of a peer.
@@ -30,14 +28,6 @@ const (
 	// DetailAwaited has a sentence for each keyspace, tenant or new data folder that waits for regions to agree.
 	DetailAwaited = "awaited"
 )
-
-// TenantText returns a tenant's name as region.tenants spells it.
-func TenantText(name string) string {
-	if name == tenant.Default {
-		return "default"
-	}
-	return name
-}
 
 // Status is the response of /api/v1/status/regions, or one shard's share of it.
 type Status struct {

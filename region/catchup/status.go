@@ -142,27 +142,27 @@ func (s *Service) Report(_ context.Context, to *region.Status) {
 		to.Details["copies"] = append(to.Details["copies"], c)
 		if c.State == StateCopying && !c.History {
 			warn("Samples of tenant %s from %s are missing, as %s. %.0f %% are copied.",
-				region.TenantText(c.Tenant), c.Peer, c.Cause, 100*c.Progress)
+				c.Tenant, c.Peer, c.Cause, 100*c.Progress)
 		}
 		if c.LastError != "" {
 			warn("The copy of tenant %s from %s is held up: %s",
-				region.TenantText(c.Tenant), c.Peer, c.LastError)
+				c.Tenant, c.Peer, c.LastError)
 		}
 		if c.State != StateCopying && s.o.Now().Sub(c.Ended) >= noticeFor {
 			continue
 		}
 		if c.Omitted != "" {
-			warn("The copy of tenant %s from %s left out %s", region.TenantText(c.Tenant), c.Peer, c.Omitted)
+			warn("The copy of tenant %s from %s left out %s", c.Tenant, c.Peer, c.Omitted)
 		}
 		for _, note := range c.Notes {
 			warn("The copy of tenant %s from %s is not complete: %s",
-				region.TenantText(c.Tenant), c.Peer, note)
+				c.Tenant, c.Peer, note)
 		}
 	}
 	for _, p := range t.pending() {
 		to.Details["deletions"] = append(to.Details["deletions"], p)
 		warn("Region %s has yet to confirm a deletion of tenant %s. No samples pass until then.", p.Region,
-			region.TenantText(p.Tenant))
+			p.Tenant)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

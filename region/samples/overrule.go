@@ -38,7 +38,7 @@ func errWithheld(l residency.Ledger, holder, reader, name string) error {
 		name = "'*'"
 	}
 	return fmt.Errorf("%w: %s has samples of %s, which has not named %s. If %[3]s is removed and its samples may go to %[4]s, "+
-		"run varve region overrule %[3]s --tenant=%[5]s in %[2]s", region.ErrWithheld, holder, writer, reader, region.TenantText(name))
+		"run varve region overrule %[3]s --tenant=%[5]s in %[2]s", region.ErrWithheld, holder, writer, reader, name)
 }
 
 // Overrule serves an operator who answers for the samples of a removed region. This node has to lead the first shard.
@@ -47,7 +47,7 @@ func (s *Service) Overrule(request *fasthttp.RequestCtx) (any, *door.Refusal) {
 		return nil, door.BadRequest("this node is in no region: it has no region.name")
 	}
 	args := request.QueryArgs()
-	byDefault := region.TenantText(tenant.Default)
+	const byDefault = "default" // as region.tenants spells it
 	o := Overruled{Region: string(args.Peek("region")), Tenant: cmp.Or(string(args.Peek("tenant")), byDefault)}
 	name := o.Tenant
 	if name == byDefault {

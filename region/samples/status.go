@@ -90,7 +90,7 @@ func (s *Service) Report(_ context.Context, to *region.Status) {
 		to.Details["refusals"] = append(to.Details["refusals"], r)
 		if s.o.Now().Sub(r.Last) < refusalShown {
 			to.Warnings = append(to.Warnings, fmt.Sprintf("%s refused %d samples of %s from %s to %s, last of the tenant %s: %s",
-				r.To, r.Samples, r.From, r.First.Format(time.RFC3339), r.Last.Format(time.RFC3339), region.TenantText(r.Tenant), r.Reason))
+				r.To, r.Samples, r.From, r.First.Format(time.RFC3339), r.Last.Format(time.RFC3339), r.Tenant, r.Reason))
 		}
 	}
 	if s.decides() {
@@ -128,7 +128,7 @@ func (s *Service) reportWithheld(to *region.Status) {
 				break
 			}
 			to.Details["withheld"] = append(to.Details["withheld"], Withheld{peer, tenant, err.Error()})
-			text := fmt.Sprintf("Tenant %s, peer %s: %v", region.TenantText(tenant), peer, err)
+			text := fmt.Sprintf("Tenant %s, peer %s: %v", tenant, peer, err)
 			to.Warnings = append(to.Warnings, text)
 			if history || s.awaits(peer, tenant) {
 				to.Details[region.DetailAwaited] = append(to.Details[region.DetailAwaited], text)

@@ -31,13 +31,13 @@ func TestAnOverruleLetsTheSuccessorOfARegionRefill(t *testing.T) {
 		cn.replaceDisk()
 		time.Sleep(15 * time.Second)
 		for _, f := range []*fleet{eu, cn} {
-			f.expect(http.MethodGet, status, "", `"awaited":["`, "varve region overrule ap --tenant=default in eu")
+			f.expect(http.MethodGet, status, "", `"awaited":["`, "varve region overrule ap --tenant=anonymous in eu")
 		}
 		cn.expect(http.MethodGet, "/api/v1/query?query=ap", "", `"result":[]`)
 		cn.expect(http.MethodPost, overrule, "", "400", "has no samples of")
 		eu.expect(http.MethodPost, overrule+"&tenant=typo", "", "400", "no tenant")
 
-		eu.contains("the overrule", eu.demand(2, http.MethodPost, overrule, ""), `"regions":["cn","eu"]`)
+		eu.contains("the overrule", eu.demand(2, http.MethodPost, overrule+"&tenant=anonymous", ""), `"regions":["cn","eu"]`)
 		eu.restart(1)
 		cn.awaitText(1, "/api/v1/query?query=count(cn)", `"1"]`)
 		for _, f := range []*fleet{eu, cn} {
