@@ -22,6 +22,9 @@ const (
 	ReopenWithin = 5 * time.Minute
 )
 
+// MatchBytesMax bounds the selector of an import's gap. Without its selector the gap covers more.
+const MatchBytesMax = 1024
+
 // State says whether the samples of a gap will come.
 type State string
 
@@ -79,7 +82,7 @@ type Gap struct {
 	// Text ends the sentence "samples may be missing: ". Advice says in whole sentences what to do.
 	Text   string `json:"text"`
 	Advice string `json:"advice,omitempty"`
-	// Quiet marks a pending gap that only holds alerts, and fails reads that deny gaps. No other answer or list shows it.
+	// Quiet marks a pending gap that is too young for a warning. It holds alerts, and is an info of answers. No list shows it.
 	Quiet bool `json:"quiet,omitempty"`
 	// Presumed marks a pending gap that may prove empty within seconds. Answers name it, but recordings leave no gap of
 	// their own. Its source covers their times if samples were missing.
@@ -191,9 +194,9 @@ func (g *Gap) Times() string {
 // TimeText returns a millisecond as commands read it.
 func TimeText(at int64) string { return time.UnixMilli(at).UTC().Format(time.RFC3339) }
 
-// Notice returns what an answer says of g: a warning, or an info if g is lost.
+// Notice returns what an answer says of g: a warning, or an info if g is lost or quiet.
 func (g *Gap) Notice() error {
-	return notice{fmt.Sprintf("samples may be missing: %s (gap %s, %s)", g.Text, g.ID, g.Times()), !g.Pending()}
+	return notice{fmt.Sprintf("samples may be missing: %s (gap %s, %s)", g.Text, g.ID, g.Times()), !g.Pending() || g.Quiet}
 }
 
 type notice struct {
@@ -203,7 +206,7 @@ type notice struct {
 
 func (n notice) Error() string { return n.text }
 
-// Is makes Prometheus's annotations list the notice of a lost gap among the infos.
+// Is makes Prometheus's annotations list the notice of such a gap among the infos.
 func (n notice) Is(target error) bool { return n.info && target == annotations.PromQLInfo }
 
 // Matchers are a selector in JSON.

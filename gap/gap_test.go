@@ -89,7 +89,7 @@ func TestInfoMeetsGapsAtTheTimeOfEvaluation(t *testing.T) {
 func TestAReadSeesWhatCameAndWent(t *testing.T) {
 	b := NewBoard()
 	list := b.List()
-	if n := testing.AllocsPerRun(10, func() { Meeting(Loud(b.List().Since("a")), nil) }); n > 0 {
+	if n := testing.AllocsPerRun(10, func() { Meeting(b.List().Since("a"), nil) }); n > 0 {
 		t.Errorf("%v allocations without a gap", n)
 	}
 	b.Set([]Gap{{ID: "1", Tenant: "a", Max: 9}, {ID: "2", Tenant: "b"}, {ID: "3"}, OfShard(2)})

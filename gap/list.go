@@ -112,6 +112,3 @@ func merged(all, later []Gap, wanted func(*Gap) bool) []Gap {
 func Meeting(gaps []Gap, read []Selection) []Gap {
 	return slices.DeleteFunc(gaps, func(g Gap) bool { return !g.Cause.FoundByReads() && !slices.ContainsFunc(read, g.Meets) })
 }
-
-// Loud removes the quiet gaps.
-func Loud(gaps []Gap) []Gap { return slices.DeleteFunc(gaps, func(g Gap) bool { return g.Quiet }) }

@@ -106,9 +106,6 @@ func (c *call) gaps(warnings annotations.Annotations, read func() []gap.Selectio
 		}
 	}
 	met = c.reading.list.Since(c.reading.tenants, met...)
-	if !c.reading.deny {
-		met = gap.Loud(met)
-	}
 	if len(met) == 0 {
 		return nil
 	}

@@ -46,7 +46,7 @@ func getNamed(t *testing.T, s *server, path string) (n named) {
 func TestEachReadNamesTheGapsThatItMeets(t *testing.T) {
 	for _, state := range []gap.State{gap.Away, gap.Lost} {
 		g := gap.Gap{ID: "1", Tenant: "a", Cause: gap.Cut, State: state, Min: 400_000, Max: gap.Open, Names: []string{"m"}}
-		others := []gap.Gap{{ID: "2", Tenant: "b", Max: gap.Open}, {ID: "3", Quiet: true, Max: gap.Open, Min: g.Min, Names: g.Names}, gap.OfShard(2)}
+		others := []gap.Gap{{ID: "2", Tenant: "b", Max: gap.Open}, gap.OfShard(2)}
 		s := serve(t, withGaps(depsOfTestStorage(t), append(others, g)...), Options{}, false)
 		for path, meets := range map[string]bool{
 			"query?query=m": true, "query?query=up": false, "query?query=m+offset+1h": false, "query?query=m&time=399": false,
@@ -122,8 +122,14 @@ func TestAReadWithoutGapsAllocatesNothingForThem(t *testing.T) {
 	}
 }
 
-func TestOnlyAReadThatDeniesGapsMeetsAQuietOne(t *testing.T) {
+func TestAQuietGapIsAnInfo(t *testing.T) {
 	s := serve(t, withGaps(depsOfTestStorage(t), gap.Gap{ID: "1", Quiet: true, Max: gap.Open}), Options{}, false)
+	if got := getNamed(t, s, "/api/v1/query?query=m"); len(got.Infos) != 1 || len(got.Warnings) > 0 || got.header == "" {
+		t.Errorf("a query: %+v", got)
+	}
+	if got := getNamed(t, s, "/federate?match[]=m"); got.header == "" || !strings.Contains(got.body, metricIncomplete) {
+		t.Errorf("federation: %+v", got)
+	}
 	for said, want := range map[string]int{"allow": http.StatusOK, "deny": http.StatusUnprocessableEntity} {
 		if got := getNamed(t, s, "/api/v1/query?query=m&gaps="+said); got.status != want {
 			t.Errorf("gaps=%s: %+v", said, got)

@@ -64,6 +64,7 @@ func TestACutWarnsUntilItsSamplesAreHere(t *testing.T) {
 				us.put("during", 0)
 				time.Sleep(50 * time.Second)
 				eu.awaitRegionGaps(0)
+				eu.contains("a young cut", eu.get(last, instant("during", time.Now())), `"infos":["samples may be missing: region us`)
 				eu.awaitRegionGaps(15*time.Second, "cut away us")
 				var answer struct{ Warnings []string }
 				eu.must(json.Unmarshal([]byte(eu.get(last, instant("during", time.Now())).body), &answer))
