@@ -28,6 +28,8 @@ func (r reach) with(t int64) reach     { return reach{min(r.min, t), max(r.max, 
 func (r reach) has(t int64) bool       { return r.min <= t && t <= r.max }
 func (r reach) meets(other reach) bool { return max(r.min, other.min) <= min(r.max, other.max) }
 
+func (r reach) hull(other reach) reach { return reach{min(r.min, other.min), max(r.max, other.max)} }
+
 // watchedPart is a part of the first pass.
 type watchedPart struct {
 	Part

@@ -95,7 +95,7 @@ type Options struct {
 	State string
 	// Progress gets a line that rewrites itself; nil for none.
 	Progress io.Writer
-	// Gap has the server list the times that are left as a gap, if the source knows them.
+	// Gap has the server list the times that are left as a gap.
 	Gap bool
 	// Warn learns that the server has not followed Gap. It may be nil.
 	Warn func(text string)
@@ -159,16 +159,20 @@ func runImport(ctx context.Context, from Source, to *Target, o Options, c *count
 	if err != nil {
 		return err
 	}
+	var announces *announcer
+	if o.Gap && asFile(from) != nil {
+		announces = scanFile(ctx, from, parts, s, o.Progress)
+		announces.to = to
+	} else if o.Gap {
+		announces = newAnnouncer(from, parts, s, to)
+	}
 	inner, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	r := &run{
 		target: to, queue: make(chan request, o.Connections), ctx: inner, cancel: cancel, counts: c,
-		progress: newProgress(o.Progress, time.Now, parts, c), duplicates: newDuplicates(),
+		progress: newProgress(o.Progress, time.Now, parts, c), duplicates: newDuplicates(), announcer: announces,
 	}
 	defer r.duplicates.ledger.close()
-	if o.Gap {
-		r.announcer = newAnnouncer(from, parts, s, to)
-	}
 	var senders sync.WaitGroup
 	for range o.Connections {
 		senders.Go(r.send)
@@ -246,7 +250,7 @@ func (r *run) Batch(b *series.Batch) error {
 	if len(b.Rows) == 0 && len(b.Metadata) == 0 {
 		return nil
 	}
-	r.announcer.open(r.ctx)
+	r.announcer.open(r.ctx, b)
 	q := requestOf(b)
 	q.done = &r.part
 	r.duplicates.watch(b)

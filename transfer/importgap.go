@@ -14,6 +14,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/series"
 )
 
 const (
@@ -23,7 +24,7 @@ const (
 	announceTries = 4
 )
 
-// timed is a Source that knows its times before it reads. Files do not.
+// timed is a Source that knows its times before it reads. For files, see filegap.go.
 type timed interface {
 	// extent returns the times that a part can have, and matchers that hold for all series of the source.
 	extent(Part) (reach, []*labels.Matcher)
@@ -70,12 +71,14 @@ func (f Filter) common() []*labels.Matcher {
 // announcer has the server list the times that an import has yet to send as a gap. A nil announcer does nothing.
 // The goroutine that reads calls its methods.
 type announcer struct {
-	to        *Target
-	id, match string
-	whole     reach
-	left      []reach // from each part on, without the parts that an earlier run has done
-	stop      func()  // nil before the first sample
-	problem   error   // of the first announcement
+	to      *Target
+	source  string // the same for all runs that end each other's gaps
+	match   string
+	file    *survey // nil for another source
+	whole   reach
+	left    []reach // from each part on, without the parts that an earlier run has done
+	stop    func()  // nil before the first sample
+	problem error   // of the first announcement
 
 	mu   sync.Mutex
 	part int
@@ -87,7 +90,7 @@ func newAnnouncer(from Source, parts []Part, s *state, to *Target) *announcer {
 	if !is {
 		return nil
 	}
-	a := &announcer{to: to, whole: nowhere, left: make([]reach, len(parts)+1)}
+	a := &announcer{to: to, source: from.Name(), whole: nowhere, left: make([]reach, len(parts)+1)}
 	a.left[len(parts)] = nowhere
 	now := time.Now().UnixMilli()
 	for i, p := range slices.Backward(parts) {
@@ -108,8 +111,16 @@ func newAnnouncer(from Source, parts []Part, s *state, to *Target) *announcer {
 	if a.whole == nowhere {
 		return nil
 	}
-	a.id = fmt.Sprintf("%x-%x", xxh3.HashString(from.Name()), xxh3.HashString(fmt.Sprint(a.whole))) // A name may have a secret.
 	return a
+}
+
+// id returns the hashes of the source and the run. A name may have a secret.
+func (a *announcer) id() string {
+	source := a.source
+	if a.file != nil {
+		source = a.file.source
+	}
+	return fmt.Sprintf("%x-%x", xxh3.HashString(source), xxh3.HashString(fmt.Sprint(a.whole)))
 }
 
 // reached says that the server has confirmed all parts before one.
@@ -128,9 +139,14 @@ func (a *announcer) rest() reach {
 }
 
 // open comes before each batch. So an import that cannot read its source leaves no gap.
-func (a *announcer) open(ctx context.Context) {
+func (a *announcer) open(ctx context.Context, b *series.Batch) {
 	if a == nil || a.stop != nil {
 		return
+	}
+	if a.file != nil {
+		if a.file.observe(b); !a.file.due() {
+			return
+		}
 	}
 	a.problem = a.insist(ctx, "running", a.rest())
 	ctx, cancel := context.WithCancel(ctx)
@@ -148,7 +164,7 @@ func (a *announcer) open(ctx context.Context) {
 
 // close ends the gap, or makes its rest a lost gap. It returns a warning for the report, or nothing.
 func (a *announcer) close(ctx context.Context, failed bool) string {
-	if a == nil || a.stop == nil && failed {
+	if a == nil || a.stop == nil && failed || a.file != nil && !a.file.due() {
 		return ""
 	}
 	if a.stop != nil {
@@ -180,8 +196,8 @@ func (a *announcer) insist(ctx context.Context, state string, times reach) error
 func (a *announcer) tell(ctx context.Context, state string, times reach) (again bool, err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), announceEvery)
 	defer cancel()
-	query := url.Values{"id": {a.id}, "state": {state}, "min": {fmt.Sprint(times.min)}, "max": {fmt.Sprint(times.max)}}
-	if a.match != "" {
+	query := url.Values{"id": {a.id()}, "state": {state}, "min": {fmt.Sprint(times.min)}, "max": {fmt.Sprint(times.max)}}
+	if a.match != "" && len(a.match) <= gap.MatchBytesMax {
 		query.Set("match", a.match)
 	}
 	address := strings.TrimSuffix(a.to.URL, "/") + "/api/v1/gaps/import?" + query.Encode()

@@ -37,8 +37,8 @@ called again. Sending something twice does no harm. Exits with 1 if anything of 
 source is not in the server afterwards, and says what and why. The report warns of a
 label that all imported series share and stored ones lack, such as an external label.
 
-While it copies a server or a folder of Prometheus, the times that are left are a gap:
-queries of those times warn, and rules wait. See varve gaps.
+While it copies history, the times that are left are a gap: queries of those times warn,
+and rules wait. The gap of a pipe covers all earlier times. See varve gaps.
 
 `
 
@@ -91,7 +91,7 @@ func (i *importer) command() *cobra.Command {
 	set.StringVar(&i.db, "db", "", "label db of series in the line protocol")
 	set.StringVar(&i.null, "null", "stale", "what null means in JSON lines: stale, the marker of a series' end, or nan")
 	set.StringSliceVar(&i.labels.replica, "replica-label", nil, "label of Thanos's blocks that names a replica; the replicas become one series")
-	set.BoolVar(&i.options.Gap, "gap", true, "list the times that are left as a gap; with --gap=false no rule waits and no query warns")
+	i.bindGap(set)
 	i.bindSending(set)
 	return cmd
 }
@@ -103,6 +103,10 @@ func completeImport(_ *cobra.Command, args []string, begun string) ([]string, co
 	}
 	kinds := slices.DeleteFunc(slices.Clone(importKinds), func(kind string) bool { return !strings.HasPrefix(kind, begun) })
 	return kinds, cobra.ShellCompDirectiveNoFileComp
+}
+
+func (i *importer) bindGap(set *pflag.FlagSet) {
+	set.BoolVar(&i.options.Gap, "gap", true, "list the times that are left as a gap; with --gap=false no rule waits and no query warns")
 }
 
 // bindSending binds the flags that say how samples are sent.

@@ -97,6 +97,7 @@ func (t *tableImporter) command() *cobra.Command {
 	set.StringArrayVar(&t.table.asLabels, "label", nil, "header or number of a column that is a label, though it has numbers")
 	set.StringVar(&t.table.metric, "metric", "", "name of series whose headers have only labels (default: the file's name)")
 	set.BoolVar(&t.table.keepGreatest, "keep-greatest", false, "import the greatest of several values for one series and time")
+	t.bindGap(set)
 	t.bindSending(set)
 	return cmd
 }
