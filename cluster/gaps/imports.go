@@ -5,10 +5,12 @@ import (
 	"maps"
 	"net/http"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
@@ -22,8 +24,8 @@ import (
 //  3. An import that ends well removes its times from the gaps of all runs with the same source.
 
 const (
-	// importsMax bounds the running imports of a tenant, and matchBytesMax the selector of each.
-	importsMax, matchBytesMax = 16, 1024
+	// importsMax bounds the running imports of a tenant.
+	importsMax = 16
 	// ImportParameters are those that ServeImport reads.
 	ImportParameters = "id state min max match"
 )
@@ -37,6 +39,7 @@ func (k *Keeper) ServeImport(tenant string, args *fasthttp.Args) (any, *door.Ref
 	if err != nil {
 		return nil, door.BadRequest("%v", err)
 	}
+	g.Matchers = slices.DeleteFunc(g.Matchers, func(m *labels.Matcher) bool { return k.o.Rewrites != nil && k.o.Rewrites(m.Name) })
 	k.writing.Lock()
 	defer k.writing.Unlock()
 	var refused *door.Refusal
@@ -65,7 +68,7 @@ func parseImport(tenant string, args *fasthttp.Args) (g gap.Gap, state string, w
 		wrong = errors.New("state has to be running, failed or done")
 	case !args.Has("min") || !args.Has("max"):
 		wrong = errors.New("min and max have to be set")
-	case len(match) > 0 && len(match) <= matchBytesMax: // Without its selector the gap covers more.
+	case len(match) > 0 && len(match) <= gap.MatchBytesMax:
 		wrong = g.Matchers.UnmarshalText(match)
 	}
 	return g, state, wrong
@@ -80,7 +83,7 @@ func (k *Keeper) noteImportLocked(rows map[string]row, g gap.Gap, state string) 
 	source, _, _ := strings.Cut(g.Source, "-")
 	running := 0
 	for id, r := range rows {
-		if r.Cause != gap.Import || r.Tenant != g.Tenant {
+		if r.Cause != gap.Import || r.Tenant != g.Tenant || r.Mirrors.Peer != "" {
 			continue
 		}
 		if r.Pending() {
@@ -90,12 +93,11 @@ func (k *Keeper) noteImportLocked(rows map[string]row, g gap.Gap, state string) 
 			trimRow(rows, id, &g)
 		}
 	}
-	// All imports of a tenant share an opening, so that a series of them holds rules only once.
-	g.Opened = k.openingLocked("imports of "+g.Tenant, before.Opened)
+	g.Opened = k.importOpeningLocked(g.Tenant, before.Opened)
 	switch {
 	case state == "done", g.Min > g.Max:
 	case state == "failed":
-		loseImport(rows, g, now)
+		loseImport(rows, row{Gap: g}, now)
 		bound(rows)
 	case running >= importsMax:
 		return door.Refuse(http.StatusConflict, "bad_data", "the tenant has %d running imports already", running)
@@ -104,6 +106,11 @@ func (k *Keeper) noteImportLocked(rows map[string]row, g gap.Gap, state string) 
 		k.imports[g.Key()] = now
 	}
 	return nil
+}
+
+// importOpeningLocked returns the opening that all imports of a tenant share, so that a series of them holds rules only once.
+func (k *Keeper) importOpeningLocked(tenant string, said time.Time) time.Time {
+	return k.openingLocked("imports of "+tenant, said)
 }
 
 // trimRow removes the times that have arrived from both ends of a row.
@@ -120,10 +127,20 @@ func trimRow(rows map[string]row, id string, arrived *gap.Gap) {
 	}
 }
 
-func loseImport(rows map[string]row, g gap.Gap, now time.Time) {
-	g.Text = "varve import has stopped before its end"
-	g.Advice = "Run the same import again, which ends this gap. If you do not need the rest, run varve gaps forget."
-	r := lostRow(g, now)
+func loseImport(rows map[string]row, r row, now time.Time) {
+	r.Text = "varve import has stopped before its end"
+	r.Advice = "Run the same import again, which ends this gap. If you import the rest otherwise, or do not need it, run varve gaps forget."
+	if _, peer, far := strings.Cut(r.Source, inRegion); far {
+		r.Text = "region " + peer + " has not delivered all samples of an import"
+		r.Advice = "Run the same import again, in any region. If this gap stays, run varve gaps forget."
+	}
+	if r.Mirrors.Peer != "" {
+		r.Advice = adviceMirrored(r.Mirrors.Peer)
+	}
+	r.Gap = lostRow(r.Gap, now).Gap
+	if old, known := rows[r.ID]; known {
+		r.Widen(&old.Gap)
+	}
 	rows[r.ID] = r
 }
 
@@ -133,7 +150,7 @@ func (k *Keeper) loseSilentImportsLocked(rows map[string]row, now time.Time) {
 	for id, r := range rows {
 		if r.Cause == gap.Import && r.Pending() && k.imports[id].IsZero() && now.Sub(k.led) >= gap.StallAfter {
 			delete(rows, id)
-			loseImport(rows, r.Gap, now)
+			loseImport(rows, r, now)
 		}
 	}
 }

@@ -66,3 +66,43 @@ func TestImportsAreCheckedAndBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestAMirroredGapFollowsTheSamples(t *testing.T) {
+	withNodes(t, func(t *testing.T, leader, heir, _, _ node) {
+		at := time.Now().UnixMilli() - 100
+		tell := func(store string, now, have int64, from ...int64) {
+			told := Imports{Store: store, Time: now}
+			for _, first := range from {
+				told.Gaps = append(told.Gaps, gap.Gap{Tenant: "a", Cause: gap.Import, Source: "p-1", State: gap.Filling, Min: at + first, Max: at + 50})
+			}
+			if _, err := leader.Mirror(t.Context(), "us", told, map[string]int64{"a": have}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, step := range []struct{ now, have, from, want int64 }{{1, 0, 0, 0}, {2, 1, 20, 0}, {3, 2, 20, 20}} {
+			tell("x", step.now, step.have, step.from)
+			if g := heir.shows("import filling")[0]; g.Min != at+step.want {
+				t.Errorf("%+v: %+v", step, g)
+			}
+		}
+		tell("x", 4, 3)
+		heir.shows("import filling")
+		time.Sleep(gap.StallAfter + time.Minute)
+		if _, refused := leader.Forget("a", heir.shows("import lost")[0].ID); refused == nil {
+			t.Error("a mirrored gap is forgotten")
+		}
+		tell("x", 5, 4)
+		heir.shows("")
+
+		for _, part := range []func(){
+			func() { tell("y", 7, 7) },
+			func() { _ = leader.Disown(t.Context(), func(_, _ string) bool { return true }) },
+		} {
+			tell("x", 6, 5, 0)
+			part()
+			if _, refused := leader.Forget("a", heir.shows("import lost")[0].ID); refused != nil {
+				t.Error(refused)
+			}
+		}
+	})
+}

@@ -46,6 +46,8 @@ type Options struct {
 	Oldest func() int64
 	// Late returns the late writes of this node. It may be nil.
 	Late func() gap.LateWrites
+	// Rewrites reports whether relabelling may change a label of written series. It may be nil.
+	Rewrites func(label string) bool
 	// Interval returns that of rule groups which set none. It may be nil.
 	Interval func() time.Duration
 	Now      func() time.Time

@@ -76,7 +76,7 @@ func bound(rows map[string]row) {
 	}
 	byTenant := map[string][]row{}
 	for _, r := range rows {
-		if !r.Pending() && !r.Accepted {
+		if !r.Pending() && !r.Accepted && r.Mirrors.Peer == "" { // A peer bounds its own gaps.
 			byTenant[r.Tenant] = append(byTenant[r.Tenant], r)
 		}
 	}

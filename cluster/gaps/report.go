@@ -95,6 +95,9 @@ func (k *Keeper) Forget(who, id string) (any, *door.Refusal) {
 		if g.Accepted && g.Cause == gap.Recording {
 			return "rules still record in the accepted gap " + g.Source
 		}
+		if peer := rows[id].Mirrors.Peer; peer != "" {
+			return "its import ran in another region. " + adviceMirrored(peer)
+		}
 		delete(rows, id)
 		delete(k.notes, id)
 		k.showLocked()

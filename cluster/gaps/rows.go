@@ -23,6 +23,8 @@ type row struct {
 	Under uint64 `json:"under,omitempty"`
 	// Had is what a restored store had, until the first shard has narrowed its gap.
 	Had *share `json:"had,omitempty"`
+	// Mirrors is set for the gap of an import into another region.
+	Mirrors mirrored `json:"mirrors,omitzero"`
 }
 
 func key(id string) []byte { return append(slices.Clip(prefix), id...) }

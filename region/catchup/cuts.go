@@ -43,13 +43,14 @@ type arrival struct {
 	silent int64
 }
 
-// lookout is what a term has seen between two marks. term.mu guards all but publishing.
+// lookout is what a term has seen between two marks. term.mu guards all but publishing and imports.
 type lookout struct {
 	publishing sync.Mutex // held from reading the state until its gaps are listed
 	arrivals   map[flow]arrival
 	silent     map[string]int64     // by peer: when it last did not answer
 	restoring  map[string]time.Time // by peer: when a shard was last being restored, until the marks are compared
 	birth      birth
+	imports    importNews
 }
 
 // standing is what the first shard has stored of a peer.
@@ -139,7 +140,11 @@ func (t *term) keepPublishing() {
 
 func (t *term) look() {
 	restores := t.restoresShard()
+	if len(t.o.Link.Peers()) == 0 {
+		t.lookout.imports.forget()
+	}
 	for _, peer := range t.o.Link.Peers() {
+		t.untoldImports(peer) // This frees the lists that have passed.
 		reaches := t.o.Link.Reaches(peer)
 		t.mu.Lock()
 		if !reaches {
@@ -232,16 +237,7 @@ func (t *term) cut(s *standing, tenant string) (g gap.Gap, open bool) {
 	now := t.o.Now()
 	_, ahead := t.o.Sharing.Contact(s.peer)
 	theirs := now.Add(ahead).UnixMilli()
-	have := max(s.mark.have(tenant), t.arrive(flow{s.peer, tenant}, 0, 0).have)
-	if p, ok := t.o.Delivered(s.peer, tenant); ok {
-		told, known := t.echoOf(s.peer)
-		have = cmp.Or(have, p.Began)
-		sound := s.mark.Have == 0 || known && s.mark.Have >= told.Echo && s.mark.Store == t.o.Shard.StoreID()
-		if sound && have >= p.Since { // Else a job has to be stored first.
-			have = max(have, p.Through)
-		}
-	}
-	a := t.arrive(flow{s.peer, tenant}, have, theirs-cutFrom)
+	a := t.arrive(flow{s.peer, tenant}, t.have(s, tenant), theirs-cutFrom)
 	a.have = cmp.Or(a.have, s.reader.Relayed)
 	if a.have == 0 {
 		return t.firstCut(s, tenant)
@@ -265,6 +261,20 @@ func (t *term) cut(s *standing, tenant string) (g gap.Gap, open bool) {
 		g.State = gap.Filling
 	}
 	return g, true
+}
+
+// have returns the peer's log time up to which a tenant's samples are here, or are left to a job.
+func (t *term) have(s *standing, tenant string) int64 {
+	have := max(s.mark.have(tenant), t.arrive(flow{s.peer, tenant}, 0, 0).have)
+	if p, ok := t.o.Delivered(s.peer, tenant); ok {
+		told, known := t.echoOf(s.peer)
+		have = cmp.Or(have, p.Began)
+		sound := s.mark.Have == 0 || known && s.mark.Have >= told.Echo && s.mark.Store == t.o.Shard.StoreID()
+		if sound && have >= p.Since { // Else a job has to be stored first.
+			have = max(have, p.Through)
+		}
+	}
+	return have
 }
 
 // undecided returns the tenants that a silent peer may share, if it has never delivered.
@@ -302,7 +312,7 @@ func (t *term) firstCut(s *standing, tenant string) (g gap.Gap, open bool) {
 // askQueued asks a peer that answers during a cut which sample times it has yet to deliver.
 func (t *term) askQueued(peer string) (rest time.Duration, _ error) {
 	for _, g := range t.o.Gaps.Board().List().All() {
-		if g.Cause != gap.Cut || g.Source != peer || g.Quiet || g.Max != gap.Open {
+		if g.Cause != gap.Cut || g.Source != peer || g.Max != gap.Open {
 			continue
 		}
 		f := flow{peer, g.Tenant}
@@ -367,6 +377,7 @@ func (t *term) keepSettling() {
 		for i := 0; i < len(all) && err == nil; i++ {
 			err = errors.Join(t.settle(&all[i]), t.settleJobs(all[i].peer))
 		}
+		err = errors.Join(err, t.o.Gaps.Disown(t.ctx, t.parted))
 		t.report("listing gaps", errors.Join(err, t.settleSources(), t.settleSeen(), t.narrowLosses(), t.joinLosses()))
 		sleep.For(t.ctx, pause)
 	}

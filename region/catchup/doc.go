@@ -13,6 +13,7 @@
 //  5. A finished refill shortens the gap of the restore or the lost shard that has caused it (heal.go).
 //  6. A lost queue is a gap of all earlier times, and third regions are asked for its samples (queues.go, drained.go).
 //  7. A new store may lack anything until its peers have answered (birth.go).
+//  8. The gap of an import reaches a peer before the samples do (imports.go).
 //
 // History. Regions tell each other which times each had alone, and who has copied them with which label
 // (pedigree.go). So no job mixes histories unasked (plan.go, clash.go) or stores a sample twice (merge.go).

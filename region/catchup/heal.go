@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/gap"
 )
 
@@ -27,7 +28,7 @@ func (t *term) describe(reply *spansReply, peer, tenant string) error {
 		}
 	}
 	for _, g := range t.o.Gaps.Board().List().All() {
-		lost := !g.Pending() && !g.Accepted && !g.Cause.FoundByReads()
+		lost := !g.Pending() && !g.Accepted && !g.Cause.FoundByReads() && !gaps.OfOwnImport(&g) // The reader mirrors that gap.
 		if g.Of(tenant) && !g.Quiet && (lost || g.Cause == gap.Recording) {
 			if g.Max == gap.Open {
 				g.Max = t.o.Now().UnixMilli()

@@ -174,6 +174,7 @@ func New(o Options) *Service {
 	s.marking = make(chan struct{}, 1)
 	handle(s, routeHave, false, (*term).serveHave)
 	handle(s, routeDrained, false, (*term).serveDrained)
+	handle(s, routeImports, false, (*term).serveImports)
 	handle(s, routeSpans, true, (*term).serveSpans)
 	handle(s, routeDeletions, true, (*term).serveDeletions)
 	o.Link.Handle(routeRead, region.Route{Open: true, Serve: s.serveRead})
@@ -249,8 +250,11 @@ func (s *Service) newTerm(ctx context.Context) *term {
 		Service: s, ctx: ctx, writing: make(chan struct{}, 1), deleting: make(chan struct{}, 1), changed: make(chan struct{}),
 		jobs: map[jobKey]job{}, deletions: map[string][]deletion{}, problems: map[string]string{},
 		began: s.o.Now(), echoes: map[string]echo{}, fetched: map[string]time.Time{},
-		intake:  intake{admitted: map[string]int{}, taken: map[flow]int64{}},
-		lookout: lookout{arrivals: map[flow]arrival{}, silent: map[string]int64{}, restoring: map[string]time.Time{}},
+		intake: intake{admitted: map[string]int{}, taken: map[flow]int64{}},
+		lookout: lookout{
+			arrivals: map[flow]arrival{}, silent: map[string]int64{}, restoring: map[string]time.Time{},
+			imports: importNews{peers: map[string]*importHearer{}},
+		},
 		history: lineage{
 			learning: make(chan struct{}, 1), merging: make(chan struct{}, 1), pedigrees: map[string]pedigree{}, kept: map[string][]span{},
 		},
@@ -283,6 +287,7 @@ func (s *Service) lead(ctx context.Context) error {
 				all.Go(func() { t.repeat(peer, "fetching deletions", t.pull) })
 				all.Go(func() { t.repeat(peer, "fetching the spared samples", t.refetch) })
 				all.Go(func() { t.repeat(peer, "asking for the queue", t.askQueued) })
+				all.Go(func() { t.repeat(peer, "telling of imports", t.retellImports) })
 				all.Go(func() { t.work(peer) })
 			}
 		}

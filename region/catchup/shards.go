@@ -64,6 +64,11 @@ func (s *Service) Answer(ctx context.Context, q Question) (r Reply, err error) {
 		if q.Op == opGaps && len(q.Tenants) == 1 {
 			return r, t.awaitAppends(ctx, q.Tenants[0])
 		}
+		if q.Op == opDigest {
+			if err := t.precedeSamples(ctx, q.Peer, q.Tenants); err != nil {
+				return r, err
+			}
+		}
 		return t.answer(q)
 	}
 	if err := s.o.Group.Barrier(ctx); err != nil {

@@ -33,10 +33,15 @@ func (f *fleet) importDays(i int, h slowHistory) error {
 	selectors, _ := transfer.ParseSelectors([]string{"old"})
 	days := transfer.Filter{Start: h.first, End: h.first.Add(2 * aDay), Selectors: selectors}
 	from, err := transfer.OpenVictoria("http://127.0.0.250", &http.Client{Transport: &h}, nil, days, false)
-	if err == nil {
-		to := &transfer.Target{URL: "http://" + f.nodes[i].address + ":7480", HTTP: &f.client}
-		_, err = transfer.Import(f.t.Context(), from, to, transfer.Options{Gap: true})
+	if err != nil {
+		return err
 	}
+	return f.importAt(i, from)
+}
+
+func (f *fleet) importAt(i int, from transfer.Source) error {
+	to := &transfer.Target{URL: "http://" + f.nodes[i].address + ":7480", HTTP: &f.client}
+	_, err := transfer.Import(f.t.Context(), from, to, transfer.Options{Gap: true})
 	return err
 }
 
@@ -81,5 +86,73 @@ func TestARecordingWaitsForAnImportThroughARestartOfItsCluster(t *testing.T) {
 		f.wantValue(1, "min_over_time(r[1h])", 3)
 		f.wantValue(1, "count_over_time(r[45s] offset 5s)", 45/5)
 		f.contains("the list", f.get(1, "/api/v1/gaps"), `"gaps":[]`)
+	})
+}
+
+//test:unraced
+func TestTheGapOfAnImportCoversRelabelledSeries(t *testing.T) {
+	l := layout{shards: []int{1}, file: "write_relabel_configs: [{source_labels: [__name__], regex: old, target_label: __name__, replacement: new}]"}
+	withFleet(t, l, func(f *fleet) {
+		_ = f.importDays(1, slowHistory{first: time.Now().Add(-4 * aDay), failAt: 1})
+		f.causesNamed(f.get(1, instant("new[9d]", time.Now())), gap.Import)
+	})
+}
+
+// namesImportUntilWhole expects each answer with only some of the three days to name the import.
+func (f *fleet) namesImportUntilWhole() {
+	f.t.Helper()
+	for range 1000 {
+		r := f.get(len(f.nodes)-1, instant("count_over_time(old[9d])", time.Now()))
+		if strings.Contains(r.body, `"3"]`) {
+			return
+		}
+		if strings.Contains(r.body, `"value"`) && !strings.Contains(r.header.Get(gap.Header), "cause=import") {
+			f.t.Fatalf("an answer has half an import, and does not say so: %s", r)
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	f.t.Fatal("the import has not come")
+}
+
+//test:unraced
+func TestAnotherRegionWaitsForAnImport(t *testing.T) {
+	for name, shape := range regionShapes {
+		t.Run(name, func(t *testing.T) {
+			onlyLong(t, name != "single")
+			l := rulesOf(t, "eu", `{name: g, rules: [{record: r, expr: 'sum(count_over_time(old[9d]))'}]}`)
+			l.shards = shape[0]
+			withEUAndUS(t, l, layout{shards: shape[1]}, func(_ *globe, eu, us *fleet) {
+				ended := make(chan error, 1)
+				go func() { ended <- us.importDays(1, slowHistory{first: time.Now().Add(-4 * aDay), failAt: -1}) }()
+				time.Sleep(7 * time.Second)
+				eu.restart(1)
+				eu.namesImportUntilWhole()
+				eu.must(<-ended)
+				time.Sleep(15 * time.Second)
+				eu.causesNamed(eu.get(1, instant("old[9d]", time.Now())))
+				if len(l.shards) < 2 { // Further shards record at once.
+					eu.wantValue(1, "min_over_time(r[1h])", 3)
+					eu.contains("the list", eu.get(1, gapsPath), `"gaps":[]`)
+				}
+			})
+		})
+	}
+}
+
+//test:unraced
+func TestAnImportInACutIsToldBeforeItsSamples(t *testing.T) {
+	withEUAndUS(t, layout{}, layout{}, func(w *globe, eu, us *fleet) {
+		w.cut(eu, us, true)
+		us.must(us.importDays(1, slowHistory{first: time.Now().Add(-4 * aDay), failAt: -1}))
+		us.demand(1, http.MethodPost, gapsPath+"/import?id=secret-1&state=running&min=0&max=9999999999999", "", orgIDHeader, "private")
+		time.Sleep(3 * time.Second)
+		w.cut(eu, us, false)
+		eu.namesImportUntilWhole()
+		eu.contains("with the samples", eu.get(1, gapsPath), "copies into region us")
+		time.Sleep(10 * time.Second)
+		eu.contains("in the end", eu.get(1, gapsPath), `"gaps":[]`)
+		if strings.Contains(string(w.crossed(us, eu)), "secret") {
+			eu.t.Error("the gap of a tenant that is not shared has left its region")
+		}
 	})
 }

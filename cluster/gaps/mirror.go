@@ -1,0 +1,145 @@
+package gaps
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/sleep"
+)
+
+// A region mirrors the gaps of its peers' imports in rows of its own.
+//
+//  1. A row grows as soon as the peer lists more times.
+//  2. It shrinks or ends only when this region has all that the peer had written when it first listed fewer times.
+//  3. A pending row is lost while the peer is silent, like the row of a silent import.
+//  4. If the peer loses its store or ceases to share the tenant, the row becomes an ordinary lost gap.
+
+// inRegion joins the source of an import and the name of its region.
+const inRegion = " in region "
+
+// mirrored is what a peer lists for a row.
+type mirrored struct {
+	Peer  string `json:"peer"`
+	Store string `json:"store"`
+	// Min is above Max if the peer's gap has ended. Since is the peer's time at which it first told this range.
+	Min   int64 `json:"min"`
+	Max   int64 `json:"max"`
+	Since int64 `json:"since"`
+}
+
+// Imports are the gaps of a region's own imports, as it tells them to a peer.
+type Imports struct {
+	// Store changes when the region may have forgotten gaps.
+	Store string `json:"store"`
+	// Time is the region's millisecond after it has read the Gaps.
+	Time int64     `json:"time"`
+	Gaps []gap.Gap `json:"gaps,omitempty"`
+	// Partial says that Gaps lacks those of a tenant whose sharing is undecided.
+	Partial bool `json:"partial,omitempty"`
+}
+
+// OfOwnImport reports whether g is the gap of an import into this region.
+func OfOwnImport(g *gap.Gap) bool {
+	return g.Cause == gap.Import && !strings.Contains(g.Source, inRegion)
+}
+
+// Mirror stores what a peer has told. Have says up to which of the peer's times each tenant's samples are here.
+// It reports whether a row waits for samples. This node has to lead the first shard.
+func (k *Keeper) Mirror(ctx context.Context, peer string, told Imports, have map[string]int64) (waits bool, err error) {
+	if !sleep.Lock(ctx, k.writing) {
+		return false, ctx.Err()
+	}
+	defer k.writing.Unlock()
+	if k.o.Oldest != nil {
+		oldest := k.o.Oldest()
+		told.Gaps = slices.DeleteFunc(slices.Clone(told.Gaps), func(g gap.Gap) bool { return g.Max < oldest })
+	}
+	err = k.edit(func(rows map[string]row) {
+		k.disownLocked(rows, func(r *row) bool { return r.Mirrors.Peer == peer && r.Mirrors.Store != told.Store })
+		listed := map[string]gap.Gap{}
+		for _, g := range told.Gaps {
+			listed[k.growMirrorLocked(rows, peer, g)] = g
+		}
+		for id, r := range rows {
+			g, isListed := listed[id]
+			if !isListed && r.Mirrors.Peer != peer {
+				continue
+			}
+			if !isListed {
+				g = gap.Gap{Min: gap.Open, Max: gap.Earliest}
+			}
+			if r.Mirrors.Peer == "" || r.Mirrors.Min != g.Min || r.Mirrors.Max != g.Max {
+				r.Mirrors = mirrored{Peer: peer, Store: told.Store, Min: g.Min, Max: g.Max, Since: told.Time}
+			}
+			if have[r.Tenant] >= r.Mirrors.Since && !told.Partial {
+				r.Min, r.Max = g.Min, g.Max
+			}
+			waits = waits || r.Min != g.Min || r.Max != g.Max
+			rows[id] = r
+			if r.Min > r.Max {
+				delete(rows, id)
+			} else if r.Pending() {
+				k.imports[id] = k.o.Now()
+			}
+		}
+	})
+	return waits, err
+}
+
+// growMirrorLocked has a row cover a peer's gap, and returns the row's ID.
+func (k *Keeper) growMirrorLocked(rows map[string]row, peer string, g gap.Gap) string {
+	g.Source += inRegion + peer
+	g.Text = "varve import has stopped before its end in region " + peer
+	g.Advice = adviceMirrored(peer)
+	if g.Pending() {
+		g.Text = "the history that varve import copies into region " + peer + " has not all arrived"
+		g.Advice = "Wait until the import has ended, and varve region status shows no lag."
+		g.Opened = k.importOpeningLocked(g.Tenant, rows[g.Key()].Opened)
+	}
+	r := row{Gap: g.Identified()}
+	if old, known := rows[r.ID]; known {
+		r.Widen(&old.Gap)
+		r.Mirrors = old.Mirrors
+	}
+	rows[r.ID] = r
+	return r.ID
+}
+
+func adviceMirrored(peer string) string {
+	return "This gap ends with the import's gap in region " + peer + ": run varve gaps there. If " + peer +
+		" is gone for good, remove it from region.peers and reload."
+}
+
+// Disown ends the mirroring for the peers that have ceased to share a tenant. This node has to lead the first shard.
+func (k *Keeper) Disown(ctx context.Context, parted func(peer, tenant string) bool) error {
+	k.mu.Lock()
+	all := k.rows
+	k.mu.Unlock()
+	var ids []string
+	for i := range all {
+		if r := &all[i]; r.Mirrors.Peer != "" && parted(r.Mirrors.Peer, r.Tenant) {
+			ids = append(ids, r.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	if !sleep.Lock(ctx, k.writing) {
+		return ctx.Err()
+	}
+	defer k.writing.Unlock()
+	return k.edit(func(rows map[string]row) {
+		k.disownLocked(rows, func(r *row) bool { return slices.Contains(ids, r.ID) })
+	})
+}
+
+func (k *Keeper) disownLocked(rows map[string]row, wanted func(*row) bool) {
+	for id, r := range rows {
+		if r.Mirrors.Peer != "" && wanted(&r) {
+			delete(rows, id)
+			loseImport(rows, row{Gap: r.Gap}, k.o.Now())
+		}
+	}
+}
