@@ -61,6 +61,8 @@ type lines struct {
 	open func() bool
 	// strings counts the values that are no numbers; nil: the format has none.
 	strings *int
+	// changed has what was not stored as it was written; nil: the format changes nothing.
+	changed *influx.Changes
 }
 
 // jsonLines are lines of JSON.
@@ -76,7 +78,7 @@ func (f Format) lines(o LineOptions) (lines, error) {
 	case Exposition, OpenMetrics:
 		var d text.Decoder
 		d.Begin(text.Options{OpenMetrics: f == OpenMetrics, Timestamp: o.Now.UnixMilli()})
-		return lines{d.Line, endOfLine, true, d.Open, nil}, nil
+		return lines{d.Line, endOfLine, true, d.Open, nil, nil}, nil
 	case CSV:
 		var d csv.Decoder
 		o.Table.Now = o.Now.UnixMilli()
@@ -84,7 +86,7 @@ func (f Format) lines(o LineOptions) (lines, error) {
 			o.Table.Unmarked.Store(0) // A table may be read again.
 		}
 		d.Begin(o.Table)
-		return lines{d.Line, d.Split, true, nil, &d.Strings}, nil
+		return lines{d.Line, d.Split, true, nil, &d.Strings, nil}, nil
 	case Influx:
 		var d influx.Decoder
 		precision, err := influx.ParsePrecision(o.Precision)
@@ -92,7 +94,7 @@ func (f Format) lines(o LineOptions) (lines, error) {
 			return lines{}, fmt.Errorf("%w: %w", ErrPrecision, err)
 		}
 		d.Begin(influx.Options{Database: o.Database, Precision: precision, Now: o.Now.UnixMilli()})
-		return lines{d.Line, influx.Split, true, nil, &d.Strings}, nil // a string may hold ends of lines
+		return lines{d.Line, influx.Split, true, nil, &d.Strings, &d.Changed}, nil // a string may hold ends of lines
 	}
 	return lines{}, fmt.Errorf("unknown format %q", f)
 }
@@ -103,11 +105,12 @@ type lineFile struct {
 	stdin   io.Reader
 	format  Format
 	options LineOptions
-	whole   bool         // it can only be read from its start to its end
-	once    bool         // it is a pipe
-	bytes   int64        // of a part
-	strings *int         // of the last reading
-	oddTime atomic.Int64 // see watchTimes
+	whole   bool            // it can only be read from its start to its end
+	once    bool            // it is a pipe
+	bytes   int64           // of a part
+	strings *int            // of the last reading
+	changed *influx.Changes // of the last reading
+	oddTime atomic.Int64    // see watchTimes
 }
 
 // OpenLines reads a file of lines, however it was saved or compressed: see intake; -
@@ -191,6 +194,7 @@ func (l *lineFile) Read(ctx context.Context, part Part, to Sink) error {
 		return err
 	}
 	l.strings = how.strings
+	l.changed = how.changed
 	how.decode = l.watchTimes(how.decode)
 	if l.path == "-" {
 		return how.readText(ctx, l.stdin, l.options.Page, to)

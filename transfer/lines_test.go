@@ -172,3 +172,14 @@ func TestALongSeriesIsCut(t *testing.T) {
 		t.Errorf("got %+v, %v after %d requests", report, err, *requests)
 	}
 }
+
+func TestLinesTellOfRoundedIntegers(t *testing.T) {
+	from, err := OpenLines("-", strings.NewReader("m v=9007199254740993i\n"), Influx, LineOptions{Now: midnight, Precision: "ns"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	all(t, from)
+	if got := from.(Warner).Warnings(); len(got) != 1 || !strings.Contains(got[0], "rounded") {
+		t.Errorf("the warnings are %q", got)
+	}
+}

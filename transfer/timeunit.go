@@ -23,8 +23,17 @@ func (l *lineFile) watchTimes(decode func(*series.Batch, []byte) error) func(*se
 	}
 }
 
-// Warnings implements Warner. It names the unit in which an odd time would lie between 2000 and next year.
+// Warnings implements Warner.
 func (l *lineFile) Warnings() []string {
+	all := l.unitWarnings()
+	if l.changed != nil {
+		l.changed.Warn(func(text string) { all = append(all, text) })
+	}
+	return all
+}
+
+// unitWarnings names the unit in which an odd time would lie between 2000 and next year.
+func (l *lineFile) unitWarnings() []string {
 	assumed := map[Format]time.Duration{JSONLines: time.Millisecond, Exposition: time.Millisecond, OpenMetrics: time.Second}[l.format]
 	if l.format == Influx {
 		assumed, _ = time.ParseDuration("1" + l.options.Precision) // Another name gives 0, and no warning.
