@@ -122,10 +122,13 @@ func (g *Gap) Key() string { return digest(g.Tenant, g.Cause, g.Source) }
 func (g *Gap) Identified() Gap {
 	with := *g
 	if with.ID = g.Key(); !g.Pending() && !g.Cause.FoundByReads() {
-		with.ID = digest(with.ID, g.Opened.UnixMilli())
+		with.ID = LostID(with.ID, g.Opened)
 	}
 	return with
 }
+
+// LostID returns the ID of a lost gap with a Key and an opening.
+func LostID(key string, opened time.Time) string { return digest(key, opened.UnixMilli()) }
 
 func digest(parts ...any) string {
 	h := fnv.New64a()

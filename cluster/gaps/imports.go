@@ -154,3 +154,12 @@ func (k *Keeper) loseSilentImportsLocked(rows map[string]row, now time.Time) {
 		}
 	}
 }
+
+// stoppedImportLocked returns the lost gap of an import in which some recordings ran, or nil. Like an accepted gap,
+// that gap ends when its samples come. So the recordings need a gap of their own for as long.
+func (k *Keeper) stoppedImportLocked(recordings *gap.Gap) *gap.Gap {
+	if g := k.storedLocked(gap.LostID(recordings.Source, recordings.Opened)); g != nil && g.Cause == gap.Import {
+		return g
+	}
+	return nil
+}

@@ -238,17 +238,24 @@ func find(gaps []gap.Gap, id string) *gap.Gap {
 	return nil
 }
 
-// lastsLocked reports whether g is a gap of recordings whose cause lasts, also an accepted one.
+// lastsLocked reports whether g is a gap of recordings whose cause lasts, also an accepted one or a stopped import.
 func (k *Keeper) lastsLocked(g *gap.Gap) bool {
 	if g.Cause != gap.Recording {
 		return false
 	}
 	cause := find(k.pending, g.Source)
-	at, stored := slices.BinarySearchFunc(k.rows, g.Source, func(r row, id string) int { return cmp.Compare(r.ID, id) })
-	if stored && k.rows[at].Pending() { // that of an import, or of owed rounds
-		cause = &k.rows[at].Gap
+	if stored := k.storedLocked(g.Source); stored != nil && stored.Pending() { // that of an import, or of owed rounds
+		cause = stored
 	}
-	return cause != nil && cause.Opened.Equal(g.Opened) && cause.Quiet == g.Quiet
+	return cause != nil && cause.Opened.Equal(g.Opened) && cause.Quiet == g.Quiet || k.stoppedImportLocked(g) != nil
+}
+
+// storedLocked returns nil if no row has an id.
+func (k *Keeper) storedLocked(id string) *gap.Gap {
+	if at, found := slices.BinarySearchFunc(k.rows, id, func(r row, id string) int { return cmp.Compare(r.ID, id) }); found {
+		return &k.rows[at].Gap
+	}
+	return nil
 }
 
 // showLocked sets the board.
@@ -279,7 +286,14 @@ func (k *Keeper) showLocked() {
 		}
 	}
 	for id, g := range byID {
-		if cause := byID[g.Source]; g.Cause == gap.Recording && g.Pending() && cause.Accepted {
+		if g.Cause != gap.Recording || !g.Pending() {
+			continue
+		}
+		cause, stopped := byID[g.Source], k.stoppedImportLocked(&g)
+		if stopped != nil {
+			cause = *stopped
+		}
+		if cause.Accepted || stopped != nil {
 			g.State, g.Accepted, g.Ended = gap.Lost, true, cause.Ended
 			byID[id] = g
 		}

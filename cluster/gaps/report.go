@@ -54,7 +54,7 @@ func (k *Keeper) advice(g *gap.Gap) string {
 	forget := command + " " + g.ID + flags
 	switch {
 	case g.Cause == gap.Recording && g.Max == gap.Open:
-		return "Wait until gap " + g.Source + " has ended. This gap then says how to repair the recorded values."
+		return "Wait until gap " + k.inputOf(g) + " has ended. This gap then says how to repair the recorded values."
 	case g.Cause == gap.Recording:
 		if k.o.Interval != nil {
 			flags += " --interval=" + model.Duration(k.o.Interval()).String()
@@ -64,6 +64,14 @@ func (k *Keeper) advice(g *gap.Gap) string {
 	}
 	text := cmp.Or(g.Advice, "Import the samples again if you have them elsewhere. Then run "+command+".")
 	return strings.Replace(text, command, forget, 1)
+}
+
+// inputOf returns the ID of the gap in which some recordings run.
+func (k *Keeper) inputOf(g *gap.Gap) string {
+	if stopped := find(k.board.List().All(), gap.LostID(g.Source, g.Opened)); stopped != nil && stopped.Cause == gap.Import {
+		return stopped.ID
+	}
+	return g.Source
 }
 
 // Accept has a pending gap act as lost while it lasts. This node has to lead the first shard.
@@ -93,7 +101,7 @@ func (k *Keeper) Forget(who, id string) (any, *door.Refusal) {
 			return "it is pending: wait for its samples, or run varve gaps accept"
 		}
 		if g.Accepted && g.Cause == gap.Recording {
-			return "rules still record in the accepted gap " + g.Source
+			return "rules still record in the gap " + k.inputOf(&g)
 		}
 		if peer := rows[id].Mirrors.Peer; peer != "" {
 			return "its import ran in another region. " + adviceMirrored(peer)
