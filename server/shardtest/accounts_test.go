@@ -24,7 +24,7 @@ import (
 )
 
 // TestAccounts draws a story. Most are of shards: a history, a fault and any recipe of the manual, right or wrong for that
-// fault. The others are of regions, an HA pair or a takeover. After each step, on every read path:
+// fault. The others are of regions, an HA pair, a takeover or an import. After each step, on every read path:
 //
 //  1. Each acknowledged sample is there once, or the request fails, or the answer names a gap that covers it. Nothing
 //     deleted is there. A sample or key is lost only if a step has lost it, and its command has named that loss.
@@ -66,16 +66,16 @@ type reach struct {
 // newReach lists the steps and the expected gaps, so that the log shows those that no seed reaches.
 func newReach() *reach {
 	r := &reach{seeds: map[string]int{olderReset: 0, quarantineEnded: 0}, times: map[string]int{}}
-	steps := slices.Concat(storySteps, scaleOpenings, scaleSteps, regionSteps, regionEndings, procedureSteps, pairSteps, takeoverSteps)
+	steps := slices.Concat(storySteps, scaleOpenings, scaleSteps, regionSteps, regionEndings, procedureSteps, pairSteps, takeoverSteps, importSteps)
 	for kind, moves := range map[string][]storyMove{"step": steps, "fault": storyFaults, "recipe": storyRecipes} {
 		for _, m := range moves {
 			r.seeds[kind+": "+m.name] = 0
 		}
 	}
 	for state, causes := range map[gap.State][]gap.Cause{
-		gap.Filling: {gap.Takeover, gap.Cut, gap.Refill, gap.Owed},
+		gap.Filling: {gap.Takeover, gap.Cut, gap.Refill, gap.Owed, gap.Import},
 		gap.Away:    {gap.Takeover, gap.Cut, gap.Refill, gap.Shard, gap.Detour, gap.Recording},
-		gap.Lost:    {gap.Takeover, gap.Refused, gap.GivenUp, gap.Restore, gap.HA, gap.Recording},
+		gap.Lost:    {gap.Takeover, gap.Refused, gap.GivenUp, gap.Restore, gap.HA, gap.Recording, gap.Import},
 	} {
 		for _, cause := range causes {
 			r.seeds[fmt.Sprint("gap: ", cause, " ", state)] = 0
@@ -116,8 +116,8 @@ func accountSeeds(t *testing.T) (seeds []uint64) {
 	if text == "" {
 		// A shard is given up, a folder is older, shard 1 is restored, two resets meet a cut, a backup lacks a shard, a follower deletes.
 		// An HA buffer is lost, a takeover is stopped, a region is emptied and cut, a disk snapshot lacks moved history.
-		// Regions with shards go through four procedures. Layouts meet an older shard 1. New regions are cut.
-		return []uint64{12, 20, 36, 84, 117, 238, 282, 5, 49, 53, 152, 100_001, 200_013, 23}
+		// Regions with shards go through four procedures. Layouts meet an older shard 1. New regions are cut. An import is repeated.
+		return []uint64{12, 20, 36, 84, 117, 238, 282, 5, 49, 53, 152, 100_001, 200_013, 23, 300_005}
 	}
 	from, to, isRange := strings.Cut(text, "-")
 	if !isRange {
@@ -184,6 +184,10 @@ func playSeed(t *testing.T, seed uint64, reached map[string]int) {
 		books: books{causes: map[gap.Cause]explained{}}, severed: map[[2]int]bool{}, knownOf: map[*fleet]*placement.Map{},
 	}
 	s.script = []string{fmt.Sprintf("%s=%d-%d has this script:", accountSeedsVariable, seed, seed)}
+	if seed >= importsFrom {
+		playImports(t, s)
+		return
+	}
 	if seed >= scaleFrom {
 		playShards(t, s, seed)
 		return

@@ -127,6 +127,7 @@ func (s *story) judgeGap(a *account, g gap.Gap) {
 	case isSeam(g):
 	case g.Pending() && !may.pending, !g.Pending() && !may.lost:
 		s.wrong(a, "has the gap %s, which no step explains", g.ID)
+	case g.Cause == gap.Recording && s.books.causes[gap.Import].lost: // It ends when the import is repeated.
 	case !g.Pending() && g.Max == gap.Open:
 		s.wrong(a, "has the lost gap %s, which never ends", g.ID)
 	}

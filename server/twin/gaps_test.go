@@ -2,6 +2,7 @@ package twin
 
 import (
 	"encoding/json"
+	"fmt"
 
 	"github.com/varve-db/varve/gap"
 )
@@ -15,11 +16,19 @@ func (v *varve) expectNoGaps() {
 	}
 }
 
-// refuseGaps allows only the buffer of the pair's standby, which a kill takes.
+// refuseGaps allows only the buffer of the pair's standby, which a kill takes, and the import of the other tenant.
 func (v *varve) refuseGaps(n *node, where string, gaps []gap.Gap) {
 	for _, g := range gaps {
+		if g.Cause == gap.Import && g.Tenant == otherTenant {
+			continue
+		}
 		if g.Cause != gap.HA || g.Pending() || !v.killed {
 			v.w.t.Fatalf("%s at %s has a gap: %+v", where, n.name, g)
 		}
 	}
+}
+
+// announceImport tells the state of an import of all times.
+func (v *varve) announceImport(n *node, state string, headers ...string) {
+	v.call(n, "POST", fmt.Sprint("/api/v1/gaps/import?id=twin-1&state=", state, "&min=0&max=", gap.Open), nil, headers...)
 }

@@ -42,7 +42,8 @@ func (v *varve) everywhere() []*node {
 // regions returns a node of each region.
 func (v *varve) regions() []*node { return append([]*node{v.any()}, v.far...) }
 
-// load deals the samples of each series to the regions in turn.
+// load deals the samples of each series to the regions in turn. The gap of that import has to end everywhere.
+// Another tenant begins an import that never ends, and no rule may wait for it.
 func (v *varve) load(history []*exported) {
 	takers := v.regions()
 	for first, n := range takers {
@@ -59,7 +60,10 @@ func (v *varve) load(history []*exported) {
 				lines = append(append(lines, line...), '\n')
 			}
 		}
+		v.announceImport(n, "running")
 		v.call(n, "POST", "/api/v1/import", lines)
+		v.announceImport(n, "done")
+		v.announceImport(n, "running", "X-Scope-OrgID", otherTenant)
 	}
 	if len(v.far) > 0 {
 		sleep(4 * time.Second) // the regions greet each other, and send their queues
