@@ -149,7 +149,9 @@ func (n *Node) newJudge() *judge.Service {
 		}
 		return func() { f.inFlight.Add(-1) }, nil
 	}
-	return judge.New(judge.Options{Route: f.readOwn, Enter: enter, Ready: n.ready, Metrics: n.registry})
+	return judge.New(judge.Options{
+		Route: f.readOwn, Enter: enter, Ready: n.ready, Metrics: n.registry, ReadOnly: n.Config().Storage.ReadOnly,
+	})
 }
 
 // readOwn serves a GET that the node sends to itself, for a tenant whose reader it has admitted.

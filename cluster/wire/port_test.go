@@ -247,6 +247,9 @@ func TestCertificatesOfTheOperator(t *testing.T) {
 	if word, err := ask(b, a.Addr().String(), wire.ProtocolHTTP); word != wire.ProtocolHTTP || err != nil {
 		t.Fatal(word, err)
 	}
+	if a.LoadCertificates() == nil || b.LoadCertificates() != nil {
+		t.Error("only the half-written file is to be reported")
+	}
 	other.Issue(folder, node())
 	now.advance(2 * time.Second)
 	if word, err := ask(stranger, a.Addr().String(), wire.ProtocolHTTP); word != wire.ProtocolHTTP || err != nil {

@@ -21,7 +21,12 @@ const (
 )
 
 // ForJobs returns a context whose jobs are findings while they keep failing.
-func (s *Service) ForJobs(ctx context.Context) context.Context { return s.jobs.Context(ctx) }
+func (s *Service) ForJobs(ctx context.Context) context.Context {
+	if s.o.ReadOnly {
+		return ctx
+	}
+	return s.jobs.Context(ctx)
+}
 
 // lacksLeader reports whether an error is about the leader, of which the line cluster tells.
 func lacksLeader(err error) bool {

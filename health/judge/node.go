@@ -185,7 +185,9 @@ func (s *Service) store(l *line, ctx context.Context) {
 			node, readable.Counted(n, "partition"))
 	}
 	l.pastDamage(node, sums)
-	l.waits(node, c.peaks)
+	if !s.o.ReadOnly {
+		l.waits(node, c.peaks)
+	}
 }
 
 // pastDamage tells of the damage that the node has met since its start, unless it has repaired all of it.

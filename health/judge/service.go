@@ -76,6 +76,8 @@ type Options struct {
 	// Ready is closed once hooks may be called.
 	Ready   <-chan struct{}
 	Metrics prometheus.Gatherer
+	// ReadOnly says that the node refuses the writes of its jobs, and drops nothing.
+	ReadOnly bool
 }
 
 // Service makes the reports of one node.

@@ -246,3 +246,19 @@ func TestASpareListsItsStoresAndWhatItLacks(t *testing.T) {
 		}
 	})
 }
+
+func TestTheJobsOfAReadOnlyNodeAreNoFinding(t *testing.T) {
+	for readOnly, want := range map[bool]health.Severity{false: health.Warning, true: health.OK} {
+		bubble.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			w.o.ReadOnly = readOnly
+			for range 2 {
+				health.NoteJob(w.ForJobs(t.Context()), "expiry", os.ErrPermission)
+				time.Sleep(time.Minute)
+			}
+			if got := w.report(tenant.Default)["server"]; got.State != want {
+				t.Errorf("%+v", got)
+			}
+		})
+	}
+}

@@ -125,8 +125,9 @@ func (g *Gate) Reload() error {
 	return g.reloadLocked()
 }
 
-// Err says that the files were refused when they were last read. It leaves out the cause, which may quote them.
+// Err looks for changed files, and says if they were refused. It leaves out the cause, which may quote them.
 func (g *Gate) Err() error {
+	g.refresh()
 	if !g.failure.Load() {
 		return nil
 	}

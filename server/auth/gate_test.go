@@ -253,7 +253,7 @@ func TestChangedFilesAreReadAgain(t *testing.T) {
 	}
 	write("web.yml", "tokens: [{nam: agent}]")
 	c.advance(lookEvery)
-	if who(renewed) != "agent" || g.Err() == nil {
+	if g.Err() == nil || who(renewed) != "agent" {
 		t.Error("a broken file undid what was in force, or is not reported")
 	}
 	if err := g.Reload(); err == nil || !strings.Contains(err.Error(), "field nam not found") {
