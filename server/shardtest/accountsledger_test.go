@@ -29,8 +29,6 @@ const (
 	namedWithin = 70 * time.Second
 	// lagMax is the lag between regions that is no gap.
 	lagMax = 15 * time.Second
-	// folderLost is the one loss that needs no gap: nothing tells a node that its disk is back at a snapshot.
-	folderLost = "the only folder was lost"
 )
 
 // booking is a sample of the series m{g=group,i=name}, or the key name of the keyspace group. Each has a value of its own.
@@ -167,7 +165,7 @@ func (l *books) loseAny(why string, covers func(*booking) bool) {
 	for _, b := range l.entries {
 		if b.excuse == "" && covers(b) {
 			b.excuse = why
-			b.lost = why != folderLost
+			b.lost = true
 		}
 	}
 }

@@ -173,9 +173,6 @@ func (s *story) judgeMatrix(a *account) {
 	}
 	missing := slices.DeleteFunc(slices.Clone(s.books.entries), func(b *booking) bool { return !a.sees(b) || got[b.id()] != nil })
 	s.judge(a, got, a.sees)
-	if slices.ContainsFunc(missing, func(b *booking) bool { return b.excuse == folderLost }) {
-		s.reached["limit: an older folder lacks samples"]++
-	}
 	if missing = slices.DeleteFunc(missing, func(b *booking) bool { return !a.expects(b) }); len(missing) == 0 {
 		return
 	}

@@ -332,7 +332,7 @@ func (s *story) startOlder() {
 	s.struck = older.at
 	s.mayLose(gap.Restore)
 	if len(s.nodesOf(s.victim)) == 1 {
-		why := folderLost
+		why := "the only folder was lost"
 		if len(s.known.Serving())%2 == 0 {
 			why = "the operator has deleted LOCK in the copy"
 			s.must(os.Remove(filepath.Join(older.path, config.StoreFolder, "LOCK")))
