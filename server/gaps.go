@@ -9,6 +9,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/moved"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/tenant"
@@ -39,7 +40,9 @@ func (b *base) openGaps(group lead.Group) part {
 	b.node.registry.MustRegister(b.gaps)
 	p := part{name: "gaps", routes: b.gapRoutes(), jobs: []job{{"gaps", b.gaps.Run}}, leave: b.gaps.Leave, findings: b.gaps.Findings}
 	if folder := movedFolder(b.node, b.config, b.store); b.common != nil {
-		p.jobs = append(p.jobs, job{"moved", func(ctx context.Context) error { return folder.Settle(ctx, b.common.Logs(), b.gaps) }})
+		votes := moved.Votes{Folder: folder, Logs: b.common.Logs(), Gaps: b.gaps, Shard: d.Shard(), Leader: o.Leader}
+		votes.Watch()
+		p.jobs = append(p.jobs, job{"moved", votes.Settle})
 	}
 	p.recovered = func(ctx context.Context) error {
 		b.gaps.Replayed(ctx, b.db)

@@ -49,9 +49,18 @@ func OfRestore(ctx context.Context, store kv.Reader, off time.Duration, complete
 
 // OfCopy is OfRestore for a folder that was copied, which may only have moved.
 func OfCopy(ctx context.Context, store kv.Reader, off time.Duration, now time.Time) gap.Gap {
-	g := OfRestore(ctx, store, off, time.Time{}, now)
+	return asCopy(OfRestore(ctx, store, off, time.Time{}, now))
+}
+
+// OfCopySince is OfCopy for a known start, in Unix milliseconds.
+func OfCopySince(start int64, now time.Time) gap.Gap {
+	start = min(max(start, gap.Earliest), now.UnixMilli())
+	return asCopy(gap.Gap{Cause: gap.Restore, Min: start, WrittenAfter: start, Max: now.UnixMilli(), Ordered: true})
+}
+
+func asCopy(g gap.Gap) gap.Gap {
 	g.Text = "the data folder is a copy, and may lack the newest writes of its original" + olderToo
-	g.Advice = "If you have only moved the folder of a stopped server, nothing is missing. " + g.Advice
+	g.Advice = "If you have only moved the folder of a stopped server, nothing is missing. " + adviceRestore
 	return g
 }
 

@@ -1,6 +1,7 @@
 package keymove
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"maps"
@@ -99,19 +100,26 @@ func (v *Mover) NoteDamage(now time.Time) error {
 }
 
 // HasLosses reports whether Losses has any. Without one it neither allocates nor reads the store.
-func (v *Mover) HasLosses() bool { return len(v.lostRows()) > 0 || !v.setBack().IsZero() }
+func (v *Mover) HasLosses() bool {
+	return len(v.lostRows()) > 0 || !v.setBack().IsZero() || !v.copiedAt().IsZero()
+}
 
 // Losses returns the losses on this shard that nobody has accepted, each with its time.
 func (v *Mover) Losses() map[placement.Name]time.Time {
 	all := maps.Clone(v.lostRows())
-	if at := v.setBack(); !at.IsZero() {
-		all[FirstShard] = at
+	if at := cmp.Or(v.setBack(), v.copiedAt()); !at.IsZero() {
+		all[v.wholeShard()] = at
 	}
 	return all
 }
 
 // LostAt returns the time of such a loss that may concern a name, or zero.
 func (v *Mover) LostAt(name placement.Name) time.Time {
+	return cmp.Or(v.RestoredAt(name), v.copiedAt())
+}
+
+// RestoredAt is LostAt without the loss that only a copied folder suggests.
+func (v *Mover) RestoredAt(name placement.Name) time.Time {
 	if at, lost := v.lostRows()[name]; lost {
 		return at
 	}
@@ -120,11 +128,12 @@ func (v *Mover) LostAt(name placement.Name) time.Time {
 
 // Accept removes the record of a loss.
 func (v *Mover) Accept(fence kv.Store, name placement.Name) error {
-	if name != FirstShard {
+	if name != v.wholeShard() {
 		return v.storeLoss(fence, name, time.Time{})
 	}
 	var b kv.Batch
 	b.Delete(setBackKey)
+	b.Delete(copiedKey)
 	return v.o.Rows.Apply(&b, kv.Sync)
 }
 

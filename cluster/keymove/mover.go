@@ -43,6 +43,8 @@ type Options struct {
 	Kinds         map[placement.Kind]unit.Kind
 	// Rows writes through the log of the samples.
 	Rows kv.Store
+	// Replica is nil on a single node.
+	Replica Replica
 
 	// Upgraded returns nil once all nodes of all shards know moves.
 	Upgraded func() error
@@ -68,6 +70,8 @@ type Mover struct {
 	losses  atomic.Pointer[losses]
 	current atomic.Bool // The store has no row of SetBack.
 	damaged atomic.Bool // NoteDamage may have written that row since.
+	// uncopied is 1 more than the last RowsVersion without a row of SetCopied.
+	uncopied atomic.Uint64
 
 	mu   sync.Mutex
 	busy map[placement.Name]chan struct{} // closed when the step for a name ends
@@ -83,6 +87,7 @@ func New(o Options) *Mover {
 
 // Handle has a server pass its calls to v.
 func (v *Mover) Handle(s *call.Server) {
+	methodCopied.Serve(s, v.serveCopied)
 	for method, serve := range map[string]func(context.Context, *step) error{
 		methodGive: v.give, methodTake: v.take, methodSettle: v.settle, methodVacate: v.vacate, methodRetire: v.retire,
 	} {

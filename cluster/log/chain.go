@@ -45,13 +45,13 @@ func (l *link) extend(e *pb.Entry) {
 	l.sum = xxh3.HashSeed(e.GetData(), l.sum+e.GetTerm())
 }
 
-// loadChain brings the stored checksum up to what Raft has taken. Without those entries, a new checksum begins.
+// loadChain brings the stored checksum up to what Raft has taken. Without the row or those entries, a new checksum begins.
 func (g *Group) loadChain() error {
 	c, taken := &g.round.chain, g.state.taken
 	n, err := readNumbers(g.log.store, groupKey(g.id, rowChain), 3)
 	if err == nil {
 		c.saved = link{n[0], n[1], n[2]}
-	} else if !errors.Is(err, kv.ErrNotFound) {
+	} else if !errors.Is(err, kv.ErrNotFound) && !errors.Is(err, kv.ErrCorrupt) {
 		return fmt.Errorf("checksum: %w", err)
 	}
 	c.link = c.saved

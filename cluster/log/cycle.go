@@ -179,7 +179,7 @@ func (g *Group) write(b *kv.Batch, now time.Time) (sync bool) {
 		invariant.Check(term >= old.term && commit >= old.commit, "term and commit index never fall", old.term, term, old.commit, commit)
 		invariant.Check(term > old.term || old.vote == 0 || vote == old.vote, "a member votes once in a term", term, old.vote, vote)
 		if vote != 0 && (term > old.term || old.vote == 0) {
-			g.noteVote(b)
+			g.noteVote(b, g.host.options.Now())
 		}
 		g.state.term, g.state.vote, g.state.commit = term, vote, commit
 		g.unsaved.state = true

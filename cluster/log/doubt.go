@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -24,13 +25,14 @@ const abstainFor = 10 * time.Second
 type Doubt struct {
 	// Since is what MarkDoubt was given.
 	Since int64
-	// Voted says that the member has voted, so the group may have lost committed entries.
-	Voted bool
+	// Voted is when the member last voted, or zero. After a vote the group may have lost committed entries.
+	Voted time.Time
 }
 
 type doubting struct {
-	now   atomic.Pointer[Doubt] // nil: none
-	asked time.Time             // An election has lasted since then. It belongs to the cycle.
+	now    atomic.Pointer[Doubt] // nil: none
+	asked  time.Time             // An election has lasted since then. It belongs to the cycle.
+	report func(Doubt)
 }
 
 // MarkDoubt puts member id in doubt until Trust, in all groups of a store that no host uses. An earlier doubt stays as it is.
@@ -44,7 +46,7 @@ func MarkDoubt(store kv.Store, id uint64, since int64) (marked bool, err error) 
 	for _, group := range groups {
 		row, unread := store.Get(groupKey(group, rowState))
 		s, undecoded := decodeState(row)
-		earlier, err := readDoubt(store, group, id)
+		earlier, err := readDoubt(store, group, id, time.Time{})
 		if err := cmp.Or(unread, undecoded, err); err != nil {
 			return false, fmt.Errorf("mark group %d as a copy: %w", group, err)
 		}
@@ -59,20 +61,46 @@ func MarkDoubt(store kv.Store, id uint64, since int64) (marked bool, err error) 
 	return true, store.Apply(&b, kv.Sync)
 }
 
-// readDoubt returns nil if the store has no doubt of that member.
-func readDoubt(r kv.Reader, group uint16, id uint64) (d *Doubt, err error) {
-	n, err := readNumbers(r, groupKey(group, rowDoubt), 3)
+// readDoubt returns nil if the store has no doubt of that member. A row that does not decode may have had a vote, until now.
+func readDoubt(r kv.Reader, group uint16, id uint64, now time.Time) (d *Doubt, err error) {
+	row, err := r.Get(groupKey(group, rowDoubt))
+	var n []uint64
+	if err == nil {
+		if n, err = cutNumbers(row, 3); errors.Is(err, kv.ErrCorrupt) {
+			return &Doubt{Since: math.MinInt64, Voted: now}, nil
+		}
+	}
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		return nil, fmt.Errorf("doubt: %w", err)
 	}
 	if err == nil && n[0] == id {
-		d = &Doubt{Since: int64(n[1]), Voted: n[2] != 0}
+		d = &Doubt{Since: int64(n[1])}
+		if n[2] != 0 {
+			d.Voted = time.UnixMilli(int64(n[2]))
+		}
 	}
 	return d, nil
 }
 
+// OnVote has report called before each vote in doubt counts, and at once for a vote before the start.
+// The host must not run yet, and report must not wait for it.
+func (g *Group) OnVote(report func(Doubt)) {
+	g.round.doubt.report = report
+	if d := g.Doubt(); d != nil && !d.Voted.IsZero() {
+		report(*d)
+	}
+}
+
 // Doubt returns this member's doubt, or nil. The caller must not change it.
 func (g *Group) Doubt() *Doubt { return g.round.doubt.now.Load() }
+
+// VotedInDoubt returns Doubt.Voted, or zero without a doubt.
+func (g *Group) VotedInDoubt() time.Time {
+	if d := g.Doubt(); d != nil {
+		return d.Voted
+	}
+	return time.Time{}
+}
 
 // Trust ends the doubt. The caller has passed a Barrier, and has then reported a vote.
 func (g *Group) Trust() error {
@@ -94,14 +122,22 @@ func (g *Group) withholdsVote(m *pb.Message, now time.Time) bool {
 			*asked = now
 		}
 		d := g.Doubt()
-		return g.host.forgotten || d != nil && !d.Voted && now.Sub(*asked) < abstainFor
+		return g.host.forgotten || d != nil && d.Voted.IsZero() && now.Sub(*asked) < abstainFor
 	}
 	return false
 }
 
 // noteVote adds to the batch of a vote that a member in doubt has given it.
-func (g *Group) noteVote(b *kv.Batch) {
-	if d := g.Doubt(); d != nil && g.round.doubt.now.CompareAndSwap(d, &Doubt{Since: d.Since, Voted: true}) {
-		b.Set(groupKey(g.id, rowDoubt), appendNumbers(nil, g.host.options.ID, uint64(d.Since), 1))
+func (g *Group) noteVote(b *kv.Batch, now time.Time) {
+	d := g.Doubt()
+	if d == nil {
+		return
+	}
+	voted := Doubt{Since: d.Since, Voted: time.UnixMilli(now.UnixMilli())}
+	if report := g.round.doubt.report; report != nil {
+		report(voted)
+	}
+	if g.round.doubt.now.CompareAndSwap(d, &voted) {
+		b.Set(groupKey(g.id, rowDoubt), appendNumbers(nil, g.host.options.ID, uint64(d.Since), uint64(now.UnixMilli())))
 	}
 }

@@ -28,7 +28,7 @@ func TestCopyLeavesTheElectionToOthers(t *testing.T) {
 	s.run(3 * time.Second)
 	whole := s.start(3, "2 2confirmed")
 	s.run(6 * time.Second)
-	if leader, _ := g.Leader(); leader != 3 || g.Doubt().Voted || whole.Diverged() != "" {
+	if leader, _ := g.Leader(); leader != 3 || !g.Doubt().Voted.IsZero() || whole.Diverged() != "" {
 		t.Errorf("the leader is %d, the doubt %+v, the difference %q", leader, g.Doubt(), whole.Diverged())
 	}
 }
@@ -36,6 +36,8 @@ func TestCopyLeavesTheElectionToOthers(t *testing.T) {
 func TestCopyThatIsNeededRecordsItsVote(t *testing.T) {
 	s := &stepped{T: t}
 	g := s.startCopy(1, "2")
+	var reported Doubt
+	g.OnVote(func(d Doubt) { reported = d })
 	s.start(2, "2")
 	s.run(3 * abstainFor)
 	if leader, _ := g.Leader(); leader == 0 {
@@ -43,7 +45,7 @@ func TestCopyThatIsNeededRecordsItsVote(t *testing.T) {
 	}
 	_, err := MarkDoubt(g.log.store, 1, 9)
 	s.must(err)
-	if g = s.restart(1); *g.Doubt() != (Doubt{Since: -5, Voted: true}) {
+	if g = s.restart(1); *g.Doubt() != reported || reported.Since != -5 || reported.Voted.IsZero() {
 		t.Errorf("after a second copy the doubt is %+v", g.Doubt())
 	}
 	s.must(g.Trust())
@@ -71,5 +73,19 @@ func TestMemberThatForgotVotesInNoGroup(t *testing.T) {
 	s.run(3 * abstainFor)
 	if vote := older.host.group(2).state.vote; vote != 0 {
 		t.Errorf("it has voted for %d in its other group", vote)
+	}
+}
+
+func TestDamagedChecksumAndDoubtStopNoMember(t *testing.T) {
+	s := &stepped{T: t}
+	leader := s.elect("2 2a")
+	for _, row := range []byte{rowChain, rowDoubt} {
+		s.must(kv.Put(s.groups[2].log.store, groupKey(1, row), []byte{rowVersion, 7}, kv.Sync))
+	}
+	g, reported := s.restart(2), false
+	g.OnVote(func(Doubt) { reported = true })
+	s.run(2 * time.Second)
+	if !reported || g.Diverged() != "" || g.round.chain.link != leader.round.chain.link {
+		t.Errorf("a vote is reported: %t; the checksum is %+v; %s", reported, g.round.chain.link, g.Diverged())
 	}
 }

@@ -102,7 +102,7 @@ func (h *Host) load(id uint16, m Machine) (*Group, error) {
 	if err := g.loadChain(); err != nil {
 		return nil, err
 	}
-	doubt, err := readDoubt(o.Store, id, o.ID)
+	doubt, err := readDoubt(o.Store, id, o.ID, o.Now())
 	if err != nil {
 		return nil, err
 	}

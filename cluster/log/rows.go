@@ -16,7 +16,7 @@ import (
 //
 //	a                       what the machine has in the store: version u8, index u64
 //	c                       the running checksum (chain.go): version u8, origin u64, index u64, sum u64
-//	d                       a doubt (doubt.go): version u8, member u64, since i64, voted u64
+//	d                       a doubt (doubt.go): version u8, member u64, since i64, time of the vote i64 (0: none)
 //	e | index u64 | kind u8 an entry: its bytes, as they were proposed
 //	m                       the members: JSON of members
 //	s                       the state, as below

@@ -25,7 +25,7 @@ var methodAccept = call.JSONMethod[string, []string]{Name: "accept-loss", At: ca
 const (
 	acceptWait = 10 * time.Second
 	// lossWarning has neither name nor time, so a response of several shards has it once.
-	lossWarning = "keys or documents may be missing or outdated, because a store was damaged, restored, reset or given up: see varve status"
+	lossWarning = "keys or documents may be missing or outdated, because a store was copied, damaged, restored, reset or given up: see varve status"
 )
 
 func lossName(name placement.Name) string { return string(name.Kind) + "/" + name.Name }
@@ -49,10 +49,10 @@ func (l Losses) mover() *keymove.Mover {
 	return l.placer.mover.Load()
 }
 
-// Covers reports whether the reads of a keyspace warn of a loss.
+// Covers reports whether the reads of a keyspace warn of a loss. A copied folder does not count: cluster/copies judges that.
 func (l Losses) Covers(keyspace string) bool {
 	mover := l.mover()
-	return mover != nil && mover.HasLosses() && !mover.LostAt(keyspaceName(keyspace)).IsZero()
+	return mover != nil && mover.HasLosses() && !mover.RestoredAt(keyspaceName(keyspace)).IsZero()
 }
 
 // Unaccepted reports whether this shard has a loss that nobody has accepted. It is true while that is unknown.
@@ -77,7 +77,7 @@ func keyspaceName(name string) placement.Name {
 func (l Losses) Findings(context.Context) []health.Finding {
 	f := health.Finding{
 		Part: "keys", Kind: "keys-lost", Severity: health.Warning, Figure: "Keys lost", Link: "#/cluster",
-		Text: "Keys or documents may be missing or outdated, because a store was damaged, restored, reset or given up.",
+		Text: "Keys or documents may be missing or outdated, because a store was copied, damaged, restored, reset or given up.",
 		Advice: "Import what is missing, and run varve cluster accept-loss with a name, or with all. " +
 			"See docs/operating/SHARD-FAILURES.md#lost-keys",
 	}
@@ -85,6 +85,8 @@ func (l Losses) Findings(context.Context) []health.Finding {
 		text := lossName(name) + " since " + at.Format(time.RFC3339)
 		if name == keymove.FirstShard {
 			text += ": any keyspace or database on shard 1, and the policy of any keyspace"
+		} else if name.Kind == keymove.FirstShard.Kind {
+			text += ": any keyspace or database on that shard"
 		}
 		f.Details = append(f.Details, health.Detail{Text: text})
 		if f.Since.IsZero() || at.Before(f.Since) {

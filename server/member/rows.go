@@ -78,7 +78,9 @@ func (m *Member) applyRows(e *log.Entry, body []byte) (void any, err error) {
 		return kv.ErrNotLeader, nil
 	}
 	e.Mark(&b)
-	if err = m.store.Apply(&b, kv.NoSync); err == nil && m.options.RowsApplied != nil {
+	err = m.store.Apply(&b, kv.NoSync)
+	m.keys.rowsVersion.Add(1)
+	if err == nil && m.options.RowsApplied != nil {
 		m.options.RowsApplied(&b)
 	}
 	return nil, err

@@ -1,0 +1,79 @@
+package keymove
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"strconv"
+	"time"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/keyspace"
+)
+
+// A shard that goes on from copied folders may lack writes to any of its keys. The map does not change by that,
+// so each shard records this loss for itself, under its own name. cluster/moved decides when.
+
+// copiedKey holds Unix milliseconds: u64, big-endian.
+var copiedKey = keyspace.AppendString([]byte{keyspace.Node}, "keys-copied")
+
+var methodCopied = call.JSONMethod[time.Time, bool]{Name: "keymove.copied", At: call.Leader}
+
+// SetCopied adds to a batch that a shard goes on from a copied folder. The batch passes on a full disk.
+func SetCopied(b *kv.Batch, now time.Time) {
+	b.UseReserve()
+	b.Delete(copiedKey)
+	b.Set(copiedKey, binary.BigEndian.AppendUint64(nil, uint64(now.UnixMilli())))
+}
+
+// ReportCopied has the leader of a shard log SetCopied.
+func ReportCopied(ctx context.Context, leader call.Send, shard placement.Number, now time.Time) error {
+	_, err := methodCopied.Ask(ctx, leader, shard, now)
+	return err
+}
+
+func (v *Mover) serveCopied(_ context.Context, at time.Time) (bool, error) {
+	var b kv.Batch
+	SetCopied(&b, at)
+	return true, v.o.Rows.Apply(&b, kv.Sync)
+}
+
+// Replica is what a member knows of its own logs.
+type Replica interface {
+	// RowsVersion rises after each batch that this node applies to Options.Rows.
+	RowsVersion() uint64
+	// VotedAsCopy returns the time of this node's vote in the log of keys, until the node has the row of SetCopied. Else it returns zero.
+	VotedAsCopy() time.Time
+}
+
+// copiedAt returns the time of the row of SetCopied, or of a vote that is yet to cause that row, or zero.
+func (v *Mover) copiedAt() time.Time {
+	version := uint64(1)
+	if r := v.o.Replica; r != nil {
+		if at := r.VotedAsCopy(); !at.IsZero() && HasKeys(v.o.Rows) {
+			return at.UTC()
+		}
+		version += r.RowsVersion()
+	}
+	if v.o.Rows == nil || v.uncopied.Load() == version {
+		return time.Time{}
+	}
+	row, err := v.o.Rows.Get(copiedKey)
+	if len(row) == 8 {
+		return time.UnixMilli(int64(binary.BigEndian.Uint64(row))).UTC()
+	}
+	if errors.Is(err, kv.ErrNotFound) {
+		v.uncopied.Store(version)
+	}
+	return time.Time{}
+}
+
+// wholeShard stands for all keys and documents on this shard.
+func (v *Mover) wholeShard() placement.Name {
+	if v.o.Directory.InFirstShard() {
+		return FirstShard
+	}
+	return placement.Name{Kind: FirstShard.Kind, Name: strconv.Itoa(int(v.o.Directory.Shard()))}
+}
