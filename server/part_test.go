@@ -65,8 +65,9 @@ func TestOrderOfParts(t *testing.T) {
 		"early routes": "samples",
 		"early jobs":   "copies, etcd, forward, keyspaces, mongo, notifier, pace, scrape, self-scrape",
 		"recovered":    "log, gaps, keyspaces",
-		"jobs": "alertmanager, damage, documents, downsampling, flushes, gaps, lags of topics, large values, lent snapshots, months, " +
-			"reads, replica labels, retention, rules, scrubber, seals, shares, sweep, sweep of all keys, sweep of changes",
+		"jobs": "alertmanager, damage, documents, downsampling, expiry of keys, flushes, gaps, lags of topics, large values, " +
+			"lent snapshots, months, reads, replica labels, retention, rules, scrubber, seals, search for expired keys, shares, " +
+			"trimming of changes of keys",
 		"reload": "rules, alerts, samples, keyspaces, forward",
 		"follow": "large values, keyspaces, etcd, documents",
 		"save":   "keyspaces",
@@ -80,9 +81,9 @@ func TestOrderOfParts(t *testing.T) {
 	want["early jobs"] = "cluster, cluster log, copies, etcd, flushes, forward, keyspaces, mongo, notifier, pace, requests of other nodes, " +
 		"scrape, self-scrape, settings"
 	want["recovered"] = "log, gaps, keyspaces, settings"
-	want["jobs"] = "absent shards, alertmanager, commits, deletions, documents, downsampling, gaps, lags of topics, large values, " +
-		"lent snapshots, limits, months, moved, moves of keys, places of keyspaces, quarantine, reads, replica labels, retention, rules, " +
-		"scrubber, seals, shards, shares, sweep, sweep of all keys, sweep of changes"
+	want["jobs"] = "absent shards, alertmanager, commits, deletions, documents, downsampling, expiry of keys, gaps, lags of topics, " +
+		"large values, lent snapshots, limits, months, moved, moves of keys, places of keyspaces, quarantine, reads, replica labels, " +
+		"retention, rules, scrubber, seals, search for expired keys, shards, shares, trimming of changes of keys"
 	want["reload"] = "rules, alerts, samples, settings, forward"
 	want["leave"] = "backups, alerts, gaps, log" // Alertmanager writes its last rows before the handover.
 	want["drain"] = "topics, relay"
