@@ -13,9 +13,9 @@ var (
 	// ErrFull means that the disk's reserve is reached: reads go on, writes
 	// are refused until there is space again.
 	ErrFull = errors.New("disk space reserve reached")
-	// ErrNotLeader means that another node takes writes, or none does for the moment:
+	// ErrNotLeader means that another node accepts writes, or none does for the moment:
 	// nothing was written.
-	ErrNotLeader = errors.New("another node takes writes")
+	ErrNotLeader = errors.New("another node accepts writes")
 	// ErrUnconfirmed means that the store stopped waiting for other nodes: the batch may be
 	// applied or not, now or later.
 	ErrUnconfirmed = errors.New("it is not known whether the batch is applied")
