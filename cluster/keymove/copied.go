@@ -44,7 +44,7 @@ func (v *Mover) serveCopied(_ context.Context, at time.Time) (bool, error) {
 type Replica interface {
 	// RowsVersion rises after each batch that this node applies to Options.Rows.
 	RowsVersion() uint64
-	// VotedAsCopy returns the time of this node's vote in the log of keys, until the node has the row of SetCopied. Else it returns zero.
+	// VotedAsCopy returns the time of a copy's vote in the log of keys, until this node has the row of SetCopied. Else it returns zero.
 	VotedAsCopy() time.Time
 }
 

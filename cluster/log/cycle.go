@@ -109,6 +109,7 @@ func (g *Group) receive(now time.Time) {
 				panic(broken{fmt.Errorf("the leader counts on entry %d, the log ends at %d: %w", m.GetCommit(), g.round.last, ErrForgotten)})
 			}
 		}
+		g.hearVotes(m)
 		_ = g.raw.Step(m) // an error is one of a stranger's message
 		if m.GetType() == pb.MsgVoteResp {
 			g.noteTerm()

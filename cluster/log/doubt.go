@@ -17,6 +17,12 @@ import (
 // vote can lose entries: a leader that the others elect has all of them. So a member in doubt leaves an
 // election to the others. If they fail, it votes, because all folders may have moved. It records that
 // with the vote, and its owner reports the possible loss.
+//
+// Storing that report lasts a moment. So the vote tells the candidate of the doubt, and the leader tells each
+// member that passes a barrier. Release 0.3.0 ignores the context of these two messages.
+
+// passOnFor is how long a member stands in for the report of another member's vote.
+const passOnFor = 10 * time.Second
 
 // abstainFor is how long a member in doubt leaves an election to the others.
 const abstainFor = 10 * time.Second
@@ -33,6 +39,27 @@ type doubting struct {
 	now    atomic.Pointer[Doubt] // nil: none
 	asked  time.Time             // An election has lasted since then. It belongs to the cycle.
 	report func(Doubt)
+
+	heard    atomic.Pointer[heardVote] // nil: none
+	reported Doubt                     // the last one that was heard. It belongs to the cycle.
+}
+
+// heardVote covers the votes in doubt of other members.
+type heardVote struct {
+	Doubt
+	until time.Time
+}
+
+// with returns a doubt that covers the votes of two doubts.
+func (d Doubt) with(other Doubt) Doubt {
+	if d.Voted.IsZero() {
+		return other
+	}
+	if other.Voted.After(d.Voted) {
+		d.Voted = other.Voted
+	}
+	d.Since = min(d.Since, other.Since)
+	return d
 }
 
 // MarkDoubt puts member id in doubt until Trust, in all groups of a store that no host uses. An earlier doubt stays as it is.
@@ -83,6 +110,7 @@ func readDoubt(r kv.Reader, group uint16, id uint64, now time.Time) (d *Doubt, e
 }
 
 // OnVote has report called before each vote in doubt counts, and at once for a vote before the start.
+// A recent vote of another member is reported before a Barrier returns.
 // The host must not run yet, and report must not wait for it.
 func (g *Group) OnVote(report func(Doubt)) {
 	g.round.doubt.report = report
@@ -94,17 +122,58 @@ func (g *Group) OnVote(report func(Doubt)) {
 // Doubt returns this member's doubt, or nil. The caller must not change it.
 func (g *Group) Doubt() *Doubt { return g.round.doubt.now.Load() }
 
-// VotedInDoubt returns Doubt.Voted, or zero without a doubt.
-func (g *Group) VotedInDoubt() time.Time {
+// VotedInDoubt returns the time of a vote in doubt whose report may not be stored yet, or zero. Any member may have voted.
+func (g *Group) VotedInDoubt() time.Time { return g.knownVotes().Voted }
+
+func (g *Group) knownVotes() (all Doubt) {
 	if d := g.Doubt(); d != nil {
-		return d.Voted
+		all = *d
 	}
-	return time.Time{}
+	if h := g.round.doubt.heard.Load(); h != nil && g.host.options.Now().Before(h.until) {
+		all = all.with(h.Doubt)
+	}
+	return all
+}
+
+func carriesVotes(m *pb.Message) bool {
+	return m.GetType() == pb.MsgVoteResp || m.GetType() == pb.MsgReadIndexResp
+}
+
+// tellVotes adds the known votes in doubt to a message.
+func (g *Group) tellVotes(m *pb.Message) {
+	if !carriesVotes(m) {
+		return
+	}
+	if d := g.knownVotes(); !d.Voted.IsZero() {
+		m.Context = appendNumbers(nil, uint64(d.Since), uint64(d.Voted.UnixMilli()))
+	}
+}
+
+// hearVotes is the other end of tellVotes.
+func (g *Group) hearVotes(m *pb.Message) {
+	state := &g.round.doubt
+	if !carriesVotes(m) || len(m.GetContext()) == 0 {
+		if m.GetType() == pb.MsgReadIndexResp {
+			state.heard.Store(nil)
+		}
+		return
+	}
+	n, err := cutNumbers(m.GetContext(), 2)
+	if err != nil {
+		return
+	}
+	d := Doubt{Since: int64(n[0]), Voted: time.UnixMilli(int64(n[1]))}
+	state.heard.Store(&heardVote{g.knownVotes().with(d), g.host.options.Now().Add(passOnFor)})
+	if state.report != nil && d != state.reported {
+		state.reported = d
+		state.report(d)
+	}
 }
 
 // Trust ends the doubt. The caller has passed a Barrier, and has then reported a vote.
 func (g *Group) Trust() error {
 	g.round.doubt.now.Store(nil)
+	g.round.doubt.heard.Store(nil)
 	var b kv.Batch
 	b.Delete(groupKey(g.id, rowDoubt))
 	b.UseReserve()

@@ -89,3 +89,29 @@ func TestDamagedChecksumAndDoubtStopNoMember(t *testing.T) {
 		t.Errorf("a vote is reported: %t; the checksum is %+v; %s", reported, g.round.chain.link, g.Diverged())
 	}
 }
+
+func TestOthersHearOfACopysVoteBeforeTheyRead(t *testing.T) {
+	s := &stepped{T: t}
+	voter, leader := s.startCopy(1, "2"), s.start(2, "2 2newer")
+	var reported []Doubt
+	leader.OnVote(func(d Doubt) { reported = append(reported, d) })
+	for !leader.settled() {
+		s.run(tick)
+	}
+	third := s.start(3, "2")
+	third.OnVote(func(d Doubt) { reported = append(reported, d) })
+	for range 2 {
+		third.readers.asking = append(third.readers.asking, &reader{done: make(chan error, 1)})
+		s.run(time.Second)
+	}
+	if d := *voter.Doubt(); len(reported) != 2 || reported[0] != d || reported[1] != d || !third.VotedInDoubt().Equal(d.Voted) {
+		t.Errorf("the others have reported %+v of %+v", reported, d)
+	}
+	later := leader.host.options.Now().Add(passOnFor)
+	leader.host.options.Now = func() time.Time { return later }
+	third.readers.asking = append(third.readers.asking, &reader{done: make(chan error, 1)})
+	s.run(tick)
+	if at := third.VotedInDoubt(); !at.IsZero() || !leader.VotedInDoubt().IsZero() {
+		t.Errorf("the vote of %v is still passed on", at)
+	}
+}

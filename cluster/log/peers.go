@@ -206,6 +206,7 @@ func (g *Group) send(messages []*pb.Message) {
 	var frame []byte
 	for _, m := range messages {
 		g.addChecksum(m)
+		g.tellVotes(m)
 		to, next := m.GetTo(), loadOf(m)
 		if next.first == nil || next != last {
 			var err error

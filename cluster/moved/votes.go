@@ -28,7 +28,7 @@ type Votes struct {
 	Leader call.Send
 }
 
-// Watch comes before the logs run. It has this node show the gap before the vote counts.
+// Watch comes before the logs run. It has this node show the gap before its vote counts, or before it reads after another's.
 func (v Votes) Watch() {
 	for _, g := range v.Logs {
 		g.OnVote(func(d log.Doubt) {

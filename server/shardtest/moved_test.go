@@ -102,7 +102,12 @@ func TestMarkedSnapshotThatVotesListsAGap(t *testing.T) {
 		f.must(os.Remove(filepath.Join(older, "store", "LOCK")))
 		f.nodes[2].folder = older
 		f.start(1, 2)
-		f.awaitReady(1, 2)
+		var first response
+		f.await("a query", func() bool {
+			first = f.get(1, instant("lost", time.Now()))
+			return first.code == http.StatusOK
+		})
+		f.contains("the first answer of the member that is no copy", first, "is a copy")
 		f.expectGapOfCopy(true)
 		f.lacksFindings(1, "keys-lost") // The cluster has only metrics.
 	})
