@@ -33,6 +33,10 @@ const (
 // importID is the source and the run.
 var importID = regexp.MustCompile(`^\w{1,32}-\w{1,32}$`)
 
+// OnImport has listed called after the progress of an import is on the board, and before the import goes on.
+// The node must not serve yet.
+func (k *Keeper) OnImport(listed func() error) { k.onImport = listed }
+
 // ServeImport stores the progress of a tenant's import. This node has to lead the first shard.
 func (k *Keeper) ServeImport(tenant string, args *fasthttp.Args) (any, *door.Refusal) {
 	g, state, err := parseImport(tenant, args)
@@ -40,10 +44,14 @@ func (k *Keeper) ServeImport(tenant string, args *fasthttp.Args) (any, *door.Ref
 		return nil, door.BadRequest("%v", err)
 	}
 	g.Matchers = slices.DeleteFunc(g.Matchers, func(m *labels.Matcher) bool { return k.o.Rewrites != nil && k.o.Rewrites(m.Name) })
-	k.writing.Lock()
-	defer k.writing.Unlock()
 	var refused *door.Refusal
-	if err := k.edit(func(rows map[string]row) { refused = k.noteImportLocked(rows, g, state) }); err != nil {
+	k.writing.Lock()
+	err = k.edit(func(rows map[string]row) { refused = k.noteImportLocked(rows, g, state) })
+	k.writing.Unlock()
+	if err == nil && k.onImport != nil {
+		err = k.onImport()
+	}
+	if err != nil {
 		return nil, door.Unavailable("%v", err)
 	}
 	return nil, refused

@@ -64,6 +64,8 @@ type Keeper struct {
 	began   time.Time
 	older   map[string]int64 // by ID; writing guards it
 
+	onImport func() error // may be nil
+
 	mu       sync.Mutex
 	pending  []gap.Gap               // by ID
 	spoke    map[gap.Cause]time.Time // when each source last published here

@@ -22,6 +22,7 @@ import (
 //  1. An import has its gap before its first sample, and each request of a queue asks for a digest. The digest waits
 //     until the peer has stored the gap. So no sample of the import arrives before the gap.
 //  2. A gap that has ended before the peer could hear of it is told once, since its samples are still queued.
+//     The row of the peer has such a gap before the import goes on, so a new leader tells the gap too.
 //  3. The whole list is told at each change, while the peer waits for samples, and every markEvery.
 
 const (
@@ -83,6 +84,11 @@ func (t *term) untoldImports(peer string) (h *importHearer, untold map[string]*g
 	}
 	if h = n.peers[peer]; h == nil {
 		h = &importHearer{untold: map[string]*gap.Gap{}, telling: make(sleep.Mutex, 1)}
+		if r, _ := readRow[reader](t.o.Rows, rowKey(kindReader, peer)); r != nil { // keepSettling reports unreadable rows.
+			for _, g := range r.Untold {
+				h.untold[g.ID] = &g
+			}
+		}
 		h.note(list)
 		n.peers[peer] = h
 	}
@@ -90,6 +96,48 @@ func (t *term) untoldImports(peer string) (h *importHearer, untold map[string]*g
 		untold = maps.Clone(h.untold)
 	}
 	return h, untold, list
+}
+
+// keepImports stores what each peer has yet to hear. This node has to lead the first shard.
+func (s *Service) keepImports() error {
+	for _, peer := range s.o.Link.Peers() {
+		t, err := s.leading(context.Background())
+		if err == nil {
+			err = t.storeUntold(peer)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// storeUntold brings the row of a peer up to date. Without a change it waits for no other writer.
+func (t *term) storeUntold(peer string) error {
+	if r, err := t.withUntold(peer); r == nil {
+		return err
+	}
+	defer hold(t.writing)()
+	r, err := t.withUntold(peer)
+	if r == nil {
+		return err
+	}
+	return writeRow(t.o.Rows, rowKey(kindReader, peer), r)
+}
+
+// withUntold returns the next row of a peer. It returns nil if the row is up to date, or the regions have not met.
+func (t *term) withUntold(peer string) (*reader, error) {
+	_, untold, _ := t.untoldImports(peer)
+	var all []gap.Gap
+	for _, id := range slices.Sorted(maps.Keys(untold)) {
+		all = append(all, *untold[id])
+	}
+	r, err := readRow[reader](t.o.Rows, rowKey(kindReader, peer))
+	if r == nil || gap.Version(r.Untold) == gap.Version(all) {
+		return nil, err
+	}
+	r.Untold = all
+	return r, nil
 }
 
 // precedeSamples returns nil once a peer knows of the imports whose samples a request of some tenants may have.
@@ -106,7 +154,7 @@ func (t *term) precedeSamples(ctx context.Context, peer string, tenants []string
 // retellImports is a step of term.repeat. The status tells of a link or a queue that fails.
 func (t *term) retellImports(peer string) (rest time.Duration, _ error) {
 	_ = t.tellImports(t.ctx, peer)
-	return pause / 2, nil
+	return pause / 2, t.storeUntold(peer)
 }
 
 func (t *term) tellImports(ctx context.Context, peer string) error {

@@ -172,6 +172,7 @@ func New(o Options) *Service {
 	}, []string{"peer"})}
 	s.seen.times = map[flow][]span{}
 	s.marking = make(chan struct{}, 1)
+	o.Gaps.OnImport(s.keepImports)
 	handle(s, routeHave, false, (*term).serveHave)
 	handle(s, routeDrained, false, (*term).serveDrained)
 	handle(s, routeImports, false, (*term).serveImports)

@@ -144,6 +144,9 @@ func TestAnImportInACutIsToldBeforeItsSamples(t *testing.T) {
 	withEUAndUS(t, layout{}, layout{}, func(w *globe, eu, us *fleet) {
 		w.cut(eu, us, true)
 		us.must(us.importDays(1, slowHistory{first: time.Now().Add(-4 * aDay), failAt: -1}))
+		us.kill(1)
+		us.start(1)
+		us.awaitReady(1)
 		us.demand(1, http.MethodPost, gapsPath+"/import?id=secret-1&state=running&min=0&max=9999999999999", "", orgIDHeader, "private")
 		time.Sleep(3 * time.Second)
 		w.cut(eu, us, false)
@@ -151,6 +154,11 @@ func TestAnImportInACutIsToldBeforeItsSamples(t *testing.T) {
 		eu.contains("with the samples", eu.get(1, gapsPath), "copies into region us")
 		time.Sleep(10 * time.Second)
 		eu.contains("in the end", eu.get(1, gapsPath), `"gaps":[]`)
+		us.restart(1)
+		for range 30 { // The import is told only once.
+			time.Sleep(100 * time.Millisecond)
+			eu.contains("after a further restart", eu.get(1, gapsPath), `"gaps":[]`)
+		}
 		if strings.Contains(string(w.crossed(us, eu)), "secret") {
 			eu.t.Error("the gap of a tenant that is not shared has left its region")
 		}
