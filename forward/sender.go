@@ -36,6 +36,7 @@ type sender struct {
 	state  *destination
 	events *slog.Logger
 	client *client
+	began  int64
 
 	// row is ahead of the stored one, whose cursor is at stored.
 	row    row
@@ -58,7 +59,8 @@ func newSender(f *Forwarder, settings *Settings, d Destination, state *destinati
 
 // run sends until ctx ends.
 func (s *sender) run(ctx context.Context) {
-	s.state.counts.withheld.begin(s.now())
+	s.began = s.now()
+	s.state.counts.withheld.begin(s.began)
 	s.state.begin()
 	defer s.state.end()
 	for {
@@ -310,6 +312,7 @@ func (s *sender) send(ctx context.Context, b bounds, full, repeated bool) error 
 	s.endRound()
 	s.row.Writes = s.round.writes.encode()
 	s.state.noteSent(s.round.newest)
+	s.state.noteDelays(s.round.logged, s.began, s.now())
 	s.round.reset()
 	s.row.Round = nil
 	s.passRound()

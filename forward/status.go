@@ -92,7 +92,7 @@ type destination struct {
 	oldest           int64 // when the oldest unsent sample was logged; 0: none is read
 	pending          int
 	newest           int64
-	through          int64 // see Progress
+	through, delayed int64 // see Progress
 	failing          int64 // since when; 0: it is not
 	failure, refusal *Event
 	logged           [2]int64 // when the log last got a failure and a refusal

@@ -83,6 +83,7 @@ type Gap struct {
 	Text   string `json:"text"`
 	Advice string `json:"advice,omitempty"`
 	// Quiet marks a pending gap that is too young for a warning. It holds alerts, and is an info of answers. No list shows it.
+	// The gap of its recordings is quiet too, until it is known whether samples were missing.
 	Quiet bool `json:"quiet,omitempty"`
 	// Presumed marks a pending gap that may prove empty within seconds. Answers name it, but recordings leave no gap of
 	// their own. Its source covers their times if samples were missing.

@@ -82,6 +82,30 @@ func (t *tenant) takeover() *gap.Gap {
 	return nil
 }
 
+// backlogMax is how long after a start recordings wait for the samples that other regions have queued meanwhile.
+const backlogMax = 10 * time.Second
+
+// awaitPeers delays a round with recordings in the short cut that follows a start. Else each restart would leave a gap.
+func (g *Group) awaitPeers(ctx context.Context, p *plan) {
+	t := g.tenant
+	short := func(one gap.Gap) bool { return one.Cause == gap.Cut && one.Quiet && one.Of(t.env.TenantName(t.id)) }
+	for t.env.Now().Sub(t.started) < min(backlogMax, t.env.WarmUp) && slices.ContainsFunc(t.env.Gaps.list().All(), short) {
+		if !p.records() || !sleep.For(ctx, backlogMax/100) {
+			return
+		}
+	}
+}
+
+// records reports whether a group has a recording rule.
+func (p *plan) records() bool {
+	for i := 0; p.definition != nil && i < len(p.definition.Rules); i++ {
+		if p.definition.Rules[i].Record != "" {
+			return true
+		}
+	}
+	return false
+}
+
 // ruleGaps is what gaps have left in a rule.
 type ruleGaps struct {
 	// lacksOwn says that the last round may have lacked series of this region.

@@ -62,6 +62,7 @@ func (g *Group) run(ctx context.Context) {
 		case p.interval != interval:
 			interval, last = p.interval, at
 		case at.After(last):
+			g.awaitPeers(ctx, p)
 			g.goOnWith(ctx, p, at)
 			g.reclaim(ctx, true)
 			g.round(ctx, at, int64(at.Sub(last)/interval)-1)

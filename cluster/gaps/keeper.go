@@ -74,6 +74,7 @@ type Keeper struct {
 	rows     []row                   // by ID
 	notes    map[string]*note        // by ID
 	openings map[string]opening      // by Key
+	verdicts map[string]verdict      // by Key: one for each peer and tenant
 	imports  map[string]time.Time    // by ID: when each last spoke
 }
 
@@ -92,6 +93,7 @@ func New(o Options) *Keeper {
 		o: o, board: gap.NewBoard(), wake: make(chan struct{}, 1), writing: make(sleep.Mutex, 1),
 		spoke: map[gap.Cause]time.Time{}, notes: map[string]*note{}, openings: map[string]opening{},
 		pledge: pledge{mu: make(sleep.Mutex, 1)}, began: o.Now(), imports: map[string]time.Time{},
+		verdicts: map[string]verdict{},
 	}
 	k.load()
 	return k
@@ -215,7 +217,10 @@ func (k *Keeper) Recorded(tenant, name string, at time.Time, input *gap.Gap) {
 	}
 	g.Min = min(g.Max, max(input.Min, g.Opened.Add(-recordedBefore).UnixMilli()))
 	r := lostRow(g, k.o.Now())
-	if n := k.notes[r.ID]; n != nil && n.Quiet == r.Quiet && n.Min <= r.Min && n.Allows("__name__", name) && k.lastsLocked(&n.Gap) {
+	if r.Quiet {
+		r.ID = gap.LostID(r.ID, r.Opened) // An earlier gap may have the same opening.
+	}
+	if n := k.notes[r.ID]; n != nil && n.Min <= r.Min && n.Allows("__name__", name) && k.lastsLocked(&n.Gap) {
 		n.Max = max(n.Max, r.Max) // The row has no end meanwhile.
 		return
 	}
@@ -225,7 +230,6 @@ func (k *Keeper) Recorded(tenant, name string, at time.Time, input *gap.Gap) {
 func (k *Keeper) noteLocked(r row) {
 	if n := k.notes[r.ID]; n != nil {
 		r.Widen(&n.Gap)
-		r.Quiet = r.Quiet && n.Quiet
 	}
 	k.notes[r.ID] = &note{row: r}
 	k.showLocked()
@@ -283,9 +287,7 @@ func (k *Keeper) showLocked() {
 		if k.lastsLocked(&g) {
 			endless(&g)
 		}
-		if !n.Quiet {
-			byID[id] = g
-		}
+		byID[id] = g
 	}
 	for id, g := range byID {
 		if g.Cause != gap.Recording || !g.Pending() {
@@ -379,20 +381,15 @@ func (k *Keeper) Sync(ctx context.Context) (err error) {
 	return cmp.Or(err, pledgeErr)
 }
 
-// unsent returns the notes that the leader lacks. It drops the quiet ones whose cause has passed unnoticed.
+// unsent returns the notes that the leader lacks.
 func (k *Keeper) unsent() map[*note]row {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.rememberLocked()
 	maps.DeleteFunc(k.openings, func(_ string, o opening) bool { return k.o.Now().Sub(o.last) >= gap.ReopenWithin })
 	due := map[*note]row{}
-	for id, n := range k.notes {
-		if cause := find(k.pending, n.Source); n.Quiet && cause == nil {
-			delete(k.notes, id)
-		} else if n.Quiet {
-			n.Quiet = cause.Quiet
-		}
-		if !n.Quiet && (!n.sent || !k.lastsLocked(&n.Gap)) {
+	for _, n := range k.notes {
+		if !n.sent || !k.lastsLocked(&n.Gap) {
 			due[n] = n.row
 		}
 	}

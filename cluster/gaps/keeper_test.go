@@ -173,23 +173,35 @@ func TestRecordingsAreMarkedAlthoughShard1DiesFirst(t *testing.T) {
 	})
 }
 
-func TestAQuietGapLeavesARowOnlyIfItLasts(t *testing.T) {
-	withNodes(t, func(_ *testing.T, leader, _, _, _ node) {
-		for _, lasts := range []bool{false, true} {
+func TestAQuietGapLeavesARowUnlessNothingWasLate(t *testing.T) {
+	for end, want := range map[string]string{
+		"punctual": "", "late": "recording lost", "unknown": "recording lost", "loud": "cut away, recording away",
+	} {
+		withNodes(t, func(t *testing.T, leader, heir, further, _ node) {
 			quiet := cut()
 			quiet[0].Quiet = true
 			leader.Publish(gap.Cut, quiet)
-			leader.Recorded("a", "x", time.Now(), &leader.Board().List().All()[0])
+			input := leader.Board().List().All()[0]
+			further.Recorded("a", "x", time.Now(), &input)
 			leader.shows("")
-			if lasts {
-				leader.Publish(gap.Cut, cut())
-				leader.shows("cut away, recording away")
-			} else {
-				leader.Publish(gap.Cut, nil)
-				leader.shows("")
+			leader.at.Group.Resign()
+			heir.at.Group.Lead()
+			heir.shows("")
+			var next []gap.Gap
+			switch end {
+			case "loud":
+				next = cut()
+			case "punctual", "late":
+				heir.Judge(&input, end == "late")
 			}
-		}
-	})
+			heir.Publish(gap.Cut, next)
+			heir.shows(want)
+			further.Recorded("a", "y", time.Now(), &input) // It reads x.
+			if listed := further.shows(want); len(listed) != len(further.Board().List().All()) {
+				t.Errorf("%s: a quiet row stays", end)
+			}
+		})
+	}
 }
 
 func wantStatus(t *testing.T, want int) func(any, *door.Refusal) {

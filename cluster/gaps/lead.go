@@ -51,9 +51,10 @@ func (k *Keeper) tend(q question) error {
 		}
 		coverOlder(rows, q.Older)
 		k.loseSilentImportsLocked(rows, now)
+		k.settleQuietLocked(rows, now)
 		for id, r := range rows {
 			r.narrow(present)
-			spoken := k.spoke[r.Cause].After(k.heard) || now.Sub(k.led) > speakWithin
+			spoken := k.spokenLocked(r.Cause, now)
 			switch {
 			case r.Max < oldest, r.Accepted && spoken && find(k.pending, id) == nil: // The next outage is not accepted.
 				delete(rows, id)
@@ -69,6 +70,11 @@ func (k *Keeper) tend(q question) error {
 	})
 }
 
+// spokenLocked reports whether the pending gaps of a cause are those of this leader's own source.
+func (k *Keeper) spokenLocked(cause gap.Cause, now time.Time) bool {
+	return k.spoke[cause].After(k.heard) || now.Sub(k.led) > speakWithin
+}
+
 // bound merges the closest lost gaps of one cause while a tenant has too many.
 func bound(rows map[string]row) {
 	if len(rows) <= rowsMax {
@@ -76,7 +82,7 @@ func bound(rows map[string]row) {
 	}
 	byTenant := map[string][]row{}
 	for _, r := range rows {
-		if !r.Pending() && !r.Accepted && r.Mirrors.Peer == "" { // A peer bounds its own gaps.
+		if !r.Pending() && !r.Accepted && !r.Quiet && r.Mirrors.Peer == "" { // A peer bounds its own gaps.
 			byTenant[r.Tenant] = append(byTenant[r.Tenant], r)
 		}
 	}

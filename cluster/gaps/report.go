@@ -182,9 +182,10 @@ func (k *Keeper) Collect(to chan<- prometheus.Metric) {
 	}
 	counts, losses := map[[2]string]float64{}, map[string]float64{}
 	for _, g := range k.board.List().All() {
-		if !g.Quiet {
-			counts[[2]string{string(g.Cause), string(g.State)}]++
+		if g.Quiet {
+			continue
 		}
+		counts[[2]string{string(g.Cause), string(g.State)}]++
 		if !g.Pending() && !g.Ordered && !g.Accepted && k.o.Now().Sub(g.Ended) < alertFor {
 			losses[string(g.Cause)]++
 		}

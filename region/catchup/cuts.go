@@ -43,9 +43,10 @@ type arrival struct {
 	silent int64
 }
 
-// lookout is what a term has seen between two marks. term.mu guards all but publishing and imports.
+// lookout is what a term has seen between two marks. term.mu guards all but publishing, delays and imports.
 type lookout struct {
-	publishing sync.Mutex // held from reading the state until its gaps are listed
+	publishing sync.Mutex     // held from reading the state until its gaps are listed
+	delays     map[flow]delay // publishing guards it
 	arrivals   map[flow]arrival
 	silent     map[string]int64     // by peer: when it last did not answer
 	restoring  map[string]time.Time // by peer: when a shard was last being restored, until the marks are compared
@@ -181,7 +182,9 @@ func (t *term) publishNow(withCuts bool) error {
 func (t *term) publish(all []standing, withCuts bool) {
 	t.o.Gaps.Publish(gap.Refill, append(t.refills(all), t.erasures()...))
 	if withCuts {
-		t.o.Gaps.Publish(gap.Cut, t.cuts(all))
+		cuts := t.cuts(all)
+		t.judgeCuts(cuts)
+		t.o.Gaps.Publish(gap.Cut, cuts)
 	}
 }
 

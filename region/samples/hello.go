@@ -184,7 +184,11 @@ func joinQueues(reports []reported, peer string) (all *forward.Progress) {
 			return nil
 		}
 		if all != nil {
-			p = forward.Progress{Since: max(all.Since, p.Since), Through: min(all.Through, p.Through), Began: max(all.Began, p.Began)}
+			joined := forward.Progress{Since: max(all.Since, p.Since), Through: min(all.Through, p.Through), Began: max(all.Began, p.Began)}
+			if all.Delayed != 0 && p.Delayed != 0 {
+				joined.Delayed = max(all.Delayed, p.Delayed)
+			}
+			p = joined
 		}
 		all = &p
 	}
