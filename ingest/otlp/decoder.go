@@ -38,7 +38,7 @@ type Decoder struct {
 
 	rejected int // data points of the request
 	accepted []accepted
-	bare     bareExemplars
+	changed  changes
 
 	text []byte  // of values that are not strings in the body
 	own  []label // of the point's attributes
@@ -139,7 +139,7 @@ func (d *Decoder) end(err error) error { return cmp.Or(d.Allowance.Err(), err) }
 
 func (d *Decoder) readRequest(dst *series.Batch, body []byte) error {
 	d.dst, d.rejected, d.accepted = dst, 0, d.accepted[:0]
-	d.bare = bareExemplars{}
+	d.changed = changes{}
 	d.request++
 	f := fields{rest: body}
 	for f.next() {

@@ -3,7 +3,6 @@ package otlp
 import (
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"math"
 	"unicode/utf8"
 
@@ -24,25 +23,6 @@ type exemplar struct {
 // and values, by OpenMetrics. Attributes that are too much are left out, as in Prometheus,
 // which would refuse a longer exemplar that Varve forwards.
 const exemplarRunesMax = 128
-
-// bareExemplars are those of a request that were stored without their attributes.
-type bareExemplars struct {
-	count   int
-	example string // the series of the first
-}
-
-// Warning says what the request that was decoded last has lost although nothing was refused for it, or is empty.
-func (d *Decoder) Warning() string {
-	if d.bare.count == 0 {
-		return ""
-	}
-	noun := "exemplars"
-	if d.bare.count == 1 {
-		noun = "exemplar"
-	}
-	return fmt.Sprintf("the attributes of %d %s were left out, because the labels of an exemplar may have %d characters together, "+
-		"for example in %s", d.bare.count, noun, exemplarRunesMax, d.bare.example)
-}
 
 var (
 	nameTraceID = padded("trace_id")
@@ -121,10 +101,10 @@ func (d *Decoder) storeExemplar(e *exemplar) error {
 	if reason != "" {
 		d.dst.Refused.Add(reason, 0, 0, 1, func() (string, string) { return d.rowText(), "exemplar: " + detail })
 	} else if runes > exemplarRunesMax && len(p.attributes) > 0 {
-		if d.bare.count == 0 {
-			d.bare.example = d.rowText()
+		if d.changed.bareExemplars == 0 {
+			d.changed.bareExample = d.rowText()
 		}
-		d.bare.count++
+		d.changed.bareExemplars++
 	}
 	return nil
 }

@@ -93,6 +93,9 @@ var infinity = padded("+Inf")
 // histogram.
 func (d *Decoder) storeHistogram() error {
 	p := &d.point
+	if more := len(p.counts) - len(p.bounds); (more < 0 || more > 1) && !p.noValue() {
+		d.changed.buckets = true
+	}
 	if p.hasSum {
 		if err := d.sample(d.metric.sum, label{}, p.sum, nil); err != nil {
 			return err

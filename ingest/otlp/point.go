@@ -99,7 +99,10 @@ func (p *point) readNumber(d *Decoder, m []byte) error {
 		case 5:
 			p.readExemplar(&f)
 		case 6:
-			p.value, p.hasValue = float64(int64(f.fixed64())), true
+			var exact bool
+			p.value, exact = exactly(int64(f.fixed64()))
+			p.hasValue = true
+			d.changed.integers = d.changed.integers || !exact
 		case 7:
 			p.readAttribute(d, &f)
 		case 8:
@@ -167,6 +170,7 @@ func (d *Decoder) storeNumber(k kind) error {
 	}
 	exemplars := p.exemplars
 	if k == kindGauge {
+		d.changed.gaugeExemplars += len(exemplars)
 		exemplars = nil
 	}
 	return d.sample(d.metric.name, label{}, p.value, exemplars)

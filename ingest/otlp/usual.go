@@ -161,7 +161,7 @@ func (f *frame) read(m []byte, p *number) (ok bool) {
 		case 4<<3 | wireFixed64:
 			p.value, ok = math.Float64frombits(v), true
 		case 6<<3 | wireFixed64:
-			p.value, ok = float64(int64(v)), true
+			p.value, ok = exactly(int64(v))
 		default:
 			return false
 		}
