@@ -3,7 +3,10 @@ package transfer
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -13,6 +16,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/bubble"
 )
 
 // gapListener keeps the announcements of an import, and accepts two samples of each of some writes.
@@ -95,4 +99,20 @@ func TestOnlyTheSameFileEndsItsGap(t *testing.T) {
 		source(done) != source(failed) || source(other) == source(failed) {
 		t.Errorf("failed: %v, resumed: %v, done: %v, another file: %v", failed, resumed, done, other)
 	}
+}
+
+func TestAnImportStopsWhileItsPipeIsSilent(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		silent, producer := io.Pipe()
+		defer producer.Close()
+		from, err := OpenLines("-", silent, JSONLines, LineOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := from.Read(ctx, Part{}, nil); !errors.Is(err, context.DeadlineExceeded) {
+			t.Error(err)
+		}
+	})
 }

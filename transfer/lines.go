@@ -197,7 +197,7 @@ func (l *lineFile) Read(ctx context.Context, part Part, to Sink) error {
 	l.changed = how.changed
 	how.decode = l.watchTimes(how.decode)
 	if l.path == "-" {
-		return how.readText(ctx, l.stdin, l.options.Page, to)
+		return how.readPipe(ctx, l.stdin, l.options.Page, to)
 	}
 	file, err := os.Open(l.path)
 	if err != nil {
@@ -207,7 +207,23 @@ func (l *lineFile) Read(ctx context.Context, part Part, to Sink) error {
 	if !l.whole {
 		return how.readRange(ctx, file, part, to)
 	}
+	if l.once {
+		return how.readPipe(ctx, file, l.options.Page, to)
+	}
 	return how.readText(ctx, file, l.options.Page, to)
+}
+
+// readPipe is readText, but returns at the end of ctx although the producer is silent.
+// Nothing can interrupt a read of standard input, so the goroutine then ends with that read.
+func (l lines) readPipe(ctx context.Context, in io.Reader, page CodePage, to Sink) error {
+	r, w := io.Pipe()
+	defer r.Close()
+	defer context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })()
+	go func() {
+		_, err := io.Copy(w, in)
+		w.CloseWithError(err)
+	}()
+	return l.readText(ctx, r, page, to)
 }
 
 // readText reads the lines of a text, however it was saved.
