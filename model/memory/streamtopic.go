@@ -179,14 +179,11 @@ func (c *collection) dropOldest(n int) (more bool) {
 	return more
 }
 
-// noteTrim lets readers, and the groups of a topic, learn that the n oldest messages are about to go.
+// noteTrim lets readers and groups learn that the n oldest messages are about to go.
 func (c *collection) noteTrim(n int) {
 	last := c.idAt(c.order.At(n - 1).Ref)
 	c.stream.front = streamFront{last, c.lostEntries() + int64(n)}
-	if c.stream.topic == nil { // A plain stream keeps the max-deleted-entry-id that Redis has.
-		return
-	}
-	if c.stream.maxDeleted.less(last) {
+	if c.stream.topic != nil && c.stream.maxDeleted.less(last) { // A plain stream keeps the max-deleted-entry-id that Redis has.
 		c.setCounters(c.stream.last, last, c.stream.added)
 	}
 	for _, g := range c.stream.groups {

@@ -353,3 +353,11 @@ func TestAReaderOfAPlainStreamLearnsOfTrims(t *testing.T) {
 	s.script("xtrim t maxlen 0\nxadd t 9 f v")
 	expect("t", map[uint64]bool{3: true, 5: false})
 }
+
+func TestAGroupOfAPlainStreamCountsTrimmedMessages(t *testing.T) {
+	s := newSession(t, Options{})
+	s.script("xadd t 1 f v\nxadd t 2 f v\nxadd t 3 f v\nxadd t 4 f v\nxgroup create t g 1\nxtrim t maxlen 1")
+	if g, err := s.Topic("t", s.Stamp).DescribeGroup("g", 0); err != nil || g.Missed != 2 {
+		t.Errorf("%+v, want 2 missed messages; %v", g, err)
+	}
+}
