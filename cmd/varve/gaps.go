@@ -118,7 +118,7 @@ func writeGaps(w io.Writer, data []byte) error {
 		if i > 0 {
 			fmt.Fprintln(w)
 		}
-		if g.Accepted {
+		if g.Accepted && g.Cause != gap.Recording { // Nobody accepts the gap of recordings itself.
 			g.State += " (accepted)"
 		}
 		fmt.Fprintf(w, "%s  %s  %s\n  cause   %s: %s\n", g.ID, g.State, g.Times(), g.Cause, g.Text)

@@ -94,8 +94,9 @@ func (r *replica) foreignProblem(p *pair, name string) string {
 		example = ", such as " + strings.ToValidUTF8(r.example[:min(len(r.example), exampleBytesMax)], "")
 	}
 	return fmt.Sprintf("in the HA pair %s, %s sends series that the elected replica %s does not send%s. "+
-		"They are stored late, and a restart of this node loses the newest. If the two scrape different targets, "+
-		"give them an external label that differs, and name it in ha.pair-labels", p.Pair, name, p.row.Replica, example)
+		"They are stored late, and a restart of this node loses the newest. Let both replicas scrape the same targets. "+
+		"If they shall scrape different targets, give them an external label that differs, and name it in ha.pair-labels",
+		p.Pair, name, p.row.Replica, example)
 }
 
 // problemsLocked says what is wrong with the replicas of a pair.

@@ -234,12 +234,12 @@ func (b Backups) Verify(ctx context.Context, name string) (err error) {
 	}
 	report, err := backup.Verify(ctx, from, m, backup.Options{Progress: b.progress("verified")})
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrDamaged, err)
+		return fmt.Errorf("the backup is damaged or cannot be read: %w", err)
 	}
 	v := backup.Verified{Result: backup.Result{Report: report, Warnings: m.Caveats()}}
 	v.External = backup.CheckExternal(ctx, from, m, b.Values, nil)
 	if err := v.External.Err(); err != nil {
-		return fmt.Errorf("%w: %w", ErrDamaged, err)
+		return fmt.Errorf("the backup is damaged or cannot be read: %w", err)
 	}
 	return errors.Join(ctx.Err(), b.report(v, v.Text()))
 }
