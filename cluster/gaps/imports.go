@@ -65,7 +65,7 @@ func parseImport(tenant string, args *fasthttp.Args) (g gap.Gap, state string, w
 	g = gap.Gap{
 		Tenant: tenant, Cause: gap.Import, Source: string(args.Peek("id")), State: gap.Filling, Ordered: true,
 		Min: door.Argument(args, "min", millisecond, &wrong), Max: door.Argument(args, "max", millisecond, &wrong),
-		Text: "varve import is still copying history", Advice: "Wait until the import has ended.",
+		Text: "varve import is copying history", Advice: "Wait until the import has ended.",
 	}
 	state = string(args.Peek("state"))
 	switch match := args.Peek("match"); {

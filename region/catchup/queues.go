@@ -85,7 +85,7 @@ func (t *term) loseOwnQueue(peer string, told echo, loss storeLoss) error {
 	}
 	for _, tenant := range sortedSet(told.Tenants, t.expected(&standing{peer: peer})) {
 		g := lostQueue(tenant, sourceStore, span{earlier(loss.Contact, told.Have), end}, "this region has lost a store")
-		g.Advice = "No peer has Varve's own metrics about the tenants that it does not share. " + g.Advice
+		g.Advice = "A refill does not bring back the series varve_tenant_* of tenants that no peer shares. " + g.Advice
 		lost = append(lost, g)
 	}
 	return t.lose(lost...)
