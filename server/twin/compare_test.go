@@ -27,7 +27,7 @@ func (w *twins) compare(since time.Time) {
 		w.compareSamples(n, since)
 	}
 	w.comparePair()
-	w.varve.expectNoGaps()
+	w.varve.checkGaps()
 	sent, notified := w.varve.outside.take()
 	wantSent, wantNotified := w.prometheus.outside.take()
 	w.compareLines("sent alerts", sent, wantSent)

@@ -68,6 +68,10 @@ var differences = []difference{
 	{"a shard gets its first slots or loses its last", "There are no shards.",
 		"All rules start again, as under a new leader, and repeat a round of the last 10 s. A target that changes its shard starts again too, and only the series that have ended get stale markers.",
 		"Only in a cluster with shards."},
+	// varve.noteMissedRounds
+	{"recording rules miss rounds while all shards are stopped", "The rounds are missing without a notice.",
+		"The same rounds are missing. Varve lists them as a lost gap with the cause `owed`.",
+		"Only in a cluster with shards. A shard that starts does not know whether the other shards went on."},
 	// differsByRounding
 	{"`sum_over_time`, `avg_over_time`, `rate` or `increase` with downsampling", "Samples are added in order.",
 		"Windows are added. Results may differ by a relative 1e-12.",

@@ -218,6 +218,7 @@ func (w *twins) breakFile() string {
 // stop ends both sides. Followers go first, so that none of them leads for a moment.
 func (w *twins) stop(end func(...*node)) {
 	leaders, followers := w.varve.roles()
+	w.varve.noteDueRounds()
 	w.stopReference()
 	end(followers...)
 	end(leaders...)

@@ -224,6 +224,7 @@ func (w *twins) start() {
 	sleepUntil(startsAt)
 	w.varve.start(slices.Concat(w.varve.nodes, w.varve.far)...)
 	w.startReference()
+	w.varve.noteMissedRounds()
 }
 
 // startReference starts Prometheus and its Alertmanager once a node of Varve evaluates rules.

@@ -30,6 +30,9 @@ type varve struct {
 	nodes   []*node
 	far     []*node // the single node of the second region, if there is one
 	killed  bool    // a node was
+	// due has the next round of each group at the last stop.
+	due    map[string]time.Time
+	missed []missedRounds
 }
 
 type node struct {
