@@ -16,7 +16,7 @@ import (
 // How a rule moves to a group of another shard. Only samples pass between the two.
 //
 //  1. The new group finds the rule's alerts in ALERTS_FOR_STATE, as it does for any new rule.
-//  2. The old group waits until the new one has had its rounds.
+//  2. The old group waits until the new one has had its rounds. It sends the alerts meanwhile, or they could expire.
 //  3. It falls silent about the series and alerts that have newer samples, and ends the others.
 
 // defineElsewhereLocked records the plan of a group that another shard evaluates.

@@ -23,7 +23,7 @@ type retired struct {
 	since, due time.Time
 	// atStart says that the rule was removed during an outage.
 	atStart bool
-	// stranded says that the rule may have moved to a broken file. It waits for the repair.
+	// stranded says that the rule may have moved to a broken file or to another shard, and has yet to run there.
 	stranded bool
 	written  []labels.Labels
 	alerts   []*waiting
@@ -66,9 +66,9 @@ func (g *Group) isOver(old *retired, at time.Time) bool {
 		return true
 	}
 	due := !at.Before(old.due) || old.atStart && !g.tenant.definesName(old.name)
-	due = due && !g.tenant.awaitedElsewhere(old, at)
 	broken := g.tenant.broken.Load()
 	old.stranded = len(old.alerts) > 0 && broken != nil && slices.ContainsFunc(*broken, func(f file) bool { return f.mayDefine(old.name) })
+	old.stranded = old.stranded || g.tenant.awaitedElsewhere(old, at)
 	if !due || old.stranded || !g.tenant.withdraw(old.offer) {
 		return false
 	}

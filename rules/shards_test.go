@@ -326,3 +326,26 @@ func TestRuleMovesToAGroupOfAnotherShard(t *testing.T) {
 		})
 	}
 }
+
+func TestAlertLastsUntilItsSlowGroupOfAnotherShardSendsIt(t *testing.T) {
+	simulateShards(t, func(t *testing.T, s *sharded) {
+		const rule, interval = "{alert: A, expr: switch}", 10 * time.Minute
+		slow := Group{id: rows.GroupID{Source: "x", Name: nameIn(2, "x")}}
+		must(t, s.put(Edit{}, nameIn(1, "x"), rule))
+		time.Sleep(time.Until(slow.slot(time.Now(), interval).Add(2*interval + time.Minute)))
+		must(t, s.put(Edit{}, slow.id.Name+", interval: 10m", rule))
+		must(t, s.Delete(Edit{Namespace: "x"}, nameIn(1, "x")))
+		var valid time.Time
+		for minute := range 12 {
+			for _, d := range s.takeSent() {
+				valid = d.EndsAt
+			}
+			if s.wait(1); valid.Before(time.Now()) {
+				t.Fatalf("the alert has expired %d minutes after its move", minute+1)
+			}
+		}
+		s.wait(5)
+		s.wantSent("") // The old group has fallen silent.
+		s.onlyAlert(s.second.Ruler, status.Firing)
+	})
+}
