@@ -34,6 +34,8 @@ type amendments struct {
 	restarted bool
 	// removedNames are those of all alerting rules that were ever removed.
 	removedNames map[string]bool
+	// leftUntil is when the last move between shards is complete.
+	leftUntil time.Time
 
 	// Of the running process.
 	plain    rules.ManagerOptions // as Prometheus has them
@@ -50,12 +52,16 @@ type ruleState struct {
 	// group is nil for a removed rule.
 	group *rules.Group
 	index int
+	// defined is its last group in the files.
+	defined *group
 	// place is the file, the group and the position among the rules of the same name.
 	groupKey string
 	position int
 
 	// written are the series of its last evaluation.
 	written map[uint64]labels.Labels
+	// left are its series on another shard that it has not written since its move.
+	left map[uint64]labels.Labels
 	// carried says that Prometheus does not know written, so stale markers are set here.
 	carried bool
 	// stored are its alerts as of their last change of state, which is what outlasts a stop.
@@ -141,6 +147,10 @@ func (a *amendments) update(global config.GlobalConfig, files []string) error {
 				s.takeOut()
 				replaced = append(replaced, s)
 			}
+			if moved && a.w.apart(s.defined, defined) {
+				a.leaveShard(s, g)
+			}
+			s.defined = defined
 			if moved && len(s.written)+len(s.held) > 0 {
 				touched[s.groupKey], touched[key] = true, true
 				s.noteMove(g.Rules()[i])
@@ -381,6 +391,7 @@ type resultAppender struct {
 func (r *resultAppender) Append(ref storage.SeriesRef, ls labels.Labels, st, ms int64, v float64, h *histogram.Histogram, fh *histogram.FloatHistogram, o storage.AOptions) (storage.SeriesRef, error) {
 	if !value.IsStaleNaN(v) {
 		r.written[ls.Hash()] = ls
+		delete(r.state.left, ls.Hash())
 	} else if r.state.carried {
 		return 0, nil
 	}

@@ -67,16 +67,16 @@ func (s slot) holds(hash uint64) bool {
 	return phase >= s.from && phase < s.from+slotWidth
 }
 
-// saltGroup returns a number for which a group lies in its slot, under each path of its file.
-func (s slot) saltGroup(identify func(salt string) (name string, paths []string)) string {
+// findSalt returns a number for which a group lies in its slot and on its shard, under each path of its file.
+func (g *group) findSalt(identify func(salt string) (name string, paths []string)) string {
 	for n := 0; ; n++ {
 		salt := strconv.Itoa(n)
 		name, paths := identify(salt)
 		fits := true
 		for _, path := range paths {
-			fits = fits && s.holds(labels.FromStrings("file", path, "name", name).Hash())
+			fits = fits && g.slot.holds(labels.FromStrings("file", path, "name", name).Hash())
 		}
-		if fits {
+		if fits && (g.shard == 0 || g.shard == shardOfGroup(paths[0], name)) {
 			return salt
 		}
 	}

@@ -68,6 +68,11 @@ var differences = []difference{
 	{"a shard gets its first slots or loses its last", "There are no shards.",
 		"All rules start again, as under a new leader, and repeat a round of the last 10 s. A target that changes its shard starts again too, and only the series that have ended get stale markers.",
 		"Only in a cluster with shards."},
+	// amendments.leaveShard; moveRule keeps an alerting rule on its shard
+	{"a rule moves to a group of another shard", "There are no shards.",
+		"Series and `for` go on, but nothing is sent at once. A firing alert gets a new start, and `keep_firing_for` begins anew. " +
+			"Series and alerts that the new group does not yield end after two of its intervals.",
+		"Only in a cluster with shards. The two groups share only their samples."},
 	// varve.noteMissedRounds
 	{"recording rules miss rounds while all shards are stopped", "The rounds are missing without a notice.",
 		"The same rounds are missing. Varve lists them as a lost gap with the cause `owed`.",

@@ -13,6 +13,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/scrape"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/varve-db/varve/cluster/placement"
 )
 
 const (
@@ -65,6 +67,8 @@ type group struct {
 	offset     time.Duration
 	rules      []*rule
 	broken     bool
+	// shard evaluates the group while there are two shards. It is 0 if the cluster never grows.
+	shard placement.Number
 }
 
 func (w *twins) drawFiles() {
@@ -109,6 +113,9 @@ func (w *twins) drawFiles() {
 func (w *twins) addGroup(offset time.Duration) *group {
 	g := &group{slot: w.drawGroupSlot(pick(w.random, beat, beat, 2*beat, 4*beat)), offset: offset}
 	g.file = fmt.Sprintf("f%d.yml", w.groupsMade)
+	if w.settings.grows {
+		g.shard = placement.Pick(bothShards, hashText(fmt.Sprint(w.seed, g.file)))
+	}
 	w.nameGroup(g)
 	w.files.groups = append(w.files.groups, g)
 	return g
@@ -116,12 +123,12 @@ func (w *twins) addGroup(offset time.Duration) *group {
 
 func (w *twins) nameGroup(g *group) {
 	prefix, paths := fmt.Sprintf("g%d-", w.groupsMade), w.files.rulePaths(g.file)
-	g.name = prefix + g.slot.saltGroup(func(salt string) (string, []string) { return prefix + salt, paths })
+	g.name = prefix + g.findSalt(func(salt string) (string, []string) { return prefix + salt, paths })
 }
 
 func (w *twins) nameFile(g *group) {
 	prefix := fmt.Sprintf("f%d-", w.groupsMade)
-	g.file = prefix + g.slot.saltGroup(func(salt string) (string, []string) { return g.name, w.files.rulePaths(prefix + salt + ".yml") }) + ".yml"
+	g.file = prefix + g.findSalt(func(salt string) (string, []string) { return g.name, w.files.rulePaths(prefix + salt + ".yml") }) + ".yml"
 }
 
 // rulePaths are the relative and the absolute path of a rule file.

@@ -1,19 +1,33 @@
 package twin
 
 import (
+	"context"
 	"encoding/json"
+	"path/filepath"
 	"slices"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/discovery"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/rules"
 	"github.com/prometheus/prometheus/scrape"
+	"github.com/prometheus/prometheus/storage"
 
 	"github.com/varve-db/varve/cluster/control"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/server"
 )
+
+var bothShards = []placement.Number{1, 2}
+
+func shardOfGroup(path, name string) placement.Number {
+	return placement.Pick(bothShards, xxhash.Sum64String("0\xff"+filepath.Base(path)+"\xff"+name))
+}
+
+// apart reports whether different shards evaluate two groups now.
+func (w *twins) apart(a, b *group) bool { return w.varve.sharded() && a.shard != b.shard }
 
 // grow adds a shard. Its history moves while the script goes on.
 func (w *twins) grow() string {
@@ -84,7 +98,7 @@ func (p *prometheus) handOver() {
 	for job, active := range p.scraper.TargetsActive() {
 		active = slices.DeleteFunc(active, func(t *scrape.Target) bool {
 			hash := labels.StableHash(t.Labels(labels.NewBuilder(labels.EmptyLabels())))
-			return placement.Pick([]placement.Number{1, 2}, hash) == placement.First
+			return placement.Pick(bothShards, hash) == placement.First
 		})
 		p.scraper.DisableEndOfRunStalenessMarkers(job, active)
 		for _, t := range w.files.job(job).targets {
@@ -116,4 +130,27 @@ func (p *prometheus) handOver() {
 	}
 	p.running.Go(p.rules.Run)
 	w.amended.started()
+}
+
+// leaveShard keeps the series of a recording rule from its new group. The old group ends the series that
+// the new group has not written within two intervals.
+func (a *amendments) leaveShard(s *ruleState, to *rules.Group) {
+	s.left = s.written
+	s.written = nil
+	a.leftUntil = nextRound(s.group, time.Now().Add(2*to.Interval()+to.QueryOffset()))
+	ms, alive := a.leftUntil.Add(-s.group.QueryOffset()).UnixMilli(), a.alive
+	time.AfterFunc(time.Until(a.leftUntil), func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		if alive.Err() != nil {
+			return
+		}
+		markers := a.plain.AppendableV2.AppenderV2(context.Background())
+		for _, series := range s.left {
+			_, _ = markers.Append(0, series, 0, ms, staleMarker, nil, nil, storage.AOptions{}) // a refusal shows as a difference
+		}
+		if err := markers.Commit(); err != nil {
+			a.w.t.Error(err)
+		}
+	})
 }

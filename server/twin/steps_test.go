@@ -37,7 +37,7 @@ var steps = []step{
 	{name: "edit a rule", weight: 2, do: reloaded((*twins).editRule)},
 	{name: "add a rule", weight: 2, do: reloaded((*twins).addRule), oneShard: true},
 	{name: "remove a rule", weight: 2, do: reloaded((*twins).removeRule), oneShard: true},
-	{name: "move a rule", weight: 3, do: reloaded((*twins).moveRule)},
+	{name: "move a rule", weight: 3, do: (*twins).moveRuleAndReload},
 	{name: "rename a file or a group", weight: 2, do: reloaded((*twins).rename), ready: noMarkersDue, oneShard: true},
 	{name: "reverse a group", weight: 1, do: reloaded((*twins).reverseGroup)},
 	{name: "break a rule file", weight: 1, do: (*twins).breakFile, ready: noRemoval},
@@ -178,15 +178,28 @@ func (w *twins) removeRule() string {
 	return r.String()
 }
 
+// moveRuleAndReload waits until a move between shards is complete.
+func (w *twins) moveRuleAndReload() string {
+	details := w.moveRule()
+	w.reload()
+	for time.Now().Before(w.amended.leftUntil) {
+		w.pass(1)
+	}
+	return details
+}
+
 func (w *twins) moveRule() string {
 	from, i := w.drawRule()
 	r, to := from.rules[i], w.drawGroup(from.offset > 0)
 	if len(w.files.groups) < 5 && w.random.IntN(2) == 0 {
 		to = w.addGroup(from.offset)
 	}
+	for r.Alert != "" && w.apart(from, to) { // see oneShard
+		to = w.drawGroup(from.offset > 0)
+	}
 	from.rules = slices.Delete(from.rules, i, i+1)
 	to.rules = append(to.rules, r)
-	return fmt.Sprintf("%s from %s to %s", r, from, to)
+	return fmt.Sprintf("%s from %s to %s, between shards = %t", r, from, to, w.apart(from, to))
 }
 
 func (w *twins) rename() string {
