@@ -211,6 +211,13 @@ func (a *amendments) remove(s *ruleState) {
 	})
 }
 
+// noteRemoval precedes a start. A second leader may repeat the rule's resolutions before Prometheus has read its files.
+func (a *amendments) noteRemoval(r *rule) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.removedNames[r.Alert] = true
+}
+
 func (a *amendments) end(s *ruleState) {
 	to := a.plain.AppendableV2.AppenderV2(context.Background())
 	for _, series := range s.written {

@@ -64,7 +64,7 @@ var differences = []difference{
 	{"the first scrape after a restart has a duplicate or older timestamp", "The sample is refused.",
 		"The sample is refused, but its series counts in `scrape_series_added` and can get a stale marker.",
 		"Only the storage knows the series' newest sample then, and it answers after the scrape is counted. No other sample differs."},
-	// prometheus.handOver
+	// prometheus.handOver and handovers
 	{"a shard gets its first slots or loses its last", "There are no shards.",
 		"All rules start again, as under a new leader, and repeat a round of the last 10 s. A target that changes its shard starts again too, and only the series that have ended get stale markers.",
 		"Only in a cluster with shards."},

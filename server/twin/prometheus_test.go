@@ -37,6 +37,7 @@ type prometheus struct {
 	notifier               *notifier.Manager
 	rules                  *rules.Manager
 	firstScrapes           firstScrapes
+	handovers              *handovers
 	running                sync.WaitGroup
 }
 
@@ -60,10 +61,11 @@ func (p *prometheus) start() {
 	p.targets = discovery.NewManager(p.sockets.alive, log, registry, metrics, discovery.Name("scrape"), discovery.Updatert(time.Second))
 	p.alertmanagers = discovery.NewManager(p.sockets.alive, log, registry, metrics, discovery.Name("notify"), discovery.Updatert(time.Second))
 	p.firstScrapes = newFirstScrapes(p.db)
+	p.handovers = &handovers{w: w, to: p.firstScrapes, alive: p.sockets.alive}
 	p.scraper, err = scrape.NewManager(&scrape.Options{
 		DiscoveryReloadInterval: model.Duration(time.Second),
 		HTTPClientOptions:       []commonconfig.HTTPClientOption{commonconfig.WithDialContextFunc(dialer(p.sockets))},
-	}, log, nil, nil, p.firstScrapes, registry)
+	}, log, nil, nil, p.handovers, registry)
 	w.must(err)
 	sender := newClient(p.sockets)
 	p.notifier = notifier.NewManager(&notifier.Options{

@@ -100,10 +100,10 @@ func (p *prometheus) handOver() {
 			hash := labels.StableHash(t.Labels(labels.NewBuilder(labels.EmptyLabels())))
 			return placement.Pick(bothShards, hash) == placement.First
 		})
-		p.scraper.DisableEndOfRunStalenessMarkers(job, active)
 		for _, t := range w.files.job(job).targets {
 			if slices.ContainsFunc(active, func(a *scrape.Target) bool { return a.URL().Host == t.address }) {
 				moved = append(moved, t)
+				p.handovers.byAddress.Store(t.address, handover{time.Now(), w.files.job(job).interval})
 				w.detail("moves " + t.address)
 			}
 		}

@@ -264,6 +264,7 @@ func (w *twins) restart(end func(...*node)) string {
 	// After a shorter outage the resolution would race with the Alertmanager's first flush.
 	if g, i := w.drawRule(); outage >= 10*time.Minute && !g.rules[i].paged() && !hasNamesake(g.rules[i]) {
 		details = append(details, "remove "+g.rules[i].String())
+		w.amended.noteRemoval(g.rules[i])
 		g.rules = slices.Delete(g.rules, i, i+1)
 	}
 	w.writeFiles()
