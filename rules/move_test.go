@@ -199,3 +199,19 @@ func TestARuleThatMovesToABrokenFileWaitsForItsRepair(t *testing.T) {
 		})
 	}
 }
+
+func TestAMoveAtAStartKeepsTheOutageForTheNextLeader(t *testing.T) {
+	simulate(t, func(t *testing.T, n *node) {
+		n.writeFile("old.yml", "{alert: A, expr: switch}")
+		n.reload()
+		fired := n.expect(1, "firing", "firing")[0].StartsAt
+		must(t, os.Rename(n.path("old.yml"), n.path("new.yml")))
+		n.restart(70)
+		n.wait(0)
+		n.wantStoredAlertIn(n.path("new.yml"))
+		n.group.Lead()
+		if sent := n.expect(1, "firing", "firing"); sent[0].StartsAt.Equal(fired) {
+			t.Error("the alert has outlasted an outage beyond the tolerance")
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,11 +73,12 @@ func (g *Group) saveAlerts(ctx context.Context, at time.Time) {
 		return
 	}
 	var changes []rows.Alert // zero Times delete the row
+	unrestored := g.unrestoredAlerts()
 	present := make(map[rows.AlertID]bool, len(g.saved))
 	g.eachAlert(func(rule *origin, a *promrules.Alert, _ sending) {
 		id := rows.AlertID{Rule: rule.id, Labels: a.Labels.Hash()}
 		if present[id] = true; g.saved[id] != (savedAlert{timesOf(a), rule.query}) {
-			changes = append(changes, rowOf(rule, a, at))
+			changes = append(changes, rowOf(rule, a, cmp.Or(unrestored[a], at)))
 		}
 	})
 	for id := range g.saved {
@@ -94,6 +96,25 @@ func (g *Group) saveAlerts(ctx context.Context, at time.Time) {
 		changes = changes[n:]
 	}
 	g.releaseOffers()
+}
+
+// unrestoredAlerts returns the stored time of each alert that awaits its first round after a start. A new row keeps that
+// time, or the next leader would not see the outage.
+func (g *Group) unrestoredAlerts() (saved map[*promrules.Alert]time.Time) {
+	for _, r := range g.rules {
+		if r.alerting == nil || r.alerting.restored {
+			continue
+		}
+		if saved == nil {
+			saved = map[*promrules.Alert]time.Time{}
+		}
+		for _, w := range r.alerting.waiting {
+			if w.stored() {
+				saved[&w.Alert] = w.seen
+			}
+		}
+	}
+	return saved
 }
 
 // saveBatch writes as many changes as one batch holds, and returns their number.

@@ -63,8 +63,16 @@ func (s *ruleState) takeOut() {
 func (s *ruleState) noteMove(to rules.Rule) {
 	for hash, h := range s.held {
 		h.LastSentAt = time.Time{}
-		s.stored[hash] = &carriedAlert{Alert: h.Alert, query: to.Query().String(), seen: time.Now()}
+		s.stored[hash] = &carriedAlert{Alert: h.Alert, query: to.Query().String(), seen: s.savedAt(hash, time.Now())}
 	}
+}
+
+// savedAt returns the time of an alert's new row. An outage lasts until the rule's next evaluation.
+func (s *ruleState) savedAt(hash uint64, now time.Time) time.Time {
+	if h := s.held[hash]; h != nil && h.restoring {
+		return h.seen
+	}
+	return now
 }
 
 // store follows the changes of the alerts' states.
@@ -75,7 +83,7 @@ func (s *ruleState) store(at time.Time) {
 		row := before[a.Labels.Hash()]
 		if row == nil || row.query != query || !row.ActiveAt.Equal(a.ActiveAt) || !row.FiredAt.Equal(a.FiredAt) ||
 			!row.KeepFiringSince.Equal(a.KeepFiringSince) || !row.ResolvedAt.Equal(a.ResolvedAt) {
-			row = &carriedAlert{Alert: *a, query: query, seen: at}
+			row = &carriedAlert{Alert: *a, query: query, seen: s.savedAt(a.Labels.Hash(), at)}
 		}
 		s.stored[a.Labels.Hash()] = row
 	}
