@@ -68,6 +68,10 @@ var differences = []difference{
 	{"a shard gets its first slots or loses its last", "There are no shards.",
 		"All rules start again, as under a new leader, and repeat a round of the last 10 s. A target that changes its shard starts again too, and only the series that have ended get stale markers.",
 		"Only in a cluster with shards."},
+	// varve.outlastRound avoids it
+	{"a shard gets a new leader within 10 s after a round was due", "There are no shards.",
+		"The leader runs that round, perhaps a second time, and sends its alerts.",
+		"Only in a cluster with shards. The former leader may have stopped before the round."},
 	// amendments.leaveShard; moveRule keeps an alerting rule on its shard
 	{"a rule moves to a group of another shard", "There are no shards.",
 		"Series and `for` go on, but nothing is sent at once. A firing alert gets a new start, and `keep_firing_for` begins anew. " +

@@ -114,7 +114,7 @@ func (w *twins) addGroup(offset time.Duration) *group {
 	g := &group{slot: w.drawGroupSlot(pick(w.random, beat, beat, 2*beat, 4*beat)), offset: offset}
 	g.file = fmt.Sprintf("f%d.yml", w.groupsMade)
 	if w.settings.grows {
-		g.shard = placement.Pick(bothShards, hashText(fmt.Sprint(w.seed, g.file)))
+		g.shard = bothShards[(w.seed+uint64(w.groupsMade/2))%2]
 	}
 	w.nameGroup(g)
 	w.files.groups = append(w.files.groups, g)

@@ -36,7 +36,9 @@ func (v *varve) refuseGaps(n *node, where string, gaps []gap.Gap) {
 		if g.Cause == gap.Import && g.Tenant == otherTenant || v.hasMissed(g) {
 			continue
 		}
-		if g.Cause != gap.HA || g.Pending() || !v.killed {
+		// Without a majority a leader can neither store its buffer nor note that the buffer is empty.
+		alone := slices.ContainsFunc(v.alone, func(ms int64) bool { return g.Min <= ms && ms <= g.Max })
+		if g.Cause != gap.HA || g.Pending() || !v.killed && !alone {
 			v.w.t.Fatalf("%s at %s has a gap: %+v", where, n.name, g)
 		}
 	}

@@ -78,6 +78,13 @@ func (v *varve) command(text string) {
 	}
 }
 
+// outlastRound waits until a new leader of a cluster with shards would not repeat the last round.
+func (v *varve) outlastRound() {
+	if v.sharded() {
+		sleepUntil(7 * time.Second)
+	}
+}
+
 func (v *varve) second() control.ShardStatus {
 	var status struct {
 		Data struct{ Sharding server.Sharding }

@@ -233,6 +233,9 @@ func (w *twins) stop(end func(...*node)) {
 	leaders, followers := w.varve.roles()
 	w.varve.noteDueRounds()
 	w.stopReference()
+	if len(followers) > 0 {
+		w.varve.alone = append(w.varve.alone, time.Now().UnixMilli())
+	}
 	end(followers...)
 	end(leaders...)
 	end(w.varve.far...)
@@ -274,6 +277,7 @@ func (w *twins) restart(end func(...*node)) string {
 
 // loseLeader is a restart for Prometheus: the new leader knows only what was stored. Each shard loses its own.
 func (w *twins) loseLeader() string {
+	w.varve.outlastRound()
 	leaders, _ := w.varve.roles()
 	w.stopReference()
 	for _, leader := range leaders {

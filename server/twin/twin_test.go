@@ -222,6 +222,7 @@ func (w *twins) logger(name string) *slog.Logger {
 // start starts both sides in this beat.
 func (w *twins) start() {
 	sleepUntil(startsAt)
+	w.varve.outlastRound()
 	w.varve.start(slices.Concat(w.varve.nodes, w.varve.far)...)
 	w.startReference()
 	w.varve.noteMissedRounds()

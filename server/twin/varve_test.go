@@ -30,6 +30,8 @@ type varve struct {
 	nodes   []*node
 	far     []*node // the single node of the second region, if there is one
 	killed  bool    // a node was
+	// alone are the milliseconds at which the leaders lost their majority before a stop.
+	alone []int64
 	// due has the next round of each group at the last stop.
 	due    map[string]time.Time
 	missed []missedRounds
