@@ -15,7 +15,7 @@ const (
 	leaseSlack = time.Minute
 	// leaseGrace is how long a former home has to pass its buffer on and to remove its entry.
 	leaseGrace = 15 * time.Second
-	// A row has at most leasesMax entries, each for leaseKept after its end.
+	// A row has at most leasesMax entries, each for leaseKept after its end, and until its gap is listed.
 	leasesMax, leaseKept = 8, 7 * 24 * time.Hour
 )
 
@@ -44,7 +44,7 @@ func (l leasing) apply(before []lease) (after []lease) {
 		if l.Home {
 			one.Until = min(one.Until, l.Now)
 		}
-		if (one.Holder != l.Holder || l.Holder == "") && l.Now-one.Until < leaseKept.Milliseconds() {
+		if (one.Holder != l.Holder || l.Holder == "") && (!one.Listed || l.Now-one.Until < leaseKept.Milliseconds()) {
 			after = append(after, one)
 		}
 	}

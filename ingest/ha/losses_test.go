@@ -72,3 +72,14 @@ func TestOnlyASwitchWithAFullBufferIsAGap(t *testing.T) {
 		n.expectGaps(want)
 	}
 }
+
+func TestALostBufferIsAGapAfterALongOutage(t *testing.T) {
+	n := newNode(t, nil)
+	n.during(0, 700, n.keeping(675, 700))
+	n.restart()
+	n.at(8 * 24 * 3600)
+	n.findLost(t.Context())
+	if all := n.listed.Board().List().All(); len(all) != 1 {
+		t.Errorf("the gaps are %v, want one", all)
+	}
+}
