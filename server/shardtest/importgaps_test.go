@@ -63,7 +63,7 @@ func TestAnImportIsAGapUntilItHasEnded(t *testing.T) {
 		go func() { ended <- f.importDays(2, slowHistory{first: first, failAt: -1}) }()
 		time.Sleep(time.Second)
 		f.restart(1)
-		f.contains("meanwhile", f.get(1, all), `"warnings"`, "still copying")
+		f.contains("meanwhile", f.get(1, all), `"warnings"`, "is copying history")
 		f.causesNamed(f.get(1, all, orgIDHeader, "other"))
 		f.causesNamed(f.get(1, instant("other[9d]", time.Now())))
 		f.must(<-ended)
