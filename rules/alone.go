@@ -8,6 +8,7 @@ import (
 	promrules "github.com/prometheus/prometheus/rules"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/rules/rows"
 )
 
@@ -66,15 +67,15 @@ func (s groupState) merge(stored []rows.Alert) []rows.Alert {
 }
 
 // newGroup returns a group with its stored alerts, or with those that the last leadership had in memory.
-func (l *leadership) newGroup(t *tenant, id rows.GroupID, p *plan) *Group {
+func (l *leadership) newGroup(t *tenant, id rows.GroupID, p *plan, all []*definition.Group) *Group {
 	stored := l.alerts[id]
 	state, kept := l.kept[id]
 	delete(l.alerts, id)
 	delete(l.kept, id)
 	if !kept {
-		return newGroup(t, id, p, stored)
+		return newGroup(t, id, p, stored, all)
 	}
-	g := newGroup(t, id, p, state.merge(stored))
+	g := newGroup(t, id, p, state.merge(stored), all)
 	clear(g.saved)
 	for _, row := range stored {
 		g.saved[row.ID] = savedAlert{row.Times, row.Query}

@@ -35,6 +35,16 @@ func (t *tenant) plansElsewhere() map[rows.GroupID]*plan {
 	return maps.Clone(t.elsewhere)
 }
 
+// definesElsewhereLocked is definesLocked for the groups of other shards.
+func (t *tenant) definesElsewhereLocked(o origin) bool {
+	for _, p := range t.elsewhere {
+		if o.definedIn(p.definition) {
+			return true
+		}
+	}
+	return false
+}
+
 // anyElsewhere reports whether a rule of another shard has a name and passes a test.
 func (t *tenant) anyElsewhere(name string, test func(p *plan, rule int) bool) bool {
 	t.mu.Lock()

@@ -79,10 +79,10 @@ type counts struct {
 // begins without alerts and neither stores nor sends any.
 func NewGroup(d definition.Group, backend Backend, s Settings) *Group {
 	t := newTenant(newEnvironment(backend, nil, Options{}), series.DefaultTenant)
-	return newGroup(t, rows.GroupID{Source: d.Source, Name: d.Name}, newPlan(&d, &s), nil)
+	return newGroup(t, rows.GroupID{Source: d.Source, Name: d.Name}, newPlan(&d, &s), nil, nil)
 }
 
-func newGroup(t *tenant, id rows.GroupID, p *plan, stored []rows.Alert) *Group {
+func newGroup(t *tenant, id rows.GroupID, p *plan, stored []rows.Alert, all []*definition.Group) *Group {
 	g := &Group{
 		id: id, tenant: t, plan: p, changed: make(chan struct{}, 1), saved: map[rows.AlertID]savedAlert{},
 	}
@@ -91,7 +91,7 @@ func newGroup(t *tenant, id rows.GroupID, p *plan, stored []rows.Alert) *Group {
 	if p.definition != nil {
 		g.rules = newRules(p.definition)
 	}
-	g.loadAlerts(stored)
+	g.loadAlerts(stored, all)
 	g.loadDebts()
 	g.recount()
 	g.publish()

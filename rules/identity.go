@@ -47,6 +47,16 @@ func (o origin) hasIdentity(identity string) bool {
 	return false
 }
 
+// definedIn reports whether a group has a rule with the same identity and expression. The group may be nil.
+func (o origin) definedIn(d *definition.Group) bool {
+	for i := 0; d != nil && i < len(d.Rules); i++ {
+		if d.Inputs[i].Query == o.query && d.RuleName(i) == o.name && o.hasIdentity(identityOf(d, i)) {
+			return true
+		}
+	}
+	return false
+}
+
 // findPredecessors returns, for each new rule, the index of the rule in before that it continues,
 // or -1. Among rules with one identity, the expression decides first and the position second.
 func findPredecessors(rules []*rule, before []origin) []int {

@@ -32,7 +32,7 @@ func BenchmarkCatchUpRound(b *testing.B) {
 			must(b, err)
 			o := Options{Now: func() time.Time { return now }, Gaps: Gaps{Lookback: 5 * time.Minute}}
 			o.Gaps.Changes = func(context.Context, series.TenantID, time.Time) (Changes, error) { return db.Changes(0), nil }
-			g := newGroup(newTenant(newEnvironment(from, store, o), 0), rows.GroupID{}, newPlan(&d, &Settings{Parser: parser}), nil)
+			g := newGroup(newTenant(newEnvironment(from, store, o), 0), rows.GroupID{}, newPlan(&d, &Settings{Parser: parser}), nil, nil)
 			for round := 0; b.Loop(); round++ {
 				b.StopTimer()
 				var batch series.Batch

@@ -43,7 +43,7 @@ func (g *Group) exchangeLocked() {
 		g.claimLocked(func(r *rule, o *offer) bool { return o.query == r.query && o.hasIdentity(r.identity) })
 		// A rule with another expression may be a sibling that has always had its own alerts.
 		g.claimLocked(func(r *rule, o *offer) bool {
-			return r.isNew() && o.hasIdentity(r.identity) && !t.definesLocked(o.origin)
+			return r.isNew() && o.hasIdentity(r.identity) && !t.definesLocked(o.origin) && !t.definesElsewhereLocked(o.origin)
 		})
 	}
 	if len(g.offers.unposted) > 0 {
@@ -80,11 +80,8 @@ func (g *Group) claimLocked(continues func(*rule, *offer) bool) {
 // definesLocked reports whether a group is to run a rule with the same identity and expression.
 func (t *tenant) definesLocked(o origin) bool {
 	for _, g := range t.groups {
-		d := g.wanted.Load().definition
-		for i := 0; d != nil && i < len(d.Rules); i++ {
-			if d.Inputs[i].Query == o.query && d.RuleName(i) == o.name && o.hasIdentity(identityOf(d, i)) {
-				return true
-			}
+		if o.definedIn(g.wanted.Load().definition) {
+			return true
 		}
 	}
 	return false

@@ -215,3 +215,17 @@ func TestAMoveAtAStartKeepsTheOutageForTheNextLeader(t *testing.T) {
 		}
 	})
 }
+
+func TestANamesakeDoesNotGetTheAlertsOfAMovedRule(t *testing.T) {
+	const silent, firing = "{alert: A, expr: nothing}", "{alert: A, expr: switch}"
+	eachChange(t, func(_ *testing.T, n *node, apply func()) {
+		n.writeFile("a.yml", silent+", "+firing)
+		n.reload()
+		sent := n.expect(1, "firing", "firing")
+		n.writeFile("a.yml", silent)
+		n.writeFile("b.yml", firing)
+		apply()
+		n.wantUnbroken(append(sent, n.expect(5, "firing", "firing")...))
+		n.wantStoredAlertIn(n.path("b.yml"))
+	})
+}

@@ -16,6 +16,7 @@ import (
 	promrules "github.com/prometheus/prometheus/rules"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
+	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/rules/rows"
 )
 
@@ -24,7 +25,8 @@ import (
 // samples that a Prometheus wrote.
 
 // loadAlerts gives stored alerts to their rules. Alerts of rules that are gone are retired.
-func (g *Group) loadAlerts(stored []rows.Alert) {
+// all are the groups that start together.
+func (g *Group) loadAlerts(stored []rows.Alert, all []*definition.Group) {
 	var left []*retired
 	var before []origin
 	byID := map[uint64]*retired{}
@@ -40,6 +42,12 @@ func (g *Group) loadAlerts(stored []rows.Alert) {
 		a, written := alertOf(row)
 		old.alerts = append(old.alerts, &waiting{Alert: a, seen: row.Saved, storedQuery: old.query})
 		old.written = append(old.written, written...)
+	}
+	for j, old := range before {
+		// A namesake without rows looks like an edit of the rule. It must not continue a rule that has moved.
+		if g.definition != nil && !old.definedIn(g.definition) && slices.ContainsFunc(all, old.definedIn) {
+			before[j] = origin{id: old.id}
+		}
 	}
 	predecessors := findPredecessors(g.rules, before)
 	g.assignIDs(before, predecessors)

@@ -241,6 +241,7 @@ func (r *Ruler) defineLocked(owner series.TenantID, groups map[rows.GroupID]*def
 		t.broken.Store(&broken)
 	}
 	var added, changed []*Group
+	all := slices.Collect(maps.Values(groups))
 	t.mu.Lock()
 	for id, d := range groups {
 		p, g := newPlan(d, r.settings.Load()), t.groups[id]
@@ -249,7 +250,7 @@ func (r *Ruler) defineLocked(owner series.TenantID, groups map[rows.GroupID]*def
 			continue
 		}
 		if g == nil {
-			g = l.newGroup(t, id, p)
+			g = l.newGroup(t, id, p, all)
 			if !l.running {
 				g.beginWarmUp()
 				r.inheritDueRoundLocked(g)

@@ -349,3 +349,17 @@ func TestAlertLastsUntilItsSlowGroupOfAnotherShardSendsIt(t *testing.T) {
 		s.onlyAlert(s.second.Ruler, status.Firing)
 	})
 }
+
+func TestANamesakeDoesNotGetTheAlertsOfARuleOnAnotherShard(t *testing.T) {
+	simulateShards(t, func(t *testing.T, s *sharded) {
+		const silent, firing = "{alert: A, expr: nothing}", "{alert: A, expr: switch}"
+		must(t, s.put(Edit{}, nameIn(1, "x"), silent+", "+firing))
+		s.wait(2)
+		must(t, s.put(Edit{}, nameIn(2, "x"), firing))
+		must(t, s.put(Edit{}, nameIn(1, "x"), silent))
+		s.group.Lead()
+		s.wait(5)
+		s.wantSent("firing")
+		s.onlyAlert(s.second.Ruler, status.Firing)
+	})
+}
