@@ -217,7 +217,7 @@ func (l *lineFile) Read(ctx context.Context, part Part, to Sink) error {
 // Nothing can interrupt a read of standard input, so the goroutine then ends with that read.
 func (l lines) readPipe(ctx context.Context, in io.Reader, page CodePage, to Sink) error {
 	r, w := io.Pipe()
-	defer r.Close()
+	defer func() { _ = r.Close() }()
 	defer context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })()
 	go func() {
 		_, err := io.Copy(w, in)

@@ -64,7 +64,7 @@ func (h *handovers) endIfAbsent(series labels.Labels, ms int64) {
 
 // lists reports whether the page has a sample of a stored series before its first error.
 func (p page) lists(series labels.Labels) bool {
-	parser, err := textparse.New([]byte(p.String()), p.contentType, labels.NewSymbolTable(), textparse.ParserOptions{})
+	parser, err := textparse.New(p.Bytes(), p.contentType, labels.NewSymbolTable(), textparse.ParserOptions{})
 	for err == nil && !p.fails && !p.stalls {
 		var entry textparse.Entry
 		if entry, err = parser.Next(); entry != textparse.EntrySeries && entry != textparse.EntryHistogram {
