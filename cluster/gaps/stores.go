@@ -60,7 +60,8 @@ func OfCopySince(start int64, now time.Time) gap.Gap {
 
 func asCopy(g gap.Gap) gap.Gap {
 	g.Text = "the data folder is a copy, and may lack the newest writes of its original" + olderToo
-	g.Advice = "If you have only moved the folder of a stopped server, nothing is missing. Otherwise: " + adviceRestore
+	g.Advice = "If you have only moved the folder of a stopped server, nothing is missing. " +
+		"Otherwise repeat the imports, deletions and writes that the copy lacks. In both cases, run varve gaps forget."
 	return g
 }
 
