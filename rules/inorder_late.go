@@ -212,11 +212,11 @@ func (g *Group) readInput(ctx context.Context, read gap.Selection, start int64, 
 	return adrift, err
 }
 
-// sampleBits returns the time and the value of a sample. A histogram's sum stands for its value.
+// sampleBits returns the time and the value of a sample.
 func sampleBits(kind chunkenc.ValueType, it chunkenc.Iterator) (at int64, bits uint64) {
 	if kind != chunkenc.ValFloat {
 		at, h := it.AtFloatHistogram(nil)
-		return at, math.Float64bits(h.Sum)
+		return at, ledger.HistogramBits(h)
 	}
 	at, v := it.At()
 	return at, math.Float64bits(v)

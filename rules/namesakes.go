@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/promql"
+
+	"github.com/varve-db/varve/rules/ledger"
 )
 
 // namesakes are the rules of a group that record one metric. The storage refuses no second value for a series
@@ -48,7 +50,7 @@ func (n *namesakes) collisions(rule int, at time.Time, samples promql.Vector) (w
 	for _, s := range samples {
 		hash, bits := s.Metric.Hash(), math.Float64bits(s.F)
 		if s.H != nil {
-			bits = 31*math.Float64bits(s.H.Count) + math.Float64bits(s.H.Sum)
+			bits = ledger.HistogramBits(s.H)
 		}
 		if earlier, taken := n.values[hash]; !taken {
 			n.values[hash] = bits
