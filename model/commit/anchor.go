@@ -25,8 +25,6 @@ const (
 	retryMin, retryMax = 20 * time.Millisecond, 200 * time.Millisecond
 	// tryMax is for how long it tries.
 	tryMax = 5 * time.Second
-	// offsetPercent of the bound is how far a clock may be from the median. Two are then within 80 %.
-	offsetPercent = 40
 )
 
 // share is the operations of one shard.
@@ -62,24 +60,12 @@ func (s *Service) Write(ctx context.Context, b *record.Batch) ([]record.Result, 
 // WriteTimed is Write with a commit time. Such times follow the order of transactions, and real time.
 func (s *Service) WriteTimed(ctx context.Context, b *record.Batch) ([]record.Result, time.Time, error) {
 	s.metrics.timed.Inc()
-	if err := s.checkClock(); err != nil {
+	if _, err := s.clock.now(); err != nil { // A refusal here costs no locks.
 		return nil, time.Time{}, err
 	}
 	t := transaction{batch: b, timed: true}
 	err := s.run(ctx, &t)
 	return t.results, t.time, err
-}
-
-func (s *Service) checkClock() error {
-	ahead, known := s.options.Offset()
-	switch limit := s.options.OffsetMax * offsetPercent / 100; {
-	case !known:
-		return fmt.Errorf("%w: the leader has not measured the clocks of the other nodes yet", ErrClock)
-	case ahead.Abs() > limit:
-		return fmt.Errorf("%w: the leader's clock is %s from the median of the nodes, and cluster.clock-offset-max allows %s",
-			ErrClock, ahead.Abs(), limit)
-	}
-	return nil
 }
 
 func (s *Service) run(ctx context.Context, t *transaction) error {
@@ -193,15 +179,25 @@ func (s *Service) try(ctx context.Context, t *transaction) error {
 		return err
 	}
 	if t.timed {
-		t.time = s.options.Now()
-		if !sleep.For(ctx, s.options.OffsetMax) {
-			return fmt.Errorf("%w: %w", record.ErrBusy, ctx.Err())
+		if err := s.commitWait(ctx, t); err != nil {
+			return err
 		}
 	}
 	if len(committed.votes) > 0 {
 		own.Rows().Set(rowKey(kindCommitted, name), committed.encode())
 	}
 	return own.Commit(ctx)
+}
+
+// commitWait gives the transaction its time, and waits until all clocks have passed that time.
+func (s *Service) commitWait(ctx context.Context, t *transaction) (err error) {
+	if t.time, err = s.clock.now(); err != nil {
+		return err
+	}
+	if !sleep.For(ctx, s.options.OffsetMax) {
+		return fmt.Errorf("%w: %w", record.ErrBusy, ctx.Err())
+	}
+	return nil
 }
 
 // prepareAt returns the nonce of the shard's prepared row, or 0 if that has only locks.

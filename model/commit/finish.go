@@ -73,6 +73,7 @@ func (s *Service) ended(number placement.Number, revision uint64) bool {
 
 // Tend is the periodic work of a leader. It asks about old prepared rows, and goes on with committed ones.
 func (s *Service) Tend(ctx context.Context) {
+	s.clock.watch()
 	all, err := s.table.all()
 	for _, p := range all {
 		if time.Since(p.since) >= askAfter {

@@ -69,6 +69,7 @@ type Service struct {
 	store   *txn.Store
 	table   *Table
 	options Options
+	clock   *clock
 	metrics *metrics
 
 	life    context.Context // of the work for which no client waits
@@ -91,15 +92,12 @@ func New(records *record.Store, store *txn.Store, table *Table, o Options) *Serv
 		alone := new(placement.Map)
 		o.Map = func() *placement.Map { return alone }
 	}
-	if o.Offset == nil {
-		o.Offset = func() (time.Duration, bool) { return 0, true }
-	}
 	if o.Now == nil {
 		o.Now = time.Now
 	}
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	s := &Service{
-		records: records, store: store, table: table, options: o,
+		records: records, store: store, table: table, options: o, clock: newClock(o),
 		anchored: map[id]stage{}, turns: map[id]chan struct{}{}, asking: map[id]bool{},
 	}
 	s.life, s.end = context.WithCancel(context.Background())

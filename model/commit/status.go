@@ -94,7 +94,7 @@ func newMetrics(s *Service) *metrics {
 	})
 	with.GaugeFunc("clock_offset_ratio", "Distance of this node's clock from the median, as a share of cluster.clock-offset-max.",
 		func() float64 {
-			ahead, _ := s.options.Offset()
+			ahead, _ := s.clock.offset()
 			return ahead.Abs().Seconds() / s.options.OffsetMax.Seconds()
 		})
 	return m
