@@ -168,7 +168,11 @@ func (t *translation) escapedSet() string {
 	if unicode.Categories[name] == nil && unicode.Scripts[name] == nil {
 		t.unsupported(`\` + parts[0])
 	}
-	if (parts[1] == "P") != (parts[3] == "^") {
+	negated := (parts[1] == "P") != (parts[3] == "^")
+	if sharedWithScript[name] != "" {
+		return spellScript(name, negated)
+	}
+	if negated {
 		return `\P{` + name + "}"
 	}
 	return `\p{` + name + "}"
