@@ -134,6 +134,8 @@ func (j *journal) writeRound() {
 	j.next = &round{done: make(chan struct{})}
 	j.mu.Unlock()
 	defer close(r.done)
+	step := j.metrics.lastError.Begin()
+	defer step.End()
 	changes := j.changes(true)
 	if len(changes) == 0 {
 		return
@@ -149,7 +151,7 @@ func (j *journal) writeRound() {
 	}
 	j.metrics.writeFailures.Inc()
 	if !errors.Is(err, ErrInactive) {
-		j.metrics.lastError.Set(err)
+		step.Fail(err)
 	}
 	j.metrics.unsaved.Set(float64(len(j.changes(true))))
 	switch {

@@ -57,6 +57,7 @@ func (s *Service) Run(ctx context.Context) error {
 	defer sweep.Stop()
 	for failed := false; ctx.Err() == nil; {
 		changed := s.options.Group.View().Changed
+		step := s.metrics.lastError.Begin()
 		// A receiver's certificate may have gone since the file was read. The node goes on.
 		_, err := s.tenant(series.DefaultTenant)
 		fails := err != nil && !errors.Is(err, ErrInactive)
@@ -66,18 +67,21 @@ func (s *Service) Run(ctx context.Context) error {
 		failed = fails
 		var retry <-chan time.Time
 		if fails {
-			s.metrics.lastError.Set(err)
+			step.Fail(err)
 			retry = time.After(retryInterval)
 		}
+		step.End()
 		select {
 		case <-ctx.Done():
 		case <-changed:
 		case <-retry:
 		case <-s.wake:
 		case now := <-sweep.C:
+			step = s.metrics.lastError.Begin()
 			for _, t := range s.tenants() {
 				t.expire(now)
 			}
+			step.End()
 		}
 		s.drainInbox(ctx)
 	}
@@ -106,6 +110,7 @@ func (s *Service) Put(tenant series.TenantID, alerts []model.Alert) {
 
 // drainInbox drops the alerts if this node does not lead: the leader's rules send their own.
 func (s *Service) drainInbox(ctx context.Context) {
+	defer s.metrics.lastError.Begin().End()
 	s.inboxMu.Lock()
 	inbox := maps.Clone(s.inbox)
 	clear(s.inbox)

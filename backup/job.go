@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/sleep"
 )
@@ -71,6 +72,7 @@ type Job struct {
 	running     atomic.Bool
 	done, total atomic.Int64 // bytes of the running backup
 	failures    atomic.Uint64
+	jobs        atomic.Pointer[health.Jobs] // those of Run, for backups on request
 
 	looking sync.Mutex         // held while the repository is read
 	read    map[string]Summary // manifests by name; they never change
@@ -82,9 +84,8 @@ type Job struct {
 	unreadable   error // why the last look failed
 	failed       error // why the last attempt failed
 
-	broken     []Entry // by the last survey
-	survey     lastSurvey
-	unsurveyed error // why the last one failed
+	broken []Entry // by the last survey
+	survey lastSurvey
 
 	loss loss
 }
@@ -93,6 +94,7 @@ type Job struct {
 type lastSurvey struct {
 	seen catalog
 	next time.Time
+	err  error // why the last one failed
 }
 
 // Summary describes a backup.
@@ -156,18 +158,13 @@ func NewJob(o JobOptions) *Job {
 
 // Run makes the scheduled backups and watches the repository until ctx ends.
 func (j *Job) Run(ctx context.Context) {
+	j.jobs.Store(health.JobsOf(ctx))
 	turn := min(j.period/4, turnMax)
 	retry := turn
 	var notBefore time.Time
 	for {
 		wait := min(turn, lookEveryMax)
-		err := j.inRepository(func(in Repository) error {
-			c, err := j.lookAt(ctx, in)
-			if err == nil && j.surveyIsDue(c) {
-				_, _ = j.Survey(ctx, in) // The status has its error. A backup may succeed all the same.
-			}
-			return err
-		})
+		err := j.watch(ctx)
 		j.noteLook(ctx, err)
 		at, scheduled := j.myTurn(turn)
 		if at.Before(notBefore) {
@@ -193,6 +190,22 @@ func (j *Job) Run(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// watch reads the repository, and surveys it if that is due.
+func (j *Job) watch(ctx context.Context) error {
+	ctx, attempt := health.BeginJob(ctx, "listing of backups", health.Brief)
+	defer attempt.End()
+	return j.inRepository(func(in Repository) error {
+		c, err := j.lookAt(ctx, in)
+		if err == nil && j.surveyIsDue(c) {
+			defer health.Await(ctx)()
+			ctx, survey := health.BeginJob(ctx, "survey of backups", health.Long)
+			defer survey.End()
+			_, _ = j.Survey(ctx, in) // The status has its error. A backup may succeed all the same.
+		}
+		return err
+	})
 }
 
 // myTurn returns when this node begins the next backup.
@@ -233,6 +246,8 @@ func (j *Job) backup(ctx context.Context, take Take, scheduled bool) (result Res
 		return result, fmt.Errorf("%w: this node is making a backup", ErrBusy)
 	}
 	defer j.working.Unlock()
+	ctx, attempt := health.BeginJob(j.jobs.Load().Context(ctx), "backup", health.Long) // The status has its failures.
+	defer attempt.End()
 	var pruneErr error
 	err = j.inRepository(func(in Repository) (err error) {
 		if result, err = j.save(ctx, in, take, scheduled); err != nil {
@@ -364,7 +379,7 @@ func (j *Job) Survey(ctx context.Context, in Repository) ([]Entry, error) {
 		j.survey.seen = c
 	}
 	if ctx.Err() == nil {
-		j.unsurveyed = err
+		j.survey.err = err
 	}
 	j.mu.Unlock()
 	if err == nil {
@@ -377,7 +392,7 @@ func (j *Job) surveyIsDue(c catalog) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	same := slices.Equal(c.names, j.survey.seen.names) && maps.Equal(c.marks, j.survey.seen.marks)
-	return !same || !j.options.Now().Before(j.survey.next) || j.unsurveyed != nil
+	return !same || !j.options.Now().Before(j.survey.next) || j.survey.err != nil
 }
 
 // look finds the newest backup of this source, and the newest that is whole and has no warnings.

@@ -8,6 +8,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/varve-db/varve/health"
 )
 
 // Keep says which backups Prune leaves. A backup stays if any rule keeps it; the
@@ -66,6 +68,7 @@ func Prune(ctx context.Context, in Repository, keep Keep, now time.Time) (gone [
 			return gone, freed, fmt.Errorf("prune: %w", err)
 		}
 		freed += o.Size
+		health.Progress(ctx)
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.marks)) {
 		if p.used[name] {

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/varve-db/varve/health"
 )
 
 // Options tune Save, Restore and Verify. The zero value works.
@@ -338,5 +340,6 @@ func (r reader) Read(p []byte) (int, error) {
 	if err := r.ctx.Err(); err != nil {
 		return 0, err
 	}
+	health.Progress(r.ctx)
 	return r.in.Read(p)
 }

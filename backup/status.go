@@ -39,8 +39,8 @@ func (j *Job) Status() (s Status) {
 		return s
 	}
 	j.mu.Lock()
-	newest, good, err := j.newest, j.good, cmp.Or(j.unreadable, j.failed, j.unsurveyed)
-	unreadable := j.unreadable != nil || j.unsurveyed != nil
+	newest, good, err := j.newest, j.good, cmp.Or(j.unreadable, j.failed, j.survey.err)
+	unreadable := j.unreadable != nil || j.survey.err != nil
 	broken, gone := j.broken, j.loss
 	j.mu.Unlock()
 	now := j.options.Now()

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/readable"
 )
 
@@ -94,6 +95,7 @@ func (r *manifestReader) load(ctx context.Context, name string) (m *Manifest, un
 	switch {
 	case err == nil, errors.Is(err, ErrNotFound):
 		r.failures = 0
+		health.Progress(ctx)
 		return m, nil, nil
 	case newer, errors.Is(err, ErrCorrupt), errors.Is(err, ErrArchived):
 		return nil, err, nil
@@ -154,6 +156,7 @@ func (h *holdings) find(ctx context.Context, f File) (availability, error) {
 		return known.(availability), nil
 	}
 	found := available
+	defer health.Progress(ctx)
 	switch err := prober.Probe(ctx, name); {
 	case errors.Is(err, ErrArchived):
 		found = archived

@@ -11,6 +11,10 @@ import (
 	"github.com/varve-db/varve/internal/bubble"
 )
 
+func attempt(ctx context.Context, name string, err error) {
+	_ = RunJob(ctx, name, Brief, func(context.Context) error { return err })
+}
+
 func TestAJobFailsUntilItSucceedsOrEnds(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		jobs := Jobs{Excused: func(err error) bool { return errors.Is(err, io.EOF) }}
@@ -22,22 +26,22 @@ func TestAJobFailsUntilItSucceedsOrEnds(t *testing.T) {
 		}
 		node, fault := jobs.Context(t.Context()), errors.New("fault")
 		term, lose := context.WithCancel(node)
-		for _, end := range []func(){func() { NoteJob(term, "a", nil) }, func() { NoteJob(term, "a", io.EOF) }, lose} {
-			NoteJob(term, "a", fault)
+		for _, end := range []func(){func() { attempt(term, "a", nil) }, func() { attempt(term, "a", io.EOF) }, lose} {
+			attempt(term, "a", fault)
 			time.Sleep(time.Hour)
 			want("one failure", 0)
-			NoteJob(term, "a", fault)
+			attempt(term, "a", fault)
 			want("two failures", 1)
 			end()
 			want("the end", 0)
 		}
-		NoteJob(node, "a", fault)
+		attempt(node, "a", fault)
 		want("the first failure of the next term", 0)
 
 		for _, round := range [][2]int{{100, 0}, {100, roundJobsMax}, {1, 1}, {0, 0}} {
-			ctx, end := BeginRound(node, "r")
+			ctx, end := BeginRound(node, "r", Brief)
 			for i := range round[0] {
-				NoteJob(ctx, strconv.Itoa(i), fault)
+				FailInRound(ctx, strconv.Itoa(i), fault)
 			}
 			end()
 			want("a round", round[1])
@@ -47,7 +51,9 @@ func TestAJobFailsUntilItSucceedsOrEnds(t *testing.T) {
 		var last LastError
 		defer last.Watch(node, "w")()
 		for _, n := range []int{0, 0, 1} {
-			last.Set(fault)
+			step := last.Begin()
+			step.Fail(fault)
+			step.End()
 			time.Sleep(watchEvery + time.Second)
 			want("a failed minute", n)
 		}

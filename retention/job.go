@@ -143,15 +143,17 @@ func (j *Job) Run(ctx context.Context) error {
 	ticker := time.NewTicker(stepInterval)
 	defer ticker.Stop()
 	for {
-		err := j.Step(ctx, j.now())
-		health.NoteJob(ctx, "retention", err)
+		err := health.RunJob(ctx, "retention", health.Long, func(ctx context.Context) error { return j.Step(ctx, j.now()) })
 		if err != nil && ctx.Err() == nil {
 			j.metrics.failures.Inc()
 			j.log.Error("retention step failed", "err", err)
 		}
 		// One partition at a time: a rewrite is work, and what has expired is not read.
-		erased, err := j.store.Erase(ctx)
-		health.NoteJob(ctx, "removal of expired series", err)
+		var erased bool
+		err = health.RunJob(ctx, "removal of expired series", health.Long, func(ctx context.Context) (err error) {
+			erased, err = j.store.Erase(ctx)
+			return err
+		})
 		if err != nil && ctx.Err() == nil {
 			j.metrics.failures.Inc()
 			j.log.Error("partition not rewritten without what has expired", "err", err)

@@ -81,6 +81,7 @@ func (r *Ruler) Run(ctx context.Context) error {
 	for failing := false; ctx.Err() == nil; {
 		changed := r.env.Group.View().Changed
 		_, reshared := r.env.Shards.Working()
+		_, attempt := health.BeginJob(ctx, "loading of stored rules", health.Brief)
 		err := r.refresh(ctx)
 		failed := err != nil && !errors.Is(err, ErrInactive) && ctx.Err() == nil
 		if failed && !failing {
@@ -90,8 +91,9 @@ func (r *Ruler) Run(ctx context.Context) error {
 		if !failed {
 			err = nil
 		}
-		health.NoteJob(ctx, "loading of stored rules", err)
+		attempt.Note(err)
 		r.loseOrphanedDebts(ctx)
+		attempt.End()
 		select {
 		case <-ctx.Done():
 		case <-changed:

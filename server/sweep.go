@@ -46,19 +46,20 @@ func (v *values) sweeps(h *keys.Handler) []job {
 
 // sweep takes a step at each interval, and further ones after a rest while there is more to do.
 func (v *values) sweep(name string, every time.Duration, step func(context.Context) (more bool, err error)) job {
-	steps := func(ctx context.Context) {
-		for again := true; again; {
-			began := time.Now()
-			more, err := step(ctx)
-			health.NoteJob(ctx, name, err)
-			if err != nil && ctx.Err() == nil {
-				v.base.node.log.Warn("sweep of expired keys failed", "err", err)
-			}
-			again = more && err == nil && sleep.For(ctx, min(sweepRests*time.Since(began), every))
-		}
-	}
 	return job{name, func(ctx context.Context) error {
-		lead.Every(ctx, v.own, every, nil, steps)
+		lead.Every(ctx, v.own, every, nil, func(ctx context.Context) {
+			for again := true; again; {
+				began := time.Now()
+				ctx, attempt := health.BeginJob(ctx, name, health.Brief)
+				more, err := step(ctx)
+				attempt.Note(err)
+				attempt.End()
+				if err != nil && ctx.Err() == nil {
+					v.base.node.log.Warn("sweep of expired keys failed", "err", err)
+				}
+				again = more && err == nil && sleep.For(ctx, min(sweepRests*time.Since(began), every))
+			}
+		})
 		return nil
 	}}
 }

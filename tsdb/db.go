@@ -271,8 +271,7 @@ func (db *DB) Run(ctx context.Context) error {
 	tick := time.NewTicker(min(time.Second, db.options.EpochAgeMax))
 	defer tick.Stop()
 	for sleep.OnEither(ctx, tick.C, db.wake) {
-		err := db.Step(ctx)
-		health.NoteJob(ctx, "flushes", err)
+		err := health.RunJob(ctx, "flushes", health.Long, db.Step)
 		if err != nil && ctx.Err() == nil {
 			db.log.Error("flush failed", "error", err)
 			sleep.For(ctx, 5*time.Second)

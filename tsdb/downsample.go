@@ -35,8 +35,10 @@ func (u *upkeep) DownsampleDue(ctx context.Context) (int, error) {
 	if u.store.Disk().Room() >= kv.Reserved {
 		return 0, nil
 	}
+	ctx, attempt := health.BeginJob(ctx, "downsampling", health.Long)
+	defer attempt.End()
 	reports, err := u.downsample(ctx, true)
-	health.NoteJob(ctx, "downsampling", cmp.Or(err, u.restingError(u.downsampleRests)))
+	attempt.Note(cmp.Or(err, u.restingError(u.downsampleRests)))
 	return len(reports), err
 }
 

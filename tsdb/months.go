@@ -62,8 +62,10 @@ func (m *Months) Run(ctx context.Context) error {
 // Step removes damaged and unwanted months, writes those that are due, and returns how many
 // it wrote.
 func (m *Months) Step(ctx context.Context) (written int, failed error) {
+	ctx, attempt := health.BeginJob(ctx, "monthly copies", health.Long)
+	defer attempt.End()
 	var resting error
-	defer func() { health.NoteJob(ctx, "monthly copies", cmp.Or(failed, resting)) }()
+	defer func() { attempt.Note(cmp.Or(failed, resting)) }()
 	u, allowed := m.upkeep, m.allowed()
 	err := u.dropMonths(func(id block.ID) bool { return !allowed || u.damages.Affects(id) })
 	if err != nil || !allowed {

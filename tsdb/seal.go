@@ -71,8 +71,10 @@ const sealLook = 5 * time.Second
 // RunSeals seals partitions as they become due, until ctx ends.
 func (u *upkeep) RunSeals(ctx context.Context) error {
 	for range sleep.Ticks(ctx, sealLook) {
+		ctx, attempt := health.BeginJob(ctx, "seals", health.Long)
 		err := u.SealDue(ctx)
-		health.NoteJob(ctx, "seals", cmp.Or(err, u.restingError(u.sealRests)))
+		attempt.Note(cmp.Or(err, u.restingError(u.sealRests)))
+		attempt.End()
 		if err != nil && ctx.Err() == nil {
 			u.log.Error("seal failed", "error", err)
 		}

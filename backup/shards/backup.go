@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 )
 
@@ -152,6 +153,7 @@ func (p *partCall) step(ctx context.Context, s partStep) error {
 }
 
 func (p *partCall) upload(ctx context.Context) (backup.Uploaded, error) {
+	defer health.Await(ctx)()
 	err := p.step(ctx, partStep{})
 	return p.last.Uploaded, err
 }
@@ -202,6 +204,7 @@ func (s *Service) Take(ctx context.Context, allowed snapshot.Tolerance) (all bac
 // openPart calls a shard's nodes by name until one has a sound store. So the same node makes each backup,
 // and the repository has most of its files. Nodes that lack copies of keyspaces come last.
 func (s *Service) openPart(ctx context.Context, p *partCall, allowed snapshot.Tolerance) error {
+	defer health.Await(ctx)()
 	body, err := call.Encode(allowed)
 	if err != nil {
 		return err
@@ -295,6 +298,8 @@ func (s *Service) servePart(ctx context.Context, c *call.Call) error {
 	}
 	ctx, end := sleep.Until(ctx, s.options.Stopping, snapshot.ErrStopping)
 	defer end()
+	ctx, attempt := health.BeginJob(ctx, "backup of this shard", health.Long)
+	defer attempt.End()
 	if err := s.taker.Check(ctx, allowed); err != nil {
 		return err
 	}
@@ -304,7 +309,9 @@ func (s *Service) servePart(ctx context.Context, c *call.Call) error {
 		if err := call.SendJSON(c.Send, reply); err != nil {
 			return err
 		}
+		received := health.Await(ctx)
 		step, err := call.JSON[partStep](c.Receive(ctx))
+		received()
 		switch {
 		case err != nil:
 			return err

@@ -92,9 +92,11 @@ func (l *Leases) change(request *fasthttp.RequestCtx, do func(name string) error
 // Run removes the snapshots whose leases expire, until ctx ends.
 func (l *Leases) Run(ctx context.Context) error {
 	lead.Every(ctx, lead.Alone, expiryInterval, nil, func(context.Context) {
+		_, attempt := health.BeginJob(ctx, "removal of abandoned snapshots", health.Long)
+		defer attempt.End()
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		health.NoteJob(ctx, "removal of abandoned snapshots", l.expireLocked())
+		attempt.Note(l.expireLocked())
 	})
 	return nil
 }

@@ -141,8 +141,10 @@ func (c *Comparer) Run(ctx context.Context) error {
 		case <-time.After(wait):
 		}
 		wait = every
-		_, err := c.Compare(ctx)
-		health.NoteJob(ctx, "comparison of samples", err)
+		err := health.RunJob(ctx, "comparison of samples", health.Long, func(ctx context.Context) error {
+			_, err := c.Compare(ctx)
+			return err
+		})
 		if err != nil && ctx.Err() == nil {
 			c.o.Log.Warn("replicas not compared", "error", err)
 			wait = afterFailure

@@ -94,7 +94,7 @@ func (s *Service) HasRows() bool {
 
 // leave takes the next step with the rows that this node is not to keep, and reports whether there are some.
 func (s *Service) leave(ctx context.Context, due bool) (more bool) {
-	ctx, end := health.BeginRound(ctx, "copies")
+	ctx, end := health.BeginRound(ctx, "removal of copies", health.Brief)
 	defer end()
 	parts, err := s.store.Parts()
 	if err != nil {
@@ -110,6 +110,7 @@ func (s *Service) leave(ctx context.Context, due bool) (more bool) {
 	}
 	deleted, late := s.deleted(ctx, leaving)
 	for _, stored := range leaving {
+		health.Progress(ctx)
 		switch sp := h.spaces[stored]; {
 		case slices.Contains(deleted, stored):
 			if sp != nil {
@@ -126,7 +127,7 @@ func (s *Service) leave(ctx context.Context, due bool) (more bool) {
 			continue
 		}
 		if err := s.drop(ctx, stored); err != nil && ctx.Err() == nil {
-			health.NoteJob(ctx, "removal of the copy of "+stored, err)
+			health.FailInRound(ctx, "removal of the copy of "+stored, err)
 			s.options.Log.Warn("the rows of a keyspace cannot be dropped now", "keyspace", stored, "error", err)
 		}
 	}

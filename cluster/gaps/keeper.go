@@ -311,6 +311,7 @@ func endless(g *gap.Gap) { g.State, g.Max, g.Ended = gap.Away, gap.Open, time.Ti
 // Run keeps the list until ctx ends.
 func (k *Keeper) Run(ctx context.Context) error {
 	for failed := false; ; {
+		_, attempt := health.BeginJob(ctx, "storing of gaps", health.Brief)
 		err := k.Sync(ctx)
 		k.mu.Lock()
 		noted, pause := len(k.notes) > 0, restFor
@@ -325,7 +326,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 		if !failed {
 			err = nil
 		}
-		health.NoteJob(ctx, "storing of gaps", err)
+		attempt.Note(err)
+		attempt.End()
 		sleep.For(ctx, stepsApart)
 		if sleep.OnFor(ctx, k.wake, pause-stepsApart); ctx.Err() != nil {
 			return nil

@@ -140,10 +140,12 @@ func (n *Node) leadGroup(ctx context.Context, id uint16, groups map[uint16]*log.
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, changeMax)
+		step := failure.Begin()
 		err := g.Change(limited, changes...)
+		step.End()
 		cancel()
 		if err != nil && !errors.Is(err, log.ErrNotLeader) && ctx.Err() == nil {
-			failure.Set(err)
+			step.Fail(err)
 			n.o.Log.Warn("members of the cluster not changed", "group", id, "error", err)
 		}
 		for _, m := range changes {

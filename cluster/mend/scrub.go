@@ -91,7 +91,8 @@ type scrubber struct {
 func (q *Queue) RunScrubber(ctx context.Context, o ScrubOptions) error {
 	s := &scrubber{ScrubOptions: o, q: q}
 	for first := q.o.Now().Add(min(o.Interval, firstPassAfter)); s.await(ctx, first); {
-		err := s.pass(ctx)
+		ctx, attempt := health.BeginJob(ctx, scrubJob, health.Long)
+		err := s.pass(ctx, attempt)
 		s.update(true, func(p *Progress) {
 			switch {
 			case err == nil:
@@ -99,13 +100,14 @@ func (q *Queue) RunScrubber(ctx context.Context, o ScrubOptions) error {
 				p.Finished = q.o.Now()
 				p.Passes++
 				p.Error = ""
-				health.NoteJob(ctx, scrubJob, nil)
+				attempt.Note(nil)
 			case ctx.Err() == nil && !errors.Is(err, errAsked):
 				p.Error = err.Error()
-				health.NoteJob(ctx, scrubJob, err)
+				attempt.Note(err)
 				q.o.Log.Warn("the scrubber is held up", "error", err)
 			}
 		})
+		attempt.End()
 	}
 	return nil
 }
@@ -139,7 +141,7 @@ func (s *scrubber) await(ctx context.Context, first time.Time) bool {
 }
 
 // pass reads the files that only a start needs, then the tables, then the rows.
-func (s *scrubber) pass(ctx context.Context) error {
+func (s *scrubber) pass(ctx context.Context, attempt *health.Attempt) error {
 	pace := func(bytes int) error { return s.pace(ctx, bytes) }
 	if s.at.LastFile == 0 {
 		if err := s.begin(ctx); err != nil {
@@ -155,7 +157,7 @@ func (s *scrubber) pass(ctx context.Context) error {
 			return err
 		}
 		s.at.File = f.Number
-		health.NoteJob(ctx, scrubJob, nil)
+		attempt.Note(nil)
 		s.update(false, nil)
 	}
 	for s.at.Key != nil {
@@ -164,7 +166,7 @@ func (s *scrubber) pass(ctx context.Context) error {
 			return fmt.Errorf("check rows: %w", err)
 		}
 		s.at.Key = next
-		health.NoteJob(ctx, scrubJob, nil)
+		attempt.Note(nil)
 		s.update(false, nil)
 	}
 	s.at = cursor{}
@@ -221,6 +223,7 @@ func (s *scrubber) update(save bool, change func(*Progress)) {
 // pace waits until the rate allows for bytes that were read.
 func (s *scrubber) pace(ctx context.Context, bytes int) error {
 	s.read += int64(bytes)
+	health.Progress(ctx)
 	if len(s.q.asked) > 0 {
 		return errAsked
 	}

@@ -163,8 +163,7 @@ func (s *Shard) Run(ctx context.Context) error {
 	}
 	failing := false
 	lead.Every(ctx, group, followInterval, nil, func(ctx context.Context) {
-		err := step(ctx)
-		health.NoteJob(ctx, "policies of keyspaces", err)
+		err := health.RunJob(ctx, "policies of keyspaces", health.Brief, step)
 		if err != nil && !failing && ctx.Err() == nil {
 			s.o.Log.Warn("the policies of keyspaces cannot be followed now", "error", err)
 		}

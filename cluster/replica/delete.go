@@ -231,8 +231,9 @@ func (r *Replica) drop(t int64) {
 	// includes this one.
 	r.drops.add(func(ctx context.Context) {
 		for {
-			err := r.db.DropBefore(ctx, t)
-			health.NoteJob(ctx, "retention of this replica", err)
+			err := health.RunJob(ctx, "retention of this replica", health.Long, func(ctx context.Context) error {
+				return r.db.DropBefore(ctx, t)
+			})
 			if errors.Is(err, kv.ErrFull) && sleep.For(ctx, fullPause) { // it makes room as soon as there is some
 				continue
 			}

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/ingest"
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -20,7 +22,7 @@ const (
 	memberClockSecondsMax = 10
 )
 
-// ForJobs returns a context whose jobs are findings while they keep failing.
+// ForJobs returns a context whose jobs are findings while they keep failing or stall.
 func (s *Service) ForJobs(ctx context.Context) context.Context {
 	if s.o.ReadOnly {
 		return ctx
@@ -43,6 +45,12 @@ func (s *Service) failingJobs(l *line, _ context.Context) {
 		f.Figure = "A job fails"
 		f.Since = job.Since
 		f.Details = details(job.Name + ": " + job.Error)
+	}
+	for _, job := range s.jobs.Stalled() {
+		age := readable.Age(time.Since(job.Since).Seconds())
+		f := l.say(health.Warning, "job-stalls", "The job %q has shown no progress for %s on %s", job.Name, age, node)
+		f.Figure = "A job stalls"
+		f.Since = job.Since
 	}
 }
 

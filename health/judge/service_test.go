@@ -253,7 +253,7 @@ func TestTheJobsOfAReadOnlyNodeAreNoFinding(t *testing.T) {
 			w := newWorld(t)
 			w.o.ReadOnly = readOnly
 			for range 2 {
-				health.NoteJob(w.ForJobs(t.Context()), "expiry", os.ErrPermission)
+				_ = health.RunJob(w.ForJobs(t.Context()), "expiry", health.Brief, func(context.Context) error { return os.ErrPermission })
 				time.Sleep(time.Minute)
 			}
 			if got := w.report(tenant.Default)["server"]; got.State != want {

@@ -175,11 +175,13 @@ func (t *transaction) Commit() error {
 	if len(t.batch.Rows) == 0 && refused.Empty() {
 		return nil
 	}
+	step := s.metrics.unstored.Begin()
+	defer step.End()
 	outcome, err := t.store(&refused)
 	if err != nil {
 		s.metrics.commits.WithLabelValues("failure").Inc()
 		if !errors.Is(err, context.Canceled) { // Its target has gone.
-			s.metrics.unstored.Set(err)
+			step.Fail(err)
 		}
 		return fmt.Errorf("store a scrape: %w", err)
 	}

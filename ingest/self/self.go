@@ -55,8 +55,7 @@ func (s *Scraper) Run(ctx context.Context) error {
 	ticker := time.NewTicker(s.Every)
 	defer ticker.Stop()
 	for {
-		err := s.step(ctx, s.Now())
-		health.NoteJob(ctx, "self-scrape", err)
+		err := health.RunJob(ctx, "self-scrape", health.Brief, func(ctx context.Context) error { return s.step(ctx, s.Now()) })
 		if err != nil && ctx.Err() == nil {
 			s.Failures.Inc()
 			s.Log.Warn("self-scrape failed", "err", err)

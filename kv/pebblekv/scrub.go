@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
@@ -60,6 +61,7 @@ func (s *Store) VerifyTables(ctx context.Context) (all []kv.Flaw, err error) {
 		if err != nil {
 			return all, err
 		}
+		health.Progress(ctx)
 	}
 	return all, nil
 }

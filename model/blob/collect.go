@@ -55,8 +55,10 @@ func (s *Store) Collect(ctx context.Context) error {
 }
 
 func (s *Store) collectRows(ctx context.Context) error {
+	_, attempt := health.BeginJob(ctx, "removal of large values", health.Long)
+	defer attempt.End()
 	err := errors.Join(s.collectUploads(s.fence()), s.collectOrphans(s.fence()))
-	health.NoteJob(ctx, "removal of large values", err)
+	attempt.Note(err)
 	return err
 }
 
@@ -132,9 +134,10 @@ func (s *Store) removeUpload(store kv.Store, mark note) error {
 // collectObjects deletes the objects that are due and that no Reader of this node uses. A row
 // goes after its object; after a failure it moves to a later time, so that it blocks no others.
 func (s *Store) collectObjects(ctx context.Context, store kv.Store) error {
-	const job = "removal of objects in S3"
+	ctx, attempt := health.BeginJob(ctx, "removal of objects in S3", health.Brief)
+	defer attempt.End()
 	if s.options.Objects == nil || s.held() {
-		health.NoteJob(ctx, job, nil)
+		attempt.Note(nil)
 		return nil
 	}
 	upper := retiredKey(s.options.Now().Add(time.Millisecond), id{})
@@ -152,12 +155,13 @@ func (s *Store) collectObjects(ctx context.Context, store kv.Store) error {
 			s.unremoved.Store(&again)
 		} else {
 			s.metrics.objectsRemoved.Inc()
+			health.Progress(ctx)
 		}
 		err = store.Apply(&b, kv.NoSync)
 	}
 	err = errors.Join(append(failures, err)...)
 	if err != nil || !s.awaitsRetry(store) {
-		health.NoteJob(ctx, job, err)
+		attempt.Note(err)
 	}
 	if err != nil {
 		return fmt.Errorf("remove objects: %w", err)

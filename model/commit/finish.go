@@ -73,6 +73,8 @@ func (s *Service) ended(number placement.Number, revision uint64) bool {
 
 // Tend is the periodic work of a leader. It asks about old prepared rows, and goes on with committed ones.
 func (s *Service) Tend(ctx context.Context) {
+	ctx, attempt := health.BeginJob(ctx, "transactions over shards", health.Brief)
+	defer attempt.End()
 	s.clock.watch()
 	all, err := s.table.all()
 	for _, p := range all {
@@ -83,7 +85,7 @@ func (s *Service) Tend(ctx context.Context) {
 	if err == nil {
 		_, err = s.finish(ctx)
 	}
-	health.NoteJob(ctx, "transactions over shards", err)
+	attempt.Note(err)
 	if err != nil && ctx.Err() == nil && !errors.Is(err, kv.ErrNotLeader) {
 		s.options.Log.Warn("transactions over shards cannot be finished", "error", err)
 	}

@@ -27,7 +27,7 @@ func (s *Store) Run(ctx context.Context) {
 }
 
 func (s *Store) analyzeOutdated(ctx context.Context) {
-	ctx, end := health.BeginRound(ctx, "statistics of documents")
+	ctx, end := health.BeginRound(ctx, "statistics of documents", health.Long)
 	defer end()
 	for _, name := range s.outdatedNames() {
 		s.reportJob(ctx, "analyze", name, s.Analyze(ctx, name))
@@ -37,7 +37,7 @@ func (s *Store) analyzeOutdated(ctx context.Context) {
 // takeTurns lets the collections work in turn, one transaction each, until all are done or the
 // next round is due.
 func (s *Store) takeTurns(ctx context.Context) {
-	ctx, end := health.BeginRound(ctx, "documents")
+	ctx, end := health.BeginRound(ctx, "documents", health.Long)
 	defer end()
 	next := time.Now().Add(s.options.Interval)
 	for busy := s.round(ctx); len(busy) > 0 && ctx.Err() == nil; {
@@ -102,7 +102,7 @@ func (s *Store) step(ctx context.Context, name string) (more bool) {
 func noteFailedBuilds(ctx context.Context, name string, indexes []*index) {
 	for _, x := range indexes {
 		if x.Failure != nil {
-			health.NoteJob(ctx, "documents of "+name+": build "+x.Name,
+			health.FailInRound(ctx, "documents of "+name+": build "+x.Name,
 				fmt.Errorf("the index has failed with code %d: read its error in _indexes, and create it again or drop it", x.Failure.Code))
 		}
 	}
@@ -185,8 +185,9 @@ func sameExpiry(id uint64, x *index) func(*collection) error {
 
 // reportJob is report for the work of a round. A refusal counts too: it is expected only for a moment.
 func (s *Store) reportJob(ctx context.Context, work, name string, err error) bool {
+	health.Progress(ctx)
 	if err != nil && !errors.Is(err, ErrClaimed) {
-		health.NoteJob(ctx, "documents of "+cmp.Or(name, "all collections")+": "+work, err)
+		health.FailInRound(ctx, "documents of "+cmp.Or(name, "all collections")+": "+work, err)
 	}
 	return s.report(work, name, err)
 }

@@ -84,8 +84,7 @@ func (s *Store) Run(ctx context.Context) {
 func (s *Store) repeat(ctx context.Context, name string, interval time.Duration, job func(context.Context) error) {
 	title := "etcd: " + name
 	lead.Every(ctx, s.options.Group, interval, nil, func(period context.Context) {
-		err := job(ctx)
-		health.NoteJob(period, title, err)
+		err := health.RunJob(period, title, health.Long, func(context.Context) error { return job(ctx) })
 		if err != nil && ctx.Err() == nil && !errors.Is(err, kv.ErrNotLeader) {
 			s.failureLog.Do(func() { s.options.Log.Warn("upkeep of etcd's keys failed", "job", name, "error", err) })
 		}

@@ -38,6 +38,7 @@ func checkpointAll(ctx context.Context, store kv.Store, o Options) (journal.Segm
 // checkpoint replaces the oldest segment of the log by rows. Its batches need no sync: a crash
 // that loses the last one brings the segment back.
 func checkpoint(ctx context.Context, store kv.Store, o Options) (journal.Segment, error) {
+	defer o.Counters.LastError.Begin().End()
 	began := o.Now()
 	f := folder{folds: map[location]*rows.Fold{}, catalog: map[int]catalogEntry{}, largeBytes: o.largeBytes()}
 	defer f.release()

@@ -175,10 +175,12 @@ func (s *Set) runCheckpoints(ctx context.Context) {
 			}
 		}
 		reached := positions.reached.Load()
+		step := s.options.Counters.LastError.Begin()
 		segment, err := s.checkpointOnce(ctx)
+		step.End()
 		s.backlog.report(segment.Bytes, err)
 		if err != nil && ctx.Err() == nil {
-			s.options.Counters.LastError.Set(err)
+			step.Fail(err)
 		}
 		if err != nil && !failing && ctx.Err() == nil {
 			s.options.Log.Error("checkpoint of the memory keyspaces failed and is retried", "error", err)

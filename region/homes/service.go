@@ -171,6 +171,7 @@ func (s *Service) Lead(ctx context.Context) error {
 		defer ticker.Stop()
 		var asking []string
 		for first, failing := true, false; ctx.Err() == nil; first = false {
+			_, attempt := health.BeginJob(ctx, "keyspaces with regions", health.Brief)
 			var moved <-chan struct{}
 			if s.o.Units != nil {
 				_, moved, _ = s.o.Units.Rows() // The keyspaces fail with the same error.
@@ -185,13 +186,14 @@ func (s *Service) Lead(ctx context.Context) error {
 			if rerouted(err) {
 				err = nil
 			}
-			health.NoteJob(ctx, "keyspaces with regions", err)
+			attempt.Note(err)
 			for _, peer := range without(s.o.Link.Peers(), asking...) {
 				asking = append(asking, peer)
 				all.Go(func() { s.keepAsking(ctx, peer) })
 			}
 			s.startRepairs(ctx, &all)
 			s.measure(ctx)
+			attempt.End()
 			select {
 			case <-ctx.Done():
 			case <-ticker.C:

@@ -178,6 +178,8 @@ func (a *Agreement) judgeLocked(failure error, reason string) {
 // Run takes the steps at intervals, until ctx ends.
 func (a *Agreement) Run(ctx context.Context) error {
 	lead.Every(ctx, lead.Alone, agreementInterval, nil, func(context.Context) {
+		_, attempt := health.BeginJob(ctx, "agreement on settings", health.Brief)
+		defer attempt.End()
 		a.o.Publish()
 		a.mu.Lock()
 		if a.o.Gate.Revision() != a.users || a.o.Sharded() != a.sharded {
@@ -186,7 +188,7 @@ func (a *Agreement) Run(ctx context.Context) error {
 		own := a.own
 		a.mu.Unlock()
 		err := a.propose(own)
-		health.NoteJob(ctx, "agreement on settings", err)
+		attempt.Note(err)
 		if err != nil && ctx.Err() == nil {
 			a.o.Log.Warn("the cluster did not accept the settings that all nodes have; the attempt is repeated", "error", err)
 		}

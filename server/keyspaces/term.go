@@ -103,7 +103,7 @@ func (s *Service) runTerms(ctx context.Context) {
 			s.failure.Store(nil)
 			continue
 		}
-		s.counters.LastError.Set(err)
+		s.counters.LastError.Begin().Fail(err).End() // The begin, checkpoints and end of a term are steps of their own.
 		if s.failure.Swap(&err) == nil {
 			s.options.Log.Error("memory keyspaces failed on this node and are retried", "error", err)
 		}
@@ -172,6 +172,7 @@ func (s *Service) serveTerm(ctx context.Context) error {
 	period, end := context.WithCancel(ctx)
 	s.cluster.runTerm(period, t, &beside)
 	s.watchTerm(ctx, t, users)
+	defer s.counters.LastError.Begin().End()
 	end()
 	cause := t.Set.Err()
 	_, damaged := errors.AsType[*strong.DamagedError](cause)
@@ -193,6 +194,7 @@ func (s *Service) beginTerm(ctx context.Context) (t *Term, err error) {
 	if !sleep.Ended(s.wanted) || !s.own.View().Here {
 		return nil, errFollows
 	}
+	defer s.counters.LastError.Begin().End()
 	t, o, options := &Term{Began: s.options.Now(), undecided: map[int]bool{}}, &s.options, s.spaceOptions()
 	options.Rest = s.rest
 	store := o.Store

@@ -73,17 +73,16 @@ func (r *Retention) Serve(to call.Registry) (run func(context.Context) error) {
 		return nil
 	}
 	var one sync.Mutex // An older reply must not be logged after a newer one.
-	follow := func(ctx context.Context, _ struct{}) (struct{}, error) {
+	follow := func(ctx context.Context) error {
 		one.Lock()
 		defer one.Unlock()
-		return struct{}{}, r.followFirst(ctx)
+		return r.followFirst(ctx)
 	}
-	methodSettingsChange.Serve(to, follow)
+	methodSettingsChange.Serve(to, func(ctx context.Context, none struct{}) (struct{}, error) { return none, follow(ctx) })
 	return func(ctx context.Context) error {
 		failing := false
 		lead.Every(ctx, r.cluster.Group(join.GroupSamples), settingsInterval, nil, func(ctx context.Context) {
-			_, err := follow(ctx, struct{}{})
-			health.NoteJob(ctx, "retention settings of shard 1", err)
+			err := health.RunJob(ctx, "retention settings of shard 1", health.Brief, follow)
 			if err != nil && !failing && ctx.Err() == nil {
 				r.o.Log.Warn("the settings of shard 1 are not known, and retention waits for them", "error", err)
 			}

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb/block"
 )
@@ -100,8 +101,9 @@ func (p *Pace) Tells(now time.Time) bool {
 	return true
 }
 
-// GoOn returns an error when the job has to end.
+// GoOn notes progress, and returns an error when the job has to end.
 func (p *Pace) GoOn(ctx context.Context) error {
+	health.Progress(ctx)
 	if err := p.env.Ended(); err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/strong"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 )
 
@@ -165,6 +166,7 @@ func (k *Keeper) round(ctx context.Context, members []Peer, spans []strong.Span)
 
 // collect waits for a node's digest.
 func (k *Keeper) collect(ctx context.Context, p Peer, index uint64) ([]*uint64, error) {
+	defer health.Await(ctx)()
 	for {
 		var a answer
 		var err error

@@ -11,6 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/varve-db/varve/cluster/strong"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -65,12 +66,15 @@ func (k *Keeper) beginHashing(ctx context.Context, d strong.Digest, running *syn
 }
 
 func (k *Keeper) hash(ctx context.Context, d strong.Digest) ([]*uint64, error) {
+	ctx, attempt := health.BeginJob(ctx, "hashing of keys", health.Long)
+	defer attempt.End()
 	unrested := 0
 	pace := func(size int) error {
 		if unrested += size + rowBytes; unrested < restBytes {
 			return nil
 		}
 		unrested = 0
+		health.Progress(ctx)
 		sleep.For(ctx, restTime)
 		return ctx.Err()
 	}

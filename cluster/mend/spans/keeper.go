@@ -90,16 +90,16 @@ func (k *Keeper) Run(ctx context.Context, questions net.Listener) {
 		k.mu.Lock()
 		due := k.o.Now().Sub(k.digestAt) >= every
 		k.mu.Unlock()
-		const job = "comparison of keys"
-		if !k.o.Store.Leads() {
-			health.NoteJob(ctx, job, nil)
+		leads := k.o.Store.Leads()
+		if leads && !due {
 			continue
 		}
-		if !due {
-			continue
-		}
-		_, err := k.compareAsLeader(ctx)
-		health.NoteJob(ctx, job, err)
+		err := health.RunJob(ctx, "comparison of keys", health.Long, func(ctx context.Context) (err error) {
+			if leads {
+				_, err = k.compareAsLeader(ctx)
+			}
+			return err
+		})
 		if err != nil && ctx.Err() == nil {
 			k.o.Log.Warn("keys of the replicas not compared", "error", err)
 		}
