@@ -26,11 +26,10 @@ const (
 // replica is one sender of a pair.
 type replica struct {
 	health
-	number  uint16 // stands for its name in the tracks, and is not 0
-	heard   time.Time
-	buffer  []*held // in the order of arrival
-	bytes   int64
-	spilled spill
+	number uint16 // stands for its name in the tracks, and is not 0
+	heard  time.Time
+	buffer []*held // in the order of arrival
+	bytes  int64
 }
 
 // held is a request of a standby, or one of the elected replica that was not stored in full.
@@ -40,11 +39,12 @@ type held struct {
 	arrived time.Time
 	snappy  []byte
 	// open has the samples that may fill a hole. Only the fill changes it, and its length under Tracker.mu.
-	open     []remotewrite.Stamp
-	oldest   int64 // of open, at first
-	trimmed  bool  // It was stored, but for the samples before a border.
-	slow     bool  // It has only samples of slow series, which wait longer than the rest of their request.
-	released bool
+	open      []remotewrite.Stamp
+	oldest    int64 // of open and untracked, at first
+	untracked doubt // covers the samples that have no track
+	trimmed   bool  // It was stored, but for the samples before a border.
+	slow      bool  // It has only samples of slow series, which wait longer than the rest of their request.
+	released  bool
 }
 
 // replayable reports whether a switch stores the request. A slow one is left to the fill, because the seam
@@ -84,7 +84,7 @@ func (t *Tracker) forgetReplicaLocked(p *pair, name string) {
 
 // popLocked drops the oldest request of a buffer.
 func (t *Tracker) popLocked(p *pair, r *replica) {
-	t.noteUnfilled(p, r.buffer[0], len(r.buffer[0].open))
+	t.dropLocked(p, r.buffer[0])
 	t.releaseLocked(r, r.buffer[0])
 	r.buffer[0] = nil
 	r.buffer = r.buffer[1:]
@@ -165,29 +165,32 @@ func (t *Tracker) newHeld(p *pair, q *request, sender uint16) (*held, error) {
 	if err := t.unpack(w, q, func(from source) { w.stamps = from.stamps(w.stamps[:0], w) }); err != nil {
 		return nil, err
 	}
-	open := t.noteOffered(p.tracks, w.stamps, sender)
+	open := t.noteOffered(p.tracks, w.stamps, sender, &h.untracked)
 	if len(open) > 0 {
 		h.open = slices.Clone(open)
-		h.oldest = open[0].At
+	}
+	if h.untracked.cause != "" {
+		h.oldest = min(max(h.untracked.from, 1), h.arrived.UnixMilli())
 	}
 	for _, s := range open {
-		h.oldest = min(h.oldest, s.At)
+		h.oldest = earliest(h.oldest, s.At)
 	}
 	return h, nil
 }
 
 // pushLocked appends a request to a buffer. The replica's oldest requests make room.
 func (t *Tracker) pushLocked(p *pair, r *replica, h *held) {
+	if h.untracked.cause != "" {
+		t.lose(p, h.untracked, t.storedLabels(p.Pair, h.Guests), whyUntracked)
+	}
 	full := func() bool { return t.buffered+h.bytes() > t.options.BufferBytesMax }
 	for full() && len(r.buffer) > 0 && (!h.trimmed || r.buffer[0].trimmed) {
 		t.metrics.overflow.Add(float64(r.buffer[0].Samples + r.buffer[0].Histograms))
-		r.spilled.add(r.buffer[0])
 		t.popLocked(p, r)
 	}
 	if full() {
 		t.metrics.overflow.Add(float64(h.Samples + h.Histograms))
-		t.noteUnfilled(p, h, len(h.open))
-		r.spilled.add(h)
+		t.dropLocked(p, h)
 		return
 	}
 	r.buffer = append(r.buffer, h)
@@ -232,6 +235,9 @@ func (t *Tracker) replay(ctx context.Context, p *pair, name string) error {
 			return nil
 		}
 		h := r.buffer[i]
+		p.tracks.mu.Lock() // A fill may be sorting the stamps.
+		open := slices.Clone(h.open)
+		p.tracks.mu.Unlock()
 		p.reach(h.Newest, t.options.Now())
 		t.mu.Unlock()
 
@@ -244,7 +250,7 @@ func (t *Tracker) replay(ctx context.Context, p *pair, name string) error {
 		if err != nil || !outcome.Refused.Empty() {
 			t.options.Log.Warn("buffered samples refused", "tenant", p.Tenant, "pair", p.Pair,
 				"refused", outcome.Refused.String(), "err", err)
-			t.noteUnfilled(p, h, countRefused(outcome, err, h.Samples+h.Histograms))
+			t.loseRefused(ctx, p, h, open, countRefused(outcome, err, h.Samples+h.Histograms))
 		}
 		t.metrics.replayed.Add(float64(outcome.Samples + outcome.Histograms))
 		t.mu.Lock()
@@ -271,7 +277,7 @@ func countRefused(outcome series.Outcome, err error, offered int) (n int) {
 // holdTrimmed keeps a request of the elected replica for the fill, which looks closer than a border does.
 func (t *Tracker) holdTrimmed(ctx context.Context, p *pair, q *request) error {
 	h, err := t.newHeld(p, q, 0)
-	if err != nil || len(h.open) == 0 {
+	if err != nil || h.oldest == 0 {
 		return err
 	}
 	done, err := t.enterHeld(ctx, p, h)

@@ -14,11 +14,12 @@
 // Above: server. Below: ingest, ingest/remotewrite, cluster/call, gap and kv.
 // Concurrency: all methods may be called together. The order of locks is the fill's turn, a pair's turn, a seam's lock or
 // a ledger's turn, the turn of the rows, and Tracker.mu. All but the last are channels, as their holders wait for other nodes.
-// The mutexes of tracks and rosters are leaves.
+// The mutexes of tracks and rosters are leaves, but for the list of gaps.
 // Read tracker.go first, then elect.go, buffer.go, store.go and seam.go. rows.go has the stored state,
 // and calls.go what nodes ask each other. tracks.go notices holes, fill.go and holes.go fill them, health.go
 // compares the replicas, and senders.go tells a sender's labels from an exporter's. arrivals.go keeps a series
 // whole when it changes its pair, and leave.go empties the buffers of a node that stops or is a home no longer.
 // ledger.go enters the buffers in the rows, and doubts.go reports the times in which a series may be wrong.
-// losses.go tells the list of gaps of buffers that were lost or too small. slow.go shrinks the requests that wait long.
+// losses.go tells the list of gaps of lost buffers, and unfilled.go of samples that could not fill their holes.
+// slow.go shrinks the requests that wait long.
 package ha

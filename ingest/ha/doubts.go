@@ -69,7 +69,7 @@ func (p *pair) doubtsLocked() []doubt {
 	}
 	p.tracks.mu.Lock()
 	defer p.tracks.mu.Unlock()
-	if d := p.tracks.unfilled; d.cause != "" {
+	if d := p.tracks.unfilled.lost; d.cause != "" {
 		all = append(all, d)
 	}
 	return all
@@ -114,27 +114,6 @@ func (t *Tracker) noteUnseamed(p *pair, d doubt) {
 	known.arose = now
 	if !before.recent(now) {
 		t.options.Log.Warn("HA samples stored without a seam", "tenant", p.Tenant, "pair", p.Pair, "problem", d.problem(p.Pair))
-	}
-}
-
-// noteUnfilled notes n samples of a request that are dropped although they might have filled holes.
-func (t *Tracker) noteUnfilled(p *pair, h *held, n int) {
-	if n == 0 {
-		return
-	}
-	t.metrics.unfilled.Add(float64(n))
-	p.tracks.mu.Lock()
-	defer p.tracks.mu.Unlock()
-	p.tracks.coverUnfilledLocked(h.Oldest, h.Newest, t.options.Now().UnixMilli())
-}
-
-// coverUnfilledLocked widens the time of such samples. A sample that comes again is no news.
-func (all *tracks) coverUnfilledLocked(from, to, now int64) {
-	end, before := now+aheadMax.Milliseconds(), all.unfilled // JSON has no form for a stray timestamp.
-	all.unfilled.cover(min(max(from, 0), end), min(max(to, 0), end))
-	all.unfilled.cause = causeUnfilled
-	if all.unfilled != before {
-		all.unfilled.arose = now
 	}
 }
 

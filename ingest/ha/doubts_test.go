@@ -204,6 +204,7 @@ func TestDroppedSamplesOfTheStandbyAreNamed(t *testing.T) {
 		n := newNode(t, nil)
 		n.send("a", 0, 204)
 		drop(n)
+		n.Leave(t.Context())
 		n.contains(n.expectProblems(1), "Cause:unfilled", "buffered samples were dropped", want)
 	}
 }

@@ -182,7 +182,7 @@ func (t *Tracker) adopt(p *pair, stored row, now tenure) {
 			cause = "lag"
 		}
 		t.metrics.switches.Inc()
-		t.loseSpilledLocked(p, stored)
+		t.judgeDropped(p, nil)
 		t.options.Log.Info("HA pair switched", "tenant", p.Tenant, "pair", p.Pair,
 			"elected", stored.Replica, "previous", stored.Previous, "cause", cause)
 	}
@@ -322,6 +322,7 @@ func (t *Tracker) forgetLocked(p *pair) {
 	for name := range p.replicas {
 		t.forgetReplicaLocked(p, name)
 	}
+	t.judgeDropped(p, nil)
 	p.seam.free(t)
 	p.tracks.mu.Lock()
 	t.remove(&p.tracks.series, func(track) bool { return true })

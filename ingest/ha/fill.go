@@ -45,11 +45,18 @@ type round struct {
 type part struct {
 	*held
 	sender  *replica
-	standby bool
 	waiting int    // The stamps in open from here on are due.
 	lacking int    // of those, how many are of series that the elected replica does not send
 	example string // of these series
-	chosen  bool
+	due     verdicts
+}
+
+// verdicts are the due samples of a request that the stored series may lack.
+type verdicts struct {
+	chosen []remotewrite.Stamp
+	// old and unrecorded lie in holes too, but are not stored.
+	old, unrecorded []remotewrite.Stamp
+	unread          []remotewrite.Stamp // The decoder has refused them.
 }
 
 func (t *Tracker) allPairs() []*pair {
@@ -113,6 +120,7 @@ func (t *Tracker) fillPair(ctx context.Context, p *pair) (more bool, err error) 
 	}
 	defer t.leave(p)
 	more = r.claim()
+	t.judgeDropped(p, r)
 	if r.samples > 0 {
 		defer t.charge(r.samples * offerBytes)()
 		ctx, cancel := context.WithTimeout(ctx, roundWait)
@@ -145,7 +153,7 @@ func (t *Tracker) beginRound(p *pair) *round {
 		for _, h := range sender.buffer {
 			// The replay stores the rest of the elected replica's buffer.
 			if len(h.open) > 0 && (!h.replayable() || h.Replica != p.row.Replica || r.silent) {
-				r.parts = append(r.parts, &part{held: h, sender: sender, standby: h.Replica != p.row.Replica, waiting: len(h.open)})
+				r.parts = append(r.parts, &part{held: h, sender: sender, waiting: len(h.open)})
 			}
 		}
 	}
@@ -173,7 +181,6 @@ func (r *round) claimPart(part *part) (open int) {
 	all := r.pair.tracks
 	watched := all.since + r.patience().Milliseconds()
 	age := r.now.Sub(part.arrived)
-	late := r.isLate(age)
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	stamps := part.open
@@ -181,10 +188,13 @@ func (r *round) claimPart(part *part) (open int) {
 	for i, s := range stamps {
 		all.series.warm(stamps, i)
 		k := all.series.find(s.Series)
+		if k == nil {
+			r.dropStampLocked(&all.unfilled, part.held, s)
+		}
 		if k == nil || k.covers(s, watched) {
 			continue
 		}
-		due := r.leaving.Load() || r.isDue(k, s.At, age, late)
+		due := r.leaving.Load() || r.isDue(k, s.At, age)
 		stamps[open] = s
 		if !due {
 			stamps[open], stamps[part.waiting] = stamps[part.waiting], stamps[open]
@@ -203,16 +213,16 @@ func (r *round) isLate(age time.Duration) bool {
 }
 
 // isDue reports whether the elected replica has had its time for a sample near at.
-func (r *round) isDue(k *track, at int64, age time.Duration, late bool) bool {
+func (r *round) isDue(k *track, at int64, age time.Duration) bool {
 	interval := k.interval()
 	expected := k.elected.last + interval
 	if k.elected.last != 0 && interval > r.patience().Milliseconds() { // The patience would end before its next sample.
 		expected = k.elected.last + interval*max(replaces(at-k.elected.last, interval), 1)
 	}
 	switch {
-	case late:
+	case r.isLate(age):
 		return expected <= r.now.Add(-r.patience()).UnixMilli() || at < k.elected.last || r.silent
-	case interval == 0:
+	case interval == 0, !watchable(at, r.now.Add(-age).UnixMilli()): // The elected replica's other series tell nothing of an old sample.
 		return false
 	case at < k.elected.last:
 		return k.elected.step+k.standby.step > 0 || at <= r.passed
@@ -234,7 +244,8 @@ func (r *round) claimLocked(part *part, s remotewrite.Stamp, k *track) {
 	all.claims[s.Series] = max(all.claims[s.Series], s.At)
 	all.until = max(all.until, s.At)
 	k.born = false
-	if s.At > k.elected.last+g.interval+r.patience().Milliseconds() && s.At <= r.passed && s.At > r.row.Since && part.standby {
+	standby := part.Replica != r.row.Replica
+	if s.At > k.elected.last+g.interval+r.patience().Milliseconds() && s.At <= r.passed && s.At > r.row.Since && standby {
 		g.lacking = true
 		part.lacking++
 	}
@@ -265,6 +276,7 @@ func (r *round) awaitRequests(ctx context.Context) error {
 func (r *round) carryOut(ctx context.Context) error {
 	for _, part := range r.parts {
 		if len(part.open) > part.waiting {
+			part.due.unread = slices.Clone(part.open[part.waiting:])
 			if _, err := r.store(ctx, part.request(), gathering{r, part}, true); temporary(err) {
 				return err
 			}
@@ -279,7 +291,8 @@ func (r *round) carryOut(ctx context.Context) error {
 	}
 	r.noteChosen(kept)
 	for _, part := range r.parts {
-		if !part.chosen {
+		r.loseUnstorable(ctx, part)
+		if len(part.due.chosen) == 0 {
 			continue
 		}
 		outcome, err := r.store(ctx, part.request(), filling{r, part}, true)
@@ -288,11 +301,19 @@ func (r *round) carryOut(ctx context.Context) error {
 		}
 		if err != nil || !outcome.Refused.Empty() {
 			r.warn(r.pair, "buffered samples refused", "refused", outcome.Refused.String(), "err", err)
-			r.noteUnfilled(r.pair, part.held, countRefused(outcome, err, len(part.open)-part.waiting))
+			r.loseRefused(ctx, r.pair, part.held, part.due.chosen, countRefused(outcome, err, len(part.due.chosen)))
 		}
 		r.metrics.filled.Add(float64(outcome.Samples + outcome.Histograms))
 	}
 	return nil
+}
+
+// loseUnstorable notes the gaps of the due samples that the round will not offer to the storage.
+func (r *round) loseUnstorable(ctx context.Context, part *part) {
+	r.metrics.unfilled.Add(float64(len(part.due.old) + len(part.due.unrecorded)))
+	r.loseStamps(ctx, r.pair, part.held, part.due.old, whyOld)
+	r.loseStamps(ctx, r.pair, part.held, part.due.unrecorded, whyOldShard)
+	r.loseRefused(ctx, r.pair, part.held, part.due.unread, len(part.due.unread))
 }
 
 // record takes step 4, and reports whether the row has kept the time. A first shard of release 0.3.0 drops it.

@@ -50,6 +50,8 @@ type offer struct {
 	falling bool // It lies in a hole, but within the margin of a sample with which its value is out of order.
 }
 
+func (o offer) old() bool { return !watchable(o.at, o.part.arrived.UnixMilli()) }
+
 // eachSample visits the samples and histograms of a row.
 func eachSample(b *series.Batch, row series.Row, visit func(sample)) {
 	for i := row.Samples.Start; i < row.Samples.End; i++ {
@@ -89,11 +91,13 @@ func (g gathering) sift(_ context.Context, w *worker, _ *series.Outcome) error {
 	}
 	b := &w.batch
 	var builder labels.ScratchBuilder
+	read := map[remotewrite.Stamp]bool{}
 	for i, row := range b.Rows {
 		one := g.round.gaps[w.hashes[i]]
 		if one == nil {
 			continue
 		}
+		eachSample(b, row, func(s sample) { read[remotewrite.Stamp{Series: w.hashes[i], At: s.at}] = true })
 		if len(one.offers) == 0 {
 			ls, kept := g.round.options.Storage.Stored(b.Labels(i))
 			if !kept {
@@ -116,6 +120,9 @@ func (g gathering) sift(_ context.Context, w *worker, _ *series.Outcome) error {
 			}
 		})
 	}
+	g.part.due.unread = slices.DeleteFunc(g.part.due.unread, func(s remotewrite.Stamp) bool {
+		return read[remotewrite.Stamp{Series: s.Series, At: s.At}]
+	})
 	b.Rows = b.Rows[:0]
 	b.Metadata = b.Metadata[:0]
 	return nil
@@ -332,7 +339,7 @@ func (r *round) countFalling() {
 func (r *round) trailing() (newest int64) {
 	for _, g := range r.gaps {
 		for _, o := range g.offers {
-			if o.chosen && o.at > g.last {
+			if o.chosen && o.at > g.last && !o.old() {
 				newest = max(newest, o.at)
 			}
 		}
@@ -341,7 +348,7 @@ func (r *round) trailing() (newest int64) {
 }
 
 // noteChosen enters the chosen samples in the tracks, before they are stored: a write that fails may take effect.
-// It gives up the trailing ones unless the row has recorded them.
+// It gives up the old ones, and the trailing ones unless the row has recorded them.
 func (r *round) noteChosen(recorded bool) {
 	all := r.pair.tracks
 	all.mu.Lock()
@@ -350,15 +357,18 @@ func (r *round) noteChosen(recorded bool) {
 		k := all.series.find(hash)
 		for i := range g.offers {
 			o := &g.offers[i]
-			if o.chosen && o.at > g.last && !recorded {
+			switch s := (remotewrite.Stamp{Series: hash, At: o.at}); {
+			case !o.chosen:
+			case o.old():
 				o.chosen = false
-				r.metrics.unfilled.Inc()
+				o.part.due.old = append(o.part.due.old, s)
+			case o.at > g.last && !recorded:
+				o.chosen = false
+				o.part.due.unrecorded = append(o.part.due.unrecorded, s)
+			default:
+				o.part.due.chosen = append(o.part.due.chosen, s)
 			}
-			if !o.chosen {
-				continue
-			}
-			o.part.chosen = true
-			if o.at > k.filled {
+			if o.chosen && o.at > k.filled {
 				k.filled = o.at
 				k.filler = o.sender
 			}

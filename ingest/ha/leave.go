@@ -3,6 +3,8 @@ package ha
 import (
 	"context"
 	"slices"
+
+	"github.com/varve-db/varve/ingest"
 )
 
 var errLeaving = tryAgain("the node that buffers this HA pair stops, send the samples again")
@@ -16,6 +18,9 @@ func (t *Tracker) Leave(ctx context.Context) {
 			t.fillAll(ctx, p)
 			t.passOn(ctx, p)
 		}
+	}
+	for _, p := range t.allPairs() {
+		t.judgeDropped(p, nil)
 	}
 	t.keepLeases(ctx)
 	t.mu.Lock()
@@ -38,7 +43,11 @@ func (t *Tracker) Leave(ctx context.Context) {
 // waits for the next call. A trimmed request stays, because the new home would store it in full.
 func (t *Tracker) passOn(ctx context.Context, p *pair) {
 	shard, now, here := t.home(p.key)
-	if here || t.options.Shards.Leader == nil {
+	if here {
+		return
+	}
+	t.judgeDropped(p, nil)
+	if t.options.Shards.Leader == nil {
 		return
 	}
 	var open []*part
@@ -53,13 +62,15 @@ func (t *Tracker) passOn(ctx context.Context, p *pair) {
 	t.mu.Unlock()
 	for _, one := range open {
 		got, err := t.tell(ctx, t.options.Shards.Leader, shard, now, one.request())
+		var receipt ingest.Receipt
 		if err == nil {
-			_, err = got.receipt()
+			receipt, err = got.receipt()
 		}
 		if err != nil {
 			t.warn(p, "the new home of an HA pair has not taken its buffer", "err", err)
 			return
 		}
+		t.loseRefused(ctx, p, one.held, one.open, countRefused(receipt.Outcome, nil, 0))
 		t.mu.Lock()
 		if i := slices.Index(one.sender.buffer, one.held); i >= 0 {
 			t.releaseLocked(one.sender, one.held)

@@ -39,7 +39,10 @@ func TestWhatIsDroppedUnfilledIsCounted(t *testing.T) {
 		want float64
 	}{
 		"a healthy pair": {func(w *watched) { w.during(1, 400, w.scrapes(0, 0)) }, 0},
-		"an old sample":  {func(w *watched) { w.expect(one("b", -4*3600), 202) }, 1},
+		"an old sample": {func(w *watched) {
+			w.expect(one("b", -4*3600), 202)
+			w.Leave(t.Context())
+		}, 1},
 		"a full buffer": {func(w *watched) {
 			w.options.BufferBytesMax = 1
 			w.send("b", 15, 202)
@@ -100,6 +103,7 @@ func TestNoTrailingFillThatTheRowHasNotKept(t *testing.T) {
 		w.accept(add(new(series.Batch), "other", "a", s, 1))
 	})
 	w.has("a0 a15 b24 a45 a60")
+	w.expectGaps(`[__name__="m" prometheus="p"] 69 114`)
 	if w.metric("unfilled_samples_total") == 0 {
 		t.Error("no sample is counted")
 	}

@@ -77,7 +77,7 @@ type ledger struct {
 
 // enterHeld has the row cover a request before it is buffered and acknowledged. The caller calls done after both.
 func (t *Tracker) enterHeld(ctx context.Context, p *pair, h *held) (done func(), err error) {
-	if len(h.open) == 0 {
+	if h.oldest == 0 {
 		return func() {}, nil
 	}
 	l := p.ledger
@@ -105,9 +105,7 @@ func (t *Tracker) writeLease(ctx context.Context, p *pair, oldest int64) error {
 	l, at := p.ledger, t.options.Now().UnixMilli()
 	shard, now, here := t.home(p.key)
 	t.mu.Lock()
-	if buffered := p.oldestOpenLocked(); oldest == 0 || buffered != 0 && buffered < oldest {
-		oldest = buffered
-	}
+	oldest = earliest(oldest, p.oldestOpenLocked())
 	t.mu.Unlock()
 	own := lease{Holder: cmp.Or(l.own.Holder, fmt.Sprintf("%d/%d/%d", shard, now.term, p.tracks.since)), Guests: l.guests}
 	if oldest != 0 {
@@ -143,7 +141,7 @@ func (t *Tracker) writeLease(ctx context.Context, p *pair, oldest int64) error {
 	return nil
 }
 
-// oldestOpenLocked bounds the buffered samples that may fill holes, or returns 0.
+// oldestOpenLocked bounds the buffered samples that may fill holes, and those whose gap is not stored. 0 is none.
 func (p *pair) oldestOpenLocked() (oldest int64) {
 	for _, r := range p.replicas {
 		for _, h := range r.buffer {
@@ -152,11 +150,12 @@ func (p *pair) oldestOpenLocked() (oldest int64) {
 			}
 		}
 	}
-	return oldest
+	return earliest(oldest, p.tracks.oldestUnlisted())
 }
 
 // keepLeases renews and removes this node's entries, and learns of lost buffers. It stops at the first failure.
 func (t *Tracker) keepLeases(ctx context.Context) {
+	t.storeLosses(ctx)
 	for _, p := range t.allPairs() {
 		if !t.leaseIsDue(p) {
 			continue

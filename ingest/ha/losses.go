@@ -22,39 +22,8 @@ type Gaps interface {
 	Sync(context.Context) error
 }
 
-// spill covers the requests of a standby for which the buffer had no room. The zero value has none.
-type spill struct {
-	from, to int64
-	guests   bool
-}
-
-func (s *spill) add(h *held) {
-	if h.trimmed || h.Oldest > h.Newest {
-		return
-	}
-	if s.to == 0 || h.Oldest < s.from {
-		s.from = h.Oldest
-	}
-	s.to = max(s.to, min(h.Newest, h.arrived.Add(aheadMax).UnixMilli()))
-	s.guests = s.guests || h.Guests
-}
-
-// loseSpilledLocked notes the gap of a switch whose buffer does not reach back to the previous replica's samples.
-// Each series of that replica has ended within the patience before its newest sample.
-func (t *Tracker) loseSpilledLocked(p *pair, election row) {
-	r := p.replicas[election.Replica]
-	if r == nil {
-		return
-	}
-	s := r.spilled
-	r.spilled = spill{}
-	if previous := p.replicas[election.Previous]; previous != nil {
-		s.from = max(s.from, previous.newest-t.patience().Milliseconds())
-	}
-	if s.to != 0 && s.from <= s.to {
-		t.lose(p.key, s, "the HA pair "+p.Pair+" switched while its buffer was full")
-	}
-}
+const lossAdvice = "If the pair's series have holes, import these times from the standby's own storage, without the replica label. " +
+	"Then remove this gap with varve gaps forget."
 
 // listLost stores the gaps of the entries that have ended, and marks those. This node leads the first shard.
 func (t *Tracker) listLost(ctx context.Context, k key, leases []lease, now int64) error {
@@ -62,7 +31,10 @@ func (t *Tracker) listLost(ctx context.Context, k key, leases []lease, now int64
 		if l.Listed || !l.ended(now) {
 			continue
 		}
-		t.lose(k, spill{l.From, l.Until, l.Guests}, "a node has lost its buffer of the HA pair "+k.Pair)
+		t.options.Gaps.Lose(missing.Gap{
+			Tenant: k.Tenant, Cause: missing.HA, Source: k.Pair, Opened: time.UnixMilli(l.Until), Min: l.From, Max: l.Until,
+			Matchers: t.storedLabels(k.Pair, l.Guests), Text: "a node has lost its buffer of the HA pair " + k.Pair, Advice: lossAdvice,
+		})
 		if err := t.options.Gaps.Sync(ctx); err != nil {
 			return err
 		}
@@ -90,21 +62,9 @@ func (t *Tracker) findLost(ctx context.Context) {
 	}
 }
 
-func (t *Tracker) lose(k key, s spill, text string) {
-	g := missing.Gap{
-		Tenant: k.Tenant, Cause: missing.HA, Source: k.Pair, Opened: time.UnixMilli(s.to), Min: s.from, Max: s.to, Text: text,
-		Advice: "If the pair's series have holes, import these times from the standby's own storage, without the replica label. " +
-			"Then remove this gap with varve gaps forget.",
-	}
-	if !s.guests {
-		g.Matchers = t.storedLabels(k.Pair)
-	}
-	t.options.Gaps.Lose(g)
-}
-
-// storedLabels returns the labels of a pair that relabelling leaves on its series up.
-func (t *Tracker) storedLabels(pair string) (all missing.Matchers) {
-	if all.UnmarshalText([]byte(pair)) != nil {
+// storedLabels returns the labels of a pair that relabelling leaves on its series up. Guests may lack them all.
+func (t *Tracker) storedLabels(pair string, guests bool) (all missing.Matchers) {
+	if guests || all.UnmarshalText([]byte(pair)) != nil {
 		return nil
 	}
 	up := labels.NewBuilder(labels.FromStrings(series.MetricName, "up"))

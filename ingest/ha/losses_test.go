@@ -65,7 +65,7 @@ func TestTheGapOfASilentPairHasTheLabelsOfAllItsSeries(t *testing.T) {
 	}
 }
 
-func TestOnlyASwitchWithAFullBufferIsAGap(t *testing.T) {
+func TestASwitchIsAGapOnlyWithAFullBuffer(t *testing.T) {
 	for room, want := range map[int64]string{1 << 30: "", 1: `[prometheus="p"] 4 34`} {
 		n := newNode(t, func(o *Options) { o.BufferBytesMax = room })
 		n.takeOver()

@@ -149,7 +149,9 @@ func (t *Tracker) makeRoom(tenant string, least int, b *kv.Batch) error {
 	live := 0
 	err := t.eachRow(tenant, func(k []byte, pair key, r row) {
 		if t.expired(r) {
-			b.Delete(k)
+			if !slices.ContainsFunc(r.Leases, func(l lease) bool { return !l.Listed }) { // else findLost needs the row
+				b.Delete(k)
+			}
 		} else if t.rank(pair.Pair, r) >= least {
 			live++
 		}

@@ -31,10 +31,9 @@ type tracks struct {
 	since   int64 // when the home began to watch
 	resumed int64 // when its present tenure began
 	// claims has the newest sample of each series that a running fill may store.
-	claims map[uint64]int64
-	until  int64 // No claim and no filled sample is later.
-	// unfilled covers the samples that were dropped although they might have filled holes.
-	unfilled doubt
+	claims   map[uint64]int64
+	until    int64 // No claim and no filled sample is later.
+	unfilled unfilled
 
 	numbered uint16 // the last number that a replica got. Tracker.mu guards it.
 
@@ -155,10 +154,11 @@ func (k *track) firstFree(claim int64) border {
 	return border{filled + marginMillis, filled + 1}
 }
 
+// trackable reports whether a timestamp may enter a track.
+func trackable(at, now int64) bool { return at > 0 && at <= now+aheadMax.Milliseconds() }
+
 // watchable reports whether a sample is recent enough to fill a hole.
-func watchable(at, now int64) bool {
-	return at > max(now-lookBackMax.Milliseconds(), 0) && at <= now+aheadMax.Milliseconds()
-}
+func watchable(at, now int64) bool { return at > now-lookBackMax.Milliseconds() && trackable(at, now) }
 
 // trackLocked returns the track of a series for a change, or nil if there is no room for a new one.
 func (t *Tracker) trackLocked(all *tracks, hash uint64, now int64) *track {
@@ -176,7 +176,7 @@ func (t *Tracker) noteStored(all *tracks, stamps []remotewrite.Stamp) {
 	defer all.mu.Unlock()
 	for i, s := range stamps {
 		all.series.warm(stamps, i)
-		if !watchable(s.At, now) {
+		if !trackable(s.At, now) {
 			continue
 		}
 		if k := t.trackLocked(all, s.Series, now); k != nil {
@@ -186,24 +186,24 @@ func (t *Tracker) noteStored(all *tracks, stamps []remotewrite.Stamp) {
 }
 
 // noteOffered notes samples that are not stored, and keeps those that may fill a hole. Sender is 0 for the
-// elected replica. It counts the samples that it cannot compare.
-func (t *Tracker) noteOffered(all *tracks, stamps []remotewrite.Stamp, sender uint16) (open []remotewrite.Stamp) {
+// elected replica. It widens untracked by the samples that it cannot compare.
+func (t *Tracker) noteOffered(all *tracks, stamps []remotewrite.Stamp, sender uint16, untracked *doubt) (open []remotewrite.Stamp) {
 	now, watched := t.options.Now().UnixMilli(), all.since+t.patience().Milliseconds()
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	open = stamps[:0]
 	for i, s := range stamps {
 		all.series.warm(stamps, i)
-		if !watchable(s.At, now) {
+		if !trackable(s.At, now) {
 			t.metrics.unfilled.Inc()
-			all.coverUnfilledLocked(s.At, s.At, now)
+			untracked.cover(s.At, s.At)
 			continue
 		}
 		k := t.trackLocked(all, s.Series, now)
 		if k == nil {
 			t.metrics.overflow.Inc()
 			t.metrics.unfilled.Inc()
-			all.coverUnfilledLocked(s.At, s.At, now)
+			untracked.cover(s.At, s.At)
 			continue
 		}
 		if sender != 0 {
