@@ -36,6 +36,8 @@ type cache struct {
 	freed uint64
 	// unsought says that an entry has lost its number, and the storage was not asked again.
 	unsought bool
+	// ownTimesOnly says that only a sample with its own timestamp keeps its series alive.
+	ownTimesOnly bool
 	// wholeSize is the size after the last page that was taken whole.
 	wholeSize int
 	scrapes   uint

@@ -191,9 +191,15 @@ func (l *loop) endSeries(first, second <-chan time.Time, key uint64) {
 	if !comes(second) || !comes(time.After(rest)) {
 		return
 	}
-	if l.moved.Load() && l.job.hasTarget(key) {
-		l.endAbsentSeries(at)
-		return
+	if l.moved.Load() {
+		scraped := l.awaitNextShard(at, key)
+		if l.job.ctx.Err() != nil {
+			return
+		}
+		if l.job.hasTarget(key) {
+			l.endMovedSeries(at, scraped)
+			return
+		}
 	}
 	p := l.newPass(at.UnixMilli())
 	p.takeNothing()
@@ -202,24 +208,6 @@ func (l *loop) endSeries(first, second <-chan time.Time, key uint64) {
 		markers[i] = math.Float64frombits(value.StaleNaN)
 	}
 	p.finish(false, markers)
-}
-
-// endAbsentSeries fetches the page once more, and stores only the stale markers of the series that it lacks.
-// A marker is refused as late if the target's next shard has stored the series since.
-func (l *loop) endAbsentSeries(at time.Time) {
-	body, contentType, _ := l.fetch() // A failure ends all series, as in a scrape.
-	p := l.newPass(time.Now().UnixMilli())
-	if len(body) > 0 {
-		_ = p.takePage(body, contentType) // The next shard reports the error.
-		l.scraper.memory.buffers.Put(body)
-	}
-	p.at = at.UnixMilli()
-	p.takeNothing()
-	if l.job.ctx.Err() != nil { // The fetch says nothing of the target.
-		p.to.release()
-	} else if err := p.to.Commit(); err != nil {
-		l.job.log.Warn("stale markers not stored", "target", l.target, "err", err)
-	}
 }
 
 // reports are the series that Prometheus writes about each scrape, with its descriptions.

@@ -139,7 +139,7 @@ func (p *pass) add(i int, r *reading, ownTime bool) (accepted bool, err error) {
 	}
 	switch err := p.to.addEntry(i, r); {
 	case err == nil:
-		e.alive = e.alive || !ownTime || p.cache.config.TrackTimestampsStaleness
+		e.alive = e.alive || !ownTime && !p.cache.ownTimesOnly || ownTime && p.cache.config.TrackTimestampsStaleness
 		return true, nil
 	case errors.Is(err, storage.ErrOutOfOrderSample):
 		p.refuse(e, reasonOutOfOrder)

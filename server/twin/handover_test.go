@@ -14,7 +14,8 @@ import (
 )
 
 // handovers amend the stale markers that Prometheus writes for the old loop of a target that changes its shard.
-// Varve writes them half an interval after the second scrape, not a tenth, and spares the series that the page has then.
+// Varve writes them half an interval after the second scrape, not a tenth. It spares the series that the page has
+// with their own timestamps, then and an interval later.
 type handovers struct {
 	w         *twins
 	to        storage.AppendableV2
@@ -41,6 +42,7 @@ func (a handoverAppender) Append(ref storage.SeriesRef, ls labels.Labels, st, ms
 		last, at := found.(handover), time.UnixMilli(ms)
 		if at.After(last.at) && at.Sub(last.at) < last.interval && time.Since(at) > last.interval {
 			time.AfterFunc(last.interval/2-last.interval/10, func() { a.handovers.endIfAbsent(ls, ms) })
+			time.AfterFunc(3*last.interval/2-last.interval/10, func() { a.handovers.endIfAbsent(ls, ms) })
 			return ref, nil
 		}
 	}
@@ -62,7 +64,7 @@ func (h *handovers) endIfAbsent(series labels.Labels, ms int64) {
 	}
 }
 
-// lists reports whether the page has a sample of a stored series before its first error.
+// lists reports whether the page has a sample of a stored series with its own timestamp, before its first error.
 func (p page) lists(series labels.Labels) bool {
 	parser, err := textparse.New(p.Bytes(), p.contentType, labels.NewSymbolTable(), textparse.ParserOptions{})
 	for err == nil && !p.fails && !p.stalls {
@@ -72,7 +74,13 @@ func (p page) lists(series labels.Labels) bool {
 		}
 		var own labels.Labels
 		parser.Labels(&own)
-		same := true
+		var at *int64
+		if entry == textparse.EntryHistogram {
+			_, at, _, _ = parser.Histogram()
+		} else {
+			_, at, _ = parser.Series()
+		}
+		same := at != nil
 		own.Range(func(l labels.Label) { // A job may drop or rename a label.
 			same = same && (!series.Has(l.Name) || series.Get(l.Name) == l.Value || series.Get(model.ExportedLabelPrefix+l.Name) == l.Value)
 		})
