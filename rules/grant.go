@@ -99,6 +99,9 @@ func (r *Ruler) Serve(ctx context.Context, q Request) (Reply, error) {
 		reply, _ := l.grants.use(q, func(*grant) error { return nil })
 		reply.Ledgers, err = r.env.readLedgers(q.Group.Tenant)
 		return reply, err
+	case len(q.Find) > 0:
+		found, err := rows.FindAlerts(r.env.store, q.Group.Tenant, q.Find)
+		return Reply{Rows: found}, err
 	case len(q.Rows) > 0:
 		return l.grants.use(q, func(held *grant) error { return held.write(r.env.store, q) })
 	case len(q.Alerts) > 0:

@@ -123,6 +123,9 @@ func (g *Group) restore(ctx context.Context, at time.Time) {
 		if err != nil {
 			g.problem = fmt.Errorf("read %s of %s: %w", forStateMetric, r.name, err)
 		}
+		if err == nil && env.Shards.Sharded() {
+			g.adoptFromElsewhere(ctx, r)
+		}
 		for hash, w := range r.alerting.waiting {
 			if err != nil && env.Shards.Sharded() {
 				// An absent shard hides the last evaluation. To assume an outage would mute the alert.

@@ -87,6 +87,7 @@ func (g *Group) endRetired(ctx context.Context, at time.Time) {
 		g.problem = fmt.Errorf("look for removed rules in other shards: %w", err)
 		return
 	}
+	g.addResolvedElsewhere(ctx, taken)
 	w := writer{group: g}
 	var marked []*retired
 	for _, old := range g.retired {

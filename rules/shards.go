@@ -88,6 +88,8 @@ type Request struct {
 	Confirm bool `json:"confirm,omitempty"`
 	// Ledgers asks for those of the tenant of Group.
 	Ledgers bool `json:"ledgers,omitempty"`
+	// Find asks for the rows of that tenant's alerts, by the sorted hashes of their labels.
+	Find []uint64 `json:"find,omitempty"`
 	// GoesOn says that the caller can go on without a first shard that serves no samples.
 	GoesOn bool `json:"goesOn,omitempty"`
 	// Leaderless are the shards whose leader the caller has not heard for long.

@@ -17,6 +17,21 @@ import (
 
 // taken returns the hashes of a rule's series that have a result for the round whose samples have a time.
 func (g *Group) taken(ctx context.Context, rule int, at time.Time) (map[uint64]bool, error) {
+	found, err := g.copied(ctx, rule, at)
+	if err != nil {
+		return nil, err
+	}
+	for hash, has := range g.repeated(ctx, g.rules[rule], at) {
+		if found == nil {
+			found = map[uint64]bool{}
+		}
+		found[hash] = found[hash] || has
+	}
+	return found, nil
+}
+
+// copied returns the series that have another region's result.
+func (g *Group) copied(ctx context.Context, rule int, at time.Time) (map[uint64]bool, error) {
 	if g.settings.Peers.Announce == nil || g.offset <= 0 {
 		return nil, nil
 	}
@@ -36,6 +51,21 @@ func (g *Group) taken(ctx context.Context, rule int, at time.Time) (map[uint64]b
 		return nil, fmt.Errorf("the results are not stored, as those that were copied from other regions cannot be read: %w", err)
 	}
 	return found, nil
+}
+
+// repeated returns the series that the group's last evaluator has recorded for this round. A second evaluation may read
+// these results, and its greater values would replace them.
+func (g *Group) repeated(ctx context.Context, r *rule, at time.Time) map[uint64]bool {
+	first := g.counts.rounds == 0 && at.Add(g.offset).Sub(g.tenant.started) < handoverMax
+	// After a problem each read might wait for an absent shard.
+	if !first || r.recording == nil || g.catchesUp() || g.problem != nil || !g.tenant.env.Shards.Sharded() {
+		return nil
+	}
+	found, err := g.readResults(ctx, r, at.UnixMilli(), at.UnixMilli())
+	if err != nil {
+		g.problem = fmt.Errorf("the round may run twice, as the results of %s cannot be read: %w", r.name, err)
+	}
+	return found
 }
 
 func (g *Group) readResults(ctx context.Context, r *rule, from, to int64) (found map[uint64]bool, err error) {

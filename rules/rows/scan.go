@@ -2,6 +2,7 @@ package rows
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -41,6 +42,22 @@ func ReadWithin(r kv.Reader, annotationBytes int64) (Contents, error) {
 
 // ReadGroups reads one stored group, a namespace, or all of a tenant: see GroupID.Key.
 func ReadGroups(r kv.Reader, id GroupID) (Contents, error) { return read(r, id.Key(), math.MaxInt64) }
+
+// FindAlerts returns the rows of a tenant's alerts whose labels have one of some sorted hashes.
+func FindAlerts(r kv.Reader, tenant series.TenantID, hashes []uint64) (found []Raw, _ error) {
+	from := prefix(tenant, kindAlert)
+	var damage error
+	err := kv.Walk(r, from, keyspace.PrefixEnd(from), func(_ []byte, err error) { damage = err }, func(key, value []byte) bool {
+		if len(key) < len(from)+8 {
+			return true
+		}
+		if _, wanted := slices.BinarySearch(hashes, binary.BigEndian.Uint64(key[len(key)-8:])); wanted {
+			found = append(found, Raw{bytes.Clone(key), bytes.Clone(value)})
+		}
+		return true
+	})
+	return found, errors.Join(err, damage)
+}
 
 func read(r kv.Reader, from []byte, annotationBytes int64) (c Contents, err error) {
 	it, err := r.Scan(from, keyspace.PrefixEnd(from))
