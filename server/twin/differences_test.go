@@ -70,13 +70,13 @@ var differences = []difference{
 		"Only in a cluster with shards."},
 	// varve.outlastRound avoids it
 	{"a shard gets a new leader within 10 s after a round was due", "There are no shards.",
-		"The leader runs that round, perhaps a second time, and sends its alerts.",
+		"The leader runs that round, perhaps a second time, and sends its alerts. A series that is already recorded for that round keeps its value.",
 		"Only in a cluster with shards. The former leader may have stopped before the round."},
 	// amendments.leaveShard; moveRule keeps an alerting rule on its shard
 	{"a rule moves to a group of another shard", "There are no shards.",
-		"Series and `for` go on, but nothing is sent at once. A firing alert gets a new start, and `keep_firing_for` begins anew. " +
-			"Series and alerts that the new group does not yield end after two of its intervals.",
-		"Only in a cluster with shards. The two groups share only their samples."},
+		"Series and alerts go on, with their start, `for` and `keep_firing_for`, but nothing is sent at once. " +
+			"Recorded series and pending alerts that the new group does not yield end after two of its intervals.",
+		"Only in a cluster with shards. The new group takes the state over in its first round."},
 	// varve.noteMissedRounds
 	{"recording rules miss rounds while all shards are stopped", "The rounds are missing without a notice.",
 		"The same rounds are missing. Varve lists them as a lost gap with the cause `owed`.",

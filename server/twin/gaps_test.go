@@ -30,10 +30,13 @@ func (v *varve) checkGaps() {
 }
 
 // refuseGaps allows only the buffer of the pair's standby, which a kill takes, the import of the other tenant,
-// and missed rounds.
+// missed rounds, and the sample of sendTooOld.
 func (v *varve) refuseGaps(n *node, where string, gaps []gap.Gap) {
 	for _, g := range gaps {
 		if g.Cause == gap.Import && g.Tenant == otherTenant || v.hasMissed(g) {
+			continue
+		}
+		if g.Cause == gap.HA && g.Min == v.w.pair.unfilled && g.Max == g.Min {
 			continue
 		}
 		// Without a majority a leader can neither store its buffer nor note that the buffer is empty.

@@ -1,6 +1,7 @@
 package twin
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -11,7 +12,7 @@ import (
 	"github.com/prometheus/prometheus/prompb"
 )
 
-const pairTenant = "paired"
+const pairTenant, unfilledMetric = "paired", "unfilled"
 
 // pair is two senders that write a counter of the beats through all steps. Varve has to store what one
 // server would have: a sample in each beat, from the replica that the test expects to be elected.
@@ -21,6 +22,7 @@ type pair struct {
 	beat     time.Time // of the last samples
 	requests int
 	want     []point
+	unfilled int64 // the time of a sample that only the standby has sent
 }
 
 // sendPair has the replicas write, once in a beat.
@@ -43,6 +45,9 @@ func (w *twins) sendPair() {
 		p.elected = 1 - p.elected
 		p.silent = false
 	}
+	if len(p.want) == 1 {
+		w.sendTooOld()
+	}
 }
 
 // sample gives the second replica a later time and an older value, so a mix of both has resets.
@@ -51,10 +56,42 @@ func (p *pair) sample(replica int) point {
 }
 
 func (w *twins) sendAs(replica int) (status int) {
-	s := w.pair.sample(replica)
+	return w.sendSample(replica, "beats_total", w.pair.sample(replica))
+}
+
+// sendTooOld has both replicas write one old sample, and the standby another one. Only the second is a gap.
+func (w *twins) sendTooOld() {
+	p := &w.pair
+	old := point{ms: p.beat.Add(-4 * time.Hour).UnixMilli()}
+	w.sendSample(1-p.elected, "covered", old)
+	w.sendSample(p.elected, "covered", old)
+	w.sendSample(1-p.elected, unfilledMetric, old)
+	p.unfilled = old.ms
+}
+
+// checkUnfilled expects the answer of every node to name that gap, once the sample has had its time.
+func (w *twins) checkUnfilled() {
+	if time.Since(time.UnixMilli(w.pair.unfilled)) < 4*time.Hour+8*time.Minute {
+		return
+	}
+	path := fmt.Sprint("/api/v1/query?time=", w.pair.unfilled/1000, "&query=")
+	for _, n := range w.varve.running() {
+		answer := w.varve.call(n, "GET", path+"covered", nil, "X-Scope-OrgID", pairTenant)
+		if bytes.Contains(answer, []byte("filled no hole")) {
+			w.t.Fatalf("%s names a sample that both replicas have sent: %s", n.name, answer)
+		}
+		answer = w.varve.call(n, "GET", path+unfilledMetric, nil, "X-Scope-OrgID", pairTenant)
+		stored := bytes.Contains(answer, []byte(`"value"`)) // by a switch
+		if !stored && !bytes.Contains(answer, []byte("of the HA pair")) {
+			w.t.Fatalf("%s does not name the unfilled sample: %s", n.name, answer)
+		}
+	}
+}
+
+func (w *twins) sendSample(replica int, metric string, s point) (status int) {
 	body, err := (&prompb.WriteRequest{Timeseries: []prompb.TimeSeries{{
 		Labels: []prompb.Label{
-			{Name: "__name__", Value: "beats_total"}, {Name: "prometheus", Value: "pair"}, {Name: "prometheus_replica", Value: fmt.Sprint(replica)},
+			{Name: "__name__", Value: metric}, {Name: "prometheus", Value: "pair"}, {Name: "prometheus_replica", Value: fmt.Sprint(replica)},
 		},
 		Samples: []prompb.Sample{{Timestamp: s.ms, Value: s.value}},
 	}}}).Marshal()
@@ -86,6 +123,7 @@ func (w *twins) failSender() string {
 }
 
 func (w *twins) comparePair() {
+	w.checkUnfilled()
 	var answer struct {
 		Data struct {
 			Result []struct {

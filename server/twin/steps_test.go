@@ -22,7 +22,7 @@ type step struct {
 	ready func(*twins) bool
 	// cluster says that it needs three nodes.
 	cluster bool
-	// oneShard says that it moves rules. Between shards their alerts would get a new start.
+	// oneShard says that it moves rules. Between shards their alerts would not be sent at once.
 	oneShard bool
 }
 
