@@ -69,3 +69,32 @@ func TestARepeatedRoundKeepsItsResults(t *testing.T) {
 		s.wantSeries("rounds == 4", 1)
 	})
 }
+
+func TestASeriesThatItsNextShardDoesNotRecordEndsAtTheMove(t *testing.T) {
+	simulateShards(t, func(t *testing.T, s *sharded) {
+		const moves, stays = "{record: r, expr: switch}", "{record: other, expr: switch}"
+		must(t, s.put(Edit{}, nameIn(1, "x"), moves+", "+stays))
+		s.wait(2)
+		s.on.Store(false)
+		must(t, s.put(Edit{}, nameIn(2, "x"), moves))
+		must(t, s.put(Edit{}, nameIn(1, "x"), stays))
+		s.wait(4)
+		s.wantSeries("r offset 4m", 1)
+		s.wantSeries("r offset 3m", 0)
+	})
+}
+
+func TestOwedRoundsThatRunAgainKeepTheirResults(t *testing.T) {
+	simulate(t, func(t *testing.T, n *node) {
+		n.define("{record: rounds, expr: rounds + 1 or vector(1)}")
+		n.wait(3)
+		// A node that stops while it repays has stored the debt of rounds that it has already run.
+		g := Group{id: rows.GroupID{Source: "x", Name: "g"}, plan: new(plan), tenant: &tenant{env: n.env}}
+		owed := g.owedGap([]string{"rounds"}, &debt{next: g.slot(time.Now().Add(-time.Minute), time.Minute), opened: time.Now()})
+		n.stop()
+		must(t, n.env.replaceDebts(t.Context(), owed))
+		n.start()
+		n.wait(1)
+		n.wantSeries("rounds == 4", 1)
+	})
+}

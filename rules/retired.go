@@ -68,7 +68,10 @@ func (g *Group) isOver(old *retired, at time.Time) bool {
 	due := !at.Before(old.due) || old.atStart && !g.tenant.definesName(old.name)
 	broken := g.tenant.broken.Load()
 	old.stranded = len(old.alerts) > 0 && broken != nil && slices.ContainsFunc(*broken, func(f file) bool { return f.mayDefine(old.name) })
-	old.stranded = old.stranded || g.tenant.awaitedElsewhere(old, at)
+	if g.tenant.awaitedElsewhere(old, at) {
+		old.stranded = true
+		old.due = later(old.due, old.since) // so that staleTime does not count the wait
+	}
 	if !due || old.stranded || !g.tenant.withdraw(old.offer) {
 		return false
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -56,9 +57,12 @@ func (g *Group) copied(ctx context.Context, rule int, at time.Time) (map[uint64]
 // repeated returns the series that the group's last evaluator has recorded for this round. A second evaluation may read
 // these results, and its greater values would replace them.
 func (g *Group) repeated(ctx context.Context, r *rule, at time.Time) map[uint64]bool {
-	first := g.counts.rounds == 0 && at.Add(g.offset).Sub(g.tenant.started) < handoverMax
-	// After a problem each read might wait for an absent shard.
-	if !first || r.recording == nil || g.catchesUp() || g.problem != nil || !g.tenant.env.Shards.Sharded() {
+	again := r.gaps.debt != nil || g.counts.rounds == 0 && g.tenant.env.Shards.Sharded()
+	if !again || r.recording == nil || g.catchesUp() || at.Add(g.offset).Sub(g.tenant.started) >= handoverMax {
+		return nil
+	}
+	// After a problem each read might wait for an absent shard. Only a rule that reads its group's results is worth that.
+	if g.problem != nil && !slices.ContainsFunc(g.rules, func(o *rule) bool { return slices.Contains(r.inputs.Metrics, o.name) }) {
 		return nil
 	}
 	found, err := g.readResults(ctx, r, at.UnixMilli(), at.UnixMilli())

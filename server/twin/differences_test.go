@@ -75,7 +75,8 @@ var differences = []difference{
 	// amendments.leaveShard; moveRule keeps an alerting rule on its shard
 	{"a rule moves to a group of another shard", "There are no shards.",
 		"Series and alerts go on, with their start, `for` and `keep_firing_for`, but nothing is sent at once. " +
-			"Recorded series and pending alerts that the new group does not yield end after two of its intervals.",
+			"Recorded series and pending alerts that the new group does not yield get their stale markers " +
+			"after two of its intervals, with the time of the move.",
 		"Only in a cluster with shards. The new group takes the state over in its first round."},
 	// varve.noteMissedRounds
 	{"recording rules miss rounds while all shards are stopped", "The rounds are missing without a notice.",

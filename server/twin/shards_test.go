@@ -140,12 +140,12 @@ func (p *prometheus) handOver() {
 }
 
 // leaveShard keeps the series of a recording rule from its new group. The old group ends the series that
-// the new group has not written within two intervals.
+// the new group has not written within two intervals, with the time of the move.
 func (a *amendments) leaveShard(s *ruleState, to *rules.Group) {
 	s.left = s.written
 	s.written = nil
 	a.leftUntil = nextRound(s.group, time.Now().Add(2*to.Interval()+to.QueryOffset()))
-	ms, alive := a.leftUntil.Add(-s.group.QueryOffset()).UnixMilli(), a.alive
+	ms, alive := time.Now().Add(-s.group.QueryOffset()).UnixMilli(), a.alive
 	time.AfterFunc(time.Until(a.leftUntil), func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
