@@ -45,7 +45,8 @@ func (w *twins) sendPair() {
 		p.elected = 1 - p.elected
 		p.silent = false
 	}
-	if len(p.want) == 1 {
+	// A killed member is cut off and then stopped. It would try to store the sample for longer than a step may last.
+	if len(p.want) == 1 && w.settings.nodes == 1 {
 		w.sendTooOld()
 	}
 }
@@ -71,7 +72,7 @@ func (w *twins) sendTooOld() {
 
 // checkUnfilled expects the answer of every node to name that gap, once the sample has had its time.
 func (w *twins) checkUnfilled() {
-	if time.Since(time.UnixMilli(w.pair.unfilled)) < 4*time.Hour+8*time.Minute {
+	if w.pair.unfilled == 0 || time.Since(time.UnixMilli(w.pair.unfilled)) < 4*time.Hour+8*time.Minute {
 		return
 	}
 	path := fmt.Sprint("/api/v1/query?time=", w.pair.unfilled/1000, "&query=")
