@@ -98,10 +98,11 @@ func (r *rule) evaluateAlerts(ctx context.Context, g *Group, at time.Time, resul
 		return nil, err // a template may have failed for that, and changed the labels
 	}
 	a.roundBytes = meter.kept
-	a.annotated = a.annotated || len(a.waiting) > 0 || len(h.gaps) > 0
-	if len(a.waiting) > 0 || len(raw) > 0 || len(h.gaps) > 0 {
+	a.annotated = a.annotated || len(a.waiting) > 0 || len(h.gaps) > 0 || h.full != nil
+	if len(a.waiting) > 0 || len(raw) > 0 || len(h.gaps) > 0 || h.full != nil {
 		h.resumeFiring(annotations)
 		result = h.hold(r.holdBack(ctx, g, at, result, raw), annotations)
+		h.keepStarved(ctx, annotations)
 		if err := a.admit(ctx, at, result, annotations); err != nil {
 			return nil, err
 		}

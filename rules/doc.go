@@ -15,5 +15,6 @@
 // shards.go outlines how shards share the groups, and gaps.go what rules do without some samples.
 // inorder.go covers groups with catch_up, which miss no round.
 // alone.go covers the time in which the first shard is away, and missed.go the rounds that an absent shard costs.
+// full.go keeps alerts firing on a full disk.
 // regions.go decides which region sends an alert.
 package rules

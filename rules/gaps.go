@@ -47,6 +47,8 @@ type Answer struct {
 // Gaps tells a Ruler which samples may be missing. With the zero value none are.
 type Gaps struct {
 	Keeper Keeper
+	// Publish replaces the Keeper's pending gaps of a cause. It may be nil.
+	Publish func(gap.Cause, []gap.Gap)
 	// Gather is Backend.Query that leaves out the further shards which do not respond. It may be nil.
 	// A lookback other than 0 replaces the engine's.
 	Gather func(ctx context.Context, tenant series.TenantID, text string, at time.Time, lookback time.Duration) (Answer, error)
@@ -62,6 +64,8 @@ type Gaps struct {
 	storing, repaying sleep.Mutex
 	// missed says that the first shard may lack a gap of missed rounds.
 	missed *atomic.Bool
+	// lagChanged wakes publishLags.
+	lagChanged chan struct{}
 }
 
 func (s *Gaps) list() *gap.List {
@@ -168,7 +172,8 @@ func (g *Group) meetGaps(rule int, at time.Time, list *gap.List, found []gap.Gap
 	name := t.env.TenantName(t.id)
 	all = slices.DeleteFunc(all, func(one gap.Gap) bool {
 		// Recordings keep their order by mustWait, which only the first shard asks.
-		return !one.Of(name) || one.Cause == gap.Damage || r.recording != nil && one.Cause == gap.Owed && one.Pending() && t.env.first()
+		return !one.Of(name) || one.Cause == gap.Damage || g.ownsLag(&one) ||
+			r.recording != nil && one.Cause == gap.Owed && one.Pending() && t.env.first()
 	})
 	if len(all) == 0 && !t.causes.any.Load() {
 		return nil, nil

@@ -114,6 +114,9 @@ func (r *Ruler) Serve(ctx context.Context, q Request) (Reply, error) {
 		})
 	}
 	reply, _ := l.grants.use(q, func(*grant) error { return nil })
+	if !reply.Ended {
+		r.hearLags(l, q)
+	}
 	reply.Revision = revision
 	if reply.Ended || revision == q.Revision {
 		return reply, nil

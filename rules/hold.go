@@ -21,6 +21,7 @@ type holding struct {
 	rule  int
 	at    time.Time
 	gaps  []gap.Gap
+	full  *gap.Gap // see fullDisk
 }
 
 func (h holding) alerting() *alerting { return h.group.rules[h.rule].alerting }
@@ -110,8 +111,11 @@ func (h holding) hold(result promql.Vector, returned map[uint64]labels.Labels) p
 // annotate gives gapAnnotation to the alerts in a gap, and takes it from the others. A pending gap comes first.
 func (h holding) annotate() {
 	a := h.alerting()
-	a.annotated = len(h.gaps) > 0
+	a.annotated = len(h.gaps) > 0 || h.full != nil
 	texts := map[*gap.Gap]string{}
+	if h.full != nil {
+		texts[h.full] = h.full.Notice().Error()
+	}
 	for i := range h.gaps {
 		texts[&h.gaps[i]] = h.gaps[i].Notice().Error()
 	}
@@ -121,6 +125,9 @@ func (h holding) annotate() {
 		}
 		held := a.waiting[alert.Labels.Hash()] != nil
 		in := h.find(alert.Labels, func(g *gap.Gap) bool { return holds(g) && (held || !g.Quiet || h.reopened(g)) })
+		if in == nil && (held || slices.ContainsFunc(h.gaps, func(g gap.Gap) bool { return g.Cause == gap.Full })) {
+			in = h.full
+		}
 		if in == nil {
 			in = h.find(alert.Labels, func(g *gap.Gap) bool { return !g.Quiet })
 		}

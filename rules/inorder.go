@@ -26,6 +26,7 @@ import (
 //  5. A round is given up only after its lost gap is stored.
 //  6. A round looks back as far as its series were silent (inorder_silence.go).
 //  7. Input that arrives after its round becomes a lost gap (inorder_late.go).
+//  8. The owed rounds of a group that lags are a pending gap (inorder_lag.go).
 
 const (
 	// owedMax is how long a round stays owed.
@@ -44,6 +45,8 @@ type sequence struct {
 	// next is the oldest owed round. starts has each metric's first round; it is nil until the samples are read.
 	next   time.Time
 	starts map[string]time.Time
+	// found is the position in the stored results when this evaluator began.
+	found position
 	// seam is a metric's newest result if that lies between two rounds. It is zero once its gap is stored.
 	seam time.Time
 	// continues says that the group has stored results, and ran that this evaluator has ended a round.
@@ -76,13 +79,14 @@ func (g *Group) advance(ctx context.Context) time.Duration {
 	if !g.catchesUp() {
 		return 0
 	}
-	defer g.publish()
+	defer g.publishPosition()
 	env := g.tenant.env
 	if g.sequence == nil {
 		g.sequence = &sequence{began: env.Now(), recovered: env.Now()}
 		if env.Group != lead.Alone {
 			g.sequence.fence = time.Now().Add(writeMax)
 		}
+		g.findPosition(ctx)
 	}
 	s := g.sequence
 	if pause := time.Until(s.fence); pause > 0 {
@@ -149,7 +153,8 @@ func (g *Group) attempt(ctx context.Context) error {
 	g.count(now, 0)
 	g.recount()
 	if g.tenant.env.Now().Before(s.next.Add(g.offset)) { // Owed rounds come first.
-		g.publish()
+		s.obstacle = nil
+		g.publishPosition()
 		g.audit(ctx)
 	}
 	return nil
@@ -273,6 +278,7 @@ func (g *Group) resequence(before *plan) {
 	s.failures = 0
 	if !g.catchesUp() {
 		g.sequence = nil
+		sleep.Wake(g.tenant.env.Gaps.lagChanged)
 	}
 }
 

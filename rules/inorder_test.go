@@ -245,6 +245,7 @@ func TestCatchUpNamesTheRoundsThatItGivesUp(t *testing.T) {
 		t.Run(why, func(t *testing.T) {
 			whileCounting(t, func(t *testing.T, c *counting) {
 				trouble(c)
+				c.wait(0)
 				c.wantGaps(lostRounds)
 				if text := c.gaps.Board().List().All()[0].Text; !strings.Contains(text, why) {
 					t.Error(text)

@@ -100,7 +100,7 @@ func (g *Group) awaitGaps(list *gap.List, found ...gap.Gap) error {
 	env := g.tenant.env
 	for _, one := range gap.Meeting(list.Since(env.TenantName(g.id.Tenant), found...), g.selections(g.oldestOwed())) {
 		recent := env.WarmUp > 0 && env.Now().Sub(one.Opened) < env.OutageTolerance
-		if one.Pending() && (recent || one.Cause == gap.Shard || one.Cause == gap.Detour) {
+		if one.Pending() && one.Cause != gap.Lag && (recent || one.Cause == gap.Shard || one.Cause == gap.Detour) {
 			return fmt.Errorf("%w: %s", errGap, one.Text)
 		}
 	}

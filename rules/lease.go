@@ -132,7 +132,7 @@ func (r *Ruler) contentsOf(reply Reply) rows.Contents {
 
 // followEdits loads the stored groups that have changed. Only Follow changes l.revision.
 func (r *Ruler) followEdits(ctx context.Context, l *leadership) error {
-	reply, err := l.lease.ask(ctx, Request{Revision: l.revision})
+	reply, err := l.lease.ask(ctx, Request{Revision: l.revision, Lags: r.ownLags(l)})
 	if err == nil {
 		l.lease.answered = r.env.Now()
 	}

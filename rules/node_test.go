@@ -41,11 +41,12 @@ func must(t testing.TB, err error) {
 type disk struct {
 	*memkv.Store
 	full, unconfirmed atomic.Bool
+	reserve           atomic.Bool // A full disk still has its reserve.
 	writes            atomic.Int64
 }
 
 func (d *disk) Apply(b *kv.Batch, durability kv.Durability) error {
-	if d.full.Load() {
+	if d.full.Load() && (!d.reserve.Load() || !b.Relieves()) {
 		return kv.ErrFull
 	}
 	d.writes.Add(1)
@@ -133,7 +134,9 @@ func (n *node) start() {
 	n.options.Registerer = n.registry
 	keeper := gaps.New(gaps.Options{Rows: n.disk, Group: lead.Alone, Now: n.options.Now, Log: slog.New(slog.DiscardHandler)})
 	n.gaps = keeper
-	n.options.Gaps.Keeper = keeper
+	n.options.Gaps.Keeper = gaps.ForRules{Keeper: keeper}
+	n.options.Gaps.Publish = keeper.Publish
+	db.OnFull(keeper.Full)
 	n.options.Gaps.Lookback = n.Engine().Lookback()
 	n.options.Gaps.Changes = func(_ context.Context, id series.TenantID, _ time.Time) (Changes, error) { return db.Changes(id), nil }
 	if n.atStart != nil {

@@ -106,6 +106,7 @@ func (o Options) withDefaults() Options {
 	}
 	o.Shards = o.Shards.withDefaults()
 	o.Gaps.missed = new(atomic.Bool)
+	o.Gaps.lagChanged = make(chan struct{}, 1)
 	o.Gaps.storing = make(sleep.Mutex, 1)
 	o.Gaps.repaying = make(sleep.Mutex, 1)
 	if o.TenantName == nil {

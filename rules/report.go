@@ -24,8 +24,9 @@ type snapshot struct {
 	owed         map[int]time.Time // the oldest owed round, by the index of its rule
 
 	// due is when the next round of a group with catch_up is due. resumed is the plan for which that is certain.
-	due     time.Time
-	resumed *plan
+	due      time.Time
+	resumed  *plan
+	position position
 }
 
 // Status describes the group after its last round.
@@ -47,6 +48,7 @@ func (g *Group) publish() {
 	}
 	s.CatchUp = g.catchesUp()
 	if q := g.sequence; q != nil {
+		s.position = q.position()
 		s.due = q.began
 		if !q.next.IsZero() {
 			s.due = q.next.Add(g.offset)

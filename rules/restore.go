@@ -127,6 +127,7 @@ func (g *Group) restore(ctx context.Context, at time.Time) {
 			g.adoptFromElsewhere(ctx, r)
 		}
 		for hash, w := range r.alerting.waiting {
+			g.outlastFullDisk(w, at)
 			if err != nil && env.Shards.Sharded() {
 				// An absent shard hides the last evaluation. To assume an outage would mute the alert.
 				w.seen = at

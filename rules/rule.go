@@ -110,7 +110,7 @@ func (g *Group) evaluate(ctx context.Context, rule int, at time.Time) (promql.Ve
 		return samples, err
 	}
 	g.recall(ctx, r, at, met)
-	samples, err := r.evaluateAlerts(ctx, g, at, answer.Vector, holding{g, rule, at, met})
+	samples, err := r.evaluateAlerts(ctx, g, at, answer.Vector, holding{g, rule, at, met, g.fullDisk(at, answer.Found)})
 	return g.withoutGuesses(r, at, samples), err
 }
 

@@ -62,6 +62,7 @@ type leadership struct {
 	// The first shard has grants, and each other one a lease.
 	grants *grants
 	lease  *lease
+	lags   map[placement.Number]lagReport
 }
 
 // New returns a ruler that keeps its rows in store. It has no rule files before Apply.
@@ -159,6 +160,7 @@ func (r *Ruler) beginLocked(l *leadership, contents rows.Contents) {
 	l.tenants = map[series.TenantID]*tenant{}
 	l.stored = map[rows.GroupID]storedGroup{}
 	l.alerts = map[rows.GroupID][]rows.Alert{}
+	l.lags = map[placement.Number]lagReport{}
 	r.leading = l
 	r.ledIn = l.term
 	for _, a := range contents.Alerts {
@@ -177,6 +179,7 @@ func (r *Ruler) beginLocked(l *leadership, contents rows.Contents) {
 	r.reconcileLocked()
 	l.running = true
 	running.Go(func() { r.keepDueRounds(ctx, l) })
+	running.Go(func() { r.publishLags(ctx, l) })
 }
 
 func (r *Ruler) resignLocked() {

@@ -87,10 +87,11 @@ func (g *Group) saveAlerts(ctx context.Context, at time.Time) {
 		}
 	}
 	for len(changes) > 0 {
-		n, err := g.saveBatch(ctx, changes)
+		n, err := g.saveBatch(ctx, changes, false)
 		if err != nil {
 			g.tenant.env.metrics.writeFailures.Inc()
 			g.problem = fmt.Errorf("store the state of alerts: %w", err)
+			g.saveInReserve(ctx, at, changes)
 			return
 		}
 		changes = changes[n:]
@@ -118,7 +119,7 @@ func (g *Group) unrestoredAlerts() (saved map[*promrules.Alert]time.Time) {
 }
 
 // saveBatch writes as many changes as one batch holds, and returns their number.
-func (g *Group) saveBatch(ctx context.Context, changes []rows.Alert) (n int, err error) {
+func (g *Group) saveBatch(ctx context.Context, changes []rows.Alert, inReserve bool) (n int, err error) {
 	var batch kv.Batch
 	for size := 0; n < len(changes) && size < batchBytesMax; n++ {
 		key := g.id.AlertKey(changes[n].ID)
@@ -129,6 +130,9 @@ func (g *Group) saveBatch(ctx context.Context, changes []rows.Alert) (n int, err
 		value, err := rows.Encode(changes[n])
 		if err != nil {
 			return 0, err
+		}
+		if inReserve {
+			batch.Delete(key) // A deletion lets a small batch pass on a full disk.
 		}
 		batch.Set(key, value)
 		size += len(value)

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/notifier"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/rules/rows"
 	"github.com/varve-db/varve/rules/status"
 	"github.com/varve-db/varve/series"
@@ -101,6 +102,8 @@ type Request struct {
 	Sequence uint64            `json:"sequence,omitempty"`
 	Rows     []rows.Raw        `json:"rows,omitempty"`
 	Alerts   []*notifier.Alert `json:"alerts,omitempty"`
+	// Lags come with a request for edits. See inorder_lag.go.
+	Lags []gap.Gap `json:"lags,omitempty"`
 }
 
 // Reply is the first shard's response to a Request.

@@ -62,10 +62,13 @@ func (r *Ruler) Apply(s Settings) error {
 		}
 		r.env.Log.Warn("no rule file matches a pattern of rule_files", "pattern", pattern)
 	}
+	starting := r.files == nil
 	r.files = files
 	r.settings.Store(&s)
 	if r.leading != nil {
 		r.reconcileLocked()
+	} else if starting {
+		r.presumeLagsLocked()
 	}
 	return definition.Errors(read)
 }

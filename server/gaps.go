@@ -20,7 +20,7 @@ func (b *base) openGaps(group lead.Group) part {
 	d := b.common.directory()
 	o := gaps.Options{
 		Rows: b.rows, Group: group, Further: !d.InFirstShard(), Origin: uint64(b.origin), Directory: d,
-		Oldest: b.db.OldestKept, Late: b.db.LateWrites, Now: b.node.options.Now, Log: b.node.log,
+		Oldest: b.db.OldestKept, Late: b.db.LateWrites, OnFull: b.db.OnFull, Now: b.node.options.Now, Log: b.node.log,
 		Rewrites: func(label string) bool { return b.node.Config().Scrape.Relabel.Rewrites(label) },
 		Interval: func() time.Duration { return b.node.Config().Scrape.Jobs.EvaluationInterval() },
 	}

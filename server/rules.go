@@ -71,7 +71,7 @@ func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 		Memory: s.memory.Use("alerts").Prefer(), LabelRules: labelRules(c), TenantName: r.tenantName,
 		Gaps: rules.Gaps{
 			Keeper: keeper, Gather: from.gather, Lookback: r.engine.Lookback(), Region: s.regionLabel(),
-			Expiries: expiries, Changes: from.changes,
+			Expiries: expiries, Changes: from.changes, Publish: s.gaps.Publish,
 		},
 		Now: n.options.Now, Log: n.log, Registerer: n.registry,
 	})

@@ -67,6 +67,7 @@ func (db *DB) AppendAt(ctx context.Context, version uint64, tenant series.Tenant
 			return outcome, err
 		}
 		if err != nil {
+			db.tellIfFull(err, rest)
 			return series.Outcome{}, err
 		}
 		outcome.Merge(part)

@@ -164,6 +164,7 @@ type DB struct {
 type appendsWaiting struct {
 	roomMu   sync.Mutex // see admitNext
 	gatherer gatherer
+	onFull   atomic.Pointer[func(oldest int64)]
 }
 
 // clocks order the records of the log.

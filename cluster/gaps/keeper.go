@@ -40,6 +40,8 @@ type Options struct {
 	Leader call.Send
 	// Directory is nil on a single node.
 	Directory *directory.Directory
+	// OnFull registers the function that hears of samples which a full disk refuses. It may be nil.
+	OnFull func(refused func(oldest int64))
 	// Found returns what this node knows of the gaps that reads find by themselves. It may be nil.
 	Found func() []gap.Gap
 	// Oldest returns the first time that any retention policy keeps. It may be nil.
@@ -96,6 +98,9 @@ func New(o Options) *Keeper {
 		verdicts: map[string]verdict{},
 	}
 	k.load()
+	if o.OnFull != nil {
+		o.OnFull(k.Full)
+	}
 	return k
 }
 

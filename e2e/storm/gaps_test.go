@@ -42,6 +42,8 @@ func (s *storm) explains(n *node, lost gap.Gap) bool {
 	switch lost.Cause {
 	case gap.Cut: // Nobody can tell what the queue of that region had.
 		return replaced
+	case gap.Full:
+		return s.suffered["fill the leader's disk"]+s.suffered["fill all disks"]+s.suffered["fill the other region's disk"] > 0
 	case gap.Restore:
 		return replaced && n.region == farRegion
 	case gap.Refill: // It leaves out what is older than the first contact, and the results of rules.

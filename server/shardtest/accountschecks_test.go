@@ -125,6 +125,7 @@ func (s *story) judgeGap(a *account, g gap.Gap) {
 	s.reached[fmt.Sprint("gap: ", g.Cause, " ", g.State)]++
 	switch may := s.books.causes[g.Cause]; {
 	case isSeam(g):
+	case g.Cause == gap.Lag && g.Pending(): // Each restart or gap makes the group wait. Settle wants the lag to end.
 	case g.Pending() && !may.pending, !g.Pending() && !may.lost:
 		s.wrong(a, "has the gap %s, which no step explains", g.ID)
 	case g.Cause == gap.Recording && s.books.causes[gap.Import].lost: // It ends when the import is repeated.

@@ -209,7 +209,7 @@ func (v *viewpoint) expects(b *booking) bool {
 
 // covers wants the gap of an absent shard to be that of the sample's shard, or of shard 1, which has the map.
 func (v *viewpoint) covers(g gap.Gap, b *booking) bool {
-	if b.time < g.Min || b.time > g.Max {
+	if b.time < g.Min || b.time > g.Max || g.Cause == gap.Lag {
 		return false
 	}
 	absent := func(n placement.Number) bool { return gap.OfShard(int(n)).ID == g.ID }

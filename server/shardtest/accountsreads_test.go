@@ -118,7 +118,7 @@ func (s *story) accept(a *account) error {
 	for _, g := range a.gaps {
 		s.judgeGap(a, g)
 		list := map[bool]string{true: `"warnings":[`, false: `"infos":[`}[g.Pending()]
-		young := g.Cause == gap.Cut && strings.Contains(a.body, `"infos":[`) && strings.Contains(a.body, g.ID)
+		young := (g.Cause == gap.Cut || g.Cause == gap.Lag) && strings.Contains(a.body, `"infos":[`) && strings.Contains(a.body, g.ID)
 		if strings.HasPrefix(a.body, `{"status"`) && !strings.Contains(a.body, list) && !young {
 			s.wrong(a, "lacks %s]", list)
 		}

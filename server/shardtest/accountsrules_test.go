@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -102,6 +103,11 @@ func (s *story) judgeRounds(a *account) map[int64]int {
 		done[p.time] = value
 	}
 	times := slices.Sorted(maps.Keys(done))
+	// The offset, two rounds, and the seconds in which a node learns of the gap.
+	if len(times) > 0 && a.asked.Sub(time.UnixMilli(slices.Max(times))) > 6*storyRound && len(a.gaps) == 0 &&
+		!strings.Contains(a.body, gap.Unconfirmed) {
+		s.wrong(a, "lacks the rounds after %s", gap.TimeText(slices.Max(times)))
+	}
 	for i := 1; i < len(times); i++ {
 		switch from, to := times[i-1], times[i]; {
 		case to-from == storyRound.Milliseconds() && done[to] == done[from]+1:

@@ -89,7 +89,7 @@ func TestCatchUpKeepsTotalsExact(t *testing.T) {
 					f.wantValue(1, fmt.Sprintf("sum(sum_over_time(step%d[1d]))", g), total, as...)
 					f.wantValue(1, fmt.Sprintf("sum(resets(total%d[1d]))", g), 0, as...)
 				}
-				if r := f.get(1, gapsPath, as...); strings.Contains(r.body, `"lost"`) {
+				if r := f.get(1, gapsPath, as...); strings.Count(r.body, `"lost"`) > strings.Count(r.body, `"cause":"full"`) {
 					f.t.Errorf("the gaps are %s", r)
 				}
 			})
