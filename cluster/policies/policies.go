@@ -44,6 +44,8 @@ var (
 const (
 	// followInterval lies between two looks of a leader at the policies.
 	followInterval = 2 * time.Second
+	// fetchMax ends a fetch of the policies from a node that sends heartbeats and no reply.
+	fetchMax = time.Minute
 	// arriveWait is how long a declaration waits for its keyspace to arrive.
 	arriveWait = 3 * time.Second
 	// tellWait is how long it waits for a shard that has none of the keys.
@@ -243,7 +245,9 @@ func (p *Placer) copyReleasing(ctx context.Context, records *record.Store, relea
 	if err != nil {
 		return err
 	}
-	first, err := methodPolicies.Ask(ctx, p.o.Client.Leader, placement.First, hash)
+	limited, cancel := context.WithTimeout(ctx, fetchMax)
+	defer cancel()
+	first, err := methodPolicies.Ask(limited, p.o.Client.Leader, placement.First, hash)
 	if err != nil || first.All == nil {
 		return err
 	}

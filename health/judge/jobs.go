@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/health"
@@ -32,6 +33,10 @@ func (s *Service) ForJobs(ctx context.Context) context.Context {
 
 // lacksLeader reports whether an error is about the leader, of which the line cluster tells.
 func lacksLeader(err error) bool {
+	u, unreached := errors.AsType[*call.Unreached](err)
+	if unreached && errors.Is(u.Last, context.DeadlineExceeded) && !errors.Is(u.Last, call.ErrUnsent) {
+		return false // The node has sent heartbeats and no reply, so the line cluster may say ok.
+	}
 	return slices.ContainsFunc([]error{
 		lead.ErrNoLeader, lead.ErrIncomplete, lead.ErrUnreached, log.ErrNotLeader,
 		kv.ErrNotLeader, kv.ErrUnconfirmed, tsdb.ErrFollowing, ingest.ErrUnconfirmed,
