@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -21,6 +22,26 @@ func TestFailingRetentionIsReported(t *testing.T) {
 		time.Sleep(stepInterval + time.Second)
 		got := jobs.Failing()
 		if len(got) == 0 || got[len(got)-1].Name != "retention" || !strings.Contains(got[0].Error, "on fire") {
+			t.Errorf("%v", got)
+		}
+	})
+}
+
+type hangingStore struct{ Store }
+
+func (hangingStore) Erase(ctx context.Context) (bool, error) {
+	<-ctx.Done()
+	return false, nil
+}
+
+func TestHangingRetentionIsReported(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var jobs health.Jobs
+		j := (&world{wall: epoch}).job(Policy{Keep: 5 * day})
+		j.store = hangingStore{j.store}
+		go func() { _ = j.Run(jobs.Context(t.Context())) }()
+		time.Sleep(time.Hour)
+		if got := jobs.Stalled(); len(got) != 1 || got[0].Name != "removal of expired series" {
 			t.Errorf("%v", got)
 		}
 	})
