@@ -29,6 +29,7 @@ func (v *values) documentsPart() (store *document.Store, _ part) {
 			return v.placer.Collections(ctx, store, database)
 		}
 		options.MayExtend = feature.ExtendedDocuments.Bind(v.base.common.Use)
+		options.HasNewTables = feature.Scale.Bind(v.base.common.Has)
 	}
 	store = document.New(v.transactions, options)
 	h := documents.New(store, documents.Options{
@@ -38,7 +39,8 @@ func (v *values) documentsPart() (store *document.Store, _ part) {
 	})
 	return store, part{
 		name: "documents", routes: v.losses.Warn(h.Routes(), h.Unit), cancel: h.Cancel, close: infallible(h.Close),
-		jobs: []job{{"documents", func(ctx context.Context) error { store.Run(ctx); return nil }}},
+		findings: store.Findings,
+		jobs:     []job{{"documents", func(ctx context.Context) error { store.Run(ctx); return nil }}},
 		follow: func(c config.Config) error {
 			store.SetChangeLimits(c.Documents.ChangesAge, int64(c.Documents.ChangesBytesMax))
 			h.SetDatabase(c.Documents.Database)

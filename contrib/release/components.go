@@ -89,6 +89,11 @@ func (b *bundle) thirdPartyNotices(ctx context.Context) ([]byte, error) {
 		}
 		notices = fmt.Appendf(notices, "\n==== %s\n%s", module, texts)
 	}
+	texts, err := licenseTexts(filepath.Join(repository, "model/document/collation"))
+	if err != nil {
+		return nil, fmt.Errorf("read the license of ICU: %w", err)
+	}
+	notices = fmt.Appendf(notices, "\n==== the collation data of ICU 57.1\n%s", texts)
 	pages, err := npmComponents()
 	for _, c := range pages {
 		notices = fmt.Appendf(notices, "\n==== npm: %s %s\n\nLicense: %s\n", c.Name, c.Version, (*c.Licenses)[0].Expression)

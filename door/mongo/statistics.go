@@ -115,6 +115,9 @@ func (r *request) validate(ctx context.Context) error {
 	if found.Invalid > 0 {
 		warnings = append(warnings, "some documents do not match the validator")
 	}
+	if found.OldTables {
+		warnings = append(warnings, "the collection has the collation tables of 0.3.0: see docs/keys/COLLATIONS.md#renew-the-tables")
+	}
 	r.reply("ns", c.Name, "valid", len(found.Problems) == 0 && found.Damaged == 0, "repaired", false, "nrecords", value.Int(found.Documents),
 		"nInvalidDocuments", value.Int(found.Damaged), "nNonCompliantDocuments", value.Int(found.Invalid),
 		"nIndexes", len(c.Indexes), "warnings", warnings, "errors", found.Problems)

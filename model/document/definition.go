@@ -30,7 +30,7 @@ type declaration struct {
 	Migration Migration `bson:"migration"`
 	// Collation is the default of the collection. It never changes.
 	Collation bson.Raw `bson:"collation,omitempty"`
-	// Tables is collation.Tables of the program that made the keys under collations.
+	// Tables names the tables of all keys under collations. It stays while the collection has such keys.
 	Tables string `bson:"collation_tables,omitempty"`
 }
 
@@ -72,6 +72,8 @@ type definition struct {
 	validator  func() (*schema.Validator, error)
 	// collation is the default of the collection. The keys of its ids are made under it.
 	collation *collation.Collation
+	// oldTables is set if the keys, and so all collations in this collection, have collation.OldTables.
+	oldTables bool
 	// foreign is the result of checkTables. Documents are neither read nor written if it is set.
 	foreign error
 }
@@ -96,6 +98,8 @@ func decodeDefinition(row []byte) (*definition, error) {
 	if d.collation, err = collation.Parse(d.Collation); err != nil {
 		return nil, asDamage(err)
 	}
+	d.oldTables = d.hasOldTables()
+	d.collation = d.collation.WithOldTables(d.oldTables)
 	d.foreign = d.checkTables()
 	for _, m := range d.Pending {
 		compiled, err := schema.CompileMigration(m.Stages, expr.Scope{Now: m.Time, Collation: d.collation, Legacy: m.Dialect == 0})
@@ -105,7 +109,7 @@ func decodeDefinition(row []byte) (*definition, error) {
 		d.migrations = append(d.migrations, compiled)
 	}
 	for _, declared := range d.Indexes {
-		x, err := compileIndex(declared.Index)
+		x, err := compileIndex(declared.Index, d.oldTables)
 		if err != nil {
 			return nil, asDamage(err)
 		}

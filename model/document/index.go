@@ -189,7 +189,7 @@ func (x Index) isNamedBy(v value.Value) bool {
 }
 
 // compileIndex checks an index from outside, and gives it its name.
-func compileIndex(given Index) (_ *index, err error) {
+func compileIndex(given Index, oldTables bool) (_ *index, err error) {
 	x := &index{declaredIndex: declaredIndex{Index: given}}
 	if size := len(given.Keys) + len(given.Partial); size > indexSpecBytesMax {
 		return nil, cannotCreate("", "its keys and its filter have %d bytes, the limit is %d", size, indexSpecBytesMax)
@@ -205,6 +205,7 @@ func compileIndex(given Index) (_ *index, err error) {
 	if given.Collation != nil && value.Len(given.Collation) == 0 {
 		return nil, value.Errorf(value.BadValue, "collation", "it needs a locale")
 	}
+	by = by.WithOldTables(oldTables)
 	x.Collation = by.Spec()
 	for i := range x.fields {
 		x.fields[i].Collation = by

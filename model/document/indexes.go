@@ -43,7 +43,7 @@ func (s *Store) CreateIndexes(ctx context.Context, name string, indexes []Index,
 			if given.Collation == nil {
 				given.Collation = d.Collation
 			}
-			x, err := compileIndex(given)
+			x, err := compileIndex(given, w.definition.oldTables)
 			if err != nil {
 				return err
 			}
@@ -181,7 +181,7 @@ func (s *Store) SetExpiry(ctx context.Context, name string, which bson.RawValue,
 		}
 		d := w.definition.edit()
 		d.Indexes[at].ExpireAfterSeconds = &seconds
-		if _, err := compileIndex(d.Indexes[at].Index); err != nil {
+		if _, err := compileIndex(d.Indexes[at].Index, w.definition.oldTables); err != nil {
 			return err
 		}
 		return w.declare(d)

@@ -36,6 +36,7 @@ func compileMerge(t *target, into *collection, scope expr.Scope, o WriteOptions)
 	if into.id == 0 {                  // A new target tells its ids apart by their bytes.
 		scope.Collation = nil
 	}
+	scope.Collation = scope.Collation.WithOldTables(into.definition.oldTables)
 	m := &mergeStage{target: t, store: into.store, scope: scope, options: o}
 	if _, err := into.collationFor(nil); err != nil { // it refuses the tables of another version
 		return nil, err

@@ -105,6 +105,9 @@ func (r *replacement) begin(ctx context.Context, tx *txn.Tx) error {
 	r.staged = &collection{store: r.store, name: r.name, id: id, cache: &cache{id: id}, definition: emptyDefinition}
 	r.staged.state.version = old.state.version
 	r.declared = declared
+	if declared.hasOldTables() { // All keys are made anew.
+		declared.Tables = r.store.newestTables()
+	}
 	w := r.writer(ctx, tx)
 	tx.Set(lastIDKey, encodeNumber(id))
 	tx.Set(droppedKey(id), encodeNumber(uint64(w.now.UnixMilli())))

@@ -63,6 +63,8 @@ type Options struct {
 	Everywhere func(ctx context.Context, database string) ([]Collection, error)
 	// MayExtend returns an error while a node of the cluster cannot read format 7. It may be nil.
 	MayExtend func() error
+	// HasNewTables returns an error while a node of the cluster lacks collation.Tables. It may be nil.
+	HasNewTables func() error
 }
 
 // Store holds the collections of a node.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/plan"
 	"github.com/varve-db/varve/model/document/value"
 )
@@ -67,6 +68,9 @@ func (r *reading) queryHash() uint64 {
 	if r.query.order != nil {
 		for _, f := range r.query.order.Fields {
 			data = strconv.AppendBool(append(append(data, f.Path.String()...), 0), f.Descending)
+		}
+		if by := r.query.collation; by != nil && !by.IsOld() { // A sort key of other tables is another place.
+			data = append(data, collation.Tables...)
 		}
 	}
 	return xxh3.Hash(append(data, r.query.collation.Spec()...))

@@ -23,6 +23,8 @@ type Verification struct {
 	Damaged int64 `json:"damaged" bson:"damaged"`
 	// Invalid counts the documents that the validator would refuse. They are no problem.
 	Invalid int64 `json:"invalid,omitempty" bson:"invalid,omitempty"`
+	// OldTables is set if the collection compares by collation.OldTables.
+	OldTables bool `json:"old_collation_tables,omitempty" bson:"old_collation_tables,omitempty"`
 	// Problems is empty if the collection is sound.
 	Problems []string `json:"problems" bson:"problems"`
 }
@@ -59,7 +61,7 @@ func (s *Store) Verify(ctx context.Context, name string) (Verification, error) {
 	if err != nil {
 		return Verification{}, err
 	}
-	v := Verification{Documents: want.state.documents, Damaged: want.damaged, Problems: want.problems}
+	v := Verification{Documents: want.state.documents, Damaged: want.damaged, OldTables: c.definition.oldTables, Problems: want.problems}
 	complain := func(wrong bool, format string, args ...any) {
 		if wrong {
 			v.Problems = append(v.Problems, fmt.Sprintf(format, args...))

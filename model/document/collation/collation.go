@@ -18,9 +18,25 @@ type Collation struct {
 	asStored bool
 }
 
-// Same reports whether both have the same locale and options.
+// Same reports whether both have the same locale, options and tables.
 func (c *Collation) Same(other *Collation) bool {
-	return c == other || c != nil && other != nil && c.options == other.options
+	return c == other || c != nil && other != nil && c.options == other.options && c.table == other.table
+}
+
+// IsOld reports whether the collation has OldTables.
+func (c *Collation) IsOld() bool { return c != nil && c.table.characters == nil }
+
+// WithOldTables returns the collation with OldTables, or else with Tables.
+func (c *Collation) WithOldTables(old bool) *Collation {
+	if c == nil || c.IsOld() == old {
+		return c
+	}
+	other := *c
+	other.table = c.language.table()
+	if old {
+		other.table = c.language.oldTable()
+	}
+	return &other
 }
 
 // Affects reports whether collations matter to v: it is a text, or holds one.

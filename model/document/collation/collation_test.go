@@ -37,18 +37,31 @@ const allOptions = "{'locale':'en','strength':5,'caseLevel':true,'numericOrderin
 
 // If this fails, stored indexes do not fit this program. Undo the change, or else change Tables.
 func TestKeysArePinned(t *testing.T) {
+	if got, want := fmt.Sprintf("%s %x", Tables, digestKeys(t, false)), "2/icu-57.1 3e817175bd3ee98e"; got != want {
+		t.Errorf("all characters: got %s, want %s", got, want)
+	}
+}
+
+func TestOldKeysAreThoseOfTheirRelease(t *testing.T) {
 	for spec, want := range map[string]string{
 		"{'locale':'en','strength':2}":        "17ef184c030d16e616ed01202032202020",
 		"{'locale':'en','caseFirst':'upper'}": "17ef184c030d16e616ed0120203220202001098383838383",
 		allOptions:                            "17ef184c1617ff023701203220200104020202010903030301ffffff010dff0000014165cc812d3037",
 	} {
-		if got := fmt.Sprintf("%x", parse(t, spec).AppendKey(nil, "Aé-07")); got != want {
+		if got := fmt.Sprintf("%x", parse(t, spec).WithOldTables(true).AppendKey(nil, "Aé-07")); got != want {
 			t.Errorf("%s: got %s, want %s", spec, got, want)
 		}
 	}
+	if got, want := fmt.Sprintf("%s %x", OldTables, digestKeys(t, true)), "1/cldr-23/unicode-6.2.0 fd301cd228d59732"; got != want {
+		t.Errorf("all characters: got %s, want %s", got, want)
+	}
+}
+
+func digestKeys(t *testing.T, old bool) uint64 {
 	var digest xxh3.Hasher
 	var key []byte
 	add := func(c *Collation, from, to rune) {
+		c = c.WithOldTables(old)
 		for r := from; r < to; r += 4 {
 			key = c.AppendKey(key[:0], string([]rune{r, r + 1, r + 2, r + 3}))
 			_, _ = digest.Write(key)
@@ -59,9 +72,7 @@ func TestKeysArePinned(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(locales)) {
 		add(parse(t, "{'locale':'"+name+"'}"), 0, 0x600)
 	}
-	if got, want := fmt.Sprintf("%s %x", Tables, digest.Sum64()), "1/cldr-23/unicode-6.2.0 fd301cd228d59732"; got != want {
-		t.Errorf("all characters: got %s, want %s", got, want)
-	}
+	return digest.Sum64()
 }
 
 func TestBadAndUnsupportedCollationsAreRefused(t *testing.T) {
@@ -123,6 +134,7 @@ func FuzzCompareAgreesWithKeys(f *testing.F) {
 		if err != nil {
 			return
 		}
+		c = c.WithOldTables(flags >= 0xC0)
 		if got, want := c.Compare(value.String(a), value.String(b)), bytes.Compare(c.AppendKey(nil, a), c.AppendKey(nil, b)); got != want {
 			t.Errorf("%s: Compare gives %d, the keys %d", c.Spec(), got, want)
 		}

@@ -4,5 +4,6 @@
 // Concurrency: a Collation is immutable, and may be used together.
 // Invariant: all comparisons go by the keys of AppendKey, so an index and a filter never disagree.
 //
-// Read collation.go first, then spec.go, key.go, weigh.go and long.go.
+// Read collation.go first, then spec.go, key.go, weigh.go, characters.go and long.go. Only
+// collections with keys of release 0.3.0 need old.go and x/text/collate.
 package collation

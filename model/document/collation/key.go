@@ -2,30 +2,36 @@ package collation
 
 import (
 	"slices"
-	"strings"
 	"sync"
 	"unicode/utf8"
 
 	"golang.org/x/text/collate"
-	"golang.org/x/text/unicode/norm"
 )
 
-// Tables names all that decides the bytes of keys. It is stored with them. Its first number counts
-// the changes of this package.
-const Tables = "1/cldr-" + collate.CLDRVersion + "/unicode-" + collate.UnicodeVersion
+// These name all that decides the bytes of keys, and are stored with the keys. The first number
+// counts the changes of this package.
+const (
+	// Tables compare as MongoDB does.
+	Tables = "2/icu-" + icuVersion
+	// OldTables are those of release 0.3.0. They differ from MongoDB on rare characters.
+	OldTables = "1/cldr-" + collate.CLDRVersion + "/unicode-" + collate.UnicodeVersion
+)
 
 // A key has the levels that its options ask for, with nextLevel between them:
 //
 //	letters      2 bytes each, the first from 02; 3 bytes from 82
-//	accents      1 byte each; 2 bytes from E0                        strength 2
-//	case         02 or 04 for each                                   caseLevel
-//	variants     1 byte each                                         strength 3
-//	punctuation  as x/text writes it                                 strength 4, if shifted
-//	the text     decomposed                                          strength 5
+//	accents      1 or 2 bytes each                                   strength 2
+//	case         02 to 04 for each                                   caseLevel
+//	variants     1 or 2 bytes each                                   strength 3
+//	punctuation  as letters, FF for all else, then 00 00             strength 4, if shifted
+//	the text     decomposed, each byte plus 1                        strength 5
 const (
 	nextLevel = 1
 	// behind follows a letter's weight, and begins a weight between that and the next one.
 	behind = 0xFF
+	// nextField ends the accents of a field, if they go backwards.
+	nextField        = 2
+	commonQuaternary = 0xFF
 )
 
 type level int
@@ -102,25 +108,6 @@ func (c *Collation) has(l level) bool {
 	}
 }
 
-// appendLevel appends one level of the text that w has weighed.
-func (c *Collation) appendLevel(dst []byte, l level, w *weigher, text string) []byte {
-	switch l {
-	case accents:
-		return c.appendAccents(dst, w.secondaries)
-	case cases:
-		return c.appendCases(dst, w)
-	case variants:
-		return c.appendVariants(dst, w.tertiaries)
-	case punctuation:
-		return append(dst, w.quaternaries...)
-	case codePoints:
-		w.text = appendDecomposed(w.text[:0], text)
-		return append(dst, w.text...)
-	default:
-		return append(dst, w.primaries...)
-	}
-}
-
 func appendPrimary(dst []byte, primary uint32) []byte {
 	if primary < 0x8000 {
 		return append(dst, byte(primary>>8)+2, byte(primary))
@@ -128,65 +115,103 @@ func appendPrimary(dst []byte, primary uint32) []byte {
 	return append(dst, byte(primary>>16)+0x82, byte(primary>>8), byte(primary))
 }
 
-func (c *Collation) appendAccents(dst []byte, secondaries []uint16) []byte {
-	if c.backwards {
-		slices.Reverse(secondaries)
+// appendLevel appends one level of the text that w has weighed.
+func (c *Collation) appendLevel(dst []byte, l level, w *weigher, text string) []byte {
+	if c.IsOld() {
+		return c.appendOldLevel(dst, l, w, text)
 	}
-	for _, secondary := range secondaries {
-		if secondary >= 0xE0 {
-			dst = append(dst, 0xE0+byte(secondary>>8))
+	switch l {
+	case accents:
+		return c.appendAccents(dst, w.minors)
+	case cases:
+		return c.appendCases(dst, w.minors)
+	case variants:
+		return c.appendVariants(dst, w.minors)
+	case punctuation:
+		return append(dst, w.quaternaries...)
+	case codePoints:
+		return w.appendCodePoints(dst, text)
+	default:
+		return append(dst, w.primaries...)
+	}
+}
+
+// appendWeight relies on ICU's weights: none begins with a shorter weight.
+func appendWeight(dst []byte, weight uint16) []byte {
+	if byte(weight) == 0 {
+		return append(dst, byte(weight>>8))
+	}
+	return append(dst, byte(weight>>8), byte(weight))
+}
+
+func (c *Collation) appendAccents(dst []byte, minors []minor) []byte {
+	if !c.backwards {
+		for _, m := range minors {
+			dst = appendWeight(dst, m.accent())
 		}
-		dst = append(dst, byte(secondary))
+		return dst
+	}
+	for {
+		end := 0
+		for end < len(minors) && minors[end]&endsField == 0 {
+			end++
+		}
+		for _, m := range slices.Backward(minors[:end]) {
+			dst = appendWeight(dst, m.accent())
+		}
+		if end == len(minors) {
+			return dst
+		}
+		dst = append(dst, nextField)
+		minors = minors[end+1:]
+	}
+}
+
+func (c *Collation) appendCases(dst []byte, minors []minor) []byte {
+	for _, m := range minors {
+		if c.strength > 1 || m&ofLetter != 0 {
+			dst = append(dst, 2+byte(c.caseRank(m)))
+		}
 	}
 	return dst
 }
 
-// appendCases needs an untailored table. There, each weight has a secondary, and only those of
-// letters have the common one.
-func (c *Collation) appendCases(dst []byte, w *weigher) []byte {
-	for i, tertiary := range w.tertiaries {
-		if c.strength > 1 || w.secondaries[i] == commonSecondary {
-			dst = append(dst, 2+c.caseRank(tertiary))
-		}
-	}
-	return dst
-}
-
-func (c *Collation) appendVariants(dst, tertiaries []byte) []byte {
+func (c *Collation) appendVariants(dst []byte, minors []minor) []byte {
 	byCase := c.caseFirst != "off" && !c.caseLevel
-	for _, tertiary := range tertiaries {
+	for _, m := range minors {
+		weight := m.variant()
 		if byCase {
-			tertiary += c.caseRank(tertiary) << 6
+			weight |= c.caseRank(m) << 14
 		}
-		dst = append(dst, tertiary+1)
+		dst = appendWeight(dst, weight)
 	}
 	return dst
 }
 
 // caseRank returns 0 for the case that comes first, 2 for the other, and 1 for a mix.
-func (c *Collation) caseRank(tertiary byte) byte {
-	upper := tertiary >= 0x08 && tertiary <= 0x0C || tertiary == 0x0E || tertiary == 0x11 || tertiary == 0x12 || tertiary == 0x1D
-	if c.language.upperFirst { // the Danish table counts å Å aa Aa AA from 2
-		if tertiary == 5 {
-			return 1
-		}
-		upper = upper || tertiary == 3 || tertiary == 6
+func (c *Collation) caseRank(m minor) uint16 {
+	if c.caseFirst == "upper" {
+		return 2 - m.letterCase()
 	}
-	if upper == (c.caseFirst == "upper") {
-		return 0
-	}
-	return 2
+	return m.letterCase()
 }
 
-// appendDecomposed leaves unknown characters as they are.
-func appendDecomposed(dst []byte, text string) []byte {
-	for {
-		at := strings.IndexFunc(text, func(r rune) bool { return !isKnown(r) })
-		if at < 0 {
-			return append(dst, norm.NFD.String(text)...)
-		}
-		r, size := utf8.DecodeRuneInString(text[at:])
-		dst = utf8.AppendRune(append(dst, norm.NFD.String(text[:at])...), r)
-		text = text[at+size:]
+// appendCodePoints keeps the byte 00 for fieldSeparator.
+func (w *weigher) appendCodePoints(dst []byte, text string) []byte {
+	for len(text) > 0 && text[0] < utf8.RuneSelf {
+		dst = append(dst, text[0]+1)
+		text = text[1:]
 	}
+	w.runes = w.table.characters.appendDecomposed(w.runes[:0], joinBrokenBytes(text))
+	for _, r := range w.runes {
+		if r == fieldSeparator {
+			dst = append(dst, 0)
+			continue
+		}
+		at := len(dst)
+		for dst = utf8.AppendRune(dst, r); at < len(dst); at++ {
+			dst[at]++
+		}
+	}
+	return dst
 }

@@ -1,13 +1,8 @@
 package collation
 
 import (
-	"cmp"
 	"strings"
 	"sync"
-
-	"golang.org/x/text/collate"
-	"golang.org/x/text/language"
-	"golang.org/x/text/unicode/norm"
 )
 
 // script is the first letter of a script, and that of the next one in Unicode's order.
@@ -21,16 +16,13 @@ var (
 	hebrew   = script{"א", "\U00010900"}
 )
 
-// accentedCyrillic are letters of their own to x/text, and letters with an accent to MongoDB.
-const accentedCyrillic = "ѓїќўѷӑӓӗӛӝӟӥӧӫӭӱӳӵӹ"
-
-// rules say how a language differs from Unicode's order.
+// rules say how a language differs from Unicode's order. Only OldTables use tag, letters, accented and clashing.
 type rules struct {
 	// tailored is set if it takes its own table of x/text.
 	tailored bool
 	// tag names that table, if the name of the locale does not.
 	tag string
-	// first has the scripts that come before all others. The tables of x/text lack that.
+	// first has the scripts that come before all others.
 	first []script
 	// letters has its exceptions from accentedCyrillic, and accented its additions.
 	letters, accented string
@@ -40,7 +32,7 @@ type rules struct {
 	normalization, backwards, upperFirst bool
 }
 
-// locales has the languages that agree with MongoDB on their alphabets, by MongoDB's names.
+// locales has the languages that both Tables and OldTables have, by MongoDB's names.
 var locales = listLocales(map[string]rules{
 	"ca de de_AT en en_US fr ga id it lb ms nl pt sw zu": {},
 	"af cs eo es fi fil fo hu lt pl ro sk sl sq sv":      {tailored: true},
@@ -63,17 +55,21 @@ var locales = listLocales(map[string]rules{
 	"uk":                     {tailored: true, first: []script{cyrillic}, letters: "ї"},
 })
 
-// locale is a language with its table, which is prepared at its first use.
+// locale is a language with its tables. Each is prepared at its first use.
 type locale struct {
 	rules
-	table func() *table
+	table, oldTable func() *table
 }
 
 func listLocales(groups map[string]rules) map[string]*locale {
 	all := map[string]*locale{}
 	for names, r := range groups {
 		for name := range strings.FieldsSeq(names) {
-			all[name] = &locale{r, sync.OnceValue(func() *table { return newTable(name, r) })}
+			all[name] = &locale{
+				rules:    r,
+				table:    sync.OnceValue(func() *table { return newTable(name, r) }),
+				oldTable: sync.OnceValue(func() *table { return newOldTable(name, r) }),
+			}
 		}
 	}
 	return all
@@ -81,47 +77,38 @@ func listLocales(groups map[string]rules) map[string]*locale {
 
 // table gives the weights of a language.
 type table struct {
+	// characters is nil in OldTables.
+	characters *characters
 	// plain and shifted hold a *weigher for each value of the option alternate.
 	plain, shifted sync.Pool
-	// These are primary weights: of the last symbol before the digits, and of the first letter.
-	beforeDigits, firstLetter uint32
-	first                     []span
-	// apart has the lowercase letters and accents that must not be weighed as one.
+	// These are primary weights: the first after punctuation, the last before numbers, and the first of letters.
+	firstSymbol, beforeDigits, firstLetter uint32
+	first                                  []span
+	// apart has the lowercase letters and accents that x/text must not weigh as one.
 	apart map[[2]rune]bool
-	// ascii has the primary weights of those characters. It is zero in a tailored table.
-	ascii [128]uint32
+	// ascii has the primary weights of those characters. It is zero where one weight does not tell all.
+	ascii       [128]uint32
+	asciiMinors [128]minor
 }
 
 // span is the primary weights in [from, to).
 type span struct{ from, to uint32 }
 
 func newTable(name string, r rules) *table {
-	tag := language.Und
-	if r.tailored {
-		tag = language.Make(cmp.Or(r.tag, name))
-	}
-	t := &table{apart: map[[2]rune]bool{}}
-	for _, letter := range accentedCyrillic + r.accented {
-		t.apart[[2]rune([]rune(norm.NFD.String(string(letter))))] = !strings.ContainsRune(r.letters, letter)
-	}
-	t.plain.New = func() any { return &weigher{table: t, collator: collate.New(tag)} }
-	t.shifted.New = func() any {
-		return &weigher{table: t, collator: collate.New(tag, collate.OptionsFromTag(language.Make("und-u-ka-shifted-ks-level4")))}
-	}
-	w := t.plain.Get().(*weigher)
-	defer t.plain.Put(w)
-	primary := func(text string) uint32 {
-		weight, _ := cutPrimary(w.collator.KeyFromString(&w.buffer, text))
-		return weight
-	}
-	t.beforeDigits = primary("﷼")
-	t.firstLetter = primary(latin[0])
+	all := charactersFor(name)
+	t := &table{characters: all}
+	t.plain.New = func() any { return &weigher{table: t} }
+	t.shifted.New = t.plain.New
+	t.firstSymbol = all.scriptStart("+")
+	t.beforeDigits = all.scriptStart("0")
+	t.firstLetter = all.scriptStart(latin[0])
 	for _, s := range r.first {
-		t.first = append(t.first, span{primary(s[0]), primary(s[1])})
+		t.first = append(t.first, span{all.scriptStart(s[0]), all.scriptStart(s[1])})
 	}
-	if !r.tailored {
-		for c := range t.ascii {
-			t.ascii[c] = primary(string(rune(c)))
+	for c := range t.ascii {
+		if one := all.find(rune(c)); one.count == 1 && one.flags&contracts == 0 {
+			t.ascii[c] = t.reorder(all.weights(one)[0].primary)
+			t.asciiMinors[c] = all.weights(one)[0].minor
 		}
 	}
 	return t

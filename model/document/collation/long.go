@@ -49,7 +49,7 @@ func HasLongText(v value.Value) bool {
 // the collation ignores most of the text.
 func (c *Collation) AsStored() *Collation {
 	stored := *c
-	stored.asStored = true
+	stored.asStored = c.IsOld()
 	return &stored
 }
 
@@ -125,7 +125,13 @@ func (c *Collation) keyParts(text string, pieceSize int) iter.Seq[[]byte] {
 			rest = rest[end:]
 		}
 		for l := accents; l <= codePoints; l++ {
-			if c.has(l) && !c.yieldLevel(l, pieces, emit, yield) {
+			switch {
+			case !c.has(l):
+			case l == accents && c.backwards && !c.IsOld():
+				if !c.yieldFields(w, text, pieceSize, emit, yield) {
+					return
+				}
+			case !c.yieldLevel(l, pieces, emit, yield):
 				return
 			}
 		}
@@ -149,6 +155,29 @@ func (c *Collation) yieldLevel(l level, pieces []string, emit func(level, string
 	return l != punctuation || yield([]byte(punctuationEnd))
 }
 
+// yieldFields is yieldLevel for accents that go backwards within each field.
+func (c *Collation) yieldFields(w *weigher, text string, pieceSize int, emit func(level, string) bool, yield func([]byte) bool) bool {
+	separator := []byte{nextLevel}
+	var pieces []string
+	for field := range strings.SplitSeq(text, string(fieldSeparator)) {
+		if !yield(separator) {
+			return false
+		}
+		separator[0] = nextField
+		for pieces = pieces[:0]; field != ""; {
+			end := c.pieceEnd(w, field, pieceSize)
+			pieces = append(pieces, field[:end])
+			field = field[end:]
+		}
+		for _, piece := range slices.Backward(pieces) {
+			if !emit(accents, piece) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // pieceEnd returns a place, from least on, at which a cut changes no weight of the text. A number
 // stays whole, and so does a run of accents and ignored characters. Those have short weights.
 func (c *Collation) pieceEnd(w *weigher, text string, least int) int {
@@ -162,7 +191,7 @@ func (c *Collation) pieceEnd(w *weigher, text string, least int) int {
 		if !c.standsAlone(w, text[at:]) {
 			continue
 		}
-		if text[at] < utf8.RuneSelf && !c.language.tailored || !c.joins(w, text, at) {
+		if text[at-1]|text[at] < utf8.RuneSelf && !c.language.tailored || !c.joins(w, text, at) {
 			return at
 		}
 		if tries++; tries%nearTriesMax == 0 {
@@ -178,6 +207,12 @@ func (c *Collation) standsAlone(w *weigher, text string) bool {
 	switch {
 	case !utf8.RuneStart(text[0]), c.numeric && digit(r) >= 0:
 		return false
+	case !c.IsOld():
+		one := c.table.characters.find(r)
+		if one.flags&listed == 0 {
+			return true
+		}
+		return one.lead == 0 && one.count > 0 && c.table.characters.weights(one)[0].primary != 0 && (!c.numeric || one.flags&isDigit == 0)
 	case !c.language.weighs(r):
 		return true
 	case !norm.NFD.PropertiesString(text).BoundaryBefore():
@@ -189,17 +224,23 @@ func (c *Collation) standsAlone(w *weigher, text string) bool {
 
 // joins reports whether the language weighs the letters around a place as one, as Czech does with "ch".
 func (c *Collation) joins(w *weigher, text string, at int) bool {
-	text = text[:min(at+lookaheadBytes, len(text))]
+	end := min(at+lookaheadBytes, len(text))
+	if !c.IsOld() {
+		end = c.table.characters.marksEnd(text, end)
+	}
+	text = text[:end]
 	w.weigh(c, text)
 	primaries := slices.Clone(w.primaries)
+	minors := slices.Clone(w.minors)
 	secondaries := len(w.secondaries)
 	for _, half := range [...]string{text[:at], text[at:]} {
 		w.weigh(c, half)
-		if !bytes.HasPrefix(primaries, w.primaries) {
+		if !bytes.HasPrefix(primaries, w.primaries) || !slices.Equal(minors[:min(len(minors), len(w.minors))], w.minors) {
 			return true
 		}
+		minors = minors[len(w.minors):]
 		primaries = primaries[len(w.primaries):]
 		secondaries -= len(w.secondaries)
 	}
-	return len(primaries) > 0 || secondaries != 0
+	return len(primaries) > 0 || len(minors) > 0 || secondaries != 0
 }

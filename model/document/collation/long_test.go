@@ -22,6 +22,7 @@ func TestPiecesGiveTheWholeKey(t *testing.T) {
 		name := names[i%len(names)]
 		c := parse(t, fmt.Sprintf("{'locale':%q,'strength':%d,'numericOrdering':%t,'backwards':%t,'caseLevel':%t,'alternate':%q}", name,
 			3+random.IntN(3), either(), either(), either() && !locales[name].tailored, []string{"non-ignorable", "shifted"}[random.IntN(2)]))
+		c = c.WithOldTables(either())
 		var text, got []byte
 		first := random.IntN(len(words))
 		for range 20 {
@@ -36,8 +37,31 @@ func TestPiecesGiveTheWholeKey(t *testing.T) {
 	}
 }
 
+func TestPiecesCutNoContraction(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for _, name := range slices.Sorted(maps.Keys(locales)) {
+		groups := sequences(name)
+		for range 30 {
+			c := parse(t, randomSpec(t, random, name))
+			text := strings.Join(similarTexts(random, groups, 5), "")
+			if got, want := cutKey(c.keyParts(text, 1+random.IntN(4))), c.AppendKey(nil, text); !bytes.Equal(got, want) {
+				t.Fatalf("%s, %+q:\ngot  %x\nwant %x", c.Spec(), text, got, want)
+			}
+		}
+	}
+}
+
+// Quadratic work would last for minutes.
+func TestEachMarkOfALongRunFindsItsPartner(t *testing.T) {
+	const n = 100_000
+	c := parse(t, "{'locale':'en'}")
+	if !c.Equal(value.String(strings.Repeat("\u0f71", n)+strings.Repeat("\u0f72", n)), value.String(strings.Repeat("\u0f73", n))) {
+		t.Error("the vowels differ from their parts")
+	}
+}
+
 func TestAStoredKeyStaysThatOfItsRelease(t *testing.T) {
-	c := parse(t, "{'locale':'en','strength':1,'numericOrdering':true}")
+	c := parse(t, "{'locale':'en','strength':1,'numericOrdering':true}").WithOldTables(true)
 	got := c.AsStored().AppendKey(nil, strings.Repeat("0", ShortBytesMax)+"7a")
 	if want := append(c.AppendKey(nil, "0"), "\x007a"...); !bytes.Equal(got, want) {
 		t.Errorf("got %x, want %x", got, want)

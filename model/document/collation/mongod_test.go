@@ -1,7 +1,6 @@
 package collation
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"maps"
@@ -13,8 +12,6 @@ import (
 
 	"github.com/zeebo/xxh3"
 	"go.mongodb.org/mongo-driver/v2/bson"
-	"go.mongodb.org/mongo-driver/v2/mongo"
-	driver "go.mongodb.org/mongo-driver/v2/mongo/options"
 	"golang.org/x/text/unicode/norm"
 )
 
@@ -99,9 +96,7 @@ func ownRanking(spec bson.Raw, words []string) string {
 }
 
 func mongodRanking(t *testing.T) ranking {
-	client, err := mongo.Connect(driver.Client().SetHosts([]string{*mongod}).SetDirect(true))
-	must(t, err)
-	t.Cleanup(func() { must(t, client.Disconnect(context.Background())) })
+	client := connect(t)
 	run := func(format string, args ...any) (bson.Raw, error) {
 		return client.Database("test").RunCommand(t.Context(), document(t, fmt.Sprintf(format, args...))).Raw()
 	}
@@ -111,7 +106,8 @@ func mongodRanking(t *testing.T) ranking {
 			return ""
 		}
 		reply, err := run(`{"aggregate":1,"collation":%s,"cursor":{"batchSize":100000},"pipeline":[{"$documents":[{"w":{"$literal":["%s"]}}]},
-			{"$unwind":"$w"},{"$group":{"_id":"$w","words":{"$push":"$w"}}},{"$sort":{"_id":1}}]}`, spec, strings.Join(words, `","`))
+			{"$unwind":"$w"},{"$group":{"_id":{"$_internalKeyStringValue":{"input":"$w","collation":%[1]s}},"words":{"$push":"$w"}}},
+			{"$sort":{"words":1}}]}`, spec, strings.Join(words, `","`))
 		must(t, err)
 		var classes []struct{ Words []string }
 		must(t, reply.Lookup("cursor", "firstBatch").Unmarshal(&classes))
