@@ -225,6 +225,9 @@ func (g *Group) replan(p *plan) {
 	old, before := g.rules, make([]origin, len(g.rules))
 	for i, r := range old {
 		before[i] = r.origin
+		if r.alerting != nil && g.tenant.movedOutOf(p.definition, r.origin) {
+			before[i] = origin{id: r.id} // A new namesake looks like an edit. It must not get the alerts.
+		}
 	}
 	slower := p.interval > g.interval
 	former := g.plan

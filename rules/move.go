@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/rules/definition"
 )
 
 // How a rule moves to another group. No group waits for another one.
@@ -85,6 +86,16 @@ func (t *tenant) definesLocked(o origin) bool {
 		}
 	}
 	return false
+}
+
+// movedOutOf reports whether a definition lacks a rule that another group of any shard is to run.
+func (t *tenant) movedOutOf(d *definition.Group, o origin) bool {
+	if d == nil || o.definedIn(d) {
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.definesLocked(o) || t.definesElsewhereLocked(o)
 }
 
 // definesName reports whether a group is to run a rule of this name.
