@@ -115,6 +115,7 @@ type ruleGaps struct {
 	// lacksOwn says that the last round may have lacked series of this region.
 	lacksOwn bool
 	debt     *debt // nil: it owes no round
+	imports  importStreak
 }
 
 // holds reports whether a gap can hold alerts. In place of a gap of recordings its cause does.

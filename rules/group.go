@@ -73,6 +73,8 @@ type counts struct {
 	began                          time.Time
 	took                           time.Duration
 	late                           bool
+	// pauseLeft is how long the round may still pause for imports.
+	pauseLeft time.Duration
 }
 
 // NewGroup returns a group of the default tenant whose caller sets the times of the rounds. It
@@ -117,6 +119,7 @@ func (g *Group) round(ctx context.Context, at time.Time, missed int64) {
 	g.problem = nil
 	defer g.recount()
 	g.restore(ctx, at)
+	g.pauseForImports(ctx, at)
 	g.deferRecordings(ctx, at)
 	w := writer{group: g}
 	for i, r := range g.rules {

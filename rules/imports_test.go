@@ -1,10 +1,16 @@
 package rules
 
 import (
+	"context"
+	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/series"
 )
 
 func TestRulesWaitForAnImport(t *testing.T) {
@@ -22,5 +28,61 @@ func TestRulesWaitForAnImport(t *testing.T) {
 		n.expect(2, "", "")
 		n.wantSeries("sum_over_time(long[1h]) == 12", 1)
 		n.wantGaps("recording lost [short]")
+	})
+}
+
+// tellImport announces the state of a run that has all earlier times.
+func (n *node) tellImport(run int, state string) {
+	var args fasthttp.Args
+	args.Parse(fmt.Sprintf("id=p%d-1&state=%s&min=0&max=%d", run, state, gap.Open))
+	if _, refused := n.gaps.ServeImport("", &args); refused != nil {
+		n.t.Error(refused)
+	}
+}
+
+func TestEachImportHasItsOwnWait(t *testing.T) {
+	inRegion(t, []string{"{record: r, expr: absent(x)}, {alert: A, expr: r > 1}"}, func(_ *testing.T, n *node) {
+		n.start()
+		for run := range 3 {
+			n.tellImport(run, "running")
+			time.Sleep(100 * time.Second)
+			n.tellImport(run, "done")
+			n.wait(2)
+			n.wantGaps()
+		}
+	})
+}
+
+func TestImportsInEachRoundHoldNoAlertForEver(t *testing.T) {
+	inRegion(t, []string{"{alert: A, expr: absent(x)}"}, func(_ *testing.T, n *node) {
+		n.start()
+		for run := range 63 {
+			n.tellImport(run+1, "running")
+			n.tellImport(run, "done")
+			if n.wait(1); run == 55 {
+				n.wantAlerts(0, "A pending?")
+			}
+		}
+		n.wantAlerts(0, "A firing?")
+	})
+}
+
+func TestAQueryThatAnImportOvertakesRunsAgain(t *testing.T) {
+	inRegion(t, []string{"{record: r, expr: count(x)}"}, func(_ *testing.T, n *node) {
+		var overtaken atomic.Bool
+		n.options.Gaps.Gather = func(ctx context.Context, id series.TenantID, text string, at time.Time, _ time.Duration) (a Answer, err error) {
+			if text == "count(x)" && !overtaken.Swap(true) {
+				n.tellImport(1, "running")
+				n.store(at, 1, "x", "i", "1")
+				defer n.tellImport(1, "done")
+				defer n.store(at, 1, "x", "i", "2")
+			}
+			a.Vector, _, _, err = n.Query(ctx, id, text, at)
+			return a, err
+		}
+		n.start()
+		n.wait(2)
+		n.wantSeries("min_over_time(r[1h]) == 2", 1)
+		n.wantGaps()
 	})
 }

@@ -58,6 +58,7 @@ type sequence struct {
 	// recovered is the end of an outage whose backlog may still arrive, or zero.
 	recovered time.Time
 	watch     watch
+	imports   importStreak
 	failures  int
 	obstacle  error // of the last attempt
 }

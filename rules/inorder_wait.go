@@ -50,6 +50,9 @@ func (g *Group) awaitInput(ctx context.Context) error {
 	if env.Shards.FirstAway() {
 		return errFirstAway
 	}
+	if punctual {
+		g.pauseForImports(ctx, s.next.Add(g.offset))
+	}
 	if err := cmp.Or(g.checkOwnsMetrics(), g.awaitGaps(env.Gaps.list())); err != nil {
 		return err
 	}
@@ -98,7 +101,8 @@ func (g *Group) selections(round time.Time) (read []gap.Selection) {
 // awaitGaps returns errGap if the next round has to wait for a gap since a list, or for one that a query has found.
 func (g *Group) awaitGaps(list *gap.List, found ...gap.Gap) error {
 	env := g.tenant.env
-	for _, one := range gap.Meeting(list.Since(env.TenantName(g.id.Tenant), found...), g.selections(g.oldestOwed())) {
+	met := gap.Meeting(list.Since(env.TenantName(g.id.Tenant), found...), g.selections(g.oldestOwed()))
+	for _, one := range g.sequence.imports.backdate(met, g.sequence.next) {
 		recent := env.WarmUp > 0 && env.Now().Sub(one.Opened) < env.OutageTolerance
 		if one.Pending() && one.Cause != gap.Lag && (recent || one.Cause == gap.Shard || one.Cause == gap.Detour) {
 			return fmt.Errorf("%w: %s", errGap, one.Text)

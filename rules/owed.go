@@ -62,7 +62,7 @@ func (g *Group) awaits(rule int, at time.Time, left *gap.Gap) bool {
 	meets := func(at time.Time) bool {
 		return slices.ContainsFunc(g.link(rule).selections(at, env.Gaps.Lookback), left.Meets)
 	}
-	waited := env.Now().Sub(left.Opened)
+	waited := env.Now().Sub(g.rules[rule].gaps.waitsSince(left))
 	return waited < g.patience(rule) && meets(at) && (left.Cause == gap.Takeover || waited < env.WarmUp || meets(env.Now()))
 }
 
@@ -139,6 +139,7 @@ func (g *Group) repay(ctx context.Context) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	at := g.nextRepaid()
+	g.counts.pauseLeft = g.pauseMax()
 	w := writer{group: g}
 	settled := false
 	for i, r := range g.rules {

@@ -90,7 +90,7 @@ func (g *Group) evaluate(ctx context.Context, rule int, at time.Time) (promql.Ve
 	r := g.rules[rule]
 	list := g.tenant.env.Gaps.list()
 	lookback, unwatched := g.watchInput(ctx, rule)
-	answer, err := g.tenant.query(ctx, r.query, at.Add(-g.offset), lookback)
+	answer, list, err := g.queryBetweenImports(ctx, rule, at, lookback, list)
 	r.samplesRead, r.series, r.warnings = answer.SamplesRead, len(answer.Vector), nil
 	r.gaps.lacksOwn = false
 	r.warn(answer.Warnings)
@@ -101,6 +101,7 @@ func (g *Group) evaluate(ctx context.Context, rule int, at time.Time) (promql.Ve
 		return nil, err
 	}
 	met, err := g.meetGaps(rule, at, list, answer.Found)
+	met = r.gaps.imports.backdate(met, at)
 	switch {
 	case err != nil:
 		return nil, err

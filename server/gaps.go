@@ -19,7 +19,7 @@ import (
 func (b *base) openGaps(group lead.Group) part {
 	d := b.common.directory()
 	o := gaps.Options{
-		Rows: b.rows, Group: group, Further: !d.InFirstShard(), Origin: uint64(b.origin), Directory: d,
+		Rows: b.rows, Group: group, Further: !d.InFirstShard(), Origin: uint64(b.origin), Directory: d, AheadMax: b.config.Storage.FutureBound,
 		Oldest: b.db.OldestKept, Late: b.db.LateWrites, OnFull: b.db.OnFull, Now: b.node.options.Now, Log: b.node.log,
 		Rewrites: func(label string) bool { return b.node.Config().Scrape.Relabel.Rewrites(label) },
 		Interval: func() time.Duration { return b.node.Config().Scrape.Jobs.EvaluationInterval() },
@@ -32,7 +32,7 @@ func (b *base) openGaps(group lead.Group) part {
 		return found
 	}
 	if b.common != nil {
-		o.Leader = b.common.calls().Leader
+		o.Nodes = b.common.calls()
 	}
 	if b.gaps = gaps.New(o); b.common != nil {
 		b.gaps.Serve(b.common.Shards().Server)
@@ -40,7 +40,7 @@ func (b *base) openGaps(group lead.Group) part {
 	b.node.registry.MustRegister(b.gaps)
 	p := part{name: "gaps", routes: b.gapRoutes(), jobs: []job{{"gaps", b.gaps.Run}}, leave: b.gaps.Leave, findings: b.gaps.Findings}
 	if folder := movedFolder(b.node, b.config, b.store); b.common != nil {
-		votes := moved.Votes{Folder: folder, Logs: b.common.Logs(), Gaps: b.gaps, Shard: d.Shard(), Leader: o.Leader}
+		votes := moved.Votes{Folder: folder, Logs: b.common.Logs(), Gaps: b.gaps, Shard: d.Shard(), Leader: o.Nodes.Leader}
 		votes.Watch()
 		p.jobs = append(p.jobs, job{"moved", votes.Settle})
 	}

@@ -21,19 +21,15 @@ import (
 //
 //  1. A scan finds the times of each part, and the metrics. A pipe, or a file that the scan cannot read to its end,
 //     may have any series at any earlier time.
-//  2. A file that fits into one request, or has no history, is what any sender writes. It gets no gap.
+//  2. A pipe that ends within its first request has the times and metrics of that request. The gap of a longer pipe
+//     grows before each request with newer samples.
 //  3. One path may have other samples each day. So a source is known by its name and its first request.
-
-// historyAge is the age at an import's start from which a sample is history.
-const historyAge = time.Minute
 
 // survey is what an import has learned of a file so far.
 type survey struct {
-	source  string // the name, and then also the hash of the first request
-	begun   bool
-	several bool  // It needs more than one request.
-	before  int64 // Newer samples are no history.
-	history bool
+	source string // the name, and then also the hash of the first request
+	begun  bool
+	pipe   bool
 
 	metrics map[string]bool // nil: too many, or unknown
 }
@@ -50,10 +46,10 @@ func asFile(from Source) *lineFile {
 // scanFile returns the announcer of a file. Progress may be nil.
 func scanFile(ctx context.Context, from Source, parts []Part, s *state, progress io.Writer) *announcer {
 	now := time.Now()
-	found := &survey{source: from.Name(), several: len(parts) > 1, before: now.Add(-historyAge).UnixMilli(), metrics: map[string]bool{}}
+	found := &survey{source: from.Name(), pipe: len(parts) == 1 && parts[0].once, metrics: map[string]bool{}}
 	a := &announcer{file: found, whole: reach{gap.Earliest, now.UnixMilli()}, left: slices.Repeat([]reach{nowhere}, len(parts)+1)}
 	for i, p := range parts {
-		if s.isDone(p.id()) && found.due() {
+		if s.isDone(p.id()) && found.begun {
 			continue
 		}
 		if progress != nil && !p.once {
@@ -66,11 +62,12 @@ func scanFile(ctx context.Context, from Source, parts []Part, s *state, progress
 			return nil
 		})
 		if p.once || asFile(from).Read(ctx, p, scan) != nil { // The import meets the same error, and reports it.
-			times = a.whole
+			times = times.hull(a.whole)
 			found.metrics = nil
 		}
+		a.whole = a.whole.hull(times)
 		if !s.isDone(p.id()) {
-			a.left[i] = reach{times.min, min(times.max, a.whole.max)}
+			a.left[i] = times
 		}
 	}
 	for i := range slices.Backward(parts) {
@@ -80,8 +77,22 @@ func scanFile(ctx context.Context, from Source, parts []Part, s *state, progress
 	return a
 }
 
-// due reports whether the file needs a gap.
-func (s *survey) due() bool { return s.several && s.history }
+// cover has the gap of a file cover a request, and reports whether the gap has grown.
+func (a *announcer) cover(b *series.Batch) (grown bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	full := len(b.Timestamps)+len(b.Exemplars) >= requestSamplesMax || b.MemoryBytes() > requestBytesMax
+	if a.file.pipe && !a.file.begun && !full {
+		a.file.metrics = map[string]bool{}
+		a.file.addMetrics(b)
+		a.match = a.file.selector()
+		a.left[a.part] = nowhere
+	}
+	before := a.left[a.part]
+	a.left[a.part] = before.hull(a.file.observe(b))
+	a.whole = a.whole.hull(a.left[a.part])
+	return a.left[a.part] != before
+}
 
 // observe returns the times of a request. Files have no native histograms.
 func (s *survey) observe(b *series.Batch) reach {
@@ -92,14 +103,11 @@ func (s *survey) observe(b *series.Batch) reach {
 		}
 		s.source += fmt.Sprint(" ", hash)
 	}
-	full := len(b.Timestamps)+len(b.Exemplars) >= requestSamplesMax || b.MemoryBytes() > requestBytesMax
-	s.several = s.several || full
 	s.begun = true
 	times := nowhere
 	for _, t := range b.Timestamps {
 		times = times.with(t)
 	}
-	s.history = s.history || times.min < s.before
 	return times
 }
 

@@ -75,16 +75,26 @@ func TestAFileAnnouncesItsTimesAndMetrics(t *testing.T) {
 	fmt.Fprint(w, large)
 	w.Close()
 	for name, c := range map[string]struct{ path, text, want string }{
-		"a file":      {path, large, `5{__name__=~"a|b"}done`},
-		"a pipe":      {"-", large, fmt.Sprint(gap.Earliest, "done")},
-		"a cut file":  {path, packed.String()[:packed.Len()-9], fmt.Sprint(gap.Earliest, "failed")},
-		"one request": {path, lineOfTimes("a", 5, requestSamplesMax-1), ""},
-		"no history":  {"-", lineOfTimes("a", time.Now().UnixMilli(), requestSamplesMax+1), ""},
+		"a file":       {path, large, `5{__name__=~"a|b"}done`},
+		"a pipe":       {"-", large, fmt.Sprint(gap.Earliest, "done")},
+		"a cut file":   {path, packed.String()[:packed.Len()-9], fmt.Sprint(gap.Earliest, "failed")},
+		"one request":  {path, lineOfTimes("a", 5, requestSamplesMax-1), `5{__name__=~"a"}done`},
+		"a short pipe": {"-", lineOfTimes("a", 5, 2), `5{__name__=~"a"}done`},
+		"no history":   {"-", lineOfTimes("a", time.Now().UnixMilli(), requestSamplesMax+1), fmt.Sprint(gap.Earliest, "done")},
 	} {
 		first, last := (&gapListener{accepts: 9}).run(t, c.path, c.text, "")
 		if got := first.Get("min") + first.Get("match") + last.Get("state"); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestTheGapOfAPipeGrowsWithItsSamples(t *testing.T) {
+	ahead := time.Now().Add(time.Minute).UnixMilli()
+	l := &gapListener{accepts: 1}
+	first, last := l.run(t, "-", lineOfTimes("a", 5, requestSamplesMax)+lineOfTimes("a", ahead, 1), "")
+	if len(l.heard) < 3 || last.Get("state")+last.Get("max") != fmt.Sprint("failed", ahead) || first.Get("id") != last.Get("id") {
+		t.Error(l.heard)
 	}
 }
 

@@ -166,6 +166,10 @@ func runImport(ctx context.Context, from Source, to *Target, o Options, c *count
 	} else if o.Gap {
 		announces = newAnnouncer(from, parts, s, to)
 	}
+	if relabelled, is := from.(*Relabelled); is && announces != nil {
+		announces.reads = relabelled.recorders.labelNames()
+		defer func() { relabelled.recorders.listing = announces.listing }()
+	}
 	inner, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	r := &run{

@@ -2,7 +2,9 @@ package transfer
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -68,6 +70,14 @@ func (f Filter) common() []*labels.Matcher {
 	return slices.Clone(f.Selectors[0])
 }
 
+// listing is the server's reply to an announcement.
+type listing struct {
+	Relabels bool // The server may change one of the labels that rules read.
+	Regions  bool // Other regions get the samples.
+
+	at time.Time // zero: the server has not listed the gap
+}
+
 // announcer has the server list the times that an import has yet to send as a gap. A nil announcer does nothing.
 // The goroutine that reads calls its methods.
 type announcer struct {
@@ -76,9 +86,12 @@ type announcer struct {
 	match   string
 	file    *survey // nil for another source
 	whole   reach
-	left    []reach // from each part on, without the parts that an earlier run has done
-	stop    func()  // nil before the first sample
-	problem error   // of the first announcement
+	left    []reach  // from each part on, without the parts that an earlier run has done
+	stop    func()   // nil before the first sample
+	problem error    // of an announcement that had to precede samples
+	run     string   // the id, from the first announcement on
+	reads   []string // the labels by which rules select series
+	listing listing  // of the gap's last growth
 
 	mu   sync.Mutex
 	part int
@@ -116,11 +129,15 @@ func newAnnouncer(from Source, parts []Part, s *state, to *Target) *announcer {
 
 // id returns the hashes of the source and the run. A name may have a secret.
 func (a *announcer) id() string {
+	if a.run != "" {
+		return a.run
+	}
 	source := a.source
 	if a.file != nil {
 		source = a.file.source
 	}
-	return fmt.Sprintf("%x-%x", xxh3.HashString(source), xxh3.HashString(fmt.Sprint(a.whole)))
+	a.run = fmt.Sprintf("%x-%x", xxh3.HashString(source), xxh3.HashString(fmt.Sprint(a.whole)))
+	return a.run
 }
 
 // reached says that the server has confirmed all parts before one.
@@ -140,20 +157,22 @@ func (a *announcer) rest() reach {
 
 // open comes before each batch. So an import that cannot read its source leaves no gap.
 func (a *announcer) open(ctx context.Context, b *series.Batch) {
-	if a == nil || a.stop != nil {
+	if a == nil {
 		return
 	}
-	if a.file != nil {
-		if a.file.observe(b); !a.file.due() {
+	grown := a.file != nil && a.cover(b)
+	if a.stop != nil {
+		if !grown || a.problem != nil {
 			return
 		}
+		a.stop() // An older rest must not arrive after this one.
 	}
-	a.problem = a.insist(ctx, "running", a.rest())
+	a.listing, a.problem = a.insist(ctx, "running", a.rest())
 	ctx, cancel := context.WithCancel(ctx)
 	var repeating sync.WaitGroup
 	repeating.Go(func() {
 		for sleep(ctx, announceEvery) == nil {
-			_, _ = a.tell(ctx, "running", a.rest()) // The server lists the rest as lost if it hears nothing.
+			_, _ = a.tell(ctx, "running", a.rest(), new(listing)) // The server lists the rest as lost if it hears nothing.
 		}
 	})
 	a.stop = func() {
@@ -164,7 +183,7 @@ func (a *announcer) open(ctx context.Context, b *series.Batch) {
 
 // close ends the gap, or makes its rest a lost gap. It returns a warning for the report, or nothing.
 func (a *announcer) close(ctx context.Context, failed bool) string {
-	if a == nil || a.stop == nil && failed || a.file != nil && !a.file.due() {
+	if a == nil || a.stop == nil && failed || a.file != nil && !a.file.begun {
 		return ""
 	}
 	if a.stop != nil {
@@ -174,7 +193,7 @@ func (a *announcer) close(ctx context.Context, failed bool) string {
 	if failed {
 		state, times = "failed", a.rest()
 	}
-	switch err := a.insist(ctx, state, times); {
+	switch _, err := a.insist(ctx, state, times); {
 	case a.problem != nil:
 		return fmt.Sprintf("the server did not list the import as a gap, so its rules did not wait, and its queries did not warn: %v", a.problem)
 	case err != nil && a.stop != nil && !failed:
@@ -183,20 +202,21 @@ func (a *announcer) close(ctx context.Context, failed bool) string {
 	return ""
 }
 
-func (a *announcer) insist(ctx context.Context, state string, times reach) error {
+func (a *announcer) insist(ctx context.Context, state string, times reach) (heard listing, _ error) {
 	for try := 1; ; try++ {
-		again, err := a.tell(ctx, state, times)
-		if !again || state == "failed" || try == announceTries || sleep(ctx, time.Second) != nil {
-			return err
+		again, err := a.tell(ctx, state, times, &heard)
+		if !again || state == "failed" || a.problem != nil || try == announceTries || sleep(ctx, time.Second) != nil {
+			return heard, err
 		}
 	}
 }
 
 // tell also runs after an interrupt. No request is cancelled, or it could arrive after the next one.
-func (a *announcer) tell(ctx context.Context, state string, times reach) (again bool, err error) {
+func (a *announcer) tell(ctx context.Context, state string, times reach, heard *listing) (again bool, err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), announceEvery)
 	defer cancel()
 	query := url.Values{"id": {a.id()}, "state": {state}, "min": {fmt.Sprint(times.min)}, "max": {fmt.Sprint(times.max)}}
+	query["reads"] = a.reads
 	if a.match != "" && len(a.match) <= gap.MatchBytesMax {
 		query.Set("match", a.match)
 	}
@@ -211,6 +231,8 @@ func (a *announcer) tell(ctx context.Context, state string, times reach) (again 
 	}
 	defer reply.Body.Close()
 	if reply.StatusCode/100 == 2 {
+		heard.at = time.Now()
+		_ = json.NewDecoder(io.LimitReader(reply.Body, listBytesMax)).Decode(&struct{ Data any }{heard}) // The gap is listed anyway.
 		return false, nil
 	}
 	return reply.StatusCode/100 == 5, statusError(reply)

@@ -67,8 +67,8 @@ func (r *Relabelled) Warnings(ctx context.Context, to *Target, storedBefore []st
 			all = append(all, fmt.Sprintf("no series has the label %s, which --drop-label names", d.text))
 		}
 	}
-	if r.recorders.warning != "" {
-		all = append(all, r.recorders.warning)
+	if outdated := r.recorders.warning(time.Now()); outdated != "" {
+		all = append(all, outdated)
 	}
 	if r.joined != "" {
 		all = append(all, "--drop-label has made one series of several, and their samples are mixed; the first is "+r.joined)

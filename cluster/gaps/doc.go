@@ -13,4 +13,5 @@
 // Read keeper.go first, then lead.go and follow.go. rows.go has the stored form, and report.go what operators see.
 // alone.go covers the time in which the first shard is away. imports.go has the gaps of imports, which are pending rows.
 // mirror.go has those of imports into other regions, and quiet.go those of recordings in a short cut.
+// spread.go brings the gap of an import to all nodes at once.
 package gaps

@@ -37,7 +37,10 @@ type reply struct {
 }
 
 // Serve has a member answer the other nodes.
-func (k *Keeper) Serve(to call.Registry) { method.Serve(to, k.answer) }
+func (k *Keeper) Serve(to call.Registry) {
+	method.Serve(to, k.answer)
+	methodRefresh.Serve(to, k.refresh)
+}
 
 func (k *Keeper) answer(ctx context.Context, q question) (r reply, err error) {
 	if !k.leads() {

@@ -1,6 +1,8 @@
 package gaps
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"maps"
 	"net/http"
@@ -25,17 +27,22 @@ import (
 
 const (
 	// importsMax bounds the running imports of a tenant.
-	importsMax = 16
+	importsMax = 100
+	// apartMax bounds a tenant's stopped imports that have a row each, and likewise the undelivered imports of a peer
+	// and the recordings that ran in imports.
+	apartMax = 16
+	// several is the source of a row for further imports. No single import ends that row.
+	several = "several"
 	// ImportParameters are those that ServeImport reads.
-	ImportParameters = "id state min max match"
+	ImportParameters = "id state min max match reads"
 )
 
 // importID is the source and the run.
 var importID = regexp.MustCompile(`^\w{1,32}-\w{1,32}$`)
 
 // OnImport has listed called after the progress of an import is on the board, and before the import goes on.
-// The node must not serve yet.
-func (k *Keeper) OnImport(listed func() error) { k.onImport = listed }
+// Listed reports whether other regions get the tenant's samples. The node must not serve yet.
+func (k *Keeper) OnImport(listed func(tenant string) (shared bool, _ error)) { k.onImport = listed }
 
 // ServeImport stores the progress of a tenant's import. This node has to lead the first shard.
 func (k *Keeper) ServeImport(tenant string, args *fasthttp.Args) (any, *door.Refusal) {
@@ -43,18 +50,28 @@ func (k *Keeper) ServeImport(tenant string, args *fasthttp.Args) (any, *door.Ref
 	if err != nil {
 		return nil, door.BadRequest("%v", err)
 	}
-	g.Matchers = slices.DeleteFunc(g.Matchers, func(m *labels.Matcher) bool { return k.o.Rewrites != nil && k.o.Rewrites(m.Name) })
+	rewrites := func(label string) bool { return k.o.Rewrites != nil && k.o.Rewrites(label) }
+	g.Matchers = slices.DeleteFunc(g.Matchers, func(m *labels.Matcher) bool { return rewrites(m.Name) })
+	var reply struct { // It says which recordings the import cannot judge.
+		Relabels bool `json:"relabels"`
+		Regions  bool `json:"regions"`
+	}
+	for _, label := range args.PeekMulti("reads") {
+		reply.Relabels = reply.Relabels || rewrites(string(label))
+	}
+	before := k.board.List()
 	var refused *door.Refusal
 	k.writing.Lock()
 	err = k.edit(func(rows map[string]row) { refused = k.noteImportLocked(rows, g, state) })
 	k.writing.Unlock()
 	if err == nil && k.onImport != nil {
-		err = k.onImport()
+		reply.Regions, err = k.onImport(tenant)
 	}
 	if err != nil {
 		return nil, door.Unavailable("%v", err)
 	}
-	return nil, refused
+	k.spread(context.Background(), before)
+	return reply, refused
 }
 
 func parseImport(tenant string, args *fasthttp.Args) (g gap.Gap, state string, wrong error) {
@@ -85,7 +102,7 @@ func parseImport(tenant string, args *fasthttp.Args) (g gap.Gap, state string, w
 // noteImportLocked edits the rows. G has the times that are left, or all times of an import that is done.
 func (k *Keeper) noteImportLocked(rows map[string]row, g gap.Gap, state string) *door.Refusal {
 	now := k.o.Now()
-	g.Max = min(g.Max, now.UnixMilli())
+	g.Max = min(g.Max, now.Add(k.o.AheadMax).UnixMilli())
 	before := rows[g.Key()]
 	delete(rows, g.Key())
 	source, _, _ := strings.Cut(g.Source, "-")
@@ -101,7 +118,7 @@ func (k *Keeper) noteImportLocked(rows map[string]row, g gap.Gap, state string) 
 			trimRow(rows, id, &g)
 		}
 	}
-	g.Opened = k.importOpeningLocked(g.Tenant, before.Opened)
+	g.Opened = k.importOpening(before.Opened)
 	switch {
 	case state == "done", g.Min > g.Max:
 	case state == "failed":
@@ -116,9 +133,9 @@ func (k *Keeper) noteImportLocked(rows map[string]row, g gap.Gap, state string) 
 	return nil
 }
 
-// importOpeningLocked returns the opening that all imports of a tenant share, so that a series of them holds rules only once.
-func (k *Keeper) importOpeningLocked(tenant string, said time.Time) time.Time {
-	return k.openingLocked("imports of "+tenant, said)
+// importOpening returns the stored opening of an import, or else the present.
+func (k *Keeper) importOpening(stored time.Time) time.Time {
+	return cmp.Or(stored, k.o.Now()).UTC().Truncate(time.Millisecond)
 }
 
 // trimRow removes the times that have arrived from both ends of a row.
@@ -145,11 +162,33 @@ func loseImport(rows map[string]row, r row, now time.Time) {
 	if r.Mirrors.Peer != "" {
 		r.Advice = adviceMirrored(r.Mirrors.Peer)
 	}
+	if OfOwnImport(&r.Gap) {
+		joinStopped(rows, &r.Gap)
+	}
 	r.Gap = lostRow(r.Gap, now).Gap
 	if old, known := rows[r.ID]; known {
 		r.Widen(&old.Gap)
 	}
 	rows[r.ID] = r
+}
+
+// joinStopped gives a stopped import the identity of the lost row that it has to widen, if any.
+// So a periodic import that keeps failing does not fill the list.
+func joinStopped(rows map[string]row, g *gap.Gap) {
+	stopped := slices.DeleteFunc(sorted(rows), func(r row) bool { return !OfOwnImport(&r.Gap) || r.Pending() || r.Tenant != g.Tenant })
+	if len(stopped) >= apartMax {
+		source, _, _ := strings.Cut(g.Source, "-")
+		if i := slices.IndexFunc(stopped, func(r row) bool { return strings.HasPrefix(r.Source, source+"-") }); i >= 0 {
+			g.Source = stopped[i].Source
+		} else {
+			g.Source = several
+			g.Text = "several runs of varve import have stopped before their end"
+			g.Advice = "Repeat the imports that have failed. Then run varve gaps forget."
+		}
+	}
+	if i := slices.IndexFunc(stopped, func(r row) bool { return r.Source == g.Source }); i >= 0 {
+		g.Opened = stopped[i].Opened
+	}
 }
 
 // loseSilentImportsLocked ends the gaps of imports that were killed or cut off.
@@ -159,6 +198,22 @@ func (k *Keeper) loseSilentImportsLocked(rows map[string]row, now time.Time) {
 		if r.Cause == gap.Import && r.Pending() && k.imports[id].IsZero() && now.Sub(k.led) >= gap.StallAfter {
 			delete(rows, id)
 			loseImport(rows, r, now)
+		}
+	}
+	k.joinRecordingsLocked(rows)
+}
+
+// joinRecordingsLocked bounds the ended gaps of recordings that ran in imports. Only its text tells the cause of such a gap.
+func (k *Keeper) joinRecordingsLocked(rows map[string]row) {
+	ended := slices.DeleteFunc(sorted(rows), func(r row) bool {
+		return r.Cause != gap.Recording || r.Pending() || !strings.Contains(r.Text, "varve import") || k.lastsLocked(&r.Gap)
+	})
+	slices.SortFunc(ended, func(a, b row) int { return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), a.Opened.Compare(b.Opened)) })
+	for i := len(ended) - 1; i >= apartMax; i-- {
+		if ended[i].Tenant == ended[i-apartMax].Tenant {
+			ended[i-1].Widen(&ended[i].Gap)
+			rows[ended[i-1].ID] = ended[i-1]
+			delete(rows, ended[i].ID)
 		}
 	}
 }

@@ -52,15 +52,13 @@ func TestImportsAreCheckedAndBounded(t *testing.T) {
 				t.Errorf("%s: %d", wrong, got)
 			}
 		}
-		began := time.Now()
 		for i := range importsMax + 1 {
 			if got := leader.hears("a", "id=p-%d&state=running&min=0&max=%d", i, gap.Open); (got == 0) != (i < importsMax) {
 				t.Errorf("import %d: %d", i, got)
 			}
-			time.Sleep(time.Second)
 		}
 		for _, g := range leader.List("a") {
-			if _, refused := leader.Accept("a", g.ID); refused == nil || g.Opened.After(began) || g.Max == gap.Open {
+			if _, refused := leader.Accept("a", g.ID); refused == nil || g.Max == gap.Open {
 				t.Errorf("%+v, %v", g, refused)
 			}
 		}
@@ -102,6 +100,36 @@ func TestAMirroredGapFollowsTheSamples(t *testing.T) {
 			part()
 			if _, refused := leader.Forget("a", heir.shows("import lost")[0].ID); refused != nil {
 				t.Error(refused)
+			}
+		}
+	})
+}
+
+func TestPeriodicImportsDoNotFillTheList(t *testing.T) {
+	withNodes(t, func(t *testing.T, leader, _, _, _ node) {
+		at := time.Now().UnixMilli() - 1000
+		for i := range int64(2 * apartMax) {
+			leader.hears("a", "id=p%d-1&state=failed&min=%d&max=%[2]d", i, at+i)
+			g := gap.Gap{Tenant: "b", Cause: gap.Import, Source: fmt.Sprint("p-", i), State: gap.Filling, Min: at + i, Max: at + i}
+			if _, err := leader.Mirror(t.Context(), "us", Imports{Time: i + 1, Gaps: []gap.Gap{g}}, nil); err != nil {
+				t.Fatal(err)
+			}
+			g.Text = leader.List("b")[0].Text
+			leader.Recorded("c", "r", time.UnixMilli(at+i), &g)
+			time.Sleep(time.Millisecond)
+		}
+		for _, tenant := range []string{"a", "b"} {
+			if all := leader.List(tenant); len(all) != apartMax+1 || all[0].Min != at+apartMax || all[0].Max != at+2*apartMax-1 {
+				t.Errorf("%d gaps, the newest is %+v", len(all), all[0])
+			}
+		}
+		time.Sleep(stepEvery)
+		if all := leader.List("c"); len(all) != apartMax || all[0].Max != at+2*apartMax-1 {
+			t.Errorf("%d gaps of recordings, the newest is %+v", len(all), all[0])
+		}
+		for _, f := range leader.Findings(t.Context()) {
+			if f.Tenant == "b" {
+				t.Errorf("a young import is a finding: %+v", f)
 			}
 		}
 	})

@@ -38,6 +38,10 @@ type Options struct {
 	Origin  uint64
 	// Leader calls a shard's leader. It is nil on a single node.
 	Leader call.Send
+	// Nodes calls any node, and replaces Leader. It may be nil.
+	Nodes *call.Client
+	// AheadMax is how far in the future a sample may lie.
+	AheadMax time.Duration
 	// Directory is nil on a single node.
 	Directory *directory.Directory
 	// OnFull registers the function that hears of samples which a full disk refuses. It may be nil.
@@ -66,7 +70,7 @@ type Keeper struct {
 	began   time.Time
 	older   map[string]int64 // by ID; writing guards it
 
-	onImport func() error // may be nil
+	onImport func(tenant string) (shared bool, _ error) // may be nil
 
 	mu       sync.Mutex
 	pending  []gap.Gap               // by ID
@@ -91,6 +95,9 @@ type opening struct{ first, last time.Time }
 
 // New returns a Keeper that shows the stored gaps. Run must follow.
 func New(o Options) *Keeper {
+	if o.Nodes != nil {
+		o.Leader = o.Nodes.Leader
+	}
 	k := &Keeper{
 		o: o, board: gap.NewBoard(), wake: make(chan struct{}, 1), writing: make(sleep.Mutex, 1),
 		spoke: map[gap.Cause]time.Time{}, notes: map[string]*note{}, openings: map[string]opening{},

@@ -51,6 +51,7 @@ func (k *Keeper) Mirror(ctx context.Context, peer string, told Imports, have map
 	if !sleep.Lock(ctx, k.writing) {
 		return false, ctx.Err()
 	}
+	defer k.spread(ctx, k.board.List())
 	defer k.writing.Unlock()
 	if k.o.Oldest != nil {
 		oldest := k.o.Oldest()
@@ -60,7 +61,11 @@ func (k *Keeper) Mirror(ctx context.Context, peer string, told Imports, have map
 		k.disownLocked(rows, func(r *row) bool { return r.Mirrors.Peer == peer && r.Mirrors.Store != told.Store })
 		listed := map[string]gap.Gap{}
 		for _, g := range told.Gaps {
-			listed[k.growMirrorLocked(rows, peer, g)] = g
+			id := k.growMirrorLocked(rows, peer, g)
+			if other, shared := listed[id]; shared {
+				g.Widen(&other)
+			}
+			listed[id] = g
 		}
 		for id, r := range rows {
 			g, isListed := listed[id]
@@ -96,7 +101,10 @@ func (k *Keeper) growMirrorLocked(rows map[string]row, peer string, g gap.Gap) s
 	if g.Pending() {
 		g.Text = "the history that varve import copies into region " + peer + " has not all arrived"
 		g.Advice = "Wait until the import has ended, and varve region status shows no lag."
-		g.Opened = k.importOpeningLocked(g.Tenant, rows[g.Key()].Opened)
+		if _, known := rows[g.Key()]; !known && undelivered(rows, peer, g.Tenant) >= apartMax {
+			g.Source = several + inRegion + peer
+		}
+		g.Opened = k.importOpening(rows[g.Key()].Opened)
 	}
 	r := row{Gap: g.Identified()}
 	if old, known := rows[r.ID]; known {
@@ -105,6 +113,16 @@ func (k *Keeper) growMirrorLocked(rows map[string]row, peer string, g gap.Gap) s
 	}
 	rows[r.ID] = r
 	return r.ID
+}
+
+// undelivered counts a tenant's pending rows that mirror the imports of a peer.
+func undelivered(rows map[string]row, peer, tenant string) (n int) {
+	for _, r := range rows {
+		if r.Pending() && r.Tenant == tenant && strings.HasSuffix(r.Source, inRegion+peer) {
+			n++
+		}
+	}
+	return n
 }
 
 func adviceMirrored(peer string) string {

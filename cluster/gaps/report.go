@@ -145,7 +145,7 @@ func (k *Keeper) decide(who, id string, change func(gap.Gap, map[string]row) (wh
 func (k *Keeper) Findings(context.Context) (all []health.Finding) {
 	told := map[string]int{}
 	for _, g := range k.List("") {
-		if g.Cause == gap.Damage || !g.Pending() && k.o.Now().Sub(g.Ended) >= findingFor {
+		if g.Cause == gap.Damage || g.YoungImport(k.o.Now()) || !g.Pending() && k.o.Now().Sub(g.Ended) >= findingFor {
 			continue
 		}
 		f := health.Finding{
@@ -182,7 +182,7 @@ func (k *Keeper) Collect(to chan<- prometheus.Metric) {
 	}
 	counts, losses := map[[2]string]float64{}, map[string]float64{}
 	for _, g := range k.board.List().All() {
-		if g.Quiet {
+		if g.Quiet || g.YoungImport(k.o.Now()) {
 			continue
 		}
 		counts[[2]string{string(g.Cause), string(g.State)}]++

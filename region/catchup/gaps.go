@@ -75,8 +75,6 @@ type reader struct {
 	Missed map[string]int64 `json:"missed,omitempty"`
 	// Traced says that the pedigrees know all times that the peer's queue has brought. Release 0.3.0 drops the field.
 	Traced bool `json:"traced,omitempty"`
-	// Untold are the gaps of imports that the peer has yet to hear, by ID.
-	Untold []gap.Gap `json:"untold,omitempty"`
 }
 
 // echo is the reply to a have.

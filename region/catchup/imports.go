@@ -22,7 +22,7 @@ import (
 //  1. An import has its gap before its first sample, and each request of a queue asks for a digest. The digest waits
 //     until the peer has stored the gap. So no sample of the import arrives before the gap.
 //  2. A gap that has ended before the peer could hear of it is told once, since its samples are still queued.
-//     The row of the peer has such a gap before the import goes on, so a new leader tells the gap too.
+//     A row has such a gap before the import goes on, so a new leader tells the gap too.
 //  3. The whole list is told at each change, while the peer waits for samples, and every markEvery.
 
 const (
@@ -30,6 +30,14 @@ const (
 	// untoldMax bounds the gaps that wait for a peer. Further ones become one gap for each tenant.
 	untoldMax = 64
 )
+
+// untoldKey is that of the gaps which a peer has yet to hear. The regions need not have met.
+func untoldKey(peer string) []byte { return rowKey(kindMark, "\x02"+peer) }
+
+// untoldRow has those gaps by ID.
+type untoldRow struct {
+	Untold []gap.Gap `json:"untold,omitempty"`
+}
 
 // importNews is what the peers have yet to hear of this region's imports.
 type importNews struct {
@@ -84,7 +92,7 @@ func (t *term) untoldImports(peer string) (h *importHearer, untold map[string]*g
 	}
 	if h = n.peers[peer]; h == nil {
 		h = &importHearer{untold: map[string]*gap.Gap{}, telling: make(sleep.Mutex, 1)}
-		if r, _ := readRow[reader](t.o.Rows, rowKey(kindReader, peer)); r != nil { // keepSettling reports unreadable rows.
+		if r, _ := readRow[untoldRow](t.o.Rows, untoldKey(peer)); r != nil { // storeUntold reports unreadable rows.
 			for _, g := range r.Untold {
 				h.untold[g.ID] = &g
 			}
@@ -98,18 +106,20 @@ func (t *term) untoldImports(peer string) (h *importHearer, untold map[string]*g
 	return h, untold, list
 }
 
-// keepImports stores what each peer has yet to hear. This node has to lead the first shard.
-func (s *Service) keepImports() error {
+// keepImports stores what each peer has yet to hear, and reports whether a peer gets a tenant.
+// This node has to lead the first shard.
+func (s *Service) keepImports(tenant string) (shared bool, _ error) {
 	for _, peer := range s.o.Link.Peers() {
 		t, err := s.leading(context.Background())
 		if err == nil {
 			err = t.storeUntold(peer)
 		}
 		if err != nil {
-			return err
+			return false, err
 		}
+		shared = shared || !t.parted(peer, tenant)
 	}
-	return nil
+	return shared, nil
 }
 
 // storeUntold brings the row of a peer up to date. Without a change it waits for no other writer.
@@ -122,22 +132,21 @@ func (t *term) storeUntold(peer string) error {
 	if r == nil {
 		return err
 	}
-	return writeRow(t.o.Rows, rowKey(kindReader, peer), r)
+	return writeRow(t.o.Rows, untoldKey(peer), r)
 }
 
-// withUntold returns the next row of a peer. It returns nil if the row is up to date, or the regions have not met.
-func (t *term) withUntold(peer string) (*reader, error) {
+// withUntold returns the next row of a peer. It returns nil if the row is up to date.
+func (t *term) withUntold(peer string) (*untoldRow, error) {
 	_, untold, _ := t.untoldImports(peer)
 	var all []gap.Gap
 	for _, id := range slices.Sorted(maps.Keys(untold)) {
 		all = append(all, *untold[id])
 	}
-	r, err := readRow[reader](t.o.Rows, rowKey(kindReader, peer))
-	if r == nil || gap.Version(r.Untold) == gap.Version(all) {
+	r, err := readRow[untoldRow](t.o.Rows, untoldKey(peer))
+	if err != nil || r == nil && all == nil || r != nil && gap.Version(r.Untold) == gap.Version(all) {
 		return nil, err
 	}
-	r.Untold = all
-	return r, nil
+	return &untoldRow{all}, nil
 }
 
 // precedeSamples returns nil once a peer knows of the imports whose samples a request of some tenants may have.
