@@ -7,8 +7,8 @@ import './shading.css'
 
 const causes: Record<string, string> = {
   takeover: 'Takeover', cut: 'Region cut', refill: 'Region refill', refused: 'Refused from a region', shard: 'Shard', detour: 'Shard on a detour',
-  'lose-data': 'Shard given up', restore: 'Restore', repair: 'Repair', ha: 'HA switch', damage: 'Damage', recording: 'Recorded from partial input',
-  owed: 'Rounds of rules',
+  'lose-data': 'Shard given up', restore: 'Restore', repair: 'Repair', ha: 'HA pair', damage: 'Damage', recording: 'Recorded from partial input',
+  owed: 'Rounds of rules', import: 'Import', full: 'Full disk', lag: 'Rule group lags',
 }
 
 export const gapTitle = (g: Gap) => `${causes[g.cause] ?? g.cause}: ${g.state}${g.earlier ? ', a week before' : ''}`
