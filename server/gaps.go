@@ -19,8 +19,8 @@ import (
 func (b *base) openGaps(group lead.Group) part {
 	d := b.common.directory()
 	o := gaps.Options{
-		Rows: b.rows, Group: group, Further: !d.InFirstShard(), Origin: uint64(b.origin), Directory: d, AheadMax: b.config.Storage.FutureBound,
-		Oldest: b.db.OldestKept, Late: b.db.LateWrites, OnFull: b.db.OnFull, Now: b.node.options.Now, Log: b.node.log,
+		Rows: b.rows, Group: group, Further: !d.InFirstShard(), Origin: uint64(b.origin), Directory: d, Now: b.node.options.Now,
+		Oldest: b.db.OldestKept, Late: b.db.LateWrites, OnFull: b.db.OnFull, Log: b.node.log, AheadMax: b.config.Storage.FutureBound,
 		Rewrites: func(label string) bool { return b.node.Config().Scrape.Relabel.Rewrites(label) },
 		Interval: func() time.Duration { return b.node.Config().Scrape.Jobs.EvaluationInterval() },
 	}
