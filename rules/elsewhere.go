@@ -74,15 +74,18 @@ func (t *tenant) awaitedElsewhere(old *retired, at time.Time) bool {
 // A first shard of release 0.3.0 returns none.
 func (g *Group) alertsElsewhere(ctx context.Context, hashes []uint64) []rows.Alert {
 	t := g.tenant
-	if len(hashes) == 0 || t.env.Shards.FirstAway() {
+	if len(hashes) == 0 {
 		return nil
 	}
 	slices.Sort(hashes)
 	var reply Reply
 	var err error
-	if t.lease != nil {
+	switch {
+	case t.env.Shards.FirstAway():
+		err = errFirstAway
+	case t.lease != nil:
 		reply, err = t.lease.ask(ctx, Request{Group: g.id, Find: hashes})
-	} else {
+	default:
 		reply.Rows, err = rows.FindAlerts(t.env.store, g.id.Tenant, hashes)
 	}
 	if err != nil {
