@@ -24,12 +24,18 @@ import (
 //  2. A pipe that ends within its first request has the times and metrics of that request. The gap of a longer pipe
 //     grows before each request with newer samples.
 //  3. One path may have other samples each day. So a source is known by its name and its first request.
+//  4. A pipe without history may never end. After gap.ShortImport it counts as a sender, or it would hold the rules.
+
+// historyAge is the age at an import's start from which a sample is history.
+const historyAge = time.Minute
 
 // survey is what an import has learned of a file so far.
 type survey struct {
-	source string // the name, and then also the hash of the first request
-	begun  bool
-	pipe   bool
+	source  string // the name, and then also the hash of the first request
+	begun   bool
+	pipe    bool
+	start   time.Time
+	history bool // A request has had some.
 
 	metrics map[string]bool // nil: too many, or unknown
 }
@@ -46,7 +52,7 @@ func asFile(from Source) *lineFile {
 // scanFile returns the announcer of a file. Progress may be nil.
 func scanFile(ctx context.Context, from Source, parts []Part, s *state, progress io.Writer) *announcer {
 	now := time.Now()
-	found := &survey{source: from.Name(), pipe: len(parts) == 1 && parts[0].once, metrics: map[string]bool{}}
+	found := &survey{source: from.Name(), start: now, pipe: len(parts) == 1 && parts[0].once, metrics: map[string]bool{}}
 	a := &announcer{file: found, whole: reach{gap.Earliest, now.UnixMilli()}, left: slices.Repeat([]reach{nowhere}, len(parts)+1)}
 	for i, p := range parts {
 		if s.isDone(p.id()) && found.begun {
@@ -88,10 +94,15 @@ func (a *announcer) cover(b *series.Batch) (grown bool) {
 		a.match = a.file.selector()
 		a.left[a.part] = nowhere
 	}
-	before := a.left[a.part]
-	a.left[a.part] = before.hull(a.file.observe(b))
+	before := a.restLocked()
+	a.left[a.part] = a.left[a.part].hull(a.file.observe(b))
 	a.whole = a.whole.hull(a.left[a.part])
-	return a.left[a.part] != before
+	return a.restLocked() != before
+}
+
+// isSender takes step 4. S is nil for a source that is no file.
+func (s *survey) isSender() bool {
+	return s != nil && s.pipe && !s.history && time.Since(s.start) >= gap.ShortImport
 }
 
 // observe returns the times of a request. Files have no native histograms.
@@ -108,6 +119,7 @@ func (s *survey) observe(b *series.Batch) reach {
 	for _, t := range b.Timestamps {
 		times = times.with(t)
 	}
+	s.history = s.history || times.min < s.start.Add(-historyAge).UnixMilli()
 	return times
 }
 

@@ -126,3 +126,31 @@ func TestAnImportStopsWhileItsPipeIsSilent(t *testing.T) {
 		}
 	})
 }
+
+func TestAnEndlessPipeOfCurrentSamplesIsASender(t *testing.T) {
+	for age, wantGap := range map[time.Duration]bool{0: false, time.Hour: true} {
+		bubble.Test(t, func(t *testing.T) {
+			pipe, producer := io.Pipe()
+			go func() {
+				for _, name := range "abcdef" { // more than the reader buffers
+					fmt.Fprint(producer, lineOfTimes(string(name), time.Now().Add(-age).UnixMilli(), requestSamplesMax))
+				}
+				time.Sleep(gap.ShortImport + 2*announceEvery + time.Second)
+				producer.Close()
+			}()
+			from, err := OpenLines("-", pipe, JSONLines, LineOptions{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			l := &gapListener{accepts: 9}
+			to := &Target{URL: "http://127.0.0.1", HTTP: &http.Client{Transport: l}}
+			if _, err := Import(t.Context(), from, to, Options{Gap: true, Connections: 1}); err != nil {
+				t.Fatal(err)
+			}
+			hasGap := func(v url.Values) bool { return v.Get("min") == fmt.Sprint(gap.Earliest) }
+			if !hasGap(l.heard[0]) || hasGap(l.heard[len(l.heard)-2]) != wantGap {
+				t.Errorf("with samples of the age %s the server has heard %v", age, l.heard)
+			}
+		})
+	}
+}

@@ -152,6 +152,13 @@ func (a *announcer) reached(part int) {
 func (a *announcer) rest() reach {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	return a.restLocked()
+}
+
+func (a *announcer) restLocked() reach {
+	if a.file.isSender() {
+		return nowhere
+	}
 	return a.left[a.part]
 }
 
