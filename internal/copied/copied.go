@@ -1,6 +1,7 @@
 package copied
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -8,17 +9,32 @@ import (
 	"strings"
 )
 
-// File holds its time of birth, a space and the folder's tag.
+// File holds its own marks, a space and the folder's tag.
 const File = "BORN"
+
+// marks tell a file from its copies, the best one first. An empty mark is not known.
+type marks [3]string
+
+func (m marks) String() string { return strings.TrimRight(strings.Join(m[:], ","), ",") }
+
+// fit compares the best mark that both sides know, because a new kernel or container may know more or fewer.
+// If they share none, the file has changed its kind of file system.
+func (m marks) fit(noted string) bool {
+	for i, then := range strings.SplitN(noted, ",", len(m)) {
+		if then != "" && m[i] != "" {
+			return then == m[i]
+		}
+	}
+	return m.String() == noted
+}
 
 // Tag returns a text that changes when the folder is copied. It is empty before the first copy. The tag also holds
 // with an error, which only says that the next copy may pass unnoticed.
 func Tag(dir string) (string, error) {
 	path := filepath.Join(dir, File)
-	text, _ := os.ReadFile(path) // A file that cannot be read counts as a copy, and a missing one has no birth.
-	noted, tag, _ := strings.Cut(string(text), " ")
-	if born := birth(path); born != "" && born != noted {
-		tag = "/" + born
+	noted, tag := read(path)
+	if m := marksOf(path); !m.fit(noted) {
+		tag = "/" + cmp.Or(m[0], m.String(), "of-"+noted)
 	}
 	if err := renew(path, tag); err != nil {
 		return tag, fmt.Errorf("mark the folder: %w", err)
@@ -29,9 +45,14 @@ func Tag(dir string) (string, error) {
 // Fresh reports whether the folder was copied after the last call of Tag.
 func Fresh(dir string) bool {
 	path := filepath.Join(dir, File)
-	text, _ := os.ReadFile(path) // as in Tag
-	born := birth(path)
-	return born != "" && !strings.HasPrefix(string(text), born+" ")
+	noted, _ := read(path)
+	return !marksOf(path).fit(noted)
+}
+
+func read(path string) (noted, tag string) {
+	text, _ := os.ReadFile(path) // A file that cannot be read counts as a copy, and a missing one has no marks.
+	noted, tag, _ = strings.Cut(string(text), " ")
+	return noted, tag
 }
 
 // renew replaces the file, so that an older text which is copied over it does not fit.
@@ -40,7 +61,7 @@ func renew(path, tag string) error {
 	if err != nil {
 		return err
 	}
-	_, err = file.WriteString(birth(file.Name()) + " " + tag)
+	_, err = file.WriteString(marksOf(file.Name()).String() + " " + tag)
 	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
 		return err
 	}
@@ -48,4 +69,4 @@ func renew(path, tag string) error {
 }
 
 // Noticed reports whether the file system of a folder lets Tag notice a copy.
-func Noticed(dir string) bool { return birth(dir) != "" }
+func Noticed(dir string) bool { return marksOf(dir) != marks{} }

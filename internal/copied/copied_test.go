@@ -1,8 +1,10 @@
 package copied
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 )
@@ -29,4 +31,27 @@ func TestOnlyACopyChangesTheTag(t *testing.T) {
 	older, err := os.ReadFile(filepath.Join(other, File))
 	expect("a restart", err, other, false)
 	expect("a copy in place", os.WriteFile(filepath.Join(other, File), older, 0o600), other, true)
+}
+
+// A mark that the file lacks is not compared, as on a file system without that mark.
+func TestEachMarkAloneTellsACopy(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, File)
+	if _, err := Tag(dir); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(20 * time.Millisecond) // as above
+	for i, mark := range marksOf(path) {
+		if mark == "" {
+			continue
+		}
+		other := t.TempDir()
+		err := errors.Join(os.WriteFile(path, []byte(strings.Repeat(",", i)+mark+" "), 0o600), os.CopyFS(other, os.DirFS(dir)))
+		if err != nil || Fresh(dir) || !Fresh(other) {
+			t.Errorf("by mark %d the original is a copy: %t, and the copy: %t; %v", i, Fresh(dir), Fresh(other), err)
+		}
+	}
+	if none := (marks{}); !none.fit("") || none.fit("1.5") {
+		t.Error("a file system without marks has to notice only the copies from other file systems")
+	}
 }
