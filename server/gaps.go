@@ -41,8 +41,7 @@ func (b *base) openGaps(group lead.Group) part {
 	p := part{name: "gaps", routes: b.gapRoutes(), jobs: []job{{"gaps", b.gaps.Run}}, leave: b.gaps.Leave, findings: b.gaps.Findings}
 	if folder := movedFolder(b.node, b.config, b.store); b.common != nil {
 		votes := moved.Votes{Folder: folder, Logs: b.common.Logs(), Gaps: b.gaps, Shard: d.Shard(), Leader: o.Nodes.Leader}
-		votes.Watch()
-		p.jobs = append(p.jobs, job{"moved", votes.Settle})
+		p.jobs = append(p.jobs, job{"moved", votes.Watch(b.common.Shards().Server)})
 	}
 	p.recovered = func(ctx context.Context) error {
 		b.gaps.Replayed(ctx, b.db)

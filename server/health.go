@@ -65,7 +65,7 @@ func (h *vitals) obstacle() error {
 		inCluster = m.Serves()
 	}
 	switch {
-	case p.ready, errors.Is(inCluster, member.ErrDiverged):
+	case p.ready, errors.Is(inCluster, member.ErrDiverged), errors.Is(inCluster, member.ErrVotesHeld):
 		return inCluster
 	case inCluster != nil:
 		return fmt.Errorf("%s; %w", replaying, inCluster)

@@ -70,7 +70,7 @@ func loadOrigin(ctx context.Context, n *Node, c config.Config, store *pebblekv.S
 			}
 			lost := gaps.OfRestore(ctx, store, c.Storage.FutureBound, was.Complete, now)
 			lost.Min = min(lost.Min, backup.OldestLost(dir))
-			gaps.WriteRestore(&b, lost, was.Shard, then, now)
+			gaps.WriteRestore(&b, moved.WithOpenVotes(store, lost), was.Shard, then, now)
 		}
 		if c.Cluster.On() || n.folder.reading == nil && keymove.HasKeys(store) {
 			keymove.SetBack(&b, n.options.Now())

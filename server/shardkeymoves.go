@@ -36,7 +36,7 @@ func (v *values) keyMovesPart(records *record.Store, documents *document.Store, 
 	shards := c.Shards()
 	mover := keymove.New(keymove.Options{
 		Directory: shards.Directory, Client: shards.Client, Samples: c.Group(join.GroupSamples), Keys: v.own,
-		Replicated: v.transactions.Replicated(), Units: v.units, Kinds: kinds, Rows: v.base.rows, Replica: c.Member,
+		Replicated: v.transactions.Replicated(), Units: v.units, Kinds: kinds, Rows: v.base.rows, Replica: c.Values(),
 		Prepare: func(ctx context.Context, name placement.Name) error {
 			if name.Kind != placement.Keyspace {
 				return nil

@@ -88,6 +88,7 @@ type Keeper struct {
 type note struct {
 	row
 	sent bool
+	held bool // see Hold
 }
 
 // opening is when a gap opened, and when it was last known to be open.
@@ -385,7 +386,7 @@ func (k *Keeper) Sync(ctx context.Context) (err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for n, r := range sent {
-		if n.sent = err == nil; n.sent && k.notes[n.ID] == n && n.Max == r.Max && !k.lastsLocked(&n.Gap) {
+		if n.sent = err == nil; n.sent && !n.held && k.notes[n.ID] == n && n.Max == r.Max && !k.lastsLocked(&n.Gap) {
 			delete(k.notes, n.ID)
 		}
 	}
@@ -403,7 +404,7 @@ func (k *Keeper) unsent() map[*note]row {
 	maps.DeleteFunc(k.openings, func(_ string, o opening) bool { return k.o.Now().Sub(o.last) >= gap.ReopenWithin })
 	due := map[*note]row{}
 	for _, n := range k.notes {
-		if !n.sent || !k.lastsLocked(&n.Gap) {
+		if !n.sent || !n.held && !k.lastsLocked(&n.Gap) {
 			due[n] = n.row
 		}
 	}

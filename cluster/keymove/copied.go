@@ -15,11 +15,12 @@ import (
 
 // A shard that goes on from copied folders may lack writes to any of its keys. The map does not change by that,
 // so each shard records this loss for itself, under its own name. cluster/moved decides when.
+// A store without keys records it too, because the original may have had some.
 
 // copiedKey holds Unix milliseconds: u64, big-endian.
 var copiedKey = keyspace.AppendString([]byte{keyspace.Node}, "keys-copied")
 
-var methodCopied = call.JSONMethod[time.Time, bool]{Name: "keymove.copied", At: call.Leader}
+var methodCopied = call.JSONMethod[time.Time, bool]{Name: "keymove.copied", At: call.KeysLeader}
 
 // SetCopied adds to a batch that a shard goes on from a copied folder. The batch passes on a full disk.
 func SetCopied(b *kv.Batch, now time.Time) {
@@ -28,7 +29,7 @@ func SetCopied(b *kv.Batch, now time.Time) {
 	b.Set(copiedKey, binary.BigEndian.AppendUint64(nil, uint64(now.UnixMilli())))
 }
 
-// ReportCopied has the leader of a shard log SetCopied.
+// ReportCopied adds SetCopied to a shard's log of keys.
 func ReportCopied(ctx context.Context, leader call.Send, shard placement.Number, now time.Time) error {
 	_, err := methodCopied.Ask(ctx, leader, shard, now)
 	return err
@@ -37,22 +38,24 @@ func ReportCopied(ctx context.Context, leader call.Send, shard placement.Number,
 func (v *Mover) serveCopied(_ context.Context, at time.Time) (bool, error) {
 	var b kv.Batch
 	SetCopied(&b, at)
-	return true, v.o.Rows.Apply(&b, kv.Sync)
+	return true, v.o.Replicated.Fence().Apply(&b, kv.Sync)
 }
 
 // Replica is what a member knows of its own logs.
 type Replica interface {
-	// RowsVersion rises after each batch that this node applies to Options.Rows.
+	// RowsVersion rises after the log of keys has changed a row of the family Node here.
 	RowsVersion() uint64
 	// VotedAsCopy returns the time of a copy's vote in the log of keys, until this node has the row of SetCopied. Else it returns zero.
 	VotedAsCopy() time.Time
+	// IsCopy reports whether the folder is a copy that has yet to catch up with the log of keys.
+	IsCopy() bool
 }
 
 // copiedAt returns the time of the row of SetCopied, or of a vote that is yet to cause that row, or zero.
 func (v *Mover) copiedAt() time.Time {
 	version := uint64(1)
 	if r := v.o.Replica; r != nil {
-		if at := r.VotedAsCopy(); !at.IsZero() && HasKeys(v.o.Rows) {
+		if at := r.VotedAsCopy(); !at.IsZero() {
 			return at.UTC()
 		}
 		version += r.RowsVersion()
@@ -76,4 +79,12 @@ func (v *Mover) wholeShard() placement.Name {
 		return FirstShard
 	}
 	return placement.Name{Kind: FirstShard.Kind, Name: strconv.Itoa(int(v.o.Directory.Shard()))}
+}
+
+// IsCopy is that of the Replica. It is false on a single node.
+func (v *Mover) IsCopy() bool { return v.o.Replica != nil && v.o.Replica.IsCopy() }
+
+// OnlyCopiedEmpty reports whether the store has no keys, and no other loss than that of a copy.
+func (v *Mover) OnlyCopiedEmpty() bool {
+	return len(v.lostRows()) == 0 && v.setBack().IsZero() && !HasKeys(v.o.Rows)
 }

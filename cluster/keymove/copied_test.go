@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/memkv"
 )
 
@@ -16,6 +15,7 @@ type fakeReplica struct {
 
 func (r *fakeReplica) RowsVersion() uint64    { return r.version }
 func (r *fakeReplica) VotedAsCopy() time.Time { return r.voted }
+func (r *fakeReplica) IsCopy() bool           { return false }
 
 // HasLosses also holds back the deletion of objects.
 func TestLossOfACopyLastsFromTheVoteToItsAcceptance(t *testing.T) {
@@ -28,9 +28,10 @@ func TestLossOfACopyLastsFromTheVoteToItsAcceptance(t *testing.T) {
 			t.Fatalf("%s: a loss: %t, %v", when, got, err)
 		}
 	}
-	expect("without keys", nil, false)
-	expect("before the row", kv.Put(rows, []byte{keyspace.Generic, 1}, nil, kv.Sync), true)
-	_, err := v.serveCopied(t.Context(), r.voted)
+	expect("before the row", nil, true)
+	var b kv.Batch
+	SetCopied(&b, r.voted)
+	err := rows.Apply(&b, kv.Sync)
 	*r = fakeReplica{version: 1}
 	expect("with the row", err, true)
 	expect("after the acceptance", v.Accept(nil, FirstShard), false)

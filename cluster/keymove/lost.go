@@ -126,15 +126,18 @@ func (v *Mover) RestoredAt(name placement.Name) time.Time {
 	return v.setBack()
 }
 
-// Accept removes the record of a loss.
+// Accept removes the record of a loss. A single node passes no fence.
 func (v *Mover) Accept(fence kv.Store, name placement.Name) error {
 	if name != v.wholeShard() {
 		return v.storeLoss(fence, name, time.Time{})
 	}
-	var b kv.Batch
-	b.Delete(setBackKey)
-	b.Delete(copiedKey)
-	return v.o.Rows.Apply(&b, kv.Sync)
+	if fence == nil {
+		fence = v.o.Rows
+	}
+	var restored, copied kv.Batch
+	restored.Delete(setBackKey)
+	copied.Delete(copiedKey)
+	return errors.Join(v.o.Rows.Apply(&restored, kv.Sync), fence.Apply(&copied, kv.Sync))
 }
 
 // noteLoss records a loss, unless its time is zero or the name has one.

@@ -72,7 +72,7 @@ func (g *Group) take(now time.Time, ticks int) (active bool) {
 			g.mu.Unlock()
 		}
 	}
-	if g.round.active || g.unsaved.state || g.unsaved.members {
+	if g.round.active || g.unsaved.state || g.unsaved.members || g.votesUnsaved() {
 		return true
 	}
 	g.deliver(nil, now)
@@ -85,7 +85,8 @@ func (g *Group) receive(now time.Time) {
 	messages, newest := g.inbox.take()
 	g.awaitChain(newest)
 	for _, m := range lastHeartbeatResponses(messages) {
-		if g.diverges(m) || g.withholdsVote(m, now) {
+		g.hearVotes(m, now)
+		if m.GetType() == pb.MsgBeat || g.diverges(m) || g.withholdsVote(m, now) {
 			continue
 		}
 		switch m.GetType() {
@@ -109,7 +110,6 @@ func (g *Group) receive(now time.Time) {
 				panic(broken{fmt.Errorf("the leader counts on entry %d, the log ends at %d: %w", m.GetCommit(), g.round.last, ErrForgotten)})
 			}
 		}
-		g.hearVotes(m)
 		_ = g.raw.Step(m) // an error is one of a stranger's message
 		if m.GetType() == pb.MsgVoteResp {
 			g.noteTerm()
@@ -209,7 +209,7 @@ func (g *Group) write(b *kv.Batch, now time.Time) (sync bool) {
 		}
 	}
 	g.deliver(hasty, now)
-	return r.MustSync
+	return g.saveVotes(b) || r.MustSync
 }
 
 // save adds the rows that have changed to b.

@@ -40,5 +40,5 @@
 //
 // Read group.go first, then cycle.go, apply.go and rows.go. feed.go says which messages a leader
 // under load sends in batches, and current.go how a member learns the age of its data.
-// diverge.go, chain.go and doubt.go deal with members that start from an older state.
+// diverge.go, chain.go, doubt.go and votes.go deal with members that start from an older state.
 package log

@@ -37,7 +37,7 @@ func TestCopyThatIsNeededRecordsItsVote(t *testing.T) {
 	s := &stepped{T: t}
 	g := s.startCopy(1, "2")
 	var reported Doubt
-	g.OnVote(func(d Doubt) { reported = d })
+	g.OnVote(nil, func(d Doubt) { reported = d })
 	s.start(2, "2")
 	s.run(3 * abstainFor)
 	if leader, _ := g.Leader(); leader == 0 {
@@ -83,35 +83,34 @@ func TestDamagedChecksumAndDoubtStopNoMember(t *testing.T) {
 		s.must(kv.Put(s.groups[2].log.store, groupKey(1, row), []byte{rowVersion, 7}, kv.Sync))
 	}
 	g, reported := s.restart(2), false
-	g.OnVote(func(Doubt) { reported = true })
+	g.OnVote(nil, func(Doubt) { reported = true })
 	s.run(2 * time.Second)
 	if !reported || g.Diverged() != "" || g.round.chain.link != leader.round.chain.link {
 		t.Errorf("a vote is reported: %t; the checksum is %+v; %s", reported, g.round.chain.link, g.Diverged())
 	}
 }
 
-func TestOthersHearOfACopysVoteBeforeTheyRead(t *testing.T) {
+func TestVoteOfACopyStaysOpenUntilEachMemberClosesIt(t *testing.T) {
 	s := &stepped{T: t}
 	voter, leader := s.startCopy(1, "2"), s.start(2, "2 2newer")
-	var reported []Doubt
-	leader.OnVote(func(d Doubt) { reported = append(reported, d) })
 	for !leader.settled() {
 		s.run(tick)
 	}
-	third := s.start(3, "2")
-	third.OnVote(func(d Doubt) { reported = append(reported, d) })
-	for range 2 {
-		third.readers.asking = append(third.readers.asking, &reader{done: make(chan error, 1)})
-		s.run(time.Second)
+	vote := *voter.Doubt()
+	s.must(voter.Trust())
+	leader.CloseVotes(leader.OpenVotes()) // So it passes nothing on, like release 0.3.0.
+	s.start(3, "2")
+	s.run(3 * tick)
+	voter.CloseVotes(voter.OpenVotes())
+	s.run(time.Minute)
+	third, reported := s.restart(3), Doubt{}
+	third.OnVote(nil, func(d Doubt) { reported = d })
+	if reported != vote || leader.OpenVotes() != nil || OpenSince(third.log.store, 1) != vote.Since {
+		t.Fatalf("of the vote %+v the third member reports %+v, and the leader %+v", vote, reported, leader.OpenVotes())
 	}
-	if d := *voter.Doubt(); len(reported) != 2 || reported[0] != d || reported[1] != d || !third.VotedInDoubt().Equal(d.Voted) {
-		t.Errorf("the others have reported %+v of %+v", reported, d)
-	}
-	later := leader.host.options.Now().Add(passOnFor)
-	leader.host.options.Now = func() time.Time { return later }
-	third.readers.asking = append(third.readers.asking, &reader{done: make(chan error, 1)})
+	third.CloseVotes(third.OpenVotes())
 	s.run(tick)
-	if at := third.VotedInDoubt(); !at.IsZero() || !leader.VotedInDoubt().IsZero() {
-		t.Errorf("the vote of %v is still passed on", at)
+	if d := s.restart(3).OpenVotes(); d != nil {
+		t.Errorf("the open votes are %+v", d)
 	}
 }

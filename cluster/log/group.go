@@ -102,11 +102,9 @@ func (h *Host) load(id uint16, m Machine) (*Group, error) {
 	if err := g.loadChain(); err != nil {
 		return nil, err
 	}
-	doubt, err := readDoubt(o.Store, id, o.ID, o.Now())
-	if err != nil {
+	if err := g.loadDoubt(); err != nil {
 		return nil, err
 	}
-	g.round.doubt.now.Store(doubt)
 	g.readers.life = o.Random()
 	g.raw, err = raft.NewRawNode(&raft.Config{
 		ID: o.ID, Storage: g.log, Applied: g.state.taken,

@@ -88,7 +88,7 @@ func welcome(m *pb.Message, from uint64) bool {
 	case pb.MsgTransferLeader: // names the heir as its sender
 		return true
 	case pb.MsgApp, pb.MsgAppResp, pb.MsgHeartbeat, pb.MsgHeartbeatResp, pb.MsgVote, pb.MsgVoteResp,
-		pb.MsgPreVote, pb.MsgPreVoteResp, pb.MsgReadIndex, pb.MsgReadIndexResp, pb.MsgTimeoutNow:
+		pb.MsgPreVote, pb.MsgPreVoteResp, pb.MsgReadIndex, pb.MsgReadIndexResp, pb.MsgTimeoutNow, pb.MsgBeat:
 		return m.GetFrom() == from
 	}
 	return false

@@ -34,6 +34,7 @@ const (
 	rowMembers byte = 'm'
 	rowState   byte = 's'
 	rowStretch byte = 't'
+	rowVotes   byte = 'v'
 
 	rowVersion = 1
 

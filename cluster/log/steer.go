@@ -116,6 +116,7 @@ func (g *Group) steer(now time.Time, tick bool) {
 		g.raw.TransferLeader(heir)
 	}
 	if tick {
+		g.spreadVotes()
 		g.report(now)
 		g.handOver(now)
 	}
@@ -149,7 +150,8 @@ func (g *Group) report(now time.Time) {
 	changed := (own.handicap^s.own.handicap)&^lagging != 0 || own.starting != s.own.starting ||
 		!slices.Equal(own.unreached, s.own.unreached)
 	s.own = own
-	own.echo = g.advanceLocked(now, due)
+	witnesses := g.witnesses()
+	own.echo = g.advanceLocked(now, due && witnesses)
 	members := g.members.Known
 	g.mu.Unlock()
 	if !due && !changed {
@@ -159,7 +161,7 @@ func (g *Group) report(now time.Time) {
 		if m.ID == g.host.options.ID {
 			continue
 		}
-		if own.echo.stamp != 0 {
+		if own.echo.stamp != 0 && witnesses {
 			g.mu.Lock()
 			own.echo.seen = s.reports[m.ID].echo.stamp
 			g.mu.Unlock()

@@ -1,10 +1,10 @@
 // Package moved deals with a data folder that is a copy. The folder may only have moved, or may be an older state.
 //
 // A node without other members lists a gap at once. Any other member lists the gap only if it has had to vote
-// before it caught up with a leader: cluster/log/doubt.go says why. With the gap, a store that has keys
-// records their possible loss. That record warns readers, and holds back the deletion of objects in S3.
+// before it caught up with a leader: cluster/log/doubt.go says why. With the gap, the shard
+// records a possible loss of keys. That record warns readers, and holds back the deletion of objects in S3.
 //
 // Above: server. Below: cluster/log, cluster/join, cluster/gaps, cluster/keymove.
-// Concurrency: Mark comes before the logs are opened, and Settle runs beside them.
+// Concurrency: Mark comes before the logs are opened, and the job of Watch runs beside them.
 // Read moved.go first.
 package moved

@@ -15,11 +15,12 @@ import (
 )
 
 const (
-	attemptMax = 5 * time.Second
+	// attemptMax outlasts an exchange with a silent shard 1, for which the storing of a gap may wait.
+	attemptMax = 10 * time.Second
 	retryPause = 200 * time.Millisecond
 )
 
-// Votes reports the votes that a member gives while its folder is in doubt.
+// Votes reports the votes that the members of a shard give while their folders are in doubt.
 type Votes struct {
 	Folder Folder
 	Logs   map[uint16]*log.Group
@@ -28,56 +29,68 @@ type Votes struct {
 	Leader call.Send
 }
 
-// Watch comes before the logs run. It has this node show the gap before its vote counts, or before it reads after another's.
-func (v Votes) Watch() {
-	for _, g := range v.Logs {
-		g.OnVote(func(d log.Doubt) {
+// Watch comes before the logs run. It has this node show the gap as soon as it knows of a vote.
+// The returned job has the shard record each vote, and ends this member's doubts. It returns when ctx has ended.
+func (v Votes) Watch(calls call.Registry) (settle func(ctx context.Context) error) {
+	v.Gaps.ServeHeld(calls)
+	news := map[uint16]chan struct{}{}
+	for id, g := range v.Logs {
+		wake := make(chan struct{}, 1)
+		news[id] = wake
+		g.OnVote(wake, func(d log.Doubt) {
 			lost := gaps.OfCopySince(d.Since, d.Voted)
 			lost.Source = "copy"
 			lost.Opened = d.Voted.Truncate(time.Minute) // So the voters of one election share a gap.
-			v.Gaps.Lose(lost)
+			v.Gaps.Hold(lost)
 		})
 	}
+	return func(ctx context.Context) error {
+		var all sync.WaitGroup
+		for id, g := range v.Logs {
+			all.Go(func() { v.settle(ctx, id, g, news[id]) })
+		}
+		all.Wait()
+		return nil
+	}
 }
 
-// Settle ends the doubts of the logs, once the cluster has stored what a vote may have lost. It returns when ctx has ended.
-func (v Votes) Settle(ctx context.Context) error {
-	var all sync.WaitGroup
-	for id, g := range v.Logs {
-		if g.Doubt() != nil {
-			all.Go(func() { v.settle(ctx, id, g) })
+func (v Votes) settle(ctx context.Context, id uint16, g *log.Group, news <-chan struct{}) {
+	if g.Doubt() != nil && retry(ctx, g.Barrier) {
+		if err := g.Trust(); err != nil {
+			v.Folder.Log.Warn("the next start treats the data folder as a copy again", "error", err)
 		}
 	}
-	all.Wait()
-	<-ctx.Done()
-	return nil
-}
-
-func (v Votes) settle(ctx context.Context, id uint16, g *log.Group) {
-	retry(ctx, g.Barrier)
-	if voted := g.VotedInDoubt(); !voted.IsZero() {
-		if id == join.GroupValues && keymove.HasKeys(v.Folder.Store) {
-			retry(ctx, func(ctx context.Context) error { return keymove.ReportCopied(ctx, v.Leader, v.Shard, voted) })
-			retry(ctx, v.Logs[join.GroupSamples].Barrier) // That log brings the row.
+	for {
+		if d := g.OpenVotes(); d != nil && v.record(ctx, id, d.Voted) {
+			g.CloseVotes(d)
 		}
-		retry(ctx, v.Gaps.Sync)
-	}
-	if ctx.Err() != nil {
-		return
-	}
-	if err := g.Trust(); err != nil {
-		v.Folder.Log.Warn("the next start treats the data folder as a copy again", "error", err)
+		select {
+		case <-ctx.Done():
+			return
+		case <-news:
+		}
 	}
 }
 
-// retry returns when a step has succeeded, or ctx has ended.
-func retry(ctx context.Context, step func(context.Context) error) {
+// record returns once this node has applied the records of a vote. Each log has the record of its own loss, because a read
+// waits for only one log. Under a leader of release 0.3.0 it tries until another node leads.
+func (v Votes) record(ctx context.Context, id uint16, voted time.Time) bool {
+	if id == join.GroupValues {
+		retry(ctx, func(ctx context.Context) error { return keymove.ReportCopied(ctx, v.Leader, v.Shard, voted) })
+		retry(ctx, v.Logs[id].Barrier)
+	}
+	return retry(ctx, func(ctx context.Context) error { return v.Gaps.StoreHeld(ctx, v.Shard) })
+}
+
+// retry returns true when a step has succeeded, or false when ctx has ended.
+func retry(ctx context.Context, step func(context.Context) error) bool {
 	for ; ctx.Err() == nil; sleep.For(ctx, retryPause) {
 		limited, cancel := context.WithTimeout(ctx, attemptMax)
 		err := step(limited)
 		cancel()
 		if err == nil {
-			return
+			return true
 		}
 	}
+	return false
 }

@@ -93,7 +93,7 @@ func (l Losses) Findings(context.Context) []health.Finding {
 			f.Since = at
 		}
 	}
-	if len(f.Details) == 0 {
+	if len(f.Details) == 0 || l.mover().OnlyCopiedEmpty() { // The gap is enough for a user who has only metrics.
 		return nil
 	}
 	if l.placer == nil { // It has one loss, of all its keys.
@@ -114,7 +114,12 @@ func (l Losses) Warn(routes []door.Route, reads func(*fasthttp.RequestCtx) place
 		}
 		routes[i].Handle = func(ctx *fasthttp.RequestCtx) {
 			r.Handle(ctx)
-			if mover := l.mover(); mover != nil && mover.HasLosses() && !mover.LostAt(reads(ctx)).IsZero() {
+			mover := l.mover()
+			if mover == nil {
+				return
+			}
+			staleCopy := mover.IsCopy() && len(ctx.Response.Header.Peek(door.HeaderStale)) > 0
+			if staleCopy || mover.HasLosses() && !mover.LostAt(reads(ctx)).IsZero() {
 				strict.Warn(&ctx.Response.Header, lossWarning)
 			}
 		}

@@ -28,6 +28,8 @@ type machine struct {
 	guard    *Guard
 	gate     gate
 	digests  digests
+	// nodeRows counts the applied changes of rows of the family Node.
+	nodeRows atomic.Uint64
 
 	// The rest is for the goroutine that calls Apply.
 	term  uint64
@@ -97,6 +99,11 @@ func (m *machine) rows(e *log.Entry, body []byte) (void any, err error) {
 	e.Mark(&m.batch)
 	if err := m.write(); err != nil {
 		return nil, err
+	}
+	for _, op := range m.batch.Ops() {
+		if len(op.Key) > 0 && op.Key[0] == keyspace.Node {
+			m.nodeRows.Add(1)
+		}
 	}
 	for _, g := range old {
 		m.base.Disk().Garbage(g.key, g.size)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/kv"
@@ -37,6 +38,20 @@ func Open(host *log.Host, group uint16, base kv.Store) (*Store, error) {
 
 // Group returns the log, for barriers, members and its state.
 func (s *Store) Group() *log.Group { return s.group }
+
+// RowsVersion rises after the log has changed a row of the family Node here.
+func (s *Store) RowsVersion() uint64 { return s.machine.nodeRows.Load() }
+
+// VotedAsCopy returns the time of the log's last open vote, or zero.
+func (s *Store) VotedAsCopy() time.Time {
+	if d := s.group.OpenVotes(); d != nil {
+		return d.Voted
+	}
+	return time.Time{}
+}
+
+// IsCopy reports whether the folder is a copy that has yet to catch up with the log.
+func (s *Store) IsCopy() bool { return s.group.Doubt() != nil }
 
 // Guard returns the store below, with reads that fail at damage.
 func (s *Store) Guard() *Guard { return s.machine.guard }

@@ -184,7 +184,7 @@ func noLeader(lag log.Lag) error {
 	return lead.ErrNoLeader
 }
 
-// behind returns how far this node is behind a leader, if that counts, or nil. It looks at both
+// behind returns how far this node is behind a leader, if that counts, or ErrVotesHeld, or nil. It looks at both
 // logs: they share a connection, on which the backlog of one holds up the heartbeats of the other.
 func (l *leading) behind(counts func(log.Lag) bool) error {
 	for _, g := range l.groups {
@@ -193,6 +193,8 @@ func (l *leading) behind(counts func(log.Lag) bool) error {
 			continue
 		}
 		switch lag := opened.Lag(); {
+		case opened.VotesHeldBack() && (g.lastConfirmed().IsZero() || lag.Leaderless >= leaderlessAfter):
+			return ErrVotesHeld
 		case lag.Entries == 0 && !lag.Flowing || lag.Leaderless >= leaderlessAfter || !counts(lag):
 		case opened.OutOfSpace():
 			return errBehindFull

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
-	"sync/atomic"
-	"time"
 
 	"github.com/varve-db/varve/cluster/levels"
 	"github.com/varve-db/varve/cluster/mend"
@@ -27,8 +25,6 @@ const (
 type keysPart struct {
 	levels *levels.Levels
 	keeper *spans.Keeper
-	// rowsVersion counts the applied batches of WriteRows.
-	rowsVersion atomic.Uint64
 }
 
 // openKeys has the keyspaces compared and repaired, once their log is open.
@@ -79,11 +75,8 @@ func (m *Member) repairKeys(ctx context.Context, d mend.Damage) (source string, 
 // Rows returns this node's store, with reads that fail at damage. Its writes stay on this node.
 func (m *Member) Rows() *strong.Guard { return m.values.Guard() }
 
-// RowsVersion implements keymove.Replica.
-func (m *Member) RowsVersion() uint64 { return m.keys.rowsVersion.Load() }
-
-// VotedAsCopy implements keymove.Replica.
-func (m *Member) VotedAsCopy() time.Time { return m.values.Group().VotedInDoubt() }
+// Values returns this node's replica of the keyspaces.
+func (m *Member) Values() *strong.Store { return m.values }
 
 // KeysDamaged reports whether keys of this node await a repair.
 func (m *Member) KeysDamaged() bool { return m.Damage().Has(mend.Keys, mend.Store) }

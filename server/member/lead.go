@@ -15,6 +15,10 @@ import (
 // ErrBehind means that there is a leader, and that this node lacks entries of its log.
 var ErrBehind = errors.New("this node is behind")
 
+// ErrVotesHeld means that there is no leader while members on copied folders wait for the others to elect one.
+var ErrVotesHeld = fmt.Errorf("nodes on copied folders hold back their votes, so the election lasts about 15 s. If it lasts longer, %w",
+	lead.ErrNoLeader)
+
 var errBehindFull = fmt.Errorf("%w: this node's disk is too full to keep up with the cluster: free space on it, or use another node",
 	ErrBehind)
 

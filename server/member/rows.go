@@ -79,7 +79,6 @@ func (m *Member) applyRows(e *log.Entry, body []byte) (void any, err error) {
 	}
 	e.Mark(&b)
 	err = m.store.Apply(&b, kv.NoSync)
-	m.keys.rowsVersion.Add(1)
 	if err == nil && m.options.RowsApplied != nil {
 		m.options.RowsApplied(&b)
 	}

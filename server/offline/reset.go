@@ -11,6 +11,7 @@ import (
 	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/keymove"
+	"github.com/varve-db/varve/cluster/moved"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/server/config"
@@ -69,7 +70,7 @@ func (r Reset) Run() (c Copy, err error) {
 // noteLag records that a member which goes on alone may lack its cluster's last writes.
 func noteLag(store kv.Store, was Copy, now time.Time) error {
 	var b kv.Batch
-	gaps.Write(&b, gaps.OfLeaving(was.Complete, now), now)
+	gaps.Write(&b, moved.WithOpenVotes(store, gaps.OfLeaving(was.Complete, now)), now)
 	if keymove.HasKeys(store) {
 		keymove.SetBack(&b, now)
 	}

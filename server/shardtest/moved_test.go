@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/cluster/placement"
 )
 
 // moveFolders stops nodes, and starts them on copies of their folders.
@@ -110,5 +112,83 @@ func TestMarkedSnapshotThatVotesListsAGap(t *testing.T) {
 		f.contains("the first answer of the member that is no copy", first, "is a copy")
 		f.expectGapOfCopy(true)
 		f.lacksFindings(1, "keys-lost") // The cluster has only metrics.
+	})
+}
+
+// outdate stops nodes, and gives them copies of their folders that lack the series lost and a key of ann.
+func (f *fleet) outdate(nodes ...int) {
+	time.Sleep(15 * time.Second)
+	older := map[int]string{}
+	for _, i := range nodes {
+		older[i] = f.copyFolder(i)
+	}
+	f.write(nodes[0], "lost 1\n")
+	f.awaitPut(nodes[0], "/kv/v1/carts/ann", "pen")
+	f.stop(nodes...)
+	for i, folder := range older {
+		f.nodes[i].folder = folder
+	}
+}
+
+// expectDoubt wants a refusal or a warning of the stale reads at a node. It reports whether both have an answer.
+func (f *fleet) expectDoubt(i int) bool {
+	f.t.Helper()
+	key := f.get(i, "/kv/v1/carts/ann?stale=1h")
+	answered := key.code == http.StatusOK || key.code == http.StatusNotFound
+	if answered {
+		f.contains("the warning of "+key.body, key.header.Values("Varve-Warning"), "copied")
+	}
+	query := f.get(i, instant("lost", time.Now())+"&stale=1h")
+	if query.code == http.StatusOK {
+		f.contains("a stale query", query, "is a copy")
+	}
+	return answered && query.code == http.StatusOK
+}
+
+func TestStaleReadsOfCopiesWarnFromTheStart(t *testing.T) {
+	needBirths(t)
+	withFleet(t, layout{shards: []int{3}}, func(f *fleet) {
+		f.outdate(1, 2, 3) // The copies have no key at all.
+		f.start(1, 2, 3)
+		f.await("answers", func() bool { return f.expectDoubt(1) && f.expectDoubt(2) && f.expectDoubt(3) })
+		time.Sleep(15 * time.Second)
+		f.expectDoubt(1)
+	})
+}
+
+func TestReadinessNamesVotesThatAreHeldBack(t *testing.T) {
+	needBirths(t)
+	withFleet(t, layout{shards: []int{3}}, func(f *fleet) {
+		f.stop(1, 2, 3)
+		f.nodes[1].folder = f.copyFolder(1)
+		f.start(1, 2)
+		for range 4 {
+			time.Sleep(2 * time.Second)
+			for i := 1; i <= 2; i++ {
+				f.contains("readiness", f.get(i, "/-/ready"), "not ready: nodes on copied folders hold back their votes")
+			}
+		}
+		f.awaitReady(1, 2)
+	})
+}
+
+func TestShardKeepsTheGapOfACopyWithoutShard1(t *testing.T) {
+	needBirths(t)
+	withFleet(t, layout{shards: []int{1, 3}}, func(f *fleet) {
+		f.give(placement.Everything, 2, false)
+		f.declareAt(1, "carts", `{"shard":2}`)
+		f.awaitPut(1, "/kv/v1/carts/ann", "book")
+		time.Sleep(time.Second)
+		f.stop(4)
+		f.outdate(2, 3)
+		f.stop(1)
+		f.start(2, 4)
+		time.Sleep(20 * time.Second)
+		f.kill(2, 4) // The only copy that has voted does not return.
+		f.start(4)
+		time.Sleep(20 * time.Second)
+		f.contains("the gaps of the member that is no copy", f.get(4, gapsPath), "is a copy")
+		f.start(1, 3)
+		f.await("answers through shard 1", func() bool { return f.expectDoubt(1) })
 	})
 }

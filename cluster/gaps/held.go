@@ -1,0 +1,74 @@
+package gaps
+
+import (
+	"context"
+
+	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/sleep"
+)
+
+var methodHeld = call.JSONMethod[question, reply]{Name: "gaps.held", At: call.Leader}
+
+// Hold is Lose for a gap of this node's own shard, with its opening. This node shows the gap until StoreHeld has stored it.
+// So the shard's replicas name the gap also without the first shard.
+func (k *Keeper) Hold(g gap.Gap) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	r := lostRow(g, k.o.Now())
+	k.noteLocked(r)
+	k.notes[r.ID].held = true
+}
+
+// StoreHeld returns nil once this node has applied the rows of all gaps that it held at the call.
+func (k *Keeper) StoreHeld(ctx context.Context, own placement.Number) error {
+	var held []*note
+	var q question
+	k.mu.Lock()
+	for _, n := range k.notes {
+		if n.held {
+			held = append(held, n)
+			q.Lost = append(q.Lost, n.row)
+		}
+	}
+	k.mu.Unlock()
+	if _, err := methodHeld.Ask(ctx, k.o.Nodes.Leader, own, q); err != nil {
+		return err
+	}
+	if err := k.o.Group.Barrier(ctx); err != nil {
+		return err
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, n := range held {
+		if k.notes[n.ID] == n {
+			delete(k.notes, n.ID)
+		}
+	}
+	k.showLocked()
+	return nil
+}
+
+// ServeHeld has a member answer StoreHeld.
+func (k *Keeper) ServeHeld(to call.Registry) { methodHeld.Serve(to, k.answerHeld) }
+
+// answerHeld stores rows that the first shard has not confirmed. So copyRows hands them to that shard.
+func (k *Keeper) answerHeld(ctx context.Context, q question) (reply, error) {
+	if !sleep.Lock(ctx, k.writing) {
+		return reply{}, ctx.Err()
+	}
+	defer k.writing.Unlock()
+	defer sleep.Wake(k.wake)
+	return reply{}, k.edit(func(rows map[string]row) {
+		for _, r := range q.Lost {
+			if old, known := rows[r.ID]; known {
+				if old.Min <= r.Min && r.Max <= old.Max {
+					continue
+				}
+				r.Widen(&old.Gap)
+			}
+			rows[r.ID] = r
+		}
+	})
+}
