@@ -66,7 +66,8 @@ type reach struct {
 // newReach lists the steps and the expected gaps, so that the log shows those that no seed reaches.
 func newReach() *reach {
 	r := &reach{seeds: map[string]int{olderReset: 0, quarantineEnded: 0}, times: map[string]int{}}
-	steps := slices.Concat(storySteps, scaleOpenings, scaleSteps, regionSteps, regionEndings, procedureSteps, pairSteps, takeoverSteps, importSteps)
+	steps := slices.Concat(storySteps, scaleOpenings, scaleSteps, regionSteps, regionEndings, procedureSteps, pairSteps, takeoverSteps,
+		importSteps, moveSteps)
 	for kind, moves := range map[string][]storyMove{"step": steps, "fault": storyFaults, "recipe": storyRecipes} {
 		for _, m := range moves {
 			r.seeds[kind+": "+m.name] = 0
@@ -114,10 +115,10 @@ const accountSeedsVariable = "VARVE_ACCOUNTS_SEEDS"
 func accountSeeds(t *testing.T) (seeds []uint64) {
 	text := os.Getenv(accountSeedsVariable)
 	if text == "" {
-		// A shard is given up, a folder is older, shard 1 is restored, two resets meet a cut, a backup lacks a shard, a follower deletes.
+		// A shard is given up, copies are older, shard 1 is restored, two resets meet a cut, a backup lacks a shard, a follower deletes.
 		// An HA buffer is lost, a takeover is stopped, a region is emptied and cut, a disk snapshot lacks moved history.
 		// Regions with shards go through four procedures. Layouts meet an older shard 1. New regions are cut. An import is repeated.
-		return []uint64{12, 20, 36, 84, 117, 238, 282, 5, 49, 53, 152, 100_001, 200_013, 23, 300_005}
+		return []uint64{12, 400_004, 36, 84, 117, 238, 282, 5, 49, 53, 152, 100_001, 200_013, 23, 300_005}
 	}
 	from, to, isRange := strings.Cut(text, "-")
 	if !isRange {
@@ -184,7 +185,9 @@ func playSeed(t *testing.T, seed uint64, reached map[string]int) {
 		books: books{causes: map[gap.Cause]explained{}}, severed: map[[2]int]bool{}, knownOf: map[*fleet]*placement.Map{},
 	}
 	s.script = []string{fmt.Sprintf("%s=%d-%d has this script:", accountSeedsVariable, seed, seed)}
-	if seed >= importsFrom {
+	if seed >= movesFrom {
+		needBirths(t)
+	} else if seed >= importsFrom {
 		playImports(t, s)
 		return
 	}
@@ -238,7 +241,7 @@ func playShards(t *testing.T, s *story, seed uint64) {
 	s.place = place
 	l.options = cacheAll
 	l.flags = append(l.flags, "--cluster.detour-after="+oneOf(s.random, "0", "10s"), "--cluster.copy-rate="+oneOf(s.random, "1KiB", "50MiB"))
-	if l.reference = false; seed%3 == 1 {
+	if l.reference = false; seed%3 == 1 && seed < movesFrom {
 		l = ruled(t, l, storyRules)
 	}
 	inBubble(t, func(t *testing.T) {
@@ -248,6 +251,10 @@ func playShards(t *testing.T, s *story, seed uint64) {
 		f.begin()
 		defer s.open(f)()
 		s.paused(time.Time{})
+		if seed >= movesFrom {
+			s.playMoves()
+			return
+		}
 		fault := s.draw(storyFaults)
 		if seed%20 == 6 {
 			fault = quarantineFault
