@@ -34,12 +34,12 @@ func (b *base) openGaps(group lead.Group) part {
 	if b.common != nil {
 		o.Nodes = b.common.calls()
 	}
-	if b.gaps = gaps.New(o); b.common != nil {
-		b.gaps.Serve(b.common.Shards().Server)
-	}
+	b.gaps = gaps.New(o)
 	b.node.registry.MustRegister(b.gaps)
 	p := part{name: "gaps", routes: b.gapRoutes(), jobs: []job{{"gaps", b.gaps.Run}}, leave: b.gaps.Leave, findings: b.gaps.Findings}
 	if folder := movedFolder(b.node, b.config, b.store); b.common != nil {
+		b.gaps.Serve(b.common.Shards().Server)
+		b.common.FeedGaps(b.gaps)
 		votes := moved.Votes{Folder: folder, Logs: b.common.Logs(), Gaps: b.gaps, Shard: d.Shard(), Leader: o.Nodes.Leader}
 		p.jobs = append(p.jobs, job{"moved", votes.Watch(b.common.Shards().Server)})
 	}

@@ -33,7 +33,7 @@ func (k *Keeper) StoreHeld(ctx context.Context, own placement.Number) error {
 		}
 	}
 	k.mu.Unlock()
-	if _, err := methodHeld.Ask(ctx, k.o.Nodes.Leader, own, q); err != nil {
+	if _, err := methodHeld.Ask(ctx, k.o.Leader, own, q); err != nil {
 		return err
 	}
 	if err := k.o.Group.Barrier(ctx); err != nil {

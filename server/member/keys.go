@@ -7,6 +7,7 @@ import (
 	"net"
 	"path/filepath"
 
+	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/levels"
 	"github.com/varve-db/varve/cluster/mend"
 	"github.com/varve-db/varve/cluster/mend/spans"
@@ -25,6 +26,7 @@ const (
 type keysPart struct {
 	levels *levels.Levels
 	keeper *spans.Keeper
+	gaps   gaps.Feed
 }
 
 // openKeys has the keyspaces compared and repaired, once their log is open.
@@ -74,6 +76,9 @@ func (m *Member) repairKeys(ctx context.Context, d mend.Damage) (source string, 
 
 // Rows returns this node's store, with reads that fail at damage. Its writes stay on this node.
 func (m *Member) Rows() *strong.Guard { return m.values.Guard() }
+
+// FeedGaps has k follow the rows of WriteRows.
+func (m *Member) FeedGaps(k *gaps.Keeper) { m.keys.gaps.Attach(k) }
 
 // Values returns this node's replica of the keyspaces.
 func (m *Member) Values() *strong.Store { return m.values }

@@ -50,8 +50,6 @@ type Options struct {
 	Disk       func(folder string) (used, total int64)
 	Download   func(context.Context, join.Download) error // of a shard from a backup
 	Entering   func(*Member)                              // gets the member while it still waits for others; its Status can be asked
-	// RowsApplied follows each batch of WriteRows on this node, from Drive on. It may be nil.
-	RowsApplied func(*kv.Batch)
 	// Restored returns the first start of the store after its last restore, from Run on. It may be nil.
 	Restored func() time.Time
 }

@@ -79,8 +79,8 @@ func (m *Member) applyRows(e *log.Entry, body []byte) (void any, err error) {
 	}
 	e.Mark(&b)
 	err = m.store.Apply(&b, kv.NoSync)
-	if err == nil && m.options.RowsApplied != nil {
-		m.options.RowsApplied(&b)
+	if err == nil {
+		m.keys.gaps.Applied(&b)
 	}
 	return nil, err
 }
