@@ -18,6 +18,7 @@
 //
 // Another region is a built-in destination (region.go). It gets only records of series.FromClient, and no
 // destination gets those of series.FromPeer. Records of series.History are cut at the first configuration (history.go).
+// A region can ask for all that is queued (regionflush.go).
 //
 // Above: server. Below: tsdb/wal, cluster/lead, cluster/placement, kv and series. tsdb and
 // cluster/replica implement Log.

@@ -20,13 +20,6 @@ import (
 // regionScheme begins the name of a destination that is another region.
 const regionScheme = "region://"
 
-const (
-	// A record that has waited for lateFrom milliseconds is delivered late.
-	lateFrom = 10_000
-	// stopMargin bounds how many milliseconds before a stop the last Progress that a region has heard ends.
-	stopMargin = 5000
-)
-
 // The errors of Regions that a sender branches on. After any other it tries again.
 var (
 	// ErrNotShared means that a region does not get a tenant's samples.
@@ -43,8 +36,16 @@ type Regions interface {
 	Hides(peer string, label func(name string) string) bool
 	// Deletions returns those that the log has behind the records of an epoch, and a digest for Write.
 	Deletions(ctx context.Context, peer, tenant string, epoch uint64) (digest string, later []Deletion, err error)
-	// Write sends a compressed request of remote write 2.0.
-	Write(ctx context.Context, peer, tenant, digest string, body []byte) (Refusal, error)
+	// Write sends a batch.
+	Write(ctx context.Context, peer string, b Batch) (Refusal, error)
+}
+
+// Batch is a request to a region.
+type Batch struct {
+	Tenant, Digest string
+	Body           []byte // remote write 2.0, compressed
+	// After is a moment before which none of its samples was acknowledged. It is zero if the sender knows none.
+	After time.Time
 }
 
 // Deletion names samples that are not sent any more. Min and Max are inclusive.
@@ -75,8 +76,6 @@ type Progress struct {
 	Through int64 `json:"through"`
 	// Began is when the queue was made. Only a gap puts Since behind it.
 	Began int64 `json:"began"`
-	// Delayed is the log time of the newest record that was delivered late. Without one it is 1, and from release 0.3.0 it is 0.
-	Delayed int64 `json:"delayed,omitempty"`
 }
 
 // Region returns the destination of a peer. It gets samples of any age, as they are stored.
@@ -110,7 +109,7 @@ func (f *Forwarder) Progress(peer string) (p Progress, ok bool) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	p = Progress{Since: d.row.Since, Through: d.through, Began: d.row.Since, Delayed: max(d.delayed, 1)}
+	p = Progress{Since: d.row.Since, Through: d.through, Began: d.row.Since}
 	for _, g := range d.row.Gaps {
 		if p.Since = max(p.Since, g.To); g.Cause == causeDamage { // Its end may not be read yet.
 			p.Since = max(p.Since, g.Found)
@@ -124,22 +123,6 @@ func (d *destination) reach(through int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.through = max(d.through, through)
-}
-
-// noteDelays follows the delivery of some records. Each stop leaves its last moment in the queue, which is the
-// ordinary lag. So a record from before this sender counts as older by stopMargin.
-func (d *destination) noteDelays(records []logged, began, now int64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, r := range records {
-		switch {
-		case now-r.time < lateFrom:
-		case r.time < began:
-			d.delayed = max(d.delayed, r.time-stopMargin)
-		default:
-			d.delayed = max(d.delayed, r.time)
-		}
-	}
 }
 
 // skips reports whether the decoded record is not for the destination, which was first configured at since.
@@ -226,7 +209,7 @@ func (s *sender) post(ctx context.Context, items []item, body []byte, digest str
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(s.config.RemoteTimeout))
 	defer cancel()
-	r, err := s.options.Regions.Write(ctx, s.peer(), s.options.TenantName(tenant), digest, body)
+	r, err := s.options.Regions.Write(ctx, s.peer(), Batch{s.options.TenantName(tenant), digest, body, s.goal.passed})
 	switch {
 	case errors.Is(err, ErrTooLarge):
 		return outcome{verdict: tooLarge, err: err}

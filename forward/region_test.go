@@ -60,7 +60,8 @@ func (r *otherRegion) Deletions(_ context.Context, _, _ string, epoch uint64) (s
 	return r.answers.digest, nil, nil
 }
 
-func (r *otherRegion) Write(ctx context.Context, _, tenant, digest string, body []byte) (Refusal, error) {
+func (r *otherRegion) Write(ctx context.Context, _ string, b Batch) (Refusal, error) {
+	tenant, digest, body := b.Tenant, b.Digest, b.Body
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.answers.down {

@@ -36,7 +36,7 @@ type sender struct {
 	state  *destination
 	events *slog.Logger
 	client *client
-	began  int64
+	goal   goal // only for a region
 
 	// row is ahead of the stored one, whose cursor is at stored.
 	row    row
@@ -59,8 +59,7 @@ func newSender(f *Forwarder, settings *Settings, d Destination, state *destinati
 
 // run sends until ctx ends.
 func (s *sender) run(ctx context.Context) {
-	s.began = s.now()
-	s.state.counts.withheld.begin(s.began)
+	s.state.counts.withheld.begin(s.now())
 	s.state.begin()
 	defer s.state.end()
 	for {
@@ -118,7 +117,8 @@ func (s *sender) follow(ctx context.Context) (err error) {
 			return err
 		}
 		if !busy {
-			sleep.For(ctx, min(lookEvery, max(time.Duration(s.config.QueueConfig.BatchSendDeadline), time.Millisecond)))
+			pause := min(lookEvery, max(time.Duration(s.config.QueueConfig.BatchSendDeadline), time.Millisecond))
+			sleep.OnFor(ctx, s.state.flushes.wake, pause)
 		}
 	}
 	return ctx.Err()
@@ -208,6 +208,9 @@ func (s *sender) step(ctx context.Context) (busy bool, err error) {
 		return true, s.awaitShards(ctx)
 	}
 	s.markMap()
+	if err := s.setGoal(ctx); err != nil {
+		return false, err
+	}
 	queue := &s.config.QueueConfig
 	looked := s.now()
 	if busy, err = s.fill(s.log.End(), s.roundItems()); err != nil {
@@ -218,7 +221,8 @@ func (s *sender) step(ctx context.Context) (busy bool, err error) {
 	s.state.advance(&s.row, s.round.oldest, n)
 	s.state.succeed()
 	whole := !busy
-	if n > 0 && (busy || n >= queue.Capacity || now-s.round.oldest >= time.Duration(queue.BatchSendDeadline).Milliseconds()) {
+	due := s.goal.urgent || now-s.round.oldest >= time.Duration(queue.BatchSendDeadline).Milliseconds()
+	if n > 0 && (busy || due || n >= queue.Capacity) {
 		b := bounds{End: s.round.read, Lanes: queue.MaxShards, PerSend: queue.MaxSamplesPerSend, Apart: s.peer() == ""}
 		s.row.Round = &b
 		if err := s.store(); err != nil {
@@ -233,6 +237,9 @@ func (s *sender) step(ctx context.Context) (busy bool, err error) {
 		s.state.reach(s.round.oldest - 1)
 	} else if whole {
 		s.state.reach(looked)
+	}
+	if err := s.passGoal(); err != nil {
+		return false, err
 	}
 	s.describe(ctx)
 	// In a cluster a stored row is an entry itself. So a cursor that has only passed entries is stored once an epoch.
@@ -312,7 +319,6 @@ func (s *sender) send(ctx context.Context, b bounds, full, repeated bool) error 
 	s.endRound()
 	s.row.Writes = s.round.writes.encode()
 	s.state.noteSent(s.round.newest)
-	s.state.noteDelays(s.round.logged, s.began, s.now())
 	s.round.reset()
 	s.row.Round = nil
 	s.passRound()

@@ -83,8 +83,9 @@ type Event struct {
 
 // destination is what a node knows of a destination across its senders.
 type destination struct {
-	since  int64 // when this node first had it in its settings
-	counts counts
+	since   int64 // when this node first had it in its settings
+	counts  counts
+	flushes flushes
 
 	mu               sync.Mutex
 	active           bool // It has a sender.
@@ -92,7 +93,7 @@ type destination struct {
 	oldest           int64 // when the oldest unsent sample was logged; 0: none is read
 	pending          int
 	newest           int64
-	through, delayed int64 // see Progress
+	through          int64 // see Progress
 	failing          int64 // since when; 0: it is not
 	failure, refusal *Event
 	logged           [2]int64 // when the log last got a failure and a refusal
@@ -103,6 +104,7 @@ type destination struct {
 
 func newDestination(now int64) *destination {
 	d := &destination{since: now, row: row{Since: now, Time: now}}
+	d.flushes.wake = make(chan struct{}, 1)
 	d.counts.seconds = newSeconds()
 	return d
 }

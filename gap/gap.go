@@ -83,8 +83,10 @@ type Gap struct {
 	Text   string `json:"text"`
 	Advice string `json:"advice,omitempty"`
 	// Quiet marks a pending gap that is too young for a warning. It holds alerts, and is an info of answers. No list shows it.
-	// The gap of its recordings is quiet too, until it is known whether samples were missing.
+	// A gap of recordings is quiet until it is known whether samples were missing.
 	Quiet bool `json:"quiet,omitempty"`
+	// Latent marks a quiet gap of recordings whose input no cut concerns. No answer names it.
+	Latent bool `json:"latent,omitempty"`
 	// Presumed marks a pending gap that may prove empty within seconds. Answers name it, but recordings leave no gap of
 	// their own. Its source covers their times if samples were missing.
 	Presumed bool `json:"presumed,omitempty"`
@@ -171,7 +173,7 @@ func (g *Gap) Widen(other *Gap) {
 	if len(g.Names) == 0 || len(other.Names) == 0 {
 		g.Names = nil
 	} else if !slices.Equal(g.Names, other.Names) {
-		g.Names = slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Names, other.Names))))
+		g.Names = mergeNames(g.Names, other.Names)
 	}
 	if other.Ended.After(g.Ended) {
 		g.Ended = other.Ended
@@ -180,6 +182,20 @@ func (g *Gap) Widen(other *Gap) {
 	if g.Spared.String() != other.Spared.String() {
 		g.Spared = nil
 	}
+}
+
+// mergeNames returns the union of two sorted lists. A read calls it for each change of a gap, which may have thousands of names.
+func mergeNames(a, b []string) []string {
+	all := make([]string, 0, max(len(a), len(b)))
+	for _, name := range a {
+		for ; len(b) > 0 && b[0] <= name; b = b[1:] {
+			if b[0] != name {
+				all = append(all, b[0])
+			}
+		}
+		all = append(all, name)
+	}
+	return append(all, b...)
 }
 
 // Times describes the range for a person.

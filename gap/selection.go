@@ -18,7 +18,7 @@ type Selection struct {
 // Meets reports whether a selection may lack samples of g. Only an equality, or a list of names, that fails
 // a matcher of the other side excludes a gap.
 func (g *Gap) Meets(s Selection) bool {
-	return s.Min <= g.Max && g.Min <= s.Max && !slices.ContainsFunc(s.Matchers, func(m *labels.Matcher) bool {
+	return !g.Latent && s.Min <= g.Max && g.Min <= s.Max && !slices.ContainsFunc(s.Matchers, func(m *labels.Matcher) bool {
 		if m.Type == labels.MatchEqual {
 			return !g.Allows(m.Name, m.Value)
 		}

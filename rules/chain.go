@@ -12,7 +12,7 @@ import (
 	"github.com/varve-db/varve/rules/definition"
 )
 
-// chains say which rules of a tenant read which recordings. Only a gap has them built. They are never changed.
+// chains say which rules of a tenant read which recordings. Only gaps and regions have them built. They are never changed.
 type chains struct {
 	groups             map[*definition.Group][]*link
 	recordings, alerts map[string][]*link // by name

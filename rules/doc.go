@@ -17,4 +17,5 @@
 // alone.go covers the time in which the first shard is away, and missed.go the rounds that an absent shard costs.
 // full.go keeps alerts firing on a full disk.
 // regions.go decides which region sends an alert.
+// peers.go has recordings wait for the samples of other regions.
 package rules

@@ -114,6 +114,7 @@ func (g *Group) Evaluate(ctx context.Context, at time.Time) { g.round(ctx, at.UT
 func (g *Group) round(ctx context.Context, at time.Time, missed int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.awaitSamples(ctx, at)
 	env := g.tenant.env
 	began, troubled := env.Now(), g.problem != nil
 	g.problem = nil

@@ -139,6 +139,9 @@ func (g *Group) repay(ctx context.Context) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	at := g.nextRepaid()
+	if !at.IsZero() {
+		g.awaitSamples(ctx, at)
+	}
 	g.counts.pauseLeft = g.pauseMax()
 	w := writer{group: g}
 	settled := false

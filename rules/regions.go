@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	promrules "github.com/prometheus/prometheus/rules"
 
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/rules/rows"
 )
 
@@ -30,7 +31,7 @@ const (
 )
 
 // Peers connects a ruler to other regions. The zero value is that of a node without any.
-// Only Announce and AwaitCopies may block.
+// Only Announce, AwaitCopies and AwaitRound may block.
 type Peers struct {
 	// Claimed returns when the region that an alert names has last made a claim, or the zero time if that is
 	// too long ago. If it is nil, this region sends all alerts.
@@ -42,6 +43,8 @@ type Peers struct {
 	Announce func(ctx context.Context, tenant string, every, phase int64, metrics []string) error
 	// AwaitCopies returns once no copy stores results without knowing the present Schedules. It may be nil.
 	AwaitCopies func(ctx context.Context, tenant string)
+	// AwaitRound comes before the queries of a round with recordings (peers.go). It may be nil.
+	AwaitRound func(context.Context, gap.Round)
 }
 
 // groupPeers is what a group keeps for the sake of other regions.
@@ -51,6 +54,8 @@ type groupPeers struct {
 	// begun is the last plan with a query offset that has had a result, first at begunAt (taken.go).
 	begun   *plan
 	begunAt time.Time
+	// held is the last slot that has passed in a wait for other regions. Only the goroutine of the group uses it.
+	held time.Time
 	// progress is read without the lock of the group.
 	progress atomic.Pointer[progress]
 }

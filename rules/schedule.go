@@ -52,7 +52,7 @@ func (g *Group) run(ctx context.Context) {
 			continue
 		}
 		now := env.Now()
-		at := g.slot(now, p.interval)
+		at := g.nextSlot(now, last, p.interval)
 		switch {
 		case interval == 0 && env.Shards.Sharded() && at.Before(g.tenant.started) && now.Sub(at) < handoverMax:
 			// The last evaluator may have stopped before this round. A repeated one yields the same.

@@ -247,7 +247,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 		name:        "samples",
 		findings:    b.db.ConflictFindings,
 		earlyRoutes: b.writeRoutes(writes),
-		earlyJobs:   []job{{"scrape", scraper.Run}, {"pace", n.runPace}},
+		earlyJobs:   []job{{"scrape", b.regions.sources.Job(scraper.Run, nil)}, {"pace", n.runPace}},
 		routes:      slices.Concat(settings.routes(), viewRoutes(b), []door.Route{b.refusedRoute(), overviewRoute(b, kept, ruler)}),
 		jobs: []job{
 			{"seals", b.db.RunSeals},
@@ -309,7 +309,7 @@ func selfScrapePart(b *base) part {
 		Gatherer: n.registry, Appender: b.appender(), Instance: instance(b.config.HTTP.Listen, n.Address()), Label: b.regionLabel(),
 		Every: b.config.SelfScrape.Interval, Now: n.options.Now, Log: n.log, Scrapes: n.metrics.scrapes, Failures: n.metrics.failures,
 	}
-	p := part{name: "self-scrape", earlyJobs: []job{{"self-scrape", s.Run}}}
+	p := part{name: "self-scrape", earlyJobs: []job{{"self-scrape", b.regions.sources.Job(s.Run, nil)}}}
 	if b.common != nil {
 		s.Appender = sending{s.Appender, b.common}
 		s.Instance = b.common.Name() // The address may be the same on all nodes.
@@ -322,6 +322,7 @@ func selfScrapePart(b *base) part {
 			n.log.Warn("last writes failed", "err", err)
 		}
 	})
+	p.earlyJobs[0].run = b.regions.sources.Job(s.Run, p.close) // A second call writes nothing.
 	return p
 }
 

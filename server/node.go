@@ -302,6 +302,7 @@ func (n *Node) runParts(ctx context.Context, all parts, assembled *config.Config
 	doing.enter("HTTP requests")
 	n.stopHTTP(server, all.cancel)
 	doing.enter(stepJobs)
+	all.finish()
 	endJobs()
 	running.Wait()
 	doing.enter("the close of the store")

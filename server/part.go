@@ -41,6 +41,8 @@ type part struct {
 	drain func()
 	// cancel ends the requests that did not finish in time.
 	cancel func()
+	// finish runs after all requests have ended, while the jobs still run.
+	finish func()
 	// close runs after all requests and jobs have ended.
 	close func() error
 }
@@ -122,6 +124,14 @@ func (all parts) cancel() {
 	for _, p := range all {
 		if p.cancel != nil {
 			p.cancel()
+		}
+	}
+}
+
+func (all parts) finish() {
+	for _, p := range all {
+		if p.finish != nil {
+			p.finish()
 		}
 	}
 }

@@ -32,6 +32,7 @@ type regions struct {
 	copyTag string      // changes when the data folder is copied
 
 	samples *samples.Service // nil without region.name, and until its part is built
+	sources *samples.Sources // nil without a link
 }
 
 // useRegions returns nil if the rows, record flags and entries of regions and quorums may be written. From
@@ -77,6 +78,7 @@ func (b *base) newLink() {
 	n.registry.MustRegister(link)
 	b.regions.board.Report(link.ReportLags)
 	b.regions.link = link
+	b.regions.sources = samples.NewSources()
 }
 
 // noteCopy looks whether the folder is a plain copy. It follows loadOrigin, which looks too.

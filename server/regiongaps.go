@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/api"
@@ -78,6 +79,13 @@ func catchUpPart(b *base, group lead.Group, ruler *ruling, deleters func(string)
 	b.regions.catchUp = s
 	b.regions.board.Report(s.Report)
 	p.recovered = s.Recover
+	if b.common != nil {
+		p.leave = s.Drain // The next leader may stop too.
+	}
+	p.finish = func() {
+		b.regions.sources.Stop()
+		s.Drain()
+	}
 	p.jobs = []job{{"gaps and deletions of regions", s.Run}}
 	return p
 }
@@ -117,6 +125,7 @@ func (b *base) withRegions(deleters func(string) api.Deleter, deps api.Deps) api
 	if b.regions.link == nil {
 		return deps
 	}
+	deps.Gaps.Await = func(ctx context.Context, tenants string) []gap.Gap { return b.regions.catchUp.AwaitRead(ctx, tenants) }
 	deps.Deleter = func(ctx *fasthttp.RequestCtx) api.Deleter {
 		name := forwardedCaller(ctx).Tenant
 		return regionDeleter{regionStore{b: b, deleters: deleters}.deleter(name), b.regions.catchUp, name}

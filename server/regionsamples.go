@@ -65,6 +65,7 @@ func regionSamplesParts(b *base, group lead.Group, writes *ingest.Handler, ruler
 		}
 	}
 	o.Storage.Received = func(peer, name string, s *series.Batch) error { return b.regions.catchUp.Received(peer, name, s) }
+	o.Storage.Stored = func(ctx context.Context, d samples.Delivery) error { return b.regions.catchUp.Stored(ctx, d) }
 	s := samples.New(o)
 	if b.common != nil {
 		methodRegionSharing.Serve(b.common.Shards().Server, s.Exchange)

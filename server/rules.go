@@ -13,6 +13,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/reads"
@@ -59,6 +60,7 @@ func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 	from := ruleBackend{backend.Rules{DB: s.db, Engine: r.queries}, s.reads, s.appender(), r.localTenant, s.localSource}
 	if s.regions.link != nil {
 		r.peers.Announce = s.storeSchedule
+		r.peers.AwaitRound = func(ctx context.Context, round gap.Round) { s.regions.catchUp.AwaitRound(ctx, round) }
 		r.peers.AwaitCopies = func(ctx context.Context, name string) { s.regions.catchUp.AwaitCopies(ctx, name) }
 	}
 	keeper := gaps.ForRules{Keeper: s.gaps}

@@ -94,6 +94,17 @@ type OwnLog struct{ db *DB }
 // OwnLog returns a reader of the database's own log. Options.LogHold keeps flushed epochs for it.
 func (db *DB) OwnLog() OwnLog { return OwnLog{db} }
 
+// Newest returns the place of the last commit that has begun. End reaches that place once all commits up to it have ended.
+func (l OwnLog) Newest() wal.Place {
+	v, err := l.db.current.Acquire()
+	if err != nil {
+		return wal.Place{}
+	}
+	defer l.db.current.Release(v)
+	open := v.Epochs[len(v.Epochs)-1]
+	return wal.Place{Epoch: open.ID, Sequence: open.Sequence.Load()}
+}
+
 // End returns the place up to which all commits have ended. It waits for the requests of frozen epochs.
 func (l OwnLog) End() wal.Place {
 	v, err := l.db.current.Acquire()

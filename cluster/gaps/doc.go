@@ -12,6 +12,6 @@
 // Concurrency: all methods may be called together. The order of locks is writing, pledge.mu, mu.
 // Read keeper.go first, then lead.go and follow.go. rows.go has the stored form, and report.go what operators see.
 // alone.go covers the time in which the first shard is away. imports.go has the gaps of imports, which are pending rows.
-// mirror.go has those of imports into other regions, and quiet.go those of recordings in a short cut.
+// mirror.go has those of imports into other regions, and quiet.go those of recordings that a peer has not confirmed.
 // spread.go brings the gap of an import to all nodes at once.
 package gaps

@@ -80,7 +80,6 @@ type Keeper struct {
 	rows     []row                   // by ID
 	notes    map[string]*note        // by ID
 	openings map[string]opening      // by Key
-	verdicts map[string]verdict      // by Key: one for each peer and tenant
 	imports  map[string]time.Time    // by ID: when each last spoke
 }
 
@@ -103,7 +102,6 @@ func New(o Options) *Keeper {
 		o: o, board: gap.NewBoard(), wake: make(chan struct{}, 1), writing: make(sleep.Mutex, 1),
 		spoke: map[gap.Cause]time.Time{}, notes: map[string]*note{}, openings: map[string]opening{},
 		pledge: pledge{mu: make(sleep.Mutex, 1)}, began: o.Now(), imports: map[string]time.Time{},
-		verdicts: map[string]verdict{},
 	}
 	k.load()
 	if o.OnFull != nil {
@@ -219,7 +217,7 @@ func (k *Keeper) Recorded(tenant, name string, at time.Time, input *gap.Gap) {
 	defer k.mu.Unlock()
 	g := gap.Gap{
 		Tenant: tenant, Cause: gap.Recording, Source: input.Key(), Opened: input.Opened, Names: []string{name},
-		Max: at.UnixMilli(), Text: "recorded values may be wrong, as rules ran in this gap: " + input.Text, Quiet: input.Quiet,
+		Max: at.UnixMilli(), Text: "recorded values may be wrong, as rules ran in this gap: " + input.Text,
 	}
 	switch {
 	case input.Cause == gap.Recording: // A chain of rules has one row.
@@ -230,9 +228,6 @@ func (k *Keeper) Recorded(tenant, name string, at time.Time, input *gap.Gap) {
 	}
 	g.Min = min(g.Max, max(input.Min, g.Opened.Add(-recordedBefore).UnixMilli()))
 	r := lostRow(g, k.o.Now())
-	if r.Quiet {
-		r.ID = gap.LostID(r.ID, r.Opened) // An earlier gap may have the same opening.
-	}
 	if n := k.notes[r.ID]; n != nil && n.Min <= r.Min && n.Allows("__name__", name) && k.lastsLocked(&n.Gap) {
 		n.Max = max(n.Max, r.Max) // The row has no end meanwhile.
 		return
@@ -266,7 +261,7 @@ func (k *Keeper) lastsLocked(g *gap.Gap) bool {
 	if stored := k.storedLocked(g.Source); stored != nil && stored.Pending() { // that of an import, or of owed rounds
 		cause = stored
 	}
-	return cause != nil && cause.Opened.Equal(g.Opened) && cause.Quiet == g.Quiet || k.stoppedImportLocked(g) != nil
+	return cause != nil && cause.Opened.Equal(g.Opened) && !cause.Quiet || k.stoppedImportLocked(g) != nil
 }
 
 // storedLocked returns nil if no row has an id.

@@ -173,33 +173,16 @@ func TestRecordingsAreMarkedAlthoughShard1DiesFirst(t *testing.T) {
 	})
 }
 
-func TestAQuietGapLeavesARowUnlessNothingWasLate(t *testing.T) {
-	for end, want := range map[string]string{
-		"punctual": "", "late": "recording lost", "unknown": "recording lost", "loud": "cut away, recording away",
-	} {
-		withNodes(t, func(t *testing.T, leader, heir, further, _ node) {
-			quiet := cut()
-			quiet[0].Quiet = true
-			leader.Publish(gap.Cut, quiet)
-			input := leader.Board().List().All()[0]
-			further.Recorded("a", "x", time.Now(), &input)
+func TestAQuietRowIsListedIfNoRegionJudgesIt(t *testing.T) {
+	for _, want := range []string{"", "recording lost"} {
+		withNodes(t, func(_ *testing.T, leader, _, _, _ node) {
+			if want == "" {
+				leader.Publish(gap.Cut, nil)
+			}
+			leader.Lose(gap.Gap{Tenant: "a", Cause: gap.Recording, Max: time.Now().UnixMilli(), Quiet: true})
 			leader.shows("")
-			leader.at.Group.Resign()
-			heir.at.Group.Lead()
-			heir.shows("")
-			var next []gap.Gap
-			switch end {
-			case "loud":
-				next = cut()
-			case "punctual", "late":
-				heir.Judge(&input, end == "late")
-			}
-			heir.Publish(gap.Cut, next)
-			heir.shows(want)
-			further.Recorded("a", "y", time.Now(), &input) // It reads x.
-			if listed := further.shows(want); len(listed) != len(further.Board().List().All()) {
-				t.Errorf("%s: a quiet row stays", end)
-			}
+			time.Sleep(speakWithin)
+			leader.shows(want)
 		})
 	}
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -30,6 +31,8 @@ type Gaps struct {
 	Tenants func(*fasthttp.RequestCtx) string
 	// Width is that of a partition.
 	Width time.Duration
+	// Await waits for what other regions have acknowledged, and returns the gaps of the rest. It may be nil.
+	Await func(ctx context.Context, tenants string) []gap.Gap
 }
 
 // reading is what a call has asked of the samples. It becomes selections only if there is a gap.
@@ -38,6 +41,7 @@ type reading struct {
 	tenants string
 	asked   bool // the call reads samples
 	deny    bool
+	lags    []gap.Gap // see Gaps.Await
 
 	query      string // empty: the call is a lookup
 	start, end time.Time
@@ -51,6 +55,13 @@ func (g Gaps) begin(rc *fasthttp.RequestCtx) reading {
 		r.tenants = g.Tenants(rc)
 	}
 	return r
+}
+
+// awaitRegions comes before a call reads. An answer without gaps has all that any region had acknowledged.
+func (c *call) awaitRegions(ctx context.Context) {
+	if await := c.api.deps.Gaps.Await; await != nil && c.params.get(paramGaps) == "deny" {
+		c.reading.lags = await(ctx, c.reading.tenants)
+	}
 }
 
 // readsSeries says that the call looks series up. No selector means all series.
@@ -105,7 +116,7 @@ func (c *call) gaps(warnings annotations.Annotations, read func() []gap.Selectio
 			}
 		}
 	}
-	met = c.reading.list.Since(c.reading.tenants, met...)
+	met = c.reading.list.Since(c.reading.tenants, append(slices.Clip(met), c.reading.lags...)...)
 	if len(met) == 0 {
 		return nil
 	}

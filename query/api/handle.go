@@ -159,6 +159,7 @@ func (a *API) run(c *call, name string, f func(context.Context, *call) error) (e
 			err = &failure{kindInternal, errors.New("internal error: the request failed unexpectedly, see the server's log")}
 		}
 	}()
+	c.awaitRegions(ctx)
 	return c.attempt(ctx, f)
 }
 

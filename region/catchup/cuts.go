@@ -43,10 +43,13 @@ type arrival struct {
 	silent int64
 }
 
-// lookout is what a term has seen between two marks. term.mu guards all but publishing, delays and imports.
+// lookout is what a term has seen between two marks. term.mu guards all but publishing, flushers, doubts and imports.
 type lookout struct {
-	publishing sync.Mutex     // held from reading the state until its gaps are listed
-	delays     map[flow]delay // publishing guards it
+	publishing sync.Mutex // held from reading the state until its gaps are listed
+	flushers   flushers
+	judging    sleep.Mutex       // held while doubts are read or stored
+	doubts     map[string]*doubt // by ID
+	doubting   *doubtBatch       // the open one, or nil
 	arrivals   map[flow]arrival
 	silent     map[string]int64     // by peer: when it last did not answer
 	restoring  map[string]time.Time // by peer: when a shard was last being restored, until the marks are compared
@@ -182,10 +185,9 @@ func (t *term) publishNow(withCuts bool) error {
 func (t *term) publish(all []standing, withCuts bool) {
 	t.o.Gaps.Publish(gap.Refill, append(t.refills(all), t.erasures()...))
 	if withCuts {
-		cuts := t.cuts(all)
-		t.judgeCuts(cuts)
-		t.o.Gaps.Publish(gap.Cut, cuts)
+		t.o.Gaps.Publish(gap.Cut, t.cuts(all))
 	}
+	t.lookout.flushers.setStandings(all)
 }
 
 // expected returns the tenants of which a peer sends samples, or did until the last call of settle.
@@ -248,12 +250,9 @@ func (t *term) cut(s *standing, tenant string) (g gap.Gap, open bool) {
 	if theirs-a.have < cutFrom {
 		return g, false
 	}
-	g = gap.Gap{
-		Tenant: tenant, Cause: gap.Cut, Source: s.peer, State: gap.Away, Quiet: theirs-a.have < loudFrom,
-		Min: a.have - lateMax - max(ahead, 0).Round(time.Minute).Milliseconds(), Max: gap.Open,
-		Text:   fmt.Sprintf("region %s has not delivered its newest samples", s.peer),
-		Advice: adviceLink(s.peer),
-	}
+	g = lagOf(flow{s.peer, tenant})
+	g.Min = a.have - lateMax - max(ahead, 0).Round(time.Minute).Milliseconds()
+	g.Quiet = theirs-a.have < loudFrom
 	if a.queued != nil {
 		g.Min = max(min(g.Min, a.queued.Min), gap.Earliest)
 	}
@@ -365,8 +364,10 @@ func (t *term) passUnwritten(peer string, m mark, written []string) {
 		if _, has := slices.BinarySearch(written, tenant); has {
 			continue
 		}
-		if p, ok := t.o.Delivered(peer, tenant); ok {
-			t.arrive(flow{peer, tenant}, p.Since, 0)
+		f := flow{peer, tenant}
+		have := t.arrive(f, 0, 0).have
+		if p, ok := t.o.Delivered(peer, tenant); ok && have < p.Since && (have == 0 || t.loseDoubts(f) == nil) {
+			t.arrive(f, p.Since, 0)
 		}
 	}
 }
@@ -380,7 +381,7 @@ func (t *term) keepSettling() {
 		for i := 0; i < len(all) && err == nil; i++ {
 			err = errors.Join(t.settle(&all[i]), t.settleJobs(all[i].peer))
 		}
-		err = errors.Join(err, t.o.Gaps.Disown(t.ctx, t.parted))
+		err = errors.Join(err, t.settleDoubts(), t.o.Gaps.Disown(t.ctx, t.parted))
 		t.report("listing gaps", errors.Join(err, t.settleSources(), t.settleSeen(), t.narrowLosses(), t.joinLosses()))
 		sleep.For(t.ctx, pause)
 	}

@@ -14,6 +14,7 @@
 //  6. A lost queue is a gap of all earlier times, and third regions are asked for its samples (queues.go, drained.go).
 //  7. A new store may lack anything until its peers have answered (birth.go).
 //  8. The gap of an import reaches a peer before the samples do (imports.go).
+//  9. Recordings wait for what peers have acknowledged, or become a gap if that arrives later (late.go).
 //
 // History. Regions tell each other which times each had alone, and who has copied them with which label
 // (pedigree.go). So no job mixes histories unasked (plan.go, clash.go) or stores a sample twice (merge.go).
@@ -30,8 +31,8 @@
 //  4. A deletion that arrives late spares what was written after it (spare.go, requeue.go).
 //  5. No copy undoes a deletion that a former holder has missed, and that holder lists it as a gap (former.go).
 //
-// Above: server. Below: region, forward, cluster/gaps, cluster/route for the form of rows, tsdb, query and kv.
+// Above: server. Below: region, region/samples, forward, cluster/gaps, cluster/route for the form of rows, tsdb, query and kv.
 // Concurrency: all methods may be called together. The first shard's leader keeps the state in a term.
-// The order of its locks is deleting, merging, writing, marking, learning, publishing, mu.
+// The order of its locks is deleting, merging, writing, marking, learning, publishing, judging, mu.
 // Read service.go first, then gaps.go, copy.go and deletions.go.
 package catchup

@@ -257,6 +257,9 @@ func earlier(a, b int64) int64 {
 func (t *term) owe(peer, tenant, cause string, after int64, loss storeLoss) error {
 	t.o.Log.Warn("samples of another region are missing, and are copied",
 		"peer", peer, "tenant", tenant, "written_since", timeText(after), "cause", cause)
+	if err := t.loseDoubts(flow{peer, tenant}); err != nil {
+		return err
+	}
 	return t.change(jobKey{Peer: peer, Tenant: tenant}, func(j *job) error {
 		if !j.open() {
 			*j = job{jobKey: j.jobKey, Began: t.o.Now(), Note: j.Note, LeftOut: j.LeftOut}

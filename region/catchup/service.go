@@ -174,6 +174,7 @@ func New(o Options) *Service {
 	s.marking = make(chan struct{}, 1)
 	o.Gaps.OnImport(s.keepImports)
 	handle(s, routeHave, false, (*term).serveHave)
+	handle(s, routeFlush, false, (*term).serveFlush)
 	handle(s, routeDrained, false, (*term).serveDrained)
 	handle(s, routeImports, false, (*term).serveImports)
 	handle(s, routeSpans, true, (*term).serveSpans)
@@ -253,6 +254,8 @@ func (s *Service) newTerm(ctx context.Context) *term {
 		began: s.o.Now(), echoes: map[string]echo{}, fetched: map[string]time.Time{},
 		intake: intake{admitted: map[string]int{}, taken: map[flow]int64{}},
 		lookout: lookout{
+			flushers: flushers{byPeer: map[string]flusher{}, changed: make(chan struct{})},
+			judging:  make(sleep.Mutex, 1), doubts: map[string]*doubt{},
 			arrivals: map[flow]arrival{}, silent: map[string]int64{}, restoring: map[string]time.Time{},
 			imports: importNews{peers: map[string]*importHearer{}},
 		},
@@ -289,6 +292,7 @@ func (s *Service) lead(ctx context.Context) error {
 				all.Go(func() { t.repeat(peer, "fetching the spared samples", t.refetch) })
 				all.Go(func() { t.repeat(peer, "asking for the queue", t.askQueued) })
 				all.Go(func() { t.repeat(peer, "telling of imports", t.retellImports) })
+				all.Go(func() { t.keepFlushing(peer) })
 				all.Go(func() { t.work(peer) })
 			}
 		}

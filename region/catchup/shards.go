@@ -9,6 +9,7 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/rules/status"
 )
 
@@ -22,9 +23,10 @@ type Question struct {
 	Mark      *mark      `json:"mark,omitempty"`
 	Deletions []deletion `json:"deletions,omitempty"`
 	Schedules []Schedule `json:"schedules,omitempty"`
+	Waiter    *waiter    `json:"waiter,omitempty"`
 }
 
-// The questions. The last three go to the first shard.
+// The questions. The last four go to the first shard.
 const (
 	opMark    = "mark"    // the mark of Peer, which Mark replaces if it is set
 	opWritten = "written" // the spans that Tenants have written since After
@@ -33,6 +35,8 @@ const (
 	opRequeue  = opMark
 	opRecorded = "recorded" // the metrics that the rules of Tenants record
 	opDrained  = "drained"  // whether the queue for Peer has sent all that one tenant has logged from After to Until
+	opFlush    = "flush"    // delivers the queue for Peer; release 0.3.0 replies without Drained
+	opAwait    = "await"    // the wait or the doubts of Waiter
 	opRuns     = "runs"     // adds Schedules to the pedigree of one tenant
 	opDigest   = "digest"   // Service.Digest of Peer and each of Tenants
 	opGaps     = "gaps"     // the open gaps, for nodes of release 0.3.0; with a tenant, the wait of AwaitCopies
@@ -48,6 +52,7 @@ type Reply struct {
 	Listed   bool           `json:"listed,omitempty"` // The leader has Gaps in its list too.
 	Drained  bool           `json:"drained,omitempty"`
 	Breaks   forward.Breaks `json:"breaks,omitzero"`
+	Lags     []gap.Gap      `json:"lags,omitempty"`
 
 	Schedules []Schedule        `json:"schedules,omitempty"`
 	Groups    []status.Schedule `json:"groups,omitempty"`
@@ -56,6 +61,9 @@ type Reply struct {
 
 // Answer answers a question. This node has to lead its shard.
 func (s *Service) Answer(ctx context.Context, q Question) (r Reply, err error) {
+	if q.Waiter != nil {
+		return s.answerWaiter(ctx, q.Waiter)
+	}
 	if q.Op == opDigest || q.Op == opGaps || q.Op == opRuns {
 		t, err := s.leading(ctx)
 		if err != nil {
@@ -81,6 +89,8 @@ func (s *Service) Answer(ctx context.Context, q Question) (r Reply, err error) {
 		return s.answerMark(q)
 	case q.Op == opDrained && len(q.Tenants) == 1:
 		return s.answerDrained(ctx, q)
+	case q.Op == opFlush:
+		return s.answerFlush(ctx, q.Peer, false)
 	case q.Op == opStored:
 		return s.answerStored(ctx, q)
 	}

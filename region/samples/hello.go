@@ -24,6 +24,9 @@ const (
 type hello struct {
 	Offer offer `json:"offer"`
 	Time  int64 `json:"time"`
+	// Started names the speaker's process, and Uptime is its age. No step of the clock changes these.
+	Started int64         `json:"started,omitempty"`
+	Uptime  time.Duration `json:"uptime,omitempty"`
 	// Progress is that of all shards' queues for the hearer. It is nil while one is not known.
 	Progress *forward.Progress `json:"progress,omitempty"`
 	// Again has standing.Again by class, where there was a break.
@@ -39,7 +42,8 @@ type hello struct {
 // heard is a peer's last hello. It is never changed.
 type heard struct {
 	hello
-	at time.Time
+	// The peer has spoken between at and got, by the clock of this node.
+	at, got time.Time
 	// behind is how far the peer's queues were behind at the last hello that told.
 	behind   time.Duration
 	behindAt time.Time
@@ -133,6 +137,8 @@ func (s *Service) say(_ context.Context, peer string) (any, error) {
 	reports := s.allReports()
 	now := s.o.Now()
 	h := v.helloTo(peer, reports, now.UnixMilli())
+	h.Started = s.started.UnixNano()
+	h.Uptime = now.Sub(s.started)
 	h.Unable = s.paging.Load().failing || s.lag(peer) >= pagingFor // With a lag its rules may lack what the peer sees.
 	if !h.Unable {
 		h.Claims = s.claimsFor(peer, reports)
@@ -184,11 +190,7 @@ func joinQueues(reports []reported, peer string) (all *forward.Progress) {
 			return nil
 		}
 		if all != nil {
-			joined := forward.Progress{Since: max(all.Since, p.Since), Through: min(all.Through, p.Through), Began: max(all.Began, p.Began)}
-			if all.Delayed != 0 && p.Delayed != 0 {
-				joined.Delayed = max(all.Delayed, p.Delayed)
-			}
-			p = joined
+			p = forward.Progress{Since: max(all.Since, p.Since), Through: min(all.Through, p.Through), Began: max(all.Began, p.Began)}
 		}
 		all = &p
 	}
@@ -210,6 +212,10 @@ func (s *Service) listen() {
 			continue
 		}
 		h.at = said.At
+		h.got = s.o.Now()
+		if last != nil && last.at.Equal(h.at) {
+			h.got = last.got
+		}
 		if h.Progress != nil {
 			h.behind = time.Duration(h.Time-h.Progress.Through) * time.Millisecond
 			h.behindAt = h.at

@@ -299,7 +299,7 @@ func TestABreakLastsUntilTheSenderSends(t *testing.T) {
 }
 
 func TestARequestThatIsTooLargeForTheLinkIsHalved(t *testing.T) {
-	if _, err := new(Service).Write(t.Context(), "us", "a", "", make([]byte, bodyBytesMax+1)); !errors.Is(err, forward.ErrTooLarge) {
+	if _, err := new(Service).Write(t.Context(), "us", forward.Batch{Body: make([]byte, bodyBytesMax+1)}); !errors.Is(err, forward.ErrTooLarge) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -9,6 +9,9 @@ import (
 	"github.com/varve-db/varve/gap"
 )
 
+// FirstAway is the source of the gaps of Undelivered.
+const FirstAway = "shard 1"
+
 // Undelivered returns a gap for each shared tenant, for a first shard that is away since a time. That shard
 // admits the samples of peers, and would publish their cuts. A nil Service has no gaps.
 func (s *Service) Undelivered(since time.Time) (all []gap.Gap) {
@@ -17,7 +20,7 @@ func (s *Service) Undelivered(since time.Time) (all []gap.Gap) {
 	}
 	const late = 2 * time.Minute // A sample is sent after its time.
 	g := gap.Gap{
-		Cause: gap.Cut, Source: "shard 1", State: gap.Away, Opened: since, Min: since.Add(-late).UnixMilli(), Max: gap.Open,
+		Cause: gap.Cut, Source: FirstAway, State: gap.Away, Opened: since, Min: since.Add(-late).UnixMilli(), Max: gap.Open,
 		Text:   "other regions cannot deliver their samples while shard 1 is away",
 		Advice: "Start the nodes of shard 1, or repair their links.",
 	}

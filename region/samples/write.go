@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/ingest"
 	"github.com/varve-db/varve/ingest/remotewrite"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tenant"
@@ -24,6 +25,7 @@ const (
 	routeWrite = "write"
 	argTenant  = "tenant"
 	argDigest  = "deletions"
+	argAfter   = "after" // Delivery.After, as hello.Started and an uptime
 )
 
 const (
@@ -47,6 +49,8 @@ type Storage struct {
 	Appender  ingest.Appender
 	// Received sees each batch from a queue. It may be nil.
 	Received func(peer, tenant string, b *series.Batch) error
+	// Stored follows once the batch can be read. After an error the peer sends the batch again. It may be nil.
+	Stored func(context.Context, Delivery) error
 }
 
 // Deletions implements forward.Regions.
@@ -68,12 +72,18 @@ func (s *Service) Resumed(peer, tenant string) int64 {
 }
 
 // Write implements forward.Regions.
-func (s *Service) Write(ctx context.Context, peer, tenant, digest string, body []byte) (r forward.Refusal, err error) {
-	if len(body) > bodyBytesMax {
+func (s *Service) Write(ctx context.Context, peer string, b forward.Batch) (r forward.Refusal, err error) {
+	if len(b.Body) > bodyBytesMax {
 		return r, forward.ErrTooLarge
 	}
-	args := map[string]string{argTenant: tenant, argDigest: digest}
-	reply, err := s.o.Link.Call(ctx, peer, region.Request{Route: routeWrite, Args: args, Body: body})
+	args := map[string]string{argTenant: b.Tenant, argDigest: b.Digest}
+	// After a start the first hello is a round trip away.
+	for s.heardOf(peer) == nil && s.o.Link.Reaches(peer) && sleep.For(ctx, refreshEvery/10) {
+	}
+	if h := s.heardOf(peer); h != nil && !b.After.IsZero() {
+		args[argAfter] = fmt.Sprint(h.Started, int64(h.Uptime+b.After.Sub(h.got)))
+	}
+	reply, err := s.o.Link.Call(ctx, peer, region.Request{Route: routeWrite, Args: args, Body: b.Body})
 	if errors.Is(err, errTooLarge) {
 		return r, forward.ErrTooLarge
 	}
@@ -83,7 +93,7 @@ func (s *Service) Write(ctx context.Context, peer, tenant, digest string, body [
 	if err := json.Unmarshal(reply, &r); err != nil {
 		return r, fmt.Errorf("read the response of %s: %w", peer, err)
 	}
-	s.noteRefusal(way{s.o.Link.Name(), peer}, tenant, r)
+	s.noteRefusal(way{s.o.Link.Name(), peer}, b.Tenant, r)
 	return r, nil
 }
 
@@ -107,7 +117,9 @@ func (s *Service) serveWrite(ctx context.Context, c *region.Call) error {
 		}
 		return nil
 	}
+	delivery := s.deliveryOf(ctx, c)
 	store := func(b *series.Batch) (series.Outcome, error) {
+		delivery.cover(b)
 		if s.o.Storage.Received != nil {
 			if err := s.o.Storage.Received(c.Peer, name, b); err != nil {
 				return series.Outcome{}, err
@@ -116,6 +128,9 @@ func (s *Service) serveWrite(ctx context.Context, c *region.Call) error {
 		return s.Append(ctx, name, b)
 	}
 	outcome, err := s.o.Storage.Writes.Receive(ctx, c.Body, recognize, store)
+	if err == nil && s.o.Storage.Stored != nil {
+		err = s.o.Storage.Stored(ctx, delivery)
+	}
 	if err == nil {
 		s.loseRefused(ctx, c, outcome.Refused)
 	}

@@ -1,64 +1,178 @@
 package shardtest
 
 import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/gap"
 )
 
-//test:unraced
-func TestRecordingsOfAShortCutAreAGapIfSamplesCameLate(t *testing.T) {
-	write := func(f *fleet, seconds int) {
-		for range seconds {
-			time.Sleep(time.Second)
-			f.write(1, "x 1\n")
+// lagRules record all of x, the part with the label of eu, a part that no lag reaches, and a result.
+var lagRules = map[string]string{
+	"r":   `sum(count_over_time(x[10s]))`,
+	"own": `sum(count_over_time(x{region="eu"}[10s]))`,
+	"old": `sum(count_over_time(x[10s] offset 1h))`,
+	"via": `sum(r{region="eu"})`,
+}
+
+// feed writes a sample of a series every 130 ms.
+func (f *fleet) feed(series string, seconds time.Duration) {
+	for end := time.Now().Add(seconds * time.Second); time.Now().Before(end); {
+		time.Sleep(130 * time.Millisecond)
+		f.write(1, fmt.Sprintf("%s 1 %d\n", series, time.Now().UnixMilli()+20)) // It is acknowledged by then.
+	}
+}
+
+func (f *fleet) numbers() []int { return []int{1, 2, 3}[:len(f.nodes)-1] }
+
+// checkRecorded compares each result since a time with the complete input. It returns the metrics that have a gap.
+func (f *fleet) checkRecorded(since time.Time) (doubted string, rounds int) {
+	var list struct{ Data struct{ Gaps []gap.Gap } }
+	var stored struct {
+		Data struct {
+			Result []struct{ Values [][2]json.Number }
 		}
 	}
-	all := func(f *fleet) []int { return []int{1, 2, 3}[:len(f.nodes)-1] }
-	cutThen := func(then func(eu, us *fleet)) func(w *globe, eu, us *fleet) {
+	_ = json.Unmarshal([]byte(f.get(1, gapsPath).body), &list)
+	for _, name := range []string{"old", "own", "r", "via"} {
+		answer := f.get(1, instant(fmt.Sprintf("%s[%dms]", name, time.Since(since).Milliseconds()), time.Now()))
+		if err := json.Unmarshal([]byte(answer.body), &stored); err != nil || len(stored.Data.Result) != 1 {
+			f.t.Fatal(answer, err)
+		}
+		if strings.Contains(answer.body, "recorded values may be wrong") {
+			doubted += " " + name
+		}
+		rounds = len(stored.Data.Result[0].Values)
+		for _, v := range stored.Data.Result[0].Values {
+			seconds, _ := v[0].Float64()
+			at := int64(seconds*1000 + .5)
+			listed := slices.ContainsFunc(list.Data.Gaps, func(g gap.Gap) bool {
+				return slices.Contains(g.Names, name) && g.Min <= at && at <= g.Max
+			})
+			right := f.get(1, instant(lagRules[name]+" or vector(0)", time.UnixMilli(at)))
+			if !listed && !strings.Contains(right.body, fmt.Sprintf(",%q]", v[1])) {
+				f.t.Fatalf("%s is %v without a gap, and its input gives %s", name, v, right)
+			}
+		}
+	}
+	return strings.TrimSpace(doubted), rounds
+}
+
+// lagCase is an event in regions whose rules run in eu.
+type lagCase struct {
+	doubted string
+	long    bool
+	skew    time.Duration // of us
+	step    func(w *globe, eu, us *fleet)
+}
+
+func lagCases() map[string]lagCase {
+	cut := func(series string, seconds time.Duration, then func(eu, us *fleet)) func(w *globe, eu, us *fleet) {
 		return func(w *globe, eu, us *fleet) {
 			w.cut(eu, us, true)
-			write(us, 30)
+			us.feed(series, seconds)
 			then(eu, us)
 			w.cut(eu, us, false)
 		}
 	}
-	for name, c := range map[string]struct {
-		gap, long bool
-		step      func(w *globe, eu, us *fleet)
-	}{
-		"cut":          {true, false, cutThen(func(_, _ *fleet) {})},
-		"cut and kill": {true, true, cutThen(func(eu, _ *fleet) { eu.kill(1); eu.start(1) })},
-		"cut and peer": {true, true, cutThen(func(_, us *fleet) { us.restart(1) })},
-		"peer restarts": {false, false, func(_ *globe, _, us *fleet) {
-			us.stop(all(us)...)
-			time.Sleep(30 * time.Second)
-			us.start(all(us)...)
+	nothing := func(_, _ *fleet) {}
+	restart := func(_, us *fleet) {
+		us.stop(us.numbers()...)
+		time.Sleep(20 * time.Second)
+		us.start(us.numbers()...)
+	}
+	return map[string]lagCase{
+		"brief cut":     {step: cut("x", 2, nothing)},
+		"short cut":     {doubted: "r via", step: cut("x", 8, nothing)},
+		"peer ahead":    {doubted: "r via", long: true, skew: 40 * time.Second, step: cut("x", 8, nothing)},
+		"peer behind":   {doubted: "r via", long: true, skew: -40 * time.Second, step: cut("x", 8, nothing)},
+		"long cut":      {doubted: "r via", long: true, step: cut("x", 80, nothing)},
+		"our label":     {doubted: "own r via", step: cut(`x{region="eu"}`, 8, nothing)},
+		"killed":        {doubted: "old r via", long: true, step: cut("x", 8, func(eu, _ *fleet) { eu.kill(1); eu.start(1) })},
+		"queue at stop": {doubted: "r via", step: cut("x", 1, restart)},
+		"peer restarts": {step: func(_ *globe, eu, us *fleet) { restart(eu, us) }},
+		"idle peer": {long: true, step: func(w *globe, eu, us *fleet) {
+			time.Sleep(time.Second)
+			cut("x", 0, func(_, _ *fleet) { time.Sleep(30 * time.Second) })(w, eu, us)
 		}},
-		"own restart": {false, false, func(_ *globe, eu, us *fleet) {
-			eu.stop(all(eu)...)
-			write(us, 30)
-			eu.start(all(eu)...)
+		"rolling restart": {long: true, step: func(_ *globe, _, us *fleet) {
+			for _, i := range us.numbers() {
+				us.restart(i)
+				us.awaitReady(i)
+				us.feed("x", 3)
+			}
 		}},
-	} {
-		for shape, shards := range regionShapes {
+		"own restart": {step: func(_ *globe, eu, us *fleet) {
+			eu.stop(eu.numbers()...)
+			us.feed("x", 20)
+			eu.start(eu.numbers()...)
+		}},
+	}
+}
+
+//test:unraced
+func TestARecordingHasThePeersSamplesOrAGap(t *testing.T) {
+	group := "{name: g, interval: 1s, rules: ["
+	for _, name := range []string{"old", "own", "r", "via"} {
+		group += fmt.Sprintf("{record: %s, expr: '%s or vector(0)'},", name, lagRules[name])
+	}
+	for name, c := range lagCases() {
+		for shape, shards := range map[string][2][]int{"single": {}, "three": {{3}, {3}}, "shards": regionShapes["shards"]} {
 			t.Run(name+"/"+shape, func(t *testing.T) {
 				onlyLong(t, c.long || shape != "single")
-				l := rulesOf(t, "eu", `{name: g, interval: 1s, rules: [{record: r, expr: 'sum(count_over_time(x[10s]))'}]}`)
+				l := rulesOf(t, "eu", group+"]}")
 				l.shards = shards[0]
-				withEUAndUS(t, l, layout{shards: shards[1]}, func(w *globe, eu, us *fleet) {
-					write(us, 3)
+				peer := layout{shards: shards[1], ahead: map[int]time.Duration{1: c.skew, 2: c.skew, 3: c.skew}}
+				if name == "peer restarts" {
+					peer.flags = []string{"--self-scrape.interval=10s"} // A stop ends these series.
+				}
+				withEUAndUS(t, l, peer, func(w *globe, eu, us *fleet) {
+					began := time.Now()
+					us.feed("x", 2)
 					c.step(w, eu, us)
 					eu.awaitReady(1)
 					us.awaitReady(1)
-					write(us, 15)
-					for _, got := range []response{eu.get(1, gapsPath), eu.get(1, instant("r[1m]", time.Now()))} {
-						if strings.Contains(got.body, "recorded values may be wrong") != c.gap {
-							eu.t.Errorf("want a gap: %t; got %s", c.gap, got)
-						}
+					us.feed("x", 1)
+					us.write(1, fmt.Sprintf("backlog 1 %d\n", began.UnixMilli())) // as senders do after an outage
+					us.feed("x", 2)
+					time.Sleep(10 * time.Second)
+					due := int(time.Since(began) / time.Second)
+					doubted, rounds := eu.checkRecorded(began)
+					if doubted != c.doubted {
+						eu.t.Errorf("gaps of %q, want %q: %s", doubted, c.doubted, eu.get(1, gapsPath))
+					}
+					if rounds < due-1 && name != "own restart" && name != "killed" {
+						eu.t.Errorf("%d of %d rounds have run", rounds, due)
 					}
 				})
 			})
 		}
+	}
+}
+
+//test:unraced
+func TestAReadThatDeniesGapsHasWhatPeersHaveAcknowledged(t *testing.T) {
+	for shape, shards := range regionShapes {
+		t.Run(shape, func(t *testing.T) {
+			onlyLong(t, shape != "single")
+			withEUAndUS(t, layout{shards: shards[0]}, layout{shards: shards[1]}, func(w *globe, eu, us *fleet) {
+				read := func(query string) response { return eu.get(len(eu.nodes)-1, instant(query, time.Now())+"&gaps=deny") }
+				us.write(1, "x 7\n")
+				if got := read("x"); !strings.Contains(got.body, `"7"`) {
+					eu.t.Errorf("after a write: %s", got)
+				}
+				w.cut(eu, us, true)
+				for _, query := range []string{"x", `x{region="eu"} offset 1d`} {
+					if got := read(query); got.code != http.StatusUnprocessableEntity {
+						eu.t.Errorf("%s in a cut: %s", query, got)
+					}
+				}
+			})
+		})
 	}
 }

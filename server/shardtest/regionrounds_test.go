@@ -24,6 +24,7 @@ func (w *globe) recordOnce(metric, expr string) {
 	for _, f := range w.fleets {
 		f.demand(1, http.MethodDelete, "/config/v1/rules/"+f.outpost.name, "")
 	}
+	time.Sleep(300 * time.Millisecond) // The round may still wait for the peer.
 }
 
 func TestAScheduleIsStoredBeforeItsFirstResult(t *testing.T) {
