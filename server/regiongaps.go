@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/valyala/fasthttp"
 
@@ -128,21 +127,9 @@ func (b *base) withRegions(deleters func(string) api.Deleter, deps api.Deps) api
 	deps.Gaps.Await = func(ctx context.Context, tenants string) []gap.Gap { return b.regions.catchUp.AwaitRead(ctx, tenants) }
 	deps.Deleter = func(ctx *fasthttp.RequestCtx) api.Deleter {
 		name := forwardedCaller(ctx).Tenant
-		return regionDeleter{regionStore{b: b, deleters: deleters}.deleter(name), b.regions.catchUp, name}
+		return b.regions.catchUp.Deleter(name, regionStore{b: b, deleters: deleters}.deleter(name))
 	}
 	return deps
-}
-
-// regionDeleter deletes in all regions that share a tenant.
-type regionDeleter struct {
-	api.Deleter
-	all    *catchup.Service
-	tenant string
-}
-
-// Delete implements api.Deleter.
-func (d regionDeleter) Delete(ctx context.Context, selectors [][]*labels.Matcher, mint, maxt int64) (api.Deleted, error) {
-	return d.all.Delete(ctx, d.tenant, tsdb.Deletion{Selectors: selectors, Min: mint, Max: maxt})
 }
 
 func (s regionStore) deleter(name string) api.Deleter {
@@ -256,22 +243,7 @@ func (b *base) copyHistory(ctx *fasthttp.RequestCtx) {
 		failAPI(ctx, kindBadData, "this node belongs to no region: set region.name")
 		return
 	}
-	name := forwardedCaller(ctx).Tenant
-	peer := string(ctx.QueryArgs().Peek("from"))
-	var err error
-	switch {
-	case ctx.IsDelete():
-		err = s.Cancel(context.Background(), peer, name)
-	case ctx.IsPost():
-		var h catchup.History
-		if h, err = catchup.ParseHistory(ctx.QueryArgs()); err == nil {
-			err = s.Copy(context.Background(), peer, name, h)
-		}
-	}
-	var copies []catchup.Copy
-	if err == nil {
-		copies, err = s.Copies(context.Background(), name)
-	}
+	copies, err := s.ServeCopies(context.Background(), forwardedCaller(ctx).Tenant, &ctx.Request)
 	switch {
 	case errors.Is(err, catchup.ErrRefused):
 		failAPI(ctx, kindBadData, err.Error())

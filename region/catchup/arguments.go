@@ -1,19 +1,58 @@
 package catchup
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb"
 )
 
-// ParseHistory reads the arguments of a request for a copy.
-func ParseHistory(args *fasthttp.Args) (h History, err error) {
+// Deleter returns a tenant's deleter whose deletions reach all regions that share the tenant.
+func (s *Service) Deleter(tenant string, local api.Deleter) api.Deleter {
+	return regionDeleter{local, s, tenant}
+}
+
+type regionDeleter struct {
+	api.Deleter
+	all    *Service
+	tenant string
+}
+
+// Delete implements api.Deleter.
+func (d regionDeleter) Delete(ctx context.Context, selectors [][]*labels.Matcher, mint, maxt int64) (api.Deleted, error) {
+	return d.all.Delete(ctx, d.tenant, tsdb.Deletion{Selectors: selectors, Min: mint, Max: maxt})
+}
+
+// ServeCopies begins or cancels the copy that a request names, and lists the copies of a tenant.
+func (s *Service) ServeCopies(ctx context.Context, tenant string, r *fasthttp.Request) (_ []Copy, err error) {
+	args := r.URI().QueryArgs()
+	peer := string(args.Peek("from"))
+	switch {
+	case r.Header.IsDelete():
+		err = s.Cancel(ctx, peer, tenant)
+	case r.Header.IsPost():
+		var h History
+		if h, err = parseHistory(args); err == nil {
+			err = s.Copy(ctx, peer, tenant, h)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s.Copies(ctx, tenant)
+}
+
+// parseHistory reads the arguments of a request for a copy.
+func parseHistory(args *fasthttp.Args) (h History, err error) {
 	for name, into := range map[string]*int64{"start": &h.Start, "end": &h.End} {
 		text := string(args.Peek(name))
 		if text == "" && name == "end" {
