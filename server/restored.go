@@ -8,10 +8,6 @@ import (
 	"path/filepath"
 
 	"github.com/varve-db/varve/backup"
-	"github.com/varve-db/varve/cluster/directory"
-	"github.com/varve-db/varve/cluster/gaps"
-	"github.com/varve-db/varve/cluster/join"
-	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/moved"
 	"github.com/varve-db/varve/internal/copied"
 	"github.com/varve-db/varve/kv"
@@ -62,18 +58,8 @@ func loadOrigin(ctx context.Context, n *Node, c config.Config, store *pebblekv.S
 		}
 		var b kv.Batch
 		b.Set(originKey, binary.BigEndian.AppendUint64(nil, uint64(origin)))
-		if now := n.options.Now(); n.folder.reading == nil {
-			was, _, unread := join.Look(c.Storage.Path, store) // Without its time the gap is longer.
-			then, _ := directory.Stored(store)                 // Without the map it spares no tenant.
-			if unread != nil {
-				then = nil
-			}
-			lost := gaps.OfRestore(ctx, store, c.Storage.FutureBound, was.Complete, now)
-			lost.Min = min(lost.Min, backup.OldestLost(dir))
-			gaps.WriteRestore(&b, moved.WithOpenVotes(store, lost), was.Shard, then, now)
-		}
-		if c.Cluster.On() || n.folder.reading == nil && keymove.HasKeys(store) {
-			keymove.SetBack(&b, n.options.Now())
+		if n.folder.reading == nil {
+			folder.NoteRestore(ctx, &b, backup.OldestLost(dir))
 		}
 		b.UseReserve() // a node starts on a full disk too
 		if err := store.Apply(&b, kv.Sync); err != nil {

@@ -36,7 +36,7 @@ func SetBack(b *kv.Batch, now time.Time) {
 	b.Set(setBackKey, binary.BigEndian.AppendUint64(nil, uint64(now.UnixMilli())))
 }
 
-// HasKeys reports whether a store has any keys or documents. It is true in doubt. A single node without any records no loss.
+// HasKeys reports whether a store has any keys or documents. It is true in doubt.
 func HasKeys(store kv.Scanner) bool {
 	families := []byte{keyspace.Generic, keyspace.Documents, keyspace.Structures, keyspace.Revisions, keyspace.Policies}
 	return slices.ContainsFunc(families, func(family byte) bool {

@@ -6,5 +6,5 @@
 //
 // Above: server. Below: cluster/log, cluster/join, cluster/gaps, cluster/keymove.
 // Concurrency: Mark comes before the logs are opened, and the job of Watch runs beside them.
-// Read moved.go first.
+// Read moved.go first. restored.go covers stores that go on without their logs.
 package moved

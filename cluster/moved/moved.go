@@ -9,7 +9,6 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/log"
-	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -67,10 +66,4 @@ func (f Folder) Mark(ctx context.Context) error {
 	}
 	keymove.SetCopied(&b, f.Now())
 	return f.Store.Apply(&b, kv.Sync)
-}
-
-// WithOpenVotes widens the gap of a store that is restored or leaves its cluster, by the votes that its shard had yet to record.
-func WithOpenVotes(store kv.Reader, g gap.Gap) gap.Gap {
-	g.Min = max(min(g.Min, log.OpenSince(store, join.GroupSamples, join.GroupValues)), gap.Earliest)
-	return g
 }

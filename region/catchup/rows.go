@@ -15,7 +15,7 @@ import (
 // Of kindMark, release 0.3.0 reads only the marks.
 const (
 	kindJob      = 'c' // peer, tenant, "gap" or "history": a job
-	kindMark     = 'h' // peer: a mark; no peer, tenant: a pedigreeRow; byte 1 and tenant: a timetable; byte 2: an untoldRow; nothing: a birth
+	kindMark     = 'h' // peer: a mark; no peer, tenant: a pedigreeRow; 1, tenant: a timetable; 2, peer: an untoldRow; nothing: a birth
 	kindReader   = 'o' // peer: a reader
 	kindDeletion = 'x' // id: a deletion
 )

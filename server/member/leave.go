@@ -11,6 +11,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/move"
+	"github.com/varve-db/varve/cluster/moved"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/internal/sleep"
@@ -50,6 +51,9 @@ func leave(ctx context.Context, o Options, store kv.Engine, open func(tsdb.Share
 			return err
 		}
 		if err := check(true); err != nil {
+			return err
+		}
+		if err := moved.NoteOpenVotes(store, o.Now()); err != nil {
 			return err
 		}
 	} else if was.Cluster == "" {

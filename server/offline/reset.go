@@ -8,11 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/cluster/join"
-	"github.com/varve-db/varve/cluster/keymove"
 	"github.com/varve-db/varve/cluster/moved"
-	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/retain"
@@ -57,7 +54,7 @@ func (r Reset) Run() (c Copy, err error) {
 		return c, err
 	}
 	if r.Alone {
-		err = noteLag(store, was, time.Now())
+		err = moved.NoteLeaving(store, was.Complete, time.Now())
 	} else { // clients may have seen changes that this member lacks
 		err = store.MarkRestored()
 	}
@@ -65,16 +62,6 @@ func (r Reset) Run() (c Copy, err error) {
 		return c, err
 	}
 	return join.Reset(r.Path, store, join.ResetOptions{Alone: r.Alone, Random: r.Random})
-}
-
-// noteLag records that a member which goes on alone may lack its cluster's last writes.
-func noteLag(store kv.Store, was Copy, now time.Time) error {
-	var b kv.Batch
-	gaps.Write(&b, moved.WithOpenVotes(store, gaps.OfLeaving(was.Complete, now)), now)
-	if keymove.HasKeys(store) {
-		keymove.SetBack(&b, now)
-	}
-	return store.Apply(&b, kv.Sync)
 }
 
 // Outlook returns the retention settings of the folder's cluster, and what expires of its data.
