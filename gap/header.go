@@ -10,6 +10,9 @@ import (
 // Header names the gaps of an answer. It is a trailer too if the answer is sent in chunks.
 const Header = "X-Varve-Gaps"
 
+// Await is the value of Header in a request. The read then waits for other regions, and names those that lag.
+const Await = "await"
+
 // entriesMax keeps the header below the 4 kB that proxies allow for all headers.
 const entriesMax = 20
 

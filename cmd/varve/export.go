@@ -69,7 +69,7 @@ func (e *exporter) run(ctx context.Context, _ []string) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
-	done, err := transfer.Export(ctx, &transfer.Target{URL: e.url, HTTP: client}, filter, e.to, e.stdout)
+	done, err := transfer.Export(ctx, &transfer.Target{URL: e.url, HTTP: e.gaps.client(client)}, filter, e.to, e.stdout)
 	if err != nil {
 		return err
 	}

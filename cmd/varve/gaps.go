@@ -156,6 +156,26 @@ func (f *gapsFlag) Set(text string) error {
 	return nil
 }
 
+// client returns that of a read. With deny, the answer has to name a peer that lags, however briefly.
+func (f *gapsFlag) client(c *http.Client) *http.Client {
+	if !*f {
+		return c
+	}
+	strict := *c
+	strict.Transport = awaiting{c.Transport}
+	return &strict
+}
+
+// awaiting has reads wait for other regions.
+type awaiting struct{ next http.RoundTripper }
+
+// RoundTrip implements http.RoundTripper.
+func (a awaiting) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Header.Set(gap.Header, gap.Await)
+	return a.next.RoundTrip(r)
+}
+
 // judge returns an error if a result's gaps give the exit code 1.
 func (f *gapsFlag) judge(met []gap.Gap) error {
 	for _, g := range met {

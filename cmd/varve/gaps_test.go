@@ -17,8 +17,10 @@ func TestOnlySomeGapsChangeTheExitCode(t *testing.T) {
 		"cause=refill;state=filling": 1, "cause=takeover;state=away": 1, "cause=shard;state=away": 1, "cause=damage;state=lost": 1,
 		"cause=detour;state=away": 0,
 	} {
-		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set(gap.Header, header)
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if !strings.Contains(header, "cause=cut") || r.Header.Get(gap.Header) == gap.Await { // Only such a read learns of a brief lag.
+				w.Header().Set(gap.Header, header)
+			}
 			fmt.Fprint(w, `{"status":"success","data":{"resultType":"scalar","result":[1,"1"]}}`)
 		}))
 		t.Cleanup(server.Close)

@@ -112,7 +112,7 @@ func (c *questioner) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
-	client := terminal.Client{Server: c.server, HTTP: reached, Header: http.Header{}}
+	client := terminal.Client{Server: c.server, HTTP: c.gaps.client(reached), Header: http.Header{}}
 	for _, h := range headers {
 		client.Header.Set(h.Name, h.Value)
 	}

@@ -59,7 +59,8 @@ func (g Gaps) begin(rc *fasthttp.RequestCtx) reading {
 
 // awaitRegions comes before a call reads. An answer without gaps has all that any region had acknowledged.
 func (c *call) awaitRegions(ctx context.Context) {
-	if await := c.api.deps.Gaps.Await; await != nil && c.params.get(paramGaps) == "deny" {
+	await := c.api.deps.Gaps.Await
+	if await != nil && (c.params.get(paramGaps) == "deny" || string(c.http.Request.Header.Peek(gap.Header)) == gap.Await) {
 		c.reading.lags = await(ctx, c.reading.tenants)
 	}
 }

@@ -167,6 +167,8 @@ func TestAReadThatDeniesGapsHasWhatPeersHaveAcknowledged(t *testing.T) {
 					eu.t.Errorf("after a write: %s", got)
 				}
 				w.cut(eu, us, true)
+				eu.contains("a read that awaits", eu.ask(1, http.MethodGet, instant("x", time.Now()), "", gap.Header, gap.Await),
+					"200 ", "us has not delivered")
 				for _, query := range []string{"x", `x{region="eu"} offset 1d`} {
 					if got := read(query); got.code != http.StatusUnprocessableEntity {
 						eu.t.Errorf("%s in a cut: %s", query, got)
