@@ -38,7 +38,7 @@ func (l *loop) storedScrapes(from int64) (n int) {
 	if err != nil {
 		return 0
 	}
-	defer querier.Close()
+	defer func() { _ = querier.Close() }() // It has only read.
 	for set := querier.Select(l.job.ctx, false, nil, equalTo(intersect(nil, up))...); set.Next(); {
 		if string(series.AppendLabels(nil, set.At().Labels())) != string(up) {
 			continue
