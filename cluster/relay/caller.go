@@ -44,7 +44,7 @@ var clientHeaders = canonical(
 	fasthttp.HeaderOrigin, fasthttp.HeaderAccessControlRequestMethod, fasthttp.HeaderAccessControlRequestHeaders,
 	fasthttp.HeaderIfMatch, fasthttp.HeaderIfNoneMatch, fasthttp.HeaderIfRange, fasthttp.HeaderRange, "Varve-TTL",
 	"X-Prometheus-Remote-Write-Version", "X-Prometheus-Use-Start-Timestamps", "X-Varve-Accept-Partial",
-	"X-Varve-Import", "X-Varve-Forwarded-By",
+	"X-Varve-Import", "X-Varve-Forwarded-By", "X-Varve-Gaps",
 	"X-Grafana-User", "X-Dashboard-Uid", "X-Panel-Id", "X-Datasource-Uid", "X-Rule-Uid", "X-Rule-Name", "X-Rule-Folder",
 )
 
