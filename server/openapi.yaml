@@ -968,10 +968,11 @@ paths:
         - {name: min, in: query, required: true, schema: {type: integer}, description: 'The first Unix millisecond that is left, or with done the first of the whole import.'}
         - {name: max, in: query, required: true, schema: {type: integer}, description: The last such millisecond.}
         - {name: match, in: query, schema: {type: string}, description: A selector that all imported series match.}
+        - {name: reads, in: query, schema: {type: string}, description: A label by which recording rules select series. It may be repeated.}
       responses:
-        '204': {description: The gap is stored or has ended.}
+        '200': {description: 'The gap is stored or has ended. relabels says that the server may change a label of reads, and regions that other regions get the samples.'}
         '400': {description: A parameter is missing or wrong.}
-        '409': {description: The tenant has 16 running imports.}
+        '409': {description: The tenant has 100 running imports.}
   /api/v1/admin/gaps/{id}:
     parameters: &gapID [{name: id, in: path, required: true, schema: {type: string}, example: 5f1c09aa41d7}]
     delete:
