@@ -20,7 +20,8 @@ func (k *Keeper) Full(oldest int64) {
 	g := gap.Gap{
 		Cause: gap.Full, Min: max(oldest, now.Add(-fullBack).UnixMilli()), Max: now.Add(fullAhead).UnixMilli(),
 		Text: "a full disk has refused samples",
-		Advice: "Free disk space. Senders repeat their samples, but the scrapes and the results of rules of these times are lost. " +
+		Advice: "If the disk is still full, free space. Senders repeat their samples, and groups with catch_up their rounds. " +
+			"The scrapes and the results of other rules of these times are lost. " +
 			"The gap keeps alerts firing until their input is back. After that, run varve gaps forget.",
 	}
 	all := k.board.List().All()

@@ -22,7 +22,7 @@ var advice = map[string]string{
 	"set-aside":        "Export what you need, and delete the folder. See docs/operating/TROUBLESHOOTING.md#a-store-is-set-aside",
 	"damage": "Check the disk. If no sound replica repairs the damage, repair or restore the node. " +
 		"See docs/operating/TROUBLESHOOTING.md#data-is-damaged",
-	"no-backup":    "Schedule backups. See docs/operating/BACKUP.md#schedule-backups",
+	"no-backup":    "Schedule backups, and check them with varve backup. See docs/operating/BACKUP.md#schedule-backups",
 	"backup-fails": "Remove the cause, and make a backup. See docs/operating/BACKUP.md#a-backup-fails",
 	"not-serving":  "Use another node, and see varve cluster status. See docs/operating/TROUBLESHOOTING.md#a-node-does-not-serve",
 	"spare-waits":  "Check cluster.join and the log of the spare. See docs/operating/CLUSTER-FAILURES.md#a-node-does-not-join",
