@@ -106,6 +106,7 @@ func (p *program) docsCollectionsCommand() *cobra.Command {
 	var database string
 	var asJSON bool
 	run := func(ctx context.Context, c *keys.Client, _ []string) error {
+		c.Warn = p.warnOnce()
 		var answer struct{ Collections []json.RawMessage }
 		c.Waiting = p.sayWaiting
 		if err := c.Read(ctx, "/kv/docs?database="+url.QueryEscape(database), &answer); err != nil {
@@ -163,6 +164,7 @@ func (p *program) docsFindCommand() *cobra.Command {
 	var q documentQuery
 	var cmd *cobra.Command
 	run := func(ctx context.Context, c *keys.Client, args []string) error {
+		c.Warn = p.warnOnce()
 		cut := p.screen.Terminal && !cmd.Flags().Changed("limit")
 		if cut {
 			q.limit = findShown

@@ -131,6 +131,7 @@ func (p *program) docsExportCommand() *cobra.Command {
 	var format, fields, delimiter string
 	var relaxed, exact bool
 	run := func(ctx context.Context, c *keys.Client, args []string) error {
+		c.Warn = p.warnOnce()
 		parameters := q.parameters(args)
 		maps.Copy(parameters, map[string]string{
 			"format": format, "fields": fields, "delimiter": delimiter,

@@ -156,6 +156,20 @@ func (p *program) warnOfKey(text string) {
 	fmt.Fprintln(p.stderr, "varve: warning:", terminal.Text(text))
 }
 
+// warnOnce is warnOfKey for a command that reads many pages, one after the other.
+func (p *program) warnOnce() func(text string) {
+	const rememberedMax = 100
+	said := map[string]bool{}
+	return func(text string) {
+		if !said[text] {
+			p.warnOfKey(text)
+		}
+		if len(said) < rememberedMax {
+			said[text] = true
+		}
+	}
+}
+
 func (p *program) kvGetCommand() *cobra.Command {
 	var etag bool
 	cmd := newKVCommand("get KEYSPACE KEY", "print a value", kvGetHelp, func(ctx context.Context, c *keys.Client, args []string) error {
@@ -293,6 +307,9 @@ func (p *program) kvScanCommand() *cobra.Command {
 		}
 		if missing.Omitted > 0 {
 			fmt.Fprintf(p.stderr, "varve: note: %s not listed: %s\n", readable.Plural(missing.Omitted, "key"), whyOmitted)
+		}
+		if missing.Caveat != "" {
+			p.warnOfKey(missing.Caveat)
 		}
 		if missing.Stale != "" {
 			p.warnOfKey("the list may be " + missing.Stale + " old")

@@ -85,6 +85,7 @@ func spacePath(c *keys.Client, force bool) string {
 func (p *program) kvSpacesCommand() *cobra.Command {
 	var sizes bool
 	cmd := newKVCommand("spaces", "list keyspaces", kvSpacesHelp, func(ctx context.Context, c *keys.Client, _ []string) error {
+		c.Warn = p.warnOnce()
 		table := readable.Table{Right: []int{2, 3}}
 		table.Add("KEYSPACE", "ENGINE", "KEYS", "SIZE", "POLICY")
 		inMemory := sizesInMemory(ctx, c)

@@ -116,6 +116,20 @@ func TestKeyCommandsPassOnWarnings(t *testing.T) {
 	}
 }
 
+func TestListingsPassOnWarnings(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Varve-Warning", "keys may be missing")
+		_, _ = w.Write([]byte("{}\n")) // The command reports a broken response.
+	}))
+	defer server.Close()
+	u := user{t: t, env: []string{"VARVE_URL=" + server.URL}}
+	for _, line := range []string{
+		"kv scan a", "kv spaces", "docs collections", "docs find a", "docs export a", "topic list", "topic tail a --follow=false",
+	} {
+		u.want(exitOK, line, "warning: keys may be missing")
+	}
+}
+
 func TestARefusedRouteCostsItsLine(t *testing.T) {
 	for route := range quietServer {
 		out := statusUser(t, route, "403").want(exitFailed, "status --json", "the status is incomplete")

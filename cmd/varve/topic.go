@@ -71,6 +71,7 @@ func checkChoice(flag, value string, choices ...string) error {
 func (p *program) topicListCommand() *cobra.Command {
 	var asJSON bool
 	run := func(ctx context.Context, c *keys.Client, _ []string) error {
+		c.Warn = p.warnOnce()
 		c.Waiting = p.sayWaiting
 		topics, err := listTopics(ctx, c)
 		switch {
@@ -199,6 +200,7 @@ func (p *program) topicTailCommand() *cobra.Command {
 		format = "text"
 	}
 	run := func(ctx context.Context, c *keys.Client, _ []string) error {
+		c.Warn = p.warnOnce()
 		if err := checkChoice("format", format, "text", "json", "raw"); err != nil {
 			return err
 		}
