@@ -86,7 +86,6 @@ func TestASingleNodeTellsOfWhatItsStoreHasLost(t *testing.T) {
 	n.do("POST", "/api/v1/import/prometheus", "m 1\n").want(t, "a sample", 204, "")
 	editStopped(t, n, folder, (*pebblekv.Store).MarkRestored)
 	n = start()
-	tellsOfKeys(false) // It has only metrics.
 	n.get("/api/v1/query?query=m").want(t, "a query", 200, "a store was restored")
 	n.get("/api/v1/query?query=m+offset+1h&gaps=deny").want(t, "a query before the last write", 200, "")
 	n.do("PUT", "/kv/v1/a/k", "v").want(t, "a key", 201, "")
