@@ -88,7 +88,7 @@ func (a *announcer) cover(b *series.Batch) (grown bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	full := len(b.Timestamps)+len(b.Exemplars) >= requestSamplesMax || b.MemoryBytes() > requestBytesMax
-	if a.file.pipe && !a.file.begun && !full {
+	if a.file.pipe && !a.file.begun && !full && time.Since(a.file.start) < gap.ShortImport { // Later, pacedPipe sends too.
 		a.file.metrics = map[string]bool{}
 		a.file.addMetrics(b)
 		a.match = a.file.selector()

@@ -63,6 +63,8 @@ type lines struct {
 	strings *int
 	// changed has what was not stored as it was written; nil: the format changes nothing.
 	changed *influx.Changes
+	// piped means that the producer may be slow.
+	piped bool
 }
 
 // jsonLines are lines of JSON.
@@ -78,7 +80,7 @@ func (f Format) lines(o LineOptions) (lines, error) {
 	case Exposition, OpenMetrics:
 		var d text.Decoder
 		d.Begin(text.Options{OpenMetrics: f == OpenMetrics, Timestamp: o.Now.UnixMilli()})
-		return lines{d.Line, endOfLine, true, d.Open, nil, nil}, nil
+		return lines{d.Line, endOfLine, true, d.Open, nil, nil, false}, nil
 	case CSV:
 		var d csv.Decoder
 		o.Table.Now = o.Now.UnixMilli()
@@ -86,7 +88,7 @@ func (f Format) lines(o LineOptions) (lines, error) {
 			o.Table.Unmarked.Store(0) // A table may be read again.
 		}
 		d.Begin(o.Table)
-		return lines{d.Line, d.Split, true, nil, &d.Strings, nil}, nil
+		return lines{d.Line, d.Split, true, nil, &d.Strings, nil, false}, nil
 	case Influx:
 		var d influx.Decoder
 		precision, err := influx.ParsePrecision(o.Precision)
@@ -94,7 +96,7 @@ func (f Format) lines(o LineOptions) (lines, error) {
 			return lines{}, fmt.Errorf("%w: %w", ErrPrecision, err)
 		}
 		d.Begin(influx.Options{Database: o.Database, Precision: precision, Now: o.Now.UnixMilli()})
-		return lines{d.Line, influx.Split, true, nil, &d.Strings, &d.Changed}, nil // a string may hold ends of lines
+		return lines{d.Line, influx.Split, true, nil, &d.Strings, &d.Changed, false}, nil // a string may hold ends of lines
 	}
 	return lines{}, fmt.Errorf("unknown format %q", f)
 }
@@ -223,6 +225,7 @@ func (l lines) readPipe(ctx context.Context, in io.Reader, page CodePage, to Sin
 		_, err := io.Copy(w, in)
 		w.CloseWithError(err)
 	}()
+	l.piped = true
 	return l.readText(ctx, r, page, to)
 }
 
@@ -299,8 +302,7 @@ func (l lines) lastLength(b []byte) int {
 	return min(n, len(b))
 }
 
-// read decodes lines and sends what they hold.
-func (l lines) read(ctx context.Context, in io.Reader, to Sink) error {
+func (l lines) scanner(in io.Reader) *bufio.Scanner {
 	scanner := bufio.NewScanner(in)
 	scanner.Buffer(make([]byte, 64<<10), lineBytesMax)
 	scanner.Split(func(b []byte, atEOF bool) (int, []byte, error) {
@@ -313,8 +315,17 @@ func (l lines) read(ctx context.Context, in io.Reader, to Sink) error {
 		}
 		return 0, nil, nil
 	})
+	return scanner
+}
+
+// read decodes lines and sends what they hold.
+func (l lines) read(ctx context.Context, in io.Reader, to Sink) error {
 	pack := &packer{to: to}
 	var b series.Batch
+	if l.piped {
+		in = l.paced(in, pack, &b)
+	}
+	scanner := l.scanner(in)
 	next := 1
 	for scanner.Scan() {
 		number := next

@@ -3,6 +3,7 @@ package intake
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"io"
 )
 
@@ -47,8 +48,8 @@ func (e *lineEnds) read(src *bufio.Reader, p []byte) (int, error) {
 // look looks for the end of the first line. While it is not known, what it returns is
 // how many of the next bytes say nothing about it.
 func (e *lineEnds) look(src *bufio.Reader) int {
-	next, err := src.Peek(startBytes)
-	e.err = err // Peek tells it once; it is due when the bytes before it were read
+	next, err := peekStart(src)
+	e.err = cmp.Or(err, e.err) // Peek tells it once; it is due when the bytes before it were read
 	feed, back := bytes.IndexByte(next, '\n'), bytes.IndexByte(next, '\r')
 	switch {
 	case feed < 0 && back < 0:
@@ -66,6 +67,15 @@ func (e *lineEnds) look(src *bufio.Reader) int {
 		e.known, e.returns = true, feed < 0 || last
 	}
 	return 0
+}
+
+// peekStart does not wait for a slow pipe if a line with an ordinary end has arrived.
+func peekStart(src *bufio.Reader) ([]byte, error) {
+	next, _ := src.Peek(src.Buffered()) // It reads nothing.
+	if feed := bytes.IndexByte(next, '\n'); feed >= 0 && bytes.IndexByte(next[:max(feed-1, 0)], '\r') < 0 {
+		return next, nil
+	}
+	return src.Peek(startBytes)
 }
 
 // Line returns a line without what programs leave around it: carriage returns before
