@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks'
 import { count, counted } from '../format'
-import { Card, Problem, useData } from '../parts'
+import { Card, Problem, useData, Warnings } from '../parts'
 import { useChange } from '../store'
 import { Field, Pager, Reasons, useWriting } from './ask'
 import { askQuery, documentsLink, NewDocument, OneDocument, type Finding } from './document'
@@ -19,7 +19,9 @@ async function find(view: Finding, signal: AbortSignal) {
   const parts = members(await response.text())
   const [documents, cursor] = ['documents', 'cursor'].map((name) => parts.find((p) => p.name === name)?.text)
   const all = members(documents!).map(({ text }) => text)
-  return { data: { documents: all.slice(0, pipelineDocuments), cut: all.length > pipelineDocuments, cursor: cursor && JSON.parse(cursor) as string } }
+  const warning = response.headers.get('Varve-Warning')
+  const data = { documents: all.slice(0, pipelineDocuments), cut: all.length > pipelineDocuments, cursor: cursor && JSON.parse(cursor) as string }
+  return { data, warnings: warning ? [warning] : [] }
 }
 
 // asPipeline writes the filter that somebody has begun with as the first stage.
@@ -91,7 +93,7 @@ function Explain({ view }: { view: Finding }) {
 }
 
 function Results({ view, turn, total }: { view: Finding; turn: number; total?: number }) {
-  const { data, error, loading } = useData(`find ${turn}`, (signal) => find(view, signal))
+  const { data, warnings, error, loading } = useData(`find ${turn}`, (signal) => find(view, signal))
   const page = (cursor?: string) => documentsLink({ ...view, cursor, id: undefined, explain: undefined })
   const nothing = view.pipeline ? 'The pipeline has no results.' : view.filter ? 'No document matches this filter.' : 'There are no documents here.'
   const of = !view.filter && !view.pipeline && total !== undefined ? ` of ${count(total)}` : data?.cursor || data?.cut ? ', and more follow' : ''
@@ -99,6 +101,7 @@ function Results({ view, turn, total }: { view: Finding; turn: number; total?: n
     <Card title="Results" class="key-list" aside={loading ? <span class="spinner" role="status" aria-label="Searching" />
       : data && <span class="note" role="status">{of.startsWith(' of') ? data.documents.length : counted(data.documents.length, 'document')}{of}</span>}>
       <Problem error={error} />
+      <Warnings all={warnings} />
       {data && !error && (data.documents.length === 0 ? <p class="empty">{nothing}</p> : <>
         <Export view={view} />
         <Grid view={view} documents={data.documents} />

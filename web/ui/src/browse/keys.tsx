@@ -23,11 +23,11 @@ const cutOff = 'This node has no leader or lags behind it, so its list of keyspa
 // loadChoices lists what can be browsed. The keyspaces on disk do not wait for those in memory to be served.
 async function loadChoices(signal: AbortSignal) {
   const stored = await listSpaces(signal)
-  const stale = stored.warnings.length > 0
+  const stale = stored.warnings.some((text) => text.endsWith(' old.'))
   const status = stale ? undefined : await get<{ keyspaces: { name: string; database: number }[] }>('status/keyspaces', {}, signal).catch(() => undefined)
   const all = stored.data.spaces.map((s): Choice => ({ name: s.name, group: groups[s.policy?.engine ?? 'disk']! }))
   const databases = status?.data.keyspaces.filter((k) => k.database >= 0 && !all.some((c) => c.name === k.name)) ?? []
-  return { data: [...all, ...databases.map((k) => ({ name: k.name, group: groups.memory! }))], warnings: stale ? [cutOff] : [] }
+  return { data: [...all, ...databases.map((k) => ({ name: k.name, group: groups.memory! }))], warnings: stale ? [cutOff] : stored.warnings }
 }
 
 export function KeysPage({ route }: { route: Route }) {
