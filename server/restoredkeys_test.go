@@ -15,10 +15,12 @@ func TestBackupFromBeforeTheFirstKeyWarnsItsReaders(t *testing.T) {
 	n.answered(http.StatusCreated, http.MethodPut, "/kv/v1/carts/ann", "book")
 	n.stop()
 	n = startFull(t, folder, set)
-	if a := n.get("/kv/v1/carts/ann"); a.code != http.StatusNotFound || a.header.Get("Varve-Warning") == "" {
-		t.Errorf("the lost key gets %d with %v", a.code, a.header)
-	}
 	if report := n.get("/api/v1/status/health").body; strings.Contains(report, "keys-lost") {
 		t.Errorf("a store without keys has the finding: %s", report)
+	}
+	for _, path := range []string{"/kv/v1/carts/ann", "/kv/topics/orders/messages", "/kv/topics/orders/groups/g/messages"} {
+		if a := n.get(path); a.code != http.StatusNotFound || a.header.Get("Varve-Warning") == "" {
+			t.Errorf("%s gets %d with %v", path, a.code, a.header)
+		}
 	}
 }

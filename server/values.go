@@ -87,7 +87,8 @@ func (v *values) parts(ctx context.Context) (k keyParts, err error) {
 	if err != nil {
 		return k, err
 	}
-	k.all = parts{v.hotPart(spaces), large, redis, v.topicsPart(spaces)}
+	topics := v.topicsPart(spaces)
+	k.all = parts{v.hotPart(spaces), large, redis, topics}
 	handler, served := v.keysPart(spaces, blobs)
 	k.handler = handler
 	k.slots = keyspaces.NewSlots(spaces)
@@ -97,6 +98,7 @@ func (v *values) parts(ctx context.Context) (k keyParts, err error) {
 	}
 	v.losses.Warn(served.routes, keys.Unit)
 	v.losses.Warn(etcd.routes, keys.Unit)
+	v.losses.Warn(topics.routes, keys.Unit)
 	collections, documents := v.documentsPart()
 	k.all = append(k.all, etcd, documents)
 	mongo, err := v.mongoPart(ctx, collections)

@@ -109,7 +109,7 @@ func (l Losses) Findings(context.Context) []health.Finding {
 // Warn has the reads among some routes warn of a loss of what they read.
 func (l Losses) Warn(routes []door.Route, reads func(*fasthttp.RequestCtx) placement.Name) []door.Route {
 	for i, r := range routes {
-		if r.Needs != door.Read {
+		if r.Needs != door.Read && !r.Consumes {
 			continue
 		}
 		routes[i].Handle = func(ctx *fasthttp.RequestCtx) {
