@@ -64,6 +64,14 @@ func (g *Group) outlastFullDisk(w *waiting, at time.Time) {
 	}
 }
 
+// nameFullDisk annotates a rule's stored alerts until their first round. Their rows may be older than the gap.
+func (g *Group) nameFullDisk(rule int) {
+	now := g.tenant.env.Now()
+	if full := g.fullDisk(now, nil); full != nil {
+		holding{group: g, rule: rule, at: now, full: full}.annotate()
+	}
+}
+
 // saveInReserve follows a failed write of alerts. On a full disk it stores those that were sent, as far as the reserve lasts.
 func (g *Group) saveInReserve(ctx context.Context, at time.Time, changes []rows.Alert) {
 	if g.fullDisk(at, nil) == nil {

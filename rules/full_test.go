@@ -35,6 +35,7 @@ func TestAFullDiskResolvesNoAlert(t *testing.T) {
 				n.wantAlerts(90, "Aeu firing?, Aus firing?, Gone firing?, Late firing?")
 				if outage != "" {
 					outages[outage](n, 1)
+					n.wantAlerts(0, "Aeu firing?, Aus firing?, Gone firing?, Late firing?")
 				}
 				for _, minutes := range []int{5, 1} {
 					sent := n.expect(minutes, "firing firing firing firing", "firing")

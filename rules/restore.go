@@ -56,6 +56,7 @@ func (g *Group) loadAlerts(stored []rows.Alert, all []*definition.Group) {
 			for _, w := range left[j].alerts {
 				r.alerting.waiting[w.Labels.Hash()] = w
 			}
+			g.nameFullDisk(i)
 			r.written, r.inherited, left[j] = left[j].written, true, nil
 		}
 	}

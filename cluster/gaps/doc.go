@@ -9,9 +9,9 @@
 // that has lost samples gets its row before it serves (Write).
 //
 // Above: server, and the sources. Below: gap, cluster/call and kv.
-// Concurrency: all methods may be called together. The order of locks is writing, pledge.mu, mu.
+// Concurrency: all methods may be called together. The order of locks is writing, pledge.mu, file.mu, mu.
 // Read keeper.go first, then lead.go and follow.go. rows.go has the stored form, and report.go what operators see.
 // alone.go covers the time in which the first shard is away. imports.go has the gaps of imports, which are pending rows.
 // mirror.go has those of imports into other regions, and quiet.go those of recordings that a peer has not confirmed.
-// spread.go brings the gap of an import to all nodes at once.
+// spread.go brings the gap of an import to all nodes at once. full.go has the gap of a full disk.
 package gaps

@@ -40,6 +40,7 @@ type reply struct {
 func (k *Keeper) Serve(to call.Registry) {
 	method.Serve(to, k.answer)
 	methodRefresh.Serve(to, k.refresh)
+	methodFull.Serve(to, k.hearFull)
 }
 
 func (k *Keeper) answer(ctx context.Context, q question) (r reply, err error) {

@@ -46,6 +46,10 @@ type Options struct {
 	Directory *directory.Directory
 	// OnFull registers the function that hears of samples which a full disk refuses. It may be nil.
 	OnFull func(refused func(oldest int64))
+	// Room tells how full this node's disk is. It may be nil.
+	Room func() kv.Room
+	// Folder is the folder of the store. It may be empty.
+	Folder string
 	// Found returns what this node knows of the gaps that reads find by themselves. It may be nil.
 	Found func() []gap.Gap
 	// Oldest returns the first time that any retention policy keeps. It may be nil.
@@ -70,6 +74,9 @@ type Keeper struct {
 	began   time.Time
 	older   map[string]int64 // by ID; writing guards it
 
+	wakeFull chan struct{}
+	file     fullFile
+
 	onImport func(tenant string) (shared bool, _ error) // may be nil
 
 	mu       sync.Mutex
@@ -88,6 +95,7 @@ type note struct {
 	row
 	sent bool
 	held bool // see Hold
+	told bool // Another node has noted this gap of a full disk, and stores it while it lasts.
 }
 
 // opening is when a gap opened, and when it was last known to be open.
@@ -102,8 +110,10 @@ func New(o Options) *Keeper {
 		o: o, board: gap.NewBoard(), wake: make(chan struct{}, 1), writing: make(sleep.Mutex, 1),
 		spoke: map[gap.Cause]time.Time{}, notes: map[string]*note{}, openings: map[string]opening{},
 		pledge: pledge{mu: make(sleep.Mutex, 1)}, began: o.Now(), imports: map[string]time.Time{},
+		wakeFull: make(chan struct{}, 1),
 	}
 	k.load()
+	k.loadFull()
 	if o.OnFull != nil {
 		o.OnFull(k.Full)
 	}
@@ -318,6 +328,11 @@ func endless(g *gap.Gap) { g.State, g.Max, g.Ended = gap.Away, gap.Open, time.Ti
 
 // Run keeps the list until ctx ends.
 func (k *Keeper) Run(ctx context.Context) error {
+	if k.o.Nodes != nil && k.o.Room != nil {
+		var watching sync.WaitGroup
+		watching.Go(func() { k.watchFull(ctx) })
+		defer watching.Wait()
+	}
 	for failed := false; ; {
 		_, attempt := health.BeginJob(ctx, "storing of gaps", health.Brief)
 		err := k.Sync(ctx)
@@ -345,6 +360,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 
 // Leave tries to store the notes of a node that stops.
 func (k *Keeper) Leave() {
+	k.saveFull()
 	if len(k.unsent()) == 0 {
 		return
 	}
@@ -361,6 +377,7 @@ func (k *Keeper) Sync(ctx context.Context) (err error) {
 		return ctx.Err()
 	}
 	defer k.writing.Unlock()
+	defer k.saveFull()
 	due, pledgeErr := k.inherit()
 	sent := k.unsent()
 	q := question{Lost: slices.Collect(maps.Values(sent)), Older: k.olderWrites(), own: true}
@@ -399,6 +416,9 @@ func (k *Keeper) unsent() map[*note]row {
 	maps.DeleteFunc(k.openings, func(_ string, o opening) bool { return k.o.Now().Sub(o.last) >= gap.ReopenWithin })
 	due := map[*note]row{}
 	for _, n := range k.notes {
+		if n.told && k.o.Now().UnixMilli() <= n.Max {
+			continue
+		}
 		if !n.sent || !n.held && !k.lastsLocked(&n.Gap) {
 			due[n] = n.row
 		}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -93,6 +94,7 @@ func (k *Keeper) load() {
 		return
 	}
 	k.rows = rows
+	maps.DeleteFunc(k.notes, func(id string, n *note) bool { return n.told && covers(k.storedLocked(id), &n.Gap) })
 	k.showLocked()
 }
 

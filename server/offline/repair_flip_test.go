@@ -179,7 +179,7 @@ func somePlaces(t *testing.T, r *rand.Rand, dir string, n int) (places []place) 
 		if err != nil {
 			t.Fatal(err)
 		}
-		if e.IsDir() || info.Size() == 0 || e.Name() == "BALLAST" {
+		if e.IsDir() || info.Size() == 0 || e.Name() == "BALLAST" || e.Name() == "FULL-GAP" {
 			continue
 		}
 		kind, _, _ := strings.Cut(e.Name(), "-")
