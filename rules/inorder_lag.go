@@ -3,6 +3,7 @@ package rules
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -30,11 +31,13 @@ type lagReport struct {
 type position struct {
 	// owed is the oldest round that may be incomplete, and unbegun the oldest round without any result.
 	owed, unbegun time.Time
-	waits         bool
+	// resumes says that the group waits only for the first samples after a start or an outage.
+	waits, resumes bool
 }
 
 func (s *sequence) position() position {
 	p := position{owed: cmp.Or(s.next, s.found.owed), unbegun: s.next, waits: s.obstacle != nil}
+	p.resumes = errors.Is(s.obstacle, errBacklog)
 	if !s.ran {
 		p.unbegun = later(p.unbegun, s.found.unbegun)
 	}
@@ -42,7 +45,11 @@ func (s *sequence) position() position {
 }
 
 func (p position) lags(of *plan, now time.Time) bool {
-	return p.waits || now.Sub(p.unbegun) > of.offset+of.interval+lateAfter
+	return p.waits || p.overdue(of, now)
+}
+
+func (p position) overdue(of *plan, now time.Time) bool {
+	return now.Sub(p.unbegun) > of.offset+of.interval+lateAfter
 }
 
 // findPosition tells a new evaluator how far the group has come. Unlike resume, it need not wait for the fence.
@@ -81,6 +88,7 @@ func (e *environment) appendLag(to []gap.Gap, id rows.GroupID, p *plan, at posit
 		Text:   "the rule group " + id.Name + " lags, and has yet to record its newest results",
 		Advice: "The group catches up by itself. If the lag grows, remove the cause that the field waiting of /api/v1/rules names.",
 	}
+	g.Quiet = e.Now().Before(at.unbegun.Add(p.offset)) || at.resumes && !at.overdue(p, e.Now())
 	if at.owed.IsZero() {
 		g.Min = gap.Earliest
 		g.Quiet = !at.waits

@@ -81,3 +81,18 @@ func TestTheGroupsOfASilentEvaluatorLag(t *testing.T) {
 		s.wantGaps()
 	})
 }
+
+func TestARestartBetweenTwoRoundsIsNoLag(t *testing.T) {
+	whileCounting(t, func(t *testing.T, c *counting) {
+		c.restart(0)
+		time.Sleep(20 * time.Second)
+		c.wantGaps()
+		time.Sleep(40 * time.Second)
+		for _, quiet := range []bool{true, false} { // The next round waits for the sender.
+			if all := c.gaps.Board().List().All(); len(all) != 1 || all[0].Quiet != quiet {
+				t.Errorf("the gaps are %+v, want one with quiet=%v", all, quiet)
+			}
+			c.wait(1)
+		}
+	})
+}

@@ -64,6 +64,9 @@ func (g *Group) awaitInput(ctx context.Context) error {
 		}
 		s.unwritten = false
 	}
+	if !s.ran && g.oldestOwed().Before(s.found.unbegun) && s.continues {
+		return nil // The last evaluator has begun this round, so its input is here. The next round awaits the backlog.
+	}
 	if s.continues && env.WarmUp > 0 && now.Sub(s.recovered) < env.WarmUp {
 		if err := g.awaitBacklog(ctx); err != nil {
 			return err
