@@ -27,7 +27,7 @@ func (s *Service) AwaitRead(ctx context.Context, tenants string) []gap.Gap {
 
 // AwaitRound takes steps 1 and 2 of late.go, at any node.
 func (s *Service) AwaitRound(ctx context.Context, r gap.Round) {
-	w := waiter{Tenants: []string{r.Tenant}}
+	w := waiter{Tenants: []string{r.Tenant}, Round: true}
 	for _, read := range r.Reads {
 		w.Patient = w.Patient || slices.ContainsFunc(read, func(one gap.Selection) bool { return s.regionOf(one) != s.o.Link.Name() })
 	}
@@ -58,7 +58,7 @@ func (s *Service) lags(ctx context.Context, w waiter, due time.Time) (all []gap.
 			}
 		}
 	}
-	if len(flows) == 0 || s.o.Ready() != nil {
+	if len(flows) == 0 {
 		return nil
 	}
 	if lags, ok := s.askWaiter(ctx, w, due, awaitMax+pause); ok {

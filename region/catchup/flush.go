@@ -163,8 +163,14 @@ func (s *Service) Drain() {
 	all.Wait()
 }
 
-// sends reports whether a peer may have samples of a tenant for this region.
+// sends reports whether a peer's queue may bring samples of a tenant. A queue decides when it reaches a sample,
+// so the regions may agree on the tenant after the peer has acknowledged that sample.
 func (t *term) sends(f flow) bool {
+	return t.agreed(f) || slices.Contains(t.o.Link.Peers(), f.peer) && t.o.Flows.Allows(f.peer, f.tenant)
+}
+
+// agreed reports whether a peer owes this region the samples of a tenant.
+func (t *term) agreed(f flow) bool {
 	if t.parted(f.peer, f.tenant) {
 		return false
 	}
@@ -182,10 +188,13 @@ func (t *term) arrived(f flow, due time.Time) bool {
 	if s == nil || due.After(last.asked) {
 		return false
 	}
+	_, ahead := t.o.Sharing.Contact(f.peer)
+	if t.parted(f.peer, f.tenant) {
+		return !last.Older || t.o.Flows.Passed(f.peer) >= due.Add(ahead).UnixMilli()
+	}
 	p, ok := t.o.Delivered(f.peer, f.tenant)
 	need := max(p.Through, last.Since) // A have stays below these at a break of the queue.
 	if last.Older {
-		_, ahead := t.o.Sharing.Contact(f.peer)
 		need = max(need, due.Add(ahead).UnixMilli())
 	}
 	return ok && t.have(s, f.tenant) >= need
@@ -199,8 +208,20 @@ type waiter struct {
 	// Patient has it wait also for a peer that has been silent for awaitMax. A peer that restarts accepts
 	// samples shortly before it delivers them.
 	Patient bool `json:"patient,omitempty"`
+	// Round says that the results are stored. So a backlog counts even if the peer shares the tenant only later.
+	Round bool `json:"round,omitempty"`
 	// Doubts, if there are any, are stored in place of the wait.
 	Doubts []doubt `json:"doubts,omitempty"`
+}
+
+// needs reports whether a waiter waits for a flow. A peer of release 0.3.0 that declines a tenant would delay each round
+// until its next hello, so it counts only while its queues lag.
+func (t *term) needs(w *waiter, f flow, due time.Time) bool {
+	if !t.o.Flows.Declines(f.peer, f.tenant) {
+		return t.sends(f)
+	}
+	last, _ := t.lookout.flushers.get(f.peer)
+	return w.Round && t.sends(f) && (!last.Older || due.After(last.asked) || !t.arrived(f, due.Add(-awaitMax)))
 }
 
 // await returns a gap for each flow that has not arrived in time. It does not wait in a cut that has a warning.
@@ -208,9 +229,9 @@ func (t *term) await(ctx context.Context, w *waiter, due time.Time) (lags []gap.
 	until := map[flow]time.Time{}
 	for _, peer := range t.o.Link.Peers() {
 		for _, tenant := range w.Tenants {
-			if f := (flow{peer, tenant}); t.sends(f) {
+			if f := (flow{peer, tenant}); t.needs(w, f, due) {
 				since := t.wantFlush(peer, due)
-				if w.Patient {
+				if w.Patient && !t.parted(peer, tenant) {
 					since = latest(since, due)
 				}
 				until[f] = since.Add(awaitMax)
@@ -220,7 +241,7 @@ func (t *term) await(ctx context.Context, w *waiter, due time.Time) (lags []gap.
 	for {
 		_, changed := t.lookout.flushers.get("")
 		for f, end := range until {
-			if t.arrived(f, due) || !t.sends(f) {
+			if t.arrived(f, due) || !t.needs(w, f, due) {
 				delete(until, f)
 			} else if ctx.Err() != nil || !t.o.Now().Before(end) || t.loudCut(f) != nil {
 				lags = append(lags, lagOf(f))

@@ -25,6 +25,12 @@ const doubtAhead = 5000
 // doubtsApart bounds how often rounds change the list of gaps.
 const doubtsApart = 250 * time.Millisecond
 
+// These end the source of a doubt from before the regions have agreed on the tenant.
+const (
+	sourceUnagreed = "/unagreed"
+	sourceDeclined = "/declined" + sourceUnagreed
+)
+
 // doubt stands for rounds that have run without a flush of a peer.
 type doubt struct {
 	// Gap has the results. Its Source begins with the peer, and with another region if the rounds read only its series.
@@ -107,9 +113,15 @@ func (t *term) writeDoubts(ctx context.Context, b *doubtBatch) error {
 	defer t.lookout.judging.Unlock()
 	var grown []*doubt
 	for _, d := range b.all {
-		if f, _ := d.source(); t.sends(f) {
-			grown = append(grown, t.joinDoubt(d))
+		switch f, _ := d.source(); {
+		case !t.sends(f):
+			continue
+		case t.o.Flows.Declines(f.peer, f.tenant):
+			d.Gap.Source += sourceDeclined
+		case !t.agreed(f):
+			d.Gap.Source += sourceUnagreed
 		}
+		grown = append(grown, t.joinDoubt(d))
 	}
 	for _, d := range grown {
 		g := d.Gap
@@ -120,7 +132,8 @@ func (t *term) writeDoubts(ctx context.Context, b *doubtBatch) error {
 		f, other := d.source()
 		g.Max += doubtAhead
 		g.Quiet = true
-		g.Latent = other != "" // A peer seldom has series with the label of another region.
+		// A peer seldom sends series with the label of another region, or of a tenant that it has declined.
+		g.Latent = other != "" || strings.HasSuffix(g.Source, sourceDeclined)
 		g.Text = "recorded values may be wrong, as region " + f.peer + " has not confirmed that it had delivered its samples"
 		t.o.Gaps.Lose(g)
 		d.noted = g
@@ -194,8 +207,9 @@ func (t *term) loseDoubts(broken flow) error {
 // settleDoubts takes step 4. A peer that has ceased to share a tenant will not deliver what the rounds have missed.
 func (t *term) settleDoubts() error {
 	return t.endDoubts(t.ctx, func(d *doubt, f flow, other string) (ends, late bool) {
-		if t.parted(f.peer, f.tenant) {
-			return true, other == ""
+		owed := !strings.HasSuffix(d.Gap.Source, sourceUnagreed)
+		if t.parted(f.peer, f.tenant) && (owed || !t.sends(f)) {
+			return true, owed && other == ""
 		}
 		t.wantFlush(f.peer, d.due)
 		return t.arrived(f, d.due), false

@@ -94,6 +94,10 @@ type Cluster interface {
 type Flows interface {
 	// Allows reports whether this region's own line for a tenant names a peer.
 	Allows(peer, tenant string) bool
+	// Declines reports whether a peer cannot send a tenant before this region has agreed.
+	Declines(peer, tenant string) bool
+	// Passed returns the log time up to which a peer's queues have sent or skipped all samples.
+	Passed(peer string) int64
 	// Receives returns nil if this leader may fetch the samples of a tenant from a peer now.
 	Receives(peer, tenant string) error
 	// Resumed returns when a tenant's samples last began to flow to a peer after a break.

@@ -269,3 +269,11 @@ func (s *Service) Delivered(peer, tenant string) (p forward.Progress, ok bool) {
 	}
 	return p, p.Through >= p.Since
 }
+
+// Passed returns the log time up to which a peer's queues have sent or skipped all samples, or 0.
+func (s *Service) Passed(peer string) int64 {
+	if h := s.heardOf(peer); h != nil && h.Progress != nil {
+		return h.Progress.Through - marginMillis
+	}
+	return 0
+}

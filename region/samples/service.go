@@ -291,6 +291,12 @@ func (s *Service) Allows(peer, tenant string) bool {
 	return allows(lookUp(s.o.Tenants(), tenant), peer)
 }
 
+// Declines reports whether a tenant is not shared, and the peer cannot begin to send it before this region has agreed.
+func (s *Service) Declines(peer, tenant string) bool {
+	v, err := s.sharing()
+	return err == nil && !lookUp(v.Classes, classOf(tenant))[peer].Admitted && errors.Is(s.Shares(peer, tenant), forward.ErrNotShared)
+}
+
 // Reads is Shares for stored samples, which may have come from third regions. All of those must allow the peer,
 // or the error wraps region.ErrWithheld.
 func (s *Service) Reads(peer, tenant string) error {

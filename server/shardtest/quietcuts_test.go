@@ -20,6 +20,14 @@ var lagRules = map[string]string{
 	"via": `sum(r{region="eu"})`,
 }
 
+func lagGroup() string {
+	group := "{name: g, interval: 1s, rules: ["
+	for _, name := range []string{"old", "own", "r", "via"} {
+		group += fmt.Sprintf("{record: %s, expr: '%s or vector(0)'},", name, lagRules[name])
+	}
+	return group + "]}"
+}
+
 // feed writes a sample of a series every 130 ms.
 func (f *fleet) feed(series string, seconds time.Duration) {
 	for end := time.Now().Add(seconds * time.Second); time.Now().Before(end); {
@@ -117,15 +125,11 @@ func lagCases() map[string]lagCase {
 
 //test:unraced
 func TestARecordingHasThePeersSamplesOrAGap(t *testing.T) {
-	group := "{name: g, interval: 1s, rules: ["
-	for _, name := range []string{"old", "own", "r", "via"} {
-		group += fmt.Sprintf("{record: %s, expr: '%s or vector(0)'},", name, lagRules[name])
-	}
 	for name, c := range lagCases() {
 		for shape, shards := range map[string][2][]int{"single": {}, "three": {{3}, {3}}, "shards": regionShapes["shards"]} {
 			t.Run(name+"/"+shape, func(t *testing.T) {
 				onlyLong(t, c.long || shape != "single")
-				l := rulesOf(t, "eu", group+"]}")
+				l := rulesOf(t, "eu", lagGroup())
 				l.shards = shards[0]
 				peer := layout{shards: shards[1], ahead: map[int]time.Duration{1: c.skew, 2: c.skew, 3: c.skew}}
 				if name == "peer restarts" {
@@ -176,5 +180,83 @@ func TestAReadThatDeniesGapsHasWhatPeersHaveAcknowledged(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// contactCase is how eu and us come to share a tenant.
+type contactCase struct {
+	// eu and us are the regions of the tenant at first, and then is the line of us in the end.
+	eu, us, then string
+	cut          time.Duration // in seconds
+	idle, long   bool
+	doubted      string
+}
+
+func (c contactCase) run(w *globe) {
+	eu, us := w.region("eu"), w.region("us")
+	share := func(f *fleet, with, ofB string) {
+		rest, _, _ := strings.Cut(f.layout.file, "\nregion:")
+		f.layout.file = fmt.Sprintf("%s\nregion: {peers: '%s', tenants: {default: '%s', b: %s}}", rest, w.peers("eu", "us"), with, ofB)
+		for _, i := range f.numbers() {
+			f.must(f.server(i).Reload())
+		}
+	}
+	feed := func(seconds time.Duration) {
+		if c.idle {
+			time.Sleep(seconds * time.Second)
+		} else {
+			us.feed("x", seconds)
+		}
+	}
+	began := time.Now()
+	w.cut(eu, us, c.cut > 0 && c.eu == c.us)
+	share(eu, c.eu, "[eu, us]")
+	share(us, c.us, "[eu, us]")
+	if c.eu != c.us {
+		time.Sleep(5 * time.Second)
+		w.cut(eu, us, c.cut > 0)
+		us.put("backlog", 0, orgIDHeader, "b") // In a cut, the queue stands still here.
+		time.Sleep(time.Second)
+	}
+	feed(c.cut)
+	if c.cut > 0 && (eu.get(1, instant("x", time.Now())+"&gaps=deny").code == http.StatusOK) != (c.us == "us") {
+		w.t.Error("a read in the cut must fail, unless the peer has declined the tenant")
+	}
+	share(eu, "*", "[eu, us]")
+	share(us, c.then, "'*'") // The new line of b holds the queue until eu has heard it.
+	time.Sleep(min(c.cut, 1) * time.Second)
+	w.cut(eu, us, false)
+	feed(5)
+	time.Sleep(10 * time.Second)
+	due := int(time.Since(began) / time.Second)
+	if doubted, rounds := eu.checkRecorded(began); doubted != c.doubted || rounds < due-1 {
+		w.t.Errorf("%d of %d rounds, gaps of %q, want %q: %s", rounds, due, doubted, c.doubted, eu.get(1, gapsPath))
+	}
+}
+
+//test:unraced
+func TestARecordingBeforeTheRegionsAgree(t *testing.T) {
+	for name, c := range map[string]contactCase{
+		"first contact":     {eu: "*", us: "*", then: "*"},
+		"late contact":      {eu: "*", us: "*", then: "*", cut: 8, doubted: "r via"},
+		"very late contact": {eu: "*", us: "*", then: "*", cut: 80, doubted: "r via", long: true},
+		"idle":              {eu: "*", us: "*", then: "*", cut: 8, idle: true},
+		"declined at once":  {eu: "*", us: "*", then: "us", cut: 8, long: true},
+		"never shared":      {eu: "*", us: "us", then: "us", cut: 8},
+		"we share last":     {eu: "eu", us: "*", then: "*"},
+		"peer shares last":  {eu: "*", us: "us", then: "*", long: true},
+		"shared in a cut":   {eu: "*", us: "us", then: "*", cut: 8, doubted: "r via"},
+	} {
+		for shape, shards := range regionShapes {
+			t.Run(name+"/"+shape, func(t *testing.T) {
+				onlyLong(t, c.long || shape != "single")
+				l := rulesOf(t, "eu", lagGroup())
+				l.shards = shards[0]
+				withRegions(t, atlas{reference: true, sites: []site{
+					{name: "eu", peers: []string{}, layout: l},
+					{name: "us", peers: []string{}, layout: layout{shards: shards[1], file: "rule_files: []"}},
+				}}, c.run)
+			})
+		}
 	}
 }
