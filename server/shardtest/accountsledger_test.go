@@ -27,8 +27,6 @@ type explained struct{ pending, lost bool }
 const (
 	// namedWithin is how long a sample may be missing without a gap, in another region or in the buffer of an HA pair.
 	namedWithin = 70 * time.Second
-	// lagMax is the lag between regions that is no gap.
-	lagMax = 15 * time.Second
 )
 
 // booking is a sample of the series m{g=group,i=name}, or the key name of the keyspace group. Each has a value of its own.
@@ -83,10 +81,10 @@ func (b *booking) gone() bool {
 	return b.deletion != nil && b.deletion.excuse == "" && !b.deletion.pending
 }
 
-// doubtful reports whether a round of a region's rules may or may not count it.
-func (b *booking) doubtful(region string, round time.Time) bool {
+// doubtful reports whether a round of rules may or may not count it.
+func (b *booking) doubtful(round time.Time) bool {
 	age := round.Sub(b.answered)
-	return !b.accountable() || age <= 0 || b.buffered && age < namedWithin || b.region != region && age < lagMax
+	return !b.accountable() || age <= 0 || b.buffered && age < namedWithin
 }
 
 func (b *booking) slot(m *placement.Map) placement.Slot {

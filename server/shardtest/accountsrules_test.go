@@ -142,7 +142,7 @@ func (s *story) judgeRecordings(a *account, input []gap.Gap, done map[int64]int)
 		}
 		from, doubtful := p.time-storyRanges[p.metric].Milliseconds(), 0
 		for _, b := range s.books.entries {
-			if b.group == p.group && from < b.time && b.time <= p.time && b.doubtful(a.region, time.UnixMilli(p.time)) {
+			if b.group == p.group && from < b.time && b.time <= p.time && b.doubtful(time.UnixMilli(p.time)) {
 				doubtful++
 			}
 		}
