@@ -75,6 +75,18 @@ func (g *Group) queryBetweenImports(ctx context.Context, rule int, at time.Time,
 	}
 }
 
+// firstOwed returns the round with which a new debt begins. The last evaluator may have stopped in a pause,
+// before it could store the debt. The rule then owes all rounds since the import's opening.
+func (g *Group) firstOwed(rule int, at time.Time) time.Time {
+	first := at
+	for _, one := range g.tenant.env.Gaps.list().All() {
+		if g.counts.rounds == 0 && one.Cause == gap.Import && one.Opened.Before(g.tenant.started) && g.awaits(rule, at, &one) {
+			first = earlierOpening(first, g.slot(one.Opened.Add(g.interval), g.interval))
+		}
+	}
+	return first
+}
+
 // importStreak is a run of rounds that have all met an import, or the rounds owed for an import. The zero value has no round.
 type importStreak struct{ opened, round time.Time }
 

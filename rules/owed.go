@@ -88,7 +88,7 @@ func (g *Group) deferRecordings(ctx context.Context, at time.Time) {
 			}
 		}
 		if r.recording != nil && r.gaps.debt == nil && g.mustWait(i, at) {
-			r.gaps.debt = &debt{next: at, opened: opened}
+			r.gaps.debt = &debt{next: g.firstOwed(i, at), opened: opened}
 		}
 		if d := r.gaps.debt; d != nil {
 			d.last = at
