@@ -23,8 +23,8 @@ func (s *stepped) must(err error) {
 
 func (s *stepped) start(id uint64, words string) *Group {
 	s.groups[id] = openWithLog(s.T, id, words, func(to uint64, frame []byte) {
-		if g := s.groups[to]; g != nil {
-			g.host.Receive(id, frame)
+		if to < uint64(len(s.groups)) && s.groups[to] != nil {
+			s.groups[to].host.Receive(id, frame)
 		}
 	})
 	return s.groups[id]

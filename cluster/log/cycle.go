@@ -20,7 +20,7 @@ import (
 //  2. write: what Raft wants stored goes into one batch. Messages that promise nothing
 //     leave at once: a leader's entries travel while it writes them. Under load, the appends
 //     that nobody waits for leave in batches (feed.go).
-//  3. The batch is applied, with an fsync if it has entries, a term or a vote.
+//  3. The batch is applied, with an fsync if it has entries, a term, a vote or the commit of a change of members.
 //  4. finish: messages that confirm what is stored leave; committed entries go to the
 //     machine; Raft goes on.
 //
@@ -196,6 +196,9 @@ func (g *Group) write(b *kv.Batch, now time.Time) (sync bool) {
 		g.unsaved.state = true
 	}
 	r.cut = 0
+	// Raft lets a crash forget the commit index. The former voters would then count again, and may be gone.
+	newMembers := slices.ContainsFunc(r.CommittedEntries, func(e *pb.Entry) bool { return e.GetType() == pb.EntryConfChangeV2 })
+	g.unsaved.state = g.unsaved.state || newMembers
 	g.save(b)
 	r.confirm = r.confirm[:0]
 	messages := g.yield(r.Messages)
@@ -209,7 +212,7 @@ func (g *Group) write(b *kv.Batch, now time.Time) (sync bool) {
 		}
 	}
 	g.deliver(hasty, now)
-	return g.saveVotes(b) || r.MustSync
+	return g.saveVotes(b) || r.MustSync || newMembers
 }
 
 // save adds the rows that have changed to b.

@@ -77,7 +77,6 @@ func TestMembersFindTheirShardAgain(t *testing.T) {
 		f.start(2) // It asks the first shard.
 		f.awaitReady(2)
 		f.await("its vote", func() bool { s := f.member(f.leader(2)).Status(); return len(s.Nodes) == 3 && s.Voters == 3 })
-		time.Sleep(5 * time.Second) // All members store that vote in both logs.
 
 		f.stop(1)
 		f.kill(2, 3, 4)
