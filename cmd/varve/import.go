@@ -32,13 +32,15 @@ const importHelp = `Copy history into a server.
   varve import csv readings.csv              tables; varve import csv --help has the flags
   varve import redis dump.rdb --to=n1:6379   keys; varve import redis --help has the flags
 
+The file name - stands for standard input.
+
 With --state=FILE an import that was interrupted goes on where it was when it is
 called again. Sending something twice does no harm. Exits with 1 if anything of the
 source is not in the server afterwards, and says what and why. The report warns of a
 label that all imported series share and stored ones lack, such as an external label.
 
 While it copies history, the times that are left are a gap: queries of those times warn,
-and rules wait. The gap of a pipe covers all earlier times. See varve gaps.
+and rules wait. The gap of a long pipe covers all earlier times. See varve gaps.
 
 `
 

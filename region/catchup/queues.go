@@ -18,23 +18,23 @@ import (
 const sourceStore = "this region"
 
 // lostQueue returns the gap of the writes between two log times.
-func lostQueue(tenant, source string, written span, event string) gap.Gap {
+func lostQueue(tenant, source string, written span, region, event string) gap.Gap {
 	since := gap.TimeText(written.Min)
 	if written.Min <= beginning {
 		since = "its start"
 	}
 	return gap.Gap{
 		Tenant: tenant, Cause: gap.Cut, Source: source, Opened: time.UnixMilli(written.Max), Min: gap.Earliest, Max: written.Max,
-		Text: fmt.Sprintf("%s, and may not have sent all that was written to it after %s", event, since),
-		Advice: fmt.Sprintf("Varve copies what any other region has got. Repeat the imports that you made there after %s, "+
-			"and import what the senders still have of that time. %s", since, adviceForget),
+		Text: fmt.Sprintf("%s %s, and may not have sent all that was written to it after %s", region, event, since),
+		Advice: fmt.Sprintf("Varve copies what any other region has got. Repeat the imports that you made in %s after %s, "+
+			"and import what the senders still have of that time. %s", region, since, adviceForget),
 	}
 }
 
 // removal returns the gap of a peer that has ceased to share a tenant.
 func (t *term) removal(peer, tenant string, have int64) gap.Gap {
 	_, ahead := t.o.Sharing.Contact(peer)
-	g := lostQueue(tenant, peer, span{have, t.o.Now().Add(max(ahead, 0)).UnixMilli()}, "region "+peer+" was removed")
+	g := lostQueue(tenant, peer, span{have, t.o.Now().Add(max(ahead, 0)).UnixMilli()}, "region "+peer, "was removed")
 	if have == beginning {
 		g.Text = fmt.Sprintf("region %s was removed before it had given this region its history", peer)
 		g.Advice = adviceBackup + " " + adviceForget
@@ -84,7 +84,7 @@ func (t *term) loseOwnQueue(peer string, told echo, loss storeLoss) error {
 		end = min(end, born+cutFrom) // Rules have noted no gap while the cut was presumed.
 	}
 	for _, tenant := range sortedSet(told.Tenants, t.expected(&standing{peer: peer})) {
-		g := lostQueue(tenant, sourceStore, span{earlier(loss.Contact, told.Have), end}, "this region has lost a store")
+		g := lostQueue(tenant, sourceStore, span{earlier(loss.Contact, told.Have), end}, "this region", "has lost a store")
 		g.Advice = "A refill does not bring back the series varve_tenant_* of tenants that no peer shares. " + g.Advice
 		lost = append(lost, g)
 	}
@@ -101,10 +101,10 @@ func (t *term) losePeerQueue(peer string, first *mark, told echo) error {
 		have := earlier(first.Have, first.Owed[tenant]) // The source of an open job is gone too.
 		switch p, ok := t.o.Delivered(peer, tenant); {
 		case ok && p.Began > first.Have:
-			lost = append(lost, lostQueue(tenant, peer+sourceQueue, span{have, p.Began}, "region "+peer+" has lost or dropped its queue"))
+			lost = append(lost, lostQueue(tenant, peer+sourceQueue, span{have, p.Began}, "region "+peer, "has lost or dropped its queue"))
 		case first.GivenUp != nil && told.GivenUp != nil && *told.GivenUp > *first.GivenUp:
 			written := span{have, t.o.Now().UnixMilli()}
-			lost = append(lost, lostQueue(tenant, peer+sourceShard, written, "region "+peer+" has given up a shard"))
+			lost = append(lost, lostQueue(tenant, peer+sourceShard, written, "region "+peer, "has given up a shard"))
 		default:
 			continue
 		}

@@ -160,7 +160,7 @@ func (o *Overview) disk(ctx context.Context) Disk {
 	d, forecast, err := o.Measure()
 	switch {
 	case d.Full:
-		return d.says("full", "The disk is full, and writes are refused. Make space, or lower retention.size.")
+		return d.says("full", "The disk is full, and writes are refused. Make space, or lower retention.size, which deletes the oldest samples.")
 	case d.Free < 0:
 		return d.says("unknown", "The file system does not report how much space is free.")
 	case err != nil:
