@@ -51,6 +51,7 @@ func (s *storm) foundFromSingleNode(single string, doors []func(*storm) *door) {
 	founder.plain = false
 	s.start(s.nodes...)
 	s.settle()
+	s.founded = time.Now()
 	s.verify(s.nodes...)
 }
 

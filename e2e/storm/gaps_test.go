@@ -36,12 +36,12 @@ func (s *storm) expectNoGaps() {
 
 func (s *storm) explains(n *node, lost gap.Gap) bool {
 	replaced := s.suffered["restore the other region"]+s.suffered["replace the other region"] > 0
-	if lost.Cause == gap.Refill && strings.HasPrefix(lost.Text, "a deletion from") && unspared(lost) {
+	if lost.Cause == gap.Refill && strings.HasPrefix(lost.Text, "a deletion from") && (unspared(lost) || doomed(lost)) {
 		return true
 	}
 	switch lost.Cause {
-	case gap.Cut: // Nobody can tell what the queue of that region had.
-		return replaced
+	case gap.Cut: // Nobody can tell what the queue of that region had. The founder has dropped its queue too.
+		return replaced || n.region != farRegion && lost.Source == "this region" && lost.Opened.Before(s.founded)
 	case gap.Full:
 		return s.suffered["fill the leader's disk"]+s.suffered["fill all disks"]+s.suffered["fill the other region's disk"] > 0
 	case gap.Restore:
@@ -56,4 +56,9 @@ func (s *storm) explains(n *node, lost gap.Gap) bool {
 // the older one shard 2. That shard cannot put later writes back, nor say that there were none.
 func unspared(lost gap.Gap) bool {
 	return slices.ContainsFunc(lost.Matchers, func(m *labels.Matcher) bool { return strings.HasPrefix(m.Value, "storm_deleted_1_") })
+}
+
+// doomed reports whether a gap has only series that cutRegionsForLong deletes. Queues that overflow lose the order of writes and deletions.
+func doomed(lost gap.Gap) bool {
+	return slices.ContainsFunc(lost.Matchers, func(m *labels.Matcher) bool { return m.Value == "storm_doomed" })
 }

@@ -34,6 +34,7 @@ type storm struct {
 	stalls *stalls
 	// suffered counts the faults by name; pauses has the longest pause of each time.
 	suffered map[string]int
+	founded  time.Time // when a single node had become the cluster
 	pauses   map[string][]time.Duration
 	excused  int // pauses and failures that a stall of the machine explains
 	// refusing says that ready nodes may refuse requests, as all disks are full or another shard is away.

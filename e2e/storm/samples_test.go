@@ -9,9 +9,9 @@ import (
 	"math"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/klauspost/compress/snappy"
@@ -34,6 +34,9 @@ func (n *node) remoteWrite(ctx context.Context, series ...prompb.TimeSeries) err
 	return err
 }
 
+// onItsWay matches the warnings of what the other region has yet to deliver.
+var onItsWay = regexp.MustCompile("a gap is being copied|has yet to carry out a deletion|has not delivered its newest samples")
+
 // matrix asks a query, and returns its values by time in milliseconds and by the label lane.
 // A warning says that the answer lacks something, which a cluster must not let happen.
 func (n *node) matrix(ctx context.Context, path string) (map[int64]map[string]float64, error) {
@@ -52,7 +55,7 @@ func (n *node) matrix(ctx context.Context, path string) (map[int64]map[string]fl
 	// The ledgers know which samples may still be on their way from the other region. Only tests with
 	// regions delete series, and none of those that a ledger has.
 	if slices.ContainsFunc(answer.Warnings, func(w string) bool {
-		return n.region == "" || !strings.Contains(w, "a gap is being copied") && !strings.Contains(w, "has yet to carry out a deletion")
+		return n.region == "" || !onItsWay.MatchString(w)
 	}) {
 		return nil, wrongf("%s warns: %q", path, answer.Warnings)
 	}
