@@ -85,7 +85,8 @@ func (t *term) loseOwnQueue(peer string, told echo, loss storeLoss) error {
 	}
 	for _, tenant := range sortedSet(told.Tenants, t.expected(&standing{peer: peer})) {
 		g := lostQueue(tenant, sourceStore, span{earlier(loss.Contact, told.Have), end}, "this region", "has lost a store")
-		g.Advice = "A refill does not bring back the series varve_tenant_* of tenants that no peer shares. " + g.Advice
+		g.Advice = "If you have only turned a single node into a cluster, you need no import. " +
+			"A refill does not bring back the series varve_tenant_* of tenants that no peer shares. " + g.Advice
 		lost = append(lost, g)
 	}
 	return t.lose(lost...)
