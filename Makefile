@@ -49,7 +49,8 @@ TAGS    :=
 TARGETS :=
 
 # Checks and tests are built with the flags of the binary, so that they share the build cache.
-FLAGS := $(shell go env GOFLAGS) -trimpath
+# The linker drops DWARF anyway, so the compiler need not write it.
+FLAGS := $(shell go env GOFLAGS) -trimpath -gcflags=all=-dwarf=false
 STATIC := CGO_ENABLED=0 GOFLAGS="$(FLAGS)"
 
 RACE ?=
