@@ -368,6 +368,10 @@ func openDB(ctx context.Context, n *Node, c config.Config, store kv.Store, o tsd
 		EpochBytesMax: min(max(int64(n.resources.Memory/epochShare), epochBytesMin), cmp.Or(o.EpochBytesMax, epochBytesMax)),
 		Yield:         o.Yield, Quota: o.Quota, Shared: o.Shared, MapVersion: o.MapVersion, LogHold: o.LogHold,
 		Journal: c.Cluster.Region.Name != "", LateWrites: true,
+		Memory: tsdb.Memory{
+			Pool:     n.resources.Pool,
+			JobBytes: signed(n.resources.Memory / 100 * memory.JobsPercent),
+		},
 	})
 }
 

@@ -152,9 +152,7 @@ func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) 
 	}
 	n.config.Store(&c)
 	n.config.loaded.Store(&loaded{n.started, true})
-	if !c.Storage.Memory.Auto {
-		n.resources.Memory, n.resources.Source = c.Storage.Memory.Bytes, "storage.memory"
-	}
+	n.resources.Configure(c.Storage.MemoryLimit.OrZero(), c.Storage.Memory.OrZero())
 	if err := setAsideForKeys(&n.resources, c); err != nil {
 		return nil, fmt.Errorf("check the configuration: %w", err)
 	}

@@ -15,10 +15,11 @@ import (
 // setAsideForKeys takes the memory of the keyspaces off that by which all else is sized, if
 // the node has a Redis listener or has used them before.
 func setAsideForKeys(r *machine.Resources, c config.Config) (err error) {
+	var keys uint64
 	if c.Redis.On() || keyspaces.WereUsed(filepath.Join(c.Storage.Path, config.StoreFolder)) {
-		r.KeyMemory, err = c.Redis.Memory(r.Memory)
-		r.Memory -= r.KeyMemory
+		keys, err = c.Redis.Memory(r.Memory)
 	}
+	r.SetAside(keys)
 	return err
 }
 
@@ -29,6 +30,7 @@ func (n *Node) keyMemory(c config.Redis) (bytes int64, free func()) {
 	}
 	keys, _ := c.Memory(n.resources.Memory) // only a listener makes it fail
 	return int64(keys), func() {
+		n.resources.Pool.SetLimit(signed(n.resources.Limit - keys))
 		machine.LimitMemory(machine.Resources{Memory: n.resources.Memory - keys}, n.options.KeepMemoryLimit)
 	}
 }

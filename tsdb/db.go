@@ -70,6 +70,8 @@ type Options struct {
 	// CompressLog compresses large records of the database's own log. Records of a shared
 	// log stay plain, because a replica of the first release could not read them.
 	CompressLog bool
+	// Memory bounds the series and the jobs.
+	Memory Memory
 	// Quota bounds the series of tenants; nil: nothing does.
 	Quota Quota
 	// Shared is the log that replicas have in common; nil: the database keeps one of its own.

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/platform"
 )
 
@@ -24,7 +25,36 @@ type Resources struct {
 	Files  int    // that may be open, sockets included; 0: nothing is known
 
 	KeyMemory uint64 // bytes that were taken off Memory for the keys of Redis clients
+
+	// Limit is the memory below which the node has to stay, less KeyMemory. Memory only sizes caches and buffers.
+	Limit       uint64
+	LimitSource string
+	Pool        *memory.Pool // divides Limit
 }
+
+// Configure applies storage.memory-limit and storage.memory to the memory that was found. 0 means auto.
+func (r *Resources) Configure(limit, hint uint64) {
+	if r.Source == sourceAssumed && max(limit, hint) > r.Memory { // The user knows better than a guess.
+		r.Memory = max(limit, hint)
+	}
+	if limit > 0 && limit <= r.Memory {
+		r.Memory, r.Source = limit, "storage.memory-limit"
+	}
+	r.Limit, r.LimitSource = r.Memory, r.Source
+	if hint > 0 {
+		r.Memory, r.Source = hint, "storage.memory"
+	}
+}
+
+// SetAside takes the memory of the keys off the rest, and makes the pool.
+func (r *Resources) SetAside(keys uint64) {
+	r.KeyMemory = keys
+	r.Limit -= min(keys, r.Limit/2) // The keys follow storage.memory, which may exceed the limit.
+	r.Memory = min(r.Memory-keys, r.Limit)
+	r.Pool = memory.NewPool(int64(min(r.Limit, math.MaxInt64)))
+}
+
+const sourceAssumed = "assumed"
 
 // fallbackMemory is assumed where nothing tells how much there is.
 const fallbackMemory = 1 << 30
@@ -44,7 +74,7 @@ func findResources(root fs.FS, system platform.Limits) Resources {
 		r.Memory, r.Source = m, "control group"
 	}
 	if r.Memory == 0 {
-		r.Memory, r.Source = fallbackMemory, "assumed"
+		r.Memory, r.Source = fallbackMemory, sourceAssumed
 	}
 	r.Files = cmp.Or(openFiles(root), system.OpenFiles)
 	return r

@@ -54,6 +54,14 @@ type AutoSize struct {
 	Bytes uint64
 }
 
+// OrZero returns the bytes, and 0 for auto.
+func (s AutoSize) OrZero() uint64 {
+	if s.Auto {
+		return 0
+	}
+	return s.Bytes
+}
+
 // SeenBy returns what a tenant may see. Sections name targets and other tenants, and paths
 // are of the machine: they are the default one's.
 func (c Config) SeenBy(id series.TenantID) Config {

@@ -27,7 +27,7 @@ var sharedNames = []string{
 // localNames may differ between nodes: they name a node or its files, fit its machine, or are
 // turned on at one node for a while.
 var localNames = []string{
-	FileSetting, "storage.path", "storage.memory", "storage.disk-reserve", "http.listen", ReadOnlySetting,
+	FileSetting, "storage.path", "storage.memory", "storage.memory-limit", "storage.disk-reserve", "http.listen", ReadOnlySetting,
 	"web.config.file", "web.external-url", "web.enable-admin-api", "web.enable-pprof", "web.enable-lifecycle",
 	"alertmanager.config.file", "etcd.advertise-url", "redis.cluster-advertise", "redis.socket-access", "log.level", "log.format",
 	"cluster.join", "cluster.listen", "cluster.name", "cluster.address", "cluster.copy-rate",

@@ -23,6 +23,7 @@ type Storage struct {
 	ReadOnly       bool
 	Sync           Sync
 	Memory         AutoSize
+	MemoryLimit    AutoSize
 	DiskReserve    AutoSize
 	PartitionWidth time.Duration
 	LogCompression bool
@@ -48,8 +49,10 @@ func (s *Storage) settings() []Setting {
 			value: syncValue{&s.Sync}},
 		{Name: "storage.log-compression", Default: "false", Help: "Compress the samples in the log with zstd: fewer bytes written, more CPU time. It has no effect in a cluster. Varve 0.1.0 cannot read such a log.",
 			value: boolValue{&s.LogCompression}},
-		{Name: "storage.memory", Default: "auto", Help: "Memory that the node sizes its buffers, caches and garbage collector for. auto is what the machine or the container allows.",
+		{Name: "storage.memory", Default: "auto", Help: "Memory that the node sizes its buffers, caches and garbage collector for. It refuses no series. auto is storage.memory-limit.",
 			value: autoSizeValue{&s.Memory}},
+		{Name: "storage.memory-limit", Default: "auto", value: autoSizeValue{&s.MemoryLimit},
+			Help: "Memory that the node stays below. Near it, the node flushes early, lets writes wait, and refuses new series of an exploding metric. auto is what the machine or the container allows, and a higher value has no effect."},
 		{Name: "storage.disk-reserve", Default: "auto", Help: "Free disk space below which writes get 503. Reads and retention continue. auto is about 5 % of the disk, 512MiB to 8GiB, and less on a small or nearly full disk.",
 			value: autoSizeValue{&s.DiskReserve}},
 		{Name: "storage.partition-width", Default: "1d", Help: "Time window of one partition, 2h to 31d: a divisor of a day, or whole days. Retention drops whole partitions. It is fixed when the folder is made.",
@@ -77,6 +80,8 @@ func (s *Storage) validate(*Config) error {
 		check(s.ScrubInterval == 0 || s.ScrubInterval >= time.Second, "storage.scrub-interval is %s: use at least 1s, or 0", model.Duration(s.ScrubInterval)),
 		check(s.Sync.Interval <= time.Minute, "storage.sync is an interval of %s: use at most 1m", model.Duration(s.Sync.Interval)),
 		check(s.Memory.Auto || s.Memory.Bytes >= 64<<20, "storage.memory is %s: use at least 64MiB, or auto", FormatSize(s.Memory.Bytes)),
+		check(s.MemoryLimit.Auto || s.MemoryLimit.Bytes >= 64<<20,
+			"storage.memory-limit is %s: use at least 64MiB, or auto", FormatSize(s.MemoryLimit.Bytes)),
 	)
 }
 
