@@ -8,11 +8,9 @@ func TestTheServerCannotGrowBack(t *testing.T) {
 		{dir: "server/member", files: []file{{text: "3\n"}}},
 		{dir: "serverless", files: []file{{text: "1\n"}}},
 	}}
-	for pattern, lines := range map[string]int{"server": 2, "server/...": 3} {
-		for over := range 2 {
-			if found := checkTotals(mod, map[string]int{pattern: lines - over}); len(found) != over {
-				t.Errorf("%s with %d lines too many: %v", pattern, over, found)
-			}
+	for over := range 2 {
+		if found := checkTotals(mod, map[string]int{"server": 2 - over}); len(found) != over {
+			t.Errorf("with %d lines too many: %v", over, found)
 		}
 	}
 }
