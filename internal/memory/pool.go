@@ -24,6 +24,7 @@ const (
 type Pool struct {
 	limit    atomic.Int64
 	series   atomic.Int64
+	pinned   atomic.Int64
 	requests atomic.Pointer[func() int64]
 
 	mu      sync.Mutex
@@ -84,9 +85,10 @@ func (p *Pool) SeriesMaxNow() int64 {
 
 // Holder is a structure that grows with the series. A nil Holder bounds nothing.
 type Holder struct {
-	pool  *Pool
-	name  string
-	bytes atomic.Int64
+	pool   *Pool
+	name   string
+	bytes  atomic.Int64
+	pinned atomic.Bool
 }
 
 // Holder returns the holder with that name, which is made when it is new.
@@ -124,6 +126,9 @@ func (h *Holder) Add(n int64) {
 	if h != nil && n != 0 {
 		h.bytes.Add(n)
 		h.pool.series.Add(n)
+		if h.pinned.Load() {
+			h.pool.pinned.Add(n)
+		}
 	}
 }
 
