@@ -15,6 +15,18 @@ type Newcomer struct {
 	labels series.Labels
 }
 
+// Labels returns the newcomer's labels.
+func (c *Newcomer) Labels() series.Labels { return c.labels }
+
+// SeriesWith counts the series of all tenants that have one encoded label.
+func (c *Newcomer) SeriesWith(pair series.Labels) int {
+	id, ok := c.table.pairs.find(pair)
+	if !ok {
+		return 0
+	}
+	return c.table.pairs.postingsLen(id)
+}
+
 // MetricHas reports whether the tenant has at least n series of the newcomer's
 // metric.
 func (c *Newcomer) MetricHas(n int) bool {

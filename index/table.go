@@ -136,6 +136,11 @@ func (t *Table) Resolve(tenant series.TenantID, batch *series.Batch, epoch uint3
 // noted: a Walk recognizes only what has been found by its labels since, because the
 // log was held to the rules of its time.
 func (t *Table) Restore(tenant series.TenantID, batch *series.Batch, epoch uint32, refs []Ref) []Ref {
+	return t.RestoreWithin(tenant, batch, epoch, refs, nil)
+}
+
+// RestoreWithin is Restore that shows each new series to admit.
+func (t *Table) RestoreWithin(tenant series.TenantID, batch *series.Batch, epoch uint32, refs []Ref, admit Admit) []Ref {
 	start, misses := len(refs), 0
 	t.mu.RLock()
 	for i := range batch.Rows {
@@ -147,7 +152,7 @@ func (t *Table) Restore(tenant series.TenantID, batch *series.Batch, epoch uint3
 	}
 	t.mu.RUnlock()
 	if misses > 0 {
-		t.create(tenant, batch, epoch, refs[start:], newcomers{misses: misses, logged: true})
+		t.create(tenant, batch, epoch, refs[start:], newcomers{misses: misses, admit: admit, logged: true})
 	}
 	return refs
 }

@@ -134,6 +134,7 @@ func (w *writer) write(ctx context.Context) {
 		err = w.group.confirm(ctx)
 	}
 	if err == nil {
+		w.batch.OfRule = true
 		stored, err = env.backend.Append(ctx, w.group.id.Tenant, w.batch)
 	}
 	w.batch.Reset()

@@ -49,6 +49,8 @@ type Batch struct {
 	Patience time.Duration
 	// Source is kept in the log. Only a node with regions sets it.
 	Source Source
+	// OfRule marks the results of a rule. An exploding label of other metrics does not stop them.
+	OfRule bool
 
 	arena     []byte // encoded label sets; the one being built is its tail from open on
 	open      int
@@ -113,6 +115,7 @@ func (b *Batch) Reset() {
 	b.Refused = Refusals{}
 	b.Patience = 0
 	b.Source = FromClient
+	b.OfRule = false
 	if b.known != nil {
 		b.known.Close()
 		b.known = nil

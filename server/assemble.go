@@ -206,6 +206,7 @@ func (b *base) openDatabase(ctx context.Context, log tsdb.SharedLog, share shari
 		return err
 	}
 	o := tsdb.Options{Yield: b.queries.yield, Quota: b.known, Shared: log, EpochBytesMax: b.store.BufferBytesMax()}
+	o.Memory.Blame = b.blame()
 	if b.common != nil {
 		o.MapVersion = func() uint64 { return b.common.Shards().Logged().Version }
 	} else {
@@ -369,6 +370,7 @@ func openDB(ctx context.Context, n *Node, c config.Config, store kv.Store, o tsd
 		Yield:         o.Yield, Quota: o.Quota, Shared: o.Shared, MapVersion: o.MapVersion, LogHold: o.LogHold,
 		Journal: c.Cluster.Region.Name != "", LateWrites: true,
 		Memory: tsdb.Memory{
+			Blame:    o.Memory.Blame,
 			Pool:     n.resources.Pool,
 			JobBytes: signed(n.resources.Memory / 100 * memory.JobsPercent),
 		},

@@ -38,6 +38,12 @@ func (r *Registry) Admit(id series.TenantID, ls series.Labels, have int, metricH
 	return byCap
 }
 
+// LimitsMetrics reports whether a tenant has the limit series-per-metric.
+func (r *Registry) LimitsMetrics(id series.TenantID) bool {
+	t := r.ByID(id)
+	return t != nil && t.limits.Load().SeriesPerMetricMax > 0
+}
+
 // Refused implements tsdb.Quota.
 func (r *Registry) Refused(id series.TenantID, ls series.Labels) {
 	if t := r.ByID(id); t != nil {

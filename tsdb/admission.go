@@ -9,6 +9,7 @@ import (
 
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb/blame"
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/lifetime"
 	"github.com/varve-db/varve/tsdb/view"
@@ -302,7 +303,7 @@ func (es *epochs) oldPartitionsMax() int {
 // of a row's series.
 func (a *admission) laterRowOf(row int) *series.Batch {
 	if a.later == nil {
-		a.later, a.laterRow = &series.Batch{Source: a.batch.Source}, -1
+		a.later, a.laterRow = &series.Batch{Source: a.batch.Source, OfRule: a.batch.OfRule}, -1
 	}
 	if a.laterRow != row {
 		a.laterRow = row
@@ -337,20 +338,25 @@ func (a *admission) describe(reason series.Reason, row int, t int64) string {
 }
 
 // resolve finds the series of a batch, or creates them. Rows of series that cannot be
-// stored, or that the tenant may not have, leave the batch; those of series that are
-// there already stay, whatever the quota. While the log is replayed, of which series
-// may not be there yet, nothing is turned away because of a quota.
+// stored, that the tenant may not have, or that are a part of a harmful explosion, leave the batch;
+// those of series that are there already stay, whatever the quota.
+// While the log is replayed, of which series may not be there yet, nothing is turned away because of a quota.
 func (db *DB) resolve(tenant series.TenantID, batch *series.Batch, epoch uint32, refs []index.Ref, outcome *series.Outcome) (_ []index.Ref, created int, err error) {
 	quota, recovering := db.options.Quota, db.recovering()
 	var reasons map[int]series.Reason // by row
 	beyond := false                   // some are the quota's
+	check := db.appends.blame.check(tenant, batch.Source, batch.OfRule)
 	refs, created = db.table.ResolveWithin(tenant, batch, epoch, refs, func(c *index.Newcomer) bool {
 		reason := c.Fault
 		if reason == "" && quota != nil {
 			reason = quota.Admit(tenant, batch.Labels(c.Row), c.Have, c.MetricHas)
 			beyond = beyond || reason != ""
 		}
+		if reason == "" && !check.admit(c) {
+			reason = reasonBlamed
+		}
 		if reason == "" {
+			check.count(c)
 			return true
 		}
 		if reasons == nil {
@@ -375,12 +381,24 @@ func (db *DB) resolve(tenant series.TenantID, batch *series.Batch, epoch uint32,
 		db.metrics.appended(&series.Outcome{}, created)
 		return refs, created, UndecidedError{len(undecided)}
 	}
-	return db.refuseSeries(tenant, batch, refs, reasons, outcome), created, nil
+	return db.refuseSeries(tenant, batch, refs, refusedRows{reasons, &check.culprit}, outcome), created, nil
+}
+
+// reasonBlamed tells a culprit's rows from those beyond a quota. Senders get series.ReasonTooManyOfMetric for both.
+const reasonBlamed series.Reason = "blamed"
+
+// refusedRows says why the series of some rows were not created.
+type refusedRows struct {
+	reasons map[int]series.Reason
+	culprit *blame.Culprit // of the first row with reasonBlamed
 }
 
 // refuseSeries takes out of batch the rows without a ref.
-func (db *DB) refuseSeries(tenant series.TenantID, batch *series.Batch, refs []index.Ref, reasons map[int]series.Reason, outcome *series.Outcome) []index.Ref {
-	for row := range reasons {
+func (db *DB) refuseSeries(tenant series.TenantID, batch *series.Batch, refs []index.Ref, why refusedRows, outcome *series.Outcome) []index.Ref {
+	for row, reason := range why.reasons {
+		if reason == reasonBlamed {
+			continue
+		}
 		if reason, _ := batch.Labels(row).Fault(); reason == "" {
 			db.options.Quota.Refused(tenant, batch.Labels(row))
 		}
@@ -397,11 +415,18 @@ func (db *DB) refuseSeries(tenant series.TenantID, batch *series.Batch, refs []i
 		outcome.Samples -= row.Samples.Len()
 		outcome.Histograms -= row.Histograms.Len()
 		outcome.Exemplars -= row.Exemplars.Len()
-		outcome.Refused.Add(reasons[i], row.Samples.Len(), row.Histograms.Len(), row.Exemplars.Len(), func() (string, string) {
+		reason := why.reasons[i]
+		if reason == reasonBlamed {
+			reason = series.ReasonTooManyOfMetric
+		}
+		outcome.Refused.Add(reason, row.Samples.Len(), row.Histograms.Len(), row.Exemplars.Len(), func() (string, string) {
 			if reason, detail := ls.Fault(); reason != "" {
 				return ls.String(), detail
 			}
-			return ls.String(), db.options.Quota.Describe(tenant, reasons[i])
+			if why.reasons[i] == reasonBlamed {
+				return ls.String(), why.culprit.Refusal()
+			}
+			return ls.String(), db.options.Quota.Describe(tenant, reason)
 		})
 	}
 	batch.Rows = batch.Rows[:kept]

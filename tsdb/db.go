@@ -166,6 +166,7 @@ type DB struct {
 type appendsWaiting struct {
 	roomMu   sync.Mutex // see admitNext
 	gatherer gatherer
+	blame    *blaming
 	onFull   atomic.Pointer[func(oldest int64)]
 }
 
@@ -229,6 +230,8 @@ func (db *DB) assemble() {
 		metadata: db.metadata, changes: &db.changeLogs, metrics: db.metrics,
 	}, &db.readable, &db.options)
 	db.follower = follower{epochs: &db.epochs, upkeep: &db.upkeep, table: db.table, metadata: db.metadata, changes: &db.changeLogs}
+	db.appends.blame = newBlaming(db)
+	db.follower.registered.blame = db.appends.blame
 	db.catalog.readable = &db.readable
 }
 

@@ -26,9 +26,9 @@ type follower struct {
 	knownIn *view.OpenEpoch
 	own     uint64 // the epoch whose references are this process's
 	record  wal.Record
-	labels  series.Batch
-	found   []index.Ref
 	refs    []index.Ref
+
+	registered registrations
 }
 
 // Turn begins the epoch that the log's entry at index opens, and that is named by it. Own
@@ -100,13 +100,9 @@ func (f *follower) resolve(e *view.OpenEpoch) error {
 		f.knownIn, f.known = e, nil
 	}
 	if len(f.record.Registrations) > 0 {
-		f.labels.Reset()
-		for _, g := range f.record.Registrations {
-			f.labels.AddEncodedRow(g.Labels)
-		}
-		f.found = f.table.Restore(f.record.Tenant, &f.labels, uint32(e.ID), f.found[:0])
+		found := f.registered.restore(f.table, &f.record, uint32(e.ID))
 		for i, g := range f.record.Registrations {
-			f.known.set(g.Ref, f.found[i])
+			f.known.set(g.Ref, found[i])
 		}
 	}
 	f.refs = slices.Grow(f.refs[:0], len(f.record.Refs))[:len(f.record.Refs)]

@@ -16,6 +16,8 @@ type Memory struct {
 	Pool *memory.Pool
 	// JobBytes is what seals, deletions and scrubs may hold together; 0 is their default.
 	JobBytes int64
+	// Blame tells when an explosion of series does harm.
+	Blame Blame
 }
 
 // Pressure says how short the memory for series is.

@@ -108,6 +108,7 @@ var layers = []layer{
 	{path: "model/blob", row: 3, step: 3},
 	{path: "model/pubsub", row: 3, step: 3, testsMay: []string{"door/redis"}},
 	{path: "tsdb/head", row: 3, step: 1},
+	{path: "tsdb/blame", row: 3, step: 1},
 	{path: "tsdb/block", row: 3, step: 1},
 	{path: "tsdb/lifetime", row: 3, step: 1},
 	{path: "tsdb/wal", row: 3, step: 1},
