@@ -370,9 +370,10 @@ func openDB(ctx context.Context, n *Node, c config.Config, store kv.Store, o tsd
 		Yield:         o.Yield, Quota: o.Quota, Shared: o.Shared, MapVersion: o.MapVersion, LogHold: o.LogHold,
 		Journal: c.Cluster.Region.Name != "", LateWrites: true,
 		Memory: tsdb.Memory{
-			Blame:    o.Memory.Blame,
-			Pool:     n.resources.Pool,
-			JobBytes: signed(n.resources.Memory / 100 * memory.JobsPercent),
+			Blame:       o.Memory.Blame,
+			Pool:        n.resources.Pool,
+			JobBytes:    signed(n.resources.Memory / 100 * memory.JobsPercent),
+			SpillFolder: filepath.Join(c.Storage.Path, spillFolder),
 		},
 	})
 }

@@ -4,7 +4,7 @@ import (
 	"math"
 	"path/filepath"
 
-	"github.com/varve-db/varve/model/document/spill"
+	"github.com/varve-db/varve/internal/spill"
 )
 
 const (
@@ -28,7 +28,10 @@ func (v *values) openSpill() *spill.Disk {
 		}
 		return total - used - v.base.store.Reserve() - min(total/spillSpareShare, spillSpareBytesMax)
 	}
-	disk := spill.NewDisk(folder.Create, spill.DiskOptions{BytesMax: int64(c.Documents.SpillBytesMax), Free: free, Registerer: n.registry})
+	disk := spill.NewDisk(folder.Create, spill.DiskOptions{
+		BytesMax: int64(c.Documents.SpillBytesMax), Setting: "documents.max-spill-bytes", Free: free,
+		Registerer: n.registry, Prefix: "varve_document_", Users: "sorts, groups and joins",
+	})
 	if c.Documents.SpillBytesMax == 0 {
 		return nil
 	}

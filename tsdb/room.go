@@ -18,6 +18,8 @@ type Memory struct {
 	JobBytes int64
 	// Blame tells when an explosion of series does harm.
 	Blame Blame
+	// SpillFolder takes the temporary files of jobs that exceed JobBytes. Without it they sort in memory.
+	SpillFolder string
 }
 
 // Pressure says how short the memory for series is.

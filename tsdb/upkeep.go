@@ -96,6 +96,7 @@ func (u *upkeep) open(r resources, readable *read.Storage, o *Options) {
 	}
 	e := &u.jobs
 	e.Store, e.Log, e.Now, e.Pause = r.store, r.log, r.now, o.Yield
+	e.Budget = r.jobBudget(o.Memory)
 	e.Ended = func() error {
 		if r.epochs.closed.Load() {
 			return ErrClosed

@@ -12,7 +12,6 @@ import (
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/model/document"
-	"github.com/varve-db/varve/model/document/spill"
 	"github.com/varve-db/varve/model/document/value"
 	"github.com/varve-db/varve/model/unit"
 )
@@ -63,7 +62,7 @@ func statusForCode(code int32) (int, string) {
 		return fasthttp.StatusRequestEntityTooLarge, "too_large"
 	case value.DocumentValidationFailure:
 		return fasthttp.StatusUnprocessableEntity, "invalid"
-	case value.QueryExceededMemoryLimit, value.ExceededMemoryLimit, value.SearchLimitExceeded, spill.OutOfDiskSpace:
+	case value.QueryExceededMemoryLimit, value.ExceededMemoryLimit, value.SearchLimitExceeded, value.OutOfDiskSpace:
 		return fasthttp.StatusUnprocessableEntity, "execution"
 	}
 	return fasthttp.StatusBadRequest, "bad_data"

@@ -9,7 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/varve-db/varve/internal/memory"
-	"github.com/varve-db/varve/model/document/spill"
+	"github.com/varve-db/varve/internal/spill"
 	"github.com/varve-db/varve/model/document/value"
 )
 

@@ -12,8 +12,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/varve-db/varve/internal/seeds"
+	"github.com/varve-db/varve/internal/spill"
 	"github.com/varve-db/varve/model/document/documenttest"
-	"github.com/varve-db/varve/model/document/spill"
 	"github.com/varve-db/varve/model/document/value"
 )
 

@@ -6,8 +6,9 @@ import (
 	"encoding/binary"
 	"errors"
 
+	"github.com/varve-db/varve/internal/spill"
 	"github.com/varve-db/varve/model/document/order"
-	"github.com/varve-db/varve/model/document/spill"
+	"github.com/varve-db/varve/model/document/pipeline"
 )
 
 // sortItemBytes is about what a sort takes for a document of which it keeps only the key.
@@ -50,6 +51,7 @@ func (c *Cursor) nextSorted(ctx context.Context) (bool, error) {
 func (r *reading) newSorter() *sorter {
 	q, s := &r.query, &sorter{OptionalValues: true}
 	s.BytesMax = r.collection.store.options.SortBytesMax
+	s.NoRoom = pipeline.NoRoom
 	if a := q.allowance; a != nil {
 		s.Files, s.Hold, s.Interrupted = a.temporaryFiles(q.noDisk), a.hold, a.interrupted
 	}

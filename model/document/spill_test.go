@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/internal/spill"
 	"github.com/varve-db/varve/kv/memkv"
-	"github.com/varve-db/varve/model/document/spill"
 	"github.com/varve-db/varve/model/document/value"
 )
 
@@ -120,7 +120,7 @@ func TestTemporaryFilesEndWithTheirQuery(t *testing.T) {
 		if text == selfJoin {
 			must(t, err) // it goes on without a table
 		} else {
-			wantCode(t, err, spill.OutOfDiskSpace)
+			wantCode(t, err, value.OutOfDiskSpace)
 		}
 	}
 }

@@ -14,10 +14,10 @@ import (
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/spill"
 	"github.com/varve-db/varve/kv/changes"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/document/expr"
-	"github.com/varve-db/varve/model/document/spill"
 	"github.com/varve-db/varve/model/unit"
 )
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/health"
+	"github.com/varve-db/varve/internal/spill"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb/block"
 )
@@ -55,6 +56,8 @@ type Env struct {
 	Store kv.Reader
 	Log   *slog.Logger
 	Now   func() time.Time
+	// Budget is the memory of one job, and the disk for what exceeds it.
+	Budget spill.Budget
 	// Pause may pause for queries; nil: there is nothing to wait for.
 	Pause func(ctx context.Context) error
 	// Ended returns an error once all jobs have to end.

@@ -17,10 +17,10 @@ import (
 
 	"github.com/varve-db/varve/door/mongo"
 	"github.com/varve-db/varve/e2e/processtest"
+	"github.com/varve-db/varve/internal/spill"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/kv/txn"
 	"github.com/varve-db/varve/model/document"
-	"github.com/varve-db/varve/model/document/spill"
 	"github.com/varve-db/varve/model/document/value"
 )
 

@@ -12,13 +12,13 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/varve-db/varve/internal/seeds"
+	"github.com/varve-db/varve/internal/spill"
 	"github.com/varve-db/varve/model/document/documenttest"
 	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/extjson"
 	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/order"
 	"github.com/varve-db/varve/model/document/pipeline"
-	"github.com/varve-db/varve/model/document/spill"
 	"github.com/varve-db/varve/model/document/update"
 	"github.com/varve-db/varve/model/document/value"
 )

@@ -8,9 +8,9 @@ import (
 	"github.com/zeebo/xxh3"
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/internal/spill"
 	"github.com/varve-db/varve/model/document/collation"
 	"github.com/varve-db/varve/model/document/match"
-	"github.com/varve-db/varve/model/document/spill"
 	"github.com/varve-db/varve/model/document/value"
 )
 

@@ -10,10 +10,10 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/internal/spill"
 	"github.com/varve-db/varve/model/document/expr"
 	"github.com/varve-db/varve/model/document/match"
 	"github.com/varve-db/varve/model/document/order"
-	"github.com/varve-db/varve/model/document/spill"
 	"github.com/varve-db/varve/model/document/value"
 )
 

@@ -5,12 +5,23 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/varve-db/varve/internal/spill"
 	"github.com/varve-db/varve/model/document/order"
-	"github.com/varve-db/varve/model/document/spill"
+	"github.com/varve-db/varve/model/document/value"
 )
 
 func (o *Options) spilling(ctx context.Context, bytesMax int) spill.Options {
-	return spill.Options{BytesMax: bytesMax, Files: o.Files, Hold: o.Hold, Interrupted: ctx.Err}
+	return spill.Options{BytesMax: bytesMax, Files: o.Files, Hold: o.Hold, Interrupted: ctx.Err, NoRoom: NoRoom}
+}
+
+// NoRoom words the error for documents that fit neither into memory nor on the disk.
+func NoRoom(bytes int, disk error) error {
+	const advice = "add an index, a limit or a narrower filter"
+	if disk != nil {
+		return value.Errorf(value.OutOfDiskSpace, "", "the query cannot write a temporary file: %v; %s", disk, advice)
+	}
+	return value.Errorf(value.QueryExceededMemoryLimit, "",
+		"the sort needs more than %d bytes of memory (documents.max-sort-bytes) and may not use the disk; %s", bytes, advice)
 }
 
 // sorting keeps only the documents and the fields that the following stages read.

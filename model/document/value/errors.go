@@ -52,6 +52,7 @@ const (
 	QueryExceededMemoryLimit   = 292
 	ObjectTooLarge             = 10334
 	DuplicateKey               = 11000
+	OutOfDiskSpace             = 14031
 )
 
 var codeNames = map[int32]string{

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/varve-db/varve/model/document/value"
 )
 
 func must(t *testing.T, err error) {
@@ -118,8 +116,8 @@ func TestFailuresAreNamedAndLeaveNothing(t *testing.T) {
 		}
 	}
 	for want, change := range map[string]func(*Options){
-		"max-sort-bytes":  func(o *Options) { o.Files = nil },
-		"max-spill-bytes": func(o *Options) { o.Files.disk.options.BytesMax = 20 << 10 },
+		"bytes of memory": func(o *Options) { o.Files = nil },
+		"exceed 20480":    func(o *Options) { o.Files.disk.options.BytesMax = 20 << 10 },
 		"disk-reserve":    func(o *Options) { o.Files.disk.options.Free = func() int64 { return 20<<10 - o.Files.disk.Bytes() } },
 		"canceled":        func(o *Options) { o.Interrupted = func() error { return context.Canceled } },
 		"checksum":        faulty(nil),
@@ -132,7 +130,7 @@ func TestFailuresAreNamedAndLeaveNothing(t *testing.T) {
 		o := bounded(t, 16<<10, DiskOptions{})
 		change(&o)
 		_, err := sortAll(&Sorter{Options: o}, pairs(300))
-		if err == nil || !strings.Contains(err.Error(), want) || errors.Is(err, ErrNoRoom) != (value.AsError(err) != nil) {
+		if err == nil || !strings.Contains(err.Error(), want) || errors.Is(err, ErrNoRoom) != (want != "canceled" && want != "checksum") {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

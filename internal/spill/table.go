@@ -31,7 +31,7 @@ type page struct {
 
 // NewTable returns an empty Table.
 func NewTable(o Options) *Table {
-	t := &Table{options: o, slots: Sorter{Options: o}, tape: tape{files: o.Files, bufferMax: o.BytesMax / 2}}
+	t := &Table{options: o, slots: Sorter{Options: o}, tape: tape{options: o, bufferMax: o.BytesMax / 2}}
 	t.slots.BytesMax /= 2
 	return t
 }

@@ -111,13 +111,13 @@ func (s *Sorter) makeRoom() error {
 }
 
 func (s *Sorter) newTape() *tape {
-	return &tape{files: s.Files, bufferMax: min(s.BytesMax/16, writeBytes)}
+	return &tape{options: s.Options, bufferMax: min(s.BytesMax/16, writeBytes)}
 }
 
 // writeBatch turns the batch into a run. After an error the batch is still there.
 func (s *Sorter) writeBatch() error {
 	if s.Files == nil {
-		return overMemory(s.BytesMax)
+		return s.noRoom(s.BytesMax, nil)
 	}
 	if s.tape == nil {
 		s.tape = s.newTape()

@@ -9,11 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/varve-db/varve/internal/metric"
-	"github.com/varve-db/varve/model/document/value"
 )
-
-// OutOfDiskSpace is MongoDB's code for a query that cannot write its temporary files.
-const OutOfDiskSpace = 14031
 
 // filesMax bounds the open files of a Disk.
 const filesMax = 256
@@ -30,11 +26,14 @@ type File interface {
 
 // DiskOptions tunes a Disk; the zero value bounds no bytes.
 type DiskOptions struct {
-	// BytesMax bounds all files together.
+	// BytesMax bounds all files together. Errors name its Setting.
 	BytesMax int64
+	Setting  string
 	// Free returns how many more bytes the file system may take.
-	Free       func() int64
-	Registerer prometheus.Registerer
+	Free func() int64
+	// The names of the metrics begin with Prefix. Their help says that Users write the files.
+	Registerer    prometheus.Registerer
+	Prefix, Users string
 }
 
 // Disk holds the temporary files of a node.
@@ -47,10 +46,10 @@ type Disk struct {
 
 // NewDisk returns a Disk that gets its files from create.
 func NewDisk(create func() (File, error), o DiskOptions) *Disk {
-	with := metric.In(o.Registerer, "varve_document_")
+	with := metric.In(o.Registerer, o.Prefix)
 	d := &Disk{create: create, options: o}
-	with.GaugeFunc("spill_bytes", "Bytes in the temporary files of sorts, groups and joins.", func() float64 { return float64(d.Bytes()) })
-	d.written = with.Counter("spilled_bytes_total", "Bytes that sorts, groups and joins wrote to temporary files.")
+	with.GaugeFunc("spill_bytes", "Bytes in the temporary files of "+o.Users+".", func() float64 { return float64(d.Bytes()) })
+	d.written = with.Counter("spilled_bytes_total", "Bytes that "+o.Users+" wrote to temporary files.")
 	d.refused = with.Counter("spill_failures_total", "Writes to temporary files that met a limit or failed.")
 	return d
 }
@@ -58,7 +57,7 @@ func NewDisk(create func() (File, error), o DiskOptions) *Disk {
 // Bytes returns the size of all files.
 func (d *Disk) Bytes() int64 { return d.bytes.Load() }
 
-// Files returns the files of a new query. A nil Disk gives nil, which allows none.
+// Files returns the files of a new query or job. A nil Disk gives nil, which allows none.
 func (d *Disk) Files() *Files {
 	if d == nil {
 		return nil
@@ -66,7 +65,7 @@ func (d *Disk) Files() *Files {
 	return &Files{disk: d}
 }
 
-// Files is the open files of one query.
+// Files is the open files of one query or job.
 type Files struct {
 	disk *Disk
 	open map[*tape]struct{}
@@ -86,7 +85,7 @@ func (f *Files) write(t *tape) (err error) {
 	d, size := f.disk, int64(len(t.buffer))
 	switch total := d.bytes.Add(size); {
 	case d.options.BytesMax > 0 && total > d.options.BytesMax:
-		err = fmt.Errorf("those of all queries would exceed %d bytes (documents.max-spill-bytes)", d.options.BytesMax)
+		err = fmt.Errorf("all of them together would exceed %d bytes (%s)", d.options.BytesMax, d.options.Setting)
 	case d.options.Free != nil && d.options.Free() < size:
 		err = errors.New("the disk is near its reserve (storage.disk-reserve)")
 	case t.file == nil:
@@ -98,7 +97,7 @@ func (f *Files) write(t *tape) (err error) {
 	if err != nil {
 		d.bytes.Add(-size)
 		d.refused.Inc()
-		return noRoom(OutOfDiskSpace, "the query cannot write a temporary file: %v", err)
+		return err
 	}
 	d.written.Add(float64(size))
 	return nil
@@ -107,7 +106,7 @@ func (f *Files) write(t *tape) (err error) {
 func (f *Files) create(t *tape) error {
 	if f.disk.files.Add(1) > filesMax {
 		f.disk.files.Add(-1)
-		return fmt.Errorf("queries have %d open, which is the limit", filesMax)
+		return fmt.Errorf("there are %d open, which is the limit", filesMax)
 	}
 	file, err := f.disk.create()
 	if err != nil {
@@ -127,12 +126,4 @@ func (f *Files) remove(t *tape) {
 	f.disk.files.Add(-1)
 	f.disk.bytes.Add(-t.written)
 	delete(f.open, t)
-}
-
-type noRoomError struct{ error }
-
-func (e noRoomError) Unwrap() []error { return []error{e.error, ErrNoRoom} }
-
-func noRoom(code int32, format string, args ...any) error {
-	return noRoomError{value.Errorf(code, "", "%s; add an index, a limit or a narrower filter", fmt.Sprintf(format, args...))}
 }

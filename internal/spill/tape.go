@@ -7,8 +7,6 @@ import (
 	"slices"
 
 	"github.com/zeebo/xxh3"
-
-	"github.com/varve-db/varve/model/document/value"
 )
 
 const (
@@ -30,6 +28,9 @@ type Options struct {
 	Hold func(bytes int) error
 	// Interrupted ends long work with its error. It may be nil.
 	Interrupted func() error
+	// NoRoom words the error for records beyond so many bytes of memory. Disk is why a write to a
+	// file failed, or nil without Files. NoRoom may be nil.
+	NoRoom func(bytes int, disk error) error
 }
 
 // resize reports that bytes are held in the place of *held.
@@ -49,15 +50,25 @@ func (o *Options) interrupted() error {
 	return o.Interrupted()
 }
 
-func overMemory(bytesMax int) error {
-	return noRoom(value.QueryExceededMemoryLimit,
-		"the sort needs more than %d bytes of memory (documents.max-sort-bytes) and may not use the disk", bytesMax)
+// noRoom returns the error for records beyond so many bytes of memory. Disk is why no file takes them.
+func (o *Options) noRoom(bytes int, disk error) error {
+	switch {
+	case o.NoRoom != nil:
+		return noRoomError{o.NoRoom(bytes, disk)}
+	case disk == nil:
+		return noRoomError{fmt.Errorf("the sort needs more than %d bytes of memory and may not use the disk", bytes)}
+	}
+	return noRoomError{fmt.Errorf("write a temporary file: %w", disk)}
 }
+
+type noRoomError struct{ error }
+
+func (e noRoomError) Unwrap() []error { return []error{e.error, ErrNoRoom} }
 
 // tape is a sequence of blocks. Its start lies in a file, and its end in memory. A block is its
 // content and a u64 checksum, which is seeded with the block's offset.
 type tape struct {
-	files     *Files
+	options   Options
 	bufferMax int
 
 	file    File
@@ -90,11 +101,11 @@ func (t *tape) endBlock() (block, error) {
 	if len(t.buffer) < t.bufferMax {
 		return b, nil
 	}
-	if t.files == nil {
-		return b, overMemory(t.bufferMax)
+	if t.options.Files == nil {
+		return b, t.options.noRoom(t.bufferMax, nil)
 	}
-	if err := t.files.write(t); err != nil {
-		return b, err
+	if err := t.options.Files.write(t); err != nil {
+		return b, t.options.noRoom(t.bufferMax, err)
 	}
 	t.written += int64(len(t.buffer))
 	t.bufferMax = min(t.bufferMax, writeBytes)
@@ -125,7 +136,7 @@ func (t *tape) read(b block, scratch *[]byte) ([]byte, error) {
 
 func (t *tape) close() {
 	if t.file != nil {
-		t.files.remove(t)
+		t.options.Files.remove(t)
 	}
 	*t = tape{}
 }
