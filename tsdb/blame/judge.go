@@ -25,8 +25,9 @@ const (
 	growingFraction = 10
 	// quietTime without a refusal or a new blame ends a blame.
 	quietTime = 10 * time.Minute
-	// For burstTime a culprit may be a large target's first scrape. So its pace is projected an hour ahead, not a day.
-	burstTime = 2 * time.Minute
+	// For burstTime a culprit may be a large target's first scrape. So its pace is projected for burstAhead, not for a day.
+	burstTime  = 2 * time.Minute
+	burstAhead = 5 * time.Minute
 	// A refused culprit may add allowancePercent of the memory in quietTime. It gets a part of that
 	// each minute: a steady trickle would admit a few buckets of many histograms.
 	allowancePercent = 1
@@ -262,7 +263,7 @@ func (j *Judge) blameLocked(now time.Time, found Culprit, together pace, n Node,
 	case n.Waited >= waitedMax:
 		c.Harm = HarmWaits
 	case now.Sub(c.Since) < burstTime:
-		c.Harm = together.harm(space, n.Width, time.Hour)
+		c.Harm = together.harm(space, n.Width, burstAhead)
 	default:
 		c.Harm = together.harm(space, n.Width, day)
 	}

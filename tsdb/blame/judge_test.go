@@ -270,7 +270,7 @@ func TestHarms(t *testing.T) {
 
 func TestABurstIsNoPaceOfADay(t *testing.T) {
 	n := newTestNode(t)
-	n.space = Space{Free: 1e9, FreeKnown: true}
+	n.space = Space{Free: 1e8, FreeKnown: true, SizeMax: 1e9, Size: 1e9}
 	n.mustStore(paths, 10_000, 30*time.Second)
 	n.mustStore(paths, 100, 5*time.Minute)
 }
