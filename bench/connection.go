@@ -13,12 +13,13 @@ import (
 
 // connection sends the bodies of one source over one connection.
 type connection struct {
-	source  Source
-	client  *fasthttp.HostClient
-	request fasthttp.Request
-	reply   fasthttp.Response
-	retries int
-	timeout time.Duration
+	source   Source
+	client   *fasthttp.HostClient
+	request  fasthttp.Request
+	reply    fasthttp.Response
+	retries  int
+	timeout  time.Duration
+	overload bool // see IngestOptions
 
 	broken bool // the receiver failed for good
 	part   counts
@@ -31,6 +32,7 @@ type counts struct {
 	acked      int       // samples
 	stale      int       // of these
 	failed     int       // samples
+	refused    int       // of these
 	plainBytes int64
 	wireBytes  int64
 	statuses   map[string]int // replies by status, or kind of failure
@@ -50,7 +52,7 @@ func newConnection(s Source, o IngestOptions) (*connection, error) {
 	if err != nil || target.Host == "" {
 		return nil, fmt.Errorf("parse URL %q: it needs the form http://host:port/path", o.URL)
 	}
-	c := &connection{source: s, retries: o.Retries, timeout: o.Timeout}
+	c := &connection{source: s, retries: o.Retries, timeout: o.Timeout, overload: o.Overload}
 	secure := target.Scheme == "https"
 	c.client = &fasthttp.HostClient{
 		Addr:                      fasthttp.AddMissingPort(target.Host, secure),
@@ -89,17 +91,43 @@ func (c *connection) send(ctx context.Context, body Body) {
 		default:
 			c.part.count(strconv.Itoa(status), replyText(status, c.reply.Body()))
 			if status/100 == 4 && status != fasthttp.StatusTooManyRequests {
-				c.part.failed += body.Samples
+				c.countRefusal(body, took)
 				return
 			}
+			if c.overload && (status == fasthttp.StatusTooManyRequests || status == fasthttp.StatusServiceUnavailable) {
+				attempt--
+			}
 		}
-		if attempt == c.retries || !sleepUntil(ctx, time.Now().Add(pause)) {
+		if attempt == c.retries && c.retries > 0 || !sleepUntil(ctx, time.Now().Add(pause)) {
 			c.part.failed += body.Samples
 			c.broken = true
 			return
 		}
 		pause = min(2*pause, retryPauseMax)
 	}
+}
+
+// countRefusal accounts for a body of which the reply refuses all or a part.
+func (c *connection) countRefusal(body Body, took time.Duration) {
+	refused := body.Samples
+	if named := RefusedSamples(string(c.reply.Body())); c.overload && named > 0 && named < refused {
+		refused = named
+		body.Samples -= named
+		c.part.acknowledge(body, took)
+	}
+	c.part.failed += refused
+	c.part.refused += refused
+}
+
+// RefusedSamples returns how many samples a reply of Varve refuses, or 0 if it does not say.
+func RefusedSamples(reply string) (total int) {
+	for _, rest := range strings.Split(reply, "refused ")[1:] {
+		number, _, _ := strings.Cut(rest, " sample")
+		if n, err := strconv.Atoi(number); err == nil {
+			total += n
+		}
+	}
+	return total
 }
 
 func replyText(status int, body []byte) string {
@@ -136,6 +164,7 @@ func (c *counts) add(other *counts) {
 	c.acked += other.acked
 	c.stale += other.stale
 	c.failed += other.failed
+	c.refused += other.refused
 	c.plainBytes += other.plainBytes
 	c.wireBytes += other.wireBytes
 	for status, n := range other.statuses {

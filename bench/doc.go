@@ -13,5 +13,6 @@
 // Concurrency: Ingest and Query start and stop their own goroutines; a Source
 // belongs to one connection.
 // Read ingest.go first, then fleet.go, template.go and replay.go; query.go stands
-// alone. dataset.go and datasets.go make what queries are compared on.
+// alone. dataset.go and datasets.go make what queries are compared on. nodes.go has
+// the fleet with labels of real size, and flood.go a cardinality explosion.
 package bench

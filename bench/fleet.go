@@ -2,6 +2,7 @@ package bench
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 )
 
@@ -26,12 +27,42 @@ const (
 	DevOpsHosts Hosts = "devops"
 )
 
+// KubernetesNodes have pods whose labels are as many and as long as a real cluster's. See nodes.go.
+const KubernetesNodes Hosts = "kubernetes"
+
 // line is one series of a pod's page.
 type line struct {
 	metric string
 	labels []Label
 	kind   Kind
 	start  float64
+}
+
+// lines returns the page of each target.
+func (f Fleet) lines() []line {
+	switch f.Hosts {
+	case Pods:
+		return podLines()
+	case KubernetesNodes:
+		return nodeLines()
+	}
+	return hostLines(f.Hosts == DevOpsHosts)
+}
+
+// labeller returns a function that gives each line of a target its sorted labels.
+func (f Fleet) labeller(pod, generation int) func(line) []Label {
+	var shared podLabels
+	if f.Hosts == KubernetesNodes {
+		shared = f.nodePodLabels(pod, generation)
+	} else {
+		common := f.targetLabels(pod, generation)
+		shared = podLabels{common, common, common}
+	}
+	return func(l line) []Label {
+		ls := slices.Concat([]Label{{"__name__", l.metric}}, shared.forMetric(l.metric), l.labels)
+		sortLabels(ls)
+		return ls
+	}
 }
 
 // podLines is what every pod exposes, in the order of its page.

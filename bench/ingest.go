@@ -31,6 +31,9 @@ type IngestOptions struct {
 	Beside  []int         // further processes of the server: what they use counts too
 	Timeout time.Duration // of a request; default 30 s
 	Retries int           // of a body that met an error which may pass; default 10
+	// Overload expects the server to push back. Then 429 and 503 use up no retries, and a
+	// refusal that counts its samples, as Varve's does, acknowledges the rest of the body.
+	Overload bool
 }
 
 // ErrNotAcknowledged means that samples were refused or given up.
@@ -232,6 +235,7 @@ func (r *ingest) sum(report *IngestReport) {
 		total.add(&c.total)
 	}
 	report.Samples, report.Stale, report.Failed = total.acked, total.stale, total.failed
+	report.Refused = total.refused
 	report.Statuses, report.FirstError = total.statuses, total.firstError
 	report.FirstTime, report.LastTime = total.firstTime, total.lastTime
 	if sent := float64(total.acked + total.failed); sent > 0 {

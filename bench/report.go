@@ -40,6 +40,7 @@ type IngestReport struct {
 	Samples    int            `json:"samples"`       // acknowledged
 	Stale      int            `json:"stale_markers"` // of these; queries do not count them
 	Failed     int            `json:"failed"`        // samples refused or given up
+	Refused    int            `json:"refused"`       // of these, the samples refused
 	Statuses   map[string]int `json:"statuses"`
 	FirstError string         `json:"first_error,omitempty"`
 	FirstTime  int64          `json:"first_time_ms"` // of the bodies acknowledged

@@ -16,14 +16,11 @@ type Scraper struct {
 // NewScraper returns a scraper of the fleet.
 func NewScraper(f Fleet) *Scraper {
 	s := &Scraper{scrape: scrape{random: newRandom(f.Seed + 1)}}
-	lines := podLines()
+	lines := f.lines()
 	for pod := 0; len(s.Series) < f.Series; pod++ {
-		common := f.targetLabels(pod, 0)
+		labels := f.labeller(pod, 0)
 		for _, l := range lines[:min(len(lines), f.Series-len(s.Series))] {
-			ls := make([]Label, 0, len(common)+len(l.labels)+1)
-			ls = append(append(append(ls, Label{"__name__", l.metric}), common...), l.labels...)
-			sortLabels(ls)
-			s.Series = append(s.Series, ls)
+			s.Series = append(s.Series, labels(l))
 			s.Target = append(s.Target, pod)
 			s.models = append(s.models, model{l.kind, l.start})
 		}

@@ -81,7 +81,11 @@ func (o FleetOptions) check() error {
 	if o.Late < 0 || o.Late > 50 {
 		return fmt.Errorf("%d %% of the samples are to be late, it can be 0 to 50", o.Late)
 	}
-	if hosts := o.Hosts != Pods; hosts && o.Hosts != CPUHosts && o.Hosts != DevOpsHosts || o.Protocol == InfluxLines && !hosts {
+	machines := o.Hosts == CPUHosts || o.Hosts == DevOpsHosts
+	if !machines && o.Hosts != Pods && o.Hosts != KubernetesNodes {
+		return fmt.Errorf("hosts are %q, they must be cpu or devops, or kubernetes", o.Hosts)
+	}
+	if !machines && o.Protocol == InfluxLines {
 		return fmt.Errorf("hosts are %q, they must be cpu or devops", o.Hosts)
 	}
 	return checkTimestamp(o.Start)

@@ -51,11 +51,7 @@ type builder struct {
 }
 
 func newBuilder(f Fleet, p Protocol) *builder {
-	lines := podLines()
-	if f.Hosts != Pods {
-		lines = hostLines(f.Hosts == DevOpsHosts)
-	}
-	return &builder{fleet: f, lines: lines, protocol: p}
+	return &builder{fleet: f, lines: f.lines(), protocol: p}
 }
 
 // build returns the template of parts with fresh models.
@@ -94,12 +90,9 @@ func (b *builder) encode(t *template) {
 	var targets []int // of the patches that are timestamps, -1 for values
 	for _, part := range t.pods {
 		first := -1
-		common := b.fleet.targetLabels(part.pod, part.generation)
+		labels := b.fleet.labeller(part.pod, part.generation)
 		for _, l := range b.lines[part.from:part.to] {
-			ls := make([]Label, 0, len(common)+len(l.labels)+1)
-			ls = append(append(append(ls, Label{"__name__", l.metric}), common...), l.labels...)
-			sortLabels(ls)
-			sample := b.encoder.series(ls, timestampMin, 0)
+			sample := b.encoder.series(labels(l), timestampMin, 0)
 			patches = append(patches, patch{sample + sampleValue, 8, -1}, patch{sample + sampleTimestamp, timestampBytes, first})
 			targets = append(targets, -1, part.pod)
 			first = sample + sampleTimestamp

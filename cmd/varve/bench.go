@@ -27,6 +27,8 @@ const benchHelp = `Measure a server, this one or another.
 const benchIngestHelp = `Send samples to a server and report what it accepted.
 
   varve bench ingest --series=100000 --duration=1m
+  varve bench ingest --hosts=kubernetes --series=100000 --speed=1
+  varve bench ingest --flood=10000000 --rate=20000
   varve bench ingest --file=node.tsd --copies=50 --protocol=2 --json
 
 `
@@ -49,6 +51,8 @@ type ingestFlags struct {
 	to       bench.IngestOptions
 	file     string
 	copies   int
+	flood    int
+	span     time.Duration
 	protocol string
 	start    string
 	interval time.Duration
@@ -60,7 +64,11 @@ type ingestFlags struct {
 
 func benchIngestCommand(stdout io.Writer) *cobra.Command {
 	var f ingestFlags
-	cmd := newCommand("ingest", "measure a server by sending samples", benchIngestHelp, func(ctx context.Context, _ []string) error {
+	var cmd *cobra.Command
+	cmd = newCommand("ingest", "measure a server by sending samples", benchIngestHelp, func(ctx context.Context, _ []string) error {
+		if f.fleet.Hosts == bench.KubernetesNodes && !cmd.Flags().Changed("churn") {
+			f.fleet.ChurnPerMinute = f.fleet.Series / bench.PodLifeMinutes
+		}
 		return benchIngest(ctx, &f, stdout)
 	})
 	set := cmd.Flags()
@@ -73,9 +81,13 @@ func benchIngestCommand(stdout io.Writer) *cobra.Command {
 	set.Uint64Var(&f.fleet.Seed, "seed", 1, "another seed is another fleet, so all its series are new")
 	set.StringArrayVar(&f.labels, "label", nil, "label of every series, as name=value")
 	bindDuration(set, &f.interval, "interval", 15*time.Second, "time between two scrapes, in sample time")
-	set.StringVar((*string)(&f.fleet.Hosts), "hosts", "", "a fleet of machines as the Time Series Benchmark Suite has them: cpu or devops")
+	set.StringVar((*string)(&f.fleet.Hosts), "hosts", "",
+		"kubernetes for nodes of 5,000 series with labels of real size; cpu or devops for machines of the Time Series Benchmark Suite")
 	set.IntVar(&f.fleet.Late, "late", 0, "percent of the samples that come after later ones of their series")
-	set.IntVar(&f.fleet.ChurnPerMinute, "churn", 0, "series replaced by new ones per minute of sample time")
+	set.IntVar(&f.fleet.ChurnPerMinute, "churn", 0,
+		"series replaced by new ones per minute of sample time (with --hosts=kubernetes, a pod lives 12h by default)")
+	set.IntVar(&f.flood, "flood", 0, "send so many new series of one metric instead of a fleet, each once and at the clock's time")
+	bindDuration(set, &f.span, "flood-span", 0, "spread the flood over this much sample time, which begins at --start or else ends now")
 	set.StringVar(&f.file, "file", "", "send this capture (TSD1) instead of a fleet")
 	set.IntVar(&f.copies, "copies", 1, "send the capture as so many targets")
 	set.StringVar(&f.start, "start", "", "sample time of the first scrape: -6h unless --speed is set; a capture ends now")
@@ -85,7 +97,7 @@ func benchIngestCommand(stdout io.Writer) *cobra.Command {
 	set.Float64Var(&f.to.Rate, "rate", 0, "samples per second; 0 for as many as the server accepts")
 	set.Float64Var(&f.to.Speed, "speed", 0, "sample time over wall time: 1 is real time, 0 no limit")
 	set.IntVar(&f.to.Samples, "samples", 0, "stop after so many samples")
-	bindDuration(set, &f.to.Duration, "duration", 0, "stop after this time (default 30s unless --samples or --file is set)")
+	bindDuration(set, &f.to.Duration, "duration", 0, "stop after this time (default 30s unless --samples, --file or --flood is set)")
 	bindDuration(set, &f.to.Timeout, "timeout", 30*time.Second, "timeout of a request")
 	set.IntVar(&f.to.Retries, "retries", 10, "attempts to send a request again after 429, 5xx or no response")
 
@@ -102,7 +114,7 @@ func benchIngest(ctx context.Context, f *ingestFlags, stdout io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if f.to.Samples == 0 && f.to.Duration == 0 && f.file == "" {
+	if f.to.Samples == 0 && f.to.Duration == 0 && f.file == "" && f.flood == 0 {
 		f.to.Duration = 30 * time.Second
 	}
 	report, err := bench.Ingest(ctx, sources, f.to)
@@ -141,7 +153,7 @@ func (f *ingestFlags) connect() error {
 	return nil
 }
 
-// sources builds what is sent: a capture or a fleet.
+// sources builds what is sent: a flood, a capture or a fleet.
 func (f *ingestFlags) sources(now time.Time) ([]bench.Source, error) {
 	switch f.protocol {
 	case "1":
@@ -159,6 +171,9 @@ func (f *ingestFlags) sources(now time.Time) ([]bench.Source, error) {
 	}
 	if err = f.connect(); err != nil {
 		return nil, err
+	}
+	if f.flood != 0 || f.span != 0 {
+		return f.floodSources(now)
 	}
 	if f.file != "" {
 		return f.replay(now)
@@ -178,6 +193,28 @@ func (f *ingestFlags) sources(now time.Time) ([]bench.Source, error) {
 	f.fleet.Start = start.UnixMilli()
 	sources, err := bench.NewFleet(f.fleet)
 	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errUsage, err)
+	}
+	return sources, nil
+}
+
+func (f *ingestFlags) floodSources(now time.Time) (sources []bench.Source, err error) {
+	if f.flood <= 0 || f.file != "" || f.fleet.Hosts != bench.Pods {
+		return nil, fmt.Errorf("%w: a flood needs --flood above 0, and neither --file nor --hosts", errUsage)
+	}
+	f.to.Overload = true
+	o := bench.FloodOptions{
+		Series: f.flood, Seed: f.fleet.Seed, Labels: f.fleet.Labels, Span: f.span,
+		Protocol: f.to.Protocol, SamplesPerRequest: f.fleet.SamplesPerRequest, Connections: f.fleet.Connections,
+	}
+	if f.start != "" {
+		if o.Start, err = terminal.ParseTime(f.start, now); err != nil {
+			return nil, fmt.Errorf("%w: --start: %w", errUsage, err)
+		}
+	} else if f.span > 0 {
+		o.Start = now.Add(-f.span)
+	}
+	if sources, err = bench.NewFlood(o); err != nil {
 		return nil, fmt.Errorf("%w: %w", errUsage, err)
 	}
 	return sources, nil

@@ -60,6 +60,17 @@ func TestBenchIngestReportsWhatWasRefused(t *testing.T) {
 	}
 }
 
+func TestBenchFlood(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		http.Error(w, "refused 3 samples (too_many_series_of_metric): why", 400)
+	}))
+	defer server.Close()
+	out, err := runBench(t, "ingest", "--url="+server.URL, "--flood=25", "--flood-span=1h", "--samples-per-request=10")
+	if !errors.Is(err, bench.ErrNotAcknowledged) || !strings.Contains(out, "16 acknowledged, 9 not") {
+		t.Errorf("got %q, %v", out, err)
+	}
+}
+
 func TestBenchQuery(t *testing.T) {
 	url, asked := apiServer(t, 200, map[string]string{"/api/v1/query_range": rangeReply, "/api/v1/query": instantReply})
 	file := filepath.Join(t.TempDir(), "queries")
