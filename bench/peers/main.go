@@ -8,7 +8,7 @@
 //
 // Read main.go first, then servers.go and measure.go; for the queries
 // queries.go, questions.go and ask.go; for -what=rules rules.go; for several nodes cluster.go;
-// for series that begin and end history.go, then edges.go and week.go.
+// for series that begin and end history.go, then edges.go and week.go; for -what=flood flood.go.
 package main
 
 import (
@@ -45,11 +45,12 @@ type options struct {
 	follower bool
 	queries  queryOptions
 	rules    ruleOptions
+	flood    floodOptions
 }
 
 func main() {
 	var o options
-	flag.StringVar(&o.what, "what", "ingest", "what to measure: ingest, queries or rules")
+	flag.StringVar(&o.what, "what", "ingest", "what to measure: ingest, queries, rules or flood")
 	flag.StringVar(&o.varve, "varve", "bin/varve", "Varve's binary; it also makes the load")
 	flag.StringVar(&o.baseline, "baseline", "", "another binary of Varve, which -only can name as baseline: what has a change cost?")
 	flag.StringVar(&o.binaries, "binaries", "bin/peers", "folder of the peers' binaries; missing ones are built")
@@ -62,12 +63,14 @@ func main() {
 	flag.IntVar(&o.rounds, "rounds", 1, "times that everything is measured; the table shows medians")
 	flag.IntVar(&o.perBody, "samples-per-request", 2000, "samples in a request")
 	flag.IntVar(&o.clients, "connections", 2, "connections of the load")
-	flag.StringVar(&o.loads, "loads", "fleet", "made-up loads to send, separated by commas: fleet, cpu, devops, lines, late, or a scenario of sets.go")
+	flag.StringVar(&o.loads, "loads", "fleet",
+		"made-up loads to send, separated by commas: fleet, pods, cpu, devops, lines, late, or a scenario of sets.go")
 	flag.StringVar(&o.captures, "captures", "", "captures to send besides, separated by commas")
 	flag.IntVar(&o.copies, "copies", 4, "targets that send each capture")
 	flag.StringVar(&o.start, "start", "-4h", "when captures begin, before now: so early that they have ended")
 	o.queries.register(flag.CommandLine)
 	o.rules.register(flag.CommandLine)
+	o.flood.register(flag.CommandLine)
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -100,10 +103,12 @@ func run(ctx context.Context, o options) error {
 			return errCluster
 		}
 		return measureRules(ctx, o, servers, scratch)
+	case "flood":
+		return measureFlood(ctx, o, servers, scratch)
 	case "queries":
 		return measureQueries(ctx, o, servers, scratch)
 	}
-	return fmt.Errorf("-what is %q, it must be ingest, queries or rules", o.what)
+	return fmt.Errorf("-what is %q, it must be ingest, queries, rules or flood", o.what)
 }
 
 func measureLoads(ctx context.Context, o options, servers []server, scratch string) error {
@@ -174,6 +179,10 @@ var madeUp = map[string]load{
 	"lines": {
 		describe: "Hosts with TSBS's processor metrics, %d series scraped %d times: lines of Influx",
 		args:     []string{"--hosts=cpu", "--interval=10s", "--protocol=influx"}, path: "/write", notPrometheus: true,
+	},
+	"pods": {
+		describe: "Kubernetes pods that come and go, with labels of real size, %d series scraped %d times: remote write 1.0",
+		args:     []string{"--hosts=kubernetes"},
 	},
 	"late": {describe: "A fleet of %d series scraped %d times, a tenth of the samples late: remote write 1.0", args: []string{"--late=10"}, notPrometheus: true},
 }

@@ -224,6 +224,7 @@ func start(ctx context.Context, s server, dir string) (*process, error) {
 func launch(s server, address string, args []string) (*process, error) {
 	p := &process{command: exec.Command(s.binary, args...), output: &bytes.Buffer{}, done: make(chan struct{})}
 	p.base = cmp.Or(s.scheme, "http") + "://" + address
+	p.command.Env = append(os.Environ(), s.env...)
 	p.command.Stdout, p.command.Stderr = p.output, p.output
 	if err := p.command.Start(); err != nil {
 		return nil, err

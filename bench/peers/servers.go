@@ -22,8 +22,9 @@ type server struct {
 	buildEnv   []string
 
 	args      func(dir, address string) []string
-	nodes     int  // of a cluster, see cluster.go
-	follower  bool // of the first shard gets the requests, and not its leader
+	env       []string // besides this process's
+	nodes     int      // of a cluster, see cluster.go
+	follower  bool     // of the first shard gets the requests, and not its leader
 	readyPath string
 	scheme    string     // default http
 	params    url.Values // of every query
