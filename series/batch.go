@@ -59,9 +59,8 @@ type Batch struct {
 	lastKey   uint64 // first eight bytes of that name, big-endian
 	irregular bool   // it is out of order, or has an empty name or value
 	named     bool   // it has a metric name, which may be empty if irregular
-	pairs     []pair // of an irregular set, for sorting
-	scratch   []byte // an irregular set, put right
-	known     Known  // of the rows that have a number instead of labels; may be nil
+	sorting   sorting
+	known     Known // of the rows that have a number instead of labels; may be nil
 }
 
 // Span is a half-open range of indices.
@@ -104,6 +103,12 @@ type Metadata struct {
 
 type pair struct{ name, value []byte }
 
+// sorting is the memory in which an irregular set is put right.
+type sorting struct {
+	pairs   []pair
+	scratch []byte // the result
+}
+
 // Reset empties b and keeps its memory.
 func (b *Batch) Reset() {
 	clear(b.Histograms)
@@ -131,7 +136,7 @@ func (b *Batch) MemoryBytes() int {
 		int(unsafe.Sizeof(Histogram{}))*cap(b.Histograms) +
 		int(unsafe.Sizeof(Exemplar{}))*cap(b.Exemplars) +
 		int(unsafe.Sizeof(Metadata{}))*cap(b.Metadata) +
-		int(unsafe.Sizeof(pair{}))*cap(b.pairs) + cap(b.arena) + cap(b.scratch)
+		int(unsafe.Sizeof(pair{}))*cap(b.sorting.pairs) + cap(b.arena) + cap(b.sorting.scratch)
 }
 
 // Labels returns the label set of row i. It is valid until Reset.
@@ -312,13 +317,13 @@ func (b *Batch) closeLabels(rules LabelRules) (Reason, string) {
 	}
 	b.splitPending()
 	if b.irregular {
-		slices.SortStableFunc(b.pairs, func(x, y pair) int { return bytes.Compare(x.name, y.name) })
+		slices.SortStableFunc(b.sorting.pairs, func(x, y pair) int { return bytes.Compare(x.name, y.name) })
 	}
-	b.scratch = b.scratch[:0]
+	b.sorting.scratch = b.sorting.scratch[:0]
 	size := 0
-	for i, p := range b.pairs {
+	for i, p := range b.sorting.pairs {
 		reason, detail := checkPair(p.name, p.value, rules)
-		if reason == "" && i > 0 && bytes.Equal(p.name, b.pairs[i-1].name) {
+		if reason == "" && i > 0 && bytes.Equal(p.name, b.sorting.pairs[i-1].name) {
 			reason, detail = ReasonDuplicateLabel, duplicateDetail(p.name)
 		}
 		if reason != "" {
@@ -326,25 +331,25 @@ func (b *Batch) closeLabels(rules LabelRules) (Reason, string) {
 		}
 		if len(p.value) > 0 {
 			size += len(p.name) + len(p.value)
-			b.scratch = appendPair(b.scratch, p.name, p.value)
+			b.sorting.scratch = appendPair(b.sorting.scratch, p.name, p.value)
 		}
 	}
 	if size > rules.BytesMax {
 		return ReasonLabelsTooLong, countDetail("bytes in all labels", size, rules.BytesMax)
 	}
-	b.arena = append(b.arena[:b.open], b.scratch...)
+	b.arena = append(b.arena[:b.open], b.sorting.scratch...)
 	return "", ""
 }
 
 // splitPending sets pairs to the labels of the set being built, as they came.
 func (b *Batch) splitPending() {
-	b.pairs = b.pairs[:0]
+	b.sorting.pairs = b.sorting.pairs[:0]
 	for rest := Labels(b.arena[b.open:]); len(rest) > 0; {
 		name, value, after, ok := rest.CutPair()
 		if !ok {
 			return // impossible: AddLabel wrote it
 		}
-		b.pairs = append(b.pairs, pair{name, value})
+		b.sorting.pairs = append(b.sorting.pairs, pair{name, value})
 		rest = after
 	}
 }
