@@ -12,6 +12,9 @@ type arena[T byte | pairID] struct {
 	filled int   // how far
 	spare  map[int][]place
 	empty  []int // blocks whose memory was given back
+
+	capacity, used int // elements of all blocks
+	spares         int // places in spare
 }
 
 // place is a slice's block and its offset there.
@@ -43,6 +46,7 @@ func (a *arena[T]) put(s []T) place {
 		a.filled += len(s)
 	}
 	a.held[at>>arenaBits] += len(s)
+	a.used += len(s)
 	copy(a.get(at, len(s)), s)
 	return at
 }
@@ -54,12 +58,14 @@ func (a *arena[T]) reuse(n int) (at place, ok bool) {
 		return 0, false
 	}
 	a.spare[n] = places[:len(places)-1]
+	a.spares--
 	return places[len(places)-1], true
 }
 
 // open begins another block.
 func (a *arena[T]) open(size int) {
 	a.filled = 0
+	a.capacity += size
 	if n := len(a.empty); n > 0 {
 		a.last, a.empty = a.empty[n-1], a.empty[:n-1]
 		a.blocks[a.last] = make([]T, size)
@@ -77,21 +83,60 @@ func (a *arena[T]) release(at place, n int) {
 		a.spare = map[int][]place{}
 	}
 	a.spare[n] = append(a.spare[n], at)
+	a.spares++
 	a.held[at>>arenaBits] -= n
+	a.used -= n
 }
 
-// trim gives back the blocks of which nothing is in use.
-func (a *arena[T]) trim() {
+// wasteful reports whether more than half of a large arena is unused.
+func (a *arena[T]) wasteful() bool { return a.capacity > 2*a.used+16*arenaBlock }
+
+// trim gives back the blocks of which nothing is in use. It returns the blocks that are less than
+// half full, or nil. They take no more slices, and the caller empties them with move.
+func (a *arena[T]) trim() (sparse []bool) {
+	sparse = make([]bool, len(a.blocks))
 	for i, held := range a.held {
-		if held == 0 && a.blocks[i] != nil && i != a.last {
-			a.blocks[i] = nil
-			a.empty = append(a.empty, i)
+		switch {
+		case a.blocks[i] == nil || i == a.last:
+		case held == 0:
+			a.drop(i)
+		case 2*held < len(a.blocks[i]):
+			sparse[i] = true
 		}
 	}
+	a.spares = 0
 	for n, places := range a.spare {
-		places = slices.DeleteFunc(places, func(at place) bool { return a.blocks[at>>arenaBits] == nil })
+		places = slices.DeleteFunc(places, func(at place) bool { return a.blocks[at>>arenaBits] == nil || sparse[at>>arenaBits] })
+		a.spares += len(places)
 		if a.spare[n] = slices.Clone(places); len(places) == 0 {
 			delete(a.spare, n)
 		}
 	}
+	if !slices.Contains(sparse, true) {
+		return nil
+	}
+	return sparse
+}
+
+// move takes a slice out of its block if that is sparse, and returns its place. The old bytes
+// are never overwritten, so whoever still reads them may go on.
+func (a *arena[T]) move(at place, n int, sparse []bool) place {
+	block := int(at >> arenaBits)
+	if n == 0 || block >= len(sparse) || !sparse[block] {
+		return at
+	}
+	moved := a.put(a.get(at, n))
+	a.used -= n
+	a.held[block] -= n
+	if a.held[block] == 0 {
+		sparse[block] = false // A new block may get its number.
+		a.drop(block)
+	}
+	return moved
+}
+
+func (a *arena[T]) drop(block int) {
+	a.capacity -= len(a.blocks[block])
+	a.blocks[block] = nil
+	a.empty = append(a.empty, block)
 }

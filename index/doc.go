@@ -12,6 +12,6 @@
 // Labels are kept once per distinct name and value ("pair"), and a series is a
 // list of pairs, so that a million series cost tens of megabytes and a label
 // value's regular expression is evaluated once per value, not once per series.
-// Read table.go first, then pairs.go, snapshot.go, match.go, sweep.go and trim.go. A
+// Read table.go first, then pairs.go, snapshot.go, match.go, sweep.go, grace.go and trim.go. A
 // limit takes first.go, and a start split.go and replay.go.
 package index

@@ -23,6 +23,8 @@ type pairTable struct {
 	spare   []uint32
 	removed int // pairs so far; others may have their numbers
 	names   map[string]*labelName
+	named   int // bytes of names
+	posted  int // capacity of lists
 }
 
 // pairEntry is pointer-free. Its bytes are the encoded name and value, as they
@@ -86,6 +88,7 @@ func (p *pairTable) intern(name, segment []byte) pairID {
 	if owner == nil {
 		owner = &labelName{name: string(name)}
 		p.names[owner.name] = owner
+		p.named += nameBytes + len(name)
 	}
 	p.entries[id] = pairEntry{
 		at: p.bytes.put(segment), length: uint32(len(segment)),
@@ -125,7 +128,7 @@ func (p *pairTable) post(id pairID, ref Ref) {
 	e := &p.entries[id]
 	switch {
 	case e.list != 0:
-		p.lists[e.list-1] = append(withRoom(p.lists[e.list-1]), ref)
+		p.replaceList(e, append(withRoom(p.lists[e.list-1]), ref))
 	case e.first == 0:
 		e.first = ref
 	default:
@@ -147,7 +150,7 @@ func (p *pairTable) postAll(id pairID, refs []Ref) {
 	e := &p.entries[id]
 	switch {
 	case e.list != 0:
-		p.lists[e.list-1] = append(p.lists[e.list-1], refs...)
+		p.replaceList(e, append(p.lists[e.list-1], refs...))
 	case e.first != 0:
 		p.setList(e, slices.Insert(refs, 0, e.first))
 	default:
@@ -155,8 +158,16 @@ func (p *pairTable) postAll(id pairID, refs []Ref) {
 	}
 }
 
+// replaceList gives another list to a pair that has one.
+func (p *pairTable) replaceList(e *pairEntry, list []Ref) {
+	old := &p.lists[e.list-1]
+	p.posted += cap(list) - cap(*old)
+	*old = list
+}
+
 // setList gives a list to a pair that has none.
 func (p *pairTable) setList(e *pairEntry, list []Ref) {
+	p.posted += cap(list)
 	if n := len(p.spare); n > 0 {
 		e.list, p.spare = p.spare[n-1]+1, p.spare[:n-1]
 		p.lists[e.list-1] = list
@@ -207,8 +218,8 @@ func (p *pairTable) filter(id pairID, dead refSet) {
 	switch {
 	case len(kept) == 0:
 		p.remove(id)
-	case cap(kept) > 64 && len(kept) < cap(kept)/4:
-		p.lists[e.list-1] = append(make([]Ref, 0, len(kept)), kept...)
+	case cap(kept) > 64 && len(kept) < cap(kept)/2:
+		p.replaceList(e, append(make([]Ref, 0, len(kept)+len(kept)/8), kept...))
 	default:
 		p.lists[e.list-1] = kept
 	}
@@ -225,11 +236,12 @@ func (p *pairTable) remove(id pairID) {
 	owner.pairs = owner.pairs[:len(owner.pairs)-1]
 	if len(owner.pairs) == 0 {
 		delete(p.names, owner.name)
+		p.named -= nameBytes + len(owner.name)
 	}
 	p.removeSlot(id)
 	p.bytes.release(e.at, int(e.length))
 	if e.list != 0 {
-		p.lists[e.list-1] = nil
+		p.replaceList(e, nil)
 		p.spare = append(p.spare, e.list-1)
 	}
 	*e = pairEntry{}

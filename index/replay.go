@@ -81,6 +81,8 @@ func (t *Table) addUnposted(u *Unposted, tenant series.TenantID, ref Ref, ids []
 
 // internSplit finds or creates the pairs of s. It holds sweeps off until Replay ends.
 func (t *Table) internSplit(s *Split, u *Unposted) {
+	t.reads.growing.RLock() // A sweep that is removing pairs ends its batch first.
+	defer t.reads.growing.RUnlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.unposted++

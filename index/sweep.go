@@ -1,13 +1,20 @@
 package index
 
 import (
-	"slices"
+	"runtime"
 
 	"github.com/varve-db/varve/series"
 )
 
 // sweepBatch bounds how many series are removed under one hold of the lock.
 const sweepBatch = 16384
+
+// sweepRounds bounds how often a sweep filters a list of postings. Snapshots get their turn
+// between the rounds.
+const sweepRounds = 8
+
+// postingsPerSeries is how many postings are filtered in the time that one series is removed.
+const postingsPerSeries = 128
 
 // Sweep removes the series that were last seen in an epoch before oldest, and
 // passes them to removed before their references can be handed out again. It
@@ -16,38 +23,19 @@ func (t *Table) Sweep(oldest uint32, removed func([]Ref)) (swept int) {
 	return t.SweepExcept(oldest, Grace{}, removed)
 }
 
-// Grace exempts series from a sweep: those marked by MarkCurrent and seen in the epoch
-// Since or later, SeriesMax at most.
-type Grace struct {
-	Since     uint32
-	SeriesMax int
-	// Only chooses the tenants, unless it is nil. It is called under the lock of the table.
-	Only func(series.TenantID) bool
-}
-
-// MarkCurrent marks series that receive samples of the present.
-func (t *Table) MarkCurrent(refs []Ref) {
-	for batch := range slices.Chunk(refs, sweepBatch) {
-		t.mu.Lock()
-		for _, ref := range batch {
-			t.entry(ref).current = true
-		}
-		t.mu.Unlock()
-	}
-}
-
 // SweepExcept is Sweep, but keeps the series that grace exempts.
 func (t *Table) SweepExcept(oldest uint32, grace Grace, removed func([]Ref)) (swept int) {
 	t.collectDead(oldest, grace)
 	t.mu.RLock()
-	enough := len(t.dead) >= max(256, t.live/16)
+	enough := len(t.dead) >= max(256, t.live/16) || grace.Thorough && len(t.dead) > 0
+	round := max(sweepBatch, (t.live+len(t.dead))/sweepRounds)
 	t.mu.RUnlock()
 	if !enough {
 		return 0
 	}
 	t.unlink()
 	for {
-		n := t.freeBatch(removed)
+		n := t.freeBatch(round, grace.Thorough, removed)
 		if n == 0 {
 			return swept
 		}
@@ -56,7 +44,7 @@ func (t *Table) SweepExcept(oldest uint32, grace Grace, removed func([]Ref)) (sw
 }
 
 // freeBatch makes the references of some dead series free, and returns how many.
-func (t *Table) freeBatch(removed func([]Ref)) int {
+func (t *Table) freeBatch(most int, thorough bool, removed func([]Ref)) int {
 	t.reads.growing.Lock()
 	defer t.reads.growing.Unlock()
 	t.mu.Lock()
@@ -65,9 +53,9 @@ func (t *Table) freeBatch(removed func([]Ref)) int {
 		return 0
 	}
 	t.reads.memo.Clear()
-	n := min(len(t.dead), sweepBatch)
+	n := min(len(t.dead), most)
 	if n == 0 {
-		t.trim()
+		t.trim(thorough)
 		t.requests.clear()
 		return 0
 	}
@@ -92,7 +80,7 @@ func (t *Table) collectDead(oldest uint32, grace Grace) {
 	t.reads.growing.Lock()
 	defer t.reads.growing.Unlock()
 	collected := 0
-	for p := range pages {
+	for p := pages - 1; p >= 0; p-- { // Series with low references have mostly lived longest.
 		if collected >= sweepBatch { // snapshots that wait get their turn
 			collected = 0
 			t.reads.growing.Unlock()
@@ -104,17 +92,17 @@ func (t *Table) collectDead(oldest uint32, grace Grace) {
 			return
 		}
 		page := t.pages[p]
-		for i := range page {
+		for i := PageRefs - 1; i >= 0; i-- {
 			e := &page[i]
 			if e.live && !e.seenSince(oldest) {
-				if e.current && grace.SeriesMax > 0 && e.seenSince(grace.Since) && (grace.Only == nil || grace.Only(e.tenant)) {
-					grace.SeriesMax--
+				if grace.spares(e) {
 					continue
 				}
 				ref := Ref(p<<pageBits | i)
 				t.removeSlot(e.hash, ref)
 				e.live = false
 				t.live--
+				t.marked.count(e, -1)
 				t.leave(e.tenant)
 				clear(t.large) // they are counted anew
 				t.dead = append(t.dead, ref)
@@ -163,7 +151,10 @@ func (t *Table) leave(tenant series.TenantID) {
 func (t *Table) unpost(dead []Ref) {
 	var dirty []pairID
 	gone := newRefSet(t.top)
-	for _, ref := range dead {
+	for i, ref := range dead {
+		if (i+1)%sweepBatch == 0 {
+			t.admitWritersLocked()
+		}
 		gone.add(ref)
 		e := t.entry(ref)
 		for _, id := range t.lists.get(e.labels, int(e.count)) {
@@ -175,7 +166,20 @@ func (t *Table) unpost(dead []Ref) {
 		t.lists.release(e.labels, int(e.count))
 		e.count = 0
 	}
+	work := 0
 	for _, id := range dirty {
+		work += 1 + t.pairs.postingsLen(id)/postingsPerSeries
 		t.pairs.filter(id, gone)
+		if work >= sweepBatch {
+			work = 0
+			t.admitWritersLocked()
+		}
 	}
+}
+
+// admitWritersLocked releases the lock for a moment. The caller keeps snapshots out.
+func (t *Table) admitWritersLocked() {
+	t.mu.Unlock()
+	runtime.Gosched()
+	t.mu.Lock()
 }

@@ -41,6 +41,7 @@ type Table struct {
 	vacant []int // pages whose memory was given back: see trim
 	freed  atomic.Uint64
 	live   int
+	marked marked
 	// unposted counts the series that wait for Post, and the calls of Replay under way.
 	unposted int
 	// tenants counts the live series of each.
@@ -72,7 +73,7 @@ type entry struct {
 	tenant     series.TenantID
 	count      uint16 // labels
 	live       bool
-	current    bool // see MarkCurrent
+	samples    uint8 // of the present, up to SteadySamples: see MarkCurrent
 }
 
 // see notes that a request of epoch named the series. A request of an epoch that

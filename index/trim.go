@@ -13,10 +13,12 @@ const (
 )
 
 // trim gives back the memory that a burst of series has left behind: pages of references
-// of which none is in use, blocks of labels, and tables that are far too large. What is
-// in use stays where it is. The caller holds the lock.
-func (t *Table) trim() {
-	if room := (len(t.pages) - len(t.vacant)) * PageRefs; room < trimMin || t.live > room/trimPart {
+// of which none is in use, blocks of labels, and tables that are far too large. References and
+// pairs keep their numbers. The caller holds the lock, and keeps snapshots out.
+func (t *Table) trim(thorough bool) {
+	room := (len(t.pages) - len(t.vacant)) * PageRefs
+	shrunk := room >= trimMin && t.live <= room/trimPart
+	if !thorough && !shrunk && !t.lists.wasteful() && !t.pairs.bytes.wasteful() {
 		return
 	}
 	free := make([]int, len(t.pages))
@@ -36,8 +38,32 @@ func (t *Table) trim() {
 	left := slices.DeleteFunc(t.free, func(ref Ref) bool { return free[ref>>pageBits] == PageRefs })
 	t.free, t.dead = lowestLast(left), nil
 	t.slots = resized(t.slots, t.live, slot.free, placeSlot)
-	t.lists.trim()
 	t.pairs.trim()
+	t.repack()
+}
+
+// repack empties the blocks that are less than half full. A freed place serves only its own
+// length, so a few lasting series among a flood of growing values would keep all blocks.
+func (t *Table) repack() {
+	if sparse := t.lists.trim(); sparse != nil {
+		for ref := range t.top {
+			if ref%sweepBatch == 0 {
+				t.admitWritersLocked()
+			}
+			if e := t.entry(ref); e.count > 0 {
+				e.labels = t.lists.move(e.labels, int(e.count), sparse)
+			}
+		}
+	}
+	if sparse := t.pairs.bytes.trim(); sparse != nil {
+		for id := range len(t.pairs.entries) {
+			if id%sweepBatch == 0 {
+				t.admitWritersLocked()
+			}
+			e := &t.pairs.entries[id]
+			e.at = t.pairs.bytes.move(e.at, int(e.length), sparse)
+		}
+	}
 }
 
 // reopen makes the references of a page free that trim has given back.
@@ -61,7 +87,6 @@ func (p *pairTable) trim() {
 	p.entries, p.free = withoutTail(p.entries, p.free, func(e pairEntry) bool { return e.length == 0 })
 	p.lists, p.spare = withoutTail(p.lists, p.spare, func(list []Ref) bool { return list == nil })
 	p.slots = resized(p.slots, p.live, pairID.free, func(slots []pairID, s pairID) { p.place(slots, s-1) })
-	p.bytes.trim()
 	for _, name := range p.names {
 		if cap(name.pairs) > trimPart*len(name.pairs) {
 			name.pairs = slices.Clone(name.pairs)
@@ -69,14 +94,17 @@ func (p *pairTable) trim() {
 	}
 }
 
-// withoutTail returns a copy of list up to its last element in use, and the numbers of
+// withoutTail returns list up to its last element in use, and the numbers of
 // the free ones in it.
 func withoutTail[E any, N ~uint32](list []E, free []N, unused func(E) bool) ([]E, []N) {
 	n := len(list)
 	for n > 0 && unused(list[n-1]) {
 		n--
 	}
-	return slices.Clone(list[:n]), lowestLast(slices.DeleteFunc(free, func(i N) bool { return int(i) >= n }))
+	if list = list[:n]; n < cap(list)/2 {
+		list = slices.Clone(list)
+	}
+	return list, lowestLast(slices.DeleteFunc(free, func(i N) bool { return int(i) >= n }))
 }
 
 // lowestLast returns a copy in descending order, so that the lowest number is taken next

@@ -87,7 +87,10 @@ func TestArenaKeepsWhatIsInUse(t *testing.T) {
 				all[i] = all[len(all)-1]
 				all = all[:len(all)-1]
 			}
-			a.trim()
+			sparse := a.trim()
+			for i := range all {
+				all[i].at = a.move(all[i].at, len(all[i].text), sparse)
+			}
 		}
 		if i := r.IntN(len(all)); string(a.get(all[i].at, len(all[i].text))) != all[i].text {
 			t.Fatalf("round %d: another text", round)

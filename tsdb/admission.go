@@ -346,6 +346,7 @@ func (db *DB) resolve(tenant series.TenantID, batch *series.Batch, epoch uint32,
 	var reasons map[int]series.Reason // by row
 	beyond := false                   // some are the quota's
 	check := db.appends.blame.check(tenant, batch.Source, batch.OfRule)
+	entrance := db.room.entrance(batch.Source)
 	refs, created = db.table.ResolveWithin(tenant, batch, epoch, refs, func(c *index.Newcomer) bool {
 		reason := c.Fault
 		if reason == "" && quota != nil {
@@ -356,8 +357,11 @@ func (db *DB) resolve(tenant series.TenantID, batch *series.Batch, epoch uint32,
 			reason = reasonBlamed
 		}
 		if reason == "" {
-			check.count(c)
-			return true
+			entered := entrance.enter(batch.Labels(c.Row))
+			if entered {
+				check.count(c)
+			}
+			return entered
 		}
 		if reasons == nil {
 			reasons = map[int]series.Reason{}
@@ -406,7 +410,7 @@ func (db *DB) refuseSeries(tenant series.TenantID, batch *series.Batch, refs []i
 	kept := 0
 	for i, ref := range refs {
 		row := batch.Rows[i]
-		if ref != 0 {
+		if ref != 0 || why.reasons[i] == "" { // A row without room stays for postpone.
 			batch.Rows[kept], refs[kept] = row, ref
 			kept++
 			continue

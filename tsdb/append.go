@@ -51,14 +51,18 @@ func (db *DB) Append(ctx context.Context, tenant series.TenantID, batch *series.
 func (db *DB) AppendAt(ctx context.Context, version uint64, tenant series.TenantID, batch *series.Batch) (series.Outcome, error) {
 	var outcome series.Outcome
 	for rest := batch; rest != nil; {
+		if err := db.awaitRoom(ctx, rest, rest != batch); err != nil {
+			db.tellIfFull(err, rest)
+			return series.Outcome{}, err
+		}
 		part, later, err := db.append(ctx, version, tenant, rest)
 		if errors.Is(err, ErrTurned) || givesBack(err) { // what is left of the batch is for the next epoch
 			db.metrics.refused(part.Refused)
 			outcome.Merge(series.Outcome{Refused: part.Refused})
 		}
 		if errors.Is(err, ErrTurned) {
+			rest.Spell()
 			if err = db.appendLater(ctx, version, tenant, later, &outcome); err == nil {
-				rest.Spell()
 				continue
 			}
 		}
@@ -132,7 +136,8 @@ func (db *DB) appendLater(ctx context.Context, version uint64, tenant series.Ten
 //     samples are gone. Those of more old partitions than the epoch takes are left for the
 //     next one, which bounds the work of one flush.
 //  3. Find the series, or create them (resolve). Their references stay valid: the index
-//     removes no series that an epoch in memory has seen.
+//     removes no series that an epoch in memory has seen. New series without memory are left
+//     for later too (postpone), and wait outside the epoch, whose flush frees it.
 //  4. Encode the log record, with the labels of the references that the epoch's log may
 //     lack. They count as logged only after step 5, so that no record relies on another
 //     whose commit fails.
@@ -176,6 +181,7 @@ func (db *DB) append(
 	if s.refs, created, err = db.resolve(tenant, batch, epoch, s.refs[:0], &outcome); err != nil {
 		return outcome, later, err
 	}
+	s.refs, later = postpone(batch, s.refs, later, &outcome)
 	if len(s.refs) == 0 && len(changed) == 0 {
 		db.metrics.refused(outcome.Refused)
 		return outcome, later, nil
@@ -204,7 +210,7 @@ func (db *DB) append(
 	db.table.SetRegistered(s.refs, s.register, epoch)
 	db.Changes(tenant).note(e.Append(batch, s.refs))
 	db.metrics.appended(&outcome, created)
-	if e.Bytes() >= db.options.EpochBytesMax {
+	if db.chargeAppend(e); db.full(e) {
 		db.turn(e) // not later, when a flush under way has ended: it may take long
 		sleep.Wake(db.wake)
 	}

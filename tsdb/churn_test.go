@@ -152,29 +152,6 @@ func checkPodLabels(t *testing.T, db *DB, pods []podLife, ms []*labels.Matcher) 
 	}
 }
 
-func TestChurningEpochs(t *testing.T) {
-	const n = 10_000
-	for name, c := range map[string]struct {
-		age  func(i int64) int64 // of the sample of series i, milliseconds
-		want bool
-	}{
-		"import of short-lived pods": {func(i int64) int64 { return (n - i) * 500 }, true},
-		"ten minutes of live pods":   {func(i int64) int64 { return (n - i) * 60 }, false},
-		"import beside live senders": {func(i int64) int64 { return i / (n / 2) * dayMillis }, false},
-	} {
-		db := openDB(t, memkv.New(memkv.Options{}), testOptions())
-		var batch series.Batch
-		for i := range int64(n) {
-			batch.AddSeries(labels.FromStrings("__name__", fmt.Sprint("m", i)))
-			batch.AddSample(testNow.UnixMilli()-c.age(i), 0, 1)
-		}
-		mustAppend(t, db, series.DefaultTenant, &batch)
-		if got := db.epoch.Churning(n / 2); got != c.want || db.epoch.Churning(2*n) {
-			t.Errorf("%s: churning is %v", name, got)
-		}
-	}
-}
-
 // TestChurnGetsSlices seals short-lived series by the hour, also when it merges a sealed
 // generation again. Series that go on keep one slice.
 //

@@ -57,7 +57,7 @@ type Options struct {
 	AheadMax time.Duration
 	// EpochAgeMax and EpochBytesMax say when an epoch is frozen to be flushed.
 	// Defaults 10 min and 256 MiB. One whose samples come much faster than the
-	// clock goes is frozen earlier.
+	// clock goes is frozen earlier. With a Memory.Pool the size follows the live series.
 	EpochAgeMax   time.Duration
 	EpochBytesMax int64
 	// EpochPartitionsMax bounds the old partitions that one epoch may touch, those
@@ -221,6 +221,7 @@ func Start(ctx context.Context, store kv.Store, o Options) (*DB, error) {
 func (db *DB) assemble() {
 	db.current, db.damages = view.NewCurrent(&db.rows), read.NewDamages(db.log, db.metDamage)
 	db.epochs.store, db.epochs.options, db.epochs.current = db.store, &db.options, db.current
+	db.room.connect(&db.options, db.table, db.current)
 	db.recovery.done, db.wake = make(chan struct{}), make(chan struct{}, 1)
 	db.metadata = metadata.New(db.store, db.table, db.current, db.log, func() bool { return !db.recovering() })
 	db.openReading()
@@ -261,6 +262,7 @@ func (db *DB) Close() error {
 	defer db.dropMu.Unlock()
 	db.current.Close()
 	db.ChargeIndexTo(nil)
+	db.room.close()
 	db.metrics.with.Unregister()
 	return nil
 }
@@ -287,19 +289,23 @@ func (db *DB) Run(ctx context.Context) error {
 }
 
 // Step does what is due at the present time of the clock: it freezes the epoch
-// if it is old, large or ahead of the clock, and flushes what is frozen. Once the
-// epoch is half way there, the flushed one before it is let go.
+// if it is old, large, ahead of the clock or short of memory, and flushes what is frozen.
+// Once the epoch is half way there, the flushed one before it is let go.
 func (db *DB) Step(ctx context.Context) error {
-	db.epochMu.RLock()
-	open := db.epoch
-	db.epochMu.RUnlock()
+	open := db.epochs.open()
+	if db.room.charge(); db.room.tight() && !db.recovering() {
+		db.flushMu.Lock()
+		db.makeRoom()
+		db.flushMu.Unlock()
+	}
 	if open.Sequence.Load() > 0 {
+		ageMax, bytesMax := db.options.EpochAgeMax, db.room.epochBytesMax()
 		switch state := stateOf(open, db.options.Now()); {
-		case state.due(&db.options) && !db.turnWaits(): // the turn would wait for the flush below
+		case (db.room.endsEarly(open) || state.due(ageMax, bytesMax)) && !db.turnWaits(): // the turn would wait for the flush below
 			if err := db.freeze(ctx); err != nil && !errors.Is(err, ErrFollowing) {
 				return err
 			}
-		case state.halfway(&db.options):
+		case state.halfway(ageMax, bytesMax):
 			db.flushMu.Lock()
 			db.letFlushedGo()
 			db.flushMu.Unlock()

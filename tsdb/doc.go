@@ -20,7 +20,7 @@
 //
 // Concurrency: a DB's methods may be called together, but for Turn and Follow, which belong
 // to one goroutine. One flush runs at a time.
-// Lock order: eraseMu, sealMu, roomMu, flushMu, dropMu, moves.mu, epochMu; holdMu and the locks of view, index,
+// Lock order: eraseMu, sealMu, roomMu, flushMu, dropMu, moves.mu, epochMu; room.mu before the index; holds.mu and the locks of view, index,
 // head and metadata are leaves.
 //
 // After Start appends are taken while the log is replayed; queriers and flushes wait
@@ -32,6 +32,6 @@
 // flush whose epoch is in the same view is read from memory.
 //
 // Read db.go first, then append.go, seal.go and read/select.go, each of which has the
-// outline of its path; then admission.go, epochs.go, upkeep.go, flush.go, recover.go and
-// replay.go.
+// outline of its path; then admission.go, epochs.go, room.go, upkeep.go, flush.go,
+// recover.go and replay.go.
 package tsdb

@@ -21,6 +21,7 @@ type epochs struct {
 	options *Options
 	current *view.Current
 	wake    chan struct{} // an epoch wants to be frozen
+	room    room
 
 	// epochMu guards the change of the open epoch: appends hold it shared while
 	// they take a reference.
@@ -30,8 +31,10 @@ type epochs struct {
 
 	// holds are the epochs from which on nothing is flushed until a deletion before them
 	// has been carried out.
-	holdMu sync.Mutex
-	holds  []uint64
+	holds struct {
+		mu   sync.Mutex
+		from []uint64
+	}
 }
 
 // open returns the open epoch.
@@ -69,7 +72,7 @@ func (es *epochs) turnWaits() bool {
 }
 
 func (es *epochs) full(e *view.OpenEpoch) bool {
-	return e.Bytes() >= es.options.EpochBytesMax || e.Churning(churnSeriesMax)
+	return e.Bytes() >= es.room.epochBytesMax()
 }
 
 // heldShare is how many small epochs that wait for a deletion count as one.
@@ -85,7 +88,7 @@ func (es *epochs) backlog() int {
 	shares := 0
 	for _, e := range es.current.FrozenEpochs() {
 		if e.CountsByBytes {
-			shares += int(min(1+e.Bytes()*heldShare/es.options.EpochBytesMax, heldShare))
+			shares += int(min(1+e.Bytes()*heldShare/es.room.epochBytesMax(), heldShare))
 		} else {
 			shares += heldShare
 		}
@@ -160,9 +163,10 @@ func (es *epochs) openEpoch(id uint64) *view.OpenEpoch {
 		e.MapVersion = version()
 	}
 	if old := es.epoch; old != nil && es.held(old.ID) {
-		old.CountsByBytes = !old.Churning(churnSeriesMax) // Bytes leaves labels out
+		old.CountsByBytes = true
 	}
 	es.epoch = e
+	es.room.open.Store(e)
 	es.current.Swap(func(v *view.View) { v.Open(e) })
 	return e
 }
@@ -196,23 +200,23 @@ func (es *epochs) Unflushed() uint64 {
 // Hold keeps epoch and all later ones from being flushed until DeleteBefore has ended for it.
 // It is called before the epoch after it is opened.
 func (es *epochs) Hold(epoch uint64) {
-	es.holdMu.Lock()
-	defer es.holdMu.Unlock()
-	es.holds = append(es.holds, epoch)
+	es.holds.mu.Lock()
+	defer es.holds.mu.Unlock()
+	es.holds.from = append(es.holds.from, epoch)
 }
 
 func (es *epochs) letGo(epoch uint64) {
-	es.holdMu.Lock()
-	defer es.holdMu.Unlock()
-	es.holds = slices.DeleteFunc(es.holds, func(h uint64) bool { return h == epoch })
+	es.holds.mu.Lock()
+	defer es.holds.mu.Unlock()
+	es.holds.from = slices.DeleteFunc(es.holds.from, func(h uint64) bool { return h == epoch })
 	sleep.Wake(es.wake)
 }
 
 // held reports whether an epoch must not be flushed yet.
 func (es *epochs) held(epoch uint64) bool {
-	es.holdMu.Lock()
-	defer es.holdMu.Unlock()
-	return len(es.holds) > 0 && epoch >= slices.Min(es.holds)
+	es.holds.mu.Lock()
+	defer es.holds.mu.Unlock()
+	return len(es.holds.from) > 0 && epoch >= slices.Min(es.holds.from)
 }
 
 // recovery is the part of a start that goes on while appends are taken: the log is

@@ -56,6 +56,7 @@ func (u *upkeep) flushFrozen(ctx context.Context) error {
 		if e == nil {
 			return u.dropHeldLog()
 		}
+		u.makeRoom()
 	}
 }
 
@@ -87,7 +88,7 @@ func (u *upkeep) flush(ctx context.Context, e *view.Epoch) error {
 		return fmt.Errorf("flush epoch %d: %w", e.ID, err)
 	}
 	u.generations.trim(view.StartOf(started.UnixMilli(), u.width.Milliseconds()))
-	swept := u.table.SweepExcept(uint32(u.current.OldestEpoch()), u.graceAfter(e, started), u.generations.forget)
+	swept := u.sweepAfter(e, started)
 	took := u.now().Sub(started)
 	u.metrics.flushed(&f, took)
 	u.log.Info("epoch flushed", "epoch", e.ID, "samples", f.samples, "partitions", len(f.done),
@@ -121,11 +122,9 @@ func (u *upkeep) split(e *head.Epoch, present int64) ([]*part, error) {
 	var times []int64
 	var values []float64
 	var starts []int64 // the windows of one series
-	var current []index.Ref
+	var current []index.Current
 	err := e.Series(func(s *head.Series) error {
-		if hasSampleFrom(s, present) {
-			current = append(current, s.Ref)
-		}
+		current = appendCurrent(current, s, present)
 		starts = starts[:0]
 		add := func(t int64) {
 			if n := len(starts); n > 0 && t >= starts[n-1] && t < starts[n-1]+width {
@@ -169,7 +168,7 @@ func (u *upkeep) split(e *head.Epoch, present int64) ([]*part, error) {
 		}
 		return nil
 	})
-	u.table.MarkCurrent(current)
+	u.spared.known = u.table.MarkCurrent(current)
 	list := slices.AppendSeq(make([]*part, 0, len(parts)), maps.Values(parts))
 	slices.SortFunc(list, func(a, b *part) int {
 		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Start, b.Start))

@@ -89,7 +89,8 @@ func (f *follower) followed(e *view.OpenEpoch, index uint64, tenant series.Tenan
 	e.Note(sharedOrigin, index)
 	f.changes.Changes(tenant).note(e.Append(batch, refs))
 	e.Sequence.Add(1)
-	if e.Bytes() >= f.epochs.options.EpochBytesMax {
+	f.epochs.chargeAppend(e)
+	if f.epochs.full(e) {
 		sleep.Wake(f.epochs.wake)
 	}
 }

@@ -17,23 +17,17 @@ var aheadMax = [...]struct{ data, clock time.Duration }{
 	{compact.SealAhead, 30 * time.Second},
 }
 
-// churnSeriesMax is at how many short-lived series an epoch is frozen. Their labels take
-// more memory than their samples, and only a flush frees it.
-const churnSeriesMax = 400_000
-
 // epochState is what is known of the open epoch.
 type epochState struct {
 	age    time.Duration
 	bytes  int64
 	span   time.Duration        // from its first sample to its last
 	spread func() time.Duration // see head.Epoch; at most about span
-
-	churning bool // see head.Epoch
 }
 
 // stateOf returns what is known of an epoch at a moment.
 func stateOf(e *view.OpenEpoch, now time.Time) epochState {
-	s := epochState{age: now.Sub(e.Opened), bytes: e.Bytes(), spread: e.Spread, churning: e.Churning(churnSeriesMax)}
+	s := epochState{age: now.Sub(e.Opened), bytes: e.Bytes(), spread: e.Spread}
 	if first, last := e.Range(); first <= last {
 		s.span = time.Duration(min(last-first, math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
 	}
@@ -41,8 +35,8 @@ func stateOf(e *view.OpenEpoch, now time.Time) epochState {
 }
 
 // due reports whether the epoch is to be frozen.
-func (e epochState) due(o *Options) bool {
-	if e.age >= o.EpochAgeMax || e.bytes >= o.EpochBytesMax || e.churning {
+func (e epochState) due(ageMax time.Duration, bytesMax int64) bool {
+	if e.age >= ageMax || e.bytes >= bytesMax {
 		return true
 	}
 	for _, m := range aheadMax {
@@ -55,6 +49,6 @@ func (e epochState) due(o *Options) bool {
 
 // halfway reports whether the epoch has half the age or the size at which it is
 // frozen.
-func (e epochState) halfway(o *Options) bool {
-	return e.age >= o.EpochAgeMax/2 || e.bytes >= o.EpochBytesMax/2
+func (e epochState) halfway(ageMax time.Duration, bytesMax int64) bool {
+	return e.age >= ageMax/2 || e.bytes >= bytesMax/2
 }

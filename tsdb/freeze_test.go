@@ -29,7 +29,7 @@ func TestFreezeDue(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			e := epochState{age: c.age, bytes: c.bytes, span: c.span, spread: func() time.Duration { return c.spread }}
-			if got := e.due(&o); got != c.want {
+			if got := e.due(o.EpochAgeMax, o.EpochBytesMax); got != c.want {
 				t.Errorf("%v, want %v", got, c.want)
 			}
 		})
@@ -45,7 +45,7 @@ func TestFreezeLooksSeldom(t *testing.T) {
 			t.Fatal("the series were walked")
 			return 0
 		}}
-		e.due(&o)
+		e.due(o.EpochAgeMax, o.EpochBytesMax)
 	}
 }
 
@@ -62,7 +62,7 @@ func TestFreezeHalfway(t *testing.T) {
 		{5 * m, 0, true},
 		{0, 128 << 20, true},
 	} {
-		if got := (epochState{age: c.age, bytes: c.bytes}).halfway(&o); got != c.want {
+		if got := (epochState{age: c.age, bytes: c.bytes}).halfway(o.EpochAgeMax, o.EpochBytesMax); got != c.want {
 			t.Errorf("%s, %d bytes: %v, want %v", c.age, c.bytes, got, c.want)
 		}
 	}

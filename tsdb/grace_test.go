@@ -46,13 +46,7 @@ func TestImportKeepsLiveSeries(t *testing.T) {
 	if got := readAll(t, db, series.DefaultTenant)[steadyLabels("live", 7).String()]; len(got) != rounds/3 {
 		t.Errorf("a live series has the samples %v", got)
 	}
-	db.options.EpochBytesMax = 100 * epochSeriesBytes
-	appendPoints(t, db, steadyLabels("old", 0), point{testNow.UnixMilli() - dayMillis, 1})
-	mustFlush(t, db)
-	if got := db.table.Len(); got < 100 || got > 101+imported {
-		t.Errorf("%d series in memory, where 100 may be spared", got)
-	}
-	db.options.EpochBytesMax, now = 1<<30, now.Add(6*time.Minute)
+	now = now.Add(6 * time.Minute)
 	importDays(0)
 	if got := db.table.Len(); got > 2*imported {
 		t.Errorf("%d series in memory long after the last scrape", got)

@@ -82,6 +82,11 @@ func (r *Replica) samples(e *log.Entry, body []byte) (result any, err error) {
 		return nil, errors.New("a record without an epoch")
 	}
 	own, _ := e.Local.(*tsdb.Own)
+	if !e.Mine { // A leader has made room before it logged the record.
+		if err := r.db.AwaitOwnFlush(r.ctx); err != nil {
+			return nil, err
+		}
+	}
 	err = r.db.Follow(epoch, e.Index, body[n:], own)
 	if errors.Is(err, tsdb.ErrTurned) {
 		return err, nil

@@ -114,7 +114,8 @@ func applyAll(ctx context.Context, o Options, store kv.Engine, was join.Copy, op
 	if err := m.samples.Open(m.host, db); err != nil {
 		return err
 	}
-	for _, run := range []func(context.Context) error{m.host.Run, m.samples.Run} {
+	// The log may hold more than fits into memory, so flushes run beside it.
+	for _, run := range []func(context.Context) error{m.host.Run, m.samples.Run, db.Run} {
 		running.Go(func() {
 			if err := run(ctx); err != nil {
 				end(err)

@@ -65,6 +65,9 @@ func (e *Epoch) Bytes() int64 {
 	return e.pages.bytes() + e.extraBytes.Load() + e.stripeBytes.Load()
 }
 
+// PageBytes returns the part of Bytes that lies outside the Go heap.
+func (e *Epoch) PageBytes() int64 { return e.pages.bytes() }
+
 // stripeAt returns the stripe of ref, nil if it does not exist and make is false.
 func (e *Epoch) stripeAt(number int, create bool) *stripe {
 	stripes := *e.stripes.Load()
@@ -179,17 +182,25 @@ func (e *Epoch) Append(batch *series.Batch, refs []index.Ref) (earliest int64) {
 	return minTime
 }
 
-// extraSampleBytes is about what an extra sample takes besides its histogram.
-const extraSampleBytes = 64
+// What an extra sample takes besides its histogram, an exemplar besides its labels, and a series
+// that has either.
+const (
+	extraSampleBytes = 64
+	exemplarBytes    = 40
+	extraSeriesBytes = 96
+)
 
 // extraSpare is how many samples may wait to be joined before a burst of
 // repeated ones is folded together.
 const extraSpare = 256
 
 func (e *Epoch) addExtra(s *stripe, position uint32, sample chunks.Sample) {
-	x := s.extraOf(position)
+	x := s.extraOf(e, position)
+	before := cap(x.samples)
 	x.samples = append(x.samples, sample)
-	e.extraBytes.Add(extraSampleBytes)
+	if grown := cap(x.samples) - before; grown > 0 {
+		e.extraBytes.Add(extraSampleBytes * int64(grown))
+	}
 	if len(x.samples) > 2*x.sorted+extraSpare {
 		x.joined(e)
 	}
@@ -200,22 +211,20 @@ func (e *Epoch) addExtra(s *stripe, position uint32, sample chunks.Sample) {
 const exemplarsMax = 128
 
 func (e *Epoch) addExemplar(s *stripe, position uint32, x Exemplar) {
-	extra := s.extraOf(position)
+	extra := s.extraOf(e, position)
 	if slices.ContainsFunc(extra.exemplars, func(o Exemplar) bool {
 		return o.Timestamp == x.Timestamp && math.Float64bits(o.Value) == math.Float64bits(x.Value) && string(o.Labels) == string(x.Labels)
 	}) {
 		return
 	}
 	if len(extra.exemplars) == exemplarsMax {
-		e.extraBytes.Add(-extra.exemplars[0].bytes())
+		e.extraBytes.Add(-int64(cap(extra.exemplars[0].Labels)))
 		extra.exemplars = slices.Delete(extra.exemplars, 0, 1)
 	}
+	before := cap(extra.exemplars)
 	extra.exemplars = append(extra.exemplars, x)
-	e.extraBytes.Add(x.bytes())
+	e.extraBytes.Add(int64(exemplarBytes*(cap(extra.exemplars)-before) + cap(x.Labels)))
 }
-
-// bytes returns about what the exemplar takes.
-func (x *Exemplar) bytes() int64 { return 48 + int64(len(x.Labels)) }
 
 func lowerTo(a *atomic.Int64, v int64) {
 	for old := a.Load(); v < old && !a.CompareAndSwap(old, v); old = a.Load() {

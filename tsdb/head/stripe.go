@@ -168,13 +168,14 @@ func (s *stripe) take(p *pages, units uint32) uint32 {
 }
 
 // extraOf returns the extra samples of the series at position i.
-func (s *stripe) extraOf(i uint32) *extra {
+func (s *stripe) extraOf(epoch *Epoch, i uint32) *extra {
 	e := s.extra[uint16(i)]
 	if e == nil {
 		if s.extra == nil {
 			s.extra = map[uint16]*extra{}
 		}
 		e = &extra{}
+		epoch.extraBytes.Add(extraSeriesBytes)
 		s.extra[uint16(i)] = e
 	}
 	return e
@@ -184,10 +185,10 @@ func (s *stripe) extraOf(i uint32) *extra {
 func (x *extra) joined(e *Epoch) []chunks.Sample {
 	if x.sorted < len(x.samples) {
 		var conflicts int
-		before := len(x.samples)
+		before := cap(x.samples)
 		x.samples, conflicts = chunks.SortAndJoin(x.samples)
 		x.sorted = len(x.samples)
-		e.extraBytes.Add(extraSampleBytes * int64(x.sorted-before))
+		e.extraBytes.Add(extraSampleBytes * int64(cap(x.samples)-before))
 		e.conflicts.Add(int64(conflicts))
 	}
 	return x.samples

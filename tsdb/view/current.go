@@ -19,8 +19,8 @@ type Current struct {
 	named   atomic.Int64 // generations that some view names
 
 	mu    sync.Mutex
-	view  *View               // nil once it is closed
-	alive map[uint64]struct{} // epochs that some view names
+	view  *View                 // nil once it is closed
+	alive map[uint64]*OpenEpoch // epochs that some view names
 }
 
 // Remover takes away what no view names any more.
@@ -34,7 +34,7 @@ var ErrClosed = errors.New("database is closed")
 
 // NewCurrent returns an empty view.
 func NewCurrent(r Remover) *Current {
-	return &Current{remover: r, alive: map[uint64]struct{}{}}
+	return &Current{remover: r, alive: map[uint64]*OpenEpoch{}}
 }
 
 // Acquire returns the current view, to be given back with Release.
@@ -106,7 +106,7 @@ func (c *Current) Swap(change func(*View)) {
 	next.refs.Store(1)
 	for _, e := range next.Epochs {
 		e.refs.Add(1)
-		c.alive[e.ID] = struct{}{}
+		c.alive[e.ID] = e.OpenEpoch
 	}
 	for _, g := range next.held() {
 		if g.refs.Add(1) == 1 {
@@ -167,4 +167,23 @@ func (c *Current) OldestEpoch() uint64 {
 		oldest = min(oldest, id)
 	}
 	return oldest
+}
+
+// EpochBytes is what all epochs in memory take, also those that only old views name.
+type EpochBytes struct {
+	Heap, Pages int64
+	Index       int64 // see OpenEpoch.IndexBytes
+}
+
+// EpochBytes returns what the epochs take.
+func (c *Current) EpochBytes() (sum EpochBytes) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, e := range c.alive {
+		pages := e.PageBytes()
+		sum.Pages += pages
+		sum.Heap += max(e.Bytes()-pages, 0) // The last reader may be releasing the pages.
+		sum.Index += e.IndexBytes.Load()
+	}
+	return sum
 }

@@ -26,6 +26,10 @@ type OpenEpoch struct {
 	MapVersion uint64
 	// CountsByBytes says how a frozen epoch counts towards the backlog.
 	CountsByBytes bool
+	// IndexBytes is by how much the index grew while the epoch was open.
+	IndexBytes atomic.Int64
+	// Crowded says that the epoch was due for lack of memory.
+	Crowded atomic.Bool
 	// Counters are those of the batches appended, at most one an origin. They may be read
 	// when the epoch is frozen.
 	Counters []block.CounterRange
