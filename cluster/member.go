@@ -96,7 +96,9 @@ type Figures struct {
 	Full bool `json:"full,omitempty"`
 	// Horizon is the time before which the cluster's samples are dropped, Unix milliseconds.
 	Horizon int64 `json:"horizon,omitempty"`
-	Hints   Hints `json:"hints,omitzero"`
+	// MemoryLimit is the bytes by which its series are bounded. Nodes up to 0.4.0 send none.
+	MemoryLimit int64 `json:"memoryLimit,omitempty"`
+	Hints       Hints `json:"hints,omitzero"`
 }
 
 // AppliedMax bounds the groups whose indexes a heartbeat carries.

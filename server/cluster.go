@@ -74,7 +74,7 @@ func (b *base) openMember(ctx context.Context) (err error) {
 	entering, end := sleep.Until(ctx, n.quit, errQuit)
 	m, err := member.Enter(entering, member.Options{
 		Cluster: b.config.Cluster, Folder: b.config.Storage.Path, HTTP: n.Address(), Version: n.options.Build.Version,
-		Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
+		Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry, Memory: n.resources.Pool,
 		Entering: n.entering, Network: n.options.Network, Damage: b.damage.queue, Disk: n.diskForPlans,
 		Download: downloader(b.config.Backup), Aside: n.folder.shelf.Shelf,
 		Restored: func() time.Time { return b.origin.Time() },

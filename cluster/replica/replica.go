@@ -86,6 +86,9 @@ func (r *Replica) Open(host *log.Host, db *tsdb.DB) (err error) {
 	return nil
 }
 
+// FitReplicas passes the memory limits of the other members to the DB. It is called after Open.
+func (r *Replica) FitReplicas(others tsdb.Replicas) { r.db.FitReplicas(others) }
+
 // Close ends what Apply waits for. The host is closed after it, and then the DB.
 func (r *Replica) Close() { r.cancel() }
 

@@ -26,6 +26,7 @@ import (
 	"github.com/varve-db/varve/cluster/replica"
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/cluster/wire"
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -47,6 +48,7 @@ type Options struct {
 	Registerer prometheus.Registerer
 	Damage     *mend.Queue
 	Aside      *aside.Shelf
+	Memory     *memory.Pool
 	Disk       func(folder string) (used, total int64)
 	Download   func(context.Context, join.Download) error // of a shard from a backup
 	Entering   func(*Member)                              // gets the member while it still waits for others; its Status can be asked
@@ -273,8 +275,10 @@ func (m *Member) Logs() map[uint16]*log.Group {
 
 // report tells the others each second how far this node is.
 func (m *Member) report(ctx context.Context) error {
+	limits := memoryLimits{}
 	for range sleep.Ticks(ctx, time.Second) {
-		figures := cluster.Figures{Applied: map[uint16]uint64{}}
+		figures := cluster.Figures{Applied: map[uint16]uint64{}, MemoryLimit: m.options.Memory.Limit()}
+		m.samples.FitReplicas(limits.smallest(m.name, m.samples.Log().Status().Members, m.heardInShard()))
 		figures.Hints = cluster.Hints{Leads: m.Leads(join.GroupSamples), Map: m.shards.Logged().Revision}
 		figures.Hints.Uses = m.keys.levels.Used()
 		figures.Hints.Process = m.shards.process.Load()
