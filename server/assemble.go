@@ -248,7 +248,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 		name:        "samples",
 		findings:    b.db.ConflictFindings,
 		earlyRoutes: b.writeRoutes(writes),
-		earlyJobs:   []job{{"scrape", b.regions.sources.Job(scraper.Run, nil)}, {"pace", n.runPace}},
+		earlyJobs:   []job{{"scrape", b.regions.sources.Job(scraper.Run, nil)}, {"pace", n.runPace}, {"heap limit", n.runAim}},
 		routes:      slices.Concat(settings.routes(), viewRoutes(b), []door.Route{b.refusedRoute(), overviewRoute(b, kept, ruler)}),
 		jobs: []job{
 			{"seals", b.db.RunSeals},
@@ -353,7 +353,7 @@ func openStore(n *Node, c config.Config) (*pebblekv.Store, error) {
 }
 
 // Bounds of the samples that wait in memory for their flush: an eighth of the
-// memory there is, since a few epochs may wait at once.
+// memory there is, since a few epochs may wait at once. Epochs of many series grow beyond that.
 const (
 	epochShare    = 8
 	epochBytesMin = 32 << 20
@@ -374,6 +374,7 @@ func openDB(ctx context.Context, n *Node, c config.Config, store kv.Store, o tsd
 			Pool:        n.resources.Pool,
 			JobBytes:    signed(n.resources.Memory / 100 * memory.JobsPercent),
 			SpillFolder: filepath.Join(c.Storage.Path, spillFolder),
+			FixedEpochs: o.EpochBytesMax > 0,
 		},
 	})
 }

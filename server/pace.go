@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/tsdb"
 )
 
 // pace keeps garbage in proportion to what the collector has to look through to
@@ -24,6 +25,9 @@ const (
 	// paceChange is by which part a new pace differs at least: taking one over stops
 	// the world for a moment.
 	paceChange = 8
+	// paceFloor is which part of the live heap may always gather. A seal beside a large index
+	// would otherwise spend half of its time in collections.
+	paceFloor = 10
 )
 
 func (n *Node) runPace(ctx context.Context) error {
@@ -31,6 +35,14 @@ func (n *Node) runPace(ctx context.Context) error {
 		return nil
 	}
 	return pace{n.resources.Cores}.run(ctx)
+}
+
+// runAim keeps the collector's limit up to date, unless the user has set it.
+func (n *Node) runAim(ctx context.Context) error {
+	if !n.options.KeepMemoryLimit {
+		n.resources.FollowHeap(ctx, n.resources.Pool.Holder(tsdb.PagesHolder).Bytes)
+	}
+	return nil
 }
 
 // run sets the pace until ctx ends, and then what it found. A user who turned the
@@ -64,6 +76,6 @@ func (p pace) percent(full, live, followed uint64) uint64 {
 	if live == 0 {
 		return full
 	}
-	followed = max(min(followed, live), uint64(p.cores)*paceRoom)
+	followed = max(min(followed, live), uint64(p.cores)*paceRoom, live/paceFloor)
 	return min(max(uint64(float64(full)*float64(followed)/float64(live)), 1), full)
 }

@@ -22,10 +22,10 @@ func TestPacePercent(t *testing.T) {
 		{"more than there is", 2, 100, 500 << 20, 600 << 20, 100},
 		{"pointers in half of it", 2, 100, 200 << 20, 100 << 20, 50},
 		{"the user allows more", 2, 300, 200 << 20, 100 << 20, 150},
-		{"hardly any", 2, 100, 320 << 20, 1 << 20, 5},
+		{"hardly any", 2, 100, 320 << 20, 1 << 20, 10},
 		{"hardly any, many cores", 20, 100, 320 << 20, 1 << 20, 50},
 		{"a small heap", 2, 100, 8 << 20, 1 << 20, 100},
-		{"a very large one", 2, 100, 16 << 30, 1 << 20, 1},
+		{"a very large one", 2, 100, 20 << 30, 1 << 20, 10},
 	} {
 		if got := (pace{c.cores}).percent(c.full, c.live, c.followed); got != c.want {
 			t.Errorf("%s: %d, want %d", c.name, got, c.want)

@@ -31,7 +31,6 @@ func (n *Node) keyMemory(c config.Redis) (bytes int64, free func()) {
 	keys, _ := c.Memory(n.resources.Memory) // only a listener makes it fail
 	return int64(keys), func() {
 		n.resources.Pool.SetLimit(signed(n.resources.Limit - keys))
-		machine.LimitMemory(machine.Resources{Memory: n.resources.Memory - keys}, n.options.KeepMemoryLimit)
 	}
 }
 

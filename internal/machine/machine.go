@@ -114,7 +114,7 @@ func (r Resources) Connections(wanted int) int {
 // there is, unless the user did so by GOMEMLIMIT. It returns the limit in force.
 func LimitMemory(r Resources, userSet bool) int64 {
 	if !userSet {
-		debug.SetMemoryLimit(int64(min(r.Memory/100*85, math.MaxInt64)))
+		debug.SetMemoryLimit(int64(min(r.Memory/100*aimPercent, math.MaxInt64)))
 	}
 	return debug.SetMemoryLimit(-1)
 }
