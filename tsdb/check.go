@@ -8,7 +8,8 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/varve-db/varve/index"
+	"github.com/RoaringBitmap/roaring/v2"
+
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/tsdb/block"
@@ -287,25 +288,25 @@ func (c *checker) logRecords() func(key, value []byte) error {
 	var rec wal.Record
 	var epoch uint64
 	var flushed bool
-	known := map[index.Ref]bool{}
+	known := roaring.New()
 	return func(key, value []byte) error {
 		if len(key) != 17 {
 			return fmt.Errorf("%w: key of %d bytes", wal.ErrCorrupt, len(key))
 		}
 		if id := binary.BigEndian.Uint64(key[1:]); id != epoch {
 			epoch, flushed = id, c.flushed(id)
-			clear(known)
+			known.Clear()
 		}
 		c.report.LogRecords++
 		fault := rec.Decode(value)
 		for _, g := range rec.Registrations {
-			known[g.Ref] = true
+			known.Add(uint32(g.Ref))
 		}
 		if fault != nil {
 			return fault
 		}
 		for i, ref := range rec.Refs {
-			if !known[ref] {
+			if !known.Contains(uint32(ref)) {
 				return fmt.Errorf("%w: reference %d has no labels in this epoch", wal.ErrCorrupt, ref)
 			}
 			if row := &rec.Batch.Rows[i]; !flushed {

@@ -170,7 +170,7 @@ func (r *repair) ingest(ctx context.Context) (made []block.Generation, err error
 
 // verifyCopy checks a generation from another node as varve check does, and returns it.
 func (u *upkeep) verifyCopy(ctx context.Context, id block.ID) (g block.Generation, err error) {
-	v, err := block.Verify(ctx, u.store, id, nil)
+	v, err := block.VerifyWithin(ctx, u.store, id, u.jobs.Budget.Part(verifyPart).Bytes, nil)
 	switch {
 	case err != nil:
 		return g, fmt.Errorf("verify the copy: %w", err)

@@ -29,6 +29,8 @@ type ScrubOptions struct {
 const (
 	scrubStepBytes = 4 << 20 // of rows outside the partitions
 	scrubPaceBytes = 32 << 10
+	// verifyPart is the part of the jobs' memory, one in so many, for decoded timestamps. A scrub runs beside seals.
+	verifyPart = 4
 )
 
 // Scrub is one step of Check on a database that is in use: it checks one generation, or some other
@@ -91,7 +93,7 @@ func (u *upkeep) scrubGeneration(ctx context.Context, from []byte, pace func(int
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	size := 0
-	found, err := block.Verify(ctx, rows, g.ID, func(key, value []byte) {
+	found, err := block.VerifyWithin(ctx, rows, g.ID, u.jobs.Budget.Part(verifyPart).Bytes, func(key, value []byte) {
 		if size += len(key) + len(value); size < scrubPaceBytes || ctx.Err() != nil {
 			return
 		}

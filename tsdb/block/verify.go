@@ -2,17 +2,15 @@ package block
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
 	"maps"
 	"slices"
 
-	"github.com/RoaringBitmap/roaring/v2"
-	"github.com/zeebo/xxh3"
-
+	"github.com/varve-db/varve/chunks/window"
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/series"
 )
 
@@ -52,10 +50,19 @@ const damageKept = 1000
 // samples. read gets the rows as they are read, and may be nil. The error is not
 // about damage.
 func Verify(ctx context.Context, r kv.Reader, id ID, read func(key, value []byte)) (Verified, error) {
-	v := verifier{
-		ctx: ctx, prefix: id.Prefix(), out: Verified{ID: id},
-		pairs: map[string]*pairTally{}, flushes: map[uint32]*flushTally{}, begins: map[uint32]bool{},
-	}
+	return VerifyWithin(ctx, r, id, 0, read)
+}
+
+// verifyCacheBytesMax bounds the decoded timestamps that a verifier keeps.
+const verifyCacheBytesMax = 32 << 20
+
+// VerifyWithin is Verify with at most cacheBytes of decoded timestamps; 0 means 32 MiB. Besides these
+// it holds 2 MiB and the row at hand, however many series the generation has.
+func VerifyWithin(ctx context.Context, r kv.Reader, id ID, cacheBytes int, read func(key, value []byte)) (Verified, error) {
+	v := verifier{ctx: ctx, prefix: id.Prefix(), out: Verified{ID: id}, flushes: map[uint32]*flushTally{}, begins: map[uint32]bool{}}
+	cacheBytes = min(cmp.Or(cacheBytes, verifyCacheBytesMax), verifyCacheBytesMax)
+	v.times = newDecodedRows[[]int64](cacheBytes)
+	v.shapes = newDecodedRows[*window.Shape](cacheBytes) // a generation has only one of the two
 	v.rows = Rows{Reader: r, Damaged: v.damaged, Read: func(key, value []byte) {
 		v.out.Rows++
 		v.out.Bytes += uint64(len(key) + len(value))
@@ -80,24 +87,11 @@ type verifier struct {
 	known   uint32          // ordinals of which the summaries know
 	begins  map[uint32]bool // ordinals with which a flush begins
 
-	pairs  map[string]*pairTally // by the encoded name and value
-	series []seriesTally         // by ordinal
-	digest digester
+	pairs    pairCounter
+	labelled uint32 // the ordinal behind the last series that has labels
+	digest   digester
 	sealedVerifier
 	windowVerifier
-}
-
-// pairTally counts the series that have a label, less those that its postings
-// name: number and sum are zero in the end.
-type pairTally struct {
-	number int64
-	sum    uint64
-}
-
-// seriesTally is what is kept of a series.
-type seriesTally struct {
-	hash  xxh3.Uint128 // of the labels
-	known bool
 }
 
 // note adds to the list of damage.
@@ -118,7 +112,7 @@ func (v *verifier) family(family byte, visit func(key, rest, value []byte) error
 		if err := visit(key, key[len(prefix):], value); err != nil {
 			v.note(key, "%v", err)
 		}
-		return nil, nil
+		return nil, v.hashes.failed
 	})
 }
 
@@ -139,6 +133,8 @@ func (v *verifier) run() error {
 		return v.rows.Walk(v.ctx, v.prefix, func(_, _ []byte) ([]byte, error) { return nil, nil })
 	}
 	v.summaries()
+	buckets := make(pairBuckets, min(max(v.known, 1), pairBucketsMax))
+	v.pairs = buckets
 	families := []struct {
 		name  byte
 		visit func(key, rest, value []byte) error
@@ -153,7 +149,9 @@ func (v *verifier) run() error {
 		}
 		known = append(known, f.name)
 		if f.name == familyPostings {
-			v.compareLabels()
+			if err := v.compareLabels(buckets); err != nil {
+				return err
+			}
 		}
 	}
 	v.compareTotals()
@@ -207,42 +205,34 @@ func (v *verifier) summaries() {
 }
 
 // labelRow reads a row of label sets.
-func (v *verifier) labelRow(_, rest, value []byte) error {
+func (v *verifier) labelRow(_, rest, value []byte) error { return v.eachSet(rest, value, v.labelSet) }
+
+// eachSet visits the label sets of a row. Rest is its key behind the family.
+func (v *verifier) eachSet(rest, value []byte, visit func(ordinal uint32, ls series.Labels) error) error {
 	if len(rest) != 4 {
 		return fmt.Errorf("%w: key of labels", ErrCorrupt)
 	}
 	ordinal := binary.BigEndian.Uint32(rest)
 	if v.sealed == nil {
-		return v.labelSet(ordinal, series.Labels(value))
+		return visit(ordinal, series.Labels(value))
 	}
 	ordinal -= uint32(countLabels(value)) - 1
-	_, err := eachLabels(value, nil, func(i int, ls series.Labels) error { return v.labelSet(ordinal+uint32(i), ls) })
+	_, err := eachLabels(value, nil, func(i int, ls series.Labels) error { return visit(ordinal+uint32(i), ls) })
 	return err
 }
 
 // labelSet takes the labels of the next series.
 func (v *verifier) labelSet(ordinal uint32, ls series.Labels) error {
-	next := uint32(len(v.series))
+	next := v.labelled
 	if ordinal >= v.known || ordinal < next {
 		return fmt.Errorf("%w: labels of series %d, of %d, come after those of %d", ErrCorrupt, ordinal, v.known, next)
 	}
-	v.series = append(v.series, make([]seriesTally, ordinal-next+1)...)
-	var err error
+	v.labelled = ordinal + 1
 	if reason, detail := ls.Fault(); reason != "" && (v.sealed != nil || !setAside(reason)) {
 		return fmt.Errorf("%w: labels of series %d: %s", ErrCorrupt, ordinal, detail)
 	}
-	one := &v.series[ordinal]
-	*one = seriesTally{xxh3.Hash128(ls), true}
 	v.out.Series++
-	var last series.Labels // a label that is there twice has the series once
-	for rest := ls; len(rest) > 0; {
-		name, value, after, _ := rest.CutPair()
-		if pair := rest[:len(rest)-len(after)]; !bytes.Equal(pair, last) {
-			v.pair(name, value).add(ordinal, 1)
-			last = pair
-		}
-		rest = after
-	}
+	err := v.countPairs(ordinal, ls)
 	switch {
 	case ordinal != next:
 		err = fmt.Errorf("%w: there are no labels of series %d to %d", ErrCorrupt, next, ordinal-1)
@@ -265,73 +255,6 @@ func (v *verifier) follows(ordinal uint32, ls series.Labels) bool {
 	return v.begins[ordinal] || series.Compare(v.last, ls) < 0
 }
 
-// pair returns the tally of a label.
-func (v *verifier) pair(name, value []byte) *pairTally {
-	v.scratch = keyspace.AppendString(keyspace.AppendString(v.scratch[:0], name), value)
-	t := v.pairs[string(v.scratch)]
-	if t == nil {
-		t = new(pairTally)
-		v.pairs[string(v.scratch)] = t
-	}
-	return t
-}
-
-// add counts a series n times: 1, or -1 to take it off. Equal sets have equal sums
-// of products, different ones hardly.
-func (t *pairTally) add(ordinal uint32, n int64) {
-	t.number += n
-	t.sum += uint64(n) * (uint64(ordinal) + 1) * 0x9e3779b97f4a7c15
-
-}
-
-// postings reads a row of postings.
-func (v *verifier) postings(key, rest, value []byte) error {
-	name, after, err := keyspace.CutString(rest)
-	if err != nil {
-		return fmt.Errorf("%w: key of postings", ErrCorrupt)
-	}
-	labelValue, after, err := keyspace.CutString(after)
-	if err != nil || len(after) != 4 {
-		return fmt.Errorf("%w: key of postings", ErrCorrupt)
-	}
-	f := v.flushes[binary.BigEndian.Uint32(after)]
-	if f == nil {
-		return fmt.Errorf("%w: postings of a flush without a summary", ErrCorrupt)
-	}
-	set := roaring.New()
-	if err := addPostings(set, value, f.FirstOrdinal+f.NewSeries); err != nil {
-		return err
-	}
-	if set.IsEmpty() || set.Minimum() < f.FirstOrdinal {
-		return fmt.Errorf("%w: postings name no series, or one of another flush", ErrCorrupt)
-	}
-	t := v.pair([]byte(name), []byte(labelValue))
-	for it := set.Iterator(); it.HasNext(); {
-		t.add(it.Next(), -1)
-	}
-	return nil
-}
-
-// compareLabels compares the labels with the postings, which it forgets. Where
-// some could not be read, that was said already. That two series have the same
-// labels is no damage in a generation that is not sealed: one that left memory
-// and came back is numbered again.
-func (v *verifier) compareLabels() {
-	if v.out.Damaged == 0 {
-		for _, pair := range slices.Sorted(maps.Keys(v.pairs)) {
-			t := v.pairs[pair]
-			if t.number == 0 && t.sum == 0 {
-				continue
-			}
-			name, rest, _ := keyspace.CutString([]byte(pair))
-			value, _, _ := keyspace.CutString(rest)
-			v.note(append(v.keyOf(familyPostings), pair...),
-				"the postings of %s=%q do not name the series that have it: %d too few", name, value, t.number)
-		}
-	}
-	v.pairs = nil
-}
-
 // compareTotals compares what was found with what the summaries say.
 func (v *verifier) compareTotals() {
 	for _, flush := range v.order {
@@ -343,7 +266,7 @@ func (v *verifier) compareTotals() {
 	if v.out.Damaged > 0 {
 		return // the figures are bound to differ
 	}
-	if n := uint32(len(v.series)); n != v.known {
+	if n := v.labelled; n != v.known {
 		v.note(v.keyOf(familyLabels), "there are labels of %d series, the summaries record %d", n, v.known)
 	}
 	for _, flush := range v.order {

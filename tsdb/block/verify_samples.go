@@ -15,13 +15,12 @@ import (
 
 // sealedVerifier is what verifying a sealed generation needs besides.
 type sealedVerifier struct {
-	scratch []byte
-	last    []byte // labels of the series before
+	hashes labelHashes
+	last   []byte // labels of the series before
 
 	decoder column.Decoder
 	cell    column.CellReader
-	times   map[uint32][]int64 // a few decoded columns
-	held    int
+	times   decodedRows[[]int64]
 	columns uint32 // found so far
 
 	groupFirst, groupLast uint32 // ordinals of the present group of cells
@@ -37,7 +36,7 @@ func (v *verifier) chunkRow(_, rest, value []byte) error {
 		return fmt.Errorf("%w: key of flushed chunks", ErrCorrupt)
 	}
 	f := v.flushes[binary.BigEndian.Uint32(rest)]
-	if _, err := v.seriesOf(f, binary.BigEndian.Uint32(rest[4:])); err != nil {
+	if err := f.knows(binary.BigEndian.Uint32(rest[4:])); err != nil {
 		return err
 	}
 	f.found.ChunkBytes += uint64(len(value))
@@ -123,8 +122,7 @@ func (v *verifier) histogramRow(_, rest, value []byte) error {
 		return err
 	}
 	f := v.sealedFlush()
-	one, err := v.seriesOf(f, ordinal)
-	if err != nil {
+	if err := f.knows(ordinal); err != nil {
 		return err
 	}
 	f.found.ChunkBytes += uint64(len(value))
@@ -132,6 +130,7 @@ func (v *verifier) histogramRow(_, rest, value []byte) error {
 	if err != nil {
 		return err
 	}
+	hash := v.hashOf(ordinal)
 	return v.chunkList(f, row, within, func(it chunkenc.Iterator, kind chunkenc.ValueType) error {
 		var record []byte
 		switch kind {
@@ -144,7 +143,7 @@ func (v *verifier) histogramRow(_, rest, value []byte) error {
 		default:
 			return fmt.Errorf("%w: a float among histograms", ErrCorrupt)
 		}
-		v.digest.sample(one.hash, it.AtT(), it.AtST(), xxh3.Hash(chunks.CanonicalHistogram(record)))
+		v.digest.sample(hash, it.AtT(), it.AtST(), xxh3.Hash(chunks.CanonicalHistogram(record)))
 		return nil
 	})
 }
@@ -169,7 +168,7 @@ func (v *verifier) timeRow(_, rest, value []byte) error {
 	case id != next || id >= v.sealed.Columns:
 		return fmt.Errorf("%w: column %d of %d comes after %d", ErrCorrupt, id, v.sealed.Columns, int64(next)-1)
 	}
-	v.keep(id, times)
+	v.times.keep(id, times, 8*len(times))
 	return nil
 }
 
@@ -193,18 +192,10 @@ func (v *verifier) decodeTimes(row []byte) ([]int64, error) {
 	return times, nil
 }
 
-// keep holds a few decoded columns.
-func (v *verifier) keep(id uint32, times []int64) {
-	if v.held += len(times); v.times == nil || v.held > timesHeld {
-		v.times, v.held = map[uint32][]int64{}, len(times)
-	}
-	v.times[id] = times
-}
-
 // timesAt returns the timestamps of a slice of a column.
 func (v *verifier) timesAt(at column.Slice) ([]int64, error) {
-	times, ok := v.times[at.Column]
-	if !ok {
+	times := v.times.get(at.Column)
+	if times == nil {
 		row, err := v.rows.Reader.Get(v.keyOf(familyTimes, at.Column))
 		if err != nil {
 			return nil, fmt.Errorf("read timestamp column %d: %w", at.Column, missing(err))
@@ -212,7 +203,7 @@ func (v *verifier) timesAt(at column.Slice) ([]int64, error) {
 		if times, err = v.decodeTimes(row); err != nil {
 			return nil, fmt.Errorf("timestamp column %d: %w", at.Column, err)
 		}
-		v.keep(at.Column, times)
+		v.times.keep(at.Column, times, 8*len(times))
 	}
 	if end := uint64(at.Offset) + uint64(at.Length); at.Length == 0 || end > uint64(len(times)) {
 		return nil, fmt.Errorf("%w: slice [%d, %d) of %d timestamps", ErrCorrupt, at.Offset, end, len(times))
@@ -261,8 +252,7 @@ func (v *verifier) valueRow(_, rest, value []byte) error {
 
 // entry decodes an entry of the cell, whose samples come after before.
 func (v *verifier) entry(f *flushTally, i int, within bounds, before int64) (last int64, err error) {
-	one, err := v.seriesOf(f, v.cell.Series(i))
-	if err != nil {
+	if err := f.knows(v.cell.Series(i)); err != nil {
 		return before, err
 	}
 	times, err := v.timesAt(v.cell.Times(i))
@@ -281,8 +271,9 @@ func (v *verifier) entry(f *flushTally, i int, within bounds, before int64) (las
 	if err := v.cell.Starts(v.starts, times, i); err != nil {
 		return last, err
 	}
+	hash := v.hashOf(v.cell.Series(i))
 	for k, t := range times {
-		v.digest.sample(one.hash, t, v.starts[k], math.Float64bits(v.values[k]))
+		v.digest.sample(hash, t, v.starts[k], math.Float64bits(v.values[k]))
 	}
 	f.count(n, first, last)
 	return last, nil
@@ -299,7 +290,7 @@ func (v *verifier) exemplarRow(_, rest, value []byte) error {
 		return fmt.Errorf("%w: key of exemplars", ErrCorrupt)
 	}
 	f := v.flushes[binary.BigEndian.Uint32(rest)]
-	if _, err := v.seriesOf(f, binary.BigEndian.Uint32(rest[4:])); err != nil {
+	if err := f.knows(binary.BigEndian.Uint32(rest[4:])); err != nil {
 		return err
 	}
 	list, err := decodeExemplars(nil, value, v.out.ID.Start, math.MinInt64, math.MaxInt64)

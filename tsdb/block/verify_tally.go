@@ -21,18 +21,15 @@ func (v *verifier) keyOf(family byte, parts ...uint32) []byte {
 	return key
 }
 
-// seriesOf returns the tally of a series, which must be known to the flush.
-func (v *verifier) seriesOf(f *flushTally, ordinal uint32) (*seriesTally, error) {
+// knows returns an error unless the flush knows a series. f may be nil.
+func (f *flushTally) knows(ordinal uint32) error {
 	if f == nil {
-		return nil, fmt.Errorf("%w: a row of a flush without a summary", ErrCorrupt)
+		return fmt.Errorf("%w: a row of a flush without a summary", ErrCorrupt)
 	}
 	if ordinal >= f.FirstOrdinal+f.NewSeries {
-		return nil, fmt.Errorf("%w: series %d of %d", ErrCorrupt, ordinal, f.FirstOrdinal+f.NewSeries)
+		return fmt.Errorf("%w: series %d of %d", ErrCorrupt, ordinal, f.FirstOrdinal+f.NewSeries)
 	}
-	if int(ordinal) >= len(v.series) {
-		return &seriesTally{}, nil // its labels are missing, as was said
-	}
-	return &v.series[ordinal], nil
+	return nil
 }
 
 // count adds samples at [first, last] to a flush.

@@ -15,8 +15,7 @@ type windowVerifier struct {
 	windowCell  window.Cell
 	windows     window.Decoder
 	decodedRows window.Windows
-	shapes      map[uint32]*window.Shape
-	shapeRows   int
+	shapes      decodedRows[*window.Shape]
 }
 
 // shapeRow reads a shape of windows.
@@ -40,15 +39,12 @@ func (v *verifier) decodeShape(id uint32, value []byte) (*window.Shape, error) {
 			return nil, fmt.Errorf("%w: a window of %d ms ends at %d", ErrCorrupt, width, end)
 		}
 	}
-	if v.shapeRows += s.Len(); v.shapes == nil || v.shapeRows > shapeRowsHeld {
-		v.shapes, v.shapeRows = map[uint32]*window.Shape{}, s.Len()
-	}
-	v.shapes[id] = s
+	v.shapes.keep(id, s, shapeBytes+shapeRowBytes*s.Len())
 	return s, nil
 }
 
 func (v *verifier) shapeAt(id uint32) (*window.Shape, error) {
-	if s := v.shapes[id]; s != nil {
+	if s := v.shapes.get(id); s != nil {
 		return s, nil
 	}
 	row, err := v.rows.Reader.Get(v.keyOf(familyTimes, id))
@@ -94,7 +90,7 @@ func (v *verifier) windowRow(_, rest, value []byte) error {
 // windowEntry reads what begins with an entry, and returns how many entries that are.
 func (v *verifier) windowEntry(f *flushTally, i int) (entries int, err error) {
 	e := &v.windowCell.Entries[i]
-	if _, err := v.seriesOf(f, e.Series); err != nil {
+	if err := f.knows(e.Series); err != nil {
 		return 0, err
 	}
 	shape, err := v.shapeAt(e.Shape)
