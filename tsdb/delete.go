@@ -188,6 +188,9 @@ func (e *erasure) run(ctx context.Context) error {
 	if err := e.foresee(ctx, parts, windows); err != nil {
 		return err
 	}
+	if len(parts)+len(windows) > 1 {
+		e.touched = newDistinctSeries(e.upkeep.jobs.Budget.Part(deletionPart), ctx.Err)
+	}
 	e.upkeep.deletions.job.Begin(e.upkeep.now(), len(parts)+len(windows), 0)
 	defer e.upkeep.deletions.job.End()
 	for _, p := range parts {
@@ -201,11 +204,16 @@ func (e *erasure) run(ctx context.Context) error {
 		e.abandon()
 		return err
 	}
+	e.countSeries()
+	e.report.State = DeletionDone
 	if len(e.results)+len(e.windows) == 0 {
-		e.report.State = DeletionDone
 		return e.upkeep.deletions.pass(e.before)
 	}
-	e.report.State = DeletionDone
+	return e.commit()
+}
+
+// commit records the deletion and switches to what is left, in one batch.
+func (e *erasure) commit() error {
 	record, err := json.Marshal(e.report)
 	if err != nil {
 		return err

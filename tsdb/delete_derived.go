@@ -83,7 +83,7 @@ func (e *erasure) countFreed(old *view.Generation, made *block.Generation) {
 // nothing.
 func (e *erasure) rewriteWindowsOf(ctx context.Context, g *view.Generation) (*block.Generation, error) {
 	u := e.upkeep
-	selected, err := e.selectIn(g)
+	selected, err := e.selectIn(ctx, g)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func (e *erasure) rewriteWindowsOf(ctx context.Context, g *view.Generation) (*bl
 	all := rollup.NewStoredSeries(block.NewReader(u.store, g.Generation))
 	cursor := all.NewWindowCursor(&block.WindowScratch{})
 	defer cursor.Close()
-	copier := block.WindowCopier{From: cursor, To: writer, Selected: selected}
+	copier := block.WindowCopier{From: cursor, To: writer, Selected: selected, TableBytes: u.jobs.Budget.Part(deletionPart).Bytes}
 	var rows window.Windows
 	for {
 		ls, ordinal, err := all.Next()

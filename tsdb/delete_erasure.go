@@ -1,9 +1,11 @@
 package tsdb
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
+	"github.com/RoaringBitmap/roaring/v2"
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/chunks"
@@ -32,13 +34,26 @@ type erasure struct {
 // advance tells that a partition more, or its windows, has been rewritten.
 func (e *erasure) advance() {
 	e.upkeep.deletions.job.Leave(0)
-	e.report.Series = e.touched.count()
+	e.report.Series = e.touched.endPartition()
 	e.report.Seconds = e.upkeep.now().Sub(e.report.Asked).Seconds()
 	e.tell(e.report, false)
 }
 
-// release gives back the views, after which the inputs' rows may go.
+// deletionPart is the part of the jobs' memory, one in so many, that the count of series takes. A
+// copy's table of columns takes as much, in place of a merge's sorter.
+const deletionPart = 8
+
+// countSeries completes the report's count. A disk that is too full for that must not stop a deletion.
+func (e *erasure) countSeries() {
+	var err error
+	if e.report.Series, err = e.touched.total(); err != nil {
+		e.upkeep.log.Warn("deletion may report too few series", "tenant", e.Tenant, "selectors", e.report.Selectors, "error", err)
+	}
+}
+
+// release gives back the count's file, and the views, after which the inputs' rows may go.
 func (e *erasure) release() {
+	e.touched.close()
 	for _, v := range e.views {
 		e.upkeep.current.Release(v)
 	}
@@ -80,9 +95,9 @@ func (e *erasure) find(ctx context.Context) (parts []view.Partition, windows []*
 		if n := len(parts); g.ID.Resolution == block.Raw && n > 0 && parts[n-1] == g.Partition() {
 			continue
 		}
-		if selected, err := e.selectIn(g); err != nil {
+		if selected, err := e.selectIn(ctx, g); err != nil {
 			return nil, nil, damageIn(g.Partition(), err)
-		} else if len(selected) == 0 {
+		} else if selected.IsEmpty() {
 			continue
 		}
 		if g.ID.Resolution == block.Raw {
@@ -94,11 +109,12 @@ func (e *erasure) find(ctx context.Context) (parts []view.Partition, windows []*
 	return parts, windows, nil
 }
 
-// selectIn returns the ordinals of a generation's series that may hold something to delete, ascending.
-func (e *erasure) selectIn(g *view.Generation) (selected []uint32, _ error) {
+// selectIn returns the ordinals of a generation's series that may hold something to delete.
+func (e *erasure) selectIn(ctx context.Context, g *view.Generation) (*roaring.Bitmap, error) {
+	selected := roaring.New()
 	overlaps := func(f block.Summary) bool { return f.MinTime <= e.Max && f.MaxTime >= e.Min }
 	if g.ID.Tenant != e.Tenant || !slices.ContainsFunc(g.Flushes, overlaps) {
-		return nil, nil
+		return selected, nil
 	}
 	r := block.NewReader(e.upkeep.store, g.Generation)
 	for _, ms := range e.Selectors {
@@ -106,19 +122,19 @@ func (e *erasure) selectIn(g *view.Generation) (selected []uint32, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		candidates := found.ToArray()
-		err = r.Labels(candidates, func(i int, ls series.Labels) error {
-			if satisfies(ls, ms) {
-				selected = append(selected, candidates[i])
+		for candidates := range block.Batches(found) {
+			err := r.Labels(candidates, func(i int, ls series.Labels) error {
+				if satisfies(ls, ms) {
+					selected.Add(candidates[i])
+				}
+				return nil
+			})
+			if err := cmp.Or(err, ctx.Err()); err != nil {
+				return nil, err
 			}
-			return nil
-		})
-		if err != nil {
-			return nil, err
 		}
-		slices.Sort(selected)
-		selected = slices.Compact(selected)
 	}
+	selected.RunOptimize()
 	return selected, nil
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/RoaringBitmap/roaring/v2"
+
 	"github.com/varve-db/varve/chunks/column"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb/block"
@@ -31,16 +33,16 @@ func (e *erasure) rewrite(ctx context.Context, p view.Partition) error {
 	var all, merged []compact.Input
 	var selections [][]uint32
 	for _, g := range v.Generations {
-		selected, err := e.selectIn(g)
+		selected, err := e.selectIn(ctx, g)
 		if err != nil {
 			return err
 		}
-		if len(selected) == 0 {
+		if selected.IsEmpty() {
 			continue
 		}
 		in := compact.Input{Reader: block.NewReader(u.store, g.Generation), Held: g}
 		all = append(all, in)
-		selections = append(selections, selected)
+		selections = append(selections, selected.ToArray())
 		if copied, err := e.copyWithout(ctx, id, in, selected); err != nil {
 			return err
 		} else if copied {
@@ -66,14 +68,15 @@ func (e *erasure) rewrite(ctx context.Context, p view.Partition) error {
 
 // copyWithout reports false if the input needs a merge. So does a damaged one: a merge can do
 // without postings, and reports other damage.
-func (e *erasure) copyWithout(ctx context.Context, id block.ID, in compact.Input, selected []uint32) (bool, error) {
-	if n := uint32(len(selected)); !in.Sealed() || n == in.Series() || n > max(in.Series()/copyShare, copyFew) {
+func (e *erasure) copyWithout(ctx context.Context, id block.ID, in compact.Input, selected *roaring.Bitmap) (bool, error) {
+	if n := uint32(selected.GetCardinality()); !in.Sealed() || n == in.Series() || n > max(in.Series()/copyShare, copyFew) {
 		return false, nil
 	}
 	m := e.newMerge(id, []compact.Input{in}, nil)
+	omitted := block.Omission{Series: selected, Min: e.Min, Max: e.Max, TableBytes: e.upkeep.jobs.Budget.Part(deletionPart).Bytes}
 	damaged := false
 	err := e.write(ctx, m, in.Held.Flushes[0].Sealed.Slices, func(ctx context.Context) (block.Generation, error) {
-		g, err := m.Copy(ctx, block.Omission{Series: selected, Min: e.Min, Max: e.Max})
+		g, err := m.Copy(ctx, omitted)
 		damaged = block.IsDamage(err)
 		return g, err
 	})

@@ -118,7 +118,7 @@ func (c *expiredCount) add(g block.Generation, e *lifetime.Expiry) error {
 		}
 		n, samples := total[0].Series, total[0].Samples
 		if cutoff.Oldest < end || set.GetCardinality() < uint64(r.Series()) {
-			if samples, err = c.samples(g, r, set.ToArray(), cutoff.Oldest); err != nil {
+			if samples, err = c.samples(g, r, set, cutoff.Oldest); err != nil {
 				return err
 			}
 			if n = c.losers.GetCardinality(); n == 0 {
@@ -147,7 +147,7 @@ func (c *expiredCount) note(use *LifetimeUse, rule int, id block.ID) {
 }
 
 // samples counts the samples, or the windows, that series of a generation have before oldest.
-func (c *expiredCount) samples(g block.Generation, r *block.Reader, ordinals []uint32, oldest int64) (n uint64, err error) {
+func (c *expiredCount) samples(g block.Generation, r *block.Reader, ordinals *roaring.Bitmap, oldest int64) (n uint64, err error) {
 	c.losers.Clear()
 	if g.ID.Resolution != block.Raw {
 		return c.windows(r, ordinals, oldest)
@@ -177,12 +177,10 @@ func (c *expiredCount) samples(g block.Generation, r *block.Reader, ordinals []u
 		return err
 	}
 	// A part at a time, since what is read shares its memory.
-	const part = 1024
-	for from := 0; from < len(ordinals); from += part {
+	for some = range block.Batches(ordinals) {
 		if err := c.ctx.Err(); err != nil {
 			return 0, err
 		}
-		some = ordinals[from:min(from+part, len(ordinals))]
 		for _, f := range g.Flushes {
 			if !r.Sealed() {
 				if err := r.Chunks(f.Flush, some, addRow); err != nil {
@@ -203,11 +201,11 @@ func (c *expiredCount) samples(g block.Generation, r *block.Reader, ordinals []u
 	return n, unreadable
 }
 
-func (c *expiredCount) windows(r *block.Reader, ordinals []uint32, oldest int64) (n uint64, err error) {
+func (c *expiredCount) windows(r *block.Reader, ordinals *roaring.Bitmap, oldest int64) (n uint64, err error) {
 	cursor := r.NewWindowCursor(&block.WindowScratch{})
 	defer cursor.Close()
 	var rows window.Windows
-	for _, ordinal := range ordinals {
+	for ordinal := range roaring.Values(ordinals) {
 		if err := c.ctx.Err(); err != nil {
 			return 0, err
 		}

@@ -1,6 +1,7 @@
 package block
 
 import (
+	"iter"
 	"math"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -74,4 +75,17 @@ func ordinalSetOf(bitmap *roaring.Bitmap, limit uint32) ordinalSet {
 		s.addRange(uint64(first), end)
 	}
 	return s
+}
+
+// Batches yields the ordinals of a set in ascending order, a few at a time. A batch is valid until the next.
+func Batches(set *roaring.Bitmap) iter.Seq[[]uint32] {
+	const batchMax = 1024
+	return func(yield func([]uint32) bool) {
+		batch := make([]uint32, min(set.GetCardinality(), batchMax))
+		for it := set.ManyIterator(); ; {
+			if n := it.NextMany(batch); n == 0 || !yield(batch[:n]) {
+				return
+			}
+		}
+	}
 }

@@ -7,6 +7,8 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/RoaringBitmap/roaring/v2"
+
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/chunks/column"
 	"github.com/varve-db/varve/kv"
@@ -16,14 +18,13 @@ import (
 
 // Omission names the samples and exemplars that a copy leaves out.
 type Omission struct {
-	Series   []uint32 // ordinals, ascending
-	Min, Max int64    // milliseconds, both inclusive
+	Series   *roaring.Bitmap // ordinals
+	Min, Max int64           // milliseconds, both inclusive
+	// TableBytes bounds the table of the timestamp columns that were copied; 0: no bound.
+	TableBytes int
 }
 
-func (o *Omission) selects(ordinal uint32) bool {
-	_, found := slices.BinarySearch(o.Series, ordinal)
-	return found
-}
+func (o *Omission) selects(ordinal uint32) bool { return o.Series.Contains(ordinal) }
 
 func (o *Omission) takes(x head.Exemplar) bool { return x.Timestamp >= o.Min && x.Timestamp <= o.Max }
 
@@ -34,10 +35,9 @@ type sealCopier struct {
 	to   *SealWriter
 	step func(series, samples int) error
 
-	gone    []uint32 // ordinals of which nothing stays, ascending
-	removed uint64   // samples and exemplars
-	// columns has the new number plus 1 of each timestamp column that is copied.
-	columns []uint32
+	gone    vanished
+	removed uint64 // samples and exemplars
+	columns copiedNumbers
 	// recoded is the ordinal behind the last series whose histograms were encoded again.
 	recoded uint32
 
@@ -60,7 +60,7 @@ type sealCopier struct {
 //     outlasts its last sample.
 func (w *SealWriter) Copy(from *Reader, o Omission, step func(series, samples int) error) error {
 	old := &from.generation.Flushes[0]
-	c := sealCopier{Omission: o, from: from, to: w, step: step, columns: make([]uint32, old.Sealed.Columns)}
+	c := sealCopier{Omission: o, from: from, to: w, step: step, columns: newCopiedNumbers(from, o.TableBytes)}
 	c.sealed.use(from)
 	c.sealed.rows = new(timesRows)
 	defer c.sealed.rows.close()
@@ -104,33 +104,40 @@ func (c *sealCopier) survey(old *Sealed) error {
 		w.digest.sums[d.Start] = &d.Sum
 	}
 	var before digester
-	err := c.from.uncheckedLabels(c.Series, func(i int, ls series.Labels) error {
-		if err := c.load(c.Series[i]); err != nil {
-			return err
-		}
-		before.add(ls, &c.samples)
-		removed := uint64(c.samples.Remove(c.Min, c.Max))
-		c.removed += removed
-		w.digest.add(ls, &c.samples)
-		stays := c.samples.Len() > 0
-		err := c.from.Exemplars(0, c.Series[i:i+1], math.MinInt64, math.MaxInt64, func(_ int, list []head.Exemplar) {
-			left := slices.DeleteFunc(list, c.takes)
-			c.removed += uint64(len(list) - len(left))
-			stays = stays || len(left) > 0
-		})
+	c.gone.set = newOrdinalSet(c.from.ordinals)
+	for batch := range Batches(c.Series) {
+		err := c.from.uncheckedLabels(batch, func(i int, ls series.Labels) error { return c.surveySeries(batch[i], ls, &before) })
 		if err != nil {
 			return err
 		}
-		if !stays {
-			c.gone = append(c.gone, c.Series[i])
-		}
-		c.discount(ls.Get(series.MetricName), removed, stays)
-		return c.step(0, 0)
+	}
+	c.gone.finish()
+	return w.digest.subtract(&before)
+}
+
+// surveySeries adds all samples of a selected series to before, and those that stay to the writer's digests.
+func (c *sealCopier) surveySeries(ordinal uint32, ls series.Labels, before *digester) error {
+	if err := c.load(ordinal); err != nil {
+		return err
+	}
+	before.add(ls, &c.samples)
+	removed := uint64(c.samples.Remove(c.Min, c.Max))
+	c.removed += removed
+	c.to.digest.add(ls, &c.samples)
+	stays := c.samples.Len() > 0
+	err := c.from.Exemplars(0, []uint32{ordinal}, math.MinInt64, math.MaxInt64, func(_ int, list []head.Exemplar) {
+		left := slices.DeleteFunc(list, c.takes)
+		c.removed += uint64(len(list) - len(left))
+		stays = stays || len(left) > 0
 	})
 	if err != nil {
 		return err
 	}
-	return w.digest.subtract(&before)
+	if !stays {
+		c.gone.set.addRange(uint64(ordinal), uint64(ordinal)+1)
+	}
+	c.discount(ls.Get(series.MetricName), removed, stays)
+	return c.step(0, 0)
 }
 
 // load decodes a series into c.samples.
@@ -190,8 +197,7 @@ func (d *digester) subtract(other *digester) error {
 
 // renumber returns how many series stay below an ordinal. That is its new number, if it stays too.
 func (c *sealCopier) renumber(ordinal uint32) uint32 {
-	below, _ := slices.BinarySearch(c.gone, ordinal)
-	return ordinal - uint32(below)
+	return ordinal - c.gone.below(ordinal)
 }
 
 func (c *sealCopier) copyLabels(key, row []byte) (err error) {
@@ -201,7 +207,7 @@ func (c *sealCopier) copyLabels(key, row []byte) (err error) {
 		return fmt.Errorf("%w: labels before series %d are missing", ErrCorrupt, first)
 	}
 	c.row, err = eachLabels(row, c.row[:0], func(i int, ls series.Labels) error {
-		if _, gone := slices.BinarySearch(c.gone, first+uint32(i)); gone {
+		if c.gone.has(first + uint32(i)) {
 			return nil
 		}
 		w.next++

@@ -61,10 +61,11 @@ func (c *sealCopier) copyEntry(to *column.CellWriter, i int) error {
 
 // locate returns where the copy has the timestamps of a slice, all of which stay.
 func (c *sealCopier) locate(at column.Slice) (column.Slice, error) {
-	if uint64(at.Column) >= uint64(len(c.columns)) {
-		return at, fmt.Errorf("%w: timestamp column %d of %d", ErrCorrupt, at.Column, len(c.columns))
+	if all := c.from.generation.Flushes[0].Sealed.Columns; at.Column >= all {
+		return at, fmt.Errorf("%w: timestamp column %d of %d", ErrCorrupt, at.Column, all)
 	}
-	if c.columns[at.Column] == 0 {
+	number, known := c.columns.get(at.Column)
+	if !known {
 		times, err := c.sealed.timesOf(at)
 		if err != nil {
 			return at, err
@@ -76,14 +77,14 @@ func (c *sealCopier) locate(at column.Slice) (column.Slice, error) {
 		if err != nil {
 			return at, err
 		}
-		number, err := c.to.storeTimes(times, row)
+		number, err = c.to.storeTimes(times, row)
 		if err != nil {
 			return at, err
 		}
 		c.to.summary.include(times[0], times[len(times)-1])
-		c.columns[at.Column] = number + 1
+		c.columns.set(at.Column, number)
 	}
-	at.Column = c.columns[at.Column] - 1
+	at.Column = number
 	return at, nil
 }
 
@@ -117,7 +118,7 @@ func (c *sealCopier) copyHistograms(key, row []byte) (err error) {
 // recodeHistograms writes all rows of a selected series at its first row. The histogram behind
 // the gap loses its hint of a counter reset, and may lie in another row.
 func (c *sealCopier) recodeHistograms(ordinal uint32) error {
-	if _, gone := slices.BinarySearch(c.gone, ordinal); gone || ordinal < c.recoded {
+	if c.gone.has(ordinal) || ordinal < c.recoded {
 		return nil
 	}
 	c.recoded = ordinal + 1

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/RoaringBitmap/roaring/v2"
 	"github.com/prometheus/prometheus/model/histogram"
 
 	"github.com/varve-db/varve/chunks"
@@ -146,10 +147,12 @@ func TestCopyEqualsASealOfWhatStays(t *testing.T) {
 			for range 3 {
 				middle := sealedID.Start + r.Int64N(copiedWidth)
 				o := Omission{Min: []int64{math.MinInt64, middle}[r.IntN(2)], Max: []int64{math.MaxInt64, middle + r.Int64N(digestWidth)}[r.IntN(2)]}
+				o.Series = roaring.New()
+				o.TableBytes = int(seed%2) * 16 // columns displace each other
 				share, run := []int{2, 10, 100}[r.IntN(3)], r.IntN(2)*r.IntN(200)
 				for i, s := range all {
 					if r.IntN(share) == 0 || i < run {
-						o.Series = append(o.Series, uint32(i))
+						o.Series.AddInt(i)
 						s.samples.Remove(o.Min, o.Max)
 						s.exemplars = slices.DeleteFunc(s.exemplars, o.takes)
 					}
@@ -183,7 +186,7 @@ func TestCopyRefusesMissingRows(t *testing.T) {
 			write(t, store, key, nil)
 			defer write(t, store, key, row)
 			w := NewSealWriter(new(RowBuffer), sealedID, digestWidth, from.generation.Flushes[0].Sealed.Slices, column.Fast)
-			if err := w.Copy(from, Omission{Series: []uint32{3}, Max: math.MaxInt64}, noStep); !IsDamage(err) {
+			if err := w.Copy(from, Omission{Series: roaring.BitmapOf(3), Max: math.MaxInt64}, noStep); !IsDamage(err) {
 				t.Errorf("without the row %x: %v", key, err)
 			}
 			return nil

@@ -1,7 +1,7 @@
 package block
 
 import (
-	"slices"
+	"github.com/RoaringBitmap/roaring/v2"
 
 	"github.com/varve-db/varve/chunks/window"
 	"github.com/varve-db/varve/series"
@@ -11,9 +11,11 @@ import (
 type WindowCopier struct {
 	From     *WindowCursor
 	To       *WindowWriter
-	Selected []uint32 // ascending
+	Selected *roaring.Bitmap
+	// TableBytes bounds the table of the shapes that were copied; 0: no bound.
+	TableBytes int
 
-	shapes map[uint32]uint32 // numbers in To, by those in From
+	shapes copiedNumbers
 	rows   window.Windows
 }
 
@@ -25,7 +27,7 @@ func (c *WindowCopier) Copy(ls series.Labels, ordinal uint32) (bool, error) {
 	if err := c.From.Read(ordinal, window.Times, &c.rows); err != nil {
 		return false, err
 	}
-	if i, _ := slices.BinarySearch(c.Selected, cell.Entries[0].Series); i < len(c.Selected) && c.Selected[i] <= c.From.last {
+	if c.Selected.IntersectsWithInterval(uint64(cell.Entries[0].Series), uint64(c.From.last)+1) {
 		return false, nil
 	}
 	first, end := cell.Find(ordinal)
@@ -62,16 +64,17 @@ func (c *WindowCopier) Copy(ls series.Labels, ordinal uint32) (bool, error) {
 
 // shapeOf stores a shape at its first use, so the shapes of deleted series stay behind.
 func (c *WindowCopier) shapeOf(old uint32) (uint32, error) {
-	if number, known := c.shapes[old]; known {
+	if c.shapes == nil {
+		c.shapes = newCopiedNumbers(c.From.reader, c.TableBytes)
+	}
+	if number, known := c.shapes.get(old); known {
 		return number, nil
 	}
 	shape, err := c.From.shape(old)
 	if err != nil {
 		return 0, err
 	}
-	if c.shapes == nil {
-		c.shapes = map[uint32]uint32{}
-	}
-	c.shapes[old], err = c.To.shapeOf(shape)
-	return c.shapes[old], err
+	number, err := c.To.shapeOf(shape)
+	c.shapes.set(old, number)
+	return number, err
 }
