@@ -20,6 +20,8 @@
 #   make soak-cluster  long: a storm of faults for STORMTIME, flipped bits, an upgrade from
 #                  OLDER, simulated clusters, SEEDS each, and shards, ROUNDS each; wants root
 #   make soak-race  the last step of soak-cluster: all tests of shards under the race detector
+#   make soak-flood  long: cardinality explosions on 512 MiB; FLOOD selects trials,
+#                  FLOODSERIES and FLOODSECONDS scale them
 #   make fuzz      every fuzz target for FUZZTIME
 #   make fuzz-columns  ten million fuzzed columns, encoded and decoded
 #   make fuzz-promql  the columnar executor against Prometheus's engine, for PROMQLTIME
@@ -27,6 +29,7 @@
 #   make bench-peers  the same load on Varve, VictoriaMetrics and Prometheus
 #   make bench-queries  the same questions on all three
 #   make bench-rules    the same rules on Varve and Prometheus
+#   make bench-flood    ten million new series on 1 GiB, on all three
 #   make bench-shards   samples and questions on six nodes, one node and VictoriaMetrics
 #   make bench-cluster  CPU time of three nodes beside one
 #   make bench-scale    CPU time at 2, 10 and 33 shards, and their drains and deaths
@@ -73,6 +76,9 @@ SEEDS    ?= 200
 # The release from which a cluster is upgraded, a commit; empty: no upgrade is tested.
 OLDER    ?=
 FIRST    := b9fae1b
+# The last release that a flood can kill: soak-flood opens the stores of its crash loops.
+UNBOUNDED := eb1560d7
+FLOOD    ?= .
 FUZZRUNS ?= 3400000x
 PROMQLTIME ?= 14400
 PACKAGES ?= ./...
@@ -84,7 +90,7 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: run build release chart-files test-release test-kubernetes check lint types test e2e overload clients soak soak-cluster soak-race fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-shards bench-cluster bench-scale bench-regions bench-redis soak-redis bench-mongo soak-mongo web web-browser clean
+.PHONY: run build release chart-files test-release test-kubernetes check lint types test e2e overload clients soak soak-cluster soak-race soak-flood fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-flood bench-shards bench-cluster bench-scale bench-regions bench-redis soak-redis bench-mongo soak-mongo web web-browser clean
 
 run: build
 	$(BINARY) serve
@@ -133,10 +139,10 @@ web/ui/node_modules/.package-lock.json: web/ui/package-lock.json
 
 # docs/internals/TESTING.md says which tests are short, raced or long.
 test:
-	$(STATIC) GOGC=$${GOGC:-300} GOTMPDIR='$(GOTMPDIR)' go run ./internal/testrun $(DETECTOR) $(PACKAGES) $(if $(DETECTOR),-- $(RACEFLAGS))
+	$(STATIC) GOGC=$${GOGC:-400} GOTMPDIR='$(GOTMPDIR)' go run ./internal/testrun $(DETECTOR) $(PACKAGES) $(if $(DETECTOR),-- $(RACEFLAGS))
 
 # Under these tests the binary stops at a broken invariant, as every test binary does.
-e2e soak soak-cluster: LDFLAGS += -X github.com/varve-db/varve/internal/invariant.enforced=yes
+e2e soak soak-cluster soak-flood: LDFLAGS += -X github.com/varve-db/varve/internal/invariant.enforced=yes
 
 # The first package has deadlines, so it runs alone. The others run beside the storm.
 e2e: build
@@ -211,6 +217,11 @@ soak-cluster: build bin/varve-$(FIRST) $(if $(OLDER),bin/varve-$(OLDER))
 soak-race:
 	CGO_ENABLED=1 GOFLAGS="$(FLAGS)" go test -race $(RACEFLAGS) -vet=off -timeout 2h -count=1 ./server/shardtest
 
+soak-flood: build $(if $(VARVE_OLDER),,bin/varve-$(UNBOUNDED))
+	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_OLDER=$(abspath $(or $(VARVE_OLDER),bin/varve-$(UNBOUNDED))) VARVE_FLOOD=1 \
+		$(if $(FLOODSERIES),VARVE_FLOOD_SERIES=$(FLOODSERIES)) $(if $(FLOODSECONDS),VARVE_FLOOD_SECONDS=$(FLOODSECONDS)) \
+		$(STATIC) go test -vet=off -tags e2e -count=1 -timeout 8h -v -run '$(FLOOD)' ./e2e/flood
+
 # go test fuzzes one target of one package at a time.
 fuzz:
 	@set -e; grep -rHoE --include='*_test.go' --exclude-dir=node_modules '^func Fuzz[A-Za-z0-9_]+' . \
@@ -237,6 +248,9 @@ bench-peers: build
 
 bench-rules: build
 	cd bench/peers && $(STATIC) go run . --what rules --only varve,prometheus --varve $(CURDIR)/$(BINARY) --binaries $(abspath $(PEERS)) $(RULEFLAGS)
+
+bench-flood: build
+	cd bench/peers && $(STATIC) go run . --what flood --varve $(CURDIR)/$(BINARY) --binaries $(abspath $(PEERS)) $(FLOODFLAGS)
 
 bench-queries: build
 	cd bench/peers && $(STATIC) go run . --what queries --varve $(CURDIR)/$(BINARY) --binaries $(abspath $(PEERS)) --json $(CURDIR)/bin/queries.json $(QUERYFLAGS)
