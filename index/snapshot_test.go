@@ -46,7 +46,7 @@ func longReads(table *Table, refs []Ref) map[string]func() any {
 		"values":     func() any { return table.SearchValues(LabelQuery{Matchers: all, Since: 2}, "path") },
 		"all values": func() any { return table.SearchValues(LabelQuery{Since: 2}, "path") },
 		"stats":      func() any { return table.Stats(0, 5) },
-		"pairs":      func() any { return table.Pairs(refs, 0) },
+		"pairs":      func() any { return pairsIn(new(Order), table, refs) },
 		"first": func() any {
 			first, _ := table.First(LabelQuery{Matchers: all, Since: 2, Limit: 10})
 			return first
@@ -205,7 +205,7 @@ func TestSortByLabels(t *testing.T) {
 	if table.SortByLabels(refs); len(refs) < 1000 || refs[0] == 0 || !slices.Equal(refs, want) {
 		t.Errorf("%d series are not in label order", len(refs))
 	}
-	if !slices.IsSortedFunc(table.Pairs(refs, 0), func(a, b Pair) int { return series.Compare(a.Segment, b.Segment) }) {
+	if !slices.IsSortedFunc(pairsIn(new(Order), table, refs), func(a, b postedPair) int { return series.Compare(a.Segment, b.Segment) }) {
 		t.Error("the pairs are not in order")
 	}
 }

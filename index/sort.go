@@ -1,6 +1,7 @@
 package index
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"math"
@@ -14,8 +15,7 @@ import (
 // beat comparing labels.
 const rankedShare = 2048
 
-// SortByLabels sorts refs by the order of their label sets. The distinct labels
-// are ranked first; then a label set is a sequence of ranks.
+// SortByLabels sorts refs by the order of their label sets.
 func (t *Table) SortByLabels(refs []Ref) {
 	if len(refs) < 2 {
 		return
@@ -26,16 +26,7 @@ func (t *Table) SortByLabels(refs []Ref) {
 		slices.SortFunc(refs, s.comparer())
 		return
 	}
-	var room sortRoom
-	ranks, _ := s.rank(refs, &room)
-	list, spare := room.take(len(refs))
-	for i, ref := range refs {
-		list[i].id = uint32(ref)
-	}
-	s.sortRanked(list, spare, ranks, s.rankSpans(refs, ranks), 0)
-	for i, k := range list {
-		refs[i] = Ref(k.id)
-	}
+	new(Order).sort(s, refs)
 }
 
 // comparer returns a function that compares the labels of two series. It remembers how recent
@@ -60,74 +51,6 @@ func (s *snapshot) comparer() func(a, b Ref) int {
 		}
 		return cmp.Compare(len(la), len(lb))
 	}
-}
-
-// Pair is one label as a row of postings: its encoded name and value, and the
-// positions, ascending, of the refs that have it.
-type Pair struct {
-	Segment   series.Labels
-	Positions []uint32
-}
-
-// Pairs returns the labels of refs ordered by name and value, each with base
-// plus the positions in refs of the series that have it.
-func (t *Table) Pairs(refs []Ref, base uint32) []Pair {
-	if len(refs) == 0 {
-		return nil
-	}
-	s := t.snapshot()
-	defer s.close()
-	ranks, used := s.rank(refs, new(sortRoom))
-	total := 0
-	for _, ref := range refs {
-		total += int(s.entry(ref).count)
-	}
-	ordered := make([]uint32, 0, total) // the ranks of all labels, less 1
-	for _, ref := range refs {
-		for _, id := range s.labels(s.entry(ref)) {
-			ordered = append(ordered, ranks[id]-1)
-		}
-	}
-	next := make([]uint32, len(used)) // first how many series have a label, then where the next one goes
-	for _, rank := range ordered {
-		next[rank]++
-	}
-	pairs, positions := make([]Pair, len(used)), make([]uint32, len(ordered))
-	at := uint32(0)
-	for i, n := range next {
-		pairs[i] = Pair{Segment: s.segment(used[i]), Positions: positions[at : at+n : at+n]}
-		next[i] = at
-		at += n
-	}
-	for i, ref := range refs {
-		n := s.entry(ref).count
-		for _, rank := range ordered[:n] {
-			positions[next[rank]] = base + uint32(i)
-			next[rank]++
-		}
-		ordered = ordered[n:]
-	}
-	return pairs
-}
-
-// rank returns the labels of refs in their order, and for each pair its position there plus 1.
-// Labels of other series have rank 0.
-func (s *snapshot) rank(refs []Ref, room *sortRoom) (ranks []uint32, used []pairID) {
-	ranks = make([]uint32, len(s.pairs))
-	used = make([]pairID, 0, len(refs)+len(refs)/8)
-	for _, ref := range refs {
-		for _, id := range s.labels(s.entry(ref)) {
-			if ranks[id] == 0 {
-				ranks[id] = 1
-				used = append(used, id)
-			}
-		}
-	}
-	s.sortPairs(used, room)
-	for i, id := range used {
-		ranks[id] = uint32(i + 1)
-	}
-	return ranks, used
 }
 
 // keyRun is how many keys are made side by side, step by step, so that their cache misses overlap.
@@ -227,11 +150,35 @@ func (s *snapshot) sortTexts(list, spare []keyed, inValue bool, offset int) {
 	sortKeyed(list, spare)
 	eachTie(list, func(tie []keyed) {
 		if uint8(tie[0].key) > keyBytes {
-			s.sortTexts(tie, spare, inValue, offset+keyBytes)
+			next := offset + keyBytes
+			if inValue && len(tie) == len(list) { // paths and container IDs share long beginnings
+				next += s.sharedBytes(tie, next)
+			}
+			s.sortTexts(tie, spare, inValue, next)
 		} else if !inValue {
 			s.sortTexts(tie, spare, true, 0)
 		}
 	})
+}
+
+// sharedBytes returns how many bytes the values of pairs have in common from an offset on.
+// It returns 0 as soon as these would not fill a key.
+func (s *snapshot) sharedBytes(list []keyed, offset int) int {
+	shared := s.value(pairID(list[0].id))[offset:]
+	for _, k := range list[1:] {
+		text := s.value(pairID(k.id))[offset:]
+		if !bytes.HasPrefix(text, shared) {
+			n := 0
+			for n < len(text) && text[n] == shared[n] {
+				n++
+			}
+			shared = shared[:n]
+		}
+		if len(shared) < keyBytes {
+			return 0
+		}
+	}
+	return len(shared)
 }
 
 func textKey(text []byte) uint64 {

@@ -150,13 +150,13 @@ func checkMatch(t *testing.T, r *rand.Rand, seed uint64, table *Table, sets map[
 	if !slices.IsSortedFunc(got, func(a, b Ref) int { return labels.Compare(sets[a], sets[b]) }) {
 		t.Fatalf("seed %d: not in label order", seed)
 	}
-	for _, pair := range table.Pairs(got, 100) {
+	for _, pair := range pairsIn(new(Order), table, got) {
 		name, value, rest, ok := pair.Segment.CutPair()
 		if !ok || len(rest) > 0 || len(pair.Positions) == 0 || !slices.IsSorted(pair.Positions) {
 			t.Fatalf("seed %d: bad pair %v", seed, pair)
 		}
 		for _, p := range pair.Positions {
-			if sets[got[p-100]].Get(string(name)) != string(value) {
+			if sets[got[p]].Get(string(name)) != string(value) {
 				t.Fatalf("seed %d: series %d does not have %s=%s", seed, p, name, value)
 			}
 		}

@@ -18,7 +18,7 @@ func BenchmarkWideLabel(b *testing.B) {
 			metric := LabelQuery{Matchers: selector(labels.MatchEqual, "__name__", "requests"), Limit: 100}
 			reads := map[string]func(){
 				"sort":         func() { table.SortByLabels(slices.Clone(refs)) },
-				"pairs":        func() { table.Pairs(refs, 0) },
+				"pairs":        func() { pairsIn(new(Order), table, refs) },
 				"first series": func() { table.First(metric) },
 				"first values": func() { table.SearchValues(metric, "path") },
 			}

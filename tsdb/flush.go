@@ -163,6 +163,9 @@ func (u *upkeep) split(e *head.Epoch, present int64) ([]*part, error) {
 				p = &part{Partition: view.Partition{Tenant: tenant, Start: start}}
 				parts[p.Partition] = p
 			}
+			if len(p.refs) == cap(p.refs) { // append would leave four times the list as garbage
+				p.refs = slices.Grow(p.refs, len(p.refs))
+			}
 			p.refs = append(p.refs, s.Ref)
 			p.spread.Add(s, start, start+width)
 		}
@@ -181,6 +184,7 @@ type flusher struct {
 	upkeep     *upkeep
 	epoch      *view.Epoch
 	writer     *block.Writer
+	order      index.Order
 	done       []*openGeneration // with this flush appended
 	samples    uint64
 	chunkBytes uint64
@@ -228,6 +232,7 @@ func (f *flusher) commit(ctx context.Context, parts []*part) error {
 			u.generations.closeLast()
 		}
 	}
+	f.order = index.Order{} // the sweep needs the memory
 	u.noteLateWrite(f.epoch.OpenEpoch)
 	if err := u.noteFlush(f.epoch.ID, f.done); err != nil {
 		return err
@@ -299,13 +304,14 @@ func (u *upkeep) letFlushedGo() {
 	}
 }
 
-// add writes the flush of one partition.
+// add writes the flush of one partition, and uses its references up.
 func (f *flusher) add(p *part) error {
 	g := f.upkeep.generations.get(p.Partition)
 	flush := block.Flush{
 		ID: g.ID, Number: g.nextFlush(), Width: f.upkeep.width.Milliseconds(),
 		Epoch: f.epoch.Epoch, Table: f.upkeep.table, First: g.used, Counters: f.epoch.Counters,
-		Members: make([]block.Member, 0, len(p.refs)),
+		Members: make([]block.Member, 0, len(p.refs)), Order: &f.order,
+		New: p.refs[:0], // filtered in place
 	}
 	for _, ref := range p.refs {
 		if ordinal, ok := g.ordinal(ref); ok {
@@ -315,7 +321,7 @@ func (f *flusher) add(p *part) error {
 		}
 	}
 	slices.SortFunc(flush.Members, func(a, b block.Member) int { return cmp.Compare(a.Ordinal, b.Ordinal) })
-	f.upkeep.table.SortByLabels(flush.New)
+	f.order.Sort(f.upkeep.table, flush.New)
 	for _, ref := range flush.New {
 		flush.Members = append(flush.Members, block.Member{Ordinal: g.assign(ref), Ref: ref})
 	}

@@ -1,12 +1,16 @@
 package block
 
 import (
+	"bytes"
 	"fmt"
+
+	"github.com/RoaringBitmap/roaring/v2"
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/head"
 )
 
@@ -28,6 +32,7 @@ type Writer struct {
 	open     kv.Table
 	key      []byte
 	value    []byte
+	packed   []byte // of runs
 	cutter   cutter
 }
 
@@ -93,9 +98,10 @@ type Flush struct {
 	Width   int64
 	Epoch   *head.Epoch
 	Table   *index.Table
-	Members []Member    // ascending by ordinal; series with samples in the window
-	New     []index.Ref // the members that have no labels in the generation yet, in ordinal order
-	First   uint32      // ordinal of New[0]
+	Members []Member     // ascending by ordinal; series with samples in the window
+	New     []index.Ref  // the members that have no labels in the generation yet, in ordinal order
+	First   uint32       // ordinal of New[0]
+	Order   *index.Order // has sorted New last
 	// Counters are the origins' batches that the epoch holds.
 	Counters []CounterRange
 }
@@ -135,25 +141,14 @@ func (w *Writer) AddFlush(f *Flush) (s Summary, conflicts int, err error) {
 	if err := w.addIndex(f, prefix); err != nil {
 		return s, conflicts, fmt.Errorf("write index of %s: %w", f.ID, err)
 	}
-	for _, x := range exemplars {
-		w.key = keyspace.AppendUint32(append(append(w.key[:0], prefix...), familyExemplars), f.Number)
-		w.key = keyspace.AppendUint32(w.key, x.ordinal)
-		if err := w.Set(w.key, x.row); err != nil {
-			return s, conflicts, err
-		}
-	}
-	return s, conflicts, nil
+	return s, conflicts, w.addExemplars(f, prefix, exemplars)
 }
 
-type exemplarRow struct {
-	ordinal uint32
-	row     []byte
-}
+// covers reports whether a time lies in the flush's window.
+func (f *Flush) covers(t int64) bool { return t >= f.ID.Start && t < f.ID.Start+f.Width }
 
-// addChunks writes the chunk rows and returns the exemplar rows, whose keys
-// come later.
-func (w *Writer) addChunks(f *Flush, prefix []byte, s *Summary) (exemplars []exemplarRow, conflicts int, err error) {
-	end := f.ID.Start + f.Width
+// addChunks writes the chunk rows. It returns the members with exemplars, whose keys come later.
+func (w *Writer) addChunks(f *Flush, prefix []byte, s *Summary) (exemplars []Member, conflicts int, err error) {
 	for _, m := range f.Members {
 		list, all, n, err := w.cutter.cut(f, m.Ref)
 		if err != nil {
@@ -174,41 +169,52 @@ func (w *Writer) addChunks(f *Flush, prefix []byte, s *Summary) (exemplars []exe
 			}
 			s.ChunkBytes += uint64(len(w.value))
 		}
-		var inside []head.Exemplar
+		before := s.Exemplars
 		for _, x := range all {
-			if x.Timestamp >= f.ID.Start && x.Timestamp < end {
-				inside = append(inside, x)
+			if f.covers(x.Timestamp) {
+				s.Exemplars++
 				s.MinTime, s.MaxTime = min(s.MinTime, x.Timestamp), max(s.MaxTime, x.Timestamp)
 			}
 		}
-		if len(inside) > 0 {
-			exemplars = append(exemplars, exemplarRow{m.Ordinal, appendExemplars(nil, f.ID.Start, inside)})
-			s.Exemplars += uint64(len(inside))
+		if s.Exemplars > before {
+			exemplars = append(exemplars, m)
 		}
 	}
 	return exemplars, conflicts, nil
 }
 
+// addExemplars writes the exemplar rows of some members.
+func (w *Writer) addExemplars(f *Flush, prefix []byte, members []Member) error {
+	var inside []head.Exemplar
+	for _, m := range members {
+		inside = f.Epoch.Exemplars(m.Ref, f.ID.Start, f.ID.Start+f.Width-1, inside[:0])
+		w.key = keyspace.AppendUint32(append(append(w.key[:0], prefix...), familyExemplars), f.Number)
+		w.key = keyspace.AppendUint32(w.key, m.Ordinal)
+		w.value = appendExemplars(w.value[:0], f.ID.Start, inside)
+		if err := w.Set(w.key, w.value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // addIndex writes the postings and the labels of the new series.
-func (w *Writer) addIndex(f *Flush, prefix []byte) (err error) {
-	for _, pair := range f.Table.Pairs(f.New, f.First) {
-		name, value, _, ok := pair.Segment.CutPair()
+func (w *Writer) addIndex(f *Flush, prefix []byte) error {
+	err := f.Order.EachPair(func(pair series.Labels, positions []uint32) (err error) {
+		name, value, _, ok := pair.CutPair()
 		if !ok {
-			return fmt.Errorf("label pair %x: %w", pair.Segment, ErrCorrupt)
+			return fmt.Errorf("label pair %x: %w", pair, ErrCorrupt)
 		}
 		w.key = append(append(w.key[:0], prefix...), familyPostings)
 		w.key = keyspace.AppendString(keyspace.AppendString(w.key, name), value)
 		w.key = keyspace.AppendUint32(w.key, f.Number)
-		var set runs
-		for _, ordinal := range pair.Positions {
-			set.add(ordinal)
-		}
-		if w.value, err = set.append(w.value[:0]); err != nil {
+		if w.value, err = w.appendPostings(w.value[:0], f.First, positions); err != nil {
 			return err
 		}
-		if err := w.Set(w.key, w.value); err != nil {
-			return err
-		}
+		return w.Set(w.key, w.value)
+	})
+	if err != nil {
+		return err
 	}
 	for i, ref := range f.New {
 		w.key = keyspace.AppendUint32(append(append(w.key[:0], prefix...), familyLabels), f.First+uint32(i))
@@ -218,4 +224,24 @@ func (w *Writer) addIndex(f *Flush, prefix []byte) (err error) {
 		}
 	}
 	return nil
+}
+
+// appendPostings appends the row of the ordinals first+positions[i]. It may change positions.
+func (w *Writer) appendPostings(dst []byte, first uint32, positions []uint32) ([]byte, error) {
+	set := runs{packed: w.packed[:0]}
+	for i := 0; i < len(positions) && set.count <= postingsRunsMax; i++ {
+		set.add(first + positions[i])
+	}
+	w.packed = set.packed
+	if set.count <= postingsRunsMax {
+		return set.append(dst)
+	}
+	for i := range positions {
+		positions[i] += first
+	}
+	bitmap := roaring.BitmapOf(positions...)
+	bitmap.RunOptimize()
+	row := bytes.NewBuffer(append(dst, postingsRoaring))
+	_, err := bitmap.WriteTo(row)
+	return row.Bytes(), err
 }

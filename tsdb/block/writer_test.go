@@ -106,7 +106,8 @@ func TestWriterWritesWhatReaderReads(t *testing.T) {
 				f.New = append(f.New, ref)
 			}
 		}
-		table.SortByLabels(f.New)
+		f.Order = new(index.Order)
+		f.Order.Sort(table, f.New)
 		for _, ref := range f.New {
 			f.Members = append(f.Members, Member{uint32(len(ordinals)), ref})
 			ordinals = append(ordinals, ref)
