@@ -87,7 +87,6 @@ func (u *upkeep) flush(ctx context.Context, e *view.Epoch) error {
 	if err := u.dropFlushed(e.ID); err != nil {
 		return fmt.Errorf("flush epoch %d: %w", e.ID, err)
 	}
-	u.generations.trim(view.StartOf(started.UnixMilli(), u.width.Milliseconds()))
 	swept := u.sweepAfter(e, started)
 	took := u.now().Sub(started)
 	u.metrics.flushed(&f, took)
@@ -112,6 +111,7 @@ type part struct {
 	view.Partition
 	refs   []index.Ref
 	spread head.Spread
+	into   *openGeneration
 }
 
 // split finds the partitions that the epoch touches, in key order, with the
@@ -202,8 +202,9 @@ func (f *flusher) commit(ctx context.Context, parts []*part) error {
 		return p.Start+u.width.Milliseconds() <= horizon // dropped while its samples were in the head
 	})
 	for _, p := range parts {
-		if g := u.generations.get(p.Partition); len(g.Flushes) == 0 {
-			if err := f.writer.Set(g.ID.DirectoryKey(), nil); err != nil {
+		p.into = u.generations.get(p.Partition)
+		if len(p.into.Flushes) == 0 {
+			if err := f.writer.Set(p.into.ID.DirectoryKey(), nil); err != nil {
 				return err
 			}
 		}
@@ -220,16 +221,14 @@ func (f *flusher) commit(ctx context.Context, parts []*part) error {
 	if err := f.writer.Cut(); err != nil { // this table must not span other families
 		return err
 	}
-	present := view.StartOf(u.now().UnixMilli(), u.width.Milliseconds())
-	for i, p := range parts {
+	// Trimming comes first: a flush of thousands of windows must not hold the ordinals of all.
+	u.generations.trim(view.StartOf(u.now().UnixMilli(), u.width.Milliseconds()))
+	for _, p := range parts {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		if err := f.add(p); err != nil {
 			return err
-		}
-		if p.Start < present && len(parts)-i > openGenerationsMax { // trim would close it
-			u.generations.closeLast()
 		}
 	}
 	f.order = index.Order{} // the sweep needs the memory
@@ -306,7 +305,7 @@ func (u *upkeep) letFlushedGo() {
 
 // add writes the flush of one partition, and uses its references up.
 func (f *flusher) add(p *part) error {
-	g := f.upkeep.generations.get(p.Partition)
+	g := p.into
 	flush := block.Flush{
 		ID: g.ID, Number: g.nextFlush(), Width: f.upkeep.width.Milliseconds(),
 		Epoch: f.epoch.Epoch, Table: f.upkeep.table, First: g.used, Counters: f.epoch.Counters,
@@ -322,8 +321,9 @@ func (f *flusher) add(p *part) error {
 	}
 	slices.SortFunc(flush.Members, func(a, b block.Member) int { return cmp.Compare(a.Ordinal, b.Ordinal) })
 	f.order.Sort(f.upkeep.table, flush.New)
-	for _, ref := range flush.New {
-		flush.Members = append(flush.Members, block.Member{Ordinal: g.assign(ref), Ref: ref})
+	g.assign(flush.New)
+	for i, ref := range flush.New {
+		flush.Members = append(flush.Members, block.Member{Ordinal: flush.First + uint32(i), Ref: ref})
 	}
 	g.Flushes = append(g.Flushes, block.Summary{}) // taken back by undo
 	f.done = append(f.done, g)

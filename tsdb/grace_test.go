@@ -19,7 +19,7 @@ func TestImportKeepsLiveSeries(t *testing.T) {
 	db := openDB(t, memkv.New(memkv.Options{}), o)
 	var b series.Batch
 	importDays := func(round int) {
-		for day := range int64(2 * openGenerationsMax) {
+		for day := range int64(2 * openWindowsMax) {
 			steadyBatch(&b, encodedSeries(fmt.Sprint(round), imported), testNow.UnixMilli()-(day+2)*dayMillis, 1)
 			mustAppend(t, db, series.DefaultTenant, &b)
 		}
@@ -39,8 +39,8 @@ func TestImportKeepsLiveSeries(t *testing.T) {
 	if got := db.table.Len(); got > live+2*imported {
 		t.Errorf("%d series in memory: imported ones stayed", got)
 	}
-	today := db.generations.list[0]
-	if today.partition.Start != db.window(now.UnixMilli()) || today.used != live || len(today.Flushes) != rounds/3 {
+	today := db.generations.windows[db.window(now.UnixMilli())].tenants[series.DefaultTenant]
+	if today.used != live || len(today.Flushes) != rounds/3 {
 		t.Errorf("%s has %d series in %d flushes", today.ID, today.used, len(today.Flushes))
 	}
 	if got := readAll(t, db, series.DefaultTenant)[steadyLabels("live", 7).String()]; len(got) != rounds/3 {

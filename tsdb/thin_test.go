@@ -11,7 +11,7 @@ func TestBackfillOfWholeSeriesTakesOneFlush(t *testing.T) {
 	db := openDB(t, memkv.New(memkv.Options{}), testOptions())
 	backfill{12, 2, 1000, 1}.write(t, db)
 	mustFlush(t, db)
-	if n := db.generationCount(); n != 1000 || len(db.generations.list) != openGenerationsMax {
+	if n := db.generationCount(); n != 1000 || len(db.generations.list) != openWindowsMax {
 		t.Errorf("%d generations, %d of them open", n, len(db.generations.list))
 	}
 }
