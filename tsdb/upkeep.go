@@ -89,7 +89,6 @@ func (u *upkeep) open(r resources, readable *read.Storage, o *Options) {
 	u.windows = rollup.NewWanted(r.lifetimes, r.width)
 	u.moves.floor.Store(math.MinInt64)
 	u.stored = readable
-	readable.WalkBytes = o.Memory.JobBytes
 	readable.Promised = u.windows.Promised
 	u.rows = rowRemover{
 		store: r.store, log: r.log, times: readable.Times, facts: readable.Facts, summaries: readable.Summaries,

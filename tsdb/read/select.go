@@ -41,8 +41,6 @@ type Storage struct {
 	// CensusSeriesMin is from how many stored series on a census of memory and generations
 	// together beats a listing.
 	CensusSeriesMin int
-	// WalkBytes is the size above which Usage and Reach do not hold a whole selection; 0: they always do.
-	WalkBytes int64
 
 	readers atomic.Uint64 // of columns, that were made
 }

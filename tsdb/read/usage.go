@@ -7,7 +7,6 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 )
@@ -16,7 +15,7 @@ import (
 // outlasting windows in the querier's range. No selector means all series. Metrics come in the
 // order of their names. Nothing else may use the querier meanwhile.
 //
-// It selects one metric at a time, and a large one in pages. It counts
+// It selects one metric at a time, so its memory is that of the largest metric. It counts
 // samples by the headers of chunks, and decodes a series only if its chunks overlap or cross
 // an end of the range. The series of a generation divide its disk space, which sizes has.
 func (q *Querier) Usage(
@@ -87,59 +86,13 @@ func (w *usageWalk) metric(ctx context.Context, name string, ms []*labels.Matche
 	}
 	ms = append([]*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, series.MetricName, name)}, ms...)
 	w.budget.held = 0
-	if w.isLarge(ms[0]) {
-		return w.visitPages(ctx, ms, earlier)
-	}
 	lists := make([][]entry, len(w.sources))
 	for i, from := range w.sources {
 		found, err := from.selectSeries(ctx, from.mint, from.maxt, ms)
 		if err != nil {
 			return err
 		}
-		lists[i] = found.entries
-	}
-	return w.visitLists(ctx, lists, earlier)
-}
-
-// isLarge reports whether a metric has too many series for one selection.
-func (w *usageWalk) isLarge(name *labels.Matcher) bool {
-	ms := index.Prepare([]*labels.Matcher{name})
-	places := uint64(0)
-	for _, from := range w.sources {
-		for _, r := range from.readers {
-			if found, _, err := r.Match(ms); err == nil { // the selection reports errors
-				places += found.GetCardinality()
-			}
-		}
-		places += uint64(len(from.matching(from.memory(from.mint, from.maxt), from.mint, from.maxt, ms)))
-	}
-	return w.sources[0].storage.exceedsWalk(places)
-}
-
-func (w *usageWalk) visitPages(ctx context.Context, ms []*labels.Matcher, earlier [][]*labels.Matcher) error {
-	var sources []*Querier
-	for _, from := range w.sources {
-		sources = append(sources, from.Querier)
-	}
-	pages, err := newPager(ctx, sources, ms)
-	if err != nil {
-		return err
-	}
-	for {
-		lists, err := pages.next(ctx)
-		if lists == nil || err != nil {
-			return err
-		}
-		if err := w.visitLists(ctx, lists, earlier); err != nil {
-			return err
-		}
-	}
-}
-
-// visitLists visits the series of a list for each source, unless they satisfy an earlier selector.
-func (w *usageWalk) visitLists(ctx context.Context, lists [][]entry, earlier [][]*labels.Matcher) error {
-	for i := range lists {
-		lists[i] = slices.DeleteFunc(lists[i], func(e entry) bool { return matchesAny(e.labels, earlier) })
+		lists[i] = slices.DeleteFunc(found.entries, func(e entry) bool { return matchesAny(e.labels, earlier) })
 	}
 	raw := w.sources[0]
 	set := raw.columnSet(ctx, raw.mint, raw.maxt)
