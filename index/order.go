@@ -204,6 +204,31 @@ func (o *Order) fillPiece(s *snapshot, pairs []pairID, positions []uint32) []pai
 	return pairs
 }
 
+// EachLabels visits the label sets of the list that was sorted last. They are valid until visit
+// returns. It takes no lock for a series, so a flood of new ones does not hold it up.
+func (o *Order) EachLabels(visit func(position uint32, ls series.Labels) error) (err error) {
+	var ls series.Labels
+	first := uint32(0)
+	for refs := range slices.Chunk(o.refs, lockedSteps) {
+		s := o.table.snapshot()
+		s.eachSet(refs, func(position uint32, ids []pairID) {
+			ls = ls[:0]
+			for _, id := range ids {
+				ls = append(ls, s.segment(id)...)
+			}
+			if err == nil {
+				err = visit(first+position, ls)
+			}
+		})
+		s.close()
+		if err != nil {
+			return err
+		}
+		first += lockedSteps
+	}
+	return nil
+}
+
 // eachSet visits the labels of refs. It copies them in runs, so that their cache misses overlap.
 func (s *snapshot) eachSet(refs []Ref, visit func(position uint32, ids []pairID)) {
 	var sets [keyRun][]pairID

@@ -308,7 +308,7 @@ func (f *flusher) add(p *part) error {
 	g := p.into
 	flush := block.Flush{
 		ID: g.ID, Number: g.nextFlush(), Width: f.upkeep.width.Milliseconds(),
-		Epoch: f.epoch.Epoch, Table: f.upkeep.table, First: g.used, Counters: f.epoch.Counters,
+		Epoch: f.epoch.Epoch, First: g.used, Counters: f.epoch.Counters,
 		Members: make([]block.Member, 0, len(p.refs)), Order: &f.order,
 		New: p.refs[:0], // filtered in place
 	}

@@ -97,7 +97,6 @@ type Flush struct {
 	Number  uint32
 	Width   int64
 	Epoch   *head.Epoch
-	Table   *index.Table
 	Members []Member     // ascending by ordinal; series with samples in the window
 	New     []index.Ref  // the members that have no labels in the generation yet, in ordinal order
 	First   uint32       // ordinal of New[0]
@@ -216,14 +215,10 @@ func (w *Writer) addIndex(f *Flush, prefix []byte) error {
 	if err != nil {
 		return err
 	}
-	for i, ref := range f.New {
-		w.key = keyspace.AppendUint32(append(append(w.key[:0], prefix...), familyLabels), f.First+uint32(i))
-		w.value = f.Table.AppendLabels(w.value[:0], ref)
-		if err := w.Set(w.key, w.value); err != nil {
-			return err
-		}
-	}
-	return nil
+	return f.Order.EachLabels(func(position uint32, ls series.Labels) error {
+		w.key = keyspace.AppendUint32(append(append(w.key[:0], prefix...), familyLabels), f.First+position)
+		return w.Set(w.key, ls)
+	})
 }
 
 // appendPostings appends the row of the ordinals first+positions[i]. It may change positions.

@@ -98,7 +98,7 @@ func TestWriterWritesWhatReaderReads(t *testing.T) {
 		}
 		refs, _ := table.Resolve(0, &b, 1, nil)
 		e.Append(&b, refs)
-		f := Flush{ID: goldenID, Number: uint32(number), Width: 86400000, Epoch: e, Table: table, First: uint32(len(ordinals))}
+		f := Flush{ID: goldenID, Number: uint32(number), Width: 86400000, Epoch: e, First: uint32(len(ordinals))}
 		for _, ref := range refs {
 			if i := slices.Index(ordinals, ref); i >= 0 {
 				f.Members = append(f.Members, Member{uint32(i), ref})
