@@ -23,10 +23,16 @@ type Unposted struct {
 	refs   []Ref
 	counts []uint32 // of the series, by pair
 	ids    []pairID // the table's numbers of a Split's pairs
+	labels int      // of all series
 }
 
 // Len returns the number of series.
 func (u *Unposted) Len() int { return len(u.refs) }
+
+// Bytes returns what u takes, with the postings that Post will make of it.
+func (u *Unposted) Bytes() int64 {
+	return int64((u.labels+u.labels/16+cap(u.refs)+cap(u.counts))*numberBytes + len(u.counts)*sliceBytes)
+}
 
 // Replay is Restore for a start, where most series are new. It appends the references of
 // the sets of s to refs, and uses s up. New series go into u, and do not count as churn.
@@ -77,6 +83,7 @@ func (t *Table) addUnposted(u *Unposted, tenant series.TenantID, ref Ref, ids []
 		t.grow(tenant, t.pairs.segment(id))
 	}
 	u.refs = append(u.refs, ref)
+	u.labels += len(ids)
 }
 
 // internSplit finds or creates the pairs of s. It holds sweeps off until Replay ends.

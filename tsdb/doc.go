@@ -24,7 +24,8 @@
 // head and metadata are leaves.
 //
 // After Start appends are taken while the log is replayed; queriers and flushes wait
-// for that.
+// for that. A log that does not fit the memory is flushed during its replay, and appends are
+// refused meanwhile (replay_steps.go).
 //
 // Invariants: a sample is readable only after its batch is durable. An epoch's
 // rows leave the log only after the mark that it is flushed is durable, together

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/varve-db/varve/chunks"
@@ -31,6 +32,11 @@ func (u *upkeep) flushFrozen(ctx context.Context) error {
 	if err := u.epochs.Recovered(ctx); err != nil {
 		return err
 	}
+	return u.flushThrough(ctx, math.MaxUint64)
+}
+
+// flushThrough flushes the frozen epochs up to last, which must be whole in memory.
+func (u *upkeep) flushThrough(ctx context.Context, last uint64) error {
 	u.flushMu.Lock()
 	defer u.flushMu.Unlock()
 	for {
@@ -40,7 +46,7 @@ func (u *upkeep) flushFrozen(ctx context.Context) error {
 		}
 		i := slices.IndexFunc(v.Epochs, func(e *view.Epoch) bool { return !e.Flushed })
 		var e *view.Epoch
-		if i >= 0 && i < len(v.Epochs)-1 && !u.epochs.held(v.Epochs[i].ID) {
+		if i >= 0 && i < len(v.Epochs)-1 && v.Epochs[i].ID <= last && !u.epochs.held(v.Epochs[i].ID) {
 			e = v.Epochs[i]
 		}
 		if e != nil {
@@ -52,6 +58,9 @@ func (u *upkeep) flushFrozen(ctx context.Context) error {
 		u.current.Release(v)
 		if err != nil {
 			return err
+		}
+		if e == nil && u.epochs.recovering() { // see dropFlushed
+			return nil
 		}
 		if e == nil {
 			return u.dropHeldLog()
@@ -103,6 +112,9 @@ func (u *upkeep) dropFlushed(epoch uint64) error {
 	if err := u.store.Apply(&batch, kv.NoSync); err != nil {
 		return err
 	}
+	if u.epochs.recovering() && u.epochs.options.LogHold != nil {
+		return nil // The log's readers are still being set up. The first Step asks them.
+	}
 	return u.dropLog(kv.NoSync)
 }
 
@@ -112,6 +124,11 @@ type part struct {
 	refs   []index.Ref
 	spread head.Spread
 	into   *openGeneration
+	begins bool // it is the first flush of into
+}
+
+func compareParts(a, b *part) int {
+	return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Start, b.Start))
 }
 
 // split finds the partitions that the epoch touches, in key order, with the
@@ -173,9 +190,7 @@ func (u *upkeep) split(e *head.Epoch, present int64) ([]*part, error) {
 	})
 	u.spared.known = u.table.MarkCurrent(current)
 	list := slices.AppendSeq(make([]*part, 0, len(parts)), maps.Values(parts))
-	slices.SortFunc(list, func(a, b *part) int {
-		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Start, b.Start))
-	})
+	slices.SortFunc(list, compareParts)
 	return list, err
 }
 
@@ -185,7 +200,7 @@ type flusher struct {
 	epoch      *view.Epoch
 	writer     *block.Writer
 	order      index.Order
-	done       []*openGeneration // with this flush appended
+	done       []*part // whose generations have this flush appended
 	samples    uint64
 	chunkBytes uint64
 	newSeries  uint64
@@ -197,13 +212,40 @@ type flusher struct {
 // dropMu, so that the horizon does not move meanwhile.
 func (f *flusher) commit(ctx context.Context, parts []*part) error {
 	u := f.upkeep
+	parts = f.place(parts)
+	if err := f.announce(parts); err != nil {
+		return err
+	}
+	// Trimming comes first: a flush of thousands of windows must not hold the ordinals of all.
+	u.generations.trim(view.StartOf(u.now().UnixMilli(), u.width.Milliseconds()))
+	for _, p := range parts {
+		if err := f.add(ctx, p); err != nil {
+			return err
+		}
+	}
+	f.order = index.Order{} // the sweep needs the memory
+	u.noteLateWrite(f.epoch.OpenEpoch)
+	return f.ingest(ctx)
+}
+
+// place returns the parts that are to be stored, each with its generation.
+func (f *flusher) place(parts []*part) []*part {
+	u := f.upkeep
 	horizon := u.horizon.Load()
 	parts = slices.DeleteFunc(parts, func(p *part) bool {
 		return p.Start+u.width.Milliseconds() <= horizon // dropped while its samples were in the head
 	})
 	for _, p := range parts {
 		p.into = u.generations.get(p.Partition)
-		if len(p.into.Flushes) == 0 {
+		p.begins = len(p.into.Flushes) == 0
+	}
+	return parts
+}
+
+// announce writes the directory's rows of new generations, and the mark that the epoch is flushed.
+func (f *flusher) announce(parts []*part) error {
+	for _, p := range parts {
+		if p.begins {
 			if err := f.writer.Set(p.into.ID.DirectoryKey(), nil); err != nil {
 				return err
 			}
@@ -218,21 +260,12 @@ func (f *flusher) commit(ctx context.Context, parts []*part) error {
 	if err := f.writer.Set(mark, nil); err != nil {
 		return err
 	}
-	if err := f.writer.Cut(); err != nil { // this table must not span other families
-		return err
-	}
-	// Trimming comes first: a flush of thousands of windows must not hold the ordinals of all.
-	u.generations.trim(view.StartOf(u.now().UnixMilli(), u.width.Milliseconds()))
-	for _, p := range parts {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		if err := f.add(p); err != nil {
-			return err
-		}
-	}
-	f.order = index.Order{} // the sweep needs the memory
-	u.noteLateWrite(f.epoch.OpenEpoch)
+	return f.writer.Cut() // this table must not span other families
+}
+
+// ingest stores all tables at once, and shows them to readers.
+func (f *flusher) ingest(ctx context.Context) error {
+	u := f.upkeep
 	if err := u.noteFlush(f.epoch.ID, f.done); err != nil {
 		return err
 	}
@@ -246,11 +279,11 @@ func (f *flusher) commit(ctx context.Context, parts []*part) error {
 	}
 	now := u.now()
 	u.current.Swap(func(v *view.View) {
-		for i, g := range f.done {
-			published := g.Generation
+		for _, p := range f.done {
+			published := p.into.Generation
 			published.Flushes = slices.Clone(published.Flushes)
 			held := v.Set(published)
-			held.Gathered += parts[i].spread.Average()
+			held.Gathered += p.spread.Average()
 			held.Flushed = now
 		}
 		v.NoteFlushed(f.epoch.ID)
@@ -304,7 +337,10 @@ func (u *upkeep) letFlushedGo() {
 }
 
 // add writes the flush of one partition, and uses its references up.
-func (f *flusher) add(p *part) error {
+func (f *flusher) add(ctx context.Context, p *part) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	g := p.into
 	flush := block.Flush{
 		ID: g.ID, Number: g.nextFlush(), Width: f.upkeep.width.Milliseconds(),
@@ -326,7 +362,8 @@ func (f *flusher) add(p *part) error {
 		flush.Members = append(flush.Members, block.Member{Ordinal: flush.First + uint32(i), Ref: ref})
 	}
 	g.Flushes = append(g.Flushes, block.Summary{}) // taken back by undo
-	f.done = append(f.done, g)
+	p.refs = nil
+	f.done = append(f.done, p)
 	summary, conflicts, err := f.writer.AddFlush(&flush)
 	if err != nil {
 		return err
@@ -342,5 +379,7 @@ func (f *flusher) add(p *part) error {
 // undo closes the generations of a flush that failed, as their ordinals have
 // been given out: the next attempt begins new ones.
 func (f *flusher) undo() {
-	f.upkeep.generations.close(func(g *openGeneration) bool { return slices.Contains(f.done, g) })
+	f.upkeep.generations.close(func(g *openGeneration) bool {
+		return slices.ContainsFunc(f.done, func(p *part) bool { return p.into == g })
+	})
 }

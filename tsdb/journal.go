@@ -69,7 +69,7 @@ func (u *upkeep) journalHead() (head journalHead, err error) {
 }
 
 // noteFlush stores the times of a flush's samples. It runs before the flush becomes durable.
-func (u *upkeep) noteFlush(epoch uint64, done []*openGeneration) error {
+func (u *upkeep) noteFlush(epoch uint64, done []*part) error {
 	if !u.epochs.options.Journal {
 		return nil
 	}
@@ -89,7 +89,8 @@ func (u *upkeep) noteFlush(epoch uint64, done []*openGeneration) error {
 	}
 	head.Epoch = epoch
 	spans := make([]Span, len(done))
-	for i, g := range done {
+	for i, p := range done {
+		g := p.into
 		last := &g.Flushes[len(g.Flushes)-1]
 		spans[i] = Span{g.ID.Tenant, last.MinTime, last.MaxTime}
 	}

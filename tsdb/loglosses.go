@@ -16,12 +16,16 @@ const lossesTold = 100
 type logLosses struct {
 	log      *slog.Logger
 	recovery *recovery
-	aside    int // series that have a label twice; of the goroutine that resolves them
 
-	mu      sync.Mutex
-	places  int
-	samples int // whose series' labels lay in lost records
-	series  map[loggedRef]struct{}
+	mu     sync.Mutex
+	places map[lostPlace]struct{} // A replay in passes meets each several times.
+	series map[loggedRef]struct{} // whose labels lay in lost records
+}
+
+// lostPlace is a damaged record, or the place behind unreadable ones.
+type lostPlace struct {
+	logPlace
+	behind bool
 }
 
 // loggedRef is a reference of an epoch's log.
@@ -30,17 +34,20 @@ type loggedRef struct {
 	ref   index.Ref
 }
 
-func (l *logLosses) place() (tell bool) {
+func (l *logLosses) place(at lostPlace) (tell bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.places++
+	if _, known := l.places[at]; known {
+		return false
+	}
+	l.places[at] = struct{}{}
 	l.recovery.damaged.Add(1)
-	return l.places <= lossesTold
+	return len(l.places) <= lossesTold
 }
 
 // unreadable notes that the store cannot read the records between two places.
 func (l *logLosses) unreadable(from, to logPlace, err error) {
-	if l.place() {
+	if l.place(lostPlace{to, true}) {
 		l.log.Error("records of the log cannot be read, all others are served", "epoch", from.epoch, "from", from.sequence,
 			"next_epoch", to.epoch, "next", to.sequence, "error", firstLine(err.Error()))
 	}
@@ -48,34 +55,30 @@ func (l *logLosses) unreadable(from, to logPlace, err error) {
 
 // unacceptable notes that a record, or a part of it, makes no sense.
 func (l *logLosses) unacceptable(at logPlace, err error) {
-	if l.place() {
+	if l.place(lostPlace{at, false}) {
 		l.log.Error("a record of the log is damaged, what can be read of it is served",
 			"epoch", at.epoch, "record", at.sequence, "error", firstLine(err.Error()))
 	}
 }
 
-// nameless notes the samples of a row whose series no readable record names.
+// nameless notes a row whose series no readable record names.
 func (l *logLosses) nameless(from *loggedRecord, row int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.series == nil {
-		l.series = map[loggedRef]struct{}{}
-	}
 	l.series[loggedRef{from.at.epoch, from.Refs[row]}] = struct{}{}
-	l.samples += from.Batch.Rows[row].Samples.Len() + from.Batch.Rows[row].Histograms.Len()
 }
 
 // tell sums up, if anything was lost.
-func (l *logLosses) tell() {
+func (l *logLosses) tell(n replayed) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.recovery.nameless.Store(int64(l.samples))
-	if l.aside > 0 {
-		l.log.Warn("series of the log that name a label twice are left out", "series", l.aside)
+	l.recovery.nameless.Store(int64(n.nameless))
+	if n.aside > 0 {
+		l.log.Warn("series of the log that name a label twice are left out", "series", n.aside)
 	}
-	if l.places+len(l.series) > 0 {
-		l.log.Error("the log was replayed without what is damaged", "places", l.places,
-			"series_without_labels", len(l.series), "their_samples", l.samples)
+	if len(l.places)+len(l.series) > 0 {
+		l.log.Error("the log was replayed without what is damaged", "places", len(l.places),
+			"series_without_labels", len(l.series), "their_samples", n.nameless)
 	}
 }
 

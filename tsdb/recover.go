@@ -54,11 +54,7 @@ func (db *DB) recover(ctx context.Context) error {
 	go func() {
 		defer close(db.recovery.done)
 		if len(logged) > 0 || cut {
-			r := replayer{
-				store: db.store, table: db.table, log: db.log, horizon: &db.horizon, logged: logged, flushed: flushed,
-				lost: logLosses{log: db.log, recovery: &db.recovery},
-			}
-			db.recovery.err = r.run(ctx)
+			db.recovery.err = newReplayer(&db.upkeep, logged).run(ctx)
 		}
 	}()
 	return nil

@@ -41,3 +41,15 @@ func (r renumbered) get(logged index.Ref) index.Ref {
 	}
 	return 0
 }
+
+// logged returns the log's references that are set, ascending.
+func (r renumbered) logged() (all []index.Ref) {
+	for number, page := range r {
+		for i := 0; page != nil && i < len(page); i++ {
+			if page[i] != 0 {
+				all = append(all, index.Ref(number*index.PageRefs+i))
+			}
+		}
+	}
+	return all
+}

@@ -2,7 +2,6 @@ package tsdb
 
 import (
 	"context"
-	"log/slog"
 	"math"
 	"slices"
 	"sync"
@@ -76,23 +75,42 @@ const (
 
 // replayer brings the log's records into memory.
 type replayer struct {
-	store   Store
-	table   *index.Table
-	log     *slog.Logger
-	horizon *atomic.Int64 // samples before it are gone
-	logged  []*view.OpenEpoch
-	flushed uint64 // the last flushed epoch
-	records int
-	lost    logLosses
+	upkeep *upkeep
+	table  *index.Table
+	logged []*view.OpenEpoch
+	lost   logLosses
+	count  replayed
+
+	next    logPlace    // where load goes on
+	stopped atomic.Bool // load has run out of memory
+	only    refRange    // the log's references whose rows are read
+	beyond  uint64      // the lowest reference above them that a row had
 
 	found   []index.Ref
 	epoch   *view.OpenEpoch
+	before  replayed   // the count when this epoch began
 	current renumbered // the log's references, in this epoch
 
 	unposted *index.Unposted
 	posted   int // series
 	quiet    int // records in a row without labels
 	posting  sync.WaitGroup
+}
+
+// replayed counts what a replay has met.
+type replayed struct {
+	records  int
+	aside    int   // series that have a label twice
+	nameless int   // samples whose series' labels lay in lost records
+	inPasses int64 // samples that passes have stored
+}
+
+func newReplayer(u *upkeep, logged []*view.OpenEpoch) *replayer {
+	return &replayer{
+		upkeep: u, table: u.table, logged: logged, next: logPlace{u.flushed.Load() + 1, 0}, only: allRefs,
+		unposted: new(index.Unposted),
+		lost:     logLosses{log: u.log, recovery: &u.epochs.recovery, places: map[lostPlace]struct{}{}, series: map[loggedRef]struct{}{}},
+	}
 }
 
 // loggedRecord is a record on its way into memory.
@@ -113,17 +131,42 @@ type loggedRecord struct {
 }
 
 // run appends what the log holds to its epochs. What cannot be read or accepted is left out
-// and told.
+// and told. A log that exceeds the series' share of memory is flushed on the way.
+func (r *replayer) run(ctx context.Context) error {
+	u := r.upkeep
+	if store, ok := u.store.(kv.CacheLimiter); ok {
+		defer store.LimitCache()() // nobody reads the log again
+	}
+	last := u.flushed.Load()
+	if n := len(r.logged); n > 0 {
+		last = r.logged[n-1].ID
+	}
+	whole, err := r.load(ctx, last, u.epochs.room.pool().SeriesMax())
+	if err == nil && !whole {
+		err = r.runStepwise(ctx, last)
+	}
+	if err != nil {
+		return err
+	}
+	r.lost.tell(r.count)
+	samples := r.count.inPasses
+	for _, e := range r.logged {
+		samples += e.Samples()
+	}
+	u.log.Info("log replayed", "epochs", len(r.logged), "records", r.count.records, "samples", samples, "series", r.table.Len())
+	return nil
+}
+
+// load appends the records from next on, to the end of the epoch last. It stops before a record
+// if the series take more than bytesMax, and reports whether it came to the end.
 //
 //  1. One goroutine reads the records.
 //  2. Others decode them and split their labels, in any order.
 //  3. One finds or creates their series, in the order of the log.
 //  4. Others append the samples, each of its own series.
 //  5. The new series enter the postings in bulk, beside step 4 if labels stop coming.
-func (r *replayer) run(ctx context.Context) error {
-	if store, ok := r.store.(kv.CacheLimiter); ok {
-		defer store.LimitCache()() // nobody reads the log again
-	}
+func (r *replayer) load(ctx context.Context, last uint64, bytesMax int64) (whole bool, err error) {
+	r.stopped.Store(false)
 	queue := func() chan *loggedRecord { return make(chan *loggedRecord, recordsAhead) } // has room for all
 	free, undecoded, ordered := queue(), queue(), queue()
 	for range recordsAhead {
@@ -133,7 +176,7 @@ func (r *replayer) run(ctx context.Context) error {
 	all.Go(func() error {
 		defer close(undecoded)
 		defer close(ordered)
-		return r.read(ctx, free, func(l *loggedRecord) {
+		return r.read(ctx, last, free, func(l *loggedRecord) {
 			undecoded <- l
 			ordered <- l
 		})
@@ -141,7 +184,7 @@ func (r *replayer) run(ctx context.Context) error {
 	for range decoders {
 		all.Go(func() error {
 			for l := range undecoded {
-				l.decode(r.table)
+				l.decode(r.table, r.only)
 				l.decoded <- struct{}{}
 			}
 			return nil
@@ -161,35 +204,25 @@ func (r *replayer) run(ctx context.Context) error {
 		})
 	}
 	all.Go(func() error {
-		r.resolveAll(ordered, found[:])
+		r.resolveAll(ordered, found[:], free, bytesMax)
 		return nil
 	})
-	if err := all.Wait(); err != nil {
-		return err
+	if err := all.Wait(); err != nil || r.stopped.Load() {
+		return false, err
 	}
-	r.lost.tell()
-	samples := int64(0)
-	for _, e := range r.logged {
-		samples += e.Samples()
-	}
-	r.log.Info("log replayed", "epochs", len(r.logged), "records", r.records, "samples", samples, "series", r.table.Len())
-	return nil
+	r.next = logPlace{last + 1, 0}
+	return true, nil
 }
 
-// read passes on the records of the logged epochs, in memory from free. Those of the
-// epochs that have been opened since are not its business.
-func (r *replayer) read(ctx context.Context, free <-chan *loggedRecord, pass func(*loggedRecord)) error {
-	c, err := scanLog(r.store, r.lost.unreadable)
+// read passes on the records from next on, to the end of the epoch last, in memory from free.
+func (r *replayer) read(ctx context.Context, last uint64, free <-chan *loggedRecord, pass func(*loggedRecord)) error {
+	c, err := scanLog(r.upkeep.store, r.lost.unreadable)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	last := r.flushed
-	if n := len(r.logged); n > 0 {
-		last = r.logged[n-1].ID
-	}
-	ok, err := c.seek(logPlace{r.flushed + 1, 0})
-	for ; ok && c.epoch <= last; ok, err = c.next() {
+	ok, err := c.seek(r.next)
+	for ; ok && c.epoch <= last && !r.stopped.Load(); ok, err = c.next() {
 		var l *loggedRecord
 		select {
 		case l = <-free:
@@ -203,17 +236,20 @@ func (r *replayer) read(ctx context.Context, free <-chan *loggedRecord, pass fun
 }
 
 // decode decodes the value and splits the labels, which checks them too.
-func (l *loggedRecord) decode(table *index.Table) {
-	if l.fault = l.DecodeUnchecked(l.value); l.splitLabels(table) {
+func (l *loggedRecord) decode(table *index.Table, only refRange) {
+	if l.fault = l.DecodeUnchecked(l.value); l.splitLabels(table, only) {
 		return
 	}
 	l.fault = l.Decode(l.value) // leaves out the faulty labels
-	if !l.splitLabels(table) {
+	if !l.splitLabels(table, only) {
 		panic("the index refuses labels that have no fault")
 	}
 }
 
-func (l *loggedRecord) splitLabels(table *index.Table) bool {
+func (l *loggedRecord) splitLabels(table *index.Table, only refRange) bool {
+	if only != allRefs {
+		l.Registrations = slices.DeleteFunc(l.Registrations, func(g wal.Registration) bool { return !only.has(g.Ref) })
+	}
 	l.labels = l.labels[:0]
 	for i := range l.Registrations {
 		if g := &l.Registrations[i]; !g.Aside {
@@ -225,10 +261,17 @@ func (l *loggedRecord) splitLabels(table *index.Table) bool {
 
 // resolveAll resolves the records and passes them to the appenders. All series are in the
 // postings when it returns.
-func (r *replayer) resolveAll(records <-chan *loggedRecord, appenders []chan *loggedRecord) {
-	r.unposted = new(index.Unposted)
+func (r *replayer) resolveAll(records <-chan *loggedRecord, appenders []chan *loggedRecord, free chan<- *loggedRecord, bytesMax int64) {
 	for l := range records {
 		<-l.decoded
+		if !r.stopped.Load() && r.charge() > bytesMax {
+			r.next = l.at
+			r.stopped.Store(true)
+		}
+		if r.stopped.Load() {
+			free <- l
+			continue
+		}
 		r.resolve(l)
 		l.left.Store(int32(len(appenders)))
 		for _, to := range appenders {
@@ -244,6 +287,17 @@ func (r *replayer) resolveAll(records <-chan *loggedRecord, appenders []chan *lo
 	}
 	r.table.Post(r.unposted)
 	r.posting.Wait()
+	r.unposted = new(index.Unposted)
+	r.posted = 0
+	r.charge()
+}
+
+// charge brings the pool up to date, and returns what the series take.
+func (r *replayer) charge() int64 {
+	room := &r.upkeep.epochs.room
+	room.charge()
+	room.pool().Holder("replay").Set(r.unposted.Bytes())
+	return room.pool().SeriesBytes()
 }
 
 // register finds or creates the series whose labels a record has.
@@ -253,7 +307,7 @@ func (r *replayer) register(l *loggedRecord) {
 	for i := range l.Registrations {
 		if g := &l.Registrations[i]; g.Aside {
 			r.current.set(g.Ref, asideRef)
-			r.lost.aside++
+			r.count.aside++
 		} else {
 			r.current.set(g.Ref, found[0])
 			found = found[1:]
@@ -266,10 +320,13 @@ func (r *replayer) resolve(l *loggedRecord) {
 	if r.epoch == nil || r.epoch.ID != l.at.epoch {
 		i := slices.IndexFunc(r.logged, func(e *view.OpenEpoch) bool { return e.ID == l.at.epoch })
 		r.epoch, r.current = r.logged[i], nil
+		r.before = r.count
 	}
 	l.epoch = r.epoch
 	l.epoch.Note(l.Origin, l.Counter)
-	r.records++
+	if r.only.from == 0 {
+		r.count.records++
+	}
 	if l.fault != nil {
 		r.lost.unacceptable(l.at, l.fault)
 	}
@@ -285,18 +342,29 @@ func (r *replayer) resolve(l *loggedRecord) {
 		ref := r.current.get(logged)
 		switch ref {
 		case 0:
-			r.lost.nameless(l, i)
+			r.skip(l, i)
 			continue
 		case asideRef:
 			continue
 		}
 		l.refs[ref/index.PageRefs%appenders][i] = ref
 	}
-	horizon := r.horizon.Load()
+	horizon := r.upkeep.horizon.Load()
 	if slices.ContainsFunc(l.Batch.Timestamps, func(t int64) bool { return t < horizon }) {
 		for i := range l.Batch.Rows { // what a drop has passed by must not come back
 			admitAfter(&l.Batch, &l.Batch.Rows[i], horizon)
 		}
+	}
+}
+
+// skip notes a row whose series is not in memory: it belongs to another pass, or its labels are lost.
+func (r *replayer) skip(l *loggedRecord, row int) {
+	switch logged := l.Refs[row]; {
+	case r.only.has(logged):
+		r.lost.nameless(l, row)
+		r.count.nameless += l.Batch.Rows[row].Samples.Len() + l.Batch.Rows[row].Histograms.Len()
+	case uint64(logged) >= r.only.to:
+		r.beyond = min(r.beyond, uint64(logged))
 	}
 }
 

@@ -57,7 +57,7 @@ func (w *Writer) Abandon() {
 	}
 }
 
-// Set adds a row. Keys must ascend over the writer's whole life.
+// Set adds a row. Keys must ascend until the next Cut, and no two tables may overlap.
 func (w *Writer) Set(key, value []byte) error {
 	if w.open != nil && w.open.Size() > tableBytesMax {
 		if err := w.Cut(); err != nil {

@@ -57,7 +57,9 @@ func (c *Current) Release(v *View) {
 		if e.refs.Add(-1) == 0 {
 			e.Release()
 			c.mu.Lock()
-			delete(c.alive, e.ID)
+			if c.alive[e.ID] == e.OpenEpoch { // see View.Replace
+				delete(c.alive, e.ID)
+			}
 			c.mu.Unlock()
 		}
 	}

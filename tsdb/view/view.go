@@ -83,6 +83,17 @@ func (v *View) Open(e *OpenEpoch) {
 	v.Epochs = append(v.Epochs, &Epoch{OpenEpoch: e, refs: new(atomic.Int64)})
 }
 
+// Replace puts e in the place of the epoch with its number, and returns that one.
+func (v *View) Replace(e *OpenEpoch) (old *Epoch) {
+	i := slices.IndexFunc(v.Epochs, func(x *Epoch) bool { return x.ID == e.ID })
+	old = v.Epochs[i]
+	v.Epochs[i] = &Epoch{OpenEpoch: e, refs: new(atomic.Int64)}
+	return old
+}
+
+// Named reports whether some view names the epoch.
+func (e *Epoch) Named() bool { return e.refs.Load() > 0 }
+
 // NoteFlushed marks an epoch as flushed, and lets the one go that was so before.
 func (v *View) NoteFlushed(epoch uint64) {
 	kept := v.Epochs[:0]
