@@ -94,9 +94,10 @@ func (e *erasure) rewriteWindowsOf(ctx context.Context, g *view.Generation) (*bl
 		derived.Sources = nil
 	}
 	writer := block.NewWindowWriter(u.store, id, u.width.Milliseconds(), derived)
+	writer.Within(u.jobs.Budget.Part(2), ctx.Err)
 	defer writer.Abandon()
 	all := rollup.NewStoredSeries(block.NewReader(u.store, g.Generation))
-	cursor := all.NewWindowCursor(&block.WindowScratch{})
+	cursor := all.NewWindowCursor(&block.WindowScratch{Shapes: u.jobs.Budget.Part(8)})
 	defer cursor.Close()
 	copier := block.WindowCopier{From: cursor, To: writer, Selected: selected, TableBytes: u.jobs.Budget.Part(deletionPart).Bytes}
 	var rows window.Windows

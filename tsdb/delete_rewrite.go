@@ -31,7 +31,7 @@ func (e *erasure) rewrite(ctx context.Context, p view.Partition) error {
 	v = u.current.WithoutEpochs(v, p.Of(v.Generations), nil)
 	e.views = append(e.views, v)
 	var all, merged []compact.Input
-	var selections [][]uint32
+	var selections []*roaring.Bitmap
 	for _, g := range v.Generations {
 		selected, err := e.selectIn(ctx, g)
 		if err != nil {
@@ -42,7 +42,7 @@ func (e *erasure) rewrite(ctx context.Context, p view.Partition) error {
 		}
 		in := compact.Input{Reader: block.NewReader(u.store, g.Generation), Held: g}
 		all = append(all, in)
-		selections = append(selections, selected.ToArray())
+		selections = append(selections, selected)
 		if copied, err := e.copyWithout(ctx, id, in, selected); err != nil {
 			return err
 		} else if copied {

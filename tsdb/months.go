@@ -196,7 +196,8 @@ func (u *upkeep) mergeWindowMonth(ctx context.Context, id block.ID, sources []*v
 // monthIngester returns where a month is written. A small one takes one file, not one for each
 // family of rows: many tenants would otherwise bring tens of thousands.
 func (u *upkeep) monthIngester(sources []*view.Generation) kv.Ingester {
-	if totalWeight(sources) <= smallMonthBytesMax {
+	const share = 16 // rows with long labels take several times their weight
+	if totalWeight(sources) <= uint64(u.jobs.Budget.Part(share).AtMost(smallMonthBytesMax)) {
 		return new(block.RowBuffer)
 	}
 	return u.store

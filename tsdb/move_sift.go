@@ -167,6 +167,7 @@ func (u *upkeep) Export(ctx context.Context, p PartitionKey, moves Sieve, row fu
 	})
 	j := &u.jobs // whose progress is that of the seal
 	env := compact.Env{Store: j.Store, Log: j.Log, Now: j.Now, Pause: j.Pause, Ended: j.Ended, Repair: j.Repair}
+	env.Budget = j.Budget.Part(2) // it runs beside the other jobs
 	s := sifting{env: &env, day: day, keeps: moves, to: rowSink(row)}
 	if err := s.run(ctx); err != nil {
 		return sent, u.noteDamage(p, err)

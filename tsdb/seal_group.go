@@ -20,6 +20,7 @@ const (
 	groupPartitionsMin = 32
 	groupPartitionsMax = 512
 	groupBytesMax      = 16 << 20 // of rows in memory
+	groupShare         = 4        // and at most one part in so many of the budget
 	// mediumBytesMax is the weight up to which a partition joins a group. Above smallBytesMax
 	// it gets a file of its own, which a deletion or a drop removes whole.
 	mediumBytesMax = 4 * smallBytesMax
@@ -111,7 +112,7 @@ func (g *sealGroup) seal(ctx context.Context) error {
 		if err := errors.Join(pace.Yield(ctx, u.now()), pace.GoOn(ctx)); err != nil {
 			return err
 		}
-		if g.bytes >= groupBytesMax {
+		if g.bytes >= uint64(u.jobs.Budget.Part(groupShare).AtMost(groupBytesMax)) {
 			g.plans = g.plans[:i]
 			break
 		}

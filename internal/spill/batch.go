@@ -30,6 +30,7 @@ func (r record) value() []byte { return r[headerBytes+binary.LittleEndian.Uint32
 type batch struct {
 	separate bool // each record has its own chunk, as truncate needs it
 	chunks   [][]byte
+	spare    [][]byte // empty chunks to be used again
 	entries  []entry
 	bytes    int
 }
@@ -43,12 +44,9 @@ type entry struct {
 func (b *batch) add(key, value []byte) {
 	size, last := headerBytes+len(key)+len(value), len(b.chunks)-1
 	if last < 0 || cap(b.chunks[last])-len(b.chunks[last]) < size {
-		if !b.separate && size < sharedBytesMax {
-			size *= max(min(b.bytes/8, chunkBytesMax)/size, 1)
-		}
-		b.chunks = append(b.chunks, make([]byte, 0, size))
-		b.bytes += size + sliceBytes
+		b.chunks = append(b.chunks, b.newChunk(size))
 		last++
+		b.bytes += cap(b.chunks[last]) + sliceBytes
 	}
 	var prefix [16]byte
 	copy(prefix[:], key)
@@ -62,9 +60,31 @@ func (b *batch) add(key, value []byte) {
 	b.chunks[last] = append(append(chunk, key...), value...)
 }
 
+// newChunk returns an empty chunk with room for a record.
+func (b *batch) newChunk(size int) []byte {
+	for len(b.spare) > 0 {
+		chunk := b.spare[0]
+		b.spare[0] = nil
+		b.spare = b.spare[1:]
+		if cap(chunk) >= size {
+			return chunk[:0]
+		}
+	}
+	if !b.separate && size < sharedBytesMax {
+		size *= max(min(b.bytes/8, chunkBytesMax)/size, 1)
+	}
+	return make([]byte, 0, size)
+}
+
 func (b *batch) record(e entry) record { return firstRecord(b.chunks[e.chunk][e.offset:]) }
 
-func (b *batch) sort() {
+// sort sorts the entries by their keys: with compare, or by bytes if that is nil.
+func (b *batch) sort(compare func(a, b []byte) int) {
+	if compare != nil {
+		// This sort needs about one comparison for each record that is nearly in its place.
+		slices.SortStableFunc(b.entries, func(x, y entry) int { return compare(b.record(x).key(), b.record(y).key()) })
+		return
+	}
 	slices.SortFunc(b.entries, func(x, y entry) int {
 		switch {
 		case x.high != y.high:

@@ -2,6 +2,9 @@ package spill
 
 import "math"
 
+// sorterBytesMax is the memory beyond which a Sorter gets no faster.
+const sorterBytesMax = 32 << 20
+
 // Budget is the memory of a job, and the disk for what exceeds it. The zero value bounds nothing.
 type Budget struct {
 	Bytes int   // 0 means no bound
@@ -28,7 +31,7 @@ func (b Budget) AtMost(limit int) int {
 func (b Budget) NewSorter(interrupted func() error) *Sorter {
 	o := Options{BytesMax: math.MaxInt, Files: b.Disk.Files(), Interrupted: interrupted}
 	if b.Disk != nil {
-		o.BytesMax = b.AtMost(math.MaxInt)
+		o.BytesMax = b.AtMost(sorterBytesMax)
 	}
-	return &Sorter{Options: o}
+	return &Sorter{Options: o, bulk: true}
 }

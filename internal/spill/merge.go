@@ -1,52 +1,25 @@
 package spill
 
-import (
-	"bytes"
-	"slices"
-)
+import "slices"
 
 // source returns its next record, or nil at its end. The record is valid until the next call.
 type source func() (record, error)
 
-// run is sorted records on a tape.
-type run struct {
-	blocks  []block
-	largest int // of the blocks, which is the memory that reading takes
-}
-
-func (r run) records(t *tape) source {
-	var rest, scratch []byte
-	return func() (_ record, err error) {
-		if len(rest) == 0 {
-			if len(r.blocks) == 0 {
-				return nil, nil
-			}
-			if rest, err = t.read(r.blocks[0], &scratch); err != nil {
-				return nil, err
-			}
-			r.blocks = r.blocks[1:]
-		}
-		first := firstRecord(rest)
-		rest = rest[len(first):]
-		return first, nil
-	}
-}
-
 // mergeRuns merges runs, and then other sources.
-func mergeRuns(t *tape, runs []run, others ...source) source {
+func (s *Sorter) mergeRuns(t *tape, runs []run, others ...source) source {
 	sources := make([]source, len(runs))
 	for i, r := range runs {
 		sources[i] = r.records(t)
 	}
-	return merge(slices.Concat(sources, others))
+	return s.merge(slices.Concat(sources, others))
 }
 
 // merge joins sorted sources in a binary tree. Of equal keys, that of the earlier source comes first.
-func merge(sources []source) source {
+func (s *Sorter) merge(sources []source) source {
 	if len(sources) == 1 {
 		return sources[0]
 	}
-	sides := [2]source{merge(sources[:len(sources)/2]), merge(sources[len(sources)/2:])}
+	sides := [2]source{s.merge(sources[:len(sources)/2]), s.merge(sources[len(sources)/2:])}
 	var heads [2]record
 	taken := -1
 	return func() (_ record, err error) {
@@ -61,7 +34,7 @@ func merge(sources []source) source {
 			return nil, err
 		}
 		taken = 0
-		if heads[0] == nil || heads[1] != nil && bytes.Compare(heads[1].key(), heads[0].key()) < 0 {
+		if heads[0] == nil || heads[1] != nil && s.compare(heads[1].key(), heads[0].key()) < 0 {
 			taken = 1
 		}
 		return heads[taken], nil

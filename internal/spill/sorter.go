@@ -19,7 +19,13 @@ type Sorter struct {
 	Keep int64
 	// OptionalValues lets the Sorter drop values that are large or have no room. They come back empty.
 	OptionalValues bool
+	// Compare orders the keys; nil orders them by their bytes.
+	Compare func(a, b []byte) int
 
+	// bulk is for jobs, which own their memory and may sort a thousand times as much. The Sorter
+	// then keeps all its memory in use, and compresses its runs.
+	bulk     bool
+	lastKey  []byte // of the last run, with bulk
 	batch    batch
 	tape     *tape
 	runs     []run
@@ -30,7 +36,7 @@ type Sorter struct {
 }
 
 // Wants reports whether a record with that key may be among those to keep.
-func (s *Sorter) Wants(key []byte) bool { return s.cutoff == nil || bytes.Compare(key, s.cutoff) < 0 }
+func (s *Sorter) Wants(key []byte) bool { return s.cutoff == nil || s.compare(key, s.cutoff) < 0 }
 
 // Add copies a record. Its key is not empty.
 func (s *Sorter) Add(key, value []byte) error {
@@ -45,7 +51,7 @@ func (s *Sorter) Add(key, value []byte) error {
 	// A truncation sorts, so it waits for a surplus. Few records sort at once.
 	surplus := int64(len(s.batch.entries)) - s.Keep
 	if s.Keep > 0 && (surplus >= s.Keep || surplus > s.Keep/16 && (s.full() || len(value) > chunkBytesMax)) {
-		s.batch.sort()
+		s.batch.sort(s.Compare)
 		s.batch.truncate(int(s.Keep))
 		s.cutoff = append(s.cutoff[:0], s.batch.record(s.batch.entries[s.Keep-1]).key()...)
 	}
@@ -82,9 +88,17 @@ func (s *Sorter) Close() {
 	*s = Sorter{}
 }
 
-// full reports whether the batch has to go. Once the disk is in use, more memory gains nothing.
+func (s *Sorter) compare(a, b []byte) int {
+	if s.Compare == nil {
+		return bytes.Compare(a, b)
+	}
+	return s.Compare(a, b)
+}
+
+// full reports whether the batch has to go. Once the disk is in use, a query gains nothing from more memory.
 func (s *Sorter) full() bool {
-	return s.batch.bytes > s.BytesMax || len(s.runs) > 0 && !s.keysOnly && s.batch.bytes > s.BytesMax/4
+	frugal := len(s.runs) > 0 && !s.keysOnly && !s.bulk
+	return s.batch.bytes > s.BytesMax || frugal && s.batch.bytes > s.BytesMax/4
 }
 
 func (s *Sorter) charge(more int) error {
@@ -111,7 +125,7 @@ func (s *Sorter) makeRoom() error {
 }
 
 func (s *Sorter) newTape() *tape {
-	return &tape{options: s.Options, bufferMax: min(s.BytesMax/16, writeBytes)}
+	return &tape{options: s.Options, bufferMax: min(s.BytesMax/16, writeBytes), compressed: s.bulk}
 }
 
 // writeBatch turns the batch into a run. After an error the batch is still there.
@@ -122,31 +136,47 @@ func (s *Sorter) writeBatch() error {
 	if s.tape == nil {
 		s.tape = s.newTape()
 	}
-	s.batch.sort()
+	s.batch.sort(s.Compare)
 	if err := s.writeRun(s.batch.records()); err != nil {
 		return err
 	}
-	s.batch = batch{}
+	if !s.bulk {
+		s.batch = batch{}
+		return nil
+	}
+	s.joinRuns()
+	s.batch = batch{spare: s.batch.chunks, entries: s.batch.entries[:0]}
 	return nil
 }
 
+// joinRuns joins the run of the batch to the run before it, if their keys are in order.
+func (s *Sorter) joinRuns() {
+	b, n := &s.batch, len(s.runs)
+	if n > 1 && s.runs[n-2].end == s.runs[n-1].offset && s.compare(s.lastKey, b.record(b.entries[0]).key()) <= 0 {
+		s.runs[n-2].end = s.runs[n-1].end
+		s.runs[n-2].largest = max(s.runs[n-2].largest, s.runs[n-1].largest)
+		s.runs = s.runs[:n-1]
+	}
+	s.lastKey = append(s.lastKey[:0], b.record(b.entries[len(b.entries)-1]).key()...)
+}
+
 func (s *Sorter) writeRun(next source) error {
-	var written run
+	written := run{offset: s.tape.end(), end: s.tape.end()}
 	for {
 		r, err := next()
 		if err != nil {
 			return err
 		}
-		s.tape.append(r)
+		if r != nil {
+			s.tape.appendRecord(r)
+		}
 		if size := s.tape.pending(); size > min(s.BytesMax/256, blockBytesMax) || r == nil && size > 0 {
-			b, err := s.tape.endBlock()
-			if err == nil {
-				err = s.interrupted()
-			}
-			if err != nil {
+			if err := s.tape.endRecords(&written); err != nil {
 				return err
 			}
-			written = run{append(written.blocks, b), max(written.largest, size)}
+			if err := s.interrupted(); err != nil {
+				return err
+			}
 		}
 		if r == nil {
 			s.runs = append(s.runs, written)
@@ -156,10 +186,18 @@ func (s *Sorter) writeRun(next source) error {
 }
 
 func (s *Sorter) finish() error {
+	if s.bulk && len(s.runs) > 0 { // the merge gets the memory of the batch
+		if len(s.batch.entries) > 0 {
+			if err := s.writeBatch(); err != nil {
+				return err
+			}
+		}
+		s.batch = batch{}
+	}
 	for {
 		if n, bytes := s.mergeable(s.runs); n == len(s.runs) {
-			s.batch.sort()
-			s.sorted = mergeRuns(s.tape, s.runs, s.batch.records())
+			s.batch.sort(s.Compare)
+			s.sorted = s.mergeRuns(s.tape, s.runs, s.batch.records())
 			return s.charge(bytes)
 		}
 		if err := s.mergePass(); err != nil {
@@ -170,7 +208,11 @@ func (s *Sorter) finish() error {
 
 // mergeable returns how many of the first runs can be read together, and the memory for that.
 func (s *Sorter) mergeable(runs []run) (n, bytes int) {
-	for ; n < len(runs) && (n < 2 || bytes+runs[n].largest <= s.BytesMax/2); n++ {
+	room := s.BytesMax / 2
+	if s.bulk {
+		room = s.BytesMax
+	}
+	for ; n < len(runs) && (n < 2 || bytes+runs[n].largest <= room); n++ {
 		bytes += runs[n].largest
 	}
 	return n, bytes
@@ -186,7 +228,7 @@ func (s *Sorter) mergePass() error {
 		if err := s.charge(bytes + bytes/n); err != nil {
 			return err
 		}
-		if err := s.writeRun(mergeRuns(old, runs[:n])); err != nil {
+		if err := s.writeRun(s.mergeRuns(old, runs[:n])); err != nil {
 			return err
 		}
 		runs = runs[n:]

@@ -174,3 +174,19 @@ func TestClearRemovesOnlyTemporaryFiles(t *testing.T) {
 		t.Errorf("left: %v, %v", left, err)
 	}
 }
+
+func TestSorterOfAJobIsStableInItsOwnOrder(t *testing.T) {
+	want := slices.SortedStableFunc(slices.Values(pairs(1000)), func(a, b pair) int { return byKey(b, a) })
+	for _, bytes := range []int{0, 1, 4 << 10, 64 << 10} {
+		for _, in := range [][]pair{pairs(1000), want} {
+			budget := Budget{bytes, NewDisk(Folder(t.TempDir()).Create, DiskOptions{})}
+			s := budget.NewSorter(nil)
+			s.Compare = func(a, b []byte) int { return slices.Compare(b, a) }
+			got, err := sortAll(s, in)
+			must(t, err)
+			if !slices.Equal(got, want) || budget.Disk.Bytes() != 0 {
+				t.Errorf("%d bytes: the records are wrong, or a file stays", bytes)
+			}
+		}
+	}
+}

@@ -68,8 +68,10 @@ func (e noRoomError) Unwrap() []error { return []error{e.error, ErrNoRoom} }
 // tape is a sequence of blocks. Its start lies in a file, and its end in memory. A block is its
 // content and a u64 checksum, which is seeded with the block's offset.
 type tape struct {
-	options   Options
-	bufferMax int
+	options    Options
+	bufferMax  int
+	compressed bool   // the records of runs are
+	scratch    []byte // a compressed block
 
 	file    File
 	written int64
@@ -95,7 +97,7 @@ func (t *tape) pending() int { return len(t.buffer) - t.ended }
 
 // endBlock finishes a block. All blocks can still be read after an error.
 func (t *tape) endBlock() (block, error) {
-	b := block{t.written + int64(t.ended), t.pending()}
+	b := block{t.end(), t.pending()}
 	t.buffer = binary.LittleEndian.AppendUint64(t.buffer, xxh3.HashSeed(t.buffer[t.ended:], uint64(b.offset)))
 	t.ended = len(t.buffer)
 	if len(t.buffer) < t.bufferMax {

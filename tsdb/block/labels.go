@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"math/bits"
 
 	"github.com/varve-db/varve/internal/fields"
 	"github.com/varve-db/varve/series"
@@ -25,15 +26,29 @@ type labelRow struct {
 func (r *labelRow) reset() { r.row, r.last, r.count = r.row[:0], r.last[:0], 0 }
 
 func (r *labelRow) add(ls series.Labels) {
-	shared := 0
-	for shared < len(ls) && shared < len(r.last) && ls[shared] == r.last[shared] {
-		shared++
-	}
+	shared := sharedBytes(ls, r.last)
 	r.row = binary.AppendUvarint(r.row, uint64(shared))
 	r.row = binary.AppendUvarint(r.row, uint64(len(ls)-shared))
 	r.row = append(r.row, ls[shared:]...)
 	r.last = append(r.last[:0], ls...)
 	r.count++
+}
+
+// sharedBytes returns the length of the common prefix of a and b.
+func sharedBytes(a, b []byte) (n int) {
+	end := min(len(a), len(b))
+	for n+64 <= end && string(a[n:n+64]) == string(b[n:n+64]) {
+		n += 64
+	}
+	for ; n+8 <= end; n += 8 {
+		if x := binary.LittleEndian.Uint64(a[n:]) ^ binary.LittleEndian.Uint64(b[n:]); x != 0 {
+			return n + bits.TrailingZeros64(x)/8
+		}
+	}
+	for n < end && a[n] == b[n] {
+		n++
+	}
+	return n
 }
 
 // labelRowBytesMax bounds what a set of a row may decode to.

@@ -1,6 +1,7 @@
 package block
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"iter"
@@ -67,31 +68,82 @@ func (r *runs) all() iter.Seq[ordinalRun] {
 	}
 }
 
+// appendRuns appends a row of runs to dst, however many they are.
+func (r *runs) appendRuns(dst []byte) []byte {
+	return r.appendLast(append(append(dst, postingsRuns), r.packed...))
+}
+
 // append appends the row to dst.
 func (r *runs) append(dst []byte) ([]byte, error) {
 	if r.count <= postingsRunsMax {
-		return r.appendLast(append(append(dst, postingsRuns), r.packed...)), nil
+		return r.appendRuns(dst), nil
 	}
+	row := postingsRow{runs: *r}
+	return row.finish(dst)
+}
+
+// postingsRow builds one row. It moves its runs into a bitmap as they come, so it holds about a
+// bit for each series of the generation at most.
+type postingsRow struct {
+	runs    runs
+	bitmap  *roaring.Bitmap // nil while runs has all ordinals
+	pending []uint32
+}
+
+// postingsBatch is how many runs or ordinals wait for the bitmap.
+const postingsBatch = 4096
+
+// addRun adds the ordinals [first, end), which lie behind all others. It returns true, for eachRun.
+func (p *postingsRow) addRun(first, end uint64) bool {
+	if p.runs.count >= postingsBatch && p.runs.last.end != uint32(first) {
+		p.fillBitmap()
+	}
+	p.runs.add(uint32(first))
+	p.runs.last.end = uint32(end)
+	return true
+}
+
+// fillBitmap moves the runs into the bitmap.
+func (p *postingsRow) fillBitmap() {
 	// Short runs are added in bulk: range by range costs a merge each.
 	const longRun = 256
-	bitmap := roaring.New()
-	var pending []uint32
-	for run := range r.all() {
-		if run.end-run.first >= longRun {
-			bitmap.AddMany(pending)
+	if p.bitmap == nil {
+		p.bitmap = roaring.New()
+	}
+	pending := p.pending[:0]
+	for run := range p.runs.all() {
+		long := run.end-run.first >= longRun
+		if long || len(pending) >= postingsBatch {
+			p.bitmap.AddMany(pending)
 			pending = pending[:0]
-			bitmap.AddRange(uint64(run.first), uint64(run.end))
+		}
+		if long {
+			p.bitmap.AddRange(uint64(run.first), uint64(run.end))
 			continue
 		}
 		for ordinal := run.first; ordinal < run.end; ordinal++ {
 			pending = append(pending, ordinal)
 		}
 	}
-	bitmap.AddMany(pending)
-	bitmap.RunOptimize()
-	dst = append(dst, postingsRoaring)
-	encoded, err := bitmap.ToBytes()
-	return append(dst, encoded...), err
+	p.bitmap.AddMany(pending)
+	p.pending = pending
+	p.runs = runs{packed: p.runs.packed[:0]}
+}
+
+// finish appends the row to dst, and empties p.
+func (p *postingsRow) finish(dst []byte) ([]byte, error) {
+	if p.bitmap == nil && p.runs.count <= postingsRunsMax {
+		dst = p.runs.appendRuns(dst)
+		p.runs = runs{packed: p.runs.packed[:0]}
+		return dst, nil
+	}
+	p.fillBitmap()
+	p.bitmap.RunOptimize()
+	row := bytes.NewBuffer(append(dst, postingsRoaring))
+	row.Grow(int(p.bitmap.GetSerializedSizeInBytes()))
+	_, err := p.bitmap.WriteTo(row)
+	p.bitmap = nil
+	return row.Bytes(), err
 }
 
 // addPostings adds the ordinals of a row, which are below limit, to set.

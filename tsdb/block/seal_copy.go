@@ -61,6 +61,7 @@ type sealCopier struct {
 func (w *SealWriter) Copy(from *Reader, o Omission, step func(series, samples int) error) error {
 	old := &from.generation.Flushes[0]
 	c := sealCopier{Omission: o, from: from, to: w, step: step, columns: newCopiedNumbers(from, o.TableBytes)}
+	c.sealed.TimesBytes = min(w.index.bytesMax, TimesBytesMax) // a copy needs no map of postings
 	c.sealed.use(from)
 	c.sealed.rows = new(timesRows)
 	defer c.sealed.rows.close()
@@ -218,19 +219,18 @@ func (c *sealCopier) copyLabels(key, row []byte) (err error) {
 
 func (c *sealCopier) copyPostings(key, row []byte) error {
 	w := c.to
-	set := runs{packed: c.row[:0]}
+	set := postingsRow{runs: runs{packed: c.row[:0]}}
 	err := eachRun(row, c.from.ordinals, func(first, end uint64) bool {
 		if run := (ordinalRun{c.renumber(uint32(first)), c.renumber(uint32(end))}); run.first < run.end {
-			set.add(run.first)
-			set.last.end = run.end
+			set.addRun(uint64(run.first), uint64(run.end))
 		}
 		return true
 	})
-	if err != nil || set.count == 0 {
+	if err != nil || set.runs.count == 0 {
 		return err
 	}
-	c.row = set.packed
-	if w.row, err = set.append(w.row[:0]); err != nil {
+	c.row = set.runs.packed
+	if w.row, err = set.finish(w.row[:0]); err != nil {
 		return err
 	}
 	w.key = append(w.keyOf(familyPostings), key...)

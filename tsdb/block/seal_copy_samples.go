@@ -70,7 +70,7 @@ func (c *sealCopier) locate(at column.Slice) (column.Slice, error) {
 		if err != nil {
 			return at, err
 		}
-		if len(times) < len(c.sealed.times[at.Column]) {
+		if len(times) < len(c.sealed.times[readerColumn{c.from, at.Column}]) {
 			return c.storePart(at.Column, times)
 		}
 		row, err := c.sealed.rows.get(c.from, at.Column)

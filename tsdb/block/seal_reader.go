@@ -1,6 +1,7 @@
 package block
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -76,18 +77,33 @@ func (r *Reader) sealedLabels(ordinals []uint32, visit func(i int, ls series.Lab
 // SealedReader reads the samples of sealed generations; it keeps its scratch,
 // and the timestamps that it decoded last. One goroutine uses it at a time.
 type SealedReader struct {
+	// TimesBytes bounds the timestamps that are kept, of all generations. With 0, only those of the last
+	// generation are kept, up to TimesBytesMax.
+	TimesBytes int
+
 	cell    column.CellReader
 	decoder column.Decoder
-	times   map[uint32][]int64 // decoded columns of reader
-	held    int
+	times   map[readerColumn][]int64
+	held    int // bytes of times
 	reader  *Reader
 	floats  []float64  // unused end of the last allocation
 	row     []byte     // of histograms, with timestamps
 	rows    *timesRows // may be nil; whoever sets it closes it
 }
 
-// timesHeld bounds the timestamps that a SealedReader keeps.
-const timesHeld = 4 << 20
+// readerColumn names a timestamp column of a generation.
+type readerColumn struct {
+	reader *Reader
+	number uint32
+}
+
+const (
+	// TimesBytesMax bounds the decoded timestamps that a SealedReader or a SealedScratch keeps.
+	TimesBytesMax = 32 << 20
+	// A column takes so much besides its timestamps, in a SealedReader and in a SealedScratch.
+	readerColumnBytes  = 80
+	scratchColumnBytes = 192
+)
 
 // Range is what is wanted of a series: the samples with times in [Min, Max].
 type Range struct {
@@ -104,6 +120,13 @@ func (s *SealedReader) Floats(r *Reader, ordinals []uint32, wanted Range, visit 
 		return nil
 	}
 	s.use(r)
+	if s.rows == nil {
+		s.rows = new(timesRows)
+		defer func() {
+			s.rows.close()
+			s.rows = nil
+		}()
+	}
 	rows, err := r.store.Scan(r.key(familyValues), r.key(familyValues+1))
 	if err != nil {
 		return err
@@ -148,11 +171,12 @@ func (s *SealedReader) Reset() {
 	}
 }
 
-// use forgets what belongs to another reader.
+// use forgets what belongs to another reader, unless TimesBytes keeps it.
 func (s *SealedReader) use(r *Reader) {
-	if s.reader != r {
-		s.reader, s.times, s.held = r, map[uint32][]int64{}, 0
+	if s.reader == nil || s.reader != r && s.TimesBytes == 0 {
+		s.times, s.held = map[readerColumn][]int64{}, 0
 	}
+	s.reader = r
 }
 
 // cellFloats decodes what is wanted of the cell at it. It returns a PartialError if some
@@ -219,7 +243,8 @@ func (s *SealedReader) alloc(n int) []float64 {
 
 // timesOf returns the timestamps of a slice, which is not empty.
 func (s *SealedReader) timesOf(at column.Slice) ([]int64, error) {
-	times, ok := s.times[at.Column]
+	key := readerColumn{s.reader, at.Column}
+	times, ok := s.times[key]
 	if !ok {
 		row, err := s.rows.get(s.reader, at.Column)
 		if err != nil {
@@ -233,10 +258,12 @@ func (s *SealedReader) timesOf(at column.Slice) ([]int64, error) {
 		if err := s.decoder.Times(times, row, 0); err != nil {
 			return nil, err
 		}
-		if s.held += n; s.held > timesHeld {
-			s.times, s.held = map[uint32][]int64{}, n
+		if s.held > cmp.Or(s.TimesBytes, TimesBytesMax) {
+			clear(s.times)
+			s.held = 0
 		}
-		s.times[at.Column] = times
+		s.held += 8*n + readerColumnBytes
+		s.times[key] = times
 	}
 	from, length := uint64(at.Offset), uint64(at.Length)
 	if length == 0 || from+length > uint64(len(times)) {

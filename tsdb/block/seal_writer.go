@@ -1,7 +1,6 @@
 package block
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"math"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/chunks/column"
+	"github.com/varve-db/varve/internal/spill"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/series"
@@ -23,6 +23,7 @@ const (
 	cellBytesMin  = 2 << 10 // below which a group goes on over the end of a metric
 	cellSeriesMax = 128     // of one cell; a group has more if its series lie in different slices
 	labelsPerRow  = 32
+	stepRows      = 128 // of postings, between two steps
 )
 
 // SealWriter builds the tables of a sealed generation: Add for each series in
@@ -41,7 +42,7 @@ type SealWriter struct {
 	group   uint32               // first ordinal of the group
 	next    uint32               // ordinal of the next series
 	dates   timeColumns
-	index   map[string]*runs // encoded label pair -> ordinals
+	index   sealIndex
 	set     labelRow
 	digest  digester
 	use     []MetricUse
@@ -68,14 +69,26 @@ func NewSealWriterWith(ingester kv.Ingester, id ID, width int64, s Slices, encod
 			values: NewWriter(ingester), times: NewWriter(ingester), labels: NewWriter(ingester),
 			postings: NewWriter(ingester), histograms: NewWriter(ingester), exemplars: NewWriter(ingester),
 		},
-		encoder: encoder, index: map[string]*runs{},
+		encoder: encoder, index: sealIndex{byPair: map[string]*pairRuns{}},
 		summary: Summary{Width: width, Shards: 1, MinTime: math.MaxInt64, MaxTime: math.MinInt64},
 	}
+	w.Within(spill.Budget{}, func() error { return nil })
 	w.runs = chunks.NewHistogramEncoder(w.encoder)
 	for range s.Count {
 		w.cells = append(w.cells, column.NewCellWriter(w.encoder))
 	}
 	return w
+}
+
+// Within bounds the memory of the writer, before the first series. Of the budget, the map of postings
+// gets half, their sorter and the hashes of timestamps a fifth each, and recent timestamps a tenth.
+// While the writer sorts and writes postings, it calls step often. An error of step ends the work.
+func (w *SealWriter) Within(b spill.Budget, step func() error) {
+	w.index.bytesMax = b.Part(2).AtMost(math.MaxInt)
+	w.index.sorter = b.Part(5).NewSorter(step)
+	w.index.step = step
+	w.dates.hashesMax = b.Part(5).AtMost(timeHashesBytesMax) / timeHashBytes
+	w.dates.heldMax = b.Part(10).AtMost(recentBytesMax)
 }
 
 // Covers says which of the origins' batches the generation holds.
@@ -85,8 +98,9 @@ func (w *SealWriter) writers() []*Writer {
 	return []*Writer{w.histograms, w.postings, w.labels, w.times, w.values, w.exemplars}
 }
 
-// Abandon drops all tables. After a successful Ingest it does nothing.
+// Abandon drops all tables and temporary files. After a successful Ingest it does nothing.
 func (w *SealWriter) Abandon() {
+	w.index.sorter.Close()
 	for _, f := range w.writers() {
 		f.Abandon()
 	}
@@ -167,9 +181,18 @@ func (w *SealWriter) count(ls series.Labels, c *chunks.Columns, size int) {
 func (w *SealWriter) useOf(ls series.Labels) *MetricUse {
 	name := ls.Get(series.MetricName)
 	if n := len(w.use); n == 0 || w.use[n-1].Name != string(name) {
+		if n >= 4*metricsKept {
+			w.trimUse()
+		}
 		w.use = append(w.use, MetricUse{Name: string(name)})
 	}
 	return &w.use[len(w.use)-1]
+}
+
+// trimUse keeps the figures of the largest metrics.
+func (w *SealWriter) trimUse() {
+	slices.SortFunc(w.use, func(a, b MetricUse) int { return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Name, b.Name)) })
+	w.use = w.use[:min(len(w.use), metricsKept)]
 }
 
 // groupEnds reports whether the series ls begins a new group of cells.
@@ -289,19 +312,8 @@ func (w *SealWriter) encodeHistograms(target uint64, slice int, samples []chunks
 
 // addLabels adds the label set to the row being built and to the index.
 func (w *SealWriter) addLabels(ordinal uint32, ls series.Labels) error {
-	for rest := ls; len(rest) > 0; {
-		_, _, after, ok := rest.CutPair()
-		if !ok {
-			return fmt.Errorf("labels of series %d: %w", ordinal, ErrCorrupt)
-		}
-		pair := rest[:len(rest)-len(after)]
-		set := w.index[string(pair)]
-		if set == nil {
-			set = &runs{}
-			w.index[string(pair)] = set
-		}
-		set.add(ordinal)
-		rest = after
+	if err := w.index.addSeries(ordinal, ls); err != nil {
+		return err
 	}
 	return w.addSet(ls)
 }
@@ -333,6 +345,7 @@ func (w *SealWriter) Finish() (Generation, []kv.Table, error) {
 	if err := w.endLabels(); err != nil {
 		return Generation{}, nil, err
 	}
+	w.dates.byHash, w.dates.recent = nil, nil // the largest row of postings takes their memory
 	if err := w.addIndex(); err != nil {
 		return Generation{}, nil, err
 	}
@@ -341,10 +354,10 @@ func (w *SealWriter) Finish() (Generation, []kv.Table, error) {
 	if s.MinTime > s.MaxTime {
 		s.MinTime, s.MaxTime = w.id.Start, w.id.Start
 	}
-	slices.SortFunc(w.use, func(a, b MetricUse) int { return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Name, b.Name)) })
+	w.trimUse()
 	s.ChunkBytes += w.dates.bytes
 	s.Sealed = &Sealed{
-		Slices: w.slices, Columns: w.dates.next, Digests: w.digest.list(), Metrics: w.use[:min(len(w.use), metricsKept)],
+		Slices: w.slices, Columns: w.dates.next, Digests: w.digest.list(), Metrics: slices.Clone(w.use),
 	}
 	var tables []kv.Table
 	for _, f := range w.writers() {
@@ -359,28 +372,17 @@ func (w *SealWriter) Finish() (Generation, []kv.Table, error) {
 
 // addIndex writes the postings.
 func (w *SealWriter) addIndex() error {
-	type posting struct {
-		key []byte // behind the family
-		set *runs
-	}
-	list := make([]posting, 0, len(w.index))
-	for pair, set := range w.index {
-		w.key = append(w.key[:0], pair...)
-		name, value, _, _ := series.Labels(w.key).CutPair()
-		list = append(list, posting{keyspace.AppendString(keyspace.AppendString(make([]byte, 0, len(pair)+2), name), value), set})
-	}
-	slices.SortFunc(list, func(a, b posting) int { return bytes.Compare(a.key, b.key) })
-	var err error
-	for _, p := range list {
-		w.key = keyspace.AppendUint32(append(w.keyOf(familyPostings), p.key...), 0)
-		if w.row, err = p.set.append(w.row[:0]); err != nil {
-			return err
+	rows := 0
+	return w.index.eachRow(func(key, row []byte) error {
+		rows++
+		if rows%stepRows == 0 {
+			if err := w.index.step(); err != nil {
+				return err
+			}
 		}
-		if err := w.postings.Set(w.key, w.row); err != nil {
-			return err
-		}
-	}
-	return nil
+		w.key = keyspace.AppendUint32(append(w.keyOf(familyPostings), key...), 0)
+		return w.postings.Set(w.key, row)
+	})
 }
 
 // AddSummary adds to batch the row that makes the generation readable.
@@ -400,7 +402,9 @@ type timeColumns struct {
 	// recent holds the column that the last series of a target had in a slice:
 	// the next one mostly has the same or a part of it.
 	recent map[targetSlice]timeColumn
-	held   int // timestamps in recent
+	held   int // bytes of recent
+
+	hashesMax, heldMax int
 }
 
 type targetSlice struct {
@@ -416,15 +420,17 @@ type timeColumn struct {
 // Budgets of the dictionary of timestamp columns; when one is spent the
 // dictionary is emptied, and columns may be stored twice.
 const (
-	timeHashesMax = 1 << 20        // 24 bytes each
-	timesHeldMax  = (40 << 20) / 8 // timestamps
+	timeHashesBytesMax = 40 << 20
+	timeHashBytes      = 40 // an entry of byHash
+	recentBytesMax     = 48 << 20
+	recentBytes        = 96 // an entry of recent, without its timestamps
 )
 
 // timeSlice returns where the timestamps are stored, storing them if they are
 // not yet.
 func (w *SealWriter) timeSlice(target uint64, slice int, times []int64) (column.Slice, error) {
 	d := &w.dates
-	if d.recent == nil || d.held >= timesHeldMax {
+	if d.recent == nil || d.held >= d.heldMax {
 		d.recent, d.held = map[targetSlice]timeColumn{}, 0
 	}
 	length := uint32(len(times))
@@ -438,8 +444,11 @@ func (w *SealWriter) timeSlice(target uint64, slice int, times []int64) (column.
 	if err != nil {
 		return column.Slice{}, err
 	}
-	if recent := d.recent[place]; len(times) >= len(recent.times) {
-		d.held += len(times) - len(recent.times)
+	if recent, known := d.recent[place]; len(times) >= len(recent.times) {
+		if !known {
+			d.held += recentBytes
+		}
+		d.held += 8 * (len(times) - len(recent.times))
 		d.recent[place] = timeColumn{id, append(recent.times[:0], times...)}
 	}
 	return column.Slice{Column: id, Length: length}, nil
@@ -449,7 +458,7 @@ func (w *SealWriter) timeSlice(target uint64, slice int, times []int64) (column.
 // column if it is new. Row is its encoding, or nil.
 func (w *SealWriter) storeTimes(times []int64, row []byte) (uint32, error) {
 	d := &w.dates
-	if d.byHash == nil || len(d.byHash) >= timeHashesMax {
+	if d.byHash == nil || len(d.byHash) >= d.hashesMax {
 		d.byHash = map[[16]byte]uint32{}
 	}
 	hash := column.HashTimes(times)

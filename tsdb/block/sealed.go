@@ -149,6 +149,45 @@ func decodeSealed(b []byte, start int64) (*Sealed, error) {
 // name first, then the other labels, le last and by number, so that the series
 // of a metric, and the buckets of a histogram, are neighbours.
 func CompareSealed(a, b series.Labels) int {
+	shared := sharedBytes(a, b)
+	if shared == len(a) && shared == len(b) {
+		return 0
+	}
+	// The pairs with which both sets begin decide nothing.
+	shared = wholePairs(a[:shared])
+	a, b = a[shared:], b[shared:]
+	name, av, aRest, _ := a.CutPair()
+	other, bv, bRest, _ := b.CutPair()
+	switch {
+	case string(name) != string(other) || string(name) < series.MetricName || string(av) == string(bv):
+	case string(name) != "le":
+		return bytes.Compare(av, bv)
+	case string(aRest) == string(bRest):
+		return compareBounds(av, bv)
+	}
+	return compareByPairs(a, b)
+}
+
+// wholePairs returns the bytes of the complete pairs in a label set that is cut off.
+func wholePairs(ls series.Labels) (n int) {
+	for n < len(ls) {
+		value := n + 1 + int(ls[n])
+		end := len(ls) + 1
+		if value < len(ls) && ls[n]|ls[value] < 0x80 { // both lengths take one byte
+			end = value + 1 + int(ls[value])
+		} else if _, _, rest, ok := ls[n:].CutPair(); ok {
+			end = len(ls) - len(rest)
+		}
+		if end > len(ls) {
+			break
+		}
+		n = end
+	}
+	return n
+}
+
+// compareByPairs is CompareSealed without its shortcuts.
+func compareByPairs(a, b series.Labels) int {
 	if c := bytes.Compare(a.Get(series.MetricName), b.Get(series.MetricName)); c != 0 {
 		return c
 	}
@@ -190,11 +229,12 @@ func cutOther(ls series.Labels, le []byte) (name, value []byte, rest series.Labe
 
 // compareBounds compares values of le: absent, numbers, then other texts.
 func compareBounds(a, b []byte) int {
+	if a == nil || b == nil {
+		return cmp.Compare(len(a), len(b))
+	}
 	x, xerr := strconv.ParseFloat(string(a), 64)
 	y, yerr := strconv.ParseFloat(string(b), 64)
 	switch {
-	case a == nil || b == nil:
-		return cmp.Compare(len(a), len(b))
 	case xerr == nil && yerr == nil:
 		return cmp.Or(cmp.Compare(x, y), bytes.Compare(a, b))
 	case xerr == nil:

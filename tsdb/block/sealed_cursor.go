@@ -1,6 +1,7 @@
 package block
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -19,6 +20,8 @@ type SealedScratch struct {
 	Shared *TimesCache
 	// Few says that few series are read, whose cells are worth to be kept.
 	Few bool
+	// TimesBytes bounds the timestamps that the scratch keeps itself; 0 means TimesBytesMax.
+	TimesBytes int
 
 	in      *sealedCell // the one that cell reads now
 	cell    column.CellReader
@@ -436,10 +439,10 @@ func (c *SealedCursor) timesColumn(number uint32) (*timesColumn, error) {
 	if kept := c.table.put(number, made); kept != nil {
 		return kept, nil
 	}
-	n := len(times)
-	if s.held += n; s.held > timesHeld || s.times == nil {
-		s.times, s.held = map[timesKey]*timesColumn{}, n
+	if s.times == nil || s.held > cmp.Or(s.TimesBytes, TimesBytesMax) {
+		s.times, s.held = map[timesKey]*timesColumn{}, 0
 	}
+	s.held += 8*len(times) + scratchColumnBytes
 	s.times[key] = made
 	return made, nil
 }

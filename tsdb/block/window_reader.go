@@ -6,17 +6,21 @@ import (
 	"sync/atomic"
 
 	"github.com/varve-db/varve/chunks/window"
+	"github.com/varve-db/varve/internal/spill"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 )
 
-// shapeRowsHeld bounds the rows of the shapes that a WindowCursor keeps of its own, 40
-// bytes each.
-const shapeRowsHeld = 1 << 17
+// shapesBytesMax bounds the shapes that a WindowCursor keeps of its own.
+const shapesBytesMax = 8 << 20
 
 // WindowScratch is the memory that decoding needs, which the cursors of one goroutine
 // share. Its zero value is ready.
-type WindowScratch struct{ decoder window.Decoder }
+type WindowScratch struct {
+	// Shapes bounds the shapes that each cursor keeps.
+	Shapes  spill.Budget
+	decoder window.Decoder
+}
 
 // Reset lets go of what was read with the scratch.
 func (s *WindowScratch) Reset() { s.decoder.Reset() }
@@ -173,9 +177,10 @@ func (c *WindowCursor) shape(number uint32) (*window.Shape, error) {
 		c.shared.shapes[number].Store(s)
 		return s, nil
 	}
-	if c.held += s.Len(); c.shapes == nil || c.held > shapeRowsHeld {
-		c.shapes, c.held = map[uint32]*window.Shape{}, s.Len()
+	if c.shapes == nil || c.held > c.scratch.Shapes.AtMost(shapesBytesMax) {
+		c.shapes, c.held = map[uint32]*window.Shape{}, 0
 	}
+	c.held += s.Len()*shapeRowBytes + shapeBytes
 	c.shapes[number] = s
 	return s, nil
 }

@@ -127,7 +127,7 @@ func (w *WindowWriter) endCell() error {
 // shapeOf returns the number of a shape, storing it if it is not yet.
 func (w *WindowWriter) shapeOf(s *window.Shape) (uint32, error) {
 	d := &w.dates
-	if d.byHash == nil || len(d.byHash) >= timeHashesMax {
+	if d.byHash == nil || len(d.byHash) >= d.hashesMax {
 		d.byHash = map[[16]byte]uint32{}
 	}
 	w.numbers = s.AppendKey(w.numbers[:0])

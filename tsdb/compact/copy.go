@@ -3,6 +3,8 @@ package compact
 import (
 	"context"
 
+	"github.com/RoaringBitmap/roaring/v2"
+
 	"github.com/varve-db/varve/tsdb/block"
 )
 
@@ -10,6 +12,7 @@ import (
 // what o names, and asks no Taker. The Writer must have the input's slices.
 func (s *Merge) Copy(ctx context.Context, o block.Omission) (g block.Generation, err error) {
 	defer Guard(&err)
+	s.Pace.Bound(ctx, s.Writer, 1)
 	in := &s.Inputs[0]
 	s.Pace.env.Sealing.begin(s.Pace.started, uint64(in.Series()), in.Held.Flushes[0].Samples)
 	if err := s.step(ctx); err != nil {
@@ -21,21 +24,10 @@ func (s *Merge) Copy(ctx context.Context, o block.Omission) (g block.Generation,
 	return s.finish()
 }
 
-// Visit shows the Taker some series, merged as in Run, and needs no Writer. Selected has ascending
+// Visit shows the Taker some series, merged as in Run, and needs no Writer. Selected has the
 // ordinals for each input.
-func (s *Merge) Visit(ctx context.Context, selected [][]uint32) (err error) {
+func (s *Merge) Visit(ctx context.Context, selected []*roaring.Bitmap) (err error) {
 	defer Guard(&err)
 	defer s.Pace.env.Sealing.End()
-	each := uint64(1) // samples of a series
-	metrics := metricRuns{}
-	for i, in := range s.Inputs {
-		for _, f := range in.Held.Flushes {
-			each += f.Samples / uint64(max(in.Series(), 1))
-		}
-		if err := s.listByLabels(metrics, uint32(i), selected[i]); err != nil {
-			return err
-		}
-	}
-	s.block = blockSeries(each)
-	return s.addMetrics(ctx, metrics)
+	return s.addSeries(ctx, selected)
 }

@@ -2,12 +2,11 @@
 // it.
 //
 // Above: tsdb, which opens the inputs and makes the result readable; tsdb/rollup, which
-// goes at the same pace. Below: tsdb/view, tsdb/block, tsdb/head, chunks and series.
+// goes at the same pace. Below: tsdb/view, tsdb/block, tsdb/head, chunks, series and internal/spill.
 // Concurrency: State.Need is pure; a Merge and a Pace belong to one goroutine at a time.
 // An Env may be used by many.
 // Invariants: a merge writes series in the order of their labels, and changes nothing that
-// can be read. Members of an Order with equal labels are neighbours once it is sorted, in
-// the order of their inputs.
+// can be read. Its memory follows Env.Budget, whatever the number of series.
 // Read plan.go first, then merge.go and order.go; pace.go says when a job pauses and ends.
 // copy.go has what a deletion does in place of a merge.
 package compact

@@ -1,10 +1,11 @@
 package compact
 
 import (
-	"cmp"
 	"context"
-	"maps"
-	"slices"
+	"errors"
+	"fmt"
+
+	"github.com/RoaringBitmap/roaring/v2"
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/kv"
@@ -14,24 +15,26 @@ import (
 	"github.com/varve-db/varve/tsdb/view"
 )
 
-// What a seal holds in memory. It is one goroutine, there is one at a time, and
-// none of this grows with the number of samples:
-//
-//   - the names of all metrics, and 12 bytes for each run of their series in an input;
-//   - the label sets of one metric at a time, or of a block of small ones, see
-//     Order: for a fleet some 60 bytes a series of the largest metric;
-//   - the samples of neighbouring series, at most sealBlockSamples: 32 MiB, or
-//     one series if that has more;
-//   - the timestamp columns of the inputs that were decoded last, 32 MiB, and the
-//     dictionary of those written, 64 MiB, after which both begin anew;
-//   - a cell for each slice of the window, of which there are at most 24: mostly
-//     below a MiB each;
-//   - the index being built: 8 bytes for each run of neighbours that have a label
-//     pair, which is some 30 bytes a series.
+// A merge divides its budget; each number means one part in so many. The rest is for a deletion's
+// counts and for the encoders. Beyond the budget, a merge needs the samples of one series, a cell
+// for each slice, and the largest row of postings, which has at most a bit for each series.
 const (
-	// BlockSeries is how many neighbouring series are read together, at most.
-	BlockSeries      = 128
-	sealBlockSamples = 2 << 20
+	writerShare = 2  // the postings and the timestamps of the result
+	sorterShare = 8  // the labels of the flushed inputs
+	walksShare  = 32 // the next labels of all inputs
+	gatherShare = 32 // the labels of a block
+	blockShare  = 8  // the samples of a block
+	timesShare  = 16 // decoded timestamps of the sealed inputs
+)
+
+// A block is neighbouring series whose samples are read together. It costs a seek in each flush.
+const (
+	// BlockSeries is how many series a block has, unless they are very small or very large.
+	BlockSeries   = 128
+	blockBytesMax = 32 << 20
+	// A block has more series while they fit into the processor's cache.
+	wideSeriesMax = 2048
+	wideBytesMax  = 1 << 20
 )
 
 // Merge merges generations.
@@ -48,15 +51,16 @@ type Merge struct {
 	BytesIn             uint64 // of chunks read
 	Conflicts, SetAside int    // samples; series that name a label twice
 
-	block  int // series that are read together
-	metric Order
-	sealed *block.SealedReader // large, so nil until a sealed input is read
-	sealScratch
+	block    int // series of the next block
+	gathered gathered
+	samples  blockSamples
+	columns  chunks.Columns      // of one series
+	sealed   *block.SealedReader // large, so nil until a sealed input is read
 }
 
 // Reset prepares s for another partition. It keeps the memory for labels and rows.
 func (s *Merge) Reset(id block.ID, pace Pace) {
-	*s = Merge{ID: id, Pace: pace, metric: s.metric, sealScratch: s.sealScratch}
+	*s = Merge{ID: id, Pace: pace, gathered: s.gathered, samples: s.samples, columns: s.columns}
 }
 
 // Taker takes samples out that are to go.
@@ -65,56 +69,14 @@ type Taker interface {
 	From(ls series.Labels, c *chunks.Columns, exemplars []head.Exemplar) []head.Exemplar
 }
 
-// sealScratch is the memory for one block of series.
-type sealScratch struct {
-	places    [][]sealPlace // by input
-	loaded    [][]chunks.Chunk
-	rows      []byte // the last rows read; their chunks are in loaded
-	exemplars [][]head.Exemplar
-	columns   chunks.Columns
-	labels    []byte
+// gathered is the next series of the result.
+type gathered struct {
+	labels  labelList
+	members []member
+	starts  []int // in members, for each series and for the end
 }
 
-// reset empties the scratch for a block of n series.
-func (s *sealScratch) reset(inputs, n int) {
-	for len(s.places) < inputs {
-		s.places = append(s.places, nil)
-	}
-	for i := range s.places {
-		s.places[i] = s.places[i][:0]
-	}
-	for len(s.loaded) < n {
-		s.loaded, s.exemplars = append(s.loaded, nil), append(s.exemplars, nil)
-	}
-	for i := range s.loaded {
-		s.forget(i)
-	}
-	s.rows = s.rows[:0]
-}
-
-// rowsBytes is how much memory is taken for rows at a time.
-const rowsBytes = 64 << 10
-
-// flushesAtOnce is for how many flushes a series gets room before they are read.
-const flushesAtOnce = 256
-
-// decode adds the chunks of a row to those of a series.
-func (s *sealScratch) decode(entry int, row []byte, start int64, list int) (err error) {
-	if cap(s.rows)-len(s.rows) < len(row) {
-		s.rows = make([]byte, 0, max(rowsBytes, len(row)))
-	}
-	at := len(s.rows)
-	s.rows = append(s.rows, row...)
-	s.loaded[entry], err = chunks.DecodeList(s.loaded[entry], s.rows[at:], start, list)
-	return err
-}
-
-// forget lets go of the samples of a series.
-func (s *sealScratch) forget(i int) {
-	clear(s.loaded[i])
-	clear(s.exemplars[i])
-	s.loaded[i], s.exemplars[i] = s.loaded[i][:0], s.exemplars[i][:0]
-}
+func (g *gathered) membersOf(i int) []member { return g.members[g.starts[i]:g.starts[i+1]] }
 
 // Input is a generation to be merged.
 type Input struct {
@@ -123,8 +85,7 @@ type Input struct {
 	lost error // why some rows are left out, if any are
 }
 
-// Plan divides the inputs' range of time, and their series into blocks, and
-// begins the count of what is done.
+// Plan divides the inputs' range of time, and begins the count of what is done.
 func (s *Merge) Plan() block.Slices {
 	var samples, series uint64
 	largest := s.Inputs[0]
@@ -140,16 +101,10 @@ func (s *Merge) Plan() block.Slices {
 		}
 	}
 	each := samples / uint64(max(largest.Series(), 1))
-	s.block = blockSeries(each)
 	s.Pace.env.Sealing.begin(s.Pace.started, series, samples)
 	plan := block.PlanSlices(start, end, each)
 	_ = sliceChurn(&plan, largest.Reader) // Run meets the same rows, and reports them
 	return plan
-}
-
-// blockSeries returns how many series are read together, if each has so many samples.
-func blockSeries(each uint64) int {
-	return int(min(max(sealBlockSamples/max(each, 1), 1), BlockSeries))
 }
 
 func sliceChurn(plan *block.Slices, largest *block.Reader) (err error) {
@@ -168,36 +123,24 @@ func (s *Merge) Counters() (all []block.CounterRange) {
 	return all
 }
 
-// Run writes all series in order, metric by metric, small ones together.
+// Run writes all series.
+//
+//  1. Put the labels of all inputs into the order of the result (openOrder).
+//  2. Take the next series from that order (gather). The members of a series are neighbours in it.
+//  3. Read their samples (readBlock). If these exceed their memory, try fewer series.
+//  4. Join the samples of each series, and write them (writeBlock).
 func (s *Merge) Run(ctx context.Context) (_ block.Generation, err error) {
 	defer Guard(&err)
-	metrics := metricRuns{}
-	for i := range s.Inputs {
-		if err := s.listMetrics(metrics, uint32(i)); err != nil {
-			return block.Generation{}, err
-		}
+	s.Pace.Bound(ctx, s.Writer, 1)
+	all := make([]*roaring.Bitmap, len(s.Inputs))
+	for i, in := range s.Inputs {
+		all[i] = roaring.New()
+		all[i].AddRange(0, uint64(in.Series()))
 	}
-	if err := s.addMetrics(ctx, metrics); err != nil {
+	if err := s.addSeries(ctx, all); err != nil {
 		return block.Generation{}, err
 	}
 	return s.finish()
-}
-
-func (s *Merge) addMetrics(ctx context.Context, metrics metricRuns) error {
-	for rest := slices.Sorted(maps.Keys(metrics)); len(rest) > 0; {
-		if err := s.step(ctx); err != nil {
-			return err
-		}
-		n, err := s.findMetrics(metrics, rest)
-		if err != nil {
-			return err
-		}
-		rest = rest[n:]
-		if err := s.addMetric(ctx); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (s *Merge) finish() (block.Generation, error) {
@@ -209,180 +152,116 @@ func (s *Merge) finish() (block.Generation, error) {
 	return generation, err
 }
 
-// findMetrics finds the series of the first metrics of names, as many as it takes
-// to fill a block, and puts them in the order of the result. It returns how many
-// metrics it took.
-func (s *Merge) findMetrics(metrics metricRuns, names []string) (taken int, err error) {
-	sets, total := make([][]uint32, len(s.Inputs)), 0
-	for largest := 0; taken < len(names) && largest < s.block; taken++ {
-		for _, r := range metrics[names[taken]] {
-			set := slices.Grow(sets[r.input], int(r.end-r.first))
-			for ordinal := r.first; ordinal < r.end; ordinal++ {
-				set = append(set, ordinal)
-			}
-			sets[r.input] = set
-			total += int(r.end - r.first)
-			largest = max(largest, len(set))
-		}
-		delete(metrics, names[taken])
+// addSeries merges the series that are selected in each input.
+func (s *Merge) addSeries(ctx context.Context, selected []*roaring.Bitmap) error {
+	sorter := s.Pace.env.Budget.Part(sorterShare).NewSorter(s.Pace.sortStep(ctx))
+	defer sorter.Close()
+	o, err := s.openOrder(ctx, selected, sorter)
+	if err != nil {
+		return err
 	}
-	s.metric.Reset(total)
-	for i := range s.Inputs {
-		slices.Sort(sets[i])
-		in, ordinals := &s.Inputs[i], slices.Compact(sets[i]) // a series that is set aside may have two names
-		passedOver := len(ordinals)
-		err := in.Labels(ordinals, func(at int, ls series.Labels) error {
-			passedOver--
-			s.metric.Add(i, ordinals[at], ls)
-			return nil
-		})
-		if err == nil {
-			s.SetAside += passedOver
-		}
-		if err := s.leaveOut(in, err); err != nil {
-			return 0, err
-		}
-	}
-	s.metric.Sort()
-	return taken, nil
-}
-
-// addMetric writes the series that were found, a block at a time.
-func (s *Merge) addMetric(ctx context.Context) error {
-	m := &s.metric
-	var ends []int // of the members of each series of the block
-	for rest := m.All; len(rest) > 0; {
-		ends = ends[:0]
-		n := 0
-		for n < len(rest) && len(ends) < s.block {
-			n += m.Same(rest[n:])
-			ends = append(ends, n)
-		}
-		if err := s.addBlock(ctx, rest[:n], ends); err != nil {
+	s.block = BlockSeries
+	for len(o) > 0 {
+		if err := s.gather(&o); err != nil {
 			return err
 		}
-		rest = rest[n:]
+		if err := s.addGathered(ctx); err != nil {
+			return err
+		}
+	}
+	s.sealed = nil
+	return nil
+}
+
+// gather takes the series of the next block from o.
+func (s *Merge) gather(o *order) error {
+	g := &s.gathered
+	g.labels.reset()
+	g.members, g.starts = g.members[:0], g.starts[:0]
+	bytesMax := s.Pace.env.Budget.Part(gatherShare).AtMost(wideBytesMax)
+	for len(*o) > 0 {
+		next, n := (*o)[0], g.labels.len()
+		rank := 1
+		if n > 0 {
+			rank = block.CompareSealed(next.labels, g.labels.at(n-1))
+		}
+		if rank < 0 {
+			in := &s.Inputs[next.input]
+			return s.leaveOut(in, fmt.Errorf("%w: series %d of %s is out of order", block.ErrCorrupt, next.ordinal, in.Held.ID))
+		}
+		if rank > 0 {
+			if n >= s.block || len(g.labels.bytes) >= bytesMax {
+				break
+			}
+			g.labels.append(next.labels)
+			g.starts = append(g.starts, len(g.members))
+		}
+		g.members = append(g.members, next.member)
+		if err := o.advance(); err != nil {
+			return err
+		}
+	}
+	g.starts = append(g.starts, len(g.members))
+	return nil
+}
+
+// addGathered writes the gathered series, mostly as one block. The size of a block follows the
+// samples of the last one: an average would fail where steady series lie among short-lived ones.
+func (s *Merge) addGathered(ctx context.Context) error {
+	for from, end := 0, s.gathered.labels.len(); from < end; {
+		n := min(s.block, end-from)
+		err := s.readBlock(from, from+n)
+		if errors.Is(err, errBlockFull) {
+			s.block = max(n/4, 1)
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if err := s.writeBlock(ctx, from, from+n); err != nil {
+			return err
+		}
+		from += n
+		each := 1 + 3*s.samples.bytes/(2*n) // with room for larger neighbours
+		usual := min(s.blockBytes(BlockSeries)/each, BlockSeries)
+		wide := min(s.blockBytes(wideSeriesMax)/each, wideSeriesMax)
+		s.block = min(max(usual, wide, 1), 2*s.block)
 	}
 	return nil
 }
 
-// sealPlace is a series of an input, and which one of the block it is.
-type sealPlace struct {
-	ordinal uint32
-	entry   int
+// blockBytes returns the memory for the samples of a block of n series.
+func (s *Merge) blockBytes(n int) int {
+	share := s.Pace.env.Budget.Part(blockShare)
+	if n > BlockSeries {
+		return share.AtMost(wideBytesMax)
+	}
+	return share.AtMost(blockBytesMax)
 }
 
-// addBlock reads the samples of a few series and writes them. The members of
-// series i are list[ends[i-1]:ends[i]].
-func (s *Merge) addBlock(ctx context.Context, list []Member, ends []int) error {
-	s.reset(len(s.Inputs), len(ends))
-	for at, from := 0, 0; at < len(ends); at++ {
-		for _, x := range list[from:ends[at]] {
-			s.places[x.Input] = append(s.places[x.Input], sealPlace{x.Ordinal, at})
-		}
-		from = ends[at]
-	}
-	number := 0
-	for i := range s.Inputs {
-		slices.SortFunc(s.places[i], func(a, b sealPlace) int { return cmp.Compare(a.ordinal, b.ordinal) })
-		if err := s.readInput(&s.Inputs[i], s.places[i], &number); err != nil {
-			return err
-		}
-	}
-	for at, from := 0, 0; at < len(ends); at++ {
-		first, inputs := &list[from], ends[at]-from
-		from = ends[at]
-		if err := s.columns.Load(s.loaded[at]); err != nil {
+// writeBlock writes the gathered series [from, to), whose samples were read.
+func (s *Merge) writeBlock(ctx context.Context, from, to int) error {
+	for i := range to - from {
+		if err := s.columns.Load(s.samples.loaded[i]); err != nil {
 			return err
 		}
 		s.Conflicts += s.columns.Conflicts
+		ls, exemplars := s.gathered.labels.at(from+i), s.samples.exemplars[i]
 		if s.Taker != nil {
-			s.labels = s.metric.AppendLabels(s.labels[:0], first)
-			s.exemplars[at] = s.Taker.From(s.labels, &s.columns, s.exemplars[at])
+			exemplars = s.Taker.From(ls, &s.columns, exemplars)
 		}
-		if s.Writer != nil && (s.columns.Len() > 0 || len(s.exemplars[at]) > 0) {
-			head.SortExemplars(s.exemplars[at])
-			s.labels = s.metric.AppendLabels(s.labels[:0], first)
-			if err := s.Writer.Add(s.labels, &s.columns, s.exemplars[at]); err != nil {
+		if s.Writer != nil && (s.columns.Len() > 0 || len(exemplars) > 0) {
+			head.SortExemplars(exemplars)
+			if err := s.Writer.Add(ls, &s.columns, exemplars); err != nil {
 				return err
 			}
 		}
-		s.forget(at)
-		if err := s.advance(ctx, inputs, s.columns.Len()); err != nil {
+		s.samples.forget(i)
+		if err := s.advance(ctx, len(s.gathered.membersOf(from+i)), s.columns.Len()); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-func (s *Merge) countRead(n int64) error {
-	s.BytesIn += uint64(n)
-	return nil
-}
-
-// readInput adds what an input has of the series at places.
-func (s *Merge) readInput(in *Input, places []sealPlace, number *int) error {
-	ordinals := make([]uint32, len(places))
-	for i, p := range places {
-		ordinals[i] = p.ordinal
-	}
-	if len(ordinals) == 0 {
-		return nil
-	}
-	read := s.readFlushed
-	if in.Sealed() {
-		read = s.readSealed
-	}
-	if err := read(in, places, ordinals, number); err != nil {
-		return err
-	}
-	for _, f := range in.Held.Flushes {
-		if f.Exemplars > 0 {
-			err := in.Exemplars(f.Flush, ordinals, f.MinTime, f.MaxTime, func(i int, found []head.Exemplar) {
-				at := &s.exemplars[places[i].entry]
-				*at = append(*at, found...)
-			})
-			if err := s.leaveOut(in, err); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// readFlushed adds the chunks of all flushes.
-func (s *Merge) readFlushed(in *Input, places []sealPlace, ordinals []uint32, number *int) error {
-	for _, p := range places {
-		at := &s.loaded[p.entry]
-		*at = slices.Grow(*at, min(len(in.Held.Flushes), flushesAtOnce))
-	}
-	err := in.Flushed(ordinals, func(flush, i int, row []byte) error {
-		s.BytesIn += uint64(len(row))
-		return s.decode(places[i].entry, row, in.Held.ID.Start, *number+flush)
-	})
-	*number += len(in.Held.Flushes)
-	return s.leaveOut(in, err)
-}
-
-// readSealed adds the samples of a sealed generation.
-func (s *Merge) readSealed(in *Input, places []sealPlace, ordinals []uint32, number *int) error {
-	if s.sealed == nil {
-		s.sealed = new(block.SealedReader)
-	}
-	f := &in.Held.Flushes[0]
-	wanted := block.Range{Min: f.MinTime, Max: f.MaxTime, Charge: s.countRead}
-	err := s.sealed.Floats(in.Reader, ordinals, wanted, func(i int, c chunks.Chunk) {
-		at := &s.loaded[places[i].entry]
-		*at = append(*at, c.WithList(*number, len(*at)))
-	})
-	*number++
-	if err = s.leaveOut(in, err); err == nil {
-		err = s.sealed.Histograms(in.Reader, ordinals, wanted, func(i int, row []byte) error {
-			return s.decode(places[i].entry, row, in.Held.ID.Start, *number)
-		})
-	}
-	*number++
-	return s.leaveOut(in, err)
 }
 
 // advance counts what was done of a series, and steps when it is time to.

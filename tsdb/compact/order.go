@@ -1,180 +1,106 @@
 package compact
 
 import (
-	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
 	"slices"
-	"strings"
+	"sort"
 
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"github.com/varve-db/varve/internal/spill"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 )
 
-// Order puts the series of all inputs in the order of the result, one metric at a time,
-// or a few small ones. It holds their label sets as numbers of label pairs: the series of
-// a fleet repeat their pairs, and one metric may have most of the series there are. A set
-// takes four bytes a label and 24 more, however many inputs have it that often.
-type Order struct {
-	pairs  []string // encoded, by number; by rank once sorted
-	number map[string]uint32
-	ids    []uint32 // of all members, one after the other; of a set the name comes first
-	All    []Member // in the order of the result once sorted
-	bounds uint32   // ranks below, but that of the absent name, are of label le
+// member is a series of one input.
+type member struct{ input, ordinal uint32 }
+
+// stream has members in the order of the result.
+type stream struct {
+	member
+	labels series.Labels // valid until the next advance
+	// advance moves to the next member, and reports whether there is one.
+	advance func() (bool, error)
 }
 
-// Member is a series of one input.
-type Member struct {
-	at      int // its pairs in ids
-	pairs   uint32
-	Input   uint32
-	Ordinal uint32
+// order merges streams. They are sorted by the labels on which they stand, so the first stream
+// has the next member. A stream leaves at its end.
+type order []*stream
+
+// insert adds a stream that stands before its first member.
+func (o *order) insert(s *stream) error {
+	*o = slices.Insert(*o, 0, s)
+	return o.advance()
 }
 
-// Reset empties m and makes room for n series. It keeps its memory, as most
-// metrics of a fleet are as large as others.
-func (m *Order) Reset(n int) {
-	if m.number == nil {
-		m.number = map[string]uint32{}
+// advance moves the first stream on.
+func (o *order) advance() error {
+	first, others := (*o)[0], (*o)[1:]
+	if more, err := first.advance(); !more {
+		*o = others
+		return err
 	}
-	clear(m.number)
-	clear(m.pairs)
-	m.pairs, m.ids, m.All = m.pairs[:0], m.ids[:0], slices.Grow(m.All[:0], n)
-	m.bounds = 0
+	at := sort.Search(len(others), func(i int) bool { return block.CompareSealed(first.labels, others[i].labels) <= 0 })
+	copy(*o, others[:at])
+	(*o)[at] = first
+	return nil
 }
 
-// Add adds a series of an input; inputs come one after the other.
-func (m *Order) Add(input int, ordinal uint32, ls series.Labels) {
-	at := len(m.ids)
-	var previous []uint32
-	if n := len(m.All); n > 0 {
-		previous = m.ids[m.All[n-1].at:]
-	}
-	m.ids = append(m.ids, 0) // for the name
-	var metric series.Labels
-	for i := 1; len(ls) > 0; i++ {
-		name, _, rest, ok := ls.CutPair()
-		if !ok {
-			break // Reader.Labels has checked the set
+// openOrder returns the selected series of all inputs. Each sealed input is a stream. Flushes
+// number their series in another order, so all of these go through the sorter, which is one stream.
+func (s *Merge) openOrder(ctx context.Context, selected []*roaring.Bitmap, sorter *spill.Sorter) (o order, err error) {
+	sorter.Compare = func(a, b []byte) int { return block.CompareSealed(a, b) }
+	for i := range s.Inputs {
+		if err := s.step(ctx); err != nil {
+			return nil, err
 		}
-		pair := ls[:len(ls)-len(rest)]
-		ls = rest
-		if string(name) == series.MetricName {
-			metric = pair
-			i--
-			continue
-		}
-		// Neighbours have most of their pairs in common.
-		if i < len(previous) && m.pairs[previous[i]] == string(pair) {
-			m.ids = append(m.ids, previous[i])
+		walk := s.walkLabels(i, selected[i])
+		if s.Inputs[i].Sealed() {
+			err = o.insert(walk)
 		} else {
-			m.ids = append(m.ids, m.numberOf(pair))
+			err = s.sortLabels(ctx, walk, sorter)
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
-	if len(previous) > 0 && m.pairs[previous[0]] == string(metric) {
-		m.ids[at] = previous[0]
-	} else {
-		m.ids[at] = m.numberOf(metric)
-	}
-	m.All = append(m.All, Member{at: at, pairs: uint32(len(m.ids) - at), Input: uint32(input), Ordinal: ordinal})
+	err = o.insert(sortedStream(sorter))
+	return o, err
 }
 
-func (m *Order) numberOf(pair series.Labels) uint32 {
-	n, known := m.number[string(pair)]
-	if !known {
-		n = uint32(len(m.pairs))
-		text := string(pair)
-		m.pairs = append(m.pairs, text)
-		m.number[text] = n
+// sortLabels adds the members of a walk to the sorter. A value is u32 input and u32 ordinal.
+func (s *Merge) sortLabels(ctx context.Context, walk *stream, sorter *spill.Sorter) error {
+	var value [8]byte
+	for {
+		if more, err := walk.advance(); !more {
+			return err
+		}
+		binary.LittleEndian.PutUint32(value[:], walk.input)
+		binary.LittleEndian.PutUint32(value[4:], walk.ordinal)
+		if err := sorter.Add(walk.labels, value[:]); err != nil {
+			return fmt.Errorf("sort series: %w", err)
+		}
+		if err := s.advance(ctx, 0, 0); err != nil {
+			return err
+		}
 	}
-	return n
 }
 
-// Sort puts the members into the order of block.CompareSealed, members with
-// equal sets in the order of the inputs. Pairs are ranked first, le below all
-// others and moved to the end of each set, so that sets compare as their ranks do.
-func (m *Order) Sort() {
-	order := make([]uint32, len(m.pairs))
-	for i := range order {
-		order[i] = uint32(i)
-	}
-	slices.SortFunc(order, func(a, b uint32) int {
-		return comparePairs(m.pairs[a], m.pairs[b])
-	})
-	ranks := make([]uint32, len(order))
-	sorted := make([]string, len(order))
-	for rank, id := range order {
-		ranks[id], sorted[rank] = uint32(rank), m.pairs[id]
-		if name, _, _, _ := series.Labels(m.pairs[id]).CutPair(); string(name) == labelBound {
-			m.bounds = uint32(rank) + 1
+func sortedStream(sorter *spill.Sorter) *stream {
+	s := new(stream)
+	s.advance = func() (bool, error) {
+		key, value, err := sorter.Next()
+		if err != nil {
+			return false, fmt.Errorf("sort series: %w", err)
 		}
-	}
-	m.pairs = sorted
-	for i := range m.All {
-		set := m.set(&m.All[i])
-		for j, id := range set {
-			set[j] = ranks[id]
+		if key == nil {
+			return false, nil
 		}
-		others := set[1:]
-		for j, rank := range others {
-			if rank < m.bounds {
-				copy(others[j:], others[j+1:])
-				others[len(others)-1] = rank
-				break
-			}
-		}
+		s.labels = key
+		s.member = member{binary.LittleEndian.Uint32(value), binary.LittleEndian.Uint32(value[4:])}
+		return true, nil
 	}
-	slices.SortFunc(m.All, func(a, b Member) int {
-		return cmp.Or(slices.Compare(m.set(&a), m.set(&b)), cmp.Compare(a.Input, b.Input))
-	})
-}
-
-// comparePairs is block.CompareSealed of two encoded pairs. Most are short values of one label.
-func comparePairs(a, b string) int {
-	if a != "" && a[0] < 0x80 {
-		n := 1 + int(a[0]) // the name with its length
-		if len(a) > n && len(b) > n && a[:n] == b[:n] && a[n]|b[n] < 0x80 && a[1:n] != labelBound {
-			return strings.Compare(a[n+1:], b[n+1:])
-		}
-	}
-	return block.CompareSealed(series.Labels(a), series.Labels(b))
-}
-
-// labelBound is the label that tells the buckets of a histogram apart.
-const labelBound = "le"
-
-func (m *Order) set(s *Member) []uint32 { return m.ids[s.at : s.at+int(s.pairs)] }
-
-// Same returns how many members from the first of list on have its label set.
-func (m *Order) Same(list []Member) int {
-	n := 1
-	for n < len(list) && slices.Equal(m.set(&list[0]), m.set(&list[n])) {
-		n++
-	}
-	return n
-}
-
-// AppendLabels appends the encoded label set of a sorted member to dst.
-func (m *Order) AppendLabels(dst []byte, s *Member) series.Labels {
-	set := m.set(s)
-	// The two pairs that are not in their places, in order of name.
-	moved := [2]string{m.pairs[set[0]], ""}
-	set = set[1:]
-	if n := len(set); n > 0 && set[n-1] < m.bounds {
-		moved[1] = m.pairs[set[n-1]]
-		set = set[:n-1]
-	}
-	names := [2]string{series.MetricName, labelBound}
-	next := 0
-	for _, rank := range set {
-		pair := m.pairs[rank]
-		name, _, _, _ := series.Labels(pair).CutPair()
-		for next < len(moved) && names[next] < string(name) {
-			dst = append(dst, moved[next]...)
-			next++
-		}
-		dst = append(dst, pair...)
-	}
-	for ; next < len(moved); next++ {
-		dst = append(dst, moved[next]...)
-	}
-	return dst
+	return s
 }

@@ -17,7 +17,8 @@ import (
 // milliseconds of work.
 const (
 	sealStepSamples = 1 << 16
-	sealStepSeries  = 64 // what a series costs besides, in samples
+	sealStepSeries  = 64   // what a series costs besides, in samples
+	sortStepSamples = 2048 // what a sorter does between two calls, in samples
 	sealLogEvery    = 10 * time.Second
 )
 
@@ -93,6 +94,26 @@ func (p *Pace) Done(samples uint64) bool {
 	}
 	p.work = 0
 	return true
+}
+
+// Step counts work as Done does. When it is time, it lets the job end or yield.
+func (p *Pace) Step(ctx context.Context, samples uint64) error {
+	if !p.Done(samples) {
+		return nil
+	}
+	if err := p.GoOn(ctx); err != nil {
+		return err
+	}
+	return p.Yield(ctx, p.env.Now())
+}
+
+// Bound gives one of so many writers its part of the job's memory, and has it keep the pace.
+func (p *Pace) Bound(ctx context.Context, w *block.SealWriter, writers int) {
+	w.Within(p.env.Budget.Part(writerShare*writers), p.sortStep(ctx))
+}
+
+func (p *Pace) sortStep(ctx context.Context) func() error {
+	return func() error { return p.Step(ctx, sortStepSamples) }
 }
 
 // Tells reports whether it is time to log how far the job is.

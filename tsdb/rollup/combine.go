@@ -58,6 +58,7 @@ func Side(d *view.Day, width time.Duration) []*view.Generation {
 func (c *Combiner) Run(ctx context.Context) (_ block.Generation, _ []kv.Table, err error) {
 	inputs := slices.Concat(c.Sides...)
 	w := block.NewWindowWriter(c.To, c.ID, inputs[0].Flushes[0].Width, derivationOfAll(inputs))
+	c.Pace.Bound(ctx, w.SealWriter, 1)
 	defer func() {
 		if err != nil {
 			w.Abandon()
@@ -86,7 +87,7 @@ func derivationOfAll(inputs []*view.Generation) (all block.Derived) {
 
 func (c *Combiner) addAll(ctx context.Context, w *block.WindowWriter) (err error) {
 	defer compact.Guard(&err)
-	var scratch block.WindowScratch
+	scratch := block.WindowScratch{Shapes: c.Env.Budget.Part(shapesShare * len(slices.Concat(c.Sides...)))}
 	var all []*StoredSeries
 	for side, inputs := range c.Sides {
 		for _, g := range inputs {
@@ -107,10 +108,8 @@ func (c *Combiner) addAll(ctx context.Context, w *block.WindowWriter) (err error
 		if err == nil && !rows.Empty() {
 			err = w.Add(ls, rows)
 		}
-		if err == nil && c.Pace.Done(uint64(rows.Len()+rows.Histograms.Size())) {
-			if err = c.Pace.GoOn(ctx); err == nil {
-				err = c.Pace.Yield(ctx, c.Env.Now())
-			}
+		if err == nil {
+			err = c.Pace.Step(ctx, uint64(rows.Len()+rows.Histograms.Size()))
 		}
 		if err != nil {
 			return err

@@ -14,6 +14,13 @@ import (
 	"github.com/varve-db/varve/tsdb/view"
 )
 
+// Readers keep what they have decoded, in one part in so many of the job's budget.
+const (
+	shapesShare         = 8 // of all windows that are read
+	floatTimesShare     = 8
+	histogramTimesShare = 32
+)
+
 // Store has the samples, and takes the tables of windows.
 type Store interface {
 	kv.Reader
@@ -83,6 +90,7 @@ func (d *Maker) Run(ctx context.Context) (err error) {
 	if err := d.open(); err != nil {
 		return err
 	}
+	d.divideBudget(ctx)
 	if d.Sealed == nil {
 		return d.finish(ctx)
 	}
@@ -144,6 +152,19 @@ func (d *Maker) openTarget(t *target, width time.Duration, id block.ID) error {
 	}
 	t.writer = block.NewWindowWriter(d.Store, id, d.Width.Milliseconds(), derived)
 	return nil
+}
+
+// divideBudget bounds the memory of the writers and the readers.
+func (d *Maker) divideBudget(ctx context.Context) {
+	bases := 0
+	for _, t := range d.targets {
+		d.Pace.Bound(ctx, t.writer.SealWriter, len(d.targets))
+		bases += len(t.bases)
+	}
+	b := d.Env.Budget
+	d.windowScratch.Shapes = b.Part(shapesShare * max(bases, 1))
+	d.scratch.TimesBytes = b.Part(floatTimesShare).AtMost(block.TimesBytesMax)
+	d.sealed.TimesBytes = b.Part(histogramTimesShare).AtMost(block.TimesBytesMax)
 }
 
 func (d *Maker) close() {

@@ -15,7 +15,7 @@ import (
 // the border of two partitions is joined as a reader would join it. Queries go first.
 func MergeWindows(ctx context.Context, env *compact.Env, sources []*view.Generation, w *block.WindowWriter) (err error) {
 	defer compact.Guard(&err)
-	var scratch block.WindowScratch
+	scratch := block.WindowScratch{Shapes: env.Budget.Part(shapesShare * len(sources))}
 	days := make([]*StoredSeries, len(sources))
 	for i, g := range sources {
 		day := NewStoredSeries(block.NewReader(env.Store, g.Generation))
@@ -26,6 +26,7 @@ func MergeWindows(ctx context.Context, env *compact.Env, sources []*view.Generat
 		}
 	}
 	pace := compact.NewPace(env, env.Now(), true)
+	pace.Bound(ctx, w.SealWriter, 1)
 	var rows window.Windows
 	var ls series.Labels
 	for next := leastSeries(days); next != nil; next = leastSeries(days) {
@@ -36,13 +37,7 @@ func MergeWindows(ctx context.Context, env *compact.Env, sources []*view.Generat
 		if err := w.Add(ls, &rows); err != nil {
 			return err
 		}
-		if !pace.Done(uint64(rows.Len() + rows.Histograms.Size())) {
-			continue
-		}
-		if err := pace.GoOn(ctx); err != nil {
-			return err
-		}
-		if err := pace.Yield(ctx, env.Now()); err != nil {
+		if err := pace.Step(ctx, uint64(rows.Len()+rows.Histograms.Size())); err != nil {
 			return err
 		}
 	}
