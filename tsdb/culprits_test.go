@@ -123,3 +123,28 @@ func TestAFollowerKnowsTheCulprit(t *testing.T) {
 		}
 	}
 }
+
+func TestACulpritIsRefusedOnlyOnceWritesWait(t *testing.T) {
+	var x explosion
+	o := x.options(1e12)
+	o.Memory.Pool = memory.NewPool(32 << 20)
+	db := openDB(t, memkv.New(memkv.Options{}), o)
+	for range 50 {
+		if got := x.run(t, db, 1, 1000); !got.Refused.Empty() {
+			t.Fatalf("without harm: %s", got.Refused)
+		}
+		if err := db.Step(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := db.Culprits(); len(got) != 1 || got[0].Label != "path" || got[0].Harm != "" {
+		t.Fatalf("culprits are %#v", got)
+	}
+	for range 10 * time.Second / waitTick {
+		x.passed.Add(int64(waitTick))
+		db.room.strain.noteWait(x.now())
+	}
+	if got := x.run(t, db, 1, 1000); got.Samples != 2 || !strings.Contains(got.Refused.String(), blame.HarmWaits.Reason()) {
+		t.Fatalf("stored %d samples, want those of the known series and the new pod: %s", got.Samples, got.Refused)
+	}
+}
