@@ -33,7 +33,7 @@ func newScraper(b *base, to *relabel.Relabeler, group lead.Group) *scrape.Scrape
 	o := scrape.Options{
 		LabelRules: labelRules(b.config), Label: b.regionLabel(), Stored: to.Stored, StartTimestamps: b.config.Scrape.StartTimestamps,
 		Log: n.log, Registerer: n.registry, Group: group, Recovered: b.db.Recovered, HTTP: n.options.clientOptions(),
-		Refused: n.access.refused.scraped,
+		Refused: n.access.refused.scraped, Pool: n.resources.Pool, Memory: b.memory.Use("scrapes").Lasting(),
 		// Targets and firewalls recognize a scrape by the first name.
 		UserAgent: "Prometheus/" + api.PrometheusVersion + " Varve/" + n.options.Build.Version,
 		Numbers: func() scrape.Numbers {

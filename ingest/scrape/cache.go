@@ -41,6 +41,11 @@ type cache struct {
 	// wholeSize is the size after the last page that was taken whole.
 	wholeSize int
 	scrapes   uint
+
+	// bytes is the size of the cache, and usual follows it slowly once sized is set.
+	bytes, usual footprint
+	sized        bool
+	labelBytes   int64 // see targetBytes
 }
 
 // entry is one spelling of a series on a target's page.
@@ -55,13 +60,29 @@ type entry struct {
 	seen bool // on this scrape's page
 	// The series gets a stale marker when it was alive in the last scrape and is not in this one.
 	alive, wasAlive bool
-	sought          bool // the storage was asked for its number
+	marks           marks
+}
+
+// marks are the facts about an entry that a repeated page does not need.
+type marks uint8
+
+const (
+	sought     marks = 1 << iota // The storage was asked for its number.
+	ownsLine                     // Its cache is charged for the line.
+	ownsBefore                   // Its cache is charged for the comments.
+)
+
+func (m *marks) set(mark marks, on bool) {
+	*m &^= mark
+	if on {
+		*m |= mark
+	}
 }
 
 // line is what an entry knows apart from its target, so that targets can share it.
 type line struct {
 	text    string        // the series as the page spells it
-	exposed labels.Labels // as parsed
+	exposed labels.Labels // as parsed; empty if the series is dropped
 	name    string        // of the metric after relabelling; empty if that drops the series
 }
 
@@ -70,7 +91,7 @@ func (c *cache) keepLabels(e *entry) labels.Labels {
 	if e.labels == nil {
 		ls := c.relabel(e.line.exposed)
 		e.labels = &ls
-		e.sought = false
+		e.marks &^= sought
 		c.unsought = true
 	}
 	return *e.labels
@@ -212,16 +233,16 @@ func newShared() *shared {
 }
 
 // intern returns a pointer to a value that equals v and must not be changed. bytes is the
-// length of its texts.
-func (in *interner[T]) intern(v T, bytes int) *T {
+// length of its texts. isNew says that nobody else has the value yet.
+func (in *interner[T]) intern(v T, bytes int) (_ *T, isNew bool) {
 	slot := &in.slots[maphash.Comparable(in.seed, v)%internSlots]
 	if known := slot.Load(); known != nil && *known == v {
-		return known
+		return known, false
 	}
 	kept := new(T)
 	*kept = v
 	if bytes <= internBytesMax {
 		slot.Store(kept)
 	}
-	return kept
+	return kept, true
 }

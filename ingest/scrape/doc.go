@@ -22,6 +22,7 @@
 // samples, whose lock is never held while the storage is called.
 // Read scraper.go first, then loop.go and pass.go, which outlines one scrape, then
 // transaction.go and order.go. session.go and job.go start and stop the loops.
+// claim.go bounds the memory of a target, and footprint.go counts it.
 // dropped.go keeps what relabelling dropped, and moved.go ends the series of a target that changes its shard.
 // check.go judges a configuration without running it, and failures.go a running one.
 //

@@ -24,6 +24,7 @@ type family struct {
 	*series.Metadata       // shared, and never changed
 	idle             int32 // scrapes since it was listed
 	listed           bool  // on this scrape's page
+	owned            bool  // its cache is charged for the Metadata
 }
 
 // unlist begins a scrape whose page may differ from the last one.
@@ -36,13 +37,20 @@ func (f *families) unlist() {
 }
 
 // set lists the family at an index with this metadata. The index behind the last adds one.
-func (f *families) set(i int, m *series.Metadata) {
+func (f *families) set(i int, m *series.Metadata, owned bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if i == len(f.list) {
 		f.list = append(f.list, family{})
 	}
-	f.list[i] = family{Metadata: m, listed: true}
+	f.list[i] = family{Metadata: m, listed: true, owned: owned}
+}
+
+// drop forgets all families.
+func (f *families) drop() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.list = nil
 }
 
 // advance ends a scrape.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -142,7 +143,7 @@ func newFetcher(s *jobSettings, target *scrape.Target, timeout time.Duration, ag
 }
 
 // fetch returns the target's page in a buffer of the Scraper, to which the caller gives it back.
-func (f *fetcher) fetch(ctx context.Context, s *Scraper) (body []byte, contentType string, err error) {
+func (f *fetcher) fetch(ctx context.Context, s *Scraper, c *claim) (body []byte, contentType string, err error) {
 	if f.broken != nil {
 		return nil, "", f.broken
 	}
@@ -153,23 +154,29 @@ func (f *fetcher) fetch(ctx context.Context, s *Scraper) (body []byte, contentTy
 		return nil, "", err
 	}
 	defer func() {
-		_, _ = io.Copy(io.Discard, response.Body) // only so that the connection can be used again
+		if !errors.Is(err, errMemory) {
+			_, _ = io.Copy(io.Discard, response.Body) // only so that the connection can be used again
+		}
 		response.Body.Close()
 	}()
 	if response.StatusCode != http.StatusOK {
 		return nil, "", fmt.Errorf("server returned HTTP status %s", response.Status)
 	}
 	body = s.memory.buffers.Get(f.lastSize + bytes.MinRead).([]byte)
+	c.page = int64(cap(body))
+	c.hold(c.page)
 	switch response.Header.Get("Content-Encoding") {
 	case "gzip":
-		body, err = f.gunzip(s, body, response.Body)
+		body, err = f.gunzip(s, c, body, response.Body)
 	case "zstd":
 		err = errZstd
 	default:
-		body, err = f.read(body, response.Body)
+		body, err = f.read(c, body, response.Body)
 	}
 	if err != nil {
-		s.memory.buffers.Put(body)
+		if !errors.Is(err, errMemory) {
+			s.memory.buffers.Put(body)
+		}
 		return nil, "", err
 	}
 	if len(body) > 0 {
@@ -178,28 +185,49 @@ func (f *fetcher) fetch(ctx context.Context, s *Scraper) (body []byte, contentTy
 	return body, response.Header.Get("Content-Type"), nil
 }
 
-// read appends all of r to the empty buffer.
-func (f *fetcher) read(buffer []byte, r io.Reader) ([]byte, error) {
-	all := bytes.NewBuffer(buffer)
-	n, err := all.ReadFrom(io.LimitReader(r, f.limit))
-	if err == nil && n >= f.limit {
-		err = errBodyLimit
+// read appends all of r to the empty buffer. It asks the claim before it makes a larger one.
+func (f *fetcher) read(c *claim, buffer []byte, r io.Reader) ([]byte, error) {
+	for r = io.LimitReader(r, f.limit); ; {
+		if cap(buffer)-len(buffer) < 2 {
+			size := cap(buffer) + max(cap(buffer)/2, judgeBytes)
+			if err := c.growPage(size); err != nil {
+				return buffer, err
+			}
+			buffer = append(make([]byte, 0, size), buffer...)
+		}
+		n, err := r.Read(buffer[len(buffer) : cap(buffer)-1]) // Without a spare byte the parser copies the page.
+		buffer = buffer[:len(buffer)+n]
+		switch {
+		case err != nil && err != io.EOF:
+			return buffer, err
+		case int64(len(buffer)) >= f.limit:
+			return buffer, errBodyLimit
+		case err != nil:
+			return buffer, nil
+		}
 	}
-	return all.Bytes(), err
 }
 
 // gunzip is read for a gzipped body. It unpacks a plain, small and sound one at once. Any
 // other goes through a gzip.Reader, which bounds the memory and names what is wrong.
-func (f *fetcher) gunzip(s *Scraper, buffer []byte, r io.Reader) ([]byte, error) {
+func (f *fetcher) gunzip(s *Scraper, c *claim, buffer []byte, r io.Reader) ([]byte, error) {
 	packed := bytes.NewBuffer(s.memory.buffers.Get(f.lastPacked + bytes.MinRead).([]byte))
 	_, err := packed.ReadFrom(io.LimitReader(r, packedMax))
 	defer s.memory.buffers.Put(packed.Bytes())
 	f.lastPacked = packed.Len()
+	c.hold(int64(packed.Cap()))
 	if err != nil {
 		r = failing{err}
 	} else if packed.Len() < packedMax {
 		trusted := max(trustedRatio*int64(packed.Len()), 2*int64(f.lastSize)) // a damaged page may claim gigabytes
-		if body, ok := inflate.Gzip(buffer, packed.Bytes(), int(min(f.limit-1, trusted, math.MaxInt))); ok {
+		most := min(f.limit-1, trusted, math.MaxInt)
+		if size := gzippedSize(packed.Bytes()) + bytes.MinRead; size > int64(cap(buffer)) && size <= most {
+			if err := c.growPage(int(size)); err != nil {
+				return buffer, err
+			}
+			buffer = make([]byte, 0, size)
+		}
+		if body, ok := inflate.Gzip(buffer, packed.Bytes(), int(most)); ok {
 			return body, nil
 		}
 	}
@@ -207,7 +235,15 @@ func (f *fetcher) gunzip(s *Scraper, buffer []byte, r io.Reader) ([]byte, error)
 	if err != nil {
 		return buffer, err
 	}
-	return f.read(buffer, z)
+	return f.read(c, buffer, z)
+}
+
+// gzippedSize returns the size that a gzipped body claims to have when it is unpacked.
+func gzippedSize(packed []byte) int64 {
+	if len(packed) < 4 {
+		return 0
+	}
+	return int64(binary.LittleEndian.Uint32(packed[len(packed)-4:]))
 }
 
 // failing is a reader that has nothing but an error.

@@ -30,14 +30,14 @@ func TestGzippedPageGetsNoRoomForAFalseSize(t *testing.T) {
 	f := &fetcher{limit: math.MaxInt64}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	_, err := f.gunzip(s, nil, bytes.NewReader(damaged))
+	_, err := f.gunzip(s, &claim{room: &s.memory.room}, nil, bytes.NewReader(damaged))
 	runtime.ReadMemStats(&after)
 	if taken := after.TotalAlloc - before.TotalAlloc; err == nil || taken > claimed/2 {
 		t.Errorf("a page with a false size: error %v, %d bytes allocated", err, taken)
 	}
 
 	flat := bytes.Repeat([]byte("# a comment\n"), 1<<14)
-	got, err := f.gunzip(s, nil, bytes.NewReader(pack(flat)))
+	got, err := f.gunzip(s, &claim{room: &s.memory.room}, nil, bytes.NewReader(pack(flat)))
 	if err != nil || !bytes.Equal(got, flat) {
 		t.Errorf("a page that compresses beyond the trusted ratio: error %v, %d of %d bytes", err, len(got), len(flat))
 	}

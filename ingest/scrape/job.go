@@ -187,6 +187,7 @@ func (j *scrapeJob) start(key uint64, target *scrape.Target, kept *cache, after 
 			<-after
 		}
 		l.run(key)
+		l.free()
 	})
 	return l
 }

@@ -164,7 +164,9 @@ func (l *learner) sample(text []byte, e *entry, s *shared) {
 		return
 	}
 	if before := l.body[l.done:from]; !isText(before, e.before) {
-		e.before = s.comment(before)
+		var isNew bool
+		e.before, isNew = s.comment(before)
+		e.marks.set(ownsBefore, isNew)
 	}
 	l.done = len(l.body) - len(rest)
 }
@@ -174,12 +176,13 @@ func (l *learner) layout(contentType string, s *shared) layout {
 	if l.body == nil {
 		return layout{}
 	}
-	return layout{known: true, openMetrics: l.openMetrics, contentType: contentType, end: s.comment(l.body[l.done:])}
+	end, _ := s.comment(l.body[l.done:])
+	return layout{known: true, openMetrics: l.openMetrics, contentType: contentType, end: end}
 }
 
-func (s *shared) comment(b []byte) *string {
+func (s *shared) comment(b []byte) (_ *string, isNew bool) {
 	if len(b) == 0 {
-		return nil
+		return nil, false
 	}
 	return s.comments.intern(string(b), len(b))
 }

@@ -31,6 +31,7 @@ type loop struct {
 	interval time.Duration
 	fetcher  *fetcher
 	cache    *cache
+	claim    claim
 	// sampleLimit is not the cache's: a reload that changes it keeps the cache.
 	sampleLimit int
 
@@ -58,7 +59,17 @@ func newLoop(j *scrapeJob, target *scrape.Target, kept *cache) *loop {
 		l.cache = &cache{target: target, config: j.settings.config, label: j.session.scraper.options.Label}
 		target.SetMetadataStore(&l.cache.families)
 	}
+	l.claim = claim{room: &l.scraper.memory.room, cache: l.cache}
 	return l
+}
+
+// free gives back the memory of a loop that has ended, unless another one goes on with its cache.
+func (l *loop) free() {
+	if !l.succeeded.Load() {
+		l.scraper.newest.releaseUnseen(l.cache.entries)
+		l.claim.room.caches.Add(-l.cache.bytes.kept)
+		l.cache.entries = nil // The target refers to the cache.
+	}
 }
 
 // run scrapes until the loop is stopped, and then ends the target's series. The target's key decides
@@ -125,12 +136,15 @@ func (l *loop) scrapeAtTicks(ticker *time.Ticker) {
 // report and stale markers.
 func (l *loop) scrape(at time.Time) {
 	began := time.Now()
+	defer l.claim.end()
 	body, contentType, err := l.fetch()
 	p := l.newPass(at.UnixMilli())
 	if len(body) > 0 {
 		err = p.takePage(body, contentType)
 	}
-	if body != nil {
+	if errors.Is(err, errMemory) {
+		p.abandon()
+	} else if body != nil {
 		l.scraper.memory.buffers.Put(body)
 	}
 	whole := len(body) > 0 && err == nil
@@ -142,7 +156,7 @@ func (l *loop) scrape(at time.Time) {
 		up = 0
 		l.job.log.Debug("scrape failed", "target", l.target, "err", err)
 	}
-	if errors.Is(err, errBodyLimit) {
+	if errors.Is(err, errBodyLimit) || p.overMemory {
 		size = -1
 	}
 	took := time.Since(began)
@@ -160,7 +174,7 @@ func (l *loop) fetch() (body []byte, contentType string, err error) {
 	if over := l.job.overLimit.Load(); over != nil {
 		return nil, "", *over
 	}
-	body, contentType, err = l.fetcher.fetch(l.job.ctx, l.scraper)
+	body, contentType, err = l.fetcher.fetch(l.job.ctx, l.scraper, &l.claim)
 	if err == nil {
 		return body, contentType, nil
 	}

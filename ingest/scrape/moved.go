@@ -60,6 +60,7 @@ func (l *loop) endMovedSeries(at time.Time, scraped bool) {
 
 // endAbsentSeries stores only stale markers, and reports whether the page has spared a series.
 func (l *loop) endAbsentSeries(at time.Time, scraped bool) (spared bool) {
+	defer l.claim.end()
 	var body []byte
 	var contentType string
 	if !scraped || l.cache.config.TrackTimestampsStaleness {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/prometheus/storage"
 
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/series"
 )
 
@@ -26,6 +27,8 @@ const (
 	never = math.MinInt64
 	// nextGeneration changes a reference and keeps its slot's number.
 	nextGeneration = 1 << 32
+	// slotBytes is about what a slot takes with its key in the map.
+	slotBytes = 72
 )
 
 // newestTable holds the newest sample of each scraped series, whichever target
@@ -35,8 +38,10 @@ const (
 // A reference is a slot's generation and number. Loops keep references, so a known
 // series needs no hashing, and the series of one target lie side by side.
 type newestTable struct {
-	seed  maphash.Seed
-	pages atomic.Pointer[[]*[pageSlots]slot] // grows under mu
+	seed   maphash.Seed
+	pool   *memory.Pool
+	holder *memory.Holder
+	pages  atomic.Pointer[[]*[pageSlots]slot] // grows under mu
 	// forgotten is the latest time of a scraped sample that the table may lack.
 	forgotten atomic.Int64
 
@@ -44,6 +49,7 @@ type newestTable struct {
 	byKey map[uint64]uint32 // slot numbers
 	free  []uint32
 	count uint32 // of slots that were ever used
+	left  int64  // series that have left their caches since the last sweep
 }
 
 // slot is one series. All writes hold the table's lock; ref and at are also read
@@ -57,8 +63,8 @@ type slot struct {
 	used bool   // since the last sweep
 }
 
-func newNewestTable(now time.Time) *newestTable {
-	n := &newestTable{seed: maphash.MakeSeed(), byKey: map[uint64]uint32{}}
+func newNewestTable(now time.Time, pool *memory.Pool) *newestTable {
+	n := &newestTable{seed: maphash.MakeSeed(), pool: pool, holder: pool.Pinned(holderName), byKey: map[uint64]uint32{}}
 	n.pages.Store(new([]*[pageSlots]slot))
 	n.forgotten.Store(now.Add(aheadMax).UnixMilli())
 	return n
@@ -113,11 +119,35 @@ func (n *newestTable) growLocked() error {
 	if n.count%pageSlots == 0 {
 		longer := append(*n.pages.Load(), new([pageSlots]slot))
 		n.pages.Store(&longer)
+		n.holder.Add(pageSlots * slotBytes)
 	}
 	n.numbered(n.count).ref.Store(nextGeneration | uint64(n.count))
 	n.free = append(n.free, n.count)
 	n.count++
 	return nil
+}
+
+// releaseUnseen releases the entries that a cache is about to forget.
+func (n *newestTable) releaseUnseen(entries []entry) {
+	for i := range entries {
+		if e := &entries[i]; !e.seen {
+			n.release(e.ref, false)
+		}
+	}
+}
+
+// release says that a series has left its cache. Its slot waits for a sweep, as the series may come back.
+// But it is freed at once if the series was refused, or if such slots take a hundredth of the memory.
+func (n *newestTable) release(ref storage.SeriesRef, refused bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	switch s := n.find(ref); {
+	case s == nil:
+	case refused || 2*n.left*slotBytes > n.pool.Part(1): // A slot outlasts one sweep.
+		n.freeLocked(s)
+	default:
+		n.left++
+	}
 }
 
 // sweep frees the slots that were not used since the sweep before.
@@ -138,15 +168,20 @@ func (n *newestTable) freeWhere(idle func(*slot) bool) {
 		for i := pageSlots - 1; i >= 0; i-- {
 			s := &pages[p][i]
 			if s.live && idle(s) {
-				n.forgotten.Store(max(n.forgotten.Load(), s.at.Load()))
-				delete(n.byKey, s.key)
-				n.free = append(n.free, uint32(s.ref.Add(nextGeneration)))
-				s.live = false
+				n.freeLocked(s)
 			}
 			s.used = false
 		}
+		n.left = 0
 		n.mu.Unlock()
 	}
+}
+
+func (n *newestTable) freeLocked(s *slot) {
+	n.forgotten.Store(max(n.forgotten.Load(), s.at.Load()))
+	delete(n.byKey, s.key)
+	n.free = append(n.free, uint32(s.ref.Add(nextGeneration)))
+	s.live = false
 }
 
 // advanceLocked makes a sample the newest, unless the slot has a newer one.

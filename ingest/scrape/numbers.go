@@ -1,6 +1,10 @@
 package scrape
 
-import "github.com/varve-db/varve/series"
+import (
+	"slices"
+
+	"github.com/varve-db/varve/series"
+)
 
 // Numbers is a series.Known whose numbers can be kept from one batch to the next. With it a
 // target keeps a number for each series in place of the labels.
@@ -19,7 +23,7 @@ func (s *Scraper) learnNumbers(c *cache) {
 	var scratch []byte
 	for i := range c.entries {
 		e := &c.entries[i]
-		if e.labels == nil || !e.seen || e.sought && c.scrapes%parseEvery != 0 {
+		if e.labels == nil || !e.seen || e.marks&sought != 0 && c.scrapes%parseEvery != 0 {
 			continue
 		}
 		if numbers == nil {
@@ -33,13 +37,58 @@ func (s *Scraper) learnNumbers(c *cache) {
 			}
 		}
 		scratch = series.AppendLabels(scratch[:0], *e.labels)
-		e.sought = true
+		e.marks |= sought
 		e.number = numbers.Find(scratch)
 		if e.number != 0 {
 			e.labels = nil
 		}
 	}
 	c.unsought = false
+}
+
+// dropRefused takes the series that a limit of the storage has refused out of the cache and the table of newest
+// samples. It follows learnNumbers. With shards they stay, as they look like the series of another shard.
+func (p *pass) dropRefused(refused int) {
+	s, c := p.loop.scraper, p.cache
+	if s.options.Working != nil {
+		if shards, _ := s.options.Working(); len(shards) > 1 {
+			return
+		}
+	}
+	absent := s.absentEntries(c)
+	if len(absent) == 0 || len(absent) > refused { // A sweep has taken stored ones too, which need their markers.
+		return
+	}
+	if p.order == nil {
+		for i := range c.entries {
+			p.order = append(p.order, int32(i))
+		}
+	}
+	for _, e := range absent {
+		e.seen = false
+		s.newest.release(e.ref, true)
+	}
+	p.order = slices.DeleteFunc(p.order, func(i int32) bool { return !c.entries[i].seen })
+	c.layout = layout{}
+}
+
+// absentEntries returns the entries of the page whose series the storage should have, and lacks.
+func (s *Scraper) absentEntries(c *cache) (absent []*entry) {
+	numbers := s.options.Numbers()
+	if numbers == nil {
+		return nil
+	}
+	defer numbers.Close()
+	var scratch []byte
+	for i := range c.entries {
+		if e := &c.entries[i]; e.seen && e.labels != nil {
+			scratch = series.AppendLabels(scratch[:0], *e.labels)
+			if ls, kept := s.options.Stored(scratch); kept && numbers.Find(ls) == 0 {
+				absent = append(absent, e)
+			}
+		}
+	}
+	return absent
 }
 
 // loseNumbers is called when the storage has another count of Freed.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/config"
@@ -82,8 +83,7 @@ func (s *parsing) take(kind textparse.Entry) error {
 	case textparse.EntryHistogram:
 		text, at, r.h, r.fh = s.parser.Histogram()
 	case textparse.EntryType, textparse.EntryHelp, textparse.EntryUnit:
-		s.takeMetadata(kind)
-		return nil
+		return s.takeMetadata(kind)
 	default:
 		return nil
 	}
@@ -120,7 +120,19 @@ func (s *parsing) take(kind textparse.Entry) error {
 		e.seen = true
 		s.order = append(s.order, int32(i))
 	}
+	if err == nil && accepted && (isNew || again) {
+		return s.charge(e, isNew)
+	}
 	return err
+}
+
+// charge counts a line that is new, or that names its series once more.
+func (s *parsing) charge(e *entry, isNew bool) error {
+	bytes := s.cache.entryFootprint(e)
+	if !isNew {
+		bytes.kept = 0
+	}
+	return s.loop.claim.grow(bytes)
 }
 
 // takeSample reports whether the sample was accepted, or dropped by relabelling. again says
@@ -195,10 +207,14 @@ func (s *parsing) appendEntry(text []byte) error {
 		e.labels = &ls
 		l.name = l.exposed.Get(series.MetricName) // in these bytes it keeps no other labels alive
 		if name := ls.Get(series.MetricName); name != l.name {
-			l.name = name
+			l.name = strings.Clone(name)
 		}
+	} else {
+		l.exposed = labels.EmptyLabels()
 	}
-	e.line = s.loop.scraper.memory.shared.lines.intern(l, len(text))
+	var isNew bool
+	e.line, isNew = s.loop.scraper.memory.shared.lines.intern(l, len(text))
+	e.marks.set(ownsLine, isNew)
 	c.entries = append(c.entries, e)
 	return nil
 }
@@ -224,7 +240,7 @@ func checkLabelLimits(ls labels.Labels, c *config.ScrapeConfig) error {
 }
 
 // takeMetadata takes a comment of type, help or unit.
-func (s *parsing) takeMetadata(comment textparse.Entry) {
+func (s *parsing) takeMetadata(comment textparse.Entry) error {
 	var name, text []byte
 	var kind model.MetricType
 	switch comment {
@@ -241,6 +257,8 @@ func (s *parsing) takeMetadata(comment textparse.Entry) {
 		i = s.findFamily.find(name, len(list), func(i int) string { return list[i].Metric })
 	}
 	var m series.Metadata
+	var owned bool
+	var before footprint
 	if i < 0 {
 		i = len(list)
 		s.family = nil
@@ -248,6 +266,8 @@ func (s *parsing) takeMetadata(comment textparse.Entry) {
 	} else {
 		s.family = list[i].Metadata
 		m = *s.family
+		owned = list[i].owned
+		before = list[i].footprint()
 	}
 	switch {
 	case comment == textparse.EntryType:
@@ -258,8 +278,12 @@ func (s *parsing) takeMetadata(comment textparse.Entry) {
 		m.Unit = string(text)
 	}
 	if s.family == nil || m != *s.family {
-		s.family = s.loop.scraper.memory.shared.metadata.intern(m, len(m.Metric)+len(m.Help)+len(m.Unit))
+		s.family, owned = s.loop.scraper.memory.shared.metadata.intern(m, len(m.Metric)+len(m.Help)+len(m.Unit))
 		s.learner.giveUp() // samples before this comment get other metadata from the same page next time
 	}
-	s.cache.families.set(i, s.family)
+	s.cache.families.set(i, s.family, owned)
+	if after := s.cache.families.list[i].footprint(); after.kept > before.kept {
+		return s.loop.claim.grow(footprint{after.kept - before.kept, after.work - before.work})
+	}
+	return nil
 }

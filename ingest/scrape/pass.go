@@ -52,6 +52,7 @@ type pass struct {
 	counted              int // against sample_limit
 	overSamples          bool
 	overBuckets          bool
+	overMemory           bool
 }
 
 func (l *loop) newPass(at int64) *pass {
@@ -75,6 +76,7 @@ func (p *pass) restart() {
 func (p *pass) takePage(body []byte, contentType string) (err error) {
 	c := p.cache
 	p.hadPage = true
+	p.loop.claim.hold(rowBytes * int64(len(c.entries)))
 	p.atMax = time.Now().Add(aheadMax).UnixMilli()
 	if c.scrapes%parseEvery != 0 && c.layout.contentType == contentType {
 		p.to.values, p.repeated = c.layout.match(body, c.entries, p.to.values[:0])
@@ -99,6 +101,22 @@ func (p *pass) takePage(body []byte, contentType string) (err error) {
 		return errBucketLimit
 	}
 	return p.markStale()
+}
+
+// abandon makes a page that has outgrown the memory count as one that was never read. All series of the
+// target end, and its cache is emptied.
+func (p *pass) abandon() {
+	c := p.cache
+	for i := range c.entries {
+		e := &c.entries[i]
+		e.alive = false
+		e.seen = false
+	}
+	c.families.drop()
+	c.usual = footprint{}
+	c.sized = true
+	p.loop.fetcher.lastSize = 0
+	*p = pass{loop: p.loop, cache: c, to: p.to, at: p.at, overMemory: true}
 }
 
 // takeNothing is for a scrape that failed or brought an empty page. The series that a failed
@@ -223,24 +241,38 @@ func (p *pass) markStale() error {
 // finish stores the scrape with its report. whole says that a page was taken without error.
 func (p *pass) finish(whole bool, report [len(reports)]float64) {
 	l, c := p.loop, p.cache
-	forget := c.judgeSize(whole)
+	forget := c.judgeSize(whole) || p.overMemory
 	if forget && !whole {
 		l.metrics.cacheFlushes.Inc()
 	}
+	refused := 0
 	err := p.report(report)
 	if err == nil {
 		if l.scraper.loops.Load() >= patientLoops {
 			p.to.batch.Patience = min(l.interval/20, patienceMax)
 		}
-		err = p.to.Commit()
+		refused, err = p.to.commit()
 	} else {
 		p.to.release()
 	}
+	changed := !p.repeated || c.unsought || refused > 0
 	if err != nil {
 		c.layout = layout{} // the next scrape has to bring the metadata
 		l.job.log.Error("scrape not stored", "target", l.target, "err", err)
-	} else if whole && (!p.repeated || c.unsought) {
+	} else if whole && changed {
 		l.scraper.learnNumbers(c)
+		if refused > 0 {
+			p.dropRefused(refused)
+		}
+	}
+	if forget && p.order != nil {
+		l.scraper.newest.releaseUnseen(c.entries)
 	}
 	c.advance(forget, p.order)
+	if changed {
+		c.recount(&l.scraper.memory.room)
+	}
+	if whole {
+		c.followSize()
+	}
 }

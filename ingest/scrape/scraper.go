@@ -24,6 +24,7 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/ingest/scrape/discoveries"
 	"github.com/varve-db/varve/internal/filesd"
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/series"
 )
 
@@ -70,6 +71,11 @@ type Options struct {
 
 	// Refused is told what a stored scrape lost. The target is its URL without parameters. It may be nil.
 	Refused func(job, target string, lost series.Refusals)
+
+	// Pool is charged for what targets keep between their scrapes, and bounds their growth. Memory is charged
+	// for the running scrapes. Both may be nil.
+	Pool   *memory.Pool
+	Memory *memory.Account
 
 	// UserAgent is sent to targets. The default is that of Prometheus's library, which has no version.
 	UserAgent string
@@ -132,6 +138,7 @@ type Scraper struct {
 
 // reused is the memory that the scrapes of all targets share.
 type reused struct {
+	room         room
 	shared       *shared
 	buffers      *pool.Pool // of pages, by size
 	transactions sync.Pool  // *transaction
@@ -153,11 +160,12 @@ func New(to Appender, stored storage.Queryable, config Config, o Options) *Scrap
 		to: to, stored: stored, options: o, metrics: newMetrics(o.Registerer), initial: config,
 		refused: rate.NewLimiter(rate.Every(complaintEvery), 1),
 		changes: make(chan change), ended: make(chan struct{}),
-		newest: newNewestTable(time.Now()), refusals: newRefusedByTarget(), files: filesd.NewStatus(o.Registerer),
+		newest: newNewestTable(time.Now(), o.Pool), refusals: newRefusedByTarget(), files: filesd.NewStatus(o.Registerer),
 	}
 	s.discoveryErrors.failed = map[*watched]string{}
 	s.registerFailures()
 	s.memory = &reused{shared: newShared(), buffers: pool.New(1e3, 100e6, 3, func(size int) any { return make([]byte, 0, size) })}
+	s.memory.room = room{pool: o.Pool, caches: o.Pool.Pinned(holderName), running: o.Memory}
 	s.memory.transactions.New = func() any { return &transaction{scraper: s} }
 	s.discoveryMetrics = sync.OnceValues(func() (*discovery.SDMetrics, error) {
 		discoveries.RouteLogs(o.Log) // before any discovery starts

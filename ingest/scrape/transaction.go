@@ -169,11 +169,17 @@ func (t *transaction) describe(m series.Metadata) {
 // Commit implements storage.AppenderV2: it stores everything in one Append. What
 // is refused is counted, logged and kept with the target; the rest is stored.
 func (t *transaction) Commit() error {
+	_, err := t.commit()
+	return err
+}
+
+// commit is Commit. It also counts the samples whose series a limit of the storage has refused.
+func (t *transaction) commit() (beyondLimit int, err error) {
 	defer t.release()
 	s := t.scraper
 	refused := t.refused
 	if len(t.batch.Rows) == 0 && refused.Empty() {
-		return nil
+		return 0, nil
 	}
 	step := s.metrics.unstored.Begin()
 	defer step.End()
@@ -183,16 +189,19 @@ func (t *transaction) Commit() error {
 		if !errors.Is(err, context.Canceled) { // Its target has gone.
 			step.Fail(err)
 		}
-		return fmt.Errorf("store a scrape: %w", err)
+		return 0, fmt.Errorf("store a scrape: %w", err)
 	}
 	s.metrics.commits.WithLabelValues("success").Inc()
 	s.metrics.samples.Add(float64(outcome.Samples + outcome.Histograms))
 	refused.Merge(outcome.Refused)
 	if refused.Empty() {
-		return nil
+		return 0, nil
 	}
 	for _, r := range refused.All() {
 		s.metrics.refused.WithLabelValues(string(r.Reason)).Add(float64(r.Samples + r.Histograms + r.Exemplars))
+		if r.Reason == series.ReasonTooManySeries || r.Reason == series.ReasonTooManyOfMetric {
+			beyondLimit += r.Samples + r.Histograms
+		}
 	}
 	now := time.Now()
 	var target *scrape.Target
@@ -208,7 +217,7 @@ func (t *transaction) Commit() error {
 	if s.refused.AllowN(now, 1) {
 		s.options.Log.Warn("scraped samples refused", "target", target, "refused", refused.String())
 	}
-	return nil
+	return beyondLimit, nil
 }
 
 func (t *transaction) store(refused *series.Refusals) (series.Outcome, error) {
@@ -234,7 +243,8 @@ func (t *transaction) release() {
 	t.refused = series.Refusals{}
 	t.samples, t.unknown = t.samples[:0], t.unknown[:0]
 	t.batch.Reset()
-	if t.batch.MemoryBytes() <= batchKept && !t.scraper.memory.spare.CompareAndSwap(nil, t) {
+	small := int64(t.batch.MemoryBytes()) <= min(batchKept, t.scraper.options.Pool.Part(1))
+	if small && !t.scraper.memory.spare.CompareAndSwap(nil, t) {
 		t.scraper.memory.transactions.Put(t)
 	}
 }
