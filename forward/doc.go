@@ -8,7 +8,7 @@
 // A destination works in rounds, one after another:
 //
 //  1. Read a stretch of the log, within one epoch (round.go). The epoch's series have their labels
-//     encoded once (table.go). Late and repeated samples are marked (order.go).
+//     encoded once (table.go), as far as the memory allows (overflow.go). Late and repeated samples are marked (order.go).
 //  2. Store the stretch's bounds (rows.go). That also acknowledges the round before. After a crash or
 //     a change of leader the stored round yields the same requests.
 //  3. Divide the series among lanes. Lanes run in parallel, and each sends its requests in order.

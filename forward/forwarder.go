@@ -14,6 +14,7 @@ import (
 	commonconfig "github.com/prometheus/common/config"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
@@ -71,6 +72,9 @@ type Options struct {
 	Metadata func(tenant series.TenantID, metric string, limit int) []series.Metadata
 	// EndEpoch ends the open epoch of the log. Only the leader calls it.
 	EndEpoch func(context.Context) error
+	// Pool is charged for the series of each destination. CreateFile makes a file for the labels that exceed their share.
+	Pool       *memory.Pool
+	CreateFile func() (File, error)
 	// Problem gets the text of what is wrong each second, and "" once nothing is.
 	Problem    func(text string)
 	UserAgent  string

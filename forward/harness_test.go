@@ -21,6 +21,7 @@ import (
 	"github.com/varve-db/varve/cluster/wire/wiretest"
 	"github.com/varve-db/varve/forward/forwardtest"
 	"github.com/varve-db/varve/internal/bubble"
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/memkv"
@@ -71,14 +72,16 @@ func (f *fused) Apply(b *kv.Batch, durability kv.Durability) error {
 
 // node is a database and its forwarder, on virtual time. Its destinations are paths of one server.
 type node struct {
-	t        *testing.T
-	disk     *disk
-	settings Settings
-	origin   uint64
-	cluster  Cluster // may be nil
-	host     *wiretest.Host
-	routes   *http.ServeMux
-	regions  Regions
+	t          *testing.T
+	disk       *disk
+	settings   Settings
+	origin     uint64
+	cluster    Cluster // may be nil
+	host       *wiretest.Host
+	routes     *http.ServeMux
+	regions    Regions
+	pool       *memory.Pool
+	createFile func() (File, error)
 
 	db        *tsdb.DB
 	forwarder *Forwarder
@@ -169,7 +172,7 @@ func (n *node) start() {
 	n.registry = prometheus.NewPedanticRegistry()
 	dial := func(ctx context.Context, _, address string) (net.Conn, error) { return n.host.Dial(ctx, address) }
 	f = New(db.OwnLog(), n.rows, Options{
-		EndEpoch: db.Flush, Regions: n.regions, Cluster: n.cluster,
+		EndEpoch: db.Flush, Regions: n.regions, Cluster: n.cluster, Pool: n.pool, CreateFile: n.createFile,
 		Origin: n.origin, Metadata: db.Metadata, Registerer: n.registry, HTTP: []commonconfig.HTTPClientOption{commonconfig.WithDialContextFunc(dial)},
 		TenantName: func(id series.TenantID) string { return tenantNames[id] }, Tenants: func() []series.TenantID { return []series.TenantID{0, 1, 2} },
 	})

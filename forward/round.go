@@ -79,6 +79,7 @@ func (r *round) open(s *Settings, d Destination, o *Options, c *counts) {
 
 // reset empties the round, and keeps its place and the epoch's series.
 func (r *round) reset() {
+	r.table.unload()
 	r.items = r.items[:0]
 	r.histograms = r.histograms[:0]
 	r.exemplars = r.exemplars[:0]
@@ -104,17 +105,18 @@ func (r *round) rewind(log Log, at *row) error {
 		r.counts = counted
 		r.writes.restore(at.Writes)
 	}()
-	return log.Read(wal.Place{Epoch: at.Cursor.Epoch}, at.Cursor, func(e wal.Entry) bool {
+	err := log.Read(wal.Place{Epoch: at.Cursor.Epoch}, at.Cursor, func(e wal.Entry) bool {
 		if r.wanted(e.Record) {
 			_ = r.record.Decode(e.Record) // The reader that passed it has stored the gap.
 			r.table.register(&r.record)
-			if r.destination.peer() == "" && !r.skips(at.Since) {
+			if r.destination.peer() == "" && !r.skips(at.Since) && r.table.load(r.record.Refs) == nil {
 				r.addRecord(r.floor(at))
 				r.reset()
 			}
 		}
-		return true
+		return r.table.overflow.err == nil
 	})
+	return cmp.Or(err, r.table.overflow.err)
 }
 
 // wanted reports whether bytes are a record of a tenant whose samples may be sent, or a damaged one. A region
@@ -137,6 +139,7 @@ func (r *round) loggedAt(record uint32) int64 {
 }
 
 // take adds an entry, unless the round has items and would get more than most. It adds gaps to the row.
+// With math.MaxInt only a failure of the table's file stops it.
 func (r *round) take(e wal.Entry, to *row, most int, now int64) bool {
 	if e.Epoch != r.read.Epoch {
 		r.table.reset()
@@ -148,12 +151,18 @@ func (r *round) take(e wal.Entry, to *row, most int, now int64) bool {
 		damaged = r.record.Decode(e.Record) != nil
 		b := &r.record.Batch
 		skipped := r.skips(to.Since)
-		if !skipped && len(r.items) > 0 && len(r.items)+len(b.Timestamps)+len(b.Histograms) > most {
+		full := len(r.items)+len(b.Timestamps)+len(b.Histograms) > most || most < math.MaxInt && r.table.loadedMuch()
+		if len(r.items) == 0 {
+			r.table.unload()
+		} else if !skipped && full {
 			return false
 		}
 		r.time = max(r.time, loggedAt(r.record.Header))
 		r.table.register(&r.record) // also of a skipped record: later ones use its references
 		if !skipped {
+			if r.table.load(r.record.Refs) != nil {
+				return false
+			}
 			old := r.counts.droppedAs(droppedAsHistory)
 			damaged = !r.addRecord(r.floor(to)) || damaged
 			if r.counts.droppedAs(droppedAsHistory) > old {

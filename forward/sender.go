@@ -62,6 +62,7 @@ func (s *sender) run(ctx context.Context) {
 	s.state.counts.withheld.begin(s.now())
 	s.state.begin()
 	defer s.state.end()
+	defer s.round.table.reset()
 	for {
 		err := s.follow(ctx)
 		if errors.Is(err, wal.ErrGone) {
@@ -275,6 +276,9 @@ func (s *sender) fill(end wal.Place, most int) (stopped bool, err error) {
 		return !stopped
 	}
 	err = s.log.Read(r.read, end, take)
+	if err == nil {
+		err = r.table.overflow.err
+	}
 	if err == nil && !stopped && end.Sequence == 0 { // The open epoch is empty, and those before it may go.
 		take(wal.Entry{Place: end})
 	}

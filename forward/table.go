@@ -42,6 +42,8 @@ type known struct {
 	// record is the last one with an item of the series, and last that item's index.
 	record, last        uint32
 	registered, dropped bool
+	// inFile says that chunk, at and size are of its series.Labels in the overflow.
+	inFile bool
 }
 
 // table has the series of one epoch by the log's references. Its memory ends with the epoch.
@@ -62,6 +64,9 @@ type table struct {
 	numbers      map[string]uint32
 	described    map[metric]uint32 // indexes descriptions
 	descriptions []description
+
+	bytes    int64
+	overflow overflow
 
 	scratch labels.ScratchBuilder
 	builder *labels.Builder
@@ -84,10 +89,13 @@ func (t *table) open(s *Settings, d Destination, o *Options) {
 	t.rules = d.config.WriteRelabelConfigs
 	t.second = d.second()
 	t.metadata = o.Metadata
+	t.overflow = overflow{pool: o.Pool, holder: o.Pool.Pinned("forwarding"), create: o.CreateFile}
 	t.builder = labels.NewBuilder(labels.EmptyLabels())
 }
 
 func (t *table) reset() {
+	t.overflow.reset()
+	t.bytes = 0
 	t.pages = nil
 	t.chunks = nil
 	t.replicas = map[[2]string]uint32{}
@@ -112,6 +120,7 @@ func (t *table) labels(s *known) []byte { return t.chunks[s.chunk][s.at : s.at+s
 
 // register begins a record, and encodes the series that it brings.
 func (t *table) register(record *wal.Record) {
+	defer t.charge()
 	t.records++
 	for _, g := range record.Registrations {
 		if t.find(g.Ref) != nil { // Concurrent writes may both bring it.
@@ -123,6 +132,7 @@ func (t *table) register(record *wal.Record) {
 		}
 		if t.pages[page] == nil {
 			t.pages[page] = new([index.PageRefs]known)
+			t.growForEpoch(pageBytes)
 		}
 		s := &t.pages[page][g.Ref%index.PageRefs]
 		*s = known{tenant: record.Tenant, newest: math.MinInt64, registered: true}
@@ -130,7 +140,7 @@ func (t *table) register(record *wal.Record) {
 		if s.dropped = g.Aside || len(ls) == 0; !s.dropped {
 			s.hash = uint32(xxh3.Hash(ls))
 			s.replica = t.replica(ls)
-			t.encode(s, ls)
+			t.keep(s, ls)
 		}
 	}
 }
@@ -144,6 +154,7 @@ func (t *table) replica(ls series.Labels) uint32 {
 	if t.replicas[key] == 0 {
 		t.replicas[key] = uint32(len(t.replicas)) + 1
 		t.senders = append(t.senders, key)
+		t.growForEpoch(int64(2*symbolBytes + len(key[0]) + len(key[1])))
 	}
 	return t.replicas[key]
 }
@@ -179,6 +190,10 @@ func (t *table) encode(s *known, ls series.Labels) {
 		if _, ok := t.described[m]; !ok {
 			t.described[m] = uint32(len(t.descriptions))
 			t.descriptions = append(t.descriptions, t.describe(m))
+			t.bytes += metricBytes
+			if o := &t.overflow; len(o.loaded) > 0 {
+				o.metrics = append(o.metrics, m)
+			}
 		}
 		out = binary.LittleEndian.AppendUint32(out, t.described[m])
 		for name, value, rest, ok := ls.CutPair(); ok; name, value, rest, ok = rest.CutPair() {
@@ -187,6 +202,7 @@ func (t *table) encode(s *known, ls series.Labels) {
 		}
 	}
 	t.encoded = out
+	t.bytes += int64(len(out))
 	if n := len(t.chunks); n == 0 || len(t.chunks[n-1])+len(out) > chunkBytes {
 		t.chunks = append(t.chunks, make([]byte, 0, min(n, 1)*chunkBytes)) // The first one grows as needed.
 	}
@@ -203,12 +219,17 @@ func (t *table) symbol(text []byte) uint32 {
 		n = uint32(len(t.symbols))
 		t.symbols = append(t.symbols, string(text))
 		t.numbers[t.symbols[n]] = n
+		t.bytes += int64(symbolBytes + len(text))
 	}
 	return n
 }
 
 // redescribe looks again for the metadata of the metrics that had none.
 func (t *table) redescribe() {
+	t.overflow.redescribe = len(t.overflow.loaded) > 0
+	if t.overflow.redescribe { // New symbols would end with the round.
+		return
+	}
 	for m, i := range t.described {
 		if t.descriptions[i] == (description{}) {
 			t.descriptions[i] = t.describe(m)

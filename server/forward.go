@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"path/filepath"
 
 	"github.com/valyala/fasthttp"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/internal/spill"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
@@ -82,7 +84,10 @@ func forwardPart(b *base) part {
 			return all
 		},
 		UserAgent: "Varve/" + n.options.Build.Version, HTTP: n.options.clientOptions(),
-		Now: n.options.Now, Log: n.log, Registerer: n.registry, EndEpoch: b.db.Flush,
+		Now: n.options.Now, Log: n.log, Registerer: n.registry, EndEpoch: b.db.Flush, Pool: n.resources.Pool,
+		CreateFile: func() (forward.File, error) {
+			return spill.Folder(filepath.Join(b.config.Storage.Path, spillFolder)).Create()
+		},
 	}
 	if b.regions.samples != nil {
 		o.Regions = b.regions.samples
