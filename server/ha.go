@@ -56,6 +56,7 @@ func newPairing(b *base, group lead.Group, relabeler *relabel.Relabeler) pairing
 	}
 	if p.on() {
 		o.Memory = b.memory.Use("HA pairs").Lasting()
+		o.Holder = n.resources.Pool.Pinned("HA pairs")
 	}
 	if b.common != nil {
 		o.Upgraded = feature.Fleet.Bind(b.common.Use)

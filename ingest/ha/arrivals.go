@@ -91,6 +91,11 @@ func (g *trimming) readArrivals(ctx context.Context, w *worker) error {
 	}
 	now := g.options.Now()
 	e := ends{from: now.Add(aheadMax).UnixMilli(), newest: map[uint64]int64{}}
+	wanted := make(map[uint64]bool, len(stored))
+	for _, hash := range stored {
+		wanted[hash] = true
+	}
+	e.keeps = func(hash uint64, _ int) bool { return wanted[hash] }
 	from := max(oldest, now.Add(-lookBackMax).UnixMilli()) - marginMillis
 	err = g.options.Storage.Read(ctx, g.tenant, func(all storage.Queryable) error { return e.read(ctx, all, from, matchers) })
 	for sent, hash := range stored {

@@ -99,13 +99,13 @@ func (t *Tracker) releaseLocked(r *replica, h *held) {
 func (t *Tracker) takeLocked(r *replica, n int64) {
 	r.bytes += n
 	t.buffered += n
-	t.options.Memory.Add(n)
+	t.options.Holder.Add(n)
 }
 
 func (t *Tracker) giveLocked(r *replica, n int64) {
 	r.bytes -= n
 	t.buffered -= n
-	t.options.Memory.Give(n)
+	t.options.Holder.Add(-n)
 }
 
 // shortenLocked keeps the first n open stamps of a request.

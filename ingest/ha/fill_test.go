@@ -230,6 +230,7 @@ func TestTracksAreBoundedAndFreed(t *testing.T) {
 	account := memory.New(1<<30, memory.Options{}).Use("test").Lasting()
 	w := newWatched(t, 30*time.Second)
 	w.options.Memory = account
+	w.options.Holder = memory.NewPool(1 << 30).Pinned("test")
 	w.options.BufferBytesMax = 100 * trackBytes
 	for _, replica := range []string{"a", "b"} {
 		b := new(series.Batch)
@@ -247,8 +248,8 @@ func TestTracksAreBoundedAndFreed(t *testing.T) {
 	}
 	w.send("a", 1001, 204)
 	w.at(2000)
-	if w.sweep(); account.Held() != 0 {
-		t.Errorf("a silent pair holds %d bytes", account.Held())
+	if w.sweep(); account.Held() != 0 || w.options.Holder.Bytes() != 0 {
+		t.Errorf("a silent pair holds %d and %d bytes", account.Held(), w.options.Holder.Bytes())
 	}
 }
 

@@ -289,6 +289,7 @@ func TestTheBufferIsBounded(t *testing.T) {
 	n := newNode(t, func(o *Options) {
 		o.BufferBytesMax = 3 * (heldBytes + 128)
 		o.Memory = account
+		o.Holder = memory.NewPool(1 << 30).Pinned("test")
 	})
 	n.send("a", 0, 204)
 	for second := 5; second < 30; second += 5 {
@@ -302,6 +303,9 @@ func TestTheBufferIsBounded(t *testing.T) {
 	for second, status := range []int{202, 202, 202, 503} { // Until b has written here, a's own queue has to keep the rest.
 		n.send("a", 40+second, status)
 	}
+	if held := n.options.Holder.Bytes(); held != n.buffered+n.tracked.Load() {
+		t.Errorf("%d bytes are charged for buffers of %d", held, n.buffered)
+	}
 	n.send("b", 44, 204)
 	n.send("a", 45, 202)
 	n.send("b", 76, 204)
@@ -311,7 +315,7 @@ func TestTheBufferIsBounded(t *testing.T) {
 	n.send("a", 80, 202)
 	n.send("a", 110, 204)
 	n.at(2000)
-	if n.sweep(); account.Held() != 0 || len(n.pairs) != 0 {
+	if n.sweep(); account.Held() != 0 || n.options.Holder.Bytes() != 0 || len(n.pairs) != 0 {
 		t.Errorf("%d silent pairs hold %d bytes", len(n.pairs), account.Held())
 	}
 }

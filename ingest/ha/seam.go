@@ -22,6 +22,8 @@ const (
 	lookBackMax = 3 * time.Hour
 	// endBytes is about what a series takes in ends.
 	endBytes = 40
+	// endsMin is how many series a seam may have, however small the buffers are.
+	endsMin = 1024
 )
 
 // seam is the border between the samples of the elected replica and those of the one before it. The
@@ -44,6 +46,18 @@ type seam struct {
 type ends struct {
 	from   int64
 	newest map[uint64]int64
+	// keeps says whether a series with so many samples enters newest. Partial says that one has not.
+	keeps   func(hash uint64, samples int) bool
+	partial bool
+}
+
+// newEnds returns the ends of a seam. They take at most BufferBytesMax. A flood brings series with a sample and
+// perhaps a stale marker, and those get only half of it.
+func (t *Tracker) newEnds(from int64) *ends {
+	e := &ends{from: from, newest: map[uint64]int64{}}
+	most := max(int(t.options.BufferBytesMax/endBytes), endsMin)
+	e.keeps = func(_ uint64, samples int) bool { return len(e.newest) < most/2 || len(e.newest) < most && samples > 2 }
+	return e
 }
 
 // newSeam returns nil for a pair that has stored the samples of one replica only.
@@ -204,7 +218,7 @@ func (g *trimming) seamOf(ctx context.Context, b *series.Batch, i int, builder *
 	if err != nil {
 		return noBorder, err
 	}
-	first, err := g.firstKept(ctx, g.seam, g.tenant, decoded, oldest)
+	first, err := g.firstKept(ctx, decoded, oldest)
 	if err != nil {
 		return noBorder, tryAgain("read the stored samples of an HA pair after its switch: %w", err)
 	}
@@ -252,7 +266,8 @@ func keepSamples(b *series.Batch, row series.Row, keep func(sample) bool) series
 }
 
 // firstKept returns the border that the seam draws in a stored series, from oldest on.
-func (t *Tracker) firstKept(ctx context.Context, s *seam, id series.TenantID, ls labels.Labels, oldest int64) (border, error) {
+func (g *trimming) firstKept(ctx context.Context, ls labels.Labels, oldest int64) (border, error) {
+	t, s := g.Tracker, g.seam
 	name := ""
 	for _, label := range t.options.PairLabels {
 		name += ls.Get(label) + "\xff"
@@ -262,7 +277,7 @@ func (t *Tracker) firstKept(ctx context.Context, s *seam, id series.TenantID, ls
 	}
 	e := s.ends[name]
 	if e == nil {
-		e = &ends{from: s.last, newest: map[uint64]int64{}}
+		e = t.newEnds(s.last)
 		s.ends[name] = e
 	}
 	hash := ls.Hash()
@@ -271,7 +286,7 @@ func (t *Tracker) firstKept(ctx context.Context, s *seam, id series.TenantID, ls
 		// Going back twice as far as needed keeps the reads few.
 		from := max(needed-max(s.last-needed, t.options.Failover.Milliseconds()), s.floor)
 		before := len(e.newest)
-		err := t.options.Storage.Read(ctx, id, func(all storage.Queryable) error { return e.read(ctx, all, from, t.selector(ls)) })
+		err := t.options.Storage.Read(ctx, g.tenant, func(all storage.Queryable) error { return e.read(ctx, all, from, t.selector(ls)) })
 		grown := int64(endBytes * (len(e.newest) - before))
 		t.options.Memory.Add(grown)
 		s.bytes.Add(grown)
@@ -282,6 +297,9 @@ func (t *Tracker) firstKept(ctx context.Context, s *seam, id series.TenantID, ls
 	}
 	if newest, found := e.newest[hash]; found {
 		return border{newest + marginMillis, newest + 1}, nil
+	}
+	if e.partial {
+		g.unseamed.cover(oldest, s.last+marginMillis)
 	}
 	return noBorder, nil
 }
@@ -312,16 +330,23 @@ func (e *ends) read(ctx context.Context, all storage.Queryable, from int64, matc
 	for set.Next() {
 		one := set.At()
 		newest := from
+		samples := 0
 		it = one.Iterator(it)
 		for it.Next() != chunkenc.ValNone && it.AtT() <= e.from {
 			newest = max(newest, it.AtT())
+			samples++
 		}
 		if err := it.Err(); err != nil {
 			return err
 		}
 		hash := one.Labels().Hash()
-		if _, found := e.newest[hash]; !found && newest > from {
+		if _, found := e.newest[hash]; found || newest == from {
+			continue
+		}
+		if e.keeps(hash, samples) {
 			e.newest[hash] = newest
+		} else {
+			e.partial = true
 		}
 	}
 	return set.Err()

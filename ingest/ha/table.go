@@ -97,13 +97,13 @@ func (t *Tracker) resize(tb *table, room int) bool {
 		t.tracked.Add(-more)
 		return false
 	}
-	t.options.Memory.Add(trackBytes * int64(room))
+	t.options.Holder.Add(trackBytes * int64(room))
 	tb.tracks = append(make([]track, 0, room), tb.tracks...)
 	tb.slots = make([]uint32, 2*room)
 	for i := range tb.tracks {
 		*tb.slot(tb.tracks[i].hash) = uint32(i + 1)
 	}
-	t.options.Memory.Give(trackBytes * int64(before))
+	t.options.Holder.Add(-trackBytes * int64(before))
 	return true
 }
 

@@ -48,7 +48,8 @@ type Options struct {
 	Failover     time.Duration // how long the elected replica may be silent
 	// BufferBytesMax bounds the requests of all standbys. The tracks of all series may take as much again.
 	BufferBytesMax int64
-	Memory         *memory.Account // is charged for what the Tracker holds; may be nil
+	Memory         *memory.Account // is charged for requests and switches under way; may be nil
+	Holder         *memory.Holder  // is charged for tracks and buffers; may be nil
 
 	Storage Storage
 	Tenants *tenant.Registry

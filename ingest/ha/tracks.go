@@ -236,13 +236,21 @@ func (all *tracks) firstFree(hash uint64) border {
 	return all.series.find(hash).firstFree(all.claims[hash])
 }
 
-// sweepTracks forgets the series that no replica sends any more. A slow series stays until its next sample.
+// sweepTracks forgets the series that no replica sends any more. A slow series stays until its next sample,
+// unless series with one sample take a quarter of the memory for tracks: a flood would keep out new series for hours.
 func (t *Tracker) sweepTracks(all *tracks, now time.Time) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
+	var single int64
+	for i := range all.series.tracks {
+		if all.series.tracks[i].interval() == 0 {
+			single += trackBytes
+		}
+	}
+	flooded := single > t.options.BufferBytesMax/4
 	t.remove(&all.series, func(k track) bool {
 		kept := max(forgetAfter.Milliseconds(), 2*lagMax*t.options.Failover.Milliseconds(), 3*k.interval())
-		if k.interval() == 0 && !k.ended {
+		if k.interval() == 0 && !k.ended && !flooded {
 			kept = max(kept, lookBackMax.Milliseconds())
 		}
 		return now.UnixMilli()-all.since-1000*int64(k.touched) > kept

@@ -86,7 +86,7 @@ func (t *Tracker) dropStampLocked(u *unfilled, h *held, s remotewrite.Stamp) {
 	d, known := u.dropped[s.Series]
 	if !known {
 		d.arrived = h.arrived.UnixMilli()
-		t.options.Memory.Add(droppedBytes)
+		t.options.Holder.Add(droppedBytes)
 	}
 	d.from = earliest(d.from, s.At)
 	if s.At > d.to {
@@ -116,7 +116,7 @@ func (t *Tracker) judgeDropped(p *pair, r *round) {
 		}
 		delete(u.dropped, hash)
 	}
-	t.options.Memory.Give(droppedBytes * int64(before-len(u.dropped)))
+	t.options.Holder.Add(-droppedBytes * int64(before-len(u.dropped)))
 	if lost.cause != "" {
 		t.loseLocked(p, lost, t.storedLabels(p.Pair, u.guests), whyDropped)
 	}
