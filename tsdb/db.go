@@ -224,6 +224,7 @@ func (db *DB) assemble() {
 	db.room.connect(&db.options, db.table, db.current)
 	db.recovery.done, db.wake = make(chan struct{}), make(chan struct{}, 1)
 	db.metadata = metadata.New(db.store, db.table, db.current, db.log, func() bool { return !db.recovering() })
+	db.metadata.ChargeTo(db.options.Memory.Pool)
 	db.openReading()
 	db.upkeep.open(resources{
 		store: db.store, log: db.log, now: db.options.Now, width: db.options.Width,

@@ -9,5 +9,5 @@
 // Invariant: whatever a Table returns is in the keyspace, or in a log that is replayed
 // before it is cut.
 //
-// Read table.go first, then rows.go.
+// Read table.go first, then rows.go. room.go bounds the memory.
 package metadata

@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"unicode/utf8"
 
 	"github.com/varve-db/varve/index"
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/series"
@@ -33,18 +35,31 @@ type Table struct {
 	views  *view.Current
 	log    *slog.Logger
 	// whole reports whether all series are known that the log has.
-	whole func() bool
+	whole  func() bool
+	pool   *memory.Pool
+	holder *memory.Holder
+	warned atomic.Bool // that there is no room
 
 	mu      sync.RWMutex
 	tenants map[series.TenantID]map[string]series.Metadata
+	bytes   map[series.TenantID]int64
 }
 
 // New returns a table that knows nothing; Load has it know what is stored.
 func New(store kv.Store, table *index.Table, views *view.Current, log *slog.Logger, whole func() bool) *Table {
-	return &Table{store: store, series: table, views: views, log: log, whole: whole, tenants: map[series.TenantID]map[string]series.Metadata{}}
+	return &Table{
+		store: store, series: table, views: views, log: log, whole: whole,
+		tenants: map[series.TenantID]map[string]series.Metadata{}, bytes: map[series.TenantID]int64{},
+	}
 }
 
-// Load reads the rows. What is damaged is left out.
+// ChargeTo has the pool count and bound the table. It is called before Load.
+func (t *Table) ChargeTo(pool *memory.Pool) {
+	t.pool = pool
+	t.holder = pool.Pinned("metadata")
+}
+
+// Load reads the rows. What is damaged, or beyond the memory, is left out.
 func (t *Table) Load(ctx context.Context) error {
 	rows := block.Rows{Reader: t.store, Damaged: func(key []byte, err error) {
 		t.log.Error("metadata cannot be read", "behind", fmt.Sprintf("%x", key), "error", err)
@@ -55,7 +70,12 @@ func (t *Table) Load(ctx context.Context) error {
 			t.log.Warn("metadata left out", "error", err)
 			return nil, nil
 		}
-		t.Set(tenant, []series.Metadata{m})
+		t.mu.RLock()
+		fits := t.fitsLocked(tenant, bytesOf(m))
+		t.mu.RUnlock()
+		if fits {
+			t.Set(tenant, []series.Metadata{m})
+		}
 		return nil, nil
 	})
 }
@@ -69,6 +89,7 @@ func (t *Table) Changes(tenant series.TenantID, list []series.Metadata) []series
 	defer t.mu.RUnlock()
 	var changed []series.Metadata
 	var at map[string]int // in changed, by metric
+	var grown int64
 	known := t.tenants[tenant]
 	for _, m := range list {
 		m.Unit, m.Help = clip(m.Unit), clip(m.Help)
@@ -80,6 +101,17 @@ func (t *Table) Changes(tenant series.TenantID, list []series.Metadata) []series
 		if reason, _ := m.Fault(); reason != "" || len(m.Metric) > textMax {
 			continue
 		}
+		more := bytesOf(m)
+		if ok {
+			more -= bytesOf(old)
+		}
+		if again {
+			more = bytesOf(m) - bytesOf(changed[i])
+		}
+		if more > 0 && !t.fitsLocked(tenant, grown+more) {
+			continue
+		}
+		grown += more
 		if again {
 			changed[i] = m // the last word counts, be it what is known already
 			continue
@@ -118,6 +150,10 @@ func (t *Table) Set(tenant series.TenantID, list []series.Metadata) {
 		t.tenants[tenant] = known
 	}
 	for _, m := range list {
+		if old, ok := known[m.Metric]; ok {
+			t.chargeLocked(tenant, -bytesOf(old))
+		}
+		t.chargeLocked(tenant, bytesOf(m))
 		known[m.Metric] = m
 	}
 }
@@ -183,32 +219,36 @@ func (t *Table) forget() error {
 	}
 	defer t.views.Release(v)
 	for tenant, metrics := range t.metrics() {
-		names := map[string]struct{}{}
+		unused := make(unusedMetrics, len(metrics))
+		for _, metric := range metrics {
+			unused[metric] = struct{}{}
+		}
 		for _, name := range t.series.SearchValues(index.LabelQuery{Tenant: tenant, Since: uint32(v.Epochs[0].ID)}, series.MetricName) {
-			names[name] = struct{}{}
+			unused.strike(name)
 		}
 		for _, g := range v.All() {
-			if g.ID.Tenant == tenant {
-				if err := block.NewReader(t.store, g.Generation).LabelValues(series.MetricName, nil, names); err != nil {
+			if g.ID.Tenant == tenant && len(unused) > 0 {
+				if err := block.NewReader(t.store, g.Generation).EachValue(series.MetricName, unused.strike); err != nil {
 					return err
 				}
 			}
 		}
-		if err := t.remove(tenant, undescribed(metrics, slices.Sorted(maps.Keys(names)))); err != nil {
+		if err := t.remove(tenant, slices.Collect(maps.Keys(unused))); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// undescribed returns the metrics that none of the names, which are sorted, belongs to:
-// those of a histogram's series, for one, are its name, an underscore and more.
-func undescribed(metrics, names []string) []string {
-	return slices.DeleteFunc(metrics, func(metric string) bool {
-		_, found := slices.BinarySearch(names, metric)
-		family, _ := slices.BinarySearch(names, metric+"_")
-		return found || family < len(names) && strings.HasPrefix(names[family], metric+"_")
-	})
+// unusedMetrics has the described metrics of which no series was found yet.
+type unusedMetrics map[string]struct{}
+
+// strike removes the metrics that a series's name may belong to: those of a histogram's series,
+// for one, are its name, an underscore and more.
+func (u unusedMetrics) strike(name string) {
+	for end := len(name); end > 0; end = strings.LastIndexByte(name[:end], '_') {
+		delete(u, name[:end])
+	}
 }
 
 func (t *Table) remove(tenant series.TenantID, metrics []string) error {
@@ -220,8 +260,13 @@ func (t *Table) remove(tenant series.TenantID, metrics []string) error {
 	var batch kv.Batch
 	for _, metric := range metrics {
 		batch.Delete(Key(tenant, metric))
+		if old, ok := t.tenants[tenant][metric]; ok {
+			t.chargeLocked(tenant, -bytesOf(old))
+		}
 		delete(t.tenants[tenant], metric)
 	}
+	t.tenants[tenant] = maps.Collect(maps.All(t.tenants[tenant])) // A map does not shrink.
+	t.warned.Store(false)
 	return t.store.Apply(&batch, kv.NoSync)
 }
 
