@@ -187,6 +187,7 @@ func (s regionStore) Extras(ctx context.Context, name string, f func(api.Source)
 
 // Append implements catchup.Samples.
 func (s regionStore) Append(ctx context.Context, name string, batch *series.Batch) (series.Outcome, error) {
+	batch.Source = series.History
 	return s.b.regions.samples.Append(ctx, name, batch)
 }
 

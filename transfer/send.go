@@ -24,6 +24,7 @@ type Target struct {
 	HTTP *http.Client
 	// Retries is how often a request is repeated that the server cannot take now,
 	// or does not answer; default 10. The pause doubles from half a second to 30.
+	// A request for whose series the server makes room uses up none.
 	Retries int
 	// Sleep pauses; default: it waits for as long.
 	Sleep func(ctx context.Context, d time.Duration) error
@@ -94,9 +95,15 @@ func (a answered) written() (n [3]int, ok bool) {
 	return n, true
 }
 
+const (
+	firstPause = 500 * time.Millisecond
+	// noRoom is a part of tsdb.ErrNoRoom.
+	noRoom = "the series fill their share"
+)
+
 // persist sends a body, again and again while the server cannot take it.
 func (t *Target) persist(ctx context.Context, body []byte, c *counts) (answered, error) {
-	retries, pause := t.Retries, 500*time.Millisecond
+	retries, pause := t.Retries, firstPause
 	if retries == 0 {
 		retries = 10
 	}
@@ -117,7 +124,12 @@ func (t *Target) persist(ctx context.Context, body []byte, c *counts) (answered,
 		if err == nil {
 			err = fmt.Errorf("status %d: %s", a.status, a.text)
 		}
-		if retries--; retries < 0 {
+		if a.status == http.StatusServiceUnavailable && strings.Contains(a.text, noRoom) {
+			pause = firstPause // The server has waited already.
+		} else {
+			retries--
+		}
+		if retries < 0 {
 			return a, fmt.Errorf("send to %s: %w", t.URL, err)
 		}
 		c.retry()

@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb"
 )
 
 // made is a source of parts with one sample each; the parts that were read are
@@ -236,5 +237,13 @@ func TestStateOfAnotherRange(t *testing.T) {
 	}
 	if report, err := load(18, "b"); err == nil {
 		t.Errorf("another selector: got %+v", report)
+	}
+}
+
+func TestWaitingForRoomUsesUpNoRetries(t *testing.T) {
+	full := plain(http.StatusServiceUnavailable, "overloaded: "+tsdb.ErrNoRoom.Error())
+	to, requests := script(t, full, full, full, full, full, plain(http.StatusServiceUnavailable, "away"))
+	if _, err := to.persist(t.Context(), nil, new(counts)); err == nil || *requests != 5+1+to.Retries {
+		t.Errorf("%d requests: %v", *requests, err)
 	}
 }

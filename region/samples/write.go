@@ -184,7 +184,7 @@ func (s *Service) Append(ctx context.Context, name string, b *series.Batch) (out
 	if err != nil {
 		return outcome, err
 	}
-	b.Source = series.FromPeer
+	b.Source = series.FromPeer | b.Source&series.History
 	return s.o.Storage.Appender.Append(ctx, t.ID, b)
 }
 
