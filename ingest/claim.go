@@ -18,7 +18,8 @@ import (
 //     time. So a large request holds up only other large ones.
 //  4. If the claim cannot grow now, the request frees all but its packed body, waits for twice as
 //     much, and begins again.
-//  5. A request that needs more than requestBytesMax is refused.
+//  5. A request that needs more than requestBytesMax is refused. One that needs more than the series
+//     have left is told to come again (room.go).
 
 // errOutgrown means that a claim cannot grow without waiting.
 var errOutgrown = errors.New("the request has to wait for more memory")
@@ -29,6 +30,7 @@ const ordinaryBytesMin = 8 << 20
 // claim is the memory of one request.
 type claim struct {
 	handler *Handler
+	waiter  *roomWaiter
 	gate    *gate // nil while nothing is held
 	held    int64
 	body    int       // of held, the bytes for the unpacked body
@@ -105,6 +107,9 @@ func (w *worker) ask(total int) (room int, err error) {
 	c := &w.claim
 	most := c.handler.requestBytesMax
 	n := int64(c.body) + int64(total)
+	if err := c.handler.checkRoom(n); err != nil {
+		return 0, err
+	}
 	if err := c.grow(max(n, min(n+int64(total/4), most))); err != nil {
 		return 0, err
 	}
@@ -131,6 +136,9 @@ func (c *claim) widen() error {
 		return h.beyondMemory()
 	}
 	c.body += min(max(c.body, firstReadBytes), most-c.body)
+	if err := h.checkRoom(int64(c.body)); err != nil {
+		return err
+	}
 	return c.grow(int64(c.body))
 }
 
@@ -164,6 +172,9 @@ func (h *Handler) decodeWhole(ctx context.Context, w *worker, p wholeBody, decod
 	buf := h.buffers.Get().(*[]byte)
 	defer h.putBuffer(buf)
 	c.body = int(min(int64(min(p.size, h.options.DecodedBytesMax)), h.requestBytesMax))
+	if err := h.checkRoom(int64(c.body)); err != nil {
+		return err
+	}
 	for n := int64(c.body); ; n = c.wanted + min(c.wanted, h.requestBytesMax-c.wanted) {
 		err := c.enter(ctx, n)
 		c.entered = h.options.Now()

@@ -24,6 +24,6 @@
 // Concurrency: a Handler serves any number of requests at once. No lock is held
 // while another is taken or while anything waits.
 // Read handler.go first, then reply.go, senders.go, stream.go, body.go, gate.go and claim.go.
-// parts.go is for shards,
+// room.go is for a node whose series fill their share, parts.go for shards,
 // receive.go for regions, and lost.go tells server what was refused.
 package ingest

@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -42,7 +43,8 @@ type Handler struct {
 	complaints *complaints
 	arrivals   arrivals
 
-	requestBytesMax int64 // bounds the unpacked body and the batch of one request together
+	requestBytesMax int64        // bounds the unpacked body and the batch of one request together
+	awaitingRoom    atomic.Int64 // bytes of decoded; see room.go
 }
 
 // worker is what decoding one request needs.
@@ -84,7 +86,7 @@ func New(appender Appender, options Options) *Handler {
 	h.received.reserve = h.received.limit / 8
 	h.buffers.New = func() any { return new([]byte) }
 	h.workers.New = func() any {
-		w := &worker{claim: claim{handler: h}}
+		w := &worker{claim: claim{handler: h, waiter: &roomWaiter{handler: h}}}
 		h.renew(w)
 		return w
 	}
@@ -138,15 +140,17 @@ func (h *Handler) remoteWrite(ctx *fasthttp.RequestCtx, a *account) (protocol, e
 		return p, err
 	}
 	w.batch.Patience = h.arrivals.patience(ctx.ConnID(), ctx.ConnRequestNum(), ctx.Time())
-	return p, h.store(ctx, &w.batch, a)
+	return p, h.store(ctx, w, a)
 }
 
-// store hands a batch to the storage and adds to a what came of it, what the
+// store hands w's batch to the storage and adds to a what came of it, what the
 // decoder refused included.
-func (h *Handler) store(ctx *fasthttp.RequestCtx, b *series.Batch, a *account) error {
+func (h *Handler) store(ctx *fasthttp.RequestCtx, w *worker, a *account) error {
+	b := &w.batch
 	var stored series.Outcome
 	if len(b.Rows) > 0 || len(b.Metadata) > 0 {
 		var err error
+		w.claim.offerWait(ctx)
 		b.Source = SourceOf(ctx)
 		if stored, err = h.appender.Append(ctx, h.options.Tenant(ctx), b); err != nil {
 			// The request comes again, and with it what the decoder refused.
@@ -185,6 +189,7 @@ func (h *Handler) fill(ctx *fasthttp.RequestCtx, w *worker, p protocol, e encodi
 		if e == snappyBlock {
 			whole.Snappy = body
 		}
+		w.claim.offerWait(ctx)
 		if took, err := h.offer(ctx, whole, a); took {
 			return err
 		}

@@ -30,10 +30,13 @@ type Options struct {
 	MemoryBytes int64
 	// InFlightBytesMax bounds uncompressed bodies and batches of all requests
 	// together; default a sixteenth of MemoryBytes, or 256 MiB. It is at
-	// least DecodedBytesMax. Bodies still compressed have half of it, apart.
+	// least DecodedBytesMax, unless the default would then exceed inFlightPercent
+	// of the Pool's limit. Bodies still compressed have half of it, apart.
 	InFlightBytesMax int64
 	// Memory is what all requests of the node share; nil bounds nothing.
 	Memory *memory.Budget
+	// Pool tells what the series leave of the node's limit; nil bounds nothing.
+	Pool *memory.Pool
 	// WaitingMax bounds the requests that wait for bytes in flight; default 1,024.
 	WaitingMax int
 	// WaitMax is how long one waits; default 5 s.
@@ -64,7 +67,8 @@ type Options struct {
 }
 
 const (
-	bodyBytes = 32 << 20
+	inFlightPercent = 8
+	bodyBytes       = 32 << 20
 	// otlpBodyBytes is what OTLP's senders may send: most do not compress.
 	otlpBodyBytes = 64 << 20
 )
@@ -82,8 +86,12 @@ func (o Options) withDefaults() Options {
 	o.DecodedBytesMax = defaultTo(o.DecodedBytesMax, 128<<20)
 	o.BatchBytesMax = defaultTo(o.BatchBytesMax, 512<<20)
 	o.LineBytesMax = defaultTo(o.LineBytesMax, 16<<20)
+	least := int64(o.DecodedBytesMax)
+	if o.InFlightBytesMax <= 0 {
+		least = min(least, o.Pool.Part(inFlightPercent))
+	}
 	o.InFlightBytesMax = defaultTo(o.InFlightBytesMax, defaultTo(o.MemoryBytes/16, 256<<20))
-	o.InFlightBytesMax = max(o.InFlightBytesMax, int64(o.DecodedBytesMax))
+	o.InFlightBytesMax = max(o.InFlightBytesMax, least)
 	o.WaitingMax = defaultTo(o.WaitingMax, 1024)
 	o.WaitMax = defaultTo(o.WaitMax, 5*time.Second)
 	o.RetryAfter = defaultTo(o.RetryAfter, 5*time.Second)

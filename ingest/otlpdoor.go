@@ -88,7 +88,7 @@ func (h *Handler) storeOTLP(ctx *fasthttp.RequestCtx, asJSON bool, a *account) e
 		return err
 	}
 	w.batch.Patience = h.arrivals.patience(ctx.ConnID(), ctx.ConnRequestNum(), ctx.Time())
-	err := h.store(ctx, &w.batch, a)
+	err := h.store(ctx, w, a)
 	a.points = w.otlp.Rejected(a.byStorage)
 	a.warning = w.otlp.Warning()
 	return err

@@ -126,7 +126,7 @@ func (h *Handler) storePiece(ctx *fasthttp.RequestCtx, f lineFormat, w *worker, 
 		}
 		h.metrics.decodeSeconds.Observe(h.options.Now().Sub(start).Seconds())
 		w.claim.resize(int64(w.batch.MemoryBytes()))
-		if err := h.store(ctx, &w.batch, a); err != nil {
+		if err := h.store(ctx, w, a); err != nil {
 			return err
 		}
 		ctx.SetUserValue(begun{}, true)

@@ -387,7 +387,7 @@ func ingestOptions(b *base, pairs pairing) ingest.Options {
 		MemoryBytes: int64(n.resources.Memory), WaitingMax: c.Ingest.WaitingMax, WaitMax: c.Ingest.WaitMax, RetryAfter: retryAfter,
 		Memory: b.memory, LabelRules: labelRules(c), OTLP: otlpOptions(n, c.OTLP),
 		Logger: n.log, Registerer: n.registry, Now: n.options.Now, Tenant: n.access.writer, Recognize: recognition(b),
-		Forward: pairs.take,
+		Forward: pairs.take, Pool: n.resources.Pool,
 	}
 	if !c.Ingest.InFlightBytesMax.Auto {
 		o.InFlightBytesMax = int64(c.Ingest.InFlightBytesMax.Bytes)

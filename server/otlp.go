@@ -26,7 +26,7 @@ func otlpOptions(n *Node, c config.OTLP) otlp.Options {
 		return &d.options
 	}}
 	if c.ConvertDeltas {
-		o.Deltas = otlp.NewDeltas(otlp.DeltaOptions{Now: n.options.Now})
+		o.Deltas = otlp.NewDeltas(otlp.DeltaOptions{Now: n.options.Now, Pool: n.resources.Pool})
 	}
 	return o
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/model/histogram"
 
 	"github.com/varve-db/varve/chunks"
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/series"
 )
 
@@ -25,25 +26,29 @@ import (
 // be sent again, and come in any order.
 type Deltas struct {
 	options DeltaOptions
+	holder  *memory.Holder
 
-	mu      sync.Mutex
-	streams map[string]*stream
-	idle    list.List // of *stream, the one that is silent for longest in front
-	past    map[moment]pastHistogram
-	moments []moment // those in past, a ring
-	oldest  int      // of moments
-	key     []byte
+	mu        sync.Mutex
+	streams   map[string]*stream
+	idle      list.List // of *stream, the one that is silent for longest in front
+	past      map[moment]pastHistogram
+	moments   []moment // those in past, the oldest first
+	pastBytes int64
+	byMetric  [metricBuckets]int // streams
+	key       []byte
 }
 
 // DeltaOptions tune Deltas. The zero value works.
 type DeltaOptions struct {
 	// SeriesMax bounds the series that are added up; default 100,000. More are
-	// refused. A series of floats takes about 600 bytes.
+	// refused, but see reserveShare. A series of floats takes about 600 bytes.
 	SeriesMax int
 	// IdleMax is after which time without a point a series is forgotten; default
 	// one hour.
 	IdleMax time.Duration
 	Now     func() time.Time // default time.Now
+	// Pool is charged for the sums, and bounds them; nil bounds nothing.
+	Pool *memory.Pool
 }
 
 // stream is what is known of a series.
@@ -55,6 +60,8 @@ type stream struct {
 	histogram *histogram.FloatHistogram
 	heard     time.Time
 	place     *list.Element
+	bucket    int // in byMetric
+	bytes     int // that are charged
 }
 
 // sumAt is what a series of numbers had come to at a time.
@@ -66,8 +73,8 @@ type sumAt struct {
 // sumsMax is how many sums of a series are remembered: for minutes without storage.
 const sumsMax = 16
 
-// Histograms are large: those of all series together are remembered, up to a number.
-const pastMax = 1 << 14
+// Histograms are large: those of all series together are remembered, up to a number and a part of the node's limit.
+const pastMax, pastPercent = 1 << 14, 5
 
 // moment is a time of a series, pastHistogram what it had come to then.
 type (
@@ -98,7 +105,7 @@ func NewDeltas(o DeltaOptions) *Deltas {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	return &Deltas{options: o, streams: map[string]*stream{}, past: map[moment]pastHistogram{}}
+	return &Deltas{options: o, holder: o.Pool.Pinned("OTLP sums"), streams: map[string]*stream{}, past: map[moment]pastHistogram{}}
 }
 
 // add adds v to a series and returns the sum and its start, or why it does not.
@@ -121,6 +128,7 @@ func (x *Deltas) add(tenant series.TenantID, key series.Labels, d delta, v float
 			s.sums = slices.Delete(s.sums, 0, 1)
 		}
 		s.sums = append(s.sums, sumAt{d.at, s.sum})
+		x.chargeLocked(s)
 	}
 	return s.sum, s.start, ""
 }
@@ -155,6 +163,7 @@ func (x *Deltas) addHistogram(tenant series.TenantID, key series.Labels, d delta
 	}
 	sum := s.histogram.Copy()
 	if !again {
+		x.chargeLocked(s)
 		x.rememberLocked(moment{s, d.at}, pastHistogram{sum, s.start})
 	}
 	return sum, s.start, ""
@@ -163,13 +172,15 @@ func (x *Deltas) addHistogram(tenant series.TenantID, key series.Labels, d delta
 // rememberLocked keeps what a series had come to, in place of what was kept first.
 func (x *Deltas) rememberLocked(m moment, p pastHistogram) {
 	x.past[m] = p
-	if len(x.moments) < pastMax {
-		x.moments = append(x.moments, m)
-		return
+	x.moments = append(x.moments, m)
+	before := x.pastBytes
+	x.pastBytes += int64(momentBytes + p.sum.Size())
+	for len(x.moments) > pastMax || x.pastBytes > x.options.Pool.Part(pastPercent) {
+		x.pastBytes -= int64(momentBytes + x.past[x.moments[0]].sum.Size())
+		delete(x.past, x.moments[0])
+		x.moments = x.moments[1:]
 	}
-	delete(x.past, x.moments[x.oldest])
-	x.moments[x.oldest] = m
-	x.oldest = (x.oldest + 1) % pastMax
+	x.holder.Add(x.pastBytes - before)
 }
 
 // streamLocked finds or begins the series of a delta and moves it to the delta's
@@ -191,10 +202,11 @@ func (x *Deltas) streamLocked(tenant series.TenantID, key series.Labels, d delta
 	case known:
 		again = d.at == s.at
 		x.idle.MoveToBack(s.place)
-	case len(x.streams) >= x.options.SeriesMax:
+	case x.fullLocked(bucketOf(tenant, key)):
 		return nil, false, ReasonTooManyDeltas
 	default:
-		s = &stream{key: string(x.key), start: d.start}
+		s = &stream{key: string(x.key), start: d.start, bucket: bucketOf(tenant, key)}
+		x.byMetric[s.bucket]++
 		if s.start == 0 {
 			s.start = d.at
 		}
@@ -219,6 +231,9 @@ func (x *Deltas) forgetLocked(now time.Time) {
 func (x *Deltas) dropLocked(s *stream) {
 	x.idle.Remove(s.place)
 	delete(x.streams, s.key)
+	x.byMetric[s.bucket]--
+	x.holder.Add(-int64(s.bytes))
+	*s = stream{} // A moment may still refer to it.
 }
 
 // deltaProblem puts a refusal into words.

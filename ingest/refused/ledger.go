@@ -20,6 +20,8 @@ const (
 
 	nameBytesMax = 120
 	textBytesMax = 300
+	// ruleBytesMax is for the detail about an exploding metric, which ends with a relabelling rule.
+	ruleBytesMax = 2000
 )
 
 // Sender is a client, or a target of scrapes.
@@ -83,7 +85,7 @@ func (l *Ledger) Record(tenant string, from Sender, refusals series.Refusals, no
 	p.last = now
 	for _, r := range refusals.All() {
 		p.add(Entry{
-			Sender: from, Reason: r.Reason, Series: clip(r.Series, textBytesMax), Detail: clip(r.Detail, textBytesMax),
+			Sender: from, Reason: r.Reason, Series: clip(r.Series, textBytesMax), Detail: clipDetail(r),
 			Samples: int64(r.Samples + r.Histograms), Exemplars: int64(r.Exemplars), Requests: 1, First: now, Last: now,
 		})
 	}
@@ -208,4 +210,11 @@ func clip(text string, most int) string {
 		text = text[:most] + "..."
 	}
 	return strings.Clone(strings.ToValidUTF8(text, ""))
+}
+
+func clipDetail(r series.Refusal) string {
+	if r.Reason == series.ReasonTooManyOfMetric {
+		return clip(r.Detail, ruleBytesMax)
+	}
+	return clip(r.Detail, textBytesMax)
 }

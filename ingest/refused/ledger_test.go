@@ -64,3 +64,14 @@ func TestATenantDisplacesOnlyItsOwn(t *testing.T) {
 		t.Errorf("%d tenants", len(l.tenants))
 	}
 }
+
+func TestTheRuleAgainstAMetricIsKept(t *testing.T) {
+	var l Ledger
+	var r series.Refusals
+	detail := strings.Repeat("words ", 200) + "action: drop"
+	r.Add(series.ReasonTooManyOfMetric, 1, 0, 0, func() (string, string) { return "flood", detail })
+	l.Record("a", Sender{}, r, start)
+	if got := l.List("a", start).Senders[0].Detail; got != detail {
+		t.Error(got)
+	}
+}
