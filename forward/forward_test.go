@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -369,6 +370,7 @@ func TestALateFirstRoundIsAGap(t *testing.T) {
 		n.configure("to")
 		n.write("m", 1, nil)
 		time.Sleep(newFor)
+		synctest.Wait() // The sender tries again at this instant.
 		n.flush()
 		n.write("m", 1, nil)
 		n.rows.crashed.Store(false)

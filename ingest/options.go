@@ -25,18 +25,15 @@ type Options struct {
 	// LineBytesMax bounds a line of the formats that have lines; default 16 MiB.
 	LineBytesMax int
 
-	// MemoryBytes is the memory of the machine or its share for this process;
-	// 0 means unknown. It sets the default of InFlightBytesMax.
-	MemoryBytes int64
+	// Node sets the default of InFlightBytesMax, and bounds large requests.
+	Node NodeMemory
 	// InFlightBytesMax bounds uncompressed bodies and batches of all requests
-	// together; default a sixteenth of MemoryBytes, or 256 MiB. It is at
+	// together; default a sixteenth of Node.Bytes, or 256 MiB. It is at
 	// least DecodedBytesMax, unless the default would then exceed inFlightPercent
-	// of the Pool's limit. Bodies still compressed have half of it, apart.
+	// of the node's limit. Bodies still compressed have half of it, apart.
 	InFlightBytesMax int64
 	// Memory is what all requests of the node share; nil bounds nothing.
 	Memory *memory.Budget
-	// Pool tells what the series leave of the node's limit; nil bounds nothing.
-	Pool *memory.Pool
 	// WaitingMax bounds the requests that wait for bytes in flight; default 1,024.
 	WaitingMax int
 	// WaitMax is how long one waits; default 5 s.
@@ -66,6 +63,14 @@ type Options struct {
 	After      func(time.Duration) <-chan time.Time
 }
 
+// NodeMemory is the memory of the whole process.
+type NodeMemory struct {
+	// Bytes is the memory of the machine or its share for this process; 0 means unknown.
+	Bytes int64
+	// Pool tells what the series leave of the node's limit; nil bounds nothing.
+	Pool *memory.Pool
+}
+
 const (
 	inFlightPercent = 8
 	bodyBytes       = 32 << 20
@@ -88,9 +93,9 @@ func (o Options) withDefaults() Options {
 	o.LineBytesMax = defaultTo(o.LineBytesMax, 16<<20)
 	least := int64(o.DecodedBytesMax)
 	if o.InFlightBytesMax <= 0 {
-		least = min(least, o.Pool.Part(inFlightPercent))
+		least = min(least, o.Node.Pool.Part(inFlightPercent))
 	}
-	o.InFlightBytesMax = defaultTo(o.InFlightBytesMax, defaultTo(o.MemoryBytes/16, 256<<20))
+	o.InFlightBytesMax = defaultTo(o.InFlightBytesMax, defaultTo(o.Node.Bytes/16, 256<<20))
 	o.InFlightBytesMax = max(o.InFlightBytesMax, least)
 	o.WaitingMax = defaultTo(o.WaitingMax, 1024)
 	o.WaitMax = defaultTo(o.WaitMax, 5*time.Second)

@@ -14,7 +14,7 @@ const largePercent = 85
 
 // checkRoom fails if the series have not left n bytes for a large request. A flush may free them.
 func (h *Handler) checkRoom(n int64) error {
-	pool := h.options.Pool
+	pool := h.options.Node.Pool
 	free := pool.Part(largePercent) - pool.SeriesBytes()
 	if n > max(free, h.ordinaryBytesMax()) && n <= h.requestBytesMax { // A larger one is refused for good.
 		return fmt.Errorf("%w: the request needs %d MiB of memory, and the series leave %d MiB (storage.memory-limit); send smaller requests",

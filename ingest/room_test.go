@@ -95,7 +95,7 @@ func TestWaitingRequestsLeaveHalfOfTheGate(t *testing.T) {
 
 func TestALargeRequestNeedsWhatTheSeriesLeave(t *testing.T) {
 	pool := memory.NewPool(32 << 20)
-	h := New(&keeper{}, Options{Pool: pool, MemoryBytes: pool.Limit()})
+	h := New(&keeper{}, Options{Node: NodeMemory{pool.Limit(), pool}})
 	body := append([]byte{15<<3 | 2, 0x80, 0x80, 0x80, 8}, make([]byte, 16<<20)...) // one unknown field
 	for held, want := range map[int64]int{0: 200, pool.SeriesMax(): 503} {
 		pool.Holder("index").Set(held)

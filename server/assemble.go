@@ -384,10 +384,10 @@ func ingestOptions(b *base, pairs pairing) ingest.Options {
 	c := b.config
 	o := ingest.Options{
 		BodyBytesMax: int(c.Ingest.BodyBytesMax), DecodedBytesMax: int(c.Ingest.DecodedBytesMax), LineBytesMax: int(c.Ingest.LineBytesMax),
-		MemoryBytes: int64(n.resources.Memory), WaitingMax: c.Ingest.WaitingMax, WaitMax: c.Ingest.WaitMax, RetryAfter: retryAfter,
+		WaitingMax: c.Ingest.WaitingMax, WaitMax: c.Ingest.WaitMax, RetryAfter: retryAfter,
 		Memory: b.memory, LabelRules: labelRules(c), OTLP: otlpOptions(n, c.OTLP),
 		Logger: n.log, Registerer: n.registry, Now: n.options.Now, Tenant: n.access.writer, Recognize: recognition(b),
-		Forward: pairs.take, Pool: n.resources.Pool,
+		Forward: pairs.take, Node: ingest.NodeMemory{Bytes: int64(n.resources.Memory), Pool: n.resources.Pool},
 	}
 	if !c.Ingest.InFlightBytesMax.Auto {
 		o.InFlightBytesMax = int64(c.Ingest.InFlightBytesMax.Bytes)

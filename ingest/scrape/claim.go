@@ -53,6 +53,7 @@ type claim struct {
 	small int64 // the part of fresh up to smallPercent
 	// pending is growth that is not charged yet.
 	pending footprint
+	failed  bool
 }
 
 // hold charges memory that the target's last scrape has needed too.
@@ -105,6 +106,7 @@ func (c *claim) judge(more int64) error {
 	default:
 		return nil
 	}
+	c.failed = true
 	return fmt.Errorf("%w: the page and its series need more than %d MiB, for which the node has no room in its %d MiB (storage.memory-limit); "+
 		"let the target expose fewer series, or give the node more memory", errMemory, (has.kept+work)>>20, pool.Limit()>>20)
 }

@@ -156,7 +156,7 @@ func (l *loop) scrape(at time.Time) {
 		up = 0
 		l.job.log.Debug("scrape failed", "target", l.target, "err", err)
 	}
-	if errors.Is(err, errBodyLimit) || p.overMemory {
+	if errors.Is(err, errBodyLimit) || l.claim.failed {
 		size = -1
 	}
 	took := time.Since(began)

@@ -52,7 +52,6 @@ type pass struct {
 	counted              int // against sample_limit
 	overSamples          bool
 	overBuckets          bool
-	overMemory           bool
 }
 
 func (l *loop) newPass(at int64) *pass {
@@ -116,7 +115,7 @@ func (p *pass) abandon() {
 	c.usual = footprint{}
 	c.sized = true
 	p.loop.fetcher.lastSize = 0
-	*p = pass{loop: p.loop, cache: c, to: p.to, at: p.at, overMemory: true}
+	*p = pass{loop: p.loop, cache: c, to: p.to, at: p.at}
 }
 
 // takeNothing is for a scrape that failed or brought an empty page. The series that a failed
@@ -241,7 +240,7 @@ func (p *pass) markStale() error {
 // finish stores the scrape with its report. whole says that a page was taken without error.
 func (p *pass) finish(whole bool, report [len(reports)]float64) {
 	l, c := p.loop, p.cache
-	forget := c.judgeSize(whole) || p.overMemory
+	forget := c.judgeSize(whole) || l.claim.failed
 	if forget && !whole {
 		l.metrics.cacheFlushes.Inc()
 	}
