@@ -4,7 +4,7 @@ version: "2"
 
 run:
   build-tags: [e2e]
-  timeout: 45m # CI runs it at the lowest priority
+  timeout: 45m # The first run compiles all packages.
 
 linters:
   enable: [forbidigo]

@@ -22,16 +22,12 @@ import (
 )
 
 func main() {
-	var err error
-	switch args := os.Args[1:]; {
-	case len(args) > 1 && (args[0] == racedPass || args[0] == unracedPass):
-		err = runBinary(args[0], args[1], args[2:])
-	case len(args) > 0 && args[0] == "-race":
-		err = runPackages(true, args[1:])
-	default:
-		err = runPackages(false, args)
+	args := os.Args[1:]
+	race := len(args) > 0 && args[0] == "-race"
+	if race {
+		args = args[1:]
 	}
-	if err != nil {
+	if err := runPackages(race, args); err != nil {
 		fmt.Fprintln(os.Stderr, "testrun:", err)
 		os.Exit(1)
 	}
@@ -81,27 +77,23 @@ func listSuites(patterns []string) (suites []suite, err error) {
 }
 
 // runPass runs the packages that have a test for the pass.
-func runPass(r *report, suites []suite, pass string, flags []string) error {
+func runPass(r *report, suites []suite, pass string, flags []string) (err error) {
+	for _, group := range groupSuites(pass, suites) {
+		err = errors.Join(err, runGroup(r, group, pass, flags))
+	}
+	return err
+}
+
+// runGroup calls go test once. It passes only flags with which Go caches the results.
+func runGroup(r *report, suites []suite, pass string, flags []string) error {
 	var paths []string
 	for _, s := range suites {
-		if run, _ := s.split(pass); len(run) > 0 {
-			paths = append(paths, s.path)
-		}
-	}
-	if len(paths) == 0 {
-		return nil
+		paths = append(paths, s.path)
 	}
 	// Many tests wait for timers, so more packages run at once than there are cores.
 	parallel := runtime.GOMAXPROCS(0) + 2
-	test := exec.Command("go", "test", "-json", "-short", "-vet=off", "-timeout=20m")
-	if pass == plainPass { // With -exec, go test would cache no result.
-		test.Args = append(test.Args, skipFlag(pass, suites...))
-	} else {
-		self, err := os.Executable()
-		if err != nil {
-			return err
-		}
-		test.Args = append(test.Args, "-exec='"+self+"' "+pass)
+	test := exec.Command("go", "test", "-json", "-short", "-vet=off", "-timeout=20m", skipFlag(pass, suites...))
+	if pass != plainPass {
 		fmt.Fprintf(r.out, "== %s tests\n", pass)
 	}
 	if pass == racedPass {
@@ -120,17 +112,4 @@ func runPass(r *report, suites []suite, pass string, flags []string) error {
 		return err
 	}
 	return errors.Join(r.read(events, pass), test.Wait())
-}
-
-// runBinary is what go test calls in the folder of a package. A pattern for all packages would
-// also match tests of the same name elsewhere.
-func runBinary(pass, binary string, args []string) error {
-	s, err := readSuite(os.DirFS("."))
-	if err != nil {
-		return err
-	}
-	test := exec.Command(binary, append(args, skipFlag(pass, s))...)
-	test.Stdout = os.Stdout
-	test.Stderr = os.Stderr
-	return test.Run()
 }

@@ -26,6 +26,26 @@ func TestMarksChooseThePass(t *testing.T) {
 	}
 }
 
+func TestPackagesWhoseNamesClashRunApart(t *testing.T) {
+	suites := []suite{
+		{path: "a", tests: map[string][]string{"raced": {"TestA"}, "unraced": {"TestB"}}},
+		{path: "b", tests: map[string][]string{"raced": {"TestB"}}},
+		{path: "c", tests: map[string][]string{"raced": {"TestC"}, "slow": {"TestA"}}},
+		{path: "d", tests: map[string][]string{"raced": {"TestA"}}},
+		{path: "e", tests: map[string][]string{"unraced": {"TestE"}}},
+	}
+	var got []string
+	for _, group := range groupSuites(racedPass, suites) {
+		for _, s := range group {
+			got = append(got, s.path)
+		}
+		got = append(got, skipFlag(racedPass, group...))
+	}
+	if want := "a d -test.skip=^(TestB)$ b c -test.skip=^(TestA)$"; strings.Join(got, " ") != want {
+		t.Errorf("got %v, want %s", got, want)
+	}
+}
+
 func TestReportShowsFailuresAndTimes(t *testing.T) {
 	const events = `no event
 {"Action":"build-output","Output":"undefined: x\n"}

@@ -98,15 +98,37 @@ func (s *suite) split(pass string) (run, skipped []string) {
 	return run, skipped
 }
 
-// skipFlag leaves out the tests that a pass runs in none of the suites.
-func skipFlag(pass string, suites ...suite) string {
-	var run, skipped []string
+// groupSuites returns the suites that have a test for the pass, in groups that can share a skipFlag.
+func groupSuites(pass string, suites []suite) (groups [][]suite) {
 	for _, s := range suites {
-		in, out := s.split(pass)
-		run = append(run, in...)
-		skipped = append(skipped, out...)
+		if run, _ := s.split(pass); len(run) == 0 {
+			continue
+		}
+		clashes := func(other suite) bool { return s.skipsTestOf(pass, other) || other.skipsTestOf(pass, s) }
+		i := slices.IndexFunc(groups, func(group []suite) bool { return !slices.ContainsFunc(group, clashes) })
+		if i < 0 {
+			i = len(groups)
+			groups = append(groups, nil)
+		}
+		groups[i] = append(groups[i], s)
 	}
-	skipped = slices.DeleteFunc(skipped, func(name string) bool { return slices.Contains(run, name) })
+	return groups
+}
+
+// skipsTestOf reports whether s skips a name that the other suite runs.
+func (s *suite) skipsTestOf(pass string, other suite) bool {
+	_, skipped := s.split(pass)
+	run, _ := other.split(pass)
+	return slices.ContainsFunc(skipped, func(name string) bool { return slices.Contains(run, name) })
+}
+
+// skipFlag leaves out the tests of a group that the pass does not run.
+func skipFlag(pass string, group ...suite) string {
+	var skipped []string
+	for _, s := range group {
+		_, names := s.split(pass)
+		skipped = append(skipped, names...)
+	}
 	slices.Sort(skipped)
 	return "-test.skip=^(" + strings.Join(skipped, "|") + ")$"
 }
