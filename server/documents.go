@@ -14,13 +14,14 @@ import (
 
 // documentsPart opens the document store, and serves it over HTTP.
 func (v *values) documentsPart() (store *document.Store, _ part) {
+	n := v.base.node
 	c := v.base.config.Documents
 	// A sort uses the disk only from its limit on, so the limit has to fit into the node's memory.
 	sortBytesMax := min(int64(c.SortBytesMax), max(v.base.memory.Limit()/2, 1<<20))
 	options := document.Options{
-		Now: v.base.node.options.Now, Logger: v.base.node.log, Registerer: v.base.node.registry, SlowQuery: c.SlowQuery,
+		Now: n.options.Now, Logger: n.log, Registerer: n.registry, SlowQuery: c.SlowQuery,
 		SortBytesMax: int(sortBytesMax), Memory: v.base.memory.Use("documents"), Spill: v.openSpill(),
-		CacheBytes: int64(v.base.node.resources.Memory / 8), // about what the store takes for blocks
+		CacheBytes: int64(n.resources.Memory / 8), // about what the store takes for blocks
 		ChangesAge: c.ChangesAge, ChangesBytes: int64(c.ChangesBytesMax), Group: v.own, GuardedNow: v.clock.Now, Units: v.units,
 	}
 	if v.placer != nil {
@@ -32,13 +33,14 @@ func (v *values) documentsPart() (store *document.Store, _ part) {
 	}
 	store = document.New(v.transactions, options)
 	h := documents.New(store, documents.Options{
-		Now: v.base.node.options.Now, Logger: v.base.node.log, Memory: v.base.memory, Streams: v.streams, MayRead: mayRead,
+		Now: n.options.Now, Logger: n.log, Memory: v.base.memory, Streams: v.streams, MayRead: mayRead,
 		Database: c.Database, Timeout: c.Timeout, WriteWait: v.base.common.writeWait(), Gather: v.askOtherNodes, Gathered: gathered,
 		Watch: watch.New(watch.Options{}).Conn,
 	})
 	return store, part{
 		name: "documents", routes: v.losses.Warn(h.Routes(), h.Unit), cancel: h.Cancel, close: infallible(h.Close),
-		jobs: []job{{"documents", func(ctx context.Context) error { store.Run(ctx); return nil }}}, findings: store.Findings,
+		findings: store.Findings,
+		jobs:     []job{{"documents", func(ctx context.Context) error { store.Run(ctx); return nil }}},
 		follow: func(c config.Config) error {
 			store.SetChangeLimits(c.Documents.ChangesAge, int64(c.Documents.ChangesBytesMax))
 			h.SetDatabase(c.Documents.Database)
