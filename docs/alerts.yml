@@ -17,6 +17,14 @@ groups:
           summary: No node reports, or a scraped node does not respond
           action: Start it; the last line of its log says why it ended.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-does-not-start'
+      # It has no "for", and looks back, because the node is down most of the time.
+      - alert: VarveCrashLoop
+        expr: max by (instance) (max_over_time(varve_server_recent_crashes[10m])) >= 3
+        labels: {severity: critical}
+        annotations:
+          summary: A node has crashed at least three times in 15 minutes
+          action: Read its log before each start, and ask its supervisor why it ended.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-keeps-crashing'
       - alert: VarveDiskFull
         expr: rate(varve_kv_full_refusals_total[5m]) > 0
         for: 1m

@@ -33,7 +33,6 @@ import (
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 	"github.com/varve-db/varve/web/views"
@@ -307,14 +306,13 @@ const lastWritesMax = 5 * time.Second
 func selfScrapePart(b *base) part {
 	n := b.node
 	s := &self.Scraper{
-		Gatherer: n.registry, Appender: b.appender(), Instance: instance(b.config.HTTP.Listen, n.Address()), Label: b.regionLabel(),
+		Gatherer: n.registry, Appender: b.appender(), Instance: b.instance(), Label: b.regionLabel(),
 		Every: b.config.SelfScrape.Interval, Now: n.options.Now, Log: n.log, Scrapes: n.metrics.scrapes, Failures: n.metrics.failures,
 	}
 	p := part{name: "self-scrape", earlyJobs: []job{{"self-scrape", b.regions.sources.Job(s.Run, nil)}}}
 	if b.common != nil {
 		s.Appender = sending{s.Appender, b.common}
-		s.Instance = b.common.Name() // The address may be the same on all nodes.
-		return p                     // A member writes no stale markers, since its logs end with the jobs.
+		return p // A member writes no stale markers, since its logs end with the jobs.
 	}
 	p.close = infallible(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), lastWritesMax)
@@ -325,6 +323,14 @@ func selfScrapePart(b *base) part {
 	})
 	p.earlyJobs[0].run = b.regions.sources.Job(s.Run, p.close) // A second call writes nothing.
 	return p
+}
+
+// instance returns that label of the node's own metrics.
+func (b *base) instance() string {
+	if b.common != nil {
+		return b.common.Name() // The address may be the same on all nodes.
+	}
+	return instance(b.config.HTTP.Listen, b.node.Address())
 }
 
 // closeFailed closes what was opened if what followed has failed.
@@ -345,7 +351,7 @@ func openStore(n *Node, c config.Config) (*pebblekv.Store, error) {
 	case !r.Auto:
 		reserve = int64(r.Bytes)
 	}
-	return retain.OpenStore(filepath.Join(c.Storage.Path, config.StoreFolder), pebblekv.Options{
+	return n.beginRun(filepath.Join(c.Storage.Path, config.StoreFolder), pebblekv.Options{
 		Logger: n.log, Registerer: n.registry, Now: n.options.Now,
 		MemoryBytes: int64(n.resources.Memory), Cores: n.resources.Cores, FilesMax: n.resources.StoreFiles(),
 		Reserve: reserve, SyncInterval: c.Storage.Sync.Interval,

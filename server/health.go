@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/health/judge"
 	"github.com/varve-db/varve/server/auth"
+	"github.com/varve-db/varve/server/crashes"
 	"github.com/varve-db/varve/server/member"
 )
 
@@ -41,6 +42,7 @@ type vitals struct {
 	staleReads func() time.Duration
 	progress   progress
 	judge      *judge.Service
+	crashes    *crashes.Record
 }
 
 func (h *vitals) set(p phase) { h.current.Store(&p) }
@@ -151,6 +153,7 @@ func (n *Node) newJudge() *judge.Service {
 	}
 	return judge.New(judge.Options{
 		Route: f.readOwn, Enter: enter, Ready: n.ready, Metrics: n.registry, ReadOnly: n.Config().Storage.ReadOnly,
+		CrashLoop: n.health.crashes.Loop,
 	})
 }
 

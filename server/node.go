@@ -24,6 +24,7 @@ import (
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/crashes"
 	"github.com/varve-db/varve/web"
 )
 
@@ -180,6 +181,7 @@ func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) 
 	n.front = &front{
 		prefixes: prefixes(c.Web.RoutePrefix), log: n.log, metrics: n.metrics, now: o.Now, access: n.access, pages: pages,
 	}
+	n.health.crashes = crashes.New(o.Now, n.log, n.registry)
 	n.health.judge = n.newJudge()
 	n.front.routes.Store(newTable(n.ownRoutes(), n.unassembled))
 	return n, nil
@@ -208,6 +210,7 @@ func (n *Node) Serve(ctx context.Context) error {
 	}
 	defer close(n.ended)
 	err := n.serveUntilStopped(ctx)
+	n.endRun(err)
 	if n.folder.reading != nil {
 		err = errors.Join(err, n.folder.reading.end())
 	}

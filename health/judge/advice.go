@@ -55,6 +55,7 @@ var advice = map[string]string{
 	"takeover": "Keep Prometheus's folder, and read /api/v1/status/takeover. See docs/operating/TROUBLESHOOTING.md#the-takeover-waits",
 
 	"job-keeps-failing":   "Remove the cause of the job's last error. See docs/operating/TROUBLESHOOTING.md#a-job-keeps-failing",
+	"crash-loop":          "Read the log before each start. See docs/operating/TROUBLESHOOTING.md#the-server-keeps-crashing",
 	"job-stalls":          "Find what the job waits for. See docs/operating/TROUBLESHOOTING.md#a-job-stalls",
 	"clock":               "Check the clocks. If they are right, do nothing. See docs/operating/TROUBLESHOOTING.md#a-clock-is-wrong",
 	"retention-will-drop": "If the change is a mistake, undo it before the grace ends. See docs/metrics/RETENTION.md#undo-a-change",

@@ -29,7 +29,7 @@ func (s *Service) share(ctx context.Context, q question) (own share) {
 	p, from := s.parts.Load(), s.source(tenant.Default)
 	var checking sync.WaitGroup
 	if q.Whole {
-		checks := append(slices.Clip(nodeChecks), check{"disk", s.store}, check{"server", s.failingJobs})
+		checks := append(slices.Clip(nodeChecks), check{"disk", s.store}, check{"server", s.crashLoop}, check{"server", s.failingJobs})
 		if p.Members != nil {
 			checks = append(checks, check{"cluster", func(l *line, _ context.Context) { l.member(p.Members()) }})
 		}
@@ -139,6 +139,19 @@ func (s *Service) get(path, name string) (body []byte, _ error) {
 	var refusal struct{ Error string }
 	_ = json.Unmarshal(body, &refusal) // Otherwise the body is the text.
 	return nil, fmt.Errorf("%.400s", cmp.Or(refusal.Error, string(body)))
+}
+
+// crashLoop is no hook, because a node in a loop may never get ready.
+func (s *Service) crashLoop(l *line, _ context.Context) {
+	if s.o.CrashLoop == nil {
+		return
+	}
+	if loop := s.o.CrashLoop(); len(loop) > 0 {
+		node := cmp.Or(s.parts.Load().Name, "The server")
+		f := l.say(health.Warning, "crash-loop", "%s has crashed %d times in the last 15 minutes", node, len(loop))
+		f.Figure = "Keeps crashing"
+		f.Since = loop[0].UTC()
+	}
 }
 
 // countEvery is how often reports gather the node's metrics.

@@ -78,6 +78,8 @@ type Options struct {
 	Metrics prometheus.Gatherer
 	// ReadOnly says that the node refuses the writes of its jobs, and drops nothing.
 	ReadOnly bool
+	// CrashLoop returns the crashes of the last 15 minutes if they are a loop, the oldest first. It may be nil.
+	CrashLoop func() []time.Time
 }
 
 // Service makes the reports of one node.
