@@ -194,12 +194,33 @@ groups:
           action: Fix the clock within a day; a clock that is right now needs nothing.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-clock-is-wrong'
       - alert: VarveMemory
-        expr: process_resident_memory_bytes / on (instance, job) varve_server_memory_limit_bytes > 0.95
+        expr: (varve_server_anonymous_memory_bytes or process_resident_memory_bytes) / on (instance, job) varve_server_memory_limit_bytes > 0.95
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: Memory is nearly used up
           action: Smaller queries (`query.max-samples`, `query.max-concurrency`), fewer series, or more memory.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-runs-out-of-memory'
+      - alert: VarveSeriesExplode
+        expr: max by (tenant, metric, label, culprit_job, rule) (max_over_time(varve_tenant_culprit_refused[2m]))
+        labels: {severity: warning}
+        annotations:
+          summary: A metric or a label makes new series without end
+          description: >-
+            Series explode{{ with $labels.metric }} in the metric {{ . }}{{ end }}
+            {{- with $labels.culprit_job }} of the job {{ . }}{{ end }}
+            {{- with $labels.label }} by the label {{ . }}{{ end }}.
+            The new series are {{ if $value }}refused{{ else }}still stored{{ end }}.
+            {{ with $labels.rule }}Add to metric_relabel_configs: {{ . }}{{ else }}Drop them at their sender.{{ end }}
+          action: Add the relabelling rule in the label `rule` to the job; `varve status` prints it too.
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/CARDINALITY&section=end-an-explosion'
+      - alert: VarveSeriesLackMemory
+        expr: varve_series_memory_short > 0 unless on (instance, job) varve_tenant_culprit_refused
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The memory limit is too low for the series, and no metric or label is to blame
+          action: Add memory, or send fewer series; `varve status` names the limit and the smallest member.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-runs-out-of-memory'
       - alert: VarveQueriesRejected
         expr: sum by (instance, reason) (rate(varve_query_rejected_total{reason!="canceled"}[5m])) > 0

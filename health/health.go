@@ -34,6 +34,9 @@ func (s *Severity) UnmarshalText(text []byte) error {
 	return nil
 }
 
+// SeriesPart has the findings about explosions of series and their memory. It is also the name of their hook.
+const SeriesPart = "series"
+
 // Finding is one thing that a node has to say of one part. Findings of several nodes become one
 // if Part, Kind, Severity, Tenant and Text are equal.
 type Finding struct {
@@ -46,6 +49,8 @@ type Finding struct {
 	Since  time.Time `json:"since,omitzero"`
 	// Advice says what to do. Each finding that is worse than OK has it.
 	Advice string `json:"advice,omitempty"`
+	// Rule is a relabelling rule that removes the cause, as one line of YAML.
+	Rule string `json:"rule,omitempty"`
 	// Figure is a headline of a few words, such as "3 firing".
 	Figure  string   `json:"figure,omitempty"`
 	Link    string   `json:"link,omitempty"` // a page of the web UI, such as #/alerts
@@ -63,7 +68,7 @@ type Detail struct {
 // Report is the data of GET /api/v1/status/health.
 type Report struct {
 	State Severity `json:"state"` // the worst of all parts
-	// Parts are server, alerts, notifications, targets, writes, data, keys, disk, backup, cluster,
+	// Parts are server, alerts, notifications, targets, writes, series, data, keys, disk, backup, cluster,
 	// regions, forward, ha, takeover and any other, in this order. One without findings is left out.
 	Parts []Part `json:"parts"`
 }

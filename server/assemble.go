@@ -277,7 +277,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	// Rules and alerts come first, so that a reload reaches them before it waits for scrapes.
 	all = parts{ruler.part(), alerts.part(b, group, ruler), samples, pairs.part(), b.routerPart(), b.watchPart(ruler, alerts), queries}
 	all = append(regionSamplesParts(b, group, writes, ruler, alerts), all...)
-	return append(all, catchUpPart(b, group, ruler, deleters), recording), kept.Job.Believed
+	return append(all, catchUpPart(b, group, ruler, deleters), recording, pressurePart(b, group, ruler)), kept.Job.Believed
 }
 
 func newAdmin(b *base, taker *snapshot.Taker) *admin {

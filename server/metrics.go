@@ -9,6 +9,7 @@ import (
 
 	"github.com/varve-db/varve/internal/machine"
 	"github.com/varve-db/varve/internal/metric"
+	"github.com/varve-db/varve/internal/platform"
 )
 
 // Build says which program this is.
@@ -83,7 +84,14 @@ func newRegistry(build Build, r machine.Resources) *prometheus.Registry {
 	})
 	info.Set(1)
 	with := metric.In(registry, "varve_server_")
-	with.Gauge("memory_limit_bytes", "Memory that the machine or the container allows.").Set(float64(r.Memory))
+	limit := r.Limit + min(r.KeyMemory, r.Limit) // The keys in memory have taken up to half of it.
+	with.Gauge("memory_limit_bytes", "Memory that the machine, the container or storage.memory-limit allows.").Set(float64(limit))
+	anonymous := with.Declare("anonymous_memory_bytes", "Resident memory without mapped files, such as the program. Only Linux has it.")
+	with.Collect(func(to metric.Scrape) {
+		if bytes, err := platform.AnonymousBytes(); err == nil {
+			anonymous(to, float64(bytes))
+		}
+	})
 	with.Gauge("cores", "CPU cores that the machine or the container allows.").Set(float64(r.Cores))
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), info)
 	return registry

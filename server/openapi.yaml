@@ -641,6 +641,7 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/tenant'}
         - {name: timeout, in: query, description: A part that takes longer is unknown. At most 1m., schema: {type: string, default: 6s}}
+        - {name: only, in: query, description: Report only explosions of series and a lack of memory for series. This reads no samples., schema: {type: string, enum: [series]}}
       responses: *object
   /api/v1/status/settings: {get: {tags: [status], summary: Each setting with its value and its default, x-example: 'curl http://127.0.0.1:7480/api/v1/status/settings', responses: *object}}
   /api/v1/status/forward: {get: {tags: [status], summary: 'Delay, queue, last error and gaps of each destination of remote_write', x-example: 'curl http://127.0.0.1:7480/api/v1/status/forward', responses: *object}}

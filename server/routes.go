@@ -41,7 +41,7 @@ func (n *Node) ownRoutes() []door.Route {
 		door.Route{Needs: door.Read, Runs: door.Here}.On("GET", "/api/v1/openapi.yaml", describe),
 		tenantStatus.On("GET", "/api/v1/status/access", n.tellAccess),
 		tenantStatus.On("GET", "/api/v1/status/settings", n.tellSettings),
-		tenantStatus.On("GET", "/api/v1/status/health", answerAPI(n.health.report)).Accepting("timeout"),
+		tenantStatus.On("GET", "/api/v1/status/health", answerAPI(n.health.report)).Accepting("timeout only"),
 		nodeStatus.On("GET", "/api/v1/status/cluster", n.tellCluster),
 		foreignAdmin.On("POST PUT", "/-/reload", n.lifecycle(n.reload)),
 		foreignAdmin.On("POST PUT", "/-/quit", n.lifecycle(n.quitByRequest)))

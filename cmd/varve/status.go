@@ -46,6 +46,7 @@ type fact struct {
 	Text    string          `json:"text"`
 	Details []string        `json:"details,omitempty"`
 	Advice  []string        `json:"advice,omitempty"`
+	Rules   []string        `json:"rules,omitempty"` // of relabelling
 
 	failed bool // A request has.
 }
@@ -65,6 +66,9 @@ func newFact(part health.Part) *fact {
 		}
 		if f.Severity >= health.Warning && f.Advice != "" && !slices.Contains(line.Advice, f.Advice) {
 			line.Advice = append(line.Advice, f.Advice)
+		}
+		if f.Rule != "" {
+			line.Rules = append(line.Rules, f.Rule)
 		}
 		line.failed = line.failed || f.Kind == judge.Unanswered
 	}
@@ -136,7 +140,9 @@ func askHealth(ctx context.Context, c *keys.Client, timeout time.Duration) (heal
 
 func (p *program) writeFacts(facts []*fact) error {
 	var table readable.Table
+	var rules []string
 	for _, f := range facts {
+		rules = append(rules, f.Rules...)
 		table.Add(f.Name, strings.Replace(f.State.String(), "problem", "PROBLEM", 1), f.Text)
 		for i, detail := range f.Details {
 			if i == detailsShown && len(f.Details) > i+1 {
@@ -149,7 +155,12 @@ func (p *program) writeFacts(facts []*fact) error {
 			table.Add("", "", "> "+advice)
 		}
 	}
-	return table.Write(p.stdout, p.columns())
+	if err := table.Write(p.stdout, p.columns()); err != nil || len(rules) == 0 {
+		return err
+	}
+	// The table would wrap a rule, which people have to copy.
+	_, err := fmt.Fprintf(p.stdout, "\nTo end the explosion of series, add to metric_relabel_configs:\n- %s\n", strings.Join(rules, "\n- "))
+	return err
 }
 
 // judgeFacts returns the reason for the exit code.

@@ -144,3 +144,9 @@ func TestAcceptLoss(t *testing.T) {
 	u.want(exitOK, "cluster accept-loss all", "accepted: keyspace/a, shard/1")
 	u.want(exitUsage, "cluster accept-loss a b", "needs one name")
 }
+
+func TestStatusPrintsTheRuleAgainstAnExplosion(t *testing.T) {
+	const report = `{"parts":[{"name":"series","state":"warning","findings":[
+		{"severity":"warning","tenant":"blue","text":"It explodes.","rule":"{action: drop}"}]}]}`
+	statusUser(t, "health", report).want(exitOK, "status", "Tenant blue: It explodes.", "metric_relabel_configs:", "- {action: drop}")
+}

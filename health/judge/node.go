@@ -37,7 +37,9 @@ func (s *Service) share(ctx context.Context, q question) (own share) {
 	}
 	var hooks []check
 	for _, h := range p.Hooks {
-		hooks = append(hooks, check{h.Name, func(l *line, ctx context.Context) { s.ask(ctx, l, h) }})
+		if q.Only == "" || q.Only == h.Name {
+			hooks = append(hooks, check{cmp.Or(q.Only, "server"), func(l *line, ctx context.Context) { s.ask(ctx, l, h) }})
+		}
 	}
 	own.Hooks = from.run(ctx, hooks)
 	checking.Wait()
@@ -64,7 +66,7 @@ func (s *Service) ask(ctx context.Context, l *line, h Hook) {
 		}
 		return
 	}
-	parts := []string{"server"}
+	parts := []string{l.part}
 	if last, spoke := s.lines.Load(h.Name); spoke {
 		parts, _ = last.([]string)
 	}

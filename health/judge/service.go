@@ -36,6 +36,8 @@ type question struct {
 	Wait time.Duration `json:"wait"`
 	// Whole asks for the checks of the node too.
 	Whole bool `json:"whole"`
+	// Only names the one hook to call. Release 0.4.0 calls all.
+	Only string `json:"only,omitempty"`
 }
 
 // share is what one node says of itself.
@@ -129,6 +131,13 @@ func (s *Service) Serve(request *fasthttp.RequestCtx, name string, mayName []str
 	from := s.source(name)
 	from.address = string(request.URI().Scheme()) + "://" + string(request.Host())
 	from.mayName = mayName
+	switch string(request.QueryArgs().Peek("only")) {
+	case "":
+	case health.SeriesPart:
+		return s.seriesReport(ctx, from, wait), nil
+	default:
+		return nil, door.Refuse(fasthttp.StatusBadRequest, "bad_data", "only expects series")
+	}
 	whole := name == tenant.Default
 	if whole && !sleep.Ended(s.o.Ready) && s.parts.Load().Name == "" {
 		if found := from.spare(ctx); found != nil {
@@ -144,21 +153,35 @@ func (s *Service) Serve(request *fasthttp.RequestCtx, name string, mayName []str
 	checking.Go(func() { found = from.run(ctx, slices.Concat(tenantChecks, checks)) })
 	all := s.gather(ctx, question{Wait: wait * 9 / 10, Whole: whole})
 	checking.Wait()
-	var visible []health.Finding
-	for _, f := range all.Hooks {
+	return newReport(slices.Concat(found, all.Checks, withoutContradictions(from.visible(all.Hooks)))), nil
+}
+
+// seriesReport reads no route and no sample, so it is quick while series explode.
+func (s *Service) seriesReport(ctx context.Context, from source, wait time.Duration) health.Report {
+	all := s.gather(ctx, question{Wait: wait * 9 / 10, Only: health.SeriesPart})
+	r := newReport(from.visible(slices.DeleteFunc(all.Hooks, func(f health.Finding) bool { return f.Part != health.SeriesPart })))
+	r.State = max(r.State, health.OK)
+	return r
+}
+
+// visible returns those findings of hooks that the caller may see.
+func (s source) visible(found []health.Finding) (visible []health.Finding) {
+	name := cmp.Or(s.tenant, tenant.Default)
+	whole := name == tenant.Default
+	for _, f := range found {
 		ofAll := f.Tenant == "" && strings.HasPrefix(f.Kind, "gap-") // Each tenant's queries name such a gap.
 		switch {
-		case f.Tenant == name, ofAll, whole && (f.Tenant == "" || mayName == nil || slices.Contains(mayName, f.Tenant)):
+		case f.Tenant == name, ofAll, whole && (f.Tenant == "" || s.mayName == nil || slices.Contains(s.mayName, f.Tenant)):
 			if !whole {
 				f.Nodes = nil
 			}
 			visible = append(visible, f)
 		case f.Kind == Unanswered || f.Kind == silentNode: // The tenant's findings may be among the missing ones.
-			l := line{source: from, part: f.Part}
+			l := line{source: s, part: f.Part}
 			visible = append(visible, *l.say(health.Unknown, "incomplete", "A part of the server has not responded"))
 		}
 	}
-	return newReport(slices.Concat(found, all.Checks, withoutContradictions(visible))), nil
+	return visible
 }
 
 // node is one that gather asks.
@@ -225,7 +248,11 @@ func (s *Service) gather(ctx context.Context, q question) (all share) {
 	// A shard's leader knows all that the hooks of its followers do.
 	if len(silent) > 0 &&
 		slices.ContainsFunc(results, func(r call.Result[node, share]) bool { return r.Err != nil && !led[r.From.shard] }) {
-		for _, part := range partsOf(all.Hooks) {
+		parts := partsOf(all.Hooks)
+		if q.Only != "" {
+			parts = []string{q.Only}
+		}
+		for _, part := range parts {
 			all.Hooks = append(all.Hooks, lacks(part))
 		}
 	}

@@ -45,6 +45,7 @@ type world struct {
 	slow        string // hook, leader or the end of a path
 	own, theirs []health.Finding
 	cluster     string // its status
+	query       string // further parameters of a report
 	rules       string // their report
 	refusal     error  // of the leader
 }
@@ -92,7 +93,7 @@ func newWorld(t *testing.T) *world {
 // report returns the parts by name, and the whole report's state under the empty one.
 func (w *world) report(name string, mayName ...string) map[string]health.Part {
 	var request fasthttp.RequestCtx
-	request.Request.SetRequestURI("/?timeout=2s")
+	request.Request.SetRequestURI("/?timeout=2s" + w.query)
 	began := time.Now()
 	data, refused := w.Serve(&request, name, mayName)
 	if refused != nil || time.Since(began) > 2*time.Second {
@@ -261,4 +262,33 @@ func TestTheJobsOfAReadOnlyNodeAreNoFinding(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCulpritsComeAtOnceAndOnlyToTheirTenant(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.query = "&only=series"
+		w.theirs = []health.Finding{
+			{Part: "series", Severity: health.Warning, Tenant: "blue", Rule: "a"},
+			{Part: "series", Severity: health.Warning, Tenant: "green", Rule: "b"},
+			{Part: "series", Severity: health.Warning, Rule: "c"},
+			{Part: "data", Severity: health.Problem},
+		}
+		for _, w.slow = range []string{"hook", "/rules"} {
+			for name, want := range map[string]string{"blue": "a", "red": "", tenant.Default: "bc"} {
+				began, got := time.Now(), ""
+				parts := w.report(name, "green")
+				for _, f := range parts["series"].Findings {
+					got += f.Rule
+				}
+				if took := time.Since(began) - time.Hour; got != want || took > 0 || parts[""].State == health.Problem {
+					t.Errorf("%s sees %v after %v, want the rules %q", name, parts, took, want)
+				}
+			}
+		}
+		w.slow = "leader"
+		if got := w.report("red")["series"]; got.State != health.Unknown {
+			t.Errorf("without the leader: %v", got)
+		}
+	})
 }

@@ -14,10 +14,22 @@ func ProcessorTime() (time.Duration, error) {
 
 // ResidentBytes returns the resident memory of this process. It fails on systems without /proc.
 func ResidentBytes() (int64, error) {
-	var size, pages int64
+	resident, _, err := residentBytes()
+	return resident, err
+}
+
+// AnonymousBytes is ResidentBytes without the pages of files, which the kernel can drop.
+func AnonymousBytes() (int64, error) {
+	resident, ofFiles, err := residentBytes()
+	return resident - ofFiles, err
+}
+
+func residentBytes() (all, ofFiles int64, err error) {
+	var size int64
 	text, err := os.ReadFile("/proc/self/statm")
 	if err == nil {
-		_, err = fmt.Sscan(string(text), &size, &pages)
+		_, err = fmt.Sscan(string(text), &size, &all, &ofFiles)
 	}
-	return pages * int64(os.Getpagesize()), err
+	page := int64(os.Getpagesize())
+	return all * page, ofFiles * page, err
 }

@@ -1,4 +1,4 @@
-# Unit tests of the alerts for shards, topics, documents and etcd in docs/alerts.yml.
+# Unit tests of the alerts for crashes, memory, shards, topics, documents and etcd in docs/alerts.yml.
 rule_files: [../../../docs/alerts.yml]
 tests:
   - name: a shard loses its majority, and shard 1 elects another leader
@@ -202,3 +202,72 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="VarveDown", job="varve", instance="n1"}', value: 1}
+  - name: a node in a crash loop is scraped once in each run
+    interval: 1m
+    input_series:
+      - {series: 'varve_build_info{instance="n1"}', values: 1x90}
+      - {series: 'varve_server_recent_crashes{instance="n1"}', values: 1 stale 2 stale 3 stale}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="VarveCrashLoop", instance="n1"}', value: 1}
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="VarveCrashLoop", instance="n1"}', value: 1}
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+  - name: n1 fills its memory as it should, n2 overfills it, and n3 does not run on Linux
+    interval: 1m
+    input_series:
+      - {series: 'varve_build_info{instance="n1"}', values: 1x90}
+      - {series: 'varve_server_memory_limit_bytes{instance="n1"}', values: 100x20}
+      - {series: 'varve_server_memory_limit_bytes{instance="n2"}', values: 100x20}
+      - {series: 'varve_server_memory_limit_bytes{instance="n3"}', values: 100x20}
+      - {series: 'process_resident_memory_bytes{instance="n1"}', values: 100x20}
+      - {series: 'process_resident_memory_bytes{instance="n2"}', values: 100x20}
+      - {series: 'process_resident_memory_bytes{instance="n3"}', values: 100x20}
+      - {series: 'varve_server_anonymous_memory_bytes{instance="n1"}', values: 91x20}
+      - {series: 'varve_server_anonymous_memory_bytes{instance="n2"}', values: 97x20}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="VarveMemory", instance="n2"}', value: 1}
+          - {labels: '{alertname="VarveMemory", instance="n3"}', value: 1}
+  - name: series explode on two shards, and memory stays short afterwards
+    interval: 1m
+    input_series:
+      - {series: 'varve_build_info{instance="n1"}', values: 1x90}
+      - {series: 'varve_tenant_culprit_refused{instance="n1", tenant="blue", metric="hits", label="path", culprit_job="api", rule="RULE"}', values: 0x4 1x15 stale}
+      - {series: 'varve_tenant_culprit_refused{instance="n2", tenant="blue", metric="hits", label="path", culprit_job="api", rule="RULE"}', values: 0x20 stale}
+      - {series: 'varve_series_memory_short{instance="n1"}', values: 1x60}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="VarveSeriesLackMemory", instance="n1"}', value: 1}
+    alert_rule_test:
+      - alertname: VarveSeriesExplode
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: warning, tenant: blue, metric: hits, label: path, culprit_job: api, rule: RULE}
+            exp_annotations:
+              summary: A metric or a label makes new series without end
+              description: 'Series explode in the metric hits of the job api by the label path. The new series are still stored. Add to metric_relabel_configs: RULE'
+              action: Add the relabelling rule in the label `rule` to the job; `varve status` prints it too.
+              runbook_url: /#/manual?page=metrics/CARDINALITY&section=end-an-explosion
+      - alertname: VarveSeriesExplode
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, tenant: blue, metric: hits, label: path, culprit_job: api, rule: RULE}
+            exp_annotations:
+              summary: A metric or a label makes new series without end
+              description: 'Series explode in the metric hits of the job api by the label path. The new series are refused. Add to metric_relabel_configs: RULE'
+              action: Add the relabelling rule in the label `rule` to the job; `varve status` prints it too.
+              runbook_url: /#/manual?page=metrics/CARDINALITY&section=end-an-explosion

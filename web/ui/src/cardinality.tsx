@@ -2,6 +2,7 @@
 
 import { ofNode, useAccess } from './access'
 import { get, type Block, type Cardinality, type NameValue, type QueryData } from './api'
+import { Culprits } from './culprits'
 import { choiceNames, Daily, rowsDefault, type Choices } from './daily'
 import { count, formatNumber, quoted } from './format'
 import { Bars, Card, Facts, Problem, useData } from './parts'
@@ -81,6 +82,7 @@ export function CardinalityPage({ route }: { route: Route }) {
   }
   return (
     <>
+      <Culprits />
       <Daily choices={choices} choose={choose} />
       <h2 class="section">Who reads what</h2>
       <Unread limit={Number(choices.limit || rowsDefault)} onPick={(name, date) => {

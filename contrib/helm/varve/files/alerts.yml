@@ -17,6 +17,14 @@ groups:
           summary: No node reports, or a scraped node does not respond
           action: Start it; the last line of its log says why it ended.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-does-not-start'
+      # It has no "for", and looks back, because the node is down most of the time.
+      - alert: VarveCrashLoop
+        expr: max by (instance) (max_over_time(varve_server_recent_crashes[10m])) >= 3
+        labels: {severity: critical}
+        annotations:
+          summary: A node has crashed at least three times in 15 minutes
+          action: Read its log before each start, and ask its supervisor why it ended.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-keeps-crashing'
       - alert: VarveDiskFull
         expr: rate(varve_kv_full_refusals_total[5m]) > 0
         for: 1m
@@ -186,12 +194,33 @@ groups:
           action: Fix the clock within a day; a clock that is right now needs nothing.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-clock-is-wrong'
       - alert: VarveMemory
-        expr: process_resident_memory_bytes / on (instance, job) varve_server_memory_limit_bytes > 0.95
+        expr: (varve_server_anonymous_memory_bytes or process_resident_memory_bytes) / on (instance, job) varve_server_memory_limit_bytes > 0.95
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: Memory is nearly used up
           action: Smaller queries (`query.max-samples`, `query.max-concurrency`), fewer series, or more memory.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-runs-out-of-memory'
+      - alert: VarveSeriesExplode
+        expr: max by (tenant, metric, label, culprit_job, rule) (max_over_time(varve_tenant_culprit_refused[2m]))
+        labels: {severity: warning}
+        annotations:
+          summary: A metric or a label makes new series without end
+          description: >-
+            Series explode{{ with $labels.metric }} in the metric {{ . }}{{ end }}
+            {{- with $labels.culprit_job }} of the job {{ . }}{{ end }}
+            {{- with $labels.label }} by the label {{ . }}{{ end }}.
+            The new series are {{ if $value }}refused{{ else }}still stored{{ end }}.
+            {{ with $labels.rule }}Add to metric_relabel_configs: {{ . }}{{ else }}Drop them at their sender.{{ end }}
+          action: Add the relabelling rule in the label `rule` to the job; `varve status` prints it too.
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/CARDINALITY&section=end-an-explosion'
+      - alert: VarveSeriesLackMemory
+        expr: varve_series_memory_short > 0 unless on (instance, job) varve_tenant_culprit_refused
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The memory limit is too low for the series, and no metric or label is to blame
+          action: Add memory, or send fewer series; `varve status` names the limit and the smallest member.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-runs-out-of-memory'
       - alert: VarveQueriesRejected
         expr: sum by (instance, reason) (rate(varve_query_rejected_total{reason!="canceled"}[5m])) > 0

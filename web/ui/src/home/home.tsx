@@ -51,7 +51,7 @@ function Tile({ part }: { part: Part }) {
 
 const Linked = ({ text, link }: Line) => (link?.startsWith('#/') ? <a href={link}>{visible(text)}</a> : <>{visible(text)}</>)
 
-function Found({ text, link, advice, details = [], nodes }: Finding) {
+function Found({ text, link, advice, rule, details = [], nodes }: Finding) {
   return (
     <li>
       <Linked text={text} link={link} />{advice && nodes && ` (${beginning(visible(nodes.join(', ')), 80)})`}
@@ -61,6 +61,7 @@ function Found({ text, link, advice, details = [], nodes }: Finding) {
           {details.length > detailsMax && <li>and {count(details.length - detailsMax)} more</li>}
         </ul>
       )}
+      {rule && <pre class="drop-rule">- {rule}</pre>}
       {advice && <p class="advice"><Prose text={advice} /></p>}
     </li>
   )

@@ -4,7 +4,9 @@ import { encodeQuery, formatRoute, newPanel } from '../route'
 
 export type Severity = 'off' | 'ok' | 'unknown' | 'warning' | 'problem'
 export interface Line { text: string; link?: string }
-export interface Finding extends Line { severity: Severity; advice?: string; details?: Line[]; nodes?: string[] }
+export interface Finding extends Line {
+  severity: Severity; figure?: string; tenant?: string; since?: string; advice?: string; rule?: string; details?: Line[]; nodes?: string[]
+}
 export interface Part { name: string; state: Severity; figure?: string; findings: Finding[] }
 export interface Report { state: Severity; parts: Part[] }
 

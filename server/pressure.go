@@ -1,0 +1,16 @@
+package server
+
+import (
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/health"
+	"github.com/varve-db/varve/server/pressure"
+)
+
+// pressurePart reports explosions of series, and a lack of memory for series.
+func pressurePart(b *base, group lead.Group, ruler *ruling) part {
+	r := pressure.Reporter{
+		Store: b.db, Leads: func() bool { return group.View().Here }, TenantName: ruler.tenantName, Now: b.node.options.Now,
+	}
+	r.Register(b.node.registry)
+	return part{name: health.SeriesPart, findings: r.Findings}
+}

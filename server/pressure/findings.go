@@ -1,0 +1,96 @@
+package pressure
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/varve-db/varve/health"
+	"github.com/varve-db/varve/internal/readable"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb"
+	"github.com/varve-db/varve/tsdb/blame"
+)
+
+const (
+	// waitedMax is how much of the last minute writes may wait for room without a finding.
+	waitedMax = 10 * time.Second
+	// Memory counts as short for this long after an early flush.
+	shortFor = 10 * time.Minute
+
+	page = "#/cardinality"
+)
+
+// Store is implemented by tsdb.DB.
+type Store interface {
+	Culprits() []blame.Culprit
+	Pressure() tsdb.Pressure
+}
+
+// Reporter reports on the store of one node.
+type Reporter struct {
+	Store Store
+	// Leads reports whether the node leads its shard. A follower keeps quiet, because only a leader knows what is refused.
+	Leads      func() bool
+	TenantName func(series.TenantID) string
+	Now        func() time.Time
+}
+
+// Findings returns nothing while all is well.
+func (r Reporter) Findings(context.Context) (found []health.Finding) {
+	if !r.Leads() {
+		return nil
+	}
+	for _, c := range r.Store.Culprits() {
+		found = append(found, r.explosion(c))
+	}
+	p := r.Store.Pressure()
+	// A culprit explains the shortage, unless a small member adds to it.
+	if symptom := r.symptom(p); symptom != "" && (len(found) == 0 || p.Member != "") {
+		found = append(found, shortage(p, symptom))
+	}
+	return found
+}
+
+// explosion has no figures in its text, so that the findings of all shards become one.
+func (r Reporter) explosion(c blame.Culprit) health.Finding {
+	f := health.Finding{
+		Part: health.SeriesPart, Kind: "series-explode", Severity: health.Warning, Tenant: r.TenantName(c.Tenant),
+		Text: fmt.Sprintf("The %s explodes.", c), Figure: "Series explode", Since: c.Since.UTC(), Link: page,
+		Rule: c.Rule(), Advice: "Add the rule to the job's metric_relabel_configs.",
+	}
+	if f.Rule == "" {
+		f.Advice = "Drop these metrics at their sender."
+	}
+	f.Advice += " See docs/metrics/CARDINALITY.md#end-an-explosion"
+	if c.Refused() {
+		text := fmt.Sprintf("New series of the %s are refused because %s. To store them, %s.", c, c.Harm.Reason(), c.Harm.Remedy())
+		f.Details = []health.Detail{{Text: text}}
+	}
+	return f
+}
+
+// symptom is empty for a node that only fills its memory, as it should.
+func (r Reporter) symptom(p tsdb.Pressure) string {
+	switch {
+	case p.Waited >= waitedMax:
+		return "writes wait for flushes"
+	case p.ShortEpochs:
+		return "samples are flushed within four scrapes, which costs CPU time and disk space"
+	case p.Member != "" && r.Now().Sub(p.EndedEarly) < shortFor:
+		return "samples are flushed early"
+	}
+	return ""
+}
+
+func shortage(p tsdb.Pressure, symptom string) health.Finding {
+	f := health.Finding{
+		Part: health.SeriesPart, Kind: "memory-short", Severity: health.Warning, Figure: "Memory is short", Link: page,
+		Text:   fmt.Sprintf("The memory limit of %s is too low for the series, so %s.", readable.Bytes.Format(float64(p.Limit)), symptom),
+		Advice: "Add memory, or send fewer series. See docs/operating/TROUBLESHOOTING.md#the-server-runs-out-of-memory",
+	}
+	if p.Member != "" {
+		f.Text += fmt.Sprintf(" That is the limit of %s, the smallest member.", p.Member)
+	}
+	return f
+}
