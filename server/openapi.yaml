@@ -589,7 +589,7 @@ paths:
   /api/v1/status/omitted: {get: {tags: [status], summary: Jobs and sections of the configuration that are left out, x-example: 'curl http://127.0.0.1:7480/api/v1/status/omitted', responses: *object}}
   /api/v1/status/ha: {get: {tags: [status], summary: 'HA pairs of senders with their elected replicas and uncertain times, and replica labels that are stored', x-example: 'curl http://127.0.0.1:7480/api/v1/status/ha', parameters: [{$ref: '#/components/parameters/tenant'}], responses: *object}}
   /api/v1/status/access: {get: {tags: [status], summary: 'The user, tenant and permissions of the caller', x-example: 'curl http://127.0.0.1:7480/api/v1/status/access', responses: *object}}
-  /api/v1/status/memory: {get: {tags: [status], summary: 'What requests hold of the memory that they share, by what they do', x-example: 'curl http://127.0.0.1:7480/api/v1/status/memory', responses: *object}}
+  /api/v1/status/memory: {get: {tags: [status], summary: 'What requests hold of the memory that they share, by what they do', description: 'The field node says how series, requests and caches divide the memory limit.', x-example: 'curl http://127.0.0.1:7480/api/v1/status/memory', responses: *object}}
   /api/v1/status/keyspaces: {get: {tags: [status], summary: 'Memory, hits, largest and hottest keys and slow commands of the Redis keyspaces', x-example: 'curl http://127.0.0.1:7480/api/v1/status/keyspaces', responses: *object}}
   /api/v1/status/cluster: {get: {tags: [status], summary: 'The leader of the cluster, and the state and lag of each node', x-example: 'curl http://127.0.0.1:7480/api/v1/status/cluster', responses: *object}}
   /api/v1/status/tsdb:

@@ -71,7 +71,8 @@ export interface Access {
 }
 // MemoryStatus is what requests hold of the memory that they share, by what they do.
 // What is kept without any request has bounds of its own.
-export interface MemoryStatus { limitBytes: number; waiting: number; uses: MemoryUse[]; kept: { name: string; bytes: number }[]; basis?: MemoryBasis }
+export interface MemoryStatus { limitBytes: number; waiting: number; uses: MemoryUse[]; kept: { name: string; bytes: number }[]; basis?: MemoryBasis; node?: MemoryShares }
+export interface MemoryShares { limitBytes: number; source: string; seriesBytes: number; seriesMaxBytes: number }
 // MemoryBasis is the memory that the node may use, and what it has set aside of that for keys.
 export interface MemoryBasis { bytes: number; source: string; keyBytes: number; gomemlimit: boolean }
 export interface MemoryUse { name: string; bytes: number; peakBytes: number; refused: number }

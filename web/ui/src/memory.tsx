@@ -1,6 +1,6 @@
 // What requests hold of the memory that they share, and what is kept beside them.
 
-import { get, type MemoryBasis, type MemoryStatus } from './api'
+import { get, type MemoryBasis, type MemoryShares, type MemoryStatus } from './api'
 import { count, counted, formatNumber } from './format'
 import { Card, Problem, useData } from './parts'
 
@@ -13,22 +13,19 @@ export function summary(m: MemoryStatus): string {
 
 const sources: Record<string, string> = {
   machine: 'the machine has', 'control group': 'the container allows', assumed: 'Varve assumes', 'storage.memory': 'storage.memory allows',
+  'storage.memory-limit': 'storage.memory-limit allows',
 }
 
-// reason says how the limit at which Go collects garbage harder comes about. The first use of a memory
-// keyspace lowers it, if the start has set nothing aside for keys.
-export function reason(b: MemoryBasis, limit: number): string {
-  if (b.gomemlimit) return 'The variable GOMEMLIMIT sets the memory limit of Go.'
-  const share = 0.85
-  const keys = b.keyBytes || b.bytes - limit / share
-  const all = `the ${formatNumber(b.bytes, 'bytes')} that ${sources[b.source] ?? b.source}`
-  const aside = `Of ${all}, ${formatNumber(keys, 'bytes')} are for keys in memory (redis.max-memory). `
-  return `${keys > 1 << 20 ? aside : ''}The memory limit of Go is ${share * 100} % of ${keys > 1 << 20 ? 'the rest' : all}.`
+// reason says below which limit the node stays, and how the limit of Go relates to that.
+export function reason(b: MemoryBasis, node: Pick<MemoryShares, 'limitBytes' | 'source'>): string {
+  const keys = b.keyBytes > 0 ? `, beside ${formatNumber(b.keyBytes, 'bytes')} for keys in memory (redis.max-memory)` : ''
+  const go = b.gomemlimit ? 'The variable GOMEMLIMIT sets the memory limit of Go.' : 'Varve adjusts the memory limit of Go to fit.'
+  return `The node may use ${formatNumber(node.limitBytes, 'bytes')} of what ${sources[node.source] ?? node.source}${keys}. ${go}`
 }
 
-export function MemoryReason({ limit }: { limit: number }) {
-  const basis = useData('basis', (signal) => get<MemoryStatus>('status/memory', {}, signal)).data?.basis
-  return basis ? <p class="note">{reason(basis, limit)}</p> : null
+export function MemoryReason() {
+  const { data } = useData('basis', (signal) => get<MemoryStatus>('status/memory', {}, signal))
+  return data?.basis && data.node ? <p class="note">{reason(data.basis, data.node)}</p> : null
 }
 
 export function Memory() {
@@ -60,6 +57,7 @@ export function Memory() {
               ))}
             </tbody>
           </table>
+          {data.node && <p>Series hold {formatNumber(data.node.seriesBytes, 'bytes')} of their {formatNumber(data.node.seriesMaxBytes, 'bytes')}. As they grow, caches and then requests get less.</p>}
           <p class="note">Requests share one budget. Most and Refused count since the node started. What is kept without any request has bounds of its own.</p>
         </div>
       )}

@@ -36,7 +36,7 @@ export function StatusPage({ route }: { route: Route }) {
         ['CPUs', String(r.GOMAXPROCS)], ['Memory limit of Go', formatNumber(Number(r.GOMEMLIMIT), 'bytes')], ['Goroutines', String(r.goroutineCount)],
         ['Retention', String(r.storageRetention)], ['Configuration', r.reloadConfigSuccess ? `read ${when(r.lastConfigTime)}` : 'the last reload failed'],
       ]} />}
-      {r && access?.wholeNode && <MemoryReason limit={Number(r.GOMEMLIMIT)} />}
+      {r && access?.wholeNode && <MemoryReason />}
       {access && <GapList access={access} utc={utc} />}
       <OmittedConfiguration />
       {access?.wholeNode && <><Takeover /><Forwarding configured={/^remote_write:/m.test(settings.data?.sections ?? '')} when={time} /></>}

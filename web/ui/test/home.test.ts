@@ -38,7 +38,8 @@ describe('the status page', () => {
   })
   it('explains the memory limit', () => {
     const basis = { bytes: 2 ** 30, source: 'storage.memory', keyBytes: 0, gomemlimit: false }
-    expect(reason(basis, 0.85 * 2 ** 30)).toBe('The memory limit of Go is 85 % of the 1 GiB that storage.memory allows.')
-    expect(reason(basis, 0.85 * 0.75 * 2 ** 30)).toMatch(/256 MiB are for keys.* 85 % of the rest/)
+    const node = { limitBytes: 2 ** 31, source: 'control group' }
+    expect(reason(basis, node)).toMatch(/2 GiB of what the container allows\. Varve adjusts/)
+    expect(reason({ ...basis, keyBytes: 2 ** 28, gomemlimit: true }, node)).toMatch(/256 MiB for keys.* GOMEMLIMIT/)
   })
 })
