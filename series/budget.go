@@ -12,11 +12,19 @@ type Budget interface {
 	ChargeSeries(n int) error
 }
 
+// OthersLabel holds a hash of the labels that a large selection leaves out to save memory. It is no
+// UTF-8, so no query names it, and it sorts last.
+const OthersLabel = "\xff"
+
 // BudgetKey is the key under which a context carries a Budget.
 type BudgetKey struct{}
 
-// WithBudget returns a context that carries budget.
+// WithBudget returns a context that carries budget. A budget that is a Memory also replaces the
+// context's Memory. Any other budget leaves that as it is.
 func WithBudget(ctx context.Context, budget Budget) context.Context {
+	if m, ok := budget.(Memory); ok {
+		ctx = WithMemory(ctx, m)
+	}
 	return context.WithValue(ctx, BudgetKey{}, budget)
 }
 

@@ -1,6 +1,9 @@
 package memory
 
-import "sync/atomic"
+import (
+	"math"
+	"sync/atomic"
+)
 
 // quantumBytes is how much an account takes from its budget at a time, so that most
 // charges touch nothing that requests share.
@@ -15,8 +18,9 @@ type Account struct {
 	number uint64          // younger accounts have greater ones
 	done   <-chan struct{} // closed when the request ends
 
-	held    atomic.Int64 // charged
-	granted atomic.Int64 // taken from the budget; written under its lock
+	held     atomic.Int64 // charged
+	borrowed atomic.Int64 // of held, by Borrow
+	granted  atomic.Int64 // taken from the budget; written under its lock
 
 	request bool // it is of one
 
@@ -91,6 +95,42 @@ func (a *Account) Take(n int64) error {
 	return a.use.budget.take(a)
 }
 
+// Borrow is Take for labels. They may exceed the limit by what the pool has free.
+func (a *Account) Borrow(n int64) error {
+	if a == nil {
+		return nil
+	}
+	a.changeBorrowed(n)
+	return a.Take(n)
+}
+
+// Return takes back n bytes that Borrow charged.
+func (a *Account) Return(n int64) {
+	if a != nil && n > 0 {
+		a.changeBorrowed(-n)
+		a.Give(n)
+	}
+}
+
+// Room returns the most that a may hold now, with what it borrows.
+func (a *Account) Room() int64 {
+	if a == nil {
+		return math.MaxInt64
+	}
+	return a.use.budget.Room()
+}
+
+func (a *Account) changeBorrowed(n int64) {
+	b := a.use.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !a.closed {
+		n = max(n, -a.borrowed.Load())
+		a.borrowed.Add(n)
+		b.borrowed += n
+	}
+}
+
 // Try charges n bytes if they are free now. It is for work that holds a lock and must not wait.
 // The error is a TooLargeError or ErrBusy; then nothing is charged.
 func (a *Account) Try(n int64) error { return a.try(n, false) }
@@ -105,7 +145,7 @@ func (a *Account) try(n int64, overdraw bool) error {
 	b := a.use.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	most, missing := b.limit+quantumBytes, a.missing()
+	most, missing := b.limitLocked()+quantumBytes, a.missing()
 	if overdraw {
 		most += b.limit / overdraftShare
 	}
@@ -141,6 +181,9 @@ func (a *Account) Give(n int64) {
 	}
 	const kept = 4 * quantumBytes // of what is charged again soon
 	held, keep := a.held.Add(-n), int64(quantumBytes)
+	if excess := a.borrowed.Load() - max(held, 0); excess > 0 {
+		a.changeBorrowed(-excess)
+	}
 	if held == 0 && n >= quantumBytes && !a.request {
 		keep = 0 // it has no Close to come
 	} else if a.granted.Load()-held <= kept {
@@ -184,6 +227,7 @@ func (a *Account) Close() {
 		return
 	}
 	a.closed = true
+	b.borrowed -= a.borrowed.Swap(0)
 	if a.request {
 		a.use.accounts--
 	}

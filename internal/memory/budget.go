@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -32,6 +33,8 @@ type Options struct {
 	WaitMax time.Duration
 	// WaitersMax is how many requests wait at once; default 1,024.
 	WaitersMax int
+	// Pool lowers the limit as its series grow, and lends what they leave free. It may be nil.
+	Pool *Pool
 }
 
 func (o Options) withDefaults() Options {
@@ -49,23 +52,33 @@ type Budget struct {
 	limit   int64
 	options Options
 
+	total atomic.Int64  // granted, for readers without the lock
+	grown chan struct{} // wakes Run
+
 	mu        sync.Mutex
 	last      uint64 // number of the account opened last
 	granted   int64  // to all accounts
-	heldLarge int64  // of that, by large requests and lasting accounts
+	borrowed  int64  // by all accounts, see Borrow
+	heldLarge int64  // of granted, by large requests and lasting accounts
 	holders   int    // requests that were granted much: see large
 	stuck     int    // accounts that were granted much and wait
 	waiting   []*waiter
 	uses      []*Use
+	caches    []Shrinkable
 }
 
 // New returns a budget of limit bytes.
 func New(limit int64, options Options) *Budget {
-	return &Budget{limit: max(limit, 0), options: options.withDefaults()}
+	b := &Budget{limit: max(limit, 0), options: options.withDefaults(), grown: make(chan struct{}, 1)}
+	options.Pool.CountRequests(b.Bytes)
+	return b
 }
 
-// Limit returns how many bytes all requests may hold together.
+// Limit returns how many bytes all requests may hold together while the series leave room.
 func (b *Budget) Limit() int64 { return b.limit }
+
+// Bytes returns what all requests hold now. It does not wait.
+func (b *Budget) Bytes() int64 { return b.total.Load() }
 
 // Use is one kind of work, by which the status page tells who holds what.
 type Use struct {

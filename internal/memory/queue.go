@@ -35,10 +35,15 @@ type waiter struct {
 // take grants a what it lacks, or waits until somebody has given it back.
 func (b *Budget) take(a *Account) error {
 	b.mu.Lock()
-	if held := a.held.Load(); held > b.limit {
+	// A write that only the series keep out waits, since its sender would drop it as too large.
+	most := b.limit
+	if borrowed := a.borrowed.Load(); borrowed > 0 {
+		most = min(b.limit+borrowed, b.Room())
+	}
+	if a.held.Load() > most {
 		a.use.refused++
 		b.mu.Unlock()
-		return &TooLargeError{b.limit}
+		return &TooLargeError{most}
 	}
 	if b.passLocked(a) {
 		b.mu.Unlock()
@@ -71,21 +76,23 @@ func (b *Budget) passLocked(a *Account) bool {
 	if missing == 0 {
 		return true
 	}
-	fits := b.granted+missing <= b.limit+b.limit/smallReserve
+	limit := b.limitLocked()
+	// The limit may have fallen below what large requests hold. Small ones keep their reserve then.
+	fits := b.granted+missing <= max(limit, min(b.heldLarge, b.limit+b.borrowed))+b.limit/smallReserve
 	if b.large(held + missing) {
 		began, total := b.large(held), b.heldLarge+missing
-		if !began && !a.use.serving {
+		if !began && !a.lasting {
 			total += held
 		}
 		switch {
-		case a.use.serving: // it takes no turn
-			fits = total <= b.limit+quantumBytes
+		case a.lasting: // it takes no turn
+			fits = total <= limit+quantumBytes
 		case b.holders == 0 || began && b.holders == 1: // alone, it may hold everything
-			fits = total <= b.limit+quantumBytes
-		case !began && (b.stuck > 0 || b.holders >= b.turns() || total > b.limit/togetherMax):
+			fits = total <= limit+quantumBytes
+		case !began && (b.stuck > 0 || b.holders >= b.turns() || total > limit/togetherMax):
 			fits = false
 		default:
-			fits = total <= b.limit-b.limit/smallReserve
+			fits = total <= limit-limit/smallReserve
 		}
 	}
 	fits = fits || a.use.preferred && a.use.granted+missing <= b.limit/preferredReserve
@@ -107,6 +114,7 @@ func (b *Budget) grantLocked(a *Account, n int64) {
 		b.heldLarge += is
 	}
 	b.granted += n
+	b.publishLocked()
 	a.use.granted += n
 	a.use.peak = max(a.use.peak, a.use.granted)
 	if before == after {
