@@ -23,6 +23,8 @@ type Census struct {
 	// Run calls work with 0, 1, 2 and so on, on so many goroutines as it likes, at
 	// most parts, and returns when all have ended.
 	Run func(parts int, work func(worker int)) error
+	// Memory is charged with the groups.
+	Memory *series.Lease
 }
 
 // CensusGroup is the series with equal values of a census's labels.
@@ -30,6 +32,12 @@ type CensusGroup struct {
 	Labels series.Labels // those of the census that the series have
 	First  series.Labels // of the first series in label order; nil without names
 	Count  int64
+}
+
+// Bytes is about what a group takes on its way into a result, which copies its labels twice.
+func (g CensusGroup) Bytes() int64 {
+	const listsBytes = 192
+	return int64(listsBytes + 3*len(g.Labels) + cap(g.First))
 }
 
 // Census counts the live series that satisfy the matchers and are present, by the
@@ -57,7 +65,7 @@ func (t *Table) CensusUntil(ended func() error, c Census) ([]CensusGroup, error)
 	if n.err != nil {
 		return nil, n.err
 	}
-	return n.groups(), nil
+	return n.groups()
 }
 
 // counting is a census being taken.
@@ -172,6 +180,9 @@ type tally struct {
 
 type nodeKey struct{ parent, value uint32 }
 
+// groupNodeBytes is a groupNode in a growing list, with its entry in tally.below.
+const groupNodeBytes = 64
+
 // groupNode is a group.
 type groupNode struct {
 	nodeKey
@@ -196,12 +207,13 @@ func (y *tally) take(part int) error {
 		}
 		return nil
 	}
+	before := len(y.nodes)
 	for i, ref := range refs {
 		if present[i] {
 			y.count(ref)
 		}
 	}
-	return nil
+	return y.Memory.Borrow(int64(len(y.nodes)-before) * groupNodeBytes)
 }
 
 // candidates returns those of a part that satisfy the matchers.
@@ -315,9 +327,9 @@ func (y *tally) add(o *tally) {
 }
 
 // groups returns what all have counted.
-func (n *counting) groups() []CensusGroup {
+func (n *counting) groups() ([]CensusGroup, error) {
 	if len(n.tallies) == 0 {
-		return nil
+		return nil, nil
 	}
 	y := n.tallies[0]
 	for _, o := range n.tallies[1:] {
@@ -341,7 +353,10 @@ func (n *counting) groups() []CensusGroup {
 		if node.first != 0 {
 			g.First = n.search.appendLabels(nil, node.first)
 		}
+		if err := n.Memory.Borrow(g.Bytes()); err != nil {
+			return nil, err
+		}
 		out = append(out, g)
 	}
-	return out
+	return out, nil
 }

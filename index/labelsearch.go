@@ -22,6 +22,9 @@ type LabelQuery struct {
 	Limit int
 	// Ended is that of PrepareUntil.
 	Ended func() error
+	// Fits is asked before SearchValues copies so many values with so much text. If it says no,
+	// the search returns nothing. It may be nil.
+	Fits func(values, textBytes int) bool
 }
 
 // SearchNames returns the label names of the selected series, sorted.
@@ -67,7 +70,15 @@ func (t *Table) SearchValues(q LabelQuery, name string) []string {
 		ids = s.allValues(q, pairs)
 		s.sortPairs(ids, new(sortRoom))
 	}
-	values := make([]string, q.cut(len(ids)))
+	ids = ids[:q.cut(len(ids))]
+	textBytes := 0
+	for _, id := range ids {
+		textBytes += len(s.value(id))
+	}
+	if q.Fits != nil && !q.Fits(len(ids), textBytes) {
+		return nil
+	}
+	values := make([]string, len(ids))
 	for i := range values {
 		values[i] = string(s.value(ids[i]))
 	}

@@ -2,9 +2,11 @@ package tsdb
 
 import (
 	"context"
+	"time"
 
 	"github.com/prometheus/prometheus/storage"
 
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/read"
@@ -38,6 +40,10 @@ const timesCacheBytes = 64 << 20
 // summariesBytes bounds the summaries of sealed generations, each of about 130 bytes a series.
 const summariesBytes = 128 << 20
 
+// listPercent is the part of the memory limit from which on a selection is walked. Two lists
+// below it fit into what requests have when the series fill their share.
+const listPercent = 4
+
 // openReading makes what queriers read.
 func (db *DB) openReading() {
 	r := &db.readable
@@ -47,6 +53,17 @@ func (db *DB) openReading() {
 	r.Lifetimes, r.Horizon = db.lifetimes, &db.horizon
 	r.Views, r.Damages = db.current, db.damages
 	r.CensusSeriesMin = block.SelectedFew
+	if pool := db.options.Memory.Pool; pool != nil {
+		r.ListBytesMax = pool.Part(listPercent)
+	}
+}
+
+// Caches returns the caches of readers that no request is charged for.
+func (db *DB) Caches() []memory.Shrinkable {
+	return []memory.Shrinkable{
+		{BytesMax: factsBytes, Resize: db.readable.Facts.Resize},
+		{BytesMax: timesCacheBytes, Resize: db.readable.Times.Resize},
+	}
 }
 
 // metDamage is told of damage that is new: answers may be others now.
@@ -62,6 +79,33 @@ func (db *DB) Querier(tenant series.TenantID, mint, maxt int64) (*read.Querier, 
 		return nil, err
 	}
 	return db.readable.Querier(tenant, mint, maxt)
+}
+
+// Obstructs returns a function that reports whether a querier made now has come to keep writes from
+// their memory: it holds an epoch that others have let go, and the series have no room.
+func (db *DB) Obstructs() func() bool {
+	const waitedMax = 30 * time.Second
+	held := db.firstEpochInView()
+	return func() bool {
+		if db.firstEpochInView() <= held {
+			return false
+		}
+		p := db.Pressure() // It does not count the waits of imports, so the bytes tell of these.
+		return p.Waited >= waitedMax || db.options.Memory.Pool.SeriesBytes() >= p.Limit/100*tightPercent
+	}
+}
+
+// firstEpochInView returns the oldest epoch that a new querier gets, 0 if there is none.
+func (db *DB) firstEpochInView() uint64 {
+	v, err := db.current.Acquire()
+	if err != nil {
+		return 0
+	}
+	defer db.current.Release(v)
+	if len(v.Epochs) == 0 {
+		return 0
+	}
+	return v.Epochs[0].ID
 }
 
 // Snapshot returns the present view, for several queriers. After Start it waits for what the log holds.

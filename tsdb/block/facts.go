@@ -23,9 +23,8 @@ import (
 // in memory and in unsealed generations are kept besides. When memory is spent, that goes
 // which was of use longest ago. It may be used by several goroutines.
 type Facts struct {
-	max int // bytes
-
 	mu    sync.Mutex
+	max   int                         // bytes
 	kept  map[factKey]*linked.Element // of *fact
 	order *linked.List                // the one used last is in front
 	held  int                         // bytes
@@ -83,6 +82,21 @@ func (f *Facts) Bytes() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.held
+}
+
+// Resize sets how many bytes may be held.
+func (f *Facts) Resize(bytes int64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.max = int(bytes)
+	f.evict(0)
+}
+
+// factBytesMax returns the size of the largest fact that is kept.
+func (f *Facts) factBytesMax() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.max / factPart
 }
 
 // Forget drops all.
@@ -242,11 +256,12 @@ func (r *Reader) readValues(name string, c *ValueColumn) (bytes int, err error) 
 	m := matching{reader: r, it: it}
 	var current []byte
 	bytes = 4 * len(c.of)
+	bytesMax := r.facts.factBytesMax()
 	err = m.values(name, "", func(value []byte) bool {
 		current = append(current[:0], value...)
 		return true
 	}, func(row []byte) error {
-		if len(c.texts)*valueSeriesMin > len(c.of)+valueSeriesMin*valueSeriesMin {
+		if len(c.texts)*valueSeriesMin > len(c.of)+valueSeriesMin*valueSeriesMin || bytes > bytesMax {
 			return errEnough
 		}
 		bytes += len(current) + int(unsafe.Sizeof(""))

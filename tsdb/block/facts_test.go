@@ -126,11 +126,11 @@ func sameGroups(t *testing.T, r *rand.Rand, plain, kept *Reader) {
 		}
 	}
 	valuesMax := 10 + r.IntN(400)
-	want, wantOk, err := plain.Groups(names, valuesMax)
+	want, wantOk, err := plain.Groups(names, valuesMax, splitMax)
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, ok, err := kept.Groups(names, valuesMax)
+	got, ok, err := kept.Groups(names, valuesMax, splitMax)
 	if err != nil || ok != wantOk {
 		t.Fatalf("groups by %v, at most %d values: %t, with facts %t, %v", names, valuesMax, wantOk, ok, err)
 	}

@@ -24,8 +24,9 @@ type Groups struct {
 
 // Groups finds the groups by labels with the names, ascending and distinct. ok is
 // false where that is not the way to go: one of the labels has more values than
-// valuesMax, or the numbers of the series do not tell the order of label sets.
-func (r *Reader) Groups(names []string, valuesMax int) (_ *Groups, ok bool, err error) {
+// valuesMax, the groups are more than groupsMax, or the numbers of the series do not tell
+// the order of label sets.
+func (r *Reader) Groups(names []string, valuesMax, groupsMax int) (_ *Groups, ok bool, err error) {
 	it, err := r.store.Scan(r.key(familyPostings), r.key(familyPostings+1))
 	if err != nil {
 		return nil, false, err
@@ -33,7 +34,7 @@ func (r *Reader) Groups(names []string, valuesMax int) (_ *Groups, ok bool, err 
 	defer it.Close()
 	b := groupsBuilder{
 		Groups: Groups{Of: make([]uint32, r.ordinals), Labels: make([]series.Labels, 1), bounds: newOrdinalSet(r.ordinals)},
-		m:      matching{reader: r, it: it}, left: valuesMax,
+		m:      matching{reader: r, it: it}, left: valuesMax, groupsMax: groupsMax,
 	}
 	if ordered, err := b.order(); err != nil || !ordered {
 		return nil, false, err
@@ -63,8 +64,9 @@ func (g *Groups) Rivals(first uint32) (end uint32) {
 
 type groupsBuilder struct {
 	Groups
-	m    matching
-	left int // values that may be met
+	m         matching
+	left      int // values that may be met; below 0 the builder has given up
+	groupsMax int
 }
 
 // values visits the rows of the label's values, until there are too many.
@@ -164,6 +166,10 @@ func (b *groupsBuilder) splitColumn(name string, column *ValueColumn) {
 
 // add makes the group that has one more label than another.
 func (b *groupsBuilder) add(of uint32, name string, value []byte) uint32 {
+	if len(b.Labels) > b.groupsMax {
+		b.left = -1
+		return of
+	}
 	ls := slices.Clone(b.Labels[of])
 	b.Labels = append(b.Labels, series.AppendLabels(ls, labels.FromStrings(name, string(value))))
 	return uint32(len(b.Labels) - 1)

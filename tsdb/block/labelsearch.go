@@ -19,7 +19,20 @@ type LabelQuery struct {
 	Text     string // stands for the matchers
 	Names    bool   // names are wanted, else the values of Label
 	Label    string
-	Limit    int // how many of the first results are needed; 0 means all
+	Limit    int           // how many of the first results are needed; 0 means all
+	Memory   *series.Lease // is charged with the results that are read
+}
+
+// TextBytes is what a name or value takes besides its text, in a set and in sorted lists.
+const TextBytes = 96
+
+// include charges for a text and adds it to a set.
+func (q LabelQuery) include(set map[string]struct{}, text string) error {
+	err := q.Memory.Borrow(int64(TextBytes + len(text)))
+	if err == nil {
+		set[text] = struct{}{}
+	}
+	return err
 }
 
 const (
@@ -30,7 +43,7 @@ const (
 )
 
 // SearchLabels returns the sorted answer to q, which must not be changed. It may go beyond the
-// limit. Answers stay in facts. With an error it returns what it found before.
+// limit. Answers stay in facts. With damage it returns what it found before.
 func (r *Reader) SearchLabels(ctx context.Context, q LabelQuery, facts *Facts) ([]string, error) {
 	name := strconv.AppendUint(nil, uint64(r.lastFlush), 10) // a later flush brings more series
 	name = strconv.AppendQuote(strconv.AppendBool(name, q.Names), q.Label)
@@ -45,6 +58,9 @@ func (r *Reader) SearchLabels(ctx context.Context, q LabelQuery, facts *Facts) (
 	}
 	set := map[string]struct{}{}
 	err := r.searchLabels(ctx, q, set)
+	if err != nil && !IsDamage(err) {
+		return nil, err
+	}
 	list, bytes := slices.Sorted(maps.Keys(set)), 0
 	if q.Limit > 0 && len(list) >= q.Limit {
 		key = limited
@@ -62,9 +78,9 @@ func (r *Reader) SearchLabels(ctx context.Context, q LabelQuery, facts *Facts) (
 func (r *Reader) searchLabels(ctx context.Context, q LabelQuery, set map[string]struct{}) error {
 	if len(q.Matchers) == 0 {
 		if q.Names {
-			return r.firstNames(q.Limit, set)
+			return r.firstNames(q, set)
 		}
-		return r.firstValues(q.Label, nil, q.Limit, set)
+		return r.firstValues(q, nil, set)
 	}
 	found, pending, err := r.Match(q.Matchers)
 	if err != nil {
@@ -76,22 +92,27 @@ func (r *Reader) searchLabels(ctx context.Context, q LabelQuery, set map[string]
 		q.Matchers = nil
 		return r.searchLabels(ctx, q, set)
 	case !q.Names && q.Limit > 0 && uint64(q.Limit) < n*n/uint64(r.ordinals): // the first values soon meet enough series
-		return r.firstValues(q.Label, found, q.Limit, set)
+		return r.firstValues(q, found, set)
 	case !q.Names:
 		if ok, err := r.ValuesWithin(q.Label, found, set); ok || err != nil {
 			return err
 		}
 		if n > labelSetsMax {
-			return r.firstValues(q.Label, found, q.Limit, set)
+			return r.firstValues(q, found, set)
 		}
 	case n > labelSetsMax:
-		if complete, err := r.namesWithin(found, set); complete || err != nil && !IsDamage(err) {
+		if complete, err := r.namesWithin(q, found, set); complete || err != nil && !IsDamage(err) {
 			return err
 		}
 	}
+	if err := q.Memory.Borrow(4 * int64(found.GetCardinality())); err != nil {
+		return err
+	}
 	return r.Labels(found.ToArray(), func(i int, ls series.Labels) error {
 		if Accepts(pending, ls) {
-			q.collect(ls, set)
+			if err := q.collect(ls, set); err != nil {
+				return err
+			}
 		}
 		if i%labelSetsMax == 0 {
 			return ctx.Err()
@@ -101,11 +122,11 @@ func (r *Reader) searchLabels(ctx context.Context, q LabelQuery, set map[string]
 }
 
 // collect adds what q asks of a label set.
-func (q LabelQuery) collect(ls series.Labels, set map[string]struct{}) {
+func (q LabelQuery) collect(ls series.Labels, set map[string]struct{}) error {
 	for len(ls) > 0 {
 		text, value, rest, ok := ls.CutPair()
 		if ls = rest; !ok {
-			return
+			break
 		}
 		if !q.Names {
 			if string(text) != q.Label {
@@ -114,22 +135,24 @@ func (q LabelQuery) collect(ls series.Labels, set map[string]struct{}) {
 			text, ls = value, nil
 		}
 		if _, known := set[string(text)]; !known && len(text) > 0 {
-			set[string(text)] = struct{}{}
+			if err := q.include(set, string(text)); err != nil {
+				return err
+			}
 		}
 	}
+	return nil
 }
 
 // namesWithin adds the label names of some series. It reads the postings of each name until
 // one meets them, and gives up after as many rows as there are series.
-func (r *Reader) namesWithin(within *roaring.Bitmap, names map[string]struct{}) (complete bool, err error) {
+func (r *Reader) namesWithin(q LabelQuery, within *roaring.Bitmap, names map[string]struct{}) (complete bool, err error) {
 	all := map[string]struct{}{}
-	if err := r.LabelNames(all); err != nil {
+	if err := r.firstNames(LabelQuery{Memory: q.Memory}, all); err != nil {
 		return false, err
 	}
 	// One series has most of the names.
 	err = r.Labels([]uint32{within.Minimum()}, func(_ int, ls series.Labels) error {
-		LabelQuery{Names: true}.collect(ls, names)
-		return nil
+		return q.collect(ls, names)
 	})
 	if err != nil {
 		return false, err

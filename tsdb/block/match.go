@@ -178,17 +178,19 @@ func Accepts(ms []index.Matcher, ls series.Labels) bool {
 }
 
 // LabelNames adds the generation's label names to names.
-func (r *Reader) LabelNames(names map[string]struct{}) error { return r.firstNames(0, names) }
+func (r *Reader) LabelNames(names map[string]struct{}) error {
+	return r.firstNames(LabelQuery{}, names)
+}
 
-// firstNames is LabelNames, but stops when names has limit entries, unless that is 0.
-func (r *Reader) firstNames(limit int, names map[string]struct{}) error {
+// firstNames is LabelNames, but stops when names has q.Limit entries, unless that is 0.
+func (r *Reader) firstNames(q LabelQuery, names map[string]struct{}) error {
 	lower := r.key(familyPostings)
 	it, err := r.store.Scan(lower, r.key(familyPostings+1))
 	if err != nil {
 		return err
 	}
 	defer it.Close()
-	for ok := it.SeekGE(lower); ok && (limit == 0 || len(names) < limit); {
+	for ok := it.SeekGE(lower); ok && (q.Limit == 0 || len(names) < q.Limit); {
 		name, _, err := keyspace.CutString(it.Key()[len(lower):])
 		if err != nil {
 			return err
@@ -197,7 +199,9 @@ func (r *Reader) firstNames(limit int, names map[string]struct{}) error {
 			ok = it.Next()
 			continue
 		}
-		names[strings.Clone(name)] = struct{}{}
+		if err := q.include(names, strings.Clone(name)); err != nil {
+			return err
+		}
 		ok = it.SeekGE(keyspace.PrefixEnd(keyspace.AppendString(lower[:len(lower):len(lower)], name)))
 	}
 	return it.Err()
@@ -206,11 +210,11 @@ func (r *Reader) firstNames(limit int, names map[string]struct{}) error {
 // LabelValues adds the values of the label called name to values: all of them,
 // or, if within is not nil, those of the series in it.
 func (r *Reader) LabelValues(name string, within *roaring.Bitmap, values map[string]struct{}) error {
-	return r.firstValues(name, within, 0, values)
+	return r.firstValues(LabelQuery{Label: name}, within, values)
 }
 
-// firstValues is LabelValues, but stops when values has limit entries, unless that is 0.
-func (r *Reader) firstValues(name string, within *roaring.Bitmap, limit int, values map[string]struct{}) error {
+// firstValues is LabelValues, but stops when values has q.Limit entries, unless that is 0.
+func (r *Reader) firstValues(q LabelQuery, within *roaring.Bitmap, values map[string]struct{}) error {
 	it, err := r.store.Scan(r.key(familyPostings), r.key(familyPostings+1))
 	if err != nil {
 		return err
@@ -222,7 +226,7 @@ func (r *Reader) firstValues(name string, within *roaring.Bitmap, limit int, val
 	if within != nil {
 		dense = ordinalSetOf(within, r.ordinals)
 	}
-	err = m.values(name, "", func(value []byte) bool {
+	err = m.values(q.Label, "", func(value []byte) bool {
 		current = string(value)
 		_, known := values[current]
 		return !known
@@ -232,7 +236,10 @@ func (r *Reader) firstValues(name string, within *roaring.Bitmap, limit int, val
 				return err
 			}
 		}
-		if values[current] = struct{}{}; len(values) == limit {
+		if err := q.include(values, current); err != nil {
+			return err
+		}
+		if len(values) == q.Limit {
 			return errEnough
 		}
 		return nil

@@ -13,9 +13,8 @@ import (
 // sealed generations, and whole series' made of several of them. Its slices never
 // change. It may be used by several goroutines.
 type TimesCache struct {
-	max int // timestamps
-
 	mu          sync.Mutex
+	max         int // timestamps
 	generations map[ID]*timesTable
 	held        int
 }
@@ -91,6 +90,16 @@ func (c *TimesCache) Bytes() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.held * 8
+}
+
+// Resize sets how many bytes the cache may hold.
+func (c *TimesCache) Resize(bytes int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.max = int(bytes / 8)
+	if c.held > c.max {
+		c.reset()
+	}
 }
 
 // Forget drops what is held of a generation that nobody reads any more.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/series"
-	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/view"
 )
 
@@ -43,23 +42,21 @@ type Counted struct {
 }
 
 // Census counts series without listing them. It does so where all samples of the time lie
-// in one sealed generation, or where memory has the newest samples of many series; else ok
-// is false, and nothing is charged to the budget.
+// in one sealed generation, where memory has the newest samples of many series, or where a list
+// would be large; else ok is false, and nothing is charged to the budget.
 func (q *Querier) Census(ctx context.Context, c Census) (counted Counted, ok bool, err error) {
-	n := &census{Census: c, q: q, ctx: ctx, mint: c.From + 1, maxt: min(c.To, q.maxt)}
+	n := &census{Census: c, q: q, ctx: ctx, mint: c.From + 1, maxt: min(c.To, q.maxt), lease: series.NewLease(ctx)}
 	n.mint = max(n.mint, q.mint)
-	if q.expiry.Last > n.mint { // some series have less to count than others
-		return counted, false, nil
-	}
 	var readers []int
 	for i := range q.readers {
-		if slices.ContainsFunc(q.readers[i].flushes, func(f block.Summary) bool { return f.MinTime <= n.maxt && f.MaxTime >= n.mint }) {
+		if q.readers[i].overlaps(n.mint, n.maxt) {
 			readers = append(readers, i)
 		}
 	}
 	epochs := q.memory(n.mint, n.maxt)
 	var groups []index.CensusGroup
 	switch {
+	case q.expiry.Last > n.mint: // some series have less to count than others
 	case len(readers) > 0 && len(epochs) > 0:
 		groups, ok, err = n.ofMixed(readers, epochs)
 	case len(readers) == 1 && q.readers[readers[0]].Sealed():
@@ -71,7 +68,13 @@ func (q *Querier) Census(ctx context.Context, c Census) (counted Counted, ok boo
 	default:
 		ok = true
 	}
+	if !ok && n.isLarge(readers, epochs) {
+		ok = true
+		n.lease.Release()
+		groups, err = n.ofWalk(epochs)
+	}
 	if !ok || err != nil {
+		n.lease.Release()
 		return counted, ok, err
 	}
 	counted.Points = n.points.Load()
@@ -114,9 +117,48 @@ func (n *census) ofMemory(epochs []*view.Epoch) ([]index.CensusGroup, error) {
 	defer n.close()
 	var readers workersOf[censusReader]
 	return n.q.storage.Series.CensusUntil(n.ctx.Err, index.Census{
-		Tenant: n.q.tenant, Matchers: n.Matchers, Names: n.Names, Run: n.Run,
+		Tenant: n.q.tenant, Matchers: n.Matchers, Names: n.Names, Run: n.Run, Memory: n.lease,
 		Present: func(worker int, refs []index.Ref, present []bool) error {
 			return readers.at(worker, func() *censusReader { return n.reader(epochs) }).memory(refs, present)
 		},
 	})
+}
+
+// isLarge reports whether a list of the matching series would exceed Storage.ListBytesMax.
+func (n *census) isLarge(readers []int, epochs []*view.Epoch) bool {
+	if n.q.storage.ListBytesMax == 0 {
+		return false
+	}
+	left := n.q.storage.ListBytesMax / typicalBytes
+	prepared, text := index.PrepareUntil(n.ctx.Err, n.Matchers), index.MatchersText(n.Matchers)
+	for _, i := range readers {
+		r := &n.q.readers[i]
+		if r.Selected(text) != nil { // its labels are in memory
+			continue
+		}
+		if found, _, err := r.Match(prepared); err == nil { // else the selection reports the error
+			left -= int64(found.GetCardinality())
+		}
+	}
+	return left < 0 || int64(len(n.q.matching(epochs, n.mint, n.maxt, prepared))) > left
+}
+
+// ofWalk counts series wherever they lie, piece by piece.
+func (n *census) ofWalk(epochs []*view.Epoch) ([]index.CensusGroup, error) {
+	defer n.close()
+	s, err := n.q.selectFirst(series.WithBudget(n.ctx, nil), n.mint, n.maxt, n.Matchers, listing{pieces: true})
+	if err != nil {
+		return nil, err
+	}
+	defer s.memory.Release()
+	r, tally := n.reader(epochs), labelTally{names: n.Names}
+	for len(s.entries) > 0 {
+		if err := r.tallyEntries(s.entries, &tally); err != nil {
+			return nil, err
+		}
+		if err := s.advance(); err != nil {
+			return nil, err
+		}
+	}
+	return tally.groups, nil
 }

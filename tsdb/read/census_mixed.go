@@ -1,6 +1,7 @@
 package read
 
 import (
+	"errors"
 	"math"
 	"slices"
 
@@ -66,13 +67,22 @@ func (n *census) ofMixed(readers []int, epochs []*view.Epoch) (groups []index.Ce
 	if uint64(m.count)*decidedShare < largest {
 		return nil, false, nil
 	}
+	b := n.q.newBuilder(series.WithBudget(n.ctx, nil), listing{pieces: true})
+	defer b.memory.Release()
+	left, err := m.listLeft(&b)
+	if errors.Is(err, errLarge) {
+		return nil, false, nil
+	}
+	if err != nil {
+		return nil, true, err
+	}
 	n.points.Add(points)
 	if err := n.charge(m.count); err != nil {
 		return nil, true, err
 	}
 	tally := labelTally{names: n.Names}
 	tally.add(&labelTally{groups: groups})
-	err = m.countLeft(epochs, &tally)
+	err = m.reader(epochs).tallyEntries(left, &tally)
 	return tally.groups, true, err
 }
 
@@ -103,7 +113,7 @@ func (m *mixedCensus) match(readers []int) (largest uint64) {
 func (m *mixedCensus) countMemory(epochs []*view.Epoch) (groups []index.CensusGroup, points int64, err error) {
 	var workers workersOf[mixedWorker]
 	groups, err = m.q.storage.Series.CensusUntil(m.ctx.Err, index.Census{
-		Tenant: m.q.tenant, Matchers: m.Matchers, Names: m.Names, Run: m.Run,
+		Tenant: m.q.tenant, Matchers: m.Matchers, Names: m.Names, Run: m.Run, Memory: m.lease,
 		Present: func(worker int, refs []index.Ref, present []bool) error {
 			w := workers.at(worker, func() *mixedWorker {
 				r := m.reader(epochs)
@@ -165,34 +175,31 @@ func (w *mixedWorker) decode(ref index.Ref, l *head.Latest) error {
 	return err
 }
 
-// countLeft lists the series that are not decided, and counts them.
-func (m *mixedCensus) countLeft(epochs []*view.Epoch, tally *labelTally) error {
-	b := selectionBuilder{q: m.q, ctx: m.ctx, budget: m.budget()}
+// listLeft lists the series that are not decided.
+func (m *mixedCensus) listLeft(b *selectionBuilder) ([]entry, error) {
 	for _, part := range m.parts {
-		if err := m.q.tolerate(m.listStored(&b, part), m.q.readers[part.reader].held.ID, DamagedIndex); err != nil {
-			return err
+		if err := m.q.tolerate(m.listStored(b, part), m.q.readers[part.reader].held.ID, DamagedIndex); err != nil {
+			return nil, err
 		}
 		b.endList()
 	}
+	if err := b.beginList(len(m.left)); err != nil {
+		return nil, err
+	}
 	err := m.q.storage.Series.EachLabels(m.left, func(i int, ls series.Labels) error { return b.add(ls, entry{ref: m.left[i]}) })
 	if err != nil {
-		return err
+		return nil, err
 	}
 	b.endList()
-	r := m.reader(epochs)
-	if r.set.entries, err = b.merged(); err != nil {
-		return err
-	}
-	var ls series.Labels
-	return r.read(func(i int) {
-		ls = series.AppendLabels(ls[:0], r.set.entries[i].labels)
-		tally.take(ls)
-	}, func(int, int64, bool) {})
+	return b.merged()
 }
 
 // listStored adds the series of a generation that are in the range and not decided.
 func (m *mixedCensus) listStored(b *selectionBuilder, part storedPart) error {
 	r, table := &m.q.readers[part.reader], m.q.storage.Series
+	if err := b.hold(int64(part.found.GetCardinality()) * ordinalBytes); err != nil {
+		return err
+	}
 	ordinals, err := m.q.activity(r, m.mint, m.maxt).Filter(m.ctx, part.found)
 	if err != nil {
 		return err
@@ -217,6 +224,9 @@ func (m *mixedCensus) listStored(b *selectionBuilder, part storedPart) error {
 	return r.SiftLabels(ordinals, dropDecided, func(i int, ls series.Labels) error {
 		if !block.Accepts(part.pending, ls) {
 			return nil
+		}
+		if err := b.hold(entryBytes + placeBytes); err != nil {
+			return err
 		}
 		return b.add(ls, entry{rows: []rowPlace{{reader: int32(part.reader), ordinal: ordinals[i]}}})
 	})

@@ -1,8 +1,11 @@
 package read
 
 import (
+	"cmp"
+	"math"
 	"slices"
-	"sync/atomic"
+
+	"github.com/RoaringBitmap/roaring/v2"
 
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/series"
@@ -19,19 +22,21 @@ const (
 	valueSeries = 128
 	// valuesAlways are never too many.
 	valuesAlways = 256
+	// groupedBytes is what the groups by postings take for each series of the generation.
+	groupedBytes = 9
 )
 
 // sealedCensus is a census of a sealed generation.
 type sealedCensus struct {
 	*census
-	number   int // of the reader
-	reader   *generationReader
-	ends     *block.Ends
-	ordinals []uint32
-	groups   *block.Groups // nil: the label sets give the groups
-	present  []bool        // by ordinal, with groups
-	next     atomic.Int64  // part to take
-	tallies  []*sealedTally
+	number  int // of the reader
+	reader  *generationReader
+	ends    *block.Ends
+	count   int                     // of the active series
+	groups  *block.Groups           // nil: the label sets give the groups
+	present []bool                  // by ordinal, with groups
+	left    roaring.ManyIntIterable // the series that no worker has taken; mu guards it
+	tallies []*sealedTally
 }
 
 // sealedTally is what one worker has counted.
@@ -50,14 +55,19 @@ func (n *census) ofSealed(number int) (_ []index.CensusGroup, ok bool, err error
 		return nil, false, nil
 	}
 	defer n.close()
-	if s.ordinals, err = n.q.activity(s.reader, n.mint, n.maxt).Filter(n.ctx, found); err != nil {
+	active, err := n.q.activity(s.reader, n.mint, n.maxt).Active(n.ctx, found)
+	if err != nil {
 		return nil, true, err
 	}
+	s.count = int(active.GetCardinality())
+	s.left = active.ManyIterator()
+	scratch := series.NewLease(n.ctx)
+	defer scratch.Release()
 	s.ends = s.reader.Ends()
-	if err := s.group(); err != nil {
+	if err := s.group(scratch); err != nil {
 		return nil, true, err
 	}
-	err = n.Run((len(s.ordinals)+sealedPart-1)/sealedPart, s.work)
+	err = n.Run((s.count+sealedPart-1)/sealedPart, s.work)
 	if err == nil {
 		err = n.err
 	}
@@ -83,11 +93,18 @@ func (s *sealedCensus) tolerate(err error) error {
 }
 
 // group asks the postings for the groups, if that is the way to go.
-func (s *sealedCensus) group() error {
-	if len(s.Names) == 0 || len(s.ordinals) < int(s.reader.Series())/groupsFrom {
+func (s *sealedCensus) group(scratch *series.Lease) error {
+	if len(s.Names) == 0 || s.count < int(s.reader.Series())/groupsFrom {
 		return nil
 	}
-	groups, ok, err := s.reader.Groups(s.Names, max(len(s.ordinals)/valueSeries, valuesAlways))
+	bytes, bytesMax := int64(s.reader.Series())*groupedBytes, cmp.Or(s.q.storage.ListBytesMax, math.MaxInt32)
+	if bytes > bytesMax {
+		return nil
+	}
+	if err := scratch.Borrow(bytes); err != nil {
+		return err
+	}
+	groups, ok, err := s.reader.Groups(s.Names, max(s.count/valueSeries, valuesAlways), int(bytesMax/typicalBytes))
 	if block.IsDamage(err) {
 		return nil // then the label sets tell
 	}
@@ -95,23 +112,19 @@ func (s *sealedCensus) group() error {
 		return err
 	}
 	s.groups, s.present = groups, make([]bool, s.reader.Series())
-	return nil
+	return s.lease.Borrow(int64(len(groups.Labels)) * typicalBytes)
 }
 
 // work takes parts until there are no more.
 func (s *sealedCensus) work(int) {
 	r, tally := s.census.reader(nil), &sealedTally{labelTally: labelTally{names: s.Names}}
-	r.reader.scratch.Few = len(s.ordinals) <= fewSeries
+	r.reader.scratch.Few = s.count <= fewSeries
 	if s.groups != nil {
 		tally.counts = make([]int64, len(s.groups.Labels))
 	}
-	for {
-		from := (int(s.next.Add(1)) - 1) * sealedPart
-		if from >= len(s.ordinals) {
-			break
-		}
-		if err := s.take(r, s.ordinals[from:min(from+sealedPart, len(s.ordinals))], tally); err != nil {
-			s.next.Store(int64(len(s.ordinals)))
+	room := make([]uint32, min(s.count, sealedPart))
+	for part := s.nextPart(room); len(part) > 0; part = s.nextPart(room) {
+		if err := s.take(r, part, tally); err != nil {
 			s.mu.Lock()
 			if s.err == nil {
 				s.err = err
@@ -123,6 +136,16 @@ func (s *sealedCensus) work(int) {
 	s.mu.Lock()
 	s.tallies = append(s.tallies, tally)
 	s.mu.Unlock()
+}
+
+// nextPart returns the next ordinals in room. There are none once a worker has failed.
+func (s *sealedCensus) nextPart(room []uint32) []uint32 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.err != nil {
+		return nil
+	}
+	return room[:s.left.NextMany(room)]
 }
 
 // take counts a part.
@@ -142,10 +165,11 @@ func (s *sealedCensus) take(r *censusReader, ordinals []uint32, tally *sealedTal
 		tally.count(nil, nil, int64(len(counted)))
 		return nil
 	}
-	return s.tolerate(s.reader.Labels(counted, func(_ int, ls series.Labels) error {
+	err = s.tolerate(s.reader.Labels(counted, func(_ int, ls series.Labels) error {
 		tally.take(ls)
 		return nil
 	}))
+	return cmp.Or(err, tally.pay(s.lease))
 }
 
 // countedOf returns those of a part that count, in order; they are valid until the
@@ -222,7 +246,7 @@ func (s *sealedCensus) counted(counts []int64) ([]index.CensusGroup, error) {
 	out := make([]index.CensusGroup, len(counts))
 	ends := make([]uint32, len(counts)) // of those that may be the first
 	var rivals []uint32
-	for _, ordinal := range s.ordinals {
+	for ordinal := range uint32(len(s.present)) {
 		if !s.present[ordinal] {
 			continue
 		}

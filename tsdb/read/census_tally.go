@@ -1,6 +1,7 @@
 package read
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sort"
@@ -26,6 +27,7 @@ type census struct {
 	ctx        context.Context
 	mint, maxt int64 // of the samples that count
 	points     atomic.Int64
+	lease      *series.Lease // of the groups
 
 	mu      sync.Mutex
 	err     error
@@ -63,6 +65,7 @@ func (n *census) close() {
 	for _, r := range n.readers {
 		r.reader.Close()
 	}
+	n.readers = nil
 }
 
 // charge charges for series, and looks at the context.
@@ -72,6 +75,10 @@ func (n *census) charge(series int) error {
 	}
 	budget := n.budget()
 	if budget == nil || series == 0 {
+		return nil
+	}
+	if counter, ok := budget.(interface{ CountSeries(n int) }); ok {
+		counter.CountSeries(series)
 		return nil
 	}
 	return budget.ChargeSeries(series)
@@ -121,8 +128,7 @@ func (r *censusReader) memory(refs []index.Ref, present []bool) error {
 
 // start makes room for n series to be read.
 func (r *censusReader) start(n int) []entry {
-	r.set.entries = slices.Grow(r.set.entries[:0], n)[:n]
-	r.reader.loaded = -1
+	r.reader.turnTo(slices.Grow(r.set.entries[:0], n)[:n])
 	return r.set.entries
 }
 
@@ -156,6 +162,24 @@ func (r *censusReader) read(present func(i int), newest func(i int, t int64, sta
 	return nil
 }
 
+// tallyEntries counts those of some listed series that are present.
+func (r *censusReader) tallyEntries(entries []entry, tally *labelTally) error {
+	var ls series.Labels
+	for piece := range slices.Chunk(entries, pieceSeries) {
+		r.reader.turnTo(piece)
+		err := r.read(func(i int) {
+			if len(tally.names) > 0 {
+				ls = series.AppendLabels(ls[:0], piece[i].labels)
+			}
+			tally.take(ls)
+		}, func(int, int64, bool) {})
+		if err := cmp.Or(err, r.charge(len(piece)), tally.pay(r.lease)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // labelTally counts label sets by the values of some labels.
 type labelTally struct {
 	names  []string
@@ -163,6 +187,14 @@ type labelTally struct {
 	number map[string]int // by the group's labels
 	last   int            // often that of its neighbour
 	key    []byte
+	owed   int64 // bytes of the groups that pay has not charged
+}
+
+// pay charges for the new groups.
+func (t *labelTally) pay(memory *series.Lease) error {
+	owed := t.owed
+	t.owed = 0
+	return memory.Borrow(owed)
 }
 
 // take counts a label set.
@@ -204,6 +236,7 @@ func (t *labelTally) count(key, first series.Labels, n int64) {
 			number = len(t.groups)
 			t.number[string(key)] = number
 			t.groups = append(t.groups, index.CensusGroup{Labels: slices.Clone(key), First: slices.Clone(first)})
+			t.owed += t.groups[number].Bytes()
 		}
 		t.last = number
 	}

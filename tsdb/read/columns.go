@@ -31,14 +31,7 @@ type ColumnSet struct {
 // [mint, maxt], as far as that lies in the querier's range. The budget in ctx is
 // charged for what is read later.
 func (q *Querier) SelectColumns(ctx context.Context, mint, maxt int64, ms ...*labels.Matcher) (*ColumnSet, error) {
-	mint, maxt = max(mint, q.mint), min(maxt, q.maxt)
-	selected, err := q.selectSeries(ctx, mint, maxt, ms)
-	if err != nil {
-		return nil, err
-	}
-	s := q.columnSet(ctx, mint, maxt)
-	s.entries = selected.entries
-	return s, nil
+	return q.SelectNeeded(ctx, mint, maxt, ms, nil)
 }
 
 // columnSet returns a set without series.
@@ -94,6 +87,12 @@ type ColumnReader struct {
 	*columnMemory
 
 	summarizer *summarizer // nil until Summarize needs it
+}
+
+// turnTo replaces the series of a set that has no other reader.
+func (r *ColumnReader) turnTo(entries []entry) {
+	r.set.entries = entries
+	r.loaded = -1
 }
 
 // columnMemory is what one reader leaves to the next.

@@ -74,6 +74,9 @@ func (q *Querier) collectExemplars(ctx context.Context, ms []*labels.Matcher, fo
 	if err != nil {
 		return err
 	}
+	if err := s.memory.Borrow(bytesOf(s.entries)); err != nil { // for the keys of found
+		return err
+	}
 	places := make([][]place, len(q.readers))
 	for i := range s.entries {
 		e := &s.entries[i]

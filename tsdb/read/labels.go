@@ -32,7 +32,11 @@ func (a *labelArena) decode(ls series.Labels) (labels.Labels, error) {
 	}
 	const align = 8
 	n := (len(ls) + align - 1) &^ (align - 1)
-	if len(a.block) < n {
+	switch {
+	case len(a.block) >= n:
+	case n > labelBlockMin/2: // a second set would not fit behind it
+		a.block = make([]byte, n)
+	default:
 		a.block = make([]byte, max(n, min(max(labelBlockMin, 2*cap(a.block)), labelBlockMax)))
 	}
 	copied := a.block[:len(ls):len(ls)]
@@ -41,6 +45,9 @@ func (a *labelArena) decode(ls series.Labels) (labels.Labels, error) {
 	text := unsafe.String(unsafe.SliceData(copied), len(copied))
 	return *(*labels.Labels)(unsafe.Pointer(&text)), nil
 }
+
+// labelBytes is what a label set of a size takes, with what the allocator rounds up.
+func labelBytes(size int) int64 { return int64(size + size/8) }
 
 // shortStrings reports whether every name and value takes one byte for its length.
 func shortStrings(ls series.Labels) bool {

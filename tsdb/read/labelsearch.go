@@ -1,6 +1,7 @@
 package read
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/varve-db/varve/index"
+	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 )
 
@@ -30,7 +32,8 @@ func (q *Querier) searchLabels(ctx context.Context, query block.LabelQuery, hint
 	if hints != nil {
 		query.Limit = max(hints.Limit, 0)
 	}
-	all := stringUnion{limit: query.Limit}
+	query.Memory = series.NewLease(ctx)
+	all := stringUnion{limit: query.Limit, memory: query.Memory}
 	for _, from := range append(q.outlasting(), q) {
 		if query.Names && len(ms) > 0 && from.expiry.Last > from.maxt { // some series have expired
 			names, err := from.selectedNames(ctx, ms)
@@ -50,10 +53,11 @@ func (q *Querier) searchLabels(ctx context.Context, query block.LabelQuery, hint
 			}
 			all.push(found)
 		}
-		all.push(from.memoryLabels(ctx, query, ms))
-		if err := ctx.Err(); err != nil {
+		found, err := from.memoryLabels(ctx, query, ms)
+		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return nil, nil, err
 		}
+		all.push(found)
 	}
 	return slices.Clone(all.sorted()), q.Warnings(), nil
 }
@@ -64,6 +68,7 @@ func (q *Querier) selectedNames(ctx context.Context, ms []*labels.Matcher) ([]st
 	if err != nil {
 		return nil, err
 	}
+	defer s.memory.Release()
 	names := map[string]struct{}{}
 	for _, e := range s.entries {
 		e.labels.Range(func(l labels.Label) { names[l.Name] = struct{}{} })
@@ -72,10 +77,10 @@ func (q *Querier) selectedNames(ctx context.Context, ms []*labels.Matcher) ([]st
 }
 
 // memoryLabels answers a query from the series in memory.
-func (q *Querier) memoryLabels(ctx context.Context, query block.LabelQuery, ms []*labels.Matcher) []string {
+func (q *Querier) memoryLabels(ctx context.Context, query block.LabelQuery, ms []*labels.Matcher) (found []string, err error) {
 	epochs, table := q.memory(q.mint, q.maxt), q.storage.Series
 	if len(epochs) == 0 {
-		return nil
+		return nil, nil
 	}
 	search := q.memoryQuery(epochs, q.mint, q.maxt, ms)
 	search.Limit = query.Limit
@@ -84,9 +89,14 @@ func (q *Querier) memoryLabels(ctx context.Context, query block.LabelQuery, ms [
 		search.InRange = nil
 	}
 	if query.Names {
-		return table.SearchNames(search)
+		return table.SearchNames(search), nil
 	}
-	return table.SearchValues(search, query.Label)
+	search.Fits = func(values, textBytes int) bool {
+		err = query.Memory.Borrow(int64(values*listedTextBytes + textBytes))
+		return err == nil
+	}
+	found = table.SearchValues(search, query.Label)
+	return found, err
 }
 
 // stringUnion merges sorted lists without changing them. Each list on its stack is over
@@ -94,15 +104,41 @@ func (q *Querier) memoryLabels(ctx context.Context, query block.LabelQuery, ms [
 type stringUnion struct {
 	stack [][]string
 	limit int // how many of the first strings are wanted; 0 means all
+
+	memory  *series.Lease // that the lists were charged to
+	settled int64         // what it held after the last count of the stack
+}
+
+// listedTextBytes is what a string takes besides its text, in a list and its merged copies.
+const listedTextBytes = 48
+
+// settle gives back the memory of the strings that merges have dropped. It counts only when the
+// charge has grown by a quarter.
+func (u *stringUnion) settle() {
+	if u.memory.Held() <= u.settled+u.settled/4 {
+		return
+	}
+	var bytes int64
+	for _, list := range u.stack {
+		for _, text := range list {
+			bytes += int64(listedTextBytes + len(text))
+		}
+	}
+	u.memory.ShrinkTo(bytes)
+	u.settled = u.memory.Held()
 }
 
 func (u *stringUnion) push(list []string) {
+	defer u.settle()
 	if len(list) == 0 {
 		return
 	}
 	list = firstOf(list, u.limit)
 	for n := len(u.stack); n > 0 && len(u.stack[n-1]) <= 2*len(list); n-- {
-		list, u.stack = firstOf(mergeStrings(u.stack[n-1], list), u.limit), u.stack[:n-1]
+		list, u.stack = mergeStrings(u.stack[n-1], list), slices.Delete(u.stack, n-1, n)
+		if u.limit > 0 && len(list) > u.limit {
+			list = slices.Clone(list[:u.limit]) // frees the strings behind
+		}
 	}
 	u.stack = append(u.stack, list)
 }

@@ -154,6 +154,7 @@ func (s *survey) pairsInMemory(d *view.Day, own, other *lifetime.Expiry) (pairs 
 	if err != nil {
 		return nil, err
 	}
+	defer selected.memory.Release()
 	for i := range selected.entries {
 		meets := func(m *labels.Matcher) bool { return m.Matches(selected.entries[i].labels.Get(m.Name)) }
 		if p := (cutoffPair{own.Find(meets), other.Find(meets)}); !slices.Contains(pairs, p) {

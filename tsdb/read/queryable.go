@@ -47,9 +47,18 @@ func (q *Querier) Select(ctx context.Context, _ bool, hints *storage.SelectHints
 	if hints != nil && hints.ShardCount > 0 { // the limit counts the shard's series
 		want.limit = 0
 	}
+	streamer, ok := series.BudgetFrom(ctx).(interface{ Streams() bool })
+	streams := ok && streamer.Streams()
+	whole := limit == 0 && !want.labelsOnly && (hints == nil || hints.ShardCount == 0)
+	want.pieces = streams && whole
 	s, err := q.selectFirst(ctx, mint, maxt, ms, want)
 	if err != nil {
 		return storage.ErrSeriesSet(err)
+	}
+	if streams {
+		q.mu.Lock()
+		q.streamed = append(q.streamed, s.memory)
+		q.mu.Unlock()
 	}
 	if want.labelsOnly {
 		if err := q.addOutlasting(ctx, s, ms, want); err != nil {
@@ -69,16 +78,23 @@ func (q *Querier) Select(ctx context.Context, _ bool, hints *storage.SelectHints
 type seriesSet struct {
 	loader *loader
 	at     int
+	err    error
 }
 
 func (s *seriesSet) Next() bool {
 	s.at++
+	if l := s.loader; s.at > 0 && s.at == len(l.selection.entries) && l.selection.rest != nil {
+		next := *l.selection // The caller may still read series of the last piece.
+		s.err = next.advance()
+		s.loader = newLoader(l.ctx, l.q, &next, l.mint, l.maxt)
+		s.at = 0
+	}
 	return s.at < len(s.loader.selection.entries)
 }
 
 func (s *seriesSet) At() storage.Series { return selected{s.loader, s.at} }
 
-func (s *seriesSet) Err() error { return nil }
+func (s *seriesSet) Err() error { return s.err }
 
 func (s *seriesSet) Warnings() annotations.Annotations { return s.loader.q.Warnings() }
 

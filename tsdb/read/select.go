@@ -41,6 +41,9 @@ type Storage struct {
 	// CensusSeriesMin is from how many stored series on a census of memory and generations
 	// together beats a listing.
 	CensusSeriesMin int
+	// ListBytesMax is from which size on a selection is walked and not listed, if its reader does
+	// not need all labels at once. 0 means never.
+	ListBytesMax int64
 
 	readers atomic.Uint64 // of columns, that were made
 }
@@ -68,6 +71,7 @@ type Querier struct {
 	warned   map[Damage]struct{}
 	warnings annotations.Annotations
 	closed   bool
+	streamed []*series.Lease // of selections whose labels do not outlive the querier
 }
 
 // generationReader is a generation that overlaps the range, with the flushes
@@ -90,6 +94,7 @@ type generationReader struct {
 //     view is read from memory instead, so that no sample is read twice.
 //  4. Find the series (selectSeries). Each generation, and the memory, gives a list in the
 //     order of labels; merged they name each series once, with all places of its samples.
+//     The lists are charged to the request. Large ones are merged in pieces (selectwalk.go).
 //  5. Read the samples, series by series (ColumnReader, or the iterators in queryable.go).
 //     Versions of one sample are joined by a fixed order, so that it does not matter in
 //     which place each lies.
@@ -180,6 +185,9 @@ func (q *Querier) Earliest() int64 { return max(q.mint, q.expiry.Last) }
 func (q *Querier) Close() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	for _, lease := range q.streamed {
+		lease.Release()
+	}
 	if !q.closed {
 		q.closed = true
 		q.storage.Views.Release(q.view)
@@ -254,7 +262,20 @@ type rowPlace struct {
 }
 
 // selection is the series that match, in label order.
-type selection struct{ entries []entry }
+type selection struct {
+	entries []entry
+	rest    *seriesWalk // has the series after entries; nil unless listing.pieces allows it
+	memory  *series.Lease
+}
+
+// advance replaces the entries by the next piece, which is empty after the last one.
+func (s *selection) advance() (err error) {
+	s.entries = nil
+	if s.rest != nil {
+		s.entries, err = s.rest.next()
+	}
+	return err
+}
 
 // memory returns the epochs of the view that may have samples in [mint, maxt].
 func (q *Querier) memory(mint, maxt int64) []*view.Epoch {

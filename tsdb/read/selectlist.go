@@ -2,7 +2,9 @@ package read
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"unsafe"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -13,16 +15,18 @@ import (
 // selectionBuilder brings together the places in which a label set occurs: each
 // place gives a list in label order, and the lists are merged.
 type selectionBuilder struct {
-	q       *Querier
-	ctx     context.Context
-	budget  series.Budget
-	charged int // series
-	arena   labelArena
-	lists   [][]entry
-	again   []keptPlaces // of generations that have the series of the last list
-	list    []entry      // being built
-	ordered bool         // list is known to ascend strictly
-	rows    []rowPlace
+	q        *Querier
+	ctx      context.Context
+	budget   series.Budget
+	charged  int // series
+	memory   *series.Lease
+	bytesMax int64 // above, the builder ends with errLarge; 0 sets no bound
+	arena    labelArena
+	lists    [][]entry
+	again    []keptPlaces // of generations that have the series of the last list
+	list     []entry      // being built
+	ordered  bool         // list is known to ascend strictly
+	rows     []rowPlace
 
 	activity *block.Activity // of the generation being added; nil: all its series count
 
@@ -39,8 +43,57 @@ type keptPlaces struct {
 	*block.Selected
 }
 
+// What a selection takes for a series besides its labels.
+const (
+	entryBytes   = int64(unsafe.Sizeof(entry{}))
+	placeBytes   = int64(unsafe.Sizeof(rowPlace{}))
+	ordinalBytes = 4
+	// sortBytes is what the index takes to sort a series in memory.
+	sortBytes = 40
+	// typicalBytes stands for a listed series whose labels are not known yet.
+	typicalBytes = 512
+)
+
+// errLarge means that a selection has to be walked.
+var errLarge = errors.New("the selection is too large to be listed")
+
+// hold charges n bytes that are about to be allocated.
+func (b *selectionBuilder) hold(n int64) error {
+	if b.exceeds(n) {
+		return errLarge
+	}
+	return b.memory.Borrow(n)
+}
+
+func (b *selectionBuilder) exceeds(more int64) bool {
+	return b.bytesMax > 0 && b.memory.Held()+more > b.bytesMax
+}
+
+// beginList makes room for a list of n series, each with one place.
+func (b *selectionBuilder) beginList(n int) error {
+	if err := b.hold(int64(n) * (entryBytes + placeBytes)); err != nil {
+		return err
+	}
+	b.list = make([]entry, 0, n)
+	return nil
+}
+
+// expect charges for n different series before they are read, so that a refusal comes at once.
+func (b *selectionBuilder) expect(n int) error {
+	if b.want.limit > 0 {
+		return nil
+	}
+	return b.charge(n)
+}
+
 // add adds a label set to the list.
 func (b *selectionBuilder) add(ls series.Labels, e entry) (err error) {
+	if len(b.list) == 0 && b.exceeds(int64(cap(b.list))*int64(len(ls))) { // the others will be alike
+		return errLarge
+	}
+	if err := b.hold(labelBytes(len(ls))); err != nil {
+		return err
+	}
 	if e.labels, err = b.arena.decode(ls); err != nil {
 		return err
 	}
@@ -148,4 +201,21 @@ func (b *selectionBuilder) addAgain() {
 		list[i].rows = rows[from:len(rows):len(rows)]
 	}
 	b.again = b.again[:0]
+}
+
+// labelBytesOf returns what the labels of a list take.
+func labelBytesOf(list []entry) (bytes int64) {
+	for i := range list {
+		bytes += labelBytes(int(list[i].labels.ByteSize()))
+	}
+	return bytes
+}
+
+// bytesOf returns what a list takes, with its labels and places.
+func bytesOf(list []entry) int64 {
+	bytes := labelBytesOf(list)
+	for i := range list {
+		bytes += entryBytes + int64(len(list[i].rows))*placeBytes
+	}
+	return bytes
 }

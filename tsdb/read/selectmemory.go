@@ -60,7 +60,9 @@ func (b *selectionBuilder) addSorted(refs []index.Ref) error {
 	if b.lasts == nil {
 		refs = firstOf(refs, b.want.limit)
 	}
-	b.list = make([]entry, 0, len(refs))
+	if err := b.beginList(len(refs)); err != nil {
+		return err
+	}
 	b.ordered = true
 	return b.q.storage.Series.EachLabels(refs, func(i int, ls series.Labels) error { return b.add(ls, entry{ref: refs[i]}) })
 }
@@ -71,12 +73,17 @@ func (b *selectionBuilder) addMemory(refs []index.Ref, text string) error {
 	if len(refs) == 0 {
 		return nil
 	}
+	if err := b.expect(len(refs)); err != nil {
+		return err
+	}
 	freed := from.Series.Freed()
 	if found := from.Facts.Found(tenant, text); found != nil && found.Freed == freed && slices.Equal(found.Matched, refs) {
 		if found.Labels == nil {
 			return b.addSorted(found.Refs)
 		}
-		b.list = make([]entry, 0, len(refs))
+		if err := b.beginList(len(refs)); err != nil {
+			return err
+		}
 		b.ordered = true
 		for i, ref := range found.Refs {
 			if err := b.append(entry{labels: found.Labels[i], ref: ref}); err != nil {
@@ -85,10 +92,15 @@ func (b *selectionBuilder) addMemory(refs []index.Ref, text string) error {
 		}
 		return nil
 	}
+	if b.want.limit == 0 && b.exceeds(int64(len(refs))*(entryBytes+int64(len(from.Series.AppendLabels(nil, refs[0]))))) {
+		return errLarge // before the sort, which the walk would repeat
+	}
 	matched := refs
 	refs = slices.Clone(matched)
 	if !from.Facts.KeepsSelection(len(refs)) {
-		from.Series.SortByLabels(refs)
+		if err := b.sortRefs(refs); err != nil {
+			return err
+		}
 		if from.Facts.KeepsOrder(len(refs)) {
 			from.Facts.KeepFound(tenant, text, &block.Found{Refs: refs, Matched: slices.Clone(matched), Freed: freed})
 		}
@@ -99,7 +111,9 @@ func (b *selectionBuilder) addMemory(refs []index.Ref, text string) error {
 	if len(refs) > rankedMin {
 		from.Series.SortByLabels(refs)
 	}
-	b.list = make([]entry, 0, len(refs))
+	if err := b.beginList(len(refs)); err != nil {
+		return err
+	}
 	err := from.Series.EachLabels(refs, func(i int, ls series.Labels) error {
 		return b.add(ls, entry{ref: refs[i]})
 	})
@@ -112,6 +126,17 @@ func (b *selectionBuilder) addMemory(refs []index.Ref, text string) error {
 		found.Refs[i], found.Labels[i] = b.list[i].ref, b.list[i].labels
 	}
 	from.Facts.KeepFound(tenant, text, found)
+	return nil
+}
+
+// sortRefs puts series in memory into the order of their labels.
+func (b *selectionBuilder) sortRefs(refs []index.Ref) error {
+	bytes := int64(len(refs)) * sortBytes
+	defer b.memory.Return(bytes)
+	if err := b.memory.Borrow(bytes); err != nil {
+		return err
+	}
+	b.q.storage.Series.SortByLabels(refs)
 	return nil
 }
 

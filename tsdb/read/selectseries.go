@@ -3,6 +3,7 @@ package read
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -20,8 +21,10 @@ func (q *Querier) selectSeries(ctx context.Context, mint, maxt int64, ms []*labe
 
 // listing says how much of a selection is needed.
 type listing struct {
-	limit      int  // how many of the first series in label order; 0 means all
-	labelsOnly bool // no samples will be read
+	limit      int      // how many of the first series in label order; 0 means all
+	labelsOnly bool     // no samples will be read
+	pieces     bool     // the caller takes the series in pieces, by selection.advance
+	needed     []string // if not nil, a large selection keeps only these labels: see SelectNeeded
 }
 
 // selectFirst is selectSeries for a listing. Each place gives its own first series, so the
@@ -30,10 +33,43 @@ func (q *Querier) selectFirst(ctx context.Context, mint, maxt int64, ms []*label
 	if err := ctx.Err(); err != nil { // A request may have many selectors.
 		return nil, err
 	}
-	b := selectionBuilder{q: q, ctx: ctx, budget: series.BudgetFrom(ctx), want: want, lasts: q.lasting(mint, maxt)}
+	b := q.newBuilder(ctx, want)
+	b.lasts = q.lasting(mint, maxt)
+	entries, err := b.listAll(mint, maxt, ms)
+	if errors.Is(err, errLarge) {
+		b.memory.Release()
+		walker := q.newBuilder(ctx, want)
+		walker.charged = b.charged
+		b = selectionBuilder{} // frees the lists
+		return walker.selectLarge(mint, maxt, ms)
+	}
+	if err != nil {
+		b.memory.Release()
+		return nil, err
+	}
+	return &selection{entries: firstOf(q.expire(entries, mint, maxt), want.limit), memory: b.memory}, nil
+}
+
+// newBuilder returns a builder that charges the request of ctx.
+func (q *Querier) newBuilder(ctx context.Context, want listing) selectionBuilder {
+	b := selectionBuilder{q: q, ctx: ctx, budget: series.BudgetFrom(ctx), memory: series.NewLease(ctx), want: want}
+	if want.pieces || want.limit > 0 || want.needed != nil {
+		b.bytesMax = q.storage.ListBytesMax
+	}
+	return b
+}
+
+// overlaps reports whether a generation may have samples in [mint, maxt].
+func (r *generationReader) overlaps(mint, maxt int64) bool {
+	return slices.ContainsFunc(r.flushes, func(f block.Summary) bool { return f.MinTime <= maxt && f.MaxTime >= mint })
+}
+
+// listAll lists the series of each place, and merges the lists.
+func (b *selectionBuilder) listAll(mint, maxt int64, ms []*labels.Matcher) ([]entry, error) {
+	q, ctx := b.q, b.ctx
 	prepared, text := index.PrepareUntil(ctx.Err, ms), index.MatchersText(ms)
 	for i := range q.readers {
-		if !slices.ContainsFunc(q.readers[i].flushes, func(f block.Summary) bool { return f.MinTime <= maxt && f.MaxTime >= mint }) {
+		if !q.readers[i].overlaps(mint, maxt) {
 			continue
 		}
 		if err := ctx.Err(); err != nil {
@@ -49,11 +85,7 @@ func (q *Querier) selectFirst(ctx context.Context, mint, maxt int64, ms []*label
 		return nil, err
 	}
 	b.endList()
-	entries, err := b.merged()
-	if err != nil {
-		return nil, err
-	}
-	return &selection{entries: firstOf(q.expire(entries, mint, maxt), want.limit)}, nil
+	return b.merged()
 }
 
 // chargeSeries is after how many series the budget and the context are looked at.
@@ -62,7 +94,15 @@ const chargeSeries = 128
 // merged merges the lists, neighbours first: days mostly have the same series.
 func (b *selectionBuilder) merged() ([]entry, error) {
 	b.addAgain()
+	several := len(b.lists) > 1
 	b.stackAlike()
+	if len(b.lists) > 1 {
+		for _, list := range b.lists {
+			if err := b.hold(int64(len(list)) * entryBytes); err != nil {
+				return nil, err
+			}
+		}
+	}
 	for len(b.lists) > 1 {
 		half := b.lists[:0]
 		for i := 0; i < len(b.lists); i += 2 {
@@ -79,6 +119,9 @@ func (b *selectionBuilder) merged() ([]entry, error) {
 	}
 	if len(b.lists) == 0 {
 		return nil, nil
+	}
+	if several { // one copy of each label set is left
+		b.memory.ShrinkTo(bytesOf(b.lists[0]))
 	}
 	return b.lists[0], b.charge(len(b.lists[0]))
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/RoaringBitmap/roaring/v2"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/zeebo/xxh3"
 
@@ -36,8 +37,7 @@ func (b *selectionBuilder) addReader(reader int, ms []index.Matcher, text string
 		return err
 	}
 	if b.exceedsLimit(int(found.GetCardinality())) {
-		accept := func(ls series.Labels) bool { return block.Accepts(pending, ls) && (b.lasts == nil || b.lasts(ls)) }
-		ordinals, err := r.First(b.ctx, block.FirstQuery{Among: found, Activity: b.activity, Accept: accept, Limit: b.want.limit})
+		ordinals, err := b.firstOrdinals(r, found, pending)
 		if err == nil {
 			return b.addFirst(reader, ordinals, text)
 		}
@@ -48,10 +48,19 @@ func (b *selectionBuilder) addReader(reader int, ms []index.Matcher, text string
 	if r.Keeps(int(found.GetCardinality())) {
 		return b.keep(reader, found.ToArray(), pending, text)
 	}
-	ordinals, err := b.activity.Filter(b.ctx, found)
-	if err != nil || len(ordinals) == 0 {
+	active, err := b.activity.Active(b.ctx, found)
+	if err != nil || active.IsEmpty() {
 		return err
 	}
+	if len(pending) == 0 {
+		if err := b.expect(r.Distinct(active)); err != nil {
+			return err
+		}
+	}
+	if err := b.hold(int64(active.GetCardinality()) * ordinalBytes); err != nil {
+		return err
+	}
+	ordinals := active.ToArray()
 	if !r.Keeps(len(ordinals)) {
 		return b.addOrdinals(reader, ordinals, pending)
 	}
@@ -61,6 +70,16 @@ func (b *selectionBuilder) addReader(reader int, ms []index.Matcher, text string
 		return b.addKept(reader, kept, nil)
 	}
 	return b.keep(reader, ordinals, pending, text)
+}
+
+// firstOrdinals finds the first series of a generation. The search holds twice the limit.
+func (b *selectionBuilder) firstOrdinals(r *generationReader, found *roaring.Bitmap, pending []index.Matcher) ([]uint32, error) {
+	defer b.memory.ShrinkTo(b.memory.Held())
+	if err := b.hold(2 * int64(b.want.limit) * typicalBytes); err != nil {
+		return nil, err
+	}
+	accept := func(ls series.Labels) bool { return block.Accepts(pending, ls) && (b.lasts == nil || b.lasts(ls)) }
+	return r.First(b.ctx, block.FirstQuery{Among: found, Activity: b.activity, Accept: accept, Limit: b.want.limit})
 }
 
 // exceedsLimit reports whether it pays to look for the first of n series rather than to list all.
@@ -106,7 +125,9 @@ func ordinalsName(ordinals []uint32) string {
 // addOrdinals reads the labels of series, and adds those that satisfy pending.
 func (b *selectionBuilder) addOrdinals(reader int, ordinals []uint32, pending []index.Matcher) error {
 	if len(pending) == 0 {
-		b.list = make([]entry, 0, len(ordinals))
+		if err := b.beginList(len(ordinals)); err != nil {
+			return err
+		}
 	}
 	places := make([]rowPlace, len(ordinals)) // one allocation for all entries
 	return b.q.readers[reader].Labels(ordinals, func(i int, ls series.Labels) error {
@@ -120,7 +141,8 @@ func (b *selectionBuilder) addOrdinals(reader int, ordinals []uint32, pending []
 
 // keep keeps the series that satisfy pending under the name text, and adds the active ones.
 func (b *selectionBuilder) keep(reader int, ordinals []uint32, pending []index.Matcher, text string) error {
-	all := selectionBuilder{q: b.q, ctx: b.ctx}
+	before := b.memory.Held()
+	all := selectionBuilder{q: b.q, ctx: b.ctx, memory: b.memory, bytesMax: b.bytesMax}
 	if err := all.addOrdinals(reader, ordinals, pending); err != nil {
 		b.list = all.list // what damage has left
 		return err
@@ -130,7 +152,13 @@ func (b *selectionBuilder) keep(reader int, ordinals []uint32, pending []index.M
 	for i, e := range all.list {
 		s.Ordinals[i], s.Labels[i] = e.rows[0].ordinal, e.labels
 	}
-	return b.addKept(reader, b.q.readers[reader].Keep(text, s, b.last), b.activity)
+	kept := b.q.readers[reader].Keep(text, s, b.last)
+	b.memory.ShrinkTo(before)
+	if err := b.addKept(reader, kept, b.activity); err != nil {
+		return err
+	}
+	// Facts may drop the labels at once, so the request pays for those that it has listed.
+	return b.hold(labelBytesOf(b.list))
 }
 
 // addKept adds the active series of a kept selection.
@@ -149,13 +177,17 @@ func (b *selectionBuilder) addKept(reader int, kept *block.Selected, activity *b
 		b.last = kept
 		if !b.want.labelsOnly {
 			b.again = append(b.again, keptPlaces{int32(reader), kept})
+			return b.hold(int64(count) * placeBytes)
 		}
 		return nil
 	}
 	if all && count > 0 && b.q.readers[reader].Sealed() {
 		b.whole = kept
 	}
-	b.list, b.ordered = make([]entry, 0, count), b.q.readers[reader].Sealed()
+	if err := b.beginList(count); err != nil {
+		return err
+	}
+	b.ordered = b.q.readers[reader].Sealed()
 	places := make([]rowPlace, count)
 	for i, ordinal := range kept.Ordinals {
 		if !all && !active[i] {

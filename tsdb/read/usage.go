@@ -15,7 +15,7 @@ import (
 // outlasting windows in the querier's range. No selector means all series. Metrics come in the
 // order of their names. Nothing else may use the querier meanwhile.
 //
-// It selects one metric at a time, so its memory is that of the largest metric. It counts
+// It selects one metric at a time, and a large metric in pieces. It counts
 // samples by the headers of chunks, and decodes a series only if its chunks overlap or cross
 // an end of the range. The series of a generation divide its disk space, which sizes has.
 func (q *Querier) Usage(
@@ -33,13 +33,13 @@ func (q *Querier) Usage(
 		names = append(names, found...)
 	}
 	slices.Sort(names)
-	walk := usageWalk{visit: visit, budget: peakBudget{parent: series.BudgetFrom(ctx)}}
+	walk := usageWalk{visit: visit}
 	for _, from := range append([]*Querier{q}, q.outlasting()...) {
 		if err := walk.addSource(from, sizes); err != nil {
 			return err
 		}
 	}
-	ctx = series.WithBudget(ctx, &walk.budget)
+	ctx = series.WithBudget(ctx, nil) // Most chunks are not decoded, and no series stays in memory.
 	for _, name := range slices.Compact(names) {
 		for i := range selectors {
 			if err := walk.metric(ctx, name, selectors[i], selectors[:i]); err != nil {
@@ -53,7 +53,6 @@ func (q *Querier) Usage(
 // usageWalk is the state of one call of Usage.
 type usageWalk struct {
 	sources []usageSource // the samples, then the windows of each width
-	budget  peakBudget
 	visit   func(labels.Labels, series.Usage) error
 }
 
@@ -85,41 +84,62 @@ func (w *usageWalk) metric(ctx context.Context, name string, ms []*labels.Matche
 		return nil
 	}
 	ms = append([]*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, series.MetricName, name)}, ms...)
-	w.budget.held = 0
-	lists := make([][]entry, len(w.sources))
+	memory := series.NewLease(ctx)
+	defer memory.Release()
+	ctx = series.WithMemory(ctx, memory)
+	lists := make([]*selection, len(w.sources))
 	for i, from := range w.sources {
-		found, err := from.selectSeries(ctx, from.mint, from.maxt, ms)
-		if err != nil {
+		var err error
+		if lists[i], err = from.selectFirst(ctx, from.mint, from.maxt, ms, listing{pieces: true}); err != nil {
 			return err
 		}
-		lists[i] = slices.DeleteFunc(found.entries, func(e entry) bool { return matchesAny(e.labels, earlier) })
 	}
 	raw := w.sources[0]
 	set := raw.columnSet(ctx, raw.mint, raw.maxt)
-	set.entries = lists[0]
+	set.entries = lists[0].entries
 	reader := set.Reader()
 	defer reader.Close()
 	for ls, more := lowestLabels(lists); more; ls, more = lowestLabels(lists) {
-		use := series.Usage{First: math.MaxInt64, Last: math.MinInt64}
-		for i, list := range lists {
-			if len(list) == 0 || !labels.Equal(list[0].labels, ls) {
-				continue
-			}
-			lists[i] = list[1:]
-			if i > 0 {
-				w.sources[i].addWindows(&use, &list[0])
-			} else if err := raw.addSamples(ctx, &use, reader, set.Len()-len(list)); err != nil {
-				return err
-			}
+		use, err := w.take(ctx, lists, reader, ls, !matchesAny(ls, earlier))
+		if err == nil && use.First <= use.Last {
+			err = w.visit(ls, use)
 		}
-		if use.First > use.Last {
-			continue
-		}
-		if err := w.visit(ls, use); err != nil {
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// take removes a series from the front of the lists, and returns its usage if that is wanted. The
+// reader's set is the present piece of the first list.
+func (w *usageWalk) take(ctx context.Context, lists []*selection, r *ColumnReader, ls labels.Labels, wanted bool) (series.Usage, error) {
+	use := series.Usage{First: math.MaxInt64, Last: math.MinInt64}
+	for i, list := range lists {
+		if len(list.entries) == 0 || !labels.Equal(list.entries[0].labels, ls) {
+			continue
+		}
+		switch {
+		case !wanted:
+		case i > 0:
+			w.sources[i].addWindows(&use, &list.entries[0])
+		default:
+			if err := w.sources[0].addSamples(ctx, &use, r, r.set.Len()-len(list.entries)); err != nil {
+				return use, err
+			}
+		}
+		list.entries = list.entries[1:]
+		if len(list.entries) > 0 {
+			continue
+		}
+		if err := list.advance(); err != nil {
+			return use, err
+		}
+		if i == 0 {
+			r.turnTo(list.entries)
+		}
+	}
+	return use, nil
 }
 
 func matchesAny(ls labels.Labels, selectors [][]*labels.Matcher) bool {
@@ -127,9 +147,9 @@ func matchesAny(ls labels.Labels, selectors [][]*labels.Matcher) bool {
 }
 
 // lowestLabels returns the lowest label set at the front of sorted lists.
-func lowestLabels(lists [][]entry) (lowest labels.Labels, found bool) {
-	for _, list := range lists {
-		if len(list) > 0 && (!found || labels.Compare(list[0].labels, lowest) < 0) {
+func lowestLabels(lists []*selection) (lowest labels.Labels, found bool) {
+	for _, s := range lists {
+		if list := s.entries; len(list) > 0 && (!found || labels.Compare(list[0].labels, lowest) < 0) {
 			lowest, found = list[0].labels, true
 		}
 	}
@@ -213,25 +233,4 @@ func (r *ColumnReader) recount(ctx context.Context, i int, use *series.Usage) er
 		use.First, use.Last = min(use.First, c.Histograms[0].Time), max(use.Last, c.Histograms[n-1].Time)
 	}
 	return nil
-}
-
-// peakBudget charges its parent for the most series that a walk holds at once. It charges no
-// bytes, because most chunks are not decoded.
-type peakBudget struct {
-	parent     series.Budget // nil: no limit
-	held, peak int
-}
-
-// ChargeBytes implements series.Budget.
-func (*peakBudget) ChargeBytes(int64) error { return nil }
-
-// ChargeSeries implements series.Budget.
-func (b *peakBudget) ChargeSeries(n int) error {
-	b.held += n
-	more := b.held - b.peak
-	if more <= 0 || b.parent == nil {
-		return nil
-	}
-	b.peak = b.held
-	return b.parent.ChargeSeries(more)
 }

@@ -112,7 +112,7 @@ func (q *Querier) selectStored(ctx context.Context, list []*view.Generation, ms 
 			q.warn(Damage{g.ID, DamagedBefore})
 		}
 	}
-	b := selectionBuilder{q: &Querier{storage: q.storage, readers: s.readers}, ctx: ctx, budget: s.budget}
+	b := selectionBuilder{q: &Querier{storage: q.storage, readers: s.readers}, ctx: ctx, budget: s.budget, memory: series.NewLease(ctx)}
 	prepared, text := index.PrepareUntil(ctx.Err, ms), index.MatchersText(ms)
 	for i := range s.readers {
 		if err := ctx.Err(); err != nil {
