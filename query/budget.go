@@ -21,6 +21,8 @@ type Budget struct {
 	series    atomic.Int64
 	memory    *memory.Account                // of the request; nil bounds nothing
 	reading   atomic.Pointer[selectorBudget] // that charged last
+	streams   bool                           // see Streaming
+	kept      bool                           // see Keep
 }
 
 // NewBudget returns a budget of bytesMax bytes of chunks for all selectors
@@ -29,21 +31,48 @@ func NewBudget(bytesMax, seriesMax int64) *Budget {
 	return &Budget{bytesMax: bytesMax, seriesMax: seriesMax}
 }
 
-// seriesBytes is what a series that matched counts for in memory: its labels, and its
-// place in what operators keep of it. Measured are 100 to 300.
+// seriesBytes is what a series that matched counts for in what operators keep of it. Storage
+// charges its labels by their size.
 const seriesBytes = 160
 
 // Streaming returns the same limits for a request that keeps no series in memory: they
-// go as they are sent.
-func (b *Budget) Streaming() *Budget {
-	return &Budget{bytesMax: b.bytesMax, seriesMax: b.seriesMax}
+// go as they are sent. It holds only what storage borrows. It takes no turn among the large
+// requests, since its client sets its pace.
+func (b *Budget) Streaming() *Budget { return b.StreamingWithin(b.bytesMax, b.seriesMax) }
+
+// StreamingWithin is Streaming with the limits of NewBudget.
+func (b *Budget) StreamingWithin(bytesMax, seriesMax int64) *Budget {
+	b.Settle()
+	return &Budget{bytesMax: bytesMax, seriesMax: seriesMax, memory: b.memory, streams: true}
+}
+
+// Keep has the memory of admitted work stay charged after the work leaves its slot, until release
+// is called. It is for an answer that waits for its client.
+func (b *Budget) Keep() (release func()) {
+	b.kept = true
+	b.Settle()
+	return b.memory.Close
 }
 
 // Settle says that what the request holds will not grow.
 func (b *Budget) Settle() { b.memory.Settle() }
 
 // Hold charges n bytes that the request keeps in memory until it ends.
-func (b *Budget) Hold(n int64) error { return inMemory(b.memory.Take(n)) }
+func (b *Budget) Hold(n int64) error {
+	if b.streams {
+		return nil
+	}
+	return inMemory(b.memory.Take(n))
+}
+
+// Borrow implements series.Memory.
+func (b *Budget) Borrow(n int64) error { return inMemory(b.memory.Borrow(n)) }
+
+// Return implements series.Memory.
+func (b *Budget) Return(n int64) { b.memory.Return(n) }
+
+// Room returns the most memory that the request may hold now.
+func (b *Budget) Room() int64 { return b.memory.Room() }
 
 // inMemory words an error of the memory that all requests share.
 func inMemory(err error) error {
@@ -125,6 +154,24 @@ func (s *selectorBudget) ChargeSeries(n int) error {
 
 // Hold charges n bytes that the selector keeps in memory until the request ends.
 func (s *selectorBudget) Hold(n int64) error { return s.whole.Hold(n) }
+
+// Borrow implements series.Memory.
+func (s *selectorBudget) Borrow(n int64) error {
+	err := s.whole.Borrow(n)
+	if limit, ok := errors.AsType[*LimitError](err); ok {
+		limit.Subject = selectorText(s.matchers)
+	}
+	return err
+}
+
+// Return implements series.Memory.
+func (s *selectorBudget) Return(n int64) { s.whole.Return(n) }
+
+// CountSeries notes n series that a census has counted. They take no memory, so no limit applies.
+func (s *selectorBudget) CountSeries(n int) { s.whole.series.Add(int64(n)) }
+
+// Streams reports whether the request drops each series once it is sent.
+func (s *selectorBudget) Streams() bool { return s.whole.streams }
 
 // SeriesMax returns how many series the selector may read. Zero or less means no limit.
 func (s *selectorBudget) SeriesMax() int64 { return s.whole.seriesMax }

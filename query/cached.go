@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser/posrange"
 	"github.com/prometheus/prometheus/util/annotations"
 
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/query/cache"
 	"github.com/varve-db/varve/query/exec"
 )
@@ -40,6 +41,17 @@ func newResults(bytesMax int64, costMin time.Duration, registerer prometheus.Reg
 	r := &results{cache: cache.New(bytesMax), shared: newSharedReads(bytesMax), costMin: costMin, sources: map[cache.Changes]int{}}
 	r.metrics = newResultMetrics(registerer, r.cache)
 	return r
+}
+
+// Caches returns the caches of the engine. It is called before any of them is resized.
+func (e *Engine) Caches() []memory.Shrinkable {
+	if e.results == nil {
+		return nil
+	}
+	return []memory.Shrinkable{
+		{BytesMax: e.results.cache.Size(), Resize: e.results.cache.Resize},
+		{BytesMax: int64(e.results.shared.bytesMax), Resize: e.results.shared.resize},
+	}
 }
 
 // of returns what there may be to reuse for an evaluation whose view does not exist
@@ -142,7 +154,6 @@ func (k *keptResult) answer(ctx context.Context) (parser.Value, annotations.Anno
 		w.Querier = sharing{view, k, earliest}
 		matrix, notes, err := k.extend(ctx, entry, w, earliest)
 		w.Querier = view
-		k.cache.Release(entry)
 		if err == nil {
 			return matrix, notes, nil
 		}

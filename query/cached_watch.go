@@ -11,6 +11,7 @@ import (
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/chunks/column"
 	"github.com/varve-db/varve/query/exec"
+	"github.com/varve-db/varve/query/plan"
 )
 
 // watched is a view that looks out for samples by which a step's result may depend
@@ -25,7 +26,12 @@ type watched struct {
 
 // Select implements exec.Querier.
 func (w *watched) Select(ctx context.Context, mint, maxt int64, ms []*labels.Matcher) (exec.Selection, error) {
-	s, err := w.Querier.Select(ctx, mint, maxt, ms)
+	return w.SelectNeeded(ctx, mint, maxt, ms, nil)
+}
+
+// SelectNeeded implements exec.Projector.
+func (w *watched) SelectNeeded(ctx context.Context, mint, maxt int64, ms []*labels.Matcher, names []string) (exec.Selection, error) {
+	s, err := exec.SelectNeeded(ctx, w.Querier, plan.Source{Min: mint, Max: maxt}, ms, names)
 	if err != nil {
 		return nil, err
 	}

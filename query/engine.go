@@ -163,7 +163,8 @@ func (e *Engine) Run(ctx context.Context, from storage.Queryable, r Request) (*R
 		return nil, err
 	}
 	// What is left until its client has read it.
-	budget.memory.Give(budget.memory.Held() - resultBytes(result.Value))
+	surplus := budget.memory.Held() - resultBytes(result.Value)
+	budget.memory.Give(surplus - min(resultLabelBytes(result.Value), max(surplus, 0)))
 	budget.Settle()
 	return result, nil
 }
@@ -177,6 +178,21 @@ func resultBytes(value parser.Value) int64 {
 		return int64(len(v)) * (PointBytes + seriesBytes)
 	}
 	return 0
+}
+
+// resultLabelBytes is the size of a result's labels.
+func resultLabelBytes(value parser.Value) (bytes int64) {
+	switch v := value.(type) {
+	case promql.Matrix:
+		for i := range v {
+			bytes += int64(v[i].Metric.ByteSize())
+		}
+	case promql.Vector:
+		for i := range v {
+			bytes += int64(v[i].Metric.ByteSize())
+		}
+	}
+	return bytes
 }
 
 // budget returns a new request's.
@@ -324,7 +340,12 @@ func (e *Engine) admitWork(ctx context.Context, g *gate, timeout time.Duration) 
 		budget.memory.Close()
 		return nil, nil, nil, err
 	}
-	return ctx, budget, func() { leave(); budget.memory.Close() }, nil
+	return ctx, budget, func() {
+		leave()
+		if !budget.kept {
+			budget.memory.Close()
+		}
+	}, nil
 }
 
 // Timeout returns how long a request may take that asks for a timeout, or with 0 for none.

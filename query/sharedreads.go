@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/query/cache"
 	"github.com/varve-db/varve/query/exec"
+	"github.com/varve-db/varve/query/plan"
 	"github.com/varve-db/varve/series"
 )
 
@@ -23,10 +24,11 @@ import (
 type sharedReads struct {
 	bytesMax int
 
-	mu    sync.Mutex
-	reads map[readKey]*list.Element // of *sharedRead
-	order list.List                 // oldest first
-	bytes int
+	mu      sync.Mutex
+	reads   map[readKey]*list.Element // of *sharedRead
+	order   list.List                 // oldest first
+	bytes   int
+	yielded int // bytes of bytesMax that series and requests have taken
 	// asked is the last range of each selector, and whether panels have shared a range.
 	asked map[selectorKey]selectorUse
 }
@@ -109,7 +111,19 @@ func (s *sharedReads) put(read *sharedRead) {
 		s.dropLocked(at)
 	}
 	s.reads[read.key] = s.order.PushBack(read)
-	for s.bytes += read.bytes; s.bytes > s.bytesMax; {
+	s.bytes += read.bytes
+	s.evictLocked()
+}
+
+func (s *sharedReads) resize(bytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.yielded = s.bytesMax - int(bytes)
+	s.evictLocked()
+}
+
+func (s *sharedReads) evictLocked() {
+	for s.bytes > s.bytesMax-s.yielded {
 		s.dropLocked(s.order.Front())
 	}
 }
@@ -129,18 +143,26 @@ type sharing struct {
 
 // Select implements exec.Querier.
 func (s sharing) Select(ctx context.Context, mint, maxt int64, ms []*labels.Matcher) (exec.Selection, error) {
-	text := index.MatchersText(ms)
+	return s.SelectNeeded(ctx, mint, maxt, ms, nil)
+}
+
+// SelectNeeded implements exec.Projector.
+func (s sharing) SelectNeeded(ctx context.Context, mint, maxt int64, ms []*labels.Matcher, names []string) (exec.Selection, error) {
+	text, within := index.MatchersText(ms), plan.Source{Min: mint, Max: maxt}
 	if mint < s.earliest || maxt == math.MaxInt64 || len(text) > selectorBytesMax {
-		return s.Querier.Select(ctx, mint, maxt, ms)
+		return exec.SelectNeeded(ctx, s.Querier, within, ms, names)
 	}
 	reads, key := s.result.shared, readKey{selectorKey{s.result.changes, text}, mint, maxt}
 	read, share := reads.get(key, s.result.mark)
 	if read != nil {
 		return read, read.charge(series.BudgetFrom(ctx))
 	}
-	selection, err := s.Querier.Select(ctx, mint, maxt, ms)
+	selection, err := exec.SelectNeeded(ctx, s.Querier, within, ms, names)
 	if err != nil || !share {
 		return selection, err
+	}
+	if selection.Len() > 0 && selection.Labels(0).Has(series.OthersLabel) { // Other panels need other labels.
+		return selection, nil
 	}
 	read = &sharedRead{key: key, mark: s.result.mark}
 	if whole, err := read.copyFrom(ctx, selection, reads.bytesMax/sharedShare); err != nil {

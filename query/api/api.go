@@ -33,6 +33,8 @@ type Deps struct {
 	// Reads records which metrics are read. It needs Gaps.Tenants, and Views, which returns the queries of saved views.
 	Reads *reads.Recorder
 	Views func(series.TenantID) ([]string, error)
+	// Obstructs returns a function that reports whether a querier made now has come to keep writes waiting. It may be nil.
+	Obstructs func() func() bool
 
 	Engine    *query.Engine
 	Queryable storage.Queryable

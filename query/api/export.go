@@ -41,7 +41,7 @@ func (a *API) export(ctx context.Context, c *call) error {
 		return badData(errors.New("no match[] parameter provided"))
 	}
 	c.client().Selected(l.selectors...)
-	e := &exported{ended: c.goesOn(ctx)}
+	e := &exported{}
 	if e.rows, err = exportedRows(c.params); err != nil {
 		return err
 	}
@@ -49,12 +49,13 @@ func (a *API) export(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	_, _, leave, err := a.deps.Engine.AdmitStream(ctx)
+	_, budget, leave, err := a.deps.Engine.AdmitStream(ctx)
 	if err != nil {
 		return err
 	}
 	c.atEnd(leave)
-	budget := query.NewBudget(0, int64(a.options.ListMax)) // series go as they are sent
+	e.ended = c.goesOnYielding(ctx)
+	budget = budget.StreamingWithin(0, int64(a.options.ListMax))
 	q, err := query.Limited(c.from.Queryable, budget).Querier(milliseconds(l.start), milliseconds(l.end))
 	if err != nil {
 		return ofStorage(err)

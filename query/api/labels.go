@@ -78,7 +78,7 @@ func (a *API) cap(l lookup) int {
 // list collects strings from one or several selections and lists them in order.
 func (a *API) list(ctx context.Context, c *call, l lookup, ask func(context.Context, storage.Querier, *storage.LabelHints, []*labels.Matcher) ([]string, annotations.Annotations, error)) (answer, error) {
 	c.client().LookedUp(l.selectors)
-	ctx, _, leave, err := a.deps.Engine.Admit(ctx, l.timeout)
+	ctx, budget, leave, err := a.deps.Engine.Admit(ctx, l.timeout)
 	if err != nil {
 		return answer{}, err
 	}
@@ -121,6 +121,7 @@ func (a *API) list(ctx context.Context, c *call, l lookup, ask func(context.Cont
 	if limit > 0 && len(list) > limit {
 		list, warnings = list[:limit], warnings.Add(errTruncated)
 	}
+	c.atEnd(budget.Keep())
 	quote := func(dst []byte, s string) []byte { return appendString(dst, s, escapeHTML) }
 	return answer{data: newListPart(list, quote), warnings: warnings}, nil
 }

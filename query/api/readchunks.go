@@ -16,7 +16,10 @@ import (
 // that what is wrong with a request is an error and not a broken stream.
 func (a *API) readChunks(ctx context.Context, c *call, budget *query.Budget, request *prompb.ReadRequest, lacks *missing) error {
 	external := externalLabels(a.options.ExternalLabels())
-	stream := &frames{external: external.forRead(), bytesMax: a.options.ReadFrameBytes, ended: c.goesOn(ctx), sums: crc32.MakeTable(crc32.Castagnoli)}
+	stream := &frames{
+		external: external.forRead(), bytesMax: a.options.ReadFrameBytes,
+		ended: c.goesOnYielding(ctx), sums: crc32.MakeTable(crc32.Castagnoli),
+	}
 	for _, q := range request.Queries {
 		matchers, err := readMatchers(q.Matchers)
 		if err != nil {

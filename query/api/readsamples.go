@@ -53,6 +53,7 @@ func (a *API) readSamples(ctx context.Context, c *call, budget *query.Budget, re
 			return ofStorage(err)
 		}
 	}
+	c.atEnd(budget.Keep())
 	c.http.SetContentType("application/x-protobuf")
 	c.http.Response.Header.Set("Content-Encoding", "snappy")
 	return a.sendRead(c, &reader.body, lacks, func() bool { return reader.left == a.options.ReadSamplesMax })

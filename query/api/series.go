@@ -56,6 +56,7 @@ func (a *API) series(ctx context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	c.atEnd(budget.Keep())
 	return answer{data: newListPart(found, appendLabels), warnings: warnings}, nil
 }
 

@@ -36,7 +36,7 @@ func (a *API) dailyCardinality(ctx context.Context, c *call) (answer, error) {
 		return answer{}, err
 	}
 	defer leave()
-	tally := usage.NewTally(budget.Hold)
+	tally := usage.NewTally(budget.Hold).Within(budget)
 	var warnings annotations.Annotations
 	var dates [2]string
 	for period, day := range r.days {
@@ -50,6 +50,7 @@ func (a *API) dailyCardinality(ctx context.Context, c *call) (answer, error) {
 		}
 		warnings.Merge(notes)
 	}
+	warnings.Merge(tally.Warnings())
 	return marshalledAnswer(struct {
 		Date    string `json:"date"`
 		Compare string `json:"compare,omitempty"`

@@ -96,6 +96,9 @@ func (a *aggregate) Series(ctx context.Context) ([]Series, error) {
 			out = append(out, Series{Labels: a.groupLabels(&maker, group), DropName: drops.at(group, last)})
 			a.groups = append(a.groups, group)
 		}
+		if err := maker.pay(a.query); err != nil {
+			return nil, err
+		}
 	}
 	a.input = nil
 	return out, nil

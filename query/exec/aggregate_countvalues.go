@@ -54,6 +54,7 @@ func (c *countValues) Series(ctx context.Context) ([]Series, error) {
 		return nil, err
 	}
 	out := make([]Series, len(c.rows))
+	var maker labelMaker
 	lb := labels.NewBuilder(labels.EmptyLabels())
 	for i := range c.rows {
 		row := &c.rows[i]
@@ -65,6 +66,9 @@ func (c *countValues) Series(ctx context.Context) ([]Series, error) {
 			lb.Keep(append(c.names, c.label.Val)...)
 		}
 		out[i].Labels = lb.Labels()
+		if err := maker.payFor(c.query, out[i].Labels); err != nil {
+			return nil, err
+		}
 	}
 	c.input, c.at = nil, nil
 	return out, nil

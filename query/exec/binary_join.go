@@ -92,6 +92,11 @@ func (j *join) Series(ctx context.Context) (_ []Series, err error) {
 		return nil, err
 	}
 	j.held = one
+	keys, err := j.query.borrowKeys(j.matching.VectorMatching, one.Series)
+	defer j.query.Memory.Return(keys)
+	if err != nil {
+		return nil, err
+	}
 	side, err := j.group(one)
 	if err != nil {
 		return nil, err
@@ -107,6 +112,11 @@ func (j *join) Series(ctx context.Context) (_ []Series, err error) {
 	// Without the series that have no points it may go.
 	if side != nil && len(many.Series) < len(series) && j.plan(side, many.Series) {
 		return j.series, nil
+	}
+	manyKeys, err := j.query.borrowKeys(j.matching.VectorMatching, many.Series)
+	defer j.query.Memory.Return(manyKeys)
+	if err != nil {
+		return nil, err
 	}
 	j.query.note(j.notes)
 	result, err := newStepJoin(j, many, one).run(ctx)

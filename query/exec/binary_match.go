@@ -27,6 +27,14 @@ func newSignatures(m *parser.VectorMatching) *signatures {
 	return s
 }
 
+// borrowKeys is borrowCopies for the keys of signatures. Those of a matching with on are short.
+func (q *Query) borrowKeys(m *parser.VectorMatching, lists ...[]Series) (bytes int64, err error) {
+	if m.On {
+		return 0, nil
+	}
+	return q.borrowCopies(lists...)
+}
+
 // key returns what the series of a group have in common, valid until the next.
 func (s *signatures) key(ls labels.Labels) []byte {
 	s.buf = appendPicked(s.buf[:0], ls, s.names, s.on)
@@ -100,6 +108,12 @@ func (m *joinLabels) of(ls labels.Labels) labels.Labels {
 // result returns the labels of the result for series of the many and of the one
 // side; of a match of one to one, for those of the left and of the right side.
 func (m *joinLabels) result(many, one labels.Labels) labels.Labels {
+	if m.grown == nil {
+		m.grown = m.maker.pay(m.query)
+	}
+	if m.grown != nil {
+		return many
+	}
 	if m.dropsName {
 		many = many.DropReserved(schema.IsMetadataLabel)
 	}

@@ -38,6 +38,11 @@ func (x *intersection) Series(ctx context.Context) ([]Series, error) {
 	if err != nil {
 		return nil, firstOf(ctx, x.lhs, err)
 	}
+	keys, err := x.query.borrowKeys(x.matching, right)
+	defer x.query.Memory.Return(keys)
+	if err != nil {
+		return nil, err
+	}
 	groups := newSignatures(x.matching)
 	x.right = groups.addAll(right)
 	x.left = groups.findAll(left)
@@ -119,6 +124,11 @@ func (u *union) Series(ctx context.Context) ([]Series, error) {
 	})
 	if err != nil {
 		return nil, firstOf(ctx, u.lhs, err)
+	}
+	keys, err := u.query.borrowKeys(u.matching, left)
+	defer u.query.Memory.Return(keys)
+	if err != nil {
+		return nil, err
 	}
 	groups := newSignatures(u.matching)
 	u.left = groups.addAll(left)

@@ -69,8 +69,9 @@ func fromPlan(q *Query, tree *plan.Tree, pusher Pusher) (Operator, error) {
 
 type builder struct {
 	query  *Query
-	groups map[int]*sharedRows // by plan.Node.Shared
-	pusher Pusher              // nil if all series are here
+	groups map[int]*sharedRows                 // by plan.Node.Shared
+	pusher Pusher                              // nil if all series are here
+	needed map[*parser.VectorSelector][]string // see plan.Node.Needed
 }
 
 // Unwrap returns expr without parentheses and step-invariant wrappers.
@@ -147,6 +148,7 @@ func (b *builder) claimed(n *plan.Node, grid Grid) (Operator, error) {
 		if op := b.census(n, grid); op != nil {
 			return op, nil
 		}
+		b.noteNeeded(n)
 		child, err := b.build(n.Children[0])
 		if err != nil {
 			return nil, err
@@ -172,6 +174,24 @@ func (b *builder) claimed(n *plan.Node, grid Grid) (Operator, error) {
 		return b.call(n, e, grid)
 	}
 	return nil, fmt.Errorf("unhandled expression of type: %T", n.Expr)
+}
+
+// noteNeeded notes which labels an aggregation needs of its selector.
+func (b *builder) noteNeeded(n *plan.Node) {
+	if vs, names := n.Needed(); vs != nil {
+		if b.needed == nil {
+			b.needed = map[*parser.VectorSelector][]string{}
+		}
+		b.needed[vs] = names
+	}
+}
+
+// projected tells the operator of a selector which labels are needed, and returns it.
+func (b *builder) projected(s *plan.Selector, op Operator) Operator {
+	if selecting, ok := op.(interface{ need(names []string) }); ok {
+		selecting.need(b.needed[s.Vector])
+	}
+	return op
 }
 
 func (b *builder) call(n *plan.Node, e *parser.Call, grid Grid) (Operator, error) {
@@ -226,7 +246,7 @@ func (b *builder) instant(s *plan.Selector, grid Grid, take takes) Operator {
 	if len(s.Pieces) > 0 {
 		return b.instantPieces(s, grid, take)
 	}
-	return newInstant(b.query, s.Vector, grid, take)
+	return b.projected(s, newInstant(b.query, s.Vector, grid, take))
 }
 
 // overRange returns the operator for a function of a range vector.
@@ -236,7 +256,7 @@ func (b *builder) overRange(c rangeCall, arg *plan.Node) (Operator, error) {
 		if len(arg.Selector.Pieces) > 0 {
 			return b.rangePieces(c, arg.Selector, m), nil
 		}
-		return newOverSelector(b.query, c, m), nil
+		return b.projected(arg.Selector, newOverSelector(b.query, c, m)), nil
 	case *parser.SubqueryExpr:
 		child, err := b.build(arg.Children[0])
 		if err != nil {

@@ -134,7 +134,9 @@ func (h *histogramCall) evaluate(ctx context.Context) error {
 	if h.input, err = h.child.Series(ctx); err != nil {
 		return err
 	}
-	h.group(h.input)
+	if err := h.group(h.input); err != nil {
+		return err
+	}
 	if err := h.child.Run(ctx, h.arrive, h.pass); err != nil {
 		return err
 	}
@@ -200,7 +202,8 @@ func (h *histogramCall) makeColumns() {
 }
 
 // group finds which series belong together.
-func (h *histogramCall) group(input []Series) {
+func (h *histogramCall) group(input []Series) error {
+	var copies labelMaker
 	known := make(map[string]int32, len(input)/8+1)
 	h.places = make([]bucketPlace, len(input))
 	h.groups = make([]bucketGroup, 0, len(input)/8+1)
@@ -218,6 +221,9 @@ func (h *histogramCall) group(input []Series) {
 		if !ok {
 			if at, ok = known[string(key)]; !ok {
 				at = int32(len(first))
+				if err := copies.payFor(h.query, s.Labels); err != nil { // for the key, and then for the labels
+					return err
+				}
 				known[string(key)] = at
 				first = append(first, int32(i))
 				h.groups = append(h.groups, bucketGroup{nativeAt: -1})
@@ -251,6 +257,7 @@ func (h *histogramCall) group(input []Series) {
 	}
 	slices.SortFunc(h.ending, func(a, b int32) int { return int(h.groups[a].last) - int(h.groups[b].last) })
 	h.last = &bucketScratch{}
+	return nil
 }
 
 // arrange sorts the buckets of a group by their bounds.

@@ -52,6 +52,9 @@ func (r *relabel) Series(ctx context.Context) ([]Series, error) {
 				return nil, err
 			}
 			s.Labels = maker.with(s.Labels, r.dst, v)
+			if err := maker.pay(r.query); err != nil {
+				return nil, err
+			}
 			if r.dst == model.MetricNameLabel {
 				s.DropName = false
 			}

@@ -69,6 +69,39 @@ func appendPicked(dst []byte, ls labels.Labels, names []string, keep bool) []byt
 type labelMaker struct {
 	block   []byte
 	scratch []byte
+	owed    int64 // bytes of blocks that pay has not charged
+}
+
+// labelsUnpaidMax is how many bytes of labels an operator may copy without a charge.
+const labelsUnpaidMax = 64 << 10
+
+// pay charges a query for the sets that were made.
+func (m *labelMaker) pay(q *Query) error {
+	owed := m.owed
+	if owed <= labelsUnpaidMax {
+		return nil
+	}
+	m.owed = 0
+	return q.Memory.Borrow(owed)
+}
+
+// payFor is pay after a set was made elsewhere.
+func (m *labelMaker) payFor(q *Query, made labels.Labels) error {
+	m.owed += int64(made.ByteSize())
+	return m.pay(q)
+}
+
+// borrowCopies charges a copy of the labels of some series, and returns what it has charged.
+func (q *Query) borrowCopies(lists ...[]Series) (bytes int64, err error) {
+	for _, list := range lists {
+		for i := range list {
+			bytes += int64(list[i].Labels.ByteSize())
+		}
+	}
+	if bytes <= labelsUnpaidMax {
+		return 0, nil
+	}
+	return bytes, q.Memory.Borrow(bytes)
 }
 
 // keep returns a copy of text that never changes.
@@ -79,6 +112,7 @@ func (m *labelMaker) keep(text []byte) string {
 	}
 	if cap(m.block)-len(m.block) < len(text) {
 		m.block = make([]byte, 0, max(len(text), blockMin, min(4*cap(m.block), blockMax)))
+		m.owed += int64(cap(m.block))
 	}
 	at := len(m.block)
 	m.block = append(m.block, text...)

@@ -13,6 +13,7 @@ import (
 	"github.com/varve-db/varve/chunks/column"
 	"github.com/varve-db/varve/internal/vector"
 	"github.com/varve-db/varve/query/exec/window"
+	"github.com/varve-db/varve/query/plan"
 )
 
 // selection reads the series of a selector for the operators that evaluate it.
@@ -24,6 +25,7 @@ type selection struct {
 	extend int64 // what is read beyond the windows, at both ends
 	after  int64
 	ctx    context.Context // charges reads to the selector
+	needed []string        // names of the only labels that are looked at; nil for all
 	set    Selection
 	reader perWorker[Reader]
 	// pick tells at which values is looked; nil if that may be all.
@@ -45,6 +47,9 @@ func (s *selection) reference() (start, step int64) {
 	}
 }
 
+// need lets storage leave out the labels that have none of the names.
+func (s *selection) need(names []string) { s.needed = names }
+
 // open selects the series.
 func (s *selection) open(ctx context.Context) ([]Series, error) {
 	start, step := s.reference()
@@ -61,7 +66,8 @@ func (s *selection) open(ctx context.Context) ([]Series, error) {
 	}
 	s.ctx = ctx
 	var err error
-	if s.set, err = s.query.From.Select(ctx, start-back-s.extend+1, last+s.after, s.vs.LabelMatchers); err != nil {
+	within := plan.Source{Min: start - back - s.extend + 1, Max: last + s.after}
+	if s.set, err = SelectNeeded(ctx, s.query.From, within, s.vs.LabelMatchers, s.needed); err != nil {
 		return nil, storageError(ctx, err)
 	}
 	series := make([]Series, s.set.Len())

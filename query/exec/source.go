@@ -8,6 +8,7 @@ import (
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/chunks/column"
+	"github.com/varve-db/varve/query/plan"
 )
 
 // Querier selects series of a view. Several goroutines may use it.
@@ -16,6 +17,22 @@ type Querier interface {
 	// Warnings says what the answers so far lack.
 	Warnings() annotations.Annotations
 	Close() error
+}
+
+// Projector is a Querier that can leave out labels.
+type Projector interface {
+	Querier
+	// SelectNeeded is Select for a reader that looks only at the labels with some sorted names.
+	// One label may stand for all others. The series keep the order of their whole sets.
+	SelectNeeded(ctx context.Context, mint, maxt int64, ms []*labels.Matcher, names []string) (Selection, error)
+}
+
+// SelectNeeded selects as a Projector does, or whole label sets if from is none or names is nil.
+func SelectNeeded(ctx context.Context, from Querier, within plan.Source, ms []*labels.Matcher, names []string) (Selection, error) {
+	if p, ok := from.(Projector); ok && names != nil {
+		return p.SelectNeeded(ctx, within.Min, within.Max, ms, names)
+	}
+	return from.Select(ctx, within.Min, within.Max, ms)
 }
 
 // Selection is series in label order.

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/exec"
 	"github.com/varve-db/varve/query/merge"
 	"github.com/varve-db/varve/series"
@@ -140,14 +141,14 @@ func answer(ctx context.Context, v *View, body []byte, send func([]byte) error) 
 }
 
 func (a *asked) answer(ctx context.Context) ([]byte, error) {
-	ctx, _, leave, err := a.view.node.options.Pulls.Admit(ctx, 0)
+	ctx, budget, leave, err := a.view.node.options.Pulls.Admit(ctx, 0)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
 	switch from := &a.view.from; a.Kind {
 	case askSamples, askWindows:
-		return a.selection(ctx)
+		return a.selection(ctx, budget)
 	case askPage:
 		return a.page(ctx)
 	case askSeries:
@@ -205,9 +206,9 @@ func (p *pager) ChargeSeries(n int) error {
 	return p.admit.ChargeSeries(n)
 }
 
-func (a *asked) selection(ctx context.Context) (_ []byte, err error) {
+func (a *asked) selection(ctx context.Context, budget *query.Budget) (_ []byte, err error) {
 	v := a.view
-	p := &pager{views: v.views(ctx, nil), admit: series.BudgetFrom(ctx), limit: int64(a.Limit)}
+	p := &pager{views: v.views(ctx, nil), admit: budget, limit: int64(a.Limit)}
 	q := p.views.querier(a.Slots, a.Times)
 	q.exact = a.Exact
 	switch {
@@ -229,10 +230,7 @@ func (a *asked) selection(ctx context.Context) (_ []byte, err error) {
 	}
 	number := 0
 	if first.count < p.list.Len() {
-		release, err := v.node.options.Pulls.HoldRequest(ctx, int64(p.list.Len())*seriesBytes)
-		if v.atEnd(release); err != nil {
-			return nil, err
-		}
+		v.atEnd(budget.Keep())
 		v.mu.Lock()
 		v.pagers = append(v.pagers, p)
 		number = len(v.pagers)

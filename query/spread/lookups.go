@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/prometheus/prometheus/model/exemplar"
 	"github.com/prometheus/prometheus/model/labels"
@@ -72,9 +73,17 @@ func (q *seriesQuerier) list(ctx context.Context, within times, limit int, ms []
 	asked := q.columns.question(askSeries, ms)
 	asked.Within = within
 	asked.Limit = limit
+	var refused atomic.Pointer[error]
 	parts, err := askAll(ctx, q.columns.views, asked, func(d *decoder) merge.Part[labelList] {
-		return merge.Part[labelList]{Selection: d.labelList()}
+		list, err := d.labelList(series.NewLease(ctx))
+		if err != nil {
+			refused.Store(&err)
+		}
+		return merge.Part[labelList]{Selection: list}
 	})
+	if err := refused.Load(); err != nil {
+		return nil, *err
+	}
 	return merge.Unite(parts), err
 }
 

@@ -56,7 +56,9 @@ func selectRemote(ctx context.Context, v *Views, h *handle, q question) (*remote
 	r := &remote{views: v, at: h, budget: series.BudgetFrom(ctx)}
 	size := d.Len()
 	r.number = int(d.Uvarint())
-	r.labels = d.labelList()
+	if r.labels, err = d.labelList(series.NewLease(ctx)); err != nil {
+		return nil, err
+	}
 	if r.budget != nil {
 		if err := r.budget.ChargeSeries(len(r.labels)); err != nil {
 			return nil, err

@@ -175,19 +175,22 @@ func (d *decoder) decodeLabels(encoded series.Labels) labels.Labels {
 	return ls
 }
 
-func (d *decoder) labelList() []labels.Labels {
+func (d *decoder) labelList(memory *series.Lease) ([]labels.Labels, error) {
 	list := make([]labels.Labels, d.Count(1))
 	var encoded []byte
 	for i := range list {
 		shared := d.Uvarint()
 		if shared > uint64(len(encoded)) || d.Bad() {
 			d.Fail()
-			return nil
+			return nil, nil
 		}
 		encoded = append(encoded[:shared], d.bytes()...)
+		if err := memory.Borrow(int64(len(encoded))); err != nil {
+			return nil, err
+		}
 		list[i] = d.decodeLabels(encoded)
 	}
-	return list
+	return list, nil
 }
 
 func (d *decoder) ints(dst []int64, n int) []int64 { return decodeInts(d, dst, n) }

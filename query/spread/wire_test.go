@@ -38,7 +38,8 @@ func wireSamplesAnswer() []byte {
 
 func decodeAnswer(answer []byte) (*remote, error) {
 	d := new(newDecoder(answer))
-	r := &remote{labels: d.labelList()}
+	list, _ := d.labelList(nil) // Only a lease can refuse.
+	r := &remote{labels: list}
 	_, err := r.take(d, 0, 0)
 	return r, err
 }

@@ -61,7 +61,7 @@ func (t *Tally) Report(by Measure, limit int, label string) Report {
 			}
 			continue
 		}
-		names.offer(labelRow(name, values))
+		names.offer(t.labelRow(name, values))
 		if label != "" && label != name {
 			continue
 		}
@@ -72,13 +72,19 @@ func (t *Tally) Report(by Measure, limit int, label string) Report {
 	return Report{Total: t.total.row("", ""), Metrics: metrics.top(), Labels: names.top(), Pairs: pairs.top()}
 }
 
-func labelRow(name string, values map[string]*sums) Row {
+func (t *Tally) labelRow(name string, values map[string]*sums) Row {
 	var all sums
 	var distinct [len(all)]int64
 	for _, s := range values {
 		for p := range s {
 			all[p].include(s[p])
 			distinct[p] += min(s[p].series, 1)
+		}
+	}
+	if f := t.folded[name]; f != nil {
+		for p := range all {
+			all[p].include(f.sums[p])
+			distinct[p] = min(f.distinctWith(values, Period(p)), all[p].series)
 		}
 	}
 	row := all.row(name, "")

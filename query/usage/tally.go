@@ -46,6 +46,10 @@ type Tally struct {
 	owed   int64
 	total  sums
 	labels map[string]map[string]*sums // by name, then by value
+
+	memory Memory // see Within
+	held   int64
+	folded map[string]*folded // by name
 }
 
 // sums has a sum for each Period.
@@ -78,6 +82,9 @@ func (t *Tally) Visitor(p Period) Visitor {
 		}
 		owed := t.owed
 		t.owed = 0
+		if t.memory != nil {
+			return t.holdWithin(owed)
+		}
 		return t.hold(owed)
 	}
 }

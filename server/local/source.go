@@ -55,12 +55,18 @@ func (s Source) Changes() cache.Changes { return s.db.Changes(s.tenant) }
 type querier struct{ *tsdb.Querier }
 
 var (
-	_ exec.Counter  = querier{}
-	_ exec.Windowed = querier{}
+	_ exec.Counter   = querier{}
+	_ exec.Projector = querier{}
+	_ exec.Windowed  = querier{}
 )
 
 func (q querier) Select(ctx context.Context, mint, maxt int64, ms []*labels.Matcher) (exec.Selection, error) {
-	set, err := q.SelectColumns(ctx, mint, maxt, ms...)
+	return q.SelectNeeded(ctx, mint, maxt, ms, nil)
+}
+
+// SelectNeeded implements exec.Projector.
+func (q querier) SelectNeeded(ctx context.Context, mint, maxt int64, ms []*labels.Matcher, names []string) (exec.Selection, error) {
+	set, err := q.Querier.SelectNeeded(ctx, mint, maxt, ms, names)
 	if err != nil {
 		return nil, err
 	}
