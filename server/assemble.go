@@ -79,6 +79,7 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 	}
 	b.config = n.Config() // with the retention that the store holds
 	b.memory = newMemory(n, b.config)
+	b.memory.AddCaches(append(b.db.Caches(), memory.Shrinkable{BytesMax: b.store.CacheBytesMax(), Resize: b.store.ResizeCache})...)
 	b.db.ChargeIndexTo(b.memory.Use("index"))
 	if b.common != nil {
 		b.common.relay = newRelay(n, b.common.Member, b.memory)
@@ -238,7 +239,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	reads := newQueryAPI(n, c, b.memory, b.withRegions(deleters, api.Deps{
 		Source: b.reads.source, Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report,
 		Leaders: b.common.leaders(ruler), Gaps: api.Gaps{Board: b.gaps.Board(), Tenants: readTenants, Width: c.Storage.PartitionWidth},
-		Reads: b.reads.recorder, Views: views.New(b.rows, nil, n.options.Now).Queries,
+		Reads: b.reads.recorder, Views: views.New(b.rows, nil, n.options.Now).Queries, Obstructs: b.db.Obstructs,
 		Undeleted: func(ctx *fasthttp.RequestCtx) string { return b.forwarder.DeletionWarning(forwardedCaller(ctx).Tenant) },
 	}))
 	pairs := newPairing(b, group, relabeler)
@@ -247,8 +248,11 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 		name:        "samples",
 		findings:    b.db.ConflictFindings,
 		earlyRoutes: b.writeRoutes(writes),
-		earlyJobs:   []job{{"scrape", b.regions.sources.Job(scraper.Run, nil)}, {"pace", n.runPace}, {"heap limit", n.runAim}},
-		routes:      slices.Concat(settings.routes(), viewRoutes(b), []door.Route{b.refusedRoute(), overviewRoute(b, kept, ruler)}),
+		earlyJobs: []job{
+			{"scrape", b.regions.sources.Job(scraper.Run, nil)},
+			{"pace", n.runPace}, {"heap limit", n.runAim}, {"shares", b.memory.Run},
+		},
+		routes: slices.Concat(settings.routes(), viewRoutes(b), []door.Route{b.refusedRoute(), overviewRoute(b, kept, ruler)}),
 		jobs: []job{
 			{"seals", b.db.RunSeals},
 			{"months", tsdb.NewMonths(b.db, kept.WantsMonths).Run},
@@ -427,6 +431,7 @@ func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, deps api.Deps)
 	options.CacheBytes, options.Registerer = cacheBytes(c.Query.CacheBytes, n.resources.Memory), n.registry
 	options.CacheCostMin = n.options.CacheCostMin
 	engine := query.New(options)
+	shared.AddCaches(engine.Caches()...)
 	build := n.options.Build
 	deps.Engine, deps.Runtime, deps.Now = engine, n.runtimeInfo, n.options.Now
 	deps.Config = func(id series.TenantID) string { return n.Config().SeenBy(id).YAML() }

@@ -14,15 +14,21 @@ import (
 	"github.com/varve-db/varve/server/config"
 )
 
-// requestShare is the part of the memory that requests may hold together. The rest is
-// for what is there without any: series and samples that wait for their flush, blocks
-// and results that are kept.
+// requestShare is the part of storage.memory that requests may hold together. The node divides its
+// limit as follows, by the figures of internal/memory. The first three share a pool of 75 %.
+//
+//	series    up to 60 %         index, epochs, and all else that grows with series
+//	requests  5/16 down to 10 %  their labels may borrow what the pool has free, less 5 %
+//	caches    down to 5 %        blocks, results, facts, timestamps; they shrink before requests do
+//	jobs      5 %                seals, windows, deletions, moves, scrubs
+//	rest      20 %               memtables, compactions, stacks, garbage
 const requestShare = 0.3125
 
 // newMemory returns what all requests of the node share.
 func newMemory(n *Node, c config.Config) *memory.Budget {
-	b := memory.New(int64(float64(n.resources.Memory)*requestShare), memory.Options{WaitMax: c.Query.QueueWait})
+	b := memory.New(int64(float64(n.resources.Memory)*requestShare), memory.Options{WaitMax: c.Query.QueueWait, Pool: n.resources.Pool})
 	collectMemory(n.registry, b)
+	collectShares(n.registry, b, n.resources.LimitSource)
 	return b
 }
 
@@ -85,6 +91,26 @@ func collectMemory(r prometheus.Registerer, b *memory.Budget) {
 			peak(to, float64(use.Peak), use.Name)
 			requests(to, float64(use.Requests), use.Name)
 			refused(to, float64(use.Refused), use.Name)
+		}
+	})
+}
+
+// collectShares tells how the node divides its limit, as metrics.
+func collectShares(r prometheus.Registerer, b *memory.Budget, source string) {
+	with := metric.In(r, "varve_memory_")
+	limit := with.Declare("node_limit_bytes", "Memory below which the node stays, by where it found that figure.", "source")
+	held := with.Declare("series_bytes", "Memory that grows with the series, by what holds it.", "holder")
+	most := with.Declare("series_max_bytes", "Memory that series may hold together.")
+	requests := with.Declare("request_room_bytes", "Memory that the series leave to requests and their labels.")
+	caches := with.Declare("cache_room_bytes", "Memory that series and requests leave to caches.")
+	with.Collect(func(to metric.Scrape) {
+		s := b.Shares(source)
+		limit(to, float64(s.LimitBytes), s.Source)
+		most(to, float64(s.SeriesMaxBytes))
+		requests(to, float64(s.RequestRoomBytes))
+		caches(to, float64(s.CacheRoomBytes))
+		for _, h := range s.Series {
+			held(to, float64(h.Bytes), h.Name)
 		}
 	})
 }

@@ -17,6 +17,8 @@ type memoryStatus struct {
 	Kept []keptMemory `json:"kept"`
 	// Basis says how the limit of the Go heap comes about.
 	Basis memoryBasis `json:"basis"`
+	// Node says how series, requests and caches divide the node's limit.
+	Node memory.Shares `json:"node"`
 }
 
 type memoryBasis struct {
@@ -24,11 +26,13 @@ type memoryBasis struct {
 	Source   string `json:"source"`     // where it found that figure
 	KeyBytes uint64 `json:"keyBytes"`   // of Bytes, set aside at the start for the memory keyspaces
 	Given    bool   `json:"gomemlimit"` // the environment sets the limit
+
+	limitSource string // for memoryStatus.Node
 }
 
 func (n *Node) memoryBasis() memoryBasis {
 	r := n.resources
-	return memoryBasis{r.Memory + r.KeyMemory, r.Source, r.KeyMemory, n.options.KeepMemoryLimit}
+	return memoryBasis{r.Memory + r.KeyMemory, r.Source, r.KeyMemory, n.options.KeepMemoryLimit, r.LimitSource}
 }
 
 type keptMemory struct {
@@ -61,7 +65,7 @@ func keptMemories(from prometheus.Gatherer) []keptMemory {
 
 func memoryRoute(b *memory.Budget, metrics prometheus.Gatherer, basis memoryBasis) door.Route {
 	tell := func(ctx *fasthttp.RequestCtx) {
-		succeedAPI(ctx, memoryStatus{b.Limit(), b.Waiting(), b.Held(), keptMemories(metrics), basis})
+		succeedAPI(ctx, memoryStatus{b.Limit(), b.Waiting(), b.Held(), keptMemories(metrics), basis, b.Shares(basis.limitSource)})
 	}
 	return nodeStatus.On("GET", "/api/v1/status/memory", tell)
 }

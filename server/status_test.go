@@ -49,10 +49,12 @@ func TestCallersLearnWhatTheyMay(t *testing.T) {
 }
 
 func TestStatusTellsWhoHoldsMemory(t *testing.T) {
-	b := memory.New(64<<20, memory.Options{})
+	pool := memory.NewPool(1e9)
+	pool.Holder("index").Add(2e8)
+	b := memory.New(64<<20, memory.Options{Pool: pool})
 	kept := prometheus.NewRegistry()
 	kept.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "varve_kv_cache_bytes"}, func() float64 { return 5 }))
-	n := openNode(t, nil, fakeParts(memoryRoute(b, kept, memoryBasis{}))).serve().awaitReady()
+	n := openNode(t, nil, fakeParts(memoryRoute(b, kept, memoryBasis{limitSource: "cgroup"}))).serve().awaitReady()
 	use := b.Use("tests")
 	small, large := use.Open(nil), use.Open(nil)
 	defer small.Close()
@@ -65,6 +67,8 @@ func TestStatusTellsWhoHoldsMemory(t *testing.T) {
 	}
 	n.get("/api/v1/status/memory").want(t, "status", 200,
 		`{"limitBytes":67108864,"waiting":0,"uses":[{"name":"tests","bytes":1048576,"peakBytes":1048576,"requests":2,"refused":1}],"kept":[{"name":"blocks of tables","bytes":5}],`+
-			`"basis":{"bytes":0,"source":"","keyBytes":0,"gomemlimit":false}}`)
+			`"basis":{"bytes":0,"source":"","keyBytes":0,"gomemlimit":false},`+
+			`"node":{"limitBytes":1000000000,"source":"cgroup","seriesBytes":200000000,"seriesMaxBytes":600000000,`+
+			`"requestRoomBytes":450000000,"cacheRoomBytes":498951424,"series":[{"name":"index","bytes":200000000}]}}`)
 	n.do("GET", "/api/v1/status/memory", "", tenantHeader, "blue").want(t, "status for a tenant", 403, "covers the whole node")
 }

@@ -91,9 +91,9 @@ func (s *Store) openEngine() (err error) {
 	s.space.shrink(p)
 	p.FS, p.Lock = s.files, s.lock
 	p.Logger, p.EventListener = s.events, s.events.listener()
-	s.cache = pebble.NewCache(s.options.cacheBytes())
+	s.cache.Cache = pebble.NewCache(s.options.cacheBytes())
 	defer s.cache.Unref() // the engine has its own reference
-	p.Cache = s.cache
+	p.Cache = s.cache.Cache
 	// Excises would queue up, a new memtable behind each. Without cgo, the engine has
 	// references to flushed ones until the queue's memory is replaced. And a table in the
 	// queue whose place cannot be read would hold up all that is behind it, for good.

@@ -105,6 +105,15 @@ func (o Options) cacheBytes() int64 {
 	return min(max(o.MemoryBytes/8, cacheBytesMin), cacheBytesMax) + 2*memtableBytes
 }
 
+// memtables is how many memtables may wait. Below 1 GiB they are fewer, so that they leave most of
+// the memory that no share counts to the collector's garbage.
+func (o Options) memtables() int {
+	if o.MemoryBytes < 1<<30 {
+		return memtablesMax / 2
+	}
+	return memtablesMax
+}
+
 // openFiles is for tables; the log and others come on top.
 func (o Options) openFiles() int {
 	const most, least = 1000, 64
@@ -130,7 +139,7 @@ func (o Options) pebbleOptions() *pebble.Options {
 	p := &pebble.Options{
 		FormatMajorVersion:          pebble.FormatValueSeparation,
 		MemTableSize:                memtableBytes,
-		MemTableStopWritesThreshold: memtablesMax,
+		MemTableStopWritesThreshold: o.memtables(),
 		L0CompactionThreshold:       8, // half as many tables over each other
 		L0StopWritesThreshold:       36,
 		LBaseMaxBytes:               baseBytes,

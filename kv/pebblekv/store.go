@@ -22,7 +22,7 @@ type Store struct {
 	files         vfs.FS // with the ballast behind it
 	db            *pebble.DB
 	engineOptions *pebble.Options
-	cache         *pebble.Cache
+	cache         blockCache
 	space         *space
 	events        *events
 	damage        damage
@@ -112,11 +112,6 @@ func (s *Store) Snapshot() kv.Snapshot {
 	defer s.leave()
 	replacements := s.damage.replaced.number.Load()
 	return &snapshot{store: s, pinned: s.db.NewSnapshot(), replacements: replacements}
-}
-
-// LimitCache leaves the cache a few blocks, besides the memtables.
-func (s *Store) LimitCache() (release func()) {
-	return s.cache.Reserve(int(s.options.cacheBytes() - 2*memtableBytes - cacheBytesLimited))
 }
 
 // Close waits for calls under way and closes the store. It returns an error when

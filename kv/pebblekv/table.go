@@ -43,7 +43,7 @@ type table struct {
 	path    string
 	file    *tableFile
 	format  sstable.TableFormat
-	writer  *sstable.Writer // nil before start
+	writer  *sstable.Writer // nil before start and after Finish
 	rows    int
 	span    pebble.KeyRange // of the rows, when the table is finished
 	size    uint64
@@ -147,6 +147,7 @@ func (t *table) Finish() error {
 		}
 		t.span = pebble.KeyRange{Start: bytes.Clone(written.SmallestPoint.UserKey), End: append(bytes.Clone(written.LargestPoint.UserKey), 0)}
 	}
+	t.writer = nil // A flush may hold thousands of finished tables.
 	t.store.space.left(int64(t.size))
 	return nil
 }
