@@ -1,13 +1,15 @@
 package index
 
 import (
-	"runtime"
-
 	"github.com/varve-db/varve/series"
 )
 
 // sweepBatch bounds how many series are removed under one hold of the lock.
 const sweepBatch = 16384
+
+// scanBatch is how many series are looked at under one hold of the lock. In a flood, a sweep
+// waits for a writer each time that it takes the lock.
+const scanBatch = 128 * PageRefs
 
 // sweepRounds bounds how often a sweep filters a list of postings. Snapshots get their turn
 // between the rounds.
@@ -77,46 +79,47 @@ func (t *Table) collectDead(oldest uint32, grace Grace) {
 	t.mu.RLock()
 	pages := len(t.pages)
 	t.mu.RUnlock()
+	for pages > 0 {
+		pages = t.collectBatch(pages, oldest, &grace)
+	}
+}
+
+// collectBatch is collectDead for the last ones of so many pages, and returns how many are left.
+// It goes downwards, because series with low references have mostly lived longest.
+func (t *Table) collectBatch(pages int, oldest uint32, grace *Grace) int {
 	t.reads.growing.Lock()
 	defer t.reads.growing.Unlock()
-	collected := 0
-	for p := pages - 1; p >= 0; p-- { // Series with low references have mostly lived longest.
-		if collected >= sweepBatch { // snapshots that wait get their turn
-			collected = 0
-			t.reads.growing.Unlock()
-			t.reads.growing.Lock()
-		}
-		t.mu.Lock()
-		if t.unposted > 0 {
-			t.mu.Unlock()
-			return
-		}
-		page := t.pages[p]
-		for i := PageRefs - 1; i >= 0; i-- {
-			e := &page[i]
-			if e.live && !e.seenSince(oldest) {
-				if grace.spares(e) {
-					continue
-				}
-				ref := Ref(p<<pageBits | i)
-				t.removeSlot(e.hash, ref)
-				e.live = false
-				t.live--
-				t.marked.count(e, -1)
-				t.leave(e.tenant)
-				clear(t.large) // they are counted anew
-				t.dead = append(t.dead, ref)
-				collected++
-			}
-		}
-		t.mu.Unlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.unposted > 0 {
+		return 0
 	}
+	end, deadMax := max(pages-scanBatch/PageRefs, 0), len(t.dead)+sweepBatch
+	for pages > end && len(t.dead) < deadMax {
+		pages--
+		for i := PageRefs - 1; i >= 0; i-- {
+			e := &t.pages[pages][i]
+			if !e.live || e.seenSince(oldest) || grace.spares(e) {
+				continue
+			}
+			ref := Ref(pages<<pageBits | i)
+			t.removeSlot(e.hash, ref)
+			e.live = false
+			t.live--
+			t.marked.count(e, -1)
+			t.leave(e.tenant)
+			clear(t.large) // they are counted anew
+			t.dead = append(t.dead, ref)
+		}
+	}
+	return pages
 }
 
 // unlink forgets that dead series followed others: their references will be those
 // of others. Steps that have filled their space are learnt anew.
 func (t *Table) unlink() {
 	t.mu.Lock()
+	defer t.mu.Unlock()
 	pages := len(t.pages)
 	if t.steps.full() {
 		t.steps = steps{bytesMax: t.steps.bytesMax}
@@ -126,16 +129,16 @@ func (t *Table) unlink() {
 			}
 		}
 	}
-	t.mu.Unlock()
 	for p := range pages {
-		t.mu.Lock()
+		if (p+1)%(scanBatch/PageRefs) == 0 {
+			t.admitWritersLocked()
+		}
 		page := t.pages[p]
 		for i := range page {
 			if next := page[i].link().next(); next != 0 && !t.entry(next).live {
 				page[i].follower.Store(0)
 			}
 		}
-		t.mu.Unlock()
 	}
 }
 
@@ -180,6 +183,5 @@ func (t *Table) unpost(dead []Ref) {
 // admitWritersLocked releases the lock for a moment. The caller keeps snapshots out.
 func (t *Table) admitWritersLocked() {
 	t.mu.Unlock()
-	runtime.Gosched()
 	t.mu.Lock()
 }

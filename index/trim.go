@@ -47,7 +47,7 @@ func (t *Table) trim(thorough bool) {
 func (t *Table) repack() {
 	if sparse := t.lists.trim(); sparse != nil {
 		for ref := range t.top {
-			if ref%sweepBatch == 0 {
+			if (ref+1)%scanBatch == 0 {
 				t.admitWritersLocked()
 			}
 			if e := t.entry(ref); e.count > 0 {
@@ -57,7 +57,7 @@ func (t *Table) repack() {
 	}
 	if sparse := t.pairs.bytes.trim(); sparse != nil {
 		for id := range len(t.pairs.entries) {
-			if id%sweepBatch == 0 {
+			if (id+1)%scanBatch == 0 {
 				t.admitWritersLocked()
 			}
 			e := &t.pairs.entries[id]

@@ -88,7 +88,6 @@ func (u *upkeep) makeRoom() {
 	if repeated || !room.tight() {
 		return
 	}
-	u.spared.swept = recentFlush{oldest, now}
 	grace := u.grace()
 	grace.Thorough = true
 	swept := u.sweep(grace)
@@ -99,6 +98,7 @@ func (u *upkeep) makeRoom() {
 	if grace.DropSteady = room.excessSeries(); grace.DropSteady > 0 {
 		swept += u.sweep(grace)
 	}
+	u.spared.swept = recentFlush{oldest, u.now()}
 	if swept > 0 {
 		u.log.Info("memory freed", "series_swept", swept, "series", u.table.Len(), "seconds", u.now().Sub(now).Seconds())
 	}
