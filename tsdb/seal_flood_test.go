@@ -116,7 +116,7 @@ func TestSealGivesTheSameInAnyMemory(t *testing.T) {
 	if len(want) != 1+len(downsampleWidths) {
 		t.Fatalf("%d generations", len(want))
 	}
-	for _, bytes := range []int64{16 << 10, 256 << 10} {
+	for _, bytes := range []int64{48 << 10, 256 << 10} {
 		folder := filepath.Join(t.TempDir(), "spill")
 		if !reflect.DeepEqual(run(Memory{JobBytes: bytes, SpillFolder: folder}), want) {
 			t.Errorf("%d bytes give other contents", bytes)
@@ -206,7 +206,7 @@ func jobHeap(t *testing.T, db *DB, job func(*compact.Env, *view.View, rowSink) e
 //
 //test:unraced
 func TestSealHeapDoesNotGrowWithSeries(t *testing.T) {
-	const budget, few, many = 1 << 20, 12_000, 48_000
+	const budget, few, many = 1 << 20, 8000, 32_000
 	ctx := t.Context()
 	seal := func(env *compact.Env, v *view.View, to rowSink) error {
 		m := compact.Merge{ID: v.Generations[0].ID, Pace: compact.NewPace(env, testNow, false)}

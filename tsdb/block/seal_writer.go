@@ -245,8 +245,7 @@ func (w *SealWriter) addFloats(ordinal uint32, ls series.Labels, c *chunks.Colum
 	if len(c.Times) == 0 {
 		return nil
 	}
-	target := targetOf(ls)
-	_, bucket := lookup(ls, "le")
+	target, bucket := targetOf(ls)
 	for from := 0; from < len(c.Times); {
 		slice := w.slices.of(c.Times[from])
 		w.members[slice]++
@@ -281,7 +280,8 @@ func (w *SealWriter) addHistograms(ordinal uint32, ls series.Labels, samples []c
 		if slice < w.slices.Count-1 {
 			n, _ = slices.BinarySearchFunc(samples, w.slices.end(slice), func(s chunks.Sample, t int64) int { return cmp.Compare(s.Time, t) })
 		}
-		list, err := w.encodeHistograms(targetOf(ls), slice, samples[:n])
+		target, _ := targetOf(ls)
+		list, err := w.encodeHistograms(target, slice, samples[:n])
 		if err != nil {
 			return size, fmt.Errorf("encode histograms of series %d: %w", ordinal, err)
 		}
@@ -476,14 +476,22 @@ func (w *SealWriter) storeTimes(times []int64, row []byte) (uint32, error) {
 	return id, w.times.Set(w.keyOf(familyTimes, id), row)
 }
 
-// targetOf hashes the labels that tell from where a series was scraped.
-func targetOf(ls series.Labels) uint64 {
-	instance, _ := lookup(ls, "instance")
-	job, _ := lookup(ls, "job")
-	return xxh3.HashSeed(instance, xxh3.Hash(job))
-}
-
-func lookup(ls series.Labels, name string) ([]byte, bool) {
-	value := ls.Get(name)
-	return value, value != nil
+// targetOf hashes the labels that tell from where a series was scraped. It also reports whether
+// the series is a bucket of a histogram.
+func targetOf(ls series.Labels) (target uint64, bucket bool) {
+	var instance, job []byte
+	for name, value, rest, ok := ls.CutPair(); ok; name, value, rest, ok = rest.CutPair() {
+		switch string(name) {
+		case "instance":
+			instance = value
+		case "job":
+			job = value
+		case "le":
+			bucket = true
+		}
+		if len(name) > 0 && name[0] > 'l' { // names ascend
+			break
+		}
+	}
+	return xxh3.HashSeed(instance, xxh3.Hash(job)), bucket
 }
