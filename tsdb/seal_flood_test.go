@@ -174,8 +174,8 @@ func flushSeries(t testing.TB, db *DB, from, to int, sample func(i int) (labels.
 	mustWork(t, db.Flush(t.Context()))
 }
 
-// jobHeap returns the live memory that a job adds at most, as seen at some of its steps. The job
-// gets the generations of db and a sink for its rows.
+// jobHeap returns the live memory that a job adds at most, as seen at some of its steps and rows.
+// The job gets the generations of db and a sink for its rows.
 func jobHeap(t *testing.T, db *DB, job func(*compact.Env, *view.View, rowSink) error) (peak int64) {
 	live := func() int64 {
 		var m runtime.MemStats
@@ -187,18 +187,21 @@ func jobHeap(t *testing.T, db *DB, job func(*compact.Env, *view.View, rowSink) e
 	mustWork(t, err)
 	defer db.current.Release(v)
 	runtime.GC() // empties the pools
-	before, steps := live(), 0
-	env := compact.Env{Store: db.store, Log: db.log, Now: db.options.Now, Budget: db.jobs.Budget}
-	next := 1
-	env.Ended = func() error {
-		steps++
-		if steps == next {
-			peak = max(peak, live()-before)
-			next += 1 + next/2
+	before := live()
+	looker := func(next int) func() error {
+		calls := 0
+		return func() error {
+			calls++
+			if calls == next {
+				peak = max(peak, live()-before)
+				next *= 3
+			}
+			return nil
 		}
-		return nil
 	}
-	mustWork(t, job(&env, v, func(_, _ []byte) error { return nil }))
+	env := compact.Env{Store: db.store, Log: db.log, Now: db.options.Now, Budget: db.jobs.Budget, Ended: looker(8)}
+	atRow := looker(2000)
+	mustWork(t, job(&env, v, func(_, _ []byte) error { return atRow() }))
 	return peak
 }
 
