@@ -21,7 +21,8 @@ type Churn struct {
 // churn counts births in slots of time, of which the latest are kept. The
 // table's lock guards it.
 type churn struct {
-	left uint64 // series that have ceased to live
+	left   uint64 // series that have ceased to live
+	marked marked
 
 	slots [churnSlots]*churnSlot // by number modulo churnSlots
 	key   []byte

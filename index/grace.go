@@ -51,9 +51,9 @@ func (t *Table) MarkCurrent(list []Current) (known int) {
 			if e.samples > 0 {
 				known++
 			}
-			t.marked.count(e, -1)
+			t.churn.marked.count(e, -1)
 			e.samples += min(c.Samples, SteadySamples-e.samples)
-			t.marked.count(e, 1)
+			t.churn.marked.count(e, 1)
 		}
 		t.mu.Unlock()
 	}

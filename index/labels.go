@@ -95,3 +95,20 @@ func (t *Table) touchLabels(refs []Ref) (sum byte) {
 	}
 	return sum
 }
+
+// Tenants tells the tenants of series without a lock. In a flood, each lock would wait for a writer.
+type Tenants struct {
+	pages []*[PageRefs]entry
+}
+
+// Tenants is for series that exist already, while no sweep runs.
+func (t *Table) Tenants() Tenants {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return Tenants{pages: t.pages}
+}
+
+// Tenant returns the tenant of ref.
+func (ts Tenants) Tenant(ref Ref) series.TenantID {
+	return ts.pages[ref>>pageBits][ref&(PageRefs-1)].tenant
+}

@@ -27,7 +27,7 @@ func (t *Table) Size() Size {
 	bytes += (cap(t.free) + cap(t.dead)) * numberBytes
 	bytes += t.lists.size() + t.pairs.size() + t.steps.size() + t.requests.size()
 	return Size{
-		Bytes: int64(bytes), Series: t.live, Pairs: len(t.pairs.entries), Current: t.marked.current, Steady: t.marked.steady,
+		Bytes: int64(bytes), Series: t.live, Pairs: len(t.pairs.entries), Current: t.churn.marked.current, Steady: t.churn.marked.steady,
 	}
 }
 

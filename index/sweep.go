@@ -106,7 +106,7 @@ func (t *Table) collectBatch(pages int, oldest uint32, grace *Grace) int {
 			t.removeSlot(e.hash, ref)
 			e.live = false
 			t.live--
-			t.marked.count(e, -1)
+			t.churn.marked.count(e, -1)
 			t.leave(e.tenant)
 			clear(t.large) // they are counted anew
 			t.dead = append(t.dead, ref)

@@ -41,7 +41,6 @@ type Table struct {
 	vacant []int // pages whose memory was given back: see trim
 	freed  atomic.Uint64
 	live   int
-	marked marked
 	// unposted counts the series that wait for Post, and the calls of Replay under way.
 	unposted int
 	// tenants counts the live series of each.
@@ -405,11 +404,4 @@ func (t *Table) appendLabelsLocked(dst []byte, ref Ref) series.Labels {
 		dst = append(dst, t.pairs.segment(id)...)
 	}
 	return dst
-}
-
-// Tenant returns the tenant of ref.
-func (t *Table) Tenant(ref Ref) series.TenantID {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return t.entry(ref).tenant
 }

@@ -140,6 +140,7 @@ func (u *upkeep) split(e *head.Epoch, present int64) ([]*part, error) {
 	var values []float64
 	var starts []int64 // the windows of one series
 	var current []index.Current
+	tenants := u.table.Tenants()
 	err := e.Series(func(s *head.Series) error {
 		current = appendCurrent(current, s, present)
 		starts = starts[:0]
@@ -169,7 +170,7 @@ func (u *upkeep) split(e *head.Epoch, present int64) ([]*part, error) {
 		for _, x := range s.Exemplars {
 			add(x.Timestamp)
 		}
-		tenant := u.table.Tenant(s.Ref)
+		tenant := tenants.Tenant(s.Ref)
 		if len(starts) > 1 {
 			slices.Sort(starts)
 			starts = slices.Compact(starts)

@@ -53,7 +53,7 @@ func TestMatchedSeriesKeepTheirReferences(t *testing.T) {
 	}
 	write(other, "secret", 1000)
 	for _, ref := range found {
-		if db.table.Tenant(ref) != asker {
+		if db.table.Tenants().Tenant(ref) != asker {
 			t.Fatalf("the query would read %s", db.table.AppendLabels(nil, ref))
 		}
 	}
