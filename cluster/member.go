@@ -85,6 +85,8 @@ type Hints struct {
 	OwesGaps bool `json:"owesGaps,omitempty"`
 	// RulesStopped says that it cannot run its rule groups until the first shard returns.
 	RulesStopped bool `json:"rulesStopped,omitempty"`
+	// MemoryLimit is the bytes by which its series are bounded. Nodes up to 0.4.0 send none.
+	MemoryLimit int64 `json:"memoryLimit,omitempty"`
 }
 
 // Figures are what a member reports each second.
@@ -96,9 +98,7 @@ type Figures struct {
 	Full bool `json:"full,omitempty"`
 	// Horizon is the time before which the cluster's samples are dropped, Unix milliseconds.
 	Horizon int64 `json:"horizon,omitempty"`
-	// MemoryLimit is the bytes by which its series are bounded. Nodes up to 0.4.0 send none.
-	MemoryLimit int64 `json:"memoryLimit,omitempty"`
-	Hints       Hints `json:"hints,omitzero"`
+	Hints   Hints `json:"hints,omitzero"`
 }
 
 // AppliedMax bounds the groups whose indexes a heartbeat carries.

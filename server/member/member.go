@@ -277,11 +277,12 @@ func (m *Member) Logs() map[uint16]*log.Group {
 func (m *Member) report(ctx context.Context) error {
 	limits := memoryLimits{}
 	for range sleep.Ticks(ctx, time.Second) {
-		figures := cluster.Figures{Applied: map[uint16]uint64{}, MemoryLimit: m.options.Memory.Limit()}
+		figures := cluster.Figures{Applied: map[uint16]uint64{}}
 		m.samples.FitReplicas(limits.smallest(m.name, m.samples.Log().Status().Members, m.heardInShard()))
 		figures.Hints = cluster.Hints{Leads: m.Leads(join.GroupSamples), Map: m.shards.Logged().Revision}
 		figures.Hints.Uses = m.keys.levels.Used()
 		figures.Hints.Process = m.shards.process.Load()
+		figures.Hints.MemoryLimit = m.options.Memory.Limit()
 		m.hintAtRedis(&figures.Hints)
 		if add := m.shards.hints.Load(); add != nil {
 			(*add)(&figures.Hints)

@@ -16,8 +16,8 @@ type memoryLimits map[uint64]int64
 // smallest notes what was heard, and returns the lowest limit among the members other than self.
 func (l memoryLimits) smallest(self string, members []log.MemberStatus, heard []cluster.Member) tsdb.Replicas {
 	for _, other := range heard {
-		if other.MemoryLimit > 0 {
-			l[other.RaftID] = other.MemoryLimit
+		if other.Hints.MemoryLimit > 0 {
+			l[other.RaftID] = other.Hints.MemoryLimit
 		}
 	}
 	maps.DeleteFunc(l, func(id uint64, _ int64) bool {

@@ -14,7 +14,7 @@ func TestSmallestMemoryLimit(t *testing.T) {
 		members[i].ID, members[i].Name = uint64(i+1), name
 	}
 	says := func(id uint64, limit int64) []cluster.Member {
-		return []cluster.Member{{Node: cluster.Node{RaftID: id}, Figures: cluster.Figures{MemoryLimit: limit}}}
+		return []cluster.Member{{Node: cluster.Node{RaftID: id}, Figures: cluster.Figures{Hints: cluster.Hints{MemoryLimit: limit}}}}
 	}
 	limits := memoryLimits{}
 	for _, step := range []struct {
