@@ -1,6 +1,7 @@
 package read
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -9,7 +10,9 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/chunks/window"
+	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/view"
 )
 
@@ -53,17 +56,64 @@ func (s *Storage) Reach(ctx context.Context, tenant series.TenantID, selectors [
 			if counted, err := c.countSeries(ms); err == nil && counted == noneGone {
 				continue
 			}
-			err := c.eachGone(ctx, ms, nil, func(stored *window.Windows, gone []int64) bool {
-				reach.widen(stored, gone, span{mint, maxt})
-				reach.widen(stored.Histograms.Times(), gone, span{mint, maxt})
-				return true
-			})
-			if err != nil {
+			if err := reach.include(ctx, c, ms, span{mint, maxt}); err != nil {
 				return reach, err
 			}
 		}
 	}
 	return reach, nil
+}
+
+// include widens r by the series of one day that satisfy ms. Of a large selection it reads the
+// windows first, and compares only those series with their samples that could widen r.
+func (r *Reach) include(ctx context.Context, c *comparison, ms []*labels.Matcher, asked span) error {
+	reader := block.NewReader(c.storage.Rows, c.base.Generation)
+	found, _, err := reader.Match(index.Prepare(ms))
+	bytesMax := uint64(c.storage.ListBytesMax)
+	if err != nil || bytesMax == 0 || found.GetCardinality()*typicalBytes <= bytesMax { // compare meets the error again
+		return r.compare(ctx, c, ms, asked)
+	}
+	cursor := reader.NewWindowCursor(&block.WindowScratch{})
+	defer func() { _ = cursor.Close() }() // Read has returned every error
+	var rows window.Windows
+	for ordinals := range block.Batches(found) {
+		err := reader.Labels(ordinals, func(i int, ls series.Labels) error {
+			rows.Reset()
+			if err := cursor.Read(ordinals[i], window.Times, &rows); err != nil {
+				return err
+			}
+			widest, histograms := *r, rows.Histograms.Times()
+			widest.widen(&rows, rows.End, asked)
+			widest.widen(histograms, histograms.End, asked)
+			if widest == *r {
+				return nil
+			}
+			return r.compare(ctx, c, append(matchersOf(ls), ms...), asked)
+		})
+		if err := cmp.Or(ctx.Err(), err); err != nil && !block.IsDamage(err) { // the deletion reports damage
+			return err
+		}
+	}
+	return nil
+}
+
+// matchersOf returns a matcher for each label of a set without faults.
+func matchersOf(ls series.Labels) (ms []*labels.Matcher) {
+	for len(ls) > 0 {
+		name, value, rest, _ := ls.CutPair()
+		ms = append(ms, labels.MustNewMatcher(labels.MatchEqual, string(name), string(value)))
+		ls = rest
+	}
+	return ms
+}
+
+// compare selects the series that satisfy ms, and widens r by their windows whose samples are gone.
+func (r *Reach) compare(ctx context.Context, c *comparison, ms []*labels.Matcher, asked span) error {
+	return c.eachGone(ctx, ms, nil, func(stored *window.Windows, gone []int64) bool {
+		r.widen(stored, gone, asked)
+		r.widen(stored.Histograms.Times(), gone, asked)
+		return true
+	})
 }
 
 // widen includes those windows with an end among gone that a deletion of asked takes.
