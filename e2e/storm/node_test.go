@@ -76,6 +76,9 @@ func (s *storm) flags(n *node) []string {
 	if n.index >= 0 {
 		args = append(args, s.load.flags()...)
 	}
+	if n.index > 0 && n.Knows("--storage.memory-limit") { // members differ, and the first has no limit of its own
+		args = append(args, "--storage.memory-limit="+[]string{"1GiB", "768MiB"}[n.index%2])
+	}
 	if s.sharded && n.knowsShards() {
 		args = append(args, "--redis.cluster-listen="+n.redisCluster, "--backup.to="+s.backups, "--backup.schedule=none")
 	}

@@ -196,6 +196,7 @@ func (f *fleet) settings(i int) func() (config.Config, error) {
 			first = append(first, f.outpost.address(number+1)+":7481")
 		}
 		args = append(args, "--cluster.join="+strings.Join(first, ","), "--cluster.listen="+n.address+":7481", "--cluster.name="+n.name)
+		args = append(args, "--storage.memory-limit="+[]string{"auto", "1GiB", "512MiB"}[i%3]) // members differ
 		if zone := f.zone(i); zone != "" {
 			args = append(args, "--cluster.zone="+zone)
 		}

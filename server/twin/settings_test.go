@@ -46,6 +46,7 @@ var settings = []func(r *rand.Rand, d *drawn){
 	},
 	func(r *rand.Rand, d *drawn) { d.grows = d.nodes > 1 && r.IntN(2) == 0 },
 	func(r *rand.Rand, d *drawn) { d.regions = r.IntN(3) == 0 },
+	oneOf("storage.memory-limit", "auto", "512MiB"),
 }
 
 func oneOf(flag string, values ...string) func(*rand.Rand, *drawn) {
