@@ -109,12 +109,12 @@ func TestCardinalityOfDaysWithOnlyWindows(t *testing.T) {
 	n.query("count(last_over_time(burst[1d]))", noon.Add(-36*time.Hour-time.Millisecond)).want(t, "the link of the page", 200, `"300"`)
 }
 
-func TestCardinalityLimitsSeriesByMetric(t *testing.T) {
+func TestCardinalityIgnoresTheLimitOfSeries(t *testing.T) {
 	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.Query.SeriesMax = 2 })
 	n.do("POST", "/api/v1/import/prometheus", "a 1\na{x=\"1\"} 1\nb 1\nb{x=\"1\"} 1\n").want(t, "import", 204, "")
 	n.get("/api/v1/status/cardinality").want(t, "each metric within the limit", 200, `"series":4`)
 	n.do("POST", "/api/v1/import/prometheus", "a{x=\"2\"} 1\n").want(t, "import", 204, "")
-	n.get("/api/v1/status/cardinality").want(t, "one above it", 422, "series per selector")
+	n.get("/api/v1/status/cardinality").want(t, "one above it", 200, `"series":5`)
 }
 
 func TestDeletionPreviewMatchesTheDeletion(t *testing.T) {

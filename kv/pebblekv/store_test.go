@@ -367,6 +367,11 @@ func TestLimitCache(t *testing.T) {
 	if cached := read(); cached < rows*blockBytes {
 		t.Errorf("not limited, the cache has %d of %d bytes", cached, rows*blockBytes)
 	}
+	s.ResizeCache(cacheBytesLimited)
+	s.LimitCache()() // Its end leaves the size as it is.
+	if cached := read(); cached > cacheBytesLimited+2*memtableBytes {
+		t.Errorf("resized, the cache has %d bytes", cached)
+	}
 }
 
 // TestMemtablesLeaveOtherFamiliesAlone flushes rows on both sides of a table that was
