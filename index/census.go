@@ -174,8 +174,13 @@ type tally struct {
 	nodes  []groupNode
 	root   []uint32 // the children of node 0 by value
 	below  map[nodeKey]uint32
-	recent nodeKey
-	child  uint32
+	recent nodeLink // of below
+}
+
+// nodeLink leads to a child.
+type nodeLink struct {
+	key   nodeKey
+	child uint32
 }
 
 type nodeKey struct{ parent, value uint32 }
@@ -274,8 +279,8 @@ func (y *tally) childOf(parent, value uint32) uint32 {
 		return y.root[value]
 	}
 	key := nodeKey{parent, value}
-	if key == y.recent {
-		return y.child
+	if key == y.recent.key {
+		return y.recent.child
 	}
 	node, ok := y.below[key]
 	if !ok {
@@ -285,7 +290,7 @@ func (y *tally) childOf(parent, value uint32) uint32 {
 		node = y.grow(key)
 		y.below[key] = node
 	}
-	y.recent, y.child = key, node
+	y.recent = nodeLink{key, node}
 	return node
 }
 

@@ -433,10 +433,10 @@ func newOverSelector(q *Query, c rangeCall, ms *parser.MatrixSelector) *overSele
 	s.counted, s.argument = true, c.Args[0].PositionRange()
 	s.rangeFunction.start, s.rangeFunction.step = s.reference()
 	if vs.Anchored || vs.Smoothed {
-		s.before, s.extend = q.Lookback, q.Lookback
+		s.before, s.margin.before = q.Lookback, q.Lookback
 	}
 	if vs.Smoothed {
-		s.beyond, s.selection.after = q.Lookback, q.Lookback
+		s.beyond, s.margin.after = q.Lookback, q.Lookback
 	}
 	s.pick = s.sieve()
 	return s

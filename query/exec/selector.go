@@ -22,8 +22,7 @@ type selection struct {
 	vs     *parser.VectorSelector
 	grid   Grid
 	span   int64 // of the windows; 0 for instants
-	extend int64 // what is read beyond the windows, at both ends
-	after  int64
+	margin margins
 	ctx    context.Context // charges reads to the selector
 	needed []string        // names of the only labels that are looked at; nil for all
 	set    Selection
@@ -31,6 +30,9 @@ type selection struct {
 	// pick tells at which values is looked; nil if that may be all.
 	pick func(times *chunks.Columns) column.Sieve
 }
+
+// margins are what a selection reads beyond its windows, in milliseconds.
+type margins struct{ before, after int64 }
 
 // reference returns the time at which step 0 looks, and the distance of the steps
 // that follow: 0 for windows under an @ modifier. Instants under one are evaluated
@@ -66,7 +68,7 @@ func (s *selection) open(ctx context.Context) ([]Series, error) {
 	}
 	s.ctx = ctx
 	var err error
-	within := plan.Source{Min: start - back - s.extend + 1, Max: last + s.after}
+	within := plan.Source{Min: start - back - s.margin.before + 1, Max: last + s.margin.after}
 	if s.set, err = SelectNeeded(ctx, s.query.From, within, s.vs.LabelMatchers, s.needed); err != nil {
 		return nil, storageError(ctx, err)
 	}
@@ -169,7 +171,7 @@ func (b *lastBounds) even() {
 func newInstant(q *Query, vs *parser.VectorSelector, grid Grid, take takes) *instant {
 	s := &instant{selection: selection{query: q, vs: vs, grid: grid}, take: take}
 	if vs.Smoothed { // whose timestamps are asked for: see reference
-		s.after = q.Lookback
+		s.margin.after = q.Lookback
 	}
 	s.pick = s.newestOf
 	return s

@@ -24,7 +24,7 @@ type smoothed struct {
 }
 
 func newSmoothed(q *Query, vs *parser.VectorSelector, grid Grid) Operator {
-	return &smoothed{selection: selection{query: q, vs: vs, grid: grid, after: q.Lookback}}
+	return &smoothed{selection: selection{query: q, vs: vs, grid: grid, margin: margins{after: q.Lookback}}}
 }
 
 func (s *smoothed) Grid() Grid { return s.grid }

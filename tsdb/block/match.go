@@ -1,6 +1,8 @@
 package block
 
 import (
+	"bytes"
+	"encoding/binary"
 	"strconv"
 	"strings"
 	"unsafe"
@@ -259,4 +261,51 @@ func (r *Reader) ValuesWithin(name string, within *roaring.Bitmap, values map[st
 	}
 	column.add(values, within)
 	return true, nil
+}
+
+// values visits the postings rows of the label's values that begin with prefix
+// and that accept wants.
+func (m *matching) values(name, prefix string, accept func(value []byte) bool, visit func(row []byte) error) error {
+	named := keyspace.AppendString(m.reader.key(familyPostings), name)
+	from := keyspace.AppendString(named[:len(named):len(named)], prefix)
+	from = from[:len(from)-len(stringEnd)] // without the end mark: values that begin so
+	var last []byte                        // the encoded value that wanted is about
+	var have, wanted bool
+	for ok := m.it.SeekGE(from); ok && len(m.it.Key()) >= len(from) && string(m.it.Key()[:len(from)]) == string(from); ok = m.it.Next() {
+		key := m.it.Key()
+		encoded := key[len(named) : len(key)-4]
+		if !have || string(encoded) != string(last) {
+			value, err := valueOf(encoded)
+			if err != nil {
+				return err
+			}
+			last, have = append(last[:0], encoded...), true
+			wanted = accept(value)
+		}
+		if wanted && m.visible() {
+			if err := visit(m.it.Value()); err != nil {
+				return err
+			}
+		}
+	}
+	return m.it.Err()
+}
+
+// valueOf decodes the value in a key of postings. The result may be a part of encoded.
+func valueOf(encoded []byte) ([]byte, error) {
+	if n := len(encoded) - len(stringEnd); n >= 0 && bytes.IndexByte(encoded, stringEnd[0]) == n && encoded[n+1] == stringEnd[1] {
+		return encoded[:n], nil // nothing is escaped
+	}
+	value, _, err := keyspace.CutString(encoded)
+	return []byte(value), err
+}
+
+// stringEnd follows each string in a key. Its first byte also begins an escape.
+var stringEnd = keyspace.AppendString(nil, "")
+
+// visible reports whether the row at the iterator belongs to a flush that the
+// reader knows.
+func (m *matching) visible() bool {
+	key := m.it.Key()
+	return binary.BigEndian.Uint32(key[len(key)-4:]) <= m.reader.lastFlush
 }

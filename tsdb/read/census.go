@@ -45,7 +45,8 @@ type Counted struct {
 // in one sealed generation, where memory has the newest samples of many series, or where a list
 // would be large; else ok is false, and nothing is charged to the budget.
 func (q *Querier) Census(ctx context.Context, c Census) (counted Counted, ok bool, err error) {
-	n := &census{Census: c, q: q, ctx: ctx, mint: c.From + 1, maxt: min(c.To, q.maxt), lease: series.NewLease(ctx)}
+	lease := series.NewLease(ctx)
+	n := &census{Census: c, q: q, ctx: series.WithMemory(ctx, lease), mint: c.From + 1, maxt: min(c.To, q.maxt)}
 	n.mint = max(n.mint, q.mint)
 	var readers []int
 	for i := range q.readers {
@@ -70,11 +71,11 @@ func (q *Querier) Census(ctx context.Context, c Census) (counted Counted, ok boo
 	}
 	if !ok && n.isLarge(readers, epochs) {
 		ok = true
-		n.lease.Release()
+		lease.Release()
 		groups, err = n.ofWalk(epochs)
 	}
 	if !ok || err != nil {
-		n.lease.Release()
+		lease.Release()
 		return counted, ok, err
 	}
 	counted.Points = n.points.Load()
@@ -117,7 +118,7 @@ func (n *census) ofMemory(epochs []*view.Epoch) ([]index.CensusGroup, error) {
 	defer n.close()
 	var readers workersOf[censusReader]
 	return n.q.storage.Series.CensusUntil(n.ctx.Err, index.Census{
-		Tenant: n.q.tenant, Matchers: n.Matchers, Names: n.Names, Run: n.Run, Memory: n.lease,
+		Tenant: n.q.tenant, Matchers: n.Matchers, Names: n.Names, Run: n.Run, Memory: series.NewLease(n.ctx),
 		Present: func(worker int, refs []index.Ref, present []bool) error {
 			return readers.at(worker, func() *censusReader { return n.reader(epochs) }).memory(refs, present)
 		},

@@ -113,7 +113,7 @@ func (m *mixedCensus) match(readers []int) (largest uint64) {
 func (m *mixedCensus) countMemory(epochs []*view.Epoch) (groups []index.CensusGroup, points int64, err error) {
 	var workers workersOf[mixedWorker]
 	groups, err = m.q.storage.Series.CensusUntil(m.ctx.Err, index.Census{
-		Tenant: m.q.tenant, Matchers: m.Matchers, Names: m.Names, Run: m.Run, Memory: m.lease,
+		Tenant: m.q.tenant, Matchers: m.Matchers, Names: m.Names, Run: m.Run, Memory: series.NewLease(m.ctx),
 		Present: func(worker int, refs []index.Ref, present []bool) error {
 			w := workers.at(worker, func() *mixedWorker {
 				r := m.reader(epochs)

@@ -112,7 +112,7 @@ func (s *sealedCensus) group(scratch *series.Lease) error {
 		return err
 	}
 	s.groups, s.present = groups, make([]bool, s.reader.Series())
-	return s.lease.Borrow(int64(len(groups.Labels)) * typicalBytes)
+	return series.NewLease(s.ctx).Borrow(int64(len(groups.Labels)) * typicalBytes)
 }
 
 // work takes parts until there are no more.
@@ -169,7 +169,7 @@ func (s *sealedCensus) take(r *censusReader, ordinals []uint32, tally *sealedTal
 		tally.take(ls)
 		return nil
 	}))
-	return cmp.Or(err, tally.pay(s.lease))
+	return cmp.Or(err, tally.pay(s.ctx))
 }
 
 // countedOf returns those of a part that count, in order; they are valid until the

@@ -27,7 +27,6 @@ type census struct {
 	ctx        context.Context
 	mint, maxt int64 // of the samples that count
 	points     atomic.Int64
-	lease      *series.Lease // of the groups
 
 	mu      sync.Mutex
 	err     error
@@ -173,7 +172,7 @@ func (r *censusReader) tallyEntries(entries []entry, tally *labelTally) error {
 			}
 			tally.take(ls)
 		}, func(int, int64, bool) {})
-		if err := cmp.Or(err, r.charge(len(piece)), tally.pay(r.lease)); err != nil {
+		if err := cmp.Or(err, r.charge(len(piece)), tally.pay(r.ctx)); err != nil {
 			return err
 		}
 	}
@@ -188,13 +187,17 @@ type labelTally struct {
 	last   int            // often that of its neighbour
 	key    []byte
 	owed   int64 // bytes of the groups that pay has not charged
+	paid   *series.Lease
 }
 
-// pay charges for the new groups.
-func (t *labelTally) pay(memory *series.Lease) error {
+// pay charges the Memory of ctx for the new groups.
+func (t *labelTally) pay(ctx context.Context) error {
+	if t.paid == nil {
+		t.paid = series.NewLease(ctx)
+	}
 	owed := t.owed
 	t.owed = 0
-	return memory.Borrow(owed)
+	return t.paid.Borrow(owed)
 }
 
 // take counts a label set.
