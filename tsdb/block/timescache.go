@@ -67,6 +67,9 @@ type timesColumn struct {
 	joined atomic.Pointer[joinedTimes]
 }
 
+// columnWords is for how many timestamps a column itself counts. In a flood it has only one.
+const columnWords = int(unsafe.Sizeof(timesColumn{})) / 8
+
 // joinedTimes are slices of columns one after the other.
 type joinedTimes struct {
 	pieces  [][]int64
@@ -188,7 +191,7 @@ func (t *timesTable) put(number uint32, column *timesColumn) *timesColumn {
 	if there := t.columns[number].Load(); there != nil {
 		return there
 	}
-	if !t.admitLocked(len(column.All)) {
+	if !t.admitLocked(columnWords + len(column.All)) {
 		return nil
 	}
 	t.columns[number].Store(column)

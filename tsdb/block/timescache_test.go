@@ -119,7 +119,7 @@ func TestJoinsGoWithAGeneration(t *testing.T) {
 			if !sameSlice(Join(presentRuns(runs...)).All, whole.All) {
 				t.Errorf("round %d: join %d is not kept", round, i)
 			}
-			if more := cache.Bytes() - alone; more != 8*(1+50+i*150) {
+			if more := cache.Bytes() - alone; more != 8*(1+columnWords+50+i*150) {
 				t.Errorf("round %d: join %d takes %d bytes", round, i, more)
 			}
 			defer func() {
@@ -131,7 +131,7 @@ func TestJoinsGoWithAGeneration(t *testing.T) {
 		for _, i := range [][]int{{0, 1}, {1, 0}}[round%2] {
 			cache.Forget(ids[i])
 		}
-		if held := cache.Bytes(); held != 8*(1+100) {
+		if held := cache.Bytes(); held != 8*(1+columnWords+100) {
 			t.Errorf("round %d: %d bytes are held of what is gone", round, held-8*(1+100))
 		}
 		if c := presentRuns(first...)[0]; !slices.Equal(c.All, first[0].All) || c.column.home != nil || c.column.joined.Load() != nil {
@@ -152,7 +152,7 @@ func TestJoinsGoWithWhatMoves(t *testing.T) {
 	Join(slices.Concat(before, stays))
 	Join(slices.Concat(presentRuns(before...), presentRuns(runs[0])))
 	cache.Forget(ID{Start: 3})
-	if held, want := cache.Bytes()/8, 3+100+50+7; held != want {
+	if held, want := cache.Bytes()/8, 3+3*columnWords+100+50+7; held != want {
 		t.Errorf("%d timestamps are held, want %d", held, want)
 	}
 	if j := presentRuns(before...)[0].column.joined.Load(); j == nil || j.older != nil || j.own != 0 {
@@ -296,7 +296,7 @@ func TestTimesCacheIsBounded(t *testing.T) {
 // TestTimesCacheCountsAnew has a column come for which the cache begins anew, and which is
 // not kept: nothing is held then.
 func TestTimesCacheCountsAnew(t *testing.T) {
-	c := NewTimesCache(100 * 8)
+	c := NewTimesCache(4 * (25 + columnWords) * 8)
 	table := c.table(ID{Generation: 1}, 8)
 	entriesOf(t, table, steadyTimes(0, 1, 25), steadyTimes(1, 1, 25), steadyTimes(2, 1, 25))
 	if table.put(3, &timesColumn{Times: newTimes(steadyTimes(3, 1, 25))}) != nil {

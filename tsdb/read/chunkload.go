@@ -37,6 +37,7 @@ func newLoader(ctx context.Context, q *Querier, s *selection, mint, maxt int64) 
 	return &loader{
 		ctx: ctx, q: q, selection: s, number: -1, budget: series.BudgetFrom(ctx),
 		mint: max(mint, q.mint), maxt: min(maxt, q.maxt),
+		sealed: block.SealedReader{TimesBytes: q.storage.ownTimesBytes()},
 	}
 }
 

@@ -69,6 +69,7 @@ func (s *ColumnSet) Reader() *ColumnReader {
 		columnMemory: columnMemories.Get().(*columnMemory),
 	}
 	r.scratch.Shared, r.scratch.Few = s.q.storage.Times, len(s.entries) <= fewSeries
+	r.scratch.TimesBytes = s.q.storage.ownTimesBytes()
 	r.times.alike = s.q.storage.readers.Add(1) << 32
 	return r
 }

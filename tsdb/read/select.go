@@ -48,6 +48,12 @@ type Storage struct {
 	readers atomic.Uint64 // of columns, that were made
 }
 
+// ownTimesBytes bounds the decoded timestamps that one reader keeps. No request is charged for them.
+func (s *Storage) ownTimesBytes() int {
+	const listShare = 8
+	return int(min(s.ListBytesMax/listShare, block.TimesBytesMax))
+}
+
 // Querier reads a tenant's samples of a range of time, as they were when it was
 // made. It must be closed.
 type Querier struct {
