@@ -10,6 +10,7 @@ import (
 func pressurePart(b *base, group lead.Group, ruler *ruling) part {
 	r := pressure.Reporter{
 		Store: b.db, Leads: func() bool { return group.View().Here }, TenantName: ruler.tenantName, Now: b.node.options.Now,
+		Limit: b.node.resources.Pool.Limit,
 	}
 	r.Register(b.node.registry)
 	return part{name: health.SeriesPart, findings: r.Findings}

@@ -17,6 +17,8 @@ const (
 	waitedMax = 10 * time.Second
 	// Memory counts as short for this long after an early flush.
 	shortFor = 10 * time.Minute
+	// A member with more than this share of the leader's memory is not small.
+	equalPercent = 95
 
 	page = "#/cardinality"
 )
@@ -34,6 +36,8 @@ type Reporter struct {
 	Leads      func() bool
 	TenantName func(series.TenantID) string
 	Now        func() time.Time
+	// Limit returns the memory limit of this node.
+	Limit func() int64
 }
 
 // Findings returns nothing while all is well.
@@ -44,12 +48,21 @@ func (r Reporter) Findings(context.Context) (found []health.Finding) {
 	for _, c := range r.Store.Culprits() {
 		found = append(found, r.explosion(c))
 	}
-	p := r.Store.Pressure()
+	p := r.pressure()
 	// A culprit explains the shortage, unless a small member adds to it.
 	if symptom := r.symptom(p); symptom != "" && (len(found) == 0 || p.Member != "") {
 		found = append(found, shortage(p, symptom))
 	}
 	return found
+}
+
+// pressure names no member that is nearly as large as this node. Machines of one type differ by some pages.
+func (r Reporter) pressure() tsdb.Pressure {
+	p := r.Store.Pressure()
+	if p.Limit > r.Limit()/100*equalPercent {
+		p.Member = ""
+	}
+	return p
 }
 
 // explosion has no figures in its text, so that the findings of all shards become one.
@@ -90,7 +103,7 @@ func shortage(p tsdb.Pressure, symptom string) health.Finding {
 		Advice: "Add memory, or send fewer series. See docs/operating/TROUBLESHOOTING.md#the-server-runs-out-of-memory",
 	}
 	if p.Member != "" {
-		f.Text += fmt.Sprintf(" That is the limit of %s, the smallest member.", p.Member)
+		f.Text = fmt.Sprintf("%s, the smallest member, sets the limit for its shard. %s", p.Member, f.Text)
 	}
 	return f
 }

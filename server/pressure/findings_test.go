@@ -31,6 +31,7 @@ var (
 func (s store) reporter() Reporter {
 	return Reporter{
 		Store: s, Leads: func() bool { return !s.follows }, Now: func() time.Time { return now },
+		Limit:      func() int64 { return 1000 },
 		TenantName: func(id series.TenantID) string { return fmt.Sprint("t", int(id)) },
 	}
 }
@@ -43,6 +44,7 @@ func TestFindings(t *testing.T) {
 	}{
 		"a full node":       {store{pressure: tsdb.Pressure{Limit: 100, Weight: 59, EndedEarly: now, Waited: time.Second}}, ``},
 		"a roomy member":    {store{pressure: tsdb.Pressure{Member: "n3", EndedEarly: now.Add(-time.Hour)}}, ``},
+		"an equal member":   {store{pressure: tsdb.Pressure{Limit: 999, Member: "n3", EndedEarly: now}}, ``},
 		"a follower":        {store{named, short, true}, ``},
 		"short epochs":      {store{pressure: short}, `memory-short  .*1 GiB.*four scrapes.*\n`},
 		"waits":             {store{pressure: tsdb.Pressure{Waited: waitedMax}}, `memory-short  .*writes wait.*\n`},

@@ -18,7 +18,7 @@ func (r Reporter) Register(registerer prometheus.Registerer) {
 	weight := with.Declare("series_weight_bytes", "Memory that the series need, apart from their further samples.")
 	short := with.Declare("series_memory_short", "1 if the memory limit makes writes wait or flushes come too early, else 0.")
 	with.Collect(func(to metric.Scrape) {
-		p, leads := r.Store.Pressure(), r.Leads()
+		p, leads := r.pressure(), r.Leads()
 		limit(to, float64(p.Limit))
 		weight(to, float64(p.Weight))
 		short(to, metric.OneIf(leads && r.symptom(p) != ""))
