@@ -43,15 +43,20 @@ func newResults(bytesMax int64, costMin time.Duration, registerer prometheus.Reg
 	return r
 }
 
-// Caches returns the caches of the engine. It is called before any of them is resized.
+// Caches returns the caches of the engine that can shrink.
 func (e *Engine) Caches() []memory.Shrinkable {
 	if e.results == nil {
 		return nil
 	}
-	return []memory.Shrinkable{
-		{BytesMax: e.results.cache.Size(), Resize: e.results.cache.Resize},
-		{BytesMax: int64(e.results.shared.bytesMax), Resize: e.results.shared.resize},
+	return []memory.Shrinkable{{BytesMax: int64(e.results.shared.bytesMax), Resize: e.results.shared.resize}}
+}
+
+// OffHeapBytes returns the memory of kept results. Their cache never gives it back.
+func (e *Engine) OffHeapBytes() int64 {
+	if e.results == nil {
+		return 0
 	}
+	return int64(e.results.cache.Bytes())
 }
 
 // of returns what there may be to reuse for an evaluation whose view does not exist
@@ -154,6 +159,7 @@ func (k *keptResult) answer(ctx context.Context) (parser.Value, annotations.Anno
 		w.Querier = sharing{view, k, earliest}
 		matrix, notes, err := k.extend(ctx, entry, w, earliest)
 		w.Querier = view
+		k.cache.Release(entry)
 		if err == nil {
 			return matrix, notes, nil
 		}

@@ -22,7 +22,7 @@ func newResultMetrics(registerer prometheus.Registerer, c *cache.Cache) *resultM
 		reused:   with.Counter("reused_steps_total", "Steps of range queries that were read from kept results."),
 		computed: with.Counter("computed_steps_total", "Steps of range queries that were computed because no kept result had them."),
 	}
-	with.GaugeFunc("bytes", "Memory for kept results.", func() float64 { return float64(c.Bytes()) })
+	with.GaugeFunc("bytes", "Memory for kept results, which is outside the Go heap.", func() float64 { return float64(c.Bytes()) })
 	return m
 }
 

@@ -236,7 +236,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	alerts := newAlerting(b, group, scraper)
 	ruler := newRuling(b, group, alerts)
 	deleting, deleters := b.shardDeletions()
-	reads := newQueryAPI(n, c, b.memory, b.withRegions(deleters, api.Deps{
+	reads, engine := newQueryAPI(n, c, b.memory, b.withRegions(deleters, api.Deps{
 		Source: b.reads.source, Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report,
 		Leaders: b.common.leaders(ruler), Gaps: api.Gaps{Board: b.gaps.Board(), Tenants: readTenants, Width: c.Storage.PartitionWidth},
 		Reads: b.reads.recorder, Views: views.New(b.rows, nil, n.options.Now).Queries, Obstructs: b.db.Obstructs,
@@ -250,7 +250,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 		earlyRoutes: b.writeRoutes(writes),
 		earlyJobs: []job{
 			{"scrape", b.regions.sources.Job(scraper.Run, nil)},
-			{"pace", n.runPace}, {"heap limit", n.runAim}, {"shares", b.memory.Run},
+			{"pace", n.runPace}, n.heapLimitJob(engine), {"shares", b.memory.Run},
 		},
 		routes: slices.Concat(settings.routes(), viewRoutes(b), []door.Route{b.refusedRoute(), overviewRoute(b, kept, ruler)}),
 		jobs: []job{
@@ -426,7 +426,7 @@ func queryLimits(n *Node, c config.Config, shared *memory.Budget) query.Options 
 }
 
 // newQueryAPI completes deps with the engine and with what the node knows of itself.
-func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, deps api.Deps) *api.API {
+func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, deps api.Deps) (*api.API, *query.Engine) {
 	options := queryLimits(n, c, shared)
 	options.CacheBytes, options.Registerer = cacheBytes(c.Query.CacheBytes, n.resources.Memory), n.registry
 	options.CacheCostMin = n.options.CacheCostMin
@@ -444,7 +444,7 @@ func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, deps api.Deps)
 		CORSOrigin: origins(c.Web.CORSOrigin), Features: apiFeatures(c),
 		ExternalLabels: func() map[string]string { return n.Config().Scrape.Jobs.ExternalLabels() },
 		FormBytesMax:   int(c.Query.BodyBytesMax), BlockTimeout: c.HTTP.WriteTimeout, Logger: n.log, Registerer: n.registry,
-	})
+	}), engine
 }
 
 // A sample that a query holds takes 16 bytes, and all of them together at most a

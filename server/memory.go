@@ -19,9 +19,9 @@ import (
 //
 //	series    up to 60 %         index, epochs, and all else that grows with series
 //	requests  5/16 down to 10 %  their labels may borrow what the pool has free, less 5 %
-//	caches    down to 5 %        blocks, results, facts, timestamps; they shrink before requests do
+//	caches    down to 5 %        blocks, shared reads, facts, timestamps; they shrink before requests do
 //	jobs      5 %                seals, windows, deletions, moves, scrubs
-//	rest      20 %               memtables, compactions, stacks, garbage
+//	rest      20 %               memtables, compactions, kept results, stacks, garbage
 const requestShare = 0.3125
 
 // newMemory returns what all requests of the node share.

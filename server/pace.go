@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/tsdb"
 )
 
@@ -37,12 +38,15 @@ func (n *Node) runPace(ctx context.Context) error {
 	return pace{n.resources.Cores}.run(ctx)
 }
 
-// runAim keeps the collector's limit up to date, unless the user has set it.
-func (n *Node) runAim(ctx context.Context) error {
-	if !n.options.KeepMemoryLimit {
-		n.resources.FollowHeap(ctx, n.resources.Pool.Holder(tsdb.PagesHolder).Bytes)
-	}
-	return nil
+// heapLimitJob keeps the collector's limit up to date, unless the user has set it.
+func (n *Node) heapLimitJob(engine *query.Engine) job {
+	pages := n.resources.Pool.Holder(tsdb.PagesHolder)
+	return job{"heap limit", func(ctx context.Context) error {
+		if !n.options.KeepMemoryLimit {
+			n.resources.FollowHeap(ctx, func() int64 { return pages.Bytes() + engine.OffHeapBytes() })
+		}
+		return nil
+	}}
 }
 
 // run sets the pace until ctx ends, and then what it found. A user who turned the

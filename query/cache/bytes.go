@@ -13,19 +13,6 @@ import (
 // An entry as bytes is its head's size, its head, and its values. Numbers are
 // varints.
 
-// size returns about how many bytes append appends, rather more.
-func (e *Entry) size() int {
-	const headBytes, itemBytes = 64, 8
-	n := headBytes + len(e.values)
-	for _, note := range e.Notes {
-		n += itemBytes + len(note)
-	}
-	for i := range e.series {
-		n += itemBytes + int(e.series[i].Metric.ByteSize())
-	}
-	return n
-}
-
 // append appends the entry.
 func (e *Entry) append(dst []byte) []byte {
 	var size [4]byte

@@ -101,7 +101,8 @@ func TestEntryAsBytes(t *testing.T) {
 	if got == nil {
 		t.Fatal("it is not kept")
 	}
-	if !reflect.DeepEqual(got, entry) {
+	same := *got
+	if same.buffer = nil; !reflect.DeepEqual(&same, entry) {
 		t.Fatalf("%+v, want %+v", got, entry)
 	}
 	for i, s := range got.Join(exec.Grid{Start: 10, End: 50, Step: 10}, nil, nil) {
@@ -115,6 +116,7 @@ func TestEntryAsBytes(t *testing.T) {
 			}
 		}
 	}
+	kept.Release(got)
 	b := entry.append(nil)
 	for n := range len(b) {
 		if readEntry(b[:n:n]) != nil {
@@ -167,6 +169,7 @@ func TestCacheIsBounded(t *testing.T) {
 			if e == nil {
 				t.Fatalf("of %d entries the one before the last %d is gone", i+1, i-last)
 			}
+			c.Release(e)
 		}
 	}
 	if n := c.Bytes(); n == 0 || n > BytesMin {
@@ -175,11 +178,6 @@ func TestCacheIsBounded(t *testing.T) {
 	if c.Get("0") != nil {
 		t.Error("it was not the oldest that went")
 	}
-	c.Resize(2 << 20)
-	if n := c.Bytes(); n > 2<<20 || c.Get("59") == nil {
-		t.Errorf("a cache of 2 MiB has %d bytes, or lacks its newest entry", n)
-	}
-	c.Resize(BytesMin)
 	c.Set("59", steadyEntry(2_000_000))
 	if e := c.Get("59"); e == nil || e.grid != entry.grid {
 		t.Error("an entry larger than a share took the place of another")

@@ -23,6 +23,7 @@ type Entry struct {
 	series []promql.Series // in label order, without points
 	values []byte          // the runs of each series: first step u32, number of steps u32, a float for each step
 	ends   []int           // of the runs of each series in values
+	buffer *[]byte         // of the values, if it came out of a cache
 }
 
 // NewEntry returns the entry of a result, whose series are in order. It returns
