@@ -370,6 +370,9 @@ const (
 	epochBytesMax = 1 << 30
 )
 
+// jobBasisMin keeps a low storage.memory from starving seals, which would then compress worse.
+const jobBasisMin = 512 << 20
+
 func openDB(ctx context.Context, n *Node, c config.Config, store kv.Store, o tsdb.Options) (*tsdb.DB, error) {
 	return tsdb.Start(ctx, store, tsdb.Options{
 		Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
@@ -382,7 +385,7 @@ func openDB(ctx context.Context, n *Node, c config.Config, store kv.Store, o tsd
 		Memory: tsdb.Memory{
 			Blame:       o.Memory.Blame,
 			Pool:        n.resources.Pool,
-			JobBytes:    signed(n.resources.Memory / 100 * memory.JobsPercent),
+			JobBytes:    signed(max(n.resources.Memory, min(n.resources.Limit, jobBasisMin)) / 100 * memory.JobsPercent),
 			SpillFolder: filepath.Join(c.Storage.Path, spillFolder),
 			FixedEpochs: o.EpochBytesMax > 0,
 		},
