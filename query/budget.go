@@ -112,7 +112,7 @@ const (
 	limitBytes   = "bytes of chunks"
 	limitSamples = "samples in memory"
 	limitSteps   = "steps of a subquery"
-	limitMemory  = "bytes of memory, which is all that requests may use together"
+	limitMemory  = "bytes of memory, which is all that requests may use together (it follows storage.memory)"
 )
 
 // samples names the limit of samples in memory, if that is what err is about, and
