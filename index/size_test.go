@@ -2,12 +2,12 @@ package index
 
 import (
 	"fmt"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/internal/memory/heaptest"
 	"github.com/varve-db/varve/series"
 )
 
@@ -17,19 +17,12 @@ import (
 //test:unraced
 func TestGrowingValuesLeaveNoMemory(t *testing.T) {
 	const rounds, flood = 8, 20_000
-	heap := func() int64 {
-		var stats runtime.MemStats
-		runtime.GC()
-		runtime.GC()
-		runtime.ReadMemStats(&stats)
-		return int64(stats.HeapAlloc)
-	}
 	setOf := func(i int) labels.Labels {
 		return labels.FromStrings("__name__", "m", "job", "x", "path", fmt.Sprint(i, strings.Repeat("p", 200+i/flood*7)))
 	}
-	before, table := heap(), New(Options{Seed: 5})
+	before, table := heaptest.Live(), New(Options{Seed: 5})
 	checkCount := func() {
-		if counted, taken := table.Bytes(), heap()-before; max(counted-taken, taken-counted) > taken*15/100+512<<10 {
+		if counted, taken := table.Bytes(), heaptest.Live()-before; max(counted-taken, taken-counted) > taken*15/100+512<<10 {
 			t.Errorf("%d bytes are counted, and %d taken", counted, taken)
 		}
 	}

@@ -52,7 +52,7 @@ func (es *epochs) enterEpoch() (*view.OpenEpoch, error) {
 	if es.closed.Load() {
 		return nil, ErrClosed
 	}
-	if es.stepwise.Load() {
+	if es.room.stepwise.Load() {
 		return nil, errStepwise
 	}
 	if es.backlog() > es.options.BacklogMax || es.turnWaits() && es.full(es.epoch) {
@@ -229,8 +229,6 @@ type recovery struct {
 	cancel context.CancelFunc
 	done   chan struct{} // closed when the log is replayed, or cannot be
 	err    error         // why it cannot be; set before done is closed
-	// stepwise is set while the replay needs all memory, and flushes each epoch.
-	stepwise atomic.Bool
 	// damaged is how many places of the log were left out, and nameless how many samples
 	// because the labels of their series lay there.
 	damaged, nameless atomic.Int64

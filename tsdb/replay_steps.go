@@ -21,8 +21,8 @@ const (
 // because appends are refused and queriers wait.
 func (r *replayer) runStepwise(ctx context.Context, last uint64) error {
 	u := r.upkeep
-	u.epochs.stepwise.Store(true)
-	defer u.epochs.stepwise.Store(false)
+	u.epochs.room.stepwise.Store(true)
+	defer u.epochs.room.stepwise.Store(false)
 	limit := u.epochs.room.pool().Limit()
 	u.log.Warn("the log does not fit the memory: writes are refused until it is replayed and flushed",
 		"epochs", len(r.logged), "memory_limit_bytes", limit)

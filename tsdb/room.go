@@ -65,6 +65,8 @@ type room struct {
 	live     atomic.Int64  // of these, with samples of the present
 	made     atomic.Uint64 // the oldest unflushed epoch when makeRoom ran last
 	strain   strain
+	// stepwise is set while the replay needs all memory, and flushes each epoch.
+	stepwise atomic.Bool
 
 	mu                   sync.Mutex // of charges
 	index, epochs, pages *memory.Holder

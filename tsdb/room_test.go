@@ -17,6 +17,7 @@ import (
 
 	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/memory/heaptest"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/series"
@@ -219,13 +220,6 @@ func (s slowIngester) Ingest(ctx context.Context, tables []kv.Table) error {
 
 //test:unraced
 func TestEpochsCountTheirHeap(t *testing.T) {
-	heap := func() int64 {
-		var stats runtime.MemStats
-		runtime.GC()
-		runtime.GC()
-		runtime.ReadMemStats(&stats)
-		return int64(stats.HeapAlloc)
-	}
 	now := testNow.UnixMilli()
 	h := &histogram.Histogram{Count: 3, Sum: 1, PositiveSpans: []histogram.Span{{Length: 3}}, PositiveBuckets: []int64{1, 0, 0}}
 	trace := series.AppendLabels(nil, labels.FromStrings("trace_id", strings.Repeat("f", 32)))
@@ -238,7 +232,7 @@ func TestEpochsCountTheirHeap(t *testing.T) {
 		o := testOptions()
 		o.Memory.Pool = memory.NewPool(1 << 30)
 		db := openDB(t, forgetfulStore{memkv.New(memkv.Options{})}, o)
-		before := heap()
+		before := heaptest.Live()
 		for i := range int64(10) {
 			var b series.Batch
 			for _, ls := range encoded {
@@ -247,7 +241,7 @@ func TestEpochsCountTheirHeap(t *testing.T) {
 			}
 			mustAppend(t, db, 0, &b)
 		}
-		counted, taken := db.table.Bytes()+db.room.epochs.Bytes(), heap()-before
+		counted, taken := db.table.Bytes()+db.room.epochs.Bytes(), heaptest.Live()-before
 		if max(counted-taken, taken-counted) > taken*15/100 {
 			t.Errorf("%s: %d bytes are counted, and %d taken", name, counted, taken)
 		}

@@ -22,6 +22,9 @@ const (
 	roomWaitMax = 20 * time.Second
 	// fewSeries is how many new series of a write pass a flood: an alert's, or a small target's.
 	fewSeries = 64
+	// pushSamplesMax is the size up to which an import's known series pass like live ones. Batch
+	// jobs push their metrics through the routes of imports.
+	pushSamplesMax = 5000
 	// newSeriesBytes is about what a new series takes besides its labels.
 	newSeriesBytes = 256
 )
@@ -48,7 +51,11 @@ func (r *room) mark(source series.Source, postponed bool) int64 {
 // flush that makes room waits for all who have entered.
 func (es *epochs) awaitRoom(ctx context.Context, batch *series.Batch, postponed bool) error {
 	r := &es.room
-	fits := func() bool { return r.pool().SeriesBytes() < r.mark(batch.Source, postponed) }
+	source := batch.Source
+	if !postponed && len(batch.Timestamps)+len(batch.Histograms) <= pushSamplesMax {
+		source = source.Base()
+	}
+	fits := func() bool { return r.pool().SeriesBytes() < r.mark(source, postponed) }
 	if fits() {
 		return nil
 	}

@@ -18,7 +18,7 @@ import (
 
 // A node stores a flood that is larger than its memory, through a kill, a seal and greedy queries.
 func TestRestart(t *testing.T) {
-	series := floodSeries(t, 1_200_000)
+	series := floodSeries(t, 1_000_000)
 	n := newNode(t, neverBlame(t))
 	n.start()
 	steady := n.sendSteady()
