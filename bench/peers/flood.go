@@ -97,7 +97,12 @@ func (s *running) openWithin(ctx context.Context, limit int64) error {
 	case "baseline": // Older releases have no other setting.
 		return s.open(ctx, fmt.Sprintf("--storage.memory=%dMiB", limit>>20))
 	}
-	return s.open(ctx, fmt.Sprintf("--storage.memory-limit=%dMiB", limit>>20))
+	// A day of the flood would fill most disks, so Varve would refuse it without a limit of its tenant.
+	config := s.dir + ".yml"
+	if err := os.WriteFile(config, []byte("limits: {default: {series-per-metric: 1000000000}}"), 0o600); err != nil {
+		return err
+	}
+	return s.open(ctx, fmt.Sprintf("--storage.memory-limit=%dMiB", limit>>20), "--config.file="+config)
 }
 
 // flood sends the steady series and the flood, seals them, and waits for all merges.
