@@ -58,6 +58,10 @@ func walkable(ctx context.Context, q *read.Querier, now int64, ms []*labels.Matc
 	for first := q.Select(ctx, true, &storage.SelectHints{End: now, Limit: 1500}, ms...); first.Next(); {
 		lines = append(lines, first.At().Labels().String())
 	}
+	for all := q.Select(ctx, true, nil, ms...); all.Next(); {
+		samples, err := readSamples(all.At().Iterator(nil))
+		lines = append(lines, fmt.Sprint(all.At().Labels(), samples, err))
+	}
 	c := read.Census{From: now - 3500, To: now, Matchers: ms, Names: []string{"a", "le"}, Points: censusPoints, Run: runOn(2)}
 	counted, ok, err := q.Census(ctx, c)
 	if !ok {

@@ -47,10 +47,12 @@ func (q *Querier) Select(ctx context.Context, _ bool, hints *storage.SelectHints
 	if hints != nil && hints.ShardCount > 0 { // the limit counts the shard's series
 		want.limit = 0
 	}
-	streamer, ok := series.BudgetFrom(ctx).(interface{ Streams() bool })
+	budget := series.BudgetFrom(ctx)
+	streamer, ok := budget.(interface{ Streams() bool })
 	streams := ok && streamer.Streams()
 	whole := limit == 0 && !want.labelsOnly && (hints == nil || hints.ShardCount == 0)
-	want.pieces = streams && whole
+	// No budget stops the reads of relabelling, scrapes, HA pairs and regions, so they must not list a flood.
+	want.pieces = (streams || budget == nil) && whole
 	s, err := q.selectFirst(ctx, mint, maxt, ms, want)
 	if err != nil {
 		return storage.ErrSeriesSet(err)
