@@ -3,6 +3,7 @@ package relabel
 import (
 	"bytes"
 	"context"
+	"errors"
 	"hash/maphash"
 	"math"
 	"slices"
@@ -23,6 +24,9 @@ const (
 	seenBytes = 32
 	// A write waits readWait for the stored samples. After a failure no write reads them for readPause.
 	readWait, readPause = 5 * time.Second, 5 * time.Second
+	// After timeoutsMax reads that took too long, dropped series get no marker. The rule that ends an explosion
+	// would otherwise slow its sender down for a lookback. No sum counts a dropped series twice.
+	timeoutsMax = 3
 )
 
 // What a change knows of a label set.
@@ -43,12 +47,13 @@ type change struct {
 	former []*table // the oldest first; nil stands for no rules
 	seed   maphash.Seed
 
-	mu      sync.Mutex
-	seen    map[uint64]uint8 // It is emptied at seenMax entries, which only repeats steps 1 and 2.
-	seenMax int
-	groups  map[group]alive // is emptied likewise
-	grouped int             // its entries
-	failed  time.Time       // the last read that has failed
+	mu       sync.Mutex
+	seen     map[uint64]uint8 // It is emptied at seenMax entries, which only repeats steps 1 and 2.
+	seenMax  int
+	groups   map[group]alive // is emptied likewise
+	grouped  int             // its entries
+	failed   time.Time       // the last read that has failed
+	timeouts int
 }
 
 // ending is a stored series that may need a stale marker.
@@ -117,7 +122,7 @@ func (r *Relabeler) appendEnding(ctx context.Context, s *state, tenant series.Te
 func (r *Relabeler) findEndings(s *state, tenant series.TenantID, b *series.Batch) (all []ending) {
 	c := s.change
 	c.mu.Lock()
-	failed := c.failed
+	failed, endsDropped := c.failed, c.timeouts < timeoutsMax
 	c.mu.Unlock()
 	if r.options.Now().Sub(failed) < readPause {
 		return nil
@@ -136,6 +141,8 @@ func (r *Relabeler) findEndings(s *state, tenant series.TenantID, b *series.Batc
 		present, kept := s.table.stored(ls)
 		if kept {
 			c.note(c.key(tenant, present), written)
+		} else if !endsDropped {
+			continue
 		}
 		for _, t := range c.former {
 			if old, stored := t.stored(ls); stored && !bytes.Equal(old, present) {
@@ -174,6 +181,11 @@ func (r *Relabeler) addMarkers(ctx context.Context, c *change, tenant series.Ten
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.failed = r.options.Now()
+		if errors.Is(err, context.DeadlineExceeded) {
+			if c.timeouts++; c.timeouts == timeoutsMax {
+				r.options.Log.Warn("series that write_relabel_configs drops get no stale markers, and end after query.lookback-delta")
+			}
+		}
 		return 0, nil
 	}
 	marked, waiting := map[uint64]bool{}, map[uint64]bool{}

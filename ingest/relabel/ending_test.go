@@ -129,6 +129,13 @@ func TestAChangeOfTheRulesEndsTheOldSeries(t *testing.T) {
 			c.readErr = nil
 			c.send(20, "a")
 		}, "a 0 20x b 10 11 20", 2},
+		"a dropped flood is too slow to read": {func(c *changing) {
+			c.SetRules(mustParse(c.t, "- {action: drop}"))
+			c.readErr = context.DeadlineExceeded
+			for i := range 10 {
+				c.send(10+10*i, "a")
+			}
+		}, "a 0", timeoutsMax},
 		"a failed write": {func(c *changing) {
 			c.appendErr = errors.New("overloaded")
 			c.send(10, "a")
