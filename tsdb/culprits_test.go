@@ -124,6 +124,7 @@ func TestAFollowerKnowsTheCulprit(t *testing.T) {
 	}
 }
 
+//test:unraced
 func TestACulpritIsRefusedOnlyOnceWritesWait(t *testing.T) {
 	var x explosion
 	o := x.options(1e12)

@@ -105,6 +105,7 @@ func tinyPool(t *testing.T, limit int64, each func(pass bool)) Options {
 	return o
 }
 
+//test:unraced
 func TestReplayInStepsSurvivesACrashInEachPass(t *testing.T) {
 	store, batches := bulkyLog(t, 4, 30, 3)
 	var crashed []*memkv.Store
@@ -172,6 +173,7 @@ func TestReplayInStepsRefusesWritesAndKeepsItsRecords(t *testing.T) {
 	}
 }
 
+//test:unraced
 func TestReplayInStepsWithFailingFlushes(t *testing.T) {
 	logged, batches := bulkyLog(t, 50) // 23 MiB in memory
 	for _, stored := range []bool{false, true} {

@@ -93,6 +93,7 @@ func contentsOfSealed(t *testing.T, db *DB) (all []sealedContents) {
 	return all
 }
 
+//test:unraced
 func TestSealGivesTheSameInAnyMemory(t *testing.T) {
 	seed := seeds.Of(t)
 	run := func(m Memory) []sealedContents {
