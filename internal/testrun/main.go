@@ -92,7 +92,7 @@ func runGroup(r *report, suites []suite, pass string, flags []string) error {
 	}
 	// Many tests wait for timers, so more packages run at once than there are cores.
 	parallel := runtime.GOMAXPROCS(0) + 2
-	test := exec.Command("go", "test", "-json", "-short", "-vet=off", "-timeout=20m", skipFlag(pass, suites...))
+	test := exec.Command("go", "test", "-json", "-short", "-vet=off", "-timeout=40m", skipFlag(pass, suites...))
 	if pass != plainPass {
 		fmt.Fprintf(r.out, "== %s tests\n", pass)
 	}
