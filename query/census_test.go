@@ -123,7 +123,13 @@ func TestCensusEqualsListing(t *testing.T) {
 				s := result.Stats.Samples
 				return answerOf(request.Query, result, err), fmt.Sprint(s.TotalSamples, " samples, peak ", s.PeakSamples, ", ", result.Budget.Series(), " series")
 			}
+			before := counted
 			got, stats := ask(counting{local, &counted}, false)
+			if counted > before && !strings.Contains(fmt.Sprint(got.err), "series per selector") { // A census ignores that limit.
+				o.SeriesMax = -1
+				e = New(o)
+				e.slots = exec.NewSlots(3)
+			}
 			listed, listedStats := ask(listing{local}, false)
 			if how := difference(listed, got); how != "" || stats != listedStats {
 				t.Fatalf("seed %d: %s at %d, counted and listed: %s (%s, want %s)\n%s", seed, request.Query, request.Start.UnixMilli(), how, stats, listedStats, w)
