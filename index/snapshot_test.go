@@ -126,11 +126,13 @@ func TestReadsHoldTheLockBriefly(t *testing.T) {
 		t.Errorf("%d lists were counted in %d holds", n, holds)
 	}
 	s.close()
-	table.reads.unlocked = table.mu.Lock
-	for _, name := range []string{"sort", "pairs"} {
-		longReads(table, refs)[name]()
-		table.mu.Unlock()
+	holds = 0
+	if longReads(table, refs)["pairs"](); holds > 10 {
+		t.Errorf("the postings of %d series took the lock %d times", n, holds)
 	}
+	table.reads.unlocked = table.mu.Lock
+	longReads(table, refs)["sort"]()
+	table.mu.Unlock()
 }
 
 // TestReadsBesideWritesAndSweeps is for the race detector.
