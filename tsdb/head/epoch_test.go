@@ -227,7 +227,7 @@ func TestBytesOfRepeatedExtras(t *testing.T) {
 			}
 		}
 		e.Append(&b, []index.Ref{1})
-		if round == 0 {
+		if round == 1 { // The list of late samples now has the capacity for a repeat.
 			before = e.Bytes()
 		}
 	}
