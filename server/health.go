@@ -10,10 +10,10 @@ import (
 
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/door"
-	"github.com/varve-db/varve/health/judge"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/crashes"
 	"github.com/varve-db/varve/server/member"
+	"github.com/varve-db/varve/server/report"
 )
 
 // phase is where a node is in its life.
@@ -41,7 +41,7 @@ type vitals struct {
 	// staleReads returns cluster.stale-reads. It is set before member.
 	staleReads func() time.Duration
 	progress   progress
-	judge      *judge.Service
+	judge      *report.Service
 	crashes    *crashes.Record
 }
 
@@ -141,7 +141,7 @@ func (h *vitals) problems() []member.Problem {
 	return h.member.Load().Problems()
 }
 
-func (n *Node) newJudge() *judge.Service {
+func (n *Node) newJudge() *report.Service {
 	f := n.front
 	enter := func() (leave func(), err error) {
 		f.inFlight.Add(1)
@@ -151,7 +151,7 @@ func (n *Node) newJudge() *judge.Service {
 		}
 		return func() { f.inFlight.Add(-1) }, nil
 	}
-	return judge.New(judge.Options{
+	return report.New(report.Options{
 		Route: f.readOwn, Enter: enter, Ready: n.ready, Metrics: n.registry, ReadOnly: n.Config().Storage.ReadOnly,
 		CrashLoop: n.health.crashes.Loop,
 	})
@@ -178,13 +178,13 @@ func (h *vitals) report(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
 }
 
 func (h *vitals) attach(all parts, c *clustered) {
-	var p judge.Parts
+	var p report.Parts
 	if c != nil {
-		p = judge.Parts{Name: c.Name(), Members: c.Status, Map: c.Shards().Newest, Calls: c.calls(), Server: c.Shards().Server}
+		p = report.Parts{Name: c.Name(), Members: c.Status, Map: c.Shards().Newest, Calls: c.calls(), Server: c.Shards().Server}
 	}
 	for _, one := range all {
 		if one.findings != nil {
-			p.Hooks = append(p.Hooks, judge.Hook{Name: one.name, Find: one.findings})
+			p.Hooks = append(p.Hooks, report.Hook{Name: one.name, Find: one.findings})
 		}
 	}
 	h.judge.Attach(p)

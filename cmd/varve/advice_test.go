@@ -77,7 +77,7 @@ func TestKVSpacesListsRedisDatabases(t *testing.T) {
 // TestCountsHaveTheirPlural looks for formats that would print "1 keys".
 func TestCountsHaveTheirPlural(t *testing.T) {
 	fixed := regexp.MustCompile(`%d (were|(\w+ )?(keys|lines|samples|files|rows|records|values|partitions|findings|backups|entries|spans|labels))\b`)
-	for _, pattern := range []string{"*.go", root + "/server/offline/*.go", root + "/health/judge/*.go"} {
+	for _, pattern := range []string{"*.go", root + "/server/offline/*.go", root + "/server/report/*.go"} {
 		paths, _ := filepath.Glob(pattern)
 		for _, path := range paths {
 			if strings.HasSuffix(path, "_test.go") {

@@ -16,11 +16,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/varve-db/varve/health/judge"
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/server/offline"
+	"github.com/varve-db/varve/server/report"
 )
 
 const clusterHelp = `See and change the nodes of a cluster.
@@ -140,7 +140,7 @@ func (p *program) clusterStatus(ctx context.Context, c *clusterStatus) error {
 	if err != nil {
 		return err
 	}
-	return judge.Cluster(data)
+	return report.Cluster(data)
 }
 
 // clusterRemove are the flags of varve cluster remove.

@@ -19,8 +19,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/varve-db/varve/health/judge"
 	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/server/report"
 )
 
 // Exit codes.
@@ -147,10 +147,10 @@ func (p *program) exitCode(err error) int {
 	switch {
 	case errors.Is(err, errUsage):
 		return exitUsage
-	case errors.Is(err, judge.ErrDegraded), errors.Is(err, errPeerDown), errors.Is(err, errUndeclared), errors.Is(err, errAwaited),
+	case errors.Is(err, report.ErrDegraded), errors.Is(err, errPeerDown), errors.Is(err, errUndeclared), errors.Is(err, errAwaited),
 		errors.Is(err, errProblem):
 		return exitDegraded
-	case errors.Is(err, judge.ErrNotServing):
+	case errors.Is(err, report.ErrNotServing):
 		return exitNotServing
 	}
 	return exitFailed

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/health"
-	"github.com/varve-db/varve/health/judge"
 	"github.com/varve-db/varve/internal/readable"
+	"github.com/varve-db/varve/server/report"
 	"github.com/varve-db/varve/transfer/keys"
 )
 
@@ -70,7 +70,7 @@ func newFact(part health.Part) *fact {
 		if f.Rule != "" {
 			line.Rules = append(line.Rules, f.Rule)
 		}
-		line.failed = line.failed || f.Kind == judge.Unanswered
+		line.failed = line.failed || f.Kind == report.Unanswered
 	}
 	return line
 }
@@ -86,9 +86,9 @@ func (p *program) statusCommand() *cobra.Command {
 			}
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			report, err := askHealth(ctx, c, timeout)
+			found, err := askHealth(ctx, c, timeout)
 			var facts []*fact
-			for _, part := range report.Parts {
+			for _, part := range found.Parts {
 				facts = append(facts, newFact(part))
 			}
 			switch {
@@ -114,7 +114,7 @@ func askHealth(ctx context.Context, c *keys.Client, timeout time.Duration) (heal
 	get := func(ctx context.Context, path string, response any) error {
 		err := c.Call(ctx, http.MethodGet, path, nil, response)
 		if refusal, ok := errors.AsType[*keys.Refusal](err); ok && refusal.Status == http.StatusNotFound {
-			return fmt.Errorf("%w: %w", judge.ErrNoRoute, err)
+			return fmt.Errorf("%w: %w", report.ErrNoRoute, err)
 		}
 		return err
 	}
@@ -135,7 +135,7 @@ func askHealth(ctx context.Context, c *keys.Client, timeout time.Duration) (heal
 	if err != nil {
 		return health.Report{}, err
 	}
-	return judge.Older(ctx, c.Server, get), nil
+	return report.Older(ctx, c.Server, get), nil
 }
 
 func (p *program) writeFacts(facts []*fact) error {

@@ -29,7 +29,7 @@ var layers = []layer{
 	{path: "bench", row: 6, may: []string{"series", "ingest/remotewrite", "internal"}, tests: true},
 
 	{path: "region", row: 5},
-	{path: "health/judge", row: 5},
+	{path: "server/report", row: 5},
 
 	{path: "ingest", row: 4, step: 2},
 	{path: "ingest/ha", row: 4, step: 3, testsMay: []string{"cluster/gaps"}},

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/health"
-	"github.com/varve-db/varve/health/judge"
 	"github.com/varve-db/varve/kv/keyspace"
+	"github.com/varve-db/varve/server/report"
 )
 
 // findings returns a line for each finding of a node's report that is worse than ok.
@@ -83,7 +83,7 @@ func TestAnyNodeHasTheFindingsOfAllShards(t *testing.T) {
 		f.contains("damage", f.findings(3), "disk problem damage", "cluster problem damage There is a problem (damage) on n2")
 		var status struct{ Data json.RawMessage }
 		f.must(json.Unmarshal([]byte(f.get(1, "/api/v1/status/cluster").body), &status))
-		if err := judge.Cluster(status.Data); !errors.Is(err, judge.ErrDegraded) || !strings.Contains(err.Error(), "(damage)") {
+		if err := report.Cluster(status.Data); !errors.Is(err, report.ErrDegraded) || !strings.Contains(err.Error(), "(damage)") {
 			f.t.Errorf("varve cluster status ends with %v", err)
 		}
 		f.contains("a drain", f.ask(1, http.MethodPost, commands+"drain?shard=2", ""), "409 ", "no sound node", "varve check --repair")

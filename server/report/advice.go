@@ -1,4 +1,4 @@
-package judge
+package report
 
 // advice says what to do, by kind. TROUBLESHOOTING.md has a row for each.
 var advice = map[string]string{

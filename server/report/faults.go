@@ -1,4 +1,4 @@
-package judge
+package report
 
 import (
 	"encoding/json"
