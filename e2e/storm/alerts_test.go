@@ -165,6 +165,7 @@ func (a *alerts) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 			a.s.shardAlerts.Add(1)
 		case alert.Labels.Alertname == shardAlert && !firing:
 		case alert.Labels.Alertname == "VarveRuleGroupsStopped" && (!firing || a.s.refusing.Load()):
+		case alert.Labels.Alertname == "VarveCrashLoop" && a.s.crashLoop.Load():
 		case err != nil || id > a.id || id == a.id && !firing && !a.cleared:
 			a.s.failf("%+v is notified without a reason", alert)
 		case a.open[id] && !firing:

@@ -41,6 +41,8 @@ type storm struct {
 	refusing atomic.Bool
 	// shardAlerts counts the notifications that a shard has no majority.
 	shardAlerts atomic.Int64
+	// crashLoop says that the storm has killed one node so often that this has to page.
+	crashLoop atomic.Bool
 	// sharded says that there are nodes for a second shard, and aimsAtSecond that it gets the faults.
 	sharded, aimsAtSecond bool
 	untimed               bool         // the load is light, and pauses are not judged

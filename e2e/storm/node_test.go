@@ -32,7 +32,9 @@ type node struct {
 	// spare says that it is of no shard, or that its region is brought forward, so its clients rest.
 	spare atomic.Bool
 
-	exits int // how often it has ended by itself since it was last ready
+	crashes int  // how often it has started after another end than a clean stop
+	unclean bool // it has not stopped cleanly since its last start
+	exits   int  // how often it has ended by itself since it was last ready
 	// older says that the process is of an earlier release, whose readiness promises less.
 	older atomic.Bool
 }
@@ -123,6 +125,7 @@ func (s *storm) start(nodes ...*node) {
 		cmd.Stderr = log
 		s.notef("  start %s %s", n, strings.Join(n.Flags, " "))
 		fmt.Fprintf(log, "=== %s %s\n", clock(time.Now()), cmd)
+		s.countCrash(n)
 		n.older.Store(n.Binary != program)
 		var p *processtest.Process
 		s.must(cmp.Or(inNetwork(n.network, func() (err error) {
@@ -135,6 +138,17 @@ func (s *storm) start(nodes ...*node) {
 			s.stalls.forget(p.Pid())
 		}()
 		n.Process = p
+	}
+}
+
+// countCrash is called before each start. From a node's third crash on, VarveCrashLoop has a reason.
+func (s *storm) countCrash(n *node) {
+	if n.unclean {
+		n.crashes++
+	}
+	n.unclean = true
+	if n.crashes >= 3 {
+		s.crashLoop.Store(true)
 	}
 }
 
@@ -165,6 +179,7 @@ func (s *storm) stop(nodes ...*node) {
 	for i, n := range nodes {
 		processes[i] = n.Process
 		s.signal(n, syscall.SIGTERM)
+		n.unclean = false
 		n.Process = nil
 	}
 	for i, p := range processes {
