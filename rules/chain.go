@@ -46,9 +46,11 @@ func (l *link) selections(at time.Time, lookback time.Duration) []gap.Selection 
 	return gap.Selections(l.expr, at, at, lookback)
 }
 
-// allSources returns the recordings that a rule reads, directly or not.
-func (l *link) allSources() []*link {
-	all := []*link{l}
+// chain is a rule, followed by the recordings that it reads, directly or not.
+type chain []*link
+
+func (l *link) chain() chain {
+	all := chain{l}
 	seen := map[*link]bool{l: true}
 	for i := 0; i < len(all); i++ {
 		for _, source := range all[i].sources {
@@ -58,7 +60,20 @@ func (l *link) allSources() []*link {
 			}
 		}
 	}
-	return all[1:]
+	return all
+}
+
+// selections returns what all rules read in the round of a time.
+func (c chain) selections(at time.Time, lookback time.Duration) (read []gap.Selection) {
+	for _, l := range c {
+		read = append(read, l.selections(at, lookback)...)
+	}
+	return read
+}
+
+// instant reports whether the newest sample of each series decides the result.
+func (c chain) instant() bool {
+	return !slices.ContainsFunc(c, func(l *link) bool { return !isInstant(l.expr) })
 }
 
 func (l *link) markAlerted() {
@@ -72,6 +87,11 @@ func (l *link) markAlerted() {
 
 // link returns that of a rule of the plan in force.
 func (g *Group) link(rule int) *link { return g.chains().groups[g.definition][rule] }
+
+// alerted reports whether a wait of the whole group would delay an alert.
+func (g *Group) alerted() bool {
+	return slices.ContainsFunc(g.chains().groups[g.definition], func(l *link) bool { return l.alerted })
+}
 
 // chains returns the tenant's, with the plan that g has in force.
 func (g *Group) chains() *chains {

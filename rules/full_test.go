@@ -44,13 +44,13 @@ func TestAFullDiskResolvesNoAlert(t *testing.T) {
 					}
 				}
 				n.disk.full.Store(false)
-				n.wantAlerts(10, "Aeu firing?, Aus firing?, Gone firing, Late firing?") // The senders are slow.
+				n.wantAlerts(1, "Aeu firing?, Aus firing?, Gone firing?, Late firing?") // The senders are slow.
 				if said := fmt.Sprint(n.groups()[0].Rules[0].Warnings); !strings.Contains(said, "full disk") {
 					n.t.Errorf("the rule warns of %s", said)
 				}
 				live(1, 0, "eu")
-				n.wantAlerts(0, "Aus firing?, Late firing?")
-				live(52, 0, "eu") // The series of us has ended meanwhile.
+				n.wantAlerts(0, "Aus firing?, Gone firing?, Late firing?")
+				live(1, 0, "eu") // The series of us has ended meanwhile.
 				n.wantAlerts(0, "")
 			})
 		})
@@ -59,7 +59,7 @@ func TestAFullDiskResolvesNoAlert(t *testing.T) {
 
 func TestRangesAndRecordingsGetTheirInputBackAfterAFullDisk(t *testing.T) {
 	groups := []string{"{alert: A, expr: 'sum(delta(x[3m])) == 0'}, {alert: B, expr: y == 2}", "{record: y, expr: sum(x)}"}
-	for _, backlog := range []int{0, 10} {
+	for _, backlog := range []int{0, 1} {
 		onAFullDisk(t, groups, func(n *node, live func(int, float64, ...string)) {
 			n.wait(10)
 			n.disk.full.Store(false)
@@ -72,15 +72,20 @@ func TestRangesAndRecordingsGetTheirInputBackAfterAFullDisk(t *testing.T) {
 	}
 }
 
-// Both alerts begin in the gap, and can fire on a lack. Only one of them has done so.
-func TestOnlyTheAlertThatAFullDiskHasFiredResolvesSoon(t *testing.T) {
-	onAFullDisk(t, []string{"{record: y, expr: vector(1)}"}, func(n *node, live func(int, float64, ...string)) {
+func TestAShortFullDiskKeepsNoAlertWhoseSeriesGoOn(t *testing.T) {
+	const rules = `{record: y, expr: max by (region) (x)}, {alert: A, expr: y == 1},
+		{alert: B, expr: 'x == 1 and predict_linear(x[6h], 60) < 20'}`
+	onAFullDisk(t, []string{rules}, func(n *node, live func(int, float64, ...string)) {
 		n.wait(1)
-		n.writeFile("1.yml", `{alert: Gone, expr: absent(x)}, {alert: Low, expr: 'sum(x{region="us"}) < 2'}`)
-		n.reload()
-		n.wantAlerts(10, "Gone firing?, Low firing?")
 		n.disk.full.Store(false)
-		live(5, 1, "eu")
-		n.wantAlerts(0, "Low firing?")
+		live(1, 0, "eu") // The sender of us has retired.
+		n.wantAlerts(0, "Aus firing?, Bus firing?")
+		live(5, 0, "eu")
+		for range 3 {
+			n.wantAlerts(0, "")
+			live(1, 1, "eu")
+			n.wantAlerts(0, "Aeu firing, Beu firing?")
+			live(1, 0, "eu")
+		}
 	})
 }

@@ -115,11 +115,7 @@ type ruleGaps struct {
 	// lacksOwn says that the last round may have lacked series of this region.
 	lacksOwn bool
 	debt     *debt // nil: it owes no round
-	imports  importStreak
 }
-
-// holds reports whether a gap can hold alerts. In place of a gap of recordings its cause does.
-func holds(g *gap.Gap) bool { return g.Pending() && g.Cause != gap.Detour && g.Cause != gap.Recording }
 
 // causes remembers the pending gaps that a tenant's rules have met. Recorded values outlast them.
 type causes struct {
@@ -171,23 +167,25 @@ func (g *Group) meetGaps(rule int, at time.Time, list *gap.List, found []gap.Gap
 		return nil, nil
 	}
 	name := t.env.TenantName(t.id)
-	all = slices.DeleteFunc(all, func(one gap.Gap) bool {
-		// Recordings keep their order by mustWait, which only the first shard asks.
-		return !one.Of(name) || one.Cause == gap.Damage || g.ownsLag(&one) ||
-			r.recording != nil && one.Cause == gap.Owed && one.Pending() && t.env.first()
-	})
+	all = slices.DeleteFunc(all, func(one gap.Gap) bool { return !one.Of(name) || one.Cause == gap.Damage || g.ownsLag(&one) })
 	if len(all) == 0 && !t.causes.any.Load() {
 		return nil, nil
 	}
 	l := g.link(rule)
-	sources := l.allSources()
-	read := l.selections(at, t.env.Gaps.Lookback)
-	for i := 0; r.alerting != nil && i < len(sources); i++ {
-		read = append(read, sources[i].selections(at, t.env.Gaps.Lookback)...)
+	readers := l.chain()
+	sources := readers[1:]
+	if r.recording != nil {
+		readers = readers[:1]
 	}
-	met := gap.Meeting(all, read)
+	met := slices.DeleteFunc(gap.Meeting(all, readers.selections(at, t.env.Gaps.Lookback)), func(one gap.Gap) bool {
+		if r.recording != nil { // On the first shard the schedule keeps recordings in order.
+			return isBacklog(&one) && t.env.first()
+		}
+		// A selector without a metric's name meets all owed rounds, also those that wait for an import.
+		return isBacklog(&one) && !slices.ContainsFunc(sources, func(source *link) bool { return slices.Contains(one.Names, source.name()) })
+	})
 	for _, one := range met {
-		if one.Cause == gap.Shard && one.Pending() && !l.alerted {
+		if one.Cause.Policy().Recordings == gap.FailUnlessAlerted && one.Pending() && !l.alerted {
 			return nil, fmt.Errorf("shard %s is unavailable, and %w", one.Source, errNoPartial)
 		}
 		if !one.Quiet && !one.Cause.FoundByReads() {
@@ -196,10 +194,10 @@ func (g *Group) meetGaps(rule int, at time.Time, list *gap.List, found []gap.Gap
 	}
 	met = t.causes.addInherited(met, l, sources, at, t.env.Gaps.list())
 	for _, one := range met {
-		if r.recording != nil && (one.Pending() || one.Accepted || one.Cause == gap.Import) { // Their samples may still come.
+		if r.recording != nil && (one.Pending() || one.Accepted || one.Cause.Policy().Repeatable) { // Their samples may still come.
 			t.env.Gaps.Keeper.Recorded(name, r.name, at.Add(-g.offset), &one)
 		}
-		r.gaps.lacksOwn = r.gaps.lacksOwn || holds(&one) && one.Allows(t.env.Gaps.Region.Name, t.env.Gaps.Region.Value)
+		r.gaps.lacksOwn = r.gaps.lacksOwn || delaying(&one) && one.Allows(t.env.Gaps.Region.Name, t.env.Gaps.Region.Value)
 	}
 	return met, nil
 }

@@ -73,8 +73,8 @@ type counts struct {
 	began                          time.Time
 	took                           time.Duration
 	late                           bool
-	// pauseLeft is how long the round may still pause for imports.
-	pauseLeft time.Duration
+	// paused is how long the round has paused for imports.
+	paused time.Duration
 }
 
 // NewGroup returns a group of the default tenant whose caller sets the times of the rounds. It
@@ -120,7 +120,7 @@ func (g *Group) round(ctx context.Context, at time.Time, missed int64) {
 	g.problem = nil
 	defer g.recount()
 	g.restore(ctx, at)
-	g.pauseForImports(ctx, at)
+	g.counts.paused = 0
 	g.deferRecordings(ctx, at)
 	w := writer{group: g}
 	for i, r := range g.rules {

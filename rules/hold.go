@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +12,12 @@ import (
 
 	"github.com/varve-db/varve/gap"
 )
+
+// How gaps hold alerts. gap.Policy has the row of each cause.
+//
+//  1. No gap delays a new alert by more than WarmUp. The alert then fires with gapAnnotation.
+//  2. A firing alert is kept only while its own series are missing (missing.go), and for up to WarmUp afterwards.
+//  3. A takeover delays alerts while it makes progress, up to OutageTolerance.
 
 // gapAnnotation names a gap in an alert's input. A label would make it another alert.
 const gapAnnotation = "varve_gap"
@@ -26,20 +33,20 @@ type holding struct {
 
 func (h holding) alerting() *alerting { return h.group.rules[h.rule].alerting }
 
-// ofTakeover reports whether a gap is that of history on its way, or of the rounds that wait for such history.
-func ofTakeover(g *gap.Gap) bool {
-	return g.Pending() && (g.Cause == gap.Takeover || g.Cause == gap.Import || g.Cause == gap.Owed)
-}
+// delaying reports whether a gap can delay alerts.
+func delaying(g *gap.Gap) bool { return g.Pending() && g.Cause.Policy().Delay != gap.NoDelay }
 
-// lasts reports whether a gap still holds alerts under a bound. A dead shard has none: queries fail without it.
-func (h holding) lasts(g *gap.Gap, bound time.Duration) bool {
-	return holds(g) && (g.Cause == gap.Shard || h.group.tenant.env.WarmUp > 0 && h.at.Sub(g.Opened) < bound)
-}
-
-// delays reports whether a gap keeps alerts from firing on a lack.
-func (h holding) delays(g *gap.Gap) bool {
-	env := h.group.tenant.env
-	return h.lasts(g, env.WarmUp) || ofTakeover(g) && g.State == gap.Filling && h.lasts(g, env.OutageTolerance)
+// delays reports whether a gap keeps an alert from firing on a lack. Without gaps the alert would have fired at due.
+func (h holding) delays(g *gap.Gap, due time.Time) bool {
+	env, age := h.group.tenant.env, h.at.Sub(g.Opened)
+	if !delaying(g) || env.WarmUp == 0 {
+		return false
+	}
+	if g.Cause.Policy().Delay == gap.WhileFilling {
+		return age < env.WarmUp || g.State == gap.Filling && age < env.OutageTolerance
+	}
+	// The alert's next chance is the next round. Counting from due keeps a series of gaps from adding up.
+	return age < env.WarmUp && h.at.Add(h.group.interval).Sub(due) <= env.WarmUp
 }
 
 // reopened reports whether a gap has opened too long ago to delay alerts. If it is quiet, it has opened again.
@@ -47,15 +54,24 @@ func (h holding) reopened(g *gap.Gap) bool {
 	return h.at.Sub(g.Opened) >= max(h.group.tenant.env.WarmUp, time.Minute)
 }
 
-// keeps reports whether a gap keeps the state of an alert that the query does not return.
+// keeps reports whether a gap keeps the state of an alert that the query does not return, if the alert lacks series.
 func (h holding) keeps(g *gap.Gap, w *waiting) bool {
-	switch {
-	case !h.lasts(g, h.group.tenant.env.OutageTolerance):
-		return false
-	case w.State == promrules.StateFiring:
-		return w.FiredAt.Before(g.Opened) && w.KeepFiringSince.IsZero()
+	env, policy := h.group.tenant.env, g.Cause.Policy()
+	firing := w.State == promrules.StateFiring && w.KeepFiringSince.IsZero()
+	if g == h.full {
+		// The refused results of each round extend the gap, so it may be an interval old while the disk is full.
+		end := time.UnixMilli(g.Max).Add(h.group.offset)
+		return firing && !w.FiredAt.After(end) && h.at.Sub(end) < max(env.WarmUp, h.group.interval)
 	}
-	return w.State == promrules.StatePending && w.ActiveAt.Before(g.Opened) && (ofTakeover(g) || g.Cause == gap.Shard)
+	recent := env.WarmUp > 0 && h.at.Sub(g.Opened) < env.OutageTolerance
+	lasts := recent || policy.ShardAbsent // A dead shard has no bound: queries fail without it.
+	switch {
+	case !g.Pending() || policy.Keep == gap.KeepNone || !lasts:
+		return false
+	case firing:
+		return w.FiredAt.Before(g.Opened)
+	}
+	return policy.KeepPending && w.State == promrules.StatePending && w.ActiveAt.Before(g.Opened)
 }
 
 // find returns a gap that passes a test and may have series of an alert, or nil.
@@ -77,29 +93,58 @@ func (r *rule) setsLabel(name string) bool {
 	return r.labels.Has(name) && strings.ReplaceAll(r.labels.Get(name), " ", "") != "{{$labels."+name+"}}"
 }
 
-// hold keeps the alerts that a pending gap may have changed out of the machine. It returns result without them.
-func (h holding) hold(result promql.Vector, returned map[uint64]labels.Labels) promql.Vector {
-	if h.find(labels.EmptyLabels(), holds) == nil {
+// keep marks the alerts that the query has not returned, and whose own series a gap has taken.
+func (h holding) keep(ctx context.Context, returned map[uint64]labels.Labels) {
+	if h.full == nil && h.find(labels.EmptyLabels(), delaying) == nil {
+		return
+	}
+	// Once the series are back, a range needs further samples. A recording of instant values needs only its next round.
+	afterwards := h.group.tenant.env.WarmUp
+	if l := h.group.link(h.rule); l.chain().instant() {
+		afterwards = min(afterwards, l.lag)
+	}
+	missing := map[*gap.Gap]lacking{}
+	for hash, w := range h.alerting().takeOut() {
+		if _, ok := returned[hash]; ok {
+			continue
+		}
+		keeps := func(g *gap.Gap) bool {
+			if !h.keeps(g, w) {
+				return false
+			}
+			if missing[g] == nil {
+				missing[g] = h.missing(ctx, g)
+			}
+			if missing[g](w.Labels) {
+				w.lacked = h.at
+			}
+			return h.at.Sub(w.lacked) <= afterwards
+		}
+		if w.kept = h.find(w.Labels, keeps) != nil; !w.kept && h.full != nil && keeps(h.full) {
+			w.kept = true
+			w.muted = false
+			h.group.rules[h.rule].warn([]string{"alerts keep firing until their input is back, as " + h.full.Text})
+		}
+	}
+}
+
+// delay keeps the new alerts that may rest on a lack of samples out of the machine. It follows keep, which has taken
+// all alerts out. It returns result without the delayed alerts.
+func (h holding) delay(result promql.Vector) promql.Vector {
+	if h.find(labels.EmptyLabels(), delaying) == nil || h.group.link(h.rule).effect&appears == 0 {
 		return result
 	}
 	a := h.alerting()
-	for hash, w := range a.takeOut() {
-		if _, ok := returned[hash]; !ok {
-			w.kept = h.find(w.Labels, func(g *gap.Gap) bool { return h.keeps(g, w) }) != nil
-		}
-	}
-	if h.group.link(h.rule).effect&appears == 0 {
-		return result
-	}
 	return slices.DeleteFunc(result, func(s promql.Sample) bool {
 		w := a.waiting[s.Metric.Hash()]
-		if w != nil && w.State == promrules.StateFiring || h.find(s.Metric, h.delays) == nil {
-			return false
-		}
 		if w == nil || w.State == promrules.StateInactive {
 			w = &waiting{Alert: promrules.Alert{State: promrules.StatePending, Labels: s.Metric, ActiveAt: h.at}}
-			a.waiting[s.Metric.Hash()] = w
 		}
+		due := w.ActiveAt.Add(a.machine.HoldDuration())
+		if w.State == promrules.StateFiring || h.find(s.Metric, func(g *gap.Gap) bool { return h.delays(g, due) }) == nil {
+			return false
+		}
+		a.waiting[s.Metric.Hash()] = w
 		w.Value = s.F
 		w.held = true
 		w.hint = false
@@ -124,8 +169,8 @@ func (h holding) annotate() {
 			return
 		}
 		held := a.waiting[alert.Labels.Hash()] != nil
-		in := h.find(alert.Labels, func(g *gap.Gap) bool { return holds(g) && (held || !g.Quiet || h.reopened(g)) })
-		if in == nil && (held || slices.ContainsFunc(h.gaps, func(g gap.Gap) bool { return g.Cause == gap.Full })) {
+		in := h.find(alert.Labels, func(g *gap.Gap) bool { return delaying(g) && (held || !g.Quiet || h.reopened(g)) })
+		if in == nil && (held || slices.ContainsFunc(h.gaps, func(g gap.Gap) bool { return h.full != nil && g.ID == h.full.ID })) {
 			in = h.full
 		}
 		if in == nil {

@@ -9,117 +9,51 @@ import (
 	"github.com/varve-db/varve/internal/sleep"
 )
 
-// How rules meet imports that come again and again.
-//
-//  1. A round pauses while a young import writes its input. A query that an import has overtaken runs again.
-//     So a short import holds no alert and leaves no gap, on any shard.
-//  2. An import that outlasts the pause is a gap like a takeover (gaps.go).
-//  3. Imports that leave a rule no round in between count from the opening of the first import.
-
 const (
-	// importPoll is how often a paused round looks at the gaps.
+	// importPoll is how often a paused recording looks at the gaps.
 	importPoll = 50 * time.Millisecond
-	// requeriesMax bounds how often a rule repeats its query in one round.
+	// requeriesMax bounds how often a recording repeats its query in one round.
 	requeriesMax = 3
+	// alertedPauseMax replaces gap.ShortImport in a group that has an alert, or a recording that an alert reads.
+	alertedPauseMax = 5 * time.Second
 )
 
-// pauseMax has all pauses of a round end before the next round is due.
-func (p *plan) pauseMax() time.Duration { return min(p.interval*3/4, gap.ShortImport) }
-
-// pauseForImports begins a round.
-func (g *Group) pauseForImports(ctx context.Context, at time.Time) {
-	g.counts.pauseLeft = g.pauseMax()
-	for i := range g.rules {
-		g.awaitImports(ctx, i, at)
-	}
-}
-
-// awaitImports reports whether the young imports in a rule's input have ended in time.
+// awaitImports lets the short imports of a recording's input end, and reports whether they have. Else a job of cron
+// would leave a gap whenever it meets a round. The pauses of a round end before the next round is due.
 func (g *Group) awaitImports(ctx context.Context, rule int, at time.Time) bool {
-	for g.meetsYoungImport(rule, at, g.tenant.env.Gaps.list().All()) {
-		if g.counts.pauseLeft <= 0 || !sleep.For(ctx, importPoll) {
+	for g.meetsShortImport(rule, at, g.tenant.env.Gaps.list().All()) {
+		if g.counts.paused >= g.interval*3/4 || !sleep.For(ctx, importPoll) {
 			return false
 		}
-		g.counts.pauseLeft -= importPoll
+		g.counts.paused += importPoll
 	}
 	return true
 }
 
-func (g *Group) meetsYoungImport(rule int, at time.Time, all []gap.Gap) bool {
+func (g *Group) meetsShortImport(rule int, at time.Time, all []gap.Gap) bool {
 	env := g.tenant.env
 	for i := range all {
 		one := &all[i]
-		if one.Cause != gap.Import || !one.YoungImport(env.Now()) || !one.Of(env.TenantName(g.id.Tenant)) {
+		if g.rules[rule].recording == nil || !one.YoungImport(env.Now()) || !one.Of(env.TenantName(g.id.Tenant)) {
 			continue
 		}
-		for _, l := range append(g.link(rule).allSources(), g.link(rule)) {
-			if slices.ContainsFunc(l.selections(at, env.Gaps.Lookback), one.Meets) {
-				return true
-			}
+		urgent := g.alerted() && max(env.Now().Sub(one.Opened), g.counts.paused) >= alertedPauseMax
+		if !urgent && slices.ContainsFunc(g.link(rule).chain().selections(at, env.Gaps.Lookback), one.Meets) {
+			return true
 		}
 	}
 	return false
 }
 
-// queryBetweenImports runs a rule's query. It gets the list from before the call, and returns the list from before the query.
-// A group with catch_up repeats its whole round instead.
-func (g *Group) queryBetweenImports(ctx context.Context, rule int, at time.Time, back time.Duration, list *gap.List,
-) (Answer, *gap.List, error) {
+// queryBetweenImports runs a rule's query, and returns the list of gaps from before that query. A recording repeats a
+// query that a short import has overtaken. A group with catch_up repeats its whole round instead.
+func (g *Group) queryBetweenImports(ctx context.Context, rule int, at time.Time, back time.Duration) (Answer, *gap.List, error) {
 	for try := 0; ; try++ {
+		mayRepeat := g.sequence == nil && g.awaitImports(ctx, rule, at) && try < requeriesMax
+		list := g.tenant.env.Gaps.list()
 		a, err := g.tenant.query(ctx, g.rules[rule].query, at.Add(-g.offset), back)
-		if err != nil || g.sequence != nil || try == requeriesMax ||
-			!g.meetsYoungImport(rule, at, list.Since("", a.Found...)) || !g.awaitImports(ctx, rule, at) {
+		if err != nil || !mayRepeat || !g.meetsShortImport(rule, at, list.Since("", a.Found...)) {
 			return a, list, err
 		}
-		list = g.tenant.env.Gaps.list()
 	}
-}
-
-// firstOwed returns the round with which a new debt begins. The last evaluator may have stopped in a pause,
-// before it could store the debt. The rule then owes all rounds since the import's opening.
-func (g *Group) firstOwed(rule int, at time.Time) time.Time {
-	first := at
-	for _, one := range g.tenant.env.Gaps.list().All() {
-		if g.counts.rounds == 0 && one.Cause == gap.Import && one.Opened.Before(g.tenant.started) && g.awaits(rule, at, &one) {
-			first = earlierOpening(first, g.slot(one.Opened.Add(g.interval), g.interval))
-		}
-	}
-	return first
-}
-
-// importStreak is a run of rounds that have all met an import, or the rounds owed for an import. The zero value has no round.
-type importStreak struct{ opened, round time.Time }
-
-// backdate is step 3 for the gaps that a round has met.
-func (s *importStreak) backdate(met []gap.Gap, round time.Time) []gap.Gap {
-	for i := range met {
-		if one := &met[i]; ofTakeover(one) && one.Cause != gap.Takeover {
-			one.Opened = earlierOpening(one.Opened, s.opened)
-			*s = importStreak{one.Opened, round}
-		}
-	}
-	if !s.round.Equal(round) {
-		*s = importStreak{}
-	}
-	return met
-}
-
-// waitsSince returns the time from which a recording's wait for a gap counts.
-func (r *ruleGaps) waitsSince(left *gap.Gap) time.Time {
-	if left.Cause != gap.Import {
-		return left.Opened
-	}
-	since := earlierOpening(left.Opened, r.imports.opened)
-	if r.debt != nil {
-		since = earlierOpening(since, r.debt.opened)
-	}
-	return since
-}
-
-// earlierOpening ignores a former opening that is zero.
-func earlierOpening(opened, former time.Time) time.Time {
-	if !former.IsZero() && former.Before(opened) {
-		return former
-	}
-	return opened
 }

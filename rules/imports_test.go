@@ -13,19 +13,19 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-func TestRulesWaitForAnImport(t *testing.T) {
+func TestRecordingsWaitForAnImport(t *testing.T) {
 	groups := []string{longRecording + ", {record: short, expr: absent(x)}, {alert: A, expr: 'absent_over_time(old[1d])'}"}
 	inRegion(t, groups, func(_ *testing.T, n *node) {
 		began := time.Now()
 		n.start()
 		n.gaps.Publish(gap.Import, []gap.Gap{{Cause: gap.Import, State: gap.Filling, Min: gap.Earliest, Max: began.UnixMilli()}})
-		n.wantAlerts(4, "A pending?")
+		n.wantAlerts(4, "A firing?")
 		n.wantGaps("owed filling [long short]")
-		n.wantAlerts(6, "A pending?")
+		n.wantAlerts(6, "A firing?")
 		n.wantSeries("count_over_time(short[1h]) == 10", 1) // Its present rounds do not need the import.
 		n.store(began.Add(-18*time.Hour), 1, "old")
 		n.gaps.Publish(gap.Import, nil)
-		n.expect(2, "", "")
+		n.wantAlerts(2, "")
 		n.wantSeries("sum_over_time(long[1h]) == 12", 1)
 		n.wantGaps("recording lost [short]")
 	})
@@ -41,11 +41,14 @@ func (n *node) tellImport(run int, state string) {
 }
 
 func TestEachImportHasItsOwnWait(t *testing.T) {
-	inRegion(t, []string{"{record: r, expr: absent(x)}, {alert: A, expr: r > 1}"}, func(_ *testing.T, n *node) {
+	inRegion(t, []string{"{record: r, expr: absent(x)}"}, func(_ *testing.T, n *node) {
 		n.start()
 		for run := range 3 {
 			n.tellImport(run, "running")
-			time.Sleep(100 * time.Second)
+			for range 40 {
+				n.wait(1)
+				n.tellImport(run, "running")
+			}
 			n.tellImport(run, "done")
 			n.wait(2)
 			n.wantGaps()
@@ -53,17 +56,21 @@ func TestEachImportHasItsOwnWait(t *testing.T) {
 	})
 }
 
-func TestImportsInEachRoundHoldNoAlertForEver(t *testing.T) {
-	inRegion(t, []string{"{alert: A, expr: absent(x)}"}, func(_ *testing.T, n *node) {
+func TestAnImportHoldsNoAlert(t *testing.T) {
+	const rules = `{record: unread, expr: absent(x)}, {record: r, expr: absent(x)}, {record: other, expr: absent(y)},
+		{alert: Gone, expr: absent(x)}, {alert: Chained, expr: r}, {alert: Nameless, expr: 'absent({job="a"})'},
+		{alert: Burn, expr: 'sum(sum_over_time(z[1h])) / sum(count_over_time(z[1h])) > 1'}, {alert: Ends, expr: z == 1}`
+	inRegion(t, []string{"{alert: Ends, expr: z == 1}"}, func(_ *testing.T, n *node) {
 		n.start()
-		for run := range 63 {
-			n.tellImport(run+1, "running")
-			n.tellImport(run, "done")
-			if n.wait(1); run == 55 {
-				n.wantAlerts(0, "A pending?")
-			}
-		}
-		n.wantAlerts(0, "A firing?")
+		n.store(time.Now(), 1, "z")
+		n.wantAlerts(1, "Ends firing")
+		n.gaps.Publish(gap.Import, []gap.Gap{{Cause: gap.Import, State: gap.Filling, Max: gap.Open, Names: []string{"x", "z"}}})
+		n.writeFile("0.yml", rules)
+		n.reload()
+		n.store(time.Now(), 9, "z")
+		n.wantAlerts(1, "Gone firing?, Chained firing?, Nameless firing?, Burn firing?")
+		n.wantSeries("other", 1)
+		n.wantGaps("import filling [x z]", "owed filling [unread]", "recording away [r]")
 	})
 }
 

@@ -58,9 +58,10 @@ type sequence struct {
 	// recovered is the end of an outage whose backlog may still arrive, or zero.
 	recovered time.Time
 	watch     watch
-	imports   importStreak
-	failures  int
-	obstacle  error // of the last attempt
+	// blocked is since when each attempt has met a pending gap, or zero.
+	blocked  time.Time
+	failures int
+	obstacle error // of the last attempt
 }
 
 // ruleFault is a failure that no absent shard or leader explains.
@@ -103,7 +104,9 @@ func (g *Group) advance(ctx context.Context) time.Duration {
 		return min(s.next.Add(g.offset).Sub(env.Now()), g.interval)
 	}
 	pause := min(g.interval, retryMax)
-	if !errors.Is(s.obstacle, errBacklog) {
+	// After a gap, a wait for the senders would delay an alert for a second time.
+	urgent := errors.Is(s.obstacle, errGap) && g.alerted()
+	if !errors.Is(s.obstacle, errBacklog) && !urgent {
 		s.recovered = env.Now().Add(pause)
 	}
 	return pause

@@ -50,8 +50,9 @@ func (g *Group) awaitInput(ctx context.Context) error {
 	if env.Shards.FirstAway() {
 		return errFirstAway
 	}
-	if punctual {
-		g.pauseForImports(ctx, s.next.Add(g.offset))
+	g.counts.paused = 0
+	for i := 0; punctual && i < len(g.rules); i++ {
+		g.awaitImports(ctx, i, s.next.Add(g.offset))
 	}
 	if err := cmp.Or(g.checkOwnsMetrics(), g.awaitGaps(env.Gaps.list())); err != nil {
 		return err
@@ -94,24 +95,43 @@ func (g *Group) checkOwnsMetrics() error {
 }
 
 // selections returns what all rules read in a round.
-func (g *Group) selections(round time.Time) (read []gap.Selection) {
-	for i := range g.rules {
-		read = append(read, g.link(i).selections(round.Add(g.offset), g.tenant.env.Gaps.Lookback)...)
-	}
-	return read
+func (g *Group) selections(round time.Time) []gap.Selection {
+	return chain(g.chains().groups[g.definition]).selections(round.Add(g.offset), g.tenant.env.Gaps.Lookback)
 }
 
 // awaitGaps returns errGap if the next round has to wait for a gap since a list, or for one that a query has found.
 func (g *Group) awaitGaps(list *gap.List, found ...gap.Gap) error {
 	env := g.tenant.env
 	met := gap.Meeting(list.Since(env.TenantName(g.id.Tenant), found...), g.selections(g.oldestOwed()))
-	for _, one := range g.sequence.imports.backdate(met, g.sequence.next) {
-		recent := env.WarmUp > 0 && env.Now().Sub(one.Opened) < env.OutageTolerance
-		if one.Pending() && one.Cause != gap.Lag && (recent || one.Cause == gap.Shard || one.Cause == gap.Detour) {
+	met = slices.DeleteFunc(met, func(one gap.Gap) bool { return !one.Pending() || one.Cause == gap.Lag })
+	if len(met) == 0 {
+		g.sequence.blocked = time.Time{}
+	}
+	for _, one := range met {
+		g.sequence.blocked = cmp.Or(g.sequence.blocked, env.Now())
+		if g.waitsFor(&one) {
 			return fmt.Errorf("%w: %s", errGap, one.Text)
 		}
 	}
 	return nil
+}
+
+// waitsFor reports whether the next round still waits for a pending gap in its input.
+func (g *Group) waitsFor(one *gap.Gap) bool {
+	env, policy := g.tenant.env, one.Cause.Policy()
+	age := env.Now().Sub(one.Opened)
+	waited := max(age, env.Now().Sub(g.sequence.blocked)) // A series of gaps counts as one.
+	switch {
+	case policy.ShardAbsent || env.WarmUp == 0:
+		return policy.ShardAbsent
+	case policy.Delay == gap.WhileFilling:
+		return age < env.OutageTolerance
+	case !g.alerted():
+		return waited < env.OutageTolerance
+	case policy.Delay == gap.NoDelay:
+		return waited < alertedPauseMax
+	}
+	return waited+retryMax < env.WarmUp
 }
 
 // awaitBacklog fails until each series that the owed rounds read has ended, or has a sample from after the outage.

@@ -62,7 +62,15 @@ func (g *Group) awaits(rule int, at time.Time, left *gap.Gap) bool {
 	meets := func(at time.Time) bool {
 		return slices.ContainsFunc(g.link(rule).selections(at, env.Gaps.Lookback), left.Meets)
 	}
-	waited := env.Now().Sub(g.rules[rule].gaps.waitsSince(left))
+	waited := env.Now().Sub(left.Opened)
+	if left.Cause.Policy().Recordings == gap.WaitUnlessAlerted {
+		if g.link(rule).alerted {
+			return false
+		}
+		if d := g.rules[rule].gaps.debt; d != nil {
+			waited = max(waited, env.Now().Sub(d.opened))
+		}
+	}
 	return waited < g.patience(rule) && meets(at) && (left.Cause == gap.Takeover || waited < env.WarmUp || meets(env.Now()))
 }
 
@@ -72,7 +80,7 @@ func (g *Group) deferRecordings(ctx context.Context, at time.Time) {
 	var opened time.Time
 	all := env.Gaps.list().All()
 	for i := range all {
-		if ofTakeover(&all[i]) && all[i].Of(env.TenantName(g.id.Tenant)) {
+		if (bringsHistory(&all[i]) || all[i].Pending() && all[i].Cause == gap.Import) && all[i].Of(env.TenantName(g.id.Tenant)) {
 			opened = later(opened, all[i].Opened)
 		}
 	}
@@ -88,7 +96,7 @@ func (g *Group) deferRecordings(ctx context.Context, at time.Time) {
 			}
 		}
 		if r.recording != nil && r.gaps.debt == nil && g.mustWait(i, at) {
-			r.gaps.debt = &debt{next: g.firstOwed(i, at), opened: opened}
+			r.gaps.debt = &debt{next: at, opened: opened}
 		}
 		if d := r.gaps.debt; d != nil {
 			d.last = at
@@ -142,7 +150,7 @@ func (g *Group) repay(ctx context.Context) {
 	if !at.IsZero() {
 		g.awaitSamples(ctx, at)
 	}
-	g.counts.pauseLeft = g.pauseMax()
+	g.counts.paused = 0
 	w := writer{group: g}
 	settled := false
 	for i, r := range g.rules {
@@ -306,3 +314,6 @@ func (r *Ruler) loseOrphanedDebts(ctx context.Context) {
 		}
 	}
 }
+
+// isBacklog reports whether a gap has the rounds that a group owes.
+func isBacklog(g *gap.Gap) bool { return g.Cause == gap.Owed && g.Pending() }

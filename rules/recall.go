@@ -24,6 +24,9 @@ type history struct {
 	whole time.Time
 }
 
+// bringsHistory reports whether a gap is that of a takeover, or of the rounds that wait for a takeover.
+func bringsHistory(g *gap.Gap) bool { return g.Pending() && g.Cause.Policy().Delay == gap.WhileFilling }
+
 // awaitedHistory returns nil unless a takeover has yet to copy the times that have the state of alerts.
 func (g *Group) awaitedHistory() *history {
 	left := g.tenant.takeover()
@@ -68,7 +71,7 @@ func (g *Group) recall(ctx context.Context, r *rule, at time.Time, met []gap.Gap
 			}
 		}
 	}
-	if h.whole.IsZero() && !slices.ContainsFunc(met, func(one gap.Gap) bool { return ofTakeover(&one) }) {
+	if h.whole.IsZero() && !slices.ContainsFunc(met, func(one gap.Gap) bool { return bringsHistory(&one) }) {
 		h.whole = at
 	}
 	if arrived {
@@ -95,7 +98,7 @@ func (h holding) resumeFiring(returned map[uint64]labels.Labels) {
 	g, a := h.group, h.alerting()
 	valid := validSends * max(g.interval, g.tenant.env.ResendDelay)
 	for hash, w := range a.waiting {
-		if !w.hint || h.find(w.Labels, func(one *gap.Gap) bool { return ofTakeover(one) && h.keeps(one, w) }) == nil {
+		if !w.hint || h.find(w.Labels, func(one *gap.Gap) bool { return bringsHistory(one) && h.keeps(one, w) }) == nil {
 			continue
 		}
 		if _, ok := returned[hash]; (ok || h.at.Sub(w.seen) < valid && h.owns(w.Labels)) && a.resumeIfFired(w) {

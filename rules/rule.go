@@ -88,20 +88,19 @@ func newRules(d *definition.Group) []*rule {
 // evaluate returns the samples that a rule writes for the round at a time.
 func (g *Group) evaluate(ctx context.Context, rule int, at time.Time) (promql.Vector, error) {
 	r := g.rules[rule]
-	list := g.tenant.env.Gaps.list()
+	before := g.tenant.env.Gaps.list()
 	lookback, unwatched := g.watchInput(ctx, rule)
-	answer, list, err := g.queryBetweenImports(ctx, rule, at, lookback, list)
+	answer, list, err := g.queryBetweenImports(ctx, rule, at, lookback)
 	r.samplesRead, r.series, r.warnings = answer.SamplesRead, len(answer.Vector), nil
 	r.gaps.lacksOwn = false
 	r.warn(answer.Warnings)
 	if g.sequence != nil {
-		err = cmp.Or(g.awaitGaps(list, answer.Found...), err, unwatched)
+		err = cmp.Or(g.awaitGaps(before, answer.Found...), err, unwatched)
 	}
 	if err != nil {
 		return nil, err
 	}
 	met, err := g.meetGaps(rule, at, list, answer.Found)
-	met = r.gaps.imports.backdate(met, at)
 	switch {
 	case err != nil:
 		return nil, err

@@ -137,7 +137,7 @@ func (g *Group) rewind(step time.Duration) {
 	for _, r := range g.rules {
 		if r.alerting != nil {
 			for _, w := range r.alerting.waiting {
-				back(&w.seen, &w.until, &w.firesAfter)
+				back(&w.seen, &w.until, &w.firesAfter, &w.lacked)
 			}
 		}
 	}

@@ -31,9 +31,8 @@ type waiting struct {
 	held bool
 	// kept marks an alert that the query has not returned in this round, perhaps because of a gap.
 	kept bool
-	// On a full disk, returned is a time at which the alert had its input. missed is the first round whose query
-	// has not returned the alert, and starved the last round that keeps the alert.
-	returned, missed, starved time.Time
+	// lacked is the last round in which a gap had taken one of its series.
+	lacked time.Time
 }
 
 // stored reports whether the alert is still as its row had it.

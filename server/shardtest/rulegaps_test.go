@@ -51,16 +51,18 @@ func TestRulesGoOnWithoutADeadShard(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		p.expect(w.t, "eu: M eu")
 
+		killed := time.Now()
 		eu.kill(2)
 		eu.await("the detour", func() bool { return eu.current().Shard(2).Detour != nil })
 		eu.demand(3, http.MethodPost, "/api/v1/import/prometheus", `m{i="1",region="eu"} 2`)
-		time.Sleep(130 * time.Second) // longer than the warm-up
+		time.Sleep(time.Until(killed.Add(110 * time.Second))) // within the warm-up
 		p.mu.Lock()
 		if all := fmt.Sprint(p.pages); strings.Contains(all, "Few") || strings.Contains(all, "Gone") {
 			w.t.Errorf("paged %s", all)
 		}
 		p.mu.Unlock()
-		p.expect(w.t, "eu: M eu", "eu: High eu", "eu: VarveShardWithoutMajority", "us: M eu", "us: High eu")
+		time.Sleep(time.Minute)
+		p.expect(w.t, "eu: M eu", "eu: High eu", "eu: Few", "eu: Gone", "eu: VarveShardWithoutMajority", "us: M eu", "us: High eu")
 		eu.contains("the rules", eu.get(1, "/api/v1/rules"), `"lastError":"shard 2 is unavailable`, `"varve_gap":"samples may be missing: shard 2`)
 		eu.contains("the gaps", eu.get(1, "/api/v1/gaps"), `"names":["n","r"]`)
 
