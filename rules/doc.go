@@ -2,19 +2,20 @@
 // Prometheus's rules package decides what one rule yields. This package schedules groups,
 // stores their results, and keeps the state of alerts through restarts and leader changes.
 //
-// Above: server, rules/unittest. Below: rules/definition, rules/ledger, rules/rows, rules/status, gap,
-// and a Backend for queries and samples.
+// Above: server, rules/unittest. Below: rules/definition, rules/ledger, rules/rows, rules/schedule,
+// rules/status, gap, and a Backend for queries and samples.
 // Concurrency: a Ruler's methods may be called together. Each group has one goroutine. Locks
 // are taken in this order: Ruler.editMu, Ruler.mu, Group.mu, tenant.chainsMu, tenant.mu;
 // and Ruler.mu, grants.mu.
 // A group takes no lock of the Ruler.
 // Invariants: a rule sees the results of the earlier rules of its group. The state of an alert
 // is written before the alert is sent. A failed write never holds an alert back.
-// Read group.go first, then alerting.go, schedule.go and ruler.go.
+// Read group.go first, then alerting.go, run.go and ruler.go.
 // restore.go and waiting.go cover outages; move.go covers rules that change their group.
 // shards.go outlines how shards share the groups, and gaps.go what rules do without some samples.
+// hold.go has the rule by which gaps hold alerts. rounds.go and backlog.go connect a group to its schedule.
 // inorder.go covers groups with catch_up, which miss no round.
-// alone.go covers the time in which the first shard is away, and missed.go the rounds that an absent shard costs.
+// alone.go covers the time in which the first shard is away, and due.go the rounds that an absent shard costs.
 // full.go keeps alerts firing on a full disk.
 // regions.go decides which region sends an alert.
 // peers.go has recordings wait for the samples of other regions.

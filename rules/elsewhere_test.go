@@ -88,11 +88,10 @@ func TestOwedRoundsThatRunAgainKeepTheirResults(t *testing.T) {
 	simulate(t, func(t *testing.T, n *node) {
 		n.define("{record: rounds, expr: rounds + 1 or vector(1)}")
 		n.wait(3)
-		// A node that stops while it repays has stored the debt of rounds that it has already run.
-		g := Group{id: rows.GroupID{Source: "x", Name: "g"}, plan: new(plan), tenant: &tenant{env: n.env}}
-		owed := g.owedGap([]string{"rounds"}, &debt{next: g.slot(time.Now().Add(-time.Minute), time.Minute), opened: time.Now()})
+		// A node that stops while it catches up has stored a backlog of rounds that it has already run.
+		id := rows.GroupID{Source: "x", Name: "g"}
 		n.stop()
-		must(t, n.env.replaceDebts(t.Context(), owed))
+		n.storeOwed(id, "rounds", time.Now().Add(-time.Minute))
 		n.start()
 		n.wait(1)
 		n.wantSeries("rounds == 4", 1)

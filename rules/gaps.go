@@ -19,7 +19,7 @@ import (
 
 // How rules meet gaps. Without a gap none of this runs.
 //
-//  1. Before a round, recordings whose input a takeover is filling begin to wait (owed.go).
+//  1. Before a round, recordings whose input a takeover or an import is filling begin to wait (package schedule).
 //  2. Each other rule runs on what is there, and then finds the gaps of its input. That includes the
 //     input of the recordings which it reads (chain.go), until their next results have reached it.
 //  3. A recording notes the pending gaps before it writes.
@@ -61,7 +61,7 @@ type Gaps struct {
 	Changes func(ctx context.Context, tenant series.TenantID, from time.Time) (Changes, error)
 
 	// One group at a time stores its owed rounds, and one evaluates such a round.
-	storing, repaying sleep.Mutex
+	storing, lateTurn sleep.Mutex
 	// missed says that the first shard may lack a gap of missed rounds.
 	missed *atomic.Bool
 	// lagChanged wakes publishLags.
@@ -108,13 +108,6 @@ func (p *plan) records() bool {
 		}
 	}
 	return false
-}
-
-// ruleGaps is what gaps have left in a rule.
-type ruleGaps struct {
-	// lacksOwn says that the last round may have lacked series of this region.
-	lacksOwn bool
-	debt     *debt // nil: it owes no round
 }
 
 // causes remembers the pending gaps that a tenant's rules have met. Recorded values outlast them.
@@ -197,7 +190,7 @@ func (g *Group) meetGaps(rule int, at time.Time, list *gap.List, found []gap.Gap
 		if r.recording != nil && (one.Pending() || one.Accepted || one.Cause.Policy().Repeatable) { // Their samples may still come.
 			t.env.Gaps.Keeper.Recorded(name, r.name, at.Add(-g.offset), &one)
 		}
-		r.gaps.lacksOwn = r.gaps.lacksOwn || delaying(&one) && one.Allows(t.env.Gaps.Region.Name, t.env.Gaps.Region.Value)
+		r.lacksOwn = r.lacksOwn || delaying(&one) && one.Allows(t.env.Gaps.Region.Name, t.env.Gaps.Region.Value)
 	}
 	return met, nil
 }

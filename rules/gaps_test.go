@@ -364,8 +364,9 @@ func TestWithoutGapsARoundAllocatesNothingForThem(t *testing.T) {
 		n.wait(1)
 		g := n.leading.tenants[series.DefaultTenant].list()[0]
 		allocations := testing.AllocsPerRun(100, func() {
-			g.deferRecordings(t.Context(), time.Now())
-			g.awaitRepaying()
+			step := g.rounds.Next(time.Now())
+			g.rounds.Begin(time.Now(), &step)
+			g.rounds.commit(t.Context(), true)
 			_, _ = g.meetGaps(0, time.Now(), n.gaps.Board().List(), nil)
 		})
 		if allocations > 0 || g.tenant.chains != nil {

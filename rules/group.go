@@ -3,6 +3,7 @@ package rules
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -10,8 +11,10 @@ import (
 
 	promrules "github.com/prometheus/prometheus/rules"
 
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/rules/rows"
+	"github.com/varve-db/varve/rules/schedule"
 	"github.com/varve-db/varve/series"
 )
 
@@ -35,6 +38,7 @@ type Group struct {
 	counts counts
 	held   heldBytes
 	peers  groupPeers
+	rounds *rounds
 	// sequence is nil unless the group runs with catch_up.
 	sequence *sequence
 	// problem is what went wrong in the last round outside of any one rule.
@@ -94,7 +98,7 @@ func newGroup(t *tenant, id rows.GroupID, p *plan, stored []rows.Alert, all []*d
 		g.rules = newRules(p.definition)
 	}
 	g.loadAlerts(stored, all)
-	g.loadDebts()
+	g.rounds = newRounds(g)
 	g.recount()
 	g.publish()
 	return g
@@ -108,37 +112,49 @@ func newGroup(t *tenant, id rows.GroupID, p *plan, stored []rows.Alert, all []*d
 //  3. The series and alerts of removed rules end.
 //  4. Changed alerts are stored, so that none is sent that a restart would forget.
 //  5. Alerts are sent, also if a write has failed.
-func (g *Group) Evaluate(ctx context.Context, at time.Time) { g.round(ctx, at.UTC(), 0) }
-
-// round is Evaluate after a number of missed rounds.
-func (g *Group) round(ctx context.Context, at time.Time, missed int64) {
+func (g *Group) Evaluate(ctx context.Context, at time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.awaitSamples(ctx, at)
-	env := g.tenant.env
-	began, troubled := env.Now(), g.problem != nil
-	g.problem = nil
+	g.round(ctx, schedule.Step{Kind: schedule.Round, At: at.UTC()})
+}
+
+// round is Evaluate for a step that has begun. The caller holds mu.
+func (g *Group) round(ctx context.Context, step schedule.Step) {
+	at, began, troubled := step.At, g.tenant.env.Now(), g.problem != nil
+	if g.problem = g.rounds.unstored; g.problem != nil {
+		g.problem = fmt.Errorf("store the owed rounds: %w", g.problem)
+	}
 	defer g.recount()
 	g.restore(ctx, at)
-	g.counts.paused = 0
-	g.deferRecordings(ctx, at)
-	w := writer{group: g}
-	for i, r := range g.rules {
-		if r.gaps.debt == nil && !g.runRule(ctx, &w, i, at) {
-			return
-		}
+	if !g.runRules(ctx, step) {
+		return
 	}
-	w.flush(ctx)
 	g.endRetired(ctx, at)
 	g.saveAlerts(ctx, at)
 	g.send(ctx, at)
 	if ctx.Err() != nil {
 		return
 	}
-	g.noteFailures(ctx, at)
 	g.logProblem(troubled)
-	g.count(began, missed)
+	g.count(began, step.Missed)
 	g.publish()
+}
+
+// runRules evaluates the rules of a step in order, and writes their samples. It returns false once ctx has ended.
+func (g *Group) runRules(ctx context.Context, step schedule.Step) bool {
+	g.counts.paused = 0
+	w := writer{group: g}
+	for i, r := range g.rules {
+		if next, owes := g.rounds.Owes(i); owes && step.Kind == schedule.Round {
+			r.warnings = []string{"the rule waits for Prometheus's history or an import, and then evaluates its rounds since " +
+				gap.TimeText(next.UnixMilli())}
+		}
+		if step.Runs(i) && !g.runRule(ctx, &w, i, step.At) {
+			return false
+		}
+	}
+	w.flush(ctx)
+	return ctx.Err() == nil
 }
 
 // runRule adds a rule's samples to those of its round. It returns false once ctx has ended.
@@ -243,6 +259,7 @@ func (g *Group) replan(p *plan) {
 	}
 	predecessors := findPredecessors(g.rules, before)
 	g.assignIDs(before, predecessors)
+	g.rounds.replan(predecessors)
 	for i, r := range g.rules {
 		j := predecessors[i]
 		if j < 0 {

@@ -34,7 +34,9 @@ func (g *Group) meetsShortImport(rule int, at time.Time, all []gap.Gap) bool {
 	env := g.tenant.env
 	for i := range all {
 		one := &all[i]
-		if g.rules[rule].recording == nil || !one.YoungImport(env.Now()) || !one.Of(env.TenantName(g.id.Tenant)) {
+		// On a further shard, a recording may read one that owes a round to such an import.
+		owed := isBacklog(one) && !env.first() && env.Now().Sub(one.Opened) < gap.ShortImport
+		if short := one.YoungImport(env.Now()) || owed; !short || g.rules[rule].recording == nil || !one.Of(env.TenantName(g.id.Tenant)) {
 			continue
 		}
 		urgent := g.alerted() && max(env.Now().Sub(one.Opened), g.counts.paused) >= alertedPauseMax

@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/prometheus/promql"
 
 	"github.com/varve-db/varve/cluster/lead"
-	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/rules/schedule"
 )
 
 // How a group with catch_up misses no round. In the files inorder*.go, the time of a round is that of its samples.
@@ -39,11 +39,13 @@ const (
 
 // sequence is how far a group with catch_up has come.
 type sequence struct {
+	group *Group
 	began time.Time
 	// fence is when the last write of a former evaluator has ended. It is on the clock of timers, which never steps.
 	fence time.Time
-	// next is the oldest owed round. starts has each metric's first round; it is nil until the samples are read.
-	next   time.Time
+	// Next is the oldest owed round.
+	schedule.Cursor
+	// starts has each metric's first round. It is nil until the samples are read.
 	starts map[string]time.Time
 	// found is the position in the stored results when this evaluator began.
 	found position
@@ -84,7 +86,7 @@ func (g *Group) advance(ctx context.Context) time.Duration {
 	defer g.publishPosition()
 	env := g.tenant.env
 	if g.sequence == nil {
-		g.sequence = &sequence{began: env.Now(), recovered: env.Now()}
+		g.sequence = &sequence{group: g, began: env.Now(), recovered: env.Now()}
 		if env.Group != lead.Alone {
 			g.sequence.fence = time.Now().Add(writeMax)
 		}
@@ -101,7 +103,7 @@ func (g *Group) advance(ctx context.Context) time.Duration {
 		return min(g.interval/(2*failuresMax), retryMax) // A rule that always fails does not make its group lag.
 	}
 	if s.obstacle == nil {
-		return min(s.next.Add(g.offset).Sub(env.Now()), g.interval)
+		return min(s.Next.Add(g.offset).Sub(env.Now()), g.interval)
 	}
 	pause := min(g.interval, retryMax)
 	// After a gap, a wait for the senders would delay an alert for a second time.
@@ -115,9 +117,9 @@ func (g *Group) advance(ctx context.Context) time.Duration {
 // attempt runs the next round if it is due. The error says why the round is still owed.
 func (g *Group) attempt(ctx context.Context) error {
 	s, now := g.sequence, g.tenant.env.Now()
-	if s.next.Sub(now) > 3*g.interval+time.Minute {
-		g.lose(g.outputs(), now.Add(-g.offset), s.next, "the clock has stepped back")
-		s.next = time.Time{}
+	if s.Next.Sub(now) > 3*g.interval+time.Minute {
+		g.lose(g.outputs(), now.Add(-g.offset), s.Next, "the clock has stepped back")
+		s.Next = time.Time{}
 		s.starts = nil
 	}
 	// A copy for which a new evaluator has waited may have brought results.
@@ -126,13 +128,13 @@ func (g *Group) attempt(ctx context.Context) error {
 			return err
 		}
 	}
-	if now.Before(s.next.Add(g.offset)) {
+	if now.Before(s.Next.Add(g.offset)) {
 		return nil
 	}
 	if err := g.awaitInput(ctx); err != nil {
 		return err
 	}
-	givenUp, err := g.giveUp(ctx)
+	lost, err := g.giveUp(ctx)
 	if err != nil {
 		return err
 	}
@@ -140,15 +142,19 @@ func (g *Group) attempt(ctx context.Context) error {
 		return err
 	}
 	g.problem = nil
+	outcome := schedule.Stored
 	for i, r := range g.rules {
-		if s.next.Before(s.starts[r.name]) {
+		if s.Next.Before(s.starts[r.name]) {
 			continue
 		}
-		if err := g.record(ctx, i, givenUp); err != nil {
+		if err := g.record(ctx, i, len(lost) > 0); err != nil {
 			return err
 		}
+		if r.err != nil {
+			outcome = schedule.Missed
+		}
 	}
-	s.next = s.next.Add(g.interval)
+	s.Pass(s.Next.Add(g.interval), outcome, lost)
 	s.failures = 0
 	s.continues, s.ran = true, true
 	g.endRetired(ctx, now.UTC()) // An earlier definition may have left series and alerts.
@@ -156,7 +162,7 @@ func (g *Group) attempt(ctx context.Context) error {
 	g.send(ctx, now.UTC())
 	g.count(now, 0)
 	g.recount()
-	if g.tenant.env.Now().Before(s.next.Add(g.offset)) { // Owed rounds come first.
+	if g.tenant.env.Now().Before(s.Next.Add(g.offset)) { // Owed rounds come first.
 		s.obstacle = nil
 		g.publishPosition()
 		g.audit(ctx)
@@ -167,7 +173,7 @@ func (g *Group) attempt(ctx context.Context) error {
 // record stores what a rule's next round lacks. In a round that is given up, a rule that fails ends its
 // series, so that no later rule counts the last result again.
 func (g *Group) record(ctx context.Context, i int, givenUp bool) error {
-	r, at, env := g.rules[i], g.sequence.next, g.tenant.env
+	r, at, env := g.rules[i], g.sequence.Next, g.tenant.env
 	taken, open, err := g.readRound(ctx, r.name, at)
 	if err != nil {
 		return err
@@ -211,61 +217,65 @@ func (r *rule) bareSeries() []labels.Labels {
 
 // evaluateNext is evaluate for the next round. Late rounds take turns, so that they leave the slots to other rules.
 func (g *Group) evaluateNext(ctx context.Context, rule int) (promql.Vector, error) {
-	if turn := g.tenant.env.Gaps.repaying; !g.sequence.punctual {
+	if turn := g.tenant.env.Gaps.lateTurn; !g.sequence.punctual {
 		if !sleep.Lock(ctx, turn) {
 			return nil, ctx.Err()
 		}
 		defer turn.Unlock()
 	}
-	return g.evaluate(ctx, rule, g.sequence.next.Add(g.offset))
+	return g.evaluate(ctx, rule, g.sequence.Next.Add(g.offset))
 }
 
-// giveUp stores the lost gaps up to the next round. It reports whether that round lies in one.
-func (g *Group) giveUp(ctx context.Context) (givenUp bool, err error) {
-	s, next := g.sequence, g.oldestOwed()
+// giveUp stores the lost gaps up to the next round. It returns the loss of that round, if the round lies in one.
+func (g *Group) giveUp(ctx context.Context) ([]schedule.Loss, error) {
+	s := g.sequence
 	if !s.seam.IsZero() {
-		g.lose(g.outputs(), s.seam, g.roundUntil(s.seam).Add(2*g.interval), "the times of its rounds have changed")
+		if _, err := g.storeLoss(ctx, s.seam, g.roundUntil(s.seam).Add(2*g.interval), "the times of its rounds have changed"); err != nil {
+			return nil, err
+		}
+		s.seam = time.Time{}
 	}
-	if next.After(s.next) {
-		g.lose(g.outputs(), s.next, next, "they were owed for more than 24 hours")
+	if next := g.oldestOwed(); next.After(s.Next) {
+		lost, err := g.storeLoss(ctx, s.Next, next, "they were owed for more than 24 hours")
+		if err != nil {
+			return nil, err
+		}
+		missed := int64(next.Sub(s.Next) / g.interval)
+		g.counts.rounds += missed
+		g.counts.roundsMissed += missed
+		s.Pass(next, schedule.Missed, lost)
 	}
-	why := ""
-	if s.failures >= failuresMax {
-		why = "a rule has failed five times"
-	} else if g.inputExpired(next) {
-		why = "their input has expired"
+	switch {
+	case s.failures >= failuresMax:
+		return g.storeLoss(ctx, s.Next, s.Next.Add(g.interval), "a rule has failed five times")
+	case g.inputExpired(s.Next):
+		return g.storeLoss(ctx, s.Next, s.Next.Add(g.interval), "their input has expired")
 	}
-	if why != "" {
-		g.lose(g.outputs(), next, next.Add(g.interval), why)
-	}
-	if keeper := g.tenant.env.Gaps.Keeper; keeper != nil && (why != "" || next.After(s.next) || !s.seam.IsZero()) {
+	return nil, nil
+}
+
+// storeLoss is lose for all metrics of the group. It returns the loss once its gap is stored.
+func (g *Group) storeLoss(ctx context.Context, from, before time.Time, why string) ([]schedule.Loss, error) {
+	g.lose(g.outputs(), from, before, why)
+	if keeper := g.tenant.env.Gaps.Keeper; keeper != nil {
 		if err := keeper.Sync(ctx); err != nil {
-			return false, fmt.Errorf("store the gap of lost rounds: %w", err)
+			return nil, fmt.Errorf("store the gap of lost rounds: %w", err)
 		}
 	}
-	missed := int64(next.Sub(s.next) / g.interval)
-	g.counts.rounds += missed
-	g.counts.roundsMissed += missed
-	s.seam = time.Time{}
-	s.next = next
-	return why != "", nil
+	return []schedule.Loss{{From: from, Before: before}}, nil
 }
 
 // oldestOwed returns the next round that is not too old.
 func (g *Group) oldestOwed() time.Time {
-	return later(g.sequence.next, g.roundUntil(g.tenant.env.Now().Add(-g.offset-owedMax)))
+	return later(g.sequence.Next, g.roundUntil(g.tenant.env.Now().Add(-g.offset-owedMax)))
 }
 
 // lose notes the gap of rounds that are given up.
 func (g *Group) lose(names []string, from, before time.Time, why string) {
-	if keeper := g.tenant.env.Gaps.Keeper; keeper != nil && len(names) > 0 {
-		keeper.Lose(gap.Gap{
-			Tenant: g.tenant.env.TenantName(g.id.Tenant), Cause: gap.Owed, Source: g.gapSource(),
-			Min: from.UnixMilli(), Max: before.UnixMilli() - 1, Names: slices.Compact(slices.Sorted(slices.Values(names))),
-			Text:   fmt.Sprintf("the group %s has given up rounds, as %s", g.id.Name, why),
-			Advice: "A running total stays short by these rounds. For other rules, run varve rules backfill. Then run varve gaps forget.",
-		})
-	}
+	g.tenant.env.lose(g.tenant.env.TenantName(g.id.Tenant), reason{
+		g.gapSource(), fmt.Sprintf("the group %s has given up rounds, as %s", g.id.Name, why),
+		"A running total stays short by these rounds. For other rules, run varve rules backfill. Then run varve gaps forget.",
+	}, names, from, before)
 }
 
 // resequence follows a change of the plan. Owed rounds are lost if no group with catch_up has their metric any more.
@@ -274,9 +284,9 @@ func (g *Group) resequence(before *plan) {
 	if s == nil {
 		return
 	}
-	if due := g.tenant.env.Now().Add(-before.offset); !s.next.IsZero() && due.Sub(s.next) > lateAfter {
+	if due := g.tenant.env.Now().Add(-before.offset); !s.Next.IsZero() && due.Sub(s.Next) > lateAfter {
 		dropped := slices.DeleteFunc(before.outputs(), g.caughtUp)
-		g.lose(dropped, s.next, due, "rules or the key catch_up were removed while it lagged")
+		g.lose(dropped, s.Next, due, "rules or the key catch_up were removed while it lagged")
 	}
 	s.starts = nil
 	s.failures = 0

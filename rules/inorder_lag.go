@@ -36,7 +36,7 @@ type position struct {
 }
 
 func (s *sequence) position() position {
-	p := position{owed: cmp.Or(s.next, s.found.owed), unbegun: s.next, waits: s.obstacle != nil}
+	p := position{owed: cmp.Or(s.Next, s.found.owed), unbegun: s.Next, waits: s.obstacle != nil}
 	p.resumes = errors.Is(s.obstacle, errBacklog)
 	if !s.ran {
 		p.unbegun = later(p.unbegun, s.found.unbegun)

@@ -128,7 +128,7 @@ func (g *Group) aimTrails() {
 	for i := range g.rules {
 		parser.Inspect(g.link(i).expr, func(node parser.Node, path []parser.Node) error {
 			if v, ok := node.(*parser.VectorSelector); ok && w.follows(v.LabelMatchers) {
-				end := g.sequence.next.Add(-v.OriginalOffset)
+				end := g.sequence.Next.Add(-v.OriginalOffset)
 				for _, outer := range path {
 					if subquery, ok := outer.(*parser.SubqueryExpr); ok {
 						end = end.Add(-subquery.OriginalOffset)
@@ -148,7 +148,7 @@ func (g *Group) aimTrails() {
 func (g *Group) touchTrails(ctx context.Context) error {
 	w, earliest := &g.sequence.watch, int64(math.MinInt64)
 	if ask := g.tenant.env.Gaps.Changes; ask != nil {
-		changes, err := ask(ctx, g.id.Tenant, g.sequence.next)
+		changes, err := ask(ctx, g.id.Tenant, g.sequence.Next)
 		if err != nil {
 			return fmt.Errorf("look for late input: %w", err)
 		}
@@ -173,7 +173,7 @@ func (g *Group) rewindTrails(ctx context.Context) error {
 		return nil
 	}
 	for _, name := range w.names {
-		if taken, _, err := g.readRound(ctx, name, g.sequence.next); err != nil || len(taken) > 0 {
+		if taken, _, err := g.readRound(ctx, name, g.sequence.Next); err != nil || len(taken) > 0 {
 			return err
 		}
 	}
@@ -279,11 +279,6 @@ func (g *Group) audit(ctx context.Context) {
 
 // loseNow stores a lost gap from a time to the end of the next round.
 func (g *Group) loseNow(ctx context.Context, from time.Time, why string) error {
-	g.lose(g.outputs(), from, g.sequence.next.Add(g.interval), why)
-	if keeper := g.tenant.env.Gaps.Keeper; keeper != nil {
-		if err := keeper.Sync(ctx); err != nil {
-			return fmt.Errorf("store the gap of lost rounds: %w", err)
-		}
-	}
-	return nil
+	_, err := g.storeLoss(ctx, from, g.sequence.Next.Add(g.interval), why)
+	return err
 }

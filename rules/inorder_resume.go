@@ -15,17 +15,7 @@ import (
 
 // resume finds the owed rounds in the stored results. A group without any begins with the round that was due at its start.
 func (g *Group) resume(ctx context.Context) error {
-	s, env := g.sequence, g.tenant.env
-	if owed := g.storedDebt(); len(owed.Names) > 0 || g.snapshot.Load().owed != nil { // It got the key during a takeover.
-		g.lose(owed.Names, time.UnixMilli(owed.Min), env.Now(), "it got the key catch_up while it waited")
-		for _, r := range g.rules {
-			r.gaps.debt = nil
-		}
-		g.problem = nil
-		if g.storeDebts(ctx); g.problem != nil {
-			return g.problem
-		}
-	}
+	s := g.sequence
 	starts := map[string]time.Time{}
 	s.seam = time.Time{}
 	for _, name := range g.outputs() {
@@ -46,9 +36,9 @@ func (g *Group) resume(ctx context.Context) error {
 	s.starts = starts
 	s.continues = len(starts) > 0
 	s.punctual = false
-	s.next = g.roundUntil(cmp.Or(s.next, s.began.Add(-g.offset)))
+	s.Next = g.roundUntil(cmp.Or(s.Next, s.began.Add(-g.offset)))
 	if s.continues {
-		s.next = slices.MinFunc(slices.Collect(maps.Values(starts)), time.Time.Compare)
+		s.Next = slices.MinFunc(slices.Collect(maps.Values(starts)), time.Time.Compare)
 	}
 	return nil
 }

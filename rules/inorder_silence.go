@@ -39,7 +39,7 @@ func (g *Group) watchInput(ctx context.Context, rule int) (lookback time.Duratio
 			}
 		case *parser.MatrixSelector:
 			if v, ok := n.VectorSelector.(*parser.VectorSelector); ok && v.Anchored {
-				end := s.next.Add(-v.OriginalOffset)
+				end := s.Next.Add(-v.OriginalOffset)
 				needed, failure := g.findAnchors(ctx, v.LabelMatchers, end.Add(-cmp.Or(n.Range, g.interval)).UnixMilli(), end.UnixMilli())
 				lookback = max(lookback, needed)
 				err = errors.Join(err, failure)
@@ -48,7 +48,7 @@ func (g *Group) watchInput(ctx context.Context, rule int) (lookback time.Duratio
 		return nil
 	})
 	if err == nil && lookback > 0 && !onlyAnchors {
-		return 0, g.loseNow(ctx, s.next.Add(-lookback), "a rule that also reads instant values cannot look back over a silence")
+		return 0, g.loseNow(ctx, s.Next.Add(-lookback), "a rule that also reads instant values cannot look back over a silence")
 	}
 	return lookback, err
 }
@@ -77,7 +77,7 @@ func (g *Group) findAnchors(ctx context.Context, selector []*labels.Matcher, sta
 		return true
 	})
 	if err == nil && ended < start {
-		from := g.sequence.next.Add(-max(lookback+g.interval, time.Duration(end-ended)*time.Millisecond))
+		from := g.sequence.Next.Add(-max(lookback+g.interval, time.Duration(end-ended)*time.Millisecond))
 		return 0, g.loseNow(ctx, from, "a series has returned after its stale marker")
 	}
 	return lookback, err

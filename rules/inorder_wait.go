@@ -42,7 +42,7 @@ func (g *Group) confirm(ctx context.Context) error {
 func (g *Group) awaitInput(ctx context.Context) error {
 	s, env := g.sequence, g.tenant.env
 	now := env.Now()
-	punctual := now.Sub(s.next.Add(g.offset)) < lateAfter
+	punctual := now.Sub(s.Next.Add(g.offset)) < lateAfter
 	if s.punctual && !punctual && s.failures == 0 {
 		s.recovered = now
 	}
@@ -52,14 +52,14 @@ func (g *Group) awaitInput(ctx context.Context) error {
 	}
 	g.counts.paused = 0
 	for i := 0; punctual && i < len(g.rules); i++ {
-		g.awaitImports(ctx, i, s.next.Add(g.offset))
+		g.awaitImports(ctx, i, s.Next.Add(g.offset))
 	}
 	if err := cmp.Or(g.checkOwnsMetrics(), g.awaitGaps(env.Gaps.list())); err != nil {
 		return err
 	}
 	if s.unwritten && len(g.rules) > 0 { // A marker between two rounds finds the end of the senders' outage.
 		w := writer{group: g, fenced: true}
-		w.addStale(ctx, g.rules[0].bareSeries(), s.next.Add(-time.Millisecond))
+		w.addStale(ctx, g.rules[0].bareSeries(), s.Next.Add(-time.Millisecond))
 		if w.write(ctx); w.err != nil {
 			return w.err
 		}

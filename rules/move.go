@@ -145,8 +145,8 @@ func (g *Group) dropMoved() bool {
 	return len(g.retired) < before
 }
 
-// catchUp stores and sends what cannot wait for the next round. It reports whether there was any.
-func (g *Group) catchUp(ctx context.Context) bool {
+// flushAlerts stores and sends what cannot wait for the next round. It reports whether there was any.
+func (g *Group) flushAlerts(ctx context.Context) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if moved := g.dropMoved(); !moved && !g.urgent {

@@ -108,7 +108,7 @@ func (o Options) withDefaults() Options {
 	o.Gaps.missed = new(atomic.Bool)
 	o.Gaps.lagChanged = make(chan struct{}, 1)
 	o.Gaps.storing = make(sleep.Mutex, 1)
-	o.Gaps.repaying = make(sleep.Mutex, 1)
+	o.Gaps.lateTurn = make(sleep.Mutex, 1)
 	if o.TenantName == nil {
 		o.TenantName = func(id series.TenantID) string { return strconv.Itoa(int(id)) }
 	}

@@ -9,9 +9,6 @@ import (
 	"github.com/varve-db/varve/gap"
 )
 
-// heldMax is how late a round may begin that came due while its group waited for other regions.
-const heldMax = 15 * time.Second
-
 // awaitSamples returns once the samples that other regions have acknowledged before a round are here,
 // or a gap will tell of them. The caller holds mu.
 func (g *Group) awaitSamples(ctx context.Context, at time.Time) {
@@ -32,17 +29,7 @@ func (g *Group) awaitSamples(ctx context.Context, at time.Time) {
 	}
 	began := env.Now()
 	g.settings.Peers.AwaitRound(ctx, r)
-	if slot := g.slot(env.Now(), g.interval); slot.After(began) {
-		g.peers.held = slot
-	}
-}
-
-// nextSlot is slot, unless a round after the last one came due in awaitSamples. Such a round is not skipped.
-func (g *Group) nextSlot(now, last time.Time, interval time.Duration) time.Time {
-	if next := last.Add(interval); !next.After(g.peers.held) && next.Before(now) && now.Sub(next) < heldMax {
-		now = next
-	}
-	return g.slot(now, interval)
+	g.rounds.Held(began, env.Now())
 }
 
 // readers implements gap.Round.Readers.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/rules/rows"
+	"github.com/varve-db/varve/rules/schedule"
 	"github.com/varve-db/varve/rules/status"
 	"github.com/varve-db/varve/series"
 )
@@ -42,7 +44,7 @@ func (t *tenant) schedules() (all []status.Schedule) {
 	}
 	add := func(g *Group, p *plan, round time.Time, elsewhere bool) {
 		if p.definition != nil {
-			every, phase := g.phase(p)
+			every, phase := p.phase(g.id)
 			all = append(all, status.Schedule{
 				Every: every, Phase: phase, Metrics: p.outputs(), Open: round.Add(-p.offset).UnixMilli(), Elsewhere: elsewhere,
 			})
@@ -62,9 +64,9 @@ func (t *tenant) schedules() (all []status.Schedule) {
 		add(&Group{id: id}, p, earliest, true)
 	}
 	for _, g := range t.list() {
-		done := g.peers.progress.Load() // A round publishes its debts before it ends.
+		done := g.peers.progress.Load() // A round publishes its backlog before it ends.
 		open := slices.AppendSeq([]time.Time{earliest, done.next}, maps.Values(g.snapshot.Load().owed))
-		if stored := g.storedDebt(); len(stored.Names) > 0 { // The next evaluator would begin there.
+		if stored := g.rounds.storedBacklog(); len(stored.Names) > 0 { // The next evaluator would begin there.
 			open = append(open, time.UnixMilli(stored.Min).Add(done.plan.offset))
 		}
 		oldest := slices.MinFunc(open, time.Time.Compare)
@@ -81,7 +83,7 @@ func (e *environment) earliestRound() time.Time {
 	if e.Group == lead.Alone {
 		return e.Now()
 	}
-	return e.Now().Add(-handoverMax)
+	return e.Now().Add(-schedule.HandoverMax)
 }
 
 // outputs returns the metrics that a defined group writes.
@@ -96,12 +98,12 @@ func (p *plan) outputs() (metrics []string) {
 	return metrics
 }
 
-func (g *Group) phase(p *plan) (every, phase int64) {
+func (p *plan) phase(id rows.GroupID) (every, phase int64) {
 	interval, offset := p.interval, p.offset
 	if p.catchesUp() {
 		return interval.Milliseconds(), 0
 	}
-	result := g.slot(time.Unix(0, 0).Add(offset+interval), interval).Add(-offset)
+	result := schedule.Slot(spread(id), interval, time.Unix(0, 0).Add(offset+interval)).Add(-offset)
 	return interval.Milliseconds(), result.UnixMilli() % interval.Milliseconds()
 }
 
@@ -111,7 +113,7 @@ func (g *Group) announce(ctx context.Context) error {
 	if announce == nil || g.peers.announced == g.plan || len(g.rules) == 0 {
 		return nil
 	}
-	every, phase := g.phase(g.plan)
+	every, phase := g.phase(g.id)
 	err := announce(ctx, g.tenant.env.TenantName(g.id.Tenant), every, phase, g.outputs())
 	if err == nil {
 		g.peers.announced = g.plan

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/rules/schedule"
 	"github.com/varve-db/varve/series"
 )
 
@@ -35,6 +36,6 @@ func TestAnOwedRoundIsOpenUntilItIsRepaid(t *testing.T) {
 		n.restart(5)
 		n.wantOpen(0, 14*time.Minute, 15*time.Minute)
 		n.copied()
-		n.wantOpen(2, handoverMax, handoverMax)
+		n.wantOpen(2, schedule.HandoverMax, schedule.HandoverMax)
 	})
 }

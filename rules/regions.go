@@ -54,8 +54,6 @@ type groupPeers struct {
 	// begun is the last plan with a query offset that has had a result, first at begunAt (taken.go).
 	begun   *plan
 	begunAt time.Time
-	// held is the last slot that has passed in a wait for other regions. Only the goroutine of the group uses it.
-	held time.Time
 	// progress is read without the lock of the group.
 	progress atomic.Pointer[progress]
 }

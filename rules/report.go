@@ -50,8 +50,8 @@ func (g *Group) publish() {
 	if q := g.sequence; q != nil {
 		s.position = q.position()
 		s.due = q.began
-		if !q.next.IsZero() {
-			s.due = q.next.Add(g.offset)
+		if !q.Next.IsZero() {
+			s.due = q.Next.Add(g.offset)
 		}
 		if q.starts != nil {
 			s.resumed = g.plan
@@ -67,14 +67,14 @@ func (g *Group) publish() {
 		s.Rules[i], s.written[i] = r.status(), r.written
 		s.fingerprints = append(s.fingerprints, r.fingerprint)
 		s.claims = append(s.claims, g.claims(r))
-		if r.gaps.lacksOwn {
+		if r.lacksOwn {
 			s.fingerprints[i] = 0
 		}
-		if d := r.gaps.debt; d != nil {
+		if next, owes := g.rounds.Owes(i); owes {
 			if s.owed == nil {
 				s.owed = map[int]time.Time{}
 			}
-			s.owed[i] = d.next
+			s.owed[i] = next
 		}
 	}
 	g.snapshot.Store(s)

@@ -53,7 +53,8 @@ type outcome struct {
 	warned bool
 	// inherited says that the rule continues another definition.
 	inherited bool
-	gaps      ruleGaps
+	// lacksOwn says that the last round may have lacked series of this region.
+	lacksOwn bool
 }
 
 // Prometheus's rules get the result of the query from given. They print their expression twice
@@ -92,7 +93,7 @@ func (g *Group) evaluate(ctx context.Context, rule int, at time.Time) (promql.Ve
 	lookback, unwatched := g.watchInput(ctx, rule)
 	answer, list, err := g.queryBetweenImports(ctx, rule, at, lookback)
 	r.samplesRead, r.series, r.warnings = answer.SamplesRead, len(answer.Vector), nil
-	r.gaps.lacksOwn = false
+	r.lacksOwn = false
 	r.warn(answer.Warnings)
 	if g.sequence != nil {
 		err = cmp.Or(g.awaitGaps(before, answer.Found...), err, unwatched)

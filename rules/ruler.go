@@ -93,7 +93,7 @@ func (r *Ruler) Run(ctx context.Context) error {
 			err = nil
 		}
 		attempt.Note(err)
-		r.loseOrphanedDebts(ctx)
+		r.loseOrphanedBacklogs(ctx)
 		attempt.End()
 		select {
 		case <-ctx.Done():

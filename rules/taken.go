@@ -11,6 +11,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
+
+	"github.com/varve-db/varve/rules/schedule"
 )
 
 // A plan with a query offset begins by writing into the past. A copy may have put another region's results there
@@ -22,7 +24,7 @@ func (g *Group) taken(ctx context.Context, rule int, at time.Time) (map[uint64]b
 	if err != nil {
 		return nil, err
 	}
-	for hash, has := range g.repeated(ctx, g.rules[rule], at) {
+	for hash, has := range g.repeated(ctx, rule, at) {
 		if found == nil {
 			found = map[uint64]bool{}
 		}
@@ -56,9 +58,11 @@ func (g *Group) copied(ctx context.Context, rule int, at time.Time) (map[uint64]
 
 // repeated returns the series that the group's last evaluator has recorded for this round. A second evaluation may read
 // these results, and its greater values would replace them.
-func (g *Group) repeated(ctx context.Context, r *rule, at time.Time) map[uint64]bool {
-	again := r.gaps.debt != nil || g.counts.rounds == 0 && g.tenant.env.Shards.Sharded()
-	if !again || r.recording == nil || g.catchesUp() || at.Add(g.offset).Sub(g.tenant.started) >= handoverMax {
+func (g *Group) repeated(ctx context.Context, index int, at time.Time) map[uint64]bool {
+	r := g.rules[index]
+	_, owes := g.rounds.Owes(index)
+	again := owes || g.counts.rounds == 0 && g.tenant.env.Shards.Sharded()
+	if !again || r.recording == nil || g.catchesUp() || at.Add(g.offset).Sub(g.tenant.started) >= schedule.HandoverMax {
 		return nil
 	}
 	// After a problem each read might wait for an absent shard. Only a rule that reads its group's results is worth that.

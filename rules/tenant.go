@@ -72,14 +72,13 @@ type tenant struct {
 	offers map[string][]*offer // by the name of their rule
 	// elsewhere are the groups of other shards.
 	elsewhere map[rows.GroupID]*plan
-	due       map[rows.GroupID]time.Time // see missed.go
 }
 
 func newTenant(env *environment, id series.TenantID) *tenant {
 	return &tenant{
 		env: env, id: id, outageMu: make(sleep.Mutex, 1), slots: make(chan struct{}, env.ConcurrencyMax), started: env.Now(),
 		groups: map[rows.GroupID]*Group{}, offers: map[string][]*offer{}, elsewhere: map[rows.GroupID]*plan{},
-		causes: causes{byID: map[string]*cause{}}, due: map[rows.GroupID]time.Time{},
+		causes: causes{byID: map[string]*cause{}},
 	}
 }
 

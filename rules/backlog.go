@@ -1,0 +1,108 @@
+package rules
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/rules/schedule"
+)
+
+// The stored form of a group's backlog is a pending gap on the names of its recordings, from the oldest owed round on.
+// So answers name the owed rounds, and a start finds them.
+
+// isBacklog reports whether a gap has the rounds that a group owes.
+func isBacklog(g *gap.Gap) bool { return g.Cause == gap.Owed && g.Pending() }
+
+func (g *Group) gapSource() string { return g.id.Source + ";" + g.id.Name }
+
+// storedBacklogs returns the gaps of all groups.
+func (e *environment) storedBacklogs() (stored []gap.Gap) {
+	for _, one := range e.Gaps.list().All() {
+		if isBacklog(&one) && e.first() {
+			stored = append(stored, one)
+		}
+	}
+	return stored
+}
+
+// storedBacklog returns the group's gap. It has no names if there is none.
+func (r *rounds) storedBacklog() gap.Gap {
+	env := r.group.tenant.env
+	for _, one := range env.storedBacklogs() {
+		if one.Source == r.group.gapSource() && one.Tenant == env.TenantName(r.group.id.Tenant) {
+			return one
+		}
+	}
+	return gap.Gap{}
+}
+
+// loadBacklog gives the schedule of a new group the stored backlog.
+func (r *rounds) loadBacklog() {
+	g, stored := r.group, r.storedBacklog()
+	if left := g.tenant.takeover(); left != nil { // A takeover opens anew at each start.
+		stored.Opened = left.Opened
+	}
+	r.Restore(g.tenant.env.Now(), schedule.Backlog{Names: stored.Names, From: time.UnixMilli(stored.Min).Add(g.offset), Opened: stored.Opened})
+}
+
+// storeBacklog brings the group's gap up to date.
+func (r *rounds) storeBacklog(ctx context.Context) error {
+	g, owed, stored := r.group, r.Backlog(), r.storedBacklog()
+	from := owed.From.Add(-g.offset).UnixMilli()
+	sameTimes := from == stored.Min && owed.Opened.Equal(stored.Opened)
+	if slices.Equal(owed.Names, stored.Names) && (len(owed.Names) == 0 || sameTimes) {
+		return nil
+	}
+	defer g.publish()
+	return g.tenant.env.replaceBacklog(ctx, gap.Gap{
+		Tenant: g.tenant.env.TenantName(g.id.Tenant), Cause: gap.Owed, Source: g.gapSource(), State: gap.Filling,
+		Opened: owed.Opened.UTC(), Min: from, Max: gap.Open, Names: owed.Names,
+		Text:   fmt.Sprintf("recordings of the group %s wait for Prometheus's history or an import", g.id.Name),
+		Advice: "The rules catch up by themselves.",
+	})
+}
+
+// replaceBacklog stores the gap of a group, or removes it if it has no names. Losses are stored first.
+func (e *environment) replaceBacklog(ctx context.Context, owed gap.Gap) error {
+	if !sleep.Lock(ctx, e.Gaps.storing) {
+		return ctx.Err()
+	}
+	defer e.Gaps.storing.Unlock()
+	all := slices.DeleteFunc(e.storedBacklogs(), func(one gap.Gap) bool { return one.Tenant == owed.Tenant && one.Source == owed.Source })
+	if len(owed.Names) > 0 {
+		all = append(all, owed)
+	}
+	if err := e.Gaps.Keeper.Sync(ctx); err != nil {
+		return err
+	}
+	return e.Gaps.Keeper.Keep(ctx, gap.Owed, all)
+}
+
+// loseOrphanedBacklogs ends the gaps of groups that this node no longer has. Run tries again after a failure.
+func (r *Ruler) loseOrphanedBacklogs(ctx context.Context) {
+	stored := r.env.storedBacklogs()
+	if len(stored) == 0 {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.leading == nil {
+		return
+	}
+	running := map[[2]string]bool{}
+	for id, t := range r.leading.tenants {
+		for _, g := range t.list() {
+			running[[2]string{r.env.TenantName(id), g.gapSource()}] = true
+		}
+	}
+	for _, one := range stored {
+		if !running[[2]string{one.Tenant, one.Source}] {
+			r.env.lose(one.Tenant, skippedBacklog(one.Source), one.Names, time.UnixMilli(one.Min), r.env.Now())
+			_ = r.env.replaceBacklog(ctx, gap.Gap{Tenant: one.Tenant, Source: one.Source}) // The Keeper logs that the loss is not stored.
+		}
+	}
+}
