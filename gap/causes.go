@@ -35,6 +35,7 @@ const (
 	Record            Recordings = iota // It records at once.
 	Wait                                // It waits while the gap is filling, and then evaluates the rounds that it owes.
 	WaitUnlessAlerted                   // It waits likewise. If an alert reads it, it records at once.
+	Follow                              // It waits for the owed rounds of the recordings that it reads.
 	FailUnlessAlerted                   // It fails. If an alert reads it, it records at once.
 )
 
@@ -63,7 +64,7 @@ const (
 var causes = map[Cause]Policy{
 	Takeover: {Recordings: Wait, Delay: WhileFilling, Keep: KeepAll, KeepPending: true, Copied: true},
 	// A recording that an alert reads owes rounds only to a takeover. So alerts treat both gaps alike.
-	Owed:    {Delay: WhileFilling, Keep: KeepAll, KeepPending: true},
+	Owed:    {Recordings: Follow, Delay: WhileFilling, Keep: KeepAll, KeepPending: true},
 	Import:  {Recordings: WaitUnlessAlerted, Repeatable: true},
 	Cut:     {Delay: WarmUp, Keep: KeepSilent},
 	Refill:  {Delay: WarmUp, Keep: KeepAll, Copied: true},

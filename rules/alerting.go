@@ -101,7 +101,7 @@ func (r *rule) evaluateAlerts(ctx context.Context, g *Group, at time.Time, resul
 	a.annotated = a.annotated || len(a.waiting) > 0 || len(h.gaps) > 0 || h.full != nil
 	if len(a.waiting) > 0 || len(raw) > 0 || len(h.gaps) > 0 || h.full != nil {
 		h.resumeFiring(annotations)
-		result = r.holdBack(ctx, g, at, result, raw)
+		result = r.holdBack(ctx, h, result, raw)
 		h.keep(ctx, annotations)
 		result = h.delay(result)
 		if err := a.admit(ctx, at, result, annotations); err != nil {

@@ -76,11 +76,11 @@ func (l *leadership) newGroup(t *tenant, id rows.GroupID, p *plan, all []*defini
 		return newGroup(t, id, p, stored, all)
 	}
 	g := newGroup(t, id, p, state.merge(stored), all)
-	clear(g.saved)
+	clear(g.alerts.saved)
 	for _, row := range stored {
-		g.saved[row.ID] = savedAlert{row.Times, row.Query}
+		g.alerts.saved[row.ID] = savedAlert{row.Times, row.Query}
 	}
-	g.urgent = true
+	g.alerts.urgent = true
 	return g
 }
 

@@ -46,7 +46,8 @@ func (r *rounds) loadBacklog() {
 	if left := g.tenant.takeover(); left != nil { // A takeover opens anew at each start.
 		stored.Opened = left.Opened
 	}
-	r.Restore(g.tenant.env.Now(), schedule.Backlog{Names: stored.Names, From: time.UnixMilli(stored.Min).Add(g.offset), Opened: stored.Opened})
+	from := time.UnixMilli(stored.Min).Add(g.offset)
+	r.Restore(g.tenant.env.Now(), schedule.Backlog{Names: stored.Names, From: from, Opened: stored.Opened})
 }
 
 // storeBacklog brings the group's gap up to date.

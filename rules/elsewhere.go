@@ -173,8 +173,7 @@ func (g *Group) addTakenElsewhere(ctx context.Context, at time.Time, taken map[u
 		if !found || at.UnixMilli() < from {
 			continue
 		}
-		s := survey{tenant: g.tenant}
-		err := s.each(ctx, matchers, from, at.UnixMilli(), func(series labels.Labels, it chunkenc.Iterator) bool {
+		err := g.tenant.eachSeries(ctx, matchers, from, at.UnixMilli(), func(series labels.Labels, it chunkenc.Iterator) bool {
 			if kind := it.Seek(from); kind == chunkenc.ValNone || isStale(kind, it) {
 				return true
 			}

@@ -143,7 +143,8 @@ func (s *survey) selector(ctx context.Context, matchers []*labels.Matcher, from 
 		return 0, err
 	}
 	since, renewed := from, false
-	err = s.each(ctx, matchers, stopped-inputLookback.Milliseconds(), s.end, func(series labels.Labels, it chunkenc.Iterator) bool {
+	oldest := stopped - inputLookback.Milliseconds()
+	err = s.tenant.eachSeries(ctx, matchers, oldest, s.end, func(series labels.Labels, it chunkenc.Iterator) bool {
 		before, run := 0, 0 // samples before the start, and since the last stale marker
 		for kind := it.Next(); kind != chunkenc.ValNone; kind = it.Next() {
 			switch t := it.AtT(); {
@@ -194,7 +195,7 @@ func (s *survey) lastBeforeStart(ctx context.Context, matchers []*labels.Matcher
 			return s.start, nil
 		}
 		found := false
-		err := s.each(ctx, matchers, s.start-next.Milliseconds(), s.start-empty.Milliseconds()-1, func(_ labels.Labels, it chunkenc.Iterator) bool {
+		err := s.tenant.eachSeries(ctx, matchers, s.start-next.Milliseconds(), s.start-empty.Milliseconds()-1, func(_ labels.Labels, it chunkenc.Iterator) bool {
 			found = it.Next() != chunkenc.ValNone
 			return !found
 		})
@@ -210,9 +211,9 @@ func (s *survey) lastBeforeStart(ctx context.Context, matchers []*labels.Matcher
 	return s.start - filled.Milliseconds(), nil
 }
 
-// each visits the series of a selector in a span of time, until visit returns false.
-func (s *survey) each(ctx context.Context, matchers []*labels.Matcher, from, to int64, visit func(labels.Labels, chunkenc.Iterator) bool) (err error) {
-	q, err := s.tenant.env.backend.Queryable(s.tenant.id).Querier(from, to)
+// eachSeries visits the series of a selector in a span of time, until visit returns false.
+func (t *tenant) eachSeries(ctx context.Context, matchers []*labels.Matcher, from, to int64, visit func(labels.Labels, chunkenc.Iterator) bool) (err error) {
+	q, err := t.env.backend.Queryable(t.id).Querier(from, to)
 	if err != nil {
 		return err
 	}

@@ -31,14 +31,7 @@ const (
 // The gap covers those that it continues.
 func (g *Group) fullDisk(at time.Time, found []gap.Gap) *gap.Gap {
 	env := g.tenant.env
-	var all []*gap.Gap
-	for _, list := range [][]gap.Gap{env.Gaps.list().All(), found} {
-		for i := range list {
-			if list[i].Cause == gap.Full {
-				all = append(all, &list[i])
-			}
-		}
-	}
+	all := append(g.tenant.ofCause(env.Gaps.list().All(), gap.Full), g.tenant.ofCause(found, gap.Full)...)
 	slices.SortFunc(all, func(a, b *gap.Gap) int { return cmp.Compare(b.Max, a.Max) })
 	tolerance := (env.OutageTolerance + g.interval + g.offset).Milliseconds()
 	if len(all) == 0 || env.WarmUp == 0 || at.UnixMilli()-all[0].Max > tolerance {

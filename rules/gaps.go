@@ -75,26 +75,36 @@ func (s *Gaps) list() *gap.List {
 	return s.Keeper.Board().List()
 }
 
+// ofCause returns the gaps of a list that have a cause, and concern the tenant.
+func (t *tenant) ofCause(all []gap.Gap, cause gap.Cause) (found []*gap.Gap) {
+	for i := range all {
+		if all[i].Cause == cause && all[i].Of(t.env.TenantName(t.id)) {
+			found = append(found, &all[i])
+		}
+	}
+	return found
+}
+
 // takeover returns the tenant's pending gap of that cause, or nil.
 func (t *tenant) takeover() *gap.Gap {
-	all := t.env.Gaps.list().All()
-	for i := range all {
-		if one := &all[i]; one.Cause == gap.Takeover && one.Pending() && one.Of(t.env.TenantName(t.id)) {
+	for _, one := range t.ofCause(t.env.Gaps.list().All(), gap.Takeover) {
+		if one.Pending() {
 			return one
 		}
 	}
 	return nil
 }
 
-// backlogMax is how long after a start recordings wait for the samples that other regions have queued meanwhile.
-const backlogMax = 10 * time.Second
+// queuedWaitMax is how long after a start recordings wait for the samples that other regions have queued meanwhile.
+const queuedWaitMax = 10 * time.Second
 
 // awaitPeers delays a round with recordings in the short cut that follows a start. Else each restart would leave a gap.
 func (g *Group) awaitPeers(ctx context.Context, p *plan) {
 	t := g.tenant
-	short := func(one gap.Gap) bool { return one.Cause == gap.Cut && one.Quiet && one.Of(t.env.TenantName(t.id)) }
-	for t.env.Now().Sub(t.started) < min(backlogMax, t.env.WarmUp) && slices.ContainsFunc(t.env.Gaps.list().All(), short) {
-		if !p.records() || !sleep.For(ctx, backlogMax/100) {
+	short := func(cut *gap.Gap) bool { return cut.Quiet }
+	waitMax := min(queuedWaitMax, t.env.WarmUp)
+	for t.env.Now().Sub(t.started) < waitMax && slices.ContainsFunc(t.ofCause(t.env.Gaps.list().All(), gap.Cut), short) {
+		if !p.records() || !sleep.For(ctx, queuedWaitMax/100) {
 			return
 		}
 	}
@@ -175,7 +185,7 @@ func (g *Group) meetGaps(rule int, at time.Time, list *gap.List, found []gap.Gap
 			return isBacklog(&one) && t.env.first()
 		}
 		// A selector without a metric's name meets all owed rounds, also those that wait for an import.
-		return isBacklog(&one) && !slices.ContainsFunc(sources, func(source *link) bool { return slices.Contains(one.Names, source.name()) })
+		return isBacklog(&one) && !slices.ContainsFunc(sources, func(s *link) bool { return slices.Contains(one.Names, s.name()) })
 	})
 	for _, one := range met {
 		if one.Cause.Policy().Recordings == gap.FailUnlessAlerted && one.Pending() && !l.alerted {

@@ -363,6 +363,8 @@ func TestWithoutGapsARoundAllocatesNothingForThem(t *testing.T) {
 		n.define(longRecording)
 		n.wait(1)
 		g := n.leading.tenants[series.DefaultTenant].list()[0]
+		g.mu.Lock()
+		defer g.mu.Unlock()
 		allocations := testing.AllocsPerRun(100, func() {
 			step := g.rounds.Next(time.Now())
 			g.rounds.Begin(time.Now(), &step)

@@ -32,17 +32,22 @@ type Group struct {
 	rules   []*rule
 	retired []*retired
 	offers  groupOffers
-	// urgent says that alerts must be stored or sent before the next round.
-	urgent bool
-	saved  map[rows.AlertID]savedAlert // what the store holds
-	counts counts
-	held   heldBytes
-	peers  groupPeers
-	rounds *rounds
+	alerts  groupAlerts
+	counts  counts
+	held    heldBytes
+	peers   groupPeers
+	rounds  *rounds
 	// sequence is nil unless the group runs with catch_up.
 	sequence *sequence
 	// problem is what went wrong in the last round outside of any one rule.
 	problem error
+}
+
+// groupAlerts says how far the alerts of a group are stored and sent.
+type groupAlerts struct {
+	saved map[rows.AlertID]savedAlert // what the store holds
+	// urgent says that alerts must be stored or sent before the next round.
+	urgent bool
 }
 
 // groupOffers are the states of rules that move from or to a group.
@@ -90,7 +95,7 @@ func NewGroup(d definition.Group, backend Backend, s Settings) *Group {
 
 func newGroup(t *tenant, id rows.GroupID, p *plan, stored []rows.Alert, all []*definition.Group) *Group {
 	g := &Group{
-		id: id, tenant: t, plan: p, changed: make(chan struct{}, 1), saved: map[rows.AlertID]savedAlert{},
+		id: id, tenant: t, plan: p, changed: make(chan struct{}, 1), alerts: groupAlerts{saved: map[rows.AlertID]savedAlert{}},
 	}
 	g.wanted.Store(p)
 	g.peers.progress.Store(&progress{p, t.env.earliestRound()})
@@ -282,7 +287,7 @@ func (g *Group) replan(p *plan) {
 	}
 	if slower { // the alerts could expire at the Alertmanager before the next round
 		g.eachAlert(func(_ *origin, a *promrules.Alert, _ sending) { a.LastSentAt = time.Time{} })
-		g.urgent = true
+		g.alerts.urgent = true
 	}
 	g.publish()
 }

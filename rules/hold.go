@@ -45,8 +45,22 @@ func (h holding) delays(g *gap.Gap, due time.Time) bool {
 	if g.Cause.Policy().Delay == gap.WhileFilling {
 		return age < env.WarmUp || g.State == gap.Filling && age < env.OutageTolerance
 	}
-	// The alert's next chance is the next round. Counting from due keeps a series of gaps from adding up.
-	return age < env.WarmUp && h.at.Add(h.group.interval).Sub(due) <= env.WarmUp
+	return age < env.WarmUp && !h.lastChance(due)
+}
+
+// lastChance reports whether the next round would send an alert more than WarmUp after it was due. So a series of gaps
+// does not add up. A round that waits for the writes to a dead shard sends seconds late.
+func (h holding) lastChance(due time.Time) bool {
+	g := h.group
+	return h.at.Add(g.interval+g.counts.took.Truncate(time.Second)).Sub(due) > g.tenant.env.WarmUp
+}
+
+// overdue reports whether a gap has delayed an alert since before a restart, and for long enough. A dead shard restarts
+// all groups, and the wait after that start must not add to the delay.
+func (h holding) overdue(w *waiting) bool {
+	due := w.ActiveAt.Add(h.alerting().machine.HoldDuration())
+	delayed := w.State == promrules.StatePending && !w.hint && !w.seen.Before(due.Truncate(time.Millisecond))
+	return delayed && h.lastChance(due) && h.find(w.Labels, delaying) != nil
 }
 
 // reopened reports whether a gap has opened too long ago to delay alerts. If it is quiet, it has opened again.

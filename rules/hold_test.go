@@ -47,6 +47,18 @@ func TestGapsInARowDelayAnAlertOnce(t *testing.T) {
 	})
 }
 
+func TestARestartInAGapDelaysNoAlertAgain(t *testing.T) {
+	inRegion(t, []string{"{alert: A, expr: 'absent_over_time(x[1m])'}"}, func(_ *testing.T, n *node) {
+		dead := n.mortalShard()
+		n.start()
+		n.feed(3, 1)
+		dead.Store(true)
+		n.wantAlerts(2, "A pending?")
+		n.restart(0)
+		n.wantAlerts(1, "A firing?")
+	})
+}
+
 func TestADeadShardKeepsOnlyTheAlertsThatMayLackSeries(t *testing.T) {
 	const rules = `{alert: A, expr: x == 1, labels: {a: b}}, {alert: Range, expr: 'min_over_time(x[1h]) == 1'},
 		{alert: Sum, expr: sum(x) == 2}, {alert: Share, expr: 'x{region="eu"} * on() group_left sum(x) == 2'}`

@@ -37,7 +37,7 @@ const (
 	retryMax = 5 * time.Second
 )
 
-// sequence is how far a group with catch_up has come.
+// sequence runs the rounds of a group with catch_up, and knows how far they have come. The lock of the group guards it.
 type sequence struct {
 	group *Group
 	began time.Time
@@ -90,13 +90,13 @@ func (g *Group) advance(ctx context.Context) time.Duration {
 		if env.Group != lead.Alone {
 			g.sequence.fence = time.Now().Add(writeMax)
 		}
-		g.findPosition(ctx)
+		g.sequence.findPosition(ctx)
 	}
 	s := g.sequence
 	if pause := time.Until(s.fence); pause > 0 {
 		return pause
 	}
-	s.obstacle = g.attempt(ctx)
+	s.obstacle = s.attempt(ctx)
 	if _, own := errors.AsType[ruleFault](s.obstacle); own {
 		s.failures++
 		g.counts.failures++
@@ -115,30 +115,31 @@ func (g *Group) advance(ctx context.Context) time.Duration {
 }
 
 // attempt runs the next round if it is due. The error says why the round is still owed.
-func (g *Group) attempt(ctx context.Context) error {
-	s, now := g.sequence, g.tenant.env.Now()
+func (s *sequence) attempt(ctx context.Context) error {
+	g := s.group
+	now := g.tenant.env.Now()
 	if s.Next.Sub(now) > 3*g.interval+time.Minute {
 		g.lose(g.outputs(), now.Add(-g.offset), s.Next, "the clock has stepped back")
 		s.Next = time.Time{}
 		s.starts = nil
 	}
 	// A copy for which a new evaluator has waited may have brought results.
-	if s.starts == nil || !s.ran && errors.Is(s.obstacle, errGap) && g.awaitGaps(g.tenant.env.Gaps.list()) == nil {
-		if err := g.resume(ctx); err != nil {
+	if s.starts == nil || !s.ran && errors.Is(s.obstacle, errGap) && s.awaitGaps(g.tenant.env.Gaps.list()) == nil {
+		if err := s.resume(ctx); err != nil {
 			return err
 		}
 	}
 	if now.Before(s.Next.Add(g.offset)) {
 		return nil
 	}
-	if err := g.awaitInput(ctx); err != nil {
+	if err := s.awaitInput(ctx); err != nil {
 		return err
 	}
-	lost, err := g.giveUp(ctx)
+	lost, err := s.giveUp(ctx)
 	if err != nil {
 		return err
 	}
-	if err := g.countInput(ctx); err != nil {
+	if err := s.countInput(ctx); err != nil {
 		return err
 	}
 	g.problem = nil
@@ -147,7 +148,7 @@ func (g *Group) attempt(ctx context.Context) error {
 		if s.Next.Before(s.starts[r.name]) {
 			continue
 		}
-		if err := g.record(ctx, i, len(lost) > 0); err != nil {
+		if err := s.record(ctx, i, len(lost) > 0); err != nil {
 			return err
 		}
 		if r.err != nil {
@@ -165,31 +166,31 @@ func (g *Group) attempt(ctx context.Context) error {
 	if g.tenant.env.Now().Before(s.Next.Add(g.offset)) { // Owed rounds come first.
 		s.obstacle = nil
 		g.publishPosition()
-		g.audit(ctx)
+		s.audit(ctx)
 	}
 	return nil
 }
 
 // record stores what a rule's next round lacks. In a round that is given up, a rule that fails ends its
 // series, so that no later rule counts the last result again.
-func (g *Group) record(ctx context.Context, i int, givenUp bool) error {
-	r, at, env := g.rules[i], g.sequence.Next, g.tenant.env
-	taken, open, err := g.readRound(ctx, r.name, at)
+func (s *sequence) record(ctx context.Context, i int, givenUp bool) error {
+	r, at, env := s.group.rules[i], s.Next, s.group.tenant.env
+	taken, open, err := s.readRound(ctx, r.name, at)
 	if err != nil {
 		return err
 	}
 	r.began = env.Now()
 	defer func() { r.took = env.Now().Sub(r.began) }()
-	samples, err := g.evaluateNext(ctx, i)
+	samples, err := s.evaluateNext(ctx, i)
 	if errors.Is(err, errGap) {
 		return err
 	}
-	r.warn(g.sequence.watch.warnings(r.began))
+	r.warn(s.watch.warnings(r.began))
 	r.err = err
 	if err == nil || givenUp {
-		w := writer{group: g, fenced: true}
+		w := writer{group: s.group, fenced: true}
 		r.written = nil
-		if !slices.ContainsFunc(g.rules[i+1:], func(other *rule) bool { return other.name == r.name }) {
+		if !slices.ContainsFunc(s.group.rules[i+1:], func(other *rule) bool { return other.name == r.name }) {
 			r.written = open
 			if len(samples)+len(open)+len(taken) == 0 {
 				r.written = r.bareSeries()
@@ -197,14 +198,14 @@ func (g *Group) record(ctx context.Context, i int, givenUp bool) error {
 		}
 		w.addResult(ctx, r, samples, taken, at)
 		if !w.flush(ctx) {
-			g.sequence.unwritten = true
+			s.unwritten = true
 			return r.err
 		}
 	}
 	if r.err == nil || givenUp {
 		return nil
 	}
-	if err := g.confirm(ctx); err != nil {
+	if err := s.group.confirm(ctx); err != nil {
 		return err
 	}
 	return ruleFault{fmt.Errorf("rule %s fails: %w", r.name, r.err)}
@@ -216,27 +217,27 @@ func (r *rule) bareSeries() []labels.Labels {
 }
 
 // evaluateNext is evaluate for the next round. Late rounds take turns, so that they leave the slots to other rules.
-func (g *Group) evaluateNext(ctx context.Context, rule int) (promql.Vector, error) {
-	if turn := g.tenant.env.Gaps.lateTurn; !g.sequence.punctual {
+func (s *sequence) evaluateNext(ctx context.Context, rule int) (promql.Vector, error) {
+	if turn := s.group.tenant.env.Gaps.lateTurn; !s.punctual {
 		if !sleep.Lock(ctx, turn) {
 			return nil, ctx.Err()
 		}
 		defer turn.Unlock()
 	}
-	return g.evaluate(ctx, rule, g.sequence.Next.Add(g.offset))
+	return s.group.evaluate(ctx, rule, s.Next.Add(s.group.offset))
 }
 
 // giveUp stores the lost gaps up to the next round. It returns the loss of that round, if the round lies in one.
-func (g *Group) giveUp(ctx context.Context) ([]schedule.Loss, error) {
-	s := g.sequence
+func (s *sequence) giveUp(ctx context.Context) ([]schedule.Loss, error) {
+	g := s.group
 	if !s.seam.IsZero() {
-		if _, err := g.storeLoss(ctx, s.seam, g.roundUntil(s.seam).Add(2*g.interval), "the times of its rounds have changed"); err != nil {
+		if _, err := s.storeLoss(ctx, s.seam, g.roundUntil(s.seam).Add(2*g.interval), "the times of its rounds have changed"); err != nil {
 			return nil, err
 		}
 		s.seam = time.Time{}
 	}
-	if next := g.oldestOwed(); next.After(s.Next) {
-		lost, err := g.storeLoss(ctx, s.Next, next, "they were owed for more than 24 hours")
+	if next := s.oldestOwed(); next.After(s.Next) {
+		lost, err := s.storeLoss(ctx, s.Next, next, "they were owed for more than 24 hours")
 		if err != nil {
 			return nil, err
 		}
@@ -247,17 +248,17 @@ func (g *Group) giveUp(ctx context.Context) ([]schedule.Loss, error) {
 	}
 	switch {
 	case s.failures >= failuresMax:
-		return g.storeLoss(ctx, s.Next, s.Next.Add(g.interval), "a rule has failed five times")
-	case g.inputExpired(s.Next):
-		return g.storeLoss(ctx, s.Next, s.Next.Add(g.interval), "their input has expired")
+		return s.storeLoss(ctx, s.Next, s.Next.Add(g.interval), "a rule has failed five times")
+	case s.inputExpired(s.Next):
+		return s.storeLoss(ctx, s.Next, s.Next.Add(g.interval), "their input has expired")
 	}
 	return nil, nil
 }
 
 // storeLoss is lose for all metrics of the group. It returns the loss once its gap is stored.
-func (g *Group) storeLoss(ctx context.Context, from, before time.Time, why string) ([]schedule.Loss, error) {
-	g.lose(g.outputs(), from, before, why)
-	if keeper := g.tenant.env.Gaps.Keeper; keeper != nil {
+func (s *sequence) storeLoss(ctx context.Context, from, before time.Time, why string) ([]schedule.Loss, error) {
+	s.group.lose(s.group.outputs(), from, before, why)
+	if keeper := s.group.tenant.env.Gaps.Keeper; keeper != nil {
 		if err := keeper.Sync(ctx); err != nil {
 			return nil, fmt.Errorf("store the gap of lost rounds: %w", err)
 		}
@@ -266,8 +267,8 @@ func (g *Group) storeLoss(ctx context.Context, from, before time.Time, why strin
 }
 
 // oldestOwed returns the next round that is not too old.
-func (g *Group) oldestOwed() time.Time {
-	return later(g.sequence.Next, g.roundUntil(g.tenant.env.Now().Add(-g.offset-owedMax)))
+func (s *sequence) oldestOwed() time.Time {
+	return later(s.Next, s.group.roundUntil(s.group.tenant.env.Now().Add(-s.group.offset-owedMax)))
 }
 
 // lose notes the gap of rounds that are given up.

@@ -53,10 +53,10 @@ func (p position) overdue(of *plan, now time.Time) bool {
 }
 
 // findPosition tells a new evaluator how far the group has come. Unlike resume, it need not wait for the fence.
-func (g *Group) findPosition(ctx context.Context) {
-	oldest := g.sequence.began.Add(-g.offset)
-	for _, name := range g.outputs() {
-		newest, err := g.newestResult(ctx, name)
+func (s *sequence) findPosition(ctx context.Context) {
+	oldest := s.began.Add(-s.group.offset)
+	for _, name := range s.group.outputs() {
+		newest, err := s.newestResult(ctx, name)
 		if err != nil {
 			return // The first attempt reads again.
 		}
@@ -64,8 +64,8 @@ func (g *Group) findPosition(ctx context.Context) {
 			oldest = newest
 		}
 	}
-	g.sequence.found = position{owed: g.roundUntil(oldest), unbegun: oldest.Add(g.interval)}
-	g.publishPosition()
+	s.found = position{owed: s.group.roundUntil(oldest), unbegun: oldest.Add(s.group.interval)}
+	s.group.publishPosition()
 }
 
 // publishPosition is publish for a group whose lag may have begun or ended.
@@ -183,7 +183,10 @@ func (r *Ruler) publishLags(ctx context.Context, l *leadership) {
 	}
 }
 
+// isLag reports whether a gap has the rounds that a group with catch_up owes.
+func isLag(g *gap.Gap) bool { return g.Cause == gap.Lag }
+
 // ownsLag reports whether a gap is the lag of a metric that this group records. The group may have had another name.
 func (g *Group) ownsLag(one *gap.Gap) bool {
-	return one.Cause == gap.Lag && slices.ContainsFunc(g.rules, func(r *rule) bool { return slices.Contains(one.Names, r.name) })
+	return isLag(one) && slices.ContainsFunc(g.rules, func(r *rule) bool { return slices.Contains(one.Names, r.name) })
 }

@@ -85,50 +85,50 @@ func (w *watch) follows(selector []*labels.Matcher) bool {
 }
 
 // countInput takes steps 1 to 3 for the next round. A selector that cannot be read fails only its rules.
-func (g *Group) countInput(ctx context.Context) error {
-	if err := g.loadTrails(ctx); err != nil {
+func (s *sequence) countInput(ctx context.Context) error {
+	if err := s.loadTrails(ctx); err != nil {
 		return err
 	}
-	g.aimTrails()
-	if err := g.touchTrails(ctx); err != nil {
+	s.aimTrails()
+	if err := s.touchTrails(ctx); err != nil {
 		return err
 	}
-	if err := g.rewindTrails(ctx); err != nil {
+	if err := s.rewindTrails(ctx); err != nil {
 		return err
 	}
-	interval, lookback := g.interval.Milliseconds(), g.tenant.env.Gaps.Lookback.Milliseconds()
-	for _, t := range g.sequence.watch.trails {
+	interval, lookback := s.group.interval.Milliseconds(), s.group.tenant.env.Gaps.Lookback.Milliseconds()
+	for _, t := range s.watch.trails {
 		start := t.end - interval
 		if t.used {
 			t.Extend(start, t.end)
 		}
-		if t.Age(interval, g.expiries(t.selector)); !t.used {
+		if t.Age(interval, s.expiries(t.selector)); !t.used {
 			continue
 		}
 		from := start - max(lookback, interval) // The last round's results have touched its span.
 		count := t.Recount(from, t.end)
-		t.adrift, t.err = g.readInput(ctx, gap.Selection{Min: from + 1, Max: t.end, Matchers: t.selector}, start, count)
+		t.adrift, t.err = s.readInput(ctx, gap.Selection{Min: from + 1, Max: t.end, Matchers: t.selector}, start, count)
 		if t.err != nil {
 			t.Abandon(count)
-		} else if err := g.settle(ctx, t, count); err != nil {
+		} else if err := s.settle(ctx, t, count); err != nil {
 			return err
 		}
 	}
-	return g.storeTrails(ctx)
+	return s.storeTrails(ctx)
 }
 
 // aimTrails finds how far the next round reads each selector.
-func (g *Group) aimTrails() {
-	w := &g.sequence.watch
+func (s *sequence) aimTrails() {
+	w := &s.watch
 	for _, t := range w.trails {
 		t.used = false
 		t.end = gap.Earliest
 		t.adrift = nil
 	}
-	for i := range g.rules {
-		parser.Inspect(g.link(i).expr, func(node parser.Node, path []parser.Node) error {
+	for i := range s.group.rules {
+		parser.Inspect(s.group.link(i).expr, func(node parser.Node, path []parser.Node) error {
 			if v, ok := node.(*parser.VectorSelector); ok && w.follows(v.LabelMatchers) {
-				end := g.sequence.Next.Add(-v.OriginalOffset)
+				end := s.Next.Add(-v.OriginalOffset)
 				for _, outer := range path {
 					if subquery, ok := outer.(*parser.SubqueryExpr); ok {
 						end = end.Add(-subquery.OriginalOffset)
@@ -145,10 +145,10 @@ func (g *Group) aimTrails() {
 }
 
 // touchTrails takes step 3.
-func (g *Group) touchTrails(ctx context.Context) error {
-	w, earliest := &g.sequence.watch, int64(math.MinInt64)
-	if ask := g.tenant.env.Gaps.Changes; ask != nil {
-		changes, err := ask(ctx, g.id.Tenant, g.sequence.Next)
+func (s *sequence) touchTrails(ctx context.Context) error {
+	w, earliest := &s.watch, int64(math.MinInt64)
+	if ask := s.group.tenant.env.Gaps.Changes; ask != nil {
+		changes, err := ask(ctx, s.group.id.Tenant, s.Next)
 		if err != nil {
 			return fmt.Errorf("look for late input: %w", err)
 		}
@@ -166,20 +166,20 @@ func (g *Group) touchTrails(ctx context.Context) error {
 }
 
 // rewindTrails forgets the counts of an earlier attempt at the next round, unless that attempt has stored a value.
-func (g *Group) rewindTrails(ctx context.Context) error {
-	w := &g.sequence.watch
+func (s *sequence) rewindTrails(ctx context.Context) error {
+	w := &s.watch
 	counted := func(t *trail) bool { return t.used && t.End() >= t.end }
 	if !slices.ContainsFunc(w.trails, counted) {
 		return nil
 	}
 	for _, name := range w.names {
-		if taken, _, err := g.readRound(ctx, name, g.sequence.Next); err != nil || len(taken) > 0 {
+		if taken, _, err := s.readRound(ctx, name, s.Next); err != nil || len(taken) > 0 {
 			return err
 		}
 	}
 	for _, t := range w.trails {
 		if counted(t) {
-			t.Rewind(t.end - g.interval.Milliseconds())
+			t.Rewind(t.end - s.group.interval.Milliseconds())
 		}
 	}
 	return nil
@@ -187,10 +187,12 @@ func (g *Group) rewindTrails(ctx context.Context) error {
 
 // readInput adds the values of a selection to a count, which may be nil. It returns the series that are adrift:
 // they have a value after start, and no anchor in the lookback before start.
-func (g *Group) readInput(ctx context.Context, read gap.Selection, start int64, count *ledger.Count) (adrift []labels.Labels, err error) {
-	s, reach := survey{tenant: g.tenant}, start-g.tenant.env.Gaps.Lookback.Milliseconds()
-	err = s.each(ctx, read.Matchers, read.Min, read.Max, func(series labels.Labels, it chunkenc.Iterator) bool {
-		_, own := slices.BinarySearch(g.sequence.watch.names, series.Get(model.MetricNameLabel))
+func (s *sequence) readInput(ctx context.Context, read gap.Selection, start int64, count *ledger.Count,
+) (adrift []labels.Labels, err error) {
+	g := s.group
+	t, reach := g.tenant, start-g.tenant.env.Gaps.Lookback.Milliseconds()
+	err = t.eachSeries(ctx, read.Matchers, read.Min, read.Max, func(series labels.Labels, it chunkenc.Iterator) bool {
+		_, own := slices.BinarySearch(s.watch.names, series.Get(model.MetricNameLabel))
 		hash, first := labels.StableHash(series), reach
 		for kind := it.Seek(read.Min); kind != chunkenc.ValNone; kind = it.Next() {
 			at, bits := sampleBits(kind, it)
@@ -223,15 +225,15 @@ func sampleBits(kind chunkenc.ValueType, it chunkenc.Iterator) (at int64, bits u
 }
 
 // settle takes step 5.
-func (g *Group) settle(ctx context.Context, t *trail, count *ledger.Count) error {
+func (s *sequence) settle(ctx context.Context, t *trail, count *ledger.Count) error {
 	if from, late := t.Late(count); late {
-		if err := g.loseNow(ctx, time.UnixMilli(from), "input has arrived after its rounds"); err != nil {
+		if err := s.loseNow(ctx, time.UnixMilli(from), "input has arrived after its rounds"); err != nil {
 			t.Abandon(count)
 			return err
 		}
 	}
 	if from, deleted := t.Deleted(count); deleted {
-		g.sequence.watch.doubt(time.UnixMilli(from), g.tenant.env.Now())
+		s.watch.doubt(time.UnixMilli(from), s.group.tenant.env.Now())
 	}
 	t.Accept(count)
 	return nil
@@ -253,8 +255,8 @@ func (w *watch) warnings(now time.Time) []string {
 }
 
 // audit takes step 4 for old times. The selectors take turns, and the next round's audit goes on with the rest.
-func (g *Group) audit(ctx context.Context) {
-	w, end := &g.sequence.watch, time.Now().Add(g.interval/auditShare)
+func (s *sequence) audit(ctx context.Context) {
+	w, end := &s.watch, time.Now().Add(s.group.interval/auditShare)
 	for idle := 0; idle < len(w.trails) && time.Now().Before(end); idle++ {
 		w.turn = (w.turn + 1) % len(w.trails)
 		t := w.trails[w.turn]
@@ -264,21 +266,21 @@ func (g *Group) audit(ctx context.Context) {
 		}
 		idle = -1
 		from, to, last := count.Next()
-		_, err := g.readInput(ctx, gap.Selection{Min: from + 1, Max: to, Matchers: t.selector}, to, count)
+		_, err := s.readInput(ctx, gap.Selection{Min: from + 1, Max: to, Matchers: t.selector}, to, count)
 		if err != nil {
 			t.Abandon(count)
 		} else if last {
-			err = g.settle(ctx, t, count)
+			err = s.settle(ctx, t, count)
 		}
 		if err = errors.Join(err, ctx.Err()); err != nil {
-			g.problem = fmt.Errorf("look for late input: %w", err)
+			s.group.problem = fmt.Errorf("look for late input: %w", err)
 			return
 		}
 	}
 }
 
 // loseNow stores a lost gap from a time to the end of the next round.
-func (g *Group) loseNow(ctx context.Context, from time.Time, why string) error {
-	_, err := g.storeLoss(ctx, from, g.sequence.Next.Add(g.interval), why)
+func (s *sequence) loseNow(ctx context.Context, from time.Time, why string) error {
+	_, err := s.storeLoss(ctx, from, s.Next.Add(s.group.interval), why)
 	return err
 }

@@ -14,12 +14,12 @@ import (
 )
 
 // resume finds the owed rounds in the stored results. A group without any begins with the round that was due at its start.
-func (g *Group) resume(ctx context.Context) error {
-	s := g.sequence
+func (s *sequence) resume(ctx context.Context) error {
+	g := s.group
 	starts := map[string]time.Time{}
 	s.seam = time.Time{}
 	for _, name := range g.outputs() {
-		newest, err := g.newestResult(ctx, name)
+		newest, err := s.newestResult(ctx, name)
 		switch {
 		case err != nil:
 			return err
@@ -44,10 +44,10 @@ func (g *Group) resume(ctx context.Context) error {
 }
 
 // newestResult returns the time of a metric's last round, or zero.
-func (g *Group) newestResult(ctx context.Context, name string) (newest time.Time, err error) {
-	to := g.tenant.env.Now().Add(g.interval) // The last evaluator's clock may be ahead.
-	for width := 3*g.interval + g.offset; err == nil && newest.IsZero() && to.Unix() > 0; width *= 2 {
-		err = g.eachResult(ctx, name, to.Add(-width), to, func(_ labels.Labels, round time.Time, _ bool) {
+func (s *sequence) newestResult(ctx context.Context, name string) (newest time.Time, err error) {
+	to := s.group.tenant.env.Now().Add(s.group.interval) // The last evaluator's clock may be ahead.
+	for width := 3*s.group.interval + s.group.offset; err == nil && newest.IsZero() && to.Unix() > 0; width *= 2 {
+		err = s.eachResult(ctx, name, to.Add(-width), to, func(_ labels.Labels, round time.Time, _ bool) {
 			newest = later(newest, round)
 		})
 		to = to.Add(-width)
@@ -56,10 +56,10 @@ func (g *Group) newestResult(ctx context.Context, name string) (newest time.Time
 }
 
 // readRound returns the hashes of a metric's series that have a value in a round, and the other series that have not ended.
-func (g *Group) readRound(ctx context.Context, name string, at time.Time) (taken map[uint64]bool, open []labels.Labels, err error) {
+func (s *sequence) readRound(ctx context.Context, name string, at time.Time) (taken map[uint64]bool, open []labels.Labels, err error) {
 	taken = map[uint64]bool{}
-	from := at.Add(-max(g.tenant.env.Gaps.Lookback, g.interval))
-	err = g.eachResult(ctx, name, from, at, func(series labels.Labels, last time.Time, stale bool) {
+	from := at.Add(-max(s.group.tenant.env.Gaps.Lookback, s.group.interval))
+	err = s.eachResult(ctx, name, from, at, func(series labels.Labels, last time.Time, stale bool) {
 		switch {
 		case stale:
 		case last.Equal(at):
@@ -73,14 +73,14 @@ func (g *Group) readRound(ctx context.Context, name string, at time.Time) (taken
 
 // eachResult visits the last sample of each series of a metric in a span of time, and says whether it is a stale marker.
 // It passes over the markers between two rounds, such as those of a removed rule.
-func (g *Group) eachResult(ctx context.Context, name string, from, to time.Time, visit func(labels.Labels, time.Time, bool)) error {
-	s := survey{tenant: g.tenant}
+func (s *sequence) eachResult(ctx context.Context, name string, from, to time.Time, visit func(labels.Labels, time.Time, bool)) error {
+	t := s.group.tenant
 	selector := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, model.MetricNameLabel, name)}
-	err := s.each(ctx, selector, from.UnixMilli(), to.UnixMilli(), func(series labels.Labels, it chunkenc.Iterator) bool {
+	err := t.eachSeries(ctx, selector, from.UnixMilli(), to.UnixMilli(), func(series labels.Labels, it chunkenc.Iterator) bool {
 		var last time.Time
 		var ended bool
 		for kind := it.Seek(from.UnixMilli()); kind != chunkenc.ValNone && it.AtT() <= to.UnixMilli(); kind = it.Next() {
-			if stale := isStale(kind, it); !stale || it.AtT()%g.interval.Milliseconds() == 0 {
+			if stale := isStale(kind, it); !stale || it.AtT()%s.group.interval.Milliseconds() == 0 {
 				last = time.UnixMilli(it.AtT()).UTC()
 				ended = stale
 			}

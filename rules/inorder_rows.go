@@ -42,8 +42,8 @@ func (e *environment) ledgerPrefix(id series.TenantID) []byte {
 	return keyspace.AppendUint64(keyspace.AppendString([]byte{keyspace.Node}, "ledger"), xxhash.Sum64String(e.TenantName(id)))
 }
 
-func (g *Group) ledgerKey(names []string) []byte {
-	return keyspace.AppendUint64(g.tenant.env.ledgerPrefix(g.id.Tenant), xxhash.Sum64String(strings.Join(names, "\xff")))
+func (s *sequence) ledgerKey(names []string) []byte {
+	return keyspace.AppendUint64(s.group.tenant.env.ledgerPrefix(s.group.id.Tenant), xxhash.Sum64String(strings.Join(names, "\xff")))
 }
 
 // readLedgers returns a tenant's rows in the first shard. A row without a key stands for unreadable rows.
@@ -57,27 +57,27 @@ func (e *environment) readLedgers(id series.TenantID) (all []rows.Raw, err error
 	return all, err
 }
 
-func (g *Group) fetchLedgers(ctx context.Context) ([]rows.Raw, error) {
-	if held := g.tenant.lease; held != nil {
-		reply, err := held.ask(ctx, Request{Group: g.id, Ledgers: true})
+func (s *sequence) fetchLedgers(ctx context.Context) ([]rows.Raw, error) {
+	if held := s.group.tenant.lease; held != nil {
+		reply, err := held.ask(ctx, Request{Group: s.group.id, Ledgers: true})
 		return reply.Ledgers, err
 	}
-	return g.tenant.env.readLedgers(g.id.Tenant)
+	return s.group.tenant.env.readLedgers(s.group.id.Tenant)
 }
 
 // loadTrails reads the stored ledgers when the group begins, and when its metrics have changed.
-func (g *Group) loadTrails(ctx context.Context) error {
-	w := watch{names: slices.Compact(slices.Sorted(slices.Values(g.outputs())))}
-	if slices.Equal(w.names, g.sequence.watch.names) {
+func (s *sequence) loadTrails(ctx context.Context) error {
+	w := watch{names: slices.Compact(slices.Sorted(slices.Values(s.group.outputs())))}
+	if slices.Equal(w.names, s.watch.names) {
 		return nil
 	}
-	stored, err := g.fetchLedgers(ctx)
+	stored, err := s.fetchLedgers(ctx)
 	if err != nil {
 		return fmt.Errorf("read the checksums of the input: %w", err)
 	}
-	key, damaged := g.ledgerKey(w.names), false
+	key, damaged := s.ledgerKey(w.names), false
 	own := func(name string) bool { return slices.Contains(w.names, name) }
-	foreign := func(name string) bool { return !own(name) && g.caughtUp(name) }
+	foreign := func(name string) bool { return !own(name) && s.group.caughtUp(name) }
 	var continued []ledgerRow
 	for _, raw := range stored {
 		var row ledgerRow
@@ -88,16 +88,16 @@ func (g *Group) loadTrails(ctx context.Context) error {
 		if slices.ContainsFunc(row.Names, own) {
 			continued = append(continued, row)
 		}
-		if g.tenant.env.Now().Sub(row.Saved) > orphanKept && !slices.ContainsFunc(row.Names, foreign) && !bytes.Equal(raw.Key, key) {
+		if s.group.tenant.env.Now().Sub(row.Saved) > orphanKept && !slices.ContainsFunc(row.Names, foreign) && !bytes.Equal(raw.Key, key) {
 			w.obsolete = append(w.obsolete, raw.Key)
 		}
 	}
-	if whole := w.adopt(continued); (damaged || !whole) && g.sequence.continues {
-		if err := g.loseNow(ctx, time.UnixMilli(gap.Earliest), "the checksums that reveal late input are damaged"); err != nil {
+	if whole := w.adopt(continued); (damaged || !whole) && s.continues {
+		if err := s.loseNow(ctx, time.UnixMilli(gap.Earliest), "the checksums that reveal late input are damaged"); err != nil {
 			return err
 		}
 	}
-	g.sequence.watch = w
+	s.watch = w
 	return nil
 }
 
@@ -128,8 +128,8 @@ func (w *watch) dropOldTrails() {
 }
 
 // storeTrails writes the group's row.
-func (g *Group) storeTrails(ctx context.Context) (err error) {
-	w, env := &g.sequence.watch, g.tenant.env
+func (s *sequence) storeTrails(ctx context.Context) (err error) {
+	w, env := &s.watch, s.group.tenant.env
 	if len(w.trails) == 0 {
 		return nil
 	}
@@ -143,9 +143,9 @@ func (g *Group) storeTrails(ctx context.Context) (err error) {
 		batch.Delete(key)
 	}
 	w.obsolete = nil
-	batch.Set(g.ledgerKey(w.names), value)
-	if err := g.apply(ctx, &batch); err != nil {
-		g.sequence.unwritten = true
+	batch.Set(s.ledgerKey(w.names), value)
+	if err := s.group.apply(ctx, &batch); err != nil {
+		s.unwritten = true
 		env.metrics.writeFailures.Inc()
 		return fmt.Errorf("%w: %w", errUnwritten, err)
 	}

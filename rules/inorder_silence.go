@@ -21,11 +21,11 @@ import (
 const narrowMax = 1000
 
 // watchInput returns the lookback with which a rule's next round finds all its anchors, or 0 for the usual one.
-func (g *Group) watchInput(ctx context.Context, rule int) (lookback time.Duration, err error) {
-	s := g.sequence
-	if s == nil {
+func (s *sequence) watchInput(ctx context.Context, rule int) (lookback time.Duration, err error) {
+	if s == nil { // The group has no catch_up.
 		return 0, nil
 	}
+	g := s.group
 	onlyAnchors := g.tenant.env.Gaps.Gather != nil // A longer lookback must change nothing else.
 	parser.Inspect(g.link(rule).expr, func(node parser.Node, path []parser.Node) error {
 		switch n := node.(type) {
@@ -40,7 +40,7 @@ func (g *Group) watchInput(ctx context.Context, rule int) (lookback time.Duratio
 		case *parser.MatrixSelector:
 			if v, ok := n.VectorSelector.(*parser.VectorSelector); ok && v.Anchored {
 				end := s.Next.Add(-v.OriginalOffset)
-				needed, failure := g.findAnchors(ctx, v.LabelMatchers, end.Add(-cmp.Or(n.Range, g.interval)).UnixMilli(), end.UnixMilli())
+				needed, failure := s.findAnchors(ctx, v.LabelMatchers, end.Add(-cmp.Or(n.Range, g.interval)).UnixMilli(), end.UnixMilli())
 				lookback = max(lookback, needed)
 				err = errors.Join(err, failure)
 			}
@@ -48,16 +48,16 @@ func (g *Group) watchInput(ctx context.Context, rule int) (lookback time.Duratio
 		return nil
 	})
 	if err == nil && lookback > 0 && !onlyAnchors {
-		return 0, g.loseNow(ctx, s.Next.Add(-lookback), "a rule that also reads instant values cannot look back over a silence")
+		return 0, s.loseNow(ctx, s.Next.Add(-lookback), "a rule that also reads instant values cannot look back over a silence")
 	}
 	return lookback, err
 }
 
 // findAnchors is watchInput for one range. A series that returns after a stale marker is a gap: it may have been
 // counted under other labels meanwhile.
-func (g *Group) findAnchors(ctx context.Context, selector []*labels.Matcher, start, end int64) (lookback time.Duration, err error) {
-	s, reach := survey{tenant: g.tenant}, start-g.tenant.env.Gaps.Lookback.Milliseconds()
-	adrift, err := g.findAdrift(ctx, gap.Selection{Min: reach + 1, Max: end, Matchers: selector}, start)
+func (s *sequence) findAnchors(ctx context.Context, selector []*labels.Matcher, start, end int64) (lookback time.Duration, err error) {
+	t, reach := s.group.tenant, start-s.group.tenant.env.Gaps.Lookback.Milliseconds()
+	adrift, err := s.findAdrift(ctx, gap.Selection{Min: reach + 1, Max: end, Matchers: selector}, start)
 	if err != nil || len(adrift) == 0 {
 		return 0, err
 	}
@@ -66,7 +66,8 @@ func (g *Group) findAnchors(ctx context.Context, selector []*labels.Matcher, sta
 		wanted[series.Hash()] = true
 	}
 	oldest, ended := reach-owedMax.Milliseconds(), start
-	err = s.each(ctx, slices.Concat(selector, narrowTo(adrift)), oldest, start, func(series labels.Labels, it chunkenc.Iterator) bool {
+	narrowed := slices.Concat(selector, narrowTo(adrift))
+	err = t.eachSeries(ctx, narrowed, oldest, start, func(series labels.Labels, it chunkenc.Iterator) bool {
 		switch at, stale := lastValue(it, oldest, start); {
 		case at == oldest || !wanted[series.Hash()]:
 		case stale:
@@ -77,20 +78,20 @@ func (g *Group) findAnchors(ctx context.Context, selector []*labels.Matcher, sta
 		return true
 	})
 	if err == nil && ended < start {
-		from := g.sequence.Next.Add(-max(lookback+g.interval, time.Duration(end-ended)*time.Millisecond))
-		return 0, g.loseNow(ctx, from, "a series has returned after its stale marker")
+		from := s.Next.Add(-max(lookback+s.group.interval, time.Duration(end-ended)*time.Millisecond))
+		return 0, s.loseNow(ctx, from, "a series has returned after its stale marker")
 	}
 	return lookback, err
 }
 
 // findAdrift is readInput without a count. It reads nothing if countInput has read the same range.
-func (g *Group) findAdrift(ctx context.Context, read gap.Selection, start int64) ([]labels.Labels, error) {
-	if w := &g.sequence.watch; w.follows(read.Matchers) {
-		if t := w.trailOf(read.Matchers); t.end == read.Max && t.end-start == g.interval.Milliseconds() {
+func (s *sequence) findAdrift(ctx context.Context, read gap.Selection, start int64) ([]labels.Labels, error) {
+	if w := &s.watch; w.follows(read.Matchers) {
+		if t := w.trailOf(read.Matchers); t.end == read.Max && t.end-start == s.group.interval.Milliseconds() {
 			return t.adrift, nil
 		}
 	}
-	return g.readInput(ctx, read, start, nil)
+	return s.readInput(ctx, read, start, nil)
 }
 
 // lastValue returns the time of the newest value in a range, or its start, and whether a stale marker follows.

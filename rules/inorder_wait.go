@@ -39,8 +39,9 @@ func (g *Group) confirm(ctx context.Context) error {
 }
 
 // awaitInput says why the next round, which is due, cannot run yet.
-func (g *Group) awaitInput(ctx context.Context) error {
-	s, env := g.sequence, g.tenant.env
+func (s *sequence) awaitInput(ctx context.Context) error {
+	g := s.group
+	env := g.tenant.env
 	now := env.Now()
 	punctual := now.Sub(s.Next.Add(g.offset)) < lateAfter
 	if s.punctual && !punctual && s.failures == 0 {
@@ -54,7 +55,7 @@ func (g *Group) awaitInput(ctx context.Context) error {
 	for i := 0; punctual && i < len(g.rules); i++ {
 		g.awaitImports(ctx, i, s.Next.Add(g.offset))
 	}
-	if err := cmp.Or(g.checkOwnsMetrics(), g.awaitGaps(env.Gaps.list())); err != nil {
+	if err := cmp.Or(s.checkOwnsMetrics(), s.awaitGaps(env.Gaps.list())); err != nil {
 		return err
 	}
 	if s.unwritten && len(g.rules) > 0 { // A marker between two rounds finds the end of the senders' outage.
@@ -65,11 +66,11 @@ func (g *Group) awaitInput(ctx context.Context) error {
 		}
 		s.unwritten = false
 	}
-	if !s.ran && g.oldestOwed().Before(s.found.unbegun) && s.continues {
+	if !s.ran && s.oldestOwed().Before(s.found.unbegun) && s.continues {
 		return nil // The last evaluator has begun this round, so its input is here. The next round awaits the backlog.
 	}
 	if s.continues && env.WarmUp > 0 && now.Sub(s.recovered) < env.WarmUp {
-		if err := g.awaitBacklog(ctx); err != nil {
+		if err := s.awaitBacklog(ctx); err != nil {
 			return err
 		}
 	}
@@ -78,13 +79,13 @@ func (g *Group) awaitInput(ctx context.Context) error {
 }
 
 // checkOwnsMetrics fails a rule whose metric another group records too, or whose input may lag.
-func (g *Group) checkOwnsMetrics() error {
-	recordings := g.chains().recordings
-	for _, r := range g.rules {
+func (s *sequence) checkOwnsMetrics() error {
+	recordings := s.group.chains().recordings
+	for _, r := range s.group.rules {
 		for _, name := range append([]string{r.name}, r.inputs.Metrics...) {
 			for _, l := range recordings[name] {
-				if l.group != g && (name == r.name || l.plan.catchesUp()) {
-					r.began = g.tenant.env.Now()
+				if l.group != s.group && (name == r.name || l.plan.catchesUp()) {
+					r.began = s.group.tenant.env.Now()
 					r.err = fmt.Errorf("group %q records %s: with catch_up, both rules must be in one group", l.plan.definition.Name, name)
 					return r.err
 				}
@@ -95,21 +96,21 @@ func (g *Group) checkOwnsMetrics() error {
 }
 
 // selections returns what all rules read in a round.
-func (g *Group) selections(round time.Time) []gap.Selection {
-	return chain(g.chains().groups[g.definition]).selections(round.Add(g.offset), g.tenant.env.Gaps.Lookback)
+func (s *sequence) selections(round time.Time) []gap.Selection {
+	return chain(s.group.chains().groups[s.group.definition]).selections(round.Add(s.group.offset), s.group.tenant.env.Gaps.Lookback)
 }
 
 // awaitGaps returns errGap if the next round has to wait for a gap since a list, or for one that a query has found.
-func (g *Group) awaitGaps(list *gap.List, found ...gap.Gap) error {
-	env := g.tenant.env
-	met := gap.Meeting(list.Since(env.TenantName(g.id.Tenant), found...), g.selections(g.oldestOwed()))
-	met = slices.DeleteFunc(met, func(one gap.Gap) bool { return !one.Pending() || one.Cause == gap.Lag })
+func (s *sequence) awaitGaps(list *gap.List, found ...gap.Gap) error {
+	env := s.group.tenant.env
+	met := gap.Meeting(list.Since(env.TenantName(s.group.id.Tenant), found...), s.selections(s.oldestOwed()))
+	met = slices.DeleteFunc(met, func(one gap.Gap) bool { return !one.Pending() || isLag(&one) })
 	if len(met) == 0 {
-		g.sequence.blocked = time.Time{}
+		s.blocked = time.Time{}
 	}
 	for _, one := range met {
-		g.sequence.blocked = cmp.Or(g.sequence.blocked, env.Now())
-		if g.waitsFor(&one) {
+		s.blocked = cmp.Or(s.blocked, env.Now())
+		if s.waitsFor(&one) {
 			return fmt.Errorf("%w: %s", errGap, one.Text)
 		}
 	}
@@ -117,16 +118,16 @@ func (g *Group) awaitGaps(list *gap.List, found ...gap.Gap) error {
 }
 
 // waitsFor reports whether the next round still waits for a pending gap in its input.
-func (g *Group) waitsFor(one *gap.Gap) bool {
-	env, policy := g.tenant.env, one.Cause.Policy()
+func (s *sequence) waitsFor(one *gap.Gap) bool {
+	env, policy := s.group.tenant.env, one.Cause.Policy()
 	age := env.Now().Sub(one.Opened)
-	waited := max(age, env.Now().Sub(g.sequence.blocked)) // A series of gaps counts as one.
+	waited := max(age, env.Now().Sub(s.blocked)) // A series of gaps counts as one.
 	switch {
 	case policy.ShardAbsent || env.WarmUp == 0:
 		return policy.ShardAbsent
 	case policy.Delay == gap.WhileFilling:
 		return age < env.OutageTolerance
-	case !g.alerted():
+	case !s.group.alerted():
 		return waited < env.OutageTolerance
 	case policy.Delay == gap.NoDelay:
 		return waited < alertedPauseMax
@@ -135,14 +136,15 @@ func (g *Group) waitsFor(one *gap.Gap) bool {
 }
 
 // awaitBacklog fails until each series that the owed rounds read has ended, or has a sample from after the outage.
-func (g *Group) awaitBacklog(ctx context.Context) error {
-	round := g.oldestOwed()
-	s := survey{input: input{resumed: true}, tenant: g.tenant, start: round.UnixMilli(), end: g.tenant.env.Now().UnixMilli()}
-	for _, read := range g.selections(round) {
-		if g.records(read.Matchers) {
+func (s *sequence) awaitBacklog(ctx context.Context) error {
+	g := s.group
+	round := s.oldestOwed()
+	reader := survey{input: input{resumed: true}, tenant: g.tenant, start: round.UnixMilli(), end: g.tenant.env.Now().UnixMilli()}
+	for _, read := range s.selections(round) {
+		if s.records(read.Matchers) {
 			continue
 		}
-		if _, err := s.selector(ctx, read.Matchers, g.sequence.recovered.UnixMilli()); err != nil || !s.resumed {
+		if _, err := reader.selector(ctx, read.Matchers, s.recovered.UnixMilli()); err != nil || !reader.resumed {
 			return cmp.Or(err, errBacklog)
 		}
 	}
@@ -150,28 +152,28 @@ func (g *Group) awaitBacklog(ctx context.Context) error {
 }
 
 // records reports whether a selector reads results of this group.
-func (g *Group) records(selector []*labels.Matcher) bool {
-	return slices.ContainsFunc(g.chains().recorders(selector), func(l *link) bool { return l.group == g })
+func (s *sequence) records(selector []*labels.Matcher) bool {
+	return slices.ContainsFunc(s.group.chains().recorders(selector), func(l *link) bool { return l.group == s.group })
 }
 
 // expiries is Gaps.Expiries for the group's tenant.
-func (g *Group) expiries(selector []*labels.Matcher) []int64 {
-	if env := g.tenant.env; env.Gaps.Expiries != nil {
-		return env.Gaps.Expiries(env.TenantName(g.id.Tenant), selector)
+func (s *sequence) expiries(selector []*labels.Matcher) []int64 {
+	if env := s.group.tenant.env; env.Gaps.Expiries != nil {
+		return env.Gaps.Expiries(env.TenantName(s.group.id.Tenant), selector)
 	}
 	return []int64{gap.Earliest}
 }
 
 // inputExpired reports whether retention may have removed input of a round since the round was due. A range
 // that reaches beyond the retention anyway counts once all of it has expired.
-func (g *Group) inputExpired(round time.Time) bool {
-	env := g.tenant.env
-	if g.sequence.punctual {
+func (s *sequence) inputExpired(round time.Time) bool {
+	env := s.group.tenant.env
+	if s.punctual {
 		return false
 	}
-	lag := env.Now().Sub(round.Add(g.offset)).Milliseconds()
-	return slices.ContainsFunc(g.selections(round), func(read gap.Selection) bool {
-		oldest := slices.Max(g.expiries(read.Matchers))
+	lag := env.Now().Sub(round.Add(s.group.offset)).Milliseconds()
+	return slices.ContainsFunc(s.selections(round), func(read gap.Selection) bool {
+		oldest := slices.Max(s.expiries(read.Matchers))
 		expired := func(at int64) bool { return at < oldest && oldest <= at+lag-lateAfter.Milliseconds() }
 		return expired(read.Min) || expired(read.Max)
 	})

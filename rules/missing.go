@@ -51,13 +51,13 @@ func (h holding) silent(ctx context.Context, g *gap.Gap) lacking {
 	if began.Before(t.started.Add(t.env.WarmUp)) { // An outage may precede the gap.
 		began = began.Add(-t.env.OutageTolerance)
 	}
-	s := survey{input: input{instant: c.instant()}, tenant: t}
+	s := input{instant: c.instant()}
 	for _, read := range c.selections(h.at, t.env.Gaps.Lookback) {
 		if read.Max < g.Min {
 			continue
 		}
 		from := read.Min - (h.at.Sub(began) + h.group.interval).Milliseconds()
-		err := s.each(ctx, read.Matchers, from, read.Max, func(series labels.Labels, it chunkenc.Iterator) bool {
+		err := t.eachSeries(ctx, read.Matchers, from, read.Max, func(series labels.Labels, it chunkenc.Iterator) bool {
 			last, inRange, ended := lastSamples(it, read.Min)
 			// A series with the name of a region that is cut off lacks samples, even if the link delivers some.
 			named := slices.ContainsFunc(g.Matchers, func(m *labels.Matcher) bool { return series.Has(m.Name) })

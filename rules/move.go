@@ -73,7 +73,7 @@ func (g *Group) claimLocked(continues func(*rule, *offer) bool) {
 				r.alerting.restored = o.restored && (r.isNew() || r.alerting.restored)
 			}
 			r.written, r.inherited = slices.Concat(r.written, o.written), true
-			g.offers.adopted, g.urgent = append(g.offers.adopted, o), true
+			g.offers.adopted, g.alerts.urgent = append(g.offers.adopted, o), true
 		}
 	}
 }
@@ -149,11 +149,11 @@ func (g *Group) dropMoved() bool {
 func (g *Group) flushAlerts(ctx context.Context) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if moved := g.dropMoved(); !moved && !g.urgent {
+	if moved := g.dropMoved(); !moved && !g.alerts.urgent {
 		return false
 	}
 	at, troubled := g.tenant.env.Now().UTC(), g.problem != nil
-	g.urgent = false
+	g.alerts.urgent = false
 	if g.counts.rounds == 0 {
 		g.endRetired(ctx, at) // rules that were removed during an outage
 	}

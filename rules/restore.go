@@ -2,7 +2,6 @@ package rules
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -33,7 +32,7 @@ func (g *Group) loadAlerts(stored []rows.Alert, all []*definition.Group) {
 	// Rows of one rule may differ in their query. The newest one counts.
 	slices.SortStableFunc(stored, func(a, b rows.Alert) int { return b.Saved.Compare(a.Saved) })
 	for _, row := range stored {
-		g.saved[row.ID] = savedAlert{row.Times, row.Query}
+		g.alerts.saved[row.ID] = savedAlert{row.Times, row.Query}
 		old := byID[row.ID.Rule]
 		if old == nil {
 			old = &retired{origin: origin{id: row.ID.Rule, name: row.Labels.Get(labels.AlertName), query: row.Query}}
@@ -65,7 +64,7 @@ func (g *Group) loadAlerts(stored []rows.Alert, all []*definition.Group) {
 			old.since = g.tenant.env.Now()
 			old.due, old.atStart = old.since.Add(2*g.interval), true
 			g.addRetired(old, false)
-			g.urgent = true
+			g.alerts.urgent = true
 		}
 	}
 }
@@ -173,28 +172,20 @@ func (g *Group) setDeadlines(r *rule, w *waiting, at time.Time) {
 }
 
 // readForState adds what the last samples of ALERTS_FOR_STATE say to a rule's waiting alerts.
-func (g *Group) readForState(ctx context.Context, r *rule, alerts map[uint64]*waiting, from, to time.Time) (err error) {
-	q, err := g.tenant.env.backend.Queryable(g.id.Tenant).Querier(from.Add(-g.offset).UnixMilli(), to.UnixMilli())
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, q.Close()) }()
-	set := q.Select(ctx, false, nil,
-		labels.MustNewMatcher(labels.MatchEqual, model.MetricNameLabel, forStateMetric),
-		labels.MustNewMatcher(labels.MatchEqual, labels.AlertName, r.name))
-	var it chunkenc.Iterator
-	for set.Next() {
+func (g *Group) readForState(ctx context.Context, r *rule, alerts map[uint64]*waiting, from, to time.Time) error {
+	first, selector := from.Add(-g.offset).UnixMilli(), r.selector(forStateMetric)
+	return g.tenant.eachSeries(ctx, selector, first, to.UnixMilli(), func(series labels.Labels, it chunkenc.Iterator) bool {
 		last, activeAt := int64(0), math.NaN()
-		for it = set.At().Iterator(it); it.Next() == chunkenc.ValFloat; {
+		for it.Next() == chunkenc.ValFloat {
 			var t int64
 			if t, activeAt = it.At(); !value.IsStaleNaN(activeAt) {
 				last = t
 			}
 		}
 		if it.Err() != nil {
-			return it.Err()
+			return false
 		}
-		own := labels.NewBuilder(set.At().Labels()).Del(model.MetricNameLabel).Labels()
+		own := labels.NewBuilder(series).Del(model.MetricNameLabel).Labels()
 		seen := time.UnixMilli(last).Add(g.offset)
 		switch w := alerts[own.Hash()]; {
 		case w != nil && w.stored() && seen.After(w.seen):
@@ -203,6 +194,6 @@ func (g *Group) readForState(ctx context.Context, r *rule, alerts map[uint64]*wa
 			alert := promrules.Alert{State: promrules.StatePending, Labels: own, ActiveAt: time.Unix(int64(activeAt), 0).UTC()}
 			alerts[own.Hash()] = &waiting{Alert: alert, seen: seen, hint: true}
 		}
-	}
-	return set.Err()
+		return true
+	})
 }

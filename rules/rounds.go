@@ -59,7 +59,7 @@ func (r *rounds) Gaps() (awaited []gap.Gap) {
 	env := r.group.tenant.env
 	for _, one := range env.Gaps.list().All() {
 		policy := one.Cause.Policy().Recordings
-		waits := policy == gap.Wait || policy == gap.WaitUnlessAlerted || isBacklog(&one)
+		waits := policy == gap.Wait || policy == gap.WaitUnlessAlerted || policy == gap.Follow
 		if waits && one.Pending() && env.first() && one.Of(env.TenantName(r.group.id.Tenant)) {
 			awaited = append(awaited, one)
 		}

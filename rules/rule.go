@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
@@ -90,13 +91,13 @@ func newRules(d *definition.Group) []*rule {
 func (g *Group) evaluate(ctx context.Context, rule int, at time.Time) (promql.Vector, error) {
 	r := g.rules[rule]
 	before := g.tenant.env.Gaps.list()
-	lookback, unwatched := g.watchInput(ctx, rule)
+	lookback, unwatched := g.sequence.watchInput(ctx, rule)
 	answer, list, err := g.queryBetweenImports(ctx, rule, at, lookback)
 	r.samplesRead, r.series, r.warnings = answer.SamplesRead, len(answer.Vector), nil
 	r.lacksOwn = false
 	r.warn(answer.Warnings)
 	if g.sequence != nil {
-		err = cmp.Or(g.awaitGaps(before, answer.Found...), err, unwatched)
+		err = cmp.Or(g.sequence.awaitGaps(before, answer.Found...), err, unwatched)
 	}
 	if err != nil {
 		return nil, err
@@ -135,4 +136,13 @@ func (r *rule) outputs() []string {
 		return []string{alertsMetric, forStateMetric}
 	}
 	return []string{r.name}
+}
+
+// selector matches the rule's series of one of its outputs.
+func (r *rule) selector(metric string) []*labels.Matcher {
+	selector := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, model.MetricNameLabel, metric)}
+	if r.alerting != nil {
+		selector = append(selector, labels.MustNewMatcher(labels.MatchEqual, labels.AlertName, r.name))
+	}
+	return selector
 }

@@ -114,7 +114,7 @@ func (g *Group) follow() (finished bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.followLocked()
-	if g.definition != nil || len(g.retired) > 0 || len(g.saved) > 0 || len(g.offers.adopted) > 0 {
+	if g.definition != nil || len(g.retired) > 0 || len(g.alerts.saved) > 0 || len(g.offers.adopted) > 0 {
 		return false
 	}
 	g.tenant.mu.Lock()

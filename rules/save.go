@@ -74,14 +74,14 @@ func (g *Group) saveAlerts(ctx context.Context, at time.Time) {
 	}
 	var changes []rows.Alert // zero Times delete the row
 	unrestored := g.unrestoredAlerts()
-	present := make(map[rows.AlertID]bool, len(g.saved))
+	present := make(map[rows.AlertID]bool, len(g.alerts.saved))
 	g.eachAlert(func(rule *origin, a *promrules.Alert, _ sending) {
 		id := rows.AlertID{Rule: rule.id, Labels: a.Labels.Hash()}
-		if present[id] = true; g.saved[id] != (savedAlert{timesOf(a), rule.query}) {
+		if present[id] = true; g.alerts.saved[id] != (savedAlert{timesOf(a), rule.query}) {
 			changes = append(changes, rowOf(rule, a, cmp.Or(unrestored[a], at)))
 		}
 	})
-	for id := range g.saved {
+	for id := range g.alerts.saved {
 		if !present[id] {
 			changes = append(changes, rows.Alert{ID: id})
 		}
@@ -141,12 +141,12 @@ func (g *Group) saveBatch(ctx context.Context, changes []rows.Alert, inReserve b
 	for _, change := range changes[:n] {
 		switch {
 		case errors.Is(err, kv.ErrUnconfirmed):
-			g.saved[change.ID] = savedAlert{} // differs from every state, and from none
+			g.alerts.saved[change.ID] = savedAlert{} // differs from every state, and from none
 		case err != nil:
 		case change.Active.IsZero():
-			delete(g.saved, change.ID)
+			delete(g.alerts.saved, change.ID)
 		default:
-			g.saved[change.ID] = savedAlert{change.Times, change.Query}
+			g.alerts.saved[change.ID] = savedAlert{change.Times, change.Query}
 		}
 	}
 	return n, err

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/prometheus/common/model"
-	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
@@ -85,11 +83,7 @@ func (g *Group) readResults(ctx context.Context, r *rule, from, to int64) (found
 	found = map[uint64]bool{}
 	var it chunkenc.Iterator
 	for _, metric := range r.outputs() {
-		selector := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, model.MetricNameLabel, metric)}
-		if r.alerting != nil {
-			selector = append(selector, labels.MustNewMatcher(labels.MatchEqual, labels.AlertName, r.name))
-		}
-		set := q.Select(ctx, false, nil, selector...)
+		set := q.Select(ctx, false, nil, r.selector(metric)...)
 		for err == nil && set.Next() {
 			it = set.At().Iterator(it)
 			found[set.At().Labels().Hash()] = hasValue(it, from, to)

@@ -74,7 +74,8 @@ func (a *alerting) adopt(alerts []waiting) {
 
 // holdBack keeps the alerts that may rest on old input out of the machine. It returns result
 // without them. raw are the labels of result as the query returned them, or nil after the warm-up.
-func (r *rule) holdBack(ctx context.Context, g *Group, at time.Time, result promql.Vector, raw []labels.Labels) promql.Vector {
+func (r *rule) holdBack(ctx context.Context, h holding, result promql.Vector, raw []labels.Labels) promql.Vector {
+	g, at := h.group, h.at
 	a, warming := r.alerting, len(raw) > 0
 	if warming {
 		a.takeOut()
@@ -102,7 +103,7 @@ func (r *rule) holdBack(ctx context.Context, g *Group, at time.Time, result prom
 			w.held = warming && in.lacks(raw[i])
 			waitsForInput = waitsForInput || w.held
 		}
-		w.held = w.held || at.Before(w.firesAfter)
+		w.held = (w.held || at.Before(w.firesAfter)) && !h.overdue(w)
 		if !w.held {
 			kept = append(kept, s)
 			continue

@@ -94,6 +94,8 @@ func (s *Schedule) lose(r *recording, before time.Time) {
 // Report offers the losses, and forgets those that are taken. Until it returns true, the group must store neither
 // Backlog nor Due: its successor finds the losses by their old values.
 func (s *Schedule) Report(take func(Loss) bool) bool {
-	s.lost = slices.DeleteFunc(s.lost, take)
+	for len(s.lost) > 0 && take(s.lost[0]) {
+		s.lost = s.lost[1:]
+	}
 	return len(s.lost) == 0
 }

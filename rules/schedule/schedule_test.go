@@ -78,6 +78,8 @@ func (w *world) play(t *testing.T, words []string) {
 }
 
 // Beside the assertions of Done, the test keeps books of its own. These also see what a restart forgets.
+//
+//test:unraced
 func TestNoOrderOfEventsLosesARoundSilently(t *testing.T) {
 	lasting := []rule{
 		{name: "long", reads: "m", width: time.Hour}, {name: "chained", reads: "long"}, {name: "other", reads: "n"},
