@@ -147,7 +147,7 @@ func TestAGrowIsCancelledAndIsTheWayOutOfADrain(t *testing.T) {
 	withWorld(t, 1, func(w *world) {
 		w.write(60, 2)
 		w.addSpares(3)
-		if o := w.do(Command{Verb: Grow}); len(o.Notes) != 1 {
+		if o := w.do(Command{Verb: Grow}); len(o.Notes) != 2 || !strings.Contains(o.Notes[1], "rule groups stops") {
 			w.t.Errorf("the first grow has the notes %q", o.Notes)
 		}
 		w.do(Command{Verb: Cancel})
