@@ -29,7 +29,7 @@ func (r *Rules) settings() []Setting {
 			value: durationValue{&r.ResendDelay}},
 		{Name: "rules.alert.for-outage-tolerance", Default: "1h", Help: "Longest outage after which alerts keep their state.",
 			value: durationValue{&r.OutageTolerance}},
-		{Name: "rules.alert.warm-up", Default: "2m", Help: "After an outage, an alert that its query no longer returns keeps its state for as long as the outage lasted, but at most this long. Its input may not have come back yet. For this long after a start, no alert begins to fire while a series that it reads has no new sample. 0 switches both off.",
+		{Name: "rules.alert.warm-up", Default: "2m", Help: "After an outage, an alert that its query no longer returns keeps its state for as long as the outage lasted, but at most this long. Its input may not have come back yet. For this long after a start, no alert begins to fire while a series that it reads has no new sample. No gap but a takeover delays a new alert for longer. 0 switches these waits off.",
 			value: durationValue{&r.WarmUp}},
 	}
 }
