@@ -1,9 +1,26 @@
 package gap
 
-// The causes that lie in a running server itself.
+// Cause says why samples may be missing.
+type Cause string
+
+// The causes. Their names are stored, and stand in answers and metrics.
 const (
-	Full Cause = "full" // A store has refused samples for lack of space. The gap is lost, and grows with each refusal.
-	Lag  Cause = "lag"  // A rule group with catch_up is behind. The gap is pending, and never stored.
+	Takeover  Cause = "takeover"  // Prometheus's folder is not copied, or not all of it.
+	Import    Cause = "import"    // varve import has not sent all of its source.
+	Cut       Cause = "cut"       // Another region does not deliver.
+	Refill    Cause = "refill"    // This region copies what another one's queue no longer has.
+	Refused   Cause = "refused"   // This region has refused samples of another one.
+	Shard     Cause = "shard"     // A read is without a shard.
+	Detour    Cause = "detour"    // A read is without a shard whose new samples the other shards receive.
+	GivenUp   Cause = "lose-data" // The operator has given a shard up.
+	Restore   Cause = "restore"   // A store is back at an earlier state.
+	Repair    Cause = "repair"    // A repair or a start has removed damaged samples.
+	HA        Cause = "ha"        // The buffer of an HA pair's standby is gone.
+	Damage    Cause = "damage"    // Stored samples cannot be read.
+	Recording Cause = "recording" // Rules have recorded results of incomplete input.
+	Owed      Cause = "owed"      // Rules wait for their input, or have skipped rounds.
+	Full      Cause = "full"      // A store has refused samples for lack of space. The gap is lost, and grows with each refusal.
+	Lag       Cause = "lag"       // A rule group with catch_up is behind. The gap is pending, and never stored.
 )
 
 // Policy is what rules and readers do in the gaps of one cause. With the zero value they only name the gap.

@@ -12,8 +12,17 @@
 // GET /api/v1/gaps has each id's text. In a long header one entry without an id stands for all gaps of
 // a cause and state.
 //
+// A gap has three states and five flags. Board.Set asserts the valid combinations:
+//
+//	flag      filling or away            lost
+//	Accepted  never                      while the samples may still come
+//	Presumed  yes                        only with Accepted
+//	Quiet     yes                        only with Accepted, or for recordings
+//	Latent    only for quiet recordings  only for quiet recordings
+//	Ordered   yes, without effect        yes
+//
 // Above: the sources of gaps, cluster/gaps, which keeps the Board, and all that reads samples.
 // Concurrency: a List and its gaps never change. One goroutine at a time calls Board.Set.
 // Invariant: a source withdraws a gap only after its samples are readable.
-// Read gap.go first, then list.go and selection.go.
+// Read gap.go first, then list.go and selection.go. causes.go has the table of causes, and merge.go says when two gaps become one.
 package gap

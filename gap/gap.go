@@ -3,6 +3,7 @@ package gap
 import (
 	"fmt"
 	"hash/fnv"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/util/annotations"
+	"github.com/prometheus/prometheus/util/strutil"
 )
 
 // Earliest and Open are the bounds of a range that has no start, and no end. JavaScript reads them exactly.
@@ -22,9 +24,6 @@ const (
 	ReopenWithin = 5 * time.Minute
 )
 
-// MatchBytesMax bounds the selector of an import's gap. Without its selector the gap covers more.
-const MatchBytesMax = 1024
-
 // State says whether the samples of a gap will come.
 type State string
 
@@ -35,30 +34,9 @@ const (
 	Lost    State = "lost"    // They will not come.
 )
 
-// Cause says why samples may be missing.
-type Cause string
-
-// The causes. Their names are stored, and stand in answers and metrics.
-const (
-	Takeover  Cause = "takeover"  // Prometheus's folder is not copied, or not all of it.
-	Import    Cause = "import"    // varve import has not sent all of its source.
-	Cut       Cause = "cut"       // Another region does not deliver.
-	Refill    Cause = "refill"    // This region copies what another one's queue no longer has.
-	Refused   Cause = "refused"   // This region has refused samples of another one.
-	Shard     Cause = "shard"     // A read is without a shard.
-	Detour    Cause = "detour"    // A read is without a shard whose new samples the other shards receive.
-	GivenUp   Cause = "lose-data" // The operator has given a shard up.
-	Restore   Cause = "restore"   // A store is back at an earlier state.
-	Repair    Cause = "repair"    // A repair or a start has removed damaged samples.
-	HA        Cause = "ha"        // The buffer of an HA pair's standby is gone.
-	Damage    Cause = "damage"    // Stored samples cannot be read.
-	Recording Cause = "recording" // Rules have recorded results of incomplete input.
-	Owed      Cause = "owed"      // Rules wait for their input, or have skipped rounds.
-)
-
 // FoundByReads reports whether only a read can tell if it meets such a gap: another replica or link may
 // serve it. The read then has a warning of its own.
-func (c Cause) FoundByReads() bool { return c == Shard || c == Detour || c == Damage }
+func (c Cause) FoundByReads() bool { return c.Policy().FoundByReads }
 
 // Gap is a range of sample time in which Varve may lack samples that it has acknowledged or was handed.
 type Gap struct {
@@ -93,9 +71,22 @@ type Gap struct {
 	// Accepted marks a pending gap whose State is Lost by the operator's order.
 	Accepted bool `json:"accepted,omitempty"`
 	// Ordered marks a loss that the operator has ordered or can expect, so that no alert tells of it.
-	Ordered bool `json:"ordered,omitempty"`
-	// Spared may be nil. No answer shows it, and no other region gets it.
+	Ordered bool  `json:"ordered,omitempty"`
+	Marks   Marks `json:"-"`
+}
+
+// Marks are what only the stored row of a gap has. No answer shows them, and no other region gets them.
+type Marks struct {
+	// Spared may be nil. A row stores its text.
 	Spared *Spared `json:"-"`
+	// Input is the cause of the gap in which recordings ran.
+	Input Cause `json:"input,omitempty"`
+	// Content is Seen.Content of an import.
+	Content string `json:"content,omitempty"`
+	// Narrowed says that a peer has brought back the older samples of a lost store.
+	Narrowed bool `json:"narrowed,omitempty"`
+	// Moved says that a folder was copied after a recent clean stop. Most likely nothing is missing.
+	Moved bool `json:"moved,omitempty"`
 }
 
 // Spared are the tenants that a gap of all tenants does not concern.
@@ -116,7 +107,7 @@ func (s *Spared) String() string {
 func (g *Gap) Pending() bool { return g.State != Lost }
 
 // Copied reports whether a takeover or a refill has yet to copy the samples.
-func (g *Gap) Copied() bool { return g.Pending() && (g.Cause == Takeover || g.Cause == Refill) }
+func (g *Gap) Copied() bool { return g.Pending() && g.Cause.Policy().Copied }
 
 // Key is the same for a tenant's gaps of one cause and source. At most one of them is pending.
 func (g *Gap) Key() string { return digest(g.Tenant, g.Cause, g.Source) }
@@ -151,7 +142,7 @@ func (g *Gap) Of(tenants string) bool {
 }
 
 // Spares reports whether a tenant had no samples where they were lost.
-func (g *Gap) Spares(tenant string) bool { return g.Spared != nil && g.Spared.Has(tenant) }
+func (g *Gap) Spares(tenant string) bool { return g.Marks.Spared != nil && g.Marks.Spared.Has(tenant) }
 
 // Allows reports whether a missing series may have a label.
 func (g *Gap) Allows(name, value string) bool {
@@ -161,41 +152,6 @@ func (g *Gap) Allows(name, value string) bool {
 		}
 	}
 	return !slices.ContainsFunc(g.Matchers, func(m *labels.Matcher) bool { return m.Name == name && !m.Matches(value) })
-}
-
-// Widen makes g cover another gap too.
-func (g *Gap) Widen(other *Gap) {
-	g.Min = min(g.Min, other.Min)
-	g.Max = max(g.Max, other.Max)
-	g.Matchers = slices.DeleteFunc(slices.Clone(g.Matchers), func(m *labels.Matcher) bool {
-		return !slices.ContainsFunc(other.Matchers, func(o *labels.Matcher) bool { return o.String() == m.String() })
-	})
-	if len(g.Names) == 0 || len(other.Names) == 0 {
-		g.Names = nil
-	} else if !slices.Equal(g.Names, other.Names) {
-		g.Names = mergeNames(g.Names, other.Names)
-	}
-	if other.Ended.After(g.Ended) {
-		g.Ended = other.Ended
-	}
-	g.Ordered = g.Ordered && other.Ordered
-	if g.Spared.String() != other.Spared.String() {
-		g.Spared = nil
-	}
-}
-
-// mergeNames returns the union of two sorted lists. A read calls it for each change of a gap, which may have thousands of names.
-func mergeNames(a, b []string) []string {
-	all := make([]string, 0, max(len(a), len(b)))
-	for _, name := range a {
-		for ; len(b) > 0 && b[0] <= name; b = b[1:] {
-			if b[0] != name {
-				all = append(all, b[0])
-			}
-		}
-		all = append(all, name)
-	}
-	return append(all, b...)
 }
 
 // Times describes the range for a person.
@@ -241,8 +197,18 @@ func (ms Matchers) MarshalText() ([]byte, error) {
 	return []byte("{" + strings.Join(texts, ",") + "}"), nil
 }
 
-// UnmarshalText implements encoding.TextUnmarshaler.
+// repetition begins a counted repetition, with which a pattern of 1 KiB can compile to 35 MB.
+var repetition = regexp.MustCompile(`\{\d`)
+
+// UnmarshalText implements encoding.TextUnmarshaler. It drops a selector with a repetition, so the gap covers more.
 func (ms *Matchers) UnmarshalText(text []byte) (err error) {
+	*ms = nil
+	var item parser.Item
+	for lexer := parser.Lex(string(text)); item.Typ != parser.EOF && item.Typ != parser.ERROR; lexer.NextItem(&item) {
+		if value, _ := strutil.Unquote(item.Val); repetition.MatchString(value) { // Only a string has a value.
+			return nil
+		}
+	}
 	*ms, err = parser.NewParser(parser.Options{}).ParseMetricSelector(string(text))
 	return err
 }

@@ -154,3 +154,26 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestABoardRefusesFlagsThatContradict(t *testing.T) {
+	for _, g := range []Gap{
+		{State: Away, Accepted: true}, {State: Lost, Presumed: true}, {State: Lost, Quiet: true}, {Cause: Recording, Latent: true},
+	} {
+		func() {
+			defer func() {
+				if recover() == nil {
+					t.Errorf("the board takes %+v", g)
+				}
+			}()
+			NewBoard().Set([]Gap{g})
+		}()
+	}
+}
+
+func TestAStoredRepetitionIsNotCompiled(t *testing.T) {
+	for text, want := range map[string]int{`{a=~".{1,999}"}`: 0, `{a!~'.\x7b999}'}`: 0, `m{a=~"b|c",path="/{id}"}`: 3} {
+		if got := matchers(t, text); len(got) != want {
+			t.Errorf("%s: %v", text, got)
+		}
+	}
+}

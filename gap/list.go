@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"slices"
 	"sync/atomic"
+
+	"github.com/varve-db/varve/internal/invariant"
 )
 
 // Board holds the gaps that a node knows.
@@ -24,8 +26,14 @@ func (b *Board) List() *List {
 	return b.list.Load()
 }
 
-// Set replaces all gaps. Each has an ID of its own.
+// Set replaces all gaps. Each has an ID of its own, and flags that doc.go allows.
 func (b *Board) Set(gaps []Gap) {
+	for _, g := range gaps {
+		invariant.Check(!g.Accepted || !g.Pending(), "an accepted gap counts as lost")
+		invariant.Check(!g.Presumed || g.Pending() || g.Accepted, "a presumed gap is pending or accepted")
+		invariant.Check(!g.Quiet || g.Pending() || g.Accepted || g.Cause == Recording, "only recordings have a quiet loss")
+		invariant.Check(!g.Latent || g.Quiet && g.Cause == Recording, "a latent gap is a quiet gap of recordings")
+	}
 	if old, next := b.List(), (&List{gaps: gaps, version: Version(gaps)}); next.version != old.version {
 		old.next.Store(next)
 		b.list.Store(next)
@@ -39,7 +47,7 @@ func Version(gaps []Gap) string {
 	}
 	text, _ := json.Marshal(gaps) // No field can fail.
 	for i := range gaps {
-		text = append(text, gaps[i].Spared.String()...)
+		text = append(text, gaps[i].Marks.Spared.String()...)
 	}
 	return digest(string(text))
 }

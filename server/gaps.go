@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"strings"
 	"time"
@@ -62,16 +63,23 @@ func (b *base) gapRoutes() []door.Route {
 		}
 		succeedAPI(ctx, map[string]any{"gaps": b.gaps.List(tenants)})
 	}
+	// A decision changes no sample, so it does not need web.enable-admin-api.
 	decide := func(f func(tenant, id string) (any, *door.Refusal)) fasthttp.RequestHandler {
-		return adminAPI(b.config.Web.EnableAdminAPI, answerAPI(func(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
+		return answerAPI(func(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
 			id, _ := ctx.UserValue("id").(string)
 			return f(callerOf(ctx).name, id)
-		}))
+		})
 	}
 	admin := door.Route{Needs: door.Admin, Runs: door.AtLeader, AtShard1: true, BodyBytesMax: door.Bodyless}
-	write := door.Route{Needs: door.Write, Runs: door.AtLeader, AtShard1: true, BodyBytesMax: door.Bodyless}
+	write := door.Route{Needs: door.Write, Runs: door.AtLeader, AtShard1: true, BodyBytesMax: gap.NamesBytesMax}
 	progress := func(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
-		return b.gaps.ServeImport(callerOf(ctx).name, ctx.QueryArgs())
+		name := callerOf(ctx).name
+		if _, err := b.known.Register(name); errors.Is(err, tenant.ErrTooMany) {
+			return nil, door.Refuse(fasthttp.StatusForbidden, "forbidden", "tenant %q: %v", name, err)
+		} else if err != nil {
+			return nil, door.Unavailable("register the tenant %q: %v", name, err)
+		}
+		return b.gaps.ServeImport(name, ctx.QueryArgs(), ctx.Request.Body())
 	}
 	return []door.Route{
 		write.Accepting(gaps.ImportParameters).On("POST", "/api/v1/gaps/import", answerAPI(progress)),

@@ -40,7 +40,7 @@ func TestOnlyReadersOfATenantSeeItsGaps(t *testing.T) {
 	}
 	writeFile(t, web, text)
 	n := startFull(t, folder, func(c *config.Config, o *Options) {
-		c.Web.ConfigFile, c.Web.EnableAdminAPI, o.Now = web, true, time.Now
+		c.Web.ConfigFile, o.Now = web, time.Now
 	})
 	for _, name := range []string{"all", "own", "other", "team"} {
 		ask := func(method, path string) answer {

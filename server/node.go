@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/health"
+	"github.com/varve-db/varve/internal/copied"
 	"github.com/varve-db/varve/internal/machine"
 	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/internal/sleep"
@@ -110,7 +111,8 @@ type Node struct {
 // folder is what a node has in its data folder beside the store, or in its place.
 type folder struct {
 	shelf   shelf
-	reading *readOnly // nil: the node writes
+	reading *readOnly   // nil: the node writes
+	moved   copied.Stop // set at the first start of a copy
 }
 
 // inForce is the Config of a node, and what its store adds to it.
@@ -211,6 +213,7 @@ func (n *Node) Serve(ctx context.Context) error {
 	defer close(n.ended)
 	err := n.serveUntilStopped(ctx)
 	n.endRun(err)
+	n.noteStop(err)
 	if n.folder.reading != nil {
 		err = errors.Join(err, n.folder.reading.end())
 	}

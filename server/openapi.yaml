@@ -968,11 +968,23 @@ paths:
         - {name: state, in: query, required: true, schema: {type: string, enum: [running, failed, done]}, description: A running import that is silent for two minutes has failed.}
         - {name: min, in: query, required: true, schema: {type: integer}, description: 'The first Unix millisecond that is left, or with done the first of the whole import.'}
         - {name: max, in: query, required: true, schema: {type: integer}, description: The last such millisecond.}
-        - {name: match, in: query, schema: {type: string}, description: A selector that all imported series match.}
+        - {name: match, in: query, schema: {type: string}, description: A selector that all imported series match. The gap keeps its values and lists of values.}
         - {name: reads, in: query, schema: {type: string}, description: A label by which recording rules select series. It may be repeated.}
+      requestBody:
+        description: What the import has seen so far. The gap of a running import covers nothing else. At most 512 KiB.
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                min: {type: integer, description: The first Unix millisecond.}
+                max: {type: integer, description: The last Unix millisecond.}
+                names: {type: array, items: {type: string}, description: The metrics. Without names the gap covers all metrics.}
+                content: {type: string, maxLength: 32, description: A hash of the start of a file. A run that is done also ends the gaps of stopped runs with this hash.}
       responses:
         '200': {description: 'The gap is stored or has ended. relabels says that the server may change a label of reads, and regions that other regions get the samples.'}
         '400': {description: A parameter is missing or wrong.}
+        '403': {description: The tenant is new and exceeds tenants.max.}
         '409': {description: The tenant has 100 running imports.}
   /api/v1/admin/gaps/{id}:
     parameters: &gapID [{name: id, in: path, required: true, schema: {type: string}, example: 5f1c09aa41d7}]

@@ -72,6 +72,9 @@ func catchUpPart(b *base, group lead.Group, ruler *ruling, deleters func(string)
 		o.Cluster = store
 	}
 	s := catchup.New(o)
+	if moved := n.folder.moved; b.common == nil && !moved.At.IsZero() {
+		s.KeepMarks(store.taggedID(moved.Tag))
+	}
 	if b.common != nil {
 		methodCatchUp.Serve(b.common.Shards().Server, s.Answer)
 	}
@@ -223,8 +226,10 @@ func (b *base) storeSchedule(ctx context.Context, name string, every, phase int6
 }
 
 // StoreID implements catchup.Shard.
-func (s regionStore) StoreID() string {
-	return fmt.Sprint(s.b.storeID(), "/", uint64(s.b.origin), s.b.soleCopyTag())
+func (s regionStore) StoreID() string { return s.taggedID(s.b.soleCopyTag()) }
+
+func (s regionStore) taggedID(copyTag string) string {
+	return fmt.Sprint(s.b.storeID(), "/", uint64(s.b.origin), copyTag)
 }
 
 // Shards implements catchup.Cluster.

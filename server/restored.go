@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"github.com/varve-db/varve/backup"
 	"github.com/varve-db/varve/cluster/moved"
 	"github.com/varve-db/varve/internal/copied"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -38,14 +40,15 @@ func loadOrigin(ctx context.Context, n *Node, c config.Config, store *pebblekv.S
 	dir := filepath.Join(c.Storage.Path, config.StoreFolder)
 	folder := movedFolder(n, c, store)
 	if !restored && n.folder.reading == nil && copied.Fresh(dir) {
-		err = folder.Mark(ctx)
+		n.folder.moved = copied.LastStop(dir)
+		err = folder.Mark(ctx, n.folder.moved.At)
 	}
 	if !restored {
 		return origin, err
 	}
 	alone, err := folder.Alone()
 	if err == nil && !alone {
-		err = folder.Mark(ctx)
+		err = folder.Mark(ctx, time.Time{})
 	}
 	if err != nil {
 		return 0, err
@@ -68,6 +71,15 @@ func loadOrigin(ctx context.Context, n *Node, c config.Config, store *pebblekv.S
 		n.log.Info("the store is restored: watches, change streams and cursors from before have to begin anew", "first_position", uint64(origin))
 	}
 	return origin, errors.Join(store.ClearRestored(), backup.ForgetOldestLost(dir))
+}
+
+// noteStop records a clean stop, unless err has ended the node. A node that never was ready may not have noted its own copy.
+func (n *Node) noteStop(err error) {
+	if err != nil || n.folder.reading != nil || !sleep.Ended(n.ready) {
+		return
+	}
+	// Without the record, as on a full disk, a copy of the folder only has a longer gap.
+	_ = copied.NoteStop(filepath.Join(n.Config().Storage.Path, config.StoreFolder), n.options.Now())
 }
 
 func movedFolder(n *Node, c config.Config, store kv.Store) moved.Folder {

@@ -40,3 +40,14 @@ func CheckName(name string) error {
 func allowed(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.IndexByte("!-_.*'()", c) >= 0
 }
+
+// Flag returns what a printed command needs to act on a tenant, with a space before it. An empty name needs nothing.
+func Flag(name string) string {
+	switch {
+	case name == "" || name == Default:
+		return ""
+	case strings.ContainsAny(name, "!*'()"): // A shell would interpret them.
+		name = "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+	}
+	return " --tenant=" + name
+}

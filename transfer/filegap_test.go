@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,20 +16,30 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
+
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/bubble"
+	"github.com/varve-db/varve/series"
 )
 
 // gapListener keeps the announcements of an import, and accepts two samples of each of some writes.
 type gapListener struct {
 	heard   []url.Values
 	accepts int
+	seen    []gap.Seen
+	older   bool // It refuses a body, as release 0.4.0 does.
 }
 
 func (l *gapListener) RoundTrip(q *http.Request) (*http.Response, error) {
 	status := http.StatusNoContent
 	if strings.HasSuffix(q.URL.Path, "/gaps/import") {
+		var seen gap.Seen
+		if json.NewDecoder(q.Body).Decode(&seen) == nil && l.older {
+			return &http.Response{StatusCode: http.StatusBadRequest, Body: http.NoBody}, nil
+		}
 		l.heard = append(l.heard, q.URL.Query())
+		l.seen = append(l.seen, seen)
 	} else if l.accepts--; l.accepts < 0 {
 		status = http.StatusForbidden
 	}
@@ -75,16 +86,58 @@ func TestAFileAnnouncesItsTimesAndMetrics(t *testing.T) {
 	fmt.Fprint(w, large)
 	w.Close()
 	for name, c := range map[string]struct{ path, text, want string }{
-		"a file":       {path, large, `5{__name__=~"a|b"}done`},
-		"a pipe":       {"-", large, fmt.Sprint(gap.Earliest, "done")},
-		"a cut file":   {path, packed.String()[:packed.Len()-9], fmt.Sprint(gap.Earliest, "failed")},
-		"one request":  {path, lineOfTimes("a", 5, requestSamplesMax-1), `5{__name__=~"a"}done`},
-		"a short pipe": {"-", lineOfTimes("a", 5, 2), `5{__name__=~"a"}done`},
-		"no history":   {"-", lineOfTimes("a", time.Now().UnixMilli(), requestSamplesMax+1), fmt.Sprint(gap.Earliest, "done")},
+		"a file":       {path, large, "5 10100 [a b] done"},
+		"a pipe":       {"-", large, "100 10099 [b] done"},
+		"a cut file":   {path, packed.String()[:packed.Len()-9], "100 10099 [b] failed"},
+		"a short pipe": {"-", lineOfTimes("a", 5, 2), "5 6 [a] done"},
 	} {
-		first, last := (&gapListener{accepts: 9}).run(t, c.path, c.text, "")
-		if got := first.Get("min") + first.Get("match") + last.Get("state"); got != c.want {
+		l := &gapListener{accepts: 9}
+		first, last := l.run(t, c.path, c.text, "")
+		if got := fmt.Sprintf("%s %s %s %s", first.Get("min"), first.Get("max"), l.seen[0].Names, last.Get("state")); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestAnOlderServerGetsTheMetricsAsASelector(t *testing.T) {
+	first, last := (&gapListener{accepts: 1, older: true}).run(t, "-", lineOfTimes("a.b", 5, 1)+lineOfTimes("c", 5, 1), "")
+	if got := first.Get("match") + last.Get("state"); got != `{__name__=~"a\\.b|c"}done` {
+		t.Error(got)
+	}
+}
+
+func TestThousandsOfMetricsAreListed(t *testing.T) {
+	for metrics, want := range map[int]int{3000: 3000, 5000: 0} {
+		var text strings.Builder
+		for i := range metrics {
+			text.WriteString(lineOfTimes(fmt.Sprintf("m%0100d", i), 5, 1))
+		}
+		l := &gapListener{accepts: 1}
+		if l.run(t, "-", text.String(), ""); len(l.seen[0].Names) != want {
+			t.Errorf("of %d metrics %d are listed", metrics, len(l.seen[0].Names))
+		}
+	}
+}
+
+func TestAFastPipeAnnouncesSeldomAndCoversEachRequest(t *testing.T) {
+	for _, step := range []int64{1000, -1000} {
+		a := &announcer{file: &survey{pipe: true}, seen: newSeen(), left: []reach{nowhere, nowhere}}
+		var news announcement
+		announcements := 0
+		for i := range int64(2000) {
+			var b series.Batch
+			b.AddEncodedRow(series.AppendLabels(nil, labels.FromStrings("__name__", "m")))
+			b.AddSample(i*step, 0, 1)
+			if a.cover(&b) {
+				news = a.announce("running", true)
+				announcements++
+			}
+			if !news.times.has(0) || !news.times.has(i*step) {
+				t.Fatalf("request %d is outside %v", i, news.times)
+			}
+		}
+		if exact := a.announce("running", false).times; announcements > 70 || exact != nowhere.with(0).with(1999*step) {
+			t.Errorf("%d announcements, and then %v", announcements, exact)
 		}
 	}
 }
@@ -128,7 +181,7 @@ func TestAnImportStopsWhileItsPipeIsSilent(t *testing.T) {
 }
 
 func TestAnEndlessPipeOfCurrentSamplesIsASender(t *testing.T) {
-	for age, wantGap := range map[time.Duration]bool{0: false, time.Hour: true} {
+	for age, wantGap := range map[time.Duration]bool{0: false, 2 * time.Minute: false, time.Hour: true} {
 		bubble.Test(t, func(t *testing.T) {
 			pipe, producer := io.Pipe()
 			go func() {
@@ -147,7 +200,7 @@ func TestAnEndlessPipeOfCurrentSamplesIsASender(t *testing.T) {
 			if _, err := Import(t.Context(), from, to, Options{Gap: true, Connections: 1}); err != nil {
 				t.Fatal(err)
 			}
-			hasGap := func(v url.Values) bool { return v.Get("min") == fmt.Sprint(gap.Earliest) }
+			hasGap := func(v url.Values) bool { return v.Get("min") != fmt.Sprint(nowhere.min) }
 			if !hasGap(l.heard[0]) || hasGap(l.heard[len(l.heard)-2]) != wantGap {
 				t.Errorf("with samples of the age %s the server has heard %v", age, l.heard)
 			}

@@ -1,6 +1,8 @@
 package transfer
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -24,6 +26,8 @@ const (
 	announceEvery = 5 * time.Second
 	// announceTries bridge an election.
 	announceTries = 4
+	// After exactGrowths in quick succession, the gap grows ahead of the requests by one in aheadShare of its length.
+	exactGrowths, aheadShare = 16, 8
 )
 
 // timed is a Source that knows its times before it reads. For files, see filegap.go.
@@ -78,7 +82,8 @@ type listing struct {
 	at time.Time // zero: the server has not listed the gap
 }
 
-// announcer has the server list the times that an import has yet to send as a gap. A nil announcer does nothing.
+// announcer has the server list the times that an import has yet to send as a gap. While the import runs, that gap
+// covers only the times and metrics that the import has seen. A nil announcer does nothing.
 // The goroutine that reads calls its methods.
 type announcer struct {
 	to      *Target
@@ -92,9 +97,20 @@ type announcer struct {
 	run     string   // the id, from the first announcement on
 	reads   []string // the labels by which rules select series
 	listing listing  // of the gap's last growth
+	older   bool     // The server has release 0.4.0, which reads no gap.Seen.
 
-	mu   sync.Mutex
-	part int
+	mu      sync.Mutex
+	part    int
+	seen    seen
+	told    reach // the seen times of the last announcement
+	growths int   // of those times, since the last repetition
+}
+
+// announcement is one report to the server.
+type announcement struct {
+	state string
+	times reach // those that are left, or all times of an import that is done
+	seen  gap.Seen
 }
 
 // newAnnouncer returns nil if the times of the parts are not known.
@@ -103,7 +119,7 @@ func newAnnouncer(from Source, parts []Part, s *state, to *Target) *announcer {
 	if !is {
 		return nil
 	}
-	a := &announcer{to: to, source: from.Name(), whole: nowhere, left: make([]reach, len(parts)+1)}
+	a := &announcer{to: to, source: from.Name(), seen: newSeen(), whole: nowhere, left: make([]reach, len(parts)+1)}
 	a.left[len(parts)] = nowhere
 	now := time.Now().UnixMilli()
 	for i, p := range slices.Backward(parts) {
@@ -149,17 +165,73 @@ func (a *announcer) reached(part int) {
 	}
 }
 
-func (a *announcer) rest() reach {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.restLocked()
+// include takes a request of a part. The caller holds mu, or the import has not begun.
+func (a *announcer) include(b *series.Batch, part int) {
+	times := timesIn(b)
+	a.seen.include(b, times)
+	if a.file != nil {
+		a.file.observe(b, times)
+		a.left[part] = a.left[part].hull(times)
+		a.whole = a.whole.hull(times)
+	}
 }
 
-func (a *announcer) restLocked() reach {
-	if a.file.isSender() {
-		return nowhere
+// cover takes the next request, and reports whether the server's gap has to grow first.
+func (a *announcer) cover(b *series.Batch) (grown bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.file.isSender() { // If it brings history after all, the gap begins with that request.
+		a.seen = newSeen()
+		a.left[a.part] = nowhere
 	}
-	return a.left[a.part]
+	before := a.seen.bytes
+	a.include(b, a.part)
+	longer := a.told.hull(a.seen.times) != a.told
+	if longer {
+		a.growths++
+	}
+	return !a.file.isSender() && (longer || a.seen.bytes != before)
+}
+
+// announce returns what the server has to hear now. Grown says that a request waits for the announcement.
+func (a *announcer) announce(state string, grown bool) announcement {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !grown {
+		a.growths = 0
+	}
+	// Each request of a pipe in the order of time has new times. An announcement for each would slow the import.
+	if a.growths > exactGrowths {
+		a.told = a.seen.times.ahead(a.told, time.Now().UnixMilli())
+	} else {
+		a.told = a.seen.times
+	}
+	news := announcement{state, a.left[a.part], gap.Seen{Min: a.told.min, Max: a.told.max, Names: a.seen.names()}}
+	if a.file != nil {
+		news.seen.Content = fmt.Sprintf("%x", xxh3.HashString(a.file.content))
+	}
+	switch {
+	case state == "done":
+		news.times = a.whole
+	case a.file.isSender(), a.seen.times == nowhere: // The first requests may have only metadata.
+		news.times = nowhere
+	case a.file != nil && a.file.pipe && news.times != nowhere:
+		news.times = a.told
+	}
+	return news
+}
+
+// ahead returns a reach that covers r and told. Each end at which r exceeds told gets room for further requests.
+// That room ends halfway to the present, which most rules read.
+func (r reach) ahead(told reach, now int64) reach {
+	room := r.max/aheadShare - r.min/aheadShare
+	if r.min < told.min {
+		told.min = min(r.min, max(r.min, gap.Earliest)-room)
+	}
+	if r.max > told.max {
+		told.max = r.max + min(room, max(now/2-r.max/2, 0))
+	}
+	return told
 }
 
 // open comes before each batch. So an import that cannot read its source leaves no gap.
@@ -167,19 +239,19 @@ func (a *announcer) open(ctx context.Context, b *series.Batch) {
 	if a == nil {
 		return
 	}
-	grown := a.file != nil && a.cover(b)
+	grown := a.cover(b)
 	if a.stop != nil {
 		if !grown || a.problem != nil {
 			return
 		}
 		a.stop() // An older rest must not arrive after this one.
 	}
-	a.listing, a.problem = a.insist(ctx, "running", a.rest())
+	a.listing, a.problem = a.insist(ctx, a.announce("running", true))
 	ctx, cancel := context.WithCancel(ctx)
 	var repeating sync.WaitGroup
 	repeating.Go(func() {
 		for sleep(ctx, announceEvery) == nil {
-			_, _ = a.tell(ctx, "running", a.rest(), new(listing)) // The server lists the rest as lost if it hears nothing.
+			_, _ = a.tell(ctx, a.announce("running", false), new(listing)) // The server lists the rest as lost if it hears nothing.
 		}
 	})
 	a.stop = func() {
@@ -196,11 +268,11 @@ func (a *announcer) close(ctx context.Context, failed bool) string {
 	if a.stop != nil {
 		a.stop()
 	}
-	state, times := "done", a.whole
+	state := "done"
 	if failed {
-		state, times = "failed", a.rest()
+		state = "failed"
 	}
-	switch _, err := a.insist(ctx, state, times); {
+	switch _, err := a.insist(ctx, a.announce(state, false)); {
 	case a.problem != nil:
 		return fmt.Sprintf("the server did not list the import as a gap, so its rules did not wait, and its queries did not warn: %v", a.problem)
 	case err != nil && a.stop != nil && !failed:
@@ -209,38 +281,57 @@ func (a *announcer) close(ctx context.Context, failed bool) string {
 	return ""
 }
 
-func (a *announcer) insist(ctx context.Context, state string, times reach) (heard listing, _ error) {
+func (a *announcer) insist(ctx context.Context, news announcement) (heard listing, _ error) {
 	for try := 1; ; try++ {
-		again, err := a.tell(ctx, state, times, &heard)
-		if !again || state == "failed" || a.problem != nil || try == announceTries || sleep(ctx, time.Second) != nil {
+		again, err := a.tell(ctx, news, &heard)
+		if !again || news.state == "failed" || a.problem != nil || try == announceTries || sleep(ctx, time.Second) != nil {
 			return heard, err
 		}
 	}
 }
 
-// tell also runs after an interrupt. No request is cancelled, or it could arrive after the next one.
-func (a *announcer) tell(ctx context.Context, state string, times reach, heard *listing) (again bool, err error) {
+// tell sends an announcement in the form that the server reads, and reports whether another try may succeed.
+func (a *announcer) tell(ctx context.Context, news announcement, heard *listing) (again bool, err error) {
+	query := url.Values{"id": {a.id()}, "state": {news.state}, "min": {fmt.Sprint(news.times.min)}, "max": {fmt.Sprint(news.times.max)}}
+	query["reads"] = a.reads
+	var body []byte
+	match := a.match
+	if a.older {
+		match = cmp.Or(match, selectorOfNames(news.seen.Names))
+	} else {
+		body, _ = json.Marshal(news.seen) // No field can fail.
+	}
+	if match != "" && len(match) <= gap.MatchBytesMax {
+		query.Set("match", match)
+	}
+	status, err := a.post(ctx, query, body, heard)
+	if refused := status == http.StatusBadRequest || status == http.StatusRequestEntityTooLarge; refused && !a.older {
+		a.older = true
+		return a.tell(ctx, news, heard)
+	}
+	return status == 0 || status/100 == 5, err
+}
+
+// post returns the status 0 without a response. It also runs after an interrupt. No request is cancelled, or it could
+// arrive after the next one.
+func (a *announcer) post(ctx context.Context, query url.Values, body []byte, heard *listing) (status int, _ error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), announceEvery)
 	defer cancel()
-	query := url.Values{"id": {a.id()}, "state": {state}, "min": {fmt.Sprint(times.min)}, "max": {fmt.Sprint(times.max)}}
-	query["reads"] = a.reads
-	if a.match != "" && len(a.match) <= gap.MatchBytesMax {
-		query.Set("match", a.match)
-	}
 	address := strings.TrimSuffix(a.to.URL, "/") + "/api/v1/gaps/import?" + query.Encode()
-	q, err := http.NewRequestWithContext(ctx, http.MethodPost, address, nil)
+	q, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
 	if err != nil {
-		return false, err
+		return 0, err
 	}
+	q.Header.Set("Content-Type", "application/json")
 	reply, err := a.to.HTTP.Do(q)
 	if err != nil {
-		return true, err
+		return 0, err
 	}
 	defer reply.Body.Close()
-	if reply.StatusCode/100 == 2 {
-		heard.at = time.Now()
-		_ = json.NewDecoder(io.LimitReader(reply.Body, listBytesMax)).Decode(&struct{ Data any }{heard}) // The gap is listed anyway.
-		return false, nil
+	if reply.StatusCode/100 != 2 {
+		return reply.StatusCode, statusError(reply)
 	}
-	return reply.StatusCode/100 == 5, statusError(reply)
+	heard.at = time.Now()
+	_ = json.NewDecoder(io.LimitReader(reply.Body, listBytesMax)).Decode(&struct{ Data any }{heard}) // The gap is listed anyway.
+	return reply.StatusCode, nil
 }

@@ -34,7 +34,7 @@ func ofFullDisk(first, last int64) gap.Gap {
 		Text: "a full disk has refused samples",
 		Advice: "If the disk is still full, free space. Senders repeat their samples, and groups with catch_up their rounds. " +
 			"The scrapes and the results of other rules of these times are lost. " +
-			"The gap keeps alerts firing until their input is back. After that, run varve gaps forget.",
+			"The gap keeps alerts firing for at most rules.alert.warm-up after the last refusal. After that, run varve gaps forget.",
 	}
 }
 

@@ -3,13 +3,13 @@ package gaps
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"maps"
 	"net/http"
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -19,20 +19,17 @@ import (
 	"github.com/varve-db/varve/gap"
 )
 
-// An import tells the first shard's leader which times it has yet to send.
+// An import tells the first shard's leader which times it has yet to send, and which times and metrics it has seen.
 //
-//  1. These times are a pending row, so they outlast a restart and a change of leader.
-//  2. The row is lost when the import fails, or has not spoken for gap.StallAfter.
+//  1. The seen part of those times is a pending row, so it outlasts a restart and a change of leader.
+//  2. The row is lost when the import fails, or has not spoken for gap.StallAfter. It then covers the unseen times too.
 //  3. An import that ends well removes its times from the gaps of all runs with the same source.
 
 const (
 	// importsMax bounds the running imports of a tenant.
 	importsMax = 100
-	// apartMax bounds a tenant's stopped imports that have a row each, and likewise the undelivered imports of a peer
-	// and the recordings that ran in imports.
-	apartMax = 16
-	// several is the source of a row for further imports. No single import ends that row.
-	several = "several"
+	// These bound the names in the imports' rows of a tenant, and of all tenants. A further row covers all metrics.
+	tenantNamesBytesMax, allNamesBytesMax = 2 * gap.NamesBytesMax, 4 * gap.NamesBytesMax
 	// ImportParameters are those that ServeImport reads.
 	ImportParameters = "id state min max match reads"
 )
@@ -40,18 +37,32 @@ const (
 // importID is the source and the run.
 var importID = regexp.MustCompile(`^\w{1,32}-\w{1,32}$`)
 
+// literals matches a pattern that only lists values. Any other pattern may compile to much more memory than its text.
+var literals = regexp.MustCompile(`^([^\\.+*?()[\]{}^$]|\\\W)*$`)
+
 // OnImport has listed called after the progress of an import is on the board, and before the import goes on.
 // Listed reports whether other regions get the tenant's samples. The node must not serve yet.
 func (k *Keeper) OnImport(listed func(tenant string) (shared bool, _ error)) { k.onImport = listed }
 
-// ServeImport stores the progress of a tenant's import. This node has to lead the first shard.
-func (k *Keeper) ServeImport(tenant string, args *fasthttp.Args) (any, *door.Refusal) {
+// ServeImport stores the progress of a tenant's import. Body is empty, or a gap.Seen. This node has to lead the first shard.
+func (k *Keeper) ServeImport(tenant string, args *fasthttp.Args, body []byte) (any, *door.Refusal) {
 	g, state, err := parseImport(tenant, args)
+	seen := gap.Seen{Min: gap.Earliest, Max: gap.Open}
+	if err == nil && len(body) > 0 && (json.Unmarshal(body, &seen) != nil || len(seen.Content) > 32) {
+		err = errors.New("the body has to be a JSON object with min, max, names, and a content of up to 32 bytes")
+	}
 	if err != nil {
 		return nil, door.BadRequest("%v", err)
 	}
 	rewrites := func(label string) bool { return k.o.Rewrites != nil && k.o.Rewrites(label) }
-	g.Matchers = slices.DeleteFunc(g.Matchers, func(m *labels.Matcher) bool { return rewrites(m.Name) })
+	g.Matchers = slices.DeleteFunc(g.Matchers, func(m *labels.Matcher) bool {
+		isPattern := m.Type == labels.MatchRegexp || m.Type == labels.MatchNotRegexp
+		return rewrites(m.Name) || isPattern && !literals.MatchString(m.Value)
+	})
+	if !rewrites("__name__") {
+		g.Names = slices.Compact(slices.Sorted(slices.Values(seen.Names)))
+	}
+	g.Marks.Content = seen.Content
 	var reply struct { // It says which recordings the import cannot judge.
 		Relabels bool `json:"relabels"`
 		Regions  bool `json:"regions"`
@@ -62,7 +73,7 @@ func (k *Keeper) ServeImport(tenant string, args *fasthttp.Args) (any, *door.Ref
 	before := k.board.List()
 	var refused *door.Refusal
 	k.writing.Lock()
-	err = k.edit(func(rows map[string]row) { refused = k.noteImportLocked(rows, g, state) })
+	err = k.edit(func(rows map[string]row) { refused = k.noteImportLocked(rows, g, state, span{seen.Min, seen.Max}) })
 	k.writing.Unlock()
 	if err == nil && k.onImport != nil {
 		reply.Regions, err = k.onImport(tenant)
@@ -100,34 +111,49 @@ func parseImport(tenant string, args *fasthttp.Args) (g gap.Gap, state string, w
 }
 
 // noteImportLocked edits the rows. G has the times that are left, or all times of an import that is done.
-func (k *Keeper) noteImportLocked(rows map[string]row, g gap.Gap, state string) *door.Refusal {
+func (k *Keeper) noteImportLocked(rows map[string]row, g gap.Gap, state string, seen span) *door.Refusal {
 	now := k.o.Now()
 	g.Max = min(g.Max, now.Add(k.o.AheadMax).UnixMilli())
 	before := rows[g.Key()]
 	delete(rows, g.Key())
-	source, _, _ := strings.Cut(g.Source, "-")
+	left := span{g.Min, g.Max}
 	running := 0
+	tenantBytes := gap.NamesBytes(g.Names...)
+	allBytes := tenantBytes
 	for id, r := range rows {
-		if r.Cause != gap.Import || r.Tenant != g.Tenant || r.Mirrors.Peer != "" {
+		if r.Cause != gap.Import || r.Mirrors.Peer != "" {
 			continue
 		}
+		allBytes += gap.NamesBytes(r.Names...)
+		if r.Tenant != g.Tenant {
+			continue
+		}
+		tenantBytes += gap.NamesBytes(r.Names...)
 		if r.Pending() {
 			running++
 		}
-		if state == "done" && strings.HasPrefix(r.Source, source+"-") {
-			trimRow(rows, id, &g)
+		if state == "done" && g.Repeats(r.Gap) {
+			trimRow(rows, id, left)
+		} else if state == "done" && g.Completes(r.Gap) {
+			trimRow(rows, id, seen)
 		}
+	}
+	if tenantBytes > tenantNamesBytesMax || allBytes > allNamesBytesMax {
+		g.Names = nil
 	}
 	g.Opened = k.importOpening(before.Opened)
 	switch {
 	case state == "done", g.Min > g.Max:
 	case state == "failed":
 		loseImport(rows, row{Gap: g}, now)
-		bound(rows)
+		k.boundLocked(rows)
 	case running >= importsMax:
 		return door.Refuse(http.StatusConflict, "bad_data", "the tenant has %d running imports already", running)
 	default:
-		rows[g.Key()] = row{Gap: g.Identified()}
+		// Between two parts the import has seen none of the times that are left. The newest seen time then keeps the gap open.
+		g.Min = max(min(max(left.Min, seen.Min), left.Max, seen.Max), gap.Earliest)
+		g.Max = max(min(left.Max, seen.Max), g.Min)
+		rows[g.Key()] = row{Gap: g.Identified(), Left: &left}
 		k.imports[g.Key()] = now
 	}
 	return nil
@@ -139,8 +165,8 @@ func (k *Keeper) importOpening(stored time.Time) time.Time {
 }
 
 // trimRow removes the times that have arrived from both ends of a row.
-func trimRow(rows map[string]row, id string, arrived *gap.Gap) {
-	r := rows[id]
+func trimRow(rows map[string]row, id string, arrived span) {
+	r := rows[id].withUnseen()
 	if arrived.Min <= r.Min {
 		r.Min = max(r.Min, arrived.Max+1)
 	} else if arrived.Max >= r.Max {
@@ -152,18 +178,27 @@ func trimRow(rows map[string]row, id string, arrived *gap.Gap) {
 	}
 }
 
+// withUnseen returns the row of an import with all times that are left.
+func (r row) withUnseen() row {
+	if r.Left != nil {
+		r.Min, r.Max = r.Left.Min, r.Left.Max
+		r.Left = nil
+	}
+	return r
+}
+
 func loseImport(rows map[string]row, r row, now time.Time) {
 	r.Text = "varve import has stopped before its end"
 	r.Advice = "Run the same import again, which ends this gap. If you import the rest otherwise, or do not need it, run varve gaps forget."
-	if _, peer, far := strings.Cut(r.Source, inRegion); far {
+	if _, peer := r.ImportSource(); peer != "" {
 		r.Text = "region " + peer + " has not delivered all samples of an import"
 		r.Advice = "Run the same import again, in any region. If this gap stays, run varve gaps forget."
 	}
 	if r.Mirrors.Peer != "" {
 		r.Advice = adviceMirrored(r.Mirrors.Peer)
 	}
-	if OfOwnImport(&r.Gap) {
-		joinStopped(rows, &r.Gap)
+	if r.OfOwnImport() {
+		r.Gap = gap.JoinStopped(gapsOf(sorted(rows)), r.Gap)
 	}
 	r.Gap = lostRow(r.Gap, now).Gap
 	if old, known := rows[r.ID]; known {
@@ -172,48 +207,13 @@ func loseImport(rows map[string]row, r row, now time.Time) {
 	rows[r.ID] = r
 }
 
-// joinStopped gives a stopped import the identity of the lost row that it has to widen, if any.
-// So a periodic import that keeps failing does not fill the list.
-func joinStopped(rows map[string]row, g *gap.Gap) {
-	stopped := slices.DeleteFunc(sorted(rows), func(r row) bool { return !OfOwnImport(&r.Gap) || r.Pending() || r.Tenant != g.Tenant })
-	if len(stopped) >= apartMax {
-		source, _, _ := strings.Cut(g.Source, "-")
-		if i := slices.IndexFunc(stopped, func(r row) bool { return strings.HasPrefix(r.Source, source+"-") }); i >= 0 {
-			g.Source = stopped[i].Source
-		} else {
-			g.Source = several
-			g.Text = "several runs of varve import have stopped before their end"
-			g.Advice = "Repeat the imports that have failed. Then run varve gaps forget."
-		}
-	}
-	if i := slices.IndexFunc(stopped, func(r row) bool { return r.Source == g.Source }); i >= 0 {
-		g.Opened = stopped[i].Opened
-	}
-}
-
 // loseSilentImportsLocked ends the gaps of imports that were killed or cut off.
 func (k *Keeper) loseSilentImportsLocked(rows map[string]row, now time.Time) {
 	maps.DeleteFunc(k.imports, func(_ string, spoke time.Time) bool { return now.Sub(spoke) >= gap.StallAfter })
 	for id, r := range rows {
 		if r.Cause == gap.Import && r.Pending() && k.imports[id].IsZero() && now.Sub(k.led) >= gap.StallAfter {
 			delete(rows, id)
-			loseImport(rows, r, now)
-		}
-	}
-	k.joinRecordingsLocked(rows)
-}
-
-// joinRecordingsLocked bounds the ended gaps of recordings that ran in imports. Only its text tells the cause of such a gap.
-func (k *Keeper) joinRecordingsLocked(rows map[string]row) {
-	ended := slices.DeleteFunc(sorted(rows), func(r row) bool {
-		return r.Cause != gap.Recording || r.Pending() || !strings.Contains(r.Text, "varve import") || k.lastsLocked(&r.Gap)
-	})
-	slices.SortFunc(ended, func(a, b row) int { return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), a.Opened.Compare(b.Opened)) })
-	for i := len(ended) - 1; i >= apartMax; i-- {
-		if ended[i].Tenant == ended[i-apartMax].Tenant {
-			ended[i-1].Widen(&ended[i].Gap)
-			rows[ended[i-1].ID] = ended[i-1]
-			delete(rows, ended[i].ID)
+			loseImport(rows, r.withUnseen(), now)
 		}
 	}
 }

@@ -1,7 +1,9 @@
 package gaps
 
 import (
+	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,7 +16,7 @@ import (
 func (n node) hears(tenant, format string, values ...any) int {
 	var args fasthttp.Args
 	args.Parse(fmt.Sprintf(format, values...))
-	if _, refused := n.ServeImport(tenant, &args); refused != nil {
+	if _, refused := n.ServeImport(tenant, &args, nil); refused != nil {
 		return refused.Status
 	}
 	return 0
@@ -108,23 +110,22 @@ func TestAMirroredGapFollowsTheSamples(t *testing.T) {
 func TestPeriodicImportsDoNotFillTheList(t *testing.T) {
 	withNodes(t, func(t *testing.T, leader, _, _, _ node) {
 		at := time.Now().UnixMilli() - 1000
-		for i := range int64(2 * apartMax) {
+		for i := range int64(2 * gap.ApartMax) {
 			leader.hears("a", "id=p%d-1&state=failed&min=%d&max=%[2]d", i, at+i)
 			g := gap.Gap{Tenant: "b", Cause: gap.Import, Source: fmt.Sprint("p-", i), State: gap.Filling, Min: at + i, Max: at + i}
 			if _, err := leader.Mirror(t.Context(), "us", Imports{Time: i + 1, Gaps: []gap.Gap{g}}, nil); err != nil {
 				t.Fatal(err)
 			}
-			g.Text = leader.List("b")[0].Text
 			leader.Recorded("c", "r", time.UnixMilli(at+i), &g)
 			time.Sleep(time.Millisecond)
 		}
 		for _, tenant := range []string{"a", "b"} {
-			if all := leader.List(tenant); len(all) != apartMax+1 || all[0].Min != at+apartMax || all[0].Max != at+2*apartMax-1 {
+			if all := leader.List(tenant); len(all) != gap.ApartMax+1 || all[0].Min != at+gap.ApartMax || all[0].Max != at+2*gap.ApartMax-1 {
 				t.Errorf("%d gaps, the newest is %+v", len(all), all[0])
 			}
 		}
 		time.Sleep(stepEvery)
-		if all := leader.List("c"); len(all) != apartMax || all[0].Max != at+2*apartMax-1 {
+		if all := leader.List("c"); len(all) != gap.ApartMax || all[0].Max != at+2*gap.ApartMax-1 {
 			t.Errorf("%d gaps of recordings, the newest is %+v", len(all), all[0])
 		}
 		for _, f := range leader.Findings(t.Context()) {
@@ -133,4 +134,87 @@ func TestPeriodicImportsDoNotFillTheList(t *testing.T) {
 			}
 		}
 	})
+}
+
+// sees is hears with a body, and expects no refusal.
+func (n node) sees(tenant string, seen gap.Seen, format string, values ...any) {
+	n.t.Helper()
+	var args fasthttp.Args
+	args.Parse(fmt.Sprintf(format, values...))
+	body, _ := json.Marshal(seen)
+	if _, refused := n.ServeImport(tenant, &args, body); refused != nil {
+		n.t.Fatal(refused)
+	}
+}
+
+func TestARunningImportCoversWhatItHasSeen(t *testing.T) {
+	withNodes(t, func(t *testing.T, leader, _, further, _ node) {
+		at := time.Now().UnixMilli() - 100
+		expect := func(state, want string) {
+			t.Helper()
+			if g := further.shows("import " + state)[0]; fmt.Sprint(g.Min-at, g.Max-at, g.Names) != want {
+				t.Errorf("got %+v, want %s", g, want)
+			}
+		}
+		seen := gap.Seen{Min: at + 5, Max: at + 9, Names: []string{"y", "x"}}
+		leader.sees("a", seen, "id=p-1&state=running&min=%d&max=%d", at, at+50)
+		expect("filling", "5 9 [x y]")
+		leader.sees("a", seen, "id=p-1&state=running&min=%d&max=%d", at+10, at+50)
+		expect("filling", "9 9 [x y]")
+		time.Sleep(gap.StallAfter)
+		expect("lost", "10 50 [x y]")
+	})
+}
+
+func TestTheWholeFileEndsTheGapOfACutOneWithAnotherName(t *testing.T) {
+	withNodes(t, func(_ *testing.T, leader, _, _, _ node) {
+		at := time.Now().UnixMilli() - 100
+		tell := func(id, state, content string, last int64, names ...string) {
+			leader.sees("a", gap.Seen{Min: at, Max: at + last, Names: names, Content: content}, "id=%s&state=%s&min=%d&max=%d", id, state, at, at+9)
+		}
+		tell("cut-1", "failed", "c", 9, "x", "y")
+		tell("other-1", "done", "d", 20, "x", "y")
+		tell("fewer-1", "done", "c", 20, "x")
+		tell("shorter-1", "done", "c", 5, "x", "y")
+		leader.shows("import lost")
+		tell("whole-1", "done", "c", 20, "x", "y", "z")
+		leader.shows("")
+	})
+}
+
+func TestTheSelectorsAndNamesOfImportsAreBounded(t *testing.T) {
+	withNodes(t, func(t *testing.T, leader, _, _, _ node) {
+		at := time.Now().UnixMilli()
+		leader.hears("o'neil", `id=p-1&state=failed&min=0&max=%d&match={a=~"b.*",c=~"d|e\\.f",g="h.*"}`, at)
+		g := leader.List("o'neil")[0]
+		if text, _ := g.Matchers.MarshalText(); string(text) != `{c=~"d|e\\.f",g="h.*"}` || !strings.Contains(g.Advice, `--tenant='o'\''neil'`) {
+			t.Errorf("%+v", g)
+		}
+		large := gap.Seen{Max: at, Names: []string{strings.Repeat("x", gap.NamesBytesMax*9/10)}}
+		for i, tenant := range "aaabbc" {
+			leader.sees(string(tenant), large, "id=p%d-1&state=failed&min=0&max=%d", i, at)
+		}
+		named := map[string]int{}
+		for _, g := range leader.List("a|b|c") {
+			named[g.Tenant] += len(g.Names)
+		}
+		if got := fmt.Sprint(named); got != "map[a:2 b:2 c:0]" {
+			t.Errorf("the gaps with names: %s", got)
+		}
+	})
+}
+
+func TestOnlyRowsWithoutMarksAreReadByTheirText(t *testing.T) {
+	const narrowed = "a store was restored or given up, and the other regions may not have had its last writes"
+	for stored, want := range map[string]gap.Marks{
+		`{"cause":"recording","text":"varve import is copying history"}`:        {Input: gap.Import},
+		`{"cause":"recording","text":"region us lags"}`:                         {Input: gap.Cut},
+		`{"cause":"recording","text":"varve import","marks":{"input":"shard"}}`: {Input: gap.Shard},
+		`{"cause":"restore","text":"` + narrowed + `"}`:                         {Narrowed: true},
+	} {
+		var r row
+		if err := json.Unmarshal([]byte(stored), &r); err != nil || r.Marks != want {
+			t.Errorf("%s: %+v, %v", stored, r.Marks, err)
+		}
+	}
 }

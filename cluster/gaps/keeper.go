@@ -228,11 +228,13 @@ func (k *Keeper) Recorded(tenant, name string, at time.Time, input *gap.Gap) {
 	g := gap.Gap{
 		Tenant: tenant, Cause: gap.Recording, Source: input.Key(), Opened: input.Opened, Names: []string{name},
 		Max: at.UnixMilli(), Text: "recorded values may be wrong, as rules ran in this gap: " + input.Text,
+		Marks: gap.Marks{Input: input.Cause},
 	}
 	switch {
 	case input.Cause == gap.Recording: // A chain of rules has one row.
 		g.Source = input.Source
 		g.Text = input.Text
+		g.Marks = input.Marks
 	case g.Opened.IsZero():
 		g.Opened = k.openingLocked(g.Source, g.Opened)
 	}

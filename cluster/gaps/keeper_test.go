@@ -250,7 +250,7 @@ func TestLossesAreBoundedAndAge(t *testing.T) {
 	o.Oldest = func() int64 { return now.Add(-48 * time.Hour).UnixMilli() }
 	var b kv.Batch
 	var times []int64
-	for i := range int64(10 * rowsMax) {
+	for i := range int64(10 * gap.LostMax) {
 		times = append(times, now.UnixMilli()-i*i)
 		Write(&b, gap.Gap{Tenant: "a", Cause: gap.Refused, Source: fmt.Sprint(i), Min: times[i], Max: times[i]}, now)
 	}
@@ -275,4 +275,18 @@ func TestLossesAreBoundedAndAge(t *testing.T) {
 			t.Errorf("gaps, findings and metrics: %s, want %s; %v", got, c.want, err)
 		}
 	}
+}
+
+func TestTheLossOfRoutineWorkIsABriefFinding(t *testing.T) {
+	withNodes(t, func(t *testing.T, leader, _, further, _ node) {
+		at := time.Now().UnixMilli()
+		leader.Lose(gap.Gap{Tenant: "moved", Cause: gap.Restore, Max: at, Marks: gap.Marks{Moved: true}})
+		leader.Lose(gap.Gap{Tenant: "restart", Cause: gap.Owed, Source: "shards", Min: at - 20_000, Max: at})
+		leader.Lose(gap.Gap{Tenant: "outage", Cause: gap.Owed, Source: "shards", Min: at - restartMax.Milliseconds(), Max: at})
+		first := leader.Findings(t.Context())
+		time.Sleep(routineFor)
+		if later := further.Findings(t.Context()); len(first) != 3 || len(later) != 1 || later[0].Tenant != "outage" {
+			t.Errorf("at first %+v, later %+v", first, later)
+		}
+	})
 }

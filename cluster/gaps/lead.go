@@ -11,12 +11,8 @@ import (
 	"github.com/varve-db/varve/internal/sleep"
 )
 
-const (
-	// speakWithin is how long a new leader keeps the gaps of a source that has not published.
-	speakWithin = time.Minute
-	// rowsMax bounds the lost gaps of a tenant.
-	rowsMax = 200
-)
+// speakWithin is how long a new leader keeps the gaps of a source that has not published.
+const speakWithin = time.Minute
 
 // tend takes what a node has sent, and brings the rows up to date. The caller leads, and holds writing.
 func (k *Keeper) tend(q question) error {
@@ -29,7 +25,7 @@ func (k *Keeper) tend(q question) error {
 		now := k.o.Now()
 		k.led = cmp.Or(k.led, now)
 		k.replaceLocked(func(g gap.Gap) bool {
-			if g.Cause == gap.Shard || g.Cause == gap.Detour {
+			if g.Cause.Policy().ShardAbsent {
 				return q.own
 			}
 			if g.Cause == gap.Damage {
@@ -66,7 +62,7 @@ func (k *Keeper) tend(q question) error {
 			}
 			rows[id] = r
 		}
-		bound(rows)
+		k.boundLocked(rows)
 	})
 }
 
@@ -75,37 +71,13 @@ func (k *Keeper) spokenLocked(cause gap.Cause, now time.Time) bool {
 	return k.spoke[cause].After(k.heard) || now.Sub(k.led) > speakWithin
 }
 
-// bound merges the closest lost gaps of one cause while a tenant has too many.
-func bound(rows map[string]row) {
-	if len(rows) <= rowsMax {
-		return
-	}
-	byTenant := map[string][]row{}
-	for _, r := range rows {
-		if !r.Pending() && !r.Accepted && !r.Quiet && r.Mirrors.Peer == "" { // A peer bounds its own gaps.
-			byTenant[r.Tenant] = append(byTenant[r.Tenant], r)
-		}
-	}
-	for _, list := range byTenant {
-		slices.SortFunc(list, func(a, b row) int {
-			return cmp.Or(cmp.Compare(a.Cause, b.Cause), cmp.Compare(a.Min, b.Min), cmp.Compare(a.ID, b.ID))
-		})
-		for len(list) > rowsMax {
-			at, least := 0, 2*gap.Open
-			for i := range len(list) - 1 {
-				if apart := list[i+1].Min - list[i].Max; list[i].Cause == list[i+1].Cause && apart < least {
-					at, least = i, apart
-				}
-			}
-			if list[at].Widen(&list[at+1].Gap); list[at].Text != list[at+1].Text {
-				list[at].Text = "several gaps with the cause " + string(list[at].Cause) + " are merged"
-			}
-			if list[at].Cause == gap.Import {
-				list[at].Source = "several" // No single import ends it.
-			}
-			rows[list[at].ID] = list[at]
-			delete(rows, list[at+1].ID)
-			list = slices.Delete(list, at+1, at+2)
+// boundLocked merges lost gaps while a tenant has too many. A peer bounds its own gaps.
+func (k *Keeper) boundLocked(rows map[string]row) {
+	for _, decide := range []func([]gap.Gap) []gap.Merge{gap.MergeRecordings, gap.MergeClosest} {
+		own := slices.DeleteFunc(sorted(rows), func(r row) bool { return r.Mirrors.Peer != "" || k.lastsLocked(&r.Gap) })
+		for _, m := range decide(gapsOf(own)) {
+			rows[m.Into.ID] = row{Gap: m.Into}
+			delete(rows, m.Gone)
 		}
 	}
 }
@@ -120,6 +92,29 @@ func (k *Keeper) Keep(ctx context.Context, cause gap.Cause, gaps []gap.Gap) erro
 		maps.DeleteFunc(rows, func(_ string, r row) bool { return r.Cause == cause && r.Pending() })
 		for _, g := range gaps {
 			rows[g.Key()] = row{Gap: g.Identified()}
+		}
+	})
+}
+
+// Narrow replaces a stored gap, most of whose samples have come back, with the lost gaps of the rest.
+// This node has to lead the first shard.
+func (k *Keeper) Narrow(ctx context.Context, id string, rest []gap.Gap) error {
+	if !sleep.Lock(ctx, k.writing) {
+		return ctx.Err()
+	}
+	defer k.writing.Unlock()
+	return k.edit(func(rows map[string]row) {
+		old, stored := rows[id]
+		if !stored {
+			return
+		}
+		delete(rows, id)
+		for _, g := range rest {
+			if g.Tenant != "" && g.Spares(g.Tenant) {
+				continue
+			}
+			r := lostRow(g, old.Ended)
+			rows[r.ID] = r
 		}
 	})
 }

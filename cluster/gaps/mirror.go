@@ -3,7 +3,6 @@ package gaps
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/sleep"
@@ -15,9 +14,6 @@ import (
 //  2. It shrinks or ends only when this region has all that the peer had written when it first listed fewer times.
 //  3. A pending row is lost while the peer is silent, like the row of a silent import.
 //  4. If the peer loses its store or ceases to share the tenant, the row becomes an ordinary lost gap.
-
-// inRegion joins the source of an import and the name of its region.
-const inRegion = " in region "
 
 // mirrored is what a peer lists for a row.
 type mirrored struct {
@@ -38,11 +34,6 @@ type Imports struct {
 	Gaps []gap.Gap `json:"gaps,omitempty"`
 	// Partial says that Gaps lacks those of a tenant whose sharing is undecided.
 	Partial bool `json:"partial,omitempty"`
-}
-
-// OfOwnImport reports whether g is the gap of an import into this region.
-func OfOwnImport(g *gap.Gap) bool {
-	return g.Cause == gap.Import && !strings.Contains(g.Source, inRegion)
 }
 
 // Mirror stores what a peer has told. Have says up to which of the peer's times each tenant's samples are here.
@@ -95,14 +86,14 @@ func (k *Keeper) Mirror(ctx context.Context, peer string, told Imports, have map
 
 // growMirrorLocked has a row cover a peer's gap, and returns the row's ID.
 func (k *Keeper) growMirrorLocked(rows map[string]row, peer string, g gap.Gap) string {
-	g.Source += inRegion + peer
+	g.Source += gap.InRegion + peer
 	g.Text = "varve import has stopped before its end in region " + peer
 	g.Advice = adviceMirrored(peer)
 	if g.Pending() {
 		g.Text = "the history that varve import copies into region " + peer + " has not all arrived"
 		g.Advice = "Wait until the import has ended, and varve region status shows no lag."
-		if _, known := rows[g.Key()]; !known && undelivered(rows, peer, g.Tenant) >= apartMax {
-			g.Source = several + inRegion + peer
+		if _, known := rows[g.Key()]; !known && undelivered(rows, peer, g.Tenant) >= gap.ApartMax {
+			g.Source = gap.Several + gap.InRegion + peer
 		}
 		g.Opened = k.importOpening(rows[g.Key()].Opened)
 	}
@@ -118,7 +109,7 @@ func (k *Keeper) growMirrorLocked(rows map[string]row, peer string, g gap.Gap) s
 // undelivered counts a tenant's pending rows that mirror the imports of a peer.
 func undelivered(rows map[string]row, peer, tenant string) (n int) {
 	for _, r := range rows {
-		if r.Pending() && r.Tenant == tenant && strings.HasSuffix(r.Source, inRegion+peer) {
+		if _, from := r.ImportSource(); r.Pending() && r.Tenant == tenant && from == peer {
 			n++
 		}
 	}

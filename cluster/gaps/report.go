@@ -21,6 +21,9 @@ import (
 const (
 	// A loss is a finding for findingFor, and feeds the alert for alertFor.
 	findingFor, alertFor = 24 * time.Hour, time.Hour
+	// The loss of routine work is a finding only for routineFor, while the operator may still be watching.
+	// The rounds that recordings miss in a restart of shards are such a loss, up to restartMax.
+	routineFor, restartMax = 3 * time.Minute, 5 * time.Minute
 	// findingsMax bounds the gaps of a tenant that have a finding of their own.
 	findingsMax = 5
 )
@@ -47,10 +50,7 @@ func (k *Keeper) List(tenants string) []gap.Gap {
 
 func (k *Keeper) advice(g *gap.Gap) string {
 	const command = "varve gaps forget"
-	flags := ""
-	if g.Tenant != "" && g.Tenant != tenant.Default {
-		flags = " --tenant=" + g.Tenant
-	}
+	flags := tenant.Flag(g.Tenant)
 	forget := command + " " + g.ID + flags
 	switch {
 	case g.Cause == gap.Recording && g.Max == gap.Open:
@@ -60,7 +60,8 @@ func (k *Keeper) advice(g *gap.Gap) string {
 			flags += " --interval=" + model.Duration(k.o.Interval()).String()
 		}
 		return fmt.Sprintf("Delete the recorded series of these times, run varve rules backfill --start=%s --end=%s%s "+
-			"with their rules, and then %s.", gap.TimeText(g.Min), gap.TimeText(g.Max+999), flags, forget)
+			"with their rules, and then %s. The deletion needs --web.enable-admin-api. To keep the values, only forget the gap.",
+			gap.TimeText(g.Min), gap.TimeText(g.Max+999), flags, forget)
 	}
 	text := cmp.Or(g.Advice, "Import the samples again if you have them elsewhere. Then run "+command+".")
 	return strings.Replace(text, command, forget, 1)
@@ -145,7 +146,13 @@ func (k *Keeper) decide(who, id string, change func(gap.Gap, map[string]row) (wh
 func (k *Keeper) Findings(context.Context) (all []health.Finding) {
 	told := map[string]int{}
 	for _, g := range k.List("") {
-		if g.Cause == gap.Damage || g.YoungImport(k.o.Now()) || !g.Pending() && k.o.Now().Sub(g.Ended) >= findingFor {
+		shownFor := findingFor
+		restart := g.Cause == gap.Owed && g.Source == "shards" && g.Max-g.Min < restartMax.Milliseconds()
+		if restart || g.Marks.Moved {
+			shownFor = routineFor
+		}
+		oldLoss := !g.Pending() && k.o.Now().Sub(g.Ended) >= shownFor
+		if g.Cause == gap.Damage || g.YoungImport(k.o.Now()) || oldLoss {
 			continue
 		}
 		f := health.Finding{

@@ -26,7 +26,12 @@ type row struct {
 	Had *share `json:"had,omitempty"`
 	// Mirrors is set for the gap of an import into another region.
 	Mirrors mirrored `json:"mirrors,omitzero"`
+	// Left are the times that a running import has yet to send, also those that it has not seen.
+	Left *span `json:"left,omitempty"`
 }
+
+// span is the first and the last millisecond of a range.
+type span struct{ Min, Max int64 }
 
 func key(id string) []byte { return append(slices.Clip(prefix), id...) }
 

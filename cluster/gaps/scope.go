@@ -1,7 +1,9 @@
 package gaps
 
 import (
+	"cmp"
 	"encoding/json"
+	"strings"
 	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
@@ -71,7 +73,7 @@ func WriteRestore(to *kv.Batch, g gap.Gap, shard placement.Number, then *placeme
 // narrow takes step 2, once there is a present map.
 func (r *row) narrow(present *placement.Map) {
 	if r.Had != nil && present != nil {
-		r.Spared = r.Had.spared(present)
+		r.Marks.Spared = r.Had.spared(present)
 		r.Had = nil
 	}
 }
@@ -88,13 +90,14 @@ func (k *Keeper) presentMap() *placement.Map {
 type scopedRow struct {
 	plainRow
 	Scope json.RawMessage `json:"scope,omitempty"`
+	Marks gap.Marks       `json:"marks,omitzero"`
 }
 
 type plainRow row
 
 // MarshalJSON implements json.Marshaler.
 func (r row) MarshalJSON() ([]byte, error) {
-	return json.Marshal(scopedRow{plainRow(r), []byte(r.Spared.String())})
+	return json.Marshal(scopedRow{plainRow(r), []byte(r.Marks.Spared.String()), r.Marks})
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -102,6 +105,20 @@ func (r *row) UnmarshalJSON(text []byte) error {
 	var stored scopedRow
 	err := json.Unmarshal(text, &stored)
 	*r = row(stored.plainRow)
-	r.Spared = decodeScope(stored.Scope)
+	r.Marks = cmp.Or(stored.Marks, marksOfText(&r.Gap))
+	r.Marks.Spared = decodeScope(stored.Scope)
 	return err
+}
+
+// marksOfText returns the marks of a row that release 0.4.0 has written. The texts are those of that release.
+func marksOfText(g *gap.Gap) (m gap.Marks) {
+	switch {
+	case g.Cause != gap.Recording:
+		m.Narrowed = g.Text == "a store was restored or given up, and the other regions may not have had its last writes"
+	case strings.Contains(g.Text, "varve import"):
+		m.Input = gap.Import
+	case strings.Contains(g.Text, "region "):
+		m.Input = gap.Cut
+	}
+	return m
 }

@@ -47,22 +47,15 @@ func OfRestore(ctx context.Context, store kv.Reader, off time.Duration, complete
 	return g
 }
 
-// OfCopy is OfRestore for a folder that was copied, which may only have moved.
-func OfCopy(ctx context.Context, store kv.Reader, off time.Duration, now time.Time) gap.Gap {
-	return asCopy(OfRestore(ctx, store, off, time.Time{}, now))
-}
-
-// OfCopySince is OfCopy for a known start, in Unix milliseconds.
+// OfCopySince returns the gap of a folder that was copied, which may only have moved. Start is in Unix milliseconds.
 func OfCopySince(start int64, now time.Time) gap.Gap {
 	start = min(max(start, gap.Earliest), now.UnixMilli())
-	return asCopy(gap.Gap{Cause: gap.Restore, Min: start, WrittenAfter: start, Max: now.UnixMilli(), Ordered: true})
-}
-
-func asCopy(g gap.Gap) gap.Gap {
-	g.Text = "the data folder is a copy, and may lack the newest writes of its original" + olderToo
-	g.Advice = "If you have only moved the folder of a stopped server, nothing is missing. " +
-		"Otherwise repeat the imports, deletions and writes that the copy lacks. In both cases, run varve gaps forget."
-	return g
+	return gap.Gap{
+		Cause: gap.Restore, Min: start, WrittenAfter: start, Max: now.UnixMilli(), Ordered: true,
+		Text: "the data folder is a copy, and may lack the newest writes of its original" + olderToo,
+		Advice: "If you have only moved the folder of a stopped server, nothing is missing. " +
+			"Otherwise repeat the imports, deletions and writes that the copy lacks. In both cases, run varve gaps forget.",
+	}
 }
 
 // lastLogged returns when a single node wrote the last record of its log, or 0.
@@ -106,8 +99,8 @@ func (k *Keeper) Replayed(ctx context.Context, db *tsdb.DB) {
 func OfMovedHistory(shard placement.Number, present *placement.Map, now time.Time) gap.Gap {
 	return gap.Gap{
 		Cause: gap.Restore, Source: fmt.Sprint(shard), Min: gap.Earliest, Max: now.UnixMilli(), Ordered: true,
-		Text:   fmt.Sprintf("history has moved to shard %d after the state to which its store has returned", shard),
-		Spared: share{Shard: shard}.spared(present),
+		Text:  fmt.Sprintf("history has moved to shard %d after the state to which its store has returned", shard),
+		Marks: gap.Marks{Spared: share{Shard: shard}.spared(present)},
 	}
 }
 
@@ -115,8 +108,8 @@ func OfMovedHistory(shard placement.Number, present *placement.Map, now time.Tim
 func (k *Keeper) GiveUp(ctx context.Context, shard placement.Number) error {
 	k.Lose(gap.Gap{
 		Cause: gap.GivenUp, Source: fmt.Sprint(shard), Min: gap.Earliest, Max: k.o.Now().UnixMilli(), Ordered: true,
-		Text:   fmt.Sprintf("shard %d was given up with --lose-data", shard),
-		Spared: share{Shard: shard}.spared(k.presentMap()),
+		Text:  fmt.Sprintf("shard %d was given up with --lose-data", shard),
+		Marks: gap.Marks{Spared: share{Shard: shard}.spared(k.presentMap())},
 	})
 	return k.Sync(ctx)
 }

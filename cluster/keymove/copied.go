@@ -1,6 +1,7 @@
 package keymove
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -20,6 +21,9 @@ import (
 // copiedKey holds Unix milliseconds: u64, big-endian.
 var copiedKey = keyspace.AppendString([]byte{keyspace.Node}, "keys-copied")
 
+// movedKey has the value of copiedKey while all copies were moves after a clean stop.
+var movedKey = keyspace.AppendString([]byte{keyspace.Node}, "keys-moved")
+
 var methodCopied = call.JSONMethod[time.Time, bool]{Name: "keymove.copied", At: call.KeysLeader}
 
 // SetCopied adds to a batch that a shard goes on from a copied folder. The batch passes on a full disk.
@@ -27,6 +31,20 @@ func SetCopied(b *kv.Batch, now time.Time) {
 	b.UseReserve()
 	b.Delete(copiedKey)
 	b.Set(copiedKey, binary.BigEndian.AppendUint64(nil, uint64(now.UnixMilli())))
+}
+
+// SetMoved is SetCopied for a folder that has moved after a clean stop. It hides no earlier copy.
+func SetMoved(b *kv.Batch, store kv.Reader, now time.Time) {
+	SetCopied(b, now)
+	if _, err := store.Get(copiedKey); errors.Is(err, kv.ErrNotFound) || onlyMoved(store) {
+		b.Set(movedKey, binary.BigEndian.AppendUint64(nil, uint64(now.UnixMilli())))
+	}
+}
+
+func onlyMoved(store kv.Reader) bool {
+	copied, noCopy := store.Get(copiedKey)
+	moved, noMove := store.Get(movedKey)
+	return noCopy == nil && noMove == nil && bytes.Equal(copied, moved)
 }
 
 // ReportCopied adds SetCopied to a shard's log of keys.
@@ -84,7 +102,8 @@ func (v *Mover) wholeShard() placement.Name {
 // IsCopy is that of the Replica. It is false on a single node.
 func (v *Mover) IsCopy() bool { return v.o.Replica != nil && v.o.Replica.IsCopy() }
 
-// OnlyCopiedEmpty reports whether the store has no keys, and no other loss than that of a copy.
-func (v *Mover) OnlyCopiedEmpty() bool {
-	return len(v.lostRows()) == 0 && v.setBack().IsZero() && !HasKeys(v.o.Rows)
+// OnlyHarmlessCopy reports whether the only loss is that of a copy which has no keys, or has moved after a clean stop.
+func (v *Mover) OnlyHarmlessCopy() bool {
+	onlyCopied := len(v.lostRows()) == 0 && v.setBack().IsZero()
+	return onlyCopied && (onlyMoved(v.o.Rows) || !HasKeys(v.o.Rows))
 }

@@ -4,6 +4,9 @@
 // before it caught up with a leader: cluster/log/doubt.go says why. With the gap, the shard
 // records a possible loss of keys. That record warns readers, and holds back the deletion of objects in S3.
 //
+// The gap of a copy from after a clean stop begins at that stop. On a node without other members such a move is routine
+// work, so it soon ceases to be a finding.
+//
 // Above: server. Below: cluster/log, cluster/join, cluster/gaps, cluster/keymove.
 // Concurrency: Mark comes before the logs are opened, and the job of Watch runs beside them.
 // Read moved.go first. restored.go covers stores that go on without their logs.

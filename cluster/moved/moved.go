@@ -12,6 +12,9 @@ import (
 	"github.com/varve-db/varve/kv"
 )
 
+// moveMax is how long the move of a folder may take. A copy that starts later is more likely an old backup.
+const moveMax = 24 * time.Hour
+
 // Folder is a data folder with its open store.
 type Folder struct {
 	Path                string
@@ -36,7 +39,8 @@ func (f Folder) Alone() (bool, error) {
 }
 
 // Mark records that the folder is a copy. Its original may have later writes, and use the same objects in S3.
-func (f Folder) Mark(ctx context.Context) error {
+// Stopped is the clean stop after which the copy was made, or zero.
+func (f Folder) Mark(ctx context.Context, stopped time.Time) error {
 	alone, err := f.Alone()
 	if err != nil {
 		return err
@@ -47,11 +51,19 @@ func (f Folder) Mark(ctx context.Context) error {
 			return err
 		}
 	}
-	lost := gaps.OfCopy(ctx, f.Store, f.Off, f.Now())
-	if !was.Complete.IsZero() {
-		lost.Min = min(was.Complete.UnixMilli(), lost.Max) - f.Off.Milliseconds()
-		lost.WrittenAfter = lost.Min
+	now := f.Now()
+	clean := !stopped.IsZero() && !stopped.After(now) // A clock that was set back says nothing of the time since the stop.
+	var since int64
+	switch {
+	case clean:
+		since = stopped.UnixMilli()
+	case !was.Complete.IsZero():
+		since = min(was.Complete.UnixMilli(), now.UnixMilli()) - f.Off.Milliseconds()
+	default:
+		since = gaps.OfRestore(ctx, f.Store, f.Off, time.Time{}, now).Min
 	}
+	lost := gaps.OfCopySince(since, now)
+	lost.Marks.Moved = clean && now.Sub(stopped) < moveMax
 	if !alone {
 		marked, err := log.MarkDoubt(f.Store, was.ID, lost.Min)
 		if marked {
@@ -61,9 +73,13 @@ func (f Folder) Mark(ctx context.Context) error {
 	}
 	var b kv.Batch
 	b.UseReserve()
-	if f.InCluster || !f.InRegion { // A single node's region lists a gap of its own.
-		gaps.Write(&b, lost, f.Now())
+	if f.InCluster || !f.InRegion || !stopped.IsZero() { // Else a single node's region counts as restored, and lists a gap of its own.
+		gaps.Write(&b, lost, now)
 	}
-	keymove.SetCopied(&b, f.Now())
+	if lost.Marks.Moved {
+		keymove.SetMoved(&b, f.Store, now)
+	} else {
+		keymove.SetCopied(&b, now)
+	}
 	return f.Store.Apply(&b, kv.Sync)
 }

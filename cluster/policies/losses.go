@@ -93,7 +93,7 @@ func (l Losses) Findings(context.Context) []health.Finding {
 			f.Since = at
 		}
 	}
-	if len(f.Details) == 0 || l.mover().OnlyCopiedEmpty() { // The gap is enough for a user who has only metrics.
+	if len(f.Details) == 0 || l.mover().OnlyHarmlessCopy() { // The finding of the gap is enough.
 		return nil
 	}
 	if l.placer == nil { // It has one loss, of all its keys.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/connect"
+	"github.com/varve-db/varve/internal/terminal"
 )
 
 const gapsHelp = `List the ranges of time in which the server may lack samples, with what to do.
@@ -57,7 +58,7 @@ func (p *program) gapsCommand() *cobra.Command {
 	decide := func(use, short, help, method, suffix string) *cobra.Command {
 		cmd := bound(newCommand(use+" ID", short, help, func(ctx context.Context, args []string) error {
 			data, err := callNode(ctx, &reach, method, address, "/api/v1/admin/gaps/"+url.PathEscape(args[0])+suffix)
-			if err != nil && strings.Contains(err.Error(), "admin APIs disabled") {
+			if err != nil && strings.Contains(err.Error(), "admin APIs disabled") { // Release 0.4.0 refuses so.
 				err = fmt.Errorf("%w: start the server with --web.enable-admin-api", err)
 			}
 			if err != nil {
@@ -121,18 +122,27 @@ func writeGaps(w io.Writer, data []byte) error {
 		if g.Accepted && g.Cause != gap.Recording { // Nobody accepts the gap of recordings itself.
 			g.State += " (accepted)"
 		}
-		fmt.Fprintf(w, "%s  %s  %s\n  cause   %s: %s\n", g.ID, g.State, g.Times(), g.Cause, g.Text)
+		fmt.Fprintf(w, "%s  %s  %s\n  cause   %s: %s\n", g.ID, g.State, g.Times(), g.Cause, terminal.Text(g.Text))
 		fmt.Fprintf(w, "  tenant  %s\n", cmp.Or(g.Tenant, "all tenants"))
 		if len(g.Matchers) > 0 {
 			selector, _ := g.Matchers.MarshalText() // It cannot fail.
 			fmt.Fprintf(w, "  series  %s\n", selector)
 		}
 		if len(g.Names) > 0 {
-			fmt.Fprintf(w, "  names   %s\n", strings.Join(g.Names, " "))
+			fmt.Fprintf(w, "  names   %s\n", terminal.Text(listNames(g.Names)))
 		}
-		fmt.Fprintf(w, "  to do   %s\n", g.Advice)
+		fmt.Fprintf(w, "  to do   %s\n", terminal.Text(g.Advice))
 	}
 	return nil
+}
+
+// listNames shortens a long list, because the gap of an import may have thousands of names.
+func listNames(names []string) string {
+	const shownMax = 200
+	if len(names) <= shownMax {
+		return strings.Join(names, " ")
+	}
+	return fmt.Sprintf("%s and %d more, which --json lists", strings.Join(names[:shownMax], " "), len(names)-shownMax)
 }
 
 // gapsFlag is --gaps. True means deny.
@@ -179,7 +189,7 @@ func (a awaiting) RoundTrip(r *http.Request) (*http.Response, error) {
 // judge returns an error if a result's gaps give the exit code 1.
 func (f *gapsFlag) judge(met []gap.Gap) error {
 	for _, g := range met {
-		if bool(*f) || g.Copied() || g.Cause == gap.Shard || g.Cause == gap.Damage {
+		if bool(*f) || g.Copied() || g.Cause.Policy().Unreadable {
 			return fmt.Errorf("the result may be incomplete: it meets %s", describeGap(&g))
 		}
 	}

@@ -51,7 +51,7 @@ func TestAStrictQueryFailsAtGapsThatAreNotListed(t *testing.T) {
 
 func TestGapsListsAndDecides(t *testing.T) {
 	const one = `{"id":"ab","cause":"cut","state":"lost","accepted":true,"min":0,"max":9007199254740991,` +
-		`"matchers":"{region!=\"eu\"}","text":"us\u001b is silent","advice":"Wait."}`
+		`"matchers":"{region!=\"eu\"}","names":["a\nforged"],"text":"us\u001b is silent","advice":"Wait."}`
 	routes := http.NewServeMux()
 	for route, data := range map[string]string{
 		"GET /api/v1/gaps": `{"gaps":[` + one + `]}`, "POST /api/v1/admin/gaps/ab/accept": one, "DELETE /api/v1/admin/gaps/ab": one,
@@ -65,7 +65,7 @@ func TestGapsListsAndDecides(t *testing.T) {
 		"gaps forget ab": "0 The gap is pending again", "gaps forget": "2 ", "gaps forget cd": "1 ", "gaps ab": "2 ",
 	} {
 		code, out, _ := ask(t, strings.Fields(command+" --url="+server.URL)...)
-		if got := fmt.Sprint(code, " ", out); !strings.HasPrefix(got, want) || strings.Contains(out, "\x1b") {
+		if got := fmt.Sprint(code, " ", out); !strings.HasPrefix(got, want) || strings.Contains(out, "\x1b") || strings.Contains(out, "\nforged") {
 			t.Errorf("%s: got %q, want %q", command, got, want)
 		}
 	}

@@ -108,7 +108,7 @@ func completeImport(_ *cobra.Command, args []string, begun string) ([]string, co
 }
 
 func (i *importer) bindGap(set *pflag.FlagSet) {
-	set.BoolVar(&i.options.Gap, "gap", true, "list the times that are left as a gap; with --gap=false no rule waits and no query warns")
+	set.BoolVar(&i.options.Gap, "gap", true, "list the times that are left as a gap; with --gap=false no recording waits and no query warns")
 }
 
 // bindSending binds the flags that say how samples are sent.

@@ -21,8 +21,8 @@ func killInImport(s *storm, n *node) {
 		return
 	}
 	var lines strings.Builder
-	first := time.Now().Add(-2 * time.Minute).UnixMilli()
-	for i := range int64(12_000) { // more than one request
+	first := time.Now().Add(-20 * time.Minute).UnixMilli() // A pipe of newer samples counts as a sender.
+	for i := range int64(12_000) {                         // more than one request
 		fmt.Fprintf(&lines, `{"metric":{"__name__":"imported"},"values":[1],"timestamps":[%d]}`+"\n", first+i)
 	}
 	args := []string{"import", "jsonl", "-", "--url=" + s.others(n)[0].URL(), "--tenant=imports"}

@@ -6,5 +6,5 @@
 //
 // Above: server, and the repair of kv/pebblekv. Below: the operating system.
 // Concurrency: the caller holds the folder's lock.
-// Read copied.go first.
+// Read copied.go first. stop.go tells whether a copy was made after a clean stop.
 package copied

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/varve-db/varve/cluster/gaps"
 	"github.com/varve-db/varve/gap"
 )
 
@@ -28,7 +27,7 @@ func (t *term) describe(reply *spansReply, peer, tenant string) error {
 		}
 	}
 	for _, g := range t.o.Gaps.Board().List().All() {
-		lost := !g.Pending() && !g.Accepted && !g.Cause.FoundByReads() && !gaps.OfOwnImport(&g) // The reader mirrors that gap.
+		lost := !g.Pending() && !g.Accepted && !g.Cause.FoundByReads() && !g.OfOwnImport() // The reader mirrors that gap.
 		if g.Of(tenant) && !g.Quiet && (lost || g.Cause == gap.Recording) {
 			if g.Max == gap.Open {
 				g.Max = t.o.Now().UnixMilli()
@@ -78,7 +77,9 @@ func (t *term) expectThirds(tenant string, offer *spansReply) error {
 // The time of the lost queue stays, and so does the whole gap for each tenant without a refill.
 func (t *term) narrowLosses() error {
 	for _, g := range t.o.Gaps.Board().List().All() {
-		if g.Tenant != "" || g.Text == textNarrowed || g.Cause != gap.GivenUp && (g.Cause != gap.Restore || g.Source != "") {
+		restored := g.Cause == gap.Restore && g.Source == ""
+		lostStore := restored || g.Cause == gap.GivenUp
+		if g.Tenant != "" || g.Marks.Narrowed || !lostStore {
 			continue
 		}
 		healed, contact := t.healed(&g)
@@ -88,6 +89,7 @@ func (t *term) narrowLosses() error {
 		tail := g
 		tail.Min = contact - lateMax
 		tail.WrittenAfter = 0 // The refill has brought the older samples.
+		tail.Marks.Narrowed = true
 		tail.Text = textNarrowed
 		rest := []gap.Gap{tail}
 		for _, tenant := range sortedSet(t.o.Sharing.Named()) {
@@ -103,6 +105,7 @@ func (t *term) narrowLosses() error {
 	return nil
 }
 
+// textNarrowed stays as it is, because release 0.4.0 knows a narrowed gap by it.
 const textNarrowed = "a store was restored or given up, and the other regions may not have had its last writes"
 
 // healed returns the tenants whose refill after a loss has ended, and the last contact before the loss.

@@ -66,11 +66,11 @@ func (n *importNews) forget() {
 // note adds the imports that have run since a list.
 func (h *importHearer) note(since *gap.List) {
 	for _, g := range since.Since("") {
-		if !gaps.OfOwnImport(&g) || !g.Pending() {
+		if !g.OfOwnImport() || !g.Pending() {
 			continue
 		}
 		if len(h.untold) >= untoldMax && h.untold[g.Key()] == nil {
-			g.Source = "several"
+			g.Source = gap.Several
 		}
 		if old := h.untold[g.Key()]; old != nil {
 			g.Widen(old)
@@ -175,7 +175,7 @@ func (t *term) tellImports(ctx context.Context, peer string) error {
 	_, untold, list := t.untoldImports(peer)
 	told := gaps.Imports{Store: t.o.Shard.StoreID(), Time: t.o.Now().UnixMilli()}
 	for _, g := range list.All() {
-		if gaps.OfOwnImport(&g) && untold[g.ID] == nil {
+		if g.OfOwnImport() && untold[g.ID] == nil {
 			told.Gaps = append(told.Gaps, g)
 		}
 	}
@@ -225,7 +225,7 @@ func (t *term) sendImports(ctx context.Context, peer string, h *importHearer, to
 }
 
 func (t *term) serveImports(ctx context.Context, peer string, told gaps.Imports) (waits bool, err error) {
-	told.Gaps = slices.DeleteFunc(told.Gaps, func(g gap.Gap) bool { return !gaps.OfOwnImport(&g) || t.parted(peer, g.Tenant) })
+	told.Gaps = slices.DeleteFunc(told.Gaps, func(g gap.Gap) bool { return !g.OfOwnImport() || t.parted(peer, g.Tenant) })
 	s := standing{peer: peer}
 	if m, _ := readRow[mark](t.o.Rows, rowKey(kindMark, peer)); m != nil { // keepSettling reports unreadable rows.
 		s.mark = *m

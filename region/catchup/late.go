@@ -3,7 +3,6 @@ package catchup
 import (
 	"cmp"
 	"context"
-	"strings"
 	"time"
 
 	"github.com/varve-db/varve/gap"
@@ -25,15 +24,9 @@ const doubtAhead = 5000
 // doubtsApart bounds how often rounds change the list of gaps.
 const doubtsApart = 250 * time.Millisecond
 
-// These end the source of a doubt from before the regions have agreed on the tenant.
-const (
-	sourceUnagreed = "/unagreed"
-	sourceDeclined = "/declined" + sourceUnagreed
-)
-
 // doubt stands for rounds that have run without a flush of a peer.
 type doubt struct {
-	// Gap has the results. Its Source begins with the peer, and with another region if the rounds read only its series.
+	// Gap has the results. See doubtSource for its Source.
 	Gap   gap.Gap `json:"gap"`
 	Reads span    `json:"reads"`
 
@@ -41,19 +34,14 @@ type doubt struct {
 	noted gap.Gap   // what the Keeper has
 }
 
-func (d *doubt) source() (f flow, other string) {
-	peer, rest, _ := strings.Cut(d.Gap.Source, "/")
-	other, _, _ = strings.Cut(rest, "/")
-	return flow{peer, d.Gap.Tenant}, other
-}
-
 // lossOfDoubt returns the lost gap of a doubt. That gap is also the gap of the recordings in the peer's cut.
 func (s *Service) lossOfDoubt(d *doubt) gap.Gap {
-	f, _ := d.source()
+	f := d.source().flow
 	cut := cmp.Or(s.listedCut(f), new(lagOf(f)))
 	return gap.Gap{
 		Tenant: f.tenant, Cause: gap.Recording, Source: cut.Key(), Opened: cut.Opened, Names: d.Gap.Names, Min: d.Gap.Min, Max: d.Gap.Max,
-		Text: "recorded values may be wrong, as rules ran before region " + f.peer + " had delivered its samples",
+		Text:  "recorded values may be wrong, as rules ran before region " + f.peer + " had delivered its samples",
+		Marks: gap.Marks{Input: gap.Cut},
 	}
 }
 
@@ -113,7 +101,7 @@ func (t *term) writeDoubts(ctx context.Context, b *doubtBatch) error {
 	defer t.lookout.judging.Unlock()
 	var grown []*doubt
 	for _, d := range b.all {
-		switch f, _ := d.source(); {
+		switch f := d.source().flow; {
 		case !t.sends(f):
 			continue
 		case t.o.Flows.Declines(f.peer, f.tenant):
@@ -129,12 +117,12 @@ func (t *term) writeDoubts(ctx context.Context, b *doubtBatch) error {
 		if len(g.Names) == len(d.noted.Names) && d.noted.Min <= g.Min && g.Max <= d.noted.Max {
 			continue
 		}
-		f, other := d.source()
+		from := d.source()
 		g.Max += doubtAhead
 		g.Quiet = true
 		// A peer seldom sends series with the label of another region, or of a tenant that it has declined.
-		g.Latent = other != "" || strings.HasSuffix(g.Source, sourceDeclined)
-		g.Text = "recorded values may be wrong, as region " + f.peer + " has not confirmed that it had delivered its samples"
+		g.Latent = from.other != "" || from.declined
+		g.Text = "recorded values may be wrong, as region " + from.peer + " has not confirmed that it had delivered its samples"
 		t.o.Gaps.Lose(g)
 		d.noted = g
 	}
@@ -155,20 +143,20 @@ func (t *term) joinDoubt(next doubt) *doubt {
 		}
 	}
 	next.Gap.Cause = gap.Recording
+	next.Gap.Marks.Input = gap.Cut
 	next.Gap.Opened = t.o.Now()
 	t.lookout.doubts[gap.LostID(next.Gap.Key(), next.Gap.Opened)] = &next
 	return &next
 }
 
 // endDoubts removes the doubts that judge ends. It first stores the gaps of the late ones.
-func (t *term) endDoubts(ctx context.Context, judge func(d *doubt, f flow, other string) (ends, late bool)) error {
+func (t *term) endDoubts(ctx context.Context, judge func(d *doubt, from doubtSource) (ends, late bool)) error {
 	if err := t.lockDoubts(ctx); err != nil {
 		return err
 	}
 	defer t.lookout.judging.Unlock()
 	for id, d := range t.lookout.doubts {
-		f, other := d.source()
-		ends, late := judge(d, f, other)
+		ends, late := judge(d, d.source())
 		if !ends {
 			continue
 		}
@@ -193,25 +181,25 @@ func (s *Service) Stored(ctx context.Context, b samples.Delivery) error {
 	if err != nil {
 		return err
 	}
-	return t.endDoubts(ctx, func(d *doubt, f flow, other string) (ends, late bool) {
-		read := f == flow{b.Peer, b.Tenant} && b.Min <= d.Reads.Max && d.Reads.Min <= b.Max
-		return read && !b.After.After(d.due) && (other == "" || b.Names(other)), true
+	return t.endDoubts(ctx, func(d *doubt, from doubtSource) (ends, late bool) {
+		read := from.flow == flow{b.Peer, b.Tenant} && b.Min <= d.Reads.Max && d.Reads.Min <= b.Max
+		return read && !b.After.After(d.due) && (from.other == "" || b.Names(from.other)), true
 	})
 }
 
 // loseDoubts takes step 3 for samples that no queue will bring.
 func (t *term) loseDoubts(broken flow) error {
-	return t.endDoubts(t.ctx, func(_ *doubt, f flow, _ string) (ends, late bool) { return f == broken, true })
+	return t.endDoubts(t.ctx, func(_ *doubt, from doubtSource) (ends, late bool) { return from.flow == broken, true })
 }
 
 // settleDoubts takes step 4. A peer that has ceased to share a tenant will not deliver what the rounds have missed.
 func (t *term) settleDoubts() error {
-	return t.endDoubts(t.ctx, func(d *doubt, f flow, other string) (ends, late bool) {
-		owed := !strings.HasSuffix(d.Gap.Source, sourceUnagreed)
-		if t.parted(f.peer, f.tenant) && (owed || !t.sends(f)) {
-			return true, owed && other == ""
+	return t.endDoubts(t.ctx, func(d *doubt, from doubtSource) (ends, late bool) {
+		owed := !from.unagreed
+		if t.parted(from.peer, from.tenant) && (owed || !t.sends(from.flow)) {
+			return true, owed && from.other == ""
 		}
-		t.wantFlush(f.peer, d.due)
-		return t.arrived(f, d.due), false
+		t.wantFlush(from.peer, d.due)
+		return t.arrived(from.flow, d.due), false
 	})
 }

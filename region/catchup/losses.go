@@ -13,10 +13,6 @@ import (
 const (
 	adviceForget = "Then remove this gap with varve gaps forget."
 	adviceBackup = "Restore a backup without region.name, export these times, and import them here."
-	// The source of a lost queue is the name of its region and one of these.
-	sourceQueue, sourceShard = ", queue", ", shard"
-	sourceDeletion           = "a deletion"
-	sourceEqual              = "equal samples"
 	// retentionsDiffer is the least difference of two regions' retentions that counts, in milliseconds.
 	retentionsDiffer = 2 * 60 * 60_000
 )

@@ -274,7 +274,8 @@ func (p *planner) inherited(spans []span) (lost []gap.Gap) {
 	}
 	contact := time.UnixMilli(j.Plan.Loss.Contact)
 	for _, g := range p.offer.Lost {
-		told := slices.Contains([]string{p.self + sourceQueue, p.self + sourceShard}, g.Source) && !g.Opened.Before(contact)
+		source := parseLossSource(g.Source)
+		told := source.queueOf == p.self && !g.Opened.Before(contact)
 		g.Min = max(g.Min, times.Min)
 		g.Max = min(g.Max, times.Max)
 		if g.Min > g.Max || told { // This region has a gap of its own for its lost queue.
@@ -283,11 +284,14 @@ func (p *planner) inherited(spans []span) (lost []gap.Gap) {
 		g.Tenant = j.Tenant
 		g.Ordered = true
 		g.Accepted = false
-		if g.Source == sourceStore {
+		if g.Cause == gap.Recording { // The copy brings those values here.
+			g.Marks.Input = gap.Refill
+		}
+		if source.ownQueue {
 			g.Source = j.Peer + sourceQueue
 			g.Text = strings.Replace(g.Text, sourceStore, "region "+j.Peer, 1)
 		}
-		if g.Cause != gap.Cut && !strings.HasPrefix(g.Source, sourceDeletion) { // Those read the same in all regions.
+		if g.Cause != gap.Cut && !source.deletion { // Those read the same in all regions.
 			g.Text = fmt.Sprintf("the copy from region %s has a gap of that region, with the cause %s", j.Peer, g.Cause)
 			g.Advice = fmt.Sprintf("Run varve gaps%s in %s to see what is missing. %s", region.TenantFlag(j.Tenant), j.Peer, adviceForget)
 		}

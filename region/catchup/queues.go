@@ -3,8 +3,6 @@ package catchup
 import (
 	"cmp"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/varve-db/varve/gap"
@@ -13,9 +11,6 @@ import (
 // A queue is lost with its store or shard, or when its region is removed. Nobody knows which sample times it had, since
 // an import may bring any. So its gap covers all earlier times, and its text says which writes it means.
 // Third regions may have got those writes, and a salvage job copies them from each.
-
-// sourceStore is the source of this region's own lost queues.
-const sourceStore = "this region"
 
 // lostQueue returns the gap of the writes between two log times.
 func lostQueue(tenant, source string, written span, region, event string) gap.Gap {
@@ -118,25 +113,8 @@ func (t *term) losePeerQueue(peer string, first *mark, told echo) error {
 
 // joinLosses makes one of the lost gaps that overlap and say the same, as each peer tells of an event. The first stays.
 func (t *term) joinLosses() error {
-	lost := slices.DeleteFunc(slices.Clone(t.o.Gaps.Board().List().All()), func(g gap.Gap) bool {
-		ofRegions := g.Cause == gap.Cut || g.Cause == gap.Refill || g.Cause == gap.Recording && strings.Contains(g.Text, "region ")
-		return g.Pending() || g.Accepted || !ofRegions
-	})
-	slices.SortStableFunc(lost, func(a, b gap.Gap) int { return cmp.Or(cmp.Compare(a.Min, b.Min), a.Opened.Compare(b.Opened)) })
-	last := map[[3]string]*gap.Gap{}
-	for i := range lost {
-		g := &lost[i]
-		key := [3]string{g.Tenant, string(g.Cause), g.Source}
-		if g.Cause == gap.Recording {
-			key[2] = strings.Join(g.Names, " ")
-		}
-		first := last[key]
-		if first == nil || first.Max < g.Min {
-			last[key] = g
-			continue
-		}
-		first.Widen(g)
-		if err := t.o.Gaps.Narrow(t.ctx, g.ID, []gap.Gap{*first}); err != nil {
+	for _, m := range gap.MergeOverlapping(t.o.Gaps.Board().List().All()) {
+		if err := t.o.Gaps.Narrow(t.ctx, m.Gone, []gap.Gap{m.Into}); err != nil {
 			return err
 		}
 	}

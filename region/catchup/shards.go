@@ -121,6 +121,20 @@ func (t *term) answer(q Question) (r Reply, err error) {
 	return r, nil
 }
 
+// KeepMarks comes before Recover on a folder that has moved after a clean stop. Former is its StoreID before the move.
+// Its marks stay valid. If the original has run on, a peer's echo shows that, as it does for the snapshot of a disk.
+func (s *Service) KeepMarks(former string) {
+	for _, peer := range s.o.Link.Peers() {
+		m, err := readRow[mark](s.o.Rows, rowKey(kindMark, peer))
+		if m != nil && m.Store == former {
+			_, err = s.answerMark(Question{Peer: peer, Mark: m})
+		}
+		if err != nil {
+			s.o.Log.Warn("the moved data folder counts as restored", "peer", peer, "err", err)
+		}
+	}
+}
+
 func (s *Service) answerMark(q Question) (r Reply, err error) {
 	defer hold(s.marking)()
 	key := rowKey(kindMark, q.Peer)

@@ -60,7 +60,6 @@ func (s *story) importTwice() {
 		second = s.oldDays("import", 4*aDay)
 	})
 	s.tellReference(first)
-	s.tellReference(second)
 	run := func(meanwhile func(), last []*booking) error {
 		days, ended := make(bookedDays, 2), make(chan error, 1)
 		times := transfer.Filter{Start: time.UnixMilli(first[0].time), End: time.UnixMilli(second[0].time)}
@@ -75,13 +74,18 @@ func (s *story) importTwice() {
 		days <- last
 		return <-ended
 	}
-	for _, b := range second { // A silent peer's gap is lost too.
-		b.lost = true
+	for _, b := range second {
+		b.excuse = "the running import has not seen it"
 	}
 	if run(func() { s.take("step", s.draw(importSteps)) }, nil) == nil {
 		s.t.Fatal("WRONG: the import has not failed")
 	}
+	s.tellReference(second)
 	s.live(oneOf(s.random, namedWithin, gap.ReopenWithin+storyRound))
+	for _, b := range second { // The gap of a stopped import covers all times that are left.
+		b.excuse = ""
+		b.lost = true
+	}
 	s.review()
 	s.must(run(func() {}, second))
 	s.watch()

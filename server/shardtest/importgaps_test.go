@@ -30,8 +30,7 @@ func (h *slowHistory) RoundTrip(*http.Request) (*http.Response, error) {
 
 // importDays imports three days at a node.
 func (f *fleet) importDays(i int, h slowHistory) error {
-	selectors, _ := transfer.ParseSelectors([]string{"old"})
-	days := transfer.Filter{Start: h.first, End: h.first.Add(2 * aDay), Selectors: selectors}
+	days := transfer.Filter{Start: h.first, End: h.first.Add(2 * aDay)}
 	from, err := transfer.OpenVictoria("http://127.0.0.250", &http.Client{Transport: &h}, nil, days, false)
 	if err != nil {
 		return err
@@ -162,5 +161,57 @@ func TestAnImportInACutIsToldBeforeItsSamples(t *testing.T) {
 		if strings.Contains(string(w.crossed(us, eu)), "secret") {
 			eu.t.Error("the gap of a tenant that is not shared has left its region")
 		}
+	})
+}
+
+//test:unraced
+func TestAnImportLeavesOtherRecordingsAlone(t *testing.T) {
+	l := rulesOf(t, "eu", `{name: g, rules: [{record: r, expr: 'sum(last_over_time(web[9d]))'}, {record: s, expr: 'absent(old)'}]}`)
+	l.shards = []int{1}
+	withFleet(t, l, func(f *fleet) {
+		f.write(1, "web 1\n")
+		recording := func() {
+			f.t.Helper()
+			time.Sleep(35 * time.Second)
+			f.wantValue(1, "sum(count_over_time(r[20s] offset 1s)) + sum(count_over_time(s[20s] offset 1s))", 8)
+			f.contains("the imported metric", f.get(1, instant("count_over_time(old[9d])", time.Now())), "varve import")
+			f.causesNamed(f.get(1, instant("r or s or last_over_time(web[9d])", time.Now())))
+		}
+		first, ended := time.Now().Add(-4*aDay), make(chan error, 1)
+		for _, end := range []error{io.ErrUnexpectedEOF, nil} {
+			pipe, producer := io.Pipe()
+			from, err := transfer.OpenLines("-", pipe, transfer.Exposition, transfer.LineOptions{})
+			f.must(err)
+			go func() { ended <- f.importAt(1, from) }()
+			for i := range int64(12_000) {
+				fmt.Fprintln(producer, "old 1", first.UnixMilli()+i)
+			}
+			recording()
+			producer.CloseWithError(end)
+			if err := <-ended; end == nil {
+				f.must(err)
+			} else {
+				recording()
+			}
+		}
+		// The range of this import reaches the present, but the import has not seen those times yet.
+		first = first.Add(2 * aDay)
+		source := &http.Client{Transport: &slowHistory{first: first, failAt: -1}}
+		from, err := transfer.OpenVictoria("http://127.0.0.250", source, nil, transfer.Filter{Start: first, End: time.Now()}, false)
+		f.must(err)
+		go func() { ended <- f.importAt(1, from) }()
+		recording()
+		f.must(<-ended)
+		f.contains("the list", f.get(1, gapsPath), `"gaps":[]`)
+	})
+}
+
+func TestTheGapOfAnImportObeysTheLimitOfTenants(t *testing.T) {
+	withFleet(t, layout{shards: []int{1}, flags: []string{"--tenants.max=2"}}, func(f *fleet) {
+		var last response
+		for _, name := range []string{"a", "b", "c"} {
+			last = f.ask(1, http.MethodPost, gapsPath+"/import?id=p-1&state=failed&min=0&max=5", "", orgIDHeader, name)
+		}
+		f.contains("the third tenant", last, "403", "tenants.max")
 	})
 }

@@ -1,6 +1,7 @@
 package shardtest
 
 import (
+	"encoding/json"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/gap"
 )
 
 // moveFolders stops nodes, and starts them on copies of their folders.
@@ -84,7 +86,12 @@ func TestOnlyMemberOfAShardNoticesItsCopy(t *testing.T) {
 		f.write(1, "kept 1\n")
 		f.declareAt(1, "carts", `{"shard":2}`)
 		f.awaitPut(1, "/kv/v1/carts/ann", "book")
-		f.moveFolders(2)
+		time.Sleep(time.Second)
+		running := f.copyFolder(2)
+		f.stop(2)
+		f.nodes[2].folder = running
+		f.start(2)
+		f.awaitReady(2)
 		f.expectGapOfCopy(true)
 		f.expectKeysLost(1, true)
 		f.demand(1, http.MethodPost, commands+"accept_loss?name=shard/2", "")
@@ -190,5 +197,42 @@ func TestShardKeepsTheGapOfACopyWithoutShard1(t *testing.T) {
 		f.contains("the gaps of the member that is no copy", f.get(4, gapsPath), "is a copy")
 		f.start(1, 3)
 		f.await("answers through shard 1", func() bool { return f.expectDoubt(1) })
+	})
+}
+
+//test:unraced
+func TestAMoveAfterACleanStopDoubtsOnlyTheTimeSince(t *testing.T) {
+	needBirths(t)
+	l := rulesOf(t, "eu", `{name: g, interval: 15s, rules: [{record: r, expr: sum(kept)}]}`)
+	withEUAndUS(t, l, layout{}, func(_ *globe, eu, us *fleet) {
+		eu.write(1, "kept 1\n")
+		eu.awaitPut(1, "/kv/v1/carts/ann", "book")
+		time.Sleep(20 * time.Second)
+		stopped := time.Now()
+		eu.moveFolders(1)
+		time.Sleep(5 * time.Minute)
+		var list struct{ Data struct{ Gaps []gap.Gap } }
+		eu.must(json.Unmarshal([]byte(eu.get(1, gapsPath).body), &list))
+		if all := list.Data.Gaps; len(all) != 1 || all[0].Min < stopped.UnixMilli() {
+			eu.t.Fatalf("the gaps after a stop at %d: %+v", stopped.UnixMilli(), all)
+		}
+		us.contains("the peer's gaps", us.get(1, gapsPath), `"gaps":[]`)
+		eu.lacksFindings(1, "gap-lost")
+		eu.lacksFindings(1, "keys-lost")
+	})
+}
+
+func TestARegionNoticesThatTheOriginalOfACleanCopyHasRunOn(t *testing.T) {
+	needBirths(t)
+	withEUAndUS(t, layout{}, layout{}, func(w *globe, eu, us *fleet) {
+		eu.stop(1)
+		older := eu.copyFolder(1)
+		eu.start(1)
+		eu.awaitReady(1)
+		us.put("later", 5*aDay)
+		time.Sleep(15 * time.Second)
+		eu.restartFrom(older)
+		w.converge()
+		eu.contains("the copies", eu.copyJobs(), "this region was restored")
 	})
 }
