@@ -21,5 +21,5 @@
 // whole when it changes its pair, and leave.go empties the buffers of a node that stops or is a home no longer.
 // ledger.go enters the buffers in the rows, and doubts.go reports the times in which a series may be wrong.
 // losses.go tells the list of gaps of lost buffers, and unfilled.go of samples that could not fill their holes.
-// slow.go shrinks the requests that wait long.
+// coverage.go finds out whether a lost buffer had holes to fill. slow.go shrinks the requests that wait long.
 package ha

@@ -51,10 +51,10 @@ func (d doubt) problem(pair string) string {
 		pair, span, lookBackMax)
 }
 
-// lostBuffers returns the entries that had ended when they were read.
-func lostBuffers(leases []lease, read int64) (all []doubt) {
+// lostBuffers returns the entries that have become gaps.
+func lostBuffers(leases []lease) (all []doubt) {
 	for _, l := range leases {
-		if l.ended(read) {
+		if l.Listed {
 			all = append(all, lostBuffer(l))
 		}
 	}
@@ -63,7 +63,7 @@ func lostBuffers(leases []lease, read int64) (all []doubt) {
 
 // doubtsLocked returns the uncertain ranges that a home knows, for each cause the oldest first.
 func (p *pair) doubtsLocked() []doubt {
-	all := lostBuffers(p.ledger.others, p.ledger.read)
+	all := lostBuffers(p.ledger.others)
 	if d := p.ledger.unseamed; d.cause != "" {
 		all = append(all, d)
 	}

@@ -53,6 +53,7 @@ func TestALostBufferOfASilentPairIsNamed(t *testing.T) {
 	n.expect(one("b", -600), 202) // A backlog widens the entry before it is acknowledged.
 	n.restart()
 	n.at(700)
+	n.findLost(t.Context())
 	n.contains(n.expectProblems(1).Problems, "from 2026-03-01T11:49:00Z")
 }
 

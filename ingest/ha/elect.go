@@ -288,7 +288,10 @@ func (t *Tracker) sweep() (due []change) {
 	for _, p := range t.pairs {
 		_, _, here := t.home(p.key)
 		idle := now.Sub(p.used)
-		if p.users == 0 && idle > 2*t.options.Failover && (!here || idle > forgetAfter) {
+		// A leader that was suspended or cut off passes its buffer on when it is back.
+		passing := !here && t.options.Shards.Leader != nil && len(p.passableLocked()) > 0
+		needed := idle <= forgetAfter && (here || passing)
+		if p.users == 0 && idle > 2*t.options.Failover && !needed {
 			t.forgetLocked(p)
 			continue
 		}

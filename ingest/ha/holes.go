@@ -254,17 +254,8 @@ func chooseAmong(set storage.SeriesSet, byStored map[uint64][]*gap) error {
 		one := set.At()
 		for _, g := range byStored[one.Labels().Hash()] {
 			from, to := g.span()
-			stored = stored[:0]
 			it = one.Iterator(it)
-			for kind := it.Seek(from); kind != chunkenc.ValNone && it.AtT() <= to; kind = it.Next() {
-				if kind == chunkenc.ValFloat {
-					at, v := it.At()
-					stored = append(stored, sample{at: at, value: v})
-				} else {
-					at, h := it.AtFloatHistogram(nil)
-					stored = append(stored, histogramSample(at, h.Count, h.Sum))
-				}
-			}
+			stored = appendStored(stored[:0], it, from, to)
 			if err := it.Err(); err != nil {
 				return err
 			}
@@ -273,6 +264,20 @@ func chooseAmong(set storage.SeriesSet, byStored map[uint64][]*gap) error {
 	}
 	// A read that lacks a shard or a damaged block would show holes where there are none.
 	return errors.Join(append(set.Warnings().AsErrors(), set.Err())...)
+}
+
+// appendStored appends the samples of a series between two times. The caller checks the iterator's error.
+func appendStored(stored []sample, it chunkenc.Iterator, from, to int64) []sample {
+	for kind := it.Seek(from); kind != chunkenc.ValNone && it.AtT() <= to; kind = it.Next() {
+		if kind == chunkenc.ValFloat {
+			at, v := it.At()
+			stored = append(stored, sample{at: at, value: v})
+		} else {
+			at, h := it.AtFloatHistogram(nil)
+			stored = append(stored, histogramSample(at, h.Count, h.Sum))
+		}
+	}
+	return stored
 }
 
 // choose marks the offers that fill holes between stored samples. Both are in order.

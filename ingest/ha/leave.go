@@ -40,7 +40,7 @@ func (t *Tracker) Leave(ctx context.Context) {
 }
 
 // passOn sends the requests that may fill holes to the pair's new home, if it has one. What is left after an error
-// waits for the next call. A trimmed request stays, because the new home would store it in full.
+// waits for the next call.
 func (t *Tracker) passOn(ctx context.Context, p *pair) {
 	shard, now, here := t.home(p.key)
 	if here {
@@ -50,15 +50,8 @@ func (t *Tracker) passOn(ctx context.Context, p *pair) {
 	if t.options.Shards.Leader == nil {
 		return
 	}
-	var open []*part
 	t.mu.Lock()
-	for _, r := range p.replicas {
-		for _, h := range r.buffer {
-			if len(h.open) > 0 && !h.trimmed {
-				open = append(open, &part{held: h, sender: r})
-			}
-		}
-	}
+	open := p.passableLocked()
 	t.mu.Unlock()
 	for _, one := range open {
 		got, err := t.tell(ctx, t.options.Shards.Leader, shard, now, one.request())
@@ -78,4 +71,16 @@ func (t *Tracker) passOn(ctx context.Context, p *pair) {
 		}
 		t.mu.Unlock()
 	}
+}
+
+// passableLocked returns the requests for a new home. A trimmed request stays, because that home would store it in full.
+func (p *pair) passableLocked() (open []*part) {
+	for _, r := range p.replicas {
+		for _, h := range r.buffer {
+			if len(h.open) > 0 && !h.trimmed {
+				open = append(open, &part{held: h, sender: r})
+			}
+		}
+	}
+	return open
 }

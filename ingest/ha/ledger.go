@@ -21,7 +21,7 @@ const (
 
 // lease is an entry of a row. It says that a home has acknowledged samples from From on, which are only in its memory
 // and may fill holes, and that it takes none after Until. A home removes its entry when it has no such samples. So an
-// entry that has ended stands for a lost buffer.
+// entry that has ended stands for a lost buffer. The first shard removes it if the stored series have no hole in its time.
 type lease struct {
 	Holder string `json:"holder"`
 	From   int64  `json:"from"` // 0: there is no such sample
@@ -59,7 +59,8 @@ func (l leasing) apply(before []lease) (after []lease) {
 	return after
 }
 
-func (l lease) ended(now int64) bool { return now >= l.Until+leaseGrace.Milliseconds() }
+// unjudged reports whether the entry has ended, and is no gap yet.
+func (l lease) unjudged(now int64) bool { return !l.Listed && now >= l.Until+leaseGrace.Milliseconds() }
 
 // ledger is what a node knows of the entries of a pair. Its fields change under both the turn and Tracker.mu.
 type ledger struct {
@@ -128,7 +129,7 @@ func (t *Tracker) writeLease(ctx context.Context, p *pair, oldest int64) error {
 	entries := len(stored.Leases)
 	others := slices.DeleteFunc(stored.Leases, func(one lease) bool { return one.Holder == own.Holder })
 	for _, one := range others {
-		if here && one.ended(at) && !one.ended(l.read) && at-one.Until < doubtShown.Milliseconds() {
+		if here && one.Listed && !slices.Contains(l.others, one) && at-one.Until < doubtShown.Milliseconds() {
 			t.options.Log.Warn("HA buffer lost", "tenant", p.Tenant, "pair", p.Pair, "problem", lostBuffer(one).problem(p.Pair))
 		}
 	}
@@ -188,5 +189,6 @@ func (t *Tracker) leaseIsDue(p *pair) bool {
 	case l.written && l.own.Until-at <= leaseEvery.Milliseconds():
 		return true
 	}
-	return slices.ContainsFunc(l.others, func(one lease) bool { return one.ended(at) && !one.ended(l.read) })
+	// Each question about an undecided entry reads the pair's series, so the pauses grow.
+	return slices.ContainsFunc(l.others, func(one lease) bool { return one.unjudged(at) && at-l.read >= (at-one.Until)/5 })
 }

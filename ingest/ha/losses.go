@@ -25,10 +25,26 @@ type Gaps interface {
 const lossAdvice = "If the pair's series have holes, import these times from the standby's own storage, without the replica label. " +
 	"Then remove this gap with varve gaps forget."
 
-// listLost stores the gaps of the entries that have ended, and marks those. This node leads the first shard.
-func (t *Tracker) listLost(ctx context.Context, k key, leases []lease, now int64) error {
+// judgeEnded returns the coverage of a pair's entries that have ended. It reads samples, so it runs outside the turn of
+// the rows. An entry that changes meanwhile stays undecided.
+func (t *Tracker) judgeEnded(ctx context.Context, c change) map[lease]coverage {
+	if c.Lease == nil {
+		return nil
+	}
+	stored, _ := t.readRow(c.rowKey()) // changeRow meets the error too.
+	found := map[lease]coverage{}
+	for _, l := range c.Lease.apply(stored.Leases) {
+		if l.unjudged(c.Lease.Now) {
+			found[l] = t.coverageOf(ctx, c.key, l, c.Lease.Now)
+		}
+	}
+	return found
+}
+
+// listLost stores the gaps of the entries whose series have holes, and marks those. This node leads the first shard.
+func (t *Tracker) listLost(ctx context.Context, k key, leases []lease, found map[lease]coverage) error {
 	for i, l := range leases {
-		if l.Listed || !l.ended(now) {
+		if found[l] != holed {
 			continue
 		}
 		t.options.Gaps.Lose(missing.Gap{
@@ -52,7 +68,7 @@ func (t *Tracker) findLost(ctx context.Context) {
 	var due []key
 	for _, tenant := range t.options.Tenants.Names() {
 		_ = t.eachRow(tenant, func(_ []byte, pair key, r row) {
-			if slices.ContainsFunc(r.Leases, func(l lease) bool { return !l.Listed && l.ended(now) }) {
+			if slices.ContainsFunc(r.Leases, func(l lease) bool { return l.unjudged(now) }) {
 				due = append(due, pair)
 			}
 		})

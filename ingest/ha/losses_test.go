@@ -3,6 +3,7 @@ package ha
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/varve-db/varve/series"
 )
@@ -81,5 +82,38 @@ func TestALostBufferIsAGapAfterALongOutage(t *testing.T) {
 	n.findLost(t.Context())
 	if all := n.listed.Board().List().All(); len(all) != 1 {
 		t.Errorf("the gaps are %v, want one", all)
+	}
+}
+
+// The home dies at 700 s, and the next one begins at 705 s or with the standby's next request.
+func TestALostBufferIsAGapOnlyWhereASeriesHasAHole(t *testing.T) {
+	for name, c := range map[string]struct {
+		second func(n *node, s int)
+		want   string
+	}{
+		"nothing is skipped":         {func(n *node, s int) { n.keeping(-1, -1)(s) }, ""},
+		"an earlier hole was filled": {func(n *node, s int) { n.keeping(630, 630)(s) }, ""},
+		"the elected replica brings a backlog": {func(n *node, s int) {
+			if n.keeping(690, 735)(s); s == 740 {
+				n.accept(one("a", 690, 705, 720, 735))
+			}
+		}, ""},
+		"one sample is skipped": {func(n *node, s int) { n.keeping(690, 690)(s) }, `[prometheus="p"] 549 705`},
+		"only the standby has a series": {func(n *node, s int) {
+			if n.keeping(-1, -1)(s); s > 620 && s%15 == 9 {
+				n.accept(add(new(series.Batch), "own", "b", s, 1))
+			}
+		}, `[prometheus="p"] 549 705`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t, func(o *Options) { o.Failover = 40 * time.Second })
+			n.during(0, 700, func(s int) { c.second(n, s) })
+			n.restart()
+			n.during(701, 820, func(s int) { c.second(n, s) })
+			n.expectGaps(c.want)
+			if p := n.pairList()[0]; (len(p.Uncertain) > 0) != (c.want != "") {
+				t.Errorf("the status is %+v", p)
+			}
+		})
 	}
 }

@@ -63,6 +63,8 @@ type change struct {
 
 func tenantPrefix(name string) []byte { return keyspace.AppendString([]byte{keyspace.Elections}, name) }
 
+func (k key) rowKey() []byte { return keyspace.AppendString(tenantPrefix(k.Tenant), k.Pair) }
+
 func decodeRow(k, value []byte) (pair key, r row, err error) {
 	name, rest, err := keyspace.CutString(k[1:])
 	if err != nil {
@@ -85,8 +87,8 @@ func CheckRow(k, value []byte) error {
 }
 
 // changeRow carries out a change at the first shard's leader, and returns the row that is stored then.
-// A row that makes no sense counts as none, so the pair elects anew.
 func (t *Tracker) changeRow(ctx context.Context, c change) (stored row, err error) {
+	found := t.judgeEnded(ctx, c)
 	if err := takeTurn(ctx, t.turns.rows, "the elections of HA pairs"); err != nil {
 		return stored, err
 	}
@@ -95,17 +97,15 @@ func (t *Tracker) changeRow(ctx context.Context, c change) (stored row, err erro
 	if err := t.options.Group.Barrier(ctx); err != nil {
 		return stored, err
 	}
-	k := keyspace.AppendString(tenantPrefix(c.Tenant), c.Pair)
-	if value, err := t.options.Rows.Get(k); err == nil {
-		_, stored, _ = decodeRow(k, value)
-	} else if !errors.Is(err, kv.ErrNotFound) {
+	k := c.rowKey()
+	if stored, err = t.readRow(k); err != nil {
 		return stored, err
 	}
 	var b kv.Batch
 	if c.Lease != nil && stored.Replica != "" {
 		before := stored.Leases
-		stored.Leases = c.Lease.apply(before)
-		if err := t.listLost(ctx, c.key, stored.Leases, c.Lease.Now); err != nil {
+		stored.Leases = slices.DeleteFunc(c.Lease.apply(before), func(l lease) bool { return found[l] == unbroken })
+		if err := t.listLost(ctx, c.key, stored.Leases, found); err != nil {
 			return stored, err
 		}
 		if slices.Equal(stored.Leases, before) {
@@ -131,6 +131,18 @@ func (t *Tracker) changeRow(ctx context.Context, c change) (stored row, err erro
 	stored.Renewed = t.options.Now().UnixMilli()
 	stored.Leases = before.Leases
 	return stored, t.writeRow(&b, k, stored, term)
+}
+
+// readRow returns the zero row for one that is missing or makes no sense, so the pair elects anew.
+func (t *Tracker) readRow(k []byte) (stored row, _ error) {
+	value, err := t.options.Rows.Get(k)
+	if errors.Is(err, kv.ErrNotFound) {
+		return stored, nil
+	}
+	if err == nil {
+		_, stored, _ = decodeRow(k, value)
+	}
+	return stored, err
 }
 
 // writeRow applies b with a row, if this node still leads in the term in which it has read the row.

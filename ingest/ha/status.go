@@ -92,7 +92,7 @@ func (t *Tracker) known(tenant string) (all []Pair, err error) {
 	err = t.eachRow(tenant, func(_ []byte, k key, r row) {
 		if !t.expired(r) {
 			one := newPair(k, r)
-			one.addDoubts(lostBuffers(r.Leases, now), now)
+			one.addDoubts(lostBuffers(r.Leases), now)
 			all = append(all, one)
 		}
 	})
