@@ -126,3 +126,32 @@ func TestARefusalIsRecorded(t *testing.T) {
 	}
 	t.Errorf("the deliveries are %+v", n.Deliveries())
 }
+
+func TestARedirectThatDropsTheAlertsIsNoDelivery(t *testing.T) {
+	const dropped = "its address redirects the request, which drops the alerts"
+	for code, want := range map[int]string{http.StatusFound: dropped, http.StatusTemporaryRedirect: ""} {
+		proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != "/next" {
+				http.Redirect(w, r, "/next", code)
+			}
+		}))
+		t.Cleanup(proxy.Close)
+		text := "alerting: {alertmanagers: [{static_configs: [{targets: ['" + proxy.Listener.Addr().String() + "']}]}]}"
+		c, err := config.Load(text, Options{}.withDefaults().Log)
+		if err != nil {
+			t.Fatal(err)
+		}
+		n := New(c.AlertingConfig, Options{})
+		n.Send(alertWith("alertname", "A"))
+		run(t, n)
+		for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+			found := n.Deliveries().Found
+			if len(found) == 1 && found[0].Error == want && found[0].LastDelivery.IsZero() == (want != "") {
+				break
+			}
+			if time.Now().After(deadline) {
+				t.Fatalf("after %d the deliveries are %+v", code, found)
+			}
+		}
+	}
+}

@@ -69,6 +69,11 @@ func startSession(o Options) (*session, error) {
 				return nil, err
 			}
 			response, err := cmp.Or(o.Client, client).Do(request.WithContext(limited))
+			if err == nil && response.Request != nil && response.Request.Method != http.MethodPost {
+				// After 301, 302 or 303 the client sends a GET without the alerts, and a login page responds 200 to that.
+				response.Body.Close()
+				response, err = nil, delivery.ErrRedirected
+			}
 			outcome := &s.failed
 			reason := delivery.Reason(err)
 			if err == nil && response.StatusCode/100 == 2 {

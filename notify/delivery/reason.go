@@ -15,6 +15,9 @@ import (
 // NoResponse is the reason of an attempt that takes too long.
 const NoResponse = "no response in time"
 
+// ErrRedirected is the error of a POST that a redirect has turned into a GET. It names no address, which may have a token.
+var ErrRedirected = errors.New("its address redirects the request, which drops the alerts")
+
 // statusInError finds the status in the errors of Alertmanager's integrations.
 var statusInError = regexp.MustCompile(`(?:unexpected status code:? |StatusCode: |telegram: .*\()([1-5]\d\d)\b`)
 
@@ -42,6 +45,9 @@ var reasons = []struct{ phrase, reason string }{
 func Reason(err error) string {
 	if err == nil {
 		return ""
+	}
+	if errors.Is(err, ErrRedirected) {
+		return ErrRedirected.Error()
 	}
 	text := err.Error()
 	if found := statusInError.FindStringSubmatch(text); found != nil {
