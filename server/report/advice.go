@@ -33,13 +33,13 @@ var advice = map[string]string{
 	"cut": "Repair the network. Do not give up any shard. " +
 		"See docs/operating/SHARD-FAILURES.md#a-link-is-cut",
 	"shard-down": "Start its nodes: requests for its samples and keys fail. See docs/operating/SHARD-FAILURES.md#bring-a-shard-back",
-	"shard-crowded": "Spread the series of the shard's largest tenants over more shards. " +
+	"shard-crowded": "Spread the series of the shard's largest tenants over more shards, at a node with web.enable-admin-api. " +
 		"See docs/operating/SHARDS.md#relieve-a-crowded-shard",
 	"move-waits": "Remove the cause, and the move goes on by itself. See docs/operating/TROUBLESHOOTING.md#a-move-or-a-replacement-waits",
 	"detour": "Make sure that a majority of the shard's nodes run and have disk space. The shard then gets its slots back. " +
 		"See docs/operating/SHARD-FAILURES.md#detours",
 	"replacement":       "See in varve cluster status what the replacement waits for. See docs/operating/TROUBLESHOOTING.md#a-move-or-a-replacement-waits",
-	"quarantine":        "Keep or delete the keys. See docs/operating/SHARD-FAILURES.md#keys-in-quarantine",
+	"quarantine":        "Keep or delete the keys, at a node with web.enable-admin-api. See docs/operating/SHARD-FAILURES.md#keys-in-quarantine",
 	"upgrade":           "Finish the upgrade. See docs/operating/UPGRADING.md#upgrading",
 	"transactions-wait": "Bring back the shard that varve cluster status names. See docs/operating/SHARD-FAILURES.md#bring-a-shard-back",
 	"frail":             "Give each shard three nodes, in three zones. See docs/operating/TROUBLESHOOTING.md#a-shard-has-too-few-nodes-or-zones",

@@ -42,7 +42,7 @@ func (l *line) alerts(ctx context.Context) {
 		SourceErrors []struct{ File, Error string }
 		Groups       []struct {
 			Name, Waiting string
-			Lag           float64
+			Lag, Interval float64
 			Rules         []struct {
 				Name, Type, Health, LastError string
 				Alerts                        []firingAlert
@@ -55,6 +55,7 @@ func (l *line) alerts(ctx context.Context) {
 	var own, held []firingAlert
 	var failing, behind []string
 	rules, pending, waiting := 0, 0, 0
+	unevaluated := health.OK
 	for _, group := range data.Groups {
 		if group.Lag > rulesLagMax.Seconds() {
 			why := cmp.Or(group.Waiting, "it is catching up")
@@ -68,6 +69,9 @@ func (l *line) alerts(ctx context.Context) {
 				failing = append(failing, "rule "+rule.Name+": "+rule.LastError)
 			} else if rule.Health == "unknown" && rule.Type == "alerting" {
 				waiting++
+				if group.Interval <= awaitedMax.Seconds() {
+					unevaluated = health.Unknown
+				}
 			}
 			firing := slices.DeleteFunc(slices.Clone(rule.Alerts), func(a firingAlert) bool { return a.State != "firing" })
 			own = append(own, firing...)
@@ -80,7 +84,7 @@ func (l *line) alerts(ctx context.Context) {
 		l.fine("%s pending", readable.Count(pending))
 	}
 	if waiting > 0 {
-		l.say(health.Unknown, "too-early", "%s not evaluated yet", readable.Counted(waiting, "rule")).Figure = "None known"
+		l.say(unevaluated, "too-early", "%s not evaluated yet", readable.Counted(waiting, "rule")).Figure = "None known"
 	}
 	if len(failing) > 0 {
 		l.say(health.Warning, "rules-fail", "%s cannot be evaluated", readable.Counted(len(failing), "rule")).Details = details(failing...)

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/prometheus/common/model"
+
 	"github.com/varve-db/varve/cluster/members"
 	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/readable"
@@ -17,6 +19,9 @@ const (
 	diskProblemDays   = 3
 	diskWarningDays   = 30
 	backupLateSeconds = 600
+	// A target or a rule group with a longer interval than awaitedMax leaves no part unknown before its first turn.
+	// Else each restart would keep the status from ok for that interval.
+	awaitedMax = 2 * time.Minute
 )
 
 func (l *line) server(ctx context.Context) {
@@ -53,6 +58,7 @@ func (l *line) targets(ctx context.Context) {
 	var data struct {
 		ActiveTargets []struct {
 			ScrapePool, Health, LastError string
+			ScrapeInterval                string
 			Labels                        struct{ Instance string }
 		}
 	}
@@ -61,9 +67,14 @@ func (l *line) targets(ctx context.Context) {
 	}
 	states, scraped := map[string]int{}, map[string]bool{}
 	var down []health.Detail
+	unscraped := health.OK
 	for _, t := range data.ActiveTargets {
 		states[t.Health]++
 		scraped[t.ScrapePool] = true
+		interval, _ := model.ParseDuration(t.ScrapeInterval) // A target without one is awaited.
+		if t.Health == "unknown" && time.Duration(interval) <= awaitedMax {
+			unscraped = health.Unknown
+		}
 		if t.Health == "down" {
 			// The end of an error is its cause, and its beginning repeats the address.
 			cause := t.LastError[strings.LastIndex(t.LastError, `": `)+1:]
@@ -82,7 +93,7 @@ func (l *line) targets(ctx context.Context) {
 		l.fine("%s of %s up", readable.Count(states["up"]), readable.Counted(all, "target")).Figure = readable.Count(states["up"]) + " up"
 	}
 	if waiting := len(data.ActiveTargets) - states["up"] - len(down); waiting > 0 {
-		l.say(health.Unknown, "too-early", "%s not scraped yet", readable.Count(waiting))
+		l.say(unscraped, "too-early", "%s not scraped yet", readable.Count(waiting))
 	}
 	if !l.older {
 		l.idleJobs(ctx, scraped)
@@ -150,12 +161,14 @@ func (l *line) readOverview(ctx context.Context, half string, o *overview) bool 
 type overview struct {
 	Writes struct {
 		Unknown                        string
+		Early                          bool
 		SamplesPerSecond, OwnPerSecond float64
 		RefusedSamples, FailedRequests float64
 	}
 	Disk struct {
 		Node, Outlook, Text                      string
 		UsedBytes, FreeBytes, ReserveBytes, Days float64
+		Early                                    bool
 		SetAside                                 []members.SetAside
 	}
 }
@@ -166,6 +179,10 @@ func (l *line) writes(ctx context.Context) {
 		return
 	}
 	w := o.Writes
+	if w.Early {
+		l.fine("%s", w.Unknown).Figure = "Just started"
+		return
+	}
 	if w.Unknown != "" {
 		l.say(health.Unknown, "writes-unknown", "%s", w.Unknown).Figure = notKnown
 		return
@@ -194,7 +211,7 @@ func (l *line) disk(ctx context.Context) {
 		h = health.Problem
 	case d.Outlook == "fills" && d.Days < diskWarningDays || d.FreeBytes >= 0 && d.FreeBytes < 2*d.ReserveBytes:
 		h = health.Warning
-	case d.Outlook == "fills" || d.Outlook == "lasts":
+	case d.Outlook == "fills" || d.Outlook == "lasts" || d.Early:
 		h = health.OK
 	}
 	sizes := readable.Bytes.Format(d.UsedBytes) + " used"
@@ -246,8 +263,10 @@ func (l *line) backup(ctx context.Context) {
 	case !l.read(ctx, "the backups", "status/backup", &b):
 		return
 	case b.To == "":
-		l.say(health.Warning, "no-backup", "The server makes no backups of its own: set backup.to").Figure = "Not set up"
+		l.say(health.Off, "no-backup", "The server makes no backups of its own: set backup.to").Figure = "Not set up"
 		return
+	case b.Last == nil && b.Error == "" && len(b.Warnings) == 0 && b.OverdueSeconds <= backupLateSeconds:
+		l.fine("The first backup to %s is not made yet", b.To).Figure = "None yet"
 	case b.Last == nil:
 		l.say(health.Warning, "no-backup", "No good backup is known in %s", b.To).Figure = "None yet"
 	default:

@@ -125,6 +125,18 @@ func TestWhatIsSilentIsUnknown(t *testing.T) {
 	}
 }
 
+func TestASlowGroupLeavesNothingUnknownAfterAStart(t *testing.T) {
+	for seconds, want := range map[int]health.Severity{60: health.Unknown, 3600: health.OK} {
+		bubble.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			w.rules = fmt.Sprintf(`{"data":{"groups":[{"interval":%d,"rules":[{"type":"alerting","health":"unknown"}]}]}}`, seconds)
+			if got := w.report(tenant.Default)["alerts"]; got.State != want {
+				t.Errorf("with an interval of %d s: %+v", seconds, got)
+			}
+		})
+	}
+}
+
 func TestAGroupThatIsFarBehindIsAWarning(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)

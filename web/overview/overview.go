@@ -53,6 +53,8 @@ type keptRates struct {
 // writesOverview has no figures if Unknown says why. Its counts are of the last five minutes.
 type writesOverview struct {
 	Unknown string `json:"unknown,omitempty"`
+	// Early says that the figures are unknown only because the server has just started.
+	Early bool `json:"early,omitempty"`
 	*WriteFigures
 }
 
@@ -74,6 +76,8 @@ type Disk struct {
 	Outlook string  `json:"outlook"` // full, fills, lasts or unknown
 	Days    float64 `json:"days,omitempty"`
 	Text    string  `json:"text"`
+	// Early says that the outlook is unknown only because the store has too few samples.
+	Early bool `json:"early,omitempty"`
 	// SetAside counts as used, and goes before the disk is full.
 	SetAside []aside.Store `json:"setAside,omitempty"`
 }
@@ -118,8 +122,9 @@ func (o *Overview) value(ctx context.Context, expression string, nodes ...string
 }
 
 // countLately counts the events of five minutes. A series that is younger began at 0, which increase does not know.
-func countLately(selector string) string {
-	return fmt.Sprintf("(sum(increase(%[1]s[5m]) and %[1]s offset 5m or %[1]s unless %[1]s offset 5m) or vector(0))", selector)
+func (o *Overview) countLately(selector string) string {
+	young := model.Duration(5*time.Minute - o.Interval) // The first event came up to an interval before the first sample.
+	return fmt.Sprintf("(sum(increase(%[1]s[5m]) and %[1]s offset %[2]s or %[1]s unless %[1]s offset %[2]s) or vector(0))", selector, young)
 }
 
 func (o *Overview) writes(ctx context.Context) writesOverview {
@@ -137,16 +142,16 @@ func (o *Overview) writes(ctx context.Context) writesOverview {
 		{&f.Samples, fmt.Sprintf("sum(rate(varve_tsdb_appended_samples_total{$}[%[1]g]) + "+
 			"rate(varve_tsdb_appended_histograms_total{$}[%[1]g]))", window)},
 		{&f.Own, fmt.Sprintf("sum(sum_over_time(scrape_samples_scraped{$}[%[1]g])) / %[1]g", window)},
-		{&f.Refused, "ceil(" + countLately(`varve_ingest_refused_total{$,kind!="exemplar"}`) + "+" +
-			countLately("varve_scrape_refused_samples_total{$}") + ")"},
-		{&f.Failed, "ceil(" + countLately(`varve_ingest_requests_total{$,code=~"4xx|5xx"}`) + ")"},
+		{&f.Refused, "ceil(" + o.countLately(`varve_ingest_refused_total{$,kind!="exemplar"}`) + "+" +
+			o.countLately("varve_scrape_refused_samples_total{$}") + ")"},
+		{&f.Failed, "ceil(" + o.countLately(`varve_ingest_requests_total{$,code=~"4xx|5xx"}`) + ")"},
 	} {
 		v, err := o.value(ctx, figure.expression, nodes...)
 		switch {
 		case err != nil:
 			return writesOverview{Unknown: fmt.Sprintf("The server's own metrics cannot be read: %v.", err)}
 		case (math.IsNaN(v) || math.IsInf(v, 0)) && o.Uptime() < 3*every:
-			return writesOverview{Unknown: fmt.Sprintf("The server has just started. This takes %s.", model.Duration(2*every))}
+			return writesOverview{Unknown: fmt.Sprintf("The server has just started. This takes %s.", model.Duration(2*every)), Early: true}
 		case math.IsNaN(v) || math.IsInf(v, 0):
 			return writesOverview{Unknown: "The server has not stored its own metrics lately. Writes may be failing: look at its log."}
 		}
@@ -206,6 +211,7 @@ func (d Disk) foresee(t diskTrend) Disk {
 		return d.says("fills", "At the rate of the last hours, the disk is full in "+inDays(d.Days)+".")
 	}
 	if t.samples == nil {
+		d.Early = true
 		return d.says("unknown", fmt.Sprintf("When the disk will be full is not known yet. That needs a whole partition of samples (%s).",
 			model.Duration(t.width)))
 	}

@@ -36,7 +36,7 @@ async function fresh(s) {
     page.on('request', (r) => scripts.push(r.url()))
     await s.go(page, '')
     await page.getByRole('heading', { name: 'First steps' }).waitFor()
-    await says(page, 'Disk', /(unknown|warning)[^]*not known yet/) // A machine with little free space gets a warning.
+    await says(page, 'Disk', /not known yet/)
     await says(page, 'Last backup', /Not set up/)
     s.check(!scripts.some((url) => /chart|codemirror/.test(url)), 'the front page loads the chart or the editor')
     await agreesWithStatus(s, page)

@@ -7,7 +7,7 @@ export async function manual(s) {
   const shipped = readFileSync(new URL('../../../../docs/alerts.yml', import.meta.url), 'utf8')
   const files = {
     'varve.yml': 'global: {evaluation_interval: 1s}\nrule_files: [alerts.yml]',
-    'alerts.yml': shipped.replace(/(alert: VarveDiskFull\n +expr: ).*\n.*/, '$1vector(1)'),
+    'alerts.yml': shipped.replace(/(alert: VarveDiskFull\n +expr: ).*/, '$1vector(1)'),
   }
   const flags = () => ['--config.file=varve.yml', '--web.route-prefix=/under']
   await withServer(s, { files, flags }, [(s) => {
