@@ -35,6 +35,7 @@ type round struct {
 	role    raft.StateType
 	cut     uint64 // the log may go up to there
 	yielded int    // elections in a row that were left to others
+	handed  uint64 // the term for which a leader has last handed over to this node
 	told    told   // to the leader, last
 	busy    bool   // see spread.go
 	stall   stall
@@ -103,6 +104,8 @@ func (g *Group) receive(now time.Time) {
 				continue // it is asked again
 			}
 			g.round.feed.noteRead(m.GetFrom(), now)
+		case pb.MsgTimeoutNow:
+			g.round.handed = m.GetTerm() + 1
 		case pb.MsgPreVote:
 			g.outbid(m, now)
 		case pb.MsgHeartbeat: // names only what this member has confirmed
@@ -258,6 +261,9 @@ func (g *Group) finish() error {
 	if r.SoftState != nil {
 		if r.Lead != 0 && r.Lead != g.lead.id {
 			g.peers.elections++
+			if r.Lead == g.host.options.ID && g.state.term != r.handed {
+				g.peers.failovers++
+			}
 		}
 		g.lead.id, r.role = r.Lead, r.RaftState
 		if r.Lead != 0 {

@@ -18,6 +18,7 @@ func newMetrics(h *Host) prometheus.Collector {
 	waiting := with.Declare("waiting_entries", "Committed entries that this node has not applied yet.", "group")
 	kept := with.Declare("kept_bytes", "Bytes of the entries that are kept, roughly.", "group")
 	elections := with.Declare("elections_total", "Leaders that this node has seen come.", "group")
+	failovers := with.Declare("failovers_total", "Elections that this node has won without a handover from the last leader.", "group")
 	failed := with.Declare("failed", "1 where the group has ended on this node.", "group")
 	full := with.Declare("disk_full", "1 if the disk space reserve keeps this node from being the leader.", "group")
 	refusing := with.Declare("refusing", "1 if this node is the leader and accepts only writes that free disk space.", "group")
@@ -28,6 +29,7 @@ func newMetrics(h *Host) prometheus.Collector {
 			s := g.Status()
 			g.mu.Lock()
 			seen := g.peers.elections
+			won := g.peers.failovers
 			g.mu.Unlock()
 			group := strconv.Itoa(int(g.id))
 			term(to, float64(s.Term), group)
@@ -37,6 +39,7 @@ func newMetrics(h *Host) prometheus.Collector {
 			waiting(to, float64(s.Committed-min(s.Applied, s.Committed)), group)
 			kept(to, float64(s.Bytes), group)
 			elections(to, float64(seen), group)
+			failovers(to, float64(won), group)
 			failed(to, metric.OneIf(s.Err != nil), group)
 			full(to, metric.OneIf(s.Full), group)
 			refusing(to, metric.OneIf(g.Room() != nil), group)

@@ -121,7 +121,8 @@ func (b *inbox) take() ([]*pb.Message, leaderLink) {
 type peers struct {
 	heir      uint64 // is to lead
 	elections uint64
-	ticks     int // since the last notice
+	failovers uint64 // elections that this node has won without a handover
+	ticks     int    // since the last notice
 	progress  map[uint64]progress
 	full      bool // too many of their disks are
 	waits     []*memberWait
