@@ -63,7 +63,7 @@ func (a *alerting) part(b *base, group lead.Group, ruler *ruling) part {
 		board.Serve(b.common.Shards().Server)
 	}
 	p := part{
-		name: "alerts", earlyJobs: []job{{"notifier", a.outside.Run}, crashAlertJob(b, group, a)},
+		name: "alerts", earlyJobs: []job{{"notifier", a.outside.Run}, crashAlertJob(b, group, a), diskAlertJob(b, group, a)},
 		routes: append(slices.Concat(a.embeddedRoutes(), deliveryRoutes(board)), a.omitted.route()),
 		reload: a.apply, findings: board.Findings,
 	}

@@ -63,7 +63,7 @@ func TestOrderOfParts(t *testing.T) {
 	const closes = "copies, keys, mongo, documents, etcd, keyspaces, large values, reads, queries, %stransactions, store, uploads"
 	want := map[string]string{
 		"early routes": "samples",
-		"early jobs":   "copies, crash alert, etcd, forward, heap limit, keyspaces, mongo, notifier, pace, scrape, self-scrape, shares",
+		"early jobs":   "copies, crash alert, disk alert, etcd, forward, heap limit, keyspaces, mongo, notifier, pace, scrape, self-scrape, shares",
 		"recovered":    "log, gaps, keyspaces",
 		"jobs": "alertmanager, damage, documents, downsampling, expiry of keys, flushes, gaps, lags of topics, large values, " +
 			"lent snapshots, months, reads, replica labels, retention, rules, scrubber, seals, search for expired keys, shares, " +
@@ -78,7 +78,7 @@ func TestOrderOfParts(t *testing.T) {
 	}
 	compare("a single node", startFull(t, t.TempDir(), everything), want)
 
-	want["early jobs"] = "cluster, cluster log, copies, crash alert, etcd, flushes, forward, heap limit, keyspaces, mongo, notifier, pace, requests of other nodes, " +
+	want["early jobs"] = "cluster, cluster log, copies, crash alert, disk alert, etcd, flushes, forward, heap limit, keyspaces, mongo, notifier, pace, requests of other nodes, " +
 		"scrape, self-scrape, settings, shares"
 	want["recovered"] = "log, gaps, keyspaces, settings"
 	want["jobs"] = "absent shards, alertmanager, commits, deletions, documents, downsampling, expiry of keys, gaps, lags of topics, " +

@@ -21,8 +21,11 @@ const (
 // Alert is VarveShardWithoutMajority or VarveRuleGroupsStopped for one shard. It belongs to the default tenant.
 type Alert = *notifier.Alert
 
-// AddRunbook gives an alert the runbook_url of its rule. base is the node's external URL.
+// AddRunbook gives an alert the runbook_url of its rule, unless it has one. base is the node's external URL.
 func AddRunbook(a Alert, base string) {
+	if a.Annotations.Has("runbook_url") {
+		return
+	}
 	a.Annotations = labels.NewBuilder(a.Annotations).Set("runbook_url", base+runbook).Labels()
 }
 

@@ -1,0 +1,38 @@
+package server
+
+import (
+	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/server/fulldisk"
+)
+
+// diskAlertJob pages for the full disk of any node. The first shard's leader or its deputy sends the alerts.
+func diskAlertJob(b *base, group lead.Group, alerts *alerting) job {
+	n := b.node
+	refusals := b.store.FullRefusals()
+	full := func() (instances []string) {
+		before := refusals
+		refusals = b.store.FullRefusals()
+		if refusals > before || b.store.Room() >= kv.Reserved {
+			instances = append(instances, b.instance())
+		}
+		if b.common == nil {
+			return instances
+		}
+		for _, m := range b.common.Heard() {
+			if m.Full && m.State != cluster.Down {
+				instances = append(instances, m.Name)
+			}
+		}
+		return instances
+	}
+	sends := func() bool {
+		notifies := b.common == nil || b.common.InFirstShard() || alerts.deputy.Acts()
+		return notifies && group.View().Here && n.Config().HasAlertmanager() && !b.config.Storage.ReadOnly
+	}
+	return job{"disk alert", fulldisk.Alarm{
+		Full: full, Sends: sends, Send: alerts.sendBuiltIn, Now: n.options.Now,
+		ExternalURL: func() string { return n.externalURL().String() },
+	}.Run}
+}
