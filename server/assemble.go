@@ -119,7 +119,7 @@ func assembleStorage(ctx context.Context, n *Node) (parts, error) {
 	if err != nil {
 		return nil, errors.Join(err, all.close())
 	}
-	all = append(all, parts{linked}.ownedBy(join.GroupSamples)...)
+	all = append(all, parts{linked, certificatesPart(b)}.ownedBy(join.GroupSamples)...)
 	n.folder.reading.restrict(all)
 	n.health.attach(all, b.common)
 	for _, p := range all {

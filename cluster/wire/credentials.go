@@ -283,3 +283,11 @@ func (p *prover) judge(id *identity) error {
 	}
 	return nil
 }
+
+// Certificates returns the node's chain and its CAs in PEM, as the next handshake uses them. With a secret both are nil.
+func (p *Port) Certificates() (chain, authorities []byte) {
+	p.identity() // It reads the files that have changed.
+	p.prover.mu.Lock()
+	defer p.prover.mu.Unlock()
+	return p.prover.content[0], p.prover.content[2]
+}

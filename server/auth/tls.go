@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/varve-db/varve/server/certs"
 )
 
 // tlsSection is Prometheus's tls_server_config; keys and certificates are files, or
@@ -28,6 +30,8 @@ type tlsSection struct {
 	Curves      []string `yaml:"curve_preferences"`
 	// Read for Prometheus's files; Go chooses the order by itself.
 	PreferServer bool `yaml:"prefer_server_cipher_suites"`
+
+	inForce []certs.Use // what build has read
 }
 
 // wanted reports whether the section asks for TLS.
@@ -73,6 +77,7 @@ func (t *tlsSection) build(dir string) (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("tls_server_config: load certificate: %w", err)
 	}
+	t.inForce = certs.Chain("tls_server_config.cert_file", t.CertFile, chain)
 	c := &tls.Config{Certificates: []tls.Certificate{certificate}, NextProtos: []string{"http/1.1"}, MinVersion: tls.VersionTLS12}
 	err = errors.Join(t.setProtocol(c), t.setClients(c, dir))
 	if err != nil {
@@ -144,6 +149,7 @@ func (t *tlsSection) setClients(c *tls.Config, dir string) error {
 		if kind == tls.NoClientCert {
 			return errors.New("client_ca or client_ca_file without a client_auth_type")
 		}
+		t.inForce = append(t.inForce, certs.Authorities("tls_server_config.client_ca_file", t.ClientCA, authorities)...)
 		c.ClientCAs = x509.NewCertPool()
 		if !c.ClientCAs.AppendCertsFromPEM(authorities) {
 			return errors.New("client_ca or client_ca_file holds no certificate")
@@ -170,6 +176,15 @@ func (t *tlsSection) allowed(s tls.ConnectionState) error {
 	names := alternativeNames(s.PeerCertificates[0])
 	if !slices.ContainsFunc(names, func(n string) bool { return slices.Contains(t.AllowedSANs, n) }) {
 		return fmt.Errorf("none of the client certificate's names is allowed: %s", strings.Join(names, ", "))
+	}
+	return nil
+}
+
+// Certificates returns those that the next handshake uses.
+func (g *Gate) Certificates() []certs.Use {
+	g.refresh()
+	if f := g.current.Load().file; f != nil {
+		return slices.Clone(f.TLS.inForce)
 	}
 	return nil
 }
