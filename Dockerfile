@@ -10,6 +10,8 @@ ARG VERSION=development
 ARG TAGS=sd_all
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
     CGO_ENABLED=0 go build -trimpath -tags "${TAGS}" -ldflags "-s -w -X main.version=${VERSION}" -o /out/varve ./cmd/varve
+RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
+    CGO_ENABLED=0 go run -C contrib/release ./notices/print ${TAGS} > /out/THIRD_PARTY_NOTICES
 # Folders of the image below, owned by the user that it runs as.
 RUN mkdir -p /out/data /out/tmp /out/bin && ln -s ../varve /out/bin/prometheus
 
@@ -20,6 +22,7 @@ COPY --from=build --chown=65534:65534 /out/data /prometheus
 COPY --from=build --chown=65534:65534 /out/tmp /tmp
 COPY --from=build /out/bin /bin
 COPY --from=build /out/varve /varve
+COPY --from=build /src/LICENSE /out/THIRD_PARTY_NOTICES /
 USER 65534:65534
 WORKDIR /prometheus
 VOLUME /prometheus
@@ -33,6 +36,7 @@ COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build --chown=65532:65532 /out/data /data
 COPY --from=build --chown=65532:65532 /out/tmp /tmp
 COPY --from=build /out/varve /varve
+COPY --from=build /src/LICENSE /out/THIRD_PARTY_NOTICES /
 USER 65532:65532
 VOLUME /data
 EXPOSE 7480

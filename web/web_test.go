@@ -43,6 +43,19 @@ func TestDistIsBuiltFromSource(t *testing.T) {
 	}
 }
 
+func TestDistHasTheLicenseOfEachPackage(t *testing.T) {
+	text, err := dist.ReadFile("dist/licenses.txt")
+	packages := regexp.MustCompile(`\n## \S+ - \d`).Split(string(text), -1)[1:]
+	if err != nil || len(packages) < 12 {
+		t.Fatalf("%d packages: %v", len(packages), err)
+	}
+	for _, one := range packages {
+		if !strings.Contains(strings.ToLower(one), "copyright") {
+			t.Errorf("no text of a license: %s", one)
+		}
+	}
+}
+
 func ask(t *testing.T, f *Files, path string, headers ...string) *fasthttp.RequestCtx {
 	t.Helper()
 	ctx := &fasthttp.RequestCtx{}

@@ -12,6 +12,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"time"
+
+	"github.com/varve-db/varve/contrib/release/notices"
 )
 
 // bundle is all that a release ships for one target.
@@ -36,12 +38,12 @@ func (r *release) assemble(ctx context.Context, t target, shared tree) (*bundle,
 	if b.info, err = buildinfo.Read(bytes.NewReader(binary)); err != nil {
 		return nil, err
 	}
-	notices, err := b.thirdPartyNotices(ctx)
+	licenses, err := notices.Collect(ctx, repository, r.tags, t.environment())
 	if err != nil {
 		return nil, err
 	}
 	b.files[t.binaryName()] = file{content: binary, mode: 0o755}
-	b.files[noticesFile] = plainFile(notices)
+	b.files[noticesFile] = plainFile(licenses)
 	return b, nil
 }
 

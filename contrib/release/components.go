@@ -1,14 +1,12 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -70,56 +68,4 @@ func npmComponents() ([]cdx.Component, error) {
 		}
 	}
 	return components, nil
-}
-
-// thirdPartyNotices returns the license and notice files of all Go modules in the binary,
-// and the names of the npm packages' licenses.
-func (b *bundle) thirdPartyNotices(ctx context.Context) ([]byte, error) {
-	const format = "{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}\t{{.Dir}}{{end}}{{end}}"
-	listed, err := output(ctx, b.target.environment(), "go", "list", "-deps", "-tags", b.tags, "-f", format, mainPackage)
-	if err != nil {
-		return nil, err
-	}
-	notices := []byte("Varve contains the software below. Go's standard library has the license of golang.org/x/sys.\n")
-	for _, line := range slices.Compact(slices.Sorted(strings.Lines(string(listed)))) {
-		module, folder, _ := strings.Cut(strings.TrimSpace(line), "\t")
-		texts, err := licenseTexts(folder)
-		if err != nil {
-			return nil, fmt.Errorf("read the license of %s: %w", module, err)
-		}
-		notices = fmt.Appendf(notices, "\n==== %s\n%s", module, texts)
-	}
-	texts, err := licenseTexts(filepath.Join(repository, "model/document/collation"))
-	if err != nil {
-		return nil, fmt.Errorf("read the license of ICU: %w", err)
-	}
-	notices = fmt.Appendf(notices, "\n==== the collation data of ICU 57.1\n%s", texts)
-	pages, err := npmComponents()
-	for _, c := range pages {
-		notices = fmt.Appendf(notices, "\n==== npm: %s %s\n\nLicense: %s\n", c.Name, c.Version, (*c.Licenses)[0].Expression)
-	}
-	return notices, err
-}
-
-var licenseFile = regexp.MustCompile(`(?i)^((un)?licen[cs]e|copying|notice)`)
-
-func licenseTexts(folder string) ([]byte, error) {
-	entries, err := os.ReadDir(folder)
-	if err != nil {
-		return nil, err
-	}
-	var texts []byte
-	for _, entry := range entries {
-		if name := entry.Name(); !entry.IsDir() && licenseFile.MatchString(name) && filepath.Ext(name) != ".go" {
-			text, err := os.ReadFile(filepath.Join(folder, name))
-			if err != nil {
-				return nil, err
-			}
-			texts = append(append(texts, '\n'), text...)
-		}
-	}
-	if texts == nil {
-		return nil, fmt.Errorf("%s has no license file", folder)
-	}
-	return texts, nil
 }

@@ -110,5 +110,6 @@ func wantAsInDockerfile(t *testing.T, name string) {
 	c := file.Config
 	list := func(words []string) string { return `["` + strings.Join(words, `", "`) + `"]` }
 	wantAll(t, read(t, repository+"/Dockerfile"),
-		"USER "+c.User+"\n", "ENTRYPOINT "+list(c.Entrypoint), "CMD "+list(c.Cmd), "CMD "+list(c.Healthcheck.Test[1:]))
+		"/src/LICENSE /out/"+noticesFile+" /\nUSER "+c.User+"\n",
+		"ENTRYPOINT "+list(c.Entrypoint), "CMD "+list(c.Cmd), "CMD "+list(c.Healthcheck.Test[1:]))
 }

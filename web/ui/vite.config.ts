@@ -10,6 +10,8 @@ export default defineConfig({
     target: 'es2022',
     modulePreload: false,
     cssCodeSplit: false,
+    // The licenses of the bundled packages require their texts in each copy.
+    license: { fileName: 'licenses.txt' },
     rollupOptions: {
       output: {
         entryFileNames: 'app.js',
