@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -38,6 +39,7 @@ type alerts struct {
 	cleared   bool // a sample that ends it has been sent
 	lastMs    int64
 	repeated  int
+	diskFull  bool // VarveDiskFull has been notified
 	slowSince string
 	ended     time.Time    // when such a sample was acknowledged; zero: not yet
 	open      map[int]bool // earlier alerts whose end is not notified yet
@@ -164,6 +166,8 @@ func (a *alerts) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 		case alert.Labels.Alertname == shardAlert && firing && a.s.refusing.Load():
 			a.s.shardAlerts.Add(1)
 		case alert.Labels.Alertname == shardAlert && !firing:
+		case alert.Labels.Alertname == "VarveDiskFull":
+			a.diskFull = true
 		case alert.Labels.Alertname == "VarveRuleGroupsStopped" && (!firing || a.s.refusing.Load()):
 		case alert.Labels.Alertname == "VarveCrashLoop" && a.s.crashLoop.Load():
 		case err != nil || id > a.id || id == a.id && !firing && !a.cleared:
@@ -190,6 +194,7 @@ func (a *alerts) judge() string {
 		defer a.mu.Unlock()
 		return a.id - len(a.open), a.repeated, len(a.open)
 	}
+	a.judgeDiskAlert()
 	last, _, _ := state()
 	a.s.expect("an alert fires and resolves", patience/3, func() error {
 		if resolved, _, _ := state(); resolved > last {
@@ -217,4 +222,18 @@ func (a *alerts) judge() string {
 		a.s.failf("%d notifications were repeated in %d faults", repeated, faults)
 	}
 	return fmt.Sprintf("%d fired and resolved, %d only fired, %d notifications repeated", resolved, open, repeated)
+}
+
+// judgeDiskAlert allows VarveDiskFull only in a storm that has filled a disk.
+func (a *alerts) judgeDiskAlert() {
+	for fault, count := range a.s.suffered {
+		if count > 0 && strings.HasPrefix(fault, "fill ") {
+			return
+		}
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.diskFull {
+		a.s.failf("VarveDiskFull is notified without a reason")
+	}
 }

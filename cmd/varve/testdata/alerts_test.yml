@@ -271,3 +271,51 @@ tests:
               description: 'Series explode in the metric hits of the job api by the label path. The new series are refused. Add to metric_relabel_configs: RULE'
               action: Add the relabelling rule in the label `rule` to the job; `varve status` prints it too.
               runbook_url: /#/manual?page=metrics/CARDINALITY&section=end-an-explosion
+  - name: restarts and changes of leader fire nothing
+    interval: 1m
+    input_series:
+      - {series: 'varve_build_info{instance="n1"}', values: 1x60}
+      - {series: 'varve_server_requests_total{instance="n1", code="503"}', values: 0 0 500 900 999x55}
+      - {series: 'varve_ingest_overloaded_total{instance="n1"}', values: 0 0 5 8 9x55}
+      - {series: 'varve_scrape_commits_total{instance="n1", outcome="failure"}', values: 0 0 5 8 9x55}
+      - {series: 'varve_query_rejected_total{instance="n1"}', values: 0 0 5 8 9x55}
+      - {series: 'varve_server_failed_self_scrapes_total{instance="n1"}', values: 0 0 4 5x56}
+      - {series: 'varve_ha_unfilled_samples_total{instance="n1"}', values: 0 0 2x57}
+      - {series: 'varve_log_elections_total{instance="n1"}', values: 0+1x60}
+      - {series: 'varve_log_failovers_total{instance="n1"}', values: 0 0 1x57}
+      - {series: 'varve_forward_last_inferred_timestamp_seconds{instance="n1"}', values: 0+60x5 300x54}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[1h])
+        eval_time: 59m
+  - name: the same faults fire if they last
+    interval: 1m
+    input_series:
+      - {series: 'varve_build_info{instance="n1"}', values: 1x60}
+      - {series: 'varve_server_requests_total{instance="n1", code="503"}', values: 0+60x60}
+      - {series: 'varve_server_failed_self_scrapes_total{instance="n1"}', values: 0+4x60}
+      - {series: 'varve_log_failovers_total{instance="n1"}', values: 0+1x60}
+      - {series: 'varve_forward_last_inferred_timestamp_seconds{instance="n1"}', values: 0+60x60}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 31m
+        exp_samples:
+          - {labels: '{alertname="VarveRequestsFail"}', value: 1}
+          - {labels: '{alertname="VarveSelfScrapeFails"}', value: 1}
+          - {labels: '{alertname="VarveManyElections"}', value: 1}
+          - {labels: '{alertname="VarveForwardingUnconfirmed"}', value: 1}
+  - name: a pair has one alert through a change of leader, and only a scraped disk has a rule
+    interval: 1m
+    input_series:
+      - {series: 'varve_build_info{instance="n1"}', values: 1x10}
+      - {series: 'varve_ha_uncertain_to_timestamp_seconds{instance="n1", pair="p"}', values: 9 9 stale}
+      - {series: 'varve_kv_free_bytes{instance="n1"}', values: 1x10}
+      - {series: 'varve_kv_free_bytes{instance="n2"}', values: 1x10}
+      - {series: 'varve_kv_reserve_bytes{instance="n1"}', values: 2x10}
+      - {series: 'varve_kv_reserve_bytes{instance="n2"}', values: 2x10}
+      - {series: 'up{instance="n2"}', values: 1x10}
+    promql_expr_test:
+      - expr: count by (alertname, instance, pair) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="VarveHATimeUncertain", pair="p"}', value: 1}
+          - {labels: '{alertname="VarveDiskFull", instance="n2"}', value: 1}

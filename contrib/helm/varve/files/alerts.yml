@@ -4,6 +4,9 @@
 # the node: it stores nothing then, its own metrics neither. A test evaluates every
 # expression and writes the table in reference/METRICS.md.
 #
+# A restart or a change of leader fails some requests. So a rule on such failures has a
+# range well below its "for": one burst then pages nobody.
+#
 # Each runbook_url opens the manual that Varve serves. If a Prometheus evaluates these
 # rules, put the address of a Varve in place of the template at the start of each URL.
 groups:
@@ -25,12 +28,12 @@ groups:
           summary: A node has crashed at least three times in 15 minutes
           action: Read its log before each start, and ask its supervisor why it ended.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-keeps-crashing'
+      # Varve sends this alert without a rule. Its own metrics have no series up, so the rule does not page again.
       - alert: VarveDiskFull
-        expr: rate(varve_kv_full_refusals_total[5m]) > 0
-        for: 1m
+        expr: (varve_kv_free_bytes >= 0) < varve_kv_reserve_bytes and on (job, instance) up
         labels: {severity: critical}
         annotations:
-          summary: The disk reserve is reached and writes get 503
+          summary: The disk reserve is reached, and writes get 503 unless most replicas have space
           action: Make space, or lower `retention.size`; senders keep their samples, and writing goes on by itself.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-full'
       - alert: VarveDiskFillsSoon
@@ -96,7 +99,7 @@ groups:
           action: The Storage page and the log of that node say why. The backup is tried again.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/BACKUP&section=a-backup-fails'
       - alert: VarveRequestsFail
-        expr: sum by (instance, route) (rate(varve_server_requests_total{code=~"5.."}[5m])) > 0.1
+        expr: sum by (instance, route) (rate(varve_server_requests_total{code=~"5.."}[2m])) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -119,7 +122,7 @@ groups:
           action: Fix the sender, or raise the limit that the response and the log name.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=samples-are-refused'
       - alert: VarveOverloaded
-        expr: rate(varve_ingest_overloaded_total[5m]) > 0
+        expr: rate(varve_ingest_overloaded_total[2m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -127,7 +130,7 @@ groups:
           action: Look at the duration of fsyncs and at CPU usage; senders retry refused requests.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-slow'
       - alert: VarveScrapesLost
-        expr: rate(varve_scrape_commits_total{outcome="failure"}[5m]) > 0
+        expr: rate(varve_scrape_commits_total{outcome="failure"}[2m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -223,7 +226,7 @@ groups:
           action: Add memory, or send fewer series; `varve status` names the limit and the smallest member.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-runs-out-of-memory'
       - alert: VarveQueriesRejected
-        expr: sum by (instance, reason) (rate(varve_query_rejected_total{reason!="canceled"}[5m])) > 0
+        expr: sum by (instance, reason) (rate(varve_query_rejected_total{reason!="canceled"}[2m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -238,6 +241,14 @@ groups:
           summary: Many requests are denied for who sends them
           action: A sender has an old password or token, or somebody tries some; `admin call` in the log has addresses of those to administration.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=logins-fail'
+      - alert: VarveCertificateEnds
+        expr: varve_certificate_due_timestamp_seconds < time()
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate ends soon, or has ended
+          action: Renew the certificate that the labels `setting` and `file` name; `varve status` has the date.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-certificate-ends'
       - alert: VarveReloadFailed
         expr: varve_server_last_reload_successful == 0
         for: 5m
@@ -247,7 +258,8 @@ groups:
           action: The log names the line.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CONFIGURATION&section=reload'
       - alert: VarveSelfScrapeFails
-        expr: increase(varve_server_failed_self_scrapes_total[1h]) > 3
+        expr: increase(varve_server_failed_self_scrapes_total[2m]) > 0
+        for: 5m
         labels: {severity: warning}
         annotations:
           summary: The node cannot store even its own samples
@@ -270,7 +282,7 @@ groups:
           action: Give the node more memory, or lower `ha.failover`.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=an-ha-pair-has-a-fault'
       - alert: VarveHASamplesUnfilled
-        expr: increase(varve_ha_unfilled_samples_total[15m]) > 0
+        expr: increase(varve_ha_unfilled_samples_total[15m]) > 0 and on (job, instance) varve_ha_uncertain_to_timestamp_seconds{cause="unfilled"}
         labels: {severity: warning}
         annotations:
           summary: Samples of a standby were dropped although they might have filled holes in an HA pair's series
@@ -292,8 +304,9 @@ groups:
           summary: Senders share an HA pair but send different series, which are stored late
           action: "`/api/v1/status/ha` names the senders. Tell them apart by a label in `ha.pair-labels`, or look at the elected replica's targets."
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=an-ha-pair-has-a-fault'
+      # The range bridges a change of leader.
       - alert: VarveHATimeUncertain
-        expr: varve_ha_uncertain_to_timestamp_seconds > 0
+        expr: max by (tenant, pair, cause) (max_over_time(varve_ha_uncertain_to_timestamp_seconds[5m])) > 0
         labels: {severity: warning}
         annotations:
           summary: A buffer of an HA pair was lost, or samples got no seam, so series may have holes or doubled samples
@@ -431,7 +444,7 @@ groups:
           action: Have them set by NTP; the leader's clock judges which samples are too old or too far ahead.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-clock-is-wrong'
       - alert: VarveManyElections
-        expr: sum by (group) (increase(varve_log_elections_total[1h])) > 20
+        expr: sum by (group) (increase(varve_log_failovers_total[1h])) > 7
         labels: {severity: warning}
         annotations:
           summary: The nodes elect leaders again and again, and writes pause each time
@@ -560,12 +573,13 @@ groups:
           summary: A destination has missed samples
           action: "`/api/v1/status/forward` has the times and the cause. Export that range, and import it there."
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-destination-lacks-samples'
+      # Any restart or change of leader may lose one response.
       - alert: VarveForwardingUnconfirmed
-        expr: time() - max by (remote_name) (varve_forward_last_inferred_timestamp_seconds) < 3600
-        for: 1m
+        expr: time() - max by (remote_name) (varve_forward_last_inferred_timestamp_seconds) < 240
+        for: 30m
         labels: {severity: info}
         annotations:
-          summary: A response of a destination was lost, so it probably has some samples but has not confirmed them
+          summary: Responses of a destination keep getting lost, so it probably has some samples but has not confirmed them
           action: "`/api/v1/status/forward` has the times in `lastInferred`. Compare that range if every sample counts."
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-destination-lacks-samples'
       - alert: VarveForwardingRefused
