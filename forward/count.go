@@ -65,11 +65,19 @@ func (l *lane) countRefused(q *request, o *outcome) bool {
 		o.written = [kinds]uint64{}
 	}
 	needed := slices.DeleteFunc(slices.Clone(q.items), func(it item) bool { return it.order == rewritten })
+	withFills := l.sender.round.count(needed)
+	if o.verdict == disordered && !o.aged {
+		// A restart of a pair's elected replica causes late fills. A destination that takes no late samples
+		// keeps that replica's hole, as it would without Varve.
+		needed = slices.DeleteFunc(needed, func(it item) bool { return it.filled })
+	}
 	failed := l.sender.round.count(needed)
 	for k, all := range l.sender.round.count(q.items) {
 		missing := all - min(all, o.written[k])
 		failed[k] = min(failed[k], missing)
-		counts.dropped[k][droppedAsRewritten].Add(missing - failed[k])
+		fills := min(withFills[k], missing) - failed[k]
+		counts.dropped[k][droppedAsFill].Add(fills)
+		counts.dropped[k][droppedAsRewritten].Add(missing - failed[k] - fills)
 	}
 	counts.sent.add(o.written)
 	counts.failed.add(failed)

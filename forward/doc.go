@@ -3,7 +3,8 @@
 //
 // Promise: each sample for a destination is confirmed by it, or queued, or in a stored gap. Where its responses leave
 // that open, the sample counts as inferred (deliver.go) or undecided (pairs.go). The samples of a series keep the order
-// of the log, but late ones follow the others of their round. No write waits for this package.
+// of the log, but late ones follow the others of their round. No write waits for this package. A fill of an HA pair
+// that the destination refuses as out of order is only counted (count.go).
 //
 // A destination works in rounds, one after another:
 //

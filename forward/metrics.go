@@ -21,13 +21,14 @@ const (
 	droppedAsStandby
 	droppedAsLone
 	droppedAtRestart
+	droppedAsFill
 	reasons
 )
 
 // reasonNames are the values of the label reason. The first three are Prometheus's.
 var reasonNames = [reasons]string{
 	"dropped_series", "too_old", "nhcb_in_rw1_not_supported", "send_native_histograms_off", "before_first_configuration", "damaged",
-	"repeated_write", "ha_standby", "no_sample", "sender_restarted",
+	"repeated_write", "ha_standby", "no_sample", "sender_restarted", "ha_fill",
 }
 
 // byKind counts samples, histograms and exemplars.

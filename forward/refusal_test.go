@@ -608,3 +608,37 @@ func meetRandomReceiver(n *node, seed uint64) {
 		n.t.Errorf("%d requests for %d samples, %d in each", r.requests.Load(), accepted, perSend)
 	}
 }
+
+func TestARefusedFillIsOnlyCounted(t *testing.T) {
+	for _, source := range []series.Source{series.Filled, series.FromClient} {
+		for _, newEpoch := range []bool{false, true} { // In a new epoch the sender does not know that the sample is late.
+			withNode(t, func(n *node) {
+				to := n.serve(0)
+				n.configure("to")
+				n.start()
+				want := map[string][]forwardtest.Sample{}
+				for range 2 {
+					time.Sleep(30 * time.Second)
+					n.write("m", 9, want)
+				}
+				if time.Sleep(10 * time.Second); newEpoch {
+					n.flush()
+				}
+				b := series.Batch{Source: source}
+				b.AddSeries(labels.FromStrings("__name__", "m", "i", "0"))
+				b.AddSample(nowMillis()-25_000, 0, 1)
+				n.append(0, &b)
+				n.write("m", 9, want)
+				time.Sleep(time.Minute)
+				n.expect(&to.Receiver, want)
+				s := n.status("to")
+				if source == series.Filled && (len(s.Gaps)+len(s.Problems) > 0 || s.Counts != Counts{Sent: 27, Dropped: 1}) {
+					t.Errorf("after a fill: %+v", s)
+				}
+				if source != series.Filled && inGaps(s) != 1 {
+					t.Errorf("after another late sample: %+v", s)
+				}
+			})
+		}
+	}
+}

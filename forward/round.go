@@ -32,6 +32,7 @@ type item struct {
 	exemplar uint32
 	kind     kind
 	order    order
+	filled   bool // Its record has the flag series.Filled.
 }
 
 // logged says when a record was written.
@@ -255,6 +256,7 @@ func (r *round) refuses(h series.Histogram, since int64) reason {
 func (r *round) add(it item) (ordered bool) {
 	s := it.series
 	it.record = r.table.records
+	it.filled = r.record.Source&series.Filled != 0
 	ordered = s.record != it.record || r.items[s.last].time <= it.time
 	s.record = it.record
 	s.last = uint32(len(r.items))

@@ -16,5 +16,9 @@ const (
 // before its first configuration.
 const History Source = 4
 
-// Base returns a source without the flag History.
-func (s Source) Base() Source { return s &^ History }
+// Filled is a flag beside a Source. It marks the samples with which the standby of an HA pair fills holes.
+// They are late by nature, so a destination may refuse them.
+const Filled Source = 8
+
+// Base returns a source without its flags.
+func (s Source) Base() Source { return s &^ (History | Filled) }

@@ -328,3 +328,16 @@ func TestAStaleMarkerSurvivesAShortStop(t *testing.T) {
 	})
 	n.contains(n.seconds("down"), "[0 15 30 33x]")
 }
+
+func TestOnlyFillsAreMarked(t *testing.T) {
+	n := newNode(t, nil)
+	var marked []int64
+	n.storing = func(b *series.Batch) error {
+		if b.Source == series.Filled {
+			marked = append(marked, b.Timestamps[0]/1000-start.Unix())
+		}
+		return nil
+	}
+	n.during(0, 120, n.scrapes(60, 60))
+	n.contains(marked, "[54]")
+}

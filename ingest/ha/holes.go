@@ -138,6 +138,7 @@ func (filling) inspect(*worker, *request, source) bool { return true }
 
 func (f filling) sift(_ context.Context, w *worker, _ *series.Outcome) error {
 	b, kept := &w.batch, 0
+	b.Source |= series.Filled
 	for i, row := range b.Rows {
 		g := f.round.gaps[w.hashes[i]]
 		if g == nil || !slices.ContainsFunc(g.offers, func(o offer) bool { return o.chosen }) {

@@ -30,7 +30,7 @@ var ErrCorrupt = errors.New("corrupt log record")
 //	                        bit 1: all behind the tenant is compressed, see compress.go;
 //	                        bit 2, only with bit 1: in planes, see planes.go;
 //	                        bit 3: from another region; bit 4, never with bit 3: not for other regions
-//	origin         uvarint  0: the node and incarnation that own the folder
+//	origin         uvarint  0: the node and incarnation that own the folder; with a needless last byte 0 for series.Filled
 //	counter        uvarint  of the origin's batches
 //	clock          uvarint  hybrid logical clock: milliseconds << 16 | count
 //	tenant         uvarint  with a needless last byte 0 for series.History; older releases read the same number
@@ -76,6 +76,10 @@ func (w *Encoder) Append(dst []byte, h Header, batch *series.Batch, refs []index
 	flagsAt := len(dst) + 1
 	dst = append(dst, recordVersion, byte(h.Source.Base())<<sourceShift)
 	dst = binary.AppendUvarint(dst, h.Origin)
+	if h.Source&series.Filled != 0 {
+		dst[len(dst)-1] |= 0x80
+		dst = append(dst, 0)
+	}
 	dst = binary.AppendUvarint(dst, h.Counter)
 	dst = binary.AppendUvarint(dst, h.Clock)
 	dst = binary.AppendUvarint(dst, uint64(h.Tenant))
@@ -315,7 +319,10 @@ func (h *Header) read(src []byte) (*reader, error) {
 	r := &reader{fields.New(src)}
 	r.Take(2)
 	h.Source = series.Source(src[1] >> sourceShift)
-	h.Origin, h.Counter, h.Clock = r.Uvarint(), r.Uvarint(), r.Uvarint()
+	originAt := r.At()
+	h.Origin = r.Uvarint()
+	originEnd := r.At()
+	h.Counter, h.Clock = r.Uvarint(), r.Uvarint()
 	tenantAt := r.At()
 	h.Tenant = series.TenantID(r.Uvarint())
 	if r.Bad() {
@@ -323,6 +330,9 @@ func (h *Header) read(src []byte) (*reader, error) {
 	}
 	if last := r.At() - 1; last > tenantAt && src[last] == 0 {
 		h.Source |= series.History
+	}
+	if last := originEnd - 1; last > originAt && src[last] == 0 {
+		h.Source |= series.Filled
 	}
 	return r, nil
 }
