@@ -157,6 +157,8 @@ var layers = []layer{
 	{path: "internal", row: 0},
 	{path: "e2e/processtest", row: 0, tests: true},
 	{path: "internal/bubble", row: 0, tests: true},
+
+	{path: "internal/invariant", row: -1}, // Row 0 asserts its invariants too.
 }
 
 // guard keeps a package, of this module or another, to those who may know it.
