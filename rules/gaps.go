@@ -230,6 +230,7 @@ func (c *causes) addInherited(met []gap.Gap, l *link, sources []*link, at time.T
 			}
 		case one.Max < since.Add(-l.plan.offset).UnixMilli() || !slices.ContainsFunc(sources, elsewhere):
 		case l.records(): // Two of them that read each other would keep the gap open.
+		case one.Marks.Input.Policy().Delay == gap.NoDelay: // Such a cause, as an import, holds no alert from afar either.
 		case c.byID[one.Source] != nil:
 			inherit(c.byID[one.Source].Gap)
 		default:

@@ -10,6 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/series"
 )
 
@@ -35,7 +36,7 @@ func TestRecordingsWaitForAnImport(t *testing.T) {
 func (n *node) tellImport(run int, state string) {
 	var args fasthttp.Args
 	args.Parse(fmt.Sprintf("id=p%d-1&state=%s&min=0&max=%d", run, state, gap.Open))
-	if _, refused := n.gaps.ServeImport("", &args); refused != nil {
+	if _, refused := n.gaps.ServeImport("", &args, nil); refused != nil {
 		n.t.Error(refused)
 	}
 }
@@ -92,4 +93,18 @@ func TestAQueryThatAnImportOvertakesRunsAgain(t *testing.T) {
 		n.wantSeries("min_over_time(r[1h]) == 2", 1)
 		n.wantGaps()
 	})
+}
+
+func TestAnImportHoldsNoAlertThroughARecordingOfAnotherShard(t *testing.T) {
+	d, err := definition.Parser{}.Group("x", []byte("{name: g, rules: [{record: r, expr: x}, {alert: A, expr: absent(r)}]}"))
+	must(t, err)
+	p := newPlan(&d, &Settings{})
+	for input, want := range map[gap.Cause]bool{gap.Import: false, gap.Cut: true, unknownCause: true} {
+		recorded := gap.Gap{Cause: gap.Recording, Source: "input", State: gap.Away, Max: gap.Open, Names: []string{"r"}}
+		recorded.Marks.Input = input
+		met := new(causes).addInherited([]gap.Gap{recorded}, &link{plan: p, index: 1}, []*link{{plan: p}}, time.Now(), nil)
+		if got := delaying(&met[len(met)-1]); got != want {
+			t.Errorf("a recording in the gap %q delays alerts: %t", input, got)
+		}
+	}
 }

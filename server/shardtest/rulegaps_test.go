@@ -76,7 +76,10 @@ func TestRulesGoOnWithoutADeadShard(t *testing.T) {
 			eu.contains("the pages", p.pages, "M eu", "High eu")
 			p.mu.Unlock()
 		}
-		p.expect(w.t, "eu: M eu", "eu: High eu")
+		p.expect(w.t, "eu: M eu", "eu: High eu", "eu: Few", "eu: Gone") // The pager also lists resolutions.
+		if active := eu.get(1, "/api/v1/alerts").body; strings.Contains(active, "Few") || strings.Contains(active, "Gone") {
+			w.t.Errorf("after the shard's return, the alerts are %s", active)
+		}
 	})
 }
 
