@@ -22,6 +22,9 @@ type Stop struct {
 // NoteStop records a clean stop of a run that has called Tag. A record that is torn or lost is only void.
 func NoteStop(dir string, at time.Time) error {
 	noted, _ := read(filepath.Join(dir, File))
+	if noted == "" { // The node may have set its store aside, and a file would make the empty folder look like a store.
+		return nil
+	}
 	return os.WriteFile(filepath.Join(dir, stopFile), fmt.Appendf(nil, "%d %s\n", at.UnixMilli(), noted), 0o600)
 }
 
