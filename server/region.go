@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"path/filepath"
 	"sync/atomic"
 
@@ -63,7 +62,8 @@ func (b *base) newLink() {
 		return
 	}
 	o := region.Options{
-		Name: settings.Name, ID: b.storeID, Process: rand.Uint64() | 1, Ready: b.useRegions, Store: b.store, Now: n.options.Now, Log: n.log,
+		Name: settings.Name, ID: b.storeID, Process: n.options.Random() | 1, Ready: b.useRegions, Store: b.store,
+		Now: n.options.Now, Log: n.log,
 	}
 	if c := b.common; c != nil {
 		shards := c.Shards()

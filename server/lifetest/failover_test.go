@@ -16,6 +16,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/cluster/wire/wiretest"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/config"
 )
@@ -94,7 +95,7 @@ func (c slowConn) Read(b []byte) (int, error) {
 }
 
 func withTrio(t *testing.T, test func(c *trio)) {
-	inBubble(t, func(t *testing.T) {
+	inBubble(t, seeds.Of(t), func(t *testing.T) {
 		c := &trio{t: t, network: wiretest.New(1)}
 		host := c.network.Host("client", "127.0.0.9")
 		c.client.Transport = &http.Transport{
@@ -133,7 +134,7 @@ func (c *trio) start(i int) {
 	}
 	opened, err := server.Open(c.t.Context(), settings, server.Options{
 		Log: slog.New(slog.NewTextHandler(&c.log, nil)).With("node", n.name), KeepMemoryLimit: true, KeepPace: true,
-		Network: uplink{c.network.Host(n.name, n.address), c, i},
+		Network: uplink{c.network.Host(n.name, n.address), c, i}, Random: seeds.Global,
 	})
 	if err != nil {
 		c.t.Fatal(err)

@@ -39,7 +39,7 @@ func TestLife(t *testing.T) {
 	seen := map[string]int{}
 	for _, seed := range list {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			inBubble(t, func(t *testing.T) { newLife(t, seed, seen).live() })
+			inBubble(t, seed, func(t *testing.T) { newLife(t, seed, seen).live() })
 		})
 	}
 	for _, what := range slices.Sorted(maps.Keys(seen)) {
@@ -52,12 +52,13 @@ func TestLife(t *testing.T) {
 	}
 }
 
-func inBubble(t *testing.T, f func(*testing.T)) {
+func inBubble(t *testing.T, seed uint64, f func(*testing.T)) {
 	// The first response starts a goroutine that never ends. It must not belong to a bubble.
 	new(fasthttp.ResponseHeader).Header()
 	// Two collections empty the pools, which hold timers and channels of the last bubble.
 	runtime.GC()
 	runtime.GC()
+	seeds.SetGlobal(t, seed)
 	bubble.Test(t, f)
 }
 

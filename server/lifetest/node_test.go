@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/config"
 )
@@ -73,7 +74,7 @@ func (l *life) serve(n *node) {
 	l.must(err)
 	opened, err := server.Open(l.t.Context(), c, server.Options{
 		Log: slog.New(slog.NewTextHandler(&l.log, nil)).With("node", n.name), Reload: load, KeepMemoryLimit: true, KeepPace: true,
-		Now: l.clock, Network: l.network.Host(n.name, n.address),
+		Now: l.clock, Random: seeds.Global, Network: l.network.Host(n.name, n.address),
 	})
 	l.must(err)
 	served := make(chan error, 1)

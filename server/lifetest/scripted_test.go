@@ -5,7 +5,7 @@ import "testing"
 // TestFinerWidthIsAdded takes steps that seeds seldom take in a row. Of a day, g has only windows
 // of 1h left, while other series keep their samples. Then windows of 5m are made of those.
 func TestFinerWidthIsAdded(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T) {
 		l := newLife(t, 1, map[string]int{})
 		l.model = newModel(l.tenants, false)
 		l.model.grace = day

@@ -18,6 +18,7 @@ import (
 
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/copied"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/config"
 )
@@ -105,7 +106,7 @@ func (v *varve) launch(nodes ...*node) {
 		n.sockets = newSockets(v.outside.network.Host(n.name, n.host))
 		n.process, err = server.Open(context.Background(), c, server.Options{
 			Network: n.sockets, Reload: load, Log: v.w.logger(n.name), KeepMemoryLimit: true, ScrapeHost: host, CacheCostMin: -1,
-			Disk: func(string) (used, total int64) { return 0, 1 << 40 },
+			Disk: func(string) (used, total int64) { return 0, 1 << 40 }, Random: seeds.Global,
 		})
 		v.w.must(err)
 		process, served := n.process, make(chan error, 1)
