@@ -1,7 +1,6 @@
 package twin
 
 import (
-	"fmt"
 	"hash/fnv"
 	"slices"
 	"strconv"
@@ -69,13 +68,19 @@ func (s slot) holds(hash uint64) bool {
 
 // findSalt returns a number for which a group lies in its slot and on its shard, under each path of its file.
 func (g *group) findSalt(identify func(salt string) (name string, paths []string)) string {
+	// The loop runs about 100,000 times, so it reuses its labels.
+	var identity labels.Labels
+	scratch := labels.NewScratchBuilder(2)
 	for n := 0; ; n++ {
 		salt := strconv.Itoa(n)
 		name, paths := identify(salt)
-		fits := true
-		for _, path := range paths {
-			fits = fits && g.slot.holds(labels.FromStrings("file", path, "name", name).Hash())
-		}
+		fits := !slices.ContainsFunc(paths, func(path string) bool {
+			scratch.Reset()
+			scratch.Add("file", path)
+			scratch.Add("name", name)
+			scratch.Overwrite(&identity)
+			return !g.slot.holds(identity.Hash())
+		})
 		if fits && (g.shard == 0 || g.shard == shardOfGroup(paths[0], name)) {
 			return salt
 		}
@@ -110,7 +115,11 @@ func (s slot) saltTarget(target labels.Labels, url string) (string, error) {
 			scratch.Add(l.Name, l.Value)
 		}
 		scratch.Overwrite(&salted)
-		text = append(fmt.Appendf(text[:0], "%016d", salted.Hash()), url...)
+		text = strconv.AppendUint(text[:0], salted.Hash(), 10)
+		if len(text) < 16 { // Prometheus would pad it.
+			continue
+		}
+		text = append(text, url...)
 		h.Reset()
 		h.Write(text)
 		if !slices.ContainsFunc(servers, func(server uint64) bool { return !s.holds(h.Sum64() ^ server) }) {

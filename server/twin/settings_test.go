@@ -18,6 +18,8 @@ type drawn struct {
 	grows bool
 	// regions says that there is a second region.
 	regions bool
+	// bursts says that the memory limit is small, and that the series of the other tenant explode.
+	bursts bool
 }
 
 const (
@@ -47,6 +49,11 @@ var settings = []func(r *rand.Rand, d *drawn){
 	func(r *rand.Rand, d *drawn) { d.grows = d.nodes > 1 && r.IntN(2) == 0 },
 	func(r *rand.Rand, d *drawn) { d.regions = r.IntN(3) == 0 },
 	oneOf("storage.memory-limit", "auto", "512MiB"),
+	func(r *rand.Rand, d *drawn) {
+		if d.bursts = d.nodes == 1 && !d.regions && r.IntN(8) == 0; d.bursts {
+			d.flags = append(d.flags, "--storage.memory=64MiB", "--storage.memory-limit=64MiB")
+		}
+	},
 }
 
 func oneOf(flag string, values ...string) func(*rand.Rand, *drawn) {

@@ -79,6 +79,7 @@ func runChild(t *testing.T, seedText string) {
 	debug.SetMemoryLimit(300 << 20)
 	dir := t.TempDir()
 	t.Chdir(dir)
+	seeds.SetGlobal(t, seed)
 	bubble.Test(t, func(t *testing.T) { runSeed(t, seed, dir) })
 }
 
@@ -188,6 +189,9 @@ func (w *twins) drawScript() (script []step) {
 		}
 	}
 	w.random.Shuffle(len(script), func(i, j int) { script[i], script[j] = script[j], script[i] })
+	if w.settings.bursts {
+		script = slices.Insert(script, len(script)/2, step{name: "a burst of new series", do: (*twins).burst})
+	}
 	if w.settings.grows {
 		script = slices.Insert(script, len(script)-len(script)/6, step{name: "drain", do: (*twins).drain, ready: noRemoval})
 		script = slices.Insert(script, len(script)/6, step{name: "grow", do: (*twins).grow, ready: noRemoval})
