@@ -24,13 +24,15 @@ import (
 )
 
 // TestAccounts draws a story. Most are of shards: a history, a fault and any recipe of the manual, right or wrong for that
-// fault. The others are of regions, an HA pair, a takeover or an import. After each step, on every read path:
+// fault. The others are of regions, an HA pair, a takeover, an import or routine work. After each step, on every read path:
 //
 //  1. Each acknowledged sample is there once, or the request fails, or the answer names a gap that covers it. Nothing
 //     deleted is there. A sample or key is lost only if a step has lost it, and its command has named that loss.
 //  2. A step explains each gap, and none is pending five minutes after the repair.
 //  3. Each recorded value equals the reference's, or it or its input lies in a gap. An alert that differs has varve_gap.
 //     A group with catch_up skips no round outside of a gap.
+//  4. Canary alerts page within their interval plus the warm-up, wherever their group can run and their samples arrive.
+//  5. Routine work alone leaves no finding, no page of a shipped alert, and no note about samples that are all there.
 //
 // Its parts are in the files accounts*_test.go. With -v it logs how often it has reached each step and each kind of gap.
 // VARVE_ACCOUNTS_SEEDS is a count, or a range such as 7-7. A seed fixes the script, but not the order of goroutines.
@@ -67,8 +69,10 @@ type reach struct {
 func newReach() *reach {
 	r := &reach{seeds: map[string]int{olderReset: 0, quarantineEnded: 0}, times: map[string]int{}}
 	steps := slices.Concat(storySteps, scaleOpenings, scaleSteps, regionSteps, regionEndings, procedureSteps, pairSteps, takeoverSteps,
-		importSteps, moveSteps)
-	for kind, moves := range map[string][]storyMove{"step": steps, "fault": storyFaults, "recipe": storyRecipes} {
+		importSteps, moveSteps, []storyMove{burstStep})
+	faults := slices.Concat(storyFaults, []storyMove{owedFault})
+	routine := slices.Concat(routineSteps, routinePairSteps, routineReplicaSteps)
+	for kind, moves := range map[string][]storyMove{"step": steps, "fault": faults, "recipe": storyRecipes, "routine": routine} {
 		for _, m := range moves {
 			r.seeds[kind+": "+m.name] = 0
 		}
@@ -118,7 +122,8 @@ func accountSeeds(t *testing.T) (seeds []uint64) {
 		// A shard is given up, copies are older, shard 1 is restored, two resets meet a cut, a backup lacks a shard, a follower deletes.
 		// An HA buffer is lost, a takeover is stopped, a region is emptied and cut, a disk snapshot lacks moved history.
 		// Regions with shards go through four procedures. Layouts meet an older shard 1. New regions are cut. An import is repeated.
-		return []uint64{12, 400_004, 36, 84, 117, 238, 282, 5, 49, 53, 152, 100_001, 200_013, 23, 300_005}
+		// A shard dies while rounds are owed. Series explode. One node and three nodes go through all routine work.
+		return []uint64{12, 400_004, 36, 84, 117, 238, 282, 5, 49, 53, 152, 100_001, 200_013, 23, 300_005, 8, 28, 500_001, 500_002}
 	}
 	from, to, isRange := strings.Cut(text, "-")
 	if !isRange {
@@ -138,6 +143,7 @@ func accountSeeds(t *testing.T) (seeds []uint64) {
 // story is the run of one seed.
 type story struct {
 	*fleet
+	seed    uint64
 	random  *rand.Rand
 	books   books
 	script  []string
@@ -149,6 +155,11 @@ type story struct {
 	known *placement.Map
 	// knownOf has that of each region on which the story does not act at present.
 	knownOf map[*fleet]*placement.Map
+
+	// warmUp is rules.alert.warm-up, and ruleFiles counts the files that paging has written.
+	warmUp    time.Duration
+	ruleFiles int
+	pages     *pageBook
 
 	place    backup.Location
 	backedUp time.Time
@@ -181,10 +192,21 @@ type storyMove struct {
 // playSeed chooses the kind of story by the seed's remainder, so that each range of seeds has all.
 func playSeed(t *testing.T, seed uint64, reached map[string]int) {
 	s := &story{
-		random: rand.New(rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, seed)))), reached: reached,
+		random: rand.New(rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, seed)))), reached: reached, seed: seed, warmUp: defaultWarmUp,
 		books: books{causes: map[gap.Cause]explained{}}, severed: map[[2]int]bool{}, knownOf: map[*fleet]*placement.Map{},
 	}
 	s.script = []string{fmt.Sprintf("%s=%d-%d has this script:", accountSeedsVariable, seed, seed)}
+	shippedAlerts, err := os.ReadFile("../../docs/alerts.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(t.TempDir()) // for the rule files
+	// Handshakes take a ninth of the time.
+	t.Setenv("GODEBUG", "tlsmlkem=0")
+	if seed >= routineFrom {
+		playRoutine(t, s, string(shippedAlerts))
+		return
+	}
 	if seed >= movesFrom {
 		needBirths(t)
 	} else if seed >= importsFrom {
@@ -202,6 +224,14 @@ func playSeed(t *testing.T, seed uint64, reached map[string]int) {
 	switch seed % 20 {
 	case 1, 3, 11, 13:
 		playRegions(t, s)
+	case 0, 10:
+		playRoutine(t, s, string(shippedAlerts))
+	case 8:
+		if seed%40 == 8 {
+			playOwed(t, s)
+		} else {
+			playBurst(t, s)
+		}
 	case 5, 15:
 		playPair(t, s)
 	case 9, 19:
@@ -225,7 +255,9 @@ func (s *story) open(f *fleet) (end func()) {
 		s.known = f.current()
 	}
 	s.note("the shards have %d nodes, with %s; rules: %t", f.layout.shards, f.layout.flags, f.layout.reference)
+	finishCanaries := s.startCanaries()
 	return func() {
+		finishCanaries()
 		debug.SetMemoryLimit(limit)
 		if s.reap(); f.t.Failed() || testing.Verbose() {
 			f.t.Log(strings.Join(s.script, "\n"))
@@ -242,7 +274,10 @@ func playShards(t *testing.T, s *story, seed uint64) {
 	l.options = cacheAll
 	l.flags = append(l.flags, "--cluster.detour-after="+oneOf(s.random, "0", "10s"), "--cluster.copy-rate="+oneOf(s.random, "1KiB", "50MiB"))
 	if l.reference = false; seed%3 == 1 && seed < movesFrom {
-		l = ruled(t, l, storyRules)
+		l = s.ruled(t, l, storyRules)
+	} else {
+		s.shortenWarmUp()
+		l = s.paging(t, l, canaryRules())
 	}
 	inBubble(t, func(t *testing.T) {
 		f := newFleet(t, l, wiretest.New(seed))

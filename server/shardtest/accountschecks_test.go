@@ -81,7 +81,8 @@ func (s *story) witnesses() []int {
 		return []int{1}
 	}
 	return slices.DeleteFunc(s.serving(), func(i int) bool {
-		return s.replaced(i) || len(s.known.Shards) > 1 && s.known.ShardOf(s.nodes[i].name) == nil
+		unlisted := len(s.known.Shards) > 1 && s.known.ShardOf(s.nodes[i].name) == nil
+		return s.replaced(i) || s.nodes[i].suspended || unlisted
 	})
 }
 

@@ -42,7 +42,7 @@ func (days bookedDays) RoundTrip(q *http.Request) (*http.Response, error) {
 }
 
 func playImports(t *testing.T, s *story) {
-	l := ruled(t, layout{flags: []string{tinyQueue}, options: cacheAll}, storyRules+steadyRules)
+	l := s.ruled(t, layout{flags: []string{tinyQueue}, options: cacheAll}, storyRules+steadyRules)
 	withRegions(t, atlas{reference: true, sites: []site{{name: "eu", layout: l}, {name: "us", layout: l}}}, func(w *globe) {
 		defer s.open(w.region("eu"))()
 		time.Sleep(15 * time.Second) // The regions meet.

@@ -17,6 +17,8 @@ import (
 type books struct {
 	entries []*booking
 	pauses  []pause
+	// moves are those of folders after a clean stop.
+	moves downtimes
 	// causes has those of gaps that the steps so far explain.
 	causes map[gap.Cause]explained
 }

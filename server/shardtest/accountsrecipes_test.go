@@ -3,7 +3,6 @@ package shardtest
 import (
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/offline"
 )
@@ -174,7 +174,7 @@ func (s *story) resetSurvivor() {
 		complete = c.Complete
 		return nil
 	}
-	_, err := offline.Reset{Path: s.nodes[i].folder, Random: rand.Uint64, Agree: agree}.Run()
+	_, err := offline.Reset{Path: s.nodes[i].folder, Random: seeds.Global, Agree: agree}.Run()
 	if s.note("reset of n%d, complete at %s: %v", i, complete.Format(time.TimeOnly), err); err != nil {
 		return
 	}

@@ -42,7 +42,7 @@ func playProcedures(t *testing.T, s *story) {
 		l, _ := backedUp(t, 0)
 		l.flags = append(l.flags, tinyQueue)
 		l.options = cacheAll
-		sites = append(sites, site{name: name, peers: []string{}, layout: ruled(t, l, beatRule)})
+		sites = append(sites, site{name: name, peers: []string{}, layout: s.ruled(t, l, beatRule)})
 	}
 	sites[0].shards = []int{1, 1}
 	sites[1].shards = oneOf(s.random, nil, nil, []int{1, 1})

@@ -86,8 +86,12 @@ func (s *story) remoteWrite(i int, replica string, samples []*booking) int {
 		batch.AddSeries(labels.NewBuilder(b.labels()).Set("prometheus_replica", replica).Labels())
 		batch.AddSample(b.time, 0, value)
 	}
-	body := string(snappy.Encode(nil, remotewrite.AppendV1(nil, &batch)))
-	return s.ask(i, http.MethodPost, "/api/v1/write", body, "Content-Type", "application/x-protobuf").code
+	return s.writeBatch(i, &batch).code
+}
+
+func (s *story) writeBatch(i int, batch *series.Batch) response {
+	body := string(snappy.Encode(nil, remotewrite.AppendV1(nil, batch)))
+	return s.ask(i, http.MethodPost, "/api/v1/write", body, "Content-Type", "application/x-protobuf")
 }
 
 func (s *story) tellReference(samples []*booking) {
@@ -214,7 +218,7 @@ var regionSteps, regionEndings = []storyMove{
 }
 
 func playRegions(t *testing.T, s *story) {
-	l := ruled(t, layout{flags: []string{tinyQueue}, options: cacheAll}, storyRules+steadyRules)
+	l := s.ruled(t, layout{flags: []string{tinyQueue}, options: cacheAll}, storyRules+steadyRules)
 	eu, us := site{name: "eu", layout: l}, site{name: "us", layout: l}
 	eu.shards = oneOf(s.random, nil, nil, nil, nil, []int{1}, []int{1}, []int{3})
 	us.flagsOf = map[int][]string{1: {"--storage.future-bound=1m"}}
@@ -327,7 +331,7 @@ var pairSteps = []storyMove{
 
 func playPair(t *testing.T, s *story) {
 	const file = "ha: {replica-label: prometheus_replica, pair-labels: [prometheus], failover: 30s}"
-	l := ruled(t, layout{file: file, shards: oneOf(s.random, nil, []int{1}, []int{1}, []int{3}), options: cacheAll}, storyRules+steadyRules)
+	l := s.ruled(t, layout{file: file, shards: oneOf(s.random, nil, []int{1}, []int{1}, []int{3}), options: cacheAll}, storyRules+steadyRules)
 	withFleet(t, l, func(f *fleet) {
 		defer s.open(f)()
 		s.replicas = []string{"a", "b"}
@@ -371,7 +375,7 @@ var takeoverSteps = []storyMove{
 
 func playTakeover(t *testing.T, s *story) {
 	folder, pace := t.TempDir(), oneOf(s.random, 25*time.Second, 25*time.Second, 65*time.Second, 145*time.Second)
-	l := ruled(t, layout{}, storyRules+steadyRules)
+	l := s.ruled(t, layout{}, storyRules+steadyRules)
 	withFleet(t, l, func(f *fleet) {
 		defer s.open(f)()
 		s.empty(1)

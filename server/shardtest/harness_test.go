@@ -25,6 +25,7 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/wire/wiretest"
 	"github.com/varve-db/varve/internal/bubble"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/member"
@@ -63,7 +64,8 @@ type fleet struct {
 	layout  layout
 	network *wiretest.Network
 	client  http.Client
-	nodes   []*node // by number
+	adding  sync.Mutex // guards the growth of nodes against other goroutines
+	nodes   []*node    // by number
 	log     logLines
 	outpost outpost // see regions_test.go
 }
@@ -72,7 +74,7 @@ type fleet struct {
 type node struct {
 	name, address, folder string
 	flags                 []string
-	killed                bool
+	killed, suspended     bool
 	end                   context.CancelFunc // nil: stopped
 	ended                 chan struct{}
 
@@ -99,6 +101,7 @@ func inBubble(t *testing.T, test func(t *testing.T)) {
 	runtime.GC()
 	runtime.GC()
 	defer debug.SetGCPercent(debug.SetGCPercent(300))
+	seeds.SetGlobal(t, seeds.Of(t))
 	bubble.Test(t, test)
 }
 
@@ -160,7 +163,9 @@ func (f *fleet) stopAll() {
 // add starts a further node with an empty folder, and returns its number.
 func (f *fleet) add(flags ...string) int {
 	i := len(f.nodes)
+	f.adding.Lock()
 	f.nodes = append(f.nodes, &node{name: fmt.Sprint("n", i), address: f.outpost.address(i), folder: f.t.TempDir(), flags: flags})
+	f.adding.Unlock()
 	f.outpost.added(f, f.nodes[i])
 	for other := 1; other < i; other++ {
 		if f.zone(other) != f.zone(i) {
@@ -226,6 +231,7 @@ func (f *fleet) start(nodes ...int) {
 		o := server.Options{
 			Log: slog.New(slog.NewTextHandler(&f.log, nil)).With("node", n.name), Reload: load, KeepMemoryLimit: true, KeepPace: true,
 			Network: f.network.Host(n.name, n.address), Disk: func(string) (used, total int64) { return 1 << 30, 1 << 40 },
+			Random: seeds.Global,
 		}
 		o.Now = func() time.Time { return time.Now().Add(f.layout.ahead[i]) }
 		if f.layout.options != nil {

@@ -22,14 +22,18 @@ func (r response) String() string { return fmt.Sprint(r.code, " ", r.body) }
 
 // ask sends one request. Headers are names and values in turn.
 func (f *fleet) ask(i int, method, path, body string, headers ...string) response {
-	request, err := http.NewRequestWithContext(f.t.Context(), method, "http://"+f.nodes[i].address+":7480"+path, strings.NewReader(body))
+	return f.askBy(&f.client, method, "http://"+f.nodes[i].address+":7480"+path, body, headers...)
+}
+
+func (f *fleet) askBy(client *http.Client, method, address, body string, headers ...string) response {
+	request, err := http.NewRequestWithContext(f.t.Context(), method, address, strings.NewReader(body))
 	if err != nil {
 		return response{body: err.Error()}
 	}
 	for pair := range slices.Chunk(headers, 2) {
 		request.Header.Set(pair[0], pair[1])
 	}
-	reply, err := f.client.Do(request)
+	reply, err := client.Do(request)
 	if err != nil {
 		return response{body: err.Error()}
 	}
