@@ -65,12 +65,14 @@ type room struct {
 	live     atomic.Int64  // of these, with samples of the present
 	made     atomic.Uint64 // the oldest unflushed epoch when makeRoom ran last
 	strain   strain
+	yielding atomic.Bool // see reviewDemandLocked
 	// stepwise is set while the replay needs all memory, and flushes each epoch.
 	stepwise atomic.Bool
 
 	mu                   sync.Mutex // of charges
 	index, epochs, pages *memory.Holder
 	indexBytes           int64 // at the last charge
+	demand               demand
 	closed               bool
 }
 
@@ -123,6 +125,7 @@ func (r *room) charge() {
 	r.index.Set(bytes)
 	r.epochs.Set(epochs.Heap)
 	r.pages.Set(epochs.Pages)
+	r.reviewDemandLocked(size)
 }
 
 // limit returns the limit in force, and the other replica that has it.
@@ -149,7 +152,7 @@ func (r *room) lasting() int64 { return r.pool().SeriesBytes() - r.epochs.Bytes(
 
 // tight reports whether makeRoom has work.
 func (r *room) tight() bool {
-	return r.pool().SeriesBytes() >= r.besideRequests(tightPercent) || r.lasting() >= r.part(youngPercent)
+	return r.pool().SeriesBytes() >= r.besideRequests(tightPercent) || r.lasting() >= r.part(youngPercent) || r.yielding.Load()
 }
 
 // large reports whether there are so many series that epochs may end between two scrapes.
@@ -190,6 +193,9 @@ func (r *room) crowded(e *view.OpenEpoch) bool {
 	awaited := r.strain.waiting.Load() > 0
 	if own < r.part(crowdedPercentMin) {
 		return awaited && r.options.Now().Sub(e.Opened) >= crowdedAgeMin
+	}
+	if r.yielding.Load() && e.IndexBytes.Load() >= r.part(yieldPercentMin) {
+		return true
 	}
 	return awaited && r.tight() || own >= r.part(knownPercent)-r.lasting()-e.Bytes()
 }

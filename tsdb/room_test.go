@@ -93,6 +93,31 @@ func TestFloodFitsBesideSteadySeries(t *testing.T) {
 }
 
 //test:unraced
+func TestOnlyYoungSeriesMakeWayForARequest(t *testing.T) {
+	for _, scrapes := range []int{1, 4} {
+		bubble.Test(t, func(t *testing.T) {
+			const count = 12_000
+			n := startRoomNode(t, memkv.New(memkv.Options{}), roomLimit, nil)
+			for range scrapes {
+				mustAppend(t, n.DB, 0, longSeries(0, count))
+				time.Sleep(15 * time.Second)
+			}
+			if n.table.Len() != count {
+				t.Fatalf("without a request, %d of %d series are in memory", n.table.Len(), count)
+			}
+			n.pool.Want(roomLimit / 2)
+			time.Sleep(10 * time.Second)
+			if left := n.table.Len(); scrapes == 1 && left > count/4 || scrapes > 1 && left != count {
+				t.Errorf("after %d scrapes, %d of %d series stay in memory", scrapes, left, count)
+			}
+			if stored := len(readAll(t, n.DB, 0)); stored != count {
+				t.Errorf("%d of %d series are stored", stored, count)
+			}
+		})
+	}
+}
+
+//test:unraced
 func TestWriteLargerThanTheShare(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const count = 50_000

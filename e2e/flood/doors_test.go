@@ -172,7 +172,7 @@ func (n *node) checkScrapes() {
 
 func floodByScrape(t *testing.T) {
 	series := floodSeries(t, 3_000_000)
-	a := newTarget(t, 10_000)
+	a := newTarget(t, 25_000)
 	n := startScraper(t, a)
 	steady := n.sendSteady()
 	n.enter("flood")

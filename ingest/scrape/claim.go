@@ -12,7 +12,8 @@ import (
 // new lines, and a page that outgrows its buffer. So a target that repeats its page never fails for memory.
 //
 //  1. One target takes at most targetPercent of the node's limit.
-//  2. A target that has outgrown its usual size needs free memory for its dearest scrape.
+//  2. A target that has outgrown its usual size needs free memory for its dearest scrape. It says so to the
+//     pool, so that the series of its earlier pages make way.
 //  3. Its cache may exceed the usual size by freeTimes of what the pinned holders have left.
 //  4. The new lines of one scrape may take freeTimes of what those of all running scrapes have left.
 //
@@ -98,6 +99,9 @@ func (c *claim) judge(more int64) error {
 	work := c.page + has.work
 	free := max(pool.Part(memory.PoolPercent-memory.CachesPercent)-pool.SeriesBytes(), pool.Part(workPercentMin))
 	outgrown := has.work > usual.work+usual.work/usualSlack
+	if outgrown {
+		pool.Want(work)
+	}
 	switch {
 	case has.kept+work > pool.Part(targetPercent):
 	case outgrown && work > free:

@@ -25,6 +25,7 @@ type Pool struct {
 	limit    atomic.Int64
 	series   atomic.Int64
 	pinned   atomic.Int64
+	wanted   atomic.Int64
 	requests atomic.Pointer[func() int64]
 
 	mu      sync.Mutex
@@ -82,6 +83,19 @@ func (p *Pool) SeriesMaxNow() int64 {
 	}
 	return p.SeriesMax()
 }
+
+// Want says that a request or a scrape needs n bytes beside the series. The series that nobody
+// will miss then make way. Nothing waits because of it.
+func (p *Pool) Want(n int64) {
+	for p != nil {
+		if was := p.wanted.Load(); n <= was || p.wanted.CompareAndSwap(was, n) {
+			return
+		}
+	}
+}
+
+// TakeWanted returns the most that was wanted since its last call.
+func (p *Pool) TakeWanted() int64 { return p.wanted.Swap(0) }
 
 // Holder is a structure that grows with the series. A nil Holder bounds nothing.
 type Holder struct {

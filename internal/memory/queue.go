@@ -40,6 +40,9 @@ func (b *Budget) take(a *Account) error {
 	if borrowed := a.borrowed.Load(); borrowed > 0 {
 		most = min(b.limit+borrowed, b.Room())
 	}
+	if need := b.granted + a.missing(); need > b.Room() {
+		b.options.Pool.Want(need)
+	}
 	if a.held.Load() > most {
 		a.use.refused++
 		b.mu.Unlock()
