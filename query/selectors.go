@@ -46,7 +46,7 @@ func (q *limitedQuerier) Select(ctx context.Context, sorted bool, hints *storage
 		q.late = late
 		q.sets = append(q.sets, set)
 	}
-	return &limitedSet{set: set, budget: part}
+	return &limitedSet{set: set, budget: part, copied: q.late != nil}
 }
 
 func (q *limitedQuerier) Close() error {
@@ -56,10 +56,15 @@ func (q *limitedQuerier) Close() error {
 	return q.Querier.Close()
 }
 
+// engineCopies is how many copies of a series's labels Prometheus's engine holds at a time: an
+// operator's input, and its output or signature. The engine counts none of them.
+const engineCopies = 2
+
 // limitedSet ends a set once it has given more series than its selector may read.
 type limitedSet struct {
 	set    storage.SeriesSet
 	budget *selectorBudget
+	copied bool // Prometheus's engine reads the set
 	seen   int64
 	err    error
 }
@@ -74,6 +79,9 @@ func (s *limitedSet) Next() bool {
 		s.budget.charged.Store(s.seen)
 		s.budget.whole.series.Add(1)
 		s.err = s.budget.whole.Hold(seriesBytes)
+	}
+	if s.err == nil && s.copied {
+		s.err = s.budget.Borrow(engineCopies * int64(s.set.At().Labels().ByteSize()))
 	}
 	return s.err == nil
 }

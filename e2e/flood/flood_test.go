@@ -50,6 +50,7 @@ func TestDay(t *testing.T) {
 	n.Insist(http.MethodGet, "/api/v1/status/tsdb/blocks", "", `"resolution":"1h"`)
 	n.run(nil, n.Binary, "scrub", "--wait", "--url="+n.URL())
 	n.askGreedily()
+	n.askUpToTheLimit()
 
 	n.enter("delete")
 	firstPod := fmt.Sprintf("%s{%s}", bench.FloodMetric, podTexts("%s=%q")[0])
@@ -166,4 +167,27 @@ func TestCluster(t *testing.T) {
 		n.checkSteady(steady)
 	}
 	small.run(nil, small.Binary, "cluster", "compare", "--url="+small.URL())
+}
+
+// Two shards store a flood, and survive greedy queries across both.
+func TestShards(t *testing.T) {
+	long(t)
+	series := floodSeries(t, 4_000_000)
+	c := processtest.NewCluster(t, 1, neverBlame(t))
+	first := watch(t, c.Nodes[0])
+	first.Cluster = c
+	first.start()
+	second := watch(t, c.Add(1)[0])
+	second.launch()
+	first.Insist(http.MethodGet, "/api/v1/status/cluster", "", fmt.Sprintf(`"name":%q`, second.Name))
+	first.run(nil, first.Binary, "cluster", "grow", "--replicas=1", "--history=all", "--yes", "--url="+first.URL())
+	second.await(second.ready)
+	steady := first.sendSteady()
+	first.finish(first.sendFlood(bench.FloodOptions{Series: series}))
+	first.seal()
+	second.seal()
+	second.askGreedily()
+	second.askUpToTheLimit()
+	first.checkFlood(series, series)
+	first.checkSteady(steady)
 }

@@ -135,12 +135,32 @@ func (n *node) checkFlood(least, most int) {
 func (n *node) askGreedily() {
 	n.enter("greedy queries")
 	for _, form := range []string{"count(sum by (path) (last_over_time(%s[4d])))", "topk(3, last_over_time(%s[4d]))"} {
-		query := fmt.Sprintf(form, bench.FloodMetric)
-		status, reply := n.post(queryPath(query))
-		n.mustLive()
-		n.t.Logf("%s: %d %.300s", query, status, reply)
-		if status != http.StatusOK && !strings.Contains(reply, "storage.memory") && !strings.Contains(reply, "query.max-") {
-			n.t.Error("the query has failed, and names no limit")
+		n.askOrBeRefused(queryPath(fmt.Sprintf(form, bench.FloodMetric)))
+	}
+}
+
+// askUpToTheLimit doubles the series of queries that copy labels, until the node refuses. The last
+// query that it admits takes the most memory.
+func (n *node) askUpToTheLimit() {
+	for _, executor := range []string{"columnar", "reference"} {
+		n.enter("growing queries, " + executor)
+		for _, form := range []string{`count(abs(label_replace(%s, "copy", "$1", "path", "(.*)")))`, "count(%[1]s / %[1]s)"} {
+			for _, digits := range []string{"0[01]", "0[0-3]", "0[0-7]", "0", "[01]", "[0-3]", "[0-7]"} {
+				part := fmt.Sprintf(`last_over_time(%s{path=~"/api/v2/customers/%s.*"}[4d])`, bench.FloodMetric, digits)
+				if !n.askOrBeRefused(queryPath(fmt.Sprintf(form, part)) + "&executor=" + executor) {
+					break
+				}
+			}
 		}
 	}
+}
+
+func (n *node) askOrBeRefused(path string) (answered bool) {
+	status, reply := n.post(path)
+	n.mustLive()
+	n.t.Logf("%d %.300s", status, reply)
+	if status != http.StatusOK && !strings.Contains(reply, "storage.memory") && !strings.Contains(reply, "query.max-") {
+		n.t.Errorf("%s has failed, and names no limit", path)
+	}
+	return status == http.StatusOK
 }

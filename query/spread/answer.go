@@ -228,6 +228,10 @@ func (a *asked) selection(ctx context.Context, budget *query.Budget) (_ []byte, 
 	if err != nil {
 		return nil, err
 	}
+	list, err := chargedLabelList(ctx, p.list.Len(), p.list.Labels)
+	if err != nil {
+		return nil, err
+	}
 	number := 0
 	if first.count < p.list.Len() {
 		v.atEnd(budget.Keep())
@@ -237,7 +241,13 @@ func (a *asked) selection(ctx context.Context, budget *query.Budget) (_ []byte, 
 		v.mu.Unlock()
 	}
 	a.warnings = textsOf(p.views.Warnings())
-	return first.appendTo(appendLabelList(appendCount(nil, number), p.list.Len(), p.list.Labels), p.unpaid.Swap(0)), nil
+	return first.appendTo(append(appendCount(nil, number), list...), p.unpaid.Swap(0)), nil
+}
+
+// chargedLabelList encodes labels, and charges the request for them and for their copy in the answer.
+func chargedLabelList(ctx context.Context, n int, at func(i int) labels.Labels) ([]byte, error) {
+	list := appendLabelList(nil, n, at)
+	return list, series.NewLease(ctx).Borrow(2 * int64(len(list)))
 }
 
 func (a *asked) page(ctx context.Context) ([]byte, error) {

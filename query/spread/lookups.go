@@ -114,7 +114,7 @@ func (a *asked) series(ctx context.Context) ([]byte, error) {
 		parts = append(parts, merge.Part[labelList]{Selection: found})
 	}
 	all := merge.Unite(parts)
-	return appendLabelList(nil, all.Len(), all.Labels), nil
+	return chargedLabelList(ctx, all.Len(), all.Labels)
 }
 
 // LabelNames implements storage.LabelQuerier.

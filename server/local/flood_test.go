@@ -104,6 +104,20 @@ func TestFloodIsReadInLittleMemory(t *testing.T) {
 	}
 }
 
+func TestLabelCopiesOfPrometheusEngineAreCharged(t *testing.T) {
+	f := newFlood(t, nil, memory.New(floodRoom, memory.Options{}))
+	f.send(0, 8000, time.Minute) // Their labels fit once, and not three times.
+	for text, wantRefusal := range map[string]bool{`abs(flood{zone="0"})`: false, "abs(flood)": true} {
+		result, err := f.engine.Run(t.Context(), f.source, query.Request{Query: text, Start: f.now, End: f.now, Reference: true})
+		if err == nil {
+			result.Close()
+		}
+		if _, refused := errors.AsType[*query.LimitError](err); refused != wantRefusal {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
 func (f *flood) answersAs(large *flood) {
 	for text, step := range map[string]time.Duration{
 		"steady": 0, "count(flood)": 0, `count by (__name__, zone) ({__name__=~".+"})`: 0,
