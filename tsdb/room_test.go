@@ -164,6 +164,22 @@ func TestOnlyNewSeriesWaitForAStuckFlush(t *testing.T) {
 	})
 }
 
+// A write that has entered the epoch leaves it before it waits. Otherwise it holds up the flush for which it waits.
+func TestAWaitingWriteLeavesItsEpoch(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := startRoomNode(t, memkv.New(memkv.Options{}), roomLimit, nil)
+		mustAppend(t, n.DB, 0, longSeries(0, 3000))
+		synctest.Wait()
+		b := longSeries(0, 10)
+		b.Recognize(n.Recognize(0))
+		defer b.Reset()
+		n.pool.Holder("others").Add(n.pool.SeriesMax() - n.pool.SeriesBytes())
+		if _, err := n.Append(t.Context(), 0, b); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // TestEpochsFollowTheSeries has more series than an epoch of the configured size could hold.
 //
 //test:unraced

@@ -37,6 +37,7 @@ type fault struct {
 var faults = []fault{
 	{name: "kill the leader", victim: (*storm).leader, run: killNode, pause: pauseMax, short: true},
 	{name: "kill the leader in an import", victim: (*storm).leader, run: killInImport, pause: pauseMax},
+	{name: "kill the leader in a flood", victim: (*storm).leader, run: killInFlood},
 	{name: "kill a follower", victim: (*storm).follower, run: killNode, pause: pauseMax, gentle: true},
 	{name: "kill all", victim: (*storm).any, run: killAll, short: true},
 	{name: "stop the leader", victim: (*storm).leader, run: stopNode, pause: pauseMax, gentle: true, short: true},
