@@ -107,7 +107,7 @@ func (r *Ruler) keepDueRounds(ctx context.Context, l *leadership) {
 }
 
 // storeDueRounds writes the rounds that have changed, and deletes those of groups that are gone.
-func (r *Ruler) storeDueRounds(ctx context.Context, l *leadership, due DueRounds) (err error) {
+func (r *Ruler) storeDueRounds(ctx context.Context, l *leadership, due DueRounds) error {
 	key := func(id uint64) []byte { return keyspace.AppendUint64(slices.Clip(duePrefix), id) }
 	var batch kv.Batch
 	for id := range l.due {
@@ -120,14 +120,10 @@ func (r *Ruler) storeDueRounds(ctx context.Context, l *leadership, due DueRounds
 			batch.Set(key(id), strconv.AppendInt(nil, at, 10))
 		}
 	}
-	switch {
-	case len(batch.Ops()) == 0:
+	if len(batch.Ops()) == 0 {
 		return nil
-	case l.lease != nil:
-		err = l.lease.save(ctx, rows.GroupID{}, &batch)
-	default:
-		err = r.env.store.Apply(&batch, kv.Sync)
 	}
+	err := r.env.apply(ctx, l.lease, rows.GroupID{}, &batch)
 	if err == nil {
 		l.due = due
 	}

@@ -78,7 +78,7 @@ func (r *Ruler) Put(e Edit, d Draft) (uint64, error) {
 	}
 	id := rows.GroupID{Tenant: e.Tenant, Source: e.Namespace, Name: group.Name}
 	version := l.stored[id].version
-	if err := errors.Join(e.check(version), r.checkNotFile(id), r.checkRoom(l, id, len(group.Rules)), r.checkBytes(l, id, &group)); err != nil {
+	if err := errors.Join(e.check(version), r.checkNotFile(id), r.checkRoom(l, id, &group)); err != nil {
 		return 0, err
 	}
 	if use := r.env.Shards.UseCatchUp; use != nil && group.CatchUp != nil {
@@ -108,40 +108,33 @@ func (r *Ruler) checkNotFile(id rows.GroupID) error {
 	return nil
 }
 
-// checkRoom refuses a group that grows beyond the tenant's limit.
-func (r *Ruler) checkRoom(l *leadership, id rows.GroupID, rules int) error {
-	total := rules
-	for other, s := range l.stored {
-		switch {
-		case other.Tenant != id.Tenant || s.err != nil:
-		case other != id:
-			total += len(s.group.Rules)
-		case rules <= len(s.group.Rules):
-			return nil
-		}
+// checkRoom refuses a group that makes the tenant's stored groups outgrow their limit, or their share of the memory.
+func (r *Ruler) checkRoom(l *leadership, id rows.GroupID, group *definition.Group) error {
+	var tooMany, tooLarge error
+	rules := l.grownTotal(id, group, func(g *definition.Group) int { return len(g.Rules) })
+	if limit := r.settings.Load().RulesMax; limit > 0 && rules > int64(limit) {
+		tooMany = fmt.Errorf("%w: the tenant would have %d stored rules, and may have %d (rules.max-per-tenant)", ErrInvalid, rules, limit)
 	}
-	if limit := r.settings.Load().RulesMax; limit > 0 && total > limit {
-		return fmt.Errorf("%w: the tenant would have %d stored rules, and may have %d (rules.max-per-tenant)", ErrInvalid, total, limit)
+	bytes := l.grownTotal(id, group, func(g *definition.Group) int { return g.Bytes })
+	if limit := r.env.Memory.Limit() / definitionsShare; bytes > limit {
+		tooLarge = fmt.Errorf("%w: the tenant's stored rules would have more than %d MiB of text (it follows storage.memory)", ErrInvalid, limit>>20)
 	}
-	return nil
+	return errors.Join(tooMany, tooLarge)
 }
 
-// checkBytes refuses a group that makes the tenant's definitions outgrow their share of the memory.
-func (r *Ruler) checkBytes(l *leadership, id rows.GroupID, group *definition.Group) error {
-	total := int64(group.Bytes)
+// grownTotal returns the size of a tenant's stored groups after an edit of one, or 0 if that group does not grow.
+func (l *leadership) grownTotal(id rows.GroupID, group *definition.Group, size func(*definition.Group) int) int64 {
+	total := int64(size(group))
 	for other, s := range l.stored {
 		switch {
 		case other.Tenant != id.Tenant || s.err != nil:
 		case other != id:
-			total += int64(s.group.Bytes)
-		case group.Bytes <= s.group.Bytes:
-			return nil
+			total += int64(size(s.group))
+		case size(group) <= size(s.group):
+			return 0
 		}
 	}
-	if limit := r.env.Memory.Limit() / definitionsShare; total > limit {
-		return fmt.Errorf("%w: the tenant's stored rules would have more than %d MiB of text (it follows storage.memory)", ErrInvalid, limit>>20)
-	}
-	return nil
+	return total
 }
 
 // Delete removes a stored group, or with an empty name all groups of the namespace.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/prometheus/prometheus/promql"
 
 	"github.com/varve-db/varve/gap"
@@ -112,12 +113,7 @@ func (g *Group) awaitPeers(ctx context.Context, p *plan) {
 
 // records reports whether a group has a recording rule.
 func (p *plan) records() bool {
-	for i := 0; p.definition != nil && i < len(p.definition.Rules); i++ {
-		if p.definition.Rules[i].Record != "" {
-			return true
-		}
-	}
-	return false
+	return p.definition != nil && slices.ContainsFunc(p.definition.Rules, func(r rulefmt.Rule) bool { return r.Record != "" })
 }
 
 // causes remembers the pending gaps that a tenant's rules have met. Recorded values outlast them.

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/cespare/xxhash/v2"
@@ -60,10 +61,7 @@ func (o origin) definedIn(d *definition.Group) bool {
 // findPredecessors returns, for each new rule, the index of the rule in before that it continues,
 // or -1. Among rules with one identity, the expression decides first and the position second.
 func findPredecessors(rules []*rule, before []origin) []int {
-	found, unpaired := make([]int, len(rules)), map[string][]int{}
-	for i := range found {
-		found[i] = -1
-	}
+	found, unpaired := slices.Repeat([]int{-1}, len(rules)), map[string][]int{}
 	for j, old := range before {
 		unpaired[old.name] = append(unpaired[old.name], j)
 	}

@@ -144,7 +144,7 @@ func (s *sequence) storeTrails(ctx context.Context) (err error) {
 	}
 	w.obsolete = nil
 	batch.Set(s.ledgerKey(w.names), value)
-	if err := s.group.apply(ctx, &batch); err != nil {
+	if err := env.apply(ctx, s.group.tenant.lease, s.group.id, &batch); err != nil {
 		s.unwritten = true
 		env.metrics.writeFailures.Inc()
 		return fmt.Errorf("%w: %w", errUnwritten, err)

@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/prometheus/notifier"
-
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/rules/rows"
@@ -46,12 +44,6 @@ func (l *lease) save(ctx context.Context, group rows.GroupID, batch *kv.Batch) e
 		return fmt.Errorf("%w: %w", kv.ErrUnconfirmed, err)
 	}
 	return nil
-}
-
-// post hands alerts to the first shard. After nil they may be sent to others too.
-func (l *lease) post(ctx context.Context, group rows.GroupID, alerts []*notifier.Alert) error {
-	_, err := l.ask(ctx, Request{Group: group, Alerts: alerts})
-	return err
 }
 
 // Follow takes over the first shard's edits and its division of the groups. Run calls it every

@@ -129,10 +129,10 @@ func (r *rounds) commit(ctx context.Context, backlog bool) {
 		env.lose(env.TenantName(g.id.Tenant), why, l.Names, l.From.Add(-g.offset), l.Before.Add(-g.offset))
 		return true
 	})
-	if reported && backlog {
-		r.unstored = r.storeBacklog(ctx)
-	} else if !reported {
+	if !reported {
 		r.unstored = ErrInactive
+	} else if backlog {
+		r.unstored = r.storeBacklog(ctx)
 	}
 	if !env.Shards.Sharded() || g.catchesUp() {
 		r.due.Store(0)

@@ -137,7 +137,7 @@ func (g *Group) saveBatch(ctx context.Context, changes []rows.Alert, inReserve b
 		batch.Set(key, value)
 		size += len(value)
 	}
-	err = g.apply(ctx, &batch)
+	err = g.tenant.env.apply(ctx, g.tenant.lease, g.id, &batch)
 	for _, change := range changes[:n] {
 		switch {
 		case errors.Is(err, kv.ErrUnconfirmed):
@@ -152,12 +152,12 @@ func (g *Group) saveBatch(ctx context.Context, changes []rows.Alert, inReserve b
 	return n, err
 }
 
-// apply writes rows of the group in the first shard.
-func (g *Group) apply(ctx context.Context, batch *kv.Batch) error {
-	if held := g.tenant.lease; held != nil {
-		return held.save(ctx, g.id, batch)
+// apply writes rows of a group in the first shard. Held is nil in that shard.
+func (e *environment) apply(ctx context.Context, held *lease, group rows.GroupID, batch *kv.Batch) error {
+	if held != nil {
+		return held.save(ctx, group, batch)
 	}
-	return g.tenant.env.store.Apply(batch, kv.Sync)
+	return e.store.Apply(batch, kv.Sync)
 }
 
 // validSends is for how many sends a firing alert stays valid at the Alertmanager.
@@ -223,7 +223,7 @@ func (g *Group) deliver(ctx context.Context, alerts []*notifier.Alert) error {
 	err := env.Confirm(ctx)
 	alone := env.Shards.FirstAway()
 	if held := g.tenant.lease; held != nil && err == nil && !alone {
-		err = held.post(ctx, g.id, alerts)
+		_, err = held.ask(ctx, Request{Group: g.id, Alerts: alerts}) // Others get the alerts only after the first shard.
 	}
 	if err != nil {
 		return err

@@ -11,8 +11,8 @@ import (
 
 var methodHeld = call.JSONMethod[question, reply]{Name: "gaps.held", At: call.Leader}
 
-// Hold is Lose for a gap of this node's own shard, with its opening. This node shows the gap until StoreHeld has stored it.
-// So the shard's replicas name the gap also without the first shard.
+// Hold records a lost gap in this shard, so that its replicas report the gap while the first shard is down.
+// The caller sets Opened. This node shows the gap until StoreHeld has stored it.
 func (k *Keeper) Hold(g gap.Gap) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -55,15 +55,11 @@ func (k *Keeper) ServeHeld(to call.Registry) { methodHeld.Serve(to, k.answerHeld
 
 // answerHeld stores rows that the first shard has not confirmed. So copyRows hands them to that shard.
 func (k *Keeper) answerHeld(ctx context.Context, q question) (reply, error) {
-	if !sleep.Lock(ctx, k.writing) {
-		return reply{}, ctx.Err()
-	}
-	defer k.writing.Unlock()
 	defer sleep.Wake(k.wake)
-	return reply{}, k.edit(func(rows map[string]row) {
+	return reply{}, k.lockAndEdit(ctx, func(rows map[string]row) {
 		for _, r := range q.Lost {
 			if old, known := rows[r.ID]; known {
-				if old.Min <= r.Min && r.Max <= old.Max {
+				if covers(&old.Gap, &r.Gap) {
 					continue
 				}
 				r.Widen(&old.Gap)

@@ -72,9 +72,9 @@ func (k *Keeper) ServeImport(tenant string, args *fasthttp.Args, body []byte) (a
 	}
 	before := k.board.List()
 	var refused *door.Refusal
-	k.writing.Lock()
-	err = k.edit(func(rows map[string]row) { refused = k.noteImportLocked(rows, g, state, span{seen.Min, seen.Max}) })
-	k.writing.Unlock()
+	err = k.lockAndEdit(context.Background(), func(rows map[string]row) {
+		refused = k.noteImportLocked(rows, g, state, span{seen.Min, seen.Max})
+	})
 	if err == nil && k.onImport != nil {
 		reply.Regions, err = k.onImport(tenant)
 	}

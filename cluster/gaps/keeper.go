@@ -410,6 +410,15 @@ func (k *Keeper) Sync(ctx context.Context) (err error) {
 	return cmp.Or(err, pledgeErr)
 }
 
+// lockAndEdit is edit for a caller that does not hold writing.
+func (k *Keeper) lockAndEdit(ctx context.Context, change func(rows map[string]row)) error {
+	if !sleep.Lock(ctx, k.writing) {
+		return ctx.Err()
+	}
+	defer k.writing.Unlock()
+	return k.edit(change)
+}
+
 // unsent returns the notes that the leader lacks.
 func (k *Keeper) unsent() map[*note]row {
 	k.mu.Lock()

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/gap"
-	"github.com/varve-db/varve/internal/sleep"
 )
 
 // speakWithin is how long a new leader keeps the gaps of a source that has not published.
@@ -84,11 +83,7 @@ func (k *Keeper) boundLocked(rows map[string]row) {
 
 // Keep replaces the pending gaps of a cause that outlast a restart. They need no ID. This node has to lead the first shard.
 func (k *Keeper) Keep(ctx context.Context, cause gap.Cause, gaps []gap.Gap) error {
-	if !sleep.Lock(ctx, k.writing) {
-		return ctx.Err()
-	}
-	defer k.writing.Unlock()
-	return k.edit(func(rows map[string]row) {
+	return k.lockAndEdit(ctx, func(rows map[string]row) {
 		maps.DeleteFunc(rows, func(_ string, r row) bool { return r.Cause == cause && r.Pending() })
 		for _, g := range gaps {
 			rows[g.Key()] = row{Gap: g.Identified()}
@@ -99,11 +94,7 @@ func (k *Keeper) Keep(ctx context.Context, cause gap.Cause, gaps []gap.Gap) erro
 // Narrow replaces a stored gap, most of whose samples have come back, with the lost gaps of the rest.
 // This node has to lead the first shard.
 func (k *Keeper) Narrow(ctx context.Context, id string, rest []gap.Gap) error {
-	if !sleep.Lock(ctx, k.writing) {
-		return ctx.Err()
-	}
-	defer k.writing.Unlock()
-	return k.edit(func(rows map[string]row) {
+	return k.lockAndEdit(ctx, func(rows map[string]row) {
 		old, stored := rows[id]
 		if !stored {
 			return

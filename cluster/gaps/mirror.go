@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/varve-db/varve/gap"
-	"github.com/varve-db/varve/internal/sleep"
 )
 
 // A region mirrors the gaps of its peers' imports in rows of its own.
@@ -39,16 +38,12 @@ type Imports struct {
 // Mirror stores what a peer has told. Have says up to which of the peer's times each tenant's samples are here.
 // It reports whether a row waits for samples. This node has to lead the first shard.
 func (k *Keeper) Mirror(ctx context.Context, peer string, told Imports, have map[string]int64) (waits bool, err error) {
-	if !sleep.Lock(ctx, k.writing) {
-		return false, ctx.Err()
-	}
 	defer k.spread(ctx, k.board.List())
-	defer k.writing.Unlock()
 	if k.o.Oldest != nil {
 		oldest := k.o.Oldest()
 		told.Gaps = slices.DeleteFunc(slices.Clone(told.Gaps), func(g gap.Gap) bool { return g.Max < oldest })
 	}
-	err = k.edit(func(rows map[string]row) {
+	err = k.lockAndEdit(ctx, func(rows map[string]row) {
 		k.disownLocked(rows, func(r *row) bool { return r.Mirrors.Peer == peer && r.Mirrors.Store != told.Store })
 		listed := map[string]gap.Gap{}
 		for _, g := range told.Gaps {
@@ -135,11 +130,7 @@ func (k *Keeper) Disown(ctx context.Context, parted func(peer, tenant string) bo
 	if len(ids) == 0 {
 		return nil
 	}
-	if !sleep.Lock(ctx, k.writing) {
-		return ctx.Err()
-	}
-	defer k.writing.Unlock()
-	return k.edit(func(rows map[string]row) {
+	return k.lockAndEdit(ctx, func(rows map[string]row) {
 		k.disownLocked(rows, func(r *row) bool { return slices.Contains(ids, r.ID) })
 	})
 }
