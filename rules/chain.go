@@ -29,7 +29,7 @@ type link struct {
 	// lag bounds how long a change of any source's input takes to reach the rule.
 	lag    time.Duration
 	effect effect
-	// alerted says that it is an alerting rule, or that one reads it, directly or not.
+	// alerted says that it is an alerting rule, or that one reads it or its group with catch_up, directly or not.
 	alerted bool
 }
 
@@ -76,13 +76,23 @@ func (c chain) instant() bool {
 	return !slices.ContainsFunc(c, func(l *link) bool { return !isInstant(l.expr) })
 }
 
-func (l *link) markAlerted() {
-	if !l.alerted {
+// markAlerted marks some rules, and all that their results wait for. The rules of a group with catch_up wait together.
+func (c *chains) markAlerted(links []*link) {
+	for _, l := range links {
+		if l.alerted {
+			continue
+		}
 		l.alerted = true
-		for _, source := range l.sources {
-			source.markAlerted()
+		c.markAlerted(l.sources)
+		if l.plan.catchesUp() {
+			c.markAlerted(c.groups[l.plan.definition])
 		}
 	}
+}
+
+// alerted reports whether a wait of a recorded metric would delay an alert.
+func (c *chains) alerted(name string) bool {
+	return slices.ContainsFunc(c.recordings[name], func(l *link) bool { return l.alerted })
 }
 
 // link returns that of a rule of the plan in force.
@@ -117,9 +127,7 @@ func (g *Group) chains() *chains {
 		}
 	}
 	for _, links := range c.alerts {
-		for _, l := range links {
-			l.markAlerted()
-		}
+		c.markAlerted(links)
 	}
 	t.chains = c
 	return c

@@ -108,3 +108,19 @@ func TestAnImportHoldsNoAlertThroughARecordingOfAnotherShard(t *testing.T) {
 		}
 	}
 }
+
+func TestAnImportHoldsNoAlertThroughAGroupWithCatchUp(t *testing.T) {
+	for _, sibling := range []string{"sum(old)", `count({job="a"})`} {
+		t.Run(sibling, func(t *testing.T) {
+			inRegion(t, []string{"{alert: A, expr: r == 1}", "{record: old, expr: absent(y)}"}, func(t *testing.T, n *node) {
+				n.start()
+				must(t, n.put(Edit{}, "g, catch_up: true, interval: 1m", "{record: r, expr: x}, {record: s, expr: '"+sibling+"'}"))
+				n.feed(5, 0)
+				n.gaps.Publish(gap.Import, []gap.Gap{{Cause: gap.Import, State: gap.Filling, Max: gap.Open, Names: []string{"y"}}})
+				n.feed(10, 0)
+				n.feed(2, 1)
+				n.wantSeries(`ALERTS{alertstate="firing"}`, 1)
+			})
+		})
+	}
+}
