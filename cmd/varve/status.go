@@ -64,7 +64,8 @@ func newFact(part health.Part) *fact {
 		for _, d := range f.Details {
 			line.Details = append(line.Details, d.Text)
 		}
-		if f.Severity >= health.Warning && f.Advice != "" && !slices.Contains(line.Advice, f.Advice) {
+		advised := f.Severity >= health.Warning || f.Severity == health.Off
+		if advised && f.Advice != "" && !slices.Contains(line.Advice, f.Advice) {
 			line.Advice = append(line.Advice, f.Advice)
 		}
 		if f.Rule != "" {

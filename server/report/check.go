@@ -74,7 +74,7 @@ type line struct {
 func (l *line) say(severity health.Severity, kind, format string, args ...any) *health.Finding {
 	f := health.Finding{Part: l.part, Kind: kind, Severity: severity, Tenant: l.tenant, Link: cmp.Or(links[kind], links[l.part])}
 	f.Text = strings.TrimSuffix(strings.TrimSpace(fmt.Sprintf(format, args...)), ".") + "."
-	if severity > health.OK {
+	if severity != health.OK {
 		f.Advice = advice[kind]
 	}
 	l.found = append(l.found, f)
