@@ -29,11 +29,16 @@ type gapListener struct {
 	accepts int
 	seen    []gap.Seen
 	older   bool // It refuses a body, as release 0.4.0 does.
+	away    int  // It fails so many announcements after the first one.
 }
 
 func (l *gapListener) RoundTrip(q *http.Request) (*http.Response, error) {
 	status := http.StatusNoContent
 	if strings.HasSuffix(q.URL.Path, "/gaps/import") {
+		if len(l.heard) > 0 && l.away > 0 {
+			l.away--
+			return &http.Response{StatusCode: http.StatusServiceUnavailable, Body: http.NoBody}, nil
+		}
 		var seen gap.Seen
 		if json.NewDecoder(q.Body).Decode(&seen) == nil && l.older {
 			return &http.Response{StatusCode: http.StatusBadRequest, Body: http.NoBody}, nil
@@ -104,6 +109,16 @@ func TestAnOlderServerGetsTheMetricsAsASelector(t *testing.T) {
 	if got := first.Get("match") + last.Get("state"); got != `{__name__=~"a\\.b|c"}done` {
 		t.Error(got)
 	}
+}
+
+func TestAGapGrowsThroughARestartOfTheServer(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		l := &gapListener{accepts: 9, away: 20}
+		_, last := l.run(t, "-", lineOfTimes("b", 100, requestSamplesMax+1)+lineOfTimes("a", 5, 1), "")
+		if len(l.heard) < 3 || l.heard[1].Get("state") != "running" || last.Get("state") != "done" {
+			t.Errorf("the server has heard %v", l.heard)
+		}
+	})
 }
 
 func TestThousandsOfMetricsAreListed(t *testing.T) {

@@ -26,6 +26,8 @@ const (
 	announceEvery = 5 * time.Second
 	// announceTries bridge an election.
 	announceTries = 4
+	// growthTries bridge the restart of a server that has listed the gap. The samples have to wait for it anyway.
+	growthTries = 60
 	// After exactGrowths in quick succession, the gap grows ahead of the requests by one in aheadShare of its length.
 	exactGrowths, aheadShare = 16, 8
 )
@@ -274,7 +276,7 @@ func (a *announcer) close(ctx context.Context, failed bool) string {
 	}
 	switch _, err := a.insist(ctx, a.announce(state, false)); {
 	case a.problem != nil:
-		return fmt.Sprintf("the server did not list the import as a gap, so its rules did not wait, and its queries did not warn: %v", a.problem)
+		return fmt.Sprintf("the server did not list the whole import as a gap, so recordings may not have waited, and queries may not have warned: %v", a.problem)
 	case err != nil && a.stop != nil && !failed:
 		return fmt.Sprintf("the server did not hear of the import's end, and will list a lost gap: run varve gaps forget: %v", err)
 	}
@@ -282,9 +284,13 @@ func (a *announcer) close(ctx context.Context, failed bool) string {
 }
 
 func (a *announcer) insist(ctx context.Context, news announcement) (heard listing, _ error) {
+	tries := announceTries
+	if news.state == "running" && !a.listing.at.IsZero() {
+		tries = growthTries
+	}
 	for try := 1; ; try++ {
 		again, err := a.tell(ctx, news, &heard)
-		if !again || news.state == "failed" || a.problem != nil || try == announceTries || sleep(ctx, time.Second) != nil {
+		if !again || news.state == "failed" || a.problem != nil || try == tries || sleep(ctx, time.Second) != nil {
 			return heard, err
 		}
 	}

@@ -39,8 +39,8 @@ called again. Sending something twice does no harm. Exits with 1 if anything of 
 source is not in the server afterwards, and says what and why. The report warns of a
 label that all imported series share and stored ones lack, such as an external label.
 
-While it copies history, the times that are left are a gap: queries of those times warn,
-and rules wait. The gap of a long pipe covers all earlier times. See varve gaps.
+While it copies history, the metrics and times that it has seen are a gap. Queries of
+them warn, and recordings that read them may wait. No alert waits. See varve gaps.
 
 `
 
