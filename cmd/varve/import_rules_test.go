@@ -36,7 +36,7 @@ func TestAnImportTellsOfRulesThatHaveNotWaited(t *testing.T) {
 	}
 	for flag, warns := range map[string]bool{"--gap": true, "--gap=false": false, "--url=" + address: false} {
 		out, err := importInto(t, "", "--url="+older.URL, flag, "--start=-2h", "victoria-metrics", address)
-		if err != nil || strings.Contains(out, "rules did not wait") != warns {
+		if err != nil || strings.Contains(out, "recordings may not have waited") != warns {
 			t.Errorf("%s: %v: %s", flag, err, out)
 		}
 	}
