@@ -226,12 +226,13 @@ func TestEveryCommandAnswersOddArguments(t *testing.T) {
 		}
 		for _, word := range []string{"", "1", "-1", "on", "9223372036854775807"} {
 			for args := strings.Split(cmd.Name, "|"); len(args) < 7; args = append(args, word) {
-				c, run := detached(f)
+				c, _ := detached(f)
 				c.login.granted = needsAll
-				if reply := run(resp.AppendRequest(nil, args...)); resp.Length(reply) == 0 && c.blocked == nil {
-					t.Errorf("%q: %q", args, reply)
+				c.link.input = resp.AppendRequest(nil, args...)
+				f.lock() // until the release, since a command may block for only a millisecond
+				if c.process(true); resp.Length(c.link.sending) == 0 && c.blocked == nil {
+					t.Errorf("%q: %q", args, c.link.sending)
 				}
-				f.lock()
 				c.release()
 				f.unlock()
 			}
