@@ -137,7 +137,8 @@ func (s *story) checkStatus(i int, when string) {
 
 // checkNoAlertPending finds the shipped alerts whose "for" is longer than the story. A range of five minutes has two rounds to pass.
 func (s *story) checkNoAlertPending(i int) {
-	const query = `ALERTS{alertname=~"Varve.*"}`
+	// Other programs write to the disk of the test, so its free space may really fall fast.
+	const query = `ALERTS{alertname=~"Varve.*",alertname!="VarveDiskFillsSoon"}`
 	for until := time.Now().Add(2 * time.Minute); ; s.live(storyRound) {
 		r := s.demand(i, http.MethodGet, instant(query, time.Now()), "")
 		if strings.Contains(r.body, `"result":[]`) {
