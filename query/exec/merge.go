@@ -3,6 +3,7 @@ package exec
 import (
 	"context"
 	"math/bits"
+	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
 )
@@ -72,6 +73,9 @@ func unite(series []Series) (distinct []Series, to []int) {
 			if to == nil {
 				distinct = series[: i+1 : i+1]
 				continue
+			}
+			if len(distinct) == cap(distinct) {
+				distinct = slices.Grow(distinct, min(len(series)-i, 3*len(distinct)))
 			}
 			distinct = append(distinct, s)
 		}

@@ -98,10 +98,10 @@ func (q *Query) collectRows(ctx context.Context, op Operator, series []Series) (
 		if err := m.held.hold(q, points, 0); err != nil {
 			return err
 		}
-		if m.Rows == nil {
-			room := min(len(series)-i, 4*rowsAtFirst)
-			m.Series = make([]Series, 0, room)
-			m.Rows = make([]packedRow, 0, room)
+		if len(m.Rows) == cap(m.Rows) { // append grows a long slice by a quarter, and so copies it five times over.
+			room := min(len(series)-i, max(4*rowsAtFirst, 3*len(m.Rows)))
+			m.Series = append(make([]Series, 0, len(m.Rows)+room), m.Series...)
+			m.Rows = append(make([]packedRow, 0, len(m.Rows)+room), m.Rows...)
 		}
 		m.Series, m.Rows = append(m.Series, series[i]), append(m.Rows, kept)
 		return nil
