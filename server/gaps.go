@@ -24,7 +24,7 @@ func (b *base) openGaps(group lead.Group) part {
 	o := gaps.Options{
 		Rows: b.rows, Group: group, Further: !d.InFirstShard(), Origin: uint64(b.origin), Directory: d, Now: b.node.options.Now,
 		Oldest: b.db.OldestKept, Late: b.db.LateWrites, OnFull: b.db.OnFull, Log: b.node.log, AheadMax: b.config.Storage.FutureBound,
-		Room: b.store.Room, Folder: filepath.Join(b.config.Storage.Path, config.StoreFolder),
+		Ready: b.node.Ready(), Room: b.store.Room, Folder: filepath.Join(b.config.Storage.Path, config.StoreFolder),
 		Rewrites: func(label string) bool { return b.node.Config().Scrape.Relabel.Rewrites(label) },
 		Interval: func() time.Duration { return b.node.Config().Scrape.Jobs.EvaluationInterval() },
 	}

@@ -57,7 +57,8 @@ func (k *Keeper) answer(ctx context.Context, q question) (r reply, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	r.Under = k.o.Origin + 1
-	if pending := append([]gap.Gap{}, k.pending...); gap.Version(pending) != q.Pending {
+	ready := k.o.Ready == nil || sleep.Ended(k.o.Ready) // Before, an empty list would replace what the other node knows.
+	if pending := append([]gap.Gap{}, k.pending...); ready && gap.Version(pending) != q.Pending {
 		r.Pending = &pending
 	}
 	if q.Rows != nil {

@@ -58,6 +58,8 @@ type Options struct {
 	Late func() gap.LateWrites
 	// Rewrites reports whether relabelling may change a label of written series. It may be nil.
 	Rewrites func(label string) bool
+	// Ready is closed once the sources have published what this node's store knows. It may be nil.
+	Ready <-chan struct{}
 	// Interval returns that of rule groups which set none. It may be nil.
 	Interval func() time.Duration
 	Now      func() time.Time

@@ -129,6 +129,29 @@ func TestANewLeaderKeepsAGapAndItsOpening(t *testing.T) {
 	})
 }
 
+func TestAStartingLeaderEndsNoGap(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, rows, ready := calltest.New(t, placement.Initial()), newRows(), make(chan struct{})
+		first, second := c.Add(1), c.Add(1)
+		second.Group.OnBarrier = func(context.Context) error { return nil }
+		unstarted := func(at *calltest.Node) *Keeper {
+			k := New(Options{Rows: rows, Group: &at.Group, Leader: at.Client.Leader, Ready: ready, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
+			k.Serve(at.Server)
+			return k
+		}
+		unstarted(first)
+		follower := unstarted(second)
+		follower.Publish(gap.Cut, cut())
+		if err := follower.Sync(t.Context()); err != nil || len(follower.List("")) != 1 {
+			t.Errorf("while the leader starts, the follower lists %v: %v", follower.List(""), err)
+		}
+		close(ready)
+		if err := follower.Sync(t.Context()); err != nil || len(follower.List("")) != 0 {
+			t.Errorf("with a ready leader, the follower lists %v: %v", follower.List(""), err)
+		}
+	})
+}
+
 func TestAGapWithoutASourceEnds(t *testing.T) {
 	withNodes(t, func(_ *testing.T, leader, heir, _, _ node) {
 		leader.Publish(gap.Cut, cut())
