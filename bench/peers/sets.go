@@ -63,6 +63,12 @@ func scenarioNamed(name string) scenario {
 
 		// Rules and dashboards over a week of a large cluster.
 		"week": measureWeek,
+
+		// Writes of a large node.
+
+		// Reads of a large node.
+
+		// Copies, backups and keys of a large node.
 	}[name]
 }
 
