@@ -10,6 +10,6 @@
 // while everything else goes on.
 //
 // A data folder holds Pebble's files and besides them FORMAT (format.go), BALLAST
-// (space.go) and the folder tmp-ingest (table.go).
+// (space.go), FLUSHED (missinglog.go) and the folder tmp-ingest (table.go).
 // Read open.go first, then store.go, get.go, apply.go and space.go.
 package pebblekv

@@ -183,7 +183,7 @@ func (k logKind) findDamage(r io.Reader) (int64, error) {
 	}
 }
 
-// checkLogs refuses a folder whose MANIFEST or newest write-ahead log is damaged
+// checkLogs refuses a folder whose MANIFEST or newest write-ahead log is missing, or damaged
 // for certain. Older logs were closed, and Pebble holds them to that. It reports
 // whether there is no store in the folder yet.
 func checkLogs(files vfs.FS, dir string) (empty bool, err error) {
@@ -196,6 +196,9 @@ func checkLogs(files vfs.FS, dir string) (empty bool, err error) {
 	}
 	path := files.PathJoin(dir, manifest)
 	if err := checkLog(files, path, logKind{manifest: true}); err != nil {
+		return false, err
+	}
+	if err := checkLogExists(files, dir, path); err != nil {
 		return false, err
 	}
 	log, kind, err := findNewestLog(files, dir)

@@ -89,7 +89,8 @@ func (s *Store) openEngine() (err error) {
 	}()
 	p := s.options.pebbleOptions()
 	s.space.shrink(p)
-	p.FS, p.Lock = s.files, s.lock
+	logs := &keptLogs{FS: s.files}
+	p.FS, p.Lock = logs, s.lock
 	p.Logger, p.EventListener = s.events, s.events.listener()
 	s.cache.Cache = pebble.NewCache(s.options.cacheBytes())
 	defer s.cache.Unref() // the engine has its own reference
@@ -107,6 +108,7 @@ func (s *Store) openEngine() (err error) {
 	if err != nil {
 		return openError(s.dir, err)
 	}
+	logs.release()
 	return nil
 }
 

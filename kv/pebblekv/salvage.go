@@ -350,6 +350,9 @@ func (s *Salvage) readLog(name string, kind logKind, visit func([]byte), lost fu
 // readLogs reads the writes that are not in tables yet. Nothing but the newest log may
 // have an end that a crash tore.
 func (s *Salvage) readLogs(names []string) error {
+	if lacksLog(names, s.inventory.oldestLog) && !wasFlushed(s.files, s.dir, names) {
+		s.lose(Lost{File: "*.log", Reason: missingLogReason, Acknowledged: true})
+	}
 	var numbers []uint64
 	for _, name := range names {
 		if n, ok := fileNumber(name, ".log"); ok && n >= s.inventory.oldestLog {
@@ -382,9 +385,9 @@ func (s *Salvage) readLogs(names []string) error {
 // Build writes a new store with all that can be read beside the old one. Settle gets it
 // and may change it. Take or Discard has to follow.
 func (s *Salvage) Build(ctx context.Context, settle func(*Store) error) error {
-	usage, err := s.files.GetDiskUsage(s.dir)
-	if needs := s.Needs(); err == nil && usage.AvailBytes < uint64(needs) {
-		return fmt.Errorf("repair %s: it needs %d MiB of free disk, and there are %d: %w", s.dir, needs>>20, usage.AvailBytes>>20, kv.ErrFull)
+	free, err := freeBytes(s.files, s.dir)
+	if needs := s.Needs(); err == nil && free < uint64(needs) {
+		return fmt.Errorf("repair %s: it needs %d MiB of free disk, and there are %d: %w", s.dir, needs>>20, free>>20, kv.ErrFull)
 	}
 	made := s.dir + repairSuffix
 	if err := s.build(ctx, made, settle); err != nil {

@@ -71,10 +71,7 @@ type space struct {
 func newSpace(dir string, options Options) *space {
 	s := &space{dir: dir, files: options.FS, log: options.Logger, now: options.Now, ask: options.FreeBytes}
 	if s.ask == nil {
-		s.ask = func() (uint64, error) {
-			usage, err := s.files.GetDiskUsage(dir)
-			return usage.AvailBytes, err
-		}
+		s.ask = func() (uint64, error) { return freeBytes(s.files, dir) }
 	}
 	s.automatic = options.Reserve == 0
 	s.suited = s.now()
@@ -281,7 +278,12 @@ func DiskBytes(dir string) (used, total uint64, err error) {
 }
 
 // FreeBytes returns the free bytes of the disk on which dir lies.
-func FreeBytes(dir string) (uint64, error) {
-	usage, err := vfs.Default.GetDiskUsage(dir)
+func FreeBytes(dir string) (uint64, error) { return freeBytes(vfs.Default, dir) }
+
+func freeBytes(files vfs.FS, dir string) (uint64, error) {
+	usage, err := files.GetDiskUsage(dir)
+	if err == nil && usage.TotalBytes == 0 && usage.AvailBytes == 0 { // as tmpfs with size=0
+		err = errors.New("the file system states no size")
+	}
 	return usage.AvailBytes, err
 }

@@ -117,7 +117,9 @@ func (s *Store) Snapshot() kv.Snapshot {
 // Close waits for calls under way and closes the store. It returns an error when
 // iterators or snapshots are still open. After a failure that Options.Fatal was
 // told of, it does nothing.
-func (s *Store) Close() error {
+func (s *Store) Close() error { return s.close(false) }
+
+func (s *Store) close(flush bool) error {
 	if s.events.failed.Load() {
 		return errors.New("close store: it failed before, and cannot be closed")
 	}
@@ -128,6 +130,9 @@ func (s *Store) Close() error {
 		return nil
 	}
 	s.syncLoop.stop()
+	if flush && !s.options.ReadOnly {
+		s.flushLastLocked()
+	}
 	s.events.close()
 	s.closed = true
 	if s.options.Registerer != nil {
