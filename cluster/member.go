@@ -98,7 +98,9 @@ type Figures struct {
 	Full bool `json:"full,omitempty"`
 	// Horizon is the time before which the cluster's samples are dropped, Unix milliseconds.
 	Horizon int64 `json:"horizon,omitempty"`
-	Hints   Hints `json:"hints,omitzero"`
+	// Reopened is the log index at which dropped days were last opened again. Horizon is from after it.
+	Reopened uint64 `json:"reopened,omitempty"`
+	Hints    Hints  `json:"hints,omitzero"`
 }
 
 // AppliedMax bounds the groups whose indexes a heartbeat carries.

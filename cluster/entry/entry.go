@@ -34,6 +34,7 @@ const (
 	Map                      // the map of shards, in JSON; it opens an epoch
 	Adopt                    // generations that another shard has given, in JSON
 	KeyMap                   // a Map that changes only where keys lie; it opens no epoch
+	Reopening                // as Horizon, which it then removes; it opens an epoch
 )
 
 const version = 1

@@ -16,9 +16,10 @@ const (
 	ExtendedKeys                         // newer effects and rows of memory keyspaces
 	ExtendedDocuments                    // newer rows of collections
 	Scale                                // layouts, a dedicated first shard, caps of series, the deputy, cancelled moves, and catch_up
+	Reopening                            // samples in days that a cluster has dropped
 
 	// Newest has the level and the format of this version.
-	Newest = Scale
+	Newest = Reopening
 )
 
 // Scope says which nodes need a feature's level before it is used.
@@ -50,7 +51,8 @@ var table = [Newest + 1]struct {
 	ExtendedKeys:   {AllShards, 6, "a hash field expires, a string has more than 64 MiB, or the folder is new and serves Redis clients"},
 	ExtendedDocuments: {AllShards, 7,
 		"a collection has a collation, a hidden index, a long _id or index entry, or a schema that is off or has a new operator"},
-	Scale: {AllShards, 8, "a tenant has a layout, or shard 1 was drained"},
+	Scale:     {AllShards, 8, "a tenant has a layout, or shard 1 was drained"},
+	Reopening: {AllShards, 9, "samples were written into days that the cluster had dropped"},
 }
 
 // Level returns the lowest level of a node that understands f.

@@ -13,3 +13,6 @@ const DocumentsExtendedKey = string(Documents) + "e"
 
 // ScaledKey is an empty row of the family Shards. It is written with each map that needs format 8, and is never removed.
 const ScaledKey = string(Shards) + "f"
+
+// ReopenedKey is the row "reopened" of the family Node. It says where a cluster's log has opened dropped days, and needs format 9.
+const ReopenedKey = string(Node) + "reopened\x00\x01"

@@ -19,7 +19,7 @@ func TestOnlyTheMarkerOfDocumentsRaisesTheFormatToSeven(t *testing.T) {
 	for _, step := range []struct {
 		key    string
 		format int
-	}{{"Jl", 1}, {keyspace.DocumentsExtendedKey, 7}, {keyspace.ExtendedKey, 7}, {keyspace.ScaledKey, 8}} {
+	}{{"Jl", 1}, {keyspace.DocumentsExtendedKey, 7}, {keyspace.ExtendedKey, 7}, {keyspace.ScaledKey, 8}, {keyspace.ReopenedKey, 9}} {
 		var b kv.Batch
 		b.Set([]byte(step.key), nil)
 		err := s.Apply(&b, kv.Sync)
