@@ -39,6 +39,7 @@ type steps struct {
 	numbers  map[string]uint32
 	bytes    int
 	bytesMax int
+	closed   bool // no link gets a step while a sweep takes them from all links
 }
 
 const (
@@ -47,29 +48,34 @@ const (
 	// compared label by label.
 	stepsBytesMax = 8 << 20
 	stepOverhead  = 64 // of a step in the slice and the map, about
+	// stepRefused marks a link whose step found no room, so that it is not computed for each sample.
+	stepRefused = math.MaxUint32
 )
 
 // get returns step number n.
 func (s *steps) get(n uint32) string { return (*s.texts.Load())[n] }
 
-// learn returns the number of the step from one spelling to the next, 0 if there
-// is no room for it.
+// learn returns the number of the step from one spelling to the next, or stepRefused.
+// While the steps are closed it returns 0.
 func (s *steps) learn(last, next []byte) uint32 {
 	if len(last) > math.MaxUint16 || len(next) > math.MaxUint16 {
-		return 0
+		return stepRefused
 	}
-	var scratch [512]byte
+	var scratch [1024]byte
 	return s.put(appendStep(scratch[:0], last, next))
 }
 
 func (s *steps) put(step []byte) uint32 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.closed {
+		return 0
+	}
 	if n, known := s.numbers[string(step)]; known {
 		return n
 	}
 	if s.bytes >= s.bytesMax {
-		return 0
+		return stepRefused
 	}
 	texts := []string{""}
 	if s.numbers == nil {

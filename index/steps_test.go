@@ -112,6 +112,9 @@ func TestStepsAreBounded(t *testing.T) {
 	if !table.steps.full() {
 		t.Fatalf("%d bytes of steps do not fill their space", table.steps.bytes)
 	}
+	if step := table.entry(table.top - 2).link().step(); step != stepRefused {
+		t.Fatalf("a link without room has step %d, so each sample computes it", step)
+	}
 	table.Resolve(0, batchOf(t, labels.FromStrings("__name__", "m")), 2, nil)
 	if table.Sweep(2, func([]Ref) {}) == 0 || table.steps.full() {
 		t.Fatal("steps of series that have gone stay")

@@ -16,7 +16,7 @@ const scanBatch = 128 * PageRefs
 const sweepRounds = 8
 
 // postingsPerSeries is how many postings are filtered in the time that one series is removed.
-const postingsPerSeries = 128
+const postingsPerSeries = 32
 
 // Sweep removes the series that were last seen in an epoch before oldest, and
 // passes them to removed before their references can be handed out again. It
@@ -121,24 +121,26 @@ func (t *Table) unlink() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	pages := len(t.pages)
-	if t.steps.full() {
-		t.steps = steps{bytesMax: t.steps.bytesMax}
-		for _, page := range t.pages {
-			for i := range page {
-				page[i].follower.Store(uint64(newLink(page[i].link().next(), 0)))
-			}
-		}
-	}
+	// Walks learn steps only under the read lock, so none is doing that now.
+	anew := t.steps.full()
+	t.steps.closed = anew
 	for p := range pages {
 		if (p+1)%(scanBatch/PageRefs) == 0 {
 			t.admitWritersLocked()
 		}
 		page := t.pages[p]
 		for i := range page {
-			if next := page[i].link().next(); next != 0 && !t.entry(next).live {
+			switch next := page[i].link().next(); {
+			case next == 0:
+			case !t.entry(next).live:
 				page[i].follower.Store(0)
+			case anew:
+				page[i].follower.Store(uint64(newLink(next, 0)))
 			}
 		}
+	}
+	if anew {
+		t.steps = steps{bytesMax: t.steps.bytesMax}
 	}
 }
 

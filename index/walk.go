@@ -53,9 +53,9 @@ func (w *Walk) Match(raw []byte) (number uint32, length int) {
 	if !e.live || e.tenant != w.tenant {
 		return 0, 0
 	}
-	if step := l.step(); step != 0 && w.spelling != nil {
+	if step := l.step(); step != 0 && step != stepRefused && w.spelling != nil {
 		length = stepFrom(t.steps.get(step), w.spelling, raw)
-	} else if length = t.spelled(e, raw); length > 0 && w.spelling != nil {
+	} else if length = t.spelled(e, raw); length > 0 && step == 0 && w.spelling != nil {
 		from.learn(l, t.steps.learn(w.spelling, raw[:length]))
 	}
 	if length == 0 {
@@ -127,7 +127,6 @@ func (w *Walk) Find(ls series.Labels) (number uint32) {
 // AppendLabels appends the labels of a series that Match or Find returned.
 func (w *Walk) AppendLabels(dst []byte, number uint32) series.Labels {
 	w.hold()
-	defer w.Rest()
 	return w.table.appendLabelsLocked(dst, Ref(number))
 }
 
@@ -150,12 +149,12 @@ func (w *Walk) Rest() {
 	}
 }
 
-// A label as remote write 1.0 spells it, where name and value are shorter than
-// 128 bytes:
+// A label as remote write 1.0 spells it, where the name is shorter than 128 bytes
+// and the whole shorter than 16 KiB:
 //
 //	0x0A  length of the rest, as a varint of one or two bytes
 //	0x0A  length of the name, u8   name
-//	0x12  length of the value, u8  value
+//	0x12  length of the value, as a varint   value
 //
 // A pair's segment has the same lengths and texts without what is between them.
 const (
@@ -183,7 +182,7 @@ func (t *Table) spelled(e *entry, raw []byte) int {
 			return 0
 		}
 		name := 1 + int(segment[0]) // with its length, if that takes one byte
-		if segment[0] >= 0x80 || segment[name] >= 0x80 {
+		if segment[0] >= 0x80 || length >= 1<<14 {
 			return 0
 		}
 		label := raw[begin:end]

@@ -41,7 +41,7 @@ func family(long string) []labels.Labels {
 }
 
 func TestWalkFollowsASendersOrder(t *testing.T) {
-	for _, long := range []string{"/", strings.Repeat("x", 121), strings.Repeat("x", 122), strings.Repeat("x", 127)} {
+	for _, long := range []string{"/", strings.Repeat("x", 121), strings.Repeat("x", 122), strings.Repeat("x", 127), strings.Repeat("x", 128), strings.Repeat("x", 16374)} {
 		sets := family(long)
 		table := New(Options{})
 		refs, _ := table.Resolve(1, batchOf(t, sets...), 1, nil)
@@ -67,7 +67,7 @@ func TestWalkFollowsASendersOrder(t *testing.T) {
 }
 
 func TestWalkRefusesAllOtherSpellings(t *testing.T) {
-	sets := family("/")
+	sets := family(strings.Repeat("x", 191))[4:]
 	table := New(Options{})
 	table.Resolve(1, batchOf(t, sets...), 1, nil)
 	first := series.AppendLabels(nil, sets[0])
@@ -98,12 +98,12 @@ func TestWalkRefusesAllOtherSpellings(t *testing.T) {
 		t.Fatal("found another tenant's series")
 	}
 	other.Rest()
-	longer := labels.FromStrings("__name__", "m", "path", strings.Repeat("y", 128))
+	longer := labels.FromStrings("__name__", "m", "path", strings.Repeat("y", 16375))
 	table.Resolve(1, batchOf(t, sets[0], longer), 1, nil)
 	w := table.Walk(1, 1)
 	w.Find(first)
 	if number, _ := w.Match(spell(t, longer)); number != 0 {
-		t.Fatal("recognized a value whose length takes two bytes")
+		t.Fatal("recognized a label whose length takes three bytes")
 	}
 	w.Rest()
 }

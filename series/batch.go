@@ -309,10 +309,7 @@ func (b *Batch) closeLabels(rules LabelRules) (Reason, string) {
 	if b.pending > rules.LabelsMax {
 		return ReasonTooManyLabels, countDetail("labels", b.pending, rules.LabelsMax)
 	}
-	// An encoding that is all ASCII has no length above 127 either.
-	const shortMax = 127
-	encoded := b.arena[b.open:]
-	if !b.irregular && rules.NameBytesMax >= shortMax && rules.ValueBytesMax >= shortMax && len(encoded) <= rules.BytesMax && isASCII(encoded) {
+	if !b.irregular && isPlain(b.arena[b.open:], rules) {
 		return "", ""
 	}
 	b.splitPending()
@@ -339,6 +336,37 @@ func (b *Batch) closeLabels(rules LabelRules) (Reason, string) {
 	}
 	b.arena = append(b.arena[:b.open], b.sorting.scratch...)
 	return "", ""
+}
+
+// isPlain reports whether an encoded set has only ASCII and short names, and keeps the rules on
+// lengths. Other sets may keep the rules too.
+func isPlain(encoded []byte, rules LabelRules) bool {
+	const shortMax = 127
+	if rules.NameBytesMax < shortMax || rules.ValueBytesMax < shortMax || len(encoded) > rules.BytesMax {
+		return false
+	}
+	if isASCII(encoded) { // then it has no length above 127 either
+		return true
+	}
+	// The length of a long value is not ASCII, so check the stretches between such lengths.
+	from := 0
+	for at := 0; at < len(encoded); {
+		if encoded[at] > shortMax {
+			return false
+		}
+		at += 1 + int(encoded[at])
+		if encoded[at] <= shortMax {
+			at += 1 + int(encoded[at])
+			continue
+		}
+		length, width := binary.Uvarint(encoded[at:])
+		if int(length) > rules.ValueBytesMax || !isASCII(encoded[from:at]) {
+			return false
+		}
+		from = at + width
+		at = from + int(length)
+	}
+	return isASCII(encoded[from:])
 }
 
 // splitPending sets pairs to the labels of the set being built, as they came.

@@ -122,6 +122,23 @@ func (b *Batch) Spell() {
 	b.known = nil
 }
 
+// EachLabels visits the labels of some rows, which are valid until visit returns. Others may
+// wait meanwhile, so visit must call neither b nor the database. Labels would take the
+// database's lock anew for each known row, and wait each time for a step of a sweep.
+func (b *Batch) EachLabels(rows []int, visit func(row int, ls Labels)) {
+	if b.known != nil {
+		defer b.known.Rest()
+	}
+	for _, i := range rows {
+		if number := b.KnownSeries(i); number != 0 {
+			b.sorting.scratch = b.known.AppendLabels(b.sorting.scratch[:0], number)
+			visit(i, b.sorting.scratch)
+		} else {
+			visit(i, b.Labels(i))
+		}
+	}
+}
+
 // byNumber is the start of the labels of a row that is known by number, which is
 // their end.
 const byNumber = -1
@@ -139,6 +156,7 @@ func (b *Batch) number() {
 
 // spell gives row its labels and returns them.
 func (b *Batch) spell(row *Row) Labels {
+	defer b.known.Rest()
 	if len(b.arena) > b.open { // a set is being built at the arena's end
 		return b.known.AppendLabels(nil, uint32(row.labels.End))
 	}

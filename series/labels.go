@@ -59,6 +59,14 @@ func CutString(b []byte) (s, rest []byte, ok bool) {
 
 // CutPair splits the first label off ls. The slices point into ls.
 func (ls Labels) CutPair() (name, value []byte, rest Labels, ok bool) {
+	if len(ls) > 0 {
+		middle := 1 + int(ls[0])
+		if middle < len(ls) && ls[0]|ls[middle] < 0x80 { // both lengths take one byte
+			if end := middle + 1 + int(ls[middle]); end <= len(ls) {
+				return ls[1:middle:middle], ls[middle+1 : end : end], ls[end:], true
+			}
+		}
+	}
 	name, b, ok := CutString(ls)
 	if !ok {
 		return nil, nil, nil, false

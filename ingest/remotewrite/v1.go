@@ -173,10 +173,20 @@ func (d *Decoder) knownSeriesV1(number uint32, b []byte, from, rest int) error {
 }
 
 // usualLabels takes the labels at b[i:] as every encoder writes them: together,
-// both fields in order, of less than 128 bytes each. It returns their number
-// and the offset of the first field that is not such a label.
+// both fields in order, of less than 128 bytes each or as longLabel wants them. It returns
+// their number and the offset of the first field that is not such a label.
 func (d *Decoder) usualLabels(b []byte, i int) (next, labels int) {
-	for len(b)-i >= 6 && b[i] == tagLabelV1 && b[i+1] < 0x80 && labels < d.rules.LabelsMax {
+	for len(b)-i >= 6 && b[i] == tagLabelV1 && labels < d.rules.LabelsMax {
+		if b[i+1] >= 0x80 {
+			name, value, length := longLabel(b[i:])
+			if length == 0 {
+				break
+			}
+			d.dst.AddLabel(name, value)
+			i += length
+			labels++
+			continue
+		}
 		end := i + 2 + int(b[i+1])
 		if end > len(b) || b[i+2] != 1<<3|wireBytes || b[i+3] >= 0x80 {
 			break
@@ -190,6 +200,24 @@ func (d *Decoder) usualLabels(b []byte, i int) (next, labels int) {
 		labels++
 	}
 	return i, labels
+}
+
+// longLabel splits the label field that begins b, and returns its length. The length is 0 unless
+// the label has 128 bytes to 16 KiB, a name below 128 bytes, and both fields in order.
+func longLabel(b []byte) (name, value []byte, length int) {
+	if len(b) < 0x80 || b[1] < 0x80 || b[2] >= 0x80 || b[3] != 1<<3|wireBytes || b[4] >= 0x80 {
+		return nil, nil, 0
+	}
+	length = 3 + int(b[1]&0x7f) + int(b[2])<<7
+	middle := 5 + int(b[4])
+	if length > len(b) || length-middle < 2 || b[middle] != 2<<3|wireBytes {
+		return nil, nil, 0
+	}
+	from, to := span(b[:length], middle+1)
+	if to != length {
+		return nil, nil, 0
+	}
+	return b[5:middle], b[from:to], length
 }
 
 // loneSample decodes b[i:] if it is one sample and nothing else, as most

@@ -1,6 +1,7 @@
 package remotewrite
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"github.com/varve-db/varve/series"
@@ -99,11 +100,21 @@ func appendUsualLabels(dst, raw []byte) (_ []byte, length int) {
 			dst = slices.Grow(dst, labelWindow)
 		}
 		from := (*[labelWindow]byte)(raw[length : length+labelWindow])
+		if from[1] >= 0x80 {
+			name, value, n := longLabel(raw[length:])
+			if n == 0 {
+				return dst[:begin], 0
+			}
+			dst = append(append(dst, byte(len(name))), name...)
+			dst = append(binary.AppendUvarint(dst, uint64(len(value))), value...)
+			length += n
+			continue
+		}
 		to := (*[labelWindow]byte)(dst[len(dst) : len(dst)+labelWindow])
 		name := int(from[3] & 0x7f)
 		value := int(from[5+name] & 0x7f)
 		length += 6 + name + value
-		if from[1]|from[3]|from[5+name] >= 0x80 || int(from[1]) != 4+name+value || length > len(raw) ||
+		if from[3]|from[5+name] >= 0x80 || int(from[1]) != 4+name+value || length > len(raw) ||
 			from[2] != 1<<3|wireBytes || from[4+name] != 2<<3|wireBytes {
 			return dst[:begin], 0
 		}

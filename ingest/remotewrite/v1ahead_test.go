@@ -123,3 +123,21 @@ func TestLoggedSeriesAreHeldToTheRules(t *testing.T) {
 		t.Errorf("%d rows, error %v", len(b.Rows), err)
 	}
 }
+
+// TestLongLabelsTakeTheFastPaths sends values of 127 and 128 bytes in a new order, and then again.
+func TestLongLabelsTakeTheFastPaths(t *testing.T) {
+	table := index.New(index.Options{})
+	send := func(numbers ...int) (passed int) {
+		var b series.Batch
+		b.Recognize(&passingWalk{table.Walk(0, 1), &passed})
+		if err := DecodeV1(&b, lengthsRequest(t, numbers), series.LabelRules{}); err != nil {
+			t.Fatal(err)
+		}
+		table.Resolve(0, &b, 1, nil)
+		return passed
+	}
+	send(15, 17, 33, 35, 0)
+	if first, second := send(35, 33, 17, 15), send(35, 33, 17, 15); first != 4 || second != 1 {
+		t.Errorf("%d series were found ahead, and then %d; want 4 and 1", first, second)
+	}
+}

@@ -138,6 +138,7 @@ func TestNumbersOfForgottenSeriesAreNotUsed(t *testing.T) {
 			walk := f.table.Walk(series.DefaultTenant, f.epoch)
 			for _, ref := range f.refs {
 				ls := walk.AppendLabels(nil, uint32(ref))
+				walk.Rest()
 				all = append(all, fmt.Sprint(ls, f.table.Find(series.DefaultTenant, ls) == ref))
 			}
 			return all

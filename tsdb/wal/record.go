@@ -117,17 +117,16 @@ func (w *Encoder) appendRegistrations(dst []byte, batch *series.Batch, refs []in
 	block := w.registrations[:0]
 	last := index.Ref(0)
 	number := 0
-	for _, i := range register {
+	batch.EachLabels(register, func(i int, ls series.Labels) {
 		if refs[i] == 0 {
-			continue
+			return
 		}
 		block = binary.AppendVarint(block, int64(refs[i])-int64(last))
 		last = refs[i]
-		ls := batch.Labels(i)
 		block = binary.AppendUvarint(block, uint64(len(ls)))
 		block = append(block, ls...)
 		number++
-	}
+	})
 	w.registrations = block
 	dst = binary.AppendUvarint(dst, uint64(number))
 	if len(block) < registrationCompressMin {
