@@ -49,6 +49,7 @@ type table struct {
 	size    uint64
 	state   tableState
 	removed bool // the file
+	brief   bool // see ShortLived
 }
 
 type tableState uint8
@@ -94,6 +95,9 @@ func (s *Store) NewTable() (kv.Table, error) {
 	return &table{store: s, path: path, format: s.db.TableFormat(), file: &tableFile{Writable: objstorageprovider.NewFileWritable(file)}}, nil
 }
 
+// ShortLived says, before the first row, that the rows will go within hours. They get a fast compression.
+func (t *table) ShortLived() { t.brief = true }
+
 // start creates the writer when the first key is known: only key-value tables get a filter.
 func (t *table) start(first []byte) {
 	if t.writer != nil {
@@ -104,7 +108,7 @@ func (t *table) start(first []byte) {
 		options.FilterPolicy = pebble.NoFilterPolicy
 	}
 	// zstd would take several times the memory that an upload has, and much of a checkpoint's time.
-	if largeValue(first) || len(first) > 0 && first[0] == keyspace.Structures {
+	if t.brief || largeValue(first) || len(first) > 0 && first[0] == keyspace.Structures {
 		options.Compression = t.store.engineOptions.Levels[0].Compression()
 	}
 	t.writer = sstable.NewWriter(t.file, options)
