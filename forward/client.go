@@ -201,7 +201,7 @@ func (c *client) judge(response *http.Response, text []byte) (o outcome) {
 		return outcome{verdict: again, err: fmt.Errorf("the url redirects to %s, which drops the samples", to)}
 	case code/100 == 2 && !o.confirmed && strings.HasPrefix(http.DetectContentType(text), "text/html"):
 		return outcome{verdict: again, err: fmt.Errorf("the url responds %s with an HTML page, so it is no receiver", response.Status)}
-	case code/100 == 2 && c.second() && !o.confirmed:
+	case code/100 == 2 && c.second() && !o.confirmed && code != http.StatusAccepted: // A receiver that stores later has no counts yet.
 		return outcome{verdict: again, err: errors.New("the receiver did not confirm remote write 2.0: remove protobuf_message")}
 	case code/100 == 2:
 		return o

@@ -131,6 +131,22 @@ func TestResponses(t *testing.T) {
 	}
 }
 
+func TestA202OfProtocol2NeedsNoCounts(t *testing.T) {
+	withNode(t, func(n *node) {
+		n.receive("to", func(w http.ResponseWriter, _ *http.Request) bool {
+			w.WriteHeader(http.StatusAccepted)
+			return true
+		})
+		n.configure("to " + protocol2)
+		n.start()
+		n.write("m", 2, samples{})
+		time.Sleep(settled)
+		if s := n.status("to"); s.State != StateOK || s.Sent != 2 || s.Delay != 0 || len(s.Problems) > 0 {
+			t.Errorf("%+v", s)
+		}
+	})
+}
+
 func TestRetryAfterAndLargeRequests(t *testing.T) {
 	withNode(t, func(n *node) {
 		var requests atomic.Int32
