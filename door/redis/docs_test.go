@@ -109,7 +109,7 @@ func commandReference(table *commandTable) string {
 	text += "\nThese data commands need `write` without `read`, except for `SET` with `GET` or a comparison, and `ZADD … INCR`: " + list(blindWrites...) + ".\n"
 	text += "\n## Replicated databases\n\nA [replicated database](../keys/REPLICATED.md#redis-clients) accepts these writes: " +
 		list(replicatedWrites...) + ". It refuses `ZADD … INCR`. " +
-		"A write with a condition [needs a home](../keys/MERGES.md#commands-that-need-a-home).\n\nIt accepts all reads except " + list(refusedReads...) + ".\n"
+		"Locks, `ZADD GT` and `ZADD LT` [need a home](../keys/MERGES.md#commands-that-need-a-home).\n\nIt accepts all reads except " + list(refusedReads...) + ".\n"
 	text += "\n## Deviations from Redis 7.2\n\n- " + strings.Join(generalDeviations(), "\n- ") + "\n\n| Command | Deviation |\n|---|---|\n"
 	for _, cmd := range table.sorted {
 		if names := differing[cmd.Deviation]; cmd.Deviation != "" && names[0] == cmd.Name {

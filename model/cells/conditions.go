@@ -1,12 +1,10 @@
 package cells
 
-import (
-	"slices"
-	"strings"
-)
+import "strings"
 
-// A merge knows the values that sites have written, and not the conditions under which they wrote them. So a write
-// with a condition needs one site that decides about its key, or a policy that accepts a decision in each site.
+// A merge knows the values that sites have written, and not the conditions under which they wrote them. So a lock or
+// a comparison of scores needs one site that decides about its key, or a policy that accepts a decision in each site.
+// Each site checks the other conditions by itself, and their writes merge as plain ones.
 
 // CommandDepends reports whether what a command writes depends on a condition.
 func CommandDepends(args [][]byte) bool {
@@ -15,7 +13,7 @@ func CommandDepends(args [][]byte) bool {
 		return false
 	}
 	cmd, refusal := cmd.Resolve(args)
-	return refusal == "" && (lockOf(cmd.Name, args) != "" || conditionOf(cmd.Name, args) != "")
+	return refusal == "" && (lockOf(cmd.Name, args) != "" || hasCondition(cmd.Name, args))
 }
 
 // checkConditions refuses a command whose condition would not hold for one of its keys.
@@ -24,7 +22,7 @@ func (r *Request) checkConditions(name string, args [][]byte, key []byte) error 
 		return r.CheckCondition(lock, key)
 	}
 	const lost = "%s would lose its condition when the writes of two %s merge: %s"
-	switch what := conditionOf(name, args); {
+	switch what := scoreComparisonOf(name, args); {
 	case what == "", r.Policy.AllowsConditions(key), r.Policy.Copies == 1:
 		return nil
 	case r.Policy.Copies > 0:
@@ -47,8 +45,19 @@ func lockOf(name string, args [][]byte) string {
 	return ""
 }
 
-// conditionOf names a command with its option NX, XX, GT or LT, or returns "".
-func conditionOf(name string, args [][]byte) string {
+// scoreComparisonOf names a ZADD that keeps the greatest or the least score, or returns "". A merge keeps the latest.
+func scoreComparisonOf(name string, args [][]byte) string {
+	switch {
+	case name == "zadd" && hasWord(zaddOptions(args), "gt"):
+		return "ZADD GT"
+	case name == "zadd" && hasWord(zaddOptions(args), "lt"):
+		return "ZADD LT"
+	}
+	return ""
+}
+
+// hasCondition reports whether a command has the option NX, XX, GT or LT.
+func hasCondition(name string, args [][]byte) bool {
 	var options [][]byte
 	switch name {
 	case "set", "expire", "pexpire", "expireat", "pexpireat":
@@ -58,9 +67,5 @@ func conditionOf(name string, args [][]byte) string {
 	case "zadd":
 		options = zaddOptions(args)
 	}
-	i := slices.IndexFunc(options, func(o []byte) bool { return isWord(o, "nx") || isWord(o, "xx") || isWord(o, "gt") || isWord(o, "lt") })
-	if i < 0 {
-		return ""
-	}
-	return strings.ToUpper(name + " " + string(options[i]))
+	return hasWord(options, "nx") || hasWord(options, "xx") || hasWord(options, "gt") || hasWord(options, "lt")
 }

@@ -1,6 +1,8 @@
 package cells
 
 import (
+	"fmt"
+	"os"
 	"strings"
 	"testing"
 
@@ -8,7 +10,8 @@ import (
 	"github.com/varve-db/varve/model/policy/sites"
 )
 
-func TestAConditionNeedsOneSiteThatDecides(t *testing.T) {
+func TestAComparisonOfScoresNeedsOneSiteThatDecides(t *testing.T) {
+	compares := map[string]bool{"zadd k GT 500 p": true, "zadd k ch lt 1 p": true, "zadd k xx gt 1 p": true}
 	both := []string{"eu", "us"}
 	for _, c := range []struct {
 		sites   sites.Sites
@@ -24,7 +27,7 @@ func TestAConditionNeedsOneSiteThatDecides(t *testing.T) {
 		{sites.Sites{Copies: 1}, ""},
 	} {
 		for line, depends := range map[string]bool{
-			"zadd k GT 500 p": true, "zadd k ch lt 1 p": true, "zadd k nx 1 p": true, "zadd k xx 1 p": true,
+			"zadd k GT 500 p": true, "zadd k ch lt 1 p": true, "zadd k nx 1 p": true, "zadd k xx 1 p": true, "zadd k xx gt 1 p": true,
 			"set k v ex 5 xx": true, "msetex 2 j v k v xx": true,
 			"expire k 5 nx": true, "pexpire k 5 xx": true, "expireat k 5 gt": true, "pexpireat k 5 lt": true,
 			"zadd k ch 1 gt": false, "set k xx keepttl": false, "msetex 1 k xx": false, "expire nx 5": false, "sadd k nx": false,
@@ -32,7 +35,7 @@ func TestAConditionNeedsOneSiteThatDecides(t *testing.T) {
 			r := Request{Commands: [][][]byte{memorytest.Args(strings.Fields(line)...)}}
 			r.Policy.Sites = c.sites
 			err := r.Check()
-			if refused := depends && c.refusal != ""; refused != (err != nil) || refused && !strings.Contains(err.Error(), c.refusal) {
+			if refused := compares[line] && c.refusal != ""; refused != (err != nil) || refused && !strings.Contains(err.Error(), c.refusal) {
 				t.Errorf("%s with %+v: %v", line, c.sites, err)
 			}
 			if CommandDepends(r.Commands[0]) != depends {
@@ -42,8 +45,12 @@ func TestAConditionNeedsOneSiteThatDecides(t *testing.T) {
 	}
 }
 
-// The sites allow conditions, which shows what each refusal prevents.
-func TestEachRefusedConditionCanMergeIntoWhatNoOrderGives(t *testing.T) {
+// Each condition can merge into what no order of the commands gives. The sites have conditions=local.
+func TestTheManualHasTheMergeOfEachCondition(t *testing.T) {
+	manual, err := os.ReadFile("../../docs/keys/MERGES.md")
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct{ before, eu, us, read string }{
 		{"set k a", "del k", "set k b xx", "get k"},
 		{"set k a", "del k", "msetex 1 k b xx", "get k"},
@@ -58,6 +65,10 @@ func TestEachRefusedConditionCanMergeIntoWhatNoOrderGives(t *testing.T) {
 	} {
 		all := storyRegions{"eu": newCommandSite(t, 1), "us": newCommandSite(t, 2)}
 		all.tell("eu " + c.before + ", us < eu, eu " + c.eu + ", us " + c.us + ", eu < us")
+		row := fmt.Sprintf("| `%s` | `%s` | `%s` | `%s` is %s |", c.before, c.eu, c.us, c.read, strings.Trim(all["eu"].do(c.read), `:"`))
+		if !strings.Contains(strings.ToLower(string(manual)), row) {
+			t.Errorf("docs/keys/MERGES.md lacks the row %s", row)
+		}
 		for _, order := range []string{c.eu + "; " + c.us, c.us + "; " + c.eu} {
 			one := newCommandSite(t, 3)
 			one.do(c.before + "; " + order)
@@ -66,4 +77,12 @@ func TestEachRefusedConditionCanMergeIntoWhatNoOrderGives(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestARateLimiterAndASessionNeedNoHome(t *testing.T) {
+	s := newCommandSite(t, 1)
+	s.policy.Conditions = ""
+	s.expect("incr r; expire r 60 nx; incr r; expire r 90 nx; ttl r", ":1 :1 :2 :0 :60")
+	s.expect("set s 1; set s 2 xx ex 100; get s", `+OK +OK "2"`)
+	s.expect("zadd z nx 1 p; zadd z nx 2 p; zscore z p", `:1 :0 "1"`)
 }
