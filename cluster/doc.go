@@ -37,6 +37,7 @@
 //   - strong: a store that writes through a log
 //   - join: membership, and copies of stores
 //   - members: the status of a shard's members
+//   - clock: the majority's time, where a machine's clock is wrong
 //   - levels: whether all nodes understand a feature
 //   - gaps: one list of gaps on all nodes
 //

@@ -87,6 +87,8 @@ type Hints struct {
 	RulesStopped bool `json:"rulesStopped,omitempty"`
 	// MemoryLimit is the bytes by which its series are bounded. Nodes up to 0.4.0 send none.
 	MemoryLimit int64 `json:"memoryLimit,omitempty"`
+	// ClockSkew is how far its machine's clock is ahead of the time that it uses, which is the time of its heartbeats.
+	ClockSkew time.Duration `json:"clockSkew,omitempty"`
 }
 
 // Figures are what a member reports each second.

@@ -76,7 +76,7 @@ func (b *base) openMember(ctx context.Context) (err error) {
 		Cluster: b.config.Cluster, Folder: b.config.Storage.Path, HTTP: n.Address(), Version: n.options.Build.Version,
 		Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry, Memory: n.resources.Pool,
 		Entering: n.entering, Network: n.options.Network, Damage: b.damage.queue, Disk: n.diskForPlans,
-		Download: downloader(b.config.Backup), Aside: n.folder.shelf.Shelf,
+		Download: downloader(b.config.Backup), Aside: n.folder.shelf.Shelf, Clock: n.options.clock,
 		Restored: func() time.Time { return b.origin.Time() },
 	})
 	end()

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/cluster/clock"
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/health"
@@ -59,6 +60,8 @@ type Options struct {
 	Takeover Takeover
 	// Manual has the pages that the web UI shows as help. It may be nil.
 	Manual fs.FS
+
+	clock *clock.Clock // the one behind Now; nil: the node is alone
 }
 
 func (o Options) withDefaults() Options {
@@ -137,7 +140,7 @@ func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) 
 	if err := c.Validate(); err != nil {
 		return nil, fmt.Errorf("check the configuration: %w", err)
 	}
-	o = o.withDefaults()
+	o = o.withDefaults().withClock(c.Cluster)
 	n := &Node{
 		options: o, log: o.Log, resources: machine.FindResources(os.DirFS("/")), started: o.Now(), assemble: assembleStorage,
 		ready: make(chan struct{}), quit: make(chan struct{}), ended: make(chan struct{}),

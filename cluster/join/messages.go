@@ -76,6 +76,8 @@ type hello struct {
 	Listens bool `json:"listens,omitempty"`
 	// Progress is how far it is on its way in.
 	Progress Progress `json:"progress,omitzero"`
+	// Clock is the time of its machine, in Unix microseconds.
+	Clock int64 `json:"clock,omitempty"`
 }
 
 func (h *hello) check() error {

@@ -86,6 +86,8 @@ type Options struct {
 	Level uint32
 	// Shards says which shard the node may enter.
 	Shards ShardOptions
+	// MachineNow is the clock without corrections, which other nodes compare with theirs. It may be nil.
+	MachineNow func() time.Time
 
 	Now    func() time.Time // default: time.Now
 	Random func() uint64    // default: the system's

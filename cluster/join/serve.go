@@ -40,6 +40,9 @@ func (n *Node) newServer() *http.Server {
 		if parts, err := n.open(); err == nil && parts.LevelFloor != nil {
 			h.Floor = parts.LevelFloor()
 		}
+		if n.o.MachineNow != nil {
+			h.Clock = n.o.MachineNow().UnixMicro()
+		}
 		reply(w, h)
 	})
 	mux.HandleFunc("POST "+pathAdmit, n.serveAdmit)

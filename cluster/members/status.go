@@ -97,6 +97,7 @@ func (p Problem) Advisory() bool {
 const (
 	ProblemUnready  = "unready"
 	ProblemDamage   = "damage"
+	ProblemClock    = "clock"
 	ProblemUDP      = "udp"
 	ProblemSettings = "settings"
 	ProblemForward  = "forward"

@@ -142,6 +142,7 @@ var layers = []layer{
 	{path: "chunks/column", row: 1, step: 1},
 	{path: "chunks", row: 1, step: 1},
 	{path: "chunks/window", row: 1, step: 2},
+	{path: "cluster/clock", row: 1, step: 1},
 	{path: "cluster/entry", row: 1, step: 1},
 	{path: "cluster/wire", row: 1, step: 1},
 	{path: "cluster/placement", row: 1, step: 1},

@@ -9,11 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/cluster/clock"
 	"github.com/varve-db/varve/kv"
 )
 
 func TestADamagedIdentityIsAnError(t *testing.T) {
-	o := Options{Folder: t.TempDir(), Now: time.Now, Random: rand.Uint64, Log: slog.New(slog.DiscardHandler)}
+	o := Options{Folder: t.TempDir(), Now: time.Now, Clock: clock.New(time.Now), Random: rand.Uint64, Log: slog.New(slog.DiscardHandler)}
 	o.Name = "n1"
 	o.Listen = "127.0.0.1:0"
 	if err := os.WriteFile(filepath.Join(o.Folder, "cluster.json"), []byte("{"), 0o600); err != nil {

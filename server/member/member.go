@@ -17,6 +17,7 @@ import (
 
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/aside"
+	"github.com/varve-db/varve/cluster/clock"
 	"github.com/varve-db/varve/cluster/compare"
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/gone"
@@ -42,6 +43,7 @@ type Options struct {
 	HTTP       string // address of the listener for clients
 	Version    string
 	Now        func() time.Time
+	Clock      *clock.Clock // the one behind Now; only Enter needs it
 	Random     func() uint64
 	Network    wire.Network
 	Log        *slog.Logger
@@ -112,7 +114,7 @@ func Enter(ctx context.Context, o Options) (m *Member, err error) {
 	rate = cmp.Or(rate, -1) // no limit
 	m.node, err = join.Open(join.Options{
 		Port: port, Name: name, Address: m.given(), Nodes: o.Nodes(), Folder: o.Folder, Store: config.StoreFolder,
-		CopyRate: rate, Now: o.Now, Random: o.Random, Log: o.Log,
+		CopyRate: rate, Now: o.Now, MachineNow: o.Clock.Machine, Random: o.Random, Log: o.Log,
 		Verify: pebblekv.Verify, Read: readStore, Free: pebblekv.FreeBytes, Problem: m.SetProblem, Level: level,
 		Shards: m.shardOptions(), Aside: o.Aside,
 	})
@@ -121,7 +123,11 @@ func Enter(ctx context.Context, o Options) (m *Member, err error) {
 	}
 	o.Damage.Handle(mend.Store, m.copyAnew)
 	o.Entering(m)
-	return m, m.node.Enter(ctx)
+	if err := m.node.Enter(ctx); err != nil {
+		return m, err
+	}
+	o.Clock.Compare(ctx, m.node) // The store opens with the right time.
+	return m, nil
 }
 
 func (m *Member) newSamples() *replica.Replica {
@@ -221,7 +227,7 @@ func (m *Member) Run(ctx context.Context) error {
 		Leader: func() string { return m.group(join.GroupValues).View().Address },
 	}
 	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.repair, large.Run, m.keys.levels.Run, m.keepKeys}
-	jobs = append(jobs, m.awaitComplete, m.confirm, m.probe, m.serveCalls, m.keepListed)
+	jobs = append(jobs, m.awaitComplete, m.confirm, m.probe, m.serveCalls, m.keepListed, m.keepTime)
 	jobs = append(jobs, m.shards.Leaders.Run, m.shards.mover.Run, m.yieldToSuccessor)
 	failed := make(chan error, len(jobs))
 	for _, run := range jobs {
@@ -283,6 +289,7 @@ func (m *Member) report(ctx context.Context) error {
 		figures.Hints.Uses = m.keys.levels.Used()
 		figures.Hints.Process = m.shards.process.Load()
 		figures.Hints.MemoryLimit = m.options.Memory.Limit()
+		figures.Hints.ClockSkew = m.options.Clock.Skew()
 		m.hintAtRedis(&figures.Hints)
 		if add := m.shards.hints.Load(); add != nil {
 			(*add)(&figures.Hints)

@@ -19,6 +19,7 @@ var (
 	descLeaderless = describe("leaderless_groups", "Logs that have no leader as far as this node knows: what they hold cannot be written.")
 	descLag        = describe("lag_entries", "Entries of the logs that a member should have applied by now, and has not.", "node")
 	descAhead      = describe("clock_ahead_seconds", "How far the clock of a member is ahead of this node's.", "node")
+	descCorrection = describe("clock_correction_seconds", "What a member adds to its wrong clock to get the cluster's time.", "node")
 	descProblem    = describe("problem", "1 for each kind of problem that a member has; varve cluster status has the details.", "node", "kind")
 	descWaiting    = describe("waiting", "1 while this node is on its way into the cluster.")
 	descSpare      = describe("spare", "1 while this node is a spare.")
@@ -32,6 +33,7 @@ func (m *Member) Metrics() prometheus.Collector { return metrics{m} }
 // Describe is part of prometheus.Collector.
 func (metrics) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descSpare
+	ch <- descCorrection
 	for _, d := range []*prometheus.Desc{descMembers, descLeaderless, descLag, descAhead, descProblem, descWaiting, descCopied, descCopy} {
 		ch <- d
 	}
@@ -85,9 +87,15 @@ func (c metrics) Collect(ch chan<- prometheus.Metric) {
 	for name, entries := range lag {
 		tell(descLag, float64(entries), name)
 	}
+	ownSkew := c.member.options.Clock.Skew()
 	for _, m := range c.member.heardInShard() {
+		skew := m.Hints.ClockSkew
+		if m.Name == c.member.name { // Its hint is up to a second old.
+			skew = ownSkew
+		}
 		if m.State == cluster.Up {
-			tell(descAhead, m.Ahead.Seconds(), m.Name)
+			tell(descAhead, (m.Ahead + skew - ownSkew).Seconds(), m.Name)
+			tell(descCorrection, (-skew).Seconds(), m.Name)
 		}
 	}
 }

@@ -82,6 +82,7 @@ func (m *Member) Recovered(ctx context.Context) error {
 			return err
 		}
 	}
+	m.options.Clock.Compare(ctx, m.node) // The other nodes may have started after this one.
 	return nil
 }
 

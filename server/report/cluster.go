@@ -98,7 +98,7 @@ func (l *line) problems(all []members.Problem) {
 		if first.Advisory() {
 			severity = health.Warning
 		}
-		if first.Kind == members.ProblemDamage || first.Kind == "quarantine" {
+		if first.Kind == members.ProblemDamage || first.Kind == members.ProblemClock || first.Kind == "quarantine" {
 			kind = first.Kind
 		}
 		f := l.say(severity, kind, "There is a problem (%s) on %s", first.Kind, strings.Join(union(nodes), ", "))

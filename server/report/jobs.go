@@ -73,7 +73,9 @@ func (l *line) waits(node string, peaks map[string]float64) {
 		{"varve_cluster_shard_move_idle_seconds", stalledSecondsMax, "cluster", "move-waits", "has waited an hour for a move of history"},
 		{"varve_deletion_waiting_seconds", stalledSecondsMax, "cluster", "deletion-waits", "has waited an hour for a shard's deletion"},
 	} {
-		if peaks[w.gauge] > w.limit {
+		// A member that corrects its clock has a problem of its own, which names it.
+		named := w.gauge == "varve_cluster_clock_ahead_seconds" && peaks["varve_cluster_clock_correction_seconds"] > 0
+		if peaks[w.gauge] > w.limit && !named {
 			other := line{source: l.source, part: w.part}
 			l.found = append(l.found, *other.say(health.Warning, w.kind, "%s %s", node, w.text))
 		}

@@ -55,6 +55,7 @@ var routineSteps, routinePairSteps, routineReplicaSteps = []storyMove{
 }, []storyMove{
 	{"rolling restart", 2, (*story).restartInTurn},
 	{"suspend the leader", 2, (*story).suspendLeader},
+	{"set a clock wrong", 1, (*story).upsetClock},
 }
 
 // routineSetup is a single node unless it says otherwise.

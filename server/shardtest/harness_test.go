@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -77,6 +78,7 @@ type node struct {
 	killed, suspended     bool
 	end                   context.CancelFunc // nil: stopped
 	ended                 chan struct{}
+	ahead                 atomic.Int64 // see setClock
 
 	mu      sync.Mutex
 	running *server.Node
@@ -233,7 +235,7 @@ func (f *fleet) start(nodes ...int) {
 			Network: f.network.Host(n.name, n.address), Disk: func(string) (used, total int64) { return 1 << 30, 1 << 40 },
 			Random: seeds.Global,
 		}
-		o.Now = func() time.Time { return time.Now().Add(f.layout.ahead[i]) }
+		o.Now = func() time.Time { return time.Now().Add(f.layout.ahead[i] + time.Duration(n.ahead.Load())) }
 		if f.layout.options != nil {
 			f.layout.options(&o)
 		}
