@@ -64,6 +64,7 @@ var faults = []fault{
 	{name: "replace the leader", victim: (*storm).leader, run: replaceNode, pause: pauseMax, short: true},
 	{name: "replace a follower", victim: (*storm).follower, run: replaceNode, pause: pauseMax, gentle: true},
 	{name: "put an old folder back", victim: (*storm).any, run: putOldFolderBack, pause: pauseMax},
+	{name: "set a clock wrong", victim: (*storm).any, run: upsetClock},
 	{name: "change flags", victim: (*storm).leader, run: changeFlags},
 	{name: "back up and restore", victim: (*storm).any, run: backUpAndRestore, pause: pauseMax, gentle: true, short: true, shards: 1},
 

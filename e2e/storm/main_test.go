@@ -4,11 +4,13 @@ package storm
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"runtime"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/varve-db/varve/e2e/processtest"
 )
@@ -23,7 +25,16 @@ var (
 	isolated bool
 )
 
-func TestMain(m *testing.M) { os.Exit(processtest.Main(func() int { return run(m) })) }
+func TestMain(m *testing.M) {
+	skew, err := time.ParseDuration(os.Getenv(skewVariable))
+	if err != nil {
+		os.Exit(processtest.Main(func() int { return run(m) }))
+	}
+	if err := serveWithSkew(skew, os.Args[2:]); err != nil { // The first argument is "serve".
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
 
 func run(m *testing.M) int {
 	program = os.Getenv("VARVE_BINARY")

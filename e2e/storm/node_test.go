@@ -31,6 +31,8 @@ type node struct {
 	second bool // it starts as a spare, and is of shard 2 while there is one
 	// spare says that it is of no shard, or that its region is brought forward, so its clients rest.
 	spare atomic.Bool
+	// skew is how far its clock is ahead at its next start.
+	skew time.Duration
 
 	crashes int  // how often it has started after another end than a clean stop
 	unclean bool // it has not stopped cleanly since its last start
@@ -121,6 +123,10 @@ func (s *storm) start(nodes ...*node) {
 		log, err := os.OpenFile(s.logPath(n), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 		s.must(err)
 		cmd := command(context.Background(), n.Binary, n.Arguments(s.flags(n)...)...)
+		if n.skew != 0 {
+			cmd = command(context.Background(), "/proc/self/exe", n.Arguments(s.flags(n)...)...)
+			cmd.Env = append(cmd.Env, skewVariable+"="+n.skew.String())
+		}
 		cmd.Stdout = log
 		cmd.Stderr = log
 		s.notef("  start %s %s", n, strings.Join(n.Flags, " "))
