@@ -84,6 +84,14 @@ func (b *Bucket) Probe(ctx context.Context, name string) error {
 	return body.Close()
 }
 
+// ProbeCold implements Prober. A request for content would keep an object of Intelligent-Tiering at the highest price.
+func (b *Bucket) ProbeCold(ctx context.Context, name string) error {
+	if b.client.InInstantTier(ctx, b.name, b.key(name)) {
+		return nil
+	}
+	return b.Probe(ctx, name)
+}
+
 // List lists objects.
 func (b *Bucket) List(ctx context.Context, prefix string) ([]Object, error) {
 	under := b.prefix

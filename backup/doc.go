@@ -2,11 +2,12 @@
 // folder or a bucket, every file once by its content, each backup whole or not
 // there.
 //
-// A repository holds four kinds of objects:
+// A repository holds five kinds of objects:
 //
 //	objects/ab/abcd...        a file, named by the SHA-256 of its content
 //	backups/TIME-ID.json      a backup: which files, of which content
 //	backups/abcd....damaged   a mark: that file was read with the wrong content
+//	backups/TIME-ID.retired   a mark: a restore without a name passes over that backup
 //	locks/HOLDER              a backup or pruning that is running
 //
 // Files of a store never change once written, so that the next backup uploads
@@ -19,9 +20,10 @@
 // needs, and a survey names the backups that stay broken (survey.go).
 //
 // Beside the store, a backup lists its values in S3 (external.go) and its late writes (later.go).
+// It says whose it is (about.go, lineage.go), so that a restore does not take another store's by chance (choose.go).
 //
 // Above: server, which takes the snapshot that is copied and opens what is
-// restored. Below: internal/s3client.
+// restored. Below: kv, internal/s3client.
 // Concurrency: a Repository may be used by several goroutines. Backups into one
 // repository may run together; a Lock keeps Prune away from them.
 // Read save.go first, then manifest.go and restore.go; job.go has the schedule.

@@ -21,9 +21,10 @@ import (
 	"github.com/varve-db/varve/internal/s3client"
 )
 
-// Two files lie beside the store in a snapshot, so that commands need not download and open the store.
+// These files lie beside the store in a snapshot, so that commands need not download and open the store.
 const (
 	externalFile = "external.json" // an External
+	aboutFile    = "about.json"    // an About
 	lateFile     = "late.json"     // gap.LateWrites, if there are any
 )
 
@@ -46,12 +47,12 @@ type External struct {
 }
 
 // Describe writes what a snapshot's folder says of its store.
-func Describe(dir string, e External, late gap.LateWrites) error {
+func Describe(dir string, a About, e External, late gap.LateWrites) error {
 	write := func(name string, v any) error {
 		text, err := json.Marshal(v)
 		return errors.Join(err, os.WriteFile(filepath.Join(dir, name), text, 0o640))
 	}
-	if err := write(externalFile, e); err != nil || len(late) == 0 {
+	if err := errors.Join(write(aboutFile, a), write(externalFile, e)); err != nil || len(late) == 0 {
 		return err
 	}
 	return write(lateFile, late)

@@ -30,7 +30,7 @@ type Snapshot struct {
 // Take makes a snapshot, or says why this node cannot give a sound one.
 type Take func(context.Context) (Snapshot, error)
 
-// JobOptions configure a Job. All but Abstains and Yields must be set.
+// JobOptions configure a Job. All but Lineage, Abstains and Yields must be set.
 type JobOptions struct {
 	// Open returns the repository, and what closes it.
 	Open     func() (Repository, func() error, error)
@@ -38,6 +38,7 @@ type JobOptions struct {
 	Keep     int // backups; 0 keeps all
 	// Source names the data: all nodes of a cluster have the same. Node tells them apart.
 	Source, Node string
+	Lineage      Lineage
 	Leads        func() bool
 	Abstains     func() bool // This node begins no scheduled backup at present.
 	Yields       func() bool // Its backup would lack something, so all others have their turns first.
@@ -92,9 +93,10 @@ type Job struct {
 
 // lastSurvey is what the last survey has seen, and when the next one is due.
 type lastSurvey struct {
-	seen catalog
-	next time.Time
-	err  error // why the last one failed
+	seen    catalog
+	next    time.Time
+	err     error // why the last one failed
+	orphans []Entry
 }
 
 // Summary describes a backup.
@@ -377,6 +379,7 @@ func (j *Job) Survey(ctx context.Context, in Repository) ([]Entry, error) {
 		}
 		j.survey.next = now.Add(max(rest, surveyRest*now.Sub(began)))
 		j.survey.seen = c
+		j.survey.orphans = orphans(j.options.Lineage, entries)
 	}
 	if ctx.Err() == nil {
 		j.survey.err = err

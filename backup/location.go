@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 )
@@ -28,6 +29,38 @@ func (l Location) Check() error {
 		return errors.New("the place is neither a folder nor of the form s3://bucket/path; put ./ before a folder of such a name")
 	}
 	return nil
+}
+
+// Inside reports whether the place is a folder, or lies below it.
+func (l Location) Inside(folder string) bool {
+	path, pathErr := filepath.Abs(l.Where)
+	folder, folderErr := filepath.Abs(folder)
+	relative, err := filepath.Rel(folder, path)
+	return !strings.HasPrefix(l.Where, bucketScheme) && errors.Join(pathErr, folderErr, err) == nil && filepath.IsLocal(relative)
+}
+
+// arguments returns what follows --from= or --to= in a command, from any working directory.
+func (l Location) arguments() string {
+	text := l.Where
+	if whole, err := filepath.Abs(text); err == nil && !strings.HasPrefix(text, bucketScheme) {
+		text = whole
+	}
+	if strings.Contains(text, " ") {
+		text = `"` + text + `"`
+	}
+	if l.Bucket.Endpoint != "" {
+		text += " --s3.endpoint=" + l.Bucket.Endpoint
+	}
+	if l.Bucket.Region != "" {
+		text += " --s3.region=" + l.Bucket.Region
+	}
+	if l.Bucket.Insecure {
+		text += " --s3.insecure"
+	}
+	if l.Bucket.PathStyle {
+		text += " --s3.path-style"
+	}
+	return text
 }
 
 // Open returns the repository, and what closes it. With create it makes a missing folder.

@@ -28,6 +28,8 @@ type Manifest struct {
 	Source   string   `json:"source,omitempty"`
 	Node     string   `json:"node,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// About is nil in a backup of release 0.4.0 or older.
+	About *About `json:"about,omitempty"`
 	// Shards is nil unless the backup is of a cluster with several.
 	Shards *Shards `json:"shards,omitempty"`
 }
@@ -168,7 +170,7 @@ func Names(ctx context.Context, in Repository) ([]string, error) {
 // catalog is what lies under backupsPrefix.
 type catalog struct {
 	names []string        // of backups, the oldest first
-	marks map[string]bool // of damaged objects, by the mark's name
+	marks map[string]bool // of damaged objects and retired backups, by the mark's name
 }
 
 func listCatalog(ctx context.Context, in Repository) (catalog, error) {
@@ -182,7 +184,7 @@ func listCatalog(ctx context.Context, in Repository) (catalog, error) {
 		case strings.HasPrefix(name, unfinished):
 		case manifest:
 			c.names = append(c.names, name)
-		case strings.HasSuffix(name, markSuffix):
+		case strings.HasSuffix(name, markSuffix), strings.HasSuffix(name, retiredSuffix):
 			c.marks[o.Name] = true
 		}
 	}

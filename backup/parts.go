@@ -41,7 +41,7 @@ func SaveParts(ctx context.Context, shards *Shards, to Repository, o Options) (R
 	if err != nil {
 		return Report{}, err
 	}
-	var whole Uploaded
+	whole := Uploaded{About: aboutParts(shards.Parts, uploads)}
 	for i, p := range shards.Parts {
 		if failures[i] == nil {
 			failures[i] = uploads[i].checkPart(held)

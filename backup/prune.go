@@ -14,7 +14,7 @@ import (
 
 // Keep says which backups Prune leaves. A backup stays if any rule keeps it; the
 // newest always does, and so does the newest good one: whole, and without warnings. Those whose
-// manifests cannot be read stay too, and do not count.
+// manifests cannot be read stay too, and do not count. Nor do those of a store that the newest backup does not continue.
 type Keep struct {
 	Last   int           // so many of the newest, and so many of the newest good ones
 	Within time.Duration // and those taken within this time
@@ -87,7 +87,8 @@ type pruning struct {
 	now  time.Time
 	held *holdings
 
-	age, goodAge         int // in backups that can be read, and in good ones
+	age, goodAge         int     // in backups that can be read, and in good ones
+	newest               Lineage // of the first backup that counts
 	used                 map[string]bool
 	gone                 []string
 	unreadable, archived error // why no object may go
@@ -106,7 +107,13 @@ func (p *pruning) judge(ctx context.Context, from *manifestReader, name string) 
 		return err
 	}
 	stays := p.keep.Source != "" && (m.Source != p.keep.Source || m.Taken.Sub(p.now) > skewMax)
+	e := m.Entry()
+	e.Retired = p.held.marks[retiredMark(name)]
+	stays = stays || !p.newest.continues(e) || e.Retired && p.age == 0 // A retired backup must not displace the newest one in use.
 	if !stays {
+		if p.age == 0 && m.About != nil {
+			p.newest = m.About.Store
+		}
 		lacks, err := p.held.lacks(ctx, m)
 		if err != nil {
 			return err
@@ -123,6 +130,7 @@ func (p *pruning) judge(ctx context.Context, from *manifestReader, name string) 
 		p.gone = append(p.gone, name)
 		return nil
 	}
+	p.used[retiredMark(name)] = true
 	for _, f := range m.Files {
 		p.used[f.object()] = true
 		if p.held.marks[f.mark()] {

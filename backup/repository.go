@@ -22,8 +22,8 @@ type Repository interface {
 
 // Prober is a Repository that may archive objects.
 type Prober interface {
-	// Probe fails as Get would, and reads next to nothing. The object must not be empty.
-	Probe(ctx context.Context, name string) error
+	// ProbeCold fails as Get would, and leaves the object in its tier. The object must not be empty.
+	ProbeCold(ctx context.Context, name string) error
 }
 
 // Object describes what a Repository holds.

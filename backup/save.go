@@ -94,6 +94,7 @@ type Uploaded struct {
 	CopiedFiles int    `json:"copiedFiles"` // the rest was there
 	CopiedBytes int64  `json:"copiedBytes"`
 	MendedFiles int    `json:"mendedFiles,omitempty"`
+	About       *About `json:"about,omitempty"`
 }
 
 // Upload is Save without the manifest.
@@ -116,7 +117,7 @@ func Upload(ctx context.Context, from fs.FS, to Repository, o Options) (Uploaded
 	if err := s.each(ctx, files, func(ctx context.Context, i int) error { return s.save(ctx, &files[i]) }); err != nil {
 		return Uploaded{}, err
 	}
-	return Uploaded{files, int(s.copied.Load()), s.copiedBytes.Load(), int(s.mended.Load())}, nil
+	return Uploaded{files, int(s.copied.Load()), s.copiedBytes.Load(), int(s.mended.Load()), readAbout(from)}, nil
 }
 
 // check returns nil if the objects of all files are among those held.
@@ -132,6 +133,7 @@ func (u Uploaded) check(held *holdings) error {
 // commit writes the manifest, which makes the files a backup.
 func (u Uploaded) commit(ctx context.Context, m *Manifest, to Repository) (Report, error) {
 	m.Files = u.Files
+	m.About = u.About
 	text, err := encodeManifest(m)
 	if err != nil {
 		return Report{}, err

@@ -19,6 +19,10 @@ type Entry struct {
 	Taken time.Time `json:"taken"`
 	Files int       `json:"files"`
 	Bytes int64     `json:"bytes"`
+	// Source is the ID of its store or cluster, if that is known.
+	Source  string `json:"source,omitempty"`
+	About   *About `json:"about,omitempty"`
+	Retired bool   `json:"retired,omitempty"`
 	// Warnings say what the backup has lacked from the start.
 	Warnings []string `json:"warnings,omitempty"`
 	Shards   int      `json:"shards,omitempty"`
@@ -26,6 +30,18 @@ type Entry struct {
 	Broken string `json:"broken,omitempty"`
 	// Unreadable is the error of reading its manifest.
 	Unreadable error `json:"-"`
+}
+
+// Entry returns what a list shows of a manifest.
+func (m *Manifest) Entry() Entry {
+	e := Entry{
+		Name: m.Name, Taken: m.Taken, Files: len(m.Files), Bytes: m.Bytes(), Source: m.Source, About: m.About,
+		Warnings: m.Warnings, Shards: m.ShardCount(),
+	}
+	if m.About != nil { // Only a server's own backups have m.Source.
+		e.Source = m.About.Store.Source
+	}
+	return e
 }
 
 // Survey lists the backups, the oldest first, and compares each manifest with the objects that the
@@ -45,6 +61,11 @@ func (c catalog) survey(ctx context.Context, in Repository) ([]Entry, error) {
 	if err != nil {
 		return nil, err
 	}
+	return c.entries(ctx, in, held.lacks)
+}
+
+// entries reads all manifests. Lacks says why a backup is broken.
+func (c catalog) entries(ctx context.Context, in Repository, lacks func(context.Context, *Manifest) (string, error)) ([]Entry, error) {
 	entries := []Entry{}
 	manifests := manifestReader{in: in}
 	for _, name := range c.names {
@@ -57,8 +78,10 @@ func (c catalog) survey(ctx context.Context, in Repository) ([]Entry, error) {
 			taken, _ := time.Parse(nameLayout, second) // zero for a name that somebody has changed
 			entries = append(entries, Entry{Name: name, Taken: taken, Broken: unreadable.Error(), Unreadable: unreadable})
 		case m != nil:
-			e := Entry{Name: name, Taken: m.Taken, Files: len(m.Files), Bytes: m.Bytes(), Warnings: m.Warnings, Shards: m.ShardCount()}
-			if e.Broken, err = held.lacks(ctx, m); err != nil {
+			e := m.Entry()
+			e.Name = name
+			e.Retired = c.marks[retiredMark(name)]
+			if e.Broken, err = lacks(ctx, m); err != nil {
 				return nil, err
 			}
 			entries = append(entries, e)
@@ -157,7 +180,7 @@ func (h *holdings) find(ctx context.Context, f File) (availability, error) {
 	}
 	found := available
 	defer health.Progress(ctx)
-	switch err := prober.Probe(ctx, name); {
+	switch err := prober.ProbeCold(ctx, name); {
 	case errors.Is(err, ErrArchived):
 		found = archived
 	case errors.Is(err, ErrNotFound):

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/johannesboyne/gofakes3"
@@ -62,6 +63,13 @@ func (b *agingBucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodPut:
 		b.classes.Delete(name)
 		b.refusals.Delete(name)
+	case r.Method == http.MethodHead:
+		if class, _ := b.classes.Load(name); class == "INTELLIGENT_TIERING" {
+			w.Header().Set("X-Amz-Storage-Class", "INTELLIGENT_TIERING")
+			if code == "InvalidObjectState" {
+				w.Header().Set("X-Amz-Archive-Status", "ARCHIVE_ACCESS")
+			}
+		}
 	case r.Method == http.MethodGet && refused:
 		http.Error(w, fmt.Sprintf("<Error><Code>%s</Code></Error>", code), http.StatusForbidden)
 		return
@@ -300,5 +308,21 @@ func TestAFailedPageOfAListingCostsOnlyItself(t *testing.T) {
 	down := &pagedListing{objects: 60, fails: func(request int) bool { return request > 2 }}
 	if _, err := bucketAt(t, down, 3).List(t.Context(), objectsPrefix); err == nil || errors.Is(err, context.Canceled) {
 		t.Errorf("a listing that breaks off for good: %v", err)
+	}
+}
+
+func TestSurveyIsNoAccessToIntelligentTiering(t *testing.T) {
+	b := newAgingBucket(t)
+	_, backUp := b.job(0)
+	backUp(Snapshot{Files: fstest.MapFS{"a": {Data: []byte("a")}}})
+	name := path.Base(b.names(objectsPrefix)[0])
+	b.classes.Store(name, "INTELLIGENT_TIERING")
+	b.refusals.Store(name, "AccessDenied") // A GET would fail the survey.
+	if entries, err := Survey(t.Context(), b.Bucket); err != nil || len(Broken(entries)) > 0 {
+		t.Errorf("in an instant tier: %+v, %v", entries, err)
+	}
+	b.archive("INTELLIGENT_TIERING", name)
+	if entries, err := Survey(t.Context(), b.Bucket); err != nil || len(Broken(entries)) != 1 {
+		t.Errorf("in an archive tier: %+v, %v", entries, err)
 	}
 }

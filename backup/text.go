@@ -66,6 +66,12 @@ func ListText(entries []Entry) string {
 		if e.Shards > 0 {
 			fmt.Fprintf(&text, "  %d shards", e.Shards)
 		}
+		if e.Unreadable == nil {
+			text.WriteString("  store " + e.Whose())
+		}
+		if e.Retired {
+			text.WriteString("  retired")
+		}
 		if e.Broken != "" {
 			fmt.Fprintf(&text, "  BROKEN: %s", terminal.Text(e.Broken))
 		}

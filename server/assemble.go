@@ -179,7 +179,7 @@ func (b *base) openAlone(ctx context.Context) (err error) {
 	b.rows = b.store
 	b.delete = b.db.Delete
 	b.confirm = lead.Alone.Barrier
-	b.bottom.store = part{name: "store", close: func() error { return errors.Join(b.db.Close(), b.store.Close()) }}
+	b.bottom.store = part{name: "store", close: func() error { return errors.Join(b.db.Close(), b.store.CloseFlushed()) }}
 	report := func(ctx context.Context) error { return b.damage.queue.RunAlone(ctx, b.store, b.db) }
 	b.bottom.log = part{name: "log", recovered: b.db.Recovered, jobs: []job{{"flushes", b.db.Run}, {"damage", report}}}
 	return errors.Join(b.db.SetDownsampling(b.config.Downsample.List()), b.damage.queue.Watch(b.db, false))

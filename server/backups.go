@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"os"
 	"path/filepath"
 
 	"github.com/varve-db/varve/backup"
@@ -14,6 +15,7 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/policies"
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/model/blob"
 	"github.com/varve-db/varve/query/watch"
@@ -35,6 +37,10 @@ func newTaker(b *base, save []func() error, copied *copies.Service, placer *poli
 		Server:     backup.Server(b.config.Blobs.S3), Late: b.db.LateWrites,
 		Objects: func(dir string) ([]string, error) {
 			return pebblekv.ReadCheckpoint(filepath.Join(dir, config.StoreFolder), blob.Addresses)
+		},
+		About: func() backup.About {
+			host, _ := os.Hostname() // Only lists show it.
+			return snapshot.AboutRunning(b.node.folder.history.lineage, host, b.db)
 		},
 		Damage: func() ([]string, error) {
 			known, err := damageOf(b.store, b.db)()
@@ -69,6 +75,8 @@ func backupsPart(b *base, group lead.Group, taker *snapshot.Taker, k keyParts) p
 		o.Job.Yields = func() bool { return !c.directory().SeveralShards() && len(k.copies.Lacks()) > 0 }
 		o.Job.Abstains = func() bool { return c.directory().SeveralShards() && (!group.View().Here || c.Shards().Unsure()) }
 	}
+	n.noteLineage(b.store, o.Job.Source)
+	o.Job.Lineage = n.folder.history.lineage
 	backups := snapshot.OpenBackups(taker, o)
 	if c != nil {
 		sharded.Serve(c.Shards().Server, backups.BackUp)
@@ -76,6 +84,7 @@ func backupsPart(b *base, group lead.Group, taker *snapshot.Taker, k keyParts) p
 	n.registry.MustRegister(backups.Job.Collectors()...)
 	p := part{name: "backups", jobs: []job{{"lent snapshots", backups.Leases.Run}}, leave: func() { close(stopping) }}
 	if backups.Job != nil {
+		p.findings = func(context.Context) []health.Finding { return backups.Job.Findings(o.To) }
 		p.jobs = append(p.jobs, job{"backups", backups.Run})
 	}
 	// Only a restore needs web.enable-admin-api. The others delete no data, and the space that they take is bounded.

@@ -109,7 +109,7 @@ func (b *base) openMember(ctx context.Context) (err error) {
 	b.rows = replicatedRows{m.Rows(), m}
 	b.delete = m.Delete
 	b.confirm = c.confirm
-	b.bottom.store = part{name: "store", close: func() error { return errors.Join(b.db.Close(), b.store.Close(), m.Close()) }}
+	b.bottom.store = part{name: "store", close: func() error { return errors.Join(b.db.Close(), b.store.CloseFlushed(), m.Close()) }}
 	b.bottom.log = c.logPart(b.db)
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/backup"
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/door"
@@ -31,6 +32,9 @@ func (b *base) begin() error {
 		return err
 	}
 	if empty {
+		if err := backup.NoteBirth(b.store, b.node.options.Now()); err != nil {
+			return err
+		}
 		return errors.Join(member.WriteBeginning(b.store, &member.Beginning{Agent: b.config.Scrape.Forward.Agent}), b.beginFormat())
 	}
 	if !b.config.Scrape.Forward.Agent {

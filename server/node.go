@@ -116,6 +116,7 @@ type folder struct {
 	shelf   shelf
 	reading *readOnly   // nil: the node writes
 	moved   copied.Stop // set at the first start of a copy
+	history history
 }
 
 // inForce is the Config of a node, and what its store adds to it.

@@ -19,58 +19,100 @@ import (
 	"github.com/varve-db/varve/server/config"
 )
 
-// originKey holds the txn.Origin of a store that was restored: u64, big-endian.
+// originKey holds the txn.Origin of a store that was restored or copied: u64, big-endian.
 var originKey = keyspace.AppendString([]byte{keyspace.Node}, "origin")
+
+// copyOriginKey holds the origin that a plain copy has begun, and that of the last restore: two u64, big-endian.
+// A later restore by any release changes the origin, and so voids the row.
+var copyOriginKey = keyspace.AppendString([]byte{keyspace.Node}, "copy-origin")
+
+// history is what a start has found out about the store's past.
+type history struct {
+	// positions is the origin that clients see. A plain copy begins a new one, because it may be an older state.
+	// To forwarding, regions and other shards such a copy is no restore, since it has mostly just moved.
+	positions txn.Origin
+	lineage   backup.Lineage
+}
 
 // originLeap exceeds the positions that a store uses while its clock is behind its origin.
 const originLeap = 1 << 32
 
-// loadOrigin returns the origin of the store's history. The first start of a restored store
-// begins a new one, unless other members go on with the old one: the store is then their copy.
-// Members that come later copy the row with the store, so all have the same origin.
+// loadOrigin returns the origin of the store's last restore, and sets the node's positions. The first start of a restored
+// or copied store begins a new origin, unless other members go on with the old one: the store is then their copy.
+// Members that come later copy the rows with the store, so all have the same origin.
 func loadOrigin(ctx context.Context, n *Node, c config.Config, store *pebblekv.Store) (txn.Origin, error) {
 	origin, err := storedOrigin(n, store)
 	if err != nil {
 		return 0, err
 	}
-	restored, err := store.Restored()
-	if err != nil {
-		return origin, err
+	n.folder.history.positions = origin
+	if row, _ := store.Get(copyOriginKey); len(row) == 16 && binary.BigEndian.Uint64(row) == uint64(origin) {
+		origin = txn.Origin(binary.BigEndian.Uint64(row[8:]))
 	}
 	dir := filepath.Join(c.Storage.Path, config.StoreFolder)
-	folder := movedFolder(n, c, store)
-	if !restored && n.folder.reading == nil && copied.Fresh(dir) {
-		n.folder.moved = copied.LastStop(dir)
-		err = folder.Mark(ctx, n.folder.moved.At)
-	}
-	if !restored {
+	restored, err := store.Restored()
+	isCopy := !restored && n.folder.reading == nil && copied.Fresh(dir)
+	if err != nil || !restored && !isCopy {
 		return origin, err
 	}
+	if isCopy {
+		n.folder.moved = copied.LastStop(dir)
+	}
+	folder := movedFolder(n, c, store)
 	alone, err := folder.Alone()
-	if err == nil && !alone {
-		err = folder.Mark(ctx, time.Time{})
+	if err == nil && (isCopy || !alone) {
+		err = folder.Mark(ctx, n.folder.moved.At)
 	}
 	if err != nil {
 		return 0, err
 	}
 	if alone {
-		if now := txn.OriginAt(n.options.Now()); now > origin {
-			origin = now
-		} else {
-			origin += originLeap
-		}
+		next := nextOrigin(n.folder.history.positions, n.options.Now())
+		row := binary.BigEndian.AppendUint64(nil, uint64(next))
 		var b kv.Batch
-		b.Set(originKey, binary.BigEndian.AppendUint64(nil, uint64(origin)))
-		if n.folder.reading == nil {
+		b.Set(originKey, row)
+		if isCopy {
+			b.Set(copyOriginKey, binary.BigEndian.AppendUint64(row, uint64(origin)))
+			n.log.Info("the data folder is a copy: watches, change streams and cursors from before have to begin anew")
+		} else {
+			origin = next
+			n.log.Info("the store is restored: watches, change streams and cursors from before have to begin anew", "first_position", uint64(next))
+		}
+		if restored && n.folder.reading == nil {
 			folder.NoteRestore(ctx, &b, backup.OldestLost(dir))
 		}
 		b.UseReserve() // a node starts on a full disk too
 		if err := store.Apply(&b, kv.Sync); err != nil {
-			return 0, fmt.Errorf("store the origin of a restored store: %w", err)
+			return 0, fmt.Errorf("store the origin of a restored or copied store: %w", err)
 		}
-		n.log.Info("the store is restored: watches, change streams and cursors from before have to begin anew", "first_position", uint64(origin))
+		n.folder.history.positions = next
+	}
+	if isCopy {
+		return origin, nil
 	}
 	return origin, errors.Join(store.ClearRestored(), backup.ForgetOldestLost(dir))
+}
+
+func nextOrigin(last txn.Origin, now time.Time) txn.Origin {
+	if next := txn.OriginAt(now); next > last {
+		return next
+	}
+	return last + originLeap
+}
+
+// noteLineage finds out which backups the store continues. It follows loadOrigin.
+func (n *Node) noteLineage(store kv.Store, source string) {
+	h := &n.folder.history
+	if n.folder.reading != nil { // It changes nothing in the folder.
+		h.lineage, _ = backup.ReadLineage(store)
+		return
+	}
+	dir := filepath.Join(n.Config().Storage.Path, config.StoreFolder)
+	var err error
+	h.lineage, err = backup.NoteStart(store, dir, backup.StoreID{Source: source, Origin: uint64(h.positions)}, n.options.Now())
+	if err != nil {
+		n.log.Warn("the next start records the store's lineage again", "error", err)
+	}
 }
 
 // noteStop records a clean stop, unless err has ended the node. A node that never was ready may not have noted its own copy.

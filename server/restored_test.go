@@ -2,6 +2,7 @@ package server
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/varve-db/varve/internal/copied"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -110,6 +112,63 @@ func TestRestoredStoreUsesNoPositionAgain(t *testing.T) {
 		n.stop()
 		checked(t, folder)
 		ended = append(ended, own)
+	}
+}
+
+func TestCopiedFolderUsesNoPositionAgain(t *testing.T) {
+	now := running()
+	set := func(_ *config.Config, o *Options) { o.Now = now }
+	folder, older := t.TempDir(), t.TempDir()
+	if !copied.Noticed(folder) {
+		t.Skip("the file system hides copies")
+	}
+	n := startFull(t, folder, set)
+	n.beginHistory()
+	n.stop()
+	if err := os.CopyFS(older, os.DirFS(folder)); err != nil {
+		t.Fatal(err)
+	}
+	n = startFull(t, folder, set)
+	lost := n.continueHistory("lost", 2)
+	n.stop()
+	n = startFull(t, older, set)
+	own := n.continueHistory("new", 5)
+	n.stop()
+	n = startFull(t, older, set)
+	n.wantPlaces("own places", own, true)
+	n.wantPlaces("places of the original", lost, false)
+}
+
+func TestCleanStopLeavesNothingInTheLog(t *testing.T) {
+	folder := t.TempDir()
+	set := func(*config.Config, *Options) {}
+	n := startFull(t, folder, set)
+	n.beginHistory()
+	n.answered(204, "POST", "/api/v1/import/prometheus", "kept 17")
+	n.stop()
+	logs, _ := filepath.Glob(filepath.Join(folder, config.StoreFolder, "*.log"))
+	for _, path := range logs {
+		if err := os.Remove(path); err != nil {
+			t.Fatal(err)
+		}
+	}
+	checked(t, folder)
+	n = startFull(t, folder, set)
+	n.get("/kv/v1/config/kept2").want(t, "a key", 200, "v")
+	n.get("/api/v1/query?query=kept").want(t, "a sample", 200, `"17"`)
+}
+
+func TestBackupIntoTheDataFolder(t *testing.T) {
+	folder := t.TempDir()
+	n := startFull(t, folder, func(*config.Config, *Options) {})
+	var out bytes.Buffer
+	err := backupOf(n, filepath.Join(folder, config.StoreFolder, "x"), &out).Run(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "lost with the data") {
+		t.Errorf("into the store: %v", err)
+	}
+	err = backupOf(n, filepath.Join(folder, "x"), &out).Run(t.Context())
+	if err != nil || !strings.Contains(out.String(), "lost with the data") {
+		t.Errorf("beside the store: %v, %s", err, &out)
 	}
 }
 

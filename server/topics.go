@@ -27,7 +27,7 @@ func (v *values) topicsPart(spaces *keyspaces.Service) part {
 	memory := v.base.memory.Use("topics")
 	broker := pubsub.New(engines.start, pubsub.Options{
 		Memory: memory, BatchesBytesMax: v.base.memory.Limit() / batchesShare,
-		Restored: v.base.origin.Time(),
+		Restored: v.base.node.folder.history.positions.Time(),
 	})
 	h := topics.New(broker, v.streams, topics.Options{
 		MessageBytesMax: int(v.base.config.Topics.MessageBytesMax), Memory: memory,

@@ -58,7 +58,7 @@ type keyParts struct {
 func newValues(b *base, group lead.Group, believed func() time.Time) *values {
 	v := &values{base: b, group: group, own: b.common.member().Group(join.GroupValues)}
 	v.clock.Believed = b.node.options.notAhead(believed)
-	v.transactions = txn.New(b.values, b.replicated, txn.Options{Origin: b.origin})
+	v.transactions = txn.New(b.values, b.replicated, txn.Options{Origin: b.node.folder.history.positions})
 	v.policies = policy.NewCatalog(v.transactions, b.node.log)
 	if c := b.common; c != nil {
 		v.agreement = b.agreement()

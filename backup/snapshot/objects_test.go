@@ -32,6 +32,7 @@ func TestTheListOfObjectsIsThatOfTheCheckpoint(t *testing.T) {
 		taker := NewTaker(Options{
 			Folder: t.TempDir(), Now: time.Now, Random: func() uint64 { return 1 }, Log: slog.New(slog.DiscardHandler),
 			Damage: func() ([]string, error) { return nil, nil }, Late: func() gap.LateWrites { return nil },
+			About: func() backup.About { return backup.About{} },
 			Checkpoint: func(dir string) error {
 				err := errors.Join(set("during"), store.Checkpoint(dir+"/store"), set("after"))
 				files, _ = filepath.Glob(dir + "/store/*")

@@ -71,10 +71,11 @@ type Options struct {
 	Dropped    func() []string             // what a stale member has removed ahead of its log; it may be slow, or nil
 	Notes      func() []string             // for Taken.Notes; it may be nil
 	// Objects returns the sorted addresses of the values at Server, as the store in a snapshot's folder has them.
-	// If it is set, Late has to be set too.
+	// If it is set, Late and About have to be set too.
 	Objects func(dir string) ([]string, error)
 	Server  backup.Server
 	Late    func() gap.LateWrites
+	About   func() backup.About
 	Now     func() time.Time
 	Random  func() uint64
 	Log     *slog.Logger
@@ -255,7 +256,7 @@ func (t *Taker) describe(damageAllowed bool, taken *Taken) error {
 	} else if err != nil {
 		return fmt.Errorf("%w: read the checkpoint: %w", ErrNotTaken, err)
 	}
-	return backup.Describe(dir, backup.External{Server: &t.options.Server, Objects: objects}, t.options.Late())
+	return backup.Describe(dir, t.options.About(), backup.External{Server: &t.options.Server, Objects: objects}, t.options.Late())
 }
 
 func (t *Taker) report(name string, err error) {

@@ -62,6 +62,8 @@ type Parts struct {
 	Differs func() bool
 	// Found takes the error of a checkpoint that could not be made, or not be verified.
 	Found func(error)
+	// Split is called again and again while the old cluster of a node that was reset may take writes.
+	Split func()
 	// LevelFloor is the lowest level among the members. A node below it is not admitted.
 	LevelFloor func() uint32
 	// Needed reports whether the store has rows that only this node may have. A replaced node keeps it so long.
@@ -93,7 +95,7 @@ func (n *Node) Run(ctx context.Context, p Parts) error {
 	defer health.PollJob(ctx, "reload of the cluster's certificates", n.o.Port.LoadCertificates)()
 	all.Go(func() { n.locate(ctx) })
 	all.Go(func() { n.verifySuspected(ctx, p) })
-	all.Go(func() { n.watchSplit(ctx) })
+	all.Go(func() { n.watchSplit(ctx, p) })
 	if p.Directory != nil {
 		all.Go(func() { n.pullMaps(ctx, p.Directory) })
 		all.Go(func() { n.probeUnheard(ctx) })

@@ -27,8 +27,8 @@ var ErrSplit = errors.New("this node was reset, but its old cluster still has a 
 var errDiverged = errors.New("this node keeps its store, which has acknowledged writes that the cluster lacks")
 
 const (
-	adviceSplit = "Two clusters would accept different writes. To rejoin the old one, move this folder away and start the node empty. " +
-		"To go on with this data, stop the old nodes"
+	adviceSplit = "Two clusters would accept different writes. Export those of the side that you give up first. " +
+		"To rejoin the old one, move this folder away and start the node empty. To go on with this data, stop the old nodes"
 	adviceDiverged = "has acknowledged writes that the cluster lacks, probably because another node was restored from a disk snapshot. " +
 		`It keeps its store and takes no part. Do not empty its folder: see docs/operating/CLUSTER-FAILURES.md#a-node-has-writes-that-the-cluster-lacks`
 )
@@ -110,10 +110,13 @@ func (n *Node) Unrivalled(ctx context.Context, quiet *time.Time) error {
 
 // watchSplit tells when the old cluster of a node that was reset comes back. By then both may
 // have writes, and only a person can choose.
-func (n *Node) watchSplit(ctx context.Context) {
+func (n *Node) watchSplit(ctx context.Context, p Parts) {
 	said := false
 	for n.known().Reset && sleep.For(ctx, rivalPause) {
 		leader := n.rivals(ctx).leader
+		if p.Split != nil && (leader != "" || said) { // It may have led until just before this look.
+			p.Split()
+		}
 		switch {
 		case leader == "":
 			n.o.Problem(problemSplit, "")

@@ -27,6 +27,7 @@ What an earlier backup holds is not sent again.
   varve backup --to=/mnt/backups --offline       of a folder that no server uses
   varve backup --to=/mnt/backups --list
   varve backup --to=/mnt/backups --verify=latest
+  varve backup --to=/mnt/backups --retire=NAME   of a store that you no longer need
 
 It needs the scope admin. With --to it must be able to read the server's data folder.
 Keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, from the
@@ -42,11 +43,11 @@ uploads to backup.to, which has to be the same bucket or shared folder on all no
 
 // flagsOfTo mean nothing to a server that makes the backup itself.
 var flagsOfTo = []string{
-	"to", "offline", "verify", "keep-last", "keep-within", "trust-upload", "parallel", "storage.path",
+	"to", "offline", "verify", "retire", "keep-last", "keep-within", "trust-upload", "parallel", "storage.path",
 	"s3.endpoint", "s3.region", "s3.insecure", "s3.path-style",
 }
 
-// run makes, lists or verifies backups.
+// run makes, lists, retires or verifies backups.
 func (f *backupFlags) run(ctx context.Context, _ []string) error {
 	if f.Keep.Last < 0 { // it would keep the newest alone
 		return fmt.Errorf("%w: --keep-last cannot be negative; leave it out to keep all backups", errUsage)
@@ -75,6 +76,8 @@ func (f *backupFlags) run(ctx context.Context, _ []string) error {
 		return f.ListOnServer(ctx)
 	case f.list:
 		return look.List(ctx)
+	case f.set.Changed("retire"):
+		return look.Retire(ctx, f.retire)
 	case f.verify != "":
 		return look.Verify(ctx, f.verify)
 	}
@@ -84,11 +87,11 @@ func (f *backupFlags) run(ctx context.Context, _ []string) error {
 // backupFlags are those of varve backup.
 type backupFlags struct {
 	offline.Backup
-	offline, list bool
-	verify        string
-	values        offline.ValueServer
-	reach         connect.Options
-	set           *pflag.FlagSet
+	offline, list  bool
+	verify, retire string
+	values         offline.ValueServer
+	reach          connect.Options
+	set            *pflag.FlagSet
 }
 
 func (p *program) backupCommand() *cobra.Command {
@@ -106,6 +109,7 @@ func (p *program) backupCommand() *cobra.Command {
 	set.BoolVar(&b.Damaged, "damaged", false, "accept a cluster's node with damaged data")
 	set.BoolVar(&b.list, "list", false, "list the backups instead of making one")
 	set.StringVar(&b.verify, "verify", "", "check the files and the values in S3 of this backup, or of latest, instead of making one")
+	set.StringVar(&b.retire, "retire", "", "have a restore without a name pass over this backup and the earlier ones of its store")
 	set.BoolVar(&b.JSON, "json", false, "report in JSON")
 	set.BoolVar(&b.Options.Trust, "trust-upload", false, "do not read back what was uploaded")
 	set.IntVar(&b.Options.Parallel, "parallel", 4, "files copied at a time")
@@ -120,6 +124,9 @@ interrupted goes on when it is called again.
 
   varve restore --from=/mnt/backups
   varve restore --from=s3://bucket/varve --backup=20260301T120000Z-1a2b3c4d --storage.path=/var/lib/varve
+
+Without --backup it takes the newest backup. If that one does not continue the others,
+as after a start on an empty disk, it restores nothing and lists the choices.
 
 Of a cluster with several shards it restores shard 1. varve cluster restore brings the others.
 With --shard it restores another one, which varve serve --read-only serves for export.

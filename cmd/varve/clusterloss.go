@@ -13,7 +13,7 @@ import (
 
 const clusterAcceptHelp = `Accept that keys or documents were lost when a store was restored, reset or given up, or when a
 keyspace lost its copies. Until then varve status lists the names, and their reads warn. The
-command changes no key.
+command changes no key, and also works on a single node.
 
   varve cluster accept-loss keyspace/carts
   varve cluster accept-loss all
@@ -42,6 +42,8 @@ func (c *shardCommand) acceptLoss(ctx context.Context) error {
 		return err
 	case len(result.Accepted) == 0:
 		return c.say("no loss of keys is recorded")
+	case len(result.Accepted) == 1 && result.Accepted[0] == "shard/1" && c.node == "all": // A single node has only this name.
+		return c.say("accepted: reads of keys and documents no longer warn of the loss")
 	}
 	return c.say("accepted: " + strings.Join(result.Accepted, ", "))
 }

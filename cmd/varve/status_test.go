@@ -142,6 +142,7 @@ func TestARefusedRouteCostsItsLine(t *testing.T) {
 func TestAcceptLoss(t *testing.T) {
 	u := statusUser(t, "accept_loss", `{"accepted":["keyspace/a","shard/1"]}`)
 	u.want(exitOK, "cluster accept-loss all", "accepted: keyspace/a, shard/1")
+	statusUser(t, "accept_loss", `{"accepted":["shard/1"]}`).want(exitOK, "cluster accept-loss all", "accepted: reads of keys")
 	u.want(exitUsage, "cluster accept-loss a b", "needs one name")
 }
 

@@ -93,13 +93,24 @@ type Object struct {
 	Name    string
 	Size    int64 // bytes
 	Changed time.Time
-	// Cold means that its storage class may need a thaw. Only a request for its content tells.
+	// Cold means that its storage class may need a thaw. InInstantTier or a request for its content tells.
 	Cold bool
 }
 
 // warmClasses are the storage classes that are known to be readable at once.
 var warmClasses = []string{
 	"", "STANDARD", "STANDARD_IA", "ONEZONE_IA", "REDUCED_REDUNDANCY", "GLACIER_IR", "EXPRESS_ONEZONE", "NEARLINE", "COLDLINE",
+}
+
+// InInstantTier reports whether an object is known to be in a tier of Intelligent-Tiering that needs no thaw.
+// It sends a HEAD, which Amazon does not count as an access.
+func (c *Client) InInstantTier(ctx context.Context, bucket, name string) bool {
+	var info minio.ObjectInfo
+	err := c.repeat(ctx, func() (err error) {
+		info, err = c.core.StatObject(ctx, bucket, name, minio.StatObjectOptions{})
+		return err
+	})
+	return err == nil && info.Headers.Get("X-Amz-Storage-Class") == "INTELLIGENT_TIERING" && info.Headers.Get("X-Amz-Archive-Status") == ""
 }
 
 // List returns all objects whose names begin with prefix. After a failed page it goes on behind the last

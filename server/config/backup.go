@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 
 	"github.com/varve-db/varve/backup"
@@ -49,7 +48,7 @@ func (b *Backup) validate(c *Config) error {
 	bucket, _, _ := strings.Cut(rest, "/")
 	return errors.Join(
 		check(!remote || scheme == "s3" && bucket != "" && !strings.ContainsAny(bucket, ":@"), "backup.to is neither a folder nor of the form s3://bucket/path"),
-		check(remote || b.To == "" || !inside(b.To, c.Storage.Path), "backup.to is inside storage.path, so the backups would be lost with the data: use another folder"),
+		check(remote || b.To == "" || !b.Location().Inside(c.Storage.Path), "backup.to is inside storage.path, so the backups would be lost with the data: use another folder"),
 		check(b.Keep >= 0, "backup.keep is %d: use 1 or more, or 0 to keep all", b.Keep),
 		b.S3.validate("backup"),
 	)
@@ -63,14 +62,6 @@ func (b Backup) Warnings() (all []string) {
 		}
 	}
 	return all
-}
-
-// inside reports whether path is folder, or lies below it.
-func inside(path, folder string) bool {
-	path, pathErr := filepath.Abs(path)
-	folder, folderErr := filepath.Abs(folder)
-	relative, err := filepath.Rel(folder, path)
-	return errors.Join(pathErr, folderErr, err) == nil && filepath.IsLocal(relative)
 }
 
 type scheduleValue struct{ p *backup.Schedule }

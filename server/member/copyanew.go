@@ -13,7 +13,7 @@ import (
 // parts are what cluster/join needs of a running member.
 func (m *Member) parts() join.Parts {
 	return join.Parts{
-		Store: m.store, Peers: book{m}, Groups: m.Logs(),
+		Store: m.store, Peers: book{m}, Groups: m.Logs(), Split: m.keys.gaps.Split,
 		Damaged: m.Damage().Err, Differs: m.Damage().Differs, Found: m.queueFindings, LevelFloor: m.LevelFloor,
 		Directory: m.shards.Directory, Charter: m.charter, Needed: m.needed, Current: m.current, FirstLed: m.shards.Leaders.FirstLed,
 	}

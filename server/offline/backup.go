@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/backup"
+	snapshots "github.com/varve-db/varve/backup/snapshot"
 	"github.com/varve-db/varve/cluster/copies"
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/join"
@@ -106,6 +107,12 @@ func (b Backup) Run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, taken.release()) }()
+	if data := filepath.Dir(filepath.Dir(taken.dir)); b.Inside(filepath.Join(data, config.StoreFolder)) {
+		_ = os.Remove(b.Where) // Open has made it, unless it has files.
+		return errors.New("--to is inside the store's folder, so the backups would be lost with the data: use another folder")
+	} else if b.Inside(data) {
+		taken.Notes = append(taken.Notes, "--to is inside the data folder, so the backups would be lost with the data: copy them elsewhere")
+	}
 	options := b.Options
 	options.Progress = b.progress("backed up")
 	options.Warnings = taken.Warnings
@@ -151,7 +158,7 @@ func (b Backup) snapshotOffline(ctx context.Context, taken *snapshot) (dir strin
 	if err != nil {
 		return "", err
 	}
-	defer func() { err = errors.Join(err, store.Close()) }()
+	defer func() { err = errors.Join(err, store.CloseFlushed()) }()
 	if err := join.Whole(store); errors.Is(err, directory.ErrPart) {
 		return "", fmt.Errorf("back up %s: %w. Set backup.to on all nodes, and run varve backup while they run", b.Path, err)
 	}
@@ -189,11 +196,19 @@ func (b Backup) snapshotOffline(ctx context.Context, taken *snapshot) (dir strin
 		return "", fmt.Errorf("make folder: %w", err)
 	}
 	objects, err := blob.Addresses(store)
-	err = errors.Join(err, backup.Describe(dir, backup.External{Objects: objects}, tsdb.LateWritesIn(store)))
+	err = errors.Join(err, backup.Describe(dir, aboutStopped(ctx, store), backup.External{Objects: objects}, tsdb.LateWritesIn(store)))
 	if err := errors.Join(err, store.Checkpoint(filepath.Join(dir, config.StoreFolder))); err != nil {
 		return "", errors.Join(err, os.RemoveAll(dir))
 	}
 	return dir, nil
+}
+
+// aboutStopped leaves out what it cannot read. The backup's warnings name the damage.
+func aboutStopped(ctx context.Context, store *pebblekv.Store) backup.About {
+	lineage, _ := backup.ReadLineage(store)
+	parts, _ := tsdb.PartitionsIn(ctx, store)
+	host, _ := os.Hostname()
+	return snapshots.AboutStopped(lineage, host, parts)
 }
 
 // Backups looks into a repository.
@@ -219,6 +234,20 @@ func (b Backups) List(ctx context.Context) (err error) {
 
 func (c Console) list(entries []backup.Entry) error {
 	return errors.Join(c.report(entries, backup.ListText(entries)), backup.ListError(entries))
+}
+
+// Retire has a restore without a name pass over a backup and the earlier ones of its store.
+func (b Backups) Retire(ctx context.Context, name string) error {
+	in, done, err := b.Open(false)
+	if err != nil {
+		return err
+	}
+	names, err := backup.Retire(ctx, in, name)
+	if err := errors.Join(err, done()); err != nil {
+		return err
+	}
+	text := fmt.Sprintf("retired  %s; a restore takes a retired backup only by its name\n", readable.Plural(len(names), "backup"))
+	return b.report(map[string][]string{"retired": names}, text)
 }
 
 // Verify reads a backup and compares all its checksums.
@@ -271,7 +300,7 @@ func (r Restore) Run(ctx context.Context) (err error) {
 	if _, err := os.Stat(target); err == nil {
 		return fmt.Errorf("restore into %s: it holds a store; choose another folder, or move that one away", r.Path)
 	}
-	m, err := backup.Load(ctx, from, r.Name)
+	m, err := backup.Choose(ctx, from, r.Name)
 	if err != nil {
 		return err
 	}
@@ -293,7 +322,7 @@ func (r Restore) Run(ctx context.Context) (err error) {
 	if err := errors.Join(err, root.Close()); err != nil { // Windows does not remove an open folder.
 		return fmt.Errorf("restore %s: %w", m.Name, err)
 	}
-	going, objects, err := r.prepare(ctx, filepath.Join(temporary, config.StoreFolder), m.Name)
+	going, objects, err := r.prepare(ctx, filepath.Join(temporary, config.StoreFolder), m)
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", m.Name, err)
 	}
@@ -307,40 +336,44 @@ func (r Restore) Run(ctx context.Context) (err error) {
 	if err := errors.Join(os.RemoveAll(temporary), platform.SyncFolder(r.Path)); err != nil {
 		return fmt.Errorf("restore %s: %w", m.Name, err)
 	}
-	text := fmt.Sprintf("restored %s\nsize     %s in %s\ninto     %s\n%s",
-		report.Name, terminal.Bytes(uint64(report.Bytes)), readable.Plural(report.Files, "file"), r.Path, going)
+	text := fmt.Sprintf("restored %s\nstore    %s\nsize     %s in %s\ninto     %s\n%s",
+		report.Name, m.Entry().Whose(), terminal.Bytes(uint64(report.Bytes)), readable.Plural(report.Files, "file"), r.Path, going)
 	ctx, cancel := backup.BoundCheck(ctx, time.Minute)
 	defer cancel()
 	warnings := slices.Concat(m.Caveats(), backup.CheckExternal(ctx, from, m, r.Values, objects).Warnings())
 	text += "lacks    " + m.Lacks(oldest) + "\n" + backup.WarningLines(warnings) + report.NextSteps(r.Shard, r.Path)
-	return r.report(restored{report, going, m.Lacks(oldest), warnings}, text)
+	return r.report(restored{report, going, m.About, m.Lacks(oldest), warnings}, text)
 }
 
 // restored is the report of a restore.
 type restored struct {
 	backup.Report
 	Outlook
-	Lacks string `json:"lacks"`
+	About *backup.About `json:"about,omitempty"`
+	Lacks string        `json:"lacks"`
 	// Warnings say what the backup lacks.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
 // prepare gives a restored store an identity of its own, and returns what expires of it, and its values in S3.
-func (r Restore) prepare(ctx context.Context, dir, name string) (going Outlook, objects []string, err error) {
+func (r Restore) prepare(ctx context.Context, dir string, from *backup.Manifest) (going Outlook, objects []string, err error) {
 	store, err := retain.OpenStore(dir, pebblekv.Options{})
 	if err != nil {
 		return going, nil, err
 	}
-	defer func() { err = errors.Join(err, store.Close()) }()
+	defer func() { err = errors.Join(err, store.CloseFlushed()) }()
 	if err := tsdb.Reidentify(store, r.Random); err != nil {
 		return going, nil, err
 	}
-	if _, err := directory.EditStored(store, func(m *placement.Map) { m.Detach(name, m.Revision) }); err != nil {
+	if _, err := directory.EditStored(store, func(m *placement.Map) { m.Detach(from.Name, m.Revision) }); err != nil {
 		return going, nil, err
 	}
 	now := time.Now()
 	if r.Now != nil {
 		now = r.Now()
+	}
+	if err := backup.NoteChoice(dir, from, now); err != nil {
+		return going, nil, err
 	}
 	objects, unread := blob.Addresses(store)
 	going, err = outlookOf(ctx, store, now)

@@ -69,7 +69,7 @@ type reach struct {
 func newReach() *reach {
 	r := &reach{seeds: map[string]int{olderReset: 0, quarantineEnded: 0}, times: map[string]int{}}
 	steps := slices.Concat(storySteps, scaleOpenings, scaleSteps, regionSteps, regionEndings, procedureSteps, pairSteps, takeoverSteps,
-		importSteps, moveSteps, []storyMove{burstStep})
+		importSteps, moveSteps, restoreSteps, []storyMove{burstStep})
 	faults := slices.Concat(storyFaults, []storyMove{owedFault})
 	routine := slices.Concat(routineSteps, routinePairSteps, routineReplicaSteps)
 	for kind, moves := range map[string][]storyMove{"step": steps, "fault": faults, "recipe": storyRecipes, "routine": routine} {
@@ -123,7 +123,9 @@ func accountSeeds(t *testing.T) (seeds []uint64) {
 		// An HA buffer is lost, a takeover is stopped, a region is emptied and cut, a disk snapshot lacks moved history.
 		// Regions with shards go through four procedures. Layouts meet an older shard 1. New regions are cut. An import is repeated.
 		// A shard dies while rounds are owed. Series explode. One node and three nodes go through all routine work.
-		return []uint64{12, 400_004, 36, 84, 117, 238, 282, 5, 49, 53, 152, 100_001, 200_013, 23, 300_005, 8, 28, 500_001, 500_002}
+		return []uint64{
+			12, 400_004, 36, 84, 117, 238, 282, 5, 49, 53, 152, 100_001, 200_013, 23, 300_005, 8, 28, 500_001, 500_002,
+		}
 	}
 	from, to, isRange := strings.Cut(text, "-")
 	if !isRange {
@@ -203,6 +205,10 @@ func playSeed(t *testing.T, seed uint64, reached map[string]int) {
 	t.Chdir(t.TempDir()) // for the rule files
 	// Handshakes take a ninth of the time.
 	t.Setenv("GODEBUG", "tlsmlkem=0")
+	if seed >= restoresFrom {
+		playRestores(t, s)
+		return
+	}
 	if seed >= routineFrom {
 		playRoutine(t, s, string(shippedAlerts))
 		return
