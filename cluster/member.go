@@ -89,6 +89,8 @@ type Hints struct {
 	MemoryLimit int64 `json:"memoryLimit,omitempty"`
 	// ClockSkew is how far its machine's clock is ahead of the time that it uses, which is the time of its heartbeats.
 	ClockSkew time.Duration `json:"clockSkew,omitempty"`
+	// Reopened is the log index at which dropped days were last opened again. Figures.Horizon is from after it.
+	Reopened uint64 `json:"reopened,omitempty"`
 }
 
 // Figures are what a member reports each second.
@@ -100,9 +102,7 @@ type Figures struct {
 	Full bool `json:"full,omitempty"`
 	// Horizon is the time before which the cluster's samples are dropped, Unix milliseconds.
 	Horizon int64 `json:"horizon,omitempty"`
-	// Reopened is the log index at which dropped days were last opened again. Horizon is from after it.
-	Reopened uint64 `json:"reopened,omitempty"`
-	Hints    Hints  `json:"hints,omitzero"`
+	Hints   Hints `json:"hints,omitzero"`
 }
 
 // AppliedMax bounds the groups whose indexes a heartbeat carries.

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -33,6 +34,7 @@ type grace struct {
 	keeper  Keeper // nil: there are no formers
 	log     *slog.Logger
 	metrics *metrics
+	policy  atomic.Pointer[Policy] // that of history
 
 	mu      sync.Mutex
 	history History
@@ -51,6 +53,7 @@ func (g *grace) snapshot() History {
 func (g *grace) set(p Policy, now time.Time) (changed bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.policy.Store(&p)
 	if g.keeper == nil {
 		g.history = History{Policy: p}
 		return true
@@ -180,7 +183,7 @@ func (g *grace) tellLocked(held *Held) told {
 	at := held.Until.UTC().Format(time.RFC3339)
 	switch {
 	case held.Any() && held.told < toldData:
-		g.log.Warn("the retention settings give up stored data, which is dropped when retention.grace ends",
+		g.log.Warn("the retention settings give up stored data, which is dropped when retention.grace ends, or at once on a full disk",
 			append(held.attributes(), "at", at, "to_keep_it", g.keeper.Advice(held.Former, g.history.Policy))...)
 		return toldData
 	case held.told < toldChange && held.Policy.losesWindows(&g.history.Policy):

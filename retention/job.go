@@ -131,6 +131,9 @@ func (j *Job) SetPolicy(p Policy) {
 // Inherit takes over the formers of another job, whose data may come to this one's store.
 func (j *Job) Inherit(other History) { j.grace.inherit(other.Formers) }
 
+// Policy returns the policy in force. It waits for no disk, so queries may call it.
+func (j *Job) Policy() Policy { return *j.grace.policy.Load() }
+
 // History returns the policy with the earlier ones whose grace runs.
 func (j *Job) History() History { return j.grace.snapshot() }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/series"
 )
 
@@ -58,6 +59,8 @@ type Gaps struct {
 	Region   labels.Label
 	// Expiries returns one or more milliseconds. Retention keeps each series of a selector from one of them on. It may be nil.
 	Expiries func(tenant string, selector []*labels.Matcher) []int64
+	// CutShort returns a warning if the retention keeps less than a rule reads, and else "". It may be nil.
+	CutShort func(tenant string, reaches []definition.Reach) string
 	// Changes returns those of a tenant, up to date for the shards with samples from a time on. Nil: all times may have changed.
 	Changes func(ctx context.Context, tenant series.TenantID, from time.Time) (Changes, error)
 

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	promrules "github.com/prometheus/prometheus/rules"
 
+	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/rules/status"
 	"github.com/varve-db/varve/series"
 )
@@ -18,6 +19,7 @@ type snapshot struct {
 	counts  counts
 	written [][]labels.Labels // of each rule
 	removed bool
+	inputs  []definition.Inputs // of each rule
 
 	fingerprints []uint64          // of each rule; 0 if it may lack series of this region
 	claims       [][]uint64        // of each rule's alerts
@@ -46,6 +48,7 @@ func (g *Group) publish() {
 	if g.definition.Stored {
 		s.Source = "api"
 	}
+	s.inputs = g.definition.Inputs
 	s.CatchUp = g.catchesUp()
 	if q := g.sequence; q != nil {
 		s.position = q.position()
@@ -136,6 +139,7 @@ func (r *Ruler) Report(id series.TenantID) (status.Report, error) {
 	if t := r.leading.tenants[id]; t != nil {
 		for _, s := range t.snapshots() {
 			group := s.Group
+			group.Rules = r.withRetentionWarnings(id, s)
 			if !s.due.IsZero() {
 				group.Lag = max(r.env.Now().Sub(s.due), 0).Seconds()
 				group.Late = group.Late || group.Lag > group.Interval
@@ -145,4 +149,38 @@ func (r *Ruler) Report(id series.TenantID) (status.Report, error) {
 	}
 	status.MarkFailedInputs(report.Groups)
 	return report, nil
+}
+
+// withRetentionWarnings returns the rules of a snapshot. It adds the warnings here, so that they follow a reload at once.
+func (r *Ruler) withRetentionWarnings(id series.TenantID, s *snapshot) []status.Rule {
+	list := slices.Clone(s.Rules)
+	for i := range list {
+		if r.env.Gaps.CutShort == nil || len(s.inputs[i].Reaches) == 0 {
+			continue
+		}
+		if warning := r.env.Gaps.CutShort(r.env.TenantName(id), s.inputs[i].Reaches); warning != "" {
+			list[i].Warnings = append(slices.Clip(list[i].Warnings), warning)
+		}
+	}
+	return list
+}
+
+// Loaded returns the groups by the names of their tenants. Only a node that evaluates knows the stored groups.
+func (r *Ruler) Loaded() map[string][]definition.Group {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	all := map[string][]definition.Group{}
+	for _, f := range r.files {
+		name := r.env.TenantName(series.DefaultTenant)
+		all[name] = append(all[name], f.groups...)
+	}
+	if r.leading == nil {
+		return all
+	}
+	for id, s := range r.leading.stored {
+		if name := r.env.TenantName(id.Tenant); s.err == nil {
+			all[name] = append(all[name], *s.group)
+		}
+	}
+	return all
 }

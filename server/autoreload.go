@@ -22,14 +22,15 @@ type autoReload struct {
 	applied string
 }
 
-// autoReloadParts must be called before any part reads the rule files, or it would miss a change between the two.
+// autoReloadParts returns the parts that watch the settings.
+// It must be called before any part reads the rule files, or it would miss a change between the two.
 func autoReloadParts(n *Node) parts {
 	c := n.Config()
 	if !c.Scrape.AutoReload.On || n.options.Reload == nil {
-		return nil
+		return parts{foldersPart(n)}
 	}
 	a := &autoReload{load: n.options.Reload, reload: n.Reload, log: n.log, every: c.Scrape.AutoReload.Interval, applied: c.Fingerprint()}
-	return parts{{name: "auto-reload", jobs: []job{{"auto-reload", a.run}}}}
+	return parts{foldersPart(n), {name: "auto-reload", jobs: []job{{"auto-reload", a.run}}}}
 }
 
 func (a *autoReload) run(ctx context.Context) error {

@@ -63,5 +63,7 @@ func (b *base) measureDisk(p retention.Policy) (overview.Disk, []float64, error)
 	folder, folderErr := diskuse.Measure(os.DirFS(b.config.Storage.Path), b.store, func() ([]tsdb.Block, error) { return nil, nil })
 	d.Used = folder.Total
 	parts, err := b.db.Partitions()
-	return d, retention.Forecast(retain.Partitions(parts, b.known), p, b.node.options.Now()), cmp.Or(err, folderErr)
+	kept := retain.Partitions(parts, b.known)
+	d.Droppable = int64(retention.Droppable(kept, b.node.options.Now()))
+	return d, retention.Forecast(kept, p, b.node.options.Now()), cmp.Or(err, folderErr)
 }

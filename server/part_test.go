@@ -68,7 +68,7 @@ func TestOrderOfParts(t *testing.T) {
 		"jobs": "alertmanager, damage, documents, downsampling, expiry of keys, flushes, gaps, lags of topics, large values, " +
 			"lent snapshots, months, reads, replica labels, retention, rules, scrubber, seals, search for expired keys, shares, " +
 			"trimming of changes of keys",
-		"reload": "rules, alerts, samples, keyspaces, forward",
+		"reload": "rules, alerts, samples, keyspaces, folders, forward",
 		"follow": "large values, keyspaces, etcd, documents",
 		"save":   "keyspaces",
 		"leave":  "backups, gaps",
@@ -84,7 +84,7 @@ func TestOrderOfParts(t *testing.T) {
 	want["jobs"] = "absent shards, alertmanager, commits, deletions, documents, downsampling, expiry of keys, gaps, lags of topics, " +
 		"large values, lent snapshots, limits, months, moved, moves of keys, places of keyspaces, quarantine, reads, replica labels, " +
 		"retention, rules, scrubber, seals, search for expired keys, shards, shares, trimming of changes of keys"
-	want["reload"] = "rules, alerts, samples, settings, forward"
+	want["reload"] = "rules, alerts, samples, settings, folders, forward"
 	want["leave"] = "backups, alerts, gaps, log" // Alertmanager writes its last rows before the handover.
 	want["drain"] = "topics, relay"
 	want["cancel"] = "queries, documents, keys, relay"

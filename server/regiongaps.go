@@ -119,8 +119,9 @@ func (s regionStore) Erased(name string, epoch uint64) (later []forward.Deletion
 	return later, err
 }
 
-// withRegions completes the query API: deletions reach other regions.
+// withRegions completes the query API: answers know the retention, and deletions reach other regions.
 func (b *base) withRegions(deleters func(string) api.Deleter, deps api.Deps) api.Deps {
+	deps.Gaps.Retention = b.reads.retention
 	if deleters != nil {
 		deps.Deleter = func(ctx *fasthttp.RequestCtx) api.Deleter { return deleters(forwardedCaller(ctx).Tenant) }
 	}

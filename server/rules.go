@@ -73,10 +73,11 @@ func newRuling(s *base, group lead.Group, alerts *alerting) *ruling {
 		Memory: s.memory.Use("alerts").Prefer(), LabelRules: labelRules(c), TenantName: r.tenantName,
 		Gaps: rules.Gaps{
 			Keeper: keeper, Gather: from.gather, Lookback: r.engine.Lookback(), Region: s.regionLabel(),
-			Expiries: expiries, Changes: from.changes, Publish: s.gaps.Publish,
+			Expiries: expiries, CutShort: s.reads.retention.RuleWarning, Changes: from.changes, Publish: s.gaps.Publish,
 		},
 		Now: n.options.Now, Log: n.log, Registerer: n.registry,
 	})
+	s.reads.retention.SetRules(r.Loaded)
 	if r.apply(c) != nil { // A broken file does not stop the start. The ruler logs and reports it.
 		n.config.loaded.Store(&loaded{n.started, false})
 	}

@@ -41,11 +41,17 @@ func (b *base) retention(ctx context.Context) (r *retain.Retention, jobs []job) 
 	n, c := b.node, b.common
 	o := retain.Options{Config: n.Config, Obeyed: c.obeyed, Now: n.options.Now, Log: n.log, Registerer: n.registry}
 	keeper := retain.Keeper{Store: b.store, DB: b.db, Known: b.known, DiskFull: func() bool { return b.store.Room() >= kv.Reserved }}
-	if c == nil {
-		return retain.Open(ctx, keeper, retain.Cluster{}, o), nil
+	keeper.Lacking = func() int64 {
+		free, needed := b.store.Needs(kv.Plenty)
+		return needed - free
 	}
-	cluster := retain.Cluster{Decisions: c, Members: c, Directory: c.directory(), Client: c.calls(), Keys: b.values}
+	if c == nil {
+		b.reads.retention = retain.Open(ctx, keeper, retain.Cluster{}, o)
+		return b.reads.retention, nil
+	}
+	cluster := retain.Cluster{Decisions: c, Members: c, Days: c, Directory: c.directory(), Client: c.calls(), Keys: b.values}
 	r = retain.Open(ctx, keeper, cluster, o)
+	b.reads.retention = r
 	if follow := r.Serve(c.Shards().Server); follow != nil {
 		jobs = []job{{"settings of shard 1", follow}}
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/local"
 	"github.com/varve-db/varve/server/member"
+	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 	"github.com/varve-db/varve/tsdb/read"
@@ -45,7 +46,8 @@ type sampleReads struct {
 	paths  map[string]bool            // of the query API
 	last   atomic.Pointer[api.Source] // most requests are of the same tenant as the one before
 
-	recorder *reads.Recorder
+	recorder  *reads.Recorder
+	retention *retain.Retention
 }
 
 func newSampleReads(b *base) *sampleReads {

@@ -327,7 +327,14 @@ func (a *admission) describe(reason series.Reason, row int, t int64) string {
 		at = "the sample's time is " + formatTime(t)
 	}
 	if reason == series.ReasonTooOld {
-		return fmt.Sprintf("%s, the oldest that is kept is %s (retention)", at, formatTime(a.oldest(row)))
+		kept := max(timeMin, a.bounds.expiry.Oldest(a.batch.Labels(row)))
+		if a.db.horizon.reopener.Load() == nil {
+			kept = a.oldest(row)
+		}
+		if t >= kept {
+			return at + ", " + a.db.horizon.whyClosed(a.bounds.horizon)
+		}
+		return fmt.Sprintf("%s, the oldest that is kept is %s (retention)", at, formatTime(kept))
 	}
 	if reason == series.ReasonDownsampled {
 		return at + ", and only a window is left of the series' samples of that time, so a new sample cannot be distinguished from a repeated one; " +

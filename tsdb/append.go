@@ -55,6 +55,10 @@ func (db *DB) AppendAt(ctx context.Context, version uint64, tenant series.Tenant
 			db.tellIfFull(err, rest)
 			return series.Outcome{}, err
 		}
+		if err := db.reopenFor(ctx, tenant, rest); err != nil {
+			db.tellIfFull(err, rest)
+			return series.Outcome{}, err
+		}
 		part, later, err := db.append(ctx, version, tenant, rest)
 		if errors.Is(err, ErrTurned) || givesBack(err) { // what is left of the batch is for the next epoch
 			db.metrics.refused(part.Refused)

@@ -259,6 +259,10 @@ func (c *checker) strangers() error {
 
 // node checks an entry of the store's settings.
 func (c *checker) node(key, value []byte) error {
+	if string(key) == keyspace.ReopenedKey {
+		_, err := decodeReopenings(value)
+		return err
+	}
 	for _, known := range []struct {
 		key   []byte
 		bytes int

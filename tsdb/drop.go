@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -79,10 +80,20 @@ func (u *upkeep) thinned(parts []Partition) ([]Partition, error) {
 
 // DropBefore drops all samples before t, milliseconds: partitions that end at or
 // before t leave at once and for good, and samples before t are neither
-// accepted nor read any more. t should be the end of a partition.
-func (u *upkeep) DropBefore(ctx context.Context, t int64) error {
+// accepted nor read until a reopening (reopen.go). t should be the end of a partition.
+func (u *upkeep) DropBefore(_ context.Context, t int64) error { return u.DropLogged(t, math.MaxUint64) }
+
+// DropLogged is DropBefore for the entry of a shared log at index. A later reopening makes it void.
+func (u *upkeep) DropLogged(t int64, index uint64) error {
 	u.dropMu.Lock()
 	defer u.dropMu.Unlock()
+	if index < u.horizon.reopened.Load() {
+		return nil
+	}
+	return u.dropBeforeLocked(t)
+}
+
+func (u *upkeep) dropBeforeLocked(t int64) error {
 	if t <= u.horizon.Load() {
 		return nil
 	}

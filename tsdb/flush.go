@@ -232,7 +232,11 @@ func (f *flusher) commit(ctx context.Context, parts []*part) error {
 // place returns the parts that are to be stored, each with its generation.
 func (f *flusher) place(parts []*part) []*part {
 	u := f.upkeep
-	horizon := u.horizon.Load()
+	if u.horizon.lowered { // No flush may add to a generation that was dropped.
+		u.generations.close(func(*openGeneration) bool { return true })
+		u.horizon.lowered = false
+	}
+	horizon := u.horizon.ofEpochLocked(f.epoch.ID)
 	parts = slices.DeleteFunc(parts, func(p *part) bool {
 		return p.Start+u.width.Milliseconds() <= horizon // dropped while its samples were in the head
 	})
@@ -312,7 +316,7 @@ func (f *flusher) adopt(ctx context.Context) (stored bool, err error) {
 	u.current.Swap(func(v *view.View) {
 		for _, g := range listed.Readable {
 			last := &g.Flushes[len(g.Flushes)-1]
-			if last.Epoch == f.epoch.ID && view.EndOf(g) > u.horizon.Load() {
+			if last.Epoch == f.epoch.ID && view.EndOf(g) > u.horizon.ofEpochLocked(f.epoch.ID) {
 				v.Set(g)
 				f.samples += last.Samples
 			}

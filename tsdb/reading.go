@@ -50,7 +50,7 @@ func (db *DB) openReading() {
 	r.Rows, r.Series, r.Width = db.store, db.table, db.options.Width.Milliseconds()
 	r.Times, r.Facts = block.NewTimesCache(timesCacheBytes), block.NewFacts(factsBytes)
 	r.Summaries = read.NewSummaries(summariesBytes)
-	r.Lifetimes, r.Horizon = db.lifetimes, &db.horizon
+	r.Lifetimes, r.Horizon = db.lifetimes, &db.horizon.Int64
 	r.Views, r.Damages = db.current, db.damages
 	r.CensusSeriesMin = block.SelectedFew
 	if pool := db.options.Memory.Pool; pool != nil {

@@ -17,6 +17,9 @@ func (db *DB) recover(ctx context.Context) error {
 		return err
 	}
 	db.horizon.Store(horizon)
+	if err := db.loadReopenings(); err != nil {
+		return err
+	}
 	if err := db.checkWidth(db.options.Width); err != nil {
 		return err
 	}

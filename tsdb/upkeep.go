@@ -73,9 +73,9 @@ type sealing struct {
 
 // dropping guards what drops take away.
 type dropping struct {
-	dropMu  sync.Mutex   // the horizon stands still while it is held
-	horizon atomic.Int64 // samples before it are gone
-	erasing bool         // a deletion is under way
+	dropMu  sync.Mutex // the horizon stands still while it is held
+	horizon horizon    // samples before it are gone
+	erasing bool       // a deletion is under way
 }
 
 // open makes what jobs share. Times and facts are of generations that may be removed.

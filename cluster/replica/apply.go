@@ -41,7 +41,9 @@ func (r *Replica) apply(e *log.Entry) (result any, err error) {
 	case entry.Deletion:
 		result, err = r.deletion(e, body)
 	case entry.Horizon:
-		err = r.horizon(body)
+		err = r.horizon(e, body)
+	case entry.Reopening:
+		err = r.reopen(e, body)
 	default:
 		other, turns := r.options.Turning[kind]
 		if !turns {

@@ -201,11 +201,13 @@ func (r *Replica) DropBefore(ctx context.Context, t int64) error {
 	return err
 }
 
-func (r *Replica) horizon(body []byte) error {
+func (r *Replica) horizon(e *log.Entry, body []byte) error {
 	if len(body) != 8 {
 		return fmt.Errorf("a horizon of %d bytes", len(body))
 	}
-	r.drop(int64(binary.BigEndian.Uint64(body)))
+	t := int64(binary.BigEndian.Uint64(body))
+	r.dropped = max(r.dropped, t)
+	r.drop(t, e.Index)
 	return nil
 }
 
@@ -219,20 +221,21 @@ func (r *Replica) Horizon() int64 {
 
 // Overtake drops here what others have dropped before t, as the log told them. It is for a
 // disk that has no room for the entries before that one: they only add what would go with it.
-func (r *Replica) Overtake(t int64) {
-	if t > r.Horizon() && t > r.overtaken.Load() {
+// Reopened is that of the other node, whose horizon is void if it has missed a reopening.
+func (r *Replica) Overtake(t int64, reopened uint64) {
+	if reopened >= r.Reopened() && t > r.Horizon() && t > r.overtaken.Load() {
 		r.overtaken.Store(t)
-		r.drop(t)
+		r.drop(t, reopened)
 	}
 }
 
-func (r *Replica) drop(t int64) {
+func (r *Replica) drop(t int64, index uint64) {
 	// It waits for a flush under way. Should the process end before, the next horizon
 	// includes this one.
 	r.drops.add(func(ctx context.Context) {
 		for {
-			err := health.RunJob(ctx, "retention of this replica", health.Long, func(ctx context.Context) error {
-				return r.db.DropBefore(ctx, t)
+			err := health.RunJob(ctx, "retention of this replica", health.Long, func(context.Context) error {
+				return r.db.DropLogged(t, index)
 			})
 			if errors.Is(err, kv.ErrFull) && sleep.For(ctx, fullPause) { // it makes room as soon as there is some
 				continue

@@ -217,7 +217,7 @@ func TestFullReplica(t *testing.T) {
 		if full.replica.Horizon() == t1 || n.replica.Horizon() != t1 {
 			t.Fatalf("the node without room has got the entry, or the leader has not")
 		}
-		full.replica.Overtake(n.replica.Horizon())
+		full.replica.Overtake(n.replica.Horizon(), n.replica.Reopened())
 		c.pass(time.Second)
 		if parts, err := full.db.Partitions(); err != nil || len(parts) > 0 {
 			t.Errorf("%d partitions are left, %v", len(parts), err)

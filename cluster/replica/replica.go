@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -52,6 +53,7 @@ type Replica struct {
 	term      atomic.Uint64 // the last one in which this node led and had applied all before
 	turnMu    sync.Mutex    // one request to end an epoch at a time
 	overtaken atomic.Int64  // see Overtake
+	dropped   int64         // the newest horizon that Apply has met since the last reopening
 	deleted   uint64        // the epoch before which the last deletion was carried out, at the start
 	ledger    ledger        // see numbered.go
 	chores    chores        // deletions
@@ -64,6 +66,7 @@ func New(o Options) *Replica {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	r := &Replica{options: o, log: o.Log, opened: make(chan struct{}), proposed: sync.Pool{New: func() any { return new([]byte) }}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.dropped = math.MinInt64
 	r.ledger.changed = make(chan struct{})
 	r.chores.more, r.drops.more = make(chan struct{}, 1), make(chan struct{}, 1)
 	return r

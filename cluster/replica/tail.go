@@ -38,7 +38,7 @@ func (r *Replica) keep() {
 
 // opens reports whether entries of a kind open an epoch, also the void ones.
 func (r *Replica) opens(kind entry.Kind) bool {
-	return kind == entry.Epoch || kind == entry.Deletion || r.options.Turning[kind] != nil
+	return kind == entry.Epoch || kind == entry.Deletion || kind == entry.Reopening || r.options.Turning[kind] != nil
 }
 
 // End returns the place of the last applied entry. Its epoch may be that of the next one.

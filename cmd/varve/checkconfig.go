@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/offline"
+	"github.com/varve-db/varve/server/retain"
 )
 
 const checkConfigHelp = `Check a configuration without starting anything: settings, scrape jobs, rule files,
@@ -32,7 +33,8 @@ It accepts the flags and the environment of varve serve. It reads the certificat
 and target files that the jobs name, and opens no connection. A part that Varve would leave
 out, a job that cannot work and a retention policy that does not fit downsample.widths are
 warnings, and with --config.strict errors. Alerting rules without any Alertmanager are always
-a warning. Exits with 1 after an error.
+a warning, and so are rules that look further back than the retention keeps.
+Exits with 1 after an error.
 `
 
 func (p *program) checkConfigCommand() *cobra.Command {
@@ -87,6 +89,9 @@ func (p *program) checkConfig(flags []string) error {
 		fmt.Fprintf(&report, "warning: %s\n", omitted)
 	}
 	for _, warning := range slices.Concat(c.RetentionWarnings(), c.Backup.Warnings(), c.Scrape.Forward.Warnings(), secretWarnings(c)) {
+		fmt.Fprintf(&report, "warning: %s\n", warning)
+	}
+	for _, warning := range retain.RulesCutShort(c) {
 		fmt.Fprintf(&report, "warning: %s\n", warning)
 	}
 	if c.AlertsUnheard() {

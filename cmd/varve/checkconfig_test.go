@@ -9,6 +9,8 @@ import (
 var configFiles = map[string]string{
 	"good.yml":     "rule_files: [rules.yml]\nscrape_configs:\n- job_name: node\n",
 	"notepad.yml":  "\ufeffscrape_configs:\r\n- job_name: node\r\n",
+	"short.yml":    "rule_files: [week.yml]\nretention: {policies: [{match: a, keep: 2d}]}\n",
+	"week.yml":     "groups:\n- name: a\n  rules:\n  - {record: b, expr: 'increase(a[7d])'}\n",
 	"empty.yml":    "",
 	"omits.yml":    "remote_read:\n- url: http://127.0.0.1:1\nscrape_configs:\n- job_name: odd\n  odd_sd_configs: [{}]\n",
 	"typo.yml":     "retention:\n  tme: 1y\n",
@@ -38,6 +40,7 @@ func TestCheckConfig(t *testing.T) {
 		{"VARVE_CONFIG_FILE=good.yml", "", exitOK, "good.yml: ok", ""},
 		{"", "--config.strict good.yml", exitOK, "warning: alerting rules notify nobody", ""},
 		{"", "notepad.yml", exitOK, "scrape jobs: 1", ""},
+		{"", "short.yml", exitOK, `"b": the rule looks back 1w in a, but retention policy 1 keeps only 2d`, ""},
 		{"", "empty.yml", exitOK, "scrape jobs: 0", ""},
 		{"", "omits.yml", exitOK, "warning: omits.yml:1", ""},
 		{"", "omits.yml", exitOK, "odd_sd_configs", ""},

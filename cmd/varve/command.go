@@ -27,7 +27,13 @@ func newCommand(use, summary, help string, run func(ctx context.Context, args []
 	return cmd
 }
 
+// promtoolChecks has Varve's commands for those of promtool check.
+var promtoolChecks = map[string]string{"config": "check-config", "rules": "rules check"}
+
 func noArguments(cmd *cobra.Command, args []string) error {
+	if len(args) > 0 && cmd.CommandPath() == "varve check" && promtoolChecks[args[0]] != "" {
+		return fmt.Errorf("%w: unexpected argument %q (did you mean varve %s?)", errUsage, args[0], promtoolChecks[args[0]])
+	}
 	if len(args) > 0 {
 		return unexpected(cmd, args[0])
 	}

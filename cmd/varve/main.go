@@ -20,6 +20,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/report"
 )
 
@@ -114,6 +115,10 @@ func (p *program) rootCommand() *cobra.Command {
 
 func unknownCommand(root *cobra.Command, args []string) error {
 	suggestion := suggestCommand(root, args[0])
+	name, _, _ := strings.Cut(args[0], "=")
+	if strings.HasPrefix(name, "-") && config.Flags().Lookup(strings.TrimLeft(name, "-")) != nil {
+		suggestion = " (did you mean varve serve " + name + "?)"
+	}
 	return fmt.Errorf("%w: unknown command %q%s; varve help lists the commands", errUsage, withoutLogin(args[0]), suggestion)
 }
 

@@ -30,6 +30,8 @@ func TestExitCodesAndHelp(t *testing.T) {
 		out, errors string
 	}{
 		{nil, nil, exitUsage, "varve serve", ""},
+		{[]string{"--config.file=x"}, nil, exitUsage, "", "did you mean varve serve --config.file?"},
+		{[]string{"check", "config", "x"}, nil, exitUsage, "", "did you mean varve check-config?"},
 		{[]string{"help"}, nil, exitOK, "Examples:", ""},
 		{[]string{"--help"}, nil, exitOK, "varve health", ""},
 		{[]string{"-h"}, nil, exitOK, "varve version", ""},

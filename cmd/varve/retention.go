@@ -34,6 +34,7 @@ type retainer struct {
 	url, path, file    string
 	reach              connect.Options
 	stdout, stderr     io.Writer
+	cutShort           []string // rules of the file, which the server may not have loaded
 	env                []string
 	readConfiguredFile func(path string) ([]byte, error)
 }
@@ -59,6 +60,7 @@ func (r *retainer) run(ctx context.Context, _ []string) error {
 	if r.file == "" {
 		return r.ask(ctx, "")
 	}
+	r.cutShort = retain.RulesCutShort(c)
 	return r.try(ctx, c.Common())
 }
 
@@ -121,5 +123,5 @@ func (r *retainer) ask(ctx context.Context, policies string) error {
 	if answer.Status != "success" {
 		return errors.New(terminal.Text(answer.Error))
 	}
-	return retain.WriteReport(r.stdout, answer.Data, r.json)
+	return retain.WriteReport(r.stdout, answer.Data, r.json, r.cutShort...)
 }

@@ -41,8 +41,8 @@ type usageReport struct {
 	MetricCount                      int
 	Obstacles, Missed                []string
 	Metrics                          []struct {
-		Name, LastRead, By, Spared string
-		Series, Bytes              int64
+		Name, LastRead, By, Spared, Keep string
+		Series, Bytes                    int64
 	}
 	Broad []struct {
 		Selector string
@@ -125,14 +125,26 @@ func (r *usageReport) summary() string {
 func (r *usageReport) writeTable(w io.Writer) error {
 	fmt.Fprintf(w, "%s\nThe list has only the metrics with samples on %s.\n\n", r.summary(), r.Date)
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "METRIC\tSERIES\tA DAY\tLAST READ\tBY")
+	head := "METRIC\tSERIES\tA DAY\tLAST READ\tBY"
+	limited := false
+	for _, m := range r.Metrics {
+		limited = limited || m.Keep != ""
+	}
+	if limited {
+		head += "\tKEEP"
+	}
+	fmt.Fprintln(table, head)
 	for _, m := range r.Metrics {
 		last := cmp.Or(m.LastRead, "never")
 		if m.Spared != "" {
 			last += " (" + m.Spared + ")"
 		}
+		by := cmp.Or(m.By, "-")
+		if limited {
+			by += "\t" + cmp.Or(m.Keep, "-")
+		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n",
-			terminal.Text(m.Name), readable.Count(m.Series), terminal.Bytes(uint64(m.Bytes)), last, cmp.Or(m.By, "-"))
+			terminal.Text(m.Name), readable.Count(m.Series), terminal.Bytes(uint64(m.Bytes)), last, by)
 	}
 	err := table.Flush()
 	if r.MetricCount > len(r.Metrics) {

@@ -69,6 +69,9 @@ func (r *release) compile(ctx context.Context, t target) (string, error) {
 	return path, err
 }
 
+// dashboards has the same path in the repository and in a release, so the manual's links work in both.
+const dashboards = "web/grafana/dashboards"
+
 // sharedFiles returns the files that all targets ship. The host's binary writes man pages
 // and completion.
 func (r *release) sharedFiles(ctx context.Context, binary string) (tree, error) {
@@ -91,7 +94,8 @@ func (r *release) sharedFiles(ctx context.Context, binary string) (tree, error) 
 	if _, err := output(ctx, nil, binary, "man", pages); err != nil {
 		return nil, err
 	}
-	return files, errors.Join(files.addFolder("man", pages), files.addFolder("docs", filepath.Join(repository, "docs")))
+	return files, errors.Join(files.addFolder("man", pages), files.addFolder("docs", filepath.Join(repository, "docs")),
+		files.addFolder(dashboards, filepath.Join(repository, dashboards)))
 }
 
 // output runs a program in the repository's root and returns what it printed.

@@ -83,9 +83,11 @@ func (b *bundle) installedFiles(d distribution) (tree, error) {
 				return nil, err
 			}
 			installed["/usr/share/man/man1/"+page+".gz"] = plainFile(compressed.Bytes())
-		} else if strings.HasPrefix(name, "docs/") || strings.HasSuffix(name, ".md") {
+		} else if strings.HasPrefix(name, "docs/") || strings.HasPrefix(name, dashboards) || strings.HasSuffix(name, ".md") {
 			installed[documents+name] = f
-			installed[path.Dir(documents+name)+"/"] = file{mode: 0o755} // rpm removes only folders that it owns.
+			for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
+				installed[documents+dir+"/"] = file{mode: 0o755} // rpm removes only folders that it owns.
+			}
 		}
 	}
 	return installed, nil

@@ -25,6 +25,7 @@ func TestDebFromInstallToPurge(t *testing.T) {
 	wantAll(t, read(t, root+"/etc/passwd"), "varve:", ":/var/lib/varve:")
 	wantAll(t, command(t, "gzip", "-dc", root+"/usr/share/man/man1/varve.1.gz"), "varve serve")
 	wantAll(t, read(t, root+"/usr/share/bash-completion/completions/varve"), "__complete")
+	wantAll(t, read(t, root+"/usr/share/doc/varve/web/grafana/dashboards/varve.json"), "panels")
 
 	unit := read(t, root+"/usr/lib/systemd/system/varve.service")
 	execStart := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindStringSubmatch(unit)

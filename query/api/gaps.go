@@ -33,6 +33,36 @@ type Gaps struct {
 	Width time.Duration
 	// Await waits for what other regions have acknowledged, and returns the gaps of the rest. It may be nil.
 	Await func(ctx context.Context, tenants string) []gap.Gap
+	// Retention may be nil.
+	Retention Retention
+}
+
+// Retention tells what policies with match keep. Its methods return "" if no such policy applies.
+type Retention interface {
+	QueryNote(tenants string, read func() []gap.Selection) string
+	Keep(tenant, metric string) string
+}
+
+// retentionNote is listed among the infos of an answer.
+type retentionNote string
+
+func (n retentionNote) Error() string { return string(n) }
+
+// Is makes it an info.
+func (retentionNote) Is(target error) bool { return target == annotations.PromQLInfo }
+
+// noteRetention adds a note if a policy cuts the call's query short.
+func (c *call) noteRetention(warnings annotations.Annotations) annotations.Annotations {
+	kept := c.api.deps.Gaps.Retention
+	if kept == nil || c.reading.query == "" {
+		return warnings
+	}
+	note := kept.QueryNote(c.reading.tenants, c.selections)
+	if note == "" {
+		return warnings
+	}
+	all := annotations.New().Merge(warnings)
+	return all.Add(retentionNote(note))
 }
 
 // reading is what a call has asked of the samples. It becomes selections only if there is a gap.
@@ -145,6 +175,7 @@ func (c *call) nameGaps(warnings annotations.Annotations) (annotations.Annotatio
 		return nil, err
 	}
 	met := c.gaps(warnings, c.selections)
+	warnings = c.noteRetention(warnings)
 	if len(met) == 0 {
 		return warnings, c.denial(nil, warnings)
 	}

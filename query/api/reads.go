@@ -77,6 +77,11 @@ func (a *API) metricUsage(ctx context.Context, c *call) (answer, error) {
 	if l.limit > 0 {
 		report.Metrics = report.Metrics[:min(l.limit, len(report.Metrics))]
 	}
+	if kept := a.deps.Gaps.Retention; kept != nil {
+		for i, m := range report.Metrics {
+			report.Metrics[i].Keep = kept.Keep(q.Tenant, m.Name)
+		}
+	}
 	return marshalledAnswer(report, nil)
 }
 

@@ -12,7 +12,7 @@ const policyHead = `# Nobody has read the metrics below in %s. This policy keeps
 #
 # - It REMOVES THEIR STORED HISTORY, windows included, once retention.grace has passed.
 #   Run varve retention --dry-run --config.file=FILE first.
-# - Put it behind your existing policies, because the first match counts.
+# - Put it behind your policies with match, and before the others: the first match counts.
 # - Disk space returns early only if a tenth of a day's series have expired. Queries
 #   beyond two days get slower.
 # - A rarer reader, such as a quarterly report, was not seen. Delete the lines of its metrics.

@@ -73,6 +73,8 @@ type Metric struct {
 	Unread   bool   `json:"unread"`
 	// Spared is "new" or "built-in" for an unread metric that no policy names.
 	Spared string `json:"spared,omitempty"`
+	// Keep is set if a retention policy with match limits the whole metric.
+	Keep string `json:"keep,omitempty"`
 }
 
 // Broad is a selector that keeps many metrics which nobody reads by name.

@@ -37,6 +37,8 @@ type Inputs struct {
 	// Metrics are the names in its selectors. Unnamed means that it may read other metrics too.
 	Metrics []string
 	Unnamed bool
+	// Reaches are the reads that a retention may cut short.
+	Reaches []Reach
 }
 
 // Parser parses rule groups. The zero value works.
@@ -67,7 +69,7 @@ func (e expressions) ParseExpr(text string) (parser.Expr, error) {
 }
 
 func inputsOf(expr parser.Expr) Inputs {
-	in := Inputs{Query: expr.String()}
+	in := Inputs{Query: expr.String(), Reaches: reachesOf(expr)}
 	parser.Inspect(expr, func(node parser.Node, _ []parser.Node) error {
 		switch n := node.(type) {
 		case *parser.Call:

@@ -48,6 +48,7 @@ func Load(from Sources) (Config, error) {
 		c.File = path
 	}
 	file := map[string]located{}
+	var written map[string]located // file, without what other sections lend
 	var tsdb *tsdbSection
 	var given bool
 	if c.File != "" {
@@ -62,6 +63,7 @@ func Load(from Sources) (Config, error) {
 		if file, err = parseYAML(c.File, text); err != nil {
 			return Config{}, err
 		}
+		written = maps.Clone(file)
 		tsdb = readTSDB(text)
 		_, given = file[retentionSetting]
 		tsdb.lend(c.File, file)
@@ -77,6 +79,7 @@ func Load(from Sources) (Config, error) {
 	if err := c.fill(flags, env, file); err != nil {
 		return Config{}, err
 	}
+	c.noteOverruled(flags, env, written)
 	if c.Web.RoutePrefix == "/" { // as Prometheus writes none
 		c.Web.RoutePrefix = ""
 	}

@@ -61,6 +61,7 @@ func (c Config) Follow(wanted Config) (Config, []Change, error) {
 	}
 	wanted = wanted.Holding(c.Retention.Time)
 	c.Blank = wanted.Blank
+	c.Storage.overruled = wanted.Storage.overruled
 	c.Scrape.Jobs, c.Scrape.Relabel, c.Scrape.omitted = wanted.Scrape.Jobs, wanted.Scrape.Relabel, wanted.Scrape.omitted
 	c.Scrape.places, c.Scrape.tsdb = wanted.Scrape.places, wanted.Scrape.tsdb
 	c.Tenants.Limits, c.Retention.Policies = wanted.Tenants.Limits, wanted.Retention.Policies

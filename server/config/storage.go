@@ -32,6 +32,8 @@ type Storage struct {
 	MonthCopies    bool
 	ScrubRate      uint64
 	ScrubInterval  time.Duration
+
+	overruled *[]Overruled // of all sections; nil: none
 }
 
 // Sync says when a write is acknowledged: after its own fsync when Interval is

@@ -73,7 +73,7 @@ func (a Alarm) alert(instance string, began, ends time.Time) *notifier.Alert {
 		Labels: labels.FromStrings(labels.AlertName, "VarveDiskFull", "severity", "critical", "job", "varve", "instance", instance),
 		Annotations: labels.FromStrings(
 			"summary", "The disk reserve is reached, and writes get 503 unless most replicas have space",
-			"action", "Make space, or lower `retention.size`; senders keep their samples, and writing goes on by itself.",
+			"action", "Make space as `varve status` advises; senders keep their samples, and writing goes on by itself.",
 			"runbook_url", a.ExternalURL()+"/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-full"),
 		StartsAt: began, EndsAt: ends,
 	}

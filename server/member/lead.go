@@ -69,5 +69,8 @@ func (m *Member) Delete(ctx context.Context, d tsdb.Deletion) (tsdb.DeletionRepo
 	return m.samples.Delete(ctx, d)
 }
 
+// Reopen has all nodes accept samples of dropped days again. This one must lead.
+func (m *Member) Reopen(ctx context.Context) error { return m.samples.Reopen(ctx) }
+
 // DropBefore drops what ends before t on all nodes, if this one leads.
 func (m *Member) DropBefore(ctx context.Context, t int64) error { return m.samples.DropBefore(ctx, t) }

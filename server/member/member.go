@@ -298,6 +298,7 @@ func (m *Member) report(ctx context.Context) error {
 			s := g.Status()
 			figures.Applied[id], figures.Full = s.Applied, s.Full
 		}
+		figures.Hints.Reopened = m.samples.Reopened()
 		if figures.Horizon = m.samples.Horizon(); figures.Full {
 			m.overtake()
 		}
@@ -315,7 +316,7 @@ func (m *Member) overtake() {
 	members := m.samples.Log().Status().Members
 	for _, other := range m.heardInShard() {
 		if slices.ContainsFunc(members, func(s log.MemberStatus) bool { return s.ID == other.RaftID }) {
-			m.samples.Overtake(other.Horizon)
+			m.samples.Overtake(other.Horizon, other.Hints.Reopened)
 		}
 	}
 }

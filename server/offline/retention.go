@@ -68,9 +68,10 @@ func (v RetentionPreview) Run(ctx context.Context) (err error) {
 		return err
 	}
 	report.Grace = retain.Keeper{}.Waiting(history.AtStart(p, parts, clocks, v.Now()), parts, clocks, v.Now())
+	report.NoGrace = p.Grace == 0
 	text, err := json.Marshal(report)
 	if err != nil {
 		return err
 	}
-	return retain.WriteReport(v.Out, text, v.JSON)
+	return retain.WriteReport(v.Out, text, v.JSON, retain.RulesCutShort(v.Config)...)
 }

@@ -17,7 +17,7 @@ var advice = map[string]string{
 	"refused":          "Find the sender and the reason at /api/v1/status/refused. See docs/operating/TROUBLESHOOTING.md#samples-are-refused",
 	"writes-fail":      "Read the errors in the log of the sender. See docs/operating/TROUBLESHOOTING.md#requests-fail",
 	"disk-outlook":     "Watch the free space yourself until the outlook is known.",
-	"disk-fills":       "Add disk space, or lower the retention. See docs/operating/TROUBLESHOOTING.md#the-disk-is-full",
+	"disk-fills":       "Add disk space, or delete other files. See docs/operating/TROUBLESHOOTING.md#the-disk-is-full",
 	"background-fails": "Remove the cause that the log names. See docs/operating/TROUBLESHOOTING.md#background-work-fails",
 	"set-aside":        "Export what you need, and delete the folder. See docs/operating/TROUBLESHOOTING.md#a-store-is-set-aside",
 	"damage": "Check the disk. If no sound replica repairs the damage, repair or restore the node. " +
@@ -62,6 +62,12 @@ var advice = map[string]string{
 	"settings-overruled":  "Run varve cluster settings. See docs/operating/CLUSTER-CHANGES.md#settings-that-differ",
 	"deletion-waits":      "Give each shard a majority and disk space. See docs/operating/SHARD-FAILURES.md#bring-a-shard-back",
 }
+
+// Advice for special cases of the kinds disk-fills and firing.
+const (
+	adviceRetention = "Add disk space, or lower the retention after a dry run. See docs/operating/TROUBLESHOOTING.md#the-disk-is-full"
+	adviceSilenced  = "Remove the cause of each alert. See docs/operating/MONITORING.md#when-an-alert-fires"
+)
 
 // links has the pages of the web UI, by kind or else by part.
 var links = map[string]string{

@@ -141,6 +141,7 @@ func (l *line) sayFiring(all []firingAlert, rules int) {
 	case len(all) > 0:
 		f := l.say(health.Warning, "firing", "%s firing, all silenced or inhibited", readable.Counted(len(all), "alert"))
 		f.Figure = readable.Count(len(all)) + " firing"
+		f.Advice = adviceSilenced
 		return
 	case rules == 0:
 		l.off("No rules", l.owner()+" has no alerting rules")

@@ -168,7 +168,7 @@ type overview struct {
 	Disk struct {
 		Node, Outlook, Text                      string
 		UsedBytes, FreeBytes, ReserveBytes, Days float64
-		Early                                    bool
+		Early, RetentionHelps                    bool
 		SetAside                                 []members.SetAside
 	}
 }
@@ -225,7 +225,11 @@ func (l *line) disk(ctx context.Context) {
 	if h >= health.Warning {
 		kind = "disk-fills"
 	}
-	if f := l.say(h, kind, "%s. %s", sizes, d.Text); d.FreeBytes >= 0 {
+	f := l.say(h, kind, "%s. %s", sizes, d.Text)
+	if h >= health.Warning && d.RetentionHelps {
+		f.Advice = adviceRetention
+	}
+	if d.FreeBytes >= 0 {
 		f.Figure = readable.Bytes.Format(d.FreeBytes) + " free"
 	}
 	l.setAside(cmp.Or(d.Node, "It"), d.SetAside)

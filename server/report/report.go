@@ -25,7 +25,11 @@ func newReport(found []health.Finding) (r health.Report) {
 		if f.Figure != "" && !slices.ContainsFunc(p.Findings, outranks) {
 			p.Figure = f.Figure
 		}
-		p.Findings = append(p.Findings, f)
+		place := len(p.Findings)
+		if f.Part == "disk" && f.Kind == "damage" && f.Severity > p.State { // A good outlook must not hide it.
+			place = 0
+		}
+		p.Findings = slices.Insert(p.Findings, place, f)
 		p.State = max(p.State, f.Severity)
 		r.State = max(r.State, f.Severity)
 	}

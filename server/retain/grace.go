@@ -24,7 +24,8 @@ type Keeper struct {
 	DB       *tsdb.DB
 	Known    *tenant.Registry
 	DiskFull func() bool
-	Cluster  bool // the settings are a cluster's
+	Lacking  func() int64 // the bytes that this node's disk lacks to take writes
+	Cluster  bool         // the settings are a cluster's
 }
 
 // Obey implements retention.Keeper.
@@ -116,6 +117,7 @@ type Waiting struct {
 // Waiting returns what the formers of h hold of parts, the next to end first.
 func (k Keeper) Waiting(h retention.History, parts []retention.Partition, clocks retention.Reading, now time.Time) []Waiting {
 	all := []Waiting{}
+	var freed uint64
 	for _, held := range h.Held(parts, clocks, now) {
 		if !held.Any() {
 			continue
@@ -125,11 +127,32 @@ func (k Keeper) Waiting(h retention.History, parts []retention.Partition, clocks
 			Partitions: held.Partitions, Bytes: held.Bytes, PartitionsPartly: held.Partly,
 			Start: time.UnixMilli(held.Start).UTC(), End: time.UnixMilli(held.End).UTC(),
 		}
-		w.Text = fmt.Sprintf("The retention settings give up %s, from %s to %s. This data stays on disk for retention.grace and is dropped at %s. To keep it: %s.",
-			w.amount(), w.Start.Format(time.RFC3339), w.End.Format(time.RFC3339), w.Until.Format(time.RFC3339), k.Advice(held.Former, h.Policy))
+		freed += w.Bytes
+		fate := fmt.Sprintf("This data stays on disk for retention.grace and is dropped at %s. To keep it: %s.",
+			w.Until.Format(time.RFC3339), k.Advice(held.Former, h.Policy))
+		if k.DiskFull == nil { // No server runs, so the reserve is not known.
+			fate += " A server that finds its disk full drops the data at once."
+		} else if k.DiskFull() {
+			w.Until = now.UTC().Truncate(time.Second)
+			fate = "A disk is full, so there is no grace: this data is dropped at once, and that cannot be undone. " + k.relief(freed)
+		}
+		w.Text = fmt.Sprintf("The retention settings give up %s, from %s to %s. %s",
+			w.amount(), w.Start.Format(time.RFC3339), w.End.Format(time.RFC3339), fate)
 		all = append(all, w)
 	}
 	return all
+}
+
+// relief says whether a full disk takes writes again once so many bytes are free.
+func (k Keeper) relief(freed uint64) string {
+	lacking := uint64(max(k.Lacking(), 0))
+	switch {
+	case lacking == 0:
+		return "varve status shows how much space the full node lacks."
+	case freed < lacking:
+		return fmt.Sprintf("It does not free enough: the disk lacks %s. Add disk space, or delete other files.", terminal.Bytes(lacking))
+	}
+	return fmt.Sprintf("It frees enough: the disk lacks %s.", terminal.Bytes(lacking))
 }
 
 func (w *Waiting) amount() string {

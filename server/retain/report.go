@@ -24,6 +24,10 @@ type Report struct {
 	Size     sizeGoing     `json:"size"`
 	// Grace is what of that waits, as earlier settings kept it.
 	Grace []Waiting `json:"grace,omitempty"`
+	// NoGrace says that retention.grace is 0.
+	NoGrace bool `json:"noGrace,omitempty"`
+	// Rules names those that look further back than the policies keep.
+	Rules []string `json:"rules,omitempty"`
 	// Later is what goes when the clock, which is in doubt, is believed.
 	Later *Report `json:"later,omitempty"`
 }
@@ -82,11 +86,19 @@ func (r *Report) Add(other *Report) error {
 		later.Policies = slices.Clone(later.Policies)
 		later.addCounts(cmp.Or(other.Later, other))
 		later.Grace = nil
+		later.Rules = nil
 		r.Later = &later
 	}
 	r.addCounts(other)
 	r.Grace = append(r.Grace, other.Grace...)
+	r.addRules(other.Rules)
 	return nil
+}
+
+func (r *Report) addRules(more []string) {
+	r.Rules = slices.Concat(r.Rules, more)
+	slices.Sort(r.Rules)
+	r.Rules = slices.Compact(r.Rules)
 }
 
 func (r *Report) addCounts(other *Report) {
@@ -111,9 +123,9 @@ func ReportAt(clocks retention.Reading, at func(time.Time) (Report, error)) (Rep
 	return r, err
 }
 
-// WriteReport writes a report, which is JSON, for a person, or as it is.
-func WriteReport(w io.Writer, report []byte, asJSON bool) error {
-	if asJSON {
+// WriteReport writes a report, which is JSON, for a person, or as it is. It adds rules that are cut short.
+func WriteReport(w io.Writer, report []byte, asJSON bool, rules ...string) error {
+	if asJSON && len(rules) == 0 {
 		_, err := fmt.Fprintf(w, "%s\n", report)
 		return err
 	}
@@ -121,8 +133,21 @@ func WriteReport(w io.Writer, report []byte, asJSON bool) error {
 	if err := json.Unmarshal(report, &r); err != nil {
 		return fmt.Errorf("read the report: %w", err)
 	}
+	r.addRules(rules)
+	if asJSON {
+		return json.NewEncoder(w).Encode(r)
+	}
 	if err := r.write(w); err != nil {
 		return err
+	}
+	if len(r.Rules) > 0 {
+		fmt.Fprintln(w, "\nThese rules look further back than the settings keep. Their alerts may resolve at once, also during the grace:")
+	}
+	for _, rule := range r.Rules {
+		fmt.Fprintf(w, "  %s\n", terminal.Text(rule))
+	}
+	if r.NoGrace {
+		fmt.Fprintln(w, "\nretention.grace is 0, so what these settings give up is dropped at once, and that cannot be undone.")
 	}
 	for _, waiting := range r.Grace {
 		fmt.Fprintf(w, "\n%s\n", terminal.Text(waiting.Text))

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -15,6 +16,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/metric"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/config"
@@ -41,6 +43,7 @@ type Members interface {
 type Cluster struct {
 	Decisions
 	Members
+	Days
 	Directory *directory.Directory
 	Client    *call.Client
 	Keys      kv.Store // writes through the log of the keyspaces
@@ -62,6 +65,9 @@ type Retention struct {
 	keeper  Keeper
 	Job     *retention.Job // The caller runs it.
 
+	reopening reopening
+	rules     atomic.Pointer[LoadedRules]
+
 	mu     sync.Mutex // changes come with reloads and from the log
 	told   []config.Difference
 	flaws  []retention.Flaw // that the log has told
@@ -71,6 +77,7 @@ type Retention struct {
 // Open judges the clock by what is stored, before anything new comes.
 func Open(ctx context.Context, keeper Keeper, cluster Cluster, o Options) *Retention {
 	r := &Retention{o: o, cluster: cluster, keeper: keeper}
+	r.reopening.mu = make(sleep.Mutex, 1)
 	history, err := ReadHistory(keeper.Store)
 	if err != nil {
 		r.o.Log.Warn("the earlier retention settings are not known", "err", err)
@@ -99,6 +106,7 @@ func Open(ctx context.Context, keeper Keeper, cluster Cluster, o Options) *Reten
 		})
 	}
 	r.logged(r.o.Config())
+	keeper.DB.SetReopener(r.reopen)
 	return r
 }
 

@@ -62,8 +62,9 @@ type decided struct {
 func (r *Retention) Serve(to call.Registry) (run func(context.Context) error) {
 	methodGrace.Serve(to, func(context.Context, struct{}) ([]Waiting, error) { return r.waiting(r.Job.History()) })
 	methodDryRun.Serve(to, r.report)
+	methodReopen.Serve(to, r.reopenShard)
 	if r.cluster.Directory.InFirstShard() {
-		var deciding sync.Mutex // The floor only rises.
+		var deciding sync.Mutex // Only a reopening lowers the floor.
 		methodSettings.Serve(to, func(ctx context.Context, horizon int64) (decided, error) {
 			deciding.Lock()
 			r.refuseBefore(max(horizon, r.keeper.DB.Floor()))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/bubble"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/tenant"
@@ -44,6 +46,10 @@ func (s *shard) Settle(_ context.Context, c config.Common) error {
 	return nil
 }
 
+func (s *shard) Use(feature.Feature) error { return s.older }
+
+func (s *shard) Reopen(ctx context.Context) error { return s.retention.keeper.DB.Reopen(ctx) }
+
 func keepingDays(days time.Duration) config.Common {
 	c := config.Defaults().Common()
 	c.Retention.Time = days * 24 * time.Hour
@@ -66,7 +72,7 @@ func startShards(t *testing.T, ahead time.Duration) (first, second *shard) {
 		}
 		t.Cleanup(func() { db.Close() })
 		s.retention = Open(t.Context(), Keeper{Store: store, DB: db, Known: known},
-			Cluster{Decisions: s, Members: s, Directory: s.Directory, Client: s.Client},
+			Cluster{Decisions: s, Members: s, Days: s, Directory: s.Directory, Client: s.Client},
 			Options{Obeyed: func(own config.Config) config.Config { return own.Obey(*s.settings.Load()) },
 				Config: config.Defaults, Now: now, Log: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry()})
 		s.retention.Serve(s.Server)
@@ -109,4 +115,27 @@ func TestAShardWhoseClockIsFarAheadRemovesNothing(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDaysStayClosedUntilAllShardsCanOpenThem(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		first, second := startShards(t, 0)
+		wants := func(want string) {
+			t.Helper()
+			a, b := first.retention.keeper.DB, second.retention.keeper.DB
+			dropped := time.Now().AddDate(0, 0, -3).UnixMilli()
+			failed := errors.Join(a.DropBefore(t.Context(), dropped), b.DropBefore(t.Context(), dropped))
+			got, err := first.retention.reopen(t.Context())
+			closed := want != ""
+			if err = errors.Join(failed, err); err != nil || !strings.Contains(got, want) || a.HasClosedDays() != closed || b.HasClosedDays() != closed {
+				t.Errorf("%q (%v), want %q; closed: %t, %t", got, err, want, a.HasClosedDays(), b.HasClosedDays())
+			}
+		}
+		second.older = errors.New("n2 runs an older version")
+		wants("n2 runs an older version")
+		second.older = nil
+		wants("")
+		second.Stop()
+		wants("shard 2 does not respond")
+	})
 }

@@ -105,6 +105,8 @@ func (r *Retention) report(ctx context.Context, policies []byte) (report Report,
 		parts, err := r.keeper.DB.Partitions()
 		return NewReport(p, use, Partitions(parts, r.keeper.Known), now), err
 	})
+	report.NoGrace = p.Grace == 0
+	report.addRules(r.loadedCutShort(&p))
 	if err == nil {
 		report.Grace, err = r.waiting(r.Job.History().With(p, r.o.Now()))
 	}

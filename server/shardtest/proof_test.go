@@ -26,10 +26,10 @@ func TestAllShardsAcceptTheSameAges(t *testing.T) {
 		}
 		drop(1, 9) // as a shorter retention did
 		f.grow(1, 1, "replicas=1")
-		stored(15, "0")
 		stored(9, "40")
+		stored(15, "40") // All shards open their days.
 		drop(2, 5)
-		stored(6, "0")
+		stored(6, "40")
 		stored(5, "40")
 		if got := f.get(1, instant("m", today.AddDate(0, 0, -9))); !strings.Contains(got.body, `"value"`) {
 			f.t.Errorf("shard 1 has dropped what it acknowledged within the retention: %v", got)
@@ -55,6 +55,8 @@ func TestADrainKeepsADayThatTheReceiverWouldDrop(t *testing.T) {
 		f.awaitSummary(2, "1 of 2 days, waits: ")
 		f.contains("the reason", f.sharding(1).Shards[1].Summary,
 			horizon.Add(-5*wholeDay).UTC().Format(time.DateOnly), "retention has dropped all before", "exported and deleted")
+		older := f.ask(1, http.MethodPost, "/api/v1/import/prometheus", fortySeries("older", horizon.Add(-wholeDay)))
+		f.contains("an import during the move", older, "history moves between shards")
 		time.Sleep(70 * time.Second) // for a map that lowers the hold
 		if got := f.demand(1, http.MethodGet, old, "").body; got != want {
 			f.t.Errorf("the old day is %s, want %s", got, want)

@@ -78,6 +78,9 @@ type Disk struct {
 	Text    string  `json:"text"`
 	// Early says that the outlook is unknown only because the store has too few samples.
 	Early bool `json:"early,omitempty"`
+	// Droppable is what the shortest retention would free. RetentionHelps says that it would end the shortage.
+	Droppable      int64 `json:"-"`
+	RetentionHelps bool  `json:"retentionHelps,omitempty"`
 	// SetAside counts as used, and goes before the disk is full.
 	SetAside []aside.Store `json:"setAside,omitempty"`
 }
@@ -165,7 +168,7 @@ func (o *Overview) disk(ctx context.Context) Disk {
 	d, forecast, err := o.Measure()
 	switch {
 	case d.Full:
-		return d.says("full", "The disk is full, and writes are refused. Make space, or lower retention.size, which deletes the oldest samples.")
+		return d.full()
 	case d.Free < 0:
 		return d.says("unknown", "The file system does not report how much space is free.")
 	case err != nil:
@@ -174,6 +177,18 @@ func (o *Overview) disk(ctx context.Context) Disk {
 	trend := o.readRates(ctx)
 	trend.samples = forecast
 	return d.foresee(trend)
+}
+
+// full says how much space a full disk lacks, and whether retention can free that much.
+func (d Disk) full() Disk {
+	lacking := max(d.Reserve-max(d.Free, 0), 1)
+	text := "The disk is full, and writes are refused. It lacks " + terminal.Bytes(uint64(lacking)) + ". "
+	old := terminal.Bytes(uint64(d.Droppable))
+	d.RetentionHelps = d.Droppable >= lacking
+	if d.RetentionHelps {
+		return d.says("full", text+"A lower retention.size can free up to "+old+", and drops the oldest samples at once, without a grace.")
+	}
+	return d.says("full", text+"A shorter retention cannot free that much, since old partitions use only "+old+".")
 }
 
 // ratesEvery is how often the rates are queried. They read a week of samples, and each report of health asks all nodes.
@@ -203,10 +218,15 @@ type diskTrend struct {
 	width   time.Duration
 }
 
+// helpDays is how long a disk must last beside the growth of other files, for retention to count as a help.
+const helpDays = 30
+
 // foresee finds the day on which the free space falls to the reserve.
 func (d Disk) foresee(t diskTrend) Disk {
 	room := float64(max(d.Free-d.Reserve, 1))
+	d.RetentionHelps = d.Free < 2*d.Reserve && d.Free+d.Droppable >= 2*d.Reserve // The status warns below that.
 	if t.hours > room {
+		d.RetentionHelps = room+float64(d.Droppable) > t.hours
 		d.Days = room / t.hours
 		return d.says("fills", "At the rate of the last hours, the disk is full in "+inDays(d.Days)+".")
 	}
@@ -224,6 +244,7 @@ func (d Disk) foresee(t diskTrend) Disk {
 	grown := func(day int) float64 { return t.samples[day] - t.samples[0] + max(t.other, 0)*float64(day) }
 	for day := 1; day <= days; day++ {
 		if grown(day) >= room {
+			d.RetentionHelps = room+float64(d.Droppable) > t.other*helpDays
 			d.Days = float64(day) - (grown(day)-room)/(grown(day)-grown(day-1))
 			return d.says("fills", "At the rate of the last days, with retention, the disk is full in "+inDays(d.Days)+"."+caveat)
 		}

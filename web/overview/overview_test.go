@@ -32,3 +32,12 @@ func TestDiskOutlook(t *testing.T) {
 		}
 	}
 }
+
+func TestAFullDiskAdvisesRetentionOnlyIfItFreesEnough(t *testing.T) {
+	for droppable, helps := range map[int64]bool{599: false, 600: true} {
+		d := Disk{Free: 100, Reserve: 700, Droppable: droppable}.full()
+		if d.RetentionHelps != helps || strings.Contains(d.Text, "retention.size") != helps || !strings.Contains(d.Text, "lacks 600 B") {
+			t.Errorf("%+v", d)
+		}
+	}
+}

@@ -1,9 +1,22 @@
 package views
 
-import "github.com/varve-db/varve/series"
+import (
+	"strings"
 
-// Queries returns the queries of all views of a tenant.
+	"github.com/varve-db/varve/series"
+)
+
+// builtInMetrics are those of the view "Node exporter", in web/ui/src/views/node.ts.
+const builtInMetrics = `node_cpu_seconds_total node_load1 node_load5 node_load15
+node_memory_MemTotal_bytes node_memory_MemAvailable_bytes node_memory_SwapTotal_bytes node_memory_SwapFree_bytes
+node_disk_io_time_seconds_total node_disk_read_bytes_total node_disk_written_bytes_total
+node_filesystem_avail_bytes node_filesystem_size_bytes node_filesystem_free_bytes
+node_network_receive_bytes_total node_network_receive_errs_total node_network_receive_drop_total
+node_network_transmit_bytes_total node_network_transmit_errs_total node_network_transmit_drop_total`
+
+// Queries returns the queries of all views of a tenant, with the metrics of the built-in view.
 func (s *Store) Queries(tenant series.TenantID) (all []string, err error) {
+	all = strings.Fields(builtInMetrics)
 	list, err := s.List(tenant)
 	for _, entry := range list {
 		view, err := s.Get(tenant, entry.Name)

@@ -34,7 +34,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The disk reserve is reached, and writes get 503 unless most replicas have space
-          action: Make space, or lower `retention.size`; senders keep their samples, and writing goes on by itself.
+          action: Make space as `varve status` advises; senders keep their samples, and writing goes on by itself.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-full'
       - alert: VarveDiskFillsSoon
         expr: predict_linear(varve_kv_free_bytes[6h], 86400) < varve_kv_reserve_bytes and varve_kv_free_bytes >= 0

@@ -1,0 +1,49 @@
+package folders
+
+import (
+	"regexp"
+	"strings"
+)
+
+// mount is a line of Linux's /proc/self/mountinfo:
+//
+//	36 35 98:0 /root /point rw,noatime master:1 - ext4 /dev/sda rw,errors=continue
+type mount struct{ root, point, kind, options string }
+
+var (
+	unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+	// Routers and other small machines have an overlay as their root too, which lasts.
+	containerLayer = regexp.MustCompile(`upperdir=[^,]*(docker|container|/overlay2/|/snapshots/)`)
+	unnamedVolume  = regexp.MustCompile(`/volumes/[0-9a-f]{64}/_data(/|$)`)
+)
+
+// mountOf returns the mount on which a real path lies. Of two at one point, the later hides the earlier.
+func mountOf(mountinfo, path string) (found mount) {
+	for line := range strings.Lines(mountinfo) {
+		before, after, _ := strings.Cut(line, " - ")
+		place, system := strings.Fields(before), strings.Fields(after)
+		if len(place) < 5 || len(system) == 0 {
+			continue
+		}
+		m := mount{root: place[3], point: unescape.Replace(place[4]), kind: system[0], options: system[len(system)-1]}
+		if strings.HasPrefix(path+"/", strings.TrimSuffix(m.point, "/")+"/") && len(m.point) >= len(found.point) {
+			found = m
+		}
+	}
+	return found
+}
+
+// end says when the files of a mount are lost, or returns "" if they last.
+func (m mount) end() string {
+	switch {
+	case m.kind == "tmpfs" || m.kind == "ramfs":
+		return "lies in memory (" + m.kind + "), and ends at a reboot or with its container"
+	case m.point == "/" && (m.kind == "fuse.fuse-overlayfs" || containerLayer.MatchString(m.options)):
+		return "lies on the container's own layer, and ends with the container"
+	case unnamedVolume.MatchString(m.root):
+		return "lies in an unnamed volume, which is left behind or deleted when the container is removed"
+	case strings.Contains(m.root, "/kubernetes.io~empty-dir/"):
+		return "lies in an emptyDir volume, and ends with the pod"
+	}
+	return ""
+}
