@@ -67,6 +67,8 @@ func scenarioNamed(name string) scenario {
 		// Writes of a large node.
 
 		// Reads of a large node.
+		"largereads": trialOf(name, tryLargeReads),
+		"coldyear":   trialOf(name, tryColdYear),
 
 		// Copies, backups and keys of a large node.
 	}[name]
