@@ -1,6 +1,7 @@
 package tsdb
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -9,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/tsdbutil"
 
 	"github.com/varve-db/varve/kv/memkv"
@@ -91,10 +93,11 @@ func TestChurnedDay(t *testing.T) {
 func checkActivePods(t *testing.T, db *DB, pods []podLife, within [2]int64, ms []*labels.Matcher) {
 	t.Helper()
 	mint, maxt := within[0], within[1]
-	want := map[string]int{}
+	want, values := map[string]int{}, map[string][]string{}
 	for _, p := range pods {
 		if p.first <= maxt && p.last >= mint {
 			want[p.labels.String()] = int((min(p.last, maxt)-max(p.first, mint))/podInterval) + 1
+			p.labels.Range(func(l labels.Label) { values[l.Name] = append(values[l.Name], l.Value) })
 		}
 	}
 	q, err := db.Querier(series.DefaultTenant, mint, maxt)
@@ -102,6 +105,15 @@ func checkActivePods(t *testing.T, db *DB, pods []podLife, within [2]int64, ms [
 		t.Fatal(err)
 	}
 	defer q.Close()
+	for _, label := range []string{"pod", "job"} {
+		all := slices.Compact(slices.Sorted(slices.Values(values[label])))
+		for _, limit := range []int{3, 0} {
+			got, _, err := q.LabelValues(t.Context(), label, &storage.LabelHints{Limit: limit}, ms...)
+			if err != nil || !slices.Equal(got, all[:min(len(all), cmp.Or(limit, len(all)))]) {
+				t.Fatalf("%v in %v with a limit of %d: %d wrong values, want %v: %v", ms, within, limit, len(got), all, err)
+			}
+		}
+	}
 	set, err := q.SelectColumns(series.WithBudget(t.Context(), &countingBudget{most: len(want)}), mint, maxt, ms...)
 	if err != nil {
 		t.Fatalf("%v in %v with a limit of %d series: %v", ms, within, len(want), err)

@@ -2,6 +2,7 @@ package tsdb
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/prometheus/prometheus/storage"
@@ -31,7 +32,14 @@ type (
 // factsBytes bounds what is kept of sealed generations to find and count their series
 // again: for each label that is asked for, and for the newest samples, four bytes a
 // series, and the label sets of selections that are not large.
-const factsBytes = 64 << 20
+func (db *DB) factsBytes() int64 {
+	// One fact may take a quarter of the room. That is a column of all series that the memory can hold.
+	const least, percent = 64 << 20, 4
+	if pool := db.options.Memory.Pool; pool != nil {
+		return min(max(pool.Part(percent), least), math.MaxInt/2)
+	}
+	return least
+}
 
 // timesCacheBytes bounds the decoded timestamps of sealed generations that a
 // database keeps for all its readers.
@@ -48,7 +56,7 @@ const listPercent = 4
 func (db *DB) openReading() {
 	r := &db.readable
 	r.Rows, r.Series, r.Width = db.store, db.table, db.options.Width.Milliseconds()
-	r.Times, r.Facts = block.NewTimesCache(timesCacheBytes), block.NewFacts(factsBytes)
+	r.Times, r.Facts = block.NewTimesCache(timesCacheBytes), block.NewFacts(int(db.factsBytes()))
 	r.Summaries = read.NewSummaries(summariesBytes)
 	r.Lifetimes, r.Horizon = db.lifetimes, &db.horizon.Int64
 	r.Views, r.Damages = db.current, db.damages
@@ -61,7 +69,7 @@ func (db *DB) openReading() {
 // Caches returns the caches of readers that no request is charged for.
 func (db *DB) Caches() []memory.Shrinkable {
 	return []memory.Shrinkable{
-		{BytesMax: factsBytes, Resize: db.readable.Facts.Resize},
+		{BytesMax: db.factsBytes(), Resize: db.readable.Facts.Resize},
 		{BytesMax: timesCacheBytes, Resize: db.readable.Times.Resize},
 	}
 }

@@ -44,7 +44,8 @@ func (a *API) dailyCardinality(ctx context.Context, c *call) (answer, error) {
 		if c.from.Usage == nil {
 			continue
 		}
-		notes, err := c.from.Usage.Usage(ctx, day.UnixMilli(), day.AddDate(0, 0, 1).UnixMilli()-1, r.selectors, tally.Visitor(usage.Period(period)))
+		counter := tally.Counter(usage.Period(period))
+		notes, err := counter.Count(ctx, c.from.Usage, day.UnixMilli(), day.AddDate(0, 0, 1).UnixMilli()-1, r.selectors)
 		if err != nil {
 			return answer{}, err
 		}

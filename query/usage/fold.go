@@ -107,6 +107,7 @@ func (t *Tally) fold() (freed int64) {
 		}
 	}
 	t.labels[name] = kept
+	clear(t.recent[:])
 	return freed
 }
 

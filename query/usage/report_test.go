@@ -19,8 +19,8 @@ func TestLimitKeepsTheLargestChanges(t *testing.T) {
 		// A pod changes by its number: even ones grow, odd ones shrink. Small numbers are largest.
 		ls, base := labels.FromStrings("__name__", "up", "pod", strconv.Itoa(pod)), float64(10*(pods-pod))
 		larger := Period(pod % 2)
-		err := errors.Join(tally.Visitor(larger)(ls, series.Usage{DiskBytes: base + float64(pod)}),
-			tally.Visitor(1-larger)(ls, series.Usage{DiskBytes: base}))
+		err := errors.Join(tally.Counter(larger).AddSeries(ls, series.Usage{DiskBytes: base + float64(pod)}),
+			tally.Counter(1-larger).AddSeries(ls, series.Usage{DiskBytes: base}))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +42,7 @@ func TestLimitKeepsTheLargestChanges(t *testing.T) {
 
 func TestTallyStopsAtItsMemoryLimit(t *testing.T) {
 	full := errors.New("full")
-	visit := NewTally(func(int64) error { return full }).Visitor(Current)
+	visit := NewTally(func(int64) error { return full }).Counter(Current).AddSeries
 	for i := range holdBytes / valueBytes {
 		if errors.Is(visit(labels.FromStrings("id", strconv.Itoa(i)), series.Usage{}), full) {
 			return

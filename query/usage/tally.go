@@ -46,10 +46,17 @@ type Tally struct {
 	owed   int64
 	total  sums
 	labels map[string]map[string]*sums // by name, then by value
+	recent [32]recentPair              // by position in a label set
 
 	memory Memory // see Within
 	held   int64
 	folded map[string]*folded // by name
+}
+
+// recentPair is a pair that was counted last.
+type recentPair struct {
+	name, value []byte
+	sums        *sums
 }
 
 // sums has a sum for each Period.
@@ -71,22 +78,29 @@ func NewTally(hold func(bytes int64) error) *Tally {
 	return &Tally{hold: hold, labels: map[string]map[string]*sums{}}
 }
 
-// Visitor returns a visitor that counts series for a period.
-func (t *Tally) Visitor(p Period) Visitor {
-	return func(ls labels.Labels, use series.Usage) error {
-		one := sum{1, use.Samples, use.DiskBytes}
-		t.total[p].include(one)
-		ls.Range(func(l labels.Label) { t.pair(l)[p].include(one) })
-		if t.owed < holdBytes {
-			return nil
-		}
-		owed := t.owed
-		t.owed = 0
-		if t.memory != nil {
-			return t.holdWithin(owed)
-		}
-		return t.hold(owed)
+// pay charges the memory of new pairs, once it is worth a charge.
+func (t *Tally) pay() error {
+	if t.owed < holdBytes {
+		return nil
 	}
+	owed := t.owed
+	t.owed = 0
+	if t.memory != nil {
+		return t.holdWithin(owed)
+	}
+	return t.hold(owed)
+}
+
+// pairAt is pair for the label at a position of its set. The series before mostly has the same label there.
+func (t *Tally) pairAt(position int, l labels.Label) *sums {
+	if position >= len(t.recent) {
+		return t.pair(l)
+	}
+	r := &t.recent[position]
+	if r.sums == nil || string(r.value) != l.Value || string(r.name) != l.Name {
+		*r = recentPair{append(r.name[:0], l.Name...), append(r.value[:0], l.Value...), t.pair(l)}
+	}
+	return r.sums
 }
 
 // pair finds or creates the sums of a label pair.

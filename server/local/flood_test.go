@@ -196,7 +196,7 @@ func (f *flood) exports() {
 func (f *flood) tellsCardinality() {
 	f.read(func(ctx context.Context, budget *query.Budget, _ storage.Querier) {
 		tally := usage.NewTally(budget.Hold).Within(budget)
-		_, err := f.source.Usage(ctx, 0, f.now.UnixMilli(), nil, tally.Visitor(usage.Current))
+		_, err := tally.Counter(usage.Current).Count(ctx, f.source, 0, f.now.UnixMilli(), nil)
 		f.must(err)
 		by, _ := usage.ParseMeasure("series")
 		r := tally.Report(by, 1, "")

@@ -10,10 +10,28 @@ import (
 	"github.com/varve-db/varve/query/usage"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
+	"github.com/varve-db/varve/tsdb/block"
 )
 
 // Usage implements usage.Source.
 func (s Source) Usage(ctx context.Context, mint, maxt int64, selectors [][]*labels.Matcher, visit usage.Visitor) (annotations.Annotations, error) {
+	return s.withSizes(mint, maxt, func(q *tsdb.Querier, sizes diskSizes) error { return q.Usage(ctx, selectors, sizes, visit) })
+}
+
+var _ usage.PairSource = Source{}
+
+// CountUsage implements usage.PairSource.
+func (s Source) CountUsage(ctx context.Context, mint, maxt int64, ms [][]*labels.Matcher, to usage.Counter) (
+	annotations.Annotations, error,
+) {
+	return s.withSizes(mint, maxt, func(q *tsdb.Querier, sizes diskSizes) error { return q.CountUsage(ctx, ms, sizes, to) })
+}
+
+// diskSizes is the disk space of each generation.
+type diskSizes = map[block.ID]uint64
+
+// withSizes calls count with a querier, and returns that querier's warnings.
+func (s Source) withSizes(mint, maxt int64, count func(*tsdb.Querier, diskSizes) error) (annotations.Annotations, error) {
 	sizes, err := s.db.Sizes(s.tenant)
 	if err != nil {
 		return nil, err
@@ -22,7 +40,7 @@ func (s Source) Usage(ctx context.Context, mint, maxt int64, selectors [][]*labe
 	if err != nil {
 		return nil, err
 	}
-	err = q.Usage(ctx, selectors, sizes, visit)
+	err = count(q, sizes)
 	return q.Warnings(), errors.Join(err, q.Close())
 }
 

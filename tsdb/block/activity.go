@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 
@@ -24,6 +25,8 @@ type Activity struct {
 	facts   *Facts
 	times   *TimesCache
 	periods []period // that overlap the range
+	// memo has the spans of timestamps, which lie in one period each. It is nil while a goroutine uses it.
+	memo atomic.Pointer[sliceMemo]
 }
 
 // period is neighbouring slices, or a flush. Its time is divided into ticks, numbered from 1.
@@ -50,7 +53,11 @@ func (p *period) tick(t int64) uint32 {
 }
 
 func (p *period) widen(span uint32, first, last int64) uint32 {
-	return min(span>>16, p.tick(first))<<16 | max(span&math.MaxUint16, p.tick(last))
+	return joinSpans(span, p.tick(first)<<16|p.tick(last))
+}
+
+func joinSpans(a, b uint32) uint32 {
+	return min(a>>16, b>>16)<<16 | max(a&math.MaxUint16, b&math.MaxUint16)
 }
 
 func (p *period) overlaps(span uint32) bool { return span>>16 <= p.to && span&math.MaxUint16 >= p.from }
@@ -84,6 +91,18 @@ func (r *Reader) Activity(flushes []Summary, mint, maxt int64, facts *Facts, tim
 		include(r.periodOfSlices(last, last))
 	}
 	return a
+}
+
+// appendName appends a text that tells the activities of one generation apart. A nil Activity has none.
+func (a *Activity) appendName(name []byte) []byte {
+	if a == nil {
+		return name
+	}
+	name = append(name, '@')
+	for _, p := range a.periods {
+		name = append(strconv.AppendUint(name, uint64(p.number)<<32|uint64(p.from<<16|p.to), 10), ',')
+	}
+	return name
 }
 
 // periodOfSlices returns the period of the slices [first, last] of a sealed generation.
@@ -198,36 +217,36 @@ func (a *Activity) readSpans(p *period, ordinals, spans []uint32) error {
 	if !r.Sealed() {
 		return r.Chunks(p.number, ordinals, visit)
 	}
-	scratch := spanScratches.Get().(*SealedScratch)
-	defer func() {
-		scratch.Reset()
-		scratch.Shared = nil
-		spanScratches.Put(scratch)
-	}()
-	scratch.Shared = a.times
+	scratch := takeScratch(a.times)
+	defer returnScratch(scratch)
 	c, err := r.NewSealedCursor(p.min, p.max, scratch)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // Entries has returned every error
-	var entries []SealedEntry
-	following := uint64(0)
-	for i, ordinal := range ordinals {
-		if uint64(ordinal) < following {
-			continue
-		}
-		if entries, err = c.Entries(entries[:0], ordinal); err != nil {
-			return err
-		}
-		following = c.following()
-		if n := len(entries); n > 0 {
-			spans[i] = p.widen(spans[i], entries[0].First, entries[n-1].Last)
-		}
+	defer func() { _ = c.Close() }() // widenSpans has returned every error
+	memo := a.memo.Swap(nil)
+	if memo == nil {
+		memo = r.newMemo(len(ordinals))
 	}
-	if !c.HasHistograms() {
-		return nil
+	defer a.memo.Store(memo)
+	if err := c.widenSpans(p, ordinals, spans, memo); err != nil || !c.HasHistograms() {
+		return err
 	}
 	return new(SealedReader).Histograms(r, ordinals, Range{Min: p.min, Max: p.max, Charge: func(int64) error { return nil }}, visit)
 }
 
-var spanScratches = sync.Pool{New: func() any { return new(SealedScratch) }}
+var scratches = sync.Pool{New: func() any { return new(SealedScratch) }}
+
+// takeScratch lends a scratch for one cursor, until returnScratch.
+func takeScratch(times *TimesCache) *SealedScratch {
+	scratch := scratches.Get().(*SealedScratch)
+	scratch.Shared = times
+	return scratch
+}
+
+func returnScratch(scratch *SealedScratch) {
+	scratch.Reset()
+	scratch.Shared = nil
+	scratch.Few = false
+	scratches.Put(scratch)
+}

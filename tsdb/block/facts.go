@@ -426,10 +426,14 @@ const (
 	// room, and each of its series is assumed to take selectedBytes.
 	SelectedFew   = 8192
 	selectedBytes = 320
+	// selectedMax holds also with much room: a kept selection reads the labels of series outside its range too.
+	selectedMax = 16 << 20 / selectedBytes
 )
 
 // KeepsSelection reports whether a selection of n series may be kept.
-func (f *Facts) KeepsSelection(n int) bool { return n <= SelectedFew || f.admits(n*selectedBytes) }
+func (f *Facts) KeepsSelection(n int) bool {
+	return n <= SelectedFew || n <= selectedMax && f.admits(n*selectedBytes)
+}
 
 // Selected returns the series that matchers, which text stands for, have selected;
 // nil if they are not kept.

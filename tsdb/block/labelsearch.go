@@ -21,6 +21,8 @@ type LabelQuery struct {
 	Label    string
 	Limit    int           // how many of the first results are needed; 0 means all
 	Memory   *series.Lease // is charged with the results that are read
+	// Activity leaves out the values of series outside a range. It is nil for names, and without matchers.
+	Activity *Activity
 }
 
 // TextBytes is what a name or value takes besides its text, in a set and in sorted lists.
@@ -46,7 +48,7 @@ const (
 // limit. Answers stay in facts. With damage it returns what it found before.
 func (r *Reader) SearchLabels(ctx context.Context, q LabelQuery, facts *Facts) ([]string, error) {
 	name := strconv.AppendUint(nil, uint64(r.lastFlush), 10) // a later flush brings more series
-	name = strconv.AppendQuote(strconv.AppendBool(name, q.Names), q.Label)
+	name = strconv.AppendQuote(strconv.AppendBool(q.Activity.appendName(name), q.Names), q.Label)
 	key := factKey{r.generation.ID, factLabels, string(name) + q.Text}
 	if kept, ok := facts.get(key).([]string); ok {
 		return kept, nil
@@ -88,10 +90,12 @@ func (r *Reader) searchLabels(ctx context.Context, q LabelQuery, set map[string]
 	}
 	switch n := found.GetCardinality(); {
 	case len(pending) > 0 || n <= labelSetsAlways:
+	case q.Activity != nil:
+		return r.activeValues(ctx, q, found, set)
 	case n == uint64(r.ordinals):
 		q.Matchers = nil
 		return r.searchLabels(ctx, q, set)
-	case !q.Names && q.Limit > 0 && uint64(q.Limit) < n*n/uint64(r.ordinals): // the first values soon meet enough series
+	case !q.Names && r.meetsLimitSoon(q, n):
 		return r.firstValues(q, found, set)
 	case !q.Names:
 		if ok, err := r.ValuesWithin(q.Label, found, set); ok || err != nil {
@@ -105,10 +109,26 @@ func (r *Reader) searchLabels(ctx context.Context, q LabelQuery, set map[string]
 			return err
 		}
 	}
+	return r.searchSets(ctx, q, found, pending, set)
+}
+
+// meetsLimitSoon reports whether the first values of a label are likely to meet enough of n series.
+func (r *Reader) meetsLimitSoon(q LabelQuery, n uint64) bool {
+	return q.Limit > 0 && uint64(q.Limit) < n*n/uint64(r.ordinals)
+}
+
+// searchSets answers q from the label sets of the series in found that are active and satisfy pending.
+func (r *Reader) searchSets(
+	ctx context.Context, q LabelQuery, found *roaring.Bitmap, pending []index.Matcher, set map[string]struct{},
+) error {
 	if err := q.Memory.Borrow(4 * int64(found.GetCardinality())); err != nil {
 		return err
 	}
-	return r.Labels(found.ToArray(), func(i int, ls series.Labels) error {
+	ordinals, err := q.Activity.Filter(ctx, found)
+	if err != nil {
+		return err
+	}
+	return r.Labels(ordinals, func(i int, ls series.Labels) error {
 		if Accepts(pending, ls) {
 			if err := q.collect(ls, set); err != nil {
 				return err

@@ -31,11 +31,11 @@ func (r *Reader) Match(ms []index.Matcher) (found *roaring.Bitmap, pending []ind
 	// The cheap conditions first: known values that a series must have.
 	var rest []index.Matcher
 	for _, matcher := range ms {
-		literals, finite := matcher.Literals()
-		if !finite || matcher.Negated() || matcher.Empty {
+		if !namesValues(matcher) {
 			rest = append(rest, matcher)
 			continue
 		}
+		literals, _ := matcher.Literals()
 		set := roaring.New()
 		for _, value := range literals {
 			if err := m.addValue(set, matcher.Name, value); err != nil {
@@ -65,6 +65,12 @@ func (r *Reader) Match(ms []index.Matcher) (found *roaring.Bitmap, pending []ind
 		m.found = r.all()
 	}
 	return m.found, pending, nil
+}
+
+// namesValues reports whether a matcher lists the values of which a series must have one.
+func namesValues(m index.Matcher) bool {
+	_, finite := m.Literals()
+	return finite && !m.Negated() && !m.Empty
 }
 
 func (r *Reader) all() *roaring.Bitmap {

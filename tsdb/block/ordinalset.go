@@ -65,6 +65,19 @@ func (s ordinalSet) meets(row []byte, limit uint32) (met bool, err error) {
 	return met, err
 }
 
+// firstOf returns the first ordinal of a row of postings that is in the set.
+func (s ordinalSet) firstOf(row []byte, limit uint32) (ordinal uint32, met bool, err error) {
+	err = eachRun(row, limit, func(first, end uint64) bool {
+		ordinal = uint32(first)
+		met = s.intersects(first, end)
+		return !met
+	})
+	for met && s[ordinal/64]>>(ordinal%64)&1 == 0 {
+		ordinal++
+	}
+	return ordinal, met, err
+}
+
 // bitmap returns the set as a bitmap, which takes the memory over.
 func (s ordinalSet) bitmap() *roaring.Bitmap { return roaring.FromDense(s, false) }
 

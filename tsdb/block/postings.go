@@ -185,16 +185,7 @@ func eachRun(row []byte, limit uint32, visit func(first, end uint64) bool) error
 	switch row[0] {
 	case postingsRuns:
 	case postingsRoaring:
-		bitmap, err := postingsBitmap(row, limit)
-		if err != nil {
-			return err
-		}
-		for first, end := range bitmap.Ranges() {
-			if !visit(uint64(first), end) {
-				break
-			}
-		}
-		return nil
+		return eachBitmapRun(row[1:], limit, visit)
 	default:
 		return fmt.Errorf("%w: postings of form %d", ErrCorrupt, row[0])
 	}

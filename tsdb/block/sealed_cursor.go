@@ -109,6 +109,7 @@ type SealedCursor struct {
 	table    *timesTable
 	times    timesRows
 	badTimes map[uint32]error // timestamp columns that cannot be read
+	lasts    lastsMemo
 }
 
 // sealedCell is the cell of a slice, with its row.
@@ -185,7 +186,7 @@ func (c *SealedCursor) HasHistograms() bool { return c.table.histograms.Load() =
 // the range, in order of time. They are valid until Entries is called for
 // another series. With a PartialError it returns those that can be read.
 func (c *SealedCursor) Entries(dst []SealedEntry, ordinal uint32) ([]SealedEntry, error) {
-	if !c.opened || ordinal < c.from || ordinal > c.to {
+	if !c.holds(ordinal) {
 		if err := c.open(ordinal); err != nil {
 			c.opened = false
 			return dst, err
@@ -233,14 +234,9 @@ func (c *SealedCursor) Entries(dst []SealedEntry, ordinal uint32) ([]SealedEntry
 	return dst, lost
 }
 
-// following returns the first series that may have entries behind the one that Entries
-// has just returned without an error.
-func (c *SealedCursor) following() uint64 {
-	next := uint64(c.to) + 1
-	for _, s := range c.cells {
-		next = min(next, uint64(s.upcoming))
-	}
-	return next
+// holds reports whether the cells of a series are open.
+func (c *SealedCursor) holds(ordinal uint32) bool {
+	return c.opened && ordinal >= c.from && ordinal <= c.to
 }
 
 // open opens the cells that hold a series.

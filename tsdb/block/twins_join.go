@@ -24,7 +24,7 @@ func (r *Reader) JoinTwins(ctx context.Context, t *Twins, table *index.Table, or
 	if t == nil || len(ordinals)*joinShare < max(int(r.ordinals), table.Len()) || t.joined.Swap(true) {
 		return nil
 	}
-	prints, err := r.fingerprints(ctx, table)
+	prints, err := r.Fingerprints(ctx, table)
 	if err != nil {
 		return err
 	}
@@ -115,9 +115,9 @@ func (p *printTable) learn(t *Twins, refs []index.Ref, wanted []index.Fingerprin
 	}
 }
 
-// fingerprints returns those of all series, by ordinal. A run of postings adds its label where
+// Fingerprints returns those of all series, by ordinal. A run of postings adds its label where
 // it begins and subtracts it where it ends; running sums then give the result.
-func (r *Reader) fingerprints(ctx context.Context, table *index.Table) ([]index.Fingerprint, error) {
+func (r *Reader) Fingerprints(ctx context.Context, table *index.Table) ([]index.Fingerprint, error) {
 	prefix := r.key(familyPostings)
 	it, err := r.store.Scan(prefix, r.key(familyPostings+1))
 	if err != nil {

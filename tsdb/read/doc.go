@@ -9,5 +9,5 @@
 // Invariants: a querier reads the samples of one moment, each once wherever it lies. What
 // cannot be read is left out, and the answer says so.
 // Read select.go first, which has the outline of the path, then selectseries.go and
-// columns.go; columns_summary.go for ranges of many days.
+// columns.go; columns_summary.go for ranges of many days; usage_pairs.go for the cardinality.
 package read

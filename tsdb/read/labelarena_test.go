@@ -30,6 +30,8 @@ func TestLabelArena(t *testing.T) {
 				value = strings.Repeat("v", 120+r.IntN(300))
 			case 2:
 				value = strings.Repeat("v", 126+r.IntN(4))
+			case 3:
+				value = strings.Repeat("v", 253+r.IntN(5))
 			}
 			b.Set(name, value)
 		}

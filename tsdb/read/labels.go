@@ -9,8 +9,8 @@ import (
 )
 
 // labelArena makes label sets out of encoded ones. As long as no name or value
-// has 128 bytes, the two forms have the same bytes, so a copy is all that it
-// takes; the copies of many sets lie in one block.
+// has 255 bytes, a copy is all that it takes, less the second byte of each length
+// from 128 on. The copies of many sets lie in one block.
 type labelArena struct {
 	block   []byte
 	builder labels.ScratchBuilder
@@ -27,7 +27,7 @@ const sameForm = labels.ImplementationName == "stringlabels"
 
 // decode returns a well-formed set; ls may change afterwards.
 func (a *labelArena) decode(ls series.Labels) (labels.Labels, error) {
-	if !sameForm || !shortStrings(ls) {
+	if !sameForm {
 		return ls.Decode(&a.builder)
 	}
 	const align = 8
@@ -39,9 +39,11 @@ func (a *labelArena) decode(ls series.Labels) (labels.Labels, error) {
 	default:
 		a.block = make([]byte, max(n, min(max(labelBlockMin, 2*cap(a.block)), labelBlockMax)))
 	}
-	copied := a.block[:len(ls):len(ls)]
+	copied, ok := appendShort(a.block[:0], ls)
+	if !ok {
+		return ls.Decode(&a.builder)
+	}
 	a.block = a.block[n:]
-	copy(copied, ls)
 	text := unsafe.String(unsafe.SliceData(copied), len(copied))
 	return *(*labels.Labels)(unsafe.Pointer(&text)), nil
 }
@@ -49,14 +51,21 @@ func (a *labelArena) decode(ls series.Labels) (labels.Labels, error) {
 // labelBytes is what a label set of a size takes, with what the allocator rounds up.
 func labelBytes(size int) int64 { return int64(size + size/8) }
 
-// shortStrings reports whether every name and value takes one byte for its length.
-func shortStrings(ls series.Labels) bool {
+// appendShort appends ls with one byte for each length. It fails if a name or value has 255 bytes or more.
+func appendShort(dst []byte, ls series.Labels) (_ []byte, ok bool) {
+	copied := 0
 	for at := 0; at < len(ls); {
 		n := int(ls[at])
-		if n >= 0x80 {
-			return false
+		at++
+		if n >= 0x80 { // Up to 255, a uvarint is the number itself and a 1.
+			if n == 0xff || at == len(ls) || ls[at] != 1 {
+				return nil, false
+			}
+			dst = append(dst, ls[copied:at]...)
+			at++
+			copied = at
 		}
-		at += 1 + n
+		at += n
 	}
-	return true
+	return append(dst, ls[copied:]...), true
 }

@@ -47,6 +47,9 @@ func (q *Querier) searchLabels(ctx context.Context, query block.LabelQuery, hint
 			if err := ctx.Err(); err != nil {
 				return nil, nil, err
 			}
+			if !query.Names && len(ms) > 0 {
+				query.Activity = from.activity(&from.readers[i], from.mint, from.maxt)
+			}
 			found, err := from.readers[i].SearchLabels(ctx, query, q.storage.Facts)
 			if err := from.tolerate(err, from.readers[i].held.ID, DamagedIndex); err != nil {
 				return nil, nil, err

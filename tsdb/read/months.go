@@ -18,8 +18,8 @@ func (q *Querier) UseMonths() (used int) {
 	if len(q.readers) < monthSourcesMin {
 		return 0
 	}
-	for _, m := range q.view.Months {
-		if m.ID.Tenant != q.tenant || m.ID.Resolution != block.Raw || m.ID.Start > q.maxt || m.End() <= q.mint {
+	for _, m := range q.view.MonthsOf(q.tenant) {
+		if m.ID.Resolution != block.Raw || m.ID.Start > q.maxt || m.End() <= q.mint {
 			continue
 		}
 		var days []*view.Generation
@@ -45,8 +45,8 @@ func (q *Querier) UseMonths() (used int) {
 // so a month counts only if its other days have no window in the range, and no other
 // generation lies between its days.
 func (q *Querier) windowMonths(stored []*view.Generation, r *WindowRange) []*view.Generation {
-	for _, m := range q.view.Months {
-		if m.ID.Tenant != q.tenant || m.ID.Resolution == block.Raw {
+	for _, m := range q.view.MonthsOf(q.tenant) {
+		if m.ID.Resolution == block.Raw {
 			continue
 		}
 		width := m.ID.WindowWidth().Milliseconds()

@@ -45,7 +45,8 @@ type Storage struct {
 	// not need all labels at once. 0 means never.
 	ListBytesMax int64
 
-	readers atomic.Uint64 // of columns, that were made
+	readers      atomic.Uint64 // of columns, that were made
+	aheadWorkers atomic.Int64  // that run: see readAhead
 }
 
 // ownTimesBytes bounds the decoded timestamps that one reader keeps. No request is charged for them.
@@ -147,8 +148,8 @@ func (q *Querier) dependsOn(id block.ID) bool {
 
 // collect finds the generations that overlap the range.
 func (q *Querier) collect() {
-	for _, g := range q.view.Generations {
-		if g.ID.Tenant != q.tenant || g.ID.Start > q.maxt || g.End() <= q.mint {
+	for _, g := range view.OfTenant(q.tenant, q.view.Generations) {
+		if g.ID.Start > q.maxt || g.End() <= q.mint {
 			continue
 		}
 		r := generationReader{held: g, flushes: q.flushesOf(g)}

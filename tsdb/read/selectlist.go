@@ -33,6 +33,8 @@ type selectionBuilder struct {
 	whole *block.Selected // has exactly the series of list; may be nil
 	last  *block.Selected // has exactly the series of the last of lists; may be nil
 
+	missedFew bool // the caches lacked a small selection of a sealed generation
+
 	want  listing
 	lasts func(ls series.Labels) bool // see Querier.lasting
 }

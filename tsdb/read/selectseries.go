@@ -68,6 +68,7 @@ func (r *generationReader) overlaps(mint, maxt int64) bool {
 func (b *selectionBuilder) listAll(mint, maxt int64, ms []*labels.Matcher) ([]entry, error) {
 	q, ctx := b.q, b.ctx
 	prepared, text := index.PrepareUntil(ctx.Err, ms), index.MatchersText(ms)
+	mayReadAhead := b.want.limit == 0
 	for i := range q.readers {
 		if !q.readers[i].overlaps(mint, maxt) {
 			continue
@@ -80,6 +81,10 @@ func (b *selectionBuilder) listAll(mint, maxt int64, ms []*labels.Matcher) ([]en
 			return nil, err
 		}
 		b.endList()
+		if b.missedFew && mayReadAhead {
+			mayReadAhead = false
+			b.readAhead(i+1, span{mint, maxt}, ms, text)
+		}
 	}
 	if err := cmp.Or(b.selectMemory(mint, maxt, ms, text), ctx.Err()); err != nil {
 		return nil, err

@@ -147,18 +147,25 @@ func (b *selectionBuilder) keep(reader int, ordinals []uint32, pending []index.M
 		b.list = all.list // what damage has left
 		return err
 	}
-	order(all.list) // buckets are not: their numbers are in the order of bounds
-	s := &block.Selected{Ordinals: make([]uint32, len(all.list)), Labels: make([]labels.Labels, len(all.list))}
-	for i, e := range all.list {
-		s.Ordinals[i], s.Labels[i] = e.rows[0].ordinal, e.labels
-	}
-	kept := b.q.readers[reader].Keep(text, s, b.last)
+	r := &b.q.readers[reader]
+	kept := r.Keep(text, selectedOf(all.list), b.last)
+	b.missedFew = r.Sealed() && len(kept.Ordinals) <= fewSeries
 	b.memory.ShrinkTo(before)
 	if err := b.addKept(reader, kept, b.activity); err != nil {
 		return err
 	}
 	// Facts may drop the labels at once, so the request pays for those that it has listed.
 	return b.hold(labelBytesOf(b.list))
+}
+
+// selectedOf sorts the series of one generation, and returns them to be kept.
+func selectedOf(list []entry) *block.Selected {
+	order(list) // The ordinals of buckets are in the order of their bounds.
+	s := &block.Selected{Ordinals: make([]uint32, len(list)), Labels: make([]labels.Labels, len(list))}
+	for i, e := range list {
+		s.Ordinals[i], s.Labels[i] = e.rows[0].ordinal, e.labels
+	}
+	return s
 }
 
 // addKept adds the active series of a kept selection.

@@ -35,9 +35,11 @@ func (q *Querier) Usage(
 	slices.Sort(names)
 	walk := usageWalk{visit: visit}
 	for _, from := range append([]*Querier{q}, q.outlasting()...) {
-		if err := walk.addSource(from, sizes); err != nil {
+		source, err := newUsageSource(from, sizes)
+		if err != nil {
 			return err
 		}
+		walk.sources = append(walk.sources, source)
 	}
 	ctx = series.WithBudget(ctx, nil) // Most chunks are not decoded, and no series stays in memory.
 	for _, name := range slices.Compact(names) {
@@ -62,7 +64,7 @@ type usageSource struct {
 	overheads []block.Overhead
 }
 
-func (w *usageWalk) addSource(q *Querier, sizes map[block.ID]uint64) error {
+func newUsageSource(q *Querier, sizes map[block.ID]uint64) (usageSource, error) {
 	from := usageSource{Querier: q}
 	for i := range q.readers {
 		r := &q.readers[i]
@@ -70,12 +72,11 @@ func (w *usageWalk) addSource(q *Querier, sizes map[block.ID]uint64) error {
 		r.Reader = block.NewReader(q.storage.Rows, r.held.Generation)
 		overhead, err := r.Overhead(sizes[r.held.ID])
 		if err != nil && !block.IsDamage(err) { // reading the rows reports damage
-			return err
+			return from, err
 		}
 		from.overheads = append(from.overheads, overhead)
 	}
-	w.sources = append(w.sources, from)
-	return nil
+	return from, nil
 }
 
 // metric visits the series of one metric that satisfy ms and none of the earlier selectors.

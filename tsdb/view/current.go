@@ -78,7 +78,7 @@ func (c *Current) Release(v *View) {
 func (c *Current) Lingering() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.view != nil && c.named.Load() > int64(len(c.view.held()))
+	return c.view != nil && c.named.Load() > int64(len(c.view.Generations)+len(c.view.Derived)+len(c.view.Months))
 }
 
 // WithoutEpochs gives v back, and returns a view of some of its generations alone. A long job

@@ -2,8 +2,10 @@ package view
 
 import (
 	"slices"
+	"sort"
 	"sync/atomic"
 
+	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 )
 
@@ -17,7 +19,17 @@ type Month struct {
 // AddMonth adds a month, whose sources must be in the view.
 func (v *View) AddMonth(g block.Generation, sources []*Generation) {
 	held := &Generation{Generation: g, refs: new(atomic.Int64), Dropped: new(atomic.Bool)}
-	v.Months = append(v.Months, Month{held, slices.Clone(sources)})
+	v.Months = slices.Insert(v.Months, v.monthsEnd(g.ID.Tenant), Month{held, slices.Clone(sources)})
+}
+
+// MonthsOf returns the months of a tenant.
+func (v *View) MonthsOf(tenant series.TenantID) []Month {
+	first := sort.Search(len(v.Months), func(i int) bool { return v.Months[i].ID.Tenant >= tenant })
+	return v.Months[first:v.monthsEnd(tenant)]
+}
+
+func (v *View) monthsEnd(tenant series.TenantID) int {
+	return sort.Search(len(v.Months), func(i int) bool { return v.Months[i].ID.Tenant > tenant })
 }
 
 // Outdated reports whether the month or one of its sources was dropped.

@@ -16,7 +16,7 @@ type View struct {
 	Epochs      []*Epoch      // ascending; the last is open
 	Generations []*Generation // of samples, in key order
 	Derived     []*Generation // of windows, in key order
-	Months      []Month       // copies of both kinds
+	Months      []Month       // copies of both kinds, by tenant
 }
 
 // list returns the generations among which id is.

@@ -1,0 +1,114 @@
+package block
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/varve-db/varve/chunks/column"
+	"github.com/varve-db/varve/series"
+)
+
+// Weight is what series take of the storage.
+type Weight struct {
+	Samples int64
+	Bytes   float64 // on disk, with the share of the index
+}
+
+// Weights are those of neighbouring series. A series without samples does not count.
+type Weights struct {
+	First uint32 // ordinal of Of[0]
+	Of    []Weight
+}
+
+// PairWeight is the sum of some weights.
+type PairWeight struct {
+	Series int64
+	Weight
+}
+
+// Include adds weights to the sum.
+func (p *PairWeight) Include(weights []Weight) {
+	count, samples, bytes := p.Series, p.Samples, p.Bytes // The loop keeps these in registers.
+	for _, w := range weights {
+		count += min(w.Samples, 1)
+		samples += w.Samples
+		bytes += w.Bytes
+	}
+	*p = PairWeight{count, Weight{samples, bytes}}
+}
+
+// WeighFloats adds all floats of ascending ordinals to their weights. It reads only the heads of cells.
+func (c *SealedCursor) WeighFloats(ordinals []uint32, o Overhead, to Weights) error {
+	return c.eachHead(ordinals, func(i int, cell *column.CellReader, entry int) error {
+		w, samples := &to.Of[ordinals[i]-to.First], cell.Times(entry).Length
+		if w.Samples == 0 {
+			w.Bytes = o.IndexPerSeries
+		}
+		w.Samples += int64(samples)
+		w.Bytes += (cell.EntryBytes(entry) + float64(samples)*o.TimesPerSample) * (1 - o.Saved)
+		return nil
+	})
+}
+
+// SumPairs calls visit with each label pair of the weighed series of a sealed generation. The texts are
+// valid until visit returns. It returns a PartialError if only some postings cannot be read.
+func (r *Reader) SumPairs(ctx context.Context, w Weights, visit func(name, value []byte, sum PairWeight) error) error {
+	prefix := r.key(familyPostings)
+	rows, err := r.store.Scan(prefix, r.key(familyPostings+1))
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	it := &leaps{Iterator: rows}
+	var label []byte
+	adder := runAdder{Weights: w, runs: make([]ordinalRun, 0, joinRun)}
+	for ok := it.SeekGE(prefix); ok && ctx.Err() == nil; ok = it.Next() {
+		sum, err := adder.sumRow(it.Value(), r.ordinals)
+		if err != nil {
+			return cmp.Or(rows.Err(), err)
+		}
+		if sum.Series == 0 {
+			continue
+		}
+		if label, _, err = labelOfPostings(label[:0], it.Key()[len(prefix):]); err != nil {
+			return err
+		}
+		name, value, _, _ := series.Labels(label).CutPair()
+		if err := visit(name, value, sum); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(ctx.Err(), it.Err())
+}
+
+// runAdder sums the weights of postings. It takes several runs together, so that their cache misses overlap.
+type runAdder struct {
+	Weights
+	runs    []ordinalRun // that wait, as indexes into Of
+	touched int64        // keeps the compiler from dropping loads that only fill the caches
+}
+
+func (a *runAdder) sumRow(row []byte, limit uint32) (sum PairWeight, err error) {
+	low, high := uint64(a.First), uint64(a.First)+uint64(len(a.Of))
+	err = eachRun(row, limit, func(first, end uint64) bool {
+		if end > low && first < high {
+			a.runs = append(a.runs, ordinalRun{uint32(max(first, low) - low), uint32(min(end, high) - low)})
+		}
+		if len(a.runs) == joinRun {
+			a.addRuns(&sum)
+		}
+		return end < high
+	})
+	a.addRuns(&sum)
+	return sum, err
+}
+
+func (a *runAdder) addRuns(to *PairWeight) {
+	for _, run := range a.runs {
+		a.touched += a.Of[run.first].Samples
+	}
+	for _, run := range a.runs {
+		to.Include(a.Of[run.first:run.end])
+	}
+	a.runs = a.runs[:0]
+}

@@ -1,0 +1,187 @@
+package read
+
+import (
+	"context"
+	"math"
+	"slices"
+	"sort"
+
+	"github.com/RoaringBitmap/roaring/v2"
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/varve-db/varve/index"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb/block"
+)
+
+// What a join takes: for a place, for a series of the generation being read, and for a series in its map.
+const (
+	linkBytes   = 4
+	printBytes  = 16
+	joinedBytes = 40
+)
+
+// seriesJoin finds the places of each series without reading label sets. A place is a number that stands for
+// an ordinal of a generation, or for a reference in memory. The first place of a series owns it.
+type seriesJoin struct {
+	q     *Querier
+	parts []joinPart // sealed generations, other generations, and memory
+	next  []uint32   // by place: another place of the series, or 0; nil if no series has two
+}
+
+// joinPart is the matching series of a generation, or of memory.
+type joinPart struct {
+	reader int             // of the querier; -1 for memory
+	first  int64           // place of number 0
+	size   int64           // all numbers are below it
+	owned  *roaring.Bitmap // ordinals or references; link removes those that an earlier place owns
+}
+
+// match finds the parts. It reports whether so many series match that reading all postings pays.
+func (j *seriesJoin) match(ctx context.Context, ms []*labels.Matcher) (pays bool, err error) {
+	q, prepared := j.q, index.PrepareUntil(ctx.Err, ms)
+	var stored, matched uint64
+	var unsealed []joinPart
+	for i := range q.readers {
+		r := &q.readers[i]
+		found, err := q.activeMatches(ctx, r, prepared)
+		if err != nil {
+			return false, err
+		}
+		if found.IsEmpty() {
+			continue
+		}
+		stored += uint64(r.Series())
+		matched += found.GetCardinality()
+		if part := (joinPart{reader: i, size: int64(r.Series()), owned: found}); r.Sealed() {
+			j.parts = append(j.parts, part)
+		} else {
+			unsealed = append(unsealed, part)
+		}
+	}
+	j.parts = append(j.parts, unsealed...)
+	refs := roaring.New()
+	for _, ref := range q.matching(q.memory(q.mint, q.maxt), q.mint, q.maxt, prepared) {
+		refs.Add(uint32(ref))
+	}
+	if !refs.IsEmpty() {
+		j.parts = append(j.parts, joinPart{reader: -1, size: int64(refs.Maximum()) + 1, owned: refs})
+		stored = max(stored, uint64(refs.Maximum())) // The join passes the series of all tenants.
+		matched += refs.GetCardinality()
+	}
+	return matched*groupsFrom >= stored, ctx.Err()
+}
+
+// activeMatches returns the series of a generation that satisfy ms and are active in the querier's range.
+func (q *Querier) activeMatches(ctx context.Context, r *generationReader, ms []index.Matcher) (*roaring.Bitmap, error) {
+	found, pending, err := r.Match(ms)
+	if err == nil && len(pending) > 0 {
+		ordinals := found.ToArray()
+		err = r.Labels(ordinals, func(i int, ls series.Labels) error {
+			if !block.Accepts(pending, ls) {
+				found.Remove(ordinals[i])
+			}
+			return nil
+		})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return q.activity(r, q.mint, q.maxt).Active(ctx, found)
+}
+
+// link joins the places by their fingerprints. It returns errLarge if memory would hold more than room.
+func (j *seriesJoin) link(ctx context.Context, memory *series.Lease, room int64) error {
+	// A series may have several ordinals in a generation that is not sealed.
+	if len(j.parts) == 0 || len(j.parts) == 1 && (j.parts[0].reader < 0 || j.q.readers[j.parts[0].reader].Sealed()) {
+		return nil
+	}
+	places, largest := int64(1), int64(0)
+	for i := range j.parts {
+		j.parts[i].first = places
+		places += j.parts[i].size
+		largest = max(largest, j.parts[i].size)
+	}
+	if places > math.MaxUint32 || places*linkBytes+largest*(printBytes+joinedBytes) > room {
+		return errLarge
+	}
+	if err := memory.Borrow(places*linkBytes + largest*printBytes); err != nil {
+		return err
+	}
+	defer memory.ShrinkTo(places * linkBytes)
+	j.next = make([]uint32, places)
+	owners := map[[3]uint32]uint32{} // Two of a billion series share these 96 bits with a chance below 10^-11.
+	for i := range j.parts {
+		part, owned := &j.parts[i], roaring.New()
+		err := j.eachPrint(ctx, part, func(number uint32, f index.Fingerprint) error {
+			key, place := [3]uint32{uint32(f.Low >> 32), uint32(f.High >> 32), uint32(f.High)}, uint32(part.first)+number
+			if owner, known := owners[key]; known {
+				j.next[place] = j.next[owner]
+				j.next[owner] = place
+				return nil
+			}
+			if memory.Held() > room {
+				return errLarge
+			}
+			owners[key] = place
+			owned.Add(number)
+			return memory.Borrow(joinedBytes)
+		})
+		if err != nil {
+			return err
+		}
+		part.owned = owned
+	}
+	return nil
+}
+
+// eachPrint visits the series of a part.
+func (j *seriesJoin) eachPrint(ctx context.Context, part *joinPart, visit func(number uint32, f index.Fingerprint) error) error {
+	table := j.q.storage.Series
+	if part.reader < 0 {
+		return table.Fingerprints(j.q.tenant, func(refs []index.Ref, prints []index.Fingerprint) error {
+			err := ctx.Err()
+			for i := 0; i < len(refs) && err == nil; i++ {
+				if part.owned.Contains(uint32(refs[i])) {
+					err = visit(uint32(refs[i]), prints[i])
+				}
+			}
+			return err
+		})
+	}
+	prints, err := j.q.readers[part.reader].Fingerprints(ctx, table)
+	for it := part.owned.Iterator(); it.HasNext() && err == nil; {
+		ordinal := it.Next()
+		err = visit(ordinal, prints[ordinal])
+	}
+	return err
+}
+
+// entriesOf returns series that a part owns, without their labels. It reuses the memory of old.
+func (j *seriesJoin) entriesOf(part *joinPart, numbers []uint32, old []entry) []entry {
+	entries := slices.Grow(old[:0], len(numbers))[:len(numbers)]
+	for i, number := range numbers {
+		e := &entries[i]
+		*e = entry{rows: e.rows[:0]}
+		part.addPlace(e, number)
+		if j.next == nil {
+			continue
+		}
+		for place := j.next[part.first+int64(number)]; place != 0; place = j.next[place] {
+			other := &j.parts[sort.Search(len(j.parts), func(k int) bool { return j.parts[k].first > int64(place) })-1]
+			other.addPlace(e, place-uint32(other.first))
+		}
+		if len(e.rows) > 2 { // The links lead from the last place back, and readers are fastest in the order of time.
+			slices.Reverse(e.rows[1:])
+		}
+	}
+	return entries
+}
+
+func (p *joinPart) addPlace(e *entry, number uint32) {
+	if p.reader < 0 {
+		e.ref = index.Ref(number)
+		return
+	}
+	e.rows = append(e.rows, rowPlace{reader: int32(p.reader), ordinal: number})
+}
