@@ -16,6 +16,8 @@ type Memory struct {
 	Pool *memory.Pool
 	// JobBytes is what seals, deletions and scrubs may hold together; 0 is their default.
 	JobBytes int64
+	// SealCores is about how many cores share that memory in a seal; 0 means one.
+	SealCores int
 	// Blame tells when an explosion of series does harm.
 	Blame Blame
 	// SpillFolder takes the temporary files of jobs that exceed JobBytes. Without it they sort in memory.

@@ -140,7 +140,7 @@ func (u *upkeep) sealPartition(ctx context.Context, plan sealPlan) (SealReport, 
 	erased := u.erasedAt(v, p)
 	v = u.current.WithoutEpochs(v, plan.inputsIn(v), nil)
 	defer u.current.Release(v)
-	s := compact.Merge{ID: id, Pace: compact.NewPace(&u.jobs, started, plan.due)}
+	s := compact.Merge{ID: id, Pace: compact.NewPace(&u.jobs, started, plan.due), Cores: u.epochs.options.Memory.SealCores}
 	if erased != nil {
 		s.Taker = erased
 	}

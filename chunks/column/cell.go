@@ -61,6 +61,10 @@ type Entry struct {
 	// Bucket says that the series is a bucket of a classic histogram, so that
 	// the bucket below it is likely to have been added just before.
 	Bucket bool
+
+	// Encoded may be what Encoder.AppendValues gives for Values at the writer's level. It spares
+	// the writer that work, except for a bucket.
+	Encoded []byte
 }
 
 // Limits bound what CellReader.Open accepts.

@@ -155,7 +155,7 @@ func (w *CellWriter) appendValues(entry *Entry, slice int) {
 	v := entry.Values
 	hash, constant := hashValues(v)
 	if constant {
-		w.bodies = w.encoder.AppendValues(w.bodies, v)
+		w.appendAlone(entry)
 		w.written = append(w.written, written{})
 		return
 	}
@@ -168,9 +168,15 @@ func (w *CellWriter) appendValues(entry *Entry, slice int) {
 		return
 	}
 	w.equal[hash] = w.entries
+	if !entry.Bucket {
+		w.appendAlone(entry)
+		w.written = append(w.written, written{at: len(w.kept), n: len(v)})
+		w.kept = append(w.kept, v...)
+		return
+	}
 	p := w.encoder.plan(v)
 	depth := 0
-	if entry.Bucket && p.bucket() {
+	if p.bucket() {
 		depth = w.planBucket(v, slice, &p)
 	}
 	at := len(w.bodies)
@@ -179,12 +185,21 @@ func (w *CellWriter) appendValues(entry *Entry, slice int) {
 		p.kind = kindRaw
 		w.bodies = w.encoder.appendPlanned(w.bodies[:at], v, &p)
 	}
-	isBucket := entry.Bucket && (p.bucket() || p.kind == kindBucketDiff)
+	isBucket := p.bucket() || p.kind == kindBucketDiff
 	if isBucket {
 		w.setBelow(slice, w.entries, w.encoder.x[:len(v)], v)
 	}
 	w.written = append(w.written, written{at: len(w.kept), n: len(v), bucket: isBucket, depth: depth})
 	w.kept = append(w.kept, v...)
+}
+
+// appendAlone appends a column that refers to no other.
+func (w *CellWriter) appendAlone(entry *Entry) {
+	if len(entry.Encoded) > 0 {
+		w.bodies = append(w.bodies, entry.Encoded...)
+	} else {
+		w.bodies = w.encoder.AppendValues(w.bodies, entry.Values)
+	}
 }
 
 // bucket reports whether the integers of p can serve a bucket difference.

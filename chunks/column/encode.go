@@ -36,6 +36,7 @@ func (l Level) settings() settings {
 // Encoder encodes columns at one level. It keeps about 100 KiB of scratch.
 type Encoder struct {
 	settings
+	level   Level
 	decoder Decoder
 	check   [SamplesMax]float64 // what was decoded, to be compared
 	body    []byte
@@ -60,7 +61,22 @@ type Encoder struct {
 
 // NewEncoder returns an encoder for level.
 func NewEncoder(level Level) *Encoder {
-	return &Encoder{settings: level.settings()}
+	return &Encoder{settings: level.settings(), level: level}
+}
+
+// Fork returns another encoder of the same level.
+func (e *Encoder) Fork() *Encoder { return NewEncoder(e.level) }
+
+// slowSamplesMin is Balanced's huffmanSamplesMin for slow series. A day at five minutes has 288 samples.
+const slowSamplesMin = 256
+
+// SetSlow says whether the next columns are of a series whose whole day is too short for the entropy
+// coder of Balanced. A query decodes one such column a day, so a code table for each is cheap.
+func (e *Encoder) SetSlow(slow bool) {
+	e.settings = e.level.settings()
+	if slow && e.level == Balanced {
+		e.huffmanSamplesMin = slowSamplesMin
+	}
 }
 
 // plan is how a column of values will be written.

@@ -212,7 +212,7 @@ func (c *sealCopier) copyLabels(key, row []byte) (err error) {
 			return nil
 		}
 		w.next++
-		return w.addSet(ls)
+		return w.AddLabelSet(w.next-1, ls)
 	})
 	return err
 }

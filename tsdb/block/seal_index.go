@@ -12,7 +12,7 @@ import (
 )
 
 // pairBytes is what a pair takes in a sealIndex, besides its text and its packed runs.
-const pairBytes = 120
+const pairBytes = 136
 
 // sealIndex collects the postings of a sealed generation. When its map is full, it empties the map
 // into a sorter. The sorter is stable, so the pieces of a pair come back in the order of their ordinals.
@@ -29,7 +29,15 @@ type sealIndex struct {
 // pairRuns is the series that have an encoded label pair.
 type pairRuns struct {
 	pair string
+	// next took this pair's place in the following series. Each metric has its targets in the same
+	// order, so it mostly does that again.
+	next *pairRuns
 	runs
+}
+
+// begins reports whether ls begins with the pair. P may be nil.
+func (p *pairRuns) begins(ls series.Labels) bool {
+	return p != nil && len(ls) >= len(p.pair) && string(ls[:len(p.pair)]) == p.pair
 }
 
 // addSeries adds a series to the postings of its labels. Ordinals must ascend.
@@ -39,12 +47,20 @@ func (x *sealIndex) addSeries(ordinal uint32, ls series.Labels) error {
 			x.previous = append(x.previous, nil)
 		}
 		p := x.previous[i]
-		if p == nil || len(ls) < len(p.pair) || string(ls[:len(p.pair)]) != p.pair {
+		switch {
+		case p.begins(ls):
+		case p != nil && p.next.begins(ls):
+			p = p.next
+			x.previous[i] = p
+		default:
 			_, _, rest, ok := ls.CutPair()
 			if !ok {
 				return fmt.Errorf("labels of series %d: %w", ordinal, ErrCorrupt)
 			}
 			p = x.runsOf(ls[:len(ls)-len(rest)])
+			if last := x.previous[i]; last != nil {
+				last.next = p
+			}
 			x.previous[i] = p
 		}
 		before := cap(p.packed)
@@ -76,6 +92,7 @@ func (x *sealIndex) spill() error {
 	var pair, key, row []byte
 	for i, p := range x.pairs {
 		x.pairs[i] = nil
+		p.next = nil
 		pair = append(pair[:0], p.pair...)
 		name, value, _, _ := series.Labels(pair).CutPair()
 		key = keyspace.AppendString(keyspace.AppendString(key[:0], name), value)

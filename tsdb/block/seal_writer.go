@@ -117,6 +117,15 @@ func (w *SealWriter) keyOf(family byte, parts ...uint32) []byte {
 
 // Add adds a series with its samples, and exemplars in order of time.
 func (w *SealWriter) Add(ls series.Labels, c *chunks.Columns, exemplars []head.Exemplar) error {
+	if err := w.AddSamples(ls, c, exemplars, nil); err != nil {
+		return err
+	}
+	return w.addLabels(w.next-1, ls)
+}
+
+// AddSamples is the part of Add that numbers the series and writes its samples: see seal_lanes.go.
+// Encoded may be nil.
+func (w *SealWriter) AddSamples(ls series.Labels, c *chunks.Columns, exemplars []head.Exemplar, encoded *Encoded) error {
 	if w.next == math.MaxUint32 {
 		return fmt.Errorf("seal %s: more than %d series", w.id, w.next)
 	}
@@ -128,7 +137,7 @@ func (w *SealWriter) Add(ls series.Labels, c *chunks.Columns, exemplars []head.E
 	ordinal := w.next
 	w.next++
 	before := w.groupSize()
-	if err := w.addFloats(ordinal, ls, c); err != nil {
+	if err := w.addFloats(ordinal, ls, c, encoded); err != nil {
 		return err
 	}
 	size, err := w.addHistograms(ordinal, ls, c.Histograms)
@@ -137,10 +146,7 @@ func (w *SealWriter) Add(ls series.Labels, c *chunks.Columns, exemplars []head.E
 	}
 	w.digest.add(ls, c)
 	w.count(ls, c, size+w.groupSize()-before)
-	if err := w.addExemplars(ordinal, exemplars); err != nil {
-		return err
-	}
-	return w.addLabels(ordinal, ls)
+	return w.addExemplars(ordinal, exemplars)
 }
 
 func (w *SealWriter) addExemplars(ordinal uint32, exemplars []head.Exemplar) error {
@@ -241,26 +247,25 @@ func (w *SealWriter) writeCell(cell *column.CellWriter, last uint32, slice uint1
 }
 
 // addFloats adds the series's floats to the cells of their slices.
-func (w *SealWriter) addFloats(ordinal uint32, ls series.Labels, c *chunks.Columns) error {
+func (w *SealWriter) addFloats(ordinal uint32, ls series.Labels, c *chunks.Columns, encoded *Encoded) error {
 	if len(c.Times) == 0 {
 		return nil
 	}
+	if isSlow(c.Times) {
+		w.encoder.SetSlow(true)
+		defer w.encoder.SetSlow(false)
+	}
 	target, bucket := targetOf(ls)
 	for from := 0; from < len(c.Times); {
-		slice := w.slices.of(c.Times[from])
+		slice, end := w.sliceAt(c.Times, from)
 		w.members[slice]++
-		end := len(c.Times)
-		if slice < w.slices.Count-1 {
-			n, _ := slices.BinarySearch(c.Times[from:], w.slices.end(slice))
-			end = from + n
-		}
 		for ; from < end; from += min(column.SamplesMax, end-from) {
 			to := min(end, from+column.SamplesMax)
 			at, err := w.timeSlice(target, slice, c.Times[from:to])
 			if err != nil {
 				return err
 			}
-			entry := column.Entry{Series: ordinal, Times: at, Values: c.Values[from:to], Bucket: bucket}
+			entry := column.Entry{Series: ordinal, Times: at, Values: c.Values[from:to], Bucket: bucket, Encoded: encoded.next()}
 			if len(c.Starts) > 0 && slices.ContainsFunc(c.Starts[from:to], func(s int64) bool { return s != 0 }) {
 				entry.Timestamps, entry.Starts = c.Times[from:to], c.Starts[from:to]
 			}
@@ -270,6 +275,23 @@ func (w *SealWriter) addFloats(ordinal uint32, ls series.Labels, c *chunks.Colum
 		}
 	}
 	return nil
+}
+
+// isSlow reports whether the timestamps lie three minutes or more apart, on average.
+func isSlow(times []int64) bool {
+	const slowMillis = 3 * 60_000
+	last := len(times) - 1
+	return last > 0 && times[last]-times[0] >= int64(last)*slowMillis
+}
+
+// sliceAt returns the slice of times[from], and where its timestamps end.
+func (w *SealWriter) sliceAt(times []int64, from int) (slice, end int) {
+	slice = w.slices.of(times[from])
+	if slice >= w.slices.Count-1 {
+		return slice, len(times)
+	}
+	n, _ := slices.BinarySearch(times[from:], w.slices.end(slice))
+	return slice, from + n
 }
 
 // addHistograms writes the series's histograms, slice by slice.
@@ -312,26 +334,34 @@ func (w *SealWriter) encodeHistograms(target uint64, slice int, samples []chunks
 
 // addLabels adds the label set to the row being built and to the index.
 func (w *SealWriter) addLabels(ordinal uint32, ls series.Labels) error {
-	if err := w.index.addSeries(ordinal, ls); err != nil {
+	if err := w.AddPostings(ordinal, ls); err != nil {
 		return err
 	}
-	return w.addSet(ls)
+	return w.AddLabelSet(ordinal, ls)
 }
 
-// addSet adds the label set of the last series to the row being built.
-func (w *SealWriter) addSet(ls series.Labels) error {
+// AddPostings is the part of Add that indexes the labels. Only this part calls the step of Within.
+func (w *SealWriter) AddPostings(ordinal uint32, ls series.Labels) error {
+	return w.index.addSeries(ordinal, ls)
+}
+
+// AddLabelSet is the part of Add that stores the labels.
+func (w *SealWriter) AddLabelSet(ordinal uint32, ls series.Labels) error {
 	w.set.add(ls)
 	if w.set.count == labelsPerRow {
-		return w.endLabels()
+		return w.endLabels(ordinal)
 	}
 	return nil
 }
 
-func (w *SealWriter) endLabels() error {
+// endLabels writes the row of labels that ends with the series last.
+func (w *SealWriter) endLabels(last uint32) error {
 	if w.set.count == 0 {
 		return nil
 	}
-	err := w.labels.Set(w.keyOf(familyLabels, w.next-1), w.set.row)
+	to := w.labels // w.key belongs to AddSamples
+	to.key = keyspace.AppendUint32(append(append(to.key[:0], w.prefix...), familyLabels), last)
+	err := to.Set(to.key, w.set.row)
 	w.set.reset()
 	return err
 }
@@ -342,7 +372,7 @@ func (w *SealWriter) Finish() (Generation, []kv.Table, error) {
 	if err := w.endGroup(); err != nil {
 		return Generation{}, nil, err
 	}
-	if err := w.endLabels(); err != nil {
+	if err := w.endLabels(w.next - 1); err != nil {
 		return Generation{}, nil, err
 	}
 	w.dates.byHash, w.dates.recent = nil, nil // the largest row of postings takes their memory

@@ -24,6 +24,14 @@ const tableBytesMax = 64 << 20
 // tables of smaller flushes are better merged.
 const chunkTableBytesMin = 16 << 10
 
+// labelTableSeriesMin is from how many series in a generation on the labels of a flush get tables of
+// their own. A table with postings and labels spans the labels of all earlier flushes, which the
+// store would write again.
+const labelTableSeriesMin = 1 << 14
+
+// shortLivedTable is a kv.Table that can trade space for time.
+type shortLivedTable interface{ ShortLived() }
+
 // Writer builds the tables of one flush of an epoch: AddFlush for each
 // partition in key order, then Tables.
 type Writer struct {
@@ -34,6 +42,7 @@ type Writer struct {
 	value    []byte
 	packed   []byte // of runs
 	cutter   cutter
+	brief    bool // new tables are short-lived
 }
 
 // NewWriter returns a writer of tables for ingester.
@@ -68,6 +77,9 @@ func (w *Writer) Set(key, value []byte) error {
 		table, err := w.ingester.NewTable()
 		if err != nil {
 			return err
+		}
+		if t, ok := table.(shortLivedTable); ok && w.brief {
+			t.ShortLived()
 		}
 		w.open = table
 	}
@@ -148,7 +160,10 @@ func (f *Flush) covers(t int64) bool { return t >= f.ID.Start && t < f.ID.Start+
 
 // addChunks writes the chunk rows. It returns the members with exemplars, whose keys come later.
 func (w *Writer) addChunks(f *Flush, prefix []byte, s *Summary) (exemplars []Member, conflicts int, err error) {
-	for _, m := range f.Members {
+	for i, m := range f.Members {
+		if i%head.WarmMax == 0 {
+			f.warm(f.Members[i:min(i+head.WarmMax, len(f.Members))])
+		}
 		list, all, n, err := w.cutter.cut(f, m.Ref)
 		if err != nil {
 			return exemplars, conflicts, err
@@ -180,6 +195,15 @@ func (w *Writer) addChunks(f *Flush, prefix []byte, s *Summary) (exemplars []Mem
 		}
 	}
 	return exemplars, conflicts, nil
+}
+
+// warm loads the chunks of some members side by side. In the order of labels, they lie far apart.
+func (f *Flush) warm(members []Member) {
+	var refs [head.WarmMax]index.Ref
+	for i, m := range members {
+		refs[i] = m.Ref
+	}
+	f.Epoch.Warm(refs[:len(members)], head.Span{Min: f.ID.Start, Max: f.ID.Start + f.Width})
 }
 
 // addExemplars writes the exemplar rows of some members.
@@ -215,6 +239,22 @@ func (w *Writer) addIndex(f *Flush, prefix []byte) error {
 	if err != nil {
 		return err
 	}
+	if len(f.New) == 0 || int(f.First)+len(f.New) < labelTableSeriesMin {
+		return w.addLabels(f, prefix)
+	}
+	if err := w.Cut(); err != nil {
+		return err
+	}
+	// The next seal replaces these rows, and zstd on them would take a third of the flush.
+	w.brief = true
+	defer func() { w.brief = false }()
+	if err := w.addLabels(f, prefix); err != nil {
+		return err
+	}
+	return w.Cut()
+}
+
+func (w *Writer) addLabels(f *Flush, prefix []byte) error {
 	return f.Order.EachLabels(func(position uint32, ls series.Labels) error {
 		w.key = keyspace.AppendUint32(append(append(w.key[:0], prefix...), familyLabels), f.First+position)
 		return w.Set(w.key, ls)

@@ -52,10 +52,10 @@ type labelWalk struct {
 	taken    int      // of piece
 }
 
-// walkLabels returns the selected series of an input. Only those of a sealed input are sorted.
+// walkLabels returns the selected series of an input, in the order of their ordinals.
 func (s *Merge) walkLabels(input int, selected *roaring.Bitmap) *stream {
 	w := &labelWalk{merge: s, selected: selected.Iterator(), seriesMax: BlockSeries}
-	w.bytesMax = s.Pace.env.Budget.Part(walksShare * len(s.Inputs)).AtMost(pieceBytesMax)
+	w.bytesMax = s.Pace.env.Budget.Part(walksShare * (len(s.Inputs) + flushStreamsMax)).AtMost(pieceBytesMax)
 	w.stream = stream{member: member{input: uint32(input)}, advance: w.next}
 	return &w.stream
 }

@@ -47,6 +47,9 @@ type Merge struct {
 	Taker  Taker // nil: all samples stay
 	// Strict: no row may be left out, as no copy of it may stay.
 	Strict bool
+	// Cores above 1 let Run use about so many, unless it has a Taker. The Writer's ingester must
+	// then allow several goroutines.
+	Cores int
 
 	BytesIn             uint64 // of chunks read
 	Conflicts, SetAside int    // samples; series that name a label twice
@@ -56,6 +59,7 @@ type Merge struct {
 	samples  blockSamples
 	columns  chunks.Columns      // of one series
 	sealed   *block.SealedReader // large, so nil until a sealed input is read
+	lanes    *lanes              // nil on one core
 }
 
 // Reset prepares s for another partition. It keeps the memory for labels and rows.
@@ -128,7 +132,8 @@ func (s *Merge) Counters() (all []block.CounterRange) {
 //  1. Put the labels of all inputs into the order of the result (openOrder).
 //  2. Take the next series from that order (gather). The members of a series are neighbours in it.
 //  3. Read their samples (readBlock). If these exceed their memory, try fewer series.
-//  4. Join the samples of each series, and write them (writeBlock).
+//  4. Join the samples of each series, and write them (writeBlock). On several cores, this step
+//     runs beside steps 2 and 3 of the next block (handOver).
 func (s *Merge) Run(ctx context.Context) (_ block.Generation, err error) {
 	defer Guard(&err)
 	s.Pace.Bound(ctx, s.Writer, 1)
@@ -137,7 +142,14 @@ func (s *Merge) Run(ctx context.Context) (_ block.Generation, err error) {
 		all[i] = roaring.New()
 		all[i].AddRange(0, uint64(in.Series()))
 	}
+	if s.Cores > 1 && s.Taker == nil {
+		s.lanes = newLanes(s.Writer, s.Cores, s.Pace.env.Budget)
+		defer s.lanes.running.Wait() // After an error, the caller abandons the writer.
+	}
 	if err := s.addSeries(ctx, all); err != nil {
+		return block.Generation{}, err
+	}
+	if err := s.awaitLanes(); err != nil {
 		return block.Generation{}, err
 	}
 	return s.finish()
@@ -218,11 +230,11 @@ func (s *Merge) addGathered(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		each := 1 + 3*s.samples.bytes/(2*n) // with room for larger neighbours
 		if err := s.writeBlock(ctx, from, from+n); err != nil {
 			return err
 		}
 		from += n
-		each := 1 + 3*s.samples.bytes/(2*n) // with room for larger neighbours
 		usual := min(s.blockBytes(BlockSeries)/each, BlockSeries)
 		wide := min(s.blockBytes(wideSeriesMax)/each, wideSeriesMax)
 		s.block = min(max(usual, wide, 1), 2*s.block)
@@ -233,6 +245,9 @@ func (s *Merge) addGathered(ctx context.Context) error {
 // blockBytes returns the memory for the samples of a block of n series.
 func (s *Merge) blockBytes(n int) int {
 	share := s.Pace.env.Budget.Part(blockShare)
+	if s.lanes != nil { // They hold the block before.
+		share = share.Part(2)
+	}
 	if n > BlockSeries {
 		return share.AtMost(wideBytesMax)
 	}
@@ -241,6 +256,9 @@ func (s *Merge) blockBytes(n int) int {
 
 // writeBlock writes the gathered series [from, to), whose samples were read.
 func (s *Merge) writeBlock(ctx context.Context, from, to int) error {
+	if s.lanes != nil {
+		return s.handOver(ctx, from, to)
+	}
 	for i := range to - from {
 		if err := s.columns.Load(s.samples.loaded[i]); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"sync"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
@@ -48,26 +49,59 @@ func (o *order) advance() error {
 	return nil
 }
 
-// openOrder returns the selected series of all inputs. Each sealed input is a stream. Flushes
-// number their series in another order, so all of these go through the sorter, which is one stream.
+// Each stream costs comparisons and memory, so only a few large flushes become streams.
+const (
+	flushStreamsMax      = 4
+	flushStreamSeriesMin = 4096
+)
+
+// openOrder returns the selected series of all inputs. Each sealed input is a stream, and so are the
+// presorted series of a large flush. All other flushed series go through the sorter, which is one stream.
 func (s *Merge) openOrder(ctx context.Context, selected []*roaring.Bitmap, sorter *spill.Sorter) (o order, err error) {
 	sorter.Compare = func(a, b []byte) int { return block.CompareSealed(a, b) }
+	room := flushStreamsMax
 	for i := range s.Inputs {
 		if err := s.step(ctx); err != nil {
 			return nil, err
 		}
-		walk := s.walkLabels(i, selected[i])
-		if s.Inputs[i].Sealed() {
-			err = o.insert(walk)
-		} else {
-			err = s.sortLabels(ctx, walk, sorter)
+		sorted := selected[i : i+1]
+		if in := &s.Inputs[i]; !in.Sealed() {
+			var rest *roaring.Bitmap
+			sorted, rest = in.splitPresorted(selected[i], room)
+			room -= len(sorted)
+			if err := s.sortLabels(ctx, s.walkLabels(i, rest), sorter); err != nil {
+				return nil, err
+			}
 		}
-		if err != nil {
-			return nil, err
+		for _, ordinals := range sorted {
+			if err := o.insert(s.walkLabels(i, ordinals)); err != nil {
+				return nil, err
+			}
 		}
 	}
 	err = o.insert(sortedStream(sorter))
 	return o, err
+}
+
+// splitPresorted divides flushed series into at most so many sets that need no sort, and the rest.
+func (in *Input) splitPresorted(selected *roaring.Bitmap, most int) (sorted []*roaring.Bitmap, rest *roaring.Bitmap) {
+	if selected.GetCardinality() < flushStreamSeriesMin {
+		return nil, selected
+	}
+	rest = selected
+	presorted := sync.OnceValue(in.Presorted)
+	for _, f := range in.Held.Flushes {
+		if f.NewSeries < flushStreamSeriesMin || len(sorted) == most {
+			continue
+		}
+		set := roaring.New()
+		set.AddRange(uint64(f.FirstOrdinal), uint64(f.FirstOrdinal)+uint64(f.NewSeries))
+		set.And(selected)
+		set.And(presorted())
+		sorted = append(sorted, set)
+		rest = roaring.AndNot(rest, set)
+	}
+	return sorted, rest
 }
 
 // sortLabels adds the members of a walk to the sorter. A value is u32 input and u32 ordinal.
