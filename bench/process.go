@@ -73,3 +73,9 @@ type Cost struct {
 func (u usage) since(before usage) Cost {
 	return Cost{u.cpuSeconds - before.cpuSeconds, u.writtenBytes - before.writtenBytes, u.peakBytes}
 }
+
+// CostSoFar returns what process pid has spent since it began. It needs Linux.
+func CostSoFar(pid int) (Cost, error) {
+	u, err := readUsage("/proc", pid)
+	return u.since(usage{}), err
+}

@@ -65,6 +65,9 @@ func scenarioNamed(name string) scenario {
 		"week": measureWeek,
 
 		// Writes of a large node.
+		"cost":     measureCost,
+		"upkeep":   measureUpkeep,
+		"realtime": measureRealTime,
 
 		// Reads of a large node.
 		"largereads": trialOf(name, tryLargeReads),
