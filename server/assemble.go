@@ -386,6 +386,7 @@ func openDB(ctx context.Context, n *Node, c config.Config, store kv.Store, o tsd
 			Blame:       o.Memory.Blame,
 			Pool:        n.resources.Pool,
 			JobBytes:    signed(max(n.resources.Memory, min(n.resources.Limit, jobBasisMin)) / 100 * memory.JobsPercent),
+			SealCores:   n.resources.Cores / 2,
 			SpillFolder: filepath.Join(c.Storage.Path, spillFolder),
 			FixedEpochs: o.EpochBytesMax > 0,
 		},
