@@ -122,9 +122,9 @@ func accountSeeds(t *testing.T) (seeds []uint64) {
 		// A shard is given up, copies are older, shard 1 is restored, two resets meet a cut, a backup lacks a shard, a follower deletes.
 		// An HA buffer is lost, a takeover is stopped, a region is emptied and cut, a disk snapshot lacks moved history.
 		// Regions with shards go through four procedures. Layouts meet an older shard 1. New regions are cut. An import is repeated.
-		// A shard dies while rounds are owed. Series explode. One node and three nodes go through all routine work.
+		// A shard dies while rounds are owed. Series explode. One node and three nodes go through all routine work, and all restores.
 		return []uint64{
-			12, 400_004, 36, 84, 117, 238, 282, 5, 49, 53, 152, 100_001, 200_013, 23, 300_005, 8, 28, 500_001, 500_002,
+			12, 400_004, 36, 84, 117, 238, 282, 5, 49, 53, 152, 100_001, 200_013, 23, 300_005, 8, 28, 500_001, 500_002, 700_001, 700_002,
 		}
 	}
 	from, to, isRange := strings.Cut(text, "-")
