@@ -172,6 +172,7 @@ func arrange(servers []server, dir string) []*running {
 		if s.name == "victoria-metrics" {
 			more = []string{"-search.disableCache", "-search.latencyOffset=0s", "-search.maxSeriesPerAggrFunc=20000000",
 				"-search.maxSeries=20000000", "-search.maxLabelsAPISeries=20000000", "-search.maxLabelsAPIDuration=1m"}
+			more = s.offered(more)
 		}
 		s.args = func(dir, address string) []string { return append(plain(dir, address), more...) }
 		all = append(all, &running{server: s, dir: filepath.Join(dir, s.name), memory: memory{Server: s.name}})

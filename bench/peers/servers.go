@@ -8,7 +8,9 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -82,6 +84,18 @@ func known(o options) []server {
 			flush: prometheusSnapshot,
 		},
 	}
+}
+
+// offered returns those flags that the server's help names. An older release lacks some limits.
+func (s server) offered(flags []string) []string {
+	help, err := exec.Command(s.binary, "-help").CombinedOutput()
+	if err != nil {
+		return flags // The start will say what is wrong.
+	}
+	return slices.DeleteFunc(flags, func(flag string) bool {
+		name, _, _ := strings.Cut(flag, "=")
+		return !strings.Contains(string(help), name)
+	})
 }
 
 // prometheusSnapshot has Prometheus write its head as a block: what the data
