@@ -140,6 +140,45 @@ func TestStagingCopy(t *testing.T) {
 	}
 }
 
+func (f *family) wantNothingPruned() {
+	f.t.Helper()
+	gone, _, err := Prune(f.t.Context(), f.in, Keep{Last: 1}, f.now)
+	if f.must(err); len(gone) > 0 {
+		f.t.Fatalf("pruned %s", gone)
+	}
+}
+
+func TestARestoreOfTheEmptyStoreGivesNothingUp(t *testing.T) {
+	f := newFamily(t)
+	good := f.backUp(f.born("a"), "")
+	restored := f.start(f.born("e"), StoreID{Source: "r"}, true)
+	f.want(good, f.backUp(restored, ""))
+	f.wantOrphans(restored, 1)
+	f.wantNothingPruned()
+}
+
+func TestARestorePrunesNoStoreThatItHasPassedOver(t *testing.T) {
+	f := newFamily(t)
+	lost := f.born("a")
+	f.backUp(f.born("e"), "")
+	f.want(f.backUp(f.start(lost, StoreID{Source: "r"}, true), ""))
+	f.wantNothingPruned()
+}
+
+func TestProductionBacksUpBeforeItsCopyStarts(t *testing.T) {
+	f := newFamily(t)
+	production := f.born("p")
+	f.backUp(production, "")
+	store, dir := memkv.New(memkv.Options{}), t.TempDir()
+	f.must(production.write(store))
+	f.must(NoteChoice(dir, new(Manifest), f.tick()))
+	good := f.backUp(production, "")
+	staging, err := NoteStart(store, dir, StoreID{Source: "s"}, f.tick())
+	f.must(err)
+	f.want(good, f.backUp(staging, ""))
+	f.wantNothingPruned()
+}
+
 func TestServersThatShareARepositoryAreNoOrphans(t *testing.T) {
 	f := newFamily(t)
 	first := f.born("a")

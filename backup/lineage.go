@@ -35,12 +35,12 @@ type Lineage struct {
 	StoreID
 	// Born is when the first store of the line began empty. It is zero for a store of release 0.4.0 or older.
 	Born time.Time `json:"born,omitzero"`
-	// Chosen is when a person last chose this line by a restore. The store supersedes all backups up to then.
+	// Chosen is when a person last chose this line by a restore. The store supersedes all backups from Born up to then.
 	Chosen  time.Time  `json:"chosen,omitzero"`
 	Earlier []Ancestor `json:"earlier,omitempty"` // the oldest first
 }
 
-// Ancestor is an ID that a store had until a start. A later backup with that ID is of an original that ran on.
+// Ancestor is an ID that a store had until a restore or a start. A later backup with that ID is of an original that ran on.
 type Ancestor struct {
 	StoreID
 	Until time.Time `json:"until"`
@@ -65,16 +65,18 @@ func NoteStart(store kv.Store, dir string, id StoreID, now time.Time) (Lineage, 
 		return l, nil
 	}
 	var choice Lineage
+	parted := now.UTC()
 	path := filepath.Join(dir, chosenFile)
 	text, err := os.ReadFile(path)
 	if err == nil && json.Unmarshal(text, &choice) == nil {
 		l.Source = cmp.Or(l.Source, choice.Source)
 		l.Chosen = choice.Chosen
+		parted = choice.Chosen
 	} else if !known { // An older release may have restored it from any backup.
 		l.Chosen = now.UTC()
 	}
 	if l.Source != "" {
-		l.Earlier = append(l.Earlier, Ancestor{l.StoreID, now.UTC()})
+		l.Earlier = append(l.Earlier, Ancestor{l.StoreID, parted})
 	}
 	if len(l.Earlier) > earlierMax {
 		if until := l.Earlier[0].Until; until.After(l.Chosen) {
@@ -114,8 +116,15 @@ func (l Lineage) write(store kv.Store) error {
 
 // continues reports whether a backup is of this store or its past, or was passed over by a person.
 func (l Lineage) continues(e Entry) bool {
+	return l.replaces(e) || !e.Taken.After(l.Chosen) && !e.Taken.Before(l.Born)
+}
+
+// replaces reports whether a backup is of this store or its past, or is retired. Only such a backup may be pruned.
+func (l Lineage) replaces(e Entry) bool {
 	switch {
-	case l.Source == "", e.Retired, !e.Taken.After(l.Chosen), e.isOf(l.StoreID):
+	case l.Source == "", e.Retired, e.isOf(l.StoreID):
+		return true
+	case l.Born.IsZero() && e.About == nil && !e.Taken.After(l.Chosen): // An older release has recorded no past.
 		return true
 	case e.Source == "": // An older release has made it with --to.
 		return !e.Taken.Before(l.Born)

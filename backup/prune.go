@@ -89,9 +89,22 @@ type pruning struct {
 
 	age, goodAge         int     // in backups that can be read, and in good ones
 	newest               Lineage // of the first backup that counts
+	others               []Entry // one backup of each store that newest does not replace
 	used                 map[string]bool
 	gone                 []string
 	unreadable, archived error // why no object may go
+}
+
+// ofOtherStore also counts the earlier backups of an original that ran on beside its copy.
+func (p *pruning) ofOtherStore(e Entry) bool {
+	if !e.Retired && slices.ContainsFunc(p.others, e.sameStore) {
+		return true
+	}
+	if p.newest.replaces(e) {
+		return false
+	}
+	p.others = append(p.others, e)
+	return true
 }
 
 func (p *pruning) judge(ctx context.Context, from *manifestReader, name string) error {
@@ -109,7 +122,7 @@ func (p *pruning) judge(ctx context.Context, from *manifestReader, name string) 
 	stays := p.keep.Source != "" && (m.Source != p.keep.Source || m.Taken.Sub(p.now) > skewMax)
 	e := m.Entry()
 	e.Retired = p.held.marks[retiredMark(name)]
-	stays = stays || !p.newest.continues(e) || e.Retired && p.age == 0 // A retired backup must not displace the newest one in use.
+	stays = stays || p.ofOtherStore(e) || e.Retired && p.age == 0 // A retired backup must not displace the newest one in use.
 	if !stays {
 		if p.age == 0 && m.About != nil {
 			p.newest = m.About.Store
