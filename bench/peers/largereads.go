@@ -30,29 +30,38 @@ func tryLargeReads(ctx context.Context, t *trial) {
 	})
 	t.noteCardinality(ctx, "as loaded")
 	t.seal(ctx)
-	t.ask(ctx, question{
-		title: "pods of a namespace", kind: labelValues, label: "pod", query: `{namespace="team-000"}`, span: 6 * minute, target: 1,
+	pods := question{title: "pods of a namespace", kind: labelValues, label: "pod", query: `{namespace="team-000"}`, span: hour}
+	t.ask(ctx, pods)
+	pods.span = 6 * minute // The peers list the pods of the whole day, so these answers are not compared.
+	t.noteCost("Pods of the last six minutes", func(s *running) error {
+		_, err := s.ask(ctx, pods, t.end)
+		return err
 	})
 	t.ask(ctx, question{title: "count of all series", kind: instantQuery, query: `count({__name__=~".+"})`, target: 1})
 	t.noteCardinality(ctx, "sealed")
 }
 
-// noteCardinality notes what each server's page of cardinality costs. A refusal is a result.
+// noteCardinality notes what each server's page of cardinality costs.
 func (t *trial) noteCardinality(ctx context.Context, state string) {
-	t.each(func(s *running) error {
+	t.noteCost("Cardinality, "+state, func(s *running) error {
 		path := "/api/v1/status/tsdb?date="
 		if s.isVarve() {
 			path = "/api/v1/status/cardinality?date="
 		}
-		cpu, err := s.cpuDuring(func() error {
-			return send(ctx, http.MethodGet, s.process.base+path+t.end.UTC().Format(time.DateOnly), nil)
-		})
-		result := fmt.Sprintf("%.2f CPU s", cpu.Seconds())
+		return send(ctx, http.MethodGet, s.process.base+path+t.end.UTC().Format(time.DateOnly), nil)
+	})
+}
+
+// noteCost notes the CPU time of one request to each server. A refusal is a result.
+func (t *trial) noteCost(title string, request func(*running) error) {
+	t.each(func(s *running) error {
+		cpu, err := s.cpuDuring(func() error { return request(s) })
+		result := millis(cpu.Seconds()*1000) + " ms"
 		if err != nil {
 			result = err.Error()
 		}
-		t.report.Notes = append(t.report.Notes, fmt.Sprintf("Cardinality, %s, on %s: %.200s.", state, s.name, result))
-		return ctx.Err()
+		t.report.Notes = append(t.report.Notes, fmt.Sprintf("%s, on %s: %.200s.", title, s.name, result))
+		return nil
 	})
 }
 
