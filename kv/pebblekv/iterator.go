@@ -16,6 +16,7 @@ type iterator struct {
 	beyond bool   // a key at or above upper was sought
 	err    error  // of a value that could not be read
 	bound  [32]byte
+	start  scanStart
 }
 
 func (s *Store) scan(r pebble.Reader, lower, upper []byte) (kv.Iterator, error) {
@@ -27,6 +28,7 @@ func (s *Store) scan(r pebble.Reader, lower, upper []byte) (kv.Iterator, error) 
 		return nil, wrap("scan", err)
 	}
 	i := &iterator{store: s, cursor: cursor}
+	i.start.set(lower)
 	if upper != nil {
 		i.upper = append(i.bound[:0], upper...)
 	}
@@ -118,6 +120,7 @@ func (i *iterator) Err() error {
 // the iterator was moved past.
 func (i *iterator) Close() error {
 	told := i.Err() != nil
+	i.reportDead()
 	err := i.cursor.Close()
 	if told || pebble.IsCorruptionError(err) {
 		return nil

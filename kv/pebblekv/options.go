@@ -171,10 +171,16 @@ func (o Options) pebbleOptions() *pebble.Options {
 func family(key []byte) (policy pebble.SpanPolicy, end []byte, err error) {
 	if len(key) > 0 && key[0] < 0xff {
 		end = []byte{key[0] + 1}
+		switch key[0] {
 		// For rows of this size zstd takes 8 MiB a table. The log's rows are deleted within seconds.
-		policy.PreferFastCompression = key[0] == keyspace.Blobs || key[0] == keyspace.Replicated
+		case keyspace.Blobs, keyspace.Replicated:
+			policy.PreferFastCompression = true
+		// A read that misses the cache unpacks a whole block for one value.
+		case keyspace.Generic, keyspace.Regional, keyspace.Copies:
+			policy.PreferFastCompression = true
+		}
 	}
-	// The same holds for the log of the memory keyspaces, which would have their rows written again.
+	// The log of the memory keyspaces is short-lived too, and would have their rows written again.
 	if len(key) > 0 && key[0] == keyspace.Structures && string(key) < keyspace.StructuresLogEnd {
 		end = []byte(keyspace.StructuresLogEnd)
 		policy.PreferFastCompression = true

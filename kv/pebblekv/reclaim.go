@@ -54,6 +54,7 @@ type reclaimer struct {
 	done    sync.WaitGroup
 	log     atomic.Pointer[pebble.KeyRange] // the deleted span of the samples' log, until it is compacted
 	stepMin int64                           // Marks must lie closer than the ends of tables. 0 means garbageStepBytes.
+	dead    deadRows
 
 	mu    sync.Mutex
 	marks []garbageMark
@@ -161,6 +162,9 @@ func (s *Store) reclaim(ctx context.Context) error {
 		if err := s.compactLog(ctx, span); err != nil {
 			return err
 		}
+	}
+	if err := s.dropDeadRows(ctx); err != nil {
+		return err
 	}
 	atLeast := s.space.scaled(garbageBytesMin)
 	if full {

@@ -68,6 +68,11 @@ const (
 // earlier repair was interrupted when it had nothing left to do but to rename folders, it
 // does that first.
 func Examine(ctx context.Context, dir string, options Options) (*Salvage, error) {
+	return examineExcept(ctx, dir, options, nil)
+}
+
+// examineExcept leaves out the tables that sound accepts, if it is set. Build must not follow then.
+func examineExcept(ctx context.Context, dir string, options Options, sound func(table string) bool) (*Salvage, error) {
 	options = options.withDefaults()
 	s := &Salvage{dir: dir, files: options.FS, options: options, inventory: inventory{gone: map[uint64]bool{}, tables: map[uint64]shownTable{}}}
 	s.engine = options.pebbleOptions()
@@ -83,7 +88,7 @@ func Examine(ctx context.Context, dir string, options Options) (*Salvage, error)
 	if err := s.Discard(); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, errors.Join(fmt.Errorf("remove what an interrupted repair left: %w", err), s.Close())
 	}
-	if err := s.examineAll(ctx); err != nil {
+	if err := s.examineAll(ctx, sound); err != nil {
 		return nil, errors.Join(fmt.Errorf("examine store in %s: %w", dir, err), s.Close())
 	}
 	return s, nil
@@ -160,7 +165,7 @@ func interrupted(files vfs.FS, dir string) error {
 
 func (s *Salvage) lose(l Lost) { s.lost = append(s.lost, l) }
 
-func (s *Salvage) examineAll(ctx context.Context) error {
+func (s *Salvage) examineAll(ctx context.Context, sound func(table string) bool) error {
 	if _, err := checkFormat(s.files, s.dir); errors.Is(err, kv.ErrNewerFormat) {
 		return err
 	} else if err != nil {
@@ -189,6 +194,9 @@ func (s *Salvage) examineAll(ctx context.Context) error {
 		}
 		number, ok := fileNumber(name, ".sst")
 		if !ok || s.inventory.gone[number] || !s.inventory.damaged && shown[number] == nil {
+			continue
+		}
+		if sound != nil && sound(name) {
 			continue
 		}
 		t := &oldTable{name: name}

@@ -331,12 +331,16 @@ var lastKey = []byte("\xff\xff\xff\xff\xff\xff\xff\xff")
 // Checkpoint writes a store with the present content into dir, by links where
 // the file system has them. The folder can be opened once Checkpoint returned. Ingest
 // and Excise wait for it.
-func (s *Store) Checkpoint(dir string) error {
+func (s *Store) Checkpoint(dir string) error { return s.CheckpointWithout(dir, nil) }
+
+// CheckpointWithout is Checkpoint without the tables that lie inside one of the spans. Those ascend, and each has a
+// lower and an upper bound. The copy has arbitrary rows there, also deleted ones, so its user must delete the spans.
+func (s *Store) CheckpointWithout(dir string, spans [][2][]byte) error {
 	if err := s.enter("checkpoint"); err != nil {
 		return err
 	}
 	defer s.leave()
-	if err := s.checkpoint(dir); err != nil {
+	if err := s.checkpoint(dir, around(spans)); err != nil {
 		return wrap(fmt.Sprintf("checkpoint into %s", dir), err)
 	}
 	if err := writeFormat(s.files, dir, s.format()); err != nil {
@@ -347,7 +351,7 @@ func (s *Store) Checkpoint(dir string) error {
 
 // checkpoint makes an error of the panic with which the engine meets a folder that
 // cannot be synced: it is not the store's.
-func (s *Store) checkpoint(dir string) (err error) {
+func (s *Store) checkpoint(dir string, kept []pebble.CheckpointSpan) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			failed, ok := r.(error)
@@ -359,5 +363,18 @@ func (s *Store) checkpoint(dir string) (err error) {
 	}()
 	s.copying.Lock()
 	defer s.copying.Unlock()
-	return s.db.Checkpoint(dir, pebble.WithFlushedWAL())
+	return s.db.Checkpoint(dir, pebble.WithFlushedWAL(), pebble.WithRestrictToSpans(kept))
+}
+
+// around returns the rest of the keyspace. Without spans it returns nil, which restricts nothing.
+func around(spans [][2][]byte) (rest []pebble.CheckpointSpan) {
+	if len(spans) == 0 {
+		return nil
+	}
+	from := []byte{0}
+	for _, span := range spans {
+		rest = append(rest, pebble.CheckpointSpan{Start: from, End: span[0]})
+		from = span[1]
+	}
+	return append(rest, pebble.CheckpointSpan{Start: from, End: lastKey})
 }

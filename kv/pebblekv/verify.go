@@ -23,8 +23,11 @@ func (e *VerifyError) Unwrap() error { return kv.ErrCorrupt }
 
 // Verify compares every block of the store in dir with its checksum: tables, write-ahead logs,
 // MANIFEST and FORMAT. Nobody may have the store open. Damage is reported as a VerifyError.
-func Verify(ctx context.Context, dir string) error {
-	s, err := Examine(ctx, dir, Options{})
+func Verify(ctx context.Context, dir string) error { return VerifyExcept(ctx, dir, nil) }
+
+// VerifyExcept is Verify, but calls sound with the name of each table before it reads it, and skips the table after true.
+func VerifyExcept(ctx context.Context, dir string, sound func(table string) bool) error {
+	s, err := examineExcept(ctx, dir, Options{}, sound)
 	if err != nil {
 		return err
 	}
