@@ -35,6 +35,9 @@ func (v *values) sweeps(h *keys.Handler) []job {
 			return !did.Round, err
 		}),
 		v.sweep("search for expired keys", sweepAllEvery, func(ctx context.Context) (bool, error) {
+			if h.Records().SweepRests(v.clock.Now()) {
+				return false, nil
+			}
 			did, err := h.Sweep(ctx, v.clock.Now(), sweepAllRows)
 			return did.Removed > 0, err
 		}),

@@ -73,10 +73,11 @@ type Store struct {
 	closing    sync.Once
 
 	// Where sweeps resume. What another node, or a clock that was set back, has written
-	// before it is removed in the next round of Sweep.
+	// before it is removed in the next round of Sweep, or after SweepRests.
 	sweepMu sync.Mutex
 	sweepAt []byte // where the next step of Sweep begins; nil: at the first row
 	dueFrom []byte // the same of SweepDue
+	round   sweepRound
 }
 
 // New returns a Store on store, which outlives it.

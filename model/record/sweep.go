@@ -25,7 +25,18 @@ const (
 	sweepBytesMax = 64 << 20
 	// sweepBatchRows is how many rows are locked and removed together.
 	sweepBatchRows = 256
+
+	// After a round Sweep rests so long for each row, and for each restBytes of values, up to restMax.
+	restPerRow = 100 * time.Millisecond
+	restBytes  = 1 << 10
+	restMax    = 24 * time.Hour
 )
+
+// sweepRound is the present round of Sweep, or the last one.
+type sweepRound struct {
+	rest  time.Duration // that it has earned
+	ended time.Time     // zero until it has
+}
 
 // SweepDue removes up to max rows that have expired at now, in the order in which they
 // did; Round reports that no other is due. It finds them by their expiry rows, however
@@ -73,6 +84,7 @@ func (s *Store) Sweep(ctx context.Context, now time.Time, max int) (Swept, error
 	defer s.sweepMu.Unlock()
 	if s.sweepAt == nil {
 		s.sweepAt = firstRow
+		s.round = sweepRound{}
 		s.dueFrom = nil // a clock that was set back has made expiry rows before it
 	}
 	var did Swept
@@ -94,7 +106,23 @@ func (s *Store) Sweep(ctx context.Context, now time.Time, max int) (Swept, error
 		return did, fmt.Errorf("sweep keyspaces: %w", err)
 	}
 	s.sweepAt, did.Round = next, next == nil
+	s.round.rest = min(s.round.rest+time.Duration(did.Looked+size/restBytes)*restPerRow, restMax)
+	if did.Round {
+		s.round.ended = now
+	}
 	return did, nil
+}
+
+// SweepRests reports whether a job should leave out Sweep, because a round has ended lately. The rest grows with
+// the store, so that an idle node reads next to nothing. In its place, SweepDue begins at the first expiry row again.
+func (s *Store) SweepRests(now time.Time) bool {
+	s.sweepMu.Lock()
+	defer s.sweepMu.Unlock()
+	rests := now.Sub(s.round.ended).Abs() < s.round.rest
+	if rests {
+		s.dueFrom = nil
+	}
+	return rests
 }
 
 // walk visits the rows in [from, upper) until visit returns false, and returns where to

@@ -216,3 +216,31 @@ func TestSweepBesideDamage(t *testing.T) {
 		}
 	}
 }
+
+func TestSweepRestsAfterARound(t *testing.T) {
+	c := open(t, memkv.New(memkv.Options{}))
+	for i := range 600 {
+		c.put(fmt.Sprint("ks/", i), "v", 0)
+	}
+	for round := false; !round; {
+		if c.SweepRests(c.clock()) {
+			t.Fatal("it rests within a round")
+		}
+		did, err := c.Sweep(t.Context(), c.clock(), 250)
+		if err != nil {
+			t.Fatal(err)
+		}
+		round = did.Round
+	}
+	// The second key expires before the first one, as after a clock that was set back.
+	for _, life := range []time.Duration{20 * time.Second, 10 * time.Second} {
+		c.put("ks/brief", "v", life)
+		rests := c.SweepRests(c.clock().Add(life))
+		if did, err := c.SweepDue(t.Context(), c.clock().Add(life), 10); !rests || err != nil || did.Removed != 1 {
+			t.Errorf("after %s it rests: %v, and has done %+v, %v", life, rests, did, err)
+		}
+	}
+	if c.SweepRests(c.clock().Add(2 * time.Minute)) {
+		t.Error("the rest does not end")
+	}
+}
