@@ -18,7 +18,7 @@ type Progress struct {
 	Passes   int64     `json:"passes"`            // that have finished
 	Began    time.Time `json:"began,omitzero"`    // the present pass, or the last one
 	Finished time.Time `json:"finished,omitzero"` // the last one
-	// Bytes were read in that pass, of an estimated TotalBytes.
+	// Bytes were read in that pass, of an estimated TotalBytes. Both count bytes as they are on disk.
 	Bytes      int64  `json:"bytes"`
 	TotalBytes int64  `json:"totalBytes"`
 	Error      string `json:"error,omitempty"` // why the pass is held up
@@ -41,13 +41,14 @@ type Files interface {
 	VerifyFiles(ctx context.Context) ([]kv.Flaw, error)
 	TableFiles() ([]kv.File, error)
 	VerifyTable(ctx context.Context, file string, pace func(bytes int) error) ([]kv.Flaw, error)
+	Usage(lower, upper []byte) (uint64, error)
 }
 
 // ScrubOptions say what the scrubber reads, and how fast.
 type ScrubOptions struct {
 	Files Files
 	// Rows checks some rows from a key on, queues their damage, and returns where to go on; nil
-	// at the end. It calls pace with the bytes that it reads.
+	// at the end. It calls pace with the bytes that it reads, unpacked.
 	Rows     func(ctx context.Context, from []byte, pace func(bytes int) error) (next []byte, err error)
 	Rate     int64         // bytes a second; 0: no limit
 	Interval time.Duration // between the starts of passes; 0: only on request
@@ -60,6 +61,8 @@ const (
 	saveEvery      = 30 * time.Second
 	// sleepMin is the shortest pause that is worth a timer.
 	sleepMin = 20 * time.Millisecond
+	// packedShareMin bounds the CPU time for rows that pack very well.
+	packedShareMin = 1.0 / 8
 )
 
 // Scrub starts a pass of the scrubber. One that is under way begins again, so that all damage of
@@ -99,6 +102,7 @@ func (q *Queue) RunScrubber(ctx context.Context, o ScrubOptions) error {
 				p.Running = len(q.asked) > 0
 				p.Finished = q.o.Now()
 				p.Passes++
+				p.TotalBytes = p.Bytes
 				p.Error = ""
 				attempt.Note(nil)
 			case ctx.Err() == nil && !errors.Is(err, errAsked):
@@ -160,17 +164,42 @@ func (s *scrubber) pass(ctx context.Context, attempt *health.Attempt) error {
 		attempt.Note(nil)
 		s.update(false, nil)
 	}
+	if err := s.checkRows(ctx, attempt); err != nil {
+		return fmt.Errorf("check rows: %w", err)
+	}
+	s.at = cursor{}
+	s.q.o.Log.Info("scrub finished", "damaged", s.q.Has())
+	return nil
+}
+
+// checkRows is the second half of a pass. Only after a step does the store tell what its rows take on disk. So a
+// step is paced by the packing of the steps before it in its family.
+func (s *scrubber) checkRows(ctx context.Context, attempt *health.Attempt) error {
+	var stored, unpacked int64
 	for s.at.Key != nil {
-		next, err := s.Rows(ctx, s.at.Key, pace)
+		share := 1.0
+		if unpacked > 0 {
+			share = min(max(float64(stored)/float64(unpacked), packedShareMin), 1)
+		}
+		next, err := s.Rows(ctx, s.at.Key, func(bytes int) error {
+			unpacked += int64(bytes)
+			return s.pace(ctx, int(share*float64(bytes)))
+		})
 		if err != nil {
-			return fmt.Errorf("check rows: %w", err)
+			return err
+		}
+		if size, err := s.Files.Usage(s.at.Key, next); err == nil { // A damaged table has no size, and the estimate stays.
+			s.read = int64(size)
+		}
+		stored += s.read
+		if next != nil && next[0] != s.at.Key[0] {
+			stored = 0
+			unpacked = 0
 		}
 		s.at.Key = next
 		attempt.Note(nil)
 		s.update(false, nil)
 	}
-	s.at = cursor{}
-	s.q.o.Log.Info("scrub finished", "damaged", s.q.Has())
 	return nil
 }
 
@@ -210,6 +239,7 @@ func (s *scrubber) update(save bool, change func(*Progress)) {
 	defer q.mu.Unlock()
 	q.scrub.Cursor = s.at
 	q.scrub.Bytes += s.read
+	q.scrub.TotalBytes = max(q.scrub.TotalBytes, q.scrub.Bytes) // The store grows during a pass.
 	s.read = 0
 	if change != nil {
 		change(&q.scrub.Progress)

@@ -36,6 +36,40 @@ func (f *slowFiles) VerifyTable(_ context.Context, file string, pace func(int) e
 	return nil, nil
 }
 
+// Usage has 100 MiB under each key of two bytes.
+func (*slowFiles) Usage(lower, _ []byte) (uint64, error) {
+	return uint64(len(lower)-1) * 100 << 20, nil
+}
+
+func TestScrubberCountsRowsAsTheyAreOnDisk(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		q := newQueue(t, t.TempDir())
+		rows := func(_ context.Context, from []byte, pace func(int) error) (next []byte, err error) {
+			if len(from) == 1 {
+				return []byte("K0"), nil
+			}
+			if s, want := q.Status().Scrub, int64(10+from[1]-'0')*100<<20; s.Bytes != want || s.TotalBytes != 2000<<20 {
+				t.Errorf("at %s: %+v, want %d bytes", from, s, want)
+			}
+			for i := 0; i < 400 && err == nil; i++ {
+				err = pace(1 << 20)
+			}
+			if from[1] < '9' {
+				next = []byte{'K', from[1] + 1}
+			}
+			return next, err
+		}
+		q.Scrub()
+		during(t, time.Hour, func(ctx context.Context) error {
+			return q.RunScrubber(ctx, ScrubOptions{Files: &slowFiles{}, Rate: 10 << 20, Rows: rows})
+		})
+		// The first step takes 30 s more than its share.
+		if s := q.Status().Scrub; s.Bytes != 2000<<20 || s.Finished.Sub(s.Began).Round(time.Second) != 230*time.Second {
+			t.Errorf("after the pass: %+v", s)
+		}
+	})
+}
+
 func TestScrubberKeepsItsRateAndResumes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const week = 7 * 24 * time.Hour
