@@ -85,6 +85,10 @@ func (h *vitals) doing() string {
 		if err := m.Serves(); err != nil {
 			return replaying + "; " + err.Error()
 		}
+	default:
+		if c := m.Copy(); c != nil {
+			return "this node " + c.String()
+		}
 	}
 	return h.phase().name
 }

@@ -17,9 +17,9 @@ import (
 
 // verifySlowly gives each copy a duration on virtual time.
 func verifySlowly(o *join.Options) {
-	o.Verify = func(ctx context.Context, folder string) error {
+	o.Verify = func(ctx context.Context, folder string, sound func(string) bool) error {
 		time.Sleep(2 * time.Second)
-		return pebblekv.Verify(ctx, folder)
+		return pebblekv.VerifyExcept(ctx, folder, sound)
 	}
 }
 
@@ -152,7 +152,7 @@ func TestOldStoreOutlastsCopiesThatDoNotOpen(t *testing.T) {
 		must(t, os.WriteFile(filepath.Join(all[2].folder, "store", "original"), nil, 0o600))
 		copies := 0
 		all[2].options = func(o *join.Options) {
-			o.Verify = func(_ context.Context, folder string) error {
+			o.Verify = func(_ context.Context, folder string, _ func(string) bool) error {
 				if copies++; copies < 3 {
 					return os.WriteFile(filepath.Join(folder, "FORMAT"), []byte("damaged"), 0o600)
 				}

@@ -38,6 +38,8 @@ type copyRequest struct {
 	Verifies bool `json:"verifies,omitempty"`
 	// Damaged says that it takes a damaged store, because no member has a whole one.
 	Damaged bool `json:"damaged,omitempty"`
+	// Shortens says that it understands shortenedFile. Older versions do not.
+	Shortens bool `json:"shortens,omitempty"`
 }
 
 // listedFile is a file of a store.
@@ -45,6 +47,8 @@ type listedFile struct {
 	Path   string `json:"path"` // with slashes, from the store's folder
 	Size   int64  `json:"size"`
 	SHA256 string `json:"sha256,omitempty"` // hexadecimal
+	// Origin names a table at its source, which knows it again without reading it. Older versions give none.
+	Origin string `json:"origin,omitempty"`
 }
 
 type beginning struct {
@@ -53,9 +57,10 @@ type beginning struct {
 }
 
 type sentFile struct {
-	Path string `json:"path"`
-	Size int64  `json:"size"`
-	Held bool   `json:"held,omitempty"` // its content does not follow
+	Path   string `json:"path"`
+	Size   int64  `json:"size"`
+	Held   bool   `json:"held,omitempty"` // its content does not follow
+	Origin string `json:"origin,omitempty"`
 }
 
 func (n *Node) serveCopy(w http.ResponseWriter, r *http.Request) {
@@ -94,7 +99,11 @@ func (n *Node) serveCopy(w http.ResponseWriter, r *http.Request) {
 	started := n.o.Now()
 	var sent int64
 	made := false // a damaged MANIFEST fails the checkpoint, with errors of many kinds
-	err = n.withCheckpoint(parts.Store, func(dir string) (err error) {
+	var store kv.Checkpointer = parts.Store
+	if request.Shortens && !request.Damaged {
+		store = shortLogs{parts}
+	}
+	err = n.withCheckpoint(store, func(dir string) (err error) {
 		made = true
 		sent, err = n.sendStore(r.Context(), w, dir, request)
 		return err
@@ -111,7 +120,7 @@ func (n *Node) serveCopy(w http.ResponseWriter, r *http.Request) {
 
 // sendStore writes the checkpoint in dir to w.
 func (n *Node) sendStore(ctx context.Context, w http.ResponseWriter, dir string, request copyRequest) (sent int64, err error) {
-	files, total, err := list(dir)
+	files, total, err := list(dir, n.ID())
 	if err != nil {
 		return 0, err
 	}
@@ -142,8 +151,8 @@ func (n *Node) sendStore(ctx context.Context, w http.ResponseWriter, dir string,
 	return s.sent, s.out.Flush()
 }
 
-// list returns the files below a folder, and how large all are.
-func list(dir string) (files []listedFile, total int64, err error) {
+// list returns the files below a checkpoint of a member, and how large all are.
+func list(dir string, member uint64) (files []listedFile, total int64, err error) {
 	err = fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
@@ -152,12 +161,19 @@ func list(dir string) (files []listedFile, total int64, err error) {
 		if err != nil {
 			return err
 		}
-		files = append(files, listedFile{Path: path, Size: info.Size()})
+		f := listedFile{Path: path, Size: info.Size()}
+		if isTable(path) {
+			f.Origin = fmt.Sprintf("%x-%x", member, info.ModTime().UnixNano())
+		}
+		files = append(files, f)
 		total += info.Size()
 		return nil
 	})
 	return files, total, err
 }
+
+// isTable reports whether a store never changes a file, nor uses its name again.
+func isTable(path string) bool { return filepath.Ext(path) == ".sst" }
 
 // sending writes files to another node, no faster than this one may.
 type sending struct {
@@ -200,6 +216,9 @@ func (s *sending) Write(p []byte) (written int, err error) {
 
 func (s *sending) file(dir string, f, held listedFile) error {
 	path := filepath.Join(dir, filepath.FromSlash(f.Path))
+	if f.Origin != "" && held.Origin == f.Origin && held.Size == f.Size {
+		return s.line(sentFile{f.Path, f.Size, true, f.Origin})
+	}
 	if held.SHA256 != "" && held.Size == f.Size {
 		// The reader waits meanwhile, and is to see the files before.
 		if err := s.out.Flush(); err != nil {
@@ -210,10 +229,10 @@ func (s *sending) file(dir string, f, held listedFile) error {
 			return err
 		}
 		if sum == held.SHA256 {
-			return s.line(sentFile{f.Path, f.Size, true})
+			return s.line(sentFile{f.Path, f.Size, true, f.Origin})
 		}
 	}
-	if err := s.line(sentFile{Path: f.Path, Size: f.Size}); err != nil {
+	if err := s.line(sentFile{Path: f.Path, Size: f.Size, Origin: f.Origin}); err != nil {
 		return err
 	}
 	in, err := os.Open(path)

@@ -7,11 +7,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/varve-db/varve/cluster/wire"
@@ -28,23 +31,23 @@ const stalledMax = 2 * time.Minute
 // copying brings the store of a member to this node, in as many attempts as it takes.
 type copying struct {
 	node *Node
-	id   uint64              // 0: not admitted
-	when time.Time           // it was
-	sums map[string]heldFile // by path; of files that were read in an earlier attempt
+	id   uint64    // 0: not admitted
+	when time.Time // it was
+
+	folder string // the joining one
+	ledger ledger
+	saved  time.Time // when the ledger was
+	// spent is how long the ledger's source has been sending, until lastTable.
+	spent     time.Duration
+	lastTable time.Time
 
 	running    bool      // the node's store is in use
 	allDamaged time.Time // since when no member is whole
 }
 
 func (n *Node) newCopying() *copying {
-	return &copying{node: n, sums: map[string]heldFile{}}
-}
-
-// heldFile is a file that is here, and what it was when its sum was found.
-type heldFile struct {
-	listedFile
-	changed time.Time
-	place   string // path on this node
+	folder := filepath.Join(n.o.Folder, joiningFolder)
+	return &copying{node: n, folder: folder, ledger: readLedger(folder), saved: n.o.Now()}
 }
 
 // run makes the node a learner and copies the store of one of the members.
@@ -103,15 +106,16 @@ func (c *copying) admitted(ctx context.Context, cluster string, members []answer
 }
 
 // copy brings the files of a member's store into the folder of joining ones.
-func (c *copying) copy(ctx context.Context, from string, request copyRequest) error {
+func (c *copying) copy(ctx context.Context, source answer, request copyRequest) error {
 	n := c.node
-	folder := filepath.Join(n.o.Folder, joiningFolder)
+	from := source.named
+	folder := c.folder
 	if err := os.MkdirAll(folder, 0o750); err != nil {
 		return err
 	}
 	folders := []string{n.StoreFolder(), folder}
-	if c.running {
-		folders = folders[1:] // the files of a store in use change
+	if c.running || n.known().Source != "" { // The files of a store in use change, and a fetched copy needs none of them.
+		folders = folders[1:]
 	}
 	held, err := c.held(ctx, folders...)
 	if err != nil {
@@ -134,12 +138,25 @@ func (c *copying) copy(ctx context.Context, from string, request copyRequest) er
 		return err
 	}
 	defer root.Close()
+	defer c.saveLedger()
+	if source.hello.Name != c.ledger.Source {
+		c.spent = 0
+	}
+	m := n.newMeter("copying the store")
+	spent := c.spent
 	r := &receiving{
 		in: bufio.NewReaderSize(body, chunkBytes), to: root, folder: folder, held: held, fits: c.fits,
-		advance: func(done, total int64) {
-			watch.Reset(stalledMax)
-			n.progressed(Progress{From: from, Done: done, Total: total})
-		},
+	}
+	r.advance = func(done, total int64) {
+		watch.Reset(stalledMax)
+		m.report(Progress{From: from, Done: done, Total: total}, r.received, total-done)
+	}
+	r.stored = func(f heldFile) error {
+		if f.place == "" && isTable(f.Path) { // It is new here.
+			c.lastTable = n.o.Now()
+			c.spent = spent + c.lastTable.Sub(m.began)
+		}
+		return c.noteFile(source.hello.Name, f)
 	}
 	if err := r.run(); err != nil {
 		if cause := context.Cause(ctx); cause != nil {
@@ -172,7 +189,7 @@ func (c *copying) fits(bytes int64) error {
 // come before others of the same path.
 func (c *copying) held(ctx context.Context, folders ...string) (map[string]heldFile, error) {
 	all := map[string]heldFile{}
-	for _, folder := range folders {
+	for _, folder := range slices.Backward(folders) {
 		err := filepath.WalkDir(folder, func(place string, entry fs.DirEntry, err error) error {
 			if errors.Is(err, fs.ErrNotExist) && place == folder {
 				return nil
@@ -188,19 +205,29 @@ func (c *copying) held(ctx context.Context, folders ...string) (map[string]heldF
 			if err != nil {
 				return err
 			}
-			f := heldFile{listedFile{Path: filepath.ToSlash(name), Size: info.Size()}, info.ModTime(), place}
-			if old, ok := c.sums[place]; ok && old.Size == f.Size && old.changed.Equal(f.changed) {
-				f.SHA256 = old.SHA256
-			} else if f.SHA256, err = sumOf(ctx, place); err != nil {
-				return err
+			name = filepath.ToSlash(name)
+			if _, found := all[name]; found || name == ledgerFile {
+				return nil
 			}
-			c.sums[place], all[f.Path] = f, f
+			f := c.ledger.Files[name]
+			if !f.unchanged(info) {
+				if folder != c.folder {
+					c.node.progressed(Progress{Waiting: "the checksums of its old store, whose files it may use again"})
+				}
+				f = heldFile{listedFile: listedFile{Path: name, Size: info.Size()}, Changed: info.ModTime().UnixNano()}
+				if f.SHA256, err = sumOf(ctx, place); err != nil {
+					return err
+				}
+			}
+			f.place = place
+			all[name] = f
 			return nil
 		})
 		if err != nil {
 			return nil, fmt.Errorf("read what is here of the store: %w", err)
 		}
 	}
+	c.ledger.Files = maps.Clone(all)
 	return all, nil
 }
 
@@ -212,6 +239,7 @@ type receiving struct {
 	held    map[string]heldFile
 	advance func(done, total int64)
 	fits    func(bytes int64) error
+	stored  func(heldFile) error
 
 	done, total, received int64
 }
@@ -229,7 +257,7 @@ func (r *receiving) run() error {
 	}
 	r.total = b.Bytes
 	r.advance(0, r.total)
-	wanted := map[string]bool{}
+	wanted := map[string]bool{ledgerFile: true}
 	for range b.Files {
 		var f sentFile
 		if err := r.line(&f); err != nil {
@@ -265,7 +293,12 @@ func (r *receiving) file(f sentFile) error {
 	if f.Held {
 		r.done += f.Size
 		r.advance(r.done, r.total)
-		return r.keep(f)
+		if err := r.keep(f); err != nil {
+			return err
+		}
+		kept := r.held[f.Path]
+		kept.Origin = f.Origin
+		return r.stored(kept)
 	}
 	if dir := path.Dir(f.Path); dir != "." {
 		if err := r.to.MkdirAll(dir, 0o750); err != nil {
@@ -280,15 +313,18 @@ func (r *receiving) file(f sentFile) error {
 	if err != nil {
 		return err
 	}
-	err = r.content(out, f.Size)
+	sum := sha256.New()
+	err = r.content(out, sum, f.Size)
 	if err == nil {
 		err = out.Sync()
 	}
-	return errors.Join(err, out.Close())
+	if err = errors.Join(err, out.Close()); err != nil {
+		return err
+	}
+	return r.stored(heldFile{listedFile: listedFile{f.Path, f.Size, fmt.Sprintf("%x", sum.Sum(nil)), f.Origin}})
 }
 
-func (r *receiving) content(out io.Writer, size int64) error {
-	sum := sha256.New()
+func (r *receiving) content(out io.Writer, sum hash.Hash, size int64) error {
 	to := io.MultiWriter(out, sum)
 	for left := size; left > 0; {
 		n, err := io.CopyN(to, r.in, min(left, chunkBytes))

@@ -22,7 +22,8 @@
 // knows a cluster, so that an emptied node never founds a second one. Who votes is
 // decided in plan.go. verify.go keeps damage out of copies, anew.go replaces the store of a
 // running member, and split.go deals with histories that have parted. name.go keeps a folder
-// from starting under another member's name.
+// from starting under another member's name. await.go keeps the logs for a slow copy, shorten.go
+// leaves their old entries out of it, and ledger.go makes its next attempt cheap.
 //
 // Each shard is such a cluster. shards.go chooses the shard by the map, or keeps the node a spare.
 // A further shard is founded only while the first shard's log lists it without an id. A node gives up

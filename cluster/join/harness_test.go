@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -45,7 +46,8 @@ func (m rows) Apply(e *log.Entry) (any, error) {
 		return nil, nil
 	}
 	var b kv.Batch
-	b.Set(rowKey(m.group, string(e.Data)), []byte{1})
+	name, _, _ := strings.Cut(string(e.Data), "\n") // The rest only fills the log.
+	b.Set(rowKey(m.group, name), []byte{1})
 	e.Mark(&b)
 	return nil, m.store.Apply(&b, kv.NoSync)
 }
@@ -173,7 +175,7 @@ func (x *process) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, port.Close()) }()
-	o := join.Options{Port: port, Name: x.name, Nodes: x.nodes, Folder: x.folder, Log: logger, Verify: pebblekv.Verify}
+	o := join.Options{Port: port, Name: x.name, Nodes: x.nodes, Folder: x.folder, Log: logger, Verify: pebblekv.VerifyExcept}
 	o.Problem = func(kind, text string) { x.problems.Store(kind, text) }
 	if x.options != nil {
 		x.options(&o)

@@ -65,6 +65,8 @@ type hello struct {
 	Objection string `json:"objection,omitempty"`
 	// Members are the addresses of its cluster's members, by name.
 	Members map[string]string `json:"members,omitempty"`
+	// Committed is the last committed entry that it has, by group.
+	Committed map[uint16]uint64 `json:"committed,omitempty"`
 	// Shard is the one that it is in or enters; 0: the first one, or none if Spare is set.
 	Shard placement.Number `json:"shard,omitempty"`
 	Spare bool             `json:"spare,omitempty"`

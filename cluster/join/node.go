@@ -73,8 +73,9 @@ type Options struct {
 	CopyRate int64
 
 	// Verify checks each block of the store in a folder, and reports damage as kv.ErrCorrupt.
+	// It calls sound before each table, and skips the table after true.
 	// Free returns the free bytes of a folder's disk. Without them nothing is checked.
-	Verify func(ctx context.Context, folder string) error
+	Verify func(ctx context.Context, folder string, sound func(table string) bool) error
 	Free   func(folder string) (uint64, error)
 	// Read calls look with the store in a folder, and changes nothing there. Without it only other nodes know which names are taken.
 	Read func(folder string, look func(kv.Reader) error) error
@@ -174,6 +175,10 @@ type Progress struct {
 	From  string `json:"from,omitempty"`
 	Done  int64  `json:"done,omitempty"`
 	Total int64  `json:"total,omitempty"`
+	// Unverified is what the node has yet to verify, once it has received all.
+	Unverified int64 `json:"unverified,omitempty"`
+	// SecondsLeft estimates the rest of the transfer, and then of the verification; 0: unknown.
+	SecondsLeft int64 `json:"seconds_left,omitempty"`
 }
 
 // Open reads who this node is and begins to answer others. It opens no store.

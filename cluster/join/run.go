@@ -96,6 +96,7 @@ func (n *Node) Run(ctx context.Context, p Parts) error {
 	all.Go(func() { n.locate(ctx) })
 	all.Go(func() { n.verifySuspected(ctx, p) })
 	all.Go(func() { n.watchSplit(ctx, p) })
+	all.Go(func() { n.awaitNewcomers(ctx, p) })
 	if p.Directory != nil {
 		all.Go(func() { n.pullMaps(ctx, p.Directory) })
 		all.Go(func() { n.probeUnheard(ctx) })
@@ -188,6 +189,7 @@ func (w *watcher) look(ctx context.Context) error {
 	for id, g := range w.parts.Groups {
 		s := g.Status()
 		if s.Behind {
+			n.reuseLedger()
 			return n.Renounce(fmt.Sprintf("it was away for so long that the log of group %d no longer has the entries that it needs", id))
 		}
 		if errors.Is(s.Err, log.ErrForgotten) {

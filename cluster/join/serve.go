@@ -110,8 +110,10 @@ func (n *Node) hello() hello {
 	if n.parts != nil {
 		h.Open = i.Stage == stageMember && i.Diverged == ""
 		h.Members = map[string]string{}
-		for _, g := range n.parts.Groups {
+		h.Committed = map[uint16]uint64{}
+		for id, g := range n.parts.Groups {
 			s := g.Status()
+			h.Committed[id] = s.Committed
 			h.Leads = h.Leads || s.Leader == s.ID
 			h.Open = h.Open && s.Leader != 0 && !s.Behind && s.Err == nil
 			for _, m := range s.Members {

@@ -61,6 +61,7 @@ type place struct {
 	outsiders int            // how many of the named nodes are spares or of further shards
 	// entering has the nodes that this leader does not hear and that are on their way in, by name.
 	entering map[string]Progress
+	copiers  map[uint64]Progress // see Copiers
 	// opened is when the node began to answer, and brought the map that a further shard has sent since. See knock.go.
 	opened  time.Time
 	brought *placement.Map

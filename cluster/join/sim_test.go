@@ -37,15 +37,15 @@ func (s *simulated) Stop() {
 	_ = s.store.Close() // the disk may be gone
 }
 
-// ledger makes a row of each entry.
-type ledger struct {
+// machine makes a row of each entry.
+type machine struct {
 	store kv.Store
 	group uint16
 }
 
 func entryKey(group uint16, data []byte) []byte { return append([]byte{'Z', byte(group)}, data...) }
 
-func (l ledger) Apply(e *log.Entry) (any, error) {
+func (l machine) Apply(e *log.Entry) (any, error) {
 	if len(e.Data) == 0 {
 		return nil, nil
 	}
@@ -69,7 +69,7 @@ func startSimulated(id sim.Identity) (sim.Node, error) {
 	s := &simulated{id: id.ID, store: store, host: host, groups: map[uint16]*log.Group{}, end: end}
 	n := &Node{o: Options{Now: time.Now, Log: slog.New(slog.DiscardHandler)}}
 	for _, group := range []uint16{GroupSamples, GroupValues} {
-		g, err := host.Group(group, ledger{store, group})
+		g, err := host.Group(group, machine{store, group})
 		if err != nil {
 			return nil, err
 		}

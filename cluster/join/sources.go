@@ -21,6 +21,8 @@ const (
 	// lastResortAfter is how long a node without a usable store waits for a whole one, when
 	// all members are damaged. They may be mending themselves.
 	lastResortAfter = time.Minute
+	// sourceWaitMax is how long a node waits at most for the member of which it has a part.
+	sourceWaitMax = 10 * time.Minute
 )
 
 // askMembers asks the named nodes, and the other members that they know of.
@@ -46,7 +48,7 @@ func (c *copying) sources(cluster string, answers []answer) []answer {
 	members := slices.DeleteFunc(slices.Clone(answers), func(a answer) bool {
 		return a.err != nil || !a.hello.Open || a.hello.Cluster != cluster || a.hello.Life == c.node.life
 	})
-	fetched := c.node.known().Source // most of its files are here
+	fetched := cmp.Or(c.ledger.Source, c.node.known().Source) // most of its files are here
 	slices.SortStableFunc(members, func(a, b answer) int {
 		return cmp.Or(
 			cmp.Compare(b2i(a.hello.Name != fetched), b2i(b.hello.Name != fetched)),
@@ -66,10 +68,16 @@ func (c *copying) damaged(a answer) bool {
 func (c *copying) copyWhole(ctx context.Context, cluster string, members []answer) (source string, failed error) {
 	for _, m := range members {
 		if c.damaged(m) {
+			if m.hello.Name == c.ledger.Source {
+				c.spent = 0
+			}
 			failed = errors.Join(failed, fmt.Errorf("the store of %s is damaged: %s", m.hello.Name, cmp.Or(m.hello.Damage, "its last copy was")))
 			continue
 		}
-		err := c.copy(ctx, m.named, copyRequest{Cluster: cluster, Verifies: true})
+		if m.hello.Name != c.ledger.Source && c.waitsForSource() {
+			return "", cmp.Or(failed, fmt.Errorf("%s has sent a part of it, and is not ready now", c.ledger.Source))
+		}
+		err := c.copy(ctx, m, copyRequest{Cluster: cluster, Verifies: true, Shortens: true})
 		if err == nil {
 			err = c.verify(ctx, cluster, m)
 		}
@@ -83,11 +91,51 @@ func (c *copying) copyWhole(ctx context.Context, cluster string, members []answe
 	return "", cmp.Or(failed, errors.New("no other member is ready"))
 }
 
+// waitsForSource reports whether an interrupted copy is worth waiting for. Each member has other files, so a copy of
+// another one begins anew. A running node makes only one round.
+func (c *copying) waitsForSource() bool {
+	return !c.running && c.node.o.Now().Sub(c.lastTable) < min(c.spent/2, sourceWaitMax)
+}
+
+// verifyNew verifies the copy, but for the tables that an earlier attempt has verified.
+func (c *copying) verifyNew(ctx context.Context) error {
+	n := c.node
+	if n.o.Verify == nil {
+		return nil
+	}
+	p := n.Progress()
+	for name, f := range c.ledger.Files {
+		if _, err := os.Stat(filepath.Join(c.folder, name)); err == nil && isTable(name) && !f.Verified {
+			p.Unverified += f.Size
+		}
+	}
+	m := n.newMeter("verifying the copy of the store")
+	all := p.Unverified
+	var read []heldFile
+	err := n.o.Verify(ctx, c.folder, func(table string) bool {
+		f := c.ledger.Files[table]
+		if !f.Verified {
+			m.report(p, all-p.Unverified, p.Unverified)
+			p.Unverified -= f.Size
+			read = append(read, f)
+		}
+		return f.Verified
+	})
+	if err != nil {
+		return err
+	}
+	for _, f := range read {
+		f.Verified = true
+		c.ledger.Files[f.Path] = f
+	}
+	c.saveLedger()
+	return nil
+}
+
 // verify drops a damaged copy, and tells its source.
 func (c *copying) verify(ctx context.Context, cluster string, from answer) error {
 	n := c.node
-	folder := filepath.Join(n.o.Folder, joiningFolder)
-	err := n.verify(ctx, folder)
+	err := c.verifyNew(ctx)
 	if err == nil {
 		return nil
 	}
@@ -97,14 +145,15 @@ func (c *copying) verify(ctx context.Context, cluster string, from answer) error
 	n.o.Log.Error("the copy of another node's store is damaged, and is dropped", "from", from.hello.Name, "error", err)
 	maps.DeleteFunc(n.shunned, func(_ string, sent time.Time) bool { return n.o.Now().Sub(sent) >= shunFor })
 	n.shunned[from.hello.Life] = n.o.Now()
-	clear(c.sums) // a file here may have changed since its sum was found
+	clear(c.ledger.Files) // a file here may have changed since its sum was found
+	c.spent = 0
 	ctx, cancel := context.WithTimeout(ctx, helloMax)
 	defer cancel()
 	if untold := n.ask(ctx, from.named, pathSuspect, suspicion{cluster, err.Error()}, nil); untold != nil {
 		n.o.Log.Warn("could not notify a node that its store is damaged: run varve check there", "node", from.hello.Name, "error", untold)
 	}
 	// The damage is not this node's, so the error does not wrap it.
-	return errors.Join(fmt.Errorf("the copy of %s is damaged: %v", from.hello.Name, err), os.RemoveAll(folder))
+	return errors.Join(fmt.Errorf("the copy of %s is damaged: %v", from.hello.Name, err), os.RemoveAll(c.folder))
 }
 
 // endFormer gives up the id of a damaged store for good, but fetches a whole copy first.
@@ -152,7 +201,7 @@ func (c *copying) hopeless(answers []answer) bool {
 func (c *copying) lastResort(ctx context.Context, cluster string, members []answer) error {
 	n := c.node
 	from := members[n.o.Random()%uint64(len(members))] // if it does not open, another one may
-	if err := c.copy(ctx, from.named, copyRequest{Cluster: cluster, Verifies: true, Damaged: true}); err != nil {
+	if err := c.copy(ctx, from, copyRequest{Cluster: cluster, Verifies: true, Damaged: true}); err != nil {
 		return err
 	}
 	n.o.Log.Error("no member has a whole store, so this node accepts a damaged one", "from", from.hello.Name)

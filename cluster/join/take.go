@@ -62,6 +62,9 @@ func (n *Node) take(store kv.Store, last func() (uint64, error)) error {
 			return err
 		}
 	case stageCopied:
+		if err := n.shortenLogs(store); err != nil {
+			return err
+		}
 		if err := tsdb.Reidentify(store, n.o.Random); err != nil {
 			return err
 		}

@@ -35,7 +35,7 @@ func (n *Node) verify(ctx context.Context, dir string) error {
 	if n.o.Verify == nil {
 		return nil
 	}
-	return n.o.Verify(ctx, dir)
+	return n.o.Verify(ctx, dir, func(string) bool { return false })
 }
 
 // damage says why this node's store is not fit to be copied. It is empty for a whole one.

@@ -118,11 +118,11 @@ func TestSourceVerifiesWhatItIsTold(t *testing.T) {
 		running := startThree(t, all)
 		verified := 0
 		all[2].options = func(o *join.Options) {
-			o.Verify = func(ctx context.Context, folder string) error {
+			o.Verify = func(ctx context.Context, folder string, sound func(string) bool) error {
 				if verified++; verified == 1 {
 					return kv.ErrCorrupt
 				}
-				return pebblekv.Verify(ctx, folder)
+				return pebblekv.VerifyExcept(ctx, folder, sound)
 			}
 		}
 		running[2].replace().holds(t, "one")

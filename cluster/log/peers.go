@@ -127,6 +127,7 @@ type peers struct {
 	full      bool // too many of their disks are
 	waits     []*memberWait
 	mayLag    bool // see AllowLag
+	awaiting  awaiting
 }
 
 type progress struct {
@@ -191,7 +192,7 @@ func (g *Group) observe(now time.Time) {
 	if g.host.fullHere() {
 		keep = min(keep, keptFullBytesMax)
 	}
-	enough := max(held, g.log.outdated(now.Add(-o.KeepFor), uint64(keep)))
+	enough := max(held, min(g.log.outdated(now.Add(-o.KeepFor), uint64(keep)), g.unawaited(now)))
 	g.round.cut = min(enough, applied, g.state.taken, g.released.Load())
 	if kept := g.log.needed.Load(); kept > 0 { // It is read after the release, before which it was set.
 		g.round.cut = min(g.round.cut, kept-1)

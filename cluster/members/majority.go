@@ -25,8 +25,27 @@ func (s *Status) TakesNoPart(name string) bool {
 	})
 }
 
-// voting returns the names of the voters that are up, and how many voters there are.
-func (s *Status) voting() (working []string, voters int) {
+// votesIn reports whether the member votes in the log of this name.
+func (n *NodeStatus) votesIn(log string) bool {
+	if n.VotesOnly != "" {
+		return n.VotesOnly == log
+	}
+	return n.Role == RoleVoter
+}
+
+// logs returns the names of the logs. Each has its own majority, since each replaces a voter by itself.
+func (s *Status) logs() (names []string) {
+	for _, g := range s.Groups {
+		names = append(names, g.Name)
+	}
+	if names == nil {
+		return []string{""}
+	}
+	return names
+}
+
+// voting returns the names of a log's voters that are up, and how many voters it has.
+func (s *Status) voting(log string) (working []string, voters int) {
 	var now time.Time // by the node's clock
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Self && n.Heard != nil {
@@ -35,7 +54,7 @@ func (s *Status) voting() (working []string, voters int) {
 	}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		if n.Role != RoleVoter {
+		if !n.votesIn(log) {
 			continue
 		}
 		voters++
@@ -48,17 +67,28 @@ func (s *Status) voting() (working []string, voters int) {
 
 // Needed reports whether the shard has no majority without the running node of this name.
 func (s *Status) Needed(name string) bool {
-	working, voters := s.voting()
-	working = slices.DeleteFunc(working, func(other string) bool { return other != name && s.TakesNoPart(other) })
-	return slices.Contains(working, name) && len(working)-1 <= voters/2
+	return slices.ContainsFunc(s.logs(), func(log string) bool {
+		working, voters := s.voting(log)
+		working = slices.DeleteFunc(working, func(other string) bool { return other != name && s.TakesNoPart(other) })
+		return slices.Contains(working, name) && len(working)-1 <= voters/2
+	})
 }
 
 // Caution says which nodes have to be left alone because voters have failed, or nothing.
+// It speaks of the log that can lose the fewest.
 func (s *Status) Caution() string {
-	working, voters := s.voting()
-	working = slices.DeleteFunc(working, s.TakesNoPart)
+	var working []string
+	voters := 0
+	for _, log := range s.logs() {
+		up, all := s.voting(log)
+		up = slices.DeleteFunc(up, s.TakesNoPart)
+		if len(up) < all && (voters == 0 || len(up)-all/2 < len(working)-voters/2) {
+			working = up
+			voters = all
+		}
+	}
 	majority := voters/2 + 1
-	if len(working) == voters || len(working) > majority {
+	if voters == 0 || len(working) > majority {
 		return ""
 	}
 	text := fmt.Sprintf("voters up: %d of %d, and a majority needs %d.", len(working), voters, majority)
@@ -71,13 +101,14 @@ func (s *Status) Caution() string {
 	return text
 }
 
-// Doubles names the voters that share a name. An earlier release let a member's folder start under a dead member's name.
+// Doubles names voters of one log and name. An earlier release let a member's folder start under a dead member's name.
 // The nodes are sorted by name.
 func Doubles(nodes []NodeStatus) (found []Problem) {
 	voters := slices.DeleteFunc(slices.Clone(nodes), func(n NodeStatus) bool { return n.Role != RoleVoter })
 	for i := 1; i < len(voters); i++ {
 		a, b := &voters[i-1], &voters[i]
-		if a.Name != b.Name {
+		inOtherLogs := a.VotesOnly != "" && !b.votesIn(a.VotesOnly)
+		if a.Name != b.Name || inOtherLogs {
 			continue
 		}
 		advice := "Do not stop or empty a running " + a.Name + ". Upgrade all nodes, and start a node of another name with an empty " +

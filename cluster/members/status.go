@@ -29,13 +29,6 @@ type Status struct {
 	SetAside []SetAside `json:"setAside,omitempty"`
 }
 
-// CopyStatus is how far this node's copy of another one's data is, in bytes.
-type CopyStatus struct {
-	From  string `json:"from"`
-	Done  int64  `json:"done"`
-	Total int64  `json:"total"`
-}
-
 // GroupStatus is how a log stands.
 type GroupStatus struct {
 	Name      string `json:"name"`
@@ -66,6 +59,10 @@ type NodeStatus struct {
 	// Behind says that the others no longer have what it lacks, so that it copies all anew.
 	Behind  bool `json:"behind"`
 	Copying bool `json:"copying"`
+	// Copy is how far its copy is; nil: it copies nothing, or has not answered.
+	Copy *CopyStatus `json:"copy,omitempty"`
+	// VotesOnly names a group if the member votes there, and not in the other one.
+	VotesOnly string `json:"votesOnly,omitempty"`
 	// Full says that its disk space reserve is reached: it follows the others and does not lead
 	// while they have space.
 	Full bool `json:"full"`
@@ -128,6 +125,8 @@ func (s *Status) MajorityZone() string {
 // Lacks says how far behind a node is.
 func (n *NodeStatus) Lacks() string {
 	switch {
+	case n.Copy != nil:
+		return n.Copy.figures()
 	case n.Copying:
 		return "copies all"
 	case n.Behind:

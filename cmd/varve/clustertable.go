@@ -8,7 +8,6 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/member"
 )
@@ -58,7 +57,7 @@ func writeCluster(w io.Writer, data []byte) error {
 	}
 	fmt.Fprint(table, "NODE\tSTATE\tROLE\tLEADS\tLAG\tHTTP\tVERSION")
 	endRow("ZONE")
-	for _, n := range s.Nodes {
+	for _, n := range s.Rows() {
 		self := ""
 		if n.Self {
 			self = " (this)"
@@ -67,7 +66,7 @@ func writeCluster(w io.Writer, data []byte) error {
 		if s.TakesNoPart(n.Name) {
 			lag = "stopped"
 		}
-		fmt.Fprintf(table, "%s%s\t%s\t%s\t%s\t%s\t%s\t%s", n.Name, self, n.State, n.Role,
+		fmt.Fprintf(table, "%s%s\t%s\t%s\t%s\t%s\t%s\t%s", n.Name, self, n.Activity(), n.Role,
 			orDash(strings.Join(n.Leads, ", ")), lag, orDash(n.HTTP), orDash(n.Version))
 		endRow(orDash(n.Zone))
 	}
@@ -92,7 +91,7 @@ func clusterNews(s *member.Status) (lines []string) {
 		lines = append(lines, s.Node+" waits for "+s.Waiting)
 	}
 	if c := s.Copy; c != nil {
-		lines = append(lines, fmt.Sprintf("%s copies the data of %s: %s of %s", s.Node, c.From, terminal.Bytes(uint64(c.Done)), terminal.Bytes(uint64(c.Total))))
+		lines = append(lines, s.Node+" "+c.String())
 	}
 	if !s.Complete && len(s.Groups) > 0 {
 		lines = append(lines, "the cluster is new: it accepts writes once all nodes of cluster.join are there")

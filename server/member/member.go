@@ -115,7 +115,7 @@ func Enter(ctx context.Context, o Options) (m *Member, err error) {
 	m.node, err = join.Open(join.Options{
 		Port: port, Name: name, Address: m.given(), Nodes: o.Nodes(), Folder: o.Folder, Store: config.StoreFolder,
 		CopyRate: rate, Now: o.Now, MachineNow: o.Clock.Machine, Random: o.Random, Log: o.Log,
-		Verify: pebblekv.Verify, Read: readStore, Free: pebblekv.FreeBytes, Problem: m.SetProblem, Level: level,
+		Verify: pebblekv.VerifyExcept, Read: readStore, Free: pebblekv.FreeBytes, Problem: m.SetProblem, Level: level,
 		Shards: m.shardOptions(), Aside: o.Aside,
 	})
 	if err != nil {

@@ -42,9 +42,7 @@ const (
 func (m *Member) Status() Status {
 	p := m.node.Progress()
 	s := Status{Cluster: m.node.Cluster(), Node: m.name, Waiting: p.Waiting, Groups: []GroupStatus{}, SetAside: m.setAside()}
-	if p.From != "" {
-		s.Copy = &members.CopyStatus{From: p.From, Done: p.Done, Total: p.Total}
-	}
+	s.Copy = copyStatus(p)
 	r := m.running.Load()
 	if r == nil { // on its way in
 		if p == (join.Progress{}) {
@@ -55,6 +53,7 @@ func (m *Member) Status() Status {
 			Name: m.name, RaftID: strconv.FormatUint(m.node.ID(), 10), Address: m.node.Address(), HTTP: reachable(m.options.HTTP, m.node.Address()),
 			Version: m.options.Version, Self: true, State: cluster.Up.String(), Heard: &now, Role: roleLearner,
 			Leads: []string{}, Applied: map[string]uint64{}, Lag: map[string]uint64{}, Copying: p.From != "", Zone: m.options.Zone,
+			Copy: s.Copy,
 		}}
 		if m.IsSpare() {
 			s.Nodes[0].Role = roleSpare
@@ -73,7 +72,11 @@ func (m *Member) Status() Status {
 	}
 	differing := m.comparer.Last().Differing
 	voters := map[string]bool{}
-	for _, n := range w.nodes {
+	copiers := m.node.Copiers()
+	for id, n := range w.nodes {
+		if n.Copying {
+			n.Copy = copyStatus(copiers[id])
+		}
 		if n.Role == roleVoter {
 			voters[n.Name] = true
 		}
@@ -87,6 +90,16 @@ func (m *Member) Status() Status {
 	})
 	s.Problems = m.problems(w.heard, append(w.blocked(m.name), members.Doubles(s.Nodes)...))
 	return s
+}
+
+// Copy returns how far this node's copy of a store is, or nil. It does not block.
+func (m *Member) Copy() *members.CopyStatus { return copyStatus(m.node.Progress()) }
+
+func copyStatus(p join.Progress) *members.CopyStatus {
+	if p.From == "" {
+		return nil
+	}
+	return &members.CopyStatus{From: p.From, Done: p.Done, Total: p.Total, Unverified: p.Unverified, SecondsLeft: p.SecondsLeft}
 }
 
 // running is what a member has that Run runs for.
@@ -182,8 +195,13 @@ func (w *wholeCluster) add(id uint16, s log.Status, due uint64) GroupStatus {
 			g.Leader = n.Name
 			n.Leads = append(n.Leads, g.Name)
 		}
-		if member.Role == log.Learner {
+		switch {
+		case member.Role == log.Learner:
 			n.Role = roleLearner
+		case n.VotesOnly == "":
+			n.VotesOnly = g.Name
+		default: // It votes in both groups.
+			n.VotesOnly = ""
 		}
 		if n.State != cluster.Up.String() && !n.Self && w.now.Sub(member.Heard) < silentAfter {
 			w.revive(n, member)

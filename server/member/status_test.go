@@ -53,3 +53,17 @@ func TestMemberThatALogHearsIsUp(t *testing.T) {
 		t.Errorf("%+v", found)
 	}
 }
+
+func TestVotesAreKnownForEachLog(t *testing.T) {
+	w := wholeCluster{now: time.Now(), nodes: map[uint64]*NodeStatus{}}
+	member := func(id uint64, role log.Role) log.MemberStatus {
+		return log.MemberStatus{Member: log.Member{ID: id, Role: role}}
+	}
+	w.add(1, log.Status{Members: []log.MemberStatus{member(1, log.Voter), member(3, log.Voter)}}, 0)
+	w.add(2, log.Status{Members: []log.MemberStatus{member(1, log.Voter), member(2, log.Voter), member(3, log.Learner)}}, 0)
+	for id, want := range map[uint64]string{1: "", 2: "keyspaces", 3: "samples"} {
+		if got := w.nodes[id].VotesOnly; got != want {
+			t.Errorf("member %d votes only in %q, want %q", id, got, want)
+		}
+	}
+}

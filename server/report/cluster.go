@@ -67,7 +67,7 @@ func (l *line) size(s *clusterStatus) {
 			}
 		}
 	}
-	f := l.fine("%s%s, and %s leads", where, readable.Counted(len(s.Nodes), "node"), cmp.Or(leader, "none"))
+	f := l.fine("%s%s, and %s leads", where, readable.Counted(len(s.Rows()), "node"), cmp.Or(leader, "none"))
 	f.Figure = fmt.Sprintf("%d of %d up", len(union(up)), len(union(all)))
 }
 

@@ -93,10 +93,13 @@ func (s *clusterStatus) nodeFaults() (faults []fault) {
 			now = *n.Heard
 		}
 	}
-	for i := range s.Nodes {
-		n := &s.Nodes[i]
+	rows := s.Rows()
+	for i := range rows {
+		n := &rows[i]
 		f := dataFault(n)
 		switch {
+		case n.Copy != nil:
+			f = fault{"node-behind", n.Copy.String()}
 		case n.State != stateUp:
 			f = fault{"node-down", "is " + n.State}
 		case n.Heard != nil && now.Sub(*n.Heard) > members.SilentAfter: // A script asks just after it has stopped the node.
