@@ -74,6 +74,9 @@ func scenarioNamed(name string) scenario {
 		"coldyear":   trialOf(name, tryColdYear),
 
 		// Copies, backups and keys of a large node.
+		"diskkeys": measureDiskKeys,
+		"queue":    measureQueue,
+		"backup":   measureBackup,
 	}[name]
 }
 
