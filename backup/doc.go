@@ -16,6 +16,8 @@
 // upload got. In a cluster with several shards a node of each uploads its files,
 // and one manifest names them all (parts.go).
 //
+// A table that the repository has is not read again (tables.go).
+//
 // A bucket may lose, archive or damage objects later. The next backup uploads those again that it
 // needs, and a survey names the backups that stay broken (survey.go).
 //

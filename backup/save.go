@@ -103,7 +103,11 @@ func Upload(ctx context.Context, from fs.FS, to Repository, o Options) (Uploaded
 	if err != nil {
 		return Uploaded{}, fmt.Errorf("list files: %w", err)
 	}
+	files = slices.DeleteFunc(files, func(f File) bool { return f.Path == sumsFile })
 	s := &saving{copying: copying{options: o.withDefaults(), total: (&Manifest{Files: files}).Bytes()}, from: from, to: to}
+	if s.sound, err = readSums(from); err != nil {
+		return Uploaded{}, err
+	}
 	c, err := listCatalog(ctx, to)
 	if err != nil {
 		return Uploaded{}, err
@@ -226,17 +230,13 @@ type saving struct {
 	to     Repository
 	held   *holdings
 	mended atomic.Int64
-	proven map[string]bool // those that need not be read back
+	proven map[string]bool       // those that need not be read back
+	sound  map[string]soundTable // by path
 }
 
 // save finds the sum of a file and uploads it unless it is there.
 func (s *saving) save(ctx context.Context, f *File) error {
-	in, err := s.from.Open(f.Path)
-	if err != nil {
-		return fmt.Errorf("read %s: %w", f.Path, err)
-	}
-	f.SHA256, err = sumOf(ctx, in, f.Size)
-	if err = errors.Join(err, in.Close()); err != nil {
+	if err := s.findSum(ctx, f); err != nil {
 		return fmt.Errorf("read %s: %w", f.Path, err)
 	}
 	there, err := s.there(ctx, *f)
@@ -250,6 +250,20 @@ func (s *saving) save(ctx context.Context, f *File) error {
 	}
 	s.advance(f.Size)
 	return nil
+}
+
+// findSum reads a file, unless it is a verified table.
+func (s *saving) findSum(ctx context.Context, f *File) error {
+	if table, known := s.sound[f.Path]; known && table.Size == f.Size {
+		f.SHA256 = table.SHA256
+		return nil
+	}
+	in, err := s.from.Open(f.Path)
+	if err != nil {
+		return err
+	}
+	f.SHA256, err = sumOf(ctx, in, f.Size)
+	return errors.Join(err, in.Close())
 }
 
 // there reports whether the repository has the content of a file. What another
@@ -279,7 +293,7 @@ func (s *saving) upload(ctx context.Context, f File) error {
 	if err != nil {
 		return err
 	}
-	err = s.to.Put(ctx, f.object(), reader{ctx, in}, f.Size)
+	err = s.to.Put(ctx, f.object(), reader{ctx, checked(in, f)}, f.Size)
 	if err = errors.Join(err, in.Close()); err != nil {
 		return err
 	}

@@ -27,14 +27,22 @@ type RestoredShard = shards.Plan
 
 // newTaker takes the functions that run before each snapshot.
 func newTaker(b *base, save []func() error, copied *copies.Service, placer *policies.Placer) *snapshot.Taker {
+	tables := backup.NewTables(b.store, filepath.Join(b.config.Storage.Path, config.StoreFolder))
 	o := snapshot.Options{
 		Folder: filepath.Join(b.config.Storage.Path, config.SnapshotFolder), Save: save, Pending: b.damage.queue.Err,
 		Now: b.node.options.Now, Random: b.node.options.Random, Log: b.node.log,
 		Checkpoint: func(dir string) error { return b.store.Checkpoint(filepath.Join(dir, config.StoreFolder)) },
-		Verify:     func(ctx context.Context) error { return b.damage.verify(ctx, b.store) },
 		Dropped:    func() []string { return blob.BackupLacks(b.store) },
 		Notes:      func() []string { return blob.BackupNotes(b.store) },
 		Server:     backup.Server(b.config.Blobs.S3), Late: b.db.LateWrites,
+		Held: b.config.Backup.Location().Held, Sums: tables.Describe,
+		Verify: func(ctx context.Context, held func(context.Context) backup.Held) error {
+			flaws, err := tables.Verify(ctx, held)
+			for _, f := range flaws {
+				b.damage.queue.NoteFlaw(f)
+			}
+			return err
+		},
 		Objects: func(dir string) ([]string, error) {
 			return pebblekv.ReadCheckpoint(filepath.Join(dir, config.StoreFolder), blob.Addresses)
 		},
@@ -89,11 +97,13 @@ func backupsPart(b *base, group lead.Group, taker *snapshot.Taker, k keyParts) p
 	}
 	// Only a restore needs web.enable-admin-api. The others delete no data, and the space that they take is bounded.
 	const leases = "/api/v1/admin/backup/snapshots"
+	lending := nodeAdmin
+	lending.BodyBytesMax = backup.HeldBytesMax
 	p.routes = []door.Route{
 		nodeStatus.On("GET", "/api/v1/status/backup", answerAPI(backups.ServeStatus)).OnShard1(),
 		nodeAdmin.On("POST", "/api/v1/admin/backup", answerAPI(backups.ServeBackUp)).Accepting("stale damaged"),
 		nodeAdmin.On("GET", "/api/v1/admin/backup/list", answerAPI(backups.ServeList)),
-		nodeAdmin.On("POST", leases, answerAPI(backups.ServeLease)).Accepting("stale damaged"),
+		lending.On("POST", leases, answerAPI(backups.ServeLease)).Accepting("stale damaged"),
 		nodeAdmin.On("PUT", leases+"/{name}", answerAPI(backups.Leases.ServeRenew)),
 		nodeAdmin.On("DELETE", leases+"/{name}", answerAPI(backups.Leases.ServeRelease)),
 		nodeAdmin.On("POST", "/api/v1/admin/cluster/restore", adminAPI(b.config.Web.EnableAdminAPI, answerAPI(sharded.ServeRestore))).

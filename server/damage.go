@@ -69,15 +69,6 @@ func (m *mending) scrubbing(o *base) mend.ScrubOptions {
 	}
 }
 
-// verify reads all tables of a store, and queues their damage.
-func (m *mending) verify(ctx context.Context, store *pebblekv.Store) error {
-	flaws, err := store.VerifyTables(ctx)
-	for _, f := range flaws {
-		m.queue.NoteFlaw(f)
-	}
-	return err
-}
-
 // damageStatus is what of the stored data cannot be read, as far as it was met.
 type damageStatus struct {
 	Parts         []tsdb.DamagedPart      `json:"parts"`  // of partitions, which answers lack

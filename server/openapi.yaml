@@ -715,6 +715,7 @@ paths:
     post:
       tags: [admin]
       summary: Lends a snapshot for five minutes, as varve backup needs it
+      description: The body may name the objects that the repository holds, each by the first 16 digits of its SHA-256 on a line. The server does not verify their tables again.
       x-example: 'curl -X POST http://127.0.0.1:7480/api/v1/admin/backup/snapshots'
       parameters: *tolerance
       responses:

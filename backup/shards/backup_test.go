@@ -82,7 +82,7 @@ func (f *fleet) start(on *calltest.Node) *node {
 		Objects: func(string) ([]string, error) { return nil, nil }, Late: func() gap.LateWrites { return nil },
 		About:  func() backup.About { return backup.About{} },
 		Folder: f.t.TempDir(), Now: time.Now, Random: rand.New(rand.NewPCG(1, 2)).Uint64, Log: log,
-		Verify: func(ctx context.Context) error { return n.verify(ctx) },
+		Verify: func(ctx context.Context, _ func(context.Context) backup.Held) error { return n.verify(ctx) },
 		Damage: func() ([]string, error) { return nil, nil },
 		Checkpoint: func(dir string) error {
 			defer n.taken()

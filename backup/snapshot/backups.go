@@ -93,7 +93,7 @@ func (b *Backups) take(allowed Tolerance) backup.Take {
 		if b.options.SeveralShards() {
 			return b.options.Shards.Take(ctx, allowed)
 		}
-		if err := b.taker.options.Verify(ctx); err != nil {
+		if err := b.taker.options.Verify(ctx, b.taker.options.Held); err != nil {
 			return backup.Snapshot{}, err
 		}
 		taken, err := b.taker.Take(ctx, allowed, OwnPrefix)
@@ -110,6 +110,7 @@ func (b *Backups) take(allowed Tolerance) backup.Take {
 }
 
 // ServeLease grants a lease. It verifies the store first. That takes long, so it must not hold up renewals.
+// The body names what the command's repository holds. An older command sends none, and reads all tables.
 func (b *Backups) ServeLease(request *fasthttp.RequestCtx) (any, *door.Refusal) {
 	if b.options.SeveralShards() {
 		return nil, door.Refuse(fasthttp.StatusConflict, "bad_data", "%v", errOneShard)
@@ -117,7 +118,8 @@ func (b *Backups) ServeLease(request *fasthttp.RequestCtx) (any, *door.Refusal) 
 	ctx, end := sleep.Until(context.Background(), b.options.Stopping, ErrStopping)
 	defer end()
 	defer b.options.Watch(request.Conn(), end)()
-	if err := b.taker.options.Verify(ctx); err != nil {
+	held := func(context.Context) backup.Held { return backup.ParseHeld(string(request.PostBody())) }
+	if err := b.taker.options.Verify(ctx, held); err != nil {
 		return nil, door.Unavailable("verify the store: %v", err)
 	}
 	return b.taker.serve(request, func(allowed Tolerance) (Taken, error) {

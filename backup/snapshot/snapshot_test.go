@@ -45,7 +45,8 @@ func open(t *testing.T, folder, to string) *node {
 	n := &node{t: t, stopping: make(chan struct{}), taking: func() {}}
 	log, random := slog.New(slog.DiscardHandler), rand.New(rand.NewPCG(1, 2)).Uint64
 	taker := NewTaker(Options{
-		Folder: folder, Member: n, Now: time.Now, Random: random, Log: log, Verify: context.Cause,
+		Folder: folder, Member: n, Now: time.Now, Random: random, Log: log,
+		Verify: func(ctx context.Context, _ func(context.Context) backup.Held) error { return context.Cause(ctx) },
 		Damage: func() ([]string, error) { return nil, nil },
 		Checkpoint: func(dir string) error {
 			n.taking()
@@ -151,7 +152,7 @@ func TestBackupsNeedAPlace(t *testing.T) {
 
 func TestAStopEndsTheVerification(t *testing.T) {
 	n := open(t, t.TempDir(), t.TempDir())
-	n.taker.options.Verify = func(ctx context.Context) error {
+	n.taker.options.Verify = func(ctx context.Context, _ func(context.Context) backup.Held) error {
 		<-ctx.Done()
 		return context.Cause(ctx)
 	}

@@ -60,16 +60,20 @@ const damageNamedMax = 5
 
 // Options connect a Taker to its node.
 type Options struct {
-	Folder     string                      // where snapshots go
-	Member     Member                      // nil: the node is alone
-	Save       []func() error              // bring into the store what the node holds in memory
-	Checkpoint func(dir string) error      // copies the store into a snapshot's folder
-	Verify     func(context.Context) error // reads all tables, and queues their damage
-	Damage     func() ([]string, error)    // the damaged places that the store knows
-	Pending    func() error                // the queued damage; it may be nil
-	Lacks      func() []string             // what only other nodes have; it may be nil
-	Dropped    func() []string             // what a stale member has removed ahead of its log; it may be slow, or nil
-	Notes      func() []string             // for Taken.Notes; it may be nil
+	Folder     string                   // where snapshots go
+	Member     Member                   // nil: the node is alone
+	Save       []func() error           // bring into the store what the node holds in memory
+	Checkpoint func(dir string) error   // copies the store into a snapshot's folder
+	Damage     func() ([]string, error) // the damaged places that the store knows
+	Pending    func() error             // the queued damage; it may be nil
+	Lacks      func() []string          // what only other nodes have; it may be nil
+	Dropped    func() []string          // what a stale member has removed ahead of its log; it may be slow, or nil
+	Notes      func() []string          // for Taken.Notes; it may be nil
+	// Verify reads the tables that a repository does not hold, and queues their damage. Held is for backup.to.
+	Verify func(ctx context.Context, held func(context.Context) backup.Held) error
+	Held   func(context.Context) backup.Held
+	// Sums gives a backup's snapshot the sums that Verify has found. It may be nil.
+	Sums func(dir string) error
 	// Objects returns the sorted addresses of the values at Server, as the store in a snapshot's folder has them.
 	// If it is set, Late and About have to be set too.
 	Objects func(dir string) ([]string, error)
@@ -128,7 +132,7 @@ func parseTolerance(ctx *fasthttp.RequestCtx) (t Tolerance, err error) {
 
 // Check verifies the store, which takes long, and returns nil if Take would accept its age and its damage.
 func (t *Taker) Check(ctx context.Context, allowed Tolerance) error {
-	if err := t.options.Verify(ctx); err != nil {
+	if err := t.options.Verify(ctx, t.options.Held); err != nil {
 		return err
 	}
 	return cmp.Or(t.checkAge(ctx, allowed.Stale, new(Taken)), t.checkDamage(allowed.Damaged, new(Taken)))
@@ -155,6 +159,9 @@ func (t *Taker) Take(ctx context.Context, allowed Tolerance, prefix string) (tak
 	err = t.checkpoint(t.Path(taken.Name))
 	if err == nil && prefix != "" && t.options.Objects != nil {
 		err = t.describe(allowed.Damaged, &taken)
+	}
+	if err == nil && prefix != "" && t.options.Sums != nil {
+		err = t.options.Sums(t.Path(taken.Name))
 	}
 	if err != nil {
 		t.Discard(taken.Name)

@@ -15,7 +15,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
-	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
@@ -47,23 +46,6 @@ func (s *Store) VerifyTable(ctx context.Context, file string, pace func(bytes in
 		s.events.tableDamaged(s.files.PathJoin(s.dir, file), "", err)
 	}
 	return flaws, listErr
-}
-
-// VerifyTables is VerifyTable for all tables, at full speed.
-func (s *Store) VerifyTables(ctx context.Context) (all []kv.Flaw, err error) {
-	files, err := s.TableFiles()
-	if err != nil {
-		return nil, err
-	}
-	for _, f := range files {
-		flaws, err := s.VerifyTable(ctx, f.Name, func(int) error { return ctx.Err() })
-		all = append(all, flaws...)
-		if err != nil {
-			return all, err
-		}
-		health.Progress(ctx)
-	}
-	return all, nil
 }
 
 // verifyBlocks relies on checkedTable, which checks each block that is read.

@@ -97,11 +97,12 @@ func (b Backup) Run(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, done()) }()
 	var taken snapshot
+	held := backup.ListHeld(ctx, to)
 	if b.URL == "" {
-		taken.dir, err = b.snapshotOffline(ctx, &taken)
+		taken.dir, err = b.snapshotOffline(ctx, held, &taken)
 		taken.release = func() error { return os.RemoveAll(taken.dir) }
 	} else {
-		taken, err = b.borrowSnapshot(ctx)
+		taken, err = b.borrowSnapshot(ctx, held)
 	}
 	if err != nil {
 		return err
@@ -149,7 +150,7 @@ func (b Backup) Run(ctx context.Context) (err error) {
 
 // snapshotOffline opens the store of a folder that no server uses, and copies it. It notes in
 // taken how old the data of a cluster's member is.
-func (b Backup) snapshotOffline(ctx context.Context, taken *snapshot) (dir string, err error) {
+func (b Backup) snapshotOffline(ctx context.Context, held backup.Held, taken *snapshot) (dir string, err error) {
 	from := filepath.Join(b.Path, config.StoreFolder)
 	if _, err := os.Stat(from); err != nil {
 		return "", fmt.Errorf("open data folder: %w", err)
@@ -173,7 +174,8 @@ func (b Backup) snapshotOffline(ctx context.Context, taken *snapshot) (dir strin
 	if replicated {
 		taken.Notes = append(taken.Notes, "the folder is of a cluster's node; "+Age(was, b.Options.Now()))
 	}
-	flaws, err := store.VerifyTables(ctx)
+	tables := backup.NewTables(store, from)
+	flaws, err := tables.Verify(ctx, func(context.Context) backup.Held { return held })
 	if err != nil {
 		return "", err
 	}
@@ -197,7 +199,7 @@ func (b Backup) snapshotOffline(ctx context.Context, taken *snapshot) (dir strin
 	}
 	objects, err := blob.Addresses(store)
 	err = errors.Join(err, backup.Describe(dir, aboutStopped(ctx, store), backup.External{Objects: objects}, tsdb.LateWritesIn(store)))
-	if err := errors.Join(err, store.Checkpoint(filepath.Join(dir, config.StoreFolder))); err != nil {
+	if err := errors.Join(err, tables.Describe(dir), store.Checkpoint(filepath.Join(dir, config.StoreFolder))); err != nil {
 		return "", errors.Join(err, os.RemoveAll(dir))
 	}
 	return dir, nil

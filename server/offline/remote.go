@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/server/config"
 )
@@ -57,9 +58,13 @@ func (b Backup) ListOnServer(ctx context.Context) error {
 }
 
 // borrowSnapshot has the server lend a snapshot, and renews the loan until the snapshot is released.
-func (b Backup) borrowSnapshot(ctx context.Context) (taken snapshot, err error) {
+func (b Backup) borrowSnapshot(ctx context.Context, held backup.Held) (taken snapshot, err error) {
 	var reply snapshotReply
-	err = b.ask(ctx, http.MethodPost, loansRoute, &reply)
+	body := held.Text()
+	err = b.askWith(ctx, http.MethodPost, loansRoute, body, &reply)
+	if err != nil && len(body) > door.Bodyless { // An older server, or a proxy, refuses so large a body.
+		err = b.ask(ctx, http.MethodPost, loansRoute, &reply)
+	}
 	if errors.Is(err, errNoRoute) {
 		return b.snapshotOfOlderServer(ctx)
 	}
@@ -148,11 +153,15 @@ func (r snapshotReply) check(prefix string) error {
 
 // ask sends a request to the server and decodes the data of its response, unless data is nil.
 func (b Backup) ask(ctx context.Context, method, route string, data any) error {
+	return b.askWith(ctx, method, route, "", data)
+}
+
+func (b Backup) askWith(ctx context.Context, method, route, body string, data any) error {
 	at, err := url.JoinPath(b.URL, route)
 	if err != nil {
 		return err
 	}
-	request, err := http.NewRequestWithContext(ctx, method, at, nil)
+	request, err := http.NewRequestWithContext(ctx, method, at, strings.NewReader(body))
 	if err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ func wantLastWrite(t *testing.T, dir string) {
 }
 
 func TestOfflineBackupKeepsTheTail(t *testing.T) {
-	snapshot, err := Backup{Path: killedFolder(t), Options: backup.Options{Random: func() uint64 { return 1 }}}.snapshotOffline(t.Context(), new(snapshot))
+	snapshot, err := Backup{Path: killedFolder(t), Options: backup.Options{Random: func() uint64 { return 1 }}}.snapshotOffline(t.Context(), nil, new(snapshot))
 	if err != nil {
 		t.Fatal(err)
 	}
