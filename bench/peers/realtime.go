@@ -49,6 +49,7 @@ func (s *running) realTime(ctx context.Context, o options) error {
 	f := podFleet(o, o.queries.scaled(realTimeSeries), time.Now().Add(-minute), minute)
 	fleet, err := bench.NewFleet(f)
 	err = errors.Join(err,
+		os.MkdirAll(s.dir, 0o755),
 		os.WriteFile(rules, []byte(realTimeRules), 0o600),
 		os.WriteFile(config, fmt.Appendf(nil, "global: {evaluation_interval: 1m}\nrule_files: [%q]\n", rules), 0o600),
 		s.open(ctx, "--config.file="+config))
