@@ -27,7 +27,7 @@ func (l Level) settings() settings {
 	case Fast:
 		return settings{huffmanSamplesMin: never, huffmanSize: 1}
 	case Balanced:
-		return settings{huffmanSamplesMin: 400, huffmanSize: 0.85}
+		return settings{huffmanSamplesMin: usualSamplesMin, huffmanSize: 0.85}
 	default:
 		return settings{huffmanSamplesMin: 64, huffmanSize: 0.97, zstdSize: 0.92}
 	}
@@ -36,7 +36,6 @@ func (l Level) settings() settings {
 // Encoder encodes columns at one level. It keeps about 100 KiB of scratch.
 type Encoder struct {
 	settings
-	level   Level
 	decoder Decoder
 	check   [SamplesMax]float64 // what was decoded, to be compared
 	body    []byte
@@ -61,21 +60,26 @@ type Encoder struct {
 
 // NewEncoder returns an encoder for level.
 func NewEncoder(level Level) *Encoder {
-	return &Encoder{settings: level.settings(), level: level}
+	return &Encoder{settings: level.settings()}
 }
 
 // Fork returns another encoder of the same level.
-func (e *Encoder) Fork() *Encoder { return NewEncoder(e.level) }
+func (e *Encoder) Fork() *Encoder { return &Encoder{settings: e.settings} }
 
-// slowSamplesMin is Balanced's huffmanSamplesMin for slow series. A day at five minutes has 288 samples.
-const slowSamplesMin = 256
+// These are the two values of huffmanSamplesMin at Balanced. A day at five minutes has 288 samples.
+const (
+	usualSamplesMin = 400
+	slowSamplesMin  = 256
+)
 
 // SetSlow says whether the next columns are of a series whose whole day is too short for the entropy
 // coder of Balanced. A query decodes one such column a day, so a code table for each is cheap.
 func (e *Encoder) SetSlow(slow bool) {
-	e.settings = e.level.settings()
-	if slow && e.level == Balanced {
+	switch {
+	case slow && e.huffmanSamplesMin == usualSamplesMin:
 		e.huffmanSamplesMin = slowSamplesMin
+	case !slow && e.huffmanSamplesMin == slowSamplesMin:
+		e.huffmanSamplesMin = usualSamplesMin
 	}
 }
 
