@@ -42,7 +42,10 @@ type Decoder struct {
 	Strings int
 	// Changed says what else was not stored as it was written, since Begin.
 	Changed Changes
+	// Nanos is what the time of the last line has lost to become milliseconds.
+	Nanos int32
 
+	merges   merges
 	options  Options
 	given    []tag // of the options
 	database tag   // of the options
@@ -74,6 +77,7 @@ const databaseLabel = "db"
 func (d *Decoder) Begin(o Options) {
 	o.Rules = o.Rules.WithDefaults()
 	d.Changed = Changes{}
+	d.merges.reset()
 	d.options, d.given = o, d.given[:0]
 	d.simple = o.Rules.NameBytesMax >= shortBytes && o.Rules.ValueBytesMax >= shortBytes && o.Rules.BytesMax >= 2*shortBytes*o.Rules.LabelsMax
 	d.now = o.Precision.round(o.Now)
@@ -85,7 +89,8 @@ func (d *Decoder) Begin(o Options) {
 
 // MemoryBytes returns how much memory d keeps for reuse.
 func (d *Decoder) MemoryBytes() int {
-	return int(unsafe.Sizeof(tag{}))*cap(d.tags) + int(unsafe.Sizeof(field{}))*cap(d.fields) + cap(d.unescaped) + cap(d.row)
+	return int(unsafe.Sizeof(tag{}))*cap(d.tags) + int(unsafe.Sizeof(field{}))*cap(d.fields) + cap(d.unescaped) + cap(d.row) +
+		pointBytes*d.merges.peak
 }
 
 // Line decodes one line into a row of dst for each field that is a number. An
@@ -244,12 +249,15 @@ func (d *Decoder) number(b []byte) (float64, bool) {
 func (d *Decoder) timestamp(b []byte) (int64, error) {
 	b = bytes.Trim(b, " \t\r")
 	if len(b) == 0 {
+		d.Nanos = 0
 		return d.now, nil
 	}
 	t, ok := decimal.Int(b)
 	if ok {
-		d.Changed.Times = d.Changed.Times || d.options.Precision.cuts(t)
-		t, ok = d.options.Precision.toMillis(t)
+		unit := d.options.Precision.unitOf(t)
+		d.Nanos = unit.cutNanos(t)
+		d.Changed.Times = d.Changed.Times || d.Nanos != 0
+		t, ok = unit.toMillis(t)
 	}
 	if !ok {
 		return 0, fmt.Errorf("%w: %q is no timestamp", ErrMalformed, clip(b))

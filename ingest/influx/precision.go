@@ -14,6 +14,7 @@ type Precision struct {
 	// One of them is above 1, or both are 0: a unit is a part of a millisecond or
 	// some of them.
 	perMilli, millis int64
+	auto             bool // The size of each timestamp tells its unit.
 }
 
 // ParsePrecision returns the precision with that name; no name is nanoseconds.
@@ -22,6 +23,8 @@ func ParsePrecision(name string) (Precision, error) {
 	switch name {
 	case "", "ns", "n":
 		return Precision{}, nil
+	case "auto":
+		return Precision{auto: true}, nil
 	case "us", "u", "µs", "µ":
 		return Precision{perMilli: 1000}, nil
 	case "ms":
@@ -34,6 +37,21 @@ func ParsePrecision(name string) (Precision, error) {
 		return Precision{millis: 3600 * second}, nil
 	}
 	return Precision{}, fmt.Errorf("%w %q: use ns, us, ms, s, m or h", ErrPrecision, name)
+}
+
+// unitOf returns the unit of t. The bounds of auto are those of InfluxDB 3.
+func (p Precision) unitOf(t int64) Precision {
+	switch size := uint64(max(t, -t)); {
+	case !p.auto:
+		return p
+	case size < 5e9:
+		return Precision{millis: 1000}
+	case size < 5e12:
+		return Precision{millis: 1}
+	case size < 5e15:
+		return Precision{perMilli: 1000}
+	}
+	return Precision{}
 }
 
 // toMillis converts t units since 1970, rounding down. It reports false for what
@@ -54,12 +72,15 @@ func (p Precision) toMillis(t int64) (int64, bool) {
 	return ms, true
 }
 
-// cuts reports whether toMillis loses digits of t.
-func (p Precision) cuts(t int64) bool {
-	if p.perMilli > 0 {
-		return t%p.perMilli != 0
+// cutNanos returns the nanoseconds of t that toMillis loses. They are negative before 1970.
+func (p Precision) cutNanos(t int64) int32 {
+	switch {
+	case p.millis > 0:
+		return 0
+	case p.perMilli > 0:
+		return int32(t % p.perMilli * (1e6 / p.perMilli))
 	}
-	return p.millis == 0 && t%1e6 != 0
+	return int32(t % 1e6)
 }
 
 // round rounds ms, a time in milliseconds, down to the unit.
