@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/zeebo/xxh3"
 
@@ -55,6 +56,7 @@ func newDuplicates() *duplicates {
 func (d *duplicates) begin(from Source, left []Part) *watchedPart {
 	w := &watchedPart{Part: left[0], from: from, seen: nowhere, suspects: nowhere}
 	w.done = nil
+	w.fine = &d.ledger.fine
 	d.parts = append(d.parts, w)
 	if !w.day || len(d.seen) < d.seriesMax/2 {
 		return w
@@ -158,7 +160,22 @@ func (d *duplicates) settle(ctx context.Context) (meetings, error) {
 // ErrConflict means that a series has several values for one time.
 var ErrConflict = errors.New("a series can keep only one value for each millisecond")
 
-// CheckConflicts reads sources that can be read again, and returns ErrConflict if storing them all would drop a value.
+// ConflictError is an ErrConflict with its details.
+type ConflictError struct {
+	Lost    int
+	Example string
+	At      time.Time // of the example
+}
+
+// Error names the example and the loss.
+func (e *ConflictError) Error() string {
+	return fmt.Sprintf("%s, and %v, so %d of the values would be lost", e.Example, ErrConflict, e.Lost)
+}
+
+// Unwrap returns ErrConflict.
+func (*ConflictError) Unwrap() error { return ErrConflict }
+
+// CheckConflicts reads sources that can be read again, and returns a *ConflictError if storing them all would drop a value.
 func CheckConflicts(ctx context.Context, sources []Source) error {
 	d := newDuplicates()
 	defer d.ledger.close()
@@ -182,5 +199,5 @@ func CheckConflicts(ctx context.Context, sources []Source) error {
 	if err != nil || m.conflicts == 0 {
 		return err
 	}
-	return fmt.Errorf("%s, and %w, so %d of the values would be lost", m.example, ErrConflict, m.conflicts)
+	return &ConflictError{Lost: m.conflicts, Example: m.example, At: time.UnixMilli(m.at)}
 }

@@ -45,6 +45,7 @@ type Part struct {
 	day      bool          // from and to are times within a day
 	once     bool          // it cannot be read again
 	done     *atomic.Int64 // how much of Size has been read; nil if nobody asks
+	fine     *fineTimes    // gets those of each batch before the sink gets the batch; nil if nobody asks
 	key      string        // its id, if the other fields do not give that
 }
 
@@ -97,6 +98,8 @@ type Options struct {
 	Progress io.Writer
 	// Gap has the server list the times that are left as a gap.
 	Gap bool
+	// KeepGreatest accepts the loss of conflicting values, so their parts are done.
+	KeepGreatest bool
 	// Warn learns that the server has not followed Gap. It may be nil.
 	Warn func(text string)
 }
@@ -133,6 +136,8 @@ type run struct {
 	progress   *progress
 	duplicates *duplicates
 	announcer  *announcer
+
+	keepGreatest bool
 }
 
 // Import reads all of from and sends it. The report says what came of it, also
@@ -175,6 +180,7 @@ func runImport(ctx context.Context, from Source, to *Target, o Options, c *count
 	r := &run{
 		target: to, queue: make(chan request, o.Connections), ctx: inner, cancel: cancel, counts: c,
 		progress: newProgress(o.Progress, time.Now, parts, c), duplicates: newDuplicates(), announcer: announces,
+		keepGreatest: o.KeepGreatest,
 	}
 	defer r.duplicates.ledger.close()
 	var senders sync.WaitGroup
@@ -206,6 +212,7 @@ func (r *run) read(from Source, parts []Part, s *state) error {
 		p.done = &r.progress.within
 		lostBefore := r.counts.report().LostTotal()
 		watched := r.duplicates.begin(from, parts[i:])
+		p.fine = watched.fine
 		err := from.Read(r.ctx, p, r)
 		r.part.Wait()
 		if cause := context.Cause(r.ctx); cause != nil {
@@ -241,7 +248,7 @@ func (r *run) settle(unsettled []string, s *state) error {
 	}
 	r.counts.met(m)
 	s.Done = append(s.Done, unsettled...)
-	if m.conflicts > 0 {
+	if m.conflicts > 0 && !r.keepGreatest {
 		for _, w := range involved {
 			s.reopen(w.id())
 		}

@@ -20,19 +20,20 @@ import (
 
 // The bounds of a ledger's memory.
 const (
-	runEntriesMax = 2 << 20  // of 24 bytes each
+	runEntriesMax = 2 << 20  // of 32 bytes each
 	nameBytesMax  = 32 << 20 // Further series are counted, but cannot be an example.
 	runReadBytes  = 16 << 10 // for each run
 )
 
-// entry is a sample. A run in the file holds its three fields in little-endian order.
+// entry is a sample. A run in the file holds its fields in little-endian order.
 type entry struct {
 	series uint64 // a hash, whose lowest bit is 1 for a histogram
 	t      int64
 	value  uint64 // a float's bits, or a histogram's hash
+	nanos  int32  // see fineTimes
 }
 
-const entryBytes = 24
+const entryBytes = 28
 
 func (e entry) meets(other entry) bool { return e.series|1 == other.series|1 && e.t == other.t }
 
@@ -41,7 +42,7 @@ func compareEntries(x, y entry) int {
 	if c := cmp.Compare(x.series|1, y.series|1); c != 0 {
 		return c
 	}
-	return cmp.Or(cmp.Compare(x.t, y.t), cmp.Compare(x.series, y.series), cmp.Compare(x.value, y.value))
+	return cmp.Or(cmp.Compare(x.t, y.t), cmp.Compare(x.series, y.series), cmp.Compare(x.value, y.value), cmp.Compare(x.nanos, y.nanos))
 }
 
 // ledger sorts any number of samples, in runs that it writes to a temporary file.
@@ -53,6 +54,7 @@ type ledger struct {
 	err       error    // of the file
 	names     map[uint64]series.Labels
 	nameBytes int
+	fine      fineTimes // of the batch that addRow gets
 }
 
 func newLedger() ledger { return ledger{runMax: runEntriesMax, names: map[uint64]series.Labels{}} }
@@ -67,7 +69,7 @@ func (l *ledger) addRow(key uint64, b *series.Batch, i int, wanted func(int64) b
 	row := b.Rows[i]
 	for j := row.Samples.Start; j < row.Samples.End; j++ {
 		if wanted(b.Timestamps[j]) {
-			l.add(entry{key &^ 1, b.Timestamps[j], math.Float64bits(b.Values[j])})
+			l.add(entry{key &^ 1, b.Timestamps[j], math.Float64bits(b.Values[j]), l.fine.at(j)})
 		}
 	}
 	for _, h := range b.Histograms[row.Histograms.Start:row.Histograms.End] {
@@ -77,7 +79,7 @@ func (l *ledger) addRow(key uint64, b *series.Batch, i int, wanted func(int64) b
 		if h.Int != nil {
 			h.Float = h.Int.ToFloat(nil)
 		}
-		l.add(entry{key | 1, h.Timestamp, xxh3.HashString(h.Float.String())})
+		l.add(entry{key | 1, h.Timestamp, xxh3.HashString(h.Float.String()), 0})
 	}
 }
 
@@ -104,6 +106,7 @@ func (l *ledger) spill() (err error) {
 		binary.LittleEndian.PutUint64(b[:], e.series)
 		binary.LittleEndian.PutUint64(b[8:], uint64(e.t))
 		binary.LittleEndian.PutUint64(b[16:], e.value)
+		binary.LittleEndian.PutUint32(b[24:], uint32(e.nanos))
 		if _, err := w.Write(b[:]); err != nil {
 			return err
 		}
@@ -125,15 +128,11 @@ type meetings struct {
 	samples, histograms int // all of them
 	conflicts           int // those whose value is gone
 	example             string
+	at                  int64 // the time of the example
 }
 
 // count merges the runs.
 func (l *ledger) count(ctx context.Context) (m meetings, err error) {
-	if l.err != nil {
-		return m, fmt.Errorf("sort the samples, to find those that meet in one series and time: %w; "+
-			"TMPDIR needs %d bytes a sample", l.err, entryBytes)
-	}
-	slices.SortFunc(l.entries, compareEntries)
 	runs, err := l.openRuns()
 	var last entry
 	named := false
@@ -146,16 +145,12 @@ func (l *ledger) count(ctx context.Context) (m meetings, err error) {
 				m.conflicts++
 				if !named && (m.example == "" || l.names[e.series|1] != nil) {
 					m.example, named = l.describe(last, e)
+					m.at = e.t
 				}
 			}
 		}
 		last = e
-		if err = runs[0].next(); errors.Is(err, io.EOF) {
-			heap.Pop(&runs)
-			err = nil
-		} else {
-			heap.Fix(&runs, 0)
-		}
+		err = runs.advance()
 		if n%runEntriesMax == 0 && err == nil {
 			err = ctx.Err()
 		}
@@ -172,12 +167,20 @@ func (l *ledger) describe(x, y entry) (text string, named bool) {
 	if (x.series|y.series)&1 == 1 {
 		return fmt.Sprintf("%s has a histogram and another sample at %s", name, timeText(x.t)), named
 	}
+	if x.nanos != y.nanos {
+		return fmt.Sprintf("%s has several points within the millisecond at %s", name, timeText(x.t)), named
+	}
 	first, second := math.Float64frombits(x.value), math.Float64frombits(y.value)
 	return fmt.Sprintf("%s has the values %v and %v at %s", name, first, second, timeText(x.t)), named
 }
 
 // openRuns returns a heap of the runs that are not empty, each at its first entry.
 func (l *ledger) openRuns() (all sortedRuns, err error) {
+	if l.err != nil {
+		return nil, fmt.Errorf("sort the samples, to find those that meet in one series and time: %w; "+
+			"TMPDIR needs %d bytes a sample", l.err, entryBytes)
+	}
+	slices.SortFunc(l.entries, compareEntries)
 	if len(l.entries) > 0 {
 		all = append(all, &sortedRun{rest: l.entries})
 	}
@@ -213,7 +216,10 @@ func (r *sortedRun) next() error {
 		return io.EOF
 	}
 	_, err := io.ReadFull(r.in, r.b[:])
-	r.at = entry{binary.LittleEndian.Uint64(r.b[:]), int64(binary.LittleEndian.Uint64(r.b[8:])), binary.LittleEndian.Uint64(r.b[16:])}
+	r.at = entry{
+		series: binary.LittleEndian.Uint64(r.b[:]), t: int64(binary.LittleEndian.Uint64(r.b[8:])),
+		value: binary.LittleEndian.Uint64(r.b[16:]), nanos: int32(binary.LittleEndian.Uint32(r.b[24:])),
+	}
 	return err
 }
 
@@ -229,4 +235,15 @@ func (s *sortedRuns) Pop() any {
 	last := (*s)[len(*s)-1]
 	*s = (*s)[:len(*s)-1]
 	return last
+}
+
+// advance drops the least entry, which is that of the first run.
+func (s *sortedRuns) advance() error {
+	err := (*s)[0].next()
+	if errors.Is(err, io.EOF) {
+		heap.Pop(s)
+		return nil
+	}
+	heap.Fix(s, 0)
+	return err
 }

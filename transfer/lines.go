@@ -63,6 +63,12 @@ type lines struct {
 	strings *int
 	// changed has what was not stored as it was written; nil: the format changes nothing.
 	changed *influx.Changes
+	// nanos is what the time of the last line has lost; nil: the format has only milliseconds.
+	nanos *int32
+	// fine is that of the part.
+	fine *fineTimes
+	// repeatedHour counts the lines whose time the clock shows twice; nil: the format has no local times.
+	repeatedHour *int
 	// piped means that the producer may be slow.
 	piped bool
 }
@@ -80,7 +86,7 @@ func (f Format) lines(o LineOptions) (lines, error) {
 	case Exposition, OpenMetrics:
 		var d text.Decoder
 		d.Begin(text.Options{OpenMetrics: f == OpenMetrics, Timestamp: o.Now.UnixMilli()})
-		return lines{d.Line, endOfLine, true, d.Open, nil, nil, false}, nil
+		return lines{decode: d.Line, split: endOfLine, ordered: true, open: d.Open, nanos: &d.Nanos}, nil
 	case CSV:
 		var d csv.Decoder
 		o.Table.Now = o.Now.UnixMilli()
@@ -88,7 +94,7 @@ func (f Format) lines(o LineOptions) (lines, error) {
 			o.Table.Unmarked.Store(0) // A table may be read again.
 		}
 		d.Begin(o.Table)
-		return lines{d.Line, d.Split, true, nil, &d.Strings, nil, false}, nil
+		return lines{decode: d.Line, split: d.Split, ordered: true, strings: &d.Strings, nanos: &d.Nanos, repeatedHour: &d.RepeatedHour}, nil
 	case Influx:
 		var d influx.Decoder
 		precision, err := influx.ParsePrecision(o.Precision)
@@ -96,7 +102,8 @@ func (f Format) lines(o LineOptions) (lines, error) {
 			return lines{}, fmt.Errorf("%w: %w", ErrPrecision, err)
 		}
 		d.Begin(influx.Options{Database: o.Database, Precision: precision, Now: o.Now.UnixMilli()})
-		return lines{d.Line, influx.Split, true, nil, &d.Strings, &d.Changed, false}, nil // a string may hold ends of lines
+		// The lines are ordered because a string may hold ends of lines.
+		return lines{decode: d.Line, split: influx.Split, ordered: true, strings: &d.Strings, changed: &d.Changed, nanos: &d.Nanos}, nil
 	}
 	return lines{}, fmt.Errorf("unknown format %q", f)
 }
@@ -113,6 +120,8 @@ type lineFile struct {
 	strings *int            // of the last reading
 	changed *influx.Changes // of the last reading
 	oddTime atomic.Int64    // see watchTimes
+
+	repeatedHour *int // of the last reading
 }
 
 // OpenLines reads a file of lines, however it was saved or compressed: see intake; -
@@ -197,6 +206,8 @@ func (l *lineFile) Read(ctx context.Context, part Part, to Sink) error {
 	}
 	l.strings = how.strings
 	l.changed = how.changed
+	l.repeatedHour = how.repeatedHour
+	how.fine = part.fine
 	how.decode = l.watchTimes(how.decode)
 	if l.path == "-" {
 		return how.readPipe(ctx, l.stdin, l.options.Page, to)
@@ -320,7 +331,7 @@ func (l lines) scanner(in io.Reader) *bufio.Scanner {
 
 // read decodes lines and sends what they hold.
 func (l lines) read(ctx context.Context, in io.Reader, to Sink) error {
-	pack := &packer{to: to}
+	pack := &packer{to: to, packed: l.fine}
 	var b series.Batch
 	if l.piped {
 		in = l.paced(in, pack, &b)
@@ -333,9 +344,13 @@ func (l lines) read(ctx context.Context, in io.Reader, to Sink) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+		before := len(b.Timestamps)
 		if err := l.decode(&b, intake.Line(bytes.TrimRight(scanner.Bytes(), "\n"))); err != nil {
 			to.Lost(Loss{Reason: "malformed_line", N: 1, Example: fmt.Sprintf("line %d: %v", number, err)})
 			continue
+		}
+		if l.nanos != nil {
+			pack.decoded.set(before, len(b.Timestamps), *l.nanos)
 		}
 		if l.open != nil && l.open() {
 			continue

@@ -23,6 +23,9 @@ type packer struct {
 	labels series.Labels // of the series at hand
 	open   bool          // it has a row in the batch
 	weight int
+
+	decoded fineTimes  // of the batch that repack gets
+	packed  *fineTimes // of batch; it may be nil
 }
 
 // begin makes ls the series at hand. It returns false, and takes note of the loss,
@@ -64,7 +67,9 @@ func (p *packer) histogram(t, start int64, h *histogram.Histogram, f *histogram.
 	if err := p.room(histogramWeight); err != nil {
 		return err
 	}
-	p.batch.AddHistogram(series.Histogram{Timestamp: t, Start: start, Int: h, Float: f})
+	if reason, detail := p.batch.AddHistogram(series.Histogram{Timestamp: t, Start: start, Int: h, Float: f}); reason != "" {
+		p.to.Lost(Loss{Reason: string(reason), N: 1, Example: p.labels.String() + ": " + detail})
+	}
 	return nil
 }
 
@@ -81,6 +86,7 @@ func (p *packer) flush() error {
 		p.batch = series.Batch{}
 	}
 	p.batch.Reset()
+	p.packed.reset()
 	return nil
 }
 
@@ -126,6 +132,12 @@ func (p *packer) repack(b *series.Batch) error {
 			if err := p.float(b.Timestamps[j], b.StartOf(j), b.Values[j]); err != nil {
 				return err
 			}
+			p.packed.set(len(p.batch.Timestamps)-1, len(p.batch.Timestamps), p.decoded.at(j))
+		}
+		for _, h := range b.Histograms[row.Histograms.Start:row.Histograms.End] {
+			if err := p.histogram(h.Timestamp, h.Start, h.Int, h.Float); err != nil {
+				return err
+			}
 		}
 		for j := row.Exemplars.Start; j < row.Exemplars.End; j++ {
 			if err := p.room(1); err != nil {
@@ -134,6 +146,7 @@ func (p *packer) repack(b *series.Batch) error {
 			p.batch.AddEncodedExemplar(b.Exemplars[j].Timestamp, b.Exemplars[j].Value, b.ExemplarLabels(j))
 		}
 	}
+	p.decoded.reset()
 	p.batch.Metadata = append(p.batch.Metadata, b.Metadata...)
 	for _, r := range b.Refused.All() {
 		p.to.Lost(Loss{Reason: string(r.Reason), N: r.Samples + r.Histograms + r.Exemplars, Example: r.Series + ": " + r.Detail})

@@ -38,6 +38,16 @@ func (r Report) LostTotal() int {
 	return n
 }
 
+// Conflicts returns how much of LostTotal gave way to another value of its series and millisecond.
+func (r Report) Conflicts() int {
+	for _, l := range r.Lost {
+		if l.Reason == reasonConflict {
+			return l.N
+		}
+	}
+	return 0
+}
+
 // WriteText writes the report for a reader.
 func (r Report) WriteText(w io.Writer) error {
 	var s strings.Builder

@@ -30,6 +30,7 @@ type (
 var (
 	ErrTableEncoding = csv.ErrEncoding
 	ErrTableUnits    = csv.ErrUnits
+	ErrTableZone     = csv.ErrZone
 	ErrTableUnknown  = csv.ErrUnknown
 )
 

@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/series"
 )
 
@@ -28,6 +29,10 @@ func (l *lineFile) Warnings() []string {
 	all := l.unitWarnings()
 	if l.changed != nil {
 		l.changed.Warn(func(text string) { all = append(all, text) })
+	}
+	if l.repeatedHour != nil && *l.repeatedHour > 0 {
+		all = append(all, fmt.Sprintf("the clock repeats an hour when summer time ends, and both hours were stored as one. That affects %s: "+
+			"write the times in UTC or with an offset to keep them apart", readable.Plural(*l.repeatedHour, "row")))
 	}
 	return all
 }

@@ -38,6 +38,7 @@ With --state=FILE an import that was interrupted goes on where it was when it is
 called again. Sending something twice does no harm. Exits with 1 if anything of the
 source is not in the server afterwards, and says what and why. The report warns of a
 label that all imported series share and stored ones lack, such as an external label.
+A series keeps one value for each millisecond: --keep-greatest accepts that loss.
 
 While it copies history, the metrics and times that it has seen are a gap. Queries of
 them warn, and recordings that read them may wait. No alert waits. See varve gaps.
@@ -93,6 +94,7 @@ func (i *importer) command() *cobra.Command {
 	set.StringVar(&i.db, "db", "", "label db of series in the line protocol")
 	set.StringVar(&i.null, "null", "stale", "what null means in JSON lines: stale, the marker of a series' end, or nan")
 	set.StringSliceVar(&i.labels.replica, "replica-label", nil, "label of Thanos's blocks that names a replica; the replicas become one series")
+	i.bindKeepGreatest(set)
 	i.bindGap(set)
 	i.bindSending(set)
 	return cmd
@@ -105,6 +107,11 @@ func completeImport(_ *cobra.Command, args []string, begun string) ([]string, co
 	}
 	kinds := slices.DeleteFunc(slices.Clone(importKinds), func(kind string) bool { return !strings.HasPrefix(kind, begun) })
 	return kinds, cobra.ShellCompDirectiveNoFileComp
+}
+
+func (i *importer) bindKeepGreatest(set *pflag.FlagSet) {
+	set.BoolVar(&i.options.KeepGreatest, "keep-greatest", false,
+		"accept that a series keeps the greatest of several values for one millisecond; the report counts the others")
 }
 
 func (i *importer) bindGap(set *pflag.FlagSet) {
@@ -178,7 +185,11 @@ func (i *importer) send(ctx context.Context, from transfer.Source, mayHaveExtern
 	if err := errors.Join(err, write(i.stdout)); err != nil {
 		return err
 	}
-	if n := report.LostTotal(); n > 0 {
+	accepted := 0
+	if i.options.KeepGreatest {
+		accepted = report.Conflicts()
+	}
+	if n := report.LostTotal(); n > accepted {
 		return fmt.Errorf("%w: the report counts %d as lost", errLost, n)
 	}
 	return nil

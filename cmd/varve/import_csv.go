@@ -54,10 +54,9 @@ type tableImporter struct {
 
 // tableFlags say what the rows and columns of a table are.
 type tableFlags struct {
-	skip         int
-	metric       string
-	asLabels     []string
-	keepGreatest bool
+	skip     int
+	metric   string
+	asLabels []string
 }
 
 // importCSVCommand copies tables into a server.
@@ -88,7 +87,7 @@ func (t *tableImporter) command() *cobra.Command {
 	set.StringVar(&t.delimiter, "delimiter", "", "what separates cells: a character, or tab")
 	set.StringVar(&t.decimal, "decimal", "", "decimal separator of numbers: . or ,")
 	set.StringVar(&t.dates, "dates", "", "order of dates such as 01/02/2024: dmy or mdy")
-	set.StringVar(&t.zone, "zone", "UTC", "zone of times that name none, such as Europe/Berlin, or local")
+	set.StringVar(&t.zone, "zone", "", "zone of times that name none, such as Europe/Berlin, or local (default: UTC)")
 	set.StringVar(&t.encoding, "encoding", "utf-8", "encoding of the files, such as windows-1252")
 	set.IntVar(&t.table.skip, "skip", 0, "with --format: rows above the data")
 	set.BoolVar(&t.yes, "yes", false, "import without a question")
@@ -96,7 +95,7 @@ func (t *tableImporter) command() *cobra.Command {
 	set.BoolVar(&t.exact, "exact", false, "keep the ' that an export puts before a label such as =1+1")
 	set.StringArrayVar(&t.table.asLabels, "label", nil, "header or number of a column that is a label, though it has numbers")
 	set.StringVar(&t.table.metric, "metric", "", "name of series whose headers have only labels (default: the file's name)")
-	set.BoolVar(&t.table.keepGreatest, "keep-greatest", false, "import the greatest of several values for one series and time")
+	t.bindKeepGreatest(set)
 	t.bindGap(set)
 	t.bindSending(set)
 	return cmd
@@ -180,7 +179,7 @@ func (t *tableImporter) tables(names []string, page transfer.CodePage, hints tra
 			return nil, remove, fmt.Errorf("%w: stdin needs --format", errUsage)
 		}
 		table := &importedTable{path: name, stdin: t.stdin, options: transfer.LineOptions{Now: t.now, Table: said, Page: page, Name: name}}
-		if t.format == "" || !t.table.keepGreatest {
+		if t.format == "" || !t.options.KeepGreatest || len(names) > 1 {
 			var removeCopy func()
 			table.path, removeCopy, err = transfer.Spool(name, t.stdin)
 			copies = append(copies, removeCopy)
@@ -232,7 +231,11 @@ func (t *tableImporter) survey(table *importedTable, hints transfer.TableHints) 
 		return err
 	}
 	var found []string
+	metrics := 0
 	for i, c := range guess.Columns {
+		if c.Kind.String() == "metric" {
+			metrics++
+		}
 		column := strconv.Itoa(i + 1)
 		if !guess.Annotated && c.Kind.String() == "label" {
 			found = append(found, column)
@@ -246,6 +249,9 @@ func (t *tableImporter) survey(table *importedTable, hints transfer.TableHints) 
 			table.whole = append(table.whole, column)
 		}
 	}
+	if metrics == 1 && !guess.Annotated { // The only column of values cannot become a label.
+		table.whole = nil
+	}
 	for _, label := range t.table.asLabels {
 		if !slices.Contains(found, label) {
 			return fmt.Errorf("%w: --label: %s has no column %q that can be a label; its headers are %q", errUsage, name, label, guess.Headers)
@@ -257,7 +263,7 @@ func (t *tableImporter) survey(table *importedTable, hints transfer.TableHints) 
 
 // check reads all files, and stops the import before any sample is sent if rows meet in one series and time.
 func (t *tableImporter) check(ctx context.Context, tables []*importedTable) error {
-	if t.table.keepGreatest {
+	if t.options.KeepGreatest && len(tables) == 1 { // The report counts the loss.
 		return nil
 	}
 	var sources []transfer.Source
@@ -278,8 +284,16 @@ func (t *tableImporter) check(ctx context.Context, tables []*importedTable) erro
 		}
 	}
 	err := transfer.CheckConflicts(ctx, sources)
-	if !errors.Is(err, transfer.ErrConflict) {
+	conflict, found := errors.AsType[*transfer.ConflictError](err)
+	switch {
+	case !found:
 		return err
+	case t.options.KeepGreatest: // The report of a file knows nothing of the other files.
+		_, err = fmt.Fprintf(t.stdout, "all files together lose %s: %s\n\n", readable.Plural(conflict.Lost, "value"), conflict.Example)
+		return err
+	case slices.ContainsFunc(tables, func(one *importedTable) bool { return one.options.Table.InRepeatedHour(conflict.At) }):
+		return fmt.Errorf("%w: nothing was imported: %w. The clock repeats that hour when summer time ends. "+
+			"Write the times in UTC or with an offset, or add --keep-greatest", errUsage, err)
 	}
 	how := "--label=HEADER"
 	if t.format != "" && t.format != transfer.AnnotatedTable {
@@ -303,6 +317,8 @@ func remedy(err error) string {
 		return "say --encoding=windows-1252 for files of Western European Windows, or another code page"
 	case errors.Is(err, transfer.ErrTableUnits):
 		return "export the values without units (in Grafana, turn off Formatted data), or say --label for a column of names"
+	case errors.Is(err, transfer.ErrTableZone):
+		return "say --zone, such as --zone=Europe/Berlin, or --zone=Etc/GMT-1 for a clock that is always one hour ahead of UTC"
 	case errors.Is(err, transfer.ErrTableUnknown):
 		return "say --format, see varve import csv --help"
 	}
@@ -332,6 +348,9 @@ func (t *tableImporter) hints() (h transfer.TableHints, page transfer.CodePage, 
 	}
 	if h.Dates = transfer.TableDates(t.dates); t.dates != "" && t.dates != "dmy" && t.dates != "mdy" {
 		return h, page, fmt.Errorf("--dates is %q: use dmy or mdy", t.dates)
+	}
+	if t.zone == "" {
+		return h, page, nil
 	}
 	if t.zone == "local" {
 		h.Zone = t.now.Location()
@@ -363,6 +382,15 @@ func (t *tableImporter) show(path string, g transfer.TableGuess) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
+	for _, name := range g.Unique {
+		if !slices.Contains(t.labels.drop, name) {
+			fmt.Fprintf(t.stdout, "  warning: the label %s differs in every row, as the times do, so each sample becomes a series: "+
+				"--drop-label=%[1]s leaves it out\n", name)
+		}
+	}
+	for _, warning := range g.Warnings {
+		fmt.Fprintf(t.stdout, "  warning: %s\n", warning)
+	}
 	delimiter := string(g.Delimiter)
 	if g.Delimiter == '\t' {
 		delimiter = "tab"
@@ -374,10 +402,10 @@ func (t *tableImporter) show(path string, g transfer.TableGuess) error {
 			command += " --label=" + word(label)
 		}
 	}
-	if t.table.keepGreatest {
+	if t.options.KeepGreatest {
 		command += " --keep-greatest"
 	}
-	if t.zone != "UTC" {
+	if t.zone != "" {
 		command += " --zone=" + word(t.zone)
 	}
 	if t.encoding != "utf-8" {

@@ -151,7 +151,7 @@ func TestImportCSVStopsAtRowsThatMeet(t *testing.T) {
 		{[]string{write("b.csv", header+"@,web1,200,950\n"), write("c.csv", header+"@,web1,200,951\n")}, errUsage, "950 and 951"},
 		{[]string{both, "--label=state"}, errUsage, `no column "state"`},
 		{[]string{both, "--label=status"}, nil, "samples     2\n"},
-		{[]string{both, "--keep-greatest"}, errLost, "lost        2 (conflicting_values)"},
+		{[]string{both, "--keep-greatest"}, nil, "lost        2 (conflicting_values)"},
 		{[]string{write("Free memory-data-2024-01-31 10_45_00.csv", `"Time","{job=""node""}"`+"\n@,1.5 KiB\n")}, nil, `Free_memory{job="node"}`},
 		{[]string{write("flux.csv", ",result,table,_time,_value,_field\n,,0,@,1,f\n,,1,@,x,g\n"), "--format=influx"}, nil, "skipped     1 value "},
 	} {

@@ -66,6 +66,10 @@ type Options struct {
 type Decoder struct {
 	// Strings counts the values of InfluxDB, and the cells beyond Width, that were skipped because they are strings.
 	Strings int
+	// Nanos tells the time of the last row from other times that become the same millisecond.
+	Nanos int32
+	// RepeatedHour counts the rows whose time the clock shows twice.
+	RepeatedHour int
 
 	table      annotated
 	nameColumn int                // that of the label __name__, or -1; it is set with units
@@ -298,14 +302,23 @@ func (d *Decoder) moment(all []time.Time) (int64, error) {
 	case len(all) < wanted:
 		return 0, fmt.Errorf("%w: it has no time", ErrMalformed)
 	case wanted == 1:
-		return all[0].UnixMilli(), nil
+		return d.millis(all[0]), nil
 	}
 	day, clock := all[0], all[1]
 	if day.Year() == 0 { // layouts without a year
 		day, clock = clock, day
 	}
 	year, month, date := day.Date()
-	return time.Date(year, month, date, clock.Hour(), clock.Minute(), clock.Second(), clock.Nanosecond(), day.Location()).UnixMilli(), nil
+	return d.millis(time.Date(year, month, date, clock.Hour(), clock.Minute(), clock.Second(), clock.Nanosecond(), day.Location())), nil
+}
+
+// millis returns the timestamp of a row, and records what the timestamp cannot tell.
+func (d *Decoder) millis(t time.Time) int64 {
+	d.Nanos = int32(t.Nanosecond() % 1e6)
+	if d.o.InRepeatedHour(t) {
+		d.RepeatedHour++
+	}
+	return t.UnixMilli()
 }
 
 // expandedBytesMax bounds what one row becomes.
@@ -370,7 +383,9 @@ func (n notation) parse(cell []byte, zone *time.Location) (time.Time, bool) {
 	if !ok || !(math.Abs(v) < maxSeconds) {
 		return time.Time{}, false
 	}
-	return time.UnixMilli(int64(math.Round(v * 1000))).In(zone), true
+	// The millisecond is the nearest one. The microseconds serve only to tell times apart.
+	micros := time.Duration(math.Round(math.Abs(v)*1e6)) % 1000 * time.Microsecond
+	return time.UnixMilli(int64(math.Round(v * 1000))).Add(micros).In(zone), true
 }
 
 // knownZone reports whether the name of t's zone says how far it is from UTC. Package

@@ -27,6 +27,8 @@ var (
 	ErrEncoding = errors.New("the text is not in UTF-8")
 	// ErrUnits means that the values of a column cannot be converted to one unit.
 	ErrUnits = errors.New("a column has values in different units")
+	// ErrZone means that Hints need a zone. An abbreviation may stand for several zones, and says nothing of summer time.
+	ErrZone = errors.New("the times are not in UTC")
 )
 
 // Hints are what is known of a file already. The zero value knows nothing.
@@ -34,7 +36,7 @@ type Hints struct {
 	Delimiter byte
 	Decimal   byte
 	Dates     Dates
-	Zone      *time.Location // default UTC
+	Zone      *time.Location // default UTC, unless a header names another zone
 	AsLabels  []string       // the headers or numbers of columns that are labels whatever they hold
 	Metric    string         // the name of series whose headers have only labels; default value
 }
@@ -48,6 +50,10 @@ type Guess struct {
 	Line     int // of the first row
 	// Titles are the first titlesMax lines above the data that have numbers and are not the header.
 	Titles []Title
+	// Unique names the labels that differ in every row although the times do too, so each sample becomes a series.
+	Unique []string
+	// Warnings tell of other columns that may not become what the file means.
+	Warnings []string
 }
 
 // Title is a line above the data, which is not imported.
@@ -88,7 +94,8 @@ const (
 // Survey reads a whole file and finds out how it is to be decoded. It returns an
 // *Ambiguity for cells that have two meanings.
 func Survey(r io.Reader, h Hints) (Guess, error) {
-	if h.Zone == nil {
+	zoneGiven := h.Zone != nil
+	if !zoneGiven {
 		h.Zone = time.UTC
 	}
 	in := bufio.NewReaderSize(r, headBytes)
@@ -123,6 +130,7 @@ func Survey(r io.Reader, h Hints) (Guess, error) {
 			}
 		}
 	}
+	numberings := g.newNumberings(columns)
 	other := 0 // the line of a header with other names
 	if err := g.visit(in, func(line int, cells [][]byte) {
 		if other == 0 && shape.renames(cells) {
@@ -131,6 +139,7 @@ func Survey(r io.Reader, h Hints) (Guess, error) {
 		for i := range min(len(cells), len(columns)) {
 			columns[i].add(line, cells[i], &h)
 		}
+		numberings.addRow(columns, cells)
 	}); err != nil {
 		return g, err
 	}
@@ -138,6 +147,9 @@ func Survey(r io.Reader, h Hints) (Guess, error) {
 		return g, fmt.Errorf("%w: line %d is a header with other names, so each table needs its own file", ErrUnknown, other)
 	}
 	err = g.decide(columns, shape.names, h.Metric)
+	if err == nil && !zoneGiven {
+		err = g.checkZone(columns)
+	}
 	return g, err
 }
 
@@ -213,7 +225,7 @@ func (g *Guess) decide(columns []survey, names [][]byte, metric string) error {
 	var numeric []*survey
 	for i := range columns {
 		s := &columns[i]
-		wanted := slices.Contains(g.AsLabels, s.header) || slices.Contains(g.AsLabels, itoa(i+1))
+		wanted := g.wantsLabel(s.header, i) || s.numbering.namesDevices()
 		if g.Columns[i].Kind != Ignored || s.cells == 0 || s.numbers > 0 && counters.MatchString(s.header) && !wanted {
 			continue
 		}
@@ -240,7 +252,13 @@ func (g *Guess) decide(columns []survey, names [][]byte, metric string) error {
 	} else if err := g.findUnits(columns); err != nil {
 		return err
 	}
+	g.review(columns)
 	return g.findDecimal(numeric)
+}
+
+// wantsLabel reports whether the hints make a column a label.
+func (g *Guess) wantsLabel(header string, column int) bool {
+	return slices.Contains(g.AsLabels, header) || slices.Contains(g.AsLabels, itoa(column+1))
 }
 
 // metricColumn returns the column of some numbers. It has a name if its header is a series.

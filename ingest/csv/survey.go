@@ -15,6 +15,9 @@ type survey struct {
 	header  string
 	series  bool // The header has labels, so the column must be a metric.
 
+	first     firstCells
+	numbering *numbering // nil unless the header may stand for the number of a row
+
 	moments []candidate // that fit all cells but the odd ones
 	times   int         // cells that are times
 	odd     int         // cells that are no times
@@ -68,6 +71,7 @@ func (s *survey) add(line int, cell []byte, h *Hints) {
 	if s.cells++; s.cells == 1 {
 		s.example = string(clip(cell))
 	}
+	s.first.add(cell)
 	s.addNumber(line, cell)
 	if s.odd >= oddRunMax && s.times == 0 {
 		s.odd++

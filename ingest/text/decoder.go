@@ -35,6 +35,9 @@ type Options struct {
 
 // Decoder decodes the lines of one body after another. Begin makes it ready.
 type Decoder struct {
+	// Nanos is what the time of the last sample has lost to become milliseconds. It may be negative.
+	Nanos int32
+
 	options Options
 	ended   bool // after # EOF
 	family  family

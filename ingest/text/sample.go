@@ -1,7 +1,9 @@
 package text
 
 import (
+	"bytes"
 	"fmt"
+	"math"
 
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
@@ -184,7 +186,7 @@ func (d *Decoder) reading(s *scanner) (r reading, err error) {
 
 // readRest reads what follows the value: timestamp, start timestamp and exemplars.
 func (d *Decoder) readRest(s *scanner, r *reading) (err error) {
-	if r.timestamp, err = d.timestamp(s, d.options.Timestamp); err != nil {
+	if r.timestamp, d.Nanos, err = d.timestamp(s, d.options.Timestamp); err != nil {
 		return err
 	}
 	if d.options.OpenMetrics && s.takeStart() {
@@ -217,7 +219,7 @@ func (d *Decoder) readExemplar(s *scanner, otherwise int64) (err error) {
 	if e.value, ok = decimal.Float(word); !ok {
 		return fmt.Errorf("%w: %q is no value of an exemplar", ErrMalformed, clip(word))
 	}
-	if e.timestamp, err = d.timestamp(s, otherwise); err != nil {
+	if e.timestamp, _, err = d.timestamp(s, otherwise); err != nil {
 		return err
 	}
 	if !s.end() && s.b[s.i] != '#' {
@@ -229,21 +231,26 @@ func (d *Decoder) readExemplar(s *scanner, otherwise int64) (err error) {
 
 // timestamp reads a time if there is one: milliseconds in Prometheus's format,
 // seconds in OpenMetrics. It takes the white space behind it, too.
-func (d *Decoder) timestamp(s *scanner, otherwise int64) (int64, error) {
+func (d *Decoder) timestamp(s *scanner, otherwise int64) (millis int64, nanos int32, err error) {
 	s.space()
 	if s.end() || s.b[s.i] == '#' || d.options.OpenMetrics && s.atStart() {
-		return otherwise, nil
+		return otherwise, 0, nil
 	}
 	word := s.word()
 	s.space()
 	if !d.options.OpenMetrics {
 		t, ok := decimal.Int(word)
 		if !ok {
-			return 0, fmt.Errorf("%w: %q is no time in milliseconds; seconds with a fraction are for application/openmetrics-text", ErrMalformed, clip(word))
+			return 0, 0, fmt.Errorf("%w: %q is no time in milliseconds; seconds with a fraction are for application/openmetrics-text", ErrMalformed, clip(word))
 		}
-		return t, nil
+		return t, 0, nil
 	}
-	return seconds(word)
+	millis, err = seconds(word)
+	if point := bytes.IndexByte(word, '.'); err == nil && point >= 0 && len(word)-point > len(".000") {
+		v, _ := decimal.Float(word) // It was read above. A float resolves about a microsecond of a time.
+		nanos = 1000 * int32(math.Round((v*1000-float64(millis))*1000))
+	}
+	return millis, nanos, err
 }
 
 // seconds reads a time as OpenMetrics writes it, and returns milliseconds.

@@ -1,0 +1,57 @@
+package csv
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// uniqueRowsMin is from how many rows on a label that never repeats is unlikely to be meant.
+const uniqueRowsMin = 5
+
+// review warns of the columns that may not become what the file means.
+func (g *Guess) review(columns []survey) {
+	timesDiffer := false
+	hasDevices := false
+	for i, c := range g.Columns {
+		timesDiffer = timesDiffer || c.Kind == Time && !columns[i].first.recur
+		hasDevices = hasDevices || c.Kind == Label && columns[i].numbers > 0 && columns[i].numbering.namesDevices()
+	}
+	for i, c := range g.Columns {
+		s := &columns[i]
+		unique := !s.first.recur && s.cells >= max(uniqueRowsMin, g.Rows/2)
+		switch {
+		case c.Kind == Metric:
+			g.reviewUnit(i, hasDevices)
+		case c.Kind == Ignored && s.numbering.repeats():
+			g.warn("column %d is ignored as the number of the row, but its numbers repeat: if they name devices, add --label=%[1]d", i+1)
+		case c.Kind == Label && c.Name != "__name__" && unique && timesDiffer && !g.wantsLabel(s.header, i):
+			g.Unique = append(g.Unique, c.Name)
+		}
+	}
+}
+
+// reviewUnit looks for a metric whose name ends with a unit from which its values are converted.
+// Releases have stored such names, and a file must continue its series. A file with devices has new series anyway.
+func (g *Guess) reviewUnit(column int, rename bool) {
+	c := &g.Columns[column]
+	end := strings.LastIndexByte(c.Name, '_') + 1
+	written := c.Name[end:]
+	from := scales[written]
+	// The word min mostly stands for a minimum.
+	if c.unit == nil || from.unit == "" || from.unit != *c.unit || from.factor == 1 || written == "min" {
+		return
+	}
+	base := cmp.Or(map[string]string{"B": "bytes", "s": "seconds"}[from.unit], from.unit)
+	better := c.Name[:end] + base
+	if rename && !slices.ContainsFunc(g.Columns, func(other Column) bool { return other.Name == better }) {
+		c.Name = better
+		return
+	}
+	g.warn("the values of %s are stored in %s, not in %s: --format can name the metric %s", c.Name, base, written, better)
+}
+
+func (g *Guess) warn(format string, args ...any) {
+	g.Warnings = append(g.Warnings, fmt.Sprintf(format, args...))
+}

@@ -1,0 +1,58 @@
+package csv
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestColumnsThatMayMeanSomethingElse(t *testing.T) {
+	for name, c := range map[string]struct {
+		header        string
+		row           func(i int) string
+		format, doubt string
+	}{
+		"devices":        {"index,used [MiB]", func(i int) string { return fmt.Sprint(i%2, ",1400 MiB") }, "2:label:index,3:metric:used_bytes", ""},
+		"sorted devices": {"index,v", func(i int) string { return fmt.Sprint(i/50, ",1") }, "2:label:index,3:metric:v", ""},
+		"one device":     {"index,used [MiB]", func(int) string { return "0,1400 MiB" }, "3:metric:used_MiB", "stored in bytes"},
+		"plain numbers":  {"used [MiB]", func(int) string { return "1400" }, "2:metric:used_MiB", ""},
+		"named devices":  {"index,gpu,v", func(i int) string { return fmt.Sprint(i%2, ",g", i%2, ",1") }, "3:label:gpu,4:metric:v", ""},
+		"rows":           {"index,v", func(i int) string { return fmt.Sprint(i, ",1") }, "3:metric:v", ""},
+		"rounds":         {"record,room,v", func(i int) string { return fmt.Sprint(i/10, ",r", i%10, ",1") }, "3:label:room,4:metric:v", ""},
+		"restart":        {"record,v", func(i int) string { return fmt.Sprint(i%60, ",1") }, "3:metric:v", "--label=2"},
+		"requests":       {"request,v", func(i int) string { return fmt.Sprint("r", i, ",1") }, "2:label:request,3:metric:v", "request"},
+		"many hosts":     {"host,v", func(i int) string { return fmt.Sprint("h", i%90, ",1") }, "2:label:host,3:metric:v", ""},
+	} {
+		table := "time," + c.header + "\n"
+		for i := range 100 {
+			table += fmt.Sprintf("%d,%s\n", 1706697900+i, c.row(i))
+		}
+		g, err := Survey(strings.NewReader(table), Hints{})
+		if got := FormatText(g.Columns); err != nil || got != "1:time:unix_s,"+c.format {
+			t.Errorf("%s: %s, %v", name, got, err)
+		}
+		if got := strings.Join(append(g.Warnings, g.Unique...), " "); !strings.Contains(got, c.doubt) || c.doubt == "" && got != "" {
+			t.Errorf("%s: warns %q", name, got)
+		}
+	}
+}
+
+func TestAZoneInTheHeaderNeedsAHint(t *testing.T) {
+	for header, want := range map[string]error{
+		"Time (CET)": ErrZone, "time_PST": ErrZone, "Date Time GMT-05:00": ErrZone, "(PDH-CSV 4.0) (Mitteleuropäische Zeit)(-60)": ErrZone,
+		"Time (UTC)": nil, "Time GMT+00:00": nil, "TIMESTAMP": nil, "(PDH-CSV 4.0) (Coordinated Universal Time)(0)": nil,
+	} {
+		table := header + ",v\n2024-01-31 10:45:00,1\n"
+		if _, err := Survey(strings.NewReader(table), Hints{}); !errors.Is(err, want) {
+			t.Errorf("%s: %v", header, err)
+		}
+		if _, err := Survey(strings.NewReader(table), Hints{Zone: time.UTC}); err != nil {
+			t.Errorf("%s with a hint: %v", header, err)
+		}
+		if _, err := Survey(strings.NewReader(header+",v\n2024-01-31T10:45:00+01:00,1\n"), Hints{}); err != nil {
+			t.Errorf("%s with an offset: %v", header, err)
+		}
+	}
+}
