@@ -14,5 +14,5 @@
 // Concurrency: an Import has one goroutine that reads and some that send; a Source
 // belongs to one Import at a time. A Takeover tells its status while it runs.
 // Read import.go first, then send.go; each source has a file of its own, and
-// export.go is the way out.
+// export.go is the way out. correct.go changes stored history with both, and with deletions.
 package transfer

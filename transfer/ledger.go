@@ -174,6 +174,20 @@ func (l *ledger) describe(x, y entry) (text string, named bool) {
 	return fmt.Sprintf("%s has the values %v and %v at %s", name, first, second, timeText(x.t)), named
 }
 
+// sorted adds all that is read, and returns the runs.
+func (l *ledger) sorted(read reading) (sortedRuns, error) {
+	err := read(batchSink(func(b *series.Batch) error {
+		for i := range b.Rows {
+			l.addRow(xxh3.Hash(b.Labels(i)), b, i, func(int64) bool { return true })
+		}
+		return nil
+	}))
+	if err != nil {
+		return nil, err
+	}
+	return l.openRuns()
+}
+
 // openRuns returns a heap of the runs that are not empty, each at its first entry.
 func (l *ledger) openRuns() (all sortedRuns, err error) {
 	if l.err != nil {

@@ -34,7 +34,9 @@ type node struct {
 	db  *tsdb.DB
 }
 
-func newNode(t *testing.T) *node {
+func newNode(t *testing.T) *node { return newLabelledNode(t, nil) }
+
+func newLabelledNode(t *testing.T, external map[string]string) *node {
 	t.Helper()
 	now := func() time.Time { return midnight }
 	db, err := tsdb.Open(context.Background(), memkv.New(memkv.Options{}), tsdb.Options{Now: now, Retention: 1000 * 24 * time.Hour})
@@ -42,9 +44,14 @@ func newNode(t *testing.T) *node {
 		t.Fatal(err)
 	}
 	writes := ingest.New(db, ingest.Options{Now: now})
+	from := local.New(db, series.DefaultTenant)
+	n := &node{db: db}
 	reads := api.New(api.Deps{
-		Engine: query.New(query.Options{}), Queryable: local.New(db, series.DefaultTenant), Now: now,
-	}, api.Options{ReadFrameBytes: 2000})
+		Engine: query.New(query.Options{}), Now: now,
+		Source: func(*fasthttp.RequestCtx) api.Source {
+			return api.Source{Queryable: from, Exemplars: from, Usage: from, Deleter: n}
+		},
+	}, api.Options{ReadFrameBytes: 2000, ExternalLabels: func() map[string]string { return external }})
 	s := &fasthttp.Server{Handler: func(rc *fasthttp.RequestCtx) {
 		if string(rc.Path()) == "/api/v1/write" {
 			writes.Handle(rc)
@@ -71,8 +78,16 @@ func newNode(t *testing.T) *node {
 		<-served
 		_ = db.Close()
 	})
-	return &node{url: "http://" + listener.Addr().String(), db: db}
+	n.url = "http://" + listener.Addr().String()
+	return n
 }
+
+func (n *node) Delete(ctx context.Context, selectors [][]*labels.Matcher, mint, maxt int64) (api.Deleted, error) {
+	r, err := n.db.Delete(ctx, tsdb.Deletion{Tenant: series.DefaultTenant, Selectors: selectors, Min: mint, Max: maxt})
+	return api.Deleted{Samples: r.Samples, Warning: r.Warning}, err
+}
+
+func (n *node) Deletions() (any, error) { return n.db.Deletions(series.DefaultTenant) }
 
 func (n *node) target() *Target { return &Target{URL: n.url, HTTP: http.DefaultClient} }
 

@@ -40,6 +40,12 @@ func (p *packer) begin(ls labels.Labels) (series.Reason, string) {
 	return "", ""
 }
 
+// beginEncoded makes a series that has passed the rules the series at hand.
+func (p *packer) beginEncoded(ls series.Labels) {
+	p.labels = append(p.labels[:0], ls...)
+	p.open = false
+}
+
 // room makes sure that the batch has room and that the series at hand has a row.
 func (p *packer) room(weight int) error {
 	if p.weight+weight > requestSamplesMax || p.batch.MemoryBytes() > requestBytesMax {
@@ -127,7 +133,7 @@ func (p *packer) samples(ls labels.Labels, it chunkenc.Iterator, mint, maxt int6
 // repack hands over what b holds in requests of the usual size.
 func (p *packer) repack(b *series.Batch) error {
 	for i, row := range b.Rows {
-		p.labels, p.open = append(p.labels[:0], b.Labels(i)...), false
+		p.beginEncoded(b.Labels(i))
 		for j := row.Samples.Start; j < row.Samples.End; j++ {
 			if err := p.float(b.Timestamps[j], b.StartOf(j), b.Values[j]); err != nil {
 				return err

@@ -28,6 +28,7 @@ type remoteRead struct {
 	http   *http.Client
 	header http.Header
 	filter Filter
+	stored bool // The server must confirm that it adds no labels, and keeps start timestamps.
 }
 
 // OpenRemoteRead reads from a remote read address, such as
@@ -97,6 +98,9 @@ func (r *remoteRead) readSelector(ctx context.Context, selector []*labels.Matche
 	defer lost.read(reply) // after the body, for its trailers
 	if reply.StatusCode != http.StatusOK && reply.StatusCode != http.StatusPartialContent {
 		return statusError(reply)
+	}
+	if r.stored && reply.Header.Get("X-Varve-Stored") == "" {
+		return errors.New("the server cannot return series as they are stored: a correction needs a release after 0.4.0")
 	}
 	if strings.HasPrefix(reply.Header.Get("Content-Type"), "application/x-streamed-protobuf") {
 		return readFrames(reply.Body, part, pack)

@@ -130,7 +130,7 @@ func (t *Target) ask(ctx context.Context, route string, form url.Values, data an
 	if form == nil {
 		method = http.MethodGet
 	}
-	q, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(t.URL, "/")+"/api/v1/"+route, strings.NewReader(form.Encode()))
+	q, err := http.NewRequestWithContext(ctx, method, t.route(route), strings.NewReader(form.Encode()))
 	if err != nil {
 		return err
 	}

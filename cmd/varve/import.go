@@ -90,9 +90,7 @@ func (i *importer) command() *cobra.Command {
 	set.StringVar(&i.start, "start", "", "from this time on")
 	set.StringVar(&i.end, "end", "", "up to this time; a day, month or year is included")
 	set.StringArrayVar(&i.sourceHeaders, "source-header", nil, "HTTP header for the source, as 'Name: value'")
-	set.StringVar(&i.precision, "precision", "ns", "unit of times in the line protocol")
-	set.StringVar(&i.db, "db", "", "label db of series in the line protocol")
-	set.StringVar(&i.null, "null", "stale", "what null means in JSON lines: stale, the marker of a series' end, or nan")
+	i.bindLines(set)
 	set.StringSliceVar(&i.labels.replica, "replica-label", nil, "label of Thanos's blocks that names a replica; the replicas become one series")
 	i.bindKeepGreatest(set)
 	i.bindGap(set)
@@ -107,6 +105,13 @@ func completeImport(_ *cobra.Command, args []string, begun string) ([]string, co
 	}
 	kinds := slices.DeleteFunc(slices.Clone(importKinds), func(kind string) bool { return !strings.HasPrefix(kind, begun) })
 	return kinds, cobra.ShellCompDirectiveNoFileComp
+}
+
+// bindLines binds the flags that say how lines are read.
+func (i *importer) bindLines(set *pflag.FlagSet) {
+	set.StringVar(&i.precision, "precision", "ns", "unit of times in the line protocol")
+	set.StringVar(&i.db, "db", "", "label db of series in the line protocol")
+	set.StringVar(&i.null, "null", "stale", "what null means in JSON lines: stale, the marker of a series' end, or nan")
 }
 
 func (i *importer) bindKeepGreatest(set *pflag.FlagSet) {

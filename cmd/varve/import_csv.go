@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
@@ -54,6 +55,7 @@ type tableImporter struct {
 
 // tableFlags say what the rows and columns of a table are.
 type tableFlags struct {
+	command  string // that reads the table, up to its path; default: that of an import
 	skip     int
 	metric   string
 	asLabels []string
@@ -83,6 +85,17 @@ func (t *tableImporter) command() *cobra.Command {
 	cmd := newCommand("csv FILE...", "copy tables of spreadsheets and loggers into a server", importCSVHelp, t.run)
 	set := cmd.Flags()
 	bindAddress(set, &t.url, "address of the server")
+	t.bindTable(set)
+	set.BoolVar(&t.yes, "yes", false, "import without a question")
+	set.BoolVar(&t.dryRun, "dry-run", false, "show the columns and import nothing")
+	t.bindKeepGreatest(set)
+	t.bindGap(set)
+	t.bindSending(set)
+	return cmd
+}
+
+// bindTable binds the flags that say how a table is read.
+func (t *tableImporter) bindTable(set *pflag.FlagSet) {
 	set.StringVar(&t.format, "format", "", "what the columns are (default: found out and shown)")
 	set.StringVar(&t.delimiter, "delimiter", "", "what separates cells: a character, or tab")
 	set.StringVar(&t.decimal, "decimal", "", "decimal separator of numbers: . or ,")
@@ -90,15 +103,9 @@ func (t *tableImporter) command() *cobra.Command {
 	set.StringVar(&t.zone, "zone", "", "zone of times that name none, such as Europe/Berlin, or local (default: UTC)")
 	set.StringVar(&t.encoding, "encoding", "utf-8", "encoding of the files, such as windows-1252")
 	set.IntVar(&t.table.skip, "skip", 0, "with --format: rows above the data")
-	set.BoolVar(&t.yes, "yes", false, "import without a question")
-	set.BoolVar(&t.dryRun, "dry-run", false, "show the columns and import nothing")
 	set.BoolVar(&t.exact, "exact", false, "keep the ' that an export puts before a label such as =1+1")
 	set.StringArrayVar(&t.table.asLabels, "label", nil, "header or number of a column that is a label, though it has numbers")
 	set.StringVar(&t.table.metric, "metric", "", "name of series whose headers have only labels (default: the file's name)")
-	t.bindKeepGreatest(set)
-	t.bindGap(set)
-	t.bindSending(set)
-	return cmd
 }
 
 func (t *tableImporter) run(ctx context.Context, args []string) error {
@@ -395,9 +402,11 @@ func (t *tableImporter) show(path string, g transfer.TableGuess) error {
 	if g.Delimiter == '\t' {
 		delimiter = "tab"
 	}
-	command := fmt.Sprintf("varve import csv %s --format=%s --delimiter=%s --decimal=%c --skip=%d", word(path), word(transfer.TableFormat(g.Columns)), word(delimiter), g.Decimal, g.Skip)
+	reads := cmp.Or(t.table.command, "varve import csv ") + word(path)
+	command := fmt.Sprintf("%s --format=%s --delimiter=%s --decimal=%c --skip=%d",
+		reads, word(transfer.TableFormat(g.Columns)), word(delimiter), g.Decimal, g.Skip)
 	if g.Annotated {
-		command = fmt.Sprintf("varve import csv %s --format=%s --delimiter=%s", word(path), transfer.AnnotatedTable, word(delimiter))
+		command = fmt.Sprintf("%s --format=%s --delimiter=%s", reads, transfer.AnnotatedTable, word(delimiter))
 		for _, label := range g.AsLabels {
 			command += " --label=" + word(label)
 		}

@@ -92,6 +92,7 @@ func (p *program) rootCommand() *cobra.Command {
 		p.restoreCommand(),
 		p.importCommand(),
 		p.exportCommand(),
+		p.correctCommand(),
 		p.checkCommand(),
 		p.rulesCommand(),
 		p.checkConfigCommand(),

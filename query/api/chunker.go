@@ -10,14 +10,15 @@ import (
 // chunkFloatsMax is how many floats Prometheus puts into a chunk.
 const chunkFloatsMax = 120
 
-// chunker cuts a series into the chunks that storage.NewSeriesToChunkEncoder makes. It leaves out
+// chunker cuts a series into the chunks that storage.NewSeriesToChunkEncoder makes. By default it leaves out
 // start timestamps, because not every client knows the encodings that have them.
 type chunker struct {
-	samples    chunkenc.Iterator
-	kind       chunkenc.ValueType // of the sample at which samples stands; no chunk has it yet
-	histograms []chunks.Meta      // that come before that sample
-	times      []int64
-	values     []float64
+	starts  bool // The chunks have start timestamps.
+	samples chunkenc.Iterator
+	kind    chunkenc.ValueType // of the sample at which samples stands; no chunk has it yet
+	encoded []chunks.Meta      // that come before that sample
+	times   []int64
+	values  []float64
 	// data has the bytes of the float chunks. The caller empties it when it has sent them.
 	data []byte
 }
@@ -30,23 +31,26 @@ func (c *chunker) reset(s storage.Series) error {
 }
 
 // more reports whether the series has another chunk.
-func (c *chunker) more() bool { return c.kind != chunkenc.ValNone || len(c.histograms) > 0 }
+func (c *chunker) more() bool { return c.kind != chunkenc.ValNone || len(c.encoded) > 0 }
 
 // nextChunk returns that chunk.
 func (c *chunker) nextChunk() (_ prompb.Chunk, err error) {
-	if len(c.histograms) == 0 {
-		if c.kind == chunkenc.ValFloat {
+	if len(c.encoded) == 0 {
+		if c.kind == chunkenc.ValFloat && !c.starts {
 			return c.floatChunk(), c.samples.Err()
 		}
 		run := &storage.SeriesEntry{SampleIteratorFn: func(chunkenc.Iterator) chunkenc.Iterator {
+			if c.starts {
+				return &shortRun{Iterator: c.samples, kind: &c.kind}
+			}
 			return &histogramRun{Iterator: c.samples, kind: &c.kind}
 		}}
-		if c.histograms, err = storage.ExpandChunks(storage.NewSeriesToChunkEncoder(run).Iterator(nil)); err != nil {
+		if c.encoded, err = storage.ExpandChunks(storage.NewSeriesToChunkEncoder(run).Iterator(nil)); err != nil {
 			return prompb.Chunk{}, err
 		}
 	}
-	m := c.histograms[0]
-	c.histograms = c.histograms[1:]
+	m := c.encoded[0]
+	c.encoded = c.encoded[1:]
 	encoding := prompb.Chunk_Encoding(m.Chunk.Encoding())
 	return prompb.Chunk{MinTimeMs: m.MinTime, MaxTimeMs: m.MaxTime, Type: encoding, Data: m.Chunk.Bytes()}, nil
 }
@@ -92,3 +96,22 @@ func (r *histogramRun) Next() chunkenc.ValueType {
 
 // AtST implements chunkenc.Iterator.
 func (*histogramRun) AtST() int64 { return 0 }
+
+// shortRun gives up to chunkFloatsMax samples of any kind, from the one at which an iterator stands.
+type shortRun struct {
+	chunkenc.Iterator
+	kind  *chunkenc.ValueType // of the iterator's sample
+	given int
+}
+
+// Next implements chunkenc.Iterator.
+func (r *shortRun) Next() chunkenc.ValueType {
+	if r.given > 0 {
+		*r.kind = r.Iterator.Next()
+	}
+	if r.given == chunkFloatsMax {
+		return chunkenc.ValNone
+	}
+	r.given++
+	return *r.kind
+}

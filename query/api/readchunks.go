@@ -16,8 +16,14 @@ import (
 // that what is wrong with a request is an error and not a broken stream.
 func (a *API) readChunks(ctx context.Context, c *call, budget *query.Budget, request *prompb.ReadRequest, lacks *missing) error {
 	external := externalLabels(a.options.ExternalLabels())
+	// A client that writes the samples back wants them as they are stored.
+	stored := c.params.get("stored") == "1"
+	if stored {
+		external = nil
+		c.http.Response.Header.Set("X-Varve-Stored", "1")
+	}
 	stream := &frames{
-		external: external.forRead(), bytesMax: a.options.ReadFrameBytes,
+		external: external.forRead(), bytesMax: a.options.ReadFrameBytes, chunks: chunker{starts: stored},
 		ended: c.goesOnYielding(ctx), sums: crc32.MakeTable(crc32.Castagnoli),
 	}
 	for _, q := range request.Queries {

@@ -1,0 +1,118 @@
+package transfer
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/varve-db/varve/internal/connect"
+)
+
+// deletionBytesMax bounds the selectors of one request. Each request rewrites its partitions, so a request takes many.
+const deletionBytesMax = 256 << 10
+
+// errPending means that a shard or region deletes later. A shard then also deletes what it has received meanwhile.
+var errPending = errors.New("a shard or region has yet to delete the old samples: wait until /api/v1/admin/deletions says done")
+
+// route returns the address of a path below /api/v1.
+func (t *Target) route(path string) string { return strings.TrimSuffix(t.URL, "/") + "/api/v1/" + path }
+
+// deletionForms returns the requests that delete some selectors in a range.
+func deletionForms(selectors []string, times reach) (all []url.Values) {
+	size := 0
+	for _, selector := range selectors {
+		if size += len(selector); all == nil || size > deletionBytesMax {
+			form := url.Values{}
+			setTime(form, "start", times.min)
+			setTime(form, "end", times.max)
+			all = append(all, form)
+			size = len(selector)
+		}
+		all[len(all)-1].Add("match[]", selector)
+	}
+	return all
+}
+
+// checkSamplesKept fails if only windows are left of some selected samples. The headers of an export tell that.
+func (t *Target) checkSamplesKept(ctx context.Context, selector []*labels.Matcher, times reach) error {
+	reply, err := export(ctx, t.HTTP, strings.TrimSuffix(t.URL, "/"), nil, exportForm([][]*labels.Matcher{selector}, times.min, times.max))
+	if err != nil {
+		return err
+	}
+	defer reply.Body.Close()
+	if gone := reply.Header.Get(headerGone); gone != "" {
+		return fmt.Errorf("%w: only downsampled windows are left of %s: choose a later --start", ErrIncomplete, gone)
+	}
+	return nil
+}
+
+// previewDeletion returns how many samples a deletion would remove, and their times. It fails if the client may not delete.
+func (t *Target) previewDeletion(ctx context.Context, selectors []string, times reach) (samples int, found reach, err error) {
+	found = nowhere
+	for _, form := range deletionForms(selectors, times) {
+		var answer struct {
+			Data struct {
+				Samples          int
+				MinTime, MaxTime int64
+			}
+		}
+		if _, err := t.administer(ctx, "deletions/preview", form, &answer); err != nil {
+			return 0, found, fmt.Errorf("preview the deletion: %w", err)
+		}
+		if d := answer.Data; d.Samples > 0 {
+			samples += d.Samples
+			found = found.hull(reach{max(d.MinTime, times.min), min(d.MaxTime, times.max)})
+		}
+	}
+	return samples, found, nil
+}
+
+// deleteSamples returns how many samples it has deleted, and the warnings of the server.
+func (c *corrector) deleteSamples(ctx context.Context, selectors []string) (samples int, warnings []string, err error) {
+	defer c.show("")
+	forms := deletionForms(selectors, c.preview.times)
+	var pending error
+	for i, form := range forms {
+		c.show(fmt.Sprintf("deleting, request %d of %d", i+1, len(forms)))
+		header, err := c.server.administer(ctx, "tsdb/delete_series", form, nil)
+		if errors.Is(err, errPending) {
+			pending = err
+		} else if err != nil {
+			return samples, warnings, fmt.Errorf("delete the old samples: %w", err)
+		}
+		n, _ := strconv.Atoi(header.Get("Varve-Deleted-Samples")) // absent: none
+		samples += n
+		if warning := header.Get("Varve-Warning"); warning != "" && !slices.Contains(warnings, warning) {
+			warnings = append(warnings, warning)
+		}
+	}
+	return samples, warnings, pending
+}
+
+// administer posts a form to the admin API, and waits as long as the server works. Answer may be nil.
+func (t *Target) administer(ctx context.Context, path string, form url.Values, answer any) (http.Header, error) {
+	reply, err := connect.PostForm(ctx, t.HTTP, t.route("admin/"+path), nil, form)
+	if err != nil {
+		return nil, err
+	}
+	defer reply.Body.Close()
+	if reply.StatusCode/100 != 2 {
+		return nil, statusError(reply)
+	}
+	if reply.StatusCode == http.StatusAccepted {
+		return reply.Header, errPending
+	}
+	if answer != nil {
+		err = json.NewDecoder(io.LimitReader(reply.Body, listBytesMax)).Decode(answer)
+	}
+	return reply.Header, err
+}
