@@ -167,7 +167,7 @@ func (l *ledger) describe(x, y entry) (text string, named bool) {
 	if (x.series|y.series)&1 == 1 {
 		return fmt.Sprintf("%s has a histogram and another sample at %s", name, timeText(x.t)), named
 	}
-	if x.nanos != y.nanos {
+	if x.value == y.value {
 		return fmt.Sprintf("%s has several points within the millisecond at %s", name, timeText(x.t)), named
 	}
 	first, second := math.Float64frombits(x.value), math.Float64frombits(y.value)

@@ -94,7 +94,9 @@ func (f Format) lines(o LineOptions) (lines, error) {
 			o.Table.Unmarked.Store(0) // A table may be read again.
 		}
 		d.Begin(o.Table)
-		return lines{decode: d.Line, split: d.Split, ordered: true, strings: &d.Strings, nanos: &d.Nanos, repeatedHour: &d.RepeatedHour}, nil
+		return lines{
+			decode: d.Line, split: d.Split, ordered: true, strings: &d.Strings, nanos: &d.Nanos, repeatedHour: &d.RepeatedHour,
+		}, nil
 	case Influx:
 		var d influx.Decoder
 		precision, err := influx.ParsePrecision(o.Precision)

@@ -23,6 +23,7 @@ import (
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/local"
 	"github.com/varve-db/varve/tsdb"
+	"github.com/varve-db/varve/tsdb/read"
 )
 
 // midnight is the time of the nodes in these tests, and the end of the data.
@@ -49,7 +50,7 @@ func newLabelledNode(t *testing.T, external map[string]string) *node {
 	reads := api.New(api.Deps{
 		Engine: query.New(query.Options{}), Now: now,
 		Source: func(*fasthttp.RequestCtx) api.Source {
-			return api.Source{Queryable: from, Exemplars: from, Usage: from, Deleter: n}
+			return api.Source{Queryable: from, Exemplars: read.NewExemplarQueryable(db, series.DefaultTenant), Usage: from, Deleter: n}
 		},
 	}, api.Options{ReadFrameBytes: 2000, ExternalLabels: func() map[string]string { return external }})
 	s := &fasthttp.Server{Handler: func(rc *fasthttp.RequestCtx) {

@@ -74,7 +74,8 @@ func (r *rename) plan(ctx context.Context) (err error) {
 	if _, r.preview.times, err = r.server.previewDeletion(ctx, []string{selectorText(selector)}, reach{mint, maxt}); err != nil {
 		return err
 	}
-	if err := r.eachDay(r.preview.times, "reading", func(day Part) error { return rowFilter(r.survey).read(ctx, r.old, day, nil) }); err != nil {
+	surveyDay := func(day Part) error { return rowFilter(r.survey).read(ctx, r.old, day, nil) }
+	if err := r.eachDay(r.preview.times, "reading", surveyDay); err != nil {
 		return err
 	}
 	if err := r.assign(); err != nil || r.preview.Series == 0 {
@@ -220,7 +221,8 @@ func (r *rename) checkNewSeries(ctx context.Context) error {
 		}, nil
 	})
 	err := r.eachDay(r.preview.times, "checking", func(day Part) error {
-		example, err := firstAbsent(ctx, func(to Sink) error { return overlapping.read(ctx, r.fresh, day, to) }, r.copiesOf(ctx, day, false))
+		stored := func(to Sink) error { return overlapping.read(ctx, r.fresh, day, to) }
+		example, err := firstAbsent(ctx, stored, r.copiesOf(ctx, day, false))
 		if example != "" {
 			return fmt.Errorf("%w: the server has another sample of %s, within the times of the series that gets those labels: "+
 				"leave the overlap out with --start or --end, or delete one side of it", ErrCollision, example)

@@ -108,7 +108,8 @@ func (c *corrector) plan(ctx context.Context) (transfer.Correction, error) {
 	}
 	// With a later start, another run would leave out samples that this run has begun to change.
 	if later, err := filterOf(nil, c.in.start, "", c.in.now.Add(time.Millisecond)); err == nil && !later.Start.Equal(f.Start) {
-		return nil, fmt.Errorf("%w: a repeated command must have the same start: write --start=%s", errUsage, f.Start.UTC().Format(time.RFC3339))
+		return nil, fmt.Errorf("%w: a repeated command must have the same start: write --start=%s",
+			errUsage, f.Start.UTC().Format(time.RFC3339))
 	}
 	const connections = 3 // One reads while two write.
 	client, err := c.in.reach.Client(connections)

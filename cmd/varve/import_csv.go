@@ -389,13 +389,13 @@ func (t *tableImporter) show(path string, g transfer.TableGuess) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	for _, name := range g.Unique {
+	for _, name := range g.Doubts.Unique {
 		if !slices.Contains(t.labels.drop, name) {
 			fmt.Fprintf(t.stdout, "  warning: the label %s differs in every row, as the times do, so each sample becomes a series: "+
 				"--drop-label=%[1]s leaves it out\n", name)
 		}
 	}
-	for _, warning := range g.Warnings {
+	for _, warning := range g.Doubts.Warnings {
 		fmt.Fprintf(t.stdout, "  warning: %s\n", warning)
 	}
 	delimiter := string(g.Delimiter)

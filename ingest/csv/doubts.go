@@ -7,6 +7,14 @@ import (
 	"strings"
 )
 
+// Doubts are what a user should check before an import.
+type Doubts struct {
+	// Unique names the labels that differ in every row although the times do too, so each sample becomes a series.
+	Unique []string
+	// Warnings tell of other columns that may not become what the file means.
+	Warnings []string
+}
+
 // uniqueRowsMin is from how many rows on a label that never repeats is unlikely to be meant.
 const uniqueRowsMin = 5
 
@@ -27,7 +35,7 @@ func (g *Guess) review(columns []survey) {
 		case c.Kind == Ignored && s.numbering.repeats():
 			g.warn("column %d is ignored as the number of the row, but its numbers repeat: if they name devices, add --label=%[1]d", i+1)
 		case c.Kind == Label && c.Name != "__name__" && unique && timesDiffer && !g.wantsLabel(s.header, i):
-			g.Unique = append(g.Unique, c.Name)
+			g.Doubts.Unique = append(g.Doubts.Unique, c.Name)
 		}
 	}
 }
@@ -53,5 +61,5 @@ func (g *Guess) reviewUnit(column int, rename bool) {
 }
 
 func (g *Guess) warn(format string, args ...any) {
-	g.Warnings = append(g.Warnings, fmt.Sprintf(format, args...))
+	g.Doubts.Warnings = append(g.Doubts.Warnings, fmt.Sprintf(format, args...))
 }

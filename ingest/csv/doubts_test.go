@@ -33,7 +33,7 @@ func TestColumnsThatMayMeanSomethingElse(t *testing.T) {
 		if got := FormatText(g.Columns); err != nil || got != "1:time:unix_s,"+c.format {
 			t.Errorf("%s: %s, %v", name, got, err)
 		}
-		if got := strings.Join(append(g.Warnings, g.Unique...), " "); !strings.Contains(got, c.doubt) || c.doubt == "" && got != "" {
+		if got := strings.Join(append(g.Doubts.Warnings, g.Doubts.Unique...), " "); !strings.Contains(got, c.doubt) || c.doubt == "" && got != "" {
 			t.Errorf("%s: warns %q", name, got)
 		}
 	}

@@ -50,10 +50,7 @@ type Guess struct {
 	Line     int // of the first row
 	// Titles are the first titlesMax lines above the data that have numbers and are not the header.
 	Titles []Title
-	// Unique names the labels that differ in every row although the times do too, so each sample becomes a series.
-	Unique []string
-	// Warnings tell of other columns that may not become what the file means.
-	Warnings []string
+	Doubts Doubts
 }
 
 // Title is a line above the data, which is not imported.
