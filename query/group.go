@@ -54,6 +54,24 @@ func (g *Group) Range(ctx context.Context, part Request, use func(promql.Matrix)
 	})
 }
 
+// RangeThrough is Range with a wrapper around the storage, which may be nil. Prometheus's engine reads a wrapper.
+func (g *Group) RangeThrough(ctx context.Context, wrap func(storage.Querier) storage.Querier, part Request, use func(promql.Matrix) error) (
+	annotations.Annotations, error,
+) {
+	if wrap != nil {
+		stored := g.from
+		defer func() { g.from = stored }()
+		g.from = storage.QueryableFunc(func(mint, maxt int64) (storage.Querier, error) {
+			q, err := stored.Querier(mint, maxt)
+			if err != nil {
+				return nil, err
+			}
+			return wrap(q), nil
+		})
+	}
+	return g.Range(ctx, part, use)
+}
+
 // Evaluate is Range for a query of any kind.
 func (g *Group) Evaluate(ctx context.Context, part Request, use func(parser.Value) error) (annotations.Annotations, error) {
 	e, whole := g.engine, g.running.budget

@@ -2,8 +2,8 @@
 // Prometheus's rules package decides what one rule yields. This package schedules groups,
 // stores their results, and keeps the state of alerts through restarts and leader changes.
 //
-// Above: server, rules/unittest. Below: rules/definition, rules/ledger, rules/rows, rules/schedule,
-// rules/status, gap, and a Backend for queries and samples.
+// Above: server, rules/replay, rules/unittest. Below: rules/definition, rules/ledger, rules/rows,
+// rules/schedule, rules/status, gap, and a Backend for queries and samples.
 // Concurrency: a Ruler's methods may be called together. Each group has one goroutine. Locks
 // are taken in this order: Ruler.editMu, Ruler.mu, Group.mu, tenant.chainsMu, tenant.mu;
 // and Ruler.mu, grants.mu.

@@ -48,6 +48,8 @@ func (g *Group) publish() {
 	if g.definition.Stored {
 		s.Source = "api"
 	}
+	_, phase := g.phase(g.id)
+	s.Phase = float64(phase) / 1000
 	s.inputs = g.definition.Inputs
 	s.CatchUp = g.catchesUp()
 	if q := g.sequence; q != nil {

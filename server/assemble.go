@@ -236,7 +236,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	alerts := newAlerting(b, group, scraper)
 	ruler := newRuling(b, group, alerts)
 	deleting, deleters := b.shardDeletions()
-	reads, engine := newQueryAPI(n, c, b.memory, b.withRegions(deleters, api.Deps{
+	reads, engine := newQueryAPI(n, c, b.memory, ruler.replayer(), b.withRegions(deleters, api.Deps{
 		Source: b.reads.source, Scraping: newScraping(scraper), Alertmanagers: alerts.alertmanagers, Rules: ruler.Report,
 		Leaders: b.common.leaders(ruler), Gaps: api.Gaps{Board: b.gaps.Board(), Tenants: readTenants, Width: c.Storage.PartitionWidth},
 		Reads: b.reads.recorder, Views: views.New(b.rows, nil, n.options.Now).Queries, Obstructs: b.db.Obstructs,
@@ -430,7 +430,7 @@ func queryLimits(n *Node, c config.Config, shared *memory.Budget) query.Options 
 }
 
 // newQueryAPI completes deps with the engine and with what the node knows of itself.
-func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, deps api.Deps) (*api.API, *query.Engine) {
+func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, replayer api.Replayer, deps api.Deps) (*api.API, *query.Engine) {
 	options := queryLimits(n, c, shared)
 	options.CacheBytes, options.Registerer = cacheBytes(c.Query.CacheBytes, n.resources.Memory), n.registry
 	options.CacheCostMin = n.options.CacheCostMin
@@ -445,7 +445,7 @@ func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, deps api.Deps)
 			VarveVersion: build.Version, Revision: build.Revision, BuildDate: build.BuildDate,
 			Runtime: build.GoVersion, RulerAPI: c.Rules.EnableAPI,
 		},
-		CORSOrigin: origins(c.Web.CORSOrigin), Features: apiFeatures(c),
+		CORSOrigin: origins(c.Web.CORSOrigin), Features: apiFeatures(c), Replayer: replayer,
 		ExternalLabels: func() map[string]string { return n.Config().Scrape.Jobs.ExternalLabels() },
 		FormBytesMax:   int(c.Query.BodyBytesMax), BlockTimeout: c.HTTP.WriteTimeout, Logger: n.log, Registerer: n.registry,
 	}), engine

@@ -41,7 +41,8 @@ type pairing struct {
 
 func newPairing(b *base, group lead.Group, relabeler *relabel.Relabeler) pairing {
 	n, c := b.node, b.config.Ingest.HA
-	p := pairing{base: b, appender: tenantAppender{relabeler, b.known, n.options.Now}, toShards: b.forwarding(relabeler)}
+	next := unlessOfRules{relabeler, b.appender()}
+	p := pairing{base: b, appender: tenantAppender{next, b.known, n.options.Now}, toShards: b.forwarding(relabeler)}
 	p.unpaired = metric.In(n.registry, "varve_ha_").Gauge("unpaired_tenants",
 		"Tenants whose recent series have a replica label, so that both replicas are stored.")
 	o := ha.Options{

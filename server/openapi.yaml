@@ -327,7 +327,7 @@ paths:
       tags: [read]
       summary: Prometheus remote read, sampled and streamed
       x-example: 'curl --data-binary @request.snappy -H ''Content-Type: application/x-protobuf'' -H ''Content-Encoding: snappy'' http://127.0.0.1:7480/api/v1/read'
-      parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/denyPartial'}, {$ref: '#/components/parameters/gaps'}]
+      parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/denyPartial'}, {$ref: '#/components/parameters/gaps'}, {name: stored, in: query, schema: {type: string, enum: ['1']}, description: Streamed chunks keep start timestamps and get no external labels.}]
       requestBody: {required: true, description: A prompb.ReadRequest in snappy's block format., content: {application/x-protobuf: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: 'Samples, or chunks when the client accepts them.', content: {application/x-protobuf: {schema: {type: string, format: binary}}, 'application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse': {schema: {type: string, format: binary}}}}
@@ -413,9 +413,28 @@ paths:
         - {name: 'match[]', in: query, schema: {type: array, items: {type: string}}, description: Selectors for the labels of rules.}
         - {name: exclude_alerts, in: query, schema: {type: boolean}}
         - {name: sent_labels, in: query, schema: {type: boolean}, description: 'Gives each alert its sentLabels: those after external labels and relabelling, empty if it is dropped.'}
+        - {name: schedules, in: query, schema: {type: boolean}, description: Adds the phase of each group and the defaults of the server.}
         - {name: group_limit, in: query, schema: {type: integer}, description: Groups on one page.}
         - {name: group_next_token, in: query, schema: {type: string}, description: The groupNextToken of the previous page.}
       responses: *object
+  /api/v1/rules/replay:
+    get: &replay
+      tags: [rules]
+      summary: When alerting rules would have fired, and what differs from the stored ALERTS
+      x-example: 'curl http://127.0.0.1:7480/api/v1/rules/replay --data-urlencode ''group={name: uptime, rules: [{alert: Down, expr: up == 0, for: 5m}]}'' -d start=1767225600 -d end=1767227400'
+      parameters:
+        - {$ref: '#/components/parameters/tenant'}
+        - {$ref: '#/components/parameters/partial'}
+        - {$ref: '#/components/parameters/gaps'}
+        - {name: group, in: query, required: true, schema: {type: array, items: {type: string}}, description: A rule group in YAML or JSON.}
+        - {name: start, in: query, required: true, schema: {type: string}, description: The start of the range.}
+        - {name: end, in: query, schema: {type: string}, description: The end of the range; at the latest and by default now.}
+        - {name: alert, in: query, schema: {type: array, items: {type: string}}, description: The name of an alert to replay; by default all.}
+        - {name: first_group, in: query, schema: {type: integer}, description: The nextGroup of the previous response.}
+        - {name: max_source_resolution, in: query, schema: {type: string}, description: As in a range query.}
+        - {$ref: '#/components/parameters/timeout'}
+      responses: *object
+    post: *replay
   /api/v1/alerts: {get: {tags: [rules], summary: Pending and firing alerts, x-example: 'curl http://127.0.0.1:7480/api/v1/alerts', parameters: [{$ref: '#/components/parameters/tenant'}], responses: *object}}
   /config/v1/rules:
     get:

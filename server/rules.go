@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/query/reads"
 	"github.com/varve-db/varve/rules"
 	"github.com/varve-db/varve/rules/definition"
+	"github.com/varve-db/varve/rules/replay"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/local/backend"
@@ -101,6 +102,10 @@ func (r *ruling) newEngine(c config.Config) *query.Engine {
 }
 
 func (r *ruling) queries() *query.Engine { return r.engine }
+
+func (r *ruling) replayer() replay.Replayer {
+	return replay.Replayer{Settings: r.Settings, Memory: r.memory.Use("queries")}
+}
 
 // apply reads the rule files.
 func (r *ruling) apply(c config.Config) error {

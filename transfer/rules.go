@@ -11,7 +11,6 @@ import (
 	"math"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"time"
 
@@ -34,12 +33,15 @@ const backfillSteps = 720
 
 // backfill is a Source whose samples are the results of recording rules in the past.
 type backfill struct {
-	server *Target
-	filter Filter
-	rules  []recording // each after those that it reads
+	server   *Target
+	filter   Filter
+	rules    []recording // each after those that it reads
+	interval time.Duration
+	parts    []Part // nil until the server has told its schedules
 
 	incomplete map[string]bool   // names of the rules of which evaluations were left out
-	overLimit  map[string]string // a warning by the name of a rule
+	warnings   map[string]string // by their subject
+	skipped    map[string]int    // results that the server had, by the name of their rule
 	tried      int               // The rules before this one have had a trial.
 	trial      *trial            // nil while results are stored
 }
@@ -50,20 +52,18 @@ type recording struct {
 	labels labels.Labels
 	step   int64 // milliseconds
 	reads  []gap.Selection
-	limit  int // of its group; 0: none
+	group  *definition.Group
+	// mayHaveResults is false if the server had none when the rule began.
+	mayHaveResults bool
 }
 
-// rangeDependent finds the functions that mean something else in a range query than in a rule.
-var rangeDependent = regexp.MustCompile(`\b(start|end|step|range)\(\)`)
-
 // OpenRules evaluates the recording rules of files on a server, over the times of a filter.
-// Evaluations lie on the multiples of a group's interval, so a second run yields the same samples.
-// interval is for groups that name none.
+// It yields only the results that the server lacks. interval is for groups that name none; 0 means the server's.
 func OpenRules(patterns []string, server *Target, f Filter, interval time.Duration) (Source, error) {
 	if f.Start.IsZero() || f.End.IsZero() {
 		return nil, errNoRange
 	}
-	files := definition.Parser{}.Files(patterns)
+	files := definition.Parser{Expression: definition.AnyExpression}.Files(patterns)
 	if err := definition.Errors(files); err != nil {
 		return nil, err
 	}
@@ -74,15 +74,14 @@ func OpenRules(patterns []string, server *Target, f Filter, interval time.Durati
 				if r.Record == "" {
 					continue
 				}
-				if call := rangeDependent.FindString(g.Inputs[i].Query); call != "" {
+				if call := g.Inputs[i].RangeDependent(); call != "" {
 					return nil, fmt.Errorf("%s: rule %s cannot be backfilled, because it uses %s", file.Path, r.Record, call)
 				}
 				reads, err := selectionsOf(g.Inputs[i].Query, f)
 				if err != nil {
 					return nil, fmt.Errorf("%s: rule %s: %w", file.Path, r.Record, err)
 				}
-				step := cmp.Or(time.Duration(g.Interval), interval).Milliseconds()
-				rule := recording{g.Inputs[i], r.Record, g.RuleLabels(i), step, reads, g.Limit}
+				rule := recording{Inputs: g.Inputs[i], name: r.Record, labels: g.RuleLabels(i), reads: reads, group: &g}
 				if g.CatchesUp() && slices.Contains(rule.Metrics, r.Record) {
 					return nil, fmt.Errorf("%s: rule %s cannot be backfilled, because it reads its own results: use a file without this rule", file.Path, r.Record)
 				}
@@ -93,12 +92,21 @@ func OpenRules(patterns []string, server *Target, f Filter, interval time.Durati
 	if len(all) == 0 {
 		return nil, errors.New("the files have no recording rules")
 	}
-	return &backfill{server: server, filter: f, rules: inputsFirst(all), incomplete: map[string]bool{}, overLimit: map[string]string{}}, nil
+	return &backfill{
+		server: server, filter: f, rules: inputsFirst(all), interval: interval,
+		incomplete: map[string]bool{}, warnings: map[string]string{}, skipped: map[string]int{},
+	}, nil
+}
+
+// IsBackfill reports whether OpenRules has made a source.
+func IsBackfill(s Source) bool {
+	_, is := s.(*backfill)
+	return is
 }
 
 // selectionsOf returns what a query reads over the times of a filter. Only their ends are exact.
 func selectionsOf(query string, f Filter) ([]gap.Selection, error) {
-	expr, err := parser.NewParser(parser.Options{EnableExperimentalFunctions: true}).ParseExpr(query)
+	expr, err := definition.AnyExpression(query)
 	if err != nil {
 		return nil, err
 	}
@@ -152,14 +160,13 @@ func (b *backfill) Name() string { return readable.Plural(len(b.rules), "recordi
 func (b *backfill) Close() error { return nil }
 
 // Parts implements Source: a part is a rule. Import stores one before it reads the next.
-func (b *backfill) Parts(context.Context) ([]Part, error) {
-	parts := make([]Part, len(b.rules))
-	from, to := b.filter.bounds()
-	for i, r := range b.rules {
-		first, last := from+(r.step-from%r.step)%r.step, to-(to%r.step+r.step)%r.step
-		parts[i] = Part{Name: fmt.Sprint(r.name, r.labels, " = ", r.Query), Size: (last-first)/r.step + 1, index: i, from: first, to: last}
+func (b *backfill) Parts(ctx context.Context) ([]Part, error) {
+	if b.parts == nil {
+		if err := b.schedule(ctx); err != nil {
+			return nil, err
+		}
 	}
-	return parts, nil
+	return slices.Clone(b.parts), nil
 }
 
 var errOverLimit = errors.New("the server cannot evaluate it")
@@ -180,6 +187,7 @@ func (b *backfill) Read(ctx context.Context, part Part, to Sink) error {
 	if err := b.tryAhead(ctx, part); err != nil {
 		return err
 	}
+	b.rules[part.index].mayHaveResults = b.trial == nil && b.mayHaveResults(ctx, part)
 	for from, steps := part.from, int64(backfillSteps); from <= part.to; {
 		last := min(from+(steps-1)*r.step, part.to)
 		err := b.record(ctx, part, from, last, &p)
@@ -199,16 +207,26 @@ func (b *backfill) Read(ctx context.Context, part Part, to Sink) error {
 // It halves a range of which the server warns, as long as one of its ends is whole.
 func (b *backfill) record(ctx context.Context, part Part, from, last int64, p *packer) error {
 	r := b.rules[part.index]
-	// One step earlier shows the series that end at from.
-	ask := func(from, last int64) ([]recorded, error) { return b.query(ctx, r, max(from-r.step, part.from), last) }
-	result, err := ask(from, last)
+	ask := func(from, last int64) (result []recorded, stored map[string]recorded, err error) {
+		// One step earlier shows the series that end at from. An unknown warning counts too: results stay for long.
+		result, err = b.query(ctx, r, max(from-r.step, part.from), last, func(w string) bool { return !aboutExpression.MatchString(w) })
+		if err == nil && len(result) > 0 {
+			stored, err = b.storedRounds(ctx, r, from, last)
+		}
+		return result, stored, err
+	}
+	result, stored, err := ask(from, last)
 	if err == nil {
 		joined := r.relabel(result)
 		if err := b.checkUnread(part.index, joined); err != nil {
 			return err
 		}
 		b.checkLimit(r, result)
-		return r.pack(p, joined, from, last)
+		skipped, err := r.pack(p, joined, stored, from, last)
+		if skipped > 0 {
+			b.skipped[r.name] += skipped
+		}
+		return err
 	}
 	warned, ok := errors.AsType[*incompleteError](err)
 	if !ok {
@@ -218,7 +236,7 @@ func (b *backfill) record(ctx context.Context, part Part, from, last int64, p *p
 		if from == last {
 			break
 		}
-		_, err := ask(end, end)
+		_, _, err := ask(end, end)
 		if _, ok := errors.AsType[*incompleteError](err); ok {
 			continue
 		}
@@ -237,7 +255,7 @@ func (b *backfill) record(ctx context.Context, part Part, from, last int64, p *p
 
 // checkLimit notes the first round of a rule that a running group would fail.
 func (b *backfill) checkLimit(r recording, result []recorded) {
-	if r.limit <= 0 || len(result) <= r.limit || b.trial != nil || b.overLimit[r.name] != "" {
+	if r.group.Limit <= 0 || len(result) <= r.group.Limit || b.trial != nil || b.warnings["limit of "+r.name] != "" {
 		return
 	}
 	counts := map[model.Time]int{}
@@ -247,16 +265,16 @@ func (b *backfill) checkLimit(r recording, result []recorded) {
 		}
 	}
 	for _, at := range slices.Sorted(maps.Keys(counts)) {
-		if counts[at] > r.limit {
-			b.overLimit[r.name] = fmt.Sprintf("rule %s exceeds its group's limit of %d, first with %d series at %s: "+
-				"backfill stores such rounds, but a running group fails them", r.name, r.limit, counts[at], gap.TimeText(int64(at)))
+		if counts[at] > r.group.Limit {
+			b.warnings["limit of "+r.name] = fmt.Sprintf("rule %s exceeds its group's limit of %d, first with %d series at %s: "+
+				"backfill stores such rounds, but a running group fails them", r.name, r.group.Limit, counts[at], gap.TimeText(int64(at)))
 			return
 		}
 	}
 }
 
 // Warnings implements Warner.
-func (b *backfill) Warnings() []string { return slices.Sorted(maps.Values(b.overLimit)) }
+func (b *backfill) Warnings() []string { return slices.Sorted(maps.Values(b.warnings)) }
 
 // leaveOut reports evaluations that are not stored.
 func (b *backfill) leaveOut(r recording, from, last int64, why string, to Sink) {
@@ -269,7 +287,8 @@ func (b *backfill) leaveOut(r recording, from, last int64, why string, to Sink) 
 	})
 }
 
-func (b *backfill) query(ctx context.Context, r recording, from, to int64) ([]recorded, error) {
+// query evaluates some rounds. A warning that spoils the result is an incompleteError.
+func (b *backfill) query(ctx context.Context, r recording, from, to int64, spoils func(warning string) bool) ([]recorded, error) {
 	form := url.Values{"query": {r.Query}, "step": {fmt.Sprintf("%dms", r.step)}, "nocache": {"1"}, "histograms": {"exact"}}
 	if from == to { // windows may answer a single step roughly, without a warning
 		form.Set("max_source_resolution", "raw")
@@ -296,7 +315,7 @@ func (b *backfill) query(ctx context.Context, r recording, from, to int64) ([]re
 		return nil, fmt.Errorf("read the response: %w", err)
 	}
 	for _, warning := range answer.Warnings {
-		if !aboutExpression.MatchString(warning) { // an unknown one counts too: results stay for long
+		if spoils(warning) {
 			return nil, &incompleteError{warning}
 		}
 	}
@@ -333,9 +352,10 @@ func (a rangeAnswer) series() ([]recorded, error) {
 	return list, nil
 }
 
-// pack adds the points from one time to another, and a stale marker wherever a series ends.
-func (r recording) pack(p *packer, result map[string]recorded, from, to int64) error {
-	for _, s := range result {
+// pack adds the points from one time to another, and a stale marker wherever a series ends. It skips the stored rounds.
+func (r recording) pack(p *packer, result, stored map[string]recorded, from, to int64) (skipped int, _ error) {
+	for key, s := range result {
+		before := stored[key]
 		p.begin(s.labels)
 		for i, point := range s.points {
 			at, next := int64(point.Timestamp), to+r.step
@@ -346,20 +366,22 @@ func (r recording) pack(p *packer, result map[string]recorded, from, to int64) e
 			switch {
 			case next == at:
 				err = fmt.Errorf("two results become %s at %s", s.labels, point.Timestamp.Time().UTC().Format(time.RFC3339))
+			case before.has(at):
+				skipped++
 			case at >= from && point.native != nil:
 				err = p.histogram(at, 0, nil, point.native)
 			case at >= from:
 				err = p.float(at, 0, float64(point.Value))
 			}
-			if err == nil && next > at+r.step {
+			if err == nil && next > at+r.step && !before.has(at+r.step) {
 				err = p.float(at+r.step, 0, math.Float64frombits(value.StaleNaN))
 			}
 			if err != nil {
-				return err
+				return skipped, err
 			}
 		}
 	}
-	return nil
+	return skipped, nil
 }
 
 type recorded struct {

@@ -26,6 +26,8 @@ type Target struct {
 	// or does not answer; default 10. The pause doubles from half a second to 30.
 	// A request for whose series the server makes room uses up none.
 	Retries int
+	// OfRules has the server store the samples like results of rules, without its write_relabel_configs.
+	OfRules bool
 	// Sleep pauses; default: it waits for as long.
 	Sleep func(ctx context.Context, d time.Duration) error
 }
@@ -151,6 +153,9 @@ func (t *Target) once(ctx context.Context, body []byte) (a answered, err error) 
 	}
 	q.Header.Set("Content-Type", "application/x-protobuf;proto=io.prometheus.write.v2.Request")
 	q.Header.Set(remotewrite.HeaderImport, "true")
+	if t.OfRules {
+		q.Header.Set(remotewrite.HeaderImport, "rules")
+	}
 	q.Header.Set("Content-Encoding", "snappy")
 	q.Header.Set("X-Prometheus-Remote-Write-Version", "2.0.0")
 	reply, err := t.HTTP.Do(q)

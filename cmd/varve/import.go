@@ -155,7 +155,7 @@ func (i *importer) send(ctx context.Context, from transfer.Source, mayHaveExtern
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
 	i.options.Progress = i.progress
-	to := &transfer.Target{URL: strings.TrimSuffix(i.url, "/"), HTTP: client, Retries: i.retries}
+	to := &transfer.Target{URL: strings.TrimSuffix(i.url, "/"), HTTP: client, Retries: i.retries, OfRules: transfer.IsBackfill(from)}
 	relabelled, err := transfer.DropLabels(from, i.labels.drop)
 	if err != nil {
 		return fmt.Errorf("%w: --drop-label: %w", errUsage, err)
@@ -170,7 +170,9 @@ func (i *importer) send(ctx context.Context, from transfer.Source, mayHaveExtern
 	report.Stopped = err != nil
 	if report.Samples+report.Histograms > 0 {
 		report.Warnings = append(report.Warnings, relabelled.Warnings(ctx, to, stored)...)
-		report.Unchecked = relabelled.Unchecked()
+		if !to.OfRules { // A backfill has looked at the stored samples.
+			report.Unchecked = relabelled.Unchecked()
+		}
 	}
 	if name := report.ReplicaLabel; name != "" {
 		report.Warnings = append(report.Warnings, fmt.Sprintf("the series were stored with the replica label %[1]s, which the server "+

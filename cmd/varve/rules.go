@@ -22,6 +22,7 @@ const rulesHelp = `Work with files of recording and alerting rules.
   varve rules check rules.yml
   varve rules test rules_test.yml
   varve rules backfill --start=-30d rules.yml
+  varve rules replay --start=-30d rules.yml
 
 `
 
@@ -48,13 +49,14 @@ const rulesBackfillHelp = `Evaluate recording rules over past data on a server, 
   varve rules backfill --start=-30d rules.yml
   varve rules backfill --start=2026-01 --end=2026-03 --tenant=shop rules.yml
 
-Alerting rules are skipped. Running it again over the same data changes nothing. If the
-server already runs the rules, set --end to the time at which it began to.
+It stores only the results that are missing, at the times of the server's own rounds.
+So running it again changes nothing. Alerting rules are skipped.
 
 `
 
 func (p *program) rulesCommand() *cobra.Command {
-	return newGroup("rules", "check, test and backfill rules", rulesHelp, p.rulesCheckCommand(), p.rulesTestCommand(), p.rulesBackfillCommand())
+	return newGroup("rules", "check, test, backfill and replay rules", rulesHelp,
+		p.rulesCheckCommand(), p.rulesTestCommand(), p.rulesBackfillCommand(), p.rulesReplayCommand())
 }
 
 // withFiles expands the patterns that a shell has left alone, and runs a command on the files.
@@ -126,22 +128,24 @@ func (p *program) rulesBackfillCommand() *cobra.Command {
 		i.progress = p.stderr
 	}
 	var interval time.Duration
-	cmd := newCommand("backfill FILE...", "evaluate recording rules over past data", rulesBackfillHelp, withFiles(func(ctx context.Context, paths []string) error {
+	var cmd *cobra.Command
+	run := func(ctx context.Context, paths []string) error {
+		if i.start == "" || cmd.Flags().Changed("interval") && interval < time.Millisecond {
+			return fmt.Errorf("%w: backfill needs --start, as in --start=-30d, and an --interval above 0", errUsage)
+		}
 		return i.backfill(ctx, paths, interval)
-	}))
+	}
+	cmd = newCommand("backfill FILE...", "evaluate recording rules over past data", rulesBackfillHelp, withFiles(run))
 	set := cmd.Flags()
 	bindAddress(set, &i.url, "address of the server")
 	set.StringVar(&i.start, "start", "", "from this time on (required)")
 	set.StringVar(&i.end, "end", "now", "up to this time; a day, month or year is included")
-	bindDuration(set, &interval, "interval", time.Minute, "interval of groups that name none")
+	bindDuration(set, &interval, "interval", 0, "interval of groups that name none (default: the server's)")
 	i.bindSending(set)
 	return cmd
 }
 
 func (i *importer) backfill(ctx context.Context, paths []string, interval time.Duration) error {
-	if i.start == "" || interval < time.Millisecond {
-		return fmt.Errorf("%w: backfill needs --start, as in --start=-30d, and an --interval above 0", errUsage)
-	}
 	f, err := filterOf(nil, i.start, i.end, i.now)
 	if err != nil {
 		return err

@@ -72,6 +72,9 @@ type Options struct {
 	// Features says, by category and name, what the rest of the server offers.
 	Features map[string]map[string]bool
 
+	// Replayer tries rules on past samples; nil: the server offers no replay.
+	Replayer Replayer
+
 	// ListMax is how many names, values or series an answer lists when the
 	// request sets no limit; default 1 million.
 	ListMax int

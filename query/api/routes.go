@@ -26,6 +26,7 @@ func (a *API) Routes() []door.Route {
 	explain := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Accepts: explainRule, AcrossTenants: true}
 	search := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Accepts: changesRule, AcrossTenants: true}
 	why := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Accepts: whyRule, AcrossTenants: true}
+	replay := door.Route{Needs: door.Read, Runs: door.AtLeader, Accepts: replayRule} // The leader knows the phases of the groups.
 	ownStatus := door.Route{Needs: door.Read, Runs: door.Here}
 	unread := ownStatus.At(door.AtLeader).OnShard1().Accepting("since ignore accept_missed limit timeout")
 	admin := door.Route{Needs: door.Admin, Runs: door.AtLeader}
@@ -57,6 +58,7 @@ func (a *API) Routes() []door.Route {
 		v1(ownStatus.At(door.AtLeader).Accepting("scrapePool search rule limit"), get, "/targets/dropped", a.droppedTargets),
 		v1(query, get, "/alertmanagers", a.listAlertmanagers),
 		v1(leader, get, "/rules", a.rules),
+		v1(replay, read, "/rules/replay", a.replayRules),
 		v1(leader, get, "/alerts", a.alerts),
 		v1(across, get, "/features", a.features),
 		v1(across.At(door.Here), read, "/status/buildinfo", a.buildInfo),

@@ -86,7 +86,13 @@ func (a *API) rules(ctx context.Context, c *call) (answer, error) {
 			report.NextToken = groupToken(g)
 			break
 		}
+		if !filter.schedules {
+			g.Phase = 0
+		}
 		report.Groups = append(report.Groups, g)
+	}
+	if filter.schedules && a.options.Replayer != nil {
+		report.Defaults = a.options.Replayer.Defaults()
 	}
 	if filter.sentLabels {
 		a.addSentLabels(c.from.Tenant, report.Groups)
@@ -125,6 +131,7 @@ type ruleFilter struct {
 	kind                 string // a prefix of the rule's type
 	excludeAlerts        bool
 	sentLabels           bool
+	schedules            bool
 }
 
 func (a *API) ruleFilter(p *params) (f ruleFilter, err error) {
@@ -148,6 +155,11 @@ func (a *API) ruleFilter(p *params) (f ruleFilter, err error) {
 	if s := p.get("sent_labels"); s != "" {
 		if f.sentLabels, err = strconv.ParseBool(s); err != nil {
 			return f, invalidParam("sent_labels", err)
+		}
+	}
+	if s := p.get("schedules"); s != "" {
+		if f.schedules, err = strconv.ParseBool(s); err != nil {
+			return f, invalidParam("schedules", err)
 		}
 	}
 	return f, nil

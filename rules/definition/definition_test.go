@@ -87,3 +87,10 @@ func FuzzGroup(f *testing.F) {
 		}
 	})
 }
+
+func TestAnUnknownFieldNamesNoGoType(t *testing.T) {
+	_, err := Decode([]byte("{name: g, aligned: true}"))
+	if err == nil || !strings.HasSuffix(err.Error(), "field aligned not found") {
+		t.Error(err)
+	}
+}

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
@@ -41,6 +43,11 @@ type Inputs struct {
 	Reaches []Reach
 }
 
+var rangeDependent = regexp.MustCompile(`\b(start|end|step|range)\(\)`)
+
+// RangeDependent returns a call that means something else in a range query than in a rule, or "".
+func (in Inputs) RangeDependent() string { return rangeDependent.FindString(in.Query) }
+
 // Parser parses rule groups. The zero value works.
 type Parser struct {
 	// Expression parses PromQL within the server's limits; nil: without limits.
@@ -49,6 +56,12 @@ type Parser struct {
 	Names model.ValidationScheme
 	// IgnoreUnknownFields accepts rule files with fields that Prometheus does not have.
 	IgnoreUnknownFields bool
+}
+
+// AnyExpression parses all PromQL that a server may have turned on. It is for clients, whose server has the last word.
+func AnyExpression(text string) (parser.Expr, error) {
+	all := parser.Options{EnableExperimentalFunctions: true, EnableBinopFillModifiers: true, EnableUnquotedUTF8Names: true}
+	return parser.NewParser(all).ParseExpr(text)
 }
 
 // expressions is Prometheus's parser for one text. It remembers the inputs of all that rulefmt
@@ -154,6 +167,7 @@ func Decode(content []byte) (Written, error) {
 	case errors.Is(err, io.EOF):
 		err = errors.New("the text is empty: send a group with name and rules")
 	case err != nil:
+		hideGoTypes(err)
 		err = explainDuration(text, intake.ExplainYAML(text, err))
 	case !sent.Groups.IsZero(), moreDocuments(text):
 		err = errors.New("send one group at a time, with name and rules at the top")
@@ -162,6 +176,15 @@ func Decode(content []byte) (Written, error) {
 	}
 	sent.QueryOffset = cmp.Or(sent.QueryOffset, sent.EvaluationDelay)
 	return sent.Written, err
+}
+
+// hideGoTypes cuts the declaration of a struct from the errors about unknown fields.
+func hideGoTypes(err error) {
+	if fields, ok := errors.AsType[*yaml.TypeError](err); ok {
+		for i, text := range fields.Errors {
+			fields.Errors[i], _, _ = strings.Cut(text, " in type struct ")
+		}
+	}
 }
 
 // GroupBytesMax bounds the text of a single group.

@@ -11,6 +11,8 @@ type Report struct {
 	Groups       []Group       `json:"groups"`
 	NextToken    string        `json:"groupNextToken,omitempty"`
 	SourceErrors []SourceError `json:"sourceErrors,omitempty"`
+	// Defaults and the phases of groups are in a response only if the request asks for them.
+	Defaults Defaults `json:"defaults,omitzero"`
 }
 
 // SourceError is a file or a stored group that could not be loaded.
@@ -32,6 +34,8 @@ type Group struct {
 	Limit          int       `json:"limit"`
 	EvaluationTime float64   `json:"evaluationTime"`
 	LastEvaluation time.Time `json:"lastEvaluation"`
+	// Phase is what the times of the results leave when divided by Interval.
+	Phase float64 `json:"phase,omitempty"`
 	// Late means that the last round outlasted the interval or followed a missed one.
 	Late        bool   `json:"late"`
 	Missed      int64  `json:"missedEvaluations"`
