@@ -40,6 +40,10 @@ func NewLabeler(s Settings, use *memory.Use) *Labeler {
 
 // Label gives each sample of a round the labels of its alert.
 func (l *Labeler) Label(ctx context.Context, alert string, templates labels.Labels, at time.Time, samples promql.Vector) error {
+	// An open account keeps some memory, for which the caller's next query might wait.
+	env := l.group.tenant.env
+	env.account.Account = env.Memory.Lasting()
+	defer env.account.Close()
 	meter := &roundMeter{group: l.group}
 	defer meter.endTemplate()
 	defer meter.cancel()
@@ -48,6 +52,3 @@ func (l *Labeler) Label(ctx context.Context, alert string, templates labels.Labe
 	_, err := a.expand(ctx, expansion{group: l.group, meter: meter, alert: alert, at: at, samples: samples})
 	return cmp.Or(ctx.Err(), err, l.refused)
 }
-
-// Close gives the memory back.
-func (l *Labeler) Close() { l.group.tenant.env.account.Close() }

@@ -105,7 +105,7 @@ func (n *ruledNode) reader(t *testing.T, limits query.Options) *Target {
 			}
 			return report, nil
 		},
-	}, api.Options{Replayer: replay.Replayer{Settings: func() rules.Settings { return n.settings }}}).Routes()
+	}, api.Options{Replayer: replay.Replayer{Settings: func() rules.Settings { return n.settings }, Memory: limits.Memory.Use("queries")}}).Routes()
 	s := &fasthttp.Server{Handler: func(rc *fasthttp.RequestCtx) {
 		for _, r := range routes {
 			if r.Path == string(rc.Path()) {

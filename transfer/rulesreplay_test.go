@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/rules/status"
@@ -121,6 +122,21 @@ func TestReplayWarnsOfSamplesThatAreGone(t *testing.T) {
   {alert: A, expr: 'quantile_over_time(0.9, g[10m])'}, {alert: B, expr: g and on () r}]}]`)
 	r, said := replayText(t, files, server, Filter{Start: daysAgo(4), End: daysAgo(1)})
 	if len(r.Rules[0].Warnings) == 0 || len(r.Rules[1].Warnings) == 0 {
+		t.Error(said)
+	}
+}
+
+// The recordings of the week are larger than the memory, of which other work holds a part for good.
+func TestReplayDoesNotWaitForItsOwnMemory(t *testing.T) {
+	text := "groups: [{name: g, rules: ["
+	for i := range 40 {
+		text += fmt.Sprintf("{record: r, expr: vector(1), labels: {i: '%d'}}, ", i)
+	}
+	n := newRuledNode(t, 1, text+"{alert: A, expr: sum(r) == 40}], interval: 1m}]")
+	shared := memory.New(8<<20, memory.Options{WaitMax: time.Millisecond})
+	shared.Use("alerts").Lasting().Add(1 << 20)
+	_, said := replayText(t, n.files, n.reader(t, query.Options{Memory: shared}), Filter{Start: daysAgo(8), End: daysAgo(1)})
+	if !strings.Contains(said, "fires 1 time, for 1w in all") {
 		t.Error(said)
 	}
 }

@@ -136,7 +136,7 @@ func (rec *recording) compute(ctx context.Context, r *run, from, to int64) error
 	rec.first, rec.last = first, last
 	rec.computing = true
 	err := rec.evaluate(ctx, r, first, last, func(result promql.Matrix, first, last int64) error {
-		return rec.consume(r.history, result, first, last)
+		return rec.consume(r, result, first, last)
 	})
 	rec.computing = false
 	rec.written = nil
@@ -147,15 +147,14 @@ func (rec *recording) compute(ctx context.Context, r *run, from, to int64) error
 }
 
 // consume copies a result under the rule's name and labels, with a stale marker wherever a series ends.
-// After an error it has copied no point.
-func (rec *recording) consume(account status.History, result promql.Matrix, first, last int64) error {
+func (rec *recording) consume(r *run, result promql.Matrix, first, last int64) error {
 	targets := make([]*recorded, len(result))
 	for i, s := range result {
 		builder := labels.NewBuilder(s.Metric).Set(model.MetricNameLabel, rec.name)
 		rec.labels.Range(func(l labels.Label) { builder.Set(l.Name, l.Value) })
 		ls := builder.Labels()
 		key := ls.String()
-		if err := account.Hold(seriesBytes + int64(2*len(key)+result[i:i+1].TotalSamples()*pointBytes)); err != nil {
+		if err := r.holdRecorded(seriesBytes + int64(2*len(key)+result[i:i+1].TotalSamples()*pointBytes)); err != nil {
 			return err
 		}
 		if rec.series[key] == nil {

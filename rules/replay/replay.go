@@ -17,6 +17,8 @@ const (
 	windowRounds = 11_000
 	// spentMax is the part of its time or reads after which a request begins no further group.
 	spentMax = 0.1
+	// recordedShare is the part of the requests' memory that recordings may fill. Queries need the rest.
+	recordedShare = 4
 	// A byte of a group counts for parsingBytes while it is parsed, and for parsedBytes afterwards.
 	parsingBytes = 256
 	parsedBytes  = 32
@@ -37,6 +39,8 @@ type run struct {
 	recordings []*recording
 	// kept are the bytes that stay charged from window to window.
 	kept int64
+	// recorded are the bytes of the current window's recordings.
+	recorded, recordedMax int64
 }
 
 // Defaults returns the settings of groups that name none.
@@ -49,7 +53,7 @@ func (p Replayer) Defaults() status.Defaults {
 func (p Replayer) Replay(ctx context.Context, from status.History, request status.ReplayRequest) (status.Replay, error) {
 	settings := p.Settings()
 	r := &run{ReplayRequest: request, history: from, labeler: rules.NewLabeler(settings, p.Memory)}
-	defer r.labeler.Close()
+	r.recordedMax = p.Memory.Limit() / recordedShare
 	groups, err := r.parse(ctx, settings.Parser)
 	if err != nil {
 		return status.Replay{}, err
@@ -154,11 +158,22 @@ func (r *run) keep(bytes int64) error {
 	return r.history.Hold(bytes)
 }
 
+// holdRecorded charges bytes until the end of the window.
+func (r *run) holdRecorded(bytes int64) error {
+	r.recorded += bytes
+	if r.recorded > r.recordedMax {
+		return fmt.Errorf("%w: the recordings need more than %d MiB (it follows storage.memory): backfill them, and leave them out",
+			status.ErrOverLimit, r.recordedMax>>20)
+	}
+	return r.history.Hold(bytes)
+}
+
 // release frees what only one window needs.
 func (r *run) release() error {
 	for _, rec := range r.recordings {
 		rec.series = nil
 	}
+	r.recorded = 0
 	r.history.Release()
 	return r.history.Hold(r.kept)
 }

@@ -54,11 +54,15 @@ func (u *rule) evaluate(ctx context.Context, r *run, first, last int64, use cons
 
 // ask halves a query that fails, because one bad round fails all rounds of a range query.
 func (u *rule) ask(ctx context.Context, from status.History, q status.RangeQuery, use consumer) error {
-	warnings, err := from.Range(ctx, q, func(result promql.Matrix) error { return use(result, q.First, q.Last) })
+	answered := false
+	warnings, err := from.Range(ctx, q, func(result promql.Matrix) error {
+		answered = true
+		return use(result, q.First, q.Last)
+	})
 	u.warn(warnings...)
 	// A shorter window does not help a recording that is read far back, so its query is split here.
 	splits := errors.Is(err, status.ErrOverLimit) && q.First < q.Last && u.group.Rules[u.index].Record != ""
-	if !splits && !errors.Is(err, status.ErrEvaluation) {
+	if answered || !splits && !errors.Is(err, status.ErrEvaluation) {
 		return err
 	}
 	if q.First == q.Last {
