@@ -327,19 +327,19 @@ func (g *Gate) identify(s *state, authorization []byte, from netip.Addr) (*Ident
 		if who := s.tokens[sha256.Sum256(rest)]; who != nil {
 			return who, nil
 		}
-		return nobody, ErrWrong
+		if bytes.EqualFold(scheme, []byte("token")) && bytes.ContainsRune(rest, ':') { // InfluxDB 1.8 takes a name and a password so.
+			return g.basic(s, rest, from)
+		}
 	case "basic":
-		return g.basic(s, rest, from)
+		if plain, err := base64.StdEncoding.DecodeString(string(rest)); err == nil {
+			return g.basic(s, plain, from)
+		}
 	}
 	return nobody, ErrWrong
 }
 
-// basic checks a name and a password.
-func (g *Gate) basic(s *state, encoded []byte, from netip.Addr) (*Identity, error) {
-	plain, err := base64.StdEncoding.DecodeString(string(encoded))
-	if err != nil {
-		return nobody, ErrWrong
-	}
+// basic checks a name and a password, which have a colon between them.
+func (g *Gate) basic(s *state, plain []byte, from netip.Addr) (*Identity, error) {
 	name, password, _ := strings.Cut(string(plain), ":")
 	if len(s.hashes) == 0 {
 		return nobody, ErrWrong

@@ -2,7 +2,6 @@ package auth
 
 import (
 	"crypto/sha256"
-	"encoding/base64"
 	"net/netip"
 )
 
@@ -22,7 +21,7 @@ func (g *Gate) Login(name, password string, from netip.Addr) (*Identity, error) 
 	if who := s.tokens[sha256.Sum256([]byte(password))]; who != nil && (name == defaultUser || name == who.Name) {
 		return who, nil
 	}
-	return g.basic(s, base64.StdEncoding.AppendEncode(nil, []byte(name+":"+password)), from)
+	return g.basic(s, []byte(name+":"+password), from)
 }
 
 // NeedsLogin reports whether there are users, tokens or users of certificates.
