@@ -140,6 +140,7 @@ func TestWhatAQueryReads(t *testing.T) {
 	for query, want := range map[string]string{
 		`max_over_time(rate(a{code="500"}[1m])[1h:])`:     "a",
 		`topk(scalar(a), -{"b"})`:                         "a b",
+		`avg(a{__ignore_usage__=""}) + b`:                 "b",
 		`h_sum`:                                           "h_bucket h_sum",
 		`{__name__=~"a|b",code="500"}`:                    "a b",
 		`{__name__=~".+",job="b"}`:                        "b b_info",

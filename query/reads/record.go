@@ -128,7 +128,13 @@ func (c Client) LookedUp(selectors [][]*labels.Matcher) {
 	}
 }
 
+// ignoreLabel marks the selectors with which Grafana's Drilldown browses all metrics.
+const ignoreLabel = "__ignore_usage__"
+
 func (c Client) record(ms []*labels.Matcher, now int64) {
+	if c.Reader != Rule && slices.ContainsFunc(ms, func(m *labels.Matcher) bool { return m.Name == ignoreLabel }) {
+		return
+	}
 	k := keyOf(ms, c.Reader)
 	if k.Kind == kindSelector && (c.Tenants == "" || strings.Contains(c.Tenants, tenant.Separator)) {
 		k.Kind = kindAcross
