@@ -104,6 +104,8 @@ type Request struct {
 	Measure      bool
 	// UseStartTimestamps overrides the engine's option.
 	UseStartTimestamps *bool
+	// OfferStarts asks for an info if the result is empty or zero, and start timestamps would count more.
+	OfferStarts bool
 	// Client is the address from which is asked, User who Grafana says it is for,
 	// and Origin what is known of the reason.
 	Client net.Addr
@@ -261,6 +263,9 @@ func (e *Engine) execute(ctx context.Context, from storage.Queryable, r Request,
 				e.expressions.put(r.Query, query.Statement().(*parser.EvalStmt).Expr)
 			}
 			e.metrics.ran(done.Samples, budget, err)
+			if err == nil {
+				e.offerStarts(ctx, from, r, result)
+			}
 			return result, atPhase(err, "expression evaluation")
 		}
 	}
@@ -291,7 +296,9 @@ func (e *Engine) execute(ctx context.Context, from storage.Queryable, r Request,
 		return nil, atPhase(answer.Err, "expression evaluation")
 	}
 	answer.Warnings.Merge(lacks)
-	return &Result{Value: answer.Value, Warnings: answer.Warnings, Stats: done, Budget: budget, query: query}, nil
+	result := &Result{Value: answer.Value, Warnings: answer.Warnings, Stats: done, Budget: budget, query: query}
+	e.offerStarts(ctx, from, r, result)
+	return result, nil
 }
 
 // build parses r and checks it against what needs no storage.

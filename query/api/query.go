@@ -121,6 +121,7 @@ func evaluable(name string, t time.Time) error {
 // ask runs a query and prepares its answer.
 func (a *API) ask(ctx context.Context, c *call, request query.Request, limit int) (answer, error) {
 	request.Query = c.params.get("query")
+	request.OfferStarts = true
 	if err := queryOptions(c, &request); err != nil {
 		return answer{}, err
 	}

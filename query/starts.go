@@ -1,0 +1,124 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/promql/parser"
+	"github.com/prometheus/prometheus/storage"
+	"github.com/prometheus/prometheus/tsdb/chunkenc"
+	"github.com/prometheus/prometheus/util/annotations"
+
+	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/series"
+)
+
+// Many panels of errors show zero all day, so the search for uncounted increments is short.
+const (
+	offerSelectedMax  = 10_000 // series that the query has read
+	offerSelectorsMax = 2
+	offerSeriesMax    = 100 // of a selector
+	offerPlainMax     = 4   // series of a selector that have no start timestamp
+	offerBytesMax     = 1 << 20
+	offerSpanMax      = 24 * time.Hour
+)
+
+// offerStarts adds an info to a result that is empty or zero, if rate or increase have missed a first increment.
+func (e *Engine) offerStarts(ctx context.Context, from storage.Queryable, r Request, result *Result) {
+	decided := e.options.UseStartTimestamps || r.UseStartTimestamps != nil
+	selected := result.Budget.Series()
+	if !r.OfferStarts || decided || selected > offerSelectedMax || !onlyZeros(result.Value) {
+		return
+	}
+	if selected == 0 && len(r.running.shards) == 0 {
+		return
+	}
+	budget := NewBudget(offerBytesMax, offerSelectedMax)
+	budget.memory = result.Budget.memory
+	ctx = series.WithBudget(ctx, budget)
+	for _, s := range e.counterSelections(r) {
+		if metric := uncounted(ctx, Limited(from, budget), s); metric != "" {
+			result.Warnings = annotations.New().Merge(result.Warnings) // The cache may share them.
+			result.Warnings.Add(fmt.Errorf("%w: a series of %q began within the range, and rate and increase do not count its first value: "+
+				"set query.use-start-timestamps, or send the header X-Prometheus-Use-Start-Timestamps: true", annotations.PromQLInfo, metric))
+			return
+		}
+	}
+}
+
+func onlyZeros(value parser.Value) bool {
+	switch v := value.(type) {
+	case promql.Vector:
+		return !slices.ContainsFunc(v, func(s promql.Sample) bool { return s.F != 0 || s.H != nil && s.H.Count != 0 })
+	case promql.Matrix:
+		return !slices.ContainsFunc(v, func(s promql.Series) bool {
+			return slices.ContainsFunc(s.Floats, func(p promql.FPoint) bool { return p.F != 0 }) ||
+				slices.ContainsFunc(s.Histograms, func(p promql.HPoint) bool { return p.H.Count != 0 })
+		})
+	}
+	return false
+}
+
+// counterSelections returns what the first calls of rate and increase read, apart from subqueries.
+func (e *Engine) counterSelections(r Request) (all []gap.Selection) {
+	if !strings.Contains(r.Query, "increase") && !strings.Contains(r.Query, "rate") {
+		return nil
+	}
+	expr, err := e.Parse(r.Query) // The evaluation has changed its own tree.
+	if err != nil {
+		return nil
+	}
+	var visit func(parser.Node)
+	visit = func(node parser.Node) {
+		switch n := node.(type) {
+		case *parser.SubqueryExpr:
+			return
+		case *parser.Call:
+			if n.Func.Name == "increase" || n.Func.Name == "rate" {
+				if window, ok := n.Args[0].(*parser.MatrixSelector); ok && window.RangeExpr == nil {
+					all = append(all, gap.Selections(window, r.Start, r.End, 0)...)
+				}
+			}
+		}
+		for child := range parser.ChildrenIter(node) {
+			visit(child)
+		}
+	}
+	visit(expr)
+	return all[:min(len(all), offerSelectorsMax)]
+}
+
+// uncounted returns the metric of a series that began within s with a value above zero. An error only ends the search.
+func uncounted(ctx context.Context, from storage.Queryable, s gap.Selection) string {
+	s.Min = max(s.Min, s.Max-offerSpanMax.Milliseconds())
+	q, err := from.Querier(s.Min, s.Max)
+	if err != nil {
+		return ""
+	}
+	defer func() { _ = q.Close() }() // It has only read.
+	set := q.Select(ctx, false, &storage.SelectHints{Start: s.Min, End: s.Max, Limit: offerSeriesMax}, s.Matchers...)
+	var it chunkenc.Iterator
+	for seen, plain := 0, 0; seen < offerSeriesMax && plain < offerPlainMax && set.Next(); seen++ {
+		it = set.At().Iterator(it)
+		var first float64
+		switch it.Seek(s.Min) {
+		case chunkenc.ValNone:
+			continue
+		case chunkenc.ValFloat:
+			_, first = it.At()
+		default:
+			_, h := it.AtFloatHistogram(nil)
+			first = h.Count
+		}
+		if start := it.AtST(); start == 0 {
+			plain++
+		} else if first > 0 && start > s.Min && start < it.AtT() {
+			return strings.Clone(set.At().Labels().Get(series.MetricName))
+		}
+	}
+	return ""
+}
