@@ -3,6 +3,8 @@ package ingest
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"mime"
 	"slices"
 	"unicode/utf8"
@@ -124,6 +126,11 @@ func (h *Handler) fillOTLP(ctx *fasthttp.RequestCtx, w *worker, asJSON bool) err
 			decode = w.otlp.DecodeJSON
 		}
 		if err := decode(&w.batch, plain); err != nil {
+			return undecodable(err, otlp.ErrTooLarge)
+		}
+		if err := w.otlp.SettleDeltas(ctx); errors.Is(err, otlp.ErrSumsUnread) {
+			return fmt.Errorf("%w: %w", ErrOverloaded, err)
+		} else if err != nil {
 			return undecodable(err, otlp.ErrTooLarge)
 		}
 		h.decodedInto(w, &w.otlp.Allowance)

@@ -24,6 +24,7 @@ func (h *Handler) Routes() (all []door.Route) {
 	write("POST", h.OTLP, rewordOTLP, OTLPPath, "/otlp/v1/metrics", "/v1/metrics")
 	write("POST", h.Influx, rewordInflux1, "/write", "/influx/write")
 	write("POST", h.Influx2, replyInflux, "/api/v2/write", "/influx/api/v2/write")
+	write("POST", h.Influx3, replyInflux, "/api/v3/write_lp")
 	write("GET POST", h.InfluxQuery, nil, "/query", "/influx/query")
 	write("POST", importing(h.ImportText), nil, "/api/v1/import/prometheus")
 	write("POST", importing(h.ImportLines), nil, "/api/v1/import")

@@ -24,6 +24,7 @@ import (
 	"github.com/varve-db/varve/downsample"
 	"github.com/varve-db/varve/forward"
 	"github.com/varve-db/varve/ingest"
+	"github.com/varve-db/varve/ingest/otlp"
 	"github.com/varve-db/varve/ingest/self"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
@@ -225,6 +226,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 	n := b.node
 	c := b.config
 	n.registry.MustRegister(tenant.NewCollector(b.known, b.db.SeriesByTenant))
+	b.standInGauges()
 	b.openRouter(group)
 	b.openWatch(group)
 	b.reads = newSampleReads(b)
@@ -243,7 +245,7 @@ func samplesParts(ctx context.Context, b *base, group lead.Group) (all parts, be
 		Undeleted: func(ctx *fasthttp.RequestCtx) string { return b.forwarder.DeletionWarning(forwardedCaller(ctx).Tenant) },
 	}))
 	pairs := newPairing(b, group, relabeler)
-	writes := ingest.New(pairs.appender, ingestOptions(b, pairs))
+	writes := ingest.New(pairs.appender, ingestOptions(b, pairs, newDeltas(b, group, relabeler)))
 	samples := part{
 		name:        "samples",
 		findings:    b.db.ConflictFindings,
@@ -393,13 +395,13 @@ func openDB(ctx context.Context, n *Node, c config.Config, store kv.Store, o tsd
 	})
 }
 
-func ingestOptions(b *base, pairs pairing) ingest.Options {
+func ingestOptions(b *base, pairs pairing, deltas *otlp.Deltas) ingest.Options {
 	n := b.node
 	c := b.config
 	o := ingest.Options{
 		BodyBytesMax: int(c.Ingest.BodyBytesMax), DecodedBytesMax: int(c.Ingest.DecodedBytesMax), LineBytesMax: int(c.Ingest.LineBytesMax),
 		WaitingMax: c.Ingest.WaitingMax, WaitMax: c.Ingest.WaitMax, RetryAfter: retryAfter,
-		Memory: b.memory, LabelRules: labelRules(c), OTLP: otlpOptions(n, c.OTLP),
+		Memory: b.memory, LabelRules: labelRules(c), OTLP: otlpOptions(n, deltas),
 		Logger: n.log, Registerer: n.registry, Now: n.options.Now, Tenant: n.access.writer, Recognize: recognition(b),
 		Forward: pairs.take, Node: ingest.NodeMemory{Bytes: int64(n.resources.Memory), Pool: n.resources.Pool},
 	}
@@ -411,22 +413,17 @@ func ingestOptions(b *base, pairs pairing) ingest.Options {
 
 // queryLimits are the options that the engines of users and of rules have in common.
 func queryLimits(n *Node, c config.Config, shared *memory.Budget) query.Options {
-	o := query.Options{
+	return query.Options{
 		SubqueryStep: func() time.Duration { return n.config.Load().Scrape.Jobs.EvaluationInterval() },
 
 		Timeout: c.Query.Timeout, Lookback: c.Query.LookbackDelta, Coarsest: c.Query.Coarsest,
 		ConcurrentMax: c.Query.ConcurrencyMax, QueueMax: orNone(c.Query.QueueMax), QueueWait: c.Query.QueueWait,
 		Memory: shared, SamplesMax: samplesMax(c.Query.SamplesMax, n.resources.Memory), PointsMax: c.Query.PointsMax,
 		SeriesMax: int64(orNone(c.Query.SeriesMax)), BytesMax: int64(orNone(int(min(c.Query.BytesMax, math.MaxInt)))),
+		DelayedNameRemoval: c.Query.DelayedNameRemoval, UseStartTimestamps: c.Query.UseStartTimestamps,
+		FillModifiers: c.Query.FillModifiers, UnquotedUTF8Names: c.Query.UnquotedUTF8Names,
 		Logger: n.log,
 	}
-	if p := n.options.Prometheus; p != nil {
-		o.DelayedNameRemoval = p.DelayedNameRemoval
-		o.UseStartTimestamps = p.UseStartTimestamps
-		o.FillModifiers = p.FillModifiers
-		o.UnquotedUTF8Names = p.UnquotedUTF8Names
-	}
-	return o
 }
 
 // newQueryAPI completes deps with the engine and with what the node knows of itself.
@@ -439,7 +436,7 @@ func newQueryAPI(n *Node, c config.Config, shared *memory.Budget, replayer api.R
 	build := n.options.Build
 	deps.Engine, deps.Runtime, deps.Now = engine, n.runtimeInfo, n.options.Now
 	deps.Config = func(id series.TenantID) string { return n.Config().SeenBy(id).YAML() }
-	deps.Flags = func(id series.TenantID) map[string]string { return n.Config().SeenBy(id).Values() }
+	deps.Flags = func(id series.TenantID) map[string]string { return n.Config().SeenBy(id).Flags() }
 	return api.New(deps, api.Options{
 		Build: api.BuildInfo{
 			VarveVersion: build.Version, Revision: build.Revision, BuildDate: build.BuildDate,

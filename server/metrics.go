@@ -1,6 +1,7 @@
 package server
 
 import (
+	"math"
 	"strconv"
 	"time"
 
@@ -10,6 +11,8 @@ import (
 	"github.com/varve-db/varve/internal/machine"
 	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/internal/platform"
+	"github.com/varve-db/varve/query/api"
+	"github.com/varve-db/varve/series"
 )
 
 // Build says which program this is.
@@ -72,6 +75,39 @@ func reloadGauges(with *metric.Set, last func() *loaded) {
 	with.GaugeFunc("prometheus_config_last_reload_successful", help, succeeded)
 	with.GaugeFunc("prometheus_config_last_reload_success_timestamp_seconds", "Time of the start or of the last successful reload.",
 		func() float64 { return float64(last().at.UnixMilli()) / 1000 })
+}
+
+// standInGauges adds what tools ask of the Prometheus that a node replaces.
+func (b *base) standInGauges() {
+	n := b.node
+	if n.options.Prometheus == nil {
+		return
+	}
+	with := metric.In(n.registry, "prometheus_")
+	with.GaugeVec("build_info", "Always 1; the version is that of the Prometheus whose API Varve has.", "version", "goversion").
+		WithLabelValues(api.PrometheusVersion, n.options.Build.GoVersion).Set(1)
+	with.GaugeFunc("tsdb_head_series", "Series in memory.", func() (sum float64) {
+		for _, count := range b.db.SeriesByTenant() {
+			sum += float64(count)
+		}
+		return sum
+	})
+	with.GaugeFunc("tsdb_lowest_timestamp_seconds", "Time of the oldest sample, or the present if there is none.", func() float64 {
+		lowest := n.options.Now().UnixMilli()
+		blocks, err := b.db.Blocks()
+		if err != nil {
+			return math.NaN()
+		}
+		if len(blocks) == 0 { // Stats walks the index, so it serves only until the first flush.
+			if s := b.db.Stats(series.DefaultTenant, 1); s.MinTime <= s.MaxTime {
+				lowest = s.MinTime
+			}
+		}
+		for _, block := range blocks {
+			lowest = min(lowest, block.MinTime)
+		}
+		return float64(lowest) / 1000
+	})
 }
 
 // newRegistry returns a registry with the collectors of the process and the

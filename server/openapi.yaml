@@ -57,6 +57,18 @@ paths:
       requestBody: {required: true, content: {text/plain: {schema: {type: string}, example: 'cpu,host=h1 usage_user=1.5 1700000000000000000'}}}
       responses: *stored
   /api/v2/write: {post: *influx}
+  /api/v3/write_lp:
+    post:
+      tags: [write]
+      summary: InfluxDB's line protocol, as version 3 accepts it
+      x-example: 'curl --data-binary ''cpu,host=h1 usage_user=1.5'' ''http://127.0.0.1:7480/api/v3/write_lp?db=telegraf'''
+      parameters:
+        - {$ref: '#/components/parameters/tenant'}
+        - {$ref: '#/components/parameters/extraLabel'}
+        - {name: db, in: query, schema: {type: string}, description: Becomes the label db., example: telegraf}
+        - {name: precision, in: query, schema: {type: string, enum: [auto, nanosecond, microsecond, millisecond, second], default: auto}, description: Unit of the timestamps.}
+      requestBody: {required: true, content: {text/plain: {schema: {type: string}, example: 'cpu,host=h1 usage_user=1.5 1700000000'}}}
+      responses: *stored
   /influx/write: {post: *influx}
   /influx/api/v2/write: {post: *influx}
   /ping:
@@ -145,6 +157,7 @@ paths:
         - {$ref: '#/components/parameters/time'}
         - {$ref: '#/components/parameters/timeout'}
         - {$ref: '#/components/parameters/lookback'}
+        - {$ref: '#/components/parameters/startTimestamps'}
         - {$ref: '#/components/parameters/limit'}
         - {$ref: '#/components/parameters/stats'}
         - {$ref: '#/components/parameters/executor'}
@@ -169,6 +182,7 @@ paths:
         - {name: histograms, in: query, schema: {type: string, enum: [exact]}, description: Adds native histograms without loss as data.exactHistograms.}
         - {$ref: '#/components/parameters/timeout'}
         - {$ref: '#/components/parameters/lookback'}
+        - {$ref: '#/components/parameters/startTimestamps'}
         - {$ref: '#/components/parameters/limit'}
         - {$ref: '#/components/parameters/stats'}
         - {$ref: '#/components/parameters/executor'}
@@ -1787,6 +1801,7 @@ components:
     denyPartial: {name: deny_partial_response, in: query, schema: {type: boolean}, description: Return 422 if samples are gone or damaged.}
     partial: {name: partial, in: query, schema: {type: string, enum: [allow, deny]}, description: 'With allow, a read answers without the shards that are unavailable, and lists them in X-Varve-Partial.'}
     tenant: {name: X-Scope-OrgID, in: header, schema: {type: string, default: anonymous}, description: 'The tenant. Queries, series, labels and metadata also take a|b, or * for all.'}
+    startTimestamps: {name: X-Prometheus-Use-Start-Timestamps, in: header, schema: {type: boolean}, description: Overrides query.use-start-timestamps.}
     extraLabel: {name: extra_label, in: query, schema: {type: array, items: {type: string}}, explode: true, description: 'name=value: a label of every series of the request.', example: [job=node]}
     query: {name: query, in: query, required: true, schema: {type: string}, description: PromQL., example: sum by (job) (up)}
     time: {name: time, in: query, schema: {type: string}, description: 'Seconds since 1970, or RFC 3339; now if absent.', example: '1893456000'}

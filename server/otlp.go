@@ -6,18 +6,20 @@ import (
 
 	"github.com/prometheus/otlptranslator"
 
+	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/ingest/otlp"
+	"github.com/varve-db/varve/ingest/relabel"
 	"github.com/varve-db/varve/server/config"
 )
 
 // otlpOptions returns options that follow the node's reloads.
-func otlpOptions(n *Node, c config.OTLP) otlp.Options {
+func otlpOptions(n *Node, deltas *otlp.Deltas) otlp.Options {
 	type derived struct {
 		from    *config.Config
 		options otlp.Options
 	}
 	var last atomic.Pointer[derived]
-	o := otlp.Options{Current: func() *otlp.Options {
+	return otlp.Options{Deltas: deltas, Current: func() *otlp.Options {
 		inForce, d := n.config.Load(), last.Load()
 		if d == nil || d.from != inForce {
 			d = &derived{inForce, otlpTranslation(inForce)}
@@ -25,10 +27,19 @@ func otlpOptions(n *Node, c config.OTLP) otlp.Options {
 		}
 		return &d.options
 	}}
-	if c.ConvertDeltas {
-		o.Deltas = otlp.NewDeltas(otlp.DeltaOptions{Now: n.options.Now, Pool: n.resources.Pool})
+}
+
+// newDeltas returns nil if the node refuses deltas.
+func newDeltas(b *base, group lead.Group, relabeler *relabel.Relabeler) *otlp.Deltas {
+	c := b.config.OTLP
+	if !c.AcceptsDeltas() {
+		return nil
 	}
-	return o
+	return otlp.NewDeltas(otlp.DeltaOptions{
+		Native: c.NativeDeltas, SeriesMax: c.DeltaSeriesMax, AheadMax: b.config.Storage.FutureBound,
+		Now: b.node.options.Now, Pool: b.node.resources.Pool,
+		Relabel: relabeler.StoredRows, Read: b.readRecovered, Term: func() uint64 { return group.View().Term },
+	})
 }
 
 func otlpTranslation(all *config.Config) otlp.Options {
@@ -38,6 +49,7 @@ func otlpTranslation(all *config.Config) otlp.Options {
 		ScopeLabels: c.ScopeLabels, CustomBuckets: c.CustomBuckets, PromoteAll: c.Promote == "*", Ignore: attributeNames(c.Ignore),
 		KeepLeadingUnderscore: !c.SanitizeUnderscore, CollapseUnderscores: !c.PreserveUnderscores,
 		KeepIdentifying: c.KeepIdentifying, TargetInfoInterval: all.Query.LookbackDelta / 2,
+		TypeAndUnitLabels: all.Ingest.TypeAndUnitLabels,
 	}
 	if !o.PromoteAll {
 		o.Promote = attributeNames(c.Promote)

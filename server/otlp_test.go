@@ -21,12 +21,12 @@ func TestOTLPOptions(t *testing.T) {
 		{config.OTLP{Promote: "*", ConvertDeltas: true}, nil, true, true},
 	} {
 		o := otlpTranslation(&config.Config{OTLP: c.config})
-		if !slices.Equal(o.Promote, c.promote) || o.PromoteAll != c.all || (otlpOptions(n, c.config).Deltas != nil) != c.deltas {
+		if !slices.Equal(o.Promote, c.promote) || o.PromoteAll != c.all || c.config.AcceptsDeltas() != c.deltas {
 			t.Errorf("%+v: %+v", c.config, o)
 		}
 	}
 	c := config.Defaults()
-	if otlp.NewDecoder(otlpOptions(n, c.OTLP)) == nil || c.OTLP.Strategy != "UnderscoreEscapingWithSuffixes" {
+	if otlp.NewDecoder(otlpOptions(n, nil)) == nil || c.OTLP.Strategy != "UnderscoreEscapingWithSuffixes" {
 		t.Errorf("defaults %+v", c.OTLP)
 	}
 }

@@ -126,7 +126,7 @@ func TestEmptyRuleFoldersAreExpectedUnderTheOperator(t *testing.T) {
 func TestFeatureFlagsOfPromQL(t *testing.T) {
 	folder := t.TempDir()
 	const filled = `label_replace(vector(1), "a", "b", "", "") + fill_right(2) vector(5)`
-	putRuleFile(t, filepath.Join(folder, "prometheus.yml"), "rule_files: [rules.yml]")
+	putRuleFile(t, filepath.Join(folder, "prometheus.yml"), "rule_files: [rules.yml]\nconfig: {strict: true}")
 	putRuleFile(t, filepath.Join(folder, "rules.yml"), "groups: [{name: g, rules: [{record: a, expr: '"+filled+"'}]}]")
 	n := startAsPrometheus(t, folder, "--enable-feature=promql-binop-fill-modifiers,promql-duration-expr,promql-extended-range-selectors")
 	n.answered(200, "POST", "/-/reload", "")

@@ -9,31 +9,56 @@ import (
 	"slices"
 	"time"
 
+	"github.com/prometheus/prometheus/storage"
+
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/ingest/relabel"
 	"github.com/varve-db/varve/ingest/scrape"
+	"github.com/varve-db/varve/ingest/zeros"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/tenant"
 )
 
 // newRelabeler stands between all doors and the storage.
 func newRelabeler(b *base) *relabel.Relabeler {
 	n, c := b.node, b.config
-	return relabel.New(b.appender(), c.Scrape.Relabel, relabel.Options{
+	cacheBytes := relabel.CacheBytesFor(int64(n.resources.Memory))
+	var next relabel.Appender = b.appender()
+	if c.Ingest.StartZeros {
+		next = zeros.New(next, b.readRecovered, cacheBytes, n.log)
+	}
+	return relabel.New(next, c.Scrape.Relabel, relabel.Options{
 		LabelRules: labelRules(c), Registerer: n.registry,
 		Read: b.reads.run, Lookback: c.Query.LookbackDelta, Now: n.options.Now, Log: n.log,
-		CacheBytes: relabel.CacheBytesFor(int64(n.resources.Memory)),
+		CacheBytes: cacheBytes,
 	})
+}
+
+// readRecovered reads for a write, which may arrive while the log is still replayed.
+func (b *base) readRecovered(ctx context.Context, id series.TenantID, f func(storage.Queryable) error) error {
+	if id == tenant.None { // The write will be refused.
+		return nil
+	}
+	if err := b.db.Recovered(ctx); err != nil {
+		return err
+	}
+	return b.reads.run(ctx, id, f)
 }
 
 func newScraper(b *base, to *relabel.Relabeler, group lead.Group) *scrape.Scraper {
 	n := b.node
 	o := scrape.Options{
-		LabelRules: labelRules(b.config), Label: b.regionLabel(), Stored: to.Stored, StartTimestamps: b.config.Scrape.StartTimestamps,
+		LabelRules: labelRules(b.config), Label: b.regionLabel(), Stored: to.Stored,
 		Log: n.log, Registerer: n.registry, Group: group, Recovered: b.db.Recovered, HTTP: n.options.clientOptions(),
 		Refused: n.access.refused.scraped, Pool: n.resources.Pool, Memory: b.memory.Use("scrapes").Lasting(),
+		Features: scrape.Features{
+			StartTimestamps:   b.config.Scrape.StartTimestamps,
+			TypeAndUnitLabels: b.config.Ingest.TypeAndUnitLabels, SynthesizeStarts: b.config.Scrape.SynthesizeStarts,
+			ExtraMetrics: b.config.Scrape.ExtraMetrics, PreferProtobuf: b.config.Scrape.PreferProtobuf,
+		},
 		// Targets and firewalls recognize a scrape by the first name.
 		UserAgent: "Prometheus/" + api.PrometheusVersion + " Varve/" + n.options.Build.Version,
 		Numbers: func() scrape.Numbers {

@@ -62,7 +62,7 @@ func (b *base) appender() appender {
 // forwardFunc may store an uncompressed request of remote write without decoding it.
 type forwardFunc = func(ctx context.Context, id series.TenantID, version int, body []byte) (stored series.Outcome, took bool, err error)
 
-// forwarding is nil on a single node. It leaves to the Appender the requests that are relabelled,
+// forwarding is nil on a single node. It leaves to the Appender the requests that are relabelled or get zeros,
 // and the first one of a tenant.
 func (b *base) forwarding(relabeler *relabel.Relabeler) forwardFunc {
 	if b.common == nil {
@@ -70,7 +70,7 @@ func (b *base) forwarding(relabeler *relabel.Relabeler) forwardFunc {
 	}
 	rules := labelRules(b.config)
 	return func(ctx context.Context, id series.TenantID, version int, body []byte) (series.Outcome, bool, error) {
-		if !b.common.directory().Sharded() || relabeler.HasRules() {
+		if !b.common.directory().Sharded() || relabeler.HasRules() || b.config.Ingest.StartZeros {
 			return series.Outcome{}, false, nil
 		}
 		request := route.Request{
@@ -93,8 +93,8 @@ func (b *base) writeRoutes(h *ingest.Handler) []door.Route {
 	}
 	b.common.router.Serve(b.common.Shards().Server, h)
 	for i, r := range routes {
-		// One node has to add up all deltas of a series.
-		routes[i].AtShard1 = b.config.OTLP.ConvertDeltas && strings.HasSuffix(r.Path, "/v1/metrics")
+		// One node has to see all deltas of a series.
+		routes[i].AtShard1 = b.config.OTLP.AcceptsDeltas() && strings.HasSuffix(r.Path, "/v1/metrics")
 		if r.Runs != door.AtLeader || routes[i].AtShard1 {
 			continue
 		}

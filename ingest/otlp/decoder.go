@@ -8,6 +8,7 @@ import (
 	"unsafe"
 
 	"github.com/prometheus/prometheus/model/histogram"
+	"github.com/zeebo/xxh3"
 
 	"github.com/varve-db/varve/series"
 )
@@ -34,7 +35,7 @@ type Decoder struct {
 	scope    scope
 	point    point
 	metric   *metric
-	deltas   bool // the metric's points are differences
+	deltas   deltaRows
 
 	rejected int // data points of the request
 	accepted []accepted
@@ -48,6 +49,7 @@ type Decoder struct {
 // resource is what a ResourceMetrics message says of all its series.
 type resource struct {
 	attributes      []attribute
+	id              uint64 // of the attributes; 0 until a delta needs it
 	job, instance   []byte
 	base            []baseLabel
 	problem         error // why none of its points can be stored
@@ -57,6 +59,7 @@ type resource struct {
 
 // scope is what a ScopeMetrics message says of all its series.
 type scope struct {
+	id        uint64 // of its message, if deltas are accepted
 	base      []baseLabel
 	metric    []baseLabel // base, with what the metric adds
 	frame     frame       // of metric
@@ -75,7 +78,8 @@ func (d *Decoder) MemoryBytes() int {
 	p := &d.point
 	return d.names.bytes + cap(d.text) + cap(d.json.out) + 8*(cap(p.counts)+cap(p.bounds)+cap(p.positive.counts)+cap(p.negative.counts)) +
 		int(unsafe.Sizeof(attribute{}))*(cap(p.attributes)+cap(d.resource.attributes)) + int(unsafe.Sizeof(exemplar{}))*cap(p.exemplars) +
-		int(unsafe.Sizeof(accepted{}))*cap(d.accepted) + cap(d.scope.frame.text) + cap(d.scope.frame.row)
+		int(unsafe.Sizeof(accepted{}))*cap(d.accepted) + cap(d.scope.frame.text) + cap(d.scope.frame.row) +
+		deltaRowBytes*cap(d.deltas.rows) + labelsBytes*cap(d.deltas.stored)
 }
 
 // How many bytes of batch a byte of body may become: a bucket of 16 bytes becomes
@@ -140,6 +144,7 @@ func (d *Decoder) end(err error) error { return cmp.Or(d.Allowance.Err(), err) }
 func (d *Decoder) readRequest(dst *series.Batch, body []byte) error {
 	d.dst, d.rejected, d.accepted = dst, 0, d.accepted[:0]
 	d.changed = changes{}
+	d.deltas.rows = d.deltas.rows[:0]
 	d.request++
 	f := fields{rest: body}
 	for f.next() {
@@ -164,6 +169,7 @@ func (d *Decoder) resourceMetrics(m []byte) error {
 	r := &d.resource
 	d.text = d.text[:0]
 	r.attributes, r.base, r.problem = r.attributes[:0], r.base[:0], nil
+	r.id = 0
 	r.earliest, r.until = math.MaxInt64, math.MinInt64
 	f := fields{rest: m}
 	for f.next() {
@@ -304,6 +310,9 @@ func (d *Decoder) scopeMetrics(m []byte) error {
 	}
 	if f.err != nil {
 		return malformed("scope metrics", f.err)
+	}
+	if d.options.Deltas != nil {
+		s.id = xxh3.Hash(message)
 	}
 	if d.options.ScopeLabels {
 		if err := d.describeScope(message, schema); err != nil {

@@ -35,12 +35,12 @@ func request(metrics string) []byte {
 
 func TestDeltasAddUp(t *testing.T) {
 	clock := time.Unix(1000, 0)
-	deltas := NewDeltas(DeltaOptions{SeriesMax: 3, IdleMax: time.Minute, Now: func() time.Time { return clock }})
+	deltas := NewDeltas(DeltaOptions{SeriesMax: 2, IdleMax: time.Minute, Now: func() time.Time { return clock }})
 	d := NewDecoder(Options{Deltas: deltas, NoTargetInfo: true})
 	send := func(format string, args ...any) string {
 		t.Helper()
 		var b series.Batch
-		if err := d.DecodeJSON(&b, request(fmt.Sprintf(format, args...))); err != nil {
+		if err := d.settled(&b, request(fmt.Sprintf(format, args...))); err != nil {
 			t.Fatal(err)
 		}
 		return strings.Join(lines(&b), "\n") + b.Refused.String()
@@ -64,7 +64,7 @@ func TestDeltasAddUp(t *testing.T) {
 			t.Errorf("got %q, want %q", step.got, step.want)
 		}
 	}
-	if got := sum(200, 400, 1); !strings.Contains(got, "refused 1 sample (late_delta)") {
+	if got := sum(300, 400, 1); got != line(501, 100, 9.5) { // a late one
 		t.Errorf("got %q", got)
 	}
 	clock = clock.Add(2 * time.Minute) // forgotten: it starts again
@@ -93,14 +93,14 @@ func TestDeltaHistogramsAddUp(t *testing.T) {
 		if i == 1 {
 			second = body
 		}
-		if err := d.DecodeJSON(&b, body); err != nil {
+		if err := d.settled(&b, body); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if len(b.Histograms) != 3 || !b.Refused.Empty() {
 		t.Fatalf("got %s", lines(&b))
 	}
-	if err := d.DecodeJSON(&b, second); err != nil { // it was not stored the first time
+	if err := d.settled(&b, second); err != nil { // it was not stored the first time
 		t.Fatal(err)
 	}
 	if f := b.Histograms[len(b.Histograms)-1]; !b.Refused.Empty() || f.Timestamp != 3 || f.Start != 1 || f.Float.Count != 8 {
@@ -118,7 +118,7 @@ func TestDeltaHistogramsWithEmptyBuckets(t *testing.T) {
 	var b series.Batch
 	for i, counts := range []string{"0,0,0,5", "7"} {
 		body := request(fmt.Sprintf(`{"name":"h","exponentialHistogram":{"aggregationTemporality":1,"dataPoints":[{"startTimeUnixNano":"%d000000","timeUnixNano":"%d000000","count":%s,"positive":{"bucketCounts":[%s]}}]}}`, i+1, i+2, counts[len(counts)-1:], counts))
-		if err := d.DecodeJSON(&b, body); err != nil {
+		if err := d.settled(&b, body); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -134,7 +134,7 @@ func TestDeltaHistogramsFarApart(t *testing.T) {
 	var b series.Batch
 	for i, offset := range []int{-math.MaxInt32, 4} {
 		body := request(fmt.Sprintf(`{"name":"h","exponentialHistogram":{"aggregationTemporality":1,"dataPoints":[{"startTimeUnixNano":"%d000000","timeUnixNano":"%d000000","count":1,"positive":{"offset":%d,"bucketCounts":[1]}}]}}`, i+1, i+2, offset))
-		if err := d.DecodeJSON(&b, body); err != nil {
+		if err := d.settled(&b, body); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -148,7 +148,7 @@ func TestDeltaHistogramsFarApart(t *testing.T) {
 func TestZeroThresholdIsANumber(t *testing.T) {
 	var b series.Batch
 	body := request(`{"name":"h","exponentialHistogram":{"aggregationTemporality":1,"dataPoints":[{"startTimeUnixNano":"1000000","timeUnixNano":"2000000","count":1,"zeroCount":1,"zeroThreshold":"NaN"}]}}`)
-	if err := NewDecoder(Options{Deltas: NewDeltas(DeltaOptions{}), NoTargetInfo: true}).DecodeJSON(&b, body); err != nil {
+	if err := NewDecoder(Options{Deltas: NewDeltas(DeltaOptions{}), NoTargetInfo: true}).settled(&b, body); err != nil {
 		t.Fatal(err)
 	}
 	if f := b.Histograms[0].Float; f.ZeroThreshold != defaultZeroThreshold {
@@ -163,7 +163,7 @@ func TestDeltasOfOtherBucketsStartAgain(t *testing.T) {
 	var b series.Batch
 	for i, bound := range []int{1, 5, 5} {
 		body := request(fmt.Sprintf(`{"name":"h","histogram":{"aggregationTemporality":1,"dataPoints":[{"startTimeUnixNano":"%d000000","timeUnixNano":"%d000000","count":3,"bucketCounts":[1,2],"explicitBounds":[%d]}]}}`, i+1, i+2, bound))
-		if err := d.DecodeJSON(&b, body); err != nil {
+		if err := d.settled(&b, body); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/ingest/tail"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/memory/heaptest"
 	"github.com/varve-db/varve/series"
@@ -21,11 +22,11 @@ func TestAFloodOfDeltasLeavesRoomForOtherMetrics(t *testing.T) {
 		x := NewDeltas(DeltaOptions{Pool: pool, Now: func() time.Time { return now }})
 		add := func(metric string, i int) (reason series.Reason) {
 			key := series.AppendLabels(nil, labels.FromStrings("__name__", metric, "path", fmt.Sprintf("%098d", i)))
+			d := delta{sample: sample{at: 1, value: 1}, id: 1}
 			if histograms {
-				_, _, reason = x.addHistogram(0, key, delta{at: 1}, h)
-			} else {
-				_, _, reason = x.add(0, key, delta{at: 1}, 1)
+				d.histogram = h.ToFloat(nil)
 			}
+			_, reason = x.add(0, key, d, tail.Tail{})
 			return reason
 		}
 		before := heaptest.Live()

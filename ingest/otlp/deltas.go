@@ -3,95 +3,85 @@ package otlp
 import (
 	"container/list"
 	"encoding/binary"
-	"fmt"
-	"slices"
+	"math"
 	"sync"
 	"time"
 
 	"github.com/prometheus/prometheus/model/histogram"
 
-	"github.com/varve-db/varve/chunks"
+	"github.com/varve-db/varve/ingest/tail"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/series"
 )
 
-// Deltas adds up series that are sent as differences, so that they can be stored
-// as what they count since their start. It is forgotten when the process ends;
-// series start again at zero then, with a later start timestamp. Its methods may
-// be called together.
+// Deltas turns points that are differences into samples. Its methods may be called together.
 //
-// A point at the time of the one before it is the same point sent again: it is
-// answered with the sum that it is part of already, so retries do no harm. So is one
-// of the points before it: while the storage takes nothing, several requests wait to
-// be sent again, and come in any order.
+//  1. A delta belongs to the series that relabelling makes of it, so several senders may share a series.
+//  2. A series remembers its latest deltas. One that is sent again gets the same sample, so retries do no harm.
+//  3. Any other delta gets a millisecond of its own, since the storage keeps one value for each.
+//  4. A sum grows only at its end, so a late delta is stored just after the newest sample.
+//  5. A sum that is not in memory continues from the storage.
 type Deltas struct {
 	options DeltaOptions
 	holder  *memory.Holder
 
 	mu        sync.Mutex
+	term      uint64 // in which the streams were made
 	streams   map[string]*stream
 	idle      list.List // of *stream, the one that is silent for longest in front
-	past      map[moment]pastHistogram
+	past      map[moment]sample
 	moments   []moment // those in past, the oldest first
 	pastBytes int64
 	byMetric  [metricBuckets]int // streams
+	byTenant  map[series.TenantID]*share
 	key       []byte
 }
 
 // DeltaOptions tune Deltas. The zero value works.
 type DeltaOptions struct {
-	// SeriesMax bounds the series that are added up; default 100,000. More are
-	// refused, but see reserveShare. A series of floats takes about 600 bytes.
+	// Native stores each delta with its own value, and refuses none for lack of memory. Steps 4 and 5 do not apply.
+	Native bool
+	// SeriesMax bounds the series of one tenant; default 100,000. More are
+	// refused, but see reserveShare. A series of floats takes about 900 bytes.
 	SeriesMax int
 	// IdleMax is after which time without a point a series is forgotten; default
 	// one hour.
 	IdleMax time.Duration
-	Now     func() time.Time // default time.Now
+	// AheadMax is how far ahead of Now the storage accepts a sample; 0 sets no bound.
+	AheadMax time.Duration
+	Now      func() time.Time // default time.Now
 	// Pool is charged for the sums, and bounds them; nil bounds nothing.
 	Pool *memory.Pool
+
+	// Relabel replaces the labels of each row of a batch by those that are stored, or by nil. It may be nil.
+	Relabel func(b *series.Batch, rows []series.Labels)
+	// Read finds the stored sums. Without it they begin at zero.
+	Read tail.Reader
+	// Term changes when another node may have added to the sums. It may be nil.
+	Term func() uint64
 }
 
-// stream is what is known of a series.
-type stream struct {
-	key       string
-	start, at int64 // of the sum and of its latest part, in milliseconds
-	sum       float64
-	sums      []sumAt // the latest, in order of time
+// sample is a float or a histogram with its times, in milliseconds.
+type sample struct {
+	start, at int64
+	value     float64
 	histogram *histogram.FloatHistogram
-	heard     time.Time
-	place     *list.Element
-	bucket    int // in byMetric
-	bytes     int // that are charged
 }
 
-// sumAt is what a series of numbers had come to at a time.
-type sumAt struct {
-	at  int64
-	sum float64
+// delta is a difference. Deltas may keep and change its histogram.
+type delta struct {
+	sample
+	id    uint64 // the same only for a retry
+	stale bool   // the series ends
 }
-
-// sumsMax is how many sums of a series are remembered: for minutes without storage.
-const sumsMax = 16
 
 // Histograms are large: those of all series together are remembered, up to a number and a part of the node's limit.
 const pastMax, pastPercent = 1 << 14, 5
 
-// moment is a time of a series, pastHistogram what it had come to then.
-type (
-	moment struct {
-		series *stream
-		at     int64
-	}
-	pastHistogram struct {
-		sum   *histogram.FloatHistogram
-		start int64
-	}
-)
-
-// delta is when a difference came to be.
-type delta struct {
-	start, at int64 // milliseconds
-	stale     bool  // the series ends
+// moment is a time of a series.
+type moment struct {
+	series *stream
+	at     int64
 }
 
 // NewDeltas returns an empty Deltas.
@@ -105,141 +95,145 @@ func NewDeltas(o DeltaOptions) *Deltas {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	return &Deltas{options: o, holder: o.Pool.Pinned("OTLP sums"), streams: map[string]*stream{}, past: map[moment]pastHistogram{}}
+	if o.Term == nil {
+		o.Term = func() uint64 { return 0 }
+	}
+	return &Deltas{
+		options: o, holder: o.Pool.Pinned("OTLP sums"),
+		streams: map[string]*stream{}, past: map[moment]sample{}, byTenant: map[series.TenantID]*share{},
+	}
 }
 
-// add adds v to a series and returns the sum and its start, or why it does not.
-// A stale marker ends the series and is returned as it is.
-func (x *Deltas) add(tenant series.TenantID, key series.Labels, d delta, v float64) (float64, int64, series.Reason) {
+// lacks reports whether a series is not in memory, although there is room for it.
+func (x *Deltas) lacks(tenant series.TenantID, key series.Labels) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	s, again, reason := x.streamLocked(tenant, key, d)
-	if reason == ReasonLateDelta {
-		if i := slices.IndexFunc(s.sums, func(one sumAt) bool { return one.at == d.at }); i >= 0 {
-			return s.sums[i].sum, s.start, ""
-		}
-	}
-	if reason != "" || d.stale {
-		return v, d.start, reason
-	}
-	if !again {
-		s.sum += v
-		if len(s.sums) == sumsMax {
-			s.sums = slices.Delete(s.sums, 0, 1)
-		}
-		s.sums = append(s.sums, sumAt{d.at, s.sum})
-		x.chargeLocked(s)
-	}
-	return s.sum, s.start, ""
+	return x.findLocked(tenant, key) == nil && !x.fullLocked(tenant, key)
 }
 
-// addHistogram is add for histograms. The sum is the caller's.
-func (x *Deltas) addHistogram(tenant series.TenantID, key series.Labels, d delta, h *histogram.Histogram) (*histogram.FloatHistogram, int64, series.Reason) {
+// add returns the sample for a delta, or why there is none. A new series continues from stored.
+// A stale marker ends the series and is returned as it is. Nobody may change the sample's histogram.
+func (x *Deltas) add(tenant series.TenantID, key series.Labels, d delta, stored tail.Tail) (sample, series.Reason) {
+	if d.at > x.timeMax() { // All later deltas of the series would follow it, and be refused with it.
+		return d.sample, series.ReasonTooFarAhead
+	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	s, again, reason := x.streamLocked(tenant, key, d)
-	if reason == ReasonLateDelta {
-		if p, ok := x.past[moment{s, d.at}]; ok {
-			return p.sum, p.start, ""
+	s := x.findLocked(tenant, key)
+	switch {
+	case d.stale:
+		if s != nil && d.at > s.sum.at && !x.options.Native {
+			x.dropLocked(s)
 		}
-	}
-	if reason != "" || d.stale {
-		return nil, d.start, reason
-	}
-	switch { // spans without buckets, as storeNative may make, would mislead Add
-	case again:
-	case s.histogram == nil:
-		s.histogram = h.ToFloat(nil).Compact(0)
+		return d.sample, ""
+	case s != nil:
+	case !x.fullLocked(tenant, key):
+		s = x.beginLocked(tenant, key)
+		s.resume(stored)
+	case x.options.Native:
+		return d.sample, ""
 	default:
-		piece := h.ToFloat(nil).Compact(0)
-		if merged, err := chunks.AddHistogram(s.histogram, piece); err != nil || merged { // other buckets
-			s.histogram, s.start = piece, d.start
-		} else {
-			s.histogram.Compact(0)
+		return d.sample, ReasonTooManyDeltas
+	}
+	defer x.chargeLocked(s)
+	if x.options.Native {
+		d.at = s.separate(d, x.piecesMaxLocked(s))
+		return d.sample, ""
+	}
+	return x.addUpLocked(s, d)
+}
+
+// timeMax returns the latest time that the storage accepts.
+func (x *Deltas) timeMax() int64 {
+	if x.options.AheadMax == 0 {
+		return math.MaxInt64
+	}
+	return x.options.Now().Add(x.options.AheadMax).UnixMilli()
+}
+
+func (x *Deltas) addUpLocked(s *stream, d delta) (sample, series.Reason) {
+	before, again := s.find(d)
+	switch {
+	case again && before.id == unknownID, !again && d.at <= s.forgotten:
+		return d.sample, ReasonLateDelta
+	case !again:
+		s.addUp(d, x.piecesMaxLocked(s))
+	case d.histogram == nil:
+		return sample{start: s.sum.start, at: before.at, value: before.sum}, ""
+	default:
+		if sum, ok := x.past[moment{s, before.at}]; ok {
+			return sum, ""
+		}
+		if s.sum.histogram == nil { // The series has become one of floats.
+			return d.sample, ReasonLateDelta
 		}
 	}
-	if s.histogram == nil { // a number was sent for the same time
-		return nil, 0, ReasonLateDelta
+	sum := s.sum // It includes a retry whose own sum is forgotten.
+	if sum.histogram != nil {
+		sum.histogram = sum.histogram.Copy()
+		if !again {
+			x.rememberLocked(moment{s, sum.at}, sum)
+		}
 	}
-	sum := s.histogram.Copy()
-	if !again {
-		x.chargeLocked(s)
-		x.rememberLocked(moment{s, d.at}, pastHistogram{sum, s.start})
-	}
-	return sum, s.start, ""
+	return sum, ""
 }
 
 // rememberLocked keeps what a series had come to, in place of what was kept first.
-func (x *Deltas) rememberLocked(m moment, p pastHistogram) {
-	x.past[m] = p
+func (x *Deltas) rememberLocked(m moment, sum sample) {
+	x.past[m] = sum
 	x.moments = append(x.moments, m)
 	before := x.pastBytes
-	x.pastBytes += int64(momentBytes + p.sum.Size())
+	x.pastBytes += int64(momentBytes + sum.histogram.Size())
 	for len(x.moments) > pastMax || x.pastBytes > x.options.Pool.Part(pastPercent) {
-		x.pastBytes -= int64(momentBytes + x.past[x.moments[0]].sum.Size())
+		x.pastBytes -= int64(momentBytes + x.past[x.moments[0]].histogram.Size())
 		delete(x.past, x.moments[0])
 		x.moments = x.moments[1:]
 	}
 	x.holder.Add(x.pastBytes - before)
 }
 
-// streamLocked finds or begins the series of a delta and moves it to the delta's
-// time. again means that the delta is the one that came last. One that is late
-// leaves the series as it is.
-func (x *Deltas) streamLocked(tenant series.TenantID, key series.Labels, d delta) (s *stream, again bool, reason series.Reason) {
+// findLocked returns a series, or nil, and keeps it from being forgotten. It sets x.key.
+func (x *Deltas) findLocked(tenant series.TenantID, key series.Labels) *stream {
 	now := x.options.Now()
 	x.forgetLocked(now)
 	x.key = append(binary.BigEndian.AppendUint32(x.key[:0], uint32(tenant)), key...)
-	s, known := x.streams[string(x.key)]
-	switch {
-	case d.stale:
-		if known {
-			x.dropLocked(s)
-		}
-		return nil, false, ""
-	case known && (d.at < s.at || d.start != 0 && d.start < s.start):
-		return s, false, ReasonLateDelta
-	case known:
-		again = d.at == s.at
+	s := x.streams[string(x.key)]
+	if s != nil {
+		s.heard = now
 		x.idle.MoveToBack(s.place)
-	case x.fullLocked(bucketOf(tenant, key)):
-		return nil, false, ReasonTooManyDeltas
-	default:
-		s = &stream{key: string(x.key), start: d.start, bucket: bucketOf(tenant, key)}
-		x.byMetric[s.bucket]++
-		if s.start == 0 {
-			s.start = d.at
-		}
-		s.place = x.idle.PushBack(s)
-		x.streams[s.key] = s
 	}
-	s.at, s.heard = d.at, now
-	return s, again, ""
+	return s
 }
 
-// forgetLocked drops the series that have been silent for too long.
+// beginLocked adds the series that findLocked has just missed.
+func (x *Deltas) beginLocked(tenant series.TenantID, key series.Labels) *stream {
+	s := &stream{key: string(x.key), heard: x.options.Now(), bucket: bucketOf(tenant, key), share: x.shareLocked(tenant)}
+	x.byMetric[s.bucket]++
+	s.share.streams++
+	s.place = x.idle.PushBack(s)
+	x.streams[s.key] = s
+	return s
+}
+
+// forgetLocked drops the series that have been silent for too long, and all series in a new term.
 func (x *Deltas) forgetLocked(now time.Time) {
+	term := x.options.Term()
 	for e := x.idle.Front(); e != nil; e = x.idle.Front() {
 		s := e.Value.(*stream)
-		if now.Sub(s.heard) <= x.options.IdleMax {
-			return
+		if term == x.term && now.Sub(s.heard) <= x.options.IdleMax {
+			break
 		}
 		x.dropLocked(s)
 	}
+	x.term = term
 }
 
 func (x *Deltas) dropLocked(s *stream) {
 	x.idle.Remove(s.place)
 	delete(x.streams, s.key)
 	x.byMetric[s.bucket]--
+	s.share.streams--
+	s.share.bytes -= int64(s.bytes)
 	x.holder.Add(-int64(s.bytes))
 	*s = stream{} // A moment may still refer to it.
-}
-
-// deltaProblem puts a refusal into words.
-func deltaProblem(reason series.Reason, d delta) string {
-	if reason == ReasonTooManyDeltas {
-		return "too many series of delta temporality are being added up"
-	}
-	return fmt.Sprintf("a delta from %d to %d ms is older than what was added up", d.start, d.at)
 }

@@ -11,15 +11,16 @@
 // How a door uses it: one Options for all requests, with one Deltas in it if
 // senders may send deltas; a Decoder per worker, made by NewDecoder and kept. A
 // request's uncompressed body goes to Decode (application/x-protobuf) or to
-// DecodeJSON (application/json), with an empty batch. An error is answered 400,
-// and is errors.Is ErrMalformed or ErrTooLarge. What Batch.Refused and the
+// DecodeJSON (application/json), with an empty batch; SettleDeltas follows. An error of
+// the decoding is answered 400, and is errors.Is ErrMalformed or ErrTooLarge.
+// What Batch.Refused and the
 // storage's refusals count is partial_success.rejected_data_points, in words
 // its error_message; AppendResponse and AppendResponseJSON write that reply.
 //
-// Above: ingest. Below: series, Prometheus's otlptranslator for names and its
+// Above: ingest. Below: series, ingest/tail, Prometheus's otlptranslator for names and its
 // histogram types.
 // Concurrency: a Decoder belongs to one goroutine at a time; a Deltas is shared.
 // Read decoder.go first, then labels.go, point.go and histogram.go; usual.go is
 // a shorter path for most points of gauges and sums, json.go rewrites JSON as protobuf,
-// deltas.go adds up what came in pieces.
+// deltas.go adds up what came in pieces, and deltarows.go applies it to a batch.
 package otlp

@@ -17,6 +17,9 @@ var (
 	ErrTooLarge = errors.New("OTLP metrics request expands to too much data")
 )
 
+// ErrSumsUnread means that the storage has not told the sums to which deltas are added.
+var ErrSumsUnread = errors.New("the sums of deltas cannot be continued")
+
 // The reasons for which data points are refused, beside those of package series.
 const (
 	// ReasonTemporality means a delta where none is taken, or neither a delta nor
@@ -29,7 +32,7 @@ const (
 	// ReasonNoValue means a data point that has neither a value nor the flag that it
 	// has none.
 	ReasonNoValue series.Reason = "no_value"
-	// ReasonLateDelta means a delta that is older than what was added up.
+	// ReasonLateDelta means a delta that is too old to be told from a retry.
 	ReasonLateDelta series.Reason = "late_delta"
 	// ReasonTooManyDeltas means that too many series of deltas are being added up.
 	ReasonTooManyDeltas series.Reason = "too_many_delta_series"

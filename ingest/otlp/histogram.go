@@ -146,41 +146,19 @@ func (d *Decoder) storeNative(k kind) error {
 	if err == nil && p.noValue() {
 		h.Int = &histogram.Histogram{Sum: math.Float64frombits(value.StaleNaN)}
 	} else if err == nil {
+		if d.nativeDeltas() {
+			h.Int.CounterResetHint = histogram.GaugeType
+		}
 		err = h.Check()
 	}
-	reason, detail := series.Reason(""), ""
 	if err != nil {
-		reason, detail = series.ReasonInvalidHistogram, err.Error()
-	} else if d.deltas {
-		reason, detail = d.addUpNative(&h)
-	}
-	if reason != "" {
-		d.dst.Refused.Add(reason, 0, 1, len(p.exemplars), func() (string, string) { return d.rowText(), detail })
+		d.dst.Refused.Add(series.ReasonInvalidHistogram, 0, 1, len(p.exemplars), func() (string, string) {
+			return d.rowText(), err.Error()
+		})
 		return nil
-	}
-	if sum := h.Float; sum != nil { // it has the buckets of all deltas so far
-		if err := d.charge(sum.Size()); err != nil {
-			return err
-		}
 	}
 	d.dst.AddHistogram(h)
 	return d.complete(p.exemplars)
-}
-
-// addUpNative replaces a delta by the sum of all that came so far.
-func (d *Decoder) addUpNative(h *series.Histogram) (series.Reason, string) {
-	p := &d.point
-	key := d.dst.Labels(len(d.dst.Rows) - 1)
-	piece := delta{start: p.start, at: p.time(), stale: p.noValue()}
-	sum, start, reason := d.options.Deltas.addHistogram(d.Tenant, key, piece, h.Int)
-	if reason != "" {
-		return reason, deltaProblem(reason, piece)
-	}
-	h.Start = start
-	if sum != nil {
-		h.Int, h.Float = nil, sum
-	}
-	return "", ""
 }
 
 // defaultZeroThreshold is the width of the zero bucket when the sender tells none.

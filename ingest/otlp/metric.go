@@ -54,8 +54,8 @@ func (d *Decoder) readMetric(m []byte) error {
 			return err
 		}
 	}
-	d.deltas = temporality == temporalityDelta
-	d.metric = d.names.metric(kind, called, unit, help)
+	d.deltas.metric = temporality == temporalityDelta
+	d.metric = d.names.metric(kind, d.nativeDeltas(), called, unit, help)
 	if reason, detail := d.unfit(kind, temporality); reason != "" {
 		return d.refuseAll(data, kind, reason, fmt.Errorf("metric %q: %w", called, detail))
 	}
@@ -120,7 +120,7 @@ func (d *Decoder) unfit(k kind, temporality uint64) (series.Reason, error) {
 var (
 	errNoData      = errors.New("it has no data of a known kind")
 	errNoValue     = errors.New("a data point has no value: it is called asDouble or asInt in JSON")
-	errDelta       = errors.New("delta temporality is not accepted; let the sender use cumulative temporality, or the server add deltas up")
+	errDelta       = errors.New("delta temporality is not accepted; let the sender use cumulative temporality, or set otlp.convert-deltas or otlp.native-deltas")
 	errTemporality = errors.New("its aggregation temporality is neither delta nor cumulative")
 )
 
@@ -198,7 +198,7 @@ func (d *Decoder) describe() error {
 
 // points decodes the data points of a metric, which are field 1 of its data.
 func (d *Decoder) points(data []byte, k kind) error {
-	usual := (k == kindGauge || k == kindCounter || k == kindSum) && !d.deltas
+	usual := (k == kindGauge || k == kindCounter || k == kindSum) && !d.deltas.metric
 	f := fields{rest: data}
 	for {
 		var m []byte
@@ -220,10 +220,11 @@ func (d *Decoder) points(data []byte, k kind) error {
 			continue
 		}
 		samples, refused := samplesIn(d.dst), refusedIn(d.dst.Refused)
+		deltas := len(d.deltas.rows)
 		if err := d.onePoint(m, k); err != nil {
 			return err
 		}
-		d.count(samples, refused)
+		d.count(samples, refused, d.deltas.rows[deltas:])
 	}
 	return f.broken("data points")
 }
@@ -235,6 +236,9 @@ func (d *Decoder) onePoint(m []byte, k kind) error {
 	}
 	p := &d.point
 	p.reset()
+	if d.deltas.metric {
+		p.id = d.identify(m)
+	}
 	d.text = d.text[:d.scope.textBytes]
 	var err error
 	switch k {

@@ -120,12 +120,19 @@ var kinds = [...]struct {
 	kindSummary:     {otlptranslator.MetricTypeSummary, model.MetricTypeSummary},
 }
 
-// metric returns the metric for one of the given kind.
-func (n *names) metric(k kind, called, unit, help []byte) *metric {
+// metric returns the metric for one of the given kind. Deltas that are stored as they are have no type, as in Prometheus.
+func (n *names) metric(k kind, untyped bool, called, unit, help []byte) *metric {
 	n.key = append(append(append(append(n.key[:0], byte(k)), unit...), 0), called...)
+	if untyped {
+		n.key[0] += byte(len(kinds))
+	}
 	m := n.follow()
 	if m == nil {
 		m = n.build(k, string(called), string(unit))
+		if untyped {
+			m.meta.Type = model.MetricTypeUnknown
+			m.kindText = nil
+		}
 		n.keep(6*len(n.key) + int(unsafe.Sizeof(metric{})) + 512)
 		m.key = string(n.key)
 		n.metrics[m.key] = m

@@ -44,7 +44,7 @@ type Options struct {
 	// labels of target_info.
 	KeepIdentifying bool
 
-	// Deltas adds up what senders send as differences; nil refuses it.
+	// Deltas takes what senders send as differences; nil refuses it.
 	Deltas *Deltas
 
 	// Current, if set, is asked before each request. Its result replaces all options but

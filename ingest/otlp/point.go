@@ -11,6 +11,7 @@ import (
 // point is a data point of any kind.
 type point struct {
 	attributes  []attribute
+	id          uint64 // of a delta; see identify
 	nanoseconds int64
 	start       int64 // milliseconds
 	value       float64
@@ -165,7 +166,7 @@ func (d *Decoder) storeNumber(k kind) error {
 		d.refuse(ReasonNoValue, 1, k, fmt.Errorf("metric %.256q: %w", d.metric.name, errNoValue))
 		return nil
 	}
-	if k != kindCounter && !d.deltas {
+	if k != kindCounter && !d.deltas.metric {
 		p.start = 0
 	}
 	exemplars := p.exemplars
@@ -208,37 +209,21 @@ func (d *Decoder) sample(metric []byte, extra label, v float64, exemplars []exem
 	if !ok || err != nil {
 		return err
 	}
-	v, start := p.orStale(v), p.start
-	if d.deltas {
-		if v, start, ok = d.addUp(v); !ok {
-			return nil
-		}
-	}
-	d.dst.AddSample(p.time(), start, v)
+	d.dst.AddSample(p.time(), p.start, p.orStale(v))
 	return d.complete(exemplars)
 }
 
 // complete adds to a sample just added its exemplars and the metric's metadata.
 func (d *Decoder) complete(exemplars []exemplar) error {
+	if err := d.markDelta(); err != nil {
+		return err
+	}
 	for i := range exemplars {
 		if err := d.storeExemplar(&exemplars[i]); err != nil {
 			return err
 		}
 	}
 	return d.describe()
-}
-
-// addUp adds a delta to what came before it in the series of the row begun last.
-func (d *Decoder) addUp(v float64) (sum float64, start int64, ok bool) {
-	p := &d.point
-	key := d.dst.Labels(len(d.dst.Rows) - 1)
-	piece := delta{start: p.start, at: p.time(), stale: p.noValue()}
-	sum, start, reason := d.options.Deltas.add(d.Tenant, key, piece, v)
-	if reason != "" {
-		d.dst.Refused.Add(reason, 1, 0, 0, func() (string, string) { return d.rowText(), deltaProblem(reason, piece) })
-		return 0, 0, false
-	}
-	return sum, start, true
 }
 
 // contents counts what one series brings.

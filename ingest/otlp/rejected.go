@@ -16,13 +16,16 @@ type accepted struct {
 }
 
 // count takes note of the data point that was just decoded, before which dst had these
-// samples and this many were refused.
-func (d *Decoder) count(samples, refused int) {
+// samples and this many were refused. deltas are its rows.
+func (d *Decoder) count(samples, refused int, deltas []deltaRow) {
 	if refusedIn(d.dst.Refused) > refused {
 		d.rejected++
 		return
 	}
 	if n := samplesIn(d.dst) - samples; n > 0 {
+		for i := range deltas {
+			deltas[i].point = len(d.accepted)
+		}
 		d.accepted = append(d.accepted, accepted{d.point.time(), int32(n), 1})
 	}
 }

@@ -157,6 +157,19 @@ func (r *Relabeler) Stored(ls series.Labels) (series.Labels, bool) {
 	return r.state.Load().table.stored(ls)
 }
 
+// StoredRows is Stored for the labels of each row of b, which it replaces in rows: by nil if the row is not stored.
+func (r *Relabeler) StoredRows(b *series.Batch, rows []series.Labels) {
+	t := r.state.Load().table
+	if t == nil {
+		return
+	}
+	r.misses.Add(float64(t.each(b, func(row int, o *outcome) {
+		if o != unchanged {
+			rows[row] = o.labels
+		}
+	})))
+}
+
 // stored is Stored for one table, which may be nil.
 func (t *table) stored(ls series.Labels) (series.Labels, bool) {
 	if t == nil {

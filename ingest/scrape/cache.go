@@ -28,6 +28,7 @@ type cache struct {
 	entries  []entry
 	families families
 	layout   layout
+	origins  map[string]*origin // by the text of entries; nil without Features.SynthesizeStarts
 	reports  [len(reports)]struct {
 		ref    storage.SeriesRef
 		labels labels.Labels

@@ -40,7 +40,7 @@ type jobSettings struct {
 	clients map[string]*http.Client
 }
 
-func newJobSettings(c *config.ScrapeConfig, options []commonconfig.HTTPClientOption) (*jobSettings, error) {
+func newJobSettings(c *config.ScrapeConfig, options []commonconfig.HTTPClientOption, features Features) (*jobSettings, error) {
 	s := &jobSettings{config: c, options: options, clients: map[string]*http.Client{}}
 	if _, err := s.client(""); err != nil {
 		return nil, err
@@ -51,7 +51,7 @@ func newJobSettings(c *config.ScrapeConfig, options []commonconfig.HTTPClientOpt
 	}
 	var accept strings.Builder
 	weight := len(config.ScrapeProtocolsHeaders) + 1
-	for _, protocol := range c.ScrapeProtocols {
+	for _, protocol := range features.protocols(c) {
 		accept.WriteString(config.ScrapeProtocolsHeaders[protocol])
 		switch protocol {
 		case config.PrometheusText1_0_0, config.OpenMetricsText1_0_0, config.OpenMetricsText2_0_0:

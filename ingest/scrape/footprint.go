@@ -40,6 +40,9 @@ func textBytes(length int) int64 { return int64(length+length/32+15) &^ 15 }
 // Texts that targets share count for the target that has brought them.
 func (c *cache) entryFootprint(e *entry) footprint {
 	f := footprint{kept: entryBytes, work: findBytes}
+	if o := c.origins[e.line.text]; o != nil {
+		f.kept += o.bytes()
+	}
 	if e.marks&ownsLine != 0 {
 		f.kept += int64(unsafe.Sizeof(line{})) + textBytes(len(e.line.text)) + textBytes(int(e.line.exposed.ByteSize()))
 	}

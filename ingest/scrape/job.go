@@ -46,7 +46,7 @@ type scrapeJob struct {
 }
 
 func newScrapeJob(r *session, c *config.ScrapeConfig) (*scrapeJob, error) {
-	settings, err := newJobSettings(c, r.scraper.options.HTTP)
+	settings, err := newJobSettings(c, r.scraper.options.HTTP, r.scraper.options.Features)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func (j *scrapeJob) relabel(groups []*targetgroup.Group) map[uint64]discovered {
 // reload restarts all loops with another configuration. If it fails, they go on as they are.
 func (j *scrapeJob) reload(c *config.ScrapeConfig) error {
 	began, old := time.Now(), j.settings
-	settings, err := newJobSettings(c, j.session.scraper.options.HTTP)
+	settings, err := newJobSettings(c, j.session.scraper.options.HTTP, j.session.scraper.options.Features)
 	if err != nil {
 		return err
 	}

@@ -57,6 +57,9 @@ func newLoop(j *scrapeJob, target *scrape.Target, kept *cache) *loop {
 	}
 	if kept == nil {
 		l.cache = &cache{target: target, config: j.settings.config, label: j.session.scraper.options.Label}
+		if j.session.scraper.options.Features.SynthesizeStarts {
+			l.cache.origins = map[string]*origin{}
+		}
 		target.SetMetadataStore(&l.cache.families)
 	}
 	l.claim = claim{room: &l.scraper.memory.room, cache: l.cache}
@@ -165,7 +168,7 @@ func (l *loop) scrape(at time.Time) {
 		up, took.Seconds(), float64(p.scraped), float64(p.kept), float64(p.added),
 		l.fetcher.timeout.Seconds(), float64(l.sampleLimit), size,
 	})
-	if l.cache.config.ExtraScrapeMetricsEnabled() {
+	if l.scraper.options.Features.extraMetrics(l.cache.config) {
 		l.metrics.scrapeSeconds.Observe(time.Since(began).Seconds())
 	}
 }
@@ -243,7 +246,7 @@ const usualReports = 5
 // report adds the values of reports to the transaction.
 func (p *pass) report(values [len(reports)]float64) error {
 	c, count := p.cache, usualReports
-	if c.config.ExtraScrapeMetricsEnabled() {
+	if p.loop.scraper.options.Features.extraMetrics(c.config) {
 		count = len(reports)
 	}
 	for i, r := range reports[:count] {

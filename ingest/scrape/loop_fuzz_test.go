@@ -45,7 +45,7 @@ func FuzzLoopAgainstPrometheus(f *testing.F) {
 	f.Add(uint64(100), "odd{a=\"x\ny\"}\n\x00\n# HELP\n\"q\"", "0x1p3,1_0,1e999,,1 ,1 -1,1  2,\t1")
 	f.Add(uint64(101), "{\"a.b\",c=\"\\\"\"}\n  indented\nup{job=\"j\"}", "1 2 3,Infinity,-nan,.5,5.,+1,1\r")
 	f.Fuzz(func(t *testing.T, seed uint64, lines, values string) {
-		duel(t, seed, lines, values)
+		duel(t, seed, lines, values, Features{})
 	})
 }
 
@@ -57,7 +57,7 @@ func TestLoopsAgreeWithPrometheus(t *testing.T) {
 	}
 	repeated := 0
 	for seed := range seeds {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { repeated += duel(t, uint64(seed), "", "") })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { repeated += duel(t, uint64(seed), "", "", Features{}) })
 	}
 	t.Logf("%d of %d scrapes took the fast path", repeated, seeds*duelScrapes)
 	if repeated < seeds*duelScrapes/20 {
@@ -65,26 +65,36 @@ func TestLoopsAgreeWithPrometheus(t *testing.T) {
 	}
 }
 
+func TestFeaturesAsPrometheus(t *testing.T) {
+	for _, seed := range []uint64{0, 1, 2, 22, 31} {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			duel(t, seed, "", "", Features{SynthesizeStarts: seed%3 != 0, TypeAndUnitLabels: seed%3 != 1})
+		})
+	}
+}
+
 // duel returns how many of our scrapes took the fast path.
-func duel(t *testing.T, seed uint64, lines, values string) (repeated int) {
+func duel(t *testing.T, seed uint64, lines, values string, features Features) (repeated int) {
 	if _, err := osutil.GetFQDN(); err != nil { // the resolver must make its channels outside a bubble
 		t.Fatal(err)
 	}
-	bubble.Test(t, func(t *testing.T) { repeated = runDuel(t, seed, lines, values) })
+	bubble.Test(t, func(t *testing.T) { repeated = runDuel(t, seed, lines, values, features) })
 	return repeated
 }
 
-func runDuel(t *testing.T, seed uint64, lines, values string) int {
+func runDuel(t *testing.T, seed uint64, lines, values string, features Features) int {
 	x := newExporter(rand.New(rand.NewPCG(seed, 1)), lines, values)
 	db, err := tsdb.Open(t.Context(), memkv.New(memkv.Options{}), tsdb.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	startTimestamps := x.r.IntN(4) == 0
+	features.StartTimestamps = x.r.IntN(4) == 0
 	ours, theirs := newSide(t, db), newSide(t, nowhere{})
-	defer ours.startOurs(numbersOf(db), startTimestamps)()
-	defer theirs.startPrometheus(startTimestamps)()
+	ours.features = features
+	theirs.features = features
+	defer ours.startOurs(numbersOf(db))()
+	defer theirs.startPrometheus()()
 	var text string
 	reload := func() {
 		text = x.config()
@@ -130,6 +140,7 @@ func lacking(all, from []string) string {
 type side struct {
 	t        *testing.T
 	next     Appender
+	features Features
 	registry *prometheus.Registry
 	apply    func(Config) error
 	targets  func() []*scrape.Target
@@ -178,10 +189,10 @@ func (s *side) dialing() []commonconfig.HTTPClientOption {
 	})}
 }
 
-func (s *side) startOurs(numbers func() Numbers, startTimestamps bool) (stop func()) {
+func (s *side) startOurs(numbers func() Numbers) (stop func()) {
 	scraper := New(s, nil, Config{}, Options{
-		Numbers: numbers, StartTimestamps: startTimestamps, HTTP: s.dialing(), Registerer: s.registry, LabelRules: duelRules,
-		UpdateInterval: duelInterval / 5,
+		Numbers: numbers, HTTP: s.dialing(), Registerer: s.registry, LabelRules: duelRules,
+		UpdateInterval: duelInterval / 5, Features: s.features,
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error)
@@ -198,9 +209,10 @@ func (s *side) startOurs(numbers func() Numbers, startTimestamps bool) (stop fun
 
 var duelRules = series.LabelRules{ValueBytesMax: 40}
 
-func (s *side) startPrometheus(startTimestamps bool) (stop func()) {
+func (s *side) startPrometheus() (stop func()) {
 	m, err := scrape.NewManager(&scrape.Options{
-		AppendMetadata: true, ParseST: startTimestamps, EnableOpenMetrics2: true, HTTPClientOptions: s.dialing(),
+		AppendMetadata: true, ParseST: s.features.StartTimestamps, EnableOpenMetrics2: true, HTTPClientOptions: s.dialing(),
+		SynthesizeST: s.features.SynthesizeStarts, EnableTypeAndUnitLabels: s.features.TypeAndUnitLabels,
 		DiscoveryReloadInterval: model.Duration(5 * time.Second),
 	}, slog.New(slog.DiscardHandler), logging.NewJSONFileLogger, nil, New(s, nil, Config{}, Options{LabelRules: duelRules}), s.registry)
 	if err != nil {

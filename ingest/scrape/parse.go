@@ -23,9 +23,12 @@ type parsing struct {
 	parser     textparse.Parser
 	findEntry  finder
 	findFamily finder
-	family     *series.Metadata // which the next sample may belong to; nil: none
-	exemplars  []exemplar.Exemplar
-	learner    learner
+	family     struct {
+		declared *series.Metadata // by the last comment
+		open     *series.Metadata // which the next sample may belong to; nil: none
+	}
+	exemplars []exemplar.Exemplar
+	learner   learner
 }
 
 // parse takes any page, and learns its layout if it has one.
@@ -44,7 +47,8 @@ func (p *pass) parse(body []byte, contentType string) error {
 		IgnoreNativeHistograms:                  !enabled("__scrape_native_histograms__", c.config.ScrapeNativeHistogramsEnabled()),
 		ConvertClassicHistogramsToNHCB:          convert,
 		KeepClassicOnClassicAndNativeHistograms: classic,
-		OpenMetricsSkipSTSeries:                 o.StartTimestamps,
+		OpenMetricsSkipSTSeries:                 o.Features.StartTimestamps,
+		EnableTypeAndUnitLabels:                 o.Features.TypeAndUnitLabels,
 		EnableOpenMetrics2:                      true, // without it the scrape of a target that answers so fails
 		FallbackContentType:                     c.config.ScrapeFallbackProtocol.HeaderMediaType(),
 	})
@@ -52,7 +56,10 @@ func (p *pass) parse(body []byte, contentType string) error {
 		p.loop.job.log.Error("scraped page has an unknown content type", "target", c.target, "err", err)
 		return err
 	}
-	s := &parsing{pass: p, parser: parser, learner: newLearner(parser, body, o.StartTimestamps)}
+	s := &parsing{pass: p, parser: parser, learner: newLearner(parser, body, o.Features.StartTimestamps)}
+	if c.origins != nil {
+		s.learner.giveUp() // A repeated page would store its values as they are.
+	}
 	s.exemplars = make([]exemplar.Exemplar, 0, 1)
 	for {
 		kind, err := parser.Next()
@@ -144,24 +151,31 @@ func (s *parsing) takeSample(i int, r *reading, ownTime, again bool) (bool, erro
 	}
 	if again && !ownTime {
 		s.refuse(e, reasonDuplicate)
+		delete(s.cache.origins, e.line.text)
 		s.kept++
 		return false, nil
 	}
-	if s.loop.scraper.options.StartTimestamps {
+	if s.loop.scraper.options.Features.StartTimestamps {
 		r.start = s.parser.StartTimestamp()
 	}
 	s.readExemplars(e, r)
-	if s.family != nil && !belongs(e.line.name, s.family) {
-		s.family = nil
+	if s.family.open != nil && !belongs(e.line.name, s.family.open) {
+		s.family.open = nil
 	}
-	accepted, err := s.add(i, r, ownTime)
+	var accepted bool
+	var err error
+	if s.cache.origins == nil {
+		accepted, err = s.add(i, r, ownTime)
+	} else {
+		accepted, err = s.addFromOrigin(i, r, ownTime)
+	}
 	if err != nil {
 		return false, err
 	}
 	s.kept++
-	if accepted {
-		if s.family != nil {
-			s.to.describe(*s.family)
+	if accepted && !r.skipped {
+		if s.family.open != nil {
+			s.to.describe(*s.family.open)
 		}
 		_ = s.to.addExemplars(e.line.text, s.exemplars) // one that breaks a rule does not fail the scrape
 	}
@@ -261,11 +275,11 @@ func (s *parsing) takeMetadata(comment textparse.Entry) error {
 	var before footprint
 	if i < 0 {
 		i = len(list)
-		s.family = nil
+		s.family.open = nil
 		m = series.Metadata{Metric: string(name), Type: model.MetricTypeUnknown}
 	} else {
-		s.family = list[i].Metadata
-		m = *s.family
+		s.family.open = list[i].Metadata
+		m = *s.family.open
 		owned = list[i].owned
 		before = list[i].footprint()
 	}
@@ -277,11 +291,12 @@ func (s *parsing) takeMetadata(comment textparse.Entry) error {
 	case comment == textparse.EntryUnit && m.Unit != string(text):
 		m.Unit = string(text)
 	}
-	if s.family == nil || m != *s.family {
-		s.family, owned = s.loop.scraper.memory.shared.metadata.intern(m, len(m.Metric)+len(m.Help)+len(m.Unit))
+	if s.family.open == nil || m != *s.family.open {
+		s.family.open, owned = s.loop.scraper.memory.shared.metadata.intern(m, len(m.Metric)+len(m.Help)+len(m.Unit))
 		s.learner.giveUp() // samples before this comment get other metadata from the same page next time
 	}
-	s.cache.families.set(i, s.family, owned)
+	s.family.declared = s.family.open
+	s.cache.families.set(i, s.family.open, owned)
 	if after := s.cache.families.list[i].footprint(); after.kept > before.kept {
 		return s.loop.claim.grow(footprint{after.kept - before.kept, after.work - before.work})
 	}

@@ -266,6 +266,7 @@ func (p *pass) finish(whole bool, report [len(reports)]float64) {
 	}
 	if forget && p.order != nil {
 		l.scraper.newest.releaseUnseen(c.entries)
+		c.forgetOrigins()
 	}
 	c.advance(forget, p.order)
 	if changed {

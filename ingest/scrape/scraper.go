@@ -49,9 +49,8 @@ type Options struct {
 	// Numbers returns what tells the numbers of the Tenant's series in the storage, or nil if
 	// nothing does at present. The default is nil: all batches have labels.
 	Numbers func() Numbers
-	// StartTimestamps stores when counters began, where targets tell, with their
-	// samples; OpenMetrics' series _created are left out then.
-	StartTimestamps bool
+	// Features are all off by default.
+	Features Features
 	// UpdateInterval is how long changes of targets are gathered before they take
 	// effect; default 1 s.
 	UpdateInterval time.Duration

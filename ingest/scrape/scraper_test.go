@@ -252,7 +252,7 @@ func TestNativeHistogramsExemplarsAndStartTimes(t *testing.T) {
 	defer target.Close()
 	began := time.Now().Add(-time.Minute).UnixMilli()
 	r := start(t, job("  scrape_native_histograms: true\n", strings.TrimPrefix(target.URL, "http://")),
-		func(o *Options) { o.StartTimestamps = true })
+		func(o *Options) { o.Features.StartTimestamps = true })
 	eventually(t, r.is("done_total", 1))
 	got, err := r.last("took_seconds")
 	if err != nil || got.h == nil || got.h.Count != 2 || got.h.Sum != 4 {

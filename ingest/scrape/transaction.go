@@ -44,6 +44,7 @@ type reading struct {
 	h         *histogram.Histogram
 	fh        *histogram.FloatHistogram
 	marker    bool // a stale marker of the loop
+	skipped   bool // It became an origin, and has no row.
 }
 
 var _ storage.AppenderV2 = (*transaction)(nil)

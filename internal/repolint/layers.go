@@ -34,6 +34,8 @@ var layers = []layer{
 	{path: "ingest", row: 4, step: 2},
 	{path: "ingest/ha", row: 4, step: 3, testsMay: []string{"cluster/gaps"}},
 	{path: "ingest/remotewrite", row: 4, step: 1},
+	{path: "ingest/tail", row: 4},
+	{path: "ingest/zeros", row: 4, step: 1},
 	{path: "ingest/relabel", row: 4, step: 1},
 	{path: "ingest/scrape", row: 4, step: 1},
 	{path: "ingest/otlp", row: 4, step: 1},

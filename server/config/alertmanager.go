@@ -9,7 +9,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/varve-db/varve/alertmanager"
-	"github.com/varve-db/varve/rules/definition"
 )
 
 // Alertmanager configures the embedded Alertmanager.
@@ -96,7 +95,7 @@ func (c Config) AlertsUnheard() bool {
 	if c.HasAlertmanager() {
 		return false
 	}
-	for _, f := range (definition.Parser{}).Files(c.Scrape.Jobs.RuleFiles()) {
+	for _, f := range c.RuleParser().Files(c.Scrape.Jobs.RuleFiles()) {
 		for _, g := range f.Groups {
 			for _, r := range g.Rules {
 				if r.Alert != "" {

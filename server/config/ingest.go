@@ -19,6 +19,8 @@ type Ingest struct {
 	LabelNameBytesMax  int
 	LabelValueBytesMax int
 	LabelsBytesMax     int
+	StartZeros         bool
+	TypeAndUnitLabels  bool
 
 	HA HA // a section of its own
 }
@@ -45,6 +47,10 @@ func (i *Ingest) settings() []Setting {
 			value: countValue{&i.LabelValueBytesMax}},
 		{Name: "ingest.max-labels-bytes", Default: "131072", Help: "Bytes that all names and values of one series' labels may have.",
 			value: countValue{&i.LabelsBytesMax}},
+		{Name: "ingest.start-timestamp-zeros", Default: "false", value: boolValue{&i.StartZeros},
+			Help: "Store a zero at the start timestamp of a counter that began within the last hour, so that its first value counts. Scrapes also need scrape.start-timestamps."},
+		{Name: typeAndUnitSetting, Default: "false", value: boolValue{&i.TypeAndUnitLabels},
+			Help: "Add the labels __type__ and __unit__ to the series of scrapes and OTLP."},
 	}
 }
 

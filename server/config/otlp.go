@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"net"
 
 	"github.com/prometheus/otlptranslator"
@@ -15,7 +16,8 @@ type OTLP struct {
 	SanitizeUnderscore, PreserveUnderscores bool
 	ScopeLabels                             bool
 	CustomBuckets                           bool
-	ConvertDeltas                           bool
+	DeltaSeriesMax                          int
+	ConvertDeltas, NativeDeltas             bool
 	GRPCListen                              string // empty: off
 }
 
@@ -43,13 +45,24 @@ func (o *OTLP) settings() []Setting {
 			value: boolValue{&o.ScopeLabels}},
 		{Name: "otlp.convert-histograms-to-nhcb", Default: "false", Live: true, Help: "Store explicit histograms as native histograms with custom buckets.",
 			value: boolValue{&o.CustomBuckets}},
-		{Name: "otlp.convert-deltas", Default: "false", Help: "Add up what senders report as differences; without it those points are refused. The sums are in memory: they begin again at a restart, with a later start timestamp.",
-			value: boolValue{&o.ConvertDeltas}},
+		{Name: "otlp.convert-deltas", Default: "false", value: boolValue{&o.ConvertDeltas},
+			Help: "Add up what senders report as differences, and store counters. Without this or otlp.native-deltas those points are refused."},
+		{Name: "otlp.native-deltas", Default: "false", value: boolValue{&o.NativeDeltas},
+			Help: "Store differences as they are. Query them with sum_over_time."},
+		{Name: "otlp.max-delta-series", Default: "100000", value: countValue{&o.DeltaSeriesMax},
+			Help: "Series of deltas that are kept in memory for each tenant. With otlp.convert-deltas, more are refused. Each bucket of a classic histogram is a series."},
 	}
 }
 
 func (o *OTLP) validate(*Config) error {
 	_, port, err := net.SplitHostPort(o.GRPCListen)
-	return check(o.GRPCListen == "" || err == nil && port != "",
-		"otlp.grpc-listen is %q: write it as host:port, or :port for all addresses", o.GRPCListen)
+	return errors.Join(
+		check(!o.ConvertDeltas || !o.NativeDeltas, "otlp.convert-deltas and otlp.native-deltas exclude each other: set one of them"),
+		check(o.DeltaSeriesMax > 0, "otlp.max-delta-series is 0: use at least 1"),
+		check(o.GRPCListen == "" || err == nil && port != "",
+			"otlp.grpc-listen is %q: write it as host:port, or :port for all addresses", o.GRPCListen),
+	)
 }
+
+// AcceptsDeltas reports whether points of delta temporality are stored.
+func (o OTLP) AcceptsDeltas() bool { return o.ConvertDeltas || o.NativeDeltas }

@@ -22,8 +22,6 @@ type Prometheus struct {
 	Agent  bool
 	// RemoteWrite and OTLP say which receivers are open.
 	RemoteWrite, OTLP bool
-	// These features change PromQL.
-	DelayedNameRemoval, UseStartTimestamps, FillModifiers, UnquotedUTF8Names bool
 	// Version asks for the version instead of a node.
 	Version bool
 
@@ -99,14 +97,9 @@ var prometheusReasons = map[string]string{
 	"web.console.libraries":        "Varve has no console templates",
 	"rules.alert.for-grace-period": "an alert's for goes on after a restart",
 	"auto-gomemlimit.ratio":        "set VARVE_STORAGE_MEMORY",
-	"extra-scrape-metrics":         "set extra_scrape_metrics in the file",
 
 	"web.remote-write-receiver.accepted-protobuf-messages": "Varve accepts both versions of remote write",
 }
-
-// standingFeatures are Prometheus's features that Varve has without a flag.
-var standingFeatures = strings.Fields(`exemplar-storage native-histograms ooo-native-histograms
-	promql-experimental-functions promql-duration-expr promql-extended-range-selectors promql-per-step-stats`)
 
 // ParsePrometheus reads Prometheus's flags. It returns pflag.ErrHelp when help was asked for.
 func ParsePrometheus(args []string) (*Prometheus, error) {
@@ -140,6 +133,10 @@ func ParsePrometheus(args []string) (*Prometheus, error) {
 		} else if err := p.take(name, value, at); err != nil {
 			return nil, err
 		}
+	}
+	if v, on := p.settings[typeAndUnitSetting]; on && p.RemoteWrite {
+		v.at.Reason = "scrapes and OTLP get the labels, but remote write keeps those of its sender: set the flag there too"
+		p.omitted = append(p.omitted, v.at)
 	}
 	p.Folder = folders["storage.tsdb.path"]
 	if p.Agent {
@@ -202,22 +199,11 @@ func (p *Prometheus) enable(feature string, at Omission) {
 		p.RemoteWrite = true
 	case "otlp-write-receiver":
 		p.OTLP = true
-	case "otlp-deltatocumulative":
-		p.settings["otlp.convert-deltas"] = placed{"true", at}
-	case "auto-reload-config":
-		p.settings[autoReloadSetting] = placed{"true", at}
-	case "promql-delayed-name-removal":
-		p.DelayedNameRemoval = true
-	case "use-start-timestamps":
-		p.UseStartTimestamps = true
-	case "promql-binop-fill-modifiers":
-		p.FillModifiers = true
-	case "promql-unquoted-utf8-names":
-		p.UnquotedUTF8Names = true
-	case "st-storage":
-		p.settings["scrape.start-timestamps"] = placed{"true", at}
 	default:
-		if !slices.Contains(standingFeatures, feature) {
+		for _, name := range featureSettings[feature] {
+			p.settings[name] = placed{"true", at}
+		}
+		if featureSettings[feature] == nil && !slices.Contains(standingFeatures, feature) {
 			at.Reason = cmp.Or(prometheusReasons[feature], "Varve has no such feature flag")
 			p.omitted = append(p.omitted, at)
 		}

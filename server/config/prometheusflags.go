@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -39,11 +40,18 @@ var prometheusFlags = []struct{ prefix, advice string }{
 // append to an error; "" if there are none.
 func PrometheusAdvice(args []string) string {
 	var lines []string
-	for _, arg := range args {
-		flag, _, _ := strings.Cut(arg, "=")
+	for i, arg := range args {
+		flag, value, hasValue := strings.Cut(arg, "=")
+		if !hasValue && i+1 < len(args) {
+			value = args[i+1]
+		}
+		var settings string
+		if flag == "--enable-feature" {
+			settings = featureAdvice(value)
+		}
 		for _, known := range prometheusFlags {
 			if strings.HasPrefix(flag, "--"+known.prefix) || strings.HasPrefix(flag, "--no-"+known.prefix) {
-				lines = append(lines, fmt.Sprintf("\n  %s: %s", flag, known.advice))
+				lines = append(lines, fmt.Sprintf("\n  %s: %s", flag, cmp.Or(settings, known.advice)))
 				break
 			}
 		}

@@ -35,3 +35,19 @@ func TestAdviceNamesOnlyExistingSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestEachFeatureFlagHasItsSettings(t *testing.T) {
+	for feature := range featureSettings {
+		_, err := load("", nil, "--enable-feature", feature)
+		advice := regexp.MustCompile(`--enable-feature: use (.*)`).FindStringSubmatch(fmt.Sprint(err))
+		if advice == nil {
+			t.Fatalf("%s: %v", feature, err)
+		}
+		if c, err := load("", nil, strings.Fields(advice[1])...); err != nil || !strings.Contains(c.Flags()["enable-feature"], feature) {
+			t.Errorf("%s does not turn %s on: %v", advice[1], feature, err)
+		}
+	}
+	if _, err := load("", nil, "--otlp.convert-deltas", "--otlp.native-deltas"); !strings.Contains(fmt.Sprint(err), "exclude each other") {
+		t.Errorf("both ways with deltas: %v", err)
+	}
+}

@@ -22,6 +22,9 @@ type Query struct {
 	CacheBytes     AutoSize
 	BodyBytesMax   uint64
 	Usage          Usage
+
+	// These are feature flags in Prometheus.
+	UseStartTimestamps, DelayedNameRemoval, FillModifiers, UnquotedUTF8Names bool
 }
 
 func (q *Query) settings() []Setting {
@@ -50,6 +53,14 @@ func (q *Query) settings() []Setting {
 			value: countValue{&q.PointsMax}},
 		{Name: "query.max-body-bytes", Default: "4MiB", Help: "Size of a query request's form; larger ones get 400.",
 			value: sizeValue{&q.BodyBytesMax}},
+		{Name: "query.use-start-timestamps", Default: "false", value: boolValue{&q.UseStartTimestamps},
+			Help: "Let rate, irate, increase and resets use start timestamps in queries and rules, so that a counter's first value counts. rate and increase then cannot use downsampled windows. The header X-Prometheus-Use-Start-Timestamps overrides it."},
+		{Name: "query.delayed-name-removal", Default: "false", value: boolValue{&q.DelayedNameRemoval},
+			Help: "Remove metric names at the end of a query, as Prometheus's promql-delayed-name-removal does. Results are not cached then."},
+		{Name: "query.fill-modifiers", Default: "false", value: boolValue{&q.FillModifiers},
+			Help: "Accept fill, fill_left and fill_right after binary operators."},
+		{Name: "query.unquoted-utf8-names", Default: "false", value: boolValue{&q.UnquotedUTF8Names},
+			Help: "Accept UTF-8 names without quotes, as Prometheus's promql-unquoted-utf8-names does."},
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/prometheus/prometheus/promql/parser"
+
 	"github.com/varve-db/varve/rules/definition"
 )
 
@@ -39,7 +41,7 @@ func (r *Rules) settings() []Setting {
 func (r *Rules) validate(c *Config) error {
 	var broken error
 	if c.Scrape.Strict {
-		broken = definition.Errors(definition.Parser{Names: c.Scrape.Jobs.NameValidation()}.Files(c.Scrape.Jobs.RuleFiles()))
+		broken = definition.Errors(c.RuleParser().Files(c.Scrape.Jobs.RuleFiles()))
 	}
 	return errors.Join(broken,
 		check(r.ConcurrencyMax <= 1024, "rules.max-concurrency is %d: use at most 1024", r.ConcurrencyMax),
@@ -47,4 +49,14 @@ func (r *Rules) validate(c *Config) error {
 		within("rules.alert.for-outage-tolerance", r.OutageTolerance, time.Second, 30*24*time.Hour),
 		within("rules.alert.warm-up", r.WarmUp, 0, time.Hour),
 	)
+}
+
+// RuleParser reads rule files with the syntax that the settings allow.
+func (c Config) RuleParser() definition.Parser {
+	syntax := parser.Options{
+		EnableExperimentalFunctions: true,
+		EnableBinopFillModifiers:    c.Query.FillModifiers,
+		EnableUnquotedUTF8Names:     c.Query.UnquotedUTF8Names,
+	}
+	return definition.Parser{Expression: parser.NewParser(syntax).ParseExpr, Names: c.Scrape.Jobs.NameValidation()}
 }

@@ -19,13 +19,10 @@ import (
 	"github.com/varve-db/varve/tsdb"
 )
 
-// CheckRules reports on the rule files that match the patterns, and fails if one is invalid.
-func CheckRules(out io.Writer, patterns []string) (warnings int, err error) {
-	return RuleFiles{}.Check(out, patterns)
-}
-
 // RuleFiles checks and tests rule files.
 type RuleFiles struct {
+	// Syntax has what the settings of a server allow.
+	Syntax definition.Parser
 	// IgnoreUnknownFields accepts fields in rule files that a server would refuse.
 	IgnoreUnknownFields bool
 	// UnknownFieldAdvice follows an error about such a field.
@@ -40,10 +37,10 @@ func (f RuleFiles) writeError(to io.Writer, path string, err error) {
 }
 
 func (f RuleFiles) parser() definition.Parser {
-	return definition.Parser{IgnoreUnknownFields: f.IgnoreUnknownFields}
+	return definition.Parser{Expression: f.Syntax.Expression, IgnoreUnknownFields: f.IgnoreUnknownFields}
 }
 
-// Check is CheckRules with the options of f.
+// Check reports on the rule files that match the patterns, and fails if one is invalid.
 func (f RuleFiles) Check(out io.Writer, patterns []string) (warnings int, err error) {
 	var s strings.Builder
 	reports, invalid := f.parser().CheckFiles(patterns), 0

@@ -53,6 +53,9 @@ func TestGolden(t *testing.T) {
 				if err := decode(&b, body); err != nil {
 					t.Fatal(err)
 				}
+				if err := d.SettleDeltas(t.Context()); err != nil {
+					t.Fatal(err)
+				}
 				got := text(dump(&b))
 				if *rewrite {
 					if err := os.WriteFile(golden, []byte(got), 0o644); err != nil {

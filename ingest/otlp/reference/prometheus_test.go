@@ -75,6 +75,7 @@ func prometheus(m pmetric.Metrics, o otlp.Options) []string {
 		}),
 		KeepIdentifyingResourceAttributes: o.KeepIdentifying, ConvertHistogramsToNHCB: o.CustomBuckets,
 		PromoteScopeMetadata: o.ScopeLabels, EnableTypeAndUnitLabels: o.TypeAndUnitLabels, DisableTargetInfo: o.NoTargetInfo,
+		AllowDeltaTemporality:           o.Deltas != nil,
 		LabelNameUnderscoreSanitization: !o.KeepLeadingUnderscore, LabelNamePreserveMultipleUnderscores: !o.CollapseUnderscores,
 	})
 	return inOrder(append(r.lines, r.metadata...))
@@ -98,6 +99,7 @@ var settings = map[string]otlp.Options{
 	"without suffixes": {Strategy: otlptranslator.UnderscoreEscapingWithoutSuffixes, PromoteAll: true, Ignore: []string{"host.name"}},
 	"no translation":   {Strategy: otlptranslator.NoTranslation, ScopeLabels: true, KeepIdentifying: true},
 	"all labels":       {PromoteAll: true, ScopeLabels: true, TypeAndUnitLabels: true, CustomBuckets: true},
+	"native deltas":    {Deltas: otlp.NewDeltas(otlp.DeltaOptions{Native: true}), TypeAndUnitLabels: true},
 	"leading":          {KeepLeadingUnderscore: true, PromoteAll: true, ScopeLabels: true},
 	"collapsed":        {CollapseUnderscores: true, PromoteAll: true, ScopeLabels: true},
 	"no target":        {NoTargetInfo: true, TypeAndUnitLabels: true, Strategy: otlptranslator.NoTranslation},
@@ -113,6 +115,10 @@ func TestAsPrometheus(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 1))
 			d := otlp.NewDecoder(o)
 			current = &o
+			following := following
+			if o.Deltas != nil { // A reload does not change that.
+				following = d
+			}
 			points := 0
 			for range 100 {
 				m := randomMetrics(r)
@@ -215,7 +221,7 @@ func randomMetric(r *rand.Rand, m pmetric.Metric) {
 		randomNumbers(r, s.DataPoints(), start, at, flags, attributes)
 	case 2:
 		h := m.SetEmptyHistogram()
-		h.SetAggregationTemporality(cumulative)
+		h.SetAggregationTemporality(pick(r, cumulative, cumulative, pmetric.AggregationTemporalityDelta))
 		for range 1 + r.IntN(2) {
 			p := h.DataPoints().AppendEmpty()
 			p.SetFlags(flags())
@@ -226,7 +232,7 @@ func randomMetric(r *rand.Rand, m pmetric.Metric) {
 		}
 	case 3:
 		h := m.SetEmptyExponentialHistogram()
-		h.SetAggregationTemporality(cumulative)
+		h.SetAggregationTemporality(pick(r, cumulative, cumulative, pmetric.AggregationTemporalityDelta))
 		p := h.DataPoints().AppendEmpty()
 		p.SetFlags(flags())
 		p.SetStartTimestamp(start)

@@ -1,0 +1,139 @@
+package otlp
+
+import (
+	"cmp"
+	"container/list"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/prometheus/prometheus/model/histogram"
+
+	"github.com/varve-db/varve/chunks"
+	"github.com/varve-db/varve/ingest/tail"
+)
+
+// stream is what is known of a series of deltas.
+type stream struct {
+	key    string
+	sum    sample  // the newest
+	pieces []piece // the latest, in order of their samples
+	// forgotten is the latest time of a delta that is counted, but is not among the pieces.
+	forgotten int64
+
+	heard  time.Time
+	place  *list.Element
+	share  *share
+	bucket int // in byMetric
+	bytes  int // that are charged
+}
+
+// piece is a delta that has got its sample.
+type piece struct {
+	id      uint64
+	own, at int64   // the times of the delta and of its sample; own <= at
+	sum     float64 // of a series of floats
+}
+
+const (
+	// A series remembers piecesMin deltas, and up to piecesMax of the last retrySpan, for which a Collector retries.
+	piecesMin, piecesMax = tail.TimesMax, 1024
+	retrySpan            = 5 * 60 * 1000
+	// unknownID marks a piece that was read from the storage. It may be any delta of its time.
+	unknownID = 0
+	never     = math.MinInt64
+)
+
+// resume begins a stream with its stored samples, if it has any.
+func (s *stream) resume(stored tail.Tail) {
+	s.sum = sample{start: stored.Start, at: stored.Newest(), value: stored.Value}
+	s.forgotten = never
+	if stored.Histogram != nil {
+		s.sum.histogram = stored.Histogram.Copy().Compact(0)
+		s.sum.histogram.CounterResetHint = histogram.UnknownCounterReset
+	}
+	for i, at := range stored.Times {
+		hidesOlder := i == 0 && len(stored.Times) == tail.TimesMax
+		mayBeLate := i > 0 && at == stored.Times[i-1]+1 // Then the time of its delta is unknown.
+		if hidesOlder || mayBeLate {
+			s.forgotten = at
+		}
+		s.pieces = append(s.pieces, piece{id: unknownID, own: at, at: at})
+	}
+}
+
+// find returns the piece of which d is a retry, or may be one.
+func (s *stream) find(d delta) (piece, bool) {
+	for _, p := range s.pieces[s.index(d.at):] {
+		if p.own == d.at && (p.id == d.id || p.id == unknownID) {
+			return p, true
+		}
+	}
+	return piece{}, false
+}
+
+// index returns the place of the first piece whose sample is not before a time.
+func (s *stream) index(at int64) int {
+	i, _ := slices.BinarySearchFunc(s.pieces, at, func(p piece, at int64) int { return cmp.Compare(p.at, at) })
+	return i
+}
+
+// addUp adds a new delta to the sum.
+func (s *stream) addUp(d delta, limit int) {
+	at := max(d.at, s.sum.at+1)
+	if d.histogram != nil {
+		d.histogram.Compact(0) // Spans without buckets, as storeNative may make, would mislead Add.
+	}
+	if !s.extend(d) {
+		// Queries see a start only if it lies between the sample before and this one.
+		start := min(max(cmp.Or(d.start, at), s.sum.at), at-1)
+		s.sum = sample{start: start, value: d.value, histogram: d.histogram}
+	}
+	s.sum.at = at
+	s.keep(piece{id: d.id, own: d.at, at: at, sum: s.sum.value}, limit)
+}
+
+// extend adds d to the sum, unless the sum has to begin anew.
+func (s *stream) extend(d delta) bool {
+	switch {
+	case s.sum.at == never, (d.histogram == nil) != (s.sum.histogram == nil):
+		return false
+	case math.IsNaN(s.sum.value), math.IsInf(s.sum.value, 0): // It would stay so for ever.
+		return false
+	case d.histogram == nil:
+		s.sum.value += d.value
+		return true
+	}
+	if otherBuckets, err := chunks.AddHistogram(s.sum.histogram, d.histogram); err != nil || otherBuckets {
+		return false
+	}
+	s.sum.histogram.Compact(0)
+	return true
+}
+
+// separate returns the first millisecond, from its own on, that no other delta has.
+func (s *stream) separate(d delta, limit int) int64 {
+	if p, again := s.find(d); again {
+		return p.at
+	}
+	at := d.at
+	for i := s.index(at); i < len(s.pieces) && s.pieces[i].at == at; i++ {
+		at++
+	}
+	s.keep(piece{id: d.id, own: d.at, at: at}, limit)
+	return at
+}
+
+// keep remembers a piece, and forgets the oldest ones.
+func (s *stream) keep(p piece, limit int) {
+	gone := 0
+	for left := len(s.pieces); left >= limit || left >= piecesMin && s.pieces[gone].at < p.at-retrySpan; left-- {
+		s.forgotten = max(s.forgotten, s.pieces[gone].own)
+		gone++
+	}
+	s.pieces = slices.Delete(s.pieces, 0, gone)
+	if cap(s.pieces) > 4*max(len(s.pieces), piecesMin) { // A burst has ended.
+		s.pieces = slices.Clone(s.pieces)
+	}
+	s.pieces = slices.Insert(s.pieces, s.index(p.at), p)
+}
