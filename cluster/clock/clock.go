@@ -21,6 +21,7 @@ type Clock struct {
 	machine func() time.Time
 	jumped  chan struct{} // wakes Run
 	decided atomic.Bool   // A comparison has found a majority.
+	lonely  atomic.Bool   // None has, and a node was silent in the last one.
 
 	mu     sync.Mutex             // held to replace anchor
 	anchor atomic.Pointer[anchor] // nil: the machine's time counts, whatever it does
@@ -82,8 +83,14 @@ func (c *Clock) Now() time.Time {
 	return Step(now, behind)
 }
 
-// Machine returns the time of the machine's clock.
-func (c *Clock) Machine() time.Time { return c.machine() }
+// Machine returns the time of the machine's clock for another node. That node may have just started, so a
+// Clock that lacks answers asks again now. A second later this node may lead.
+func (c *Clock) Machine() time.Time {
+	if c.lonely.Load() {
+		sleep.Wake(c.jumped)
+	}
+	return c.machine()
+}
 
 // Skew returns how far the machine's clock is ahead of Now. It is 0 for a jump that Run has yet to compare.
 func (c *Clock) Skew() time.Duration {

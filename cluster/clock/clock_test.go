@@ -11,7 +11,7 @@ import (
 	"github.com/varve-db/varve/internal/bubble"
 )
 
-// machines has a word for each node: how far its clock is ahead, or "down". The node under test is a.
+// machines has a word for each node: how far its clock is ahead, "down" or "closed". The node under test is a.
 type machines struct {
 	words atomic.Pointer[[]string]
 	asked atomic.Int64
@@ -39,7 +39,7 @@ func (m *machines) ReadClock(ctx context.Context, address string) (string, time.
 		return "", time.Time{}, errors.New("this node")
 	}
 	now, err := m.read(address)
-	if err != nil {
+	if (*m.words.Load())[address[0]-'a'] == "down" {
 		<-ctx.Done()
 	}
 	return address, now, err
@@ -100,6 +100,23 @@ func TestRightClocksCostNoWaitAndNoRequests(t *testing.T) {
 		time.Sleep(time.Minute)
 		if waited != 0 || m.asked.Load() != 3 {
 			t.Errorf("the start waited for %s, and there were %d requests", waited, m.asked.Load())
+		}
+	})
+}
+
+func TestTheFirstNodeToStartLearnsTheTimeBeforeAnElection(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var m machines
+		m.set("2h closed closed")
+		c := New(m.own)
+		c.Compare(t.Context(), &m)
+		go c.Run(t.Context(), &m, func() bool { return false }, func(time.Duration) {})
+		time.Sleep(lookEvery / 2)
+		m.set("2h 0 0")
+		c.Machine()
+		time.Sleep(lonelyPause)
+		if got := time.Until(c.Now()); got != 0 {
+			t.Errorf("Now is %s ahead", got)
 		}
 	})
 }

@@ -16,6 +16,8 @@ const (
 	// answerMax bounds the round trip of a reading, and thereby its error.
 	answerMax = 2 * time.Second
 	lookEvery = time.Second
+	// lonelyPause keeps two nodes that wait for a third from waking each other without rest.
+	lonelyPause = 50 * time.Millisecond
 	// driftMax is how far a corrected time may drift from the majority's, beyond the error of the reading.
 	driftMax = 5 * time.Millisecond
 )
@@ -40,12 +42,13 @@ type answer struct {
 func (c *Clock) Compare(ctx context.Context, shard Shard) {
 	if addresses := shard.ShardAddresses(); len(addresses) >= nodesMin && !c.decided.Load() {
 		c.renew()
+		c.lonely.Store(true)
 		c.compare(ctx, shard, addresses)
 	}
 }
 
-// Run keeps the time right until ctx ends. It asks the other nodes only while the machine's clock is off, or
-// while differs reports that some node has another time. It passes Skew to report each second.
+// Run keeps the time right until ctx ends. After its first majority it asks the other nodes only while the machine's
+// clock is off, or while differs reports that some node has another time. It passes Skew to report each second.
 func (c *Clock) Run(ctx context.Context, shard Shard, differs func() bool, report func(skew time.Duration)) {
 	for {
 		report(c.Skew())
@@ -55,8 +58,10 @@ func (c *Clock) Run(ctx context.Context, shard Shard, differs func() bool, repor
 			return
 		case len(addresses) < nodesMin:
 			c.release()
-		case !c.renew() || differs():
-			c.compare(ctx, shard, addresses)
+		case !c.renew() || differs() || c.lonely.Load():
+			if c.compare(ctx, shard, addresses); c.lonely.Load() {
+				sleep.For(ctx, lonelyPause)
+			}
 		}
 	}
 }
@@ -80,9 +85,11 @@ func (c *Clock) compare(ctx context.Context, shard Shard, addresses []string) {
 		answers = append(answers, *one)
 		if c.followMajority(answers, len(addresses)/2+1) {
 			c.decided.Store(true)
+			c.lonely.Store(false)
 			return
 		}
 	}
+	c.lonely.Store(!c.decided.Load() && len(answers) < len(addresses)-1)
 	c.goOnWithoutMajority(answers)
 }
 

@@ -88,7 +88,11 @@ func TestANodeWithAWrongClockLeadsHarmlesslyIfItMust(t *testing.T) {
 	l := layout{shards: []int{3}, ahead: map[int]time.Duration{1: 2 * time.Hour}}
 	withFleet(t, withRedisListeners(l, 3), func(f *fleet) {
 		f.writeMortals(1)
-		f.restart(1, 2, 3)
+		f.stop(1, 2, 3)
+		f.start(1)
+		time.Sleep(5 * time.Second)
+		f.start(2, 3)
+		f.awaitReady(1, 2, 3)
 		f.expectRightTime(1)
 		f.member(2).HandOver(f.t.Context())
 		f.member(3).HandOver(f.t.Context())
