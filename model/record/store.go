@@ -12,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/txn"
@@ -74,7 +75,7 @@ type Store struct {
 
 	// Where sweeps resume. What another node, or a clock that was set back, has written
 	// before it is removed in the next round of Sweep, or after SweepRests.
-	sweepMu sync.Mutex
+	sweepMu sleep.Mutex
 	sweepAt []byte // where the next step of Sweep begins; nil: at the first row
 	dueFrom []byte // the same of SweepDue
 	round   sweepRound
@@ -87,6 +88,7 @@ func New(store kv.Store, options Options) *Store {
 		options.Get = func(row []byte) ([]byte, error) { return store.Get(row) }
 	}
 	s := &Store{store: store, options: options, spaces: newSpaceLocks(), slots: make(chan struct{}, options.WritesMax)}
+	s.sweepMu = make(sleep.Mutex, 1)
 	if options.Transactions != nil {
 		s.replicated = options.Transactions.Replicated()
 	}
