@@ -52,6 +52,10 @@ func TestPrometheusFlagsAndFile(t *testing.T) {
 			line: "--no-storage.tsdb.wal-compression --enable-feature=exemplar-storage,old-ui,otlp-deltatocumulative",
 			want: "otlp.convert-deltas=true", omitted: "--storage.tsdb.wal-compression --enable-feature=old-ui",
 		},
+		{
+			line: "--enable-feature=otlp-native-delta-ingestion,otlp-deltatocumulative",
+			want: "otlp.convert-deltas=true", omitted: "--enable-feature=otlp-native-delta-ingestion",
+		},
 	} {
 		name := fmt.Sprintf("%s %q %s", c.line, c.file, c.env)
 		got, err := loadPrometheus(c.line, c.file, strings.Fields(c.env)...)
