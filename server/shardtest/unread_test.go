@@ -66,7 +66,7 @@ func TestEachWayOfReadingKeepsAMetric(t *testing.T) {
 		get(cached)
 		get(cached)
 		r := f.usage(1, "2d")
-		f.contains("a young record", r, "recording began", "true built-in}")
+		f.contains("a young record", r, "recording began", "true built-in }")
 		if slices.ContainsFunc(r.Metrics, func(m reads.Metric) bool {
 			return m.Name == "early" && m.Unread || (m.Name == "young") != (m.Spared == "new")
 		}) {
