@@ -16,7 +16,8 @@ type account struct {
 	points    int64           // data points of OTLP of which not all was stored
 	warning   string          // what OTLP has left out of stored data points
 	lines     badLines
-	standby   Amounts // which were accepted and not stored
+	merged    series.Refusals // see tellMerged
+	standby   Amounts         // which were accepted and not stored
 }
 
 // add counts a part of the request: what its decoder refused, and what the

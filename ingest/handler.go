@@ -56,10 +56,12 @@ type worker struct {
 	text    text.Decoder
 	lines   jsonl.Decoder
 	otlp    *otlp.Decoder
+	merges  merges
 }
 
 func (w *worker) memoryBytes() int {
-	return w.batch.MemoryBytes() + w.decoder.MemoryBytes() + w.influx.MemoryBytes() + w.text.MemoryBytes() + w.lines.MemoryBytes() + w.otlp.MemoryBytes()
+	return w.batch.MemoryBytes() + w.decoder.MemoryBytes() + w.influx.MemoryBytes() + w.text.MemoryBytes() + w.lines.MemoryBytes() +
+		w.otlp.MemoryBytes() + pointBytes*w.merges.peak
 }
 
 // New returns a Handler that stores through appender.

@@ -26,7 +26,7 @@ func (h *Handler) ImportText(ctx *fasthttp.RequestCtx) {
 			return lineFormat{}, err
 		}
 		w.text.Begin(o)
-		return lineFormat{decode: w.text.Line, split: splitLines, open: w.text.Open}, nil
+		return lineFormat{decode: w.text.Line, split: splitLines, open: w.text.Open, nanos: &w.text.Nanos}, nil
 	})
 }
 
@@ -49,6 +49,7 @@ func (h *Handler) importLines(ctx *fasthttp.RequestCtx, p protocol, begin func(*
 	a := &account{}
 	err := h.streamed(ctx, a, begin)
 	status, words := h.verdict(ctx, a, err)
+	a.tellMerged(ctx)
 	h.conclude(ctx, p, a, status)
 	replyText(ctx, words)
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/varve-db/varve/ingest/influx"
 	"github.com/varve-db/varve/internal/strict"
-	"github.com/varve-db/varve/series"
 )
 
 // influxVersion is what senders of line protocol are told that they speak to.
@@ -32,11 +31,6 @@ func (h *Handler) Influx2(ctx *fasthttp.RequestCtx) {
 
 // storeInflux carries out a write, and returns the status and the words for it.
 func (h *Handler) storeInflux(ctx *fasthttp.RequestCtx, a *account) (status int, words string) {
-	var merged series.Refusals
-	warn := func(ctx *fasthttp.RequestCtx, w *worker) {
-		merged = w.influx.Merged()
-		warnInflux(ctx, w)
-	}
 	err := h.streamed(ctx, a, func(w *worker) (lineFormat, error) {
 		o, err := h.influxOptions(ctx)
 		if err != nil {
@@ -44,18 +38,13 @@ func (h *Handler) storeInflux(ctx *fasthttp.RequestCtx, a *account) (status int,
 		}
 		w.influx.Begin(o)
 		w.influx.Strings = 0
-		return lineFormat{decode: w.influx.LineAndMerges, split: influx.Split, open: never, warn: warn}, nil
+		return lineFormat{decode: w.influx.Line, split: influx.Split, open: never, warn: warnInflux, nanos: &w.influx.Nanos}, nil
 	})
 	status, words = h.verdict(ctx, a, err)
 	if err == nil && !a.faultless() {
 		words = "partial write: " + words // by which senders know not to repeat it
 	}
-	// The loss leaves the status alone: a client that gets an error may give up its other points too.
-	if err == nil && !merged.Empty() {
-		strict.Warn(&ctx.Response.Header, merged.String())
-		a.Refused.Merge(merged)
-		noteLost(ctx, a, nil)
-	}
+	a.tellMerged(ctx)
 	return status, words
 }
 

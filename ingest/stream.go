@@ -22,6 +22,8 @@ type lineFormat struct {
 	warn func(*fasthttp.RequestCtx, *worker)
 	// rows means that decode counts lines, empty ones too, which mean nothing otherwise.
 	rows bool
+	// nanos is what the time of the last line has lost to become milliseconds. It may be nil.
+	nanos *int32
 }
 
 func never() bool { return false }
@@ -42,7 +44,10 @@ func (h *Handler) streamed(ctx *fasthttp.RequestCtx, a *account, begin func(*wor
 	if err != nil {
 		return err
 	}
-	err = h.stream(ctx, f, w, a)
+	w.merges.reset()
+	if err = h.stream(ctx, f, w, a); err == nil {
+		a.merged = w.merges.lost
+	}
 	if f.warn != nil {
 		f.warn(ctx, w)
 	}
@@ -152,9 +157,12 @@ func decodeLines(f lineFormat, w *worker, lines *lineReader, a *account) (more b
 		line, number, ok := lines.next()
 		switch {
 		case ok:
+			rows, samples := len(b.Rows), len(b.Timestamps)
 			if err := f.decode(b, line); err != nil {
 				a.lines.add(number, err)
 				lines.untake(line, number)
+			} else if f.nanos != nil {
+				w.merges.add(b, rows, samples, *f.nanos)
 			}
 			if size := int64(b.MemoryBytes()); (size > pieceBatchBytes || size > w.claim.held && !w.claim.stretch(size)) && !f.open() {
 				return true, nil

@@ -48,13 +48,19 @@ func TestImportsCountPointsWithinAMillisecond(t *testing.T) {
 	check(errLost)(importInto(t, points("om 1 %d.%04d\n"), "openmetrics", "-", url))
 	check(nil)(importTable(t, nil, fileWithText(t, "a.csv", points("%d.%04d,1\n")), url, "--format=1:time:unix_s,2:metric:v", "--keep-greatest"))
 
-	reply, err := http.Post(address+"/write", "text/plain", strings.NewReader(lines))
-	if err != nil {
-		t.Fatal(err)
-	}
-	reply.Body.Close()
-	if reply.StatusCode != http.StatusNoContent || !strings.Contains(fmt.Sprint(reply.Header), "8000 samples (same_millisecond)") {
-		t.Errorf("/write: %v", reply)
+	for _, c := range []struct{ path, kind, body string }{
+		{"/write", "text/plain", lines},
+		{"/api/v1/import/prometheus", "application/openmetrics-text", points("om 1 %d.%04d\n") + "# EOF\n"},
+		{"/api/v1/import/csv?format=1:time:unix_s,2:metric:v", "text/csv", points("%d.%04d,1\n")},
+	} {
+		reply, err := http.Post(address+c.path, c.kind, strings.NewReader(c.body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		reply.Body.Close()
+		if reply.StatusCode != http.StatusNoContent || !strings.Contains(fmt.Sprint(reply.Header), "8000 samples (same_millisecond)") {
+			t.Errorf("%s: %v", c.path, reply)
+		}
 	}
 	if got := answerOf(t, address, "/api/v1/status/refused"); !strings.Contains(got, "same_millisecond") {
 		t.Errorf("refused: %s", got)

@@ -45,7 +45,6 @@ type Decoder struct {
 	// Nanos is what the time of the last line has lost to become milliseconds.
 	Nanos int32
 
-	merges   merges
 	options  Options
 	given    []tag // of the options
 	database tag   // of the options
@@ -77,7 +76,6 @@ const databaseLabel = "db"
 func (d *Decoder) Begin(o Options) {
 	o.Rules = o.Rules.WithDefaults()
 	d.Changed = Changes{}
-	d.merges.reset()
 	d.options, d.given = o, d.given[:0]
 	d.simple = o.Rules.NameBytesMax >= shortBytes && o.Rules.ValueBytesMax >= shortBytes && o.Rules.BytesMax >= 2*shortBytes*o.Rules.LabelsMax
 	d.now = o.Precision.round(o.Now)
@@ -89,8 +87,7 @@ func (d *Decoder) Begin(o Options) {
 
 // MemoryBytes returns how much memory d keeps for reuse.
 func (d *Decoder) MemoryBytes() int {
-	return int(unsafe.Sizeof(tag{}))*cap(d.tags) + int(unsafe.Sizeof(field{}))*cap(d.fields) + cap(d.unescaped) + cap(d.row) +
-		pointBytes*d.merges.peak
+	return int(unsafe.Sizeof(tag{}))*cap(d.tags) + int(unsafe.Sizeof(field{}))*cap(d.fields) + cap(d.unescaped) + cap(d.row)
 }
 
 // Line decodes one line into a row of dst for each field that is a number. An

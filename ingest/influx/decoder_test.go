@@ -225,37 +225,3 @@ func FuzzLine(f *testing.F) {
 		}
 	})
 }
-
-func TestPointsWithinAMillisecondAreCounted(t *testing.T) {
-	var d Decoder
-	for _, c := range []struct {
-		precision, lines string
-		want             int
-	}{
-		{"ns", "m v=1 1000000;m v=1 1000001;m v=2,w=1 1000002", 2},
-		{"ns", "m v=1 1000001;m v=1 1000002;m v=1 1000001;m v=1 1000002", 1},
-		{"ns", "m,a=1 v=1 1000001;m,a=2 v=1 1000002;m,a=1 v=1 2000002", 0},
-		{"us", "m v=1 1001;m v=1 1000", 1},
-		{"ms", "m v=1 1001;m v=1 1000", 0},
-		{"auto", "m v=1 1700000000;m v=1 1700000000000;m v=1 1700000000000001;m v=1 1700000000000001000", 1},
-	} {
-		precision, err := ParsePrecision(c.precision)
-		if err != nil {
-			t.Fatal(err)
-		}
-		d.Begin(Options{Precision: precision})
-		var b series.Batch
-		for line := range strings.SplitSeq(c.lines, ";") {
-			if err := d.LineAndMerges(&b, []byte(line)); err != nil {
-				t.Fatal(err)
-			}
-		}
-		got := 0
-		for _, r := range d.Merged().All() {
-			got += r.Samples
-		}
-		if got != c.want {
-			t.Errorf("%+v: got %d", c, got)
-		}
-	}
-}

@@ -15,5 +15,4 @@
 // Concurrency: a Decoder belongs to one goroutine at a time; Split and
 // ParsePrecision are pure.
 // Read decoder.go first, then emit.go; scan.go knows escapes and quotes.
-// merges.go counts the points that fall into one millisecond.
 package influx
