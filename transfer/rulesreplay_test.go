@@ -86,6 +86,8 @@ func TestReplayCases(t *testing.T) {
 		{"{record: m, expr: minute() - 4}, " + alert, "for 15m in all; 4m only in the replay, 2m only in ALERTS"},
 		{"{record: m, expr: minute() < 0}, " + alert, "never fires; 0s only in the replay, 13m only in ALERTS"},
 		{"{alert: A, expr: m < 0}, " + alert, "never fires; ALERTS agrees"},
+		{"{alert: B, expr: m < 5 or m % 2 == 1, for: 2m, keep_firing_for: 5m}", "fires 1 time, for 43m"},
+		{"{alert: B, expr: minute() % 2 == 1, for: 2m, keep_firing_for: 5m}", "flaps through the day before"},
 		{"{alert: B, expr: m >= 50}", "for 10m, to the end"},
 		{"{record: r, expr: m < 20}, {record: r, expr: m >= 20}, {alert: B, expr: r}", "fires 1 time, for 43m"},
 		{"{record: m, expr: m + 1}, " + alert, "m depends on its own results"},

@@ -36,6 +36,9 @@ type alerting struct {
 	hold, keepFiring int64
 	// first and last are the rounds to report. next is the round to evaluate, and nextStored the one to compare.
 	first, last, next, nextStored int64
+	// begin is the earliest round evaluated. inDoubt says that keep_firing_for may have held an alert from before it until first.
+	begin   int64
+	inDoubt bool
 
 	alerts    map[string]*alert // by their labels
 	active    []*alert          // pending or firing
@@ -49,10 +52,13 @@ type alert struct {
 	// seen is the last round that had it, and missedSince the first round after that.
 	activeSince, seen, missedSince int64
 	firing                         bool
-	replayed, stored               spans
+	// paused says that it has been absent for longer than keep_firing_for, so its state is known.
+	paused           bool
+	replayed, stored spans
 }
 
-func newAlerting(u rule, request status.ReplayRequest) *alerting {
+// newAlerting begins with the rounds that most alerts need, and further milliseconds before those.
+func newAlerting(u rule, request status.ReplayRequest, further int64) *alerting {
 	written := u.group.Rules[u.index]
 	newest := request.Now.UnixMilli()
 	if g := u.rounds.Running; g != nil && newest-g.LastEvaluation.UnixMilli() < 2*u.rounds.Every {
@@ -64,7 +70,8 @@ func newAlerting(u rule, request status.ReplayRequest) *alerting {
 		alerts: map[string]*alert{},
 	}
 	// An alert that fires in the first round has become pending before it.
-	a.next = u.rounds.Until(u.rounds.Until(a.first-a.keepFiring) - a.hold)
+	a.next = u.rounds.Until(u.rounds.Until(a.first-a.keepFiring) - a.hold - further)
+	a.begin = a.next
 	a.nextStored = a.first
 	if a.first > a.last {
 		a.warn("the range has no finished round of the group")
@@ -152,6 +159,7 @@ func (a *alerting) round(at int64, present []*alert) {
 			a.fail(at, sameLabels)
 			return
 		}
+		one.paused = one.paused || !a.bridges(max(one.seen, a.begin-a.rounds.Every), at-a.rounds.Every)
 		one.seen = at
 	}
 	a.extendFiring(at)
@@ -181,7 +189,15 @@ func (a *alerting) round(at int64, present []*alert) {
 			a.uncharged += spanBytes
 		}
 	}
+	if at == a.first && a.keepFiring > 0 {
+		for _, one := range a.alerts {
+			a.inDoubt = a.inDoubt || one.seen != never && !one.paused && !one.firing && a.bridges(one.seen, at)
+		}
+	}
 }
+
+// bridges reports whether a firing alert that was last seen in one round still fires in another.
+func (a *alerting) bridges(seen, at int64) bool { return at-seen-a.rounds.Every < a.keepFiring }
 
 // extendFiring notes that the firing alerts have fired until a round, also through failed rounds.
 func (a *alerting) extendFiring(until int64) {

@@ -70,6 +70,9 @@ func (p Replayer) Replay(ctx context.Context, from status.History, request statu
 		if err := r.replayGroup(ctx, groups[i]); err != nil {
 			return out, err
 		}
+		if err := r.settleDoubts(ctx, groups[i]); err != nil {
+			return out, err
+		}
 		for _, a := range groups[i] {
 			out.Rules = append(out.Rules, a.report(groups[i]))
 		}
@@ -99,7 +102,7 @@ func (r *run) parse(ctx context.Context, parser definition.Parser) ([][]*alertin
 			if written.Record != "" {
 				r.recordings = append(r.recordings, &recording{rule: common})
 			} else if len(r.Alerts) == 0 || slices.Contains(r.Alerts, common.name) {
-				groups[i] = append(groups[i], newAlerting(common, r.ReplayRequest))
+				groups[i] = append(groups[i], newAlerting(common, r.ReplayRequest, 0))
 				found[common.name] = true
 			}
 		}
@@ -133,6 +136,24 @@ func (r *run) replayGroup(ctx context.Context, group []*alerting) error {
 		}
 		if err := r.release(); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// settleDoubts replays the rules again, from a day earlier, whose alerts flap at the start of the range.
+func (r *run) settleDoubts(ctx context.Context, group []*alerting) error {
+	const day = 24 * 60 * 60 * 1000
+	for i, a := range group {
+		if !a.inDoubt {
+			continue
+		}
+		group[i] = newAlerting(rule{group: a.group, index: a.index, name: a.name, labels: a.labels, rounds: a.rounds}, r.ReplayRequest, day)
+		if err := r.replayGroup(ctx, group[i:i+1]); err != nil {
+			return err
+		}
+		if group[i].inDoubt {
+			group[i].warn("an alert flaps through the day before the range, so keep_firing_for may hold it from an earlier time")
 		}
 	}
 	return nil
