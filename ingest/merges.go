@@ -1,6 +1,8 @@
 package ingest
 
 import (
+	"math"
+
 	"github.com/valyala/fasthttp"
 	"github.com/zeebo/xxh3"
 
@@ -16,11 +18,15 @@ const (
 	pointsMax = 1 << 16
 	// pointBytes is the memory of a point in a map that has just grown.
 	pointBytes = 40
+	// odd spreads a number over all bits.
+	odd = 0x9e3779b97f4a7c15
 )
 
 // merges finds points whose distinct times fall into one millisecond.
 type merges struct {
-	begun bool
+	// byValue also finds distinct values at one time, for which it has to compare every point.
+	byValue bool
+	begun   bool
 	// While all lines have these nanoseconds, distinct times have distinct milliseconds. Most senders cost no more than that check.
 	usual int32
 	// points has the nanoseconds of the first point of a series and millisecond, by their hash.
@@ -30,9 +36,9 @@ type merges struct {
 	lost   series.Refusals
 }
 
-func (m *merges) reset() {
+func (m *merges) reset(byValue bool) {
 	clear(m.points)
-	*m = merges{points: m.points, peak: m.peak}
+	*m = merges{byValue: byValue, points: m.points, peak: m.peak}
 }
 
 // add takes the samples of one line. They begin at the sample first, in the row firstRow or the row before it.
@@ -45,7 +51,7 @@ func (m *merges) add(b *series.Batch, firstRow, first int, nanos int32) {
 		m.begun = true
 		m.usual = nanos
 	}
-	if len(m.points) == 0 {
+	if len(m.points) == 0 && !m.byValue {
 		if nanos == m.usual {
 			return
 		}
@@ -59,7 +65,11 @@ func (m *merges) compareRows(b *series.Batch, firstRow int, samples series.Span,
 	for row := firstRow; row < len(b.Rows); row++ {
 		own := b.Rows[row].Samples
 		for i := max(own.Start, samples.Start); i < min(own.End, samples.End); i++ {
-			m.compare(b.Labels(row), b.Timestamps[i], nanos)
+			mark := nanos
+			if m.byValue {
+				mark += int32(odd * math.Float64bits(b.Values[i]) >> 32)
+			}
+			m.compare(b.Labels(row), b.Timestamps[i], mark)
 		}
 	}
 }
@@ -71,7 +81,6 @@ func (m *merges) compare(ls series.Labels, millis int64, nanos int32) {
 	} else if len(m.points) >= pointsMax {
 		clear(m.points)
 	}
-	const odd = 0x9e3779b97f4a7c15 // spreads a number over all bits
 	key := xxh3.Hash(ls) + odd*uint64(millis)
 	if first, taken := m.points[key]; taken {
 		key ^= uint64(nanos)<<1 | 1

@@ -26,7 +26,7 @@ func TestPointsWithinAMillisecondAreCounted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.reset()
+		m.reset(false)
 		d.Begin(influx.Options{Precision: precision})
 		var b series.Batch
 		for line := range strings.SplitSeq(c.lines, ";") {

@@ -24,6 +24,8 @@ type lineFormat struct {
 	rows bool
 	// nanos is what the time of the last line has lost to become milliseconds. It may be nil.
 	nanos *int32
+	// byValue is that of merges. In a table, a forgotten label column merges series.
+	byValue bool
 }
 
 func never() bool { return false }
@@ -44,7 +46,7 @@ func (h *Handler) streamed(ctx *fasthttp.RequestCtx, a *account, begin func(*wor
 	if err != nil {
 		return err
 	}
-	w.merges.reset()
+	w.merges.reset(f.byValue)
 	if err = h.stream(ctx, f, w, a); err == nil {
 		a.merged = w.merges.lost
 	}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -48,10 +49,12 @@ func TestImportsCountPointsWithinAMillisecond(t *testing.T) {
 	check(errLost)(importInto(t, points("om 1 %d.%04d\n"), "openmetrics", "-", url))
 	check(nil)(importTable(t, nil, fileWithText(t, "a.csv", points("%d.%04d,1\n")), url, "--format=1:time:unix_s,2:metric:v", "--keep-greatest"))
 
+	lastDigit := regexp.MustCompile(`\d\n`) // It becomes the value.
 	for _, c := range []struct{ path, kind, body string }{
 		{"/write", "text/plain", lines},
 		{"/api/v1/import/prometheus", "application/openmetrics-text", points("om 1 %d.%04d\n") + "# EOF\n"},
 		{"/api/v1/import/csv?format=1:time:unix_s,2:metric:v", "text/csv", points("%d.%04d,1\n")},
+		{"/api/v1/import/csv?format=1:time:unix_s,2:metric:w", "text/csv", lastDigit.ReplaceAllString(points("%d.%04d\n"), ",$0")},
 	} {
 		reply, err := http.Post(address+c.path, c.kind, strings.NewReader(c.body))
 		if err != nil {

@@ -3,6 +3,7 @@ package csv
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -18,6 +19,9 @@ type Doubts struct {
 // uniqueRowsMin is from how many rows on a label that never repeats is unlikely to be meant.
 const uniqueRowsMin = 5
 
+// places are the headers whose numbers are seldom measurements.
+var places = regexp.MustCompile(`(?i)^(device|host|node|machine|station|site|room|channel)$`)
+
 // review warns of the columns that may not become what the file means.
 func (g *Guess) review(columns []survey) {
 	timesDiffer := false
@@ -30,6 +34,8 @@ func (g *Guess) review(columns []survey) {
 		s := &columns[i]
 		unique := !s.first.recur && s.cells >= max(uniqueRowsMin, g.Rows/2)
 		switch {
+		case c.Kind == Metric && s.first.recur && places.MatchString(s.header):
+			g.warn("column %d becomes a metric: if its numbers name devices, add --label=%[1]d, or their rows merge into one series", i+1)
 		case c.Kind == Metric:
 			g.reviewUnit(i, hasDevices)
 		case c.Kind == Ignored && s.numbering.repeats():

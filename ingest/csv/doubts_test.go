@@ -19,6 +19,7 @@ func TestColumnsThatMayMeanSomethingElse(t *testing.T) {
 		"one device":     {"index,used [MiB]", func(int) string { return "0,1400 MiB" }, "3:metric:used_MiB", "stored in bytes"},
 		"plain numbers":  {"used [MiB]", func(int) string { return "1400" }, "2:metric:used_MiB", ""},
 		"named devices":  {"index,gpu,v", func(i int) string { return fmt.Sprint(i%2, ",g", i%2, ",1") }, "3:label:gpu,4:metric:v", ""},
+		"numbered":       {"device,v", func(i int) string { return fmt.Sprint(i%3, ",1") }, "2:metric:device,3:metric:v", "--label=2"},
 		"rows":           {"index,v", func(i int) string { return fmt.Sprint(i, ",1") }, "3:metric:v", ""},
 		"rounds":         {"record,room,v", func(i int) string { return fmt.Sprint(i/10, ",r", i%10, ",1") }, "3:label:room,4:metric:v", ""},
 		"restart":        {"record,v", func(i int) string { return fmt.Sprint(i%60, ",1") }, "3:metric:v", "--label=2"},
