@@ -120,7 +120,7 @@ func (n *ruledNode) reader(t *testing.T, limits query.Options) *Target {
 	t.Cleanup(func() {
 		http.DefaultClient.CloseIdleConnections()
 		_ = s.Shutdown()
-		<-served
+		noError(t, <-served)
 	})
 	return &Target{URL: "http://" + listener.Addr().String(), HTTP: http.DefaultClient}
 }
