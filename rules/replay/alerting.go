@@ -36,14 +36,19 @@ type alerting struct {
 	hold, keepFiring int64
 	// first and last are the rounds to report. next is the round to evaluate, and nextStored the one to compare.
 	first, last, next, nextStored int64
-	// begin is the earliest round evaluated. inDoubt says that keep_firing_for may have held an alert from before it until first.
-	begin   int64
-	inDoubt bool
+	runUp                         runUp
 
 	alerts    map[string]*alert // by their labels
 	active    []*alert          // pending or firing
 	uncharged int64             // bytes
 	unfit     error
+}
+
+// runUp is the rounds before the first one to report.
+type runUp struct {
+	begin int64
+	// inDoubt says that keep_firing_for may have held an alert through all of them.
+	inDoubt bool
 }
 
 // alert is one label set of a rule.
@@ -71,7 +76,7 @@ func newAlerting(u rule, request status.ReplayRequest, further int64) *alerting 
 	}
 	// An alert that fires in the first round has become pending before it.
 	a.next = u.rounds.Until(u.rounds.Until(a.first-a.keepFiring) - a.hold - further)
-	a.begin = a.next
+	a.runUp.begin = a.next
 	a.nextStored = a.first
 	if a.first > a.last {
 		a.warn("the range has no finished round of the group")
@@ -159,7 +164,7 @@ func (a *alerting) round(at int64, present []*alert) {
 			a.fail(at, sameLabels)
 			return
 		}
-		one.paused = one.paused || !a.bridges(max(one.seen, a.begin-a.rounds.Every), at-a.rounds.Every)
+		one.paused = one.paused || !a.bridges(max(one.seen, a.runUp.begin-a.rounds.Every), at-a.rounds.Every)
 		one.seen = at
 	}
 	a.extendFiring(at)
@@ -191,7 +196,7 @@ func (a *alerting) round(at int64, present []*alert) {
 	}
 	if at == a.first && a.keepFiring > 0 {
 		for _, one := range a.alerts {
-			a.inDoubt = a.inDoubt || one.seen != never && !one.paused && !one.firing && a.bridges(one.seen, at)
+			a.runUp.inDoubt = a.runUp.inDoubt || one.seen != never && !one.paused && !one.firing && a.bridges(one.seen, at)
 		}
 	}
 }

@@ -145,14 +145,14 @@ func (r *run) replayGroup(ctx context.Context, group []*alerting) error {
 func (r *run) settleDoubts(ctx context.Context, group []*alerting) error {
 	const day = 24 * 60 * 60 * 1000
 	for i, a := range group {
-		if !a.inDoubt {
+		if !a.runUp.inDoubt {
 			continue
 		}
 		group[i] = newAlerting(rule{group: a.group, index: a.index, name: a.name, labels: a.labels, rounds: a.rounds}, r.ReplayRequest, day)
 		if err := r.replayGroup(ctx, group[i:i+1]); err != nil {
 			return err
 		}
-		if group[i].inDoubt {
+		if group[i].runUp.inDoubt {
 			group[i].warn("an alert flaps through the day before the range, so keep_firing_for may hold it from an earlier time")
 		}
 	}
