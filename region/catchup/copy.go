@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/region"
 )
@@ -104,6 +105,8 @@ type planned struct {
 	Bare   bool `json:"bare,omitempty"`
 	// Counted are the times that the job has fetched. A second fetch leaves out the samples that are here.
 	Counted []span `json:"counted,omitempty"`
+	// Doubted are the peer's gaps of recordings, if only its queue was lost. They count where the job copies results.
+	Doubted []gap.Gap `json:"doubted,omitempty"`
 }
 
 // setback is the last error of a job, and since when its steps fail. It is zero after one that has worked.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/region"
+	"github.com/varve-db/varve/series"
 )
 
 const (
@@ -160,7 +161,16 @@ func (j *job) lossOf(kind string, e extent, text, advice string) []gap.Gap {
 
 // doubts returns the gaps of results. They are stored before the samples, since a second try would not find them again.
 func (j *job) doubts(found findings) []gap.Gap {
-	return slices.Concat(
+	var inherited []gap.Gap
+	for _, g := range j.Plan.Doubted {
+		g.Min = max(g.Min, found.results.times.Min)
+		g.Max = min(g.Max, found.results.times.Max)
+		named := func(metric string) bool { return g.Allows(series.MetricName, metric) }
+		if copied := found.results.metrics; g.Min <= g.Max && (len(copied) > metricsMax || slices.ContainsFunc(copied, named)) {
+			inherited = append(inherited, g)
+		}
+	}
+	return slices.Concat(inherited,
 		j.lossOf("rounds", found.repeats, "left out samples that may repeat a rule's results",
 			"If a rule has recorded these series, this region has its own results. If clients have sent them, run "+
 				copyCommand(j.Peer, j.Tenant)+" --force --start=TIME --end=TIME, or export them from "+j.Peer+" and import them."),

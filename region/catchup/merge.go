@@ -68,8 +68,8 @@ type findings struct {
 	repeats extent
 	// Postponed results wait for open rounds.
 	postponed extent
-	// Seams are the holes beside copied results.
-	seams extent
+	// Results are the copied samples of metrics that rules record, and seams are the holes beside them.
+	results, seams extent
 }
 
 // extent covers some samples. The zero value has none.
@@ -401,6 +401,9 @@ func (m *merger) rebuild(frame *series.Batch, rows []*arriving) *series.Batch {
 				m.later.add(a.metric, at)
 			} else if label != nil && covers(m.mixed, at) {
 				m.found.relabelled.add(a.metric, at)
+			}
+			if a != nil && a.rounds != nil {
+				m.found.results.add(a.metric, at)
 			}
 			if !open {
 				open = true

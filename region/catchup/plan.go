@@ -102,6 +102,7 @@ func (t *term) adopt(p *planner, recorded []string) error {
 	j.Plan.Loss.Unsure = j.Plan.Loss.Unsure || !p.offer.Whole
 	j.Spans = union(slices.Concat(j.Spans, spans))
 	j.Plan.Brings = union(slices.Concat(j.Plan.Brings, history))
+	j.Plan.Doubted = p.doubted()
 	return t.lose(append(lost, p.inherited(spans)...)...)
 }
 
@@ -259,7 +260,7 @@ func (p *planner) beyondThePeer(recorded []string, fading span) (lost []gap.Gap)
 }
 
 // inherited returns the peer's own losses in times that this region has only from there.
-func (p *planner) inherited(spans []span) (lost []gap.Gap) {
+func (p *planner) inherited(spans []span) []gap.Gap {
 	j := p.job
 	times := hull(spans...)
 	switch {
@@ -272,6 +273,20 @@ func (p *planner) inherited(spans []span) (lost []gap.Gap) {
 	default:
 		times = hull(times, span{j.Owed - lateMax, j.Plan.Loss.Found})
 	}
+	return p.lostThere(times)
+}
+
+// doubted returns planned.Doubted. This region has its own results, except for times in which its rules did not run.
+func (p *planner) doubted() []gap.Gap {
+	if p.job.Asked != nil || p.job.Plan.Loss.Contact != 0 {
+		return nil
+	}
+	return slices.DeleteFunc(p.lostThere(hull(p.job.Spans...)), func(g gap.Gap) bool { return g.Cause != gap.Recording })
+}
+
+// lostThere returns the peer's losses in some times, as this region lists them.
+func (p *planner) lostThere(times span) (lost []gap.Gap) {
+	j := p.job
 	contact := time.UnixMilli(j.Plan.Loss.Contact)
 	for _, g := range p.offer.Lost {
 		source := parseLossSource(g.Source)

@@ -89,3 +89,24 @@ func TestPrintedCommandsNameTheTenant(t *testing.T) {
 		}
 	}
 }
+
+func TestCopiedResultsBringThePeersDoubts(t *testing.T) {
+	p := planFromUS(job{Spans: []span{{10, 90}}})
+	p.offer.Lost = []gap.Gap{
+		{Cause: gap.Recording, Names: []string{"m"}, Min: 5, Max: 55},
+		{Cause: gap.Recording, Names: []string{"other"}, Min: 5, Max: 55},
+		{Cause: gap.Repair, Min: 5, Max: 55},
+	}
+	p.job.Plan.Doubted = p.doubted()
+	for stored, want := range map[string][]span{`m 13=1`: {{40, 55}}, `m 33=1 43=1 53=1 63=1`: nil} {
+		m := mergerFromUS(nil, runsAt(0, 0), runsAt(3, 0))
+		merged(t, m, stored, `m 40=1 50=1 60=1`)
+		var got []span
+		for _, g := range p.job.doubts(m.found) {
+			got = append(got, span{g.Min, g.Max})
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("beside %s, the gaps are %#v, want %#v", stored, got, want)
+		}
+	}
+}
