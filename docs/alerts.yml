@@ -356,17 +356,16 @@ groups:
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/ALERTS&section=an-alert-does-not-arrive'
   - name: varve-cluster
     rules:
+      # These two have no "for", which would take short faults in successive rounds for one long fault.
       - alert: VarveNoLeader
-        expr: max(varve_cluster_leaderless_groups) > 0
-        for: 1m
+        expr: max(min_over_time(varve_cluster_leaderless_groups[1m]) and varve_cluster_leaderless_groups offset 1m > 0) > 0
         labels: {severity: critical}
         annotations:
           summary: No majority of the nodes reach each other, and writes get 503
           action: Start the nodes that are down, or repair the network between them; `varve cluster status` names them.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveNodeDown
-        expr: max(varve_cluster_members{state="down"}) > 0
-        for: 2m
+        expr: max(min_over_time(varve_cluster_members{state="down"}[2m]) and varve_cluster_members{state="down"} offset 2m > 0) > 0
         labels: {severity: warning}
         annotations:
           summary: A node of the cluster has not been heard for half a minute
