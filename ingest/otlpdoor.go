@@ -121,6 +121,7 @@ func (h *Handler) fillOTLP(ctx *fasthttp.RequestCtx, w *worker, asJSON bool) err
 				return err
 			}
 		}
+		w.otlp.SetUserAgent(ctx.UserAgent())
 		decode := w.otlp.Decode
 		if asJSON {
 			decode = w.otlp.DecodeJSON

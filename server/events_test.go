@@ -21,7 +21,7 @@ type orders struct {
 	start, at, count int
 }
 
-func (o orders) send(n *testNode, base time.Time) answer {
+func (o orders) send(n *testNode, base time.Time, headers ...string) answer {
 	temporality := 2
 	if o.delta {
 		temporality = 1
@@ -31,7 +31,7 @@ func (o orders) send(n *testNode, base time.Time) answer {
 	return n.do("POST", "/api/v1/otlp/v1/metrics", fmt.Sprintf(`{"resourceMetrics":[{"scopeMetrics":[{"metrics":[
 		{"name":"orders","sum":{"isMonotonic":true,%[1]s,"asInt":%[2]d}]}},
 		{"name":"price","exponentialHistogram":{%[1]s,"count":%[2]d,"positive":{"bucketCounts":[%[2]d]}}]}}]}]}]}`, point, o.count),
-		"Content-Type", "application/json")
+		append(headers, "Content-Type", "application/json")...)
 }
 
 // startToday starts a node with the real clock.
@@ -112,6 +112,48 @@ func TestDeltasAddUpThroughRelabellingAndRestarts(t *testing.T) {
 			n.stop()
 		}
 	}
+}
+
+func TestAnExportAtTheStartCountsOnce(t *testing.T) {
+	for zeros, total := range map[bool]string{false: "sum(increase(%s[1h]))", true: "sum(increase(%s[1h] anchored))"} {
+		base := time.Now().Add(-10 * time.Minute)
+		n := startToday(t, t.TempDir(), func(c *config.Config) {
+			c.Ingest.StartZeros = zeros
+			c.Query.UseStartTimestamps = !zeros
+		})
+		sdk := []string{"User-Agent", "OTel-OTLP-Exporter-JavaScript/0.200.0"}
+		orders{session: "sdk", count: 5}.send(n, base, sdk...).want(t, "a run", 200, "{}")
+		orders{session: "collector", count: 1000}.send(n, base).want(t, "an unknown start", 200, "{}")
+		wantOrders(n, total, "5")
+		orders{session: "sdk", at: 60, count: 5}.send(n, base, sdk...).want(t, "its next export", 200, "{}")
+		n.query(`resets(orders_total{session="sdk"}[1h])`, time.Now()).want(t, "resets", 200, `"0"]`)
+		n.stop()
+	}
+}
+
+func TestNativeDeltasShareAMillisecondAcrossARestart(t *testing.T) {
+	rules, err := relabel.Parse([]byte("write_relabel_configs: [{action: labeldrop, regex: session}]"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	native := func(c *config.Config) {
+		c.Scrape.Relabel = rules
+		c.OTLP.NativeDeltas = true
+	}
+	folder, base := t.TempDir(), time.Now().Add(-30*time.Minute)
+	n := startToday(t, folder, native)
+	send := func(session string, count int, reply string) {
+		for minute := range 20 { // A series forgets the first of these.
+			orders{session, true, 60*minute - 60, 60 * minute, count}.send(n, base).want(t, session, 200, reply)
+		}
+	}
+	send("a", 1, "{}")
+	send("b", 2, "{}")
+	n.stop()
+	n = startToday(t, folder, native)
+	send("c", 7, "{}")
+	send("b", 2, "took 2 deltas for a retry")
+	wantOrders(n, "sum_over_time(%s[1h])", "200")
 }
 
 func TestZerosFollowAllStoredSamples(t *testing.T) {

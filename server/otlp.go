@@ -49,7 +49,7 @@ func otlpTranslation(all *config.Config) otlp.Options {
 		ScopeLabels: c.ScopeLabels, CustomBuckets: c.CustomBuckets, PromoteAll: c.Promote == "*", Ignore: attributeNames(c.Ignore),
 		KeepLeadingUnderscore: !c.SanitizeUnderscore, CollapseUnderscores: !c.PreserveUnderscores,
 		KeepIdentifying: c.KeepIdentifying, TargetInfoInterval: all.Query.LookbackDelta / 2,
-		TypeAndUnitLabels: all.Ingest.TypeAndUnitLabels,
+		TypeAndUnitLabels: all.Ingest.TypeAndUnitLabels, SeparateStarts: all.Query.UseStartTimestamps || all.Ingest.StartZeros,
 	}
 	if !o.PromoteAll {
 		o.Promote = attributeNames(c.Promote)

@@ -14,6 +14,8 @@ type changes struct {
 	gaugeExemplars int
 	integers       bool // An integer was rounded.
 	buckets        bool // A histogram's counts do not fit its bounds.
+	// presumedRetries are native deltas that are like a stored sample whose sender is forgotten.
+	presumedRetries int
 }
 
 // Warning says what the request that was decoded last has lost although nothing was refused for it, or is empty.
@@ -32,6 +34,10 @@ func (d *Decoder) Warning() string {
 	}
 	if c.buckets {
 		all = append(all, "buckets without a count or a bound were left out: a histogram needs one more count than bounds")
+	}
+	if c.presumedRetries > 0 {
+		all = append(all, "the server took "+readable.Plural(c.presumedRetries, "delta")+" for a retry, because it has stored the same "+
+			"times and value and does not remember the sender: if senders share the series, give each its own service.instance.id")
 	}
 	return strings.Join(all, "; ")
 }

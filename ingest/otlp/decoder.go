@@ -55,6 +55,8 @@ type resource struct {
 	problem         error // why none of its points can be stored
 	earliest, until int64 // times of its points, in nanoseconds
 	textBytes       int   // of Decoder.text that belong to it
+	sentBySDK       bool  // as are all resources of the request
+	fromSDK         bool  // Its starts are known. Only Options.SeparateStarts sets it.
 }
 
 // scope is what a ScopeMetrics message says of all its series.
@@ -239,6 +241,7 @@ func identifies(key []byte) bool {
 func (d *Decoder) describeResource() {
 	r := &d.resource
 	r.job, r.instance = nil, nil
+	r.fromSDK = d.options.SeparateStarts && (r.sentBySDK || madeBySDK(r.attributes))
 	var namespace []byte
 	var named, spaced bool
 	for _, a := range r.attributes {

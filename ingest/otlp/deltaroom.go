@@ -11,7 +11,7 @@ import (
 
 const (
 	// streamBytes is about what a stream takes with its places in the map and the list, and momentBytes a moment.
-	streamBytes, momentBytes = 232, 104
+	streamBytes, momentBytes = 240, 104
 	// metricBuckets is the number of counters among which the metrics are spread.
 	metricBuckets = 1024
 	// A full tenant gets a quarter more series, but none of a metric that has a fifth of them. So a metric

@@ -81,6 +81,21 @@ func (d *Decoder) SettleDeltas(ctx context.Context) error {
 		relabel(b, all.stored)
 	}
 	all.rows = slices.DeleteFunc(all.rows, func(r deltaRow) bool { return all.stored[r.row] == nil })
+	settle := d.addUpDeltas
+	if d.options.Deltas.options.Native {
+		settle = d.placeDeltas
+	}
+	if err := settle(ctx); err != nil {
+		return err
+	}
+	all.rows = all.rows[:0]
+	b.Rows = slices.DeleteFunc(b.Rows, func(r series.Row) bool { return r == series.Row{} })
+	return nil
+}
+
+// addUpDeltas replaces each delta of the request by its sum.
+func (d *Decoder) addUpDeltas(ctx context.Context) error {
+	all := &d.deltas
 	tails, err := d.readSums(ctx)
 	if err != nil {
 		return err
@@ -90,15 +105,13 @@ func (d *Decoder) SettleDeltas(ctx context.Context) error {
 			return err
 		}
 	}
-	all.rows = all.rows[:0]
-	b.Rows = slices.DeleteFunc(b.Rows, func(r series.Row) bool { return r == series.Row{} })
 	return nil
 }
 
 // readSums returns the stored ends of those series that are not in memory.
 func (d *Decoder) readSums(ctx context.Context) (map[string]tail.Tail, error) {
 	x := d.options.Deltas
-	if x.options.Native || x.options.Read == nil {
+	if x.options.Read == nil {
 		return nil, nil
 	}
 	var wanted []series.Labels
@@ -135,9 +148,7 @@ func (d *Decoder) settle(r deltaRow, stored tail.Tail) error {
 	} else {
 		h = &b.Histograms[row.Histograms.Start]
 		given.start = h.Start
-		if !x.options.Native {
-			given.histogram = h.Int.ToFloat(nil)
-		}
+		given.histogram = h.Int.ToFloat(nil)
 	}
 	got, reason := x.add(d.Tenant, d.deltas.stored[r.row], given, stored)
 	switch {
@@ -146,8 +157,6 @@ func (d *Decoder) settle(r deltaRow, stored tail.Tail) error {
 	case r.stale:
 	case h == nil:
 		setSample(b, row.Samples.Start, got)
-	case x.options.Native:
-		h.Timestamp = got.at
 	default:
 		sum := series.Histogram{Timestamp: got.at, Start: got.start, Float: got.histogram}
 		if err := sum.Check(); err != nil {

@@ -55,7 +55,7 @@ type DeltaOptions struct {
 
 	// Relabel replaces the labels of each row of a batch by those that are stored, or by nil. It may be nil.
 	Relabel func(b *series.Batch, rows []series.Labels)
-	// Read finds the stored sums. Without it they begin at zero.
+	// Read finds the stored sums or deltas. Without it sums begin at zero.
 	Read tail.Reader
 	// Term changes when another node may have added to the sums. It may be nil.
 	Term func() uint64
@@ -111,7 +111,7 @@ func (x *Deltas) lacks(tenant series.TenantID, key series.Labels) bool {
 	return x.findLocked(tenant, key) == nil && !x.fullLocked(tenant, key)
 }
 
-// add returns the sample for a delta, or why there is none. A new series continues from stored.
+// add returns the sum for a delta, or why there is none. A new series continues from stored.
 // A stale marker ends the series and is returned as it is. Nobody may change the sample's histogram.
 func (x *Deltas) add(tenant series.TenantID, key series.Labels, d delta, stored tail.Tail) (sample, series.Reason) {
 	if d.at > x.timeMax() { // All later deltas of the series would follow it, and be refused with it.
@@ -122,7 +122,7 @@ func (x *Deltas) add(tenant series.TenantID, key series.Labels, d delta, stored 
 	s := x.findLocked(tenant, key)
 	switch {
 	case d.stale:
-		if s != nil && d.at > s.sum.at && !x.options.Native {
+		if s != nil && d.at > s.sum.at {
 			x.dropLocked(s)
 		}
 		return d.sample, ""
@@ -130,16 +130,10 @@ func (x *Deltas) add(tenant series.TenantID, key series.Labels, d delta, stored 
 	case !x.fullLocked(tenant, key):
 		s = x.beginLocked(tenant, key)
 		s.resume(stored)
-	case x.options.Native:
-		return d.sample, ""
 	default:
 		return d.sample, ReasonTooManyDeltas
 	}
 	defer x.chargeLocked(s)
-	if x.options.Native {
-		d.at = s.separate(d, x.piecesMaxLocked(s))
-		return d.sample, ""
-	}
 	return x.addUpLocked(s, d)
 }
 

@@ -20,6 +20,8 @@ type stream struct {
 	pieces []piece // the latest, in order of their samples
 	// forgotten is the latest time of a delta that is counted, but is not among the pieces.
 	forgotten int64
+	// unseen is the latest time at which a native delta may be stored that is not among the pieces.
+	unseen int64
 
 	heard  time.Time
 	place  *list.Element
@@ -111,24 +113,12 @@ func (s *stream) extend(d delta) bool {
 	return true
 }
 
-// separate returns the first millisecond, from its own on, that no other delta has.
-func (s *stream) separate(d delta, limit int) int64 {
-	if p, again := s.find(d); again {
-		return p.at
-	}
-	at := d.at
-	for i := s.index(at); i < len(s.pieces) && s.pieces[i].at == at; i++ {
-		at++
-	}
-	s.keep(piece{id: d.id, own: d.at, at: at}, limit)
-	return at
-}
-
 // keep remembers a piece, and forgets the oldest ones.
 func (s *stream) keep(p piece, limit int) {
 	gone := 0
 	for left := len(s.pieces); left >= limit || left >= piecesMin && s.pieces[gone].at < p.at-retrySpan; left-- {
 		s.forgotten = max(s.forgotten, s.pieces[gone].own)
+		s.unseen = max(s.unseen, s.pieces[gone].at)
 		gone++
 	}
 	s.pieces = slices.Delete(s.pieces, 0, gone)

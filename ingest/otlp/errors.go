@@ -17,8 +17,8 @@ var (
 	ErrTooLarge = errors.New("OTLP metrics request expands to too much data")
 )
 
-// ErrSumsUnread means that the storage has not told the sums to which deltas are added.
-var ErrSumsUnread = errors.New("the sums of deltas cannot be continued")
+// ErrSumsUnread means that the storage has not told the samples that deltas follow.
+var ErrSumsUnread = errors.New("the series of deltas cannot be continued")
 
 // The reasons for which data points are refused, beside those of package series.
 const (

@@ -137,7 +137,7 @@ func (d *Decoder) storeNative(k kind) error {
 	if err := d.charge(16 * (len(p.counts) + len(p.bounds) + len(p.positive.counts) + len(p.negative.counts))); err != nil {
 		return err
 	}
-	h := series.Histogram{Timestamp: p.time(), Start: p.start}
+	h := series.Histogram{Timestamp: p.time(), Start: p.start / nanosecondsPerMillisecond}
 	if k == kindExponential {
 		h.Int, err = p.exponential()
 	} else {

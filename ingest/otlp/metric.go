@@ -254,6 +254,9 @@ func (d *Decoder) onePoint(m []byte, k kind) error {
 	if err != nil {
 		return err
 	}
+	if k != kindGauge && k != kindSum && !d.deltas.metric {
+		p.nanoseconds = d.afterStart(p.start, p.nanoseconds)
+	}
 	d.resource.saw(p.nanoseconds)
 	if err := d.combine(p.attributes, d.scope.metric); err != nil {
 		d.refuse(reasonOf(err), 1, k, fmt.Errorf("metric %.256q: %w", d.metric.name, err))

@@ -34,6 +34,8 @@ type Options struct {
 	// CustomBuckets stores explicit histograms as native histograms with custom
 	// buckets instead of as series _bucket, _sum and _count.
 	CustomBuckets bool
+	// SeparateStarts stores a cumulative point a millisecond later if its known start has the same millisecond.
+	SeparateStarts bool
 
 	// NoTargetInfo leaves target_info out. It is written at the first and the last
 	// time of a resource's data points, and every TargetInfoInterval between;

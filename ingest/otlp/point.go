@@ -13,7 +13,7 @@ type point struct {
 	attributes  []attribute
 	id          uint64 // of a delta; see identify
 	nanoseconds int64
-	start       int64 // milliseconds
+	start       int64 // nanoseconds
 	value       float64
 	hasValue    bool
 	flags       uint64
@@ -75,7 +75,7 @@ const (
 func (p *point) readTimes(f *fields) {
 	switch f.FieldNum {
 	case fieldStart:
-		p.start = int64(f.fixed64()) / nanosecondsPerMillisecond
+		p.start = int64(f.fixed64())
 	case fieldTime:
 		p.nanoseconds = int64(f.fixed64())
 	}
@@ -209,7 +209,7 @@ func (d *Decoder) sample(metric []byte, extra label, v float64, exemplars []exem
 	if !ok || err != nil {
 		return err
 	}
-	d.dst.AddSample(p.time(), p.start, p.orStale(v))
+	d.dst.AddSample(p.time(), p.start/nanosecondsPerMillisecond, p.orStale(v))
 	return d.complete(exemplars)
 }
 

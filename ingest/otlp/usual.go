@@ -129,6 +129,7 @@ func (d *Decoder) usualNumber(m []byte, k kind) bool {
 	if k != kindCounter {
 		p.start = 0
 	}
+	p.nanoseconds = d.afterStart(p.start, p.nanoseconds)
 	at := p.nanoseconds / nanosecondsPerMillisecond
 	d.resource.saw(p.nanoseconds)
 	d.dst.AddEncodedRow(f.row)

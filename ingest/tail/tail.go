@@ -46,9 +46,34 @@ type Reader func(ctx context.Context, id series.TenantID, f func(storage.Queryab
 // Tails returns the tails of the wanted series within [from, to], by their encoded labels.
 func (read Reader) Tails(ctx context.Context, id series.TenantID, wanted []series.Labels, from, to int64) (map[string]Tail, error) {
 	tails := make(map[string]Tail, len(wanted))
-	selectors := map[string][]*labels.Matcher{} // by metric: the labels that all its wanted series share
 	for _, ls := range wanted {
 		tails[string(ls)] = Tail{}
+	}
+	err := read.Visit(ctx, id, Selection{wanted, from, to}, func(key string, it chunkenc.Iterator) error {
+		tails[key] = readTail(it)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return tails, nil
+}
+
+// Selection names series, and the times [From, To].
+type Selection struct {
+	Series   []series.Labels
+	From, To int64
+}
+
+// Visitor gets the encoded labels and the samples of a series. It may get a series again.
+type Visitor func(key string, samples chunkenc.Iterator) error
+
+// Visit calls visit for the wanted series that are stored.
+func (read Reader) Visit(ctx context.Context, id series.TenantID, wanted Selection, visit Visitor) error {
+	keys := make(map[string]bool, len(wanted.Series))
+	selectors := map[string][]*labels.Matcher{} // by metric: the labels that all its wanted series share
+	for _, ls := range wanted.Series {
+		keys[string(ls)] = true
 		metric := string(ls.Get(series.MetricName))
 		shared, found := selectors[metric]
 		if !found {
@@ -59,22 +84,22 @@ func (read Reader) Tails(ctx context.Context, id series.TenantID, wanted []serie
 	ctx, cancel := context.WithTimeout(ctx, readWait)
 	defer cancel()
 	err := read(ctx, id, func(samples storage.Queryable) error {
-		q, err := samples.Querier(from, to)
+		q, err := samples.Querier(wanted.From, wanted.To)
 		if err != nil {
 			return err
 		}
 		defer func() { _ = q.Close() }() // It has only read.
 		for _, ms := range selectors {
-			if err := fill(tails, q.Select(ctx, false, nil, ms...)); err != nil {
+			if err := visitSet(keys, q.Select(ctx, false, nil, ms...), visit); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("read the last stored samples: %w", err)
+		return fmt.Errorf("read the last stored samples: %w", err)
 	}
-	return tails, nil
+	return nil
 }
 
 func matchers(ls series.Labels) (all []*labels.Matcher) {
@@ -84,17 +109,19 @@ func matchers(ls series.Labels) (all []*labels.Matcher) {
 	return all
 }
 
-// fill reads those series of a set that tails names.
-func fill(tails map[string]Tail, set storage.SeriesSet) error {
+// visitSet visits those series of a set that keys names.
+func visitSet(keys map[string]bool, set storage.SeriesSet, visit Visitor) error {
 	var key []byte
 	var it chunkenc.Iterator
 	for set.Next() {
 		key = series.AppendLabels(key[:0], set.At().Labels())
-		if _, wanted := tails[string(key)]; !wanted {
+		if !keys[string(key)] {
 			continue
 		}
 		it = set.At().Iterator(it)
-		tails[string(key)] = readTail(it)
+		if err := visit(string(key), it); err != nil {
+			return err
+		}
 		if err := it.Err(); err != nil {
 			return err
 		}
