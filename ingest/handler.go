@@ -61,7 +61,7 @@ type worker struct {
 
 func (w *worker) memoryBytes() int {
 	return w.batch.MemoryBytes() + w.decoder.MemoryBytes() + w.influx.MemoryBytes() + w.text.MemoryBytes() + w.lines.MemoryBytes() +
-		w.otlp.MemoryBytes() + pointBytes*w.merges.peak
+		w.otlp.MemoryBytes() + slotBytes*len(w.merges.points.slots)
 }
 
 // New returns a Handler that stores through appender.

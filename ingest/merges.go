@@ -10,90 +10,109 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-// reasonSameMillisecond is the loss of a point to another point of its series, whose time differs by less than a millisecond.
+// reasonSameMillisecond is the loss of a point to another point of its series and millisecond.
 const reasonSameMillisecond series.Reason = "same_millisecond"
 
-const (
-	// pointsMax is how many points merges compares. It then starts anew, so the count of a larger request may be too low.
-	pointsMax = 1 << 16
-	// pointBytes is the memory of a point in a map that has just grown.
-	pointBytes = 40
-	// odd spreads a number over all bits.
-	odd = 0x9e3779b97f4a7c15
-)
+// odd spreads a number over all bits.
+const odd = 0x9e3779b97f4a7c15
 
-// merges finds points whose distinct times fall into one millisecond.
+// merges finds points of one series and millisecond that differ in their values or their exact times.
+// It compares pointsMax points at a time, so the count of a larger request may be too low.
 type merges struct {
-	// byValue also finds distinct values at one time, for which it has to compare every point.
-	byValue bool
-	begun   bool
-	// While all lines have these nanoseconds, distinct times have distinct milliseconds. Most senders cost no more than that check.
-	usual int32
-	// points has the nanoseconds of the first point of a series and millisecond, by their hash.
-	// The hash of a further point includes its nanoseconds.
-	points map[uint64]int32
-	peak   int // of len(points)
+	// points has the mark of the first point of a series and millisecond, by their hash.
+	// The hash of a further point includes its mark.
+	points pointSet
+	queue  []linePoint
 	lost   series.Refusals
 }
 
-func (m *merges) reset(byValue bool) {
-	clear(m.points)
-	*m = merges{byValue: byValue, points: m.points, peak: m.peak}
+// queuedPointsMax is how many points are compared together, so that their cache misses overlap.
+const queuedPointsMax = 128
+
+// linePoint is a sample that waits for its comparison.
+type linePoint struct {
+	hash      uint64 // of its series and millisecond
+	mark      uint32 // of its value and nanoseconds
+	histogram bool
+	row       int
 }
 
-// add takes the samples of one line. They begin at the sample first, in the row firstRow or the row before it.
+func (m *merges) reset() {
+	m.points.reset()
+	m.lost = series.Refusals{}
+}
+
+// batchEnd is what a batch held before a line.
+type batchEnd struct{ rows, samples, histograms int }
+
+func endOf(b *series.Batch) batchEnd {
+	return batchEnd{len(b.Rows), len(b.Timestamps), len(b.Histograms)}
+}
+
+// add takes the samples of one line, which may continue the row before it.
 // Lost points stay in the batch, so that the greatest value wins.
-func (m *merges) add(b *series.Batch, firstRow, first int, nanos int32) {
-	if len(b.Timestamps) == first {
-		return
-	}
-	if !m.begun {
-		m.begun = true
-		m.usual = nanos
-	}
-	if len(m.points) == 0 && !m.byValue {
-		if nanos == m.usual {
-			return
+func (m *merges) add(b *series.Batch, before batchEnd, nanos int32) {
+	for row := max(before.rows-1, 0); row < len(b.Rows); row++ {
+		r := &b.Rows[row]
+		if r.Samples.End <= before.samples && r.Histograms.End <= before.histograms {
+			continue
 		}
-		m.compareRows(b, 0, series.Span{End: first}, m.usual)
-	}
-	m.compareRows(b, max(firstRow-1, 0), series.Span{Start: first, End: len(b.Timestamps)}, nanos)
-}
-
-// compareRows compares some samples, which lie in the rows from firstRow on.
-func (m *merges) compareRows(b *series.Batch, firstRow int, samples series.Span, nanos int32) {
-	for row := firstRow; row < len(b.Rows); row++ {
-		own := b.Rows[row].Samples
-		for i := max(own.Start, samples.Start); i < min(own.End, samples.End); i++ {
-			mark := nanos
-			if m.byValue {
-				mark += int32(odd * math.Float64bits(b.Values[i]) >> 32)
-			}
-			m.compare(b.Labels(row), b.Timestamps[i], mark)
+		hash := xxh3.Hash(b.Labels(row))
+		for i := max(r.Samples.Start, before.samples); i < r.Samples.End; i++ {
+			m.enqueue(b, linePoint{hash: pointHash(hash, b.Timestamps[i]), mark: markOf(nanos, math.Float64bits(b.Values[i])), row: row})
+		}
+		for i := max(r.Histograms.Start, before.histograms); i < r.Histograms.End; i++ {
+			h := &b.Histograms[i]
+			m.enqueue(b, linePoint{hash: pointHash(hash, h.Timestamp), mark: markOf(nanos, totalsBits(h)), row: row, histogram: true})
 		}
 	}
 }
 
-// compare compares a point with those before it.
-func (m *merges) compare(ls series.Labels, millis int64, nanos int32) {
-	if m.points == nil {
-		m.points = map[uint64]int32{}
-	} else if len(m.points) >= pointsMax {
-		clear(m.points)
+func pointHash(labelsHash uint64, millis int64) uint64 {
+	hash := labelsHash + odd*uint64(millis)
+	return odd * (hash ^ hash>>32) // Else the times of some intervals would crowd in a few slots.
+}
+
+func markOf(nanos int32, valueBits uint64) uint32 { return uint32(nanos) + uint32(odd*valueBits>>32) }
+
+// totalsBits stands for the value of a histogram: it mixes the count and the sum.
+func totalsBits(h *series.Histogram) uint64 {
+	if h.Int != nil {
+		return odd*math.Float64bits(float64(h.Int.Count)) + math.Float64bits(h.Int.Sum)
 	}
-	key := xxh3.Hash(ls) + odd*uint64(millis)
-	if first, taken := m.points[key]; taken {
-		key ^= uint64(nanos)<<1 | 1
-		if _, repeated := m.points[key]; repeated || first == nanos {
-			return
+	return odd*math.Float64bits(h.Float.Count) + math.Float64bits(h.Float.Sum)
+}
+
+func (m *merges) enqueue(b *series.Batch, p linePoint) {
+	m.queue = append(m.queue, p)
+	if len(m.queue) == queuedPointsMax {
+		m.compare(b)
+	}
+}
+
+// compare counts the queued points that share a millisecond with earlier points, and repeat none of them.
+// It must run before the batch is stored.
+func (m *merges) compare(b *series.Batch) {
+	for _, p := range m.queue {
+		m.points.prefetch(p.hash)
+	}
+	for _, p := range m.queue {
+		if first, _ := m.points.insert(p.hash, p.mark); first == p.mark {
+			continue
 		}
-		m.lost.Add(reasonSameMillisecond, 1, 0, 0, func() (string, string) {
-			return ls.String(), "a series keeps only the greatest of its points within one millisecond: " +
+		if _, repeated := m.points.insert(p.hash+odd*(uint64(p.mark)+1), p.mark); repeated {
+			continue
+		}
+		histograms := 0
+		if p.histogram {
+			histograms = 1
+		}
+		m.lost.Add(reasonSameMillisecond, 1-histograms, histograms, 0, func() (string, string) {
+			return b.Labels(p.row).String(), "a series keeps only the greatest of its points within one millisecond: " +
 				"add up events in the sender, or tell the points apart with a tag or label"
 		})
 	}
-	m.points[key] = nanos
-	m.peak = max(m.peak, len(m.points))
+	m.queue = m.queue[:0]
 }
 
 // tellMerged reports the merged points after the verdict. They leave the status alone, since a client

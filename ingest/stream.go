@@ -24,8 +24,6 @@ type lineFormat struct {
 	rows bool
 	// nanos is what the time of the last line has lost to become milliseconds. It may be nil.
 	nanos *int32
-	// byValue is that of merges. In a table, a forgotten label column merges series.
-	byValue bool
 }
 
 func never() bool { return false }
@@ -46,7 +44,7 @@ func (h *Handler) streamed(ctx *fasthttp.RequestCtx, a *account, begin func(*wor
 	if err != nil {
 		return err
 	}
-	w.merges.reset(f.byValue)
+	w.merges.reset()
 	if err = h.stream(ctx, f, w, a); err == nil {
 		a.merged = w.merges.lost
 	}
@@ -152,6 +150,7 @@ const openPiecesMax = 2
 // that was read. It reports whether there are more lines.
 func decodeLines(f lineFormat, w *worker, lines *lineReader, a *account) (more bool, err error) {
 	b := &w.batch
+	defer w.merges.compare(b)
 	for pieces := 1; ; {
 		if !f.rows {
 			lines.skipEmpty()
@@ -159,12 +158,14 @@ func decodeLines(f lineFormat, w *worker, lines *lineReader, a *account) (more b
 		line, number, ok := lines.next()
 		switch {
 		case ok:
-			rows, samples := len(b.Rows), len(b.Timestamps)
+			before := endOf(b)
 			if err := f.decode(b, line); err != nil {
 				a.lines.add(number, err)
 				lines.untake(line, number)
 			} else if f.nanos != nil {
-				w.merges.add(b, rows, samples, *f.nanos)
+				w.merges.add(b, before, *f.nanos)
+			} else {
+				w.merges.add(b, before, 0)
 			}
 			if size := int64(b.MemoryBytes()); (size > pieceBatchBytes || size > w.claim.held && !w.claim.stretch(size)) && !f.open() {
 				return true, nil
