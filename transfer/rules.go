@@ -55,6 +55,7 @@ type recording struct {
 	group  *definition.Group
 	// mayHaveResults is false if the server had none when the rule began.
 	mayHaveResults bool
+	lookback       int64 // milliseconds; 0 means the server's
 }
 
 // OpenRules evaluates the recording rules of files on a server, over the times of a filter.
@@ -211,7 +212,7 @@ func (b *backfill) record(ctx context.Context, part Part, from, last int64, p *p
 		// One step earlier shows the series that end at from. An unknown warning counts too: results stay for long.
 		result, err = b.query(ctx, r, max(from-r.step, part.from), last, func(w string) bool { return !aboutExpression.MatchString(w) })
 		if err == nil && len(result) > 0 {
-			stored, err = b.storedRounds(ctx, r, from, last)
+			stored, err = b.storedRounds(ctx, r, max(from-r.step, part.from), last)
 		}
 		return result, stored, err
 	}
@@ -222,6 +223,9 @@ func (b *backfill) record(ctx context.Context, part Part, from, last int64, p *p
 			return err
 		}
 		b.checkLimit(r, result)
+		if err := b.findMarkers(ctx, r, stored, from, last); err != nil {
+			return err
+		}
 		skipped, err := r.pack(p, joined, stored, from, last)
 		if skipped > 0 {
 			b.skipped[r.name] += skipped
@@ -293,6 +297,9 @@ func (b *backfill) query(ctx context.Context, r recording, from, to int64, spoil
 	if from == to { // windows may answer a single step roughly, without a warning
 		form.Set("max_source_resolution", "raw")
 	}
+	if r.lookback > 0 {
+		form.Set("lookback_delta", fmt.Sprintf("%dms", r.lookback))
+	}
 	setTime(form, "start", from)
 	setTime(form, "end", to)
 	reply, err := connect.PostForm(ctx, b.server.HTTP, b.server.URL+"/api/v1/query_range", nil, form)
@@ -352,7 +359,7 @@ func (a rangeAnswer) series() ([]recorded, error) {
 	return list, nil
 }
 
-// pack adds the points from one time to another, and a stale marker wherever a series ends. It skips the stored rounds.
+// pack adds the points from one time to another, and a stale marker wherever a series ends. It skips what is stored.
 func (r recording) pack(p *packer, result, stored map[string]recorded, from, to int64) (skipped int, _ error) {
 	for key, s := range result {
 		before := stored[key]
@@ -366,14 +373,16 @@ func (r recording) pack(p *packer, result, stored map[string]recorded, from, to 
 			switch {
 			case next == at:
 				err = fmt.Errorf("two results become %s at %s", s.labels, point.Timestamp.Time().UTC().Format(time.RFC3339))
+			case at < from:
 			case before.has(at):
 				skipped++
-			case at >= from && point.native != nil:
+			case point.native != nil:
 				err = p.histogram(at, 0, nil, point.native)
-			case at >= from:
+			default:
 				err = p.float(at, 0, float64(point.Value))
 			}
-			if err == nil && next > at+r.step && !before.has(at+r.step) {
+			ends := next > at+r.step && !before.has(at+r.step)
+			if err == nil && ends && !before.marked[at+r.step] {
 				err = p.float(at+r.step, 0, math.Float64frombits(value.StaleNaN))
 			}
 			if err != nil {
@@ -387,6 +396,7 @@ func (r recording) pack(p *packer, result, stored map[string]recorded, from, to 
 type recorded struct {
 	labels labels.Labels
 	points []recordedPoint
+	marked map[int64]bool // the rounds at which a stored series has its stale marker
 }
 
 type recordedPoint struct {
@@ -404,7 +414,7 @@ func (r recording) relabel(result []recorded) map[string]recorded {
 		key := ls.String()
 		points := append(joined[key].points, s.points...)
 		slices.SortFunc(points, func(a, b recordedPoint) int { return cmp.Compare(a.Timestamp, b.Timestamp) })
-		joined[key] = recorded{ls, points}
+		joined[key] = recorded{labels: ls, points: points}
 	}
 	return joined
 }

@@ -194,3 +194,18 @@ func TestBackfillWarnsOfAnotherInterval(t *testing.T) {
 		t.Errorf("the report says %s", said)
 	}
 }
+
+// The series ends at every second round, so one of the shorter ranges stops just before a stale marker.
+func TestBackfillWritesEachStaleMarkerOnce(t *testing.T) {
+	n := newRuledNode(t, 1, "groups: [{name: g, interval: 10m, rules: [{record: r, expr: 'vector(time() % 1200) < 600'}]}]")
+	reader := n.reader(t, query.Options{})
+	written := 0
+	for _, minutes := range []time.Duration{20, 30, 60, 60} {
+		from, err := OpenRules(n.files, reader, Filter{Start: ruledHour.Start, End: ruledHour.Start.Add(minutes * time.Minute)}, 0)
+		noError(t, err)
+		written += mustImport(t, from, n.target(), Options{}).Samples
+	}
+	if stored := len(n.contents(t).without("host")); written != stored || stored < 5 {
+		t.Errorf("wrote %d samples, and %d are stored", written, stored)
+	}
+}

@@ -80,6 +80,35 @@ func (b *backfill) storedRounds(ctx context.Context, r recording, from, last int
 	return r.relabel(result), err
 }
 
+// findMarkers notes which ends of the stored series have a stale marker. A marker hides the round before from a selector.
+// An interrupted backfill, or one of a shorter range, leaves ends without a marker.
+func (b *backfill) findMarkers(ctx context.Context, r recording, stored map[string]recorded, from, last int64) error {
+	r.Query = fmt.Sprintf("timestamp(%s)", r.selector())
+	r.lookback = 2 * r.step
+	var visible map[string]recorded // nil until a series ends
+	for key, s := range stored {
+		for _, point := range s.points {
+			end := int64(point.Timestamp) + r.step
+			if end > last || s.has(end) {
+				continue
+			}
+			if visible == nil {
+				result, err := b.query(ctx, r, from, last, func(string) bool { return false }) // storedRounds has seen the warnings.
+				if err != nil {
+					return err
+				}
+				visible = r.relabel(result)
+			}
+			if s.marked == nil {
+				s.marked = map[int64]bool{}
+				stored[key] = s
+			}
+			s.marked[end] = !visible[key].has(end)
+		}
+	}
+	return nil
+}
+
 func (s recorded) has(at int64) bool {
 	_, found := slices.BinarySearchFunc(s.points, at, func(p recordedPoint, at int64) int { return cmp.Compare(int64(p.Timestamp), at) })
 	return found
