@@ -20,6 +20,9 @@ import (
 // deletionBytesMax bounds the selectors of one request. Each request rewrites its partitions, so a request takes many.
 const deletionBytesMax = 256 << 10
 
+// deletionSelectorsMax is how many selectors the server accepts in one request.
+const deletionSelectorsMax = 1000
+
 // errPending means that a shard or region deletes later. A shard then also deletes what it has received meanwhile.
 var errPending = errors.New("a shard or region has yet to delete the old samples: wait until /api/v1/admin/deletions says done")
 
@@ -30,7 +33,8 @@ func (t *Target) route(path string) string { return strings.TrimSuffix(t.URL, "/
 func deletionForms(selectors []string, times reach) (all []url.Values) {
 	size := 0
 	for _, selector := range selectors {
-		if size += len(selector); all == nil || size > deletionBytesMax {
+		size += len(selector)
+		if all == nil || size > deletionBytesMax || len(all[len(all)-1]["match[]"]) == deletionSelectorsMax {
 			form := url.Values{}
 			setTime(form, "start", times.min)
 			setTime(form, "end", times.max)

@@ -46,6 +46,7 @@ func exactSelectors(within []*labels.Matcher, wanted, spared []labels.Labels, te
 	taken := map[string]bool{}
 	for _, ls := range spared {
 		taken[narrowed(nil, ls, telling)] = true
+		taken[byPresence(within, ls, telling)] = true
 	}
 	// A selector with a value for each of these names implies within.
 	everyName := labelNamesOf(slices.Concat(wanted, spared))
@@ -54,15 +55,33 @@ func exactSelectors(within []*labels.Matcher, wanted, spared []labels.Labels, te
 			everyName = append(everyName, m.Name)
 		}
 	}
+	// Every series has a metric name, so its presence narrows nothing.
+	byLabels := slices.ContainsFunc(telling, func(name string) bool { return name != series.MetricName })
 	selectors := map[string]bool{}
 	for _, ls := range wanted {
-		if taken[narrowed(nil, ls, telling)] {
+		if wide := byPresence(within, ls, telling); byLabels && !taken[wide] {
+			selectors[wide] = true
+		} else if taken[narrowed(nil, ls, telling)] {
 			selectors[narrowed(nil, ls, everyName)] = true
 		} else {
 			selectors[narrowed(within, ls, telling)] = true
 		}
 	}
 	return slices.Sorted(maps.Keys(selectors))
+}
+
+// byPresence narrows a selector to the series that have the same of some label names as ls, with any values.
+// So the renaming of a label such as pod needs one selector, and not one for each value.
+func byPresence(base []*labels.Matcher, ls labels.Labels, names []string) string {
+	selector := slices.Clone(base)
+	for _, name := range names {
+		m := &labels.Matcher{Type: labels.MatchEqual, Name: name}
+		if ls.Has(name) {
+			m.Type = labels.MatchNotEqual
+		}
+		selector = append(selector, m)
+	}
+	return selectorText(selector)
 }
 
 func labelNamesOf(all []labels.Labels) []string {
