@@ -12,6 +12,8 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
+
+	"github.com/varve-db/varve/rules/definition"
 )
 
 const (
@@ -76,7 +78,7 @@ func (s *survey) expression(ctx context.Context, query string) (since int64, err
 	}
 	since = s.start
 	s.visited[query] = since
-	expr, err := parser.NewParser(parser.Options{EnableExperimentalFunctions: true}).ParseExpr(query)
+	expr, err := definition.AnyExpression(query)
 	if err != nil {
 		return 0, err
 	}

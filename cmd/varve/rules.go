@@ -96,6 +96,7 @@ func (p *program) rulesCheckCommand() *cobra.Command {
 	}))
 	cmd.Flags().BoolVar(&strict, "strict", false, "exit with 1 on warnings too")
 	bindUnknownFields(cmd, &files)
+	bindFeatures(cmd, &files)
 	return cmd
 }
 
@@ -114,7 +115,14 @@ func (p *program) rulesTestCommand() *cobra.Command {
 	}))
 	cmd.Flags().StringArrayVar(&names, "run", nil, "regular expression for the names of tests; several are alternatives (default: all)")
 	bindUnknownFields(cmd, &files)
+	bindFeatures(cmd, &files)
 	return cmd
+}
+
+func bindFeatures(cmd *cobra.Command, files *offline.RuleFiles) {
+	cmd.Flags().Func("enable-feature", "PromQL `features` as in promtool, such as promql-binop-fill-modifiers", func(list string) error {
+		return files.Enable(strings.Split(list, ","))
+	})
 }
 
 func bindUnknownFields(cmd *cobra.Command, files *offline.RuleFiles) {

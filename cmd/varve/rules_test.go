@@ -126,3 +126,13 @@ func TestBackfillTellsOfRoundsAboveTheLimit(t *testing.T) {
 	file := ruleFile(t, `groups: [{name: g, limit: 1, rules: [{record: r, expr: 'vector(1) or label_replace(vector(2), "a", "b", "", "")'}]}]`)
 	wantRules(t, 0, "rule r exceeds its group's limit of 1, first with 2 series", "backfill", "--url="+serveVarve(t), "--start=-5m", file)
 }
+
+func TestRulesCommandsEnableFeatures(t *testing.T) {
+	rules := ruleFile(t, "groups: [{name: g, rules: [{record: r, expr: 'vector(1) + fill(2) missing'}]}]")
+	tests := ruleFile(t, fmt.Sprintf("{rule_files: [%q], tests: [{promql_expr_test: [{expr: r, exp_samples: [{labels: r, value: 3}]}]}]}", rules))
+	for command, path := range map[string]string{"check": rules, "test": tests} {
+		wantRules(t, 1, "fill", command, path)
+		wantRules(t, 0, ": ok", command, "--enable-feature=promql-duration-expr,promql-binop-fill-modifiers", path)
+		wantRules(t, 2, "is none of", command, "--enable-feature=fill", path)
+	}
+}

@@ -5,13 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/prometheus/prometheus/promql/parser"
+
 	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/kv/memkv"
+	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/rules"
 	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/rules/unittest"
@@ -27,6 +32,31 @@ type RuleFiles struct {
 	IgnoreUnknownFields bool
 	// UnknownFieldAdvice follows an error about such a field.
 	UnknownFieldAdvice string
+
+	engine query.Options
+}
+
+// Enable turns on features of PromQL, by the names that Prometheus has for them.
+func (f *RuleFiles) Enable(features []string) error {
+	switches := map[string]*bool{
+		"promql-binop-fill-modifiers": &f.engine.FillModifiers,
+		"promql-delayed-name-removal": &f.engine.DelayedNameRemoval,
+		"promql-unquoted-utf8-names":  &f.engine.UnquotedUTF8Names,
+	}
+	standing := []string{"promql-experimental-functions", "promql-duration-expr", "promql-extended-range-selectors"}
+	for _, name := range features {
+		if on := switches[name]; on != nil {
+			*on = true
+		} else if !slices.Contains(standing, name) {
+			return fmt.Errorf("%q is none of %s", name, strings.Join(slices.Sorted(maps.Keys(switches)), ", "))
+		}
+	}
+	f.Syntax.Expression = parser.NewParser(parser.Options{
+		EnableExperimentalFunctions: true,
+		EnableBinopFillModifiers:    f.engine.FillModifiers,
+		EnableUnquotedUTF8Names:     f.engine.UnquotedUTF8Names,
+	}).ParseExpr
+	return nil
 }
 
 func (f RuleFiles) writeError(to io.Writer, path string, err error) {
@@ -76,7 +106,7 @@ func (f RuleFiles) Test(ctx context.Context, out io.Writer, paths []string, only
 	failed := 0
 	for _, path := range paths {
 		var s strings.Builder
-		results, err := unittest.RunFile(ctx, path, only, f.parser(), openScratch)
+		results, err := unittest.RunFile(ctx, path, only, f.parser(), f.openScratch)
 		if err != nil {
 			f.writeError(&s, path, err)
 		}
@@ -101,7 +131,7 @@ func (f RuleFiles) Test(ctx context.Context, out io.Writer, paths []string, only
 }
 
 // openScratch implements unittest.Open with a database in memory.
-func openScratch(ctx context.Context, end time.Time, step time.Duration) (rules.Backend, func() error, error) {
+func (f RuleFiles) openScratch(ctx context.Context, end time.Time, step time.Duration) (rules.Backend, func() error, error) {
 	store := memkv.New(memkv.Options{})
 	db, err := tsdb.Open(ctx, store, tsdb.Options{
 		Now: func() time.Time { return end }, EpochPartitionsMax: math.MaxInt32, BacklogMax: math.MaxInt32,
@@ -109,5 +139,8 @@ func openScratch(ctx context.Context, end time.Time, step time.Duration) (rules.
 	if err != nil {
 		return nil, nil, errors.Join(err, store.Close())
 	}
-	return backend.NewRules(db, step), func() error { return errors.Join(db.Close(), store.Close()) }, nil
+	f.engine.SubqueryStep = func() time.Duration { return step }
+	engine := query.New(f.engine)
+	scratch := backend.Rules{DB: db, Engine: func() *query.Engine { return engine }}
+	return scratch, func() error { return errors.Join(db.Close(), store.Close()) }, nil
 }
