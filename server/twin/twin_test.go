@@ -151,6 +151,7 @@ func runSeed(t *testing.T, seed uint64, dir string) {
 	w.note("start")
 	w.detail(w.letDaysPass())
 	w.pass(4)
+	finishDeltas := func() {}
 	for _, s := range w.drawScript() {
 		if s.oneShard && w.varve.sharded() {
 			continue
@@ -162,6 +163,8 @@ func runSeed(t *testing.T, seed uint64, dir string) {
 		w.detail(s.do(w))
 		w.pass(pick(w.random, 1, 1, 2, 3, 6))
 		w.compare(w.compared.Add(-rewrittenMax))
+		finishDeltas()
+		finishDeltas = w.beginDeltas()
 	}
 	w.note("end")
 	w.compare(w.began)

@@ -73,6 +73,7 @@ func (v *varve) arguments(n *node) []string {
 		"--storage.path=" + n.name, "--storage.memory=256MiB", "--storage.disk-reserve=0", "--retention.time=1000d",
 		"--http.listen=" + n.host + ":7480", "--web.external-url=" + externalURL, "--web.enable-admin-api", "--web.enable-lifecycle",
 		"--self-scrape.interval=0", "--ha.replica-label=prometheus_replica", "--ha.failover=45s",
+		"--otlp.native-deltas",
 	}, v.w.settings.flags, v.regionFlags(n))
 	if n.host == farHost {
 		return append(args, "--config.file="+f.path("far.yml"))
