@@ -107,7 +107,7 @@ func TestAHostIsFollowedIntoAJobThatIsTooLarge(t *testing.T) {
 	}
 	s.engine = query.New(query.Options{SeriesMax: 10})
 	r := s.latest(Request{Query: "latency"})
-	if len(r.Findings) != 2 || r.Findings[1].Query != `avg(avg_over_time(load{instance="h2:9100",job="node"}[3m]))` ||
+	if len(r.Findings) != 2 || r.Findings[1].Query != `avg(avg_over_time(load{instance="h2:9100",job="node"}[1m30s]))` ||
 		!strings.Contains(fmt.Sprint(r.Notes), "more than 10 series") {
 		t.Error(describe(r))
 	}
@@ -130,7 +130,7 @@ func TestWhatHasSamplesCountsOnce(t *testing.T) {
 	s.add(labels.FromStrings("__name__", "later", "job", "later"), []int64{testNow.Unix() - 9000, testNow.Unix() + 60}, stepAt(0, 1, 1))
 	s.commit()
 	r := s.latest(Request{Query: "latency"})
-	if r.Searched != 2 || r.Series != 2 || r.OtherJobs != 1 || !strings.HasSuffix(fmt.Sprint(r.Notes), "too few samples: young_total.]") {
+	if len(r.Leads) != 1 || r.Searched != 2 || r.Series != 2 || r.OtherJobs != 1 || !strings.HasSuffix(fmt.Sprint(r.Notes), "too few samples: young_total.]") {
 		t.Errorf("%+v", r)
 	}
 }

@@ -26,10 +26,13 @@ func TestEverySentenceIsTrueOfItsGraph(t *testing.T) {
 		if r.Expression == nil {
 			in.Fatal("the report lacks the expression")
 		}
-		all := slices.Concat([]*Finding{r.Expression}, r.Findings, r.Rollouts, r.Labels, r.Metrics)
+		all := slices.Concat([]*Finding{r.Expression}, r.Leads, r.Rollouts, r.Labels, r.Metrics)
 		for i, f := range all {
 			if slices.Index(all, f) == i {
 				c := claim{in, f, in.draw(f.Query)}
+				if f.Kind == Rose || f.Kind == Fell {
+					c.discountOutliers()
+				}
 				c.checkFigures()
 				c.checkSentences()
 				c.checkLabels()
@@ -77,8 +80,8 @@ var readings = []struct {
 	{`.+ (rose|fell) from (\S+) to (\S+)`, func(c claim, w []string) bool {
 		return c.hasMeans(w[2], w[3]) && w[2] != w[3] && (w[1] == "rose") == (c.during > c.before)
 	}},
-	{`.+ (rose|fell) against its trend: (.+) before, and (.+) in the range`, func(c claim, w []string) bool {
-		return c.hasMeans(w[2], w[3]) && (w[1] == "rose") == (c.during > c.trend())
+	{`.+ (rose|fell) for \S+ and reached (\S+) at about .+`, func(c claim, w []string) bool {
+		return readsAs(w[2], c.points[len(c.points)-1]) && (w[1] == "rose") == (c.baseline[len(c.baseline)-1] > c.baseline[0])
 	}},
 	{`.+ shows no clear change: (.+) before, and (.+) in the range`, func(c claim, w []string) bool {
 		return c.hasMeans(w[1], w[2]) && !c.hasStep()
@@ -239,5 +242,13 @@ func (c claim) checkShare() {
 	ofTrend := min(1, 1-(rest.during-rest.trend())/(whole.during-whole.trend()))
 	if f.Share < min(ofMean, ofTrend)-0.15 || f.Share > max(ofMean, ofTrend)+0.15 {
 		c.refute("the share is %.2f, but %.2f of the change is gone without these series", f.Share, ofMean)
+	}
+}
+
+// discountOutliers takes the baseline's median, if its mean is further from it than a tenth of the change.
+func (d *drawing) discountOutliers() {
+	middle := slices.Sorted(slices.Values(d.baseline))[len(d.baseline)/2]
+	if math.Abs(d.before-middle) > math.Abs(d.during-middle)/10 {
+		d.before = middle
 	}
 }

@@ -7,10 +7,10 @@
 //     The expression's jobs come first, then its pods and hosts in other jobs, then the rest of those jobs (jobs.go).
 //  3. A view is read into a table, with a row for each series. Only one table is in memory at a time.
 //  4. locate descends through the table's labels to the groups of rows that changed while their siblings did not.
-//     measure says how far a group left the level, trend and noise of its baseline. Pods that come and go are
+//     measure says how far a group left the median of its baseline, or that it ran out (exhaustion.go). Pods that come and go are
 //     compared by the labels that outlast them (pods.go), and their replacement is one finding (rollout.go).
 //  5. The groups are ranked. The best get a query, which gives their sentence and tells whether they changed a day
-//     earlier too. They count as causes only if the expression has a fault (causes.go).
+//     earlier too. Three become the leads, which count as causes only if the expression has a fault (causes.go).
 //
 // Above: query/api. Below: query, whose Group runs all queries as one request.
 // Concurrency: a search belongs to one goroutine; searches share nothing.

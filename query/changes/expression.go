@@ -181,6 +181,7 @@ func (p printer) ratio(num, den parser.Expr) shape {
 		}
 	}
 	slices.Sort(v.ignored)
+	bottom.ignored = v.ignored
 	return shape{views: []*view{v, top, bottom}}
 }
 

@@ -91,7 +91,7 @@ func TestIncidentsAreExplained(t *testing.T) {
 			in.Logf("missed %v: %s", missed, in.story())
 		}
 	})
-	t.Log(card.String())
+	t.Log(card.table("cause", "onset", "rollout", "no fault"))
 	for _, goal := range incidentGoals {
 		if all := card.cells[[2]string{"all", goal.name}]; 100*all.met < goal.percent*all.tried {
 			t.Errorf("%s: %d of %d, want %d %%", goal.name, all.met, all.tried, goal.percent)
@@ -184,7 +184,7 @@ func (in *incident) story() string {
 	}
 	fmt.Fprintf(&text, "\nreport: from %d to %d, step %d s, has an onset: %v", minute(r.Start), minute(r.End), r.Step, r.Onset != 0)
 	for i, f := range r.Findings[:min(6, len(r.Findings))] {
-		fmt.Fprintf(&text, "\n%d. %s %v %s", i+1, cmp.Or(f.Metric, f.Form), f.Labels, cmp.Or(f.Sentence, string(f.Kind)))
+		fmt.Fprintf(&text, "\n%d. %.2f %s %v %s", i+1, f.Score, cmp.Or(f.Metric, f.Form), f.Labels, cmp.Or(f.Sentence, string(f.Kind)))
 	}
 	for _, f := range r.Rollouts {
 		fmt.Fprintf(&text, "\nrollout: %v %q from %d to %d", f.Labels, f.Rollout.Version, minute(f.Rollout.From), minute(f.Rollout.Until))
@@ -217,18 +217,18 @@ func (s *scorecard) add(met map[string]bool, rows ...string) {
 	}
 }
 
-func (s *scorecard) String() string {
+func (s *scorecard) table(goals ...string) string {
 	var text strings.Builder
 	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	fmt.Fprint(w, "\nkind")
-	for _, goal := range incidentGoals {
-		fmt.Fprint(w, "\t", goal.name)
+	for _, goal := range goals {
+		fmt.Fprint(w, "\t", goal)
 	}
 	for _, row := range slices.Compact(slices.Sorted(slices.Values(s.rows))) {
 		fmt.Fprint(w, "\n", row)
-		for _, goal := range incidentGoals {
+		for _, goal := range goals {
 			fmt.Fprint(w, "\t")
-			if cell := s.cells[[2]string{row, goal.name}]; cell.tried > 0 {
+			if cell := s.cells[[2]string{row, goal}]; cell.tried > 0 {
 				fmt.Fprintf(w, "%d/%d", cell.met, cell.tried)
 			}
 		}

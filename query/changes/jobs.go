@@ -20,9 +20,9 @@ type Jobs string
 const (
 	// OwnJobs stays in the scope.
 	OwnJobs Jobs = "own"
-	// NearJobs follows a fault's pods and hosts into the other jobs, and then reads nearSeriesMax of their other series.
+	// NearJobs follows a change's pods and hosts into the other jobs, and then reads nearSeriesMax of their other series.
 	NearJobs Jobs = "near"
-	// AllJobs reads as much of all jobs as the limits of a query allow, even if there is no fault.
+	// AllJobs reads as much of all jobs as the limits of a query allow.
 	AllJobs Jobs = "all"
 )
 
@@ -54,7 +54,7 @@ func (s *search) scanAll(ctx context.Context) error {
 	own := s.scope
 	s.report.Selector = selectorText(own)
 	err := s.scanAreas(early, []*area{{scope: own}}, math.MaxInt)
-	if err == nil && len(own) > 0 && (s.request.Jobs == AllJobs || s.request.Jobs == NearJobs && s.fault()) {
+	if err == nil && len(own) > 0 && (s.request.Jobs == AllJobs || s.request.Jobs == NearJobs) {
 		err = s.scanOthers(early, own)
 	}
 	if err != nil && early.Err() == nil && !skippable(err) {
@@ -111,9 +111,9 @@ func (s *search) scanOthers(ctx context.Context, own []*labels.Matcher) error {
 
 // trails select the pods and the hosts of the change in other jobs.
 func (s *search) trails() (ms []*labels.Matcher) {
-	leads := s.leads()
-	for _, lead := range leads[:min(len(leads), 2)] {
-		pods, hosts := slices.Collect(maps.Keys(lead.origin.places.pods)), slices.Collect(maps.Keys(lead.origin.places.hosts))
+	symptoms := s.symptoms()
+	for _, f := range symptoms[:min(len(symptoms), 2)] {
+		pods, hosts := slices.Collect(maps.Keys(f.origin.places.pods)), slices.Collect(maps.Keys(f.origin.places.hosts))
 		if len(pods) > 0 && len(pods) <= followedMax {
 			ms = append(ms, oneOf("pod", pods, ""))
 		}

@@ -24,14 +24,10 @@ type spot struct {
 // locate returns up to n spots among the open rows. They share no rows.
 func (t *table) locate(open []int32, n int) (spots []spot) {
 	for len(spots) < n && len(open) > 0 && t.ended() == nil {
-		g := t.descend(t.group(open))
-		if !g.significant() {
-			g = t.strongestRow(open)
-		}
-		if !g.significant() || t.ended() != nil {
+		s, ok := t.nextSpot(open)
+		if !ok || t.ended() != nil {
 			break
 		}
-		s := t.widen(g, open)
 		if s.presence() && len(open) < len(t.rows) {
 			// Its labels must not select other rows, which would fill the gap.
 			s.by = t.describe(s.group, t.all())
@@ -42,6 +38,45 @@ func (t *table) locate(open []int32, n int) (spots []spot) {
 		open = slices.DeleteFunc(slices.Clone(open), func(r int32) bool { return taken[r] || s.routine && t.transient[r] })
 	}
 	return spots
+}
+
+func (t *table) nextSpot(open []int32) (spot, bool) {
+	whole := t.group(open)
+	if t.byShare && !whole.presence() && (whole.significant() || len(open) == len(t.rows) && whole.z >= zSeen) {
+		if g := t.explaining(whole); len(g.rows) < len(open) {
+			return spot{group: g, by: t.describe(g, open)}, true
+		}
+	}
+	g := t.descend(whole)
+	if !g.significant() {
+		// There are many rows, so one that is lost in every sum needs more certainty.
+		if g = t.strongestRow(open); g.z < 1.5*zMin {
+			return spot{}, false
+		}
+	}
+	return t.widen(g, open), true
+}
+
+// explaining narrows a ratio to the fewest labels that explain most of its change. A group counts by its share of the
+// excess in the numerator, less its share of the denominator.
+func (t *table) explaining(whole group) group {
+	const labelCost = 0.02
+	weight := func(g group) float64 { return mean(t.sum(g.rows).weight[t.start:]) }
+	total := weight(whole)
+	best, most := whole, shareMin
+	for parent := (group{}); len(parent.rows) != len(best.rows); most += labelCost {
+		parent = best
+		for i := range t.columns {
+			for _, g := range t.split(parent.rows, &t.columns[i]) {
+				part := weight(g) / total
+				if share := min(part*g.delta/whole.delta, 1); share > 2.0/3 && share-part > most {
+					best = g
+					most = share - part
+				}
+			}
+		}
+	}
+	return best
 }
 
 // marks tells for each of n rows whether it belongs to the spot or its peers.
@@ -120,16 +155,10 @@ func (t *table) descend(g group) group {
 }
 
 func byStrength(a, b group) int {
-	rank := func(g group) float64 {
-		if !g.significant() {
-			return 0
-		}
-		return g.strength()
-	}
-	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(math.Abs(a.delta), math.Abs(b.delta)))
+	return cmp.Or(cmp.Compare(min(a.z, zMin), min(b.z, zMin)), cmp.Compare(a.strength(), b.strength()))
 }
 
-// strongestRow finds a change of one series that is lost in every sum. There are many rows, so it asks for more certainty.
+// strongestRow returns the series that changed most.
 func (t *table) strongestRow(rows []int32) (best group) {
 	finest := slices.Chunk(rows, 1)
 	if t.coarse {
@@ -140,7 +169,7 @@ func (t *table) strongestRow(rows []int32) (best group) {
 			break
 		}
 		g := t.group(cell)
-		if g.z >= 1.5*zMin && !(g.presence() && t.churns) && byStrength(g, best) > 0 {
+		if !(g.presence() && t.churns) && byStrength(g, best) > 0 {
 			best = g
 		}
 	}
@@ -152,15 +181,11 @@ func (t *table) strongestRow(rows []int32) (best group) {
 func standsApart(g group, siblings []group, parent change) bool {
 	along, behind := 0, 0
 	for _, s := range siblings {
-		noise := s.noise
-		if g.abrupt {
-			noise = s.jumpNoise
-		}
 		switch {
 		case s.rows[0] == g.rows[0]:
 		case s.follows(g.change):
 			along++
-		case g.presence() || noise > 0 && math.Abs(s.scaled(g.change)) >= 2*noise:
+		case g.presence() || s.noise > 0 && math.Abs(s.scaled(g.change)) >= 2*s.noise:
 			behind++
 		}
 	}
@@ -169,10 +194,10 @@ func standsApart(g group, siblings []group, parent change) bool {
 
 // scaled returns the delta that c would have if it changed by the same factor as leader.
 func (c change) scaled(leader change) float64 {
-	if leader.expected == 0 {
-		return math.Copysign(max(math.Abs(leader.delta), math.Abs(c.expected)), leader.delta)
+	if leader.size == 0 {
+		return math.Copysign(max(math.Abs(leader.delta), math.Abs(c.size)), leader.delta)
 	}
-	return leader.delta * math.Abs(c.expected/leader.expected)
+	return leader.delta * math.Abs(c.size/leader.size)
 }
 
 // follows reports whether c has a third of leader's change, as a factor or as an amount.

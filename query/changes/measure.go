@@ -6,24 +6,25 @@ import (
 )
 
 const (
-	// zMin is how many standard errors make a change. A search makes about 100,000 comparisons, and noise has long tails.
+	// zMin is how many times its noise a line must move to stand out. A trend that goes on reaches about 4.
 	zMin = 6.0
-	// zMax is where more certainty stops adding to a rank.
-	zMax = 60.0
+	// zSeen is the least distance that a sentence calls a rise or a fall.
+	zSeen = 1.5
+	// zMax is the distance of a clean step from zero, which no change exceeds.
+	zMax = 300.0
 	// fitMin is the fewest points that make a baseline.
 	fitMin = 5
 )
 
-// change is how a line differs in the range from what its baseline predicts.
+// change is how a line differs in the range from its baseline.
 type change struct {
 	kind     Kind
-	z        float64 // the difference in standard errors, never negative
+	z        float64 // the distance in units of noise, never negative
 	delta    float64 // the mean difference
-	expected float64
-	noise    float64 // the standard error of delta; 0 if the line has no baseline
-	// jumpNoise is how far the baseline leaves its course within a few steps. abrupt means that z is measured by it.
-	jumpNoise float64
-	abrupt    bool
+	expected float64 // the median of the baseline
+	size     float64 // expected, counted from zero; for a share near 1 or 100, counted from there
+	noise    float64 // 0 if the line has no baseline
+	ramp     ramp    // if the line ran out
 }
 
 func (c change) significant() bool { return c.z >= zMin }
@@ -38,21 +39,7 @@ func (c change) relative() float64 {
 	if c.delta == 0 {
 		return 0
 	}
-	return min(1, math.Abs(c.delta)/max(math.Abs(c.expected), math.Abs(c.expected+c.delta)))
-}
-
-// exceeds reports whether a change is at least a part of its value. In a line that is nearly constant, such as
-// an availability, every certain change counts.
-func (c change) exceeds(part float64) bool {
-	return c.relative() >= part || c.significant() && c.noise <= 0.002*math.Abs(c.expected)
-}
-
-// magnitude tells large changes apart, which strength does not. It grows from 0.7 to 1 at a factor of 20.
-func (c change) magnitude() float64 {
-	if c.presence() {
-		return 0.8
-	}
-	return 0.7 + 0.1*min(-math.Log(1-c.relative()), 3)
+	return min(1, math.Abs(c.delta)/max(math.Abs(c.size), math.Abs(c.size+c.delta)))
 }
 
 // strength is between 0 and 1, and high for a change that is both certain and large.
@@ -69,6 +56,8 @@ type line struct {
 	floor float64
 	// eventSeconds turns value times weight into a number of events; 0 if the line counts none.
 	eventSeconds float64
+	// gauge means that the line is an amount, which can run out.
+	gauge bool
 }
 
 // periods divides the points of a line. Those in [first, fitEnd) predict those from start on. The points between
@@ -83,85 +72,67 @@ func newPeriods(first, start int) periods {
 	return periods{first, start - (start-first)/8, start}
 }
 
-// measure compares the range with the baseline.
+// measure compares the range with the median of the baseline, in units of the baseline's own deviations.
 func (p periods) measure(l *line) change {
 	if kind := p.presence(l.seen); kind != Steady {
-		return change{kind: kind, z: zMax / 2}
+		return change{kind: kind, z: 3 * zMin}
 	}
-	base, during := l.values[:p.fitEnd], l.values[p.start:]
-	f, ok := fitLine(base)
-	if !ok {
+	var baseRoom, rangeRoom [baselineSteps]float64
+	base, during := sortedPoints(baseRoom[:0], l.values[:p.fitEnd]), sortedPoints(rangeRoom[:0], l.values[p.start:])
+	if len(base) < fitMin || len(during) == 0 {
 		return change{kind: Steady}
 	}
-	if mostlyZero(base) {
-		f.sigma = max(f.sigma, l.floor)
-	}
-	var room [rangeSteps * 2]float64
-	off := f.deviations(room[:0], during, p.start)
-	if len(off) == 0 {
-		return change{kind: Steady}
-	}
-	c := change{kind: Steady, delta: mean(off)}
-	c.expected = mean(during) - c.delta
-	// A constant has no noise, but not every step of it is a change.
-	least := max(1e-3*math.Abs(c.expected), 1e-3*math.Abs(c.delta), math.SmallestNonzeroFloat64)
-	c.noise = max(f.standardError(len(off)), least)
-	c.z = math.Abs(dampedMean(off)) / c.noise
-	c.z = max(c.z, burst(off, c.delta)/max(f.standardError(1), least))
-	if calm, ok := f.withoutOutliers(base); ok {
-		// An earlier incident must not hide this one. Bursts that recur do not move the median.
-		off = calm.deviations(room[:0], during, p.start)
-		slices.Sort(off)
-		median := min(math.Abs(off[len(off)/3]), math.Abs(off[len(off)*2/3]))
-		noise := max(calm.standardError(1), l.floor, least)
-		if off[len(off)/3]*off[len(off)*2/3] > 0 && median/noise > max(c.z, zMin) {
-			c = change{z: median / noise, delta: mean(off), expected: mean(during) - mean(off), noise: noise}
+	c := change{kind: Rose, expected: quantile(base, 0.5)}
+	c.delta = mean(during) - c.expected
+	c.size = c.expected
+	for _, full := range []float64{1, 100} {
+		if c.expected >= 0.9*full && max(quantile(base, 1), quantile(during, 1)) <= full*(1+1e-9) {
+			c.size -= full
 		}
 	}
-	p.tryJump(&c, l, least)
-	p.boundByEvents(&c, l)
-	switch {
-	case !finite(c.z) || c.delta == 0:
-		return change{kind: Steady, expected: c.expected, noise: c.noise, jumpNoise: c.jumpNoise}
-	case c.delta > 0:
-		c.kind = Rose
-	default:
+	// Two thirds of the range are at least as far away as lasting.
+	lasting, peak := quantile(during, 1.0/3)-c.expected, quantile(during, 1)-c.expected
+	if c.delta < 0 {
 		c.kind = Fell
+		lasting, peak = c.expected-quantile(during, 2.0/3), c.expected-during[0]
+	}
+	deviations := mapPoints(base, func(v float64) float64 { return math.Abs(v - c.expected) })
+	slices.Sort(deviations)
+	// A constant has no noise, but not every step of it is a change.
+	least := 0.3*mean(deviations) + 0.02*math.Abs(c.size) + 0.01*peak
+	if c.size == 0 {
+		least += l.floor
+	}
+	c.noise = (quantile(deviations, 0.9) + least) / 3
+	// An earlier incident must not hide a change that lasts, so that is measured by the calm part of the baseline.
+	c.z = max(math.Abs(c.delta)/c.noise, lasting/(quantile(deviations, 0.7)+least*2/3))
+	p.boundByEvents(&c, l)
+	if !finite(c.z) || math.Abs(c.delta) <= 1e-9*math.Abs(c.expected) { // rounding
+		return change{kind: Steady, expected: c.expected, size: c.size, noise: max(c.noise, math.SmallestNonzeroFloat64)}
+	}
+	if r, ok := p.exhaustion(l.values); ok && l.gauge {
+		c.ramp = r
+		c.z = zMax
 	}
 	return c
 }
 
-// tryJump looks for a sudden step, if c is not certain. Over many hours a daily cycle bends so far that no prediction
-// holds, but it never jumps.
-func (p periods) tryJump(c *change, l *line, least float64) {
-	const side, lag = 3, 4 // points that must agree on each side, and the distance of their middles
-	var squares, n float64
-	for i := 2 * lag; i < p.fitEnd; i++ {
-		if turn := l.values[i] - 2*l.values[i-lag] + l.values[i-2*lag]; finite(turn) {
-			squares += turn * turn / 2
-			n++
-		}
-	}
-	if n < 3*fitMin {
-		return
-	}
-	c.jumpNoise = max(math.Sqrt(squares/n), l.floor, least)
-	for i := p.fitEnd; i+side <= len(l.values) && !c.significant(); i++ {
-		before, after := l.values[i-lag:i-lag+side], l.values[i:i+side]
-		if math.Abs(after[0]-before[side-1]) < zMin*c.jumpNoise {
-			continue
-		}
-		drift := l.values[i-lag] - l.values[i-2*lag] // A slope that goes on is no jump.
-		gap := max(slices.Min(after)-slices.Max(before)-max(drift, 0), slices.Min(before)-slices.Max(after)+min(drift, 0))
-		if math.Abs(mean(after)-l.values[i-2*lag]) < gap/2 {
-			continue // A spike has ended.
-		}
-		if z := gap / c.jumpNoise; z >= zMin && i+side > p.start {
-			level := mean(before)
-			*c = change{z: z, delta: mean(after) - level, expected: level, noise: c.jumpNoise, jumpNoise: c.jumpNoise, abrupt: true}
-		}
-	}
+// sortedPoints appends the values that are no gaps, ascending.
+func sortedPoints(dst, values []float64) []float64 {
+	dst = slices.DeleteFunc(append(dst, values...), func(v float64) bool { return !finite(v) })
+	slices.Sort(dst)
+	return dst
 }
+
+// quantile is NaN if there are no points.
+func quantile(sorted []float64, q float64) float64 {
+	if len(sorted) == 0 {
+		return math.NaN()
+	}
+	return sorted[int(q*float64(len(sorted)-1)+0.5)]
+}
+
+func median(values []float64) float64 { return quantile(sortedPoints(nil, values), 0.5) }
 
 // presence tells whether series began to exist, or were there throughout and then missing for a third of the range.
 func (p periods) presence(seen []bool) Kind {
@@ -191,127 +162,6 @@ func (p periods) boundByEvents(c *change, l *line) {
 	root := func(value float64) float64 { return math.Sqrt(max(value*exposure, 0) + 0.4) }
 	c.z = min(c.z, 2*math.Abs(root(c.expected+c.delta)-root(c.expected)))
 	c.noise = max(c.noise, root(c.expected)/exposure)
-}
-
-// fit describes a baseline.
-type fit struct {
-	intercept, slope float64
-	level            float64 // of the last quarter
-	sigma            float64 // of the points around the line
-	memory           float64 // the correlation of neighbouring points, from 0 to 1
-	points           int
-}
-
-func fitLine(values []float64) (f fit, ok bool) {
-	var sumX, sumY, xx, xy float64
-	for i, v := range values {
-		if finite(v) {
-			f.points++
-			sumX += float64(i)
-			sumY += v
-		}
-	}
-	if f.points < fitMin {
-		return f, false
-	}
-	n := float64(f.points)
-	meanX, meanY := sumX/n, sumY/n
-	for i, v := range values {
-		if finite(v) {
-			xx += (float64(i) - meanX) * (float64(i) - meanX)
-			xy += (float64(i) - meanX) * (v - meanY)
-		}
-	}
-	f.slope = xy / xx
-	f.intercept = meanY - f.slope*meanX
-	var squares, steps, previous float64
-	index, last := 0, max(3, f.points/4)
-	for i, v := range values {
-		if !finite(v) {
-			continue
-		}
-		residual := v - f.at(i)
-		squares += residual * residual
-		if index > 0 {
-			steps += (residual - previous) * (residual - previous)
-		}
-		if index >= f.points-last {
-			f.level += v / float64(last)
-		}
-		previous = residual
-		index++
-	}
-	f.sigma = math.Sqrt(squares / (n - 2))
-	if squares > 0 {
-		f.memory = max(0, 1-steps/(2*squares))
-	}
-	return f, true
-}
-
-func (f fit) at(i int) float64 { return f.intercept + f.slope*float64(i) }
-
-// deviations appends how far each point lies outside the span between the last level and the trend.
-// So a trend may go on or stop, and neither is a change.
-func (f fit) deviations(dst, values []float64, first int) []float64 {
-	for i, v := range values {
-		if finite(v) {
-			trend := f.at(first + i)
-			off := v - min(max(v, min(trend, f.level)), max(trend, f.level))
-			if math.Abs(off) <= 1e-9*math.Abs(v) { // rounding
-				off = 0
-			}
-			dst = append(dst, off)
-		}
-	}
-	return dst
-}
-
-// standardError is that of the mean deviation of n points. A line that wanders or bends strays further from a
-// prediction than its points scatter, and a short baseline tells little about either.
-func (f fit) standardError(n int) float64 {
-	return f.sigma * (math.Sqrt(1/float64(n)+0.1) + 2*f.memory*f.memory) * (1 + 6/float64(f.points))
-}
-
-// withoutOutliers fits again without the few points that lie far from the line, if there are some.
-func (f fit) withoutOutliers(values []float64) (fit, bool) {
-	var calm []float64
-	for i, v := range values {
-		if math.Abs(v-f.at(i)) > 2.5*f.sigma && f.sigma > 0 {
-			if calm == nil {
-				calm = slices.Clone(values)
-			}
-			// The neighbours share a window with it.
-			for k := max(i-1, 0); k <= min(i+1, len(calm)-1); k++ {
-				calm[k] = math.NaN()
-			}
-		}
-	}
-	refit, ok := fitLine(calm)
-	return refit, ok && refit.sigma < f.sigma/3
-}
-
-// dampedMean gives the most extreme point a third of its weight, unless another comes close.
-func dampedMean(off []float64) float64 {
-	var sum, first, second float64
-	for _, v := range off {
-		sum += v
-		if math.Abs(v) > math.Abs(first) {
-			first, second = v, first
-		} else if math.Abs(v) > math.Abs(second) {
-			second = v
-		}
-	}
-	damped := math.Copysign(max(math.Abs(first)/3, math.Abs(second)), first)
-	return (sum - first + damped) / float64(len(off))
-}
-
-// burst returns the largest deviation in a direction that three points in a row reach.
-func burst(off []float64, direction float64) (largest float64) {
-	sign := math.Copysign(1, direction)
-	for i := 2; i < len(off); i++ {
-		largest = max(largest, min(sign*off[i-2], sign*off[i-1], sign*off[i]))
-	}
-	return largest
 }
 
 func mostlyZero(values []float64) bool {

@@ -52,7 +52,7 @@ func (s *search) scan(ctx context.Context, name string, names []string, use func
 		count := "histogram_count(" + rate + ")"
 		better = []*view{s.mean(name, [2]string{name, name}, [2]string{"histogram_sum(" + rate + ")", count}), s.sum(name, formRate, count)}
 		better[1].counts = true
-	case guessed && t.growsOnly():
+	case guessed && t.growsOnly() && t.strongestRow(t.all()).ramp == ramp{}: // A leak grows like a counter.
 		better = []*view{s.sum(name, formRate, rate)}
 	default:
 		use(v, t)
@@ -97,6 +97,7 @@ func (s *search) viewOf(name string, typed model.MetricType, names []string, g g
 	case typed == model.MetricTypeHistogram:
 		return s.average(name, formValue, "last_over_time(%s"+window+")"), false // It only has to show that it is native.
 	}
+	window = brackets(max(g.step, g.interval*3/2)) // A longer one would blur a short change.
 	return s.average(name, formValue, "avg_over_time(%s"+window+")"), typed != model.MetricTypeGauge
 }
 

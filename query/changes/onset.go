@@ -132,7 +132,7 @@ func chooseEpisode(values []float64, marked int) (best episode, ok bool) {
 			}
 			if e.from < marked-rangeSteps {
 				// Nobody has pointed at this time, so the change must be beyond doubt.
-				if e.z < 1.5*zMin || !e.exceeds(2*faultMin) {
+				if e.z < 1.5*zMin || e.relative() < 2*faultMin {
 					continue
 				}
 				weight /= 2
@@ -187,7 +187,6 @@ func episodeAt(values []float64, at int) (e episode, ok bool) {
 	if !c.significant() || c.presence() {
 		return e, false
 	}
-	base, _ := fitLine(values[max(at-baselineSteps, 0):at])
 	e = episode{level: c.expected, sign: math.Copysign(1, c.delta)}
 	away := func(i int) float64 { return e.sign * (values[i] - e.level) }
 	peak := at
@@ -197,7 +196,7 @@ func episodeAt(values []float64, at int) (e episode, ok bool) {
 		}
 	}
 	e.from = peak
-	for e.from > max(at-rangeSteps, 1) && away(e.from-1) > max(2*base.sigma, away(peak)/20) {
+	for e.from > max(at-rangeSteps, 1) && away(e.from-1) > max(min(3*c.noise, away(peak)/2), away(peak)/20) {
 		e.from--
 	}
 	height := away(peak)
@@ -211,7 +210,7 @@ func episodeAt(values []float64, at int) (e episode, ok bool) {
 		}
 	}
 	e.change = measureFrom(e.from, e.until)
-	return e, e.significant() && e.sign*e.delta > 0 && e.exceeds(faultMin)
+	return e, e.significant() && e.sign*e.delta > 0 && e.relative() >= faultMin
 }
 
 // ends returns the indexes of the first and the last point; last is -1 if there is none.

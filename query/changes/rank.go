@@ -10,12 +10,15 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/promql/parser"
 )
 
 const (
 	// How many spots are looked for in the expression, and in each metric.
 	expressionSpots = 6
 	metricSpots     = 3
+	// drawnMin is how many candidates the leads are chosen from, whatever the limit.
+	drawnMin = 12
 	// shareMin is the least part of the expression's change that a label value must explain.
 	shareMin = 0.1
 	// relativeMin is the least relative change of another metric.
@@ -43,8 +46,9 @@ func (s *search) explain(ctx context.Context) error {
 	if err := s.complete(ctx, whole); err != nil {
 		return err
 	}
-	if s.report.Onset != 0 && whole.Kind == Steady && !s.firing {
-		// The graph does not bear the onset out, so the range goes back.
+	doubtful := whole.Kind == Steady || whole.origin.change.z < 0.75*zMin
+	if s.report.Onset != 0 && (doubtful || whole.Daily) && !s.firing {
+		// The graph does not bear the onset out, or it is that of the daily cycle, so the range goes back.
 		s.report.Onset = 0
 		s.setGrid(newGrid(s.request, s.grid.interval))
 		return s.explain(ctx)
@@ -88,9 +92,9 @@ func (s *search) explainBy(ctx context.Context, v *view) error {
 	for _, spot := range t.spots(expressionSpots) {
 		f := t.finding(v, spot)
 		f.Score = spot.strength()
-		if whole.z >= zMin/2 && !v.extreme {
+		if whole.z >= zSeen && !v.extreme {
 			f.Share = math.Round(100*t.share(spot, whole.change)) / 100
-			f.Score *= math.Sqrt(f.Share)
+			f.Score = math.Sqrt(f.Score * f.Share)
 			if f.Share < shareMin {
 				continue
 			}
@@ -137,7 +141,8 @@ func (s *search) shareOfGraph(ctx context.Context, f *Finding) (float64, error) 
 	}
 	rest, err := s.line(ctx, p.takeApart(s.expr).views[0].show(nil), s.grid)
 	whole := s.report.Expression
-	share := 1 - (mean(rest[s.grid.before:])-mean(rest[:s.grid.before]))/float64(whole.During-whole.Before)
+	moved := float64(whole.During) - median(whole.origin.values[:s.grid.before])
+	share := 1 - (mean(rest[s.grid.before:])-median(rest[:s.grid.before]))/moved
 	if !finite(share) {
 		return 0, err
 	}
@@ -196,17 +201,27 @@ func matchers(set map[string]string) (ms []*labels.Matcher) {
 // score rates the spots of a metric. A spot gains if it has the shape of the expression's change, and its place.
 func (s *search) score(v *view, t *table, a *area) (found []*Finding) {
 	s.history = s.history || t.fitEnd > t.first
-	for _, spot := range t.spots(metricSpots) {
-		if spot.routine || spot.relative() < relativeMin {
-			continue
+	spots := t.spots(metricSpots)
+	if len(spots) == 0 { // The leads are the best changes, even if none stands out.
+		if g := t.strongestRow(t.all()); g.z > 0 && !g.presence() {
+			g.z = min(g.z, 0.99*zMin)
+			spots = append(spots, spot{group: g, by: t.describe(g, t.all())})
 		}
+	}
+	for _, at := range spots {
+		// A fault spreads to the callers, so the service that changed most need not be its source.
+		if len(at.peers) > 0 && slices.Contains(workloadLabels, at.by[0].name) {
+			spots = append(spots, spot{group: slices.MaxFunc(at.peers, byStrength), by: at.by, routine: at.routine})
+		}
+	}
+	for _, spot := range spots {
 		f := t.finding(v, spot)
-		if s.repeatsExpression(f) {
+		if spot.routine || s.inExpression(f, t, spot) {
 			continue
 		}
-		f.Score = spot.strength() * spot.magnitude() / 2
-		if s.inExpression(f) {
-			f.Score /= 2 // It shows the symptom again.
+		f.Score = spot.strength()
+		if spot.ramp.until > 0 {
+			f.Score = 1.5 // What ran out comes before all that it made jump.
 		}
 		if f.Kind == Vanished {
 			f.Score *= 0.7 // What replaces a series says more than its end.
@@ -233,18 +248,14 @@ func (f *Finding) narrow(m *labels.Matcher, t *table) {
 
 // likeness is the factor by which a finding gains from the lead that it resembles most.
 func (s *search) likeness(f *Finding, values []float64) (most float64) {
-	for _, lead := range s.leads() {
+	for _, lead := range s.symptoms() {
 		factor := 1 + 0.5*lead.origin.places.nearness(f.origin.places)
 		if f.overlaps(lead) {
 			factor = max(factor, 1.25)
 		}
-		if lead.Kind != Steady {
-			points := make([]float64, len(lead.Points))
-			for i, p := range lead.Points {
-				points[i] = float64(p)
-			}
-			r := correlation(points, values)
-			factor *= 0.4 + 0.9*r*r
+		if lead.origin.change.z >= zSeen && f.origin.change.ramp.until == 0 {
+			r := correlation(lead.origin.values, values)
+			factor *= 0.5 + 0.5*r*r
 		}
 		most = max(most, factor)
 	}
@@ -275,23 +286,18 @@ func (f *Finding) covers(other *Finding) bool {
 	return f.Kind == other.Kind && len(f.Labels) == len(other.Labels)
 }
 
-// repeatsExpression reports whether f is about a metric of the expression, in series that already explain it.
-func (s *search) repeatsExpression(f *Finding) bool {
-	same := func(o *Finding) bool { return o != nil && o.covers(f) }
-	return (same(s.report.Expression) || slices.ContainsFunc(s.report.Labels, same)) && s.inExpression(f)
+// inExpression reports whether a spot shows the symptom again: the expression's quantity, in series that it selects.
+func (s *search) inExpression(f *Finding, t *table, at spot) bool {
+	return slices.ContainsFunc(selectors(s.expr), func(selector *parser.VectorSelector) bool {
+		return quantity(metricName(selector)) == quantity(f.Metric) && slices.ContainsFunc(at.rows, func(r int32) bool {
+			return !slices.ContainsFunc(selector.LabelMatchers, func(m *labels.Matcher) bool {
+				return m.Name != "__name__" && m.Name != "quantile" && !m.Matches(t.rows[r].labels.Get(m.Name))
+			})
+		})
+	})
 }
 
-func (s *search) inExpression(f *Finding) bool {
-	for _, selector := range selectors(s.expr) {
-		name := metricName(selector)
-		if name == f.Metric || f.Form == formMean && (name == f.Metric+"_bucket" || name == f.Metric+"_sum") {
-			return true
-		}
-	}
-	return false
-}
-
-// rank fills the report's Metrics with the best candidates, one for each job, metric and form.
+// rank fills the report's Metrics with the best candidates, one for each quantity and place.
 func (s *search) rank(ctx context.Context, candidates []*Finding) error {
 	slices.SortStableFunc(candidates, byRank)
 	early, cancel := withPartOfTime(ctx, scanPart)
@@ -299,15 +305,13 @@ func (s *search) rank(ctx context.Context, candidates []*Finding) error {
 	var fresh, daily []*Finding
 	var failed Names
 	var reason string
-	listed := map[[3]string]bool{}
 	weaker := 0
 	for _, c := range candidates {
-		key := [3]string{c.Job, c.Metric, c.Form}
-		if listed[key] || c.foldInto(fresh) {
-			listed[key] = true
+		standsOut := c.origin.change.significant() && c.origin.change.relative() >= relativeMin
+		if slices.ContainsFunc(s.drawn, c.repeats) || standsOut && c.foldInto(fresh) || !standsOut && len(s.drawn) >= drawnMin {
 			continue
 		}
-		if len(fresh) == s.request.Limit {
+		if len(fresh) >= max(s.request.Limit, drawnMin) {
 			weaker++
 			continue
 		}
@@ -317,16 +321,18 @@ func (s *search) rank(ctx context.Context, candidates []*Finding) error {
 		}
 		c.Query = c.origin.view.show(ms)
 		err := s.complete(early, c)
+		if err == nil {
+			s.drawn = append(s.drawn, c)
+		}
 		switch {
 		case err != nil && (early.Err() != nil || skippable(err)):
 			failed.add(c.Metric)
 			reason = err.Error()
 		case err != nil:
 			return err
-		case c.Kind == Steady: // Its graph does not show the change.
+		case c.Kind == Steady || !standsOut: // It can only be a lead.
 		case !c.Daily:
 			fresh = append(fresh, c)
-			listed[key] = true
 		case !c.foldInto(daily):
 			daily = append(daily, c)
 		}
@@ -344,10 +350,10 @@ func (s *search) rank(ctx context.Context, candidates []*Finding) error {
 // foldInto adds f to a finding that tells the same story, if there is one.
 func (f *Finding) foldInto(list []*Finding) bool {
 	for _, other := range list {
-		if !other.covers(f) || f.Job != other.Job || f.Within != other.Within {
+		if f.Metric == other.Metric && f.Form == other.Form || !other.covers(f) || f.Job != other.Job || f.Within != other.Within {
 			continue
 		}
-		a, b := f.origin.change.delta/f.origin.change.expected, other.origin.change.delta/other.origin.change.expected
+		a, b := f.origin.change.delta/f.origin.change.size, other.origin.change.delta/other.origin.change.size
 		if f.origin.change.presence() || f.Form == other.Form && math.Abs(a-b) <= 0.15*min(math.Abs(b), 2*math.Abs(1+b)) && finite(b) {
 			if other.Alike == nil {
 				other.Alike = &Names{}
@@ -368,10 +374,15 @@ func (s *search) complete(ctx context.Context, f *Finding) error {
 	f.setPoints(values, s.grid)
 	today := s.grid.measure(values)
 	f.Kind = f.kindOfGraph(values, today, s.grid)
+	if f.Kind == Rose || f.Kind == Fell {
+		if usual := median(values[:s.grid.before]); math.Abs(float64(f.Before)-usual) > 0.1*math.Abs(float64(f.During)-usual) {
+			f.Before = Value(usual) // An earlier incident has moved the mean.
+		}
+	}
 	if err := s.checkPeers(ctx, f); err != nil {
 		return err
 	}
-	f.writeSentence()
+	f.writeSentence(s.grid)
 	earlier := s.grid
 	earlier.end -= daySeconds
 	if f.Kind == Steady || s.grid.end-s.report.Start > daySeconds/2 {

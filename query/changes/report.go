@@ -27,7 +27,9 @@ type Report struct {
 	Step          int64 `json:"step"`
 	// Onset is the time of the first point that shows the change, or 0. The range begins there, whatever range was asked for.
 	Onset int64 `json:"onset,omitempty"`
-	// Findings are the likely causes among Labels, Metrics and Rollouts, the best first. The list is empty if there is no fault.
+	// Leads are the best three findings that tell different things, whether there is a fault or not.
+	Leads []*Finding `json:"leads"`
+	// Findings are the likely causes: the leads that changed, if the expression's change stands out from its noise.
 	Findings []*Finding `json:"findings"`
 	// Rollouts has the harmless rollouts too.
 	Rollouts []*Finding `json:"rollouts"`
@@ -56,7 +58,7 @@ type Finding struct {
 	Metric string `json:"metric,omitempty"`
 	Form   string `json:"form"`
 	Kind   Kind   `json:"kind"`
-	// Sentence says what Points show. Template has {before}, {during}, {from} and {until} in place of its figures and times.
+	// Sentence says what Points show. Template has {before}, {during}, {last}, {from} and {until} in place of its figures and times.
 	Sentence string `json:"sentence"`
 	Template string `json:"template"`
 	// Job is that of the series, if they have the same.
@@ -77,6 +79,7 @@ type Finding struct {
 	Daily bool    `json:"daily,omitempty"`
 	Score float64 `json:"score"`
 	// Query gives Points. Before and During are their means in the baseline and in the range.
+	// If outliers distort the mean before a rise or a fall, Before is the median.
 	Query  string  `json:"query"`
 	Before Value   `json:"before"`
 	During Value   `json:"during"`
@@ -90,8 +93,7 @@ type origin struct {
 	view   *view
 	change change
 	places places
-	// unsettled is set with the points. It means that the baseline has no single level.
-	unsettled bool
+	values []float64 // the points, once the query has run
 }
 
 // Rollout is a replacement of pods, or of their version. The points of its finding count the new pods.

@@ -138,7 +138,7 @@ func (s *search) rankRollouts(ctx context.Context) error {
 			continue
 		}
 		f.Score = 1 / max(1, ahead/float64(max(900, 4*s.grid.step)))
-		if !slices.ContainsFunc(s.leads(), func(l *Finding) bool { return overlap(l.origin.places.pods, f.origin.places.pods) > 0 }) {
+		if !slices.ContainsFunc(s.symptoms(), func(l *Finding) bool { return overlap(l.origin.places.pods, f.origin.places.pods) > 0 }) {
 			f.Score /= 3
 		}
 	}
@@ -166,7 +166,7 @@ func (s *search) rankRollouts(ctx context.Context) error {
 		f.Rollout.From = s.grid.time(first-1) / 60 * 60
 		f.Rollout.Until = (s.grid.time(slices.Index(values, most)) + 59) / 60 * 60
 		f.Rollout.New = int(most)
-		f.writeSentence()
+		f.writeSentence(s.grid)
 		s.report.Rollouts = append(s.report.Rollouts, f)
 	}
 	return ctx.Err()

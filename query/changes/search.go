@@ -63,6 +63,8 @@ type search struct {
 	candidates []*Finding
 	rollouts   []*Finding
 	skipped    map[string]*Names
+	// drawn are the best candidates, with their queries and sentences. Some may not stand out.
+	drawn []*Finding
 	// rows has the most rows that a table had, by metric and job. Areas overlap, and nothing may count twice.
 	rows      map[string]map[string]int
 	otherJobs map[string]bool
@@ -84,6 +86,7 @@ func Find(ctx context.Context, group *query.Group, r Request) (*Report, annotati
 	s.rows = map[string]map[string]int{}
 	s.otherJobs = map[string]bool{}
 	s.report = &Report{Findings: []*Finding{}, Rollouts: []*Finding{}, Labels: []*Finding{}, Metrics: []*Finding{}, Notes: []string{}}
+	s.report.Leads = []*Finding{}
 	s.report.ReadFrom = r.Start.Unix()
 	for _, step := range []func(context.Context) error{s.chooseGrid, s.findOnset, s.explain, s.chooseScope, s.scanAll} {
 		if err := step(ctx); err != nil {
@@ -101,7 +104,7 @@ func Find(ctx context.Context, group *query.Group, r Request) (*Report, annotati
 	if err := s.rank(ctx, s.candidates); err != nil {
 		return nil, nil, err
 	}
-	s.rankCauses()
+	s.chooseLeads()
 	all := slices.Concat(s.report.Findings, s.report.Labels, s.report.Metrics)
 	if len(all) == 0 {
 		s.note("Nothing that was searched stands out from its noise and its trend.")
@@ -140,7 +143,7 @@ func (s *search) warn(warnings annotations.Annotations) {
 // chooseGrid follows the interval between the samples of the expression's first selector.
 func (s *search) chooseGrid(ctx context.Context) error {
 	selector := &parser.VectorSelector{LabelMatchers: selectors(s.expr)[0].LabelMatchers}
-	interval, err := s.sampleInterval(ctx, selector.String(), 60, 1800)
+	interval, err := s.sampleInterval(ctx, selector.String(), 60, 300, 1800)
 	if err != nil {
 		return err
 	}

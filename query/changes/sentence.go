@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/prometheus/common/model"
 )
 
 var subjects = map[string]string{
@@ -20,7 +22,7 @@ func (f *Finding) setPoints(values []float64, g grid) {
 	f.Score = math.Round(1000*f.Score) / 1000
 	f.Before = Value(mean(values[:g.before]))
 	f.During = Value(mean(values[g.before:]))
-	f.origin.unsettled = unsettled(values[:g.before], float64(f.During))
+	f.origin.values = values
 	f.Points = make([]Value, len(values))
 	for i, v := range values {
 		f.Points[i] = Value(v)
@@ -38,7 +40,7 @@ func unsettled(baseline []float64, during float64) bool {
 // more series than the search compared, so the graph has the last word.
 func (f *Finding) kindOfGraph(values []float64, shown change, g grid) Kind {
 	first, last := ends(values)
-	difference := float64(f.During - f.Before)
+	difference := float64(f.During) - median(values[:g.before])
 	switch {
 	case last < 0 || f.Kind == Steady:
 		return Steady
@@ -46,20 +48,16 @@ func (f *Finding) kindOfGraph(values []float64, shown change, g grid) Kind {
 		return Appeared
 	case shown.kind == Vanished:
 		return Vanished
-	case shown.presence() || !finite(difference) || shown.z < 1 || f.origin.change.presence() && !shown.significant():
+	case shown.presence() || !finite(difference) || shown.z < zSeen || f.origin.change.presence() && !shown.significant():
 		return Steady
-	}
-	// The means may contradict the change, if it went against a trend.
-	base, _ := fitLine(values[:g.before])
-	offTrend := float64(f.During) - (base.at(g.before)+base.at(g.points-1))/2
-	if difference*shown.delta <= 0 && offTrend/shown.delta < 0.5 {
+	case difference*shown.delta <= 0:
 		return Steady
 	}
 	return shown.kind
 }
 
 // writeSentence needs the finding's kind and points.
-func (f *Finding) writeSentence() {
+func (f *Finding) writeSentence(g grid) {
 	digits := 3
 	for f.Before != f.During && digits < 9 && fmt.Sprintf("%.*g", digits, f.Before) == fmt.Sprintf("%.*g", digits, f.During) {
 		digits++
@@ -70,15 +68,14 @@ func (f *Finding) writeSentence() {
 		}
 		return fmt.Sprintf("%.*g", digits, v)
 	}
-	clock := func(t int64) string { return time.Unix(t, 0).UTC().Format("15:04 UTC") }
 	r := cmp.Or(f.Rollout, &Rollout{})
-	f.Template = f.template()
+	f.Template = f.template(g)
 	f.Sentence = strings.NewReplacer("{before}", figure(f.Before), "{during}", figure(f.During),
-		"{from}", clock(r.From), "{until}", clock(r.Until)).Replace(f.Template)
+		"{last}", figure(f.Points[len(f.Points)-1]), "{from}", clock(r.From), "{until}", clock(r.Until)).Replace(f.Template)
 }
 
-func (f *Finding) template() string {
-	const both = ": {before} before, and {during} in the range."
+func (f *Finding) template(g grid) string {
+	ramp := f.origin.change.ramp
 	subject := subjects[f.Form]
 	switch {
 	case f.Kind == Replaced:
@@ -89,15 +86,18 @@ func (f *Finding) template() string {
 		return "These series paused. " + subject + " was {before}."
 	case f.Kind == Vanished:
 		return "These series stopped. " + subject + " was {before}."
-	case f.Kind == Steady && f.origin.unsettled:
+	case f.Kind == Steady && unsettled(f.origin.values[:g.before], float64(f.During)):
 		return subject + " already changed or varied before the range: {before} on average before, and {during} in the range."
 	case f.Kind == Steady:
-		return subject + " as a whole shows no clear change" + both
-	case f.Kind == Rose && f.During > f.Before, f.Kind == Fell && f.During < f.Before:
-		return subject + " " + string(f.Kind) + " from {before} to {during}."
+		return subject + " as a whole shows no clear change: {before} before, and {during} in the range."
+	case ramp.until > 0:
+		length := model.Duration(time.Duration(g.time(ramp.until)-g.time(ramp.from)) * time.Second)
+		return fmt.Sprintf("%s %s for %s and reached {last} at about %s.", subject, f.Kind, length, clock(g.time(ramp.until)))
 	}
-	return subject + " " + string(f.Kind) + " against its trend" + both
+	return subject + " " + string(f.Kind) + " from {before} to {during}."
 }
+
+func clock(t int64) string { return time.Unix(t, 0).UTC().Format("15:04 UTC") }
 
 func (r *Rollout) template() string {
 	text := fmt.Sprintf("A rollout started %d pods", r.New)

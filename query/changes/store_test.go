@@ -76,10 +76,10 @@ func (s *store) find(r Request) (report *Report, err error) {
 
 func describe(r *Report) string {
 	var text strings.Builder
-	for _, f := range slices.Concat([]*Finding{r.Expression}, r.Labels, r.Metrics) {
+	for _, f := range slices.Concat([]*Finding{r.Expression}, r.Leads) {
 		if f != nil {
-			fmt.Fprintf(&text, "\n  %.2f %s %s %v %s from %.3g to %.3g, z %.1f, share %v, daily %v",
-				f.Score, f.Metric, f.Form, f.Labels, f.Kind, f.Before, f.During, f.origin.change.z, f.Share, f.Daily)
+			fmt.Fprintf(&text, "\n  %.2f %s %s %v %s from %.3g to %.3g, z %.1f, share %v, daily %v, peers %v",
+				f.Score, f.Metric, f.Form, f.Labels, f.Kind, f.Before, f.During, f.origin.change.z, f.Share, f.Daily, f.Peers)
 		}
 	}
 	return fmt.Sprint(text.String(), "\n  step ", r.Step, r.Notes)

@@ -20,6 +20,8 @@ type row struct {
 type table struct {
 	rows  []row
 	ratio bool
+	// byShare means that the table is the ratio that the user asked about.
+	byShare bool
 	periods
 	columns []column
 	scratch line
@@ -47,6 +49,8 @@ type column struct {
 func newTable(rows []row, v *view, g grid, ended func() error) *table {
 	t := &table{rows: mergeRows(rows), ratio: v.ratio, ended: ended}
 	t.scratch = line{values: make([]float64, g.points), weight: make([]float64, g.points), seen: make([]bool, g.points)}
+	t.scratch.gauge = v.form == formValue
+	t.byShare = v.form == formExpression && len(v.sources) == 2
 	first := slices.Index(t.sum(t.all()).seen, true)
 	t.periods = newPeriods(max(first, 0), g.before)
 	t.indexLabels()
@@ -62,8 +66,7 @@ func newTable(rows []row, v *view, g grid, ended func() error) *table {
 		base := l.values[:t.fitEnd]
 		active = active || slices.ContainsFunc(base, func(v float64) bool { return v > 0 })
 		if mostlyZero(base) {
-			f, _ := fitLine(base)
-			squares += f.sigma * f.sigma
+			squares += mean(mapPoints(base, func(v float64) float64 { return v * v }))
 			sparse++
 		}
 	}

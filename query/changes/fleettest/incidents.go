@@ -133,6 +133,29 @@ var faults = []incident{
 		w.locks(w.bystander())
 		w.askOf(aboutLatency, `namespace="shop"`)
 	}},
+	{"disk-fills", func(w *world) { w.runOut(where{"node": w.somePod().node}, "space", 0, "node_filesystem_avail_bytes") }},
+	{"descriptors-leak", func(w *world) { w.runOut(where{"pod": w.somePod().name}, "files", 17, "process_open_fds") }},
+	{"relapse-throttled", func(w *world) { w.relapse(w.podThrottled) }},
+	{"relapse-locks", func(w *world) { w.relapse(func() { w.locks(w.victim) }) }},
+}
+
+// runOut moves a signal to its end long before the onset. Requests fail once it is there.
+func (w *world) runOut(place where, signal string, factor float64, metric string) {
+	w.ask(aboutErrors)
+	w.cause(place, metric)
+	w.effects = append(w.effects, effect{signal, place, ramp(w.onset-w.minutes(20, 150), w.onset, w.end, factor)})
+	w.affect("errors", place, w.between(40, 100))
+}
+
+// relapse plants a fault that also happened for some minutes in the baseline.
+func (w *world) relapse(plant func()) {
+	known := len(w.effects)
+	plant()
+	until := w.onset - w.minutes(50, 70)
+	from := until - w.minutes(8, 18)
+	for _, e := range w.effects[known:] {
+		w.effects = append(w.effects, effect{e.signal, e.where, ramp(from, from, until, e.factor(w.onset))})
+	}
 }
 
 func (w *world) badRollout(place where, metrics ...string) (fresh where) {

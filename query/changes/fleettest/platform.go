@@ -107,9 +107,10 @@ func (w *world) scrapeNode(t target, processes []*process) {
 	t.with("device", "eth0").counter("node_network_receive_drop_total", func(i int) float64 {
 		return w.poisson(0.02 * w.interval * drops[i])
 	})
+	space := w.factors("space", t.labels)
 	growth := w.between(1e3, 5e4)
 	t.with("mountpoint", "/").gauge("node_filesystem_avail_bytes", func(i int) float64 {
-		return math.Round(8e10 - growth*float64(times[i]-times[0]) + 1e6*w.NormFloat64())
+		return math.Round(space[i] * (8e10 - growth*float64(times[i]-times[0]) + 1e6*w.NormFloat64()))
 	})
 	phase := w.minutes(0, 30)
 	t.with("device", "sda").counter("node_disk_written_bytes_total", func(i int) float64 { // Logs rotate twice an hour.

@@ -10,6 +10,7 @@ import { decodeQuery, encodeQuery, newPanel, pushRoute, replaceRoute, type Panel
 import { ShareButton } from './share'
 import { useChange, useStored, useUTC } from './store'
 import { autoStep, fixedTime, formatDuration, parseDuration, parseTime, shownTime, typedEnd, typedStart } from './time'
+import { TimeField } from './timefield'
 import { SaveForm } from './views/save'
 
 const ranges = ['1m', '5m', '15m', '30m', '1h', '3h', '6h', '12h', '1d', '2d', '7d', '30d', '90d']
@@ -147,17 +148,5 @@ export function QueryPage({ route }: { route: Route }) {
       ))}
       <p><button type="button" onClick={() => change({ ...state, panels: [...state.panels, newPanel()] })}>Add an expression</button></p>
     </>
-  )
-}
-
-function TimeField({ label, value, hint, onSet }: { label: string; value: string; hint?: string; onSet(v: string): void }) {
-  const [text, setText] = useState(value)
-  useChange(value, () => setText(value))
-  return (
-    <label>
-      {label}{' '}
-      <input class={label === 'Step' ? 'short' : ''} value={text} placeholder={hint} spellcheck={false} onInput={(e) => setText(e.currentTarget.value)}
-        onBlur={() => text !== value && onSet(text)} onKeyDown={(e) => e.key === 'Enter' && onSet(text)} />
-    </label>
   )
 }

@@ -9,7 +9,8 @@ const finding = (more: Partial<Finding>): Finding => ({
 test('a finding is shown once, with its job', () => {
   const [a, b, c, d, e] = [...'abcde'].map((query) => finding({ query, daily: query === 'e' }))
   expect(sections({ findings: [a, b, c, d], labels: [a], rollouts: [b], metrics: [c, d, e] }))
-    .toEqual({ causes: [a, b, c], others: [d], daily: [e] })
+    .toEqual({ causes: [a, b, c], leads: [], others: [d], daily: [e] })
+  expect(sections({ findings: [], leads: [a], labels: [a], rollouts: [], metrics: [d] })).toEqual({ causes: [], leads: [a], others: [d], daily: [] })
   expect(series(finding({ metric: 'm', job: 'j', within: 'pod=~"a|b"' }))).toBe('job="j", pod=~"a|b"')
 })
 
@@ -17,6 +18,7 @@ test('a sentence gets units and times', () => {
   const said = (more: Partial<Finding>) => sentence(finding(more), 'seconds', String)
   expect(said({})).toBe('From 40 ms to 500 ms (13 times as much).')
   expect(said({ during: 0.03 })).toBe('From 40 ms to 30 ms (−25\u00a0%).')
+  expect(said({ template: 'It reached {last}.', points: [1, 0] })).toBe('It reached 0 s.')
   expect(said({ before: 0 })).toBe('From 0 s to 500 ms.')
   expect(said({ template: '{before}, and {during}.', before: null })).toBe('no value, and 500 ms.')
   expect(said({ template: 'Between {from} and {until}.', rollout: { from: 1, until: 2 } })).toBe('Between 1 and 2.')
@@ -30,7 +32,7 @@ test('figures of another query than the user wrote are named', () => {
 })
 
 test('an expression without values is not called unchanged', () => {
-  expect([null, finding({ kind: 'steady' })].map(nowhere)).toEqual(['There are no values to compare.', expect.stringMatching(/^No fault/)])
+  expect([null, finding({ kind: 'steady' })].map(nowhere)).toEqual(['There are no values to compare.', expect.stringMatching(/leads and not causes/)])
 })
 
 test('the range of an alert begins before it, and ends after half an hour', () => {

@@ -1,6 +1,7 @@
 import { afterEach, expect, it, vi } from 'vitest'
 import { describe, find, group, type Described } from '../src/explore/catalog'
 import { graphFor, list, loadPicture, type Subject } from '../src/explore/picture'
+import { oddFirst } from '../src/explore/odd'
 import { decode, encode } from '../src/explore/place'
 import { queue } from '../src/explore/queue'
 import { path } from '../src/explore/tile'
@@ -60,7 +61,8 @@ it('splits a large group by the next word', () => {
 })
 
 it('keeps the place in the address', () => {
-  const place = { job: 'a&b', search: 'x y', prefix: 'x_', metric: 'm', by: 'pod', all: true, range: '7d', labels: { 'a.b': '=', none: '' } }
+  const place = { job: 'a&b', search: 'x y', prefix: 'x_', metric: 'm', by: 'pod', all: true, range: '7d',
+    end: '2026-01-31 22:00:00Z', rate: true, filter: { host: 'h' }, labels: { 'a.b': '=', none: '' } }
   expect(decode(new URLSearchParams(encode(place).toString()))).toEqual(place)
 })
 
@@ -91,5 +93,13 @@ it('knows a native histogram by its samples', async () => {
 it('says what a list lacks', async () => {
   const reply = { status: 'success', data: Array(50001).fill('a'), warnings: ['results truncated due to limit'], infos: ['samples may be missing'] }
   vi.stubGlobal('fetch', async () => Response.json(reply))
-  expect((await list('job', {}, '1h', never)).warnings).toEqual(['samples may be missing', expect.stringContaining('cut after 50,000')])
+  expect((await list('job', {}, { range: '1h' }, never)).warnings).toEqual(['samples may be missing', expect.stringContaining('cut after 50,000')])
+})
+
+it.each([[0, 55], [0, 30], [0, 0], [900, 59]])('a line that is %d from point %d on comes first', (value, from) => {
+  const lines = Array.from({ length: 12 }, (_, k) => ({
+    values: Array.from({ length: 60 }, (_, i) => (k === 0 ? null : k === 7 && i >= from ? value : 20 + Math.sin(i * i + k))),
+  }))
+  expect(oddFirst(lines)[0]).toBe(lines[7])
+  expect(oddFirst(lines).at(-1)).toBe(lines[0])
 })

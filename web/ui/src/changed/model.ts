@@ -13,7 +13,7 @@ export interface Finding {
 // Report has times in seconds.
 export interface Report {
   baselineStart: number; start: number; end: number; step: number; onset?: number
-  expression: Finding | null; findings: Finding[]; rollouts: Finding[]; labels: Finding[]; metrics: Finding[]
+  expression: Finding | null; leads?: Finding[]; findings: Finding[]; rollouts: Finding[]; labels: Finding[]; metrics: Finding[]
   selector: string; followed?: string[]; otherJobs: number; searched: number; series: number; notes: string[]
 }
 
@@ -28,11 +28,11 @@ function factor(before: number, during: number): string {
 }
 
 // sentence puts figures with units, and the user's times, into the server's sentence.
-export function sentence({ template, before, during, rollout }: Finding, unit: Unit, clock: (seconds: number) => string): string {
+export function sentence({ template, before, during, points, rollout }: Finding, unit: Unit, clock: (seconds: number) => string): string {
   const text = (v: number | null) => (v === null ? 'no value' : about(v, unit))
   if (rollout) return template.replace('{from}', clock(rollout.from)).replace('{until}', clock(rollout.until))
   const times = template.endsWith('to {during}.') ? factor(before!, during!) : ''
-  return template.replace('{before}', text(before)).replace('{during}', text(during) + times)
+  return template.replace('{before}', text(before)).replace('{during}', text(during) + times).replace('{last}', text(points.at(-1) ?? null))
 }
 
 // series names the series of a finding. A metric's job is named too, as it may not be that of the expression.
@@ -41,10 +41,11 @@ export function series({ metric, job, labels, within }: Finding): string {
 }
 
 // sections puts each finding into one part of the page.
-export function sections({ findings, rollouts, labels, metrics }: Pick<Report, 'findings' | 'rollouts' | 'labels' | 'metrics'>) {
+export function sections({ leads = [], findings, rollouts, labels, metrics }: Pick<Report, 'leads' | 'findings' | 'rollouts' | 'labels' | 'metrics'>) {
+  const without = (list: Finding[], shown: Finding[]) => list.filter((f) => !shown.some((c) => c.query === f.query))
   const causes = findings.slice(0, 3)
-  const others = [...rollouts, ...labels, ...metrics].filter((f) => !causes.some((c) => c.query === f.query))
-  return { causes, others: others.filter((f) => !f.daily), daily: others.filter((f) => f.daily) }
+  const others = without([...rollouts, ...labels, ...metrics], [...causes, ...leads])
+  return { causes, leads: without(leads, causes), others: others.filter((f) => !f.daily), daily: others.filter((f) => f.daily) }
 }
 
 // measured is the query behind the figures of an expression, if that is not what the user wrote: the search drops
@@ -54,10 +55,11 @@ export function measured(expr: string, { query }: Finding): string | undefined {
   return bare(expr) === bare(query) ? undefined : query
 }
 
-// nowhere says why no cause is listed.
+// nowhere says why the leads are not called causes.
 export function nowhere(expression: Finding | null): string {
   if (!expression) return 'There are no values to compare.'
-  return expression.daily ? 'No fault found: the change is a daily one.' : 'No fault found: neither the expression nor a part of it changed enough.'
+  if (expression.daily) return 'The change is a daily one, so these are leads and not causes.'
+  return 'The expression does not stand out from its noise, so these are leads and not causes.'
 }
 
 const listed = (names: Names, most: number) => {

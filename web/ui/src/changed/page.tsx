@@ -18,8 +18,8 @@ async function load(parameters: URLSearchParams, signal: AbortSignal) {
     .map((name) => parameters.get(name) ?? undefined)
   const asked = post<Report>('query_changes', { query, start, end, job, jobs, limit, baseline }, signal)
   const [reply, { findUnits }] = await Promise.all([asked, analysis()])
-  const { expression, labels, metrics } = reply.data
-  const queries = [...(expression ? [expression] : []), ...labels, ...metrics].map((f) => f.query)
+  const { expression, leads = [], labels, metrics } = reply.data
+  const queries = [...(expression ? [expression] : []), ...leads, ...labels, ...metrics].map((f) => f.query)
   const units = await Promise.all(queries.map(async (q) => [q, (await findUnits(q).catch(() => plainUnits)).values] as const))
   return { data: { ...reply.data, units: new Map(units) }, warnings: [...(reply.warnings ?? []), ...(reply.infos ?? [])] }
 }
@@ -101,7 +101,11 @@ function Search({ parameters }: { parameters: URLSearchParams }) {
       {report && parts && (
         <>
           {report.notes.filter((text) => !remark(text)).map((text) => <p key={text} class="warning">{visible(text)}</p>)}
-          <Findings title="Likely causes" list={parts.causes} report={report} none={nowhere(report.expression)} />
+          {parts.causes.length > 0 && <Findings title="Likely causes" list={parts.causes} report={report} none="" />}
+          {(parts.causes.length === 0 || parts.leads.length > 0) && (
+            <Findings title={parts.causes.length > 0 ? 'Weaker leads' : 'Best leads'} list={parts.leads} report={report}
+              caveat={parts.causes.length > 0 ? '' : nowhere(report.expression)} none={report.expression ? 'There are no leads.' : nowhere(null)} />
+          )}
           <RecordedNames expr={expr} onExpand={(text) => { location.hash = linkWith('expr', text) }} />
           <Findings title="What else changed" list={parts.others} report={report} none="No other metric stands out." />
           {parts.daily.length > 0 && (
@@ -142,10 +146,11 @@ function Sentence({ finding, report }: { finding: Finding; report: Loaded }) {
   return <>{visible(sentence(finding, unitOf(finding, report), (t) => clock(t, report, utc)))}</>
 }
 
-function Findings({ title, list, report, none }: { title: string; list: Finding[]; report: Loaded; none: string }) {
+function Findings({ title, list, report, none, caveat }: { title: string; list: Finding[]; report: Loaded; none: string; caveat?: string }) {
   return (
     <section aria-label={title}>
       <h2>{title}</h2>
+      {caveat && list.length > 0 && <p class="note">{caveat}</p>}
       {list.length === 0 ? <p class="note">{none}</p> : (
         <ol class="findings">
           {list.map((f) => (

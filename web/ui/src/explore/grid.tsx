@@ -4,12 +4,14 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { count, counted, visible } from '../format'
 import { useChange } from '../store'
 import { find, group, type Metric } from './catalog'
-import type { Place } from './place'
+import { during, narrowing, type Place } from './place'
 import { More, pageSize, Tile, walk } from './tile'
 
 // Grid hides while a metric is open, so that the way back finds its graphs and its position again.
 export function Grid({ place, all, onGo }: { place: Place; all: Metric[]; onGo(change: Partial<Place>): void }) {
-  const { job, range, search, prefix, metric } = place
+  const { job, range, end, search, prefix, metric } = place
+  // The grid is a search. This matcher selects all series, and keeps its queries from counting as reads.
+  const labels = narrowing({ ...place, labels: { __ignore_usage__: '' } })
   const found = useMemo(() => find(all, search), [all, search])
   const prefixes = useMemo(() => group(found).map((g) => g.prefix).sort(), [found])
   const groups = useMemo(() => group(found.filter((m) => m.name.startsWith(prefix)), prefix), [found, prefix])
@@ -28,7 +30,7 @@ export function Grid({ place, all, onGo }: { place: Place; all: Metric[]; onGo(c
         <h2>{visible(g.prefix) || (groups.length > 1 ? 'Various' : 'Metrics')} <span class="note">{count(g.metrics.length)}</span></h2>
         <ul class="thumbs">
           {g.metrics.slice(0, room).map((m) => (
-            <Tile key={m.name} title={m.name} help={m.meta?.help} subject={{ metric: m, labels: job ? { job } : {}, range }}
+            <Tile key={m.name} title={m.name} help={m.meta?.help} subject={{ metric: m, labels, range, end }}
               onOpen={() => onGo({ metric: m.name })} />
           ))}
         </ul>
@@ -45,7 +47,7 @@ export function Grid({ place, all, onGo }: { place: Place; all: Metric[]; onGo(c
       </div>
       {sections}
       {total > shown && <More key={shown} shown={shown} total={total} onMore={() => setShown(shown + pageSize)} />}
-      {total === 0 && <p class="empty">No {search || prefix ? 'such ' : ''}metric {job ? 'of this job ' : ''}has samples in the last {range}.</p>}
+      {total === 0 && <p class="empty">No {search || prefix ? 'such ' : ''}metric {job ? 'of this job ' : ''}has samples {during(place)}.</p>}
     </div>
   )
 }

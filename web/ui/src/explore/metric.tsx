@@ -7,8 +7,8 @@ import { Card, Problem, useData, Warnings } from '../parts'
 import { encodeQuery, formatRoute, newPanel } from '../route'
 import { fixedMoment } from '../time'
 import type { Metric } from './catalog'
-import { graphFor, list, loadPicture, type Subject } from './picture'
-import { narrowing, noMetric, type Place } from './place'
+import { graphFor, list, loadPicture, type Picture, type Subject } from './picture'
+import { ends, narrowing, noMetric, type Place } from './place'
 import { Preview } from './preview'
 import { More, pageSize, Tile, walk } from './tile'
 
@@ -16,12 +16,17 @@ interface Props { place: Place; onGo(change: Partial<Place>): void }
 
 // MetricView needs another key for another place.
 export function MetricView({ place, metric, relatives, onGo }: Props & { metric: Metric; relatives: string[] }) {
-  const { job, range, by } = place
+  const { job, range, end, by, rate } = place
   const { meta } = metric
   const labels = narrowing(place)
   const guessed = !meta?.type || meta.type === 'unknown'
-  const seen = useData('kind', async (signal) => ({ data: guessed ? (await loadPicture({ metric, labels, range }, signal)).kind : metric.kind }))
-  const subject = { metric: { ...metric, kind: seen.data ?? metric.kind }, labels, range }
+  const seen = useData('kind', async (signal) => {
+    const found = guessed ? (await loadPicture({ metric, labels, range, end }, signal)).kind : metric.kind
+    const kind = rate ? 'counter' : found
+    return { data: { kind, ranked: by ? await loadPicture({ metric: { ...metric, kind }, labels, range, end, by }, signal) : undefined } }
+  })
+  const ranked = seen.data?.ranked
+  const subject = { metric: { ...metric, kind: seen.data?.kind ?? metric.kind }, labels, range, end }
   const { expr } = graphFor({ ...subject, by })
   const back = useRef<HTMLButtonElement>(null)
   useEffect(() => {
@@ -34,7 +39,7 @@ export function MetricView({ place, metric, relatives, onGo }: Props & { metric:
   const actions = (
     <div class="toolbar">
       <button type="button" ref={back} onClick={() => onGo(by ? { by: '' } : { ...noMetric, all: !job })}>‹ {by ? 'Labels' : 'Metrics'}</button>
-      {!seen.loading && <a class="button primary" href={link('now-' + range, 'now')}>Graph it</a>}
+      {!seen.loading && <a class="button primary" href={link(ends(place).from, ends(place).to)}>Graph it</a>}
     </div>
   )
   return (
@@ -46,32 +51,37 @@ export function MetricView({ place, metric, relatives, onGo }: Props & { metric:
         </p>
         <div class="toolbar slim">
           <code>{expr}</code>
+          {(rate || subject.metric.kind === 'gauge') && (
+            <label><input type="checkbox" checked={rate} onChange={() => onGo({ rate: !rate })} /> Show the rate</label>
+          )}
           {Object.entries(place.labels).map(([name, value]) => (
             <button type="button" key={name} aria-label={`Remove ${labelPair(name, value)}`} onClick={() => widen(name)}>{labelPair(name, value)} ×</button>
           ))}
         </div>
-        {seen.loading ? <p class="empty coming">Loading…</p> : <Preview expr={expr} range={range} onZoom={zoom} />}
+        {by && <Problem error={seen.error} />}
+        {seen.loading ? <p class="empty coming">Loading…</p> : <Preview expr={expr} period={place} ranked={ranked} onZoom={zoom} />}
         {relatives.length > 0 && (
           <div class="toolbar slim">
             See also
-            {relatives.map((name) => <button type="button" key={name} onClick={() => onGo({ metric: name })}>{visible(name)}</button>)}
+            {relatives.map((name) => <button type="button" key={name} onClick={() => onGo({ metric: name, rate: false })}>{visible(name)}</button>)}
           </div>
         )}
       </Card>
-      {!seen.loading && <Breakdown place={place} subject={subject} onGo={onGo} />}
+      {!seen.loading && <Breakdown place={place} subject={subject} ranked={ranked} onGo={onGo} />}
     </div>
   )
 }
 
 // Breakdown has a tile for each label of a subject, or for each value of the place's label.
-function Breakdown({ place, subject, onGo }: Props & { subject: Subject }) {
-  const { by, range } = place
+function Breakdown({ place, subject, ranked, onGo }: Props & { subject: Subject; ranked?: Picture }) {
+  const { by } = place
   const fixed = { __name__: subject.metric.name, ...subject.labels }
-  const { data, warnings, error } = useData('list', (signal) => list(by, fixed, range, signal))
+  const { data, warnings, error } = useData('list', (signal) => list(by, fixed, place, signal))
   const [search, setSearch] = useState('')
   const [shown, setShown] = useState(pageSize)
   const splits = (label: string) => !Object.hasOwn(fixed, label) && !(label === 'le' && subject.metric.kind === 'classic')
-  const found = data?.filter((text) => (by ? hasWords(text, search) : splits(text))) ?? []
+  const oddest = ranked?.lines.map((line) => line.labels[by]).filter(Boolean) ?? []
+  const found = [...new Set([...oddest, ...(data ?? [])])].filter((text) => (by ? hasWords(text, search) : splits(text)))
   const narrow = (label: string, value: string) => onGo({ labels: { ...place.labels, [label]: value }, by: '' })
   return (
     <section class="breakdown" onKeyDown={walk}>

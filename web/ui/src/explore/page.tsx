@@ -8,10 +8,12 @@ import { pushRoute, replaceRoute, type Route } from '../route'
 import { useChange } from '../store'
 import { describe, relatives, type Described } from './catalog'
 import './explore.css'
+import { Filter } from './filter'
 import { Grid } from './grid'
 import { MetricView } from './metric'
+import { PeriodFields } from './period'
 import { list } from './picture'
-import { decode, encode, noMetric, ranges, type Place } from './place'
+import { decode, encode, narrowing, noMetric, type Place } from './place'
 import { Descriptions } from './tile'
 
 const shownMax = 200 // jobs
@@ -24,8 +26,8 @@ export function ExplorePage({ route }: { route: Route }) {
     setPlace({ ...place, ...change })
     write('explore', encode({ ...place, ...change }))
   }
-  const { job, search, metric, range } = place
-  const jobs = useData('jobs ' + range, (signal) => list('job', {}, range, signal))
+  const { job, search, metric, range, end, filter } = place
+  const jobs = useData(`jobs ${range} ${end}`, (signal) => list('job', {}, place, signal))
   const described = useData('metadata', (signal) => get<Described>('metadata', {}, signal))
   const atStart = !job && !search && !metric && !place.all && !place.prefix && (jobs.data ? jobs.data.length > 0 : !jobs.error)
   const content = useRef<HTMLDivElement>(null)
@@ -41,16 +43,16 @@ export function ExplorePage({ route }: { route: Route }) {
           <option value="">all jobs</option>
           {[...new Set([job, ...(jobs.data ?? [])])].filter(Boolean).map((j) => <option key={j} value={j}>{visible(j)}</option>)}
         </select>
-        <select aria-label="Range up to now" value={range} onChange={(e) => go({ range: e.currentTarget.value })}>
-          {ranges.map((r) => <option key={r} value={r}>last {r}</option>)}
-        </select>
         <input type="search" placeholder="Find a metric by name or help" aria-label="Find a metric" value={search}
           ref={focusOnce} onInput={(e) => go({ search: e.currentTarget.value, ...noMetric, prefix: '' }, metric ? pushRoute : replaceRoute)} onKeyDown={enter} />
+        <PeriodFields period={place} onGo={go} />
+        <Filter place={place} onGo={go} />
       </div>
       <Problem error={jobs.error ?? described.error} />
       <div ref={content}>
         {atStart ? <><Warnings all={jobs.warnings} /><Jobs names={jobs.data} onPick={(j) => go({ job: j, all: j === '' })} /></> : (
-          <Metrics key={job + ' ' + range} place={place} described={described.error ? undescribed : described.data} lacks={described.warnings} onGo={go} />
+          <Metrics key={JSON.stringify([job, range, end, filter])} place={place}
+            described={described.error ? undescribed : described.data} lacks={described.warnings} onGo={go} />
         )}
       </div>
     </div>
@@ -97,8 +99,8 @@ interface MetricsProps { place: Place; described?: Described; lacks?: string[]; 
 
 // Metrics waits for the names and the metadata, since both decide how a metric is drawn.
 function Metrics({ place, described, lacks = [], onGo }: MetricsProps) {
-  const { job, range, metric } = place
-  const { data, warnings = [], error, loading } = useData('names', (signal) => list('__name__', job ? { job } : {}, range, signal))
+  const { metric } = place
+  const { data, warnings = [], error, loading } = useData('names', (signal) => list('__name__', narrowing({ ...place, labels: {} }), place, signal))
   const names = useMemo(() => new Set(data), [data])
   const all = useMemo(() => (described ? [...names].map((name) => describe(name, described, names)) : []), [names, described])
   if (loading || !described) return <p class="empty">Loading…</p>

@@ -7,10 +7,12 @@ import { count, labelName, seriesName } from '../format'
 import type { Gap } from '../gaps'
 import { autoStep, formatDuration, parseDuration } from '../time'
 import type { Kind, Metric } from './catalog'
+import { candidates, oddFirst } from './odd'
+import { bounds, during, type Period } from './place'
 import { queue } from './queue'
 
 // Subject is what a graph shows: the series of a metric with some labels, as one line or one for each value of a label.
-export interface Subject { metric: Metric; labels: Labels; range: string; by?: string }
+export interface Subject extends Period { metric: Metric; labels: Labels; by?: string }
 
 const points = 60
 const windowMin = 300 // seconds
@@ -47,17 +49,17 @@ export function graphFor({ metric: { name, kind, meta }, labels, range, by }: Su
 }
 
 // emptyText stands in for a graph without lines. A counter with rare samples has values, but no rate.
-export const emptyText = (expr: string, range: string) => `${expr.includes('(rate(') ? 'Too few samples for a rate' : 'No values'} in the last ${range}`
+export const emptyText = (expr: string, period: Period) => `${expr.includes('(rate(') ? 'Too few samples for a rate' : 'No values'} ${during(period)}`
 
 export interface Picture {
   kind: Kind; expr: string; caption: string
   times: number[]
-  lines: (Line & { labels: Labels })[] // the highest peak first
-  cut: boolean // there are more than linesMax
+  lines: (Line & { labels: Labels })[] // the oddest first
+  cut: boolean // there are more than linesMax, so lines has only the candidates
   gaps: Gap[]; warnings: string[]
 }
 
-export const linesMax = 200
+const linesMax = 200
 
 // A browser opens six connections to a server. Two stay free for what the user does next.
 const inTurn = queue(4)
@@ -72,26 +74,27 @@ async function askPicture(subject: Subject, signal: AbortSignal): Promise<Pictur
   const { metric, range } = subject
   const graph = graphFor(subject)
   const step = stepOf(range)
-  const end = Math.floor(Date.now() / 1000)
-  const start = end - parseDuration(range)! / 1000
-  const reply = await post<QueryData>('query_range', { query: graph.expr, start, end, step, limit: linesMax + 1 }, signal)
-  const found = series(reply.data).slice(0, linesMax)
+  const { from, to } = bounds(subject)
+  const ask = (query: string) => post<QueryData>('query_range', { query, start: from / 1000, end: to / 1000, step, limit: linesMax + 1 }, signal)
+  let reply = await ask(graph.expr)
+  const cut = series(reply.data).length > linesMax
+  if (cut) reply = await ask(candidates(graph.expr, formatDuration(to - from), step, linesMax))
+  const found = series(reply.data)
   // Without metadata, only its samples tell a native histogram.
   if (metric.kind !== 'native' && found.some((s) => s.histograms)) return askPicture({ ...subject, metric: { ...metric, kind: 'native' } }, signal)
-  const times = grid(start * 1000, end * 1000, step)
-  const cut = series(reply.data).length > linesMax
-  const peak = (line: Line) => line.summary.max ?? -Number.MAX_VALUE
-  const ranked = lines(found, times, step).map((line, i) => ({ ...line, labels: found[i].metric })).sort((a, b) => peak(b) - peak(a))
+  const times = grid(from, to, step)
+  const ranked = oddFirst(lines(found, times, step).map((line, i) => ({ ...line, labels: found[i].metric })))
   return { ...graph, kind: metric.kind, times, lines: ranked, cut, gaps: reply.gaps ?? [], warnings: remarks(reply, cut) }
 }
 
 const listedMax = 50000
 
 // list returns the values of a label among some series, or for "" the names of their labels.
-export async function list(label: string, labels: Labels, range: string, signal: AbortSignal): Promise<Reply<string[]>> {
+export async function list(label: string, labels: Labels, period: Period, signal: AbortSignal): Promise<Reply<string[]>> {
   const escaped = /^(?!U__)\w+$/.test(label) ? label : 'U__' + label.replace(/[^a-zA-Z0-9]/gu, (c) => `_${c.codePointAt(0)!.toString(16)}_`)
+  const { from, to } = bounds(period)
   const reply = await get<string[]>(label ? `label/${escaped}/values` : 'labels', {
-    'match[]': Object.keys(labels).length > 0 ? seriesName(labels) : '', start: (Date.now() - parseDuration(range)!) / 1000, limit: listedMax + 1,
+    'match[]': Object.keys(labels).length > 0 ? seriesName(labels) : '', start: from / 1000, end: period.end && to / 1000, limit: listedMax + 1,
   }, signal)
   const cut = reply.data.length > listedMax
   const own = cut ? [`This list is cut after ${count(listedMax)} entries. Narrow it by a job, a label or a shorter range.`] : []

@@ -9,7 +9,7 @@ import { parse } from '../promql/syntax'
 import { deriveUnits } from '../promql/units'
 import { band } from '../shading'
 import { metadataOf, type Described } from './catalog'
-import { emptyText, linesMax, loadPicture, type Picture, type Subject } from './picture'
+import { emptyText, loadPicture, type Picture, type Subject } from './picture'
 
 export const Descriptions = createContext<Described>({})
 
@@ -53,12 +53,13 @@ export function Tile({ title, help, subject, onOpen, onValue }: Props) {
   const described = useContext(Descriptions)
   const unit = useMemo(() => deriveUnits(picture ? parse(picture.expr) : null, (name) => metadataOf(name, described)).values, [picture])
   const drawn = picture?.lines.some((line) => line.summary.max !== null)
-  const blank = error ? 'The query failed' : !picture ? '' : picture.lines.length > 0 ? 'No finite values' : emptyText(picture.expr, subject.range)
+  const latest = picture?.lines.map((line) => line.values.at(-1) ?? null).filter((v) => v !== null).sort((a, b) => b - a)[0]
+  const blank = error ? 'The query failed' : !picture ? '' : picture.lines.length > 0 ? 'No finite values' : emptyText(picture.expr, subject)
   return (
     <li class="thumb" ref={element}>
       <button type="button" class="open" title={help && visible(help)} onClick={onOpen}>
         <b>{breakable(title)}</b>
-        <span class="note">{picture?.caption}<strong>{!onValue && formatNumber(picture?.lines[0]?.values.at(-1), unit, 3)}</strong></span>
+        <span class="note">{picture?.caption}<strong>{!onValue && formatNumber(latest, unit, 3)}</strong></span>
         {picture && drawn ? <Spark picture={picture} unit={unit} /> : <span class="drawing blank note">{blank}</span>}
       </button>
       {picture && onValue && <Values picture={picture} label={subject.by!} unit={unit} onValue={onValue} onOpen={onOpen} />}
@@ -82,7 +83,7 @@ export function path(values: (number | null)[], low: number, high: number): stri
 function Spark({ picture: { lines, gaps, times }, unit }: { picture: Picture; unit: Unit }) {
   const drawn = lines.slice(0, linesDrawn)
   const low = Math.min(...drawn.map((line) => line.summary.min ?? Infinity))
-  const peak = drawn[0].summary.max!
+  const peak = Math.max(...drawn.map((line) => line.summary.max ?? -Infinity))
   const high = peak - low > Math.abs(peak) * 1e-9 ? peak : low // Rounding errors are no movement.
   const ends = (high > low ? [high, low] : [low]).map((v) => formatNumber(v, unit, placesFor(low, high) - 1))
   return (
@@ -116,7 +117,7 @@ function Values({ picture: { lines, cut }, label, unit, onValue, onOpen }: Value
       })}
       {lines.length > linesDrawn && (
         <button type="button" class="more" onClick={onOpen}>
-          The {linesDrawn} highest of {cut ? `the first ${linesMax}` : lines.length} values. Show all
+          The {linesDrawn} oddest of {cut ? 'all' : lines.length} values. Show all
         </button>
       )}
     </div>

@@ -90,7 +90,8 @@ async function task(s, base, page, look) {
 
   const now = Math.floor(Date.now() / 1000)
   await s.go(page, `#/changed?expr=${e(latency)}&start=${now - 1800}&end=${now - 1200}`, base)
-  await page.getByText(/^No fault found/).waitFor()
+  await page.getByText(/leads and not causes/).waitFor()
+  await findings(page, 'Best leads').nth(2).waitFor()
   await press(page, page.getByRole('link', { name: 'Search all jobs' }))
   await page.getByText(/and \d+ other jobs?\.$/).waitFor()
   await look.check('changed-nothing')

@@ -23,7 +23,7 @@ const tile = (page, name) => page.locator('.thumb:visible', { has: page.locator(
 export async function explore(s) {
   await fill(s)
   await drillDown(s)
-  await withServer(s, {}, [manyMetrics, incomplete])
+  await withServer(s, {}, [manyMetrics, incomplete, lastNight])
 }
 
 async function drillDown(s) {
@@ -59,7 +59,7 @@ async function drillDown(s) {
     await look.check('explore-grid')
     await open('oven_celsius')
     for (const label of ['oven', 'tray.id']) await drawn(label)
-    await page.getByText('The 5 highest of 7 values.').waitFor()
+    await page.getByText('The 5 oddest of 7 values.').waitFor()
     await look.check('explore-metric')
     await press(page, page.getByTitle('Narrow to oven="right"'))
     await shows('avg(oven_celsius{job="bakery", oven="right"})')
@@ -76,11 +76,11 @@ async function drillDown(s) {
     await shows('avg(oven_celsius{job="bakery"})')
     await page.goBack()
     await drawn('oven_celsius')
-    await page.getByLabel('Range up to now').selectOption('6h')
+    await page.getByLabel('Range', { exact: true }).selectOption('6h')
     await drawn('rolls_sold')
     await open('rolls_sold')
     await page.locator('.legend b').first().waitFor()
-    await page.getByLabel('Range up to now').selectOption('1h')
+    await page.getByLabel('Range', { exact: true }).selectOption('1h')
     await page.locator('.metric').getByText('No values in the last 1h.').waitFor()
   })
 }
@@ -150,7 +150,38 @@ async function incomplete(s) {
   await page.getByText('Samples may be missing', { exact: true }).click()
   await page.getByText('shard 2 is away').waitFor()
   await tile(page, 'wide').locator('.open').click()
-  await page.getByRole('button', { name: 'The 5 highest of the first 200 values.' }).click()
+  await page.getByRole('button', { name: 'The 5 oddest of all values.' }).click()
   await page.getByText('120 of 300 graphs.').waitFor()
   await page.unrouteAll({ behavior: 'ignoreErrors' })
+}
+
+// Ten hours ago one host of 300 rose, and one fell. The grid reads nothing, and an opened metric does.
+async function lastNight(s) {
+  const end = Math.floor(Date.now() / 1000) - 10 * 3600
+  await importMetrics(s, Array.from({ length: 300 }, (_, host) => Array.from({ length: 60 }, (_, i) =>
+    `night_load{job="night",instance="host${host}"} ${(i > 50 ? { 97: 900, 98: 0 }[host] : null) ?? 5 + Math.sin(i * i + host) / 4} ${end - 60 * (59 - i)}`)).flat())
+  const page = await s.open()
+  const asked = []
+  page.on('request', (r) => r.postData()?.includes('night_load') && asked.push(r.postData().includes('__ignore_usage__')))
+  await s.go(page, '#/explore?job=night')
+  await page.getByLabel('To', { exact: true }).fill(String(end))
+  await page.keyboard.press('Enter')
+  await tile(page, 'night_load').locator('svg').waitFor()
+  s.check(asked.length > 0 && asked.every(Boolean), 'the grid counts as a read')
+  await page.reload()
+  await tile(page, 'night_load').locator('.open').click()
+  const firstTwo = (selector) => async () => (await page.locator(selector).allInnerTexts()).slice(0, 2).sort()
+  await eventually(firstTwo('.choices span'), ['host97', 'host98'], 'the first values of the label')
+  s.check(asked.includes(false), 'an opened metric counts as no read')
+  await page.getByRole('button', { name: 'Show all' }).click()
+  await eventually(firstTwo('.breakdown .open b'), ['host97', 'host98'], 'the first tiles')
+  await page.getByText('The oddest 50 series.').waitFor()
+  await page.getByRole('button', { name: '‹ Labels' }).click()
+  await page.getByRole('button', { name: 'Filter by label' }).click()
+  await page.getByLabel('Value', { exact: true }).fill('host98')
+  await page.getByRole('button', { name: 'Apply' }).click()
+  await page.getByLabel('Show the rate').click()
+  await page.getByText('sum(rate(night_load{job="night", instance="host98"}[5m]))').first().waitFor()
+  await page.getByRole('button', { name: '‹ Metrics' }).click()
+  await tile(page, 'night_load').locator('strong').getByText('0', { exact: true }).waitFor()
 }
