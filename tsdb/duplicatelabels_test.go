@@ -32,6 +32,7 @@ func TestStoredDuplicateLabels(t *testing.T) {
 		if got := valuesOf(readAll(t, db, 0)); got != good {
 			t.Errorf("%s: got\n%s\nwant\n%s", when, got, good)
 		}
+		compareUsage(t, db, [2]int64{0, math.MaxInt64}, math.MaxInt64, nil)
 		if n := db.Damaged(); n > 0 {
 			t.Errorf("%s: %d damaged", when, n)
 		}

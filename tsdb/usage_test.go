@@ -2,6 +2,7 @@ package tsdb
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -106,6 +107,60 @@ func TestCountUsageReadsNoSealedLabels(t *testing.T) {
 		db.letFlushedGo()
 		appendOddSets(t, db, r, pods[0].first+i)
 	}
-	expect("mixed", 1<<30, sealed)
+	expect("mixed", 1<<30, len(readAll(t, db, series.DefaultTenant)))
 	expect("mixed", 0, 0)
+}
+
+// appendCadvisor appends samples from a time on, 100 ms apart, to 125 series of each pod. The labels are like cAdvisor's.
+func appendCadvisor(t testing.TB, db *DB, pods int, from, samples int64) {
+	for pod := range pods {
+		app, node := fmt.Sprintf("checkout-api-%04d", pod/800*40+pod%40), fmt.Sprintf("ip-10-128-0-%d.eu-west-1.compute.internal", pod/40)
+		id := fmt.Sprintf("%064x", uint64(pod)*0x9e3779b97f4a7c15)
+		ls := labels.NewBuilder(labels.FromStrings(
+			"cluster", "production-eu-west-1", "container", "server", "endpoint", "https-metrics", "id", "/kubepods.slice/"+id+id,
+			"image", "registry.example.com/"+app, "instance", node+":10250", "job", "kubelet", "metrics_path", "/metrics/cadvisor",
+			"name", id, "namespace", app[:16], "node", node, "pod", app+id[55:], "prometheus", "monitoring/k8s", "service", "kubelet"))
+		var batch series.Batch
+		for i := range 125 {
+			batch.AddSeries(ls.Set("__name__", fmt.Sprint("container_metric_", i/2)).Set("device", fmt.Sprint(i%2)).Labels())
+			for k := range samples {
+				batch.AddSample(from+100*k+int64(pod%100), 0, float64(int64(pod*(i%3))*k*k))
+			}
+		}
+		mustAppend(t, db, series.DefaultTenant, &batch)
+	}
+}
+
+//test:unraced
+func TestCountUsageOfALiveDay(t *testing.T) {
+	db := openDB(t, memkv.New(memkv.Options{}), testOptions())
+	start := testNow.UnixMilli() - 600_000
+	// The second round repeats some samples of the first. Each round brings new series.
+	for round, from := range []int64{start, start + 90_000, start + 200_000} {
+		pods := round + 2
+		appendCadvisor(t, db, pods, from, 1000)
+		for _, within := range [][2]int64{{0, math.MaxInt64}, {from + 70_000, math.MaxInt64}, {0, from + 70_000}} {
+			if got := compareUsage(t, db, within, 1<<30, nil); got != 125*pods {
+				t.Errorf("round %d in %v: %d series were counted in sums, want %d", round, within, got, 125*pods)
+			}
+		}
+		compareUsage(t, db, [2]int64{0, math.MaxInt64}, 0, nil)
+
+		var want int64
+		for _, samples := range readAll(t, db, series.DefaultTenant) {
+			want += int64(len(samples))
+		}
+		q, err := db.Querier(series.DefaultTenant, 0, math.MaxInt64)
+		if err != nil {
+			t.Fatal(err)
+		}
+		mustFlush(t, db) // The store gets postings that the querier must pass over.
+		got := &pairSums{sums: map[labels.Label]block.PairWeight{}, room: 1 << 30}
+		err = q.CountUsage(t.Context(), nil, nil, got)
+		if sum := got.sums[labels.Label{Name: "service", Value: "kubelet"}]; err != nil || sum.Samples != want || len(q.Warnings()) > 0 {
+			t.Errorf("round %d: %v, want %d samples: %v, %v", round, sum, want, err, q.Warnings())
+		}
+		q.Close()
+		db.letFlushedGo()
+	}
 }

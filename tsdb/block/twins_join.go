@@ -127,6 +127,7 @@ func (r *Reader) Fingerprints(ctx context.Context, table *index.Table) ([]index.
 	prints := make([]index.Fingerprint, r.ordinals+1)
 	clear(prints) // see newPrintTable
 	var label []byte
+	waiting := make([]ordinalRun, 0, joinRun)
 	for ok := it.SeekGE(prefix); ok && ctx.Err() == nil; ok = it.Next() {
 		var flush uint32
 		if label, flush, err = labelOfPostings(label[:0], it.Key()[len(prefix):]); err != nil {
@@ -137,18 +138,30 @@ func (r *Reader) Fingerprints(ctx context.Context, table *index.Table) ([]index.
 		}
 		own := table.LabelFingerprint(label)
 		err := eachRun(it.Value(), r.ordinals, func(first, end uint64) bool {
-			prints[first].Add(own)
-			prints[end].Subtract(own)
+			waiting = append(waiting, ordinalRun{uint32(first), uint32(end)})
+			if len(waiting) == joinRun {
+				waiting = markRuns(prints, waiting, own)
+			}
 			return true
 		})
 		if err != nil {
 			return nil, err
 		}
+		waiting = markRuns(prints, waiting, own)
 	}
 	for i := 1; i < len(prints); i++ {
 		prints[i].Add(prints[i-1])
 	}
 	return prints, cmp.Or(it.Err(), ctx.Err())
+}
+
+// markRuns marks the ends of several runs together, so that their cache misses overlap. It returns the emptied list.
+func markRuns(prints []index.Fingerprint, list []ordinalRun, label index.Fingerprint) []ordinalRun {
+	for _, run := range list {
+		prints[run.first].Add(label)
+		prints[run.end].Subtract(label)
+	}
+	return list[:0]
 }
 
 // labelOfPostings appends the label that the end of a postings key names to dst, encoded as in

@@ -3,9 +3,11 @@ package block
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 
 	"github.com/varve-db/varve/chunks/column"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb/head"
 )
 
 // Weight is what series take of the storage.
@@ -50,7 +52,22 @@ func (c *SealedCursor) WeighFloats(ordinals []uint32, o Overhead, to Weights) er
 	})
 }
 
-// SumPairs calls visit with each label pair of the weighed series of a sealed generation. The texts are
+// WeighRuns calls visit with the times and the weight of each run of floats of ascending ordinals. The
+// weight has no share of the index. It decodes no values.
+func (c *SealedCursor) WeighRuns(ordinals []uint32, o Overhead, visit func(i int, span head.Span, w Weight)) error {
+	return c.eachHead(ordinals, func(i int, cell *column.CellReader, entry int) error {
+		at := cell.Times(entry)
+		times, err := c.timesAround(at)
+		if err != nil {
+			return err
+		}
+		span := head.Span{Min: times.At(int(at.Offset)), Max: times.At(int(at.Offset + at.Length - 1))}
+		visit(i, span, Weight{int64(at.Length), (cell.EntryBytes(entry) + float64(at.Length)*o.TimesPerSample) * (1 - o.Saved)})
+		return nil
+	})
+}
+
+// SumPairs calls visit with each label pair of the weighed series, once for each flush that brought some. The texts are
 // valid until visit returns. It returns a PartialError if only some postings cannot be read.
 func (r *Reader) SumPairs(ctx context.Context, w Weights, visit func(name, value []byte, sum PairWeight) error) error {
 	prefix := r.key(familyPostings)
@@ -63,6 +80,10 @@ func (r *Reader) SumPairs(ctx context.Context, w Weights, visit func(name, value
 	var label []byte
 	adder := runAdder{Weights: w, runs: make([]ordinalRun, 0, joinRun)}
 	for ok := it.SeekGE(prefix); ok && ctx.Err() == nil; ok = it.Next() {
+		// A flush that is newer than the reader names series that the reader does not know.
+		if key := it.Key(); !r.Sealed() && binary.BigEndian.Uint32(key[len(key)-4:]) > r.lastFlush {
+			continue
+		}
 		sum, err := adder.sumRow(it.Value(), r.ordinals)
 		if err != nil {
 			return cmp.Or(rows.Err(), err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 )
@@ -186,8 +187,8 @@ func (s usageSource) addSamples(ctx context.Context, use *series.Usage, r *Colum
 		if c.MaxTime < r.mint || c.MinTime > s.maxt {
 			continue
 		}
-		// The header of an open chunk in memory need not describe all of its samples.
-		disjoint = disjoint && c.reader >= 0 && c.MinTime > stored.Last
+		// In memory, only the header of an open chunk of floats is sure to describe its samples.
+		disjoint = disjoint && (c.reader >= 0 || c.Encoding == chunks.EncFloat) && c.MinTime > stored.Last
 		stored.Samples += int64(c.Count)
 		stored.First, stored.Last = min(stored.First, c.MinTime), max(stored.Last, c.MaxTime)
 		bytes := float64(len(c.Data))

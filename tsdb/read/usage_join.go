@@ -14,11 +14,10 @@ import (
 	"github.com/varve-db/varve/tsdb/block"
 )
 
-// What a join takes: for a place, for a series of the generation being read, and for a series in its map.
+// What a join takes: for a place, and for a series of the generation being read.
 const (
-	linkBytes   = 4
-	printBytes  = 16
-	joinedBytes = 40
+	linkBytes  = 4
+	printBytes = 16
 )
 
 // seriesJoin finds the places of each series without reading label sets. A place is a number that stands for
@@ -96,13 +95,16 @@ func (j *seriesJoin) link(ctx context.Context, memory *series.Lease, room int64)
 	if len(j.parts) == 0 || len(j.parts) == 1 && (j.parts[0].reader < 0 || j.q.readers[j.parts[0].reader].Sealed()) {
 		return nil
 	}
-	places, largest := int64(1), int64(0)
+	places, largest, most := int64(1), int64(0), uint64(0)
 	for i := range j.parts {
 		j.parts[i].first = places
 		places += j.parts[i].size
 		largest = max(largest, j.parts[i].size)
+		if j.parts[i].reader >= 0 {
+			most = max(most, j.parts[i].owned.GetCardinality())
+		}
 	}
-	if places > math.MaxUint32 || places*linkBytes+largest*(printBytes+joinedBytes) > room {
+	if places > math.MaxUint32 || places*linkBytes+largest*printBytes > room {
 		return errLarge
 	}
 	if err := memory.Borrow(places*linkBytes + largest*printBytes); err != nil {
@@ -110,22 +112,18 @@ func (j *seriesJoin) link(ctx context.Context, memory *series.Lease, room int64)
 	}
 	defer memory.ShrinkTo(places * linkBytes)
 	j.next = make([]uint32, places)
-	owners := map[[3]uint32]uint32{} // Two of a billion series share these 96 bits with a chance below 10^-11.
+	var owners ownerTable
+	if err := owners.reserve(int(most), memory, room); err != nil {
+		return err
+	}
 	for i := range j.parts {
 		part, owned := &j.parts[i], roaring.New()
-		err := j.eachPrint(ctx, part, func(number uint32, f index.Fingerprint) error {
-			key, place := [3]uint32{uint32(f.Low >> 32), uint32(f.High >> 32), uint32(f.High)}, uint32(part.first)+number
-			if owner, known := owners[key]; known {
-				j.next[place] = j.next[owner]
-				j.next[owner] = place
-				return nil
+		err := j.eachPrints(ctx, part, func(numbers []uint32, prints []index.Fingerprint) error {
+			if err := owners.reserve(len(numbers), memory, room); err != nil {
+				return err
 			}
-			if memory.Held() > room {
-				return errLarge
-			}
-			owners[key] = place
-			owned.Add(number)
-			return memory.Borrow(joinedBytes)
+			owned.AddMany(j.linkBatch(part, &owners, numbers, prints))
+			return ctx.Err()
 		})
 		if err != nil {
 			return err
@@ -135,26 +133,57 @@ func (j *seriesJoin) link(ctx context.Context, memory *series.Lease, room int64)
 	return nil
 }
 
-// eachPrint visits the series of a part.
-func (j *seriesJoin) eachPrint(ctx context.Context, part *joinPart, visit func(number uint32, f index.Fingerprint) error) error {
+// linkBatch links some series of a part to their owners. It returns the others, in the memory of numbers.
+func (j *seriesJoin) linkBatch(part *joinPart, owners *ownerTable, numbers []uint32, prints []index.Fingerprint) []uint32 {
+	owners.touch(prints)
+	owned := numbers[:0]
+	for i, number := range numbers {
+		place := uint32(part.first) + number
+		claimant := place
+		if part.reader < 0 { // Memory comes last and has each series once, so nobody looks for its places.
+			claimant = 0
+		}
+		if owner := owners.claim(prints[i], claimant); owner != 0 {
+			j.next[place] = j.next[owner]
+			j.next[owner] = place
+		} else {
+			owned = append(owned, number)
+		}
+	}
+	return owned
+}
+
+// eachPrints visits the series of a part in batches, which visit may overwrite.
+func (j *seriesJoin) eachPrints(ctx context.Context, part *joinPart, visit func(numbers []uint32, prints []index.Fingerprint) error) error {
 	table := j.q.storage.Series
+	var prints []index.Fingerprint
 	if part.reader < 0 {
-		return table.Fingerprints(j.q.tenant, func(refs []index.Ref, prints []index.Fingerprint) error {
-			err := ctx.Err()
-			for i := 0; i < len(refs) && err == nil; i++ {
-				if part.owned.Contains(uint32(refs[i])) {
-					err = visit(uint32(refs[i]), prints[i])
+		var numbers []uint32
+		return table.Fingerprints(j.q.tenant, func(refs []index.Ref, all []index.Fingerprint) error {
+			numbers, prints = numbers[:0], prints[:0]
+			for i, ref := range refs {
+				if part.owned.Contains(uint32(ref)) {
+					numbers = append(numbers, uint32(ref))
+					prints = append(prints, all[i])
 				}
 			}
-			return err
+			return visit(numbers, prints)
 		})
 	}
-	prints, err := j.q.readers[part.reader].Fingerprints(ctx, table)
-	for it := part.owned.Iterator(); it.HasNext() && err == nil; {
-		ordinal := it.Next()
-		err = visit(ordinal, prints[ordinal])
+	all, err := j.q.readers[part.reader].Fingerprints(ctx, table)
+	if err != nil {
+		return err
 	}
-	return err
+	for ordinals := range block.Batches(part.owned) {
+		prints = prints[:0]
+		for _, ordinal := range ordinals {
+			prints = append(prints, all[ordinal])
+		}
+		if err := visit(ordinals, prints); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // entriesOf returns series that a part owns, without their labels. It reuses the memory of old.

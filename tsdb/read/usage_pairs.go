@@ -33,11 +33,12 @@ const weightBytes = int64(unsafe.Sizeof(block.Weight{}))
 //
 //  1. Match the series of each generation and of memory.
 //  2. Link the places of each series. The first place owns the series, so it counts once.
-//  3. Weigh the series that a sealed generation owns, and sum the weights along its postings.
+//  3. Weigh the series that a generation owns, and sum the weights along its postings.
 //     Without room for all weights, do so for one range of ordinals after the other.
-//  4. Count the other series one by one.
+//  4. Weigh the series that only memory has, and sum the weights by the numbers of their pairs.
 //
-// It leaves the work to Usage where labels decide what has expired, where few series match, and where
+// A part that owns few series counts them one by one.
+// CountUsage leaves the work to Usage where labels decide what has expired, where few series match, and where
 // the first two steps lack room or meet damage.
 func (q *Querier) CountUsage(ctx context.Context, selectors [][]*labels.Matcher, sizes map[block.ID]uint64, to UsageCounter) error {
 	if len(selectors) > 1 || q.expiry.Last > q.mint || len(q.outlasting()) > 0 {
@@ -63,9 +64,12 @@ func (q *Querier) CountUsage(ctx context.Context, selectors [][]*labels.Matcher,
 	c.reader.scratch.Few = false
 	for i := 0; i < len(c.parts) && err == nil; i++ {
 		part := &c.parts[i]
-		if part.reader >= 0 && q.readers[part.reader].Sealed() && int64(part.owned.GetCardinality())*groupsFrom >= part.size {
+		switch {
+		case part.reader < 0:
+			err = c.byPairNumbers(ctx, part)
+		case int64(part.owned.GetCardinality())*groupsFrom >= part.size:
 			err = c.byPostings(ctx, part)
-		} else {
+		default:
 			err = c.byLabels(ctx, part)
 		}
 	}
@@ -79,9 +83,13 @@ type pairCount struct {
 	to     UsageCounter
 	memory *series.Lease
 	reader *ColumnReader
+
+	entries []entry   // the present batch of series
+	sums    []headSum // by entry
+	unsure  []entry   // those entries whose chunks must be read
 }
 
-// byPostings counts the series that a sealed generation owns.
+// byPostings counts the series that a generation owns.
 func (c *pairCount) byPostings(ctx context.Context, part *joinPart) error {
 	first, end := uint64(part.owned.Minimum()), uint64(part.owned.Maximum())+1
 	step := min(end-first, uint64(max((c.to.Room()-c.memory.Held())/weightBytes, pieceSeries)))
@@ -119,34 +127,57 @@ func (c *pairCount) weigh(ctx context.Context, part *joinPart, ordinals []uint32
 	if c.weighHeads(part.reader, ordinals, weights) {
 		return nil
 	}
-	c.reader.turnTo(c.entriesOf(part, ordinals, c.reader.set.entries))
-	for i, ordinal := range ordinals {
-		use, err := c.usageOf(ctx, i)
-		if err != nil {
-			return err
-		}
-		weights.Of[ordinal-weights.First] = block.Weight{Samples: use.Samples, Bytes: use.DiskBytes}
+	if err := c.measure(ctx, part, ordinals); err != nil {
+		return err
 	}
-	return nil
+	// A flush may hold series that all readers set aside. Memory holds none, and only labels tell of the others.
+	r := &c.q.readers[part.reader]
+	var unproven []uint32
+	var waiting []block.Weight
+	for i, ordinal := range ordinals {
+		switch w := c.sums[i].Weight; {
+		case w.Samples == 0:
+			weights.Of[ordinal-weights.First] = block.Weight{}
+		case c.entries[i].ref != 0 || r.Sealed():
+			weights.Of[ordinal-weights.First] = w
+		default:
+			unproven = append(unproven, ordinal)
+			waiting = append(waiting, w)
+		}
+	}
+	if len(unproven) == 0 {
+		return nil
+	}
+	err := r.Labels(unproven, func(i int, _ series.Labels) error {
+		weights.Of[unproven[i]-weights.First] = waiting[i]
+		return nil
+	})
+	return c.q.tolerate(err, r.held.ID, DamagedIndex)
 }
 
-// weighHeads is weigh for series that have one place, only floats, and no sample outside the range. It
+// weighHeads is weigh for series that have one sealed place, only floats, and no sample outside the range. It
 // returns false for others, and after an error, which weigh then meets again.
 func (c *pairCount) weighHeads(reader int, ordinals []uint32, weights block.Weights) bool {
 	r := &c.q.readers[reader]
 	if c.next != nil || r.flushes[0].MinTime < c.q.mint || r.flushes[0].MaxTime > c.q.maxt {
 		return false
 	}
+	cursor := c.floatCursor(reader, ordinals)
+	return cursor != nil && cursor.WeighFloats(ordinals, c.source.overheads[reader], weights) == nil
+}
+
+// floatCursor returns the cursor of a sealed generation. It returns nil if the series may have histograms, and after an error.
+func (c *pairCount) floatCursor(reader int, ordinals []uint32) *block.SealedCursor {
 	cursor, err := c.reader.cursor(reader)
 	if err != nil {
-		return false
+		return nil
 	}
 	if cursor.HasHistograms() {
-		if next, err := r.NextHistograms(ordinals[0]); err != nil || next <= ordinals[len(ordinals)-1] {
-			return false
+		if next, err := c.q.readers[reader].NextHistograms(ordinals[0]); err != nil || next <= ordinals[len(ordinals)-1] {
+			return nil
 		}
 	}
-	return cursor.WeighFloats(ordinals, c.source.overheads[reader], weights) == nil
+	return cursor
 }
 
 // byLabels counts the series that a part owns, one by one.
@@ -166,7 +197,8 @@ func (c *pairCount) byLabels(ctx context.Context, part *joinPart) error {
 	}
 	var refs []index.Ref
 	for batch := range block.Batches(part.owned) {
-		c.reader.turnTo(c.entriesOf(part, batch, c.reader.set.entries))
+		c.entries = c.entriesOf(part, batch, c.entries)
+		c.reader.turnTo(c.entries)
 		if part.reader >= 0 {
 			r := &c.q.readers[part.reader]
 			if err := c.q.tolerate(r.Labels(batch, visit), r.held.ID, DamagedIndex); err != nil {
