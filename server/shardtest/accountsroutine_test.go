@@ -279,12 +279,14 @@ func (s *story) moveStoppedFolder() {
 	s.books.moves = append(s.books.moves, downtimes{{stopped, time.Now()}}...)
 }
 
-// restartPrometheus has a replica miss one scrape. If that is the elected one, the standby fills the hole.
+// restartPrometheus has a replica miss one scrape. If that is the elected one, the standby fills the hole
+// soon after the next scrape. The step includes that scrape, since a leader that fails before the fill leaves a true gap.
 func (s *story) restartPrometheus() {
 	both := s.replicas
 	s.replicas = oneOf(s.random, both[1:], both[1:], both[:1])
 	s.live(storyRound)
 	s.replicas = both
+	s.live(storyRound)
 }
 
 // suspendLeader silences a node towards its peers, its senders and its receivers. Its goroutines cannot be stopped.
