@@ -71,9 +71,9 @@ func (s *search) news(f *Finding) float64 {
 	if slices.ContainsFunc(s.report.Leads, func(lead *Finding) bool { return lead.Metric != "" && f.Metric != "" && f.samePlace(lead) }) {
 		score *= 0.65
 	}
-	// Two lines that already moved as one before the range are often one quantity in two units.
+	// Two lines that already moved as one before the range often tell the same thing.
 	if slices.ContainsFunc(s.report.Leads, func(lead *Finding) bool {
-		return f.samePlace(lead) && math.Abs(correlation(f.origin.values[:s.grid.before], lead.origin.values[:s.grid.before])) > 0.99
+		return f.samePlace(lead) && math.Abs(correlation(f.origin.values[:s.grid.before], lead.origin.values[:s.grid.before])) > 0.95
 	}) {
 		score /= 2
 	}

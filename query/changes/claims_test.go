@@ -80,7 +80,7 @@ var readings = []struct {
 	{`.+ (rose|fell) from (\S+) to (\S+)`, func(c claim, w []string) bool {
 		return c.hasMeans(w[2], w[3]) && w[2] != w[3] && (w[1] == "rose") == (c.during > c.before)
 	}},
-	{`.+ (rose|fell) for \S+ and reached (\S+) at about .+`, func(c claim, w []string) bool {
+	{`.+ (rose|fell) for (?:at least )?\S+ and reached (\S+) at about .+`, func(c claim, w []string) bool {
 		return readsAs(w[2], c.points[len(c.points)-1]) && (w[1] == "rose") == (c.baseline[len(c.baseline)-1] > c.baseline[0])
 	}},
 	{`.+ shows no clear change: (.+) before, and (.+) in the range`, func(c claim, w []string) bool {

@@ -3,6 +3,7 @@ package changes
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -56,8 +57,75 @@ func TestWhatRanOutComesFirst(t *testing.T) {
 			s.minutes(180, func(ago int) float64 {
 				return way[1] + (way[0]-way[1])*min(max(float64(ago-9)/length, 0), 1)
 			}, "amount", "job", "node", "instance", "h:9100")
-			s.expectFirst(s.lastMinutes(10, "errors"), "amount", fmt.Sprint("reached ", way[1], " at about 23:5"))
+			s.minutes(180, func(ago int) float64 { return float64(300 - max(ago, 9)) }, "along", "job", "node", "instance", "h:9100")
+			howLong := "for at least 4"
+			if length < baselineSteps {
+				howLong = "for 19m"
+			}
+			s.expectFirst(s.lastMinutes(10, "errors"), "amount", howLong, fmt.Sprint("reached ", way[1], " at about 23:5"))
 		}
+	}
+}
+
+func TestADriftThatRestsHasNotRunOut(t *testing.T) {
+	for name, value := range map[string]func(i float64) float64{
+		"a load average":    func(i float64) float64 { return 10 + min(i, 48)/24 + math.Sin(i/2)/30 },
+		"a few allocations": func(i float64) float64 { return 23 + math.Floor(min(i, 48)/9.5) },
+		"a fifth is left":   func(i float64) float64 { return 60 - min(i, 48) },
+		"noise before":      func(i float64) float64 { return max(min(i, 48)-38, 0) + max(38-i, 0)*math.Sin(i)/8 + 10 },
+	} {
+		values := make([]float64, 60)
+		for i := range values {
+			values[i] = value(float64(i))
+		}
+		if r, ok := newPeriods(0, 48).exhaustion(values); ok {
+			t.Errorf("%s: ran out in %v", name, r)
+		}
+	}
+}
+
+func TestTheTopOfADailyCycleHasNotRunOut(t *testing.T) {
+	s := newStore(t)
+	s.minutes(180, rippling(9, 1, 50), "errors")
+	s.minutes(1600, func(ago int) float64 { return 100 - float64(min(max(ago%1440, 9), 60)) }, "visitors")
+	if r := s.lastMinutes(10, "errors"); len(r.Leads) != 1 || !r.Leads[0].Daily || strings.Contains(r.Leads[0].Sentence, "reached") {
+		t.Error(describe(r))
+	}
+}
+
+func TestARippleOfTheDayBeforeMakesNoFaultDaily(t *testing.T) {
+	s := newStore(t)
+	s.minutes(1600, func(ago int) float64 {
+		if ago >= 1440 {
+			return stepAt(1449, 0, 0.003)(ago)
+		}
+		return rippling(9, 0.15, 0.55)(ago)
+	}, "load")
+	s.expectFirst(s.lastMinutes(10, "load"), "rose")
+}
+
+func TestTheDailyCycleCrowdsOutNoSmallChange(t *testing.T) {
+	s := newStore(t)
+	s.minutes(180, rippling(9, 1, 50), "errors")
+	s.minutes(180, stepAt(9, 500, 525), "memory")
+	for i := range drawnMin {
+		s.minutes(1600, func(ago int) float64 { return rippling(9, 10, 13)(ago % 1440) }, fmt.Sprint("traffic", i))
+	}
+	if r := s.lastMinutes(10, "errors"); !slices.ContainsFunc(r.Leads, func(f *Finding) bool { return f.Metric == "memory" }) {
+		t.Error(describe(r))
+	}
+}
+
+func TestABlipBeforeAFaultIsNotItsOnset(t *testing.T) {
+	s := newStore(t)
+	s.minutes(180, func(ago int) float64 {
+		if ago >= 15 && ago <= 18 {
+			return 4
+		}
+		return rippling(9, 1, 50)(ago)
+	}, "errors")
+	if r := s.lastMinutes(25, "errors"); math.Abs(float64(testNow.Unix()-9*60-r.Onset)) > 60 {
+		t.Errorf("the onset was %d s ago", testNow.Unix()-r.Onset)
 	}
 }
 

@@ -77,7 +77,7 @@ func (p periods) measure(l *line) change {
 	if kind := p.presence(l.seen); kind != Steady {
 		return change{kind: kind, z: 3 * zMin}
 	}
-	var baseRoom, rangeRoom [baselineSteps]float64
+	var baseRoom, rangeRoom, distanceRoom [baselineSteps]float64
 	base, during := sortedPoints(baseRoom[:0], l.values[:p.fitEnd]), sortedPoints(rangeRoom[:0], l.values[p.start:])
 	if len(base) < fitMin || len(during) == 0 {
 		return change{kind: Steady}
@@ -96,8 +96,7 @@ func (p periods) measure(l *line) change {
 		c.kind = Fell
 		lasting, peak = c.expected-quantile(during, 2.0/3), c.expected-during[0]
 	}
-	deviations := mapPoints(base, func(v float64) float64 { return math.Abs(v - c.expected) })
-	slices.Sort(deviations)
+	deviations := sortedDistances(distanceRoom[:0], base, c.expected)
 	// A constant has no noise, but not every step of it is a change.
 	least := 0.3*mean(deviations) + 0.02*math.Abs(c.size) + 0.01*peak
 	if c.size == 0 {
@@ -117,11 +116,33 @@ func (p periods) measure(l *line) change {
 	return c
 }
 
-// sortedPoints appends the values that are no gaps, ascending.
+// sortedPoints appends the values that are no gaps, ascending. For a few dozen points, insertion beats slices.Sort.
 func sortedPoints(dst, values []float64) []float64 {
-	dst = slices.DeleteFunc(append(dst, values...), func(v float64) bool { return !finite(v) })
-	slices.Sort(dst)
+	for _, v := range values {
+		if !finite(v) {
+			continue
+		}
+		i := len(dst)
+		dst = append(dst, v)
+		for ; i > 0 && dst[i-1] > v; i-- {
+			dst[i] = dst[i-1]
+		}
+		dst[i] = v
+	}
 	return dst
+}
+
+// sortedDistances returns how far sorted points are from a level, ascending. The farthest is always at one of the ends.
+func sortedDistances(room, sorted []float64, level float64) []float64 {
+	room = append(room, sorted...)
+	for last := len(sorted) - 1; last >= 0; last-- {
+		room[last] = sorted[last] - level
+		if below := level - sorted[0]; below > room[last] {
+			room[last] = below
+			sorted = sorted[1:]
+		}
+	}
+	return room
 }
 
 // quantile is NaN if there are no points.

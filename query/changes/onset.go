@@ -201,7 +201,12 @@ func episodeAt(values []float64, at int) (e episode, ok bool) {
 	}
 	height := away(peak)
 	e.until = peak + 1
+	paused := false
 	for i := peak; i < min(e.until+rangeSteps, len(values)); i++ { // A fault may come and go.
+		paused = paused || away(i) < height/3
+		if paused && away(i) > 5*height {
+			break // A blip does not begin the far larger fault that follows it.
+		}
 		if i < peak+fitMin && away(i) > height {
 			height = away(i)
 		}

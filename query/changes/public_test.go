@@ -86,7 +86,7 @@ func (q labelledQuestion) score(s *store, recorded []recordedSeries) map[string]
 		return map[string]bool{"quiet with findings": len(r.Findings) > 0}
 	}
 	place := slices.IndexFunc(r.Leads, func(f *Finding) bool {
-		all := map[string]string{"__name__": f.Metric}
+		all := map[string]string{"__name__": f.Metric, "job": f.Job}
 		maps.Copy(all, f.Labels)
 		maps.Copy(all, f.Implied)
 		return q.isCause(all)
@@ -118,10 +118,26 @@ func (q labelledQuestion) zScoreFinds(s *store, recorded []recordedSeries) bool 
 		start, end := after(q.Start), after(q.End)
 		base := slices.Sorted(slices.Values(r.Values[max(0, start-max(baselineSteps, 4*(end-start))):start]))
 		other := slices.ContainsFunc(selectors(e)[0].LabelMatchers, func(m *labels.Matcher) bool { return !m.Matches(r.Metric[m.Name]) })
-		if n := len(base); other && n >= fitMin && end > start {
-			scores[i] = math.Abs(mean(r.Values[start:end])-base[n/2]) / max((base[3*n/4]-base[n/4])/1.35, 0.01*math.Abs(base[n/2]), 1e-9)
+		if other && len(base) >= fitMin && end > start {
+			scores[i] = math.Abs(mean(r.Values[start:end])-interpolated(base, 0.5)) / robustSpread(base)
 		}
 	}
 	ranked := slices.SortedFunc(maps.Keys(scores), func(a, b int) int { return cmp.Or(cmp.Compare(scores[b], scores[a]), a-b) })
 	return slices.ContainsFunc(ranked[:min(3, len(ranked))], func(i int) bool { return q.isCause(recorded[i].Metric) })
+}
+
+// robustSpread has floors, because the quartiles of many series are equal.
+func robustSpread(sorted []float64) float64 {
+	level, variance := mean(sorted), 0.0
+	for _, v := range sorted {
+		variance += (v - level) * (v - level) / float64(len(sorted))
+	}
+	quartiles := interpolated(sorted, 0.75) - interpolated(sorted, 0.25)
+	return max(quartiles/1.35, math.Sqrt(variance)/10, math.Abs(interpolated(sorted, 0.5))/1000, 1e-9)
+}
+
+// interpolated is a quantile below 1.
+func interpolated(sorted []float64, q float64) float64 {
+	whole, part := math.Modf(q * float64(len(sorted)-1))
+	return sorted[int(whole)] + part*(sorted[int(whole)+1]-sorted[int(whole)])
 }

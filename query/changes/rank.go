@@ -19,6 +19,8 @@ const (
 	metricSpots     = 3
 	// drawnMin is how many candidates the leads are chosen from, whatever the limit.
 	drawnMin = 12
+	// drawnWeakMax is how many may be drawn although they do not stand out. The daily cycle often takes the first places.
+	drawnWeakMax = 2 * drawnMin
 	// shareMin is the least part of the expression's change that a label value must explain.
 	shareMin = 0.1
 	// relativeMin is the least relative change of another metric.
@@ -221,7 +223,7 @@ func (s *search) score(v *view, t *table, a *area) (found []*Finding) {
 		}
 		f.Score = spot.strength()
 		if spot.ramp.until > 0 {
-			f.Score = 1.5 // What ran out comes before all that it made jump.
+			f.Score = 1.5 + spot.relative()/10 // What ran out comes before all that it made jump, and what only grew along.
 		}
 		if f.Kind == Vanished {
 			f.Score *= 0.7 // What replaces a series says more than its end.
@@ -308,7 +310,7 @@ func (s *search) rank(ctx context.Context, candidates []*Finding) error {
 	weaker := 0
 	for _, c := range candidates {
 		standsOut := c.origin.change.significant() && c.origin.change.relative() >= relativeMin
-		if slices.ContainsFunc(s.drawn, c.repeats) || standsOut && c.foldInto(fresh) || !standsOut && len(s.drawn) >= drawnMin {
+		if slices.ContainsFunc(s.drawn, c.repeats) || standsOut && c.foldInto(fresh) || !standsOut && len(s.drawn) >= drawnWeakMax {
 			continue
 		}
 		if len(fresh) >= max(s.request.Limit, drawnMin) {
@@ -392,7 +394,14 @@ func (s *search) complete(ctx context.Context, f *Finding) error {
 		return err
 	}
 	then := s.grid.measure(values)
-	f.Daily = then.kind == today.kind && then.z >= zMin/3 && (then.presence() || 2*math.Abs(then.delta) >= math.Abs(then.scaled(today)))
+	// The factor alone is not enough: near zero, any ripple has a large one.
+	asLarge := math.Abs(then.delta) >= max(math.Abs(then.scaled(today))/2, math.Abs(today.delta)/4)
+	f.Daily = then.kind == today.kind && then.z >= zMin/3 && (then.presence() || asLarge)
+	if f.Daily && f.Kind == Rose && f.origin.change.ramp.until > 0 { // The top of a daily cycle is no limit.
+		f.origin.change = today
+		f.Score = math.Round(1000*today.strength()) / 1000
+		f.writeSentence(s.grid)
+	}
 	return nil
 }
 

@@ -91,7 +91,10 @@ func (f *Finding) template(g grid) string {
 	case f.Kind == Steady:
 		return subject + " as a whole shows no clear change: {before} before, and {during} in the range."
 	case ramp.until > 0:
-		length := model.Duration(time.Duration(g.time(ramp.until)-g.time(ramp.from)) * time.Second)
+		length := model.Duration(time.Duration(g.time(ramp.until)-g.time(ramp.from)) * time.Second).String()
+		if first, _ := ends(f.origin.values); ramp.from <= first+2 { // It may have begun before the baseline.
+			length = "at least " + length
+		}
 		return fmt.Sprintf("%s %s for %s and reached {last} at about %s.", subject, f.Kind, length, clock(g.time(ramp.until)))
 	}
 	return subject + " " + string(f.Kind) + " from {before} to {during}."
