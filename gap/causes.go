@@ -77,7 +77,7 @@ const (
 	KeepUnseen      // the series that the other shards do not have
 )
 
-// causes has a row for each cause. A test compares the rows with docs/metrics/RULES.md.
+// causes has a row for each cause. A test compares the rows with docs/reference/BEHAVIOUR.md.
 var causes = map[Cause]Policy{
 	Takeover: {Recordings: Wait, Delay: WhileFilling, Keep: KeepAll, KeepPending: true, Copied: true},
 	// A recording that an alert reads owes rounds only to a takeover. So alerts treat both gaps alike.

@@ -29,7 +29,7 @@ func TestEachCauseHasARow(t *testing.T) {
 }
 
 func TestCausesAreDocumented(t *testing.T) {
-	manual, err := os.ReadFile("../docs/metrics/RULES.md")
+	manual, err := os.ReadFile("../docs/reference/BEHAVIOUR.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func TestCausesAreDocumented(t *testing.T) {
 		}
 		cells := fmt.Sprintf("| %s | %s | %s |", delays[p.Delay], keep, recordings[p.Recordings])
 		if !regexp.MustCompile("`" + string(cause) + "`[^|]*" + regexp.QuoteMeta(cells)).Match(manual) {
-			t.Errorf("RULES.md lacks the row | `%s` %s", cause, cells)
+			t.Errorf("BEHAVIOUR.md lacks the row | `%s` %s", cause, cells)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // A sender decides by the status alone whether it sends a request again or gives it up,
-// each kind of sender by rules of its own: docs/metrics/SENDING.md lists them.
+// each kind of sender by rules of its own: docs/reference/BEHAVIOUR.md lists them.
 // The functions here turn the status that an answer should have into the one
 // on which the senders of a door do what it means.
 

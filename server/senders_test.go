@@ -97,7 +97,7 @@ const (
 	halve             // sent again in two parts
 )
 
-// sender has the rules of one program; docs/metrics/SENDING.md lists them. Their sources are
+// sender has the rules of one program; docs/reference/BEHAVIOUR.md lists them. Their sources are
 // Prometheus's storage/remote/client.go (Store), which Alloy uses too; VictoriaMetrics's
 // app/vmagent/remotewrite/client.go (sendBlockHTTP); Telegraf's plugins/outputs/influxdb/http.go and
 // influxdb_v2/http.go (writeBatch); the Collector's exporter/otlphttpexporter/otlp.go

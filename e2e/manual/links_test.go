@@ -131,3 +131,20 @@ func TestEveryGuideIsListed(t *testing.T) {
 		}
 	}
 }
+
+// TestGuidesNameNoRelease keeps such notes in the changelog and in the reference.
+func TestGuidesNameNoRelease(t *testing.T) {
+	release := regexp.MustCompile(`\s0\.\d\.0(\.?\s|[,:;])`)
+	for _, page := range guides(t) {
+		if filepath.Base(filepath.Dir(page)) == "reference" || filepath.Base(page) == "UPGRADING.md" {
+			continue
+		}
+		text, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if name := release.Find(text); name != nil {
+			t.Errorf("%s names the release %q: move that to docs/reference/OLD-RELEASES.md", page, name)
+		}
+	}
+}

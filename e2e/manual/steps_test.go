@@ -40,7 +40,7 @@ func TestEachAlertLeadsToSteps(t *testing.T) {
 	if len(alerts) < 80 {
 		t.Errorf("%d alerts", len(alerts))
 	}
-	table := readPage(t, "operating/MONITORING.md")
+	table := readPage(t, "reference/FINDINGS.md")
 	for _, alert := range alerts {
 		name, _, _ := strings.Cut(alert, "\n")
 		to := runbook.FindStringSubmatch(alert)
@@ -51,21 +51,21 @@ func TestEachAlertLeadsToSteps(t *testing.T) {
 		_, row, _ := strings.Cut(table, "`"+name+"`")
 		row, _, _ = strings.Cut(row, "\n")
 		if !strings.Contains(row, path.Base(to[1])+".md#"+to[2]+")") {
-			t.Errorf("MONITORING.md does not lead from %s to its runbook", name)
+			t.Errorf("FINDINGS.md does not lead from %s to its runbook", name)
 		}
 	}
 }
 
 func TestEachFindingLeadsToSteps(t *testing.T) {
-	page := readPage(t, "operating/TROUBLESHOOTING.md")
+	page := readPage(t, "reference/FINDINGS.md")
 	links := stepsLink.FindAllStringSubmatch(page, -1)
-	if len(links) < 40 {
+	if len(links) < 120 {
 		t.Errorf("%d links", len(links))
 	}
 	for _, to := range links {
 		text := page
 		if to[1] != "" {
-			text = readPage(t, "operating/"+to[1])
+			text = readPage(t, "reference/"+to[1])
 		}
 		if !hasSteps(text, to[2]) {
 			t.Errorf("%s leads to no numbered steps", to[0])

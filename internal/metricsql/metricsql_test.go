@@ -58,7 +58,7 @@ func TestErrorsGiveThePromQL(t *testing.T) {
 }
 
 func TestTheManualSaysWhatErrorsSay(t *testing.T) {
-	page, err := os.ReadFile("../../docs/metrics/IMPORT-EXPORT.md")
+	page, err := os.ReadFile("../../docs/metrics/FROM-OTHERS.md")
 	if err != nil {
 		t.Fatal(err)
 	}

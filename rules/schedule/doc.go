@@ -11,6 +11,6 @@
 // Above: rules. Below: gap.
 // Concurrency: one goroutine at a time uses a Schedule.
 // Invariant: a cursor passes a round only if the round is stored, lies in a Loss, or is skipped for a reason that
-// docs/metrics/RULES.md names. A recording runs its rounds in order.
+// docs/reference/BEHAVIOUR.md names. A recording runs its rounds in order.
 // Read schedule.go first, then backlog.go and done.go. The stories in testdata show each case.
 package schedule

@@ -1,6 +1,6 @@
 package report
 
-// advice says what to do, by kind. TROUBLESHOOTING.md has a row for each.
+// advice says what to do, by kind. FINDINGS.md has a row for each.
 var advice = map[string]string{
 	"unanswered":    "Ask again with a longer timeout, and read the log of the node. See docs/operating/TROUBLESHOOTING.md#requests-fail",
 	"incomplete":    "Bring back the node or shard that is missing. See docs/operating/SHARD-FAILURES.md#bring-a-shard-back",
@@ -19,44 +19,44 @@ var advice = map[string]string{
 	"disk-outlook":     "Watch the free space yourself until the outlook is known.",
 	"disk-fills":       "Add disk space, or delete other files. See docs/operating/TROUBLESHOOTING.md#the-disk-is-full",
 	"background-fails": "Remove the cause that the log names. See docs/operating/TROUBLESHOOTING.md#background-work-fails",
-	"set-aside":        "Export what you need, and delete the folder. See docs/operating/TROUBLESHOOTING.md#a-store-is-set-aside",
+	"set-aside":        "Export what you need, and delete the folder. See docs/operating/CLUSTER-DAMAGE.md#a-store-is-set-aside",
 	"damage": "Check the disk. If no sound replica repairs the damage, repair or restore the node. " +
 		"See docs/operating/TROUBLESHOOTING.md#data-is-damaged",
 	"no-backup":    "Schedule backups, and check them with varve backup. See docs/operating/BACKUP.md#schedule-backups",
 	"backup-fails": "Remove the cause, and make a backup. See docs/operating/BACKUP.md#a-backup-fails",
-	"not-serving":  "Use another node, and see varve cluster status. See docs/operating/TROUBLESHOOTING.md#a-node-does-not-serve",
+	"not-serving":  "Use another node, and see varve cluster status. See docs/operating/CLUSTER-FAILURES.md#a-node-does-not-serve",
 	"spare-waits":  "Check cluster.join and the log of the spare. See docs/operating/CLUSTER-FAILURES.md#a-node-does-not-join",
 	"node-down":    "Start or replace the missing nodes, and stop no other. See docs/operating/CLUSTER-FAILURES.md#a-node-is-down",
 	"node-behind":  "Stop no other node until it has caught up. See docs/operating/CLUSTER-FAILURES.md#a-node-is-behind",
 	"node-differs": "Run varve cluster compare. See docs/operating/CLUSTER-FAILURES.md#nodes-have-different-data",
-	"node-problem": "Run varve cluster status at that node. See docs/operating/TROUBLESHOOTING.md#a-node-does-not-serve",
+	"node-problem": "Run varve cluster status at that node. See docs/operating/CLUSTER-FAILURES.md#a-node-does-not-serve",
 	"cut": "Repair the network. Do not give up any shard. " +
 		"See docs/operating/SHARD-FAILURES.md#a-link-is-cut",
 	"shard-down": "Start its nodes: requests for its samples and keys fail. See docs/operating/SHARD-FAILURES.md#bring-a-shard-back",
 	"shard-crowded": "Spread the series of the shard's largest tenants over more shards, at a node with web.enable-admin-api. " +
 		"See docs/operating/SHARDS.md#relieve-a-crowded-shard",
-	"move-waits": "Remove the cause, and the move goes on by itself. See docs/operating/TROUBLESHOOTING.md#a-move-or-a-replacement-waits",
+	"move-waits": "Remove the cause, and the move goes on by itself. See docs/operating/CLUSTER-FAILURES.md#a-move-or-a-replacement-waits",
 	"detour": "Make sure that a majority of the shard's nodes run and have disk space. The shard then gets its slots back. " +
 		"See docs/operating/SHARD-FAILURES.md#detours",
-	"replacement":       "See in varve cluster status what the replacement waits for. See docs/operating/TROUBLESHOOTING.md#a-move-or-a-replacement-waits",
+	"replacement":       "See in varve cluster status what the replacement waits for. See docs/operating/CLUSTER-FAILURES.md#a-move-or-a-replacement-waits",
 	"quarantine":        "Keep or delete the keys, at a node with web.enable-admin-api. See docs/operating/SHARD-FAILURES.md#keys-in-quarantine",
 	"upgrade":           "Finish the upgrade. See docs/operating/UPGRADING.md#upgrading",
 	"transactions-wait": "Bring back the shard that varve cluster status names. See docs/operating/SHARD-FAILURES.md#bring-a-shard-back",
-	"frail":             "Give each shard three nodes, in three zones. See docs/operating/TROUBLESHOOTING.md#a-shard-has-too-few-nodes-or-zones",
+	"frail":             "Give each shard three nodes, in three zones. See docs/operating/CLUSTER-FAILURES.md#a-shard-has-too-few-nodes-or-zones",
 	"copies":            "Start or replace the nodes that have the copies. See docs/operating/CLUSTER-FAILURES.md#a-node-is-down",
 	"copies-lost":       "Import the keys, and run varve cluster accept-loss keyspace/NAME. See docs/keys/QUORUMS.md#lost-copies",
-	"copies-unnamed":    "Declare each keyspace again, or drop its copies. See docs/operating/TROUBLESHOOTING.md#copies-have-no-policy",
-	"peer-down":         "Check the peer, and the link to it. See docs/operating/TROUBLESHOOTING.md#a-region-is-unreachable-or-behind",
-	"region":            "Run varve region status in both regions. See docs/operating/TROUBLESHOOTING.md#a-region-is-unreachable-or-behind",
-	"forward":           "Check the destination, and read its errors at /api/v1/status/forward. See docs/operating/TROUBLESHOOTING.md#forwarding-is-behind",
+	"copies-unnamed":    "Declare each keyspace again, or drop its copies. See docs/operating/YOUNG.md#copies-have-no-policy",
+	"peer-down":         "Check the peer, and the link to it. See docs/operating/YOUNG.md#a-region-is-unreachable-or-behind",
+	"region":            "Run varve region status in both regions. See docs/operating/YOUNG.md#a-region-is-unreachable-or-behind",
+	"forward":           "Check the destination, and read its errors at /api/v1/status/forward. See docs/metrics/FORWARDING.md#forwarding-is-behind",
 	"forward-missed": "Export the samples of the time ranges that /api/v1/status/forward lists. Import the samples at the destination. " +
-		"See docs/operating/TROUBLESHOOTING.md#a-destination-lacks-samples",
-	"pair":     "Check the senders of the pair, and their external labels. See docs/operating/TROUBLESHOOTING.md#an-ha-pair-has-a-fault",
-	"takeover": "Keep Prometheus's folder, and read /api/v1/status/takeover. See docs/operating/TROUBLESHOOTING.md#the-takeover-waits",
+		"See docs/metrics/FORWARDING.md#a-destination-lacks-samples",
+	"pair":     "Check the senders of the pair, and their external labels. See docs/metrics/HA.md#an-ha-pair-has-a-fault",
+	"takeover": "Keep Prometheus's folder, and read /api/v1/status/takeover. See docs/operating/OPERATOR.md#the-takeover-waits",
 
-	"job-keeps-failing":   "Remove the cause of the job's last error. See docs/operating/TROUBLESHOOTING.md#a-job-keeps-failing",
+	"job-keeps-failing":   "Remove the cause of the job's last error. See docs/reference/FINDINGS.md#a-job-keeps-failing",
 	"crash-loop":          "Read the log before each start. See docs/operating/TROUBLESHOOTING.md#the-server-keeps-crashing",
-	"job-stalls":          "Find what the job waits for. See docs/operating/TROUBLESHOOTING.md#a-job-stalls",
+	"job-stalls":          "Find what the job waits for. See docs/reference/FINDINGS.md#a-job-stalls",
 	"clock":               "Check the clocks. If they are right, do nothing. See docs/operating/TROUBLESHOOTING.md#a-clock-is-wrong",
 	"retention-will-drop": "If the change is a mistake, undo it before the grace ends. See docs/metrics/RETENTION.md#undo-a-change",
 	"settings-overruled":  "Run varve cluster settings. See docs/operating/CLUSTER-CHANGES.md#settings-that-differ",

@@ -211,7 +211,7 @@ func TestEachKindLeadsToItsSteps(t *testing.T) {
 		}
 		return string(text)
 	}
-	page := read("../../docs/operating/TROUBLESHOOTING.md")
+	page := read("../../docs/reference/FINDINGS.md")
 	for kind := range advice {
 		if !strings.Contains(page, "`"+kind+"`") {
 			t.Errorf("the manual lacks %s", kind)

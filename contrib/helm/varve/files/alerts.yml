@@ -272,7 +272,7 @@ groups:
         annotations:
           summary: HA pairs keep switching between their replicas
           action: "`/api/v1/status/ha` names the pairs. Raise `ha.failover` above their scrape interval, or look at their network."
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=an-ha-pair-has-a-fault'
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HA&section=an-ha-pair-has-a-fault'
       - alert: VarveHABufferFull
         expr: increase(varve_ha_overflow_samples_total[5m]) > 0
         for: 15m
@@ -280,14 +280,14 @@ groups:
         annotations:
           summary: The buffer for standbys of HA pairs is full, so a switch would leave a gap
           action: Give the node more memory, or lower `ha.failover`.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=an-ha-pair-has-a-fault'
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HA&section=an-ha-pair-has-a-fault'
       - alert: VarveHASamplesUnfilled
         expr: increase(varve_ha_unfilled_samples_total[15m]) > 0 and on (job, instance) varve_ha_uncertain_to_timestamp_seconds{cause="unfilled"}
         labels: {severity: warning}
         annotations:
           summary: Samples of a standby were dropped although they might have filled holes in an HA pair's series
           action: Look at the log and at `varve_ha_overflow_samples_total`.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=an-ha-pair-has-a-fault'
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HA&section=an-ha-pair-has-a-fault'
       - alert: VarveHAReplicaLags
         expr: varve_ha_lag_seconds > 60
         for: 10m
@@ -295,7 +295,7 @@ groups:
         annotations:
           summary: A replica of an HA pair sends old samples, so it could not replace the other replica
           action: "`/api/v1/status/ha` names the replica. Look at its remote write queue and its clock."
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=an-ha-pair-has-a-fault'
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HA&section=an-ha-pair-has-a-fault'
       - alert: VarveHASendersDiffer
         expr: varve_ha_foreign_senders > 0
         for: 10m
@@ -303,7 +303,7 @@ groups:
         annotations:
           summary: Senders share an HA pair but send different series, which are stored late
           action: "`/api/v1/status/ha` names the senders. Tell them apart by a label in `ha.pair-labels`, or look at the elected replica's targets."
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=an-ha-pair-has-a-fault'
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HA&section=an-ha-pair-has-a-fault'
       # The range bridges a change of leader.
       - alert: VarveHATimeUncertain
         expr: max by (tenant, pair, cause) (max_over_time(varve_ha_uncertain_to_timestamp_seconds[5m])) > 0
@@ -311,7 +311,7 @@ groups:
         annotations:
           summary: A buffer of an HA pair was lost, or samples got no seam, so series may have holes or doubled samples
           action: "`/api/v1/status/ha` names the pair and the time. After a lost buffer, the storage of the standby has the missing samples."
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=an-ha-pair-has-a-fault'
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HA&section=an-ha-pair-has-a-fault'
   # Of a cluster. Without a leader nothing can be stored, so VarveNoLeader and
   # VarveNodeWaits, too, need somebody else who scrapes the nodes.
       - alert: VarveSamplesLost
@@ -328,7 +328,7 @@ groups:
         annotations:
           summary: The takeover of Prometheus's history cannot go on
           action: Remove the cause that `/api/v1/status/takeover` names; the takeover then resumes by itself.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-takeover-waits'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/OPERATOR&section=the-takeover-waits'
       - alert: VarveTakeoverLostData
         expr: varve_takeover_losses > 0
         labels: {severity: info}
@@ -425,7 +425,7 @@ groups:
         annotations:
           summary: Requests do not work on a node of the cluster
           action: "`varve cluster status` has the reason."
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-node-does-not-serve'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-does-not-serve'
       - alert: VarveNodeWaits
         expr: varve_cluster_waiting > 0 and (varve_cluster_copy_bytes == 0 or changes(varve_cluster_copied_bytes[10m]) == 0)
         for: 15m
@@ -433,7 +433,7 @@ groups:
         annotations:
           summary: A node does not get into its cluster, or its copy of the data is stuck
           action: "`varve cluster status` at that node says for whom or what it waits."
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-node-does-not-serve'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-does-not-serve'
       - alert: VarveClocksDiffer
         expr: max by (node) (abs(varve_cluster_clock_ahead_seconds)) > 10
         for: 5m
@@ -471,7 +471,7 @@ groups:
         annotations:
           summary: Nodes keep copies of a keyspace that has lost its policy, so requests do not see these keys
           action: Declare the keyspace again, or drop the copies with `DELETE /kv/repair/KEYSPACE`.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=copies-have-no-policy'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/YOUNG&section=copies-have-no-policy'
   # Only the leader of shard 1 has these metrics, once the cluster has grown. An absent shard
   # holds some of these series. So Varve also sends VarveShardWithoutMajority without any rule,
   # for shard 1 too. VarveShardOnDetour is sure to come in time only from somebody else who
@@ -515,14 +515,14 @@ groups:
         annotations:
           summary: A shard has made no progress in moving or erasing history for an hour
           action: "`varve cluster status` says for what it waits. A move needs all nodes of both shards."
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-move-or-a-replacement-waits'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-move-or-a-replacement-waits'
       - alert: VarveKeyMoveStalled
         expr: max(varve_cluster_key_move_idle_seconds) > 900
         labels: {severity: warning}
         annotations:
           summary: A move of keys between shards has made no progress for 15 minutes
           action: "`varve cluster status` says for what it waits. A move needs a majority of both shards, and disk space on the target."
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-move-or-a-replacement-waits'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-move-or-a-replacement-waits'
       - alert: VarveDeletionStalled
         expr: max by (shard) (varve_deletion_waiting_seconds) > 3600
         labels: {severity: warning}
@@ -537,7 +537,7 @@ groups:
         annotations:
           summary: A node is down or drained, and no spare can replace it
           action: Start the node, or a spare; `varve cluster status` says for what a replacement waits.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-move-or-a-replacement-waits'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-move-or-a-replacement-waits'
       - alert: VarveShardInOneZone
         expr: max by (shard) (varve_cluster_shard_majority_in_one_zone) > 0
         for: 30m
@@ -545,7 +545,7 @@ groups:
         annotations:
           summary: One zone has a majority of a shard's nodes, so the shard fails with that zone
           action: Replace one of these nodes by a node in another zone; `varve cluster status` names the zone.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-shard-has-too-few-nodes-or-zones'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-shard-has-too-few-nodes-or-zones'
   - name: varve-forwarding
     rules:
       - alert: VarveForwardingBehind
@@ -555,7 +555,7 @@ groups:
         annotations:
           summary: Samples wait for a destination of remote_write
           action: Read its last error at `/api/v1/status/forward`. The samples stay queued.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=forwarding-is-behind'
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/FORWARDING&section=forwarding-is-behind'
       - alert: VarveForwardingQueueFilling
         expr: max by (remote_name) (varve_forward_queue_bytes / varve_forward_queue_max_bytes) > 0.8
         for: 1m
@@ -563,7 +563,7 @@ groups:
         annotations:
           summary: The queue of a destination is almost full, and its oldest samples will not be sent
           action: Bring the destination back, or raise `forward.max-queue-bytes` and reload.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=forwarding-is-behind'
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/FORWARDING&section=forwarding-is-behind'
       - alert: VarveForwardingGap
         expr: time() - max by (remote_name) (varve_forward_last_gap_timestamp_seconds) < 3600
         for: 1m
@@ -571,7 +571,7 @@ groups:
         annotations:
           summary: A destination has missed samples
           action: "`/api/v1/status/forward` has the times and the cause. Export that range, and import it there."
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-destination-lacks-samples'
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/FORWARDING&section=a-destination-lacks-samples'
       # Any restart or change of leader may lose one response.
       - alert: VarveForwardingUnconfirmed
         expr: time() - max by (remote_name) (varve_forward_last_inferred_timestamp_seconds) < 240
@@ -580,7 +580,7 @@ groups:
         annotations:
           summary: Responses of a destination keep getting lost, so it probably has some samples but has not confirmed them
           action: "`/api/v1/status/forward` has the times in `lastInferred`. Compare that range if every sample counts."
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-destination-lacks-samples'
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/FORWARDING&section=a-destination-lacks-samples'
       - alert: VarveForwardingRefused
         expr: sum by (remote_name) (increase(prometheus_remote_storage_samples_failed_total[5m])) > 0
         for: 15m
@@ -588,7 +588,7 @@ groups:
         annotations:
           summary: A destination refuses samples, which are not sent again
           action: Read its last refusal at `/api/v1/status/forward`.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-destination-lacks-samples'
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/FORWARDING&section=a-destination-lacks-samples'
   - name: varve-regions
     rules:
       - alert: VarveRegionUnreachable
@@ -598,7 +598,7 @@ groups:
         annotations:
           summary: A node does not reach another region, so samples and keys wait
           action: "`varve region status` has the last error. Check the network, `region.peers` and the secret."
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-region-is-unreachable-or-behind'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/YOUNG&section=a-region-is-unreachable-or-behind'
       - alert: VarveRegionBehind
         expr: max by (instance, peer, kind) (varve_region_lag_seconds) > 60
         for: 2m
@@ -606,7 +606,7 @@ groups:
         annotations:
           summary: This region lacks more than a minute of another region's samples or keys
           action: Run `varve region status` in both regions. Check the link's bandwidth, and this region's disks.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-region-is-unreachable-or-behind'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/YOUNG&section=a-region-is-unreachable-or-behind'
       - alert: VarveReplicatedRowsLost
         expr: increase(varve_crdt_checksum_failures_total[1h]) > 0
         labels: {severity: warning}
@@ -620,7 +620,7 @@ groups:
         annotations:
           summary: A replicated keyspace has seen many starts during cuts, which slows its replication
           action: Stop the restarts. To shed the lives, export the keyspace and import it under a new name.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=restarts-slow-a-replicated-keyspace'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/YOUNG&section=restarts-slow-a-replicated-keyspace'
       - alert: VarveRegionClockOffset
         expr: max by (instance, peer) (abs(varve_region_clock_offset_seconds)) > 1
         for: 5m
@@ -644,7 +644,7 @@ groups:
         annotations:
           summary: Another region may still have samples that were deleted
           action: Bring that region back, or run `varve region status` there.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-region-is-unreachable-or-behind'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/YOUNG&section=a-region-is-unreachable-or-behind'
       - alert: VarveRegionRulesDiffer
         expr: max by (instance, keyspace) (varve_crdt_rules_differ) == 1
         for: 10m
@@ -652,7 +652,7 @@ groups:
         annotations:
           summary: Two regions declare a keyspace differently, so keys may not flow and writes may be refused
           action: "`varve region status` says what differs. Declare the keyspace alike in all regions."
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-region-is-unreachable-or-behind'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/YOUNG&section=a-region-is-unreachable-or-behind'
   # Only the leader has the metrics of topics.
   - name: varve-data
     rules:
@@ -663,7 +663,7 @@ groups:
         annotations:
           summary: A group has not acknowledged a message that is more than ten minutes old
           action: The Topics page shows its consumers and pending messages. Start or add consumers, or delete a group that nobody reads.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=consumers-fall-behind'
+          runbook_url: '{{ $externalURL }}/#/manual?page=keys/FAILURES&section=consumers-fall-behind'
       - alert: VarveTopicLagGrows
         expr: max by (topic, group) (varve_topics_lag_messages) > 1000 and max by (topic, group) (deriv(varve_topics_lag_messages[10m])) > 0
         for: 15m
@@ -671,21 +671,21 @@ groups:
         annotations:
           summary: A group gets messages more slowly than they are published
           action: Add consumers, or raise `max_pending`, before retention removes unread messages or the memory is full.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=consumers-fall-behind'
+          runbook_url: '{{ $externalURL }}/#/manual?page=keys/FAILURES&section=consumers-fall-behind'
       - alert: VarveTopicDeadLetters
         expr: sum by (topic, group) (increase(varve_topics_dead_letters_total[1h])) > 0 or sum by (topic, group) (varve_topics_dead_letters_total unless varve_topics_dead_letters_total offset 1h) > 0
         labels: {severity: warning}
         annotations:
           summary: A group has given up messages after `max_deliveries`
           action: Read the dead letters on the Topics page, repair the consumer, and publish them again.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=consumers-fall-behind'
+          runbook_url: '{{ $externalURL }}/#/manual?page=keys/FAILURES&section=consumers-fall-behind'
       - alert: VarveTopicMessagesMissed
         expr: sum by (topic, group) (increase(varve_topics_missed_messages_total[1h])) > 0 or sum by (topic, group) (varve_topics_missed_messages_total unless varve_topics_missed_messages_total offset 1h) > 0
         labels: {severity: warning}
         annotations:
           summary: Retention or a trim has removed messages before a group acknowledged them
           action: Add consumers, or raise `max_length` and `max_age`. Have the publishers send the lost messages again.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=consumers-fall-behind'
+          runbook_url: '{{ $externalURL }}/#/manual?page=keys/FAILURES&section=consumers-fall-behind'
       - alert: VarveTopicGroupsOmitted
         expr: max(varve_topics_omitted_groups) > 0
         for: 1h
@@ -693,7 +693,7 @@ groups:
         annotations:
           summary: Some groups have no metrics, and so no alerts
           action: Delete the groups that nobody reads. The 1,000 that are furthest behind have metrics.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=consumers-fall-behind'
+          runbook_url: '{{ $externalURL }}/#/manual?page=keys/FAILURES&section=consumers-fall-behind'
       - alert: VarveDocumentsOrEtcdDamaged
         expr: increase(varve_document_damaged_rows_total[1h]) > 0 or increase(varve_etcd_damaged_rows_total[1h]) > 0
         labels: {severity: critical}
@@ -716,7 +716,7 @@ groups:
         annotations:
           summary: More than one query of documents per second is slow
           action: The Documents page lists them with their plans. Add an index.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=queries-of-documents-are-slow'
+          runbook_url: '{{ $externalURL }}/#/manual?page=keys/FAILURES&section=queries-of-documents-are-slow'
       - alert: VarveMongoLoginsFail
         expr: rate(varve_mongo_login_failures_total[15m]) > 0.1
         for: 15m
@@ -732,7 +732,7 @@ groups:
         annotations:
           summary: More than 5 % of the calls of etcd's clients fail
           action: Split `varve_etcd_calls_total` by `code`. Unavailable points to the leader, and ResourceExhausted to a full disk or a range that is too large.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=calls-of-etcd-clients-fail'
+          runbook_url: '{{ $externalURL }}/#/manual?page=keys/FAILURES&section=calls-of-etcd-clients-fail'
   - name: varve-rules
     rules:
       - alert: VarveRulesNotLoaded
