@@ -245,7 +245,8 @@ func (w *wholeCluster) meet(member log.MemberStatus) *NodeStatus {
 	}
 	n.State, n.Version, n.Heard, n.Full = known.State.String(), known.Version, &known.Heard, known.Full
 	n.Zone = known.Place.Zone
-	n.HTTP = reachable(known.HTTP, known.Address)
+	// A restarted node gossips an IP address, since it has yet to learn its host name. The log keeps that name.
+	n.HTTP = reachable(known.HTTP, cmp.Or(member.Address, known.Address))
 	return n
 }
 

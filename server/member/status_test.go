@@ -67,3 +67,10 @@ func TestVotesAreKnownForEachLog(t *testing.T) {
 		}
 	}
 }
+
+func TestRestartedMemberKeepsItsHostName(t *testing.T) {
+	w := wholeCluster{heard: []cluster.Member{{Node: cluster.Node{RaftID: 1, Address: "172.18.0.3:7481", HTTP: "[::]:7480"}}}}
+	if got := w.meet(log.MemberStatus{Member: log.Member{ID: 1, Address: "n1:7481"}}).HTTP; got != "n1:7480" {
+		t.Errorf("its address is %s", got)
+	}
+}
