@@ -155,6 +155,9 @@ func (f *flagText) Type() string          { return f.kind }
 // for a service whose name begins with "varve": they are no settings.
 var serviceLink = regexp.MustCompile(`^VARVE_(.+_)?(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$`)
 
+// imageChoices are no settings. They pick the image in a file .env, which Compose often passes to the container too.
+var imageChoices = []string{"VARVE_VERSION", "VARVE_TAG", "VARVE_IMAGE"}
+
 // ClientNames returns what the commands that ask a server take from the environment, named
 // as flags are. A server passes over these variables, so no setting may have such a name.
 func ClientNames() []string {
@@ -173,11 +176,12 @@ func readEnv(env []string) (map[string]string, error) {
 	for _, name := range ClientNames() {
 		clients = append(clients, EnvName(name))
 	}
+	ignored := slices.Concat(clients, imageChoices)
 	got := map[string]string{}
 	var errs []error
 	for _, e := range env {
 		name, text, _ := strings.Cut(e, "=")
-		if !strings.HasPrefix(name, envPrefix) || serviceLink.MatchString(name) || slices.Contains(clients, name) {
+		if !strings.HasPrefix(name, envPrefix) || serviceLink.MatchString(name) || slices.Contains(ignored, name) {
 			continue
 		}
 		setting, ok := known[name]

@@ -30,3 +30,9 @@ func TestAServerPassesOverTheVariablesOfClients(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestVariablesThatPickTheImageAreIgnored(t *testing.T) {
+	if _, err := Load(Sources{Env: []string{"VARVE_VERSION=1", "VARVE_TAG=1", "VARVE_IMAGE=varve"}}); err != nil {
+		t.Error(err)
+	}
+}
