@@ -13,17 +13,21 @@ RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
     CGO_ENABLED=0 go run -C contrib/release ./notices/print ${TAGS} > /out/THIRD_PARTY_NOTICES
 # Folders of the image below, owned by the user that it runs as.
-RUN mkdir -p /out/data /out/tmp /out/bin && ln -s ../varve /out/bin/prometheus
+RUN mkdir -p /out/data /out/bin && ln -s ../varve /out/bin/prometheus
+# COPY keeps a folder's mode only if it copies the folder's parent.
+RUN mkdir -p /out/root/tmp && chmod 1777 /out/root/tmp
 
 # docker build --target prometheus makes the image for the Prometheus Operator.
 FROM scratch AS prometheus
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build --chown=65534:65534 /out/data /prometheus
-COPY --from=build --chown=65534:65534 /out/tmp /tmp
+COPY --from=build --chown=65534:65534 /out/data /backups
+COPY --from=build /out/root/ /
 COPY --from=build /out/bin /bin
 COPY --from=build /out/varve /varve
 COPY --from=build /src/LICENSE /out/THIRD_PARTY_NOTICES /
 USER 65534:65534
+ENV VARVE_URL=http://127.0.0.1:9090
 WORKDIR /prometheus
 VOLUME /prometheus
 EXPOSE 9090
@@ -34,10 +38,13 @@ CMD ["--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/prome
 FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build --chown=65532:65532 /out/data /data
-COPY --from=build --chown=65532:65532 /out/tmp /tmp
+COPY --from=build --chown=65532:65532 /out/data /backups
+COPY --from=build /out/root/ /
 COPY --from=build /out/varve /varve
 COPY --from=build /src/LICENSE /out/THIRD_PARTY_NOTICES /
 USER 65532:65532
+# With this variable, flags without a command are added to CMD.
+ENV IN_VARVE_IMAGE=1
 VOLUME /data
 EXPOSE 7480
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s --retries=3 CMD ["/varve", "health"]

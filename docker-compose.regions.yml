@@ -28,7 +28,10 @@ services:
 
   eu:
     <<: *node
-    build: .
+    build:
+      context: .
+      args:
+        TAGS: "${BUILD_TAGS:-}" # sd_all adds Kubernetes and cloud discovery, and builds much longer
     hostname: eu
     environment: {<<: *link, VARVE_REGION_NAME: eu}
     ports: ["127.0.0.1:7480:7480"]

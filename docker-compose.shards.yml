@@ -34,7 +34,10 @@ services:
 
   n1:
     <<: *node
-    build: .
+    build:
+      context: .
+      args:
+        TAGS: "${BUILD_TAGS:-}" # sd_all adds Kubernetes and cloud discovery, and builds much longer
     hostname: n1
     ports: ["127.0.0.1:7480:7480"]
     volumes: ["n1-data:/data", "secret:/secret:ro"]

@@ -5,17 +5,22 @@ name: varve
 
 services:
   varve:
-    build: .
+    build:
+      context: .
+      args:
+        TAGS: "${BUILD_TAGS:-}" # sd_all adds Kubernetes and cloud discovery, and builds much longer
     image: varve
     restart: unless-stopped
     ports: ["127.0.0.1:7480:7480"]
     environment:
       VARVE_CONFIG_FILE: /etc/varve/compose/varve.yml
       VARVE_ALERTMANAGER_CONFIG_FILE: /etc/varve/compose/alertmanager.yml
+      VARVE_BACKUP_TO: /backups
     volumes:
       - ./contrib/compose:/etc/varve/compose:ro
       - ./docs/alerts.yml:/etc/varve/alerts.yml:ro
       - varve-data:/data
+      - varve-backups:/backups
     stop_grace_period: 1m
 
   node-exporter:
@@ -43,4 +48,5 @@ services:
 
 volumes:
   varve-data:
+  varve-backups:
   grafana-data:

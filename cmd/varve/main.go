@@ -141,6 +141,8 @@ func (p *program) run(ctx context.Context) int {
 		args = []string{"help"}
 	case slices.Contains(commandNames(root.Commands()), name): // varve --version
 		args[0] = name
+	case p.inImage() && strings.HasPrefix(args[0], "-"): // docker run varve --retention.time=1y
+		args = slices.Concat(imageCommand, args)
 	}
 	return p.exitCode(execute(ctx, root, args, p.stdout))
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,13 +76,16 @@ func (p *program) serveWith(ctx context.Context, o server.Options) error {
 		log.Warn("the folder has data of a Prometheus, which varve serve does not read", "storage", c.Storage.Path,
 			"advice", "varve prometheus takes over that history, and varve import prometheus-tsdb copies it")
 	}
+	if p.inImage() && o.Prometheus == nil {
+		warnOfLoopback(log, c.HTTP.Listen)
+	}
 	o.Build = build()
 	o.Manual = docs.Manual
 	o.Log = log
 	o.Level = level
 	o.KeepMemoryLimit = p.has("GOMEMLIMIT")
 	for {
-		c, err = serveOnce(ctx, c, o, hangup)
+		c, err = p.serveOnce(ctx, c, o, hangup)
 		if !errors.Is(err, server.ErrAgain) || ctx.Err() != nil {
 			return err
 		}
@@ -98,7 +102,7 @@ func hasPrometheusData(folder string) bool {
 }
 
 // serveOnce opens and serves a node. It returns the settings that were in force at its end.
-func serveOnce(ctx context.Context, c config.Config, o server.Options, hangup <-chan os.Signal) (config.Config, error) {
+func (p *program) serveOnce(ctx context.Context, c config.Config, o server.Options, hangup <-chan os.Signal) (config.Config, error) {
 	node, err := server.Open(ctx, c, o)
 	if server.Misconfigured(err) {
 		return c, fmt.Errorf("%w: %w", errUsage, err)
@@ -107,12 +111,12 @@ func serveOnce(ctx context.Context, c config.Config, o server.Options, hangup <-
 		return c, nil
 	}
 	if err != nil {
-		return c, advised(err)
+		return c, p.advised(err, c.Storage.Path)
 	}
 	reloads, end := context.WithCancel(ctx)
 	defer end()
 	go reloadOnHangup(reloads, node, hangup, o.Log)
-	err = errors.Join(advised(node.Serve(ctx)), node.Close())
+	err = errors.Join(p.advised(node.Serve(ctx), c.Storage.Path), node.Close())
 	return node.Config(), err
 }
 
@@ -126,8 +130,9 @@ func reloadOnHangup(ctx context.Context, node *server.Node, hangup <-chan os.Sig
 }
 
 // advised adds to an error what a person can do about it.
-func advised(err error) error {
-	if advice := server.Advice(err); err != nil && advice != "" {
+func (p *program) advised(err error, dataFolder string) error {
+	advice := cmp.Or(p.ownerAdvice(err, dataFolder, os.Geteuid(), os.Getegid()), server.Advice(err))
+	if err != nil && advice != "" {
 		return fmt.Errorf("%w\n       %s", err, advice)
 	}
 	return err

@@ -34,9 +34,13 @@ type imageKind struct {
 }
 
 var serveImage = imageKind{
-	files: tree{"data/": {mode: 0o750, owner: imageUser}},
+	files: tree{
+		"backups/": {mode: 0o750, owner: imageUser},
+		"data/":    {mode: 0o750, owner: imageUser},
+	},
 	config: v1.Config{
 		User:         fmt.Sprintf("%d:%[1]d", imageUser),
+		Env:          []string{"IN_VARVE_IMAGE=1"}, // See cmd/varve/image.go.
 		Entrypoint:   []string{"/varve"},
 		Cmd:          []string{"serve", "--storage.path=/data", "--http.listen=:7480"},
 		Volumes:      map[string]struct{}{"/data": {}},
@@ -49,12 +53,14 @@ var serveImage = imageKind{
 var prometheusImage = imageKind{
 	suffix: "-prometheus",
 	files: tree{
+		"backups/":       {mode: 0o750, owner: prometheusUser},
 		"bin/":           {mode: 0o755},
 		"bin/prometheus": {mode: 0o777, link: "../varve"},
 		"prometheus/":    {mode: 0o775, owner: prometheusUser},
 	},
 	config: v1.Config{
 		User:         fmt.Sprintf("%d:%[1]d", prometheusUser),
+		Env:          []string{"VARVE_URL=http://127.0.0.1:9090"},
 		WorkingDir:   "/prometheus",
 		Entrypoint:   []string{"/bin/prometheus"},
 		Cmd:          []string{"--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/prometheus"},

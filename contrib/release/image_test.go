@@ -37,8 +37,12 @@ func unpackImage(t *testing.T, name string) (root string, config v1.Config) {
 		command(t, "tar", "--numeric-owner", "-xzf", filepath.Join(folder, blobPath(layer)), "-C", root)
 	}
 	must(t, os.Chmod(root, 0o755))
+	wantAll(t, read(t, root+"/"+noticesFile), "## preact", "Mozilla Public License, version 2.0")
 	file, err := image.ConfigFile()
 	must(t, err)
+	if os.Geteuid() == 0 { // For other users, tar keeps neither owners nor modes.
+		wantAll(t, command(t, "stat", "-c", "%a %u:%g", root+"/backups", root+"/tmp"), "750 "+file.Config.User, "1777 0:0")
+	}
 	return root, file.Config
 }
 
@@ -65,6 +69,34 @@ func TestImageServesFromItsLayers(t *testing.T) {
 	}
 }
 
+func TestImageTakesFlagsAndExplainsAnotherUser(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root can run the image in a chroot as its user")
+	}
+	t.Parallel()
+	root, config := unpackImage(t, hostName+".oci.tar")
+	jail := func(user uint32) *syscall.SysProcAttr {
+		return &syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: user, Gid: user}}
+	}
+	stranger := exec.CommandContext(t.Context(), config.Entrypoint[0], "--http.listen="+freeAddress(t))
+	stranger.Dir = "/"
+	stranger.Env = config.Env
+	stranger.SysProcAttr = jail(1000)
+	out, err := stranger.CombinedOutput()
+	wantAll(t, fmt.Sprint(err, string(out)), "exit status 1",
+		"/data belongs to user 65532, and Varve runs as user 1000", `chown -R 1000:1000 "/data"`)
+
+	environment := append(config.Env, "VARVE_BACKUP_TO=/backups", "VARVE_VERSION=1")
+	n := startWith(t, jail(imageUser), environment, append(config.Entrypoint, "--retention.time=1y"))
+	n.writeSample()
+	command(t, n.client, "backup", n.flag)
+	for _, folder := range []string{"/data", "/backups"} {
+		if entries, err := os.ReadDir(root + folder); len(entries) == 0 {
+			t.Errorf("%s is empty: %v", folder, err)
+		}
+	}
+}
+
 // TestPrometheusImageTakesTheOperatorsArguments also loads the PrometheusRule, as the operator writes it into a file.
 func TestPrometheusImageTakesTheOperatorsArguments(t *testing.T) {
 	t.Parallel()
@@ -87,10 +119,18 @@ func TestPrometheusImageTakesTheOperatorsArguments(t *testing.T) {
 	}
 	address := freeAddress(t)
 	n := launch(t, address, &exec.Cmd{
-		Path: line[0], Args: append(line, "--web.listen-address="+address), SysProcAttr: jail, Env: []string{"VARVE_STORAGE_DISK_RESERVE=16MiB"},
+		Path: line[0], Args: append(line, "--web.listen-address="+address), SysProcAttr: jail,
+		Env: append(config.Env, "VARVE_STORAGE_DISK_RESERVE=16MiB"),
 	})
 	n.waitUntilReady()
 	wantAll(t, object.Kind+n.get("/api/v1/rules"), "PrometheusRule", `"VarveDiskFull"`)
+	// A command finds the server by the image's environment.
+	moved := strings.ReplaceAll(strings.Join(config.Env, " "), "127.0.0.1:9090", address)
+	if !strings.Contains(moved, address) {
+		t.Fatalf("the environment does not name port 9090: %s", moved)
+	}
+	_, err = output(t.Context(), strings.Fields(moved), n.client, "health")
+	must(t, err)
 	// The operator's reloader finds the process by this name.
 	if name := read(t, fmt.Sprintf("/proc/%d/comm", n.pid)); name != "prometheus\n" {
 		t.Errorf("the process is named %q", name)
@@ -111,5 +151,7 @@ func wantAsInDockerfile(t *testing.T, name string) {
 	list := func(words []string) string { return `["` + strings.Join(words, `", "`) + `"]` }
 	wantAll(t, read(t, repository+"/Dockerfile"),
 		"/src/LICENSE /out/"+noticesFile+" /\nUSER "+c.User+"\n",
+		"ENV "+strings.Join(c.Env, " ")+"\n", "chmod 1777 /out/root/tmp",
+		"--chown="+c.User+" /out/data /backups\nCOPY --from=build /out/root/ /\n",
 		"ENTRYPOINT "+list(c.Entrypoint), "CMD "+list(c.Cmd), "CMD "+list(c.Healthcheck.Test[1:]))
 }

@@ -221,6 +221,7 @@ func TestArchiveHasAStaticBinary(t *testing.T) {
 	wantAll(t, command(t, folder+"/varve", "version"), "varve v"+testVersion)
 	wantAll(t, read(t, folder+"/man/varve-serve.1"), "Jan 2026", "--storage.path")
 	wantAll(t, read(t, folder+"/"+noticesFile), "github.com/cockroachdb/pebble", "Redistribution and use", "## preact", "Jason Miller")
+	wantAll(t, read(t, folder+"/"+dashboards+"/varve.json"), "panels")
 	binary, err := elf.NewFile(strings.NewReader(read(t, folder+"/varve")))
 	must(t, err)
 	if binary.Section(".interp") != nil {

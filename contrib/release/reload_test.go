@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -115,14 +116,15 @@ func TestChartShipsAlertsAndDashboards(t *testing.T) {
 func TestComposeShowsAnAlert(t *testing.T) {
 	var file struct {
 		Services map[string]struct {
-			Image, Build string
-			Environment  map[string]string
-			Volumes      []string
+			Image       string
+			Build       any
+			Environment map[string]string
+			Volumes     []string
 		}
 	}
 	must(t, yaml.Unmarshal([]byte(read(t, repository+"/docker-compose.yml")), &file))
 	for name, service := range file.Services {
-		if service.Build == "" && !regexp.MustCompile(`:v?\d+\.\d+\.\d+$`).MatchString(service.Image) {
+		if service.Build == nil && !regexp.MustCompile(`:v?\d+\.\d+\.\d+$`).MatchString(service.Image) {
 			t.Errorf("the image of %s is not pinned: %s", name, service.Image)
 		}
 	}
@@ -155,4 +157,5 @@ func TestComposeShowsAnAlert(t *testing.T) {
 	})
 	n.waitUntilReady()
 	n.waitFor("/alertmanager/api/v2/alerts", "uses 25% of its memory")
+	wantAll(t, strings.Join(slices.Concat(environment, file.Services["varve"].Volumes), " "), "VARVE_BACKUP_TO=/backups", ":/backups")
 }

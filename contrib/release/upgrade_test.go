@@ -104,15 +104,19 @@ func TestComposeBuildsItsImageOnce(t *testing.T) {
 	for _, path := range paths {
 		var file struct {
 			Services map[string]struct {
-				Image, Build string
-				PullPolicy   string `json:"pull_policy"`
+				Image      string
+				Build      *struct{ Args map[string]string }
+				PullPolicy string `json:"pull_policy"`
 			}
 		}
 		must(t, yaml.Unmarshal([]byte(read(t, path)), &file))
 		builds := 0
 		for name, service := range file.Services {
-			if service.Build != "" {
+			if service.Build != nil {
 				builds++
+				if tags := service.Build.Args["TAGS"]; tags != "${BUILD_TAGS:-}" {
+					t.Errorf("%s: TAGS is %q, but should be empty unless BUILD_TAGS is set", path, tags)
+				}
 			} else if service.Image == "varve" && service.PullPolicy != "never" {
 				t.Errorf("%s: %s would pull the image before it is built", path, name)
 			}

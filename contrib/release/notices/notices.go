@@ -28,6 +28,7 @@ func Collect(ctx context.Context, repository, tags string, environment []string)
 		return nil, fmt.Errorf("list the modules: %w\n%s", err, &stderr)
 	}
 	notices := []byte("Varve contains the software below. Go's standard library has the license of golang.org/x/sys.\n")
+	notices = append(notices, "The container images also have Mozilla's root certificates, under the Mozilla Public License 2.0 below.\n"...)
 	for _, line := range slices.Compact(slices.Sorted(strings.Lines(string(listed)))) {
 		module, folder, _ := strings.Cut(strings.TrimSpace(line), "\t")
 		texts, err := licenseTexts(folder)
