@@ -12,6 +12,14 @@
 //   - redis, mongo, etcd: the protocols of those programs
 //   - port: what their listeners share
 //
+// A Route runs Here, AfterBarrier, HereAfterBarrier, AtLeader or ByHandler. A route without a place is
+// refused. The assembly says which log owns a part's routes, and server/clusterlead.go has cluster/relay
+// take a request there (ADR 0091). AtShard1 relays a request from other shards. server/testdata/routes.txt
+// lists all routes, and what each covers with shards.
+//
+// ReadAll charges the memory budget as bytes arrive. door/port limits Redis, MongoDB and etcd clients to a
+// share of the open files.
+//
 // Above: the doors, ingest, query/api and server. Below: kv, kv/txn, internal.
 // Concurrency: the package has no state; a Body belongs to one request.
 // Read route.go first, then refusal.go and body.go.

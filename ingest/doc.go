@@ -18,6 +18,10 @@
 // request.go, and a line in routes.go; gates, compression, buffers, the account
 // of a request, its metrics and its log are shared.
 //
+// A decoder fills a series.Batch without allocating per sample. Remote write recognizes known series by
+// their bytes and skips their labels (ADR 0009, ADR 0038). ingest/otlpgrpc turns a gRPC call into an HTTP
+// request (ADR 0051).
+//
 // Above: server, which serves Routes. Below: ingest/remotewrite, otlp, influx,
 // text and csv, and series/jsonl, for the formats; series for the batch, kv for the error
 // of a full disk; the storage is an Appender.

@@ -2,6 +2,13 @@
 // deadline and a budget, and runs it on the columnar executor, or on Prometheus's
 // engine over any storage that speaks Prometheus's Queryable.
 //
+// The queue of queries is bounded, and a budget counts samples, series and bytes. query/plan rewrites a
+// query only where the result cannot change. Panels share the samples that they read. A query borrows
+// goroutines while cores are free.
+//
+// query/across shows several tenants to the engine as one source, whose series have the label __tenant_id__
+// (ADR 0055).
+//
 // Above: query/api. Below: query/plan, query/exec, query/cache and query/ledger,
 // Prometheus's parser and engine, and series, whose Budget storage charges. Storage
 // is behind the interfaces in source.go; server/local has them for tsdb.

@@ -8,6 +8,8 @@
 // id and a random number for each of its processes. A route that is not Open serves only those
 // processes, so a copy of a region that runs beside its source changes nothing.
 //
+// ADR 0061 says why a region believes only those processes that its addresses name.
+//
 // Above: server. Below: cluster/call for frames and connections, cluster/wire for TLS.
 // Concurrency: a Link and a Board may be used by many goroutines. Nothing is called under their mutexes.
 //

@@ -2,6 +2,17 @@
 // Prometheus's rules package decides what one rule yields. This package schedules groups,
 // stores their results, and keeps the state of alerts through restarts and leader changes.
 //
+// Rules run on a query engine of their own, and in a cluster only on leaders. web/views keeps the web UI's
+// saved views in the same log as rule groups. A group with catch_up finds its missed rounds in its own
+// results, and evaluates them in order (ADR 0110). It notices late input by the checksums of rules/ledger.
+//
+// After its query a rule finds the gaps of its input, also through the recordings that it reads (gaps.go).
+// Pending gaps hold alerts and mark recordings. gap/causes.go says how, for each cause. The pure package
+// rules/schedule decides which round runs next, which recordings wait, and which rounds are lost.
+//
+// With shards, each leader takes the share that placement.Pick gives it. Shard 1 keeps the state of alerts,
+// and fences the other evaluators with leases (ADR 0045).
+//
 // Above: server, rules/replay, rules/unittest. Below: rules/definition, rules/ledger, rules/rows,
 // rules/schedule, rules/status, gap, and a Backend for queries and samples.
 // Concurrency: a Ruler's methods may be called together. Each group has one goroutine. Locks

@@ -16,4 +16,34 @@
 // and clusterlead.go takes the request there.
 //
 // Read node.go first, then part.go, assemble.go, routes.go.
+//
+// # Parts
+//
+// A builder takes what it needs as arguments, and no part changes another. Early routes and jobs start
+// while the log is replayed, and the others when every part has recovered.
+//
+// A stop has five steps. Parts give up their work in reverse order, long polls end, requests finish or are
+// cancelled, jobs end, and parts close in reverse order.
+//
+// varve prometheus translates Prometheus's flags into settings (server/config/prometheus.go). takeover.go
+// closes the routes that Prometheus lacks, and runs transfer.Takeover, which copies Prometheus's data
+// folder.
+//
+// values.go builds the key-value parts, and hot.go counts requests for hot keys and rates.
+//
+// # Goroutines and memory
+//
+// The node runs the jobs of its parts, Pebble runs compactions, and each connection, target and rule group
+// has a goroutine.
+//
+// Requests charge internal/memory before they allocate much, also for what they unpack to (ADR 0078).
+// Without cgo, Pebble's memtables and cache are in the Go heap, so the node adjusts GOGC to count only the
+// rest.
+//
+// All that grows with series charges a memory.Pool, and memory.go has the shares (ADR 0122).
+//
+// A lock whose holder may wait for another node is a channel (sleep.Mutex), because a mutex would stop the
+// virtual time of tests.
+//
+// internal/metric declares a package's metrics, and ingest/self stores them as samples.
 package server

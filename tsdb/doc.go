@@ -35,4 +35,53 @@
 // Read db.go first, then append.go, seal.go and read/select.go, each of which has the
 // outline of its path; then admission.go, epochs.go, room.go, upkeep.go, flush.go,
 // recover.go and replay.go.
+//
+// # Samples are a set
+//
+// The database maps a series and a timestamp to a value. Of two versions, the greater one wins by a fixed
+// order: stale marker, other NaN, floats by value and then bits, histograms by count and then content, and
+// last the later start timestamp. Memory, flushes, seals and queries all use this rule. So late data,
+// retries and replays need no special case. Only ingest/scrape is stricter: it refuses what Prometheus
+// would.
+//
+// # From memory to disk
+//
+// An append takes a reference to the open epoch, and shares epochMu only for that. The index finds the
+// series that the decoder has not recognized, and always compares their labels. The log record has any
+// labels that this epoch's log lacks. Small records of slow senders wait briefly for each other
+// (gather.go).
+//
+// An epoch is frozen after ten minutes, when it is large, when memory is short, or when an import has
+// brought two hours of data. flush.go writes its chunks, labels and postings as tables, which enter the
+// store in one ingest. Its log rows are then deleted, unless a destination of forward has yet to read them:
+// the log is its queue (ADR 0056). The epoch stays readable in memory for a while.
+//
+// tsdb/compact merges flushes into a generation of columns in label order (ADR 0004). One synced batch
+// switches readers to it. Seals run every two hours and a quarter of an hour after the day's end. They run
+// sooner for imports, after a restart, and for flushes that queries read. A failed seal is retried after an
+// hour.
+//
+// tsdb/rollup makes windows of finished partitions (ADR 0008, ADR 0031). months.go keeps merged copies of
+// sparse days (ADR 0019).
+//
+// retention removes whole partitions, and their rows go when the last reader has left. During a grace,
+// reads follow lifetime.ExpiryAt and removals follow RemovableAt. A deletion copies the affected
+// generations as bytes, without the selected samples (ADR 0103).
+//
+// # Memory
+//
+// Open chunks lie in pages outside the Go heap. room.go ends epochs early, grace.go sweeps the index, and
+// room_wait.go lets writes wait. Jobs sort through internal/spill. tsdb/blame finds the culprit of a flood
+// (ADR 0123).
+//
+// Views are counted references. Long jobs hold a view without epochs, so that memory can be freed.
+//
+// For snapshots of index.Table, the order of locks is flushMu, the snapshots' lock, the table's lock, its
+// caches. Stripes of the head are locked under a snapshot, never under the table's lock.
+//
+// # Recovery
+//
+// A start replays the unflushed epochs while new writes go to the next one (ADR 0010, ADR 0030). An
+// interrupted flush or seal leaves the old state. The next start removes rows of unlisted generations.
+// Damaged rows of samples are left out with a warning, and damaged log records are set aside.
 package tsdb

@@ -11,6 +11,10 @@
 //
 // None of this changes who owns a slot. A wrong verdict costs a second notification, or a warning.
 //
+// While shard 1 is away, queries do without its view, and warn. Groups keep their alerts in memory
+// (rules/alone.go), and a deputy notifies from a copy (alertmanager/deputy.go, ADR 0097). The rounds that
+// recordings miss become a gap (ADR 0117).
+//
 // Above: server. Below: cluster, cluster/directory, cluster/call and health.
 // Concurrency: all methods may be called together. Heard, Upgraded and the Duties run without the lock.
 // Read watch.go first, then first.go and further.go.

@@ -7,6 +7,11 @@
 // It gives up no shard that any node reaches, and its status tells a cut link from a dead shard (cuts.go).
 // cluster/join founds a new shard and swaps nodes, and cluster/move moves the history that the map lists.
 //
+// A cancel stops holds from moving, and changes no owner. The job loop then gives the shard its share again
+// (ADR 0100). server/diskuse measures what plans count.
+//
+// ADR 0041 has the reasons for the job loop, and ADR 0054 those for successors.
+//
 // Above: server. Below: cluster/placement, which plans, cluster/directory and cluster/call.
 // Concurrency: all methods may be called together.
 // Invariants: the map holds all that the next leader needs. Each step is one change of the map, and

@@ -1,6 +1,9 @@
 // Package copies serves the keyspaces whose policy has copies. Their sites are nodes, each of which writes
 // family I of its own store, past the logs. Only the policy, with its list of nodes, goes through a log.
 //
+// The policy's list of nodes follows the members (ADR 0063). Only a mark of deletion erases copies
+// (ADR 0068). follow.Quorum reads from R sites and waits for W, between nodes and between regions.
+//
 // Above: server. Below: cluster/follow, which has the quorums and brings the rows together; cluster/call.
 // Concurrency: a Service may be used together.
 //

@@ -10,6 +10,8 @@
 //  4. While a peer has nothing new, the part sleeps. One long poll for each peer wakes all such parts.
 //  5. The sweep removes expired keys and what deletions have left, and trims the log.
 //
+// ADR 0060 says what a full sync stores.
+//
 // Above: server. Below: model/cells.
 // Concurrency: a Site may be used together. Site.mu guards what all parts keep in memory, and is
 // never held over a read or a call. A full sync takes its follower's turn, its part's, and a slot of the site.

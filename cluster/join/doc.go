@@ -45,4 +45,11 @@
 // shards that a member knows; replaced.json, the map by which a replaced node is a spare.
 //
 // Read node.go first, then enter.go and run.go.
+//
+// # Giving data up
+//
+// Before a command gives data up, cluster/join has every node greet the nodes in question. Among three or
+// more shards, a further shard serves under a lease that any other shard renews (ADR 0086). cluster/aside
+// keeps each store that a node gives up without proof that its data has moved, and server/readonly.go
+// serves a mirror of any store (ADR 0087).
 package join

@@ -11,6 +11,8 @@
 //
 // A shard that was reset or restored serves no keys until it has settled all its rows.
 //
+// Each data model implements unit.Kind. ADR 0058 says why shards settle by their map.
+//
 // Above: cluster/control shows the progress, and server wires the kinds. Below: model/unit,
 // cluster/directory and cluster/call.
 // Concurrency: a Mover's methods may be called together. A shard's steps for one name exclude each other.

@@ -6,6 +6,15 @@
 // which makes of them what the node answers from. The protocol is Raft, by
 // go.etcd.io/raft.
 //
+// Every node of a shard has the log of samples and that of keys (ADR 0011). Under load, one follower gets
+// entries at once and the other in batches (feed.go). Members compare a running checksum of their logs, and
+// a member on a copied folder holds back its vote (ADR 0119).
+//
+// The leader hands over to a fitter voter (steer.go). The handicaps are, heaviest first: a stop, a full
+// disk, damage, a peer that cannot reach the node, and a slow disk. A disk is slow if for 2 s each fsync
+// took at least 50 ms and four times as long as on a majority. Writes in flight get half a second to
+// finish. A node that starts is an heir only after a stop or a full disk.
+//
 // Above: cluster/replica and cluster/strong. Below: kv.Store, and two functions that
 // carry frames between nodes.
 //

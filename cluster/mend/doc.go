@@ -13,4 +13,16 @@
 // Invariants: damage is on disk when Note returns nil, and stays pending until it is repaired, its
 // rows are gone, or the store is replaced. No repair removes the last readable copy.
 // Read damage.go first, then queue.go, repair.go, scrub.go and partitions.go.
+//
+// # Repairs
+//
+// A damaged member hands over, and gives no copy or backup. Another replica serves its reads. strong.Guard
+// makes an unreadable row an error, never an absent key.
+//
+// A partition or a span of keys is fetched from a sound replica (ADR 0032, ADR 0033). For other damage the
+// node fetches and verifies a whole store, waits for its turn, gives up its vote, and votes again once it
+// has caught up (ADR 0034).
+//
+// Nodes compare digests of sealed partitions where both have applied the same entries, and hash their keys
+// daily at one log index. A replica that two others outvote is repaired in the same way.
 package mend

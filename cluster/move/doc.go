@@ -12,6 +12,10 @@
 // A Mover is one node's part in that. It serves the job's calls, applies the entries of the kind
 // entry.Adopt, and erases what its map has taken away.
 //
+// A move takes a partition at a time: a holder's replica exports it, all members of the owner stage it, and
+// the owner's log adopts it. A map lowers the hold, and the holder erases the series (tsdb/move.go,
+// ADR 0046).
+//
 // Above: server/member and cluster/control. Below: cluster/call, cluster/directory and tsdb.
 // Concurrency: Step and Run of a Job belong to one goroutine. Apply and Applying are the log's alone.
 // Invariants: a hold is lowered only under the map by which its days were listed and copied. Whether

@@ -1,6 +1,14 @@
 // Package redis serves keyspaces to Redis clients: connections, transactions,
 // blocking, channels, client tracking, scripts and the server's own commands.
 //
+// A follower relays a connection to the leader. Each node folds the log into rows without the lock
+// (ADR 0016). Small collections are packed (ADR 0113), and clients add up the tree of keys (ADR 0107).
+// Topics are streams of the same engine. For a replicated database, model/cells runs commands on an empty
+// model/memory that it fills from the rows (ADR 0066). slots.go checks the slots of the shard under the
+// lock.
+//
+// internal/rdb has the formats of Redis for DUMP, RESTORE, SYNC and transfer/redis (ADR 0072).
+//
 // Above: server/keyspaces, which accepts connections. Below: model/space for the lock
 // and the log, model/memory for data commands, model/unit for the slots, door and door/redis/script.
 //

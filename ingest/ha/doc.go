@@ -11,6 +11,10 @@
 // and pair. The first shard keeps a row for each pair, and changes it only from the state that the
 // home has read.
 //
+// This package sees a request before the decoder does. The home cuts the replica label out of the elected
+// replica's requests and buffers the other's. After a switch it trims the buffer against the stored samples
+// (ADR 0050). A job stores the buffered samples that lie in holes of the stored series (ADR 0083).
+//
 // Above: server. Below: ingest, ingest/remotewrite, cluster/call, gap and kv.
 // Concurrency: all methods may be called together. The order of locks is the fill's turn, a pair's turn, a seam's lock or
 // a ledger's turn, the turn of the rows, and Tracker.mu. All but the last are channels, as their holders wait for other nodes.

@@ -13,6 +13,9 @@
 // ends the series that have left its page meanwhile, and a drain waits for that (Unended).
 // An Append is whole only within each shard.
 //
+// A scrape compares the page with the previous one and reads only the values; changed pages go through
+// Prometheus's parser (ADR 0036).
+//
 // Above: server, which reads the file and wires the storage. Below: Prometheus's
 // discovery, relabelling and parsers, series for the batch; the storage is an Appender to
 // write to and a Queryable to look for newer samples in.

@@ -12,6 +12,10 @@
 //
 // A group may take the turns of other lanes, and write their rows in its batch (join.go).
 //
+// A lane of kv/txn runs transactions one after another and lets them share an fsync. Watched keyspaces,
+// collections and etcd's keys write through lanes (ADR 0022). A restored store gets a new origin
+// (txn.Origin), so it never reuses a position.
+//
 // Above: kv/changes, the data models and their doors; server creates the Store.
 // Below: a kv.Store and, in a cluster, its kv.Replicated.
 // Concurrency: a Store may be used together; a Tx belongs to its function.

@@ -5,6 +5,8 @@
 // operation replicates rows: Join, for which order and repeats do not matter. A part is the keys
 // of one rule of a keyspace, with a log, a clock and lives of its own.
 //
+// A door builds a cells.Request, and region/homes and follow.Quorum wrap the store that runs it.
+//
 // Above: the doors send a Request to a Runner; cluster/follow brings rows together.
 // Below: kv/txn, kv/changes, model/record for conditions and results, and model/memory for commands.
 // Concurrency: a Store may be used together. A Tx, with its parts and keys, belongs to its function.

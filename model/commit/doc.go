@@ -11,6 +11,8 @@
 //
 // A shard that hears nothing for a second asks the anchor.
 //
+// Reads and writes of model/record wait for the prepared rows in the Table (ADR 0052).
+//
 // Above: door/keys, and server, which carries the calls. Below: model/record, kv/txn and cluster/placement.
 // Concurrency: everything may be called together.
 //

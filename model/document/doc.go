@@ -14,6 +14,16 @@
 // A query reads one snapshot. Package plan chooses its scans, and reading.go fetches, migrates
 // and filters what they meet. Until the next write, spare.go passes the snapshot on to other queries.
 //
+// door/documents turns JSON into BSON, and door/mongo takes BSON from a driver. The packages below
+// model/document compile the query, and model/document/plan picks indexes. It reconsiders a running plan as
+// matches correct its estimates. Stages of a pipeline move forward (ADR 0111). Large sorts, groups and
+// joins use internal/spill.
+//
+// A transaction writes to an overlay of a snapshot. Its commit runs in the lane of the catalog, the only
+// one that joins other lanes (ADR 0075). A transaction claims the documents that it writes, and other
+// writes wait outside their lane (ADR 0112). A transaction that starves reserves its collections
+// (ADR 0115).
+//
 // Above: door/documents and door/mongo.
 // Below: kv/txn, kv/changes, model/unit, cluster/lead for the leader's jobs, and this package's children.
 // Concurrency: a Store may be used together; a Cursor, a Stream and a Writer by one goroutine.

@@ -1,6 +1,12 @@
 // Package record keeps values of any bytes under keys of any bytes, with versions,
 // conditions, expiry, listings and atomic batches, on any kv.Store. It knows no protocol.
 //
+// door/keys parses the request and looks up the policy. A large body first goes to model/blob in chunks.
+// model/record locks the keys, checks the conditions and makes one batch. Each node that applies it drops
+// the keys from its cache and wakes their watchers.
+//
+// A write locks keyspaces, then keys in ascending order of their hashes, then the lane.
+//
 // Above: door/keys, and server/keyspaces, which runs its operations in memory. Below: kv, kv/txn,
 // kv/changes and model/policy.
 // All doors to one kv.Store share one Store: its locks are what conditions rely on.

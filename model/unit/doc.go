@@ -4,6 +4,10 @@
 // which it has had slots. Without a row the first shard owns all slots, and any other none. The
 // row decides, and the map of shards only routes.
 //
+// A route's Over names the shard of a request, and cluster/relay takes it there. The map only routes: the
+// shard's row in model/unit decides, and a refused request is routed again (ADR 0059). The entry node
+// merges the pages of a split keyspace, and shares the fetches of hot keys.
+//
 // Above: the data models, which ask it, and cluster/keymove, which writes the rows. Below: kv/txn
 // and cluster/placement.
 // Concurrency: a Catalog may be used together.

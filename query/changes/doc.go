@@ -12,6 +12,8 @@
 //  5. The groups are ranked. The best get a query, which gives their sentence and tells whether they changed a day
 //     earlier too. Three become the leads, which count as causes only if the expression has a fault (causes.go).
 //
+// ADR 0105 has the reasons for this design.
+//
 // Above: query/api. Below: query, whose Group runs all queries as one request.
 // Concurrency: a search belongs to one goroutine; searches share nothing.
 // Invariants: a finding's kind, figures and sentence come from its own query. What was not searched is named in the report.

@@ -3,6 +3,10 @@
 // without an iterator per sample. What it answers equals Prometheus's engine bit
 // for bit.
 //
+// Operators work on rows (ADR 0006). A row has the values of one series from its first step to its last,
+// and held rows lose their long holes (ADR 0101). Aggregations fold rows, and keep a group's state only
+// near its points.
+//
 // Above: query, which falls back on Prometheus's engine for what no operator
 // claims. Below: chunks (decoded columns) and a Querier, which server/local makes of
 // tsdb's. Beside it: query/plan, which makes the trees that FromPlan takes.

@@ -7,6 +7,12 @@
 // own shard without a connection. A request starts again if the map changes or a replica fails.
 // While the first shard is away, a request does not wait for it, and warns that its map is not confirmed.
 //
+// The view of shard 1 proves that the map is the newest. The coordinator hedges a slow opening, and starts
+// again if a replica falls silent (ADR 0043). Each slot has one evaluator, which pulls the rest of its
+// series from the other views. Evaluators run a selector with its functions and partial aggregates
+// (query/exec/push.go). A partial sum carries a proof that its order does not matter; without one, rows
+// travel (ADR 0044). All other reads go through query/merge, which joins streams in label order.
+//
 // Above: server, which connects it to the database and to query/api. Below: query, query/merge,
 // cluster/call and cluster/placement.
 // Concurrency: a Node may be used by many goroutines. A Source serves one request, whose goroutines

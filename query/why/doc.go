@@ -3,6 +3,8 @@
 // It descends from the root to the innermost parts that are empty, and asks the engine and the index
 // about each. These probes share the slot, deadline and budget of one query, and their number is bounded.
 //
+// For the default tenant the package also asks each leader about the targets that a selector names.
+//
 // Above: query/api. Below: query, which evaluates; the storage is any Queryable.
 // Concurrency: each call of Empty is independent.
 // Invariants: a finding rests only on probes that succeeded. A correction was run, and returned series.

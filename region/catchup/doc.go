@@ -31,6 +31,9 @@
 //  4. A deletion that arrives late spares what was written after it (spare.go, requeue.go).
 //  5. No copy undoes a deletion that a former holder has missed, and that holder lists it as a gap (former.go).
 //
+// The peer's journal of flushes names the sample times that a job copies (ADR 0064). A late deletion puts
+// back what was written after it, and a copy skips what the region has under another label (ADR 0094).
+//
 // Above: server. Below: region, region/samples, forward, cluster/gaps, cluster/route for the form of rows, tsdb, query and kv.
 // Concurrency: all methods may be called together. The first shard's leader keeps the state in a term.
 // The order of its locks is deleting, merging, writing, marking, learning, publishing, judging, mu.

@@ -7,6 +7,9 @@
 // leader also decides from the hellos who shares a tenant, and stores the decision before anybody acts on
 // it. All other nodes fetch it. A node without a recent decision neither sends nor drops anything.
 //
+// A log record carries its source, so a peer's samples and the results of rules are not passed on
+// (ADR 0062).
+//
 // Above: server. Below: region, region/residency, forward, ingest and kv.
 // Concurrency: all methods may be called together. Service.mu is a leaf.
 // Read share.go first, then service.go, write.go and hello.go. claims.go is for alerts, names.go for the

@@ -2,6 +2,15 @@
 // series by series as columns (SelectColumns) or windows (SelectWindows), how many series
 // there are (Census), their labels and their exemplars.
 //
+// Cheap matchers run first, and series outside the time range are left out (ADR 0018). A limit reaches the
+// memory and each generation, which return their first series in label order.
+//
+// read.ColumnReader decodes blocks of 128 neighbouring series into columns. Series with equal timestamps
+// share them and their window bounds. block.Facts caches selections, label values and cells of a
+// generation. Under rate, ordinary counter histograms are decoded as dense arrays of counts
+// (query/exec/dense.go). At a single step over two days or more, the reader joins cached summaries of
+// sealed generations with the samples at both ends (ADR 0102).
+//
 // Above: tsdb, which fills a Storage and opens queriers for others; tsdb/rollup. Below:
 // tsdb/view, tsdb/lifetime, tsdb/head, tsdb/block, index and chunks.
 // Concurrency: a Querier, a ColumnSet and a WindowSet may be used by several goroutines, a
