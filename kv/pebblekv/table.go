@@ -92,6 +92,9 @@ func (s *Store) NewTable() (kv.Table, error) {
 	if err != nil {
 		return nil, fmt.Errorf("new table: %w", err)
 	}
+	// One fsync of a whole table would fill the disk's queue, and hold up the fsync of each write.
+	const writeBackBytes = 512 << 10
+	file = vfs.NewSyncingFile(file, vfs.SyncingFileOptions{BytesPerSync: writeBackBytes, NoSyncOnClose: true})
 	return &table{store: s, path: path, format: s.db.TableFormat(), file: &tableFile{Writable: objstorageprovider.NewFileWritable(file)}}, nil
 }
 
