@@ -5,7 +5,7 @@ import (
 )
 
 // sweepBatch bounds how many series are removed under one hold of the lock.
-const sweepBatch = 16384
+const sweepBatch = 4096
 
 // scanBatch is how many series are looked at under one hold of the lock. In a flood, a sweep
 // waits for a writer each time that it takes the lock.
