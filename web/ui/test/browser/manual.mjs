@@ -15,7 +15,7 @@ export async function manual(s) {
     return eachLook(s, async (page, look) => {
       const isAt = (title) => eventually(() => page.evaluate(() => document.activeElement.textContent), title, 'the section')
       await s.go(page, '#/alerts?search=VarveDiskFull', at)
-      await page.locator('p code', { hasText: 'retention.size' }).waitFor()
+      await page.locator('p code', { hasText: 'varve status' }).first().waitFor()
       await s.shoot(page, `manual-alert-${look.name}`)
       await press(page, page.getByRole('link', { name: '“The disk is full” in the manual' }))
       await isAt('The disk is full')
