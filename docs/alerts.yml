@@ -369,7 +369,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A node of the cluster has not been heard for half a minute
-          action: Start it, or replace it before another one fails; `varve cluster status` names it.
+          action: Start it, or replace it before another one fails; `varve cluster status` names it. If its replacement is copying the data, wait for the copy.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveNodeBehind
         expr: max by (node) (varve_cluster_lag_entries) > 0
