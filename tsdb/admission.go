@@ -85,7 +85,7 @@ func (db *DB) enterEpochWith(tenant series.TenantID, batch *series.Batch) (*view
 // what lies in more old partitions than an epoch has room for, or that this one is full
 // because of others: then all of it is for the next.
 func (db *DB) admit(e *view.OpenEpoch, tenant series.TenantID, batch *series.Batch, outcome *series.Outcome) (later *series.Batch, full bool, err error) {
-	a := admission{db: db, epoch: e, tenant: tenant, bounds: db.bounds(tenant), batch: batch, outcome: outcome, low: 1}
+	a := admission{db: db, epoch: e, tenant: tenant, bounds: db.bounds(tenant, db.admissionFloor()), batch: batch, outcome: outcome, low: 1}
 	defer a.thinned.close()
 	outcome.Samples, outcome.Histograms, outcome.Exemplars = 0, 0, 0
 	kept := 0
@@ -161,10 +161,10 @@ type bounds struct {
 	now      time.Time
 }
 
-func (db *DB) bounds(tenant series.TenantID) bounds {
+func (db *DB) bounds(tenant series.TenantID, floor int64) bounds {
 	now := db.options.Now()
 	b := bounds{max: min(timeMax, now.Add(db.options.AheadMax).UnixMilli()), now: now, expiry: db.lifetimes.ExpiryAt(tenant, block.Raw, db.lifetimes.Now())}
-	b.horizon = max(timeMin, db.Floor())
+	b.horizon = max(timeMin, floor)
 	b.min = max(b.horizon, b.expiry.Last)
 	return b
 }

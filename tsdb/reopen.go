@@ -73,9 +73,25 @@ func (db *DB) reopenFor(ctx context.Context, tenant series.TenantID, batch *seri
 	return nil
 }
 
+// admissionFloor is Floor for a batch that has passed reopenFor. Another shard's horizon counts only while the
+// Reopener names an obstacle. Otherwise its report came after that check, and may be older than the reopening.
+func (db *DB) admissionFloor() int64 {
+	if db.horizon.reopener.Load() != nil && db.horizon.lastObstacle() == "" {
+		return db.Horizon()
+	}
+	return db.Floor()
+}
+
+func (h *horizon) lastObstacle() string {
+	if obstacle := h.obstacle.Load(); obstacle != nil {
+		return *obstacle
+	}
+	return ""
+}
+
 // meetsClosedDay reports whether the batch has a sample that only Floor refuses.
 func (db *DB) meetsClosedDay(tenant series.TenantID, batch *series.Batch) bool {
-	b := db.bounds(tenant)
+	b := db.bounds(tenant, db.Floor())
 	if b.horizon <= b.expiry.First { // The retention was not raised.
 		return false
 	}
@@ -102,8 +118,8 @@ func (db *DB) meetsClosedDay(tenant series.TenantID, batch *series.Batch) bool {
 // whyClosed explains the refusal of a sample that the retention covers.
 func (h *horizon) whyClosed(before int64) string {
 	text := "the days before " + formatTime(before) + " were dropped"
-	if obstacle := h.obstacle.Load(); obstacle != nil && *obstacle != "" {
-		return text + ", and stay closed because " + *obstacle
+	if obstacle := h.lastObstacle(); obstacle != "" {
+		return text + ", and stay closed because " + obstacle
 	}
 	return text + " just now: send the sample again"
 }

@@ -40,3 +40,23 @@ func TestReopenedDaysHaveOnlyNewSamples(t *testing.T) {
 		}
 	}
 }
+
+func TestALateReportOfAHorizonCostsNoSample(t *testing.T) {
+	for obstacle, want := range map[string]int{"": 1, "a shard is away": 0} {
+		db := openDB(t, memkv.New(memkv.Options{}), testOptions())
+		floor := db.options.Now().UnixMilli()
+		db.RefuseBefore(floor)
+		db.SetReopener(func(ctx context.Context) (string, error) {
+			defer db.RefuseBefore(floor) // Another shard has sent its horizon before it opened its days.
+			return obstacle, db.Reopen(ctx)
+		})
+		var b series.Batch
+		if reason, detail := b.AddSeries(labels.FromStrings("__name__", "old")); reason != "" {
+			t.Fatal(detail)
+		}
+		b.AddSample(floor-1, 0, 1)
+		if got, err := db.Append(t.Context(), series.DefaultTenant, &b); err != nil || got.Samples != want {
+			t.Errorf("obstacle %q: %+v, %v; want %d samples", obstacle, got, err, want)
+		}
+	}
+}

@@ -22,10 +22,6 @@ func TestAllShardsAcceptTheSameAges(t *testing.T) {
 			f.t.Helper()
 			at := today.AddDate(0, 0, -age)
 			r := f.ask(1, http.MethodPost, "/api/v1/import/prometheus", fortySeries("m", at))
-			if strings.Contains(r.body, "dropped just now: send the sample again") { // A drop can overtake the write that opens its day.
-				time.Sleep(time.Second)
-				r = f.ask(1, http.MethodPost, "/api/v1/import/prometheus", fortySeries("m", at))
-			}
 			f.contains(fmt.Sprint("after ", r), f.get(1, instant("count(m) or vector(0)", at)), `"`+want+`"]`)
 		}
 		drop(1, 9) // as a shorter retention did
