@@ -51,6 +51,9 @@ type Route struct {
 	Shared bool
 	// AcrossTenants marks a read that may name several tenants. All other routes refuse that.
 	AcrossTenants bool
+	// OpenToRestricted admits callers whose credentials hold them to some series. All other routes refuse them.
+	// The handler must obey restrict.Of, or tell nothing about any series.
+	OpenToRestricted bool
 
 	Runs Place
 	// AtShard1 has a node of another shard relay the request to the first shard, where Runs and Admit apply.
@@ -105,6 +108,12 @@ func (r Route) By(over func(*fasthttp.RequestCtx, Shards) placement.Number) Rout
 // OnShard1 returns r with AtShard1 set.
 func (r Route) OnShard1() Route {
 	r.AtShard1 = true
+	return r
+}
+
+// ForRestricted returns r with OpenToRestricted set.
+func (r Route) ForRestricted() Route {
+	r.OpenToRestricted = true
 	return r
 }
 

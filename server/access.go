@@ -18,6 +18,7 @@ import (
 	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/ingest"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/series/restrict"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/tenant"
 )
@@ -109,7 +110,9 @@ func (a *access) admit(ctx *fasthttp.RequestCtx, r *door.Route) *refusal {
 		return a.lacks(who, auth.Read)
 	}
 	c := &caller{identity: who}
-	ctx.SetUserValue(callerKey{}, c)
+	if why := a.attachCaller(ctx, c, r); why != nil {
+		return why
+	}
 	header := ctx.Request.Header.PeekAll(tenantHeader)
 	if len(header) == 0 && r.Path == ingest.ThanosPath {
 		header = ctx.Request.Header.PeekAll(thanosTenantHeader)
@@ -145,6 +148,18 @@ func (a *access) admit(ctx *fasthttp.RequestCtx, r *door.Route) *refusal {
 	if scope == auth.Read && c.tenant != nil {
 		c.tenant.Usage.Queries.Add(1)
 	}
+	return nil
+}
+
+// attachCaller gives a request its caller and the caller's restriction. It refuses a restricted caller unless the route is open to it.
+func (a *access) attachCaller(ctx *fasthttp.RequestCtx, c *caller, r *door.Route) *refusal {
+	if restriction := c.identity.Restriction; restriction != nil {
+		if !r.OpenToRestricted {
+			return a.deny(deniedScope, c.identity.Name+" is restricted by match or labels, and "+r.Path+" is closed to such callers")
+		}
+		ctx.SetUserValue(restrict.Key{}, restriction)
+	}
+	ctx.SetUserValue(callerKey{}, c)
 	return nil
 }
 

@@ -18,12 +18,22 @@ type accessStatus struct {
 	AdminAPI bool `json:"adminAPI"`
 	// TraceURL is web.trace-url.
 	TraceURL string `json:"traceURL,omitempty"`
+	// Restricted is whether most routes are closed. The caller then reads what fits any of Match, or all without it, and writes Labels.
+	Restricted bool              `json:"restricted,omitempty"`
+	Match      []string          `json:"match,omitempty"`
+	Labels     map[string]string `json:"labels,omitempty"`
 }
 
 func (n *Node) tellAccess(ctx *fasthttp.RequestCtx) {
 	c := callerOf(ctx)
 	status := accessStatus{User: c.identity.Name, Tenant: c.name, WholeNode: c.name == tenant.Default, AdminAPI: n.Config().Web.EnableAdminAPI}
 	status.TraceURL = n.Config().Pages.TraceURL
+	if r := c.identity.Restriction; r != nil {
+		status.Restricted = true
+		status.WholeNode = false
+		status.Match = r.Filter.Selectors()
+		status.Labels = r.Labels.Map()
+	}
 	for _, scope := range []auth.Scope{auth.Read, auth.Write, auth.Admin} {
 		if c.identity.May(scope) {
 			status.Scopes = append(status.Scopes, scope.String())

@@ -34,8 +34,9 @@ func newRelay(n *Node, m *member.Member, shared *memory.Budget) *relay.Relay {
 	limits := n.Config().HTTP
 	return relay.New(relay.Options{
 		Leaders: m.Shards().Leaders, Dial: m.Dial(), Caller: forwardedCaller, Unavailable: comeAgain, RetryAfter: retryAfter,
-		Watch: watch.New(watch.Options{Every: readersLook}).Conn, Bodies: shared.Use("bodies"),
-		Streams: sse.New(sse.Options{Permit: n.access.permitStream}), ReadTimeout: limits.ReadTimeout, WriteTimeout: limits.WriteTimeout,
+		Watch: watch.New(watch.Options{Every: readersLook}).Conn, KnowRestrictions: feature.Restrictions.Bind(m.Has),
+		Bodies: shared.Use("bodies"), Streams: sse.New(sse.Options{Permit: n.access.permitStream}),
+		ReadTimeout: limits.ReadTimeout, WriteTimeout: limits.WriteTimeout,
 	})
 }
 

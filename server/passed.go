@@ -78,11 +78,13 @@ func (a *access) denyPassed(why string) *refusal {
 // since a node of an earlier release may have admitted the request to another one.
 func (a *access) adopt(ctx *fasthttp.RequestCtx, p *passed, r *door.Route) *refusal {
 	c := &caller{
-		identity: &auth.Identity{Name: p.User, Scopes: auth.Scope(p.Scopes)},
+		identity: &auth.Identity{Name: p.User, Scopes: auth.Scope(p.Scopes), Restriction: p.Restriction},
 		name:     cmp.Or(p.Tenant, tenant.Default),
 		several:  strings.Contains(p.Tenant, tenant.Separator) || p.Every,
 	}
-	ctx.SetUserValue(callerKey{}, c)
+	if why := a.attachCaller(ctx, c, r); why != nil {
+		return why
+	}
 	switch scope := scopeOf(r.Needs); {
 	case !p.Own && !c.identity.May(scope):
 		return a.lacks(c.identity, scope)
@@ -107,6 +109,7 @@ func forwardedCaller(ctx *fasthttp.RequestCtx) relay.Caller {
 	if c := callerOf(ctx); c != nil {
 		who.User = c.identity.Name
 		who.Scopes = uint32(c.identity.Scopes)
+		who.Restriction = c.identity.Restriction
 		who.Tenant = c.name
 		who.Every = c.several && c.name == tenant.All
 	}

@@ -89,7 +89,7 @@ func (a *access) handleWhilePermitted(ctx *fasthttp.RequestCtx, r *door.Route, a
 	who, err := a.reidentify(ctx.Request.Header.Peek(fasthttp.HeaderAuthorization), ctx.Conn())
 	var lost error
 	if err == nil {
-		lost = errors.Join(lostScope(who, r.Consumes), lostTenant(who, callerOf(ctx)))
+		lost = errors.Join(lostScope(who, r.Consumes), lostTenant(who, callerOf(ctx)), lostSeries(who, callerOf(ctx)))
 	}
 	if err == nil && lost == nil {
 		return
@@ -120,6 +120,13 @@ func lostScope(who *auth.Identity, consumes bool) error {
 		return errors.New(who.Name + " has lost the scope write")
 	}
 	return nil
+}
+
+func lostSeries(who *auth.Identity, c *caller) error {
+	if c == nil || who.SeesAllOf(c.identity) {
+		return nil
+	}
+	return errors.New("the series that " + who.Name + " may read have changed during this request: send it again")
 }
 
 // lostTenant cannot tell which of several tenants a response covers, so it asks for all that the caller had.

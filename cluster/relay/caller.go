@@ -10,6 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
+	"github.com/varve-db/varve/series/restrict"
 	"github.com/varve-db/varve/tenant"
 )
 
@@ -44,7 +45,7 @@ var clientHeaders = canonical(
 	fasthttp.HeaderOrigin, fasthttp.HeaderAccessControlRequestMethod, fasthttp.HeaderAccessControlRequestHeaders,
 	fasthttp.HeaderIfMatch, fasthttp.HeaderIfNoneMatch, fasthttp.HeaderIfRange, fasthttp.HeaderRange, "Varve-TTL",
 	"X-Prometheus-Remote-Write-Version", "X-Prometheus-Use-Start-Timestamps", "X-Varve-Accept-Partial",
-	"X-Varve-Import", "X-Varve-Forwarded-By", "X-Varve-Gaps",
+	"X-Varve-Import", "X-Varve-Forwarded-By", "X-Varve-Gaps", "X-Prom-Label-Policy",
 	"X-Grafana-User", "X-Dashboard-Uid", "X-Panel-Id", "X-Datasource-Uid", "X-Rule-Uid", "X-Rule-Name", "X-Rule-Folder",
 )
 
@@ -61,6 +62,8 @@ func canonical(names ...string) map[string]string {
 type Caller struct {
 	User   string
 	Scopes uint32
+	// Restriction is nil unless the user is held to some series.
+	Restriction *restrict.Restriction
 	// Tenant is empty only if a node of release 0.3.0 has left it out.
 	Tenant string
 	// Every says that Tenant stands for all tenants, and is not the name of one.
@@ -109,7 +112,7 @@ func (c *Caller) introduce(add func(name, value string)) {
 	add(HeaderTenant, c.Tenant)
 	add(headerHops, strconv.Itoa(c.Hops+1))
 	if !c.Own {
-		add(headerScopes, strconv.FormatUint(uint64(c.Scopes), 10))
+		add(headerScopes, formatScopes(c.Scopes, c.Restriction))
 	}
 	if c.Every {
 		add(headerEvery, "1")
@@ -157,8 +160,7 @@ func ReadCaller(h *fasthttp.RequestHeader) (c Caller, err error) {
 	if count, err := strconv.ParseUint(hops, 10, 8); err == nil {
 		c.Hops = max(int(count), 1)
 	}
-	bits, err := strconv.ParseUint(scopes, 10, 32)
-	c.Scopes = uint32(bits)
+	c.Scopes, c.Restriction, err = parseScopes(scopes)
 	switch older := !hasHops && c.Address == ""; {
 	case c.Hops > hopsMax:
 		return c, ErrHops

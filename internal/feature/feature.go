@@ -17,9 +17,10 @@ const (
 	ExtendedDocuments                    // newer rows of collections
 	Scale                                // layouts, a dedicated first shard, caps of series, the deputy, cancelled moves, and catch_up
 	Reopening                            // samples in days that a cluster has dropped
+	Restrictions                         // relays of restricted callers, and filters in pushed plans
 
 	// Newest has the level and the format of this version.
-	Newest = Reopening
+	Newest = Restrictions
 )
 
 // Scope says which nodes need a feature's level before it is used.
@@ -51,8 +52,9 @@ var table = [Newest + 1]struct {
 	ExtendedKeys:   {AllShards, 6, "a hash field expires, a string has more than 64 MiB, or the folder is new and serves Redis clients"},
 	ExtendedDocuments: {AllShards, 7,
 		"a collection has a collation, a hidden index, a long _id or index entry, or a schema that is off or has a new operator"},
-	Scale:     {AllShards, 8, "a tenant has a layout, or shard 1 was drained"},
-	Reopening: {AllShards, 9, "samples were written into days that the cluster had dropped"},
+	Scale:        {AllShards, 8, "a tenant has a layout, or shard 1 was drained"},
+	Reopening:    {AllShards, 9, "samples were written into days that the cluster had dropped"},
+	Restrictions: {AllShards, 9, ""}, // It stores nothing.
 }
 
 // Level returns the lowest level of a node that understands f.

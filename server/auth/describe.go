@@ -13,7 +13,11 @@ func (g *Gate) Digest() string {
 	s := g.current.Load()
 	var lines []string
 	add := func(secret string, who *Identity) {
-		lines = append(lines, fmt.Sprintf("%q %q %d %t %q", secret, who.Name, who.Scopes, who.Tenants == nil, slices.Sorted(slices.Values(who.Tenants))))
+		line := fmt.Sprintf("%q %q %d %t %q", secret, who.Name, who.Scopes, who.Tenants == nil, slices.Sorted(slices.Values(who.Tenants)))
+		if r := who.Restriction; r != nil { // Other lines equal those of nodes that know no restrictions.
+			line += fmt.Sprintf(" %q %q", r.Filter, r.Labels)
+		}
+		lines = append(lines, line)
 	}
 	for name, who := range s.users {
 		add(s.hashes[name], who)

@@ -53,10 +53,13 @@ func (r rateSection) limiter() *rate.Limiter {
 	return rate.NewLimiter(rate.Every(r.Interval), r.Burst)
 }
 
-// powers are the scopes and tenants of a user or token; what is left out means all.
+// powers are the scopes, tenants and series of a user or token; what is left out means all.
 type powers struct {
 	Scopes  []string `yaml:"scopes"`
 	Tenants []string `yaml:"tenants"`
+	// These are nodes, so that a key without a value differs from no key. restriction.go reads them.
+	Match  yaml.Node `yaml:"match"`
+	Labels yaml.Node `yaml:"labels"`
 }
 
 type userEntry struct {
@@ -167,7 +170,7 @@ func (p powers) check(whose string) error {
 	if p.Scopes != nil && len(p.Scopes) == 0 || p.Tenants != nil && len(p.Tenants) == 0 {
 		return fmt.Errorf("%s: an empty list of scopes or tenants: leave it out for all of them", whose)
 	}
-	if _, err := parseScopes(p.Scopes); err != nil {
+	if _, _, err := p.grant(); err != nil {
 		return fmt.Errorf("%s: %w", whose, err)
 	}
 	for _, name := range p.Tenants {
@@ -179,11 +182,11 @@ func (p powers) check(whose string) error {
 }
 
 func (p powers) identity(name string) *Identity {
-	scopes, err := parseScopes(p.Scopes)
+	scopes, restriction, err := p.grant()
 	if err != nil {
 		return &Identity{Name: name} // check has refused it
 	}
-	return &Identity{Name: name, Scopes: scopes, Tenants: p.Tenants}
+	return &Identity{Name: name, Scopes: scopes, Tenants: p.Tenants, Restriction: restriction}
 }
 
 // digest returns the SHA-256 of a token, reading the file that holds it.

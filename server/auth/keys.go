@@ -11,14 +11,20 @@ import (
 // ErrTenant means that a user is bound to tenants that do not own the key-value data.
 var ErrTenant = errors.New("the user is bound to another tenant than " + tenant.Default)
 
+// ErrRestricted means that a user is held to some series. Keys have no labels by which it could be held.
+var ErrRestricted = errors.New("the user is restricted by match or labels, so keys and documents are closed to it")
+
 // ForKeys takes the result of a login and refuses users who may not name the default tenant.
-// That tenant owns all key-value data.
+// That tenant owns all key-value data. It also refuses restricted users.
 func ForKeys(who *Identity, err error) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
 	if who.Tenants != nil && !slices.Contains(who.Tenants, tenant.Default) {
 		return nil, ErrTenant
+	}
+	if who.Restriction != nil {
+		return nil, ErrRestricted
 	}
 	return who, nil
 }

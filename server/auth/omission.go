@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"go.yaml.in/yaml/v3"
 )
 
 // A web configuration may be read while somebody writes it, and may stay cut. What such a
@@ -38,7 +40,7 @@ func (f *webFile) remember(before *webFile) {
 	f.gone = map[string]powers{}
 	for _, former := range []map[string]powers{before.callers(), before.gone} {
 		for whose, p := range former {
-			if _, there := own[whose]; !there && (p.Scopes != nil || p.Tenants != nil) && len(f.gone) < entriesMax {
+			if _, there := own[whose]; !there && p.stated() && len(f.gone) < entriesMax {
 				f.gone[whose] = p
 			}
 		}
@@ -65,6 +67,11 @@ func (f *webFile) closed() bool { return f.entries() > 0 }
 
 func (f *webFile) entries() int { return len(f.Hashes) + len(f.Tokens) + len(f.Certificates) }
 
+// stated reports whether the entry has any key that a cut could remove.
+func (p powers) stated() bool {
+	return p.Scopes != nil || p.Tenants != nil || !p.Match.IsZero() || !p.Labels.IsZero()
+}
+
 func (p powers) omission(before powers, whose string) error {
 	var errs []error
 	if before.Scopes != nil && p.Scopes == nil {
@@ -73,7 +80,23 @@ func (p powers) omission(before powers, whose string) error {
 	if before.Tenants != nil && p.Tenants == nil {
 		errs = append(errs, fmt.Errorf("%s: there were tenants, and without them all are allowed: restart if that is meant", whose))
 	}
-	return errors.Join(errs...)
+	if !before.Match.IsZero() && !before.matchesAll() && p.Match.IsZero() {
+		errs = append(errs, fmt.Errorf("%s: there was match, and without it more series may be read: write selectors or match: all", whose))
+	}
+	return errors.Join(append(errs, p.labelsOmission(before, whose))...)
+}
+
+// labelsOmission is an error if a label is gone. Labels in braces are whole, since a cut would have removed the last brace.
+func (p powers) labelsOmission(before powers, whose string) error {
+	own, _ := p.forcedLabels() // Both have passed check.
+	former, _ := before.forcedLabels()
+	for _, name := range slices.Sorted(maps.Keys(former)) {
+		if own[name] == "" && p.Labels.Style&yaml.FlowStyle == 0 {
+			return fmt.Errorf("%s: there was the label %q, and without it more series are allowed: "+
+				"write the remaining labels in braces, or labels: {} beside match, if that is meant", whose, name)
+		}
+	}
+	return nil
 }
 
 // omission compares what the sections ask of clients. Without a section TLS stays as it

@@ -3,6 +3,8 @@ package auth
 import (
 	"fmt"
 	"strings"
+
+	"github.com/varve-db/varve/series/restrict"
 )
 
 // Scope is what a route asks of its callers.
@@ -70,6 +72,8 @@ type Identity struct {
 	Scopes Scope
 	// Tenants are the only ones that it may name; nil: all.
 	Tenants []string
+	// Restriction holds it to some series, and closes most routes and all keys to it; nil: none.
+	Restriction *restrict.Restriction
 }
 
 // anybody calls where the configuration names no users and no tokens.
