@@ -169,8 +169,8 @@ func (f *front) readOwn(ctx *fasthttp.RequestCtx, name string) {
 	}
 	ctx.SetUserValue(callerKey{}, who)
 	t := f.routes.Load()
-	if r, _, _ := t.find(fasthttp.MethodGet, string(ctx.Path())); r == nil {
-		t.fallback(ctx)
+	if r, _, _ := t.Find(fasthttp.MethodGet, string(ctx.Path())); r == nil {
+		t.Fallback(ctx)
 	} else if r.Admit == nil || r.Admit(ctx) {
 		r.Handle(ctx)
 	}

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"runtime/debug"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,12 +15,13 @@ import (
 	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/router"
 	"github.com/varve-db/varve/web"
 )
 
 // front is the listener's handler: everything that is the same for all routes.
 type front struct {
-	routes   atomic.Pointer[table]
+	routes   atomic.Pointer[router.Table]
 	prefixes []string
 	log      *slog.Logger
 	metrics  *metrics
@@ -47,7 +47,7 @@ func newHTTPServer(c config.HTTP, handle fasthttp.RequestHandler, log *slog.Logg
 			return fasthttp.RequestConfig{ReadTimeout: bodyTimeout(c, h.ContentLength())}
 		},
 		ConnState:             port.NoteState,
-		Logger:                &printer{log: log, now: time.Now, said: map[string]*said{}},
+		Logger:                port.NewPrinter(log, time.Now),
 		Concurrency:           c.ConnectionsMax,
 		ReadBufferSize:        int(c.HeaderBytesMax),
 		WriteBufferSize:       writeBufferBytes,
@@ -106,7 +106,7 @@ func (f *front) handle(ctx *fasthttp.RequestCtx) {
 func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 	t := f.routes.Load()
 	path := string(ctx.URI().PathOriginal())
-	stripped := web.RoutePath(ctx, stripPrefix(path, f.prefixes))
+	stripped := web.RoutePath(ctx, router.StripPrefix(path, f.prefixes))
 	if stripped == "" { // the prefix itself: its page has relative links
 		ctx.Response.Header.Set("Location", path[strings.LastIndexByte(path, '/')+1:]+"/")
 		ctx.SetStatusCode(fasthttp.StatusFound)
@@ -116,7 +116,7 @@ func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 		ctx.URI().SetPath(stripped)
 	}
 	method := string(ctx.Method())
-	r, values, allowed := t.find(method, stripped)
+	r, values, allowed := t.Find(method, stripped)
 	switch {
 	case r != nil:
 		*name = r.Path
@@ -130,7 +130,7 @@ func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 	case f.elsewhere(ctx, t, method, path):
 		return
 	default:
-		t.fallback(ctx)
+		t.Fallback(ctx)
 		return
 	}
 	if method != fasthttp.MethodOptions && r.Needs == door.Admin {
@@ -153,7 +153,7 @@ func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 		return
 	}
 	for _, v := range values {
-		ctx.SetUserValue(v.name, v.value)
+		ctx.SetUserValue(v.Name, v.Value)
 	}
 	if r.BodyBytesMax > 0 && !readBody(ctx, r) {
 		return
@@ -177,7 +177,7 @@ func (f *front) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 // elsewhere sends a request on whose path is that of a route but for slashes too
 // many, as addresses have that end in one and get a path: a sender of samples would
 // drop them when told that there is no such path.
-func (f *front) elsewhere(ctx *fasthttp.RequestCtx, t *table, method, path string) bool {
+func (f *front) elsewhere(ctx *fasthttp.RequestCtx, t *router.Table, method, path string) bool {
 	clean := path
 	for strings.Contains(clean, "//") {
 		clean = strings.ReplaceAll(clean, "//", "/")
@@ -185,7 +185,7 @@ func (f *front) elsewhere(ctx *fasthttp.RequestCtx, t *table, method, path strin
 	if clean == path {
 		return false
 	}
-	if r, _, _ := t.find(method, stripPrefix(clean, f.prefixes)); r == nil {
+	if r, _, _ := t.Find(method, router.StripPrefix(clean, f.prefixes)); r == nil {
 		return false
 	}
 	if query := ctx.URI().QueryString(); len(query) > 0 {
@@ -234,41 +234,4 @@ func setSecurityHeaders(ctx *fasthttp.RequestCtx) {
 	ctx.Response.Header.Set("X-Content-Type-Options", "nosniff")
 	ctx.Response.Header.Set("X-Frame-Options", "DENY")
 	ctx.Response.Header.Set("Referrer-Policy", "no-referrer")
-}
-
-// printer lets fasthttp log through slog. Each connection that ends in an error, as after
-// a malformed request, is a message: of a kind one is logged in a while, with the number
-// of those that were not.
-type printer struct {
-	log *slog.Logger
-	now func() time.Time
-
-	mu   sync.Mutex
-	said map[string]*said // by format, of which there are few
-}
-
-type said struct {
-	last    time.Time
-	omitted int
-}
-
-// printEvery is how often a kind of message is logged.
-const printEvery = 10 * time.Second
-
-// Printf implements fasthttp.Logger.
-func (p *printer) Printf(format string, args ...any) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	kind, known := p.said[format]
-	if !known {
-		kind = &said{}
-		p.said[format] = kind
-	}
-	now := p.now()
-	if known && now.Sub(kind.last) < printEvery {
-		kind.omitted++
-		return
-	}
-	p.log.Warn("http server message", "text", fmt.Sprintf(format, args...), "omitted", kind.omitted)
-	*kind = said{last: now}
 }

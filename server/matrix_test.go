@@ -3,7 +3,6 @@ package server
 import (
 	"encoding/base64"
 	"fmt"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -18,12 +17,7 @@ import (
 
 // allRoutes lists every route of a node.
 func allRoutes(n *testNode) []*door.Route {
-	t := n.front.routes.Load()
-	list := slices.Clone(t.patterns)
-	for _, path := range slices.Sorted(maps.Keys(t.exact)) {
-		list = append(list, t.exact[path]...)
-	}
-	return list
+	return n.front.routes.Load().Routes()
 }
 
 // openToNobody are the only routes that answer without credentials. They tell whether

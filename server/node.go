@@ -27,6 +27,7 @@ import (
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/crashes"
+	"github.com/varve-db/varve/server/router"
 	"github.com/varve-db/varve/web"
 )
 
@@ -185,11 +186,11 @@ func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) 
 	n.listener = listener
 	n.warnWhenOpen()
 	n.front = &front{
-		prefixes: prefixes(c.Web.RoutePrefix), log: n.log, metrics: n.metrics, now: o.Now, access: n.access, pages: pages,
+		prefixes: router.Prefixes(c.Web.RoutePrefix), log: n.log, metrics: n.metrics, now: o.Now, access: n.access, pages: pages,
 	}
 	n.health.crashes = crashes.New(o.Now, n.log, n.registry)
 	n.health.judge = n.newJudge()
-	n.front.routes.Store(newTable(n.ownRoutes(), n.unassembled))
+	n.front.routes.Store(router.New(n.ownRoutes(), n.unassembled))
 	return n, nil
 }
 
@@ -288,14 +289,14 @@ func (n *Node) runParts(ctx context.Context, all parts, assembled *config.Config
 		routes = append(routes, p.earlyRoutes...)
 	}
 	n.follow(all, assembled)
-	n.enter(phaseReplaying, newTable(append(n.partlyEarly(all), routes...), n.unassembled))
+	n.enter(phaseReplaying, router.New(append(n.partlyEarly(all), routes...), n.unassembled))
 	goesOn, err := n.wait(ctx, failed, broken, recovered)
 	if goesOn {
 		for _, p := range all {
 			start(p.jobs...)
 			routes = append(routes, p.routes...)
 		}
-		n.enter(phaseReady, newTable(routes, notFound))
+		n.enter(phaseReady, router.New(routes, notFound))
 		if m := n.Member(); m != nil {
 			m.Started()
 		}
@@ -335,7 +336,7 @@ func (n *Node) follow(all parts, assembled *config.Config) {
 }
 
 // enter begins a phase with the routes that are served in it.
-func (n *Node) enter(p phase, routes *table) {
+func (n *Node) enter(p phase, routes *router.Table) {
 	if p == phaseReplaying && n.Config().Storage.ReadOnly {
 		p.name = replaying
 	}

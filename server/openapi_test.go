@@ -13,7 +13,6 @@ import (
 	"github.com/golang/snappy"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/server/config"
 )
 
@@ -88,15 +87,8 @@ func readDescription(t *testing.T, text []byte) (description, []operation) {
 // routesOf returns the methods of every path of a node.
 func routesOf(n *testNode) map[string][]string {
 	methods := map[string][]string{}
-	note := func(r *door.Route) { methods[r.Path] = append(methods[r.Path], r.Methods...) }
-	table := n.front.routes.Load()
-	for _, routes := range table.exact {
-		for _, r := range routes {
-			note(r)
-		}
-	}
-	for _, r := range table.patterns {
-		note(r)
+	for _, r := range allRoutes(n) {
+		methods[r.Path] = append(methods[r.Path], r.Methods...)
 	}
 	return methods
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/wire/wiretest"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/router"
 	"github.com/varve-db/varve/tenant"
 )
 
@@ -90,7 +91,7 @@ func TestOTLPOverGRPCHasTheDoorsLoginsAndLimits(t *testing.T) {
 	if !strings.Contains(fmt.Sprint(err), "Unimplemented desc = Varve stores only metrics") {
 		t.Errorf("traces: %v", err)
 	}
-	n.front.routes.Store(newTable(nil, n.unassembled))
+	n.front.routes.Store(router.New(nil, n.unassembled))
 	plain.send(shipment{name: "starting", count: 1}, "after 5s Unavailable: the database is not ready")
 	for _, path := range []string{"/v1/metrics", "/otlp/v1/metrics", "/api/v1/receive"} {
 		n.do("POST", path, "").want(t, path+" at the start", 503, "not ready")

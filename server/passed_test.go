@@ -24,6 +24,7 @@ import (
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/member/membertest"
+	"github.com/varve-db/varve/server/router"
 	"github.com/varve-db/varve/tenant"
 )
 
@@ -47,12 +48,8 @@ type witness struct {
 
 func (w *witness) watch(n *testNode) {
 	old := n.front.routes.Load()
-	all := slices.Clone(old.patterns)
-	for _, routes := range old.exact {
-		all = append(all, routes...)
-	}
 	var watched []door.Route
-	for _, r := range all {
+	for _, r := range old.Routes() {
 		route := *r
 		route.Handle = func(ctx *fasthttp.RequestCtx) {
 			w.note(ctx, r)
@@ -60,7 +57,7 @@ func (w *witness) watch(n *testNode) {
 		}
 		watched = append(watched, route)
 	}
-	n.front.routes.Store(newTable(watched, old.fallback))
+	n.front.routes.Store(router.New(watched, old.Fallback))
 }
 
 func (w *witness) note(ctx *fasthttp.RequestCtx, r *door.Route) {

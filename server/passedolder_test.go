@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/query/watch"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/router"
 )
 
 // TestWhatANodeBelievesOfAnother has the headers that nodes of this release and of 0.3.0 send.
@@ -99,7 +100,7 @@ func TestAFollowerPassesOnRefusalsAndDepartures(t *testing.T) {
 			}
 		}
 		handle := (&clustered{Member: m, relay: newRelay(n.Node, m, nil)}).lead(join.GroupSamples, wait)
-		n.front.routes.Store(newTable([]door.Route{{Methods: post, Path: "/wait", Needs: door.Read, Runs: door.Here, Handle: handle}}, notFound))
+		n.front.routes.Store(router.New([]door.Route{{Methods: post, Path: "/wait", Needs: door.Read, Runs: door.Here, Handle: handle}}, notFound))
 	}
 	conn, err := net.Dial("tcp", follower.Address())
 	if err != nil {

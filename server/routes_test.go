@@ -10,6 +10,7 @@ import (
 	"github.com/varve-db/varve/cluster/join"
 	"github.com/varve-db/varve/door"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/router"
 )
 
 // withAllRoutes turns on the routes that depend on a setting.
@@ -99,8 +100,8 @@ func TestRoutesKeepScopeAndPlace(t *testing.T) {
 func TestARouteWithoutAPlaceIsRefused(t *testing.T) {
 	defer func() {
 		if cause := fmt.Sprint(recover()); !strings.Contains(cause, "/unplaced does not say where it runs") {
-			t.Errorf("newTable ended with %s", cause)
+			t.Errorf("router.New ended with %s", cause)
 		}
 	}()
-	newTable([]door.Route{door.Route{Needs: door.Read}.On("GET", "/unplaced", notFound)}, notFound)
+	router.New([]door.Route{door.Route{Needs: door.Read}.On("GET", "/unplaced", notFound)}, notFound)
 }

@@ -1,6 +1,7 @@
-package server
+package router
 
 import (
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -10,16 +11,17 @@ import (
 	"github.com/varve-db/varve/door"
 )
 
-// table finds the route of a request.
-type table struct {
+// Table finds the route of a request.
+type Table struct {
 	exact    map[string][]*door.Route
 	patterns []*door.Route
-	// fallback answers where there is no route.
-	fallback fasthttp.RequestHandler
+	// Fallback answers where there is no route.
+	Fallback fasthttp.RequestHandler
 }
 
-func newTable(routes []door.Route, fallback fasthttp.RequestHandler) *table {
-	t := &table{exact: map[string][]*door.Route{}, fallback: fallback}
+// New returns a table of the routes. It panics if a route does not say where it runs.
+func New(routes []door.Route, fallback fasthttp.RequestHandler) *Table {
+	t := &Table{exact: map[string][]*door.Route{}, Fallback: fallback}
 	for i := range routes {
 		r := &routes[i]
 		if r.Runs == 0 {
@@ -34,10 +36,10 @@ func newTable(routes []door.Route, fallback fasthttp.RequestHandler) *table {
 	return t
 }
 
-// find returns the route for a method and a path as it was sent, with the
+// Find returns the route for a method and a path as it was sent, with the
 // values of its named segments. Without a route, allowed lists the methods
 // that the path has.
-func (t *table) find(method, path string) (found *door.Route, values []pathValue, allowed []string) {
+func (t *Table) Find(method, path string) (found *door.Route, values []PathValue, allowed []string) {
 	for _, r := range t.exact[path] {
 		if takes(r, method) {
 			return r, nil, nil
@@ -61,21 +63,32 @@ func (t *table) find(method, path string) (found *door.Route, values []pathValue
 	return nil, nil, slices.Compact(allowed)
 }
 
+// Routes returns those with patterns in their order, and then all others by path.
+func (t *Table) Routes() []*door.Route {
+	list := slices.Clone(t.patterns)
+	for _, path := range slices.Sorted(maps.Keys(t.exact)) {
+		list = append(list, t.exact[path]...)
+	}
+	return list
+}
+
 func takes(r *door.Route, method string) bool {
 	return slices.Contains(r.Methods, method) ||
 		method == fasthttp.MethodHead && slices.Contains(r.Methods, fasthttp.MethodGet)
 }
 
-type pathValue struct{ name, value string }
+// PathValue is the unescaped text of a named segment.
+type PathValue struct{ Name, Value string }
 
 // mayMatch compares the fixed text at both ends of a pattern, which rules out most routes cheaply.
 func mayMatch(pattern, path string) bool {
 	first, last := strings.IndexByte(pattern, '{'), strings.LastIndexByte(pattern, '}')
-	return first < 0 || strings.HasPrefix(path, pattern[:first]) && (strings.HasSuffix(pattern, "*") || strings.HasSuffix(path, pattern[last+1:]))
+	return first < 0 || strings.HasPrefix(path, pattern[:first]) &&
+		(strings.HasSuffix(pattern, "*") || strings.HasSuffix(path, pattern[last+1:]))
 }
 
-func matchPath(pattern, path string) ([]pathValue, bool) {
-	var values []pathValue
+func matchPath(pattern, path string) ([]PathValue, bool) {
+	var values []PathValue
 	for {
 		want, moreWanted, wantRest := strings.Cut(pattern, "/")
 		if want == "*" && !wantRest {
@@ -90,7 +103,7 @@ func matchPath(pattern, path string) ([]pathValue, bool) {
 			if err != nil || got == "" {
 				return nil, false
 			}
-			values = append(values, pathValue{strings.TrimSuffix(name, "}"), value})
+			values = append(values, PathValue{strings.TrimSuffix(name, "}"), value})
 		} else if want != got {
 			return nil, false
 		}
@@ -101,9 +114,9 @@ func matchPath(pattern, path string) ([]pathValue, bool) {
 	}
 }
 
-// stripPrefix cuts the longest prefix off path, at a slash. The prefix alone
+// StripPrefix cuts the longest prefix off path, at a slash. The prefix alone
 // becomes the empty path.
-func stripPrefix(path string, prefixes []string) string {
+func StripPrefix(path string, prefixes []string) string {
 	for _, p := range prefixes {
 		if rest, ok := strings.CutPrefix(path, p); ok && (rest == "" || rest[0] == '/') {
 			return rest
@@ -112,8 +125,8 @@ func stripPrefix(path string, prefixes []string) string {
 	return path
 }
 
-// prefixes returns what routes may be prefixed with, longest first.
-func prefixes(configured string) []string {
+// Prefixes returns what routes may be prefixed with, longest first.
+func Prefixes(configured string) []string {
 	all := []string{"/prometheus"}
 	if configured != "" && configured != "/prometheus" {
 		all = append(all, configured)

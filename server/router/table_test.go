@@ -1,4 +1,4 @@
-package server
+package router
 
 import (
 	"fmt"
@@ -14,13 +14,14 @@ func TestTableFind(t *testing.T) {
 	serve := func(name string) fasthttp.RequestHandler {
 		return func(*fasthttp.RequestCtx) { served = name }
 	}
-	table := newTable(here([]door.Route{
-		{Methods: get, Path: "/", Handle: serve("root")},
-		{Methods: get, Path: "/a", Handle: serve("get a")},
-		{Methods: post, Path: "/a", Handle: serve("post a")},
-		{Methods: getPost, Path: "/label/{name}/values", Handle: serve("values")},
-		{Methods: []string{"PUT"}, Path: "/kv/{space}/*", Handle: serve("kv")},
-	}...), notFound)
+	here := door.Route{Runs: door.Here}
+	table := New([]door.Route{
+		here.On("GET", "/", serve("root")),
+		here.On("GET", "/a", serve("get a")),
+		here.On("POST", "/a", serve("post a")),
+		here.On("GET POST", "/label/{name}/values", serve("values")),
+		here.On("PUT", "/kv/{space}/*", serve("kv")),
+	}, nil)
 	cases := []struct{ method, path, want, values, allowed string }{
 		{"GET", "/", "root", "[]", "[]"},
 		{"HEAD", "/", "root", "[]", "[]"},
@@ -44,7 +45,7 @@ func TestTableFind(t *testing.T) {
 	}
 	for _, c := range cases {
 		served = ""
-		r, values, allowed := table.find(c.method, c.path)
+		r, values, allowed := table.Find(c.method, c.path)
 		if r != nil {
 			r.Handle(nil)
 		}
@@ -68,7 +69,7 @@ func TestStripPrefix(t *testing.T) {
 		{"/prometheus", "/prometheus/a", "/a"},
 	}
 	for _, c := range cases {
-		if got := stripPrefix(c.path, prefixes(c.configured)); got != c.want {
+		if got := StripPrefix(c.path, Prefixes(c.configured)); got != c.want {
 			t.Errorf("%q with prefix %q: got %q, want %q", c.path, c.configured, got, c.want)
 		}
 	}
