@@ -2,10 +2,8 @@ package server
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"log/slog"
-	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -87,6 +85,8 @@ const (
 	deniedSize    = "request_bytes"
 	deniedSite    = "other_site"
 	deniedPassed  = "other_node"
+	deniedRole    = "no_role"
+	deniedIssuer  = "issuer_unavailable"
 )
 
 // admit returns nil if a request may pass to its route, or how it is refused. A
@@ -99,7 +99,7 @@ func (a *access) admit(ctx *fasthttp.RequestCtx, r *door.Route) *refusal {
 	if p := passedOf(ctx); p != nil {
 		return a.adopt(ctx, p, r)
 	}
-	who, err := a.identify(ctx.Request.Header.Peek(fasthttp.HeaderAuthorization), ctx.Conn())
+	who, err := a.gate.IdentifyRequest(credentialsOf(ctx))
 	if err != nil {
 		return a.challenge(ctx, err)
 	}
@@ -175,13 +175,13 @@ func scopeOf(needs door.Rights) auth.Scope {
 	return auth.Admin
 }
 
-// identify tells who calls. A client certificate counts only where no credentials are sent.
-func (a *access) identify(authorization []byte, conn net.Conn) (*auth.Identity, error) {
-	who, err := a.gate.Identify(authorization, port.AddrPort(conn.RemoteAddr()).Addr())
-	if secure, ok := conn.(interface{ ConnectionState() tls.ConnectionState }); ok && errors.Is(err, auth.ErrMissing) {
-		return a.gate.Certified(secure.ConnectionState().VerifiedChains)
+// credentialsOf is valid until the request's handler returns.
+func credentialsOf(ctx *fasthttp.RequestCtx) auth.Request {
+	h := &ctx.Request.Header
+	return auth.Request{
+		Authorization: h.Peek(fasthttp.HeaderAuthorization), IDToken: h.Peek(auth.IDTokenHeader),
+		Conn: ctx.Conn(), From: port.AddrPort(ctx.Conn().RemoteAddr()).Addr(),
 	}
-	return who, err
 }
 
 // tooLarge refuses a write whose body is larger than its tenant may send. One that
@@ -201,7 +201,13 @@ func (a *access) tooLarge(ctx *fasthttp.RequestCtx, name string) *refusal {
 
 // challenge refuses a request whose credentials do not do.
 func (a *access) challenge(ctx *fasthttp.RequestCtx, err error) *refusal {
-	if errors.Is(err, auth.ErrBusy) {
+	switch {
+	case errors.Is(err, auth.ErrNoRole):
+		return a.deny(deniedRole, err.Error())
+	case errors.Is(err, auth.ErrIssuer): // Senders would drop their samples after 401.
+		a.denied.WithLabelValues(deniedIssuer).Inc()
+		return &refusal{fasthttp.StatusServiceUnavailable, kindUnavailable, err.Error()}
+	case errors.Is(err, auth.ErrBusy):
 		a.denied.WithLabelValues(deniedBusy).Inc()
 		return &refusal{fasthttp.StatusServiceUnavailable, kindUnavailable, err.Error()}
 	}

@@ -178,6 +178,7 @@ func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) 
 	if err != nil {
 		return nil, err
 	}
+	gate.Register(n.registry)
 	n.access = &access{gate: gate, log: n.log, denied: n.metrics.denied, refused: &refusedSenders{now: o.Now}}
 	listener, err := o.Network.Listen(ctx, c.HTTP.Listen)
 	if err != nil {
@@ -262,6 +263,7 @@ func (n *Node) runParts(ctx context.Context, all parts, assembled *config.Config
 	jobs, endJobs := context.WithCancel(n.health.judge.ForJobs(context.WithoutCancel(ctx)))
 	defer endJobs()
 	defer health.PollJob(jobs, "reload of the web configuration", n.front.access.gate.Err)()
+	defer n.access.gate.KeepKeys(jobs)()
 	var running sync.WaitGroup
 	failed := make(chan error, 1)
 	start := func(list ...job) {

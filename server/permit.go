@@ -2,16 +2,13 @@ package server
 
 import (
 	"bytes"
-	"crypto/tls"
 	"errors"
-	"net"
 	"slices"
 	"sync"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/door"
-	"github.com/varve-db/varve/door/port"
 	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/query/watch"
 	"github.com/varve-db/varve/server/auth"
@@ -23,19 +20,22 @@ import (
 // waitingClient is the caller of a stream or a long poll.
 type waitingClient struct {
 	access      *access
-	conn        net.Conn
-	credentials []byte
+	credentials auth.Request
 	passed      bool // The connection is that of another node.
 	consumes    bool // It reads a topic's group.
 
 	mu      sync.Mutex
 	checked auth.Revision
+	who     *auth.Identity // as of that check
 	lost    error
 }
 
 func (a *access) permitStream(ctx *fasthttp.RequestCtx) sse.Client {
+	kept := credentialsOf(ctx)
+	kept.Authorization = bytes.Clone(kept.Authorization)
+	kept.IDToken = bytes.Clone(kept.IDToken)
 	return &waitingClient{
-		access: a, conn: ctx.Conn(), credentials: bytes.Clone(ctx.Request.Header.Peek(fasthttp.HeaderAuthorization)),
+		access: a, credentials: kept,
 		passed: ctx.UserValue(passedKey{}) != nil, consumes: ctx.UserValue("group") != nil,
 	}
 }
@@ -51,11 +51,11 @@ func (c *waitingClient) Permitted() error {
 func (c *waitingClient) permittedBy(present auth.Revision) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if present != c.checked && c.lost == nil {
+	if c.lost == nil && (present != c.checked || c.who.Stale()) {
 		c.checked = present
-		who, err := auth.ForKeys(c.access.reidentify(c.credentials, c.conn))
-		if c.lost = err; err == nil {
-			c.lost = lostScope(who, c.consumes)
+		c.who, c.lost = auth.ForKeys(c.access.gate.ReidentifyRequest(c.credentials))
+		if c.lost == nil {
+			c.lost = lostScope(c.who, c.consumes)
 		}
 	}
 	return c.lost
@@ -77,16 +77,19 @@ func (c *waitingClient) Follow(lost func()) (stop func()) {
 }
 
 // Gone implements sse.Client. A node that has passed the request closes its connection when the caller loses a right.
-func (c *waitingClient) Gone() bool { return watch.Gone(c.conn) }
+func (c *waitingClient) Gone() bool { return watch.Gone(c.credentials.Conn) }
 
 // handleWhilePermitted calls the handler of a route. It refuses a read whose caller has lost a right meanwhile.
 // A write keeps its response, since the caller has to learn the outcome.
 func (a *access) handleWhilePermitted(ctx *fasthttp.RequestCtx, r *door.Route, admitted auth.Revision) {
 	r.Handle(ctx)
-	if r.Needs != door.Read && !r.Consumes || ctx.IsOptions() || ctx.UserValue(passedKey{}) != nil || a.gate.InForce() == admitted {
+	if r.Needs != door.Read && !r.Consumes || ctx.IsOptions() || ctx.UserValue(passedKey{}) != nil {
 		return
 	}
-	who, err := a.reidentify(ctx.Request.Header.Peek(fasthttp.HeaderAuthorization), ctx.Conn())
+	if c := callerOf(ctx); a.gate.InForce() == admitted && (c == nil || !c.identity.Stale()) {
+		return
+	}
+	who, err := a.gate.ReidentifyRequest(credentialsOf(ctx))
 	var lost error
 	if err == nil {
 		lost = errors.Join(lostScope(who, r.Consumes), lostTenant(who, callerOf(ctx)), lostSeries(who, callerOf(ctx)))
@@ -101,15 +104,6 @@ func (a *access) handleWhilePermitted(ctx *fasthttp.RequestCtx, r *door.Route, a
 	} else {
 		refuse(ctx, r, a.deny(deniedScope, lost.Error()))
 	}
-}
-
-// reidentify is identify for a request that has been admitted.
-func (a *access) reidentify(authorization []byte, conn net.Conn) (*auth.Identity, error) {
-	who, err := a.gate.Reidentify(authorization, port.AddrPort(conn.RemoteAddr()).Addr())
-	if secure, ok := conn.(interface{ ConnectionState() tls.ConnectionState }); ok && errors.Is(err, auth.ErrMissing) {
-		return a.gate.Certified(secure.ConnectionState().VerifiedChains)
-	}
-	return who, err
 }
 
 func lostScope(who *auth.Identity, consumes bool) error {

@@ -28,6 +28,9 @@ func (g *Gate) Digest() string {
 	for name, user := range s.certificates {
 		add(fmt.Sprintf("certificate %d %q %q", user.place, name.commonName, name.san), user.Identity)
 	}
+	for name, p := range s.providers {
+		lines = append(lines, fmt.Sprintf("jwt %q %s", name, p.describe()))
+	}
 	if len(lines) == 0 {
 		return ""
 	}

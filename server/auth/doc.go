@@ -3,10 +3,11 @@
 // beside it, and holds the listener's TLS settings and the users of one moment.
 //
 // Above: server. Below: tenant for its names, series/restrict, the operating system's files,
-// crypto/tls, bcrypt, SCRAM.
+// crypto/tls, bcrypt, SCRAM, and issuer for JWTs.
 // Concurrency: everything may be called together; what was read is swapped
 // atomically, and a file that cannot be read leaves what was in force.
 // Invariant: without an Identity nothing but Public is allowed, and secrets are
 // only kept as hashes.
 // Read gate.go first, then file.go, restriction.go, password.go, scram.go and certificate.go.
+// For JWTs read jwt.go, role.go and rolefit.go.
 package auth

@@ -29,6 +29,7 @@ type webFile struct {
 	Tokens []tokenEntry         `yaml:"tokens"`
 
 	Certificates []certificateEntry `yaml:"client_certificates"`
+	JWT          []issuerEntry      `yaml:"jwt"`
 
 	gone map[string]powers // of callers that former versions of the file had
 }
@@ -108,6 +109,13 @@ func (f *webFile) files(dir string) []string {
 	for _, t := range f.Tokens {
 		if t.File != "" {
 			list = append(list, within(dir, t.File))
+		}
+	}
+	for _, e := range f.JWT {
+		for _, name := range []string{e.KeysFile, e.CAFile, e.TokenFile} {
+			if name != "" {
+				list = append(list, within(dir, name))
+			}
 		}
 	}
 	return list

@@ -84,6 +84,10 @@ type state struct {
 
 	certificates map[certificateName]certificateUser
 	authorities  map[string]bool // of these, in DER
+
+	providers map[string]*provider // of JWTs, by issuer
+	goneRoles []goneRole
+	verified  verifiedTokens
 }
 
 // stamp tells one version of a file from another.
@@ -138,6 +142,9 @@ func (g *Gate) reloadLocked() error {
 	before := g.current.Load()
 	next, stamps, err := read(g.path)
 	g.stamps = stamps // until one of them changes there is no use in trying again
+	if err == nil {
+		err = g.addProviders(next, before, filepath.Dir(g.path))
+	}
 	if err == nil && before.file != nil && !next.open {
 		err = next.file.omission(before.file)
 	}
@@ -299,22 +306,17 @@ func (g *Gate) TLS() *tls.Config {
 }
 
 // Identify tells who sent an Authorization header from an address. A failure
-// is one of the errors above, and the identity then may do what is public.
+// is one of the errors above or in jwt.go, and the identity then may do what is public.
 func (g *Gate) Identify(authorization []byte, from netip.Addr) (*Identity, error) {
 	g.refresh()
 	s := g.current.Load()
 	if s.limiter != nil && !s.limiter.AllowN(g.now(), 1) {
 		return nobody, errRate
 	}
-	return g.identify(s, authorization, from)
+	return g.identify(s, authorization, from, false)
 }
 
-// Reidentify is Identify for a request that has been admitted before, so the rate limit does not apply.
-func (g *Gate) Reidentify(authorization []byte, from netip.Addr) (*Identity, error) {
-	return g.identify(g.current.Load(), authorization, from)
-}
-
-func (g *Gate) identify(s *state, authorization []byte, from netip.Addr) (*Identity, error) {
+func (g *Gate) identify(s *state, authorization []byte, from netip.Addr, admitted bool) (*Identity, error) {
 	if !s.closed() {
 		return anybody, nil
 	}
@@ -330,6 +332,7 @@ func (g *Gate) identify(s *state, authorization []byte, from netip.Addr) (*Ident
 		if bytes.EqualFold(scheme, []byte("token")) && bytes.ContainsRune(rest, ':') { // InfluxDB 1.8 takes a name and a password so.
 			return g.basic(s, rest, from)
 		}
+		return s.identifyJWT(rest, admitted)
 	case "basic":
 		if plain, err := base64.StdEncoding.DecodeString(string(rest)); err == nil {
 			return g.basic(s, plain, from)
@@ -364,7 +367,7 @@ func (g *Gate) Challenges() []string {
 	if len(s.hashes) > 0 {
 		list = append(list, `Basic realm="varve", charset="UTF-8"`)
 	}
-	if len(s.tokens) > 0 {
+	if len(s.tokens) > 0 || len(s.providers) > 0 {
 		list = append(list, `Bearer realm="varve"`)
 	}
 	return list

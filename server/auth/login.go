@@ -24,7 +24,7 @@ func (g *Gate) Login(name, password string, from netip.Addr) (*Identity, error) 
 	return g.basic(s, []byte(name+":"+password), from)
 }
 
-// NeedsLogin reports whether there are users, tokens or users of certificates.
+// NeedsLogin reports whether there are users, tokens, issuers or users of certificates.
 func (g *Gate) NeedsLogin() bool { return g.current.Load().closed() }
 
 // Revision identifies one reading of the configuration. It can be compared.

@@ -65,7 +65,9 @@ func (f *webFile) callers() map[string]powers {
 // closed reports whether callers need credentials.
 func (f *webFile) closed() bool { return f.entries() > 0 }
 
-func (f *webFile) entries() int { return len(f.Hashes) + len(f.Tokens) + len(f.Certificates) }
+func (f *webFile) entries() int {
+	return len(f.Hashes) + len(f.Tokens) + len(f.Certificates) + len(f.JWT)
+}
 
 // stated reports whether the entry has any key that a cut could remove.
 func (p powers) stated() bool {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/varve-db/varve/series/restrict"
+	"github.com/varve-db/varve/server/auth/issuer"
 )
 
 // Scope is what a route asks of its callers.
@@ -74,6 +75,8 @@ type Identity struct {
 	Tenants []string
 	// Restriction holds it to some series, and closes most routes and all keys to it; nil: none.
 	Restriction *restrict.Restriction
+
+	proof *issuer.Proof // nil unless it has sent a JWT
 }
 
 // anybody calls where the configuration names no users and no tokens.
