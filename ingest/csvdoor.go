@@ -15,7 +15,7 @@ func (h *Handler) ImportCSV(ctx *fasthttp.RequestCtx) {
 		if o.Columns, err = csv.ParseFormat(string(ctx.QueryArgs().Peek("format"))); err != nil {
 			return lineFormat{}, bad("%w", err)
 		}
-		if o.Labels, err = extraLabels(ctx); err != nil {
+		if o.Labels, err = h.forcedLabels(ctx); err != nil {
 			return lineFormat{}, err
 		}
 		if o.Now, err = h.timestampParam(ctx); err != nil {

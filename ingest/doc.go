@@ -30,4 +30,5 @@
 // Read handler.go first, then reply.go, senders.go, stream.go, body.go, gate.go and claim.go.
 // room.go is for a node whose series fill their share, parts.go for shards,
 // receive.go for regions, and lost.go tells server what was refused.
+// forced.go has the labels of extra_label and of credentials, which every door must set.
 package ingest

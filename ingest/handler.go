@@ -29,6 +29,10 @@ type Appender interface {
 // Handler serves all doors for samples: Handle takes remote write, versions 1.0
 // and 2.0, the other doors have their names.
 type Handler struct {
+	// ChangedBy names a setting by which a stored series may lose a label or get another value for it, or returns "".
+	// It may be replaced before the first request.
+	ChangedBy func(label string) (setting string)
+
 	appender   Appender
 	options    Options
 	received   *gate        // compressed bodies; a request passes it before decoded
@@ -73,6 +77,7 @@ func New(appender Appender, options Options) *Handler {
 		return &gate{limit: limit, waitingMax: o.WaitingMax, waitMax: o.WaitMax, after: o.After, shared: shared}
 	}
 	h := &Handler{
+		ChangedBy:  func(string) string { return "" },
 		appender:   appender,
 		options:    o,
 		received:   newGate(max(o.InFlightBytesMax/2, int64(o.BodyBytesMax))),
@@ -167,6 +172,10 @@ func (h *Handler) store(ctx *fasthttp.RequestCtx, w *worker, a *account) error {
 // fill reads, decompresses and decodes the body into w's batch. A request that Forward takes is
 // added to a, and leaves the batch empty.
 func (h *Handler) fill(ctx *fasthttp.RequestCtx, w *worker, p protocol, e encoding, a *account) error {
+	forced, err := h.forcedLabelsOrWarn(ctx)
+	if err != nil {
+		return err
+	}
 	expected, err := declaredBytes(ctx, h.options.BodyBytesMax)
 	if err != nil {
 		return err
@@ -191,11 +200,22 @@ func (h *Handler) fill(ctx *fasthttp.RequestCtx, w *worker, p protocol, e encodi
 		if e == snappyBlock {
 			whole.Snappy = body
 		}
+		if len(forced) > 0 {
+			buf := h.buffers.Get().(*[]byte)
+			defer h.putBuffer(buf)
+			labelled, err := h.labelBody(w, buf, whole, forced)
+			if err != nil {
+				return err
+			}
+			whole = labelled
+			w.claim.body += len(labelled.Plain) // Both bodies are in memory while the batch grows.
+			defer func() { w.claim.body = len(plain) }()
+		}
 		w.claim.offerWait(ctx)
 		if took, err := h.offer(ctx, whole, a); took {
 			return err
 		}
-		if err := h.decode(ctx, w, p, plain); err != nil {
+		if err := h.decode(ctx, w, p, whole.Plain); err != nil {
 			return undecodable(err, remotewrite.ErrTooLarge)
 		}
 		h.decodedInto(w, &w.decoder.Allowance)

@@ -19,7 +19,7 @@ func (h *Handler) ImportText(ctx *fasthttp.RequestCtx) {
 			return lineFormat{}, err
 		}
 		o.Rules = h.options.LabelRules
-		if o.Labels, err = extraLabels(ctx); err != nil {
+		if o.Labels, err = h.forcedLabels(ctx); err != nil {
 			return lineFormat{}, err
 		}
 		if o.Timestamp, err = h.timestampParam(ctx); err != nil {
@@ -34,7 +34,7 @@ func (h *Handler) ImportText(ctx *fasthttp.RequestCtx) {
 func (h *Handler) ImportLines(ctx *fasthttp.RequestCtx) {
 	h.importLines(ctx, jsonLines, func(w *worker) (lineFormat, error) {
 		var err error
-		if w.lines.Labels, err = extraLabels(ctx); err != nil {
+		if w.lines.Labels, err = h.forcedLabels(ctx); err != nil {
 			return lineFormat{}, err
 		}
 		if w.lines.NullIsNaN, err = nullIsNaN(ctx); err != nil {

@@ -71,7 +71,7 @@ func (h *Handler) influxOptions(ctx *fasthttp.RequestCtx) (influx.Options, error
 	if o.Precision, err = influx.ParsePrecision(string(args.Peek("precision"))); err != nil {
 		return o, bad("precision: %w", err)
 	}
-	o.Labels, err = extraLabels(ctx)
+	o.Labels, err = h.forcedLabels(ctx)
 	return o, err
 }
 

@@ -40,7 +40,7 @@ func reasonOf(err error) series.Reason {
 		return "bad_request"
 	case errors.Is(err, ErrThrottled):
 		return "throttled"
-	case errors.Is(err, ErrDenied):
+	case errors.Is(err, ErrDenied), errors.Is(err, errLabelChanged):
 		return "denied"
 	case errors.Is(err, ErrOverloaded):
 		return "overloaded"

@@ -3,6 +3,7 @@ package ingest
 import (
 	"errors"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/series"
@@ -15,7 +16,9 @@ var ErrUnreadable = errors.New("the request cannot be read")
 type Body struct {
 	Version int    // 1 or 2
 	Plain   []byte // without compression
-	Snappy  []byte // as it was sent; nil if that was another compression
+	Snappy  []byte // as it was sent; nil if that was another compression, or if there are forced labels
+	// Forced are the labels that the door has set on all series of Plain, in order of name.
+	Forced []labels.Label
 	// Ask makes room for what reading Plain takes, as series.Allowance.Ask does. After its error Forward
 	// returns that error, and must have stored nothing.
 	Ask func(total int) (room int, err error)

@@ -98,6 +98,10 @@ func (h *Handler) storeOTLP(ctx *fasthttp.RequestCtx, asJSON bool, a *account) e
 
 // fillOTLP reads, decompresses and decodes the body into w's batch.
 func (h *Handler) fillOTLP(ctx *fasthttp.RequestCtx, w *worker, asJSON bool) error {
+	forced, err := h.forcedLabelsOrWarn(ctx)
+	if err != nil {
+		return err
+	}
 	raw := h.buffers.Get().(*[]byte)
 	defer h.putBuffer(raw)
 	held, err := h.readOTLP(ctx, raw)
@@ -122,6 +126,7 @@ func (h *Handler) fillOTLP(ctx *fasthttp.RequestCtx, w *worker, asJSON bool) err
 			}
 		}
 		w.otlp.SetUserAgent(ctx.UserAgent())
+		w.otlp.Force(forced)
 		decode := w.otlp.Decode
 		if asJSON {
 			decode = w.otlp.DecodeJSON

@@ -10,6 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/series/restrict"
 )
 
 // The headers in which a sender of version 2 learns what was written.
@@ -67,6 +68,8 @@ func (h *Handler) verdict(ctx *fasthttp.RequestCtx, a *account, err error) (stat
 	switch {
 	case err == nil && a.faultless():
 		return fasthttp.StatusNoContent, ""
+	case err == nil && restrict.Of(ctx) != nil:
+		return fasthttp.StatusBadRequest, a.withoutOthers().String()
 	case err == nil:
 		return fasthttp.StatusBadRequest, a.String()
 	case errors.As(err, &r):
@@ -78,6 +81,9 @@ func (h *Handler) verdict(ctx *fasthttp.RequestCtx, a *account, err error) (stat
 	case errors.Is(err, ErrDenied):
 		h.complaints.failed("denied", slog.LevelWarn, ctx, err)
 		return fasthttp.StatusForbidden, err.Error()
+	case errors.Is(err, errLabelChanged):
+		h.complaints.failed("forced label", slog.LevelError, ctx, err)
+		return fasthttp.StatusServiceUnavailable, err.Error()
 	case errors.Is(err, ErrOverloaded):
 		h.metrics.overloaded.Inc()
 		h.complaints.failed("overloaded", slog.LevelWarn, ctx, err)

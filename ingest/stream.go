@@ -131,6 +131,9 @@ func (h *Handler) storePiece(ctx *fasthttp.RequestCtx, f lineFormat, w *worker, 
 		}
 		h.metrics.decodeSeconds.Observe(h.options.Now().Sub(start).Seconds())
 		w.claim.resize(int64(w.batch.MemoryBytes()))
+		if err := h.checkCredentials(ctx); err != nil { // A long body may outlast a reload.
+			return err
+		}
 		if err := h.store(ctx, w, a); err != nil {
 			return err
 		}

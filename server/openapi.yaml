@@ -30,7 +30,7 @@ paths:
       tags: [write]
       summary: Prometheus remote write 1.0 and 2.0
       x-example: 'curl --data-binary @request.snappy -H ''Content-Type: application/x-protobuf'' -H ''Content-Encoding: snappy'' http://127.0.0.1:7480/api/v1/write'
-      parameters: [{$ref: '#/components/parameters/tenant'}]
+      parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/extraLabel'}]
       requestBody:
         required: true
         description: A WriteRequest, or an io.prometheus.write.v2.Request, in snappy's block format.
@@ -135,7 +135,7 @@ paths:
       tags: [write]
       summary: OpenTelemetry's metrics, OTLP over HTTP in protobuf or JSON
       x-example: 'curl -d ''{"resourceMetrics":[]}'' -H ''Content-Type: application/json'' http://127.0.0.1:7480/api/v1/otlp/v1/metrics'
-      parameters: [{$ref: '#/components/parameters/tenant'}]
+      parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/extraLabel'}]
       requestBody: {required: true, content: {application/x-protobuf: {schema: {type: string, format: binary}}, application/json: {schema: {type: object}, example: {resourceMetrics: []}}}}
       responses:
         '200': {description: 'Stored; partialSuccess reports what was rejected.', content: {application/json: {schema: {type: object}, example: {}}}}
@@ -1004,6 +1004,7 @@ paths:
         - {name: max, in: query, required: true, schema: {type: integer}, description: The last such millisecond.}
         - {name: match, in: query, schema: {type: string}, description: A selector that all imported series match. The gap keeps its values and lists of values.}
         - {name: reads, in: query, schema: {type: string}, description: A label by which recording rules select series. It may be repeated.}
+        - {$ref: '#/components/parameters/extraLabel'}
       requestBody:
         description: What the import has seen so far. The gap of a running import covers nothing else. At most 512 KiB.
         content:

@@ -87,6 +87,7 @@ func (b *base) forwarding(relabeler *relabel.Relabeler) forwardFunc {
 // writeRoutes returns the doors for samples, and opens the router to other nodes. With shards a request
 // is served by the node that got it.
 func (b *base) writeRoutes(h *ingest.Handler) []door.Route {
+	h.ChangedBy = b.labelChangedBy
 	routes := b.node.access.refused.watch(h.Routes())
 	if b.common == nil {
 		return routes
@@ -102,6 +103,17 @@ func (b *base) writeRoutes(h *ingest.Handler) []door.Route {
 		routes[i].AtLeaderIf = func(*fasthttp.RequestCtx) bool { return !b.common.directory().Sharded() }
 	}
 	return routes
+}
+
+// labelChangedBy is ingest.Handler.ChangedBy.
+func (b *base) labelChangedBy(label string) (setting string) {
+	switch {
+	case label == b.config.Ingest.HA.ReplicaLabel:
+		return "ha.replica-label"
+	case b.node.Config().Scrape.Relabel.Rewrites(label):
+		return relabel.Key
+	}
+	return ""
 }
 
 // routerPart shares the tenants' limits with the other nodes.

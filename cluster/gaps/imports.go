@@ -31,7 +31,7 @@ const (
 	// These bound the names in the imports' rows of a tenant, and of all tenants. A further row covers all metrics.
 	tenantNamesBytesMax, allNamesBytesMax = 2 * gap.NamesBytesMax, 4 * gap.NamesBytesMax
 	// ImportParameters are those that ServeImport reads.
-	ImportParameters = "id state min max match reads"
+	ImportParameters = "id state min max match reads extra_label"
 )
 
 // importID is the source and the run.
@@ -54,21 +54,22 @@ func (k *Keeper) ServeImport(tenant string, args *fasthttp.Args, body []byte) (a
 	if err != nil {
 		return nil, door.BadRequest("%v", err)
 	}
+	g.Marks.Content = seen.Content
+	forced := labelImport(&g, args.PeekMulti("extra_label"))
 	rewrites := func(label string) bool { return k.o.Rewrites != nil && k.o.Rewrites(label) }
 	g.Matchers = slices.DeleteFunc(g.Matchers, func(m *labels.Matcher) bool {
 		isPattern := m.Type == labels.MatchRegexp || m.Type == labels.MatchNotRegexp
 		return rewrites(m.Name) || isPattern && !literals.MatchString(m.Value)
 	})
-	if !rewrites("__name__") {
+	if !rewrites("__name__") && !slices.Contains(forced, "__name__") {
 		g.Names = slices.Compact(slices.Sorted(slices.Values(seen.Names)))
 	}
-	g.Marks.Content = seen.Content
 	var reply struct { // It says which recordings the import cannot judge.
 		Relabels bool `json:"relabels"`
 		Regions  bool `json:"regions"`
 	}
 	for _, label := range args.PeekMulti("reads") {
-		reply.Relabels = reply.Relabels || rewrites(string(label))
+		reply.Relabels = reply.Relabels || rewrites(string(label)) || slices.Contains(forced, string(label))
 	}
 	before := k.board.List()
 	var refused *door.Refusal

@@ -26,4 +26,5 @@
 // ledger.go enters the buffers in the rows, and doubts.go reports the times in which a series may be wrong.
 // losses.go tells the list of gaps of lost buffers, and unfilled.go of samples that could not fill their holes.
 // coverage.go finds out whether a lost buffer had holes to fill. slow.go shrinks the requests that wait long.
+// forced.go keeps apart the pairs of senders whose credentials or URLs set different labels.
 package ha

@@ -43,6 +43,7 @@ type node struct {
 	edit    func(*Options)
 	version int
 	tenant  string
+	query   string                    // of the URL
 	storing func(*series.Batch) error // runs before a batch is stored
 }
 
@@ -125,6 +126,7 @@ func (n *node) encode(b *series.Batch) []byte {
 
 func (n *node) post(body []byte) *fasthttp.Response {
 	var request fasthttp.Request
+	request.SetRequestURI("/?" + n.query)
 	request.Header.SetMethod(fasthttp.MethodPost)
 	request.Header.SetContentType("application/x-protobuf" + map[int]string{2: ";proto=io.prometheus.write.v2.Request"}[n.version])
 	ctx := new(fasthttp.RequestCtx)

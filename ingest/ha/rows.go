@@ -176,7 +176,7 @@ func (t *Tracker) makeRoom(tenant string, least int, b *kv.Batch) error {
 
 // rank is the higher, the less likely it is that an exporter's label has made a pair.
 func (t *Tracker) rank(pair string, r row) int {
-	cluster, prometheus := labelsOf(pair)
+	cluster, prometheus, _ := labelsOf(pair)
 	switch {
 	case cluster == "" && prometheus == "" || !t.defaultLabels():
 		return 4

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -20,6 +21,8 @@ const (
 	rosterEvery = time.Minute
 	// A roster begins anew above rosterBytesMax of names. It remembers exportedMax values of exporters.
 	rosterBytesMax, exportedMax = 4 << 20, 1 << 16
+	// While the rosters of a tenant exceed rostersBytesMax together, each one above its share begins anew.
+	rostersBytesMax = 8 * rosterBytesMax
 	// nameBytes is about what a name takes in a roster beside its text, and exportedBytes a value of an exporter.
 	nameBytes, exportedBytes = 128, 24
 )
@@ -37,7 +40,13 @@ const (
 	proofBare       // up had them without the label in question, so the sender has no such external label
 )
 
-// roster tells a sender's cluster and prometheus labels from an exporter's, for one tenant. Prometheus adds an
+// rosters are those of a tenant: one for each set of forced labels.
+type rosters struct {
+	byLabels map[forced]*roster
+	charged  atomic.Int64
+}
+
+// roster tells a sender's cluster and prometheus labels from an exporter's. Prometheus adds an
 // external label only to series that lack it, so a single series does not show whose label it has.
 type roster struct {
 	mu      sync.Mutex
@@ -51,6 +60,7 @@ type roster struct {
 	exported map[uint64]struct{} // the hashes of the pairs that an exporter's label would make
 	bytes    int64               // of pairs, origins and twins
 	charged  int64
+	ofTenant *atomic.Int64 // rosters.charged
 }
 
 // standing is what a roster knows of a pair.
@@ -76,24 +86,31 @@ type origin struct {
 	bare  bool   // one lacks the labels in question
 }
 
-// labelsOf returns the two labels in the name of a pair.
-func labelsOf(pair string) (cluster, prometheus string) {
-	const prefix = "cluster="
-	all := strings.TrimSuffix(strings.TrimPrefix(pair, "{"), "}")
-	if !strings.HasPrefix(all, prefix) {
-		return "", all
+// labelsOf returns the two default labels in the name of a pair, and the forced labels that follow them.
+func labelsOf(pair string) (cluster, prometheus, others string) {
+	others = strings.TrimSuffix(strings.TrimPrefix(pair, "{"), "}")
+	cluster, others = cutLabel(others, "cluster=")
+	prometheus, others = cutLabel(others, "prometheus=")
+	return cluster, prometheus, others
+}
+
+// cutLabel splits the first label off a list, if that label begins with prefix. One with an empty value counts as none.
+func cutLabel(list, prefix string) (label, rest string) {
+	if !strings.HasPrefix(list, prefix) {
+		return "", list
 	}
-	text, _ := strconv.QuotedPrefix(all[len(prefix):])
-	if len(text) <= len(`""`) {
-		return "", ""
+	value, _ := strconv.QuotedPrefix(list[len(prefix):])
+	end := len(prefix) + len(value)
+	if len(value) > len(`""`) {
+		label = list[:end]
 	}
-	return all[:len(prefix)+len(text)], strings.TrimPrefix(all[len(prefix)+len(text):], ", ")
+	return label, strings.TrimPrefix(list[end:], ", ")
 }
 
 // namesOf returns the names that the sender of some series may have, the likeliest first. Bare says for each
 // that the series lack the labels in question.
 func namesOf(pair, replica string) (names [3]senderName, bare [3]bool) {
-	c, p := labelsOf(pair)
+	c, p, _ := labelsOf(pair)
 	return [3]senderName{{anyValue, p, replica}, {c, anyValue, replica}, {anyValue, anyValue, replica}}, [3]bool{c == "", p == "", false}
 }
 
@@ -119,14 +136,17 @@ func (t *Tracker) defaultLabels() bool {
 }
 
 // attribute has the groups with an exporter's label join the pair of their sender, and reports whether any has.
-func (t *Tracker) attribute(ctx context.Context, tenant string, d *remotewrite.Divider, groups []group) ([]group, bool, error) {
-	r, now := t.roster(tenant), t.options.Now()
+func (t *Tracker) attribute(ctx context.Context, tenant string, f forced, d *remotewrite.Divider, groups []group) ([]group, bool, error) {
+	r, now := t.roster(tenant, f), t.options.Now()
+	if r == nil {
+		return groups, false, nil
+	}
 	r.mu.Lock()
 	defer func() {
-		size := r.bytes + exportedBytes*int64(len(r.exported))
-		t.options.Memory.Add(size)
-		t.options.Memory.Give(r.charged)
-		r.charged = size
+		if r.ofTenant.Load() > rostersBytesMax && r.size() > rostersBytesMax/PairsMax {
+			r.reset()
+		}
+		t.chargeRosterLocked(r, r.size())
 		r.mu.Unlock()
 	}()
 	if r.pairs == nil || r.bytes > rosterBytesMax {
@@ -144,7 +164,7 @@ func (t *Tracker) attribute(ctx context.Context, tenant string, d *remotewrite.D
 		stored, err := t.pairsAt(ctx, placement.First, tenant)
 		r.mu.Lock()
 		if err == nil {
-			r.adopt(stored, now)
+			r.adopt(f.own(stored), now)
 		} else if !known {
 			return nil, false, tryAgain("the HA pairs of the tenant cannot be read (%s), send the samples again", err.Error())
 		}
@@ -155,26 +175,48 @@ func (t *Tracker) attribute(ctx context.Context, tenant string, d *remotewrite.D
 	return groups, false, nil
 }
 
-func (t *Tracker) roster(tenant string) *roster {
+// roster returns nil if the tenant has no room for a further one. Every value of the pair labels then names a pair.
+func (t *Tracker) roster(tenant string, f forced) *roster {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r := t.rosters[tenant]
+	all := t.rosters[tenant]
+	if all == nil {
+		all = &rosters{byLabels: map[forced]*roster{}}
+		t.rosters[tenant] = all
+	}
+	r := all.byLabels[f]
 	if r == nil {
-		r = new(roster)
-		t.rosters[tenant] = r
+		tooLong := len(f.cluster)+len(f.prometheus)+len(f.others) > nameBytesMax // Its pairs are refused.
+		if tooLong || f != (forced{}) && len(all.byLabels) > PairsMax {
+			return nil
+		}
+		r = &roster{ofTenant: &all.charged}
+		all.byLabels[f] = r
 	}
 	r.used = t.options.Now()
 	return r
 }
 
-// sweepRostersLocked forgets the rosters of silent tenants.
+// chargeRosterLocked sets what a roster is charged. The caller holds the roster's mutex.
+func (t *Tracker) chargeRosterLocked(r *roster, size int64) {
+	t.options.Memory.Add(size)
+	t.options.Memory.Give(r.charged)
+	r.ofTenant.Add(size - r.charged)
+	r.charged = size
+}
+
+// sweepRostersLocked forgets the rosters of silent senders.
 func (t *Tracker) sweepRostersLocked(now time.Time) {
-	for tenant, r := range t.rosters {
-		if now.Sub(r.used) > forgetAfter {
-			r.mu.Lock()
-			t.options.Memory.Give(r.charged)
-			r.charged = 0
-			r.mu.Unlock()
+	for tenant, all := range t.rosters {
+		for f, r := range all.byLabels {
+			if now.Sub(r.used) > forgetAfter {
+				r.mu.Lock()
+				t.chargeRosterLocked(r, 0)
+				r.mu.Unlock()
+				delete(all.byLabels, f)
+			}
+		}
+		if len(all.byLabels) == 0 {
 			delete(t.rosters, tenant)
 		}
 	}
@@ -185,19 +227,24 @@ func (t *Tracker) describe(q *request) {
 	if !t.defaultLabels() {
 		return
 	}
-	r := t.roster(q.tenant.Name)
+	r, pair := t.roster(q.tenant.Name, q.forced), q.forced.inRoster(q.Pair)
+	if r == nil {
+		return
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := r.pairs[q.Pair]
+	s := r.pairs[pair]
 	q.Proven = s.proof == proofUp
 	q.Guessed = s.guessed != ""
-	q.Others = len(r.pairs) > 1
-	for name := range doubts(q.Pair, s.guessed) { // Other nodes may send these series to the sender's pair.
+	q.Others = len(r.pairs) > 1 || q.forced != forced{} // The sender may have set the same labels itself until now.
+	for name := range doubts(pair, s.guessed) {         // Other nodes may send these series to the sender's pair.
 		if o := r.origins[name]; o != nil && (o.bare || s.proof == proofWeak && q.Guessed && o.proof >= proofUp) {
 			q.Guests = true
 		}
 	}
 }
+
+func (r *roster) size() int64 { return r.bytes + exportedBytes*int64(len(r.exported)) }
 
 func (r *roster) reset() {
 	r.pairs = map[string]standing{}

@@ -76,8 +76,8 @@ type Tracker struct {
 	tracked  atomic.Int64 // the bytes of all tracks
 
 	mu       sync.Mutex
-	pairs    map[key]*pair      // whose home this node is
-	rosters  map[string]*roster // by tenant
+	pairs    map[key]*pair       // whose home this node is
+	rosters  map[string]*rosters // by tenant
 	buffered int64
 }
 
@@ -86,7 +86,7 @@ type key struct{ Tenant, Pair string }
 
 // New returns a Tracker. Run must follow.
 func New(o Options) *Tracker {
-	t := &Tracker{options: o, pairs: map[key]*pair{}, rosters: map[string]*roster{}}
+	t := &Tracker{options: o, pairs: map[key]*pair{}, rosters: map[string]*rosters{}}
 	t.turns.rows = make(chan struct{}, 1)
 	t.turns.fill = make(chan struct{}, 1)
 	t.dividers.New = func() any { return remotewrite.NewDivider(o.ReplicaLabel, o.PairLabels) }
@@ -108,7 +108,8 @@ type request struct {
 	snappy []byte
 	// source has the series too. If it has no divider, snappy is not nil.
 	source source
-	began  int64 // see row
+	began  int64  // see row
+	forced forced // only at the node that got the request
 }
 
 // source is a group of a Divider's last request.
@@ -146,8 +147,9 @@ func (t *Tracker) Write(ctx context.Context, owner *tenant.Tenant, body ingest.B
 		return sum, false, nil
 	}
 	sent, guests := len(groups), false
+	f := t.forcedOf(body.Forced)
 	if err == nil && t.defaultLabels() {
-		if groups, guests, err = t.attribute(ctx, owner.Name, d, groups); err != nil {
+		if groups, guests, err = t.attribute(ctx, owner.Name, f, d, groups); err != nil {
 			return sum, true, err
 		}
 	}
@@ -159,7 +161,10 @@ func (t *Tracker) Write(ctx context.Context, owner *tenant.Tenant, body ingest.B
 	}
 	write := func(i int, snappy []byte) (ingest.Receipt, error) {
 		h := head{Group: groups[i], Version: body.Version, Guests: guests}
-		return t.writeGroup(ctx, &request{head: h, tenant: owner, snappy: snappy, source: source{d, i}})
+		if ofPair(h.Group) {
+			h.Pair = f.qualify(h.Pair)
+		}
+		return t.writeGroup(ctx, &request{head: h, tenant: owner, snappy: snappy, source: source{d, i}, forced: f})
 	}
 	if sent == 1 {
 		sum, err = write(0, body.Snappy)

@@ -52,11 +52,12 @@ type resource struct {
 	id              uint64 // of the attributes; 0 until a delta needs it
 	job, instance   []byte
 	base            []baseLabel
-	problem         error // why none of its points can be stored
-	earliest, until int64 // times of its points, in nanoseconds
-	textBytes       int   // of Decoder.text that belong to it
-	sentBySDK       bool  // as are all resources of the request
-	fromSDK         bool  // Its starts are known. Only Options.SeparateStarts sets it.
+	problem         error   // why none of its points can be stored
+	earliest, until int64   // times of its points, in nanoseconds
+	textBytes       int     // of Decoder.text that belong to it
+	sentBySDK       bool    // as are all resources of the request
+	forced          []label // on all series of the request
+	fromSDK         bool    // Its starts are known. Only Options.SeparateStarts sets it.
 }
 
 // scope is what a ScopeMetrics message says of all its series.
@@ -323,6 +324,7 @@ func (d *Decoder) scopeMetrics(m []byte) error {
 		}
 	}
 	s.textBytes = len(d.text)
+	s.base = d.withForced(s.base)
 	s.frame.set(s.base, d.options.LabelRules)
 	for f = (fields{rest: m}); f.next(); {
 		if f.FieldNum == 2 {

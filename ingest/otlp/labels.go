@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/varve-db/varve/series"
 )
@@ -21,11 +22,8 @@ type baseLabel struct {
 
 // setBase adds a label to base, which is sorted by name, or replaces it there.
 func setBase(base []baseLabel, l baseLabel) []baseLabel {
-	at := 0
-	for at < len(base) && bytes.Compare(base[at].name, l.name) < 0 {
-		at++
-	}
-	if at < len(base) && bytes.Equal(base[at].name, l.name) {
+	at, found := slices.BinarySearchFunc(base, l.name, func(b baseLabel, name []byte) int { return bytes.Compare(b.name, name) })
+	if found {
 		base[at] = l
 		return base
 	}
@@ -156,6 +154,10 @@ func (d *Decoder) row(metric []byte, extra label, c contents) (bool, error) {
 		for len(left) > 0 && !replaced {
 			order := bytes.Compare(left[0].name, l.name)
 			if order > 0 {
+				break
+			}
+			if order == 0 && d.isForced(l.name) {
+				left = left[1:]
 				break
 			}
 			dst.AddLabel(left[0].name, left[0].value)

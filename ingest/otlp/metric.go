@@ -61,7 +61,7 @@ func (d *Decoder) readMetric(m []byte) error {
 	}
 	d.scope.metric = d.scope.base
 	if d.options.TypeAndUnitLabels {
-		d.scope.metric = d.typeAndUnit(append([]baseLabel(nil), d.scope.base...))
+		d.scope.metric = d.withForced(d.typeAndUnit(append([]baseLabel(nil), d.scope.base...)))
 		d.scope.frame.set(d.scope.metric, d.options.LabelRules)
 	}
 	return d.points(data, kind)

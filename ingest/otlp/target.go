@@ -26,7 +26,7 @@ func (d *Decoder) targetInfo() error {
 	if !describing {
 		return nil
 	}
-	if err := d.combine(p.attributes, d.identity(nil)); err != nil {
+	if err := d.combine(p.attributes, d.withForced(d.identity(nil))); err != nil {
 		d.refuse(reasonOf(err), 1, kindGauge, fmt.Errorf("target_info: %w", err))
 		return nil
 	}
