@@ -16,8 +16,9 @@ const (
 // where senders built for other servers look for it.
 func (h *Handler) Routes() (all []door.Route) {
 	write := func(methods string, handle fasthttp.RequestHandler, reword func(*fasthttp.RequestCtx, string), paths ...string) {
+		route := door.Route{Needs: door.Write, Runs: door.AtLeader, Foreign: true, Reword: reword}.ForRestricted() // see forced.go
 		for _, path := range paths {
-			all = append(all, door.Route{Needs: door.Write, Runs: door.AtLeader, Foreign: true, Reword: reword}.On(methods, path, handle))
+			all = append(all, route.On(methods, path, handle))
 		}
 	}
 	write("POST", h.Handle, rewordRemoteWrite, "/api/v1/write", "/api/v1/push", "/api/prom/push", ThanosPath)
