@@ -20,6 +20,7 @@ import (
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/query/cache"
 	"github.com/varve-db/varve/query/exec"
+	"github.com/varve-db/varve/series/restrict"
 )
 
 // results are those of range queries, kept for the next time.
@@ -69,7 +70,8 @@ func (r *results) of(v *evaluation) *keptResult {
 	case v.statement.Interval == 0 || v.grid.Count() < stepsMin || o.DelayedNameRemoval || o.Claims != nil:
 		return nil
 	}
-	from, ok := v.from.(Tracked)
+	source, filter := splitSource(v.from)
+	from, ok := source.(Tracked)
 	if !ok {
 		return nil
 	}
@@ -79,13 +81,13 @@ func (r *results) of(v *evaluation) *keptResult {
 		return nil
 	}
 	changes := from.Changes()
-	return &keptResult{results: r, evaluation: v, plan: plan, key: r.key(changes, v), changes: changes, mark: changes.Mark()}
+	return &keptResult{results: r, evaluation: v, plan: plan, key: r.key(changes, filter, v), changes: changes, mark: changes.Mark()}
 }
 
 // key names the statement of an evaluation, but for the times at which it begins
 // and ends. It has the text as it was sent, as annotations point into that, and as
 // it was prepared, with the values of what depends on these times.
-func (r *results) key(changes cache.Changes, v *evaluation) string {
+func (r *results) key(changes cache.Changes, filter *restrict.Filter, v *evaluation) string {
 	starts := v.engine.options.UseStartTimestamps
 	if v.request.UseStartTimestamps != nil {
 		starts = *v.request.UseStartTimestamps
@@ -95,6 +97,9 @@ func (r *results) key(changes cache.Changes, v *evaluation) string {
 	for _, n := range []int64{int64(r.source(changes)), v.grid.Step, v.grid.Start % v.grid.Step, lookback, v.subqueryStep()} {
 		b.WriteString(strconv.FormatInt(n, 36))
 		b.WriteByte(' ')
+	}
+	if filter != nil {
+		b.WriteString(strconv.Quote(filter.String()))
 	}
 	b.WriteString(strconv.FormatBool(starts))
 	b.WriteByte(' ')
@@ -132,6 +137,7 @@ type keptResult struct {
 // markedBy takes the mark of a view whose storage learns of changes only when a view opens. It
 // returns nil if the view may not use the cache.
 func (k *keptResult) markedBy(view exec.Querier) *keptResult {
+	view, _ = splitView(view)
 	if own, marks := view.(interface{ Mark() (uint64, bool) }); marks && k != nil {
 		if k.mark, marks = own.Mark(); !marks {
 			return nil
@@ -176,6 +182,7 @@ func (k *keptResult) answer(ctx context.Context) (parser.Value, annotations.Anno
 // what the query asks for.
 func (k *keptResult) earliest(view exec.Querier) int64 {
 	mint, _ := promql.FindMinMaxTime(k.statement)
+	view, _ = splitView(view)
 	if limited, ok := view.(interface{ Earliest() int64 }); ok && limited.Earliest() > mint {
 		return limited.Earliest()
 	}

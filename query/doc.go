@@ -7,7 +7,8 @@
 // goroutines while cores are free.
 //
 // query/across shows several tenants to the engine as one source, whose series have the label __tenant_id__
-// (ADR 0055).
+// (ADR 0055). Filtered shows only the series that a caller may read. The keys of both caches and the
+// parts that shards evaluate carry its filter.
 //
 // Above: query/api. Below: query/plan, query/exec, query/cache and query/ledger,
 // Prometheus's parser and engine, and series, whose Budget storage charges. Storage

@@ -24,7 +24,8 @@ func ColumnsOf(from Columnar, mint, maxt int64, selectors [][]*labels.Matcher) (
 // columns returns a view for all that the statement selects.
 func (v *evaluation) columns(mint, maxt int64) (exec.Querier, error) {
 	var selectors [][]*labels.Matcher
-	if _, ok := v.from.(Pruned); ok {
+	source, _ := splitSource(v.from)
+	if _, ok := source.(Pruned); ok {
 		for _, s := range gap.Selections(v.statement.Expr, v.statement.Start, v.statement.End, v.statement.LookbackDelta) {
 			selectors = append(selectors, s.Matchers)
 		}

@@ -22,6 +22,12 @@ type Sharded interface {
 	Evaluators(ctx context.Context, mint, maxt int64) ([]Evaluator, error)
 }
 
+// FilterEvaluator is a Sharded view whose evaluators may know filters. Otherwise a filtered query fetches its series.
+type FilterEvaluator interface {
+	// EvaluatesFilters reports whether all evaluators do. A node of an older release does not.
+	EvaluatesFilters() bool
+}
+
 // Evaluator is a shard that evaluates some of a view's series.
 type Evaluator struct {
 	Shard int
@@ -57,7 +63,7 @@ type pusher struct {
 	pushes     []*push
 }
 
-// shards returns the view below the cache's wrappers, nil if all series are here.
+// shards returns the view below the cache's wrappers, nil if this node evaluates all series.
 func (v *evaluation) shards() Sharded {
 	view := v.view
 	if w, ok := view.(*watched); ok {
@@ -65,6 +71,10 @@ func (v *evaluation) shards() Sharded {
 	}
 	if s, ok := view.(sharing); ok {
 		view = s.Querier
+	}
+	view, filter := splitView(view)
+	if able, ok := view.(FilterEvaluator); filter != nil && (!ok || !able.EvaluatesFilters()) {
+		return nil
 	}
 	shards, _ := view.(Sharded)
 	return shards
@@ -130,10 +140,11 @@ func (p *pusher) Push(ctx context.Context, n *plan.Node) (exec.Replies, error) {
 
 func (p *pusher) request(ctx context.Context, n *plan.Node) pushRequest {
 	q, budget := p.query, p.evaluation.budget
+	_, filter := splitSource(p.evaluation.from)
 	r := pushRequest{
 		Plan: n.Encode(), Lookback: q.Lookback, DelayedNames: q.DelayedNames, StartTimestamps: q.StartTimestamps, Steps: len(q.PerStep),
 		SamplesMax: q.SamplesMax, SeriesMax: budget.seriesMax, BytesMax: budget.bytesMax,
-		Watch: p.watched != nil, Ordered: p.watched != nil && p.watched.ordered,
+		Watch: p.watched != nil, Ordered: p.watched != nil && p.watched.ordered, Filter: filter.Selectors(),
 	}
 	if deadline, ok := ctx.Deadline(); ok {
 		r.Timeout = max(time.Until(deadline), 1)

@@ -18,6 +18,7 @@ import (
 	"github.com/varve-db/varve/query/exec"
 	"github.com/varve-db/varve/query/plan"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/series/restrict"
 )
 
 // pushRequest is what a coordinator sends to each evaluator, as JSON. Its options and limits replace the evaluator's.
@@ -32,6 +33,8 @@ type pushRequest struct {
 	Steps int `json:",omitempty"`
 	// Watch asks whether the result may be kept; see watched.
 	Watch, Ordered bool `json:",omitempty"`
+	// Filter has the selectors of the coordinator's filter.
+	Filter []string `json:",omitempty"`
 }
 
 // decodeRequest refuses unknown fields: to ignore one might change the answer.
@@ -84,6 +87,13 @@ func (e *Engine) Evaluate(ctx context.Context, from exec.Querier, request []byte
 	r, n, err := decodeRequest(request)
 	if err != nil {
 		return err
+	}
+	if len(r.Filter) > 0 {
+		filter, err := restrict.Parse(r.Filter...)
+		if err != nil {
+			return fmt.Errorf("%w: %w", plan.ErrCorrupt, err)
+		}
+		from = filterView(from, filter)
 	}
 	timeout := e.options.Timeout
 	if r.Timeout > 0 {

@@ -35,7 +35,7 @@ type sharedReads struct {
 
 type selectorKey struct {
 	source   cache.Changes
-	matchers string
+	matchers string // and the filter
 }
 
 type readKey struct {
@@ -148,7 +148,9 @@ func (s sharing) Select(ctx context.Context, mint, maxt int64, ms []*labels.Matc
 
 // SelectNeeded implements exec.Projector.
 func (s sharing) SelectNeeded(ctx context.Context, mint, maxt int64, ms []*labels.Matcher, names []string) (exec.Selection, error) {
-	text, within := index.MatchersText(ms), plan.Source{Min: mint, Max: maxt}
+	_, filter := splitSource(s.result.from)
+	text := index.MatchersText(ms) + filter.String() // A filter begins with a brace, and no matcher does.
+	within := plan.Source{Min: mint, Max: maxt}
 	if mint < s.earliest || maxt == math.MaxInt64 || len(text) > selectorBytesMax {
 		return exec.SelectNeeded(ctx, s.Querier, within, ms, names)
 	}

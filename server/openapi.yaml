@@ -151,6 +151,8 @@ paths:
       x-example: 'curl http://127.0.0.1:7480/api/v1/query --data-urlencode ''query=sum by (job) (up)'''
       parameters:
         - {$ref: '#/components/parameters/tenant'}
+        - {$ref: '#/components/parameters/labelFilter'}
+        - {$ref: '#/components/parameters/filters'}
         - {$ref: '#/components/parameters/partial'}
         - {$ref: '#/components/parameters/gaps'}
         - {$ref: '#/components/parameters/query'}
@@ -173,6 +175,8 @@ paths:
       x-example: 'curl http://127.0.0.1:7480/api/v1/query_range --data-urlencode ''query=sum by (job) (rate(http_requests_total[5m]))'' -d start=1893452400 -d end=1893456000 -d step=15s'
       parameters:
         - {$ref: '#/components/parameters/tenant'}
+        - {$ref: '#/components/parameters/labelFilter'}
+        - {$ref: '#/components/parameters/filters'}
         - {$ref: '#/components/parameters/partial'}
         - {$ref: '#/components/parameters/gaps'}
         - {$ref: '#/components/parameters/query'}
@@ -263,6 +267,8 @@ paths:
       x-example: 'curl http://127.0.0.1:7480/api/v1/query_exemplars --data-urlencode ''query=http_request_seconds_bucket'' -d start=1893452400 -d end=1893456000'
       parameters:
         - {$ref: '#/components/parameters/tenant'}
+        - {$ref: '#/components/parameters/labelFilter'}
+        - {$ref: '#/components/parameters/filters'}
         - {$ref: '#/components/parameters/query'}
         - {$ref: '#/components/parameters/start'}
         - {$ref: '#/components/parameters/end'}
@@ -296,6 +302,8 @@ paths:
       parameters: &matched
         - {$ref: '#/components/parameters/gaps'}
         - {$ref: '#/components/parameters/tenant'}
+        - {$ref: '#/components/parameters/labelFilter'}
+        - {$ref: '#/components/parameters/filters'}
         - {$ref: '#/components/parameters/match'}
         - {$ref: '#/components/parameters/start'}
         - {$ref: '#/components/parameters/end'}
@@ -315,7 +323,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
     post: *labels
   /api/v1/label/{name}/values:
-    parameters: [{name: name, in: path, required: true, schema: {type: string}, description: 'Name of the label; others than letters, digits and underscores may be escaped as U__...', example: job}]
+    parameters: [{$ref: '#/components/parameters/labelFilter'}, {$ref: '#/components/parameters/filters'}, {name: name, in: path, required: true, schema: {type: string}, description: 'Name of the label; others than letters, digits and underscores may be escaped as U__...', example: job}]
     get: &values
       tags: [read]
       summary: Values of a label
@@ -330,6 +338,8 @@ paths:
       x-example: 'curl ''http://127.0.0.1:7480/api/v1/metadata?metric=varve_build_info'''
       parameters:
         - {$ref: '#/components/parameters/tenant'}
+        - {$ref: '#/components/parameters/labelFilter'}
+        - {$ref: '#/components/parameters/filters'}
         - {$ref: '#/components/parameters/metric'}
         - {$ref: '#/components/parameters/limit'}
         - {name: limit_per_metric, in: query, schema: {type: integer}}
@@ -341,7 +351,7 @@ paths:
       tags: [read]
       summary: Prometheus remote read, sampled and streamed
       x-example: 'curl --data-binary @request.snappy -H ''Content-Type: application/x-protobuf'' -H ''Content-Encoding: snappy'' http://127.0.0.1:7480/api/v1/read'
-      parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/denyPartial'}, {$ref: '#/components/parameters/gaps'}, {name: stored, in: query, schema: {type: string, enum: ['1']}, description: Streamed chunks keep start timestamps and get no external labels.}]
+      parameters: [{$ref: '#/components/parameters/labelFilter'}, {$ref: '#/components/parameters/filters'}, {$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/denyPartial'}, {$ref: '#/components/parameters/gaps'}, {name: stored, in: query, schema: {type: string, enum: ['1']}, description: Streamed chunks keep start timestamps and get no external labels.}]
       requestBody: {required: true, description: A prompb.ReadRequest in snappy's block format., content: {application/x-protobuf: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: 'Samples, or chunks when the client accepts them.', content: {application/x-protobuf: {schema: {type: string, format: binary}}, 'application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse': {schema: {type: string, format: binary}}}}
@@ -354,6 +364,8 @@ paths:
       x-example: 'curl http://127.0.0.1:7480/api/v1/export --data-urlencode ''match[]=up{job="node"}'' -d start=2026-01-01T00:00:00Z'
       parameters:
         - {$ref: '#/components/parameters/tenant'}
+        - {$ref: '#/components/parameters/labelFilter'}
+        - {$ref: '#/components/parameters/filters'}
         - {$ref: '#/components/parameters/match'}
         - {$ref: '#/components/parameters/start'}
         - {$ref: '#/components/parameters/end'}
@@ -369,7 +381,7 @@ paths:
       tags: [read]
       summary: The newest samples of series, in the text format
       x-example: 'curl -G http://127.0.0.1:7480/federate --data-urlencode ''match[]=up'''
-      parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/match'}, {$ref: '#/components/parameters/denyPartial'}, {$ref: '#/components/parameters/gaps'}]
+      parameters: [{$ref: '#/components/parameters/labelFilter'}, {$ref: '#/components/parameters/filters'}, {$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/match'}, {$ref: '#/components/parameters/denyPartial'}, {$ref: '#/components/parameters/gaps'}]
       responses: {'200': &exposition {description: Text exposition., content: {text/plain: {schema: {type: string}, example: 'up{job="node",instance="a:9100"} 1 1893456000000'}}}}
   /api/v1/targets:
     get:
@@ -796,6 +808,8 @@ paths:
       x-example: 'curl -X POST ''http://127.0.0.1:7480/api/v1/admin/tsdb/delete_series?match[]=secrets_total'''
       parameters:
         - {$ref: '#/components/parameters/tenant'}
+        - {$ref: '#/components/parameters/labelFilter'}
+        - {$ref: '#/components/parameters/filters'}
         - {$ref: '#/components/parameters/match'}
         - {$ref: '#/components/parameters/start'}
         - {$ref: '#/components/parameters/end'}
@@ -1800,6 +1814,8 @@ components:
     force: {name: force, in: query, schema: {type: boolean}, description: Also drop replicated keys whose last change no other region has.}
     gaps: {name: gaps, in: query, schema: {type: string, enum: [allow, deny]}, description: 'With deny, return 422 if the answer meets any gap. The header or trailer X-Varve-Gaps names the gaps.'}
     denyPartial: {name: deny_partial_response, in: query, schema: {type: boolean}, description: Return 422 if samples are gone or damaged.}
+    labelFilter: {name: extra_label, in: query, schema: {type: array, items: {type: string}}, explode: true, description: 'name=value: only series with all these labels count.'}
+    filters: {name: 'extra_filters[]', in: query, schema: {type: array, items: {type: string}}, explode: true, description: Only series that fit one of these selectors count.}
     partial: {name: partial, in: query, schema: {type: string, enum: [allow, deny]}, description: 'With allow, a read answers without the shards that are unavailable, and lists them in X-Varve-Partial.'}
     tenant: {name: X-Scope-OrgID, in: header, schema: {type: string, default: anonymous}, description: 'The tenant. Queries, series, labels and metadata also take a|b, or * for all.'}
     startTimestamps: {name: X-Prometheus-Use-Start-Timestamps, in: header, schema: {type: boolean}, description: Overrides query.use-start-timestamps.}

@@ -12,6 +12,6 @@ func TestWhatHasNoEffectGetsAWarning(t *testing.T) {
 		c.Rules.EnableAPI = false
 	})
 	n.get("/api/v1/status/forward").want(t, "an agent", 200, `"warnings":["the agent has no remote_write`)
-	n.get("/api/v1/query?query=up&extra_label=a=b").want(t, "a query", 200, `"warnings":["the parameter extra_label is ignored`)
-	n.get("/api/v1/labels?extra_filters[]=up").want(t, "labels", 200, `"warnings":["the parameter extra_filters[] is ignored`)
+	n.get("/api/v1/targets?extra_label=a=b").want(t, "targets", 200, `"warnings":["the parameter extra_label is ignored`)
+	n.get("/api/v1/status/tsdb?extra_filters[]=up").want(t, "statistics", 200, `"warnings":["the parameter extra_filters[] is ignored`)
 }

@@ -25,6 +25,7 @@ type Rule struct {
 	conditional bool
 	body        bool
 	fields      bool
+	filters     bool
 	vital       string
 }
 
@@ -49,6 +50,17 @@ func (r Rule) WithBody() Rule {
 func (r Rule) ChangingFields() Rule {
 	r.fields = true
 	return r
+}
+
+// WithFilters returns r for a route that obeys the parameters of IsFilter, each any number of times.
+func (r Rule) WithFilters() Rule {
+	r.filters = true
+	return r
+}
+
+// IsFilter reports whether a parameter narrows the series of a request, as in VictoriaMetrics.
+func IsFilter(name string) bool {
+	return name == "extra_label" || name == "extra_filters" || name == "extra_filters[]"
 }
 
 // WithVital returns r for a route that can lose data only if it ignores that parameter.
@@ -100,7 +112,7 @@ func (r Rule) CheckQuery(args *fasthttp.Args) (harmless error) {
 	var seen uint64
 	for name, value := range args.All() {
 		start := string(name[:min(len(name), len(staleParameter)+1)]) // it decides, and stays on the stack
-		if len(name)+len(value) == 0 || r.exempt(start) {
+		if len(name)+len(value) == 0 || r.exempt(start) || r.filters && IsFilter(string(name)) {
 			continue
 		}
 		i := slices.IndexFunc(r.names, func(known string) bool { return known == string(name) })
@@ -126,7 +138,7 @@ func (r Rule) CheckQuery(args *fasthttp.Args) (harmless error) {
 func (r Rule) CheckForm(form url.Values) error {
 	for _, name := range slices.Sorted(maps.Keys(form)) {
 		switch {
-		case r.exempt(name):
+		case r.exempt(name), r.filters && IsFilter(name):
 		case !slices.Contains(r.names, name):
 			return r.unknown(name)
 		case len(form[name]) > 1 && !strings.HasSuffix(name, "[]"):

@@ -8,11 +8,12 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
 )
 
 // Label names the tenant of a series.
-const Label = "__tenant_id__"
+const Label = api.TenantLabel
 
 // storedPrefix is put before a stored Label, and before every name that could be the result of that.
 const storedPrefix = "original_"

@@ -16,7 +16,7 @@ import (
 	"github.com/varve-db/varve/query/changes"
 )
 
-var changesRule = strict.Parameters("query start end baseline job jobs match[] limit timeout partial gaps")
+var changesRule = strict.Parameters("query start end baseline job jobs match[] limit timeout partial gaps").WithFilters()
 
 // The findings in each list of a response, and the length of the range.
 const (

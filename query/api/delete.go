@@ -13,6 +13,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/internal/strict"
+	"github.com/varve-db/varve/query"
 )
 
 // Deleter deletes samples of one tenant.
@@ -49,7 +50,7 @@ func (d Deleted) tell(header *fasthttp.ResponseHeader) {
 // deleteSeries answers when the samples are gone. A client that leaves does not
 // stop it half-way; there is no half-way.
 func (a *API) deleteSeries(ctx context.Context, c *call) error {
-	l, err := a.parseDeletion(c.params)
+	l, err := a.parseDeletion(c)
 	if err != nil {
 		return err
 	}
@@ -60,6 +61,7 @@ func (a *API) deleteSeries(ctx context.Context, c *call) error {
 		}
 	}
 	gone.tell(&c.http.Response.Header)
+	c.warnOfFilters()
 	a.warnOfDeletion(c)
 	if gone.Pending {
 		return accepted(c, gone.Warning)
@@ -72,8 +74,8 @@ func (a *API) deleteSeries(ctx context.Context, c *call) error {
 func (a *API) warnOfDeletion(c *call) {
 	header := &c.http.Response.Header
 	for _, name := range slices.Sorted(maps.Keys(c.params.values)) {
-		if name != "match[]" && name != "start" && name != "end" {
-			strict.Warn(header, fmt.Sprintf("the deletion has ignored %.64q: it reads only match[], start and end", name))
+		if name != "match[]" && name != "start" && name != "end" && !strict.IsFilter(name) {
+			strict.Warn(header, fmt.Sprintf("the deletion has ignored %.64q: it reads only match[], start, end and filters", name))
 			break
 		}
 	}
@@ -112,8 +114,9 @@ func accepted(c *call, reason string) error {
 // Unavailable marks a Deleter's error after which the request may be repeated.
 func Unavailable(err error) error { return &failure{kindUnavailable, err} }
 
-// parseDeletion reads the selectors and the range of a deletion.
-func (a *API) parseDeletion(p *params) (lookup, error) {
+// parseDeletion reads the selectors and the range of a deletion. The selectors include the call's filter.
+func (a *API) parseDeletion(c *call) (lookup, error) {
+	p := c.params
 	if err := p.wellFormed(); err != nil {
 		return lookup{}, err
 	}
@@ -121,9 +124,13 @@ func (a *API) parseDeletion(p *params) (lookup, error) {
 		return lookup{}, badData(errors.New("no match[] parameter provided"))
 	}
 	l, err := a.lookup(p, func(err error) error { return invalidParam("match[]", err) })
-	if err == nil && l.end.Before(l.start) {
-		err = badData(errors.New("end timestamp must not be before start time"))
+	if err != nil {
+		return lookup{}, err
 	}
+	if l.end.Before(l.start) {
+		return lookup{}, badData(errors.New("end timestamp must not be before start time"))
+	}
+	l.selectors, err = query.Narrow(c.narrowing.filter, l.selectors)
 	return l, err
 }
 

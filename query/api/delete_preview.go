@@ -35,7 +35,7 @@ func (a *API) previewDeletion(ctx context.Context, c *call) (answer, error) {
 	if err := previewRule.CheckForm(c.params.values); err != nil {
 		return answer{}, badData(err)
 	}
-	l, err := a.parseDeletion(c.params)
+	l, err := a.parseDeletion(c)
 	if err != nil {
 		return answer{}, err
 	}

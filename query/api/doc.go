@@ -8,6 +8,8 @@
 //
 // A read loads the list of gaps first, and compares it with its selectors last (gaps.go).
 //
+// Credentials and the request may filter the series. Each attempt wraps its source in that filter (filter.go).
+//
 // Above: server, which mounts Routes. Below: query, which runs queries within
 // limits, and query/watch, which notices clients that leave.
 // Concurrency: an API's handlers run together; a call, its parameters and its

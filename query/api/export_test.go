@@ -37,8 +37,8 @@ func TestExport(t *testing.T) {
 	if got := ask(`match[]={job="node"}&match[]=up`); strings.Count(got.body, "\n") != 2 {
 		t.Errorf("a series of two selectors comes twice: %s", got.body)
 	}
-	if got := ask("match[]=up&extra_label=a=b"); got.code != 200 || !strings.Contains(got.header.Get("Varve-Warning"), "extra_label is ignored") {
-		t.Errorf("an ignored parameter: got %+v", got)
+	if got := ask("match[]=up&extra_label=a=b"); got.code != 200 || got.body != "" || got.header.Get("Varve-Warning") != "" {
+		t.Errorf("a filter: got %+v", got)
 	}
 	if got := ask("match[]=nh_seconds"); got.code != 200 || got.body != "" || got.header.Get(headerSkipped) != "41" {
 		t.Errorf("histograms: got %+v", got)

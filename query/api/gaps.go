@@ -151,7 +151,23 @@ func (c *call) gaps(warnings annotations.Annotations, read func() []gap.Selectio
 	if len(met) == 0 {
 		return nil
 	}
-	return gap.Meeting(met, read())
+	return c.narrowing.shownGaps(gap.Meeting(met, read()))
+}
+
+// shownGaps drops the gaps that the filter excludes. The others lose their texts, which name HA pairs and rule groups.
+func (n *narrowing) shownGaps(met []gap.Gap) []gap.Gap {
+	if !n.discreet {
+		return met
+	}
+	var allowed []gap.Selection
+	for _, ms := range n.filter.Narrow(nil) {
+		allowed = append(allowed, gap.Selection{Min: gap.Earliest, Max: gap.Open, Matchers: ms})
+	}
+	met = gap.Meeting(met, allowed)
+	for i := range met {
+		met[i].Text = fmt.Sprintf("the cause is %q", met[i].Cause)
+	}
+	return met
 }
 
 // denial returns the error of a call that may meet no gap, and else nil.

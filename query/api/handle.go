@@ -25,10 +25,11 @@ type call struct {
 	ends   []func()
 	room   [4]func() // for those
 
-	reading  reading
-	observer reads.Client        // of its query
-	session  Session             // of from; nil if it has none
-	read     *prompb.ReadRequest // of a remote read: a body can be read only once
+	narrowing narrowing
+	reading   reading
+	observer  reads.Client        // of its query
+	session   Session             // of from; nil if it has none
+	read      *prompb.ReadRequest // of a remote read: a body can be read only once
 }
 
 // atEnd makes f run once the body has been written or given up, last added first.
@@ -61,19 +62,6 @@ func rcNote(rc *fasthttp.RequestCtx) (error, bool) {
 	return note, ok
 }
 
-// ignoredParams narrow a request in VictoriaMetrics.
-var ignoredParams = []string{"extra_label", "extra_filters", "extra_filters[]"}
-
-// ignored returns a warning for each of ignoredParams that the request has.
-func (c *call) ignored() (warnings []error) {
-	for _, name := range ignoredParams {
-		if len(c.params.all(name)) > 0 {
-			warnings = append(warnings, fmt.Errorf("the parameter %s is ignored: put its matchers into the selectors", name))
-		}
-	}
-	return warnings
-}
-
 // json makes a handler of f that answers in the API's JSON.
 func (a *API) json(name string, f func(context.Context, *call) (answer, error)) func(*fasthttp.RequestCtx) {
 	run := func(ctx context.Context, c *call) error {
@@ -97,7 +85,7 @@ func (a *API) json(name string, f func(context.Context, *call) (answer, error)) 
 		if note, ok := rcNote(c.http); ok {
 			answer.warnings = answer.warnings.Add(note)
 		}
-		for _, warning := range c.ignored() {
+		for _, warning := range c.narrowing.warnings {
 			answer.warnings = answer.warnings.Add(warning)
 		}
 		c.http.SetContentType("application/json")
@@ -109,9 +97,7 @@ func (a *API) json(name string, f func(context.Context, *call) (answer, error)) 
 // plain makes a handler of f, which answers as it likes, and in text when it fails.
 func (a *API) plain(name string, f func(context.Context, *call) error) func(*fasthttp.RequestCtx) {
 	run := func(ctx context.Context, c *call) error {
-		for _, warning := range c.ignored() {
-			c.http.Response.Header.Add("Varve-Warning", warning.Error())
-		}
+		c.warnOfFilters()
 		return f(ctx, c)
 	}
 	return a.serve(name, run, failText)
@@ -159,6 +145,9 @@ func (a *API) run(c *call, name string, f func(context.Context, *call) error) (e
 			err = &failure{kindInternal, errors.New("internal error: the request failed unexpectedly, see the server's log")}
 		}
 	}()
+	if err := c.narrow(name); err != nil {
+		return err
+	}
 	c.awaitRegions(ctx)
 	return c.attempt(ctx, f)
 }

@@ -5,6 +5,10 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/storage"
+	"github.com/prometheus/prometheus/util/annotations"
+
 	"github.com/varve-db/varve/series"
 )
 
@@ -25,11 +29,58 @@ func (a *API) metadata(ctx context.Context, c *call) (answer, error) {
 		perMetric = -1
 	}
 	var found map[string][]series.Metadata
-	if c.from.Metadata != nil {
-		found = c.from.Metadata(c.params.get("metric"), limit, perMetric)
+	var warnings annotations.Annotations
+	switch metric := c.params.get("metric"); {
+	case c.from.Metadata == nil:
+	case c.narrowing.filter == nil:
+		found = c.from.Metadata(metric, limit, perMetric)
+	default:
+		if found, warnings, err = a.visibleMetadata(ctx, c, metric); err != nil {
+			return answer{}, err
+		}
 	}
 	names := slices.Sorted(maps.Keys(found))
-	return answer{data: &metadataPart{of: found, names: names, limit: limit, perMetric: perMetric}}, nil
+	return answer{data: &metadataPart{of: found, names: names, limit: limit, perMetric: perMetric}, warnings: warnings}, nil
+}
+
+// familySuffixes are what the series of a family may add to its name.
+var familySuffixes = map[model.MetricType][]string{
+	model.MetricTypeCounter:        {"_total"},
+	model.MetricTypeInfo:           {"_info"},
+	model.MetricTypeSummary:        {"_count", "_sum"},
+	model.MetricTypeHistogram:      {"_bucket", "_count", "_sum"},
+	model.MetricTypeGaugeHistogram: {"_bucket", "_gcount", "_gsum", "_count", "_sum"},
+}
+
+// visibleMetadata describes the families of which the call's filter allows a series.
+func (a *API) visibleMetadata(ctx context.Context, c *call, metric string) (map[string][]series.Metadata, annotations.Annotations, error) {
+	ctx, _, leave, err := a.deps.Engine.Admit(ctx, 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer leave()
+	q, err := c.from.Queryable.Querier(milliseconds(timeMin), milliseconds(timeMax))
+	if err != nil {
+		return nil, nil, err
+	}
+	defer func() { _ = q.Close() }() // It has only read.
+	names, warnings, err := q.LabelValues(ctx, series.MetricName, &storage.LabelHints{})
+	if err != nil {
+		return nil, nil, err
+	}
+	found := map[string][]series.Metadata{}
+	for family, list := range c.from.Metadata(metric, -1, -1) {
+		visible := func(suffix string) bool {
+			_, has := slices.BinarySearch(names, family+suffix)
+			return has
+		}
+		for _, m := range list {
+			if visible("") || slices.ContainsFunc(familySuffixes[m.Type], visible) {
+				found[family] = append(found[family], m)
+			}
+		}
+	}
+	return found, warnings, nil
 }
 
 // metadataPart writes an object of arrays, none of which is empty.

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/internal/unixtime"
 )
 
@@ -20,6 +21,8 @@ import (
 // those of the URL.
 type params struct {
 	values url.Values
+	// filters has those that narrow the request, also if they are malformed.
+	filters []filterParam
 	// malformed is what was wrong with some of them; the others are there.
 	malformed error
 	// unreadable is why the body could not be read.
@@ -45,11 +48,12 @@ func readParams(rc *fasthttp.RequestCtx, bodyMax int) *params {
 	if rc.IsPost() || rc.IsPut() {
 		p.unreadable = p.addForm(rc, bodyMax)
 	}
-	text := rc.URI().QueryString()
-	if len(text) == 0 {
+	text := string(rc.URI().QueryString())
+	if text == "" {
 		return p
 	}
-	inURL, err := url.ParseQuery(string(text))
+	p.findFilters(text, false)
+	inURL, err := url.ParseQuery(text)
 	if p.malformed == nil {
 		p.malformed = err
 	}
@@ -75,7 +79,9 @@ func (p *params) addForm(rc *fasthttp.RequestCtx, bodyMax int) error {
 		if err != nil {
 			return err
 		}
-		p.values, p.malformed = url.ParseQuery(string(body))
+		text := string(body)
+		p.findFilters(text, true)
+		p.values, p.malformed = url.ParseQuery(text)
 	case kind == "multipart/form-data":
 		if len(rc.Request.Header.ContentEncoding()) > 0 { // fasthttp unpacks gzip, and a form is not charged
 			const fixed, ratio = 256 << 10, 16
@@ -90,6 +96,11 @@ func (p *params) addForm(rc *fasthttp.RequestCtx, bodyMax int) error {
 		}
 		for name, values := range form.Value {
 			p.values[name] = append([]string(nil), values...)
+			if strict.IsFilter(name) {
+				for _, value := range values {
+					p.addFilter(name, true, value, nil)
+				}
+			}
 		}
 	}
 	return nil

@@ -20,7 +20,7 @@ import (
 	rulestatus "github.com/varve-db/varve/rules/status"
 )
 
-var replayRule = strict.Parameters("group start end alert first_group max_source_resolution timeout partial gaps")
+var replayRule = strict.Parameters("group start end alert first_group max_source_resolution timeout partial gaps").WithFilters()
 
 // Replayer tries rules on past samples, with the settings of the running ones.
 type Replayer interface {

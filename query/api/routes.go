@@ -11,9 +11,9 @@ import (
 // These routes also take a form, which only their handlers read.
 var (
 	explainRule = strict.Parameters("query time start end step execute timeout lookback_delta limit stats histograms nocache executor " +
-		"max_source_resolution partial gaps")
-	whyRule     = strict.Parameters("query time start end step timeout lookback_delta max_source_resolution gaps")
-	previewRule = strict.Parameters("match[] start end timeout partial")
+		"max_source_resolution partial gaps").WithFilters()
+	whyRule     = strict.Parameters("query time start end step timeout lookback_delta max_source_resolution gaps").WithFilters()
+	previewRule = strict.Parameters("match[] start end timeout partial").WithFilters()
 )
 
 // Routes lists the endpoints. What is not listed does not exist.
@@ -22,12 +22,14 @@ func (a *API) Routes() []door.Route {
 	query := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Foreign: true}
 	leader := query.At(door.AtLeader) // Only the leader scrapes and evaluates rules.
 	status := query.At(door.Here)
-	across := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Foreign: true, AcrossTenants: true}
-	explain := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Accepts: explainRule, AcrossTenants: true}
-	search := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Accepts: changesRule, AcrossTenants: true}
-	why := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Accepts: whyRule, AcrossTenants: true}
+	samples := query.ForRestricted() // call.narrow has to name each such endpoint.
+	across := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Foreign: true, AcrossTenants: true}.ForRestricted()
+	explain := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Accepts: explainRule, AcrossTenants: true}.ForRestricted()
+	search := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Accepts: changesRule, AcrossTenants: true}.ForRestricted()
+	why := door.Route{Needs: door.Read, Runs: door.AfterBarrier, Accepts: whyRule, AcrossTenants: true}.ForRestricted()
 	replay := door.Route{Needs: door.Read, Runs: door.AtLeader, Accepts: replayRule} // The leader knows the phases of the groups.
 	ownStatus := door.Route{Needs: door.Read, Runs: door.Here}
+	daily := door.Route{Needs: door.Read, Runs: door.Here, Accepts: dailyRule}
 	unread := ownStatus.At(door.AtLeader).OnShard1().Accepting("since ignore accept_missed limit timeout")
 	admin := door.Route{Needs: door.Admin, Runs: door.AtLeader}
 	preview := door.Route{Needs: door.Admin, Runs: door.AtLeader, Accepts: previewRule}
@@ -66,7 +68,7 @@ func (a *API) Routes() []door.Route {
 		v1(status, get, "/status/flags", a.flags),
 		v1(status, get, "/status/config", a.config),
 		v1(status, get, "/status/tsdb", a.cardinality),
-		v1(ownStatus.Accepting("date compare match[] label sort limit timeout partial"), get, "/status/cardinality", a.dailyCardinality),
+		v1(daily, get, "/status/cardinality", a.dailyCardinality),
 		v1(ownStatus.Accepting("partial"), get, "/status/cardinality/days", a.storedDays),
 		v1(unread, get, "/status/usage", a.metricUsage),
 		v1(ownStatus, get, "/status/active_queries", a.activeQueries),
@@ -76,9 +78,9 @@ func (a *API) Routes() []door.Route {
 		change(tsdb.At(door.Here), "/admin/tsdb/clean_tombstones", a.cleanTombstones),
 		v1(admin.OnShard1(), "GET", "/admin/deletions", a.deletions),
 		v1(preview, "GET POST", "/admin/deletions/preview", a.previewDeletion),
-		query.On("POST", "/api/v1/read", a.plain("read", a.read)),
-		query.On(read, "/api/v1/export", a.plain("export", a.export)),
-		query.On("GET", "/federate", a.plain("federate", a.federate)),
+		samples.On("POST", "/api/v1/read", a.plain("read", a.read)),
+		samples.On(read, "/api/v1/export", a.plain("export", a.export)),
+		samples.On("GET", "/federate", a.plain("federate", a.federate)),
 	}
 }
 

@@ -58,11 +58,13 @@ func (c *call) attempt(ctx context.Context, f func(context.Context, *call) error
 			c.atEnd(c.session.Close)
 			c.from = c.session.Source()
 		}
-		kept := len(c.ends)
+		kept, whole := len(c.ends), c.from
+		c.from = whole.filtered(c.narrowing.filter)
 		if err = f(ctx, c); err == nil || c.session == nil && !errors.Is(err, ErrSourceChanged) {
 			return err
 		}
 		c.endFrom(kept)
+		c.from = whole
 		if c.session == nil {
 			c.from = c.api.deps.source(c.http)
 		} else if err := c.session.Retry(err); err != nil {

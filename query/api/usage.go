@@ -9,8 +9,12 @@ import (
 
 	"github.com/prometheus/prometheus/util/annotations"
 
+	"github.com/varve-db/varve/internal/strict"
+	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/usage"
 )
+
+var dailyRule = strict.Parameters("date compare match[] label sort limit timeout partial").WithFilters()
 
 // Rows of each list of the cardinality by day.
 const (
@@ -29,6 +33,9 @@ type dailyRequest struct {
 func (a *API) dailyCardinality(ctx context.Context, c *call) (answer, error) {
 	r, err := a.parseDailyRequest(c.params)
 	if err != nil {
+		return answer{}, err
+	}
+	if r.selectors, err = query.Narrow(c.narrowing.filter, r.selectors); err != nil {
 		return answer{}, err
 	}
 	ctx, budget, leave, err := a.deps.Engine.Admit(ctx, r.timeout)

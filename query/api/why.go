@@ -18,7 +18,7 @@ func (a *API) queryWhy(ctx context.Context, c *call) (answer, error) {
 		return answer{}, err
 	}
 	from := why.Source{Samples: c.from.Queryable}
-	if c.from.Tenant == series.DefaultTenant { // As for /api/v1/targets.
+	if c.from.Tenant == series.DefaultTenant && !c.narrowing.discreet { // As for /api/v1/targets.
 		from.Targets = a.namedTargets
 	}
 	report, err := why.Empty(ctx, a.deps.Engine, from, request, a.deps.Now())

@@ -43,6 +43,11 @@ func (q *Querier) Evaluators(_ context.Context, mint, maxt int64) ([]query.Evalu
 	return evaluators, err
 }
 
+// EvaluatesFilters implements query.FilterEvaluator. The querier has opened the views of all its evaluators.
+func (q *Querier) EvaluatesFilters() bool {
+	return !slices.ContainsFunc(q.views.all(), func(h *handle) bool { return h.err == nil && !h.opened.Filters })
+}
+
 func (v *Views) push(ctx context.Context, p *pushed, receive func([]byte) error) error {
 	body, err := json.Marshal(p)
 	if err != nil {

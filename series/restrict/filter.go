@@ -44,6 +44,10 @@ func New(alternatives ...[]*labels.Matcher) (*Filter, error) {
 			return nil, errors.New("a matcher of the filter has no label name")
 		}
 	}
+	if len(sorted) == 1 { // Most requests have such a filter.
+		text := selector(sorted[0])
+		return &Filter{alternatives: sorted, selectors: []string{text}, text: text}, nil
+	}
 	folded, err := fold(sorted)
 	if err != nil {
 		return nil, err
@@ -85,6 +89,9 @@ func (f *Filter) And(g *Filter) (*Filter, error) {
 		return g, nil
 	case g == nil || f.text == g.text:
 		return f, nil
+	}
+	if n := len(f.alternatives) * len(g.alternatives); n > AlternativesMax {
+		return nil, fmt.Errorf("the filters together have %d alternatives, and the limit is %d", n, AlternativesMax)
 	}
 	return New(f.Narrow(g.alternatives...)...)
 }
@@ -129,15 +136,10 @@ func (f *Filter) String() string {
 }
 
 // Matches reports whether f allows a series.
-func (f *Filter) Matches(ls labels.Labels) bool {
-	if f == nil {
-		return true
-	}
+func (f *Filter) Matches(ls labels.Labels) bool { return f == nil || f.First(ls) >= 0 }
+
+// First returns the index of the first alternative that a series fits, or -1.
+func (f *Filter) First(ls labels.Labels) int {
 	fails := func(m *labels.Matcher) bool { return !m.Matches(ls.Get(m.Name)) }
-	for _, ms := range f.alternatives {
-		if !slices.ContainsFunc(ms, fails) {
-			return true
-		}
-	}
-	return false
+	return slices.IndexFunc(f.Alternatives(), func(ms []*labels.Matcher) bool { return !slices.ContainsFunc(ms, fails) })
 }

@@ -15,19 +15,20 @@ import (
 // fold joins canonical alternatives that differ only in the value of one label:
 // {team="a"} and {team="b"} become {team=~"a|b"}, which takes one selection.
 func fold(alternatives [][]*labels.Matcher) (_ [][]*labels.Matcher, err error) {
-	if len(alternatives) == 1 {
-		return alternatives, nil
-	}
-	uses := map[string]int{}
-	for _, ms := range alternatives {
-		for _, m := range ms {
-			uses[m.Name]++
+	firstValues, varying := map[string]string{}, map[string]bool{}
+	for _, m := range slices.Concat(alternatives...) {
+		switch first, seen := firstValues[m.Name]; {
+		case !literal(m):
+		case !seen:
+			firstValues[m.Name] = m.Value
+		case first != m.Value:
+			varying[m.Name] = true
 		}
 	}
-	maps.DeleteFunc(uses, func(_ string, n int) bool { return n == 1 })
-	names := slices.Sorted(maps.Keys(uses))
 	// Each name costs a pass over all alternatives, and a request chooses their number.
-	for _, name := range names[:min(len(names), MatchersMax)] {
+	const namesMax = 8
+	names := slices.Sorted(maps.Keys(varying))
+	for _, name := range names[:min(len(names), namesMax)] {
 		if alternatives, err = foldLabel(alternatives, name); err != nil {
 			return nil, err
 		}
