@@ -26,9 +26,13 @@ func sample(metric, label, value string, at int64, v float64) prompb.TimeSeries 
 }
 
 func (n *node) remoteWrite(ctx context.Context, series ...prompb.TimeSeries) error {
+	return n.remoteWriteTo(ctx, "/api/v1/write", series...)
+}
+
+func (n *node) remoteWriteTo(ctx context.Context, path string, series ...prompb.TimeSeries) error {
 	raw, err := (&prompb.WriteRequest{Timeseries: series}).Marshal()
 	if err == nil {
-		_, err = n.call(ctx, http.MethodPost, "/api/v1/write", string(snappy.Encode(nil, raw)),
+		_, err = n.call(ctx, http.MethodPost, path, string(snappy.Encode(nil, raw)),
 			"Content-Type", "application/x-protobuf", "Content-Encoding", "snappy")
 	}
 	return err
@@ -36,6 +40,9 @@ func (n *node) remoteWrite(ctx context.Context, series ...prompb.TimeSeries) err
 
 // onItsWay matches the warnings of what the other region has yet to deliver.
 var onItsWay = regexp.MustCompile("a gap is being copied|has yet to carry out a deletion|has not delivered its newest samples")
+
+// causeOnItsWay matches the same gaps in a filtered answer, which names only their causes.
+var causeOnItsWay = regexp.MustCompile(`the cause is "(cut|refill)"`)
 
 // matrix asks a query, and returns its values by time in milliseconds and by the label lane.
 // A warning says that the answer lacks something, which a cluster must not let happen.
@@ -55,7 +62,7 @@ func (n *node) matrix(ctx context.Context, path string) (map[int64]map[string]fl
 	// The ledgers know which samples may still be on their way from the other region. Only tests with
 	// regions delete series, and none of those that a ledger has.
 	if slices.ContainsFunc(answer.Warnings, func(w string) bool {
-		return n.region == "" || !onItsWay.MatchString(w)
+		return n.region == "" || !onItsWay.MatchString(w) && !causeOnItsWay.MatchString(w)
 	}) {
 		return nil, wrongf("%s warns: %q", path, answer.Warnings)
 	}
@@ -116,6 +123,36 @@ func samplesDoor(s *storm) *door {
 				found = append(found, inPart(id))
 			}
 			return found, err
+		},
+	})
+}
+
+// sitesDoor has two sites write one series in turn. Only extra_label keeps their writes and their reads apart.
+func sitesDoor(*storm) *door {
+	const sites = 2
+	base := time.Now().Add(-time.Hour).UnixMilli()
+	query := url.QueryEscape(fmt.Sprintf("storm_site[%dms]", pageSize))
+	return numberedDoor("sites", time.Second, shelf{
+		put: func(ctx context.Context, n *node, id int) error {
+			path := fmt.Sprint("/api/v1/write?extra_label=site=", id%sites)
+			return n.remoteWriteTo(ctx, path, sample("storm_site", "site", "own", base+int64(id), float64(id)))
+		},
+		list: func(ctx context.Context, n *node, from int) (found []int, _ error) {
+			end := seconds(base + int64(from+pageSize-1))
+			for site := range sites {
+				points, err := n.matrix(ctx, fmt.Sprintf("/api/v1/query?query=%s&time=%s&extra_label=site=%d", query, end, site))
+				if err != nil {
+					return nil, err
+				}
+				for at, values := range points {
+					id := int(at - base)
+					if id%sites != site || values[""] != float64(id) {
+						return nil, wrongf("site %d reads %v of request %d", site, values, id)
+					}
+					found = append(found, id)
+				}
+			}
+			return found, nil
 		},
 	})
 }

@@ -19,7 +19,7 @@ func TestStorm(t *testing.T) {
 	length, seed := lengthAndSeed(t)
 	s := newStorm(t, seed)
 	s.untimed = os.Getenv("VARVE_STORM_LIGHT") != ""
-	open := append(slices.Clone(doors), redisHashDoor, mongoBankDoor, mongoStagesDoor) // Older programs lack their commands.
+	open := append(slices.Clone(doors), redisHashDoor, mongoBankDoor, mongoStagesDoor, sitesDoor) // Older programs lack what they use.
 	if length > 0 {
 		s.addRegion()
 		open = append(open, regionDoors...)

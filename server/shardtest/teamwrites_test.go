@@ -133,13 +133,16 @@ func TestTeamsThatSendEqualBytesKeepTheirOwnTotals(t *testing.T) {
 			}
 			for _, team := range teams {
 				for _, w := range claimingWrites("") {
-					selector := fmt.Sprintf("%s{team=%q}", w.metric, team.name)
+					selector := w.metric
+					if team.token == "all" {
+						selector += fmt.Sprintf("{team=%q}", team.name)
+					}
 					query := "sum(sum_over_time(" + selector + "[1h]))"
 					if w.metric == "delta_total" {
 						query = "sum(" + selector + ")"
 					}
 					for _, node := range entries(3) {
-						f.wantValue(node, query, team.rounds*w.series, "Authorization", "Bearer "+writerSecret("all"))
+						f.wantValue(node, query, team.rounds*w.series, "Authorization", "Bearer "+writerSecret(team.token))
 					}
 				}
 			}

@@ -90,9 +90,13 @@ func (w *twins) checkUnfilled() {
 }
 
 func (w *twins) sendSample(replica int, metric string, s point) (status int) {
+	path := "/api/v1/write"
+	if replica != 0 { // Only its URL tells it from the first replica.
+		path += fmt.Sprint("?extra_label=prometheus_replica=", replica)
+	}
 	body, err := (&prompb.WriteRequest{Timeseries: []prompb.TimeSeries{{
 		Labels: []prompb.Label{
-			{Name: "__name__", Value: metric}, {Name: "prometheus", Value: "pair"}, {Name: "prometheus_replica", Value: fmt.Sprint(replica)},
+			{Name: "__name__", Value: metric}, {Name: "prometheus", Value: "pair"}, {Name: "prometheus_replica", Value: "0"},
 		},
 		Samples: []prompb.Sample{{Timestamp: s.ms, Value: s.value}},
 	}}}).Marshal()
@@ -100,7 +104,7 @@ func (w *twins) sendSample(replica int, metric string, s point) (status int) {
 	for attempt := 0; ; attempt++ {
 		running := w.varve.running()
 		w.pair.requests++
-		status, answer := w.varve.request(running[w.pair.requests%len(running)], "POST", "/api/v1/write", snappy.Encode(nil, body),
+		status, answer := w.varve.request(running[w.pair.requests%len(running)], "POST", path, snappy.Encode(nil, body),
 			"X-Scope-OrgID", pairTenant)
 		if status/100 == 2 {
 			return status
