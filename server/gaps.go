@@ -72,6 +72,8 @@ func (b *base) gapRoutes() []door.Route {
 	}
 	admin := door.Route{Needs: door.Admin, Runs: door.AtLeader, AtShard1: true, BodyBytesMax: door.Bodyless}
 	write := door.Route{Needs: door.Write, Runs: door.AtLeader, AtShard1: true, BodyBytesMax: gap.NamesBytesMax}
+	write = write.Accepting(gaps.ImportParameters)
+	write.Accepts = write.Accepts.WithFilters()
 	progress := func(ctx *fasthttp.RequestCtx) (any, *door.Refusal) {
 		name := callerOf(ctx).name
 		if _, err := b.known.Register(name); errors.Is(err, tenant.ErrTooMany) {
@@ -82,7 +84,7 @@ func (b *base) gapRoutes() []door.Route {
 		return b.gaps.ServeImport(name, ctx.QueryArgs(), ctx.Request.Body())
 	}
 	return []door.Route{
-		write.Accepting(gaps.ImportParameters).On("POST", "/api/v1/gaps/import", answerAPI(progress)),
+		write.On("POST", "/api/v1/gaps/import", answerAPI(progress)),
 		tenantStatus.On("GET", "/api/v1/gaps", list),
 		admin.On("POST", "/api/v1/admin/gaps/{id}/accept", decide(b.gaps.Accept)),
 		admin.On("DELETE", "/api/v1/admin/gaps/{id}", decide(b.gaps.Forget)),

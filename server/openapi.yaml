@@ -1018,7 +1018,6 @@ paths:
         - {name: max, in: query, required: true, schema: {type: integer}, description: The last such millisecond.}
         - {name: match, in: query, schema: {type: string}, description: A selector that all imported series match. The gap keeps its values and lists of values.}
         - {name: reads, in: query, schema: {type: string}, description: A label by which recording rules select series. It may be repeated.}
-        - {$ref: '#/components/parameters/extraLabel'}
       requestBody:
         description: What the import has seen so far. The gap of a running import covers nothing else. At most 512 KiB.
         content:

@@ -30,8 +30,8 @@ const (
 	importsMax = 100
 	// These bound the names in the imports' rows of a tenant, and of all tenants. A further row covers all metrics.
 	tenantNamesBytesMax, allNamesBytesMax = 2 * gap.NamesBytesMax, 4 * gap.NamesBytesMax
-	// ImportParameters are those that ServeImport reads.
-	ImportParameters = "id state min max match reads extra_label"
+	// ImportParameters are those that ServeImport reads, beside any number of extra_label.
+	ImportParameters = "id state min max match reads"
 )
 
 // importID is the source and the run.

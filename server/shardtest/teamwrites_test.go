@@ -160,3 +160,14 @@ func TestNoSettingChangesTheLabelsOfCredentials(t *testing.T) {
 		f.wantValue(1, "count(m)", w.series, "Authorization", "Bearer "+writerSecret("all"))
 	})
 }
+
+func TestAnImportBehindAProxyListsItsGapWithTheLabels(t *testing.T) {
+	withFleet(t, layout{shards: []int{1}}, func(f *fleet) {
+		now := time.Now().UnixMilli()
+		path := fmt.Sprintf("/api/v1/gaps/import?id=a-1&state=running&min=%d&max=%d&extra_label=team=a&extra_label=site=x", now-1000, now)
+		if warning := f.demand(1, http.MethodPost, path, "").header.Get("Varve-Warning"); warning != "" {
+			f.t.Error(warning)
+		}
+		f.contains("the gaps", f.get(1, "/api/v1/gaps"), `site=\"x\"`, `team=\"a\"`)
+	})
+}
