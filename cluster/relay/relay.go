@@ -41,7 +41,7 @@ type Options struct {
 	Dial    Dial
 	// Caller returns who has sent a request.
 	Caller func(*fasthttp.RequestCtx) Caller
-	// KnowRestrictions returns nil if all nodes understand a restricted caller. It is called only for such callers.
+	// KnowRestrictions returns nil if all nodes understand restrictions and filters. Ordinary requests do not call it.
 	KnowRestrictions func() error
 	// Unavailable responds with 503. RetryAfter is what it tells the client to wait.
 	Unavailable func(ctx *fasthttp.RequestCtx, reason string)

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"net/url"
@@ -8,7 +9,9 @@ import (
 	"strings"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/series/restrict"
 )
 
@@ -24,15 +27,35 @@ const (
 	labelPrefix     = "label."
 )
 
-// checkLevel keeps a restricted caller's request from an older node, whose 403 would make a sender drop its samples.
+// checkLevel keeps two kinds of request from an older node. Its 403 would make a restricted sender drop its samples,
+// and it would delete without a filter.
 func (q *Request) checkLevel() error {
-	if q.caller.Restriction == nil {
+	var what string
+	switch {
+	case q.caller.Restriction != nil:
+		what = "a caller with match or labels"
+	case isFilteredDeletion(&q.ctx.Request):
+		what = "a deletion with a filter"
+	default:
 		return nil
 	}
 	if err := q.relay.o.KnowRestrictions(); err != nil {
-		return fmt.Errorf("a caller with match or labels needs this version on all nodes: %w", err)
+		return fmt.Errorf("%s needs this version on all nodes: %w", what, err)
 	}
 	return nil
+}
+
+// isFilteredDeletion looks where proxies put their filters. The body is not read yet.
+func isFilteredDeletion(r *fasthttp.Request) bool {
+	if !bytes.HasSuffix(r.URI().PathOriginal(), []byte("/api/v1/admin/tsdb/delete_series")) {
+		return false
+	}
+	for name := range r.URI().QueryArgs().All() {
+		if strict.IsFilter(string(name)) {
+			return true
+		}
+	}
+	return len(r.Header.Peek("X-Prom-Label-Policy")) > 0
 }
 
 func formatScopes(scopes uint32, r *restrict.Restriction) string {
