@@ -55,6 +55,7 @@ client_certificates:
   - {name: api, san: api.test, scopes: [read, write]}
   - {name: viewer, san: viewer.test, scopes: [read]}
   - {name: other, san: other.test, scopes: [read, write], tenants: [team-a]}
+  - {name: labelled, san: labelled.test, scopes: [read, write], labels: {team: a}}
 `, users, files.CertFile, files.KeyFile, files.CAFile))
 	client := func(name string) *tls.Config {
 		own := authority.Issue(t.TempDir(), &x509.Certificate{DNSNames: []string{name}})
@@ -77,6 +78,7 @@ client_certificates:
 		{client("api.test"), "201", `"?revision"?:`, "<nil>"},
 		{client("viewer.test"), "403", "permission denied", "lacks the scope write"},
 		{client("other.test"), "403", "user name is empty", "another tenant"},
+		{client("labelled.test"), "403", "user name is empty", "restricted by match or labels"},
 		{client("alice"), "401.*no entry for the certificate", "user name is empty", "no entry for the certificate"},
 		{guest, "401", "user name is empty", "credentials are needed"},
 	} {

@@ -125,6 +125,8 @@ func TestMongoUsersTLSAndReload(t *testing.T) {
 	n.mongo("alice:wonder@", plain, secure).counts("1, <nil>")
 	reload("scopes: [read], tenants: [team-a], scram_sha256: '" + verifier + "'")
 	n.mongo("alice:wonder@", "", secure).counts("another tenant")
+	reload("scopes: [read], tenants: [anonymous], match: [up], scram_sha256: '" + verifier + "'")
+	n.mongo("alice:wonder@", "", secure).counts("restricted by match or labels")
 }
 
 func TestMongoThroughAnyNode(t *testing.T) {

@@ -54,6 +54,7 @@ func TestWhatANodeBelievesOfAnother(t *testing.T) {
 		{"two users", "/tenant", user + user + scopes + team, "2 times"},
 		{"a route that needs more", "/admin", user + scopes + team + sender, "needs the scope admin"},
 		{"a tenant at a shared route", "/node", user + scopes + team + sender, "may not name the tenant team"},
+		{"a restricted caller at a closed route", "/tenant", user + "Varve-Passed-Scopes: 2;match=up\n" + team + hop, "is closed to such"},
 		{"the last hop", "/tenant", user + scopes + team + "Varve-Passed-Hops: 4\n", "200 "},
 		{"one more", "/tenant", user + scopes + team + "Varve-Passed-Hops: 5\n", "more than 4 times"},
 	} {

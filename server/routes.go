@@ -37,16 +37,16 @@ func (n *Node) ownRoutes() []door.Route {
 		foreignProbe.On("GET", "/-/healthy", n.health.healthy),
 		foreignProbe.On("GET", "/-/ready", n.health.readiness),
 		foreignMetrics.On("GET", "/metrics", metricsHandler),
-		foreignPage.On("GET", "/version", n.version),
+		foreignPage.On("GET", "/version", n.version).ForRestricted(),
 		door.Route{Needs: door.Read, Runs: door.Here}.On("GET", "/api/v1/openapi.yaml", describe),
-		tenantStatus.On("GET", "/api/v1/status/access", n.tellAccess),
+		tenantStatus.On("GET", "/api/v1/status/access", n.tellAccess).ForRestricted(),
 		tenantStatus.On("GET", "/api/v1/status/settings", n.tellSettings),
 		tenantStatus.On("GET", "/api/v1/status/health", answerAPI(n.health.report)).Accepting("timeout only"),
 		nodeStatus.On("GET", "/api/v1/status/cluster", n.tellCluster),
 		foreignAdmin.On("POST PUT", "/-/reload", n.lifecycle(n.reload)),
 		foreignAdmin.On("POST PUT", "/-/quit", n.lifecycle(n.quitByRequest)))
 	for _, path := range n.front.pages.Paths() {
-		routes = append(routes, foreignPage.On("GET", path, n.front.pages.Handle))
+		routes = append(routes, foreignPage.On("GET", path, n.front.pages.Handle).ForRestricted())
 	}
 	if c.Web.EnablePprof {
 		routes = append(routes,

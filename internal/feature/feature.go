@@ -17,7 +17,7 @@ const (
 	ExtendedDocuments                    // newer rows of collections
 	Scale                                // layouts, a dedicated first shard, caps of series, the deputy, cancelled moves, and catch_up
 	Reopening                            // samples in days that a cluster has dropped
-	Restrictions                         // relays of restricted callers, and filters in pushed plans
+	Restrictions                         // relays of restricted callers and of filtered deletions
 
 	// Newest has the level and the format of this version.
 	Newest = Restrictions
