@@ -110,7 +110,7 @@ func (p *program) statusCommand() *cobra.Command {
 	return cmd
 }
 
-// askHealth fails if the server cannot be reached or does not know the caller.
+// askHealth fails if the server cannot be reached, does not know the caller, or holds it to some series.
 func askHealth(ctx context.Context, c *keys.Client, timeout time.Duration) (health.Report, error) {
 	get := func(ctx context.Context, path string, response any) error {
 		err := c.Call(ctx, http.MethodGet, path, nil, response)
@@ -125,6 +125,12 @@ func askHealth(ctx context.Context, c *keys.Client, timeout time.Duration) (heal
 	refusal, refused := errors.AsType[*keys.Refusal](err)
 	if len(response.Data.Parts) > 0 || err != nil && (!refused || refusal.Status == http.StatusUnauthorized) {
 		return response.Data, err
+	}
+	if refused && refusal.Status == http.StatusForbidden {
+		var access struct{ Data struct{ Restricted bool } }
+		if get(ctx, "/api/v1/status/access", &access) == nil && access.Data.Restricted { // Each line would be refused too.
+			return health.Report{}, err
+		}
 	}
 	var built struct{ Data struct{ VarveVersion string } }
 	err = get(ctx, "/api/v1/status/buildinfo", &built)

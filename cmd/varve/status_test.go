@@ -139,6 +139,12 @@ func TestARefusedRouteCostsItsLine(t *testing.T) {
 	}
 }
 
+func TestStatusTellsARestrictedCallerOnce(t *testing.T) {
+	if out := statusUser(t, "health", "403", "access", `{"restricted":true}`).want(exitFailed, "status", "refused"); out != "" {
+		t.Errorf("the status has lines: %s", out)
+	}
+}
+
 func TestAcceptLoss(t *testing.T) {
 	u := statusUser(t, "accept_loss", `{"accepted":["keyspace/a","shard/1"]}`)
 	u.want(exitOK, "cluster accept-loss all", "accepted: keyspace/a, shard/1")
