@@ -17,6 +17,17 @@ function ask(): Promise<Reply<Access>> {
 // useAccess asks once while the application is open, and again only after a failure.
 export const useAccess = () => useData('access', ask, 5000)
 
+// useRestricted returns the access of a restricted caller, null for any other, and undefined until that is known.
+// A failure counts as no restriction, since the server enforces it anyway.
+export function useRestricted(): Access | null | undefined {
+  const { data, loading } = useData('access', ask)
+  if (loading) return undefined
+  return data?.restricted ? data : null
+}
+
+// isRestricted is for requests that a restricted caller leaves out.
+export const isRestricted = () => ask().then(({ data }) => !!data.restricted, () => false)
+
 // scrapesOf says why a tenant sees nothing that the server scrapes; it is empty if it does.
 export const scrapesOf = (a?: Access) =>
   !a || a.wholeNode ? '' : `What this server scrapes belongs to the tenant anonymous. The tenant ${a.tenant} has only what is sent to it.`

@@ -68,6 +68,8 @@ export interface Access {
   wholeNode: boolean // not only what is of the tenant
   adminAPI: boolean // whether the node takes changes at all
   traceURL?: string // web.trace-url
+  restricted?: boolean // most routes are closed
+  match?: string[] // the only selectors whose series are seen
 }
 // MemoryStatus is what requests hold of the memory that they share, by what they do.
 // What is kept without any request has bounds of its own.

@@ -1,7 +1,7 @@
 // How far the queries of a panel are, and what they have cost.
 
 import { useEffect, useState } from 'preact/hooks'
-import { against, useAccess } from './access'
+import { against, isRestricted, useAccess } from './access'
 import type { Answer } from './answers'
 import { get, remove, seriesMax, type ActiveQuery, type Stats } from './api'
 import { series } from './data'
@@ -15,6 +15,7 @@ export function Progress({ exprs }: { exprs: string[] }) {
   useEffect(() => {
     const control = new AbortController()
     const timer = setInterval(async () => {
+      if (await isRestricted()) return
       try {
         const { data } = await get<{ queries: ActiveQuery[] }>('status/active_queries', {}, control.signal)
         const mine = data.queries.find((q) => exprs.some((expr) => q.query.replaceAll(/\s/g, '') === expr.replaceAll(/\s/g, '')))

@@ -5,20 +5,22 @@ import { useEffect, useMemo, useState } from 'preact/hooks'
 import 'uplot/dist/uPlot.min.css'
 import './style.css'
 import './menu.css'
+import { useRestricted } from './access'
 import { linkTo, Menu } from './menu'
-import { front, pages, useRoute, type PageView } from './pages'
+import { front, openToRestricted, pages, useRoute, type PageView } from './pages'
 import { followPrometheusLink } from './prometheus'
+import { Closed, SeesOnly } from './restricted'
 import type { Route } from './route'
 import { useTheme, useUTC, type Theme } from './store'
 
-// Content draws the page of a route when its code has come.
-function Content({ route }: { route: Route }) {
+// Content draws the page of a route when its code has come, and when the caller is known to be allowed.
+function Content({ route, allowed }: { route: Route; allowed: boolean }) {
   const loading = useMemo(() => pages[route.page].load(), [])
   const [{ View, failed }, setLoaded] = useState<{ View?: PageView; failed?: boolean }>(loading instanceof Promise ? {} : { View: loading })
   useEffect(() => {
     if (loading instanceof Promise) loading.then((View) => setLoaded({ View }), () => setLoaded({ failed: true }))
   }, [])
-  if (View) return <View route={route} />
+  if (View && allowed) return <View route={route} />
   if (!failed) return <p class="empty">Loading…</p>
   return (
     <div class="problem" role="alert">
@@ -29,7 +31,12 @@ function Content({ route }: { route: Route }) {
 }
 
 function App() {
-  const route = useRoute()
+  const asked = useRoute()
+  const restricted = useRestricted()
+  // The front page is closed to a restricted caller, who begins at the query page.
+  const diverted = !!restricted && asked.page === front
+  const route = useMemo((): Route => (diverted ? { ...asked, page: 'query' } : asked), [asked, diverted])
+  const allowed = restricted === null || openToRestricted.includes(route.page)
   const { title } = pages[route.page]
   const [theme, setTheme] = useTheme()
   const [utc, setUTC] = useUTC()
@@ -67,7 +74,8 @@ function App() {
       </header>
       <main id="content" tabIndex={-1}>
         <h1 class="unseen">{title}</h1>
-        <Content key={route.page} route={route} />
+        <SeesOnly />
+        {restricted && !allowed ? <Closed title={title} access={restricted} /> : <Content key={route.page} route={route} allowed={allowed} />}
       </main>
     </>
   )

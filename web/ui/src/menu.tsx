@@ -1,9 +1,9 @@
 // The menu. A desk shows the groups, and below them the pages of the current one. A phone
 // shows all pages behind one button.
 
-import { useAccess } from './access'
+import { useAccess, useRestricted } from './access'
 import { get } from './api'
-import { groups, pages, type Page } from './pages'
+import { groups, openToRestricted, pages, type Page } from './pages'
 import { useData } from './parts'
 import { formatRoute } from './route'
 
@@ -19,7 +19,8 @@ function useRegionsUsed(): boolean {
 
 export function Menu({ current, onPick }: { current: Page; onPick(): void }) {
   const regions = useRegionsUsed()
-  const listed = (Object.keys(pages) as Page[]).filter((p) => p !== 'regions' || regions || p === current)
+  const offered = useRestricted() ? openToRestricted : (Object.keys(pages) as Page[])
+  const listed = offered.filter((p) => p !== 'regions' || regions || p === current)
   return (
     <nav id="menu" aria-label="Pages" onClick={(e) => e.target instanceof HTMLAnchorElement && onPick()}>
       {groups.map((group) => {
@@ -28,7 +29,7 @@ export function Menu({ current, onPick }: { current: Page; onPick(): void }) {
         const here = members.includes(current)
         return (
           <div key={group} class={here ? 'group here' : 'group'}>
-            <a href={linkTo(members[0])} aria-current={here ? 'true' : undefined}>{group}</a>
+            <a href={linkTo(members[0])} aria-current={here ? 'true' : undefined}>{members.length > 1 ? group : pages[members[0]].title}</a>
             {members.length > 1 && (
               <div class="members">
                 {members.map((p) => <a key={p} href={linkTo(p)} aria-current={p === current ? 'page' : undefined}>{pages[p].title}</a>)}

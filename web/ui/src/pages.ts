@@ -49,6 +49,9 @@ export type Page = keyof typeof pages
 // front is the page of an empty address.
 export const front: Page = 'home'
 
+// openToRestricted are the pages that show only what a caller's selectors allow.
+export const openToRestricted: Page[] = ['query', 'changed', 'explore', 'manual']
+
 export function parseRoute(hash: string): Route {
   const [path, ...query] = hash.replace(/^#\/?/, '').split('?')
   const parameters = new URLSearchParams(query.join('?'))

@@ -2,6 +2,7 @@
 
 import type { ComponentChildren } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
+import { useRestricted } from './access'
 import type { Range } from './answers'
 import { ApiError } from './api'
 import { PanelView } from './panel'
@@ -118,6 +119,7 @@ export function QueryPage({ route }: { route: Route }) {
   const current = () => decodeQuery(route.parameters.size > 0 ? route.parameters : new URLSearchParams(last))
   const [state, setState] = useState(current)
   const [saving, setSaving] = useState(false)
+  const restricted = useRestricted()
   const saver = useRef<HTMLButtonElement>(null)
   // Panels have numbers, since the place of one changes when another is removed.
   const numbers = useRef({ next: 0, inUse: [] as number[] }).current
@@ -138,7 +140,7 @@ export function QueryPage({ route }: { route: Route }) {
 
   return (
     <>
-      {toolbar(<button type="button" ref={saver} title="Save as a view" aria-expanded={saving} onClick={() => setSaving(!saving)}>Save…</button>)}
+      {toolbar(!restricted && <button type="button" ref={saver} title="Save as a view" aria-expanded={saving} onClick={() => setSaving(!saving)}>Save…</button>)}
       {saving && <SaveForm state={state} onChange={change} onClose={closeForm} />}
       {state.panels.map((panel, i) => (
         <PanelView key={numbers.inUse[i]} index={i} panel={panel} range={range} at={at} tick={tick} underWay={underWay}

@@ -1,10 +1,12 @@
 // Why an answer has no series: the part that is empty, and corrections that the server has tried.
 
+import { useRestricted } from './access'
 import type { Answer } from './answers'
 import { post } from './api'
 import { counted, visible } from './format'
 import { useData, Warnings } from './parts'
 import { reasonText, useRefused } from './refused'
+import { SeesOnly } from './restricted'
 import { formatRoute } from './route'
 import './why.css'
 
@@ -32,6 +34,7 @@ export function Why({ answer, tag, onQuery, onRange }: Props) {
   const { data, warnings, error } = useData(key, (signal) => post<Report>('query_why', { query: expr, ...times, timeout: 20 }, signal))
   const correct = ({ query, start, end }: Correction) =>
     end === undefined ? onQuery(query) : onRange(start ?? end - (range.to - range.from) / 1000, end)
+  const unrestricted = useRestricted() === null
   const missing = data?.findings.filter((f) => missingSeries.includes(f.kind)) ?? []
   return (
     <section class="why" aria-label={`Why ${tag || 'the result'} is empty`} aria-live="polite">
@@ -40,7 +43,7 @@ export function Why({ answer, tag, onQuery, onRange }: Props) {
       {data && !data.empty && <p>The query has series by now. Run it again.</p>}
       {data?.findings.map((f) => (
         <div key={f.text} class="finding">
-          <p><Coded text={f.text} /> {f.job && <a href={formatRoute('targets', new URLSearchParams({ job: f.job }))}>Show the job’s targets</a>}</p>
+          <p><Coded text={f.text} /> {f.job && unrestricted && <a href={formatRoute('targets', new URLSearchParams({ job: f.job }))}>Show the job’s targets</a>}</p>
           {f.corrections.map((c) => (
             <div key={c.text} class="correction">
               <button type="button" onClick={() => correct(c)}><span><Coded text={c.text} /></span></button>
@@ -50,7 +53,8 @@ export function Why({ answer, tag, onQuery, onRange }: Props) {
         </div>
       ))}
       <Warnings all={warnings?.filter((w) => !answer.warnings.includes(w))} />
-      {missing.length > 0 && <NeverArrived metrics={missing.flatMap((f) => f.metric ?? [])} />}
+      <SeesOnly />
+      {missing.length > 0 && unrestricted && <NeverArrived metrics={missing.flatMap((f) => f.metric ?? [])} />}
     </section>
   )
 }

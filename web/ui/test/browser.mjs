@@ -35,6 +35,7 @@ import { sites } from './browser/sites.mjs'
 import { slowMachine } from './browser/slow.mjs'
 import { speed } from './browser/speed.mjs'
 import { state } from './browser/state.mjs'
+import { teams } from './browser/teams.mjs'
 import { texts } from './browser/texts.mjs'
 import { topics } from './browser/topics.mjs'
 import { unread } from './browser/unread.mjs'
@@ -49,7 +50,7 @@ const parts = {
   doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), allPages,
   changed, home, omitted, why, unread, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
   cluster: withBinary(cluster), shards: withBinary(shards), placements: withBinary(placements), regions: withBinary(regions),
-  copies: withBinary(copies), compare, slowMachine, topics, silencing, alerts, manual, deliveries, gaps,
+  copies: withBinary(copies), compare, slowMachine, topics, silencing, alerts, manual, deliveries, gaps, teams: withBinary(teams),
 }
 const wanted = process.argv.slice(4)
 for (const [name, part] of Object.entries(parts)) {

@@ -1,5 +1,6 @@
 // The page "What changed?": label values and metrics that differ in a marked range from the time before.
 
+import { useRestricted } from '../access'
 import { analysis } from '../answers'
 import { post } from '../api'
 import { about, count, counted, plainUnits, visible, type Unit } from '../format'
@@ -37,13 +38,14 @@ export function ChangedPage({ route: { parameters } }: { route: Route }) {
 }
 
 function Introduction() {
+  const restricted = useRestricted()
   return (
     <section class="card changed">
       <h2>What changed?</h2>
       <p>Varve finds where a change in a graph began. It ranks the likely causes: label values, rollouts, and metrics of any job.</p>
       <ul>
         <li>Draw a graph in <a href="#/query">Query</a>, press <b>What changed?</b> below it, and mark the range.</li>
-        <li>Or follow <b>What changed?</b> beside one of the <a href="#/alerts">alerts</a>.</li>
+        {!restricted && <li>Or follow <b>What changed?</b> beside one of the <a href="#/alerts">alerts</a>.</li>}
       </ul>
     </section>
   )

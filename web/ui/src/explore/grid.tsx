@@ -2,6 +2,7 @@
 
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { count, counted, visible } from '../format'
+import { SeesOnly } from '../restricted'
 import { useChange } from '../store'
 import { find, group, type Metric } from './catalog'
 import { during, narrowing, type Place } from './place'
@@ -48,6 +49,7 @@ export function Grid({ place, all, onGo }: { place: Place; all: Metric[]; onGo(c
       {sections}
       {total > shown && <More key={shown} shown={shown} total={total} onMore={() => setShown(shown + pageSize)} />}
       {total === 0 && <p class="empty">No {search || prefix ? 'such ' : ''}metric {job ? 'of this job ' : ''}has samples {during(place)}.</p>}
+      {total === 0 && <SeesOnly />}
     </div>
   )
 }

@@ -4,6 +4,7 @@ import { useEffect, useMemo, useState } from 'preact/hooks'
 import { ask, gapSentences, gapsOf, graphLines } from '../answers'
 import { grid } from '../data'
 import { Problem, useData, Warnings } from '../parts'
+import { SeesOnly } from '../restricted'
 import { isDark, useTheme, useUTC } from '../store'
 import { autoStep, parseDuration } from '../time'
 import { emptyText, type Picture } from './picture'
@@ -34,7 +35,7 @@ export function Preview({ expr, period, ranked, onZoom }: Props) {
   if (!data || !drawn || !chart) return <p class="empty coming">Loading…</p>
   const warnings = <Warnings all={[...data.warnings.filter((w) => !w.startsWith('results truncated')), ...gapSentences(data.infos)]} />
   if (drawn.lines.length === 0) {
-    return <>{warnings}<p class="empty">{emptyText(expr, period)}.</p></>
+    return <>{warnings}<p class="empty">{emptyText(expr, period)}.</p><SeesOnly /></>
   }
   return (
     <>

@@ -1,6 +1,7 @@
 // What the pages learn from the syntax of an expression. This module brings the PromQL
 // parser with it, so pages import it on demand.
 
+import { isRestricted } from '../access'
 import type { RuleList } from '../alerting/model'
 import { get, type Metadata } from '../api'
 import type { Units } from '../format'
@@ -32,6 +33,7 @@ function cached<T>(ask: (key: string, signal: AbortSignal) => Promise<T>): (key:
 const describe = cached(async (metric, signal) => Object.values((await get<Record<string, Metadata[]>>('metadata', { metric }, signal)).data)[0])
 
 const rulesOf = cached(async (names, signal): Promise<Recording[]> => {
+  if (await isRestricted()) return []
   const { data } = await get<RuleList>('rules', { type: 'record', 'rule_name[]': JSON.parse(names) }, signal)
   return data.groups.flatMap((g) => g.rules.map((rule) => ({ ...rule, interval: g.interval })))
 })
