@@ -3,6 +3,7 @@ package ingest
 import (
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -42,7 +43,20 @@ func (h *Handler) forcedLabelsOrWarn(ctx *fasthttp.RequestCtx) ([]labels.Label, 
 			h.options.Logger.Warn("extra_label ignored", "sender", ctx.RemoteAddr().String(), "problem", malformed)
 		}
 	}
+	tellImport(ctx, set)
 	return set, err
+}
+
+// tellImport names the forced labels to an import, which reports the series that they merge.
+func tellImport(ctx *fasthttp.RequestCtx, forced []labels.Label) {
+	if len(forced) == 0 || len(ctx.Request.Header.Peek(remotewrite.HeaderImport)) == 0 {
+		return
+	}
+	pairs := url.Values{}
+	for _, l := range forced {
+		pairs.Set(l.Name, l.Value)
+	}
+	ctx.Response.Header.Set(remotewrite.HeaderForcedLabels, pairs.Encode())
 }
 
 // readForced also says what is wrong with an extra_label that it has skipped. Of two labels with one name

@@ -182,3 +182,15 @@ func TestARequestWithoutForcedLabelsAllocatesNothingForThem(t *testing.T) {
 		t.Errorf("%v allocations", n)
 	}
 }
+
+func TestAnImportLearnsTheForcedLabels(t *testing.T) {
+	h, _ := teamDoor(Options{})
+	ctx := new(fasthttp.RequestCtx)
+	ctx.Request.SetRequestURI("/api/v1/write?extra_label=site=x")
+	ctx.Request.Header.Set("X-Varve-Import", "true")
+	ctx.SetUserValue(restrict.Key{}, ofTeam("a"))
+	_, err := h.forcedLabelsOrWarn(ctx)
+	if got := string(ctx.Response.Header.Peek("X-Varve-Forced-Labels")); err != nil || got != "site=x&team=a" {
+		t.Error(got, err)
+	}
+}

@@ -117,6 +117,7 @@ type request struct {
 	samples, histograms, exemplars int
 	series                         []requestRow
 	done                           *sync.WaitGroup
+	labels                         []series.Labels // of the rows
 }
 
 // requestRow is the hash of a series, and how many samples, histograms and exemplars it has in a row.

@@ -82,6 +82,8 @@ type listing struct {
 	Regions  bool // Other regions get the samples.
 
 	at time.Time // zero: the server has not listed the gap
+
+	restricted bool // The credentials may not announce an import.
 }
 
 // announcer has the server list the times that an import has yet to send as a gap. While the import runs, that gap
@@ -262,6 +264,9 @@ func (a *announcer) open(ctx context.Context, b *series.Batch) {
 	}
 }
 
+// closedToRestricted is a part of the server's refusal of credentials with match or labels.
+const closedToRestricted = "is restricted by match or labels"
+
 // close ends the gap, or makes its rest a lost gap. It returns a warning for the report, or nothing.
 func (a *announcer) close(ctx context.Context, failed bool) string {
 	if a == nil || a.stop == nil && failed || a.file != nil && !a.file.begun {
@@ -275,6 +280,9 @@ func (a *announcer) close(ctx context.Context, failed bool) string {
 		state = "failed"
 	}
 	switch _, err := a.insist(ctx, a.announce(state, false)); {
+	case a.problem != nil && strings.Contains(a.problem.Error(), closedToRestricted):
+		a.listing.restricted = true
+		return "restricted credentials cannot announce an import, so the results of recording rules may lack these samples"
 	case a.problem != nil:
 		return fmt.Sprintf("the server did not list the whole import as a gap, so recordings may not have waited, and queries may not have warned: %v", a.problem)
 	case err != nil && a.stop != nil && !failed:

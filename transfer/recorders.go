@@ -121,6 +121,9 @@ func (r *recorders) observe(b *series.Batch, row int) {
 func (r *recorders) warning(now time.Time) string {
 	const advice = ". Their rounds before the import lacked these samples: if those rounds read the imported times, " +
 		"delete their results, and run varve rules backfill"
+	if r.listing.restricted { // The announcer has warned, and the caller cannot follow the advice.
+		return ""
+	}
 	if r.problem != nil {
 		return fmt.Sprintf("recording rules may read imported metrics, but the server did not list its rules (%v)%s", r.problem, advice)
 	}

@@ -103,6 +103,7 @@ type counts struct {
 	unsure  int             // in series
 	gone    int             // at most so many of those were refused whole
 	refused bool            // The server has refused something.
+	merges  merges
 }
 
 func newCounts(source, target string) *counts {

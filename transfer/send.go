@@ -38,6 +38,9 @@ func requestOf(b *series.Batch) request {
 	for i, r := range b.Rows {
 		n := r.Samples.End - r.Samples.Start + r.Histograms.End - r.Histograms.Start + r.Exemplars.End - r.Exemplars.Start
 		q.series = append(q.series, requestRow{xxh3.Hash(b.Labels(i)), int(n)})
+		if n > 0 {
+			q.labels = append(q.labels, bytes.Clone(b.Labels(i)))
+		}
 	}
 	return q
 }
@@ -68,6 +71,7 @@ func (t *Target) write(ctx context.Context, q request, c *counts) error {
 		return fmt.Errorf("write to %s: the server does not say what it wrote: does it speak remote write 2.0?", t.URL)
 	case a.status/100 == 2, a.status == http.StatusBadRequest && confirmed:
 		c.wrote(q, written, a.text)
+		c.loseMerged(q, a.header.Get(remotewrite.HeaderForcedLabels))
 		return nil
 	}
 	return fmt.Errorf("write to %s: status %d: %s", t.URL, a.status, a.text)

@@ -6,3 +6,6 @@ const (
 	HeaderImport       = "X-Varve-Import"
 	HeaderReplicaLabel = "X-Varve-Replica-Label"
 )
+
+// HeaderForcedLabels in the response to an import has the labels that the server sets on every series, encoded as a URL's query.
+const HeaderForcedLabels = "X-Varve-Forced-Labels"

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/valyala/fasthttp"
@@ -69,14 +70,20 @@ func (a *API) deleteSeries(ctx context.Context, c *call) error {
 	return noContent(c)
 }
 
-// warnOfDeletion names the stores that keep the samples, and an unknown parameter. Prometheus accepts such a parameter,
-// but a misspelt start or end widens the deletion.
+// warnOfDeletion names the stores that keep the samples, an empty filter, and an unknown parameter.
+// Prometheus accepts such a parameter, but a misspelt start or end widens the deletion.
 func (a *API) warnOfDeletion(c *call) {
 	header := &c.http.Response.Header
-	for _, name := range slices.Sorted(maps.Keys(c.params.values)) {
+	names := slices.Sorted(maps.Keys(c.params.values))
+	for _, name := range names {
 		if name != "match[]" && name != "start" && name != "end" && !strict.IsFilter(name) {
 			strict.Warn(header, fmt.Sprintf("the deletion has ignored %.64q: it reads only match[], start, end and filters", name))
 			break
+		}
+	}
+	for _, name := range names {
+		if strict.IsFilter(name) && slices.Contains(c.params.all(name), "") {
+			strict.Warn(header, "the deletion has ignored an empty "+name)
 		}
 	}
 	if a.deps.Undeleted == nil {
@@ -119,6 +126,11 @@ func (a *API) parseDeletion(c *call) (lookup, error) {
 	p := c.params
 	if err := p.wellFormed(); err != nil {
 		return lookup{}, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.values)) {
+		if (strings.HasPrefix(name, "extra_") || strings.HasPrefix(name, "extra-")) && !strict.IsFilter(name) {
+			return lookup{}, badData(fmt.Errorf("%.64q is not a filter, so nothing is deleted: write extra_label or extra_filters[]", name))
+		}
 	}
 	if len(p.all("match[]")) == 0 {
 		return lookup{}, badData(errors.New("no match[] parameter provided"))

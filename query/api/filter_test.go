@@ -186,3 +186,20 @@ func FuzzFilters(f *testing.F) {
 		}
 	})
 }
+
+func TestADeletionRefusesAMisspeltFilterAndWarnsOfAnEmptyOne(t *testing.T) {
+	a := teamsAPI(t)
+	for _, name := range []string{"extra_labels", "extra_label[]", "extra-label"} {
+		code, body := narrowed{url: name + "=team=a", form: "match[]=pay"}.send(t, a, "admin/tsdb/delete_series")
+		if code != 400 || !strings.Contains(body, "is not a filter") {
+			t.Error(name, code, body)
+		}
+	}
+	for value, warns := range map[string]bool{"": true, "team=a": false} {
+		c := &call{http: new(fasthttp.RequestCtx), params: &params{values: map[string][]string{"extra_label": {value}}}}
+		a.warnOfDeletion(c)
+		if got := string(c.http.Response.Header.Peek("Varve-Warning")); strings.Contains(got, "empty extra_label") != warns {
+			t.Errorf("%q: %q", value, got)
+		}
+	}
+}

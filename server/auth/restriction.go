@@ -33,6 +33,9 @@ func (p powers) selectors() (list []string, _ error) {
 	if err := p.Match.Decode(&list); err != nil || len(list) == 0 {
 		return nil, errors.New(`match needs a list of quoted selectors, such as ['{team="a"}'], or the word ` + matchAll)
 	}
+	if slices.Contains(list, matchAll) {
+		return nil, errors.New(`in a list, all selects only a metric of that name: write match: all, or '{__name__="all"}' for that metric`)
+	}
 	return list, nil
 }
 

@@ -52,6 +52,7 @@ func TestAMistakeInARestrictionIsRefused(t *testing.T) {
 		`match: [null]`:                      "match needs a list",
 		`match: '{team="a"}'`:                "match needs a list",
 		`match: [{team="a"}]`:                "quoted selectors",
+		`match: [all]`:                       "write match: all",
 		`match: [up, '{}']`:                  "write match: all",
 		`match: ['']`:                        "match: selector",
 		`match: ['rate(up[1m])']`:            "match: selector",
