@@ -1,4 +1,4 @@
-# docker compose up: Varve scrapes a node exporter and evaluates rules, of which one fires.
+# docker compose up: Varve scrapes a node exporter and evaluates the alerts for hosts, and an example that fires.
 # Its web UI is on http://127.0.0.1:7480, and Grafana with its dashboards on http://127.0.0.1:3000.
 # Everything listens on this machine only, and nothing requires a password.
 name: varve

@@ -111,7 +111,7 @@ func (r *ruling) replayer() replay.Replayer {
 func (r *ruling) apply(c config.Config) error {
 	jobs := c.Scrape.Jobs
 	err := r.Apply(rules.Settings{
-		Files: jobs.RuleFiles(), Parser: definition.Parser{Expression: r.engine.Parse, Names: jobs.NameValidation()},
+		Files: c.RuleFiles(), Parser: definition.Parser{Expression: r.engine.Parse, Names: jobs.NameValidation()},
 		Interval: jobs.EvaluationInterval(), QueryOffset: jobs.RuleQueryOffset(),
 		ExternalLabels: jobs.ExternalLabels(), ExternalURL: *r.node.externalURL(), RulesMax: c.Rules.PerTenantMax,
 		Peers: r.peers, ExpectEmptyFolders: r.node.options.Prometheus != nil,

@@ -169,6 +169,27 @@ func TestRuleFilesFollowAReload(t *testing.T) {
 	}
 }
 
+func TestHostAlertsFollowAReload(t *testing.T) {
+	folder := t.TempDir()
+	putRuleFile(t, filepath.Join(folder, "a.rules"),
+		"groups: [{name: hosts, rules: [{record: up, expr: vector(0), labels: {job: node}}, {alert: HostDown, expr: up == 0}]}]")
+	n := startFull(t, t.TempDir(), withRuleFiles(t, folder))
+	for _, on := range []bool{true, false} {
+		putRuleFile(t, filepath.Join(folder, "prometheus.yml"),
+			fmt.Sprintf("global: {evaluation_interval: 50ms}\nrule_files: [a.rules]\nrules: {host-alerts: %t}", on))
+		if err := n.Reload(); err != nil {
+			t.Fatal(err)
+		}
+		n.shows("/api/v1/alerts", `{"alertname":"HostDown","job":"node"}`)
+		if on {
+			n.shows("/api/v1/alerts", `{"alertname":"HostDown","builtin":"hosts","job":"node"`)
+			n.do("DELETE", rulesPath+"/builtin:host-alerts", "").want(t, "deletion", 400, "is a rule file")
+		} else if got := n.get("/api/v1/rules").body; strings.Contains(got, "builtin") {
+			t.Errorf("the alerts are turned off: %s", got)
+		}
+	}
+}
+
 func TestAWrongRuleFileFailsTheReload(t *testing.T) {
 	folder := t.TempDir()
 	files := withRuleFiles(t, folder, "--web.enable-lifecycle")

@@ -98,7 +98,7 @@ func (p *program) checkConfig(flags []string) error {
 		fmt.Fprintf(&report, "warning: %s\n", config.UnheardWarning)
 	}
 	scrapeErr := checkScraping(&report, c)
-	_, rulesErr := offline.RuleFiles{Syntax: c.RuleParser()}.Check(&report, c.Scrape.Jobs.RuleFiles())
+	_, rulesErr := offline.RuleFiles{Syntax: c.RuleParser()}.Check(&report, c.RuleFiles())
 	_, webErr := auth.Open(c.Web.ConfigFile, auth.Options{Log: slog.New(slog.DiscardHandler), Now: time.Now})
 	if err = errors.Join(c.StrictRetention(), scrapeErr, rulesErr, webErr); err == nil {
 		report.WriteString(describeValid(c))

@@ -9,9 +9,3 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory"
           description: This example always fires. Raise its threshold to 0.9 in contrib/compose/rules.yml.
-      - alert: TargetDown
-        expr: up == 0
-        for: 1m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }} does not answer"

@@ -12,4 +12,5 @@ scrape_configs:
     static_configs:
       - targets: ["node-exporter:9100"]
 
+rules: {host-alerts: true}
 rule_files: [rules.yml, ../alerts.yml]

@@ -23,10 +23,15 @@ type File struct {
 }
 
 // Files reads every file that matches a pattern, once. A pattern with wildcards may match
-// nothing; a plain path that does not exist is a File with fs.ErrNotExist.
+// nothing; a plain path that does not exist is a File with fs.ErrNotExist. The pattern HostAlerts
+// stands for the built-in file.
 func (p Parser) Files(patterns []string) []File {
 	var files []File
 	for _, pattern := range patterns {
+		if pattern == HostAlerts {
+			files = append(files, p.File(pattern, []byte(hostAlerts)))
+			continue
+		}
 		paths, err := filepath.Glob(pattern)
 		if len(paths) == 0 && !hasWildcard(pattern) {
 			err = fs.ErrNotExist

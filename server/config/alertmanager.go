@@ -95,7 +95,7 @@ func (c Config) AlertsUnheard() bool {
 	if c.HasAlertmanager() {
 		return false
 	}
-	for _, f := range c.RuleParser().Files(c.Scrape.Jobs.RuleFiles()) {
+	for _, f := range c.RuleParser().Files(c.RuleFiles()) {
 		for _, g := range f.Groups {
 			for _, r := range g.Rules {
 				if r.Alert != "" {

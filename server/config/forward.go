@@ -66,8 +66,8 @@ func (f *Forward) validate(c *Config) error {
 	return errors.Join(mistake,
 		check(f.QueueBytesMax.Auto || f.QueueBytesMax.Bytes >= queueBytesMin,
 			"forward.max-queue-bytes is %s: use at least 1MiB, or auto", FormatSize(f.QueueBytesMax.Bytes)),
-		check(!f.Agent || len(c.Scrape.Jobs.RuleFiles()) == 0 && !c.Rules.EnableAPI,
-			"an agent evaluates no rules: remove rule_files and rules.enable-api, or agent"),
+		check(!f.Agent || len(c.RuleFiles()) == 0 && !c.Rules.EnableAPI,
+			"an agent evaluates no rules: remove rule_files, rules.host-alerts and rules.enable-api, or agent"),
 		check(!f.Agent || !keys, "an agent serves no keys: remove redis.listen, etcd.listen and mongo.listen, or agent"),
 	)
 }

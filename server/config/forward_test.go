@@ -27,6 +27,7 @@ func TestWhoForwards(t *testing.T) {
 		{file: "forward: {}\n", flag: "--agent", said: "the agent has no remote_write"},
 		{file: good, flag: "--agent", sent: 1},
 		{file: good + "rule_files: [r.yml]\n", flag: "--agent", said: "an agent evaluates no rules"},
+		{file: good + "rules: {host-alerts: true}\n", flag: "--agent", said: "an agent evaluates no rules"},
 	} {
 		got, err := load(c.file, nil, strings.Fields("--config.file=varve.yml "+c.flag)...)
 		got.Scrape.Forward.Earlier = c.earlier

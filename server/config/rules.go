@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/prometheus/prometheus/promql/parser"
@@ -12,6 +13,7 @@ import (
 // Rules tunes recording and alerting rules. The sections of Prometheus's file name the rule files.
 type Rules struct {
 	EnableAPI       bool
+	HostAlerts      bool
 	PerTenantMax    int
 	ConcurrencyMax  int // 0: by the number of cores
 	ResendDelay     time.Duration
@@ -23,6 +25,8 @@ func (r *Rules) settings() []Setting {
 	return []Setting{
 		{Name: "rules.enable-api", Default: "true", Help: "Lets Grafana and other clients edit rule groups at /config/v1/rules. Groups that are already stored run either way.",
 			value: boolValue{&r.EnableAPI}},
+		{Name: "rules.host-alerts", Default: "false", Live: true, Help: "Evaluates the built-in alerts for hosts that run the node exporter: down, CPU, memory, disks, network and clock.",
+			value: boolValue{&r.HostAlerts}},
 		{Name: "rules.max-per-tenant", Default: "10000", Live: true, Help: "Rules that one tenant may store through the API; 0 sets no bound. Rules in files do not count.",
 			value: countValue{&r.PerTenantMax}},
 		{Name: "rules.max-concurrency", Default: "auto", Help: "Queries of one tenant's rules that run at once; all tenants together may run twice as many. auto is the number of cores, at least 4.",
@@ -41,7 +45,7 @@ func (r *Rules) settings() []Setting {
 func (r *Rules) validate(c *Config) error {
 	var broken error
 	if c.Scrape.Strict {
-		broken = definition.Errors(c.RuleParser().Files(c.Scrape.Jobs.RuleFiles()))
+		broken = definition.Errors(c.RuleParser().Files(c.RuleFiles()))
 	}
 	return errors.Join(broken,
 		check(r.ConcurrencyMax <= 1024, "rules.max-concurrency is %d: use at most 1024", r.ConcurrencyMax),
@@ -49,6 +53,14 @@ func (r *Rules) validate(c *Config) error {
 		within("rules.alert.for-outage-tolerance", r.OutageTolerance, time.Second, 30*24*time.Hour),
 		within("rules.alert.warm-up", r.WarmUp, 0, time.Hour),
 	)
+}
+
+// RuleFiles returns the patterns of rule_files, and the built-in file if it is turned on.
+func (c Config) RuleFiles() []string {
+	if c.Rules.HostAlerts {
+		return slices.Concat(c.Scrape.Jobs.RuleFiles(), []string{definition.HostAlerts})
+	}
+	return c.Scrape.Jobs.RuleFiles()
 }
 
 // RuleParser reads rule files with the syntax that the settings allow.

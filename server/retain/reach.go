@@ -26,7 +26,7 @@ func (r *Retention) SetRules(loaded LoadedRules) { r.rules.Store(&loaded) }
 // RulesCutShort names each rule of the configuration's files that looks further back than its retention keeps.
 func RulesCutShort(c config.Config) (all []string) {
 	p := Policy(c)
-	for _, f := range c.RuleParser().Files(c.Scrape.Jobs.RuleFiles()) {
+	for _, f := range c.RuleParser().Files(c.RuleFiles()) {
 		all = append(all, groupsCutShort(&p, tenant.Default, f.Groups)...)
 	}
 	return all
