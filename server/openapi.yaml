@@ -489,7 +489,7 @@ paths:
     parameters:
       - {name: namespace, in: path, required: true, schema: {type: string}, example: shop}
       - {name: group, in: path, required: true, schema: {type: string}, example: uptime}
-    get: {tags: [rules], summary: One rule group; ETag names its version, x-example: 'curl http://127.0.0.1:7480/config/v1/rules/shop/uptime', responses: *definitions}
+    get: {tags: [rules], summary: One rule group; ETag names its version, x-example: 'curl http://127.0.0.1:7480/config/v1/rules/shop/uptime', parameters: [{name: format, in: query, description: json returns JSON instead of YAML., schema: {type: string}}], responses: *definitions}
     delete: {tags: [rules], summary: Deletes a rule group, x-example: 'curl -X DELETE http://127.0.0.1:7480/config/v1/rules/shop/latency', x-answer: 404, parameters: [{$ref: '#/components/parameters/ifMatch'}], responses: *rulesdeleted}
   /api/v1/views: {get: {tags: [pages], summary: The saved views of the web UI, x-example: 'curl http://127.0.0.1:7480/api/v1/views', parameters: [{$ref: '#/components/parameters/tenant'}], responses: *object}}
   /api/v1/views/{name}:

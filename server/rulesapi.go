@@ -74,13 +74,17 @@ func (r *ruling) getGroup(ctx *fasthttp.RequestCtx) {
 }
 
 func answerRules[T definition.Written | map[string][]definition.Written](ctx *fasthttp.RequestCtx, groups T) {
-	text, err := definition.Encode(groups)
+	encode, contentType := definition.Encode[T], "application/yaml"
+	if string(ctx.QueryArgs().Peek("format")) == "json" {
+		encode, contentType = definition.EncodeJSON[T], "application/json"
+	}
+	text, err := encode(groups)
 	if err != nil {
 		failAPI(ctx, kindInternal, err.Error())
 		return
 	}
 	ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "no-cache")
-	ctx.SetContentType("application/yaml")
+	ctx.SetContentType(contentType)
 	ctx.SetBody(text)
 }
 

@@ -1,6 +1,7 @@
 // The graph of a panel: lines, stacked areas or a heatmap, on one time axis. It is
 // loaded while the server answers.
 
+import type { ComponentChildren } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
 import { caption, type GraphLine } from './answers'
@@ -30,6 +31,7 @@ interface Props {
   exemplars?: Dot[]
   traceURL?: string
   threshold?: number
+  overlay?: ComponentChildren // lies on the area between the axes
   onZoom(from: number, to: number): void
   onPan?(share: number): void
   onFilter?(index: number, label: string, value: string): void
@@ -344,7 +346,7 @@ export function Chart(p: Props) {
       <div class={trace ? 'plot linked' : 'plot'} ref={host} onClick={() => trace && open(trace, '_blank', 'noopener,noreferrer')}>
         {tip && <Tooltip tip={tip} lines={shown} hidden={hidden} heat={heat} times={p.times} unit={p.unit} places={places} utc={p.utc} dark={p.dark} linked={trace !== ''} />}
         {span && <MarkLayer times={p.times} span={span} onSpan={setSpan} box={box} />}
-        {p.gaps.length > 0 && <Shading gaps={p.gaps} times={p.times} box={box} />}
+        {(p.gaps.length > 0 || p.overlay) && <Shading gaps={p.gaps} times={p.times} box={box}>{p.overlay}</Shading>}
       </div>
       {p.gaps.length > 0 && <GapKey gaps={p.gaps} times={p.times} utc={p.utc} />}
       {p.onExplain && p.times.length > 2 && (

@@ -1,6 +1,7 @@
 // A panel of the query page: the expressions of one graph, its options and its answers.
 
 import { useMemo, useRef, useState } from 'preact/hooks'
+import { useRestricted } from './access'
 import { analysis, ask, letter, lineUnit, type Answer, type Question, type Range } from './answers'
 import { seriesMax } from './api'
 import { changedLink } from './changed/link'
@@ -84,6 +85,7 @@ export function PanelView(p: Props) {
       <div class="toolbar slim">
         <Options panel={panel} answers={answers} onChange={onChange} />
         {answers.length > 0 && <button type="button" title="All values as a file. With Shift, text that looks like a formula gets no ' in front" onClick={(e) => void exportCSV(answers, e.shiftKey).then(() => setExportError(undefined), setExportError)}>CSV</button>}
+        {panel.view === 'graph' && answers.filter((a) => !a.earlier).map((a) => <AlertLink key={a.index} expr={a.expr} tag={tag(a.index)} />)}
         {cancel ? <Progress exprs={questions.map((q) => q.expr)} /> : answers.length > 0 && <Cost answers={answers} tookMs={tookMs} />}
       </div>
       <Problem error={exportError} />
@@ -93,6 +95,12 @@ export function PanelView(p: Props) {
       {panel.view === 'plan' ? questions.map((q) => <Explained key={q.index} question={q} answers={answers} />) : results}
     </section>
   )
+}
+
+// Rules are closed to a restricted caller.
+function AlertLink({ expr, tag }: { expr: string; tag: string }) {
+  if (useRestricted() !== null) return null
+  return <a class="button" href={`#/rules?${new URLSearchParams({ expr })}`}>Create alert{tag && ` on ${tag}`}</a>
 }
 
 // The raw samples of a range selector cannot be aggregated.

@@ -1,5 +1,6 @@
 // The gaps of a graph: a hatched band for each one, and a key that says the same in words.
 
+import type { ComponentChildren } from 'preact'
 import { weekMs } from './answers'
 import type { Gap } from './gaps'
 import { formatTime } from './time'
@@ -29,9 +30,10 @@ export function band(g: Gap, times: number[]): { left: number; width: number } |
 
 const labelRows = 4
 
-export function Shading({ gaps, times, box }: { gaps: Gap[]; times: number[]; box: Record<string, number> }) {
+export function Shading({ gaps, times, box, children }: { gaps: Gap[]; times: number[]; box: Record<string, number>; children?: ComponentChildren }) {
   return (
     <div class="shading" aria-hidden="true" style={Object.fromEntries(Object.entries(box).map(([side, n]) => [side, `${n}px`]))}>
+      {children}
       {gaps.map((g, i) => {
         const at = band(g, times)
         return at && (

@@ -17,7 +17,7 @@ import { ExternalLines, ReceiverLines, Receivers, worstOfEach } from './deliveri
 import { AlertGraph, hoursToShow } from './graph'
 import { allAlerts, countAlerts, loadAlerting } from './load'
 import { fails, listAlerts, roughly, sentLabels, seriesLabels, type Alert, type Listed, type Rule } from './model'
-import { LabelList, Moment, NoRules, queryLink, refreshMs, RuleErrors, SourceErrors, useFilter, useFirst } from './shared'
+import { AdjustLink, LabelList, Moment, NoRules, queryLink, refreshMs, RuleErrors, SourceErrors, useFilter, useFirst } from './shared'
 import { SilenceForm, Silences, type Silencing } from './silences'
 
 interface Context extends Silencing {
@@ -109,6 +109,7 @@ function RuleCard({ listed: { group, rule, alerts }, leading, context }: { liste
             ? <span class="note">received by the Alertmanager; no rule here has it</span>
             : <a class="note" href={formatRoute('rules', new URLSearchParams({ search: group.name }))}>{visible(group.name)}</a>}
           {Boolean(rule.duration) && <span class="note">for {formatDuration(rule.duration! * 1000)}</span>}
+          {!rule.received && <AdjustLink group={group} rule={rule} />}
         </div>
         {!rule.received && <button type="button" aria-expanded={graphed} onClick={() => setGraphed(!graphed)}>Graph</button>}
       </header>

@@ -1,15 +1,16 @@
 // The graph of an alerting rule: what it measures, and its threshold.
 
-import { useMemo } from 'preact/hooks'
+import { useMemo, useState } from 'preact/hooks'
 import { analysis, ask, gapSentences, gapsOf, graphLines, type Answer, type Question } from '../answers'
 import { seriesMax, type Labels } from '../api'
 import { grid, series, shared } from '../data'
 import { count, formatNumber } from '../format'
 import { Problem, useData, Warnings } from '../parts'
 import { useChart } from '../results'
-import { isDark, useTheme, useUTC } from '../store'
+import { isDark, useChange, useTheme, useUTC } from '../store'
 import { autoStep, fixedMoment } from '../time'
 import { seriesLabels, type Alert, type Rule } from './model'
+import { bands, type Period, type Trial } from './replay'
 import { queryLink } from './shared'
 
 const hourMs = 3600e3
@@ -74,6 +75,50 @@ export function AlertGraph({ rule, alerts }: { rule: Rule; alerts: Alert[] }) {
         ? <><Warnings all={unsaid} /><p class="empty">No values in the last {hours} h.</p></>
         : <chart.Chart times={data.times} lines={data.lines} heat={null} drawing="lines" unit={unit} threshold={threshold?.value}
             gaps={gapsOf(answers)} utc={utc} dark={isDark(theme)} onZoom={zoom} />}
+    </>
+  )
+}
+
+const replayPoints = 700
+
+// ReplayGraph shades the times at which a rule would have fired. A zoom leaves the replay as it is.
+export function ReplayGraph({ measured, limit, threshold, period, firings }: Trial) {
+  const [theme] = useTheme()
+  const [utc] = useUTC()
+  const { data: chart, error: chartError } = useChart()
+  const [zoomed, setZoomed] = useState<Period>()
+  useChange(period, () => setZoomed(undefined))
+  const { from, to } = zoomed ?? period
+  const { data, error } = useData(JSON.stringify([measured, limit, from, to]), async (signal) => {
+    const step = autoStep(to - from, replayPoints)
+    // The last point is at the end, so that a series shows in its first minutes.
+    const range = { from: to - Math.ceil((to - from) / step / 1000) * step * 1000, to, step }
+    const answers = await Promise.all((limit ? [measured, limit] : [measured]).map((expr, index) => ask({ expr, index, range }, signal)))
+    const times = grid(range.from, to, step)
+    const unit = answers[0].units.values
+    const lines = graphLines(answers, times, unit)
+    // On a new server, all values would hide at the right edge.
+    const first = times.findIndex((_, i) => lines.some((l) => l.values[i] !== null))
+    if (!zoomed && first > 0.9 * times.length) setZoomed({ from: times[first - 1] * 1000, to })
+    return { data: { range, times, unit, answers, lines } }
+  })
+  if (error ?? chartError) return <Problem error={error ?? chartError} />
+  if (!data || !chart) return <p class="empty coming">Loading…</p>
+  const shaded = bands(firings, data.range).map((b) => <div class="fired" style={{ right: `${100 - b.right}%`, width: `${b.right - b.left}%` }} />)
+  return (
+    <>
+      <p class="note same">
+        {threshold && <span class="threshold">alerts at {threshold.op} {formatNumber(threshold.value, data.unit)}</span>}
+        {shaded.length > 0 && <span><i class="fired" />would have fired</span>}
+        {data.unit === 'ratio' && <span>A threshold of 1 is 100 %.</span>}
+        {series(data.answers[0].data).length === seriesMax && <span>The graph reads {count(seriesMax)} series; the pages count all.</span>}
+        {zoomed && zoomed !== period && <button type="button" onClick={() => setZoomed(period)}>Zoom out</button>}
+      </p>
+      {data.lines.length === 0
+        ? <p class="empty">The graph has no values in this time.</p>
+        : <chart.Chart times={data.times} lines={data.lines} heat={null} drawing="lines" unit={data.unit} threshold={threshold?.value}
+            gaps={gapsOf(data.answers)} overlay={shaded} utc={utc} dark={isDark(theme)}
+            onZoom={(start, end) => setZoomed({ from: Math.floor(start) * 1000, to: Math.ceil(end) * 1000 })} />}
     </>
   )
 }

@@ -25,6 +25,7 @@ export interface Rule {
 export interface Group {
   name: string; file: string; rules: Rule[]; interval: number; evaluationTime: number; lastEvaluation: string
   late?: boolean; missedEvaluations?: number; slowestRule?: string; lastError?: string; source?: string
+  queryOffset?: number; limit?: number
 }
 export interface SourceError { file: string; error: string; lastGoodInUse: boolean }
 export interface RuleList { groups: Group[]; sourceErrors?: SourceError[] }
@@ -65,7 +66,7 @@ export function listGroups(groups: Group[], state: string, search: string): Grou
 
 // seriesLabels leaves out the labels that a rule drops or sets. The rest is the same for an
 // alert and for the series that caused it.
-export const seriesLabels = (labels: Labels, rule: Rule): Labels =>
+export const seriesLabels = (labels: Labels, rule: Pick<Rule, 'labels'>): Labels =>
   Object.fromEntries(Object.entries(labels).filter(([k]) => k !== '__name__' && k !== 'alertname' && !Object.hasOwn(rule.labels ?? {}, k)).sort())
 
 // roughly writes a duration in its two largest units.

@@ -1,15 +1,31 @@
 // The Rules page: when each group and rule last ran, what that cost, and what failed.
 
-import { useMemo } from 'preact/hooks'
+import { useMemo, useRef } from 'preact/hooks'
 import { get } from '../api'
 import { about, count, counted, seriesName, visible } from '../format'
 import { breakable, Facts, Long, Problem, useData, Warnings } from '../parts'
-import { formatRoute, type Route } from '../route'
+import { formatRoute, replaceRoute, type Route } from '../route'
 import { formatDuration } from '../time'
 import { fails, listGroups, type Group, type Rule, type RuleList } from './model'
-import { Ago, LabelList, NoRules, queryLink, refreshMs, RuleErrors, SourceErrors, useFilter, useFirst } from './shared'
+import { AdjustLink, Ago, LabelList, NoRules, queryLink, refreshMs, RuleErrors, SourceErrors, useFilter, useFirst } from './shared'
 
 export function RulesPage({ route }: { route: Route }) {
+  const { parameters } = route
+  return parameters.has('expr') || parameters.has('alert') ? <FormPage key={String(parameters)} route={route} /> : <ListPage route={route} />
+}
+
+// FormPage loads the form on demand, since it brings the PromQL parser.
+function FormPage({ route }: { route: Route }) {
+  const shown = useRef<HTMLDivElement>(null)
+  const { data, error } = useData('form', async () => ({ data: await Promise.all([import('./form'), import('./graph')]) }))
+  if (!data) return error ? <Problem error={error} /> : <p class="empty">Loading…</p>
+  const [{ AlertForm }, { ReplayGraph }] = data
+  // A slow save must not change the address of the page that the user has gone to.
+  const onSaved = (saved: URLSearchParams) => shown.current && replaceRoute('rules', saved)
+  return <div ref={shown}><AlertForm parameters={route.parameters} Graph={ReplayGraph} onSaved={onSaved} /></div>
+}
+
+function ListPage({ route }: { route: Route }) {
   const { state, search, fields } = useFilter(route, ['failing', 'late', 'alerting', 'recording'])
   const only = route.parameters.get('rule') ?? ''
   const load = (signal: AbortSignal) => get<RuleList>('rules', { exclude_alerts: 'true', 'rule_name[]': only }, signal)
@@ -28,13 +44,14 @@ export function RulesPage({ route }: { route: Route }) {
         ? <p>{counted(rules.length, 'rule')} named <code>{visible(only)}</code>. <a href={formatRoute('rules', new URLSearchParams())}>All rules</a></p>
         : rules.length === 0 ? <NoRules kind="rules" /> : fields}
       {rules.length > 0 && listed.length === 0 && <p class="empty">No rule matches.</p>}
-      {shown.map((g) => <GroupCard key={JSON.stringify([g.file, g.name])} group={g} />)}
+      {shown.map((g) => <GroupCard key={JSON.stringify([g.file, g.name])} group={g} whole={data.groups.find((all) => all.rules.includes(g.rules[0]))!} />)}
       {more}
     </>
   )
 }
 
-function GroupCard({ group }: { group: Group }) {
+// GroupCard lists the rules of a whole group that the filter has left.
+function GroupCard({ group, whole }: { group: Group; whole: Group }) {
   const failing = group.rules.filter(fails)
   const warned = group.rules.filter((r) => !fails(r) && r.warnings)
   const [shown, more] = useFirst([...failing, ...warned, ...group.rules.filter((r) => !fails(r) && !r.warnings)], 15, 'rules')
@@ -58,14 +75,14 @@ function GroupCard({ group }: { group: Group }) {
       {group.lastError && <p class="rule-error">{visible(group.lastError)}</p>}
       <table class="result cards">
         <thead><tr><th>Rule</th>{['Evaluated', 'Took', 'Samples read', 'Series'].map((name) => <th key={name} class="number">{name}</th>)}</tr></thead>
-        <tbody>{shown.map((rule) => <RuleRow rule={rule} />)}</tbody>
+        <tbody>{shown.map((rule) => <RuleRow group={whole} rule={rule} />)}</tbody>
       </table>
       {more}
     </section>
   )
 }
 
-function RuleRow({ rule }: { rule: Rule }) {
+function RuleRow({ group, rule }: { group: Group; rule: Rule }) {
   const alerting = rule.type === 'alerting'
   return (
     <tr>
@@ -75,6 +92,7 @@ function RuleRow({ rule }: { rule: Rule }) {
           <em class={`state ${rule.state ?? ''}`}>{alerting ? `alert, ${rule.state}` : 'record'}</em>
           <LabelList labels={rule.labels} />
           <a class="note" href={queryLink([rule.query])}>Open in Query</a>
+          {alerting && <> · <AdjustLink group={group} rule={rule} /></>}
         </p>
         <Long text={rule.query} />
         <RuleErrors rule={rule} />

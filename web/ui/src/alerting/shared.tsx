@@ -7,7 +7,7 @@ import { count, labelPair, visible } from '../format'
 import { encodeQuery, formatRoute, newPanel, replaceRoute, type Route } from '../route'
 import { useChange, useUTC } from '../store'
 import { formatTime } from '../time'
-import { roughly, type Rule, type SourceError } from './model'
+import { roughly, type Group, type Rule, type SourceError } from './model'
 import './alerting.css'
 
 export const refreshMs = 5000
@@ -81,4 +81,11 @@ export function SourceErrors({ errors = [] }: { errors?: SourceError[] }) {
   )
 }
 
-export const NoRules = ({ kind }: { kind: string }) => <p class="card empty">There are no {kind} yet. List rule files under rule_files in the configuration, or send a group to /config/v1/rules/NAMESPACE.</p>
+export const NoRules = ({ kind }: { kind: string }) => <p class="card empty">There are no {kind} yet. Choose Create alert at a graph of the Query page, list rule files under rule_files in the configuration, or send a group to /config/v1/rules/NAMESPACE.</p>
+
+// AdjustLink opens an alerting rule in the form. The group must have all its rules of that name.
+export function AdjustLink({ group, rule }: { group: Group; rule: Rule }) {
+  const nth = group.rules.filter((r) => r.type === 'alerting' && r.name === rule.name).indexOf(rule)
+  const parameters = new URLSearchParams({ file: group.file, group: group.name, alert: rule.name, nth: String(nth) })
+  return <a class="note" href={formatRoute('rules', parameters)}>Adjust</a>
+}

@@ -1,0 +1,79 @@
+// An alerting rule as the fields of a form, and back. Whatever has no field stays as it was written.
+
+import type { Labels } from '../api'
+import { comparisons, constant, parse, source, type Binary, type Expr } from '../promql/syntax'
+import type { WrittenRule } from './ruler'
+
+// An empty op leaves the expression as it is.
+export interface Draft { op: string; threshold: string; wait: string; name: string; severity: string; summary: string }
+
+// leadingComparison finds the comparison that gives an alert its value, as in "a > 1 and b" or "(a > 1) * b_info".
+function leadingComparison(e: Expr | null): Binary | null {
+  if (e?.kind === 'wrapper' && e.by === 'parentheses') return leadingComparison(e.inner)
+  if (e?.kind !== 'binary') return null
+  const joinsInfo = e.op === '*' && e.right.kind === 'selector' && e.right.metric.endsWith('_info')
+  if (e.op === 'and' || e.op === 'unless' || joinsInfo) return leadingComparison(e.left)
+  return comparisons.includes(e.op) && !e.bool ? e : null
+}
+
+function comparisonWithNumber(expr: string): Binary | null {
+  const found = leadingComparison(parse(expr))
+  return found && Number.isFinite(constant(found.right)) ? found : null
+}
+
+// thresholdValue reads a number, or arithmetic such as 5 * 2^30.
+export function thresholdValue(text: string): number | null {
+  const tree = text.includes('#') ? null : parse(text)
+  const value = tree && constant(tree)
+  return Number.isFinite(value) ? value : null
+}
+
+export function draftOf(rule: WrittenRule): Draft {
+  const compared = comparisonWithNumber(rule.expr)
+  const needsThreshold = !rule.alert && !leadingComparison(parse(rule.expr))
+  return {
+    op: compared?.op ?? (needsThreshold ? '>' : ''),
+    threshold: compared ? source(compared.right, rule.expr) : '',
+    wait: rule.for ?? '0s',
+    name: rule.alert ?? '',
+    severity: rule.labels?.severity ?? '',
+    summary: rule.annotations?.summary ?? '',
+  }
+}
+
+function withThreshold(expr: string, { op, threshold }: Draft): string {
+  if (op === '') return expr
+  const compared = comparisonWithNumber(expr)
+  if (compared) {
+    const before = op === compared.op ? expr.slice(0, compared.right.from) : `${expr.slice(0, compared.left.to)} ${op} `
+    return before + threshold.trim() + expr.slice(compared.right.to)
+  }
+  const tree = parse(expr)
+  // The line break ends a comment.
+  const measured = expr.includes('#') ? `${expr}\n` : expr
+  const bindsLess = !tree || (tree.kind === 'binary' && ['and', 'or', 'unless', ...comparisons].includes(tree.op))
+  return `${bindsLess ? `(${measured})` : measured} ${op} ${threshold.trim()}`
+}
+
+function withPair(pairs: Labels | undefined, name: string, value: string): Labels | undefined {
+  if (value === (pairs?.[name] ?? '')) return pairs
+  const next = { ...pairs, [name]: value }
+  if (value === '') delete next[name]
+  return Object.keys(next).length > 0 ? next : undefined
+}
+
+export const ruleOf = (rule: WrittenRule, draft: Draft): WrittenRule => ({
+  ...rule,
+  alert: draft.name.trim(),
+  expr: withThreshold(rule.expr, draft),
+  for: draft.wait.trim() || '0s',
+  labels: withPair(rule.labels, 'severity', draft.severity),
+  annotations: withPair(rule.annotations, 'summary', draft.summary),
+})
+
+// obstacle says why a draft cannot be tried yet; it is empty if it can.
+export function obstacle({ op, threshold, wait }: Draft): string {
+  if (op !== '' && thresholdValue(threshold) === null) return 'Enter a number as the threshold, such as 0.9 or 5 * 2^30.'
+  if (!/^(0|(\d+(ms|[ywdhms]))*)$/.test(wait.trim())) return 'Enter a duration under For, such as 5m or 1h30m.'
+  return ''
+}
