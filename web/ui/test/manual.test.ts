@@ -2,6 +2,9 @@ import type { VNode } from 'preact'
 import { expect, test } from 'vitest'
 import { Prose } from '../src/manual/links'
 import { markdown } from '../src/manual/markdown'
+import { excerpt, find, pagesOf, sectionsOf, wordsOf } from '../src/manual/search'
+
+const files = import.meta.glob<string>(['../../../docs/*/*.md', '../../../docs/README.md', '!../../../docs/internals/*'], { query: '?raw', import: 'default', eager: true })
 
 // drawn writes elements as tag‹children›, with the address or id of each.
 function drawn(node: unknown): string {
@@ -28,7 +31,6 @@ test('any mix of marks renders', () => {
 })
 
 test('each page renders without leftover marks, and its links lead to sections', () => {
-  const files = import.meta.glob<string>(['../../../docs/*/*.md', '../../../docs/README.md', '!../../../docs/internals/*'], { query: '?raw', import: 'default', eager: true })
   const pages = new Map(Object.entries(files).map(([path, text]) => {
     const page = path.slice('../../../docs/'.length, -'.md'.length)
     return [page, drawn(markdown(text, page))]
@@ -49,3 +51,29 @@ test.each([
   ['http://pod:7480/v/#/manual?page=operating/GAPS&section=a-gap-is-lost', 'a=#/manual?page=operating/GAPS&section=a-gap-is-lost‹“A gap is lost” in the manual›'],
   ['one ` and <b>', 'one ` and <b>'],
 ])('shows the text %j', (text, want) => expect(drawn(Prose({ text }))).toBe(want))
+
+const textOf = (page: string) => files[`../../../docs/${page}.md`]
+const searched = pagesOf(textOf('README'))
+const sections = searched.flatMap((page) => sectionsOf(page, textOf(page)))
+
+test('the search covers each page, and its sections are those that the page draws', () => {
+  expect([...searched, 'README'].map((page) => `../../../docs/${page}.md`).sort()).toEqual(Object.keys(files).sort())
+  for (const page of searched) {
+    const anchors = drawn(markdown(textOf(page), page)).match(/(?<==section-)[^‹]+/g)
+    expect.soft(sections.filter((section) => section.page === page).map((section) => section.anchor), page).toEqual(anchors)
+  }
+})
+
+test.each([
+  ['Disk is FULL?', 'operating/TROUBLESHOOTING'],
+  ['backup', 'operating/BACKUP'],
+  ['HostInodesLow', 'metrics/HOSTS'],
+  ['--rules.host-alerts', 'metrics/HOSTS'],
+  ['disk xyzzy', undefined],
+  ['.*', undefined],
+])('the search for %j leads to %s', (search, page) => expect(find(sections, wordsOf(search))[0]?.page).toBe(page))
+
+test('an excerpt surrounds the match, and takes a search as text', () => {
+  expect(excerpt('Use Rate(x[5m]) here', wordsOf('rate(x[5m'))).toEqual(['Use ', 'Rate(x[5m', ']) here'])
+  expect(excerpt(`${'a '.repeat(500)}needle${' b'.repeat(500)}`, ['needle']).join('|')).toMatch(/^… [a ]{50,70}\|needle\|[b ]{100,200}…$/)
+})

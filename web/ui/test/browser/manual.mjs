@@ -1,4 +1,4 @@
-// A shipped alert and a finding lead to their steps, under a route prefix and without another host.
+// A shipped alert and a finding lead to their steps, and so does a search, under a route prefix and without another host.
 import { readFileSync } from 'node:fs'
 import { eachLook, press } from './looks.mjs'
 import { eventually, withServer } from './server.mjs'
@@ -32,6 +32,21 @@ export async function manual(s) {
       await press(page, page.getByRole('link', { name: 'All pages' }))
       await page.getByRole('link', { name: 'Tutorial' }).waitFor()
       await look.check('manual-contents')
+      const search = async (words) => {
+        await page.getByRole('searchbox', { name: 'Search the manual' }).fill(words)
+        await press(page, page.getByRole('button', { name: 'Search', exact: true }))
+        await isAt(`Search for “${words}”`)
+      }
+      await search('disk full')
+      const hit = page.getByRole('link', { name: 'Troubleshooting › The disk is full' })
+      await hit.waitFor()
+      await look.check('manual-search')
+      await press(page, hit)
+      await isAt('The disk is full')
+      await page.goBack()
+      await hit.waitFor()
+      await search('<b>xyzzy & (')
+      await page.getByText('No section has all of these words').waitFor()
     }, { at })
   }])
 }
