@@ -507,7 +507,7 @@ paths:
       parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/ifMatch'}, {$ref: '#/components/parameters/ifNoneMatch'}]
       requestBody:
         required: true
-        description: 'name, from, to, step, refresh, and up to 50 panels with title, queries, show, drawing, unit, exemplars and week.'
+        description: 'name, from, to, step, refresh, up to 10 variables with name, label, match, multiple and values, and up to 50 panels with title, queries, show, drawing, unit, exemplars, week, layout (number or columns, with show table), link and styles. Each query may have a style with name, unit, above and below.'
         content: {application/json: {schema: {type: object}}}
       responses:
         '200': {description: The view as it is stored.}

@@ -1,4 +1,4 @@
-// Package views keeps the saved views of the web UI: named sets of panels with their time range.
+// Package views keeps the saved views of the web UI: named sets of panels with their time range and variables.
 //
 // Above: server, which serves them below /api/v1/views. Below: kv.
 // Concurrency: all methods may run together. Edits take turns.

@@ -6,7 +6,7 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-// builtInMetrics are those of the view "Node exporter", in web/ui/src/views/node.ts.
+// builtInMetrics are those of the views "Node exporter" and "All hosts", in web/ui/src/views/node.ts.
 const builtInMetrics = `node_cpu_seconds_total node_load1 node_load5 node_load15
 node_memory_MemTotal_bytes node_memory_MemAvailable_bytes node_memory_SwapTotal_bytes node_memory_SwapFree_bytes
 node_disk_io_time_seconds_total node_disk_read_bytes_total node_disk_written_bytes_total
@@ -14,7 +14,8 @@ node_filesystem_avail_bytes node_filesystem_size_bytes node_filesystem_free_byte
 node_network_receive_bytes_total node_network_receive_errs_total node_network_receive_drop_total
 node_network_transmit_bytes_total node_network_transmit_errs_total node_network_transmit_drop_total`
 
-// Queries returns the queries of all views of a tenant, with the metrics of the built-in view.
+// Queries returns the queries of all views of a tenant, with the metrics of the built-in views.
+// A matcher with a variable matches every value.
 func (s *Store) Queries(tenant series.TenantID) (all []string, err error) {
 	all = strings.Fields(builtInMetrics)
 	list, err := s.List(tenant)
@@ -24,7 +25,14 @@ func (s *Store) Queries(tenant series.TenantID) (all []string, err error) {
 			return nil, err
 		}
 		for _, panel := range view.Panels {
-			all = append(all, panel.Queries...)
+			for _, query := range panel.Queries {
+				all = append(all, widen(query, view.Variables)...)
+			}
+		}
+		for _, variable := range view.Variables {
+			if variable.Match != "" {
+				all = append(all, widen(variable.Match, view.Variables)...)
+			}
 		}
 	}
 	return all, err

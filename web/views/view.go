@@ -2,6 +2,7 @@ package views
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -30,12 +31,14 @@ const (
 // View is a set of panels over one time range. The web UI reads the times and the queries, and
 // reports mistakes in them.
 type View struct {
-	Name    string  `json:"name,omitempty"`
-	From    string  `json:"from,omitempty"`
-	To      string  `json:"to,omitempty"`
-	Step    string  `json:"step,omitempty"`
-	Refresh string  `json:"refresh,omitempty"`
-	Panels  []Panel `json:"panels"`
+	Name    string `json:"name,omitempty"`
+	From    string `json:"from,omitempty"`
+	To      string `json:"to,omitempty"`
+	Step    string `json:"step,omitempty"`
+	Refresh string `json:"refresh,omitempty"`
+
+	Variables []Variable `json:"variables,omitempty"`
+	Panels    []Panel    `json:"panels"` // summarize expects Version to follow
 
 	// The store sets these. Version is the time of the change in milliseconds, or one above the version
 	// before. So a view that is deleted and made again does not repeat a version.
@@ -53,6 +56,19 @@ type Panel struct {
 	Unit      string   `json:"unit,omitempty"`
 	Exemplars bool     `json:"exemplars,omitempty"`
 	Week      bool     `json:"week,omitempty"` // also draws the week before
+
+	// Layout refines a table. It is no value of Show, since older nodes take an unknown value for damage.
+	Layout string  `json:"layout,omitempty"`
+	Styles []Style `json:"styles,omitempty"` // by the place of the query
+	Link   string  `json:"link,omitempty"`   // the view that a row opens
+}
+
+// Style says how a panel shows one query. A layout marks the values above and below its limits.
+type Style struct {
+	Name  string   `json:"name,omitempty"`
+	Unit  string   `json:"unit,omitempty"`
+	Above *float64 `json:"above,omitempty"`
+	Below *float64 `json:"below,omitempty"`
 }
 
 // Parse reads a view that a client has sent. Its errors wrap ErrInvalid.
@@ -61,7 +77,7 @@ func Parse(text []byte) (v View, err error) {
 		return v, fmt.Errorf("%w: it is not UTF-8", ErrInvalid)
 	}
 	if err = strict.Decode(text, &v); err == nil {
-		err = v.checkPanels()
+		err = cmp.Or(v.checkPanels(), v.checkLayouts(), checkVariables(v.Variables))
 	}
 	if err != nil {
 		return View{}, fmt.Errorf("%w: %w", ErrInvalid, err)
@@ -83,6 +99,20 @@ func (v *View) checkPanels() error {
 			return fmt.Errorf("show of panel %d is not graph, table, plan or json", i+1)
 		case !slices.Contains([]string{"", "lines", "stacked", "heatmap"}, p.Drawing):
 			return fmt.Errorf("drawing of panel %d is not lines, stacked or heatmap", i+1)
+		}
+	}
+	return nil
+}
+
+func (v *View) checkLayouts() error {
+	for i, p := range v.Panels {
+		switch {
+		case !slices.Contains([]string{"", "number", "columns"}, p.Layout):
+			return fmt.Errorf("layout of panel %d is not number or columns", i+1)
+		case p.Layout != "" && p.Show != "table":
+			return fmt.Errorf("layout of panel %d needs show to be table", i+1)
+		case len(p.Styles) > len(p.Queries):
+			return fmt.Errorf("panel %d has more styles than queries", i+1)
 		}
 	}
 	return nil

@@ -2,8 +2,10 @@
 
 import { queryInstant, queryRange, type QueryData } from './api'
 import { lines, series, type Line } from './data'
-import { plainUnits, type Unit, type Units } from './format'
+import { plainUnits, visible, type Unit, type Units } from './format'
 import type { Gap } from './gaps'
+import { legendName, type Style } from './views/model'
+import type { Filled } from './views/variables'
 
 // Range has times in milliseconds and a step in seconds.
 export interface Range { from: number; to: number; step: number }
@@ -12,6 +14,7 @@ export const weekMs = 7 * 86400e3
 
 export interface Question {
   expr: string
+  sources?: Filled['sources'] // of the variables that are filled into expr
   index: number // the expression's place in its graph
   range: Range
   at?: number // the time of an instant query
@@ -58,16 +61,19 @@ export interface GraphLine extends Line {
 }
 
 // graphLines places all answers on one grid. A chosen unit replaces the derived ones.
-export function graphLines(answers: Answer[], times: number[], chosen?: Unit): GraphLine[] {
+export function graphLines(answers: Answer[], times: number[], chosen?: Unit, styles: Style[] = []): GraphLine[] {
   const hues = new Map<string, number>()
   const several = answers.some((a) => a.index > 0)
   return answers.flatMap((a) => {
     const peers = answers.filter((other) => other.index === a.index).flatMap((other) => series(other.data).map((s) => s.metric))
-    const unit = chosen ?? lineUnit(a.units.constant ? (answers.find((other) => !other.units.constant) ?? a) : a)
-    return lines(series(a.data), a.earlier ? times.map((t) => t - weekMs / 1000) : times, a.range.step, a.expr, peers).map((line) => {
+    const style = styles[a.index] ?? {}
+    const unit = (style.unit as Unit) || chosen || lineUnit(a.units.constant ? (answers.find((other) => !other.units.constant) ?? a) : a)
+    return lines(series(a.data), a.earlier ? times.map((t) => t - weekMs / 1000) : times, a.range.step, a.expr, peers).map((line, i) => {
       const key = `${a.index} ${line.name}`
       if (!hues.has(key)) hues.set(key, hues.size)
-      return { ...line, key, index: a.index, tag: several ? letter(a.index) : '', hue: hues.get(key)!, unit, earlier: a.earlier ?? false }
+      const brief = visible(legendName(style.name ?? '', series(a.data)[i].metric))
+      const naming = brief ? { brief, own: [], tag: '' } : { tag: several ? letter(a.index) : '' }
+      return { ...line, ...naming, key, index: a.index, hue: hues.get(key)!, unit, earlier: a.earlier ?? false }
     })
   })
 }

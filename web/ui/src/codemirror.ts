@@ -9,6 +9,7 @@ import { Annotation, EditorState, Prec } from '@codemirror/state'
 import { EditorView, keymap, placeholder } from '@codemirror/view'
 import { tags } from '@lezer/highlight'
 import { PromQLExtension } from '@prometheus-io/codemirror-promql'
+import { windowName } from './views/variables'
 
 const colours = HighlightStyle.define([
   { tag: tags.number, color: 'var(--code-number)' },
@@ -37,6 +38,9 @@ const promql = () =>
 
 const parseMsMax = 100
 
+// The window of views is no PromQL, so only the server judges an expression that has it.
+const isPlain = (text: string) => !text.includes(windowName)
+
 // language replaces PromQL's linter by one that waits for the whole syntax tree. CodeMirror
 // parses in slices of time, and the end of a partial tree looks like a mistake.
 function language() {
@@ -44,7 +48,7 @@ function language() {
   const lint = extension.getLinter().promQL()
   return [
     extension.asExtension(),
-    linter((view) => (forceParsing(view, view.state.doc.length, parseMsMax) ? lint(view) : []), { needsRefresh: (u) => syntaxTree(u.state) !== syntaxTree(u.startState) }),
+    linter((view) => (isPlain(view.state.doc.toString()) && forceParsing(view, view.state.doc.length, parseMsMax) ? lint(view) : []), { needsRefresh: (u) => syntaxTree(u.state) !== syntaxTree(u.startState) }),
   ]
 }
 

@@ -42,6 +42,7 @@ export function Legend({ lines, places, dark, hidden, onToggle, onFilter }: Prop
             <i class={line.earlier ? 'earlier' : ''} style={{ backgroundColor: colour(line.hue, dark) }} />
           </button>
           {line.tag && <em>{line.tag}{line.unit !== lines[0].unit && ', right'}</em>}
+          {!line.tag && line.unit !== lines[0].unit && <em>right</em>}
           {line.own.length === 0 && <span>{line.brief}</span>}
           {line.own.map(([label, value]) => (label === '__name__' ? <span>{visible(value)}</span> : (
             <>

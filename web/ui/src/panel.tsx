@@ -11,11 +11,12 @@ import { series } from './data'
 import { Editor } from './editor'
 import { count, unitNames, visible } from './format'
 import { History } from './history'
-import { download, Problem } from './parts'
+import { download, Problem, useData } from './parts'
 import { RecordedNames, SplitButtons } from './refine'
 import { Explained, Results, useAnswers, useChart, type Actions } from './results'
 import { expressionsMax, type Panel } from './route'
 import { useStored } from './store'
+import { fill, unfill, type Bindings } from './views/variables'
 
 // truncated is the server's warning of an answer that the page's limit has shortened.
 export const truncated = 'results truncated due to limit'
@@ -26,6 +27,7 @@ interface Props extends Omit<Actions, 'onFilter'> {
   range: Range | null // a new object asks again
   at: number // the end of the range, not rounded to a step
   tick: number // counts the runs that the user asked for
+  bindings?: Bindings // missing while the menus load
   underWay: { current: number }
   onChange(p: Panel): void
   onRewrite(p: Panel): void // changes and runs; the browser's Back undoes it
@@ -36,16 +38,20 @@ interface Props extends Omit<Actions, 'onFilter'> {
 const expressions = (panel: Panel) => [panel.expr, ...panel.more]
 const withExpressions = (panel: Panel, [expr, ...more]: string[]): Panel => ({ ...panel, expr, more })
 
-export function useQuestions({ panel, range, at, tick }: Pick<Props, 'panel' | 'range' | 'at' | 'tick'>): Question[] {
+// useForms loads the code of the forms for variables and names.
+export const useForms = (wanted: boolean) => useData(wanted ? 'forms' : undefined, async () => ({ data: await import('./views/forms') }))
+
+export function useQuestions({ panel, range, at, tick, bindings }: Pick<Props, 'panel' | 'range' | 'at' | 'tick' | 'bindings'>): Question[] {
   const instant = panel.view === 'table'
   const week = panel.week && panel.view === 'graph' && panel.drawing !== 'heatmap'
   // A refresh repeats what was run, not the text that is being typed.
   const texts = useMemo(() => expressions(panel), [tick, instant, panel.view === 'plan', week])
   return useMemo(() => {
-    if (range === null) return []
-    const current = texts.map((text, index) => ({ expr: text.trim(), index, range, at: instant ? at : undefined })).filter((q) => q.expr !== '')
+    if (range === null || !bindings) return []
+    const current = texts.map((text, index) => ({ ...fill(text.trim(), bindings, range.step), index, range, at: instant ? at : undefined }))
+      .filter((q) => q.expr !== '')
     return week ? [...current, ...current.map((q) => ({ ...q, earlier: true }))] : current
-  }, [texts, range])
+  }, [texts, range, bindings && JSON.stringify([...bindings])])
 }
 
 export function PanelView(p: Props) {
@@ -54,25 +60,31 @@ export function PanelView(p: Props) {
   const { answers, failures, tookMs, cancel } = useAnswers(questions, p.underWay)
   const [exportError, setExportError] = useState<Error>()
   useChart(questions.length > 0 && panel.view === 'graph') // while the server answers
+  const [naming, setNaming] = useState(false)
+  const nameable = panel.view === 'graph' || !!panel.layout
+  const forms = useForms(naming && nameable)
   const texts = expressions(panel)
   const tag = (index: number) => (texts.length > 1 ? letter(index) : '')
 
   // Results are not drawn again while the user types, so their actions read the latest props.
   const latest = useRef(p)
   latest.current = p
-  const rewrite = (index: number, text: string) => latest.current.onRewrite(withExpressions(latest.current.panel, expressions(latest.current.panel).toSpliced(index, 1, text)))
+  const rewrite = (index: number, text: string) => {
+    const written = unfill(text, answers.find((a) => a.index === index)?.sources)
+    latest.current.onRewrite(withExpressions(latest.current.panel, expressions(latest.current.panel).toSpliced(index, 1, written)))
+  }
   const results = useMemo(() => (
     <>
       <Results panel={panel} answers={answers} onZoom={(from, to) => latest.current.onZoom(from, to)} onPan={(share) => latest.current.onPan(share)}
         onExplain={(index, from, to) => { location.hash = changedLink(answers.find((a) => a.index === index)!.expr, from, to) }}
         onCorrect={rewrite}
         onFilter={async (index, label, value) => rewrite(index, (await analysis()).filterBy(answers.find((a) => a.index === index)!.expr, label, value))} />
-      {(panel.view === 'table' || (panel.view === 'graph' && panel.drawing !== 'heatmap')) && answers.filter(canSplit).map((a) => (
+      {((panel.view === 'table' && !panel.layout) || (panel.view === 'graph' && panel.drawing !== 'heatmap')) && answers.filter(canSplit).map((a) => (
         <SplitButtons key={a.index} answer={a} tag={tag(a.index)} onSplit={async (label) => rewrite(a.index, (await analysis()).splitBy(a.expr, label))} />
       ))}
       {answers.filter((a) => !a.earlier).map((a) => <RecordedNames key={a.index} expr={a.expr} onExpand={(expr) => rewrite(a.index, expr)} />)}
     </>
-  ), [answers, panel.view, panel.drawing, panel.unit, panel.exemplars, texts.length])
+  ), [answers, panel.view, panel.drawing, panel.unit, panel.exemplars, panel.layout, panel.styles, panel.link, texts.length])
 
   return (
     <section class="card panel" aria-label={`Expression ${p.index + 1}`}>
@@ -80,15 +92,17 @@ export function PanelView(p: Props) {
       {texts.map((text, i) => (
         <Expression key={i} text={text} tag={tag(i)} label={`Expression ${p.index + 1}${i > 0 ? letter(i) : ''}`} error={failures.find((f) => f.index === i)?.error}
           onChange={(e) => onChange(withExpressions(panel, texts.with(i, e)))} onRun={onRun} onCancel={cancel}
-          onClose={texts.length > 1 ? () => onRewrite(withExpressions(panel, texts.toSpliced(i, 1))) : p.onClose} />
+          onClose={texts.length > 1 ? () => onRewrite(withExpressions({ ...panel, styles: panel.styles?.toSpliced(i, 1) }, texts.toSpliced(i, 1))) : p.onClose} />
       ))}
       <div class="toolbar slim">
         <Options panel={panel} answers={answers} onChange={onChange} />
+        {nameable && <button type="button" title="Name the series" aria-expanded={naming} onClick={() => setNaming(!naming)}>Names…</button>}
         {answers.length > 0 && <button type="button" title="All values as a file. With Shift, text that looks like a formula gets no ' in front" onClick={(e) => void exportCSV(answers, e.shiftKey).then(() => setExportError(undefined), setExportError)}>CSV</button>}
         {panel.view === 'graph' && answers.filter((a) => !a.earlier).map((a) => <AlertLink key={a.index} expr={a.expr} tag={tag(a.index)} />)}
         {cancel ? <Progress exprs={questions.map((q) => q.expr)} /> : answers.length > 0 && <Cost answers={answers} tookMs={tookMs} />}
       </div>
-      <Problem error={exportError} />
+      {forms.data && <forms.data.StylesForm look={panel} expressions={texts.length} onChange={(look) => onChange({ ...panel, ...look })} />}
+      <Problem error={exportError ?? forms.error} />
       {[...new Set(answers.flatMap((a) => a.warnings))].map((w) => <p key={w} class="warning">{w === truncated ? `These are the first ${count(seriesMax)} series; the CSV has all.` : w}</p>)}
       {[...new Set(answers.flatMap((a) => a.infos))].map((w) => <p key={w} class="note">{w}</p>)}
       {answers.length + failures.length === 0 && <p class={cancel && panel.view === 'graph' ? 'empty coming' : 'empty'}>{cancel ? 'Loading…' : panel.expr.trim() === '' ? 'Write an expression and press Enter.' : ''}</p>}
@@ -145,7 +159,7 @@ function Options({ panel, answers, onChange }: { panel: Panel; answers: Answer[]
     <>
       <div class="tabs" role="tablist" aria-label="View">
         {(['graph', 'table', 'plan', 'json'] as const).map((v) => (
-          <button type="button" key={v} role="tab" aria-selected={panel.view === v} onClick={() => onChange({ ...panel, view: v })}>{v}</button>
+          <button type="button" key={v} role="tab" aria-selected={panel.view === v} onClick={() => onChange({ ...panel, view: v, layout: v === 'table' ? panel.layout : undefined })}>{v}</button>
         ))}
       </div>
       {panel.view === 'graph' && (
@@ -157,6 +171,14 @@ function Options({ panel, answers, onChange }: { panel: Panel; answers: Answer[]
           {!heat && <label><input type="checkbox" checked={panel.week} onChange={(e) => onChange({ ...panel, week: e.currentTarget.checked })} /> and a week before</label>}
           {!heat && <button type="button" title="Add an expression to this graph" disabled={panel.more.length + 1 >= expressionsMax} onClick={() => onChange({ ...panel, more: [...panel.more, ''] })}>Compare with…</button>}
         </>
+      )}
+      {panel.view === 'table' && (
+        <select aria-label="Layout" value={panel.layout ?? ''} onChange={(e) => onChange({ ...panel, layout: (e.currentTarget.value || undefined) as Panel['layout'] })}>
+          <option value="">series</option><option value="number">one number</option><option value="columns">columns</option>
+        </select>
+      )}
+      {panel.layout === 'columns' && (
+        <button type="button" disabled={panel.more.length + 1 >= expressionsMax} onClick={() => onChange({ ...panel, more: [...panel.more, ''] })}>Add a column</button>
       )}
       <select aria-label="Unit" value={panel.unit} onChange={(e) => onChange({ ...panel, unit: e.currentTarget.value })}>
         <option value="">unit: {derived.length === 1 ? derived[0] : 'automatic'}</option>

@@ -5,13 +5,14 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { useRestricted } from './access'
 import type { Range } from './answers'
 import { ApiError } from './api'
-import { PanelView } from './panel'
+import { PanelView, useForms } from './panel'
 import { Problem } from './parts'
 import { decodeQuery, encodeQuery, newPanel, pushRoute, replaceRoute, type Panel, type QueryState, type Route } from './route'
 import { ShareButton } from './share'
 import { useChange, useStored, useUTC } from './store'
 import { autoStep, fixedTime, formatDuration, parseDuration, parseTime, shownTime, typedEnd, typedStart } from './time'
 import { TimeField } from './timefield'
+import { Menus, useMenus } from './views/menus'
 import { SaveForm } from './views/save'
 
 const ranges = ['1m', '5m', '15m', '30m', '1h', '3h', '6h', '12h', '1d', '2d', '7d', '30d', '90d']
@@ -133,6 +134,9 @@ export function QueryPage({ route }: { route: Route }) {
   const setPanel = (i: number, p: Panel, route = replaceRoute) => change({ ...state, panels: state.panels.with(i, p) }, route)
   const { range, at, tick, underWay, run, shift, zoomTo, toolbar } = useTimes(state, change)
   useChange(route, () => { setState(current()); run() })
+  const menus = useMenus(state.variables, { range, at, tick })
+  const [defining, setDefining] = useState(false)
+  const forms = useForms(defining)
   const closeForm = () => {
     setSaving(false)
     saver.current?.focus()
@@ -140,10 +144,16 @@ export function QueryPage({ route }: { route: Route }) {
 
   return (
     <>
-      {toolbar(!restricted && <button type="button" ref={saver} title="Save as a view" aria-expanded={saving} onClick={() => setSaving(!saving)}>Save…</button>)}
+      {toolbar(<>
+        <button type="button" aria-expanded={defining} onClick={() => setDefining(!defining)}>Variables…</button>
+        {!restricted && <button type="button" ref={saver} title="Save as a view" aria-expanded={saving} onClick={() => setSaving(!saving)}>Save…</button>}
+      </>)}
       {saving && <SaveForm state={state} onChange={change} onClose={closeForm} />}
+      <Problem error={forms.error} />
+      {forms.data && <forms.data.VariablesForm all={menus.all} onChange={(variables) => change({ ...state, variables })} />}
+      <Menus menus={menus} onChange={(variables) => change({ ...state, variables }, pushRoute)} />
       {state.panels.map((panel, i) => (
-        <PanelView key={numbers.inUse[i]} index={i} panel={panel} range={range} at={at} tick={tick} underWay={underWay}
+        <PanelView key={numbers.inUse[i]} index={i} panel={panel} range={range} at={at} tick={tick} underWay={underWay} bindings={menus.bindings}
           onChange={(p) => setPanel(i, p)} onRewrite={(p) => { setPanel(i, p, pushRoute); run() }} onRun={run}
           onZoom={zoomTo} onPan={shift}
           onClose={state.panels.length > 1 ? () => { numbers.inUse.splice(i, 1); change({ ...state, panels: state.panels.filter((_, k) => k !== i) }) } : undefined} />

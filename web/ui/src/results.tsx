@@ -1,7 +1,7 @@
 // The answers of a panel: asking for them, and showing them as graph, table, plan or JSON.
 
 import { useEffect, useMemo, useState } from 'preact/hooks'
-import { useAccess } from './access'
+import { useAccess, useRestricted } from './access'
 import { ask, gapsOf, graphLines, letter, lineUnit, type Answer, type Question } from './answers'
 import { explain, post, type ExemplarSeries } from './api'
 import { grid, heatmap, series } from './data'
@@ -12,6 +12,8 @@ import type { Panel } from './route'
 import { isDark, remember, useTheme, useUTC } from './store'
 import { Table } from './table'
 import { dots, ExemplarList, type Dot } from './traces'
+import { rowLink } from './views/saved'
+import { unfill } from './views/variables'
 
 interface Failure extends Question { error: Error }
 interface Outcome { answers: Answer[]; failures: Failure[]; tookMs: number }
@@ -38,7 +40,7 @@ export function useAnswers(questions: Question[], underWay: { current: number },
       const failures = all.filter((a) => 'error' in a).filter((f, i, failed) => failed.findIndex((other) => other.index === f.index) === i)
       const tookMs = performance.now() - start
       setOutcome((old) => (answers.length > 0 ? { answers, failures, tookMs } : { ...old, failures }))
-      if (typed) for (const a of answers) remember(a.expr)
+      if (typed) for (const a of answers) remember(unfill(a.expr, a.sources))
     })
     return () => control.abort()
   }, [questions])
@@ -67,6 +69,7 @@ export function Results(p: Props) {
   const { view, unit, more } = p.panel
   // The answers of the view before stay until those of this one come.
   if (p.answers.length === 0 || (p.answers[0].at !== undefined) !== (view === 'table')) return null
+  if (p.panel.layout) return <Figures {...p} />
   if (view === 'graph') return <><Graph {...p} utc={utc} traceURL={traceURL} />{p.answers.map((a) => <IfEmpty key={a.index + a.expr + a.earlier} {...p} answer={a} />)}</>
   return (
     <>
@@ -82,9 +85,31 @@ export function Results(p: Props) {
   )
 }
 
+// recentMs is the age up to which a table counts as the present.
+const recentMs = 600e3
+
+// Figures loads the code of the layouts.
+function Figures(p: Props) {
+  const { data: figures, error } = useData('figures', async () => ({ data: await import('./views/figures') }))
+  const { layout, styles, unit, link } = p.panel
+  const linked = useRestricted() === null && link // Views are closed to a restricted caller.
+  if (!figures) return <Problem error={error} />
+  const Layout = layout === 'number' ? figures.Numbers : figures.Columns
+  const [first] = p.answers
+  const past = Date.now() - first.at! > recentMs ? first.at : undefined
+  return (
+    <>
+      <Layout answers={p.answers} styles={styles} unit={unit} linkFor={linked ? (labels) => rowLink(linked, labels, past) : undefined} />
+      <IfEmpty key={first.expr} {...p} answer={first} />
+    </>
+  )
+}
+
 // IfEmpty says why an answer has no series. Its code comes with the first such answer.
-function IfEmpty({ answer, panel, onCorrect, onZoom }: Props & { answer: Answer }) {
-  const empty = !answer.earlier && answer.data.result.length === 0
+function IfEmpty({ answer, answers, panel, onCorrect, onZoom }: Props & { answer: Answer }) {
+  // A named expression may lack series beside others, as the swap of a host that has none.
+  const optional = panel.styles?.[answer.index]?.name && (answer !== answers[0] || answers.some((a) => a.data.result.length > 0))
+  const empty = !optional && !answer.earlier && answer.data.result.length === 0
   const { data: why } = useData(empty ? 'why' : undefined, async () => ({ data: await import('./why') }))
   const tag = panel.more.length > 0 ? letter(answer.index) : ''
   return empty && why ? <why.Why answer={answer} tag={tag} onQuery={(text) => onCorrect(answer.index, text)} onRange={onZoom} /> : null
@@ -96,7 +121,7 @@ function Graph({ panel, answers, utc, traceURL, ...actions }: Props & { utc: boo
   const [first] = answers
   const chosen = (panel.unit || undefined) as Unit | undefined
   const times = useMemo(() => grid(first.range.from, first.range.to, first.range.step), [first])
-  const lines = useMemo(() => graphLines(answers, times, chosen), [answers, chosen])
+  const lines = useMemo(() => graphLines(answers, times, chosen, panel.styles), [answers, chosen, panel.styles])
   const heat = useMemo(() => (panel.drawing === 'heatmap' ? heatmap(series(first.data), times, first.range.step) : null), [first, panel.drawing])
   const exemplars = useExemplars(answers, panel.exemplars, chosen)
   if (lines.length === 0) return <p class="empty">No series in this range.</p>

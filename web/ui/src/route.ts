@@ -1,6 +1,7 @@
 // The state of a page is in the address, so that a link shows the same again.
 
 import type { Page } from './pages'
+import { parseStyles, parseVariables, type Drawing, type Look, type Variable, type View } from './views/model'
 
 export interface Route { page: Page; parameters: URLSearchParams }
 
@@ -19,9 +20,8 @@ export function pushRoute(page: Page, parameters: URLSearchParams) {
   history.pushState(null, '', formatRoute(page, parameters))
 }
 
-export type View = 'graph' | 'table' | 'plan' | 'json'
-export type Drawing = 'lines' | 'stacked' | 'heatmap'
-export interface Panel {
+export type { Drawing, View }
+export interface Panel extends Look {
   title?: string
   expr: string
   more: string[] // further expressions in the same graph
@@ -30,6 +30,7 @@ export interface Panel {
 }
 export interface QueryState {
   panels: Panel[]; from: string; to: string; step: string; refresh: string
+  variables?: Variable[]
   saved?: { name: string; version: number } // the view that is being edited, as it was opened
 }
 
@@ -39,6 +40,7 @@ export const expressionsMax = 10 // in one graph
 export const newPanel = (expr = ''): Panel => ({ expr, more: [], view: 'graph', drawing: 'lines', unit: '', exemplars: false, week: false })
 
 const views: View[] = ['graph', 'table', 'plan', 'json']
+const layouts: Look['layout'][] = ['number', 'columns']
 const drawings: Drawing[] = ['lines', 'stacked', 'heatmap']
 
 // decodeQuery reads the query page's state.
@@ -54,11 +56,15 @@ export function decodeQuery(p: URLSearchParams): QueryState {
       unit: p.get(`u${i}`) ?? '',
       exemplars: p.get(`x${i}`) === '1',
       week: p.get(`w${i}`) === '1',
+      layout: p.get(`v${i}`) === 'table' ? layouts.find((l) => l === p.get(`l${i}`)) : undefined,
+      styles: parseStyles(p.get(`s${i}`)),
+      link: p.get(`k${i}`) ?? undefined,
     })
   }
   return {
     panels: panels.length > 0 ? panels : [newPanel()],
     from: p.get('from') ?? 'now-1h', to: p.get('to') ?? 'now', step: p.get('step') ?? '', refresh: p.get('refresh') ?? '',
+    variables: parseVariables(p.get('variables')),
     saved: p.has('view') ? { name: p.get('view')!, version: Number(p.get('version')) } : undefined,
   }
 }
@@ -74,11 +80,15 @@ export function encodeQuery(s: QueryState): URLSearchParams {
     if (panel.unit !== '') p.set(`u${i}`, panel.unit)
     if (panel.exemplars) p.set(`x${i}`, '1')
     if (panel.week) p.set(`w${i}`, '1')
+    if (panel.layout) p.set(`l${i}`, panel.layout)
+    if (panel.styles) p.set(`s${i}`, JSON.stringify(panel.styles))
+    if (panel.link) p.set(`k${i}`, panel.link)
   })
   if (s.from !== 'now-1h') p.set('from', s.from)
   if (s.to !== 'now') p.set('to', s.to)
   if (s.step !== '') p.set('step', s.step)
   if (s.refresh !== '') p.set('refresh', s.refresh)
+  if (s.variables?.length) p.set('variables', JSON.stringify(s.variables))
   if (s.saved) p.set('view', s.saved.name)
   if (s.saved) p.set('version', String(s.saved.version))
   return p

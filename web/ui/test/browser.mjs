@@ -40,6 +40,7 @@ import { teams } from './browser/teams.mjs'
 import { texts } from './browser/texts.mjs'
 import { topics } from './browser/topics.mjs'
 import { unread } from './browser/unread.mjs'
+import { variables } from './browser/views.mjs'
 import { why } from './browser/why.mjs'
 
 const s = await session(process.argv[2] ?? 'http://127.0.0.1:7480/', process.argv[3])
@@ -49,7 +50,7 @@ const parts = {
   // These come first, since the samples of the shared server end some minutes after its start.
   speed, charts, keyboard, queryPage, state, rest, incident, sites, texts, explore,
   doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), allPages,
-  changed, home, omitted, why, unread, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
+  changed, home, variables, omitted, why, unread, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
   alertForm,
   cluster: withBinary(cluster), shards: withBinary(shards), placements: withBinary(placements), regions: withBinary(regions),
   copies: withBinary(copies), compare, slowMachine, topics, silencing, alerts, manual, deliveries, gaps, teams: withBinary(teams),

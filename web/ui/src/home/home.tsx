@@ -5,7 +5,7 @@ import { get } from '../api'
 import { beginning, count, visible } from '../format'
 import { Prose } from '../manual/links'
 import { useData } from '../parts'
-import { listViews, nodeViewLink, viewLink } from '../views/saved'
+import { hostsViewLink, listViews, nodeViewLink, viewLink } from '../views/saved'
 import { partLink, partTitle, summary, type Finding, type Line, type Part, type Report } from './report'
 import { FirstSteps } from './steps'
 import './home.css'
@@ -74,6 +74,7 @@ function Views() {
     <section class="card tile none shelf" aria-label="Views">
       <header><h2><a href="#/views">Views</a></h2></header>
       <ul>
+        <li><a href={hostsViewLink}>All hosts</a></li>
         <li><a href={nodeViewLink}>Node exporter</a></li>
         {all.slice(0, viewsMax).map((v) => <li key={v.name}><a href={viewLink(v.name)}>{visible(v.name)}</a></li>)}
         {all.length > viewsMax && <li>and {count(all.length - viewsMax)} more</li>}

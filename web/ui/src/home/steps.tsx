@@ -22,8 +22,8 @@ export function FirstSteps() {
         </div>
         <div>
           <h3>Scrape a machine</h3>
-          <pre tabIndex={0}>{'scrape_configs:\n  - job_name: node\n    static_configs:\n      - targets: [localhost:9100]'}</pre>
-          <p>Start Varve with this as <code>--config.file</code>, and open the <a href="#/views?builtin=node">node view</a>.</p>
+          <pre tabIndex={0}>{'scrape_configs:\n  - job_name: node\n    static_configs:\n      - targets: [localhost:9100]\nrules: {host-alerts: true}'}</pre>
+          <p>Start Varve with this as <code>--config.file</code>, and open the <a href="#/views?builtin=hosts">table of hosts</a>.</p>
         </div>
         <div>
           <h3>Receive from Prometheus</h3>

@@ -7,7 +7,7 @@ import { counted, visible } from '../format'
 import { Card, Problem, useData } from '../parts'
 import { useUTC } from '../store'
 import { toSecond } from '../time'
-import { deleteView, listViews, mayNotSave, nameFault, nameMax, nodeViewLink, renameView, viewLink, type Entry } from './saved'
+import { deleteView, hostsViewLink, listViews, mayNotSave, nameFault, nameMax, nodeViewLink, renameView, viewLink, type Entry } from './saved'
 
 export function ViewList() {
   const { data, error, again } = useData('views', listViews)
@@ -31,6 +31,7 @@ export function ViewList() {
     <Card title="Views" aside={(all.length > 8 || search !== '') && find}>
       <Problem error={failed ?? error} />
       <ul class="views">
+        <li><div><a href={hostsViewLink}>All hosts</a><span class="note">Built in: one table, with the worst host first</span></div></li>
         <li><div><a href={nodeViewLink}>Node exporter</a><span class="note">Built in: CPU, load, memory, disks and network</span></div></li>
         {shown.map((v) => <Row key={`${v.version} ${v.name}`} view={v} refusal={refusal} act={act} />)}
       </ul>

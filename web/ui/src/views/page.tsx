@@ -13,15 +13,18 @@ import { resolve, useTimes, type Times } from '../query'
 import { Explained, Results, useAnswers, useChart } from '../results'
 import { encodeQuery, formatRoute, type Panel, type QueryState, type Route } from '../route'
 import { useChange, useUTC } from '../store'
-import { formatDuration } from '../time'
 import { ViewList } from './list'
-import { nodeMetric, nodePanels } from './node'
-import { getView, toState } from './saved'
+import { Menus, useMenus } from './menus'
+import type { Content } from './model'
+import { builtIn, nodeMetric } from './node'
+import { getView, toState, variableParameter } from './saved'
+import { unfill, type Bindings } from './variables'
 import './views.css'
 
 export function ViewsPage({ route }: { route: Route }) {
   const name = route.parameters.get('name')
-  if (route.parameters.get('builtin') === 'node') return <NodeView route={route} />
+  const shipped = builtIn.get(route.parameters.get('builtin') ?? '')
+  if (shipped) return <BuiltIn key={shipped.title} {...shipped} route={route} />
   return name ? <Saved key={name} name={name} route={route} /> : <ViewList />
 }
 
@@ -34,98 +37,95 @@ function Saved({ name, route }: { name: string; route: Route }) {
 
 const timeNames = ['from', 'to', 'step', 'refresh'] as const
 
-// withTimes lays the times of the address over those of a view.
-const withTimes = (own: QueryState, p: URLSearchParams): QueryState =>
-  ({ ...own, ...Object.fromEntries(timeNames.filter((name) => p.has(name)).map((name) => [name, p.get(name)])) })
-
-const nodeTimes: QueryState = { from: 'now-1h', to: 'now', step: '', refresh: '30s', panels: [] }
-
-function NodeView({ route }: { route: Route }) {
-  const [utc] = useUTC()
-  const foreign = scrapesOf(useAccess().data)
-  const times = withTimes(nodeTimes, route.parameters)
-  const range = resolve(times, Date.now(), utc, 100)
-  const within = typeof range === 'string' ? {} : { start: range.from / 1000, end: range.to / 1000 + range.step }
-  const { data: instances, warnings, error } = useData(`${times.from} ${times.to}`,
-    (signal) => get<string[]>('label/instance/values', { 'match[]': nodeMetric, ...within }, signal), 30000)
-  const instance = route.parameters.get('instance') ?? instances?.[0]
-  const choose = (chosen: string) => {
-    location.hash = formatRoute('views', new URLSearchParams({ ...Object.fromEntries(route.parameters), instance: chosen }))
-  }
-  // A rate covers at least its step, so that no peak falls between two points.
-  const window = formatDuration(Math.max(300, typeof range === 'string' ? 0 : range.step) * 1000)
-  const own = useMemo(() => toState({ ...nodeTimes, panels: instance === undefined ? [] : nodePanels(instance, window) }), [instance, window])
-  const choice = instance !== undefined && (
-    <label>
-      Instance{' '}
-      <select value={instance} onChange={(e) => choose(e.currentTarget.value)}>
-        {[...new Set([...(instances ?? []), instance])].map((i) => <option key={i} value={i}>{visible(i)}</option>)}
-      </select>
-    </label>
-  )
-  return (
-    <Board title="Node exporter" own={own} route={route} edit="Edit a copy" choice={choice}>
-      <Problem error={error} />
-      <Warnings all={warnings} />
-      {instances && instance === undefined && (
-        <Card title="No node exporter has samples in this range">
-          {foreign ? <p>{foreign} Scrape the node exporter with an agent that uses remote write.</p> : <>
-            <p>Run Prometheus’s node exporter on a machine, and add it to the file that <code>--config.file</code> names:</p>
-            <pre class="json" tabIndex={0}>{'scrape_configs:\n  - job_name: node\n    static_configs:\n      - targets: [localhost:9100]'}</pre>
-          </>}
-        </Card>
-      )}
-    </Board>
-  )
+// withAddress lays the times and chosen values of the address over those of a view. An empty value chooses none.
+function withAddress(own: QueryState, p: URLSearchParams): QueryState {
+  const variables = own.variables?.map((v) => {
+    // Links to a host may also say instance=.
+    const given = p.getAll(v.name === 'instance' && !p.has(variableParameter(v.name)) ? v.name : variableParameter(v.name))
+    return given.length > 0 ? { ...v, values: given.filter(Boolean).slice(0, v.multiple ? undefined : 1) } : v
+  })
+  return { ...own, variables, ...Object.fromEntries(timeNames.filter((name) => p.has(name)).map((name) => [name, p.get(name)])) }
 }
 
-interface BoardProps { title: string; own: QueryState; route: Route; edit: string; choice?: ComponentChildren; children?: ComponentChildren }
+// BuiltIn is an ordinary view that says how to begin while there is no host.
+function BuiltIn({ title, content, route }: { title: string; content: Content; route: Route }) {
+  const [utc] = useUTC()
+  const foreign = scrapesOf(useAccess().data)
+  const own = useMemo(() => toState(content), [content])
+  const state = withAddress(own, route.parameters)
+  const { data: hosts } = useData(`${state.from} ${state.to}`, (signal) => {
+    const range = resolve(state, Date.now(), utc, 100)
+    const within = typeof range === 'string' ? {} : { start: range.from / 1000, end: range.to / 1000 + range.step }
+    return get<string[]>('label/instance/values', { 'match[]': nodeMetric, limit: 1, ...within }, signal)
+  }, 30000)
+  const firstSteps = hosts?.length === 0 && !state.variables?.some((v) => v.values?.length) && (
+    <Card title="No node exporter has samples in this range">
+      {foreign ? <p>{foreign} Scrape the node exporter with an agent that uses remote write.</p> : <>
+        <p>Run Prometheus’s node exporter on a machine, and add it to the file that <code>--config.file</code> names:</p>
+        <pre class="json" tabIndex={0}>{'scrape_configs:\n  - job_name: node\n    static_configs:\n      - targets: [localhost:9100]'}</pre>
+      </>}
+    </Card>
+  )
+  return <Board title={title} own={own} route={route} edit="Edit a copy" instead={firstSteps} />
+}
 
-// Board keeps in the address those times that differ from the view's own.
-function Board({ title, own, route, edit, choice, children }: BoardProps) {
-  const state = withTimes(own, route.parameters)
+interface BoardProps { title: string; own: QueryState; route: Route; edit: string; instead?: ComponentChildren }
+
+// Board keeps in the address the chosen values, and those times that differ from the view's own.
+function Board({ title, own, route, edit, instead }: BoardProps) {
+  const state = useMemo(() => withAddress(own, route.parameters), [own, route])
   const change = (next: QueryState) => {
     const p = new URLSearchParams(route.parameters)
     for (const name of timeNames) {
       if (next[name] === own[name]) p.delete(name)
       else p.set(name, next[name])
     }
+    for (const { name, values } of next.variables ?? []) {
+      if (!values) continue
+      p.delete(variableParameter(name))
+      for (const value of values.length > 0 ? values : ['']) p.append(variableParameter(name), value)
+    }
     location.hash = formatRoute('views', p)
   }
   const times = useTimes(state, change)
   useChange(route, times.run)
+  const menus = useMenus(state.variables, times)
   return (
     <>
       <div class="toolbar view-head">
         <h2><a href="#/views">Views</a> / {title}</h2>
-        {choice}
-        {state.panels.length > 0 && <a class="button" href={formatRoute('query', encodeQuery(state))}>{edit}</a>}
+        <a class="button" href={formatRoute('query', encodeQuery(state))}>{edit}</a>
       </div>
       {times.toolbar()}
-      {children}
-      <div class="board">{state.panels.map((panel, i) => <Shown key={`${i} ${panel.expr}`} panel={panel} state={state} times={times} />)}</div>
+      <Menus menus={menus} onChange={(variables) => change({ ...state, variables })} />
+      {instead || (
+        <div class="board">
+          {state.panels.map((panel, i) => <Shown key={`${i} ${panel.expr}`} panel={panel} state={state} times={times} bindings={menus.bindings} />)}
+        </div>
+      )}
     </>
   )
 }
 
 // Shown is a panel without its editor.
-function Shown({ panel, state, times }: { panel: Panel; state: QueryState; times: Times }) {
-  const questions = useQuestions({ panel, ...times })
+function Shown({ panel, state, times, bindings }: { panel: Panel; state: QueryState; times: Times; bindings?: Bindings }) {
+  const questions = useQuestions({ panel, bindings, ...times })
   const { answers, failures } = useAnswers(questions, times.underWay, false)
   const [error, setError] = useState<Error>()
   useChart(panel.view === 'graph')
   const link = (p: Panel) => formatRoute('query', encodeQuery({ ...state, saved: undefined, panels: [p] }))
   const texts = [panel.expr, ...panel.more]
+  const asked = (index: number) => answers.find((a) => a.index === index)!
   // A changed expression opens on the Query page, and the view stays as it is.
   const rewrite = (index: number, text: string) => {
-    const [expr, ...more] = texts.with(index, text)
+    const [expr, ...more] = texts.with(index, unfill(text, asked(index).sources))
     location.hash = link({ ...panel, expr, more })
   }
-  const filter = async (index: number, label: string, value: string) => rewrite(index, (await analysis()).filterBy(texts[index], label, value))
+  const filter = async (index: number, label: string, value: string) => rewrite(index, (await analysis()).filterBy(asked(index).expr, label, value))
   const title = panel.title || beginning(panel.expr, 120)
   const cut = `These are the first ${count(seriesMax)} series.`
   return (
-    <Card title={title} aside={<a href={link(panel)} aria-label={`Query ${visible(title)}`}>Query</a>}>
+    <Card title={title} class={panel.layout && `layout-${panel.layout}`} aside={<a href={link(panel)} aria-label={`Query ${visible(title)}`}>Query</a>}>
       {failures.map((f) => <Problem key={f.index} error={f.error} />)}
       <Problem error={error} />
       <Warnings all={[...new Set(answers.flatMap((a) => a.warnings))].map((w) => (w === truncated ? cut : w))} />
@@ -133,7 +133,7 @@ function Shown({ panel, state, times }: { panel: Panel; state: QueryState; times
       {answers.length + failures.length === 0 && <p class="empty coming">{questions.length > 0 && 'Loading…'}</p>}
       {panel.view === 'plan' ? questions.map((q) => <Explained key={q.index} question={q} answers={answers} />) : (
         <Results panel={panel} answers={answers} onZoom={times.zoomTo} onPan={times.shift} onCorrect={rewrite}
-          onExplain={(index, from, to) => { location.hash = changedLink(texts[index], from, to) }}
+          onExplain={(index, from, to) => { location.hash = changedLink(asked(index).expr, from, to) }}
           onFilter={(index, label, value) => void filter(index, label, value).catch(setError)} />
       )}
     </Card>

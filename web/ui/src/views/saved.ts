@@ -1,12 +1,9 @@
 // Views that are saved on the server: their API, and how they relate to the state of the Query page.
 
-import { get, send, type Access } from '../api'
-import { formatRoute, newPanel, type Drawing, type QueryState, type View } from '../route'
+import { get, send, type Access, type Labels } from '../api'
+import { formatRoute, newPanel, type QueryState } from '../route'
+import { nodeView, type Content, type SavedPanel } from './model'
 
-export interface SavedPanel {
-  title?: string; queries: string[]; show?: View; drawing?: Drawing; unit?: string; exemplars?: boolean; week?: boolean
-}
-interface Content { from?: string; to?: string; step?: string; refresh?: string; panels: SavedPanel[] }
 interface Stamp { name: string; version: number; changed?: string; author?: string }
 export interface SavedView extends Content, Stamp {}
 export interface Entry extends Stamp { panels: number; error?: string }
@@ -37,19 +34,40 @@ export const mayNotSave = (a?: Access) =>
 
 export const viewLink = (name: string) => formatRoute('views', new URLSearchParams({ name }))
 export const nodeViewLink = formatRoute('views', new URLSearchParams({ builtin: 'node' }))
+export const hostsViewLink = formatRoute('views', new URLSearchParams({ builtin: 'hosts' }))
 
-// toContent leaves out the expressions and panels that are empty.
-export function toContent({ from, to, step, refresh, panels }: QueryState): Content {
-  const all = panels.map((p): SavedPanel => ({
-    title: p.title?.trim(), queries: [p.expr, ...p.more].filter((e) => e.trim() !== ''),
-    show: p.view, drawing: p.drawing, unit: p.unit, exemplars: p.exemplars, week: p.week,
-  }))
-  return { from, to, step, refresh, panels: all.filter((p) => p.queries.length > 0) }
+export const variableParameter = (name: string) => `var-${name}`
+
+// rowLink opens a view. The labels of a row choose the values of the variables that have their names.
+// The row of a past time opens the hour before that time.
+export function rowLink(view: string, labels: Labels, pastMs?: number): string {
+  const p = new URLSearchParams(view === nodeView ? { builtin: 'node' } : { name: view })
+  for (const [name, value] of Object.entries(labels)) p.set(variableParameter(name), value)
+  if (pastMs !== undefined) {
+    p.set('from', String(Math.floor(pastMs / 1000) - 3600))
+    p.set('to', String(Math.floor(pastMs / 1000)))
+  }
+  return formatRoute('views', p)
+}
+
+// toContent leaves out the expressions and panels that are empty. It also leaves out unused variables,
+// layouts, styles and links, since an older leader refuses their fields.
+export function toContent({ from, to, step, refresh, variables, panels }: QueryState): Content {
+  const all = panels.map((p): SavedPanel => {
+    const texts = [p.expr, ...p.more]
+    const written = (_: unknown, i: number) => !!texts[i]?.trim()
+    return {
+      title: p.title?.trim(), queries: texts.filter(written),
+      show: p.view, drawing: p.drawing, unit: p.unit, exemplars: p.exemplars, week: p.week,
+      layout: p.layout, styles: p.styles?.filter(written), link: p.link || undefined,
+    }
+  })
+  return { from, to, step, refresh, variables: variables?.length ? variables : undefined, panels: all.filter((p) => p.queries.length > 0) }
 }
 
 export function toState(c: Content): QueryState {
   return {
-    from: c.from || 'now-1h', to: c.to || 'now', step: c.step ?? '', refresh: c.refresh ?? '',
+    from: c.from || 'now-1h', to: c.to || 'now', step: c.step ?? '', refresh: c.refresh ?? '', variables: c.variables,
     panels: c.panels.map(({ title, queries: [expr, ...more], show = 'graph', drawing = 'lines', ...rest }) =>
       ({ ...newPanel(expr), ...rest, title, more, view: show, drawing })),
   }

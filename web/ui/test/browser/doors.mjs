@@ -5,7 +5,7 @@ import { write } from './data.mjs'
 const now = Math.floor(Date.now() / 1000)
 const views = [
   '#/query?e0=shop_queue_length&from=now-1h', `#/changed?expr=shop_queue_length&start=${now - 600}&end=${now}`,
-  ...['home', 'views', 'manual', 'explore', 'targets', 'refused', 'cardinality', 'alerts', 'rules'].map((name) => `#/${name}`),
+  ...['home', 'views', 'views?builtin=hosts', 'manual', 'explore', 'targets', 'refused', 'cardinality', 'alerts', 'rules'].map((name) => `#/${name}`),
   ...['keys', 'keyspaces', 'documents', 'topics', 'status', 'storage', 'queries', 'cluster', 'regions'].map((name) => `#/${name}`),
 ]
 

@@ -66,7 +66,7 @@ async function machines(s) {
     const card = (title) => page.locator('.board .card', { hasText: title })
     await eventually(() => page.locator('.board .legend').count(), 8, 'the graphs')
     s.check(/70 ?%/.test(await card('File systems').innerText()), 'the file system is not 70 % full')
-    await page.getByLabel('Instance').selectOption('web-1:9100')
+    await page.getByLabel('instance', { exact: true }).selectOption('web-1:9100')
     await eventually(() => card('Load').first().innerText(), /\b14\b/, 'the load of the other machine')
     await look.check('view-node')
   })

@@ -1,0 +1,61 @@
+import { describe, expect, it } from 'vitest'
+import { filterBy } from '../src/promql/rewrite'
+import { parse, selectors } from '../src/promql/syntax'
+import { decodeQuery, encodeQuery, newPanel } from '../src/route'
+import { badness, joinRows, type Column } from '../src/views/figures'
+import { builtIn } from '../src/views/node'
+import { toContent, toState } from '../src/views/saved'
+import { choose, fill, unfill } from '../src/views/variables'
+
+const host = (...values: string[]) => new Map([['host', values]])
+
+describe('a variable', () => {
+  it('matches exactly its values, whichever characters they have', () => {
+    const pieces = [...'"\'`\\.*|()[]{}^$#\né', '$&', '$host', '$__window', '"} or up{a="']
+    for (const value of pieces.flatMap((piece) => [piece + piece, `\\${piece}`])) {
+      const matchers = (text: string, ...values: string[]) => selectors(parse(fill(text, host(...values)).expr)!).flatMap((s) => s.matchers)
+      expect(matchers("m{a='$host'}", value)).toMatchObject([{ op: '=', value }])
+      const found = matchers('m{a=`.${host}`}', value, 'b')
+      expect(found).toMatchObject([{ op: '=~' }])
+      const pattern = new RegExp(`^(?:${found[0].value})$`)
+      expect([`.${value}`, '.b', 'xb', '.xx', '.'].filter((text) => pattern.test(text))).toEqual([`.${value}`, '.b'])
+    }
+  })
+  it('keeps a negation and the pattern around it', () => {
+    expect(fill('m{a!="$host", b=~"$host:.*"}', host('x', 'y')).expr).toBe('m{a!~"(?:x|y)", b=~"(?:x|y):.*"}')
+  })
+  it('stands only in matchers', () => {
+    const text = 'label_replace($host{a="$hosts"}, "a", "$host $__window", "", "") # a="$host"'
+    expect(fill(text, host('x')).expr).toBe(text)
+  })
+  it('survives a rewrite', () => {
+    const { expr, sources } = fill('rate(m{a="$host"}[$__window])', host('x'), 900)
+    expect(expr).toBe('rate(m{a="x"}[900s])')
+    expect(unfill(filterBy(expr, 'b', 'x'), sources)).toBe('rate(m{b="x", a="$host"}[$__window])')
+  })
+  it('loses its choice with the variable that it depends on', () => {
+    const all = Object.entries({ a: '', b: '{a="$a"}', c: '{b="${b}"}', d: '' }).map(([name, match]) => ({ name, label: name, match, values: ['x'] }))
+    expect(choose(all, 'a', ['y']).map((v) => v.values)).toEqual([['y'], [], [], ['x']])
+  })
+})
+
+describe('a view', () => {
+  it('that is built in loses nothing in a copy', () => {
+    for (const { content } of builtIn.values()) expect(toContent(decodeQuery(encodeQuery(toState(content))))).toMatchObject(content)
+  })
+  it('has no field that an older leader refuses, unless it uses one', () => {
+    expect(JSON.stringify(toContent(decodeQuery(new URLSearchParams('e0=up&variables=[]&s0=[{'))))).not.toMatch(/variables|layout|styles|link/)
+  })
+  it('drops the style of an empty expression', () => {
+    const panels = [{ ...newPanel(''), more: ['b'], styles: [{ name: 'A' }, { name: 'B' }] }]
+    expect(toContent({ ...toState({ panels: [] }), panels }).panels[0].styles).toEqual([{ name: 'B' }])
+  })
+  it('ranks marks by their column, and other rows by their nearest limit', () => {
+    const readings = (all: Record<string, number>) => Object.entries(all).map(([name, value]) => ({ labels: { name }, value }))
+    const columns: Column[] = [
+      { index: 0, unit: 'short', below: 1, readings: readings({ down: 0, calm: 1 }) },
+      { index: 1, unit: 'ratio', above: 0.9, readings: readings({ calm: 0.1, warm: 0.8, full: 5, blank: NaN }) },
+    ]
+    expect(joinRows(columns).sort((a, b) => badness(columns, b) - badness(columns, a)).map((r) => r.text)).toEqual(['down', 'full', 'warm', 'calm', 'blank'])
+  })
+})
