@@ -39,6 +39,7 @@ import { state } from './browser/state.mjs'
 import { teams } from './browser/teams.mjs'
 import { texts } from './browser/texts.mjs'
 import { topics } from './browser/topics.mjs'
+import { tutorial } from './browser/tutorial.mjs'
 import { unread } from './browser/unread.mjs'
 import { variables } from './browser/views.mjs'
 import { why } from './browser/why.mjs'
@@ -52,6 +53,7 @@ const parts = {
   doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), allPages,
   changed, home, variables, omitted, why, unread, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
   alertForm,
+  tutorial: withBinary(tutorial),
   cluster: withBinary(cluster), shards: withBinary(shards), placements: withBinary(placements), regions: withBinary(regions),
   copies: withBinary(copies), compare, slowMachine, topics, silencing, alerts, manual, deliveries, gaps, teams: withBinary(teams),
 }

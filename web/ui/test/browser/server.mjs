@@ -11,7 +11,7 @@ import { isDeepStrictEqual } from 'node:util'
 
 export const phone = { size: { width: 360, height: 780 }, hasTouch: true }
 
-async function freePort() {
+export async function freePort() {
   const probe = createServer().listen(0, '127.0.0.1')
   await once(probe, 'listening')
   const { port } = probe.address()
@@ -20,9 +20,9 @@ async function freePort() {
 }
 
 // eventually reads a value until it is the wanted one, or matches it.
-export async function eventually(read, wanted, what) {
+export async function eventually(read, wanted, what, millisecondsMax = 30000) {
   let found
-  for (const end = Date.now() + 30000; Date.now() < end; await sleep(100)) {
+  for (const end = Date.now() + millisecondsMax; Date.now() < end; await sleep(100)) {
     found = await read()
     if (wanted instanceof RegExp ? wanted.test(found) : isDeepStrictEqual(found, wanted)) return
   }
