@@ -48,9 +48,11 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has killed a process for lack of memory'
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=cpu-or-memory-is-short'
+      # The share leaves out reserved blocks, as df does.
       - alert: HostDiskAlmostFull
         expr: |-
-          node_filesystem_avail_bytes{fstype!~"tmpfs|ramfs|fuse\\..+"} / node_filesystem_size_bytes < 0.05
+          node_filesystem_avail_bytes{fstype!~"tmpfs|ramfs|fuse\\..+"}
+          / (node_filesystem_size_bytes - node_filesystem_free_bytes + node_filesystem_avail_bytes) < 0.05
           and node_filesystem_readonly == 0
         for: 5m
         labels: {severity: critical}
@@ -111,7 +113,8 @@ groups:
     rules:
       - alert: HostDiskFillsSoon
         expr: |-
-          node_filesystem_avail_bytes{fstype!~"tmpfs|ramfs|fuse\\..+"} / node_filesystem_size_bytes < 0.2
+          node_filesystem_avail_bytes{fstype!~"tmpfs|ramfs|fuse\\..+"}
+          / (node_filesystem_size_bytes - node_filesystem_free_bytes + node_filesystem_avail_bytes) < 0.2
           and predict_linear(node_filesystem_avail_bytes{fstype!~"tmpfs|ramfs|fuse\\..+"}[6h], 86400) < 0
           and node_filesystem_readonly == 0
         for: 1h

@@ -84,16 +84,24 @@ tests:
               runbook_url: /#/manual?page=metrics/HOSTS&section=cpu-or-memory-is-short
   - name: HostDiskAlmostFull
     input_series:
+      - {series: 'node_filesystem_avail_bytes{instance="reserved",mountpoint="/"}', values: 40x10}
+      - {series: 'node_filesystem_free_bytes{instance="reserved",mountpoint="/"}', values: 900x10}
+      - {series: 'node_filesystem_size_bytes{instance="reserved",mountpoint="/"}', values: 1000x10}
+      - {series: 'node_filesystem_readonly{instance="reserved",mountpoint="/"}', values: 0x10}
       - {series: 'node_filesystem_avail_bytes{instance="bad",mountpoint="/"}', values: 40x10}
+      - {series: 'node_filesystem_free_bytes{instance="bad",mountpoint="/"}', values: 40x10}
       - {series: 'node_filesystem_size_bytes{instance="bad",mountpoint="/"}', values: 1000x10}
       - {series: 'node_filesystem_readonly{instance="bad",mountpoint="/"}', values: 0x10}
       - {series: 'node_filesystem_avail_bytes{instance="good",mountpoint="/"}', values: 60x10}
+      - {series: 'node_filesystem_free_bytes{instance="good",mountpoint="/"}', values: 60x10}
       - {series: 'node_filesystem_size_bytes{instance="good",mountpoint="/"}', values: 1000x10}
       - {series: 'node_filesystem_readonly{instance="good",mountpoint="/"}', values: 0x10}
       - {series: 'node_filesystem_avail_bytes{instance="image",mountpoint="/"}', values: 0x10}
+      - {series: 'node_filesystem_free_bytes{instance="image",mountpoint="/"}', values: 0x10}
       - {series: 'node_filesystem_size_bytes{instance="image",mountpoint="/"}', values: 1000x10}
       - {series: 'node_filesystem_readonly{instance="image",mountpoint="/"}', values: 1x10}
       - {series: 'node_filesystem_avail_bytes{instance="fuse",mountpoint="/",fstype="fuse.lxcfs"}', values: 0x10}
+      - {series: 'node_filesystem_free_bytes{instance="fuse",mountpoint="/",fstype="fuse.lxcfs"}', values: 0x10}
       - {series: 'node_filesystem_size_bytes{instance="fuse",mountpoint="/",fstype="fuse.lxcfs"}', values: 1000x10}
       - {series: 'node_filesystem_readonly{instance="fuse",mountpoint="/",fstype="fuse.lxcfs"}', values: 0x10}
     alert_rule_test:
@@ -183,12 +191,15 @@ tests:
   - name: HostDiskFillsSoon
     input_series:
       - {series: 'node_filesystem_avail_bytes{instance="bad",mountpoint="/"}', values: 190-1x70}
+      - {series: 'node_filesystem_free_bytes{instance="bad",mountpoint="/"}', values: 190-1x70}
       - {series: 'node_filesystem_size_bytes{instance="bad",mountpoint="/"}', values: 1000x70}
       - {series: 'node_filesystem_readonly{instance="bad",mountpoint="/"}', values: 0x70}
       - {series: 'node_filesystem_avail_bytes{instance="steady",mountpoint="/"}', values: 100x70}
+      - {series: 'node_filesystem_free_bytes{instance="steady",mountpoint="/"}', values: 100x70}
       - {series: 'node_filesystem_size_bytes{instance="steady",mountpoint="/"}', values: 1000x70}
       - {series: 'node_filesystem_readonly{instance="steady",mountpoint="/"}', values: 0x70}
       - {series: 'node_filesystem_avail_bytes{instance="roomy",mountpoint="/"}', values: 900-1x70}
+      - {series: 'node_filesystem_free_bytes{instance="roomy",mountpoint="/"}', values: 900-1x70}
       - {series: 'node_filesystem_size_bytes{instance="roomy",mountpoint="/"}', values: 1000x70}
       - {series: 'node_filesystem_readonly{instance="roomy",mountpoint="/"}', values: 0x70}
     alert_rule_test:
