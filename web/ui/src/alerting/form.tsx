@@ -86,7 +86,7 @@ function Form({ first, Graph, onSaved }: Props & { first: Opened }) {
       <div class="fields">
         <label>Name<input {...field('name')} /></label>
         <label>Severity<input {...field('severity')} /></label>
-        <label class="summary">Summary<input placeholder="{{ $labels.instance }} is at {{ $value }}" {...field('summary')} /></label>
+        <label class="summary">Summary<input placeholder="optional, such as {{ $labels.instance }} is at {{ $value }}" {...field('summary')} /></label>
       </div>
       <Saving first={first} rule={rule} ready={!missing && rule.alert !== ''} onSaved={onSaved} />
     </Card>

@@ -31,13 +31,16 @@ export function sectionsOf(page: string, markdown: string): Section[] {
 // wordsOf drops the punctuation around each word, so that a flag finds its setting.
 export const wordsOf = (search: string): string[] => search.toLowerCase().match(/[\p{L}\p{N}](\S*[\p{L}\p{N}])?/gu) ?? []
 
+// begins reports whether a word of a heading begins so. A search for "port" must not favour "Import".
+const begins = (heading: string, word: string) => heading.split(word).slice(0, -1).some((before) => !/\p{L}$/u.test(before))
+
 // score is 0 if a word is missing. A word counts most in the heading, and words count more side by side.
 function score(section: Section, words: string[]): number {
   const [title, pageTitle, text] = [section.title, section.pageTitle, section.text].map((part) => part.toLowerCase())
-  const weigh = (word: string) => (title.includes(word) ? 4 : pageTitle.includes(word) ? 2 : text.includes(word) ? 1 : 0)
+  const weigh = (word: string) => (begins(title, word) ? 4 : begins(pageTitle, word) ? 2 : text.includes(word) ? 1 : 0)
   const weights = words.map(weigh)
   if (words.length === 0 || weights.includes(0)) return 0
-  const namesThePage = words.every((word) => pageTitle.includes(word))
+  const namesThePage = words.every((word) => begins(pageTitle, word))
   return weights.reduce((sum: number, weight) => sum + weight, 0) + weigh(words.join(' ')) + (namesThePage ? 1 : 0)
 }
 

@@ -36,7 +36,7 @@ export function ViewList() {
         {shown.map((v) => <Row key={`${v.version} ${v.name}`} view={v} refusal={refusal} act={act} />)}
       </ul>
       <p class="note" role="status" ref={status} tabIndex={-1}>
-        {done} {refusal || <>To make a view, draw its graphs on the <a href="#/query">Query</a> page, and press <b>Save…</b></>}
+        {done} {refusal || <>To make a view, draw its graphs on an <a href="#/query?e0=">empty Query page</a>, and press <b>Save…</b></>}
       </p>
     </Card>
   )
