@@ -79,6 +79,11 @@ func (s *story) scrape(at time.Time) (samples []*booking) {
 
 // remoteWrite returns the status of the response. The replica may be empty.
 func (s *story) remoteWrite(i int, replica string, samples []*booking) int {
+	var parameters []string
+	if replica != "" && i%2 == 0 { // At these nodes, a replica names itself in its URL.
+		parameters = []string{"extra_label=prometheus_replica=" + replica}
+		replica = ""
+	}
 	var batch series.Batch
 	for _, b := range samples {
 		value, err := strconv.ParseFloat(b.value, 64)
@@ -86,12 +91,13 @@ func (s *story) remoteWrite(i int, replica string, samples []*booking) int {
 		batch.AddSeries(labels.NewBuilder(b.labels()).Set("prometheus_replica", replica).Labels())
 		batch.AddSample(b.time, 0, value)
 	}
-	return s.writeBatch(i, &batch).code
+	return s.writeBatch(i, &batch, parameters...).code
 }
 
-func (s *story) writeBatch(i int, batch *series.Batch) response {
+func (s *story) writeBatch(i int, batch *series.Batch, parameters ...string) response {
 	body := string(snappy.Encode(nil, remotewrite.AppendV1(nil, batch)))
-	return s.ask(i, http.MethodPost, "/api/v1/write", body, "Content-Type", "application/x-protobuf")
+	path := "/api/v1/write?" + strings.Join(parameters, "&")
+	return s.ask(i, http.MethodPost, path, body, "Content-Type", "application/x-protobuf")
 }
 
 func (s *story) tellReference(samples []*booking) {
