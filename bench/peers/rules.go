@@ -200,6 +200,7 @@ func (e *evaluator) work(ctx context.Context) (w ruleWork, err error) {
 		case wrong != nil: // a comment
 		case strings.HasPrefix(line, "process_cpu_seconds_total "):
 			w.seconds = value
+		case e.isVarve() && strings.HasPrefix(line, "prometheus_"): // Varve reports its groups under both names.
 		case strings.Contains(line, "_group_rules{"):
 			w.rules += value
 		case strings.Contains(line, "_evaluation_failures_total{"), strings.Contains(line, "_iterations_missed_total{"):
