@@ -1,4 +1,4 @@
-// Package seeds says where the randomness of tests begins.
+// Package seeds says where the randomness of tests begins, and how long they run.
 //
 // Above: tests. Below: nothing of ours.
 // Concurrency: everything here may be used by many goroutines.
