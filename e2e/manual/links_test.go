@@ -58,7 +58,10 @@ func lacks(path, fragment string) string {
 	if err != nil {
 		return err.Error()
 	}
-	if strings.Contains(string(text), `<a id="`+fragment+`"></a>[`) { // the link to a section that has moved
+	kept := `<a id="` + fragment + `"></a>`
+	moved := strings.Contains(string(text), kept+"[")
+	renamed := strings.Contains(string(text), "\n"+kept+"\n#") || strings.HasPrefix(string(text), kept+"\n#")
+	if moved || renamed {
 		return ""
 	}
 	for _, m := range heading.FindAllStringSubmatch(fence.ReplaceAllString(string(text), ""), -1) {
