@@ -66,21 +66,21 @@ var differences = []difference{
 		"Only the storage knows the series' newest sample then, and it answers after the scrape is counted. No other sample differs."},
 	// prometheus.handOver and handovers
 	{"a shard gets its first slots or loses its last", "There are no shards.",
-		"All rules start again, as under a new leader, and repeat a round of the last 10 s. A target that changes its shard starts again too, and only the series that have ended get stale markers.",
+		"All rules start again, as under a new leader, and repeat an evaluation of the last 10 s. A target that changes its shard starts again too, and only the series that have ended get stale markers.",
 		"Only in a cluster with shards."},
 	// varve.outlastRound avoids it
-	{"a shard gets a new leader within 10 s after a round was due", "There are no shards.",
-		"The leader runs that round, perhaps a second time, and sends its alerts. A series that is already recorded for that round keeps its value.",
-		"Only in a cluster with shards. The former leader may have stopped before the round."},
+	{"a shard gets a new leader within 10 s after an evaluation was due", "There are no shards.",
+		"The leader runs that evaluation, perhaps a second time, and sends its alerts. A series that is already recorded for that evaluation keeps its value.",
+		"Only in a cluster with shards. The former leader may have stopped before the evaluation."},
 	// amendments.leaveShard; moveRule keeps an alerting rule on its shard
 	{"a rule moves to a group of another shard", "There are no shards.",
 		"Series and alerts go on, with their start, `for` and `keep_firing_for`, but nothing is sent at once. " +
 			"Recorded series and pending alerts that the new group does not yield get their stale markers " +
 			"after two of its intervals, with the time of the move.",
-		"Only in a cluster with shards. The new group takes the state over in its first round."},
+		"Only in a cluster with shards. The new group takes the state over in its first evaluation."},
 	// varve.noteMissedRounds
-	{"recording rules miss rounds while all shards are stopped", "The rounds are missing without a notice.",
-		"The same rounds are missing. Varve lists them as a lost gap with the cause `owed`.",
+	{"recording rules miss evaluations while all shards are stopped", "The evaluations are missing without a notice.",
+		"The same evaluations are missing. Varve lists them as a lost gap with the cause `owed`.",
 		"Only in a cluster with shards. A shard that starts does not know whether the other shards went on."},
 	// differsByRounding
 	{"`sum_over_time`, `avg_over_time`, `rate` or `increase` with downsampling", "Samples are added in order.",
