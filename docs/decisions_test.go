@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the index of the decision records anew")
+var rewrite = flag.Bool("rewrite", false, "write the index of the decision records and the table of alerts anew")
 
 const (
 	indexPath = "internals/adr/README.md"

@@ -7,7 +7,7 @@ import "embed"
 
 // Manual has the pages under their paths in this folder.
 //
-//go:embed README.md alerts.yml start/*.md metrics/*.md keys/*.md operating/*.md reference/*.md
+//go:embed README.md alerts.yml start/*.md metrics/*.md keys/*.md operating/*.md reference/*.md releases/*.md
 var Manual embed.FS
 
 // Alerts is the rule file with the alerts for Varve itself.

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"fmt"
 	"net/http"
 	"os"
 	"regexp"
@@ -33,8 +32,7 @@ func checkExpression(t *testing.T, n *testNode, where, expression string) {
 	}
 }
 
-// TestAlertsAreSound evaluates the expressions of alerts.yml and lists the alerts in
-// METRICS.md.
+// TestAlertsAreSound evaluates the expressions of alerts.yml.
 func TestAlertsAreSound(t *testing.T) {
 	text, err := os.ReadFile("../docs/alerts.yml")
 	if err != nil {
@@ -55,15 +53,11 @@ func TestAlertsAreSound(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := startFull(t, t.TempDir(), nil)
-	var s strings.Builder
-	s.WriteString("| Alert | When | It means | What to do |\n|---|---|---|---|\n")
 	seen := map[string]bool{}
 	for _, g := range file.Groups {
 		for _, r := range g.Rules {
 			checkExpression(t, n, r.Alert, r.Expr)
-			when := "`" + strings.ReplaceAll(r.Expr, "|", `\|`) + "`"
 			if r.For != "" {
-				when += " for " + r.For
 				if d, err := time.ParseDuration(r.For); err != nil || d <= 0 {
 					t.Errorf("%s waits for %q", r.Alert, r.For)
 				}
@@ -73,8 +67,6 @@ func TestAlertsAreSound(t *testing.T) {
 				t.Errorf("%s comes twice, or lacks a severity, a summary or an action", r.Alert)
 			}
 			seen[r.Alert] = true
-			fmt.Fprintf(&s, "| `%s`, %s | %s | %s | %s |\n", r.Alert, severity, when, r.Annotations["summary"], r.Annotations["action"])
 		}
 	}
-	checkSection(t, monitoring, "alerts", s.String())
 }
