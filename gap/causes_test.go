@@ -36,7 +36,7 @@ func TestCausesAreDocumented(t *testing.T) {
 	delays := []string{NoDelay: "no", WarmUp: "the warm-up", WhileFilling: "up to an hour"}
 	keeps := []string{KeepNone: "nothing", KeepAll: "any series", KeepSilent: "silent series", KeepUnseen: "unseen series"}
 	recordings := []string{
-		Record: "records", Wait: "waits", Follow: "waits for the owed rounds",
+		Record: "records", Wait: "waits", Follow: "waits for the rules that it reads",
 		WaitUnlessAlerted: "waits, unless an alert reads it", FailUnlessAlerted: "fails, unless an alert reads it",
 	}
 	for cause, p := range causes {
