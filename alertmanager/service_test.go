@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +14,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/cluster/lead/leadtest"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -281,13 +280,6 @@ func TestADamagedRowCostsThatRow(t *testing.T) {
 	})
 }
 
-func sizeFrom(variable string, otherwise int) int {
-	if n, err := strconv.Atoi(os.Getenv(variable)); err == nil {
-		return n
-	}
-	return otherwise
-}
-
 // TestKillsAtRandomMoments has a receiver that takes a second to answer. A notification
 // must come twice if the kill falls into that second, and else once.
 func TestKillsAtRandomMoments(t *testing.T) {
@@ -295,7 +287,7 @@ func TestKillsAtRandomMoments(t *testing.T) {
 		s.latency.Store(int64(time.Second))
 		random := rand.New(rand.NewPCG(1, 2))
 		p := s.start(Options{})
-		kills, doubles := sizeFrom("ALERT_KILLS", 24), 0
+		kills, doubles := seeds.Count(t, "ALERT_KILLS", 24, 200), 0
 		for i := range kills {
 			name := fmt.Sprint("A", i/2)
 			want, ends := "pager firing "+name, time.Now().Add(day)
@@ -319,7 +311,7 @@ func TestKillsAtRandomMoments(t *testing.T) {
 
 func TestManyAlertsResolveAfterAKill(t *testing.T) {
 	onSite(t, func(t *testing.T, s *site) {
-		count := sizeFrom("ALERT_COUNT", 1000)
+		count := seeds.Count(t, "ALERT_COUNT", 1000, 10_000)
 		p := s.start(Options{AlertsMax: count})
 		for i := range count {
 			p.send(0, fmt.Sprint("A", i/100), lease, "instance", fmt.Sprint(i))

@@ -21,6 +21,7 @@ import (
 
 	"github.com/varve-db/varve/e2e/processtest"
 	"github.com/varve-db/varve/internal/s3test"
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 // archiveKills is three nodes with an archive, and a twin without one.
@@ -38,13 +39,15 @@ type archiveKills struct {
 // TestArchiveThroughKills kills VARVE_ARCHIVE_KILLS nodes or a few more. VARVE_ARCHIVE_S3 may be the host:port of a real
 // server with the bucket "metrics".
 func TestArchiveThroughKills(t *testing.T) {
-	kills := processtest.Number(t, "VARVE_ARCHIVE_KILLS", 0)
+	kills := seeds.Count(t, "VARVE_ARCHIVE_KILLS", 0, 200)
 	if kills == 0 {
-		t.Skip("set VARVE_ARCHIVE_KILLS")
+		t.Skip("set VARVE_LONG")
 	}
 	endpoint := os.Getenv("VARVE_ARCHIVE_S3")
 	if endpoint == "" {
 		endpoint = s3test.Loopback(t).Endpoint()
+		t.Setenv("AWS_ACCESS_KEY_ID", "test")
+		t.Setenv("AWS_SECRET_ACCESS_KEY", "testtest")
 	}
 	if os.Getenv("AWS_ACCESS_KEY_ID") == "" || os.Getenv("AWS_SECRET_ACCESS_KEY") == "" {
 		t.Fatal("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")

@@ -25,6 +25,7 @@ import (
 
 	"github.com/varve-db/varve/e2e/processtest"
 	"github.com/varve-db/varve/forward/forwardtest"
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 var forwardProtocols = map[string]string{"1.0": "prometheus.WriteRequest", "2.0": "io.prometheus.write.v2.Request"}
@@ -120,7 +121,7 @@ func TestForwardingThroughKills(t *testing.T) {
 			}
 			const outageKills = 2
 			for range outageKills {
-				write(processtest.Number(t, "E2E_FORWARD_SAMPLES", 100_000) / forwardedSeries / outageKills)
+				write(seeds.Count(t, "E2E_FORWARD_SAMPLES", 100_000, 1_000_000) / forwardedSeries / outageKills)
 				n.flush()
 				n.Kill()
 				n.restart()

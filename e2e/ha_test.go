@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/e2e/processtest"
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 const pairTargets, pairSeries = 20, 5
@@ -30,7 +31,7 @@ type pairPace struct {
 	every                        time.Duration // between two failures
 }
 
-// TestPairOfPrometheusServers fails the elected one of two real servers. VARVE_HA_ROUNDS=10 runs it with
+// TestPairOfPrometheusServers fails the elected one of two real servers. The long form runs it with
 // Prometheus's usual interval and the default failover, for 50 minutes.
 func TestPairOfPrometheusServers(t *testing.T) {
 	if os.Getenv("E2E_WITHOUT_SENDERS") != "" {
@@ -38,8 +39,8 @@ func TestPairOfPrometheusServers(t *testing.T) {
 	}
 	t.Parallel()
 	pace := pairPace{time.Second, 500 * time.Millisecond, 4 * time.Second, 1, 12 * time.Second}
-	if os.Getenv("VARVE_HA_ROUNDS") != "" {
-		pace = pairPace{15 * time.Second, 5 * time.Second, 30 * time.Second, processtest.Number(t, "VARVE_HA_ROUNDS", 0), 150 * time.Second}
+	if rounds := seeds.Count(t, "VARVE_HA_ROUNDS", 0, 10); rounds > 0 {
+		pace = pairPace{15 * time.Second, 5 * time.Second, 30 * time.Second, rounds, 150 * time.Second}
 	}
 	pair := []string{"--ha.replica-label=prometheus_replica", "--ha.failover=" + pace.failover.String()}
 	t.Run("one node", func(t *testing.T) {
@@ -60,8 +61,9 @@ func TestPairOfPrometheusServers(t *testing.T) {
 // TestPairOfPrometheusServersFillsAShortStop restarts the elected server within the failover.
 // VARVE_HA_STOP_SECONDS says for how long it is away.
 func TestPairOfPrometheusServersFillsAShortStop(t *testing.T) {
-	if os.Getenv("VARVE_HA_STOP_SECONDS") == "" {
-		t.Skip("VARVE_HA_STOP_SECONDS is not set")
+	stop := time.Duration(seeds.Count(t, "VARVE_HA_STOP_SECONDS", 0, 8)) * time.Second
+	if stop == 0 {
+		t.Skip("set VARVE_LONG")
 	}
 	pace := pairPace{interval: 5 * time.Second, deadline: time.Second, failover: time.Minute}
 	n := newNode(t, "--ha.replica-label=prometheus_replica", "--ha.failover="+pace.failover.String())
@@ -79,7 +81,7 @@ func TestPairOfPrometheusServersFillsAShortStop(t *testing.T) {
 	elected := scrapeOn()
 	r := replicas[elected]
 	r.Kill()
-	time.Sleep(time.Duration(processtest.Number(t, "VARVE_HA_STOP_SECONDS", 0)) * time.Second)
+	time.Sleep(stop)
 	r.Process = processtest.Start(t, mustFind(t, "prometheus"), r.arguments...)
 	if now := scrapeOn(); now != elected {
 		t.Fatalf("%s is elected in place of %s", now, elected)

@@ -19,7 +19,7 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 	"github.com/zeebo/xxh3"
 
-	"github.com/varve-db/varve/e2e/processtest"
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 const (
@@ -158,7 +158,7 @@ func (n *node) roundTrip(v largeValue, chunked bool) {
 }
 
 func largeSize(t testing.TB, mebibytes int) int64 {
-	return int64(processtest.Number(t, "E2E_VALUE_MIB", mebibytes)) * mebibyte
+	return int64(seeds.Count(t, "E2E_VALUE_MIB", mebibytes, 1024)) * mebibyte
 }
 
 func TestLargeValueSurvivesKill(t *testing.T) {

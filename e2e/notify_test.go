@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/e2e/processtest"
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 const troubleRules = `groups:
@@ -47,10 +48,10 @@ func (n *node) setTrouble(id string, value int) {
 }
 
 // TestBothAlertmanagersNotifyAlike resolves an alert while the network is down. With
-// E2E_OUTAGE_SECONDS=60 the rules have their default resend delay too.
+// VARVE_LONG=1 the rules have their default resend delay too.
 func TestBothAlertmanagersNotifyAlike(t *testing.T) {
 	t.Parallel()
-	outage := time.Duration(processtest.Number(t, "E2E_OUTAGE_SECONDS", 1)) * time.Second
+	outage := time.Duration(seeds.Count(t, "E2E_OUTAGE_SECONDS", 1, 60)) * time.Second
 	embedded, outside := newWebhook(t), newWebhook(t)
 	target, err := url.Parse(startAlertmanager(t, outside.config()))
 	if err != nil {

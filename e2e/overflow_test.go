@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/e2e/processtest"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/keys/resp"
 )
 
@@ -144,7 +145,7 @@ func (m *overflowModel) verify() (present int) {
 // A Redis database and a named keyspace each hold five times their memory, which is
 // E2E_OVERFLOW_MIB. The server is killed E2E_OVERFLOW_KILLS times while all keys are rewritten.
 func TestOverflowHoldsFiveTimesItsMemory(t *testing.T) {
-	limit, address, random := processtest.Number(t, "E2E_OVERFLOW_MIB", 2)<<20, processtest.FreeAddress(t), dice(t)
+	limit, address, random := seeds.Count(t, "E2E_OVERFLOW_MIB", 2, 64)<<20, processtest.FreeAddress(t), dice(t)
 	// Beside the keys a node needs 128 MiB: the store's smallest cache, memtables and a checkpoint.
 	nodeBytes, keys := 2*limit+max(2*limit, 128<<20), 5*limit/overflowValueBytes
 	n := newNode(t, "--redis.listen="+address, fmt.Sprint("--storage.memory=", nodeBytes), fmt.Sprint("--redis.max-memory=", 2*limit),
@@ -167,7 +168,7 @@ func TestOverflowHoldsFiveTimesItsMemory(t *testing.T) {
 		m.write(1, func() {})
 	}
 	peak := n.peakDataBytes()
-	for round := range processtest.Number(t, "E2E_OVERFLOW_KILLS", 2) {
+	for round := range seeds.Count(t, "E2E_OVERFLOW_KILLS", 2, 10) {
 		var left atomic.Int64
 		left.Store(int64(keys/4 + random.IntN(keys/2)))
 		models[round%2].write(2+round, func() {

@@ -7,9 +7,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,6 +18,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/forward/forwardtest"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/series"
 )
 
@@ -539,11 +538,7 @@ func TestGapsOfOneCauseAreJoined(t *testing.T) {
 // TestRandomReceivers checks that accepted = confirmed + inferred + queued + in gaps, and that the queue drains.
 // VARVE_FORWARD_SEEDS says how many seeds run.
 func TestRandomReceivers(t *testing.T) {
-	seeds, err := strconv.ParseUint(os.Getenv("VARVE_FORWARD_SEEDS"), 10, 64)
-	if err != nil {
-		seeds = 6
-	}
-	for seed := range seeds {
+	for seed := range uint64(seeds.Count(t, "VARVE_FORWARD_SEEDS", 6, 1000)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { withNode(t, func(n *node) { meetRandomReceiver(n, seed) }) })
 	}
 }

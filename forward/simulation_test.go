@@ -6,8 +6,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -17,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 
 	"github.com/varve-db/varve/forward/forwardtest"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/series"
@@ -96,11 +95,7 @@ func (w *writer) request(d *dice) func(*series.Batch) {
 // TestSimulation runs concurrent writers with slow commits, flushes, crashes and a receiver that fails
 // before and after it has stored a request. VARVE_FORWARD_SEEDS says how many seeds run.
 func TestSimulation(t *testing.T) {
-	seeds, err := strconv.ParseUint(os.Getenv("VARVE_FORWARD_SEEDS"), 10, 64)
-	if err != nil {
-		seeds = 3
-	}
-	for seed := range seeds {
+	for seed := range uint64(seeds.Count(t, "VARVE_FORWARD_SEEDS", 3, 1000)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { withNode(t, func(n *node) { simulate(n, seed) }) })
 	}
 }

@@ -2,7 +2,6 @@ package query
 
 import (
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
@@ -73,10 +73,7 @@ func namingTenants(p parser.Parser, query string, random *rand.Rand) string {
 
 // CompareWithOneTenant asks two tenants, and one that has their label, the same. VARVE_SHARD_QUERIES says how many queries.
 func CompareWithOneTenant(t *testing.T, join Join) {
-	queries, err := strconv.Atoi(os.Getenv("VARVE_SHARD_QUERIES"))
-	if err != nil {
-		queries = 240
-	}
+	queries := seeds.Count(t, "VARVE_SHARD_QUERIES", 240, 20_000)
 	d := newDuel()
 	for seed := uint64(1); d.asked < queries && d.failed < d.failuresMax; seed++ {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {

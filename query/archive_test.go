@@ -1,12 +1,12 @@
 package query_test
 
 import (
-	"os"
 	"strconv"
 	"testing"
 
 	"github.com/varve-db/varve/archive/piece/piecetest"
 	"github.com/varve-db/varve/archive/source"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/server/local"
 )
@@ -15,10 +15,7 @@ import (
 //
 //test:unraced
 func TestDifferentialWithArchive(t *testing.T) {
-	worlds, err := strconv.ParseUint(os.Getenv("VARVE_ARCHIVE_WORLDS"), 10, 64)
-	if err != nil {
-		worlds = 8
-	}
+	worlds := uint64(seeds.Count(t, "VARVE_ARCHIVE_WORLDS", 8, 500))
 	for seed := uint64(1); seed <= worlds; seed++ {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			query.CompareWithTwin(t, seed, func(w query.World) query.Columnar { return archived(t, seed, w) })

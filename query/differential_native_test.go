@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/query/exec"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
@@ -30,10 +30,7 @@ import (
 //
 //test:unraced
 func TestDifferentialOfNativeRates(t *testing.T) {
-	worlds, err := strconv.ParseUint(os.Getenv("VARVE_NATIVE_WORLDS"), 10, 64)
-	if err != nil {
-		worlds = 10
-	}
+	worlds := uint64(seeds.Count(t, "VARVE_NATIVE_WORLDS", 10, 500))
 	var reads nativeReads
 	d := newDuel()
 	d.from = func(db *tsdb.DB) Columnar { return nativeSource{Local(db, series.DefaultTenant), &reads} }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os"
 	"slices"
 	"strconv"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/storage"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/query/exec"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/series/restrict"
@@ -32,10 +32,7 @@ func filterOf(t testing.TB, selectors ...string) *restrict.Filter {
 // CompareWithAllowedSeries asks a world through a filter, and a twin that has only the allowed series.
 // VARVE_SHARD_QUERIES says how many queries.
 func CompareWithAllowedSeries(t *testing.T, layout func(*testing.T, uint64, World, *restrict.Filter) (_ Ask, split bool)) {
-	queries, err := strconv.Atoi(os.Getenv("VARVE_SHARD_QUERIES"))
-	if err != nil {
-		queries = 480
-	}
+	queries := seeds.Count(t, "VARVE_SHARD_QUERIES", 480, 20_000)
 	const perWorld = 80
 	filters := [][]string{
 		{`{code!="404",instance!="1"}`},

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/tsdbutil"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/tsdbtest"
 )
@@ -93,10 +93,10 @@ func infoRequest(random *rand.Rand) Request {
 //
 //test:unraced
 func TestInfoAndRangeVectors(t *testing.T) {
-	worlds, _ := strconv.Atoi(os.Getenv("VARVE_INFO_WORLDS"))
+	worlds := seeds.Count(t, "VARVE_INFO_WORLDS", 15, 1000)
 	pairs := newDuel().pairs
 	outcomes := map[string]int{}
-	for seed := range uint64(max(worlds, 15)) {
+	for seed := range uint64(worlds) {
 		random := rand.New(rand.NewPCG(seed, 6))
 		s := infoWorld(t, random)
 		from := Local(s.DB(), series.DefaultTenant)

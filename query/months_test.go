@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"strconv"
 	"testing"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/storage"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -133,8 +133,8 @@ func (m *monthTwins) compare(state string, months int) {
 		m.Errorf("%s: %d months are read, want %d", state, used, months)
 	}
 	m.must(nil, q.Close())
-	queries, _ := strconv.Atoi(os.Getenv("VARVE_MONTH_QUERIES"))
-	for i := range max(queries, 30) {
+	queries := seeds.Count(m.T, "VARVE_MONTH_QUERIES", 30, 1000)
+	for i := range queries {
 		r, tenant := m.request(), series.TenantID(m.random.IntN(4)/3)
 		var days storage.Queryable = Local(m.days, tenant)
 		r.Coarsest = []plan.Coarsest{plan.Auto, plan.RawOnly}[i%2]

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"regexp"
 	"strconv"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/query/plan"
 )
@@ -126,10 +126,7 @@ func overlookSeams(want, got answer) {
 
 // CompareWithOneNode asks shards and one node the same. VARVE_SHARD_QUERIES says how many queries.
 func CompareWithOneNode(t *testing.T, layout Layout) {
-	queries, err := strconv.Atoi(os.Getenv("VARVE_SHARD_QUERIES"))
-	if err != nil {
-		queries = 480
-	}
+	queries := seeds.Count(t, "VARVE_SHARD_QUERIES", 480, 20_000)
 	const perWorld = 80
 	d := newDuel()
 	for seed := uint64(1); d.asked < queries && d.failed < d.failuresMax; seed++ {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"math"
 	"math/rand/v2"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/query/plan"
 )
 
@@ -131,9 +131,9 @@ func expandPods(random *rand.Rand, text string, depth int) string {
 
 // ComparePods asks one node once and the shards twice. VARVE_SHARD_QUERIES says how many random queries.
 func ComparePods(t *testing.T, w World, seed uint64, askShards Ask) {
-	queries, _ := strconv.Atoi(os.Getenv("VARVE_SHARD_QUERIES"))
+	queries := seeds.Count(t, "VARVE_SHARD_QUERIES", 100, 20_000)
 	random, whole, requests := rand.New(rand.NewPCG(seed, 9)), w.local(t), PodRequests()
-	for range cmp.Or(queries, 100) {
+	for range queries {
 		// A range shows the order of its series only through what picks among them.
 		text := pick(random, []string{`E`, `E`, `limitk(3, E)`, `topk(3, E)`, `avg G (E)`})
 		r := minutes(expandPods(random, text, 1+random.IntN(3)), podSteps)

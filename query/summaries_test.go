@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"strconv"
 	"testing"
 	"time"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/query/exec"
 	"github.com/varve-db/varve/query/merge"
@@ -146,10 +146,7 @@ func (w *longWorld) change() {
 //
 //test:unraced
 func TestSummariesAnswerAsPrometheus(t *testing.T) {
-	worlds, err := strconv.ParseUint(os.Getenv("VARVE_SUMMARY_WORLDS"), 10, 64)
-	if err != nil {
-		worlds = 4
-	}
+	worlds := uint64(seeds.Count(t, "VARVE_SUMMARY_WORLDS", 4, 200))
 	pairs := newDuel().pairs
 	for seed := range worlds {
 		w := newLongWorld(t, seed, []int64{hour, hour / 3, hour / 2, hour / 48}[seed%4])

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/cluster/sim"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -19,7 +20,7 @@ import (
 // goes what was acknowledged before, and what came after stays. Odd seeds number the deletions,
 // and log each again after later writes.
 func TestDeletionsInStorm(t *testing.T) {
-	for seed := range seeds(t, 2) {
+	for seed := range uint64(seeds.Count(t, "VARVE_SIM_SEEDS", 2, 200)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			sim.Run(t, seed, startNode, func(t *testing.T, w *sim.World) { deletions(t, w, seed%2 == 1) })
 		})

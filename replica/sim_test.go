@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/sim"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/series"
@@ -173,7 +173,7 @@ func (c *sender) step(w *sim.World, calm bool) {
 // messages. Each acknowledged sample is on every replica afterwards, and all hold the same.
 func TestReplicas(t *testing.T) {
 	length := time.Minute
-	for seed := range seeds(t, 3) {
+	for seed := range uint64(seeds.Count(t, "VARVE_SIM_SEEDS", 3, 200)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			var first uint64
 			for again := range 2 {
@@ -267,20 +267,6 @@ func meanwhile[T any](w *sim.World, f func() (T, error)) (result T, err error) {
 			w.Step()
 		}
 	}
-}
-
-// seeds returns how many runs VARVE_SIM_SEEDS asks for.
-func seeds(t *testing.T, few uint64) uint64 {
-	t.Helper()
-	text := os.Getenv("VARVE_SIM_SEEDS")
-	if text == "" {
-		return few
-	}
-	n, err := strconv.ParseUint(text, 10, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
 }
 
 // samplesOf returns the times of all samples by series.

@@ -140,7 +140,7 @@ func compareRun(t *testing.T, path string, ref *reference, total *tally) {
 	end := at.AddDate(0, 0, 7)
 	n.files, n.options.WarmUp, n.options.ResendDelay, n.options.Now = []string{path}, 0, 0, func() time.Time { return end }
 	n.start()
-	for range size("VARVE_ROUNDS", 30) {
+	for range seeds.Count(t, "VARVE_ROUNDS", 30, 120) {
 		if random.IntN(10) == 0 {
 			n.stop()
 			at = at.Add(time.Duration(random.IntN(8)) * time.Minute)

@@ -4,24 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv"
 )
-
-// size returns the number in an environment variable, for longer forms of a test.
-func size(variable string, otherwise int) int {
-	if n, err := strconv.Atoi(os.Getenv(variable)); err == nil {
-		return n
-	}
-	return otherwise
-}
 
 func TestRulesShareAWriteUnlessTheyReadEachOther(t *testing.T) {
 	for second, writes := range map[string]int64{
@@ -202,7 +193,7 @@ func TestManyRules(t *testing.T) {
 		return int(stats.HeapAlloc)
 	}
 	simulate(t, func(t *testing.T, n *node) {
-		total, before := size("VARVE_RULES", 200), heap()
+		total, before := seeds.Count(t, "VARVE_RULES", 200, 10_000), heap()
 		for g := range total / 20 {
 			var rules strings.Builder
 			for i := range 10 {

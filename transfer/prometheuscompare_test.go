@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -19,6 +18,7 @@ import (
 	promtsdb "github.com/prometheus/prometheus/tsdb"
 	"github.com/prometheus/prometheus/tsdb/tombstones"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/series"
 )
 
@@ -345,11 +345,7 @@ func sampleOf(t *testing.T, line string) (s namedTime) {
 //
 //test:unraced
 func TestRandomWaysBack(t *testing.T) {
-	seeds, err := strconv.Atoi(os.Getenv("VARVE_IMPORT_SEEDS"))
-	if err != nil {
-		seeds = 2
-	}
-	for seed := range seeds {
+	for seed := range seeds.Count(t, "VARVE_IMPORT_SEEDS", 2, 60) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(uint64(seed), 1))
 			p, own, to, owned := newPeer(t, false), t.TempDir(), newStored(t), collected{}

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +21,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb/tombstones"
 	"github.com/prometheus/prometheus/tsdb/tsdbutil"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
@@ -181,11 +181,7 @@ func (c collected) count(name string) int { return len(c) - len(c.without(`"`+na
 // TestRandomHistoriesOfPrometheus compares a takeover and an import with Prometheus, started again on the same folder.
 // VARVE_IMPORT_SEEDS sets the number of histories.
 func TestRandomHistoriesOfPrometheus(t *testing.T) {
-	seeds, err := strconv.Atoi(os.Getenv("VARVE_IMPORT_SEEDS"))
-	if err != nil {
-		seeds = 4
-	}
-	for seed := range seeds {
+	for seed := range seeds.Count(t, "VARVE_IMPORT_SEEDS", 4, 200) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			p := newPeer(t, seed%2 == 1)
 			p.live(rand.New(rand.NewPCG(uint64(seed), 0)))

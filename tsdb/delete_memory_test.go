@@ -17,6 +17,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/internal/spill"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -238,8 +239,7 @@ func TestUpkeepOfManySeriesIsBounded(t *testing.T) {
 		t.Skip("it collects the garbage over a hundred times")
 	}
 	const jobBytes = 2 << 20
-	n, _ := strconv.Atoi(os.Getenv("VARVE_UPKEEP_SERIES"))
-	n = cmp.Or(n, 20_000)
+	n := seeds.Count(t, "VARVE_UPKEEP_SERIES", 20_000, 200_000)
 	for _, sealed := range []bool{false, true} {
 		t.Run(fmt.Sprint("sealed=", sealed), func(t *testing.T) {
 			store := &probedStore{Store: memkv.New(memkv.Options{}), t: t}

@@ -22,6 +22,7 @@ import (
 	"github.com/varve-db/varve/archive/bucket"
 	"github.com/varve-db/varve/archive/catalog"
 	"github.com/varve-db/varve/internal/bubble"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/api"
@@ -122,8 +123,8 @@ func (s *script) Querier(mint, maxt int64) (storage.Querier, error) {
 
 //test:unraced
 func TestPrometheusScripts(t *testing.T) {
-	if os.Getenv("VARVE_ARCHIVE_LONG") == "" {
-		t.Skip("set VARVE_ARCHIVE_LONG")
+	if !seeds.Long() {
+		t.Skip("set VARVE_LONG")
 	}
 	engine := promqltest.NewTestEngineWithOpts(t, promql.EngineOpts{
 		MaxSamples: promqltest.DefaultMaxSamplesPerQuery, Timeout: time.Hour, NoStepSubqueryIntervalFn: func(int64) int64 { return 60_000 },
@@ -145,7 +146,7 @@ func TestFaultsNeverShortenAnAnswer(t *testing.T) {
 		func(b []byte) ([]byte, error) { b[len(b)/2]++; return b, nil },
 	}
 	stride := int64(5)
-	if os.Getenv("VARVE_ARCHIVE_LONG") != "" {
+	if seeds.Long() {
 		stride = 1
 	}
 	twin, live, failed := newNode(t, all), newNode(t, none), 0

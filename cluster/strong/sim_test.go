@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +20,7 @@ import (
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/sim"
 	"github.com/varve-db/varve/cluster/strong"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/keys/policy"
 	"github.com/varve-db/varve/keys/record"
 	"github.com/varve-db/varve/kv"
@@ -602,22 +602,9 @@ func run(t *testing.T, seed uint64, plant string) []string {
 	return c.problems
 }
 
-// seeds returns how many runs VARVE_SIM_SEEDS asks for.
-func seeds(t *testing.T, few int) uint64 {
-	text := os.Getenv("VARVE_SIM_SEEDS")
-	if text == "" {
-		return uint64(few)
-	}
-	n, err := strconv.Atoi(text)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return uint64(n)
-}
-
 // TestSimulation has clients read and write with conditions at three nodes, in a storm.
 func TestSimulation(t *testing.T) {
-	for seed := range seeds(t, 10) {
+	for seed := range uint64(seeds.Count(t, "VARVE_SIM_SEEDS", 10, 200)) {
 		for _, problem := range run(t, seed, "") {
 			t.Errorf("seed %d: %s", seed, problem)
 		}
@@ -628,7 +615,7 @@ func TestSimulation(t *testing.T) {
 func TestPlantedFaults(t *testing.T) {
 	for _, plant := range []string{"barrier", "fence", "confirmation"} {
 		t.Run(plant, func(t *testing.T) {
-			for seed := range seeds(t, 30) {
+			for seed := range uint64(seeds.Count(t, "VARVE_SIM_SEEDS", 30, 200)) {
 				if problems := run(t, seed, plant); len(problems) > 0 {
 					t.Logf("found with seed %d: %s", seed, problems[0])
 					return

@@ -34,10 +34,10 @@ const (
 // dist holds one release for the host, which all tests share.
 var dist string
 
-var longForms = os.Getenv("VARVE_SHARD_LONG") != ""
+var longForms = os.Getenv("VARVE_LONG") == "1"
 
 func TestMain(m *testing.M) {
-	err := os.Unsetenv("VARVE_SHARD_LONG") // The binary refuses a variable that is no setting.
+	err := os.Unsetenv("VARVE_LONG") // The binary refuses a variable that is no setting.
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -173,7 +173,7 @@ func TestChartHasAHookOnlyWhenItRemovesAShard(t *testing.T) {
 // skipUnlessLong guards the tests that grow a cluster. They need TMPDIR on a disk that is less than 80 % full.
 func skipUnlessLong(t *testing.T) {
 	if !longForms {
-		t.Skip("set VARVE_SHARD_LONG=1 to run shards as processes")
+		t.Skip("set VARVE_LONG=1 to run shards as processes")
 	}
 }
 

@@ -4,9 +4,7 @@ package answers
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,12 +24,12 @@ const (
 var oracleVariables = []string{"VARVE_REDIS", "VARVE_VALKEY"}
 
 func TestSameAnswers(t *testing.T) {
-	commands, _ := strconv.Atoi(os.Getenv("VARVE_COMMANDS"))
+	commands := seeds.Count(t, "VARVE_COMMANDS", 25_000, 1_000_000)
 	for _, protocol := range protocols {
 		t.Run("RESP"+protocol, func(t *testing.T) {
 			c := newComparison(t, protocol)
 			generator := memorytest.NewGenerator(seeds.Of(t), true)
-			for done := 0; done < cmp.Or(commands, 25_000) && len(c.differing) < differencesMax; done += roundCommands {
+			for done := 0; done < commands && len(c.differing) < differencesMax; done += roundCommands {
 				c.round(generator, roundCommands)
 			}
 			t.Logf("replies: %v", c.agreed)

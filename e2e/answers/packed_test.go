@@ -3,10 +3,7 @@
 package answers
 
 import (
-	"cmp"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"testing"
 	"time"
 
@@ -16,11 +13,11 @@ import (
 )
 
 func TestSameAnswersAcrossPacking(t *testing.T) {
-	commands, _ := strconv.Atoi(os.Getenv("VARVE_COMMANDS"))
+	commands := seeds.Count(t, "VARVE_COMMANDS", 8000, 30_000)
 	c := &comparison{subject: newSubject(t, "3"), agreed: map[string]int{}, differing: map[string]bool{}}
 	c.oracles = []*oracle{startOracle(t, "VARVE_VALKEY", "3")}
 	random := rand.New(rand.NewPCG(seeds.Of(t), 0))
-	for i := 0; i < cmp.Or(commands, 8000) && !c.diverged; i++ {
+	for i := 0; i < commands && !c.diverged; i++ {
 		c.run(memorytest.Tide(random, i))
 		c.databases[0].Tick(redisdb.Stamp{Now: time.Now().UnixMilli()}) // It packs what has shrunk.
 		if i%100 == 0 {

@@ -17,6 +17,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 const clients = 8
@@ -103,7 +105,7 @@ func (n *node) runTable(file string, d door) {
 		switch {
 		case e.kind == "last":
 			last.Go(func() { _, _ = send(n.t.Context(), d, e) }) // the stop cuts them off
-		case e.kind != "full" || os.Getenv("VARVE_BUDGET_FULL") != "":
+		case e.kind != "full" || seeds.Long():
 			n.check(d, e)
 		}
 	}

@@ -8,7 +8,7 @@
 //	constant NAME...         these cost little whatever they are sent; each is sent bare
 //	once REQUEST ==> REGEXP  one client sends it, to prepare data
 //	REQUEST ==> REGEXP       eight clients send it; one of the answers has to match
-//	full REQUEST ==> REGEXP  the same, only with VARVE_BUDGET_FULL
+//	full REQUEST ==> REGEXP  the same, only with VARVE_LONG
 //	last REQUEST             eight clients send it, and the node is stopped meanwhile
 //
 // In a request, <<3:a#,>> stands for a0,a1,a2, and a count may end in K or M. @ is the number of
@@ -19,7 +19,7 @@
 // The tests have the build tag e2e, and need Linux.
 //
 //	VARVE_BINARY       the server; without it one is built
-//	VARVE_BUDGET_FULL  adds the requests that take minutes
+//	VARVE_LONG         adds the requests that take minutes
 //
 // Read budget_test.go first.
 package budget

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -24,6 +23,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/varve-db/varve/e2e/processtest"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/keys/rdb/rdbtest"
 	"github.com/varve-db/varve/keys/resp"
 )
@@ -33,7 +33,7 @@ type call = func(context.Context) (string, error)
 // packedRequest is small as it is sent, and large once it is unpacked.
 type packedRequest struct {
 	name, want string
-	full       bool // only with VARVE_BUDGET_FULL
+	full       bool // only with VARVE_LONG
 	make       func(n *packedNode) call
 }
 
@@ -112,7 +112,7 @@ var packedRequests = []packedRequest{
 
 // TestPackedRequests sends each request alone and then eight times at once, while other clients write.
 func TestPackedRequests(t *testing.T) {
-	full := os.Getenv("VARVE_BUDGET_FULL") != ""
+	full := seeds.Long()
 	for _, r := range packedRequests {
 		if r.full && !full {
 			continue

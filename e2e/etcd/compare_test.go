@@ -15,6 +15,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 var rewrite = flag.Bool("rewrite", false, "record etcd's answers for the tests of keys/api/etcd")
@@ -56,7 +58,7 @@ func TestSameAnswersAsEtcd(t *testing.T) {
 	events := [2]*eventLog{{watch: connect(t, reference).Watch(t.Context(), "", options...)}, {watch: connect(t, varve).Watch(t.Context(), "", options...)}}
 	g, failures := &generator{Rand: newRandom(0)}, 0
 	var transcript strings.Builder
-	for i := range size("VARVE_CALLS", 500) {
+	for i := range seeds.Count(t, "VARVE_CALLS", 500, 30_000) {
 		c := g.call()
 		if c.method == pb.KV_Compact_FullMethodName {
 			compareEvents(t, events, g.revision)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/e2e/processtest"
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 // clusterClients runs the three clients of Redis Cluster against a node while change does.
@@ -67,14 +68,14 @@ func TestOneNodeIsAClusterOfOneMaster(t *testing.T) {
 	spawn(t, nil, n.Binary, "check", "--storage.path="+n.Folder).succeed()
 }
 
-// With VARVE_SHARD_LONG=1 there are 300,000 keys, and the pause is bounded.
+// With VARVE_LONG=1 there are 300,000 keys, and the pause is bounded.
 func TestClusterClientsLoseNoWriteDuringAGrow(t *testing.T) {
 	cluster := processtest.NewCluster(t, 3)
 	cluster.Add(3)
 	nodes := startCluster(t, cluster)
 	first := nodes[0]
 	await(t, "the first shard serves", func() bool { return strings.Contains(first.dial().Do("CLUSTER", "INFO"), "known_nodes:3") })
-	keys, long := 20_000, os.Getenv("VARVE_SHARD_LONG") != ""
+	keys, long := 20_000, seeds.Long()
 	if long {
 		keys = 300_000
 	}

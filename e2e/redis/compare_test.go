@@ -90,7 +90,7 @@ func TestRandomLuaAsRedis(t *testing.T) {
 		text := expression(random.IntN(depth)) + " " + pick(random, "+|-|*|..|<|>=|==|~=|and|or|or|%7+|/4-") + " " + expression(depth-1)
 		return pick(random, text+"|("+text+")")
 	}
-	for range processtest.Number(t, "VARVE_REQUESTS", 3000) / 2 {
+	for range seeds.Count(t, "VARVE_REQUESTS", 3000, 1_000_000) / 2 {
 		for _, request := range [][]string{
 			{
 				"EVAL", "return {{pcall(string.find,ARGV[1],ARGV[2])},{pcall(string.gsub,ARGV[1],ARGV[2],'<%1>')}}", "0", several("a|ab|B|1| |(|)|-|]"),

@@ -12,8 +12,8 @@
 //	VARVE_CUTS        random cuts whose merges are compared with Valkey, or else with Redis
 //	VARVE_KEYS        keys in the benchmarks of memory
 //	VARVE_LOAD        a part of the names of the rows that BenchmarkProcessorTime runs
-//	VARVE_SHARD_LONG  300,000 keys lie under the clients of Redis Cluster, which may pause for 2 s
-//	VARVE_PLANTED=1   also builds servers with planted bugs, which must be noticed
+//	VARVE_LONG=1      300,000 keys lie under the clients of Redis Cluster, which may pause for 2 s;
+//	                  also builds servers with planted bugs, which must be noticed
 //
 // Read server_test.go first.
 package redis

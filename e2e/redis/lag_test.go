@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/e2e/processtest"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/keys/resp/resptest"
 	transfer "github.com/varve-db/varve/transfer/redis"
 )
@@ -226,7 +227,7 @@ func (m *move) awaitFollowing(l *laggingImport) {
 func TestRandomHistoriesAreEqualAfterLag(t *testing.T) {
 	t.Parallel()
 	const historiesPerPause = 200
-	count, seed := processtest.Number(t, "VARVE_LAG_HISTORIES", 600), processtest.Number(t, "VARVE_LAG_SEED", 1)
+	count, seed := seeds.Count(t, "VARVE_LAG_HISTORIES", 600, 10_000), processtest.Number(t, "VARVE_LAG_SEED", 1)
 	eachMove(t, func(m *move) {
 		c := m.source.dial()
 		var histories []*history

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/varve-db/varve/e2e/processtest"
 	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/keys/resp/resptest"
 )
@@ -210,7 +209,7 @@ func dialMergeOracle(t *testing.T) *resptest.Conn {
 func TestMergesEqualSomeOrderOnOneServer(t *testing.T) {
 	server := dialMergeOracle(t)
 	dice := rand.New(rand.NewPCG(seeds.Of(t), 0))
-	count := processtest.Number(t, "VARVE_CUTS", 600)
+	count := seeds.Count(t, "VARVE_CUTS", 600, 50_000)
 	listed, failed := 0, 0
 	for i := 0; i < count && failed < 10; i++ {
 		story := drawCut(dice)

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/varve-db/varve/e2e/processtest"
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 // fillScript makes the keys from ARGV[1] to ARGV[2], of eight kinds. The first ones need several pieces.
@@ -145,7 +146,7 @@ func (p *process) awaitText(text string) {
 // VARVE_MOVE_KEYS sets the number of keys.
 func TestKeysMoveInAndBack(t *testing.T) {
 	t.Parallel()
-	keys := processtest.Number(t, "VARVE_MOVE_KEYS", 500)
+	keys := seeds.Count(t, "VARVE_MOVE_KEYS", 500, 1_000_000)
 	eachMove(t, func(m *move) {
 		m.overKeys(m.source, fillScript, keys)
 		m.atSource("SELECT 9;XGROUP CREATE empty g $ MKSTREAM")

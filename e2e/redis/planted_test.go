@@ -9,12 +9,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 // plant builds a server in which one text of one file is replaced. The file stays as it is.
 func plant(t *testing.T, file, right, wrong string) string {
-	if os.Getenv("VARVE_PLANTED") == "" {
-		t.Skip("set VARVE_PLANTED=1 to build servers with planted bugs")
+	if !seeds.Long() {
+		t.Skip("set VARVE_LONG=1 to build servers with planted bugs")
 	}
 	source, err := os.ReadFile(filepath.Join("../..", file))
 	if check(t, err); strings.Count(string(source), right) != 1 {

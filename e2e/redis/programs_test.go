@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/e2e/processtest"
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 // python is the interpreter for which Debian installs its packages.
@@ -98,7 +99,7 @@ func TestQueuesLoseNoJobWhenKilled(t *testing.T) {
 	for _, q := range queues(installPrograms(t)) {
 		t.Run(q.name, func(t *testing.T) {
 			t.Parallel()
-			if lost := q.run(t, binary, processtest.Number(t, "VARVE_JOBS", 600), patience); lost != 0 {
+			if lost := q.run(t, binary, seeds.Count(t, "VARVE_JOBS", 600, 25_000), patience); lost != 0 {
 				t.Errorf("%d jobs were never done", lost)
 			}
 		})

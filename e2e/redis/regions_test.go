@@ -74,7 +74,7 @@ func TestRandomPipelinesOnAReplicatedDatabaseAsRedis(t *testing.T) {
 	eu, us := startRegions(t)
 	varve, conn := eu.client()
 	generator := memorytest.NewGenerator(seeds.Of(t), true)
-	for round := range processtest.Number(t, "VARVE_REQUESTS", 3000) / 10 {
+	for round := range seeds.Count(t, "VARVE_REQUESTS", 3000, 1_000_000) / 10 {
 		if round%20 == 0 {
 			generator.Refocus()
 		}

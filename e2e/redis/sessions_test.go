@@ -149,7 +149,7 @@ func compareSessions(t *testing.T, steps []string) (transcript []string) {
 }
 
 func TestRandomSessionsAsRedisOrValkey(t *testing.T) {
-	compareSessions(t, randomSteps(seeds.Of(t), processtest.Number(t, "VARVE_REQUESTS", 3000)))
+	compareSessions(t, randomSteps(seeds.Of(t), seeds.Count(t, "VARVE_REQUESTS", 3000, 1_000_000)))
 }
 
 func TestRecordedSessions(t *testing.T) {

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strconv"
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/series"
 )
 
@@ -91,8 +91,7 @@ func (f *faulty) step(n *node, random *rand.Rand, acknowledged *[faultTargets][]
 
 // TestNoHoleThatAReplicaCouldHaveFilled lets both replicas fail, also together. VARVE_HA_SEEDS says how many seeds run.
 func TestNoHoleThatAReplicaCouldHaveFilled(t *testing.T) {
-	seeds, _ := strconv.Atoi(cmp.Or(os.Getenv("VARVE_HA_SEEDS"), "6"))
-	for seed := range uint64(seeds) {
+	for seed := range uint64(seeds.Count(t, "VARVE_HA_SEEDS", 6, 300)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			n, random := newNode(t, nil), rand.New(rand.NewPCG(seed, 83))
 			interval := []int64{15_000, 5000, 1000}[seed%3]

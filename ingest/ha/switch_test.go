@@ -3,12 +3,12 @@ package ha
 import (
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"strconv"
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/series"
 )
 
@@ -56,10 +56,7 @@ func (s *sender) step(n *node, random *rand.Rand) {
 
 // TestSwitchesLeaveNoGapAndNoReset kills the elected replica or cuts it off. VARVE_HA_SWITCHES says how often.
 func TestSwitchesLeaveNoGapAndNoReset(t *testing.T) {
-	switches := 40
-	if text := os.Getenv("VARVE_HA_SWITCHES"); text != "" {
-		switches, _ = strconv.Atoi(text)
-	}
+	switches := seeds.Count(t, "VARVE_HA_SWITCHES", 40, 5000)
 	for _, version := range []int{1, 2} {
 		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
 			n := newNode(t, nil)

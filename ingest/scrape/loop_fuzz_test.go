@@ -10,9 +10,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -28,6 +26,7 @@ import (
 	"github.com/prometheus/prometheus/util/osutil"
 
 	"github.com/varve-db/varve/internal/bubble"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
@@ -54,16 +53,13 @@ func FuzzLoopAgainstPrometheus(f *testing.F) {
 
 // TestLoopsAgreeWithPrometheus runs as many seeds as VARVE_SCRAPE_SEEDS says.
 func TestLoopsAgreeWithPrometheus(t *testing.T) {
-	seeds, err := strconv.Atoi(os.Getenv("VARVE_SCRAPE_SEEDS"))
-	if err != nil {
-		seeds = 4
-	}
+	count := seeds.Count(t, "VARVE_SCRAPE_SEEDS", 4, 1000)
 	repeated := 0
-	for seed := range seeds {
+	for seed := range count {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { repeated += duel(t, uint64(seed), "", "", Features{}) })
 	}
-	t.Logf("%d of %d scrapes took the fast path", repeated, seeds*duelScrapes)
-	if repeated < seeds*duelScrapes/20 {
+	t.Logf("%d of %d scrapes took the fast path", repeated, count*duelScrapes)
+	if repeated < count*duelScrapes/20 {
 		t.Error("too few")
 	}
 }

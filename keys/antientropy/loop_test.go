@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/varve-db/varve/internal/bubble"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/keys/crdt"
 	"github.com/varve-db/varve/kv"
@@ -537,12 +537,8 @@ func TestDailyComparisonKeepsToItsRate(t *testing.T) {
 	})
 }
 
-// VARVE_ROWS=1000000 is the long form.
 func TestVanishedRowsReturnAndFewAreSent(t *testing.T) {
-	rows, err := strconv.Atoi(os.Getenv("VARVE_ROWS"))
-	if err != nil {
-		rows = 3000
-	}
+	rows := seeds.Count(t, "VARVE_ROWS", 3000, 1_000_000)
 	inBubble(t, Options{}, func(t *testing.T, f *fleet) {
 		f.boot("a", "b", "c")
 		var lost []string

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 // plantedBug replaces one text of a file. The simulation has to notice it in the world with these faults.
@@ -78,8 +80,8 @@ var plantedBugs = []plantedBug{
 
 // TestPlantedBugsAreNoticed compiles the tests anew with one text replaced. The files stay as they are.
 func TestPlantedBugsAreNoticed(t *testing.T) {
-	if os.Getenv("VARVE_PLANTED") == "" {
-		t.Skip("set VARVE_PLANTED=1 to compile with planted bugs")
+	if !seeds.Long() {
+		t.Skip("set VARVE_LONG=1 to compile with planted bugs")
 	}
 	for _, bug := range plantedBugs {
 		t.Run(bug.name, func(t *testing.T) {

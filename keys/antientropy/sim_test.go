@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -57,10 +56,7 @@ func TestSimulation(t *testing.T) {
 	if with, ok := os.LookupEnv("VARVE_SIM_WITH"); ok {
 		worlds = []string{with}
 	}
-	count, err := strconv.Atoi(os.Getenv("VARVE_SIM_SEEDS"))
-	if err != nil {
-		count = 2
-	}
+	count := seeds.Count(t, "VARVE_SIM_SEEDS", 2, 200)
 	first := seeds.Of(t)
 	for _, with := range worlds {
 		for i := 0; i < count && !t.Failed(); i++ {

@@ -117,7 +117,7 @@ func (b *bank) audit(ctx context.Context) error {
 // VARVE_KILLS is the number of power cuts.
 func TestBankKeepsItsMoneyThroughPowerCuts(t *testing.T) {
 	random, files, b := rand.New(rand.NewPCG(seeds.Of(t), 0)), fault.NewCrashableFS(), &bank{}
-	for round, cuts := 0, scaled("VARVE_KILLS", 3); round <= cuts && !t.Failed(); round++ {
+	for round, cuts := 0, seeds.Count(t, "VARVE_KILLS", 3, 50); round <= cuts && !t.Failed(); round++ {
 		store, err := pebblekv.Open("/data", pebblekv.Options{FS: files, Reserve: -1, Fatal: func(err error) { t.Error(err) }})
 		must(t, err)
 		b.fixture = fixtureOn(t, store, Options{})

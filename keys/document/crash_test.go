@@ -135,7 +135,7 @@ func TestIndexesEqualARebuildAfterPowerCuts(t *testing.T) {
 		return fixtureOn(t, store, Options{}), store
 	}
 	f, store := open()
-	c, interrupted, rounds := newChurn(f, t), 0, scaled("VARVE_KILLS", 4)
+	c, interrupted, rounds := newChurn(f, t), 0, seeds.Count(t, "VARVE_KILLS", 4, 50)
 	for round := range rounds {
 		stop := c.start(f, round, seed)
 		c.await(random.IntN(8) << random.IntN(5))
@@ -203,7 +203,7 @@ func TestIndexesEqualARebuildAfterChangesOfLeader(t *testing.T) {
 	seed, rows := seeds.Of(t), &shared{Store: memkv.New(memkv.Options{})}
 	random, f := rand.New(rand.NewPCG(seed, 0)), fixtureOn(t, node{rows, 0}, Options{})
 	c := newChurn(f, t)
-	for round := range scaled("VARVE_KILLS", 3) {
+	for round := range seeds.Count(t, "VARVE_KILLS", 3, 50) {
 		stop := c.start(f, round, seed)
 		c.await(random.IntN(8) << random.IntN(5))
 		rows.mu.Lock()

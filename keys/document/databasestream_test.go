@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/keys/document/value"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/memkv"
@@ -66,7 +67,7 @@ func (f *fixture) changeAtRandom(random *rand.Rand, step int) (events []string) 
 
 // With a clock that goes back, only the order among collections may differ.
 func TestDatabaseStreamTellsEachChangeOnceFromEachToken(t *testing.T) {
-	for seed := range uint64(scaled("VARVE_STREAM_SEEDS", 4)) {
+	for seed := range uint64(seeds.Count(t, "VARVE_STREAM_SEEDS", 4, 200)) {
 		f, random, jumps := newFixture(t), rand.New(rand.NewPCG(seed, 1)), seed%2 == 1
 		live, began := f.watchApp(WatchOptions{}), f.options.Now()
 		var want, got, tokens []string

@@ -185,7 +185,7 @@ func (d *dataset) condition(f datasetField, place float64) string {
 
 // Small pages make the planner change its mind. VARVE_CHANGES is how many queries have to do so.
 func TestQueriesThatChangeTheirPlanEqualAScan(t *testing.T) {
-	for seed, changed := seeds.Of(t), 0; changed < scaled("VARVE_CHANGES", 8); seed++ {
+	for seed, changed := seeds.Of(t), 0; changed < seeds.Count(t, "VARVE_CHANGES", 8, 80); seed++ {
 		d, f := newDataset(seed, 600), newFixture(t)
 		d.padding = 0
 		f.index(d.indexes...)

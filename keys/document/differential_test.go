@@ -173,7 +173,7 @@ func (w *world) compare(q Query, got, want []bson.Raw) {
 //
 //test:unraced
 func TestIndexedQueriesEqualTheNaiveMatcher(t *testing.T) {
-	seed, wanted := seeds.Of(t), scaled("VARVE_FILTERS", 400)
+	seed, wanted := seeds.Of(t), seeds.Count(t, "VARVE_FILTERS", 400, 50_000)
 	filters, indexed, plans := 0, 0, 0
 	for ; indexed < wanted; seed++ {
 		w := newWorld(t, seed)

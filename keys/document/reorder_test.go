@@ -36,7 +36,7 @@ func TestReorderedStagesGiveTheWrittenResult(t *testing.T) {
 	_, err := f.resultsOf(copying)
 	must(t, err)
 	barrier := parse("{'$unionWith':'nothing'}") // no stage passes it
-	rounds, compared := scaled("VARVE_PIPELINES", 300), 0
+	rounds, compared := seeds.Count(t, "VARVE_PIPELINES", 300, 30_000), 0
 	for i := range rounds {
 		stages, ordered := g.Arranged(true)
 		a := Aggregation{Stages: stages, NoDisk: i%5 == 0, Collation: parse("%s", []string{"", caseless}[i%2])}

@@ -231,7 +231,7 @@ func (w runs) samePagesAsScan(q Query) Explanation {
 // VARVE_SHORTCUTS is how many plans of each kind have to run.
 func TestShortcutsEqualACollectionScan(t *testing.T) {
 	var groups, distincts, merges int
-	for seed, wanted := seeds.Of(t), scaled("VARVE_SHORTCUTS", 2); min(groups, distincts, merges) < wanted; seed++ {
+	for seed, wanted := seeds.Of(t), seeds.Count(t, "VARVE_SHORTCUTS", 2, 300); min(groups, distincts, merges) < wanted; seed++ {
 		w := newRuns(t, seed)
 		for range 30 {
 			filter := "{'$and':[" + w.condition() + "," + w.one("{}", w.condition()) + "]}"

@@ -54,7 +54,7 @@ func TestCountsEqualWalks(t *testing.T) {
 		s, _ := start(t, memkv.New(memkv.Options{}), Options{})
 		random, compacted, refused := rand.New(rand.NewPCG(seeds.Of(t), 0)), int64(2), errors.New("refused")
 		putNumbered(t, s, keys)
-		for step := range size("VARVE_STEPS", 150) {
+		for step := range seeds.Count(t, "VARVE_STEPS", 150, 1500) {
 			span := Span{numbered(random.IntN(100)), [][]byte{nil, numbered(keys - 50)}[random.IntN(2)]}
 			outcome := []error{nil, nil, refused}[random.IntN(3)]
 			err := s.Update(t.Context(), func(w *Write) error {

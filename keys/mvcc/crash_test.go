@@ -99,7 +99,7 @@ func (s *shown) load(t *testing.T, store *Store, round int) (stop func()) {
 func TestPowerCuts(t *testing.T) {
 	random := rand.New(rand.NewPCG(seeds.Of(t), 0))
 	files, told := fault.NewCrashableFS(), &shown{values: map[int64]string{}}
-	for round := range size("VARVE_POWER_CUTS", 8) + 1 {
+	for round := range seeds.Count(t, "VARVE_POWER_CUTS", 8, 100) + 1 {
 		rows, err := pebblekv.Open("store", pebblekv.Options{FS: slowSyncs{files}, Reserve: -1})
 		must(t, err)
 		s, stop := start(t, rows, Options{})

@@ -176,7 +176,7 @@ func TestRandomOperationsMatchModel(t *testing.T) {
 		}
 		_, err := s.Grant(t.Context(), 1, TTLMax)
 		must(t, err)
-		for range size("VARVE_STEPS", 3000) {
+		for range seeds.Count(t, "VARVE_STEPS", 3000, 30_000) {
 			switch n := m.random.IntN(100); {
 			case n < 45:
 				m.write()

@@ -65,7 +65,7 @@ func TestPowerCuts(t *testing.T) {
 		o.largeElements = 1
 		o.extended = true
 		var tails [][]byte
-		for round := range size("VARVE_POWER_CUTS", 6) + 1 {
+		for round := range seeds.Count(t, "VARVE_POWER_CUTS", 6, 1000) + 1 {
 			passed := t.Run(fmt.Sprint(durability, round), func(t *testing.T) {
 				store, first, second := openPebble(t, files, "store"), &tailFile{}, &tailFile{}
 				must(t, Recover(store, tails...))

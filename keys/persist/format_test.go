@@ -41,7 +41,7 @@ func TestCommandsOfAReleaseKeepItsFormat(t *testing.T) {
 		files := vfs.NewMem()
 		store, o := openPebble(t, files, "store"), Options{Now: frozenClock, Policies: make([]Policy, 2), largeElements: 1}
 		s, commands := openSet(t, store, o), memorytest.NewGenerator(seeds.Of(t), false)
-		for i := range size("VARVE_FORMAT_COMMANDS", 10_000) {
+		for i := range seeds.Count(t, "VARVE_FORMAT_COMMANDS", 10_000, 100_000) {
 			if i%50 == 0 {
 				commands.Refocus()
 			}

@@ -59,7 +59,7 @@ func TestInterruptedCheckpointsRenameAndTrimOnce(t *testing.T) {
 		return sum
 	}
 	s := openSet(t, store, o)
-	for round := range size("VARVE_INTERRUPTIONS", 40) {
+	for round := range seeds.Count(t, "VARVE_INTERRUPTIONS", 40, 500) {
 		s.Lock()
 		for range 1 + r.IntN(20) {
 			shuffleLocked(s, r)

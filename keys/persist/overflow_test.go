@@ -57,7 +57,7 @@ func TestOverflowKeepsFiveTimesItsMemory(t *testing.T) {
 	o := Options{Policies: []Policy{{Durability: Always, MaxMemory: limit, Overflow: true}}, Counters: &Counters{}}
 	var versions [writers][keys]int // 0: absent
 	value := func(version int) string { return fmt.Sprintf("%0*d", valueBytes, version)[:valueBytes*min(version, 1)] }
-	for round := range size("VARVE_POWER_CUTS", 4) {
+	for round := range seeds.Count(t, "VARVE_POWER_CUTS", 4, 1000) {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
 			s := openSet(t, openPebble(t, files, "store"), o)
 			var running sync.WaitGroup

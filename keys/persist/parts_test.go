@@ -60,7 +60,7 @@ func TestInterruptedCheckpointIsRepeated(t *testing.T) {
 	store, generator := memkv.New(memkv.Options{}), memorytest.NewGenerator(seeds.Of(t), true)
 	frozen, interrupted := Options{Now: frozenClock}, 0
 	s := openSet(t, store, frozen)
-	for round := range size("VARVE_INTERRUPTIONS", 60) {
+	for round := range seeds.Count(t, "VARVE_INTERRUPTIONS", 60, 500) {
 		generator.Refocus()
 		for range 3 {
 			s.Lock()
@@ -103,7 +103,7 @@ func storedDigests(t *testing.T, s *Set) []uint64 {
 // The interrupted checkpoints build, change and remove the index of expiry times.
 func TestInterruptedCheckpointKeepsTheIndexExact(t *testing.T) {
 	store, random := memkv.New(memkv.Options{}), rand.New(rand.NewPCG(seeds.Of(t), 0))
-	for round := range size("VARVE_INTERRUPTIONS", 60) {
+	for round := range seeds.Count(t, "VARVE_INTERRUPTIONS", 60, 500) {
 		var w effect.Writer
 		indexed := round%5 != 4
 		if w.Append(effect.RemoveMeta, nil, 0, []byte(rows.IndexMeta), nil); indexed {

@@ -13,6 +13,7 @@ import (
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/sim"
 	"github.com/varve-db/varve/cluster/strong"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 )
@@ -113,7 +114,7 @@ func (c *trial) ask(s *Set, write bool) bool {
 
 // TestSimulation has power losses, cuts and lost messages. VARVE_SIM_SEEDS sets the runs.
 func TestSimulation(t *testing.T) {
-	for seed := range uint64(size("VARVE_SIM_SEEDS", 2)) {
+	for seed := range uint64(seeds.Count(t, "VARVE_SIM_SEEDS", 2, 1000)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			c := &trial{t: t}
 			sim.Run(t, seed, c.start, c.run)

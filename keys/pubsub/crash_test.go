@@ -5,8 +5,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -171,8 +169,7 @@ func runPowerCuts(t *testing.T, cuts int, planted bool) error {
 
 // VARVE_POWER_CUTS sets the number of cuts.
 func TestMessagesSurvivePowerCuts(t *testing.T) {
-	cuts, _ := strconv.Atoi(os.Getenv("VARVE_POWER_CUTS"))
-	must(t, runPowerCuts(t, cmp.Or(cuts, 8), false))
+	must(t, runPowerCuts(t, seeds.Count(t, "VARVE_POWER_CUTS", 8, 100), false))
 }
 
 func TestAnAnswerBeforeItsPositionIsSafeIsNoticed(t *testing.T) {

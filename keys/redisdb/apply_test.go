@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -22,13 +21,13 @@ import (
 //test:unraced
 func TestEffectsReproduceTheKeyspace(t *testing.T) {
 	const roundCommands = 500
-	commands, _ := strconv.Atoi(os.Getenv("VARVE_COMMANDS"))
+	commands := seeds.Count(t, "VARVE_COMMANDS", 40_000, 1_000_000)
 	seed := seeds.Of(t)
 	random, generator, d := rand.New(rand.NewPCG(seed, 1)), memorytest.NewGenerator(seed, false), newDisk(t)
 	replica := newSession(t, Options{HashSeed: 7, MaxMemory: 1, Eviction: AllKeysRandom})
 	replica.setStamp(Stamp{Now: 1 << 60, Seed: 9})
 	now, expired, evicted := int64(1000), int64(0), int64(0)
-	for round := range cmp.Or(commands, 40_000) / roundCommands {
+	for round := range commands / roundCommands {
 		leader := d.open(Options{
 			HashSeed: random.Uint64(), MaxMemory: 40_000 * random.Int64N(6), Eviction: Eviction(random.IntN(8)), LargeElements: round % 3,
 		})

@@ -1,12 +1,10 @@
 package redisdb
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -132,7 +130,7 @@ var unrepeatable = strings.Fields("spop srandmember hrandfield zrandmember rando
 // the lock go stale, the overflow is turned off and on, and the DB restarts.
 func TestOverflowChangesNoAnswer(t *testing.T) {
 	const roundCommands = 400
-	commands, _ := strconv.Atoi(os.Getenv("VARVE_COMMANDS"))
+	commands := seeds.Count(t, "VARVE_COMMANDS", 16_000, 1_000_000)
 	seed := seeds.Of(t)
 	for _, ordered := range []bool{false, true} {
 		random, generator := rand.New(rand.NewPCG(seed, 2)), memorytest.NewGenerator(seed, false)
@@ -140,7 +138,7 @@ func TestOverflowChangesNoAnswer(t *testing.T) {
 		subject, model := newOverflowing(t, options), newSession(t, Options{NoEffects: true})
 		model.Other = model.DB
 		var drops, expired int64
-		for round := range cmp.Or(commands, 16_000) / 2 / roundCommands {
+		for round := range commands / 2 / roundCommands {
 			overflows := random.IntN(5) > 0
 			if generator.Refocus(); random.IntN(3) == 0 {
 				drops, expired = drops+subject.stats.drops, expired+subject.stats.expired

@@ -3,10 +3,10 @@ package redisdb
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/keys/redisdb/memorytest"
 )
 
@@ -40,7 +40,7 @@ func TestLargeBitmaps(t *testing.T) {
 		getbit b 4294967295 -> :0
 		exists b -> :0`)
 	bit := 1<<32 - 1
-	if os.Getenv("VARVE_COMMANDS") == "" {
+	if !seeds.Long() {
 		bit = 1 << 29
 	}
 	s, d := newSession(t, Options{}), newDisk(t)

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/query/changes/fleettest"
 	"github.com/varve-db/varve/series"
 )
@@ -48,7 +49,7 @@ func (in *incident) ask(scope ...*labels.Matcher) {
 }
 
 // eachIncident runs the subtests kind/seed. VARVE_CHANGES_SEEDS is a count or a range such as 100-119.
-// Without it there is one seed, and -short takes only the given kinds.
+// Without it, -short takes only the given kinds.
 func eachIncident(t *testing.T, short []string, test func(kind string, in *incident)) {
 	kinds := slices.Concat(fleettest.Faults(), fleettest.Harmless())
 	asked := os.Getenv("VARVE_CHANGES_SEEDS")
@@ -56,7 +57,7 @@ func eachIncident(t *testing.T, short []string, test func(kind string, in *incid
 		kinds = short
 	}
 	if !strings.Contains(asked, "-") {
-		asked = "1-" + cmp.Or(asked, "1")
+		asked = "1-" + strconv.Itoa(seeds.Count(t, "VARVE_CHANGES_SEEDS", 1, 20))
 	}
 	var first, last uint64
 	if _, err := fmt.Sscanf(asked, "%d-%d", &first, &last); err != nil || first > last {

@@ -1,12 +1,9 @@
 package catchup
 
 import (
-	"cmp"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
@@ -14,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/varve-db/varve/internal/bubble"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/series"
@@ -145,8 +143,7 @@ func TestForceCopiesWhatWasLeftOut(t *testing.T) {
 }
 
 func TestRandomCopiesRepeatNoRoundAndKeepSubsetsWhole(t *testing.T) {
-	seeds, _ := strconv.ParseUint(os.Getenv("VARVE_REPEATS_SEEDS"), 10, 64)
-	for seed := range cmp.Or(seeds, 30) {
+	for seed := range uint64(seeds.Count(t, "VARVE_REPEATS_SEEDS", 30, 3000)) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		every := []int64{1000, 60_000, 3_600_000, 86_400_000, 7 * 86_400_000}[r.IntN(5)]
 		phase := 1 + r.Int64N(every-1)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/region/residency/residencytest"
 )
 
@@ -47,7 +48,7 @@ func TestEveryOrderOfFourRegions(t *testing.T) {
 	stories["merge"] = residencytest.Story{{two, four}, {two, four}, {"ap cn", four}, {"ap cn", four}}
 	for name, story := range stories {
 		t.Run(name, func(t *testing.T) {
-			t.Log(residencytest.EveryOrder(t, subject(t), story, !residencytest.Long()), "states")
+			t.Log(residencytest.EveryOrder(t, subject(t), story, !seeds.Long()), "states")
 		})
 	}
 }
@@ -55,7 +56,7 @@ func TestEveryOrderOfFourRegions(t *testing.T) {
 // Each of four regions goes on to declare any set that names it. The short form takes every 61st combination.
 func TestEveryOrderOfEveryChange(t *testing.T) {
 	stride, states := 61, 0
-	if residencytest.Long() {
+	if seeds.Long() {
 		stride = 1
 	}
 	for _, first := range [][]string{

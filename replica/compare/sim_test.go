@@ -3,7 +3,6 @@ package compare
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/sim"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/replica"
@@ -173,7 +173,7 @@ func (o *observer) look(id uint64) {
 // TestStormsRaiseNoAlarm compares replicas while they lose power and connections, get late
 // samples, delete, drop, and seal whenever they like.
 func TestStormsRaiseNoAlarm(t *testing.T) {
-	for seed := range seeds(t, 2) {
+	for seed := range uint64(seeds.Count(t, "VARVE_SIM_SEEDS", 2, 200)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { sim.Run(t, seed, startNode, storm) })
 	}
 }
@@ -288,18 +288,4 @@ func meanwhile[T any](w *sim.World, f func() (T, error)) (result T, err error) {
 			w.Step()
 		}
 	}
-}
-
-// seeds returns how many runs VARVE_SIM_SEEDS asks for.
-func seeds(t *testing.T, few uint64) uint64 {
-	t.Helper()
-	text := os.Getenv("VARVE_SIM_SEEDS")
-	if text == "" {
-		return few
-	}
-	n, err := strconv.ParseUint(text, 10, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
 }

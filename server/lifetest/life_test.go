@@ -11,7 +11,6 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -62,21 +61,18 @@ func inBubble(t *testing.T, seed uint64, f func(*testing.T)) {
 	bubble.Test(t, f)
 }
 
+// seedCount is 0 unless the environment asks for consecutive seeds.
+func seedCount(t testing.TB) int { return seeds.Count(t, "VARVE_LIFE_SEEDS", 0, 1000) }
+
 func seedsToLive(t *testing.T) (list []uint64, fixed bool) {
-	first, count := uint64(1), uint64(1)
-	if os.Getenv("VARVE_SEED") == "" && os.Getenv("VARVE_LIFE_SEEDS") == "" {
+	first, count := uint64(1), seedCount(t)
+	if os.Getenv("VARVE_SEED") == "" && count == 0 {
 		return fixedSeeds, true
 	}
 	if os.Getenv("VARVE_SEED") != "" {
 		first = seeds.Of(t)
 	}
-	if text := os.Getenv("VARVE_LIFE_SEEDS"); text != "" {
-		var err error
-		if count, err = strconv.ParseUint(text, 10, 32); err != nil {
-			t.Fatalf("VARVE_LIFE_SEEDS: %v", err)
-		}
-	}
-	for i := range count {
+	for i := range uint64(max(count, 1)) {
 		list = append(list, first+i)
 	}
 	return list, false
@@ -242,7 +238,7 @@ func (l *life) must(err error) {
 
 // fail ends the life. With -v it shows the nodes' log too.
 func (l *life) fail(format string, args ...any) {
-	if testing.Verbose() && os.Getenv("VARVE_LIFE_SEEDS") == "" {
+	if testing.Verbose() && seedCount(l.t) == 0 {
 		l.t.Log(l.log.String())
 	}
 	l.t.Fatalf("VARVE_SEED=%d\n%s\nfirst difference, at %s: %s", l.seed, strings.Join(l.story, "\n"), moment(l.now()), fmt.Sprintf(format, args...))

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -82,10 +81,7 @@ func drawPlaces(t *testing.T, r *rand.Rand, dir string, n int) []place {
 //
 //test:unraced
 func TestListOfLosses(t *testing.T) {
-	flips := 3
-	if n, err := strconv.Atoi(os.Getenv("VARVE_FLIPS")); err == nil {
-		flips = n
-	}
+	flips := seeds.Count(t, "VARVE_FLIPS", 3, 200)
 	r := rand.New(rand.NewPCG(seeds.Of(t), 0))
 	whole := manyDaysFolder(t, r)
 	l := ledgerOf(t, whole)

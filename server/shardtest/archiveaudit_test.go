@@ -11,11 +11,12 @@ import (
 
 	"github.com/varve-db/varve/backup"
 	"github.com/varve-db/varve/internal/s3test"
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 // auditedDays is how many days a store lives in these tests.
 func auditedDays() int {
-	if os.Getenv("VARVE_ARCHIVE_LONG") != "" {
+	if seeds.Long() {
 		return 60
 	}
 	return 3

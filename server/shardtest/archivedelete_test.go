@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/internal/s3test"
+	"github.com/varve-db/varve/internal/seeds"
 	queryapi "github.com/varve-db/varve/query/api"
 )
 
@@ -139,9 +139,9 @@ func (e erasing) holdRequest(n int) (held func() bool, release func()) {
 	return func() bool { return count.Load() >= int64(n) }, sync.OnceFunc(func() { close(released) })
 }
 
-// requestStride is 1 with VARVE_EACH_REQUEST, so that a test meets each request to the bucket.
+// requestStride is 1 with VARVE_LONG, so that a test meets each request to the bucket.
 func requestStride(usual int) int {
-	if os.Getenv("VARVE_EACH_REQUEST") != "" {
+	if seeds.Long() {
 		return 1
 	}
 	return usual

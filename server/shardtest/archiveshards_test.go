@@ -1,13 +1,11 @@
 package shardtest
 
 import (
-	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"os"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -18,6 +16,7 @@ import (
 	"github.com/varve-db/varve/archive/catalog"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/s3test"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/replica"
 	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/tenant"
@@ -290,7 +289,7 @@ func TestALargeCatalogReachesANewShard(t *testing.T) {
 
 // VARVE_ARCHIVE_SHARD_KILLS sets the number of kills.
 func TestDaysLeaveAllShardsThroughKillsAndMoves(t *testing.T) {
-	kills, _ := strconv.Atoi(cmp.Or(os.Getenv("VARVE_ARCHIVE_SHARD_KILLS"), "3"))
+	kills := seeds.Count(t, "VARVE_ARCHIVE_SHARD_KILLS", 3, 200)
 	shards := []int{1, 1}
 	if kills > 3 {
 		shards = []int{3, 3}

@@ -17,6 +17,7 @@ import (
 	"github.com/varve-db/varve/backup"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 // onCall is a fleet with rule groups, the receiver of its embedded Alertmanager, and an outside Alertmanager.
@@ -176,7 +177,7 @@ func (c *onCall) wantAlertsWithout(shard int, lose func()) {
 
 func TestAlertsOutliveEachShard(t *testing.T) {
 	killed := []int{1}
-	if os.Getenv("VARVE_SHARD_LONG") != "" {
+	if seeds.Long() {
 		killed = []int{1, 2, 3, 4, 5}
 	}
 	withOnCall(t, []int{1, 1, 1, 1, 1}, func(c *onCall) {
@@ -232,7 +233,7 @@ func TestShard1DiesWhileItHandsOutAMap(t *testing.T) {
 
 func TestShard1Returns(t *testing.T) {
 	ways := []string{"restored"}
-	if os.Getenv("VARVE_SHARD_LONG") != "" {
+	if seeds.Long() {
 		ways = append(ways, "restarted", "cut off")
 	}
 	for _, way := range ways {
@@ -286,7 +287,7 @@ func (c *onCall) loseShard1(way string) {
 	if got := c.alertsSince(1, "firing"); len(got) != 4*onCallGroups || !slices.Equal(got, active) {
 		c.t.Errorf("the stored alerts are active since %v, want %v", got, active)
 	}
-	if os.Getenv("VARVE_SHARD_LONG") != "" {
+	if seeds.Long() {
 		time.Sleep(2 * time.Minute) // An alert that nobody renews times out.
 	}
 	c.want("OnEnds*", "firing resolved")
@@ -299,8 +300,8 @@ func (c *onCall) loseShard1(way string) {
 }
 
 func TestAShardRestartsWhileShard1IsAway(t *testing.T) {
-	if os.Getenv("VARVE_SHARD_LONG") == "" {
-		t.Skip("it runs with VARVE_SHARD_LONG=1")
+	if !seeds.Long() {
+		t.Skip("it runs with VARVE_LONG=1")
 	}
 	restartWithoutShard1(t, 1, 1, 1, 1) // The next deputy has no copy.
 	restartWithoutShard1(t, 1, 3, 1, 1)

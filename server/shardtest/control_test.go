@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -182,7 +181,7 @@ func TestWritesGoOnAroundAShardThatIsAway(t *testing.T) {
 				}
 				f.await("a query of all", func() bool { return f.get(1, instant("gauge[1h]", time.Now())).code == http.StatusOK })
 				f.same(1, instant("gauge[1h]", time.Now()))
-				if nodes == 3 && os.Getenv("VARVE_SHARD_LONG") == "" {
+				if nodes == 3 && !seeds.Long() {
 					return
 				}
 				time.Sleep(5 * time.Minute)

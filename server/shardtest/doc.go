@@ -2,7 +2,7 @@
 // time and over a network in memory, beside a single node that gets the same writes.
 //
 //	go test -short ./server/shardtest               a few of the tests
-//	VARVE_SHARD_LONG=1 go test ./server/shardtest   also the long forms
+//	VARVE_LONG=1 go test ./server/shardtest         also the long forms
 //	go test -v ./server/shardtest -run NAME         a failure shows the nodes' logs
 //
 // Above: nobody. Below: whole nodes, through their settings and their HTTP API, and through

@@ -3,13 +3,14 @@ package shardtest
 import (
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 // figure returns the sum of a metric's series over some nodes.
@@ -46,7 +47,7 @@ func (f *fleet) terms(nodes ...int) (seen string) {
 func TestZonesFarApart(t *testing.T) {
 	const trip = 70 * time.Millisecond
 	rounds, series := 12, 20
-	if os.Getenv("VARVE_SHARD_LONG") != "" {
+	if seeds.Long() {
 		rounds, series = 300, 500
 	}
 	withFleet(t, layout{shards: []int{3, 3}, zones: 3, apart: trip / 2}, func(f *fleet) {

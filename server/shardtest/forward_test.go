@@ -7,7 +7,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"net/http"
-	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,6 +18,7 @@ import (
 	"github.com/varve-db/varve/forward"
 	"github.com/varve-db/varve/forward/forwardtest"
 	"github.com/varve-db/varve/index"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
 	"github.com/varve-db/varve/tsdb/wal"
@@ -125,7 +125,7 @@ func (f *forwarding) logVoidRecord() {
 func TestForwardingThroughChangesOfLeader(t *testing.T) {
 	withForwarding(t, layout{shards: []int{3}}, func(f *forwarding) {
 		changes := 3
-		if os.Getenv("VARVE_SHARD_LONG") != "" {
+		if seeds.Long() {
 			changes = 20
 		}
 		f.away.Store(true)

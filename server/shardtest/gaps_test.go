@@ -6,13 +6,13 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/region/catchup"
 )
 
@@ -126,8 +126,8 @@ func (f *fleet) deleteMetric(metric string) response {
 
 // onlyLong skips a test unless the long forms are asked for.
 func onlyLong(t *testing.T, long bool) {
-	if long && os.Getenv("VARVE_SHARD_LONG") == "" {
-		t.Skip("it runs with VARVE_SHARD_LONG=1")
+	if long && !seeds.Long() {
+		t.Skip("it runs with VARVE_LONG=1")
 	}
 }
 

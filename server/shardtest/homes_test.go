@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/keys/crdt"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
@@ -399,8 +399,8 @@ func TestAKeyspaceOfRegionsMovesGoesAndReturnsUnderLoad(t *testing.T) {
 }
 
 func TestARestoredShardFollowsItsPeersAndTheNewerPolicy(t *testing.T) {
-	if os.Getenv("VARVE_SHARD_LONG") == "" {
-		t.Skip("it runs with VARVE_SHARD_LONG=1")
+	if !seeds.Long() {
+		t.Skip("it runs with VARVE_LONG=1")
 	}
 	l, place := backedUp(t, 0, 1, 1)
 	l.reference = false

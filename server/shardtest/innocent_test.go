@@ -18,11 +18,12 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/ingest/remotewrite"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/series"
 )
 
 // This file sends innocent loads and a flood to a node with little memory and little space.
-// VARVE_SHARD_LONG multiplies loads, memory and space by fifteen, to 300,000 series.
+// VARVE_LONG multiplies loads, memory and space by fifteen, to 300,000 series.
 
 // smallDisk gives each folder a disk of some size.
 type smallDisk struct {
@@ -54,7 +55,7 @@ type seriesShape func(i int) labels.Labels
 
 func withCrampedNodes(t *testing.T, test func(c *cramped)) {
 	scale := 1
-	if os.Getenv("VARVE_SHARD_LONG") != "" {
+	if seeds.Long() {
 		scale = 15
 	}
 	memory := fmt.Sprint(min(64*scale, 512), "MiB")

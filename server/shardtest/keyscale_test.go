@@ -3,11 +3,12 @@ package shardtest
 import (
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 func TestPlacedKeyspacesHaveSizesAndTagsNeedOneShard(t *testing.T) {
@@ -62,7 +63,7 @@ func TestFunctionsFollowAGrowAndADrain(t *testing.T) {
 
 func TestFloodsAndBatchesOnManyShards(t *testing.T) {
 	shards := 3
-	if os.Getenv("VARVE_SHARD_LONG") != "" {
+	if seeds.Long() {
 		shards = 17
 	}
 	withFleet(t, layout{shards: slices.Repeat([]int{1}, shards), file: "limits: {default: {active-series: 1000}}"}, func(f *fleet) {

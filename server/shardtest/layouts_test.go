@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/feature"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/config"
@@ -65,7 +65,7 @@ func readsOf(selector string, end time.Time) []string {
 
 func TestSmallWorkCostsTheSameOnAnyNumberOfShards(t *testing.T) {
 	many := 4
-	if os.Getenv("VARVE_SHARD_LONG") != "" {
+	if seeds.Long() {
 		many = 33
 	}
 	var costs []string
@@ -191,8 +191,8 @@ func (f *fleet) writeWhileNewTenantsChange(at time.Time) {
 func TestAStoreFromBeforeASplitCountsNoSeriesTwice(t *testing.T) {
 	for _, c := range comebacks {
 		t.Run(c.name, func(t *testing.T) {
-			if c.how != byRestore && os.Getenv("VARVE_SHARD_LONG") == "" {
-				t.Skip("it runs with VARVE_SHARD_LONG=1")
+			if c.how != byRestore && !seeds.Long() {
+				t.Skip("it runs with VARVE_LONG=1")
 			}
 			l, place := backedUp(t, 0, 1, 1)
 			withFleet(t, l, func(f *fleet) {
@@ -242,7 +242,7 @@ var walkTenants = []string{"anonymous", "a", "b"}
 
 func TestRandomChangesOfLayoutsAndShardsKeepAllAnswers(t *testing.T) {
 	count, steps := uint64(1), 8
-	if os.Getenv("VARVE_SHARD_LONG") != "" {
+	if seeds.Long() {
 		count, steps = 12, 16
 	}
 	for seed := range count {

@@ -5,7 +5,6 @@ import (
 	"math"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/replica/compare"
 	"github.com/varve-db/varve/series"
@@ -162,7 +162,7 @@ func TestMovingWindowsStayExact(t *testing.T) {
 
 func TestHistoryMovesThereAndBack(t *testing.T) {
 	l := layout{shards: []int{1}, reference: true, file: movingFile, flags: []string{"--cluster.detour-after=0"}}
-	if os.Getenv("VARVE_SHARD_LONG") != "" {
+	if seeds.Long() {
 		l.shards = []int{3}
 	} else {
 		l.flagsOf = map[int][]string{1: {slowCopies}, 2: {slowCopies}}

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -62,7 +62,7 @@ func (f *fleet) editStore(edit func(kv.Store)) {
 
 func TestANewDiskGrantsNoHeldLockAtAnyMoment(t *testing.T) {
 	rounds := uint64(3)
-	if os.Getenv("VARVE_SHARD_LONG") != "" {
+	if seeds.Long() {
 		rounds = 100
 	}
 	for seed := range rounds {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 // roles returns the members of a node's shard in capitals if they vote, and in small letters if not.
@@ -162,8 +163,8 @@ func TestANodeThatCopiesUnderItsOwnNameIsNotReplaced(t *testing.T) {
 
 // shard/control has this case for 33 nodes and an hour, against model shards.
 func TestAZoneThatIsCutOffIsNotReplaced(t *testing.T) {
-	if os.Getenv("VARVE_SHARD_LONG") == "" {
-		t.Skip("it runs with VARVE_SHARD_LONG=1")
+	if !seeds.Long() {
+		t.Skip("it runs with VARVE_LONG=1")
 	}
 	l := layout{shards: []int{3, 3, 3}, spares: 1, zones: 3, apart: 35 * time.Millisecond, reference: true}
 	l.flags = []string{"--cluster.replace-after=30s"}

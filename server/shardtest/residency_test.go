@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 const inThreeRegions = `{"regions":["ap","eu","us"]}`
@@ -179,8 +180,8 @@ func TestARestoredRegionFollowsItsLaterDeclarations(t *testing.T) {
 }
 
 func TestAKeyspaceOfALostShardIsTakenBack(t *testing.T) {
-	if os.Getenv("VARVE_SHARD_LONG") == "" {
-		t.Skip("it runs with VARVE_SHARD_LONG=1")
+	if !seeds.Long() {
+		t.Skip("it runs with VARVE_LONG=1")
 	}
 	withRegions(t, atlas{sites: []site{{name: "eu", layout: layout{shards: []int{1, 1}}}, {name: "us"}}}, func(w *globe) {
 		eu, us := w.region("eu"), w.region("us")

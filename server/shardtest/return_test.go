@@ -13,6 +13,7 @@ import (
 
 	"github.com/varve-db/varve/backup"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -78,8 +79,8 @@ func (f *fleet) firstAnswer(i int, path string) (r response) {
 func TestAStoreThatReturnsIsBroughtUpToTheMap(t *testing.T) {
 	for _, c := range comebacks {
 		t.Run(c.name, func(t *testing.T) {
-			if c.how == byReset && os.Getenv("VARVE_SHARD_LONG") == "" { // The tests below reset each kind of shard.
-				t.Skip("it runs with VARVE_SHARD_LONG=1")
+			if c.how == byReset && !seeds.Long() { // The tests below reset each kind of shard.
+				t.Skip("it runs with VARVE_LONG=1")
 			}
 			l, place := backedUp(t, 1, 1, 1)
 			withFleet(t, l, func(f *fleet) { c.run(f, place) })

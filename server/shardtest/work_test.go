@@ -14,6 +14,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 const worldAddress = "127.0.0.240:9100"
@@ -214,7 +216,7 @@ func TestTargetsAndRulesOutlastAGrowAKillAndADrain(t *testing.T) {
 	l := workload{targets: 20, groups: 20, interval: 5 * time.Second, folder: t.TempDir()}
 	shards := []int{1, 3}
 	gapMax := 15 * time.Second
-	if os.Getenv("VARVE_SHARD_LONG") != "" {
+	if seeds.Long() {
 		l = workload{targets: 300, groups: 100, interval: 15 * time.Second, folder: l.folder}
 		shards = []int{3, 3, 3}
 		gapMax = 30 * time.Second

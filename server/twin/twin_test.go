@@ -84,21 +84,15 @@ func runChild(t *testing.T, seedText string) {
 }
 
 func chooseSeeds(t *testing.T) (list []uint64) {
-	first, count := uint64(1), 1
-	given, many := os.Getenv("VARVE_SEED") != "", os.Getenv("VARVE_TWIN_SEEDS")
-	if !given && many == "" {
+	first, count := uint64(1), seeds.Count(t, "VARVE_TWIN_SEEDS", 0, 300)
+	given := os.Getenv("VARVE_SEED") != ""
+	if !given && count == 0 {
 		return []uint64{singleTourSeed, clusterTourSeed, shardTourSeed}
 	}
 	if given {
 		first = seeds.Of(t)
 	}
-	if many != "" {
-		var err error
-		if count, err = strconv.Atoi(many); err != nil {
-			t.Fatalf("VARVE_TWIN_SEEDS: %v", err)
-		}
-	}
-	for i := range uint64(count) {
+	for i := range uint64(max(count, 1)) {
 		list = append(list, first+i)
 	}
 	return list

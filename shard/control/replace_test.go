@@ -2,7 +2,6 @@ package control
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/clock"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 // absences are the single nodes that the world lacks.
@@ -171,7 +171,7 @@ func TestNodesThatReturnAfterTheirMajorityHaveTheirFullTime(t *testing.T) {
 // whole zone, and a third in several zones.
 func TestAnOutageReplacesNoNode(t *testing.T) {
 	long := 90 * time.Second
-	if os.Getenv("VARVE_SHARD_LONG") != "" {
+	if seeds.Long() {
 		long = time.Hour
 	}
 	inZone := func(_ int, n placement.Node) bool { return n.Zone == "z1" }

@@ -2,7 +2,6 @@ package control
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"testing"
 
@@ -16,7 +15,7 @@ import (
 func TestSimulatedClusters(t *testing.T) {
 	seed := seeds.Of(t)
 	runs := [][]int{{3, 5, 4, 6}, {3, 33}}
-	if os.Getenv("VARVE_SHARD_LONG") != "" {
+	if seeds.Long() {
 		runs = slices.Repeat([][]int{{3, 4, 5, 4, 3, 7, 6, 12}, {3, 10, 9, 20, 33, 32, 31, 33}, {2, 1, 3, 2, 3}}, 4)
 	}
 	for i, sizes := range runs {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -27,7 +26,7 @@ import (
 	"github.com/varve-db/varve/kv/changes"
 )
 
-var long = os.Getenv("VARVE_SHARD_LONG") != ""
+var long = seeds.Long()
 
 // client writes to one keyspace or database, and knows what it has to hold.
 type client interface {

@@ -5,10 +5,8 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
-	"os"
 	"reflect"
 	"slices"
-	"strconv"
 	"testing"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/chunks/column"
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/series"
@@ -137,8 +136,7 @@ func noStep(int, int) error { return nil }
 //
 //test:unraced
 func TestCopyEqualsASealOfWhatStays(t *testing.T) {
-	seeds, _ := strconv.Atoi(os.Getenv("VARVE_COPY_SEEDS"))
-	for seed := range uint64(max(seeds, 8)) {
+	for seed := range uint64(seeds.Count(t, "VARVE_COPY_SEEDS", 8, 1000)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 4))
 			all, count := drawSeries(r), 1+r.IntN(3)

@@ -1,8 +1,6 @@
 package redis
 
 import (
-	"cmp"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,10 +38,10 @@ return 'done'`
 // Another Set, with its own clock, seeds and limit, gets nothing but the log of the scripts.
 func TestEffectsOfScriptsReproduceTheKeyspace(t *testing.T) {
 	const roundScripts, scriptCommands = 50, 20
-	commands, _ := strconv.Atoi(os.Getenv("VARVE_COMMANDS"))
+	commands := seeds.Count(t, "VARVE_COMMANDS", 8000, 100_000)
 	store, generator := memkv.New(memkv.Options{}), memorytest.NewGenerator(seeds.Of(t), false)
 	var expired, evicted int64
-	for round := range cmp.Or(commands, 8000) / (roundScripts * scriptCommands) {
+	for round := range commands / (roundScripts * scriptCommands) {
 		f := startOn(t, store, Options{})
 		c := f.dial()
 		c.Expect("OK", "CONFIG", "SET", "maxmemory", []string{"2kb", "1mb", "100kb"}[round%3], "maxmemory-policy", "allkeys-lru")

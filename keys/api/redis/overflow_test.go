@@ -2,10 +2,8 @@ package redis
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -159,9 +157,9 @@ func TestWatchSeesChangesAndNoDrops(t *testing.T) {
 // is checkpointed.
 func TestRandomScriptsOverflow(t *testing.T) {
 	const roundScripts, scriptCommands = 50, 20
-	commands, _ := strconv.Atoi(os.Getenv("VARVE_COMMANDS"))
+	commands := seeds.Count(t, "VARVE_COMMANDS", 4000, 100_000)
 	store, generator := memkv.New(memkv.Options{}), memorytest.NewGenerator(seeds.Of(t), false)
-	for round := range cmp.Or(commands, 4000) / (roundScripts * scriptCommands) {
+	for round := range commands / (roundScripts * scriptCommands) {
 		f := startOverflowing(t, store, 1)
 		c := f.dial()
 		generator.Refocus()

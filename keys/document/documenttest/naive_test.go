@@ -1,8 +1,6 @@
 package documenttest_test
 
 import (
-	"os"
-	"strconv"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -11,14 +9,6 @@ import (
 	"github.com/varve-db/varve/keys/document/documenttest"
 	"github.com/varve-db/varve/keys/document/match"
 )
-
-// rounds returns how many random cases a test runs: VARVE_ROUNDS, or usual.
-func rounds(usual int) int {
-	if n, err := strconv.Atoi(os.Getenv("VARVE_ROUNDS")); err == nil {
-		return n
-	}
-	return usual
-}
 
 func documents(g *documenttest.Generator, n int) []bson.Raw {
 	docs := make([]bson.Raw, n)
@@ -33,7 +23,7 @@ func TestFiltersEqualTheNaiveMatcher(t *testing.T) {
 	var docs []bson.Raw
 	var decoded []bson.D
 	matched, tried := 0, 0
-	for round := range rounds(3000) {
+	for round := range seeds.Count(t, "VARVE_ROUNDS", 3000, 100_000) {
 		if round%100 == 0 {
 			docs, decoded = documents(g, 40), nil
 			for _, doc := range docs {

@@ -2,13 +2,11 @@ package residencytest
 
 import (
 	"math/rand/v2"
-	"os"
 	"strings"
 	"testing"
-)
 
-// Long reports whether the tests run in their long form.
-func Long() bool { return os.Getenv("VARVE_RESIDENCY_LONG") != "" }
+	"github.com/varve-db/varve/internal/seeds"
+)
 
 // Stories returns stories of four regions by name.
 func Stories() map[string]Story {
@@ -69,13 +67,13 @@ func EveryOrder(t *testing.T, subject Subject, story Story, settled bool) int {
 
 // Seeded takes five regions through random declarations, late hellos, restores and new disks. At last all declare the
 // same, and have to exchange everything.
-func Seeded(t *testing.T, subject Subject, seeds uint64) {
+func Seeded(t *testing.T, subject Subject, count uint64) {
 	t.Helper()
-	if Long() {
-		seeds *= 50
+	if seeds.Long() {
+		count *= 50
 	}
 	relays := 0
-	for seed := range seeds {
+	for seed := range count {
 		r := &run{random: rand.New(rand.NewPCG(seed, 1))}
 		if err := r.play(subject); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)

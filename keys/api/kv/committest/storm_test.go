@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -27,9 +26,9 @@ var (
 	farApart = [3]time.Duration{10 * time.Second, 0, -10 * time.Second}
 )
 
-// rounds returns long with VARVE_SHARD_LONG.
+// rounds returns long with VARVE_LONG.
 func rounds(short, long int) int {
-	if os.Getenv("VARVE_SHARD_LONG") != "" {
+	if seeds.Long() {
 		return long
 	}
 	return short

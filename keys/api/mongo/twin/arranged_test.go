@@ -48,9 +48,9 @@ func arrangedRound(seed uint64) (all []documenttest.Operation) {
 
 // TestSamePipelinesAsMongoDB runs VARVE_OPERATIONS pipelines.
 func TestSamePipelinesAsMongoDB(t *testing.T) {
-	count, _ := strconv.Atoi(os.Getenv("VARVE_OPERATIONS"))
+	count := seeds.Count(t, "VARVE_OPERATIONS", 0, 50_000)
 	if count == 0 {
-		t.Skip("set VARVE_OPERATIONS to compare with a mongod")
+		t.Skip("set VARVE_LONG to compare with a mongod")
 	}
 	compareArranged(t, seeds.Of(t), (count+roundOperations-1)/roundOperations)
 }

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -26,9 +25,9 @@ const roundOperations = 200
 // TestSameAnswersAsMongoDB runs VARVE_OPERATIONS operations. Each round is a subtest named by
 // its seed: VARVE_SEED=<that> VARVE_OPERATIONS=1 repeats it.
 func TestSameAnswersAsMongoDB(t *testing.T) {
-	count, _ := strconv.Atoi(os.Getenv("VARVE_OPERATIONS"))
+	count := seeds.Count(t, "VARVE_OPERATIONS", 0, 50_000)
 	if count == 0 {
-		t.Skip("set VARVE_OPERATIONS to compare with a mongod")
+		t.Skip("set VARVE_LONG to compare with a mongod")
 	}
 	compareRounds(t, seeds.Of(t), (count+roundOperations-1)/roundOperations)
 }

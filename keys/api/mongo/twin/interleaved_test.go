@@ -30,9 +30,9 @@ const (
 
 // TestInterleavedTransactionsAsInMongoDB runs a tenth of VARVE_OPERATIONS steps.
 func TestInterleavedTransactionsAsInMongoDB(t *testing.T) {
-	count, _ := strconv.Atoi(os.Getenv("VARVE_OPERATIONS"))
+	count := seeds.Count(t, "VARVE_OPERATIONS", 0, 50_000)
 	if count == 0 {
-		t.Skip("set VARVE_OPERATIONS to compare with a mongod")
+		t.Skip("set VARVE_LONG to compare with a mongod")
 	}
 	compareInterleaved(t, seeds.Of(t), max(1, count/10/interleavedSteps))
 }

@@ -7,12 +7,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/varve-db/varve/internal/seeds"
 )
 
 // TestPlantedBugsAreNoticed replays the recording with one text of the source replaced. The files stay as they are.
 func TestPlantedBugsAreNoticed(t *testing.T) {
-	if os.Getenv("VARVE_PLANTED") == "" {
-		t.Skip("set VARVE_PLANTED=1 to compile with planted bugs")
+	if !seeds.Long() {
+		t.Skip("set VARVE_LONG=1 to compile with planted bugs")
 	}
 	for name, bug := range map[string]struct{ file, right, wrong string }{
 		"a range ignores the collation":        {"match/match.go", "n.compares(v, s.collation)", "n.compares(v, nil)"},
