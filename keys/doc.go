@@ -1,4 +1,5 @@
-// Package keys has no code. Its children are all of keys and documents, and import nothing of metrics.
+// Package keys stores keys, documents and topics, and serves them over HTTP and the protocols of
+// Redis, MongoDB and etcd. All code is in its children, which import nothing of metrics.
 //
 // Protocols:
 //

@@ -1,4 +1,5 @@
-// Package shard has no code. Its children do the work between shards:
+// Package shard spreads samples and keys over several shards, and moves them when a cluster grows
+// or shrinks. All code is in its children:
 //
 //   - route: sending samples to the shards that own their series
 //   - deletion: deleting samples on all shards
