@@ -94,8 +94,11 @@ func (f *Forwarder) tend(ctx context.Context, bound uint64) {
 	h.mu.Lock()
 	h.trends = trends
 	h.mu.Unlock()
-	if !cut || apart(now, h.cut) < cutEvery || !f.options.Group.View().Here ||
-		f.log.Bytes(wal.Place{Epoch: f.log.End().Epoch}) <= bound/cutShare {
+	due := cut && apart(now, h.cut) >= cutEvery
+	if !due || !f.options.Group.View().Here {
+		return
+	}
+	if openEpoch := f.log.Bytes(wal.Place{Epoch: f.log.End().Epoch}); openEpoch <= bound/cutShare {
 		return
 	}
 	if err := f.options.EndEpoch(ctx); err != nil && ctx.Err() == nil {

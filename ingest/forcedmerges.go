@@ -82,7 +82,8 @@ func (h *Handler) mergeFinder(ctx *fasthttp.RequestCtx, forced []labels.Label, a
 			}
 		}
 		for _, s := range b.Histograms[r.Histograms.Start:r.Histograms.End] {
-			if s.Int != nil && mixed(s.Timestamp, s.Int.Sum) || s.Float != nil && mixed(s.Timestamp, s.Float.Sum) {
+			mixedInt := s.Int != nil && mixed(s.Timestamp, s.Int.Sum)
+			if mixedInt || s.Float != nil && mixed(s.Timestamp, s.Float.Sum) {
 				a.merged.Add(reasonMergedSeries, 0, 1, 0, describe)
 			}
 		}

@@ -87,7 +87,9 @@ func windowsOf(node parser.Node, path []parser.Node, r Request) (w stepWindows, 
 // serves reports whether a step gets a value from the sample at t and the one before it.
 func (w stepWindows) serves(before, t int64) bool {
 	opens := w.Min + max(t-w.Min-w.width+w.step, 0)/w.step*w.step // the first window that has not closed before t
-	return opens <= t && opens+w.width-1 <= w.Max && (w.function == "" || before >= opens-w.anchor)
+	inWindow := opens <= t && opens+w.width-1 <= w.Max
+	enoughSamples := w.function == "" || before >= opens-w.anchor
+	return inWindow && enoughSamples
 }
 
 // starved reports whether the first series have samples, and none of them serves a step. An error only ends the search.

@@ -120,8 +120,9 @@ func (e *environment) sendBacklog(ctx context.Context, held *lease, owed gap.Gap
 func (t *tenant) owesElsewhere(source *link, at time.Time) bool {
 	env := t.env
 	return slices.ContainsFunc(t.ofCause(env.Gaps.list().All(), gap.Owed), func(g *gap.Gap) bool {
-		return g.Pending() && g.Min < at.Add(-source.plan.offset).UnixMilli() && g.Allows("__name__", source.name()) &&
-			strings.HasSuffix(g.Source, ";"+source.plan.definition.Name) && g.Age(env.Now()) < 2*env.OutageTolerance
+		owesEarlier := g.Pending() && g.Min < at.Add(-source.plan.offset).UnixMilli()
+		ofSource := g.Allows("__name__", source.name()) && strings.HasSuffix(g.Source, ";"+source.plan.definition.Name)
+		return owesEarlier && ofSource && g.Age(env.Now()) < 2*env.OutageTolerance
 	})
 }
 

@@ -165,8 +165,9 @@ func (s *survey) selector(ctx context.Context, matchers []*labels.Matcher, from 
 		before, run := 0, 0 // samples before the start, and since the last stale marker
 		paired := rate == 0
 		for kind := it.Next(); kind != chunkenc.ValNone; kind = it.Next() {
+			oneSuffices := paired || run == 0
 			switch t := it.AtT(); {
-			case t >= from && (paired || run == 0 || isStale(kind, it)):
+			case t >= from && (oneSuffices || isStale(kind, it)):
 				renewed = true
 				if run > 0 {
 					since = max(since, t)

@@ -49,7 +49,8 @@ func (g *Group) fullDisk(at time.Time, found []gap.Gap) *gap.Gap {
 // outlastFullDisk takes step 4 for an alert that is being restored.
 func (g *Group) outlastFullDisk(w *waiting, at time.Time) {
 	full := g.fullDisk(at, nil)
-	if full != nil && w.stored() && w.State == promrules.StateFiring && full.Min < g.tenant.started().UnixMilli() {
+	wasFiring := w.stored() && w.State == promrules.StateFiring
+	if full != nil && wasFiring && full.Min < g.tenant.started().UnixMilli() {
 		w.seen = later(w.seen, time.UnixMilli(min(full.Max, g.tenant.started().UnixMilli())))
 	}
 }

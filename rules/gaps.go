@@ -222,7 +222,8 @@ func recordedWithoutShard(g *gap.Gap, at time.Time) bool {
 func (g *Group) followsBacklogs(rule int, all []gap.Gap) bool {
 	_, owes := g.rounds.Owes(rule)
 	return owes || g.tenant.env.first() || !slices.ContainsFunc(all, func(one gap.Gap) bool {
-		return one.Pending() && !one.Corrects() && (one.Cause == gap.Import || one.Cause == gap.Takeover)
+		bringsHistory := one.Cause == gap.Import || one.Cause == gap.Takeover
+		return one.Pending() && !one.Corrects() && bringsHistory
 	})
 }
 

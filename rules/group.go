@@ -158,7 +158,12 @@ func (g *Group) runRules(ctx context.Context, step schedule.Step) bool {
 			r.warnings = []string{"the rule waits for Prometheus's history or an import, and then evaluates its rounds since " +
 				gap.TimeText(next.UnixMilli())}
 		}
-		if (r.runsAhead(g, i, step) || step.Runs(i) && !waits) && !g.runRule(ctx, &w, i, step.At) {
+		ahead := r.runsAhead(g, i, step)
+		due := step.Runs(i) && !waits
+		if !ahead && !due {
+			continue
+		}
+		if !g.runRule(ctx, &w, i, step.At) {
 			return false
 		}
 	}

@@ -36,7 +36,8 @@ func (g *Group) meetsShortImport(rule int, at time.Time, all []gap.Gap) bool {
 	for i := range all {
 		one := &all[i]
 		// On a further shard, a recording may read one that owes a round to such an import.
-		owed := isBacklog(one) && !env.first() && !owes && one.Age(env.Now()) < gap.ShortImport
+		youngBacklog := isBacklog(one) && one.Age(env.Now()) < gap.ShortImport
+		owed := youngBacklog && !env.first() && !owes
 		if short := one.YoungImport(env.Now()) || owed; !short || g.rules[rule].recording == nil || !one.Of(env.TenantName(g.id.Tenant)) {
 			continue
 		}
@@ -52,7 +53,11 @@ func (g *Group) meetsShortImport(rule int, at time.Time, all []gap.Gap) bool {
 // query that a short import has overtaken. A group with catch_up repeats its whole round instead.
 func (g *Group) queryBetweenImports(ctx context.Context, rule int, at time.Time, back time.Duration) (Answer, *gap.List, error) {
 	for try := 0; ; try++ {
-		mayRepeat := g.sequence == nil && !g.rules[rule].ahead && g.awaitImports(ctx, rule, at) && try < requeriesMax
+		mayRepeat := false
+		if g.sequence == nil && !g.rules[rule].ahead {
+			awaited := g.awaitImports(ctx, rule, at)
+			mayRepeat = awaited && try < requeriesMax
+		}
 		list := g.tenant.env.Gaps.list()
 		a, err := g.tenant.query(ctx, g.rules[rule].query, at.Add(-g.offset), back)
 		if err != nil || !mayRepeat || !g.meetsShortImport(rule, at, list.Since("", a.Found...)) {

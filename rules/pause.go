@@ -85,7 +85,8 @@ func (g *Group) outlastPause(step schedule.Step) {
 		}
 		a.warmUntil = renewed(a.warmUntil, env.WarmUp)
 		for _, w := range a.takeOut() {
-			if a.restored && w.State != promrules.StateInactive && w.KeepFiringSince.IsZero() && !w.held {
+			activeByQuery := w.State != promrules.StateInactive && w.KeepFiringSince.IsZero() && !w.held
+			if a.restored && activeByQuery {
 				w.until = renewed(w.until, min(p.length+g.interval, env.WarmUp))
 			}
 		}

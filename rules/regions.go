@@ -103,7 +103,8 @@ func (g *Group) leaveToPeer(rule *origin, a *promrules.Alert, before leftAlerts)
 		return false
 	}
 	id := rows.AlertID{Rule: rule.id, Labels: a.Labels.Hash()}
-	unsent := before.unsent[id] || a.FiredAt.Equal(g.peers.left.round) && a.LastSentAt.IsZero() && a.FiredAt.After(g.tenant.started())
+	justFired := a.FiredAt.Equal(g.peers.left.round) && a.LastSentAt.IsZero() && a.FiredAt.After(g.tenant.started())
+	unsent := before.unsent[id] || justFired
 	if a.State == promrules.StateFiring {
 		sent, soon := g.peerSends(rule, a)
 		if !sent && !soon {

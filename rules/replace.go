@@ -20,7 +20,8 @@ func (r *Ruler) replacementsLocked() (found []definition.Group) {
 	}
 	for id, s := range r.leading.stored {
 		_, shadowed := r.fileLocked(id)
-		if id.Tenant == series.DefaultTenant && s.err == nil && !shadowed && s.group.IsReplacement() {
+		inEffect := s.err == nil && !shadowed
+		if id.Tenant == series.DefaultTenant && inEffect && s.group.IsReplacement() {
 			found = append(found, *s.group)
 		}
 	}

@@ -59,7 +59,9 @@ func (r *rounds) Gaps() (awaited []gap.Gap) {
 	env := r.group.tenant.env
 	for _, one := range env.Gaps.list().All() {
 		policy := one.Cause.Policy().Recordings
-		waits := policy == gap.Follow || one.Corrects() || env.first() && (policy == gap.Wait || policy == gap.WaitUnlessAlerted)
+		everyShardWaits := policy == gap.Follow || one.Corrects()
+		firstShardWaits := policy == gap.Wait || policy == gap.WaitUnlessAlerted
+		waits := everyShardWaits || env.first() && firstShardWaits
 		if waits && one.Pending() && one.Of(env.TenantName(r.group.id.Tenant)) {
 			awaited = append(awaited, one)
 		}

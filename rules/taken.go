@@ -60,7 +60,8 @@ func (g *Group) repeated(ctx context.Context, index int, at time.Time) map[uint6
 	r := g.rules[index]
 	_, owes := g.rounds.Owes(index)
 	again := owes || g.counts.rounds == 0 && g.tenant.env.Shards.Sharded()
-	if !again || r.recording == nil || g.catchesUp() || at.Add(g.offset).Sub(g.tenant.started()) >= schedule.HandoverMax {
+	mayRecordTwice := again && r.recording != nil && !g.catchesUp()
+	if !mayRecordTwice || at.Add(g.offset).Sub(g.tenant.started()) >= schedule.HandoverMax {
 		return nil
 	}
 	// After a problem each read might wait for an absent shard. Only a rule that reads its group's results is worth that.

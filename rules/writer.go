@@ -61,7 +61,9 @@ func (w *writer) addResult(ctx context.Context, r *rule, found results, taken ma
 		if returned != nil {
 			returned[s.Metric.Hash()] = true
 		}
-		if len(taken) > 0 && taken[s.Metric.Hash()] || len(found.withheld) > 0 && found.withheld[s.Metric.Hash()] {
+		recorded := len(taken) > 0 && taken[s.Metric.Hash()]
+		withheld := len(found.withheld) > 0 && found.withheld[s.Metric.Hash()]
+		if recorded || withheld {
 			continue
 		}
 		if err := w.addSample(ctx, s); err != nil {

@@ -29,7 +29,8 @@ func diskAlertJob(b *base, alerts *alerting) part.Job {
 	}
 	sends := func() bool {
 		notifies := b.common == nil || b.common.InFirstShard() || alerts.deputy.Acts()
-		return notifies && b.group.View().Here && n.Config().HasAlertmanager() && !b.config.Storage.ReadOnly
+		enabled := n.Config().HasAlertmanager() && !b.config.Storage.ReadOnly
+		return notifies && b.group.View().Here && enabled
 	}
 	return part.Job{Name: "disk alert", Run: fulldisk.Alarm{
 		Full: full, Sends: sends, Send: alerts.sendBuiltIn, Now: n.options.Now,

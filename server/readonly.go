@@ -157,6 +157,7 @@ func (r *readOnly) restrict(all part.List) {
 
 func (r *readOnly) route(route api.Route) api.Route {
 	serve := route.Handle
+	readsSamples := route.Runs == api.AfterBarrier && (route.Foreign || route.AcrossTenants)
 	switch reads := route.Needs == api.Read || route.Needs == api.Public; {
 	case !reads && (route.Needs&api.Write != 0 || !slices.Contains(route.Methods, http.MethodGet)):
 		route.Admit = nil
@@ -165,7 +166,7 @@ func (r *readOnly) route(route api.Route) api.Route {
 			why := errReadOnly
 			api.Send(ctx, why.Status, why.JSON())
 		}
-	case r.samples != "" && route.Runs == api.AfterBarrier && (route.Foreign || route.AcrossTenants):
+	case r.samples != "" && readsSamples:
 		note := errors.New(r.samples)
 		route.Handle = func(ctx *fasthttp.RequestCtx) {
 			ctx.SetUserValue(queryapi.Note{}, note)

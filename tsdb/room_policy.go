@@ -62,8 +62,10 @@ func (u usage) sweepReason() string {
 // flushReason says why the open epoch ends early. The epoch holds samples, and has brought series into the index.
 func (u usage) flushReason(samples, index int64, age time.Duration) string {
 	small := samples+index < u.part(crowdedPercent)
+	smallButOld := small && age >= crowdedAgeMin
+	blocksSweep := !small && u.sweepReason() != ""
 	switch {
-	case u.stalled && (small && age >= crowdedAgeMin || !small && u.sweepReason() != ""):
+	case u.stalled && (smallButOld || blocksSweep):
 		// Even a small epoch keeps its series from a sweep.
 		return "writes wait"
 	case u.yielding && index >= u.part(yieldPercent):

@@ -103,7 +103,8 @@ func (p *process) form(ctx context.Context, s server) error {
 			return err
 		}
 		sharding := status.Data.Sharding
-		if first == 0 && s.nodes > size && len(sharding.Spares) == s.nodes-size && len(sharding.Shards) < 2 {
+		sparesReady := s.nodes > size && len(sharding.Spares) == s.nodes-size
+		if first == 0 && sparesReady && len(sharding.Shards) < 2 {
 			if err := p.grow(ctx, s); err != nil {
 				fmt.Fprintln(os.Stderr, "peers: grow is tried again:", err)
 				time.Sleep(time.Second)

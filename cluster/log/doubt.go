@@ -97,7 +97,8 @@ func (g *Group) holdsBack() bool {
 func (g *Group) VotesHeldBack() bool {
 	leader, _ := g.Leader()
 	said := g.round.doubt.othersWait.Load()
-	return leader == 0 && (g.holdsBack() || said != nil && g.host.options.Now().Sub(*said) < standingMax)
+	othersHoldBack := said != nil && g.host.options.Now().Sub(*said) < standingMax
+	return leader == 0 && (g.holdsBack() || othersHoldBack)
 }
 
 // Trust ends the doubt. The caller has passed a Barrier.

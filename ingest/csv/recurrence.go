@@ -67,7 +67,7 @@ func latestTime(columns []survey) int64 {
 	var day, clock *survey
 	for i := range columns {
 		switch s := &columns[i]; {
-		case s.isTime(false) && (day == nil || s.moments[0].unit == 0 && day.moments[0].unit > 0):
+		case s.isTime(false) && (day == nil || s.outranks(day)):
 			day = s
 		case s.isTime(true) && clock == nil:
 			clock = s
@@ -80,6 +80,11 @@ func latestTime(columns []survey) int64 {
 		}
 	}
 	return at
+}
+
+// outranks reports whether s has written dates, and the other column of times only numbers.
+func (s *survey) outranks(other *survey) bool {
+	return s.moments[0].unit == 0 && other.moments[0].unit > 0
 }
 
 // numbersMax bounds the numbers of all numberings of a file. Later rows are not looked at.

@@ -139,7 +139,9 @@ func (l lease) coverageOfSeries(stored []sample, now int64) coverage {
 	// An earlier fill leaves two samples up to 1.55 intervals apart.
 	skips := func(from, to int64) bool { return isHole(to-from-interval/10, interval) }
 	for i, after := range stored[1:] {
-		if before := stored[i]; !before.stale() && after.at > l.From && before.at < l.Until && skips(before.at, after.at) {
+		before := stored[i]
+		inLease := after.at > l.From && before.at < l.Until
+		if inLease && !before.stale() && skips(before.at, after.at) {
 			return holed
 		}
 	}

@@ -258,7 +258,12 @@ func (t *Tracker) describe(q *request) {
 	q.Others = len(r.pairs) > 1 || q.forced != forced{} // The sender may have set the same labels itself until now.
 	onlyGuessed := s.proof == proofWeak && q.Guessed
 	for name := range doubts(pair, s.guessed) { // Other nodes may send these series to the sender's pair.
-		if o := r.origins[name]; o != nil && (o.bare || onlyGuessed && o.proof >= proofUp) {
+		o := r.origins[name]
+		if o == nil {
+			continue
+		}
+		betterProven := onlyGuessed && o.proof >= proofUp
+		if o.bare || betterProven {
 			q.Guests = true
 		}
 	}
@@ -358,7 +363,8 @@ func (r *roster) learn(groups []group, up []bool) (certain bool) {
 		}
 		known := r.pairs[g.Pair].proof
 		hasUp := up != nil && up[i]
-		if known == proofUp || hasUp && (known != proofNone || !r.federated(g, len(groups) > 1)) {
+		ownUp := hasUp && (known != proofNone || !r.federated(g, len(groups) > 1))
+		if known == proofUp || ownUp {
 			r.note(g.Pair, g.Replica, standing{proof: proofUp})
 		} else {
 			certain = false
@@ -372,7 +378,8 @@ func (r *roster) learn(groups []group, up []bool) (certain bool) {
 func (r *roster) federated(g group, mixed bool) bool {
 	_, exported := r.exported[xxhash.Sum64String(g.Pair)]
 	crowded := r.proven >= PairsMax-PairsMax/10
-	return crowded && (mixed || exported) && r.find(g, proofUp) != nil
+	mayFederate := mixed || exported
+	return crowded && mayFederate && r.find(g, proofUp) != nil
 }
 
 // find returns a sender with some proof whose exporter could have given a group its labels, or nil.
@@ -454,7 +461,8 @@ func (r *roster) target(g group, counts map[senderName]int, shared map[senderNam
 		// The first name with a known sender wins. Without one, the first mixed name does, or else the first of all.
 		first := name.replica == ""
 		firstMixed := mixed && counts[name] == 1
-		if best == nil && (o != nil || first || firstMixed) {
+		wins := o != nil || first || firstMixed
+		if best == nil && wins {
 			best = o
 			name = n
 		}

@@ -15,7 +15,8 @@ const exemplarMark = " # {"
 func readExemplar(b []byte, to *series.Batch) (v lineValue, ok bool) {
 	for {
 		name, value, rest, ok := cutPlainLabel(b)
-		if !ok || len(rest) == 0 || rest[0] != ',' && rest[0] != '}' {
+		delimited := len(rest) > 0 && (rest[0] == ',' || rest[0] == '}')
+		if !ok || !delimited {
 			return v, false
 		}
 		if to != nil {
@@ -30,16 +31,23 @@ func readExemplar(b []byte, to *series.Batch) (v lineValue, ok bool) {
 
 func cutPlainLabel(b []byte) (name, value, rest []byte, ok bool) {
 	n := 0
-	for n < len(b) && (b[n] == '_' || (b[n]|' ')-'a' < 26 || n > 0 && b[n]-'0' <= 9) {
+	for n < len(b) && fitsLabelName(b[n], n) {
 		n++
 	}
 	rest, ok = bytes.CutPrefix(b[n:], []byte(`="`))
 	for i, c := range rest {
-		if c == '"' || c == '\\' || c < ' ' || c >= utf8.RuneSelf {
+		needsParser := c == '\\' || c < ' ' || c >= utf8.RuneSelf
+		if c == '"' || needsParser {
 			return b[:n], rest[:i], rest[i+1:], ok && n > 0 && c == '"'
 		}
 	}
 	return nil, nil, nil, false
+}
+
+// fitsLabelName reports whether an unquoted name may have c at a position.
+func fitsLabelName(c byte, position int) bool {
+	letter := c == '_' || (c|' ')-'a' < 26
+	return letter || position > 0 && c-'0' <= 9
 }
 
 // addPlainExemplar adds the exemplar of a line that the parser has not read to the row begun last.

@@ -22,7 +22,9 @@ func (s *Scraper) learnNumbers(c *cache) {
 	var numbers Numbers
 	for i := range c.entries {
 		e := &c.entries[i]
-		if e.number != 0 || e.dropped() || !e.seen || e.sought && c.scrapes%parseEvery != 0 {
+		lacksNumber := e.number == 0 && !e.dropped() && e.seen
+		soughtLately := e.sought && c.scrapes%parseEvery != 0
+		if !lacksNumber || soughtLately {
 			continue
 		}
 		if numbers == nil {

@@ -164,7 +164,8 @@ func (s *parsing) takeEntry(i int, r *reading, at *int64, isNew bool) error {
 		c.entries = slices.Delete(c.entries, i, i+1)
 		return err
 	}
-	if isNew && !e.dropped() && !s.overSamples && !s.overBuckets {
+	overLimit := s.overSamples || s.overBuckets
+	if isNew && !e.dropped() && !overLimit {
 		s.added++
 	}
 	if !again {

@@ -108,7 +108,8 @@ func (x *expansion) check() {
 // checkUncalled refuses a name whose calls would be expanded anew each time that they pass through a template.
 func (x *expansion) checkUncalled(s signature) {
 	// An aggregation is called in any case of letters, and also as in `sum by (a) (m)`.
-	if x.called[s] || mql.IsAggrFunc(s.name) && (s.hasArguments || x.emptyCall) {
+	aggregates := mql.IsAggrFunc(s.name) && (s.hasArguments || x.emptyCall)
+	if x.called[s] || aggregates {
 		panic(refuse("WITH cannot redefine %.80q: choose another name", s.name))
 	}
 }
@@ -153,10 +154,11 @@ func (x *expansion) item(inBraces bool) (total size) {
 		if x.parameters[t] {
 			total.uses++
 		}
+		beginsFilter := inBraces && first
 		switch {
 		case t == "(" || t == "{":
 			total.add(x.list(t == "{"), 1)
-		case inBraces && first && (isString(t) || t == "__name__"): // A string can name any template.
+		case beginsFilter && (isString(t) || t == "__name__"): // A string can name any template.
 			total.add(x.largest.atLeast(size{uses: 1}), 1)
 		case strings.EqualFold(t, "with") && x.skip("("):
 			for x.peek() != "" && !x.skip(")") {

@@ -111,7 +111,9 @@ func (g grid) binary(e *mql.BinaryOpExpr) value {
 	case "and", "or", "unless":
 		return value{text: fmt.Sprintf("(%s %s%s %s)", left.vector(), op, on, right.vector()), bare: bare}
 	}
-	if list, ok := e.Right.(*mql.FuncExpr); ok && (list.Name == "" || list.Name == "union") && (op == "==" || op == "!=") {
+	list, isCall := e.Right.(*mql.FuncExpr)
+	isList := isCall && (list.Name == "" || list.Name == "union")
+	if isList && (op == "==" || op == "!=") {
 		return g.among(left, op, list.Args)
 	}
 	if e.Bool {

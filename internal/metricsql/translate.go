@@ -48,7 +48,8 @@ func Translate(query string, at Times, parse Parse) (string, error) {
 	g := newGrid(at)
 	var text string
 	err := read(query, func(e mql.Expr) { text = g.lower(e).text })
-	if invalid == nil && (err != nil || !g.differs && !isMatrix) {
+	needsRewrite := g.differs || isMatrix
+	if invalid == nil && (err != nil || !needsRewrite) {
 		return query, nil
 	}
 	if err != nil {

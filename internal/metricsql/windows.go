@@ -165,7 +165,8 @@ func (g grid) subquery(name string, r *mql.RollupExpr, width int64, apply func(s
 		width = max(width, in.step)
 	}
 	read, factor, when := width, 1.0, g.modifiers(r, 0)
-	if slices.Contains(anchorable, name) || slices.Contains(pairwise, name) || name == "deriv" && r.Window == nil {
+	bareDeriv := name == "deriv" && r.Window == nil
+	if slices.Contains(anchorable, name) || slices.Contains(pairwise, name) || bareDeriv {
 		read, g.differs = max(width, in.step)+in.step, true // with the point before the window
 	}
 	switch name {

@@ -169,14 +169,14 @@ func (s *Service) serveSync(ctx context.Context, c *call.Call, e envelope) error
 }
 
 func (s *Service) checkList(e envelope) error {
+	needsCopies := e.route == antientropy.RouteExchange || e.route == antientropy.RouteList
 	switch sp := s.current().spaces[e.stored]; {
 	case e.route == antientropy.RouteWait: // It tells of no row.
 	case sp == nil:
 		return fmt.Errorf("%s does not know this declaration of the keyspace", e.to)
 	case sp.policy.NodesVersion != e.version:
 		return fmt.Errorf("%s has version %d of the list of nodes, and %s has %d", e.to, sp.policy.NodesVersion, e.from, e.version)
-	case (e.route == antientropy.RouteExchange || e.route == antientropy.RouteList) &&
-		(!sp.listed || !slices.Contains(sp.policy.Nodes, e.from)):
+	case needsCopies && (!sp.listed || !slices.Contains(sp.policy.Nodes, e.from)):
 		return fmt.Errorf("%s and %s do not both have a copy", e.from, e.to)
 	}
 	return nil

@@ -22,8 +22,8 @@ const (
 
 // attachLoss puts a keyspace's loss, if it has one, before an answer that was read earlier.
 func (s *Service) attachLoss(callerVersion uint64, e envelope, answer []byte) []byte {
-	if callerVersion < takesLosses ||
-		e.route != antientropy.RouteExchange && e.route != antientropy.RouteList && e.route != antientropy.RoutePage {
+	readsRows := e.route == antientropy.RouteExchange || e.route == antientropy.RouteList || e.route == antientropy.RoutePage
+	if callerVersion < takesLosses || !readsRows {
 		return answer
 	}
 	l := s.lossOf(e.stored)

@@ -232,8 +232,11 @@ func (s *Service) Run(ctx context.Context, r *crdt.Request) (*crdt.Answer, error
 // lacksCopy reports whether an error is due to this node alone, and has left nothing behind.
 func lacksCopy(err error) bool {
 	is := func(kind error) bool { return errors.Is(err, kind) }
-	return !is(antientropy.ErrNoQuorum) && !is(errLost) &&
-		(is(crdt.ErrUnavailable) || is(crdt.ErrNoPart) || is(kv.ErrCorrupt) || is(kv.ErrFull))
+	if is(antientropy.ErrNoQuorum) || is(errLost) {
+		return false
+	}
+	diskFails := is(kv.ErrCorrupt) || is(kv.ErrFull)
+	return is(crdt.ErrUnavailable) || is(crdt.ErrNoPart) || diskFails
 }
 
 func (s *Service) runHere(ctx context.Context, r *crdt.Request) (*crdt.Answer, error) {

@@ -92,7 +92,8 @@ func (f *Finding) inside(other *Finding) bool {
 
 // sameLabels reports whether other is a part of the expression with the series of f.
 func (f *Finding) sameLabels(other *Finding) bool {
-	return other.Metric == "" && other.Rollout == nil && f.inside(other) && other.inside(f)
+	ofExpression := other.Metric == "" && other.Rollout == nil
+	return ofExpression && f.inside(other) && other.inside(f)
 }
 
 // fillLeads gives the free places among the leads to alternatives. If labels explain the change, an alternative that
@@ -102,12 +103,15 @@ func (s *search) fillLeads(ctx context.Context) error {
 	for _, f := range s.alternatives {
 		weak := 0 // the last lead that may yield
 		for i, lead := range r.Leads {
-			if lead.Metric != "" && lead.Rollout == nil && (lead.Kind == Steady || !lead.origin.change.standsOut()) {
+			ofMetric := lead.Metric != "" && lead.Rollout == nil
+			if ofMetric && (lead.Kind == Steady || !lead.origin.change.standsOut()) {
 				weak = i
 			}
 		}
 		full := len(r.Leads) == leadsMax
-		if full && (weak == 0 || len(r.Labels) == 0 || !f.origin.change.standsOut()) || slices.ContainsFunc(r.Leads, f.sameLabels) {
+		mayReplace := weak != 0 && len(r.Labels) > 0
+		hasPlace := !full || mayReplace && f.origin.change.standsOut()
+		if !hasPlace || slices.ContainsFunc(r.Leads, f.sameLabels) {
 			continue
 		}
 		if !s.fault() && !f.origin.change.standsOut() {

@@ -85,7 +85,8 @@ func (t *table) weight(g group) float64 { return mean(t.sum(g.rows).weight[t.sta
 // Whole denominators tell that gauges count things. Rates have boundByEvents.
 func (t *table) fluke(g, whole group) bool {
 	const eventsMin, partMax = 10, 0.01
-	if !t.byShare || g.presence() || t.scratch.eventSeconds > 0 || t.weight(g) > partMax*t.weight(whole) {
+	noRatioOfGauges := !t.byShare || g.presence() || t.scratch.eventSeconds > 0
+	if noRatioOfGauges || t.weight(g) > partMax*t.weight(whole) {
 		return false
 	}
 	weights := t.sum(g.rows).weight

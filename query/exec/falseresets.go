@@ -48,9 +48,12 @@ func (c counterValues) isFalseReset(k int) bool {
 	before, hasBefore := c.beyondPause(k-1, -1, pause)
 	after, hasAfter := c.beyondPause(k, 1, pause)
 	// The samples that were read may begin or end with the burst.
-	fitsBefore := hasBefore && before <= low || !hasBefore && k <= burstSamplesMax
-	fitsAfter := hasAfter && after >= high || !hasAfter && c.n-k <= burstSamplesMax
-	return fitsBefore && fitsAfter && (hasBefore || hasAfter)
+	beginsWithBurst := !hasBefore && k <= burstSamplesMax
+	endsWithBurst := !hasAfter && c.n-k <= burstSamplesMax
+	fitsBefore := hasBefore && before <= low || beginsWithBurst
+	fitsAfter := hasAfter && after >= high || endsWithBurst
+	paused := hasBefore || hasAfter
+	return fitsBefore && fitsAfter && paused
 }
 
 // beyondPause returns the nearest value of the burst before (-1) or after (1) that of sample k.
@@ -131,6 +134,6 @@ func keepsRising(peaks []float64) bool {
 }
 
 func namesCounter(name string) bool {
-	return strings.HasSuffix(name, "_total") || strings.HasSuffix(name, "_sum") ||
-		strings.HasSuffix(name, "_count") || strings.HasSuffix(name, "_bucket")
+	ofHistogram := strings.HasSuffix(name, "_sum") || strings.HasSuffix(name, "_count") || strings.HasSuffix(name, "_bucket")
+	return ofHistogram || strings.HasSuffix(name, "_total")
 }

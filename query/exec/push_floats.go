@@ -30,7 +30,11 @@ func plainLayout(steps int) rowLayout { return rowLayout{steps: steps, blanks: [
 
 // takesHistogram reports whether a row may have a histogram at a step. Of partials only sums may, in their first column.
 func (l rowLayout) takesHistogram(row *Row, step int) bool {
-	return !l.counted || len(l.blanks) > 1 && step >= row.First && step < row.First+len(row.Floats)/len(l.blanks)
+	if !l.counted {
+		return true
+	}
+	isSum := len(l.blanks) > 1
+	return isSum && step >= row.First && step < row.First+len(row.Floats)/len(l.blanks)
 }
 
 // append appends the floats of a row.

@@ -68,8 +68,9 @@ func (g *gathered) Series(ctx context.Context) (_ []Series, err error) {
 	g.order = byOrigin(lists)
 	series := make([]Series, len(g.order))
 	for i, s := range g.order {
+		otherShard := i > 0 && s.evaluator != g.order[i-1].evaluator
 		// A census without groups names no origin.
-		if i > 0 && !s.origin.IsEmpty() && s.evaluator != g.order[i-1].evaluator && labels.Equal(s.origin, g.order[i-1].origin) {
+		if otherShard && !s.origin.IsEmpty() && labels.Equal(s.origin, g.order[i-1].origin) {
 			return nil, fmt.Errorf("two shards evaluate the series %s", s.origin)
 		}
 		series[i] = s.Series

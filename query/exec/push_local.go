@@ -86,8 +86,9 @@ func (s Shards) whyNotPushed(n *plan.Node) string {
 // pushable returns what evaluators would send of n, nothing if it is not theirs.
 func (s Shards) pushable(n *plan.Node) plan.Pushed {
 	e, ok := n.Expr.(*parser.AggregateExpr)
+	ignoresValues := ok && (e.Op == parser.COUNT || e.Op == parser.GROUP)
 	switch {
-	case ok && (e.Op == parser.COUNT || e.Op == parser.GROUP) && s.local(n.Children[0], 0):
+	case ignoresValues && s.local(n.Children[0], 0):
 		return plan.PushedGroups // They are no larger than rows, and storage may know them.
 	case s.local(n, 0):
 		return plan.PushedRows
@@ -109,7 +110,8 @@ func isChain(n *plan.Node) bool { return Shards{}.local(n, 0) }
 
 // local reports whether each evaluator can compute its share of the series of n alone.
 func (s Shards) local(n *plan.Node, depth int) bool {
-	if n.Executor != plan.Columnar || n.Grid.Count() == 0 || depth > localDepthMax || s.obstacle(n) != "" {
+	hasColumns := n.Executor == plan.Columnar && n.Grid.Count() != 0
+	if !hasColumns || depth > localDepthMax || s.obstacle(n) != "" {
 		return false
 	}
 	reads := n.Selector != nil

@@ -29,6 +29,7 @@ func (q *Query) Serve(ctx context.Context, n *plan.Node, part Part, send func(fr
 	}}
 	err = q.serve(ctx, n, pushed, part, w)
 	_, fault := errors.AsType[*PanicError](err)
+	maySplit := part.Combines && !w.begun
 	switch {
 	case err == nil:
 		w.notes(q.swapNotes(nil))
@@ -36,7 +37,7 @@ func (q *Query) Serve(ctx context.Context, n *plan.Node, part Part, send func(fr
 	case pushed != plan.PushedRows && needsRows(err):
 		w.needsRows()
 		err = nil
-	case part.Combines && !w.begun && !fault && ctx.Err() == nil:
+	case maySplit && !fault && ctx.Err() == nil:
 		// One node may meet another error first, or none. Smaller parts meet the right one.
 		w.notCombined(err)
 		err = nil

@@ -46,8 +46,8 @@ func (t *groupTotals) admits(group int, k termKind) bool {
 		t.terms = append(t.terms, k)
 	}
 	own := &t.terms[group]
-	return own.histograms == k.histograms && own.custom == k.custom && own.zeroThreshold == k.zeroThreshold &&
-		slices.Equal(own.bounds, k.bounds)
+	sameBuckets := own.custom == k.custom && own.zeroThreshold == k.zeroThreshold && slices.Equal(own.bounds, k.bounds)
+	return own.histograms == k.histograms && sameBuckets
 }
 
 // addTerms adds a row to the sum of its group.
@@ -61,7 +61,9 @@ func (t *groupTotals) addTerms(group, i int, row *Row, s shape) error {
 		ok = ok && t.admits(group, histogramKind(&empty))
 	}
 	for _, h := range row.Histograms {
-		ok = ok && (h == nil || addsInAnyOrder(h) && t.admits(group, histogramKind(h)))
+		if ok && h != nil {
+			ok = addsInAnyOrder(h) && t.admits(group, histogramKind(h))
+		}
 	}
 	if !ok {
 		return errNeedsRows
@@ -72,9 +74,12 @@ func (t *groupTotals) addTerms(group, i int, row *Row, s shape) error {
 // addsInAnyOrder reports whether h can neither cancel nor lose counts, nor overflow, nor collide with another hint.
 func addsInAnyOrder(h *histogram.FloatHistogram) bool {
 	wild := func(count float64) bool { return count < 0 || !isTame(count) }
-	return h.CounterResetHint != histogram.CounterReset && isTame(h.Sum) && !wild(h.Count) && !wild(h.ZeroCount) &&
-		!slices.ContainsFunc(h.PositiveBuckets, wild) && !slices.ContainsFunc(h.NegativeBuckets, wild) &&
-		!beginsInZeroBucket(h, h.PositiveSpans) && !beginsInZeroBucket(h, h.NegativeSpans)
+	wildTotals := !isTame(h.Sum) || wild(h.Count) || wild(h.ZeroCount)
+	wildBuckets := slices.ContainsFunc(h.PositiveBuckets, wild) || slices.ContainsFunc(h.NegativeBuckets, wild)
+	if h.CounterResetHint == histogram.CounterReset || wildTotals || wildBuckets {
+		return false
+	}
+	return !beginsInZeroBucket(h, h.PositiveSpans) && !beginsInZeroBucket(h, h.NegativeSpans)
 }
 
 // beginsInZeroBucket reports whether a side of h may have a bucket inside the zero bucket. A sum keeps only its first term's.

@@ -251,7 +251,8 @@ func (r *frameReader) list(add func(origin labels.Labels, s Series) error) error
 		if flags&seriesRelabeled != 0 {
 			own = r.maker.keep(r.text())
 		}
-		if r.frame.Bad() || !wellFormed(text) || own != text && !wellFormed(own) {
+		labelsIntact := wellFormed(text) && (own == text || wellFormed(own))
+		if r.frame.Bad() || !labelsIntact {
 			return r.corrupt()
 		}
 		s := Series{Labels: decoded(own), DropName: flags&seriesDropName != 0}

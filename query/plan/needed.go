@@ -17,8 +17,9 @@ func (n *Node) Needed() (*parser.VectorSelector, []string) {
 	}
 	below := n.Children[0]
 	var dropped []string
+	ownColumns := below.Executor == Columnar && below.Shared == 0
 	// One label stands for all that are not needed, so without finds the same groups.
-	if inner := below.folding(); inner != nil && inner.Without && below.Executor == Columnar && below.Shared == 0 {
+	if inner := below.folding(); inner != nil && inner.Without && ownColumns {
 		below, dropped = below.Children[0], inner.Grouping
 	}
 	vs := below.soleSelector()

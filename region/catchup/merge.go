@@ -140,8 +140,8 @@ func newMerger(facts pedigree, self, peer holder, slice span, adds pedigree) *me
 
 // concerns reports whether a row has to be compared with the store.
 func (m *merger) concerns(ls series.Labels) bool {
-	return m.mayHaveCopies() || m.check != nil ||
-		m.mayBeResult(string(ls.Get(series.MetricName))) || len(selecting(m.missed, ls)) > 0
+	allRows := m.mayHaveCopies() || m.check != nil
+	return allRows || m.mayBeResult(string(ls.Get(series.MetricName))) || len(selecting(m.missed, ls)) > 0
 }
 
 // mayHaveCopies reports whether samples of the slice may be here already, by a copy with a label or by an

@@ -281,7 +281,8 @@ func (s *Service) serveSync(ctx context.Context, c *region.Call) error {
 		if st != nil && st.digestText() != c.Args[argDigest] {
 			return fmt.Errorf("%w: the rules of %s have other prefixes in %s", region.ErrForbidden, id.Space, s.name)
 		}
-		if st == nil || !st.holds(id.Prefix) || route == antientropy.RouteLife || route == antientropy.RouteWait { // No key moves.
+		onlyStatus := route == antientropy.RouteLife || route == antientropy.RouteWait
+		if st == nil || !st.holds(id.Prefix) || onlyStatus { // No key moves.
 			return err
 		}
 		return cmp.Or(s.allows(st, id, c.Peer, true), st.checkStamp(c.Peer, id.Prefix, c.Args[argStamp]))

@@ -175,7 +175,8 @@ func (k *Keeper) noteImportLocked(rows map[string]row, g gap.Gap, state string, 
 // importOpening returns the stored opening of an import, or else the present. All waits count from the opening,
 // so that of a correction follows the clock while the command runs.
 func (k *Keeper) importOpening(g *gap.Gap, stored time.Time) time.Time {
-	if now := k.o.Now(); g.Corrects() && g.State == gap.Filling && !stored.IsZero() && now.Sub(stored).Abs() >= 2*correctionAge {
+	correcting := g.Corrects() && g.State == gap.Filling
+	if now := k.o.Now(); correcting && !stored.IsZero() && now.Sub(stored).Abs() >= 2*correctionAge {
 		stored = now.Add(-correctionAge)
 	}
 	return cmp.Or(stored, k.o.Now()).UTC().Truncate(time.Millisecond)

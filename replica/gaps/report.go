@@ -200,7 +200,8 @@ func (k *Keeper) Collect(to chan<- prometheus.Metric) {
 			continue
 		}
 		counts[[2]string{string(g.Cause), string(g.State)}]++
-		if !g.Pending() && !g.Ordered && !g.Accepted && k.ages.Of(g.Ended, k.o.Now()) < alertFor {
+		unwantedLoss := !g.Pending() && !g.Ordered && !g.Accepted
+		if unwantedLoss && k.ages.Of(g.Ended, k.o.Now()) < alertFor {
 			losses[string(g.Cause)]++
 		}
 	}

@@ -54,7 +54,8 @@ func (c Config) Slips() (all []string) {
 		}
 	}
 	b := c.Backup
-	if every := b.Schedule.Interval(); b.To != "" && b.Keep > 0 && every >= time.Minute && every < time.Hour/time.Duration(b.Keep) {
+	prunes := b.To != "" && b.Keep > 0
+	if every := b.Schedule.Interval(); prunes && every >= time.Minute && every < time.Hour/time.Duration(b.Keep) {
 		all = append(all, fmt.Sprintf("backup.schedule=%s and backup.keep=%d keep no backup for an hour%s", b.Schedule, b.Keep, minutes))
 	}
 	return all

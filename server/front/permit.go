@@ -85,7 +85,8 @@ func (c *waitingClient) Gone() bool { return watch.Gone(c.credentials.Conn) }
 // A write keeps its response, since the caller has to learn the outcome.
 func (a *Access) handleWhilePermitted(ctx *fasthttp.RequestCtx, r *api.Route, admitted auth.Revision) {
 	r.Handle(ctx)
-	if r.Needs != api.Read && !r.Consumes || ctx.IsOptions() || ctx.UserValue(passedKey{}) != nil {
+	reads := r.Needs == api.Read || r.Consumes
+	if !reads || ctx.IsOptions() || ctx.UserValue(passedKey{}) != nil {
 		return
 	}
 	if c := CallerOf(ctx); a.Gate.InForce() == admitted && (c == nil || !c.Identity.Stale()) {

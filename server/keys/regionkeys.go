@@ -112,5 +112,8 @@ func (v *values) promote(request *fasthttp.RequestCtx, service *homes.Service) {
 func (v *values) mayKeep(name string, key []byte) bool {
 	p, _, damage := v.policies.Get(name)
 	link := v.regions.Link
-	return link == nil || damage == nil && (len(p.Regions) == 0 || slices.Contains(p.RuleFor(key).Regions, link.Name()))
+	if link == nil {
+		return true
+	}
+	return damage == nil && (len(p.Regions) == 0 || slices.Contains(p.RuleFor(key).Regions, link.Name()))
 }

@@ -211,8 +211,8 @@ func (r *rest) await() bool {
 func usual(err error) bool {
 	var network net.Error
 	var small *fasthttp.ErrSmallBuffer
-	return errors.As(err, &network) || errors.As(err, &small) ||
-		errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, fasthttp.ErrBadTrailer)
+	badRequest := errors.As(err, &small) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, fasthttp.ErrBadTrailer)
+	return errors.As(err, &network) || badRequest
 }
 
 // Numbers stands in for fasthttp's ConnID and ConnRequestNum, which begin anew after each rest.

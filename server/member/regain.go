@@ -95,8 +95,13 @@ func (m *Member) regain(ctx context.Context) error {
 // hasAllOf hears a shard's map, and reports whether this node has carried out its deletions and knows its tenants and pieces.
 func (m *Member) hasAllOf(ctx context.Context, shard placement.Number) bool {
 	s, err := m.standingOf(ctx, shard)
-	return err == nil && s.Deletions <= m.samples.Deletions().Done &&
-		m.adoptTenants(s.Tenants) == nil && adoptArchive(ctx, m, shard, s) == nil
+	if err != nil || s.Deletions > m.samples.Deletions().Done {
+		return false
+	}
+	if err := m.adoptTenants(s.Tenants); err != nil {
+		return false
+	}
+	return adoptArchive(ctx, m, shard, s) == nil
 }
 
 // standingOf asks a shard, and hears its map.

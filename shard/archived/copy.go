@@ -96,7 +96,8 @@ func (s *Service) Run(ctx context.Context) error {
 				continue
 			}
 			for _, r := range call.Each(ctx, s.o.Directory.Others(), bring) {
-				if r.Err != nil && last[r.From].Err == nil && s.o.Catalog.Snapshot().Revision > 0 && ctx.Err() == nil {
+				firstFailure := r.Err != nil && last[r.From].Err == nil
+				if firstFailure && s.o.Catalog.Snapshot().Revision > 0 && ctx.Err() == nil {
 					s.o.Logger.Info("a shard gets the catalog of the archive later", "shard", r.From, "error", r.Err)
 				}
 				last[r.From] = r

@@ -97,7 +97,8 @@ func moves(m *placement.Map, shard placement.Number, start, end int64) bool {
 	for i := range m.Holds {
 		h := &m.Holds[i]
 		concerned := h.Shard == shard || own != nil && !h.Slots.Intersect(own.Slots).Empty()
-		if concerned && h.Moves() && h.MoveFrom < end && h.Before > start {
+		overlapsDay := h.MoveFrom < end && h.Before > start
+		if concerned && h.Moves() && overlapsDay {
 			return true
 		}
 	}

@@ -124,8 +124,9 @@ func (c *session) route(cmd *command, args [][]byte) (refusal string, waits bool
 }
 
 func (c *session) redirection(cmd *command) string {
+	writesAtReplica := c.atReplica() && cmd.Flags&redisdb.Write != 0 && cmd.Name != "script|flush"
 	switch g := &c.cluster.keys; {
-	case !g.found && c.atReplica() && cmd.Flags&redisdb.Write != 0 && cmd.Name != "script|flush":
+	case !g.found && writesAtReplica:
 		return readOnlyReplica
 	case g.mixed:
 		return crossSlot
