@@ -91,6 +91,8 @@ type Hints struct {
 	ClockSkew time.Duration `json:"clockSkew,omitempty"`
 	// Reopened is the log index at which dropped days were last opened again. Figures.Horizon is from after it.
 	Reopened uint64 `json:"reopened,omitempty"`
+	// DiskSpare is the free bytes above its disk's reserve, or 0 if they are not known. Nodes up to 0.6.0 send none.
+	DiskSpare int64 `json:"diskSpare,omitempty"`
 }
 
 // Figures are what a member reports each second.

@@ -114,7 +114,10 @@ func (g *grace) count(t tick) {
 	for i := range g.history.Formers {
 		g.history.Formers[i].serve(t)
 	}
-	if g.keeper != nil && (len(g.history.Formers) > 0 || !g.saved) {
+	if g.history.Guard.Waits() {
+		g.history.Guard.Wait.serve(t)
+	}
+	if g.keeper != nil && (g.history.InGrace() || !g.saved) {
 		g.saveLocked()
 	}
 }
@@ -122,6 +125,9 @@ func (g *grace) count(t tick) {
 // nextEnd returns a channel that fires when the next grace ends; nil if none runs.
 func (g *grace) nextEnd() <-chan time.Time {
 	h := g.snapshot()
+	if h.Guard.Waits() {
+		h.Formers = append(h.Formers, h.Guard.Wait)
+	}
 	for _, f := range h.Formers {
 		if left := h.Policy.Grace - f.Served; left > 0 {
 			return time.After(left)
@@ -143,9 +149,13 @@ func (g *grace) end(parts []Partition, clocks Reading, wall time.Time) {
 		return
 	}
 	for _, held := range g.history.Held(parts, clocks, wall) {
-		if over(held.Former) && held.Any() {
+		if !held.Eviction && over(held.Former) && held.Any() {
 			g.log.Warn("retention.grace is over, the data that only earlier settings kept is dropped", append(held.attributes(), "disk_full", full)...)
 		}
+	}
+	if p := &g.history.Policy; full && len(g.history.dueBySize(parts, clocks.Believed)) > 0 {
+		// The operator frees a full disk by a smaller size, so the guard does not wait either.
+		g.history.Guard.Wait = Former{Since: wall.Round(0), Served: p.Grace}
 	}
 	g.history.Formers = slices.DeleteFunc(slices.Clone(g.history.Formers), over)
 	g.saveLocked()
@@ -167,16 +177,25 @@ func (g *grace) reportLocked(parts []Partition, clocks Reading, wall time.Time) 
 	for i, held := range g.history.Held(parts, clocks, wall) {
 		partitions += held.Partitions + held.Partly
 		bytes += held.Bytes
-		if held.Any() && end == 0 {
+		if held.Any() && (end == 0 || held.Until.Unix() < end) {
 			end = held.Until.Unix()
 		}
-		if held.Served < g.history.Policy.Grace {
+		switch {
+		case held.Served >= g.history.Policy.Grace:
+		case held.Eviction:
+			g.tellEvictionLocked(&held)
+		default:
 			g.history.Formers[i].told = g.tellLocked(&held)
 		}
 	}
 	g.metrics.gracePartitions.Set(float64(partitions))
 	g.metrics.graceBytes.Set(float64(bytes))
 	g.metrics.graceEnd.Set(float64(end))
+	forced := g.history.Guard.Forced
+	if !forced.Recent(clocks.Believed) {
+		forced = Forced{}
+	}
+	g.metrics.forcedPartitions.Set(float64(forced.Partitions))
 }
 
 func (g *grace) tellLocked(held *Held) told {

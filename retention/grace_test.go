@@ -25,7 +25,8 @@ type keptWorld struct {
 func (w *keptWorld) Obey(h History) { w.obeyed = h }
 
 func (w *keptWorld) Save(h History) error {
-	w.saved = History{Policy: h.Policy, Unknown: h.Unknown}
+	w.saved = History{Policy: h.Policy, Unknown: h.Unknown, Guard: h.Guard}
+	w.saved.Guard.Wait.last = tick{}
 	for _, f := range h.Formers {
 		w.saved.Formers = append(w.saved.Formers, Former{Policy: f.Policy, Unknown: f.Unknown, Since: f.Since, Served: f.Served, Counted: f.Counted})
 	}

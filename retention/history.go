@@ -25,7 +25,11 @@ type History struct {
 	// that keeps all of it.
 	Unknown bool
 	Formers []Former // oldest first
+	Guard   Guard
 }
+
+// InGrace reports whether a former or the guard may hold data.
+func (h History) InGrace() bool { return len(h.Formers) > 0 || h.Guard.Waits() }
 
 // Former is a policy that was replaced by one that keeps less.
 type Former struct {
@@ -58,7 +62,7 @@ func (h History) With(p Policy, now time.Time) History {
 		formers[1].Policy = cover(&formers[0].Policy, &formers[1].Policy)
 		formers = formers[1:]
 	}
-	return History{Policy: p, Formers: formers}
+	return History{Policy: p, Formers: formers, Guard: h.Guard}
 }
 
 // cover returns a policy without rules that keeps all that a or b keeps.
@@ -164,7 +168,9 @@ func (h *History) horizon(parts []Partition, now time.Time) int64 {
 // Held is the data that goes when a former's grace ends.
 type Held struct {
 	Former
-	Until time.Time // by the wall clock
+	// Eviction says that the guard holds the data, and no former.
+	Eviction bool
+	Until    time.Time // by the wall clock
 	// Partitions go whole, and free Bytes.
 	Partitions int
 	Bytes      uint64
@@ -180,7 +186,7 @@ func (h *Held) Any() bool { return h.Partitions+h.Partly > 0 }
 
 // Held returns what each former holds of parts. Under a clock in doubt that includes what it
 // holds once the clock is believed. A partition counts for the newest former that holds it,
-// whose grace ends last.
+// whose grace ends last. What only the guard holds comes after the formers.
 func (h History) Held(parts []Partition, clocks Reading, wall time.Time) []Held {
 	all := make([]Held, len(h.Formers))
 	counted := map[partitionKey]bool{}
@@ -191,6 +197,15 @@ func (h History) Held(parts []Partition, clocks Reading, wall time.Time) []Held 
 			held.count(parts, &h.Policy, clocks.Settles, counted)
 		}
 		held.count(parts, &h.Policy, clocks.Believed, counted)
+	}
+	if h.Guard.Waits() {
+		held := Held{Former: h.Guard.Wait, Eviction: true, Until: h.Guard.Wait.until(h.Policy.Grace, wall)}
+		for _, part := range h.dueBySize(parts, clocks.Believed) {
+			if !counted[part.key()] {
+				held.add(&part, true)
+			}
+		}
+		all = append(all, held)
 	}
 	return all
 }

@@ -57,6 +57,7 @@ type Options struct {
 	// Current waits until the policy is known to be the newest one, and reports whether it
 	// is; nil: it always is. Nothing is removed by a policy that may have been replaced.
 	Current func(ctx context.Context) bool
+	Around  Surroundings
 	// Now is the wall clock and Elapsed the monotonic one, which counts from
 	// any moment; defaults: those of the process.
 	Now     func() time.Time
@@ -81,6 +82,9 @@ type Job struct {
 	grace   *grace        // has the policy
 	changed chan struct{} // wakes Run
 	cutFor  atomic.Uint64 // the BytesMax of the last drop for size
+	around  Surroundings
+	tick    tick   // of the last Observe
+	margin  uint64 // above 0: partitions exceed the size, and go if the disk has less to spare
 
 	mu     sync.Mutex
 	clocks Reading // of the last step
@@ -110,7 +114,7 @@ func New(store Store, o Options) *Job {
 		o.Current = func(context.Context) bool { return true }
 	}
 	j := &Job{
-		store: store, doubts: o.Doubts, now: o.Now, elapsed: o.Elapsed, log: o.Log,
+		store: store, doubts: o.Doubts, now: o.Now, elapsed: o.Elapsed, log: o.Log, around: o.Around,
 		metrics: newMetrics(o.Metrics), current: o.Current, changed: make(chan struct{}, 1),
 	}
 	j.clock.ran = o.Ran
@@ -165,13 +169,32 @@ func (j *Job) Run(ctx context.Context) error {
 		} else if erased {
 			j.metrics.erased.Inc()
 		}
+		if !j.awaitStep(ctx, ticker.C) {
+			return nil
+		}
+	}
+}
+
+// awaitStep waits until a step is due. It returns false if ctx ends first.
+func (j *Job) awaitStep(ctx context.Context, interval <-chan time.Time) bool {
+	graceEnds := j.grace.nextEnd()
+	for {
+		var look <-chan time.Time
+		if j.margin > 0 {
+			look = time.After(diskInterval)
+		}
 		select {
 		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
+			return false
+		case <-look:
+			if j.around.lacking(j.margin) == 0 {
+				continue
+			}
+		case <-interval:
 		case <-j.changed:
-		case <-j.grace.nextEnd():
+		case <-graceEnds:
 		}
+		return true
 	}
 }
 
@@ -179,6 +202,8 @@ func (j *Job) Run(ctx context.Context) error {
 func (j *Job) Step(ctx context.Context, now time.Time) error {
 	// The policy is read after the wait, which may bring another one.
 	current := j.current(ctx)
+	j.margin = 0
+	correcting := j.around.correcting() // A correction may begin or end while the partitions are measured.
 	parts, err := j.Observe(now)
 	if err != nil || !current {
 		return err
@@ -190,7 +215,13 @@ func (j *Job) Step(ctx context.Context, now time.Time) error {
 	if parts, err = j.dropByAge(ctx, parts, &h, believed); err != nil {
 		return err
 	}
-	return j.dropBySize(ctx, parts, &h, believed)
+	if err := j.dropBySize(ctx, parts, believed, correcting || j.around.correcting()); err != nil {
+		return err
+	}
+	if guard := j.History().Guard; guard.Waits() != h.Guard.Waits() || guard.Forced != h.Guard.Forced {
+		_, err = j.Observe(now) // The alerts must not wait for the next step.
+	}
+	return err
 }
 
 // Observe is the part of a step that removes nothing: it judges the clock, counts the time
@@ -210,38 +241,11 @@ func (j *Job) Observe(now time.Time) ([]Partition, error) {
 	j.clocks = clocks
 	j.mu.Unlock()
 	j.metrics.bytes.Set(float64(totalBytes(parts)))
-	j.grace.count(newTick(now, j.elapsed(), clocks, parts))
+	j.tick = newTick(now, j.elapsed(), clocks, parts)
+	j.grace.count(j.tick)
 	j.grace.report(parts, clocks, now)
 	return parts, nil
 }
-
-// dropBySize drops the oldest of parts while they take more space than they may.
-func (j *Job) dropBySize(ctx context.Context, parts []Partition, h *History, now time.Time) error {
-	// What has expired and waits for its windows takes space like the rest. What waits for
-	// the end of a grace does not push out data that the policy keeps.
-	counted := slices.DeleteFunc(slices.Clone(parts), h.spared(parts, now))
-	_, bySize, held := expired(counted, Policy{BytesMax: h.Policy.BytesMax, KeepMin: h.Policy.KeepMin}, now)
-	j.noteHeld(held, h.Policy.KeepMin)
-	horizon := h.horizon(parts, now)
-	bySize = slices.DeleteFunc(bySize, func(p Partition) bool { return p.End > horizon })
-	if len(bySize) == 0 {
-		return nil
-	}
-	last := bySize[len(bySize)-1] // they are sorted by end
-	err := j.store.DropBefore(ctx, last.End)
-	if errors.Is(err, ErrElsewhere) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("drop partitions before %s: %w", formatTime(last.End), err)
-	}
-	j.noteDropped(bySize, "size", j.metrics.droppedBySize)
-	j.cutFor.Store(h.Policy.BytesMax)
-	return nil
-}
-
-// HasDroppedFor reports whether this job's last drop for size was for a bound, which is above 0.
-func (j *Job) HasDroppedFor(bytesMax uint64) bool { return j.cutFor.Load() == bytesMax }
 
 // readClock returns the time to act upon when the wall clock shows now.
 func (j *Job) readClock(now time.Time, parts []Partition) (time.Time, error) {
@@ -310,19 +314,6 @@ func (j *Job) noteDropped(parts []Partition, reason string, count prometheus.Cou
 		"start", formatTime(parts[0].Start), "end", formatTime(parts[len(parts)-1].End))
 }
 
-// noteHeld counts the steps at which partitions stay though they take too much space,
-// and tells of the first one.
-func (j *Job) noteHeld(bytes uint64, keepMin time.Duration) {
-	j.metrics.heldBytes.Set(float64(bytes))
-	if bytes > 0 {
-		j.metrics.held.Inc()
-	}
-	if bytes > 0 && !j.held {
-		j.log.Warn("partitions use more space than they may, and none is old enough to go", "bytes_above", bytes, "keep_min", keepMin)
-	}
-	j.held = bytes > 0
-}
-
 // Believed returns the time that the last step acted upon; zero before the first one.
 func (j *Job) Believed() time.Time { return j.Clocks().Believed }
 
@@ -337,6 +328,7 @@ func (j *Job) Clocks() Reading {
 // it is, and once when it is again.
 func (j *Job) noteClock(wall time.Time, r Reading, parts []Partition, policy Policy) {
 	ahead := max(wall.Sub(r.Believed), 0)
+	j.metrics.clockPartitions.Set(float64(policy.heldByDoubt(parts, r)))
 	if j.clock.rests && ahead <= restsMax {
 		j.metrics.clockAhead.Set(0)
 		j.warned = false

@@ -17,6 +17,9 @@ type metrics struct {
 	bytes         prometheus.Gauge
 	clockAhead    prometheus.Gauge
 
+	clockPartitions  prometheus.Gauge
+	forcedPartitions prometheus.Gauge
+
 	gracePartitions prometheus.Gauge
 	graceBytes      prometheus.Gauge
 	graceEnd        prometheus.Gauge
@@ -37,8 +40,11 @@ func newMetrics(r prometheus.Registerer) metrics {
 		bytes:     with.Gauge("partitions_bytes", "Space that all partitions used when retention last looked."),
 		clockAhead: with.Gauge("clock_ahead_seconds",
 			"How far the wall clock is ahead of the time that retention believes; 0 on a machine that rests each night."),
+		clockPartitions: with.Gauge("clock_held_partitions", "Partitions that lose samples once retention believes the wall clock."),
+		forcedPartitions: with.Gauge("forced_partitions",
+			"Partitions that retention.size dropped without a grace, because the disk was nearly full. It returns to 0 after a day."),
 		gracePartitions: with.Gauge("grace_partitions",
-			"Partitions with data that only earlier settings keep. That data is dropped when retention.grace ends."),
+			"Partitions that lose data when retention.grace ends, after a change of settings or in an unusually large drop for size."),
 		graceBytes: with.Gauge("grace_bytes", "Bytes of the partitions that are dropped whole when retention.grace ends."),
 		graceEnd:   with.Gauge("grace_end_timestamp_seconds", "When the next retention.grace that holds data ends; 0 if none does."),
 	}

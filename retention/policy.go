@@ -13,6 +13,7 @@ type Partition struct {
 	Resolution Resolution
 	Start, End int64
 	Bytes      uint64 // on disk
+	Temporary  uint64 // of Bytes: those that await a compaction, and do not count for BytesMax
 	// Number and Level are what the store calls tenant and resolution.
 	Number uint32
 	Level  uint8
@@ -127,7 +128,7 @@ func expired(parts []Partition, policy Policy, now time.Time) (byAge, bySize []P
 	if policy.BytesMax == 0 {
 		return byAge, nil, 0
 	}
-	total := totalBytes(rest)
+	total := compactedBytes(rest)
 	// Windows go as a whole: partitions of several tenants may share one.
 	n := 0
 	for total > policy.BytesMax && rest[n].End < rest[len(rest)-1].End {
@@ -136,7 +137,7 @@ func expired(parts []Partition, policy Policy, now time.Time) (byAge, bySize []P
 			break
 		}
 		for end := rest[n].End; rest[n].End == end; n++ {
-			total -= rest[n].Bytes
+			total -= rest[n].compacted()
 		}
 	}
 	return byAge, rest[:n:n], held

@@ -16,5 +16,5 @@ func HasRoom(parts []Partition, bytesMax uint64) bool {
 
 // Droppable returns the bytes that the shortest retention would free.
 func Droppable(parts []Partition, now time.Time) uint64 {
-	return totalBytes(ExpiredBySize(parts, Policy{BytesMax: 1}, now))
+	return totalBytes(ExpiredBySize(asStored(parts), Policy{BytesMax: 1}, now))
 }

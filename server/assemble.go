@@ -107,7 +107,7 @@ func assembleSamples(ctx context.Context, b *base, later *circles) sampleParts {
 	keeper, listing := openGaps(b)
 	outages := newWatch(b) // nil on a single node
 	stored := newSampleReads(b, keeper, outages)
-	kept := openUpkeep(ctx, b)
+	kept := openUpkeep(ctx, b, keeper)
 	archived := newArchiving(b, keeper, kept)
 	writes := newWriting(b, stored, keeper)
 	alerts := newAlerting(b, outages, writes.scraper)

@@ -11,7 +11,6 @@ import (
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/ingest"
-	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
@@ -38,14 +37,7 @@ func openTenants(ctx context.Context, n *Node, c config.Config, store tenant.Sto
 
 // blame tells the database what an exploding metric would harm, and which tenants bound their metrics themselves.
 func (b *base) blame() tsdb.Blame {
-	return tsdb.Blame{
-		Limited: b.known.LimitsMetrics,
-		FreeBytes: func() (int64, bool) {
-			free, reserve := b.store.Needs(kv.Plenty)
-			return free - reserve, free > 0 // A disk that does not tell has 0.
-		},
-		SizeMax: func() int64 { return signed(b.common.obeyed(b.node.Config()).Retention.Size) },
-	}
+	return tsdb.Blame{Limited: b.known.LimitsMetrics, FreeBytes: b.spareBytes}
 }
 
 // tenantAppender is the storage for requests that name their tenant.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/varve-db/varve/downsample"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/replica/gaps"
 	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/part"
@@ -19,8 +20,8 @@ type upkeep struct {
 	following []part.Job // They bring the settings of shard 1 to a further shard.
 }
 
-func openUpkeep(ctx context.Context, b *base) upkeep {
-	r := openRetention(ctx, b)
+func openUpkeep(ctx context.Context, b *base, listed *gaps.Keeper) upkeep {
+	r := openRetention(ctx, b, listed)
 	u := upkeep{retention: r, jobs: []part.Job{
 		{Name: "seals", Run: b.db.RunSeals},
 		{Name: "months", Run: tsdb.NewMonths(b.db, r.WantsMonths).Run},
@@ -35,10 +36,11 @@ func openUpkeep(ctx context.Context, b *base) upkeep {
 	return u
 }
 
-func openRetention(ctx context.Context, b *base) *retain.Retention {
+func openRetention(ctx context.Context, b *base, listed *gaps.Keeper) *retain.Retention {
 	n, c := b.node, b.common
 	o := retain.Options{Config: n.Config, Obeyed: c.obeyed, Now: n.options.Now, Log: n.log, Registerer: n.registry}
 	o.Archived = func() []retention.Partition { return archivedPartitions(b.archive.catalog) }
+	o.Around = retention.Surroundings{Correcting: func() bool { return correcting(listed) }, Spare: b.leastSpareBytes}
 	keeper := retain.Keeper{Store: b.store, DB: b.db, Known: b.known, DiskFull: func() bool { return b.store.Room() >= kv.Reserved }}
 	keeper.Lacking = func() int64 {
 		free, needed := b.store.Needs(kv.Plenty)
@@ -49,6 +51,34 @@ func openRetention(ctx context.Context, b *base) *retain.Retention {
 		cluster = retain.Cluster{Decisions: c, Members: c, Days: c, Directory: c.directory(), Client: c.calls(), Keys: b.values}
 	}
 	return retain.Open(ctx, keeper, cluster, o)
+}
+
+// correcting reports whether a correction runs, or has stopped so lately that its gap is pending.
+func correcting(listed *gaps.Keeper) bool {
+	for _, g := range listed.Board().List().All() {
+		if g.Corrects() {
+			return true
+		}
+	}
+	return false
+}
+
+// spareBytes returns the free bytes above the reserve of this node's disk.
+func (b *base) spareBytes() (spare int64, known bool) {
+	free, reserve := b.store.Needs(kv.Plenty)
+	return free - reserve, free > 0 || b.store.Room() > kv.Plenty // A disk that does not tell has 0.
+}
+
+// leastSpareBytes is spareBytes for the fullest node of this shard.
+func (b *base) leastSpareBytes() (spare int64, known bool) {
+	spare, known = b.spareBytes()
+	if b.common == nil {
+		return spare, known
+	}
+	if other, told := b.common.LeastSpare(); told && (!known || other < spare) {
+		return other, true
+	}
+	return spare, known
 }
 
 // remember gives a store that has no record of its retention settings one, before a start

@@ -1,8 +1,6 @@
 package tsdb
 
 import (
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -13,8 +11,7 @@ import (
 )
 
 const (
-	reviewEvery  = time.Second
-	measureEvery = 15 * time.Second // the size of all partitions
+	reviewEvery = time.Second
 	// Memory counts as short for this long after an early flush.
 	shortFor = 10 * time.Minute
 )
@@ -25,8 +22,6 @@ type Blame struct {
 	Limited func(series.TenantID) bool
 	// FreeBytes returns the disk space above the reserve, if it is known.
 	FreeBytes func() (int64, bool)
-	// SizeMax returns retention.size; 0 is no bound.
-	SizeMax func() int64
 }
 
 // blaming connects a blame.Judge to the database. Writes and reports drive its reviews, because
@@ -38,8 +33,6 @@ type blaming struct {
 
 	mu       sync.Mutex // one review at a time; nobody waits for it
 	reviewed time.Time
-	measured time.Time
-	parts    []Partition // at that time
 }
 
 func newBlaming(db *DB) *blaming {
@@ -68,51 +61,17 @@ func (b *blaming) review(now time.Time) {
 	b.reviewed = now
 	p := b.db.Pressure()
 	short := p.Weight > p.Limit/100*shortPercent || now.Sub(p.EndedEarly) < shortFor
-	b.judge.Review(now, blame.Node{Limit: p.Limit, Short: short, Waited: b.db.room.strain.bystanders.waited(now), Space: b.spaceLocked})
+	b.judge.Review(now, blame.Node{Limit: p.Limit, Short: short, Waited: b.db.room.strain.bystanders.waited(now), Free: b.freeBytes})
 	b.db.room.strain.diskGrowth.Store(int64(b.judge.Growth()))
 }
 
-func (b *blaming) spaceLocked(tenant series.TenantID, from, to time.Time) (s blame.Space) {
-	node := b.db.options.Memory.Blame
-	if node.FreeBytes != nil {
-		if free, known := node.FreeBytes(); known {
-			s.Free = max(free, 0)
+func (b *blaming) freeBytes() int64 {
+	if measure := b.db.options.Memory.Blame.FreeBytes; measure != nil {
+		if free, known := measure(); known {
+			return max(free, 0)
 		}
 	}
-	if node.SizeMax == nil || node.SizeMax() == 0 {
-		return s
-	}
-	if b.reviewed.Sub(b.measured).Abs() >= measureEvery {
-		b.measured = b.reviewed
-		if parts, err := b.db.Partitions(); err == nil { // Retention reports the error, and the last sizes stand.
-			b.parts = parts
-		}
-	}
-	for _, p := range b.parts {
-		if p.Tenant == tenant && p.End > from.UnixMilli() && p.Start <= to.UnixMilli() {
-			s.Held += int64(p.Bytes)
-		}
-	}
-	s.Spare = spareBytes(b.parts, node.SizeMax(), from)
-	return s
-}
-
-// spareBytes returns what retention.size can spare for a metric that has grown since some time. An old
-// store is always at that size, and spares a tenth. It also spares two usual days, because a restarted
-// node takes meters that report once a day for new series.
-func spareBytes(parts []Partition, sizeMax int64, since time.Time) int64 {
-	unused, days := sizeMax, map[int64]int64{}
-	for _, p := range parts {
-		unused -= int64(p.Bytes)
-		if p.End <= since.UnixMilli() {
-			days[p.Start] += int64(p.Bytes)
-		}
-	}
-	var usual int64
-	if sizes := slices.Sorted(maps.Values(days)); len(sizes) > 0 {
-		usual = sizes[len(sizes)/2]
-	}
-	return max(unused, sizeMax/10, 2*usual)
+	return 0
 }
 
 // hasBystander reports whether the parts of a write have a series of no suspect. A suspect that only

@@ -158,17 +158,3 @@ func TestACulpritIsRefusedOnlyOnceWritesWait(t *testing.T) {
 		t.Fatalf("stored %d samples, want those of the known series and the new pod: %s", got.Samples, got.Refused)
 	}
 }
-
-func TestWhatRetentionSizeSpares(t *testing.T) {
-	for name, c := range map[string]struct{ days, dayBytes, want int64 }{
-		"a young store": {3, 10, 970}, "a long history": {100, 10, 100}, "a short history": {5, 200, 400},
-	} {
-		var parts []Partition
-		for day := range c.days {
-			parts = append(parts, Partition{Start: day, End: day + 1, Bytes: uint64(c.dayBytes)})
-		}
-		if got := spareBytes(parts, 1000, time.UnixMilli(c.days)); got != c.want {
-			t.Errorf("%s spares %d of 1000 bytes, want %d", name, got, c.want)
-		}
-	}
-}

@@ -62,7 +62,7 @@ func PartitionsIn(ctx context.Context, r kv.Reader) ([]Partition, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list partitions: %w", err)
 	}
-	return describePartitions(r, found.Readable)
+	return describePartitions(r, found.Readable, nil)
 }
 
 func expiredOf(ctx context.Context, r kv.Reader, all []block.Generation, list []Lifetime, now time.Time) ([]LifetimeUse, error) {
@@ -101,7 +101,7 @@ func (c *expiredCount) add(g block.Generation, e *lifetime.Expiry) error {
 		return err
 	}
 	r := block.NewReader(c.store, g)
-	total, err := describePartitions(c.store, []block.Generation{g})
+	total, err := describePartitions(c.store, []block.Generation{g}, nil)
 	if err != nil {
 		return err
 	}

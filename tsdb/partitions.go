@@ -27,6 +27,7 @@ type Partition struct {
 	Samples     uint64
 	Bytes       uint64 // on disk, estimated
 	Leaving     uint64 // of Bytes: series that another shard has taken, and that await their erasure
+	Temporary   uint64 // of Bytes: what a seal has yet to rewrite, see lastingBytes
 }
 
 // Partitions lists the partitions that are on disk, by tenant, resolution and start.
@@ -37,10 +38,14 @@ func (c *catalog) Partitions() ([]Partition, error) {
 	}
 	defer c.readable.Views.Release(v)
 	all := make([]block.Generation, len(v.Generations)+len(v.Derived))
+	fast := map[block.ID]bool{}
 	for i, g := range v.All() {
 		all[i] = g.Generation
+		if g.Fast {
+			fast[g.ID] = true
+		}
 	}
-	parts, err := describePartitions(c.readable.Rows, all)
+	parts, err := describePartitions(c.readable.Rows, all, fast)
 	if whole, ok := c.readable.Rows.(kv.Store); ok && err == nil {
 		err = fitToFiles(parts, whole.Disk())
 	}
@@ -64,12 +69,13 @@ func fitToFiles(parts []Partition, disk kv.Disk) error {
 	}
 	for i := range parts {
 		parts[i].Bytes = uint64(float64(parts[i].Bytes) / float64(estimated) * float64(held))
+		parts[i].Temporary = uint64(float64(parts[i].Temporary) / float64(estimated) * float64(held))
 	}
 	return nil
 }
 
 // describePartitions describes the partitions of generations, which are in key order.
-func describePartitions(store kv.Reader, all []block.Generation) (out []Partition, err error) {
+func describePartitions(store kv.Reader, all []block.Generation, fast map[block.ID]bool) (out []Partition, err error) {
 	sizes, err := measureGenerations(store, all, len(all))
 	if err != nil {
 		return nil, err
@@ -86,6 +92,11 @@ func describePartitions(store kv.Reader, all []block.Generation) (out []Partitio
 			p.Samples += f.Samples
 		}
 		p.Bytes += sizes[i]
+	}
+	for i := range out {
+		n := out[i].Generations
+		out[i].Temporary = out[i].Bytes - lastingBytes(all[:n], sizes[:n], fast)
+		all, sizes = all[n:], sizes[n:]
 	}
 	return out, nil
 }

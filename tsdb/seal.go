@@ -155,7 +155,7 @@ func (u *upkeep) sealPartition(ctx context.Context, plan sealPlan) (SealReport, 
 	defer u.jobs.Sealing.End()
 	sealed, err := s.Run(ctx)
 	if err == nil {
-		err = u.commitSeal(ctx, sealResult{merge: &s, generation: sealed, erased: erased, early: plan.early})
+		err = u.commitSeal(ctx, sealResult{merge: &s, generation: sealed, erased: erased, early: plan.early, fast: plan.level == column.Fast})
 	}
 	if errors.Is(err, errDropped) {
 		return report, nil
@@ -224,6 +224,7 @@ type sealResult struct {
 	generation block.Generation
 	erased     *erased // what was taken out for its age; nil: nothing was
 	early      bool
+	fast       bool
 }
 
 // empty reports whether nothing is left: then the inputs only go.
@@ -294,7 +295,8 @@ func (u *upkeep) switchTo(results []sealResult, more func(*kv.Batch), show func(
 		v.Generations = slices.DeleteFunc(v.Generations, func(g *view.Generation) bool { return gone[g.ID] })
 		for _, r := range kept {
 			if !r.empty() {
-				v.Set(r.generation).Early = r.early
+				made := v.Set(r.generation)
+				made.Early, made.Fast = r.early, r.fast
 			}
 		}
 		for _, g := range outlast {

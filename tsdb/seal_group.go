@@ -196,7 +196,7 @@ func (g *sealGroup) merge(ctx context.Context, v *view.View, p sealPlan, number 
 		g.bytes += t.Size()
 	}
 	f := &sealed.Flushes[0]
-	g.results = append(g.results, sealResult{merge: &held, generation: sealed, early: p.early})
+	g.results = append(g.results, sealResult{merge: &held, generation: sealed, early: p.early, fast: p.level == column.Fast})
 	g.reports = append(g.reports, SealReport{
 		Tenant: p.Tenant, Start: p.Start, End: p.Start + width, Inputs: len(inputs),
 		Series: uint64(f.NewSeries), Samples: f.Samples, BytesIn: m.BytesIn, BytesOut: f.ChunkBytes,

@@ -43,6 +43,7 @@ func (u *upkeep) planSeals() ([]sealPlan, error) {
 	seals := make(map[view.Partition]time.Time, len(u.lastSeal)) // of partitions that are left
 	defer func() { u.lastSeal = seals }()
 	var plans []sealPlan
+	soon := u.sealsSoon.Swap(nil)
 	flushed := !u.epochs.recovering() && u.current.Frozen() <= 0
 	for i := 0; i < len(v.Generations); {
 		p := v.Generations[i].Partition()
@@ -53,7 +54,7 @@ func (u *upkeep) planSeals() ([]sealPlan, error) {
 		seals[p] = last
 		s := compact.State{
 			Ended: now.UnixMilli() >= p.Start+u.width.Milliseconds()+compact.SealGrace.Milliseconds(),
-			Since: now.Sub(last), Quiet: compact.SealQuiet,
+			Since: now.Sub(last), Quiet: compact.SealQuiet, Wanted: soon != nil && (*soon)[p],
 		}
 		for ; i < len(v.Generations) && v.Generations[i].Partition() == p; i++ {
 			countIn(&s, v.Generations[i], now)

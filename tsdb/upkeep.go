@@ -65,7 +65,8 @@ type flushing struct {
 type sealing struct {
 	sealMu    sleep.Mutex // one seal at a time
 	lastSeal  map[view.Partition]time.Time
-	sealRests map[view.Partition]retryPause // those whose seal failed
+	sealRests map[view.Partition]retryPause           // those whose seal failed
+	sealsSoon atomic.Pointer[map[view.Partition]bool] // see SealSoon
 	// jobs is what seals, deletions and downsampling share; sealMu does not guard it.
 	jobs compact.Env
 	rows rowRemover

@@ -66,11 +66,11 @@ func (r *Retention) settings() []Setting {
 	return []Setting{
 		{Name: "retention.time", Default: "90d", Live: true, Help: "Retention of series that match no policy; 0 keeps them for ever.",
 			value: durationValue{&r.Time}},
-		{Name: "retention.size", Default: "0", Live: true, Help: "Space that all partitions together may use; the oldest are dropped above it. 0 sets no bound, and neither does a number below 1MiB without a unit.",
+		{Name: "retention.size", Default: "0", Live: true, Help: "Disk space for all compacted samples. Above it, the oldest partitions are dropped. An unusually large drop waits for retention.grace. 0 sets no bound, and neither does a number below 1MiB without a unit.",
 			value: retentionSizeValue{sizeValue{&r.Size}, &r.ignoredSize}},
 		{Name: "retention.min-time", Default: "0", Live: true, Help: "Age up to which nothing is dropped for retention.size.",
 			value: durationValue{&r.TimeMin}},
-		{Name: GraceSetting, Default: graceDefault, Live: true, Help: "How long data stays on disk after a change of settings gave it up. Putting the settings back within that time brings it back. 0 drops it at once.",
+		{Name: GraceSetting, Default: graceDefault, Live: true, Help: "How long data stays on disk after retention is shortened, or before an unusually large drop for retention.size. Raise the retention within that time to keep the data. 0 drops it at once, and makes retention.size a hard bound.",
 			value: durationValue{&r.Grace}},
 	}
 }

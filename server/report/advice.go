@@ -54,14 +54,15 @@ var advice = map[string]string{
 	"pair":     "Check the senders of the pair, and their external labels. See docs/metrics/HA.md#an-ha-pair-has-a-fault",
 	"takeover": "Keep Prometheus's folder, and read /api/v1/status/takeover. See docs/operating/OPERATOR.md#the-takeover-waits",
 
-	"job-keeps-failing":   "Remove the cause of the job's last error. See docs/reference/FINDINGS.md#a-job-keeps-failing",
-	"crash-loop":          "Read the log before each start. See docs/operating/TROUBLESHOOTING.md#the-server-keeps-crashing",
-	"restart-needed":      "Restart the server, or put the earlier values back and reload. See docs/operating/CONFIGURATION.md#reload",
-	"job-stalls":          "Find what the job waits for. See docs/reference/FINDINGS.md#a-job-stalls",
-	"clock":               "Check the clocks. If they are right, do nothing. See docs/operating/TROUBLESHOOTING.md#a-clock-is-wrong",
-	"retention-will-drop": "If the change is a mistake, undo it before the grace ends. See docs/metrics/RETENTION.md#undo-a-change",
-	"settings-overruled":  "Run varve cluster settings. See docs/operating/CLUSTER-CHANGES.md#settings-that-differ",
-	"deletion-waits":      "Give each shard a majority and disk space. See docs/operating/SHARD-FAILURES.md#bring-a-shard-back",
+	"job-keeps-failing": "Remove the cause of the job's last error. See docs/reference/FINDINGS.md#a-job-keeps-failing",
+	"crash-loop":        "Read the log before each start. See docs/operating/TROUBLESHOOTING.md#the-server-keeps-crashing",
+	"restart-needed":    "Restart the server, or put the earlier values back and reload. See docs/operating/CONFIGURATION.md#reload",
+	"job-stalls":        "Find what the job waits for. See docs/reference/FINDINGS.md#a-job-stalls",
+	"clock":             "Check the clocks. If they are right, do nothing. See docs/operating/TROUBLESHOOTING.md#a-clock-is-wrong",
+	"retention-will-drop": "The retention was shortened, or the data has outgrown retention.size. " +
+		"Run varve retention --dry-run to see what will be dropped, and how to keep it. See docs/metrics/RETENTION.md#undo-a-change",
+	"settings-overruled": "Run varve cluster settings. See docs/operating/CLUSTER-CHANGES.md#settings-that-differ",
+	"deletion-waits":     "Give each shard a majority and disk space. See docs/operating/SHARD-FAILURES.md#bring-a-shard-back",
 }
 
 // Advice for special cases of the kinds disk-fills, firing and targets-down.

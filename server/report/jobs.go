@@ -67,7 +67,7 @@ func (l *line) waits(node string, peaks map[string]float64) {
 		part, kind, text string
 	}{
 		{"varve_retention_clock_ahead_seconds", 0, "disk", "clock", "doubts its clock, so retention waits for up to a day"},
-		{"varve_retention_grace_partitions", 0, "disk", "retention-will-drop", "will drop samples, because the retention was shortened"},
+		{"varve_retention_grace_partitions", 0, "disk", "retention-will-drop", "will drop samples when retention.grace ends"},
 		{"varve_cluster_clock_ahead_seconds", memberClockSecondsMax, "cluster", "clock", "and another node have clocks over 10 s apart"},
 		{"varve_server_overruled_settings", 0, "cluster", "settings-overruled", "has settings that its cluster overrules"},
 		{"varve_cluster_shard_move_idle_seconds", stalledSecondsMax, "cluster", "move-waits", "has waited an hour for a move of history"},

@@ -95,13 +95,15 @@ func OnLine(settings map[string]string) string {
 	return strings.Join(all, " ")
 }
 
-// Waiting is the data that only earlier settings keep. It is dropped when their grace ends.
+// Waiting is the data that only earlier settings keep, or an unusually large eviction. It is dropped when the grace ends.
 type Waiting struct {
 	Shard int       `json:"shard,omitempty"` // 0: there is only one
 	Since time.Time `json:"since"`
 	Until time.Time `json:"until"`
 	// Earlier are the settings that were replaced; empty if the folder had no record of them.
 	Earlier map[string]string `json:"earlier"`
+	// Eviction says that the data has outgrown retention.size, and no setting has changed.
+	Eviction bool `json:"eviction,omitempty"`
 	// Partitions are dropped whole, and free Bytes.
 	Partitions int    `json:"partitions"`
 	Bytes      uint64 `json:"bytes"`
@@ -126,6 +128,11 @@ func (k Keeper) Waiting(h retention.History, parts []retention.Partition, clocks
 			Since: held.Since.UTC().Truncate(time.Second), Until: held.Until.UTC().Truncate(time.Second), Earlier: replaced(held.Former, h.Policy),
 			Partitions: held.Partitions, Bytes: held.Bytes, PartitionsPartly: held.Partly,
 			Start: time.UnixMilli(held.Start).UTC(), End: time.UnixMilli(held.End).UTC(),
+		}
+		if held.Eviction {
+			w.Eviction, w.Earlier, w.Text = true, map[string]string{}, evictionText(&w, h.Policy.BytesMax, parts)
+			all = append(all, w)
+			continue
 		}
 		freed += w.Bytes
 		fate := fmt.Sprintf("This data stays on disk for retention.grace and is dropped at %s. To keep it: %s.",

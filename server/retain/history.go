@@ -23,6 +23,29 @@ type historyRow struct {
 	Settings map[string]string `json:"settings"`
 	Unknown  bool              `json:"unknown,omitempty"`
 	Formers  []formerRow       `json:"formers,omitempty"`
+	Guard    guardRow          `json:"guard,omitzero"`
+}
+
+// guardRow is a retention.Guard. Earlier releases ignore it.
+type guardRow struct {
+	Refilled time.Time        `json:"refilled,omitzero"`
+	Since    time.Time        `json:"since,omitzero"`
+	ServedMs int64            `json:"served_ms,omitempty"`
+	Counted  time.Time        `json:"counted,omitzero"`
+	Before   int64            `json:"before,omitempty"`
+	Forced   retention.Forced `json:"forced,omitzero"`
+}
+
+func newGuardRow(g *retention.Guard) guardRow {
+	return guardRow{
+		Refilled: g.Refilled.UTC(), Before: g.Before, Forced: g.Forced,
+		Since: g.Wait.Since.UTC(), ServedMs: g.Wait.Served.Milliseconds(), Counted: g.Wait.Counted.UTC(),
+	}
+}
+
+func (r *guardRow) guard() retention.Guard {
+	wait := retention.Former{Since: r.Since, Served: time.Duration(r.ServedMs) * time.Millisecond, Counted: r.Counted}
+	return retention.Guard{Refilled: r.Refilled, Wait: wait, Before: r.Before, Forced: r.Forced}
 }
 
 type formerRow struct {
@@ -57,7 +80,7 @@ func parseSettings(values map[string]string) (retention.Policy, error) {
 
 // EncodeHistory returns a history as a store keeps it.
 func EncodeHistory(h retention.History) ([]byte, error) {
-	row := historyRow{Settings: Settings(h.Policy), Unknown: h.Unknown}
+	row := historyRow{Settings: Settings(h.Policy), Unknown: h.Unknown, Guard: newGuardRow(&h.Guard)}
 	for _, f := range h.Formers {
 		row.Formers = append(row.Formers, formerRow{Settings(f.Policy), f.Unknown, f.Since.UTC(), f.Served.Milliseconds(), f.Counted.UTC()})
 	}
@@ -102,7 +125,7 @@ func DecodeHistory(text []byte) (h retention.History, err error) {
 	if err := json.Unmarshal(text, &row); err != nil {
 		return h, err
 	}
-	h.Unknown = row.Unknown
+	h.Unknown, h.Guard = row.Unknown, row.Guard.guard()
 	if h.Policy, err = parseSettings(row.Settings); err != nil {
 		return h, err
 	}

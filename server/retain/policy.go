@@ -51,7 +51,7 @@ func Partitions(list []tsdb.Partition, known *tenant.Registry) []retention.Parti
 	for _, p := range list {
 		out = append(out, retention.Partition{
 			Tenant: known.NameOf(p.Tenant), Number: uint32(p.Tenant), Resolution: ResolutionOf(p.Resolution),
-			Start: p.Start, End: p.End, Bytes: p.Bytes - p.Leaving, Level: p.Resolution,
+			Start: p.Start, End: p.End, Bytes: p.Bytes - p.Leaving, Temporary: p.Temporary, Level: p.Resolution,
 		})
 	}
 	return out
@@ -68,11 +68,15 @@ func (p Store) DropBefore(ctx context.Context, t int64) error { return p.db.Drop
 
 // Drop implements retention.Store.
 func (p Store) Drop(ctx context.Context, parts []retention.Partition) error {
-	var list []tsdb.Partition
+	return p.db.Drop(ctx, storedAs(parts))
+}
+
+// storedAs names partitions as the database does.
+func storedAs(parts []retention.Partition) (list []tsdb.Partition) {
 	for _, q := range parts {
 		list = append(list, tsdb.Partition{Tenant: series.TenantID(q.Number), Resolution: q.Level, Start: q.Start})
 	}
-	return p.db.Drop(ctx, list)
+	return list
 }
 
 // Believe implements retention.Store.

@@ -54,6 +54,7 @@ type Options struct {
 	Config     func() config.Config                  // the node's own
 	Obeyed     func(own config.Config) config.Config // adds the cluster's
 	Archived   func() []retention.Partition          // may be nil
+	Around     retention.Surroundings
 	Now        func() time.Time
 	Log        *slog.Logger
 	Registerer prometheus.Registerer
@@ -93,7 +94,8 @@ func Open(ctx context.Context, keeper Keeper, cluster Cluster, o Options) *Reten
 		r.keeper.DiskFull = cluster.AnyFull
 		options.Current = r.current
 	}
-	options.Keeper = r.keeper
+	options.Keeper, options.Around = r.keeper, o.Around
+	options.Around.Compact = func(parts []retention.Partition) { keeper.DB.SealSoon(storedAs(parts)) }
 	r.Job = retention.New(store, options)
 	if err := r.begin(ctx); err != nil {
 		r.o.Log.Error("retention step failed", "err", err)

@@ -7,6 +7,7 @@ import (
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/readable"
+	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/config"
 )
@@ -32,13 +33,44 @@ func (r *Retention) SizeCut() (before int64, text string) {
 		config.FormatSize(limit), gap.TimeText(before))
 }
 
-// Findings reports a retention.size that is not in force, or that keeps far less than retention.time.
+// evictionText says what an unusually large eviction will drop, and how to prevent it.
+func evictionText(w *Waiting, limit uint64, parts []retention.Partition) string {
+	var stored uint64
+	for _, p := range parts {
+		stored += p.Bytes
+	}
+	return fmt.Sprintf("The data has grown to %s, so retention.size=%s will drop %s, from %s to %s. "+
+		"That is unusually much, so it waits until %s, or until the disk is nearly full. "+
+		"To keep this history, raise retention.size, or delete the series that have grown.",
+		terminal.Bytes(stored), config.FormatSize(limit), w.amount(),
+		w.Start.Format(time.RFC3339), w.End.Format(time.RFC3339), w.Until.Format(time.RFC3339))
+}
+
+// forcedDrop says what a tight disk has dropped lately, or returns "".
+func (r *Retention) forcedDrop() string {
+	f := r.Job.History().Guard.Forced
+	if !f.Recent(r.Job.Believed()) {
+		return ""
+	}
+	return fmt.Sprintf("The disk was nearly full at %s, so retention.size has dropped %s (%s) without waiting for retention.grace. "+
+		"All samples from %s to %s are gone.", f.At.Format(time.RFC3339), readable.Plural(f.Partitions, "partition"),
+		terminal.Bytes(f.Bytes), gap.TimeText(f.Start), gap.TimeText(f.End))
+}
+
+// Findings reports a retention.size that is not in force, that has dropped without its grace, or that keeps far less than retention.time.
 func (r *Retention) Findings() (all []health.Finding) {
 	const steps = " See docs/metrics/RETENTION.md#limit-the-size"
 	if err := r.o.Config().Retention.IgnoredSize(); err != nil {
 		all = append(all, health.Finding{
 			Part: "disk", Kind: "size-ignored", Severity: health.Warning, Link: "#/storage",
 			Text: fmt.Sprintf("The setting %v.", err), Advice: "Add the unit, and reload or restart." + steps,
+		})
+	}
+	if text := r.forcedDrop(); text != "" {
+		all = append(all, health.Finding{
+			Part: "disk", Kind: "retention-dropped", Severity: health.Warning, Link: "#/storage", Text: text,
+			Advice: "Stop the growth or enlarge the disk, and import those days from a backup. " +
+				"See docs/metrics/RETENTION.md#an-unusually-large-drop",
 		})
 	}
 	before, text := r.SizeCut()

@@ -31,6 +31,9 @@ func (r *Retention) ServeStatus(*fasthttp.RequestCtx) (any, *api.Refusal) {
 	for _, f := range r.o.Obeyed(r.o.Config()).Common().Flaws() {
 		s.Warnings = append(s.Warnings, f.Text)
 	}
+	if text := r.forcedDrop(); text != "" {
+		s.Warnings = append(s.Warnings, text)
+	}
 	for _, other := range methodGrace.AskOthers(r.cluster.Client, settingsMax, struct{}{}) {
 		s.Grace = append(s.Grace, other.Reply...)
 		if other.Err != nil {
@@ -42,7 +45,7 @@ func (r *Retention) ServeStatus(*fasthttp.RequestCtx) (any, *api.Refusal) {
 
 // waiting returns what the formers of h hold.
 func (r *Retention) waiting(h retention.History) ([]Waiting, error) {
-	if len(h.Formers) == 0 {
+	if !h.InGrace() {
 		return []Waiting{}, nil
 	}
 	parts, err := r.keeper.DB.Partitions()

@@ -223,6 +223,10 @@ func TestAFloodIsStoppedBeforeItCostsOthersAWrite(t *testing.T) {
 		return labels.FromStrings("__name__", "requests_total", "job", "api", "instance", "api-1", "path", "/users/"+randomID(i))
 	})
 	withCrampedNodes(t, func(c *cramped) {
+		if _, small := vfs.Default.(smallDisk); !small {
+			c.floodAtSize(flood)
+			return
+		}
 		var last response
 		for second := range 420 {
 			// After two minutes a trickle has to keep the refusal in force.
@@ -236,8 +240,7 @@ func TestAFloodIsStoppedBeforeItCostsOthersAWrite(t *testing.T) {
 			}
 			if second == 59 {
 				c.contains("the status", c.findings(1), `label "path" of metric "requests_total"`)
-				_, small := vfs.Default.(smallDisk)
-				if disk := c.get(1, "/api/v1/status/overview?only=disk").body; small && !strings.Contains(disk, "less than 2 hours") {
+				if disk := c.get(1, "/api/v1/status/overview?only=disk").body; !strings.Contains(disk, "less than 2 hours") {
 					c.t.Errorf("the outlook misses the flood: %s", disk)
 				}
 			}
@@ -251,4 +254,27 @@ func TestAFloodIsStoppedBeforeItCostsOthersAWrite(t *testing.T) {
 		time.Sleep(12 * time.Minute)
 		c.lacksFindings(1, "series-explode")
 	})
+}
+
+// floodAtSize shows that a flood pages before it costs history, and that its deletion ends the wait.
+func (c *cramped) floodAtSize(flood seriesShape) {
+	history := func() string {
+		return c.get(1, instant("sum(count_over_time(history[20d]))", time.Now().Truncate(24*time.Hour))).body
+	}
+	before := history()
+	for part := range 75 * c.scale {
+		c.mustStore(flood.batch(part*2000, 2000, time.Now()))
+		time.Sleep(time.Second)
+	}
+	time.Sleep(15 * time.Minute)
+	c.stop(1)
+	c.restart(1)
+	c.contains("the status", c.findings(1), "retention-will-drop")
+	c.contains("the retention", c.get(1, "/api/v1/status/retention"), `"eviction":true`, "delete the series that have grown")
+	c.demand(1, http.MethodPost, "/api/v1/admin/tsdb/delete_series?match[]=requests_total", "")
+	time.Sleep(12 * time.Minute)
+	c.lacksFindings(1, "retention-will-drop")
+	if after := history(); after != before {
+		c.t.Errorf("the history was %s, and is %s", before, after)
+	}
 }

@@ -3,8 +3,6 @@ package blame
 import (
 	"math"
 	"time"
-
-	"github.com/varve-db/varve/series"
 )
 
 // Harm is what a culprit has done to others. Harms are few and fixed, so that they can label a metric.
@@ -12,17 +10,15 @@ type Harm string
 
 // The harms for which a culprit is refused.
 const (
-	HarmWaits     Harm = "waits"
-	HarmDisk      Harm = "disk"
-	HarmRetention Harm = "retention_size"
-	HarmNumbers   Harm = "series_numbers"
+	HarmWaits   Harm = "waits"
+	HarmDisk    Harm = "disk"
+	HarmNumbers Harm = "series_numbers"
 )
 
 var harmWords = map[Harm]struct{ reason, remedy string }{
-	HarmWaits:     {"other writes had to wait for memory", "give the node more memory (storage.memory-limit)"},
-	HarmDisk:      {"they have taken a third of the free disk space", "enlarge the disk"},
-	HarmRetention: {"they have taken the space that retention.size leaves for history", "raise retention.size"},
-	HarmNumbers:   {"they have used half of the 2^32 series numbers of a partition", "add shards"},
+	HarmWaits:   {"other writes had to wait for memory", "give the node more memory (storage.memory-limit)"},
+	HarmDisk:    {"they have taken a third of the free disk space", "enlarge the disk"},
+	HarmNumbers: {"they have used half of the 2^32 series numbers of a partition", "add shards"},
 }
 
 // Reason completes "its new series are refused because".
@@ -39,15 +35,9 @@ type Node struct {
 	Limit  int64         // of its memory in bytes; 0 blames nobody
 	Short  bool          // the series lack memory
 	Waited time.Duration // for room, of the last minute, by writes with a series of no suspect
-	// Space measures the disk, and a tenant's partitions of some time. It is called only while there is a suspect.
-	Space func(tenant series.TenantID, from, to time.Time) Space
-}
-
-// Space is a measurement of the disk, in bytes. The zero value bounds nothing.
-type Space struct {
-	Free  int64 // above the disk's reserve; 0 if the disk does not tell, or refuses all writes anyway
-	Held  int64 // by the partitions that were asked for
-	Spare int64 // what retention.size can spare for one culprit; 0 without that setting
+	// Free measures the bytes above the disk's reserve. It returns 0 if the disk does not tell, or refuses all writes anyway.
+	// It is called only while there is a suspect.
+	Free func() int64
 }
 
 // amount is what some new series take.
@@ -59,15 +49,13 @@ func (a amount) plus(b amount) amount {
 
 // account is one reading of what a suspect has done. No decision extends it into the future.
 type account struct {
-	stored          amount // since the account was opened
-	minute, offered amount // in the last whole minute and since then, stored or not
-	before, after   Space  // at the opening, and at the last review
+	stored           amount // since the account was opened
+	minute, offered  amount // in the last whole minute and since then, stored or not
+	freeBefore, free int64  // at the opening, and at the last review
 }
 
-// added returns the suspect's part of a measured growth. What exceeds its own series is the growth of others.
-func (a account) added(grown int64) int64 { return min(int64(a.stored.diskBytes), grown) }
-
-func (a account) diskBytes() int64 { return a.added(a.before.Free - a.after.Free) }
+// diskBytes returns the suspect's part of the measured growth. What exceeds its own series is the growth of others.
+func (a account) diskBytes() int64 { return min(int64(a.stored.diskBytes), a.freeBefore-a.free) }
 
 // growing reports whether the suspect's pace is enough to stand out in so much memory.
 func (a account) growing(memory int64) bool {
@@ -77,11 +65,9 @@ func (a account) growing(memory int64) bool {
 // harm returns what the suspect has done to others, or "".
 func (a account) harm(n Node) Harm {
 	switch {
-	case a.after.Free > 0 && a.diskBytes() > a.after.Free/2:
+	case a.free > 0 && a.diskBytes() > a.free/2:
 		// The seal of these series needs as much space again.
 		return HarmDisk
-	case a.after.Spare > 0 && a.added(a.after.Held-a.before.Held) > a.after.Spare:
-		return HarmRetention
 	case a.stored.series > math.MaxUint32/2:
 		return HarmNumbers
 	case n.Waited >= waitedMax && a.growing(n.Limit) && a.stored.weight > float64(n.Limit):
@@ -94,6 +80,6 @@ func (a account) harm(n Node) Harm {
 // conspicuous reports whether operators should hear of a suspect before it does harm.
 func (a account) conspicuous(n Node) bool {
 	crowdsMemory := n.Short && a.stored.weight >= notable(n.Limit) || a.stored.weight > float64(n.Limit)/2
-	crowdsDisk := a.after.Free > 0 && a.diskBytes() > a.after.Free/5
+	crowdsDisk := a.free > 0 && a.diskBytes() > a.free/5
 	return crowdsMemory && a.growing(n.Limit) || crowdsDisk
 }

@@ -186,7 +186,7 @@ func (j *Judge) chargeLocked(b *birth) bool {
 func (j *Judge) Review(now time.Time, n Node) {
 	j.limit.Store(n.Limit)
 	for _, s := range j.currentSuspects(now, min(n.Limit, scaleMax)) {
-		j.judge(s, now, n, n.Space(s.Tenant, s.from, s.to)) // Space may read the disk, so it runs outside the lock.
+		j.judge(s, now, n, n.Free()) // Free may read the disk, so it runs outside the lock.
 	}
 	j.refusing.Store(slices.ContainsFunc(j.suspects, func(s *suspect) bool { return s.Harm != "" }))
 }
@@ -208,10 +208,10 @@ func (j *Judge) currentSuspects(now time.Time, scale int64) []*suspect {
 }
 
 // judge brings a suspect's account up to date, and acts on it.
-func (j *Judge) judge(s *suspect, now time.Time, n Node, space Space) {
+func (j *Judge) judge(s *suspect, now time.Time, n Node, free int64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	s.measure(now, space)
+	s.measure(now, free)
 	if s.growing(min(n.Limit, scaleMax)) {
 		s.grew = s.minuteBegan
 	}
@@ -230,19 +230,16 @@ func (j *Judge) judge(s *suspect, now time.Time, n Node, space Space) {
 	case s.Harm != "" && now.Sub(s.harmed).Abs() >= refusalTime:
 		s.Harm = ""
 		j.log.Info("refusal of new series has lapsed", "tenant", s.Tenant, "culprit", s.String(), "refusals", s.Refusals)
-	case s.Harm != HarmDisk && s.Harm != HarmRetention && now.Sub(s.from).Abs() >= accountTime:
+	case s.Harm != HarmDisk && now.Sub(s.from).Abs() >= accountTime:
 		// Bytes that do harm stay in the account, or a flood would take its share of the disk each day.
 		s.account, s.from, s.to = account{minute: s.minute}, now, now
 	}
 }
 
 // measure enters the state of the disk into the account, and ends a minute that is over.
-func (s *suspect) measure(now time.Time, space Space) {
-	if s.before == (Space{}) {
-		s.before = space
-	}
-	s.before.Free = max(s.before.Free, space.Free) // Someone may have made space.
-	s.after = space
+func (s *suspect) measure(now time.Time, free int64) {
+	s.freeBefore = max(s.freeBefore, free) // Someone may have made space.
+	s.free = free
 	if s.Harm == "" {
 		s.to = now
 	}

@@ -23,7 +23,7 @@ type testNode struct {
 	*Judge
 	Node
 	t           *testing.T
-	space       Space
+	space       int64
 	now         time.Time
 	pairs       map[string]int
 	next        int
@@ -36,7 +36,7 @@ type testNode struct {
 func newTestNode(t *testing.T) *testNode {
 	n := &testNode{t: t, now: time.Unix(1_800_000_000, 0), pairs: map[string]int{}}
 	n.Judge = New(slog.New(slog.DiscardHandler), func(series.TenantID) bool { return n.hasLimits })
-	n.Node = Node{Limit: testLimit, Space: func(series.TenantID, time.Time, time.Time) Space { return n.space }}
+	n.Node = Node{Limit: testLimit, Free: func() int64 { return n.space }}
 	n.pass(0)
 	return n
 }
@@ -64,8 +64,7 @@ func (n *testNode) send(load shape, count int, over time.Duration) (refused int)
 				continue
 			}
 			n.Count(n.request, ls, n)
-			n.space.Free -= n.seriesBytes
-			n.space.Held += n.seriesBytes
+			n.space -= n.seriesBytes
 			for len(ls) > 0 {
 				_, _, rest, _ := ls.CutPair()
 				n.pairs[string(ls[:len(ls)-len(rest)])]++
@@ -226,7 +225,7 @@ func TestOrdinaryAndExemptLoadsAreNeverBlamed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := newTestNode(t)
 			n.Waited = time.Minute
-			n.space.Free, n.seriesBytes = 2e6, 100
+			n.space, n.seriesBytes = 2e6, 100
 			n.mustStore(load, 20_000, time.Minute)
 			n.mustBlame()
 		})
@@ -259,21 +258,18 @@ func TestHarms(t *testing.T) {
 	for name, c := range map[string]struct {
 		series      int
 		seriesBytes int64
-		space       Space
+		space       int64
 		waited      time.Duration
 		want        Harm
 	}{
-		"short waits":                {series: 80_000, waited: 9 * time.Second},
-		"long waits":                 {series: 80_000, waited: 10 * time.Second, want: HarmWaits},
-		"waits of a first load":      {series: 50_000, waited: time.Minute},
-		"a quarter of the disk":      {20_000, 100, Space{Free: 8e6}, 0, ""},
-		"half of the disk":           {20_000, 100, Space{Free: 4e6}, 0, HarmDisk},
-		"labels that compress well":  {20_000, 10, Space{Free: 1e6}, 0, ""},
-		"others fill the disk":       {20_000, 10_000, Space{Free: 2.1e8}, 0, ""},
-		"the disk is full anyway":    {20_000, 100, Space{}, 0, ""},
-		"retention.size has room":    {20_000, 100, Space{Spare: 2e6, Held: 1e9}, 0, ""},
-		"retention.size lacks room":  {20_000, 100, Space{Spare: 1e6}, 0, HarmRetention},
-		"others fill retention.size": {20_000, 10_000, Space{Spare: 4e6}, 0, ""},
+		"short waits":               {series: 80_000, waited: 9 * time.Second},
+		"long waits":                {series: 80_000, waited: 10 * time.Second, want: HarmWaits},
+		"waits of a first load":     {series: 50_000, waited: time.Minute},
+		"a quarter of the disk":     {20_000, 100, 8e6, 0, ""},
+		"half of the disk":          {20_000, 100, 4e6, 0, HarmDisk},
+		"labels that compress well": {20_000, 10, 1e6, 0, ""},
+		"others fill the disk":      {20_000, 10_000, 2.1e8, 0, ""},
+		"the disk is full anyway":   {20_000, 100, 0, 0, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newTestNode(t)
@@ -294,7 +290,7 @@ func TestHarms(t *testing.T) {
 
 func TestABurstIsNoPaceOfADay(t *testing.T) {
 	n := newTestNode(t)
-	n.space, n.seriesBytes = Space{Free: 1e7, Spare: 1e7}, 100
+	n.space, n.seriesBytes = 1e7, 100
 	n.mustStore(paths, 10_000, 30*time.Second)
 	n.mustStore(paths, 100, 5*time.Minute)
 }
@@ -302,7 +298,7 @@ func TestABurstIsNoPaceOfADay(t *testing.T) {
 func TestALastingFloodMayNotFillTheDiskOfALargeNode(t *testing.T) {
 	n := newTestNode(t)
 	n.Limit, n.roomy = 64<<30, true
-	n.space, n.seriesBytes = Space{Free: 2e7}, 100
+	n.space, n.seriesBytes = 2e7, 100
 	n.pass(0)
 	n.mustStore(paths, 85_000, time.Minute)
 	n.mustBlame(pathsCulprit)
@@ -312,7 +308,7 @@ func TestALastingFloodMayNotFillTheDiskOfALargeNode(t *testing.T) {
 	n.send(paths, 30_000, time.Minute)
 	n.mustRefuse(paths)
 
-	n.space.Free = 1e11
+	n.space = 1e11
 	n.pass(refusalTime)
 	n.mustStore(paths, 1000, time.Minute)
 }
@@ -320,7 +316,7 @@ func TestALastingFloodMayNotFillTheDiskOfALargeNode(t *testing.T) {
 func TestAFixedSetIsChargedOnce(t *testing.T) {
 	for _, pause := range []time.Duration{0, time.Hour, 24 * time.Hour} {
 		n := newTestNode(t)
-		n.space, n.seriesBytes = Space{Free: 5.1e6}, 100
+		n.space, n.seriesBytes = 5.1e6, 100
 		for range 5 { // They fill the disk.
 			n.sweep()
 			n.mustStore(paths, 10_000, 15*time.Minute)
@@ -332,7 +328,7 @@ func TestAFixedSetIsChargedOnce(t *testing.T) {
 
 func TestImportedSeriesAreNotNewWhenTheyGoLive(t *testing.T) {
 	n := newTestNode(t)
-	n.space, n.seriesBytes = Space{Free: 2.1e6}, 100
+	n.space, n.seriesBytes = 2.1e6, 100
 	for _, n.request.History = range []bool{true, false} {
 		n.sweep()
 		n.mustStore(paths, 10_000, time.Minute)
@@ -342,7 +338,7 @@ func TestImportedSeriesAreNotNewWhenTheyGoLive(t *testing.T) {
 
 func TestAFixedSetThatHasDoneHarmIsSoonStoredWhole(t *testing.T) {
 	n := newTestNode(t)
-	n.space, n.seriesBytes = Space{Spare: 1e5}, 100
+	n.space, n.seriesBytes = 1.2e6, 100
 	for cycle, refused := range []bool{true, true, false, false} {
 		n.sweep()
 		if got := n.send(paths, 10_000, 15*time.Minute); got > 0 != refused {
@@ -352,9 +348,9 @@ func TestAFixedSetThatHasDoneHarmIsSoonStoredWhole(t *testing.T) {
 }
 
 func TestOnlyBytesThatDoHarmCountBeyondADay(t *testing.T) {
-	for spare, refused := range map[int64]bool{1e5: true, 1.5e6: false} {
+	for spare, refused := range map[int64]bool{1.2e6: true, 8e6: false} {
 		n := newTestNode(t)
-		n.space, n.seriesBytes = Space{Spare: spare}, 100
+		n.space, n.seriesBytes = spare, 100
 		n.send(paths, 10_000, time.Minute)
 		for day := range 3 {
 			n.suspects[0].from = n.now.Add(-accountTime)

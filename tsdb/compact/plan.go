@@ -34,6 +34,7 @@ type State struct {
 	Ended     bool          // so long ago that no more samples are expected
 	Expired   bool          // its samples have, and wait for windows that are to outlast them
 	Restarted bool          // an earlier process left flushes that are not sealed
+	Wanted    bool          // retention has to know its size after the last seal
 	Since     time.Duration // the last seal
 	Quiet     time.Duration // since the last flush, as far as that is known
 	Gathered  time.Duration // data time in what is not sealed, see head.Epoch.Spread
@@ -53,7 +54,11 @@ func (s *State) Need() Need {
 	rest := s.Gathered-s.Since >= SealAhead && s.Quiet >= SealQuiet
 	imported := s.Gathered >= SealEvery || rest
 	enough := s.OpenSamples*sealShare >= s.SealedSamples || rest && s.Sealed < sealedFew
+	unmerged := s.Open > 0 || s.Sealed > 1
+	importing := s.Ended && s.Quiet < SealQuiet
 	switch {
+	case s.Wanted && unmerged && !importing:
+		return NeedAll
 	case s.Ended && s.Quiet >= SealQuiet:
 		late := s.Open > 0 && (s.Expired || s.OpenSamples*lateShare >= s.SealedSamples || s.Flushes >= sealFlushes || s.Since >= lateAge)
 		if s.Sealed > 1 || s.Open > 0 && s.Sealed == 0 || late {

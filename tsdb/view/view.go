@@ -54,6 +54,8 @@ type Generation struct {
 	RowsRead *atomic.Uint64
 	// Early marks the result of an early seal. The next regular seal takes it in.
 	Early bool
+	// Fast marks the result of a fast seal of this process. The last seal makes it smaller.
+	Fast bool
 }
 
 // Partition returns what the generation is of.

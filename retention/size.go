@@ -1,0 +1,196 @@
+package retention
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+)
+
+// How the oldest partitions are dropped for BytesMax:
+//
+//  1. Only compacted bytes count. If many others are stored, the database compacts them early.
+//  2. Nothing is dropped while a correction runs, since it stores some samples twice.
+//  3. The guard lets a usual eviction pass, and makes a larger one wait for the grace (guard.go).
+//  4. A tight disk overrules all three, for as many partitions as it needs. It never takes more
+//     than the stored bytes exceed BytesMax by.
+
+// Surroundings are what a drop for size must know of the node. Each function may be nil.
+type Surroundings struct {
+	// Correcting reports whether a correction of history may be under way.
+	Correcting func() bool
+	// Spare returns the free bytes above the reserve on the fullest disk that has this data.
+	Spare func() (bytes int64, known bool)
+	// Compact has some partitions compacted soon. It does not wait.
+	Compact func([]Partition)
+}
+
+func (s Surroundings) correcting() bool { return s.Correcting != nil && s.Correcting() }
+
+// lacking returns by how many bytes the disk falls short of a margin above its reserve.
+func (s Surroundings) lacking(margin uint64) uint64 {
+	if s.Spare == nil {
+		return 0
+	}
+	spare, known := s.Spare()
+	if !known {
+		return 0
+	}
+	return uint64(max(int64(margin)-spare, 0))
+}
+
+const (
+	// Temporary bytes above one in temporaryShare of BytesMax are compacted early.
+	temporaryShare = 10
+	// Writes need room between two looks at the disk: one in marginShare of BytesMax, up to marginBytesMax.
+	marginShare, marginBytesMax = 8, 512 << 20
+	diskInterval                = time.Second
+)
+
+// dropBySize drops the oldest of parts while they take more space than they may.
+func (j *Job) dropBySize(ctx context.Context, parts []Partition, now time.Time, correcting bool) error {
+	h := j.History()
+	counted, bound := h.sized(parts, now)
+	_, due, held := expired(counted, bound, now)
+	j.noteHeld(held, bound.KeepMin)
+	excess := ExpiredBySize(asStored(counted), bound, now)
+	if len(excess) > 0 && j.around.Compact != nil && worthCompacting(counted, &h.Policy) {
+		// A partition has to double between two such compactions, which bounds their work.
+		j.around.Compact(slices.DeleteFunc(slices.Clone(counted), mostlyCompacted))
+	}
+
+	admitted := !correcting && j.grace.admit(due, counted, now, j.tick)
+	horizon := h.horizon(parts, now)
+	due, excess = endingBy(due, horizon), endingBy(excess, horizon)
+	if !admitted {
+		due = nil
+	}
+	margin := diskMargin(counted, bound.BytesMax)
+	needed := oldestWith(excess, j.around.lacking(margin))
+	forced := len(needed) > len(due)
+	if forced {
+		due = needed
+	}
+	if len(excess) > len(due) {
+		j.margin = margin
+	}
+	if len(due) == 0 {
+		return nil
+	}
+	end := due[len(due)-1].End
+	err := j.store.DropBefore(ctx, end)
+	if errors.Is(err, ErrElsewhere) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("drop partitions before %s: %w", formatTime(end), err)
+	}
+	j.grace.evicted(due, counted, now, forced)
+	j.noteDropped(due, "size", j.metrics.droppedBySize)
+	j.cutFor.Store(bound.BytesMax)
+	return nil
+}
+
+// sized returns the partitions that count for the size, and the policy without its ages.
+func (h *History) sized(parts []Partition, now time.Time) (counted []Partition, bound Policy) {
+	// What has expired and waits for its windows takes space like the rest. What waits for
+	// the end of a grace does not push out data that the policy keeps.
+	counted = slices.DeleteFunc(slices.Clone(parts), h.spared(parts, now))
+	if h.Policy.Grace == 0 {
+		counted = withArrivals(counted, now)
+	}
+	return counted, Policy{BytesMax: h.Policy.BytesMax, KeepMin: h.Policy.KeepMin}
+}
+
+// dueBySize returns the partitions that do not fit, oldest first.
+func (h *History) dueBySize(parts []Partition, now time.Time) []Partition {
+	counted, bound := h.sized(parts, now)
+	return ExpiredBySize(counted, bound, now)
+}
+
+// HasDroppedFor reports whether this job's last drop for size was for a bound, which is above 0.
+func (j *Job) HasDroppedFor(bytesMax uint64) bool { return j.cutFor.Load() == bytesMax }
+
+// noteHeld counts the steps at which partitions stay though they take too much space,
+// and tells of the first one.
+func (j *Job) noteHeld(bytes uint64, keepMin time.Duration) {
+	j.metrics.heldBytes.Set(float64(bytes))
+	if bytes > 0 {
+		j.metrics.held.Inc()
+	}
+	if bytes > 0 && !j.held {
+		j.log.Warn("partitions use more space than they may, and none is old enough to go", "bytes_above", bytes, "keep_min", keepMin)
+	}
+	j.held = bytes > 0
+}
+
+// compacted returns the bytes that a compaction will not free.
+func (p *Partition) compacted() uint64 { return p.Bytes - min(p.Temporary, p.Bytes) }
+
+func mostlyCompacted(p Partition) bool { return p.Temporary <= p.compacted() }
+
+func compactedBytes(parts []Partition) (total uint64) {
+	for i := range parts {
+		total += parts[i].compacted()
+	}
+	return total
+}
+
+// asStored returns the partitions as if no byte were temporary.
+func asStored(parts []Partition) []Partition {
+	parts = slices.Clone(parts)
+	for i := range parts {
+		parts[i].Temporary = 0
+	}
+	return parts
+}
+
+// withArrivals lets the new samples of open partitions count at once, as a hard bound needs.
+// A partition that has mostly such samples is compacted first.
+func withArrivals(parts []Partition, now time.Time) []Partition {
+	for i, p := range parts {
+		if p.End > now.UnixMilli() && mostlyCompacted(p) {
+			parts[i].Temporary = 0
+		}
+	}
+	return parts
+}
+
+// worthCompacting reports whether a store above its size should not wait for its usual compactions.
+func worthCompacting(parts []Partition, p *Policy) bool {
+	temporary := totalBytes(parts) - compactedBytes(parts)
+	return temporary > p.BytesMax/temporaryShare || temporary > 0 && p.Grace == 0
+}
+
+// diskMargin returns the space above the reserve that the next writes and the largest pending compaction need.
+func diskMargin(parts []Partition, bytesMax uint64) uint64 {
+	var largest uint64
+	for _, p := range parts {
+		if p.Temporary > 0 {
+			largest = max(largest, p.Bytes)
+		}
+	}
+	return largest + min(bytesMax/marginShare+1, marginBytesMax)
+}
+
+// endingBy returns the partitions that end at a millisecond or before. They are sorted by end.
+func endingBy(sorted []Partition, end int64) []Partition {
+	n := len(sorted)
+	for n > 0 && sorted[n-1].End > end {
+		n--
+	}
+	return sorted[:n]
+}
+
+// oldestWith returns the fewest whole time windows that free some bytes, or else all.
+func oldestWith(sorted []Partition, bytes uint64) []Partition {
+	end := int64(math.MinInt64)
+	var freed uint64
+	for i := 0; i < len(sorted) && freed < bytes; i++ {
+		freed += sorted[i].Bytes
+		end = sorted[i].End
+	}
+	return endingBy(sorted, end)
+}

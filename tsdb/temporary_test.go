@@ -1,0 +1,65 @@
+package tsdb
+
+import (
+	"testing"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/varve-db/varve/kv/memkv"
+	"github.com/varve-db/varve/tsdb/block"
+)
+
+func TestLastingBytesErrLow(t *testing.T) {
+	generation := func(id int64, bytes uint64, sealed *block.Sealed) block.Generation {
+		return block.Generation{ID: block.ID{Start: id}, Flushes: []block.Summary{{ChunkBytes: bytes, Sealed: sealed}}}
+	}
+	flush, fast := generation(1, 9e6, nil), generation(2, 3e6, &block.Sealed{})
+	large, small := generation(3, 2e6, &block.Sealed{}), generation(4, 100, &block.Sealed{})
+	for name, c := range map[string]struct {
+		generations []block.Generation
+		want        uint64
+	}{
+		"flushes":                 {[]block.Generation{flush}, 0},
+		"late flushes":            {[]block.Generation{large, flush}, 2e6},
+		"two seals":               {[]block.Generation{large, small}, 2e6},
+		"a fast seal that stays":  {[]block.Generation{fast}, 3e6},
+		"a fast seal to be fused": {[]block.Generation{fast, large}, 2e6},
+		"a small day":             {[]block.Generation{small}, 100},
+		"a small day and flushes": {[]block.Generation{small, flush}, 0},
+	} {
+		var sizes []uint64
+		for _, g := range c.generations {
+			sizes = append(sizes, g.Flushes[0].ChunkBytes)
+		}
+		if got := lastingBytes(c.generations, sizes, map[block.ID]bool{fast.ID: true}); got != c.want {
+			t.Errorf("%s: %d bytes last, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestSealSoonMergesAnOpenPartitionOnce(t *testing.T) {
+	db := openDB(t, memkv.New(memkv.Options{}), testOptions())
+	afterSeals := func() []Partition {
+		t.Helper()
+		if err := db.SealDue(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		parts, err := db.Partitions()
+		if err != nil || len(parts) != 1 {
+			t.Fatal(parts, err)
+		}
+		return parts
+	}
+	for i := range int64(2) {
+		appendPoints(t, db, labels.FromStrings("__name__", "up"), point{testNow.UnixMilli() + i, 1})
+		mustFlush(t, db)
+		parts := afterSeals()
+		if parts[0].Temporary == 0 {
+			t.Fatalf("a flush has no temporary bytes: %+v", parts)
+		}
+		db.SealSoon(parts)
+		if p := afterSeals()[0]; p.Temporary > 0 || p.Generations != 1 {
+			t.Fatalf("after the seal: %+v", p)
+		}
+	}
+}
