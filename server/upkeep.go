@@ -8,6 +8,7 @@ import (
 	"github.com/varve-db/varve/replica/gaps"
 	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/server/part"
 	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tsdb"
@@ -75,7 +76,7 @@ func (b *base) leastSpareBytes() (spare int64, known bool) {
 	if b.common == nil {
 		return spare, known
 	}
-	if other, told := b.common.LeastSpare(); told && (!known || other < spare) {
+	if other, told := member.LeastSpare(b.common.Member); told && (!known || other < spare) {
 		return other, true
 	}
 	return spare, known

@@ -155,7 +155,8 @@ func (u *upkeep) sealPartition(ctx context.Context, plan sealPlan) (SealReport, 
 	defer u.jobs.Sealing.End()
 	sealed, err := s.Run(ctx)
 	if err == nil {
-		err = u.commitSeal(ctx, sealResult{merge: &s, generation: sealed, erased: erased, early: plan.early, fast: plan.level == column.Fast})
+		result := sealResult{merge: &s, generation: sealed, erased: erased, early: plan.early, fast: plan.level == column.Fast}
+		err = u.commitSeal(ctx, result)
 	}
 	if errors.Is(err, errDropped) {
 		return report, nil

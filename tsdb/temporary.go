@@ -26,12 +26,12 @@ func lastingBytes(generations []block.Generation, sizes []uint64, fast map[block
 
 // SealSoon has the next round of seals merge some partitions whole, so that their size is known.
 // A partition that has ended still waits until no more samples arrive.
-func (u *upkeep) SealSoon(parts []Partition) {
+func SealSoon(db *DB, parts []Partition) {
 	wanted := map[view.Partition]bool{}
 	for _, p := range parts {
 		if p.Resolution == block.Raw {
 			wanted[view.Partition{Tenant: p.Tenant, Start: p.Start}] = true
 		}
 	}
-	u.sealsSoon.Store(&wanted)
+	db.sealsSoon.Store(&wanted)
 }

@@ -57,7 +57,7 @@ func TestSealSoonMergesAnOpenPartitionOnce(t *testing.T) {
 		if parts[0].Temporary == 0 {
 			t.Fatalf("a flush has no temporary bytes: %+v", parts)
 		}
-		db.SealSoon(parts)
+		SealSoon(db, parts)
 		if p := afterSeals()[0]; p.Temporary > 0 || p.Generations != 1 {
 			t.Fatalf("after the seal: %+v", p)
 		}

@@ -6,8 +6,8 @@ import (
 )
 
 // diskSpare returns Hints.DiskSpare.
-func (m *Member) diskSpare() int64 {
-	disk, measured := m.store.Disk().(interface {
+func diskSpare(store kv.Store) int64 {
+	disk, measured := store.Disk().(interface {
 		Needs(kv.Room) (free, needed int64)
 	})
 	if !measured {
@@ -19,8 +19,8 @@ func (m *Member) diskSpare() int64 {
 	return 0
 }
 
-// LeastSpare returns the free bytes above the reserve on the fullest running node of this shard.
-func (m *Member) LeastSpare() (least int64, known bool) {
+// LeastSpare returns the free bytes above the reserve on the fullest running node of a member's shard.
+func LeastSpare(m *Member) (least int64, known bool) {
 	if m.gossip.Load() == nil {
 		return 0, false
 	}
