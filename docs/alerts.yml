@@ -226,14 +226,21 @@ groups:
         expr: varve_retention_grace_partitions > 0
         labels: {severity: critical}
         annotations:
-          summary: A change of the retention settings gives up stored data, which is dropped when `retention.grace` ends
-          action: The Storage page, the log and `/api/v1/status/retention` say what goes and when. Put the earlier settings back to keep it. If the change is meant, wait or set `retention.grace` to 0.
+          summary: History will be dropped when `retention.grace` ends, because the retention was shortened or the data has outgrown `retention.size`
+          action: The Storage page and `varve retention --dry-run` say what will be dropped, and when. To keep it, raise the retention, or delete the series that have grown. If the drop is intended, wait or set `retention.grace` to 0.
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/RETENTION&section=undo-a-change'
+      - alert: VarveRetentionDropped
+        expr: varve_retention_forced_partitions > 0
+        labels: {severity: critical}
+        annotations:
+          summary: The disk was nearly full, so `retention.size` has dropped history without waiting for `retention.grace`
+          action: The Storage page and `varve status` name the dropped days. Stop the growth or enlarge the disk, and import those days from a backup. The alert resolves after a day.
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/RETENTION&section=an-unusually-large-drop'
       - alert: VarveClockAhead
-        expr: varve_retention_clock_ahead_seconds > 0
+        expr: varve_retention_clock_ahead_seconds > 0 unless varve_retention_clock_held_partitions == 0
         labels: {severity: warning}
         annotations:
-          summary: The clock jumped ahead, and retention waits
+          summary: The clock jumped ahead, and samples will expire once retention trusts it
           action: Fix the clock within a day; a clock that is right now needs nothing.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-clock-is-wrong'
       - alert: VarveMemory
