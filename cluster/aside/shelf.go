@@ -47,7 +47,7 @@ type Store struct {
 // Advice says how to read or remove the store.
 func (s Store) Advice() string {
 	return "To read it, run varve serve --read-only --http.listen=127.0.0.1:7490 --storage.path=" + s.Path +
-		". Delete the folder when you no longer need it. Unless you rename the folder, the node deletes it when the disk needs the room"
+		". Delete the directory when you no longer need it. Unless you rename it, the node deletes it when the disk needs the space"
 }
 
 // String describes the store for a person.

@@ -18,27 +18,27 @@ import (
 	"github.com/varve-db/varve/server/offline"
 )
 
-const backupHelp = `Back up a server, while it goes on, into a folder or an S3 bucket.
-What an earlier backup holds is not sent again.
+const backupHelp = `Back up a running server to a directory or an S3 bucket.
+Backups are incremental: files that an earlier backup holds are not sent again.
 
   varve backup                                   the server stores it in its backup.to
   varve backup --list                            the backups in the server's backup.to
   varve backup --to=/mnt/backups                 this command copies it
   varve backup --to=s3://bucket/varve --keep-last=7 --keep-within=30d
-  varve backup --to=/mnt/backups --offline       of a folder that no server uses
+  varve backup --to=/mnt/backups --offline       of a directory that no server uses
   varve backup --to=/mnt/backups --list
   varve backup --to=/mnt/backups --verify=latest
   varve backup --to=/mnt/backups --retire=NAME   of a store that you no longer need
 
-It needs the scope admin. With --to it must be able to read the server's data folder.
-Keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, from the
+It needs the scope admin. With --to it must be able to read the server's data directory.
+Credentials for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, from the
 credentials file of the AWS tools, or from the machine's role.
 
 A node of a cluster first catches up with the others. The backup fails if it cannot,
 or if the node has damaged data, unless --stale or --damaged accepts that.
 
 A cluster with several shards is backed up as a whole, without --to: a node of each shard
-uploads to backup.to, which has to be the same bucket or shared folder on all nodes.
+uploads to backup.to, which has to be the same bucket or shared directory on all nodes.
 
 `
 
@@ -98,30 +98,30 @@ type backupFlags struct {
 func (p *program) backupCommand() *cobra.Command {
 	b := backupFlags{Backup: offline.Backup{Console: p.console()}}
 	b.Options.Version, b.Options.Now, b.Options.Random = build().Version, time.Now, rand.Uint64
-	cmd := newCommand("backup", "back up a data folder into a folder or an S3 bucket", backupHelp, b.run)
+	cmd := newCommand("backup", "back up a server to a directory or an S3 bucket", backupHelp, b.run)
 	set := cmd.Flags()
 	b.set = set
 	repositoryFlags(set, &b.Repository, "to")
 	valuesFlags(set, &b.values)
-	set.StringVar(&b.Path, "storage.path", "./data", "data folder, for --offline or if the server sees it under another path")
-	bindAddress(set, &b.URL, "address of the server that uses the folder")
-	set.BoolVar(&b.offline, "offline", false, "no server uses the folder")
+	set.StringVar(&b.Path, "storage.path", "./data", "data directory, for --offline or if the server sees it under another path")
+	bindAddress(set, &b.URL, "address of the server that uses the data directory")
+	set.BoolVar(&b.offline, "offline", false, "no server uses the data directory")
 	bindDuration(set, &b.Stale, "stale", 0, "accept data up to this old from a cluster's node that cannot catch up")
 	set.BoolVar(&b.Damaged, "damaged", false, "accept a cluster's node with damaged data")
 	set.BoolVar(&b.list, "list", false, "list the backups instead of making one")
 	set.StringVar(&b.verify, "verify", "", "check the files and the values in S3 of this backup, or of latest, instead of making one")
-	set.StringVar(&b.retire, "retire", "", "have a restore without a name pass over this backup and the earlier ones of its store")
+	set.StringVar(&b.retire, "retire", "", "let a restore without --backup skip this backup and the earlier ones of its store")
 	set.BoolVar(&b.JSON, "json", false, "report in JSON")
 	set.BoolVar(&b.Options.Trust, "trust-upload", false, "do not read back what was uploaded")
 	set.IntVar(&b.Options.Parallel, "parallel", 4, "files copied at a time")
-	set.IntVar(&b.Keep.Last, "keep-last", 0, "afterwards remove backups but for so many of the newest")
-	bindDuration(set, &b.Keep.Within, "keep-within", 0, "afterwards remove backups but for those made within this time")
+	set.IntVar(&b.Keep.Last, "keep-last", 0, "afterwards remove backups, except this many of the newest")
+	bindDuration(set, &b.Keep.Within, "keep-within", 0, "afterwards remove backups, except those made within this time")
 	bindReach(set, &b.reach)
 	return cmd
 }
 
-const restoreHelp = `Make a data folder from a backup. The folder must not hold a store; one that is
-interrupted goes on when it is called again.
+const restoreHelp = `Restore a backup into a data directory that holds no store yet.
+If the restore is interrupted, run the same command to resume it.
 
   varve restore --from=/mnt/backups
   varve restore --from=s3://bucket/varve --backup=20260301T120000Z-1a2b3c4d --storage.path=/var/lib/varve
@@ -129,7 +129,7 @@ interrupted goes on when it is called again.
 Without --backup it takes the newest backup. If that one does not continue the others,
 as after a start on an empty disk, it restores nothing and lists the choices.
 
-Of a cluster with several shards it restores shard 1. varve cluster restore brings the others.
+With several shards it restores shard 1, and varve cluster restore restores the others.
 With --shard it restores another one, which varve serve --read-only serves for export.
 
 `
@@ -137,7 +137,7 @@ With --shard it restores another one, which varve serve --read-only serves for e
 func (p *program) restoreCommand() *cobra.Command {
 	r := offline.Restore{Console: p.console(), Random: rand.Uint64}
 	var ifEmpty bool
-	cmd := newCommand("restore", "make a data folder from a backup", restoreHelp, func(ctx context.Context, _ []string) error {
+	cmd := newCommand("restore", "restore a backup into a data directory", restoreHelp, func(ctx context.Context, _ []string) error {
 		if r.Where == "" {
 			return fmt.Errorf("%w: say where backups are: --from=/mnt/backups or --from=s3://bucket/path", errUsage)
 		}
@@ -154,9 +154,9 @@ func (p *program) restoreCommand() *cobra.Command {
 	repositoryFlags(set, &r.Repository, "from")
 	valuesFlags(set, &r.Values)
 	set.StringVar(&r.Name, "backup", "latest", "which backup")
-	set.StringVar(&r.Path, "storage.path", "./data", "data folder to make")
+	set.StringVar(&r.Path, "storage.path", "./data", "data directory to restore into")
 	set.Uint16Var(&r.Shard, "shard", 1, "which shard of the backup; any but the first is only for varve serve --read-only")
-	set.BoolVar(&ifEmpty, "if-empty", false, "succeed without restoring if the folder holds a store, as an init container must")
+	set.BoolVar(&ifEmpty, "if-empty", false, "succeed without restoring if the directory holds a store, as an init container must")
 	set.BoolVar(&r.JSON, "json", false, "report in JSON")
 	return cmd
 }
@@ -166,12 +166,12 @@ func (p *program) console() offline.Console {
 }
 
 func repositoryFlags(set *pflag.FlagSet, r *offline.Repository, name string) {
-	set.StringVar(&r.Where, name, "", "where backups are: a folder, or s3://bucket/path")
+	set.StringVar(&r.Where, name, "", "location of the backups: a directory, or s3://bucket/path")
 	bucketFlags(set, &r.Bucket)
 }
 
 func bucketFlags(set *pflag.FlagSet, o *s3client.Options) {
-	set.StringVar(&o.Endpoint, "s3.endpoint", "", "host and port of a server that speaks S3 (default Amazon's)")
+	set.StringVar(&o.Endpoint, "s3.endpoint", "", "host and port of an S3-compatible server (default: AWS)")
 	set.StringVar(&o.Region, "s3.region", "", "region of the bucket")
 	set.BoolVar(&o.Insecure, "s3.insecure", false, "plain HTTP")
 	set.BoolVar(&o.PathStyle, "s3.path-style", false, "the bucket is in the path, not the host name")

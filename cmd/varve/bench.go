@@ -17,7 +17,7 @@ import (
 	"github.com/varve-db/varve/internal/terminal"
 )
 
-const benchHelp = `Measure a server, this one or another.
+const benchHelp = `Benchmark Varve or another server.
 
   varve bench ingest --series=100000 --pid=$(pgrep -x varve)
   varve bench ingest --url=http://127.0.0.1:8428/api/v1/write --rate=500000
@@ -65,7 +65,7 @@ type ingestFlags struct {
 func benchIngestCommand(stdout io.Writer) *cobra.Command {
 	var f ingestFlags
 	var cmd *cobra.Command
-	cmd = newCommand("ingest", "measure a server by sending samples", benchIngestHelp, func(ctx context.Context, _ []string) error {
+	cmd = newCommand("ingest", "benchmark a server by sending samples", benchIngestHelp, func(ctx context.Context, _ []string) error {
 		if f.fleet.Hosts == bench.KubernetesNodes && !cmd.Flags().Changed("churn") {
 			f.fleet.ChurnPerMinute = f.fleet.Series / bench.PodLifeMinutes
 		}
@@ -277,13 +277,13 @@ type queryBenchFlags struct {
 
 func benchQueryCommand(stdout io.Writer) *cobra.Command {
 	var f queryBenchFlags
-	cmd := newCommand("query [QUERY...]", "measure a server by sending queries", benchQueryHelp, func(ctx context.Context, args []string) error {
+	cmd := newCommand("query [QUERY...]", "benchmark a server by sending queries", benchQueryHelp, func(ctx context.Context, args []string) error {
 		return benchQuery(ctx, &f, args, stdout)
 	})
 	set := cmd.Flags()
 	bindAddress(set, &f.options.Server, "address of the server")
 	bindFormerAddress(set, &f.options.Server)
-	set.StringVar(&f.file, "file", "", "file with a query a line, besides those given as arguments")
+	set.StringVar(&f.file, "file", "", "file with one query per line, besides those given as arguments")
 	set.StringVar(&f.start, "start", "-1h", "start of range queries")
 	set.StringVar(&f.end, "end", "now", "end of range queries, time of instant ones")
 	set.StringVar(&f.step, "step", "0", "step of range queries; 0 sends instant queries")

@@ -12,7 +12,7 @@ import (
 	"github.com/varve-db/varve/server/offline"
 )
 
-const checkHelp = `Verify a data folder that no server uses: read every row, decode it, and compare
+const checkHelp = `Verify a data directory that no server uses: read every row, decode it, and compare
 rows with each other. Nothing is changed.
 
   varve check
@@ -23,9 +23,9 @@ Exits with 1 if anything is damaged, and says where.
   varve check --repair
   varve check --repair --accept-loss
 
-makes a damaged folder usable: all that can be read goes into a new store, and the
-damaged one is kept beside it. Where samples or values are gone that were acknowledged,
-it says which, changes nothing and exits with 1, unless --accept-loss is given.
+--repair copies all readable data into a new store, and keeps the damaged store beside it.
+If acknowledged samples or values are lost, the command lists them, changes nothing and
+exits with 1, unless --accept-loss is given.
 A member of a cluster needs no repair: it gets the data from the others. After a repair
 with a loss its store does not vote again.
 
@@ -38,7 +38,7 @@ func (p *program) checkCommand() *cobra.Command {
 		c.Progress = p.stderr
 	}
 	var repair bool
-	cmd := newCommand("check", "verify a data folder that no server uses", checkHelp, func(ctx context.Context, _ []string) error {
+	cmd := newCommand("check", "verify a data directory that no server uses", checkHelp, func(ctx context.Context, _ []string) error {
 		switch {
 		case repair:
 			return c.Run(ctx)
@@ -48,9 +48,9 @@ func (p *program) checkCommand() *cobra.Command {
 		return c.Inspection.Run(ctx)
 	})
 	set := cmd.Flags()
-	set.StringVar(&c.Path, "storage.path", "./data", "data folder")
+	set.StringVar(&c.Path, "storage.path", "./data", "data directory")
 	set.BoolVar(&c.JSON, "json", false, "report in JSON")
-	set.BoolVar(&repair, "repair", false, "make a damaged folder usable")
-	set.BoolVar(&c.AcceptLoss, "accept-loss", false, "with --repair: go on although acknowledged data is gone")
+	set.BoolVar(&repair, "repair", false, "repair a damaged data directory")
+	set.BoolVar(&c.AcceptLoss, "accept-loss", false, "with --repair: continue although acknowledged data is lost")
 	return cmd
 }

@@ -30,10 +30,10 @@ the Alertmanager's file with its templates, and the web configuration.
   varve check-config varve.yml --alertmanager.config.file=alertmanager.yml --web.config.file=web.yml
 
 It accepts the flags and the environment of varve serve. It reads the certificates, credentials
-and target files that the jobs name, and opens no connection. A part that Varve would leave
-out, a job that cannot work and a retention policy that does not fit downsample.widths are
-warnings, and with --config.strict errors. Alerting rules without any Alertmanager are always
-a warning, and so are rules that look further back than the retention keeps.
+and target files that the jobs name, and opens no connection. It warns of ignored sections,
+of jobs that cannot work, and of retention policies that do not fit downsample.widths.
+--config.strict turns these warnings into errors. Two others always stay warnings: alerting
+rules without an Alertmanager, and rules that look further back than the retention.
 Exits with 1 after an error.
 `
 

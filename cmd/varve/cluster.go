@@ -60,8 +60,8 @@ whether an upgrade may go on:
 
 `
 
-const clusterRemoveHelp = `Remove a node that does not come back. The others then need no word of it any more
-for a majority, and keep no log for it. To replace it, start the new node with the
+const clusterRemoveHelp = `Remove a node permanently. It then no longer counts towards the majority,
+and the other nodes keep no log for it. To replace it, start the new node with the
 old one's name instead: it replaces the old node by itself.
 
   varve cluster remove n3
@@ -76,20 +76,19 @@ Any running node accepts the request, if it was started with --web.enable-admin-
 
 `
 
-const clusterResetHelp = `Go on with the data of one node, whose server is stopped. Its folder becomes the
-founder of a new cluster, which other nodes join with empty folders; with --alone it
-is that of a single node again.
+const clusterResetHelp = `Create a new cluster from the data directory of one stopped node. Other nodes join it
+with empty data directories. With --alone, the node becomes a single server instead.
 
   varve cluster reset --storage.path=/var/lib/varve
   varve cluster reset --storage.path=/var/lib/varve --alone --yes
 
 This is for a node that leaves its cluster, and for a cluster that has lost most of
-its nodes for good. What the others accepted and this one did not get is not in it.
+its nodes for good. Writes that this node did not receive are lost.
 Unless the node leaves with --alone, stop the other old nodes first; --yes confirms that. At its
 start the node asks all nodes, and refuses while any of them reaches the old cluster's leader.
 
 With several shards it resets the node's own shard, which keeps its number and its place in
-the cluster. Shard 1 then serves no samples until it has heard all other shards. --alone
+the cluster. Shard 1 then serves no samples until it has reached all other shards. --alone
 needs a cluster of one shard.
 
 `
@@ -153,7 +152,7 @@ type clusterRemove struct {
 
 func (p *program) clusterRemoveCommand() *cobra.Command {
 	var c clusterRemove
-	cmd := newCommand("remove NODE", "remove a node that does not come back", clusterRemoveHelp, func(ctx context.Context, args []string) error {
+	cmd := newCommand("remove NODE", "remove a node permanently", clusterRemoveHelp, func(ctx context.Context, args []string) error {
 		return p.clusterRemove(ctx, &c, args)
 	})
 	set := cmd.Flags()
@@ -277,13 +276,13 @@ type clusterReset struct {
 
 func (p *program) clusterResetCommand() *cobra.Command {
 	c := clusterReset{Reset: offline.Reset{Random: rand.Uint64}}
-	cmd := newCommand("reset", "go on with the data of one node", clusterResetHelp, func(ctx context.Context, _ []string) error {
+	cmd := newCommand("reset", "create a new cluster from one node's data", clusterResetHelp, func(ctx context.Context, _ []string) error {
 		return p.clusterReset(ctx, &c)
 	})
 	set := cmd.Flags()
-	set.StringVar(&c.Path, "storage.path", "./data", "data folder of the node")
-	set.BoolVar(&c.Alone, "alone", false, "make it the folder of a single node")
-	set.BoolVar(&c.yes, "yes", false, "reset without a question")
+	set.StringVar(&c.Path, "storage.path", "./data", "data directory of the node")
+	set.BoolVar(&c.Alone, "alone", false, "turn the node into a single server")
+	set.BoolVar(&c.yes, "yes", false, "reset without asking for confirmation")
 	return cmd
 }
 
@@ -337,7 +336,7 @@ func (c *clusterReset) agree(out io.Writer, ask func(question string) (bool, err
 			return nil
 		}
 		if ask == nil {
-			return fmt.Errorf("%w: say --yes to reset it without a question", errUsage)
+			return fmt.Errorf("%w: say --yes to reset it without asking for confirmation", errUsage)
 		}
 		yes, err := ask(question)
 		if err == nil && !yes {

@@ -15,7 +15,7 @@ import (
 	"github.com/varve-db/varve/server"
 )
 
-const clusterLayoutHelp = `Show or choose how a tenant's series lie on the shards. A whole tenant lies on one shard, and
+const clusterLayoutHelp = `Show or choose how a tenant's series are sharded. A whole tenant is stored on one shard, and
 a split one on all. With --by, series that agree in those labels share a shard, and a query
 that names their values reads only that shard. The shards also compute the groups and joins
 that keep those labels, so choose namespace,pod for Kubernetes.

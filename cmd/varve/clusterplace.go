@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-const clusterPlaceHelp = `Move a document database to a shard, or say where a new one is to lie. Its requests pause
+const clusterPlaceHelp = `Move a document database to a shard, or choose the shard of a new one. Its requests pause
 for about a second at the end of the move. A keyspace is placed by its policy.
 
   varve cluster place --database=shop --shard=2

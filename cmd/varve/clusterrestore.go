@@ -31,7 +31,7 @@ reaches one. It cannot notice a node that is cut off from all of them. --yes als
 that the old nodes are stopped.
 
 If there are too few spares, the shard's own nodes restore it, once they run with empty
-folders. All nodes need backup.to. Any node accepts the request, if it was started with
+directories. All nodes need backup.to. Any node accepts the request, if it was started with
 --web.enable-admin-api.
 
 `
@@ -44,7 +44,7 @@ func (p *program) clusterRestoreCommand() *cobra.Command {
 	set.Uint16Var(&c.shard, "shard", 0, "number of a lost shard (default: all that a restored cluster lacks)")
 	set.StringVar(&name, "backup", "", "which backup (default: that of shard 1's restore, or else the newest)")
 	set.Uint16Var(&c.replicas, "replicas", 0, "nodes of each shard: 1, 3 or 5 (default: as many as it had)")
-	set.BoolVar(&c.yes, "yes", false, "restore without a question")
+	set.BoolVar(&c.yes, "yes", false, "restore without asking for confirmation")
 	return cmd
 }
 

@@ -22,8 +22,8 @@ import (
 	"github.com/varve-db/varve/server"
 )
 
-const clusterGrowHelp = `Form new shards of the spares, each in three zones if it can. They get their share of
-new samples at once, and history follows in the background. The command shows the plan
+const clusterGrowHelp = `Form new shards from the spares, each in three zones if it can. They get their share of
+new samples at once, and history is rebalanced in the background. The command shows the plan
 and asks first.
 
   varve cluster grow
@@ -33,7 +33,7 @@ Choose layouts before the first grow, with varve cluster layout: on several shar
 tenant keeps its layout. For Kubernetes, split by namespace,pod. The shards then compute
 groups and joins by pod.
 
-A spare is a node with an empty folder that was started with --cluster.spare. With
+A spare is a node with an empty data directory that was started with --cluster.spare. With
 --history=auto the newest two days move, and older ones until the disks are about even.
 Any node accepts the request, if it was started with --web.enable-admin-api.
 
@@ -48,7 +48,7 @@ that takes, and the monthly cost. Nothing changes.
 `
 
 const clusterDrainHelp = `Replace a node by a spare, or give the series, history and keys of a shard to the others and
-end it. Drained nodes empty their folders and become spares. A node may be running or down.
+end it. Drained nodes delete their data and become spares. A node may be running or down.
 Shard 1 gives away only its samples and split keys, and stays. That needs two other shards, and
 the command asks first. varve cluster cancel stops the drain of a shard.
 
@@ -59,7 +59,7 @@ the command asks first. varve cluster cancel stops the drain of a shard.
   varve cluster drain --shard=3 --lose-data
 
 --lose-data is for a shard that has lost its majority for good. It ends the shard at once,
-and gives up its samples and keys. Stop the shard's nodes first: the command asks all nodes,
+and its samples and keys are lost. Stop the shard's nodes first: the command asks all nodes,
 and refuses while any of them reaches one. A node that comes back sets its store aside.
 Any node accepts the request, if it was started with --web.enable-admin-api.
 
@@ -124,7 +124,7 @@ func (c *shardCommand) bindGrowth(cmd *cobra.Command) {
 
 // bindConsent adds the flags of a command that shows a plan and asks.
 func (c *shardCommand) bindConsent(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&c.yes, "yes", false, "go on without a question")
+	cmd.Flags().BoolVar(&c.yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&c.dryRun, "dry-run", false, "show the plan, and change nothing")
 }
 
@@ -149,7 +149,7 @@ func (p *program) clusterDrainCommand() *cobra.Command {
 	set := cmd.Flags()
 	set.Uint16Var(&c.shard, "shard", 0, "number of the shard")
 	set.BoolVar(&c.wait, "wait", false, "return only when the node is replaced, or the shard is drained")
-	set.BoolVar(&c.loseData, "lose-data", false, "end a shard without a majority, and give up its data")
+	set.BoolVar(&c.loseData, "lose-data", false, "end a shard without a majority, and lose its data")
 	c.bindConsent(cmd)
 	return cmd
 }
@@ -209,7 +209,7 @@ func (c *shardCommand) agreeTo(plan []string, question string) error {
 		return err
 	}
 	if c.ask == nil {
-		return fmt.Errorf("%w: say --yes to go on without a question", errUsage)
+		return fmt.Errorf("%w: say --yes to go on without asking for confirmation", errUsage)
 	}
 	yes, err := c.ask(question)
 	if err == nil && !yes {

@@ -18,7 +18,7 @@ import (
 	"github.com/varve-db/varve/internal/terminal"
 )
 
-const clusterCompareHelp = `Compare the samples and keys that the nodes of a cluster have. By themselves they
+const clusterCompareHelp = `Compare the samples and keys that the nodes of a cluster have. The nodes also
 compare samples hourly, and keys daily. Comparing keys reads all of them.
 
   varve cluster compare

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-const completionHelp = `Write a shell's completion of varve's commands and flags.
+const completionHelp = `Print a shell completion script for varve's commands and flags.
 
   varve completion bash > /etc/bash_completion.d/varve
   varve completion zsh > ~/.zfunc/_varve           with ~/.zfunc in fpath
@@ -22,7 +22,7 @@ var shells = []string{"bash", "zsh", "fish", "powershell"}
 
 // completionCommand writes a script that asks the program for its commands and flags.
 func (p *program) completionCommand(root *cobra.Command) *cobra.Command {
-	cmd := newCommand("completion SHELL", "write a shell's completion of these commands", completionHelp, func(_ context.Context, args []string) error {
+	cmd := newCommand("completion SHELL", "print a shell completion script", completionHelp, func(_ context.Context, args []string) error {
 		switch strings.Join(args, " ") {
 		case "bash":
 			return root.GenBashCompletionV2(p.stdout, true)

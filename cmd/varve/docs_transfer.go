@@ -85,7 +85,7 @@ func (p *program) docsImportCommand() *cobra.Command {
 	set.StringVar(&format, "format", "", "jsonl, json or csv (default: detected)")
 	set.StringVar(&types, "types", "", "types of CSV columns, such as zip:string,price:decimal,born:date")
 	set.StringVar(&fields, "fields", "", "names of the CSV columns, if the file has no header")
-	set.StringVar(&delimiter, "delimiter", "", "what separates cells: a character, comma, semicolon or tab (default: detected)")
+	set.StringVar(&delimiter, "delimiter", "", "delimiter of cells: a character, comma, semicolon or tab (default: detected)")
 	set.StringVar(&decimal, "decimal", "", "decimal separator of numbers in CSV: point or comma")
 	set.StringVar(&charset, "charset", "", "windows-1252, if the file is not UTF-8 or UTF-16")
 	set.BoolVar(&exact, "exact", false, "keep the ' that an export puts before a cell such as =1+1")
@@ -159,7 +159,7 @@ func (p *program) docsExportCommand() *cobra.Command {
 	set.StringVar(&format, "format", "jsonl", "jsonl, json for one array, or csv, which has no types")
 	set.BoolVar(&relaxed, "relaxed", false, "write numbers as plain JSON, which loses their types")
 	set.StringVar(&fields, "fields", "", "columns of CSV, such as name,address.city (default: all)")
-	set.StringVar(&delimiter, "delimiter", "", "what separates cells of CSV: a character, comma, semicolon or tab")
+	set.StringVar(&delimiter, "delimiter", "", "delimiter of cells of CSV: a character, comma, semicolon or tab")
 	set.BoolVar(&exact, "exact", false, "in CSV, put no ' before text that looks like a formula")
 	q.bind(set)
 	return cmd

@@ -23,7 +23,7 @@ const exportHelp = `Copy samples out of a server, as JSON lines.
 
 A file whose name ends in .gz or .zst is compressed. varve import jsonl reads it, and
 so does VictoriaMetrics. The command names what it leaves out, and exits with 1 then:
-native histograms, days that have only downsampled windows, damaged data, and samples
+native histograms, days that have only downsampled data, damaged data, and samples
 that a takeover or a refill has yet to copy. Other gaps give 1 only with --gaps=deny.
 
 `
@@ -52,8 +52,8 @@ func (e *exporter) command() *cobra.Command {
 	set := cmd.Flags()
 	bindAddress(set, &e.url, "address of the server")
 	set.StringArrayVar(&e.match, "match", nil, "series selector; several are alternatives (default: everything)")
-	set.StringVar(&e.start, "start", "", "from this time on")
-	set.StringVar(&e.end, "end", "", "up to this time; a day, month or year is included")
+	set.StringVar(&e.start, "start", "", "start of the time range")
+	set.StringVar(&e.end, "end", "", "end of the time range; a day, month or year is included")
 	set.StringVarP(&e.to, "output", "o", "-", "file; - is stdout")
 	bindGaps(set, &e.gaps)
 	bindReach(set, &e.reach)

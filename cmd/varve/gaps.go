@@ -24,13 +24,13 @@ const gapsHelp = `List the ranges of time in which the server may lack samples, 
   varve gaps accept ID    treats a pending gap as lost, for an outage that will last
   varve gaps forget ID    removes a lost gap
 
-A gap is filling while Varve copies its samples, away while their source does not
-respond, and lost if the samples will not come.
+The state of a gap is "filling" while Varve copies its samples, "away" while their
+source is unreachable, and "lost" if the samples will not come.
 
 `
 
 const gapsAcceptHelp = `Treat a pending gap as lost while it lasts. Queries then have a note in place of the
-warning, and the gap holds no alert: a firing alert whose series are missing resolves.
+warning, and a firing alert resolves if its series are missing.
 Samples that still arrive are stored.
 varve gaps forget makes the gap pending again.
 
@@ -38,7 +38,7 @@ varve gaps forget makes the gap pending again.
 
 `
 
-const gapsForgetHelp = `Remove a lost gap, so that no answer names it any more. This cannot be undone.
+const gapsForgetHelp = `Remove a lost gap, so that no query reports it any more. This cannot be undone.
 A gap that you have accepted becomes pending again.
 
   varve gaps forget 0b77e3d29c60
@@ -149,7 +149,7 @@ func listNames(names []string) string {
 type gapsFlag bool
 
 func bindGaps(set *pflag.FlagSet, f *gapsFlag) {
-	set.Var(f, "gaps", "deny: exit with 1 if the result meets any gap, even an old loss")
+	set.Var(f, "gaps", "deny: exit with 1 if the result overlaps any gap, even an old loss")
 }
 
 // String implements pflag.Value.

@@ -20,7 +20,7 @@ const healthHelp = `Check whether a server is ready, for the health check of a c
   varve health --url=https://varve:7480 --tls.ca-file=ca.crt --timeout=1s
 
 Exits with 0 if it is, else with 1. A node of a cluster is ready while requests work on
-it, or while cluster.stale-reads lets it serve queries. --strict does not count those.
+it, or while cluster.stale-reads lets it serve queries. --strict ignores stale reads.
 
 `
 

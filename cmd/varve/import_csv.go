@@ -24,14 +24,14 @@ import (
 	"github.com/varve-db/varve/transfer"
 )
 
-const importCSVHelp = `Copy tables into a server, as spreadsheets and loggers write them.
+const importCSVHelp = `Import CSV files, as spreadsheets and loggers write them.
 
   varve import csv readings.csv
   varve import csv january.csv february.csv --dates=dmy --yes
   varve import csv readings.csv --format=1:time:rfc3339,2:label:room,3:metric:temperature
 
-What the columns are is found out from the whole file, and shown before anything is
-imported. --format says it instead: a list of column:kind:name. Kinds are metric, label
+The command detects the columns from the whole file, and shows them before it imports
+anything. --format sets them instead, as a list of column:kind:name. Kinds are metric, label
 and time; the label __name__ names the metric of its row. Times are unix_s, unix_ms,
 unix_us, unix_ns, rfc3339, or custom: with 2 January 2006, 15:04:05 as the file would
 write it, such as custom:02.01.2006 15:04. The kind series is a metric with labels, as
@@ -82,11 +82,11 @@ func askAtTerminal(question string) (bool, error) {
 }
 
 func (t *tableImporter) command() *cobra.Command {
-	cmd := newCommand("csv FILE...", "copy tables of spreadsheets and loggers into a server", importCSVHelp, t.run)
+	cmd := newCommand("csv FILE...", "import CSV files", importCSVHelp, t.run)
 	set := cmd.Flags()
 	bindAddress(set, &t.url, "address of the server")
 	t.bindTable(set)
-	set.BoolVar(&t.yes, "yes", false, "import without a question")
+	set.BoolVar(&t.yes, "yes", false, "import without asking for confirmation")
 	set.BoolVar(&t.dryRun, "dry-run", false, "show the columns and import nothing")
 	t.bindKeep1970(set)
 	t.bindKeepGreatest(set)
@@ -97,11 +97,11 @@ func (t *tableImporter) command() *cobra.Command {
 
 // bindTable binds the flags that say how a table is read.
 func (t *tableImporter) bindTable(set *pflag.FlagSet) {
-	set.StringVar(&t.format, "format", "", "what the columns are (default: found out and shown)")
-	set.StringVar(&t.delimiter, "delimiter", "", "what separates cells: a character, or tab")
+	set.StringVar(&t.format, "format", "", "meaning of each column (default: detected and shown)")
+	set.StringVar(&t.delimiter, "delimiter", "", "delimiter of cells: a character, or tab")
 	set.StringVar(&t.decimal, "decimal", "", "decimal separator of numbers: . or ,")
 	set.StringVar(&t.dates, "dates", "", "order of dates such as 01/02/2024: dmy or mdy")
-	set.StringVar(&t.zone, "zone", "", "zone of times that name none, such as Europe/Berlin, or local (default: UTC)")
+	set.StringVar(&t.zone, "zone", "", "time zone of times without one, such as Europe/Berlin, or local (default: UTC)")
 	set.StringVar(&t.encoding, "encoding", "utf-8", "encoding of the files, such as windows-1252")
 	set.IntVar(&t.table.skip, "skip", 0, "with --format: rows above the data")
 	set.BoolVar(&t.exact, "exact", false, "keep the ' that an export puts before a label such as =1+1")

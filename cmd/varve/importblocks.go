@@ -30,7 +30,7 @@ func (f *blockFlags) bind(to *pflag.FlagSet) {
 	set.StringArrayVar(&f.counters, "counter", nil, "regular expression for downsampled metrics that are counters")
 	set.StringArrayVar(&f.gauges, "gauge", nil, "regular expression for downsampled metrics that are gauges; it wins over --counter")
 	set.BoolVar(&o.DryRun, "dry-run", false, "list the times and resolutions of the blocks, and send nothing")
-	set.StringVar(&o.Scratch, "scratch", "", "folder for the blocks of a bucket while they are read (default $TMPDIR, or /var/tmp)")
+	set.StringVar(&o.Scratch, "scratch", "", "temporary directory for the blocks of a bucket while they are read (default $TMPDIR, or /var/tmp)")
 	bucketFlags(set, &o.S3)
 	f.set = set
 	to.AddFlagSet(set)

@@ -36,7 +36,7 @@ const kvGetHelp = `Write the value of a key to standard output, byte for byte.
 
 `
 
-const kvPutHelp = `Write a value, and print its entity tag. Without VALUE and --file it is standard input.
+const kvPutHelp = `Write a value, and print its entity tag. Without VALUE or --file, read standard input.
 
   varve kv put config db/host db1.example.org
   varve kv put locks nightly worker-7 --ttl=30s --if-absent
@@ -50,7 +50,7 @@ const kvDeleteHelp = `Delete a key. It need not exist.
 
 `
 
-const kvScanHelp = `List the keys of a keyspace that begin with PREFIX, one a line.
+const kvScanHelp = `List the keys of a keyspace that begin with PREFIX, one per line.
 An unknown keyspace counts as empty: it gets a note, and the exit code is 0.
 
   varve kv scan config

@@ -29,7 +29,7 @@ then names the Redis databases that are not declared.
 
 `
 
-const kvDeclareHelp = `Say what a keyspace is. The fields replace its whole policy; docs/keys/KEYS.md lists them.
+const kvDeclareHelp = `Declare a keyspace. The fields replace its whole policy; docs/keys/KEYS.md lists them.
 Keys on other shards stay there unless you name a shard, such as shard=1.
 
   varve kv declare config watch=true

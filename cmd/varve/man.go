@@ -12,18 +12,18 @@ import (
 	"github.com/spf13/pflag"
 )
 
-const manHelp = `Write a man page for each command into a folder.
+const manHelp = `Write a man page for each command into a directory.
 
   varve man /usr/local/share/man/man1
 `
 
 func (p *program) manCommand() *cobra.Command {
-	return newCommand("man FOLDER", "write the man pages of these commands", manHelp, p.writeManPages)
+	return newCommand("man DIRECTORY", "write the man pages of these commands", manHelp, p.writeManPages)
 }
 
 func (p *program) writeManPages(_ context.Context, args []string) error {
 	if len(args) != 1 {
-		return fmt.Errorf("%w: varve man needs one folder", errUsage)
+		return fmt.Errorf("%w: varve man needs one directory", errUsage)
 	}
 	if err := os.MkdirAll(args[0], 0o755); err != nil {
 		return err

@@ -20,11 +20,11 @@ const prometheusHelp = `varve prometheus runs the database with Prometheus's fla
   varve prometheus --config.file=prometheus.yml --storage.tsdb.path=/prometheus
   varve prometheus --storage.tsdb.retention.time=30d --web.enable-remote-write-receiver
 
-It keeps its data in the folder varve within --storage.tsdb.path, copies Prometheus's history
+It keeps its data in the directory varve within --storage.tsdb.path, copies Prometheus's history
 there in the background, and changes none of Prometheus's files. It listens on :9090, and accepts
 writes only where a flag enables a receiver. /api/v1/status/omitted lists the flags without effect.
 
-Variables such as VARVE_STORAGE_MEMORY give the settings of varve serve, and win over the flags.
+Variables such as VARVE_STORAGE_MEMORY give the settings of varve serve, and override the flags.
 A link to this program that is named prometheus runs this command.
 
 `

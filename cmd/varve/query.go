@@ -62,9 +62,10 @@ rounded and have units. --format=table has every label and digit, as a pipe gets
 In CSV a label that a spreadsheet would mistake for a formula has a ' in front of it,
 unless --exact is given.
 
-A result that is incomplete or approximate is printed with a warning. The exit code is
-then 1, unless the server has all samples and only chose downsampled windows for speed.
-A cut between regions, a gap of rules and a lost gap give 1 only with --gaps=deny.
+A partial or approximate result is printed with a warning. The exit code is
+then 1, unless the server has all samples and only chose downsampled data for speed.
+A network partition between regions, a gap in rule results and a lost gap give
+the exit code 1 only with --gaps=deny.
 
 `
 

@@ -51,11 +51,11 @@ The user needs the scopes read and admin.
 type redisLogin struct{ connect.Options }
 
 func (l *redisLogin) bind(set *pflag.FlagSet, auth, tls, whom string) {
-	set.StringVar(&l.User, auth+".user", "", "name for "+whom)
+	set.StringVar(&l.User, auth+".user", "", "user name for "+whom)
 	set.StringVar(&l.PasswordFile, auth+".password-file", "", "file with the password or token for "+whom)
-	set.StringVar(&l.CAFile, tls+".ca-file", "", "certificates that "+whom+"'s is judged by (default: the machine's)")
-	set.StringVar(&l.CertFile, tls+".cert-file", "", "certificate that this client shows "+whom)
-	set.StringVar(&l.KeyFile, tls+".key-file", "", "key of that certificate")
+	set.StringVar(&l.CAFile, tls+".ca-file", "", "CA certificates to verify "+whom+" (default: the system's)")
+	set.StringVar(&l.CertFile, tls+".cert-file", "", "certificate that this client presents to "+whom)
+	set.StringVar(&l.KeyFile, tls+".key-file", "", "private key of that certificate")
 }
 
 func (l *redisLogin) server(address string) (redis.Server, error) {

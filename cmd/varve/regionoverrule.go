@@ -19,7 +19,7 @@ Until then, a region that the removed one has never named gets none of the tenan
 
   varve region overrule ap --tenant=team-a
 
-Run it in a region that has the history. You then answer for the removed region's samples,
+Run it in a region that has the history. You take responsibility for the removed region's samples,
 and cannot undo it. For a keyspace, use varve kv declare --force.
 
 `

@@ -20,11 +20,11 @@ import (
 )
 
 const retentionHelp = `Report what retention would remove now, by policy. Nothing is removed.
-What waits for the end of retention.grace is named below the table.
+Data that is still in its grace period (retention.grace) is listed below the table.
 
   varve retention --dry-run                                  by the policies of the server at 127.0.0.1:7480
   varve retention --dry-run --config.file=varve.yml          by the settings of a file, before you reload
-  varve retention --dry-run --storage.path=data --config.file=varve.yml   of a folder that no server uses
+  varve retention --dry-run --storage.path=data --config.file=varve.yml   of a directory that no server uses
 
 `
 
@@ -91,8 +91,8 @@ func (p *program) retentionCommand() *cobra.Command {
 	set := cmd.Flags()
 	set.BoolVar(&r.dryRun, "dry-run", false, "report what would be removed")
 	bindAddress(set, &r.url, "address of the server")
-	set.StringVar(&r.path, "storage.path", "", "data folder that no server uses, instead of a server")
-	set.StringVar(&r.file, "config.file", "", "file whose retention settings count instead of the server's")
+	set.StringVar(&r.path, "storage.path", "", "data directory that no server uses, instead of a server")
+	set.StringVar(&r.file, "config.file", "", "file whose retention settings are used instead of the server's")
 	set.BoolVar(&r.json, "json", false, "report in JSON")
 	bindReach(set, &r.reach)
 	return cmd

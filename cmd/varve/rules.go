@@ -49,7 +49,7 @@ const rulesBackfillHelp = `Evaluate recording rules over past data on a server, 
   varve rules backfill --start=-30d rules.yml
   varve rules backfill --start=2026-01 --end=2026-03 --tenant=shop rules.yml
 
-It stores only the results that are missing, at the times of the server's own rounds.
+It stores only the results that are missing, at the times of the server's own evaluations.
 So running it again changes nothing. Alerting rules are skipped.
 
 `
@@ -146,8 +146,8 @@ func (p *program) rulesBackfillCommand() *cobra.Command {
 	cmd = newCommand("backfill FILE...", "evaluate recording rules over past data", rulesBackfillHelp, withFiles(run))
 	set := cmd.Flags()
 	bindAddress(set, &i.url, "address of the server")
-	set.StringVar(&i.start, "start", "", "from this time on (required)")
-	set.StringVar(&i.end, "end", "now", "up to this time; a day, month or year is included")
+	set.StringVar(&i.start, "start", "", "start of the time range (required)")
+	set.StringVar(&i.end, "end", "now", "end of the time range; a day, month or year is included")
 	bindDuration(set, &interval, "interval", 0, "interval of groups that name none (default: the server's)")
 	i.bindSending(set)
 	return cmd

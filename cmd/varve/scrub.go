@@ -16,7 +16,7 @@ import (
 	"github.com/varve-db/varve/internal/terminal"
 )
 
-const scrubHelp = `Have a running node check all its data for damage now. By itself it does so once a
+const scrubHelp = `Have a running node check all its data for damage now. It also does so once a
 week. It reads at storage.scrub-rate. A member of a cluster repairs what it finds.
 
   varve scrub

@@ -82,7 +82,7 @@ func (p *program) usageCommand() *cobra.Command {
 		return writeAsText(p.stdout, r.writeTable)
 	})
 	set := cmd.Flags()
-	set.StringVar(&since, "since", "30d", "a metric is unread if nobody has read it for so long")
+	set.StringVar(&since, "since", "30d", "a metric is unread if nobody has read it for this long")
 	set.StringArrayVar(&ignore, "ignore", nil, "a listed selector whose reads do not count; may be repeated")
 	set.UintVar(&limit, "limit", 50, "rows of the list; 0 lists all metrics")
 	set.BoolVar(&policy, "policy", false, "print a retention policy for the unread metrics")

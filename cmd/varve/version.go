@@ -73,14 +73,14 @@ func developmentVersion(date, commit string, dirty bool) string {
 	return version
 }
 
-const versionHelp = `Say which program this is.
+const versionHelp = `Print the version.
 
   varve version
 
 `
 
 func (p *program) versionCommand() *cobra.Command {
-	return newCommand("version", "say which program this is", versionHelp, p.version)
+	return newCommand("version", "print the version", versionHelp, p.version)
 }
 
 func (p *program) version(context.Context, []string) error {

@@ -142,7 +142,8 @@ func TestEveryGuideIsListed(t *testing.T) {
 func TestGuidesNameNoRelease(t *testing.T) {
 	release := regexp.MustCompile(`\s0\.\d\.0(\.?\s|[,:;])`)
 	for _, page := range guides(t) {
-		if filepath.Base(filepath.Dir(page)) == "reference" || filepath.Base(page) == "UPGRADING.md" {
+		part := filepath.Base(filepath.Dir(page))
+		if part == "reference" || part == "releases" || filepath.Base(page) == "UPGRADING.md" {
 			continue
 		}
 		text, err := os.ReadFile(page)

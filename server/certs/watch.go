@@ -83,10 +83,10 @@ func (w *Watch) Findings(context.Context) (all []health.Finding) {
 			break
 		}
 		f := health.Finding{Part: "server", Kind: "certificate-ends", Severity: health.Warning, Since: due(c), Advice: advice}
-		verb := "ends"
+		verb := "expires"
 		if now.After(c.NotAfter) {
 			f.Severity = health.Problem
-			verb = "has ended"
+			verb = "expired"
 		}
 		where := u.Setting
 		if u.File != "" {

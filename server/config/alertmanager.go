@@ -24,13 +24,13 @@ type Alertmanager struct {
 
 func (a *Alertmanager) settings() []Setting {
 	return []Setting{
-		{Name: "alertmanager.config.file", Default: "", Help: "An alertmanager.yml with routes and receivers. It switches the embedded Alertmanager on, and is read again at a reload.",
+		{Name: "alertmanager.config.file", Default: "", Help: "An alertmanager.yml with routes and receivers. It enables the embedded Alertmanager, and is read again at a reload.",
 			value: textValue{&a.File}},
 		{Name: "alertmanager.retention", Default: "5d", Help: "How long expired silences and the notification log are kept. It must exceed the longest repeat_interval.",
 			value: durationValue{&a.Retention}},
-		{Name: "alertmanager.max-alerts", Default: "50000", Help: "Alerts that the embedded Alertmanager holds for one tenant, at 2 KiB each on average. It refuses further ones.",
+		{Name: "alertmanager.max-alerts", Default: "50000", Help: "Maximum number of alerts in the embedded Alertmanager for one tenant, at 2 KiB each on average. It refuses further ones.",
 			value: countValue{&a.AlertsMax}},
-		{Name: "alertmanager.max-silences", Default: "10000", Help: "Silences of one tenant, expired ones included.",
+		{Name: "alertmanager.max-silences", Default: "10000", Help: "Maximum number of silences per tenant, including expired ones.",
 			value: countValue{&a.SilencesMax}},
 	}
 }

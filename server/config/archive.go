@@ -39,17 +39,17 @@ func (a Archive) Uploads() bool { return a.To != "" && a.After != Never }
 func (a *Archive) settings() []Setting {
 	return []Setting{
 		{Name: "archive.to", value: textValue{&a.To},
-			Help: "Where old partitions go, as s3://bucket/path. The bucket then has their only copy. Empty keeps them on disk. All nodes name the same place."},
+			Help: "Object storage for old partitions (long-term storage), as s3://bucket/path. The bucket then has their only copy. Empty keeps them on disk. All nodes need the same value."},
 		{Name: "archive.after", Default: "35d", value: ageValue{&a.After},
-			Help: "Age at which a partition leaves the disk: at least two partitions. With never, the server only reads the archive."},
+			Help: "Age at which a partition moves to the bucket: at least twice storage.partition-width. With never, the server only reads the archive."},
 		{Name: "archive.cache-bytes", Default: "10GiB", value: sizeValue{&a.CacheBytes},
-			Help: "Disk space for pages that queries have downloaded. The cache takes at most a tenth of the disk."},
+			Help: "Disk space for caching archived data that queries have downloaded. The cache takes at most a tenth of the disk."},
 		{Name: "archive.s3.endpoint", value: textValue{&a.S3.Endpoint},
-			Help: "Host and port of the S3 server for the archive; empty is Amazon's. Keys come from the environment, as for backups."},
+			Help: "Host and port of the S3 server for the archive; empty means AWS. Credentials come from the environment, as for backups."},
 		{Name: "archive.s3.region", value: textValue{&a.S3.Region},
 			Help: "Region of the archive's bucket; if empty, it is requested from the S3 server."},
 		{Name: "archive.s3.insecure", Default: "false", value: boolValue{&a.S3.Insecure},
-			Help: "Speak plain HTTP to the S3 server for the archive."},
+			Help: "Use plain HTTP to reach the S3 server for the archive."},
 		{Name: "archive.s3.path-style", Default: "false", value: boolValue{&a.S3.PathStyle},
 			Help: "Put the archive's bucket into the path, not into the host name."},
 	}

@@ -23,17 +23,17 @@ func (b Backup) Location() backup.Location {
 
 func (b *Backup) settings() []Setting {
 	return []Setting{
-		{Name: "backup.to", Help: "Where the server stores its backups: a folder, or s3://bucket/path. Empty makes none. All nodes of a cluster name the same place.",
+		{Name: "backup.to", Help: "Where the server stores its backups: a directory, or s3://bucket/path. Empty disables them. All nodes of a cluster need the same value.",
 			value: textValue{&b.To}},
-		{Name: "backup.schedule", Default: "1d", Help: "When backups are made, in UTC: an interval such as 6h, five fields of cron such as \"30 2 * * *\", or none for backups on request only.",
+		{Name: "backup.schedule", Default: "1d", Help: "When backups are made, in UTC: an interval such as 6h, a cron expression such as \"30 2 * * *\", or none for backups on request only.",
 			value: scheduleValue{&b.Schedule}},
 		{Name: "backup.keep", Default: "7", Help: "How many of the server's own backups stay in backup.to; 0 keeps all.",
 			value: countValue{&b.Keep}},
-		{Name: "backup.s3.endpoint", Help: "Host and port of the S3 server for backups; empty is Amazon's.",
+		{Name: "backup.s3.endpoint", Help: "Host and port of the S3 server for backups; empty means AWS.",
 			value: textValue{&b.S3.Endpoint}},
 		{Name: "backup.s3.region", Help: "Region of the bucket for backups; if empty, it is requested from the S3 server.",
 			value: textValue{&b.S3.Region}},
-		{Name: "backup.s3.insecure", Default: "false", Help: "Speak plain HTTP to the S3 server for backups.",
+		{Name: "backup.s3.insecure", Default: "false", Help: "Use plain HTTP to reach the S3 server for backups.",
 			value: boolValue{&b.S3.Insecure}},
 		{Name: "backup.s3.path-style", Default: "false", Help: "Put the bucket for backups into the path, not into the host name.",
 			value: boolValue{&b.S3.PathStyle}},

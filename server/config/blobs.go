@@ -17,11 +17,11 @@ type Blobs struct {
 
 func (b *Blobs) settings() []Setting {
 	return []Setting{
-		{Name: "kv.s3.endpoint", Help: "Host and port of the S3 server for keyspaces whose policy has external; empty is Amazon's. Keys come from the environment, as for backups.",
+		{Name: "kv.s3.endpoint", Help: "Host and port of the S3 server for keyspaces whose policy has external; empty means AWS. Credentials come from the environment, as for backups.",
 			value: textValue{&b.S3.Endpoint}},
 		{Name: "kv.s3.region", Help: "Region of the buckets; if empty, it is requested from the S3 server.",
 			value: textValue{&b.S3.Region}},
-		{Name: "kv.s3.insecure", Default: "false", Help: "Speak plain HTTP to the S3 server.",
+		{Name: "kv.s3.insecure", Default: "false", Help: "Use plain HTTP to reach the S3 server.",
 			value: boolValue{&b.S3.Insecure}},
 		{Name: "kv.s3.path-style", Default: "false", Help: "Put the bucket into the path, not into the host name.",
 			value: boolValue{&b.S3.PathStyle}},

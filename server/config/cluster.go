@@ -47,40 +47,40 @@ const zoneBytesMax = 63
 
 func (c *Cluster) settings() []Setting {
 	return []Setting{
-		{Name: "cluster.join", Default: "", Help: "Nodes that keep everything in common, this one among them, separated by commas: a,b,c or a:7481,b:7481,c:7481. The same on all of them. Empty: this node is alone.",
+		{Name: "cluster.join", Default: "", Help: "The nodes of the cluster, including this one: a,b,c or a:7481,b:7481,c:7481. Use the same list on all nodes. Empty: a single node.",
 			value: textValue{&c.Join}},
 		{Name: "cluster.listen", Default: ":7481", Help: "Address for the other nodes, TCP and UDP. Without a secret or certificates only a loopback address works.",
 			value: textValue{&c.Listen}},
-		{Name: "cluster.name", Default: "", Help: "This node's name, which no other node has; default: that of the machine.",
+		{Name: "cluster.name", Default: "", Help: "Unique name of this node; default: the host name.",
 			value: textValue{&c.Name}},
 		{Name: "cluster.address", Default: "", Help: "Address at which the other nodes reach this one; default: this node's entry in cluster.join, or else the address of the interface that reaches the others.",
 			value: textValue{&c.Address}},
-		{Name: "cluster.secret-file", Default: "", Help: "File with a secret of at least 16 bytes, the same on all nodes. By it they know each other, and from it they make the certificates of their connections.",
+		{Name: "cluster.secret-file", Default: "", Help: "File with a secret of at least 16 bytes, the same on all nodes. The nodes use it to authenticate each other, and derive their TLS certificates from it.",
 			value: textValue{&c.SecretFile}},
 		{Name: "cluster.cert-file", Default: "", Help: "Certificate of this node for connections between nodes, in place of a secret; with cluster.key-file and cluster.ca-file.",
 			value: textValue{&c.CertFile}},
-		{Name: "cluster.key-file", Default: "", Help: "Key of cluster.cert-file.", value: textValue{&c.KeyFile}},
-		{Name: "cluster.ca-file", Default: "", Help: "Authority that signs the certificates of all nodes, and of nobody else.", value: textValue{&c.CAFile}},
+		{Name: "cluster.key-file", Default: "", Help: "Private key of cluster.cert-file.", value: textValue{&c.KeyFile}},
+		{Name: "cluster.ca-file", Default: "", Help: "Certificate of the CA that signs the certificates of all nodes, and of nobody else.", value: textValue{&c.CAFile}},
 		{Name: "cluster.stale-reads", Default: "0s", Help: "How stale reads may be while no majority of the nodes can be reached. Such responses are marked. 0: such queries get 503. The parameter stale overrides it for one request.",
 			value: durationValue{&c.StaleReads}},
-		{Name: "cluster.copy-rate", Default: "50MiB", Help: "Bytes per second that this node sends to those that copy its data, all together; 0: no limit.",
+		{Name: "cluster.copy-rate", Default: "50MiB", Help: "Total bytes per second that this node sends to nodes that copy its data; 0: no limit.",
 			value: sizeValue{&c.CopyRate}},
 		{Name: "cluster.clock-offset-max", Default: "50ms", value: durationValue{&c.ClockOffsetMax},
 			Help: "How far the clocks of two nodes may differ, and how long a transaction with commit_wait waits. The same on all nodes."},
 		{Name: "cluster.spare", Default: "false", value: boolValue{&c.Spare},
-			Help: "With an empty folder, wait until varve cluster grow makes this node part of a new shard, or it replaces a node. " +
+			Help: "With an empty data directory, wait until varve cluster grow makes this node part of a new shard, or it replaces a node. " +
 				"A spare serves no client."},
 		{Name: "cluster.zone", Default: "", value: textValue{&c.Zone},
 			Help: "Zone of this node. A new shard spreads over zones. Replacements and reads prefer the same zone."},
 		{Name: "cluster.shard", Default: "0", value: countValue{&c.Shard},
-			Help: "The only shard that this node may enter with an empty folder. It is a spare until that shard runs, " +
+			Help: "The only shard that this node may join with an empty data directory. It is a spare until that shard runs, " +
 				"and then joins it unless cluster.spare is set. 0: any shard."},
 		{Name: "cluster.grow", Default: GrowManual, value: choiceValue{&c.Grow, []string{GrowManual, GrowAuto}},
 			Help: "With auto, the cluster forms a new shard as soon as three spares for it are there."},
 		{Name: "cluster.detour-after", Default: "30s", value: durationValue{&c.DetourAfter},
-			Help: "How long a shard may accept no samples until the other shards receive them in its place; 0: never."},
+			Help: "How long a shard may fail to accept samples before the other shards receive them in its place; 0: never."},
 		{Name: "cluster.replace-after", Default: "30m", value: durationValue{&c.ReplaceAfter},
-			Help: "How long a node may be down until a spare replaces it; 0: never."},
+			Help: "How long a node may be down before a spare replaces it; 0: never."},
 	}
 }
 

@@ -21,9 +21,9 @@ func (d *Documents) settings() []Setting {
 	return []Setting{
 		{Name: "documents.database", Default: "default", Help: "Database of the collections that /kv/docs names without a dot.",
 			value: textValue{&d.Database}},
-		{Name: "documents.timeout", Default: "2m", Help: "Time for a request to /kv/docs, or for one batch of an import or export.",
+		{Name: "documents.timeout", Default: "2m", Help: "Timeout of a request to /kv/docs, or for one batch of an import or export.",
 			value: durationValue{&d.Timeout}},
-		{Name: "documents.slower-than", Default: "100ms", Help: "Time from which a query of documents is listed as slow, with its plan.",
+		{Name: "documents.slower-than", Default: "100ms", Help: "Duration above which a query of documents is listed as slow, with its plan.",
 			value: durationValue{&d.SlowQuery}},
 		{Name: "documents.max-sort-bytes", Default: "64MiB", Help: "Memory for a sort without an index, or for a $group; the rest goes to temporary files.",
 			value: sizeValue{&d.SortBytesMax}},

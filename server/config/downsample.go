@@ -25,7 +25,7 @@ func (d Downsample) List() (widths []time.Duration) {
 
 func (d *Downsample) settings() []Setting {
 	return []Setting{
-		{Name: "downsample.widths", Default: "none", Help: "Widths of the windows that are made of partitions once they are over: 5m, 1h, or other multiples of 5m that divide a day. They cost little space beside the samples, and may be kept longer; none makes none.",
+		{Name: "downsample.widths", Default: "none", Help: "Downsampling resolutions: 5m, 1h, or other multiples of 5m that divide a day. A partition is downsampled once its time range has passed. Downsampled data is small, and can have a longer retention. none disables downsampling.",
 			value: widthsValue{d}},
 	}
 }

@@ -47,9 +47,9 @@ func (f *Forward) settings() []Setting {
 	return []Setting{
 		{Name: agentSetting, Default: "false", value: boolValue{&f.Agent},
 			Help: "Only collect and forward samples: no rules, no key-value routes, and by default partitions and a retention of 2h. " +
-				"It needs a folder that was begun with it."},
+				"The data directory must have been created in agent mode."},
 		{Name: "forward.max-queue-bytes", Default: "auto", Live: true, value: autoSizeValue{&f.QueueBytesMax},
-			Help: "Disk space for samples that wait for the destinations of remote_write. Above it the oldest are not sent. " +
+			Help: "Disk space for samples that wait for the destinations of remote_write. Above it, the oldest queued samples are dropped. " +
 				"auto is a tenth of the disk."},
 	}
 }

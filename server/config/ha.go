@@ -23,12 +23,12 @@ func (h *HA) settings() []Setting {
 	return []Setting{
 		{Name: "ha.replica-label", Default: "", value: textValue{&h.ReplicaLabel},
 			Help: "Label that tells the replicas of an HA pair of Prometheus servers apart, such as prometheus_replica or __replica__. " +
-				"One replica is stored, without this label. Empty: all are stored as they come."},
+				"One replica is stored, without this label. Empty disables deduplication."},
 		{Name: "ha.pair-labels", Default: "cluster,prometheus", value: &h.PairLabels,
 			Help: "Labels whose values name an HA pair. A series needs at least one of them to belong to a pair. " +
-				"With the default, an exporter's own label of these names makes no pair."},
+				"With the default, an exporter's own cluster or prometheus label creates no pair."},
 		{Name: "ha.failover", Default: "30s", value: durationValue{&h.Failover},
-			Help: "How long the elected replica may be silent, or lag by as much, before another one is elected."},
+			Help: "How long the elected replica may be silent or lag before another one is elected."},
 	}
 }
 

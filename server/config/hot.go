@@ -7,7 +7,7 @@ type Hot struct {
 
 func (h *Hot) settings() []Setting {
 	return []Setting{
-		{Name: "kv.hot-cache-bytes", Default: "auto", Help: "Memory for the values of often read keys on disk; auto is 1/64 of storage.memory, at most 64MiB. 0 keeps none.",
+		{Name: "kv.hot-cache-bytes", Default: "auto", Help: "Memory for caching the values of frequently read keys on disk; auto is 1/64 of storage.memory, at most 64MiB. 0 keeps none.",
 			value: autoSizeValue{&h.CacheBytes}},
 	}
 }

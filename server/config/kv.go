@@ -10,9 +10,9 @@ type KV struct {
 
 func (k *KV) settings() []Setting {
 	return []Setting{
-		{Name: "kv.max-value-bytes", Default: "16MiB", Help: "Bytes that a value of a keyspace may have; larger ones get 413.",
+		{Name: "kv.max-value-bytes", Default: "16MiB", Help: "Maximum size of a value in a keyspace; larger ones get 413.",
 			value: sizeValue{&k.ValueBytesMax}},
-		{Name: "kv.max-batch-bytes", Default: "64MiB", Help: "Bytes that a batch for a keyspace may have; larger ones get 413.",
+		{Name: "kv.max-batch-bytes", Default: "64MiB", Help: "Maximum size of a batch for a keyspace; larger ones get 413.",
 			value: sizeValue{&k.BatchBytesMax}},
 	}
 }

@@ -12,9 +12,9 @@ type Log struct {
 
 func (l *Log) settings() []Setting {
 	return []Setting{
-		{Name: "log.level", Default: "info", Live: true, Help: "The least important messages that are logged: debug, info, warn or error.",
+		{Name: "log.level", Default: "info", Live: true, Help: "Log level: debug, info, warn or error.",
 			value: levelValue{&l.Level}},
-		{Name: "log.format", Default: "text", Help: "Notation of the log on standard error.",
+		{Name: "log.format", Default: "text", Help: "Format of the log on standard error.",
 			value: choiceValue{&l.Format, []string{"text", "json"}}},
 	}
 }

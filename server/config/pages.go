@@ -14,7 +14,7 @@ type Pages struct {
 
 func (p *Pages) settings() []Setting {
 	return []Setting{
-		{Name: "web.trace-url", Default: "", Live: true, Help: "Address of a trace in your tracer, with {trace_id} in place of its id. The web UI links trace ids to it; every reader sees it.",
+		{Name: "web.trace-url", Default: "", Live: true, Help: "Address of a trace in your tracing UI, with {trace_id} in place of its id. The web UI links trace ids to it; every reader sees it.",
 			value: textValue{&p.TraceURL}},
 	}
 }

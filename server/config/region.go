@@ -46,22 +46,22 @@ const regionNameRule = "use 1 to 32 small letters, digits and hyphens"
 func (r *Region) settings() []Setting {
 	return []Setting{
 		{Name: "region.name", Default: "", value: textValue{&r.Name},
-			Help: "Name of this region, the same on all its nodes: small letters, digits and hyphens. Empty: there are no regions."},
+			Help: "Name of this region, the same on all its nodes: lowercase letters, digits and hyphens. Empty: there are no regions."},
 		{Name: "region.peers", Default: "", Live: true, value: &r.Peers,
-			Help: "Other regions as name=host[:port], separated by commas. Repeat a name for more addresses. The own name is ignored."},
+			Help: "Other regions as name=host[:port], separated by commas. Repeat a name for more addresses. This region's own name is ignored."},
 		{Name: "region.listen", Default: ":" + regionPort, value: textValue{&r.Listen},
 			Help: "TCP address for the other regions. Without a secret or certificates only a loopback address works."},
 		{Name: "region.secret-file", Default: "", value: textValue{&r.SecretFile},
-			Help: "File with a secret of at least 16 bytes, the same in all regions. Use another one than the cluster's."},
+			Help: "File with a secret of at least 16 bytes, the same in all regions. Do not reuse the cluster's secret."},
 		{Name: "region.cert-file", Default: "", value: textValue{&r.CertFile},
 			Help: "Certificate with region.name as a DNS name, in place of a secret; with region.key-file and region.ca-file."},
-		{Name: "region.key-file", Default: "", Help: "Key of region.cert-file.", value: textValue{&r.KeyFile}},
-		{Name: "region.ca-file", Default: "", Help: "Authority that signs the certificates of all regions.", value: textValue{&r.CAFile}},
+		{Name: "region.key-file", Default: "", Help: "Private key of region.cert-file.", value: textValue{&r.KeyFile}},
+		{Name: "region.ca-file", Default: "", Help: "CA that signs the certificates of all regions.", value: textValue{&r.CAFile}},
 		{Name: "region.tenants", Default: "default: *", Live: true, value: &r.Tenants,
 			Help: "Which regions have a tenant's samples, such as team-a: eu, us. Lines or semicolons separate the tenants. " +
 				"default is the tenant of requests that name none, and * stands for all other tenants or for all regions."},
 		{Name: "region.label", Default: "region", value: textValue{&r.Label},
-			Help: "Label with region.name that scraped series and those of HA pairs get if they lack it. Empty: none."},
+			Help: "Label that is set to region.name on scraped series and series of HA pairs, if they lack it. Empty: none."},
 		{Name: "region.alerts", Default: AlertsOwn, value: choiceValue{&r.Alerts, []string{AlertsOwn, AlertsAll}},
 			Help: "With own, an alert whose region.label names a peer is not sent while that peer runs the same rule."},
 	}

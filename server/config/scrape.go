@@ -40,7 +40,7 @@ type Scrape struct {
 
 func (s *Scrape) settings() []Setting {
 	return []Setting{
-		{Name: "scrape.start-timestamps", Default: "false", Help: "Store the start times of counters with their samples, if scraped targets report them. Series _created of OpenMetrics are left out then.",
+		{Name: "scrape.start-timestamps", Default: "false", Help: "Store the start times of counters with their samples, if scraped targets report them. OpenMetrics's _created series are then dropped.",
 			value: boolValue{&s.StartTimestamps}},
 		{Name: "scrape.synthesize-start-timestamps", Default: "false", value: boolValue{&s.SynthesizeStarts},
 			Help: "Let a scraped counter without a start timestamp count from its first scrape. The first sample is not stored, and is subtracted from the later ones."},
@@ -48,7 +48,7 @@ func (s *Scrape) settings() []Setting {
 			Help: "Ask targets for protobuf first, unless the file sets scrape_protocols. Many targets report start timestamps only in protobuf."},
 		{Name: "scrape.extra-metrics", Default: "false", value: boolValue{&s.ExtraMetrics},
 			Help: "The default of extra_scrape_metrics in the file."},
-		{Name: lateWindowSetting, Default: "0", Live: true, Help: "How old a scraped sample may be that is older than its series' newest; 0 refuses all such samples. Prometheus's storage.tsdb.out_of_order_time_window sets it too.",
+		{Name: lateWindowSetting, Default: "0", Live: true, Help: "Maximum age of a scraped sample that is out of order; 0 refuses all such samples. Prometheus's storage.tsdb.out_of_order_time_window sets it too.",
 			value: durationValue{&s.LateWindow}},
 		{Name: "config.strict", Default: "false", Help: "Refuse to start or reload if a part of the configuration would be left out: a section that only Prometheus has, a kind of discovery that this build lacks, a broken rule file.",
 			Live: true, value: boolValue{&s.Strict}},

@@ -11,7 +11,7 @@ type Tenants struct {
 
 func (t *Tenants) settings() []Setting {
 	return []Setting{
-		{Name: "tenants.max", Default: "1000", Help: "Tenants that there may be besides the default one. A tenant is made by its first write, which names it in X-Scope-OrgID.",
+		{Name: "tenants.max", Default: "1000", Help: "Maximum number of tenants besides the default one. A tenant is created by its first write, which names it in X-Scope-OrgID.",
 			value: countValue{&t.Max}},
 	}
 }

@@ -12,7 +12,7 @@ func (t *Topics) settings() []Setting {
 	return []Setting{
 		{Name: "topics.database", Default: "0", Help: "Redis database whose streams are the topics of /kv/topics. It must not have durability none or an allkeys eviction.",
 			value: countValue{&t.Database}},
-		{Name: "topics.max-message-bytes", Default: "1MiB", Help: "Bytes that a message may have when it is published by HTTP; larger ones get 413.",
+		{Name: "topics.max-message-bytes", Default: "1MiB", Help: "Maximum size of a message that is published by HTTP; larger ones get 413.",
 			value: sizeValue{&t.MessageBytesMax}},
 	}
 }

@@ -20,7 +20,7 @@ type Web struct {
 
 func (w *Web) settings() []Setting {
 	return []Setting{
-		{Name: "web.config.file", Default: "", Help: "YAML file with TLS, users and tokens, in the shape of Prometheus's web configuration. It is read again when it changes, and at a reload.",
+		{Name: "web.config.file", Default: "", Help: "YAML file with TLS, users and tokens, in the format of Prometheus's web configuration. It is read again when it changes, and at a reload.",
 			value: textValue{&w.ConfigFile}},
 		{Name: "web.route-prefix", Default: "", Help: "Path under which everything is served as well, for reverse proxies. The root and /prometheus always work.",
 			value: textValue{&w.RoutePrefix}},

@@ -67,8 +67,8 @@ func overruledFolders(c config.Config) (found []health.Finding) {
 		}
 		found = append(found, health.Finding{
 			Part: "disk", Kind: "folder-overruled", Severity: health.Warning, Link: "#/storage",
-			Text: fmt.Sprintf("The data lies in %s, and not in %s: %s overrules %s.", c.Storage.Path, o.Folder, o.By, o.Ignored),
-			Advice: fmt.Sprintf("Keep %s on a lasting disk, and remove the ignored setting. Or stop Varve, move the data, and change %s. %s",
+			Text: fmt.Sprintf("The data is in %s, and not in %s: %s overrides %s.", c.Storage.Path, o.Folder, o.By, o.Ignored),
+			Advice: fmt.Sprintf("Keep %s on persistent storage, and remove the ignored setting. Or stop Varve, move the data, and change %s. %s",
 				c.Storage.Path, o.By, manual),
 		})
 	}
@@ -84,6 +84,6 @@ func (w *Watch) ending(part, use, folder string) []health.Finding {
 	if end == "" {
 		return nil
 	}
-	text := fmt.Sprintf("The %s folder %s %s.", use, folder, end)
+	text := fmt.Sprintf("The %s directory %s %s.", use, folder, end)
 	return []health.Finding{{Part: part, Kind: "folder-ends", Severity: health.OK, Link: "#/storage", Text: text}}
 }

@@ -37,13 +37,13 @@ func mountOf(mountinfo, path string) (found mount) {
 func (m mount) end() string {
 	switch {
 	case m.kind == "tmpfs" || m.kind == "ramfs":
-		return "lies in memory (" + m.kind + "), and ends at a reboot or with its container"
+		return "is in memory (" + m.kind + "), and is lost at a reboot or with its container"
 	case m.point == "/" && (m.kind == "fuse.fuse-overlayfs" || containerLayer.MatchString(m.options)):
-		return "lies on the container's own layer, and ends with the container"
+		return "is on the container's own layer, and is lost with the container"
 	case unnamedVolume.MatchString(m.root):
-		return "lies in an unnamed volume, which is left behind or deleted when the container is removed"
+		return "is in an unnamed volume, which is left behind or deleted when the container is removed"
 	case strings.Contains(m.root, "/kubernetes.io~empty-dir/"):
-		return "lies in an emptyDir volume, and ends with the pod"
+		return "is in an emptyDir volume, and is lost with the pod"
 	}
 	return ""
 }

@@ -12,15 +12,15 @@ var advice = map[string]string{
 	"rules-lag": "Remove the cause of each wait. A group skips an evaluation that has waited for 24 hours. " +
 		"See docs/metrics/AGGREGATION.md#a-group-lags",
 	"targets-down":     "Start each target, or correct its address. See docs/operating/TROUBLESHOOTING.md#a-target-is-down-or-missing",
-	"jobs-fail":        "Correct the discovery and the relabelling of these jobs. See docs/operating/TROUBLESHOOTING.md#a-target-is-down-or-missing",
+	"jobs-fail":        "Correct the service discovery and the relabeling of these jobs. See docs/operating/TROUBLESHOOTING.md#a-target-is-down-or-missing",
 	"writes-unknown":   "Check self-scrape.interval and the log, unless the server has just started.",
 	"refused":          "Find the sender and the reason at /api/v1/status/refused. See docs/operating/TROUBLESHOOTING.md#samples-are-refused",
 	"writes-fail":      "Read the errors in the log of the sender. See docs/operating/TROUBLESHOOTING.md#requests-fail",
-	"disk-outlook":     "Watch the free space yourself until the outlook is known.",
+	"disk-outlook":     "Watch the free space yourself until a forecast is available.",
 	"disk-fills":       "Add disk space, or delete other files. See docs/operating/TROUBLESHOOTING.md#the-disk-is-full",
 	"background-fails": "Remove the cause that the log names. See docs/operating/TROUBLESHOOTING.md#background-work-fails",
-	"set-aside":        "Export what you need, and delete the folder. See docs/operating/CLUSTER-DAMAGE.md#a-store-is-set-aside",
-	"damage": "Check the disk. If no sound replica repairs the damage, repair or restore the node. " +
+	"set-aside":        "Export what you need, and delete the directory. See docs/operating/CLUSTER-DAMAGE.md#a-store-is-set-aside",
+	"damage": "Check the disk. If no healthy replica repairs the damage, repair or restore the node. " +
 		"See docs/operating/TROUBLESHOOTING.md#data-is-damaged",
 	"no-backup":    "Schedule backups, and check them with varve backup. See docs/operating/BACKUP.md#schedule-backups",
 	"backup-fails": "Remove the cause, and make a backup. See docs/operating/BACKUP.md#a-backup-fails",
@@ -52,7 +52,7 @@ var advice = map[string]string{
 	"forward-missed": "Export the samples of the time ranges that /api/v1/status/forward lists. Import the samples at the destination. " +
 		"See docs/metrics/FORWARDING.md#a-destination-lacks-samples",
 	"pair":     "Check the senders of the pair, and their external labels. See docs/metrics/HA.md#an-ha-pair-has-a-fault",
-	"takeover": "Keep Prometheus's folder, and read /api/v1/status/takeover. See docs/operating/OPERATOR.md#the-takeover-waits",
+	"takeover": "Keep Prometheus's data directory, and read /api/v1/status/takeover. See docs/operating/OPERATOR.md#the-takeover-waits",
 
 	"job-keeps-failing": "Remove the cause of the job's last error. See docs/reference/FINDINGS.md#a-job-keeps-failing",
 	"crash-loop":        "Read the log before each start. See docs/operating/TROUBLESHOOTING.md#the-server-keeps-crashing",

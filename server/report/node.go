@@ -219,7 +219,7 @@ func (s *Service) store(l *line, ctx context.Context) {
 		l.say(health.Problem, "background-fails", "%s cannot flush or compact its store", node).Figure = "Store fails"
 	}
 	if n := int64(sums["varve_tsdb_failed_seals"]); n > 0 {
-		l.say(health.Warning, "background-fails", "%s could not seal %s, and tries again within an hour",
+		l.say(health.Warning, "background-fails", "%s could not compact %s, and tries again within an hour",
 			node, readable.Counted(n, "partition"))
 	}
 	l.pastDamage(node, sums)
@@ -250,9 +250,9 @@ func (l *line) pastDamage(node string, sums map[string]float64) {
 		}
 	}
 	if aside > 0 {
-		met = append(met, readable.Bytes.Format(aside)+" of damaged files set aside in the folder store/damaged")
+		met = append(met, readable.Bytes.Format(aside)+" of damaged files set aside in the directory store/damaged")
 	}
 	if len(met) > 0 {
-		l.say(health.Warning, "damage", "%s has met damaged data", node).Details = details(met...)
+		l.say(health.Warning, "damage", "%s has found damaged data", node).Details = details(met...)
 	}
 }

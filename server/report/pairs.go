@@ -33,7 +33,7 @@ func (l *line) pairs(ctx context.Context) {
 		}
 	}
 	if foreign {
-		l.say(health.Problem, "pair", "Some senders share a pair, but are no replicas of each other").Details = details(problems...)
+		l.say(health.Problem, "pair", "Some senders share a pair, but are not replicas of each other").Details = details(problems...)
 	} else if len(problems) > 0 {
 		l.say(health.Warning, "pair", "%s", warning).Details = details(problems...)
 	}

@@ -156,7 +156,7 @@ func TestACertificatePagesBeforeItEnds(t *testing.T) {
 		c.nodes[1].flags = append(c.nodes[1].flags, "--cluster.secret-file=",
 			"--cluster.cert-file="+files.CertFile, "--cluster.key-file="+files.KeyFile, "--cluster.ca-file="+files.CAFile)
 		c.restart(1)
-		c.contains("the report", c.findings(1), "server warning certificate-ends", "cluster.cert-file", "on n1 ends at")
+		c.contains("the report", c.findings(1), "server warning certificate-ends", "cluster.cert-file", "on n1 expires at")
 		time.Sleep(3 * time.Minute)
 		c.want("VarveCertificateEnds", "firing")
 

@@ -27,7 +27,7 @@ func (w *Watch) Findings(evaluates, embedded bool) (all []health.Finding) {
 		say("alerts", "groups-moved", health.Warning, n, "Shard %d does not respond, and other shards evaluate its rule groups.", n)
 	}
 	if w.since.IsZero() {
-		why := "Too few shards agree that shard 1 is away."
+		why := "Too few shards agree that shard 1 is unreachable."
 		if !w.upgraded {
 			why = "The shards go on without shard 1 only if all nodes run this release."
 		}
@@ -36,7 +36,7 @@ func (w *Watch) Findings(evaluates, embedded bool) (all []health.Finding) {
 		}
 		return all
 	}
-	say("cluster", "shard-1-away", health.Problem, first, "Shard 1 is away, and the other shards go on with their samples and rules. "+
+	say("cluster", "shard-1-away", health.Problem, first, "Shard 1 is unreachable, and the other shards go on with their samples and rules. "+
 		"Its keys, new tenants, edits, silences, detours and retention wait.")
 	if w.owns(first) {
 		say("alerts", "groups-stopped", health.Problem, first, "The rule groups of shard 1 are not evaluated until it returns.")
@@ -49,7 +49,7 @@ func (w *Watch) Findings(evaluates, embedded bool) (all []health.Finding) {
 	}
 	if n := w.DeputyShard(); embedded && !w.ledLocked(n) {
 		say("notifications", "no-deputy", health.Problem, n,
-			"The embedded Alertmanager does not run: shard 1 is away, and its deputy, shard %d, has no leader.", n)
+			"The embedded Alertmanager does not run: shard 1 is unreachable, and its deputy, shard %d, has no leader.", n)
 	}
 	return all
 }
