@@ -1,6 +1,7 @@
 # Everything here works with only Go installed.
 #
 #   make run       build bin/varve and start it on ./data
+#   make demo      build bin/varve and start it on generated data
 #   make build     bin/varve, static; with TAGS=sd_all it has all kinds of service discovery
 #   make release   archives, packages, images and the chart in dist/, with sd_all unless
 #                  TAGS is given; for all systems, or TARGETS='linux/amd64 darwin/arm64'
@@ -11,15 +12,22 @@
 #   make lint      golangci-lint on code that is new or changed since .ci/lint/since;
 #                  the first time it is compiled, which takes minutes
 #   make types     the types of the pages' source; needs Node.js
-#   make test      tests in their short form; RACE=1 adds the slow ones and the race
-#                  detector, which needs a C compiler; PACKAGES=./tsdb RUN=Flush picks some
+#   make test      the core packages, then the built binary; five minutes after make build
+#   make test-all  all packages in their short form; RACE=1 adds the slow tests and the race
+#                  detector, which needs a C compiler; PACKAGES=./tsdb RUN=Flush picks some.
+#                  With one of these three variables, make test does the same
+#   make test-ui   the unit tests of the pages' source; needs Node.js
 #   make e2e       the built binary against real senders and clients, some minutes
 #   make clients   the client libraries of the protocols against the built binary
 #   make overload  ten times the admitted load for a minute
-#   make soak      long: every test whole, end to end with kills, power losses, fuzzing
-#   make soak-cluster  long: a storm of faults for STORMTIME, flipped bits, an upgrade from
-#                  OLDER, simulated clusters, SEEDS each, and shards, ROUNDS each; wants root
-#   make soak-race  the last step of soak-cluster: all tests of shards under the race detector
+#   make drills    the manual's procedures on broken installations
+#   make soak      long: every test with VARVE_LONG=1, and fuzzing. Its parts are soak-packages,
+#                  soak-storage, soak-nodes, soak-e2e, soak-redis, soak-mongo and drills
+#   make soak-cluster  long: the next three targets
+#   make soak-storm  a storm of faults for STORMTIME, flipped bits, an upgrade from OLDER,
+#                  simulated clusters, SEEDS each, and shards, ROUNDS each; wants root
+#   make soak-accounts  the accounting test, for each range of seeds in ACCOUNTS
+#   make soak-race  all tests of shards under the race detector
 #   make soak-flood  long: cardinality explosions on 512 MiB; FLOOD selects trials,
 #                  FLOODSERIES and FLOODSECONDS scale them
 #   make fuzz      every fuzz target for FUZZTIME
@@ -80,6 +88,9 @@ SOAKTIME ?= 30m
 STORMTIME ?= 30m
 STORMBITS ?= 200
 SEEDS    ?= 200
+# Each range has stories of its own: see server/shardtest/README.md.
+ACCOUNTS ?= 1-300 100001-100100 200001-200100 300001-300020 400001-400050 500001-500100 700001-700050 \
+	800001-800400 900001-900200 1000001-1000200
 # The release from which a cluster is upgraded, a commit; empty: no upgrade is tested.
 OLDER    ?=
 FIRST    := b9fae1b
@@ -97,13 +108,17 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: run build release chart-files test-release test-kubernetes check lint types test e2e overload clients soak soak-cluster soak-race soak-flood fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-flood bench-shards bench-layout bench-cluster bench-scale bench-regions bench-redis soak-redis bench-mongo soak-mongo web web-browser clean
+.PHONY: run demo build release chart-files test-release test-kubernetes check lint types test test-all test-ui e2e overload clients drills soak soak-packages soak-storage soak-nodes soak-e2e soak-cluster soak-storm soak-accounts soak-race soak-flood fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-flood bench-shards bench-layout bench-cluster bench-scale bench-regions bench-redis soak-redis bench-mongo soak-mongo web web-browser clean
 
 run: build
 	$(BINARY) serve
 
+demo: build
+	$(BINARY) demo
+
+# A compiler that collects less garbage is about a tenth faster, for up to 160 MB more.
 build:
-	$(STATIC) go build -tags '$(TAGS)' -ldflags '$(LDFLAGS)' -o $(BINARY) ./cmd/varve
+	$(STATIC) GOGC=$${GOGC:-400} go build -tags '$(TAGS)' -ldflags '$(LDFLAGS)' -o $(BINARY) ./cmd/varve
 
 # A module of its own: the product does not depend on its packaging.
 release: TAGS := sd_all
@@ -140,11 +155,22 @@ lint:
 types: web/ui/node_modules/.package-lock.json
 	cd web/ui && node_modules/.bin/tsc --noEmit
 
+# CI runs it at the lowest priority, where a test may wait long for a core.
+test-ui: web/ui/node_modules/.package-lock.json
+	cd web/ui && npm test -- --testTimeout=300000
+
 web/ui/node_modules/.package-lock.json: web/ui/package-lock.json
 	cd web/ui && npm ci --ignore-scripts --no-audit --no-fund
 
 # docs/internals/TESTING.md says which tests are short, raced or long.
-test:
+ifeq ($(origin PACKAGES)$(DETECTOR)$(value RUN),file)
+test: build
+	VARVE_BINARY='$(CURDIR)/$(BINARY)' $(TESTENV) go run ./internal/testrun -quick
+else
+test: test-all
+endif
+
+test-all:
 ifeq ($(value RUN),)
 	$(TESTENV) go run ./internal/testrun $(if $(DETECTOR),-race=$(PASS)) $(PACKAGES) $(if $(DETECTOR),-- $(RACEFLAGS))
 else
@@ -153,7 +179,7 @@ else
 endif
 
 # Under these tests the binary stops at a broken invariant, as every test binary does.
-e2e soak soak-cluster soak-flood: LDFLAGS += -X github.com/varve-db/varve/internal/invariant.enforced=yes
+e2e drills soak soak-e2e soak-redis soak-mongo soak-storm soak-flood: LDFLAGS += -X github.com/varve-db/varve/internal/invariant.enforced=yes
 
 # The first package has deadlines, so it runs alone. The others run beside the storm.
 e2e: build
@@ -169,39 +195,42 @@ overload: build
 clients: build
 	cd e2e/clients && VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -count=1 ./...
 
-soak: build soak-mongo
-	GOFLAGS="$(FLAGS)" go test -vet=off -count=1 -timeout 24h ./...
-	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_SOAK=$(SOAKTIME) VARVE_ARCHIVE_KILLS=200 $(STATIC) go test -tags e2e -count=1 -timeout 24h -v ./e2e/...
-	VARVE_SEED=random VARVE_POWERLOSS_ROUNDS=1000 VARVE_LIFETIMES_ROUNDS=500 VARVE_KILL_ROUNDS=50 VARVE_FLIPS=200 VARVE_SOAK_SECONDS=1800 \
-		$(STATIC) go test -timeout 24h -count=1 ./tsdb/...
-	VARVE_COMMANDS=1000000 $(STATIC) go test -tags e2e -count=1 -timeout 1h -run 'SameAnswers|Reproduce' ./e2e/answers ./keys/redisdb
-	VARVE_SEED=random $(STATIC) go test -run 'Crash|Torn|Random' -count=$(ROUNDS) -timeout 24h ./kv/... ./keys/... ./server/listener
-	VARVE_SEED=random VARVE_POWER_CUTS=1000 VARVE_RESTARTS=500 VARVE_SIM_SEEDS=1000 $(STATIC) go test -timeout 24h -count=1 ./keys/persist
-	VARVE_FILTERS=50000 VARVE_SHORTCUTS=300 VARVE_STREAM_SEEDS=200 VARVE_KILLS=50 VARVE_PLANTED=1 $(STATIC) go test -timeout 24h -count=1 ./keys/document
-	VARVE_SEED=random VARVE_TWIN_SEEDS=300 $(STATIC) go test -timeout 24h -count=1 ./server/twin
-	VARVE_SCRAPE_SEEDS=1000 $(STATIC) go test -timeout 24h -count=1 -run LoopsAgree ./ingest/scrape
-	VARVE_NATIVE_WORLDS=500 VARVE_SUMMARY_WORLDS=200 VARVE_INFO_WORLDS=1000 $(STATIC) go test -timeout 24h -count=1 \
-		-run 'NativeRates|SummariesAnswer|InfoAndRangeVectors' ./query
-	VARVE_COPY_SEEDS=1000 $(STATIC) go test -timeout 24h -count=1 -run CopyEquals ./tsdb/block
-	VARVE_CHANGES_SEEDS=20 $(STATIC) go test -timeout 24h -count=1 -run 'Incidents|EverySentence' ./query/changes
+drills: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_DRILLS=1 $(STATIC) go test -tags e2e -count=1 -timeout 1h -parallel 4 -run TestDrills ./e2e/manual
-	VARVE_LIFE_SEEDS=1000 GOGC=400 $(STATIC) go test -timeout 24h -count=1 ./server/lifetest
-	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=1 ./server/shardtest
-	VARVE_SHARD_QUERIES=20000 $(STATIC) go test -timeout 24h -count=1 -run 'DifferentialOverShards|DifferentialAcrossTenants' ./query
-	VARVE_SHARD_LONG=1 VARVE_FORWARD_SEEDS=1000 VARVE_HA_SWITCHES=5000 $(STATIC) go test -timeout 24h -count=1 \
-		./keys/api/kv/committest ./shard/keymove ./forward ./ingest/ha
-	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_SHARD_LONG=1 VARVE_HA_ROUNDS=10 $(STATIC) go test -tags e2e -count=1 -timeout 24h \
-		-run 'PairOfPrometheusServers|DuringAGrow' ./e2e ./e2e/redis
-	cd contrib/release && VARVE_SHARD_LONG=1 RELEASE_TAGS='$(TAGS)' $(STATIC) go test -vet=off -count=1 -timeout 1h .
+
+# The size of a long form stands beside its test, in seeds.Count. Older tests take theirs from LONGSIZES.
+LONGTEST = VARVE_LONG=1 $(STATIC) go test -vet=off -count=1 -timeout 24h
+LONGSIZES := VARVE_POWERLOSS_ROUNDS=1000 VARVE_LIFETIMES_ROUNDS=500 VARVE_KILL_ROUNDS=50 VARVE_FLIPS=200 VARVE_SOAK_SECONDS=1800 \
+	VARVE_FULL_DISK=all VARVE_BILLION=1 VARVE_CACHE_SECONDS=60
+STORAGE := ./tsdb/... ./keys/persist
+NODES := ./server/twin ./server/lifetest ./server/shardtest
+
+soak: soak-packages soak-storage soak-nodes soak-e2e soak-redis soak-mongo drills
+	$(MAKE) fuzz FUZZTIME=5m
+	$(MAKE) fuzz-columns
+
+# This part and soak-e2e take all that the other parts do not name, so a new package needs no line.
+soak-packages:
+	$(LONGSIZES) $(LONGTEST) $$(go list $(PACKAGES) | grep -vxF "$$(go list $(STORAGE) $(NODES) ./keys/api/mongo/twin)")
+
+soak-e2e: build
+	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_SOAK=$(SOAKTIME) $(LONGTEST) -tags e2e -p 1 -v \
+		$$(go list -tags e2e ./e2e/... | grep -vE '/e2e/(redis|answers|mongo)$$')
+	cd e2e/etcd && VARVE_BINARY=$(CURDIR)/$(BINARY) $(LONGTEST) ./...
+	cd contrib/release && RELEASE_TAGS='$(TAGS)' $(LONGTEST) .
 	cd bench/peers && $(STATIC) go test -count=1 ./...
-	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_BUDGET_FULL=1 $(STATIC) go test -tags e2e -count=1 -timeout 1h ./e2e/budget
+
+soak-nodes:
+	VARVE_SEED=random GOGC=400 $(LONGTEST) $(NODES)
+
+soak-storage:
+	VARVE_SEED=random $(LONGSIZES) $(LONGTEST) $(STORAGE)
+	VARVE_SEED=random $(STATIC) go test -run 'Crash|Torn|Random' -count=$(ROUNDS) -timeout 24h ./kv/... ./keys/... ./server/listener
 	GOAMD64=v3 go test -run Golden -count=1 ./chunks/...
 	@if command -v qemu-aarch64 >/dev/null; then \
 		echo CGO_ENABLED=0 GOARCH=arm64 go test -exec qemu-aarch64 -run Golden ./chunks/...; \
 		CGO_ENABLED=0 GOARCH=arm64 go test -exec qemu-aarch64 -run Golden -count=1 ./chunks/...; \
 	else echo "without qemu-aarch64 the golden files are not read as arm64"; fi
-	$(MAKE) fuzz FUZZTIME=5m
-	$(MAKE) fuzz-columns
 
 # Earlier releases are built from the repository's history.
 bin/varve-%:
@@ -210,23 +239,19 @@ bin/varve-%:
 	cd bin/source-$* && $(STATIC) go build -o $(CURDIR)/$@ ./cmd/varve
 	rm -rf bin/source-$*
 
-soak-cluster: build bin/varve-$(FIRST) $(if $(OLDER),bin/varve-$(OLDER))
+soak-cluster: soak-storm soak-accounts soak-race
+
+soak-storm: build bin/varve-$(FIRST) $(if $(OLDER),bin/varve-$(OLDER))
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_FIRST=$(CURDIR)/bin/varve-$(FIRST) VARVE_OLDER=$(if $(OLDER),$(CURDIR)/bin/varve-$(OLDER)) \
 		VARVE_STORM=$(STORMTIME) VARVE_STORM_BITS=$(STORMBITS) $(STATIC) go test -vet=off -tags e2e -count=1 -timeout 24h -v -p 1 ./e2e/storm ./e2e/regions
 	VARVE_SIM_SEEDS=$(SEEDS) $(STATIC) go test -timeout 24h -count=1 -run 'Simulation|Replicas|Storm' \
 		./cluster/... ./replica/... ./shard/... ./keys/antientropy ./keys/quorum ./server/relocated
-	VARVE_PLANTED=1 VARVE_ROWS=1000000 $(STATIC) go test -timeout 24h -count=1 -run 'Planted|Vanished' ./keys/antientropy
-	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=$(ROUNDS) -run 'Simulated|AnOutage' ./shard/control
-	VARVE_RESIDENCY_LONG=1 $(STATIC) go test -timeout 24h -count=1 -run Order ./region/...
-	VARVE_ACCOUNTS_SEEDS=100001-100100 $(STATIC) go test -timeout 24h -count=1 -run '^TestAccounts$$' ./server/shardtest
-	VARVE_ACCOUNTS_SEEDS=200001-200100 $(STATIC) go test -timeout 24h -count=1 -run '^TestAccounts$$' ./server/shardtest
-	VARVE_ACCOUNTS_SEEDS=300001-300020 $(STATIC) go test -timeout 24h -count=1 -run '^TestAccounts$$' ./server/shardtest
-	VARVE_ACCOUNTS_SEEDS=400001-400050 $(STATIC) go test -timeout 24h -count=1 -run '^TestAccounts$$' ./server/shardtest
-	VARVE_ACCOUNTS_SEEDS=500001-500100 $(STATIC) go test -timeout 24h -count=1 -run '^TestAccounts$$' ./server/shardtest
-	VARVE_ACCOUNTS_SEEDS=800001-800400 $(STATIC) go test -timeout 24h -count=1 -run '^TestAccounts$$' ./server/shardtest
-	VARVE_ACCOUNTS_SEEDS=300 $(STATIC) go test -timeout 24h -count=1 -run '^TestAccounts$$' ./server/shardtest
-	VARVE_SEED=random VARVE_SHARD_LONG=1 $(STATIC) go test -timeout 24h -count=1 ./server/shardtest
-	$(MAKE) soak-race
+	VARVE_SEED=random $(LONGTEST) -count=$(ROUNDS) -run 'Simulated|AnOutage' ./shard/control
+
+soak-accounts:
+	status=0; for range in $(ACCOUNTS); do \
+		VARVE_ACCOUNTS_SEEDS=$$range $(STATIC) go test -vet=off -timeout 24h -count=1 -run '^TestAccounts$$' ./server/shardtest || status=1; \
+	done; exit $$status
 
 soak-race:
 	CGO_ENABLED=1 GOFLAGS="$(FLAGS)" go test -race $(RACEFLAGS) -vet=off -timeout 2h -count=1 ./server/shardtest
@@ -292,17 +317,15 @@ bench-redis: build
 
 # VARVE_VALKEY and VARVE_REDIS name the binaries of the oracles.
 soak-redis: build
-	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_JOBS=25000 VARVE_CUTS=50000 VARVE_REQUESTS=1000000 VARVE_PLANTED=1 $(STATIC) go test -tags e2e -count=1 -timeout 24h -v ./e2e/redis
-	VARVE_COMMANDS=500000 $(STATIC) go test -tags e2e -count=1 -timeout 24h -v ./e2e/answers
+	VARVE_BINARY=$(CURDIR)/$(BINARY) $(LONGTEST) -tags e2e -p 1 -v ./e2e/redis ./e2e/answers
 
 # VARVE_MONGOD names MongoDB's server, beside which its tools lie. Without it, what needs them is skipped.
 bench-mongo: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -timeout 3h -run '^$$' -bench . -benchtime 1x -v ./e2e/mongo
 
 soak-mongo: build
-	VARVE_PIPELINES=30000 $(STATIC) go test -count=1 -run Reordered ./keys/document
-	VARVE_SEED=random VARVE_OPERATIONS=50000 VARVE_PLANTED=1 $(STATIC) go test -timeout 24h -count=1 -v ./keys/api/mongo/twin
-	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -count=1 -v ./e2e/mongo
+	VARVE_SEED=random $(LONGTEST) -v ./keys/api/mongo/twin
+	VARVE_BINARY=$(CURDIR)/$(BINARY) $(LONGTEST) -tags e2e -v ./e2e/mongo
 
 # Everything else takes web/dist as it is; a test says when it is out of date.
 web:

@@ -1,6 +1,9 @@
 // Command testrun runs the short forms of tests, and lists the slowest packages and tests.
 //
+//	testrun -quick
 //	testrun [-race | -race=raced | -race=unraced] PACKAGE... [-- FLAG...]
+//
+// With -quick it runs the first tier: the packages of quick.txt, and then the built binary.
 //
 // With -race there are two passes. The second has no race detector, and runs the tests that
 // are marked for it. The flags go to go test in the first pass. A value picks one pass.
@@ -23,7 +26,17 @@ import (
 )
 
 func main() {
-	args, passes := os.Args[1:], []string{plainPass}
+	if err := runArguments(newReport(os.Stdout), os.Args[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, "testrun:", err)
+		os.Exit(1)
+	}
+}
+
+func runArguments(r *report, args []string) error {
+	if slices.Equal(args, []string{"-quick"}) {
+		return runQuick(r, quickList)
+	}
+	passes := []string{plainPass}
 	if len(args) > 0 && strings.HasPrefix(args[0], "-race") {
 		passes = []string{racedPass, unracedPass}
 		if _, only, _ := strings.Cut(args[0], "="); only != "" {
@@ -31,10 +44,7 @@ func main() {
 		}
 		args = args[1:]
 	}
-	if err := runPackages(newReport(os.Stdout), passes, args); err != nil {
-		fmt.Fprintln(os.Stderr, "testrun:", err)
-		os.Exit(1)
-	}
+	return runPackages(r, passes, args)
 }
 
 func runPackages(r *report, passes, patterns []string) (err error) {

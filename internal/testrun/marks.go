@@ -39,6 +39,7 @@ type suite struct {
 	slow         bool // the mark of the whole package
 	sourceBytes  int
 	tests        map[string][]string // names by mark
+	costly       []string            // the tests with a mark unraced or slow of their own
 }
 
 func readSuite(folder fs.FS) (suite, error) {
@@ -59,6 +60,7 @@ func readSuite(folder fs.FS) (suite, error) {
 		}
 		usual = cmp.Or(packageMark, usual)
 	}
+	s.costly = slices.Concat(s.tests["unraced"], s.tests["slow"])
 	s.tests[usual] = append(s.tests[usual], s.tests[""]...)
 	s.slow = usual == "slow"
 	delete(s.tests, "")
