@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"cmp"
+	"errors"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -20,6 +21,8 @@ type module struct {
 	path     string
 	fset     *token.FileSet
 	packages []*pkg
+	nested   []*pkg // the packages of modules below the root, for checkVariables alone
+	targets  string // the text of targetFiles
 }
 
 // pkg is one folder with Go files.
@@ -37,14 +40,22 @@ type file struct {
 	generated bool
 }
 
-// load parses every Go file below root, leaving out nested modules and the
-// folders that the go command leaves out.
+// load parses every Go file below root, leaving out the folders that the go
+// command leaves out.
 func load(root string) (module, error) {
 	modulePath, err := readModulePath(filepath.Join(root, "go.mod"))
 	if err != nil {
 		return module{}, err
 	}
 	mod := module{path: modulePath, fset: token.NewFileSet()}
+	for _, name := range targetFiles {
+		text, err := os.ReadFile(filepath.Join(root, name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return module{}, err
+		}
+		mod.targets += string(text)
+	}
+	var nestedRoots []string
 	byDir := map[string]*pkg{}
 	err = filepath.WalkDir(root, func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -56,8 +67,11 @@ func load(root string) (module, error) {
 		}
 		relative = filepath.ToSlash(relative)
 		if entry.IsDir() {
-			if relative != "." && skipDir(name, entry.Name()) {
+			if relative != "." && skipDir(entry.Name()) {
 				return fs.SkipDir
+			}
+			if _, err := os.Stat(filepath.Join(name, "go.mod")); err == nil && relative != "." {
+				nestedRoots = append(nestedRoots, relative)
 			}
 			return nil
 		}
@@ -66,6 +80,13 @@ func load(root string) (module, error) {
 		}
 		return mod.add(byDir, name, relative)
 	})
+	for _, p := range byDir {
+		if withinAny(p.dir, nestedRoots) {
+			mod.nested = append(mod.nested, p)
+		} else {
+			mod.packages = append(mod.packages, p)
+		}
+	}
 	slices.SortFunc(mod.packages, func(x, y *pkg) int { return cmp.Compare(x.dir, y.dir) })
 	return mod, err
 }
@@ -84,7 +105,6 @@ func (m *module) add(byDir map[string]*pkg, name, relative string) error {
 	if p == nil {
 		p = &pkg{dir: dir}
 		byDir[dir] = p
-		m.packages = append(m.packages, p)
 	}
 	p.files = append(p.files, file{
 		name:      relative,
@@ -96,12 +116,8 @@ func (m *module) add(byDir map[string]*pkg, name, relative string) error {
 	return nil
 }
 
-func skipDir(name, base string) bool {
-	if base == "testdata" || base == "vendor" || base == "node_modules" || base[0] == '.' || base[0] == '_' {
-		return true
-	}
-	_, err := os.Stat(filepath.Join(name, "go.mod"))
-	return err == nil
+func skipDir(base string) bool {
+	return base == "testdata" || base == "vendor" || base == "node_modules" || base[0] == '.' || base[0] == '_'
 }
 
 func readModulePath(name string) (string, error) {
