@@ -4,7 +4,7 @@
 // Each page gets a folder, a shell, and namespaces for the network and for processes. So its
 // examples run as typed, with the default ports, and reach no other host.
 // Other tests follow the links of the manual, and those that the program prints.
-// docs/internals/TESTING.md says how to write an example.
+// README.md says how to write an example.
 //
 // Read page_test.go first, then shell_test.go.
 package manual
