@@ -17,7 +17,6 @@ import (
 	"github.com/varve-db/varve/archive/catalog"
 	"github.com/varve-db/varve/archive/piece"
 	"github.com/varve-db/varve/gap"
-	"github.com/varve-db/varve/tsdb/block"
 )
 
 // Why an order cannot be carried out.
@@ -43,16 +42,16 @@ type offer struct {
 
 // readOffers reads the receipts of the unlisted pieces, except on days that have expired.
 func (a *Auditor) readOffers(ctx context.Context, s *survey, rows []catalog.Piece) (map[string]offer, error) {
-	kept, listed, needed := a.kept(), idsOf(rows), map[tenantDay]bool{}
+	kept, listed, needed := a.kept(s), idsOf(rows), map[tenantDay]bool{}
 	for _, n := range s.names {
-		if kept.needs(n.Tenant, n.Resolution, n.Start+a.o.Width) {
+		if !kept.expired(a.alone(n)) {
 			needed[idOfName(n).tenantDay] = true
 		}
 	}
 	sizes := map[string]int64{}
 	for name, o := range s.objects {
 		n, ok := parseReceiptName(name)
-		if id := idOfName(n); ok && !listed[id] && (needed[id.tenantDay] || kept.needs(n.Tenant, block.Raw, n.Start+a.o.Width)) {
+		if id := idOfName(n); ok && !listed[id] && (needed[id.tenantDay] || !kept.expired(a.alone(n))) {
 			sizes[name] = o.Size
 		}
 	}
@@ -60,7 +59,7 @@ func (a *Auditor) readOffers(ctx context.Context, s *survey, rows []catalog.Piec
 	return askAll(ctx, sizes, func(ctx context.Context, name string, size int64) (o offer, err error) {
 		if o = earlier[name]; o.store == "" || o.flaw != nil { // A sound one is read once.
 			for range offerReads {
-				if o, err = a.readOffer(ctx, name, size); !errors.Is(o.flaw, bucket.ErrChanged) && !errors.Is(o.flaw, piece.ErrCorrupt) {
+				if o, err = a.readOffer(ctx, s, name, size); !errors.Is(o.flaw, bucket.ErrChanged) && !errors.Is(o.flaw, piece.ErrCorrupt) {
 					break
 				}
 			}
@@ -74,14 +73,19 @@ func (a *Auditor) readOffers(ctx context.Context, s *survey, rows []catalog.Piec
 	})
 }
 
-func (a *Auditor) readOffer(ctx context.Context, name string, size int64) (o offer, err error) {
+// alone returns a piece that has only the named object. The name of a receipt stands for the samples.
+func (a *Auditor) alone(n piece.Name) catalog.Piece {
+	return catalog.Piece{Tenant: n.Tenant, Start: n.Start, Width: a.o.Width, Objects: []catalog.Object{{Resolution: n.Resolution}}}
+}
+
+func (a *Auditor) readOffer(ctx context.Context, s *survey, name string, size int64) (o offer, err error) {
 	if o.receipt, err = readReceipt(ctx, a.o.Bucket, name, size); err != nil {
 		n, _ := parseReceiptName(name)
 		o.Row, o.unread = catalog.Piece{Tenant: n.Tenant, Start: n.Start, Width: a.o.Width, Fingerprint: n.Fingerprint}, true
 	} else if o.Row.Width != a.o.Width {
 		o.flaw = fmt.Errorf("it needs storage.partition-width=%s", model.Duration(time.Duration(o.Row.Width)*time.Millisecond))
 		return o, nil
-	} else if needed := a.kept().objects(o.Row); len(needed) > 0 {
+	} else if needed := a.kept(s).objects(o.Row); len(needed) > 0 {
 		var t piece.Trailer
 		get := func(offset, length int64) ([]byte, error) { return a.o.Bucket.Get(ctx, needed[0].Name, offset, length) }
 		t, err = piece.ReadTrailer(get, needed[0].Name, needed[0].Size)
@@ -92,7 +96,7 @@ func (a *Auditor) readOffer(ctx context.Context, name string, size int64) (o off
 }
 
 // open returns the offers that are not listed, replaced or expired, in the order of their days.
-func (s *survey) open(rows []catalog.Piece, kept *keeping) (all []offer) {
+func (s *survey) open(rows []catalog.Piece, kept keeping) (all []offer) {
 	listed, days := idsOf(rows), rowsByDay(rows)
 	offered, unread, sound := map[tenantDay][]offer{}, map[tenantDay]error{}, map[pieceID]bool{}
 	for name, o := range s.offers {
@@ -153,7 +157,7 @@ func (a *Auditor) Attach(ctx context.Context, store string, dryRun bool) (out Ou
 	if err != nil {
 		return out, err
 	}
-	rows, kept := a.rows(), a.kept()
+	rows, kept := a.rows(), a.kept(s)
 	offers := slices.DeleteFunc(s.open(rows, kept), func(o offer) bool {
 		return o.flaw != nil || store != "" && cmp.Or(o.store, store) != store
 	})

@@ -3,6 +3,8 @@ package archive
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log/slog"
 	"reflect"
 	"slices"
 	"sync"
@@ -19,7 +21,6 @@ import (
 	"github.com/varve-db/varve/internal/s3client"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/retention"
-	"github.com/varve-db/varve/tsdb/block"
 )
 
 const (
@@ -34,15 +35,17 @@ const (
 type AuditOptions struct {
 	Bucket *bucket.Bucket // nil without archive.to
 	// Writes is false for a second reader, whose keys may lack the right to put.
-	Writes  bool
-	After   time.Duration // at which days leave the disk
-	Catalog *catalog.Catalog
-	Publish Publish
-	Waiting func() []WaitingDay
-	Policy  func() retention.Policy
-	// Believed is the time by which samples expire.
-	Believed, Now func() time.Time
-	Width         int64 // of partitions, milliseconds
+	Writes    bool
+	After     time.Duration // at which days leave the disk
+	Catalog   *catalog.Catalog
+	Publish   Publish
+	Waiting   func() []WaitingDay
+	Retention func() retention.History
+	Log       *slog.Logger
+	// Clocks has the time by which samples expire.
+	Clocks func() retention.Reading
+	Now    func() time.Time
+	Width  int64 // of partitions, milliseconds
 	// Continues reports whether this store has or had an ID.
 	Continues func(store string) bool
 	Register  func(tenant string) error
@@ -72,7 +75,9 @@ type survey struct {
 	offers    map[string]offer      // by the name of the receipt
 	expiring  []string
 	lifecycle Lifecycle
-	replaced  int // fingerprints that the rows replace
+	outliving []string
+	policy    string // see policyText
+	replaced  int    // fingerprints that the rows replace
 }
 
 // NewAuditor returns an Auditor. It sends no request yet.
@@ -98,7 +103,10 @@ func (a *Auditor) Lead(ctx context.Context) {
 
 func (a *Auditor) due() bool {
 	s, rows := a.last.Load(), a.rows()
-	if s == nil || a.failure.Load() != nil || s.replaced != countReplaced(rows) || !reflect.DeepEqual(s.lifecycle, a.lifecycle(rows)) {
+	if s == nil || a.failure.Load() != nil || s.replaced != countReplaced(rows) {
+		return true
+	}
+	if s.policy != a.policyText() || !reflect.DeepEqual(s.lifecycle, a.recentReport().Lifecycle) {
 		return true
 	}
 	if a.o.ReadFailed.Load() && a.recentReport().count(StateLost) == 0 {
@@ -106,6 +114,12 @@ func (a *Auditor) due() bool {
 	}
 	age := a.o.Now().Sub(s.at).Abs()
 	return age >= auditEvery || age >= auditAgain && len(a.recentReport().troubles()) > 0
+}
+
+// policyText differs after each change of what the policy keeps, also if the lifecycle rules stay the same.
+func (a *Auditor) policyText() string {
+	p := a.o.Retention().Policy
+	return fmt.Sprint(p.Keep, p.Widths, p.Rules)
 }
 
 func countReplaced(rows []catalog.Piece) (count int) {
@@ -134,7 +148,7 @@ func (a *Auditor) audit(ctx context.Context) (s *survey, err error) {
 		a.failure.Store(new(err))
 		return nil, err
 	}
-	a.last.Store(s)
+	a.warnOfLongerRules(a.last.Swap(s), s)
 	a.failure.Store(nil)
 	return s, a.confirmAll(ctx, s)
 }
@@ -146,7 +160,7 @@ func (a *Auditor) survey(ctx context.Context) (*survey, error) {
 	}
 	rows := a.rows() // after the listing, so that each receipt of this store has its row
 	s := &survey{
-		at: a.o.Now(), lifecycle: a.lifecycle(rows), replaced: countReplaced(rows),
+		at: a.o.Now(), policy: a.policyText(), replaced: countReplaced(rows),
 		objects: map[string]s3client.Object{}, names: map[string]piece.Name{}, confirmed: map[pieceID]bool{},
 	}
 	for _, o := range listing {
@@ -162,6 +176,7 @@ func (a *Auditor) survey(ctx context.Context) (*survey, error) {
 	if s.offers, err = a.readOffers(ctx, s, rows); err != nil {
 		return nil, err
 	}
+	s.lifecycle, s.outliving = a.lifecycle(s, rows)
 	s.expiring, err = a.findExpiring(ctx, s, rows)
 	return s, err
 }
@@ -169,7 +184,7 @@ func (a *Auditor) survey(ctx context.Context) (*survey, error) {
 // findLost returns the needed objects that cannot be read. A listing may lag, so a request confirms each doubt.
 func (a *Auditor) findLost(ctx context.Context, s *survey, rows []catalog.Piece) (map[string]error, error) {
 	doubted := map[string]int64{}
-	kept := a.kept()
+	kept := a.kept(s)
 	for _, p := range rows {
 		for _, o := range kept.objects(p) {
 			if listed := s.objects[o.Name]; listed.Size != o.Size || listed.Cold {
@@ -213,7 +228,7 @@ func askAll[T any](ctx context.Context, sizes map[string]int64, ask func(context
 
 // confirmAll writes the receipts that a kill has prevented, or that somebody has removed.
 func (a *Auditor) confirmAll(ctx context.Context, s *survey) error {
-	kept := a.kept()
+	kept := a.kept(s)
 	return Confirm(ctx, a.o.Bucket, slices.DeleteFunc(slices.Clone(a.rows()), func(p catalog.Piece) bool {
 		name, content, err := receiptOf(p)
 		return !a.o.Writes || kept.expired(p) || err == nil && s.objects[name].Size == int64(len(content))
@@ -251,32 +266,7 @@ func rowsByDay(rows []catalog.Piece) map[tenantDay][]catalog.Piece {
 	return days
 }
 
-// keeping is what the retention keeps at one moment.
-type keeping struct {
-	policy retention.Policy
-	now    time.Time
+// kept returns what the policy in force needs of the objects that an audit has seen.
+func (a *Auditor) kept(s *survey) keeping {
+	return keeping{policy: a.o.Retention().Policy, now: a.o.Clocks().Believed, listed: s.objects}
 }
-
-func (a *Auditor) kept() *keeping { return &keeping{a.o.Policy(), a.o.Believed()} }
-
-// longest returns how long an object is needed after the end of its day; 0: for ever.
-func (k *keeping) longest(tenant string, resolution uint8) time.Duration {
-	return k.policy.Longest(tenant, retention.Resolution(block.ID{Resolution: resolution}.WindowWidth()))
-}
-
-func (k *keeping) needs(tenant string, resolution uint8, end int64) bool {
-	keep := k.longest(tenant, resolution)
-	return keep == 0 || end > k.now.Add(-keep).UnixMilli()
-}
-
-// objects returns those of a piece that a query may read.
-func (k *keeping) objects(p catalog.Piece) (needed []catalog.Object) {
-	for _, o := range p.Objects {
-		if k.needs(p.Tenant, o.Resolution, p.Start+p.Width) {
-			needed = append(needed, o)
-		}
-	}
-	return needed
-}
-
-func (k *keeping) expired(p catalog.Piece) bool { return len(p.Objects) > 0 && len(k.objects(p)) == 0 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -28,10 +29,15 @@ type audited struct {
 	t       *testing.T
 	s3      *s3test.Server
 	name    string
+	widths  []time.Duration // of the next uploads
 	policy  retention.Policy
+	formers []retention.Former
+	log     strings.Builder
 	waiting []WaitingDay
 	gaps    []gap.Gap
 }
+
+func trustedClocks() retention.Reading { return retention.Reading{Believed: time.Now()} }
 
 func withAudited(t *testing.T, test func(a *audited)) {
 	bubble.Test(t, func(t *testing.T) { test((&audited{t: t, s3: s3test.Serve(t, nil)}).other("first")) })
@@ -39,21 +45,25 @@ func withAudited(t *testing.T, test func(a *audited)) {
 
 // other returns an empty store on the same prefix.
 func (a *audited) other(name string) *audited {
-	a = &audited{t: a.t, s3: a.s3, name: name, policy: retention.Policy{Keep: 100 * lifecycleDay}}
+	a = &audited{t: a.t, s3: a.s3, name: name, widths: []time.Duration{0, time.Hour}, policy: retention.Policy{Keep: 100 * lifecycleDay}}
 	b, err := bucket.New("s3://metrics/varve", a.s3.Options(), nil)
 	a.must(err)
 	a.t.Cleanup(b.Close)
 	rows, err := catalog.Open(memkv.New(memkv.Options{}))
 	a.must(err)
 	a.Auditor = NewAuditor(AuditOptions{
-		Bucket: b, Writes: true, Catalog: rows, Believed: time.Now, Now: time.Now, Width: lifecycleDay.Milliseconds(),
+		Bucket: b, Writes: true, Catalog: rows, Clocks: trustedClocks, Now: time.Now, Width: lifecycleDay.Milliseconds(),
 		Publish: func(_ context.Context, c catalog.Change) error { return rows.Apply(c, new(kv.Batch)) },
-		Waiting: func() []WaitingDay { return a.waiting }, Policy: func() retention.Policy { return a.policy },
+		Waiting: func() []WaitingDay { return a.waiting }, Retention: a.history, Log: slog.New(slog.NewTextHandler(&a.log, nil)),
 		After: 35 * lifecycleDay, ReadFailed: new(atomic.Bool),
 		Continues: func(store string) bool { return store == name }, Register: func(string) error { return nil },
 		Lose: func(_ context.Context, g gap.Gap) error { a.gaps = append(a.gaps, g); return nil },
 	})
 	return a
+}
+
+func (a *audited) history() retention.History {
+	return retention.History{Policy: a.policy, Formers: a.formers}
 }
 
 func (a *audited) must(err error) {
@@ -73,8 +83,12 @@ func (a *audited) upload(daysAgo int, fingerprint string, replaced ...catalog.Pi
 	for _, old := range replaced {
 		p.Replaces = append(append(p.Replaces, old.Replaces...), old.Fingerprint)
 	}
-	hours, _ := block.ResolutionOf(time.Hour)
-	p, err := u.Upload(a.t.Context(), p, memkv.New(memkv.Options{}), []block.Generation{{}, {ID: block.ID{Resolution: hours}}})
+	var generations []block.Generation
+	for _, width := range a.widths {
+		resolution, _ := block.ResolutionOf(width)
+		generations = append(generations, block.Generation{ID: block.ID{Resolution: resolution}})
+	}
+	p, err := u.Upload(a.t.Context(), p, memkv.New(memkv.Options{}), generations)
 	a.must(err)
 	return p
 }

@@ -4,5 +4,5 @@
 // Concurrency: one goroutine runs a Mover. Any may ask it what waits, or use an Uploader.
 // Invariants: a piece is listed only after the bucket has returned it intact. A node drops only generations
 // whose contents a listed piece has. Every doubt ends in two copies, which count once.
-// Read mover.go first, then upload.go and drop.go.
+// Read mover.go first, then upload.go and drop.go. keeping.go asks tsdb/need which objects are needed.
 package archive

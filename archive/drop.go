@@ -10,6 +10,7 @@ import (
 	"github.com/varve-db/varve/archive/catalog"
 	"github.com/varve-db/varve/archive/piece"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/tsdb/block"
 )
 
@@ -74,11 +75,10 @@ func (m *Mover) drop(ctx context.Context, d *localDay, p catalog.Piece) error {
 	return nil
 }
 
-// unexpired returns the objects that the retention still needs.
-func (m *Mover) unexpired(p catalog.Piece) []catalog.Object {
-	now := m.o.Believed()
-	return slices.DeleteFunc(slices.Clone(p.Objects), func(o catalog.Object) bool {
-		return m.o.Expired(p.Tenant, o.Resolution, p.Start+p.Width, now)
+// isNeeded reports whether the policy needs an object of a piece, or an earlier policy whose grace runs.
+func (m *Mover) isNeeded(p catalog.Piece) bool {
+	return slices.ContainsFunc(m.o.Retention().Policies(), func(policy retention.Policy) bool {
+		return len(keeping{policy: policy, now: m.o.Believed()}.objects(p)) > 0
 	})
 }
 
@@ -91,7 +91,7 @@ func (m *Mover) prune(ctx context.Context) error {
 		if kept[p.Tenant] || len(change.Remove) == rowsMax {
 			continue
 		}
-		kept[p.Tenant] = len(m.unexpired(p)) > 0 || slices.ContainsFunc(p.Objects, func(o catalog.Object) bool {
+		kept[p.Tenant] = m.isNeeded(p) || slices.ContainsFunc(p.Objects, func(o catalog.Object) bool {
 			return !errors.Is(m.o.Bucket.Probe(ctx, o.Name, o.Size), bucket.ErrMissing)
 		})
 		if !kept[p.Tenant] {

@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/archive/catalog"
 	"github.com/varve-db/varve/archive/piece"
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/tsdb/need"
 )
 
 // State says how some days stand.
@@ -71,30 +72,44 @@ type Report struct {
 	Audited time.Time `json:"audited,omitzero"`
 	Error   string    `json:"error,omitempty"` // of the last audit
 	Ranges  []Range   `json:"ranges"`
+	// Clock says why days that look old enough are not due, while the node doubts its clock.
+	Clock string `json:"clock,omitempty"`
 	// Expiring describes the rules of the bucket that are shorter than the retention, and Lifecycle has those that fit.
 	Expiring  []string  `json:"expiring,omitempty"`
 	Lifecycle Lifecycle `json:"lifecycle,omitzero"`
+	// Outliving explains each rule that is longer than the retention of its resolution.
+	Outliving []string `json:"outliving,omitempty"`
 	// Objects has the addresses of the lost, the replaced and the unfinished objects.
 	Objects map[State][]string `json:"objects,omitempty"`
 }
 
 // Report judges the last audit by the present catalog. It sends no request.
 func (a *Auditor) Report() (r Report) {
-	s, rows, kept := cmp.Or(a.last.Load(), &survey{}), a.rows(), a.kept()
+	s, rows := cmp.Or(a.last.Load(), &survey{}), a.rows()
+	kept := a.kept(s)
 	r.Audited, r.Expiring = s.at.UTC(), s.expiring
 	if err := a.failure.Load(); err != nil {
 		r.Error = (*err).Error()
 	}
+	if clocks := a.o.Clocks(); a.o.Writes && !clocks.Settles.IsZero() {
+		r.Clock = fmt.Sprintf("The node doubts its clock, which has jumped or was far ahead of the newest data at a start. "+
+			"Until %s, days become due for the archive as if the time were %s.",
+			clocks.Settles.UTC().Format(time.RFC3339), clocks.Believed.UTC().Format(time.RFC3339))
+	}
 	if a.o.Bucket != nil {
-		r.Lifecycle = a.lifecycle(rows)
+		r.Lifecycle, r.Outliving = a.lifecycle(s, rows)
 	}
 	r.Ranges, r.Objects = a.others(s, rows, kept)
 	starts := map[int64]bool{}
 	for _, p := range rows {
+		coarser := kept.lacksSource(p)
 		if p.Objects = kept.objects(p); len(p.Objects) == 0 {
 			continue
 		}
 		one, lost := s.describe(p)
+		if coarser && one.State == StateArchived {
+			one.Reason = "the bucket has removed the best source of a resolution that was added later, so queries read the other objects"
+		}
 		for _, name := range lost {
 			r.Objects[StateLost] = append(r.Objects[StateLost], a.o.Bucket.Address(name))
 		}
@@ -134,10 +149,13 @@ func (a *Auditor) waiting(least time.Duration) (days []Range) {
 }
 
 // others describes what the bucket has and no query reads.
-func (a *Auditor) others(s *survey, rows []catalog.Piece, kept *keeping) (all []Range, addresses map[State][]string) {
-	alive, days := idsOf(rows), rowsByDay(rows)
+func (a *Auditor) others(s *survey, rows []catalog.Piece, kept keeping) (all []Range, addresses map[State][]string) {
+	alive, days := map[pieceID]catalog.Piece{}, rowsByDay(rows)
+	for _, p := range rows {
+		alive[idOfRow(p)] = p
+	}
 	for _, o := range s.open(rows, kept) {
-		alive[idOfRow(o.Row)] = true
+		alive[idOfRow(o.Row)] = o.Row
 		all = append(all, o.describe())
 	}
 	addresses = map[State][]string{}
@@ -145,12 +163,16 @@ func (a *Auditor) others(s *survey, rows []catalog.Piece, kept *keeping) (all []
 		id, o := idOfName(n), s.objects[name]
 		one := Range{Tenant: n.Tenant, Start: n.Start, End: n.Start + a.o.Width, Bytes: o.Size}
 		replaces := func(p catalog.Piece) bool { return slices.Contains(p.Replaces, n.Fingerprint) }
+		p, isAlive := alive[id]
+		if len(p.Objects) == 0 { // No row tells which other objects the piece has.
+			p = a.alone(n)
+		}
 		switch {
-		case !alive[id] && slices.ContainsFunc(days[id.tenantDay], replaces):
+		case !isAlive && slices.ContainsFunc(days[id.tenantDay], replaces):
 			one.State = StateReplaced
-		case !kept.needs(n.Tenant, n.Resolution, one.End):
+		case kept.why(kept.remains(p), n.Resolution) == need.None:
 			one.State, one.Reason = StateExpired, "past the retention for the resolution "+piece.Folder(n.Resolution)
-		case !alive[id] && !s.confirmed[id] && s.at.Sub(o.Changed) >= unfinishedAfter:
+		case !isAlive && !s.confirmed[id] && s.at.Sub(o.Changed) >= unfinishedAfter:
 			one.State = StateUnfinished
 		default:
 			continue

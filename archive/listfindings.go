@@ -30,7 +30,7 @@ var troubles = []struct {
 	text, advice string
 }{
 	{StateLost, health.Problem, "Queries cannot read %s of the archive.",
-		"Bring the objects back, or give the days up with varve archive forget." + steps + "archived-days-are-lost"},
+		"Bring the objects back, or remove the days from the catalog with varve archive forget." + steps + "archived-days-are-lost"},
 	{StateUnlisted, health.Warning, "The bucket has pieces of %s that this store does not read.",
 		"After a restore or a loss, run varve archive attach. Give any other store its own prefix." + steps + "days-are-unlisted"},
 	{StateReplaced, health.Warning, "The bucket still has deleted samples of %s.",
@@ -84,6 +84,9 @@ func (a *Auditor) Findings(context.Context) []health.Finding {
 	if whole && a.o.Bucket != nil {
 		days := readable.Counted(r.Days, "day")
 		text := fmt.Sprintf("%s in %s: %s.", days, a.o.Bucket.Address(""), readable.Bytes.Format(float64(r.Bytes)))
+		for _, reason := range r.Outliving {
+			text += " The lifecycle rule for " + reason + "."
+		}
 		all = append(all, a.hindrances(r)...)
 		all = append(all, health.Finding{Kind: "summary", Severity: health.OK, Text: text, Figure: days})
 	}

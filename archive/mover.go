@@ -12,7 +12,6 @@ import (
 
 	"github.com/varve-db/varve/archive/bucket"
 	"github.com/varve-db/varve/archive/catalog"
-	"github.com/varve-db/varve/archive/piece"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
@@ -211,8 +210,8 @@ func (m *Mover) isDue(d *localDay) (due, archived bool) {
 	if d.End > now.Add(-m.o.After).UnixMilli() || d.Expiring || archived && d.Bytes < lateBytesMin {
 		return false, archived
 	}
-	needed := func(g block.Generation) bool { return !m.o.Expired(d.tenant, g.ID.Resolution, d.End, now) }
-	return d.Unready != nil || slices.ContainsFunc(d.Generations, needed), archived
+	p := planned(catalog.Piece{Tenant: d.tenant, Start: d.Start, Width: d.End - d.Start}, d.Generations)
+	return d.Unready != nil || len(m.o.keptAt(now).objects(p)) > 0, archived
 }
 
 // plan returns the work that a day needs, or why it waits. It returns neither for a day that belongs on the disk.
@@ -294,9 +293,8 @@ func (m *Mover) stillExpiresEarly(ctx context.Context, d *localDay) bool {
 	if !errors.As(d.failure, &early) {
 		return false
 	}
-	name, _ := piece.ParseName(early.Object)
-	at, err := m.o.Bucket.Expiry(ctx, early.Object)
-	return err == nil && !at.IsZero() && !m.o.Expired(d.tenant, name.Resolution, d.End, at)
+	at, err := m.o.Bucket.Expiry(ctx, early.Object.Name)
+	return err == nil && m.o.checkExpiry(early.piece, early.Object, at) != nil
 }
 
 // checkPlace keeps a leader with a wrong archive.to from listing pieces that no other node can read.
@@ -305,7 +303,7 @@ func (m *Mover) checkPlace(ctx context.Context) (err error) {
 	const probesMax = 8
 	probes := 0
 	for _, p := range slices.Backward(m.o.Catalog.Snapshot().All()) {
-		for _, o := range m.unexpired(p) {
+		for _, o := range m.o.keptAt(m.o.Believed()).objects(p) {
 			if err = m.o.Bucket.Probe(ctx, o.Name, o.Size); errors.Is(err, bucket.ErrAway) {
 				return err
 			} else if !errors.Is(err, bucket.ErrMissing) {

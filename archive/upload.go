@@ -12,7 +12,9 @@ import (
 	"github.com/varve-db/varve/archive/catalog"
 	"github.com/varve-db/varve/archive/piece"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/tsdb/block"
+	"github.com/varve-db/varve/tsdb/need"
 )
 
 // verifyCacheBytes bounds the decoded timestamps that the check of a file keeps.
@@ -28,20 +30,54 @@ type Uploader struct {
 	// Store and Host go into the trailers.
 	Store func() string
 	Host  string
-	// Expired reports whether a tenant's retention has given up all of a resolution before end, at a time.
-	Expired func(tenant string, resolution uint8, end int64, at time.Time) bool
+	// Retention returns the policy in force, and the earlier ones whose grace runs.
+	Retention func() retention.History
+}
+
+func (u *Uploader) keptAt(at time.Time) keeping {
+	return keeping{policy: u.Retention().Policy, now: at}
+}
+
+// MayLack reports whether a piece is not lost although the bucket lacks one of its objects.
+func (u *Uploader) MayLack(ctx context.Context, p catalog.Piece, o catalog.Object, now time.Time) bool {
+	switch u.keptAt(now).why(p, o.Resolution) {
+	case need.None:
+		return true
+	case need.Kept:
+		return false
+	}
+	// The object only serves another width, and any other one can take over: see keeping.remains.
+	return slices.ContainsFunc(p.Objects, func(other catalog.Object) bool {
+		return other.Name != o.Name && u.Bucket.Probe(ctx, other.Name, other.Size) == nil
+	})
+}
+
+// checkExpiry fails if an object is still needed when the bucket removes it. The zero time means never.
+func (u *Uploader) checkExpiry(p catalog.Piece, o catalog.Object, expires time.Time) error {
+	if expires.IsZero() {
+		return nil
+	}
+	kept := u.keptAt(expires)
+	if kept.why(p, o.Resolution) == need.None {
+		return nil
+	}
+	keep, _ := kept.term(p, o.Resolution)
+	return &EarlyExpiryError{Object: o, At: expires, piece: p, keep: keep}
 }
 
 // EarlyExpiryError means that a lifecycle rule would remove an object that the retention still needs then.
 type EarlyExpiryError struct {
-	Object string
+	Object catalog.Object
 	At     time.Time
+
+	piece catalog.Piece
+	keep  time.Duration
 }
 
 // Error implements error.
 func (e *EarlyExpiryError) Error() string {
-	return fmt.Sprintf("a lifecycle rule of the bucket would remove %s on %s, before its retention ends: "+
-		"varve archive list prints a rule that fits", e.Object, e.At.UTC().Format(time.DateOnly))
+	return fmt.Sprintf("a lifecycle rule of the bucket would remove %s on %s, before its retention ends (%s): "+
+		"varve archive list prints a rule that fits", e.Object.Name, e.At.UTC().Format(time.DateOnly), keepText(e.keep))
 }
 
 // Upload stores sealed generations, the samples first, and returns p with them as its objects. It does not list the piece.
@@ -50,10 +86,11 @@ func (u *Uploader) Upload(ctx context.Context, p catalog.Piece, rows kv.Reader, 
 		Tenant: p.Tenant, Start: p.Start, Width: p.Width, Fingerprint: p.Fingerprint, Replaces: p.Replaces,
 		Store: u.Store(), Host: u.Host, Count: len(generations),
 	}
+	whole := planned(p, generations)
 	p.Objects = nil
 	for i, g := range generations {
 		head.Index = i
-		o, err := u.uploadObject(ctx, head, rows, g)
+		o, err := u.uploadObject(ctx, whole, head, rows, g)
 		if err != nil {
 			return p, err
 		}
@@ -62,7 +99,9 @@ func (u *Uploader) Upload(ctx context.Context, p catalog.Piece, rows kv.Reader, 
 	return p, nil
 }
 
-func (u *Uploader) uploadObject(ctx context.Context, head piece.Trailer, rows kv.Reader, g block.Generation) (o catalog.Object, err error) {
+func (u *Uploader) uploadObject(
+	ctx context.Context, p catalog.Piece, head piece.Trailer, rows kv.Reader, g block.Generation,
+) (o catalog.Object, err error) {
 	if err := os.MkdirAll(u.Folder, 0o750); err != nil {
 		return o, err
 	}
@@ -83,10 +122,10 @@ func (u *Uploader) uploadObject(ctx context.Context, head piece.Trailer, rows kv
 		return o, fmt.Errorf("write a temporary file: %w", err)
 	}
 	expires, err := u.Bucket.Put(ctx, o.Name, file, sum)
-	if err == nil && !expires.IsZero() && !u.Expired(head.Tenant, o.Resolution, head.Start+head.Width, expires) {
-		err = &EarlyExpiryError{o.Name, expires}
+	if err != nil {
+		return o, err
 	}
-	return o, err
+	return o, u.checkExpiry(p, o, expires)
 }
 
 // guardedFile stops a long write when the node stops, or before the disk is full.

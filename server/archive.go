@@ -33,7 +33,8 @@ type archiveBase struct {
 	bucket  *bucket.Bucket   // nil without archive.to
 	reads   *source.Archive  // also without archive.to
 	publish archive.Publish  // through this node's own log, which it has to lead
-	auditor *archive.Auditor
+	// auditor stands on the base, whose forecast of the disk asks it.
+	auditor part.Circle[archive.Auditor]
 	// readFailed calls for an audit.
 	readFailed atomic.Bool
 }
@@ -70,26 +71,26 @@ type archiving struct {
 	gaps     *gaps.Keeper
 	kept     upkeep
 	shards   *archived.Service // nil on a single node
-	publish  archive.Publish   // for all but uploads
+	publish  archive.Publish   // in a cluster through shard 1
 	uploader *archive.Uploader // nil without archive.to
 	mover    *archive.Mover    // nil unless days leave the disk
 }
 
 func newArchiving(b *base, keeper *gaps.Keeper, kept upkeep) *archiving {
-	shards := shareArchive(b)
-	a := &archiving{b: b, shards: shards, gaps: keeper, kept: kept, publish: b.archive.publish}
+	shards, publish := shareArchive(b)
+	a := &archiving{b: b, shards: shards, gaps: keeper, kept: kept, publish: publish}
 	if b.archive.bucket == nil {
 		return a
 	}
 	if b.common != nil {
 		methodListUpload.Serve(b.common.Shards().Server, func(ctx context.Context, c catalog.Change) (call.None, error) {
-			return call.None{}, b.archive.publish(ctx, c)
+			return call.None{}, a.publish(ctx, c)
 		})
 	}
 	host, _ := os.Hostname() // It only helps a person to tell stores apart.
 	a.uploader = &archive.Uploader{
 		Bucket: b.archive.bucket, Folder: filepath.Join(b.config.Storage.Path, keys.SpillFolder, "archive"), // source.Open empties it.
-		Room: a.room, Store: b.archiveStore, Host: host, Expired: a.expired,
+		Room: a.room, Store: b.archiveStore, Host: host, Retention: kept.retention.Job.History,
 	}
 	if !b.config.Archive.Uploads() || b.config.Storage.ReadOnly {
 		return a
@@ -126,7 +127,7 @@ func (a *archiving) leads() bool { return a.b.group.View().Here }
 // begin lets an upload start once all nodes understand its entry, and the day rests on its shard.
 func (a *archiving) begin(ctx context.Context, start, end int64) (archive.Publish, error) {
 	if a.b.common == nil {
-		return a.b.archive.publish, nil
+		return a.publish, nil
 	}
 	if err := a.b.common.Has(feature.Archive); err != nil {
 		return nil, err
@@ -139,7 +140,7 @@ var methodListUpload = call.JSONMethod[catalog.Change, call.None]{Name: "archive
 // listUpload publishes through the leader of this node's shard.
 func (a *archiving) listUpload(ctx context.Context, change catalog.Change) error {
 	if a.leads() {
-		return a.b.archive.publish(ctx, change)
+		return a.publish(ctx, change)
 	}
 	ctx, cancel := context.WithTimeout(ctx, shardCallMax)
 	defer cancel()
@@ -160,15 +161,10 @@ func (a *archiving) awaited(tenant string, start, end int64) error {
 	return nil
 }
 
-func (a *archiving) expired(tenant string, resolution uint8, end int64, at time.Time) bool {
-	t, ok := a.b.known.Find(tenant)
-	return ok && tsdb.NewOutgoing(a.b.db).Expired(t.ID, resolution, end, at)
-}
-
 // room lets a temporary file use the disk's reserve as flushes do, because an upload is what frees a full disk.
 func (a *archiving) room(bytes int64) error {
 	if free, needed := a.b.store.Needs(kv.Reserved); a.b.store.Room() >= kv.Reserved && free-bytes < needed {
-		return fmt.Errorf("the disk has no room for a copy of the day: the store needs the last %s", config.FormatSize(uint64(needed)))
+		return fmt.Errorf("the disk lacks the free space for a copy of the day: the store needs the last %s", config.FormatSize(uint64(needed)))
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/varve-db/varve/archive"
 	"github.com/varve-db/varve/archive/catalog"
 	"github.com/varve-db/varve/archive/source"
 	"github.com/varve-db/varve/query/api"
@@ -14,10 +15,10 @@ import (
 	"github.com/varve-db/varve/shard/archived"
 )
 
-// shareArchive has all later changes of the catalog go through shard 1. It returns nil on a single node.
-func shareArchive(b *base) *archived.Service {
+// shareArchive returns what changes the catalog, which in a cluster goes through shard 1. A single node has no service.
+func shareArchive(b *base) (*archived.Service, archive.Publish) {
 	if b.common == nil {
-		return nil
+		return nil, b.archive.publish
 	}
 	shards := b.common.Shards()
 	o := archived.Options{
@@ -32,8 +33,8 @@ func shareArchive(b *base) *archived.Service {
 		o.Place = b.archive.bucket.Address("")
 	}
 	s := archived.New(o, shards.Server)
-	b.archive.publish, shards.TakeArchive = s.Publish, s.TakeBack
-	return s
+	shards.TakeArchive = s.TakeBack
+	return s, s.Publish
 }
 
 // pieceShard returns the catalog.Piece.Shard of this node's uploads.

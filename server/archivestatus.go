@@ -41,7 +41,7 @@ func (a *archiving) auditPart() part.Part {
 	b, job := a.b, a.kept.retention.Job
 	auditor := archive.NewAuditor(archive.AuditOptions{
 		Bucket: b.archive.bucket, Writes: a.mover != nil, Catalog: b.archive.catalog, Waiting: a.mover.Waiting,
-		Publish: a.publish, Policy: job.Policy, Believed: job.Believed, Now: b.node.options.Now,
+		Publish: a.publish, Retention: job.History, Log: b.node.log, Clocks: job.Clocks, Now: b.node.options.Now,
 		Width: b.db.Width().Milliseconds(), Continues: b.continues, After: b.config.Archive.After, ReadFailed: &b.archive.readFailed,
 		Register: func(name string) error {
 			_, err := b.known.Register(name)
@@ -53,7 +53,7 @@ func (a *archiving) auditPart() part.Part {
 		},
 	})
 	b.node.registry.MustRegister(auditor)
-	b.archive.auditor = auditor
+	b.archive.auditor.Close(auditor)
 	serving, drain := context.WithCancel(context.Background())
 	door := archiveDoor{auditor, b.config, serving}
 	p := part.Part{Name: "audit of the archive", Findings: auditor.Findings, Routes: door.routes(), Drain: drain}
@@ -176,9 +176,14 @@ func archivedPartitions(c *catalog.Catalog) (all []retention.Partition) {
 	return all
 }
 
+// effect says what a change of the retention does to the archive.
+func (a *archiveBase) effect(before, after retention.Policy, now time.Time) (expiring int, longer []string) {
+	return archive.Effect(a.catalog.Snapshot().All(), before, after, now)
+}
+
 // onDisk returns the policy by which partitions leave the disk, for the forecast.
 func (b *base) onDisk(p retention.Policy) retention.Policy {
-	if !b.config.Archive.Uploads() || b.archive.auditor.Stuck() {
+	if !b.config.Archive.Uploads() || b.archive.auditor.Get().Stuck() {
 		return p
 	}
 	return p.AtMost(b.config.Archive.After)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb/block"
+	"github.com/varve-db/varve/tsdb/need"
 	"github.com/varve-db/varve/tsdb/view"
 )
 
@@ -67,14 +68,13 @@ func (u *upkeep) thinned(parts []Partition) ([]Partition, error) {
 			resolution, _ := block.ResolutionOf(width)
 			return goes[block.ID{Tenant: p.Tenant, Resolution: resolution, Start: p.Start}]
 		}
-		awaited := slices.DeleteFunc(u.windows.Awaited(day, u.lifetimes.Now()), going)
-		if p.Resolution != block.Raw {
-			own := day.Own(block.ID{Resolution: p.Resolution}.WindowWidth())
-			needs := func(width time.Duration) bool { return day.Needs(width, own) }
-			return slices.ContainsFunc(awaited, needs) || u.windows.StandsIn(day, own, u.lifetimes.Now())
+		policy := u.windows.Policy(day, u.lifetimes.Now())
+		policy.Kept = slices.DeleteFunc(policy.Kept, going)
+		if need.Of(need.OnDisk(day), block.ID{Resolution: p.Resolution}.WindowWidth(), policy) != need.None {
+			return true
 		}
 		outlasts := func(g *view.Generation) bool { return !going(g.ID.WindowWidth()) }
-		return len(awaited) > 0 || inDoubt && slices.ContainsFunc(day.Windows, outlasts)
+		return p.Resolution == block.Raw && inDoubt && slices.ContainsFunc(day.Windows, outlasts)
 	}), nil
 }
 

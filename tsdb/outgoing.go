@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/prometheus/common/model"
 
@@ -70,10 +69,10 @@ func (o Outgoing) expiring(g *view.Generation) bool {
 
 func (o Outgoing) unready(d *view.Day) error {
 	if d.Waiting || len(d.Raw) > 1 || len(d.Raw) == 1 && d.Raw[0].Flushes[0].Sealed == nil {
-		return errors.New("it has samples that are not sealed yet")
+		return errors.New("it has samples that are not compacted yet")
 	}
 	if slices.ContainsFunc(slices.Concat(d.Raw, d.Windows), func(g *view.Generation) bool { return g.Incomplete }) {
-		return errors.New("it was sealed without some damaged rows")
+		return errors.New("it was compacted without some damaged rows")
 	}
 	if widths := o.db.windows.Awaited(d, o.db.lifetimes.Now()); len(widths) > 0 {
 		return fmt.Errorf("its windows of %s are not made yet", model.Duration(widths[0]))
@@ -147,11 +146,6 @@ func (o Outgoing) Drop(d OutgoingDay) error {
 	}
 	defer o.db.metadata.Forget()
 	return o.db.switchDay(d.day, d.sealed, nil, func(b *kv.Batch) error { return o.db.upkeep.store.Apply(b, kv.Sync) })
-}
-
-// Expired reports whether all that a tenant has at a resolution before end has expired at a time.
-func (o Outgoing) Expired(tenant series.TenantID, resolution uint8, end int64, at time.Time) bool {
-	return end <= o.db.lifetimes.ExpiryAt(tenant, resolution, at).First
 }
 
 // NoteChange tells caches that a tenant's results may differ from a millisecond on.

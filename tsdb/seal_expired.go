@@ -8,6 +8,7 @@ import (
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/head"
 	"github.com/varve-db/varve/tsdb/lifetime"
+	"github.com/varve-db/varve/tsdb/need"
 	"github.com/varve-db/varve/tsdb/view"
 )
 
@@ -42,7 +43,8 @@ func (u *upkeep) erasedAt(v *view.View, p view.Partition) *erased {
 // awaitsWindows reports whether a partition's samples must stay, whatever their age, until
 // windows have been made of them.
 func (u *upkeep) awaitsWindows(v *view.View, p view.Partition, now time.Time) bool {
-	return len(u.windows.Awaited(v.Day(p, p.Start+u.width.Milliseconds()), now)) > 0
+	day := v.Day(p, p.Start+u.width.Milliseconds())
+	return need.Of(need.OnDisk(day), need.Samples, u.windows.Policy(day, now)) != need.None
 }
 
 // From takes what has expired out of a series's samples and exemplars.

@@ -129,7 +129,7 @@ func (d *Deletion) confirm(ctx context.Context, from int64, until *int64) error 
 // inDay names the day of an error.
 func inDay(p catalog.Piece, err error) error {
 	if errors.Is(err, bucket.ErrMissing) {
-		err = fmt.Errorf("%w: put it back, or give the day up with varve archive forget", err)
+		err = fmt.Errorf("%w: put it back, or remove the day from the catalog with varve archive forget", err)
 	}
 	if err != nil {
 		return fmt.Errorf("the archived day from %s: %w", gap.TimeText(p.Start), err)

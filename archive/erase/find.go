@@ -67,7 +67,7 @@ func (d *Deletion) inPiece(ctx context.Context, p catalog.Piece) (bool, error) {
 			continue // The samples have the same series.
 		}
 		found, err := d.inObject(ctx, p, o)
-		if d.removed(p, o, err) {
+		if d.removed(ctx, p, o, err) {
 			continue
 		}
 		if found || err != nil {
@@ -79,9 +79,9 @@ func (d *Deletion) inPiece(ctx context.Context, p catalog.Piece) (bool, error) {
 }
 
 // removed reports whether an error means that a lifecycle rule has taken an expired object.
-func (d *Deletion) removed(p catalog.Piece, o catalog.Object, err error) bool {
+func (d *Deletion) removed(ctx context.Context, p catalog.Piece, o catalog.Object, err error) bool {
 	return (errors.Is(err, bucket.ErrMissing) || errors.Is(err, bucket.ErrCold)) &&
-		d.options.Uploader.Expired(p.Tenant, o.Resolution, p.Start+p.Width, d.options.Believed())
+		d.options.Uploader.MayLack(ctx, p, o, d.options.Believed())
 }
 
 // inObject reads only the index.

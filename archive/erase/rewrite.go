@@ -78,7 +78,7 @@ func (d *Deletion) load(ctx context.Context, p catalog.Piece, store tsdb.Store) 
 	var batch kv.Batch
 	for i, o := range p.Objects {
 		id := block.ID{Tenant: scratchTenant, Resolution: o.Resolution, Start: p.Start, Generation: uint32(i + 1)}
-		if err := d.copyObject(ctx, o, id, store); d.removed(p, o, err) {
+		if err := d.copyObject(ctx, o, id, store); d.removed(ctx, p, o, err) {
 			continue
 		} else if err != nil {
 			return nil, err

@@ -70,6 +70,7 @@ type object struct {
 	root     atomic.Pointer[piece.Ref]
 	turn     *semaphore.Weighted // to download, so that the panels of a dashboard share their pages
 	unlisted atomic.Bool
+	presence atomic.Pointer[presence]
 }
 
 // numbers counts objects. Their generations get numbers from firstNumber on, which no store reaches.
@@ -158,6 +159,7 @@ func (a *Archive) download(ctx context.Context, o *object, s span) ([]byte, erro
 	}
 	defer a.flight.Release(weight)
 	b, err := a.options.Bucket.Get(ctx, o.Name, s.from, s.size())
+	o.notePresence(err)
 	if errors.Is(err, bucket.ErrAway) {
 		a.away.Store(&err)
 	}

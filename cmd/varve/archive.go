@@ -124,8 +124,12 @@ func (c *archiveClient) list(ctx context.Context, _ []string) error {
 		fmt.Fprintf(c.out, "%s in %s: %s. archive.after is %s.\n\n",
 			readable.Counted(r.Days, "day"), terminal.Text(r.To), terminal.Bytes(uint64(r.Bytes)), terminal.Text(r.After))
 		c.writeRanges("", r.Ranges)
+		if r.Clock != "" {
+			fmt.Fprintln(c.out, terminal.Text(r.Clock))
+		}
 		c.writeLines("These objects are lost:\n", r.Objects["lost"])
 		c.writeLines("Lifecycle rules of the bucket remove days that the retention keeps:\n", r.Expiring)
+		c.writeLines("Lifecycle rules from before a change of downsampling may be too short:\n", r.Outliving)
 		fmt.Fprintf(c.out, "These lifecycle rules fit the retention. Add them to those that the bucket has for other prefixes:\n%s\n", rules)
 	}
 	if r.Error != "" {

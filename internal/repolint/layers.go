@@ -129,6 +129,7 @@ var layers = []layer{
 	{path: "tsdb/lifetime", row: 3, step: 1},
 	{path: "tsdb/wal", row: 3, step: 1},
 	{path: "tsdb/view", row: 3, step: 2},
+	{path: "tsdb/need", row: 3, step: 3},
 	{path: "tsdb/compact", row: 3, step: 3},
 	{path: "tsdb/metadata", row: 3, step: 3},
 	{path: "tsdb/read", row: 3, step: 3},

@@ -25,6 +25,10 @@ type Report struct {
 	Size     sizeGoing     `json:"size"`
 	// ArchivedDays may have samples that the policies hide. The other figures do not count them.
 	ArchivedDays int `json:"archivedDays,omitempty"`
+	// ArchivedDaysExpiring are needed by the settings in force, and in no resolution by these.
+	ArchivedDaysExpiring int `json:"archivedDaysExpiring,omitempty"`
+	// LongerLifecycle describes the lifecycle rules that these settings need for longer than those in force.
+	LongerLifecycle []string `json:"longerLifecycle,omitempty"`
 	// Grace is what of that waits, as earlier settings kept it.
 	Grace []Waiting `json:"grace,omitempty"`
 	// NoGrace says that retention.grace is 0.
@@ -161,10 +165,7 @@ func WriteReport(w io.Writer, report []byte, asJSON bool, rules ...string) error
 	if err := r.write(w); err != nil {
 		return err
 	}
-	if r.ArchivedDays > 0 {
-		fmt.Fprintf(w, "\nThe table leaves out the archive, where these settings may hide samples of %s.\n"+
-			"A longer retention shows them again, until a lifecycle rule removes them.\n", readable.Counted(r.ArchivedDays, "day"))
-	}
+	r.writeArchive(w)
 	if len(r.Rules) > 0 {
 		fmt.Fprintln(w, "\nThese rules look further back than the settings keep. Their alerts may resolve at once, also during the grace:")
 	}
@@ -182,6 +183,23 @@ func WriteReport(w io.Writer, report []byte, asJSON bool, rules ...string) error
 	}
 	fmt.Fprintf(w, "\nThe clock is far ahead of the newest data. Unless it is set back it is believed from\n%s on, or a day after the next start, and then these go.\nTo keep them set retention.time to more before, or to 0.\n\n", r.Later.AsOf.Format(time.RFC3339))
 	return r.Later.write(w)
+}
+
+// writeArchive says what the settings do to archived days.
+func (r *Report) writeArchive(w io.Writer) {
+	if r.ArchivedDays > 0 {
+		fmt.Fprintf(w, "\nThe table leaves out the archive, where these settings may hide samples of %s.\n"+
+			"A longer retention shows them again, until a lifecycle rule removes them.\n", readable.Counted(r.ArchivedDays, "day"))
+	}
+	if r.ArchivedDaysExpiring > 0 {
+		fmt.Fprintf(w, "The change lets %s expire in all resolutions.\n", readable.Counted(r.ArchivedDaysExpiring, "archived day"))
+	}
+	if len(r.LongerLifecycle) > 0 {
+		fmt.Fprintln(w, "\nLengthen these lifecycle rules of the bucket first, or they remove data that these settings keep:")
+	}
+	for _, rule := range r.LongerLifecycle {
+		fmt.Fprintf(w, "  %s\n", terminal.Text(rule))
+	}
 }
 
 // write writes a report for a person, without what goes later.

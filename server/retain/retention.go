@@ -59,6 +59,8 @@ type Options struct {
 	Now        func() time.Time
 	Log        *slog.Logger
 	Registerer prometheus.Registerer
+	// ArchiveEffect is archive.Effect for the node's catalog. It is set with Archived.
+	ArchiveEffect func(before, after retention.Policy, now time.Time) (expiring int, longer []string)
 }
 
 // Retention has a node keep what its settings say, or its cluster's.

@@ -111,6 +111,7 @@ func (r *Retention) report(ctx context.Context, policies []byte) (report Report,
 	report.NoGrace = p.Grace == 0
 	if r.o.Archived != nil {
 		report.ArchivedDays = hiddenDays(p, r.o.Archived(), report.AsOf)
+		report.ArchivedDaysExpiring, report.LongerLifecycle = r.o.ArchiveEffect(r.Job.Policy(), p, report.AsOf)
 	}
 	report.addRules(r.loadedCutShort(&p))
 	if err == nil {

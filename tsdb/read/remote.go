@@ -19,6 +19,8 @@ type Remote interface {
 	// Expect announces a read, so that the rows of all its days can be fetched together. Later reads end with ctx.
 	// It returns the error of an earlier read, because Coverage cannot.
 	Expect(ctx context.Context, e Expected) error
+	// Gone tells which of some generations do not exist any more.
+	Gone(ids []block.ID) map[block.ID]bool
 }
 
 // Expected is a read that is about to begin.
@@ -60,8 +62,9 @@ func (q *Querier) Attach(from Remote, pieces []Piece, remake bool) (left []Piece
 	}
 	q.storage = q.storage.with(from)
 	oldest := oldestTimes{q, map[time.Duration]int64{}}
+	gone := oldest.gone(from, pieces)
 	for _, whole := range pieces {
-		p := oldest.unexpired(whole)
+		p := oldest.needed(whole, gone)
 		if len(p) == 0 {
 			continue
 		}
@@ -112,44 +115,6 @@ func kindOf(generations ...block.Generation) dayKind {
 		}
 	}
 	return kind
-}
-
-// oldestTimes knows for each width before which time all has expired. The width of samples is 0.
-type oldestTimes struct {
-	q     *Querier
-	known map[time.Duration]int64
-}
-
-func (o oldestTimes) of(width time.Duration) int64 {
-	if _, known := o.known[width]; !known {
-		o.known[width] = o.q.expiryOf(width).First
-	}
-	return o.known[width]
-}
-
-// behindHorizon reports whether the horizon hides something of a piece that is wanted and has not expired.
-func (o oldestTimes) behindHorizon(p Piece) bool {
-	return slices.ContainsFunc(p, func(g block.Generation) bool {
-		return o.q.asked > max(o.q.wanted, g.ID.Start, o.of(g.ID.WindowWidth()))
-	})
-}
-
-// unexpired returns what retention would have left of a piece in the store.
-func (o oldestTimes) unexpired(p Piece) Piece {
-	lasts := func(width time.Duration) bool { return view.EndOf(p[0]) > o.of(width) }
-	left := slices.DeleteFunc(slices.Clone(p), func(g block.Generation) bool { return !lasts(g.ID.WindowWidth()) })
-	if len(left) == 0 && slices.ContainsFunc(o.q.promised(), lasts) { // The windows stand in for a width that came later.
-		left = slices.DeleteFunc(slices.Clone(p), func(g block.Generation) bool { return g.ID.Resolution == block.Raw })
-	}
-	if p[0].ID.Resolution != block.Raw || lasts(0) {
-		return left
-	}
-	for i, g := range left {
-		d := *g.Flushes[0].Derived
-		d.Partial, d.Sources = true, nil
-		left[i] = view.Rederived(&view.Generation{Generation: g}, d)
-	}
-	return left
 }
 
 // with returns a storage that also reads remote rows.

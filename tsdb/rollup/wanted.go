@@ -10,6 +10,7 @@ import (
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/lifetime"
+	"github.com/varve-db/varve/tsdb/need"
 	"github.com/varve-db/varve/tsdb/view"
 )
 
@@ -29,6 +30,16 @@ func NewWanted(lifetimes *lifetime.InForce, width time.Duration) *Wanted {
 // are made of must stay until then, whatever its age. They include the widths that only a
 // policy names: nobody makes these until they are set.
 func (w *Wanted) Awaited(d *view.Day, now time.Time) []time.Duration {
+	return d.Missing(w.kept(d, now))
+}
+
+// Policy returns the widths of windows for whose sake a day's expired data may be needed. It includes the grace.
+func (w *Wanted) Policy(d *view.Day, now time.Time) need.Policy {
+	return need.Policy{Kept: w.kept(d, now), Promised: w.lasting(d, now)}
+}
+
+// kept returns the widths at which a day is to have windows.
+func (w *Wanted) kept(d *view.Day, now time.Time) []time.Duration {
 	widths := w.made(d, now)
 	for width, keep := range w.named(d.Tenant) {
 		if slices.Contains(widths, width) || keep > 0 && d.End <= now.Add(-keep).UnixMilli() {
@@ -40,21 +51,18 @@ func (w *Wanted) Awaited(d *view.Day, now time.Time) []time.Duration {
 			widths = append(widths, width)
 		}
 	}
-	return d.Missing(widths)
+	return widths
 }
 
-// StandsIn reports whether a day's windows g must stay, whatever their age, in place of promised
-// ones that cannot be made of them.
-func (w *Wanted) StandsIn(d *view.Day, g *view.Generation, now time.Time) bool {
-	replaces := func(width time.Duration) bool {
-		return d.StandsIn(g, width) && d.End > w.removable(d.Tenant, width, now).First
-	}
+// lasting returns the promised widths that have not expired on a day.
+func (w *Wanted) lasting(d *view.Day, now time.Time) []time.Duration {
+	widths := w.set()
 	for width, keep := range w.named(d.Tenant) {
-		if (keep == 0 || d.End > now.Add(-keep).UnixMilli()) && replaces(width) {
-			return true
+		if keep == 0 || d.End > now.Add(-keep).UnixMilli() {
+			widths = append(widths, width)
 		}
 	}
-	return slices.ContainsFunc(w.set(), replaces)
+	return slices.DeleteFunc(widths, func(width time.Duration) bool { return d.End <= w.removable(d.Tenant, width, now).First })
 }
 
 // Promised returns the widths that are set, and those that a tenant's policies name.
@@ -79,7 +87,11 @@ func (w *Wanted) made(d *view.Day, now time.Time) []time.Duration {
 	}
 	slices.Sort(widths)
 	return slices.DeleteFunc(slices.Compact(widths), func(width time.Duration) bool {
-		return width == 0 || d.End <= w.removable(d.Tenant, width, now).First && !w.StandsIn(d, d.Own(width), now)
+		if width == 0 {
+			return true
+		}
+		expired := d.End <= w.removable(d.Tenant, width, now).First
+		return expired && need.Of(need.OnDisk(d), width, need.Policy{Promised: w.lasting(d, now)}) == need.None
 	})
 }
 

@@ -122,12 +122,6 @@ func (d *Day) Base(width time.Duration) (base *Generation) {
 	return base
 }
 
-// Needs reports whether the windows of a width are still to be made of the narrower ones g.
-func (d *Day) Needs(width time.Duration, g *Generation) bool {
-	base := d.Base(width)
-	return base != nil && base.ID.WindowWidth() < width && slices.Contains(d.Bases(width), g)
-}
-
 // StandsIn reports whether the windows g know of samples that those of a width lack for good: the
 // samples are gone, and g's width does not divide that one. They are all that the day can offer
 // in their place.
