@@ -23,8 +23,6 @@ type shape struct {
 	// views begins with that of the expression. The others explain a change that it cannot locate, such as more
 	// requests for a route that was always slow.
 	views []*view
-	// opaque means that an aggregation could not be opened, so only the labels of the result are known.
-	opaque bool
 }
 
 // takeApart finds the series below the aggregations of an expression. parse parses a part of it anew.
@@ -124,10 +122,10 @@ func (p printer) shapeOf(e parser.Expr) shape {
 			x := p.histograms(n.Args[0])
 			return p.ratio(call("histogram_sum", x), call("histogram_count", x))
 		case "rate", "irate", "increase":
-			return shape{views: []*view{p.aggregate(formExpression, "sum", e, numerator)}, opaque: aggregates(e)}
+			return shape{views: []*view{p.aggregate(formExpression, "sum", e, numerator)}}
 		}
 	}
-	return shape{views: []*view{p.aggregate(formExpression, "avg", e, averaged)}, opaque: aggregates(e)}
+	return shape{views: []*view{p.aggregate(formExpression, "avg", e, averaged)}}
 }
 
 func scaled(e parser.Expr) bool {
@@ -253,13 +251,6 @@ func keepsLabels(e parser.Expr) bool {
 			return slices.Contains(labelFunctions, n.Func.Name)
 		}
 		return false
-	})
-}
-
-func aggregates(e parser.Expr) bool {
-	return contains(e, func(node parser.Node) bool {
-		_, ok := node.(*parser.AggregateExpr)
-		return ok
 	})
 }
 

@@ -64,9 +64,6 @@ func (s *search) explain(ctx context.Context) error {
 		}
 		from.above = mean([]float64{mean(values[:s.grid.before]), mean(values[s.grid.before:])})
 	}
-	if shape.opaque {
-		s.note("The expression was split only by the labels of its result. Sums, averages, ratios of sums and quantiles are split by all.")
-	}
 	for _, v := range shape.views {
 		if len(s.report.Labels) > 0 {
 			break
@@ -101,7 +98,11 @@ func (s *search) explainBy(ctx context.Context, v *view) error {
 				continue
 			}
 		}
-		if len(spot.by) > 0 && (f.Share > 0 || !spot.routine && spot.relative() >= relativeMin && !t.fluke(spot.group, whole)) {
+		if len(spot.by) == 0 {
+			continue
+		}
+		notable := !spot.routine && spot.relative() >= relativeMin
+		if f.Share > 0 || notable && !t.fluke(spot.group, whole) {
 			if v.form != formExpression {
 				f.Share = 0 // It is a share of something else.
 			}
