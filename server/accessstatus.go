@@ -19,6 +19,8 @@ type accessStatus struct {
 	AdminAPI bool `json:"adminAPI"`
 	// TraceURL is web.trace-url.
 	TraceURL string `json:"traceURL,omitempty"`
+	// Demo is whether the node is that of varve demo.
+	Demo bool `json:"demo,omitempty"`
 	// Restricted is whether most routes are closed. The caller then reads what fits any of Match, or all without it, and writes Labels.
 	Restricted bool              `json:"restricted,omitempty"`
 	Match      []string          `json:"match,omitempty"`
@@ -29,6 +31,7 @@ func (n *Node) tellAccess(ctx *fasthttp.RequestCtx) {
 	c := front.CallerOf(ctx)
 	status := accessStatus{User: c.Identity.Name, Tenant: c.Name, WholeNode: c.Name == tenant.Default, AdminAPI: n.Config().Web.EnableAdminAPI}
 	status.TraceURL = n.Config().Pages.TraceURL
+	status.Demo = n.options.Demo
 	if r := c.Identity.Restriction; r != nil {
 		status.Restricted = true
 		status.WholeNode = false

@@ -68,6 +68,8 @@ type Options struct {
 	Takeover Takeover
 	// Manual has the pages that the web UI shows as help. It may be nil.
 	Manual fs.FS
+	// Demo means that the data is generated and temporary. The web UI says so.
+	Demo bool
 
 	clock *clock.Clock // the one behind Now; nil: the node is alone
 }

@@ -140,7 +140,11 @@ func TestHelpListsEverythingOnceAndFits(t *testing.T) {
 		}
 	})
 	u := user{t: t}
-	u.want(exitOK, "serve --help", "over the file. Common flags: --config.file path")
+	_, last, _ := strings.Cut(helpText(new(program).serveCommand(), 80), "\nCommon flags:")
+	if len(head.FindAllString(last, -1)) != len(commonSettings) {
+		t.Errorf("the help of varve serve does not end with the common flags: %s", last)
+	}
+	u.want(exitOK, "--help", "Protect data: varve backup")
 	u.want(exitUsage, "serve --retention=30d", "did you mean retention.time?")
 	u.want(exitUsage, "topic publsih", "did you mean publish?")
 	u.want(exitUsage, "kv ls", "did you mean scan?")

@@ -25,7 +25,7 @@ const (
 	serverTitle = "The server (also as variables, such as VARVE_URL and VARVE_AUTH_TOKEN_FILE)"
 )
 
-// commonSettings come first in the help of a command that takes all settings.
+// commonSettings come last in the help of a command that takes all settings, where they stay on the screen.
 var commonSettings = []string{
 	config.FileSetting, "storage.path", "retention.time", "retention.size", "storage.memory",
 	"http.listen", "web.config.file", "backup.to", "cluster.join", "log.level",
@@ -43,7 +43,7 @@ func helpText(cmd *cobra.Command, columns int) string {
 		for _, child := range cmd.Commands() {
 			fmt.Fprintf(&s, "  %s %-*s  %s\n", cmd.CommandPath(), longest, child.Name(), child.Short)
 		}
-		fmt.Fprintf(&s, "\nSay %s <command> --help for the flags of a command.\n", cmd.CommandPath())
+		fmt.Fprintf(&s, "\nRun %s <command> --help for the flags of a command.\n", cmd.CommandPath())
 	case cmd.HasParent() || !cmd.HasSubCommands():
 		writeFlags(&s, cmd.Flags(), min(cmp.Or(columns, helpColumnsPipe), helpColumnsMax))
 	}
@@ -81,17 +81,12 @@ func writeFlags(s *strings.Builder, set *pflag.FlagSet, columns int) {
 		sections[title] = append(sections[title], f)
 	}
 	settings := !slices.ContainsFunc(commonSettings, func(name string) bool { return set.Lookup(name) == nil })
-	if settings {
-		for _, name := range commonSettings {
-			add(commonTitle, set.Lookup(name))
-		}
-	}
 	set.SortFlags = false // Commands bind the most used flags first.
 	var server []*pflag.Flag
 	set.VisitAll(func(f *pflag.Flag) {
 		prefix, _, dotted := strings.Cut(f.Name, ".")
 		switch {
-		case f.Hidden || slices.Contains(sections[commonTitle], f):
+		case f.Hidden, settings && slices.Contains(commonSettings, f.Name):
 		case slices.Contains(config.ClientNames(), f.Name):
 			server = append(server, f)
 		case settings && dotted:
@@ -104,6 +99,11 @@ func writeFlags(s *strings.Builder, set *pflag.FlagSet, columns int) {
 	})
 	for _, f := range server {
 		add(serverTitle, f)
+	}
+	if settings {
+		for _, name := range commonSettings {
+			add(commonTitle, set.Lookup(name))
+		}
 	}
 	for _, title := range titles {
 		s.WriteString("\n" + wrapped(title+":", columns) + "\n")

@@ -80,38 +80,20 @@ func (p *program) rootCommand() *cobra.Command {
 		Args: cobra.ArbitraryArgs, DisableFlagParsing: true, RunE: unknownCommand,
 		PersistentPreRunE: p.readEnvironment,
 	}
-	commands := []*cobra.Command{
-		p.serveCommand(),
-		p.prometheusCommand(),
-		p.statusCommand(),
-		p.queryCommand(),
-		p.kvCommand(),
-		p.docsCommand(),
-		p.topicCommand(),
-		benchCommand(p.stdout),
-		p.backupCommand(),
-		p.restoreCommand(),
-		p.importCommand(),
-		p.exportCommand(),
-		p.correctCommand(),
-		p.checkCommand(),
-		p.rulesCommand(),
-		p.checkConfigCommand(),
-		p.passwordCommand(),
-		p.clusterCommand(),
-		p.regionCommand(),
-		p.retentionCommand(),
-		archiveCommand(p),
-		p.healthCommand(),
-		p.gapsCommand(),
-		p.usageCommand(),
-		p.scrubCommand(),
-		p.completionCommand(root),
-		p.manCommand(),
-		p.versionCommand(),
+	sections := []helpSection{
+		section("Run", demoCommand(p), p.serveCommand(), p.prometheusCommand(), p.checkConfigCommand(), p.passwordCommand()),
+		section("Watch", p.statusCommand(), p.healthCommand(), p.usageCommand(), archiveCommand(p), p.gapsCommand()),
+		section("Metrics", p.queryCommand(), p.importCommand(), p.exportCommand(), p.correctCommand(),
+			p.rulesCommand(), p.retentionCommand(), benchCommand(p.stdout)),
+		section("Keys and documents", p.kvCommand(), p.docsCommand(), p.topicCommand()),
+		section("Protect data", p.backupCommand(), p.restoreCommand(), p.scrubCommand(), p.checkCommand()),
+		section("Clusters and regions", p.clusterCommand(), p.regionCommand()),
+		section("The program", p.versionCommand(), p.completionCommand(root), p.manCommand()),
 	}
-	root.AddCommand(commands...)
-	root.Long = rootHelp(commands)
+	for _, s := range sections {
+		root.AddCommand(s.commands...)
+	}
+	root.Long = rootHelp(sections)
 	root.SetErr(p.stderr)
 	return root
 }
@@ -167,14 +149,28 @@ func (p *program) exitCode(err error) int {
 	return exitFailed
 }
 
-func rootHelp(commands []*cobra.Command) string {
+// helpSection is a group of commands, as docs/reference/COMMANDS.md has it.
+type helpSection struct {
+	title    string
+	commands []*cobra.Command
+}
+
+func section(title string, commands ...*cobra.Command) helpSection {
+	return helpSection{title, commands}
+}
+
+func rootHelp(sections []helpSection) string {
 	var s strings.Builder
-	s.WriteString("Varve is a " + description + ".\n\nCommands:\n")
-	for _, c := range commands {
-		fmt.Fprintf(&s, "  varve %-12s  %s\n", c.Name(), c.Short)
+	s.WriteString("Varve is a " + description + ".\n")
+	for _, group := range sections {
+		fmt.Fprintf(&s, "\n%s:\n", group.title)
+		for _, c := range group.commands {
+			fmt.Fprintf(&s, "  varve %-12s  %s\n", c.Name(), c.Short)
+		}
 	}
 	s.WriteString(`
 Examples:
+  varve demo                             a dashboard and an alert to look at
   varve serve                            data in ./data, HTTP on 127.0.0.1:7480
   varve status                           what fires, what is down, and more
   varve query varve_build_info           a node stores its own metrics
@@ -183,7 +179,7 @@ Examples:
   VARVE_RETENTION_TIME=180d varve serve  the same settings in the environment
   VARVE_URL=https://n1:7480 varve status
 
-Say varve help <command>, or varve <command> --help, for the flags of a command.
+Run varve help <command>, or varve <command> --help, for the flags of a command.
 `)
 	return s.String()
 }

@@ -28,10 +28,11 @@ const serveHelp = `varve serve runs the database.
   varve serve                            data in ./data, HTTP on 127.0.0.1:7480
   varve serve --storage.path=/var/lib/varve --retention.time=180d
   varve serve --config.file=varve.yml    the same settings in a file
-  varve serve --read-only                export from the folder of any node, and change nothing
+  varve serve --read-only                read any node's data directory, and change nothing
 
 Every flag is also an environment variable (--storage.path: VARVE_STORAGE_PATH)
-and a setting of --config.file. Flags win over variables, those over the file.
+and a setting of --config.file. A flag overrides a variable, and a variable
+overrides the file.
 
 `
 
@@ -73,7 +74,7 @@ func (p *program) serveWith(ctx context.Context, o server.Options) error {
 	log, level := server.NewLogger(p.stderr, c.Log)
 	log.Info("varve starts", "version", build().Version, "storage", c.Storage.Path)
 	if o.Prometheus == nil && hasPrometheusData(c.Storage.Path) {
-		log.Warn("the folder has data of a Prometheus, which varve serve does not read", "storage", c.Storage.Path,
+		log.Warn("the directory has data of a Prometheus, which varve serve does not read", "storage", c.Storage.Path,
 			"advice", "varve prometheus takes over that history, and varve import prometheus-tsdb copies it")
 	}
 	if p.inImage() && o.Prometheus == nil {

@@ -1,0 +1,7 @@
+// Package demo generates what varve demo shows: a web shop on five hosts, with three hours of history, a
+// dashboard, alerts, keys and documents. Shortly before the start, one pod gets a faulty version.
+//
+// Above: cmd/varve. Below: only the server's HTTP API, so the demo shows nothing that a user could not write.
+// Concurrency: a Feed belongs to one goroutine, and starts none.
+// Read feed.go first, then world.go and shop.go.
+package demo
