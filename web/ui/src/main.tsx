@@ -6,6 +6,7 @@ import 'uplot/dist/uPlot.min.css'
 import './frame/style.css'
 import './frame/menu.css'
 import { useRestricted } from './shared/access'
+import { DemoBanner } from './frame/demo'
 import { linkTo, Menu } from './frame/menu'
 import { front, openToRestricted, pages, useRoute, type PageView } from './frame/pages'
 import { followPrometheusLink } from './frame/prometheus'
@@ -25,7 +26,7 @@ function Content({ route, allowed }: { route: Route; allowed: boolean }) {
   return (
     <div class="problem" role="alert">
       <b>This page did not load</b>
-      <span>The server is away, or was upgraded. <button type="button" onClick={() => location.reload()}>Reload</button></span>
+      <span>The server is unreachable, or was upgraded. <button type="button" onClick={() => location.reload()}>Reload</button></span>
     </div>
   )
 }
@@ -50,7 +51,7 @@ function App() {
   }, [title])
   return (
     <>
-      <a class="skip" href="#content" onClick={(e) => { e.preventDefault(); document.getElementById('content')?.focus() }}>To the content</a>
+      <a class="skip" href="#content" onClick={(e) => { e.preventDefault(); document.getElementById('content')?.focus() }}>Skip to content</a>
       <header class={open ? 'top open' : 'top'} onKeyDown={(e) => e.key === 'Escape' && setOpen(false)}>
         <a class="brand" href={linkTo(front)}>
           <svg viewBox="0 0 32 32" width="26" height="26" aria-hidden="true">
@@ -74,6 +75,7 @@ function App() {
       </header>
       <main id="content" tabIndex={-1}>
         <h1 class="unseen">{title}</h1>
+        <DemoBanner />
         <SeesOnly />
         {restricted && !allowed ? <Closed title={title} access={restricted} /> : <Content key={route.page} route={route} allowed={allowed} />}
       </main>

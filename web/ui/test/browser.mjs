@@ -19,6 +19,7 @@ import { compare } from './browser/compare.mjs'
 import { write } from './browser/data.mjs'
 import { deliveries } from './browser/deliveries.mjs'
 import { deltas } from './browser/deltas.mjs'
+import { demo } from './browser/demo.mjs'
 import { documents } from './browser/documents.mjs'
 import { doors } from './browser/doors.mjs'
 import { explore } from './browser/explore.mjs'
@@ -59,7 +60,7 @@ const parts = {
   doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), allPages,
   changed, home, variables, boards, omitted, archive, why, unread, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
   alertForm, alertLife, alertPage, builtInAlerts, whatFired,
-  deltas,
+  deltas, demo: withBinary(demo),
   tutorial: withBinary(tutorial), secondWeek: withBinary(secondWeek),
   cluster: withBinary(cluster), shards: withBinary(shards), placements: withBinary(placements), regions: withBinary(regions),
   copies: withBinary(copies), compare, slowMachine, topics, silencing, alerts, manual, deliveries, gaps, teams: withBinary(teams),

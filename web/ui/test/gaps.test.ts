@@ -8,7 +8,7 @@ const gaps = parseGaps('id=5f;cause=cut;state=away;min=150000, cause=novel;state
 it('reads the gaps of a header', () => {
   expect(parseGaps(null)).toEqual([])
   expect(gaps.map((g) => `${gapTitle(g)} ${gapTimes(g, true)}`)).toEqual([
-    expect.stringContaining('Region cut: away since 1970-01-01 00:02:30'), expect.stringContaining('novel: lost until 1970-01-01 00:00:02'),
+    expect.stringContaining('Region link down: source unreachable since 1970-01-01 00:02:30'), expect.stringContaining('novel: lost until 1970-01-01 00:00:02'),
   ])
   expect(gapTimes({ ...gaps[0], min: Number.MIN_SAFE_INTEGER, max: Number.MAX_SAFE_INTEGER }, true)).toBe('at any time')
 })

@@ -256,7 +256,7 @@ describe('the node', () => {
   })
   it('shows jobs with their progress', () => {
     const m = new Map([['varve_tsdb_seals_running', 1], ['varve_tsdb_seal_samples', 200], ['varve_tsdb_seal_samples_done', 50], ['varve_tsdb_seal_start_time_seconds', 10]])
-    expect(jobs(m, 12_000)).toEqual([{ name: 'Sealing a partition', text: '50 of 200 samples, since 2 s', done: 50, of: 200 }])
+    expect(jobs(m, 12_000)).toEqual([{ name: 'Compacting a partition', text: '50 of 200 samples, since 2 s', done: 50, of: 200 }])
     expect(jobs(new Map(), 0)).toEqual([])
     const long = new Map(Object.entries({
       tsdb_downsample_partitions: 90, tsdb_downsample_partitions_done: 2, tsdb_downsample_samples: 900, tsdb_downsample_samples_done: 25, tsdb_downsample_start_time_seconds: 10,
@@ -265,7 +265,7 @@ describe('the node', () => {
     expect(jobs(long, 12_000)).toEqual([
       { name: 'Downsampling', text: '2 of 90 partitions, 25 of 900 samples, since 2 s', done: 25, of: 900 },
       { name: 'Deleting samples', text: '1 of 4 partitions, since 1 s', done: 1, of: 4 },
-      { name: 'Removing what has expired', text: '3 partitions waiting to be rewritten' },
+      { name: 'Removing expired data', text: '3 partitions waiting to be rewritten' },
     ])
   })
   it('places partitions on lanes', () => {
@@ -280,10 +280,10 @@ describe('the node', () => {
     const going = { resolution: 'any', keep: '1w', partitions: 1, series: 1, samples: 600, bytesEstimated: 1024 }
     const size = { limit: 0, partitions: 0, bytes: 0 }
     const one = { asOf: '', policies: [{ ...going, samples: 0 }], size }
-    expect([subject(one, 0), total(one)]).toEqual(['all series', 'Nothing is old enough to go.'])
+    expect([subject(one, 0), total(one)]).toEqual(['all series', 'Nothing has expired.'])
     const two = { asOf: '', policies: [{ ...going, match: ['up', 'down'], resolution: 'raw', tenant: 'a' }, going], size: { limit: 4096, partitions: 2, bytes: 2048 } }
     expect([subject(two, 0), subject(two, 1)]).toEqual(['up down of tenant a at resolution raw', 'all others'])
-    expect(total(two)).toBe('1,200 samples would go, about 2 KiB; for the limit of 4 KiB 2 partitions besides, 2 KiB.')
+    expect(total(two)).toBe('1,200 samples would expire, about 2 KiB; the limit of 4 KiB would also remove 2 partitions, 2 KiB.')
   })
   it('shows targets in trouble first', () => {
     const t = (scrapePool: string, health: string, lastError = '') => ({ scrapePool, health, lastError, scrapeUrl: 'http://' + scrapePool, labels: { job: scrapePool }, lastScrape: '', lastScrapeDuration: 0 }) as Target

@@ -21,6 +21,8 @@ test.each([
   ['[a](#b) [c](../start/INSTALL.md)', 'p‹a=#/manual?page=keys/KEYS&section=b‹a› a=#/manual?page=start/INSTALL‹c››'],
   ['<b>a</b> [b](javascript:c)![d](e.png)', 'p‹<b>a</b> b›'],
   ['- <a id="a-b"></a>[c](#d)', 'ul‹li‹p=section-a-b‹a=#/manual?page=keys/KEYS&section=d‹c››››'],
+  ['<a id="a"></a>\n## B', 'div=section-a‹›h3=section-b‹B›'],
+  ['[a](../releases/0.6.0.md)', 'p‹a=#/manual?page=releases/0.6.0‹a››'],
   ['```\nopen', 'pre‹open›'],
 ])('renders %j', (text, want) => expect(drawn(markdown(text, 'keys/KEYS'))).toBe(want))
 
@@ -39,7 +41,7 @@ test('each page renders without leftover marks, and its links lead to sections',
   expect(pages.size).toBeGreaterThan(60)
   for (const [page, text] of pages) {
     expect.soft(text.replace(/(code|pre)‹[^›]*›/g, '').match(/.{0,40}(`|\*\*|\]\(|<!--|\|-|‹#+ ).{0,20}/)?.[0], page).toBeUndefined()
-    for (const [link, to, section] of text.matchAll(/page=([\w/-]+)&section=([^‹]+)/g)) {
+    for (const [link, to, section] of text.matchAll(/page=([\w/.-]+)&section=([^‹]+)/g)) {
       expect.soft(pages.get(to)?.includes(`=section-${section}‹`), `${page}: ${link}`).toBe(true)
     }
   }
@@ -70,9 +72,22 @@ test.each([
   ['backup', 'operating/BACKUP'],
   ['HostInodesLow', 'metrics/HOSTS'],
   ['--rules.host-alerts', 'metrics/HOSTS'],
-  ['disk xyzzy', undefined],
+  ['dashboard', 'metrics/WEB-UI'],
+  ['disk xyzzy plugh', undefined],
   ['.*', undefined],
 ])('the search for %j leads to %s', (search, page) => expect(find(sections, wordsOf(search))[0]?.page).toBe(page))
+
+test.each([
+  ['migrate', 'A migration', true], ['migration', 'Migrate it', true], ['relabeling', 'relabel_configs', true], ['relabeling', 'relabelled', true],
+  ['queries', 'a query', true], ['dedup', 'deduplication', true], ['remote_write', 'remote write', true], ['x[5-s', 'x[5-s]', true],
+  ['OOM', 'room', false], ['WAL', 'firewall', false], ['HA', 'have', false], ['state', 'status', false], ['redis', 'redirect', false],
+])('the search for %j in %j: %s', (search, text, found) => expect(find(sectionsOf('a', `# T\n${text}`), wordsOf(search)).length > 0).toBe(found))
+
+test('headings come first, then words side by side, and last the sections that lack a word', () => {
+  const page = '# T\n## One\nservice\n## Apart\ndiscovery of a service\n## Together\nof a service discovery\n## Service discovery\ntext'
+  const hits = find(sectionsOf('a', page), ['service', 'discovery'])
+  expect(hits.map((hit) => [hit.title, ...hit.missing])).toEqual([['Service discovery'], ['Together'], ['Apart'], ['One', 'discovery']])
+})
 
 test('an excerpt surrounds the match, and takes a search as text', () => {
   expect(excerpt('Use Rate(x[5m]) here', wordsOf('rate(x[5m'))).toEqual(['Use ', 'Rate(x[5m', ']) here'])

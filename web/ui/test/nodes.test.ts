@@ -59,7 +59,7 @@ describe('a cluster', () => {
   it('goes on without one node', () => {
     const v = said(cluster([a, b, node('c', down)]))
     expect([v.state, v.text]).toEqual(['warn', 'Writes and queries work, but c is down.'])
-    expect(v.reasons).toEqual(['c was last heard 11:00.', 'No other voting node may fail now.'])
+    expect(v.reasons).toEqual(['c was last seen 11:00.', 'No other voting node may fail now.'])
   })
   it('refuses requests without a majority', () => {
     const rest = [a, node('b', down), node('c', down)]

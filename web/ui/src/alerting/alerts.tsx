@@ -67,7 +67,7 @@ export function AlertsPage({ route }: { route: Route }) {
     <>
       {stale}
       <Problem error={error ?? data.managersError} />
-      {data.managersError && <p class="warning">Silences, and alerts that others sent, are missing.</p>}
+      {data.managersError && <p class="warning">This page lacks the silences and the alerts from other senders.</p>}
       <Warnings all={warnings} />
       <Warnings all={sent.error && !error ? [`The deliveries are not known: ${sent.error.message}`] : sent.warnings} />
       <SourceErrors errors={data.sourceErrors} />
@@ -78,7 +78,7 @@ export function AlertsPage({ route }: { route: Route }) {
       )}
       {!some && <NoRules kind="alerting rules" />}
       {rules.length > 0 && access?.wholeNode && managers && !managers.embedded && managers.outside.length === 0 && (
-        <p class="warning">Nobody is notified: this server knows no Alertmanager. Set --alertmanager.config.file, or name one under alerting in the configuration.</p>
+        <p class="warning">Nobody is notified: this server has no Alertmanager. Set --alertmanager.config.file, or name one under alerting in the configuration.</p>
       )}
       {managers?.embedded && access && !mayWrite && <p class="note">Silencing needs the scope write, which {access.user} does not have.</p>}
       <TurnedOff groups={data.groups} onChanged={again} />

@@ -155,10 +155,11 @@ function Form({ first, parameters, Graph, ...outcomes }: Props & { first: Opened
   )
 }
 
-function verdict(pages: number, secondsWithData: number, history: string): string {
+function verdict(firings: number, secondsWithData: number, history: string): string {
   const asked = `the last ${histories[history]}`
-  if (secondsWithData * 1000 > 0.98 * parseDuration(history)!) return `${counted(pages, 'page')} in ${asked}`
-  return `${counted(pages, 'page')}, but there is ${secondsWithData > 0 ? `only ${lasting(secondsWithData)} of` : 'no'} data in ${asked}`
+  const fired = firings === 0 ? 'Would not have fired' : `Would have fired ${['once', 'twice'][firings - 1] ?? counted(firings, 'time')}`
+  if (secondsWithData * 1000 > 0.98 * parseDuration(history)!) return `${fired} in ${asked}`
+  return `${fired}, but there is ${secondsWithData > 0 ? `only ${lasting(secondsWithData)} of` : 'no'} data in ${asked}`
 }
 
 const choice = ({ label, values = [] }: Variable) => `the ${label} ${values.map((value) => value || '""').join(', ')}`
@@ -188,7 +189,7 @@ function Firings({ firings, rule }: { firings: Firing[]; rule: WrittenRule }) {
   return (
     <details>
       <summary>When it would have fired</summary>
-      <p class="note">Each firing of a series counts as a page. The Alertmanager may group, repeat or silence them.</p>
+      <p class="note">Each series counts separately. The Alertmanager may group, repeat or silence the notifications.</p>
       <ul>
         {firings.slice(0, listedMax).map((f) => (
           <li>{when(f.from)} for {lasting((f.to - f.from) / 1000)}{f.ongoing && ' so far'} <code>{seriesName(seriesLabels(f.labels, rule))}</code></li>

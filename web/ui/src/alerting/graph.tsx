@@ -109,7 +109,7 @@ export function ReplayGraph({ measured, limit, threshold, period, firings, unit 
       <p class="note same">
         {threshold && <span class="threshold">alerts at {threshold.op} {formatNumber(threshold.value, data.unit)}</span>}
         {shaded.length > 0 && <span><i class="fired" />would have fired</span>}
-        {series(data.answers[0].data).length === seriesMax && <span>The graph reads {count(seriesMax)} series; the pages count all.</span>}
+        {series(data.answers[0].data).length === seriesMax && <span>The graph reads {count(seriesMax)} series. The count of firings covers all series.</span>}
         {zoomed && zoomed !== period && <button type="button" onClick={() => setZoomed(period)}>Zoom out</button>}
       </p>
       {data.lines.length === 0

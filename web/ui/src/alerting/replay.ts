@@ -23,7 +23,7 @@ export async function replay(within: WrittenGroup, rule: WrittenRule, period: Pe
   const reply = await post<{ rules: Replayed[] }>('rules/replay', { group, start: period.from / 1000, end: period.to / 1000 }, signal)
   const { alerts, error, failedRounds, firstFailure, warnings = [] } = reply.data.rules[0]
   if (error) throw new ApiError(error, 'execution', 422)
-  if (failedRounds) warnings.push(`The rule would have failed in ${counted(failedRounds, 'round')}. The first: ${firstFailure}`)
+  if (failedRounds) warnings.push(`The rule would have failed in ${counted(failedRounds, 'evaluation')}. The first: ${firstFailure}`)
   const firings = (alerts ?? []).flatMap((a) =>
     (a.firing ?? []).map((s) => ({ labels: a.labels, from: Date.parse(s.start), to: Date.parse(s.end), ongoing: s.ongoing })))
   return { data: firings.sort((a, b) => b.from - a.from), warnings: [...new Set([...warnings, ...(reply.warnings ?? [])])] }

@@ -47,7 +47,7 @@ async function openGroup(running: Group, alert: string, signal: AbortSignal): Pr
   const version = versionOf(response)
   // An older node answers in YAML.
   if (version && response.headers.get('Content-Type')?.includes('json')) return { group: await response.json(), version }
-  return { group: asWritten(running), readOnly: 'The API for rules is off, or a node of an older release serves it.' }
+  return { group: asWritten(running), readOnly: 'The ruler API is off, or a node of an older release serves it.' }
 }
 
 // asWritten makes a copy: a running rule has lost its comments, and has its group's labels.
@@ -102,7 +102,7 @@ async function change(method: 'POST' | 'DELETE', { namespace, group, version }: 
     throw new ApiError(version || replacesBuiltIn(group) ? 'The group has changed since you opened it. Reload the page.' : taken, 'conflict', 412)
   }
   if (response.status === 400) throw new ApiError(await response.text(), 'bad_data', 400)
-  if (method === 'POST' && [404, 405].includes(response.status)) throw new ApiError('The API for rules is off (rules.enable-api). Copy the YAML instead.', 'forbidden', response.status)
+  if (method === 'POST' && [404, 405].includes(response.status)) throw new ApiError('The ruler API is off (rules.enable-api). Copy the YAML instead.', 'forbidden', response.status)
   await read(response)
   return versionOf(response)
 }

@@ -19,7 +19,7 @@ interface Entry {
 
 export const pages = {
   home: { title: 'Home', group: 'Overview', load: () => HomePage },
-  views: { title: 'Views', group: 'Overview', load: async () => (await import('../overview/views/page')).ViewsPage },
+  views: { title: 'Dashboards', group: 'Overview', load: async () => (await import('../overview/views/page')).ViewsPage },
   manual: { title: 'Manual', group: 'Overview', load: async () => (await import('../overview/manual/page')).ManualPage },
 
   query: { title: 'Query', group: 'Metrics', load: () => QueryPage },

@@ -36,6 +36,9 @@ export function figureText({ unit, below }: Column, value: number): string {
   if (unit === 'state') return value > 0 ? 'up' : 'down'
   // A share that should be high is rounded down, so that an outage never reads 100 %.
   if (unit === 'ratio' && below !== undefined && value > 0.1) return cell(Math.floor(value * 1e4 + 1e-6) / 1e4, unit)
+  // A time that runs out, such as a certificate's, reads best in whole days.
+  const days = value / 86400
+  if (unit === 'seconds' && below !== undefined && days >= 2 && Number.isFinite(days)) return counted(Math.round(days), 'day')
   return unit === 'short' ? cell(value, unit) : about(value, unit)
 }
 

@@ -30,7 +30,7 @@ export const nameFault = (name: string) => (/[/\\]|^\.\.?$/.test(name) ? 'A name
 
 // mayNotSave says why somebody may not change views; it is empty if they may.
 export const mayNotSave = (a?: Access) =>
-  (!a || a.scopes.includes('write') ? '' : `Changing views needs the scope write, which ${a.user} does not have.`)
+  (!a || a.scopes.includes('write') ? '' : `Changing dashboards needs the scope write, which ${a.user} does not have.`)
 
 export const viewLink = (name: string) => formatRoute('views', new URLSearchParams({ name }))
 export const nodeViewLink = formatRoute('views', new URLSearchParams({ builtin: 'node' }))

@@ -7,12 +7,14 @@ import { formatTime } from '../shared/time'
 import './shading.css'
 
 const causes: Record<string, string> = {
-  takeover: 'Takeover', cut: 'Region cut', refill: 'Region refill', refused: 'Refused from a region', shard: 'Shard', detour: 'Shard on a detour',
-  'lose-data': 'Shard given up', restore: 'Restore', repair: 'Repair', ha: 'HA pair', damage: 'Damage', recording: 'Recorded from partial input',
-  owed: 'Rounds of rules', import: 'Import', full: 'Full disk', lag: 'Rule group lags',
+  takeover: 'Takeover', cut: 'Region link down', refill: 'Region refill', refused: 'Refused from a region', shard: 'Shard', detour: 'Shard’s writes rerouted',
+  'lose-data': 'Shard abandoned', restore: 'Restore', repair: 'Repair', ha: 'HA pair', damage: 'Damage', recording: 'Recorded from partial input',
+  owed: 'Missed rule evaluations', import: 'Import', full: 'Full disk', lag: 'Rule group lags',
 }
 
-export const gapTitle = (g: Gap) => `${causes[g.cause] ?? g.cause}: ${g.state}${g.earlier ? ', a week before' : ''}`
+const states: Record<string, string> = { away: 'source unreachable' }
+
+export const gapTitle = (g: Gap) => `${causes[g.cause] ?? g.cause}: ${states[g.state] ?? g.state}${g.earlier ? ', a week before' : ''}`
 
 const dateMax = 8.64e15
 

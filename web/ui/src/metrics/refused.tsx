@@ -43,7 +43,7 @@ export function RefusedPage({ route }: { route: Route }) {
       <Card title="Refused samples" class="searched" aside={
         <input type="search" aria-label="Search refusals" placeholder="sender, reason, series" value={text} onInput={(e) => search(e.currentTarget.value)} />}>
         {!data && !error && <p class="empty">Loading…</p>}
-        {data && shown.length === 0 && <p class="empty">{all.length === 0 ? 'No refusal is recorded.' : 'No refusal is like that.'}</p>}
+        {data && shown.length === 0 && <p class="empty">{all.length === 0 ? 'No refusal is recorded.' : 'No refusal matches.'}</p>}
         {shown.length > 0 && <Listing label="Refusals" rows={shown} columns={[
           ['Sender', (r) => <Sender r={r} />, 'line'],
           ['Reason', (r) => reasonText(r.reason), 'lead'],
@@ -52,7 +52,7 @@ export function RefusedPage({ route }: { route: Route }) {
           ['Last', (r) => when(r.last), 'when'],
           ['Last example', (r) => <>{r.series && <div><code>{visible(r.series)}</code></div>}{visible(r.detail)}</>, 'line'],
         ]} />}
-        {data && data.forgotten > 0 && <p class="warning">{counted(data.forgotten, 'older row')} made room for these.</p>}
+        {data && data.forgotten > 0 && <p class="warning">{counted(data.forgotten, 'older row')} had to be dropped from this list.</p>}
         <p class="note">
           Each node keeps this list in memory, until a day after a sender's last refusal. Senders repeat a request that was throttled or
           met an overload or a full disk. Failed scrapes and dropped targets are under <a href="#/targets">Targets</a>.

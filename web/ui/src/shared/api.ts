@@ -68,6 +68,7 @@ export interface Access {
   wholeNode: boolean // not only what is of the tenant
   adminAPI: boolean // whether the node takes changes at all
   traceURL?: string // web.trace-url
+  demo?: boolean // the node is that of varve demo
   restricted?: boolean // most routes are closed
   match?: string[] // the only selectors whose series are seen
 }

@@ -36,10 +36,10 @@ export function useData<T>(key: string | undefined, load: (signal: AbortSignal) 
 
 // kinds are the API's types of errors in words.
 const kinds: Record<string, string> = {
-  bad_data: 'The server does not understand this', execution: 'This cannot be evaluated', canceled: 'The query was ended', timeout: 'This took too long',
-  unavailable: 'The server is unavailable', not_found: 'There is nothing like that', internal: 'The server has failed', network: 'No response',
+  bad_data: 'The request is invalid', execution: 'This cannot be evaluated', canceled: 'The query was cancelled', timeout: 'This took too long',
+  unavailable: 'The server is unavailable', not_found: 'Not found', internal: 'The server has failed', network: 'No response',
   conflict: 'Nothing was changed',
-  precondition_failed: 'Somebody else was first', forbidden: 'This is not allowed', too_large: 'This is too large',
+  precondition_failed: 'Conflict with another change', forbidden: 'This is not allowed', too_large: 'This is too large',
 }
 
 export function Problem({ error }: { error?: Error }) {

@@ -37,8 +37,8 @@ export function Stale({ since }: { since: number }) {
   // The age stands outside the alert, or a screen reader would repeat it each second.
   return (
     <p class="problem stale">
-      <b role="alert">The server sends no new numbers.</b>
-      {since < Infinity && <span>Those below are up to {age} old, from {formatTime(since - since % 1000, utc)}.</span>}
+      <b role="alert">The server sends no new data.</b>
+      {since < Infinity && <span>The values below are up to {age} old, from {formatTime(since - since % 1000, utc)}.</span>}
     </p>
   )
 }

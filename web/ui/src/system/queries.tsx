@@ -35,10 +35,10 @@ export function QueriesPage() {
             <Long text={q.query} />
             <span class="cost">{String(q.phase)} · {formatNumber(Number(q.ageSeconds), 'seconds')} · {count(Number(q.samples ?? 0))} samples · {visible(`${q.client ?? ''} ${q.user ?? ''} ${q.dashboard ?? ''}`)}</span>
             {Number(q.seriesTotal) > 0 && <progress max={Number(q.seriesTotal)} value={Number(q.seriesDone)} aria-label="Series done" />}
-            {refusal === '' && <button type="button" class="danger" onClick={() => void end(q.id)}>End</button>}
+            {refusal === '' && <button type="button" class="danger" onClick={() => void end(q.id)}>Cancel</button>}
           </div>
         ))}
-        {refusal && (active.data?.queries.length ?? 0) > 0 && <p class="note">To end a query: {refusal}</p>}
+        {refusal && (active.data?.queries.length ?? 0) > 0 && <p class="note">To cancel a query: {refusal}</p>}
       </Card>
       <Card title="What queries have cost" aside={
         <label>By <select value={order} onChange={(e) => setOrder(e.currentTarget.value as Order)}>{Object.entries(orders).map(([k, name]) => <option key={k} value={k}>{name}</option>)}</select></label>}>

@@ -49,7 +49,7 @@ export async function alertLife(s) {
     await page.locator('.legend').waitFor()
     s.check(await page.getByRole('button', { name: 'Save alert' }).isDisabled(), 'a share of 90 can be saved')
     await save(page, { Threshold: '90%', For: '0s' })
-    await page.getByText(/0 pages, but there is only [45] min/).waitFor()
+    await page.getByText(/Would not have fired, but there is only [45] min/).waitFor()
     await importMetrics(s, pool('web3', 'prod', 0.951234))
     await eventually(mailed, /Subject: \[FIRING:1\] PoolFull \(prod web3 warning\).*pool_used on web3 is at 95.12%, env prod/s, 'the mail')
 
@@ -147,7 +147,7 @@ const changeBuiltIn = (s) => eachLook(s, async (page, look) => {
   }
   await adjust()
   await save(page, { Threshold: '12%' })
-  await page.getByText('0 pages, but there is no data').waitFor()
+  await page.getByText('Would not have fired, but there is no data').waitFor()
   await eventually(rules, [{ ...original, query: original.query.replace('0.05', '0.12') }], 'the changed alert')
   await adjust('built in, changed')
   if (look.phone) {

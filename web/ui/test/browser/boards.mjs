@@ -96,11 +96,11 @@ const services = (s) => eachLook(s, async (page, look) => {
   await s.go(page, '')
   await press(page, link(page, 'Services'))
   const worst = [
-    'scrape dead down – 0 % ! 0 % !', 'redis down – [34]', 'shop.example probe down 80 d [78]', 'backup.service down – 0 % ! –',
-    'blog.example probe up 5.\\d+ d ! 100 %', 'docs.example probe up 60 d 98.\\d+ % !',
+    'scrape dead down – 0 % ! 0 % !', 'redis down – [34]', 'shop.example probe down 80 days [78]', 'backup.service down – 0 % ! –',
+    'blog.example probe up [56] days ! 100 %', 'docs.example probe up 60 days 98.\\d+ % !',
   ]
   await reads(rows(page), new RegExp(`^[^|]*${worst.join('[^|]*\\|[^|]*')}(?!.*(cron|down|example))`), 'the checks')
-  await reads(figures(page), /^\d+ \| 4 ! \| 3 \| 5.\d+ d !$/, 'the key figures')
+  await reads(figures(page), /^\d+ \| 4 ! \| 3 \| [56] days !$/, 'the key figures')
   await look.check('board-services')
 })
 
@@ -108,10 +108,10 @@ const deployments = (s) => eachLook(s, async (page, look) => {
   await s.go(page, '#/query?e0=node_load5&e1=node_load15')
   if (look.phone) await press(page, button(page, 'More'))
   await press(page, button(page, 'Save…'))
-  await page.getByLabel('Name of the view').fill(look.name)
+  await page.getByLabel('Dashboard name').fill(look.name)
   if (!look.phone) await reach(page, page.getByLabel('Mark deployments'))
   await page.getByLabel('Mark deployments').fill('build_info')
-  await press(page, button(page, 'Save the view'))
+  await press(page, button(page, 'Save the dashboard'))
   await reads(page.locator('.deployment'), 'shop 1.1 | shop 1.0 | shop 1.1 | shop 1.0', 'the marks')
   const minutes = await page.locator('.deployment').first().evaluate((mark) => (60 * mark.offsetWidth) / mark.parentElement.offsetWidth)
   s.check(Math.abs(minutes - 25) < 2, `the marks lie ${minutes} minutes apart`)

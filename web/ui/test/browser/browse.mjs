@@ -71,7 +71,7 @@ async function onDisk(s, page, look, at) {
   s.check(await changed.text() === markup && changed.headers.get('Content-Type') === 'text/csv' && changed.headers.has('Varve-Expires'),
     'an edit has lost the value, its type or its expiry')
   await click('Delete')
-  await click('Delete for good')
+  await click('Delete permanently')
   await sees('No key has this prefix')
 
   await s.go(page, '#/keys?space=config&key=film&prefix=f', at)
@@ -233,7 +233,7 @@ export async function browseDocuments(s) {
       s.check(stored.trim() === `{${typed},"note":"${markup}"}`, `an edit has changed types: ${stored}`)
       await click('Delete')
       await look.check('document')
-      await click('Delete for good')
+      await click('Delete permanently')
       await sees('20 of 300')
       await inTable(s, page, look, at)
     }, { at })

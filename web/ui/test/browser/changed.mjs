@@ -83,7 +83,7 @@ async function task(s, base, page, look) {
   // The alert began just now, long after the fault.
   await s.go(page, '#/alerts', base)
   await press(page, page.locator('.alert').getByRole('link', { name: 'What changed?' }))
-  await page.getByText(/^The change shows from/).waitFor()
+  await page.getByText(/^The change began at/).waitFor()
   await cause.waitFor()
   await press(page, page.getByRole('link', { name: 'Keep the range as marked' }))
   await page.getByText(/^Searched \d+ metrics/).waitFor()

@@ -32,13 +32,13 @@ async function addCut(page) {
 const shown = (s) => eachLook(s, async (page, look) => {
   await addCut(page)
   await s.go(page, graph)
-  await eventually(() => page.getByRole('list', { name: 'Gaps' }).innerText(), /Restore: lost.*Region cut: away\s+from/s, 'the key')
+  await eventually(() => page.getByRole('list', { name: 'Gaps' }).innerText(), /Restore: lost.*Region link down: source unreachable\s+from/s, 'the key')
   const [area, band] = await Promise.all(['.u-over', '.shading .away'].map((selector) => page.locator(selector).boundingBox()))
   s.check([band.x - area.x, band.width].every((n) => Math.abs(n / area.width - 0.25) < 0.02), 'the band is not the second quarter of the graph')
   s.check(await page.getByText('samples may be missing').count() === 2, 'two gaps do not have two sentences')
   await look.check('gaps-graph')
 
-  await press(page, page.getByRole('link', { name: 'Region cut: away' }))
+  await press(page, page.getByRole('link', { name: 'Region link down: source unreachable' }))
   await press(page, button(page, 'Accept…'))
   await look.check('gaps-list')
   await press(page, button(page, 'Accept the gap'))

@@ -46,6 +46,15 @@ async function fresh(s) {
   })
 }
 
+async function withoutTargets(s) {
+  await importMetrics(s, ['temperature 21.5'])
+  const page = await s.open()
+  await s.go(page, '')
+  await page.getByRole('heading', { name: 'First steps' }).waitFor()
+  await press(page, link(page, 'Services'))
+  await link(page, '“Services” in the manual').waitFor()
+}
+
 async function machines(s) {
   const now = Math.floor(Date.now() / 1000)
   const lines = []
@@ -84,9 +93,9 @@ async function saved(s) {
     }
     await s.go(page, '#/query?e0=node_load1&from=now-30m')
     await openForm()
-    await fill(page, 'Name of the view', name)
+    await fill(page, 'Dashboard name', name)
     await fill(page, 'Title of panel 1', 'Load of all')
-    await press(page, button(page, 'Save the view'))
+    await press(page, button(page, 'Save the dashboard'))
     await page.locator('.board .card', { hasText: 'Load of all' }).locator('.legend').waitFor()
     s.check(await page.getByLabel('Range up to now').inputValue() === '30m', 'the view has lost its range')
 
@@ -94,7 +103,7 @@ async function saved(s) {
     await fetch(path, { method: 'PUT', headers: { 'If-Match': '*' }, body: '{"panels": [{"title": "Theirs", "queries": ["1"]}]}' })
     await openForm()
     page.tolerant = true // The browser logs the refusal.
-    await press(page, button(page, 'Overwrite the view'))
+    await press(page, button(page, 'Overwrite the dashboard'))
     await page.getByText('after you opened it').waitFor()
     s.check((await (await fetch(path)).text()).includes('Theirs'), 'the work of somebody else is lost')
     await look.check('view-conflict')
@@ -102,14 +111,14 @@ async function saved(s) {
     await page.locator('.board .card', { hasText: 'Load of all' }).waitFor()
     page.tolerant = false
 
-    await press(page, link(page, 'Views'))
+    await press(page, link(page, 'Dashboards'))
     await press(page, button(page, `Rename ${name}`))
     await fill(page, 'New name', `Store ${look.name}`)
     await look.check('view-list')
     await press(page, button(page, 'Rename'))
     if (look.phone) return link(page, 'Store phone').waitFor()
     await press(page, button(page, 'Delete Store desk'))
-    await press(page, button(page, 'Delete the view'))
+    await press(page, button(page, 'Delete the dashboard'))
     await page.getByText('“Store desk” is deleted.').waitFor()
   })
 }
@@ -124,7 +133,7 @@ async function incident(s) {
     await says(page, 'Targets', /1 of 1 target down/)
     await says(page, 'Writes', /per second[^]*1 sample refused/)
     await link(page, 'Store phone').waitFor()
-    s.check(await page.getByText('First steps').count() === 0, 'a server with samples shows the first steps')
+    s.check(await page.getByText('First steps').count() === 0, 'a server with a target shows the first steps')
     await agreesWithStatus(s, page)
     await look.check('home-incident')
 
@@ -150,7 +159,7 @@ async function incident(s) {
 }
 
 export async function home(s) {
-  await withServer(s, {}, [fresh])
+  await withServer(s, {}, [fresh, withoutTargets])
   const files = {
     'varve.yml': `global: {scrape_interval: 1s, evaluation_interval: 1s}
 rule_files: [rules.yml]

@@ -69,8 +69,8 @@ async function selector(s, page) {
 
 async function preview(page, text) {
   await page.getByLabel('Series', { exact: true }).fill(text)
-  await page.getByRole('button', { name: 'What would go?' }).click()
-  const shown = page.getByRole('region', { name: 'What would go' })
+  await page.getByRole('button', { name: 'Preview deletion' }).click()
+  const shown = page.getByRole('region', { name: 'Deletion preview' })
   await shown.waitFor()
   return shown
 }
@@ -105,7 +105,7 @@ async function deletion(s, page) {
   const facts = await (await preview(page, 'depot_celsius')).locator('dd').allInnerTexts()
   s.check(facts[0] === '6' && facts[1] === '2,160' && /KiB$/.test(facts[2]), `the preview says ${facts}`)
   const deleted = page.waitForRequest(/delete_series/)
-  await page.getByRole('button', { name: /6 series for good/ }).click()
+  await page.getByRole('button', { name: /6 series permanently/ }).click()
   s.check((await counted).postData() === (await deleted).postData(), 'the deletion has another range than its preview')
   await page.getByRole('region', { name: 'Deletions' }).getByText('2,160 of 6 series').waitFor()
   s.check((await (await preview(page, 'depot_celsius')).getByRole('button').count()) === 0, 'a deletion of nothing is offered')

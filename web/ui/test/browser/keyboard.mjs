@@ -29,7 +29,7 @@ async function queries(s) {
   await s.go(page, '#/query?e0=&from=now-1h')
   await page.locator('.cm-content').waitFor()
   const way = await walk(s, page, /^Expression 1$/)
-  s.check(way[0].startsWith('To the content'), `the first stop is ${way[0]}`)
+  s.check(way[0].startsWith('Skip to content'), `the first stop is ${way[0]}`)
   for (const stop of ['Query', 'System', 'Time zone', 'Colours', 'Earlier', 'Range up to now', 'Zoom out', 'Run all']) s.check(way.includes(stop), `Tab passes ${stop} by: ${way.join(', ')}`)
   s.check(/^From/.test(way.find((n) => n.startsWith('From')) ?? ''), 'Tab passes From by')
 
@@ -99,12 +99,12 @@ async function others(s) {
 
   await s.go(page, '#/storage')
   await page.getByRole('region', { name: 'Partitions' }).waitFor()
-  await walk(s, page, /^What would go now\?$/)
+  await walk(s, page, /^Deletion preview now\?$/)
   await page.keyboard.press('Enter')
   await page.getByRole('region', { name: 'Retention' }).locator('tbody tr').first().waitFor()
   await walk(s, page, /^Series/)
   await page.keyboard.type('shop_queue_length')
-  await walk(s, page, /^What would go\?$/)
+  await walk(s, page, /^Deletion preview\?$/)
   await page.keyboard.press('Enter')
   await page.getByRole('button', { name: /Delete samples of 4 series/ }).waitFor()
 

@@ -46,7 +46,7 @@ export async function manual(s) {
       await page.goBack()
       await hit.waitFor()
       await search('<b>xyzzy & (')
-      await page.getByText('No section has all of these words').waitFor()
+      await page.getByText('No section matches').waitFor()
     }, { at })
   }])
 }

@@ -46,7 +46,7 @@ export const pages = {
 const prepare = {
   async storage(page) {
     await page.getByLabel('Other policies').fill('- {match: demo_old, keep: 1d}\n- {match: \'{__name__=~"shop_.*"}\', keep: 2d}')
-    await page.getByRole('button', { name: 'What would go by these?' }).click()
+    await page.getByRole('button', { name: 'Preview these policies' }).click()
     await page.getByRole('region', { name: 'Retention' }).locator('tbody tr').first().waitFor()
   },
   async queries(page, s) {

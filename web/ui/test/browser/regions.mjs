@@ -83,7 +83,7 @@ async function cutAndMend(eu, us, between) {
     await ask(region, 'POST', 'kv/commands/redis:0', JSON.stringify([['HSET', 'basket', 'note', value], ['HINCRBY', 'basket', 'items', 2]]))
   }
   await ask(eu, 'POST', 'api/v1/admin/tsdb/delete_series?match[]=unwanted')
-  await row(page, 'Deletions that wait', 'anonymous us')
+  await row(page, 'Pending deletions', 'anonymous us')
   await row(page, 'Peers', /^us unreachable – .* 2\d{3}-.*: \w+/)
   await row(page, 'Keyspaces', /^carts other keys eu and us none [1-9]\d* \d+ unreachable/)
   await inspect(eu, 'regions-cut', '#/regions', '.listing td')
@@ -101,7 +101,7 @@ async function cutAndMend(eu, us, between) {
   for (const site of ['eu', 'us']) await row(basket, 'Concurrent values', new RegExp(`^${site} shown .* items adds 2`))
   await inspect(eu, 'versions', '#/keyspaces?keyspace=redis:0&key=basket', '.listing td')
   page.tolerant = true
-  for (const [name, text] of [['absent', 'There is nothing like that'], ['..', 'A browser cannot ask']]) {
+  for (const [name, text] of [['absent', 'Not found'], ['..', 'A browser cannot ask']]) {
     await page.getByRole('textbox', { name: 'Key' }).fill(name)
     await page.getByRole('button', { name: 'Show' }).click()
     await page.getByText(text).waitFor()

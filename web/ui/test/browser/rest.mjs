@@ -57,8 +57,8 @@ async function targets(s) {
 async function storage(s) {
   const page = await s.open()
   await s.go(page, '#/storage')
-  await page.getByRole('button', { name: 'Seal now' }).click()
-  await page.getByText('samples sealed').waitFor()
+  await page.getByRole('button', { name: 'Compact now' }).click()
+  await page.getByText('samples compacted').waitFor()
   await fetch(s.base + 'api/v1/admin/tsdb/downsample', { method: 'POST' }) // the job takes up to a minute to begin
   await page.locator('.lanes .lane').nth(3).waitFor()
   s.check((await page.locator('.remarks li').count()) > 2, 'nothing is said of health')
@@ -66,23 +66,23 @@ async function storage(s) {
 
   // Deleting a series, after a look.
   await page.getByLabel('Series', { exact: true }).fill('go_gc_duration_seconds_count')
-  await page.getByRole('button', { name: 'What would go?' }).click()
+  await page.getByRole('button', { name: 'Preview deletion' }).click()
   await page.getByRole('button', { name: /for good/ }).click()
   await page.getByRole('region', { name: 'Deletions' }).getByText('done').first().waitFor()
 
   // What retention would remove: by the policies in force, by others, by a mistake.
   const retention = page.getByRole('region', { name: 'Retention' })
-  await page.getByRole('button', { name: 'What would go now?' }).click()
+  await page.getByRole('button', { name: 'Preview retention' }).click()
   await retention.getByText('all series').waitFor()
   s.check((await retention.locator('tbody tr').count()) === 1, 'the policies in force are not one')
   await page.getByLabel('Other policies').fill('- {match: demo_old, keep: 1d}')
-  await page.getByRole('button', { name: 'What would go by these?' }).click()
+  await page.getByRole('button', { name: 'Preview these policies' }).click()
   await retention.getByText('demo_old').waitFor()
   const cells = await retention.locator('tbody tr').first().locator('td').allInnerTexts()
   s.check(cells.slice(0, 2).join() === 'demo_old,1d' && Number(cells[4]) >= 1, `the policy says ${cells.join()}`)
   page.tolerant = true
   await page.getByLabel('Other policies').fill('- {match: up, keep: 0}')
-  await page.getByRole('button', { name: 'What would go by these?' }).click()
+  await page.getByRole('button', { name: 'Preview these policies' }).click()
   await page.getByText('keeps nothing').waitFor()
   await page.context().close()
 }

@@ -106,7 +106,7 @@ async function watch(s, folder, keep) {
     await page.keyboard.press('Enter')
     await press(page, page.getByLabel('several or all'), 'Space')
     await push('Save…')
-    await field('Name of the view').fill('Queues')
+    await field('Dashboard name').fill('Queues')
     await page.keyboard.press('Enter')
     await page.getByRole('link', { name: 'Edit', exact: true }).waitFor()
     await page.getByRole('button', { name: 'instance: All' }).waitFor()

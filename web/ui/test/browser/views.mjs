@@ -57,7 +57,7 @@ async function hosts(s) {
 
     await press(page, link(page, 'Edit a copy'))
     await press(page, button(page, 'Save…'))
-    await type(page, page, 'Name of the view', 'Copy')
+    await type(page, page, 'Dashboard name', 'Copy')
     await link(page, 'Edit').waitFor()
     await page.getByLabel('instance', { exact: true }).selectOption('web-5:9100')
     await eventually(load, /1m\s+12\s/, 'another host in the copy')
@@ -86,7 +86,7 @@ async function byHand(s) {
     await counts(2)
     await look.check('view-forms')
     await press(page, button(page, 'Save…'))
-    await type(page, page, 'Name of the view', look.name)
+    await type(page, page, 'Dashboard name', look.name)
     await link(page, 'Edit').waitFor()
     await press(page, button(page, 'instance: All'))
     await press(page, page.getByLabel(odd, { exact: true }), 'Space')

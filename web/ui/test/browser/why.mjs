@@ -46,11 +46,11 @@ async function fill(at) {
 
 async function targets(s, at, page, look) {
   await s.go(page, '#/targets', at)
-  await page.getByText('Relabelling leaves no target.').waitFor()
+  await page.getByText('Relabeling leaves no target.').waitFor()
   await page.getByText('Discovery has found no valid target.').waitFor()
   const fits = await page.locator('table.targets').evaluate((table) => table.offsetWidth <= table.parentElement.clientWidth + 1)
   s.check(fits, 'a long address pushes the error beyond the edge')
-  await press(page, page.getByRole('button', { name: /^Relabelling of http.*token/ }))
+  await press(page, page.getByRole('button', { name: /^Relabeling of http.*token/ }))
   await page.getByText('Sets team="core"').waitFor()
   s.check(!(await page.content()).includes('opensesame'), 'an active target shows a token')
   await look.check('why-jobs')
@@ -60,7 +60,7 @@ async function targets(s, at, page, look) {
   await page.getByLabel('Search dropped targets').fill('pod_name=cart-9998')
   await page.getByRole('button', { name: 'Rule 3 drops 1', exact: true }).waitFor()
   await page.reload()
-  await press(page, page.getByRole('button', { name: 'Relabelling of 127.0.0.1:19998' }))
+  await press(page, page.getByRole('button', { name: 'Relabeling of 127.0.0.1:19998' }))
   await page.getByText('Drops the target: env is "prod", which does not match "production".').waitFor()
   s.check(!(await page.content()).includes('opensesame'), 'a dropped target shows a token')
   await look.check('why-dropped')

@@ -89,7 +89,7 @@ export function OneDocument({ view, turn, onChange }: { view: Finding; turn: num
   )
 }
 
-const types = <p class="note">Other types than JSON’s: {'{"$numberLong": "5"}, {"$date": "2026-01-31T19:40:00Z"}, {"$oid": "…"}'}.</p>
+const types = <p class="note">Types that JSON lacks: {'{"$numberLong": "5"}, {"$date": "2026-01-31T19:40:00Z"}, {"$oid": "…"}'}.</p>
 
 function ChangeDocument({ view, deletes, stored, onClose }: { view: Finding; deletes: boolean; stored: Stored; onClose(done: boolean): void }) {
   const [text, setText] = useState(() => shownText(stored))
@@ -99,7 +99,7 @@ function ChangeDocument({ view, deletes, stored, onClose }: { view: Finding; del
       throw e instanceof ApiError && e.status === 412 ? new ApiError('nothing was written: it has changed since it was read', e.kind, 412) : e
     })
   }
-  if (deletes) return <Ask title="Delete the document" question={`Delete ${which}?`} verb="Delete for good" danger act={send('DELETE')} onClose={onClose} />
+  if (deletes) return <Ask title="Delete the document" question={`Delete ${which}?`} verb="Delete permanently" danger act={send('DELETE')} onClose={onClose} />
   return (
     <Ask title="Edit the document" question={`Replace ${which}?`} verb="Replace" act={send('PUT', text)} onClose={onClose}>
       <Field label="Document" value={text} set={setText} rows={16} required />
@@ -112,7 +112,7 @@ export function NewDocument({ collection: first, onClose }: { collection: string
   const [collection, setCollection] = useState(first)
   const [text, setText] = useState('')
   const insert = async () => {
-    if (!text.trim().startsWith('{')) throw new ApiError('a document stands in braces', 'bad_data', 400)
+    if (!text.trim().startsWith('{')) throw new ApiError('a document must be a JSON object', 'bad_data', 400)
     const answer = await (await askKV(collectionPath(collection), { method: 'POST', body: text })).text()
     location.assign(documentsLink({ collection, id: member(answer, '_id') }))
   }

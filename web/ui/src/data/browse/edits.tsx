@@ -67,7 +67,7 @@ export function Change({ view, wish: { op, shown, element }, onClose }: Props) {
       )
     }
     case 'delete':
-      return <Ask title="Delete the key" verb="Delete for good" danger {...send(() => ({ etag }))}
+      return <Ask title="Delete the key" verb="Delete permanently" danger {...send(() => ({ etag }))}
         question={`Delete ${place(view)}, a ${kindName(type)} of ${sizeText(type, shown.size)}?${hidden}`} />
     case 'add_element':
       return <Ask title={`Add ${/^e/.test(one) ? 'an' : 'a'} ${one}`} verb="Add" question={`Add this ${one} to ${place(view)}?`}
@@ -76,8 +76,8 @@ export function Change({ view, wish: { op, shown, element }, onClose }: Props) {
       return <Ask title={`Edit the ${one}`} verb="Replace" question={`Change ${part}?`}
         {...send(() => ({ ...seen, value64: value.edit().value64 }))}>{value.fields}</Ask>
     case 'delete_element':
-      return <Ask title={`Remove the ${one}`} verb="Remove for good" danger {...send(() => seen)}
-        question={`Remove ${part}?${shown.size === 1 && type !== 'stream' ? ' The key goes with it.' : ''}`} />
+      return <Ask title={`Remove the ${one}`} verb="Remove permanently" danger {...send(() => seen)}
+        question={`Remove ${part}?${shown.size === 1 && type !== 'stream' ? ' This also deletes the key.' : ''}`} />
   }
 }
 
@@ -94,7 +94,7 @@ export function NewKey({ view, onClose }: { view: View; onClose(created?: View):
   const created = { space, key: escape(unescape(key)) }
   const act = () => editKey(space, key, { op: 'create', type, ttl: ttl.trim(), content_type: typed ? contentType.trim() : '', ...value.edit() })
   return (
-    <Ask title="New key" verb="Create" question={`Create ${place(created)}? A key that exists stays as it is.`} act={act}
+    <Ask title="New key" verb="Create" question={`Create ${place(created)}? An existing key is not overwritten.`} act={act}
       onClose={(done) => onClose(done ? created : undefined)}>
       <Field label="Key" value={key} set={setKey} required />
       {view.space !== etcd && <Field label="In keyspace" value={space} set={setSpace} hint="a new name creates one on disk" required />}

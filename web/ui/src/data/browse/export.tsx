@@ -9,8 +9,8 @@ import { askQuery, type Finding } from './document'
 export async function fetchExport(view: Finding, format: 'json' | 'csv', signal: AbortSignal) {
   const response = await askQuery(view, '_export', { format, whole: 'true', canonical: format === 'json' ? 'true' : '' }, signal)
   const file = await response.blob().catch(() => {
-    const advice = "The server's log has the reason, unless the network failed or the browser had no room. Try varve docs export."
-    throw new ApiError(`The export broke off, so no file was saved. ${advice}`, 'network', 0)
+    const advice = "The server's log has the reason, unless the network failed or the browser ran out of space. Try varve docs export."
+    throw new ApiError(`The export was interrupted, so no file was saved. ${advice}`, 'network', 0)
   })
   return { file, warning: response.headers.get('Varve-Warning') }
 }

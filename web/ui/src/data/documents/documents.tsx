@@ -116,7 +116,7 @@ function schemaText({ schema, migration: m }: Collection): string {
 
 function Indexes({ collection: c }: { collection: Collection }) {
   return (
-    <Card title={`Indexes of ${c.name}`} aside={<span class="note">Uses count since the server's start.</span>}>
+    <Card title={`Indexes of ${c.name}`} aside={<span class="note">Uses are counted since the server started.</span>}>
       <table class="result stacked-rows" aria-label="Indexes">
         <thead><tr><th>Index</th><th class="number">Uses</th><th>Key</th><th>State</th><th class="number">Entries</th><th class="number">Size</th></tr></thead>
         <tbody>

@@ -71,7 +71,7 @@ export function Policies() {
       {!data && !error && <Loading />}
       {data && (data.spaces.length === 0 ? <p class="empty">There is none yet. The first PUT to /kv/v1/NAME/KEY creates one.</p> : (
         <table class="result stacked-rows" aria-label="Policies">
-          <thead><tr><th>Keyspace</th><th>Engine</th><th class="number">Keys</th><th class="number">Size</th>{placed && <th>Lies on</th>}<th>Policy</th></tr></thead>
+          <thead><tr><th>Keyspace</th><th>Engine</th><th class="number">Keys</th><th class="number">Size</th>{placed && <th>Stored on</th>}<th>Policy</th></tr></thead>
           <tbody>
             {data.spaces.map((s) => (
               <tr key={s.name}>
@@ -79,7 +79,7 @@ export function Policies() {
                 <td data-label="Engine">{s.policy?.engine}</td>
                 <td class="number" data-label="Keys">{s.size && roughly(s.size, 'keys')}</td>
                 <td class="number" data-label="Size">{s.size && roughly(s.size, 'bytes')}</td>
-                {placed && <td data-label="Lies on">{s.shards ? partsText(s.shards) : 'shard 1'}{s.moving && ', moving'}</td>}
+                {placed && <td data-label="Stored on">{s.shards ? partsText(s.shards) : 'shard 1'}{s.moving && ', moving'}</td>}
                 <td class={s.error ? 'line reason' : 'line'}>
                   {visible(s.error ?? (s.declared ? policyText(s.policy ?? {}) : 'not declared'))}
                   {s.policy?.rules?.map(({ prefix, ...rule }) => <div key={prefix} class="setting">prefix {quoted(prefix)}: {policyText(rule)}</div>)}

@@ -83,7 +83,7 @@ function Served({ status, name }: { status: Status; name: string }) {
 
 function Overview({ all, chosen }: { all: Keyspace[]; chosen?: Keyspace }) {
   return (
-    <Card title="Keyspaces in memory" aside={<span class="note">Hits, expiries and evictions count since this node began to serve.</span>}>
+    <Card title="Keyspaces in memory" aside={<span class="note">Hits, expiries and evictions are counted since this node began to serve.</span>}>
       <table class="result stacked-rows keyspaces" aria-label="Keyspaces">
         <thead><tr><th>Keyspace</th><th>Durability</th><th>Eviction</th>{['Memory', 'Keys', 'With expiry', 'Hit rate', 'Expired', 'Evicted'].map((name) => <th key={name} class="number">{name}</th>)}</tr></thead>
         <tbody>

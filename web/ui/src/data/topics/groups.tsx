@@ -25,7 +25,7 @@ export function Groups({ topic, chosen, onChanged }: { topic: Topic; chosen: str
   ]
   const create = ({ name, after }: Record<string, string>) => send('PUT', path(topic.name, name), { after })
   const aside = (
-    <Action name="New group" confirm="Create group" effect="A group that exists stays as it is." run={create} onDone={onChanged}>
+    <Action name="New group" confirm="Create group" effect="An existing group is not changed." run={create} onDone={onChanged}>
       <label>Name <input name="name" required spellcheck={false} autocapitalize="off" /></label>
       <label>It gets <select name="after"><option value="start">all stored messages</option><option value="end">only new messages</option></select></label>
     </Action>
@@ -60,9 +60,9 @@ function GroupView({ topic, name, onChanged }: { topic: Topic; name: string; onC
   const aside = (
     <div class="toolbar">
       {topic.settings && <a class="button" href={queryLink([graph('lag'), graph('pending')])}>Graph</a>}
-      <Action name="Delete group" confirm="Delete for good" danger run={() => send('DELETE', path(topic.name, name))}
+      <Action name="Delete group" confirm="Delete permanently" danger run={() => send('DELETE', path(topic.name, name))}
         onDone={() => { location.replace(link({ topic: topic.name })); onChanged() }}
-        effect={`This deletes the group ${name} with its place in the topic and ${counted(group.pending, 'pending message')}. The topic keeps its messages.`} />
+        effect={`This deletes the group ${name} with its offset in the topic and ${counted(group.pending, 'pending message')}. The topic keeps its messages.`} />
     </div>
   )
   return (
@@ -93,7 +93,7 @@ function PendingRow({ topic, group, pending: p, onDone }: { topic: string; group
         </span>
         <Action name="Return" confirm="Return to the group" run={settle('nack')} onDone={onDone}
           effect={`The next consumer of ${group} gets ${p.id} at once. After its last delivery it becomes a dead letter instead.`} />
-        <Action name="Acknowledge" confirm="Acknowledge for good" danger run={settle('ack')} onDone={onDone}
+        <Action name="Acknowledge" confirm="Acknowledge permanently" danger run={settle('ack')} onDone={onDone}
           effect={`The group ${group} never gets ${p.id} again, whether or not a consumer has processed it.`} />
       </header>
     </div>

@@ -20,7 +20,7 @@ export function TopicView({ name, parameters }: { name: string; parameters: URLS
           <>
             <Publish topic={topic} onDone={again} />
             <Configure topic={topic} onDone={again} />
-            <Action name="Delete topic" confirm="Delete for good" danger run={remove} onDone={() => location.replace(link({}))}
+            <Action name="Delete topic" confirm="Delete permanently" danger run={remove} onDone={() => location.replace(link({}))}
               effect={`This deletes ${name} with ${counted(topic.length, 'message')} and ${counted(topic.groups.length, 'group')}. It cannot be undone.`} />
           </>
         )}
@@ -29,7 +29,7 @@ export function TopicView({ name, parameters }: { name: string; parameters: URLS
       {!topic ? !error && <p class="empty">Loading…</p> : (
         <>
           <Facts rows={[
-            ['Messages', count(topic.length)], ['Size', formatNumber(topic.bytes, 'bytes', 3)], ['Ever published', count(topic.published)],
+            ['Messages', count(topic.length)], ['Size', formatNumber(topic.bytes, 'bytes', 3)], ['Total published', count(topic.published)],
             ['Dead letters', deadLetter ? <a href={link({ topic: name, show: 'dead' })}>{count(topic.dead_letters ?? 0)}</a> : 'off'],
           ]} />
           <p class="note">{visible(describe(topic.settings))}</p>

@@ -122,8 +122,8 @@ function InMemory({ limit, choose }: { limit: number; choose(changed: Partial<Ch
           <Card title="Labels with the most new values (estimate)"><Bars unit="new values" rows={born.valuesCreatedByLabelName} onPick={toLabel} /></Card>
           <Card title="New in the last hour, by label pair (estimate)"><Bars unit="new series" rows={born.seriesCreatedByLabelValuePair} onPick={(p) => void toPair(p)} /></Card>
         </>}
-        <Card title="Encoded samples by metric, all sealed days, without index" class="whole">
-          {bytes.length === 0 && <p class="note">{(access && ofNode(access, 'These are')) || 'Counted of sealed partitions.'}</p>}
+        <Card title="Encoded samples by metric, all compacted days, without index" class="whole">
+          {bytes.length === 0 && <p class="note">{(access && ofNode(access, 'These are')) || 'Only compacted partitions are counted.'}</p>}
           {access?.wholeNode && <Bars unit="bytes" rows={bytes.slice(0, limit).map((r) => ({ ...r, text: formatNumber(r.value, 'bytes') }))} onPick={toDay} />}
         </Card>
       </div>

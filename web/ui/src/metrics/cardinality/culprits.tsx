@@ -21,7 +21,7 @@ function Culprit({ figure, text, tenant, since, details = [], rule, advice }: Fi
   const [utc] = useUTC()
   const facts = [tenant && tenant !== 'anonymous' && `tenant ${tenant}`, since && `since ${formatTime(Date.parse(since), utc)}`]
   return (
-    <Card title={figure ?? 'Explosions are not known'} class="culprit" aside={<span class="note">{facts.filter(Boolean).join(', ')}</span>}>
+    <Card title={figure ?? 'The list of cardinality explosions did not load'} class="culprit" aside={<span class="note">{facts.filter(Boolean).join(', ')}</span>}>
       <p><strong>{visible(text)}</strong></p>
       {details.map((d) => <p key={d.text}>{visible(d.text)}</p>)}
       {rule && <pre class="drop-rule">- {rule}</pre>}

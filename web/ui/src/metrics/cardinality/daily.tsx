@@ -106,7 +106,7 @@ function Report({ report, choices, choose }: Chooser & { report: UsageReport }) 
       <p class="note">
         {compared && `The largest changes from ${report.compare} come first. `}Choose a name to look inside it.
         Bytes here are estimates of samples and index. Unlike the bars, they count what is still in memory, and no downsampled copies.
-        They shrink when a day is sealed.
+        They shrink when a day is compacted.
       </p>
     </>
   )

@@ -72,7 +72,7 @@ export function measured(expr: string, { query }: Finding): string | undefined {
 // nowhere says why the leads are not called causes.
 export function nowhere(expression: Finding | null): string {
   if (!expression) return 'There are no values to compare.'
-  if (expression.daily) return 'The change is a daily one, so these are leads and not causes.'
+  if (expression.daily) return 'This change happens every day, so these are leads and not causes.'
   return 'The expression does not stand out from its noise, so these are leads and not causes.'
 }
 

@@ -78,7 +78,7 @@ function Search({ parameters }: { parameters: URLSearchParams }) {
           <Long text={expr} />
           {report?.expression && (
             <p>
-              {report.onset && <b>The change shows from {clock(report.onset, report, utc)}. </b>}
+              {report.onset && <b>The change began at {clock(report.onset, report, utc)}. </b>}
               <Sentence finding={report.expression} report={report} />{report.expression.daily && ' It did the same a day earlier.'}
             </p>
           )}
@@ -107,14 +107,14 @@ function Search({ parameters }: { parameters: URLSearchParams }) {
           )}
           {parts.alternatives.length > 0 && (
             <Findings title="Next best labels" list={parts.alternatives} report={report} none=""
-              caveat={parts.causes.length > 0 ? 'Check these if the labels above seem too wide or too narrow. They are no further causes.' : nowhere(report.expression)} />
+              caveat={parts.causes.length > 0 ? 'Check these if the labels above seem too wide or too narrow. They describe the same cause.' : nowhere(report.expression)} />
           )}
           <RecordedNames expr={expr} onExpand={(text) => { location.hash = linkWith('expr', text) }} />
           <Findings title="What else changed" list={parts.others} report={report} none="No other metric stands out." />
           {parts.daily.length > 0 && (
             <details open={report.expression?.daily}>
               <summary>{counted(parts.daily.length, 'change')} that also happened a day earlier</summary>
-              <Findings title="As a day earlier" list={parts.daily} report={report} none="" />
+              <Findings title="Also a day earlier" list={parts.daily} report={report} none="" />
             </details>
           )}
           {report.remarks?.map((text) => <p key={text} class="note">{visible(text)}</p>)}

@@ -42,7 +42,7 @@ export function Preview({ expr, period, ranked, onZoom }: Props) {
       {warnings}
       <chart.Chart times={drawn.times} lines={drawn.lines} heat={null} drawing="lines" unit={drawn.lines[0].unit}
         gaps={gapsOf([data])} utc={utc} dark={isDark(theme)} onZoom={onZoom} />
-      {drawn.lines.length === seriesShown && <p class="note">The {ranked ? 'oddest' : 'first'} {seriesShown} series.</p>}
+      {drawn.lines.length === seriesShown && <p class="note">The {ranked ? `${seriesShown} most unusual` : `first ${seriesShown}`} series.</p>}
     </>
   )
 }

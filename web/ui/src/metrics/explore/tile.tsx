@@ -117,7 +117,7 @@ function Values({ picture: { lines, cut }, label, unit, onValue, onOpen }: Value
       })}
       {lines.length > linesDrawn && (
         <button type="button" class="more" onClick={onOpen}>
-          The {linesDrawn} oddest of {cut ? 'all' : lines.length} values. Show all
+          The {linesDrawn} most unusual of {cut ? 'all' : lines.length} values. Show all
         </button>
       )}
     </div>

@@ -22,7 +22,7 @@ export function Progress({ exprs }: { exprs: string[] }) {
         if (!mine) return
         setId(String(mine.id))
         const [done, total] = [Number(mine.seriesDone ?? 0), Number(mine.seriesTotal ?? 0)]
-        setText(mine.phase === 'queued' ? 'waits for its turn' : `${counted(Number(mine.samples ?? 0), 'sample')}${total > 0 ? `, ${Math.floor((done / total) * 100)} % of ${count(total)} series` : ''}`)
+        setText(mine.phase === 'queued' ? 'queued' : `${counted(Number(mine.samples ?? 0), 'sample')}${total > 0 ? `, ${Math.floor((done / total) * 100)} % of ${count(total)} series` : ''}`)
       } catch {
         // The next turn tells.
       }
@@ -32,7 +32,7 @@ export function Progress({ exprs }: { exprs: string[] }) {
   return (
     <span class="cost" role="status">
       <span class="spinner" /> {text || 'running'}
-      {id !== null && access && against(access) === '' && <button type="button" class="link" onClick={() => void remove('status/active_queries', { id }).catch(() => undefined)}>end it on the server</button>}
+      {id !== null && access && against(access) === '' && <button type="button" class="link" onClick={() => void remove('status/active_queries', { id }).catch(() => undefined)}>cancel it on the server</button>}
     </span>
   )
 }

@@ -40,7 +40,7 @@ export function VariablesForm({ all, onChange }: { all: Variable[]; onChange(nex
         )
       })}
       <button type="button" disabled={all.length >= variablesMax} onClick={() => onChange([...all, { name: '', label: '', match: '' }])}>Add a variable</button>
-      {' '}<span class="note">A variable is a menu of a label’s values. A view may have {variablesMax}.</span>
+      {' '}<span class="note">A variable is a menu of a label’s values. A dashboard may have {variablesMax}.</span>
     </section>
   )
 }
@@ -71,7 +71,7 @@ export function StylesForm({ look, expressions, onChange }: { look: Look; expres
       })}
       {look.layout === 'columns' && (
         <div class="view-fields">
-          <Field label={`A row opens the view (${nodeView} is Node exporter)`} value={look.link} onSet={(link) => onChange({ link })} />
+          <Field label={`A row opens the dashboard (${nodeView} is Node exporter)`} value={look.link} onSet={(link) => onChange({ link })} />
         </div>
       )}
     </>

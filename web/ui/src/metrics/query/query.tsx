@@ -93,7 +93,7 @@ export function useTimes(state: QueryState, change: (next: QueryState, route?: t
 
   const toolbar = (more?: ComponentChildren, address = queryAddress) => (
     <>
-      <div class={unfolded ? 'toolbar times' : 'toolbar times folded'} role="group" aria-label="Range of time">
+      <div class={unfolded ? 'toolbar times' : 'toolbar times folded'} role="group" aria-label="Time range">
         <button type="button" title="Earlier" aria-label="Earlier" onClick={() => shift(-0.5)}>‹</button>
         <select aria-label="Range up to now" value={ranges.includes(quick) ? quick : ''} onChange={(e) => e.currentTarget.value && setRange('now-' + e.currentTarget.value, 'now')}>
           <option value="" disabled>custom</option>
@@ -157,7 +157,7 @@ export function QueryPage({ route }: { route: Route }) {
     <>
       {toolbar(<>
         <button type="button" aria-expanded={defining} onClick={() => setDefining(!defining)}>Variables…</button>
-        {!restricted && <button type="button" ref={saver} title="Save as a view" aria-expanded={saving} onClick={() => setSaving(!saving)}>Save…</button>}
+        {!restricted && <button type="button" ref={saver} title="Save as a dashboard" aria-expanded={saving} onClick={() => setSaving(!saving)}>Save…</button>}
       </>)}
       {saving && <SaveForm state={state} onChange={change} onClose={closeForm} />}
       <Problem error={forms.error} />

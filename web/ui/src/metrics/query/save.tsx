@@ -47,9 +47,9 @@ export function SaveForm({ state, onChange, onClose }: Props) {
   }
   const retitle = (i: number, title: string) => onChange({ ...state, panels: state.panels.with(i, { ...state.panels[i], title }) })
   return (
-    <form class="card saving" aria-label="Save as a view" onSubmit={submit} onKeyDown={(e) => e.key === 'Escape' && onClose()}>
+    <form class="card saving" aria-label="Save as a dashboard" onSubmit={submit} onKeyDown={(e) => e.key === 'Escape' && onClose()}>
       <label>
-        <b>Name of the view</b>
+        <b>Dashboard name</b>
         <input ref={field} required maxLength={nameMax} value={text} onInput={(e) => { setText(e.currentTarget.value); setOther(undefined) }} />
       </label>
       {state.panels.map((p, i) => p.expr.trim() !== '' && (
@@ -67,9 +67,9 @@ export function SaveForm({ state, onChange, onClose }: Props) {
       {other && (
         <div class="problem" role="alert">
           <b>Not saved</b>
-          {other === 'deleted' ? <span>Somebody has deleted or renamed this view since you opened it.</span> : (
+          {other === 'deleted' ? <span>Somebody has deleted or renamed this dashboard since you opened it.</span> : (
             <span>
-              {visible(other.author || 'Somebody')} saved {own ? 'this view' : 'a view with this name'} at {toSecond(utc)(other.changed!)}
+              {visible(other.author || 'Somebody')} saved {own ? 'this dashboard' : 'a dashboard with this name'} at {toSecond(utc)(other.changed!)}
               {own ? ', after you opened it' : ''}. <a href={viewLink(name)} target="_blank">Look at it</a>, or choose another name.
             </span>
           )}
@@ -79,7 +79,7 @@ export function SaveForm({ state, onChange, onClose }: Props) {
         </div>
       )}
       <div class="toolbar">
-        <button type="submit" class="primary" disabled={fault !== ''}>{own ? 'Overwrite the view' : 'Save the view'}</button>
+        <button type="submit" class="primary" disabled={fault !== ''}>{own ? 'Overwrite the dashboard' : 'Save the dashboard'}</button>
         <button type="button" onClick={onClose}>Cancel</button>
         <span class="note" role="status">
           {fault || `It opens with the range ${shownTime(state.from, utc)} to ${shownTime(state.to, utc)}, for all users of this tenant.`}

@@ -44,7 +44,7 @@ export function Dropped({ job, search, rule, onChange }: Props) {
           )
         })}
       </ul>
-      {data && matching === 0 && <p class="empty">No dropped target is like that. The search minds upper and lower case.</p>}
+      {data && matching === 0 && <p class="empty">No dropped target matches. The search is case-sensitive.</p>}
       {data && data.targets.length > 0 && (
         <div class="scroll" tabIndex={0} role="region" aria-label="Dropped targets">
           <table class="result stacked-rows wrapped">

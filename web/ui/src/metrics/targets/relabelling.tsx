@@ -112,8 +112,8 @@ export function TargetRow({ job, discovered, name, columns, children }: RowProps
       <tr class={open ? 'opened' : undefined}>
         {children}
         <td class="number">
-          <button type="button" class="small" aria-label={`Relabelling of ${name}`} aria-expanded={open} onClick={() => setOpen(!open)}>
-            Relabelling
+          <button type="button" class="small" aria-label={`Relabeling of ${name}`} aria-expanded={open} onClick={() => setOpen(!open)}>
+            Relabeling
           </button>
         </td>
       </tr>

@@ -108,7 +108,7 @@ function Jobs({ jobs, targets, current }: { jobs: Job[]; targets: Scraped[]; cur
   const remark = (r: Job & { active: number }) => {
     if (r.active > 0) return ''
     if (r.dropped === 0) return 'Discovery has found no valid target.'
-    return <>Relabelling leaves no target. {r.scrapePool !== current && <a href={address(r.scrapePool)}>See why</a>}</>
+    return <>Relabeling leaves no target. {r.scrapePool !== current && <a href={address(r.scrapePool)}>See why</a>}</>
   }
   return (
     <Card title="Jobs" class="scrape-jobs" aside={current !== '' && <a href="#/targets">All jobs</a>}>
@@ -140,7 +140,7 @@ function Active({ all, filters, onChange }: { all: Scraped[]; filters: Filters; 
         </select>
         <input aria-label="Search targets" placeholder="address, label, error" value={filters.search} onInput={(e) => show({ search: e.currentTarget.value })} />
       </span>}>
-      {shown.length === 0 && <p class="empty">No target is like that.</p>}
+      {shown.length === 0 && <p class="empty">No target matches.</p>}
       {shown.length > 0 && (
         <div class="scroll" tabIndex={0} role="region" aria-label="Targets">
           <table class="result stacked-rows targets">

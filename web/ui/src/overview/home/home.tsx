@@ -73,8 +73,8 @@ function Views() {
   const { data, error } = useData('views', listViews, 6 * refreshMs)
   const all = (data?.views ?? []).toSorted((a, b) => b.version - a.version)
   return (
-    <section class="card tile none shelf" aria-label="Views">
-      <header><h2><a href="#/views">Views</a></h2></header>
+    <section class="card tile none shelf" aria-label="Dashboards">
+      <header><h2><a href="#/views">Dashboards</a></h2></header>
       <ul>
         <li><a href={hostsViewLink}>All hosts</a></li>
         <li><a href={nodeViewLink}>Node exporter</a></li>
@@ -82,7 +82,7 @@ function Views() {
         {all.slice(0, viewsMax).map((v) => <li key={v.name}><a href={viewLink(v.name)}>{visible(v.name)}</a></li>)}
         {all.length > viewsMax && <li>and {count(all.length - viewsMax)} more</li>}
       </ul>
-      {error && <p class="note">The saved views are not known: {visible(error.message)}</p>}
+      {error && <p class="note">The saved dashboards did not load: {visible(error.message)}</p>}
       {data && all.length === 0 && <p class="note">Save graphs of the Query page to find them here.</p>}
     </section>
   )

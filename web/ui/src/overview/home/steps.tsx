@@ -1,4 +1,4 @@
-// What to do first with a server that has no samples but its own.
+// What to do first with a server that has no target but itself. A sample that was sent by hand does not hide it.
 
 import { get } from '../../shared/api'
 import { Card, useData } from '../../shared/parts'
@@ -7,7 +7,7 @@ import { useStored } from '../../shared/store'
 export function FirstSteps() {
   const [hidden, setHidden] = useStored('stepsHidden', false)
   const { data: fresh } = useData(hidden ? undefined : 'fresh', async (signal) => {
-    const { data } = await get<unknown[]>('series', { 'match[]': '{__name__=~".+", job!="varve"}', limit: 1 }, signal)
+    const { data } = await get<unknown[]>('series', { 'match[]': 'up{job!="varve"}', limit: 1 }, signal)
     return { data: data.length === 0 }
   })
   if (!fresh) return null

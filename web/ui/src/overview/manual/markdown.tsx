@@ -1,4 +1,4 @@
-// The Markdown that the manual uses, as elements. HTML in a page stays text, apart from the anchor of a moved section.
+// The Markdown that the manual uses, as elements. HTML in a page stays text, apart from the anchor of a moved or renamed section.
 
 import { h, type ComponentChild } from 'preact'
 import { manualLink } from '../../shared/manuallinks'
@@ -7,7 +7,7 @@ import { manualLink } from '../../shared/manuallinks'
 export const anchor = (title: string) => title.toLowerCase().replace(/[^\p{L}\p{N} _-]/gu, '').replaceAll(' ', '-')
 
 // isPage tells the pages that the binary has.
-export const isPage = (page: string) => /^(README|alerts\.yml|(start|metrics|keys|operating|reference)\/[\w-]+)$/.test(page)
+export const isPage = (page: string) => /^(README|alerts\.yml|(start|metrics|keys|operating|reference|releases)\/\w[\w.-]*)$/.test(page)
 
 const repository = 'https://github.com/varve-db/varve/blob/main'
 
@@ -77,6 +77,11 @@ function block(lines: string[], page: string): ComponentChild {
   if (first[0] === '|') return table(take(lines, (line) => line[0] === '|'), page)
   if (bullet.test(first)) return <ul>{items(lines, bullet, page)}</ul>
   if (numbered.test(first)) return <ol start={parseInt(first)}>{items(lines, numbered, page)}</ol>
+  const renamed = /^<a id="([\w-]+)"><\/a>$/.exec(first)
+  if (renamed) {
+    lines.shift()
+    return <div class="renamed" id={`section-${renamed[1]}`} tabIndex={-1} />
+  }
   const moved = /^<a id="([\w-]+)"><\/a>(.+)/.exec(first)
   if (moved) {
     lines.shift()

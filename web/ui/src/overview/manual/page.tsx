@@ -78,8 +78,8 @@ function SearchField({ search }: { search: string }) {
 const hitsMax = 30
 
 function count(hits: number) {
-  if (hits === 0) return 'No section has all of these words. Try fewer or shorter words.'
-  if (hits > hitsMax) return `The best ${hitsMax} of ${hits} sections. Add a word to find fewer.`
+  if (hits === 0) return 'No section matches. Try other or shorter words.'
+  if (hits > hitsMax) return `The best ${hitsMax} of ${hits} sections`
   return hits === 1 ? '1 section' : `${hits} sections`
 }
 
@@ -102,6 +102,7 @@ function Found({ search }: { search: string }) {
             <li>
               <a href={manualLink(hit.page, hit.anchor)}>{hit.title === hit.pageTitle ? hit.title : `${hit.pageTitle} › ${hit.title}`}</a>
               <p>{excerpt(hit.text, words).map((piece, i) => (i % 2 ? <mark>{piece}</mark> : piece))}</p>
+              {hit.missing.length > 0 && <p class="note">Missing words: {hit.missing.join(', ')}</p>}
             </li>
           ))}
         </ol>

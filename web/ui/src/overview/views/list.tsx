@@ -20,15 +20,15 @@ export function ViewList() {
     setDone('')
     setFailed(undefined)
     await work.then(() => setDone(text), (e: Error) => setFailed(e instanceof ApiError && [404, 412].includes(e.status)
-      ? new ApiError('Somebody has changed this view meanwhile. The list shows its present state.', 'conflict', e.status) : e))
+      ? new ApiError('Somebody has changed this dashboard in the meantime. The list shows its current state.', 'conflict', e.status) : e))
     status.current?.focus()
     again()
   }
   const all = data?.views ?? []
   const shown = all.filter((v) => v.name.toLowerCase().includes(search.toLowerCase())).sort((a, b) => a.name.localeCompare(b.name))
-  const find = <input type="search" aria-label="Search views" placeholder="name" onInput={(e) => setSearch(e.currentTarget.value)} />
+  const find = <input type="search" aria-label="Search dashboards" placeholder="name" onInput={(e) => setSearch(e.currentTarget.value)} />
   return (
-    <Card title="Views" aside={(all.length > 8 || search !== '') && find}>
+    <Card title="Dashboards" aside={(all.length > 8 || search !== '') && find}>
       <Problem error={failed ?? error} />
       <ul class="views">
         <li><div><a href={hostsViewLink}>All hosts</a><span class="note">Built in: one table, with the worst host first</span></div></li>
@@ -37,7 +37,7 @@ export function ViewList() {
         {shown.map((v) => <Row key={`${v.version} ${v.name}`} view={v} refusal={refusal} act={act} />)}
       </ul>
       <p class="note" role="status" ref={status} tabIndex={-1}>
-        {done} {refusal || <>To make a view, draw its graphs on an <a href="#/query?e0=">empty Query page</a>, and press <b>Save…</b></>}
+        {done} {refusal || <>To create a dashboard, draw its graphs on an <a href="#/query?e0=">empty Query page</a>, and press <b>Save…</b></>}
       </p>
     </Card>
   )
@@ -77,7 +77,7 @@ function Row({ view, refusal, act }: { view: Entry; refusal: string; act(work: P
         <form class="toolbar slim" onSubmit={submit} onKeyDown={(e) => e.key === 'Escape' && setDoing('')}>
           {doing === 'delete' ? <span>Delete it for everybody?</span>
             : <input aria-label="New name" required maxLength={nameMax} value={text} onInput={(e) => setText(e.currentTarget.value)} />}
-          {doing === 'delete' ? <button type="submit" class="danger">Delete the view</button>
+          {doing === 'delete' ? <button type="submit" class="danger">Delete the dashboard</button>
             : <button type="submit" class="primary" disabled={wanted === view.name || nameFault(wanted) !== ''}>Rename</button>}
           <button type="button" onClick={() => setDoing('')}>Cancel</button>
           {doing === 'rename' && <span class="note">{nameFault(wanted) || 'Links with the old name stop working.'}</span>}

@@ -8,6 +8,7 @@ import { seriesMax } from '../../shared/api'
 import { changedLink } from '../../shared/changedlink'
 import { series } from '../../shared/data'
 import { beginning, count, visible } from '../../shared/format'
+import { Manual } from '../../shared/manuallinks'
 import { truncated, useQuestions } from '../../metrics/query/panel'
 import { Card, Problem, useData, Warnings } from '../../shared/parts'
 import { useTimes, type Times } from '../../metrics/query/query'
@@ -21,7 +22,7 @@ import { parseTime } from '../../shared/time'
 import { DeploymentLines, DeploymentList, findDeployments, type Deployment } from './deployments'
 import { chosenTwin, findHosts, type Hosts } from './hosts'
 import { allHosts, oneHost } from './node'
-import { services } from './services'
+import { hasChecks, services } from './services'
 import { labelsApart } from '../../graph/identity'
 import { getView, toState, variableParameter } from '../../graph/saved'
 import { unfill, type Bindings } from '../../graph/variables'
@@ -32,7 +33,7 @@ const servicesState = toState(services)
 export function ViewsPage({ route }: { route: Route }) {
   const name = route.parameters.get('name')
   const builtIn = route.parameters.get('builtin')
-  if (builtIn === 'services') return <Board title="Services" own={servicesState} route={route} edit="Edit a copy" />
+  if (builtIn === 'services') return <Services route={route} />
   if (builtIn === 'node' || builtIn === 'hosts') return <OfHosts key={builtIn} all={builtIn === 'hosts'} route={route} />
   return name ? <Saved key={name} name={name} route={route} /> : <ViewList />
 }
@@ -82,6 +83,19 @@ function OfHosts({ all, route }: { all: boolean; route: Route }) {
   return <Board title={all ? 'All hosts' : 'Node exporter'} own={own} route={route} edit="Edit a copy" instead={waiting || firstSteps} keepValues />
 }
 
+// Services says how to begin while nothing is checked.
+function Services({ route }: { route: Route }) {
+  const [utc] = useUTC()
+  const { to } = withAddress(servicesState, route.parameters)
+  const { data: checked } = useData(to, (signal) => hasChecks(parseTime(to, Date.now(), utc) ?? Date.now(), signal), 30000)
+  const firstSteps = checked === false && (
+    <Card title="No target, site or service has samples at this time">
+      <p>This dashboard shows the state and uptime of scrape targets, sites, certificates and databases. To add them, see <Manual to="metrics/SERVICES" />.</p>
+    </Card>
+  )
+  return <Board title="Services" own={servicesState} route={route} edit="Edit a copy" instead={firstSteps} />
+}
+
 interface BoardProps { title: string; own: QueryState; route: Route; edit: string; instead?: ComponentChildren; keepValues?: boolean }
 
 // Board keeps in the address the chosen values, and those times that differ from the view's own.
@@ -112,7 +126,7 @@ function Board({ title, own, route, edit, instead, keepValues }: BoardProps) {
   return (
     <>
       <div class="toolbar view-head">
-        <h2><a href="#/views">Views</a> / {title}</h2>
+        <h2><a href="#/views">Dashboards</a> / {title}</h2>
         <a class="button" href={formatRoute('query', encodeQuery(state))}>{edit}</a>
       </div>
       <div class="view-controls">

@@ -1,5 +1,6 @@
 // The built-in view of all that can be down. It reads what rules/definition/services.yml reads.
 
+import { queryInstant } from '../../shared/api'
 import { styled, type Content } from '../../shared/view'
 
 const exporters = `apache_up haproxy_up memcached_up mongodb_up mysql_up nginx_up
@@ -24,6 +25,12 @@ const available = (window: string) => checks((metric) => `avg_over_time(${metric
 // A probe that cannot connect has no certificate.
 const certificates = 'last_over_time(probe_ssl_earliest_cert_expiry[1h]) - time() and (up or probe_success)'
 
+// hasChecks is also true for a partial result, whose warnings the panels must show.
+export async function hasChecks(atMs: number, signal: AbortSignal) {
+  const { data, warnings } = await queryInstant(`count(${states})`, atMs, signal, 1)
+  return { data: data.result.length > 0 || !!warnings?.length }
+}
+
 const soon = { unit: 'seconds', below: 10 * 86400 }
 const mostly = { unit: 'ratio', below: 0.99 }
 
@@ -36,16 +43,16 @@ export const services: Content = {
         [{ name: 'Checks', unit: 'short' }, `count(${states})`],
         [{ name: 'Down', unit: 'short', above: 0 }, `sum((${states}) == bool 0)`],
         [{ name: 'Certificates', unit: 'short' }, `count(${certificates})`],
-        [{ name: 'The first ends in', ...soon }, `min(${certificates})`],
+        [{ name: 'Next certificate expires in', ...soon }, `min(${certificates})`],
       ]),
     },
     {
       title: 'Checks at the end of the range, worst first', show: 'table', layout: 'columns',
       ...styled([
         [{ name: 'State', unit: 'state', below: 1 }, states],
-        [{ name: 'Certificate ends in', ...soon }, check('probe', certificates)],
-        [{ name: 'Up in 24 h', ...mostly }, `${available('1d')}\nor ${units(`avg_over_time(${failed}[1d])`)}`],
-        [{ name: 'Up in 7 d', ...mostly }, available('7d')],
+        [{ name: 'Certificate expires in', ...soon }, check('probe', certificates)],
+        [{ name: 'Uptime, 24 h', ...mostly }, `${available('1d')}\nor ${units(`avg_over_time(${failed}[1d])`)}`],
+        [{ name: 'Uptime, 7 d', ...mostly }, available('7d')],
       ]),
     },
   ],

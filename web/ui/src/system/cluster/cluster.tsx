@@ -56,7 +56,7 @@ function Together({ c, trail, error }: { c: ClusterStatus; trail: Trail; error?:
   const nodes = c.groups?.length ? present(c.nodes ?? [], trail) : []
   const others = list(nodes.filter((n) => !n.self).map((n) => n.http))
   const verdict: Verdict = error ? {
-    state: 'bad', text: `This node has not responded since ${when(trail.at(-1)!.at)}: what follows was true then.`,
+    state: 'bad', text: `This node has not responded since ${when(trail.at(-1)!.at)}: this page shows the state at that time.`,
     reasons: [`${visible(error.message)}.`, ...(others ? [`Other nodes may respond: ${others}.`] : [])],
   } : judge(c, trail, when)
   const now = nodes.find((n) => n.self)?.heard ?? ''
@@ -114,7 +114,7 @@ function Member({ n, trail, now, when, refused }: MemberProps) {
   const behind = lags(n, trail)
   const ago = now && n.heard ? (Date.parse(now) - Date.parse(n.heard)) / 1000 : 0
   const rows: [string, ComponentChildren][] = [
-    ...(n.state === 'up' ? [] : [['Heard', n.heard ? `${when(n.heard)}, ${lasting(ago)} ago` : 'not yet'] as [string, string]]),
+    ...(n.state === 'up' ? [] : [['Last seen', n.heard ? `${when(n.heard)}, ${lasting(ago)} ago` : 'not yet'] as [string, string]]),
     ['Role', (n.role === 'voter' ? 'votes' : 'keeps a copy, has no vote') + (n.leads.length ? `, leader of ${list(n.leads)}` : '')],
     ['Lag', behind.length > 0 ? lagText(behind) : lacks[wrong] ?? 'none'],
     ['Version', visible(n.version)], ['Address', <code>{visible(n.http || n.address)}</code>],
@@ -128,22 +128,22 @@ function Member({ n, trail, now, when, refused }: MemberProps) {
 }
 
 const lacks: Partial<Record<Trouble, string>> = { copying: 'until the copy ends', outrun: 'more than the log has', down: 'unknown', silent: 'unknown' }
-const states: Record<string, string> = { suspect: 'silent', unknown: 'not heard' }
+const states: Record<string, string> = { suspect: 'silent', unknown: 'not seen' }
 
 function ToDo({ wrong, name, refused }: { wrong: Trouble; name: string; refused: boolean }) {
   const node = visible(name)
   const steps: ComponentChildren[] = {
     down: refused ? [
       <>Start it again, or another one that is down. Requests are served as soon as enough nodes vote.</>,
-      <>If most nodes are lost for good, <code>varve cluster reset</code> goes on with the data of one that is left. Read <Manual to="docs/operating/CLUSTER-FAILURES.md#most-nodes-are-lost" /> first.</>,
+      <>If most nodes are lost permanently, <code>varve cluster reset</code> goes on with the data of one that is left. Read <Manual to="docs/operating/CLUSTER-FAILURES.md#most-nodes-are-lost" /> first.</>,
     ] : [
-      <>Start it again. It catches up by itself, however long it was away.</>,
-      <>If its disk or machine is lost, start a new node with the same settings, the name {node} and an empty folder. It copies the data and replaces the old node.</>,
-      <>If it is not to come back, remove it from the cluster: <code>varve cluster remove {node}</code>. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-is-down" /> has more.</>,
+      <>Start it again. It catches up by itself, however long it was down.</>,
+      <>If its disk or machine is lost, start a new node with the same settings, the name {node} and an empty data directory. It copies the data and replaces the old node.</>,
+      <>If it will not come back, remove it from the cluster: <code>varve cluster remove {node}</code>. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-is-down" /> has more.</>,
     ],
     silent: [<>Wait for half a minute: then it is back, or down.</>],
     outrun: [<>Nothing. If it takes long, its log says why.</>],
-    copying: [<>Nothing: it takes part again once it has everything.</>],
+    copying: [<>Nothing: it rejoins once it has copied all data.</>],
     late: [<>Wait. If its lag keeps growing, its disk, CPU or network is too slow: watch it with <code>varve cluster status</code>. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-is-behind" /> has more.</>],
     '': [],
   }[wrong]
@@ -153,15 +153,15 @@ function ToDo({ wrong, name, refused }: { wrong: Trouble; name: string; refused:
 // Alone tells how a node gets company.
 function Alone() {
   return (
-    <Card title="This node is alone">
-      <p>If it fails, nothing can be read or written until it is back. Of three nodes any one may fail, and each has everything. To make this node the first of three:</p>
+    <Card title="This is a single node">
+      <p>If it fails, nothing can be read or written until it is back. In a cluster of three nodes, each has all data and any one may fail. To make this node the first of three:</p>
       <ol class="steps">
         <li>Make a secret, and copy the file to all three machines: <code>openssl rand -hex 32 &gt; cluster.secret</code></li>
         <li>Let the machines reach each other at port 7481, TCP and UDP.</li>
-        <li>Start Varve on the two new ones with an empty folder, where a is this machine, and b and c are the new ones: <code>varve serve --cluster.join=a,b,c --cluster.secret-file=cluster.secret</code></li>
+        <li>Start Varve on the two new ones with an empty data directory, where a is this machine, and b and c are the new ones: <code>varve serve --cluster.join=a,b,c --cluster.secret-file=cluster.secret</code></li>
         <li>Start this node again with the same two settings added to its own. It keeps its data and goes on serving, while the others copy it.</li>
       </ol>
-      <p class="note">Then this page shows how far they are. <Manual to="docs/operating/CLUSTER-CHANGES.md#from-one-node-to-three" /> has more.</p>
+      <p class="note">Then this page shows their progress. <Manual to="docs/operating/CLUSTER-CHANGES.md#from-one-node-to-three" /> has more.</p>
     </Card>
   )
 }

@@ -43,11 +43,11 @@ export function CopiesCard({ k, when }: { k: Copies; when: When }) {
         ['Hints', known(hints)],
         ['Read repairs', known((n) => count(n.repairs)), 'number'],
         ['Last comparison', known((n) => compared(n, when))],
-        ['Remarks', (n) => lines([...own(n), ...n.peers.flatMap(remarks)]), 'line'],
+        ['Notes', (n) => lines([...own(n), ...n.peers.flatMap(remarks)]), 'line'],
       ]} />
       {k.state === 'no policy' ? <p class="note">These copies have the id <code>{k.id}</code>.</p> : <p class="note">
         N = {applied.n}, W = {applied.w}, R = {applied.r}{applied.n < k.copies && `, until there are nodes for the declared ${k.copies}, ${k.w} and ${k.r}`}.
-        Hints are changes that another node has yet to fetch. Read repairs count since a node started.
+        Hints are changes that another node has yet to fetch. Read repairs are counted since a node started.
         The nodes compare their copies daily, and on <code>varve kv repair {visible(k.keyspace)}</code>.
       </p>}
     </Card>

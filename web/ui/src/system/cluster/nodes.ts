@@ -61,11 +61,11 @@ function full(n: ClusterNode, wrong: Trouble, when: (time: string) => string): s
   switch (wrong) {
     case 'down':
     case 'silent':
-      return n.heard ? `${name} was last heard ${when(n.heard)}.` : `${name} was not heard since this node started.`
+      return n.heard ? `${name} was last seen ${when(n.heard)}.` : `${name} has been unreachable since this node started.`
     case 'outrun':
-      return `${name} was away for too long to catch up from the log: it copies everything anew.`
+      return `${name} was unreachable for too long to catch up from the log: it copies all data again.`
     case 'copying':
-      return `${name} takes part again once it has everything.`
+      return `${name} rejoins once it has copied all data.`
     default:
       return `${name} lags behind the leader.`
   }
@@ -161,7 +161,7 @@ export function judge(c: ClusterStatus, trail: Trail, when: (time: string) => st
   const beyond = shardFaults(c, when)
   const verdict = (state: Verdict['state'], text: string): Verdict => ({ state, text, reasons: [...reasons, ...published, ...beyond.reasons] })
 
-  if (c.copy) return verdict('warn', `This node copies the data of ${visible(c.copy.from)}, and serves once it has everything.`)
+  if (c.copy) return verdict('warn', `This node copies the data of ${visible(c.copy.from)}, and serves once the copy is complete.`)
   if (c.waiting) {
     reasons.splice(0, reasons.length, `It waits for this: ${visible(c.waiting)}.`)
     return verdict('warn', c.spare ? 'This node is a spare: it serves no client until it is part of a shard.' : 'This node does not serve yet.')
@@ -176,7 +176,7 @@ export function judge(c: ClusterStatus, trail: Trail, when: (time: string) => st
   const copies = (c.copies ?? []).filter((k) => k.state !== 'no policy')
   const working = copies.filter((k) => !k.fails).map((k) => k.keyspace)
   if (leaderless.length > 0 && working.length > 0) reasons.push(`The keys of ${list(working)} need no leader, and can be read and written.`)
-  if (leaderless.length > 0 && up < needed) return verdict('bad', `Writes and queries are refused: ${up} of ${voters.length} voting nodes can be heard, and ${needed} are needed.`)
+  if (leaderless.length > 0 && up < needed) return verdict('bad', `Writes and queries are refused: ${up} of ${voters.length} voting nodes are reachable, and ${needed} are needed.`)
   if (leaderless.length > 0) return verdict('warn', `Requests wait until the nodes have elected a leader of the ${list(leaderless)}.`)
   if (c.complete === false) return verdict('warn', 'The cluster is new: it accepts writes once all of its nodes have joined.')
 

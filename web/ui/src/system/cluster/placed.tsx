@@ -19,14 +19,14 @@ export function Placements({ all }: { all: Placed[] }) {
     <Card title="Keyspaces and databases">
       <div class="scroll" tabIndex={0} role="region" aria-label="Keyspaces and databases">
         <table class="result stacked-rows wrapped">
-          <thead><tr><th>Name</th><th>Kind</th><th>Placed on</th><th>Lies on</th><th>State</th></tr></thead>
+          <thead><tr><th>Name</th><th>Kind</th><th>Placed on</th><th>Stored on</th><th>State</th></tr></thead>
           <tbody>
             {busyFirst.map((p) => (
               <tr key={`${p.kind} ${p.name}`}>
                 <td class="lead">{p.kind === 'redis' ? 'redis:cluster' : visible(p.name)}</td>
                 <td data-label="Kind">{kinds[p.kind]}</td>
                 <td data-label="Placed on">{p.wanted === 0 ? 'all shards' : `shard ${p.wanted}`}</td>
-                <td data-label="Lies on">{partsText(p.parts)}</td>
+                <td data-label="Stored on">{partsText(p.parts)}</td>
                 <td class="words line">
                   {visible(p.summary)}
                   {p.slotsLeft > 0 && <div class="note">{counted(p.slotsLeft, 'slot')} left{p.move && `, ${about(p.move.bytes, 'bytes')} sent`}</div>}
@@ -36,14 +36,14 @@ export function Placements({ all }: { all: Placed[] }) {
           </tbody>
         </table>
       </div>
-      <p class="note">All other keys and documents lie on shard 1.</p>
+      <p class="note">All other keys and documents are stored on shard 1.</p>
     </Card>
   )
 }
 
 export function Transactions({ all }: { all: WaitingTransaction[] }) {
   return (
-    <Card title="Transactions that wait">
+    <Card title="Waiting transactions">
       <table class="result stacked-rows wrapped">
         <thead><tr><th>Transaction</th><th>On</th><th>Waits for</th><th class="number">Age</th><th class="number">Locked keys</th><th>Keyspaces</th></tr></thead>
         <tbody>

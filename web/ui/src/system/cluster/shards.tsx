@@ -73,7 +73,7 @@ export function Moves({ moves, paused }: { moves: Move[]; paused: boolean }) {
           </div>
         )
       })}
-      <p class="note"><code>varve cluster cancel</code> stops these moves for good. What has moved stays moved.</p>
+      <p class="note"><code>varve cluster cancel</code> stops these moves permanently. What has moved stays moved.</p>
     </Card>
   )
 }

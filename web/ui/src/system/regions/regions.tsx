@@ -67,7 +67,7 @@ export function RegionsPage() {
   const absent = (access && ofNode(access, 'The state of regions is')) || (data && !used && 'This node is in no region. Start it with --region.name and --region.peers.')
   if (absent) return <Card title="Regions"><p class="empty">{absent}</p></Card>
   if (!data) return <Problem error={error} />
-  const { state, text, reasons } = error ? { state: 'bad', text: 'This node does not respond: what follows is its last response.', reasons: [error.message] } : judgeRegions(data)
+  const { state, text, reasons } = error ? { state: 'bad', text: 'This node does not respond: this page shows its last response.', reasons: [error.message] } : judgeRegions(data)
   const { copies, deletions, refusals, conflicts = [] } = data.details
   return (
     <>
@@ -79,8 +79,8 @@ export function RegionsPage() {
       {data.keyspaces.length > 0 && <Keyspaces all={data.keyspaces} />}
       {copies && <Copies all={copies} when={when} />}
       {deletions && (
-        <Card title="Deletions that wait">
-          <Listing label="Deletions that wait" rows={deletions} columns={[['Tenant', (d) => d.tenant, 'lead'], ['Waits for', (d) => d.region]]} />
+        <Card title="Pending deletions">
+          <Listing label="Pending deletions" rows={deletions} columns={[['Tenant', (d) => d.tenant, 'lead'], ['Waits for', (d) => d.region]]} />
         </Card>
       )}
       {refusals && <Refused all={refusals} when={when} />}
@@ -114,7 +114,7 @@ function Keyspaces({ all }: { all: Keyspace[] }) {
   const tone = (k: Keyspace) => (k.state === 'ok' ? 'up' : sound(k) ? '' : /^(filling|starting)/.test(k.state) ? 'suspect' : 'failed')
   const ruled = new Set(all.filter((k) => k.rule).map((k) => k.keyspace))
   return (
-    <Card title="Keyspaces" aside={<span class="note">Conflicts count since the leader started.</span>}>
+    <Card title="Keyspaces" aside={<span class="note">Conflicts are counted since the leader started.</span>}>
       <Listing label="Keyspaces" rows={all} columns={[
         ['Keyspace', (k) => <a href={versionsLink(k.keyspace)}>{visible(k.keyspace)}</a>, 'lead'],
         ['Rule', (k) => (k.rule ? <code class="label">{visible(k.rule)}</code> : ruled.has(k.keyspace) ? 'other keys' : 'all keys')],

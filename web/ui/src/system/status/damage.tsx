@@ -20,7 +20,7 @@ export function damaged(m: Metrics): string[] {
   say(v('kv_corrupt_tables_total'), 'damaged file', 'in the store.')
   say(v('kv_corrupt_blocks_total'), 'damaged block', 'in files of the store.')
   say(v('tsdb_damaged_log_places_total'), 'place', 'of the log left out at the start: what was written last may be missing.')
-  if (v('kv_set_aside_bytes') > 0) all.push(`${formatNumber(v('kv_set_aside_bytes'), 'bytes')} of damaged files set aside in the folder store/damaged.`)
+  if (v('kv_set_aside_bytes') > 0) all.push(`${formatNumber(v('kv_set_aside_bytes'), 'bytes')} of damaged files set aside in the directory store/damaged.`)
   return all
 }
 
@@ -47,7 +47,7 @@ export function Damaged({ since, utc }: { since: string; utc: boolean }) {
       {parts.length > 0 && (
         <div class="scroll" tabIndex={0} role="region" aria-label="Damaged partitions">
           <table class="result">
-            <thead><tr><th>Partition that begins</th><th>Resolution</th><th>Missing from results</th></tr></thead>
+            <thead><tr><th>Partition start</th><th>Resolution</th><th>Missing from results</th></tr></thead>
             <tbody>
               {parts.slice(0, partsShown).map((p) => (
                 <tr key={`${p.tenant} ${p.generation} ${p.resolution} ${p.start} ${p.part}`}><td class="when">{formatTime(p.start, utc)}</td><td>{p.resolution}</td><td>{missing(p.part)}</td></tr>
@@ -59,8 +59,8 @@ export function Damaged({ since, utc }: { since: string; utc: boolean }) {
       )}
       <h3>What to do</h3>
       <ol class="steps">
-        <li>Look at the disk: damage seldom comes alone. With the node stopped, <code>varve check</code> lists what is damaged, and changes nothing.</li>
-        <li>With the node stopped, <code>varve check --repair</code> makes the folder usable, and keeps the damaged one beside it. Where acknowledged data is gone it says what, and changes nothing without <code>--accept-loss</code>.</li>
+        <li>Check the disk, which may be failing. With the node stopped, <code>varve check</code> lists what is damaged, and changes nothing.</li>
+        <li>With the node stopped, <code>varve check --repair</code> makes the data directory usable, and keeps the damaged one beside it. If acknowledged data is lost, it lists the loss and changes nothing without <code>--accept-loss</code>.</li>
         <li>Senders that still hold their samples fill the gap when they send them again.</li>
       </ol>
       <p class="note">A member of a cluster needs none of this: it repairs itself. <Manual to="docs/operating/DAMAGE.md#on-a-single-node" /> has more.</p>

@@ -26,7 +26,7 @@ export function GapList({ access, utc }: { access: Access; utc: boolean }) {
 
 const effects = {
   Accept: 'The gap will act as lost: queries stop warning of it, and firing alerts whose series are missing resolve.',
-  Forget: 'No answer will mention this loss again. The samples do not come back, and this cannot be undone.',
+  Forget: 'No query will mention this loss again. The samples do not come back, and this cannot be undone.',
   Reopen: 'The gap will be pending again, and queries will warn of it.',
 }
 

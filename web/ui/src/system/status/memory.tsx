@@ -37,7 +37,7 @@ export function Memory() {
       {data && (
         <div class="scroll" tabIndex={0} role="region" aria-label="Memory">
           <table class="result memory">
-            <thead><tr><th>Held by</th><th class="number">Now</th><th class="timeline">Share</th><th class="number">Most</th><th class="number">Refused</th></tr></thead>
+            <thead><tr><th>Held by</th><th class="number">Now</th><th class="timeline">Share</th><th class="number">Peak</th><th class="number">Refused</th></tr></thead>
             <tbody>
               {data.uses.map((u) => (
                 <tr key={u.name}>
@@ -58,7 +58,7 @@ export function Memory() {
             </tbody>
           </table>
           {data.node && <p>Series hold {formatNumber(data.node.seriesBytes, 'bytes')} of their {formatNumber(data.node.seriesMaxBytes, 'bytes')}. As they grow, caches and then requests get less.</p>}
-          <p class="note">Requests share one budget. Most and Refused count since the node started. What is kept without any request has bounds of its own.</p>
+          <p class="note">Requests share one budget. Peak and Refused cover the time since the node started. Memory that no request holds has separate limits.</p>
         </div>
       )}
     </Card>

@@ -22,7 +22,7 @@ export function Archive({ utc }: { utc: boolean }) {
     <Card title="Archive" aside={data?.audited && <span class="note">audited {formatTime(Math.floor(Date.parse(data.audited) / 1000) * 1000, utc)}</span>}>
       <Problem error={error} />
       {data?.to && <p class="note">
-        {data.to} holds {formatNumber(data.bytes, 'bytes')}. {data.after === 'never' ? 'This server only reads it.' : `A day leaves the disk after ${data.after}.`}
+        {data.to} holds {formatNumber(data.bytes, 'bytes')}. {data.after === 'never' ? 'This server only reads it.' : `A day is archived after ${data.after}.`}
       </p>}
       {(data?.error || data?.expiring) && <ul class="remarks">
         {data.error && <li class="warn">The list may be out of date: {data.error}</li>}
@@ -30,7 +30,7 @@ export function Archive({ utc }: { utc: boolean }) {
       </ul>}
       {rows.length > 0 && <div class="scroll" tabIndex={0} role="region" aria-label="Archived days">
         <table class="result stacked-rows">
-          <thead><tr><th>Begins</th><th>Ends</th><th>State</th><th>Tenant</th><th class="number">Days</th><th class="number">Bytes</th><th>Remark</th></tr></thead>
+          <thead><tr><th>Begins</th><th>Ends</th><th>State</th><th>Tenant</th><th class="number">Days</th><th class="number">Bytes</th><th>Note</th></tr></thead>
           <tbody>{rows.slice(0, rowsMax).map((d, i) => (
             <tr key={i}>
               <td class="when lead">{formatTime(d.start, utc)}</td>

@@ -78,7 +78,7 @@ export function Deletions() {
         <label class="selector">Series <input value={selector} placeholder='up{job="old"}' spellcheck={false} onInput={edited(setSelector)} /></label>
         <label>From <input value={from} placeholder="the beginning" onInput={edited(setFrom)} /></label>
         <label>To <input value={to} placeholder="the end" onInput={edited(setTo)} /></label>
-        <button type="submit" disabled={busy || selector.trim() === ''}>What would go?</button>
+        <button type="submit" disabled={busy || selector.trim() === ''}>Preview deletion</button>
         {busy && <span class="spinner" role="status" aria-label="Working" />}
       </form>
       <Problem error={failed ?? error} />
@@ -113,13 +113,13 @@ function Previewed({ preview, utc, busy, onDelete }: { preview: Preview; utc: bo
   const { series, samples, bytesEstimated, diskBytesEstimated, bytesToRewrite, secondsEstimated, minTime, maxTime, firstSeries } = preview.data
   const effort = secondsEstimated ? `${formatNumber(bytesToRewrite ?? 0, 'bytes')} in about ${formatNumber(secondsEstimated, 'seconds')}` : 'not known'
   return (
-    <section class="deletion-preview" aria-label="What would go">
+    <section class="deletion-preview" aria-label="Deletion preview">
       {preview.warnings?.map((w) => <p key={w} class="warning">{visible(w)}</p>)}
       {series === 0 ? <p class="empty" role="status">No series of this selector has samples in this time.</p> : <>
-        <Facts rows={[['Series', count(series)], ['Samples', count(samples)], ['Bytes, about', formatNumber(diskBytesEstimated || bytesEstimated, 'bytes')], ['Oldest', formatTime(minTime, utc)], ['Newest', formatTime(maxTime, utc)], ['To rewrite', effort]]} />
+        <Facts rows={[['Series', count(series)], ['Samples', count(samples)], ['Estimated bytes', formatNumber(diskBytesEstimated || bytesEstimated, 'bytes')], ['Oldest', formatTime(minTime, utc)], ['Newest', formatTime(maxTime, utc)], ['To rewrite', effort]]} />
         <ul>{firstSeries.map(seriesName).map((name) => <li key={name}><Long text={name} /></li>)}</ul>
         {series > firstSeries.length && <p class="note">and {count(series - firstSeries.length)} more</p>}
-        <button type="button" class="danger" disabled={busy} onClick={onDelete}>Delete samples of {count(series)} series for good</button>
+        <button type="button" class="danger" disabled={busy} onClick={onDelete}>Delete samples of {count(series)} series permanently</button>
       </>}
     </section>
   )

@@ -8,20 +8,20 @@ const purposes = [
   ['partitionBytes', 'In partitions', 'Samples, their index and downsampled copies.'],
   ['logBytes', 'Log', 'Recent writes. Its files are allocated ahead and reused, so they use space on an idle node too.'],
   ['ballastBytes', 'Reserve', 'The file BALLAST. The node frees it when the disk is full, so that deletions still work.'],
-  ['otherTableBytes', 'Other rows', 'Keyspaces, metadata, monthly copies of small days for faster queries, and removed rows that wait for a compaction.'],
-  ['snapshotBytes', 'Snapshots', 'Files that only snapshots hold. Delete a snapshot’s folder to free them.'],
+  ['otherTableBytes', 'Other rows', 'Keyspaces, metadata, monthly copies of small days for faster queries, and removed rows that wait for Pebble’s compaction.'],
+  ['snapshotBytes', 'Snapshots', 'Files that only snapshots hold. Delete a snapshot’s directory to free them.'],
   ['damagedBytes', 'Damaged tables', 'Tables that were set aside in store/damaged.'],
-  ['otherFileBytes', 'Other files', 'The store’s manifest, temporary files, and anything else in the folder.'],
+  ['otherFileBytes', 'Other files', 'The store’s manifest, temporary files, and anything else in the directory.'],
 ] as const
 
 export type DiskStatus = Record<(typeof purposes)[number][0] | 'totalBytes', number>
 
 export function Folder({ disk, error }: { disk?: DiskStatus; error?: Error }) {
   return (
-    <Card title="Data folder">
+    <Card title="Data directory">
       <Problem error={error} />
       {disk && (
-        <table class="result folder" aria-label="Data folder">
+        <table class="result folder" aria-label="Data directory">
           <thead class="unseen"><tr><th>Purpose</th><th>Bytes</th><th>Share</th></tr></thead>
           <tbody>
             {purposes.filter(([key]) => disk[key] > 0).map(([key, name, meaning]) => (

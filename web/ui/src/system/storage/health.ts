@@ -36,10 +36,10 @@ export function remarks(m: Metrics): Remark[] {
     const mean = v('kv_fsync_seconds_sum') / syncs
     say(mean > 0.1 ? 'warn' : 'good', `An fsync takes ${about(mean, 'seconds')} on average${mean > 0.1 ? ', and every write waits for one' : ''}.`)
   }
-  if (v('tsdb_seal_failures_total') > 0) say('warn', `${counted(v('tsdb_seal_failures_total'), 'seal')} failed since the start; the log says why.`)
-  if (v('kv_background_errors_total') > 0) say('bad', `Flushes or compactions of the store have failed ${counted(v('kv_background_errors_total'), 'time')}: look at the disk and the log.`)
+  if (v('tsdb_seal_failures_total') > 0) say('warn', `${counted(v('tsdb_seal_failures_total'), 'compaction')} failed since the start; the log says why.`)
+  if (v('kv_background_errors_total') > 0) say('bad', `Pebble’s flushes or compactions have failed ${counted(v('kv_background_errors_total'), 'time')}: look at the disk and the log.`)
   if (v('retention_failed_steps_total') > 0) say('warn', `${counted(v('retention_failed_steps_total'), 'step')} of retention failed; each is tried again.`)
-  if (v('retention_clock_ahead_seconds') > 0) say('warn', `The clock is ${lasting(v('retention_clock_ahead_seconds'))} ahead of what retention believes: nothing expires until it is steady.`)
+  if (v('retention_clock_ahead_seconds') > 0) say('warn', `The clock is ${lasting(v('retention_clock_ahead_seconds'))} ahead of the time that retention trusts: nothing expires until the clock is steady.`)
   const order = { bad: 0, warn: 1, good: 2 }
   return all.sort((a, b) => order[a.state] - order[b.state])
 }
@@ -52,7 +52,7 @@ export function jobs(m: Metrics, now: number): Job[] {
   const parts = (job: string) => `${count(v(`tsdb_${job}_partitions_done`))} of ${count(v(`tsdb_${job}_partitions`))} partitions`
   if (v('tsdb_seals_running') > 0) {
     const [done, of] = [v('tsdb_seal_samples_done'), v('tsdb_seal_samples')]
-    all.push({ name: 'Sealing a partition', text: `${count(done)} of ${count(of)} samples, ${since('seal')}`, done, of })
+    all.push({ name: 'Compacting a partition', text: `${count(done)} of ${count(of)} samples, ${since('seal')}`, done, of })
   }
   if (v('tsdb_downsample_partitions') > 0) {
     const [done, of] = [v('tsdb_downsample_samples_done'), v('tsdb_downsample_samples')]
@@ -61,8 +61,8 @@ export function jobs(m: Metrics, now: number): Job[] {
   if (v('tsdb_deletion_partitions') > 0) {
     all.push({ name: 'Deleting samples', text: `${parts('deletion')}, ${since('deletion')}`, done: v('tsdb_deletion_partitions_done'), of: v('tsdb_deletion_partitions') })
   }
-  if (v('tsdb_expired_partitions') > 0) all.push({ name: 'Removing what has expired', text: `${counted(v('tsdb_expired_partitions'), 'partition')} waiting to be rewritten` })
+  if (v('tsdb_expired_partitions') > 0) all.push({ name: 'Removing expired data', text: `${counted(v('tsdb_expired_partitions'), 'partition')} waiting to be rewritten` })
   if (v('tsdb_frozen_epochs') > 0) all.push({ name: 'Flushing', text: `${counted(v('tsdb_frozen_epochs'), 'epoch')} waiting` })
-  if (v('kv_compaction_debt_bytes') > 0) all.push({ name: 'Compacting', text: `${formatNumber(v('kv_compaction_debt_bytes'), 'bytes')} to move` })
+  if (v('kv_compaction_debt_bytes') > 0) all.push({ name: 'Pebble’s compaction', text: `${formatNumber(v('kv_compaction_debt_bytes'), 'bytes')} to move` })
   return all
 }

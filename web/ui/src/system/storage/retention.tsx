@@ -21,10 +21,10 @@ export function subject(r: RetentionReport, i: number): string {
 export function total(r: RetentionReport): string {
   const sum = (f: (p: RetentionReport['policies'][number]) => number) => r.policies.reduce((n, p) => n + f(p), 0)
   const samples = sum((p) => p.samples)
-  const age = samples === 0 ? 'Nothing is old enough to go' : `${counted(samples, 'sample')} would go, about ${formatNumber(sum((p) => p.bytesEstimated), 'bytes')}`
+  const age = samples === 0 ? 'Nothing has expired' : `${counted(samples, 'sample')} would expire, about ${formatNumber(sum((p) => p.bytesEstimated), 'bytes')}`
   if (r.size.limit === 0) return age + '.'
   const limit = `the limit of ${formatNumber(r.size.limit, 'bytes')}`
-  return `${age}; ` + (r.size.partitions === 0 ? `${limit} removes nothing besides.` : `for ${limit} ${counted(r.size.partitions, 'partition')} besides, ${formatNumber(r.size.bytes, 'bytes')}.`)
+  return `${age}; ` + (r.size.partitions === 0 ? `${limit} removes nothing more.` : `${limit} would also remove ${counted(r.size.partitions, 'partition')}, ${formatNumber(r.size.bytes, 'bytes')}.`)
 }
 
 // notices are what an operator has to act on: data that is about to go, then policies that do not fit.
@@ -68,20 +68,20 @@ export function Retention() {
   return (
     <Card title="Retention">
       <div class="toolbar">
-        <button type="button" disabled={busy} onClick={() => void ask('')}>What would go now?</button>
+        <button type="button" disabled={busy} onClick={() => void ask('')}>Preview retention</button>
         <label class="policies">Other policies
           <textarea rows={3} value={text} placeholder={'- {match: up, keep: 7d}'} spellcheck={false} onInput={(e) => setText(e.currentTarget.value)} />
         </label>
-        <button type="button" disabled={busy || text.trim() === ''} onClick={() => void ask(text)}>What would go by these?</button>
+        <button type="button" disabled={busy || text.trim() === ''} onClick={() => void ask(text)}>Preview these policies</button>
         {busy && <span class="spinner" role="status" aria-label="Working" />}
       </div>
       <Problem error={failed} />
       {report && <>
-        <p class="note" role="status">As of {formatTime(Math.floor(Date.parse(report.asOf) / 1000) * 1000, utc)}: {total(report)} Samples that are not flushed yet are not counted. This was a look only.</p>
+        <p class="note" role="status">As of {formatTime(Math.floor(Date.parse(report.asOf) / 1000) * 1000, utc)}: {total(report)} Samples that are not flushed yet are not counted. This preview removed nothing.</p>
         {report.grace?.map((g) => <p key={g.text} class="note">{g.text}</p>)}
         <div class="scroll" tabIndex={0} role="region" aria-label="Retention">
           <table class="result stacked-rows">
-            <thead><tr><th>Policy</th><th>Keeps</th><th class="number">Partitions</th><th class="number">Series × partitions</th><th class="number">Samples</th><th class="number">Bytes, about</th></tr></thead>
+            <thead><tr><th>Policy</th><th>Keeps</th><th class="number">Partitions</th><th class="number">Series × partitions</th><th class="number">Samples</th><th class="number">Estimated bytes</th></tr></thead>
             <tbody>
               {report.policies.map((p, i) => (
                 <tr key={i}>
@@ -90,7 +90,7 @@ export function Retention() {
                   <td class="number" data-label="Partitions">{count(p.partitions)}</td>
                   <td class="number" data-label="Series × partitions">{count(p.series)}</td>
                   <td class="number" data-label="Samples">{count(p.samples)}</td>
-                  <td class="number" data-label="Bytes, about">{formatNumber(p.bytesEstimated, 'bytes')}</td>
+                  <td class="number" data-label="Estimated bytes">{formatNumber(p.bytesEstimated, 'bytes')}</td>
                 </tr>
               ))}
             </tbody>

@@ -64,11 +64,11 @@ function Stored({ maySeal }: { maySeal: boolean }) {
   const [samples, bytes] = [ofSamples('samples'), sum((p) => p.bytes)]
   const most = Math.max(1, ...all.map((p) => p.bytes))
   const seal = async () => {
-    setDone('Sealing…')
+    setDone('Compacting…')
     setFailed(undefined)
     try {
       const { data } = await post<{ partitions: { numSamples: number }[] }>('admin/tsdb/seal', {})
-      setDone(`${count(data.partitions.reduce((n, p) => n + p.numSamples, 0))} samples sealed in ${data.partitions.length} partitions.`)
+      setDone(`${count(data.partitions.reduce((n, p) => n + p.numSamples, 0))} samples compacted in ${data.partitions.length} partitions.`)
       again()
       disk.again()
     } catch (e) {
@@ -80,7 +80,7 @@ function Stored({ maySeal }: { maySeal: boolean }) {
     <>
       <Problem error={error} />
       <Facts rows={[
-        ['Data folder', formatNumber(disk.data?.totalBytes, 'bytes')], ['In partitions', formatNumber(disk.data?.partitionBytes ?? bytes, 'bytes')], ['Raw samples on disk', formatNumber(samples, 'short')],
+        ['Data directory', formatNumber(disk.data?.totalBytes, 'bytes')], ['In partitions', formatNumber(disk.data?.partitionBytes ?? bytes, 'bytes')], ['Raw samples on disk', formatNumber(samples, 'short')],
         ['Bytes per raw sample', samples > 0 ? (ofSamples('bytes') / samples).toFixed(2) : '–'], ['Partitions', count(all.length)],
         ['Samples in memory', formatNumber(own.data?.get('varve_tsdb_head_samples'), 'short')],
       ]} />
@@ -90,7 +90,7 @@ function Stored({ maySeal }: { maySeal: boolean }) {
           <ul class="remarks">{own.data && remarks(own.data).map((r) => <li key={r.text} class={r.state}>{r.text}</li>)}<BackupLine /></ul>
         </Card>
         <Card title="Jobs">
-          {own.data && jobs(own.data, Date.now()).length === 0 && <p class="empty">Nothing is to be done at the moment.</p>}
+          {own.data && jobs(own.data, Date.now()).length === 0 && <p class="empty">No job is running.</p>}
           {own.data && jobs(own.data, Date.now()).map((j) => (
             <div key={j.name} class="running"><b>{j.name}</b><span class="cost">{j.text}</span>{j.of !== undefined && j.of > 0 && <progress max={j.of} value={j.done} aria-label={j.name} />}</div>
           ))}
@@ -99,7 +99,7 @@ function Stored({ maySeal }: { maySeal: boolean }) {
       <Folder disk={disk.data} error={disk.error} />
       <Archive utc={utc} />
       <Card title="Timeline"><Timeline all={all} head={(own.data?.get('varve_tsdb_head_samples') ?? 0) > 0 ? (own.data?.get('varve_tsdb_epoch_age_seconds') ?? 0) * 1000 : 0} utc={utc} /></Card>
-      <Card title="Partitions" aside={maySeal && <span><span class="note">{done} </span><button type="button" onClick={() => void seal()}>Seal now</button></span>}>
+      <Card title="Partitions" aside={maySeal && <span><span class="note">{done} </span><button type="button" onClick={() => void seal()}>Compact now</button></span>}>
         <Problem error={failed} />
         {all.length === 0 && <p class="empty">Nothing has been flushed yet: what arrived in the last minutes is in memory and in the log.</p>}
         {all.length > 0 && <div class="scroll" tabIndex={0} role="region" aria-label="Partitions">
@@ -110,7 +110,7 @@ function Stored({ maySeal }: { maySeal: boolean }) {
                 <tr key={p.key}>
                   <td class="when lead">{formatTime(p.start, utc)}</td>
                   <td class="when" data-label="Ends">{formatTime(p.end, utc)}</td>
-                  <td>{p.states.map((s) => <em key={s} class={'state ' + s}>{s}</em>)}</td>
+                  <td>{p.states.map((s) => <em key={s} class={'state ' + s}>{stateName(s)}</em>)}</td>
                   <td>{p.resolution}</td>
                   <td class="number" data-label="Generations">{p.blocks.length}</td>
                   <td class="number" data-label="Series">{count(p.series)}</td>
@@ -142,7 +142,7 @@ export function lanes(all: Partition[], head: number, now: number, name: (ms: nu
     const state = p.resolution !== 'raw' ? 'downsampled' : p.states.includes('flushed') ? 'flushed' : p.states[0] ?? 'flushed'
     by.get(p.resolution)!.bars.push({
       key: p.key, state, ...place(p.start, p.end),
-      title: `${name(p.start)} to ${name(p.end)}: ${state}, ${count(p.series)} series, ${count(p.samples)} samples, ${formatNumber(p.bytes, 'bytes')}`,
+      title: `${name(p.start)} to ${name(p.end)}: ${stateName(state)}, ${count(p.series)} series, ${count(p.samples)} samples, ${formatNumber(p.bytes, 'bytes')}`,
     })
   }
   if (head > 0) by.get('raw')!.bars.push({ key: 'head', state: 'head', ...place(now - head, now), title: `The last ${formatNumber(head / 1000, 'seconds')} are in memory and in the log` })
@@ -150,6 +150,8 @@ export function lanes(all: Partition[], head: number, now: number, name: (ms: nu
 }
 
 const barStates = ['head', 'flushed', 'sealed', 'downsampled']
+const stateNames: Record<string, string> = { head: 'in memory', sealed: 'compacted' }
+const stateName = (state: string) => stateNames[state] ?? state
 
 function Timeline({ all, head, utc }: { all: Partition[]; head: number; utc: boolean }) {
   const now = Date.now()
@@ -166,7 +168,7 @@ function Timeline({ all, head, utc }: { all: Partition[]; head: number; utc: boo
         </div>
       ))}
       <div class="lane"><span /><div class="ends"><time>{name(Math.min(now - head, ...all.map((p) => p.start)))}</time><time>{name(now)}</time></div></div>
-      <p class="note keys">{barStates.map((s) => <span key={s}><i class={s} /> {s === 'head' ? 'in memory' : s}</span>)}</p>
+      <p class="note keys">{barStates.map((s) => <span key={s}><i class={s} /> {stateName(s)}</span>)}</p>
     </div>
   )
 }

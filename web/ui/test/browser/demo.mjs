@@ -1,0 +1,52 @@
+// The first minute with varve demo, along the links of its banner. The screenshot demo-dashboard is the README's.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync } from 'node:fs'
+import { eachLook, press } from './looks.mjs'
+import { eventually } from './server.mjs'
+
+async function tour(s, at, page, look) {
+  const banner = page.getByRole('note').filter({ hasText: 'the data is generated' })
+  const follow = (name) => press(page, banner.getByRole('link', { name, exact: true }))
+  const shows = (wanted, what) => eventually(() => page.getByRole('main').innerText(), wanted, what)
+  await s.go(page, '', at)
+  await shows(/1 alert firing/, 'Home')
+  await look.check('demo-home')
+
+  await follow('shop’s dashboard')
+  await eventually(() => page.locator('.board canvas').count(), 6, 'the graphs')
+  await shows(/1 deployment marked/, 'the dashboard')
+  if (!look.phone) {
+    await page.setViewportSize({ width: 1440, height: 1020 })
+    await s.go(page, '#/views?name=Shop', at)
+    await page.locator('.board canvas').nth(5).waitFor()
+    await s.shoot(page, 'demo-dashboard')
+  }
+
+  await follow('its alert')
+  await press(page, page.getByRole('region', { name: 'ShopErrorRateHigh', exact: true }).getByRole('link', { name: 'What changed?' }))
+  await shows(/Likely causes(?=.*\/checkout).*with version 2\.4\.0.*What else changed/s, 'the causes')
+
+  const others = { hosts: /5 rows, 1 marked/, services: /23 days/, keys: /carts\//, documents: /shop\.orders/ }
+  for (const [name, wanted] of Object.entries(others)) {
+    await follow(name)
+    await shows(wanted, name)
+  }
+}
+
+export async function demo(s, binary) {
+  const server = spawn(binary, ['demo', '--http.listen=127.0.0.1:0'], { stdio: ['ignore', 'pipe', 'inherit'] })
+  const ended = once(server, 'exit')
+  let welcome = ''
+  server.stdout.on('data', (text) => { welcome += text })
+  try {
+    await eventually(() => welcome, /deletes .+\.\n/, 'what the demo prints')
+    const at = `${/http:\S+/.exec(welcome)[0]}/`
+    await eachLook(s, (page, look) => tour(s, at, page, look), { at })
+  } finally {
+    server.kill('SIGINT')
+    const [code] = await ended
+    s.check(code === 0, `the demo exits with ${code}`)
+  }
+  s.check(!existsSync(/deletes (.+)\.\n/.exec(welcome)[1]), 'the demo has left its directory behind')
+}
