@@ -34,6 +34,7 @@ func lint(mod module, table []layer, guards []guard, allowed []exception) []find
 		all = append(all, checkImports(mod, p, table, guards)...)
 		all = append(all, checkDocs(mod, p)...)
 		all = append(all, checkSizes(mod, p)...)
+		all = append(all, checkBase(mod, p)...)
 	}
 	kept := except(all, allowed)
 	slices.SortFunc(kept, func(x, y finding) int {

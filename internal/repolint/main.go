@@ -8,7 +8,7 @@
 // Above: make check. Below: the standard library's parser.
 // Concurrency: single-threaded.
 // Read layers.go first, then exceptions.go; the rules are in imports.go, circles.go, docs.go,
-// sizes.go and methods.go.
+// sizes.go, methods.go, variables.go and base.go.
 package main
 
 import (
