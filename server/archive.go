@@ -153,8 +153,10 @@ func (a *archiving) listUpload(ctx context.Context, change catalog.Change) error
 func (a *archiving) awaited(tenant string, start, end int64) error {
 	for _, g := range a.gaps.Board().List().All() {
 		// A shard that is away brings no samples to this one.
+		bringsSamples := g.Pending() && g.Cause != gap.Shard
 		// A correction goes on to older days, and has to delete there.
-		if g.Pending() && g.Cause != gap.Shard && g.Of(tenant) && (g.Min < end || g.Corrects()) && g.Max >= start {
+		reachesDay := (g.Min < end || g.Corrects()) && g.Max >= start
+		if bringsSamples && g.Of(tenant) && reachesDay {
 			return fmt.Errorf("samples of it may still come: %s", g.Text)
 		}
 	}

@@ -68,7 +68,8 @@ func (o Outgoing) expiring(g *view.Generation) bool {
 }
 
 func (o Outgoing) unready(d *view.Day) error {
-	if d.Waiting || len(d.Raw) > 1 || len(d.Raw) == 1 && d.Raw[0].Flushes[0].Sealed == nil {
+	unsealed := len(d.Raw) > 1 || len(d.Raw) == 1 && d.Raw[0].Flushes[0].Sealed == nil
+	if d.Waiting || unsealed {
 		return errors.New("it has samples that are not compacted yet")
 	}
 	if slices.ContainsFunc(slices.Concat(d.Raw, d.Windows), func(g *view.Generation) bool { return g.Incomplete }) {

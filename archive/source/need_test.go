@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/archive/piece/piecetest"
+	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
@@ -83,4 +84,27 @@ func TestADayWithoutAnySourceFailsTheQuery(t *testing.T) {
 	if answer, err := questions()[`count_over_time(g[1d])`](t.Context(), from); !errors.Is(err, api.ErrUnavailable) {
 		t.Errorf("got %s, %v", answer, err)
 	}
+}
+
+// The time is that of the bubble, so it counts the rounds of downloads.
+func TestDaysThatLackAWidthAreFetchedTogether(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		shelf := shelfOf(t, newNode(t, all))
+		for _, width := range []time.Duration{30 * time.Minute, 2 * time.Hour} {
+			live := newNode(t, none).keepOnly(t, width)
+			for name, rounds := range map[string]time.Duration{`rate(c_total[6h])`: 6, "lists": 9} {
+				r, began := newRig(t, live.DB, shelf), time.Now()
+				r.disturb = func(_ int64, b []byte) ([]byte, error) {
+					time.Sleep(time.Second)
+					return b, nil
+				}
+				must(questions()[name](t.Context(), r.Source(sourceOf(live.DB))))
+				gets := r.gets.Load()
+				must(questions()[name](t.Context(), r.Source(sourceOf(live.DB))))
+				if time.Since(began) > rounds*time.Second || r.gets.Load() > gets {
+					t.Errorf("%s at %s: %d GETs, and %d with a repeat, in %s", name, width, gets, r.gets.Load(), time.Since(began))
+				}
+			}
+		}
+	})
 }

@@ -3,7 +3,9 @@ package read
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -16,7 +18,8 @@ import (
 // are gone: those who choose what to ask for must find them. No samples may be read from them.
 // They are void when q is closed.
 func (q *Querier) outlasting() (all []*Querier) {
-	of := map[string]*Querier{} // by what decides the expiry
+	of := map[string]*Querier{}       // by what decides the expiry
+	unmade := map[string][]latePart{} // by the same key
 	for _, c := range q.Coverage() {
 		widths := c.Partial
 		if n := len(c.Widths); n > 0 && !c.Raw {
@@ -28,7 +31,7 @@ func (q *Querier) outlasting() (all []*Querier) {
 			g := d.Current(width)
 			if g == nil {
 				g = d.Base(width)
-				all = append(all, q.within(q.view, span{c.Min, c.Max}, expiry))
+				unmade[key] = appendJoined(unmade[key], latePart{span: span{c.Min, c.Max}, expiry: expiry})
 			}
 			if g == nil {
 				continue
@@ -45,7 +48,21 @@ func (q *Querier) outlasting() (all []*Querier) {
 			})
 		}
 	}
+	for _, key := range slices.Sorted(maps.Keys(unmade)) {
+		for _, part := range unmade[key] {
+			all = append(all, q.within(q.view, part.span, part.expiry))
+		}
+	}
 	return all
+}
+
+// appendJoined lets neighbouring days share a querier, which fetches archived days together.
+func appendJoined(parts []latePart, next latePart) []latePart {
+	if n := len(parts); n > 0 && parts[n-1].max+1 == next.min {
+		parts[n-1].max = next.max
+		return parts
+	}
+	return append(parts, next)
 }
 
 // addOutlasting adds to a selection the series of which only windows are left.

@@ -71,7 +71,8 @@ func (q *Querier) Attach(from Remote, pieces []Piece, remake bool) (left []Piece
 		start, own := p[0].ID.Start, kindOf(p...)
 		kind := max(days[start], own)
 		shared := days[start] != noDay || own == thinnedDay && v.Waiting(view.Partition{Tenant: q.tenant, Start: start}, view.EndOf(p[0]))
-		if shared && (kind == thinnedDay || kind == windowedDay && !remake) || oldest.behindHorizon(p) {
+		fixedWindows := kind == thinnedDay || kind == windowedDay && !remake
+		if shared && fixedWindows || oldest.behindHorizon(p) {
 			left = append(left, whole)
 			continue
 		}
@@ -155,6 +156,26 @@ func (q *Querier) expect(ctx context.Context, readers []generationReader, within
 	if e.IndexOnly {
 		for _, cutoff := range q.expiry.Cutoffs {
 			e.Policies = append(e.Policies, slices.Concat(cutoff.Selectors...)...)
+		}
+	}
+	return q.storage.remote.Expect(ctx, e)
+}
+
+// expectLate announces the remote sources of all parts at once, because each part is selected on its own.
+func (q *Querier) expectLate(ctx context.Context, parts []latePart, ms []*labels.Matcher) error {
+	if q.storage.remote == nil || len(parts) < 2 {
+		return nil
+	}
+	e := Expected{Matchers: ms}
+	for _, part := range parts {
+		sources := []*view.Generation{part.base}
+		for start := part.min; start < part.max; start += q.storage.Width {
+			sources = append(sources, q.day(start).Raw...)
+		}
+		for _, g := range sources {
+			if g != nil && g.ID.IsRemote() {
+				e.Generations = append(e.Generations, g.Generation)
+			}
 		}
 	}
 	return q.storage.remote.Expect(ctx, e)

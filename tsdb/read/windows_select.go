@@ -31,6 +31,9 @@ func (q *Querier) SelectWindows(ctx context.Context, r WindowRange, ms ...*label
 		source.want(r)
 		s.sources = append(s.sources, source)
 	}
+	if err := q.expectLate(ctx, late, ms); err != nil {
+		return nil, err
+	}
 	for _, part := range late {
 		source, err := q.selectLate(ctx, charge, part, r, ms)
 		if err != nil {
