@@ -23,7 +23,7 @@ const archiveHelp = `Show and change which days a server reads from the bucket o
 
   varve archive list      show the days, and the lifecycle rules that fit the retention
   varve archive attach    read the days that the bucket has and the server lacks
-  varve archive forget    give days up
+  varve archive forget    remove days from the catalog
   varve archive delete    delete series, also from archived days
 
 `
@@ -49,8 +49,8 @@ The server needs --web.enable-admin-api, and a retention that keeps these days.
 `
 
 const archiveForgetHelp = `Take a tenant's archived days out of the catalog, so that queries no longer fail on
-lost objects. Answers then name a gap. Only whole days in the range go.
-The objects stay, and varve archive attach brings sound ones back.
+lost objects. Queries then report a gap. Only whole days in the range are removed.
+The objects stay, and varve archive attach brings intact ones back.
 The server needs --web.enable-admin-api.
 
   varve archive forget --start=2026-03-01 --end=2026-03-02
@@ -74,26 +74,36 @@ func archiveCommand(p *program) *cobra.Command {
 	list.Flags().BoolVar(&c.asJSON, "json", false, "print the list as JSON")
 	list.Flags().BoolVar(&c.lifecycle, "lifecycle", false, "print only the lifecycle rules")
 	list.Flags().BoolVar(&c.replaced, "replaced", false, "print only the objects that deletions have replaced")
-	list.Flags().BoolVar(&c.unfinished, "unfinished", false, "print only the objects of uploads that were given up")
+	list.Flags().BoolVar(&c.unfinished, "unfinished", false, "print only the objects of abandoned uploads")
 	attach := newCommand("attach", "add the days that only the bucket has", archiveAttachHelp, func(ctx context.Context, _ []string) error {
+		c.coverAllTenants()
 		return c.order(ctx, "attach", url.Values{"store": {c.store}})
 	})
 	attach.Flags().StringVar(&c.store, "store", "", "take only the days of this store")
-	forget := newCommand("forget", "give archived days up", archiveForgetHelp, c.forget)
+	forget := newCommand("forget", "remove archived days from the catalog", archiveForgetHelp, c.forget)
 	forget.Flags().StringVar(&c.start, "start", "", "the first day (required)")
 	forget.Flags().StringVar(&c.end, "end", "", "the last day (required)")
 	for _, cmd := range []*cobra.Command{list, attach, forget} {
 		bindAddress(cmd.Flags(), &c.address, "address of the server")
 		bindReach(cmd.Flags(), &c.reach)
 		if cmd != list {
-			cmd.Flags().BoolVar(&c.yes, "yes", false, "go on without a question")
+			cmd.Flags().BoolVar(&c.yes, "yes", false, "do not ask for confirmation")
 			cmd.Flags().BoolVar(&c.dryRun, "dry-run", false, "only show the days")
 		}
 	}
 	return newGroup("archive", "list and change the days in a bucket", archiveHelp, list, attach, forget, c.deleteCommand())
 }
 
+// coverAllTenants prepares calls to routes of the whole node, which refuse a tenant.
+func (c *archiveClient) coverAllTenants() {
+	if c.reach.Tenant != "" {
+		fmt.Fprintln(c.notes, "The following covers all tenants.")
+	}
+	c.reach.Tenant = ""
+}
+
 func (c *archiveClient) list(ctx context.Context, _ []string) error {
+	c.coverAllTenants()
 	data, err := callNode(ctx, &c.reach, http.MethodGet, c.address, "/api/v1/status/archive?audit="+strconv.FormatBool(!c.lifecycle))
 	if err != nil {
 		return err

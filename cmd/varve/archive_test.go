@@ -37,3 +37,34 @@ func TestArchiveListsAndAsksBeforeItChanges(t *testing.T) {
 		t.Errorf("%d changes", changes.Load())
 	}
 }
+
+func TestArchiveCommandsSendATenantOnlyToItsRoutes(t *testing.T) {
+	for _, admin := range []bool{true, false} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			allowed := admin && r.Header.Get("X-Scope-OrgID") == ""
+			if strings.HasSuffix(r.URL.Path, "/delete") || strings.HasSuffix(r.URL.Path, "/forget") {
+				allowed = r.Header.Get("X-Scope-OrgID") == "shop"
+			}
+			data := `{}`
+			if r.Method == http.MethodGet {
+				data = `{"to":"s3://m","clock":"doubted","objects":{"replaced":["s3://m/old"]}}`
+			}
+			if !allowed {
+				http.Error(w, `{"status":"error","error":"not for this tenant"}`, http.StatusForbidden)
+				return
+			}
+			fmt.Fprintf(w, `{"status":"success","data":%s}`, data)
+		}))
+		defer server.Close()
+		commands := map[string]string{"delete --match=m --yes": "Ask an administrator", "forget --start=2026 --end=2026": "no day"}
+		if admin {
+			commands = map[string]string{"delete --match=m --yes": "s3://m/old", "list": "doubted", "attach": "all tenants"}
+		}
+		for command, want := range commands {
+			code, out, notes := ask(t, strings.Fields("archive "+command+" --tenant=shop --url="+server.URL)...)
+			if code != 0 || !strings.Contains(out+notes, want) {
+				t.Errorf("%s: exit %d, %s%s", command, code, out, notes)
+			}
+		}
+	}
+}

@@ -51,9 +51,9 @@ func (c *archiveClient) deleteCommand() *cobra.Command {
 	})
 	set := cmd.Flags()
 	set.StringArrayVar(&match, "match", nil, "selector of the series; may be repeated (required)")
-	set.StringVar(&c.start, "start", "", "from this time on; a day begins at midnight UTC")
-	set.StringVar(&c.end, "end", "", "up to this time; a day, month or year is included")
-	set.BoolVar(&c.yes, "yes", false, "go on without a question")
+	set.StringVar(&c.start, "start", "", "start of the time range; a day begins at midnight UTC")
+	set.StringVar(&c.end, "end", "", "end of the time range; a day, month or year is included")
+	set.BoolVar(&c.yes, "yes", false, "do not ask for confirmation")
 	bindAddress(set, &c.address, "address of the server")
 	bindReach(set, &c.reach)
 	return cmd
@@ -116,7 +116,14 @@ func (c *archiveClient) delete(ctx context.Context, f transfer.Filter) error {
 // writeRemains tells where the bucket still has deleted samples, also those of an interrupted run.
 func (c *archiveClient) writeRemains(ctx context.Context) error {
 	var r server.ArchiveReport
-	data, err := callNode(ctx, &c.reach, http.MethodGet, c.address, "/api/v1/status/archive?audit=true")
+	wholeNode := c.reach
+	wholeNode.Tenant = ""
+	data, err := callNode(ctx, &wholeNode, http.MethodGet, c.address, "/api/v1/status/archive?audit=true")
+	if refused, ok := errors.AsType[refusedCall](err); ok && refused.status == http.StatusForbidden {
+		fmt.Fprintln(c.notes, "The old objects in the bucket still hold the deleted samples, and these credentials may not list them.\n"+
+			"Ask an administrator to remove the objects that varve archive list --replaced prints.")
+		return nil
+	}
 	if err := cmp.Or(err, json.Unmarshal(data, &r)); err != nil {
 		return err
 	}

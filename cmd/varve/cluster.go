@@ -257,9 +257,15 @@ func callNode(ctx context.Context, reach *connect.Options, method, node, path st
 		return nil, foreignReply{fmt.Errorf("request to %s: status %s: %.200s", node, response.Status, text), response.StatusCode}
 	}
 	if answer.Status != "success" {
-		return nil, fmt.Errorf("%s says: %s", node, answer.Error)
+		return nil, refusedCall{fmt.Errorf("%s says: %s", node, answer.Error), response.StatusCode}
 	}
 	return answer.Data, nil
+}
+
+// refusedCall is the error for a response in which the API reports one.
+type refusedCall struct {
+	error
+	status int
 }
 
 // foreignReply is the error for a response that is not in the API's notation.
