@@ -3,6 +3,7 @@ package erase
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -10,7 +11,9 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/archive/catalog"
+	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/internal/s3test"
+	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
@@ -224,5 +227,42 @@ func TestADeletionGoesOnAfterAnInterruption(t *testing.T) {
 			}
 			w.step(w.of("a"), "b:3 1h:b"+strings.Repeat(", b:3 1h:b", searchesMax+1))
 		},
+	})
+}
+
+func TestLoadedWindowsNameTheLoadedSamples(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		store, err := w.options.Open(w.options.Folder, 0)
+		w.must(err)
+		_, err = w.of("a").load(t.Context(), w.archive(0, "a"), store)
+		w.must(err)
+		listed, err := block.List(t.Context(), store, func(_ []byte, err error) { t.Error(err) })
+		w.must(err)
+		samples, windows := listed.Readable[0].ID, listed.Readable[1].Flushes[0].Derived
+		if windows.Partial || !slices.Equal(windows.Sources, []uint32{samples.Generation}) {
+			t.Errorf("the windows of %s are %+v", samples, windows)
+		}
+	})
+}
+
+func TestADamagedTemporaryStoreReplacesNothing(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		p, d := w.archive(0, "a", "b"), w.of("a")
+		store, err := w.options.Open(w.options.Folder, 0)
+		w.must(err)
+		_, err = d.load(t.Context(), p, store)
+		w.must(err)
+		var damage kv.Batch
+		lower, upper := block.ID{Start: p.Start, Generation: 1}.SummarySpan()
+		w.must(kv.Each(store, lower, upper, func(key, _ []byte) error {
+			damage.Set(slices.Clone(key), []byte("damaged"))
+			return nil
+		}))
+		w.must(store.Apply(&damage, kv.NoSync))
+		if replaced, err := d.replace(t.Context(), p, store); replaced || !strings.Contains(fmt.Sprint(err), "read the temporary store") {
+			t.Errorf("the catalog has %+v: %v", w.rows(), err)
+		}
 	})
 }
