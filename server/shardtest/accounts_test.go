@@ -24,7 +24,8 @@ import (
 )
 
 // TestAccounts draws a story. Most are of shards: a history, a fault and any recipe of the manual, right or wrong for that
-// fault. The others are of regions, an HA pair, a takeover, an import, routine work, or a server that has been lived in.
+// fault. The others are of regions, an HA pair, a takeover, an import, routine work, a server that has been lived in,
+// or an old store whose settings change.
 // After each step, on every read path:
 //
 //  1. Each acknowledged sample is there once, or the request fails, or the answer names a gap that covers it. Nothing
@@ -75,10 +76,11 @@ func allMoves() map[string][]storyMove {
 	return map[string][]storyMove{
 		"step": slices.Concat(storySteps, scaleOpenings, scaleSteps, regionSteps, regionEndings, procedureSteps, pairSteps, takeoverSteps,
 			importSteps, moveSteps, restoreSteps, []storyMove{burstStep}),
-		"fault":   slices.Concat(storyFaults, []storyMove{owedFault}),
-		"recipe":  storyRecipes,
-		"routine": slices.Concat(routineSteps, routinePairSteps, routineReplicaSteps),
-		"world":   slices.Concat(worldCommands, worldFaults, archiveSteps),
+		"fault":    slices.Concat(storyFaults, []storyMove{owedFault}),
+		"recipe":   storyRecipes,
+		"routine":  slices.Concat(routineSteps, routinePairSteps, routineReplicaSteps),
+		"world":    slices.Concat(worldCommands, worldFaults, archiveSteps),
+		"settings": settingsSteps,
 	}
 }
 
@@ -139,10 +141,15 @@ func accountSeeds(t *testing.T) (seeds []uint64) {
 		// One node takes each step of the world that has been lived in, and three nodes take half of them.
 		// One node takes each step with an archive, and a restored shard 1 lists replaced pieces. A partition leaves during a rename.
 		// Rules read a shard while two of its three nodes copy the store.
-		return []uint64{
+		// An old store changes each setting that can delete or hide samples.
+		seeds = []uint64{
 			12, 400_004, 36, 84, 117, 238, 282, 5, 49, 53, 152, 100_001, 200_013, 23, 300_005, 8, 28, 500_001, 500_002, 700_001, 700_002,
 			800_001, 800_003, 800_004, 900_001, 900_016, 900_017, 900_155,
 		}
+		for tour := range uint64(len(settingsTours)) {
+			seeds = append(seeds, settingsFrom+tour)
+		}
+		return seeds
 	}
 	from, to, isRange := strings.Cut(text, "-")
 	if !isRange {
@@ -202,6 +209,8 @@ type story struct {
 
 	// world is nil unless the story is of a server that has been lived in.
 	world *livedIn
+	// old is nil unless the story changes the settings of an old store.
+	old *oldStore
 }
 
 // storyMove is a step, a fault or a recipe. It is drawn by its weight.
@@ -226,6 +235,10 @@ func playSeed(t *testing.T, seed uint64, reached map[string]int) {
 	t.Chdir(t.TempDir()) // for the rule files
 	// Handshakes take a ninth of the time.
 	t.Setenv("GODEBUG", "tlsmlkem=0")
+	if seed >= settingsFrom {
+		playSettings(t, s)
+		return
+	}
 	if s.archives() {
 		playArchive(t, s, writers)
 		return
@@ -294,7 +307,10 @@ func (s *story) open(f *fleet) (end func()) {
 		s.known = f.current()
 	}
 	s.note("the shards have %d nodes, with %s; rules: %t", f.layout.shards, f.layout.flags, f.layout.reference)
-	finishCanaries := s.startCanaries()
+	finishCanaries := func() {}
+	if s.old == nil { // The canaries would run through the days for which an old store is stopped.
+		finishCanaries = s.startCanaries()
+	}
 	return func() {
 		finishCanaries()
 		debug.SetMemoryLimit(limit)

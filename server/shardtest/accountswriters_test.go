@@ -61,6 +61,34 @@ func TestEachRouteIsAccountedFor(t *testing.T) {
 	}
 }
 
+// TestEachDeletingSettingIsAccountedFor has a sibling in server/config, which keeps the list complete.
+// A step fails unless it really changes its setting.
+func TestEachDeletingSettingIsAccountedFor(t *testing.T) {
+	const file = "../testdata/settings.txt"
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, rest, _ := strings.Cut(string(text), "# Can delete or hide stored samples\n")
+	deleting, _, _ := strings.Cut(rest, "#")
+	var toured, changed []string
+	for _, tour := range settingsTours {
+		toured = append(toured, tour.steps...)
+	}
+	for _, m := range settingsSteps {
+		if m.weight == 0 || !slices.Contains(toured, m.name) {
+			t.Errorf("the step %q needs a weight, and a place in settingsTours", m.name)
+		}
+		if setting, changes := strings.CutPrefix(m.name, "change "); changes {
+			changed = append(changed, setting)
+		}
+	}
+	slices.Sort(changed)
+	if listed := slices.Sorted(strings.FieldsSeq(deleting)); !slices.Equal(listed, changed) {
+		t.Errorf("%s says that these settings can delete or hide samples:\n%s\nTestAccounts changes these:\n%s", file, listed, changed)
+	}
+}
+
 // checkUsed fails unless a move has really run the commands and called the routes that the list gives it.
 func (w *livedIn) checkUsed(move string) {
 	for _, one := range w.writers {

@@ -1,0 +1,150 @@
+package shardtest
+
+import (
+	"encoding/json"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+)
+
+// This file judges what retention.size drops. It asks the nodes only for the bytes of their compacted days.
+
+const (
+	// sizeLeeway allows for estimates that change with the store's files. It is about a quarter of a day.
+	sizeLeeway = 2 * ballastSamples
+	// quietEvictionsMax is how many days the size may drop within a day without a warning.
+	quietEvictionsMax = 3
+)
+
+// spaceBook is what the last review has seen of the disks.
+type spaceBook struct {
+	bytes map[time.Time]int // by day
+	parts map[storedPart]bool
+	// evictions has the time at which each day was dropped without a warning.
+	evictions []time.Time
+	// warned is since when VarveRetentionWillDrop is true, or zero.
+	warned time.Time
+}
+
+// storedPart is a tenant's day in one resolution.
+type storedPart struct {
+	ofTeam     bool
+	day        time.Time
+	resolution string
+}
+
+// measure lists the leader's disk.
+func (o *oldStore) measure() {
+	var list struct {
+		Data struct {
+			Blocks []struct {
+				Tenant           int
+				Resolution       string
+				MinTime, MaxTime int64
+				Stats            struct{ NumBytes int }
+			}
+		}
+	}
+	o.must(json.Unmarshal([]byte(o.demand(o.leading(), http.MethodGet, "/api/v1/status/tsdb/blocks", "").body), &list))
+	o.space.bytes = map[time.Time]int{}
+	o.space.parts = map[storedPart]bool{}
+	for _, b := range list.Data.Blocks {
+		day := time.UnixMilli((b.MinTime + b.MaxTime) / 2).UTC().Truncate(aDay)
+		o.space.bytes[day] += b.Stats.NumBytes
+		o.space.parts[storedPart{b.Tenant != 0, day, b.Resolution}] = true
+	}
+	o.note("the disk has %d KiB in %d days from %s", o.space.total()>>10, len(o.space.bytes), o.space.oldest().Format(time.DateOnly))
+}
+
+// hasSource reports whether the disk has a sample's day in a resolution, or in a finer one.
+func (b *spaceBook) hasSource(p *promise, resolution time.Duration) bool {
+	return slices.ContainsFunc(storyResolutions, func(source time.Duration) bool {
+		return source <= resolution && b.parts[storedPart{p.group == teamTenant, p.day(), resolutionName(source)}]
+	})
+}
+
+func (b *spaceBook) total() (sum int) {
+	for _, bytes := range b.bytes {
+		sum += bytes
+	}
+	return sum
+}
+
+func (b *spaceBook) oldest() time.Time {
+	return slices.MinFunc(slices.Collect(maps.Keys(b.bytes)), time.Time.Compare)
+}
+
+// snugSize leaves about half a day of free space.
+func (o *oldStore) snugSize() int { return o.space.total() + 2*sizeLeeway }
+
+// judgeEvictions releases the store from the promises for days that its size has rightly dropped.
+// Earlier settings keep data within their own size, so a day may lose its expired samples and keep its windows.
+func (o *oldStore) judgeEvictions() {
+	before := o.space.bytes
+	o.measure()
+	evicted := map[time.Time]bool{}
+	for _, p := range slices.Backward(o.promises.all) {
+		for resolution := range p.owed {
+			if p.archived || o.space.hasSource(p, resolution) {
+				continue
+			}
+			o.judgeEviction(p, resolution, before)
+			evicted[p.day()] = true
+			delete(p.owed, resolution)
+			delete(p.stored, resolution)
+		}
+	}
+	o.judgeWarning(len(evicted))
+}
+
+// judgeEviction wants a sample's day not to have fitted beside the later days, which may have shrunk since.
+func (o *oldStore) judgeEviction(p *promise, resolution time.Duration, before map[time.Time]int) {
+	needed := 0
+	for _, day := range every(aDay, p.day(), time.Now()) {
+		needed += max(before[day], o.space.bytes[day])
+	}
+	for _, s := range o.promises.binding() {
+		fits := s.size == 0 || needed+sizeLeeway <= s.size
+		young := time.Since(p.day().Add(aDay)) < s.minTime
+		if s.keeps(p, resolution) && (fits || young) {
+			o.t.Fatalf("WRONG: %s has lost %s in the resolution %s; the days from then on take %d KiB, and these settings keep it: %s",
+				p.group, p.day().Format(time.DateOnly), resolutionName(resolution), needed>>10, s.values())
+		}
+	}
+}
+
+// judgeWarning wants a large eviction to have paged for the whole grace.
+func (o *oldStore) judgeWarning(days int) {
+	switch s := o.promises.current; {
+	case s.grace == 0, s.fullDisk:
+		o.reached["size: a day is dropped without a grace"] += days
+	case !o.space.warned.IsZero() && time.Since(o.space.warned) >= s.grace:
+		o.reached["size: a day is dropped after a warning"] += days
+	default:
+		o.reached["size: a day is dropped at once"] += days
+		o.space.evictions = slices.DeleteFunc(o.space.evictions, func(at time.Time) bool { return time.Since(at) >= aDay })
+		o.space.evictions = append(o.space.evictions, slices.Repeat([]time.Time{time.Now()}, days)...)
+		if len(o.space.evictions) > quietEvictionsMax {
+			o.t.Fatalf("WRONG: the size has dropped %d days within a day, and no alert has fired for the grace", len(o.space.evictions))
+		}
+	}
+}
+
+// judgeSize wants a store above its size to have a reason.
+func (o *oldStore) judgeSize() {
+	warns := o.figure("varve_retention_grace_partitions", o.leading()) > 0
+	if !warns {
+		o.space.warned = time.Time{}
+	} else if o.space.warned.IsZero() {
+		o.note("VarveRetentionWillDrop is true")
+		o.space.warned = time.Now()
+	}
+	s := o.promises.current
+	above := s.size > 0 && o.space.total() > s.size+sizeLeeway
+	young := time.Since(o.space.oldest().Add(aDay)) < s.minTime
+	waits := warns && s.grace > 0
+	if above && !young && !waits {
+		o.t.Errorf("WRONG: the store has %d KiB, with a size of %d KiB", o.space.total()>>10, s.size>>10)
+	}
+}
