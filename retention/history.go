@@ -217,7 +217,10 @@ func (h *Held) count(parts []Partition, p *Policy, now time.Time, counted map[pa
 	for _, part := range parts {
 		key := part.key()
 		bySize := going[key] && !p.tooOld(&part, now)
-		if !counted[key] && (!gone[key] && (bySize || loses(&part)) || lacks(&part)) {
+		displaced := p.tooOld(&part, now) && !h.Policy.tooOld(&part, now)
+		kept := !gone[key] || displaced
+		holds := kept && (bySize || loses(&part))
+		if !counted[key] && (holds || lacks(&part)) {
 			counted[key] = true
 			h.add(&part, going[key])
 		}

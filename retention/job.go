@@ -212,7 +212,7 @@ func (j *Job) Step(ctx context.Context, now time.Time) error {
 	j.grace.end(parts, j.Clocks(), now)
 	j.store.Believe(believed)
 	h := j.History()
-	if parts, err = j.dropByAge(ctx, parts, &h, believed); err != nil {
+	if parts, err = j.dropExpired(ctx, parts, believed, correcting || j.around.correcting()); err != nil {
 		return err
 	}
 	if err := j.dropBySize(ctx, parts, believed, correcting || j.around.correcting()); err != nil {
@@ -298,10 +298,7 @@ func (j *Job) dropByAge(ctx context.Context, parts []Partition, h *History, now 
 	if left, err = j.store.Partitions(); err != nil {
 		return nil, fmt.Errorf("list partitions: %w", err)
 	}
-	gone := slices.DeleteFunc(old, func(p Partition) bool {
-		return slices.ContainsFunc(left, func(o Partition) bool { return o.Number == p.Number && o.Level == p.Level && o.Start == p.Start })
-	})
-	if len(gone) > 0 {
+	if gone := missingFrom(left, old); len(gone) > 0 {
 		j.noteDropped(gone, "age", j.metrics.droppedByAge)
 	}
 	return left, nil

@@ -61,7 +61,7 @@ func (j *Job) dropBySize(ctx context.Context, parts []Partition, now time.Time, 
 		j.around.Compact(slices.DeleteFunc(slices.Clone(counted), mostlyCompacted))
 	}
 
-	admitted := !correcting && j.grace.admit(due, counted, now, j.tick)
+	admitted := !correcting && j.grace.admit(withOlder(due, parts), counted, now, j.tick)
 	horizon := h.horizon(parts, now)
 	due, excess = endingBy(due, horizon), endingBy(excess, horizon)
 	if !admitted {
@@ -74,7 +74,7 @@ func (j *Job) dropBySize(ctx context.Context, parts []Partition, now time.Time, 
 		due = needed
 	}
 	if len(excess) > len(due) {
-		j.margin = margin
+		j.margin = max(j.margin, margin)
 	}
 	if len(due) == 0 {
 		return nil
@@ -87,6 +87,7 @@ func (j *Job) dropBySize(ctx context.Context, parts []Partition, now time.Time, 
 	if err != nil {
 		return fmt.Errorf("drop partitions before %s: %w", formatTime(end), err)
 	}
+	due = withOlder(due, parts)
 	j.grace.evicted(due, counted, now, forced)
 	j.noteDropped(due, "size", j.metrics.droppedBySize)
 	j.cutFor.Store(bound.BytesMax)
@@ -97,7 +98,7 @@ func (j *Job) dropBySize(ctx context.Context, parts []Partition, now time.Time, 
 func (h *History) sized(parts []Partition, now time.Time) (counted []Partition, bound Policy) {
 	// What has expired and waits for its windows takes space like the rest. What waits for
 	// the end of a grace does not push out data that the policy keeps.
-	counted = slices.DeleteFunc(slices.Clone(parts), h.spared(parts, now))
+	counted = slices.DeleteFunc(slices.Clone(parts), h.withoutSizes().spared(parts, now))
 	if h.Policy.Grace == 0 {
 		counted = withArrivals(counted, now)
 	}
