@@ -26,6 +26,8 @@ type Group struct {
 	// Source is the path of the group's file, or its namespace if it is Stored.
 	Source string
 	Stored bool
+	// OfVmalert says that the text of a Stored group has keys of vmalert, which release 0.6.0 refuses there.
+	OfVmalert bool
 	// Bytes is the text of a Stored group, with its aliases expanded and its labels in each rule.
 	Bytes int
 	// Inputs has an entry for each rule.
@@ -122,7 +124,7 @@ func (p Parser) parse(source string, text []byte) ([]Group, []error) {
 	}
 	parsed, errs := rulefmt.Parse(text, p.IgnoreUnknownFields, cmp.Or(p.Names, model.UTF8Validation), e, slog.New(slog.DiscardHandler))
 	if len(errs) > 0 {
-		excuseVmalert(&document, errs[0])
+		excuseVmalertFile(&document, errs[0])
 	}
 	if len(errs) > 0 && acceptCatchUp(errs[0]) {
 		p.IgnoreUnknownFields = true
@@ -147,6 +149,12 @@ func (p Parser) parse(source string, text []byte) ([]Group, []error) {
 
 // Decode reads one group, in YAML or JSON, without checking its rules.
 func Decode(content []byte) (Written, error) {
+	group, _, err := decode(content)
+	return group, err
+}
+
+// decode also reports whether it has excused keys of vmalert.
+func decode(content []byte) (_ Written, excused bool, _ error) {
 	// Grafana and mimirtool send two fields that Prometheus does not have.
 	var sent struct {
 		Written         `yaml:",inline"`
@@ -156,21 +164,28 @@ func Decode(content []byte) (Written, error) {
 	}
 	text, err := intake.WholeWithin(content, SentBytesMax)
 	if err != nil {
-		return sent.Written, err
+		return sent.Written, excused, err
 	}
 	if len(text) > GroupBytesMax {
-		return sent.Written, fmt.Errorf("the group has %d bytes, more than the %d that are accepted", len(text), GroupBytesMax)
+		return sent.Written, excused, fmt.Errorf("the group has %d bytes, more than the %d that are accepted", len(text), GroupBytesMax)
 	}
 	if err := checkKeys(text); err != nil {
-		return sent.Written, err
+		return sent.Written, excused, err
 	}
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	decoder.KnownFields(true)
-	switch err = decoder.Decode(&sent); {
+	if err = decoder.Decode(&sent); err != nil {
+		hideGoTypes(err)
+		var keys map[string]yaml.Node
+		_ = yaml.Unmarshal(text, &keys) // Then err has a complaint that is not excused.
+		if excused = excuseVmalert(err, keys); excused {
+			err = nil
+		}
+	}
+	switch {
 	case errors.Is(err, io.EOF):
 		err = errors.New("the text is empty: send a group with name and rules")
 	case err != nil:
-		hideGoTypes(err)
 		err = explainDuration(text, intake.ExplainYAML(text, err))
 	case !sent.Groups.IsZero(), moreDocuments(text):
 		err = errors.New("send one group at a time, with name and rules at the top")
@@ -178,7 +193,7 @@ func Decode(content []byte) (Written, error) {
 		err = errors.New("source_tenants is not supported: a rule reads its own tenant")
 	}
 	sent.QueryOffset = cmp.Or(sent.QueryOffset, sent.EvaluationDelay)
-	return sent.Written, err
+	return sent.Written, excused, err
 }
 
 // hideGoTypes cuts the declaration of a struct from the errors about unknown fields.
@@ -201,7 +216,7 @@ const sharedBytesMax = 16 << 20
 
 // Group parses and checks a single group of a namespace.
 func (p Parser) Group(namespace string, content []byte) (Group, error) {
-	decoded, err := Decode(content)
+	decoded, excused, err := decode(content)
 	if err != nil {
 		return Group{}, err
 	}
@@ -225,6 +240,7 @@ func (p Parser) Group(namespace string, content []byte) (Group, error) {
 		return Group{}, errors.Join(errs...)
 	}
 	groups[0].Stored = true
+	groups[0].OfVmalert = excused
 	groups[0].Bytes = textBytes(decoded) + shared
 	return groups[0], nil
 }

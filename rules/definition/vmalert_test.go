@@ -16,7 +16,7 @@ func TestKeysOfVmalert(t *testing.T) {
 		{"params: {}, intervall: 1m", "", "field intervall not found"},
 		{"params: {}", "params: {a: b}", "field params not found"},
 		{"params: {}", "for: 1m", "invalid field 'for'"},
-		{"limit: 1", "labels: {env: '%{ENV}'}", "1 [] [line 2 has %{ENV}"},
+		{"limit: 1", "labels: {env: '%{ENV}'}", "1 [] [line 2 has text of the form %{NAME},"},
 		{"limit: 1", "labels: {used: '90%{{ $value }}'}", clean},
 	} {
 		text := fmt.Sprintf("groups: # %%{A}\n- {name: g, %s, rules: [{record: r, expr: up, %s}]}", c.group, c.rule)
@@ -24,5 +24,25 @@ func TestKeysOfVmalert(t *testing.T) {
 		if got := fmt.Sprint(len(f.Groups), f.Errors, f.Warnings); !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s, want %s", text, got, c.want)
 		}
+	}
+}
+
+func TestASingleGroupMayHaveTheKeysOfVmalert(t *testing.T) {
+	for keys, want := range map[string]string{
+		"concurrency: 2, type: prometheus, params: {}": "1 <nil>",
+		"tenant: shop":                        "it is a key of vmalert: remove it",
+		"concurrency: 2, intervall: 1m":       "field intervall not found",
+		"concurrency: 2, source_tenants: [a]": "source_tenants is not supported",
+	} {
+		g, err := Parser{}.Group("n", fmt.Appendf(nil, "{name: g, %s, rules: [{record: r, expr: up, debug: true}]}", keys))
+		if got := fmt.Sprint(len(g.Rules), err); !strings.Contains(got, want) {
+			t.Errorf("%s: %s, want %s", keys, got, want)
+		}
+	}
+}
+
+func TestThePlaceholderWarningQuotesNoPassword(t *testing.T) {
+	if got := PlaceholderWarning([]byte("password: a%{secret}b")); !strings.HasPrefix(got, "line 1 ") || strings.Contains(got, "secret") {
+		t.Errorf("the warning is %q", got)
 	}
 }
