@@ -11,25 +11,35 @@ import (
 	"github.com/varve-db/varve/rules/schedule"
 )
 
-// In the gap of varve correct, samples may be doubled or missing. While the command runs, and then for up to OutageTolerance:
+// In the gap of varve correct, samples may be doubled or missing. While the command runs, and then for up to WarmUp:
 //
 //  1. An alert that may rest on a corrected series neither fires nor resolves (hold.go).
 //  2. A recording owes its rounds (package schedule).
 //  3. If an alert reads that recording, it also runs ahead of its backlog, so that alerts on other series are on time.
 //  4. A recording that runs withholds the results which may rest on a corrected series. The owed round stores them later.
+//
+// A recording that no alert reads goes on waiting for the next run, up to OutageTolerance.
 
 // correcting reports whether g is the gap of a correction that still holds the tenant's rules.
 func (t *tenant) correcting(g gap.Gap) bool {
 	env := t.env
-	return g.Corrects() && g.Of(env.TenantName(t.id)) && env.WarmUp > 0 && g.Age(env.Now()) < env.OutageTolerance
+	if !g.Corrects() || !g.Of(env.TenantName(t.id)) {
+		return false
+	}
+	return env.WarmUp > 0 && g.Age(env.Now()) < env.OutageTolerance && !t.abandoned(&g)
+}
+
+// abandoned reports whether g is the gap of a correction that has stopped, and holds no alert any longer.
+func (t *tenant) abandoned(g *gap.Gap) bool {
+	return g.Corrects() && g.State != gap.Filling && g.Age(t.env.Now()) >= t.env.WarmUp
 }
 
 // runsAhead takes step 3 for a rule that is about to run, or to be left out.
 func (r *rule) runsAhead(g *Group, rule int, step schedule.Step) bool {
 	t := g.tenant
 	_, owes := g.rounds.Owes(rule)
-	r.ahead = owes && step.Kind == schedule.Round && g.link(rule).alerted &&
-		slices.ContainsFunc(t.env.Gaps.list().All(), t.correcting) && t.takeover() == nil
+	alertWaits := owes && step.Kind == schedule.Round && g.link(rule).alerted
+	r.ahead = alertWaits && slices.ContainsFunc(t.env.Gaps.list().All(), t.correcting) && t.takeover() == nil
 	if r.writtenInOrder != nil && step.Runs(rule) {
 		r.written = *r.writtenInOrder
 		r.writtenInOrder = nil
@@ -43,7 +53,8 @@ func (g *Group) meetCorrections(l *link, at time.Time, all, met []gap.Gap) []gap
 	if l.records() && !r.ahead && slices.ContainsFunc(met, t.correcting) { // The gap may have opened within this round.
 		r.ahead = g.rounds.Overtaken(t.env.Now(), l.index, at)
 	}
-	if l.records() && !r.ahead || !slices.ContainsFunc(all, t.correcting) || t.takeover() != nil {
+	recordsInOrder := l.records() && !r.ahead
+	if recordsInOrder || !slices.ContainsFunc(all, t.correcting) || t.takeover() != nil {
 		return met
 	}
 	// The sources run ahead, so their backlogs lack only what they have withheld. A range may reach back to that.

@@ -47,6 +47,7 @@ const (
 
 func TestAKilledCorrectionHoldsOnlyTheAlertsOfItsSeries(t *testing.T) {
 	inRegion(t, []string{correctedRules}, func(_ *testing.T, n *node) {
+		n.options.WarmUp = 30 * time.Minute
 		doubled := n.doubling(func(string) {})
 		n.wait(2)
 		n.tellCorrection("running")
@@ -84,7 +85,7 @@ func TestARoundThatACorrectionOvertakesIsOwed(t *testing.T) {
 }
 
 func TestRulesWaitForAsLongAsACorrectionRuns(t *testing.T) {
-	inRegion(t, []string{correctedRules}, func(t *testing.T, n *node) {
+	inRegion(t, []string{correctedRules}, func(_ *testing.T, n *node) {
 		doubled := n.doubling(func(string) {})
 		n.wait(2)
 		doubled.Store(true)
@@ -92,17 +93,11 @@ func TestRulesWaitForAsLongAsACorrectionRuns(t *testing.T) {
 			n.tellCorrection("running")
 			n.wait(1)
 		}
-		n.tellCorrection("failed")
-		n.wantAlerts(5, "Gonea pending?")
-		for _, g := range n.gaps.List("") {
-			if g.Corrects() && !strings.Contains(g.Advice, "varve gaps accept "+g.ID) {
-				t.Errorf("the advice lacks the ID: %s", g.Advice)
-			}
-		}
+		n.wantAlerts(0, "Gonea pending?")
 		doubled.Store(false)
 		n.tellCorrection("done")
 		n.wantAlerts(2, "")
-		n.wantSeries(`sum_over_time(s[2h]) == 790 and count_over_time(s[2h]) == 79`, 2)
+		n.wantSeries(`sum_over_time(s[2h]) == 740 and count_over_time(s[2h]) == 74`, 2)
 		n.wantSeries(`last_over_time(ALERTS{alertstate="firing"}[2h])`, 0)
 		n.wantGaps()
 	})
@@ -115,9 +110,12 @@ func TestTheWaitForACorrectionEnds(t *testing.T) {
 			n.tellCorrection("running")
 			n.tellCorrection("failed")
 			n.store(time.Now(), 10, "x", "region", "a")
-			n.wantAlerts(50, "Aa pending?")
+			n.wantAlerts(1, "Aa pending?")
+			if g := n.gaps.List("")[0]; !strings.Contains(g.Advice, "varve gaps accept "+g.ID) {
+				t.Errorf("the advice lacks the ID: %s", g.Advice)
+			}
 			if !accepts {
-				n.wait(11)
+				n.wait(60)
 			} else if _, refused := n.gaps.Accept("anonymous", n.gaps.List("")[0].ID); refused != nil {
 				t.Fatal(refused)
 			}
@@ -125,4 +123,52 @@ func TestTheWaitForACorrectionEnds(t *testing.T) {
 			n.wantGaps("import lost [x]")
 		})
 	}
+}
+
+func TestADeadCorrectionHoldsNoAlertBeyondTheWarmUp(t *testing.T) {
+	const read = "'last_over_time(x[1d])'"
+	for name, rules := range map[string]string{
+		"direct":   "{alert: A, expr: " + read + "}",
+		"recorded": "{record: r, expr: " + read + "}, {alert: A, expr: r}",
+	} {
+		for _, lastWord := range []string{"failed", "running"} {
+			t.Run(name+" "+lastWord, func(t *testing.T) {
+				inRegion(t, []string{rules + ", {record: unread, expr: " + read + "}"}, func(_ *testing.T, n *node) {
+					n.start()
+					n.wait(3)
+					n.tellCorrection("running")
+					n.tellCorrection(lastWord)
+					n.store(time.Now(), 10, "x", "region", "a")
+					n.wantAlerts(3, "Aa firing?")
+					n.wantSeries("unread", 0)
+				})
+			})
+		}
+	}
+}
+
+func TestADeadCorrectionKeepsNoAlertFromResolving(t *testing.T) {
+	inRegion(t, []string{"{alert: A, expr: 'last_over_time(x[1d]) > 1'}"}, func(_ *testing.T, n *node) {
+		n.start()
+		n.store(time.Now(), 10, "x", "region", "a")
+		n.wantAlerts(3, "Aa firing")
+		n.tellCorrection("running")
+		n.tellCorrection("failed")
+		n.store(time.Now(), 0, "x", "region", "a")
+		n.wantAlerts(1, "Aa firing?")
+		n.wantAlerts(2, "")
+	})
+}
+
+func TestADeadCorrectionHoldsNoAlertOfAGroupThatCatchesUp(t *testing.T) {
+	inRegion(t, nil, func(t *testing.T, n *node) {
+		n.start()
+		must(t, n.put(Edit{}, "g, catch_up: true, interval: 1m", "{record: r, expr: 'last_over_time(x[1d])'}"))
+		must(t, n.put(Edit{}, "h, interval: 1m", "{alert: A, expr: r}"))
+		n.wait(3)
+		n.tellCorrection("running")
+		n.tellCorrection("failed")
+		n.store(time.Now(), 10, "x", "region", "a")
+		n.wantAlerts(4, "Aa firing?")
+	})
 }

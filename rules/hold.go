@@ -18,7 +18,7 @@ import (
 //  1. No gap delays a new alert by more than WarmUp. The alert then fires with gapAnnotation.
 //  2. A firing alert is kept only while its own series are missing (missing.go), and for up to WarmUp afterwards.
 //  3. A takeover delays alerts while it makes progress, up to OutageTolerance.
-//  4. A correction delays alerts for as long, also those that no lack can make fire (corrections.go).
+//  4. A correction delays alerts while its command runs, also those that no lack can make fire (corrections.go).
 
 // gapAnnotation names a gap in an alert's input. A label would make it another alert.
 const gapAnnotation = "varve_gap"
@@ -44,7 +44,7 @@ func (h holding) delays(g *gap.Gap, due time.Time) bool {
 		return false
 	}
 	if g.Policy().Delay == gap.WhileFilling {
-		return age < env.WarmUp || (g.State == gap.Filling || g.Corrects()) && age < env.OutageTolerance
+		return age < env.WarmUp || g.State == gap.Filling && age < env.OutageTolerance
 	}
 	return age < env.WarmUp && !h.lastChance(due)
 }
@@ -62,7 +62,10 @@ func (h holding) lastChance(due time.Time) bool {
 func (h holding) overdue(w *waiting) bool {
 	due := w.ActiveAt.Add(h.alerting().machine.HoldDuration())
 	delayed := w.State == promrules.StatePending && !w.hint && !w.seen.Before(due.Truncate(time.Millisecond))
-	return delayed && h.lastChance(due) && (h.find(w.Labels, delaying) != nil || w.seen.Sub(due) >= h.group.tenant.env.OutageTolerance)
+	if !delayed || !h.lastChance(due) {
+		return false
+	}
+	return h.find(w.Labels, delaying) != nil || w.seen.Sub(due) >= h.group.tenant.env.OutageTolerance
 }
 
 // reopened reports whether a gap has opened too long ago to delay alerts. If it is quiet, it has opened again.
@@ -82,7 +85,7 @@ func (h holding) keeps(g *gap.Gap, w *waiting) bool {
 	recent := env.WarmUp > 0 && g.Age(h.at) < env.OutageTolerance
 	lasts := recent || policy.ShardAbsent // A dead shard has no bound: queries fail without it.
 	switch {
-	case !g.Pending() || policy.Keep == gap.KeepNone || !lasts:
+	case !g.Pending() || policy.Keep == gap.KeepNone || !lasts, h.group.tenant.abandoned(g):
 		return false
 	case firing:
 		return w.FiredAt.Before(g.Opened)
@@ -98,7 +101,11 @@ func (h holding) find(alert labels.Labels, test func(*gap.Gap) bool) *gap.Gap {
 	}
 	for i := range h.gaps {
 		g := &h.gaps[i]
-		if test(g) && (!slices.ContainsFunc(g.Matchers, contradicts) || g.Corrects() && h.group.link(h.rule).chain().mayRestOn(g, alert)) {
+		if !test(g) {
+			continue
+		}
+		fitsLabels := !slices.ContainsFunc(g.Matchers, contradicts)
+		if fitsLabels || g.Corrects() && h.group.link(h.rule).chain().mayRestOn(g, alert) {
 			return g
 		}
 	}

@@ -128,6 +128,8 @@ func (s *sequence) waitsFor(one *gap.Gap) bool {
 	case isBacklog(one) && s.group.alerted() && !slices.ContainsFunc(one.Names, s.group.chains().alerted):
 		// A selector without a metric's name also meets the rounds that wait for an import. If it reads them, they are late input.
 		return false
+	case s.group.tenant.abandoned(one) && s.group.alerted():
+		return false
 	case policy.Delay == gap.WhileFilling:
 		return age < env.OutageTolerance
 	case !s.group.alerted():

@@ -201,8 +201,9 @@ func (s *Schedule) mustWait(now time.Time, rule int, idle []bool) bool {
 // awaits reports whether a recording's next round waits for the history that a gap has left.
 func (s *Schedule) awaits(now time.Time, rule int, g *gap.Gap) bool {
 	r, policy, waited := &s.rules[rule], g.Cause.Policy().Recordings, g.Age(now)
-	if g.Corrects() { // The gap holds the recording's alerts for as long, also after the command has stopped.
-		return s.options.WarmUp > 0 && waited < s.options.Tolerance && s.inputs.Reads(rule, r.Next, g)
+	if g.Corrects() { // Once the command has stopped, an alert needs the results of its recordings.
+		waits := waited < s.waitMax(rule) || g.State == gap.Filling && waited < s.options.Tolerance
+		return s.options.WarmUp > 0 && waits && s.inputs.Reads(rule, r.Next, g)
 	}
 	waits := policy == gap.Wait
 	if policy == gap.WaitUnlessAlerted && !s.inputs.Alerted(rule) {
