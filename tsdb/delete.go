@@ -166,6 +166,7 @@ func (u *upkeep) delete(ctx context.Context, d Deletion, before uint64) (Deletio
 			u.log.Warn("deletion removed more than its range", "tenant", d.Tenant, "selectors", e.report.Selectors,
 				"detail", e.report.Warning)
 		}
+		e.sealCrowding(ctx)
 	}
 	return e.report, err
 }
@@ -218,7 +219,9 @@ func (e *erasure) run(ctx context.Context) error {
 	}
 	e.countSeries()
 	e.report.State = DeletionDone
-	if len(e.results)+len(e.windows) == 0 && e.record == 0 {
+	foundNothing := len(e.results)+len(e.windows) == 0 && e.record == 0
+	endsRequest := e.Steps > 0 && e.Step == e.Steps // Without its record, the request would seem interrupted after a restart.
+	if foundNothing && !endsRequest {
 		return e.upkeep.deletions.pass(e.before)
 	}
 	return e.commit()

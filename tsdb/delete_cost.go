@@ -3,6 +3,7 @@ package tsdb
 import (
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -25,13 +26,36 @@ type DeletionCost struct {
 	// Lacking is how many bytes the disk lacks for the largest copy. It is 0 on a full disk, which has no write to lose.
 	Lacking int64 `json:"lacking,omitempty"`
 	// Pinned says that a snapshot keeps the old files, and that all copies do not fit beside them.
-	Pinned bool `json:"pinned,omitempty"`
+	Pinned bool          `json:"pinned,omitempty"`
+	Disk   DeletionSpace `json:"disk,omitzero"`
+}
+
+// DeletionSpace is what a correction has to know of a disk, in bytes. It is zero if the free space is not known.
+type DeletionSpace struct {
+	Spare     int64 `json:"spare"`     // above the reserve
+	Partition int64 `json:"partition"` // the largest affected partition, once it is sealed
+	Snapshot  int64 `json:"snapshot"`  // all affected partitions, if a snapshot keeps their files
+}
+
+// Tighter returns the disk that has less space left beside the deletion.
+func (s DeletionSpace) Tighter(other DeletionSpace) DeletionSpace {
+	if other.left() < s.left() {
+		return other
+	}
+	return s
+}
+
+func (s DeletionSpace) left() int64 {
+	if s == (DeletionSpace{}) {
+		return math.MaxInt64
+	}
+	return s.Spare - max(s.Partition, s.Snapshot)
 }
 
 // Refusal returns an error if the deletion would stop writes and then fail.
 func (c DeletionCost) Refusal() error {
 	if c.Pinned {
-		return errNotFreed
+		return errPinned
 	}
 	if c.Lacking <= 0 {
 		return nil
@@ -50,6 +74,7 @@ func (d Deletion) Cost(ctx context.Context, db *DB, hasSnapshot bool) (DeletionC
 	v = db.current.WithoutEpochs(v, v.Generations, v.Derived)
 	defer db.current.Release(v)
 	var largest, freed, copies int64
+	partitions := map[int64]int64{}
 	for _, g := range v.All() {
 		if ctx.Err() != nil || !d.overlaps(g) {
 			continue
@@ -61,6 +86,7 @@ func (d Deletion) Cost(ctx context.Context, db *DB, hasSnapshot bool) (DeletionC
 		}
 		bytes := diskBytes(db.store.Disk(), g)
 		cost.Bytes += bytes
+		partitions[g.ID.Start] += onceSealed(g, bytes)
 		freed += int64(share * float64(bytes))
 		if g.ID.Resolution != block.Raw && !g.Derivation().Partial { // They are made again afterwards.
 			copies += int64((1 - share) * float64(bytes))
@@ -72,7 +98,17 @@ func (d Deletion) Cost(ctx context.Context, db *DB, hasSnapshot bool) (DeletionC
 			copies += int64((1 - share) * float64(bytes))
 		}
 	}
-	if spare, reserve := aboveReserve(db.store.Disk()); spare >= 0 {
+	spare, reserve := aboveReserve(db.store.Disk())
+	if spare != spareUnknown {
+		cost.Disk.Spare = spare
+		for _, bytes := range partitions {
+			cost.Disk.Partition = max(cost.Disk.Partition, bytes)
+			if hasSnapshot {
+				cost.Disk.Snapshot += bytes
+			}
+		}
+	}
+	if spare >= 0 {
 		cost.Lacking = max(largest-freed-spare-reserve*2/3, 0) // Writes need the last third of a lent reserve.
 		cost.Pinned = hasSnapshot && copies > spare
 	}

@@ -9,8 +9,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/chunks/column"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/view"
 )
 
@@ -20,10 +22,20 @@ const (
 	// Old files leave the disk within freeWait, unless a query reads them. That may take queryWait.
 	freeWait  = 10 * time.Second
 	queryWait = 3 * time.Minute
+	// spareUnknown is the free space of a disk that does not tell.
+	spareUnknown = math.MaxInt64 / 2
+	// A seal shrinks flushes by about sealGain.
+	sealGain = 4
+	// A deletion seals flushes that take more than one in crowdingShare of the free space.
+	crowdingShare = 4
 )
 
-var errNotFreed = fmt.Errorf("the old files keep their space, so the copies would stop writes: "+
-	"remove the snapshots, or wait for the running backup or export: %w", kv.ErrFull)
+var (
+	errPinned = fmt.Errorf("a snapshot keeps the old files, so the copies would stop writes: "+
+		"remove the snapshots, or wait for the running backup: %w", kv.ErrFull)
+	errNotFreed = fmt.Errorf("the space of the old files has not come back, so the next copy would stop writes: "+
+		"free some space, or wait if a backup or an export is running: %w", kv.ErrFull)
+)
 
 // lendingDisk is a disk that can take writes below its reserve for a while.
 type lendingDisk interface {
@@ -40,7 +52,7 @@ func aboveReserve(disk kv.Disk) (spare, reserve int64) {
 			return free - reserve, reserve
 		}
 	}
-	return math.MaxInt64 / 2, 0
+	return spareUnknown, 0
 }
 
 // diskBytes estimates the disk space of generations.
@@ -50,6 +62,18 @@ func diskBytes(disk kv.Disk, generations ...*view.Generation) (sum int64) {
 		sum += int64(bytes)
 	}
 	return sum
+}
+
+func isFlushed(g *view.Generation) bool {
+	return g.ID.Resolution == block.Raw && g.Flushes[0].Sealed == nil
+}
+
+// onceSealed estimates what a seal leaves of a generation's bytes.
+func onceSealed(g *view.Generation, bytes int64) int64 {
+	if isFlushed(g) {
+		return bytes / sealGain
+	}
+	return bytes
 }
 
 // rewriteAll rewrites the samples and windows of one partition after the other. The newest comes first: an
@@ -130,7 +154,7 @@ func (e *erasure) makeRoom(ctx context.Context, p view.Partition, next []*view.G
 	}
 	expected := u.deletions.expected
 	u.deletions.expected = math.MinInt64
-	if !e.awaitSpare(ctx, expected) && e.borrows && !e.fits(bytes) {
+	if !e.awaitSpare(ctx, expected) && e.borrows && bytes > e.spare() {
 		return cmp.Or(ctx.Err(), u.jobs.Ended(), errNotFreed)
 	}
 	return nil
@@ -173,4 +197,51 @@ func (e *erasure) borrowReserve(ctx context.Context) (end func()) {
 		e.awaitSpare(ctx, 0)
 		giveBack()
 	}
+}
+
+// sealCrowding follows a deletion. A correction writes and deletes in turns, the newest first. On a tight disk its
+// flushes would take all space before their seals are due. The work is bounded by that of the deletion.
+func (e *erasure) sealCrowding(ctx context.Context) {
+	for range e.report.Partitions + 1 {
+		p, found := e.crowding()
+		if !found {
+			return
+		}
+		end := e.borrowReserve(ctx)
+		_, err := e.upkeep.sealPartition(ctx, sealPlan{Partition: p, all: true, level: column.Balanced})
+		end()
+		if err != nil {
+			e.upkeep.log.Warn("compaction after a deletion failed, and is repeated later", "error", err)
+			return
+		}
+	}
+}
+
+// crowding returns the partition with the largest flushes from the deletion's start on, if all these crowd the disk.
+func (e *erasure) crowding() (largest view.Partition, found bool) {
+	u := e.upkeep
+	v, err := u.current.Acquire()
+	if err != nil {
+		return largest, false
+	}
+	defer u.current.Release(v)
+	var all, result int64
+	flushes := map[view.Partition]int64{}
+	for _, g := range v.Generations {
+		if g.ID.Tenant != e.Tenant || g.End() <= e.Min || !isFlushed(g) {
+			continue
+		}
+		bytes := diskBytes(u.store.Disk(), g)
+		all += bytes
+		flushes[g.Partition()] += bytes
+		if flushes[g.Partition()] > flushes[largest] {
+			largest = g.Partition()
+		}
+	}
+	for _, g := range largest.Of(v.Generations) {
+		result += onceSealed(g, diskBytes(u.store.Disk(), g))
+	}
+	spare, reserve := aboveReserve(u.store.Disk())
+	fits := spare >= 0 && result <= spare+reserve/2
+	return largest, fits && all > spare/crowdingShare
 }

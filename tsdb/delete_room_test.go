@@ -140,11 +140,14 @@ func TestDeletionNeedsRoomForOnePiece(t *testing.T) {
 
 func TestDeletionStopsIfNoSpaceComesBack(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		db, s, _ := openTight(t, true, 1.5)
+		db, s, _ := openTight(t, true, 1.3)
 		s.pinned = true
 		r, err := db.Delete(t.Context(), firstSeries)
 		if !errors.Is(err, errNotFreed) || r.Samples != 1 || !strings.Contains(r.Error, "1 of 4 partitions") || s.used() > s.limit {
 			t.Fatalf("%+v, %v", r, err)
+		}
+		if strings.Contains(r.Error, "snapshot") {
+			t.Errorf("no snapshot is known: %s", r.Error)
 		}
 		if list, err := db.Deletions(0); err != nil || len(list) != 1 || list[0].Error != r.Error {
 			t.Errorf("%+v, %v", list, err)
@@ -173,7 +176,7 @@ func TestDeletionIsRefusedOnlyIfWhatIsLeftDoesNotFit(t *testing.T) {
 }
 
 func TestBesideASnapshotAllCopiesHaveToFit(t *testing.T) {
-	for pieces, want := range map[float64]error{2: errNotFreed, 6: nil} {
+	for pieces, want := range map[float64]error{2: errPinned, 6: nil} {
 		db, _, _ := openTight(t, true, pieces)
 		if cost, err := firstSeries.Cost(t.Context(), db, true); err != nil || !errors.Is(cost.Refusal(), want) {
 			t.Errorf("room for %v of 4 partitions: %+v, %v", pieces, cost, err)
@@ -212,5 +215,54 @@ func TestContentsDoNotCountDuringADeletion(t *testing.T) {
 	db.Hold(100)
 	if c, err := db.Contents(nil, 1); err != nil || len(c.Changing) != 1 || !c.Changing[0].Covers(testNow.UnixMilli()) {
 		t.Errorf("%+v, %v", c, err)
+	}
+}
+
+func TestADeletionSealsFlushesOnlyIfTheyCrowdTheDisk(t *testing.T) {
+	for pieces, want := range map[float64]int{3: 1, 30: 4} {
+		db, _, _ := openTight(t, false, pieces)
+		nothing := firstSeries
+		nothing.Max = 0
+		if _, err := db.Delete(t.Context(), nothing); err != nil {
+			t.Fatal(err)
+		}
+		v, err := db.current.Acquire()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(v.Generations) != want {
+			t.Errorf("space for %v flushes: %d generations, want %d", pieces, len(v.Generations), want)
+		}
+		db.current.Release(v)
+	}
+}
+
+func TestALastStepThatFindsNothingIsOnRecord(t *testing.T) {
+	db := openDB(t, memkv.New(memkv.Options{}), testOptions())
+	last := firstSeries
+	last.Progress = Progress{Step: 2, Steps: 2}
+	if _, err := db.Delete(t.Context(), last); err != nil {
+		t.Fatal(err)
+	}
+	if kept, err := db.deletions.recorded(); err != nil || len(kept) != 1 {
+		t.Errorf("a restart would list %+v, %v", kept, err)
+	}
+}
+
+func TestADiskThatAnotherProgramHasFilledStopsADeletionButNoStart(t *testing.T) {
+	db, free := openWithReserve(t)
+	churn(t, db, "flushed", 1, testNow.UnixMilli(), 1)
+	mustSeal(t, db)
+	appendPoints(t, db, labels.FromStrings("__name__", "logged", "i", "0"), point{testNow.UnixMilli(), 1})
+	free.Store(1)
+	if _, err := db.Delete(t.Context(), firstSeries); !errors.Is(err, kv.ErrFull) {
+		t.Errorf("the deletion: %v", err)
+	}
+	if last, _, err := db.dropFlushedLog(t.Context()); err != nil || last == 0 {
+		t.Errorf("a start finds epoch %d: %v", last, err)
+	}
+	free.Store(reserve / 2)
+	if r, err := db.Delete(t.Context(), firstSeries); err != nil || r.Samples == 0 {
+		t.Errorf("with half of the reserve: %+v, %v", r, err)
 	}
 }

@@ -152,10 +152,14 @@ func (u *upkeep) dropFlushedLog(ctx context.Context) (last uint64, unsure bool, 
 		return last, unsure, err
 	}
 	u.flushed.Store(last)
-	if err := u.dropLog(kv.Sync); err != nil {
-		return 0, false, fmt.Errorf("drop flushed log: %w", err)
-	}
 	var batch kv.Batch
 	batch.DeleteRange(epochKey(keyspace.FlushedEpochs, 0), epochKey(keyspace.FlushedEpochs, last))
-	return last, unsure, u.store.Apply(&batch, kv.NoSync)
+	if err = u.dropLog(kv.Sync); err == nil {
+		err = u.store.Apply(&batch, kv.NoSync)
+	}
+	// A full disk must not end the start. The replay skips these rows, and the next flush drops them.
+	if err != nil && !errors.Is(err, kv.ErrFull) {
+		return 0, false, fmt.Errorf("drop flushed log: %w", err)
+	}
+	return last, unsure, nil
 }
