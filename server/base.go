@@ -24,6 +24,7 @@ import (
 	"github.com/varve-db/varve/server/keys"
 	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/server/part"
+	deletions "github.com/varve-db/varve/shard/deletion"
 	"github.com/varve-db/varve/tenant"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -47,6 +48,7 @@ type base struct {
 	replicated kv.Replicated // of values; nil on a single node
 	rows       kv.Store      // of rules and notifications; only the leader of the samples may write
 	delete     deletion
+	deleting   deletions.Requests
 	confirm    func(context.Context) error // fails unless this node still leads the samples
 
 	archive archiveBase

@@ -51,7 +51,7 @@ func (b *base) inSteps(remove deletions.Func, estimate func(context.Context, tsd
 		if err := cmp.Or(err, cost.Refusal()); err != nil {
 			return tsdb.DeletionReport{}, fmt.Errorf("delete series: %w", err)
 		}
-		return remove.InSteps(ctx, deletions.Cut(d, cost, cmp.Or(b.node.options.DeletionStep, deletions.StepTime)))
+		return b.deleting.Run(ctx, remove, deletions.Cut(d, cost, cmp.Or(b.node.options.DeletionStep, deletions.StepTime)))
 	}
 }
 
@@ -61,7 +61,9 @@ func effortOf(cost tsdb.DeletionCost, err error) (api.Effort, error) {
 	for _, takes := range cost.Times {
 		all += takes
 	}
-	return api.Effort{Rewritten: cost.Bytes, Seconds: 1 + int64(all.Seconds()), Refusal: cost.Refusal()}, err
+	return api.Effort{
+		Rewritten: cost.Bytes, Seconds: 1 + int64(all.Seconds()), Refusal: cost.Refusal(), Disk: api.DiskSpace(cost.Disk),
+	}, err
 }
 
 // Effort implements api.Deleter.
@@ -131,9 +133,9 @@ func (d clusterDeleter) Deletions() (any, error) {
 	if !d.numbered() {
 		return d.plain().Deletions()
 	}
-	list, err := d.all.List(context.Background(), d.tenant)
+	list, err := d.base.deleting.List(func() ([]tsdb.DeletionReport, error) { return d.all.List(context.Background(), d.tenant) })
 	if err != nil {
 		return nil, api.Unavailable(fmt.Errorf("list deletions: %w", err))
 	}
-	return append([]tsdb.DeletionReport{}, list...), nil
+	return list, nil
 }

@@ -159,11 +159,7 @@ func (d deleter) erase(ctx context.Context, wanted tsdb.Deletion) (api.Deleted, 
 
 // Deletions implements api.Deleter.
 func (d deleter) Deletions() (any, error) {
-	list, err := d.base.db.Deletions(d.tenant)
-	if list == nil {
-		list = []tsdb.DeletionReport{}
-	}
-	return list, err
+	return d.base.deleting.List(func() ([]tsdb.DeletionReport, error) { return d.base.db.Deletions(d.tenant) })
 }
 
 // metadata shows a tenant's metadata to the API.

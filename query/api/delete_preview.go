@@ -30,9 +30,17 @@ type deletionPreview struct {
 
 // Effort is the work of a deletion on the node that has the most.
 type Effort struct {
-	Rewritten int64 `json:"bytesToRewrite"`
-	Seconds   int64 `json:"secondsEstimated"`
-	Refusal   error `json:"-"` // why the deletion would not begin
+	Rewritten int64     `json:"bytesToRewrite"`
+	Seconds   int64     `json:"secondsEstimated"`
+	Refusal   error     `json:"-"` // why the deletion would not begin
+	Disk      DiskSpace `json:"disk,omitzero"`
+}
+
+// DiskSpace tells a client how much it can write beside a deletion. It is zero if the free space is not known.
+type DiskSpace struct {
+	Spare     int64 `json:"spareBytes"`     // above the reserve
+	Partition int64 `json:"partitionBytes"` // of the largest affected partition, once it is compacted
+	Snapshot  int64 `json:"snapshotBytes"`  // of all affected partitions, if a snapshot keeps their files
 }
 
 // DeletionReacher is storage of which a deletion may take more than its range.

@@ -43,6 +43,7 @@ func (d *Deleter) Cost(ctx context.Context, tenant string, wanted tsdb.Deletion)
 	for _, s := range shares {
 		all.Pinned = all.Pinned || s.Cost.Pinned
 		all.Lacking = max(all.Lacking, s.Cost.Lacking)
+		all.Disk = all.Disk.Tighter(s.Cost.Disk)
 		all.Bytes = max(all.Bytes, s.Cost.Bytes)
 		for start, takes := range s.Cost.Times {
 			all.Times[start] = max(all.Times[start], takes)
@@ -57,7 +58,9 @@ func Cut(rest tsdb.Deletion, cost tsdb.DeletionCost, timeMax time.Duration) (ste
 	var takes time.Duration
 	var border int64
 	for _, start := range slices.Backward(slices.Sorted(maps.Keys(cost.Times))) {
-		if takes > 0 && takes+cost.Times[start] > timeMax && rest.Min < border && border <= rest.Max {
+		stepFull := takes > 0 && takes+cost.Times[start] > timeMax
+		borderInside := rest.Min < border && border <= rest.Max
+		if stepFull && borderInside {
 			step := rest
 			step.Min = border
 			steps = append(steps, step)
@@ -94,7 +97,9 @@ func (remove Func) InSteps(ctx context.Context, steps []tsdb.Deletion) (all tsdb
 		all.Series = series
 		all.State = r.State // Shards keep the order, so the last step tells what is pending.
 		// Each step warns of a shard that is away. Only the first may reach into the future.
-		if r.Warning != "" && !slices.Contains(warnings, r.Warning) && (r.State == tsdb.DeletionDone || i == 0 || i == len(steps)-1) {
+		firstOrLast := i == 0 || i == len(steps)-1
+		newWarning := r.Warning != "" && !slices.Contains(warnings, r.Warning)
+		if newWarning && (r.State == tsdb.DeletionDone || firstOrLast) {
 			warnings = append(warnings, r.Warning)
 		}
 	}

@@ -33,3 +33,31 @@ func TestStepsCoverTheRangeAndSayHowFarTheyCame(t *testing.T) {
 		t.Errorf("a small deletion has the steps %v", steps)
 	}
 }
+
+func TestTheNextLeaderListsARequestAsInterrupted(t *testing.T) {
+	var leader, next Requests
+	var stored []tsdb.DeletionReport
+	failures := func(q *Requests) (text string) {
+		list, _ := q.List(func() ([]tsdb.DeletionReport, error) { return slices.Clone(stored), nil })
+		for _, r := range list {
+			if r.State == tsdb.DeletionFailed {
+				text += r.Error
+			}
+		}
+		return text
+	}
+	remove := func(_ context.Context, d tsdb.Deletion) (tsdb.DeletionReport, error) {
+		stored = append(stored, tsdb.DeletionReport{State: tsdb.DeletionDone, Min: d.Min, Progress: d.Progress})
+		if got := failures(&leader); got != "" {
+			t.Errorf("a running request is listed as %q", got)
+		}
+		const want = "interrupted after step 2 of 3: repeat the request to delete the samples before 1970-01-01T00:00:01Z"
+		if got := failures(&next); d.Step == 2 && got != want {
+			t.Errorf("the next leader lists %q", got)
+		}
+		return stored[d.Step-1], nil
+	}
+	if _, err := leader.Run(t.Context(), remove, []tsdb.Deletion{{Min: 2000}, {Min: 1000}, {}}); err != nil || failures(&next) != "" {
+		t.Errorf("a finished request is listed as %q: %v", failures(&next), err)
+	}
+}
