@@ -17,7 +17,8 @@ import (
 
 // A correction changes stored history by reads, writes and deletions: see rename.go and replace.go.
 // Each run plans anew from what the server has, so a run may end at any point.
-// correctgap.go has rules wait meanwhile. correctedges.go covers the retention, and correctwrites.go other refusals.
+// correctgap.go has rules wait meanwhile. correctedges.go covers the retention, correctspace.go the disk,
+// and correctwrites.go other refusals.
 
 // Correction is a change of history that has been checked, and has changed nothing yet.
 type Correction interface {
@@ -31,6 +32,7 @@ type Correction interface {
 var (
 	ErrCollision  = errors.New("series would collide")
 	ErrIncomplete = errors.New("not all samples can be read")
+	ErrNoSpace    = errors.New("too little free disk space")
 )
 
 const (
@@ -60,6 +62,8 @@ func (c *tallied) include(p point) {
 		c.floats++
 	}
 }
+
+func (c tallied) weight() int { return c.floats + histogramWeight*c.histograms }
 
 func (c tallied) String() string {
 	return readable.Plural(c.floats, "sample") + ", " + readable.Plural(c.histograms, "histogram")
@@ -93,6 +97,7 @@ type corrector struct {
 	preview Preview
 	edges   edges
 	gap     *announcer
+	load    writeLoad
 	// deletions select exactly the series that change.
 	deletions []string
 	// interrupted are the times that an earlier run has left half changed.

@@ -94,7 +94,11 @@ func (c *corrector) moveGap(ctx context.Context, times reach) error {
 		return nil
 	}
 	// No day leaves for the archive while the gap is pending, but one may have left since the plan.
-	_, _, err := c.server.previewDeletion(ctx, c.deletions, c.preview.times)
+	// The user may also have taken a snapshot before answering the question.
+	err := c.checkSpace(ctx)
+	if errors.Is(err, ErrNoSpace) {
+		c.edges.refusal = err
+	}
 	c.edges.refuseArchived(err)
 	return err
 }

@@ -81,29 +81,40 @@ func (c *corrector) checkSamplesKept(ctx context.Context, selector []*labels.Mat
 	return nil
 }
 
-// previewDeletion returns how many samples a deletion would remove, and their times. It fails if the client may not delete.
-func (t *Target) previewDeletion(ctx context.Context, selectors []string, times reach) (samples int, found reach, err error) {
-	found = nowhere
+// deletionPreview is what a deletion would remove, and the disk on which it would do so.
+type deletionPreview struct {
+	samples int
+	times   reach
+	space   diskSpace
+}
+
+// previewDeletion fails if the client may not delete.
+func (t *Target) previewDeletion(ctx context.Context, selectors []string, times reach) (deletionPreview, error) {
+	found := deletionPreview{times: nowhere, space: plenty}
 	for _, form := range deletionForms(selectors, times) {
 		var answer struct {
 			Data struct {
 				Samples          int
 				MinTime, MaxTime int64
 				ArchivedBefore   *archivedError
+				Disk             *diskSpace
 			}
 		}
 		if _, err := t.administer(ctx, "deletions/preview", form, &answer); err != nil {
-			return 0, found, fmt.Errorf("preview the deletion: %w", err)
+			return found, fmt.Errorf("preview the deletion: %w", err)
 		}
 		if archived := answer.Data.ArchivedBefore; archived != nil {
-			return 0, found, *archived
+			return found, *archived
 		}
 		if d := answer.Data; d.Samples > 0 {
-			samples += d.Samples
-			found = found.hull(reach{max(d.MinTime, times.min), min(d.MaxTime, times.max)})
+			found.samples += d.Samples
+			found.times = found.times.hull(reach{max(d.MinTime, times.min), min(d.MaxTime, times.max)})
+		}
+		if d := answer.Data.Disk; d != nil && d.forWrites() < found.space.forWrites() {
+			found.space = *d
 		}
 	}
-	return samples, found, nil
+	return found, nil
 }
 
 // deleteSamples returns how many samples it has deleted. It notes the warnings of the server.

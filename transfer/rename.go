@@ -28,7 +28,7 @@ import (
 //  4. Apply deletes the old series.
 //  5. endOldSeries ends what is left of them before the start.
 //
-// Steps 3 and 4 take some days at a time, the newest first. So a rule waits only as long as the days that it reads take.
+// Steps 3 and 4 run in turns, the newest days first. So a rule waits only as long as the days that it reads take.
 // Outside those days a series has the old labels up to some time and the new ones afterwards, as before the rename.
 
 // lookback is for how many milliseconds a query sees a sample by default.
@@ -36,6 +36,9 @@ const lookback = 5 * 60_000
 
 // arrivalMax is how long after its time a sample of a working sender may arrive.
 const arrivalMax = time.Minute
+
+// turnBytesMax bounds the writes of a turn that has several days. A follower may have less free space than its leader.
+const turnBytesMax = 64 << 20
 
 // rename is a Correction that gives series other labels.
 type rename struct {
@@ -64,6 +67,8 @@ type oldSeries struct {
 	stored reach
 	// edge is the later of the retention's edges for the old and the new labels.
 	edge int64
+	// changes says that the rules give the series other labels.
+	changes bool
 }
 
 // newSeries has the old series that become one series, in the order of their times.
@@ -79,6 +84,7 @@ func (r *rename) plan(ctx context.Context) (err error) {
 	r.planned = time.Now()
 	r.preview = Preview{}
 	r.deletions = nil
+	r.load = writeLoad{}
 	r.selected = map[string]*oldSeries{}
 	r.renamed = map[string]*newSeries{}
 	selector := r.filter.Selectors[0]
@@ -98,6 +104,9 @@ func (r *rename) plan(ctx context.Context) (err error) {
 			"late samples. If a sender still writes the old labels, change it, and repeat the command")
 	}
 	if err := r.checkOldSeries(); err != nil {
+		return err
+	}
+	if err := r.checkSpace(ctx); err != nil {
 		return err
 	}
 	after := Part{from: r.preview.times.max + 1, to: r.preview.times.max + lookback}
@@ -129,9 +138,9 @@ func (r *rename) findRange(ctx context.Context) (times reach, err error) {
 		if times.min > times.max {
 			return nowhere, nil
 		}
-		_, found, err := r.server.previewDeletion(ctx, []string{selectorText(selector)}, times)
+		found, err := r.server.previewDeletion(ctx, []string{selectorText(selector)}, times)
 		if !r.edges.refuseArchived(err) || r.edges.start <= times.min {
-			return found, err
+			return found.times, err
 		}
 	}
 }
@@ -150,13 +159,18 @@ func (r *rename) isRecent() bool {
 func (r *rename) survey(ls series.Labels) (series.Labels, func(point) bool, error) {
 	s := r.selected[string(ls)]
 	if s == nil {
-		if err := checkRoom(len(r.selected)); err != nil {
+		decoded, err := ls.Decode(new(labels.ScratchBuilder))
+		if err := cmp.Or(err, checkRoom(len(r.selected))); err != nil {
 			return nil, nil, err
 		}
 		s = &oldSeries{times: nowhere, stored: nowhere, followed: math.MaxInt64, goesOn: math.MaxInt64}
+		s.changes = !labels.Equal(decoded, r.rules.apply(decoded))
 		r.selected[string(ls)] = s
 	}
 	return nil, func(p point) bool {
+		if s.changes {
+			r.load.include(ls, s.stored, p)
+		}
 		s.count.include(p)
 		s.stored = s.stored.with(p.t)
 		if !p.stale {
@@ -189,7 +203,7 @@ func (r *rename) assign(ctx context.Context) error {
 	r.preview.times = nowhere
 	for _, ls := range all {
 		s, result := r.selected[labelsKey(ls)], r.rules.apply(ls)
-		if labels.Equal(ls, result) || s.times == nowhere {
+		if !s.changes || s.times == nowhere {
 			spared = append(spared, ls)
 			continue
 		}
@@ -356,14 +370,12 @@ func (r *rename) Apply(ctx context.Context) ([]string, error) {
 	}
 	var pending error
 	uncopied := 0
-	for left, days := r.preview.times, int64(2); left.min <= left.max; days *= 2 {
-		times := reach{max(left.min, left.max-mod(left.max, dayMilliseconds)-(days-1)*dayMilliseconds), left.max}
-		// A deletion also counts expired samples that are still on disk. So their times get a turn of their own.
-		if edge := r.edges.lasting(r.edges.newest); times.has(edge) {
-			times.min = edge
+	for left := r.preview.times; left.min <= left.max; {
+		var compared, deleted int
+		times, err := r.beginTurn(ctx, left)
+		if err == nil {
+			compared, err = r.copyAll(ctx, times)
 		}
-		compared, err := r.copyAll(ctx, times)
-		deleted := 0
 		if err == nil {
 			deleted, err = r.deleteSamples(ctx, r.deletions, times)
 		}
@@ -380,6 +392,24 @@ func (r *rename) Apply(ctx context.Context) ([]string, error) {
 	r.warnOfOverlap()
 	err := r.endOldSeries(ctx)
 	return r.finish(ctx, err == nil, errors.Join(arrivedError(uncopied), pending, err))
+}
+
+// beginTurn returns the newest part of the times that are left, once the gap covers that part.
+// The first turn has two days, and the turns double from there as far as the disk allows.
+func (r *rename) beginTurn(ctx context.Context, left reach) (reach, error) {
+	day := startOfDay(left.max)
+	done := startOfDay(r.preview.times.max) - day
+	times := reach{max(left.min, day-done-dayMilliseconds), left.max}
+	bounded, _ := r.load.newest(times, turnBytesMax)
+	times.min = max(times.min, min(bounded.min, day))
+	// A deletion also counts expired samples that are still on disk. So their times get a turn of their own.
+	if edge := r.edges.lasting(r.edges.newest); times.has(edge) {
+		times.min = edge
+	}
+	if err := r.moveGap(ctx, times); err != nil {
+		return nowhere, err
+	}
+	return r.fitTurn(ctx, times)
 }
 
 // warnOfOverlap names an old series that goes on beside its new one.
@@ -407,13 +437,10 @@ func arrivedError(uncopied int) error {
 
 // copyAll takes step 3. It returns the server's count of the old samples that it has compared.
 func (r *rename) copyAll(ctx context.Context, times reach) (int, error) {
-	if err := r.moveGap(ctx, times); err != nil {
-		return 0, err
-	}
 	if err := r.write(ctx, renamedCopies{r, times}); err != nil {
 		return 0, err
 	}
-	before, _, err := r.server.previewDeletion(ctx, r.deletions, times)
+	before, err := r.server.previewDeletion(ctx, r.deletions, times)
 	if err != nil {
 		return 0, err
 	}
@@ -424,11 +451,11 @@ func (r *rename) copyAll(ctx context.Context, times reach) (int, error) {
 		return 0, err
 	}
 	// A sample may have arrived for a day that had been compared.
-	after, _, err := r.server.previewDeletion(ctx, r.deletions, times)
-	if after > before {
+	after, err := r.server.previewDeletion(ctx, r.deletions, times)
+	if after.samples > before.samples {
 		err = errArrived
 	}
-	return after, err
+	return after.samples, err
 }
 
 // awaitLateSamples waits until working senders have delivered the range, and plans again.

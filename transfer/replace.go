@@ -22,6 +22,8 @@ import (
 //     A server that refuses a part of it has deleted nothing.
 //  3. Apply deletes the range of the file's series, because a stored value that is greater outlasts a write.
 //  4. Apply writes both again, and compares the file with the server.
+//
+// If the disk lacks the space for the whole file, the writes and the deletion run in turns, the newest times first.
 
 // replacement is a Correction that gives a range of some series the samples of a file.
 type replacement struct {
@@ -68,7 +70,7 @@ func PlanReplacement(ctx context.Context, f Filter, file Source, server *Target,
 		return nil, err
 	}
 	if r.edges.refusal == nil {
-		err = r.surveyServer(ctx, wanted)
+		err = r.surveyServer(ctx, wanted, r.preview.times)
 	}
 	if r.edges.refuseArchived(err) {
 		err = nil // checkEdges returns the refusal.
@@ -77,7 +79,7 @@ func PlanReplacement(ctx context.Context, f Filter, file Source, server *Target,
 		return nil, err
 	}
 	r.narrowGap(ctx, wanted)
-	return r, cmp.Or(r.describe(wanted), r.checkWritable(ctx, wanted))
+	return r, cmp.Or(r.describe(wanted), r.checkWritable(ctx, wanted), r.checkSpace(ctx))
 }
 
 // checkEdges accepts expired samples only with a start. Else a mistyped year would make the range take all history.
@@ -110,6 +112,7 @@ func (r *replacement) readFile(ctx context.Context, through rowFilter, to Sink) 
 // surveyFile finds the series and the range.
 func (r *replacement) surveyFile(ctx context.Context, f Filter) error {
 	times := nowhere
+	r.load = writeLoad{}
 	err := r.readFile(ctx, func(ls series.Labels) (series.Labels, func(point) bool, error) {
 		s := r.series[string(ls)]
 		if s == nil {
@@ -122,10 +125,11 @@ func (r *replacement) surveyFile(ctx context.Context, f Filter) error {
 		}
 		return nil, func(p point) bool {
 			s.inFile.include(p)
-			s.times = s.times.with(p.t)
 			if p.t >= s.edge {
 				r.preview.written.include(p)
+				r.load.include(ls, s.times, p)
 			}
+			s.times = s.times.with(p.t)
 			times = times.with(p.t)
 			return false
 		}, nil
@@ -149,20 +153,20 @@ func (r *replacement) surveyFile(ctx context.Context, f Filter) error {
 }
 
 // storedDays reads the days in which the server has samples for the selector. A mistyped time may make the range itself very long.
-func (r *replacement) storedDays(ctx context.Context, doing string, through rowFilter, to Sink) error {
-	_, times, err := r.server.previewDeletion(ctx, []string{selectorText(r.selector)}, r.preview.times)
+func (r *replacement) storedDays(ctx context.Context, times reach, doing string, through rowFilter, to Sink) error {
+	found, err := r.server.previewDeletion(ctx, []string{selectorText(r.selector)}, times)
 	if err != nil {
 		return err
 	}
-	return r.eachDay(times, doing, func(day Part) error { return through.read(ctx, r.stored(r.selector), day, to) })
+	return r.eachDay(found.times, doing, func(day Part) error { return through.read(ctx, r.stored(r.selector), day, to) })
 }
 
 // surveyServer counts the stored samples of the file's series, and chooses what to delete and what to keep.
-func (r *replacement) surveyServer(ctx context.Context, wanted []labels.Labels) error {
+func (r *replacement) surveyServer(ctx context.Context, wanted []labels.Labels, times reach) error {
 	r.preview.removed = tallied{}
 	r.kept = newKept()
 	others := map[string]bool{}
-	err := r.storedDays(ctx, "reading", func(ls series.Labels) (series.Labels, func(point) bool, error) {
+	err := r.storedDays(ctx, times, "reading", func(ls series.Labels) (series.Labels, func(point) bool, error) {
 		s := r.series[string(ls)]
 		if s == nil {
 			others[string(ls)] = true
@@ -279,31 +283,49 @@ func (r *replacement) Apply(ctx context.Context) ([]string, error) {
 }
 
 func (r *replacement) replace(ctx context.Context, file Source) error {
-	wanted, err := decodeAll(r.series)
-	if err == nil {
-		err = r.moveGap(ctx, r.preview.times)
+	whole := r.preview.times
+	err := r.moveGap(ctx, whole)
+	var pending error
+	deleted := false
+	for left := whole; err == nil && left.min <= left.max; {
+		var turn reach
+		if turn, err = r.beginTurn(ctx, file, left); err != nil {
+			break
+		}
+		deleted = true
+		if _, err = r.deleteSamples(ctx, r.deletions, turn); err == nil || errors.Is(err, errPending) {
+			pending = cmp.Or(pending, err)
+			err = r.write(ctx, turnOf(file, turn, whole))
+		}
+		left.max = turn.min - 1
 	}
-	if err == nil {
-		err = r.write(ctx, file)
-	}
-	if err == nil { // The deletion must also spare the series that have appeared since the preview.
-		err = r.surveyServer(ctx, wanted)
-	}
-	if err != nil {
+	if !deleted {
 		return fmt.Errorf("%w. Nothing was deleted, but the range may have some of the file's values. The same command goes on", err)
 	}
-	if _, err = r.deleteSamples(ctx, r.deletions, r.preview.times); err == nil || errors.Is(err, errPending) {
-		err = cmp.Or(r.write(ctx, file), err)
-	}
-	if err == nil {
+	if err = cmp.Or(err, pending); err == nil {
 		err = checkStored(ctx,
 			func(to Sink) error { return r.readFile(ctx, r.lastingValues, to) },
-			func(to Sink) error { return r.storedDays(ctx, "comparing", valuesOf(r.series), to) })
+			func(to Sink) error { return r.storedDays(ctx, whole, "comparing", valuesOf(r.series), to) })
 	}
 	if err != nil {
 		return fmt.Errorf("%w. The range may lack samples until the same command succeeds, so keep the file", err)
 	}
 	return nil
+}
+
+// beginTurn returns the newest part of the times that are left, once the server has taken the file's samples of that part.
+func (r *replacement) beginTurn(ctx context.Context, file Source, left reach) (turn reach, _ error) {
+	wanted, err := decodeAll(r.series)
+	if err == nil {
+		turn, err = r.fitTurn(ctx, left)
+	}
+	if err == nil {
+		err = r.write(ctx, turnOf(file, turn, r.preview.times))
+	}
+	if err == nil { // The deletion must also spare the series that have appeared since the preview.
+		err = r.surveyServer(ctx, wanted, turn)
+	}
+	return turn, err
 }
 
 // lastingValues is a rowFilter for the file's samples that are not expiring.
