@@ -285,7 +285,12 @@ func refusalOf(reply *http.Response) error {
 
 // close ends the gap, or makes its rest a lost gap. It returns a warning for the report, or nothing.
 func (a *announcer) close(ctx context.Context, failed bool) string {
-	if a == nil || a.stop == nil && failed || a.file != nil && !a.file.begun {
+	if a == nil {
+		return ""
+	}
+	failedUnannounced := failed && a.stop == nil
+	fileUnread := a.file != nil && !a.file.begun
+	if failedUnannounced || fileUnread {
 		return ""
 	}
 	if a.stop != nil {
@@ -309,12 +314,18 @@ func (a *announcer) close(ctx context.Context, failed bool) string {
 
 func (a *announcer) insist(ctx context.Context, news announcement) (heard listing, _ error) {
 	tries := announceTries
-	if news.state == "running" && !a.listing.at.IsZero() {
+	switch {
+	case news.state == "failed", a.problem != nil: // The server may be the cause, so the report does not wait for it.
+		tries = 1
+	case news.state == "running" && !a.listing.at.IsZero():
 		tries = growthTries
 	}
 	for try := 1; ; try++ {
 		again, err := a.tell(ctx, news, &heard)
-		if !again || news.state == "failed" || a.problem != nil || try == tries || a.to.pause(ctx, time.Second) != nil {
+		if !again || try == tries {
+			return heard, err
+		}
+		if interrupted := a.to.pause(ctx, time.Second); interrupted != nil {
 			return heard, err
 		}
 	}

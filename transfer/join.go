@@ -73,7 +73,8 @@ func foresee(old labels.Labels, fromStore bool) string {
 			return fmt.Sprintf(`this server's scrapes and Prometheus 3 store %s="1" as "1.0"`, name)
 		}
 	}
-	if fromStore && strings.HasSuffix(metricOf(old), "_value") && !old.Has("job") && !old.Has("db") {
+	ofLineProtocol := strings.HasSuffix(metricOf(old), "_value") && !old.Has("job")
+	if fromStore && ofLineProtocol && !old.Has("db") {
 		return "the database or bucket of InfluxDB's line protocol becomes the label db"
 	}
 	return ""
@@ -83,8 +84,11 @@ func foresee(old labels.Labels, fromStore bool) string {
 func distance(old, live labels.Labels) (n int) {
 	from, to := metricOf(old), metricOf(live)
 	ofOTLP := old.Has(serviceName) || strings.Contains(from, ".")
-	hasField := to == from+"_value" || live.Has("db") && !live.Has("job") && strings.HasPrefix(to, from+"_")
-	explained := jobOf(old) == jobOf(live) && (from == to || hasField || ofOTLP && stem(from) == stem(to))
+	ofLineProtocol := live.Has("db") && !live.Has("job")
+	hasField := to == from+"_value" || ofLineProtocol && strings.HasPrefix(to, from+"_")
+	isTranslated := ofOTLP && stem(from) == stem(to)
+	sameMetric := from == to || hasField || isTranslated
+	explained := sameMetric && jobOf(old) == jobOf(live)
 	missing, extra := 0, live.Len()
 	old.Range(func(l labels.Label) {
 		value := cmp.Or(live.Get(l.Name), live.Get(translated(l.Name)))
@@ -98,7 +102,8 @@ func distance(old, live labels.Labels) (n int) {
 			explained = explained && (l.Name == series.MetricName || usualValue(l) == usualValue(labels.Label{Name: l.Name, Value: value}))
 		}
 	})
-	if !explained || missing > 0 && extra > 0 && !ofOTLP {
+	tradesLabels := missing > 0 && extra > 0 // Only the translation of OTLP does that.
+	if !explained || tradesLabels && !ofOTLP {
 		return 0
 	}
 	return n + missing + extra
@@ -152,10 +157,12 @@ func joinOf(old, live labels.Labels, peers []labels.Labels) (j join) {
 		}
 		ofSender := slices.Contains([]string{"job", "db", serviceName, "service.namespace"}, name)
 		// Attributes of OTLP are moved or dropped whatever their values.
-		anyValue := from != "" && (slices.Contains(copied, name) || to == "" && old.Has(serviceName))
+		droppedAttribute := to == "" && old.Has(serviceName)
+		anyValue := from != "" && (slices.Contains(copied, name) || droppedAttribute)
+		valueMatters := from != to && !anyValue
 		switch {
 		case name == series.MetricName:
-		case ofSender || j.partial || from != to && !anyValue:
+		case ofSender || j.partial || valueMatters:
 			j.matchers += "," + labels.MustNewMatcher(labels.MatchEqual, name, from).String()
 		case anyValue:
 			j.matchers += "," + labels.MustNewMatcher(labels.MatchNotEqual, name, "").String()

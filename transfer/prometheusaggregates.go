@@ -98,7 +98,11 @@ func (a *aggregates) decode(data []byte) error {
 	if n == 0 || len(a.sum) != n {
 		return errAggregates
 	}
-	if a.isHistogram() && (len(a.counter) != n || a.counter[0].h == nil) || !a.isHistogram() && (len(a.min) != n || len(a.max) != n) {
+	complete := len(a.min) == n && len(a.max) == n
+	if a.isHistogram() { // It has no least and greatest value.
+		complete = len(a.counter) == n && a.counter[0].h != nil
+	}
+	if !complete {
 		return errAggregates
 	}
 	if !a.isHistogram() && len(a.counter) == n+1 { // The first raw sample is missing. The least value stands in for it.
@@ -112,8 +116,11 @@ func (a *aggregates) isHistogram() bool { return a.sum[0].h != nil }
 // hasCounter reports whether the counter of floats is usable. A raw NaN, infinity or negative value spoils it.
 func (a *aggregates) hasCounter() bool {
 	n := len(a.count)
-	return len(a.counter) == n+2 && !math.IsNaN(a.counter[n].v) && !math.IsInf(a.counter[n].v, 0) &&
-		!a.isNegative()
+	if len(a.counter) != n+2 {
+		return false
+	}
+	finite := !math.IsNaN(a.counter[n].v) && !math.IsInf(a.counter[n].v, 0)
+	return finite && !a.isNegative()
 }
 
 func (a *aggregates) isNegative() bool {
@@ -224,7 +231,8 @@ func (a *aggregates) appendHistograms(all []coarseSample) ([]coarseSample, error
 		}
 		falls := i+1 < n && a.meanCount(i+1) < r.h.Count*(1-1e-12)
 		// A window with a reset has a mean of both lives. It gets the earlier life's share of its increase instead.
-		if i > 0 && (falls || fell && i == n-1) {
+		hasReset := falls || fell && i == n-1
+		if i > 0 && hasReset {
 			share, factor := a.beforeReset(i)
 			h, _, _, err := a.counter[i].h.Copy().Sub(a.counter[i-1].h)
 			if err == nil {
@@ -289,8 +297,9 @@ func (e *evidence) add(a *aggregates) {
 		}
 		again := !known && a.width <= restartsApart
 		known = a.equal(i, before+increase, most) && (before <= least || a.equal(i, before, least))
+		unlikeRestart := again || least > max(before, most)/2 || increase > 4*most
 		switch {
-		case !known && (again || least > max(before, most)/2 || increase > 4*most):
+		case !known && unlikeRestart:
 			e.sways++
 		case !known:
 			e.resets++

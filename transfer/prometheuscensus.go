@@ -206,7 +206,8 @@ func newSieve(p Part, parts []Part, s *state, oldest int64) *sieve {
 	for _, other := range parts {
 		counted := p.index == partHead || s.isDone(other.id())
 		other.from, other.to = max(other.from, p.from), min(other.to, p.to)
-		if counted && other.index >= 0 && other.index != p.index && other.from <= other.to {
+		otherBlock := other.index >= 0 && other.index != p.index
+		if counted && otherBlock && other.from <= other.to {
 			v.rivals = append(v.rivals, &rival{Part: other})
 		}
 	}
@@ -294,7 +295,8 @@ func (v *sieve) Next() chunkenc.ValueType {
 		if hide {
 			continue
 		}
-		if !met && at >= v.oldest && (at < v.compacted || within(v.stoned, at)) {
+		added := !met && at >= v.oldest
+		if added && (at < v.compacted || within(v.stoned, at)) {
 			v.Revived.count(v.hash, at, 0)
 		}
 		if met && at >= v.oldest {
@@ -351,7 +353,8 @@ func (v *sieve) flush() {
 	if !v.tally.empty() {
 		v.tally.Head = v.head
 		was := v.Slots[v.covered.min]
-		v.grown = v.grown || was.empty() || v.tally.First < was.First || v.tally.Last > was.Last
+		wider := v.tally.First < was.First || v.tally.Last > was.Last
+		v.grown = v.grown || was.empty() || wider
 		v.Slots[v.covered.min] = was.plus(v.tally)
 	}
 	v.tally = tally{}
@@ -437,7 +440,9 @@ func (s *state) moveOn(parts []Part, kept tallies, oldest int64) {
 	for _, t := range s.total() {
 		last = max(last, t.Last)
 	}
-	if last >= oldest && last > math.MinInt64 && (len(s.Cuts) == 0 || last > s.Cuts[len(s.Cuts)-1]) {
+	retained := last >= oldest && last > math.MinInt64
+	afterAllCuts := len(s.Cuts) == 0 || last > s.Cuts[len(s.Cuts)-1]
+	if retained && afterAllCuts {
 		s.Cuts = append(s.Cuts, last)
 	}
 	s.Before = kept

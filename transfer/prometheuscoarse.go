@@ -35,7 +35,12 @@ func (p *prometheusTSDB) coarsePieces(source []*block) (all []piece) {
 		blocks := slices.DeleteFunc(slices.Clone(s.ranked), func(b *block) bool { return slices.ContainsFunc(s.ranked, b.isMadeOf) })
 		slices.SortStableFunc(blocks, func(x, y *block) int { return cmp.Compare(x.resolution, y.resolution) })
 		last := blocks[len(blocks)-1]
-		if last.resolution == 0 || s.to <= mint || s.from > maxt || s.to-s.from < sliver && !last.endsWindowIn(s.span) {
+		outside := s.to <= mint || s.from > maxt
+		if last.resolution == 0 || outside {
+			continue
+		}
+		// Blocks of the same hours begin a scrape apart. Such a sliver counts only if a window ends in it.
+		if s.to-s.from < sliver && !last.endsWindowIn(s.span) {
 			continue
 		}
 		all = append(all, piece{span: s.span, block: last, others: blocks[:len(blocks)-1], source: source})
@@ -46,9 +51,22 @@ func (p *prometheusTSDB) coarsePieces(source []*block) (all []piece) {
 			}
 		}
 	}
+	p.reportUnread(source, needed, alone)
+	if !p.options.Downsampled {
+		return nil
+	}
+	return all
+}
+
+// reportUnread says why downsampled blocks are not read. Needed ones may have series that finer blocks lack.
+// Alone has the times for which a block has no raw one beside it.
+func (p *prometheusTSDB) reportUnread(source []*block, needed map[*block]bool, alone map[*block]span) {
+	mint, maxt := p.filter.bounds()
 	for _, b := range source {
+		isRead := b.resolution == 0 || needed[b] && p.options.Downsampled
+		outside := b.to <= mint || b.from > maxt
 		switch times, isAlone := alone[b]; {
-		case b.resolution == 0, needed[b] && p.options.Downsampled, b.to <= mint, b.from > maxt:
+		case isRead, outside:
 		case isAlone:
 			text := fmt.Sprintf("the block is downsampled, and --downsampled imports it: raw blocks of %s lack samples between %s and %s",
 				b.labels, timeText(times.from), timeText(times.to))
@@ -59,10 +77,6 @@ func (p *prometheusTSDB) coarsePieces(source []*block) (all []piece) {
 			p.skipped = append(p.skipped, "block "+b.name+" is downsampled, and finer blocks have its times")
 		}
 	}
-	if !p.options.Downsampled {
-		return nil
-	}
-	return all
 }
 
 // isMadeOf reports whether a finer block has the samples of b, in the time that they share.

@@ -282,7 +282,10 @@ func (c *comparison) begin() int64 {
 // remove whole blocks or pieces of the log. So all samples must be from one block, of which others are left in a block.
 func (c *comparison) proves(p *period) bool {
 	covers := func(b *block) bool { return b.from <= p.was.First && p.was.Last < b.to }
-	return p.copied && !c.damaged && !p.was.Head && !p.was.Mixed && p.both.N > 0 && slices.ContainsFunc(c.from.blocks, covers)
+	trusted := p.copied && !c.damaged
+	ofOneBlock := !p.was.Head && !p.was.Mixed
+	othersLeft := p.both.N > 0 && slices.ContainsFunc(c.from.blocks, covers)
+	return trusted && ofOneBlock && othersLeft
 }
 
 // runFinder is the second pass. It finds the runs of samples that are deleted or listed.
@@ -298,12 +301,15 @@ type runFinder struct {
 
 func (f *runFinder) take(s *pairing) {
 	p := s.period
-	certain := p != nil && (s.gone() && p.deleted || s.replaced() && p.copied)
+	deleted := p != nil && s.gone() && p.deleted
+	replaced := p != nil && s.replaced() && p.copied
+	certain := deleted || replaced
 	doubtful := p != nil && s.gone() && p.doubtful
 	if p != nil && s.replaced() && !p.copied {
 		f.c.conflict(s)
 	}
-	if s.first || certain != f.certain || !certain && !doubtful {
+	inRun := certain || doubtful
+	if s.first || certain != f.certain || !inRun {
 		f.end()
 	}
 	if certain {

@@ -109,7 +109,8 @@ func (t *Takeover) deletions(s *state) (all hidden, err error) {
 		same := func(d deletion) bool {
 			return d.Asked.Equal(r.Asked) && d.Min == r.Min && slices.Equal(d.Selectors, r.Selectors)
 		}
-		if r.State == tsdb.DeletionDone && r.Samples+r.Exemplars+r.Windows > 0 && !ours && !slices.ContainsFunc(all, same) {
+		hasDeleted := r.State == tsdb.DeletionDone && r.Samples+r.Exemplars+r.Windows > 0
+		if hasDeleted && !ours && !slices.ContainsFunc(all, same) {
 			copied := cmp.Or(s.Newest, r.Asked.UnixMilli())
 			all = append(all, deletion{Asked: r.Asked, Selectors: r.Selectors, Min: r.Min, Max: min(r.Max, copied)})
 		}

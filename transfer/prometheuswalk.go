@@ -125,7 +125,8 @@ func (c *comparison) walk(ctx context.Context, day reach, visit func(*pairing)) 
 			one.nextSeries()
 		}
 	}
-	c.damaged = c.damaged || folder.err != nil || !folder.more && len(folder.set.Warnings()) > 0 // The copy reports it.
+	unreadable := folder.err != nil || !folder.more && len(folder.set.Warnings()) > 0
+	c.damaged = c.damaged || unreadable // The copy reports it.
 	return cmp.Or(node.err, ctx.Err())
 }
 
@@ -147,7 +148,8 @@ func (c *comparison) walkSeries(s *pairing, node, folder *side, day reach, visit
 		s.value = valueBits(lead.it, lead.kind, &scratch)
 		s.inNode = lead == node
 		s.inFolder = folder.kind != chunkenc.ValNone && folder.it.AtT() == s.at
-		s.differs = s.inNode && s.inFolder && !node.sameValue(folder.cursor) && !within(s.hidden, s.at)
+		inBoth := s.inNode && s.inFolder
+		s.differs = inBoth && !node.sameValue(folder.cursor) && !within(s.hidden, s.at)
 		if !covered.has(s.at) {
 			covered = c.cuts.period(s.at)
 			p = c.periods[covered.min]

@@ -37,7 +37,8 @@ type ruleGroup struct {
 
 // roundBy returns the last millisecond that the group may have evaluated by a time.
 func (g *ruleGroup) roundBy(at time.Time) int64 {
-	if interval := time.Duration(g.Interval * float64(time.Second)); interval > 0 && !g.LastEvaluation.IsZero() && !g.Late && !g.CatchUp {
+	onSchedule := !g.LastEvaluation.IsZero() && !g.Late && !g.CatchUp
+	if interval := time.Duration(g.Interval * float64(time.Second)); interval > 0 && onSchedule {
 		at = g.LastEvaluation.Add(max(at.Sub(g.LastEvaluation)+roundJitter, 0).Truncate(interval))
 	}
 	return at.UnixMilli() - int64(g.QueryOffset*1000)

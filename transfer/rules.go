@@ -263,7 +263,9 @@ func (b *backfill) record(ctx context.Context, part Part, from, last int64, p *p
 
 // checkLimit notes the first round of a rule that a running group would fail.
 func (b *backfill) checkLimit(r recording, result []recorded) {
-	if r.group.Limit <= 0 || len(result) <= r.group.Limit || b.trial != nil || b.warnings["limit of "+r.name] != "" {
+	withinLimit := r.group.Limit <= 0 || len(result) <= r.group.Limit
+	noted := b.warnings["limit of "+r.name] != ""
+	if withinLimit || noted || b.trial != nil {
 		return
 	}
 	counts := map[model.Time]int{}

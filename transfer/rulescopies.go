@@ -56,7 +56,8 @@ func (b *backfill) dropCopied(ctx context.Context, part Part, joined, stored map
 		s.points = slices.DeleteFunc(s.points, func(p recordedPoint) bool {
 			at := int64(p.Timestamp)
 			// No query at a round sees the copy's sample for it if the rounds lie far apart, or if only windows are left.
-			copied := visible[key].has(at) || stored[key].has(at) && (r.step > b.lookback || len(points[key]) == 0)
+			unseen := r.step > b.lookback || len(points[key]) == 0
+			copied := visible[key].has(at) || unseen && stored[key].has(at)
 			if copied && at >= rounds.min {
 				b.noteCopy(r, s.labels, key)
 			}

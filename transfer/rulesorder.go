@@ -34,7 +34,8 @@ func (b *backfill) tryAhead(ctx context.Context, part Part) error {
 			}
 		}
 	}
-	if b.trial != nil || t.last == 0 || t.cycle == 0 && t.last < b.tried {
+	triedBefore := t.cycle == 0 && t.last < b.tried
+	if b.trial != nil || t.last == 0 || triedBefore {
 		return nil
 	}
 	b.tried = t.last + 1

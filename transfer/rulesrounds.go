@@ -36,8 +36,9 @@ func (b *backfill) schedule(ctx context.Context) error {
 		if r.group.Interval == 0 && running.Defaults.Interval == 0 {
 			b.warnings["server"] = "groups without an interval ran every 1m, as the server is too old to tell its default: set --interval"
 		}
-		if g := rounds.Running; g != nil && status.Milliseconds(g.Interval) != r.step &&
-			slices.ContainsFunc(g.Rules, func(live status.Rule) bool { return live.Name == r.name }) {
+		g := rounds.Running
+		runsLive := g != nil && slices.ContainsFunc(g.Rules, func(live status.Rule) bool { return live.Name == r.name })
+		if runsLive && status.Milliseconds(g.Interval) != r.step {
 			b.warnings["interval of "+r.name] = fmt.Sprintf("rule %s ran every %gs, but the server runs it every %gs: sums over time will differ",
 				r.name, float64(r.step)/1000, g.Interval)
 		}

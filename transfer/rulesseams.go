@@ -64,7 +64,8 @@ func (b *backfill) fitSeams(part Part, rounds []recordedPoint, copied []reach, o
 		for ; len(copied) > 0 && copied[0].min <= at; copied = copied[1:] {
 			returns = max(returns, copied[0].max+1)
 		}
-		if returns > at-step && returns >= part.from && returns < at && step <= b.lookback {
+		betweenRounds := at-step < returns && returns < at
+		if betweenRounds && returns >= part.from && step <= b.lookback {
 			p.early = at - returns
 		}
 		visibleFor := step

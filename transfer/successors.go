@@ -141,11 +141,12 @@ func (s *search) compare(ctx context.Context, some []*specimen) error {
 		for _, name := range s.namesOf(old) {
 			candidates = append(candidates, others[name]...)
 		}
+		mayBeLive := recent && s.stored[metricOf(old)]
 		// A specimen that the server has relabelled is absent, and its stored form is no successor.
 		if live, found := successorOf(old, candidates); found && (s.dry || present[old.Hash()]) {
 			j := joinOf(old, live, slices.Concat(candidates, later))
 			s.joins[j] = append(s.joins[j], metricOf(old))
-		} else if cause := foresee(old, !s.NoExternalLabels); cause != "" && !found && !(recent && s.stored[metricOf(old)]) {
+		} else if cause := foresee(old, !s.NoExternalLabels); cause != "" && !found && !mayBeLive {
 			s.foreseen[cause] = cmp.Or(s.foreseen[cause], metricOf(old))
 		}
 	}

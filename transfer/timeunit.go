@@ -18,7 +18,9 @@ func (l *lineFile) watchTimes(decode func(*series.Batch, []byte) error) func(*se
 	return func(dst *series.Batch, line []byte) error {
 		err := decode(dst, line)
 		if n := len(dst.Timestamps); n > 0 {
-			if t := dst.Timestamps[n-1]; t > 0 && t < yearMillis && !l.options.Keep1970 || t > 10_000*yearMillis {
+			t := dst.Timestamps[n-1]
+			tooEarly := t > 0 && t < yearMillis && !l.options.Keep1970
+			if tooEarly || t > 10_000*yearMillis {
 				l.oddTime.Store(t)
 			}
 		}
