@@ -24,6 +24,7 @@
 // Beside the store, a backup lists its values in S3 (external.go) and its late writes (later.go).
 // It says whose it is (about.go, lineage.go), so that a restore does not take another store's by chance (choose.go).
 // The backups of a related store can prove that this one has missed writes (relatives.go).
+// So can its own backups, after its volume was rolled back (rollback.go).
 //
 // Above: server, which takes the snapshot that is copied and opens what is
 // restored. Below: kv, internal/s3client.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -57,6 +58,8 @@ type JobOptions struct {
 	Lose func(gap.Gap)
 	// Ran is when the store last served before this start. It is zero for a member, whose cluster serves without it.
 	Ran time.Time
+	// SyncGaps returns nil once the gaps of Lose are stored. It must be set with Ran.
+	SyncGaps func(context.Context) error
 }
 
 // Job makes a server's backups. It reads from the repository what is due, so every node knows the last
@@ -88,6 +91,8 @@ type Job struct {
 	readAs  StoreID            // the store for which read says what is its own
 	// remembered is the loss as it was last stored.
 	remembered []byte
+	// mayBeRolledBack holds for a single node that remembers the repository, until its first look.
+	mayBeRolledBack bool
 
 	mu           sync.Mutex
 	newest, good Summary
@@ -161,6 +166,7 @@ var errNotDue = errors.New("another node has made the backup")
 func NewJob(o JobOptions) *Job {
 	j := &Job{options: o, started: o.Now(), period: 24 * time.Hour}
 	j.loss, j.remembered = decodeLoss(o.Remembered), o.Remembered
+	j.mayBeRolledBack = !o.Ran.IsZero() && json.Valid(o.Remembered)
 	j.survey.seen.names = j.loss.Seen
 	j.options.Lineage.Source = o.Source
 	if next := o.Schedule.Next(j.started); !next.IsZero() {
@@ -321,6 +327,7 @@ func (j *Job) save(ctx context.Context, to Repository, take Take, scheduled bool
 		if scheduled && j.Status().Next.After(taken) {
 			return errNotDue
 		}
+		j.noteBeginning(taken)
 		j.done.Store(0)
 		j.total.Store(0)
 		j.running.Store(true)
@@ -350,7 +357,7 @@ func (j *Job) prune(ctx context.Context, in Repository, result *Result) error {
 	}
 	own := j.lineage()
 	err := j.lock(Pruning).Hold(ctx, in, func(ctx context.Context) (err error) {
-		result.Removed, result.Freed, err = Prune(ctx, in, Keep{Last: j.options.Keep, Of: &own}, j.options.Now())
+		result.Removed, result.Freed, err = Prune(ctx, in, Keep{Last: j.options.Keep, Of: &own}, j.options.Now(), j.rolledBack()...)
 		return err
 	})
 	if err != nil {
@@ -444,17 +451,8 @@ func (j *Job) lookAt(ctx context.Context, in Repository) (catalog, error) {
 	var newest, good Summary
 	read := map[string]Summary{}
 	manifests := manifestReader{in: in}
-	broken := map[string]bool{}
-	j.mu.Lock()
-	for _, e := range j.broken {
-		broken[e.Name] = true
-	}
-	if j.loss.update(c.names, broken, j.options.Now(), &j.ages) {
-		j.options.Log.Error("backups have gone", "err", j.loss.describe())
-	}
-	known := j.loss
-	j.mu.Unlock()
-	j.remember(known)
+	broken := j.noteNames(ctx, in, c.names)
+	rolledBack := j.rolledBack()
 	for _, name := range slices.Backward(c.names) {
 		s, known := j.read[name]
 		if !known {
@@ -468,7 +466,7 @@ func (j *Job) lookAt(ctx context.Context, in Repository) (catalog, error) {
 			s = Summary{m.Name, m.Taken, m.Bytes(), m.Node, m.Warnings, own.made(m)}
 		}
 		read[name] = s
-		if !s.own || inFuture(s.Taken, j.options.Now()) {
+		if !s.own || inFuture(s.Taken, j.options.Now()) || slices.Contains(rolledBack, name) {
 			continue
 		}
 		if newest.Name == "" {
@@ -488,6 +486,31 @@ func (j *Job) lookAt(ctx context.Context, in Repository) (catalog, error) {
 	j.newest = newest
 	j.good = good
 	return c, nil
+}
+
+// noteNames compares the repository's backups with those that the node remembers, and returns the broken ones.
+// The caller holds j.looking.
+func (j *Job) noteNames(ctx context.Context, in Repository, names []string) (broken map[string]bool) {
+	broken = map[string]bool{}
+	j.mu.Lock()
+	for _, e := range j.broken {
+		broken[e.Name] = true
+	}
+	known := j.loss
+	j.mu.Unlock()
+	if j.mayBeRolledBack {
+		j.mayBeRolledBack = false
+		known.suspectRollback(names, j.options.Ran, j.started)
+	}
+	known.Rollbacks = j.judgeRollbacks(ctx, in, known.Rollbacks)
+	if known.update(names, broken, j.options.Now(), &j.ages) {
+		j.options.Log.Error("backups have gone", "err", known.describe())
+	}
+	j.mu.Lock()
+	j.loss = known
+	j.mu.Unlock()
+	j.remember(known)
+	return broken
 }
 
 // NoteUnreadable puts into the status that the repository could not be opened, until a look succeeds. A nil Job does nothing.

@@ -20,6 +20,9 @@ type loss struct {
 	Seen []string  `json:"seen"`
 	Lost []string  `json:"lost,omitempty"`
 	At   time.Time `json:"at,omitzero"`
+	// Began is the time of the last backup that this data directory has begun. See rollback.go.
+	Began     time.Time  `json:"began,omitzero"`
+	Rollbacks []rollback `json:"rollbacks,omitempty"`
 }
 
 // decodeLoss knows nothing if the text is damaged.

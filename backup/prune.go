@@ -34,7 +34,8 @@ var ErrHeldBack = errors.New("no file is removed while a manifest is archived")
 // Prune removes old backups, and the objects that none of the others names. It
 // returns the names of the backups and how many bytes of objects went. While a manifest
 // cannot be read any object may be one of its own: none goes, and the error says so.
-func Prune(ctx context.Context, in Repository, keep Keep, now time.Time) (gone []string, freed int64, err error) {
+// The spared backups stay, and do not count.
+func Prune(ctx context.Context, in Repository, keep Keep, now time.Time, spared ...string) (gone []string, freed int64, err error) {
 	c, err := listCatalog(ctx, in)
 	if err != nil {
 		return nil, 0, err
@@ -43,7 +44,7 @@ func Prune(ctx context.Context, in Repository, keep Keep, now time.Time) (gone [
 	if err != nil {
 		return nil, 0, fmt.Errorf("prune: %w", err)
 	}
-	p := pruning{keep: keep, now: now, held: held, used: map[string]bool{}}
+	p := pruning{keep: keep, spared: spared, now: now, held: held, used: map[string]bool{}}
 	manifests := manifestReader{in: in}
 	for _, name := range slices.Backward(c.names) {
 		if err := p.judge(ctx, &manifests, name); err != nil {
@@ -84,9 +85,10 @@ func Prune(ctx context.Context, in Repository, keep Keep, now time.Time) (gone [
 
 // pruning judges backups from the newest to the oldest.
 type pruning struct {
-	keep Keep
-	now  time.Time
-	held *holdings
+	keep   Keep
+	spared []string
+	now    time.Time
+	held   *holdings
 
 	age, goodAge         int     // in backups that can be read, and in good ones
 	newest               Lineage // of the first backup that counts
@@ -123,6 +125,7 @@ func (p *pruning) judge(ctx context.Context, from *manifestReader, name string) 
 		return err
 	}
 	stays := p.keep.Of != nil && !p.keep.Of.made(m) || inFuture(m.Taken, p.now)
+	stays = stays || slices.Contains(p.spared, name)
 	e := m.Entry()
 	e.Retired = p.held.marks[retiredMark(name)]
 	stays = stays || p.ofOtherStore(e) || e.Retired && p.age == 0 // A retired backup must not displace the newest one in use.

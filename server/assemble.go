@@ -56,7 +56,7 @@ func assembleStorage(ctx context.Context, n *Node) (part.List, error) {
 	lineage := n.noteLineage(b.store, b.backupSource())
 	taker := newTaker(b, all.Savers(), lineage, k)
 	operations := operationsPart(b, newAdmin(b, taker), k.Copies)
-	backups := backupsPart(b, taker, lineage, k, s.gaps.Lose)
+	backups := backupsPart(b, taker, lineage, k, s.gaps)
 	all = append(all, part.List{operations, b.damage.part(b), backups}.OwnedBy(join.GroupSamples)...)
 	all = append(append(all, b.common.relayPart()), reloads...)
 	shards := newControl(b, s.gaps, s.writes, k)

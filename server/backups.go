@@ -11,11 +11,11 @@ import (
 	"github.com/varve-db/varve/backup/shards"
 	"github.com/varve-db/varve/backup/snapshot"
 	"github.com/varve-db/varve/cluster/placement"
-	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/keys/blob"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/query/watch"
+	"github.com/varve-db/varve/replica/gaps"
 	"github.com/varve-db/varve/replica/join"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/front"
@@ -73,7 +73,7 @@ func (b *base) backupSource() string {
 	return b.db.Node().String()
 }
 
-func backupsPart(b *base, taker *snapshot.Taker, lineage backup.Lineage, k keys.Parts, lose func(gap.Gap)) part.Part {
+func backupsPart(b *base, taker *snapshot.Taker, lineage backup.Lineage, k keys.Parts, keeper *gaps.Keeper) part.Part {
 	n, c := b.node, b.common
 	stopping := make(chan struct{})
 	o := snapshot.BackupOptions{
@@ -81,7 +81,7 @@ func backupsPart(b *base, taker *snapshot.Taker, lineage backup.Lineage, k keys.
 		SeveralShards: c.directory().SeveralShards, Watch: watch.New(watch.Options{}).Conn, Stopping: stopping,
 		Job: backup.JobOptions{
 			Schedule: b.config.Backup.Schedule, Keep: b.config.Backup.Keep, Source: b.backupSource(), Lineage: lineage,
-			Leads: func() bool { return b.group.View().Here }, Lose: lose, Ran: n.folder.history.ran,
+			Leads: func() bool { return b.group.View().Here }, Lose: keeper.Lose, SyncGaps: keeper.Sync, Ran: n.folder.history.ran,
 			Version: n.options.Build.Version, Now: n.options.Now, Random: n.options.Random, Log: n.log,
 		},
 	}
