@@ -93,7 +93,10 @@ func backupsPart(b *base, taker *snapshot.Taker, lineage backup.Lineage, k keys.
 		o.Job.Yields = func() bool { return !c.directory().SeveralShards() && len(k.Copies.Lacks()) > 0 }
 		o.Job.Copies = func() []time.Time { return keymove.Copies(b.store) }
 		o.Job.Abstains = func() bool {
-			return k.Moves.CopyUnrecorded() || c.directory().SeveralShards() && (!b.group.View().Here || c.Shards().Unsure())
+			if k.Moves.CopyUnrecorded() {
+				return true
+			}
+			return c.directory().SeveralShards() && (!b.group.View().Here || c.Shards().Unsure())
 		}
 	}
 	backups := snapshot.OpenBackups(taker, o)

@@ -1028,6 +1028,18 @@ paths:
       parameters: [{$ref: '#/components/parameters/tenant'}]
       responses:
         '200': {description: 'The newest gap comes first. Min and max are Unix milliseconds; a range without a start or an end has -9007199254740991 or 9007199254740991.', content: {application/json: {schema: {$ref: '#/components/schemas/Success'}, example: {status: success, data: {gaps: [{id: 5f1c09aa41d7, tenant: anonymous, cause: cut, source: us, state: away, opened: '2026-01-01T10:03:15Z', min: 1767261720000, max: 9007199254740991, matchers: '{region!~"eu"}', text: region us does not respond, advice: Check the link.}]}}}}}
+  /api/v1/import/fit:
+    get:
+      tags: [write]
+      summary: The times that retention.size has dropped, or is going to drop
+      description: >-
+        limit is retention.size, or empty. droppedBefore and dueBefore are Unix milliseconds, and -9007199254740991 means none.
+        grace says that the drop waits for retention.grace. dueBefore is final once compacting is 0, unless unknown gives a reason.
+      x-example: "curl 'http://127.0.0.1:7480/api/v1/import/fit?due=true'"
+      parameters:
+        - {$ref: '#/components/parameters/tenant'}
+        - {name: due, in: query, schema: {type: boolean}, description: 'Measures the partitions of all shards. Without it, only limit and droppedBefore are set.'}
+      responses: *object
   /api/v1/gaps/import:
     post:
       tags: [write]

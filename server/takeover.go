@@ -201,7 +201,7 @@ func (n *Node) standIn(routes []api.Route) {
 // closedUnder returns why a route is closed under a command line of Prometheus; "" if it is open.
 func closedUnder(p *config.Prometheus, r *api.Route) string {
 	switch {
-	case r.Path == "/api/v1/write":
+	case r.Path == "/api/v1/write", r.Path == "/api/v1/import/fit":
 		if !p.RemoteWrite {
 			return "remote write receiver needs to be enabled with --web.enable-remote-write-receiver"
 		}

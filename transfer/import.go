@@ -105,9 +105,11 @@ type Options struct {
 	Progress io.Writer
 	// Gap has the server list the times that are left as a gap.
 	Gap bool
+	// Fit reports as lost what does not fit the server's retention.size. It may wait for the server's compaction.
+	Fit bool
 	// KeepGreatest accepts the loss of conflicting values, so their parts are done.
 	KeepGreatest bool
-	// Warn learns that the server has not followed Gap, and why values may conflict. It may be nil.
+	// Warn learns that the server has not followed Gap, why values may conflict, and what Fit has found. It may be nil.
 	Warn func(text string)
 }
 
@@ -125,6 +127,7 @@ type request struct {
 	series                         []requestRow
 	done                           *sync.WaitGroup
 	labels                         []series.Labels // of the rows
+	hours                          hours           // nil without Options.Fit
 }
 
 // requestRow is the hash of a series, and how many samples, histograms and exemplars it has in a row.
@@ -144,6 +147,7 @@ type run struct {
 	progress   *progress
 	duplicates *duplicates
 	announcer  *announcer
+	fit        *fit
 
 	keepGreatest bool
 }
@@ -175,6 +179,10 @@ func runImport(ctx context.Context, from Source, to *Target, o Options, c *count
 	if err != nil {
 		return err
 	}
+	var fits *fit
+	if o.Fit {
+		fits = newFit(ctx, to, c, s)
+	}
 	var announces *announcer
 	if o.Gap && asFile(from) != nil {
 		announces = scanFile(ctx, from, parts, s, o.Progress)
@@ -191,7 +199,7 @@ func runImport(ctx context.Context, from Source, to *Target, o Options, c *count
 	r := &run{
 		target: to, queue: make(chan request, o.Connections), ctx: inner, cancel: cancel, counts: c,
 		progress: newProgress(o.Progress, time.Now, parts, c), duplicates: newDuplicates(), announcer: announces,
-		keepGreatest: o.KeepGreatest,
+		keepGreatest: o.KeepGreatest, fit: fits,
 	}
 	defer r.duplicates.ledger.close()
 	var senders sync.WaitGroup
@@ -207,7 +215,7 @@ func runImport(ctx context.Context, from Source, to *Target, o Options, c *count
 	if warning := r.announcer.close(ctx, err != nil); warning != "" && o.Warn != nil {
 		o.Warn(warning)
 	}
-	return err
+	return cmp.Or(err, r.fit.close(ctx, err != nil, o))
 }
 
 // read reads the parts that are not done yet, one after the other.
@@ -233,6 +241,7 @@ func (r *run) read(from Source, parts []Part, s *state) error {
 			return fmt.Errorf("read %s of %s: %w", p.Name, from.Name(), err)
 		}
 		r.counts.finish()
+		r.fit.noteConfirmed()
 		if r.counts.report().LostTotal() > lostBefore {
 			continue // an import that goes on from here must tell it too
 		}
@@ -275,6 +284,7 @@ func (r *run) Batch(b *series.Batch) error {
 	r.announcer.open(r.ctx, b)
 	q := requestOf(b)
 	q.done = &r.part
+	q.hours = r.fit.watch(r.ctx, b)
 	r.duplicates.watch(b)
 	r.part.Add(1)
 	select {

@@ -104,10 +104,12 @@ type counts struct {
 	gone    int             // at most so many of those were refused whole
 	refused bool            // The server has refused something.
 	merges  merges
+
+	confirmed hours // since the last takeHours
 }
 
 func newCounts(source, target string) *counts {
-	return &counts{r: Report{Source: source, Target: target}, series: map[uint64]bool{}}
+	return &counts{r: Report{Source: source, Target: target}, series: map[uint64]bool{}, confirmed: hours{}}
 }
 
 func (c *counts) report() Report {
@@ -152,6 +154,7 @@ func (c *counts) retry() {
 
 // wrote counts what the server wrote of a request, and why not all of it.
 func (c *counts) wrote(q request, written [3]int, a answered) {
+	c.confirm(q.hours, written)
 	missing := q.samples + q.histograms + q.exemplars - written[0] - written[1] - written[2]
 	for _, l := range a.losses(missing) {
 		c.lose(l)

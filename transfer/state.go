@@ -22,6 +22,8 @@ type state struct {
 	Source string   `json:"source"`
 	Target string   `json:"target"`
 	Done   []string `json:"done"` // ids of parts
+	// Oldest is the first hour of the samples that the server has confirmed, in Unix milliseconds. See fit.go.
+	Oldest *int64 `json:"oldest,omitempty"`
 
 	// A Takeover does not read a part again for its losses, so it keeps them.
 	Lost []Loss `json:"lost,omitempty"`
@@ -79,6 +81,12 @@ func loadState(path, source, target string) (*state, error) {
 }
 
 func (s *state) isDone(part string) bool { return slices.Contains(s.Done, part) }
+
+// hasSentBefore reports whether this run or an earlier one has stored a sample before a millisecond.
+func (s *state) hasSentBefore(t int64) bool { return s.Oldest != nil && *s.Oldest < t }
+
+// startOver takes note that all parts have to be read again.
+func (s *state) startOver() { s.Done, s.Oldest = nil, nil }
 
 // finish takes note that a part is done.
 func (s *state) finish(part string) error {

@@ -27,22 +27,24 @@ const importHelp = `Copy history into a server.
   varve import remote-read http://prometheus:9090/api/v1/read --start=-90d --drop-label=replica
   varve import victoria-metrics http://victoria:8428 --start=2025-01-01 --match='{job="node"}'
   varve import jsonl history.jsonl.zst
-  varve import text metrics.txt              Prometheus's text format; openmetrics for the other
+  varve import text metrics.txt              Prometheus's text format; openmetrics for OpenMetrics
   varve import influx lines.gz --precision=s --db=telegraf
   varve import csv readings.csv              tables; varve import csv --help has the flags
   varve import redis dump.rdb --to=n1:6379   keys; varve import redis --help has the flags
 
 The file name - stands for standard input.
 
-With --state=FILE an import that was interrupted goes on where it was when it is
-called again. Sending something twice does no harm. Exits with 1 if anything of the
-source is not in the server afterwards, and says what and why. The report warns of a
+With --state=FILE, running the same command again resumes an interrupted import.
+Duplicate samples do no harm. If any data of the source is missing afterwards, the
+command says what and why, and exits with 1. The report warns of a
 label that all imported series share and stored ones lack, such as an external label.
 It prints the varve correct that joins a history with live series that have other labels.
 A series keeps one value for each millisecond: --keep-greatest accepts that loss.
+If the server is near its retention.size, the command waits for compaction at its
+end, and reports the samples that do not fit as lost.
 
 While it copies history, the metrics and times that it has seen are a gap. Queries of
-them warn, and recordings that read them may wait. No alert waits. See varve gaps.
+them warn, and recording rules that read them may wait. No alert waits. See varve gaps.
 
 `
 
@@ -91,8 +93,8 @@ func (i *importer) command() *cobra.Command {
 	set := cmd.Flags()
 	bindAddress(set, &i.url, "address of the server")
 	set.StringArrayVar(&i.match, "match", nil, "series selector; several are alternatives (default: everything)")
-	set.StringVar(&i.start, "start", "", "from this time on")
-	set.StringVar(&i.end, "end", "", "up to this time; a day, month or year is included")
+	set.StringVar(&i.start, "start", "", "start of the time range")
+	set.StringVar(&i.end, "end", "", "end of the time range; a day, month or year is included")
 	set.StringArrayVar(&i.sourceHeaders, "source-header", nil, "HTTP header for the source, as 'Name: value'")
 	i.bindLines(set)
 	i.blocks.bind(set)
@@ -136,8 +138,8 @@ func (i *importer) bindGap(set *pflag.FlagSet) {
 // bindSending binds the flags that say how samples are sent.
 func (i *importer) bindSending(set *pflag.FlagSet) {
 	set.StringSliceVar(&i.labels.drop, "drop-label", nil, "label to remove from every series, as NAME or NAME=VALUE; several with commas")
-	set.StringVar(&i.options.State, "state", "", "file that keeps what is done")
-	set.IntVar(&i.options.Connections, "connections", 2, "requests under way together")
+	set.StringVar(&i.options.State, "state", "", "file that records the progress, so that the import can resume")
+	set.IntVar(&i.options.Connections, "connections", 2, "concurrent requests")
 	set.IntVar(&i.retries, "retries", 10, "attempts to send a request again after 429, 5xx or no response")
 	set.BoolVar(&i.json, "json", false, "report in JSON")
 	bindReach(set, &i.reach)
@@ -168,6 +170,7 @@ func (i *importer) send(ctx context.Context, from transfer.Source, mayHaveExtern
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
 	i.options.Progress = i.progress
+	i.options.Fit = true
 	to := &transfer.Target{URL: strings.TrimSuffix(i.url, "/"), HTTP: client, Retries: i.retries, OfRules: transfer.IsBackfill(from)}
 	relabelled, err := transfer.DropLabels(from, i.labels.drop)
 	if err != nil {
@@ -327,7 +330,7 @@ func (i *importer) open(kind, source string) (transfer.Source, error) {
 		}
 		return from, err
 	}
-	return nil, fmt.Errorf("%w: import knows prometheus-tsdb, remote-read, victoria-metrics, jsonl, text, openmetrics and influx, not %q%s",
+	return nil, fmt.Errorf("%w: import knows prometheus-tsdb, remote-read, victoria-metrics, jsonl, text, openmetrics, influx, csv and redis, not %q%s",
 		errUsage, kind, config.Suggest(kind, append([]string{"csv", "redis"}, importKinds...)))
 }
 

@@ -62,6 +62,7 @@ type decided struct {
 func (r *Retention) Serve(to call.Registry) (run func(context.Context) error) {
 	methodGrace.Serve(to, func(context.Context, struct{}) ([]Waiting, error) { return r.waiting(r.Job.History()) })
 	methodDryRun.Serve(to, r.report)
+	methodFit.Serve(to, r.shardFit)
 	methodReopen.Serve(to, r.reopenShard)
 	if r.cluster.Directory.InFirstShard() {
 		var deciding sync.Mutex // Only a reopening lowers the floor.

@@ -1,0 +1,40 @@
+package retention
+
+import (
+	"math"
+	"slices"
+	"time"
+)
+
+// Outlook says what BytesMax is going to drop, before a step has looked.
+type Outlook struct {
+	// DueBefore is the millisecond before which compacted data does not fit, or math.MinInt64.
+	DueBefore int64
+	// Waits says that this drop waits for the grace.
+	Waits bool
+	// Tight says that the stored and the arriving bytes exceed BytesMax, so a compaction may change DueBefore.
+	Tight bool
+	// Hurried counts the partitions that the next step will have compacted early.
+	Hurried int
+}
+
+// Outlook takes the bytes that are about to be flushed. It changes nothing.
+func (h History) Outlook(parts []Partition, arriving uint64, now time.Time) Outlook {
+	o := Outlook{DueBefore: math.MinInt64, Tight: h.Policy.BytesMax > 0 && totalBytes(parts)+arriving > h.Policy.BytesMax}
+	counted, bound := h.sized(parts, now)
+	if len(ExpiredBySize(asStored(counted), bound, now)) > 0 && worthCompacting(counted, &h.Policy) {
+		o.Hurried = len(slices.DeleteFunc(slices.Clone(counted), mostlyCompacted))
+	}
+	// What only an earlier policy keeps does not count yet, but goes when that grace ends.
+	afterGraces := History{Policy: h.Policy}
+	unexpired := slices.DeleteFunc(slices.Clone(parts), func(p Partition) bool { return h.Policy.tooOld(&p, now) })
+	due := afterGraces.dueBySize(unexpired, now)
+	if len(due) == 0 {
+		return o
+	}
+	o.DueBefore = due[len(due)-1].End
+	_, usual := h.Guard.spend(due, counted, now)
+	guarded := h.Policy.Grace > 0 && (h.Guard.Waits() || !usual)
+	o.Waits = guarded || h.horizon(parts, now) < o.DueBefore
+	return o
+}

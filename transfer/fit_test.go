@@ -1,0 +1,188 @@
+package transfer
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/series"
+)
+
+func nthDay(n int) int64 { return midnight.AddDate(0, 0, n).UnixMilli() }
+
+// daily has a part for each day, with the day's first and last millisecond.
+type daily struct {
+	made
+	before func(day int, r *run)
+}
+
+func (d *daily) Read(_ context.Context, p Part, to Sink) error {
+	var n int
+	if _, err := fmt.Sscanf(p.Name, "part-%d", &n); err != nil {
+		return err
+	}
+	d.before(n, to.(*run))
+	var b series.Batch
+	b.AddSeries(labels.FromStrings("__name__", "a"))
+	b.AddSample(nthDay(n), 0, 1)
+	b.AddSample(nthDay(n+1)-1, 0, 1)
+	return to.Batch(&b)
+}
+
+// sizedServer confirms all samples, and tells the outlook of a script.
+type sizedServer struct {
+	to     *Target
+	state  string
+	older  bool // It has release 0.6.0, and serves a tenant.
+	script func(s *sizedServer, o *sizeOutlook)
+	source daily
+
+	mu     sync.Mutex
+	writes int
+	waited time.Duration
+}
+
+func newSizedServer(t *testing.T, older bool, script func(*sizedServer, *sizeOutlook)) *sizedServer {
+	s := &sizedServer{older: older, script: script, state: filepath.Join(t.TempDir(), "state"), source: daily{made{parts: 5}, func(int, *run) {}}}
+	server := httptest.NewServer(s)
+	t.Cleanup(server.Close)
+	s.to = &Target{URL: server.URL, HTTP: server.Client(), Sleep: func(_ context.Context, d time.Duration) error {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.waited += d
+		return nil
+	}}
+	return s
+}
+
+func (s *sizedServer) ServeHTTP(w http.ResponseWriter, q *http.Request) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o := noOutlook()
+	o.Limit = "3MiB"
+	if s.writes > 0 {
+		s.script(s, &o)
+	}
+	switch route := strings.TrimPrefix(q.URL.Path, "/api/v1/"); {
+	case route == "write":
+		s.writes++
+		for i, n := range []string{"2", "0", "0"} {
+			w.Header().Set(writtenHeaders[i], n)
+		}
+	case route == "import/fit" && !s.older:
+		_ = json.NewEncoder(w).Encode(map[string]any{"data": o})
+	case route == "status/runtimeinfo":
+		fmt.Fprint(w, `{"data":{"storageRetention":"90d or 3MiB"}}`)
+	case route == "query_why" && o.DroppedBefore == gap.Earliest:
+		fmt.Fprint(w, `{"data":{"findings":[]}}`)
+	case route == "query_why":
+		fmt.Fprintf(w, `{"data":{"findings":[{"text":"The limit retention.size=3MiB has dropped all samples before %s."}]}}`, gap.TimeText(o.DroppedBefore))
+	default:
+		http.NotFound(w, q)
+	}
+}
+
+// wantImport looks for texts in the report and its warnings.
+func (s *sizedServer) wantImport(t *testing.T, samples, warnings int, texts ...string) {
+	t.Helper()
+	var out strings.Builder
+	warn := func(text string) { warnings--; out.WriteString(text) }
+	report, err := Import(t.Context(), &s.source, s.to, Options{Fit: true, State: s.state, Warn: warn})
+	if err == nil {
+		err = report.WriteText(&out)
+	}
+	for _, text := range texts {
+		if !strings.Contains(out.String(), text) {
+			t.Errorf("the report lacks %q:\n%s", text, &out)
+		}
+	}
+	if err != nil || report.Samples != samples || warnings != 0 {
+		t.Errorf("%v; want %d samples and %d more warnings:\n%s", err, samples, warnings, &out)
+	}
+}
+
+// afterCompaction gives an outlook once the import has waited. Until then nothing seems to fit.
+func afterCompaction(change func(*sizeOutlook)) func(*sizedServer, *sizeOutlook) {
+	return func(s *sizedServer, o *sizeOutlook) {
+		if s.waited < time.Minute {
+			o.Compacting, o.DueBefore = 5, nthDay(5)
+		} else {
+			change(o)
+		}
+	}
+}
+
+func TestAnImportThatFitsOnceCompactedSaysNothing(t *testing.T) {
+	for _, older := range []bool{false, true} {
+		newSizedServer(t, older, afterCompaction(func(*sizeOutlook) {})).wantImport(t, 10, 0, "lost        nothing")
+	}
+}
+
+func TestAnImportDoesNotClaimDroppedDays(t *testing.T) {
+	for _, older := range []bool{false, true} {
+		s := newSizedServer(t, older, nil)
+		s.script = afterCompaction(func(o *sizeOutlook) {
+			if s.writes == 5 { // The next write reopens the days.
+				o.DroppedBefore = nthDay(2)
+			}
+		})
+		s.wantImport(t, 6, 0, "4 (dropped_for_size)", "retention.size=3MiB", "before 2025-06-07T")
+		s.wantImport(t, 10, 0, "lost        nothing")
+	}
+}
+
+func TestAResumedImportKnowsThatItsDaysAreDue(t *testing.T) {
+	s := newSizedServer(t, false, afterCompaction(func(o *sizeOutlook) { o.DueBefore, o.Grace = nthDay(3), true }))
+	s.wantImport(t, 10, 0, "6 (does_not_fit)", "when retention.grace ends")
+	s.wantImport(t, 0, 0, "5 done before", "(does_not_fit)")
+	s.mu.Lock()
+	s.script = func(s *sizedServer, o *sizeOutlook) { // The grace has ended before the size was raised.
+		if s.writes == 5 {
+			o.DroppedBefore = nthDay(3)
+		}
+	}
+	s.mu.Unlock()
+	s.wantImport(t, 10, 0, "lost        nothing")
+}
+
+func TestAReopenedDayDoesNotHideItsDrop(t *testing.T) {
+	s := newSizedServer(t, false, func(s *sizedServer, o *sizeOutlook) {
+		if s.writes == 3 {
+			o.DroppedBefore = nthDay(1)
+		}
+	})
+	s.source.before = func(day int, r *run) {
+		if day == 3 {
+			r.fit.next = time.Time{}
+		}
+	}
+	s.wantImport(t, 8, 0, "2 (dropped_for_size)")
+}
+
+func TestAnImportWarnsOfWhatItCannotCount(t *testing.T) {
+	for want, change := range map[string]func(*sizeOutlook){
+		"older history does not":        func(o *sizeOutlook) { o.DueBefore = nthDay(0) },
+		"has not compacted the samples": func(o *sizeOutlook) { o.Compacting, o.DueBefore = 1, nthDay(5) },
+		"shard 2 is unreachable":        func(o *sizeOutlook) { o.Unknown = "shard 2 is unreachable" },
+	} {
+		newSizedServer(t, false, afterCompaction(change)).wantImport(t, 10, 1, want, "lost        nothing")
+	}
+}
+
+func TestRefusedSamplesAreNotLostTwice(t *testing.T) {
+	c := newCounts("", "")
+	c.confirm(hours{nthDay(0): {4, 1, 0}, nthDay(1): {3, 1, 1}}, [3]int{3, 1, 1})
+	if got := c.takeHours(); len(got.before(nthDay(1))) > 0 || got.total() != 5 {
+		t.Errorf("confirmed: %v", got)
+	}
+}
