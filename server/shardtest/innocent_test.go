@@ -72,7 +72,7 @@ func withCrampedNodes(t *testing.T, test func(c *cramped)) {
 		vfs.Default = smallDisk{vfs.Default, uint64(80*scale) << 20}
 		run(t, "--storage.disk-reserve=auto")
 	})
-	t.Run("retention.size", func(t *testing.T) { run(t, fmt.Sprintf("--retention.size=%dMiB", 10*scale)) })
+	t.Run("retention.size", func(t *testing.T) { run(t, fmt.Sprintf("--retention.size=%dMiB", 12*scale)) })
 }
 
 // writeHistory seals about a megabyte a day, and starts a rule.
