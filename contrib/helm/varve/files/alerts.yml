@@ -1,8 +1,8 @@
 # Alert rules for Varve itself, in Prometheus's notation. The node stores its own
 # metrics as job varve, so that whatever evaluates rules against it can watch it.
 # VarveDown, VarveDiskFull and VarveSelfScrapeFails belong where somebody else scrapes
-# the node: it stores nothing then, its own metrics neither. A test evaluates every
-# expression and writes the table in reference/METRICS.md.
+# the node, which cannot store its own metrics in these cases. After a change, run
+# go test ./docs -rewrite, which generates the table in reference/FINDINGS.md.
 #
 # A restart or a change of leader fails some requests. So a rule on such failures has a
 # range well below its "for": one burst then pages nobody.
@@ -18,7 +18,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No node reports, or a scraped node does not respond
-          action: Start it; the last line of its log says why it ended.
+          action: Start the node. The last lines of its log say why it stopped.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-does-not-start'
       # It has no "for", and looks back, because the node is down most of the time.
       - alert: VarveCrashLoop
@@ -42,7 +42,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: At this rate the disk reserve is reached within a day
-          action: Enlarge the disk, or bound the data with `retention.size` or `retention.time`; the cardinality page shows what grows.
+          action: Enlarge the disk, delete other files, or bound the data with `retention.size` or `retention.time`. The Cardinality page shows what grows.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-full'
       - alert: VarveDamagedData
         expr: varve_mend_pending > 0 or varve_kv_set_aside_bytes > 0 or increase(varve_space_damaged_rows_total[1h]) > 0
@@ -50,14 +50,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A node has damaged data that is not repaired
-          action: The status page says what is damaged, and why it stays.
+          action: Run `varve scrub --wait`, and check the disk. The status page says what is damaged, and why it is not repaired.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=data-is-damaged'
       - alert: VarveDamageRepaired
         expr: increase(varve_mend_repairs_total[6h]) > 0
         labels: {severity: warning}
         annotations:
           summary: A node has repaired damaged data from another replica
-          action: Look at its disk.
+          action: Check the node's disk (`dmesg`, SMART). If it is faulty, replace the node.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=data-is-damaged'
       - alert: VarveCheckpointsFail
         expr: increase(varve_space_checkpoint_failures_total[5m]) > 0
@@ -72,7 +72,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: The store began empty beside the backups of another, as after a lost disk
+          summary: The store started empty, and the repository has backups of another store, as after a lost disk
           action: "`varve status` prints the commands. Restore a backup, or retire those backups to go on without that data."
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/BACKUP&section=backups-of-several-stores'
       - alert: VarveBackupOverdue
@@ -81,14 +81,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A scheduled backup is due, and no good one has been made since
-          action: The Storage page and the log say why. If a backup takes longer than this alert waits, raise `for`.
+          action: Run `varve backup` to see the error, or read the Storage page or the log. If a backup takes longer than this alert waits, raise `for`.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/BACKUP&section=a-backup-fails'
       - alert: VarveBackupsUnreadable
         expr: varve_backup_repository_unreadable > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: A node cannot read the repository of backups, so it makes none and does not know the last one
+          summary: A node cannot read the backup repository, so it makes no backups and does not know the last one
           action: The Storage page and the log of that node say why. Check `backup.to` and the keys for S3.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/BACKUP&section=a-backup-fails'
       - alert: VarveBackupsBroken
@@ -112,7 +112,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Archived days cannot be read, so queries that need them fail
-          action: Bring the objects back, or give the days up with `varve archive forget`.
+          action: Restore the objects in the bucket, or accept the loss with `varve archive forget`.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/ARCHIVE-FAILURES&section=archived-days-are-lost'
       - alert: VarveArchiveExpiring
         expr: max(max_over_time(varve_archive_expiring_folders[10m])) > 0
@@ -135,7 +135,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Due days have stayed on a disk for over 24 hours
+          summary: Days have waited over 24 hours to be archived
           action: Remove the cause that `varve status` names.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/ARCHIVE-FAILURES&section=days-wait'
       - alert: VarveRequestsFail
@@ -144,30 +144,30 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Requests fail with 5xx
-          action: The responses and the log say why; 503 is overload, a deadline, a full disk or a start.
+          action: The responses and the log say why. 503 means overload, a timeout, a full disk, or a node that is starting.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=requests-fail'
       - alert: VarvePanics
         expr: increase(varve_server_panics_total[1h]) > 0 or increase(varve_query_panics_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: A handler panicked
-          action: This is a bug; report it with the stack from the log. The node goes on.
+          action: This is a bug. Report it with the stack trace from the log. The node keeps running.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-request-panics'
       - alert: VarveWritesRefused
         expr: sum by (instance, reason) (rate(varve_ingest_refused_total[5m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Samples break a rule and are refused
-          action: Fix the sender, or raise the limit that the response and the log name.
+          summary: Samples are refused because they are invalid or exceed a limit
+          action: Find the sender and the reason at `/api/v1/status/refused`. Fix the sender, or raise the limit.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=samples-are-refused'
       - alert: VarveOverloaded
         expr: rate(varve_ingest_overloaded_total[2m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Write requests are turned away because too much is in flight
-          action: Look at the duration of fsyncs and at CPU usage; senders retry refused requests.
+          summary: Write requests are refused because too much data is in flight
+          action: Check the duration of fsyncs, and the CPU usage. Senders retry refused requests.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-slow'
       - alert: VarveScrapesLost
         expr: rate(varve_scrape_commits_total{outcome="failure"}[2m]) > 0
@@ -190,15 +190,15 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Flushes do not keep up; beyond 4 waiting epochs writes get 503
-          action: The disk or the CPU is too slow for the ingestion rate; look for flush failures in the log.
+          summary: Flushes do not keep up, and writes get 503 once more than 4 epochs wait
+          action: The disk or the CPU is too slow for the ingestion rate. Check the duration of fsyncs, the CPU usage, and the log for failed flushes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-slow'
       - alert: VarveSealsFail
         expr: increase(varve_tsdb_seal_failures_total[3h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: A partition could not be sealed
-          action: The log names it and the cause. It stays readable, uses more space, and is tried again after an hour.
+          summary: The compaction of a partition has failed
+          action: The log names the partition and the cause. The partition stays readable, but uses more space. Varve retries after an hour.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=background-work-fails'
       - alert: VarveSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(varve_kv_fsync_seconds_bucket[5m]))) > 0.2
@@ -206,13 +206,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: One fsync in a hundred takes more than 200 ms, and every write waits for it
-          action: Find what else uses the disk, or use a faster one; `storage.sync=interval:100ms` trades the last interval for speed.
+          action: Find what else uses the disk, or use a faster one. `storage.sync=interval:100ms` is faster, but a crash can lose the last interval.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-slow'
       - alert: VarveStoreFails
         expr: increase(varve_kv_background_errors_total[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: Flushes or compactions of the store fail
+          summary: Flushes or compactions fail in Pebble, the embedded store
           action: Look at the disk (`dmesg`, SMART) and the log.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=background-work-fails'
       - alert: VarveRetentionFails
@@ -226,14 +226,21 @@ groups:
         expr: varve_retention_grace_partitions > 0
         labels: {severity: critical}
         annotations:
-          summary: A change of the retention settings gives up stored data, which is dropped when `retention.grace` ends
-          action: The Storage page, the log and `/api/v1/status/retention` say what goes and when. Put the earlier settings back to keep it. If the change is meant, wait or set `retention.grace` to 0.
+          summary: History will be dropped when `retention.grace` ends, because the retention was shortened or the data has outgrown `retention.size`
+          action: The Storage page and `varve retention --dry-run` say what will be dropped, and when. To keep it, raise the retention, or delete the series that have grown. If the drop is intended, wait or set `retention.grace` to 0.
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/RETENTION&section=undo-a-change'
+      - alert: VarveRetentionDropped
+        expr: varve_retention_forced_partitions > 0
+        labels: {severity: critical}
+        annotations:
+          summary: The disk was nearly full, so `retention.size` has dropped history without waiting for `retention.grace`
+          action: The Storage page and `varve status` name the dropped days. Stop the growth or enlarge the disk, and import those days from a backup. The alert resolves after a day.
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/RETENTION&section=an-unusually-large-drop'
       - alert: VarveClockAhead
-        expr: varve_retention_clock_ahead_seconds > 0
+        expr: varve_retention_clock_ahead_seconds > 0 unless varve_retention_clock_held_partitions == 0
         labels: {severity: warning}
         annotations:
-          summary: The clock jumped ahead, and retention waits
+          summary: The clock jumped ahead, and samples will expire once retention trusts it
           action: Fix the clock within a day; a clock that is right now needs nothing.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-clock-is-wrong'
       - alert: VarveMemory
@@ -242,7 +249,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Memory is nearly used up
-          action: Smaller queries (`query.max-samples`, `query.max-concurrency`), fewer series, or more memory.
+          action: Lower `query.max-samples` or `query.max-concurrency`, send fewer series, or add memory.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-runs-out-of-memory'
       - alert: VarveSeriesExplode
         expr: max by (tenant, metric, label, culprit_job, rule) (max_over_time(varve_tenant_culprit_refused[2m]))
@@ -270,23 +277,23 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Queries get no slot
-          action: The queries page names the costly ones; narrow them, or raise `query.max-concurrency`.
+          summary: Queries are rejected because too many run at once
+          action: The Queries page names the expensive queries. Narrow them, or raise `query.max-concurrency`.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=requests-fail'
       - alert: VarveDeniedRequests
         expr: sum by (instance, reason) (rate(varve_server_denied_requests_total[15m])) > 1
         for: 15m
         labels: {severity: info}
         annotations:
-          summary: Many requests are denied for who sends them
-          action: A sender has an old password or token, or somebody tries some; `admin call` in the log has addresses of those to administration.
+          summary: Many requests fail authentication or lack a permission
+          action: A client has an old password or token, or somebody is guessing. Give the client valid credentials. For admin requests, the log lines `admin call` have the addresses.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=logins-fail'
       - alert: VarveCertificateEnds
         expr: varve_certificate_due_timestamp_seconds < time()
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: A certificate ends soon, or has ended
+          summary: A certificate expires soon, or has expired
           action: Renew the certificate that the labels `setting` and `file` name; `varve status` has the date.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-certificate-ends'
       - alert: VarveReloadFailed
@@ -295,7 +302,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The configuration or a rule file has a mistake; its old version stays in force
-          action: The log names the line.
+          action: Correct the line that the log names, and reload.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CONFIGURATION&section=reload'
       - alert: VarveRestartNeeded
         expr: varve_server_settings_awaiting_restart > 0
@@ -311,7 +318,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The node cannot store even its own samples
-          action: See the log; this is mostly a full disk.
+          action: The log says why, mostly a full disk or a limit.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-full'
       - alert: VarveHAPairsSwitchOften
         expr: increase(varve_ha_switches_total[1h]) > 5 * clamp_min(varve_ha_pairs, 1)
@@ -357,7 +364,7 @@ groups:
         expr: max by (tenant, pair, cause) (max_over_time(varve_ha_uncertain_to_timestamp_seconds[5m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: A buffer of an HA pair was lost, or samples got no seam, so series may have holes or doubled samples
+          summary: A buffer of an HA pair was lost, or samples were not deduplicated, so series may have holes or duplicated samples
           action: "`/api/v1/status/ha` names the pair and the time. After a lost buffer, the storage of the standby has the missing samples."
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HA&section=an-ha-pair-has-a-fault'
   # Of a cluster. Without a leader nothing can be stored, so VarveNoLeader and
@@ -382,7 +389,7 @@ groups:
         labels: {severity: info}
         annotations:
           summary: A part of Prometheus's history was not copied
-          action: Read the losses at `/api/v1/status/takeover`. The alert ends at a restart without Prometheus's files.
+          action: Keep Prometheus's data directory, and read the losses at `/api/v1/status/takeover`. The alert ends at a restart without Prometheus's files.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/GAPS&section=a-gap-is-lost'
   - name: varve-notifications
     rules:
@@ -404,20 +411,20 @@ groups:
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/ALERTS&section=an-alert-does-not-arrive'
   - name: varve-cluster
     rules:
-      # These two have no "for", which would take short faults in successive rounds for one long fault.
+      # These two have no "for", which would take short faults in successive evaluations for one long fault.
       - alert: VarveNoLeader
         expr: max(min_over_time(varve_cluster_leaderless_groups[1m]) and varve_cluster_leaderless_groups offset 1m > 0) > 0
         labels: {severity: critical}
         annotations:
           summary: No majority of the nodes reach each other, and writes get 503
-          action: Start the nodes that are down, or repair the network between them; `varve cluster status` names them.
+          action: Start the nodes that are down, or repair the network. `varve cluster status` names them. Reset the cluster only if most nodes are gone for good.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveNodeDown
         expr: max(min_over_time(varve_cluster_members{state="down"}[2m]) and varve_cluster_members{state="down"} offset 2m > 0) > 0
         labels: {severity: warning}
         annotations:
-          summary: A node of the cluster has not been heard for half a minute
-          action: Start it, or replace it before another one fails; `varve cluster status` names it. If its replacement is copying the data, wait for the copy.
+          summary: A node of the cluster has been unreachable for over half a minute
+          action: Start or replace the node that `varve cluster status` names, and stop no other node. If its replacement is copying the data, wait for the copy.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveNodeBehind
         expr: max by (node) (varve_cluster_lag_entries) > 0
@@ -425,22 +432,22 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A replica lags behind the leader and does not catch up
-          action: Look at its log, its disk and its CPU.
+          action: Watch the lag in `varve cluster status`. Check the replica's log, disk and CPU.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-behind'
       - alert: VarveNodeStopped
         expr: max by (instance, group) (varve_log_failed) > 0
         labels: {severity: critical}
         annotations:
-          summary: A node no longer stores what the others store, because it could not apply an entry as they did
-          action: The log names the cause. Stop the node, move its data folder away, and start it with an empty one, so that it copies that of another node.
+          summary: A node has stopped replicating, because it could not apply a log entry as the others did
+          action: The log names the cause. Stop the node, move its data directory aside, and start it with an empty one. It then copies the data of another node.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveNodesDiffer
         expr: max by (node) (varve_compare_differing_partitions) > 0 or max by (node) (varve_cluster_problem{kind="keys"}) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: A node of the cluster has other samples or keys than the others
-          action: A node that is outvoted repairs itself; without a majority nothing changes.
+          summary: The samples or keys of a node differ from those of the other nodes
+          action: Run `varve cluster compare`. A node that differs from the majority repairs itself. Without a majority, nothing changes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=nodes-have-different-data'
       - alert: VarveKeysInQuarantine
         expr: max by (node) (varve_cluster_problem{kind="quarantine"}) > 0
@@ -455,23 +462,23 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: A node is configured to keep other data than its cluster does
-          action: Look at `varve cluster settings`, and correct the node's flags or apply them to all.
+          summary: The cluster overrides a node's settings for which data to keep
+          action: Run `varve cluster settings`. Correct the node's flags, or apply them to all nodes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-CHANGES&section=settings-that-differ'
       - alert: VarveSettingsDiffer
         expr: max by (node) (varve_cluster_problem{kind="settings"}) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: A node has other settings, rules or users than its cluster
-          action: Look at `varve cluster settings`, and make the nodes equal before that one becomes the leader.
+          summary: The settings, rules or users of a node differ from those of its cluster
+          action: Run `varve cluster settings`, and remove the difference before that node becomes the leader.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-CHANGES&section=settings-that-differ'
       - alert: VarveNodeNotReady
         expr: max by (node) (varve_cluster_problem{kind="unready"}) > 0 or varve_cluster_ready == 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Requests do not work on a node of the cluster
+          summary: A node of the cluster cannot serve requests
           action: "`varve cluster status` has the reason."
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-does-not-serve'
       - alert: VarveNodeWaits
@@ -479,8 +486,8 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: A node does not get into its cluster, or its copy of the data is stuck
-          action: "`varve cluster status` at that node says for whom or what it waits."
+          summary: A node cannot join its cluster, or its copy of the data is stuck
+          action: Run `varve cluster status` at that node to see what it waits for.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-does-not-serve'
       - alert: VarveClocksDiffer
         expr: max by (node) (abs(varve_cluster_clock_ahead_seconds)) > 10
@@ -488,7 +495,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The clocks of two nodes are more than ten seconds apart
-          action: Have them set by NTP; the leader's clock judges which samples are too old or too far ahead.
+          action: Synchronize the clocks with NTP. The leader's clock decides which samples are too old or too far ahead.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-clock-is-wrong'
       - alert: VarveManyElections
         expr: sum by (group) (increase(varve_log_failovers_total[1h])) > 7
@@ -502,7 +509,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The copies of a keyspace cannot follow one of its nodes, so writes have fewer copies
+          summary: A node of a keyspace is not in sync with the other copies, so writes have fewer copies
           action: Bring the node back or replace it. `/kv/repair/KEYSPACE` has the error.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveKeyspaceLost
@@ -539,7 +546,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A transaction over shards has locked keys for more than a minute
-          action: Give its anchor a majority; `varve cluster status` names that shard and the keyspaces.
+          action: Bring back the shard that decides the transaction. `varve cluster status` names that shard and the keyspaces.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/SHARD-FAILURES&section=bring-a-shard-back'
       - alert: VarveCommitWaitRefused
         expr: varve_commit_clock_offset_ratio > 0.4 and on () max(varve_commit_timed_total) > 0
@@ -547,36 +554,36 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The clock of a node is too far from the others for commit_wait
-          action: Have the clocks set by NTP, or raise `cluster.clock-offset-max` on all nodes.
+          action: Synchronize the clocks with NTP, or raise `cluster.clock-offset-max` on all nodes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-clock-is-wrong'
       - alert: VarveShardOnDetour
         expr: max by (shard) (varve_cluster_shard_detour) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The other shards receive the new samples of a shard
-          action: Give the shard a majority and disk space. Its slots return once it has been sound for five minutes.
+          summary: A shard is down or full, so the other shards receive its new samples
+          action: Start a majority of the shard's nodes, and free disk space. The shard gets its writes back once it has been healthy for five minutes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/SHARD-FAILURES&section=detours'
       - alert: VarveMoveStalled
         expr: max by (shard) (varve_cluster_shard_move_idle_seconds) > 3600
         labels: {severity: warning}
         annotations:
           summary: A shard has made no progress in moving or erasing history for an hour
-          action: "`varve cluster status` says for what it waits. A move needs all nodes of both shards."
+          action: "`varve cluster status` says what the move waits for. A move needs all nodes of both shards."
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-move-or-a-replacement-waits'
       - alert: VarveKeyMoveStalled
         expr: max(varve_cluster_key_move_idle_seconds) > 900
         labels: {severity: warning}
         annotations:
           summary: A move of keys between shards has made no progress for 15 minutes
-          action: "`varve cluster status` says for what it waits. A move needs a majority of both shards, and disk space on the target."
+          action: "`varve cluster status` says what the move waits for. A move needs a majority of both shards, and disk space on the target."
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-move-or-a-replacement-waits'
       - alert: VarveDeletionStalled
         expr: max by (shard) (varve_deletion_waiting_seconds) > 3600
         labels: {severity: warning}
         annotations:
           summary: A shard has not carried out a deletion for an hour
-          action: The Storage page says why. Give the shard a majority and disk space; the deletion goes on by itself.
+          action: The Storage page says why. Start a majority of the shard's nodes, and free disk space. The deletion then resumes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/SHARD-FAILURES&section=detours'
       - alert: VarveReplacementBlocked
         expr: max(varve_cluster_replacements{state="blocked"}) > 0
@@ -584,7 +591,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A node is down or drained, and no spare can replace it
-          action: Start the node, or a spare; `varve cluster status` says for what a replacement waits.
+          action: Start the node, or a spare; `varve cluster status` says what the replacement waits for.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-move-or-a-replacement-waits'
       - alert: VarveShardInOneZone
         expr: max by (shard) (varve_cluster_shard_majority_in_one_zone) > 0
@@ -592,7 +599,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: One zone has a majority of a shard's nodes, so the shard fails with that zone
-          action: Replace one of these nodes by a node in another zone; `varve cluster status` names the zone.
+          action: Replace one of these nodes with a spare in another zone. `varve cluster status` names the zone.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-shard-has-too-few-nodes-or-zones'
   - name: varve-forwarding
     rules:
@@ -602,7 +609,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Samples wait for a destination of remote_write
-          action: Read its last error at `/api/v1/status/forward`. The samples stay queued.
+          action: Read the last error at `/api/v1/status/forward`, and repair the destination. The samples stay queued.
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/FORWARDING&section=forwarding-is-behind'
       - alert: VarveForwardingQueueFilling
         expr: max by (remote_name) (varve_forward_queue_bytes / varve_forward_queue_max_bytes) > 0.8
@@ -660,14 +667,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A scan found rows of a replicated keyspace missing, and this region fetches them from its peers
-          action: Run `varve scrub`, and check the disk.
+          action: Run `varve scrub --wait`, and check the disk.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=data-is-damaged'
       - alert: VarveManyLives
         expr: max by (instance, keyspace) (varve_crdt_lives) >= 256
         labels: {severity: warning}
         annotations:
-          summary: A replicated keyspace has seen many starts during cuts, which slows its replication
-          action: Stop the restarts. To shed the lives, export the keyspace and import it under a new name.
+          summary: A region has often restarted while cut off from its peers, which slows the replication of a keyspace
+          action: Stop the restarts. To make the keyspace fast again, export it and import it under a new name.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/YOUNG&section=restarts-slow-a-replicated-keyspace'
       - alert: VarveRegionClockOffset
         expr: max by (instance, peer) (abs(varve_region_clock_offset_seconds)) > 1
@@ -682,8 +689,8 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Samples of another region are missing, and their copy has not ended
-          action: "`varve region status` has its progress and its last error."
+          summary: Samples of another region are missing, and are still being copied
+          action: Read the progress and the last error in `varve region status`.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/GAPS&section=a-gap-is-filling'
       - alert: VarveRegionDeletionPending
         expr: max by (peer) (varve_region_pending_deletions) > 0
@@ -724,7 +731,7 @@ groups:
         expr: sum by (topic, group) (increase(varve_topics_dead_letters_total[1h])) > 0 or sum by (topic, group) (varve_topics_dead_letters_total unless varve_topics_dead_letters_total offset 1h) > 0
         labels: {severity: warning}
         annotations:
-          summary: A group has given up messages after `max_deliveries`
+          summary: A consumer group has moved messages to its dead letters after `max_deliveries`
           action: Read the dead letters on the Topics page, repair the consumer, and publish them again.
           runbook_url: '{{ $externalURL }}/#/manual?page=keys/FAILURES&section=consumers-fall-behind'
       - alert: VarveTopicMessagesMissed
@@ -747,7 +754,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Reads have skipped damaged rows of documents or of etcd's keys
-          action: Run `varve scrub`, and check the disk.
+          action: Run `varve scrub --wait`, and check the disk.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=data-is-damaged'
       - alert: VarveDocumentUpkeepFails
         expr: increase(varve_document_background_failures_total[10m]) > 0
@@ -771,7 +778,7 @@ groups:
         labels: {severity: info}
         annotations:
           summary: Logins of MongoDB clients keep failing
-          action: A client has an old password, or somebody tries some.
+          action: A client has an old password, or somebody is guessing. Find that client.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=logins-fail'
       - alert: VarveEtcdCallsFail
         expr: sum by (instance) (rate(varve_etcd_calls_total{code=~"Internal|DataLoss|Unavailable|ResourceExhausted|DeadlineExceeded"}[5m])) / sum by (instance) (rate(varve_etcd_calls_total[5m])) > 0.05
@@ -779,7 +786,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: More than 5 % of the calls of etcd's clients fail
-          action: Split `varve_etcd_calls_total` by `code`. Unavailable points to the leader, and ResourceExhausted to a full disk or a range that is too large.
+          action: Split `varve_etcd_calls_total` by `code`. For `Unavailable`, check the leader. For `ResourceExhausted`, free disk space or read smaller ranges.
           runbook_url: '{{ $externalURL }}/#/manual?page=keys/FAILURES&section=calls-of-etcd-clients-fail'
   - name: varve-rules
     rules:
