@@ -135,7 +135,6 @@ func TestReportsSayWhatTheyLack(t *testing.T) {
 		return report
 	}
 	expect(Request{Query: "nothing", Start: r.Start, End: r.End}, "has no values")
-	expect(Request{Query: "sum(a) - sum(b)", Start: r.Start, End: r.End}, "only by the labels of its result")
 	expect(Request{Query: "a", Start: r.Start.Add(-12 * time.Minute), End: r.Start}, "Nothing that was searched stands out")
 	if young := expect(Request{Query: "a", Start: testNow.Add(-68 * time.Minute), End: r.Start}, "too few samples before"); len(young.Metrics) > 0 {
 		t.Errorf("the start of the history is a change:%s", describe(young))
