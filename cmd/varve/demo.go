@@ -75,17 +75,21 @@ func runDemo(ctx context.Context, p *program, listen string) (err error) {
 		return p.advised(err, directory)
 	}
 
-	// The server and the feed each stop the other when they end.
-	ctx, cancel := context.WithCancel(ctx)
+	// A server that is stopped during its start may still create files after Serve has returned.
+	// So it stops only once it is ready, which takes a moment in an empty directory.
+	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	served := make(chan error, 1)
 	go func() {
-		served <- node.Serve(ctx)
-		cancel()
+		served <- node.Serve(serving)
+		stop() // A server that fails ends the feed.
+		stopServing()
 	}()
-	if fed := feedDemo(ctx, p, node, directory); fed != nil && ctx.Err() == nil {
-		err = fmt.Errorf("write the demo's data: %w", fed)
+	if sleep.On(serving, node.Ready()) {
+		if fed := feedDemo(ctx, p, node.Address(), directory); fed != nil && ctx.Err() == nil {
+			err = fmt.Errorf("write the demo's data: %w", fed)
+		}
 	}
-	cancel()
+	stopServing()
 	return errors.Join(err, <-served, node.Close())
 }
 
@@ -116,12 +120,9 @@ func openDemo(ctx context.Context, p *program, directory, listen string) (*serve
 	})
 }
 
-func feedDemo(ctx context.Context, p *program, node *server.Node, directory string) error {
-	if !sleep.On(ctx, node.Ready()) {
-		return nil
-	}
+func feedDemo(ctx context.Context, p *program, address, directory string) error {
 	feed := demo.Feed{
-		URL:    localURL(node.Address()),
+		URL:    localURL(address),
 		Client: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, // This transport uses no proxy.
 		Now:    time.Now,
 		Random: rand.New(rand.NewPCG(1, 1)), // Every demo tells the same story.
