@@ -17,7 +17,7 @@ export function Closed({ title, access }: { title: string; access: Access }) {
     <section class="card">
       <h2>The page {title} is closed to you</h2>
       <p>The credentials of {visible(access.user)} are restricted by label, and this page cannot be narrowed to a part of the series.</p>
-      <p>Use <a href="#/query">Query</a> or <a href="#/explore">Explore</a>, or see <Manual to="operating/TEAMS#what-is-closed" />.</p>
+      <p>Use <a href="#/query">Query</a> or <a href="#/explore">Explore</a>, or see <Manual to="operating/TEAMS#what-a-restricted-caller-may-use" />.</p>
     </section>
   )
 }

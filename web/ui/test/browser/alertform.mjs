@@ -76,7 +76,7 @@ async function adjust(s) {
     group.rules[2].expr = `queue > ${threshold} unless paused`
     deepStrictEqual(await stored(s, 'shop'), { shop: [group] })
   }
-  await page.getByText('0 pages').waitFor()
+  await page.getByText('Would not have fired').waitFor()
 
   // Neither a stale form nor a taken name replaces the work of somebody else.
   page.tolerant = true
@@ -103,7 +103,7 @@ async function others(s) {
     await s.go(page, `#/alerts?search=${name}`)
     await page.getByRole('link', { name: 'Adjust' }).click()
     await page.getByText(why).waitFor()
-    await page.getByText(/[23] pages/).waitFor()
+    await page.getByText(/Would have fired (twice|3 times)/).waitFor()
     s.check(await button(page, 'Save alert').count() === 0, `${who} is offered to save ${name}`)
     await button(page, 'Copy YAML').click()
     const copied = await field(page, 'YAML').inputValue()

@@ -15,7 +15,7 @@ const minutes = (name, value, ago, length) => Array.from({ length }, (_, i) => `
 async function save(page, fields) {
   for (const [name, text] of Object.entries(fields)) await field(page, name).fill(text)
   // The trial and the graph move the button when they arrive, so a tap could miss it.
-  await page.getByText(/^\d+ pages?\b/).waitFor()
+  await page.getByText(/^Would (not )?have fired/).waitFor()
   await page.locator('.alert-form .coming').waitFor({ state: 'detached' })
   await push(page, 'Save alert')
   await page.getByText('Saved.').waitFor()

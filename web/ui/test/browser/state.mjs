@@ -46,11 +46,11 @@ async function deletion(s) {
   await selector.fill('up')
   await asked
   await page.getByRole('status', { name: 'Working' }).waitFor({ state: 'detached' })
-  s.check((await page.getByRole('button', { name: /for good/ }).count()) === 0, 'series can be deleted that nobody has looked at')
+  s.check((await page.getByRole('button', { name: /permanently/ }).count()) === 0, 'series can be deleted that nobody has looked at')
   await page.getByRole('button', { name: 'Preview deletion' }).click()
-  await page.getByRole('button', { name: /for good/ }).waitFor()
+  await page.getByRole('button', { name: /permanently/ }).waitFor()
   await page.getByLabel('Time zone').selectOption('utc')
-  await page.getByRole('button', { name: /for good/ }).waitFor({ state: 'detached' })
+  await page.getByRole('button', { name: /permanently/ }).waitFor({ state: 'detached' })
   await page.context().close()
 }
 

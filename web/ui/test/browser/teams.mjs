@@ -41,7 +41,7 @@ async function walk(s, at) {
   for (const [hash, wanted] of [
     ['', 'button:text("Run all")'], ['#/query?e0=orders', '.legend'], ['#/query?e0=orders&v0=table', 'text=shop'],
     ['#/explore', '.jobs >> text=shop'], [`#/changed?expr=sum(orders)&start=${now - 600}&end=${now}&jobs=all`, 'text=/^\\s*Searched/'],
-    ['#/manual?page=operating/TEAMS', 'role=heading[name="What is closed"]'], ['#/query?e0=orders{team="b"}', '.why:has(.finding) .sees-only'],
+    ['#/manual?page=operating/TEAMS', 'role=heading[name="What a restricted caller may use"]'], ['#/query?e0=orders{team="b"}', '.why:has(.finding) .sees-only'],
   ]) {
     await s.go(page, hash, at)
     await page.locator(wanted).first().waitFor()
