@@ -130,7 +130,12 @@ func (s *space) left(writing int64) (free int64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
-	if age := now.Sub(s.asked); s.asked.IsZero() || age >= freeFigureMaxAge || age < 0 || writing > 0 && s.written > s.figureBytesMax() {
+	age, reserve := now.Sub(s.asked), s.reserve.Load()
+	outdated := s.asked.IsZero() || age >= freeFigureMaxAge || age < 0
+	muchWritten := writing > 0 && s.written > s.figureBytesMax()
+	// Written bytes may have reused a log, or be freed again. So they alone must not make the disk count as full.
+	reachesReserve := s.free-s.written >= reserve && s.free-s.written-writing < reserve
+	if outdated || muchWritten || reachesReserve {
 		s.askLocked(now)
 	}
 	s.written += writing
