@@ -24,7 +24,7 @@ var layers = []layer{
 	{path: "cmd", row: 9, may: []string{"server", "region", "bench", "transfer", "gap", "health", "docs", "internal"}},
 	{path: "server/lifetest", row: 9}, // a test that calls what the commands call
 	{path: "server/shardtest", row: 9},
-	{path: "server", row: 8},
+	{path: "server", row: 8, testsMay: []string{"transfer"}},
 	{path: "server/local", row: 8, tests: true},
 	{path: "transfer", row: 8},
 	// The load generator sits beside the server and knows only its wire formats.
