@@ -29,7 +29,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: 'The certificate of {{ $labels.instance }} {{ if gt $value 0.0 }}ends in {{ $value | humanizeDuration }}{{ else }}has ended{{ end }}'
+          summary: 'The certificate of {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}'
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/SERVICES&section=a-certificate-ends'
       # A pattern such as .+_up would also match what may be down, such as node_network_up.
       - alert: ServiceDown

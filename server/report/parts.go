@@ -36,7 +36,7 @@ func (l *line) server(ctx context.Context) {
 	up := readable.Age(run.ServerTime.Sub(run.StartTime).Seconds())
 	l.fine("Varve %s at %s, up for %s", built.VarveVersion, l.address, up).Figure = "Up for " + up
 	if run.DataFormat > 0 {
-		l.fine("Its folder has data format %d", run.DataFormat)
+		l.fine("Its directory has data format %d", run.DataFormat)
 	}
 }
 

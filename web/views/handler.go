@@ -60,7 +60,7 @@ func (h Handler) Edit(ctx *fasthttp.RequestCtx) (any, *api.Refusal) {
 	who := h.Caller(ctx)
 	if !who.MayRead {
 		return nil, api.Refuse(fasthttp.StatusForbidden, "forbidden",
-			"editing views needs the scopes read and write, and %s does not have read", who.User)
+			"editing dashboards needs the scopes read and write, and %s does not have read", who.User)
 	}
 	match := string(ctx.Request.Header.Peek(fasthttp.HeaderIfMatch))
 	noneMatch := string(ctx.Request.Header.Peek(fasthttp.HeaderIfNoneMatch))

@@ -44,11 +44,11 @@ tests:
         exp_alerts:
           - exp_labels: {builtin: services, severity: warning, instance: bad}
             exp_annotations:
-              summary: The certificate of bad ends in 4d 23h 55m 0s
+              summary: The certificate of bad expires in 4d 23h 55m 0s
               runbook_url: /#/manual?page=metrics/SERVICES&section=a-certificate-ends
           - exp_labels: {builtin: services, severity: warning, instance: over}
             exp_annotations:
-              summary: The certificate of over has ended
+              summary: The certificate of over has expired
               runbook_url: /#/manual?page=metrics/SERVICES&section=a-certificate-ends
   - name: ServiceDown
     input_series:

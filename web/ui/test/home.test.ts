@@ -20,7 +20,7 @@ describe('the front page', () => {
     ['2 h ago', 'The backup is good.', '2 h ago', 'The backup is good.'],
     ['Not serving', 'n1, n2 and n3.example do not serve any client.', 'Not serving', 'n1, n2 and n3.example do not serve any client.'],
   ])('says %j once, and no data format', (figure, text, ...want) => {
-    const findings = [{ figure, text }, { text: 'Its folder has data format 1.' }].map((f) => ({ ...f, severity: 'ok' as const }))
+    const findings = [{ figure, text }, { text: 'Its directory has data format 1.' }].map((f) => ({ ...f, severity: 'ok' as const }))
     const tile = headlined({ name: 'server', state: 'ok', figure, findings })
     expect([tile.figure, ...tile.findings.map((f) => f.text)]).toEqual(want)
   })

@@ -122,7 +122,7 @@ async function watch(s, folder, keep) {
 
   async function hearOfEachFault(s) {
     const wanted = [
-      `https://${shop.address}/ fails its probe`, `The certificate of https://${www.address}/ ends in 4d 23h`,
+      `https://${shop.address}/ fails its probe`, `The certificate of https://${www.address}/ expires in 4d 23h`,
       `redis does not respond to its exporter ${ofRedis.address}`, `${hosts[1].address} is at 500`,
     ]
     for (const [name, { texts }] of Object.entries({ mail, slack })) {

@@ -17,7 +17,7 @@ function split(text: string, figure: string): [headline: string, rest: string] {
 
 // headlined returns a part whose findings do not repeat its figure. The data format is left to varve status.
 export function headlined(part: Part): Part {
-  const findings = part.findings.filter((f) => !f.text.startsWith('Its folder has data format'))
+  const findings = part.findings.filter((f) => !/^Its \w+ has data format/.test(f.text))
   const sources = findings.filter((f) => f.figure === part.figure)
   if (!part.figure || sources.length !== 1) return { ...part, findings }
   const [source] = sources
