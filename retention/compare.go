@@ -20,7 +20,7 @@ type cut struct{ before, after time.Duration }
 // KeepsMore reports whether p may keep something that o gives up. It errs towards true where
 // the texts of two selectors do not tell whether a series can satisfy both.
 func (p *Policy) KeepsMore(o *Policy) bool {
-	if o.BytesMax > 0 && (p.BytesMax == 0 || p.BytesMax > o.BytesMax || p.KeepMin > o.KeepMin) {
+	if p.hasMoreSpace(o) {
 		return true
 	}
 	if p.losesWindows(o) {
@@ -30,6 +30,12 @@ func (p *Policy) KeepsMore(o *Policy) bool {
 		return false
 	}
 	return slices.ContainsFunc(scopesOf(slices.Concat(p.Rules, o.Rules)), func(s scope) bool { return len(cuts(p.rulesIn(s), o.rulesIn(s))) > 0 })
+}
+
+// hasMoreSpace reports whether o may drop something for its size that p keeps.
+func (p *Policy) hasMoreSpace(o *Policy) bool {
+	larger := p.BytesMax == 0 || p.BytesMax > o.BytesMax
+	return o.BytesMax > 0 && (larger || p.KeepMin > o.KeepMin)
 }
 
 // losesWindows reports whether p makes windows that o does not make, and keeps them longer than

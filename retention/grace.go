@@ -153,9 +153,11 @@ func (g *grace) end(parts []Partition, clocks Reading, wall time.Time) {
 			g.log.Warn("retention.grace is over, the data that only earlier settings kept is dropped", append(held.attributes(), "disk_full", full)...)
 		}
 	}
-	if p := &g.history.Policy; full && len(g.history.dueBySize(parts, clocks.Believed)) > 0 {
+	hadMoreSpace := func(f Former) bool { return f.Policy.hasMoreSpace(&g.history.Policy) }
+	shrunk := slices.ContainsFunc(g.history.Formers, hadMoreSpace)
+	if due := g.history.dueBySize(parts, clocks.Believed); full && shrunk && len(due) > 0 {
 		// The operator frees a full disk by a smaller size, so the guard does not wait either.
-		g.history.Guard.Wait = Former{Since: wall.Round(0), Served: p.Grace}
+		g.history.Guard.begin(Former{Since: wall.Round(0), Served: g.history.Policy.Grace}, due)
 	}
 	g.history.Formers = slices.DeleteFunc(slices.Clone(g.history.Formers), over)
 	g.saveLocked()

@@ -2,6 +2,7 @@ package retention
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"time"
 )
@@ -13,8 +14,9 @@ type Guard struct {
 	Refilled time.Time
 	// Wait counts the grace of an eviction. Its Since is zero if none waits, and its Policy is not used.
 	Wait Former
-	// Before is the millisecond up to which that eviction has reached at most.
-	Before int64
+	// Before and Partitions are the end and the count of what that eviction has announced, in the first half of its grace.
+	Before     int64
+	Partitions int
 	// Forced is reported for ForcedFor.
 	Forced Forced
 }
@@ -92,32 +94,49 @@ func medianOfLast(sizes map[int64]uint64, n int, now time.Time) uint64 {
 	return last[(len(last)-1)/2]
 }
 
-// admit reports whether the partitions that are due may go now. It begins and ends the wait.
-func (g *grace) admit(due, stored []Partition, now time.Time, t tick) bool {
+// announce lets the waiting eviction cover some partitions.
+func (g *Guard) announce(due []Partition) {
+	g.Before, g.Partitions = max(g.Before, due[len(due)-1].End), max(g.Partitions, len(due))
+}
+
+func (g *Guard) begin(wait Former, due []Partition) {
+	g.Wait, g.Before, g.Partitions = wait, due[len(due)-1].End, len(due)
+}
+
+// admit returns the millisecond up to which the partitions that are due may go now. It begins and ends the wait.
+func (g *grace) admit(due, stored []Partition, now time.Time, t tick) (before int64) {
+	const none, all = math.MinInt64, math.MaxInt64
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	guard, wait := &g.history.Guard, g.history.Policy.Grace
 	if g.keeper == nil || wait == 0 {
-		return true
+		return all
 	}
 	_, usual := guard.spend(due, stored, now)
-	if guard.Waits() {
-		// A refilled allowance alone ends no wait, because the operator was told a time.
-		shrunk := len(due) == 0 || due[len(due)-1].End < guard.Before
-		if !usual || !shrunk {
-			guard.Before = max(guard.Before, due[len(due)-1].End)
-			return guard.Wait.Served >= wait
-		}
-		g.log.Info("the data fits retention.size again, nothing waits to be dropped for it")
+	announced := endingBy(due, guard.Before)
+	// A refilled allowance alone ends no wait, because the operator was told a time.
+	settled := len(announced) == 0 || usual && len(due) < guard.Partitions
+	if guard.Waits() && settled {
 		guard.Wait = Former{}
 		g.saveLocked()
 	}
-	if !usual {
-		guard.Wait, guard.Before = Former{Since: t.wall}, due[len(due)-1].End
+	switch {
+	case !guard.Waits() && usual:
+		return all
+	case !guard.Waits():
+		guard.begin(Former{Since: t.wall}, due)
 		guard.Wait.serve(t)
 		g.saveLocked()
+	case guard.Wait.Served < wait/2:
+		guard.announce(due)
+	case guard.Wait.Served >= wait:
+		// Usual days have come meanwhile. A late flood needs a grace of its own.
+		if allowanceShare(due[len(announced):], stored, now) > max(float64(wait)/float64(allowancePeriod), 1) {
+			return guard.Before
+		}
+		return all
 	}
-	return usual
+	return none
 }
 
 // evicted accounts for a drop. Forced says that a tight disk has taken more than admit has allowed.

@@ -61,12 +61,12 @@ func (j *Job) dropBySize(ctx context.Context, parts []Partition, now time.Time, 
 		j.around.Compact(slices.DeleteFunc(slices.Clone(counted), mostlyCompacted))
 	}
 
-	admitted := !correcting && j.grace.admit(withOlder(due, parts), counted, now, j.tick)
-	horizon := h.horizon(parts, now)
-	due, excess = endingBy(due, horizon), endingBy(excess, horizon)
-	if !admitted {
-		due = nil
+	admitted := int64(math.MinInt64)
+	if !correcting {
+		admitted = j.grace.admit(withOlder(due, parts), counted, now, j.tick)
 	}
+	due = endingBy(due, min(admitted, h.horizon(parts, now)))
+	excess = endingBy(excess, h.horizon(asStored(parts), now))
 	margin := diskMargin(counted, bound.BytesMax)
 	needed := oldestWith(excess, j.around.lacking(margin))
 	forced := len(needed) > len(due)

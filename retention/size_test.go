@@ -245,3 +245,46 @@ func TestADoubtCountsOnlyWhatItHoldsBack(t *testing.T) {
 		}
 	}
 }
+
+func TestAnotherGraceChangesNothingOnATightDisk(t *testing.T) {
+	for name, c := range map[string]struct {
+		temporary       uint64
+		full            bool
+		stored, waiting int
+	}{"a flood fills the disk": {0, true, 26, 16}, "flushes nearly fill it": {2000, false, 10, 0}} {
+		t.Run(name, func(t *testing.T) {
+			w := newSizedWorld(t, day)
+			w.job.SetPolicy(Policy{Keep: 365 * day, BytesMax: 3000, Grace: day})
+			w.today().Bytes, w.today().Temporary, w.full = 2100, c.temporary, c.full
+			w.disk.Store(5000)
+			w.expect(0, c.stored, c.waiting)
+			if got := w.saved.Guard.Forced.Partitions; got != 30-c.stored {
+				t.Errorf("%d dropped partitions are reported", got)
+			}
+		})
+	}
+}
+
+func TestALateFloodGetsItsOwnGrace(t *testing.T) {
+	w := newSizedWorld(t, day)
+	w.today().Bytes += 300
+	w.expect(0, 30, 3)
+	w.today().Bytes += 300
+	w.expect(time.Hour, 30, 6)
+	w.today().Bytes += 1000
+	w.expect(22*time.Hour, 30, 16)
+	w.after(t, w.job, time.Hour, 24)
+	w.expect(time.Minute, 24, 10)
+	w.today().Bytes += 100
+	w.expect(day, 13, 0)
+}
+
+func TestAFollowersWaitEndsWithTheLeadersDrop(t *testing.T) {
+	w := newSizedWorld(t, day)
+	w.err = ErrElsewhere
+	w.today().Bytes += 2000
+	w.expect(0, 30, 20)
+	w.expect(day, 30, 20)
+	w.parts = w.parts[19:] // The leader has measured a little less.
+	w.expect(time.Minute, 11, 0)
+}

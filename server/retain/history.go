@@ -28,24 +28,25 @@ type historyRow struct {
 
 // guardRow is a retention.Guard. Earlier releases ignore it.
 type guardRow struct {
-	Refilled time.Time        `json:"refilled,omitzero"`
-	Since    time.Time        `json:"since,omitzero"`
-	ServedMs int64            `json:"served_ms,omitempty"`
-	Counted  time.Time        `json:"counted,omitzero"`
-	Before   int64            `json:"before,omitempty"`
-	Forced   retention.Forced `json:"forced,omitzero"`
+	Refilled   time.Time        `json:"refilled,omitzero"`
+	Since      time.Time        `json:"since,omitzero"`
+	ServedMs   int64            `json:"served_ms,omitempty"`
+	Counted    time.Time        `json:"counted,omitzero"`
+	Before     int64            `json:"before,omitempty"`
+	Partitions int              `json:"partitions,omitempty"`
+	Forced     retention.Forced `json:"forced,omitzero"`
 }
 
 func newGuardRow(g *retention.Guard) guardRow {
 	return guardRow{
-		Refilled: g.Refilled.UTC(), Before: g.Before, Forced: g.Forced,
+		Refilled: g.Refilled.UTC(), Before: g.Before, Partitions: g.Partitions, Forced: g.Forced,
 		Since: g.Wait.Since.UTC(), ServedMs: g.Wait.Served.Milliseconds(), Counted: g.Wait.Counted.UTC(),
 	}
 }
 
 func (r *guardRow) guard() retention.Guard {
 	wait := retention.Former{Since: r.Since, Served: time.Duration(r.ServedMs) * time.Millisecond, Counted: r.Counted}
-	return retention.Guard{Refilled: r.Refilled, Wait: wait, Before: r.Before, Forced: r.Forced}
+	return retention.Guard{Refilled: r.Refilled, Wait: wait, Before: r.Before, Partitions: r.Partitions, Forced: r.Forced}
 }
 
 type formerRow struct {
