@@ -353,7 +353,7 @@ func (o *oldStore) judgeReads(i int) {
 			path := instant(fmt.Sprintf("m{g=%q}[30d]", group), time.Now())
 			if resolution != rawResolution {
 				query := fmt.Sprintf("sum by (g, i) (sum_over_time(m{g=%q}[%s]))", group, resolutionName(resolution))
-				path = ranged(query, o.promises.all[0].day(), time.Now().Truncate(time.Hour), resolution)
+				path = ranged(query, o.graphStart(group, resolution), time.Now().Truncate(time.Hour), resolution)
 			}
 			a := &account{what: fmt.Sprintf("%s in the resolution %s", group, resolutionName(resolution)), node: i}
 			a.asked, a.ended = time.Now(), time.Now()
@@ -361,6 +361,19 @@ func (o *oldStore) judgeReads(i int) {
 			o.judgeResolution(a, group, resolution)
 		}
 	}
+}
+
+// graphStart lets a fine graph begin with the first sample that it owes. Varve reads windows of one resolution for a day.
+// So a graph that also asks for the expired hours of that day gets hourly windows for all of it, with a warning.
+func (o *oldStore) graphStart(group string, resolution time.Duration) time.Time {
+	start := pastDay(0)
+	for _, p := range o.promises.all {
+		wanted := resolution == time.Hour || p.group == group && p.accountable()
+		if at := time.UnixMilli(p.time).Truncate(time.Hour); wanted && at.Before(start) {
+			start = at
+		}
+	}
+	return start
 }
 
 func (o *oldStore) judgeResolution(a *account, group string, resolution time.Duration) {
