@@ -129,6 +129,7 @@ func playSettings(t *testing.T, s *story) {
 	vfs.Default = steadyDisk{vfs.Default}
 	o := &oldStore{livedIn: &livedIn{story: s, stage: "first", detained: true}}
 	s.old = o
+	o.space.evictions = map[int][]time.Time{}
 	o.promises.current = storeSettings{time: 30 * aDay, grace: aDay, archiveAfter: 2 * aDay}
 	l := layout{bucket: true, startAfter: 12 * time.Hour, flags: []string{"--retention.time=30d"}}
 	l.options = func(options *server.Options) {
@@ -189,7 +190,7 @@ func (o *oldStore) growOld(atSize bool) {
 	o.apply(next)
 	o.stopForADay()
 	o.reckon()
-	if len(o.space.evictions) == 0 || !o.space.warned.IsZero() {
+	if len(o.space.evictions[o.leading()]) == 0 || !o.space.warned.IsZero() {
 		o.t.Fatalf("WRONG: a store at its size has to drop its oldest day without a warning: %+v", o.space)
 	}
 }

@@ -21,8 +21,8 @@ const (
 type spaceBook struct {
 	bytes map[time.Time]int // by day
 	parts map[storedPart]bool
-	// evictions has the time at which each day was dropped without a warning.
-	evictions []time.Time
+	// evictions has the time at which each day was dropped without a warning. As BEHAVIOUR.md says, each leader has its own count.
+	evictions map[int][]time.Time
 	// warned is since when VarveRetentionWillDrop is true, or zero.
 	warned time.Time
 }
@@ -123,10 +123,12 @@ func (o *oldStore) judgeWarning(days int) {
 		o.reached["size: a day is dropped after a warning"] += days
 	default:
 		o.reached["size: a day is dropped at once"] += days
-		o.space.evictions = slices.DeleteFunc(o.space.evictions, func(at time.Time) bool { return time.Since(at) >= aDay })
-		o.space.evictions = append(o.space.evictions, slices.Repeat([]time.Time{time.Now()}, days)...)
-		if len(o.space.evictions) > quietEvictionsMax {
-			o.t.Fatalf("WRONG: the size has dropped %d days within a day, and no alert has fired for the grace", len(o.space.evictions))
+		leader := o.leading()
+		recent := slices.DeleteFunc(o.space.evictions[leader], func(at time.Time) bool { return time.Since(at) >= aDay })
+		recent = append(recent, slices.Repeat([]time.Time{time.Now()}, days)...)
+		o.space.evictions[leader] = recent
+		if len(recent) > quietEvictionsMax {
+			o.t.Fatalf("WRONG: the size has dropped %d days within a day, and no alert has fired for the grace", len(recent))
 		}
 	}
 }
