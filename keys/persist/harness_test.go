@@ -1,8 +1,6 @@
 package persist
 
 import (
-	"os"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -88,12 +86,4 @@ func await(t testing.TB, what string, done func() bool) {
 			t.Fatalf("waited a minute until %s", what)
 		}
 	}
-}
-
-// size returns the number in an environment variable, or few.
-func size(variable string, few int) int {
-	if n, err := strconv.Atoi(os.Getenv(variable)); err == nil {
-		return n
-	}
-	return few
 }
