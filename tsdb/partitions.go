@@ -106,6 +106,8 @@ const (
 	smallBytesMax = 128 << 10
 	// measuredAloneMax is up to how many generations each one is also measured by itself.
 	measuredAloneMax = 256
+	// sharpenedMax is up to how many generations their sizes are sharpened, from sharpenedBytesMin on.
+	sharpenedMax, sharpenedBytesMin = 2048, 64 << 10
 	// tablesBytes is about what the tables of a generation take besides its rows.
 	tablesBytes = 4 << 10
 )
@@ -139,7 +141,11 @@ func measureGenerations(store kv.Reader, all []block.Generation, stored int) ([]
 				break
 			}
 		}
-		if err := measureRun(whole.Disk(), all[from:to], sizes[from:to], stored <= measuredAloneMax); err != nil {
+		err := measureRun(whole.Disk(), all[from:to], sizes[from:to], stored <= measuredAloneMax)
+		if err == nil && stored <= sharpenedMax {
+			err = sharpen(whole.Disk(), all[from:to], sizes[from:to])
+		}
+		if err != nil {
 			if damage = fmt.Errorf("measure %s: %w", first, err); !block.IsDamage(err) {
 				return nil, damage
 			}
@@ -177,6 +183,39 @@ func measureRun(usage kv.SpaceUser, run []block.Generation, sizes []uint64, few 
 		}
 	}
 	copy(sizes, alone)
+	return nil
+}
+
+// sharpen takes foreign blocks out of the sizes of neighbouring generations. The store counts a block of each table that
+// spans a range, such as a flush of many days, even if it has no row there. It counts the same blocks for an empty range.
+func sharpen(usage kv.SpaceUser, run []block.Generation, sizes []uint64) error {
+	var measured, own, chunks uint64
+	for _, size := range sizes {
+		measured += size
+	}
+	if measured < sharpenedBytesMin { // All rows may lie in one shared block.
+		return nil
+	}
+	for _, g := range run {
+		lower, upper := g.ID.Span()
+		spanned, err := usage.Usage(lower, upper)
+		if err != nil {
+			return err
+		}
+		foreign, err := usage.Usage(lower, append(g.ID.Prefix(), 0))
+		if err != nil {
+			return err
+		}
+		own += spanned - min(foreign, spanned)
+		for i := range g.Flushes {
+			chunks += g.Flushes[i].ChunkBytes
+		}
+	}
+	if own = max(own, chunks); own < measured {
+		for i := range sizes {
+			sizes[i] = uint64(float64(sizes[i]) / float64(measured) * float64(own))
+		}
+	}
 	return nil
 }
 

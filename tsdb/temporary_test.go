@@ -1,11 +1,16 @@
 package tsdb
 
 import (
+	"math/rand/v2"
+	"strconv"
 	"testing"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/kv/memkv"
+	"github.com/varve-db/varve/kv/pebblekv"
+	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 )
 
@@ -60,6 +65,57 @@ func TestSealSoonMergesAnOpenPartitionOnce(t *testing.T) {
 		SealSoon(db, parts)
 		if p := afterSeals()[0]; p.Temporary > 0 || p.Generations != 1 {
 			t.Fatalf("after the seal: %+v", p)
+		}
+	}
+}
+
+func TestFlushesOfManyDaysInflateNoOtherGeneration(t *testing.T) {
+	for _, shape := range []struct{ series, samples int }{{66, 288}, {20, 288}} {
+		store, err := pebblekv.Open(t.TempDir(), pebblekv.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = store.Close() })
+		o, now := testOptions(), testNow
+		o.Now = func() time.Time { return now }
+		db := openDB(t, store, o)
+		write := func(name string, count int) {
+			random := rand.New(rand.NewPCG(1, 1))
+			var batch series.Batch
+			for i := range count {
+				batch.AddSeries(labels.FromStrings("__name__", name, "i", strconv.Itoa(i)))
+				for n := range int64(16 * shape.samples) {
+					batch.AddSample(db.window(testNow.UnixMilli())-20*dayMillis+n*dayMillis/int64(shape.samples), 0, random.Float64())
+				}
+			}
+			mustAppend(t, db, series.DefaultTenant, &batch)
+			mustFlush(t, db)
+		}
+		lasting := func() (sum uint64) {
+			parts, err := db.Partitions()
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, p := range parts {
+				sum += p.Bytes - p.Temporary
+			}
+			return sum
+		}
+		write("a", shape.series)
+		mustSeal(t, db)
+		first := lasting()
+		write("a", shape.series)
+		repeated := lasting()
+		now = now.Add(time.Minute)
+		if err := db.SealDue(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		merged := lasting()
+		write("b", 1)
+		late := lasting()
+		values := uint64(16 * shape.series * shape.samples * 6)
+		if max(repeated, merged, late) > first*102/100 || min(first, merged) < values {
+			t.Errorf("%v: %d bytes count at first, and then %d, %d and %d", shape, first, repeated, merged, late)
 		}
 	}
 }
