@@ -36,7 +36,7 @@ func (j *Job) dropExpired(ctx context.Context, parts []Partition, now time.Time,
 	}
 	_, usual := h.Guard.spend(displaced, parts, now)
 	admitted := usual && !correcting && !h.Guard.Waits()
-	margin := diskMargin(parts, totalBytes(parts))
+	margin := diskMargin(totalBytes(parts))
 	if !admitted && j.around.lacking(margin) == 0 {
 		j.margin = margin
 		return j.dropByAge(ctx, parts, h.withoutSizes(), now)

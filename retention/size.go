@@ -67,7 +67,7 @@ func (j *Job) dropBySize(ctx context.Context, parts []Partition, now time.Time, 
 	}
 	due = endingBy(due, min(admitted, h.horizon(parts, now)))
 	excess = endingBy(excess, h.horizon(asStored(parts), now))
-	margin := diskMargin(counted, bound.BytesMax)
+	margin := diskMargin(bound.BytesMax)
 	needed := oldestWith(excess, j.around.lacking(margin))
 	forced := len(needed) > len(due)
 	if forced {
@@ -165,16 +165,9 @@ func worthCompacting(parts []Partition, p *Policy) bool {
 	return temporary > p.BytesMax/temporaryShare || temporary > 0 && p.Grace == 0
 }
 
-// diskMargin returns the space above the reserve that the next writes and the largest pending compaction need.
-func diskMargin(parts []Partition, bytesMax uint64) uint64 {
-	var largest uint64
-	for _, p := range parts {
-		if p.Temporary > 0 {
-			largest = max(largest, p.Bytes)
-		}
-	}
-	return largest + min(bytesMax/marginShare+1, marginBytesMax)
-}
+// diskMargin returns the space above the reserve that the next writes need. It has nothing for a pending
+// compaction, whose size would be a guess: the looks at the disk see its files grow.
+func diskMargin(bytesMax uint64) uint64 { return min(bytesMax/marginShare+1, marginBytesMax) }
 
 // endingBy returns the partitions that end at a millisecond or before. They are sorted by end.
 func endingBy(sorted []Partition, end int64) []Partition {

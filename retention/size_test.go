@@ -208,11 +208,13 @@ func TestATightDiskTakesOnlyWhatItNeeds(t *testing.T) {
 	}
 }
 
-func TestATightDiskKeepsRoomForACompaction(t *testing.T) {
+func TestAPendingCompactionCostsOnlyWhatItHasWritten(t *testing.T) {
 	w := newSizedWorld(t, day)
 	w.today().Bytes, w.today().Temporary = 1100, 1000
 	w.disk.Store(5000)
-	w.expect(0, 25, 0)
+	w.expect(0, 30, 0)
+	w.disk.Store(4100)
+	w.expect(time.Second, 27, 0)
 }
 
 func TestTheGuardYieldsBetweenTwoSteps(t *testing.T) {
@@ -251,7 +253,7 @@ func TestAnotherGraceChangesNothingOnATightDisk(t *testing.T) {
 		temporary       uint64
 		full            bool
 		stored, waiting int
-	}{"a flood fills the disk": {0, true, 26, 16}, "flushes nearly fill it": {2000, false, 10, 0}} {
+	}{"a flood fills the disk": {0, true, 26, 16}, "flushes nearly fill it": {2000, false, 26, 0}} {
 		t.Run(name, func(t *testing.T) {
 			w := newSizedWorld(t, day)
 			w.job.SetPolicy(Policy{Keep: 365 * day, BytesMax: 3000, Grace: day})
