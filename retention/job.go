@@ -86,6 +86,8 @@ type Job struct {
 	tick    tick   // of the last Observe
 	margin  uint64 // above 0: partitions exceed the size, and go if the disk has less to spare
 
+	giveBack func() // not nil while the reserve is lent
+
 	mu     sync.Mutex
 	clocks Reading // of the last step
 }
@@ -151,12 +153,14 @@ const stepInterval = time.Minute
 func (j *Job) Run(ctx context.Context) error {
 	ticker := time.NewTicker(stepInterval)
 	defer ticker.Stop()
+	defer j.lendReserve(false)
 	for {
 		err := health.RunJob(ctx, "retention", health.Long, func(ctx context.Context) error { return j.Step(ctx, j.now()) })
 		if err != nil && ctx.Err() == nil {
 			j.metrics.failures.Inc()
 			j.log.Error("retention step failed", "err", err)
 		}
+		j.lendReserve(j.margin > 0)
 		// One partition at a time: a rewrite is work, and what has expired is not read.
 		var erased bool
 		err = health.RunJob(ctx, "removal of expired series", health.Long, func(ctx context.Context) (err error) {

@@ -16,6 +16,7 @@ import (
 //  3. The guard lets a usual eviction pass, and makes a larger one wait for the grace (guard.go).
 //  4. A tight disk overrules all three, for as many partitions as it needs. It never takes more
 //     than the stored bytes exceed BytesMax by.
+//  5. A compaction can fill the disk between two looks. So writes may use its reserve while such partitions are left.
 
 // Surroundings are what a drop for size must know of the node. Each function may be nil.
 type Surroundings struct {
@@ -23,6 +24,8 @@ type Surroundings struct {
 	Correcting func() bool
 	// Spare returns the free bytes above the reserve on the fullest disk that has this data.
 	Spare func() (bytes int64, known bool)
+	// LendReserve lets writes use most of this disk's reserve for a while.
+	LendReserve func() (giveBack func())
 	// Compact has some partitions compacted soon. It does not wait.
 	Compact func([]Partition)
 }
@@ -92,6 +95,17 @@ func (j *Job) dropBySize(ctx context.Context, parts []Partition, now time.Time, 
 	j.noteDropped(due, "size", j.metrics.droppedBySize)
 	j.cutFor.Store(bound.BytesMax)
 	return nil
+}
+
+// lendReserve begins or ends rule 5.
+func (j *Job) lendReserve(wanted bool) {
+	switch lent := j.giveBack != nil; {
+	case wanted && !lent && j.around.LendReserve != nil:
+		j.giveBack = j.around.LendReserve()
+	case lent && !wanted:
+		j.giveBack()
+		j.giveBack = nil
+	}
 }
 
 // sized returns the partitions that count for the size, and the policy without its ages.

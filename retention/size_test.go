@@ -290,3 +290,21 @@ func TestAFollowersWaitEndsWithTheLeadersDrop(t *testing.T) {
 	w.parts = w.parts[19:] // The leader has measured a little less.
 	w.expect(time.Minute, 11, 0)
 }
+
+func TestWritesBorrowTheReserveWhileDaysCouldGo(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newSizedWorld(t, day)
+		w.today().Bytes += 2000
+		var loans []time.Duration
+		w.job.around.LendReserve = func() func() {
+			began := time.Now()
+			return func() { loans = append(loans, time.Since(began)) }
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		defer cancel()
+		time.AfterFunc(90500*time.Millisecond, func() { w.disk.Store(0) })
+		if err := w.job.Run(ctx); err != nil || len(loans) != 1 || loans[0] != 91*time.Second {
+			t.Errorf("the reserve was lent for %v: %v", loans, err)
+		}
+	})
+}
