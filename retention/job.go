@@ -84,7 +84,7 @@ type Job struct {
 	cutFor  atomic.Uint64 // the BytesMax of the last drop for size
 	around  Surroundings
 	tick    tick   // of the last Observe
-	margin  uint64 // above 0: partitions exceed the size, and go if the disk has less to spare
+	margin  uint64 // above 0: a step is due once the disk has less to spare
 
 	giveBack func() // not nil while the reserve is lent
 

@@ -16,7 +16,7 @@ import (
 //  3. The guard lets a usual eviction pass, and makes a larger one wait for the grace (guard.go).
 //  4. A tight disk overrules all three, for as many partitions as it needs. It never takes more
 //     than the stored bytes exceed BytesMax by.
-//  5. A compaction can fill the disk between two looks. So writes may use its reserve while such partitions are left.
+//  5. A compaction can fill the disk between two looks. So writes may use its reserve until a step finds nothing to drop.
 
 // Surroundings are what a drop for size must know of the node. Each function may be nil.
 type Surroundings struct {
@@ -71,12 +71,14 @@ func (j *Job) dropBySize(ctx context.Context, parts []Partition, now time.Time, 
 	due = endingBy(due, min(admitted, h.horizon(parts, now)))
 	excess = endingBy(excess, h.horizon(asStored(parts), now))
 	margin := diskMargin(bound.BytesMax)
-	needed := oldestWith(excess, j.around.lacking(margin))
+	lacking := j.around.lacking(margin)
+	needed := oldestWith(excess, lacking)
 	forced := len(needed) > len(due)
 	if forced {
 		due = needed
 	}
-	if len(excess) > len(due) {
+	mayExceedSoon := bound.BytesMax > 0 && totalBytes(counted) > bound.BytesMax/2
+	if len(excess) > len(due) || mayExceedSoon && lacking == 0 {
 		j.margin = max(j.margin, margin)
 	}
 	if len(due) == 0 {

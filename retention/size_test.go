@@ -308,3 +308,14 @@ func TestWritesBorrowTheReserveWhileDaysCouldGo(t *testing.T) {
 		}
 	})
 }
+
+func TestTheDiskIsWatchedBeforeTheSizeIsExceeded(t *testing.T) {
+	w := newSizedWorld(t, day)
+	if w.job.margin == 0 {
+		t.Error("a flood could fill the disk before the next step")
+	}
+	w.disk.Store(3001)
+	if w.expect(time.Second, 30, 0); w.job.margin > 0 {
+		t.Error("the reserve stays lent although no day could go")
+	}
+}
