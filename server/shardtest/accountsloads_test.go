@@ -147,8 +147,19 @@ func (o *oldStore) importHistory() {
 	if group == teamTenant {
 		c.args = append(c.args, "--tenant="+teamTenant)
 	}
-	o.wantExit(0, o.run(*c))
+	o.runImport(c)
 	o.flush()
+}
+
+// runImport lets a command report days that do not fit, but only if the store is above its size even without them.
+func (o *oldStore) runImport(c *invocation) {
+	size := o.promises.current.size
+	overfull := size > 0 && o.space.total() > size
+	r, want := o.run(*c), 0
+	if overfull && strings.Contains(r.Output, "does_not_fit") {
+		want = 1
+	}
+	o.wantExit(want, r)
 }
 
 // flush stands for the flushes that a larger load would cause.
@@ -178,7 +189,7 @@ func (o *oldStore) backfillHistory() {
 	name, from, to := fmt.Sprint("past:shop", len(o.script)), o.intactSince("shop"), time.Now().Truncate(time.Hour)
 	rules := fmt.Sprintf(`groups: [{name: past, interval: 1h, rules: [{record: '%s', expr: 'sum(sum_over_time(m{i="shop"}[6h])) or vector(0)'}]}]`, name)
 	c := o.beside(200*time.Millisecond, "rules", "backfill", "--start="+stamp(from.Add(time.Millisecond)), "--end="+stamp(to), o.file("past.yml", rules))
-	o.wantExit(0, o.run(*c))
+	o.runImport(c)
 	o.wantCount(name+"[30d]", int(to.Sub(from)/time.Hour))
 }
 
