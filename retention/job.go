@@ -86,7 +86,8 @@ type Job struct {
 	tick    tick   // of the last Observe
 	margin  uint64 // above 0: a step is due once the disk has less to spare
 
-	giveBack func() // not nil while the reserve is lent
+	giveBack  func() // not nil while the reserve is lent
+	compacted bool   // A compaction ran at the last call of watchDisk.
 
 	mu     sync.Mutex
 	clocks Reading // of the last step

@@ -24,13 +24,18 @@ type Surroundings struct {
 	Correcting func() bool
 	// Spare returns the free bytes above the reserve on the fullest disk that has this data.
 	Spare func() (bytes int64, known bool)
-	// LendReserve lets writes use most of this disk's reserve for a while.
+	// Reserve returns the bytes of this disk's reserve. LendReserve lets writes use over half of it for a while.
+	Reserve     func() int64
 	LendReserve func() (giveBack func())
+	// Compacting reports whether a compaction runs.
+	Compacting func() bool
 	// Compact has some partitions compacted soon. It does not wait.
 	Compact func([]Partition)
 }
 
 func (s Surroundings) correcting() bool { return s.Correcting != nil && s.Correcting() }
+
+func (s Surroundings) compacting() bool { return s.Compacting != nil && s.Compacting() }
 
 // lacking returns by how many bytes the disk falls short of a margin above its reserve.
 func (s Surroundings) lacking(margin uint64) uint64 {
@@ -70,16 +75,16 @@ func (j *Job) dropBySize(ctx context.Context, parts []Partition, now time.Time, 
 	}
 	due = endingBy(due, min(admitted, h.horizon(parts, now)))
 	excess = endingBy(excess, h.horizon(asStored(parts), now))
-	margin := diskMargin(bound.BytesMax)
-	lacking := j.around.lacking(margin)
-	needed := oldestWith(excess, lacking)
+	margin := diskMargin(bound.BytesMax) + j.around.compactionMargin(counted)
+	needed := oldestWith(excess, j.around.lacking(margin))
 	forced := len(needed) > len(due)
 	if forced {
 		due = needed
 	}
-	mayExceedSoon := bound.BytesMax > 0 && totalBytes(counted) > bound.BytesMax/2
-	if len(excess) > len(due) || mayExceedSoon && lacking == 0 {
+	if len(excess) > 0 {
 		j.margin = max(j.margin, margin)
+	} else if bound.BytesMax > 0 && totalBytes(counted) > bound.BytesMax/2 {
+		j.watchDisk(diskMargin(bound.BytesMax))
 	}
 	if len(due) == 0 {
 		return nil
@@ -97,6 +102,16 @@ func (j *Job) dropBySize(ctx context.Context, parts []Partition, now time.Time, 
 	j.noteDropped(due, "size", j.metrics.droppedBySize)
 	j.cutFor.Store(bound.BytesMax)
 	return nil
+}
+
+// watchDisk is for a store that may exceed its size before the next step. A disk that is tight already
+// gets its reserve back, unless a compaction is about to free its inputs.
+func (j *Job) watchDisk(margin uint64) {
+	freeing := j.compacted // The files go a moment after its end.
+	j.compacted = j.around.compacting()
+	if j.around.lacking(margin) == 0 || j.compacted || freeing {
+		j.margin = max(j.margin, margin)
+	}
 }
 
 // lendReserve begins or ends rule 5.
@@ -181,9 +196,25 @@ func worthCompacting(parts []Partition, p *Policy) bool {
 	return temporary > p.BytesMax/temporaryShare || temporary > 0 && p.Grace == 0
 }
 
-// diskMargin returns the space above the reserve that the next writes need. It has nothing for a pending
-// compaction, whose size would be a guess: the looks at the disk see its files grow.
+// diskMargin returns the space above the reserve that the next writes need.
 func diskMargin(bytesMax uint64) uint64 { return min(bytesMax/marginShare+1, marginBytesMax) }
+
+// compactionMargin returns the space for a copy of the largest partition that awaits its compaction. It must be free
+// beforehand, because a running compaction keeps the files of dropped partitions. That one is using the space already.
+func (s Surroundings) compactionMargin(parts []Partition) (largest uint64) {
+	if s.compacting() {
+		return 0
+	}
+	for _, p := range parts {
+		if p.Temporary > 0 {
+			largest = max(largest, p.Bytes)
+		}
+	}
+	if s.Reserve != nil {
+		largest -= min(uint64(s.Reserve()/2), largest)
+	}
+	return largest
+}
 
 // endingBy returns the partitions that end at a millisecond or before. They are sorted by end.
 func endingBy(sorted []Partition, end int64) []Partition {

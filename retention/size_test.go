@@ -208,13 +208,17 @@ func TestATightDiskTakesOnlyWhatItNeeds(t *testing.T) {
 	}
 }
 
-func TestAPendingCompactionCostsOnlyWhatItHasWritten(t *testing.T) {
+func TestACompactionGetsItsSpaceOnce(t *testing.T) {
 	w := newSizedWorld(t, day)
 	w.today().Bytes, w.today().Temporary = 1100, 1000
 	w.disk.Store(5000)
+	w.job.around.Reserve = func() int64 { return 1000 }
 	w.expect(0, 30, 0)
-	w.disk.Store(4100)
-	w.expect(time.Second, 27, 0)
+	w.job.around.Reserve = nil
+	w.expect(0, 25, 0)
+	w.job.around.Compacting = func() bool { return true }
+	w.disk.Store(4000)
+	w.expect(time.Second, 25, 0)
 }
 
 func TestTheGuardYieldsBetweenTwoSteps(t *testing.T) {
@@ -253,7 +257,7 @@ func TestAnotherGraceChangesNothingOnATightDisk(t *testing.T) {
 		temporary       uint64
 		full            bool
 		stored, waiting int
-	}{"a flood fills the disk": {0, true, 26, 16}, "flushes nearly fill it": {2000, false, 26, 0}} {
+	}{"a flood fills the disk": {0, true, 26, 16}, "flushes nearly fill it": {2000, false, 10, 0}} {
 		t.Run(name, func(t *testing.T) {
 			w := newSizedWorld(t, day)
 			w.job.SetPolicy(Policy{Keep: 365 * day, BytesMax: 3000, Grace: day})
@@ -303,7 +307,7 @@ func TestWritesBorrowTheReserveWhileDaysCouldGo(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
 		time.AfterFunc(90500*time.Millisecond, func() { w.disk.Store(0) })
-		if err := w.job.Run(ctx); err != nil || len(loans) != 1 || loans[0] != 91*time.Second {
+		if err := w.job.Run(ctx); err != nil || len(loans) != 1 || loans[0] != 92*time.Second {
 			t.Errorf("the reserve was lent for %v: %v", loans, err)
 		}
 	})

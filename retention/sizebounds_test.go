@@ -41,6 +41,6 @@ func TestATightDiskCountsWhatEachDroppedDayFrees(t *testing.T) {
 	w.parts[1].Bytes, w.parts[1].Temporary = 500, 400
 	w.today().Bytes += 2000
 	lacking := totalBytes(w.parts[:2])
-	w.disk.Store(int64(totalBytes(w.parts) + diskMargin(w.policy.BytesMax) - lacking))
+	w.disk.Store(int64(totalBytes(w.parts) + diskMargin(w.policy.BytesMax) + w.job.around.compactionMargin(w.parts) - lacking))
 	w.expect(0, 28, 18)
 }

@@ -43,7 +43,8 @@ func openRetention(ctx context.Context, b *base, listed *gaps.Keeper) *retain.Re
 	o.Archived = func() []retention.Partition { return archivedPartitions(b.archive.catalog) }
 	o.ArchiveEffect = b.archive.effect
 	o.Around = retention.Surroundings{
-		Correcting: func() bool { return correcting(listed) }, Spare: b.leastSpareBytes, LendReserve: b.store.LendReserve,
+		Correcting: func() bool { return correcting(listed) },
+		Spare:      b.leastSpareBytes, Reserve: b.store.Reserve, LendReserve: b.store.LendReserve,
 	}
 	keeper := retain.Keeper{Store: b.store, DB: b.db, Known: b.known, DiskFull: func() bool { return b.store.Room() >= kv.Reserved }}
 	keeper.Lacking = func() int64 {

@@ -35,3 +35,6 @@ func SealSoon(db *DB, parts []Partition) {
 	}
 	db.sealsSoon.Store(&wanted)
 }
+
+// IsSealing reports whether a seal is writing its result.
+func IsSealing(db *DB) bool { return db.jobs.Sealing.Running.Load() }

@@ -98,6 +98,7 @@ func Open(ctx context.Context, keeper Keeper, cluster Cluster, o Options) *Reten
 		options.Current = r.current
 	}
 	options.Keeper, options.Around = r.keeper, o.Around
+	options.Around.Compacting = func() bool { return tsdb.IsSealing(keeper.DB) }
 	options.Around.Compact = func(parts []retention.Partition) { tsdb.SealSoon(keeper.DB, storedAs(parts)) }
 	r.Job = retention.New(store, options)
 	if err := r.begin(ctx); err != nil {
