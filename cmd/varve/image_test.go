@@ -17,7 +17,7 @@ func TestTheImageServesWithFlagsAlone(t *testing.T) {
 		t.Errorf("exit %d: %s", code, log)
 	}
 	for argument, want := range map[string]string{
-		"--version": "revision", "--help": "Commands:", "srve": "unknown command", "--retention.tim=1y": "did you mean retention.time?",
+		"--version": "revision", "--help": "Protect data:", "srve": "unknown command", "--retention.tim=1y": "did you mean retention.time?",
 	} {
 		if _, out, errs := call(t, image, argument); !strings.Contains(out+errs, want) {
 			t.Errorf("%s: %s%s", argument, out, errs)
