@@ -20,6 +20,7 @@ const (
 // spaceBook is what the last review has seen of the disks.
 type spaceBook struct {
 	bytes map[time.Time]int // by day
+	peak  map[time.Time]int // the most bytes that each day has had
 	parts map[storedPart]bool
 	// evictions has the time at which each day was dropped without a warning. As BEHAVIOUR.md says, each leader has its own count.
 	evictions map[int][]time.Time
@@ -49,9 +50,13 @@ func (o *oldStore) measure() {
 	o.must(json.Unmarshal([]byte(o.demand(o.leading(), http.MethodGet, "/api/v1/status/tsdb/blocks", "").body), &list))
 	o.space.bytes = map[time.Time]int{}
 	o.space.parts = map[storedPart]bool{}
+	if o.space.peak == nil {
+		o.space.peak = map[time.Time]int{}
+	}
 	for _, b := range list.Data.Blocks {
 		day := time.UnixMilli((b.MinTime + b.MaxTime) / 2).UTC().Truncate(aDay)
 		o.space.bytes[day] += b.Stats.NumBytes
+		o.space.peak[day] = max(o.space.peak[day], o.space.bytes[day])
 		o.space.parts[storedPart{b.Tenant != 0, day, b.Resolution}] = true
 	}
 	o.note("the disk has %d KiB in %d days from %s", o.space.total()>>10, len(o.space.bytes), o.space.oldest().Format(time.DateOnly))
@@ -100,6 +105,10 @@ func (o *oldStore) judgeEvictions() {
 
 // judgeEviction wants a sample's day not to have fitted beside the later days, which may have shrunk since.
 func (o *oldStore) judgeEviction(p *promise, resolution time.Duration, before map[time.Time]int) {
+	// Each node drops expired samples by itself. So a new leader may have done that several reviews ago.
+	if !o.promises.current.keeps(p, resolution) {
+		before = o.space.peak
+	}
 	needed := 0
 	for _, day := range every(aDay, p.day(), time.Now()) {
 		needed += max(before[day], o.space.bytes[day])
