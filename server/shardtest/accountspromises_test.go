@@ -133,7 +133,10 @@ func (s storeSettings) expiry(b *booking, resolution time.Duration) time.Time {
 // keeps reports whether the settings keep a sample in a resolution. If its windows do not exist, finer data has to
 // stay in their place, but only for a resolution that the settings name.
 func (s storeSettings) keeps(p *promise, resolution time.Duration) bool {
-	inPolicy := slices.ContainsFunc(s.policies, func(one storePolicy) bool { return one.resolution == resolution })
+	inPolicy := slices.ContainsFunc(s.policies, func(one storePolicy) bool {
+		ofOtherTenant := one.group == teamTenant && p.group != teamTenant
+		return one.resolution == resolution && !ofOtherTenant
+	})
 	named := inPolicy || slices.Contains(s.widths, resolution)
 	return (named || p.stored[resolution]) && time.Now().Before(s.expiry(p.booking, resolution))
 }
