@@ -55,7 +55,7 @@ func (r readFixture) send(node int, offset float64, minutes ...int) {
 		"Content-Encoding", "snappy", "Content-Type", "application/x-protobuf")
 }
 
-var storedBytes = regexp.MustCompile(`"(bytes(Estimated|ToRewrite)?|diskBytesEstimated)":\d+`)
+var storedBytes = regexp.MustCompile(`"(bytes(Estimated|ToRewrite)?|diskBytesEstimated|spareBytes|partitionBytes)":\d+`)
 
 // compare expects the reference's answer from every read endpoint of some nodes.
 func (r readFixture) compare(nodes ...int) {
