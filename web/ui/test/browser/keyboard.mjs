@@ -99,12 +99,12 @@ async function others(s) {
 
   await s.go(page, '#/storage')
   await page.getByRole('region', { name: 'Partitions' }).waitFor()
-  await walk(s, page, /^Deletion preview now\?$/)
+  await walk(s, page, /^Preview retention$/)
   await page.keyboard.press('Enter')
   await page.getByRole('region', { name: 'Retention' }).locator('tbody tr').first().waitFor()
   await walk(s, page, /^Series/)
   await page.keyboard.type('shop_queue_length')
-  await walk(s, page, /^Deletion preview\?$/)
+  await walk(s, page, /^Preview deletion$/)
   await page.keyboard.press('Enter')
   await page.getByRole('button', { name: /Delete samples of 4 series/ }).waitFor()
 
