@@ -99,7 +99,6 @@ func (c *corrector) moveGap(ctx context.Context, times reach) error {
 	if errors.Is(err, ErrNoSpace) {
 		c.edges.refusal = err
 	}
-	c.edges.refuseArchived(err)
 	return err
 }
 

@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -98,9 +99,12 @@ func (l writeLoad) needs(d diskSpace) int64 {
 	return min(atOnce, inTurns)
 }
 
-// checkSpace takes step 1. It also returns the archivedError of the range.
+// checkSpace takes step 1. It also refuses days that were archived since the plan began.
 func (c *corrector) checkSpace(ctx context.Context) error {
 	found, err := c.server.previewDeletion(ctx, c.deletions, c.preview.times)
+	if c.edges.refuseArchived(err) {
+		return cmp.Or(c.edges.refusal, err)
+	}
 	if err != nil {
 		return err
 	}
