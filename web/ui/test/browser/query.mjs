@@ -286,7 +286,7 @@ async function waiting(s) {
   await page.goto(s.base + long)
   await page.getByText(/samples, \d+ % of 12 series/).waitFor()
   s.check((await running()) === 1, 'the long query does not run')
-  await page.getByRole('button', { name: 'Cancel' }).click()
+  await page.getByRole('button', { name: 'Cancel', exact: true }).click()
   await page.getByRole('button', { name: 'Run', exact: true }).waitFor()
   s.check(await gone(), 'a cancelled query goes on')
 
@@ -301,7 +301,7 @@ async function waiting(s) {
   await s.go(operator, '#/queries')
   await operator.locator('.running progress').waitFor()
   await s.shoot(operator, 'queries-running', { fullPage: true })
-  await operator.getByRole('button', { name: 'Cancel' }).click()
+  await operator.getByRole('button', { name: 'Cancel', exact: true }).click()
   await page.locator('.problem').waitFor()
   s.check(await gone(), 'a query that the operator ended goes on')
   await operator.getByText('No query runs').waitFor()
