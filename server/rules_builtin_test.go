@@ -114,7 +114,8 @@ func TestAChangedBuiltinAlertKeepsItsStateAndSummary(t *testing.T) {
 	const path = "/api/v1/rules?rule_name=ServiceDown"
 	n.shows(path, "activeAt")
 	_, since, _ := strings.Cut(n.get(path).body, `"activeAt"`)
-	since, _, _ = strings.Cut(since, ",")
+	// If the old group is in an evaluation, the new one takes the time from ALERTS_FOR_STATE, which has whole seconds.
+	since = since[:len(`:"2006-01-02T15:04:05`)]
 
 	g := definition.Parser{}.Files([]string{definition.ServiceAlerts})[0].Groups[0].Written
 	g.Name, g.Rules = "builtin:ServiceDown", g.Rules[3:4]
