@@ -297,6 +297,8 @@ func TestDaysLeaveAllShardsThroughKillsAndMoves(t *testing.T) {
 	withShelved(t, layout{shards: shards}, func(s shelved) {
 		random := rand.New(rand.NewPCG(1, 2))
 		s.share(false)
+		// A sample that comes before the hold has ended would keep the hold until that sample expires.
+		s.awaitMoves()
 		s.write(1, fortySeries("fresh", time.Now())) // A node that starts with only old days does not believe its clock.
 		for round := range kills {
 			if round%3 == 0 {

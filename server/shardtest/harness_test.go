@@ -344,11 +344,14 @@ func (f *fleet) kill(nodes ...int) {
 	synctest.Wait()
 	copies := map[int]string{}
 	for _, i := range nodes {
+		// The node runs on until it has stopped. Its peers must never hear of what its copied directory lacks.
+		f.network.SetDead(f.nodes[i].address, true)
 		copies[i] = f.t.TempDir()
 		f.must(os.CopyFS(copies[i], os.DirFS(f.nodes[i].folder)))
 	}
 	f.stop(nodes...)
 	for i, folder := range copies {
+		f.network.SetDead(f.nodes[i].address, false)
 		keepBirth(f.nodes[i].folder, folder)
 		f.nodes[i].folder = folder
 		f.nodes[i].killed = true

@@ -120,6 +120,10 @@ func (c *conn) Write(b []byte) (n int, err error) {
 			if c.out.left && !cut {
 				return false, io.ErrClosedPipe
 			}
+			if cut && c.out.net.isDead(c.out.from) {
+				n = len(b)
+				return true, nil
+			}
 			window := pipeBytesMax
 			if c.out.delay > 0 {
 				window = farBytesMax

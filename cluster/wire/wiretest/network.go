@@ -18,6 +18,7 @@ type Network struct {
 	lost      float64
 	hosts     map[string]netip.Addr // by name
 	cuts      map[[2]netip.Addr]bool
+	dead      map[netip.Addr]bool
 	delays    map[[2]netip.Addr]time.Duration
 	listeners map[netip.AddrPort]*listener
 	packets   map[netip.AddrPort]*packetConn
@@ -30,7 +31,7 @@ func New(seed uint64) *Network {
 	return &Network{
 		random: rand.New(rand.NewPCG(seed, 0)), hosts: map[string]netip.Addr{}, cuts: map[[2]netip.Addr]bool{},
 		listeners: map[netip.AddrPort]*listener{}, packets: map[netip.AddrPort]*packetConn{},
-		delays: map[[2]netip.Addr]time.Duration{}, changed: make(chan struct{}), port: 40000,
+		delays: map[[2]netip.Addr]time.Duration{}, dead: map[netip.Addr]bool{}, changed: make(chan struct{}), port: 40000,
 	}
 }
 
@@ -59,6 +60,20 @@ func (n *Network) Cut(from, to string, cut bool) {
 	n.cuts[[2]netip.Addr{netip.MustParseAddr(from), netip.MustParseAddr(to)}] = cut
 	close(n.changed)
 	n.changed = make(chan struct{})
+}
+
+// SetDead says whether the process at an address counts as killed while it still runs. What it
+// writes to a cut stream is lost, and does not arrive when the cut ends.
+func (n *Network) SetDead(address string, dead bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.dead[netip.MustParseAddr(address)] = dead
+}
+
+func (n *Network) isDead(at netip.Addr) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.dead[at]
 }
 
 // Delay sets how long packets, and the bytes of new connections, take from one address to another.
