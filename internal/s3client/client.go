@@ -12,6 +12,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
@@ -21,9 +22,13 @@ type Options struct {
 	Region    string // empty: ask the server
 	Insecure  bool   // plain HTTP
 	PathStyle bool   // the bucket is in the path, not in the host name
+	// Encryption is what uploads ask of the server: AES256, aws:kms or the ARN of a KMS key. Empty leaves it to the bucket.
+	Encryption string
 	// Timeout bounds each wait for the server to take or send bytes. The default is a minute.
 	Timeout time.Duration
-	// Attempts is how often a request is sent. The default is 8, which bridges 25 seconds.
+	// SlowTimeout, if it is longer, replaces Timeout for a minute after a stall or a late response.
+	SlowTimeout time.Duration
+	// Attempts is how often a request is sent. The default is 8, which bridges about 25 seconds.
 	Attempts int
 	// Pause is the wait before the second attempt, and doubles. The default is 200 ms.
 	Pause time.Duration
@@ -46,11 +51,14 @@ type Client struct {
 	keys        *keyChain
 	credentials *credentials.Credentials
 	transport   *http.Transport
-	reached     atomic.Bool // a connection has been made
+	encryption  encrypt.ServerSide // may be nil
+	reached     atomic.Bool        // a connection has been made
 }
 
 // New returns a client. It does not connect yet.
 func New(o Options) (*Client, error) {
+	// The library would make each of Amazon's endpoints a dual-stack one, which private DNS may not cover.
+	dualStack := o.Endpoint == "" || strings.Contains(o.Endpoint, "dualstack")
 	o.Endpoint = cmp.Or(o.Endpoint, "s3.amazonaws.com")
 	o.Timeout = cmp.Or(o.Timeout, time.Minute)
 	o.Attempts = cmp.Or(o.Attempts, 8)
@@ -72,14 +80,18 @@ func New(o Options) (*Client, error) {
 		lookup = minio.BucketLookupPath
 	}
 	c := &Client{options: o, keys: &keyChain{sources: o.Keys}, transport: transport}
+	if c.encryption, err = parseEncryption(o.Encryption); err != nil {
+		return nil, err
+	}
 	c.credentials = credentials.New(c.keys)
 	c.core.Client, err = minio.New(o.Endpoint, &minio.Options{
 		Creds: c.credentials, Secure: !o.Insecure, Region: o.Region, BucketLookup: lookup, MaxRetries: 1,
-		Transport: timed{transport, o.Timeout, o.Sent},
+		Transport: &timed{next: transport, timeout: o.Timeout, slowTimeout: o.SlowTimeout, sent: o.Sent},
 	})
 	if err != nil {
 		return nil, err
 	}
+	c.core.SetS3EnableDualstack(dualStack)
 	return c, nil
 }
 
@@ -133,7 +145,11 @@ func (c *Client) Expiry(ctx context.Context, bucket, name string) (time.Time, er
 	// The library reads the date only if a rule's id follows it.
 	_, date, _ := strings.Cut(info.Headers.Get("X-Amz-Expiration"), `expiry-date="`)
 	date, _, _ = strings.Cut(date, `"`)
+	date = cmp.Or(date, info.Headers.Get("X-Goog-Expiration"))
 	if at, unreadable := http.ParseTime(date); unreadable == nil {
+		return at, err
+	}
+	if at, unreadable := time.Parse(time.RFC3339, date); unreadable == nil {
 		return at, err
 	}
 	return info.Expiration, err

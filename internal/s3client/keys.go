@@ -1,11 +1,14 @@
 package s3client
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -22,9 +25,29 @@ func defaultKeys() []KeySource {
 		{"AWS_ACCESS_KEY_ID", &credentials.EnvAWS{}},
 		{"MINIO_ACCESS_KEY", &credentials.EnvMinio{}},
 		{"the AWS credentials file", &credentials.FileAWSCredentials{}},
-		{"the machine's role", &credentials.IAM{}},
+		{"the machine's role", role{&credentials.IAM{}, os.Getenv}},
 	}
 }
+
+// role obeys AWS_EC2_METADATA_DISABLED, which the library ignores.
+type role struct {
+	credentials.Provider
+	getenv func(string) string
+}
+
+// RetrieveWithCredContext implements credentials.Provider.
+func (r role) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
+	// With one of these, the library asks for the role of a pod or a task, and not the instance's metadata service.
+	elsewhere := cmp.Or(r.getenv("AWS_WEB_IDENTITY_TOKEN_FILE"),
+		r.getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"), r.getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"))
+	if elsewhere == "" && strings.EqualFold(r.getenv("AWS_EC2_METADATA_DISABLED"), "true") {
+		return credentials.Value{}, errors.New("AWS_EC2_METADATA_DISABLED is set")
+	}
+	return r.Provider.RetrieveWithCredContext(cc)
+}
+
+// refreshPause follows a failed refresh of keys that are still valid, because all requests wait during a refresh.
+const refreshPause = 30 * time.Second
 
 // keyChain asks its sources in order. Without keys requests go unsigned, as a public bucket
 // allows. Unlike the library's chain, it remembers why there are none.
@@ -34,6 +57,8 @@ type keyChain struct {
 	mu      sync.Mutex
 	current credentials.Provider // nil: no source had keys
 	missing string               // why
+	last    credentials.Value    // of current
+	retry   time.Time            // of a failed refresh
 }
 
 // RetrieveWithCredContext implements credentials.Provider.
@@ -49,11 +74,14 @@ func (k *keyChain) RetrieveWithCredContext(cc *credentials.CredContext) (credent
 		case keys.AccessKeyID == "" || keys.SecretAccessKey == "":
 			reasons = append(reasons, source.Name+": the key's id or its secret is missing")
 		default:
-			k.set(source.Provider, "")
+			k.set(source.Provider, keys, "")
 			return keys, nil
 		}
 	}
-	k.set(nil, strings.Join(reasons, "; "))
+	if keys, valid := k.keepLast(); valid {
+		return keys, nil
+	}
+	k.set(nil, credentials.Value{}, strings.Join(reasons, "; "))
 	return credentials.Value{SignerType: credentials.SignatureAnonymous}, nil
 }
 
@@ -64,14 +92,26 @@ func (k *keyChain) Retrieve() (credentials.Value, error) { return k.RetrieveWith
 func (k *keyChain) IsExpired() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if now := time.Now(); !k.retry.IsZero() {
+		return !now.Before(k.retry) || !now.Before(k.last.Expiration)
+	}
 	return k.current == nil || k.current.IsExpired()
 }
 
-func (k *keyChain) set(current credentials.Provider, missing string) {
+// keepLast follows a failed refresh. A role's keys are refreshed long before they expire.
+func (k *keyChain) keepLast() (keys credentials.Value, valid bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.retry = time.Now().Add(refreshPause)
+	return k.last, time.Now().Before(k.last.Expiration)
+}
+
+func (k *keyChain) set(current credentials.Provider, keys credentials.Value, missing string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.current = current
 	k.missing = missing
+	k.last, k.retry = keys, time.Time{}
 }
 
 // explain adds to the refusal of an unsigned request why there were no keys.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"slices"
@@ -66,7 +67,9 @@ func (c *Client) worthRepeating(err error, attempt int) bool {
 
 // pause waits before another attempt, and reports whether ctx still wants one.
 func (c *Client) pause(ctx context.Context, failed int) bool {
-	return sleep.For(ctx, min(c.options.Pause<<min(failed-1, 8), pauseMax))
+	mean := min(c.options.Pause<<min(failed-1, 8), pauseMax)
+	jitter := mean / 5 // Requests that were throttled together must not return together.
+	return sleep.For(ctx, mean-jitter+rand.N(2*jitter+1))
 }
 
 // transient reports whether the same request may succeed later.

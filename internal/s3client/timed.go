@@ -7,27 +7,40 @@ import (
 	"io"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 var errStalled = errors.New("the S3 server has stalled")
 
+// slowFor is how long a server counts as slow after a stall or a late response.
+const slowFor = time.Minute
+
 // timed ends a request when the server takes or sends nothing for a while. The time that the
 // reader of a response takes does not count.
 type timed struct {
-	next    http.RoundTripper
-	timeout time.Duration
-	sent    func(*http.Request) // may be nil
+	next                 http.RoundTripper
+	timeout, slowTimeout time.Duration
+	sent                 func(*http.Request) // may be nil
+	// wasSlow spares each request to a slow server a first attempt that is bound to fail.
+	wasSlow atomic.Pointer[time.Time]
 }
 
 // RoundTrip implements http.RoundTripper.
-func (t timed) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t *timed) RoundTrip(r *http.Request) (*http.Response, error) {
 	if t.sent != nil {
 		t.sent(r)
 	}
 	ctx, cancel := context.WithCancelCause(r.Context())
 	w := &watch{timeout: t.timeout, sending: true}
-	w.timer = time.AfterFunc(t.timeout, func() { cancel(fmt.Errorf("%w for %s", errStalled, t.timeout)) })
+	if at := t.wasSlow.Load(); at != nil && time.Since(*at) < slowFor {
+		w.timeout = max(t.timeout, t.slowTimeout)
+	}
+	began := time.Now()
+	w.timer = time.AfterFunc(w.timeout, func() {
+		t.wasSlow.Store(new(time.Now()))
+		cancel(fmt.Errorf("%w for %s", errStalled, w.timeout))
+	})
 	r = r.WithContext(ctx)
 	if r.Body != nil && r.Body != http.NoBody {
 		r.Body = sentBody{r.Body, w}
@@ -37,6 +50,9 @@ func (t timed) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err != nil {
 		cancel(nil)
 		return nil, err
+	}
+	if time.Since(began) > t.timeout {
+		t.wasSlow.Store(new(time.Now()))
 	}
 	response.Body = receivedBody{response.Body, w, cancel}
 	return response, nil

@@ -51,7 +51,7 @@ func (c *Client) Upload(ctx context.Context, bucket, name string, content Conten
 	}
 	u := &upload{
 		Client: c, bucket: bucket, name: name, content: content.Body, partBytes: cmp.Or(content.PartBytes, PartBytes),
-		settings: minio.PutObjectOptions{ContentType: content.Type, DisableContentSha256: true},
+		settings: minio.PutObjectOptions{ContentType: content.Type, DisableContentSha256: true, ServerSideEncryption: c.encryption},
 	}
 	if err := u.read(); err != nil {
 		return err
@@ -129,8 +129,10 @@ func (u *upload) sendParts(ctx context.Context) error {
 // complete joins the parts. If the answer to an attempt was lost, the next one finds no upload:
 // then the object tells whether it was completed, as a name has only one content.
 func (u *upload) complete(ctx context.Context, id string, parts []minio.CompletePart, size int64) error {
+	settings := u.settings
+	settings.ServerSideEncryption = nil // S3 takes the header only when an upload begins.
 	failed := u.repeat(ctx, func() error {
-		_, err := u.core.CompleteMultipartUpload(ctx, u.bucket, u.name, id, parts, u.settings)
+		_, err := u.core.CompleteMultipartUpload(ctx, u.bucket, u.name, id, parts, settings)
 		return err
 	})
 	if code(failed) != minio.NoSuchUpload {
