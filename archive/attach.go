@@ -157,6 +157,9 @@ func (a *Auditor) Attach(ctx context.Context, store string, dryRun bool) (out Ou
 	if err != nil {
 		return out, err
 	}
+	if a.o.Bucket.IsDirectory() && len(s.objects) == 0 {
+		return out, fmt.Errorf("%s holds no archive: check archive.to, and that the directory is mounted", a.o.Bucket.Address(""))
+	}
 	rows, kept := a.rows(), a.kept(s)
 	offers := slices.DeleteFunc(s.open(rows, kept), func(o offer) bool {
 		return o.flaw != nil || store != "" && cmp.Or(o.store, store) != store

@@ -70,6 +70,7 @@ type survey struct {
 	at        time.Time
 	objects   map[string]s3client.Object
 	names     map[string]piece.Name // of the objects of pieces
+	temporary map[string]piece.Name // of the files that an upload to a directory has left
 	confirmed map[pieceID]bool      // by a receipt
 	lost      map[string]error      // why an object that a row names cannot be read
 	offers    map[string]offer      // by the name of the receipt
@@ -162,12 +163,15 @@ func (a *Auditor) survey(ctx context.Context) (*survey, error) {
 	s := &survey{
 		at: a.o.Now(), policy: a.policyText(), replaced: countReplaced(rows),
 		objects: map[string]s3client.Object{}, names: map[string]piece.Name{}, confirmed: map[pieceID]bool{},
+		temporary: map[string]piece.Name{},
 	}
 	for _, o := range listing {
 		if n, ok := piece.ParseName(o.Name); ok {
 			s.objects[o.Name], s.names[o.Name] = o, n
 		} else if n, ok := parseReceiptName(o.Name); ok {
 			s.objects[o.Name], s.confirmed[idOfName(n)] = o, true
+		} else if n, ok := parseTemporaryName(o.Name); ok {
+			s.objects[o.Name], s.temporary[o.Name] = o, n
 		}
 	}
 	if s.lost, err = a.findLost(ctx, s, rows); err != nil {
@@ -179,6 +183,15 @@ func (a *Auditor) survey(ctx context.Context) (*survey, error) {
 	s.lifecycle, s.outliving = a.lifecycle(s, rows)
 	s.expiring, err = a.findExpiring(ctx, s, rows)
 	return s, err
+}
+
+func parseTemporaryName(name string) (piece.Name, bool) {
+	object, isTemporary := bucket.IsTemporary(name)
+	n, ok := piece.ParseName(object)
+	if !ok {
+		n, ok = parseReceiptName(object)
+	}
+	return n, ok && isTemporary
 }
 
 // findLost returns the needed objects that cannot be read. A listing may lag, so a request confirms each doubt.

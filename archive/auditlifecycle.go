@@ -128,7 +128,7 @@ func (a *Auditor) warnOfLongerRules(before, after *survey) {
 			reasons = append(reasons, "the rule for "+rule.Filter.Prefix+" has become longer")
 		}
 	}
-	if len(reasons) > 0 {
+	if len(reasons) > 0 && !a.o.Bucket.IsDirectory() {
 		a.o.Log.Warn("older lifecycle rules may remove needed objects: check that the bucket has those that varve archive list prints",
 			"reasons", strings.Join(reasons, "; "))
 	}

@@ -66,6 +66,8 @@ func (r Range) Remark() string {
 type Report struct {
 	To    string `json:"to"`
 	After string `json:"after,omitempty"`
+	// Directory says that To is no bucket, and so has no lifecycle rules.
+	Directory bool `json:"directory,omitempty"`
 	// Days and Bytes are what the catalog has and the retention keeps. A day of several tenants counts once.
 	Days    int       `json:"days"`
 	Bytes   int64     `json:"bytes"`
@@ -79,7 +81,7 @@ type Report struct {
 	Lifecycle Lifecycle `json:"lifecycle,omitzero"`
 	// Outliving explains each rule that is longer than the retention of its resolution.
 	Outliving []string `json:"outliving,omitempty"`
-	// Objects has the addresses of the lost, the replaced and the unfinished objects.
+	// Objects has the addresses of the lost, the replaced and the unfinished objects, and of the expired ones that may be removed.
 	Objects map[State][]string `json:"objects,omitempty"`
 }
 
@@ -98,8 +100,15 @@ func (a *Auditor) Report() (r Report) {
 	}
 	if a.o.Bucket != nil {
 		r.Lifecycle, r.Outliving = a.lifecycle(s, rows)
+		r.Directory = a.o.Bucket.IsDirectory()
+	}
+	if r.Directory {
+		r.Outliving = nil
 	}
 	r.Ranges, r.Objects = a.others(s, rows, kept)
+	if expired := a.removable(s, rows); len(expired) > 0 && r.Error == "" {
+		r.Objects[StateExpired] = expired
+	}
 	starts := map[int64]bool{}
 	for _, p := range rows {
 		coarser := kept.lacksSource(p)
@@ -179,6 +188,12 @@ func (a *Auditor) others(s *survey, rows []catalog.Piece, kept keeping) (all []R
 		}
 		if all = append(all, one); one.State != StateExpired {
 			addresses[one.State] = append(addresses[one.State], a.o.Bucket.Address(name))
+		}
+	}
+	for name, n := range s.temporary {
+		if o := s.objects[name]; s.at.Sub(o.Changed) >= unfinishedAfter {
+			all = append(all, Range{State: StateUnfinished, Tenant: n.Tenant, Start: n.Start, End: n.Start + a.o.Width, Bytes: o.Size})
+			addresses[StateUnfinished] = append(addresses[StateUnfinished], a.o.Bucket.Address(name))
 		}
 	}
 	for _, list := range addresses {

@@ -20,7 +20,7 @@ type receipt struct {
 }
 
 const (
-	receiptFolder   = "rows"
+	receiptFolder   = bucket.ReceiptFolder
 	receiptBytesMax = 16 << 20
 )
 

@@ -61,7 +61,14 @@ func (b *base) openArchive() (err error) {
 	if b.config.Archive.To == "" {
 		return nil
 	}
-	a.bucket, err = bucket.New(b.config.Archive.To, b.node.options.s3Options(b.config.Archive.S3), b.node.registry)
+	if b.config.Archive.InDirectory() {
+		mayBegin := func() bool { return b.config.Archive.Uploads() && a.catalog.Snapshot().Revision == 0 }
+		a.bucket, err = bucket.NewDirectory(b.config.Archive.To, mayBegin, b.node.registry)
+		return err
+	}
+	s3 := b.node.options.s3Options(b.config.Archive.S3)
+	s3.Encryption = b.config.Archive.Encryption
+	a.bucket, err = bucket.New(b.config.Archive.To, s3, b.node.registry)
 	return err
 }
 

@@ -113,6 +113,9 @@ func (d archiveDoor) list(ctx context.Context, request *fasthttp.RequestCtx) (_ 
 	if r.To = d.config.Archive.To; r.To != "" {
 		r.After = d.config.Values()["archive.after"]
 	}
+	if r.Directory {
+		r.Lifecycle = archive.Lifecycle{}
+	}
 	return r, nil
 }
 
@@ -178,7 +181,11 @@ func archivedPartitions(c *catalog.Catalog) (all []retention.Partition) {
 
 // effect says what a change of the retention does to the archive.
 func (a *archiveBase) effect(before, after retention.Policy, now time.Time) (expiring int, longer []string) {
-	return archive.Effect(a.catalog.Snapshot().All(), before, after, now)
+	expiring, longer = archive.Effect(a.catalog.Snapshot().All(), before, after, now)
+	if a.bucket != nil && a.bucket.IsDirectory() {
+		longer = nil // It has no lifecycle rules.
+	}
+	return expiring, longer
 }
 
 // onDisk returns the policy by which partitions leave the disk, for the forecast.

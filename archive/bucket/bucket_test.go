@@ -142,3 +142,23 @@ func TestRoundsOfGetsShareTheirConnections(t *testing.T) {
 		}
 	})
 }
+
+func TestASlowBucketIsReadable(t *testing.T) {
+	for _, delay := range []time.Duration{4500 * time.Millisecond, 11 * time.Second} {
+		bubble.Test(t, func(t *testing.T) {
+			const gets = 30
+			s := s3test.Serve(t, nil)
+			s.Write("varve/a", []byte("0123456789"))
+			s.Set(s3test.Faults{Delay: delay})
+			b := open(t, s.Options())
+			for range gets {
+				if got, err := b.Get(t.Context(), "a", 3, 4); string(got) != "3456" {
+					t.Fatalf("after %s: %q, %v", delay, got, err)
+				}
+			}
+			if s.Count("GET") != gets+1 {
+				t.Errorf("after %s: %d requests, but only the first one should be repeated", delay, s.Count("GET"))
+			}
+		})
+	}
+}

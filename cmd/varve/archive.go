@@ -19,7 +19,7 @@ import (
 	"github.com/varve-db/varve/server"
 )
 
-const archiveHelp = `Show and change which days a server reads from the bucket of archive.to.
+const archiveHelp = `Show and change which days a server reads from the bucket or directory of archive.to.
 
   varve archive list      show the days, and the lifecycle rules that fit the retention
   varve archive attach    read the days that the bucket has and the server lacks
@@ -33,8 +33,10 @@ const archiveListHelp = `Compare the server's catalog with the bucket, and show 
   varve archive list
   varve archive list --lifecycle > lifecycle.json
   varve archive list --replaced
+  varve archive list --expired
 
-Another store on the same prefix may still read the objects that this one has replaced.
+A directory has no lifecycle rules, so the list names the files that may be removed.
+Another store on the same prefix may still read replaced or expired objects.
 The command exits with 1 if the bucket cannot be listed.
 
 `
@@ -63,9 +65,9 @@ type archiveClient struct {
 	address    string
 	reach      connect.Options
 
-	asJSON, lifecycle, replaced, unfinished bool
-	yes, dryRun                             bool
-	store, start, end                       string
+	asJSON, lifecycle, replaced, unfinished, expired bool
+	yes, dryRun                                      bool
+	store, start, end                                string
 }
 
 func archiveCommand(p *program) *cobra.Command {
@@ -75,6 +77,7 @@ func archiveCommand(p *program) *cobra.Command {
 	list.Flags().BoolVar(&c.lifecycle, "lifecycle", false, "print only the lifecycle rules")
 	list.Flags().BoolVar(&c.replaced, "replaced", false, "print only the objects that deletions have replaced")
 	list.Flags().BoolVar(&c.unfinished, "unfinished", false, "print only the objects of abandoned uploads")
+	list.Flags().BoolVar(&c.expired, "expired", false, "print only the expired objects that may be removed")
 	attach := newCommand("attach", "add the days that only the bucket has", archiveAttachHelp, func(ctx context.Context, _ []string) error {
 		c.coverAllTenants()
 		return c.order(ctx, "attach", url.Values{"store": {c.store}})
@@ -119,13 +122,18 @@ func (c *archiveClient) list(ctx context.Context, _ []string) error {
 	case r.To == "":
 		c.writeRanges("", r.Ranges)
 		return fmt.Errorf("%s runs without archive.to", c.address)
+	case c.lifecycle && r.Directory:
+		return fmt.Errorf("%w: a directory has no lifecycle rules: remove the files that varve archive list --expired prints", errUsage)
 	case c.lifecycle:
 		_, err := fmt.Fprintf(c.out, "%s\n", rules)
 		return err
-	case c.replaced || c.unfinished:
+	case c.replaced || c.unfinished || c.expired:
 		if c.replaced && len(r.Objects["replaced"]) > 0 {
 			fmt.Fprintln(c.notes, "Keep these objects if another store on this prefix reads them, such as the original of a clone.")
 			c.writeLines("", r.Objects["replaced"])
+		}
+		if c.expired {
+			c.writeLines("", r.Objects["expired"])
 		}
 		if c.unfinished {
 			c.writeLines("", r.Objects["unfinished"])
@@ -138,6 +146,10 @@ func (c *archiveClient) list(ctx context.Context, _ []string) error {
 			fmt.Fprintln(c.out, terminal.Text(r.Clock))
 		}
 		c.writeLines("These objects are lost:\n", r.Objects["lost"])
+		if r.Directory {
+			c.writeRemovable(r)
+			break
+		}
 		c.writeLines("Lifecycle rules of the bucket remove days that the retention keeps:\n", r.Expiring)
 		c.writeLines("Lifecycle rules from before a change of downsampling may be too short:\n", r.Outliving)
 		fmt.Fprintf(c.out, "These lifecycle rules fit the retention. Add them to those that the bucket has for other prefixes:\n%s\n", rules)
@@ -146,6 +158,24 @@ func (c *archiveClient) list(ctx context.Context, _ []string) error {
 		return fmt.Errorf("the list may be out of date: %s", r.Error)
 	}
 	return nil
+}
+
+// writeRemovable names the first files of each kind that an operator may remove from a directory.
+func (c *archiveClient) writeRemovable(r server.ArchiveReport) {
+	const shownMax = 20
+	write := func(kind string, files []string) {
+		heading := fmt.Sprintf("These %s files may be removed, unless another store reads them:\n", kind)
+		c.writeLines(heading, files[:min(len(files), shownMax)])
+		if len(files) > shownMax {
+			fmt.Fprintf(c.out, "varve archive list --%s prints all %d.\n", kind, len(files))
+		}
+	}
+	write("expired", r.Objects["expired"])
+	write("replaced", r.Objects["replaced"])
+	// The objects of a day that is not attached look the same if a copy has left out their receipts.
+	if files := r.Objects["unfinished"]; len(files) > 0 {
+		fmt.Fprintf(c.out, "varve archive list --unfinished prints %s of abandoned uploads.\n", readable.Counted(len(files), "file"))
+	}
 }
 
 func (c *archiveClient) forget(ctx context.Context, _ []string) error {

@@ -4,11 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/archive/bucket"
+	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/internal/s3client"
 )
 
 // Archive says where old partitions go, and when.
@@ -17,6 +20,7 @@ type Archive struct {
 	After      time.Duration // or Never
 	CacheBytes uint64
 	S3         S3
+	Encryption string // see s3client.Options
 }
 
 // Never is the Archive.After of a server that only reads the archive.
@@ -36,12 +40,17 @@ var (
 // Uploads reports whether partitions leave the disk.
 func (a Archive) Uploads() bool { return a.To != "" && a.After != Never }
 
+// InDirectory reports whether To names a directory.
+func (a Archive) InDirectory() bool { return isDirectory(a.To) }
+
+func isDirectory(place string) bool { return place != "" && !strings.HasPrefix(place, "s3://") }
+
 func (a *Archive) settings() []Setting {
 	return []Setting{
 		{Name: "archive.to", value: textValue{&a.To},
-			Help: "Object storage for old partitions (long-term storage), as s3://bucket/path. The bucket then has their only copy. Empty keeps them on disk. All nodes need the same value."},
+			Help: "Long-term storage for old partitions: s3://bucket/path, or a directory that exists. It then has their only copy. Empty keeps them on disk. All nodes need the same bucket or shared directory."},
 		{Name: "archive.after", Default: "35d", value: ageValue{&a.After},
-			Help: "Age at which a partition moves to the bucket: at least twice storage.partition-width. With never, the server only reads the archive."},
+			Help: "Age at which a partition moves to the archive: at least twice storage.partition-width. With never, the server only reads the archive."},
 		{Name: "archive.cache-bytes", Default: "10GiB", value: sizeValue{&a.CacheBytes},
 			Help: "Disk space for caching archived data that queries have downloaded. The cache takes at most a tenth of the disk."},
 		{Name: "archive.s3.endpoint", value: textValue{&a.S3.Endpoint},
@@ -52,6 +61,8 @@ func (a *Archive) settings() []Setting {
 			Help: "Use plain HTTP to reach the S3 server for the archive."},
 		{Name: "archive.s3.path-style", Default: "false", value: boolValue{&a.S3.PathStyle},
 			Help: "Put the archive's bucket into the path, not into the host name."},
+		{Name: "archive.s3.sse", value: textValue{&a.Encryption},
+			Help: "Server-side encryption that each upload requests: AES256, aws:kms, or the ARN of a KMS key. Empty uses the bucket's default."},
 	}
 }
 
@@ -59,7 +70,8 @@ func (a *Archive) validate(c *Config) error {
 	if a.To == "" {
 		return nil
 	}
-	_, _, err := bucket.Split(a.To)
+	err := a.checkPlace(c)
+	sseErr := s3client.CheckEncryption(a.Encryption)
 	least := 2 * c.Storage.PartitionWidth
 	return errors.Join(
 		check(err == nil, "archive.to: %w", err),
@@ -68,8 +80,26 @@ func (a *Archive) validate(c *Config) error {
 		check(a.CacheBytes >= archiveCacheMin, "archive.cache-bytes is %s: use at least %s",
 			FormatSize(a.CacheBytes), FormatSize(archiveCacheMin)),
 		a.S3.validate("archive"),
+		check(sseErr == nil, "archive.s3.sse: %w", sseErr),
 		c.FitsArchive(),
 	)
+}
+
+// checkPlace does not touch a directory: a node has to start while its mount hangs.
+func (a *Archive) checkPlace(c *Config) error {
+	place := backup.Location{Where: a.To}
+	switch {
+	case !a.InDirectory():
+		_, _, err := bucket.Split(a.To)
+		return err
+	case place.Check() != nil:
+		return place.Check()
+	case place.Inside(c.Storage.Path):
+		return errors.New("it is inside storage.path, so the archive would be lost with the node's data: use another directory")
+	case isDirectory(c.Backup.To) && place.Inside(c.Backup.To):
+		return errors.New("it is inside backup.to, where old files are removed: use a directory beside it")
+	}
+	return nil
 }
 
 // FitsArchive returns an error for each setting that does not work with an archive.
@@ -79,11 +109,14 @@ func (c Config) FitsArchive() error {
 		check(c.Cluster.Region.Name == "", "%w", ErrArchiveAndRegions))
 }
 
-// Warnings names the settings that have no effect without archive.to.
+// Warnings names the settings that have no effect without archive.to, or with a directory.
 func (a Archive) Warnings() (all []string) {
 	for _, s := range a.settings() {
 		if a.To == "" && s.value.String() != s.Default {
 			all = append(all, fmt.Sprintf("%s has no effect without archive.to: all partitions stay on disk", s.Name))
+		}
+		if a.InDirectory() && strings.HasPrefix(s.Name, "archive.s3.") && s.value.String() != s.Default {
+			all = append(all, fmt.Sprintf("%s has no effect, because archive.to is a directory", s.Name))
 		}
 	}
 	return all

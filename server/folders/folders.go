@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -45,6 +46,7 @@ func (w *Watch) Follow(c config.Config) {
 		return
 	}
 	found := slices.Concat(overruledFolders(c), w.ending("disk", "data", c.Storage.Path), w.ending("backup", "backup", c.Backup.To))
+	found = append(found, w.ending("archive", "archive", c.Archive.To)...)
 	for _, f := range found {
 		if !slices.ContainsFunc(w.found, func(told health.Finding) bool { return told.Text == f.Text }) {
 			w.log.Warn("check where the data lies", "reason", f.Text, "advice", manual)
@@ -80,7 +82,11 @@ func (w *Watch) ending(part, use, folder string) []health.Finding {
 	if folder == "" || strings.Contains(folder, "://") {
 		return nil
 	}
-	end := mountOf(w.mountinfo, config.RealPath(folder)).end()
+	whole, _ := filepath.Abs(folder) // Without a path, no mount is found.
+	if part != "archive" {           // Its mount may hang, which must not hold up a start.
+		whole = config.RealPath(folder)
+	}
+	end := mountOf(w.mountinfo, whole).end()
 	if end == "" {
 		return nil
 	}

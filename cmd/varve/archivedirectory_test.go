@@ -1,0 +1,24 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+)
+
+func TestArchiveListNamesTheRemovableFiles(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"status":"success","data":{"to":"/m","directory":true,"objects":{"expired":["/m/old"],"lost":["/m/needed"]}}}`)
+	}))
+	defer server.Close()
+	for command, want := range map[string]string{
+		"list": "reads them:\n/m/old\n", "list --expired": "exit 0 /m/old\n", "list --lifecycle": "exit 2 ",
+	} {
+		code, out, _ := ask(t, strings.Fields("archive "+command+" --url="+server.URL)...)
+		if got := fmt.Sprint("exit ", code, " ", out); !strings.HasSuffix(got, want) {
+			t.Errorf("%s: got %q, want %q", command, got, want)
+		}
+	}
+}
