@@ -234,8 +234,9 @@ func (a *Auditor) add(ctx context.Context, add, remove []catalog.Piece) error {
 
 // describeRemoved gives rows a state, or without one that of the last audit.
 func (a *Auditor) describeRemoved(rows []catalog.Piece, state State) (ranges []Range, objects []string) {
+	s := a.known()
 	for _, p := range rows {
-		one, _ := cmp.Or(a.last.Load(), &survey{}).describe(p)
+		one, _ := s.describe(p)
 		one.State = cmp.Or(state, one.State)
 		ranges = append(ranges, one)
 		for _, o := range p.Objects {

@@ -49,8 +49,6 @@ type AuditOptions struct {
 	// Continues reports whether this store has or had an ID.
 	Continues func(store string) bool
 	Register  func(tenant string) error
-	// ReadFailed is set when a query's request to the bucket fails. An audit resets it.
-	ReadFailed *atomic.Bool
 	// Lose returns once a lost gap is stored.
 	Lose func(context.Context, gap.Gap) error
 }
@@ -63,6 +61,10 @@ type Auditor struct {
 	failure atomic.Pointer[error] // of the last audit
 	shown   atomic.Pointer[shownReport]
 	leads   atomic.Bool
+
+	failed    failedReads
+	doubted   atomic.Bool           // A read contradicts the last audit.
+	unreached atomic.Pointer[error] // the result of the last call of reach
 }
 
 // survey is what an audit has seen. Reports judge it by the catalog and the retention of their own moment.
@@ -110,7 +112,9 @@ func (a *Auditor) due() bool {
 	if s.policy != a.policyText() || !reflect.DeepEqual(s.lifecycle, a.recentReport().Lifecycle) {
 		return true
 	}
-	if a.o.ReadFailed.Load() && a.recentReport().count(StateLost) == 0 {
+	// Before the first upload, Watch has no object to ask for.
+	uploadFailed := func(w WaitingDay) bool { return errors.Is(w.Reason, bucket.ErrAway) }
+	if a.doubted.Load() || len(rows) == 0 && slices.ContainsFunc(a.o.Waiting(), uploadFailed) {
 		return true
 	}
 	age := a.o.Now().Sub(s.at).Abs()
@@ -130,7 +134,7 @@ func countReplaced(rows []catalog.Piece) (count int) {
 	return count
 }
 
-// Audit lists the bucket once. It writes nothing but the receipts that the bucket lacks.
+// Audit lists the bucket once, and repeats the failed reads. It writes nothing but the receipts that the bucket lacks.
 func (a *Auditor) Audit(ctx context.Context) error {
 	_, err := a.audit(ctx)
 	return err
@@ -144,13 +148,14 @@ func (a *Auditor) audit(ctx context.Context) (s *survey, err error) {
 		return nil, ctx.Err()
 	}
 	defer func() { <-a.turn }()
-	a.o.ReadFailed.Store(false)
+	a.doubted.Store(false)
 	if s, err = a.survey(ctx); err != nil {
 		a.failure.Store(new(err))
 		return nil, err
 	}
 	a.warnOfLongerRules(a.last.Swap(s), s)
 	a.failure.Store(nil)
+	a.checkReads(ctx)
 	return s, a.confirmAll(ctx, s)
 }
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -55,7 +54,7 @@ func (a *audited) other(name string) *audited {
 		Bucket: b, Writes: true, Catalog: rows, Clocks: trustedClocks, Now: time.Now, Width: lifecycleDay.Milliseconds(),
 		Publish: func(_ context.Context, c catalog.Change) error { return rows.Apply(c, new(kv.Batch)) },
 		Waiting: func() []WaitingDay { return a.waiting }, Retention: a.history, Log: slog.New(slog.NewTextHandler(&a.log, nil)),
-		After: 35 * lifecycleDay, ReadFailed: new(atomic.Bool),
+		After:     35 * lifecycleDay,
 		Continues: func(store string) bool { return store == name }, Register: func(string) error { return nil },
 		Lose: func(_ context.Context, g gap.Gap) error { a.gaps = append(a.gaps, g); return nil },
 	})
@@ -194,13 +193,13 @@ func TestAFailedReadLeadsToAFinding(t *testing.T) {
 		go a.Lead(a.t.Context())
 		a.wantFindings(0, "")
 		a.s3.Set(s3test.Faults{Away: true})
-		a.o.ReadFailed.Store(true)
+		a.NoteFailure(p.Objects[0].Name, 0, 1, bucket.ErrAway)
 		a.wantFindings(3*time.Minute, "archive-away")
 		a.s3.Set(s3test.Faults{})
 		a.wantFindings(2*time.Minute, "")
 
 		a.s3.Remove("varve/" + p.Objects[0].Name)
-		a.o.ReadFailed.Store(true)
+		a.NoteFailure(p.Objects[0].Name, 0, 1, bucket.ErrMissing)
 		a.wantFindings(time.Minute, "archive-lost")
 		out, err := a.Forget(a.t.Context(), p.Tenant, p.Start, p.Start+p.Width, true)
 		a.must(err)

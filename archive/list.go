@@ -74,6 +74,8 @@ type Report struct {
 	Audited time.Time `json:"audited,omitzero"`
 	Error   string    `json:"error,omitempty"` // of the last audit
 	Ranges  []Range   `json:"ranges"`
+	// LateDays counts the archived days of which this node has late samples that are too few for an upload.
+	LateDays int `json:"lateDays,omitempty"`
 	// Clock says why days that look old enough are not due, while the node doubts its clock.
 	Clock string `json:"clock,omitempty"`
 	// Expiring describes the rules of the bucket that are shorter than the retention, and Lifecycle has those that fit.
@@ -87,7 +89,7 @@ type Report struct {
 
 // Report judges the last audit by the present catalog. It sends no request.
 func (a *Auditor) Report() (r Report) {
-	s, rows := cmp.Or(a.last.Load(), &survey{}), a.rows()
+	s, rows := a.known(), a.rows()
 	kept := a.kept(s)
 	r.Audited, r.Expiring = s.at.UTC(), s.expiring
 	if err := a.failure.Load(); err != nil {

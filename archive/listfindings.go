@@ -53,12 +53,15 @@ type reportBasis struct {
 	rows    *catalog.Snapshot
 	survey  *survey
 	failure *error
+	reads   *map[string]FailedRead
 	period  int64
 }
 
 // recentReport spares each scrape a walk through all rows and objects.
 func (a *Auditor) recentReport() Report {
-	basis := reportBasis{a.o.Catalog.Snapshot(), a.last.Load(), a.failure.Load(), a.o.Now().Truncate(shownFor).Unix()}
+	basis := reportBasis{
+		a.o.Catalog.Snapshot(), a.last.Load(), a.failure.Load(), a.failed.current.Load(), a.o.Now().Truncate(shownFor).Unix(),
+	}
 	shown := a.shown.Load()
 	if shown == nil || shown.basis != basis {
 		shown = &shownReport{a.Report(), basis}
@@ -81,6 +84,19 @@ func (a *Auditor) own() (r Report, whole bool) {
 func (a *Auditor) Findings(context.Context) []health.Finding {
 	r, whole := a.own()
 	all := r.troubles()
+	if a.o.Bucket == nil && len(all) > 0 { // The only trouble is that all days are lost.
+		all[0].Advice = "Set archive.to again, to the bucket or to a directory with a copy of its objects." + steps + "archived-days-are-lost"
+	}
+	if text := a.outage(r); text != "" {
+		advice := "Check the S3 server, archive.to, archive.s3.* and the keys."
+		if a.o.Bucket.IsDirectory() {
+			advice = "Check that " + a.o.Bucket.Address("") + " is mounted, and is the same directory on all nodes."
+		}
+		all = append(all, health.Finding{
+			Kind: "archive-away", Severity: health.Warning, Figure: "Unreachable", Text: text,
+			Advice: advice + steps + "the-archive-is-unreachable",
+		})
+	}
 	if whole && a.o.Bucket != nil {
 		days := readable.Counted(r.Days, "day")
 		text := fmt.Sprintf("%s in %s: %s.", days, a.o.Bucket.Address(""), readable.Bytes.Format(float64(r.Bytes)))
@@ -99,12 +115,6 @@ func (a *Auditor) Findings(context.Context) []health.Finding {
 
 // hindrances returns what keeps the whole archive from working.
 func (a *Auditor) hindrances(r Report) (all []health.Finding) {
-	if r.Error != "" {
-		all = append(all, health.Finding{
-			Kind: "archive-away", Severity: health.Warning, Figure: "Away", Text: "The last audit of the bucket has failed: " + r.Error,
-			Advice: "Check the S3 server, archive.to, archive.s3.* and the keys.",
-		})
-	}
 	outlasts := func(rule lifecycleRule) bool {
 		return rule.Expiration.Days == 0 || time.Duration(rule.Expiration.Days)*lifecycleDay > a.o.After
 	}
@@ -167,6 +177,7 @@ var (
 	bytesDesc    = prometheus.NewDesc("varve_archive_bytes", "Size of the objects that queries may read, at the leader.", nil, nil)
 	expiringDesc = prometheus.NewDesc("varve_archive_expiring_folders",
 		"Folders of the archive whose lifecycle rule is shorter than the retention, at the leader.", nil, nil)
+	unreachableDesc = prometheus.NewDesc("varve_archive_unreachable", "1 while this node cannot read archive.to.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -174,6 +185,7 @@ func (a *Auditor) Describe(to chan<- *prometheus.Desc) {
 	to <- daysDesc
 	to <- bytesDesc
 	to <- expiringDesc
+	to <- unreachableDesc
 }
 
 // Collect implements prometheus.Collector. A store without an archive has no series.
@@ -182,6 +194,11 @@ func (a *Auditor) Collect(to chan<- prometheus.Metric) {
 	if a.o.Bucket == nil && len(r.Ranges) == 0 {
 		return
 	}
+	unreachable := 0.0
+	if a.outage(r) != "" {
+		unreachable = 1
+	}
+	to <- prometheus.MustNewConstMetric(unreachableDesc, prometheus.GaugeValue, unreachable)
 	states := []State{StateWaiting}
 	if whole {
 		states = append(states, StateArchived, StateLost, StateUnlisted, StateReplaced)

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/varve-db/varve/archive"
@@ -33,10 +32,8 @@ type archiveBase struct {
 	bucket  *bucket.Bucket   // nil without archive.to
 	reads   *source.Archive  // also without archive.to
 	publish archive.Publish  // through this node's own log, which it has to lead
-	// auditor stands on the base, whose forecast of the disk asks it.
+	// auditor stands on the base, whose forecast of the disk asks it. Failed reads tell it.
 	auditor part.Circle[archive.Auditor]
-	// readFailed calls for an audit.
-	readFailed atomic.Bool
 }
 
 // openArchive reads the catalog. It sends nothing to the bucket.

@@ -34,7 +34,7 @@ func (b *base) openArchiveReads() {
 func (a *archiveBase) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
 	content, err := a.bucket.Get(ctx, name, offset, length)
 	if err != nil && ctx.Err() == nil {
-		a.readFailed.Store(true)
+		a.auditor.Get().NoteFailure(name, offset, length, err)
 	}
 	return content, err
 }

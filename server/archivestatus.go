@@ -14,7 +14,9 @@ import (
 	"github.com/varve-db/varve/archive"
 	"github.com/varve-db/varve/archive/catalog"
 	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/config"
@@ -22,6 +24,7 @@ import (
 	"github.com/varve-db/varve/server/part"
 	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tenant"
+	"github.com/varve-db/varve/tsdb"
 )
 
 type (
@@ -42,7 +45,7 @@ func (a *archiving) auditPart() part.Part {
 	auditor := archive.NewAuditor(archive.AuditOptions{
 		Bucket: b.archive.bucket, Writes: a.mover != nil, Catalog: b.archive.catalog, Waiting: a.mover.Waiting,
 		Publish: a.publish, Retention: job.History, Log: b.node.log, Clocks: job.Clocks, Now: b.node.options.Now,
-		Width: b.db.Width().Milliseconds(), Continues: b.continues, After: b.config.Archive.After, ReadFailed: &b.archive.readFailed,
+		Width: b.db.Width().Milliseconds(), Continues: b.continues, After: b.config.Archive.After,
 		Register: func(name string) error {
 			_, err := b.known.Register(name)
 			return err
@@ -55,7 +58,7 @@ func (a *archiving) auditPart() part.Part {
 	b.node.registry.MustRegister(auditor)
 	b.archive.auditor.Close(auditor)
 	serving, drain := context.WithCancel(context.Background())
-	door := archiveDoor{auditor, b.config, serving}
+	door := archiveDoor{auditor, b.config, serving, a.lateDays}
 	p := part.Part{Name: "audit of the archive", Findings: auditor.Findings, Routes: door.routes(), Drain: drain}
 	if b.archive.bucket != nil && b.common.directory().InFirstShard() {
 		p.Jobs = []part.Job{{Name: p.Name, Run: func(ctx context.Context) error {
@@ -63,13 +66,54 @@ func (a *archiving) auditPart() part.Part {
 			return nil
 		}}}
 	}
+	if b.archive.bucket != nil {
+		p.Jobs = append(p.Jobs, a.watchJob(auditor))
+	}
 	return p
 }
 
+var methodConfirmLost = call.JSONMethod[[]archive.FailedRead, []string]{Name: "archive.lost", At: call.Leader}
+
+// watchJob checks that this node can read the archive. The leader of shard 1 decides which objects are lost.
+func (a *archiving) watchJob(auditor *archive.Auditor) part.Job {
+	var tell func(context.Context, []archive.FailedRead) ([]string, error)
+	if common := a.b.common; common != nil {
+		methodConfirmLost.Serve(common.Shards().Server, auditor.ConfirmLost)
+		tell = func(ctx context.Context, reads []archive.FailedRead) ([]string, error) {
+			ctx, cancel := context.WithTimeout(ctx, time.Minute)
+			defer cancel()
+			return methodConfirmLost.Ask(ctx, common.calls().Leader, placement.First, reads)
+		}
+	}
+	return part.Job{Name: "reads of the archive", Run: func(ctx context.Context) error {
+		auditor.Watch(ctx, tell)
+		return nil
+	}}
+}
+
+// lateDays counts the archived days that this node also has on its disk, and that wait for no upload.
+func (a *archiving) lateDays() int {
+	listed := a.b.archive.catalog.Snapshot()
+	if len(listed.All()) == 0 {
+		return 0
+	}
+	stored, _ := tsdb.NewOutgoing(a.b.db).Days() // The mover logs this error.
+	waiting, starts := a.mover.Waiting(), map[int64]bool{}
+	for _, d := range stored {
+		name := a.b.tenantName(d.Tenant)
+		waits := slices.ContainsFunc(waiting, func(w archive.WaitingDay) bool { return w.Tenant == name && w.Start == d.Start })
+		if !waits && len(listed.Between(name, d.Start, d.Start)) > 0 {
+			starts[d.Start] = true
+		}
+	}
+	return len(starts)
+}
+
 type archiveDoor struct {
-	auditor *archive.Auditor
-	config  config.Config
-	serving context.Context
+	auditor  *archive.Auditor
+	config   config.Config
+	serving  context.Context
+	lateDays func() int
 }
 
 func (d archiveDoor) routes() []api.Route {
@@ -110,6 +154,7 @@ func (d archiveDoor) list(ctx context.Context, request *fasthttp.RequestCtx) (_ 
 		return nil, fmt.Errorf("%w: %w", errArchiveParameter, err)
 	}
 	r := d.auditor.Report()
+	r.LateDays = d.lateDays()
 	if r.To = d.config.Archive.To; r.To != "" {
 		r.After = d.config.Values()["archive.after"]
 	}

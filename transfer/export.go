@@ -68,7 +68,8 @@ func (e *Exported) Missing() error {
 		all = append(all, fmt.Errorf("%d native histogram samples were left out: the format has no place for them", e.Skipped))
 	}
 	if e.Gone != "" {
-		all = append(all, fmt.Errorf("samples are gone for %s: only downsampled windows are left, which a backup keeps and an export cannot hold", e.Gone))
+		all = append(all, fmt.Errorf("samples are gone for %s: only downsampled windows are left, which an export cannot hold. "+
+			"A backup has those on the disks, and a copy of archive.to has the archived ones", e.Gone))
 	}
 	if e.Damaged != "" {
 		all = append(all, errors.New(e.Damaged))

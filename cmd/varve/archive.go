@@ -142,6 +142,10 @@ func (c *archiveClient) list(ctx context.Context, _ []string) error {
 		fmt.Fprintf(c.out, "%s in %s: %s. archive.after is %s.\n\n",
 			readable.Counted(r.Days, "day"), terminal.Text(r.To), terminal.Bytes(uint64(r.Bytes)), terminal.Text(r.After))
 		c.writeRanges("", r.Ranges)
+		if r.LateDays > 0 {
+			fmt.Fprintf(c.out, "The archive may lack late or backfilled samples of %s. The disks and the backups have them.\n",
+				readable.Counted(r.LateDays, "archived day"))
+		}
 		if r.Clock != "" {
 			fmt.Fprintln(c.out, terminal.Text(r.Clock))
 		}

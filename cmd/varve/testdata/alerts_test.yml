@@ -328,6 +328,8 @@ tests:
       - {series: 'varve_archive_days{instance="n2", state="lost"}', values: _x22 0x2 2x15 0x50}
       - {series: 'varve_archive_days{instance="n2", state="unlisted"}', values: 5x65 0x25}
       - {series: 'varve_archive_days{instance="n3", state="waiting"}', values: 1x30 0x60}
+      - {series: 'varve_archive_unreachable{instance="n1"}', values: 0x15 1x6 0x68}
+      - {series: 'varve_archive_unreachable{instance="n2"}', values: 0x40 1x15 0 1x15 0x20}
       - {series: 'varve_archive_expiring_folders{instance="n2"}', values: 0x30 1x35 0x25}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -342,5 +344,6 @@ tests:
         exp_samples:
           - {labels: '{alertname="VarveArchiveExpiring"}', value: 1}
           - {labels: '{alertname="VarveArchiveUnlisted"}', value: 1}
+          - {labels: '{alertname="VarveArchiveUnreachable"}', value: 1}
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 80m
