@@ -127,12 +127,12 @@ func (e erasing) wantNoReturn() {
 	e.wantTwin(empty, reference)
 }
 
-// holdRequest holds the n-th request to the bucket from now on.
+// holdRequest holds the n-th request to the bucket from now on. A HEAD does not count, because each node sends one every minute.
 func (e erasing) holdRequest(n int) (held func() bool, release func()) {
 	var count atomic.Int64
 	released := make(chan struct{})
-	e.bucket.Set(s3test.Faults{Before: func(*http.Request) {
-		if count.Add(1) == int64(n) {
+	e.bucket.Set(s3test.Faults{Before: func(r *http.Request) {
+		if r.Method != http.MethodHead && count.Add(1) == int64(n) {
 			<-released
 		}
 	}})
