@@ -67,6 +67,7 @@ func scenarioNamed(name string) scenario {
 
 		// Writes of a large node.
 		"cost":     measureCost,
+		"history":  measureMigration,
 		"upkeep":   measureUpkeep,
 		"realtime": measureRealTime,
 
