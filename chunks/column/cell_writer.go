@@ -2,8 +2,8 @@ package column
 
 import (
 	"encoding/binary"
-	"math"
-	"math/bits"
+
+	"github.com/zeebo/xxh3"
 )
 
 // CellWriter builds a cell. Add entries, then AppendTo, then Reset. Identical
@@ -153,12 +153,12 @@ func (w *CellWriter) appendStarts(entry *Entry) {
 
 func (w *CellWriter) appendValues(entry *Entry, slice int) {
 	v := entry.Values
-	hash, constant := hashValues(v)
-	if constant {
+	if isConstant(v) {
 		w.appendAlone(entry)
 		w.written = append(w.written, written{})
 		return
 	}
+	hash := xxh3.Hash(bytesOf(v))
 	if earlier, ok := w.equal[hash]; ok && sameColumn(w.values(earlier), v) {
 		w.bodies = binary.AppendUvarint(append(w.bodies, kindRef), uint64(w.entries-earlier))
 		if entry.Bucket && w.written[earlier].bucket {
@@ -289,26 +289,3 @@ func (w *CellWriter) values(entry int) []float64 {
 }
 
 func sameColumn(a, b []float64) bool { return len(a) == len(b) && sameBits(a, b) }
-
-// hashValues returns a hash of v, good enough to find equal columns by, and
-// whether all values have the same bits. Every other value goes into a lane of
-// its own, as a value has to wait for the one before it.
-func hashValues(v []float64) (hash uint64, constant bool) {
-	const prime = 0x9e3779b97f4a7c15
-	first := math.Float64bits(v[0])
-	even, odd := uint64(len(v)), uint64(prime)
-	var differ uint64
-	for ; len(v) >= 2; v = v[2:] {
-		a, b := math.Float64bits(v[0]), math.Float64bits(v[1])
-		differ |= a ^ first | b ^ first
-		even = (bits.RotateLeft64(even, 23) ^ a) * prime
-		odd = (bits.RotateLeft64(odd, 29) ^ b) * prime
-	}
-	if len(v) > 0 {
-		a := math.Float64bits(v[0])
-		differ |= a ^ first
-		even = (bits.RotateLeft64(even, 23) ^ a) * prime
-	}
-	h := (bits.RotateLeft64(even, 31) ^ odd) * prime
-	return h ^ h>>32, differ == 0
-}

@@ -20,9 +20,11 @@ const (
 func (e *Encoder) planDecimal(v []float64, p *plan) {
 	var by scaling
 	misfits := 0
-	if p.integers {
+	switch {
+	case p.whole: // scaled already
+	case p.integers:
 		misfits, _, _ = e.scale(v, by)
-	} else {
+	default:
 		starts := windowStarts(len(v))
 		for search := 1; ; search++ {
 			var cost int

@@ -1,9 +1,11 @@
 package column
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math"
 	"math/bits"
+	"unsafe"
 
 	"github.com/klauspost/compress/huff0"
 	"github.com/klauspost/compress/zstd"
@@ -86,6 +88,7 @@ func (e *Encoder) SetSlow(slow bool) {
 // plan is how a column of values will be written.
 type plan struct {
 	survey
+	whole   bool // see examineWhole
 	kind    byte
 	bits    int // about the size of the body
 	scaling scaling
@@ -101,13 +104,25 @@ func (e *Encoder) AppendValues(dst []byte, v []float64) []byte {
 	if len(v) < 1 || len(v) > SamplesMax {
 		panic("column: number of values outside of 1 to 1024")
 	}
+	if isConstant(v) {
+		v = v[:1] // The bytes do not tell the number of values.
+	}
 	p := e.plan(v)
 	return e.appendPlanned(dst, v, &p)
 }
 
 // plan decides how v is written. The integers it is about are left in e.
 func (e *Encoder) plan(v []float64) plan {
-	p := plan{survey: examine(v), kind: kindRaw, bits: 64 * len(v)}
+	s, whole := e.examineWhole(v)
+	if !whole {
+		s = examine(v)
+	}
+	return e.planSurveyed(v, s, whole)
+}
+
+// planSurveyed is the rest of plan.
+func (e *Encoder) planSurveyed(v []float64, s survey, whole bool) plan {
+	p := plan{survey: s, whole: whole, kind: kindRaw, bits: 64 * len(v)}
 	if p.same {
 		p.kind, p.bits = kindConst, 64
 		if x := v[0]; isInteger(math.Float64bits(x)) && math.Abs(x) < constIntMax {
@@ -188,14 +203,11 @@ func (e *Encoder) decodesTo(src []byte, v []float64) bool {
 	return e.decoder.Values(check, src) == nil && sameBits(check, v)
 }
 
-func sameBits(a, b []float64) bool {
-	b = b[:len(a)]
-	for i, f := range a {
-		if math.Float64bits(f) != math.Float64bits(b[i]) {
-			return false
-		}
-	}
-	return true
+func sameBits(a, b []float64) bool { return bytes.Equal(bytesOf(a), bytesOf(b[:len(a)])) }
+
+// bytesOf returns the memory of v, which is compared several values at a time.
+func bytesOf[T float64 | int64](v []T) []byte {
+	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(v))), 8*len(v))
 }
 
 // assemble appends the head of the column and e.body.
@@ -238,6 +250,9 @@ func (p *plan) summaryMayPay(n int) bool {
 func (e *Encoder) units(v []float64, p *plan) *[4]int64 {
 	if p.kind != kindDecimal && p.kind != kindBucketDiff || p.hasUlps || len(e.except) != p.stale {
 		return nil
+	}
+	if p.whole {
+		return &[4]int64{int64(p.First), int64(p.Last), int64(p.Min), int64(p.Max)}
 	}
 	var units [4]int64
 	seen := false

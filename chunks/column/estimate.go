@@ -23,6 +23,27 @@ func (h *lengths) addAll(u []uint64) {
 	}
 }
 
+// addOffsets adds what offsets would give. U is scratch.
+func (h *lengths) addOffsets(u []uint64, r []int64, base int64, divisor uint64) {
+	if divisor&(divisor-1) != 0 {
+		offsets(u, r, base, divisor)
+		h.addAll(u)
+		return
+	}
+	var even, odd lengths
+	for i := 1; i < len(r); i += 2 {
+		even[bits.Len64(uint64(r[i-1]-base))]++
+		odd[bits.Len64(uint64(r[i]-base))]++
+	}
+	if len(r)%2 == 1 {
+		even.add(uint64(r[len(r)-1] - base))
+	}
+	shift := bits.TrailingZeros64(divisor)
+	for length := range even {
+		h[max(length-shift, 0)] += even[length] + odd[length]
+	}
+}
+
 // longest returns the greatest length that occurs.
 func (h *lengths) longest() int {
 	for w := 64; w > 0; w-- {

@@ -106,13 +106,17 @@ func (e *Encoder) residuals(x []int64, predictor int) (r []int64, slope int64) {
 	n := len(x)
 	switch predictor {
 	case predictDelta:
-		for i := 1; i < n; i++ {
-			e.r[i] = x[i] - x[i-1]
+		var last int64
+		all := e.r[:n]
+		for i, v := range x {
+			all[i], last = v-last, v
 		}
 		return e.r[1:max(n, 1)], 0
 	case predictDelta2:
-		for i := 2; i < n; i++ {
-			e.r[i] = x[i] - 2*x[i-1] + x[i-2]
+		var last, delta int64
+		all := e.r[:n]
+		for i, v := range x {
+			all[i], delta, last = v-last-delta, v-last, v
 		}
 		return e.r[min(2, n):n], 0
 	case predictLinear:
@@ -155,9 +159,8 @@ func (e *Encoder) planPredictor(x []int64, predictor int, plain bool) intsPlan {
 		offset, signed = divisors(r)
 	}
 	u := e.u[:len(r)]
-	offsets(u, r, low, offset)
 	h := lengths{0: int32(free)}
-	h.addAll(u)
+	h.addOffsets(u, r, low, offset)
 	p.base, p.divisor, p.coprime = low, offset, offset == 1 && low != high
 	p.settle(x)
 	p.bits = e.estimate(&h, len(x)) + intsHeaderBits(&p)
@@ -227,7 +230,15 @@ func extremes(r []int64) (low, high int64) {
 // residuals, and that of their magnitudes; 1 if all are 0. Differences are
 // taken as unsigned numbers, which hold all of them.
 func divisors(r []int64) (offset, signed uint64) {
-	for _, v := range r {
+	for i, v := range r {
+		if bits.OnesCount64(offset) == 1 && bits.OnesCount64(signed) == 1 && offset|signed != 1 {
+			// Powers of two stay such, so only the lowest bit that is set matters.
+			for _, v := range r[i:] {
+				offset |= uint64(v - r[0])
+				signed |= uint64(v)
+			}
+			return offset & -offset, signed & -signed
+		}
 		if offset != 1 {
 			offset = gcd(offset, difference(v, r[0]))
 		}

@@ -62,14 +62,14 @@ func (e *Encoder) appendStreamDense(dst []byte, u []uint64) (out []byte, form by
 	if int(counts[0]) == n {
 		return dst, streamZero
 	}
-	size, kinds := entropySize(&counts, n)
+	alike := int(counts[e.tok[0]]) == n
 	switch {
-	case kinds == 1 && 1+extra < packed:
+	case alike && 1+extra < packed:
 		dst = append(dst, e.tok[0])
 		return appendExtra(dst, u, e.tok[:n]), streamRLE
-	case n >= e.huffmanSamplesMin && kinds > 1:
+	case n >= e.huffmanSamplesMin && !alike:
 		most := int(e.huffmanSize*float64(packed)) - extra
-		if size <= most || e.zstdSize > 0 {
+		if entropySize(&counts, n) <= most || e.zstdSize > 0 {
 			if out, form, ok := e.appendCompressed(dst, u, most); ok {
 				return out, form
 			}
@@ -113,8 +113,9 @@ func (e *Encoder) look(u []uint64, counts *[256]uint16) (packed, extra int) {
 }
 
 // entropySize returns about how many bytes n tokens take Huffman coded, with
-// their table, and how many kinds of token there are.
-func entropySize(counts *[256]uint16, n int) (size, kinds int) {
+// their table.
+func entropySize(counts *[256]uint16, n int) int {
+	kinds := 0
 	total, all := 0.0, log2(n)
 	for _, count := range counts {
 		if count > 0 {
@@ -122,7 +123,7 @@ func entropySize(counts *[256]uint16, n int) (size, kinds int) {
 			total += float64(float64(count) * (all - log2(int(count))))
 		}
 	}
-	return int(max(total, float64(n))/8) + kinds/3 + 6, kinds
+	return int(max(total, float64(n))/8) + kinds/3 + 6
 }
 
 // huffFourMin is the number of tokens from which they are compressed as four

@@ -1,6 +1,7 @@
 package column
 
 import (
+	"bytes"
 	"encoding/binary"
 	"slices"
 
@@ -211,5 +212,5 @@ func FindSlice(column, t []int64) (offset int, ok bool) {
 	if !found || len(t) > len(column)-at {
 		return 0, false
 	}
-	return at, slices.Equal(column[at:at+len(t)], t)
+	return at, bytes.Equal(bytesOf(column[at:at+len(t)]), bytesOf(t))
 }
