@@ -29,6 +29,7 @@ type Decoder struct {
 	spelled int  // bytes that were charged for the labels of rows of version 2
 	discard bool // the series at hand was refused: check it, keep nothing
 
+	bodyBytes  int
 	ahead      lookahead
 	symbols    series.Symbols
 	nameSymbol uint32 // index of the only symbol "__name__", or 0
@@ -78,7 +79,7 @@ func (d *Decoder) begin(dst *series.Batch, body []byte, rules series.LabelRules,
 	if limit == 0 {
 		limit = 512 << 20
 	}
-	d.spelled = 0
+	d.spelled, d.bodyBytes = 0, len(body)
 	d.Allowance.Begin(min(limit, growthFixed+growth*len(body)+d.ExtraBytes), ErrTooLarge)
 	return nil
 }

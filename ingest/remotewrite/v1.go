@@ -94,6 +94,9 @@ func (d *Decoder) seriesV1(b []byte, i int) error {
 	}
 	var c contents
 	first := -1
+	if n, end := countRun(b, i); n > 0 {
+		c.samples, first, i = n, i, end
+	}
 	for i < len(b) {
 		start := i
 		t, at := readTag(b, i)
@@ -139,14 +142,15 @@ func (d *Decoder) seriesV1(b []byte, i int) error {
 		return err
 	}
 	d.beginRow(labels, c)
-	return d.contentsV1(b, first)
+	return d.contentsV1(b, d.addRun(b, first, c.samples))
 }
 
 // knownSeriesV1 is seriesV1 for a series b[from:] that has the labels of a known one before
 // rest. It leaves all to seriesV1 unless only samples, histograms and exemplars follow.
 func (d *Decoder) knownSeriesV1(number uint32, b []byte, from, rest int) error {
-	var c contents
-	for i := rest; i < len(b); {
+	n, i := countRun(b, rest)
+	c := contents{samples: n}
+	for i < len(b) {
 		switch b[i] {
 		case tagSampleV1:
 			c.samples++
@@ -169,7 +173,7 @@ func (d *Decoder) knownSeriesV1(number uint32, b []byte, from, rest int) error {
 	}
 	d.discard = false
 	d.dst.AddKnownRow(number)
-	return d.contentsV1(b, rest)
+	return d.contentsV1(b, d.addRun(b, rest, c.samples))
 }
 
 // usualLabels takes the labels at b[i:] as every encoder writes them: together,

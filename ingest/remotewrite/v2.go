@@ -182,6 +182,11 @@ func (d *Decoder) seriesV2(b []byte, i, startOfSeries int) error {
 			}
 			continue
 		case tagSampleV2:
+			if n, end := countRun(b, start); n > 0 {
+				c.samples += n
+				first, i = min(first, start), end
+				continue
+			}
 			c.samples++
 		case tagHistogramV2:
 			c.histograms++
@@ -242,7 +247,7 @@ func (d *Decoder) rowV2(b []byte, first, start int, c contents, m metadataRefs) 
 			return err
 		}
 	}
-	return d.contentsV2(b, first)
+	return d.contentsV2(b, d.addRun(b, first, c.samples))
 }
 
 // readRefs appends the references of a labels_refs field, packed or not, to

@@ -75,7 +75,13 @@ func timestampVarint(b []byte, i int) (uint64, int) {
 	if x&last != more {
 		return longUvarint(b, i)
 	}
-	return x&0x7f | x>>1&(0x7f<<7) | x>>2&(0x7f<<14) | x>>3&(0x7f<<21) | x>>4&(0x7f<<28) | x>>5&(0x7f<<35), len(b)
+	return sixByteVarint(x), len(b)
+}
+
+// sixByteVarint joins the seven low bits of the six low bytes of x: first in pairs, then the pairs.
+func sixByteVarint(x uint64) uint64 {
+	x = x&0x007f007f007f | x>>1&0x3f803f803f80
+	return x&0xffff | x>>16&0xffff<<14 | x>>32<<28
 }
 
 // span reads the length-prefixed bytes at b[i:] and returns where they start
