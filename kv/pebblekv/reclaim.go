@@ -35,7 +35,7 @@ import (
 //     full that follows too.
 //
 // The flushed part of the samples' log is as large as the chunks that replace it. On a small or
-// full disk the reclaimer compacts that span at once.
+// full disk the reclaimer compacts that span at once, and otherwise once the store is quiet (quiet.go).
 const (
 	reclaimEvery = 2 * time.Second
 	// garbageBytesMin is how much garbage is worth a look if the disk is not full.
@@ -56,6 +56,7 @@ type reclaimer struct {
 	stepMin  int64                           // Marks must lie closer than the ends of tables. 0 means garbageStepBytes.
 	dead     deadRows
 	remnants remnants
+	trimmed  trimmedLogs
 
 	mu    sync.Mutex
 	marks []garbageMark
@@ -94,8 +95,9 @@ func (r *reclaimer) mark(key []byte, size int64) {
 	r.marks = kept
 }
 
-// markLog notes a deleted range if it is of the samples' log. Each such range includes the one before.
+// markLog notes a deleted range if it is of a log. Each such range includes the one before.
 func (r *reclaimer) markLog(lower, upper []byte) {
+	r.trimmed.note(lower, upper)
 	if len(lower) > 0 && lower[0] == keyspace.WriteAhead && bytes.Compare(lower, upper) < 0 {
 		r.log.Store(&pebble.KeyRange{Start: bytes.Clone(lower), End: bytes.Clone(upper)})
 	}
@@ -134,8 +136,10 @@ func (r *reclaimer) start(s *Store) {
 	r.end = cancel
 	r.stepMin = s.space.scaled(garbageStepBytes)
 	r.done.Go(func() {
+		watch := quietWatch{since: time.Now()}
 		for range sleep.Ticks(ctx, reclaimEvery) {
-			if err := s.reclaim(ctx); err != nil && ctx.Err() == nil {
+			err := errors.Join(s.reclaim(ctx), s.freeIfQuiet(ctx, &watch, time.Now()))
+			if err != nil && ctx.Err() == nil {
 				s.log.Warn("space of deleted rows is not freed yet", "error", err)
 			}
 		}
