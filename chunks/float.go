@@ -195,6 +195,7 @@ func DecodeFloats(times []int64, values []float64, src []byte, n int) ([]int64, 
 // decodeFloats fills times and values from src, which begins a chunk. It returns
 // how many samples it decoded, and where it stopped.
 func decodeFloats(times []int64, values []float64, src []byte) (n, at int, err error) {
+	const repeats = 8 // A zero byte repeats the interval and the value. So many are read at once.
 	size := len(src)
 	if len(times) == 0 || size == 0 {
 		return 0, 0, nil
@@ -211,6 +212,16 @@ func decodeFloats(times []int64, values []float64, src []byte) (n, at int, err e
 	for n = 1; n < len(times) && at < size; n++ {
 		if at+FloatBytesMax <= len(src) {
 			sample := (*[FloatBytesMax]byte)(src[at:]) // one bounds check for all loads
+			if binary.LittleEndian.Uint64(sample[:]) == 0 && at+repeats <= size && n+repeats <= len(times) {
+				t, v := (*[repeats]int64)(times[n:]), (*[repeats]float64)(values[n:])
+				for i := range repeats {
+					s.Time += s.Delta
+					t[i], v[i] = s.Time, math.Float64frombits(s.Bits)
+				}
+				at += repeats
+				n += repeats - 1
+				continue
+			}
 			header := sample[0]
 			h := &floatHeaders[header]
 			u = binary.LittleEndian.Uint64(sample[1:]) & h.timeMask
@@ -249,6 +260,10 @@ func decodeNear(src []byte, at int) (u, x uint64, end int, err error) {
 		return 0, 0, at, badFloat(src, at)
 	}
 	value := at + int(h.value)
+	if at+FloatBytesMax <= len(src) {
+		u, x = binary.LittleEndian.Uint64(src[at+1:]), binary.LittleEndian.Uint64(src[value:])
+		return u & h.timeMask, x & h.valueMask << (h.shift & 63), end, nil
+	}
 	return loadTrimmed(src[at+1 : value]), loadTrimmed(src[value:end]) << (h.shift & 63), end, nil
 }
 

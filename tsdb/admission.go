@@ -91,9 +91,12 @@ func (db *DB) admit(e *view.OpenEpoch, tenant series.TenantID, batch *series.Bat
 	kept := 0
 	for r := range batch.Rows {
 		row := &batch.Rows[r]
-		row.Samples.End = row.Samples.Start + a.samples(r, row.Samples)
-		row.Histograms.End = row.Histograms.Start + a.histograms(r, row.Histograms)
-		row.Exemplars.End = row.Exemplars.Start + a.exemplars(r, row.Exemplars)
+		onlyFloats := row.Histograms.Len()+row.Exemplars.Len() == 0
+		if !onlyFloats || a.known(batch.Timestamps[row.Samples.Start:row.Samples.End]) < row.Samples.Len() {
+			row.Samples.End = row.Samples.Start + a.samples(r, row.Samples)
+			row.Histograms.End = row.Histograms.Start + a.histograms(r, row.Histograms)
+			row.Exemplars.End = row.Exemplars.Start + a.exemplars(r, row.Exemplars)
+		}
 		outcome.Samples += row.Samples.Len()
 		outcome.Histograms += row.Histograms.Len()
 		outcome.Exemplars += row.Exemplars.Len()
@@ -169,6 +172,17 @@ func (db *DB) bounds(tenant series.TenantID, floor int64) bounds {
 	return b
 }
 
+// known returns how many leading times lie within the bounds and in the window seen last. They need no closer look.
+func (a *admission) known(times []int64) int {
+	first, last := max(a.low, a.bounds.min), min(a.high-1, a.bounds.max)
+	for i, t := range times {
+		if t < first || t > last {
+			return i
+		}
+	}
+	return len(times)
+}
+
 // samples moves the admitted samples of a row to the front and returns how many
 // they are; likewise the others.
 func (a *admission) samples(row int, span series.Span) int {
@@ -189,6 +203,9 @@ func (a *admission) samples(row int, span series.Span) int {
 			if len(a.batch.Starts) > 0 {
 				a.batch.Starts[kept] = a.batch.Starts[i]
 			}
+		} else {
+			i += a.known(a.batch.Timestamps[i+1 : span.End])
+			kept = i
 		}
 		kept++
 	}

@@ -9,12 +9,12 @@ import (
 	"math"
 	"slices"
 
-	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/tsdb/block"
+	"github.com/varve-db/varve/tsdb/compact"
 	"github.com/varve-db/varve/tsdb/head"
 	"github.com/varve-db/varve/tsdb/view"
 )
@@ -141,8 +141,6 @@ func compareParts(a, b *part) int {
 func (u *upkeep) split(e *head.Epoch, present int64) ([]*part, error) {
 	width := u.width.Milliseconds()
 	parts := map[view.Partition]*part{}
-	var times []int64
-	var values []float64
 	var starts []int64 // the windows of one series
 	var current []index.Current
 	tenants := u.table.Tenants()
@@ -157,17 +155,15 @@ func (u *upkeep) split(e *head.Epoch, present int64) ([]*part, error) {
 		}
 		if s.Open.Count > 0 {
 			add(s.Open.MinTime)
-			add(s.Open.MaxTime)
-			if len(starts) > 1 { // there may be more in between
-				var err error
-				times, values, err = chunks.DecodeFloats(times[:0], values[:0], s.Open.Data, s.Open.Count)
+			var cursor head.Cursor
+			for next := starts[0] + width; next+width <= s.Open.MaxTime; next = starts[len(starts)-1] + width {
+				t, err := e.FirstFrom(s.Ref, &cursor, next) // A partition between the first and the last may have nothing.
 				if err != nil {
 					return err
 				}
-				for _, t := range times {
-					add(t)
-				}
+				add(t)
 			}
+			add(s.Open.MaxTime)
 		}
 		for _, x := range s.Extra {
 			add(x.Time)
@@ -346,6 +342,9 @@ func (u *upkeep) letFlushedGo() {
 	}
 }
 
+// importSamplesMin is from how many samples of a partition on the compression of a flush takes noticeable time.
+const importSamplesMin = 1 << 18
+
 // add writes the flush of one partition, and uses its references up.
 func (f *flusher) add(ctx context.Context, p *part) error {
 	if err := ctx.Err(); err != nil {
@@ -361,6 +360,7 @@ func (f *flusher) add(ctx context.Context, p *part) error {
 		Members: make([]block.Member, 0, len(p.refs)), Order: &f.order,
 		New: p.refs[:0], // filtered in place
 	}
+	flush.Imported = p.spread.Average() >= compact.SealAhead && p.spread.Samples() >= importSamplesMin
 	for _, ref := range p.refs {
 		if ordinal, ok := g.ordinal(ref); ok {
 			flush.Members = append(flush.Members, block.Member{Ordinal: ordinal, Ref: ref})

@@ -10,10 +10,10 @@ import (
 	"github.com/varve-db/varve/tsdb/head"
 )
 
-// TestCutterKeepsSamplesAhead compares one cutter for all windows with a new one for each.
+// TestCutterKeepsCursors compares one cutter for all windows with a new one for each.
 //
 //test:unraced
-func TestCutterKeepsSamplesAhead(t *testing.T) {
+func TestCutterKeepsCursors(t *testing.T) {
 	spared := 0
 	for seed := range uint64(100) {
 		r := rand.New(rand.NewPCG(seed, 2))
@@ -26,22 +26,21 @@ func TestCutterKeepsSamplesAhead(t *testing.T) {
 		}
 		f := Flush{Epoch: head.NewEpoch(1), Width: 20, Members: make([]Member, 1)}
 		f.Epoch.Append(&b, []index.Ref{1})
-		others := aheadSamplesMax - r.IntN(150) // leave room for none, some or all samples
-		kept := cutter{held: others}
+		var kept cutter
 		for ; f.ID.Start <= at; f.ID.Start += f.Width {
-			spared += len(kept.ahead)
+			spared += len(kept.cursors)
 			got, _, conflicts, err := kept.cut(&f, 1)
 			want, _, wanted, failed := new(cutter).cut(&f, 1)
-			if err != nil || failed != nil || conflicts != wanted || len(got)+len(want) > 0 && !reflect.DeepEqual(got, want) || kept.held > aheadSamplesMax {
+			if err != nil || failed != nil || conflicts != wanted || len(got)+len(want) > 0 && !reflect.DeepEqual(got, want) {
 				t.Fatalf("seed %d, from %d: %v, %v, want %v, %v", seed, f.ID.Start, got, err, want, failed)
 			}
 		}
-		if kept.held != others {
-			t.Fatalf("seed %d: %d samples are left", seed, kept.held-others)
+		if len(kept.cursors) > 0 {
+			t.Fatalf("seed %d: a cursor is left", seed)
 		}
 		f.Epoch.Release()
 	}
 	if spared < 1000 {
-		t.Errorf("only %d windows had their samples decoded already", spared)
+		t.Errorf("only %d windows began at a cursor", spared)
 	}
 }

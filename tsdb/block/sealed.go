@@ -256,12 +256,13 @@ type digester struct {
 // add adds the samples of a series.
 func (d *digester) add(ls series.Labels, c *chunks.Columns) {
 	h := xxh3.Hash128(ls)
-	for i, t := range c.Times {
-		start := int64(0)
+	for i := 0; i < len(c.Times); i++ {
 		if len(c.Starts) > 0 {
-			start = c.Starts[i]
+			d.sample(h, c.Times[i], c.Starts[i], math.Float64bits(c.Values[i]))
+			continue
 		}
-		d.sample(h, t, start, math.Float64bits(c.Values[i]))
+		d.sample(h, c.Times[i], 0, math.Float64bits(c.Values[i]))
+		i += d.run(h, c.Times[i+1:], c.Values[i+1:])
 	}
 	for _, s := range c.Histograms {
 		d.sample(h, s.Time, s.Start, xxh3.Hash(chunks.CanonicalHistogram(s.Histogram)))
@@ -284,11 +285,36 @@ func (d *digester) sample(h xxh3.Uint128, t, start int64, value uint64) {
 			d.sums[d.start] = d.sum
 		}
 	}
-	low := fold(h.Lo^uint64(t)*0x9e3779b97f4a7c15, value^0xd6e8feb86659fd93)
-	high := fold(h.Hi^value*0xc2b2ae3d27d4eb4f, uint64(t)^bits.RotateLeft64(uint64(start), 32)^low)
+	low := lowHash(h, t, value)
+	high := highHash(h, t, value, bits.RotateLeft64(uint64(start), 32)^low)
 	var carry uint64
 	d.sum[0], carry = bits.Add64(d.sum[0], low, 0)
 	d.sum[1], _ = bits.Add64(d.sum[1], high, carry)
+}
+
+// run adds floats without a start while they lie in the current two hours, and returns their number.
+func (d *digester) run(h xxh3.Uint128, times []int64, values []float64) int {
+	n, _ := slices.BinarySearch(times, d.start+digestWidth)
+	values = values[:n]
+	lows, highs := d.sum[0], d.sum[1]
+	for i, t := range times[:n] {
+		value := math.Float64bits(values[i])
+		low := lowHash(h, t, value)
+		high := highHash(h, t, value, low)
+		var carry uint64
+		lows, carry = bits.Add64(lows, low, 0)
+		highs, _ = bits.Add64(highs, high, carry)
+	}
+	*d.sum = [2]uint64{lows, highs}
+	return n
+}
+
+func lowHash(h xxh3.Uint128, t int64, value uint64) uint64 {
+	return fold(h.Lo^uint64(t)*0x9e3779b97f4a7c15, value^0xd6e8feb86659fd93)
+}
+
+func highHash(h xxh3.Uint128, t int64, value, rest uint64) uint64 {
+	return fold(h.Hi^value*0xc2b2ae3d27d4eb4f, uint64(t)^rest)
 }
 
 func fold(a, b uint64) uint64 {

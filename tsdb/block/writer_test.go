@@ -56,14 +56,9 @@ func TestCutter(t *testing.T) {
 		}
 		e.Append(&b, []index.Ref{1})
 		all, _ = chunks.SortAndJoin(all)
-		var one head.Series
-		var buffer []byte
-		if !e.One(1, &one, &buffer) {
-			t.Fatal("the series is missing")
-		}
 		start := r.Int64N(200)
 		end := start + r.Int64N(100)
-		list, _, err := cut.window(&one, start, end)
+		list, _, _, err := cut.cut(&Flush{ID: ID{Start: start}, Width: end - start, Epoch: e}, 1)
 		if err != nil {
 			t.Fatal(err)
 		}

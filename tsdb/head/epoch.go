@@ -154,6 +154,12 @@ func (e *Epoch) Append(batch *series.Batch, refs []index.Ref) (earliest int64) {
 				if c.count == 0 || t > c.state.Time {
 					s.append(&e.pages, position, t, bits)
 					added++
+					if end := row.Samples.End; i+1 < end && len(batch.Starts) == 0 {
+						n := c.appendRun(&e.pages, batch.Timestamps[i+1:end], batch.Values[i+1:end])
+						i += n
+						added += int64(n)
+						maxTime = max(maxTime, c.state.Time)
+					}
 					continue
 				}
 				if t == c.state.Time && bits == c.state.Bits {

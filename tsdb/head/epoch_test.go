@@ -306,10 +306,12 @@ func TestStartsInOpenChunks(t *testing.T) {
 		want = append(want, s)
 	}
 	var one Series
-	if e.One(1, &one, new([]byte)); one.Open.Count != 990 || one.Start != 5 || len(one.Extra) != 10 {
+	one.Ref = 1
+	if _, err := e.Cut(&one, new(Cursor), always.Min, always.Max, new([]byte)); err != nil || one.Open.Count != 990 || one.Start != 5 || len(one.Extra) != 10 {
 		t.Errorf("%d samples with start %d are in the open chunk, %d are extra", one.Open.Count, one.Start, len(one.Extra))
 	}
-	if e.One(2, &one, new([]byte)); one.Start != 0 {
+	one.Ref = 2
+	if _, err := e.Cut(&one, new(Cursor), always.Min, always.Max, new([]byte)); err != nil || one.Start != 0 {
 		t.Errorf("the neighbour has start %d", one.Start)
 	}
 	for _, from := range []int{0, 700, 989, 995} {

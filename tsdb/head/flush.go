@@ -43,31 +43,23 @@ func (e *Epoch) Series(visit func(*Series) error) error {
 	return nil
 }
 
-// One fills out with what the epoch holds of ref; buffer is reused.
-func (e *Epoch) One(ref index.Ref, out *Series, buffer *[]byte) bool {
-	s := e.stripeAt(int(ref/index.PageRefs), false)
-	if s == nil {
-		return false
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	out.Ref = ref
-	return s.series(e, uint32(ref%index.PageRefs), out, buffer)
-}
-
 func (s *stripe) series(e *Epoch, position uint32, out *Series, buffer *[]byte) bool {
-	x := s.extra[uint16(position)]
-	if s.open[position].count == 0 && x == nil {
+	if s.open[position].count == 0 && s.extra[uint16(position)] == nil {
 		return false
 	}
 	out.Open = chunks.Chunk{Encoding: chunks.EncFloat}
 	if c := &s.open[position]; c.count > 0 {
 		out.Open, *buffer, _ = c.copy(&e.pages, always, (*buffer)[:0]) // whole chunks are not decoded
 	}
+	s.fillOthers(e, position, out)
+	return true
+}
+
+// fillOthers sets all of out but its reference and its open chunk.
+func (s *stripe) fillOthers(e *Epoch, position uint32, out *Series) {
 	out.Start = s.startOf(position)
 	out.Extra, out.Exemplars = nil, nil
-	if x != nil {
+	if x := s.extra[uint16(position)]; x != nil {
 		out.Extra, out.Exemplars = x.joined(e), x.exemplars
 	}
-	return true
 }

@@ -15,6 +15,9 @@ func (s *Spread) Average() time.Duration {
 	return time.Duration(s.milliseconds / s.samples * float64(time.Millisecond))
 }
 
+// Samples returns about how many samples were counted in.
+func (s *Spread) Samples() int64 { return int64(s.samples) }
+
 // Add counts in what a series has in [from, to).
 func (s *Spread) Add(x *Series, from, to int64) {
 	n, first, last := x.Open.Count, x.Open.MinTime, x.Open.MaxTime

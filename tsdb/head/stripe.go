@@ -128,6 +128,15 @@ func (s *stripe) append(p *pages, i uint32, timestamp int64, bits uint64) {
 	c.count++
 }
 
+// appendRun adds floats to a chunk that is not empty, while they ascend and fit its last page. It returns their number.
+func (c *openChunk) appendRun(p *pages, times []int64, values []float64) int {
+	shape := &pageShapes[c.number]
+	n, size := chunks.PutFloats(p.from(c.tail)[shape.header+int(c.used):shape.size], &c.state, times, values)
+	c.used += uint16(size)
+	c.count += uint32(n)
+	return n
+}
+
 // begin gives a chunk its first or its next page; state is the encoder's.
 func (s *stripe) begin(p *pages, c *openChunk, state chunks.FloatState) {
 	number := uint8(0)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"math/bits"
+	"slices"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/prometheus/prometheus/model/value"
@@ -101,7 +102,7 @@ func (w *Encoder) Append(dst []byte, h Header, batch *series.Batch, refs []index
 		}
 	}
 	dst = binary.AppendUvarint(dst, uint64(floats))
-	dst = appendFloatSamples(dst, batch, refs)
+	dst = appendFloatSamples(slices.Grow(dst, usualSampleBytes*floats), batch, refs)
 	dst = binary.AppendUvarint(dst, uint64(histograms))
 	if histograms > 0 {
 		dst = w.appendHistograms(dst, batch, refs)
@@ -198,6 +199,12 @@ func appendFloatSamples(dst []byte, batch *series.Batch, refs []index.Ref) []byt
 			dst = binary.LittleEndian.AppendUint64(dst, raw)
 			dst = dst[:len(dst)-8+width]
 			dst[at] = header | class<<classShift
+			if span.End-i >= runSamplesMin && !hasStarts {
+				var n int
+				dst, n = appendRun(dst, t, batch.Timestamps[i+1:span.End], batch.Values[i+1:span.End])
+				i += n
+				lastTime = batch.Timestamps[i]
+			}
 		}
 	}
 	return dst
