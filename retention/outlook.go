@@ -38,3 +38,7 @@ func (h History) Outlook(parts []Partition, arriving uint64, now time.Time) Outl
 	o.Waits = guarded || h.horizon(parts, now) < o.DueBefore
 	return o
 }
+
+// TightBelow returns the spare bytes below which a store above its size loses history without the grace.
+// The space for a compaction comes on top.
+func TightBelow(bytesMax uint64) uint64 { return diskMargin(bytesMax) }

@@ -85,6 +85,10 @@ func (m *Months) Step(ctx context.Context) (written int, failed error) {
 			resting = cmp.Or(resting, r.cause)
 			continue
 		}
+		// An import may have left just the space that live writes need.
+		if spare, reserve := aboveReserve(u.store.Disk()); int64(totalWeight(plan.Sources)) > spare-reserve {
+			continue
+		}
 		took, err := u.writeMonth(ctx, plan)
 		rest := monthRetry
 		var cause error
