@@ -63,8 +63,11 @@ type WaitingDay struct {
 
 // Mover uploads due days while its node leads, and drops the days that the catalog lists.
 type Mover struct {
-	o    MoverOptions
-	days map[tsdb.PartitionKey]*localDay // nil before the first step
+	o MoverOptions
+
+	stepping sleep.Mutex                     // guards haste and days
+	haste    *Haste                          // of the step under way, or nil
+	days     map[tsdb.PartitionKey]*localDay // nil before the first step
 
 	mu      sync.Mutex
 	waiting map[tsdb.PartitionKey]WaitingDay
@@ -85,7 +88,7 @@ func (d *localDay) date() string { return time.UnixMilli(d.Start).UTC().Format(t
 
 // NewMover returns a Mover that does nothing before Run.
 func NewMover(o MoverOptions) *Mover {
-	return &Mover{o: o, waiting: map[tsdb.PartitionKey]WaitingDay{}}
+	return &Mover{o: o, stepping: make(sleep.Mutex, 1), waiting: map[tsdb.PartitionKey]WaitingDay{}}
 }
 
 // Waiting returns the waiting days, the oldest first. A nil Mover has none.
@@ -117,7 +120,9 @@ func (m *Mover) Run(ctx context.Context) error {
 			continue
 		}
 		seen, led, looked = listed, leads, time.Now()
+		m.stepping.Lock()
 		err := m.step(ctx)
+		m.stepping.Unlock()
 		if time.Since(pruned) >= m.o.Quiet && m.o.Shard == 0 && leads {
 			pruned = time.Now()
 			err = errors.Join(err, m.prune(ctx))
@@ -203,11 +208,12 @@ func (m *Mover) report(d *localDay, reason error) {
 
 // isDue reports whether a day belongs in the bucket, and whether this shard has a piece of it already.
 func (m *Mover) isDue(d *localDay) (due, archived bool) {
-	archived = slices.ContainsFunc(m.o.Catalog.Snapshot().Between(d.tenant, d.Start, d.Start), func(p catalog.Piece) bool {
+	listed := m.o.Catalog.Snapshot().Between(d.tenant, d.Start, d.Start)
+	archived = slices.ContainsFunc(listed, func(p catalog.Piece) bool {
 		return p.Shard == m.o.Shard && slices.ContainsFunc(p.Objects, func(o catalog.Object) bool { return o.Summary.NewSeries > 0 })
 	})
 	now := m.o.Believed()
-	if d.End > now.Add(-m.o.After).UnixMilli() || d.Expiring || archived && d.Bytes < lateBytesMin {
+	if d.End > now.Add(-m.o.After).UnixMilli() || d.Expiring || archived && m.tooSmall(d, listed) {
 		return false, archived
 	}
 	p := planned(catalog.Piece{Tenant: d.tenant, Start: d.Start, Width: d.End - d.Start}, d.Generations)
@@ -227,12 +233,15 @@ func (m *Mover) plan(ctx context.Context, d *localDay) (work func() error, waits
 		return nil, nil
 	case d.Unready != nil:
 		return nil, d.Unready
-	case time.Since(d.changed) < m.o.Quiet:
+	case m.haste == nil && time.Since(d.changed) < m.o.Quiet:
+		if d.rest > 0 { // A step in haste has failed.
+			return nil, d.failure
+		}
 		return nil, errors.New("it has changed within the last hour")
-	case !m.o.Leads() && (!archived || d.due.IsZero() || min(time.Since(d.due), time.Since(d.changed)) < followerPatience*m.o.Quiet):
+	case !m.o.Leads() && (!archived || m.leavesToLeader(d)):
 		return nil, errors.New("the leader has not uploaded it yet")
 	}
-	if err := m.o.Awaited(d.tenant, d.Start, d.End); err != nil {
+	if err := m.awaited(d); err != nil {
 		return nil, err
 	}
 	publish, err := m.o.Begin(ctx, d.Start, d.End)
@@ -242,9 +251,21 @@ func (m *Mover) plan(ctx context.Context, d *localDay) (work func() error, waits
 	return func() error { return m.upload(ctx, d, listed, publish) }, nil
 }
 
+// leavesToLeader reports whether a follower still expects its leader to upload the further samples of an archived day.
+func (m *Mover) leavesToLeader(d *localDay) bool {
+	if m.haste != nil && m.haste.LeaderDone {
+		return false
+	}
+	return d.due.IsZero() || min(time.Since(d.due), time.Since(d.changed)) < followerPatience*m.o.Quiet
+}
+
 // attempt does the work, unless the day rests after a failure.
 func (m *Mover) attempt(ctx context.Context, d *localDay, work func() error) error {
-	if time.Since(d.failed) < d.rest {
+	rest := d.rest
+	if m.haste != nil {
+		rest = min(rest, moveLook)
+	}
+	if time.Since(d.failed) < rest {
 		return d.failure
 	}
 	d.failure = work()
@@ -274,7 +295,7 @@ func (m *Mover) upload(ctx context.Context, d *localDay, listed []catalog.Piece,
 	})
 	// A generation that was dropped meanwhile has lost its summary, which is no failure to warn of.
 	changed := m.o.Days.Read(d.OutgoingDay, func(kv.Reader) error { return nil })
-	if err := cmp.Or(changed, err, m.o.Awaited(d.tenant, d.Start, d.End)); err != nil { // A correction may have begun meanwhile.
+	if err := cmp.Or(changed, err, m.awaited(d)); err != nil { // A correction may have begun meanwhile.
 		return err
 	}
 	err = m.o.Days.Confirm(d.OutgoingDay, func(deleted uint64) error {
