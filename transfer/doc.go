@@ -15,5 +15,5 @@
 // belongs to one Import at a time. A Takeover tells its status while it runs.
 // Read import.go first, then send.go; each source has a file of its own, and
 // export.go is the way out. correct.go changes stored history with both, and with deletions.
-// fit.go finds out whether an import fits retention.size.
+// fit.go finds out whether an import fits retention.size, and pace.go keeps it from filling the server's disk.
 package transfer

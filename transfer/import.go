@@ -107,6 +107,8 @@ type Options struct {
 	Gap bool
 	// Fit reports as lost what does not fit the server's retention.size. It may wait for the server's compaction.
 	Fit bool
+	// Pace pauses while the server frees disk space, and stops the import before that disk is full.
+	Pace bool
 	// KeepGreatest accepts the loss of conflicting values, so their parts are done.
 	KeepGreatest bool
 	// Warn learns that the server has not followed Gap, why values may conflict, and what Fit has found. It may be nil.
@@ -148,6 +150,8 @@ type run struct {
 	duplicates *duplicates
 	announcer  *announcer
 	fit        *fit
+	pacer      *pacer
+	byDays     bool // The part at hand lies within a day.
 
 	keepGreatest bool
 }
@@ -201,6 +205,9 @@ func runImport(ctx context.Context, from Source, to *Target, o Options, c *count
 		progress: newProgress(o.Progress, time.Now, parts, c), duplicates: newDuplicates(), announcer: announces,
 		keepGreatest: o.KeepGreatest, fit: fits,
 	}
+	if o.Pace {
+		r.pacer = newPacer(r)
+	}
 	defer r.duplicates.ledger.close()
 	var senders sync.WaitGroup
 	for range o.Connections {
@@ -228,6 +235,7 @@ func (r *run) read(from Source, parts []Part, s *state) error {
 			r.counts.skip()
 			continue
 		}
+		r.byDays = p.day
 		p.done = &r.progress.within
 		lostBefore := r.counts.report().LostTotal()
 		watched := r.duplicates.begin(from, parts[i:])
@@ -282,6 +290,10 @@ func (r *run) Batch(b *series.Batch) error {
 		return nil
 	}
 	r.announcer.open(r.ctx, b)
+	if err := r.pacer.admit(r.ctx, b, r.byDays); err != nil {
+		r.cancel(err) // A source must not take it for damage.
+		return err
+	}
 	q := requestOf(b)
 	q.done = &r.part
 	q.hours = r.fit.watch(r.ctx, b)

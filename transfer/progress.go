@@ -18,6 +18,7 @@ type progress struct {
 	part   atomic.Int64 // the one at hand
 	within atomic.Int64 // how much of its size is done
 	began  time.Time
+	pause  atomic.Value // a string that says why nothing is sent
 }
 
 func newProgress(to io.Writer, now func() time.Time, parts []Part, c *counts) *progress {
@@ -33,6 +34,9 @@ func (p *progress) at(part int) {
 	p.within.Store(0)
 	p.part.Store(int64(part))
 }
+
+// showPause replaces the counts with a text, unless that is empty.
+func (p *progress) showPause(text string) { p.pause.Store(text) }
 
 // start shows the line twice a second until the function that it returns is
 // called.
@@ -77,6 +81,9 @@ func (p *progress) line() string {
 		if bar[i] = '░'; float64(i) < share*barWidth {
 			bar[i] = '█'
 		}
+	}
+	if pause, _ := p.pause.Load().(string); pause != "" {
+		return fmt.Sprintf("%3.0f %%  %.72s", 100*share, pause) // A line that wraps cannot rewrite itself.
 	}
 	name := ""
 	if at < len(p.parts) {

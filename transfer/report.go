@@ -25,8 +25,9 @@ type Report struct {
 	Requests, Retries              int
 	Bytes                          int64 // sent
 	Took                           time.Duration
-	ReplicaLabel                   string `json:"-"` // that of the server's HA pairs, if imported series of a pair have it
-	Stopped                        bool   `json:"-"` // by an error, so Lost is not all that is missing
+	Paused                         time.Duration `json:",omitempty"` // of Took, for the server's disk space
+	ReplicaLabel                   string        `json:"-"`          // that of the server's HA pairs, if imported series of a pair have it
+	Stopped                        bool          `json:"-"`          // by an error, so Lost is not all that is missing
 }
 
 // LostTotal returns how much was lost.
@@ -74,6 +75,9 @@ func (r Report) WriteText(w io.Writer) error {
 	}
 	fmt.Fprintf(&s, "\n  requests    %d, %.1f MiB, %d sent again\n", r.Requests, float64(r.Bytes)/(1<<20), r.Retries)
 	fmt.Fprintf(&s, "  took        %s, %.0f samples/s\n", r.Took.Round(time.Millisecond), float64(r.Samples+r.Histograms)/max(r.Took.Seconds(), 1e-3))
+	if r.Paused > 0 {
+		fmt.Fprintf(&s, "  paused      %s of that time, for free space on the server's disk\n", r.Paused.Round(time.Millisecond))
+	}
 	if r.Unchecked != "" {
 		fmt.Fprintf(&s, "  unchecked   %s\n", r.Unchecked)
 	}

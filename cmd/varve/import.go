@@ -141,6 +141,7 @@ func (i *importer) bindSending(set *pflag.FlagSet) {
 	set.StringVar(&i.options.State, "state", "", "file that records the progress, so that the import can resume")
 	set.IntVar(&i.options.Connections, "connections", 2, "concurrent requests")
 	set.IntVar(&i.retries, "retries", 10, "attempts to send a request again after 429, 5xx or no response")
+	set.BoolVar(&i.options.Pace, "pace", true, "pause while the server frees disk space, and stop before its disk is full")
 	set.BoolVar(&i.json, "json", false, "report in JSON")
 	bindReach(set, &i.reach)
 }
