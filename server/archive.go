@@ -155,7 +155,11 @@ func (a *archiving) listUpload(ctx context.Context, change catalog.Change) error
 }
 
 func (a *archiving) awaited(tenant string, start, end int64) error {
-	for _, g := range a.gaps.Board().List().All() {
+	return awaitedAmong(a.gaps.Board().List().All(), tenant, start, end)
+}
+
+func awaitedAmong(listed []gap.Gap, tenant string, start, end int64) error {
+	for _, g := range listed {
 		// A shard that is away brings no samples to this one.
 		bringsSamples := g.Pending() && g.Cause != gap.Shard
 		// A correction goes on to older days, and has to delete there.

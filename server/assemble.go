@@ -109,6 +109,7 @@ func assembleSamples(ctx context.Context, b *base, later *circles) sampleParts {
 	stored := newSampleReads(b, keeper, outages)
 	kept := openUpkeep(ctx, b, keeper)
 	archived := newArchiving(b, keeper, kept)
+	space := newImportSpace(archived)
 	writes := newWriting(b, stored, keeper)
 	alerts := newAlerting(b, outages, writes.scraper)
 
@@ -129,10 +130,10 @@ func assembleSamples(ctx context.Context, b *base, later *circles) sampleParts {
 
 	// Rules and alerts come first, so that a reload reaches them before it waits for scrapes.
 	all := slices.Concat(part.List{listing}, sharing, part.List{
-		ruler.part(), alerts.part(b, ruler), samplesPart(b, writes, kept, ruler, queries),
+		ruler.part(), alerts.part(b, ruler), samplesPart(b, writes, space, ruler, queries),
 		writes.pairs.part(), routerPart(writes.appender.router), watchPart(b, outages, keeper, ruler, peers),
 		writes.pairs.appender.clock.part(),
-		queries.part(deleting), catchUpPart(b, catchUp), recording, pressurePart(b), archived.part(), archived.auditPart(),
+		queries.part(deleting), catchUpPart(b, catchUp), recording, pressurePart(b), archived.part(), archived.auditPart(), space.part(),
 	})
 	return sampleParts{
 		all: all, gaps: keeper, writes: writes, queries: queries, forwarder: forwarder, peers: peers, catchUp: catchUp,
@@ -141,8 +142,8 @@ func assembleSamples(ctx context.Context, b *base, later *circles) sampleParts {
 }
 
 // samplesPart takes samples in and keeps them.
-func samplesPart(b *base, writes *writing, kept upkeep, ruler *ruling, queries *querying) part.Part {
-	n := b.node
+func samplesPart(b *base, writes *writing, space *importSpace, ruler *ruling, queries *querying) part.Part {
+	n, kept := b.node, space.archived.kept
 	settings := settingsDoor{kept.retention, n, b.common}
 	return part.Part{
 		Name: "samples",
@@ -155,7 +156,7 @@ func samplesPart(b *base, writes *writing, kept upkeep, ruler *ruling, queries *
 			{Name: "pace", Run: n.runPace}, n.heapLimitJob(queries.engine), {Name: "shares", Run: b.memory.Run},
 		},
 		Routes: slices.Concat(settings.routes(), viewRoutes(b), []api.Route{
-			b.refusedRoute(), writableRoute(b, writes), overviewRoute(b, kept.retention, ruler),
+			b.refusedRoute(), writableRoute(b, writes), overviewRoute(b, kept.retention, ruler, space),
 		}),
 		Jobs: slices.Concat(kept.jobs, []part.Job{b.common.serveWork(ruler, queries.api)}, kept.following),
 		Reload: func(c config.Config) error {

@@ -1039,6 +1039,7 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/tenant'}
         - {name: due, in: query, schema: {type: boolean}, description: 'Measures the partitions of all shards. Without it, only limit and droppedBefore are set.'}
+        - {name: space, in: query, schema: {type: string, enum: [show, free]}, description: 'Returns allowedBytes instead, which an import may still write to the fullest disk, up to 1 GiB. At 0, obstacle says why, and free makes the nodes compact and upload old days. working is set until they are done.'}
       responses: *object
   /api/v1/gaps/import:
     post:

@@ -24,13 +24,18 @@ import (
 	"github.com/varve-db/varve/web/overview"
 )
 
-func overviewRoute(b *base, kept *retain.Retention, ruler *ruling) api.Route {
+func overviewRoute(b *base, kept *retain.Retention, ruler *ruling, space *importSpace) api.Route {
 	now := b.node.options.Now
 	from := ruleBackend{from: backend.Rules{DB: b.db, Engine: ruler.queries}, reads: ruler.from, local: ruler.localTenant}
 	o := &overview.Overview{
 		Turn: make(chan struct{}, 1), Labels: fmt.Sprintf("job=%q", self.Job), Instances: b.instances, Width: b.db.Width(),
 		Interval: b.config.SelfScrape.Interval, Uptime: func() time.Duration { return now().Sub(b.node.started) },
-		Measure: func() (overview.Disk, []float64, error) { return b.measureDisk(kept.Job.History().Policy) },
+		Measure: func() (overview.Disk, []float64, error) {
+			d, forecast, err := b.measureDisk(kept.Job.History().Policy)
+			measured, dueErr := space.measure()
+			d.Due, d.Paced = measured.Old, space.nodes.Own.Paces()
+			return d, forecast, cmp.Or(err, dueErr)
+		},
 		Query: func(ctx context.Context, expression string) (promql.Vector, []string, error) {
 			result, _, warnings, err := from.Query(ctx, series.DefaultTenant, expression, now())
 			return result, warnings, err

@@ -52,12 +52,9 @@ func (k settingsDoor) routes() []api.Route {
 	const settings = "/api/v1/admin/cluster/settings"
 	withBody := api.Route{Needs: api.Admin, Shared: true, BodyBytesMax: 1 << 20}
 	edges := func(ctx *fasthttp.RequestCtx) (any, *api.Refusal) { return k.Edges(front.CallerOf(ctx).Name), nil }
-	fit := api.Route{Needs: api.Write, Runs: api.AtLeader, BodyBytesMax: api.Bodyless}.ForRestricted().Accepting("due")
-	fit.Accepts = fit.Accepts.WithFilters() // A proxy may add them to each request of an import.
 	return []api.Route{
 		front.NodeStatus.On("GET", "/api/v1/status/retention", front.AnswerAPI(k.ServeStatus)),
 		front.TenantStatus.On("GET", "/api/v1/status/retention/edges", front.AnswerAPI(edges)),
-		fit.On("GET", "/api/v1/import/fit", front.AnswerAPI(k.ServeFit)),
 		withBody.On("POST", "/api/v1/admin/retention/dry_run", front.AnswerAPI(k.ServeDryRun)).At(api.AtLeader),
 		front.NodeStatus.On("GET", settings, k.show),
 		withBody.On("POST", settings, k.change).At(api.ByHandler),

@@ -80,6 +80,9 @@ type Disk struct {
 	Early bool `json:"early,omitempty"`
 	// Archives says that the node has an archive, and so refuses retention.size.
 	Archives bool `json:"-"`
+	// Due are the bytes of the days that are due for the archive. Paced says that an import follows their uploads.
+	Due   int64 `json:"-"`
+	Paced bool  `json:"-"`
 	// Droppable is what the shortest retention would free. RetentionHelps says that it would end the shortage.
 	Droppable      int64 `json:"-"`
 	RetentionHelps bool  `json:"retentionHelps,omitempty"`
@@ -182,7 +185,25 @@ func (o *Overview) disk(ctx context.Context) Disk {
 	trend.samples = forecast
 	// Without this figure the days decide, as on a node that does not scrape itself.
 	before, _ := o.value(ctx, fmt.Sprintf("max_over_time(varve_kv_free_bytes{$}[%s])", model.Duration(lately)), o.Instances()[0])
-	return d.foresee(trend).heed(before - float64(d.Free))
+	return d.foresee(trend).heed(before - float64(d.Free)).withUploads()
+}
+
+// withUploads corrects an outlook by the days that are about to leave. A lower retention would delete those.
+func (d Disk) withUploads() Disk {
+	hasSpace := d.Free+d.Due >= 2*d.Reserve
+	switch {
+	case d.Paced && hasSpace && d.Outlook == "fills":
+		d.Days, d.Early, d.RetentionHelps = 0, true, false
+		return d.says("unknown", "An import uses the free space, and pauses for uploads to the archive before the disk is full.")
+	case d.RetentionHelps && hasSpace && d.Due > d.Droppable/2:
+		d.RetentionHelps = false
+		d.Text += " " + d.dueText()
+	}
+	return d
+}
+
+func (d Disk) dueText() string {
+	return "Days that are due for the archive take about " + terminal.Bytes(uint64(d.Due)) + ". varve archive list says why they wait."
 }
 
 // lately is the time over which a sudden fall of the free space is measured.
@@ -218,6 +239,9 @@ func (d Disk) heed(fallen float64) Disk {
 func (d Disk) full() Disk {
 	lacking := max(d.Reserve-max(d.Free, 0), 1)
 	text := "The disk is full, and writes are refused. It lacks " + terminal.Bytes(uint64(lacking)) + ". "
+	if d.Due >= lacking {
+		return d.says("full", text+d.dueText())
+	}
 	old := terminal.Bytes(uint64(d.Droppable))
 	d.RetentionHelps = d.Droppable >= lacking
 	if d.RetentionHelps && d.Archives {
