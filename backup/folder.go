@@ -52,7 +52,7 @@ func (f *Folder) write(name string, content io.Reader, size int64) error {
 	if err != nil {
 		return err
 	}
-	n, err := io.Copy(file, content)
+	n, err := copyContent(file, content, size)
 	if err == nil && n != size {
 		err = fmt.Errorf("%w: %d bytes instead of %d", ErrCorrupt, n, size)
 	}

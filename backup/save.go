@@ -293,7 +293,7 @@ func (s *saving) upload(ctx context.Context, f File) error {
 	if err != nil {
 		return err
 	}
-	err = s.to.Put(ctx, f.object(), reader{ctx, checked(in, f)}, f.Size)
+	err = s.to.Put(ctx, f.object(), reader{ctx, s.checked(in, f)}, f.Size)
 	if err = errors.Join(err, in.Close()); err != nil {
 		return err
 	}
@@ -337,11 +337,18 @@ func open(ctx context.Context, from Repository, f File) (io.ReadCloser, error) {
 // sumOf returns the SHA-256 of what in holds, which must be size bytes.
 func sumOf(ctx context.Context, in io.Reader, size int64) (string, error) {
 	h := sha256.New()
-	n, err := io.Copy(h, reader{ctx, in})
+	n, err := copyContent(h, reader{ctx, in}, size)
 	if err == nil && n != size {
 		err = fmt.Errorf("%w: %d bytes instead of %d", ErrCorrupt, n, size)
 	}
 	return sumText(h), err
+}
+
+// copyContent is io.Copy for about size bytes, with fewer system calls for a large file.
+func copyContent(to io.Writer, from io.Reader, size int64) (int64, error) {
+	const bufferMin, bufferMax = 4 << 10, 256 << 10
+	// The wrapper hides a file's ReadFrom, which would use a buffer of its own.
+	return io.CopyBuffer(struct{ io.Writer }{to}, from, make([]byte, min(max(size, bufferMin), bufferMax)))
 }
 
 func sumText(h hash.Hash) string { return hex.EncodeToString(h.Sum(nil)) }

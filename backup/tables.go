@@ -20,6 +20,7 @@ import (
 
 	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/platform"
+	"github.com/varve-db/varve/internal/quicksum"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -30,6 +31,9 @@ import (
 //  3. The snapshot gets the sums, and Save names each table by its sum. A table that has rotted on disk
 //     meanwhile is so restored whole. The scrubber finds the damage on disk.
 //  4. An upload fails if what it reads has another sum.
+//
+// SHA-256 is most of a backup's CPU time, and a new table gets it twice: for its name, and when its object is read back.
+// Only the second pass proves that a restore will accept the object. So the upload between them compares a quick sum.
 
 const (
 	// sumsFile has the sums of the verified tables. It lies in the data folder, and in a snapshot, but in no backup.
@@ -114,6 +118,8 @@ type Tables struct {
 type soundTable struct {
 	File
 	Changed int64 `json:"changed"` // Unix nanoseconds
+	// Quick is the quicksum of the bytes that have the SHA-256, in hexadecimal. Older versions write none.
+	Quick string `json:"xxh128,omitempty"`
 }
 
 // NewTables returns the Tables of the store that is open in a folder.
@@ -183,8 +189,9 @@ func (t *Tables) sum(ctx context.Context, name string) (soundTable, error) {
 	if err != nil {
 		return soundTable{}, err
 	}
-	sum, err := sumOf(ctx, in, info.Size())
-	return soundTable{File{name, info.Size(), sum}, info.ModTime().UnixNano()}, err
+	quick := quicksum.New()
+	sum, err := sumOf(ctx, io.TeeReader(in, quick), info.Size())
+	return soundTable{File{name, info.Size(), sum}, info.ModTime().UnixNano(), sumText(quick)}, err
 }
 
 func writeSums(folder string, sound map[string]soundTable) error {
@@ -224,20 +231,27 @@ func readSums(folder fs.FS) (map[string]soundTable, error) {
 // checkedFile reads a file, and holds back its last bytes unless it has its sum. So no object gets a wrong content.
 type checkedFile struct {
 	in   io.Reader
-	want File
+	size int64
+	want string
 	sum  hash.Hash
 	read int64
 }
 
-func checked(in io.Reader, want File) *checkedFile {
-	return &checkedFile{in: in, want: want, sum: sha256.New()}
+// checked returns the content of f for its upload.
+func (s *saving) checked(in io.Reader, f File) *checkedFile {
+	table := s.sound[f.Path]
+	hasQuick := table.File == f && table.Quick != ""
+	if hasQuick && !s.options.Trust {
+		return &checkedFile{in: in, size: f.Size, want: table.Quick, sum: quicksum.New()}
+	}
+	return &checkedFile{in: in, size: f.Size, want: f.SHA256, sum: sha256.New()}
 }
 
 func (c *checkedFile) Read(p []byte) (int, error) {
 	n, err := c.in.Read(p)
 	c.sum.Write(p[:n])
 	c.read += int64(n)
-	if c.read >= c.want.Size && sumText(c.sum) != c.want.SHA256 {
+	if c.read >= c.size && sumText(c.sum) != c.want {
 		return 0, fmt.Errorf("%w: the file has changed on disk since it was verified, and the next backup verifies it again", ErrCorrupt)
 	}
 	return n, err

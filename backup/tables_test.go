@@ -154,6 +154,49 @@ func TestRottenTableIsNotUploadedUnderItsOldSum(t *testing.T) {
 	s.backUp("1.sst", 1)
 }
 
+// changeSums changes what the snapshot says of a table.
+func (s *textStore) changeSums(name string, change func(*soundTable)) {
+	sums, err := readSums(s)
+	s.must(err)
+	table := sums["store/"+name]
+	change(&table)
+	sums[table.Path] = table
+	s.must(writeSums(s.data, sums))
+}
+
+func TestUploadChecksATableOfAnOlderServer(t *testing.T) {
+	for content, want := range map[string]error{"new": nil, "nXw": ErrCorrupt} {
+		s := newTextStore(t)
+		s.write("3.sst", "new", 2)
+		s.verify()
+		s.changeSums("3.sst", func(table *soundTable) { table.Quick = "" })
+		s.write("3.sst", content, 2)
+		if err := s.save(); !errors.Is(err, want) {
+			t.Errorf("the backup of %q ends with %v", content, err)
+		}
+	}
+}
+
+func TestQuickSumDoesNotVouchForAWrongName(t *testing.T) {
+	for _, trust := range []bool{false, true} {
+		s := newTextStore(t)
+		s.write("3.sst", "new", 2)
+		s.verify()
+		s.changeSums("3.sst", func(table *soundTable) {
+			if table.Quick == "" {
+				t.Error("a verified table has no quick sum")
+			}
+			table.SHA256 = strings.Repeat("0", len(table.SHA256))
+		})
+		o := options(s.now.Add(time.Minute))
+		o.Trust = trust
+		if _, err := Save(t.Context(), os.DirFS(s.data), s.to, o); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("with trust %t the backup ends with %v", trust, err)
+		}
+		s.backUp("3.sst", 0)
+	}
+}
+
 func FuzzHeld(f *testing.F) {
 	f.Add("0123456789abcdef\r\nshort\n")
 	f.Fuzz(func(t *testing.T, text string) {
