@@ -2,9 +2,7 @@ package join
 
 import (
 	"bufio"
-	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,11 +17,12 @@ import (
 )
 
 // A copy of a store is one answer: a line with a beginning, then for each file a line
-// with a sentFile and, unless the other side holds it, its content and the 32 bytes of
-// its SHA-256. Lines are JSON. The checkpoint that is sent exists as long as the request.
+// with a sentFile and, unless the other side holds it, its content and its
+// checksum (sums.go). Lines are JSON. The checkpoint that is sent exists as long as the request.
 
 const (
 	chunkBytes   = 64 << 10
+	readBytes    = 256 << 10 // of a file at a time
 	filesMax     = 4 << 20
 	copyBytesMax = 256 << 20 // of a request, which lists files
 	writeMax     = time.Minute
@@ -40,6 +39,8 @@ type copyRequest struct {
 	Damaged bool `json:"damaged,omitempty"`
 	// Shortens says that it understands shortenedFile. Older versions do not.
 	Shortens bool `json:"shortens,omitempty"`
+	// Quick says that it understands quick sums. Older versions do not.
+	Quick bool `json:"quick,omitempty"`
 }
 
 // listedFile is a file of a store.
@@ -47,6 +48,7 @@ type listedFile struct {
 	Path   string `json:"path"` // with slashes, from the store's folder
 	Size   int64  `json:"size"`
 	SHA256 string `json:"sha256,omitempty"` // hexadecimal
+	Quick  string `json:"xxh128,omitempty"` // in place of SHA256
 	// Origin names a table at its source, which knows it again without reading it. Older versions give none.
 	Origin string `json:"origin,omitempty"`
 }
@@ -54,6 +56,7 @@ type listedFile struct {
 type beginning struct {
 	Files int   `json:"files"`
 	Bytes int64 `json:"bytes"`
+	Quick bool  `json:"quick,omitempty"` // the files end with quick sums
 }
 
 type sentFile struct {
@@ -128,8 +131,11 @@ func (n *Node) sendStore(ctx context.Context, w http.ResponseWriter, dir string,
 	for _, f := range request.Held {
 		held[f.Path] = f
 	}
-	s := &sending{ctx: ctx, node: n, control: http.NewResponseController(w), out: bufio.NewWriterSize(w, chunkBytes)}
-	if err := s.line(beginning{len(files), total}); err != nil {
+	s := &sending{
+		ctx: ctx, node: n, control: http.NewResponseController(w), out: bufio.NewWriterSize(w, chunkBytes),
+		quick: request.Quick, buffer: make([]byte, readBytes),
+	}
+	if err := s.line(beginning{len(files), total, s.quick}); err != nil {
 		return 0, err
 	}
 	verdict := func() error { return nil }
@@ -181,6 +187,8 @@ type sending struct {
 	node    *Node
 	control *http.ResponseController
 	out     *bufio.Writer
+	quick   bool
+	buffer  []byte
 	sent    int64
 }
 
@@ -219,16 +227,16 @@ func (s *sending) file(dir string, f, held listedFile) error {
 	if f.Origin != "" && held.Origin == f.Origin && held.Size == f.Size {
 		return s.line(sentFile{f.Path, f.Size, true, f.Origin})
 	}
-	if held.SHA256 != "" && held.Size == f.Size {
+	if held.sum() != "" && held.Size == f.Size {
 		// The reader waits meanwhile, and is to see the files before.
 		if err := s.out.Flush(); err != nil {
 			return err
 		}
-		sum, err := sumOf(s.ctx, path)
+		sum, err := sumOf(s.ctx, path, newSum(held.Quick != ""))
 		if err != nil {
 			return err
 		}
-		if sum == held.SHA256 {
+		if sum == held.sum() {
 			return s.line(sentFile{f.Path, f.Size, true, f.Origin})
 		}
 	}
@@ -240,29 +248,14 @@ func (s *sending) file(dir string, f, held listedFile) error {
 		return err
 	}
 	defer in.Close()
-	sum := sha256.New()
-	if _, err := io.CopyN(io.MultiWriter(s, sum), in, f.Size); err != nil {
+	sum := newSum(s.quick)
+	n, err := io.CopyBuffer(io.MultiWriter(s, sum), io.LimitReader(in, f.Size), s.buffer)
+	if err != nil {
 		return err
+	}
+	if n < f.Size {
+		return io.ErrUnexpectedEOF
 	}
 	_, err = s.Write(sum.Sum(nil))
 	return err
-}
-
-// sumOf returns the SHA-256 of a file, in hexadecimal.
-func sumOf(ctx context.Context, path string) (string, error) {
-	in, err := os.Open(path)
-	if err != nil {
-		return "", err
-	}
-	defer in.Close()
-	sum := sha256.New()
-	for {
-		_, err := io.CopyN(sum, in, 1<<20)
-		if err == io.EOF {
-			return fmt.Sprintf("%x", sum.Sum(nil)), nil
-		}
-		if err = cmp.Or(err, ctx.Err()); err != nil {
-			return "", err
-		}
-	}
 }

@@ -2,6 +2,7 @@ package join
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -125,6 +126,7 @@ func (c *copying) copy(ctx context.Context, source answer, request copyRequest) 
 	defer cancel(nil)
 	watch := time.AfterFunc(stalledMax, func() { cancel(fmt.Errorf("nothing came from %s for %s", from, stalledMax)) })
 	defer watch.Stop()
+	request.Quick = true
 	for _, f := range held {
 		request.Held = append(request.Held, f.listedFile)
 	}
@@ -215,7 +217,8 @@ func (c *copying) held(ctx context.Context, folders ...string) (map[string]heldF
 					c.node.progressed(Progress{Waiting: "the checksums of its old store, whose files it may use again"})
 				}
 				f = heldFile{listedFile: listedFile{Path: name, Size: info.Size()}, Changed: info.ModTime().UnixNano()}
-				if f.SHA256, err = sumOf(ctx, place); err != nil {
+				// Sources of all versions can compare a SHA-256.
+				if f.SHA256, err = sumOf(ctx, place, sha256.New()); err != nil {
 					return err
 				}
 			}
@@ -241,6 +244,8 @@ type receiving struct {
 	fits    func(bytes int64) error
 	stored  func(heldFile) error
 
+	quick                 bool
+	buffer                []byte
 	done, total, received int64
 }
 
@@ -256,6 +261,8 @@ func (r *receiving) run() error {
 		return err
 	}
 	r.total = b.Bytes
+	r.quick = b.Quick
+	r.buffer = make([]byte, chunkBytes)
 	r.advance(0, r.total)
 	wanted := map[string]bool{ledgerFile: true}
 	for range b.Files {
@@ -313,7 +320,7 @@ func (r *receiving) file(f sentFile) error {
 	if err != nil {
 		return err
 	}
-	sum := sha256.New()
+	sum := newSum(r.quick)
 	err = r.content(out, sum, f.Size)
 	if err == nil {
 		err = out.Sync()
@@ -321,13 +328,23 @@ func (r *receiving) file(f sentFile) error {
 	if err = errors.Join(err, out.Close()); err != nil {
 		return err
 	}
-	return r.stored(heldFile{listedFile: listedFile{f.Path, f.Size, fmt.Sprintf("%x", sum.Sum(nil)), f.Origin}})
+	listed := listedFile{Path: f.Path, Size: f.Size, Origin: f.Origin}
+	if text := fmt.Sprintf("%x", sum.Sum(nil)); r.quick {
+		listed.Quick = text
+	} else {
+		listed.SHA256 = text
+	}
+	return r.stored(heldFile{listedFile: listed})
 }
 
 func (r *receiving) content(out io.Writer, sum hash.Hash, size int64) error {
 	to := io.MultiWriter(out, sum)
 	for left := size; left > 0; {
-		n, err := io.CopyN(to, r.in, min(left, chunkBytes))
+		read, err := io.ReadFull(r.in, r.buffer[:min(left, chunkBytes)])
+		if err == nil {
+			_, err = to.Write(r.buffer[:read])
+		}
+		n := int64(read)
 		left -= n
 		r.done += n
 		r.received += n
@@ -339,11 +356,11 @@ func (r *receiving) content(out io.Writer, sum hash.Hash, size int64) error {
 			return err
 		}
 	}
-	var sent [sha256.Size]byte
-	if _, err := io.ReadFull(r.in, sent[:]); err != nil {
+	sent := make([]byte, sum.Size())
+	if _, err := io.ReadFull(r.in, sent); err != nil {
 		return err
 	}
-	if [sha256.Size]byte(sum.Sum(nil)) != sent {
+	if !bytes.Equal(sum.Sum(nil), sent) {
 		return fmt.Errorf("%w: its checksum is another one", wire.ErrCorrupt)
 	}
 	return nil
