@@ -22,7 +22,8 @@ type Account struct {
 	borrowed atomic.Int64 // of held, by Borrow
 	granted  atomic.Int64 // taken from the budget; written under its lock
 
-	request bool // it is of one
+	request bool                        // it is of one
+	slow    atomic.Pointer[slowRequest] // nil unless Slow was called
 
 	// Guarded by the budget's lock.
 	lasting bool // it takes no turn among the large ones
@@ -66,6 +67,7 @@ func (a *Account) Settle() {
 	b := a.use.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.endSlowLocked(a)
 	if a.lasting || a.closed {
 		return
 	}
@@ -241,6 +243,7 @@ func (a *Account) Close() {
 		return
 	}
 	a.closed = true
+	b.endSlowLocked(a)
 	b.borrowed -= a.borrowed.Swap(0)
 	if a.request {
 		a.use.accounts--

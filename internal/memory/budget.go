@@ -71,6 +71,8 @@ type Budget struct {
 	total atomic.Int64  // granted, for readers without the lock
 	grown chan struct{} // wakes Run
 
+	slowTurn chan struct{} // is full while a slow request has it
+
 	mu        sync.Mutex
 	last      uint64 // number of the account opened last
 	granted   int64  // to all accounts
@@ -85,7 +87,7 @@ type Budget struct {
 
 // New returns a budget of limit bytes.
 func New(limit int64, options Options) *Budget {
-	b := &Budget{limit: max(limit, 0), options: options.withDefaults(), grown: make(chan struct{}, 1)}
+	b := &Budget{limit: max(limit, 0), options: options.withDefaults(), grown: make(chan struct{}, 1), slowTurn: make(chan struct{}, 1)}
 	options.Pool.CountRequests(b.Bytes)
 	return b
 }

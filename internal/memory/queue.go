@@ -34,6 +34,9 @@ type waiter struct {
 
 // take grants a what it lacks, or waits until somebody has given it back.
 func (b *Budget) take(a *Account) error {
+	if err := b.awaitSlowTurn(a); err != nil {
+		return err
+	}
 	b.mu.Lock()
 	// A write that only the series keep out waits, since its sender would drop it as too large.
 	most, setting := b.limit, b.setting()
