@@ -106,6 +106,10 @@ func (v *evaluation) run(ctx context.Context, grid exec.Grid) (parser.Value, ann
 	preparing := v.timers.GetTimer(stats.QueryPreparationTime).Start()
 	q := v.newExecution()
 	q.PerStep = v.perStep
+	if admitted := admissionOf(ctx); admitted != nil {
+		admitted.onlyNewSteps.Store(grid.Start > v.grid.Start)
+		q.OneWorker = &admitted.oneWorker
+	}
 	op, stop, err := v.build(q, grid)
 	defer stop()
 	preparing.Stop()

@@ -18,8 +18,8 @@
 // is behind the interfaces in source.go; server/local has them for tsdb.
 // Concurrency: an Engine's methods may be called together; a Result belongs to
 // one goroutine.
-// Invariant: a query that runs holds exactly one slot, and gives it back before
-// its result is written to a client.
+// Invariant: a query that runs holds one slot, or slots for archived days (archivegate.go). It gives them back
+// before its result is written to a client.
 // Read engine.go first, then columnar.go, gate.go and budget.go; push.go for what
 // shards evaluate.
 package query

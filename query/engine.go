@@ -49,6 +49,7 @@ func New(options Options) *Engine {
 	e.gate = newGate(max(o.ConcurrentMax, 1), max(o.QueueMax, 0), o.QueueWait)
 	e.streams = newGate(max(o.ConcurrentMax/2, 1), max(o.QueueMax, 0), o.QueueWait)
 	e.pushed = newGate(max(o.ConcurrentMax, 1), max(o.QueueMax, 0), o.QueueWait)
+	e.gate.archive, e.streams.archive = newArchiveGate(e.gate, false), newArchiveGate(e.streams, true)
 	e.metrics = newMetrics(o.Registerer, e.gate, max(o.ConcurrentMax, 1))
 	if e.memory = o.MemoryUse; e.memory == nil {
 		e.memory = o.Memory.Use("queries")
@@ -377,7 +378,8 @@ func (e *Engine) admit(ctx context.Context, g *gate, timeout time.Duration, budg
 		return nil, nil, err
 	}
 	budget.memory.Until(ctx.Done())
-	return ctx, func() { cancel(); g.leave() }, nil
+	admitted := &admission{Context: ctx, gate: g, budget: budget, metrics: e.metrics}
+	return admitted, func() { cancel(); admitted.leave() }, nil
 }
 
 // parse parses PromQL within the limits on its text.

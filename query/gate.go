@@ -20,6 +20,7 @@ type gate struct {
 	waiting    atomic.Int64
 	waitersMax int64
 	wait       time.Duration
+	archive    *archiveGate // takes over the requests that read archived days
 }
 
 func newGate(running, waiters int, wait time.Duration) *gate {

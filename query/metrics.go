@@ -47,11 +47,20 @@ func newMetrics(registerer prometheus.Registerer, g *gate, slots int) *metrics {
 		"Queries that hold a slot or wait for one.", func() float64 { return float64(g.running()) + float64(g.waiting.Load()) })
 	with.GaugeFunc("prometheus_engine_queries_concurrent_max", "Queries that may run at once.", func() float64 { return float64(slots) })
 	with.GaugeFunc("varve_query_queue_length", "Queries that wait for a slot.", func() float64 { return float64(g.waiting.Load()) })
+	with.GaugeFunc("varve_query_archive_active",
+		"Queries that hold slots for archived days.", func() float64 { return float64(g.archive.inside.Load()) })
+	with.GaugeFunc("varve_query_archive_queue_length",
+		"Queries that wait for slots for archived days.", func() float64 { return float64(g.archive.waiting()) })
 	return m
 }
 
 func (m *metrics) queued(waited time.Duration, err error) {
 	m.queueSeconds.Observe(waited.Seconds())
+	m.reject(err)
+}
+
+// reject counts a query that has got no slot, unless err is nil.
+func (m *metrics) reject(err error) {
 	var canceled promql.ErrQueryCanceled
 	switch {
 	case err == nil:

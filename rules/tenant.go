@@ -12,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/internal/yield"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/rules/rows"
 	"github.com/varve-db/varve/series"
@@ -88,7 +89,7 @@ func newTenant(env *environment, id series.TenantID) *tenant {
 }
 
 // query waits for a slot of the tenant, then for one of the node. So one tenant's slow rules
-// leave room for the others.
+// leave room for the others. A query of archived days gives both back early.
 func (t *tenant) query(ctx context.Context, text string, at time.Time, lookback time.Duration) (a Answer, err error) {
 	// A stored rule runs again after a restart, so its panic would keep the node down.
 	defer func() {
@@ -101,7 +102,9 @@ func (t *tenant) query(ctx context.Context, text string, at time.Time, lookback 
 		if !sleep.Lock(ctx, slots) {
 			return a, ctx.Err()
 		}
-		defer func() { <-slots }()
+		var release func()
+		ctx, release = yield.With(ctx, func() { <-slots })
+		defer release()
 	}
 	if gather := t.env.Gaps.Gather; gather != nil {
 		a, err = gather(ctx, t.id, text, at, lookback)

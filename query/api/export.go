@@ -49,11 +49,12 @@ func (a *API) export(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	_, budget, leave, err := a.deps.Engine.AdmitStream(ctx)
+	admitted, budget, leave, err := a.deps.Engine.AdmitStream(ctx)
 	if err != nil {
 		return err
 	}
 	c.atEnd(leave)
+	ctx = query.WithAdmission(ctx, admitted)
 	e.ended = c.goesOnYielding(ctx)
 	budget = budget.StreamingWithin(0, int64(a.options.ListMax))
 	q, err := query.Limited(c.from.Queryable, budget).Querier(milliseconds(l.start), milliseconds(l.end))

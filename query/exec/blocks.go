@@ -172,6 +172,9 @@ func (q *Query) runHeld(ctx context.Context, of rowsOf, each Each, sink Sink) er
 
 // runRowsWith is runRows with workers borrowed from slots.
 func (q *Query) runRowsWith(ctx context.Context, slots *Slots, of rowsOf, each Each, sink Sink) error {
+	if q.OneWorker != nil && q.OneWorker.Load() {
+		slots = nil
+	}
 	n := of.n
 	rows := blockRows(n, of.steps)
 	blocks := (n + rows - 1) / rows

@@ -40,6 +40,8 @@ type Query struct {
 	Memory     *memory.Account
 	// Extra lends the worker slots of the process; nil means one worker.
 	Extra *Slots
+	// OneWorker may be nil. While it is true, one worker computes the rows.
+	OneWorker *atomic.Bool
 	// PerStep, if it is not nil, counts the samples that each step of the query's
 	// own grid looks at.
 	PerStep []int64

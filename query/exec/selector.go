@@ -2,11 +2,13 @@ package exec
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"time"
 
 	"github.com/prometheus/prometheus/model/value"
+	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/varve-db/varve/chunks"
@@ -82,7 +84,8 @@ func (s *selection) open(ctx context.Context) ([]Series, error) {
 // storageError words an error of storage as Prometheus's engine does, and the end
 // of a context too.
 func storageError(ctx context.Context, err error) error {
-	if end := ended(ctx); end != nil {
+	_, namesPhase := errors.AsType[promql.ErrQueryTimeout](err) // Storage knows where the query has waited.
+	if end := ended(ctx); end != nil && !namesPhase {
 		return end
 	}
 	return fmt.Errorf("expanding series: %w", err)
