@@ -64,7 +64,7 @@ func (b *base) archiveCacheLimit() func() int64 {
 func (a *archiveBase) tidy(ctx context.Context) error {
 	const interval = 10 * time.Second
 	for range sleep.Ticks(ctx, interval) {
-		if a.reads.CachedBytes() > 0 {
+		if !a.reads.Unused() {
 			a.reads.Tidy(a.catalog.Snapshot().All())
 		}
 	}

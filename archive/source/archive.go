@@ -30,12 +30,14 @@ type Options struct {
 	// Dir is the folder for downloads, and CacheBytes returns how much it may hold now.
 	Dir        string
 	CacheBytes func() int64
-	// Memory is charged for the decoded pages that are kept. It may be nil.
+	// Memory is charged for the decoded pages that are kept, and for the buffer. It may be nil.
 	Memory *memory.Use
 	// Local is the node's database. Layers use its lifetimes and caches.
 	Local read.Opener
 	// Columns adapts a querier to the executor.
 	Columns func(*read.Querier) exec.Querier
+	// Corrupt, if it is not nil, gets the bytes at an offset of an object that have failed their check in each download.
+	Corrupt func(name string, offset int64, content []byte)
 }
 
 const (
@@ -49,10 +51,11 @@ const (
 type Archive struct {
 	options Options
 	files   files
+	buffer  *buffer
 	decoder piece.Decoder
 	decoded *memory.Cache[pageKey, *piece.Page]
 	flight  *semaphore.Weighted
-	away    atomic.Pointer[error] // the latest error that was about the whole bucket
+	away    atomic.Pointer[error] // the latest error that was about the whole bucket; nil after a download
 
 	mu      sync.Mutex
 	objects map[string]*object // by name
@@ -68,7 +71,8 @@ type object struct {
 	catalog.Object
 	id       block.ID // without a tenant
 	root     atomic.Pointer[piece.Ref]
-	turn     *semaphore.Weighted // to download, so that the panels of a dashboard share their pages
+	rootPage atomic.Pointer[piece.Page] // has a row for about 100 MB of the object
+	turn     *semaphore.Weighted        // to download, so that the panels of a dashboard share their pages
 	unlisted atomic.Bool
 	presence atomic.Pointer[presence]
 }
@@ -83,6 +87,7 @@ func Open(o Options) (*Archive, error) {
 	a := &Archive{
 		options: o, files: files{dir: o.Dir, limit: o.CacheBytes, of: map[*object][]*file{}}, objects: map[string]*object{},
 		decoded: memory.NewCache[pageKey, *piece.Page](decodedBytes), flight: semaphore.NewWeighted(flightBytes),
+		buffer: newBuffer(o.Memory),
 	}
 	a.decoded.ChargeTo(o.Memory)
 	return a, a.files.empty()
@@ -91,6 +96,7 @@ func Open(o Options) (*Archive, error) {
 // Close gives back the memory and the disk space of the caches.
 func (a *Archive) Close() error {
 	a.decoded.ChargeTo(nil)
+	a.buffer.account.Close()
 	return a.files.empty()
 }
 
@@ -112,6 +118,14 @@ func (a *Archive) Tidy(listed []catalog.Piece) {
 	a.mu.Unlock()
 	a.decoded.DropFunc(func(key pageKey) bool { return key.object.unlisted.Load() })
 	a.files.tidy()
+	a.buffer.tidy()
+}
+
+// Unused reports whether no query has met a listed object, so that Tidy has nothing to do.
+func (a *Archive) Unused() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.objects) == 0 && a.CachedBytes() == 0
 }
 
 // CachedBytes returns the disk space of the downloads.
@@ -132,6 +146,8 @@ type span struct{ from, to int64 }
 
 func (s span) size() int64 { return s.to - s.from }
 
+func (s span) includes(other span) bool { return s.from <= other.from && other.to <= s.to }
+
 var errNoBucket = errors.New("archive.to is not set on this node")
 
 // acquire waits for other downloads. If one has found the bucket away meanwhile, it fails too: else the queries of a
@@ -141,7 +157,7 @@ func (a *Archive) acquire(ctx context.Context, s *semaphore.Weighted, n int64) e
 	if err := s.Acquire(ctx, n); err != nil {
 		return err
 	}
-	if away := a.away.Load(); away != before {
+	if away := a.away.Load(); away != nil && away != before {
 		s.Release(n)
 		return *away
 	}
@@ -169,6 +185,7 @@ func (a *Archive) download(ctx context.Context, o *object, s span) ([]byte, erro
 	if int64(len(b)) != s.size() {
 		return nil, fmt.Errorf("the bucket has returned %d of %d bytes", len(b), s.size())
 	}
-	a.files.put(o, s, b)
+	a.away.Store(nil)
+	a.keep(o, s, b)
 	return b, nil
 }

@@ -19,10 +19,11 @@ const fileBytesMin = 32 << 10
 // files keeps downloaded ranges, each in a file. The least recently used one goes first. A file that cannot be
 // written or read is only a miss, and readers check all that they get.
 type files struct {
-	dir    string
-	limit  func() int64
-	bytes  atomic.Int64
-	serial atomic.Uint64
+	dir        string
+	limit      func() int64
+	bytes      atomic.Int64
+	serial     atomic.Uint64
+	unwritable atomic.Bool // the last write has failed
 
 	mu    sync.Mutex
 	of    map[*object][]*file
@@ -45,7 +46,7 @@ func (c *files) find(o *object, s span) *file {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, f := range c.of[o] {
-		if f.from <= s.from && s.to <= f.to {
+		if f.includes(s) {
 			c.order.MoveToFront(f.place)
 			return f
 		}
@@ -83,7 +84,9 @@ func (c *files) put(o *object, s span, b []byte) {
 		return
 	}
 	f := &file{span: s, object: o, number: c.serial.Add(1)}
-	if os.MkdirAll(c.dir, 0o700) != nil || os.WriteFile(c.path(f), b, 0o600) != nil {
+	err := errors.Join(os.MkdirAll(c.dir, 0o700), os.WriteFile(c.path(f), b, 0o600))
+	c.unwritable.Store(err != nil)
+	if err != nil {
 		_ = os.Remove(c.path(f)) // It may not exist.
 		return
 	}

@@ -2,14 +2,15 @@ package source
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
+	"sort"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/varve-db/varve/archive/piece"
 	"github.com/varve-db/varve/index"
+	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/read"
 )
@@ -17,92 +18,164 @@ import (
 const (
 	// directory stands for all behind an object's rows, as if it were a family.
 	directory = 0
-	// One GET takes pages up to nearBytes apart. If that needs more than runsMax GETs, it bridges farBytes.
-	nearBytes = 256 << 10
-	farBytes  = 4 << 20
-	runsMax   = 2
-	getBytes  = 8 << 20
+	// wholeDirectoryBytes is up to which size a lost directory is downloaded whole again.
+	wholeDirectoryBytes = 64 << 10
+	// spanBytes is what a page takes in a plan.
+	spanBytes = 16
 )
 
 // expectation is an announced read.
 type expectation struct {
 	read.Expected
-	fetched []byte // families, guarded by the request's turn
+	pages map[familyOf][]span // that are foreseen; guarded by the request's turn
 }
 
-// plan runs a round for each expected read of an object that lacks a page of a family.
-func (r *request) plan(ctx context.Context, o *object, family byte) error {
-	if err := r.turn.Acquire(ctx, 1); err != nil {
+// dayPages is ascending pages of one object.
+type dayPages struct {
+	generation block.Generation
+	object     *object
+	pages      []span
+}
+
+// search returns the index of the first page that ends after s begins, and whether that page includes s.
+func (d dayPages) search(s span) (int, bool) {
+	i := sort.Search(len(d.pages), func(i int) bool { return d.pages[i].to > s.from })
+	return i, i < len(d.pages) && d.pages[i].includes(s)
+}
+
+// after returns the index behind a page. For a page of another read it returns 0.
+func (d dayPages) after(s span) int {
+	if i, found := d.search(s); found && s.size() > 0 {
+		return i + 1
+	}
+	return 0
+}
+
+// plan runs a round for the expected read that a missed page belongs to, if there is one.
+func (l loader) plan(m miss) error {
+	if err := l.enter(l.ctx, false); err != nil { // The space may have shrunk since the selection began.
 		return err
 	}
-	defer r.turn.Release(1)
-	r.mu.Lock()
-	expected := r.expected
-	r.mu.Unlock()
-	for _, e := range expected {
-		i := slices.IndexFunc(e.Generations, func(g block.Generation) bool { return g.ID.Generation == o.id.Generation })
-		if i < 0 || slices.Contains(e.fetched, family) {
-			continue
-		}
-		generations := e.Generations
-		if e.IndexOnly && family != directory && !block.IsIndex(family) {
-			generations = generations[i : i+1]
-		} else {
-			e.fetched = append(e.fetched, family)
-		}
-		if err := r.round(ctx, e, generations, family); err != nil {
-			return err
-		}
+	if err := l.turn.Acquire(l.ctx, 1); err != nil {
+		return err
 	}
-	return nil
+	defer l.turn.Release(1)
+	if l.archive.has(l.archive.space(), m.object, m.page) { // Another worker's round has brought it.
+		return nil
+	}
+	e, generations, err := l.readOf(m)
+	if e == nil {
+		return err
+	}
+	days, err := l.pagesOf(e, generations, m.family)
+	if err != nil {
+		return err
+	}
+	return l.runRound(m, days)
 }
 
-// hasRoom reports whether a round may download more. Beyond half of the cache it might push out its own pages.
-func (r *request) hasRoom(bytes int64) bool { return r.planned.Add(bytes) < r.archive.files.limit()/2 }
+// readOf returns an expected read that visits a missed page, and the generations in which it reads that family. It takes
+// the read with the most days, and of these the one with the fewest pages, for which a wrong guess costs least.
+func (l loader) readOf(m miss) (best *expectation, generations []block.Generation, _ error) {
+	l.mu.Lock()
+	expected := l.expected
+	l.mu.Unlock()
+	fewest := 0
+	for _, e := range slices.Backward(expected) {
+		all := e.Generations
+		i := slices.IndexFunc(all, func(g block.Generation) bool { return g.ID.Generation == m.object.id.Generation })
+		if i < 0 {
+			continue
+		}
+		own := all[i : i+1]
+		if e.IndexOnly && m.family != directory && !block.IsIndex(m.family) {
+			all = own
+		}
+		days, err := l.pagesOf(e, own, m.family)
+		if err != nil {
+			return nil, nil, err
+		}
+		_, visits := days[0].search(m.page)
+		if visits && cmp.Or(len(all)-len(generations), fewest-len(days[0].pages)) > 0 {
+			best, generations, fewest = e, all, len(days[0].pages)
+		}
+	}
+	return best, generations, nil
+}
 
-// round fetches what a read needs of one family in some generations.
-func (r *request) round(ctx context.Context, e *expectation, generations []block.Generation, family byte) error {
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(getsMax)
+// pagesOf returns the pages of a family that a read will visit in each of some generations.
+func (l loader) pagesOf(e *expectation, generations []block.Generation, family byte) ([]dayPages, error) {
+	var unknown []dayPages
 	for _, g := range generations {
-		if ctx.Err() != nil || r.err() != nil || !r.hasRoom(0) {
-			break
+		at := familyOf{l.objects[g.ID.Generation], family}
+		if family == directory {
+			e.pages[at] = []span{l.directoryOf(at.object)}
+		} else if _, known := e.pages[at]; !known {
+			unknown = append(unknown, dayPages{generation: g, object: at.object})
 		}
-		l := loader{request: r, ctx: ctx, object: r.objects[g.ID.Generation]}
-		wanted := block.Wanted{
-			Matchers: index.PrepareUntil(ctx.Err, e.Matchers), Others: index.Prepare(e.Policies), Labels: e.Labels, Names: e.Names,
-		}
+	}
+	err := l.eachDay(unknown, func(l loader, d *dayPages) (err error) {
+		d.pages, err = l.foresee(e, d.generation, family)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	var bytes int64
+	for _, d := range unknown {
+		e.pages[familyOf{d.object, family}] = d.pages
+		bytes += int64(cap(d.pages)) * spanBytes
+	}
+	days := make([]dayPages, len(generations))
+	for i, g := range generations {
+		o := l.objects[g.ID.Generation]
+		days[i] = dayPages{g, o, e.pages[familyOf{o, family}]}
+	}
+	return days, series.NewLease(l.ctx).Borrow(bytes)
+}
+
+// directoryOf returns the whole directory of an object, or of a large one the page that the request has come to.
+func (l loader) directoryOf(o *object) span {
+	whole, last := span{o.Trailer, o.Size}, l.progress.position(familyOf{o, directory}).page
+	if whole.size() > wholeDirectoryBytes && last.size() > 0 && o.rootPage.Load() != nil {
+		return last
+	}
+	return whole
+}
+
+// eachDay calls work for many days at once. An error ends the request.
+func (l loader) eachDay(days []dayPages, work func(loader, *dayPages) error) error {
+	group, ctx := errgroup.WithContext(l.ctx)
+	group.SetLimit(getsMax)
+	for i := 0; i < len(days) && ctx.Err() == nil && l.err() == nil; i++ {
 		group.Go(func() (err error) {
 			defer func() {
 				if failure := recover(); failure != nil { // Only the request's own goroutine is guarded.
 					err = fmt.Errorf("panic: %v", failure)
 				}
 				if err != nil {
-					err = r.fail(ctx, l.object, err)
+					err = l.fail(ctx, days[i].object, err)
 				}
 			}()
-			pages, err := l.foresee(g, wanted, family)
-			if err != nil {
-				return err
-			}
-			return l.fetch(pages)
+			return work(loader{request: l.request, ctx: ctx, object: days[i].object}, &days[i])
 		})
 	}
-	return group.Wait()
+	return cmp.Or(group.Wait(), l.err(), l.ctx.Err())
 }
 
-// foresee returns the pages of a family that a read will visit.
-func (l loader) foresee(g block.Generation, wanted block.Wanted, family byte) ([]span, error) {
-	if family == directory {
-		return []span{{l.object.Trailer, l.object.Size}}, nil
-	}
+// foresee returns the pages of a family that a read will visit, in their order.
+func (l loader) foresee(e *expectation, g block.Generation, family byte) ([]span, error) {
 	rows, err := l.rows(g.ID)
 	if err != nil {
 		return nil, err
 	}
+	wanted := block.Wanted{
+		Matchers: index.PrepareUntil(l.ctx.Err, e.Matchers), Others: index.Prepare(e.Policies), Labels: e.Labels, Names: e.Names,
+	}
 	list := pageList{rows: rows}
 	err = block.NewReader(rows, g).Foresee(wanted, family, &list)
-	return list.pages, cmp.Or(list.err, err)
+	slices.SortFunc(list.pages, func(a, b span) int { return cmp.Compare(a.from, b.from) })
+	return slices.Clone(slices.Compact(list.pages)), cmp.Or(list.err, err)
 }
 
 // pageList implements block.Pages.
@@ -119,42 +192,4 @@ func (p *pageList) Want(key []byte) []byte {
 	}
 	p.pages = append(p.pages, span{at.Offset, at.End()})
 	return last
-}
-
-// fetch downloads those of some pages that no file has.
-func (l loader) fetch(pages []span) error {
-	if err := l.archive.acquire(l.ctx, l.object.turn, 1); err != nil {
-		return err
-	}
-	defer l.object.turn.Release(1)
-	pages = slices.DeleteFunc(pages, func(s span) bool { return l.archive.files.find(l.object, s) != nil })
-	slices.SortFunc(pages, func(a, b span) int { return cmp.Compare(a.from, b.from) })
-	runs := joinSpans(pages, nearBytes)
-	if len(runs) > runsMax {
-		runs = joinSpans(pages, farBytes)
-	}
-	group, ctx := errgroup.WithContext(l.ctx)
-	group.SetLimit(flightBytes / getBytes)
-	for _, run := range runs {
-		if !l.hasRoom(run.cost()) {
-			break
-		}
-		group.Go(func() error {
-			_, err := l.archive.download(ctx, l.object, run)
-			return err
-		})
-	}
-	return group.Wait()
-}
-
-// joinSpans joins ascending pages that are at most gap apart.
-func joinSpans(pages []span, gap int64) (runs []span) {
-	for _, page := range pages {
-		if last := len(runs) - 1; last >= 0 && page.from-runs[last].to <= gap && page.to-runs[last].from <= getBytes {
-			runs[last].to = page.to
-		} else {
-			runs = append(runs, page)
-		}
-	}
-	return runs
 }

@@ -19,10 +19,11 @@ import (
 )
 
 func joinQueriers(live storage.Querier, layers []*read.Querier) storage.Querier {
-	parts := []storage.Querier{part{live}}
+	var parts []storage.Querier
 	for _, layer := range layers {
 		parts = append(parts, part{layer})
 	}
+	parts = append(parts, part{live}) // It selects last: see selectIn.
 	return storage.NewMergeQuerier(parts, nil, merge.Versions)
 }
 

@@ -3,6 +3,7 @@ package source
 import (
 	"context"
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -67,9 +68,10 @@ func (v *views) SelectWindows(ctx context.Context, read exec.WindowRead, ms []*l
 	return all, query.ChargeUnion(ctx, all.Len())
 }
 
-// selectIn returns the selections that are not empty.
+// selectIn returns the selections that are not empty. The layers select first, so a query waits for its slots for
+// archived days before it holds the live series.
 func selectIn[S merge.List](v *views, in func(windowed) (S, error)) (parts []merge.Part[S], _ error) {
-	for _, part := range v.parts {
+	for _, part := range slices.Backward(v.parts) {
 		selected, err := in(part)
 		if err != nil {
 			return nil, err
@@ -78,6 +80,7 @@ func selectIn[S merge.List](v *views, in func(windowed) (S, error)) (parts []mer
 			parts = append(parts, merge.Part[S]{Selection: selected})
 		}
 	}
+	slices.Reverse(parts)
 	return parts, nil
 }
 
