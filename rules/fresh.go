@@ -215,7 +215,8 @@ func (s *survey) lastBeforeStart(ctx context.Context, matchers []*labels.Matcher
 			return s.start, nil
 		}
 		found := false
-		err := s.tenant.eachSeries(ctx, matchers, s.start-next.Milliseconds(), s.start-empty.Milliseconds()-1, func(_ labels.Labels, it chunkenc.Iterator) bool {
+		within := &storage.SelectHints{Start: s.start - next.Milliseconds(), End: s.start - empty.Milliseconds() - 1}
+		err := eachSeriesIn(ctx, s.tenant.localDays(), matchers, within, func(_ labels.Labels, it chunkenc.Iterator) bool {
 			found = it.Next() != chunkenc.ValNone
 			return !found
 		})
@@ -231,14 +232,29 @@ func (s *survey) lastBeforeStart(ctx context.Context, matchers []*labels.Matcher
 	return s.start - filled.Milliseconds(), nil
 }
 
+// localDays returns the samples without archived days. The search for an outage goes back for weeks, and must not make
+// a rule on recent samples wait for a bucket.
+func (t *tenant) localDays() storage.Queryable {
+	if archiving, ok := t.env.backend.(Archiving); ok {
+		return archiving.LocalDays(t.id)
+	}
+	return t.env.backend.Queryable(t.id)
+}
+
 // eachSeries visits the series of a selector in a span of time, until visit returns false.
 func (t *tenant) eachSeries(ctx context.Context, matchers []*labels.Matcher, from, to int64, visit func(labels.Labels, chunkenc.Iterator) bool) (err error) {
-	q, err := t.env.backend.Queryable(t.id).Querier(from, to)
+	return eachSeriesIn(ctx, t.env.backend.Queryable(t.id), matchers, &storage.SelectHints{Start: from, End: to}, visit)
+}
+
+func eachSeriesIn(ctx context.Context, from storage.Queryable, matchers []*labels.Matcher, within *storage.SelectHints,
+	visit func(labels.Labels, chunkenc.Iterator) bool,
+) (err error) {
+	q, err := from.Querier(within.Start, within.End)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, q.Close()) }()
-	set := q.Select(ctx, false, &storage.SelectHints{Start: from, End: to}, matchers...)
+	set := q.Select(ctx, false, within, matchers...)
 	var it chunkenc.Iterator
 	for set.Next() {
 		it = set.At().Iterator(it)
@@ -258,7 +274,7 @@ func (t *tenant) hadOutage(ctx context.Context) bool {
 		return t.outage
 	}
 	t.outageKnown = true
-	q, err := t.env.backend.Queryable(t.id).Querier(t.started().Add(-outageMax).UnixMilli(), t.started().UnixMilli()-1)
+	q, err := t.localDays().Querier(t.started().Add(-outageMax).UnixMilli(), t.started().UnixMilli()-1)
 	if err != nil {
 		return false
 	}

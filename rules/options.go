@@ -44,6 +44,12 @@ type Backend interface {
 	Queryable(tenant series.TenantID) storage.Queryable
 }
 
+// Archiving is a Backend that may have old days in a bucket.
+type Archiving interface {
+	// LocalDays is Queryable without those days.
+	LocalDays(tenant series.TenantID) storage.Queryable
+}
+
 // Settings are what a reload may change.
 type Settings struct {
 	// Files are the patterns of the default tenant's rule files.

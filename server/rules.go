@@ -177,9 +177,18 @@ func (b ruleBackend) Append(ctx context.Context, id series.TenantID, batch *seri
 
 // Queryable implements rules.Backend.
 func (b ruleBackend) Queryable(id series.TenantID) storage.Queryable {
+	return b.samples(id, b.reads.queryable)
+}
+
+// LocalDays implements rules.Archiving.
+func (b ruleBackend) LocalDays(id series.TenantID) storage.Queryable {
+	return b.samples(id, b.reads.localDays)
+}
+
+func (b ruleBackend) samples(id series.TenantID, of func(series.TenantID) storage.Queryable) storage.Queryable {
 	id, err := b.local(id)
 	if err != nil {
 		return storage.QueryableFunc(func(int64, int64) (storage.Querier, error) { return nil, err })
 	}
-	return b.reads.queryable(id)
+	return of(id)
 }

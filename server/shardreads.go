@@ -139,15 +139,20 @@ func (r *sampleReads) gather(ctx context.Context, id series.TenantID, partial bo
 
 // queryable returns a tenant's samples for a reader that cannot start again.
 func (r *sampleReads) queryable(id series.TenantID) storage.Queryable {
+	return r.archived(id).Queryable(r.localDays(id))
+}
+
+// localDays is queryable without the archive.
+func (r *sampleReads) localDays(id series.TenantID) storage.Queryable {
 	return storage.QueryableFunc(func(mint, maxt int64) (storage.Querier, error) {
-		if q, err := r.archived(id).Queryable(read.NewQueryable(r, id)).Querier(mint, maxt); !errors.Is(err, api.ErrSourceChanged) {
+		if q, err := read.NewQueryable(r, id).Querier(mint, maxt); !errors.Is(err, api.ErrSourceChanged) {
 			return q, err
 		}
 		name, err := r.tenantName(id)
 		if err != nil {
 			return nil, err
 		}
-		return r.archived(id).Queryable(r.spread.Queryable(name)).Querier(mint, maxt)
+		return r.spread.Queryable(name).Querier(mint, maxt)
 	})
 }
 

@@ -3,6 +3,7 @@ package shardtest
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -16,7 +17,12 @@ func TestLocalDaysDoNotWaitForTheBucket(t *testing.T) {
 	for name, shards := range map[string][]int{"a node": nil, "two shards": {1, 1}} {
 		t.Run(name, func(t *testing.T) {
 			withArchive(t, layout{shards: shards, reference: true, flags: flags}, func(f *fleet, s3 *s3test.Server) {
-				nodes := []int{1, 2}[:max(len(shards), 1)]
+				nodes := []int{1}
+				if shards != nil {
+					nodes = append(nodes, 2)
+					f.share(false)
+					f.awaitMoves()
+				}
 				f.write(1, hourlyLines("old", 20, pastDay(10))+hourlyLines("old", 20, pastDay(1)))
 				f.finishDays(nodes...)
 				f.awaitDrops(1, nodes...)
@@ -47,7 +53,9 @@ func TestLocalDaysDoNotWaitForTheBucket(t *testing.T) {
 				for _, path := range []string{instant("old[12h]", pastDay(0)), "/api/v1/export?" + within, "/api/v1/labels?" + within} {
 					f.same(1, path)
 				}
-				f.contains("the rule on local days", f.get(1, "/federate?match[]=quick"), " 7 ")
+				if got := f.get(1, instant("quick", time.Now())); !strings.Contains(got.body, `"7"`) {
+					f.t.Errorf("the rule on local days has recorded %s; the rules are %s", got, f.get(1, "/api/v1/rules"))
+				}
 				f.contains("the queue", f.get(1, "/metrics"), "varve_query_archive_active 1\n", "varve_query_archive_queue_length 6\n")
 			})
 		})
