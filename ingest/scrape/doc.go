@@ -15,6 +15,7 @@
 //
 // A scrape compares the page with the previous one and reads only the values; new lines go through
 // Prometheus's parser (ADR 0036). A target keeps hashes of its lines, and its labels compressed (ADR 0139).
+// protobuf.go does the same for protobuf. A repeated page does not bring the exemplars that are stored already.
 //
 // Above: server, which reads the file and wires the storage. Below: Prometheus's
 // discovery, relabelling and parsers, series for the batch; the storage is an Appender to
@@ -31,4 +32,6 @@
 //
 // FuzzLoopAgainstPrometheus holds the loop to Prometheus's own. VARVE_SCRAPE_SEEDS=1000
 // runs TestLoopsAgreeWithPrometheus for longer; do that when Prometheus is upgraded.
+// It also lengthens the tests on pages of client_golang, and adds those of the node exporter.
+// FuzzProtoPage holds our reading of protobuf to Prometheus's parser.
 package scrape

@@ -50,14 +50,28 @@ func fitsLabelName(c byte, position int) bool {
 	return letter || position > 0 && c-'0' <= 9
 }
 
-// addPlainExemplar adds the exemplar of a line that the parser has not read to the row begun last.
-func (t *transaction) addPlainExemplar(r *reading) {
+// addPlainExemplar adds an exemplar that the parser has not read to the row begun last, which is of the entry at i.
+func (t *transaction) addPlainExemplar(i int, r *reading) {
 	t.batch.BeginLabels()
-	x, _ := readExemplar(r.exemplar[:bytes.IndexByte(r.exemplar, '\n')], &t.batch) // cutValue has accepted it.
+	var x lineValue
+	text := r.exemplar
+	if r.protobuf {
+		x, _ = readProtoExemplar(text, &t.batch) // protoPage has accepted it.
+	} else {
+		text = text[:bytes.IndexByte(text, '\n')]
+		x, _ = readExemplar(text, &t.batch) // cutValue or match has accepted it.
+	}
 	if !x.hasAt {
-		x.at = r.at
+		x.at = r.at // So the same text is another exemplar in the next scrape.
+	} else if stored := t.cache.layout.exemplars; i < len(stored) {
+		stored[i] = textKey(text)
 	}
 	if reason, detail := t.batch.AddExemplar(x.at, x.v, t.scraper.options.LabelRules); reason != "" {
-		t.refuseExemplar(r.spelling(), reason, detail)
+		t.refuseExemplar(t.spelling(i, r), reason, detail)
 	}
+}
+
+// hasExemplar reports whether an earlier scrape has stored this exemplar of the entry at i.
+func (l *layout) hasExemplar(i int, text []byte) bool {
+	return i < len(l.exemplars) && l.exemplars[i] == textKey(text)
 }

@@ -44,6 +44,10 @@ type exporter struct {
 	oddUntil  int    // the count at which it leaves the page
 	restless  bool   // Single lines change in every other scrape, and exemplars come and go.
 	exploding int    // for how many more scrapes the page has a flood of new series
+
+	// gather gives the pages in place of blocks, unless it is nil. They have about so many samples.
+	gather  func(kind string) string
+	samples int
 }
 
 // usualBlocks are pages' parts that parse in both text formats.
@@ -122,7 +126,7 @@ func (x *exporter) settings(rarity int, lines ...string) (text string) {
 
 // config returns a configuration. Half of them differ from the one before only in sample_limit.
 func (x *exporter) config() string {
-	limit := x.settings(4, fmt.Sprint("sample_limit: ", 6+x.r.IntN(20)))
+	limit := x.settings(4, fmt.Sprint("sample_limit: ", x.samples+6+x.r.IntN(20)))
 	if x.job != "" && x.r.IntN(2) == 0 {
 		return x.job + limit
 	}
@@ -173,9 +177,12 @@ func (x *exporter) next() answer {
 		blocks = slices.Insert(slices.Clone(blocks), x.oddUntil%(len(blocks)+1), x.odd)
 	}
 	a := answer{status: http.StatusOK, kind: kind}
-	if kind == kindProtobuf {
+	switch {
+	case x.gather != nil:
+		a.text = x.gather(kind)
+	case kind == kindProtobuf:
 		a.text = x.protobuf()
-	} else {
+	default:
 		a.text = x.text(blocks, strings.Contains(kind, "openmetrics"))
 	}
 	switch r.IntN(80) {

@@ -9,6 +9,7 @@ import (
 const (
 	entryBytes  = int64(unsafe.Sizeof(entry{}))
 	familyBytes = int64(unsafe.Sizeof(family{}))
+	hashBytes   = 8
 	// rowBytes is about what a sample takes in a transaction, without its labels.
 	rowBytes = 150
 	// findBytes is about what a line takes in a finder and as a skimmed line.
@@ -65,6 +66,7 @@ func (f family) footprint() footprint {
 // recount charges what the cache holds after a scrape that may have changed it.
 func (c *cache) recount(r *room) {
 	sum := footprint{kept: entryBytes * int64(cap(c.entries)-len(c.entries)), work: labelCopies * int64(c.labels.live)}
+	sum.kept += hashBytes * int64(cap(c.layout.marks)+cap(c.layout.exemplars))
 	for _, block := range c.labels.blocks {
 		sum.kept += int64(cap(block))
 	}

@@ -20,6 +20,13 @@ type layout struct {
 	openMetrics bool
 	contentType string
 	spans       fingerprint
+	// exemplars has a hash of the last exemplar that each entry has stored, if the page had any exemplars.
+	// A target shows an exemplar until it has a newer one. A scrape that is not stored ends the layout.
+	exemplars []uint64
+
+	// Of a page in protobuf, spans is the shape. marks has the mark of each entry, even if known is not set.
+	protobuf bool
+	marks    []fingerprint
 }
 
 // lineValue is the end of a sample's line.
@@ -48,7 +55,14 @@ func (l *layout) match(body []byte, entries []entry, values []placedValue) ([]pl
 		if span > len(rest) {
 			return values, false
 		}
-		v, after, ok := cutValue(rest[span:], l.openMetrics)
+		v, after, ok := cutNumbers(rest[span:], l.openMetrics)
+		if v.exemplar != 0 {
+			if text := v.exemplarIn(rest[span:], after); l.hasExemplar(i, text) {
+				v.exemplar = 0
+			} else {
+				_, ok = readExemplar(text, nil)
+			}
+		}
 		key := textKey(rest[:span])
 		if !ok || key != entries[i].key && rest[0] > '#' { // Comments and blank lines begin with lower bytes.
 			return values, false
@@ -64,8 +78,25 @@ func (l *layout) match(body []byte, entries []entry, values []placedValue) ([]pl
 // cutValue reads the rest of a line behind its series. It accepts less than the parser: only a
 // plain exemplar, and no other space than one blank between the parts.
 func cutValue(b []byte, openMetrics bool) (v lineValue, rest []byte, ok bool) {
+	v, rest, ok = cutNumbers(b, openMetrics)
+	if v.exemplar != 0 {
+		_, ok = readExemplar(v.exemplarIn(b, rest), nil)
+	}
+	return v, rest, ok
+}
+
+// exemplarIn returns the exemplar that cutNumbers has found in b before rest.
+func (v lineValue) exemplarIn(b, rest []byte) []byte { return b[v.exemplar : len(b)-len(rest)-1] }
+
+// cutNumbers is cutValue, but does not check the exemplar.
+func cutNumbers(b []byte, openMetrics bool) (v lineValue, rest []byte, ok bool) {
 	if len(b) >= 3 && b[0] == ' ' && b[1]-'0' <= 9 && b[2] == '\n' { // about half of all values
 		return lineValue{v: float64(b[1] - '0')}, b[3:], true
+	}
+	if openMetrics {
+		if v, rest, ok = cutCount(b); ok {
+			return v, rest, true
+		}
 	}
 	end := bytes.IndexByte(b, '\n')
 	if end < 0 {
@@ -79,9 +110,29 @@ func cutValue(b []byte, openMetrics bool) (v lineValue, rest []byte, ok bool) {
 		v, ok = readNumbers(b[:end], openMetrics)
 	} else if v, ok = readNumbers(b[:mark], true); ok {
 		v.exemplar = uint16(mark + len(exemplarMark))
-		_, ok = readExemplar(b[v.exemplar:end], nil)
 	}
 	return v, b[end+1:], ok
+}
+
+// cutCount is cutNumbers for a count without a timestamp in OpenMetrics, as buckets have. It spares the search for an exemplar.
+func cutCount(b []byte) (v lineValue, rest []byte, ok bool) {
+	const exactDigits = 15 // that a float holds
+	count, end := int64(0), 1
+	for ; end < len(b) && end <= exactDigits && b[end]-'0' <= 9; end++ {
+		count = count*10 + int64(b[end]-'0')
+	}
+	if end == 1 || end == len(b) || b[0] != ' ' {
+		return v, nil, false
+	}
+	if b[end] == '\n' {
+		return lineValue{v: float64(count)}, b[end+1:], true
+	}
+	if bytes.HasPrefix(b[end:], []byte(exemplarMark)) {
+		if feed := bytes.IndexByte(b, '\n'); feed >= 0 {
+			return lineValue{v: float64(count), exemplar: uint16(end + len(exemplarMark))}, b[feed+1:], true
+		}
+	}
+	return v, nil, false
 }
 
 // readNumbers reads a value and perhaps a timestamp, each behind a blank.
@@ -135,7 +186,7 @@ func (p *pass) repeat(body []byte, values []placedValue) error {
 		}
 		if accepted && v.exemplar != 0 {
 			r.exemplar = body[v.from+e.span+uint32(v.exemplar):]
-			p.to.addPlainExemplar(&r)
+			p.to.addPlainExemplar(i, &r)
 		}
 		p.kept++
 	}
@@ -148,9 +199,13 @@ type learner struct {
 	done        int    // bytes of it
 	spans       fingerprint
 	openMetrics bool
+	gaveUp      bool // also for a page in protobuf, of which it has no body
 }
 
-func (l *learner) giveUp() { l.body = nil }
+func (l *learner) giveUp() {
+	l.body = nil
+	l.gaveUp = true
+}
 
 // sample takes the next series, whose text the parser has cut from the page.
 func (l *learner) sample(text []byte, e *entry) {

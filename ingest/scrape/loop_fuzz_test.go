@@ -74,15 +74,18 @@ func TestFeaturesAsPrometheus(t *testing.T) {
 
 // duel returns how many of our scrapes took the fast path.
 func duel(t *testing.T, seed uint64, lines, values string, features Features) (repeated int) {
+	return duelOn(t, newExporter(rand.New(rand.NewPCG(seed, 1)), lines, values), features)
+}
+
+func duelOn(t *testing.T, x *exporter, features Features) (repeated int) {
 	if _, err := osutil.GetFQDN(); err != nil { // the resolver must make its channels outside a bubble
 		t.Fatal(err)
 	}
-	bubble.Test(t, func(t *testing.T) { repeated = runDuel(t, seed, lines, values, features) })
+	bubble.Test(t, func(t *testing.T) { repeated = runDuel(t, x, features) })
 	return repeated
 }
 
-func runDuel(t *testing.T, seed uint64, lines, values string, features Features) int {
-	x := newExporter(rand.New(rand.NewPCG(seed, 1)), lines, values)
+func runDuel(t *testing.T, x *exporter, features Features) int {
 	db, err := tsdb.Open(t.Context(), memkv.New(memkv.Options{}), tsdb.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -151,12 +154,14 @@ type side struct {
 	events   []string
 	metadata map[string]series.Metadata
 	repeated int
+	// exemplars are those that were stored. The storage keeps each only once.
+	exemplars map[string]bool
 }
 
 func newSide(t *testing.T, next Appender) *side {
 	s := &side{
 		t: t, next: next, registry: prometheus.NewRegistry(), conns: make(chan net.Conn), closed: make(chan struct{}),
-		page: answer{status: http.StatusBadGateway}, metadata: map[string]series.Metadata{},
+		page: answer{status: http.StatusBadGateway}, metadata: map[string]series.Metadata{}, exemplars: map[string]bool{},
 	}
 	server := &http.Server{Handler: s}
 	go func() { _ = server.Serve(s) }() // its error is that it was closed
@@ -261,9 +266,15 @@ func (s *side) Append(ctx context.Context, tenant series.TenantID, b *series.Bat
 			line += fmt.Sprintf(" %#v %#v at %d since %d", h.Int, h.Float, h.Timestamp, h.Start)
 		}
 		for at := row.Exemplars.Start; at < row.Exemplars.End; at++ {
-			line += fmt.Sprintf(" # %s %v at %d", b.ExemplarLabels(at), b.Exemplars[at].Value, b.Exemplars[at].Timestamp)
+			exemplar := fmt.Sprintf(" # %s %v at %d", b.ExemplarLabels(at), b.Exemplars[at].Value, b.Exemplars[at].Timestamp)
+			if key := b.Labels(i).String() + exemplar; !s.exemplars[key] {
+				s.exemplars[key] = true
+				line += exemplar
+			}
 		}
-		s.events = append(s.events, line)
+		if line != b.Labels(i).String() { // A refused sample leaves a row that may have only a known exemplar.
+			s.events = append(s.events, line)
+		}
 	}
 	for _, m := range b.Metadata {
 		s.metadata[m.Metric] = m

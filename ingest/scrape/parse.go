@@ -22,6 +22,7 @@ type parsing struct {
 	*pass
 	contentType string
 	parser      textparse.Parser
+	protobuf    bool
 	findEntry   finder
 	findFamily  finder
 	family      struct {
@@ -35,6 +36,7 @@ type parsing struct {
 // parse takes any page, and learns its layout if it has one.
 func (p *pass) parse(body []byte, contentType string) error {
 	c, o := p.cache, p.loop.scraper.options
+	marks := c.layout.marks
 	c.layout = layout{}
 	c.families.unlist()
 	if len(c.entries) == 0 {
@@ -49,6 +51,7 @@ func (p *pass) parse(body []byte, contentType string) error {
 		return err
 	}
 	s.parser = parser
+	_, s.protobuf = parser.(*textparse.ProtobufParser)
 	p.syntax = syntaxOf(parser, o.Features.StartTimestamps)
 	if p.syntax != c.syntax {
 		c.syntax = otherSyntax
@@ -57,12 +60,18 @@ func (p *pass) parse(body []byte, contentType string) error {
 		s.learner = learner{body: body, openMetrics: p.syntax == openMetricsSyntax}
 	}
 	s.findEntry.table = p.to.table[:0]
-	err = s.takeAll(body)
+	if s.protobuf && p.readProtobuf(body) {
+		c.layout, err = s.takeProtobuf(body, marks)
+	} else if err = s.takeAll(body); err == nil {
+		c.layout = s.learner.layout(contentType)
+	}
 	p.to.table = s.findEntry.table
 	if err != nil {
 		return err
 	}
-	c.layout = s.learner.layout(contentType)
+	if c.layout.known && len(p.to.batch.Exemplars) > 0 {
+		c.layout.exemplars = make([]uint64, len(p.order))
+	}
 	if len(p.order) == len(c.entries) && len(c.entries) == cap(c.entries) && slices.IsSorted(p.order) {
 		p.order = nil
 	}
@@ -70,14 +79,18 @@ func (p *pass) parse(body []byte, contentType string) error {
 }
 
 func (s *parsing) newParser(body []byte) (textparse.Parser, error) {
-	c, o := s.cache, s.loop.scraper.options
+	return textparse.New(body, s.contentType, nil, s.parserOptions())
+}
+
+func (p *pass) parserOptions() textparse.ParserOptions {
+	c, o := p.cache, p.loop.scraper.options
 	enabled := func(label string, otherwise bool) bool {
 		on, err := strconv.ParseBool(c.target.GetValue(label))
 		return on || err != nil && otherwise
 	}
 	convert := enabled("__convert_classic_histograms_to_nhcb__", c.config.ConvertClassicHistogramsToNHCBEnabled())
 	classic := enabled("__always_scrape_classic_histograms__", c.config.AlwaysScrapeClassicHistogramsEnabled())
-	return textparse.New(body, s.contentType, nil, textparse.ParserOptions{
+	return textparse.ParserOptions{
 		IgnoreNativeHistograms:                  !enabled("__scrape_native_histograms__", c.config.ScrapeNativeHistogramsEnabled()),
 		ConvertClassicHistogramsToNHCB:          convert,
 		KeepClassicOnClassicAndNativeHistograms: classic,
@@ -85,7 +98,7 @@ func (s *parsing) newParser(body []byte) (textparse.Parser, error) {
 		EnableTypeAndUnitLabels:                 o.Features.TypeAndUnitLabels,
 		EnableOpenMetrics2:                      true, // without it the scrape of a target that answers so fails
 		FallbackContentType:                     c.config.ScrapeFallbackProtocol.HeaderMediaType(),
-	})
+	}
 }
 
 func (s *parsing) takeAll(body []byte) error {
@@ -110,7 +123,7 @@ func (s *parsing) takeNext(original []byte) error {
 	if err != nil {
 		return err
 	}
-	var r reading
+	r := reading{protobuf: s.protobuf}
 	var at *int64
 	switch kind {
 	case textparse.EntrySeries:
@@ -199,12 +212,12 @@ func (s *parsing) takeSample(i int, r *reading, ownTime, again bool) (bool, erro
 		return true, nil
 	}
 	if again && !ownTime {
-		s.refuse(r, reasonDuplicate)
+		s.refuse(i, r, reasonDuplicate)
 		delete(s.cache.origins, e.key)
 		s.kept++
 		return false, nil
 	}
-	if s.loop.scraper.options.Features.StartTimestamps {
+	if s.loop.scraper.options.Features.StartTimestamps && !r.skimmed {
 		r.start = s.parser.StartTimestamp()
 	}
 	s.readExemplars(r)
@@ -230,7 +243,7 @@ func (s *parsing) takeSample(i int, r *reading, ownTime, again bool) (bool, erro
 		if len(s.exemplars) > 0 {
 			_ = s.to.addExemplars(string(r.text), s.exemplars) // one that breaks a rule does not fail the scrape
 		} else if r.exemplar != nil {
-			s.to.addPlainExemplar(r)
+			s.to.addPlainExemplar(i, r)
 		}
 	}
 	return accepted, nil
@@ -314,6 +327,11 @@ func (s *parsing) takeMetadata(comment textparse.Entry) error {
 	default:
 		name, text = s.parser.Unit()
 	}
+	return s.takeComment(comment, name, text, kind)
+}
+
+// takeComment takes the kind of a family, or the text of its help or unit.
+func (s *parsing) takeComment(comment textparse.Entry, name, text []byte, kind model.MetricType) error {
 	list := s.cache.families.list
 	i := s.findFamily.next - 1 // a family's comments follow one another
 	if i < 0 || list[i].Metric != string(name) {

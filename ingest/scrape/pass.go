@@ -32,7 +32,7 @@ const (
 // pass takes one scrape into a transaction:
 //
 //  1. A page that repeats its layout gives its values (layout.go). Any other goes through
-//     Prometheus's parser (parse.go), if possible without its known lines (skim.go).
+//     Prometheus's parser (parse.go), if possible without its known lines (skim.go, protobuf.go).
 //  2. Either way add judges each sample, so limits and refusals are the same.
 //  3. Series that were alive in the last scrape and are not in this one get stale markers.
 //  4. finish adds the report, commits, and only then moves the cache's entries, to which the
@@ -45,6 +45,7 @@ type pass struct {
 	atMax int64
 
 	hadPage  bool
+	hasProto bool   // The transaction's protoPage has this page.
 	repeated bool   // the page has the layout of the last one
 	syntax   syntax // of a page that is not repeated
 	// order has the indices of the entries that the page named; nil: all, in their order.
@@ -81,12 +82,19 @@ func (p *pass) takePage(body []byte, contentType string) (err error) {
 	p.loop.claim.hold(rowBytes * int64(len(c.entries)))
 	p.atMax = time.Now().Add(aheadMax).UnixMilli()
 	if c.scrapes%parseEvery != 0 && c.layout.contentType == contentType {
-		p.to.values, p.repeated = c.layout.match(body, c.entries, p.to.values[:0])
+		if c.layout.protobuf {
+			p.repeated = p.matchProtobuf(body)
+		} else {
+			p.to.values, p.repeated = c.layout.match(body, c.entries, p.to.values[:0])
+		}
 	}
-	if p.repeated {
-		err = p.repeat(body, p.to.values)
-	} else {
+	switch {
+	case !p.repeated:
 		err = p.parse(body, contentType)
+	case c.layout.protobuf:
+		err = p.repeatProtobuf(body)
+	default:
+		err = p.repeat(body, p.to.values)
 	}
 	if p.overSamples {
 		p.loop.metrics.overSampleLimit.Inc()
@@ -155,7 +163,7 @@ func (p *pass) add(i int, r *reading, ownTime bool) (accepted bool, err error) {
 		}
 	}
 	if r.at > p.atMax {
-		p.refuse(r, series.ReasonTooFarAhead)
+		p.refuse(i, r, series.ReasonTooFarAhead)
 		return false, nil
 	}
 	switch err := p.to.addEntry(i, r); {
@@ -163,18 +171,18 @@ func (p *pass) add(i int, r *reading, ownTime bool) (accepted bool, err error) {
 		e.alive = e.alive || !ownTime && !p.cache.ownTimesOnly || ownTime && p.cache.config.TrackTimestampsStaleness
 		return true, nil
 	case errors.Is(err, storage.ErrOutOfOrderSample):
-		p.refuse(r, reasonOutOfOrder)
+		p.refuse(i, r, reasonOutOfOrder)
 	case errors.Is(err, storage.ErrDuplicateSampleForTimestamp):
-		p.refuse(r, reasonDuplicate)
+		p.refuse(i, r, reasonDuplicate)
 	default:
 		return false, err
 	}
 	return false, nil
 }
 
-func (p *pass) refuse(r *reading, reason series.Reason) {
+func (p *pass) refuse(i int, r *reading, reason series.Reason) {
 	p.loop.metrics.refused[reason].Inc()
-	p.to.refused.Add(reason, 1, 0, 0, func() (string, string) { return r.spelling(), details[reason] })
+	p.to.refused.Add(reason, 1, 0, 0, func() (string, string) { return p.to.spelling(i, r), details[reason] })
 }
 
 // fitBuckets lowers the resolution of a histogram to native_histogram_min_bucket_factor and

@@ -37,6 +37,7 @@ type transaction struct {
 	lateFrom int64
 	values   []placedValue // memory for a pass
 	lines    []line        // likewise
+	proto    protoPage     // likewise
 	table    []int32       // likewise, for its finder
 	encoded  series.Labels // memory for the labels of one series
 }
@@ -44,17 +45,24 @@ type transaction struct {
 // reading is a float or a histogram with its times.
 type reading struct {
 	text      []byte // Its last line is the series as the page spells it.
-	exemplar  []byte // the page from the labels of a plain exemplar on
+	exemplar  []byte // the page from the labels of a plain exemplar on, or its message in protobuf
 	start, at int64
 	v         float64
 	h         *histogram.Histogram
 	fh        *histogram.FloatHistogram
 	marker    bool // a stale marker of the loop
 	skimmed   bool // The parser has not read its line.
+	protobuf  bool // is the format of its page
 	skipped   bool // It became an origin, and has no row.
 }
 
-func (r *reading) spelling() string { return string(r.text[bytes.LastIndexByte(r.text, '\n')+1:]) }
+// spelling names the series of an entry's reading in a refusal.
+func (t *transaction) spelling(i int, r *reading) string {
+	if r.protobuf { // It has no text that people can read.
+		return t.cache.labelsOf(&t.cache.entries[i]).String()
+	}
+	return string(r.text[bytes.LastIndexByte(r.text, '\n')+1:])
+}
 
 var _ storage.AppenderV2 = (*transaction)(nil)
 
@@ -216,6 +224,9 @@ func (t *transaction) commit() (beyondLimit int, err error) {
 		s.metrics.refused.WithLabelValues(string(r.Reason)).Add(float64(r.Samples + r.Histograms + r.Exemplars))
 		if r.Reason == series.ReasonTooManySeries || r.Reason == series.ReasonTooManyOfMetric {
 			beyondLimit += r.Samples + r.Histograms
+		}
+		if r.Exemplars > 0 && t.cache != nil {
+			clear(t.cache.layout.exemplars) // A refusal does not say which of them the storage lacks.
 		}
 	}
 	now := time.Now()
