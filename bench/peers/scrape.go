@@ -49,11 +49,12 @@ func measureScrape(ctx context.Context, o options, servers []*running) (setRepor
 
 // measure has all servers scrape the same targets at the same time.
 func (l scrapeLoad) measure(ctx context.Context, servers []*running) error {
-	defer discard(servers)
+	if l.format == expfmt.TypeProtoDelim { // VictoriaMetrics reads no protobuf.
+		servers = slices.DeleteFunc(slices.Clone(servers), func(s *running) bool { return s.name == "victoria-metrics" })
+	}
 	served := make([]atomic.Int64, len(servers))
 	addresses := make([]string, l.targets)
-	for i := range addresses {
-		pages := &scrapeTarget{load: l, number: i}
+	for i, pages := range l.newTargets() {
 		target := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if n, err := strconv.Atoi(r.URL.Path[1:]); err == nil && n >= 0 && n < len(served) {
 				served[n].Add(1)
@@ -63,6 +64,7 @@ func (l scrapeLoad) measure(ctx context.Context, servers []*running) error {
 		defer target.Close()
 		addresses[i] = target.Listener.Addr().String()
 	}
+	defer discard(servers) // before the targets, which wait for their requests to end
 	for i, s := range servers {
 		if err := s.openScraping(ctx, i, addresses, l); err != nil {
 			return err
@@ -159,6 +161,9 @@ func (s *running) openScraping(ctx context.Context, number int, addresses []stri
 	file := filepath.Join(filepath.Dir(s.dir), s.name+".yml")
 	text := fmt.Sprintf("scrape_configs:\n- {job_name: node, scrape_interval: %v, metrics_path: /%d, static_configs: [{targets: ['%s']}]}\n",
 		l.every, number, strings.Join(addresses, "', '"))
+	if l.format == expfmt.TypeProtoDelim {
+		text += "global: {scrape_native_histograms: true}\n"
+	}
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		return err
 	}
@@ -170,7 +175,7 @@ func (s *running) openScraping(ctx context.Context, number int, addresses []stri
 	s.args = func(dir, address string) []string {
 		return slices.DeleteFunc(args(dir, address), func(arg string) bool { return strings.HasPrefix(arg, "--config.file=") })
 	}
-	if s.name == "prometheus" && l.format == expfmt.TypeOpenMetrics { // Varve stores exemplars by default.
+	if s.name == "prometheus" && l.format != expfmt.TypeTextPlain { // Varve stores exemplars by default.
 		return s.open(ctx, "--config.file="+file, "--enable-feature=exemplar-storage")
 	}
 	return s.open(ctx, "--config.file="+file)

@@ -9,11 +9,11 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/klauspost/compress/gzip"
+	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 )
@@ -26,6 +26,8 @@ type scrapeLoad struct {
 	format           expfmt.FormatType
 	// lingers says that the series of former pods count too. Samples with timestamps get no stale markers.
 	lingers bool
+	// native says that the histograms have native buckets too.
+	native bool
 	// write writes the text of a target's page in an interval.
 	write func(w io.Writer, target, tick int)
 }
@@ -36,7 +38,7 @@ func scrapeLoads() ([]scrapeLoad, error) {
 		return nil, err
 	}
 	const fast, slow = 2 * time.Second, 5 * time.Second
-	const text = expfmt.TypeTextPlain
+	const text, openMetrics, protobuf = expfmt.TypeTextPlain, expfmt.TypeOpenMetrics, expfmt.TypeProtoDelim
 	node := func(w io.Writer, target, tick int) { fmt.Fprint(w, pages[(target%(scrapePages/2)+tick)%scrapePages]) }
 	return []scrapeLoad{
 		{name: "state-changing", targets: 2, samples: statePods * stateMetrics, every: fast, format: text, write: statePage(1)},
@@ -46,8 +48,12 @@ func scrapeLoads() ([]scrapeLoad, error) {
 		{name: "cadvisor-steady", targets: 25, samples: cadvisorSamples, every: fast, format: text, write: cadvisorPage(0)},
 		{name: "cadvisor-large", targets: 125, samples: cadvisorSamples, every: 3 * slow, format: text, write: cadvisorPage(0)},
 		{name: "node", targets: 200, samples: samples, every: slow, format: text, write: node},
-		{name: "exemplars", targets: 50, samples: serviceSamples, every: fast, format: expfmt.TypeOpenMetrics, write: servicePage(true)},
-		{name: "protobuf", targets: 50, samples: serviceSamples, every: fast, format: expfmt.TypeProtoDelim, write: servicePage(false)},
+		{name: "exemplars", targets: 50, samples: serviceSamples, every: fast, format: openMetrics, write: servicePage(10)},
+		{name: "exemplars-busy", targets: 50, samples: serviceSamples, every: fast, format: openMetrics, write: servicePage(1)},
+		{name: "protobuf", targets: 50, samples: serviceSamples, every: fast, format: protobuf, write: servicePage(0)},
+		{name: "protobuf-hosts", targets: 100, samples: samples, every: fast, format: protobuf, write: node},
+		{name: "protobuf-changing", targets: 2, samples: statePods * stateMetrics, every: fast, format: protobuf, write: statePage(1)},
+		{name: "protobuf-native", targets: 50, samples: serviceRoutes, every: fast, format: protobuf, write: servicePage(0), native: true},
 	}, nil
 }
 
@@ -103,9 +109,10 @@ func cadvisorPage(replaced int) func(w io.Writer, target, tick int) {
 	}
 }
 
-// servicePage writes a histogram for each route. With exemplars half of the buckets have one, which changes in each tenth interval.
-func servicePage(exemplars bool) func(w io.Writer, target, tick int) {
-	began := int(time.Now().Unix()) - 10
+// servicePage writes a histogram for each route.
+// Unless lasts is 0, half of the buckets have an exemplar, which changes after so many intervals.
+func servicePage(lasts int) func(w io.Writer, target, tick int) {
+	began := int(time.Now().Unix()) - serviceRoutes
 	return func(w io.Writer, target, tick int) {
 		const name = "http_request_duration_seconds"
 		fmt.Fprintf(w, "# HELP %s The time of requests.\n# TYPE %[1]s histogram\n", name)
@@ -113,7 +120,8 @@ func servicePage(exemplars bool) func(w io.Writer, target, tick int) {
 			pairs := fmt.Sprintf(`code="200",handler="/api/v1/route/%d",method="GET"`, route)
 			for i, le := range [serviceBuckets]string{"0.005", "0.025", "0.1", "0.25", "1.0", "2.5", "10.0", "+Inf"} {
 				fmt.Fprintf(w, `%s_bucket{%s,le="%s"} %d`, name, pairs, le, (i+1)*tick*route)
-				if n := (tick + route) / 10; exemplars && i < serviceBuckets/2 {
+				if lasts > 0 && i < serviceBuckets/2 {
+					n := (tick + route) / lasts
 					fmt.Fprintf(w, ` # {trace_id="%08x%08x%08x%08x"} 0.004 %d`, target, route, i, n, began+n)
 				}
 				fmt.Fprintln(w)
@@ -126,26 +134,41 @@ func servicePage(exemplars bool) func(w io.Writer, target, tick int) {
 
 // scrapeTarget gives each server the same pages in the same order.
 type scrapeTarget struct {
-	load   scrapeLoad
-	number int
+	format expfmt.FormatType
+	pageAt func(tick int) ([]byte, error)
 
-	mu    sync.Mutex
-	tick  int
-	got   map[string]bool // the paths that have got the pages of this tick
-	pages map[expfmt.FormatType][]byte
+	mu   sync.Mutex
+	tick int
+	got  map[string]bool // the paths that have got the page of this tick
+	last []byte
+	err  error
+}
+
+// newTargets returns the targets of a load. Pages in protobuf or OpenMetrics cost more to write than to scrape, so targets share them.
+func (l scrapeLoad) newTargets() []*scrapeTarget {
+	var shared [scrapePages]func() ([]byte, error)
+	for tick := range shared {
+		shared[tick] = sync.OnceValues(func() ([]byte, error) { return l.gzipped(0, tick) })
+	}
+	targets := make([]*scrapeTarget, l.targets)
+	for i := range targets {
+		targets[i] = &scrapeTarget{format: l.format, pageAt: func(tick int) ([]byte, error) {
+			if l.format == expfmt.TypeTextPlain {
+				return l.gzipped(i, tick)
+			}
+			return shared[tick%scrapePages]()
+		}}
+	}
+	return targets
 }
 
 func (t *scrapeTarget) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	format := t.load.format
-	if format == expfmt.TypeProtoDelim && !strings.Contains(r.Header.Get("Accept"), "openmetrics") {
-		format = expfmt.TypeTextPlain // VictoriaMetrics reads no protobuf.
-	}
-	page, err := t.page(r.URL.Path, format)
+	page, err := t.page(r.URL.Path)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	w.Header().Set("Content-Type", string(expfmt.NewFormat(format)))
+	w.Header().Set("Content-Type", string(expfmt.NewFormat(t.format)))
 	w.Header().Set("Content-Encoding", "gzip")
 	_, _ = w.Write(page) // a loss shows in up
 }
@@ -153,39 +176,56 @@ func (t *scrapeTarget) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 var packers = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
 
 // page returns a gzipped page. The first server that asks again begins the next interval.
-func (t *scrapeTarget) page(path string, format expfmt.FormatType) (_ []byte, err error) {
+func (t *scrapeTarget) page(path string) ([]byte, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.got == nil || t.got[path] {
 		t.tick++
-		t.got, t.pages = map[string]bool{}, map[expfmt.FormatType][]byte{}
+		t.got = map[string]bool{}
+		t.last, t.err = t.pageAt(t.tick)
 	}
 	t.got[path] = true
-	if page := t.pages[format]; page != nil {
-		return page, nil
-	}
+	return t.last, t.err
+}
+
+func (l scrapeLoad) gzipped(target, tick int) (_ []byte, err error) {
 	var packed bytes.Buffer
 	z := packers.Get().(*gzip.Writer)
 	defer packers.Put(z)
 	z.Reset(&packed)
-	if format == expfmt.TypeProtoDelim {
-		err = t.writeProtobuf(z)
+	if l.format == expfmt.TypeProtoDelim {
+		err = l.writeProtobuf(z, target, tick)
 	} else {
-		t.load.write(z, t.number, t.tick)
+		l.write(z, target, tick)
 	}
-	if err = errors.Join(err, z.Close()); err == nil {
-		t.pages[format] = packed.Bytes()
-	}
+	err = errors.Join(err, z.Close())
 	return packed.Bytes(), err
 }
 
-func (t *scrapeTarget) writeProtobuf(w io.Writer) error {
+func (l scrapeLoad) writeProtobuf(w io.Writer, target, tick int) error {
 	var text bytes.Buffer
-	t.load.write(&text, t.number, t.tick)
+	l.write(&text, target, tick)
 	parser := expfmt.NewTextParser(model.UTF8Validation)
 	families, err := parser.TextToMetricFamilies(&text)
 	for _, name := range slices.Sorted(maps.Keys(families)) {
+		if l.native {
+			addNativeBuckets(families[name])
+		}
 		err = errors.Join(err, expfmt.NewEncoder(w, expfmt.NewFormat(expfmt.TypeProtoDelim)).Encode(families[name]))
 	}
 	return err
+}
+
+// addNativeBuckets spreads the observations of each histogram over native buckets.
+func addNativeBuckets(family *dto.MetricFamily) {
+	const buckets = 32
+	for _, m := range family.Metric {
+		h := m.Histogram
+		each, rest := int64(h.GetSampleCount()/buckets), h.GetSampleCount()%buckets
+		h.Schema = new(int32(3))
+		h.ZeroCount = &rest
+		h.PositiveSpan = []*dto.BucketSpan{{Offset: new(int32(-buckets)), Length: new(uint32(buckets))}}
+		h.PositiveDelta = make([]int64, buckets)
+		h.PositiveDelta[0] = each
+	}
 }
