@@ -232,6 +232,7 @@ func (m *Mover) plan(ctx context.Context, d *localDay) (work func() error, waits
 	case !due:
 		return nil, nil
 	case d.Unready != nil:
+		d.AwaitMerge()
 		return nil, d.Unready
 	case m.haste == nil && time.Since(d.changed) < m.o.Quiet:
 		if d.rest > 0 { // A step in haste has failed.

@@ -27,12 +27,8 @@ func BacklogOf(db *DB) (b Backlog, _ error) {
 			b.EpochBytes += soon.bytes
 		}
 	}
-	for i := 0; i < len(v.Generations); {
-		p := v.Generations[i].Partition()
-		s := compact.State{Ended: now.UnixMilli() >= p.Start+(db.Width()+compact.SealGrace).Milliseconds()}
-		for ; i < len(v.Generations) && v.Generations[i].Partition() == p; i++ {
-			countIn(&s, v.Generations[i], now)
-		}
+	for raw := range v.Partitions() {
+		s, _ := sealStateOf(&db.upkeep, v, raw, now)
 		if s.Ended {
 			s.Quiet = compact.SealQuiet
 		}

@@ -41,7 +41,7 @@ type PartitionContents struct {
 	// Last is the place in the shared log of the last record that may be in it.
 	Last uint64 `json:"last"`
 	// Digest is the same wherever the same samples are. It is empty while they are not all in
-	// one sealed generation, where one that was sent twice counts twice.
+	// one sealed generation, where one that was sent twice counts twice, unless digestLateDays has read them.
 	Digest string `json:"digest"`
 }
 
@@ -110,9 +110,11 @@ func contentsOf(p view.Partition, generations []*view.Generation) PartitionConte
 			}
 		}
 	}
-	if s := generations[0].Flushes[0].Sealed; len(generations) == 1 && s != nil && !generations[0].Incomplete {
+	if len(generations) > 1 {
+		c.Digest = view.MergedDigest(generations)
+	} else if digestible(generations) {
 		sum := sealedDigest{}
-		sum.add(p.Tenant, s.Digests)
+		sum.add(p.Tenant, generations[0].Flushes[0].Sealed.Digests)
 		c.Digest = sum.String()
 	}
 	return c

@@ -61,6 +61,9 @@
 // sooner for imports, after a restart, and for flushes that queries read. A failed seal is retried after an
 // hour.
 //
+// Late samples are merged with each other, and into their day once they are a sixteenth of it, or the day is to be
+// archived or thinned (ADR 0153).
+//
 // tsdb/rollup makes windows of finished partitions (ADR 0008, ADR 0031). months.go keeps merged copies of
 // sparse days (ADR 0019).
 //

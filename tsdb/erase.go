@@ -121,7 +121,12 @@ func (u *upkeep) findExpired(ctx context.Context, v *view.View, now time.Time) (
 		}
 		s.addTo(&share, g, &e)
 		last := i+1 == len(v.Generations) || v.Generations[i+1].ID.Resolution != block.Raw || v.Generations[i+1].Partition() != share.Partition
-		if last && share.worth() && !u.awaitsWindows(v, share.Partition, now) {
+		if !last || !share.worth() {
+			continue
+		}
+		if u.awaitsWindows(v, share.Partition, now) {
+			v.Day(share.Partition, g.End()).AwaitMerge() // Only then do the windows get the late samples.
+		} else {
 			found = append(found, share)
 		}
 	}

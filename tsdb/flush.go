@@ -220,7 +220,10 @@ func (f *flusher) commit(ctx context.Context, parts []*part) error {
 	}
 	// Trimming comes first: a flush of thousands of windows must not hold the ordinals of all.
 	u.generations.trim(view.StartOf(u.now().UnixMilli(), u.width.Milliseconds()))
-	for _, p := range parts {
+	for i, p := range parts {
+		if err := f.cutBefore(parts, i); err != nil {
+			return err
+		}
 		if err := f.add(ctx, p); err != nil {
 			return err
 		}

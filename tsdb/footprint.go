@@ -49,7 +49,11 @@ func FootprintOf(db *DB, oldBy int64) (f Footprint, _ error) {
 		if d.End > now.UnixMilli() || len(d.Raw) == 0 {
 			continue
 		}
-		share := windowShare(d, db.windows.Awaited(d, db.lifetimes.Now()))
+		missing := db.windows.Awaited(d, db.lifetimes.Now())
+		if d.End > oldBy && keptFromOf(d) > 0 { // Its windows are not made again for the late samples.
+			missing = slices.DeleteFunc(missing, func(width time.Duration) bool { return d.BeforeLate(width) != nil })
+		}
+		share := windowShare(d, missing)
 		f.Pending += max(int64(share*float64(samples))-int64(totalWeight(d.Windows)), 0)
 		if latest == nil || d.Raw[len(d.Raw)-1].ID.Generation > latest.Raw[len(latest.Raw)-1].ID.Generation {
 			latest = d
@@ -63,7 +67,19 @@ func FootprintOf(db *DB, oldBy int64) (f Footprint, _ error) {
 	return f, nil
 }
 
-func awaitsSeal(d *view.Day) bool { return len(d.Raw) > 1 || slices.ContainsFunc(d.Raw, isFlushed) }
+func awaitsSeal(d *view.Day) bool {
+	unmerged := len(d.Raw) > 1 && keptFromOf(d) == 0
+	return unmerged || slices.ContainsFunc(d.Raw, isFlushed)
+}
+
+// keptFromOf returns the keptFrom of a day's next seal, or 0 if that takes the whole day.
+func keptFromOf(d *view.Day) uint64 {
+	kept := compact.Kept(d)
+	if len(kept) == 0 || d.AwaitsMerge() {
+		return 0
+	}
+	return compact.Size(kept[len(kept)-1])
+}
 
 // windowShare returns the size of a day's windows, as a multiple of its samples' size. Those of sparse series exceed 1.
 func windowShare(d *view.Day, widths []time.Duration) (share float64) {
@@ -140,7 +156,8 @@ func planHistory(db *DB) (plans []sealPlan, _ error) {
 		}
 		imported := d.End <= now.UnixMilli() || s.Gathered >= compact.SealEvery
 		if awaitsSeal(d) && imported && diskBytes(db.store.Disk(), d.Raw...) <= spare {
-			plans = append(plans, sealPlan{Partition: d.Partition, all: true, level: column.Balanced})
+			keptFrom := keptFromOf(d)
+			plans = append(plans, sealPlan{Partition: d.Partition, all: keptFrom == 0, keptFrom: keptFrom, level: column.Balanced})
 		}
 	}
 	return plans, nil

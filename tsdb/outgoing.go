@@ -38,6 +38,9 @@ type OutgoingDay struct {
 	sealed []*view.Generation
 }
 
+// AwaitMerge has the day's late samples merged into it. Without that, a day with few of them stays Unready.
+func (d OutgoingDay) AwaitMerge() { d.day.AwaitMerge() }
+
 // Days returns all stored partitions, by tenant and time.
 func (o Outgoing) Days() (days []OutgoingDay, err error) {
 	v, err := o.db.current.Acquire()

@@ -103,6 +103,9 @@ func (u *upkeep) SealDue(ctx context.Context) error {
 			failed = errors.Join(failed, err) // damage in one must not stop the others
 		}
 	}
+	if u.epochs.options.Shared != nil && ctx.Err() == nil {
+		failed = errors.Join(failed, digestLateDays(ctx, u))
+	}
 	return failed
 }
 
@@ -135,7 +138,7 @@ func (u *upkeep) sealPartition(ctx context.Context, plan sealPlan) (SealReport, 
 	if err != nil {
 		return report, err
 	}
-	erased := u.erasedAt(v, p)
+	erased := u.erasedAt(v, plan)
 	v = u.current.WithoutEpochs(v, plan.inputsIn(v), nil)
 	defer u.current.Release(v)
 	s := compact.Merge{ID: id, Pace: compact.NewPace(&u.jobs, started, plan.due), Cores: u.epochs.options.Memory.SealCores}

@@ -25,7 +25,11 @@ type erased struct {
 
 // erasedAt returns what seals of a partition take out, nil if that is nothing.
 // Where all series are kept equally long the partition goes as a whole.
-func (u *upkeep) erasedAt(v *view.View, p view.Partition) *erased {
+func (u *upkeep) erasedAt(v *view.View, plan sealPlan) *erased {
+	if plan.keptFrom > 0 { // The kept generations may have the same series.
+		return nil
+	}
+	p := plan.Partition
 	now, believed := u.lifetimes.Believed()
 	if !believed || u.awaitsWindows(v, p, now) {
 		return nil

@@ -165,7 +165,7 @@ func (g *sealGroup) begin() (v *view.View, first uint32, err error) {
 // expired samples or fails: sealPartition handles and reports these.
 func (g *sealGroup) merge(ctx context.Context, v *view.View, p sealPlan, number uint32) bool {
 	u, inputs := g.upkeep, p.inputsIn(v)
-	if !groupable(inputs) || u.erasedAt(v, p.Partition) != nil {
+	if !groupable(inputs) || u.erasedAt(v, p) != nil {
 		return false
 	}
 	started, width := u.now(), u.width.Milliseconds()
@@ -185,7 +185,9 @@ func (g *sealGroup) merge(ctx context.Context, v *view.View, p sealPlan, number 
 	defer m.Writer.Abandon()
 	defer u.jobs.Sealing.End()
 	keep := g.rows.Ingest
-	if totalWeight(inputs) > smallBytesMax {
+	large := func(kept *view.Generation) bool { return hasBorders(kept, len(v.Generations)) }
+	besideLarge := p.keptFrom > 0 && slices.ContainsFunc(p.Of(v.Generations), large)
+	if totalWeight(inputs) > smallBytesMax || besideLarge {
 		keep = g.rows.IngestApart
 	}
 	sealed, err := m.Run(ctx)

@@ -19,11 +19,20 @@ type sealPlan struct {
 	due   bool // by itself, so that queries go first
 	early bool // leave the results of other early seals alone
 	again bool // even if there is nothing to merge
+	// keptFrom makes it a seal of late samples: it takes the sealed generations below this compact.Size.
+	keptFrom uint64
 }
 
 // takes reports whether a generation is an input of the seal.
 func (p sealPlan) takes(g *view.Generation) bool {
-	return g.Partition() == p.Partition && (p.all || g.Flushes[0].Sealed == nil || g.Early && !p.early)
+	return g.Partition() == p.Partition && (p.all || g.Flushes[0].Sealed == nil || p.takesSealed(g))
+}
+
+func (p sealPlan) takesSealed(g *view.Generation) bool {
+	if p.keptFrom > 0 {
+		return compact.Size(g) < p.keptFrom
+	}
+	return g.Early && !p.early
 }
 
 // planSeals decides which partitions are due.
@@ -45,26 +54,17 @@ func (u *upkeep) planSeals() ([]sealPlan, error) {
 	var plans []sealPlan
 	soon := u.sealsSoon.Swap(nil)
 	flushed := !u.epochs.recovering() && u.current.Frozen() <= 0
-	for i := 0; i < len(v.Generations); {
-		p := v.Generations[i].Partition()
+	for raw := range v.Partitions() {
+		p := raw[0].Partition()
 		last, known := u.lastSeal[p]
 		if !known {
 			last = now
 		}
 		seals[p] = last
-		s := compact.State{
-			Ended: now.UnixMilli() >= p.Start+u.width.Milliseconds()+compact.SealGrace.Milliseconds(),
-			Since: now.Sub(last), Quiet: compact.SealQuiet, Wanted: soon != nil && (*soon)[p],
-		}
-		for ; i < len(v.Generations) && v.Generations[i].Partition() == p; i++ {
-			countIn(&s, v.Generations[i], now)
-		}
+		s, keptFrom := sealStateOf(u, v, raw, now)
+		s.Since, s.Wanted = now.Sub(last), soon != nil && (*soon)[p]
 		// Wait until the replayed log is flushed too: one seal takes both.
 		s.Restarted = s.Restarted && flushed
-		if s.Ended && s.Open > 0 {
-			e := u.lifetimes.ExpiryAt(p.Tenant, block.Raw, u.lifetimes.Now())
-			s.Expired = p.Start+u.width.Milliseconds() <= e.First && u.awaitsWindows(v, p, now)
-		}
 		if _, rests := u.sealRests[p]; rests {
 			continue
 		}
@@ -73,11 +73,33 @@ func (u *upkeep) planSeals() ([]sealPlan, error) {
 			plans = append(plans, sealPlan{Partition: p, level: column.Fast, due: true})
 		case compact.NeedEarly:
 			plans = append(plans, sealPlan{Partition: p, level: column.Fast, due: true, early: true})
+		case compact.NeedLate:
+			plans = append(plans, sealPlan{Partition: p, keptFrom: keptFrom, level: column.Balanced, due: true})
 		case compact.NeedAll:
 			plans = append(plans, sealPlan{Partition: p, all: true, level: column.Balanced, due: true})
 		}
 	}
 	return plans, nil
+}
+
+// sealStateOf returns what a view tells of a partition with the generations raw, and the keptFrom of its plan.
+func sealStateOf(u *upkeep, v *view.View, raw []*view.Generation, now time.Time) (s compact.State, keptFrom uint64) {
+	p := raw[0].Partition()
+	end := p.Start + u.width.Milliseconds()
+	s = compact.State{Ended: now.UnixMilli() >= end+compact.SealGrace.Milliseconds(), Quiet: compact.SealQuiet}
+	for _, g := range raw {
+		countIn(&s, g, now)
+	}
+	if !s.Ended || len(raw) == 1 {
+		return s, 0
+	}
+	day := v.Day(p, end)
+	s.Awaited = day.AwaitsMerge()
+	s.Expired = end <= u.lifetimes.ExpiryAt(p.Tenant, block.Raw, u.lifetimes.Now()).First && u.awaitsWindows(v, p, u.lifetimes.Now())
+	if kept := compact.Kept(day); len(kept) > 0 {
+		s.Kept, keptFrom = len(kept), compact.Size(kept[len(kept)-1])
+	}
+	return s, keptFrom
 }
 
 // countIn counts a generation in.

@@ -20,12 +20,16 @@ func TestLastingBytesErrLow(t *testing.T) {
 	}
 	flush, fast := generation(1, 9e6, nil), generation(2, 3e6, &block.Sealed{})
 	large, small := generation(3, 2e6, &block.Sealed{}), generation(4, 100, &block.Sealed{})
+	main, late := generation(5, 2e6, &block.Sealed{}), generation(6, 5e4, &block.Sealed{})
+	main.Flushes[0].NewSeries, main.Flushes[0].Samples = 1000, 2e6
+	late.Flushes[0].NewSeries, late.Flushes[0].Samples = 25, 5e4
 	for name, c := range map[string]struct {
 		generations []block.Generation
 		want        uint64
 	}{
 		"flushes":                 {[]block.Generation{flush}, 0},
 		"late flushes":            {[]block.Generation{large, flush}, 2e6},
+		"late samples that stay":  {[]block.Generation{main, late}, 205e4},
 		"two seals":               {[]block.Generation{large, small}, 2e6},
 		"a fast seal that stays":  {[]block.Generation{fast}, 3e6},
 		"a fast seal to be fused": {[]block.Generation{fast, large}, 2e6},

@@ -96,6 +96,9 @@ func (u *upkeep) open(r resources, readable *read.Storage, o *Options) {
 		store: r.store, log: r.log, times: readable.Times, facts: readable.Facts, summaries: readable.Summaries,
 		sealsWanted: &u.jobs.Wanted,
 	}
+	if disk, ok := r.store.Disk().(borderedDisk); ok {
+		disk.EndTablesAt(func(key []byte) []byte { return nextBorder(r.current, key) })
+	}
 	e := &u.jobs
 	e.Store, e.Log, e.Now, e.Pause = r.store, r.log, r.now, o.Yield
 	e.Budget = r.jobBudget(o.Memory)

@@ -100,6 +100,7 @@ func (s *Store) openEngine() (err error) {
 	// queue whose place cannot be read would hold up all that is behind it, for good.
 	p.Experimental.DisableIngestAsFlushable = func() bool { return s.excising.Load() > 0 || s.uncut.Load() }
 	p.Experimental.IngestSplit = func() bool { return !s.uncut.Load() }
+	p.Experimental.SpanPolicyFunc = s.spanOf
 	p.WithFSDefaults()
 	p.EnsureDefaults() // tables are written with the same options
 	p.FS = withoutDamagedOptions(p, s.dir, s.log)

@@ -45,6 +45,8 @@ type Store struct {
 type cutting struct {
 	excising atomic.Int32 // calls
 	uncut    atomic.Bool  // no table is cut or queued for one that is ingested: see readEdges
+
+	border atomic.Pointer[func(key []byte) []byte] // see EndTablesAt
 }
 
 var (

@@ -8,5 +8,6 @@
 // Invariants: a merge writes series in the order of their labels, and changes nothing that
 // can be read. Its memory follows Env.Budget, whatever the number of series.
 // Read plan.go first, then merge.go and order.go; pace.go says when a job pauses and ends.
-// copy.go has what a deletion does in place of a merge.
+// copy.go has what a deletion does in place of a merge. late.go says which generations late samples
+// leave alone, and digest.go lets replicas compare such a day.
 package compact

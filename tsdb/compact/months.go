@@ -49,7 +49,7 @@ func PlanMonths(v *view.View, now time.Time, expired func(block.ID) int64) (plan
 		copied[MonthID(m.ID)] = len(m.Sources)
 	}
 	ended := now.Add(-SealGrace).UnixMilli()
-	for rest := v.All(); len(rest) > 0; {
+	for rest := append(withoutLate(v), v.Derived...); len(rest) > 0; {
 		id, n := MonthID(rest[0].ID), 1
 		for n < len(rest) && MonthID(rest[n].ID) == id {
 			n++

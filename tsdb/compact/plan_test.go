@@ -41,6 +41,18 @@ func TestNeed(t *testing.T) {
 		{"late, little", State{Ended: true, Quiet: long, Since: h, Open: 1, Flushes: 1, OpenSamples: 6, Gathered: 3 * h, Sealed: 1, SealedSamples: 100}, NeedNothing},
 		{"late, more", State{Ended: true, Quiet: long, Since: h, Open: 1, Flushes: 1, OpenSamples: 7, Sealed: 1, SealedSamples: 100}, NeedAll},
 		{"late, little and long ago", State{Ended: true, Quiet: long, Since: 24 * h, Open: 1, Flushes: 1, OpenSamples: 6, Sealed: 1, SealedSamples: 100}, NeedAll},
+
+		{"beside a main generation", State{Ended: true, Quiet: long, Since: h, Open: 3, Flushes: 11, Sealed: 2, Kept: 1}, NeedNothing},
+		{"beside it, hours later", State{Ended: true, Since: 2 * h, Open: 1, Flushes: 1, Sealed: 2, Kept: 1}, NeedLate},
+		{"beside it, many flushes", State{Ended: true, Open: 1, Flushes: 12, Sealed: 1, Kept: 1}, NeedLate},
+		{"beside it, many generations", State{Ended: true, Open: 4, Flushes: 4, Sealed: 1, Kept: 1}, NeedLate},
+		{"beside it, after a restart", State{Ended: true, Restarted: true, Open: 1, Flushes: 1, Sealed: 1, Kept: 1}, NeedLate},
+		{"beside it, two of a size", State{Ended: true, Sealed: 3, Kept: 1}, NeedLate},
+		{"beside it for good", State{Ended: true, Quiet: long, Since: long, Sealed: 2, Kept: 1}, NeedNothing},
+		{"beside it, expired", State{Ended: true, Expired: true, Quiet: long, Sealed: 2, Kept: 1}, NeedAll},
+		{"awaited", State{Ended: true, Awaited: true, Quiet: long, Sealed: 2, Kept: 1}, NeedAll},
+		{"awaited, just merged", State{Ended: true, Awaited: true, Quiet: m, Open: 1, Flushes: 1, Sealed: 1, SealedSamples: 100}, NeedNothing},
+		{"awaited, after a restart", State{Ended: true, Awaited: true, Restarted: true, Quiet: m, Open: 1, Sealed: 1, SealedSamples: 100}, NeedAll},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if got := c.s.Need(); got != c.want {

@@ -150,7 +150,7 @@ func (s *survey) findOffers(d *view.Day) {
 func (s *survey) worth(d *view.Day, c *Coverage, o offer) bool {
 	if c.Raw { // samples expire to the millisecond, a window only as a whole
 		cut := func(cutoff lifetime.Cutoff) bool { return cutoff.Oldest > d.Start && cutoff.Oldest <= d.End }
-		return (o.current || remade(d, o.width)) && !slices.ContainsFunc(o.expiry.Cutoffs, cut)
+		return (o.current || d.BeforeLate(o.width) != nil || remade(d, o.width)) && !slices.ContainsFunc(o.expiry.Cutoffs, cut)
 	}
 	answers := func(width time.Duration) bool { return o.width%width == 0 && d.Current(width) != nil }
 	return o.current || !slices.ContainsFunc(c.Widths, answers)

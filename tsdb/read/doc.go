@@ -12,6 +12,8 @@
 // (query/exec/dense.go). At a single step over two days or more, the reader joins cached summaries of
 // sealed generations with the samples at both ends (ADR 0102).
 //
+// Stored windows stay in use beside late samples, for all series that have none (windows_touched.go).
+//
 // A querier can also read generations outside the store, such as archived days (remote.go).
 //
 // Above: tsdb, which fills a Storage and opens queriers for others; tsdb/rollup. Below:

@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb/view"
 )
 
 // SelectWindows returns windows of the series that satisfy ms, each with all its
@@ -15,21 +16,10 @@ func (q *Querier) SelectWindows(ctx context.Context, r WindowRange, ms ...*label
 	s, charge := &WindowSet{}, &seriesCharge{budget: series.BudgetFrom(ctx)}
 	stored, late, rest := q.windowParts(&r)
 	if len(stored) > 0 {
-		longer := q.standIns(stored)
-		if len(longer) == 0 { // a month has one expiry for all its days
-			stored = q.windowMonths(stored, &r)
-		}
-		source, err := q.selectStored(charge.source(ctx), stored, ms)
-		if err != nil {
+		var err error
+		if s.sources, err = q.storedSources(ctx, charge, stored, r, ms); err != nil {
 			return nil, err
 		}
-		for i, g := range stored {
-			if e, found := longer[g.ID]; found {
-				source.expiry[i] = e
-			}
-		}
-		source.want(r)
-		s.sources = append(s.sources, source)
 	}
 	if err := q.expectLate(ctx, late, ms); err != nil {
 		return nil, err
@@ -50,6 +40,46 @@ func (q *Querier) SelectWindows(ctx context.Context, r WindowRange, ms ...*label
 	}
 	s.unite()
 	return s, charge.reach(s.Len())
+}
+
+// storedSources selects from the stored windows of some days. The series with late samples get a source of their own.
+func (q *Querier) storedSources(
+	ctx context.Context, charge *seriesCharge, days []*view.Generation, r WindowRange, ms []*labels.Matcher,
+) ([]windowSource, error) {
+	longer, merged := q.standIns(days), days
+	if len(longer) == 0 { // a month has one expiry for all its days
+		merged = q.windowMonths(days, &r)
+	}
+	selectFrom := func(stored []*view.Generation) (*storedWindows, error) {
+		source, err := q.selectStored(charge.source(ctx), stored, ms)
+		if err != nil {
+			return nil, err
+		}
+		for i, g := range stored {
+			if e, found := longer[g.ID]; found {
+				source.expiry[i] = e
+			}
+		}
+		source.want(r)
+		return source, nil
+	}
+	source, err := selectFrom(merged)
+	if err != nil {
+		return nil, err
+	}
+	touched, err := q.selectTouched(ctx, charge, days, r, ms)
+	if touched == nil {
+		return []windowSource{source}, err
+	}
+	touched.takeFrom(source)
+	if len(merged) < len(days) { // No day can be taken out of a month.
+		byDay, err := selectFrom(days)
+		if err != nil {
+			return nil, err
+		}
+		touched.takeFrom(byDay)
+	}
+	return []windowSource{source, touched}, nil
 }
 
 // seriesCharge charges the series of a selection once, though several sources have them.

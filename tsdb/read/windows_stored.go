@@ -19,7 +19,7 @@ import (
 type span struct{ min, max int64 }
 
 // windowParts divides what is wanted of windows, each list in order of time: the generations
-// that are read as they are, the parts whose windows are made on the way, and the rest, of which
+// that are read (see selectTouched), the parts whose windows are made on the way, and the rest, of which
 // the samples that have not expired are read.
 func (q *Querier) windowParts(r *WindowRange) (stored []*view.Generation, late []latePart, rest []span) {
 	first, last := r.ends()
@@ -34,7 +34,11 @@ func (q *Querier) windowParts(r *WindowRange) (stored []*view.Generation, late [
 		}
 		width := wanted[0].Width
 		base, n := d.Base(width), len(late)
-		switch g := d.Current(width); {
+		g := d.Current(width)
+		if g == nil {
+			g = d.BeforeLate(width)
+		}
+		switch {
 		case g != nil:
 			stored = append(stored, g)
 		case base == nil && n > 0 && late[n-1].base == nil && late[n-1].width == width && late[n-1].max == d.Start-1:
@@ -138,7 +142,9 @@ func (s *storedWindows) Len() int { return len(s.entries) }
 // Labels returns the labels of series i.
 func (s *storedWindows) Labels(i int) labels.Labels { return s.entries[i].labels }
 
-func (s *storedWindows) windows() windowReader {
+func (s *storedWindows) windows() windowReader { return s.reader() }
+
+func (s *storedWindows) reader() *storedWindowReader {
 	return &storedWindowReader{
 		set: s, cursors: make([]*block.WindowCursor, len(s.readers)), storedWindowMemory: storedWindowMemories.Get().(*storedWindowMemory),
 	}
@@ -170,8 +176,13 @@ func (r *storedWindowReader) join(ctx context.Context, i int, w *window.Windows)
 		}
 	}
 	e := &r.set.entries[i]
+	return r.joinRows(e.labels, e.rows, w)
+}
+
+// joinRows joins the windows that a series has in some generations to w.
+func (r *storedWindowReader) joinRows(ls labels.Labels, rows []rowPlace, w *window.Windows) error {
 	read := 0
-	for _, row := range e.rows {
+	for _, row := range rows {
 		g := &r.set.readers[row.reader]
 		n, histograms := w.Len(), len(w.Histograms)
 		if err := r.readRow(row, w); err != nil {
@@ -182,7 +193,7 @@ func (r *storedWindowReader) join(ctx context.Context, i int, w *window.Windows)
 			}
 			continue
 		}
-		read += r.set.keep(e.labels, int(row.reader), n, histograms, w)
+		read += r.set.keep(ls, int(row.reader), n, histograms, w)
 		w.Settle(n)
 	}
 	if r.set.budget != nil {

@@ -17,7 +17,8 @@ type Current struct {
 	AwaitsAppends atomic.Bool
 
 	remover Remover
-	named   atomic.Int64 // generations that some view names
+	named   atomic.Int64         // generations that some view names
+	latest  atomic.Pointer[View] // view, for those who must not wait for mu
 
 	mu    sync.Mutex
 	view  *View                 // nil once it is closed
@@ -77,6 +78,14 @@ func (c *Current) Release(v *View) {
 	}
 }
 
+// Listed returns the current generations, and never waits. The caller holds no view, so it must not read their rows.
+func (c *Current) Listed() (samples, windows []*Generation) {
+	if v := c.latest.Load(); v != nil {
+		return v.Generations, v.Derived
+	}
+	return nil, nil
+}
+
 // Lingering reports whether an older view still names a generation that the current one lacks.
 func (c *Current) Lingering() bool {
 	c.mu.Lock()
@@ -119,6 +128,7 @@ func (c *Current) Swap(change func(*View)) {
 		}
 	}
 	c.view = next
+	c.latest.Store(next)
 	c.mu.Unlock()
 	if old != nil {
 		c.Release(old)
@@ -130,6 +140,7 @@ func (c *Current) Close() {
 	c.mu.Lock()
 	last := c.view
 	c.view = nil
+	c.latest.Store(nil)
 	c.mu.Unlock()
 	c.Release(last)
 }

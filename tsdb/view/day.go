@@ -11,12 +11,13 @@ import (
 // Day is all that a view has of one partition. Readers, writers, the makers of windows and
 // retention ask it which windows can be trusted.
 //
-// Windows are in one of three states:
+// Windows are in one of four states:
 //
 //   - Current: they know of all samples that the day has or had. They are read as they are.
+//   - BeforeLate: they lack only late samples. They are read for the series that have none.
 //   - A base: they know of samples that are gone (block.Derived.Partial). New windows of their
 //     width and its multiples are made of them and of the samples that are left.
-//   - Neither: the samples tell all that they do, and they are made again.
+//   - None of these: the samples tell all that they do, and they are made again.
 type Day struct {
 	Partition
 	End     int64

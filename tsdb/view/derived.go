@@ -21,16 +21,11 @@ func OfTenant(tenant series.TenantID, list []*Generation) []*Generation {
 
 // Of returns those of a list that belong to a partition. The list is in key order.
 func (p Partition) Of(list []*Generation) (out []*Generation) {
-	list = OfTenant(p.Tenant, list)
-	if n := len(list); n > 0 && list[0].ID.Resolution == list[n-1].ID.Resolution { // then starts ascend
+	for list = OfTenant(p.Tenant, list); len(list) > 0; { // Starts ascend within a resolution.
+		n := sort.Search(len(list), func(i int) bool { return list[i].ID.Resolution != list[0].ID.Resolution })
 		first := sort.Search(n, func(i int) bool { return list[i].ID.Start >= p.Start })
 		end := sort.Search(n, func(i int) bool { return list[i].ID.Start > p.Start })
-		list = list[first:end]
-	}
-	for _, g := range list {
-		if g.ID.Start == p.Start {
-			out = append(out, g)
-		}
+		out, list = append(out, list[first:end]...), list[n:]
 	}
 	return out
 }

@@ -2,6 +2,7 @@ package view
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -31,6 +32,22 @@ func (v *View) list(id block.ID) *[]*Generation {
 // All returns the generations of samples and those of windows.
 func (v *View) All() []*Generation { return slices.Concat(v.Generations, v.Derived) }
 
+// Partitions yields the generations of samples, partition by partition, in the view's memory.
+func (v *View) Partitions() iter.Seq[[]*Generation] {
+	return func(yield func([]*Generation) bool) {
+		for rest := v.Generations; len(rest) > 0; {
+			n := 1
+			for n < len(rest) && rest[n].Partition() == rest[0].Partition() {
+				n++
+			}
+			if !yield(rest[:n:n]) {
+				return
+			}
+			rest = rest[n:]
+		}
+	}
+}
+
 // Epoch is an epoch with the number of views that name it.
 type Epoch struct {
 	*OpenEpoch
@@ -56,6 +73,9 @@ type Generation struct {
 	Early bool
 	// Fast marks the result of a fast seal of this process. The last seal makes it smaller.
 	Fast bool
+
+	awaitsMerge atomic.Bool                  // see Day.AwaitMerge
+	digest      atomic.Pointer[mergedDigest] // see KeepMergedDigest
 }
 
 // Partition returns what the generation is of.

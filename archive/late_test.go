@@ -1,0 +1,33 @@
+package archive
+
+import (
+	"testing"
+	"time"
+
+	"github.com/varve-db/varve/tsdb/compact"
+)
+
+func TestADayIsMergedWithItsLateSamplesForTheUpload(t *testing.T) {
+	tell(t, map[string]func(*node){
+		"only the day that is due": func(n *node) {
+			days := []int{40, 10}
+			for _, day := range days {
+				for _, metric := range []string{"a", "b", "c"} {
+					n.seal(day, metric, make([]float64, 400)...)
+				}
+			}
+			for _, day := range days {
+				n.write(day, "a", 1) // It replaces a sample, and counts twice until the merge.
+			}
+			n.must(n.db.Flush(n.t.Context()))
+			time.Sleep(compact.SealEvery)
+			n.must(n.db.SealDue(n.t.Context()))
+			n.step("40:1201 10:1201", "")
+			n.waitsFor("not compacted")
+			n.must(n.db.SealDue(n.t.Context()))
+			n.step("40:1200 10:1201", "")
+			time.Sleep(time.Hour)
+			n.step("10:1201", "40:1200")
+		},
+	})
+}
