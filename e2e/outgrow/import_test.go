@@ -3,6 +3,7 @@
 package outgrow
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -20,6 +21,8 @@ const (
 	stopped  = "stopped before it fills the server's disk"
 )
 
+var gigabytes = flag.Int("gigabytes", 5, "size of the history of TestTenTimesTheDisk")
+
 func archiveAt(endpoint string, more ...string) []string {
 	return append(more, "--archive.to=s3://metrics/outgrow", "--archive.s3.endpoint="+endpoint,
 		"--archive.s3.insecure", "--archive.s3.path-style", "--archive.s3.region="+s3test.Region)
@@ -34,9 +37,9 @@ func TestTenTimesTheDisk(t *testing.T) {
 	if endpoint == "" || os.Getenv("AWS_ACCESS_KEY_ID") == "" || os.Getenv("AWS_SECRET_ACCESS_KEY") == "" {
 		t.Skip("it needs VARVE_ARCHIVE_S3 and its keys")
 	}
-	s := start(t, []string{"500000000"}, archiveAt(endpoint)...)
-	h := tracks("bulk", 295, 365, 36, 15*time.Second) // The last 35 days stay on the disk.
-	for i := range 30 {
+	s := start(t, []string{fmt.Sprint(int64(*gigabytes) * 100_000_000)}, archiveAt(endpoint)...)
+	h := tracks("bulk", *gigabytes*59, 365, 36, 15*time.Second) // The last 35 days stay on the disk.
+	for i := range *gigabytes * 6 {
 		h = append(h, tracks(fmt.Sprint("m", i), 30, 365, 0, 5*time.Minute)...)
 	}
 	source := h.blocks(t)
