@@ -17,6 +17,8 @@ import (
 )
 
 // The file is in the order of series, so its gap covers all days until the end. e2e/outgrow has the long forms.
+//
+//test:unraced
 func TestAnImportOutgrowsTheDiskBesideLiveWrites(t *testing.T) {
 	onSmallDisk(t, "40m", func(folder string) {
 		const count, samples = 100, 20_000 // They take more than an import may use of this disk.

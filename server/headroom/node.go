@@ -177,7 +177,7 @@ func (n *Node) answer(ctx context.Context, q question) (Space, error) {
 func (n *Node) obstacleLocked(d Disk) string {
 	switch {
 	case errors.Is(n.moveErr, bucket.ErrAway):
-		return "the archive is unreachable, so old days cannot be uploaded; varve status has the error"
+		return "the archive is unreachable or refuses requests, so old days cannot be uploaded; varve status has the error"
 	case n.moveErr != nil:
 		return "uploads to the archive fail; varve status has the error"
 	case n.compactErr != nil:
@@ -190,6 +190,9 @@ func (n *Node) obstacleLocked(d Disk) string {
 	advice := "enlarge the disk, or import less"
 	if n.o.Move != nil {
 		advice = "the days on the disk are not due for the archive, so enlarge the disk or lower archive.after"
+	}
+	if d.SizeLimit > 0 && uint64(d.Stored) > d.SizeLimit {
+		advice += ". The data may also exceed retention.size: varve status says whether old days will be dropped"
 	}
 	return fmt.Sprintf("live writes and compaction need the last %s above storage.disk-reserve: %s",
 		readable.Bytes.Format(float64(d.margin())), advice)

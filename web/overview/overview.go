@@ -191,11 +191,12 @@ func (o *Overview) disk(ctx context.Context) Disk {
 // withUploads corrects an outlook by the days that are about to leave. A lower retention would delete those.
 func (d Disk) withUploads() Disk {
 	hasSpace := d.Free+d.Due >= 2*d.Reserve
+	short := d.RetentionHelps || d.Outlook == "fills"
 	switch {
 	case d.Paced && hasSpace && d.Outlook == "fills":
 		d.Days, d.Early, d.RetentionHelps = 0, true, false
 		return d.says("unknown", "An import uses the free space, and pauses for uploads to the archive before the disk is full.")
-	case d.RetentionHelps && hasSpace && d.Due > d.Droppable/2:
+	case short && hasSpace && d.Due > d.Droppable/2:
 		d.RetentionHelps = false
 		d.Text += " " + d.dueText()
 	}

@@ -8,7 +8,8 @@ import (
 func TestDueDaysAreNoReasonToLowerTheRetention(t *testing.T) {
 	full := Disk{Free: 100, Reserve: 700, Droppable: 5000, Due: 4000, Archives: true}.full()
 	tight := Disk{Free: 900, Reserve: 700, Droppable: 5000, Due: 4000, RetentionHelps: true}.withUploads()
-	for _, d := range []Disk{full, tight} {
+	filling := Disk{Free: 2000, Reserve: 700, Droppable: 5000, Due: 4000}.heed(4000).withUploads()
+	for _, d := range []Disk{full, tight, filling} {
 		if d.RetentionHelps || strings.Contains(d.Text, "archive.after") || !strings.Contains(d.Text, "varve archive list") {
 			t.Errorf("%+v", d)
 		}
