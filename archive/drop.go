@@ -62,7 +62,10 @@ func (m *Mover) drop(ctx context.Context, d *localDay, p catalog.Piece) error {
 			return fmt.Errorf("this node cannot read its copy in the archive: %w", err)
 		}
 	}
-	if err := Confirm(ctx, m.o.Bucket, []catalog.Piece{p}); err != nil {
+	// An interrupted correction may have left a rewritten piece without a receipt. Attach must not find its copies beside the old piece.
+	ofDay := slices.Clone(m.o.Catalog.Snapshot().Between(p.Tenant, p.Start, p.Start))
+	rewritten := slices.DeleteFunc(ofDay, func(other catalog.Piece) bool { return len(other.Replaces) == 0 })
+	if err := Confirm(ctx, m.o.Bucket, append(rewritten, p)); err != nil {
 		return err
 	}
 	if _, listed := slices.BinarySearchFunc(m.o.Catalog.Snapshot().All(), p, catalog.Compare); !listed {

@@ -48,6 +48,9 @@ func (m *Mover) awaited(d *localDay) error {
 
 // tooSmall reports whether the further samples of an archived day are not worth a piece.
 func (m *Mover) tooSmall(d *localDay, listed []catalog.Piece) bool {
+	if mayHoldCopies(listed, m.o.Shard) {
+		return false
+	}
 	pieces := 0
 	for _, p := range listed {
 		if p.Shard == m.o.Shard {

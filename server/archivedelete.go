@@ -27,7 +27,7 @@ func (a *archiving) withDeletions(deps queryapi.Deps) queryapi.Deps {
 	b := a.b
 	spill := filepath.Join(b.config.Storage.Path, keys.SpillFolder)
 	eraser := erase.New(erase.Options{
-		Uploader: a.uploader, Catalog: b.archive.catalog, Publish: a.publish,
+		Uploader: a.uploader, Catalog: b.archive.catalog, Publish: a.publish, Uploads: a.mover != nil,
 		Folder: filepath.Join(spill, "deletion"), Open: a.openScratch,
 		Memory: tsdb.Memory{JobBytes: scratchMemoryBytes, SpillFolder: spill}, Believed: a.kept.retention.Job.Believed, Log: b.node.log,
 		Barrier: func(ctx context.Context) error {

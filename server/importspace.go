@@ -28,6 +28,7 @@ func newImportSpace(a *archiving) *importSpace {
 	o := headroom.Options{Measure: s.measure, Compact: s.compact, Waiting: a.mover.Waiting, Awaited: s.awaited, Log: b.node.log}
 	if a.mover != nil {
 		o.Move = a.mover.Step
+		o.Correcting = func() bool { return correcting(a.gaps) }
 	}
 	s.nodes = &headroom.Cluster{Own: headroom.NewNode(o), Client: b.common.calls()}
 	if d := b.common.directory(); d != nil {

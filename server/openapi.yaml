@@ -1111,6 +1111,7 @@ paths:
         - {$ref: '#/components/parameters/end'}
         - {$ref: '#/components/parameters/timeout'}
         - {$ref: '#/components/parameters/partial'}
+        - {name: count, in: query, schema: {type: string, enum: [all, local]}, description: 'With local, the counts leave out the archive.'}
       responses: *object
     post: *deletionPreview
   /api/v1/admin/archive/attach:

@@ -24,6 +24,8 @@ type Options struct {
 	Uploader *archive.Uploader // nil: archive.to is not set
 	Catalog  *catalog.Catalog
 	Publish  archive.Publish
+	// Uploads says that the node archives further days.
+	Uploads bool
 	// Barrier returns once Catalog has all changes that an earlier leader has made.
 	Barrier func(context.Context) error
 	// Folder takes the temporary store. Open makes it, and fails if the disk lacks room for so many bytes.

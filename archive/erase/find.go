@@ -14,6 +14,7 @@ import (
 	"github.com/varve-db/varve/archive/catalog"
 	"github.com/varve-db/varve/archive/piece"
 	"github.com/varve-db/varve/index"
+	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 )
@@ -35,6 +36,22 @@ func (d *Deletion) Newest(ctx context.Context) (end int64, found bool, err error
 		}
 	}
 	return 0, false, nil
+}
+
+// Extent implements api.ArchiveDeletion.
+func (d *Deletion) Extent(end int64) api.ArchiveExtent {
+	extent := api.ArchiveExtent{From: end, Uploads: d.options.Uploads}
+	days := map[int64]int64{}
+	for _, p := range d.options.Catalog.Snapshot().Between(d.tenant, d.wanted.Min, end-1) {
+		bytes := archive.PieceBytes(p)
+		days[p.Start] += bytes
+		extent.From = min(extent.From, p.Start)
+		extent.Bytes += bytes
+		extent.DayBytes = max(extent.DayBytes, days[p.Start])
+		extent.WorkBytes = max(extent.WorkBytes, scratchCopies*bytes)
+	}
+	extent.Days = len(days)
+	return extent
 }
 
 // search returns the pieces that have a selected series, and notes that the others are clean.

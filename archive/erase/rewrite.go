@@ -40,11 +40,7 @@ func (d *Deletion) rewrite(ctx context.Context, p catalog.Piece) (none tsdb.Dele
 	if err := d.Clear(); err != nil || !d.lists(p) {
 		return none, err
 	}
-	var bytes int64
-	for _, o := range p.Objects {
-		bytes += o.Size
-	}
-	store, err := d.options.Open(filepath.Join(d.options.Folder, "store"), scratchCopies*bytes)
+	store, err := d.options.Open(filepath.Join(d.options.Folder, "store"), scratchCopies*archive.PieceBytes(p))
 	if err != nil {
 		return none, fmt.Errorf("make a temporary store: %w", err)
 	}

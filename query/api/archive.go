@@ -14,8 +14,23 @@ type ArchiveDeletion interface {
 	// Newest returns the end of the newest archived day in the range that has a selected series.
 	// A second call reads only what has been archived since the first.
 	Newest(ctx context.Context) (end int64, found bool, err error)
+	// Extent describes the archived days of the range before an end. It reads only the catalog.
+	Extent(end int64) ArchiveExtent
 	// Step deletes from the archived days that begin at from or later, the oldest first, for some seconds.
 	Step(ctx context.Context, from int64) (ArchiveStep, error)
+}
+
+// ArchiveExtent describes the archived days that a deletion may rewrite, with all their series.
+type ArchiveExtent struct {
+	From      int64 `json:"from"` // the start of the oldest
+	Days      int   `json:"days"`
+	Bytes     int64 `json:"bytes"`
+	DayBytes  int64 `json:"dayBytes"`  // of the largest
+	WorkBytes int64 `json:"workBytes"` // the free space that a rewrite needs
+	// Uploads says that samples which are written into these days reach the archive.
+	Uploads bool `json:"uploads"`
+	// Uncounted says what the counts of a preview lack.
+	Uncounted string `json:"uncounted,omitempty"`
 }
 
 // ArchiveStep is the response to one request of varve archive delete.

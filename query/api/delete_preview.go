@@ -24,8 +24,13 @@ type deletionPreview struct {
 	MaxTime   int64           `json:"maxTime"`
 	First     []labels.Labels `json:"firstSeries"`
 	// ArchivedBefore is the end of the newest archived day for which delete_series would refuse.
-	ArchivedBefore *int64 `json:"archivedBefore,omitempty"`
+	ArchivedBefore *int64        `json:"archivedBefore,omitempty"`
+	Archive        ArchiveExtent `json:"archive,omitzero"`
 	Effort
+
+	// counted has the hashes of up to countedSeriesMax series. It is nil if each series is included once.
+	counted map[uint64]bool
+	memory  *series.Lease // of counted
 }
 
 // Effort is the work of a deletion on the node that has the most.
@@ -58,17 +63,31 @@ func (a *API) previewDeletion(ctx context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	if count := c.params.get("count"); count != "" && count != "all" && count != "local" {
+		return answer{}, invalidParam("count", errors.New("use all or local"))
+	}
 	ctx, _, leave, err := a.deps.Engine.Admit(ctx, l.timeout)
 	if err != nil {
 		return answer{}, err
 	}
 	defer leave()
 	preview := deletionPreview{First: []labels.Labels{}}
-	var warnings annotations.Annotations
-	if c.from.Usage != nil {
-		if warnings, err = c.from.Usage.Usage(ctx, milliseconds(l.start), milliseconds(l.end), l.selectors, preview.include); err != nil {
-			return answer{}, err
+	if archived := a.archiveDeletion(c, l); archived != nil {
+		if end, found, err := archived.Newest(ctx); err != nil {
+			return answer{}, Unavailable(err)
+		} else if found {
+			preview.ArchivedBefore, preview.Archive = &end, archived.Extent(end)
 		}
+	}
+	warnings, err := preview.count(ctx, c, l)
+	if err != nil {
+		return answer{}, err
+	}
+	if preview.ArchivedBefore != nil {
+		warnings.Add(archivedBefore(*preview.ArchivedBefore))
+	}
+	if preview.Archive.Uncounted != "" {
+		warnings.Add(errors.New(preview.Archive.Uncounted))
 	}
 	if from, ok := c.from.Usage.(DeletionReacher); ok {
 		mint, maxt, warning, err := from.DeletionReach(ctx, milliseconds(l.start), milliseconds(l.end), l.selectors)
@@ -85,14 +104,6 @@ func (a *API) previewDeletion(ctx context.Context, c *call) (answer, error) {
 			preview.MaxTime = maxt
 		}
 	}
-	if archived := a.archiveDeletion(c, l); archived != nil {
-		if end, found, err := archived.Newest(ctx); err != nil {
-			return answer{}, Unavailable(err)
-		} else if found {
-			preview.ArchivedBefore = &end
-			warnings.Add(archivedBefore(end))
-		}
-	}
 	if deleter := a.deleter(c); deleter != nil {
 		if preview.Effort, err = deleter.Effort(ctx, l.selectors, milliseconds(l.start), milliseconds(l.end)); err != nil {
 			return answer{}, err
@@ -106,15 +117,54 @@ func (a *API) previewDeletion(ctx context.Context, c *call) (answer, error) {
 	return marshalledAnswer(preview, warnings)
 }
 
+// count includes the selected series.
+func (p *deletionPreview) count(ctx context.Context, c *call, l lookup) (warnings annotations.Annotations, _ error) {
+	start, end := milliseconds(l.start), milliseconds(l.end)
+	local := [][2]int64{{start, end}}
+	switch {
+	case p.ArchivedBefore == nil:
+	case c.params.get("count") == "local":
+		p.Archive.Uncounted = "the counts lack the archived samples, because count is local"
+	default:
+		p.counted, p.memory = map[uint64]bool{}, series.NewLease(ctx)
+		defer p.memory.Release()
+		warnings = p.countArchived(ctx, c.from.Queryable, l)
+		local = [][2]int64{{start, p.Archive.From - 1}, {*p.ArchivedBefore, end}}
+	}
+	for _, times := range local {
+		if c.from.Usage == nil || times[0] > times[1] {
+			continue
+		}
+		more, err := c.from.Usage.Usage(ctx, times[0], times[1], l.selectors, p.include)
+		if err != nil {
+			return nil, err
+		}
+		warnings.Merge(more)
+	}
+	return warnings, nil
+}
+
 func (p *deletionPreview) include(ls labels.Labels, use series.Usage) error {
 	if p.Series == 0 {
 		p.MinTime, p.MaxTime = use.First, use.Last
 	}
-	p.Series++
 	p.Samples += use.Samples
 	p.Bytes += use.SampleBytes
 	p.DiskBytes += use.DiskBytes
 	p.MinTime, p.MaxTime = min(p.MinTime, use.First), max(p.MaxTime, use.Last)
+	if p.counted != nil {
+		hash := ls.Hash()
+		if p.counted[hash] {
+			return nil
+		}
+		if len(p.counted) < countedSeriesMax {
+			if err := p.memory.Borrow(countedSeriesBytes); err != nil {
+				return err
+			}
+			p.counted[hash] = true
+		}
+	}
+	p.Series++
 	if len(p.First) < previewNames {
 		p.First = append(p.First, ls.Copy())
 	}

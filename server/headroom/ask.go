@@ -55,10 +55,11 @@ type Cluster struct {
 	freeing atomic.Bool // from a shortage on, until all nodes are done
 }
 
-// Ask takes step 1, and with free also step 2. Only a shortage begins step 2, so no writer can keep the nodes compacting.
+// Ask takes step 1, and with free also step 2. Only a shortage or a correction begins step 2, so no import can keep
+// the nodes compacting.
 func (c *Cluster) Ask(ctx context.Context, free bool) (Space, error) {
 	s, err := c.askAll(ctx, false)
-	needsWork := s.AllowedBytes == 0 || c.freeing.Load()
+	needsWork := s.AllowedBytes == 0 || c.freeing.Load() || c.Own.correcting()
 	if err == nil && free && needsWork {
 		s, err = c.askAll(ctx, true)
 		c.freeing.Store(s.Working != "")

@@ -62,7 +62,10 @@ type Options struct {
 	Waiting func() []archive.WaitingDay
 	// Awaited is for archive.Haste.
 	Awaited func(tenant string, start, end int64) error
-	Log     *slog.Logger
+	// Correcting reports whether a correction runs. It needs several times a day's size, so it may ask for space before
+	// a shortage. It may be nil.
+	Correcting func() bool
+	Log        *slog.Logger
 }
 
 // Node frees the disk of one node.
@@ -128,7 +131,8 @@ func (n *Node) move(ctx context.Context, q question) {
 	n.moving = true
 	n.mu.Unlock()
 	var failure error
-	if d, err := n.o.Measure(); err == nil && d.crowded() {
+	forCorrection := q.Free && n.correcting()
+	if d, err := n.o.Measure(); err == nil && d.crowded() || forCorrection {
 		failure = n.o.Move(ctx, &archive.Haste{Awaited: n.o.Awaited, LeaderDone: q.LeaderDone})
 	} else if q.Free {
 		// A follower has to drop what its leader has uploaded, before more samples come. The mover reports a failure.
@@ -138,6 +142,8 @@ func (n *Node) move(ctx context.Context, q question) {
 	defer n.mu.Unlock()
 	n.moving, n.moveErr = false, failure
 }
+
+func (n *Node) correcting() bool { return n.o.Correcting != nil && n.o.Correcting() }
 
 // request begins a step unless one is under way, and returns what tells its end.
 func (n *Node) request(q question) <-chan struct{} {
