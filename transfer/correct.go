@@ -18,7 +18,7 @@ import (
 // A correction changes stored history by reads, writes and deletions: see rename.go and replace.go.
 // Each run plans anew from what the server has, so a run may end at any point.
 // correctgap.go has rules wait meanwhile. correctedges.go covers the retention, correctspace.go the disk,
-// and correctwrites.go other refusals.
+// correctarchive.go archived days, and correctwrites.go other refusals.
 
 // Correction is a change of history that has been checked, and has changed nothing yet.
 type Correction interface {
@@ -103,6 +103,12 @@ type corrector struct {
 	// interrupted are the times that an earlier run has left half changed.
 	interrupted reach
 	warnings    []string
+	// archived are the days of the last turn's preview, or else of the plan's.
+	archived archivedDays
+	// copiesWait says that this run has written into archived days.
+	copiesWait bool
+	// holdsAll says that the gap keeps all written samples on the disks until the end.
+	holdsAll bool
 	// mayBeRefused says that the tenant has limits, or that a disk has been full.
 	mayBeRefused bool
 }
@@ -153,8 +159,8 @@ func (c *corrector) write(ctx context.Context, from Source) error {
 }
 
 // checkStored fails unless the server returns all that was written.
-func checkStored(ctx context.Context, written, stored reading) error {
-	example, err := firstAbsent(ctx, written, stored)
+func checkStored(ctx context.Context, written, stored reading, anyValue reach) error {
+	example, err := firstAbsent(ctx, written, stored, anyValue)
 	if example != "" {
 		return fmt.Errorf("the server does not return the sample of %s: "+
 			"its write_relabel_configs may change the series, or another client writes to the series", example)
@@ -166,7 +172,8 @@ func checkStored(ctx context.Context, written, stored reading) error {
 type reading func(Sink) error
 
 // firstAbsent names a sample of part that whole lacks, or has with another value. It returns "" if there is none.
-func firstAbsent(ctx context.Context, part, whole reading) (string, error) {
+// At the times of anyValue, the values may differ.
+func firstAbsent(ctx context.Context, part, whole reading, anyValue reach) (string, error) {
 	wanted, present := newLedger(), newLedger()
 	defer wanted.close()
 	defer present.close()
@@ -177,6 +184,8 @@ func firstAbsent(ctx context.Context, part, whole reading) (string, error) {
 	right, err := present.sorted(whole)
 	for err == nil && len(left) > 0 {
 		switch e := left[0].at; {
+		case len(right) > 0 && anyValue.has(e.t) && e.meets(right[0].at):
+			err = left.advance()
 		case len(right) == 0 || compareEntries(e, right[0].at) < 0:
 			name := "a series"
 			if ls, named := wanted.names[e.series|1]; named {

@@ -94,11 +94,11 @@ func (e *edges) refuse(start int64, why error) {
 	}
 }
 
-// refuseArchived notes a refusal if err tells of archived days, and reports whether it does.
+// refuseArchived notes a refusal if err tells of archived days that cannot be corrected, and reports whether it does.
 func (e *edges) refuseArchived(err error) bool {
-	end, archived := errors.AsType[archivedError](err)
+	days, archived := errors.AsType[archivedError](err)
 	if archived {
-		e.refuse(int64(end), end)
+		e.refuse(days.end, days)
 	}
 	return archived
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/varve-db/varve/internal/readable"
@@ -99,7 +100,7 @@ func (l writeLoad) needs(d diskSpace) int64 {
 	return min(atOnce, inTurns)
 }
 
-// checkSpace takes step 1. It also refuses days that were archived since the plan began.
+// checkSpace takes step 1.
 func (c *corrector) checkSpace(ctx context.Context) error {
 	found, err := c.server.previewDeletion(ctx, c.deletions, c.preview.times)
 	if c.edges.refuseArchived(err) {
@@ -108,9 +109,12 @@ func (c *corrector) checkSpace(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if c.archived = found.archived; c.archived.Days > 0 && c.gap.stop == nil {
+		c.preview.notes = append(c.preview.notes, c.archived.uploadNote())
+	}
 	// A file may have more samples than it replaces. Compacted, each takes about a byte.
 	growth := int64(max(c.preview.written.weight()-c.preview.removed.weight(), 0))
-	if needed := c.load.needs(found.space) + growth; needed > found.space.SpareBytes {
+	if needed := c.load.needs(found.space) + growth + c.archiveNeeds(); needed > found.space.SpareBytes {
 		return fmt.Errorf("%w. Nothing was changed", found.space.lack(needed))
 	}
 	return nil
@@ -119,21 +123,34 @@ func (c *corrector) checkSpace(ctx context.Context) error {
 // fitTurn takes step 2. It returns the newest part of some times.
 func (c *corrector) fitTurn(ctx context.Context, times reach) (reach, error) {
 	const look = 2 * time.Second
+	var idle time.Duration
 	for waited := time.Duration(0); ; waited += look {
+		server := c.hurryUploads(ctx)
 		found, err := c.server.previewDeletion(ctx, c.deletions, times)
 		if err != nil {
 			return nowhere, err
 		}
-		limit := found.space.forWrites()
+		c.archived = found.archived
+		limit := found.space.forWrites() - c.archived.WorkBytes
 		turn, bytes := c.load.newest(times, limit)
-		if bytes <= limit {
+		// Each part of an archived day costs an upload, so a longer turn is worth a longer wait.
+		patience := longPause
+		if turn == times {
+			patience = briefPause
+		}
+		switch fits := bytes <= limit; {
+		case fits && (server.Working == "" || waited >= patience):
+			c.copiesWait = c.copiesWait || c.archived.within(turn) != nowhere
 			return turn, nil
+		case !fits && (idle >= spaceWait || waited >= stallMax):
+			return nowhere, c.withUploads(found.space.lack(found.space.SpareBytes + bytes - limit))
+		case server.Working == "":
+			idle += look
 		}
-		if waited >= spaceWait {
-			return nowhere, found.space.lack(found.space.SpareBytes + bytes - limit)
+		if c.archived.Days == 0 {
+			times = turn // It may have smaller partitions.
 		}
-		times = turn // It may have smaller partitions.
-		c.show("waiting for free disk space")
+		c.show(strings.TrimSuffix("waiting for free disk space: "+server.Working, ": "))
 		if err := c.server.pause(ctx, look); err != nil {
 			return nowhere, err
 		}

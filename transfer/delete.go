@@ -15,7 +15,6 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/connect"
 )
 
@@ -31,11 +30,15 @@ var errPending = errors.New("a shard or region has yet to delete the old samples
 // closedError is what an older server returns for a new route, and any server to a caller that is held to some labels.
 type closedError struct{ error }
 
-// archivedError means that a deletion meets archived days. It is the end of the newest.
-type archivedError int64
+// adminError is a refusal of the admin API.
+type adminError struct {
+	error
+	status int
+}
 
-func (e archivedError) Error() string {
-	return "the series lie in archived days before " + gap.TimeText(int64(e)) + ", which a correction cannot change"
+func hasStatus(err error, status int) bool {
+	refusal, ok := errors.AsType[adminError](err)
+	return ok && refusal.status == status
 }
 
 // route returns the address of a path below /api/v1.
@@ -83,28 +86,52 @@ func (c *corrector) checkSamplesKept(ctx context.Context, selector []*labels.Mat
 
 // deletionPreview is what a deletion would remove, and the disk on which it would do so.
 type deletionPreview struct {
-	samples int
-	times   reach
-	space   diskSpace
+	samples  int // on the disks
+	times    reach
+	space    diskSpace
+	archived archivedDays
+}
+
+// previewAnswer is the response of deletions/preview. A server of release 0.6.0 tells no Archive.
+type previewAnswer struct {
+	Warnings []string
+	Data     struct {
+		Series, Samples  int
+		FirstSeries      []labels.Labels
+		MinTime, MaxTime int64
+		ArchivedBefore   *int64
+		Archive          archivedDays
+		Disk             *diskSpace
+	}
+}
+
+// previewLocal spares the server the downloads for a count of archived samples.
+func (t *Target) previewLocal(ctx context.Context, form url.Values) (answer previewAnswer, err error) {
+	form.Set("count", "local")
+	if _, err = t.administer(ctx, "deletions/preview", form, &answer); hasStatus(err, http.StatusBadRequest) {
+		form.Del("count") // Release 0.6.0 refuses the parameter, and counts only local samples.
+		_, err = t.administer(ctx, "deletions/preview", form, &answer)
+	}
+	return answer, err
 }
 
 // previewDeletion fails if the client may not delete.
 func (t *Target) previewDeletion(ctx context.Context, selectors []string, times reach) (deletionPreview, error) {
 	found := deletionPreview{times: nowhere, space: plenty}
 	for _, form := range deletionForms(selectors, times) {
-		var answer struct {
-			Data struct {
-				Samples          int
-				MinTime, MaxTime int64
-				ArchivedBefore   *archivedError
-				Disk             *diskSpace
-			}
-		}
-		if _, err := t.administer(ctx, "deletions/preview", form, &answer); err != nil {
+		answer, err := t.previewLocal(ctx, form)
+		if err != nil {
 			return found, fmt.Errorf("preview the deletion: %w", err)
 		}
-		if archived := answer.Data.ArchivedBefore; archived != nil {
-			return found, *archived
+		if days, end := answer.Data.Archive, answer.Data.ArchivedBefore; end != nil {
+			days.before = *end
+			if err := days.check(); err != nil {
+				return found, err
+			}
+			if days.Days > found.archived.Days { // The days of all forms have the same start.
+				found.archived = days
+			}
+			found.times = found.times.hull(days.within(times))
 		}
 		if d := answer.Data; d.Samples > 0 {
 			found.samples += d.Samples
@@ -117,26 +144,41 @@ func (t *Target) previewDeletion(ctx context.Context, selectors []string, times 
 	return found, nil
 }
 
-// deleteSamples returns how many samples it has deleted. It notes the warnings of the server.
+// deleteSamples returns how many samples it has deleted from the disks. It notes the warnings of the server.
 func (c *corrector) deleteSamples(ctx context.Context, selectors []string, times reach) (samples int, err error) {
 	defer c.show("")
 	forms := deletionForms(selectors, times)
 	var pending error
 	for i, form := range forms {
 		c.show(fmt.Sprintf("deleting, request %d of %d", i+1, len(forms)))
-		header, err := c.server.administer(ctx, "tsdb/delete_series", form, nil)
+		n, err := c.deleteForm(ctx, form)
 		if errors.Is(err, errPending) {
 			pending = err
 		} else if err != nil {
 			return samples, fmt.Errorf("delete the old samples: %w", err)
 		}
-		n, _ := strconv.Atoi(header.Get("Varve-Deleted-Samples")) // absent: none
 		samples += n
-		if warning := header.Get("Varve-Warning"); warning != "" && !slices.Contains(c.warnings, warning) {
+	}
+	return samples, pending
+}
+
+func (c *corrector) deleteForm(ctx context.Context, form url.Values) (samples int, _ error) {
+	header, err := c.server.administer(ctx, "tsdb/delete_series", form, nil)
+	if hasStatus(err, http.StatusConflict) && c.archived.Days > 0 {
+		return c.deleteArchived(ctx, form)
+	}
+	samples, _ = strconv.Atoi(header.Get("Varve-Deleted-Samples")) // absent: none
+	c.warn(header.Get("Varve-Warning"))
+	return samples, err
+}
+
+// warn notes each warning once.
+func (c *corrector) warn(warnings ...string) {
+	for _, warning := range warnings {
+		if warning != "" && !slices.Contains(c.warnings, warning) {
 			c.warnings = append(c.warnings, warning)
 		}
 	}
-	return samples, pending
 }
 
 // administer posts a form to the admin API, and waits as long as the server works. Answer may be nil.
@@ -147,7 +189,7 @@ func (t *Target) administer(ctx context.Context, path string, form url.Values, a
 	}
 	defer reply.Body.Close()
 	if reply.StatusCode/100 != 2 {
-		return nil, statusError(reply)
+		return nil, adminError{statusError(reply), reply.StatusCode}
 	}
 	if reply.StatusCode == http.StatusAccepted {
 		return reply.Header, errPending

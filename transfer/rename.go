@@ -50,6 +50,10 @@ type rename struct {
 	selected   map[string]*oldSeries // by their encoded labels
 	renamed    map[string]*newSeries
 	old, fresh Source
+	// halfDeleted are the archived times of an interrupted run, which has checked them for collisions. Such a day lies in
+	// several objects and on the disks, and that run may have deleted only some of these parts. An old series may then
+	// have holes, and show values that a greater one had hidden. Its copies are right, and win again.
+	halfDeleted reach
 }
 
 type oldSeries struct {
@@ -140,6 +144,7 @@ func (r *rename) findRange(ctx context.Context) (times reach, err error) {
 		}
 		found, err := r.server.previewDeletion(ctx, []string{selectorText(selector)}, times)
 		if !r.edges.refuseArchived(err) || r.edges.start <= times.min {
+			r.halfDeleted = found.archived.within(r.interrupted)
 			return found.times, err
 		}
 	}
@@ -302,13 +307,13 @@ func (r *rename) checkNewSeries(ctx context.Context) error {
 				return false
 			}
 			present++
-			return p.t >= s.edge+margin
+			return p.t >= s.edge+margin && !r.halfDeleted.has(p.t)
 		}, nil
 	})
 	err := r.eachDay(r.preview.times.with(r.preview.times.max+lookback), "checking", func(day Part) error {
 		margin = r.edges.lasting(0)
 		stored := func(to Sink) error { return overlapping.read(ctx, r.fresh, day, to) }
-		example, err := firstAbsent(ctx, stored, r.copiesOf(ctx, day, true))
+		example, err := firstAbsent(ctx, stored, r.copiesOf(ctx, day, true), nowhere)
 		if example != "" {
 			return fmt.Errorf("%w: the server has another sample of %s, within the times of the series that gets those labels: "+
 				"leave the overlap out with --start or --end, or delete one side of it", ErrCollision, example)
@@ -445,7 +450,8 @@ func (r *rename) copyAll(ctx context.Context, times reach) (int, error) {
 		return 0, err
 	}
 	err = r.eachDay(times, "comparing", func(day Part) error {
-		return checkStored(ctx, r.copiesOf(ctx, day, false), func(to Sink) error { return valuesOf(r.renamed).read(ctx, r.fresh, day, to) })
+		stored := func(to Sink) error { return valuesOf(r.renamed).read(ctx, r.fresh, day, to) }
+		return checkStored(ctx, r.copiesOf(ctx, day, false), stored, r.halfDeleted)
 	})
 	if err != nil {
 		return 0, err

@@ -46,7 +46,7 @@ type replacedSeries struct {
 // PlanReplacement checks that a file can replace the samples of its series between the times of f.
 // Those default to the file's first and last time. The file is read several times.
 func PlanReplacement(ctx context.Context, f Filter, file Source, server *Target, o Options) (Correction, error) {
-	r := &replacement{corrector: corrector{server: server, options: o}, file: file, series: map[string]*replacedSeries{}}
+	r := &replacement{corrector: corrector{server: server, options: o, holdsAll: true}, file: file, series: map[string]*replacedSeries{}}
 	if lines := asFile(file); lines != nil {
 		r.format = lines.format
 		r.folder = filepath.Dir(lines.path)
@@ -305,7 +305,7 @@ func (r *replacement) replace(ctx context.Context, file Source) error {
 	if err = cmp.Or(err, pending); err == nil {
 		err = checkStored(ctx,
 			func(to Sink) error { return r.readFile(ctx, r.lastingValues, to) },
-			func(to Sink) error { return r.storedDays(ctx, whole, "comparing", valuesOf(r.series), to) })
+			func(to Sink) error { return r.storedDays(ctx, whole, "comparing", valuesOf(r.series), to) }, nowhere)
 	}
 	if err != nil {
 		return fmt.Errorf("%w. The range may lack samples until the same command succeeds, so keep the file", err)

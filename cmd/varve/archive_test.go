@@ -38,6 +38,28 @@ func TestArchiveListsAndAsksBeforeItChanges(t *testing.T) {
 	}
 }
 
+func TestArchiveDeleteShowsItsSeriesBeforeItAsks(t *testing.T) {
+	for archive, want := range map[string]string{
+		`{"days":3,"bytes":9}`:               "samples     700",
+		`{"days":3,"uncounted":"some lack"}`: "samples     at least 700",
+		`{}`:                                 "does not count the archived days",
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if !strings.HasSuffix(r.URL.Path, "/preview") {
+				t.Errorf("the command calls %s", r.URL)
+			}
+			fmt.Fprintf(w, `{"data":{"series":2,"samples":700,"firstSeries":[{"user":"4711"}],"archivedBefore":5,"archive":%s}}`, archive)
+		}))
+		defer server.Close()
+		for flags, exit := range map[string]int{"": 2, "--dry-run --yes": 0} {
+			code, out, _ := ask(t, strings.Fields("archive delete --match=m "+flags+" --url="+server.URL)...)
+			if code != exit || !strings.Contains(out, want) || !strings.Contains(out, `{user="4711"}`) {
+				t.Errorf("%s with %q: exit %d, %s", archive, flags, code, out)
+			}
+		}
+	}
+}
+
 func TestArchiveCommandsSendATenantOnlyToItsRoutes(t *testing.T) {
 	for _, admin := range []bool{true, false} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

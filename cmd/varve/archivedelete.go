@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"slices"
@@ -26,6 +27,7 @@ const archiveDeleteHelp = `Delete series from the disks and from archived days. 
   varve archive delete --match='{user="4711"}'
   varve archive delete --match=secrets_total --start=2026-03-01 --end=2026-03-31
 
+The command shows the series and counts their samples, and then asks.
 The server uploads each affected day again without these samples. It removes no object,
 so the command prints the old objects: remove them, with their earlier versions.
 The server needs --web.enable-admin-api. If the command is interrupted, run it again.
@@ -34,6 +36,7 @@ The server needs --web.enable-admin-api. If the command is interrupted, run it a
 
 func (c *archiveClient) deleteCommand() *cobra.Command {
 	var match []string
+	var dryRun bool
 	cmd := newCommand("delete", "delete series, also from archived days", archiveDeleteHelp, func(ctx context.Context, _ []string) error {
 		if len(match) == 0 {
 			return fmt.Errorf("%w: varve archive delete needs --match", errUsage)
@@ -42,21 +45,45 @@ func (c *archiveClient) deleteCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		client, err := c.reach.Client(1)
+		if err != nil {
+			return fmt.Errorf("%w: %w", errUsage, err)
+		}
+		target := &transfer.Target{URL: c.address, HTTP: client}
 		fmt.Fprintf(c.out, "This deletes %s from %s to %s.\n",
 			strings.Join(match, " and "), boundText(f.Start, "the beginning"), boundText(f.End, "the end"))
+		err = c.previewDeletion(ctx, f, target)
+		if dryRun || err != nil && !c.yes {
+			return err
+		}
+		if err != nil { // A deletion needs less than its preview, which reads all shards.
+			c.writeLines("Warning: ", []string{err.Error()})
+		}
 		if err := c.confirm(); err != nil {
 			return err
 		}
-		return c.delete(ctx, f)
+		return c.delete(ctx, f, target)
 	})
 	set := cmd.Flags()
 	set.StringArrayVar(&match, "match", nil, "selector of the series; may be repeated (required)")
 	set.StringVar(&c.start, "start", "", "start of the time range; a day begins at midnight UTC")
 	set.StringVar(&c.end, "end", "", "end of the time range; a day, month or year is included")
 	set.BoolVar(&c.yes, "yes", false, "do not ask for confirmation")
+	set.BoolVar(&dryRun, "dry-run", false, "show the preview and change nothing")
 	bindAddress(set, &c.address, "address of the server")
 	bindReach(set, &c.reach)
 	return cmd
+}
+
+func (c *archiveClient) previewDeletion(ctx context.Context, f transfer.Filter, target *transfer.Target) error {
+	text, err := transfer.PreviewArchived(ctx, f, target)
+	if err != nil {
+		return err
+	}
+	return writeAsText(c.out, func(w io.Writer) error {
+		_, err := io.WriteString(w, text)
+		return err
+	})
 }
 
 func boundText(at time.Time, open string) string {
@@ -76,15 +103,11 @@ func (c *archiveClient) confirm() error {
 	return nil
 }
 
-func (c *archiveClient) delete(ctx context.Context, f transfer.Filter) error {
-	client, err := c.reach.Client(1)
-	if err != nil {
-		return fmt.Errorf("%w: %w", errUsage, err)
-	}
+func (c *archiveClient) delete(ctx context.Context, f transfer.Filter, target *transfer.Target) error {
 	var begun bool
 	var days, samples, windows int
 	var pending error
-	err = transfer.DeleteArchived(ctx, f, &transfer.Target{URL: c.address, HTTP: client}, func(step transfer.ArchiveStep) {
+	err := transfer.DeleteArchived(ctx, f, target, func(step transfer.ArchiveStep) {
 		if !begun {
 			fmt.Fprintf(c.out, "Deleted %s from the disks.\n", readable.Plural(step.LocalSamples, "sample"))
 		} else if step.Resume != nil {

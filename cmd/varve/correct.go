@@ -26,6 +26,7 @@ const correctHelp = `Correct stored history: rename series, or replace a range w
 The command shows a preview, and asks before it changes anything. The server needs
 --web.enable-admin-api. If the command is interrupted, run the same command again.
 Rules and alerts that read the changing samples wait while the command runs.
+The server uploads archived days again, and their old objects stay in the bucket.
 
 A rename copies samples, native histograms and exemplars, compares the samples, and then
 deletes the old series. It refuses series that would overlap under one name.
