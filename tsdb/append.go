@@ -10,7 +10,6 @@ import (
 	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/metadata"
 	"github.com/varve-db/varve/tsdb/view"
@@ -22,7 +21,9 @@ type appendScratch struct {
 	refs     []index.Ref
 	register []int
 	writer   wal.Encoder
-	key      []byte
+	labelled []int // those of register that one record has, from its first row
+	records  []ownRecord
+	keys     []byte
 	payload  []byte
 	batch    kv.Batch
 }
@@ -145,7 +146,7 @@ func (db *DB) appendLater(ctx context.Context, version uint64, tenant series.Ten
 //     for later too (postpone), and wait outside the epoch, whose flush frees it.
 //  4. Encode the log record, with the labels of the references that the epoch's log may
 //     lack. They count as logged only after step 5, so that no record relies on another
-//     whose commit fails.
+//     whose commit fails. Long rows make several records (records.go).
 //  5. Commit the record, and changed metadata with it, synced. From here on a restart
 //     finds the samples. A patient batch may wait to share the commit (gather.go).
 //  6. Append the samples to memory, where queries find them: what can be read is durable.
@@ -199,12 +200,8 @@ func (db *DB) append(
 		return outcome, later, nil
 	}
 	s.register = db.table.Registered(s.refs, epoch, s.register[:0])
-	db.encodeRecord(e, tenant, batch, s)
-	at := db.rows.tail.begin(e, len(s.payload))
-	defer db.rows.tail.end(at)
-	s.key = keyspace.AppendUint64(keyspace.AppendUint64(append(s.key[:0], keyspace.WriteAhead), at.epoch), at.sequence)
-	s.batch.Reset()
-	s.batch.Set(s.key, s.payload)
+	defer s.endRecords(&db.rows.tail)
+	s.beginRecords(db, e, tenant, batch)
 	for _, m := range changed {
 		s.batch.Set(metadata.Key(tenant, m.Metric), metadata.Encode(m))
 	}
@@ -239,18 +236,6 @@ func (db *DB) enterAndAdmit(
 		return db.admitNext(ctx, e, tenant, batch, outcome)
 	}
 	return e, later, nil
-}
-
-// encodeRecord numbers a batch and puts its record for the own log into s.payload.
-func (db *DB) encodeRecord(e *view.OpenEpoch, tenant series.TenantID, batch *series.Batch, s *appendScratch) {
-	counter := db.counter.Add(1)
-	e.Note(ownOrigin, counter)
-	s.payload = s.writer.Append(s.payload[:0], wal.Header{
-		Origin: ownOrigin, Counter: counter, Clock: db.clocks.tick(), Tenant: tenant, Source: batch.Source,
-	}, batch, s.refs, s.register)
-	if db.options.CompressLog {
-		s.payload = s.writer.Compress(s.payload)
-	}
 }
 
 // tick advances the hybrid logical clock (Kulkarni et al., 2014): milliseconds

@@ -51,6 +51,10 @@ func (t *logTail) end(p logPlace) {
 	t.flying = slices.Delete(t.flying, i, i+1)
 }
 
+// exciseBytesMin is from which size on a flushed log is cut out of the store. Pebble's compaction would read
+// all of it again, and write the newer records beside it once more.
+const exciseBytesMin = 8 << 20
+
 // dropLog removes the rows of flushed epochs from the log, as far as Options.LogHold allows. The
 // store takes deleted rows off the disk in time. A queue that has to make room, and whoever asks
 // for a seal, want the space back at once. The caller holds flushMu, or is alone.
@@ -69,6 +73,12 @@ func (u *upkeep) dropLog(durability kv.Durability) error {
 		invariant.Check(p.epoch >= before, "an epoch leaves the log only after its commits", p.epoch, before)
 	}
 	u.rows.tail.whole = max(u.rows.tail.whole, before)
+	var dropped uint64
+	for _, s := range u.rows.tail.sizes {
+		if s.epoch < before {
+			dropped += s.bytes
+		}
+	}
 	u.rows.tail.sizes = slices.DeleteFunc(u.rows.tail.sizes, func(s epochSize) bool { return s.epoch < before })
 	u.rows.tail.mu.Unlock()
 	var batch kv.Batch
@@ -78,7 +88,8 @@ func (u *upkeep) dropLog(durability kv.Durability) error {
 	}
 	wasHeld := before <= u.flushed.Load()
 	u.rows.tail.from = before
-	if u.jobs.Wanted.Load() > 0 || wasHeld && u.store.Disk().Room() != kv.Plenty {
+	spaceWanted := u.jobs.Wanted.Load() > 0 || wasHeld && u.store.Disk().Room() != kv.Plenty
+	if spaceWanted || dropped >= exciseBytesMin {
 		return u.store.Excise(context.Background(), from, upper)
 	}
 	return nil

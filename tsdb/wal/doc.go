@@ -1,4 +1,4 @@
-// Package wal codes the records of the log. A record holds one write batch, and
+// Package wal codes the records of the log. A record holds rows of one write batch, and
 // with it the labels of every series reference that its epoch's log does not have
 // yet: an epoch is replayed from its own records alone.
 //

@@ -19,6 +19,9 @@ const (
 	usualSampleBytes = 8
 )
 
+// Grow gives dst the capacity that records of so many floats usually need.
+func Grow(dst []byte, floats int) []byte { return slices.Grow(dst, usualSampleBytes*floats) }
+
 // appendRun appends samples without a start that follow one of their series at the time last. It
 // stops where the time does not rise or leaps, and returns how many samples it has taken.
 func appendRun(dst []byte, last int64, times []int64, values []float64) (_ []byte, n int) {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math"
 	"math/bits"
-	"slices"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/prometheus/prometheus/model/value"
@@ -22,7 +21,7 @@ import (
 // ErrCorrupt reports a log row that does not decode.
 var ErrCorrupt = errors.New("corrupt log record")
 
-// A log record is the value of W | epoch | sequence: one write batch. It is
+// A log record is the value of W | epoch | sequence: rows of one write batch. It is
 // self-contained within its epoch: whoever replays all of an epoch's records in
 // order of sequence knows the labels of every reference.
 //
@@ -102,7 +101,7 @@ func (w *Encoder) Append(dst []byte, h Header, batch *series.Batch, refs []index
 		}
 	}
 	dst = binary.AppendUvarint(dst, uint64(floats))
-	dst = appendFloatSamples(slices.Grow(dst, usualSampleBytes*floats), batch, refs)
+	dst = appendFloatSamples(Grow(dst, floats), batch, refs)
 	dst = binary.AppendUvarint(dst, uint64(histograms))
 	if histograms > 0 {
 		dst = w.appendHistograms(dst, batch, refs)

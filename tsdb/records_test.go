@@ -1,0 +1,71 @@
+package tsdb
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/varve-db/varve/kv/memkv"
+	"github.com/varve-db/varve/series"
+)
+
+// historyBatch returns samples over some days with gaps, of which some are too old, too new or late.
+func historyBatch(seed uint64, rowEach bool) *series.Batch {
+	r, b := rand.New(rand.NewPCG(seed, 1)), new(series.Batch)
+	for range 30 {
+		ls := labels.FromStrings("__name__", "m", "i", fmt.Sprint(r.IntN(40)))
+		at := testNow.UnixMilli() - r.Int64N(12*dayMillis)
+		for k := range 800 {
+			if k == 0 || rowEach {
+				b.AddSeries(ls)
+			}
+			if at += 240_000; r.IntN(800) == 0 {
+				at += (r.Int64N(5) - 1) * dayMillis
+			}
+			b.AddSample(at, 0, float64(r.IntN(3)))
+		}
+	}
+	return b
+}
+
+// TestLongRowsEqualSingleSamples compares admission, the replay of several records, and the flush.
+func TestLongRowsEqualSingleSamples(t *testing.T) {
+	for _, compressed := range []bool{false, true} {
+		o := testOptions()
+		o.CompressLog, o.Retention = compressed, 250*time.Hour
+		store := memkv.New(memkv.Options{})
+		quick, plain := openDB(t, store, o), openDB(t, memkv.New(memkv.Options{}), o)
+		const batches = 2 // The second has the labels of only some rows.
+		for seed := range uint64(batches) {
+			singles, admitted := historyBatch(seed, true), 0
+			for _, at := range singles.Timestamps {
+				if b := plain.bounds(series.DefaultTenant, timeMin); at >= b.min && at <= b.max {
+					admitted++
+				}
+			}
+			for db, b := range map[*DB]*series.Batch{quick: historyBatch(seed, false), plain: singles} {
+				if got, err := db.Append(t.Context(), series.DefaultTenant, b); err != nil || got.Samples != admitted || got.Refused.Empty() {
+					t.Fatalf("seed %d: %+v, %v, want %d samples and refusals", seed, got, err, admitted)
+				}
+			}
+		}
+		if long, short := quick.OwnLog().End().Sequence, plain.OwnLog().End().Sequence; long <= batches || short != batches {
+			t.Errorf("%d records of long rows, and %d of short ones", long, short)
+		}
+		want := readAll(t, plain, series.DefaultTenant)
+		quick = openDB(t, store, o) // as after a crash
+		if !reflect.DeepEqual(readAll(t, quick, series.DefaultTenant), want) {
+			t.Error("the replayed samples differ")
+		}
+		if err := quick.Flush(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if !reflect.DeepEqual(readAll(t, openDB(t, store, o), series.DefaultTenant), want) {
+			t.Error("the flushed samples differ")
+		}
+	}
+}
