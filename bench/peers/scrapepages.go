@@ -52,7 +52,10 @@ func scrapeLoads() ([]scrapeLoad, error) {
 		{name: "exemplars-busy", targets: 50, samples: serviceSamples, every: fast, format: openMetrics, write: servicePage(1)},
 		{name: "protobuf", targets: 50, samples: serviceSamples, every: fast, format: protobuf, write: servicePage(0)},
 		{name: "protobuf-hosts", targets: 100, samples: samples, every: fast, format: protobuf, write: node},
-		{name: "protobuf-changing", targets: 2, samples: statePods * stateMetrics, every: fast, format: protobuf, write: statePage(1)},
+		{
+			name: "protobuf-changing", targets: 25, samples: cadvisorSamples, every: fast,
+			format: protobuf, write: cadvisorPage(1), lingers: true,
+		},
 		{name: "protobuf-native", targets: 50, samples: serviceRoutes, every: fast, format: protobuf, write: servicePage(0), native: true},
 	}, nil
 }
