@@ -23,6 +23,9 @@ func (b *base) openArchiveReads() {
 	}
 	if b.archive.bucket != nil {
 		o.Bucket, o.CacheBytes, o.Memory = &b.archive, b.archiveCacheLimit(), b.memory.Use("archive")
+		o.Corrupt = func(name string, offset int64, content []byte) {
+			b.archive.auditor.Get().NoteCorrupt(name, offset, content)
+		}
 	}
 	var err error
 	if b.archive.reads, err = source.Open(o); err != nil {

@@ -68,6 +68,17 @@ func TestACopyOfTheBucketIsAnArchive(t *testing.T) {
 	})
 }
 
+// finishOldDayOnThree makes a day due on three replicas, and returns a query that counts its 48 samples.
+func (f *fleet) finishOldDayOnThree() string {
+	f.demand(1, http.MethodPost, "/api/v1/import/prometheus", hourlyLines("old", 2, pastDay(5))+"alive 1\n")
+	count := instant("sum(count_over_time(old[9d]))", pastDay(0)) + "&max_source_resolution=raw&nocache=1"
+	for i := 1; i <= 3; i++ {
+		f.awaitText(i, count, `"48"`)
+	}
+	f.finishDays(1, 2, 3)
+	return count
+}
+
 func TestANodeWithoutTheSharedDirectoryKeepsItsDays(t *testing.T) {
 	shared, own := t.TempDir(), t.TempDir()
 	flags := []string{"--retention.time=1y", "--archive.after=2d", "--downsample.widths=1h", "--archive.to=" + shared}
@@ -76,12 +87,7 @@ func TestANodeWithoutTheSharedDirectoryKeepsItsDays(t *testing.T) {
 		astray := leader%3 + 1
 		f.nodes[astray].flags = []string{"--archive.to=" + own}
 		f.restart(astray)
-		f.demand(leader, http.MethodPost, "/api/v1/import/prometheus", hourlyLines("old", 2, pastDay(5))+"alive 1\n")
-		count := instant("sum(count_over_time(old[9d]))", pastDay(0)) + "&max_source_resolution=raw&nocache=1"
-		for i := 1; i <= 3; i++ {
-			f.awaitText(i, count, `"48"`)
-		}
-		f.finishDays(1, 2, 3)
+		f.finishOldDayOnThree()
 		f.awaitDrops(1, leader)
 		f.awaitArchiveFinding(leader, "the same one on all nodes")
 		f.lacksFindings(leader, "archive-lost")
@@ -92,5 +98,25 @@ func TestANodeWithoutTheSharedDirectoryKeepsItsDays(t *testing.T) {
 		f.must(os.Symlink(shared, own))
 		f.awaitDrops(1, astray)
 		f.awaitHealthyArchive(leader)
+	})
+}
+
+func TestAFollowersQueryFindsACorruptObject(t *testing.T) {
+	withArchive(t, layout{shards: []int{3}, flags: []string{"--downsample.widths=1h"}}, func(f *fleet, s3 *s3test.Server) {
+		count := f.finishOldDayOnThree()
+		f.awaitDrops(1, 1, 2, 3)
+		follower, key := f.leader(1)%3+1, s3.Keys()[1]
+		intact, changed := s3.Read(key), s3.Read(key)
+		changed[len(changed)-10] ^= 1
+		s3.Write(key, changed)
+		f.restart(follower) // This empties its cache.
+		f.awaitText(follower, count, "corrupt object")
+		f.contains("the findings", f.findings(follower), "archive-", "corrupt object")
+		f.awaitArchiveFinding(follower, "archive-lost")
+		f.contains("the list", f.get(follower, archiveAuditPath), `"state":"lost"`, key)
+		f.awaitText(f.leader(1), "/metrics", `varve_archive_days{state="lost"} 1`)
+		s3.Write(key, intact)
+		f.contains("a query", f.get(follower, count), `"48"`)
+		f.awaitHealthyArchive(follower)
 	})
 }
