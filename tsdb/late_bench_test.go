@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -29,7 +30,6 @@ func BenchmarkLateSamples(b *testing.B) {
 		b.Run(fmt.Sprint("series=", count), func(b *testing.B) {
 			for b.Loop() {
 				s := newLateStore(b, count)
-				usual := s.panel()
 				s.measure("late", func() {
 					for i := range int64(12) {
 						for day := s.from; day < s.to; day += dayMillis {
@@ -39,11 +39,11 @@ func BenchmarkLateSamples(b *testing.B) {
 					}
 				})
 				s.measure("backfill", func() { s.fill("rule", 150*time.Second) })
-				b.ReportMetric(s.panel()/usual, "panel-ratio")
 				s.measure("delete", func() {
 					s.delete("report", math.MinInt64, math.MaxInt64)
 					s.delete("rule", math.MinInt64, math.MaxInt64)
 				})
+				b.ReportMetric(s.panelRatio(), "panel-ratio")
 			}
 			b.ReportMetric(0, "ns/op")
 		})
@@ -137,10 +137,27 @@ func (s *lateStore) written() float64 {
 	return 0
 }
 
+// panelRatio measures in turns without late samples, and with sealed, flushed and unflushed ones. It returns the median.
+func (s *lateStore) panelRatio() float64 {
+	var ratios []float64
+	for range 9 {
+		usual := s.panel()
+		s.fill("rule", 150*time.Second)
+		s.upkeep(2 * time.Hour)
+		s.fill("rule", time.Hour)
+		mustFlush(s, s.db)
+		s.fill("rule", time.Hour)
+		ratios = append(ratios, s.panel()/usual)
+		s.delete("rule", math.MinInt64, math.MaxInt64)
+	}
+	slices.Sort(ratios)
+	return ratios[len(ratios)/2]
+}
+
 // panel returns the best of some rounds.
 func (s *lateStore) panel() float64 {
 	best := math.Inf(1)
-	for range 20 {
+	for range 5 {
 		best = min(best, s.cpuSeconds(func() {
 			for range 20 {
 				s.readWindows("m0", time.Hour, func(r *read.WindowReader, i int) {
