@@ -68,8 +68,19 @@ const (
 	compactedShare = 3
 )
 
+// rewriteBytes returns the free space that a turn leaves for the rewrite of a day, whose temporary store has log files too.
+func (a archivedDays) rewriteBytes() int64 {
+	if a.Days == 0 {
+		return 0
+	}
+	return a.WorkBytes + engineLogBytes
+}
+
 // archiveNeeds returns the further free space that the archived days need.
 func (c *corrector) archiveNeeds() int64 {
+	if c.archived.Days == 0 {
+		return 0
+	}
 	days := map[int64]int64{}
 	var all, heaviest int64
 	for start, bytes := range c.load {
@@ -83,7 +94,8 @@ func (c *corrector) archiveNeeds() int64 {
 	if c.holdsAll {
 		held = min(all/compactedShare, c.archived.Bytes)
 	}
-	return c.archived.WorkBytes + held + heaviest/dayTurnsMax
+	// The store's own log files grow with the writes, however small its local days are.
+	return c.archived.rewriteBytes() + engineLogBytes + held + heaviest/dayTurnsMax
 }
 
 // hurryUploads has all nodes compact and upload what earlier turns have written, as for a paused import.

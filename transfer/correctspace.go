@@ -131,7 +131,7 @@ func (c *corrector) fitTurn(ctx context.Context, times reach) (reach, error) {
 			return nowhere, err
 		}
 		c.archived = found.archived
-		limit := found.space.forWrites() - c.archived.WorkBytes
+		limit := found.space.forWrites() - c.archived.rewriteBytes()
 		turn, bytes := c.load.newest(times, limit)
 		// Each part of an archived day costs an upload, so a longer turn is worth a longer wait.
 		patience := longPause
