@@ -25,7 +25,7 @@ import (
 
 // TestAccounts draws a story. Most are of shards: a history, a fault and any recipe of the manual, right or wrong for that
 // fault. The others are of regions, an HA pair, a takeover, an import, routine work, a server that has been lived in,
-// or an old store whose settings change.
+// an old store whose settings change, or late samples.
 // After each step, on every read path:
 //
 //  1. Each acknowledged sample is there once, or the request fails, or the answer names a gap that covers it. Nothing
@@ -81,6 +81,7 @@ func allMoves() map[string][]storyMove {
 		"routine":  slices.Concat(routineSteps, routinePairSteps, routineReplicaSteps),
 		"world":    slices.Concat(worldCommands, worldFaults, archiveSteps),
 		"settings": settingsSteps,
+		"late":     lateSteps,
 	}
 }
 
@@ -142,9 +143,10 @@ func accountSeeds(t *testing.T) (seeds []uint64) {
 		// One node takes each step with an archive, and a restored shard 1 lists replaced pieces. A partition leaves during a rename.
 		// Rules read a shard while two of its three nodes copy the store.
 		// An old store changes each setting that can delete or hide samples.
+		// Days with late samples expire, move, and are archived and corrected.
 		seeds = []uint64{
 			12, 400_004, 36, 84, 117, 238, 282, 5, 49, 53, 152, 100_001, 200_013, 23, 300_005, 8, 28, 500_001, 500_002, 700_001, 700_002,
-			800_001, 800_003, 800_004, 900_001, 900_016, 900_017, 900_155,
+			800_001, 800_003, 800_004, 900_001, 900_016, 900_017, 900_155, 1_100_001, 1_100_002,
 		}
 		for tour := range uint64(len(settingsTours)) {
 			seeds = append(seeds, settingsFrom+tour)
@@ -211,6 +213,8 @@ type story struct {
 	world *livedIn
 	// old is nil unless the story changes the settings of an old store.
 	old *oldStore
+	// late is nil unless the story sends late samples into old days.
+	late *lateStory
 }
 
 // storyMove is a step, a fault or a recipe. It is drawn by its weight.
@@ -235,6 +239,10 @@ func playSeed(t *testing.T, seed uint64, reached map[string]int) {
 	t.Chdir(t.TempDir()) // for the rule files
 	// Handshakes take a ninth of the time.
 	t.Setenv("GODEBUG", "tlsmlkem=0")
+	if seed >= lateFrom {
+		playLate(t, s)
+		return
+	}
 	if seed >= settingsFrom {
 		playSettings(t, s)
 		return
@@ -308,7 +316,7 @@ func (s *story) open(f *fleet) (end func()) {
 	}
 	s.note("the shards have %d nodes, with %s; rules: %t", f.layout.shards, f.layout.flags, f.layout.reference)
 	finishCanaries := func() {}
-	if s.old == nil { // The canaries would run through the days for which an old store is stopped.
+	if s.old == nil && s.late == nil { // The canaries would run through the days for which an old store is stopped.
 		finishCanaries = s.startCanaries()
 	}
 	return func() {

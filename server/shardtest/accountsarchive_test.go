@@ -165,6 +165,14 @@ func (w *livedIn) removeReplaced() {
 	w.varve(0, "archive", "list")
 }
 
+// removeCorrected removes the objects that corrections have replaced.
+func (w *livedIn) removeCorrected() {
+	if w.archives() && strings.Contains(w.demand(w.node(), http.MethodGet, archiveAuditPath, "").body, `"replaced":["`) {
+		w.removeReplaced()
+		w.reached["archive: a correction has replaced objects"]++
+	}
+}
+
 // killArchiveDeletion kills the command and the leader at one of the uploads, and repeats the command.
 func (w *livedIn) killArchiveDeletion() {
 	args, samples := w.planDeletion()

@@ -42,15 +42,9 @@ var advisedStart = regexp.MustCompile(`--start=[\dT:.-]+Z?`)
 func (w *livedIn) correct(c *invocation, written string) lockstep.Result {
 	w.mayCorrect()
 	r := w.run(*c)
-	refusals := 1
-	if w.archives() { // A further partition may leave between two runs.
-		refusals++
-	}
-	for range refusals {
-		if advice := advisedStart.FindAllString(r.Output, -1); r.Code != 0 && advice != nil && w.count(written) == 0 {
-			c.args = append(c.args, advice[len(advice)-1])
-			r = w.run(*c)
-		}
+	if advice := advisedStart.FindAllString(r.Output, -1); r.Code != 0 && advice != nil && w.count(written) == 0 {
+		c.args = append(c.args, advice[len(advice)-1])
+		r = w.run(*c)
 	}
 	return r
 }

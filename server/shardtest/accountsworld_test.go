@@ -132,6 +132,7 @@ func playWorld(t *testing.T, s *story, writers []writer) {
 		}
 		s.live(namedWithin)
 		w.closeBooks()
+		w.removeCorrected()
 		w.checkHealth()
 		w.checkBucket()
 		w.reached["upkeep: a partition is dropped"] += int(w.figure("varve_retention_dropped_partitions_total", w.node()))
