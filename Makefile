@@ -92,7 +92,7 @@ STORMBITS ?= 200
 SEEDS    ?= 200
 # Each range has stories of its own: see server/shardtest/README.md.
 ACCOUNTS ?= 1-300 100001-100100 200001-200100 300001-300020 400001-400050 500001-500100 700001-700050 \
-	800001-800400 900001-900200 1000001-1000200
+	800001-800400 900001-900200 1000001-1000200 1100001-1100100
 # The release from which a cluster is upgraded, a commit; empty: no upgrade is tested.
 OLDER    ?=
 FIRST    := b9fae1b
