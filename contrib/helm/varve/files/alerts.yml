@@ -114,6 +114,14 @@ groups:
           summary: Archived days cannot be read, so queries that need them fail
           action: Restore the objects in the bucket, or accept the loss with `varve archive forget`.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/ARCHIVE-FAILURES&section=archived-days-are-lost'
+      - alert: VarveArchiveUnreachable
+        expr: avg_over_time(varve_archive_unreachable[5m]) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A node cannot read the archive, so its queries of archived days fail
+          action: Check the S3 server, `archive.to`, `archive.s3.*` and the keys. For a directory, check its mount.
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/ARCHIVE-FAILURES&section=the-archive-is-unreachable'
       - alert: VarveArchiveExpiring
         expr: max(max_over_time(varve_archive_expiring_folders[10m])) > 0
         for: 15m
