@@ -91,6 +91,7 @@ func (s *servers) do(method, path, body string, headers ...string) (int, string)
 func (s *servers) send() {
 	ctx, stop := context.WithCancel(s.t.Context())
 	var running sync.WaitGroup
+	since := time.Now().UnixMilli() // The store may have the samples of an earlier run.
 	var writes int64
 	var slowest time.Duration
 	leastFree := uint64(math.MaxUint64)
@@ -118,7 +119,10 @@ func (s *servers) send() {
 		stop()
 		running.Wait()
 		now := time.Now().UnixMilli()
-		stored, recorded := s.value("", "sum(count_over_time(live[1d]))", now), s.value("", "sum(count_over_time(live:sum[1d]))", now)
+		count := func(metric string) int64 {
+			return s.value("", fmt.Sprintf("sum(count_over_time(%s[%dms]))", metric, now-since), now)
+		}
+		stored, recorded := count("live"), count("live:sum")
 		s.t.Logf("%d live writes, the slowest took %s; %d recordings; at least %d MiB were free", writes, slowest, recorded, leastFree>>20)
 		if stored != writes*liveSeries || recorded == 0 {
 			s.t.Errorf("%d of %d live samples and %d recordings are stored", stored, writes*liveSeries, recorded)
