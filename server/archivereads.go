@@ -59,6 +59,10 @@ func (b *base) archiveCacheLimit() func() int64 {
 		if free == 0 { // The disk does not tell.
 			return most
 		}
+		if free-reserve < 2*most { // The store's figure lacks the downloads of the last second.
+			b.store.Measure()
+			free, reserve = b.store.Needs(kv.Plenty)
+		}
 		return min(most, (free-reserve)/2+b.archive.reads.CachedBytes()/2)
 	}
 }

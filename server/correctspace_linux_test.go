@@ -14,25 +14,33 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/internal/s3test"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/transfer"
 )
 
-// tightNode is a node on a small disk. It has eight sealed days of noise and of orders.
+// tightNode is a node on a small disk. It has sealed days of noise and of orders.
 type tightNode struct {
 	*testNode
 	filler string
 }
 
-func openTightNode(t *testing.T, folder string) tightNode {
+func startTightNode(t *testing.T, folder string, change func(*config.Config)) tightNode {
 	n := openNode(t, func(c *config.Config, _ *Options) {
 		c.Storage.Path = filepath.Join(folder, "data")
 		c.Web.EnableAdminAPI = true
 		c.SelfScrape.Interval = 0
+		c.Retention.Time = 100 * 24 * time.Hour
+		change(c)
 	}, nil).serve().awaitReady()
+	return tightNode{n, filepath.Join(folder, "other")}
+}
+
+func openTightNode(t *testing.T, folder string, days int) tightNode {
+	n := startTightNode(t, folder, func(*config.Config) {})
 	random := rand.New(rand.NewPCG(1, 1))
-	for day := range time.Duration(8) {
+	for day := range time.Duration(days) {
 		start := time.Now().Truncate(24 * time.Hour).Add(-(day + 2) * 24 * time.Hour).UnixMilli()
 		lines := fmt.Appendf(nil, "orders{env=\"prd\"} 500 %d\n", start)
 		for i := range int64(20_000) {
@@ -41,7 +49,7 @@ func openTightNode(t *testing.T, folder string) tightNode {
 		n.do("POST", "/api/v1/import/prometheus", string(lines)).want(t, "history", 204, "")
 	}
 	n.do("POST", "/api/v1/admin/tsdb/seal", "").want(t, "seal", 200, "")
-	return tightNode{n, filepath.Join(folder, "other")}
+	return n
 }
 
 // leave fills the disk until so many bytes are free above the reserve.
@@ -81,13 +89,13 @@ func (n tightNode) wantRenamed(metric, samples string) {
 		n.t.Fatal(err)
 	}
 	for _, selector := range []string{metric, metric + `{env="prod"}`} {
-		n.query("sum(count_over_time("+selector+"[11d]))", time.Now()).want(n.t, selector, 200, `"`+samples+`"]`)
+		n.query("sum(count_over_time("+selector+"[99d]))", time.Now()).want(n.t, selector, 200, `"`+samples+`"]`)
 	}
 }
 
 func TestARenameBesideASnapshotFinishesOrRefusesInItsPlan(t *testing.T) {
 	onSmallDisk(t, "40m", func(folder string) {
-		n := openTightNode(t, folder)
+		n := openTightNode(t, folder, 8)
 		defer n.stop()
 		n.do("POST", "/api/v1/admin/tsdb/snapshot", "").want(t, "snapshot", 200, "")
 		n.leave(900 << 10)
@@ -101,9 +109,40 @@ func TestARenameBesideASnapshotFinishesOrRefusesInItsPlan(t *testing.T) {
 
 func TestARenameOfALargeMetricCostsNoLiveWrite(t *testing.T) {
 	onSmallDisk(t, "40m", func(folder string) {
-		n := openTightNode(t, folder)
+		n := openTightNode(t, folder, 8)
 		defer n.stop()
 		n.leave(2 << 20)
 		n.wantRenamed("noise", "160000")
+	})
+}
+
+func TestARenameOfArchivedDaysCostsNoLiveWrite(t *testing.T) {
+	onSmallDisk(t, "100m", func(folder string) {
+		const days = 32 // of 150 kB
+		n := openTightNode(t, folder, days)
+		n.do("POST", "/api/v1/import/prometheus", "live 1\n").want(t, "a current sample", 204, "")
+		n.do("POST", "/api/v1/admin/tsdb/seal", "").want(t, "a current day, by which retention believes the clock", 200, "")
+		n.stop()
+		bucket := s3test.Loopback(t)
+		n = startTightNode(t, folder, func(c *config.Config) {
+			c.Archive.To, c.Archive.After = "s3://"+s3test.Bucket+"/varve", 48*time.Hour
+			c.Archive.S3 = config.S3{Endpoint: bucket.Endpoint(), Region: s3test.Region, Insecure: true, PathStyle: true}
+		})
+		defer n.stop()
+		for age := days; age >= 6; age-- { // Each upload gets a wait of its own.
+			end := time.Now().AddDate(0, 0, -age).Unix()
+			n.shows(fmt.Sprint("/api/v1/admin/deletions/preview?match[]=orders&count=local&end=", end), `"series":0`)
+		}
+		n.leave(3 << 20)
+		if _, err := n.planRename("noise"); !errors.Is(err, transfer.ErrNoSpace) {
+			t.Errorf("without space for a rewrite: %v", err)
+		}
+		n.leave(40 << 20)
+		n.wantRenamed("noise", fmt.Sprint(days*20_000))
+		local := n.get("/api/v1/admin/deletions/preview?match[]=noise&count=local").body
+		var preview struct{ Data struct{ Samples int } }
+		if err := json.Unmarshal([]byte(local), &preview); err != nil || preview.Data.Samples >= days*20_000 {
+			t.Errorf("the copies stay on the disk: %v, %s", err, local)
+		}
 	})
 }

@@ -22,6 +22,7 @@ type files struct {
 	dir        string
 	limit      func() int64
 	bytes      atomic.Int64
+	writing    atomic.Int64 // bytes of the files that are not listed yet
 	serial     atomic.Uint64
 	unwritable atomic.Bool // the last write has failed
 
@@ -80,9 +81,15 @@ func readAt(path string, offset, length int64) ([]byte, error) {
 
 func (c *files) put(o *object, s span, b []byte) {
 	limit := c.limit()
-	if s.cost() > limit {
+	// The files of a round are written at once, and must fit together before they reach the disk.
+	writing := c.writing.Add(s.cost())
+	defer c.writing.Add(-s.cost())
+	if writing > limit {
 		return
 	}
+	c.mu.Lock()
+	c.fitLocked(limit - writing)
+	c.mu.Unlock()
 	f := &file{span: s, object: o, number: c.serial.Add(1)}
 	err := errors.Join(os.MkdirAll(c.dir, 0o700), os.WriteFile(c.path(f), b, 0o600))
 	c.unwritable.Store(err != nil)
