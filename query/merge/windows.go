@@ -16,8 +16,8 @@ import (
 )
 
 // ErrFullerWindow is the warning of an answer that may count too few samples in a window.
-var ErrFullerWindow = errors.New("approximate answer: two shards have windows of one series for the same time, " +
-	"its samples have expired, and the window with more samples is used")
+var ErrFullerWindow = errors.New("approximate answer: two shards, or two parts of an archived day, have windows of one series " +
+	"for the same time, its samples have expired, and the window with more samples is used")
 
 // Fallback is what a merge of windows needs where two parts have one series in one window. Windows
 // cannot tell a duplicate from a late sample, so such a window is made of the samples.
