@@ -1,9 +1,11 @@
 package archive
 
 import (
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/archive/catalog"
 	"github.com/varve-db/varve/tsdb/compact"
 )
 
@@ -28,6 +30,21 @@ func TestADayIsMergedWithItsLateSamplesForTheUpload(t *testing.T) {
 			n.step("40:1200 10:1201", "")
 			time.Sleep(time.Hour)
 			n.step("10:1201", "40:1200")
+		},
+	})
+}
+
+func TestTheCopiesOfACorrectionWaitForNoQuietHour(t *testing.T) {
+	tell(t, map[string]func(*node){
+		"beside a rewritten piece": func(n *node) {
+			n.seal(40, "a", 1, 2)
+			n.step("", "40:2")
+			old := n.o.Catalog.Snapshot().All()[0]
+			rewritten := old
+			rewritten.Fingerprint, rewritten.Replaces = strings.Repeat("0", len(old.Fingerprint)), []string{old.Fingerprint}
+			n.must(n.o.Publish(n.t.Context(), catalog.Change{Add: []catalog.Piece{rewritten}, Remove: []catalog.Piece{old}}))
+			n.seal(40, "b", 1, 2)
+			n.step("", "40:2 40:2")
 		},
 	})
 }

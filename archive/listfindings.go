@@ -35,7 +35,8 @@ var troubles = []struct {
 		"After a restore or a loss, run varve archive attach. Give any other store its own prefix." + steps + "days-are-unlisted"},
 	{StateReplaced, health.Warning, "The bucket still has deleted samples of %s.",
 		"Remove the objects that varve archive list --replaced prints, with their versions, " +
-			"unless another store on this prefix still reads them." + steps + "replaced-objects-remain"},
+			"unless another store on this prefix still reads them. After varve correct, make a backup first." +
+			steps + "replaced-objects-remain"},
 	{StateWaiting, health.Warning, "The disk still has %s that became due over 24 hours ago.",
 		"Remove the cause of each wait." + steps + "days-wait"},
 }

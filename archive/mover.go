@@ -228,13 +228,15 @@ func (m *Mover) plan(ctx context.Context, d *localDay) (work func() error, waits
 	} else if p != nil {
 		return func() error { return m.drop(ctx, d, *p) }, nil
 	}
+	// The bucket lacks the samples of a corrected day until its copies are uploaded.
+	urgent := m.haste != nil || mayHoldCopies(listed, m.o.Shard)
 	switch due, archived := m.isDue(d); {
 	case !due:
 		return nil, nil
 	case d.Unready != nil:
 		d.AwaitMerge()
 		return nil, d.Unready
-	case m.haste == nil && time.Since(d.changed) < m.o.Quiet:
+	case !urgent && time.Since(d.changed) < m.o.Quiet:
 		if d.rest > 0 { // A step in haste has failed.
 			return nil, d.failure
 		}

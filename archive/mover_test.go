@@ -250,8 +250,6 @@ func TestUploadsFitTheBucket(t *testing.T) {
 			old := n.rows()[0]
 			n.archive(40, "z", old)
 			n.seal(40, "m", 1)
-			n.step("40:1", "40:0 40:1h")
-			time.Sleep(time.Hour)
 			if n.step("", "40:1 40:0 40:1h"); n.rows()[0].Fingerprint == old.Fingerprint {
 				n.t.Error("the new piece is among the replaced ones")
 			}

@@ -28,6 +28,8 @@ const archiveHelp = `Show and change which days a server reads from the bucket o
 
 `
 
+const backupFirst = "After varve correct, make a backup first: the archive lacks the corrected samples of days that wait."
+
 const archiveListHelp = `Compare the server's catalog with the bucket, and show the days by state.
 
   varve archive list
@@ -130,6 +132,7 @@ func (c *archiveClient) list(ctx context.Context, _ []string) error {
 	case c.replaced || c.unfinished || c.expired:
 		if c.replaced && len(r.Objects["replaced"]) > 0 {
 			fmt.Fprintln(c.notes, "Keep these objects if another store on this prefix reads them, such as the original of a clone.")
+			fmt.Fprintln(c.notes, backupFirst)
 			c.writeLines("", r.Objects["replaced"])
 		}
 		if c.expired {
@@ -176,6 +179,9 @@ func (c *archiveClient) writeRemovable(r server.ArchiveReport) {
 	}
 	write("expired", r.Objects["expired"])
 	write("replaced", r.Objects["replaced"])
+	if len(r.Objects["replaced"]) > 0 {
+		fmt.Fprintln(c.out, backupFirst)
+	}
 	// The objects of a day that is not attached look the same if a copy has left out their receipts.
 	if files := r.Objects["unfinished"]; len(files) > 0 {
 		fmt.Fprintf(c.out, "varve archive list --unfinished prints %s of abandoned uploads.\n", readable.Counted(len(files), "file"))
