@@ -32,7 +32,7 @@ func sumOf(ctx context.Context, path string, sum hash.Hash) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer in.Close()
+	defer func() { _ = in.Close() }() // It was only read.
 	for {
 		_, err := io.CopyN(sum, in, 1<<20)
 		if err == io.EOF {
