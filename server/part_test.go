@@ -129,7 +129,7 @@ func TestOrderOfParts(t *testing.T) {
 		"recovered":    "log, gaps, keyspaces",
 		"jobs": "alertmanager, damage, documents, downsampling, expiry of keys, flushes, gaps, lags of topics, large values, " +
 			"lent snapshots, months, reads, replica labels, retention, rules, scrubber, seals, search for expired keys, shares, " +
-			"trimming of changes of keys",
+			"space for imports, trimming of changes of keys",
 		"reload": "rules, alerts, samples, keyspaces, folders, forward",
 		"follow": "large values, keyspaces, etcd, documents",
 		"save":   "keyspaces",
@@ -145,7 +145,7 @@ func TestOrderOfParts(t *testing.T) {
 	want["recovered"] = "log, gaps, keyspaces, settings"
 	want["jobs"] = "absent shards, alertmanager, commits, deletions, documents, downsampling, expiry of keys, gaps, lags of topics, " +
 		"large values, lent snapshots, limits, months, moved, moves of keys, places of keyspaces, quarantine, reads, replica labels, " +
-		"retention, rules, scrubber, seals, search for expired keys, shards, shares, trimming of changes of keys"
+		"retention, rules, scrubber, seals, search for expired keys, shards, shares, space for imports, trimming of changes of keys"
 	want["reload"] = "rules, alerts, samples, settings, folders, forward"
 	want["leave"] = "backups, alerts, gaps, log" // Alertmanager writes its last rows before the handover.
 	want["drain"] = "audit of the archive, topics, relay"
