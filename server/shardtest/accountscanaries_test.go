@@ -2,6 +2,7 @@ package shardtest
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -18,6 +19,7 @@ import (
 	"github.com/klauspost/compress/snappy"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/ingest/remotewrite"
 	"github.com/varve-db/varve/series"
@@ -226,6 +228,17 @@ type process struct {
 	server  *server.Node
 }
 
+// hasOlderDirectory reports whether the node is of a first shard that has lost maps.
+func (p process) hasOlderDirectory() bool {
+	select {
+	case <-p.server.Ready():
+		m := p.server.Member()
+		return m != nil && errors.Is(m.Shards().Behind(), directory.ErrOldFolders)
+	default:
+		return false
+	}
+}
+
 // processes may be called beside a test that adds, starts and stops nodes.
 func (f *fleet) processes() (all []process) {
 	f.adding.Lock()
@@ -398,6 +411,9 @@ func (c *canaries) query() map[string]response {
 	return answers
 }
 
+// outdatedShardWait is the stories' cluster.detour-after, and the wait of a starting node for shard 1.
+const outdatedShardWait = 12 * time.Second
+
 // judge takes the answer to a canary's query.
 func (c *canaries) judge(in *incident, alert string, answer response) {
 	gaps := gap.Parse(strings.Join(answer.header.Values(gap.Header), ","))
@@ -405,13 +421,19 @@ func (c *canaries) judge(in *incident, alert string, answer response) {
 	// A takeover is the one gap that may delay an alert for longer.
 	excused := alert != canaryThreshold &&
 		slices.ContainsFunc(gaps, func(g gap.Gap) bool { return g.Cause == gap.Takeover && g.State == gap.Filling })
+	// Rules fail while shard 1 responds from an older directory, until it counts as unreachable (EDGE-CASES.md).
+	var failing time.Duration
+	if slices.ContainsFunc(c.fleet.processes(), process.hasOlderDirectory) {
+		failing = outdatedShardWait
+		c.reached["canary: shard 1 lacks the map"]++
+	}
 	switch since := in.due[alert]; {
 	case !arrived, excused:
 		in.due[alert] = time.Time{}
 	case since.IsZero():
-		in.due[alert] = time.Now()
+		in.due[alert] = time.Now().Add(failing)
 	case since.Before(c.started):
-		in.due[alert] = c.started
+		in.due[alert] = c.started.Add(failing)
 	case time.Since(since) > c.dueMax:
 		delete(in.due, alert)
 		page, paged := c.book.all()[pageKey{c.fleet.outpost.subnet, alert, in.name}]
