@@ -59,7 +59,12 @@ func (f moving) unchanged(node int) {
 	f.t.Helper()
 	for _, name := range movingTenants {
 		f.same(node, instant("m[47h]", f.midnight), "X-Scope-OrgID", name)
-		f.same(node, ranged("sum_over_time(m[1h])", f.midnight.Add(-49*time.Hour), f.midnight, time.Hour), "X-Scope-OrgID", name)
+		// The infos name the resolutions. The reference keeps its windows beside late samples, and a moved day gets new ones later.
+		path := ranged("sum_over_time(m[1h])", f.midnight.Add(-49*time.Hour), f.midnight, time.Hour)
+		want := withoutInfos(f.demand(reference, http.MethodGet, path, "", "X-Scope-OrgID", name))
+		if got := withoutInfos(f.get(node, path, "X-Scope-OrgID", name)); got != want {
+			f.t.Errorf("%s at n%d:\n got %s\nwant %s", path, node, got, want)
+		}
 	}
 }
 
