@@ -52,16 +52,13 @@ func (b *base) archiveCacheLimit() func() int64 {
 		most = min(most, total/diskShare)
 	}
 	return func() int64 {
+		b.store.Measure() // The store's own figure lacks the downloads of the last second.
 		if b.store.Room() != kv.Plenty {
 			return 0
 		}
 		free, reserve := b.store.Needs(kv.Plenty)
 		if free == 0 { // The disk does not tell.
 			return most
-		}
-		if free-reserve < 2*most { // The store's figure lacks the downloads of the last second.
-			b.store.Measure()
-			free, reserve = b.store.Needs(kv.Plenty)
 		}
 		return min(most, (free-reserve)/2+b.archive.reads.CachedBytes()/2)
 	}

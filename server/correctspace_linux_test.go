@@ -116,6 +116,7 @@ func TestARenameOfALargeMetricCostsNoLiveWrite(t *testing.T) {
 	})
 }
 
+//test:unraced
 func TestARenameOfArchivedDaysCostsNoLiveWrite(t *testing.T) {
 	onSmallDisk(t, "100m", func(folder string) {
 		const days = 32 // of 150 kB
