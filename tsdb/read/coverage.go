@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/tsdb/compact"
 	"github.com/varve-db/varve/tsdb/lifetime"
 	"github.com/varve-db/varve/tsdb/view"
 )
@@ -150,10 +151,16 @@ func (s *survey) findOffers(d *view.Day) {
 func (s *survey) worth(d *view.Day, c *Coverage, o offer) bool {
 	if c.Raw { // samples expire to the millisecond, a window only as a whole
 		cut := func(cutoff lifetime.Cutoff) bool { return cutoff.Oldest > d.Start && cutoff.Oldest <= d.End }
-		return (o.current || d.BeforeLate(o.width) != nil || remade(d, o.width)) && !slices.ContainsFunc(o.expiry.Cutoffs, cut)
+		return (o.current || servesBesideLate(d, o.width) || remade(d, o.width)) && !slices.ContainsFunc(o.expiry.Cutoffs, cut)
 	}
 	answers := func(width time.Duration) bool { return o.width%width == 0 && d.Current(width) != nil }
 	return o.current || !slices.ContainsFunc(c.Widths, answers)
+}
+
+// servesBesideLate reports whether windows that lack late samples save work. They do not on a day that is to be merged
+// whole: that day is tiny, or so much of it is late that most windows would be made of samples.
+func servesBesideLate(d *view.Day, width time.Duration) bool {
+	return d.BeforeLate(width) != nil && len(compact.Kept(d)) > 0
 }
 
 // wholeFrom returns the time from which on an offer lacks nothing that another one has; the
