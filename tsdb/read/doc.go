@@ -17,7 +17,7 @@
 // A querier can also read generations outside the store, such as archived days (remote.go).
 //
 // Above: tsdb, which fills a Storage and opens queriers for others; tsdb/rollup. Below:
-// tsdb/view, tsdb/lifetime, tsdb/head, tsdb/block, index and chunks.
+// tsdb/view, tsdb/compact, tsdb/lifetime, tsdb/head, tsdb/block, index and chunks.
 // Concurrency: a Querier, a ColumnSet and a WindowSet may be used by several goroutines, a
 // reader by one. What they return is void once the querier is closed.
 // Invariants: a querier reads the samples of one moment, each once wherever it lies. What
