@@ -37,7 +37,7 @@ export async function loadFired(lengthMs: number, name: string, signal: AbortSig
   const end = Math.floor(Date.now() / 1000)
   const step = lengthMs / 1000 / steps
   const period = { from: end * 1000 - lengthMs, to: end * 1000 }
-  const counted = await queryInstant(`count by (alertname) (last_over_time(${storedAlerts({})}[${step * steps}s]))`, period.to, signal)
+  const counted = await queryInstant(`count by (alertname) (last_over_time(${storedAlerts({})}[${step * steps}s]))`, period.to, signal, undefined, 'promql')
   const names = series(counted.data).map((s) => ({ name: s.metric.alertname ?? '', alerts: Number(s.value![1]) }))
   const { each, omitted } = fairShare(names.filter((n) => !name || n.name === name).map((n) => n.alerts))
   const selector = storedAlerts(name ? { alertname: name } : {})

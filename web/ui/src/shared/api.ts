@@ -265,11 +265,14 @@ export async function remove(path: string, parameters: Parameters): Promise<void
 // seriesMax is how many series a page asks for: nobody reads more. 0 asks for all.
 export const seriesMax = 2000
 
-export const queryRange = (query: string, start: number, end: number, step: number, signal?: AbortSignal, limit = seriesMax, dialect?: string) =>
-  post<QueryData>('query_range', { query, start: start / 1000, end: end / 1000, step, stats: 'all', limit, ...(dialect && { dialect }) }, signal)
+// Dialect is the language of an expression. Without one, the server's query.dialect applies.
+export type Dialect = 'promql' | 'metricsql'
 
-export const queryInstant = (query: string, time: number, signal?: AbortSignal, limit = seriesMax) =>
-  post<QueryData>('query', { query, time: time / 1000, stats: 'all', limit }, signal)
+export const queryRange = (query: string, start: number, end: number, step: number, signal?: AbortSignal, limit = seriesMax, dialect?: Dialect) =>
+  post<QueryData>('query_range', { query, start: start / 1000, end: end / 1000, step, stats: 'all', limit, dialect }, signal)
 
-export const explain = (query: string, start: number, end: number, step: number, signal?: AbortSignal) =>
-  post<Explanation>('query_explain', { query, start: start / 1000, end: end / 1000, step }, signal)
+export const queryInstant = (query: string, time: number, signal?: AbortSignal, limit = seriesMax, dialect?: Dialect) =>
+  post<QueryData>('query', { query, time: time / 1000, stats: 'all', limit, dialect }, signal)
+
+export const explain = (query: string, start: number, end: number, step: number, signal?: AbortSignal, dialect?: Dialect) =>
+  post<Explanation>('query_explain', { query, start: start / 1000, end: end / 1000, step, dialect }, signal)

@@ -1,6 +1,6 @@
 // Rules and alerts as /api/v1/rules gives them, and the order in which the pages list them.
 
-import type { Labels } from './api'
+import type { Dialect, Labels } from './api'
 import { hasWords } from './data'
 import { formatDuration } from './time'
 
@@ -17,6 +17,7 @@ export const sentLabels = (alert: Alert) => alert.sentLabels ?? alert.labels
 // Durations of rules and groups are in seconds.
 export interface Rule {
   type: 'alerting' | 'recording'; name: string; query: string; labels?: Labels
+  dialect?: Dialect // of query, if the server reads MetricsQL at all
   health: string; lastError?: string; evaluationTime: number; lastEvaluation: string
   samplesRead?: number; series?: number; failedInputs?: string[]; warnings?: string[]
   state?: string; duration?: number; keepFiringFor?: number; annotations?: Labels; alerts?: Alert[]
@@ -28,7 +29,7 @@ export interface Group {
   queryOffset?: number; limit?: number
 }
 export interface SourceError { file: string; error: string; lastGoodInUse: boolean }
-export interface RuleList { groups: Group[]; sourceErrors?: SourceError[] }
+export interface RuleList { groups: Group[]; sourceErrors?: SourceError[]; defaults?: { dialect?: Dialect } }
 
 // Listed is an alerting rule with those of its alerts that match a search.
 export interface Listed { key: string; group: Group; rule: Rule; alerts: Alert[] }

@@ -16,7 +16,7 @@ const open = (expr: string) => { location.hash = tableLink(expr) }
 
 // hasSamples is true after an error too: the page that follows says what is wrong.
 const hasSamples = (match: string[], range: string) =>
-  get<QueryData>('query', { query: countBy('__name__', match, range), limit: 1 }).then((r) => r.data.result.length > 0, () => true)
+  get<QueryData>('query', { query: countBy('__name__', match, range), limit: 1, dialect: 'promql' }).then((r) => r.data.result.length > 0, () => true)
 
 // reach finds a range in which selectors have samples. A series in memory may have ended an hour
 // ago, or come from an import of last month.

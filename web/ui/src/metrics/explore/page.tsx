@@ -63,7 +63,7 @@ export function ExplorePage({ route }: { route: Route }) {
 const focusOnce = (field: HTMLInputElement | null) => void (matchMedia('(hover: hover)').matches && field?.focus())
 
 function Jobs({ names, onPick }: { names?: string[]; onPick(job: string): void }) {
-  const { data } = useData('up', (signal) => queryInstant('count_values by (job) ("up", up)', Date.now(), signal, 0))
+  const { data } = useData('up', (signal) => queryInstant('count_values by (job) ("up", up)', Date.now(), signal, 0, 'promql'))
   const targets = useMemo(() => {
     const all = new Map<string, { up: number; down: number }>()
     for (const { metric, value } of (data?.result ?? []) as Series[]) {

@@ -22,7 +22,7 @@ export function Preview({ expr, period, ranked, onZoom }: Props) {
   const [chart, setChart] = useState<typeof import('../../graph/chart') | null>(null)
   useEffect(() => void import('../../graph/chart').then(setChart, () => undefined), [])
   const { data, error } = useData('preview ' + expr, async (signal) => {
-    return { data: await ask({ expr, index: 0, range: { ...bounds(period), step } }, signal, seriesShown) }
+    return { data: await ask({ expr, index: 0, range: { ...bounds(period), step }, dialect: 'promql' }, signal, seriesShown) }
   })
   const drawn = useMemo(() => {
     if (!data) return null

@@ -18,7 +18,7 @@ export async function findHosts(fromMs: number, toMs: number, signal: AbortSigna
     get<string[]>('labels', recent, signal),
   ])
   const all = fill(hostStates, new Map([['job', jobs.data]])).expr
-  const { data } = await queryInstant(`(${all}) and on (instance) count by (instance) (${all}) > 1`, toMs, signal, 0)
+  const { data } = await queryInstant(`(${all}) and on (instance) count by (instance) (${all}) > 1`, toMs, signal, 0, 'promql')
   return { data: { first: instances.data[0], labels: labels.data, twins: series(data).map((s) => s.metric) } }
 }
 

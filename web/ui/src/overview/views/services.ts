@@ -27,7 +27,7 @@ const certificates = 'last_over_time(probe_ssl_earliest_cert_expiry[1h]) - time(
 
 // hasChecks is also true for a partial result, whose warnings the panels must show.
 export async function hasChecks(atMs: number, signal: AbortSignal) {
-  const { data, warnings } = await queryInstant(`count(${states})`, atMs, signal, 1)
+  const { data, warnings } = await queryInstant(`count(${states})`, atMs, signal, 1, 'promql')
   return { data: data.result.length > 0 || !!warnings?.length }
 }
 
