@@ -136,5 +136,6 @@ func (w stepWindows) advice() string {
 			"set query.lookback-delta or the parameter lookback_delta above the interval of its samples", w.function, w.selector, width)
 	}
 	return fmt.Sprintf("%s needs two samples, but %.200s has at most one in a window of %s: "+
-		"use a window of at least twice the interval of its samples, such as Grafana's $__rate_interval", w.function, w.selector, width)
+		"use a window of at least twice the interval of its samples, such as Grafana's $__rate_interval "+
+		"with that interval as the data source's scrape interval", w.function, w.selector, width)
 }

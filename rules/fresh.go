@@ -66,7 +66,7 @@ func (g *Group) surveyInput(ctx context.Context, r *rule, at time.Time) input {
 		input: input{resumed: true, instant: true}, tenant: g.tenant, visited: map[string]int64{},
 		start: g.tenant.resumed(g.pause).UnixMilli(), end: at.Add(-g.offset).UnixMilli(),
 	}
-	if _, err := s.expression(ctx, r.query); err != nil {
+	if _, err := s.expression(ctx, r.inputs.Query); err != nil {
 		return input{}
 	}
 	return s.input

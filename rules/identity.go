@@ -20,6 +20,8 @@ type origin struct {
 	// identity is the kind, name and labels. It is empty if only rows are left of the rule.
 	identity    string
 	name, query string
+	// dialect is that of query in links. Rows do not keep it.
+	dialect string
 	// fingerprint is set for an alerting rule that has its definition.
 	fingerprint uint64
 }
@@ -51,7 +53,7 @@ func (o origin) hasIdentity(identity string) bool {
 // definedIn reports whether a group has a rule with the same identity and expression. The group may be nil.
 func (o origin) definedIn(d *definition.Group) bool {
 	for i := 0; d != nil && i < len(d.Rules); i++ {
-		if d.Inputs[i].Query == o.query && d.RuleName(i) == o.name && o.hasIdentity(identityOf(d, i)) {
+		if d.Inputs[i].Shown == o.query && d.RuleName(i) == o.name && o.hasIdentity(identityOf(d, i)) {
 			return true
 		}
 	}

@@ -59,7 +59,7 @@ func (g *Group) queryBetweenImports(ctx context.Context, rule int, at time.Time,
 			mayRepeat = awaited && try < requeriesMax
 		}
 		list := g.tenant.env.Gaps.list()
-		a, err := g.tenant.query(ctx, g.rules[rule].query, at.Add(-g.offset), back)
+		a, err := g.tenant.query(ctx, g.rules[rule].inputs.Query, at.Add(-g.offset), back)
 		if err != nil || !mayRepeat || !g.meetsShortImport(rule, at, list.Since("", a.Found...)) {
 			return a, list, err
 		}

@@ -24,6 +24,7 @@ import (
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/replica/gaps"
+	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/rules/status"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/local/backend"
@@ -67,6 +68,7 @@ type node struct {
 	files    []string
 	options  Options
 	peers    Peers
+	parser   definition.Parser
 	registry *prometheus.Registry
 	stop     func()
 	broken   error // of the last reload
@@ -156,7 +158,9 @@ func (n *node) start() {
 	})
 }
 
-func (n *node) reload() { n.broken = n.Apply(Settings{Files: n.files, Peers: n.peers}) }
+func (n *node) reload() {
+	n.broken = n.Apply(Settings{Files: n.files, Peers: n.peers, Parser: n.parser})
+}
 
 func (n *node) restart(downMinutes int) {
 	n.stop()

@@ -68,7 +68,8 @@ type leftAlerts struct {
 
 // fingerprint is equal for alerting rules that fire alike, whatever their group and their annotations.
 func fingerprint(r *rule) uint64 {
-	return xxhash.Sum64String(r.identity + "\xff" + r.query + "\xff" + strconv.FormatInt(int64(r.alerting.machine.HoldDuration()), 10))
+	hold := strconv.FormatInt(int64(r.alerting.machine.HoldDuration()), 10)
+	return xxhash.Sum64String(r.identity + "\xff" + r.inputs.Query + "\xff" + hold)
 }
 
 // claimOf names an alert in a state. The claim of a rule is its fingerprint.

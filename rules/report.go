@@ -87,9 +87,12 @@ func (g *Group) publish() {
 
 func (r *rule) status() status.Rule {
 	s := status.Rule{
-		Type: "recording", Name: r.name, Query: r.inputs.Query, Labels: r.labels, Health: string(promrules.HealthGood),
+		Type: "recording", Name: r.name, Query: r.query, Labels: r.labels, Health: string(promrules.HealthGood),
 		EvaluationTime: r.took.Seconds(), LastEvaluation: r.began, SamplesRead: r.samplesRead, Series: r.series, Inputs: r.inputs.Metrics,
-		Warnings: r.warnings,
+		Warnings: r.warnings, Dialect: r.dialect,
+	}
+	if r.inputs.DiffersAsQuery {
+		s.Warnings = append(slices.Clip(s.Warnings), definition.DiffersAsQuery)
 	}
 	state := promrules.StateInactive
 	if r.began.IsZero() {

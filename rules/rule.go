@@ -74,7 +74,7 @@ func newRules(d *definition.Group) []*rule {
 	repeats := map[string]int{}
 	for i, text := range d.Rules {
 		r := &rule{labels: d.RuleLabels(i), inputs: d.Inputs[i]}
-		r.origin = origin{identity: identityOf(d, i), name: d.RuleName(i), query: r.inputs.Query}
+		r.origin = origin{identity: identityOf(d, i), name: d.RuleName(i), query: r.inputs.Shown, dialect: r.inputs.ShownIn}
 		r.id = ruleID(r.identity, repeats[r.identity])
 		repeats[r.identity]++
 		if text.Alert == "" {
@@ -96,6 +96,7 @@ func (g *Group) evaluate(ctx context.Context, rule int, at time.Time) (results, 
 	before := g.tenant.env.Gaps.list()
 	lookback, unwatched := g.sequence.watchInput(ctx, rule)
 	answer, list, err := g.queryBetweenImports(ctx, rule, at, lookback)
+	answer.Vector = slices.DeleteFunc(answer.Vector, r.inputs.OmitsSample)
 	r.samplesRead, r.series, r.warnings = answer.SamplesRead, len(answer.Vector), nil
 	r.lacksOwn = false
 	r.warn(answer.Warnings)

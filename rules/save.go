@@ -202,6 +202,9 @@ func (g *Group) send(ctx context.Context, at time.Time) {
 		}
 		if query := rule.query; query != linked {
 			link, linked = g.settings.ExternalURL.String()+strutil.TableLinkForExpression(query), query
+			if rule.dialect != "" {
+				link += "&g0.dialect=" + rule.dialect
+			}
 		}
 		out := &notifier.Alert{Labels: a.Labels, Annotations: a.Annotations, StartsAt: a.FiredAt, EndsAt: a.ResolvedAt, GeneratorURL: link}
 		if out.EndsAt.IsZero() {

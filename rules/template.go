@@ -228,6 +228,12 @@ func (e *expansion) reset(ctx context.Context, f field) {
 
 func (e *expansion) execute(ctx context.Context, text string, data any) (string, error) {
 	query := func(ctx context.Context, text string, at time.Time) (promql.Vector, error) {
+		if e.rule != nil && e.rule.inputs.AsInVmalert {
+			var err error
+			if text, err = e.group.settings.Parser.Translate(text); err != nil {
+				return nil, err
+			}
+		}
 		answer, err := e.group.tenant.query(ctx, text, at, 0)
 		if e.rule != nil {
 			e.rule.warn(answer.Warnings)

@@ -252,6 +252,7 @@ paths:
         - {name: jobs, in: query, schema: {type: string, enum: [own, near, all]}, description: How far the search goes into other jobs; by default near unless job or a selector is given.}
         - {name: 'match[]', in: query, schema: {type: string}, description: One selector for the series that are searched.}
         - {name: limit, in: query, schema: {type: integer, default: 12, maximum: 100}, description: The most findings in each list.}
+        - {$ref: '#/components/parameters/dialect'}
         - {$ref: '#/components/parameters/timeout'}
       responses: *object
     post: *queryChanges

@@ -16,7 +16,6 @@ import (
 	"github.com/varve-db/varve/query/reads"
 	"github.com/varve-db/varve/replica/gaps"
 	"github.com/varve-db/varve/rules"
-	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/rules/replay"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
@@ -106,8 +105,10 @@ func (r *ruling) replayer() replay.Replayer {
 // apply reads the rule files.
 func (r *ruling) apply(c config.Config) error {
 	jobs := c.Scrape.Jobs
+	parser := c.RuleParser()
+	parser.Expression = r.engine.ParsePlain
 	err := r.Apply(rules.Settings{
-		Files: c.RuleFiles(), Parser: definition.Parser{Expression: r.engine.Parse, Names: jobs.NameValidation()},
+		Files: c.RuleFiles(), Parser: parser,
 		Interval: jobs.EvaluationInterval(), QueryOffset: jobs.RuleQueryOffset(),
 		ExternalLabels: jobs.ExternalLabels(), ExternalURL: *r.node.externalURL(), RulesMax: c.Rules.PerTenantMax,
 		Peers: r.peers, ExpectEmptyFolders: r.node.options.Prometheus != nil,

@@ -35,6 +35,7 @@ const backfillSteps = 720
 type backfill struct {
 	server   *Target
 	filter   Filter
+	files    []definition.File
 	rules    []recording // each after those that it reads
 	interval time.Duration
 	lookback int64  // the server's, in milliseconds
@@ -65,10 +66,51 @@ func OpenRules(patterns []string, server *Target, f Filter, interval time.Durati
 	if f.Start.IsZero() || f.End.IsZero() {
 		return nil, errNoRange
 	}
-	files := definition.Parser{Expression: definition.AnyExpression}.Files(patterns)
-	if err := definition.Errors(files); err != nil {
+	files, err := readRuleFiles(patterns)
+	if err != nil {
 		return nil, err
 	}
+	rules, err := recordingsOf(files, f)
+	if err != nil {
+		return nil, err
+	}
+	return &backfill{
+		server: server, filter: f, files: files, rules: rules, interval: interval,
+		incomplete: map[string]bool{}, warnings: map[string]string{}, skipped: map[string]int{},
+	}, nil
+}
+
+// readRuleFiles accepts each dialect, since the server has not told its own yet.
+func readRuleFiles(patterns []string) ([]definition.File, error) {
+	files := definition.Parser{Expression: definition.AnyExpression}.Files(patterns)
+	for i, file := range files {
+		if file.Broken == nil {
+			continue
+		}
+		// A file that no dialect accepts keeps the errors of PromQL.
+		if other := definition.AnyDialect().File(file.Path, file.Broken); len(other.Errors) == 0 {
+			files[i] = other
+		}
+	}
+	return files, definition.Errors(files)
+}
+
+// readIn gives the rules the meaning that they have on a server with these dialects.
+func (b *backfill) readIn(dialects definition.Dialects) (err error) {
+	p := definition.Parser{Expression: definition.AnyExpression, Dialects: dialects}
+	for _, file := range b.files {
+		for i := range file.Groups {
+			if err := p.Reread(&file.Groups[i]); err != nil {
+				return fmt.Errorf("%s: %w", file.Path, err)
+			}
+		}
+	}
+	b.rules, err = recordingsOf(b.files, b.filter)
+	return err
+}
+
+// recordingsOf returns the recording rules of some files, each after those that it reads.
+func recordingsOf(files []definition.File, f Filter) ([]recording, error) {
 	var all []recording
 	for _, file := range files {
 		for _, g := range file.Groups {
@@ -94,10 +136,7 @@ func OpenRules(patterns []string, server *Target, f Filter, interval time.Durati
 	if len(all) == 0 {
 		return nil, errors.New("the files have no recording rules")
 	}
-	return &backfill{
-		server: server, filter: f, rules: inputsFirst(all), interval: interval,
-		incomplete: map[string]bool{}, warnings: map[string]string{}, skipped: map[string]int{},
-	}, nil
+	return inputsFirst(all), nil
 }
 
 // IsBackfill reports whether OpenRules has made a source.
@@ -212,6 +251,7 @@ func (b *backfill) record(ctx context.Context, part Part, from, last int64, p *p
 	ask := func(from, last int64) (result []recorded, stored map[string]recorded, err error) {
 		// One step earlier shows the series that end at from. An unknown warning counts too: results stay for long.
 		result, err = b.query(ctx, r, max(from-r.step, part.from), last, func(w string) bool { return !aboutExpression.MatchString(w) })
+		result = r.withoutOmitted(result)
 		if err == nil && len(result) > 0 {
 			stored, err = b.storedRounds(ctx, r, max(from-r.step, part.from), last)
 		}
@@ -417,6 +457,14 @@ type recordedPoint struct {
 	// A round after a copy is stored early. A round before a copy yields to it, and lasts until a marker, if it needs one.
 	early, lasts int64
 	yields       bool
+}
+
+// withoutOmitted removes the values that are no results of the rule.
+func (r recording) withoutOmitted(result []recorded) []recorded {
+	for i := range result {
+		result[i].points = slices.DeleteFunc(result[i].points, func(p recordedPoint) bool { return r.Omits(float64(p.Value)) })
+	}
+	return slices.DeleteFunc(result, func(s recorded) bool { return len(s.points) == 0 })
 }
 
 // relabel gives the series of a result the rule's name and labels, and joins those that become one.

@@ -31,8 +31,8 @@ type Replayed struct {
 // ReplayRules has a server try alerting rules over the times of a filter. Without names it tries all.
 // After an error the result has the groups that were done.
 func ReplayRules(ctx context.Context, patterns, names []string, server *Target, f Filter) (out Replayed, err error) {
-	files := definition.Parser{Expression: definition.AnyExpression}.Files(patterns)
-	if err := definition.Errors(files); err != nil {
+	files, err := readRuleFiles(patterns)
+	if err != nil {
 		return out, err
 	}
 	form := url.Values{"alert": names}

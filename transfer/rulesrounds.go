@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/internal/readable"
+	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/rules/status"
 )
 
@@ -24,7 +25,11 @@ func (b *backfill) schedule(ctx context.Context) error {
 		if b.interval == 0 {
 			return fmt.Errorf("ask for the server's interval, as there is no --interval: %w", err)
 		}
-		b.warnings["server"] = fmt.Sprintf("the rounds lie on the multiples of their interval, as the server did not list its rules: %v", err)
+		b.warnings["server"] = fmt.Sprintf("the rules are read as PromQL, and "+
+			"the rounds lie on the multiples of their interval, as the server did not list its rules: %v", err)
+	}
+	if err := b.readIn(definition.Dialects{Rules: running.Defaults.Dialect, Queries: running.Defaults.QueryDialect}); err != nil {
+		return err
 	}
 	running.Defaults.Interval = cmp.Or(b.interval.Seconds(), running.Defaults.Interval)
 	b.lookback = cmp.Or(status.Milliseconds(running.Defaults.Lookback), lookback)

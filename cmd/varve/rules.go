@@ -30,6 +30,7 @@ const rulesCheckHelp = `Check rule files, as one set. It needs no server.
 
   varve rules check rules.yml
   varve rules check --strict 'rules/*.yml'
+  varve rules check --dialect=metricsql rules.yml
 
 Exits with 1 if a file is invalid. Warnings are about valid rules that may surprise.
 
@@ -123,6 +124,7 @@ func bindFeatures(cmd *cobra.Command, files *offline.RuleFiles) {
 	cmd.Flags().Func("enable-feature", "PromQL `features` as in promtool, such as promql-binop-fill-modifiers", func(list string) error {
 		return files.Enable(strings.Split(list, ","))
 	})
+	cmd.Flags().Func("dialect", "`language` of the rules, as in rules.dialect: promql or metricsql (default: promql)", files.SetDialect)
 }
 
 func bindUnknownFields(cmd *cobra.Command, files *offline.RuleFiles) {

@@ -146,3 +146,13 @@ func TestRulesInMetricsQL(t *testing.T) {
 		wantRules(t, 0, ": ok", command, "--enable-feature=metricsql", path)
 	}
 }
+
+func TestRulesWithTheMeaningOfVmalert(t *testing.T) {
+	rules := ruleFile(t, "groups: [{name: g, rules: [{record: r, expr: 'rate(m[1m])'}]}]")
+	wantRules(t, 0, `note: group "g", rule 1, "r": the rule is read as PromQL`, "check", "--strict", "--enable-feature=metricsql", rules)
+	const check = `{input_series: [{series: m, values: 0+60x5}],
+  promql_expr_test: [{expr: 'r + rate(m[1m])', eval_time: 5m, exp_samples: [{labels: '{}', value: 2}]}]}`
+	tests := ruleFile(t, fmt.Sprintf("{rule_files: [%q], tests: [%s]}", rules, check))
+	wantRules(t, 1, "failed", "test", "--enable-feature=metricsql", tests)
+	wantRules(t, 0, ": ok", "test", "--dialect=metricsql", tests)
+}

@@ -17,7 +17,7 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-var changesRule = strict.Parameters("query start end baseline job jobs match[] limit timeout partial gaps").WithFilters()
+var changesRule = strict.Parameters("query start end baseline job jobs match[] limit timeout partial gaps dialect").WithFilters()
 
 // The findings in each list of a response, and the length of the range.
 const (
@@ -35,7 +35,14 @@ func (a *API) queryChanges(ctx context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	whole := query.Request{Query: "# What changed?\n" + r.Query, Start: r.Start, End: r.End}
+	whole := query.Request{Query: r.Query, Start: r.Start, End: r.End}
+	if err := translate(c, &whole); err != nil {
+		return answer{}, err
+	}
+	if r.Translate = partTranslator(c, whole.Query); r.Translate == nil {
+		r.Query = whole.Query
+	}
+	whole.Query = "# What changed?\n" + c.params.get("query")
 	if whole.Timeout, err = c.params.timeout(); err != nil {
 		return answer{}, err
 	}
@@ -97,7 +104,7 @@ func (a *API) changesRequest(p *params) (r changes.Request, err error) {
 	if r.Jobs != "" && r.Jobs != changes.OwnJobs && r.Jobs != changes.NearJobs && r.Jobs != changes.AllJobs {
 		return r, invalidParam("jobs", errors.New("it must be own, near or all"))
 	}
-	sets, err := a.selectors(p.all("match[]"))
+	sets, err := a.selectors(p)
 	switch {
 	case err != nil:
 		return r, invalidParam("match[]", err)

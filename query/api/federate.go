@@ -25,7 +25,7 @@ func (a *API) federate(ctx context.Context, c *call) error {
 	if err := c.params.wellFormed(); err != nil {
 		return err
 	}
-	selectors, err := a.deps.Engine.ParseSelectors(c.params.all("match[]"))
+	selectors, err := a.deps.Engine.ParseSelectorsIn(c.params.get("dialect"), c.params.all("match[]"))
 	if err != nil {
 		return badData(err)
 	}

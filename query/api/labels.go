@@ -39,7 +39,7 @@ func (a *API) lookup(p *params, of func(error) error) (l lookup, err error) {
 	if l.timeout, err = p.timeout(); err != nil {
 		return l, err
 	}
-	if l.selectors, err = a.selectors(p.all("match[]")); err != nil {
+	if l.selectors, err = a.selectors(p); err != nil {
 		return l, of(err)
 	}
 	return l, nil
@@ -52,9 +52,9 @@ var NoStart = milliseconds(timeMin) + 1
 // listedFrom returns the start of the querier for a list of labels or series.
 func (l lookup) listedFrom() int64 { return max(milliseconds(l.start), NoStart) }
 
-// selectors parses series selectors, each of which must leave something out.
-func (a *API) selectors(texts []string) ([][]*labels.Matcher, error) {
-	sets, err := a.deps.Engine.ParseSelectors(texts)
+// selectors parses those of match[], each of which must leave something out.
+func (a *API) selectors(p *params) ([][]*labels.Matcher, error) {
+	sets, err := a.deps.Engine.ParseSelectorsIn(p.get("dialect"), p.all("match[]"))
 	if err != nil {
 		return nil, err
 	}

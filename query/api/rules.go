@@ -143,7 +143,7 @@ func (a *API) ruleFilter(p *params) (f ruleFilter, err error) {
 	// Mimir also takes these names without brackets, and its clients send them so.
 	both := func(name string) []string { return slices.Concat(p.all(name+"[]"), p.all(name)) }
 	f = ruleFilter{files: both("file"), groups: both("rule_group"), names: both("rule_name"), kind: strings.ToLower(p.get("type"))}
-	if f.selectors, err = a.selectors(p.all("match[]")); err != nil {
+	if f.selectors, err = a.selectors(p); err != nil {
 		return f, badData(err)
 	}
 	if f.kind != "" && f.kind != "alert" && f.kind != "record" {

@@ -19,11 +19,15 @@ func (a *API) queryWhy(ctx context.Context, c *call) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	from := why.Source{Samples: c.from.Queryable}
+	from := why.Source{Samples: c.from.Queryable, Translate: partTranslator(c, request.Query)}
+	asked := request
+	if from.Translate != nil {
+		asked.Query = c.params.get("query")
+	}
 	if c.from.Tenant == series.DefaultTenant && !c.narrowing.discreet { // As for /api/v1/targets.
 		from.Targets = a.namedTargets
 	}
-	report, err := why.Empty(ctx, a.deps.Engine, from, request, a.deps.Now())
+	report, err := why.Empty(ctx, a.deps.Engine, from, asked, a.deps.Now())
 	if err != nil {
 		return answer{}, invalidQuery(err)
 	}

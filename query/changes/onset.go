@@ -62,7 +62,7 @@ func (s *search) probeAll(ctx context.Context) error {
 		return nil
 	}
 	firing := "count(" + s.expr.String() + ")"
-	values, err := s.line(ctx, firing, s.grid)
+	values, err := s.partLine(ctx, firing, s.grid)
 	if err != nil || !slices.ContainsFunc(values[s.grid.before:], finite) {
 		return err
 	}
@@ -95,7 +95,7 @@ func (s *search) probe(ctx context.Context, text string, back int64, cost float6
 	g := grid{end: s.grid.end, step: max(s.grid.interval, span/probeSteps)}
 	g.points = int(span/g.step) + 1
 	g.before = g.points - max(int(length/g.step), 1)
-	values, err := s.line(ctx, text, g)
+	values, err := s.partLine(ctx, text, g)
 	if err != nil {
 		return false, err
 	}

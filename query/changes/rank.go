@@ -32,7 +32,7 @@ const (
 func (s *search) explain(ctx context.Context) error {
 	shape := takeApart(s.expr, s.group.Parse)
 	whole := &Finding{Form: formExpression, Kind: Steady, Labels: map[string]string{}, Query: shape.views[0].show(nil)}
-	values, err := s.line(ctx, whole.Query, s.grid)
+	values, err := s.partLine(ctx, whole.Query, s.grid)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (s *search) explain(ctx context.Context) error {
 	if from := &shape.views[0].sources[0]; from.role == tail {
 		// The bound lies between the quantile before and during the range, without what scales the expression.
 		inner, _ := unwrap(s.expr)
-		if values, err = s.line(ctx, takeApart(inner, s.group.Parse).views[0].show(nil), s.grid); err != nil {
+		if values, err = s.partLine(ctx, takeApart(inner, s.group.Parse).views[0].show(nil), s.grid); err != nil {
 			return err
 		}
 		from.above = mean([]float64{mean(values[:s.grid.before]), mean(values[s.grid.before:])})
@@ -145,7 +145,7 @@ func (s *search) shareOfGraph(ctx context.Context, f *Finding) (float64, error) 
 		set[peers.Label] = peer
 		p.without = append(p.without, matchers(set))
 	}
-	rest, err := s.line(ctx, p.takeApart(s.expr).views[0].show(nil), s.grid)
+	rest, err := s.partLine(ctx, p.takeApart(s.expr).views[0].show(nil), s.grid)
 	whole := s.report.Expression
 	moved := float64(whole.During) - median(whole.origin.values[:s.grid.before])
 	share := 1 - (mean(rest[s.grid.before:])-median(rest[:s.grid.before]))/moved
@@ -374,7 +374,7 @@ func (f *Finding) foldInto(list []*Finding) bool {
 
 // complete runs a finding's query for its figures, and again for the day before.
 func (s *search) complete(ctx context.Context, f *Finding) error {
-	values, err := s.line(ctx, f.Query, s.grid)
+	values, err := s.findingLine(ctx, f, f.Query, s.grid)
 	if err != nil {
 		return err
 	}
@@ -395,7 +395,7 @@ func (s *search) complete(ctx context.Context, f *Finding) error {
 	if f.Kind == Steady || s.grid.end-s.report.Start > daySeconds/2 {
 		return nil
 	}
-	if values, err = s.line(ctx, f.Query, earlier); err != nil {
+	if values, err = s.findingLine(ctx, f, f.Query, earlier); err != nil {
 		return err
 	}
 	then := s.grid.measure(values)
@@ -419,7 +419,7 @@ func (s *search) checkPeers(ctx context.Context, f *Finding) error {
 	set := maps.Clone(f.Labels)
 	for _, value := range f.Peers.First {
 		set[f.Peers.Label] = value
-		values, err := s.line(ctx, f.origin.view.show(matchers(set)), s.grid)
+		values, err := s.findingLine(ctx, f, f.origin.view.show(matchers(set)), s.grid)
 		if err != nil {
 			return err
 		}

@@ -43,6 +43,8 @@ type Request struct {
 	Jobs Jobs
 	// Limit is the most findings in each list.
 	Limit int
+	// Translate gives a part of Query the meaning of its dialect. It is nil for PromQL.
+	Translate func(*query.Request) error
 	// TypeOf returns the type of a metric, or nothing if it is not known.
 	TypeOf func(name string) model.MetricType
 }
@@ -134,10 +136,13 @@ func (s *search) remark(format string, args ...any) {
 	s.report.Remarks = append(s.report.Remarks, fmt.Sprintf(format, args...))
 }
 
+func (g grid) request(text string) query.Request {
+	return query.Request{Query: text, Start: time.Unix(g.time(0), 0), End: time.Unix(g.end, 0), Step: time.Duration(g.step) * time.Second}
+}
+
 // run evaluates a query at the times of a grid.
 func (s *search) run(ctx context.Context, text string, g grid, use func(promql.Matrix) error) error {
-	r := query.Request{Query: text, Start: time.Unix(g.time(0), 0), End: time.Unix(g.end, 0), Step: time.Duration(g.step) * time.Second}
-	warnings, err := s.group.Range(ctx, r, use)
+	warnings, err := s.group.Range(ctx, g.request(text), use)
 	s.warn(warnings)
 	return err
 }

@@ -49,6 +49,11 @@ func (s *search) read(ctx context.Context, v *view) (t *table, native bool, err 
 	var rows []row
 	sides := map[string]int{} // how many sources have a label
 	for _, from := range v.sources {
+		if v.metric == "" {
+			if from.query, err = s.translated(from.query, s.grid); err != nil {
+				return nil, false, err
+			}
+		}
 		err := s.run(ctx, from.query, s.grid, func(m promql.Matrix) error {
 			if err := s.group.Hold(int64(len(m)) * int64(rowBytes+16*s.grid.points)); err != nil {
 				return err

@@ -61,9 +61,29 @@ func (s *search) count(ctx context.Context, e parser.Expr, c scope) result {
 	}
 	text := e.String()
 	if e.Type() == parser.ValueTypeMatrix {
-		text = "last_over_time(" + text + ")"
+		text = "last_over_time(" + plainWindow(e) + ")"
 	}
 	return s.ask(ctx, s.over(c.lift("max_over_time", "count("+text+")")))
+}
+
+// plainWindow prints a window without anchored and smoothed, which the functions of probes refuse.
+func plainWindow(window parser.Expr) string {
+	switch n := window.(type) {
+	case *parser.ParenExpr:
+		return plainWindow(n.Expr)
+	case *parser.MatrixSelector:
+		plain := *n
+		plain.VectorSelector = plainSelector(n)
+		return plain.String()
+	}
+	return window.String()
+}
+
+func plainSelector(window *parser.MatrixSelector) *parser.VectorSelector {
+	plain := *window.VectorSelector.(*parser.VectorSelector) // The parser allows nothing else.
+	plain.Anchored = false
+	plain.Smoothed = false
+	return &plain
 }
 
 // descend explains those operands that are empty, and reports whether there was one.
@@ -111,10 +131,7 @@ func (s *search) other(e parser.Expr, operation, advice string) {
 
 func (s *search) matrix(ctx context.Context, place *parser.Expr, n *parser.MatrixSelector, c scope) {
 	selector := n.VectorSelector.(*parser.VectorSelector) // The parser allows nothing else.
-	instant := *selector
-	instant.Anchored = false
-	instant.Smoothed = false
-	if !s.count(ctx, &instant, c).empty() {
+	if !s.count(ctx, plainSelector(n), c).empty() {
 		s.window(ctx, place, c, "No window of "+code(n.String())+" holds a sample.")
 		return
 	}
@@ -168,7 +185,7 @@ func (s *search) call(ctx context.Context, n *parser.Call, c scope) {
 // fullest returns the most samples that a window holds, or 0 if that cannot be told: count_over_time
 // fails for series that differ only in their names.
 func (s *search) fullest(ctx context.Context, window parser.Expr, c scope) float64 {
-	got, err := s.evaluate(ctx, s.over(c.lift("max_over_time", "max(count_over_time("+window.String()+"))")))
+	got, err := s.evaluate(ctx, s.over(c.lift("max_over_time", "max(count_over_time("+plainWindow(window)+"))")))
 	if err != nil || got.empty() {
 		return 0
 	}

@@ -87,6 +87,11 @@ func (p *prober) evaluate(ctx context.Context, q probe) (result, error) {
 	}
 	step := time.Duration(q.step) * time.Millisecond
 	r := query.Request{Query: q.text, Start: time.UnixMilli(q.start), End: time.UnixMilli(q.end), Step: step}
+	if p.from.Translate != nil {
+		if err := p.from.Translate(&r); err != nil {
+			return result{}, err
+		}
+	}
 	var got result
 	warnings, err := p.group.Evaluate(ctx, r, func(value parser.Value) error {
 		got = summarize(value, q.labelSets)

@@ -85,6 +85,8 @@ const (
 // Source is what the asker may read.
 type Source struct {
 	Samples storage.Queryable
+	// Translate gives the query and its parts the meaning of their dialect. It is nil for PromQL.
+	Translate func(*query.Request) error
 	// Targets describes the targets of a selector without a metric's name. It may be nil.
 	Targets func(ctx context.Context, selector string) (Targets, annotations.Annotations)
 }

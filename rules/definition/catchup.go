@@ -59,7 +59,7 @@ func readCatchUp(document *yaml.Node, groups []Group) error {
 
 // miscounts names the parts of rule i that aggregate a counter wrongly.
 func (p Parser) miscounts(g Group, i int) (notes []string) {
-	expr, err := p.expressions().parse(g.Inputs[i].Query)
+	expr, err := p.promQL()(g.Inputs[i].Shown)
 	if err != nil || g.Rules[i].Record == "" {
 		return nil
 	}

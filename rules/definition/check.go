@@ -48,6 +48,9 @@ func (p Parser) CheckFiles(patterns []string) []FileReport {
 				for _, warning := range l.warnings(g, j) {
 					report.Warnings = append(report.Warnings, rule+warning)
 				}
+				if g.Inputs[j].DiffersAsQuery {
+					report.Notes = append(report.Notes, rule+DiffersAsQuery)
+				}
 				for _, note := range p.miscounts(g, j) {
 					if g.CatchesUp() {
 						report.Warnings = append(report.Warnings, rule+note)

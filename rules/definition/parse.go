@@ -18,6 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/varve-db/varve/internal/intake"
+	"github.com/varve-db/varve/internal/metricsql"
 )
 
 // Group is a valid rule group.
@@ -36,8 +37,14 @@ type Group struct {
 
 // Inputs describes what the expression of a rule reads.
 type Inputs struct {
-	// Query is the expression in its canonical form.
+	// Query is what the engine runs, in its canonical form.
 	Query string
+	// Shown is what people see. No setting changes it for valid PromQL, so stored alerts recognise their rule by it.
+	Shown string
+	// ShownIn is the dialect in which Shown means Query. It is empty if no setting names MetricsQL.
+	ShownIn string
+	// AsInVmalert says that rules.dialect applies. Without it, DiffersAsQuery says that query.dialect rewrites the rule's text.
+	AsInVmalert, DiffersAsQuery bool
 	// Metrics are the names in its selectors. Unnamed means that it may read other metrics too.
 	Metrics []string
 	Unnamed bool
@@ -54,6 +61,7 @@ func (in Inputs) RangeDependent() string { return rangeDependent.FindString(in.Q
 type Parser struct {
 	// Expression parses PromQL within the server's limits; nil: without limits.
 	Expression func(text string) (parser.Expr, error)
+	Dialects   Dialects
 	// Names says which names are valid; default UTF-8.
 	Names model.ValidationScheme
 	// IgnoreUnknownFields accepts rule files with fields that Prometheus does not have.
@@ -85,6 +93,7 @@ func (e expressions) ParseExpr(text string) (parser.Expr, error) {
 
 func inputsOf(expr parser.Expr) Inputs {
 	in := Inputs{Query: expr.String(), Reaches: reachesOf(expr)}
+	in.Shown = in.Query
 	parser.Inspect(expr, func(node parser.Node, _ []parser.Node) error {
 		switch n := node.(type) {
 		case *parser.Call:
@@ -107,11 +116,8 @@ func inputsOf(expr parser.Expr) Inputs {
 }
 
 func (p Parser) expressions() expressions {
-	e := expressions{parser.NewParser(parser.Options{EnableExperimentalFunctions: true}), p.Expression, map[string]Inputs{}}
-	if e.parse == nil {
-		e.parse = e.Parser.ParseExpr
-	}
-	return e
+	parse := metricsql.Parser(p.Dialects.syntax(), p.promQL())
+	return expressions{parser.NewParser(parser.Options{EnableExperimentalFunctions: true}), parse, map[string]Inputs{}}
 }
 
 // parse parses a rule file in UTF-8.
@@ -137,14 +143,33 @@ func (p Parser) parse(source string, text []byte) ([]Group, []error) {
 	groups := make([]Group, len(parsed.Groups))
 	for i, g := range parsed.Groups {
 		groups[i] = Group{Written: Written{RuleGroup: g}, Source: source}
-		for _, r := range g.Rules {
-			groups[i].Inputs = append(groups[i].Inputs, e.inputs[r.Expr])
+		if err := p.readInputs(&groups[i], e); err != nil {
+			return nil, []error{err}
 		}
 	}
 	if err := readCatchUp(&document, groups); err != nil {
 		return nil, []error{err}
 	}
 	return groups, nil
+}
+
+// Reread gives the rules of a group that another parser has read the meaning that they have for p.
+func (p Parser) Reread(g *Group) error { return p.readInputs(g, p.expressions()) }
+
+func (p Parser) readInputs(g *Group, e expressions) (err error) {
+	g.Inputs = make([]Inputs, len(g.Rules))
+	for i, r := range g.Rules {
+		if _, parsed := e.inputs[r.Expr]; !parsed {
+			_, err = e.ParseExpr(r.Expr)
+		}
+		if err == nil {
+			g.Inputs[i], err = p.inDialect(*g, r.Expr, e.inputs[r.Expr])
+		}
+		if err != nil {
+			return fmt.Errorf("group %q, rule %d, %q: %w", g.Name, i+1, g.RuleName(i), err)
+		}
+	}
+	return nil
 }
 
 // Decode reads one group, in YAML or JSON, without checking its rules.

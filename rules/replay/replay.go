@@ -48,7 +48,10 @@ type run struct {
 // Defaults returns the settings of groups that name none.
 func (p Replayer) Defaults() status.Defaults {
 	s := p.Settings()
-	return status.Defaults{Interval: s.Interval.Seconds(), QueryOffset: s.QueryOffset.Seconds(), Lookback: p.Lookback.Seconds()}
+	return status.Defaults{
+		Interval: s.Interval.Seconds(), QueryOffset: s.QueryOffset.Seconds(), Lookback: p.Lookback.Seconds(),
+		Dialect: s.Parser.Dialects.Rules, QueryDialect: s.Parser.Dialects.Queries,
+	}
 }
 
 // Replay answers a request. If the groups are too much for one request, the response names the next group.

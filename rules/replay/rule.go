@@ -57,7 +57,7 @@ func (u *rule) ask(ctx context.Context, from status.History, q status.RangeQuery
 	answered := false
 	warnings, err := from.Range(ctx, q, func(result promql.Matrix) error {
 		answered = true
-		return use(result, q.First, q.Last)
+		return use(u.withoutOmitted(result), q.First, q.Last)
 	})
 	u.warn(warnings...)
 	// A shorter window does not help a recording that is read far back, so its query is split here.
@@ -81,6 +81,22 @@ func (u *rule) ask(ctx context.Context, from status.History, q status.RangeQuery
 		return err
 	}
 	return u.ask(ctx, from, late, use)
+}
+
+// withoutOmitted removes the values that are no results of the rule. It reuses the arrays of the points.
+func (u *rule) withoutOmitted(result promql.Matrix) promql.Matrix {
+	inputs := u.group.Inputs[u.index]
+	if !inputs.AsInVmalert {
+		return result
+	}
+	var kept promql.Matrix
+	for _, s := range result {
+		s.Floats = slices.DeleteFunc(s.Floats, func(p promql.FPoint) bool { return inputs.Omits(p.F) })
+		if len(s.Floats)+len(s.Histograms) > 0 {
+			kept = append(kept, s)
+		}
+	}
+	return kept
 }
 
 func (u *rule) fail(at int64, why string) {

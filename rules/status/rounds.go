@@ -15,6 +15,9 @@ type Defaults struct {
 	QueryOffset float64 `json:"queryOffset"`
 	// Lookback is for how long a rule sees a sample. Release 0.5.0 does not tell it.
 	Lookback float64 `json:"lookback,omitempty"`
+	// Dialect is rules.dialect, and QueryDialect is query.dialect. Release 0.6.0 tells neither.
+	Dialect      string `json:"dialect,omitempty"`
+	QueryDialect string `json:"queryDialect,omitempty"`
 }
 
 // Rounds are the times of a group's results, in milliseconds.

@@ -61,6 +61,8 @@ type Rule struct {
 	LastEvaluation time.Time     `json:"lastEvaluation"`
 	SamplesRead    int64         `json:"samplesRead"`
 	Series         int           `json:"series"`
+	// Dialect is the language of Query. It is empty unless the server reads queries or rules as MetricsQL.
+	Dialect string `json:"dialect,omitempty"`
 	// Inputs are the metrics that the rule names. FailedInputs are those among them whose
 	// recording rule fails.
 	Inputs       []string `json:"-"`

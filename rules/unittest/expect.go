@@ -62,7 +62,11 @@ func (r *run) checkAlerts(check alertCheck) {
 }
 
 func (r *run) checkQuery(ctx context.Context, check queryCheck) error {
-	result, _, _, err := r.db.Query(ctx, series.DefaultTenant, check.Expr, r.start.Add(time.Duration(check.At)))
+	text, err := r.parser.Translate(check.Expr)
+	if err != nil {
+		return err
+	}
+	result, _, _, err := r.db.Query(ctx, series.DefaultTenant, text, r.start.Add(time.Duration(check.At)))
 	if err != nil {
 		return err
 	}

@@ -64,7 +64,7 @@ func RunFile(ctx context.Context, path string, only *regexp.Regexp, parser defin
 		if only != nil && !only.MatchString(t.Name) {
 			continue
 		}
-		r := run{test: t, step: time.Duration(f.Interval), fuzzy: f.Fuzzy}
+		r := run{test: t, step: time.Duration(f.Interval), fuzzy: f.Fuzzy, parser: parser}
 		r.Interval = cmp.Or(t.Interval, f.Interval)
 		if err := r.execute(ctx, groups, open); err != nil {
 			r.failures = append(r.failures, err)

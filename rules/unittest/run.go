@@ -24,6 +24,7 @@ type run struct {
 	test
 	step     time.Duration // between rounds
 	fuzzy    bool
+	parser   definition.Parser
 	start    time.Time
 	db       rules.Backend
 	inputs   []input
@@ -50,8 +51,9 @@ func (r *run) execute(ctx context.Context, groups []definition.Group, open Open)
 	}
 	defer func() { err = errors.Join(err, closeDB()) }()
 	r.db = db
+	settings := rules.Settings{Parser: r.parser, Interval: r.step, ExternalLabels: r.ExternalLabels, ExternalURL: *address}
 	for _, g := range groups {
-		r.groups = append(r.groups, rules.NewGroup(g, db, rules.Settings{Interval: r.step, ExternalLabels: r.ExternalLabels, ExternalURL: *address}))
+		r.groups = append(r.groups, rules.NewGroup(g, db, settings))
 	}
 	for round := range r.length()/r.step + 1 { // counted: a sum of steps can overflow
 		elapsed := round * r.step

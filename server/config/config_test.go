@@ -104,7 +104,7 @@ func TestEveryWayOfSayingIt(t *testing.T) {
 		"cluster.grow": "auto", "backup.schedule": "6h", "backup.s3.endpoint": "127.0.0.1:6",
 		"archive.to": "s3://bucket/path", "archive.after": "40d",
 
-		"ha.pair-labels": "a,b", "query.dialect": "metricsql",
+		"ha.pair-labels": "a,b", "query.dialect": "metricsql", "rules.dialect": "metricsql",
 
 		"region.name": "eu", "region.peers": "us=127.0.0.1", "region.tenants": "", "region.alerts": "all",
 

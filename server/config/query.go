@@ -56,7 +56,7 @@ func (q *Query) settings() []Setting {
 		{Name: "query.max-body-bytes", Default: "4MiB", Help: "Maximum size of a query request's form; larger ones get 400.",
 			value: sizeValue{&q.BodyBytesMax}},
 		{Name: "query.dialect", Default: metricsql.PromQL, value: choiceValue{&q.Dialect, []string{metricsql.PromQL, metricsql.MetricsQL}},
-			Help: "The language of queries and rules. VictoriaMetrics's MetricsQL is rewritten as PromQL. The parameter dialect overrides it."},
+			Help: "The language of queries; metricsql is VictoriaMetrics's. The parameter dialect overrides it. Rules may use its syntax too, but rules.dialect decides what a rule in valid PromQL means."},
 		{Name: "query.use-start-timestamps", Default: "false", value: boolValue{&q.UseStartTimestamps},
 			Help: "Let rate, irate, increase and resets use start timestamps in queries and rules, so that a counter's first value counts. rate and increase then cannot use downsampled data. The header X-Prometheus-Use-Start-Timestamps overrides it."},
 		{Name: "query.delayed-name-removal", Default: "false", value: boolValue{&q.DelayedNameRemoval},

@@ -13,6 +13,7 @@ import (
 
 // Rules tunes recording and alerting rules. The sections of Prometheus's file name the rule files.
 type Rules struct {
+	Dialect         string
 	EnableAPI       bool
 	HostAlerts      bool
 	ServiceAlerts   bool
@@ -26,6 +27,8 @@ type Rules struct {
 
 func (r *Rules) settings() []Setting {
 	return []Setting{
+		{Name: "rules.dialect", Default: metricsql.PromQL, value: choiceValue{&r.Dialect, []string{metricsql.PromQL, metricsql.MetricsQL}},
+			Help: "The language of your rules. With metricsql they mean what they mean in vmalert. Built-in alerts always mean PromQL."},
 		{Name: "rules.enable-api", Default: "true", Help: "Lets Grafana and other clients edit rule groups at /config/v1/rules. Groups that are already stored run either way.",
 			value: boolValue{&r.EnableAPI}},
 		{Name: "rules.host-alerts", Default: "false", Live: true, Help: "Evaluates the built-in alerts for hosts that run the node exporter: down, CPU, memory, disks, network and clock.",
@@ -89,6 +92,8 @@ func (c Config) RuleParser() definition.Parser {
 		EnableBinopFillModifiers:    c.Query.FillModifiers,
 		EnableUnquotedUTF8Names:     c.Query.UnquotedUTF8Names,
 	}
-	parse := metricsql.Parser(c.Query.Dialect, parser.NewParser(syntax).ParseExpr)
-	return definition.Parser{Expression: parse, Names: c.Scrape.Jobs.NameValidation()}
+	return definition.Parser{
+		Expression: parser.NewParser(syntax).ParseExpr, Names: c.Scrape.Jobs.NameValidation(),
+		Dialects: definition.Dialects{Rules: c.Rules.Dialect, Queries: c.Query.Dialect},
+	}
 }

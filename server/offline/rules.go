@@ -55,13 +55,22 @@ func (f *RuleFiles) Enable(features []string) error {
 		}
 	}
 	if isMetricsQL {
-		f.engine.Dialect = metricsql.MetricsQL
+		f.Syntax.Dialects.Queries = metricsql.MetricsQL
 	}
-	f.Syntax.Expression = metricsql.Parser(f.engine.Dialect, parser.NewParser(parser.Options{
+	f.Syntax.Expression = parser.NewParser(parser.Options{
 		EnableExperimentalFunctions: true,
 		EnableBinopFillModifiers:    f.engine.FillModifiers,
 		EnableUnquotedUTF8Names:     f.engine.UnquotedUTF8Names,
-	}).ParseExpr)
+	}).ParseExpr
+	return nil
+}
+
+// SetDialect reads the rules as a server with that rules.dialect does.
+func (f *RuleFiles) SetDialect(name string) error {
+	if name != metricsql.PromQL && name != metricsql.MetricsQL {
+		return fmt.Errorf("%q is neither promql nor metricsql", name)
+	}
+	f.Syntax.Dialects.Rules = name
 	return nil
 }
 
@@ -73,7 +82,7 @@ func (f RuleFiles) writeError(to io.Writer, path string, err error) {
 }
 
 func (f RuleFiles) parser() definition.Parser {
-	return definition.Parser{Expression: f.Syntax.Expression, IgnoreUnknownFields: f.IgnoreUnknownFields}
+	return definition.Parser{Expression: f.Syntax.Expression, Dialects: f.Syntax.Dialects, IgnoreUnknownFields: f.IgnoreUnknownFields}
 }
 
 // Check reports on the rule files that match the patterns, and fails if one is invalid.

@@ -1,0 +1,90 @@
+package definition
+
+import (
+	"math"
+
+	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/varve-db/varve/internal/metricsql"
+)
+
+// DiffersAsQuery is the warning for a rule whose Inputs have that mark.
+const DiffersAsQuery = "the rule is read as PromQL, but a query with its text is read as MetricsQL and can return other results: " +
+	"if it was written for vmalert, set rules.dialect=metricsql"
+
+// Dialects are the settings rules.dialect and query.dialect. An empty one is PromQL.
+// If only queries use MetricsQL, rules may have its syntax, but valid PromQL keeps Prometheus's meaning.
+type Dialects struct{ Rules, Queries string }
+
+// syntax returns the language that rules may use.
+func (d Dialects) syntax() string {
+	if d.Rules == metricsql.MetricsQL || d.Queries == metricsql.MetricsQL {
+		return metricsql.MetricsQL
+	}
+	return metricsql.PromQL
+}
+
+// AnyDialect returns a parser for all that a server may accept. It is for clients, whose server has the last word.
+func AnyDialect() Parser {
+	return Parser{Expression: AnyExpression, Dialects: Dialects{Queries: metricsql.MetricsQL}}
+}
+
+// meansPromQL reports whether the group ignores rules.dialect.
+// A replacement does so too, or a changed threshold would change what a built-in alert measures.
+func (g Group) meansPromQL() bool { return isBuiltin(g.Source) || g.IsReplacement() }
+
+// Translate returns what the engine runs for a query that accompanies rules, in a template or in a test.
+func (p Parser) Translate(text string) (string, error) {
+	if p.Dialects.Rules != metricsql.MetricsQL {
+		return text, nil
+	}
+	return metricsql.Translate(text, metricsql.Times{}, p.promQL())
+}
+
+func (p Parser) promQL() metricsql.Parse {
+	if p.Expression == nil {
+		return parser.NewParser(parser.Options{EnableExperimentalFunctions: true}).ParseExpr
+	}
+	return p.Expression
+}
+
+// inDialect gives a valid rule of a group the meaning that the settings ask for. The argument in has that of PromQL.
+func (p Parser) inDialect(g Group, written string, in Inputs) (Inputs, error) {
+	if p.Dialects.syntax() == metricsql.PromQL {
+		return in, nil
+	}
+	parse := p.promQL()
+	asQuery, err := metricsql.Translate(in.Shown, metricsql.Times{}, parse)
+	differs := err != nil || asQuery != in.Shown
+	asInVmalert := p.Dialects.Rules == metricsql.MetricsQL && !g.meansPromQL()
+	_, invalid := parse(written)
+	in.ShownIn = metricsql.PromQL
+	switch {
+	case invalid != nil: // It is translated already. A second translation would turn rate_prometheus into MetricsQL's rate.
+		if !differs {
+			in.ShownIn = metricsql.MetricsQL
+		}
+	case !asInVmalert:
+		in.DiffersAsQuery = differs && !g.meansPromQL()
+	case err != nil:
+		return in, err
+	default:
+		expr, err := parse(asQuery)
+		if err != nil {
+			return in, err
+		}
+		shown := in.Shown
+		in = inputsOf(expr)
+		in.Shown, in.ShownIn = shown, metricsql.MetricsQL
+	}
+	in.AsInVmalert = asInVmalert
+	return in, nil
+}
+
+// Omits reports whether a value of the rule's query is no result. VictoriaMetrics returns no NaN, so vmalert
+// neither fires on one nor records it. A recorded NaN would spread to each sum that reads it.
+func (in Inputs) Omits(value float64) bool { return in.AsInVmalert && math.IsNaN(value) }
+
+// OmitsSample is Omits for a sample, which may be a histogram.
+func (in Inputs) OmitsSample(s promql.Sample) bool { return s.H == nil && in.Omits(s.F) }
