@@ -19,6 +19,7 @@ import (
 	"github.com/varve-db/varve/tsdb/wal"
 )
 
+//test:unraced
 func TestATableIsChargedAsTheHeapGrows(t *testing.T) {
 	for _, protocol := range []string{"", protocol2} {
 		n := &node{t: t}

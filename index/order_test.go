@@ -28,6 +28,8 @@ func pairsIn(o *Order, table *Table, refs []Ref) (all []postedPair) {
 
 // TestOrderInPieces uses one Order for a list whose positions take several pieces, for one whose
 // pairs do, and for short ones.
+//
+//test:unraced
 func TestOrderInPieces(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 3))
 	table := New(Options{})

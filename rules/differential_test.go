@@ -35,6 +35,8 @@ import (
 // TestSameAsPrometheus runs public rules here and on Prometheus's groups, engine and head, for
 // VARVE_ROUNDS rounds over the same input. Both skip the same rounds. Varve restarts during
 // these, and must still have the alerts of a Prometheus that kept running.
+//
+//test:unraced
 func TestSameAsPrometheus(t *testing.T) {
 	var total tally
 	for _, path := range corpus(t) {

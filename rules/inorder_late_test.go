@@ -11,6 +11,7 @@ import (
 	"github.com/varve-db/varve/tsdb"
 )
 
+//test:unraced
 func TestCatchUpNoticesInputOfAnyAge(t *testing.T) {
 	newPod := func(c *counting, at time.Time) { c.store(at, 7, "m", "pod", "late") }
 	for name, write := range map[string]func(c *counting, at time.Time){

@@ -33,6 +33,7 @@ func manyAlerts(count int, annotations string) string {
 	return fmt.Sprintf("{alert: Many, expr: '%s', annotations: {%s}}", strings.Join(parts, " or "), annotations)
 }
 
+//test:unraced
 func TestAlertsOfARoundShareOneBudget(t *testing.T) {
 	var fields []string
 	for i := range 10 {

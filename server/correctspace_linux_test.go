@@ -107,6 +107,7 @@ func TestARenameBesideASnapshotFinishesOrRefusesInItsPlan(t *testing.T) {
 	})
 }
 
+//test:unraced
 func TestARenameOfALargeMetricCostsNoLiveWrite(t *testing.T) {
 	onSmallDisk(t, "40m", func(folder string) {
 		n := openTightNode(t, folder, 8)

@@ -188,6 +188,7 @@ func TestNoEmptyPanelWithAlerts(t *testing.T) {
 	n.stop()
 }
 
+//test:unraced
 func TestNoEmptyPanelOnACluster(t *testing.T) {
 	t.Parallel()
 	n := startCluster(t, func(_ string, c *config.Config, o *Options) {

@@ -56,6 +56,7 @@ func TestBackupFindsDamageThatNoReadHasMet(t *testing.T) {
 	n.shows("/api/v1/status/backup", "has damaged data")
 }
 
+//test:unraced
 func TestReadOfKeysThatAllNodesLackNamesTheDamage(t *testing.T) {
 	c := startCuttableCluster(t, func(string, *config.Config) {})
 	c.settled()

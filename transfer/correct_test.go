@@ -99,6 +99,7 @@ const (
 	prdToProd   = "- {source_labels: [env], regex: prd, target_label: env, replacement: prod}"
 )
 
+//test:unraced
 func TestACorrectionCanBeKilledAtEveryStep(t *testing.T) {
 	history := `m{env="prd"} 1 T1 st@7 # {trace="a"} 0.5 T1
 m{env="prd"} NaN T2

@@ -160,6 +160,7 @@ func randomRules(seed uint64, alerts bool) string {
 	return text
 }
 
+//test:unraced
 func TestBackfillEqualsTheLiveRecording(t *testing.T) {
 	base := seeds.Of(t)
 	for i := range uint64(4) {

@@ -43,6 +43,7 @@ func replayText(t *testing.T, files []string, server *Target, f Filter) (Replaye
 	return r, text.String()
 }
 
+//test:unraced
 func TestReplayEqualsTheLiveAlerts(t *testing.T) {
 	base, compared := seeds.Of(t), 0
 	for i := range uint64(4) {

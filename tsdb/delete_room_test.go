@@ -105,6 +105,7 @@ func openTight(t *testing.T, days bool, room float64) (db *DB, s *tightStore, pi
 	return db, s, used / 4
 }
 
+//test:unraced
 func TestDeletionNeedsRoomForOnePiece(t *testing.T) {
 	for name, c := range map[string]struct {
 		days bool
@@ -175,6 +176,7 @@ func TestDeletionIsRefusedOnlyIfWhatIsLeftDoesNotFit(t *testing.T) {
 	}
 }
 
+//test:unraced
 func TestBesideASnapshotAllCopiesHaveToFit(t *testing.T) {
 	for pieces, want := range map[float64]error{2: errPinned, 6: nil} {
 		db, _, _ := openTight(t, true, pieces)

@@ -73,6 +73,7 @@ func TestSealSoonMergesAnOpenPartitionOnce(t *testing.T) {
 	}
 }
 
+//test:unraced
 func TestFlushesOfManyDaysInflateNoOtherGeneration(t *testing.T) {
 	for _, shape := range []struct{ series, samples int }{{66, 288}, {20, 288}} {
 		store, err := pebblekv.Open(t.TempDir(), pebblekv.Options{})

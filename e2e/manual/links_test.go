@@ -73,6 +73,8 @@ func lacks(path, fragment string) string {
 }
 
 // TestLinksLead follows every link of the manual. Those to other hosts are only parsed.
+//
+//test:unraced
 func TestLinksLead(t *testing.T) {
 	seen := 0
 	walk(t, ".md", func(path, text string) {

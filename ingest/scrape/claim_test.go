@@ -89,6 +89,7 @@ func numberedLines(format string, first, count int) (page []byte) {
 	return page
 }
 
+//test:unraced
 func TestCachesAreChargedAsTheHeapGrows(t *testing.T) {
 	for name, c := range map[string]struct {
 		line           string

@@ -155,6 +155,7 @@ func encodeFamilies(families []*dto.MetricFamily, kind string) string {
 	return page.String()
 }
 
+//test:unraced
 func TestPagesOfClientGolangAsPrometheus(t *testing.T) {
 	count := seeds.Count(t, "VARVE_SCRAPE_SEEDS", 4, 1000)
 	repeated := map[string]int{}

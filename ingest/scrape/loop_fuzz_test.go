@@ -64,6 +64,7 @@ func TestLoopsAgreeWithPrometheus(t *testing.T) {
 	}
 }
 
+//test:unraced
 func TestFeaturesAsPrometheus(t *testing.T) {
 	for _, seed := range []uint64{0, 1, 2, 22, 31} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

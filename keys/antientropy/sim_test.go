@@ -48,6 +48,8 @@ var simKeyNames = func() (names []string) {
 
 // TestSimulation runs three sites step by step, with cuts, late and lost answers, trimmed logs and wrong clocks.
 // VARVE_SIM_SEEDS says how many seeds it tries, and VARVE_SIM_WITH names the further faults of another world.
+//
+//test:unraced
 func TestSimulation(t *testing.T) {
 	worlds := []string{
 		"restart,quorum,expiry,loss,trees,types", "restart,rollback,repair,expiry,death,trees,types", "restart,quorum,repair,replace",

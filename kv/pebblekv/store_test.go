@@ -68,6 +68,7 @@ func wantValue(t testing.TB, s kv.Reader, key, want string) {
 	}
 }
 
+//test:unraced
 func TestConformanceInMemory(t *testing.T) {
 	kvtest.Run(t, func(t *testing.T) kv.Store {
 		return closeAtEnd(t, mustOpen(t, testDir, testOptions(t, vfs.NewMem())))

@@ -47,6 +47,7 @@ func TestASilentImportIsLostUntilItsTimesArrive(t *testing.T) {
 	})
 }
 
+//test:unraced
 func TestImportsAreCheckedAndBounded(t *testing.T) {
 	withNodes(t, func(t *testing.T, leader, _, _, _ node) {
 		for _, wrong := range []string{"id=p", "state=x", "min=x", "match={"} {
@@ -182,6 +183,7 @@ func TestTheWholeFileEndsTheGapOfACutOneWithAnotherName(t *testing.T) {
 	})
 }
 
+//test:unraced
 func TestTheSelectorsAndNamesOfImportsAreBounded(t *testing.T) {
 	withNodes(t, func(t *testing.T, leader, _, _, _ node) {
 		at := time.Now().UnixMilli()

@@ -192,6 +192,7 @@ func TestInterruptedCopyReadsNoTableAgain(t *testing.T) {
 	})
 }
 
+//test:unraced
 func TestCopyLeavesOutTheLogThatWasKept(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const entries, entryBytes = 48, 1 << 20

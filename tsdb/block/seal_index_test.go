@@ -34,6 +34,7 @@ func TestShortcutsKeepTheSealedOrder(t *testing.T) {
 	}
 }
 
+//test:unraced
 func TestPostingsRowTakesManyRunsInBatches(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.Of(t), 1))
 	var p postingsRow

@@ -34,6 +34,8 @@ func grow(t *testing.T, r *rand.Rand, e *Epoch, refs []index.Ref, n int) map[ind
 }
 
 // TestLongOpenChunks reads spans of chunks that have grown to pages of all sizes.
+//
+//test:unraced
 func TestLongOpenChunks(t *testing.T) {
 	for seed := range uint64(12) {
 		r := rand.New(rand.NewPCG(seed, 3))
