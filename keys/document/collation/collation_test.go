@@ -36,12 +36,15 @@ func parse(t testing.TB, spec string) *Collation {
 const allOptions = "{'locale':'en','strength':5,'caseLevel':true,'numericOrdering':true,'alternate':'shifted','backwards':true}"
 
 // If this fails, stored indexes do not fit this program. Undo the change, or else change Tables.
+//
+//test:unraced
 func TestKeysArePinned(t *testing.T) {
 	if got, want := fmt.Sprintf("%s %x", Tables, digestKeys(t, false)), "2/icu-57.1 3e817175bd3ee98e"; got != want {
 		t.Errorf("all characters: got %s, want %s", got, want)
 	}
 }
 
+//test:unraced
 func TestOldKeysAreThoseOfTheirRelease(t *testing.T) {
 	for spec, want := range map[string]string{
 		"{'locale':'en','strength':2}":        "17ef184c030d16e616ed01202032202020",

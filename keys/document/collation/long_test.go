@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/keys/document/value"
 )
 
+//test:unraced
 func TestPiecesGiveTheWholeKey(t *testing.T) {
 	words := strings.Split("a|A|aa|c|h|H|s|z|d|ž|l|·|L|j|n|g|y|o|e|-| |\x01|\u0301|\u0323|\u0308|\u0306|0|7|٣|ß|ї|и|เ|ก|ํ|า|한|ᅡ|中|ﷺ|"+
 		"🙂|\u2066|\u200d|\u0fb2|\u0f71|\u0f80|ᵼ|ʽ|ொ|ா|ｶ|ﾞ|\xff|"+strings.Repeat("\u0301", 31), "|")
@@ -37,6 +38,7 @@ func TestPiecesGiveTheWholeKey(t *testing.T) {
 	}
 }
 
+//test:unraced
 func TestPiecesCutNoContraction(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, name := range slices.Sorted(maps.Keys(locales)) {
@@ -60,6 +62,7 @@ func TestEachMarkOfALongRunFindsItsPartner(t *testing.T) {
 	}
 }
 
+//test:unraced
 func TestAStoredKeyStaysThatOfItsRelease(t *testing.T) {
 	c := parse(t, "{'locale':'en','strength':1,'numericOrdering':true}").WithOldTables(true)
 	got := c.AsStored().AppendKey(nil, strings.Repeat("0", ShortBytesMax)+"7a")
@@ -69,6 +72,8 @@ func TestAStoredKeyStaysThatOfItsRelease(t *testing.T) {
 }
 
 // The orders are those of MongoDB.
+//
+//test:unraced
 func TestLongTextsCompareWhole(t *testing.T) {
 	long := strings.Repeat("x", ShortBytesMax-1)
 	for _, c := range []struct {

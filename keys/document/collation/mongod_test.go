@@ -20,6 +20,7 @@ var mongod = flag.String("mongod", "", "address of a MongoDB server whose orders
 // ranking writes a collation in full, and its classes of equal words in order. It is "" for a refused one.
 type ranking func(spec bson.Raw, words []string) string
 
+//test:unraced
 func TestOrdersAreMongoDBs(t *testing.T) {
 	const path = "testdata/orders.txt"
 	text, err := os.ReadFile(path)
