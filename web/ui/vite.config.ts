@@ -20,12 +20,19 @@ export default defineConfig({
           if (name === 'index.es') return 'parser.js'
           return name === 'page' && facadeModuleId ? `${facadeModuleId.split('/').at(-2)}.js` : '[name].js'
         },
-        // What the first page needs is one file.
-        codeSplitting: { groups: [{ name: 'app', tags: ['$initial'] }] },
+        // What the first page needs is one file. So are the small parts that a dashboard shares with other pages.
+        codeSplitting: {
+          groups: [
+            { name: 'app', tags: ['$initial'], priority: 1 },
+            { name: 'panels', test: /src\/(graph\/(figures|identity|intervals|union)|metrics\/query\/choices|shared\/stale)\.ts/ },
+            { name: 'shading', test: /src\/graph\/(colours|shading)\.ts/ },
+          ],
+        },
         assetFileNames: 'index[extname]',
       },
     },
   },
+  worker: { rollupOptions: { output: { entryFileNames: '[name].js' } } },
   server: {
     proxy: { '/api': 'http://127.0.0.1:7480', '/-': 'http://127.0.0.1:7480' },
   },

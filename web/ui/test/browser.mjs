@@ -25,6 +25,7 @@ import { doors } from './browser/doors.mjs'
 import { explore } from './browser/explore.mjs'
 import { fleet } from './browser/fleet.mjs'
 import { gaps } from './browser/gaps.mjs'
+import { grafana } from './browser/grafana.mjs'
 import { home } from './browser/home.mjs'
 import { incident } from './browser/incident.mjs'
 import { keyboard } from './browser/keyboard.mjs'
@@ -58,7 +59,7 @@ const parts = {
   // These come first, since the samples of the shared server end some minutes after its start.
   speed, charts, keyboard, queryPage, state, rest, incident, sites, texts, explore,
   doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), allPages,
-  changed, home, variables, boards, omitted, archive, why, unread, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
+  changed, home, variables, boards, grafana, omitted, archive, why, unread, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
   alertForm, alertLife, alertPage, builtInAlerts, whatFired,
   deltas, demo: withBinary(demo),
   tutorial: withBinary(tutorial), secondWeek: withBinary(secondWeek),

@@ -10,7 +10,7 @@ import { allHosts, oneHost } from '../src/overview/views/node'
 import { services } from '../src/overview/views/services'
 import type { Labels, Point } from '../src/shared/api'
 import { toContent, toState } from '../src/graph/saved'
-import { choose, fill, unfill, withMetric } from '../src/graph/variables'
+import { choose, fill, timeless, unfill, withMetric } from '../src/graph/variables'
 
 const host = (...values: string[]) => new Map([['host', values]])
 
@@ -38,7 +38,7 @@ describe('a variable', () => {
     expect([match(''), match('mine'), match()]).toEqual(['m', 'mine', undefined])
   })
   it('survives a rewrite', () => {
-    const { expr, sources } = fill('rate(m{a="$host"}[$__window])', host('x'), 900)
+    const { expr, sources } = fill('rate(m{a="$host"}[$__window])', host('x'), { ...timeless, step: 900 })
     expect(expr).toBe('rate(m{a="x"}[900s])')
     expect(unfill(filterBy(expr, 'b', 'x'), sources)).toBe('rate(m{b="x", a="$host"}[$__window])')
   })

@@ -1,6 +1,6 @@
 // Turns an expression with variables into a rule. A rule outlasts today's menus, so "All" never becomes a list.
 
-import { fill } from '../graph/variables'
+import { fill, isAll, timeless } from '../graph/variables'
 import { applyEdits, labelOrigins, parenthesized, splitBy, splitting, withLabel, type Edit } from '../promql/rewrite'
 import { children, parse, selectors, type Expr, type Matcher, type Selector } from '../promql/syntax'
 import { labelName, quoted } from '../shared/format'
@@ -22,17 +22,23 @@ const ofEveryHost = ['node_cpu_seconds_total', 'node_load1', 'node_uname_info']
 const reference = (v: Variable) => new RegExp(`\\$(?:${v.name}\\b|\\{${v.name}\\})`)
 const mentions = (s: Selector, v: Variable) => s.matchers.filter((m) => reference(v).test(m.value))
 
+// isFixed reports a variable whose text does not depend on the stored series.
+const isFixed = (v: Variable) => v.kind === 'list' || v.kind === 'text' || (isAll(v) && !!v.all)
+
 // cover returns the rule's expression. The widened variables count as "All", whatever is chosen.
-export function cover(written: string, variables: Variable[], widened: string[] = []): { expr: string; uses: Map<string, Use> } {
+export function cover(written: string, all: Variable[], widened: string[] = []): { expr: string; uses: Map<string, Use> } {
+  const fixed = new Map(all.filter(isFixed).map((v) => [v.name, v.values ?? []]))
+  const fillFixed = (text: string) => fill(text, fixed, timeless, all).expr
+  const variables = all.filter((v) => !isFixed(v)).map((v) => ({ ...v, match: v.match && fillFixed(v.match) }))
   const uses = new Map<string, Use>()
-  const meant = variables.map((v) => (widened.includes(v.name) ? { ...v, values: [] } : v))
+  const meant = variables.map((v) => (widened.includes(v.name) ? { ...v, values: [], multiple: true } : v))
   const ofOneValue = variables.filter((v) => widened.includes(v.name) && v.values?.length === 1)
-  const text = followMenus(ofOneValue.reduce(forEachValue, fill(written, new Map()).expr), meant, uses)
+  const text = followMenus(ofOneValue.reduce(forEachValue, fillFixed(written)), meant, uses)
   // Who widens an alert to every site also means the hosts without one.
   const repeat = (v: Variable) => (widened.includes(v.name) && v.label !== 'instance' ? '*' : '+')
   // Two values make fill write a pattern, in which any value then takes their place.
   const bindings = new Map(meant.map((v) => [v.name, v.values?.length ? v.values : ['__any__', repeat(v)]]))
-  return { expr: fill(text, bindings).expr.replace(/\(\?:__any__\|\\\\([*+])\)/g, '.$1'), uses }
+  return { expr: fill(text, bindings, timeless, meant).expr.replace(/\(\?:__any__\|\\\\([*+])\)/g, '.$1'), uses }
 }
 
 // stackHeight adds up the expressions of a stacked graph: over the labels of its layers, or else over all.
@@ -71,8 +77,9 @@ function followMenus(text: string, variables: Variable[], uses: Map<string, Use>
         use.excludes ||= excludes
         const naming = m.label === 'job' ? ['job', 'instance'] : [m.label] // Who is told the host does not miss its job.
         use.merged ||= !within && !excludes && !naming.some((label) => labelOrigins(tree, label)?.length)
-        if (v.values?.length || offersAllOf(v, s, m)) continue
-        const template = valueTemplate(m, v)
+        const ofSelector = v.kind !== 'query' && !v.regex
+        if (v.values?.length || (ofSelector && offersAllOf(v, s, m))) continue
+        const template = ofSelector && valueTemplate(m, v)
         if (!template || (vector.kind === 'call' && vector.name === 'absent_over_time')) {
           use.loose = true
           continue

@@ -4,7 +4,7 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
-import { caption, type GraphLine } from './answers'
+import { caption, valueText, type GraphLine } from './answers'
 import { colour } from './colours'
 import { stack, type Heatmap } from '../shared/data'
 import { about, count, formatNumber, placesFor, seriesName, type Unit } from '../shared/format'
@@ -391,7 +391,7 @@ function Tooltip({ tip, lines, hidden, heat, times, unit, places, utc, dark, lin
       .map((line) => ({ line, strong: line.key === tip.line?.key, v: line.values[tip.index] }))
       .filter((r) => r.v !== null && r.v !== undefined && !hidden(r.line))
     near.sort((a, b) => Number(b.strong) - Number(a.strong) || b.v! - a.v!)
-    for (const r of near.slice(0, 12)) rows.push({ key: caption(r.line), colour: colour(r.line.hue, dark), value: formatNumber(r.v, r.line.unit, places.get(r.line.unit)), strong: r.strong })
+    for (const r of near.slice(0, 12)) rows.push({ key: caption(r.line), colour: colour(r.line.hue, dark), value: valueText(r.line, r.v, places.get(r.line.unit)), strong: r.strong })
     if (near.length > 12) rows.push({ key: `and ${near.length - 12} more`, colour: 'transparent', value: '', strong: false })
   }
   return (

@@ -3,11 +3,12 @@
 import { useMemo, useState } from 'preact/hooks'
 import { letter, lineUnit, type Answer } from './answers'
 import type { Labels, Point } from '../shared/api'
-import { hasWords, parseValue, samples, series } from '../shared/data'
-import { about, cell, count, counted, seriesName, visible, type Unit } from '../shared/format'
+import { hasWords, parseValue, samples, series, telling } from '../shared/data'
+import { about, cell, count, counted, visible, type Unit } from '../shared/format'
 import { labelsApart } from './identity'
+import { reduce, reducers } from './reduce'
 import { SortHead, sortRows, VisibleRows, type Sort } from '../shared/rows'
-import { legendName, type Style } from '../shared/view'
+import { legendName, wordFor, type Style } from '../shared/view'
 
 const numbersMax = 12 // of one expression
 
@@ -15,19 +16,19 @@ interface Reading { labels: Labels; value: number }
 export interface Column extends Style { index: number; unit: Unit | 'state'; readings: Reading[] }
 interface Row { labels: Labels; text: string; values: (number | undefined)[] }
 
-// readings takes the last sample of each series, and of a histogram its count.
-function readings({ data }: Answer): Reading[] {
+// readings takes the last sample of each series, or reduces them all. Of a histogram it takes the count.
+function readings({ data, reduce: way }: Answer): Reading[] {
   if (data.resultType === 'scalar') return [{ labels: {}, value: parseValue((data.result as Point)[1]) }]
   return series(data).map((s) => {
-    const [, last] = samples(s).at(-1)!
-    return { labels: s.metric, value: parseValue(typeof last === 'string' ? last : last.count) }
+    const points = samples(s).map(([, v]) => parseValue(typeof v === 'string' ? v : v.count))
+    return { labels: s.metric, value: way ? reduce(way, points) : points.at(-1)! }
   })
 }
 
 interface Props { answers: Answer[]; styles?: Style[]; unit: string; linkFor?(labels: Labels): string }
 
 const toColumns = ({ answers, styles, unit }: Props) => answers.map((a): Column =>
-  ({ ...styles?.[a.index], index: a.index, unit: (styles?.[a.index]?.unit || unit || lineUnit(a)) as Unit, readings: readings(a) }))
+  ({ ...styles?.[a.index], index: a.index, reduce: a.reduce, unit: (styles?.[a.index]?.unit || unit || lineUnit(a)) as Unit, readings: readings(a) }))
 
 const hasLimit = (style: Style) => (style.above ?? style.below) !== undefined
 const beyond = (style: Style, value = NaN) => value > (style.above ?? Infinity) || value < (style.below ?? -Infinity)
@@ -44,26 +45,46 @@ export function figureText({ unit, below }: Column, value: number): string {
 
 // Figure draws a state as a badge, and adds a bar to a share that has a limit.
 function Figure({ column, value }: { column: Column; value?: number }) {
-  if (value === undefined) return <>–</>
-  const text = figureText(column, value)
-  if (column.unit === 'state') return <span class={`condition ${text}`}>{text}</span>
-  const bar = column.unit === 'ratio' && hasLimit(column) && <i class="fullness" style={{ '--share': `${100 * value}%` }} />
+  const word = wordFor(column.mappings, value)
+  if (value === undefined) return <>{word ?? '–'}</>
+  const text = word ?? figureText(column, value)
+  if (column.unit === 'state') return <span class={`condition ${figureText(column, value)}`}>{text}</span>
+  const percent = { ratio: 100 * value, percent: value }[column.unit as 'ratio' | 'percent']
+  const bar = Number.isFinite(percent) && hasLimit(column) && <i class="fullness" style={{ '--share': `${Math.max(0, percent)}%` }} />
   return beyond(column, value) ? <strong class="beyond">{text}<span role="img" aria-label="beyond its limit"> !</span>{bar}</strong> : <>{text}{bar}</>
 }
 
+const reduction = (c: Column) => reducers.get(c.reduce ?? '')?.word
+
+// LargeNumber shows a text or a date in smaller letters.
+function LargeNumber({ column, reading, caption }: { column: Column; reading?: Reading; caption: string }) {
+  const text = reading && visible(legendName(column.text ?? '', reading.labels))
+  const wordy = text || (column.unit as string) === 'date'
+  return (
+    <p>
+      <b class={wordy ? 'wordy' : undefined}>{text || <Figure column={column} value={reading?.value} />}</b>
+      {[caption !== text && caption, !text && reduction(column)].filter(Boolean).join(', ')}
+    </p>
+  )
+}
+
 export function Numbers(p: Props) {
+  const [whole, setWhole] = useState(false)
   const columns = toColumns(p)
-  const caption = (c: Column, labels: Labels) =>
-    visible(legendName(c.name ?? '', labels)) || (c.readings.length > 1 ? seriesName(labels) : columns.length > 1 ? letter(c.index) : '')
+  const numbers = (c: Column) => {
+    const differing = c.readings.length > 1 ? telling(c.readings.map((r) => r.labels)) : []
+    const caption = (labels: Labels) => {
+      const name = legendName(c.name ?? '', labels) || differing.flatMap((label) => labels[label] ?? []).join(', ')
+      return visible(name) || (columns.length > 1 ? letter(c.index) : '')
+    }
+    if (c.readings.length === 0) return <LargeNumber column={c} caption={caption({})} />
+    return c.readings.slice(0, whole ? undefined : numbersMax).map((r) => <LargeNumber column={c} reading={r} caption={caption(r.labels)} />)
+  }
+  const further = columns.reduce((n, c) => n + Math.max(0, c.readings.length - numbersMax), 0)
   return (
     <div class="large-numbers">
-      {columns.map((c) => (
-        <>
-          {c.readings.length === 0 && <p><b>–</b>{caption(c, {})}</p>}
-          {c.readings.slice(0, numbersMax).map((r) => <p><b><Figure column={c} value={r.value} /></b>{caption(c, r.labels)}</p>)}
-          {c.readings.length > numbersMax && <p>and {count(c.readings.length - numbersMax)} more, which the layout “columns” shows</p>}
-        </>
-      ))}
+      {columns.map(numbers)}
+      {further > 0 && <button type="button" class="link more" onClick={() => setWhole(!whole)}>{whole ? 'Show fewer' : `Show ${count(further)} more`}</button>}
     </div>
   )
 }
@@ -100,7 +121,7 @@ function labelColumns(rows: Row[]): [string[], string[]] {
   return [leading, names.filter((name) => !leading.includes(name))]
 }
 
-const heading = (c: Column) => visible(legendName(c.name ?? '', {})) || letter(c.index)
+const heading = (c: Column) => [visible(legendName(c.name ?? '', {})) || letter(c.index), reduction(c)].filter(Boolean).join(', ')
 
 const worstFirst: Sort = { by: '', down: true }
 
@@ -118,6 +139,7 @@ export function Columns(p: Props) {
   if (rows.length === 0) return <p class="empty">No series at this time.</p>
   const marked = rows.filter((r) => columns.some((c, i) => beyond(c, r.values[i]))).length
   const limited = columns.some(hasLimit)
+  const states = rows.some((r) => r.labels[leading[0]]?.includes('/')) ? 'states urls' : 'states'
   const labelHead = (name: string) => <SortHead by={`label ${name}`} text={visible(name)} sort={sort} onSort={setSort} />
   const head = [
     ...leading.map(labelHead),
@@ -127,7 +149,7 @@ export function Columns(p: Props) {
   const row = ({ labels, values }: Row) => [
     ...leading.map((name, i) => {
       const text = visible(labels[name] ?? '')
-      return <td title={text}>{i === 0 && text && p.linkFor ? <a href={p.linkFor(labels)}>{text}</a> : text}</td>
+      return <td title={text}><bdi>{i === 0 && text && p.linkFor ? <a href={p.linkFor(labels)}>{text}</a> : text}</bdi></td>
     }),
     ...columns.map((c, i) => <td class="number" data-name={heading(c)}><Figure column={c} value={values[i]} /></td>),
     ...trailing.map((name) => <td class="note">{visible(labels[name] ?? '')}</td>),
@@ -140,7 +162,7 @@ export function Columns(p: Props) {
         {limited && sort !== worstFirst && <button type="button" onClick={() => setSort(worstFirst)}>Worst first</button>}
         <input type="search" aria-label="Find rows" placeholder="Find rows" value={search} onInput={(e) => setSearch(e.currentTarget.value)} />
       </p>
-      <VisibleRows label="Result" class={columns[0].unit === 'state' ? 'result joined states' : 'result joined'} head={head} rows={found} row={row} order={JSON.stringify([sort, search])} />
+      <VisibleRows label="Result" class={columns[0].unit === 'state' ? `result joined ${states}` : 'result joined'} head={head} rows={found} row={row} order={JSON.stringify([sort, search])} />
     </>
   )
 }

@@ -1,9 +1,9 @@
 // The legend of a graph: a sortable table of its series, or a line of their names.
 
 import { useMemo, useState } from 'preact/hooks'
-import { caption, type GraphLine } from './answers'
+import { caption, valueText, type GraphLine } from './answers'
 import { colour } from './colours'
-import { formatNumber, labelName, quoted, visible, type Unit } from '../shared/format'
+import { labelName, quoted, visible, type Unit } from '../shared/format'
 import { FilterButton } from './refine'
 import { SortHead, sortRows, VisibleRows, type Sort } from '../shared/rows'
 
@@ -54,7 +54,7 @@ export function Legend({ lines, places, dark, hidden, onToggle, onFilter }: Prop
         </div>
       </td>
       {columns.map((c) => {
-        const text = formatNumber(line.summary[c], line.unit, places.get(line.unit))
+        const text = valueText(line, line.summary[c], places.get(line.unit))
         return <td key={c} class="number">{c === 'last' ? <b>{text}</b> : text}</td>
       })}
     </>
@@ -71,7 +71,7 @@ export function ShortLegend({ lines, places, dark, hidden, onToggle }: Props) {
           onClick={(e) => onToggle(line, e.ctrlKey || e.metaKey)}>
           <i class={line.earlier ? 'earlier' : ''} style={{ backgroundColor: colour(line.hue, dark) }} />
           <span>{caption(line)}{line.unit !== lines[0].unit && ', right'}</span>
-          <b>{formatNumber(line.values.at(-1), line.unit, places.get(line.unit)! - 1) || '–'}</b>
+          <b>{valueText(line, line.values.at(-1), places.get(line.unit)! - 1) || '–'}</b>
         </button>
       ))}
     </div>

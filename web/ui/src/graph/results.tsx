@@ -3,7 +3,7 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { useAccess, useRestricted } from '../shared/access'
-import { ask, gapsOf, graphLines, letter, lineUnit, type Answer, type Question, type Range } from './answers'
+import { askEach, gapsOf, graphLines, letter, lineUnit, type Answer, type Failure, type Question, type Range } from './answers'
 import { explain, post, type ExemplarSeries } from '../shared/api'
 import { grid, heatmap, series } from '../shared/data'
 import { visible, type Unit } from '../shared/format'
@@ -14,9 +14,7 @@ import { isDark, remember, useTheme, useUTC } from '../shared/store'
 import { Table } from './table'
 import { dots, ExemplarList, type Dot } from './traces'
 import { rowLink } from './saved'
-import { unfill } from './variables'
 
-interface Failure extends Question { error: Error }
 interface Outcome { answers: Answer[]; failures: Failure[]; tookMs: number; askedAt: number; kept?: boolean }
 
 const nothing: Outcome = { answers: [], failures: [], tookMs: 0, askedAt: Infinity }
@@ -24,7 +22,7 @@ const nothing: Outcome = { answers: [], failures: [], tookMs: 0, askedAt: Infini
 // useAnswers asks whenever the questions change. A question that fails leaves the others'
 // answers; if all fail, the last answers are kept. underWay counts the panels that wait.
 // Only what somebody has typed goes into the history.
-export function useAnswers(questions: Question[], underWay: { current: number }, typed = true): Outcome & { cancel?: () => void } {
+export function useAnswers(questions: Question[], underWay: { current: number }, typed = true, askAll = askEach): Outcome & { cancel?: () => void } {
   const [outcome, setOutcome] = useState(nothing)
   const [busy, setBusy] = useState<AbortController | null>(null)
   useEffect(() => {
@@ -34,7 +32,7 @@ export function useAnswers(questions: Question[], underWay: { current: number },
     const askedAt = Date.now()
     setBusy(control)
     underWay.current++
-    void Promise.all(questions.map((q) => ask(q, control.signal).catch((error: Error): Failure => ({ ...q, error })))).then((all) => {
+    void askAll(questions, control.signal).then((all) => {
       underWay.current--
       setBusy((latest) => (latest === control ? null : latest))
       if (control.signal.aborted) return
@@ -42,7 +40,7 @@ export function useAnswers(questions: Question[], underWay: { current: number },
       const failures = all.filter((a) => 'error' in a).filter((f, i, failed) => failed.findIndex((other) => other.index === f.index) === i)
       const tookMs = performance.now() - start
       setOutcome((old) => (answers.length > 0 ? { answers, failures, tookMs, askedAt } : { ...old, failures, kept: old.answers.length > 0 }))
-      if (typed) for (const a of answers) remember(unfill(a.expr, a.sources))
+      if (typed) for (const a of answers) remember(a.written ?? a.expr)
     })
     return () => control.abort()
   }, [questions])
@@ -62,6 +60,7 @@ interface Props extends Actions {
   panel: Panel
   answers: Answer[]
   compact?: boolean
+  quiet?: boolean // does not ask why an answer is empty
   overlayFor?(range: Range): ComponentChildren
   onExplain(index: number, from: number, to: number): void
   onCorrect(index: number, text: string): void
@@ -110,10 +109,11 @@ function Figures(p: Props) {
 }
 
 // IfEmpty says why an answer has no series. Its code comes with the first such answer.
-function IfEmpty({ answer, answers, panel, onCorrect, onZoom }: Props & { answer: Answer }) {
+function IfEmpty({ answer, answers, panel, quiet, onCorrect, onZoom }: Props & { answer: Answer }) {
   // A named expression may lack series beside others, as the swap of a host that has none.
   const optional = panel.styles?.[answer.index]?.name && (answer !== answers[0] || answers.some((a) => a.data.result.length > 0))
-  const empty = !optional && !answer.earlier && answer.data.result.length === 0
+  const wanted = !quiet && !optional && !answer.earlier
+  const empty = wanted && answer.data.result.length === 0
   const { data: why } = useData(empty ? 'why' : undefined, async () => ({ data: await import('./why') }))
   const tag = panel.more.length > 0 ? letter(answer.index) : ''
   return empty && why ? <why.Why answer={answer} tag={tag} onQuery={(text) => onCorrect(answer.index, text)} onRange={onZoom} /> : null
@@ -148,7 +148,7 @@ function useExemplars(answers: Answer[], wanted: boolean, chosen?: Unit): Dot[] 
     if (!wanted) return setList((old) => (old.length > 0 ? [] : old))
     const control = new AbortController()
     const load = async (a: Answer) => {
-      const { data } = await post<ExemplarSeries[]>('query_exemplars', { query: a.expr, start: a.range.from / 1000, end: a.range.to / 1000 }, control.signal)
+      const { data } = await post<ExemplarSeries[]>('query_exemplars', { query: a.expr, dialect: a.dialect, start: a.range.from / 1000, end: a.range.to / 1000 }, control.signal)
       return dots(data, chosen ?? (a.units.bounds !== 'short' ? a.units.bounds : lineUnit(a) === 'seconds' || lineUnit(a) === 'bytes' ? lineUnit(a) : 'short'))
     }
     void Promise.all(answers.filter((a) => !a.earlier).map((a) => load(a).catch(() => []))).then((all) => control.signal.aborted || setList(all.flat()))
@@ -158,8 +158,8 @@ function useExemplars(answers: Answer[], wanted: boolean, chosen?: Unit): Dot[] 
 }
 
 // Explained does not wait for the answer: a query that is slow or over a limit has a plan too.
-export function Explained({ question: { expr, range }, answers }: { question: Question; answers: Answer[] }) {
-  const plan = useData(JSON.stringify([expr, range]), (signal) => explain(expr, range.from, range.to, range.step, signal))
+export function Explained({ question: { expr, range, dialect }, answers }: { question: Question; answers: Answer[] }) {
+  const plan = useData(JSON.stringify([expr, range, dialect]), (signal) => explain(expr, range.from, range.to, range.step, signal, dialect))
   return <Plan explanation={plan.error ? null : (plan.data ?? null)} stats={answers.find((a) => a.expr === expr)?.data.stats} />
 }
 

@@ -2,7 +2,9 @@
 
 import { get, send, type Access, type Labels } from '../shared/api'
 import { formatRoute, newPanel, type QueryState } from '../shared/route'
-import { nodeView, type Content, type SavedPanel } from '../shared/view'
+import { detailsOf, nodeView, type Content, type SavedPanel } from '../shared/view'
+import { checkLink, checkView } from './checklink'
+import { keepPanels } from './sections'
 
 interface Stamp { name: string; version: number; changed?: string; author?: string }
 export interface SavedView extends Content, Stamp {}
@@ -44,6 +46,7 @@ export const variableParameter = (name: string) => `var-${name}`
 // rowLink opens a view. The labels of a row choose the values of the variables that have their names.
 // The row of a past time opens the hour before that time.
 export function rowLink(view: string, labels: Labels, pastMs?: number): string {
+  if (view === checkView) return checkLink(labels, pastMs)
   const p = new URLSearchParams(view === nodeView ? { builtin: 'node' } : { name: view })
   for (const [name, value] of Object.entries(labels)) p.set(variableParameter(variableName(name)), value)
   if (pastMs !== undefined) {
@@ -62,12 +65,14 @@ export function toContent({ from, to, step, refresh, variables, deployments, pan
     return {
       title: p.title?.trim(), queries: texts.filter(written),
       show: p.view, drawing: p.drawing, unit: p.unit, exemplars: p.exemplars, week: p.week,
-      layout: p.layout, styles: p.styles?.filter(written), link: p.link || undefined,
+      layout: p.layout, styles: p.styles?.filter(written), link: p.link || undefined, ...detailsOf(p),
     }
   })
+  // The server stores no empty list, so the choice of All has to replace "first".
+  const defaults = variables?.map((v) => (v.values?.length === 0 ? { ...v, first: undefined } : v))
   return {
-    from, to, step, refresh, variables: variables?.length ? variables : undefined, deployments: deployments?.trim() || undefined,
-    panels: all.filter((p) => p.queries.length > 0),
+    from, to, step, refresh, variables: defaults?.length ? defaults : undefined, deployments: deployments?.trim() || undefined,
+    panels: keepPanels(all, (p) => p.queries.length > 0),
   }
 }
 

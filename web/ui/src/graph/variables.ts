@@ -1,5 +1,5 @@
-// Puts the values of variables into expressions. A variable stands only in the value of a
-// matcher, and its values are escaped, so no value can change the expression around it.
+// Puts the values of variables into expressions. A variable without a kind stands only in the value of a
+// matcher. One with a kind stands anywhere, as in Grafana. No chosen value can end the string that it stands in.
 
 import { quoted } from '../shared/format'
 import type { Variable } from '../shared/view'
@@ -11,11 +11,59 @@ export type Bindings = Map<string, string[]>
 export const windowName = '$__window'
 const windowSecondsMin = 300
 
-// A token is a comment, the window, or a string with the label and operator of its matcher, if it has one.
-const token = /#.*|\$__window\b|(?:(\b\w+\s*)?(=~|!~|!=|=)\s*)?("(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|`[^`]*`)/g
-const reference = /(\$\w+|\$\{\w+\})/
-const referredName = (text: string) => text.replace(/[${}]/g, '')
-const references = (text = '') => text.split(reference).filter((_, i) => i % 2 === 1).map(referredName)
+// Clock has the times of the built-in variables: from and to in milliseconds, and the others in seconds.
+export interface Clock { from: number; to: number; step: number; interval: number; rateInterval: number }
+
+// timeless is for expressions that belong to no graph.
+export const timeless: Clock = { from: 0, to: 3600e3, step: 0, interval: 60, rateInterval: windowSecondsMin }
+
+function builtIn(name: string, { from, to, step, interval, rateInterval }: Clock): string | undefined {
+  if (name === '__from' || name === '__to') return String(name === '__from' ? from : to)
+  const [, base, suffix] = /^__(window|interval|rate_interval|range)(_s|_ms)?$/.exec(name) ?? []
+  const exact = { window: Math.max(windowSecondsMin, step), interval, rate_interval: rateInterval, range: (to - from) / 1000 }[base]
+  if (exact === undefined) return undefined
+  const seconds = Math.ceil(exact)
+  return suffix ? String(suffix === '_ms' ? seconds * 1000 : seconds) : `${seconds}s`
+}
+
+const reference = /(\$\w+|\$\{\w+(?::\w+)?\}|\[\[\w+(?::\w+)?\]\])/g
+const nameAndFormat = (written: string) => written.match(/\w+/g)!
+const references = (text = '') => (text.match(reference) ?? []).map((written) => nameAndFormat(written)[0])
+
+// needs lists the variables that the menu of a variable depends on.
+export const needs = (v: Variable) => [...references(v.match), ...references(v.regex)]
+
+export const isAll = (v: Variable) => !!v.multiple && (v.values ? v.values.length === 0 : !v.first)
+
+// A token is a comment, a reference, or a string with the label and operator of its matcher, if it has one.
+const stringToken = /(?:(\b\w+\s*)?(=~|!~|!=|=)\s*)?("(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|`[^`]*`)/
+const token = new RegExp(`#.*|${stringToken.source}|${reference.source}`, 'g')
+
+// Meaning is what a reference stands for. With raw, its one value is a pattern already.
+interface Meaning { values: string[]; anywhere?: boolean; raw?: boolean; all?: string }
+type LookUp = (written: string) => Meaning | undefined
+
+const formats = new Map<string, (values: string[]) => string>([
+  ['raw', String],
+  ['csv', String],
+  ['pipe', (values) => values.join('|')],
+  ['text', (values) => values.join(' + ')],
+  ['doublequote', (values) => values.map(quoted).join()],
+  ['singlequote', (values) => values.map(quoted).join()],
+])
+
+function meaning(written: string, bindings: Bindings, variables: Variable[]): Meaning | undefined {
+  const [name, format] = nameAndFormat(written)
+  const bound = bindings.get(name)
+  if (!bound) return undefined
+  const v = variables.find((other) => other.name === name)
+  if (!v?.kind) return format || written[0] === '[' ? undefined : { values: bound }
+  const values = bound.length > 0 ? bound : ['']
+  const join = formats.get(format)
+  // People write patterns into lists and fields. The value of a label always has to match itself.
+  const typed = !v.multiple && v.kind !== 'label' && format !== 'regex'
+  return { values: join ? [join(values)] : values, anywhere: true, raw: !!join || typed, all: (isAll(v) && v.all) || undefined }
+}
 
 // The following functions work on the text between the double quotes of a PromQL string.
 const escaped = (text: string) => quoted(text).slice(1, -1)
@@ -30,33 +78,72 @@ const exactPattern = (body: string) => body.replace(/\\\\|[.*+?^${}()|[\]]/g, '\
 // anyOf matches nothing if there are no values. An empty pattern would match the series without the label.
 const anyOf = (values: string[]) => (values.length === 0 ? escaped('[^\\s\\S]') : `(?:${values.map(escaped).map(exactPattern).join('|')})`)
 
+const asPattern = (m: Meaning) => m.all ?? (m.raw ? escaped(m.values[0]) : anyOf(m.values))
+const isOneValue = (m: Meaning) => !m.all && m.values.length === 1
+
 // fillMatcher returns the operator and value of a matcher, or undefined if it names no variable.
-function fillMatcher(operator: string, literal: string, bindings: Bindings): string | undefined {
-  const parts = stringBody(literal).split(reference).map((text, i) => ({ text, values: i % 2 ? bindings.get(referredName(text)) : undefined }))
-  if (!parts.some((p) => p.values)) return undefined
+function fillMatcher(operator: string, literal: string, lookUp: LookUp): string | undefined {
+  const parts = stringBody(literal).split(reference).map((text, i) => ({ text, meant: i % 2 ? lookUp(text) : undefined }))
+  if (!parts.some((p) => p.meant)) return undefined
   const pattern = operator.endsWith('~')
-  if (!pattern && parts.every((p) => !p.values || p.values.length === 1)) {
-    return `${operator}"${parts.map((p) => (p.values ? escaped(p.values[0]) : p.text)).join('')}"`
+  if (!pattern && parts.every((p) => !p.meant || isOneValue(p.meant))) {
+    return `${operator}"${parts.map((p) => (p.meant ? escaped(p.meant.values[0]) : p.text)).join('')}"`
   }
-  return `${operator[0]}~"${parts.map((p) => (p.values ? anyOf(p.values) : pattern ? p.text : exactPattern(p.text))).join('')}"`
+  const filled = parts.map(({ text, meant }) => {
+    if (meant) return asPattern({ ...meant, raw: pattern && meant.raw })
+    return pattern ? text : exactPattern(text)
+  })
+  return `${operator[0]}~"${filled.join('')}"`
+}
+
+// fillString fills an argument of a function. Several values form a group, which label_replace counts.
+function fillString(literal: string, lookUp: LookUp): string | undefined {
+  const body = stringBody(literal)
+  const filled = body.replace(reference, (written) => {
+    const meant = lookUp(written)
+    if (!meant?.anywhere) return written
+    return isOneValue(meant) ? escaped(meant.values[0]) : (meant.all ?? anyOf(meant.values).replace('?:', ''))
+  })
+  return filled === body ? undefined : `"${filled}"`
 }
 
 // Filled is an expression for the server. Its sources say what was written in the place of each filled part.
 export interface Filled { expr: string; sources: Map<string, string> }
 
-// fill takes the step in seconds.
-export function fill(text: string, bindings: Bindings, step = 0): Filled {
+export const fillTimes = (text: string, clock: Clock) => text.replace(reference, (written) => builtIn(nameAndFormat(written)[0], clock) ?? written)
+
+// fill leaves the built-in variables as they are if the clock is null.
+export function fill(text: string, bindings: Bindings, clock: Clock | null = timeless, variables: Variable[] = []): Filled {
+  const lookUp: LookUp = (written) => meaning(written, bindings, variables)
+  const fillBare = (written: string) => {
+    const meant = lookUp(written)
+    const value = meant?.anywhere ? (meant.all ?? meant.values.join()) : written
+    return clock ? fillTimes(value, clock) : value // The value of a list may be $__interval.
+  }
   const sources = new Map<string, string>()
+  const words = new Set(text.match(/\w+/g))
   const expr = text.replace(token, (written, label = '', operator = '', literal = '') => {
-    const value = written === windowName ? `${Math.max(windowSecondsMin, Math.ceil(step))}s` : operator && fillMatcher(operator, literal, bindings)
-    if (!value) return written
-    sources.set(label + value, written)
+    if (written[0] === '#') return written
+    const value = operator ? fillMatcher(operator, literal, lookUp) : literal ? fillString(literal, lookUp) : fillBare(written)
+    if (value === undefined) return written
+    // A 5m that the author wrote must not turn into the variable that happens to be 5m.
+    if (!words.has(value)) sources.set(label + value, written)
     return label + value
   })
   return { expr, sources }
 }
 
-const filledToken = new RegExp(`${token.source}|\\b\\d+s\\b`, 'g')
+// fillText fills what is no expression, such as a title. Only variables with a kind stand there.
+export function fillText(text: string, bindings: Bindings | undefined, variables: Variable[] = [], write = inWords): string {
+  return text.replace(reference, (written) => {
+    const v = variables.find(({ name, kind }) => kind && name === nameAndFormat(written)[0])
+    return v ? write(v, bindings?.get(v.name) ?? []) : written
+  })
+}
+
+const inWords = (v: Variable, values: string[]) => (isAll(v) ? 'All' : values.join(' + '))
+
+const filledToken = new RegExp(`${token.source}|\\w+`, 'g')
 
 // unfill puts the variables back after a button has rewritten a filled expression.
 export const unfill = (expr: string, sources?: Filled['sources']) => expr.replace(filledToken, (part) => sources?.get(part) ?? part)
@@ -66,9 +153,9 @@ export function choose(all: Variable[], name: string, values: string[]): Variabl
   const changed = [name]
   return all.map((v) => {
     if (v.name === name) return { ...v, values }
-    if (!references(v.match).some((other) => changed.includes(other))) return v
+    if (!needs(v).some((other) => changed.includes(other))) return v
     changed.push(v.name)
-    return { ...v, values: [] }
+    return { ...v, values: v.first ? undefined : [] }
   })
 }
 
@@ -85,8 +172,10 @@ export function withMetric(v: Variable, texts: string[]): Variable {
 
 // variableFault says why a variable cannot be used; it is empty if it can.
 export function variableFault(v: Variable, index: number, all: Variable[]): string {
-  if (!/^[a-zA-Z]\w*$/.test(v.name)) return 'The name needs a letter, and then only letters, digits or _.'
+  if (!(v.kind ? /^[a-zA-Z_]\w*$/ : /^[a-zA-Z]\w*$/).test(v.name)) return 'The name needs a letter, and then only letters, digits or _.'
   if (all.slice(0, index).some((other) => other.name === v.name)) return 'An earlier variable has this name.'
-  if (v.label === '') return 'Name the label whose values the menu offers.'
-  return all.slice(index).some((later) => references(v.match).includes(later.name)) ? 'The selector may name only earlier variables.' : ''
+  if (!v.label && (v.kind ?? 'label') === 'label') return 'Name the label whose values the menu offers.'
+  return all.slice(index).some((later) => needs(v).includes(later.name)) ? 'The selector may name only earlier variables.' : ''
 }
+
+export const usable = (all: Variable[]) => all.filter((v, i) => variableFault(v, i, all) === '')

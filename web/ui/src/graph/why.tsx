@@ -29,10 +29,10 @@ const againMs = 30_000
 const missingSeries = ['metric', 'label', 'value', 'apart', 'time']
 
 export function Why({ answer, tag, onQuery, onRange }: Props) {
-  const { expr, range, at } = answer
+  const { expr, range, at, dialect } = answer
   const times = at === undefined ? { start: range.from / 1000, end: range.to / 1000, step: range.step } : { time: at / 1000 }
-  const key = JSON.stringify([times.step, Math.floor(range.from / againMs), Math.floor((at ?? range.to) / againMs)])
-  const { data, warnings, error } = useData(key, (signal) => post<Report>('query_why', { query: expr, ...times, timeout: 20 }, signal))
+  const key = JSON.stringify([dialect, times.step, Math.floor(range.from / againMs), Math.floor((at ?? range.to) / againMs)])
+  const { data, warnings, error } = useData(key, (signal) => post<Report>('query_why', { query: expr, dialect, ...times, timeout: 20 }, signal))
   const correct = ({ query, start, end }: Correction) =>
     end === undefined ? onQuery(query) : onRange(start ?? end - (range.to - range.from) / 1000, end)
   const unrestricted = useRestricted() === null

@@ -1,5 +1,8 @@
 // Numbers as people read them.
 
+import { isUTC } from './store'
+import { toSecond } from './time'
+
 export type Unit = 'short' | 'none' | 'bytes' | 'seconds' | 'percent' | 'ratio' | 'persecond' | 'bytespersecond' | 'milliseconds'
 
 // Units are those of an expression's values and, for histograms, of their bounds and counts.
@@ -73,8 +76,26 @@ export function formatNumber(v: number | null | undefined, unit: Unit, places = 
     case 'persecond':
       return scaled(v, 1000, ['/s', ' k/s', ' M/s', ' G/s'], places)
     default:
-      return scaled(v, 1000, ['', ' k', ' M', ' G', ' T', ' P'], places)
+      return inChosenUnit(v, unit, places)
   }
+}
+
+// isKnownUnit includes the units that only a dashboard chooses, and that no expression implies.
+export const isKnownUnit = (unit: string) => Object.hasOwn(unitNames, unit) || /^(state|date|ago|(si|suffix):.*)$/.test(unit)
+
+const prefixes = ['', 'k', 'M', 'G', 'T', 'P']
+const dateMsMax = 8.64e15
+
+function inChosenUnit(v: number, unit: string, places: number): string {
+  if (unit === 'date' && Math.abs(v) < dateMsMax) return toSecond(isUTC())(v)
+  if (unit === 'ago') {
+    const age = (Date.now() - v) / 1000
+    const text = seconds(Math.round(Math.abs(age)), 3)
+    return age < 0 ? `in ${text}` : `${text} ago`
+  }
+  const [, kind, symbol] = /^(si|suffix):(.+)/.exec(unit) ?? []
+  if (kind === 'si') return scaled(v, 1000, prefixes.map((p) => ` ${p}`), places) + visible(symbol)
+  return scaled(v, 1000, prefixes.map((p) => p && ` ${p}`), places) + (kind ? ` ${visible(symbol)}` : '')
 }
 
 // about writes what a query took: three digits say enough.

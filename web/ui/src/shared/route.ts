@@ -1,6 +1,7 @@
 // The state of a page is in the address, so that a link shows the same again.
 
-import { parseStyles, parseVariables, type Drawing, type Look, type Variable, type View } from './view'
+import type { Dialect } from './api'
+import { detailsOf, parseDetails, parseStyles, parseVariables, type Drawing, type Look, type Variable, type View } from './view'
 
 // Page is a page's name in the address. frame/pages.ts has an entry for each.
 export type Page =
@@ -34,6 +35,7 @@ export interface Panel extends Look {
   more: string[] // further expressions in the same graph
   view: View; drawing: Drawing; unit: string; exemplars: boolean
   week: boolean // also draws the week before
+  dialect?: Dialect // of a rule or a built-in page; a dashboard does not store it
 }
 export interface QueryState {
   panels: Panel[]; from: string; to: string; step: string; refresh: string
@@ -42,14 +44,19 @@ export interface QueryState {
   saved?: { name: string; version: number } // the view that is being edited, as it was opened
 }
 
-export const panelsMax = 50
-export const expressionsMax = 10 // in one graph
+export const panelsMax = 300
+export const expressionsMax = 40 // in one graph
 
 export const newPanel = (expr = ''): Panel => ({ expr, more: [], view: 'graph', drawing: 'lines', unit: '', exemplars: false, week: false })
 
 const views: View[] = ['graph', 'table', 'plan', 'json']
 const layouts: Look['layout'][] = ['number', 'columns']
 const drawings: Drawing[] = ['lines', 'stacked', 'heatmap']
+
+export const asDialect = (text: string | null): Dialect | undefined => (text === 'promql' || text === 'metricsql' ? text : undefined)
+
+// inDialect gives all panels one language, or that of the server.
+export const inDialect = (s: QueryState, dialect?: Dialect): QueryState => ({ ...s, panels: s.panels.map((p) => ({ ...p, dialect })) })
 
 // decodeQuery reads the query page's state.
 export function decodeQuery(p: URLSearchParams): QueryState {
@@ -67,6 +74,8 @@ export function decodeQuery(p: URLSearchParams): QueryState {
       layout: p.get(`v${i}`) === 'table' ? layouts.find((l) => l === p.get(`l${i}`)) : undefined,
       styles: parseStyles(p.get(`s${i}`)),
       link: p.get(`k${i}`) ?? undefined,
+      dialect: asDialect(p.get(`dialect${i}`)),
+      ...parseDetails(p.get(`o${i}`)),
     })
   }
   return {
@@ -92,6 +101,9 @@ export function encodeQuery(s: QueryState): URLSearchParams {
     if (panel.layout) p.set(`l${i}`, panel.layout)
     if (panel.styles) p.set(`s${i}`, JSON.stringify(panel.styles))
     if (panel.link) p.set(`k${i}`, panel.link)
+    if (panel.dialect) p.set(`dialect${i}`, panel.dialect)
+    const details = JSON.stringify(detailsOf(panel))
+    if (details !== '{}') p.set(`o${i}`, details)
   })
   if (s.from !== 'now-1h') p.set('from', s.from)
   if (s.to !== 'now') p.set('to', s.to)

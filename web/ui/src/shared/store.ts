@@ -85,6 +85,7 @@ export function useTheme(): [Theme, (theme: Theme) => void] {
 }
 
 export const useUTC = () => useStored<boolean>('utc', false)
+export const isUTC = () => current('utc', false)
 
 // dark reports whether the page is dark now.
 export function isDark(theme: Theme): boolean {

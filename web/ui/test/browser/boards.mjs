@@ -85,6 +85,7 @@ async function wall(s) {
   s.check([...hosts].join() === `${shared} busy`, `the lines name the hosts ${[...hosts]}`)
   await s.shoot(page, 'board-wall')
 
+  await press(page, button(page, 'More'))
   await press(page, button(page, 'Share'))
   const address = await page.getByLabel('Link with fixed times').inputValue()
   s.check(/#\/views\?builtin=node.*from=\d.*to=\d/.test(address) && address.length < 250, `the shared link is ${address}`)

@@ -9,7 +9,6 @@ import { Annotation, EditorState, Prec } from '@codemirror/state'
 import { EditorView, keymap, placeholder } from '@codemirror/view'
 import { tags } from '@lezer/highlight'
 import { PromQLExtension } from '@prometheus-io/codemirror-promql'
-import { windowName } from '../../graph/variables'
 
 const colours = HighlightStyle.define([
   { tag: tags.number, color: 'var(--code-number)' },
@@ -38,8 +37,8 @@ const promql = () =>
 
 const parseMsMax = 100
 
-// The window of views is no PromQL, so only the server judges an expression that has it.
-const isPlain = (text: string) => !text.includes(windowName)
+// A variable outside a string is no PromQL, so only the server judges an expression that has one.
+const isPlain = (text: string) => !/\$[\w{]|\[\[/.test(text.replace(/"(?:\\.|[^"\\])*"/g, ''))
 
 // language replaces PromQL's linter by one that waits for the whole syntax tree. CodeMirror
 // parses in slices of time, and the end of a partial tree looks like a mistake.

@@ -1,14 +1,15 @@
 // A panel of the query page: the expressions of one graph, its options and its answers.
 
+import type { ComponentChildren } from 'preact'
 import { useMemo, useRef, useState } from 'preact/hooks'
-import { analysis, ask, letter, lineUnit, type Answer, type Question, type Range } from '../../graph/answers'
+import { analysis, ask, letter, lineUnit, type Answer } from '../../graph/answers'
 import { seriesMax } from '../../shared/api'
 import { changedLink } from '../../shared/changedlink'
 import { Cost, Progress } from './cost'
 import { toCSV } from './csv'
 import { series } from '../../shared/data'
 import { Editor } from './editor'
-import { count, unitNames, visible } from '../../shared/format'
+import { count, isKnownUnit, unitNames, visible } from '../../shared/format'
 import { History } from './history'
 import { AlertLink } from './menus'
 import { download, Problem, useData } from '../../shared/parts'
@@ -16,20 +17,15 @@ import { RecordedNames, SplitButtons } from '../../graph/refine'
 import { Explained, Results, useAnswers, useChart, type Actions } from '../../graph/results'
 import { expressionsMax, type Panel } from '../../shared/route'
 import { useStored } from '../../shared/store'
-import { fill, unfill, type Bindings } from '../../graph/variables'
-import type { Variable } from '../../shared/view'
+import { unfill } from '../../graph/variables'
+import { expressions, useQuestions, useWording, type Asking } from './questions'
 
 // truncated is the server's warning of an answer that the page's limit has shortened.
 export const truncated = 'results truncated due to limit'
 
-interface Props extends Omit<Actions, 'onFilter'> {
+interface Props extends Asking, Omit<Actions, 'onFilter'> {
   index: number
-  panel: Panel
-  range: Range | null // a new object asks again
-  at: number // the end of the range, not rounded to a step
-  tick: number // counts the runs that the user asked for
-  variables?: Variable[]
-  bindings?: Bindings // missing while the menus load
+  mover?: ComponentChildren
   underWay: { current: number }
   onChange(p: Panel): void
   onRewrite(p: Panel): void // changes and runs; the browser's Back undoes it
@@ -37,28 +33,26 @@ interface Props extends Omit<Actions, 'onFilter'> {
   onClose?: () => void
 }
 
-const expressions = (panel: Panel) => [panel.expr, ...panel.more]
 const withExpressions = (panel: Panel, [expr, ...more]: string[]): Panel => ({ ...panel, expr, more })
 
-// useForms loads the code of the forms for variables and names.
+// useForms loads the code of the forms for variables, names and saving.
 export const useForms = (wanted: boolean) => useData(wanted ? 'forms' : undefined, async () => ({ data: await import('./forms') }))
 
-export function useQuestions({ panel, range, at, tick, bindings }: Pick<Props, 'panel' | 'range' | 'at' | 'tick' | 'bindings'>): Question[] {
-  const instant = panel.view === 'table'
-  const week = panel.week && panel.view === 'graph' && panel.drawing !== 'heatmap'
-  // A refresh repeats what was run, not the text that is being typed.
-  const texts = useMemo(() => expressions(panel), [tick, instant, panel.view === 'plan', week])
-  return useMemo(() => {
-    if (range === null || !bindings) return []
-    const current = texts.map((text, index) => ({ ...fill(text.trim(), bindings, range.step), written: text.trim(), index, range, at: instant ? at : undefined }))
-      .filter((q) => q.expr !== '')
-    return week ? [...current, ...current.map((q) => ({ ...q, earlier: true }))] : current
-  }, [texts, range, bindings && JSON.stringify([...bindings])])
+// Remarks says where a panel shows something else than its author meant.
+export function Remarks({ panel }: { panel: Panel }) {
+  const unknown = [panel, ...(panel.styles ?? [])].find(({ unit }) => unit && !isKnownUnit(unit))?.unit
+  return (
+    <>
+      {panel.note && <p class="note remark"><b>Changed by the import:</b> {visible(panel.note)}</p>}
+      {unknown && <p class="note remark">The unit “{visible(unknown)}” is unknown, so these are plain numbers.</p>}
+    </>
+  )
 }
 
 export function PanelView(p: Props) {
   const { panel, onChange, onRewrite, onRun } = p
   const questions = useQuestions(p)
+  const worded = useWording(p, questions[0]?.clock)
   const { answers, failures, tookMs, cancel } = useAnswers(questions, p.underWay)
   const [exportError, setExportError] = useState<Error>()
   useChart(questions.length > 0 && panel.view === 'graph') // while the server answers
@@ -77,8 +71,8 @@ export function PanelView(p: Props) {
   }
   const results = useMemo(() => (
     <>
-      <Results panel={panel} answers={answers} onZoom={(from, to) => latest.current.onZoom(from, to)} onPan={(share) => latest.current.onPan(share)}
-        onExplain={(index, from, to) => { location.hash = changedLink(answers.find((a) => a.index === index)!.expr, from, to) }}
+      <Results panel={worded} answers={answers} onZoom={(from, to) => latest.current.onZoom(from, to)} onPan={(share) => latest.current.onPan(share)}
+        onExplain={(index, from, to) => { location.hash = changedLink(answers.find((a) => a.index === index)!.expr, from, to, undefined, panel.dialect) }}
         onCorrect={rewrite}
         onFilter={async (index, label, value) => rewrite(index, (await analysis()).filterBy(answers.find((a) => a.index === index)!.expr, label, value))} />
       {((panel.view === 'table' && !panel.layout) || (panel.view === 'graph' && panel.drawing !== 'heatmap')) && answers.filter(canSplit).map((a) => (
@@ -86,22 +80,29 @@ export function PanelView(p: Props) {
       ))}
       {answers.filter((a) => !a.earlier).map((a) => <RecordedNames key={a.index} expr={a.expr} onExpand={(expr) => rewrite(a.index, expr)} />)}
     </>
-  ), [answers, panel.view, panel.drawing, panel.unit, panel.exemplars, panel.layout, panel.styles, panel.link, texts.length])
+  ), [answers, panel.view, panel.drawing, panel.unit, panel.exemplars, panel.layout, worded.styles, panel.link, texts.length])
 
   return (
     <section class="card panel" aria-label={`Expression ${p.index + 1}`}>
-      {panel.title && <header><h2>{visible(panel.title)}</h2></header>}
+      {worded.title && <header><h2>{visible(worded.title)}</h2></header>}
+      <Remarks panel={panel} />
       {texts.map((text, i) => (
         <Expression key={i} text={text} tag={tag(i)} label={`Expression ${p.index + 1}${i > 0 ? letter(i) : ''}`} error={failures.find((f) => f.index === i)?.error}
           onChange={(e) => onChange(withExpressions(panel, texts.with(i, e)))} onRun={onRun} onCancel={cancel}
           onClose={texts.length > 1 ? () => onRewrite(withExpressions({ ...panel, styles: panel.styles?.toSpliced(i, 1) }, texts.toSpliced(i, 1))) : p.onClose} />
       ))}
       <div class="toolbar slim">
+        {p.mover}
         <Options panel={panel} answers={answers} onChange={onChange} />
+        {panel.dialect && (
+          <button type="button" title="The link chose this language. Press to use the server’s" onClick={() => onRewrite({ ...panel, dialect: undefined })}>
+            {panel.dialect === 'promql' ? 'PromQL' : 'MetricsQL'} ×
+          </button>
+        )}
         {nameable && <button type="button" title="Name the series" aria-expanded={naming} onClick={() => setNaming(!naming)}>Names…</button>}
         {answers.length > 0 && <button type="button" title="All values as a file. With Shift, text that looks like a formula gets no ' in front" onClick={(e) => void exportCSV(answers, e.shiftKey).then(() => setExportError(undefined), setExportError)}>CSV</button>}
         {answers.filter((a) => canAlert(a, panel)).map((a) => (
-          <AlertLink key={a.index} answer={a} answers={answers} panel={panel} variables={p.variables} bindings={p.bindings}
+          <AlertLink key={a.index} answer={a} answers={answers} panel={worded} variables={p.variables} bindings={p.bindings}
             tag={(panel.layout && visible(panel.styles?.[a.index]?.name ?? '')) || tag(a.index)} />
         ))}
         {cancel ? <Progress exprs={questions.map((q) => q.expr)} /> : answers.length > 0 && <Cost answers={answers} tookMs={tookMs} />}
@@ -188,6 +189,7 @@ function Options({ panel, answers, onChange }: { panel: Panel; answers: Answer[]
       <select aria-label="Unit" value={panel.unit} onChange={(e) => onChange({ ...panel, unit: e.currentTarget.value })}>
         <option value="">unit: {derived.length === 1 ? derived[0] : 'automatic'}</option>
         {Object.entries(unitNames).map(([u, name]) => <option key={u} value={u}>{name}</option>)}
+        {panel.unit && !(panel.unit in unitNames) && <option value={panel.unit}>{visible(panel.unit)}</option>}
       </select>
     </>
   )

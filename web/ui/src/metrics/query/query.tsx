@@ -4,21 +4,26 @@ import type { ComponentChildren } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { useRestricted } from '../../shared/access'
 import type { Range } from '../../graph/answers'
+import { MoveButtons, SectionHead, useSections } from '../../graph/arrange'
+import { keepPanels, movePanel } from '../../graph/sections'
 import { withMetric } from '../../graph/variables'
 import { ApiError } from '../../shared/api'
 import { PanelView, useForms } from './panel'
 import { Problem } from '../../shared/parts'
-import { decodeQuery, encodeQuery, newPanel, pushRoute, replaceRoute, type Panel, type QueryState, type Route } from '../../shared/route'
+import { decodeQuery, encodeQuery, newPanel, panelsMax, pushRoute, replaceRoute, type Panel, type QueryState, type Route } from '../../shared/route'
 import { queryAddress, ShareButton } from './share'
 import { useChange, useStored, useUTC } from '../../shared/store'
 import { autoStep, fixedTime, formatDuration, parseDuration, parseTime, shownTime, typedEnd, typedStart } from '../../shared/time'
 import { TimeField } from '../../shared/timefield'
 import { Menus, useMenus } from './menus'
-import { SaveForm } from './save'
+import '../../graph/views.css'
 
 const ranges = ['1m', '5m', '15m', '30m', '1h', '3h', '6h', '12h', '1d', '2d', '7d', '30d', '90d']
 const refreshes = ['', '5s', '10s', '30s', '1m', '5m']
 const giveUpMs = 300e3 // A connection may die without a sign. The server ends a query far earlier by default.
+
+// including adds a dashboard's own value to a menu.
+const including = (menu: string[], value: string) => (value === '' || menu.includes(value) ? menu : [...menu, value])
 
 // resolve turns the texts of the address into milliseconds, as of now.
 export function resolve(s: QueryState, now: number, utc: boolean, points: number): Range | string {
@@ -44,7 +49,7 @@ export type Times = ReturnType<typeof useTimes>
 // useTimes keeps the moment that all panels of a page share, and draws the controls of their range.
 export function useTimes(state: QueryState, change: (next: QueryState, route?: typeof replaceRoute) => void) {
   const [utc] = useUTC()
-  const [unfolded, setUnfolded] = useState(false) // a phone shows one row of the toolbar
+  const [unfolded, setUnfolded] = useState(false) // a phone and a dashboard show only the first controls
   const [tick, setTick] = useState(0)
   const [now, setNow] = useState(() => Date.now())
 
@@ -93,11 +98,11 @@ export function useTimes(state: QueryState, change: (next: QueryState, route?: t
 
   const toolbar = (more?: ComponentChildren, address = queryAddress) => (
     <>
-      <div class={unfolded ? 'toolbar times' : 'toolbar times folded'} role="group" aria-label="Time range">
+      <div class={unfolded ? 'toolbar times' : 'toolbar times folded'} data-custom={quick === ''} role="group" aria-label="Time range">
         <button type="button" title="Earlier" aria-label="Earlier" onClick={() => shift(-0.5)}>‹</button>
-        <select aria-label="Range up to now" value={ranges.includes(quick) ? quick : ''} onChange={(e) => e.currentTarget.value && setRange('now-' + e.currentTarget.value, 'now')}>
+        <select aria-label="Range up to now" value={quick} onChange={(e) => e.currentTarget.value && setRange('now-' + e.currentTarget.value, 'now')}>
           <option value="" disabled>custom</option>
-          {ranges.map((r) => <option key={r} value={r}>last {r}</option>)}
+          {including(ranges, quick).map((r) => <option key={r} value={r}>last {r}</option>)}
         </select>
         <button type="button" title="Later" aria-label="Later" onClick={() => shift(0.5)}>›</button>
         <button type="button" title="Zoom in" aria-label="Zoom in" onClick={() => zoom(0.5)}>+</button>
@@ -109,7 +114,7 @@ export function useTimes(state: QueryState, change: (next: QueryState, route?: t
         <label>
           Refresh{' '}
           <select value={state.refresh} onChange={(e) => change({ ...state, refresh: e.currentTarget.value })}>
-            {refreshes.map((r) => <option key={r} value={r}>{r || 'off'}</option>)}
+            {including(refreshes, state.refresh).map((r) => <option key={r} value={r}>{r || 'off'}</option>)}
           </select>
         </label>
         <button type="button" class="primary" onClick={run}>Run all</button>
@@ -121,7 +126,8 @@ export function useTimes(state: QueryState, change: (next: QueryState, route?: t
   )
   const zoomTo = (from: number, to: number) => absolute(from * 1000, to * 1000)
   const at = parseTime(state.to, second, utc) ?? second
-  return { range: typeof range === 'string' ? null : range, at, tick, underWay, run, shift, zoomTo, toolbar }
+  const since = parseTime(state.from, second, utc) ?? second
+  return { range: typeof range === 'string' ? null : range, since, at, tick, underWay, run, shift, zoomTo, toolbar }
 }
 
 export function QueryPage({ route }: { route: Route }) {
@@ -142,16 +148,38 @@ export function QueryPage({ route }: { route: Route }) {
     setLast(encodeQuery(next).toString())
     route('query', encodeQuery(next))
   }
-  const setPanel = (i: number, p: Panel, route = replaceRoute) => change({ ...state, panels: state.panels.with(i, p) }, route)
-  const { range, at, tick, underWay, run, shift, zoomTo, toolbar } = useTimes(state, change)
+  const { sections, reveal } = useSections(state.saved?.name ?? '', state.panels)
+  const setPanels = (panels: Panel[], edited: number, route = replaceRoute) => {
+    reveal(panels, edited)
+    change({ ...state, panels }, route)
+  }
+  const setPanel = (i: number, p: Panel, route = replaceRoute) => setPanels(state.panels.with(i, p), i, route)
+  const move = (i: number, by: -1 | 1) => {
+    const [panels, place] = movePanel(state.panels, i, by)
+    numbers.inUse.splice(place, 0, ...numbers.inUse.splice(i, 1))
+    setPanels(panels, place)
+    return place
+  }
+  const remove = (i: number) => {
+    numbers.inUse.splice(i, 1)
+    change({ ...state, panels: keepPanels(state.panels, (p) => p !== state.panels[i]) })
+  }
+  const { range, since, at, tick, underWay, run, shift, zoomTo, toolbar } = useTimes(state, change)
   useChange(route, () => { setState(current()); run() })
-  const menus = useMenus(state.variables, { range, at, tick })
+  const menus = useMenus(state.variables, { range, since, at, tick })
   const [defining, setDefining] = useState(false)
-  const forms = useForms(defining)
+  const forms = useForms(defining || saving)
   const closeForm = () => {
     setSaving(false)
     saver.current?.focus()
   }
+  const several = state.panels.length > 1
+  const editor = (panel: Panel, i: number) => (
+    <PanelView key={numbers.inUse[i]} index={i} panel={panel} range={range} since={since} at={at} tick={tick} underWay={underWay}
+      variables={menus.all} bindings={menus.bindings} onZoom={zoomTo} onPan={shift} onClose={several ? () => remove(i) : undefined}
+      onChange={(p) => setPanel(i, p)} onRewrite={(p) => { setPanel(i, p, pushRoute); run() }} onRun={run}
+      mover={several && <MoveButtons name={panel.title || `panel ${i + 1}`} index={i} panels={state.panels} onMove={move} />} />
+  )
 
   return (
     <>
@@ -159,17 +187,12 @@ export function QueryPage({ route }: { route: Route }) {
         <button type="button" aria-expanded={defining} onClick={() => setDefining(!defining)}>Variables…</button>
         {!restricted && <button type="button" ref={saver} title="Save as a dashboard" aria-expanded={saving} onClick={() => setSaving(!saving)}>Save…</button>}
       </>)}
-      {saving && <SaveForm state={state} onChange={change} onClose={closeForm} />}
+      {saving && forms.data && <forms.data.SaveForm state={state} onChange={change} onClose={closeForm} />}
       <Problem error={forms.error} />
-      {forms.data && <forms.data.VariablesForm all={menus.all} onChange={(variables) => change({ ...state, variables })} />}
+      {defining && forms.data && <forms.data.VariablesForm all={menus.all} onChange={(variables) => change({ ...state, variables })} />}
       <Menus menus={menus} onChange={(variables) => change({ ...state, variables }, pushRoute)} />
-      {state.panels.map((panel, i) => (
-        <PanelView key={numbers.inUse[i]} index={i} panel={panel} range={range} at={at} tick={tick} underWay={underWay} variables={menus.all} bindings={menus.bindings}
-          onChange={(p) => setPanel(i, p)} onRewrite={(p) => { setPanel(i, p, pushRoute); run() }} onRun={run}
-          onZoom={zoomTo} onPan={shift}
-          onClose={state.panels.length > 1 ? () => { numbers.inUse.splice(i, 1); change({ ...state, panels: state.panels.filter((_, k) => k !== i) }) } : undefined} />
-      ))}
-      <p><button type="button" onClick={() => change({ ...state, panels: [...state.panels, newPanel()] })}>Add an expression</button></p>
+      {sections.flatMap((s) => [<SectionHead {...s} />, ...(s.open ? s.panels.map((panel, i) => editor(panel, s.start + i)) : [])])}
+      <p><button type="button" disabled={state.panels.length >= panelsMax} onClick={() => setPanels([...state.panels, newPanel()], state.panels.length)}>Add an expression</button></p>
     </>
   )
 }

@@ -9,7 +9,6 @@ import type { QueryState } from '../../shared/route'
 import { useUTC } from '../../shared/store'
 import { shownTime, toSecond } from '../../shared/time'
 import { getView, mayNotSave, nameFault, nameMax, putView, toContent, viewLink, type SavedView } from '../../graph/saved'
-import '../../graph/views.css'
 
 interface Props { state: QueryState; onChange(next: QueryState): void; onClose(): void }
 
@@ -52,12 +51,14 @@ export function SaveForm({ state, onChange, onClose }: Props) {
         <b>Dashboard name</b>
         <input ref={field} required maxLength={nameMax} value={text} onInput={(e) => { setText(e.currentTarget.value); setOther(undefined) }} />
       </label>
-      {state.panels.map((p, i) => p.expr.trim() !== '' && (
-        <label key={i}>
-          <span>Title of panel {i + 1}</span>
-          <input maxLength={nameMax} value={p.title ?? ''} placeholder={beginning(p.expr, 80)} onInput={(e) => retitle(i, e.currentTarget.value)} />
-        </label>
-      ))}
+      <div class="titles">
+        {state.panels.map((p, i) => p.expr.trim() !== '' && (
+          <label key={i}>
+            <span>Title of panel {i + 1}</span>
+            <input maxLength={nameMax} value={p.title ?? ''} placeholder={beginning(p.expr, 80)} onInput={(e) => retitle(i, e.currentTarget.value)} />
+          </label>
+        ))}
+      </div>
       <label>
         <span>Mark deployments</span>
         <input value={state.deployments ?? ''} placeholder={'optional, such as process_start_time_seconds{job="shop"}'} spellcheck={false} autocapitalize="off"

@@ -1,4 +1,4 @@
-// The list of views, where they are renamed and deleted.
+// The list of views, where they are imported, renamed and deleted.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { useAccess } from '../../shared/access'
@@ -7,6 +7,7 @@ import { counted, visible } from '../../shared/format'
 import { Card, Problem, useData } from '../../shared/parts'
 import { useUTC } from '../../shared/store'
 import { toSecond } from '../../shared/time'
+import { Import } from './import'
 import { deleteView, hostsViewLink, listViews, mayNotSave, nameFault, nameMax, nodeViewLink, renameView, servicesViewLink, viewLink, type Entry } from '../../graph/saved'
 
 export function ViewList() {
@@ -27,8 +28,20 @@ export function ViewList() {
   const all = data?.views ?? []
   const shown = all.filter((v) => v.name.toLowerCase().includes(search.toLowerCase())).sort((a, b) => a.name.localeCompare(b.name))
   const find = <input type="search" aria-label="Search dashboards" placeholder="name" onInput={(e) => setSearch(e.currentTarget.value)} />
-  return (
-    <Card title="Dashboards" aside={(all.length > 8 || search !== '') && find}>
+  const [importing, setImporting] = useState(false)
+  const importer = useRef<HTMLButtonElement>(null)
+  const closeImport = () => {
+    setImporting(false)
+    importer.current?.focus()
+  }
+  const tools = (
+    <div class="toolbar">
+      {(all.length > 8 || search !== '') && find}
+      <button type="button" ref={importer} disabled={!!refusal} aria-expanded={importing} onClick={() => setImporting(!importing)}>Import from Grafana…</button>
+    </div>
+  )
+  const list = (
+    <Card title="Dashboards" aside={tools}>
       <Problem error={failed ?? error} />
       <ul class="views">
         <li><div><a href={hostsViewLink}>All hosts</a><span class="note">Built in: one table, with the worst host first</span></div></li>
@@ -41,6 +54,7 @@ export function ViewList() {
       </p>
     </Card>
   )
+  return <>{importing && <Import onImported={again} onClose={closeImport} />}{list}</>
 }
 
 function Row({ view, refusal, act }: { view: Entry; refusal: string; act(work: Promise<unknown>, text: string): void }) {

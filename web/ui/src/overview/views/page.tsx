@@ -1,34 +1,31 @@
 // The Views page: the list of views, or one of them with its panels side by side.
 
 import type { ComponentChildren } from 'preact'
-import { useEffect, useMemo, useState } from 'preact/hooks'
+import { useMemo, useRef, useState } from 'preact/hooks'
 import { scrapesOf, useAccess } from '../../shared/access'
-import { analysis, ask, gapSentences } from '../../graph/answers'
-import { seriesMax } from '../../shared/api'
-import { changedLink } from '../../shared/changedlink'
+import { ask } from '../../graph/answers'
 import { series } from '../../shared/data'
-import { beginning, count, visible } from '../../shared/format'
+import { visible } from '../../shared/format'
 import { Manual } from '../../shared/manuallinks'
-import { truncated, useQuestions } from '../../metrics/query/panel'
+import { useQuestions } from '../../metrics/query/questions'
 import { Card, Problem, useData, Warnings } from '../../shared/parts'
 import { useTimes, type Times } from '../../metrics/query/query'
-import { Explained, Results, useAnswers, useChart } from '../../graph/results'
-import { encodeQuery, formatRoute, newPanel, type Panel, type QueryState, type Route } from '../../shared/route'
-import { lateMs, Stale } from '../../shared/stale'
+import { encodeQuery, formatRoute, inDialect, newPanel, type Panel, type QueryState, type Route } from '../../shared/route'
 import { useChange, useUTC } from '../../shared/store'
 import { ViewList } from './list'
+import { Panels } from './panels'
 import { Menus, useMenus } from '../../metrics/query/menus'
 import { parseTime } from '../../shared/time'
-import { DeploymentLines, DeploymentList, findDeployments, type Deployment } from './deployments'
+import { DeploymentList, findDeployments } from './deployments'
 import { chosenTwin, findHosts, type Hosts } from './hosts'
 import { allHosts, oneHost } from './node'
 import { hasChecks, services } from './services'
 import { labelsApart } from '../../graph/identity'
-import { getView, toState, variableParameter } from '../../graph/saved'
-import { unfill, type Bindings } from '../../graph/variables'
+import { getView, mayNotSave, putView, toContent, toState, variableParameter, type SavedView } from '../../graph/saved'
+import { isAll, type Bindings } from '../../graph/variables'
 import '../../graph/views.css'
 
-const servicesState = toState(services)
+const servicesState = inDialect(toState(services), 'promql')
 
 export function ViewsPage({ route }: { route: Route }) {
   const name = route.parameters.get('name')
@@ -39,10 +36,15 @@ export function ViewsPage({ route }: { route: Route }) {
 }
 
 function Saved({ name, route }: { name: string; route: Route }) {
-  const { data, error } = useData(name, (signal) => getView(name, signal))
+  const { data: opened, error } = useData(name, (signal) => getView(name, signal))
+  const [arranged, setArranged] = useState<SavedView>()
+  const data = arranged ?? opened
+  const refusal = mayNotSave(useAccess().data)
   const state = useMemo(() => data && { ...toState(data), saved: { name, version: data.version } }, [data])
   if (error) return <><Problem error={error} /><ViewList /></>
-  return state ? <Board title={visible(name)} own={state} route={route} edit="Edit" /> : <p class="empty">Loading…</p>
+  if (!state) return <p class="empty">Loading…</p>
+  const arrange = async (panels: Panel[]) => setArranged((await putView(name, toContent({ ...state, panels }), state.saved.version)).data)
+  return <Board title={visible(name)} own={state} route={route} edit="Edit" onArrange={refusal || state.panels.length < 2 ? undefined : arrange} />
 }
 
 const timeNames = ['from', 'to', 'step', 'refresh'] as const
@@ -70,7 +72,7 @@ function OfHosts({ all, route }: { all: boolean; route: Route }) {
     return findHosts(Math.min(from, to), to, signal)
   }, 30000)
   const content = contentFor(hosts)
-  const own = useMemo(() => toState(content), [JSON.stringify(content)])
+  const own = useMemo(() => inDialect(toState(content), 'promql'), [JSON.stringify(content)])
   const waiting = !hosts && (error ? <Problem error={error} /> : <p class="empty">Loading…</p>)
   const firstSteps = hosts && !hosts.first && !state.variables?.some((v) => v.values?.length) && (
     <Card title="No node exporter has samples in this range">
@@ -96,10 +98,13 @@ function Services({ route }: { route: Route }) {
   return <Board title="Services" own={servicesState} route={route} edit="Edit a copy" instead={firstSteps} />
 }
 
-interface BoardProps { title: string; own: QueryState; route: Route; edit: string; instead?: ComponentChildren; keepValues?: boolean }
+interface BoardProps {
+  title: string; own: QueryState; route: Route; edit: string; instead?: ComponentChildren; keepValues?: boolean
+  onArrange?(panels: Panel[]): Promise<void>
+}
 
 // Board keeps in the address the chosen values, and those times that differ from the view's own.
-function Board({ title, own, route, edit, instead, keepValues }: BoardProps) {
+function Board({ title, own, route, edit, instead, keepValues, onArrange }: BoardProps) {
   const state = useMemo(() => withAddress(own, route.parameters, keepValues), [own, route])
   const address = (next: QueryState) => {
     const p = new URLSearchParams(route.parameters)
@@ -108,9 +113,10 @@ function Board({ title, own, route, edit, instead, keepValues }: BoardProps) {
       else p.set(name, next[name])
     }
     for (const { name, values } of next.variables ?? []) {
-      if (!values) continue
       p.delete(variableParameter(name))
-      for (const value of values.length > 0 ? values : ['']) p.append(variableParameter(name), value)
+      // A menu that has lost its choice must not return to the saved one.
+      if (!values && !own.variables?.find((v) => v.name === name)?.values) continue
+      for (const value of values?.length ? values : ['']) p.append(variableParameter(name), value)
     }
     return formatRoute('views', p)
   }
@@ -119,15 +125,21 @@ function Board({ title, own, route, edit, instead, keepValues }: BoardProps) {
   useChange(route, times.run)
   const menus = useMenus(state.variables, times)
   // The first value of a menu may be another one for whoever gets the link.
-  const pinned = state.variables?.map((v) => (v.multiple ? v : { ...v, values: menus.bindings?.get(v.name) ?? v.values }))
-  const deployments = useDeployments(state.deployments, times, menus.bindings)
-  const [stale, setStale] = useState<Record<number, number | undefined>>({}) // by the place of the panel
-  const staleTimes = Object.values(stale).filter((time) => time !== undefined)
+  const pinned = state.variables?.map((v) => (isAll(v) ? v : { ...v, values: menus.bindings?.get(v.name) ?? v.values }))
+  const deployments = useDeployments(state, times, menus.bindings)
+  const editLink = useMemo(() => formatRoute('query', encodeQuery(inDialect(state))), [state])
+  const [arranging, setArranging] = useState(false)
+  const arranger = useRef<HTMLButtonElement>(null)
+  const onClose = () => {
+    setArranging(false)
+    arranger.current?.focus({ preventScroll: true })
+  }
   return (
     <>
       <div class="toolbar view-head">
         <h2><a href="#/views">Dashboards</a> / {title}</h2>
-        <a class="button" href={formatRoute('query', encodeQuery(state))}>{edit}</a>
+        {onArrange && <button type="button" ref={arranger} aria-expanded={arranging} onClick={() => setArranging(!arranging)}>Reorder</button>}
+        <a class="button" href={editLink}>{edit}</a>
       </div>
       <div class="view-controls">
         {times.toolbar(null, (fixed) => address({ ...fixed, variables: pinned }))}
@@ -136,22 +148,17 @@ function Board({ title, own, route, edit, instead, keepValues }: BoardProps) {
       <Problem error={deployments.error} />
       <Warnings all={deployments.warnings?.map((text) => `Deployments: ${text}`)} />
       {deployments.data && <DeploymentList all={deployments.data} />}
-      {staleTimes.length > 0 && <Stale since={Math.min(...staleTimes)} />}
       {instead || (
-        <div class={state.panels.some((p) => !p.layout && !p.styles?.[0]?.name) ? 'board tabular' : 'board'}>
-          {state.panels.map((panel, i) => (
-            <Shown key={`${i} ${panel.expr}`} panel={panel} state={state} times={times} bindings={menus.bindings} deployments={deployments.data}
-              onStale={(since) => setStale((old) => (old[i] === since ? old : { ...old, [i]: since }))} />
-          ))}
-        </div>
+        <Panels state={state} times={times} bindings={menus.bindings} deployments={deployments.data}
+          arranging={arranging && onArrange ? { onSave: onArrange, onClose } : undefined} />
       )}
     </>
   )
 }
 
 // useDeployments holds up no refresh of the panels.
-function useDeployments(expr: string | undefined, times: Times, bindings?: Bindings) {
-  const [question] = useQuestions({ panel: newPanel(expr), bindings, ...times })
+function useDeployments({ deployments, variables }: QueryState, times: Times, bindings?: Bindings) {
+  const [question] = useQuestions({ panel: newPanel(deployments), variables, bindings, ...times }, true)
   return useData(question && JSON.stringify([question.expr, question.range, times.tick]), async (signal) => {
     const { data, warnings } = await ask(question, signal).catch((error: Error) => {
       if (!signal.aborted) error.message = `the expression for deployments: ${error.message}`
@@ -159,52 +166,4 @@ function useDeployments(expr: string | undefined, times: Times, bindings?: Bindi
     })
     return { data: findDeployments(series(data), question.range.step), warnings: data.result.length > 0 ? warnings : ['the expression has no series in this range'] }
   })
-}
-
-interface ShownProps {
-  panel: Panel; state: QueryState; times: Times; bindings?: Bindings; deployments?: Deployment[]
-  onStale(since?: number): void // with the time of the last answers while newer ones are late or fail
-}
-
-// Shown is a panel without its editor.
-function Shown({ panel, state, times, bindings, deployments, onStale }: ShownProps) {
-  const questions = useQuestions({ panel, bindings, ...times })
-  const { answers, failures, askedAt, tookMs, kept, cancel } = useAnswers(questions, times.underWay, false)
-  useEffect(() => {
-    if (!kept && !cancel) return
-    const timer = setTimeout(() => onStale(askedAt), kept ? 0 : lateMs(tookMs))
-    return () => {
-      clearTimeout(timer)
-      onStale()
-    }
-  }, [askedAt, kept, kept || !!cancel])
-  const [error, setError] = useState<Error>()
-  useChart(panel.view === 'graph')
-  const link = (p: Panel) => formatRoute('query', encodeQuery({ ...state, saved: undefined, panels: [p] }))
-  const texts = [panel.expr, ...panel.more]
-  const asked = (index: number) => answers.find((a) => a.index === index)!
-  // A changed expression opens on the Query page, and the view stays as it is.
-  const rewrite = (index: number, text: string) => {
-    const [expr, ...more] = texts.with(index, unfill(text, asked(index).sources))
-    location.hash = link({ ...panel, expr, more })
-  }
-  const filter = async (index: number, label: string, value: string) => rewrite(index, (await analysis()).filterBy(asked(index).expr, label, value))
-  const title = panel.title || beginning(panel.expr, 120)
-  const cut = `These are the first ${count(seriesMax)} series.`
-  return (
-    <Card title={title} class={panel.layout && `layout-${panel.layout}${panel.more.length >= 3 ? ' many' : ''}`}
-      aside={<a href={link(panel)} aria-label={`Query ${visible(title)}`}>Query</a>}>
-      {[...new Map(failures.map((f) => [f.error.message, f.error]))].map(([text, error]) => <Problem key={text} error={error} />)}
-      <Problem error={error} />
-      <Warnings all={[...new Set(answers.flatMap((a) => a.warnings))].map((w) => (w === truncated ? cut : w))} />
-      {gapSentences(answers.flatMap((a) => a.infos)).map((text) => <p key={text} class="note">{visible(text)}</p>)}
-      {answers.length + failures.length === 0 && <p class="empty coming">{questions.length > 0 && 'Loading…'}</p>}
-      {panel.view === 'plan' ? questions.map((q) => <Explained key={q.index} question={q} answers={answers} />) : (
-        <Results panel={panel} answers={answers} onZoom={times.zoomTo} onPan={times.shift} onCorrect={rewrite} compact
-          overlayFor={deployments && ((range) => <DeploymentLines all={deployments} range={range} />)}
-          onExplain={(index, from, to) => { location.hash = changedLink(asked(index).expr, from, to) }}
-          onFilter={(index, label, value) => void filter(index, label, value).catch(setError)} />
-      )}
-    </Card>
-  )
 }

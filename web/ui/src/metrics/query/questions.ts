@@ -1,0 +1,66 @@
+// Turns a panel into questions for the server, by filling in its variables and times.
+
+import { useMemo } from 'preact/hooks'
+import type { Question, Range } from '../../graph/answers'
+import { fill, fillText, fillTimes, timeless, type Bindings, type Clock } from '../../graph/variables'
+import { useData } from '../../shared/parts'
+import type { Panel } from '../../shared/route'
+import { parseDuration } from '../../shared/time'
+import type { Variable } from '../../shared/view'
+
+export interface Asking {
+  panel: Panel
+  range: Range | null // a new object asks again
+  since: number // the start of the range, not rounded to a step
+  at: number // its end
+  tick: number // counts the runs that the user asked for
+  variables?: Variable[]
+  bindings?: Bindings // missing while the menus load
+}
+
+const measureAgainMs = 300e3
+
+export const expressions = (panel: Panel) => [panel.expr, ...panel.more]
+
+// useIntervals measures the scrape interval, if it is given expressions.
+const useIntervals = (exprs: string[] | undefined, at: number) => useData(exprs && JSON.stringify([exprs, Math.floor(at / measureAgainMs)]), async (signal) => {
+  const { scrapeSeconds, intervalsFor } = await import('../../graph/intervals')
+  const scrape = await scrapeSeconds(exprs!, at)
+  signal.throwIfAborted()
+  return { data: { key: exprs!.join(), scrape, intervalsFor } }
+})
+
+// With hasUnit, the answers derive no units.
+export function useQuestions({ panel, range, since, at, tick, variables, bindings }: Asking, hasUnit = false): Question[] {
+  const instant = panel.view === 'table'
+  const week = panel.week && panel.view === 'graph' && panel.drawing !== 'heatmap'
+  // A refresh repeats what was run, not the text that is being typed.
+  const texts = useMemo(() => expressions(panel).map((text) => text.trim()), [tick, instant, panel.view === 'plan', week])
+  const untimed = useMemo(() => bindings && texts.map((text) => fill(text, bindings, null, variables).expr), [texts, bindings])
+  const reduces = texts.map((_, i) => panel.layout && panel.styles?.[i]?.reduce)
+  const minStep = (parseDuration(fillText(panel.min_step ?? '', bindings, variables)) ?? 0) / 1000
+  const paced = minStep > 0 || reduces.some(Boolean) || /[${[]__(rate_)?interval/.test(String(untimed))
+  const { data, error } = useIntervals(paced ? untimed : undefined, at)
+  const measured = paced && data?.key === String(untimed) ? data : undefined
+  const waiting = paced && !measured && !error
+  return useMemo(() => {
+    if (range === null || !bindings || waiting) return []
+    const own = measured?.intervalsFor(untimed!, range, measured.scrape, minStep)
+    const clock = { ...timeless, from: since, to: at, step: range.step, ...own?.clock }
+    const current = texts.map((written, index) => ({
+      ...fill(written, bindings, clock, variables), written, index, clock, hasUnit, dialect: panel.dialect,
+      range: own?.range ?? range, at: instant ? at : undefined, reduce: reduces[index],
+    })).filter((q) => q.expr !== '')
+    return week ? [...current, ...current.map((q) => ({ ...q, earlier: true }))] : current
+  }, [texts, range, panel.dialect, JSON.stringify([untimed, reduces, minStep, waiting, measured?.scrape])])
+}
+
+// useWording fills the variables in the title and names of a panel.
+export function useWording({ panel, variables, bindings }: Pick<Asking, 'panel' | 'variables' | 'bindings'>, clock?: Clock): Panel {
+  const worded = (text?: string) => {
+    const filled = text && fillText(text, bindings, variables)
+    return filled && clock ? fillTimes(filled, clock) : filled
+  }
+  const styles = panel.styles?.map((style) => ({ ...style, name: worded(style.name), text: worded(style.text) }))
+  return { ...panel, title: worded(panel.title), styles: useMemo(() => styles, [JSON.stringify(styles)]) }
+}

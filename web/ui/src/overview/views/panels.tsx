@@ -1,0 +1,88 @@
+// The panels of a dashboard in their sections, and the change of their order.
+
+import { useEffect, useRef, useState } from 'preact/hooks'
+import { MoveButtons, SectionHead, useSections } from '../../graph/arrange'
+import { movePanel } from '../../graph/sections'
+import { fillText } from '../../graph/variables'
+import { Problem } from '../../shared/parts'
+import type { Panel } from '../../shared/route'
+import { Stale } from '../../shared/stale'
+import { Shown, type Shared } from './shown'
+
+const thriftyFromPanels = 13
+
+// Placed knows its place in the saved dashboard, so that a moved panel keeps its answers.
+interface Placed extends Panel { saved: number }
+
+// lines puts adjacent numbers together, and leaves each other panel alone.
+export function lines<T extends Panel>(panels: T[]): T[][] {
+  const all: T[][] = []
+  panels.forEach((panel, i) => {
+    if (panel.layout === 'number' && panels[i - 1]?.layout === 'number') all.at(-1)!.push(panel)
+    else all.push([panel])
+  })
+  return all
+}
+
+interface Arranging { onSave(panels: Panel[]): Promise<void>; onClose(): void }
+
+export function Panels({ arranging, ...shared }: Shared & { arranging?: Arranging }) {
+  const { state, bindings } = shared
+  const [moved, setMoved] = useState<Placed[]>()
+  useEffect(() => setMoved(undefined), [!arranging])
+  const panels = moved ?? state.panels.map((panel, saved) => ({ ...panel, saved }))
+  const { sections, reveal } = useSections(state.saved?.name ?? '', panels)
+  const [stale, setStale] = useState<Record<number, number | undefined>>({}) // by the saved place of the panel
+  const staleTimes = Object.values(stale).filter((time) => time !== undefined)
+  const thrifty = panels.length >= thriftyFromPanels || panels.some((p) => p.section)
+  const move = (index: number, by: -1 | 1) => {
+    const [next, place] = movePanel(panels, index, by)
+    reveal(next, place)
+    setMoved(next)
+    return place
+  }
+  const show = (panel: Placed, _: number, line: Placed[]) => (
+    <Shown key={[panel.saved, panel.expr, panel.more].join()} {...shared} panel={panel} figure={line.length > 1} thrifty={thrifty}
+      mover={arranging && <MoveButtons name={panel.title || panel.expr} index={panels.indexOf(panel)} panels={panels} onMove={move} />}
+      onStale={(since) => setStale((old) => (old[panel.saved] === since ? old : { ...old, [panel.saved]: since }))} />
+  )
+  const grid = (own: Placed[]) => {
+    let figureLines = 0
+    return (
+      <div class={own.some((p) => !p.layout && !p.styles?.[0]?.name) ? 'board tabular' : 'board'}>
+        {lines(own).flatMap((line) => (line.length > 1 ? <div key={figureLines++} class="card key-figures">{line.map(show)}</div> : line.map(show)))}
+      </div>
+    )
+  }
+  return (
+    <>
+      {arranging && <OrderForm {...arranging} moved={moved} />}
+      {staleTimes.length > 0 && <Stale since={Math.min(...staleTimes)} />}
+      {sections.map((s) => (
+        <div key={s.key} class={state.saved ? 'section saved' : 'section'}>
+          <SectionHead {...s} title={s.title && fillText(s.title, bindings, state.variables)} />
+          {s.open && grid(s.panels)}
+        </div>
+      ))}
+    </>
+  )
+}
+
+function OrderForm({ moved, onSave, onClose }: Arranging & { moved?: Panel[] }) {
+  const [error, setError] = useState<Error>()
+  const busy = useRef(false)
+  const save = async () => {
+    if (busy.current) return
+    busy.current = true
+    await onSave(moved!).then(onClose, setError)
+    busy.current = false
+  }
+  return (
+    <div class="card toolbar arranging">
+      <span class="spread">Move panels with their arrows.</span>
+      <button type="button" class="primary" disabled={!moved} onClick={() => void save()}>Save the order</button>
+      <button type="button" onClick={onClose}>Cancel</button>
+      <Problem error={error} />
+    </div>
+  )
+}

@@ -1,0 +1,95 @@
+// A panel of a dashboard, without its editor.
+
+import type { ComponentChildren } from 'preact'
+import { useEffect, useState } from 'preact/hooks'
+import { analysis, askEach, gapSentences } from '../../graph/answers'
+import { Explained, Results, useAnswers, useChart } from '../../graph/results'
+import { askTogether } from '../../graph/union'
+import { unfill, type Bindings } from '../../graph/variables'
+import { Remarks, truncated } from '../../metrics/query/panel'
+import type { Times } from '../../metrics/query/query'
+import { expressions, useQuestions, useWording } from '../../metrics/query/questions'
+import { seriesMax } from '../../shared/api'
+import { changedLink } from '../../shared/changedlink'
+import { beginning, count, visible } from '../../shared/format'
+import { Problem, Warnings } from '../../shared/parts'
+import { encodeQuery, formatRoute, type Panel, type QueryState } from '../../shared/route'
+import { lateMs } from '../../shared/stale'
+import { DeploymentLines, type Deployment } from './deployments'
+
+// Shared is what all panels of a dashboard have in common.
+export interface Shared { state: QueryState; times: Times; bindings?: Bindings; deployments?: Deployment[] }
+
+interface Props extends Shared {
+  panel: Panel
+  figure: boolean // one of a line of key figures
+  thrifty: boolean // saves requests
+  mover?: ComponentChildren
+  onStale(since?: number): void // with the time of the last answers while newer ones are late or fail
+}
+
+function hasUnit(p: Panel): boolean {
+  const readsStyles = !!p.layout || (p.view === 'graph' && p.drawing !== 'heatmap' && !p.exemplars)
+  return p.unit !== '' || (readsStyles && expressions(p).every((_, i) => p.styles?.[i]?.unit))
+}
+
+export function Shown({ panel, state, times, bindings, deployments, figure, thrifty, mover, onStale }: Props) {
+  const asking = { panel, variables: state.variables, bindings, ...times }
+  const questions = useQuestions(asking, hasUnit(panel))
+  const worded = useWording(asking, questions[0]?.clock)
+  const together = thrifty && panel.view !== 'plan'
+  const { answers, failures, askedAt, tookMs, kept, cancel } = useAnswers(questions, times.underWay, false, together ? askTogether : askEach)
+  useEffect(() => {
+    if (!kept && !cancel) return
+    const timer = setTimeout(() => onStale(askedAt), kept ? 0 : lateMs(tookMs))
+    return () => {
+      clearTimeout(timer)
+      onStale()
+    }
+  }, [askedAt, kept, kept || !!cancel])
+  const [error, setError] = useState<Error>()
+  const [described, setDescribed] = useState(false)
+  const [curious, setCurious] = useState(false) // why there are no series
+  useChart(panel.view === 'graph')
+  const link = (p: Panel) => formatRoute('query', encodeQuery({ ...state, saved: undefined, panels: [{ ...p, section: undefined, collapsed: undefined }] }))
+  const asked = (index: number) => answers.find((a) => a.index === index)!
+  // A changed expression opens on the Query page, and the view stays as it is.
+  const rewrite = (index: number, text: string) => {
+    const [expr, ...more] = expressions(panel).with(index, unfill(text, asked(index).sources))
+    location.hash = link({ ...panel, expr, more })
+  }
+  const filter = async (index: number, label: string, value: string) => rewrite(index, (await analysis()).filterBy(asked(index).expr, label, value))
+  const title = visible(worded.title || beginning(panel.expr, figure ? 40 : 120))
+  const cut = `These are the first ${count(seriesMax)} series.`
+  const quiet = figure || (thrifty && !curious)
+  const found = answers.reduce((n, a) => n + (a.data.resultType === 'scalar' ? 1 : a.data.result.length), 0)
+  const empty = answers.length > 0 && found === 0
+  const layout = panel.layout ? `layout-${panel.layout}${panel.more.length >= 3 ? ' many' : ''}` : ''
+  return (
+    <section class={figure ? 'figure' : `card ${layout}`} style={{ '--numbers': Math.max(found, panel.more.length + 1) }}>
+      <header>
+        <h2>
+          {figure ? <a href={link(panel)} title="Open the query">{title}</a> : title}
+          {panel.description && (
+            <button type="button" class="about" title={visible(panel.description)} aria-label="Description" aria-expanded={described} onClick={() => setDescribed(!described)} />
+          )}
+        </h2>
+        {mover || (!figure && <a href={link(panel)} aria-label={`Query ${title}`}>Query</a>)}
+      </header>
+      {described && <p class="note description">{visible(panel.description ?? '')}</p>}
+      {[...new Map(failures.map((f) => [f.error.message, f.error]))].map(([text, error]) => <Problem key={text} error={error} />)}
+      <Problem error={error} />
+      <Warnings all={[...new Set(answers.flatMap((a) => a.warnings))].map((w) => (w === truncated ? cut : w))} />
+      {gapSentences(answers.flatMap((a) => a.infos)).map((text) => <p key={text} class="note">{visible(text)}</p>)}
+      {answers.length + failures.length === 0 && <p class="empty coming">{questions.length > 0 && 'Loading…'}</p>}
+      {panel.view === 'plan' ? questions.map((q) => <Explained key={q.index} question={q} answers={answers} />) : (
+        <Results panel={worded} quiet={quiet} answers={answers} onZoom={times.zoomTo} onPan={times.shift} onCorrect={rewrite} compact
+          overlayFor={deployments && ((range) => <DeploymentLines all={deployments} range={range} />)}
+          onExplain={(index, from, to) => { location.hash = changedLink(asked(index).expr, from, to, undefined, panel.dialect) }}
+          onFilter={(index, label, value) => void filter(index, label, value).catch(setError)} />
+      )}
+      {empty && quiet && !figure && <button type="button" class="link more" onClick={() => setCurious(true)}>Why is it empty?</button>}
+      <Remarks panel={panel} />
+    </section>
+  )
+}
