@@ -1,1 +1,1 @@
-import{Kt as e,un as t}from"./app.js";var n=(n=0)=>e(`refused`,e=>t(`status/refused`,{},e),n),r=e=>e.replaceAll(`_`,` `);export{n,r as t};
+import{Xt as e,kn as t}from"./app.js";var n=(n=0)=>e(`refused`,e=>t(`status/refused`,{},e),n),r=e=>e.replaceAll(`_`,` `);export{n,r as t};

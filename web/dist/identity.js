@@ -1,1 +1,0 @@
-function e(e){let t=t=>new Set(e.map(e=>JSON.stringify([e.instance,t.map(t=>e[t])]))).size,n=[...new Set(e.flatMap(Object.keys))].filter(e=>e!==`instance`).sort(),r=t(n);for(let e of[`job`,...n.toReversed()]){let i=n.filter(t=>t!==e);t(i)===r&&(n=i)}return n}export{e as t};

@@ -1,0 +1,1 @@
+(function(){function e(e,t){let n=e.startsWith(`(?i)`)?new RegExp(e.slice(4),`i`):new RegExp(e);return t.flatMap(e=>{let t=n.exec(e);return t?[t.groups?.value??t[1]??e]:[]})}globalThis.onmessage=({data:[t,n]})=>{postMessage(`started`);try{postMessage(e(t,n))}catch{postMessage(`invalid`)}}})();
