@@ -20,6 +20,9 @@ import (
 //
 //   - From one window's end to the next, PromQL finds the increase that the aggregate has.
 //   - A chunk begins and ends with its raw values. So it fits any neighbour, and no state passes between parts.
+//
+// If the type is a guess, the first invariant yields to the bounds of each window: the aggregate of a gauge grows by its
+// whole value at each dip.
 
 const (
 	aggregateEncoding chunkenc.Encoding = 0xff
@@ -145,19 +148,40 @@ func (a *aggregates) mean(i int) coarseSample {
 	r := a.sum[i]
 	if r.h != nil {
 		r.h = r.h.Copy().Div(a.count[i].v)
-	} else if r.v /= a.count[i].v; a.min[i].v == a.max[i].v {
+	} else if a.min[i].v == a.max[i].v {
 		r.v = a.min[i].v // A rounded constant would rise and fall.
+	} else {
+		r.v = a.bounded(i, r.v/a.count[i].v)
 	}
 	return r
 }
 
+func (a *aggregates) bounded(i int, v float64) float64 { return min(max(v, a.min[i].v), a.max[i].v) }
+
+// keepWithinWindows bounds the chunk's samples. A single reset keeps its increase: its peak is a value that the window had,
+// and PromQL counts a fall to the minimum as it counts one to zero.
+func (a *aggregates) keepWithinWindows(samples []coarseSample) {
+	i := 0
+	for k, s := range samples {
+		for i < len(a.count)-1 && a.count[i].t < s.t {
+			i++
+		}
+		samples[k].v = a.bounded(i, s.v)
+	}
+}
+
 // appendSamples appends what stands for the chunk. A histogram knows itself whether it is a counter.
-func (a *aggregates) appendSamples(all []coarseSample, counter bool) ([]coarseSample, error) {
+func (a *aggregates) appendSamples(all []coarseSample, kind metricType) ([]coarseSample, error) {
 	switch {
 	case a.isHistogram() && a.counter[0].h.CounterResetHint != histogram.GaugeType:
 		return a.appendHistograms(all)
-	case !a.isHistogram() && counter && a.hasCounter():
-		return a.appendCounter(all), nil
+	case !a.isHistogram() && kind != gaugeType && a.hasCounter():
+		first := len(all)
+		all = a.appendCounter(all)
+		if kind == guessedCounter {
+			a.keepWithinWindows(all[first:])
+		}
+		return all, nil
 	}
 	for i := range a.count {
 		all = append(all, a.mean(i))

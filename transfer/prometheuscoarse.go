@@ -135,7 +135,7 @@ func (p *prometheusTSDB) Notes() (lines []string) {
 	if width := model.Duration(time.Duration(widest) * time.Millisecond); width > 0 {
 		lines = append(lines, fmt.Sprintf("a window became one sample, and a selector looks back only 5m by default: "+
 			"over %[1]s windows use last_over_time(m[%[2]s]), and rate(m[%[3]s]) or longer", width, 2*width, 4*width),
-			"windows of *_total, *_count, *_sum and *_bucket became counters, and others means, unless a flag or their values say otherwise")
+			"windows of *_total, histograms and summaries became counters, and others means, unless a flag or their values say otherwise")
 	}
 	for _, choice := range slices.Sorted(maps.Keys(p.surprises)) {
 		names := slices.Sorted(maps.Keys(p.surprises[choice]))
@@ -190,14 +190,14 @@ func (r *coarseReader) join(ctx context.Context, ls labels.Labels, copies []copy
 	if width == 0 {
 		return nil
 	}
-	counter := r.isCounter(ctx, finest, ls.Get(model.MetricNameLabel))
+	kind := r.typeOf(ctx, finest, ls.Get(model.MetricNameLabel))
 	r.kept = r.kept[:0]
 	clear(r.taken)
 	for _, c := range copies {
 		if c.resolution != width {
 			continue
 		}
-		if err := r.decode(c, counter); err != nil {
+		if err := r.decode(c, kind); err != nil {
 			r.damage(c.name, fmt.Errorf("%s: %w", ls, err))
 		}
 		for _, s := range r.one {
@@ -242,43 +242,23 @@ func (r *coarseReader) meetsFiner(t, width int64) bool {
 }
 
 // decode puts the samples of a copy into r.one. It goes on behind a chunk that it cannot decode.
-func (r *coarseReader) decode(c copyOf[storage.ChunkSeries], counter bool) (failed error) {
+func (r *coarseReader) decode(c copyOf[storage.ChunkSeries], kind metricType) (failed error) {
 	r.one = r.one[:0]
 	r.aggregates.width = c.resolution
 	it := c.series.Iterator(nil)
 	for it.Next() {
-		failed = cmp.Or(failed, r.decodeChunk(it.At().Chunk, counter))
+		failed = cmp.Or(failed, r.decodeChunk(it.At().Chunk, kind))
 	}
 	return cmp.Or(failed, it.Err())
 }
 
-func (r *coarseReader) decodeChunk(c chunkenc.Chunk, counter bool) (err error) {
+func (r *coarseReader) decodeChunk(c chunkenc.Chunk, kind metricType) (err error) {
 	if chunk, is := c.(aggregateChunk); !is { // Thanos has left raw chunks in some downsampled blocks.
 		r.one, err = appendDecoded(r.one, c)
 	} else if err = r.aggregates.decode(chunk.data); err == nil {
-		r.one, err = r.aggregates.appendSamples(r.one, counter)
+		r.one, err = r.aggregates.appendSamples(r.one, kind)
 	}
 	return err
-}
-
-// isCounter decides a metric's type from the whole block, so that neither a filter nor a resumed import changes it.
-func (r *coarseReader) isCounter(ctx context.Context, b *block, name string) bool {
-	counter, known := b.counters[name]
-	if known {
-		return counter
-	}
-	name = strings.Clone(name)
-	switch o := r.from.options; {
-	case o.Gauges != nil && o.Gauges.Matches(name):
-	case o.Counters != nil && o.Counters.Matches(name):
-		counter = true
-	default:
-		e := r.weigh(ctx, b, name)
-		counter = e.isCounter(name)
-		r.from.noteSurprise(name, e)
-	}
-	b.counters[name] = counter
-	return counter
 }
 
 // weigh passes over damage, which join reports.
@@ -296,16 +276,8 @@ func (r *coarseReader) weigh(ctx context.Context, b *block, name string) (e evid
 	return e
 }
 
-func (p *prometheusTSDB) noteSurprise(name string, e evidence) {
-	var choice string
-	switch counter, named := e.isCounter(name), namedLikeCounter(name); {
-	case named && !counter:
-		choice = "means, because their values fall (--counter overrides it)"
-	case counter && !named:
-		choice = "counters, because their values rise (--gauge overrides it)"
-	case counter && 2*e.resets > e.rises:
-		choice = "counters by their names, although their values often fall (--gauge overrides it)"
-	default:
+func (p *prometheusTSDB) noteSurprise(name, choice string) {
+	if choice == "" {
 		return
 	}
 	if p.surprises[choice] == nil {

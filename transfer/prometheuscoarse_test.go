@@ -181,7 +181,7 @@ func TestWindowsAgreeWithTheirRawSamples(t *testing.T) {
 			got, report := readCurves(t, thanosBucket(t, finest...), Filter{}, BlockOptions{Downsampled: true})
 			got.wantAsRaw(t, raw, slices.Max(finest))
 			wantLines(t, report, names[finest[0]], "to 2026-01-02T02:00:00Z: "+names[finest[1]],
-				"(--gauge overrides it): pgfault\n", "(--counter overrides it): nodes_total\n", "last_over_time")
+				"--gauge stores means: pgfault\n", "(--counter overrides it): nodes_total\n", "last_over_time")
 		})
 	}
 }

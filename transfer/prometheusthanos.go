@@ -38,11 +38,11 @@ type origin struct {
 type block struct {
 	*tsdb.Block
 	origin
-	name     string
-	size     int64           // bytes
-	replica  string          // the replica labels, which choosePieces has taken out of labels
-	inner    []string        // the other replica labels; after load, only those that its series have
-	counters map[string]bool // whether a metric is one, for those that were read as windows
+	name    string
+	size    int64                 // bytes
+	replica string                // the replica labels, which choosePieces has taken out of labels
+	inner   []string              // the other replica labels; after load, only those that its series have
+	types   map[string]metricType // of the metrics that were read as windows
 }
 
 func (b *block) open(folder string) (err error) {
@@ -51,7 +51,7 @@ func (b *block) open(folder string) (err error) {
 	}
 	pool := chunkenc.NewPool()
 	if b.resolution > 0 {
-		pool, b.counters = aggregatePool{pool}, map[string]bool{}
+		pool, b.types = aggregatePool{pool}, map[string]metricType{}
 	}
 	b.Block, err = tsdb.OpenBlock(slog.New(slog.DiscardHandler), filepath.Join(folder, b.name), pool, tsdb.DefaultPostingsDecoderFactory)
 	return err
@@ -61,7 +61,7 @@ func (b *block) close() (err error) {
 	if b.Block != nil {
 		err = b.Close()
 	}
-	b.Block, b.counters = nil, nil
+	b.Block, b.types = nil, nil
 	return err
 }
 
