@@ -367,7 +367,8 @@ func (l lines) read(ctx context.Context, in io.Reader, to Sink) error {
 			return err
 		}
 		before := len(b.Timestamps)
-		if err := l.decode(&b, intake.Line(bytes.TrimRight(scanner.Bytes(), "\n"))); errors.Is(err, influx.ErrMixed) {
+		err := l.decode(&b, intake.Line(bytes.TrimRight(scanner.Bytes(), "\n")))
+		if errors.Is(err, influx.ErrMixed) || errors.Is(err, influx.ErrBrokenExport) {
 			return fmt.Errorf("line %d: %w", number, err)
 		} else if err != nil {
 			to.Lost(Loss{Reason: "malformed_line", N: 1, Example: fmt.Sprintf("line %d: %v", number, err)})

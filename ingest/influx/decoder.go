@@ -2,6 +2,7 @@ package influx
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -101,8 +102,10 @@ func (d *Decoder) Line(dst *series.Batch, line []byte) error {
 		return nil
 	}
 	if line[0] == '#' {
-		d.comment(line[1:])
-		return nil
+		return d.comment(line[1:])
+	}
+	if d.export.broken {
+		return errAfterBreak
 	}
 	d.tags, d.fields, d.unescaped = d.tags[:0], d.fields[:0], d.unescaped[:0]
 	d.escapes = bytes.IndexByte(line, '\\') >= 0
@@ -115,7 +118,7 @@ func (d *Decoder) Line(dst *series.Batch, line []byte) error {
 	}
 	rest, err := d.readFields(trimLeft(line[n:]))
 	if err != nil {
-		return err
+		return cmp.Or(d.export.checkSkipped(line), err)
 	}
 	timestamp, err := d.timestamp(rest)
 	if err != nil {

@@ -10,6 +10,11 @@ import (
 // ErrMixed means that the lines of several databases or retention policies would become the same series.
 var ErrMixed = errors.New("databases or retention policies would mix")
 
+// ErrBrokenExport means that the database of the following points is unknown. They are refused until the next Begin.
+var ErrBrokenExport = errors.New("the export is broken")
+
+var errAfterBreak = fmt.Errorf("%w above this line", ErrBrokenExport)
+
 // DefaultPolicy is the retention policy that InfluxDB gives a new database.
 const DefaultPolicy = "autogen"
 
@@ -30,11 +35,13 @@ func (c Context) String() string {
 // export is what a file of influx_inspect has said beside its points. It lists its contexts in a head, and
 // then has the points of each, in any order. So the name of a context does not depend on the others.
 type export struct {
+	broken  bool // see ErrBrokenExport
 	inHead  bool
 	created string // the head's first statement that names a policy
 	several bool   // The head has another such statement.
 
 	context Context
+	renamed bool    // The tags do not have the context yet. A point makes them, so a run of comments copies nothing.
 	first   Context // of the first point that has one
 	policy  tag     // for lines whose own tag db takes the context's place
 	tagged  string  // the database of the first such line
@@ -44,17 +51,17 @@ type export struct {
 func (d *Decoder) Context() Context { return d.export.context }
 
 // comment reads what follows a #.
-func (d *Decoder) comment(text []byte) {
+func (d *Decoder) comment(text []byte) error {
 	e := &d.export
 	key, value, _ := bytes.Cut(bytes.TrimSpace(text), []byte(":"))
 	value = bytes.TrimSpace(value)
 	switch string(key) {
 	case "INFLUXDB EXPORT":
 		d.options.Precision.unstated = false // An export has nanoseconds.
-		return
+		return nil
 	case "DDL", "DML":
 		e.inHead = string(key) == "DDL"
-		return
+		return nil
 	case "CONTEXT-DATABASE":
 		e.context.Database = string(value)
 	case "CONTEXT-RETENTION-POLICY":
@@ -62,12 +69,25 @@ func (d *Decoder) comment(text []byte) {
 			e.context.Policy = ""
 		}
 	default:
-		return
+		return nil
 	}
-	d.database.value = []byte(cmp.Or(d.options.Database, e.context.String()))
-	if d.options.Database == "" {
-		e.policy = newTag([]byte("rp"), []byte(e.context.Policy))
+	if limit := d.options.Rules.WithDefaults().ValueBytesMax; len(value) > limit {
+		e.broken = true
+		return fmt.Errorf("%w: %s has %d bytes, and the limit of a label's value is %d", ErrBrokenExport, key, len(value), limit)
 	}
+	e.renamed = d.options.Database == ""
+	return nil
+}
+
+// checkSkipped recognizes what influx_inspect writes for a file that a compaction has removed. The text has no line feed,
+// so it swallows the next line, which may name another database.
+func (e *export) checkSkipped(line []byte) error {
+	if !bytes.HasPrefix(line, []byte("skipped missing file: ")) {
+		return nil
+	}
+	e.broken = true
+	return fmt.Errorf("%w: influx_inspect has skipped a file that InfluxDB removed meanwhile, so points are missing: "+
+		"stop InfluxDB, and export again", ErrBrokenExport)
 }
 
 // statement reports whether a line is a statement of the head.
@@ -85,6 +105,11 @@ func (e *export) statement(line []byte) bool {
 // keepApart refuses a line whose series could be those of another context.
 func (d *Decoder) keepApart() error {
 	e := &d.export
+	if e.renamed {
+		e.renamed = false
+		d.database.value = []byte(e.context.String())
+		e.policy = newTag([]byte("rp"), []byte(e.context.Policy))
+	}
 	if e.context == (Context{}) {
 		return nil
 	}
