@@ -1,6 +1,7 @@
 package csv
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"regexp"
@@ -45,8 +46,17 @@ func (g *Guess) review(columns []survey) {
 		case c.Kind == Label && c.Name != "__name__" && unique && timesDiffer && !g.wantsLabel(s.header, i):
 			g.Doubts.Unique = append(g.Doubts.Unique, c.Name)
 		}
+		if mostlyPairs := 2*s.pairs > s.cells; mostlyPairs && c.Kind == Label && !g.wantsLabel(s.header, i) {
+			g.warn("column %d has two numbers in a cell, such as %q, so it becomes a label, and each value starts a series: "+
+				"split it into two columns, or add --drop-label=%s", i+1, s.example, c.Name)
+		}
 	}
 }
+
+// pair matches two measurements in one cell, as docker stats prints them. Without the spaces, 1/2 may name a port.
+var pair = regexp.MustCompile(`^\s*\d[\d.,]*\s?[\pL%]* / \d[\d.,]*\s?[\pL%]*\s*$`)
+
+func isPair(cell []byte) bool { return bytes.Contains(cell, []byte(" / ")) && pair.Match(cell) }
 
 // reviewUnit looks for a metric whose name ends with a unit from which its values are converted.
 // Releases have stored such names, and a file must continue its series. A file with devices has new series anyway.

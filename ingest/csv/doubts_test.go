@@ -25,6 +25,8 @@ func TestColumnsThatMayMeanSomethingElse(t *testing.T) {
 		"rounds":         {"record,room,v", func(i int) string { return fmt.Sprint(i/10, ",r", i%10, ",1") }, "3:label:room,4:metric:v", ""},
 		"restart":        {"record,v", func(i int) string { return fmt.Sprint(i%60, ",1") }, "3:metric:v", "--label=2"},
 		"requests":       {"request,v", func(i int) string { return fmt.Sprint("r", i, ",1") }, "2:label:request,3:metric:v", "request"},
+		"pairs":          {"mem,v", func(i int) string { return fmt.Sprint(i%9, ".8MiB / 20MiB,1") }, "2:label:mem,3:metric:v", "--drop-label=mem"},
+		"ports":          {"port,v", func(i int) string { return fmt.Sprint("1/", i%9, ",1") }, "2:label:port,3:metric:v", ""},
 		"many hosts":     {"host,v", func(i int) string { return fmt.Sprint("h", i%90, ",1") }, "2:label:host,3:metric:v", ""},
 	} {
 		table := "time," + c.header + "\n"
@@ -37,6 +39,26 @@ func TestColumnsThatMayMeanSomethingElse(t *testing.T) {
 		}
 		if got := strings.Join(append(g.Doubts.Warnings, g.Doubts.Unique...), " "); !strings.Contains(got, c.doubt) || c.doubt == "" && got != "" {
 			t.Errorf("%s: warns %q", name, got)
+		}
+	}
+}
+
+func TestAZoneAboveTheHeaderWarns(t *testing.T) {
+	for _, c := range []struct {
+		zone, time string
+		hint       *time.Location
+		warns      bool
+	}{
+		{"Europe/Berlin", "2024-01-31T10:00", nil, true},
+		{"Europe/Berlin", "2024-01-31T10:00", time.UTC, false},
+		{"Europe/Berlin", "2024-01-31T10:00:00+01:00", nil, false},
+		{"Europe/Berlin", "1706697900", nil, false},
+		{"GMT", "2024-01-31T10:00", nil, false},
+	} {
+		table := "latitude,longitude,timezone\n52.52,13.42," + c.zone + "\n\ntime,sales EST\n" + strings.Repeat(c.time+",1.5\n", 3)
+		g, err := Survey(strings.NewReader(table), Hints{Zone: c.hint})
+		if got := fmt.Sprint(g.Doubts.Warnings); err != nil || strings.Contains(got, "--zone") != c.warns {
+			t.Errorf("%+v: %s, %v", c, got, err)
 		}
 	}
 }

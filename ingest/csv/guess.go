@@ -51,6 +51,8 @@ type Guess struct {
 	// Titles are the first titlesMax lines above the data that have numbers and are not the header.
 	Titles []Title
 	Doubts Doubts
+
+	zoneTitle Title // the first zone that a line above the data names
 }
 
 // Title is a line above the data, which is not imported.
@@ -166,6 +168,9 @@ func (g *Guess) visit(in io.Reader, see func(line int, cells [][]byte)) error {
 		row := rows.Bytes()
 		if !utf8.Valid(row) {
 			return fmt.Errorf("%w: line %d has %q", ErrEncoding, line, invalid(row))
+		}
+		if n < g.Skip {
+			g.noteZone(line, row)
 		}
 		if n >= g.Skip {
 			if n == g.Skip {

@@ -26,6 +26,7 @@ type survey struct {
 
 	numbers int // cells that are numbers
 	texts   int // cells that are not, and stand for none
+	pairs   int // texts such as 13.87MiB / 20MiB
 	bounds  int // cells such as <0.1
 	// What numbers say of the decimal separator.
 	points, commas int
@@ -114,6 +115,9 @@ func (s *survey) addNumber(line int, cell []byte) {
 			s.bounds++
 		} else if !formulaError.Match(cell) {
 			s.texts++
+		}
+		if isPair(cell) {
+			s.pairs++
 		}
 		return
 	case !isComma:

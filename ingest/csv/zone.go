@@ -1,8 +1,10 @@
 package csv
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -12,12 +14,29 @@ var headerZone = regexp.MustCompile(`(^|[^A-Za-z])([CEW]ES?T|MES?Z|(AK|A[CEW]|NZ
 	`|(UTC|GMT) ?[-+−] ?0?[1-9]|[+-](0[1-9]|1[0-4]):[0-9]{2}|(Standard|Daylight|Summer) Time|\)\(-?[1-9][0-9]*\)$` +
 	`|(Africa|America|Asia|Atlantic|Australia|Europe|Indian|Pacific)/[A-Z]`)
 
-// checkZone returns ErrZone if only a header names the zone of the times.
+// noteZone looks for a zone in a row above the data, where Open-Meteo writes it.
+func (g *Guess) noteZone(line int, row []byte) {
+	if g.zoneTitle.Line > 0 {
+		return
+	}
+	for _, cell := range splitHeader(bytes.TrimSpace(row), g.Delimiter) {
+		if headerZone.Match(cell) && !slices.Contains(g.Headers, string(cell)) {
+			g.zoneTitle = Title{line, string(clip(cell))}
+			return
+		}
+	}
+}
+
+// checkZone returns ErrZone if only a header names the zone of the times. A title may mean other times, so it gets a warning.
 func (g *Guess) checkZone(columns []survey) error {
 	for i, c := range g.Columns {
 		if c.Kind == Time && c.moment.local() && headerZone.MatchString(columns[i].header) {
 			return fmt.Errorf("%w: column %d has the header %q", ErrZone, i+1, columns[i].header)
 		}
+	}
+	local := !slices.ContainsFunc(g.Columns, func(c Column) bool { return c.Kind == Time && !c.moment.local() })
+	if title := g.zoneTitle; title.Line > 0 && local {
+		g.warn("line %d names a time zone in %q, but the times are read as UTC: if they are local times, add --zone", title.Line, title.Text)
 	}
 	return nil
 }
