@@ -12,6 +12,7 @@
 //
 // Two notes go beyond Prometheus's. After an empty or zero result, a short read looks for the cause (starts.go, sparse.go).
 // The executor warns of false counter resets, and the node that evaluates them keeps the finding (falseresets.go).
+// If several processes write a series, writers.go names their job and the attributes that separate them.
 //
 // Above: query/api. Below: query/plan, query/exec, query/cache and query/ledger,
 // Prometheus's parser and engine, and series, whose Budget storage charges. Storage

@@ -32,8 +32,9 @@ func (s *overSelector) fillDense(w *Worker, i int, row *Row) error {
 	}
 	sc := s.scratchOf(w)
 	if h := c.Counters; h != nil {
-		at := func(k int) (int64, float64) { return h.Times[k], h.Samples[k].Count }
-		s.noteFalseResets(sc, i, counterValues{len(h.Times), at}, h.Resets)
+		if err := s.noteDenseResets(sc, i, h); err != nil {
+			return err
+		}
 		return s.fillCounters(w, sc, h, row)
 	}
 	clean, err := s.clean(sc, &s.selection, c)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/util/annotations"
+
+	"github.com/varve-db/varve/series/writers"
 )
 
 // Agents with equal labels scrape a target at nearly the same time, so its series has bursts of samples with pauses
@@ -21,14 +23,25 @@ const (
 	keptShareMin    = 0.9  // of the value before the reset
 )
 
-// Witness hears of a series' last false reset, with its time in milliseconds. Several goroutines may call it.
-type Witness func(metric string, at int64)
+// Witness hears of a series' last false reset. Several goroutines may call it.
+type Witness interface {
+	// Burst tells of a slight fall within a burst, with its time in milliseconds.
+	Burst(metric string, at int64)
+	// Writers tells of start timestamps that keep going back.
+	Writers(writers.Sighting)
+}
 
 type witnessKey struct{}
 
 // WithWitness returns a context whose evaluations call w.
 func WithWitness(ctx context.Context, w Witness) context.Context {
 	return context.WithValue(ctx, witnessKey{}, w)
+}
+
+// WitnessOf returns the Witness of a context.
+func WitnessOf(ctx context.Context) (w Witness, ok bool) {
+	w, ok = ctx.Value(witnessKey{}).(Witness)
+	return w, ok
 }
 
 // counterValues are the values of a counter, or the counts of a histogram.
@@ -78,8 +91,9 @@ func (f *rangeFunction) noteResets(sc *rangeScratch, i int, s *samples, fast boo
 	if !fast || f.call.Func.Name == "irate" {
 		sc.scratch.FindResets(s.Samples, &sc.bounds)
 	}
-	if resets := sc.scratch.Resets(); len(resets) > 0 {
-		f.noteFalseResets(sc, i, counterValues{len(s.Times), func(k int) (int64, float64) { return s.Time(k), s.Values[k] }}, resets)
+	if resets := sc.scratch.Resets(); len(resets) > 0 || len(s.starts) > 0 {
+		floats := counterValues{len(s.Times), func(k int) (int64, float64) { return s.Time(k), s.Values[k] }}
+		f.judgeResets(sc, i, floats, s.starts, resets)
 	}
 	var resets []int32
 	hs := s.histograms
@@ -88,8 +102,16 @@ func (f *rangeFunction) noteResets(sc *rangeScratch, i int, s *samples, fast boo
 			resets = append(resets, int32(k))
 		}
 	}
-	if len(resets) > 0 {
-		f.noteFalseResets(sc, i, counterValues{len(hs), func(k int) (int64, float64) { return hs[k].T, hs[k].H.Count }}, resets)
+	if len(hs) > 0 {
+		counts := counterValues{len(hs), func(k int) (int64, float64) { return hs[k].T, hs[k].H.Count }}
+		f.judgeResets(sc, i, counts, s.histStarts, resets)
+	}
+}
+
+// judgeResets prefers the evidence of start timestamps: replicas that export in bursts are no HA pair.
+func (f *rangeFunction) judgeResets(sc *rangeScratch, i int, c counterValues, starts []int64, resets []int32) {
+	if several := f.noteWriters(sc, i, c, starts, resets); !several {
+		f.noteFalseResets(sc, i, c, resets)
 	}
 }
 
@@ -110,8 +132,8 @@ func (f *rangeFunction) noteFalseResets(sc *rangeScratch, i int, c counterValues
 	if isPattern := found >= 3 && found*4 >= len(resets)*3; !isPattern && !namesCounter(name) {
 		return
 	}
-	if witness, ok := f.ctx.Value(witnessKey{}).(Witness); ok {
-		witness(name, last)
+	if witness, ok := WitnessOf(f.ctx); ok {
+		witness.Burst(name, last)
 	}
 	if name != sc.falselyReset {
 		sc.falselyReset = name

@@ -30,7 +30,7 @@ func (s *overSelector) fillSummarized(w *Worker, i int, row *Row) (done bool, er
 		return false, nil
 	}
 	// Only samples show that resets are false. One such series is enough for the warning.
-	if f.addsResets && keepsRising(summary.Resets) && s.scratchOf(w).falselyReset == "" {
+	if f.addsResets && mayResetFalsely(summary, f.vs.Name) && s.scratchOf(w).falselyReset == "" {
 		return false, nil
 	}
 	*row = w.Row(1)
