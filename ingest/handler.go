@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/ingest/timeunit"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/series/jsonl"
+	"github.com/varve-db/varve/series/writers"
 )
 
 // Appender stores batches. Append returns when the batch is durable, and does
@@ -35,6 +36,8 @@ type Handler struct {
 	ChangedBy func(label string) (setting string)
 	// TenantName names the tenant of a request, and does not create it. It may be replaced before the first request.
 	TenantName func(*fasthttp.RequestCtx) string
+	// SeveralWriters hears of an OpenTelemetry series that several processes write. It may be replaced before the first request.
+	SeveralWriters func(tenant string, s writers.Sighting)
 
 	appender   Appender
 	options    Options
@@ -50,6 +53,7 @@ type Handler struct {
 	complaints *complaints
 	arrivals   arrivals
 	watched    func() *watchedSeries // made at its first use
+	writers    func() *otlp.Writers  // likewise
 
 	requestBytesMax int64        // bounds the unpacked body and the batch of one request together
 	awaitingRoom    atomic.Int64 // bytes of decoded; see room.go
@@ -84,6 +88,7 @@ func New(appender Appender, options Options) *Handler {
 		ChangedBy:  func(string) string { return "" },
 		TenantName: func(*fasthttp.RequestCtx) string { return "" },
 		watched:    sync.OnceValue(func() *watchedSeries { return new(watchedSeries) }),
+		writers:    sync.OnceValue(func() *otlp.Writers { return new(otlp.Writers) }),
 		appender:   appender,
 		options:    o,
 		received:   newGate(max(o.InFlightBytesMax/2, int64(o.BodyBytesMax))),
@@ -94,6 +99,7 @@ func New(appender Appender, options Options) *Handler {
 		complaints: &complaints{log: o.Logger, now: o.Now, last: map[string]time.Time{}},
 		unpackers:  unpackers{account: shared},
 
+		SeveralWriters:  func(string, writers.Sighting) {},
 		requestBytesMax: requestBytesMax(use),
 	}
 	h.received.reserve = h.received.limit / 8

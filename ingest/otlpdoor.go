@@ -128,6 +128,7 @@ func (h *Handler) fillOTLP(ctx *fasthttp.RequestCtx, w *worker, asJSON bool, a *
 			}
 		}
 		w.otlp.SetUserAgent(ctx.UserAgent())
+		w.otlp.Watch(h.writers(), h.TenantName(ctx), h.SeveralWriters)
 		w.otlp.Force(forced, h.mergeFinder(ctx, forced, a))
 		decode := w.otlp.Decode
 		if asJSON {

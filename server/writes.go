@@ -16,6 +16,7 @@ import (
 	"github.com/varve-db/varve/ingest/self"
 	"github.com/varve-db/varve/replica/gaps"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/series/writers"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/front"
 	"github.com/varve-db/varve/server/part"
@@ -39,6 +40,10 @@ func newWriting(b *base, stored *sampleReads, keeper *gaps.Keeper) *writing {
 	handler := ingest.New(pairs.appender, ingestOptions(b, pairs, newDeltas(b, relabeler, stored, pairs.appender.clock)))
 	handler.ChangedBy = b.labelChangedBy
 	handler.TenantName = func(ctx *fasthttp.RequestCtx) string { return front.ForwardedCaller(ctx).Tenant }
+	handler.SeveralWriters = func(tenant string, s writers.Sighting) {
+		s.At = min(s.At, b.node.options.Now().UnixMilli()) // A sender's wrong clock must not prolong the finding.
+		b.node.falseResets.NoteWriters(tenant, s)
+	}
 	return &writing{to, relabeler, scraper, pairs, handler}
 }
 

@@ -37,6 +37,7 @@ type Decoder struct {
 	metric   *metric
 	deltas   deltaRows
 	replaced replaced
+	watch    watch
 
 	rejected int // data points of the request
 	accepted []accepted
@@ -187,6 +188,7 @@ func (d *Decoder) resourceMetrics(m []byte) error {
 		return malformed("resource metrics", f.err)
 	}
 	d.describeResource()
+	d.watch.beginResource()
 	r.textBytes = len(d.text)
 	for f = (fields{rest: m}); f.next(); {
 		if f.FieldNum == 2 {
@@ -198,6 +200,7 @@ func (d *Decoder) resourceMetrics(m []byte) error {
 	if f.err != nil {
 		return malformed("resource metrics", f.err)
 	}
+	d.findWriters()
 	return d.targetInfo()
 }
 

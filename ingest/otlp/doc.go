@@ -19,8 +19,9 @@
 //
 // Above: ingest. Below: series, ingest/tail, Prometheus's otlptranslator for names and its
 // histogram types.
-// Concurrency: a Decoder belongs to one goroutine at a time; a Deltas is shared.
+// Concurrency: a Decoder belongs to one goroutine at a time; Deltas and Writers are shared.
 // Read decoder.go first, then labels.go, point.go and histogram.go; usual.go is
 // a shorter path for most points of gauges and sums, json.go rewrites JSON as protobuf,
 // deltas.go adds up what came in pieces, and deltarows.go applies it to a batch.
+// writers.go finds series that several processes write.
 package otlp

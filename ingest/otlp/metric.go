@@ -199,6 +199,7 @@ func (d *Decoder) describe() error {
 // points decodes the data points of a metric, which are field 1 of its data.
 func (d *Decoder) points(data []byte, k kind) error {
 	usual := (k == kindGauge || k == kindCounter || k == kindSum) && !d.deltas.metric
+	hasStart := k != kindGauge && k != kindSum && !d.deltas.metric
 	f := fields{rest: data}
 	for {
 		var m []byte
@@ -216,6 +217,9 @@ func (d *Decoder) points(data []byte, k kind) error {
 		row := len(d.dst.Rows)
 		if usual && d.usualNumber(m, k) {
 			d.tellReplaced(row, d.replaced.ofScope)
+			if hasStart && d.watch.candidatesLeft > 0 {
+				d.watch.offer(d.dst, row)
+			}
 			if err := d.describe(); err != nil {
 				return err
 			}
@@ -227,6 +231,9 @@ func (d *Decoder) points(data []byte, k kind) error {
 			return err
 		}
 		d.tellReplaced(row, d.replaced.ofScope+d.replaced.ofPoint)
+		if hasStart && d.watch.candidatesLeft > 0 {
+			d.watch.offer(d.dst, row)
+		}
 		d.count(samples, refused, d.deltas.rows[deltas:])
 	}
 	return f.broken("data points")
