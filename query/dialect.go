@@ -7,9 +7,10 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/varve-db/varve/internal/metricsql"
+	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
-// Translate makes PromQL of a request as a user wrote it. The engine runs nothing else.
+// Translate makes PromQL of a request as a user wrote it, with the functions of package native. The engine runs nothing else.
 // An empty dialect is that of the options. An instant query may have a step too, which MetricsQL uses for missing windows.
 func (e *Engine) Translate(r *Request, dialect string, instantStep time.Duration, now time.Time) error {
 	if r.Step == 0 {
@@ -19,9 +20,13 @@ func (e *Engine) Translate(r *Request, dialect string, instantStep time.Duration
 		}
 	}
 	if cmp.Or(dialect, e.options.Dialect) != metricsql.MetricsQL {
+		if err := native.Refuse(r.Query); err != nil {
+			return &InvalidError{Err: err}
+		}
 		return nil
 	}
 	at := metricsql.Times{Range: r.Step != 0, Start: r.Start, End: r.End, Step: cmp.Or(r.Step, instantStep), Now: now}
+	at.Lookback = cmp.Or(max(r.Lookback, 0), e.options.Lookback)
 	text, err := metricsql.Translate(r.Query, at, e.parse)
 	if err != nil {
 		return &InvalidError{Err: err}

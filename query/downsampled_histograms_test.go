@@ -13,8 +13,8 @@ import (
 	"github.com/varve-db/varve/tsdb"
 )
 
-// native is a series of native histograms that goes on.
-type native struct {
+// nativeSender is a series of native histograms that goes on.
+type nativeSender struct {
 	kind   string
 	r      *rand.Rand
 	counts [8]int64
@@ -36,10 +36,10 @@ var nativeQueries = []string{
 }
 
 // next returns the next histogram, none if there is a float in its place.
-func (n *native) next(at int64) (h *histogram.Histogram) {
+func (n *nativeSender) next(at int64) (h *histogram.Histogram) {
 	half := (at - thinnedFrom) / (day / 2)
 	if n.r.IntN(300) == 0 {
-		*n = native{kind: n.kind, r: n.r} // a restart
+		*n = nativeSender{kind: n.kind, r: n.r} // a restart
 	}
 	if n.r.IntN(500) == 0 {
 		return &histogram.Histogram{Sum: math.Float64frombits(value.StaleNaN)}
@@ -86,7 +86,7 @@ func (n *native) next(at int64) (h *histogram.Histogram) {
 func appendNatives(t testing.TB, db *tsdb.DB) {
 	t.Helper()
 	for i, kind := range nativeKinds {
-		n := native{kind: kind, r: rand.New(rand.NewPCG(9, uint64(i)))}
+		n := nativeSender{kind: kind, r: rand.New(rand.NewPCG(9, uint64(i)))}
 		var batch series.Batch
 		batch.AddSeries(labels.FromStrings("__name__", "native_total", "i", kind))
 		for at := thinnedFrom + int64(i); at < thinnedFrom+downsampledDays*day; at += 6 * 60_000 {

@@ -172,7 +172,7 @@ func TestDownsampledAnswersAsRaw(t *testing.T) {
 			}
 		}
 		batch.AddSeries(labels.FromStrings("__name__", "native_total", "i", "late"))
-		n := native{kind: "integer", r: rand.New(rand.NewPCG(2, 2))}
+		n := nativeSender{kind: "integer", r: rand.New(rand.NewPCG(2, 2))}
 		for _, of := range []int64{0, rawFromDay - 1, rawFromDay, 9} {
 			for at := thinnedFrom + of*day + 22*hour + 1; at < thinnedFrom+(of+1)*day+hour; at += 20 * 60_000 {
 				batch.AddHistogram(series.Histogram{Timestamp: at, Int: n.next(at)})

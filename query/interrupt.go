@@ -7,6 +7,8 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/util/annotations"
+
+	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
 // Prometheus's engine looks at the context once for each series, and a function of one
@@ -51,6 +53,7 @@ func execReference(ctx context.Context, query promql.Query) *promql.Result {
 	var places []*parser.Expr
 	parser.Inspect(statement.Expr, func(node parser.Node, _ []parser.Node) error {
 		if call, ok := node.(*parser.Call); ok && len(call.Args) > 0 {
+			native.Disguise(call)
 			places = append(places, &call.Args[0])
 			contexts.Store(&call.Args[0], ctx)
 		}

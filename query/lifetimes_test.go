@@ -35,7 +35,7 @@ type lifetimes struct {
 	engine  *Engine
 	written int64 // up to when, milliseconds
 	values  [6]float64
-	native  native
+	native  nativeSender
 
 	crashes, windows, dropped int
 }
@@ -69,7 +69,7 @@ func newLifetimes(t *testing.T, seed uint64) *lifetimes {
 		t: t, r: rand.New(rand.NewPCG(seed, 1)), now: time.UnixMilli(thinnedFrom), written: thinnedFrom, files: fault.NewCrashableFS(),
 		engine: New(Options{}),
 	}
-	l.native = native{kind: "integer", r: l.r}
+	l.native = nativeSender{kind: "integer", r: l.r}
 	var err error
 	if l.whole, err = tsdb.Open(t.Context(), memkv.New(memkv.Options{}), l.options()); err != nil {
 		t.Fatal(err)

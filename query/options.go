@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/metricsql/native"
 	"github.com/varve-db/varve/query/plan"
 )
 
@@ -110,7 +111,7 @@ func (o Options) withDefaults() Options {
 }
 
 func (o Options) parser() parser.Parser {
-	return parser.NewParser(parser.Options{
+	return native.NewParser(parser.Options{
 		EnableExperimentalFunctions: !o.NoExperimentalFunctions,
 		EnableBinopFillModifiers:    o.FillModifiers,
 		EnableUnquotedUTF8Names:     o.UnquotedUTF8Names,

@@ -80,7 +80,7 @@ func (f fleet) Columns(mint, maxt int64) (exec.Querier, error) {
 }
 
 // newerFields are those of a request that release 0.5.0 refuses.
-var newerFields = regexp.MustCompile(`"(Part|Text|Matching|Subquery)":`)
+var newerFields = regexp.MustCompile(`"(Part|Text|Matching|Subquery)":|metricsql_`)
 
 type fleetQuerier struct {
 	exec.Querier
@@ -90,7 +90,7 @@ type fleetQuerier struct {
 }
 
 func (q fleetQuerier) Shards() exec.Shards {
-	return exec.Shards{Combine: !q.fleet.older, By: q.fleet.by}
+	return exec.Shards{Combine: !q.fleet.older, LacksDialect: q.fleet.older, By: q.fleet.by}
 }
 
 func (q fleetQuerier) Evaluators(context.Context, int64, int64) (all []Evaluator, _ error) {

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/metricsql/native"
 	"github.com/varve-db/varve/series"
 )
 
@@ -31,7 +32,7 @@ const (
 // if they have read deltas, or if its windows are too short for the samples. It also answers r.CheckDeltas.
 func (e *Engine) explainZeros(ctx context.Context, from storage.Queryable, r Request, result *Result) {
 	if r.CheckDeltas {
-		if expr, err := e.Parse(r.Query); err == nil {
+		if expr, err := e.parse(r.Query); err == nil {
 			if all := gap.Selections(expr, r.Start, r.End, e.options.Lookback); len(all) > 0 && r.explainDeltas(ctx, from, all[0], result) {
 				return
 			}
@@ -91,7 +92,7 @@ func (e *Engine) counterSelections(r Request) (all []gap.Selection) {
 	if decided || !strings.Contains(r.Query, "increase") && !strings.Contains(r.Query, "rate") {
 		return nil
 	}
-	expr, err := e.Parse(r.Query) // The evaluation has changed its own tree.
+	expr, err := e.parse(r.Query) // The evaluation has changed its own tree.
 	if err != nil {
 		return nil
 	}
@@ -101,8 +102,12 @@ func (e *Engine) counterSelections(r Request) (all []gap.Selection) {
 		case *parser.SubqueryExpr:
 			return
 		case *parser.Call:
-			if n.Func.Name == "increase" || n.Func.Name == "rate" {
+			if name := native.Name(n); name == "increase" || name == "rate" {
 				if window, ok := n.Args[0].(*parser.MatrixSelector); ok && window.RangeExpr == nil {
+					if w := native.WindowOf(n); w != nil { // The margins count nothing.
+						window.Range = time.Duration(w.Width) * time.Millisecond
+						window.VectorSelector.(*parser.VectorSelector).OriginalOffset += time.Duration(w.Ahead) * time.Millisecond
+					}
 					all = append(all, gap.Selections(window, r.Start, r.End, 0)...)
 				}
 			}

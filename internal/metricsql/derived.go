@@ -3,7 +3,6 @@ package metricsql
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"strings"
 
 	mql "github.com/VictoriaMetrics/metricsql"
@@ -30,9 +29,6 @@ var definitions = map[string]definition{
 	"sum2_over_time":      {"w", `count_over_time(w) * (stdvar_over_time(w) + avg_over_time(w) ^ 2)`},
 	"zscore_over_time":    {"w", `(last_over_time(w) - avg_over_time(w)) / (stddev_over_time(w) > 0) or 0 * count_over_time(w)`},
 	"rate_over_sum":       {"w", `sum_over_time(w) / SECONDS`},
-	"deriv_fast":          {"w", `delta(w) / SECONDS`},
-	"ideriv":              {"w", `idelta(w) * irate(w) / (idelta(w) > 0 or last_over_time(w) != 0) or idelta(w) / scrape_interval(w)`},
-	"increase_pure":       {"w", `increase(w) + (first_over_time(w) unless BEFORE) or increase(w)`},
 	"decreases_over_time": {"w", `resets(w)`},
 	"increases_over_time": {"w", `changes(w) - resets(w)`},
 	"lag":                 {"w", `time() - SHIFT - tlast_over_time(w)`},
@@ -82,9 +78,6 @@ func (g grid) derive(d definition, a arguments) value {
 		d.body = g.windowWords(rollupOf(w), d.body)
 		bound["m"], bound["t"] = rollupOf(w).Expr, rollupOf(w).At
 	}
-	if a.function == "increase_pure" { // An extrapolation would count the first value again.
-		g.short = math.MaxInt64
-	}
 	return g.lower(substitute(d.body, bound))
 }
 
@@ -99,13 +92,12 @@ func (g grid) windowWords(r *mql.RollupExpr, text string) string {
 	if r.At != nil {
 		at = " @ (t)"
 	}
-	const before = 2 * 3600 * 1000
 	return strings.NewReplacer(
 		"SECONDS", seconds(width).text, "SHIFT", seconds(shift).text,
-		"BEFORE", fmt.Sprintf("(m[%dms%s] offset %dms%s)", max(before, slice), inner, shift+width, at),
+		"BEFORE", fmt.Sprintf("(m[%dms%s] offset %dms%s)", max(newAfter, slice), inner, shift+width, at),
 		"EACH", fmt.Sprintf("[%dms:%dms] offset %dms%s", width, slice, shift, at),
 		"SLICE", fmt.Sprintf("m[%dms%s]", slice, inner),
-		"EARLIER", fmt.Sprintf("(m[%dms%s] offset %dms)", max(before, width), inner, slice),
+		"EARLIER", fmt.Sprintf("(m[%dms%s] offset %dms)", max(newAfter, width), inner, slice),
 	).Replace(text)
 }
 

@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
 	mql "github.com/VictoriaMetrics/metricsql"
 	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
 func unsupported(name string) refusal { return refuse("the function %s is not supported", name) }
@@ -59,9 +62,10 @@ func (g grid) call(name string, args []mql.Expr) value {
 	if d, ok := definitions[name]; ok {
 		return g.derive(d, a)
 	}
+	if f, ok := native.Find(name); ok {
+		return g.window(f, rollupOf(a.only()))
+	}
 	switch name {
-	case "integrate":
-		return g.rollup(name, rollupOf(a.only()), func(window string) string { return "integral(" + window + ", 0)" })
 	case "", "union":
 		return union(g.vectors(args))
 	case "default_rollup":
@@ -75,7 +79,7 @@ func (g grid) call(name string, args []mql.Expr) value {
 		return seconds(g.step)
 	case "time":
 		if g.ahead != 0 {
-			return value{"(time() + " + seconds(g.ahead).text + ")", true, true}
+			return value{text: "(time() + " + seconds(g.ahead).text + ")", isScalar: true, bare: true}
 		}
 	case "now":
 		if g.now.IsZero() {
@@ -114,6 +118,13 @@ func (g grid) call(name string, args []mql.Expr) value {
 	return g.common(a)
 }
 
+var (
+	// makesNaN are the functions that give NaN for ordinary input, such as an idle histogram.
+	makesNaN = []string{"histogram_quantile", "histogram_fraction", "histogram_avg", "ln", "log2", "log10", "sqrt"}
+	// passesNaN are common functions that leave NaN as it is, so that it need not be removed before them.
+	passesNaN = []string{"abs", "ceil", "floor", "round", "clamp", "clamp_min", "clamp_max"}
+)
+
 // common rewrites a function that PromQL has too. It gives each argument the type that PromQL needs.
 func (g grid) common(a arguments) value {
 	f := parser.Functions[cmp.Or(renamed[a.function], a.function)]
@@ -124,6 +135,7 @@ func (g grid) common(a arguments) value {
 		a.need(len(f.ArgTypes))
 	}
 	all, windowAt, bare := make([]string, len(a.all)), -1, f.Name != "absent"
+	mayBeNaN := slices.Contains(makesNaN, f.Name)
 	for i, e := range a.all {
 		switch f.ArgTypes[min(i, len(f.ArgTypes)-1)] {
 		case parser.ValueTypeScalar:
@@ -135,11 +147,14 @@ func (g grid) common(a arguments) value {
 		default:
 			q := g.lower(e)
 			all[i], bare = q.vector(), bare && q.bare
+			if q.mayBeNaN && slices.Contains(passesNaN, f.Name) {
+				all[i], mayBeNaN = q.withNaN(), true
+			}
 		}
 	}
 	if windowAt < 0 {
 		isScalar := f.ReturnType == parser.ValueTypeScalar
-		return value{f.Name + "(" + strings.Join(all, ", ") + ")", isScalar, bare || isScalar}
+		return value{text: f.Name + "(" + strings.Join(all, ", ") + ")", isScalar: isScalar, bare: bare || isScalar, mayBeNaN: mayBeNaN}
 	}
 	return g.rollup(a.function, rollupOf(a.all[windowAt]), func(window string) string {
 		all[windowAt] = window

@@ -1,6 +1,7 @@
 // Package metricsql rewrites VictoriaMetrics's MetricsQL as PromQL text, and explains errors that MetricsQL or Grafana causes.
 //
-// Above: query, and the parsers of rules. Below: nothing. Everything may be called by many goroutines.
+// Above: query, and the parsers of rules. Below: native, for what PromQL cannot express.
+// Everything may be called by many goroutines.
 package metricsql
 
 import (

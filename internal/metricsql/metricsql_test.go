@@ -8,9 +8,11 @@ import (
 	"testing"
 
 	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
-var promQL = parser.NewParser(parser.Options{EnableExperimentalFunctions: true})
+var promQL = native.NewParser(parser.Options{EnableExperimentalFunctions: true})
 
 // advice returns the two forms that the error of a query gives.
 func advice(t *testing.T, query string) (from, to string) {

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	mql "github.com/VictoriaMetrics/metricsql"
+
+	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
 // keptLabel carries the metric name through a function or an operator that drops it.
@@ -55,7 +57,8 @@ func (g grid) callKeepingNames(e *mql.FuncExpr) value {
 	}
 	text, m := carryName("m"), args[i]
 	if mql.IsRollupFunc(function) {
-		if !slices.Contains(anchorable, function) { // The others must see each sample once.
+		f, isNative := native.Find(function)
+		if takesRepeats := isNative && f.Form != native.LastSlope || slices.Contains(anchorable, function); !takesRepeats { // The others must see each sample once.
 			text = carryName("SLICE")
 		}
 		text, m = g.windowWords(rollupOf(m), text+"EACH"), rollupOf(m).Expr

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	mql "github.com/VictoriaMetrics/metricsql"
+
+	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
 // value is PromQL that can be an operand as it is.
@@ -16,6 +18,8 @@ type value struct {
 	isScalar bool
 	// bare says that it has no labels. MetricsQL takes such a series for a number.
 	bare bool
+	// mayBeNaN marks a quotient or a quantile. In MetricsQL, NaN is no value.
+	mayBeNaN bool
 }
 
 func vectorf(format string, args ...any) value { return value{text: fmt.Sprintf(format, args...)} }
@@ -28,10 +32,18 @@ func number(n float64) value {
 	case math.Signbit(n):
 		text = "(" + text + ")"
 	}
-	return value{text, true, true}
+	return value{text: text, isScalar: true, bare: true}
 }
 
+// vector returns v for an operation that would take NaN for a value.
 func (v value) vector() string {
+	if v.mayBeNaN {
+		return native.DropNaN + "(" + v.withNaN() + ")"
+	}
+	return v.withNaN()
+}
+
+func (v value) withNaN() string {
 	if v.isScalar {
 		return "vector(" + v.text + ")"
 	}
@@ -116,6 +128,10 @@ func (g grid) binary(e *mql.BinaryOpExpr) value {
 	if isList && (op == "==" || op == "!=") {
 		return g.among(left, op, list.Args)
 	}
+	// Other comparisons with NaN are false, and so remove it themselves.
+	if (op == "!=" || e.Bool) && !left.isScalar {
+		left.text = left.vector()
+	}
 	if e.Bool {
 		op += " bool"
 	} else if left.isScalar && right.isScalar && mql.IsBinaryOpCmp(op) {
@@ -136,7 +152,12 @@ func (g grid) binary(e *mql.BinaryOpExpr) value {
 	if e.FillRight != nil {
 		op += fmt.Sprintf(" fill_right (%v)", e.FillRight.N)
 	}
-	return value{"(" + left.text + " " + op + " " + right.text + ")", left.isScalar && right.isScalar, bare}
+	divisor, isNumber := e.Right.(*mql.NumberExpr)
+	mayDivideByZero := (e.Op == "/" || e.Op == "%") && (!isNumber || divisor.N == 0)
+	return value{
+		text: "(" + left.text + " " + op + " " + right.text + ")", isScalar: left.isScalar && right.isScalar, bare: bare,
+		mayBeNaN: !mql.IsBinaryOpCmp(e.Op) && (mayDivideByZero || left.mayBeNaN || right.mayBeNaN),
+	}
 }
 
 func joinOf(e *mql.BinaryOpExpr) string {
@@ -159,7 +180,7 @@ func (g grid) among(q value, op string, list []mql.Expr) value {
 
 // fill rewrites `left default right`. It fills each series that has a value at any step. Without any series, right stands alone.
 func (g grid) fill(e mql.Expr, left, right value, on string) value {
-	values := left.vector() + " * 1 >= -Inf" // without names and NaN
+	values := left.withNaN() + " * 1 >= -Inf" // without names and NaN
 	if left.bare && right.bare {
 		return value{text: "(" + values + " or " + right.vector() + ")", bare: true}
 	}

@@ -8,20 +8,17 @@ import (
 	"io"
 	"math"
 	"math/rand/v2"
-	"net"
-	"net/http"
-	"net/url"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/teststorage"
+
+	"github.com/varve-db/varve/internal/metricsql/vmtest"
 )
 
 // constructs equal VictoriaMetrics at each step of each grid, apart from metric names.
@@ -48,6 +45,10 @@ var constructs = []string{
 	`sum2(g)`, `g / geomean(g)`, `share(g - 20)`, `zscore(g) without (i)`, `mad(g) by (a.b)`, `distinct(round(g / 50))`, `count(any(g))`,
 	`quantiles("q", 0.1, 0.9, g)`, `count(sum(g) by (i) limit 2)`, `topk_avg(1, g, "i=rest")`, `label_map(g, "i", "0", "1", "1", "$1")`,
 	`holt_winters(g[1h], 0.5, 0.5)`,
+	`rate(c[5m])`, `increase(c[2h])`, `delta(g[5m])`, `rate(g[75s])`, `irate(g[5m])`,
+	`increase(sum(c)[1h:1m])`, `increase(brief[10m])`, `increase(brief)`, `sum(rate(brief[75s]))`, `rate(brief[15s])`, `rate(brief)`,
+	`irate(brief[1m])`, `delta(brief[4h])`, `integrate(brief[5m])`, `integrate(brief[4h])`,
+	`avg(g * (g > bool 50) / (g > bool 50))`, `sum(g - g) / sum(g - g) or vector(0)`, `count(abs((g > bool 50) / (g > bool 50)) != 2)`,
 	`g @ (end() - 1h)`, `hour(time() + timezone_offset("Australia/Sydney"))`, `sum_over_time(timezone_offset("Europe/Berlin")[400d:1d])`,
 	`label_copy(abs({__name__=~"g|c"}) keep_metric_names, "__name__", "n")`,
 	`label_copy((2 * {__name__=~"g|c"}) keep_metric_names, "__name__", "n")`,
@@ -68,9 +69,8 @@ var subqueries = []string{
 
 // differing are the queries whose difference docs/metrics/DIFFERENCES.md gives.
 var differing = []string{
-	`rate(c[5m])`, `increase(c[5m])`, `increase(c[2h])`, `delta(g[5m])`, `changes(g[5m])`, `integrate(g[1h])`, `deriv(g)`,
-	`increase(meter[1h])`, `increase(meter)`, `increase(meter[3h])`, `rate(meter)`, `sensor`, `avg_over_time(sensor)`, `rate(c[15s])`,
-	`lifetime(g[1h])`, `duration_over_time(g[1h], 1m)`,
+	`changes(g[5m])`, `integrate(g[1h])`, `deriv(g)`, `increase(meter)`, `rate(meter)`, `sensor`, `avg_over_time(sensor)`, `rate(c[15s])`,
+	`lifetime(g[1h])`, `increase(meter[1h])`, `increase(meter[3h])`, `duration_over_time(g[1h], 1m)`,
 }
 
 var (
@@ -112,32 +112,23 @@ func samples(t *testing.T) (storage.Queryable, io.Reader) {
 			}
 		}
 	}
+	// These counters live for 20 minutes, and dip once. Only the last one begins far above its increase.
+	for i, first := range []int{1, 300, 90_000} {
+		for k := range 20 {
+			at, v := origin.UnixMilli()+int64(365+k)*60_000+int64(i)*20_000, first+60*k-61*(k/10)
+			_, err := app.Append(0, labels.FromStrings("__name__", "brief", "i", fmt.Sprint(i)), at, float64(v))
+			must(t, err)
+			fmt.Fprintf(text, "brief{i=\"%d\"} %d %d\n", i, v, at)
+		}
+	}
 	must(t, app.Commit())
 	return db, text
-}
-
-// points are values by labels and time. They have no metric names and no NaN.
-type points map[string]float64
-
-func (p points) add(m model.Metric, at int64, v float64) {
-	if delete(m, "__name__"); !math.IsNaN(v) {
-		p[fmt.Sprint(m, at)] = v
-	}
-}
-
-// digest is the number of points, and a sum that also depends on their labels and times.
-func (p points) digest() [2]float64 {
-	sum := 0.0
-	for key, v := range p {
-		sum += math.Abs(v+1) * float64(1+model.LabelsToSignature(map[string]string{"": key})%9)
-	}
-	return [2]float64{float64(len(p)), sum}
 }
 
 func near(a, b float64) bool { return a == b || math.Abs(a-b) <= 1e-9*max(math.Abs(b), 1) }
 
 // difference is empty if both are equal.
-func difference(got, want points) string {
+func difference(got, want vmtest.Points) string {
 	equal, off, total := 0, 0.0, 0.0
 	for key, w := range want {
 		if v, ok := got[key]; ok {
@@ -153,7 +144,7 @@ func difference(got, want points) string {
 	return fmt.Sprintf("%d points for %d, %d equal, off by %.2f %%", len(got), len(want), equal, 100*off/total)
 }
 
-func evaluate(t *testing.T, db storage.Queryable, query string, at Times) points {
+func evaluate(t *testing.T, db storage.Queryable, query string, at Times) vmtest.Points {
 	text, err := Translate(query, at, promQL.ParseExpr)
 	must(t, err)
 	engine := promql.NewEngine(promql.EngineOpts{
@@ -170,82 +161,7 @@ func evaluate(t *testing.T, db storage.Queryable, query string, at Times) points
 	if err != nil {
 		t.Errorf("%s: %v", query, err)
 	}
-	all := points{}
-	for _, s := range matrix {
-		m := model.Metric{}
-		s.Metric.Range(func(l labels.Label) { m[model.LabelName(l.Name)] = model.LabelValue(l.Value) })
-		for _, p := range s.Floats {
-			all.add(m, p.T, p.F)
-		}
-	}
-	return all
-}
-
-// victoria is the address of a VictoriaMetrics.
-type victoria string
-
-func startVictoria(t *testing.T, program string, text io.Reader) victoria {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	must(t, l.Close())
-	cmd := exec.CommandContext(t.Context(), program, "-httpListenAddr="+l.Addr().String(), "-storageDataPath="+t.TempDir(),
-		"-retentionPeriod=100y", "-search.disableCache", "-memory.allowedBytes=256MB")
-	must(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Wait() }) // The context has killed it.
-	v := victoria("http://" + l.Addr().String())
-	await := func(done func() bool) {
-		for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(100 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatal("VictoriaMetrics is not ready")
-			}
-		}
-	}
-	await(func() bool { return v.post("/api/v1/labels", nil) == nil })
-	must(t, v.post("/api/v1/import/prometheus", text))
-	await(func() bool {
-		return v.post("/internal/force_flush", nil) == nil && len(v.ask(t, "sensor", grids[1])) == 3*41
-	})
-	return v
-}
-
-func (v victoria) post(path string, body io.Reader) error {
-	reply, err := http.Post(string(v)+path, "text/plain", body)
-	if err != nil {
-		return err
-	}
-	return reply.Body.Close()
-}
-
-func (v victoria) ask(t *testing.T, query string, at Times) points {
-	path, form := "query", url.Values{"query": {query}, "time": {fmt.Sprint(at.Start.Unix())}}
-	if at.Range {
-		path = fmt.Sprintf("query_range?start=%d&end=%d&step=%v", at.Start.Unix(), at.End.Unix(), at.Step.Seconds())
-	}
-	reply, err := http.PostForm(string(v)+"/api/v1/"+path, form)
-	must(t, err)
-	defer reply.Body.Close()
-	var answer struct {
-		Error string
-		Data  struct {
-			Result []struct {
-				Metric model.Metric
-				Value  *model.SamplePair
-				Values []*model.SamplePair
-			}
-		}
-	}
-	if must(t, json.NewDecoder(reply.Body).Decode(&answer)); answer.Error != "" {
-		t.Errorf("%s: %s", query, answer.Error)
-	}
-	all := points{}
-	for _, s := range answer.Data.Result {
-		for _, p := range append(s.Values, s.Value) {
-			if p != nil {
-				all.add(s.Metric, int64(p.Timestamp), float64(p.Value))
-			}
-		}
-	}
-	return all
+	return vmtest.PointsOf(matrix)
 }
 
 // eachEqual calls f with the cases that must equal VictoriaMetrics.
@@ -278,14 +194,11 @@ func randomQuery(random *rand.Rand, depth int) string {
 }
 
 func TestAgainstVictoriaMetrics(t *testing.T) {
-	program := os.Getenv("VARVE_VICTORIA_METRICS")
-	if program == "" {
-		t.Skip("VARVE_VICTORIA_METRICS names no program; bench/peers builds one")
-	}
+	v := vmtest.Start(t)
 	db, text := samples(t)
-	v := startVictoria(t, program, text)
-	compare := func(query string, at Times, report func(string, ...any)) points {
-		want := v.ask(t, query, at)
+	v.Import(t, text)
+	compare := func(query string, at Times, report func(string, ...any)) vmtest.Points {
+		want := v.Ask(t, query, at.Start, at.End, at.Step)
 		if d := difference(evaluate(t, db, query, at), want); d != "" {
 			report("%s, step %v: %s", query, at.Step, d)
 		}
@@ -293,7 +206,7 @@ func TestAgainstVictoriaMetrics(t *testing.T) {
 	}
 	digests := map[string][][2]float64{}
 	eachEqual(func(query string, i int) {
-		digests[query] = append(digests[query], compare(query, grids[i], t.Errorf).digest())
+		digests[query] = append(digests[query], compare(query, grids[i], t.Errorf).Digest())
 	})
 	random := rand.New(rand.NewPCG(3, 4))
 	for i := range 400 {
@@ -312,6 +225,7 @@ func TestAgainstVictoriaMetrics(t *testing.T) {
 	}
 }
 
+//test:unraced
 func TestAgainstRecordedAnswers(t *testing.T) {
 	data, err := os.ReadFile(recordedFile)
 	must(t, err)
@@ -322,7 +236,7 @@ func TestAgainstRecordedAnswers(t *testing.T) {
 		if len(digests[query]) <= i {
 			t.Fatalf("%s is not recorded: run TestAgainstVictoriaMetrics with -rewrite", query)
 		}
-		if got, want := evaluate(t, db, query, grids[i]).digest(), digests[query][i]; got[0] != want[0] || !near(got[1], want[1]) {
+		if got, want := evaluate(t, db, query, grids[i]).Digest(), digests[query][i]; got[0] != want[0] || !near(got[1], want[1]) {
 			t.Errorf("%s, step %v: %v, want %v", query, grids[i].Step, got, want)
 		}
 	})

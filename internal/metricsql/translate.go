@@ -9,6 +9,8 @@ import (
 
 	mql "github.com/VictoriaMetrics/metricsql"
 	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
 // The dialects, as the setting and the parameter name them.
@@ -20,7 +22,7 @@ const (
 // defaultStep is the step that VictoriaMetrics and vmalert give to an instant query.
 const defaultStep = 5 * time.Minute
 
-// Parse parses PromQL within the caller's limits.
+// Parse parses PromQL within the caller's limits, with a parser of native.NewParser.
 type Parse = func(text string) (parser.Expr, error)
 
 // Times says when a query is evaluated. The zero value is any instant.
@@ -32,6 +34,8 @@ type Times struct {
 	Step time.Duration
 	// Now is the present. Without it, now() is the time of evaluation.
 	Now time.Time
+	// Lookback lets windows find samples that are more than 5 minutes before them.
+	Lookback time.Duration
 }
 
 // Translate returns the PromQL for a query in MetricsQL. The result has passed parse.
@@ -48,7 +52,7 @@ func Translate(query string, at Times, parse Parse) (string, error) {
 	g := newGrid(at)
 	var text string
 	err := read(query, func(e mql.Expr) { text = g.lower(e).text })
-	needsRewrite := g.differs || isMatrix
+	needsRewrite := g.differs || isMatrix || strings.Contains(text, native.DropNaN+"(")
 	if invalid == nil && (err != nil || !needsRewrite) {
 		return query, nil
 	}
@@ -64,6 +68,9 @@ func Translate(query string, at Times, parse Parse) (string, error) {
 // Parser returns a parser for a dialect. It reads MetricsQL as an instant query. Valid PromQL keeps its meaning.
 func Parser(dialect string, parse Parse) Parse {
 	return func(query string) (parser.Expr, error) {
+		if err := native.Refuse(query); err != nil && dialect != MetricsQL {
+			return nil, err
+		}
 		expr, err := parse(query)
 		if !errors.As(err, new(parser.ParseErrors)) { // It is valid, or beyond a limit.
 			return expr, err
@@ -127,6 +134,8 @@ type rewrite struct {
 	printed int // bytes, of all levels
 	// end is that of the query. Both times may be zero.
 	now, end time.Time
+	isGraph  bool
+	lookback int64 // milliseconds
 }
 
 // grid is the steps at which a subexpression is evaluated. Times are milliseconds.
@@ -137,12 +146,13 @@ type grid struct {
 	back  int64 // from the last step to the query's end
 	phase int64 // from a multiple of step to each step
 	ahead int64 // from the time of evaluation to the step for which it stands
-	short int64 // the longest window that reads the sample before it
+	short int64 // the longest window in which changes, resets and idelta read the sample before it
 }
 
 func newGrid(at Times) grid {
 	g := grid{rewrite: &rewrite{now: at.Now, end: cmp.Or(at.End, at.Start)}, short: max(at.Step, time.Minute).Milliseconds()}
 	g.step = max(cmp.Or(at.Step, defaultStep).Milliseconds(), 1)
+	g.isGraph, g.lookback = at.Range, max(at.Lookback, defaultStep).Milliseconds()
 	if at.Range {
 		length := at.End.UnixMilli() - at.Start.UnixMilli()
 		g.back = length % g.step

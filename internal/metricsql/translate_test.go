@@ -15,14 +15,14 @@ var anHour = Times{Range: true, Start: time.Unix(3607, 0), End: time.Unix(7200, 
 
 func TestPromQLKeepsItsText(t *testing.T) {
 	for _, query := range []string{
-		`sum by (a) (rate(m{b=~"c.*"}[5m])) > -1 # why`, `histogram_count(m)`, `rate(m[1m] smoothed)`, `max_over_time(m[1h:1m])`,
-		`histogram_quantiles(m, "q", 0.5)`, `absent(m{a="b"})`,
+		`sum by (a) (deriv(m{b=~"c.*"}[5m])) > -1 # why`, `histogram_count(m)`, `rate(m[1m] smoothed)`, `max_over_time(m[1h:1m])`,
+		`histogram_quantiles(m, "q", 0.5)`, `absent(m{a="b"})`, `abs(a / b) > 1`, `sum(a / 2)`, `metricsql_rate(m[10m], 60, 0, 300, 0)`,
 	} {
 		if got, err := Translate(query, anHour, promQL.ParseExpr); got != query {
 			t.Errorf("%s: %s, %v", query, got, err)
 		}
 	}
-	for rule, want := range map[string]string{`increase(m[1m])`: `increase(m[1m])`, `increase(m)`: `increase(m[5m] anchored)`} {
+	for rule, want := range map[string]string{`increase(m[1m])`: `increase(m[1m])`, `increase(m)`: `metricsql_increase(m[10m], 300, 0, 300, 0)`} {
 		if got, err := Parser(MetricsQL, promQL.ParseExpr)(rule); err != nil || got.String() != want {
 			t.Errorf("the rule %s: %v, %v", rule, got, err)
 		}

@@ -121,10 +121,8 @@ func (g grid) newest(r *mql.RollupExpr) value {
 	return union(all)
 }
 
-var (
-	anchorable = []string{"rate", "increase", "delta", "changes", "resets"}
-	pairwise   = []string{"irate", "idelta"}
-)
+// anchorable are the functions for which PromQL can read the sample before a window.
+var anchorable = []string{"changes", "resets"}
 
 // rollup rewrites the function name over a window. apply prints the call for a range of PromQL.
 func (g grid) rollup(name string, r *mql.RollupExpr, apply func(window string) string) value {
@@ -137,17 +135,9 @@ func (g grid) rollup(name string, r *mql.RollupExpr, apply func(window string) s
 	for i, m := range all {
 		plain, wide := m+"["+durationText(width)+"]", m+"["+durationText(width+max(g.step, defaultStep.Milliseconds()))+"]"
 		switch {
-		case short && name == "rate" && r.At == nil:
-			// An anchored rate divides by the window, which is wrong by far if the samples are further apart than that.
-			all[i] = fmt.Sprintf("increase(%[1]s anchored%[2]s) / (timestamp(%[3]s%[2]s) - timestamp(%[3]s%[4]s)) or rate(%[1]s%[2]s)",
-				plain, when, m, g.modifiers(r, width))
-			if r.Window == nil {
-				all[i] += " or irate(" + wide + when + ") and " + m + when
-			}
-			all[i], g.differs = "("+all[i]+")", true
 		case short && slices.Contains(anchorable, name):
 			all[i], g.differs = apply(plain+" anchored"+when), true
-		case short && slices.Contains(pairwise, name), r.Window == nil && name == "deriv":
+		case short && name == "idelta", r.Window == nil && name == "deriv":
 			all[i], g.differs = "("+apply(plain+when)+" or "+apply(wide+when)+" and "+m+when+")", true
 		default:
 			all[i] = apply(plain + when)
@@ -157,32 +147,27 @@ func (g grid) rollup(name string, r *mql.RollupExpr, apply func(window string) s
 	return union(all)
 }
 
-func (g grid) subquery(name string, r *mql.RollupExpr, width int64, apply func(string) string) value {
+// inner returns the grid of a subquery whose windows have a width.
+func (g grid) inner(r *mql.RollupExpr, width int64) grid {
 	in := grid{rewrite: g.rewrite, step: cmp.Or(g.duration(r.Step), g.step), back: g.back + g.duration(r.Offset) - g.ahead}
 	in.short = max(in.step, time.Minute.Milliseconds())
+	in.span = g.span + width + in.step + defaultStep.Milliseconds() // VictoriaMetrics begins a subquery that early.
+	return in
+}
+
+func (g grid) subquery(name string, r *mql.RollupExpr, width int64, apply func(string) string) value {
+	step := cmp.Or(g.duration(r.Step), g.step)
 	g.differs = g.differs || r.Step == nil
 	if r.Window == nil {
-		width = max(width, in.step)
+		width = max(width, step)
 	}
-	read, factor, when := width, 1.0, g.modifiers(r, 0)
 	bareDeriv := name == "deriv" && r.Window == nil
-	if slices.Contains(anchorable, name) || slices.Contains(pairwise, name) || bareDeriv {
-		read, g.differs = max(width, in.step)+in.step, true // with the point before the window
+	if slices.Contains(anchorable, name) || name == "idelta" || bareDeriv {
+		width, g.differs = max(width, step)+step, true // with the point before the window
 	}
-	switch name {
-	case "increase", "delta":
-		factor = float64(width) / float64(read)
-	case "integrate": // Each point holds until the next one.
-		apply = func(window string) string { return "sum_over_time(" + window + ")" }
-		factor, when = float64(in.step)/1000, g.modifiers(r, in.step)
-	}
-	in.span = g.span + read + in.step + defaultStep.Milliseconds() // VictoriaMetrics begins a subquery that early.
-	q := in.lower(r.Expr)
-	text := apply(fmt.Sprintf("(%s)[%s:%s]%s", q.vector(), durationText(read), durationText(in.step), when))
-	if factor != 1 {
-		text = "(" + text + " * " + number(factor).text + ")"
-	}
-	return value{text: text, bare: q.bare}
+	q := g.inner(r, width).lower(r.Expr)
+	text := fmt.Sprintf("(%s)[%s:%s]%s", q.vector(), durationText(width), durationText(step), g.modifiers(r, 0))
+	return value{text: apply(text), bare: q.bare}
 }
 
 // atSteps rewrites e for a subquery. PromQL evaluates that at multiples of the step, so selectors look ahead to the grid's own steps.
@@ -190,7 +175,7 @@ func (g grid) atSteps(e mql.Expr) string {
 	g.ahead += g.phase
 	g.back += g.phase
 	g.phase = 0
-	return g.lower(e).vector()
+	return g.lower(e).withNaN()
 }
 
 // begun is the condition that leaves out the times before the grid.
@@ -215,7 +200,7 @@ const noNaN = " >= -Inf"
 func (g grid) overall(f string, e mql.Expr) string {
 	switch {
 	case g.span == 0 && f == "present":
-		return "(" + g.lower(e).vector() + " ^ 0)"
+		return "(" + g.lower(e).withNaN() + " ^ 0)"
 	case g.span == 0 && (f == "stddev" || f == "stdvar"):
 		return "(abs(" + g.lower(e).vector() + noNaN + ") * 0)"
 	case g.span == 0:

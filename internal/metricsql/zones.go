@@ -35,5 +35,5 @@ func (g grid) zoneOffset(name string) value {
 		}
 		at = next
 	}
-	return value{"(" + text + ")", true, true}
+	return value{text: "(" + text + ")", isScalar: true, bare: true}
 }

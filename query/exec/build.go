@@ -225,7 +225,11 @@ func (b *builder) call(n *plan.Node, e *parser.Call, grid Grid) (Operator, error
 	if ranged == nil {
 		return newCall(b.query, e, grid, args)
 	}
-	op, err := b.overRange(rangeCall{e, grid, args}, ranged.Unwrap())
+	c, err := newRangeCall(e, grid, args)
+	if err != nil {
+		return nil, err
+	}
+	op, err := b.overRange(c, ranged.Unwrap())
 	if err != nil {
 		return nil, err
 	}

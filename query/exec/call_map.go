@@ -9,6 +9,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
 // mapper replaces the points of a row by what a function makes of them. args are
@@ -88,6 +90,8 @@ var mappings = map[string]mapper{
 	"clamp":     func(row *Row, _ Grid, args [][]float64) { mapClamp(row, args[0], args[1]) },
 	"clamp_min": func(row *Row, _ Grid, args [][]float64) { mapClamp(row, args[0], nil) },
 	"clamp_max": func(row *Row, _ Grid, args [][]float64) { mapClamp(row, nil, args[0]) },
+
+	native.DropNaN: mapDropNaN,
 
 	"timestamp":       mapTimestamp,
 	"start_timestamp": mapNothing, // only samples of selectors have one

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/varve-db/varve/internal/metricsql/native"
 	"github.com/varve-db/varve/query/plan"
 )
 
@@ -16,6 +17,8 @@ import (
 type Shards struct {
 	// Combine says that all of them take a Part. Others compute only chains, and neither means nor sums of histograms.
 	Combine bool
+	// LacksDialect says that one of them does not know the functions of package native.
+	LacksDialect bool
 	// By are the labels of the tenant's layout. Series that have them all, with equal values, share an evaluator.
 	By []string
 
@@ -163,6 +166,9 @@ func (s Shards) obstacle(n *plan.Node) string {
 }
 
 func (s Shards) callObstacle(e *parser.Call) string {
+	if s.LacksDialect && native.Is(e) {
+		return "a shard runs an older release"
+	}
 	switch e.Func.Name {
 	case "absent_over_time", "start_timestamp":
 	case "histogram_quantile", "histogram_fraction":

@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/varve-db/varve/chunks"
+	"github.com/varve-db/varve/internal/metricsql/native"
 	"github.com/varve-db/varve/query/exec/window"
 )
 
@@ -37,6 +38,8 @@ type rangeFunction struct {
 	grid  Grid
 	first int             // the number that step 0 has in the whole grid
 	fast  window.Function // nil if there is none
+	// dialect is nil unless it is MetricsQL's window function, whose margins span includes.
+	dialect *native.Window
 
 	rescans bool                   // fast may take as long as all windows are
 	ctx     context.Context        // of the run
@@ -78,6 +81,10 @@ type rangeScratch struct {
 		starts []int64
 	}
 
+	// windows and windowsAlike are bounds and alike without the margins of the dialect.
+	windows      window.Bounds
+	windowsAlike uint64
+
 	falselyReset string // the metric whose false resets were noted last
 }
 
@@ -85,15 +92,16 @@ type rangeScratch struct {
 // operators of its arguments, nil for the range vector.
 type rangeCall struct {
 	*parser.Call
-	grid Grid
-	args []Operator
+	grid    Grid
+	args    []Operator
+	dialect *native.Window
 }
 
 // newRangeFunction prepares a call, whose range vector comes from selector vs with
 // windows of span.
 func newRangeFunction(q *Query, c rangeCall, vs *parser.VectorSelector, span time.Duration) *rangeFunction {
 	call, grid, args := c.Call, c.grid, c.args
-	f := &rangeFunction{query: q, call: call, grid: grid, span: span.Milliseconds()}
+	f := &rangeFunction{query: q, call: call, grid: grid, span: span.Milliseconds(), dialect: c.dialect}
 	f.vs = modifiedSelector(vs, grid)
 	f.seen = slices.Clone(call.Args)
 	for i, arg := range args {
@@ -105,7 +113,7 @@ func newRangeFunction(q *Query, c rangeCall, vs *parser.VectorSelector, span tim
 	}
 	// Prometheus's functions look at what a range and an offset have below a millisecond.
 	whole := span%time.Millisecond == 0 && vs.OriginalOffset%time.Millisecond == 0
-	if whole && !vs.Anchored && !vs.Smoothed {
+	if whole && !vs.Anchored && !vs.Smoothed && f.dialect == nil {
 		f.fast, f.rescans = window.Find(call.Func.Name), window.Rescans(call.Func.Name)
 	}
 	return f
@@ -251,6 +259,10 @@ func (f *rangeFunction) locate(b *window.Bounds, s *window.Samples, own stretch)
 
 // row evaluates the function over s, at the steps that may see a sample.
 func (f *rangeFunction) row(w *Worker, sc *rangeScratch, i int, s *samples, row *Row) error {
+	onlyFloats := len(s.histograms) == 0 && (len(s.starts) == 0 || !f.usesStarts())
+	if f.dialect != nil && onlyFloats {
+		return f.dialectRow(w, sc, i, s, row)
+	}
 	own := f.looks().reachOfFloats(&s.Samples)
 	if n := len(s.histograms); n > 0 {
 		own = own.hull(f.looks().touching(s.histograms[0].T, s.histograms[n-1].T))
@@ -263,7 +275,7 @@ func (f *rangeFunction) row(w *Worker, sc *rangeScratch, i int, s *samples, row 
 		f.locate(&sc.bounds, &s.Samples, own)
 		sc.alike = s.alike
 	}
-	if len(s.histograms) == 0 && f.fast != nil && !(len(s.starts) > 0 && f.usesStarts()) {
+	if onlyFloats && f.fast != nil {
 		dst := w.Floats(own.steps())
 		fast, err := f.fastRow(sc, dst, s.Samples)
 		if err != nil {
@@ -351,6 +363,9 @@ func (f *rangeFunction) slowRow(sc *rangeScratch, i int, s *samples, row *Row) e
 	f.locate(&sc.hBounds, &window.Samples{Times: sc.hTimes}, row.stretch())
 	withStarts, looked := f.usesStarts(), int64(0)
 	slow := promql.FunctionCalls[f.call.Func.Name]
+	if f.dialect != nil {
+		slow = f.dialect.Call
+	}
 	sc.helper.StartTimestamps = nil
 	sc.matrix[0].Metric = f.series[i].Labels
 	for at := range row.Floats {

@@ -8,6 +8,8 @@ import (
 // sieve returns what tells at which values the function looks; nil if that may be all.
 func (s *overSelector) sieve() func(times *chunks.Columns) column.Sieve {
 	switch {
+	case s.dialect != nil && s.dialect.NeedsFalls() && !s.usesStarts():
+		return s.dialectEndsOf
 	case s.looksAtEnds():
 		return s.endsOf
 	case s.looksAtSums():

@@ -23,6 +23,8 @@ type windowed struct {
 	reader perWorker[WindowReader]
 	first  int // the number that step 0 has in the whole selector
 
+	before, ahead int64 // the margins of MetricsQL's window function
+
 	bounds, ofHistograms perWorker[*window.Bounds]
 }
 
@@ -88,12 +90,17 @@ func (p *windowed) read(w *Worker, i int) (*aggregates.Windows, error) {
 	return rows, nil
 }
 
+// reference returns the time at which step 0 looks, and the distance of the steps.
+func (p *windowed) reference() (start, step int64) {
+	start, step = (&selection{vs: p.vs, grid: p.Grid(), span: p.of.Span}).reference()
+	return start - p.ahead, step
+}
+
 // reach returns the steps that may see one of the windows, if they look back so far.
 func (p *windowed) reach(rows *aggregates.Windows, back int64) (own stretch) {
-	s := selection{vs: p.vs, grid: p.Grid(), span: p.of.Span}
 	// A step is answered as of a time less than a window before it.
 	all := looks{n: p.of.Grid.Count(), span: back + p.of.Width}
-	all.start, all.step = s.reference()
+	all.start, all.step = p.reference()
 	if n := rows.Len(); n > 0 {
 		own = all.touching(rows.End[0], rows.End[n-1])
 	}
@@ -109,8 +116,8 @@ func (p *windowed) locate(of **window.Bounds, ends []int64, back int64, row *Row
 	if *of == nil {
 		*of = freeBounds.Get().(*window.Bounds)
 	}
-	b, s := *of, selection{vs: p.vs, grid: p.Grid(), span: p.of.Span}
-	b.Start, b.Step = s.reference()
+	b := *of
+	b.Start, b.Step = p.reference()
 	b.Start = b.Ref(row.First)
 	b.First = row.First
 	b.Range, b.Width = back, p.of.Width
@@ -172,6 +179,10 @@ func newOverWindows(p *windowed, c rangeCall, span time.Duration) *overWindows {
 	f.first, f.counted, f.argument = p.first, true, c.Args[0].PositionRange()
 	over := &overWindows{windowed: p, function: f}
 	over.rollup, p.part = window.FindRollup(c.Func.Name)
+	if d := c.dialect; d != nil {
+		over.rollup, p.part = window.DialectRollup(d)
+		p.before, f.span, p.ahead = d.Before, d.Width, d.Ahead
+	}
 	return over
 }
 
@@ -187,7 +198,7 @@ func (s *overWindows) fill(w *Worker, i int, row *Row) error {
 		return err
 	}
 	rows := window.Counted(s.counted.of(w), all)
-	own := s.reach(all, s.of.Span)
+	own := s.reach(all, s.of.Span+s.before)
 	if rows.Len()+len(all.Histograms) == 0 || own.empty() {
 		return nil
 	}
@@ -196,7 +207,7 @@ func (s *overWindows) fill(w *Worker, i int, row *Row) error {
 	sc := s.function.scratchOf(w)
 	s.rollup(row.Floats, rows, b, &sc.scratch)
 	s.function.countWindows(w, b)
-	if len(all.Histograms) > 0 {
+	if d := s.function.dialect; len(all.Histograms) > 0 && (d == nil || d.PromQL != "") {
 		s.fillHistograms(w, i, all.Histograms, rows, row)
 	}
 	s.scale(row)
@@ -211,7 +222,7 @@ func (s *overWindows) scale(row *Row) {
 		return
 	}
 	switch s.function.call.Func.Name {
-	case "sum_over_time", "count_over_time", "increase", "delta":
+	case "sum_over_time", "count_over_time", "increase", "delta", "increase_pure", "integrate":
 		by := float64(s.function.span) / float64(s.of.Span)
 		for i, v := range row.Floats {
 			if !IsAbsent(v) {

@@ -16,10 +16,18 @@ type withEnds struct {
 	query      *Query
 	middle     WindowSelection
 	mint, maxt int64 // between which the windows of the middle end
-	ends       [2]rangeEnd
+	ends       [endsCount]rangeEnd
 	series     []Series
-	places     [][]int32 // of a series in head, tail and middle
+	places     [][]int32 // of a series in each end, and then in the middle
 }
+
+// The ends of a range.
+const (
+	marginEnd = iota // before the head, for MetricsQL's window function
+	headEnd
+	tailEnd
+	endsCount
+)
 
 // rangeEnd is the samples of a part of one window.
 type rangeEnd struct {
@@ -30,11 +38,15 @@ type rangeEnd struct {
 // selectEnds adds the ends of the range to the windows that p has selected.
 func (p *windowed) selectEnds(ctx context.Context) (_ WindowSelection, err error) {
 	of := &p.of
-	s := &withEnds{query: p.query, middle: p.set, mint: of.Mint, maxt: of.Maxt, ends: [2]rangeEnd{
-		{mint: of.Mint - of.Head, maxt: of.Mint - 1},
-		{mint: of.Maxt + 1, maxt: of.Maxt + of.Tail},
+	s := &withEnds{query: p.query, middle: p.set, mint: of.Mint, maxt: of.Maxt, ends: [endsCount]rangeEnd{
+		marginEnd: {mint: of.Mint - of.Head, maxt: of.Mint - of.Head - 1},
+		headEnd:   {mint: of.Mint - of.Head, maxt: of.Mint - 1},
+		tailEnd:   {mint: of.Maxt + 1, maxt: of.Maxt + of.Tail},
 	}}
-	inputs := [][]Series{nil, nil, seriesIn(p.set)}
+	if of.Head > 0 { // Otherwise the middle has the margin.
+		s.ends[marginEnd].mint -= p.before
+	}
+	inputs := [][]Series{endsCount: seriesIn(p.set)}
 	for k := range s.ends {
 		e := &s.ends[k]
 		if e.mint > e.maxt {
@@ -70,7 +82,7 @@ func (s *withEnds) Reader() WindowReader {
 type endsReader struct {
 	set    *withEnds
 	middle WindowReader
-	ends   [2]Reader
+	ends   [endsCount]Reader
 	*endsMemory
 }
 
@@ -86,11 +98,13 @@ const endsMemoryMax = 1 << 16
 func (r *endsReader) Read(ctx context.Context, i int) (*aggregates.Windows, error) {
 	places := r.set.places[i]
 	r.all.Reset()
-	if err := r.addEnd(ctx, 0, places[0]); err != nil {
-		return nil, err
+	for k := range tailEnd {
+		if err := r.addEnd(ctx, k, places[k]); err != nil {
+			return nil, err
+		}
 	}
-	if places[2] >= 0 {
-		middle, err := r.middle.Read(ctx, int(places[2]))
+	if places[endsCount] >= 0 {
+		middle, err := r.middle.Read(ctx, int(places[endsCount]))
 		if err != nil {
 			return nil, err
 		}
@@ -99,7 +113,7 @@ func (r *endsReader) Read(ctx context.Context, i int) (*aggregates.Windows, erro
 		middle.SettleHistograms(0, r.set.mint, r.set.maxt)
 		r.all.Join(middle)
 	}
-	return &r.all, r.addEnd(ctx, 1, places[1])
+	return &r.all, r.addEnd(ctx, tailEnd, places[tailEnd])
 }
 
 // addEnd adds the samples that a series has in end k, as one window.
@@ -113,15 +127,15 @@ func (r *endsReader) addEnd(ctx context.Context, k int, place int32) error {
 	}
 	r.set.query.progress.decoded.Add(int64(len(samples.Times) + len(samples.Histograms)))
 	r.end.Reset()
-	// Every width divides a day, so these are one window.
+	// Every width divides a day, so a head or a tail is one window.
 	if err := r.end.AppendColumns(samples, (24 * time.Hour).Milliseconds()); err != nil {
 		return err
 	}
 	for i := range r.end.End {
-		r.end.End[i] = r.set.ends[k].maxt
+		r.end.End[i] = min(r.end.End[i], r.set.ends[k].maxt)
 	}
 	for i := range r.end.Histograms {
-		r.end.Histograms[i].End = r.set.ends[k].maxt
+		r.end.Histograms[i].End = min(r.end.Histograms[i].End, r.set.ends[k].maxt)
 	}
 	r.all.Join(&r.end)
 	return nil

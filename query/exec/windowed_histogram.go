@@ -132,7 +132,7 @@ func (o *overHistograms) added() (h *histogram.FloatHistogram) {
 			h.Div(n)
 		}
 	default:
-		h, err = o.bounds.HistogramIncrease(o.rows, o.step, name != "delta", name == "rate")
+		h, err = o.bounds.HistogramIncrease(o.rows, o.step, name != "delta", name == "rate" || name == "irate")
 		if h != nil {
 			o.noteKind(name)
 		}

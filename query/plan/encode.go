@@ -9,6 +9,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/promql/parser/posrange"
+
+	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
 // ErrCorrupt says that an Encoded is no plan.
@@ -163,8 +165,8 @@ func (e *Encoded) expression(args parser.Expressions) parser.Expr {
 		return &parser.AggregateExpr{Op: op, Expr: args[0], Grouping: e.Grouping, Without: e.Flag, PosRange: at}
 	case e.Kind == KindAggregate && len(args) == 2 && op.IsAggregatorWithParam():
 		return &parser.AggregateExpr{Op: op, Expr: args[0], Param: args[1], Grouping: e.Grouping, Without: e.Flag, PosRange: at}
-	case e.Kind == KindCall && parser.Functions[e.Name] != nil:
-		return &parser.Call{Func: parser.Functions[e.Name], Args: args, PosRange: at}
+	case e.Kind == KindCall && native.Signature(e.Name) != nil:
+		return &parser.Call{Func: native.Signature(e.Name), Args: args, PosRange: at}
 	}
 	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/schema"
+
+	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
 // agreesOn reports whether two series that a vector matching pairs agree on a label.
@@ -21,7 +23,7 @@ func keepsLabels(e *parser.Call) bool {
 		"sinh", "cosh", "tanh", "asinh", "acosh", "atanh", "rad", "deg", "round", "clamp", "clamp_min", "clamp_max",
 		"timestamp", "start_timestamp", "histogram_count", "histogram_sum", "histogram_avg", "histogram_stddev", "histogram_stdvar",
 		"days_in_month", "day_of_month", "day_of_week", "day_of_year", "hour", "minute", "month", "year",
-		"sort", "sort_desc", "sort_by_label", "sort_by_label_desc":
+		"sort", "sort_desc", "sort_by_label", "sort_by_label_desc", native.DropNaN:
 		return len(e.Args) > 0
 	case "absent_over_time":
 		return false

@@ -31,10 +31,13 @@ func (p *Piece) Resolution() string { return widthText(p.Width) }
 const piecesMax = 8
 
 // allows reports whether the request lets windows of a width stand for samples.
-func (d *reading) allows(width int64) bool { return Coarsest(width) <= d.coarsest }
+func (d *reading) allows(width int64) bool { return Coarsest(width) <= d.coarsest && !d.estimated }
 
 // tooWide says that windows are read which the request does not allow.
 func (d *reading) tooWide(width int64) string {
+	if d.estimated {
+		return fmt.Sprintf("%s is estimated from windows of %s", d.what, widthText(width))
+	}
 	return fmt.Sprintf("%s is computed from windows of %s, although max_source_resolution is %s", d.what, widthText(width), d.coarsest)
 }
 
@@ -72,7 +75,7 @@ func (d *reading) runs(steps int) []Piece {
 	var out []Piece
 	for i := range steps {
 		at, looks := grid.At(i), d.start+int64(i)*d.step
-		width, mint := int64(0), looks-d.back+1
+		width, mint := int64(0), looks-d.back-d.margin+1
 		for _, c := range within(d.parts, mint, looks) {
 			width = max(width, d.width(c, mint))
 		}
@@ -116,6 +119,11 @@ func (d *reading) fill(p *Piece) {
 	}
 	p.Span = ceil(d.span, p.Width)
 	p.Mint, p.Maxt = floor(first, p.Width)-ceil(d.back, p.Width)+1, floor(d.looks(p.Grid.Last()), p.Width)
+	if d.margin > 0 {
+		// The earlier sample makes one window enough, so Grafana's step plus 15 s need not take one more.
+		p.Span = max(floor(d.span+p.Width/2, p.Width), p.Width)
+		p.Mint -= ceil(d.margin, p.Width)
+	}
 	for _, c := range within(d.parts, p.Mint, p.Maxt) {
 		if w := d.width(c, p.Mint); w > 0 {
 			p.From = addSource(p.From, Source{c.Min, c.Max, w})

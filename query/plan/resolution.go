@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
 // Resolution says which samples a selector reads, by the widths of the windows.
@@ -30,7 +32,7 @@ var answerable = map[string]bool{
 func resolution(t *Tree) []string {
 	r := &resolver{tree: t, warned: map[warning][]Source{}}
 	r.samplesOnly = t.Root.Unwrap().Kind == KindSubquery
-	r.visit(t.Root, "")
+	r.visit(t.Root, nil)
 	t.Infos, t.Warnings = r.infos(), r.warnings()
 	return slices.Concat(t.Infos, t.Warnings)
 }
@@ -49,7 +51,7 @@ type warning struct{ before, after string }
 
 // visit resolves the selectors below n. function is the one that a range vector, or
 // a selector whose timestamps are asked for, is an argument of.
-func (r *resolver) visit(n *Node, function string) {
+func (r *resolver) visit(n *Node, function *parser.Call) {
 	if n.Kind == KindCall && n.Selector != nil && !r.samplesOnly {
 		r.samplesOnly = true
 		defer func() { r.samplesOnly = false }()
@@ -58,13 +60,13 @@ func (r *resolver) visit(n *Node, function string) {
 		r.resolve(n, function)
 	}
 	for _, child := range n.Children {
-		inner := ""
+		var inner *parser.Call
 		switch e := n.Expr.(type) {
 		case *parser.ParenExpr, *parser.StepInvariantExpr:
 			inner = function
 		case *parser.Call:
 			if child.Expr.Type() == parser.ValueTypeMatrix || OfTimestamps(e) != nil {
-				inner = e.Func.Name
+				inner = e
 			}
 		}
 		r.visit(child, inner)
@@ -82,9 +84,12 @@ type reading struct {
 	step     int64
 	coarsest Coarsest
 	parts    []Coverage // ascending; what lies between is raw
+
+	margin    int64 // how far before its range MetricsQL's window function looks for a sample
+	estimated bool  // windows only approximate it, so it reads them where samples are gone
 }
 
-func (r *resolver) resolve(n *Node, function string) {
+func (r *resolver) resolve(n *Node, function *parser.Call) {
 	s := n.Selector
 	s.Resolution = Raw
 	all := r.tree.options.Coverage
@@ -138,6 +143,7 @@ func (r *resolver) pieces(d *reading) (pieces []Piece) {
 	}
 	if alone {
 		r.judgeStep(d, &last)
+		d.addMargin(&last)
 		pieces = append(pieces, last)
 	}
 	if !slices.ContainsFunc(pieces, func(p Piece) bool { return p.Width > 0 }) {
@@ -222,7 +228,12 @@ func resolutionOf(pieces []Piece) Resolution {
 }
 
 // reading returns what there is to know about a selector.
-func (r *resolver) reading(n *Node, function string, parts []Coverage) *reading {
+func (r *resolver) reading(n *Node, call *parser.Call, parts []Coverage) *reading {
+	var function string
+	var dialect *native.Window
+	if call != nil {
+		function, dialect = native.Name(call), native.WindowOf(call)
+	}
 	o, vs := &r.tree.options, n.Selector.Vector
 	d := &reading{
 		node: n, what: function, parts: parts, coarsest: o.Coarsest, back: o.Lookback,
@@ -235,11 +246,16 @@ func (r *resolver) reading(n *Node, function string, parts []Coverage) *reading 
 		d.span = m.Range.Milliseconds()
 		d.back = d.span
 	}
+	if dialect != nil {
+		d.start -= dialect.Ahead
+		d.span, d.back, d.margin = dialect.Width, dialect.Width, dialect.Before
+		d.estimated = dialect.Form == native.LastSlope || dialect.Form == native.Area
+	}
 	if d.what == "" {
 		d.what = vs.String()
 	}
-	counter := function == "rate" || function == "increase"
-	d.able = n.Executor == Columnar && !r.samplesOnly && (answerable[function] || function == "" && d.span == 0) &&
+	counter := function == "rate" || function == "increase" || function == "irate"
+	d.able = n.Executor == Columnar && !r.samplesOnly && (answerable[function] || dialect != nil || function == "" && d.span == 0) &&
 		!vs.Anchored && !vs.Smoothed && !(counter && o.StartTimestamps) &&
 		!(vs.Timestamp != nil && (n.Grid.Count() > 1 || function == "timestamp"))
 	return d

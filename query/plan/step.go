@@ -34,6 +34,9 @@ func (d *reading) alone(i int) Piece {
 		}
 	}
 	if p.Width == 0 {
+		p.Width = d.marginWidth(from)
+	}
+	if p.Width == 0 {
 		return p
 	}
 	p.Maxt = floor(to, p.widthAt(to))
@@ -49,6 +52,33 @@ func (d *reading) alone(i int) Piece {
 		p.Span = to - from
 	}
 	return p
+}
+
+// marginWidth returns that of the windows which have the margin of a range that begins at from.
+// It is 0 if samples have it, or if the range does not begin with a whole window.
+func (d *reading) marginWidth(from int64) int64 {
+	for _, c := range within(d.parts, from-d.margin+1, from) {
+		onlyWindows := d.margin > 0 && !c.hasSamples(from-d.margin+1) && len(c.Widths) > 0
+		if onlyWindows && !d.estimated && from%c.Widths[0] == 0 {
+			return c.Widths[0]
+		}
+	}
+	return 0
+}
+
+// addMargin has a single step read the windows before its range. One that has a head reads samples there.
+func (d *reading) addMargin(p *Piece) {
+	if d.margin == 0 || p.Width == 0 || p.Head > 0 {
+		return
+	}
+	opens := p.Mint - 1
+	p.Mint = floor(opens-d.margin, p.Width) + 1
+	for _, c := range within(d.parts, p.Mint, opens) {
+		isRead := slices.ContainsFunc(p.From, func(s Source) bool { return s.Min <= c.Max && s.Max >= c.Min })
+		if !isRead && !c.hasSamples(p.Mint) && len(c.Widths) > 0 {
+			p.From = addSource(p.From, Source{c.Min, c.Max, c.Widths[0]})
+		}
+	}
 }
 
 // widthAlone returns that of the windows which the range (from, to] reads of a part, 0 for

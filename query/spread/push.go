@@ -51,7 +51,8 @@ func (q *Querier) EvaluatesFilters() bool {
 // Shards implements query.Sharded. An evaluator has whole slots, also while they move, so the layout holds for it.
 func (q *Querier) Shards() exec.Shards {
 	older := slices.ContainsFunc(q.views.all(), func(h *handle) bool { return h.err == nil && !h.opened.Combines })
-	return exec.Shards{Combine: !older, By: q.views.Map.Layout(q.views.Tenant).By}
+	lacksDialect := slices.ContainsFunc(q.views.all(), func(h *handle) bool { return h.err == nil && !h.opened.Dialect })
+	return exec.Shards{Combine: !older, LacksDialect: lacksDialect, By: q.views.Map.Layout(q.views.Tenant).By}
 }
 
 func (v *Views) push(ctx context.Context, p *pushed, receive func([]byte) error) error {
