@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/metricsql/native"
 	"github.com/varve-db/varve/rules/definition"
 )
 
@@ -160,7 +161,7 @@ func (c *chains) connect(l *link) {
 	}
 	parse := l.plan.settings.Parser.Expression
 	if parse == nil {
-		parse = parser.NewParser(parser.Options{EnableExperimentalFunctions: true}).ParseExpr
+		parse = native.NewParser(parser.Options{EnableExperimentalFunctions: true}).ParseExpr
 	}
 	var err error
 	if l.expr, err = parse(l.plan.definition.Inputs[l.index].Query); err != nil {

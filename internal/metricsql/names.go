@@ -58,7 +58,8 @@ func (g grid) callKeepingNames(e *mql.FuncExpr) value {
 	text, m := carryName("m"), args[i]
 	if mql.IsRollupFunc(function) {
 		f, isNative := native.Find(function)
-		if takesRepeats := isNative && f.Form != native.LastSlope || slices.Contains(anchorable, function); !takesRepeats { // The others must see each sample once.
+		takesRepeats := isNative && f.Form != native.LastSlope || slices.Contains(anchorable, function)
+		if !takesRepeats { // The others must see each sample once.
 			text = carryName("SLICE")
 		}
 		text, m = g.windowWords(rollupOf(m), text+"EACH"), rollupOf(m).Expr

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/varve-db/varve/internal/metricsql"
+	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
 // DiffersAsQuery is the warning for a rule whose Inputs have that mark.
@@ -44,7 +45,7 @@ func (p Parser) Translate(text string) (string, error) {
 
 func (p Parser) promQL() metricsql.Parse {
 	if p.Expression == nil {
-		return parser.NewParser(parser.Options{EnableExperimentalFunctions: true}).ParseExpr
+		return native.NewParser(parser.Options{EnableExperimentalFunctions: true}).ParseExpr
 	}
 	return p.Expression
 }

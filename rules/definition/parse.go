@@ -19,6 +19,7 @@ import (
 
 	"github.com/varve-db/varve/internal/intake"
 	"github.com/varve-db/varve/internal/metricsql"
+	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
 // Group is a valid rule group.
@@ -71,7 +72,7 @@ type Parser struct {
 // AnyExpression parses all PromQL that a server may have turned on. It is for clients, whose server has the last word.
 func AnyExpression(text string) (parser.Expr, error) {
 	all := parser.Options{EnableExperimentalFunctions: true, EnableBinopFillModifiers: true, EnableUnquotedUTF8Names: true}
-	return parser.NewParser(all).ParseExpr(text)
+	return native.NewParser(all).ParseExpr(text)
 }
 
 // expressions is Prometheus's parser for one text. It remembers the inputs of all that rulefmt

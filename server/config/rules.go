@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/varve-db/varve/internal/metricsql"
+	"github.com/varve-db/varve/internal/metricsql/native"
 	"github.com/varve-db/varve/rules/definition"
 )
 
@@ -93,7 +94,7 @@ func (c Config) RuleParser() definition.Parser {
 		EnableUnquotedUTF8Names:     c.Query.UnquotedUTF8Names,
 	}
 	return definition.Parser{
-		Expression: parser.NewParser(syntax).ParseExpr, Names: c.Scrape.Jobs.NameValidation(),
+		Expression: native.NewParser(syntax).ParseExpr, Names: c.Scrape.Jobs.NameValidation(),
 		Dialects: definition.Dialects{Rules: c.Rules.Dialect, Queries: c.Query.Dialect},
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/varve-db/varve/internal/metricsql"
+	"github.com/varve-db/varve/internal/metricsql/native"
 	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/query"
@@ -57,7 +58,7 @@ func (f *RuleFiles) Enable(features []string) error {
 	if isMetricsQL {
 		f.Syntax.Dialects.Queries = metricsql.MetricsQL
 	}
-	f.Syntax.Expression = parser.NewParser(parser.Options{
+	f.Syntax.Expression = native.NewParser(parser.Options{
 		EnableExperimentalFunctions: true,
 		EnableBinopFillModifiers:    f.engine.FillModifiers,
 		EnableUnquotedUTF8Names:     f.engine.UnquotedUTF8Names,
