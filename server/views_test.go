@@ -29,8 +29,8 @@ func TestViews(t *testing.T) {
 	n.do("PUT", path, `{"panels":[]}`).want(t, "no panels", 400, "0 panels")
 	n.do("PUT", path, body, "If-Match", `"7"`).want(t, "a version of nothing", 412, "does not exist")
 	n.do("DELETE", path, "").want(t, "delete nothing", 404, "no such dashboard")
-	n.do("PUT", path, body+strings.Repeat(" ", views.BytesMax)).want(t, "too large", 413, "128")
-	n.do("PUT", path, strings.Replace(body, "up", strings.Repeat("<", views.BytesMax/2), 1)).want(t, "too large when stored", 400, "128")
+	n.do("PUT", path, body+strings.Repeat(" ", views.BytesMax)).want(t, "too large", 413, "512")
+	n.do("PUT", path, strings.Replace(body, "up", strings.Repeat("<", views.BytesMax/2), 1)).want(t, "too large when stored", 400, "512")
 	wantFormat("1")
 
 	first := n.do("PUT", path, body)

@@ -38,7 +38,7 @@ func (it countingIterator) Value() []byte {
 func TestASaveReadsOneRowAndAListDecodesNoQuery(t *testing.T) {
 	s, rows := newStore(t)
 	const stored = 20
-	large := View{Panels: slices.Repeat([]Panel{{Queries: slices.Repeat([]string{"up"}, queriesMax)}}, panelsMax)}
+	large := View{Panels: slices.Repeat([]Panel{{Queries: slices.Repeat([]string{"up"}, QueriesMax)}}, PanelsMax)}
 	counted := &counting{Store: rows}
 	s.rows = counted
 	for i := range stored {
@@ -48,11 +48,11 @@ func TestASaveReadsOneRowAndAListDecodesNoQuery(t *testing.T) {
 		t.Errorf("%d saves have read %d values", stored, counted.values)
 	}
 	allocations := testing.AllocsPerRun(1, func() {
-		if list, err := s.List(3); err != nil || len(list) != stored || list[0].Panels != panelsMax {
+		if list, err := s.List(3); err != nil || len(list) != stored || list[0].Panels != PanelsMax {
 			t.Errorf("%+v, %v", list, err)
 		}
 	})
-	if allocations > stored*panelsMax {
+	if allocations > stored*PanelsMax {
 		t.Errorf("a list takes %v allocations", allocations)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/api"
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tenant"
@@ -33,6 +34,15 @@ type Caller struct {
 	MayRead          bool
 }
 
+// CheckEditor asks for the scope read besides write, so that the token of a mere sender cannot change views.
+func (c Caller) CheckEditor() *api.Refusal {
+	if c.MayRead {
+		return nil
+	}
+	return api.Refuse(fasthttp.StatusForbidden, "forbidden",
+		"editing dashboards needs the scopes read and write, and %s does not have read", c.User)
+}
+
 // List answers with the views of the caller's tenant.
 func (h Handler) List(ctx *fasthttp.RequestCtx) (any, *api.Refusal) {
 	list, err := h.Store.List(h.Caller(ctx).Tenant)
@@ -54,13 +64,11 @@ func tagResponse(ctx *fasthttp.RequestCtx, view View) {
 	ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
 }
 
-// Edit stores or deletes a view. It asks for the scope read besides write, so that the token of a
-// mere sender cannot delete views. A PUT without If-Match only creates.
+// Edit stores or deletes a view. A PUT without If-Match only creates.
 func (h Handler) Edit(ctx *fasthttp.RequestCtx) (any, *api.Refusal) {
 	who := h.Caller(ctx)
-	if !who.MayRead {
-		return nil, api.Refuse(fasthttp.StatusForbidden, "forbidden",
-			"editing dashboards needs the scopes read and write, and %s does not have read", who.User)
+	if refusal := who.CheckEditor(); refusal != nil {
+		return nil, refusal
 	}
 	match := string(ctx.Request.Header.Peek(fasthttp.HeaderIfMatch))
 	noneMatch := string(ctx.Request.Header.Peek(fasthttp.HeaderIfNoneMatch))
@@ -96,6 +104,10 @@ func (h Handler) put(wait context.Context, ctx *fasthttp.RequestCtx, tenantName 
 	if err == nil {
 		h.Log.Info("view stored", "tenant", owner.Name, "view", view.Name, "version", view.Version, "user", e.Author)
 		tagResponse(ctx, view)
+		if warning := view.unitWarning(); warning != "" {
+			view.Warnings = []string{warning}
+			strict.Warn(&ctx.Response.Header, warning)
+		}
 	}
 	return view, err
 }

@@ -28,15 +28,15 @@ func (s *Store) Queries(tenant series.TenantID) (all []string, err error) {
 		}
 		for _, panel := range view.Panels {
 			for _, query := range panel.Queries {
-				all = append(all, widen(query, view.Variables)...)
+				all = append(all, Widen(query, view.Variables)...)
 			}
 		}
 		if view.Deployments != "" {
-			all = append(all, widen(view.Deployments, view.Variables)...)
+			all = append(all, Widen(view.Deployments, view.Variables)...)
 		}
 		for _, variable := range view.Variables {
 			if variable.Match != "" {
-				all = append(all, widen(variable.Match, view.Variables)...)
+				all = append(all, Widen(variable.Match, view.Variables)...)
 			}
 		}
 	}

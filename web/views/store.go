@@ -83,26 +83,34 @@ func (s *Store) Put(ctx context.Context, e Edit, v View) (View, error) {
 		return View{}, err
 	}
 	err := s.edit(ctx, e, func(present uint64, batch *kv.Batch) error {
-		if err := s.checkRoom(e, v.Name, present); err != nil {
+		if err := s.stage(e, &v, present, batch); err != nil {
 			return err
 		}
-		v.Author = e.Author
-		v.Changed = s.now().UTC().Truncate(time.Millisecond)
-		v.Version = max(present+1, uint64(max(v.Changed.UnixMilli(), damagedVersion+1)))
-		value, err := encode(v)
-		if err != nil {
-			return err
-		}
-		if len(value) > BytesMax { // JSON's escapes may have made it larger than the request
-			return fmt.Errorf("%w: it uses more than %d KiB", ErrInvalid, BytesMax>>10)
-		}
-		if v.Name != e.Name {
-			batch.Delete(rowKey(e.Tenant, e.Name))
-		}
-		batch.Set(rowKey(e.Tenant, v.Name), value)
 		return s.allow()
 	})
 	return v, err
+}
+
+// stage gives a view its next version, and adds its row to a batch.
+func (s *Store) stage(e Edit, v *View, present uint64, batch *kv.Batch) error {
+	if err := s.checkRoom(e, v.Name, present); err != nil {
+		return err
+	}
+	v.Author = e.Author
+	v.Changed = s.now().UTC().Truncate(time.Millisecond)
+	v.Version = max(present+1, uint64(max(v.Changed.UnixMilli(), damagedVersion+1)))
+	value, err := encode(*v)
+	if err != nil {
+		return err
+	}
+	if len(value) > BytesMax { // JSON's escapes may have made it larger than the request
+		return fmt.Errorf("%w: it uses more than %d KiB", ErrInvalid, BytesMax>>10)
+	}
+	if v.Name != e.Name {
+		batch.Delete(rowKey(e.Tenant, e.Name))
+	}
+	batch.Set(rowKey(e.Tenant, v.Name), value)
+	return nil
 }
 
 // checkRoom returns an error if an edit takes the name of another view, or makes one view too many.

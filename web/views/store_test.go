@@ -154,7 +154,7 @@ func TestRefusals(t *testing.T) {
 	const panel = `{"queries":["up"]}`
 	for text, want := range map[string]string{
 		`{}`: "0 panels",
-		`{"panels":[` + strings.Repeat(panel+",", panelsMax) + panel + `]}`: "51 panels",
+		`{"panels":[` + strings.Repeat(panel+",", PanelsMax) + panel + `]}`: "301 panels",
 		`{"panels":[{}]}`: "0 queries",
 		`{"panels":[{"queries":["up"],"drawing":"pie"}]}`: "drawing",
 		`{"panels":[` + panel + `],"range":"1h"}`:         "range",
@@ -165,7 +165,7 @@ func TestRefusals(t *testing.T) {
 		}
 	}
 	s, _ := newStore(t)
-	for _, name := range []string{"", "..", "a/b", " a", "a\nb", "\xff", strings.Repeat("ü", nameRunesMax+1)} {
+	for _, name := range []string{"", "..", "a/b", " a", "a\nb", "\xff", strings.Repeat("ü", NameRunesMax+1)} {
 		put(t, s, at(name, 0), simple, ErrInvalid)
 	}
 }

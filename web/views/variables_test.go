@@ -40,8 +40,10 @@ func TestMistakesInVariablesAndLayouts(t *testing.T) {
 		{`"instance"`, `""`, "no label"},
 		{`true`, `false`, "needs multiple"},
 		{`${job}`, `$host`, "only earlier"},
-		{`"variables":[`, `"variables":[` + strings.Repeat("{},", 9), "11 variables"},
+		{`"variables":[`, `"variables":[` + strings.Repeat("{},", VariablesMax-1), "41 variables"},
 		{`"columns"`, `"pie"`, "not number or columns"},
+		{`"multiple"`, `"kind":"adhoc","multiple"`, "kind of variable 1"},
+		{`"above"`, `"reduce":"median","above"`, "none of mean, sum"},
 		{`"table"`, `"graph"`, "needs show"},
 		{`"styles":[`, `"styles":[{},`, "more styles"},
 	} {
@@ -55,7 +57,7 @@ func TestMistakesInVariablesAndLayouts(t *testing.T) {
 func FuzzWiden(f *testing.F) {
 	f.Add(`up{a="$host", b!~'\'${host}'} # "`)
 	f.Fuzz(func(t *testing.T, query string) {
-		got := widen(query, []Variable{{Name: "host"}})
+		got := Widen(query, []Variable{{Name: "host"}})
 		if !strings.Contains(query, "$") && !slices.Equal(got, []string{query}) {
 			t.Errorf("a query without variables became %q", got)
 		}

@@ -20,12 +20,13 @@ import (
 
 // Limits of views. Those of panels and queries are the Query page's.
 const (
-	BytesMax     = 128 << 10 // of one view in JSON
+	BytesMax     = 512 << 10 // of one view in JSON
 	PerTenantMax = 200
 
-	panelsMax    = 50
-	queriesMax   = 10
-	nameRunesMax = 100
+	PanelsMax    = 300
+	QueriesMax   = 40
+	VariablesMax = 40
+	NameRunesMax = 100
 )
 
 // View is a set of panels over one time range. The web UI reads the times and the queries, and
@@ -47,6 +48,10 @@ type View struct {
 	Version uint64    `json:"version"`
 	Changed time.Time `json:"changed"`
 	Author  string    `json:"author,omitempty"`
+	// Imported is set by an import, and removed by any other edit.
+	Imported *Origin `json:"imported,omitempty"`
+
+	Warnings []string `json:"warnings,omitempty"` // only in the response to an edit
 }
 
 // Panel is one graph or table.
@@ -63,6 +68,12 @@ type Panel struct {
 	Layout string  `json:"layout,omitempty"`
 	Styles []Style `json:"styles,omitempty"` // by the place of the query
 	Link   string  `json:"link,omitempty"`   // the view that a row opens
+
+	Section     string `json:"section,omitempty"`   // the title of a section that begins with this panel
+	Collapsed   bool   `json:"collapsed,omitempty"` // of that section
+	Description string `json:"description,omitempty"`
+	Note        string `json:"note,omitempty"`     // how an imported panel differs from its original
+	MinStep     string `json:"min_step,omitempty"` // a duration or a variable
 }
 
 // Style says how a panel shows one query. A layout marks the values above and below its limits.
@@ -71,6 +82,21 @@ type Style struct {
 	Unit  string   `json:"unit,omitempty"`
 	Above *float64 `json:"above,omitempty"`
 	Below *float64 `json:"below,omitempty"`
+
+	Reduce   string    `json:"reduce,omitempty"` // one of reducers; a layout shows it instead of the last value
+	Text     string    `json:"text,omitempty"`   // labels that a number shows instead of its value, as in {{version}}
+	Mappings []Mapping `json:"mappings,omitempty"`
+}
+
+// reducers make one number of the points in the time range.
+var reducers = []string{"mean", "sum", "min", "max", "first", "range", "diff", "delta", "count"}
+
+// Mapping shows a text for the values within inclusive bounds, or for a missing value.
+type Mapping struct {
+	From    *float64 `json:"from,omitempty"`
+	To      *float64 `json:"to,omitempty"`
+	Missing bool     `json:"missing,omitempty"`
+	Text    string   `json:"text"`
 }
 
 // Parse reads a view that a client has sent. Its errors wrap ErrInvalid.
@@ -79,24 +105,30 @@ func Parse(text []byte) (v View, err error) {
 		return v, fmt.Errorf("%w: it is not UTF-8", ErrInvalid)
 	}
 	if err = strict.Decode(text, &v); err == nil {
-		err = cmp.Or(v.checkPanels(), v.checkLayouts(), checkVariables(v.Variables))
+		err = v.check()
 	}
 	if err != nil {
 		return View{}, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
+	v.Imported = nil
+	v.Warnings = nil
 	return v, nil
 }
 
+func (v *View) check() error {
+	return cmp.Or(v.checkPanels(), v.checkLayouts(), checkVariables(v.Variables), v.checkNoPlaceholder())
+}
+
 func (v *View) checkPanels() error {
-	if len(v.Panels) == 0 || len(v.Panels) > panelsMax {
-		return fmt.Errorf("it has %d panels, and needs 1 to %d", len(v.Panels), panelsMax)
+	if len(v.Panels) == 0 || len(v.Panels) > PanelsMax {
+		return fmt.Errorf("it has %d panels, and needs 1 to %d", len(v.Panels), PanelsMax)
 	}
 	for i, p := range v.Panels {
 		switch {
-		case len(p.Queries) == 0 || len(p.Queries) > queriesMax:
-			return fmt.Errorf("panel %d has %d queries, and needs 1 to %d", i+1, len(p.Queries), queriesMax)
-		case utf8.RuneCountInString(p.Title) > nameRunesMax:
-			return fmt.Errorf("the title of panel %d has more than %d characters", i+1, nameRunesMax)
+		case len(p.Queries) == 0 || len(p.Queries) > QueriesMax:
+			return fmt.Errorf("panel %d has %d queries, and needs 1 to %d", i+1, len(p.Queries), QueriesMax)
+		case utf8.RuneCountInString(p.Title) > NameRunesMax:
+			return fmt.Errorf("the title of panel %d has more than %d characters", i+1, NameRunesMax)
 		case !slices.Contains([]string{"", "graph", "table", "plan", "json"}, p.Show):
 			return fmt.Errorf("show of panel %d is not graph, table, plan or json", i+1)
 		case !slices.Contains([]string{"", "lines", "stacked", "heatmap"}, p.Drawing):
@@ -116,6 +148,11 @@ func (v *View) checkLayouts() error {
 		case len(p.Styles) > len(p.Queries):
 			return fmt.Errorf("panel %d has more styles than queries", i+1)
 		}
+		for _, style := range p.Styles {
+			if style.Reduce != "" && !slices.Contains(reducers, style.Reduce) {
+				return fmt.Errorf("reduce of panel %d is none of %s", i+1, strings.Join(reducers, ", "))
+			}
+		}
 	}
 	return nil
 }
@@ -123,8 +160,8 @@ func (v *View) checkLayouts() error {
 // checkName refuses the names that a path cannot carry, or that look like another one.
 func checkName(name string) error {
 	switch {
-	case name == "" || utf8.RuneCountInString(name) > nameRunesMax || !utf8.ValidString(name):
-		return fmt.Errorf("%w: its name needs 1 to %d characters", ErrInvalid, nameRunesMax)
+	case name == "" || utf8.RuneCountInString(name) > NameRunesMax || !utf8.ValidString(name):
+		return fmt.Errorf("%w: its name needs 1 to %d characters", ErrInvalid, NameRunesMax)
 	case name == "." || name == ".." || strings.ContainsAny(name, `/\`):
 		return fmt.Errorf(`%w: its name may not be . or .., or have a / or \`, ErrInvalid)
 	case name != strings.TrimSpace(name) || strings.ContainsFunc(name, unicode.IsControl):
@@ -135,7 +172,7 @@ func checkName(name string) error {
 
 // A row is
 //
-//	v | tenant u32 | name bytes  ->  the byte 1, then the View in JSON without its name
+//	v | tenant u32 | name bytes  ->  the byte 1, then the storedView in JSON without its name
 const (
 	prefixBytes = 5
 	format      = 1
@@ -147,7 +184,7 @@ func rowKey(tenant series.TenantID, name string) []byte {
 
 func encode(v View) ([]byte, error) {
 	v.Name = ""
-	body, err := json.Marshal(v)
+	body, err := json.Marshal(toStored(v))
 	return append([]byte{format}, body...), err
 }
 
@@ -157,7 +194,9 @@ func decode(key, value []byte) (v View, err error) {
 	if name == "" || len(value) == 0 || value[0] != format {
 		err = errors.New("the row has an unknown format")
 	} else {
-		err = json.Unmarshal(value[1:], &v)
+		var stored storedView
+		err = json.Unmarshal(value[1:], &stored)
+		v = stored.view()
 	}
 	if err == nil {
 		err = v.checkPanels()
@@ -175,6 +214,9 @@ func summarize(key, value []byte) Entry {
 	const afterPanels, inPanel = `],"version":`, `"queries":[`
 	if at := bytes.LastIndex(value, []byte(afterPanels)); at > 0 && value[0] == format && len(key) > prefixBytes {
 		e := Entry{Name: string(key[prefixBytes:]), Panels: bytes.Count(value[:at], []byte(inPanel))}
+		if bytes.HasPrefix(value[1:], []byte(`{"newer_panels":`)) {
+			e.Panels-- // The placeholder does not count.
+		}
 		if json.Unmarshal(append([]byte("{"), value[at+len("],"):]...), &e) == nil && e.Panels > 0 && e.Version > 0 {
 			return e
 		}
