@@ -1,0 +1,201 @@
+package fromgrafana
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/prometheus/promql/parser"
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/web/views"
+)
+
+const plainPanel = `{"type":"graph","targets":[{"expr":"up"}]}`
+
+var promQL = Options{Parse: parser.NewParser(parser.Options{}).ParseExpr}
+
+// checkResult demands what holds for any file.
+func checkResult(t *testing.T, r Result) {
+	t.Helper()
+	text, _ := json.Marshal(r.View)
+	if _, err := views.Parse(text); err != nil || len(text) > views.BytesMax {
+		t.Fatalf("the view of %d bytes cannot be stored: %v", len(text), err)
+	}
+	noted := 0
+	for _, p := range r.View.Panels {
+		noted += min(len(p.Note), 1)
+	}
+	if c := r.Report; c.Kept+c.Changed != len(r.View.Panels) || c.Panels != len(r.View.Panels)+c.LeftOut || c.Changed != noted {
+		t.Fatalf("%d panels with %d notes have the report %+v", len(r.View.Panels), noted, c)
+	}
+}
+
+// wantTexts converts a file. The JSON of the result has to have each "+ text", and no "- text".
+func wantTexts(t *testing.T, file string, texts ...string) Result {
+	t.Helper()
+	r, err := Convert([]byte(file), promQL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkResult(t, r)
+	got, _ := json.Marshal(r)
+	for _, text := range texts {
+		if strings.Contains(string(got), text[2:]) != (text[0] == '+') {
+			t.Errorf("want %s\nin %.3000s", text, got)
+		}
+	}
+	return r
+}
+
+type panelCase struct {
+	name, file, kind string
+	texts            []string
+}
+
+func panelCases(t testing.TB) (all []panelCase) {
+	text, err := os.ReadFile("testdata/panels.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, block := range strings.Split(strings.TrimSpace(string(text)), "\n\n")[1:] {
+		lines := strings.Split(block, "\n")
+		file := fmt.Sprintf(`{"templating":{"list":[{"name":"host","query":"label_values(a)","includeAll":true}]},
+"panels":[{"targets":[{"expr":"m"}],%s},%s]}`, lines[1], plainPanel)
+		all = append(all, panelCase{lines[0], file, lines[2], lines[3:]})
+	}
+	return all
+}
+
+func TestPanels(t *testing.T) {
+	for _, c := range panelCases(t) {
+		t.Run(c.name, func(t *testing.T) {
+			notes := wantTexts(t, c.file, c.texts...).Report.Notes
+			if got := append(notes, Note{Kind: "kept"})[0]; got.Kind != c.kind {
+				t.Errorf("got %+v, want %s", got, c.kind)
+			}
+		})
+	}
+}
+
+var variableCases = map[string]string{
+	`"query":{"query":"label_values(up{a=\"$b\",c=\"d\"}, e)"},"multi":true,"current":{"value":"mine"}`: `"label":"e",` +
+		`"match":"up{a=\"$b\",c=\"d\"}","multiple":true,"kind":"label","first":true}`,
+	`"query":"label_values(e)","includeAll":true,"allValue":".*","regex":"/a(.)/i","sort":2`: `"regex":"(?i)a(.)","all":".*","descending":true`,
+	`"query":"label_values(up == 1, e)","regex":"a.","hide":2`:                               `"kind":"query","regex":"^a.$","hidden":true`,
+	`"query":"query_result(topk($b, up))"`:                                                   `"label":"","match":"topk($b, up)","kind":"query"`,
+	`"query":"metrics(node_)"`:                                                               `"label":"__name__"`,
+	`"query":"label_values(up{a=\"$a\"}, e)"`:                                                `text field instead of a menu, because it names $a`,
+	`"query":"SHOW TAGS","datasource":{"type":"influxdb"},"current":{"value":["x","y"]}`:     `"values":["x|y"],"kind":"text"`,
+	`"type":"custom","query":"One : 1, a\\,b,1","current":{"value":1}`:                       `"values":["1"],"kind":"list","options":["1","a,b"]`,
+	`"type":"interval","query":"1m","auto":true,"current":{"value":"$__auto_interval_a"}`:    `"","kind":"list","options":["$__rate_interval","1m"]`,
+	`"type":"constant","query":"${VAR_A}"`:                                                   `"options":["9100"],"hidden":true`,
+	`"type":"adhoc","filters":[{"key":"a"}]`:                                                 `"note":"The dashboard's ad hoc filters do not apply."`,
+}
+
+func variableFile(fields string) string {
+	return fmt.Sprintf(`{"__inputs":[{"name":"VAR_A","type":"constant","value":9100}],"panels":[%s],
+"templating":{"list":[{"name":"a",%s},{"name":"b","type":"textbox"}]}}`, plainPanel, fields)
+}
+
+func TestVariables(t *testing.T) {
+	for fields, want := range variableCases {
+		wantTexts(t, variableFile(fields), "+ "+want)
+	}
+}
+
+const export = `{"title":"A/B","time":{"from":"now/d"},"refresh":"15s","__inputs":[{"name":"DS","pluginId":"loki"}],
+"__elements":{"lib":{"model":{"type":"graph","targets":[{"expr":"shared"}]}}},"panels":[
+{"type":"row","title":"More","collapsed":true,"gridPos":{"y":9},"panels":[
+  {"type":"graph","datasource":"${DS}","targets":[{"expr":"logs"}]},{"libraryPanel":{"uid":"lib"}},{"repeatPanelId":1}]},
+{"type":"graph","gridPos":{"x":"12","y":0},"title":"Copy","datasource":"-- Dashboard --","targets":[{"panelId":1}]},
+{"type":"graph","gridPos":{"y":0},"id":1,"targets":[{"expr":"first"}]}]}`
+
+func TestAnExportKeepsItsOrderAndSections(t *testing.T) {
+	wantTexts(t, export, `+ "name":"A-B","from":"now-6h","to":"now","refresh":"30s","panels":[{"queries":["first"]`,
+		`+ "Copy","queries":["first"]`, `+ ["shared"],"unit":"short","styles":[{}],"section":"More","collapsed":true`,
+		`+ "panels":4,"kept":3`, `+ data source loki`, `+ instead of now/d`)
+}
+
+func TestOldRows(t *testing.T) {
+	file := fmt.Sprintf(`{"rows":[{"title":"A","panels":[%[1]s]},{"title":"B","collapse":true,"panels":[%[1]s]},{"title":"C","panels":[%[1]s]}]}`,
+		plainPanel)
+	wantTexts(t, file, `- "A"`, `+ "section":"B","collapsed":true`, `+ "section":"C"}`)
+}
+
+func TestWrappersAndEncodings(t *testing.T) {
+	want, _ := json.Marshal(wantTexts(t, export))
+	for _, file := range []string{
+		`{"meta":{},"dashboard":` + export + "}",
+		`{"apiVersion":"dashboard.grafana.app/v1beta1","kind":"Dashboard","spec":` + export + "}",
+		"\xef\xbb\xbf" + strings.ReplaceAll(export, "\n", "\r\n"),
+		"\xff\xfe" + strings.Join(strings.Split(export, ""), "\x00") + "\x00",
+	} {
+		wantTexts(t, file, "+ "+string(want))
+	}
+}
+
+func TestRefusals(t *testing.T) {
+	for want, file := range map[string]string{
+		"is empty":                " ",
+		"line 2":                  "{\n]",
+		"HTML":                    "<html>",
+		"YAML":                    "apiVersion: 1",
+		"UTF-8":                   "{\"title\":\"\xe4\"}",
+		"JSON list":               "[]",
+		"not a Grafana dashboard": "null",
+		"schema v2":               `{"kind":"Dashboard","spec":{"elements":{}}}`,
+		"Perses":                  `{"kind":"Dashboard","spec":{"panels":{}}}`,
+		"ConfigMap":               `{"kind":"ConfigMap"}`,
+		"dashboard of Varve":      `{"panels":[{"queries":["up"]}]}`,
+		"single panel":            plainPanel,
+		"has no panels":           `{"panels":[]}`,
+		`type "logs"`:             `{"panels":[{"type":"logs"}]}`,
+		"64 levels":               strings.Repeat("[", depthMax+1),
+		"250000 JSON values":      "[" + strings.Repeat("1,", valuesMax),
+		"8 MiB":                   strings.Repeat(" ", BytesMax+1),
+		"1001 panels":             `{"panels":[` + strings.Repeat("{},", itemsMax) + "{}]}",
+	} {
+		if _, err := Convert([]byte(file), promQL); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestWhatExceedsAViewIsListed(t *testing.T) {
+	wide := `{"type":"graph","targets":[` + strings.Repeat(`{"expr":"m"},`, views.QueriesMax) + `{"expr":"m"}]}`
+	wantTexts(t, `{"panels":[`+wide+strings.Repeat(","+plainPanel, views.PanelsMax)+"]}", `+ "kept":299,"changed":1,"left_out":1`)
+	wordy := `,{"description":"` + strings.Repeat("<", descriptionRunesMax) + `",` + plainPanel[1:]
+	wantTexts(t, `{"panels":[`+plainPanel+strings.Repeat(wordy, 100)+"]}", "+ 512 KiB")
+}
+
+func TestASenderMayNotImport(t *testing.T) {
+	sender := views.Handler{Caller: func(*fasthttp.RequestCtx) views.Caller { return views.Caller{User: "agent"} }}
+	_, refusal := NewHandler(sender, promQL.Parse, nil).Import(new(fasthttp.RequestCtx))
+	if refusal == nil || refusal.Status != fasthttp.StatusForbidden {
+		t.Errorf("got %+v", refusal)
+	}
+}
+
+func FuzzConvert(f *testing.F) {
+	f.Add(export)
+	for _, c := range panelCases(f) {
+		f.Add(c.file)
+	}
+	for fields := range variableCases {
+		f.Add(variableFile(fields))
+	}
+	f.Fuzz(func(t *testing.T, file string) {
+		if r, err := Convert([]byte(file), promQL); err == nil {
+			checkResult(t, r)
+		}
+	})
+}
+
+func TestARepeatLeavesTheMenuOfOtherPanels(t *testing.T) {
+	const sum = `"type":"stat","targets":[{"expr":"sum(m{a=~'$a'})"}]}`
+	wantTexts(t, `{"templating":{"list":[{"name":"a","query":"label_values(a)","multi":true}]},"panels":[{"repeat":"a",`+sum+",{"+sum+"]}",
+		`+ "multiple":true`, `+ "kept":1,"changed":1`)
+}

@@ -1,0 +1,95 @@
+package fromgrafana
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// matchWorkMax bounds the sum of pattern length times name length. Beyond it a pattern counts as undecidable.
+const matchWorkMax = 50_000_000
+
+// matchOverhead is added to each length, so that short texts count too.
+const matchOverhead = 20
+
+var (
+	legendLabel = regexp.MustCompile(`\{\{[^{}]*\}\}|\$\w+|\$\{\w+\}`)
+	// largeRepeat marks a pattern that may compile to far more than its length.
+	largeRepeat = regexp.MustCompile(`\{\d`)
+)
+
+// fieldMatcher chooses the series to which an override applies.
+type fieldMatcher struct{ id, option string }
+
+// patternMatcher reads a name, or a regex between slashes.
+func patternMatcher(text string) fieldMatcher {
+	if slashedRegex.MatchString(text) {
+		return fieldMatcher{"byRegexp", text}
+	}
+	return fieldMatcher{"byName", text}
+}
+
+// matchQueries returns the queries of which a matcher chooses all series, and those for which the data decides.
+// A matcher that surely chooses a query is taken to mean no other.
+func (c *conversion) matchQueries(p *panelDraft, m fieldMatcher) (sure, possible []*queryDraft) {
+	var pattern *regexp.Regexp
+	c.matchWork += (1 + len(m.option)) * legendRunesMax
+	if c.matchWork > matchWorkMax {
+		return nil, p.queries
+	}
+	if m.id == "byRegexp" {
+		if largeRepeat.MatchString(m.option) {
+			return nil, p.queries
+		}
+		var err error
+		pattern, err = regexp.Compile(regexSource(m.option))
+		if err != nil { // JavaScript has a wider syntax.
+			return nil, p.queries
+		}
+	}
+	for _, q := range p.queries {
+		c.matchWork += (matchOverhead + len(m.option)) * (matchOverhead + len(q.names[0]) + len(q.style.Name))
+		if m.choosesAll(q, pattern) {
+			sure = append(sure, q)
+		} else if m.mayChoose(q) {
+			possible = append(possible, q)
+		}
+	}
+	if len(sure) > 0 {
+		return sure, nil
+	}
+	return nil, possible
+}
+
+func (m fieldMatcher) choosesAll(q *queryDraft, pattern *regexp.Regexp) bool {
+	switch m.id {
+	case "byName":
+		return m.option != "" && slices.Contains(q.names, m.option)
+	case "byRegexp":
+		return slices.ContainsFunc(q.names, func(name string) bool {
+			return pattern.MatchString(legendLabel.ReplaceAllString(name, "\x00"))
+		})
+	case "byFrameRefID":
+		return m.option == q.ref
+	case "byType":
+		return m.option == "number"
+	}
+	return false
+}
+
+func (m fieldMatcher) mayChoose(q *queryDraft) bool {
+	legend := q.names[0]
+	fixed := legendLabel.Split(legend, -1)
+	switch m.id {
+	case "byName":
+		if legend == "" { // Grafana names such a series by its labels.
+			return m.option != "Time"
+		}
+		return len(fixed) > 1 && strings.HasPrefix(m.option, fixed[0]) && strings.HasSuffix(m.option, fixed[len(fixed)-1])
+	case "byRegexp":
+		return legend == "" || len(fixed) > 1
+	case "byFrameRefID", "byType":
+		return false
+	}
+	return true
+}

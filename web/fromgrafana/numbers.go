@@ -1,0 +1,141 @@
+package fromgrafana
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/varve-db/varve/web/views"
+)
+
+// reducers maps Grafana's calculations, old and new, to a style's. The last value needs none.
+var reducers = map[string]string{
+	"": "", "last": "", "lastNotNull": "", "current": "", "name": "",
+	"mean": "mean", "avg": "mean", "sum": "sum", "total": "sum", "min": "min", "max": "max",
+	"first": "first", "firstNotNull": "first", "range": "range", "diff": "diff", "delta": "delta", "count": "count",
+}
+
+// aggregations are the operators of PromQL that do across series what a reducer does across the rows of a table.
+var aggregations = map[string]string{"mean": "avg", "sum": "sum", "min": "min", "max": "max", "count": "count"}
+
+func (c *conversion) convertNumbers(p *panelDraft) {
+	options := p.in.child("options", "reduceOptions")
+	if options == nil {
+		options = p.in.child("options", "fieldOptions")
+	}
+	calculations := options.texts("calcs")
+	field := options.text("fields")
+	showsName := p.in.text("options", "textMode") == "name"
+	if p.isOld() {
+		usual := "avg"
+		if !strings.Contains(p.in.text("type"), "singlestat") {
+			usual = "current"
+		}
+		calculations = []string{cmp.Or(p.in.text("valueName"), usual)}
+		showsName = calculations[0] == "name"
+		if p.queries[0].isTable() { // It shows one cell of the first row.
+			field = p.in.text("tableColumn")
+			calculations = nil
+		}
+	}
+	c.chooseField(p, field)
+	if showsName {
+		p.showNames()
+	}
+	switch {
+	case len(p.reducers) > 0:
+		calculations = p.reducers
+		if !p.isOld() && !options.flag("values") && reducers[itemAt(options.texts("calcs"), 0)] != "" {
+			p.changes.addf("It shows a number for each series. Grafana combines them.")
+		}
+	case options.flag("values"):
+		calculations = nil
+		p.checkOneTime()
+	}
+	p.reduce(calculations)
+}
+
+// showNames handles a panel that shows the names of its series instead of their values.
+func (p *panelDraft) showNames() {
+	for _, q := range p.queries {
+		switch {
+		case q.style.Text != "":
+		case strings.Contains(q.style.Name, "{{") && !q.mapsValues():
+			q.style.Text = q.style.Name
+			q.style.Name = ""
+		default: // In Grafana the colour tells the value.
+			p.redrawings.addf("It shows values where Grafana shows only names.")
+		}
+	}
+}
+
+// chooseField handles a panel that shows only some fields. A field is a query's values or, in a table, a label.
+func (c *conversion) chooseField(p *panelDraft, field string) {
+	name := strings.Trim(field, "/^$")
+	if name == "" || name == "Value" {
+		return
+	}
+	hasLabels := p.labelsAsText || p.queries[0].isTable()
+	if hasLabels && name == ".*" {
+		p.out.Layout = columns
+		return
+	}
+	chosen, _ := c.matchQueries(p, patternMatcher(field))
+	switch {
+	case len(chosen) > 0:
+		p.queries = chosen
+	case hasLabels && identifier.MatchString(name) && name != "Time":
+		for _, q := range p.queries {
+			q.style.Text = "{{" + name + "}}"
+			q.style.Name = ""
+		}
+	default:
+		p.changes.addf("It shows the values of all series. Grafana shows only the field %.60s.", field)
+	}
+}
+
+// reduce gives each query one copy for each calculation.
+func (p *panelDraft) reduce(calculations []string) {
+	if fitting := views.QueriesMax / len(p.queries); len(calculations) > fitting {
+		p.changes.addf("It shows only its first %d calculations.", fitting)
+		calculations = calculations[:fitting]
+	}
+	if len(calculations) == 0 {
+		return
+	}
+	var all []*queryDraft
+	for _, q := range p.queries {
+		for _, calculation := range calculations {
+			reduced := *q
+			if q.style.Text == "" {
+				p.reduceQuery(&reduced, calculation)
+			}
+			all = append(all, &reduced)
+		}
+	}
+	p.queries = all
+}
+
+func (p *panelDraft) reduceQuery(q *queryDraft, calculation string) {
+	reducer, known := reducers[calculation]
+	acrossSeries := q.isTable() && aggregations[reducer] != "" && q.parsed.Type() == parser.ValueTypeVector
+	if acrossSeries {
+		q.expr = aggregations[reducer] + enclosed(q.expr)
+	}
+	mayJoinSeries := p.merged && p.out.Layout == numbers
+	if mayJoinSeries && reducer != "" && !acrossSeries {
+		p.noteTransformation("merge")
+	}
+	keepsOnePoint := slices.Contains([]string{"", "mean", "sum", "min", "max", "first"}, reducer)
+	switch {
+	case !known, q.isInstant() && !keepsOnePoint && !acrossSeries:
+		p.changes.addf("It shows the last value instead of the calculation %.40q.", calculation)
+	case !q.isInstant():
+		q.style.Reduce = reducer
+		if reducer == "count" || reducer == "sum" && !intervalVariable.MatchString(q.expr) {
+			p.changes.addf("Its %s depends on the number of points, which differs from Grafana's.", reducer)
+		}
+	}
+}

@@ -1,0 +1,149 @@
+package fromgrafana
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/varve-db/varve/internal/intake"
+	"github.com/varve-db/varve/internal/memory"
+)
+
+// Limits of a file.
+const (
+	BytesMax = 8 << 20
+
+	depthMax  = 64
+	valuesMax = 250_000
+	valueCost = 400 // bytes of the most expensive decoded value, an object with one field
+)
+
+// read returns the dashboard that a file holds.
+func read(file []byte, account *memory.Account) (object, error) {
+	text, err := intake.WholeWithin(file, BytesMax)
+	if err != nil {
+		return nil, err
+	}
+	if !utf8.Valid(text) {
+		return nil, errors.New("the file is neither UTF-8 nor UTF-16: save it as UTF-8")
+	}
+	values, err := measure(text)
+	if err != nil {
+		return nil, err
+	}
+	if err := account.Take(int64(3*len(text) + valueCost*values)); err != nil {
+		return nil, err
+	}
+	var root any
+	if err := json.Unmarshal(text, &root); err != nil {
+		return nil, explainSyntax(text, err)
+	}
+	if _, isList := root.([]any); isList {
+		return nil, errors.New("the file is a JSON list, such as a result of Grafana's search: import each dashboard from its own file")
+	}
+	return unwrap(asObject(root))
+}
+
+// measure counts the values of a JSON text, and checks the limits before anything is decoded.
+func measure(text []byte) (values int, err error) {
+	depth := 0
+	inString := false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			inString = !inString
+		case inString:
+		case c == '{' || c == '[':
+			depth++
+			values++
+		case c == '}' || c == ']':
+			depth--
+		case c == ',':
+			values++
+		}
+		if depth > depthMax {
+			return 0, fmt.Errorf("the file is nested more than %d levels deep", depthMax)
+		}
+		if values > valuesMax {
+			return 0, fmt.Errorf("the file has more than %d JSON values", valuesMax)
+		}
+	}
+	return values, nil
+}
+
+func explainSyntax(text []byte, err error) error {
+	trimmed := bytes.TrimSpace(text)
+	switch {
+	case len(trimmed) == 0:
+		return errors.New("the file is empty")
+	case trimmed[0] == '<':
+		return errors.New("the file is HTML or XML: download the raw JSON of the dashboard")
+	case trimmed[0] != '{' && bytes.Contains(text, []byte("apiVersion:")):
+		return errors.New("the file is YAML for Kubernetes or for Grafana's provisioning: import the JSON that it holds or names")
+	}
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		line := 1 + bytes.Count(text[:min(int(syntax.Offset), len(text))], []byte("\n"))
+		return fmt.Errorf("the file is not JSON: line %d: %w", line, err)
+	}
+	return fmt.Errorf("the file is not JSON: %.200s", err.Error())
+}
+
+// unwrap takes a dashboard out of the wrappers of Grafana's APIs, and refuses other schemas.
+func unwrap(root object) (object, error) {
+	if inner := root.child("dashboard"); inner != nil {
+		root = inner
+	}
+	spec := root.child("spec")
+	if strings.HasPrefix(root.text("apiVersion"), "dashboard.grafana.app/") && hasPanels(spec) {
+		if spec["uid"] == nil {
+			spec["uid"] = root.text("metadata", "name")
+		}
+		return spec, nil
+	}
+	if schema := otherSchema(root); schema != "" {
+		return nil, fmt.Errorf("the file is %s, and Varve reads only the classic JSON of a Grafana dashboard", schema)
+	}
+	if !hasPanels(root) {
+		return nil, errors.New(`the file is not a Grafana dashboard: it has no list "panels" or "rows"`)
+	}
+	return root, nil
+}
+
+func hasPanels(board object) bool {
+	_, panels := board["panels"].([]any)
+	_, rows := board["rows"].([]any)
+	return panels || rows
+}
+
+func otherSchema(root object) string {
+	version := root.text("apiVersion")
+	hasElements := root.get("spec", "elements") != nil || root["elements"] != nil && root["layout"] != nil
+	switch {
+	case itemAt(root.children("panels"), 0)["queries"] != nil && root["title"] == nil:
+		return "a dashboard of Varve, which PUT /api/v1/views/NAME stores"
+	case hasPanels(root):
+		return ""
+	case hasElements, strings.HasPrefix(version, "dashboard.grafana.app/v2"):
+		return `in Grafana's schema v2 (export it with the model "Classic")`
+	case strings.HasPrefix(version, "perses.dev/"), root.get("spec", "layouts") != nil, root.child("spec", "panels") != nil:
+		return "a Perses dashboard"
+	case root.text("kind") != "":
+		return fmt.Sprintf("a resource of the kind %.40q", root.text("kind"))
+	case root["widgets"] != nil:
+		return "a dashboard with widgets, as of Datadog, CloudWatch or SigNoz"
+	case root["cells"] != nil:
+		return "a Chronograf dashboard"
+	case root.get("attributes", "panelsJSON") != nil:
+		return "a Kibana dashboard"
+	case root["targets"] != nil:
+		return "a single panel"
+	case root["groups"] != nil:
+		return "a file of rules"
+	}
+	return ""
+}

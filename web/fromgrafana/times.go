@@ -1,0 +1,117 @@
+package fromgrafana
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/prometheus/common/model"
+)
+
+const defaultFrom = "now-6h" // Grafana's
+
+var (
+	rangeVariable    = regexp.MustCompile(`\$(__range(_s|_ms)?\b|\{__range(_s|_ms)?\})`)
+	intervalVariable = regexp.MustCompile(`\$\{?__interval`)
+	stepOrStart      = regexp.MustCompile(`\$\{?__(interval|from)`)
+)
+
+// duration returns 0 for a text that is no duration.
+func duration(text string) time.Duration {
+	d, err := model.ParseDuration(text)
+	if err != nil {
+		return 0
+	}
+	return time.Duration(d)
+}
+
+func isTime(text string) bool {
+	ago, relative := strings.CutPrefix(text, "now-")
+	if relative {
+		return duration(ago) > 0
+	}
+	_, err := time.Parse(time.RFC3339, text)
+	return text == "now" || err == nil
+}
+
+func (c *conversion) convertTimes(board object) {
+	c.view.From = cmp.Or(oneLine(board.text("time", "from")), defaultFrom)
+	c.view.To = cmp.Or(oneLine(board.text("time", "to")), "now")
+	if !isTime(c.view.From) || !isTime(c.view.To) {
+		c.report.noteDashboard(Changed, fmt.Sprintf("It opens with the last 6 hours instead of %s to %s.", c.view.From, c.view.To))
+		c.view.From = defaultFrom
+		c.view.To = "now"
+	}
+	if every := duration(board.text("refresh")); every > 0 {
+		for _, offered := range []string{"5s", "10s", "30s", "1m", "5m"} {
+			c.view.Refresh = offered
+			if duration(offered) >= every {
+				break
+			}
+		}
+	}
+}
+
+// convertOwnTime handles a panel with a time range of its own.
+func (p *panelDraft) convertOwnTime() {
+	if shift := oneLine(p.in.text("timeShift")); strings.Trim(shift, "0smhd") != "" {
+		p.changes.addf("It shows the dashboard's time range, which Grafana shifts back by %s.", shift)
+	}
+	from := oneLine(p.in.text("timeFrom"))
+	if from == "" {
+		return
+	}
+	length := duration(strings.TrimPrefix(from, "now-"))
+	for _, q := range p.queries {
+		namesRange := rangeVariable.MatchString(q.expr)
+		readsPoints := p.out.Layout == "" || q.style.Reduce != "" || stepOrStart.MatchString(q.expr)
+		switch {
+		case readsPoints, namesRange && length == 0:
+			p.changes.addf("It covers the dashboard's time range instead of its own (%s).", from)
+		case namesRange:
+			q.expr = fixRange(q.expr, length)
+			if suffix := fmt.Sprintf("(last %s)", model.Duration(length)); !strings.HasSuffix(p.out.Title, suffix) {
+				p.out.Title = oneLine(p.out.Title + " " + suffix)
+			}
+		}
+	}
+}
+
+func fixRange(expr string, length time.Duration) string {
+	return rangeVariable.ReplaceAllStringFunc(expr, func(found string) string {
+		switch strings.Trim(found, "${}") {
+		case "__range_s":
+			return strconv.FormatInt(int64(length.Seconds()), 10)
+		case "__range_ms":
+			return strconv.FormatInt(length.Milliseconds(), 10)
+		}
+		return model.Duration(length).String()
+	})
+}
+
+// convertStep gives the panel one minimum step. In Grafana each query may have its own.
+func (c *conversion) convertStep(p *panelDraft) {
+	const fewPoints = 50
+	steps := make([]string, len(p.queries))
+	for i, q := range p.queries {
+		step := c.convertTitle(strings.TrimPrefix(cmp.Or(q.in.text("interval"), p.in.text("interval")), ">"))
+		if asNumber(step) != nil {
+			step += "s"
+		}
+		if duration(step) > 0 || c.variable(referredName(step)) != nil {
+			steps[i] = step
+		}
+	}
+	p.out.MinStep = cmp.Or(steps...)
+	points := p.in.number("maxDataPoints")
+	hasFewPoints := points != nil && *points > 0 && *points < fewPoints
+	for i, q := range p.queries {
+		dependsOnStep := intervalVariable.MatchString(q.expr) && q.style.Reduce != "sum"
+		if dependsOnStep && (hasFewPoints || steps[i] != p.out.MinStep) {
+			p.changes.addf("Query %s gets another $__interval than in Grafana.", q.ref)
+		}
+	}
+}

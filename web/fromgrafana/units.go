@@ -1,0 +1,117 @@
+package fromgrafana
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/varve-db/varve/web/views"
+)
+
+// scaledUnit is a unit of Varve. With a factor, the query has to be multiplied, or else its values get the symbol.
+type scaledUnit struct {
+	name   string
+	factor float64
+	symbol string
+}
+
+// plainUnits maps Grafana's units to Varve's.
+var plainUnits = map[string]string{
+	"": "short", "none": "short", "short": "short", "sishort": "short", "locale": "short", "sci": "short", "string": "none",
+	"hex": "none", "hex0x": "none", "bool": "short", "bool_yes_no": "short", "bool_on_off": "short",
+	"percent": "percent", "percentunit": "ratio", "humidity": "suffix:%H",
+	"bytes": "bytes", "decbytes": "si:B", "bits": "si:bit", "decbits": "si:bit",
+	"binBps": "bytespersecond", "Bps": "si:B/s", "bps": "si:bit/s", "binbps": "si:bit/s", "pps": "suffix:packets/s",
+	"s": "seconds", "dtdurations": "seconds", "dthms": "seconds", "dtdhms": "seconds", "clocks": "seconds",
+	"ms": "milliseconds", "dtdurationms": "milliseconds", "clockms": "milliseconds", "dateTimeFromNow": "ago",
+	"cps": "persecond", "ops": "suffix:ops/s", "reqps": "suffix:req/s", "rps": "suffix:reads/s", "wps": "suffix:writes/s",
+	"iops": "suffix:io/s", "eps": "suffix:events/s", "mps": "suffix:msg/s", "recps": "suffix:rec/s", "rowsps": "suffix:rows/s",
+	"cpm": "suffix:/min", "opm": "suffix:ops/min", "reqpm": "suffix:req/min", "rpm": "suffix:reads/min", "wpm": "suffix:writes/min",
+	"epm": "suffix:events/min", "mpm": "suffix:msg/min", "recpm": "suffix:rec/min", "rowspm": "suffix:rows/min",
+	"celsius": "suffix:°C", "fahrenheit": "suffix:°F", "farenheit": "suffix:°F", "kelvin": "suffix:K", "degree": "suffix:°",
+	"hertz": "si:Hz", "rothz": "si:Hz", "rotrpm": "suffix:rpm", "flops": "si:FLOPS", "Hs": "si:H/s",
+	"watt": "si:W", "watth": "si:Wh", "joule": "si:J", "volt": "si:V", "amp": "si:A", "amph": "si:Ah", "voltamp": "si:VA", "ohm": "si:Ω",
+	"mwatt": "suffix:mW", "mvolt": "suffix:mV", "mamp": "suffix:mA", "mamph": "suffix:mAh", "Wm2": "suffix:W/m²",
+	"pressurepa": "si:Pa", "pressurehpa": "suffix:hPa", "pressurekpa": "suffix:kPa", "pressurehg": "suffix:inHg",
+	"velocityms": "suffix:m/s", "velocitykmh": "suffix:km/h", "litre": "suffix:L", "m3": "suffix:m³", "conμgm3": "suffix:μg/m³",
+}
+
+var scaledUnits = map[string]scaledUnit{
+	"ns": {"seconds", 1e-9, "ns"}, "µs": {"seconds", 1e-6, "µs"}, "timeticks": {"seconds", 0.01, "cs"},
+	"m": {"seconds", 60, "min"}, "h": {"seconds", 3600, "h"}, "d": {"seconds", 86400, "d"},
+	"kbytes": {"bytes", 1 << 10, "KiB"}, "mbytes": {"bytes", 1 << 20, "MiB"},
+	"gbytes": {"bytes", 1 << 30, "GiB"}, "tbytes": {"bytes", 1 << 40, "TiB"},
+	"deckbytes": {"si:B", 1e3, "kB"}, "decmbytes": {"si:B", 1e6, "MB"}, "decgbytes": {"si:B", 1e9, "GB"}, "dectbytes": {"si:B", 1e12, "TB"},
+	"KiBs": {"bytespersecond", 1 << 10, "KiB/s"}, "MiBs": {"bytespersecond", 1 << 20, "MiB/s"},
+	"GiBs": {"bytespersecond", 1 << 30, "GiB/s"},
+	"KBs":  {"si:B/s", 1e3, "kB/s"}, "MBs": {"si:B/s", 1e6, "MB/s"}, "GBs": {"si:B/s", 1e9, "GB/s"},
+	"Kbits": {"si:bit/s", 1e3, "kbit/s"}, "Mbits": {"si:bit/s", 1e6, "Mbit/s"}, "Gbits": {"si:bit/s", 1e9, "Gbit/s"},
+	"kwatt": {"si:W", 1e3, "kW"}, "megwatt": {"si:W", 1e6, "MW"}, "kwatth": {"si:Wh", 1e3, "kWh"}, "kvolt": {"si:V", 1e3, "kV"},
+}
+
+// truthWords are the texts of Grafana's Boolean units, for 0 and for all other values.
+var truthWords = map[string][2]string{"bool": {"False", "True"}, "bool_yes_no": {"No", "Yes"}, "bool_on_off": {"Off", "On"}}
+
+// lookUpUnit takes an unknown unit for a suffix, as Grafana does.
+func lookUpUnit(id string) scaledUnit {
+	id = oneLine(id)
+	if name, ok := plainUnits[id]; ok {
+		return scaledUnit{name: name}
+	}
+	if unit, ok := scaledUnits[id]; ok {
+		return unit
+	}
+	if strings.HasPrefix(id, "dateTime") || strings.HasPrefix(id, "time:") {
+		return scaledUnit{name: "date"}
+	}
+	// Grafana's si: may include a prefix, as in si:mF, so it must not get a second one.
+	for _, family := range strings.Fields("suffix: prefix: si: count: currency: currency length mass pressure velocity") {
+		if symbol, ok := strings.CutPrefix(id, family); ok && symbol != "" {
+			return scaledUnit{name: "suffix:" + strings.TrimSpace(symbol)}
+		}
+	}
+	return scaledUnit{name: "suffix:" + id}
+}
+
+// withoutFactor returns a unit of Grafana that means the same, and for which the query stays as it is.
+func withoutFactor(id string) string {
+	if unit, ok := scaledUnits[id]; ok {
+		return "suffix:" + unit.symbol
+	}
+	return id
+}
+
+func (q *queryDraft) convertUnit() {
+	// A product lacks the metric's name, and would miss the mappings and limits.
+	needsName := strings.Contains(q.expr, "__name__") || strings.Contains(q.style.Name, "__name__")
+	hasLimits := q.style.Above != nil || q.style.Below != nil
+	if needsName || q.mapsValues() || hasLimits {
+		q.unit = withoutFactor(q.unit)
+	}
+	unit := lookUpUnit(q.unit)
+	q.style.Unit = unit.name
+	if unit.factor != 0 {
+		q.expr = enclosed(q.expr) + " * " + strconv.FormatFloat(unit.factor, 'f', -1, 64)
+	}
+	if words, ok := truthWords[q.unit]; ok {
+		zero := new(float64)
+		q.style.Mappings = slices.Concat(q.style.Mappings, []views.Mapping{{From: zero, To: zero, Text: words[0]}, {Text: words[1]}})
+	}
+}
+
+// oldUnit returns the unit of an old graph's axis, or of a singlestat with the texts around its number.
+func (p *panelDraft) oldUnit(axis int) string {
+	unit := cmp.Or(itemAt(p.in.children("yaxes"), axis).text("format"), itemAt(p.in.texts("y_formats"), axis), p.in.text("format"))
+	affix := oneLine(p.in.text("prefix") + " " + p.in.text("postfix"))
+	switch {
+	case affix == "" || affix == "s" && unit == "s":
+	case lookUpUnit(unit).name == "short":
+		return "suffix:" + affix
+	case unit == "bytes" && affix == "/s":
+		return "binBps"
+	case axis == 0:
+		p.out.Title = oneLine(p.out.Title + " (" + affix + ")")
+	}
+	return unit
+}
