@@ -155,7 +155,7 @@ func samplesPart(b *base, writes *writing, space *importSpace, ruler *ruling, qu
 			{Name: "scrape", Run: b.regions.sources.Job(writes.scraper.Run, nil)},
 			{Name: "pace", Run: n.runPace}, n.heapLimitJob(queries.engine), {Name: "shares", Run: b.memory.Run},
 		},
-		Routes: slices.Concat(settings.routes(), viewRoutes(b), []api.Route{
+		Routes: slices.Concat(settings.routes(), viewRoutes(b, queries), []api.Route{
 			b.refusedRoute(), writableRoute(b, writes), overviewRoute(b, kept.retention, ruler, space),
 		}),
 		Jobs: slices.Concat(kept.jobs, []part.Job{b.common.serveWork(ruler, queries.api)}, kept.following),

@@ -507,6 +507,22 @@ paths:
       - {name: group, in: path, required: true, schema: {type: string}, example: uptime}
     get: {tags: [rules], summary: One rule group; ETag names its version, x-example: 'curl http://127.0.0.1:7480/config/v1/rules/shop/uptime', parameters: [{name: format, in: query, description: json returns JSON instead of YAML., schema: {type: string}}], responses: *definitions}
     delete: {tags: [rules], summary: Deletes a rule group, x-example: 'curl -X DELETE http://127.0.0.1:7480/config/v1/rules/shop/latency', x-answer: 404, parameters: [{$ref: '#/components/parameters/ifMatch'}], responses: *rulesdeleted}
+  /api/v1/import/grafana:
+    post:
+      tags: [pages]
+      summary: Imports a Grafana dashboard
+      x-example: 'curl -d ''{"title": "Targets", "panels": [{"type": "timeseries", "targets": [{"expr": "up"}]}]}'' http://127.0.0.1:7480/api/v1/import/grafana'
+      parameters:
+        - {$ref: '#/components/parameters/tenant'}
+        - {name: name, in: query, description: Replaces the title., schema: {type: string}}
+        - {name: dry_run, in: query, description: Stores nothing., schema: {type: boolean}}
+        - {name: overwrite, in: query, description: Replaces any dashboard of that name., schema: {type: boolean}}
+      requestBody: {required: true, content: {application/json: {schema: {type: object}}}}
+      responses:
+        '200': {description: 'name, action (created, updated, unchanged or replaced), dry_run, the counts panels, kept, changed and left_out, and notes with kind, subject, title, section and reason.'}
+        '400': {description: 'The file is no Grafana dashboard, exceeds a limit, or has no panel that Varve can show.'}
+        '409': {description: 'The name belongs to another dashboard, or to one that was edited in Varve.'}
+        '413': {description: It is larger than 8 MiB.}
   /api/v1/views: {get: {tags: [pages], summary: The saved views of the web UI, x-example: 'curl http://127.0.0.1:7480/api/v1/views', parameters: [{$ref: '#/components/parameters/tenant'}], responses: *object}}
   /api/v1/views/{name}:
     parameters: [{name: name, in: path, required: true, schema: {type: string}, example: shop}]
@@ -523,14 +539,14 @@ paths:
       parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/ifMatch'}, {$ref: '#/components/parameters/ifNoneMatch'}]
       requestBody:
         required: true
-        description: 'name, from, to, step, refresh, deployments, up to 10 variables with name, label, match, multiple and values, and up to 50 panels with title, queries, show, drawing, unit, exemplars, week, layout (number or columns, with show table), link and styles. Each query may have a style with name, unit, above and below.'
+        description: 'name, from, to, step, refresh, deployments, up to 40 variables with name, label, match, multiple, values, kind (label, query, list or text), title, options, regex, all, first, hidden and descending, and up to 300 panels with title, queries, show, drawing, unit, exemplars, week, layout (number or columns, with show table), link, section, collapsed, description, note, min_step and styles. Each query may have a style with name, unit, above, below, reduce, text and mappings (from, to, missing, text).'
         content: {application/json: {schema: {type: object}}}
       responses:
-        '200': {description: The view as it is stored.}
+        '200': {description: 'The view as it is stored, with warnings for unknown units.'}
         '400': {description: 'The view is invalid, or the tenant has 200.'}
         '409': {description: The new name is taken.}
         '412': {description: 'The view has another version, or exists and If-Match is missing.'}
-        '413': {description: It is larger than 128 KiB.}
+        '413': {description: It is larger than 512 KiB.}
     delete:
       tags: [pages]
       summary: Deletes a view

@@ -23,7 +23,7 @@ var namedSegment = regexp.MustCompile(`\{\w+\}`)
 // readsBody matches the own routes whose handlers read a body. All others must refuse one.
 var readsBody = regexp.MustCompile(`^((PUT|POST|PATCH) /kv/.*` +
 	`|GET /kv/docs/\{collection\}(/_(find|count|distinct|aggregate|explain|export))?` +
-	`|PUT /api/v1/views/\{name\}|POST /api/v1/(gaps/import|status/writable|admin/backup/snapshots)` +
+	`|PUT /api/v1/views/\{name\}|POST /api/v1/(gaps/import|import/grafana|status/writable|admin/backup/snapshots)` +
 	`|(PUT|POST) /api/v1/(query_changes|query_explain|query_why|rules/replay|admin/(archive/delete|deletions/preview|retention/dry_run|cluster/settings)))$`)
 
 // samplePaths returns a path for each meaning of a pattern.

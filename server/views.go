@@ -8,11 +8,12 @@ import (
 	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/front"
+	"github.com/varve-db/varve/web/fromgrafana"
 	"github.com/varve-db/varve/web/views"
 )
 
 // viewRoutes serves the saved views. Their rows lie beside those of rule groups, in the samples' log of shard 1.
-func viewRoutes(b *base) []api.Route {
+func viewRoutes(b *base, queries *querying) []api.Route {
 	allow := func() error { return nil } // The store raises its format by itself.
 	upgraded := allow
 	if b.common != nil {
@@ -33,7 +34,12 @@ func viewRoutes(b *base) []api.Route {
 	put.Admit = admitViews(upgraded)
 	remove := put
 	remove.BodyBytesMax = api.Bodyless
+	convert := put
+	convert.BodyBytesMax = fromgrafana.BytesMax
+	convert.Accepts = strict.Parameters("name dry_run overwrite")
+	grafana := fromgrafana.NewHandler(v, queries.engine.Parse, b.memory.Use("queries"))
 	return []api.Route{
+		convert.On("POST", "/api/v1/import/grafana", front.AnswerAPI(grafana.Import)),
 		read.On("GET", all, front.AnswerAPI(v.List)), read.On("GET", one, front.AnswerAPI(v.Get)),
 		put.On("PUT", one, front.AnswerAPI(v.Edit)), remove.On("DELETE", one, front.AnswerAPI(v.Edit)),
 	}

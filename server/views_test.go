@@ -69,3 +69,35 @@ func TestEditsOfViewsNameAnOlderNode(t *testing.T) {
 		t.Errorf("admitted: %t, with %s", admitted, &ctx.Response)
 	}
 }
+
+func TestImportOfGrafanaDashboards(t *testing.T) {
+	const route, path = "/api/v1/import/grafana", "/api/v1/views/Shop%20-%20EU"
+	const panel = `{"type":"graph","targets":[{"expr":"rate(orders[$__rate_interval])"}]},`
+	file := `{"title":"Shop / EU","uid":"shop","panels":[` + strings.Repeat(panel, 60) + `{"type":"logs"}]}`
+	folder := t.TempDir()
+	n := startFull(t, folder, nil)
+	n.do("POST", route+"?dry_run=true", file).want(t, "a dry run", 200, `"panels":61,"kept":60,"changed":0,"left_out":1`)
+	n.do("POST", route+"?dry_run=perhaps", file).want(t, "a wrong value", 400, "dry_run")
+	n.do("POST", route+"?dryrun=true", file).want(t, "a misspelt dry run", 400, "dryrun")
+	n.do("POST", route+"?name=a/b", file).want(t, "a wrong name", 400, "its name")
+	n.do("POST", route, `{"widgets":[]}`).want(t, "another schema", 400, "Datadog")
+	n.get("/api/v1/views").want(t, "nothing is stored", 200, `"views":[]`)
+	n.do("POST", route, file).want(t, "an import", 200, `"created"`)
+	n.do("POST", route+"?dry_run=true", file, "X-Scope-OrgID", "team").want(t, "an unknown tenant", 200, `"created"`)
+	n.do("POST", route, file, "X-Scope-OrgID", "team").want(t, "a new tenant", 200, `"created"`)
+	n.stop()
+
+	var report strings.Builder
+	if err := (offline.Inspection{Path: folder, Out: &report, Progress: &report}).Run(t.Context()); err != nil {
+		t.Errorf("check: %v\n%s", err, &report)
+	}
+	n = startFull(t, folder, nil)
+	n.do("POST", route, strings.Replace(file, "orders", "sales", 1)).want(t, "after a restart", 200, `"updated"`)
+	var read json.RawMessage
+	stored := n.get(path)
+	stored.data(t, &read)
+	edited := strings.Replace(string(read), `"short"`, `"percentunit"`, 1)
+	n.do("PUT", path, edited, "If-Match", stored.header.Get("ETag")).want(t, "an edit", 200, "an unknown unit")
+	n.do("POST", route, file).want(t, "after an edit", 409, "edited in Varve")
+	n.do("POST", route+"?overwrite=true", file).want(t, "overwrite", 200, `"replaced"`)
+}

@@ -31,6 +31,7 @@ const importHelp = `Copy history into a server.
   varve import influx lines.gz --precision=s --db=telegraf
   varve import csv readings.csv              tables; varve import csv --help has the flags
   varve import redis dump.rdb --to=n1:6379   keys; varve import redis --help has the flags
+  varve import grafana dashboards/           dashboards; varve import grafana --help has the flags
 
 The file name - stands for standard input.
 
@@ -48,8 +49,11 @@ them warn, and recording rules that read them may wait. No alert waits. See varv
 
 `
 
-// importKinds are the sources that importer.run knows. Tables and keys have subcommands.
+// importKinds are the sources that importer.run knows.
 var importKinds = []string{"prometheus-tsdb", "remote-read", "victoria-metrics", "jsonl", "text", "openmetrics", "influx"}
+
+// allImportKinds adds those that have subcommands.
+var allImportKinds = slices.Concat(importKinds, []string{"csv", "redis", "grafana"})
 
 // importer is one invocation of varve import.
 type importer struct {
@@ -83,7 +87,7 @@ func (p *program) importCommand() *cobra.Command {
 		i.progress = p.stderr
 	}
 	cmd := i.command()
-	cmd.AddCommand(importCSVCommand(i), p.importRedisCommand())
+	cmd.AddCommand(importCSVCommand(i), p.importRedisCommand(), importGrafanaCommand(i.stdin, p.stdout))
 	return cmd
 }
 
@@ -148,7 +152,8 @@ func (i *importer) bindSending(set *pflag.FlagSet) {
 
 func (i *importer) run(ctx context.Context, args []string) error {
 	if len(args) != 2 {
-		return fmt.Errorf("%w: varve import needs a kind and a source, as in varve import jsonl history.jsonl; the kinds are %s csv redis", errUsage, strings.Join(importKinds, " "))
+		return fmt.Errorf("%w: varve import needs a kind and a source, as in varve import jsonl history.jsonl; the kinds are %s",
+			errUsage, strings.Join(allImportKinds, " "))
 	}
 	if err := i.blocks.check(args[0]); err != nil {
 		return err
@@ -331,8 +336,8 @@ func (i *importer) open(kind, source string) (transfer.Source, error) {
 		}
 		return from, err
 	}
-	return nil, fmt.Errorf("%w: import knows prometheus-tsdb, remote-read, victoria-metrics, jsonl, text, openmetrics, influx, csv and redis, not %q%s",
-		errUsage, kind, config.Suggest(kind, append([]string{"csv", "redis"}, importKinds...)))
+	return nil, fmt.Errorf("%w: import knows %s, not %q%s",
+		errUsage, strings.Join(allImportKinds, ", "), kind, config.Suggest(kind, allImportKinds))
 }
 
 // filterOf reads what says which samples are wanted.

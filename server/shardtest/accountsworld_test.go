@@ -122,6 +122,7 @@ func playWorld(t *testing.T, s *story, writers []writer) {
 		defer s.open(f)()
 		s.note("it is %s, with %s", s.now().UTC(), l.file)
 		w.moveIn()
+		w.importDashboard()
 		for _, step := range w.drawSteps() {
 			w.used = nil
 			w.stepBegan = w.now()
@@ -134,6 +135,8 @@ func playWorld(t *testing.T, s *story, writers []writer) {
 		w.closeBooks()
 		w.removeCorrected()
 		w.checkHealth()
+		s.take("world", dashboardStep)
+		w.checkUsed("world: " + dashboardStep.name)
 		w.checkBucket()
 		w.reached["upkeep: a partition is dropped"] += int(w.figure("varve_retention_dropped_partitions_total", w.node()))
 		if w.figure("varve_backup_last_success_timestamp_seconds", w.leading()) > 0 {

@@ -27,6 +27,7 @@ func TestViewsSurviveAFailoverAJoinAndARestore(t *testing.T) {
 		f.contains("the view", f.get(2, path, "X-Scope-OrgID", "team"), "200 ", "Orders")
 		f.contains("FORMAT with a view", format(f.nodes[2].folder), `"format":5`)
 		f.contains("another tenant's", f.get(4, path), "404 ")
+		f.contains("an import at another shard", f.demand(4, http.MethodPost, grafanaRoute, grafanaFile("mean")), `"created"`)
 
 		old := f.leader(placement.First)
 		f.kill(old)
@@ -46,5 +47,6 @@ func TestViewsSurviveAFailoverAJoinAndARestore(t *testing.T) {
 		f.contains("the FORMAT of a backup", format(folder), `"format":5`)
 		restored := f.addRestored(folder, 1, 0)
 		f.await("the restored view", func() bool { return f.get(restored, path, "X-Scope-OrgID", "team").code == http.StatusOK })
+		f.contains("the restored import", f.get(restored, "/api/v1/views/Sales"), `"reduce":"mean"`, `"uid":"sales"`)
 	})
 }

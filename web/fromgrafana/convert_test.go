@@ -128,6 +128,7 @@ func TestOldRows(t *testing.T) {
 func TestWrappersAndEncodings(t *testing.T) {
 	want, _ := json.Marshal(wantTexts(t, export))
 	for _, file := range []string{
+		`{"shop.json":` + export + "}",
 		`{"meta":{},"dashboard":` + export + "}",
 		`{"apiVersion":"dashboard.grafana.app/v1beta1","kind":"Dashboard","spec":` + export + "}",
 		"\xef\xbb\xbf" + strings.ReplaceAll(export, "\n", "\r\n"),
@@ -141,6 +142,7 @@ func TestRefusals(t *testing.T) {
 	for want, file := range map[string]string{
 		"is empty":                " ",
 		"line 2":                  "{\n]",
+		"several dashboards":      `{"a.json":{"rows":[]},"b.json":{"rows":[]}}`,
 		"HTML":                    "<html>",
 		"YAML":                    "apiVersion: 1",
 		"UTF-8":                   "{\"title\":\"\xe4\"}",

@@ -98,6 +98,14 @@ func unwrap(root object) (object, error) {
 	if inner := root.child("dashboard"); inner != nil {
 		root = inner
 	}
+	for name := range root { // The output of a mixin has its dashboards by their file names.
+		if inner := root.child(name); strings.HasSuffix(name, ".json") && hasPanels(inner) {
+			if len(root) > 1 {
+				return nil, errors.New("the file has several dashboards of a mixin: write each into its own file, as jsonnet -m does")
+			}
+			return inner, nil
+		}
+	}
 	spec := root.child("spec")
 	if strings.HasPrefix(root.text("apiVersion"), "dashboard.grafana.app/") && hasPanels(spec) {
 		if spec["uid"] == nil {

@@ -1,0 +1,281 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/varve-db/varve/internal/connect"
+	"github.com/varve-db/varve/internal/terminal"
+)
+
+const importGrafanaHelp = `Import Grafana dashboards from their JSON.
+
+  varve import grafana node-exporter.json
+  varve import grafana dashboards/ --dry-run
+  varve import grafana redis.json --name='Redis, staging' --tenant=team
+
+A directory stands for all .json files below it, and - for standard input.
+The report lists each panel that is left out, changed, or drawn in another form.
+
+Importing a dashboard again updates it. A dashboard that was made or edited in Varve,
+or imported from another dashboard, is replaced only with --overwrite.
+If a file is refused, the command imports the other files and exits with 1.
+
+`
+
+const (
+	dashboardBytesMax = 8 << 20 // the server's limit
+	dashboardWait     = time.Minute
+)
+
+// grafanaImport is one invocation of varve import grafana. The server converts the files.
+type grafanaImport struct {
+	stdin  io.Reader
+	stdout io.Writer
+
+	url, name               string
+	reach                   connect.Options
+	dryRun, overwrite, json bool
+
+	client     *http.Client
+	fileByName map[string]string // of the dashboards of this run
+}
+
+// dashboardOutcome has the server's report on a file, or an error.
+type dashboardOutcome struct {
+	File   string          `json:"file"`
+	Report json.RawMessage `json:"report,omitempty"`
+	Error  string          `json:"error,omitempty"`
+}
+
+// unusableServer is an error that each further file would meet too.
+type unusableServer struct{ error }
+
+func importGrafanaCommand(stdin io.Reader, stdout io.Writer) *cobra.Command {
+	g := grafanaImport{stdin: stdin, stdout: stdout, fileByName: map[string]string{}}
+	cmd := newCommand("grafana FILE|DIRECTORY...", "import Grafana dashboards", importGrafanaHelp, g.run)
+	set := cmd.Flags()
+	bindAddress(set, &g.url, "address of the server")
+	set.StringVar(&g.name, "name", "", "name of the dashboard, for a single file (default: its title)")
+	set.BoolVar(&g.dryRun, "dry-run", false, "report what an import would do, and store nothing")
+	set.BoolVar(&g.overwrite, "overwrite", false, "replace any dashboard of the same name")
+	set.BoolVar(&g.json, "json", false, "report in JSON")
+	bindReach(set, &g.reach)
+	return cmd
+}
+
+func (g *grafanaImport) run(ctx context.Context, args []string) error {
+	if len(args) == 0 {
+		return fmt.Errorf("%w: varve import grafana needs a file or a directory", errUsage)
+	}
+	client, err := g.reach.Client(1)
+	if err != nil {
+		return fmt.Errorf("%w: %w", errUsage, err)
+	}
+	g.client = client
+	var all []dashboardOutcome
+	for _, path := range args {
+		all = append(all, findDashboards(path)...)
+	}
+	if g.name != "" && len(all) > 1 {
+		return fmt.Errorf("%w: --name is for a single file, and there are %d", errUsage, len(all))
+	}
+	failed := 0
+	for i := range all {
+		one := &all[i]
+		if one.Error == "" {
+			report, err := g.importFile(ctx, one.File)
+			if unusable, ok := errors.AsType[unusableServer](err); ok {
+				return errors.Join(g.write(all[:i]), fmt.Errorf("the import stopped at %s: %w", terminal.Text(one.File), unusable.error))
+			}
+			one.Report = report
+			if err != nil {
+				one.Error = err.Error()
+			}
+		}
+		if one.Error != "" {
+			failed++
+		}
+	}
+	if err := g.write(all); err != nil || failed == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: %d of %d files failed", errLost, failed, len(all))
+}
+
+// findDashboards skips hidden entries, such as .git and the second copy in a mounted ConfigMap.
+func findDashboards(root string) (found []dashboardOutcome) {
+	if info, err := os.Stat(root); err != nil || !info.IsDir() {
+		return []dashboardOutcome{{File: root}}
+	}
+	_ = fs.WalkDir(os.DirFS(root), ".", func(path string, entry fs.DirEntry, err error) error { // Each error becomes an outcome.
+		file := filepath.Join(root, path)
+		switch {
+		case err != nil:
+			found = append(found, dashboardOutcome{File: file, Error: err.Error()})
+		case path != "." && strings.HasPrefix(entry.Name(), "."):
+			if entry.IsDir() {
+				return fs.SkipDir
+			}
+		case entry.Type()&^fs.ModeSymlink == 0 && strings.EqualFold(filepath.Ext(path), ".json"):
+			found = append(found, dashboardOutcome{File: file})
+		}
+		return nil
+	})
+	if len(found) == 0 {
+		return []dashboardOutcome{{File: root, Error: "the directory has no .json file"}}
+	}
+	return found
+}
+
+// importFile first learns the dashboard's name by a dry run, so that a file cannot replace an earlier file's dashboard.
+func (g *grafanaImport) importFile(ctx context.Context, file string) (json.RawMessage, error) {
+	content, err := g.read(file)
+	if err != nil {
+		return nil, err
+	}
+	report, err := g.post(ctx, content, true)
+	if err != nil {
+		return nil, err
+	}
+	var dashboard struct{ Name string }
+	if err := json.Unmarshal(report, &dashboard); err != nil {
+		return nil, fmt.Errorf("read the response: %w", err)
+	}
+	if earlier, taken := g.fileByName[dashboard.Name]; taken {
+		return nil, fmt.Errorf("%s has the title %q too: import this file by itself with --name", earlier, dashboard.Name)
+	}
+	g.fileByName[dashboard.Name] = file
+	if g.dryRun {
+		return report, nil
+	}
+	return g.post(ctx, content, false)
+}
+
+func (g *grafanaImport) read(file string) ([]byte, error) {
+	from := io.NopCloser(g.stdin)
+	if file != "-" {
+		opened, err := os.Open(file)
+		if err != nil {
+			return nil, err
+		}
+		from = opened
+	}
+	defer from.Close()
+	content, err := io.ReadAll(io.LimitReader(from, dashboardBytesMax+1))
+	if len(content) > dashboardBytesMax {
+		return nil, fmt.Errorf("the file has more than %d MiB", dashboardBytesMax>>20)
+	}
+	return content, err
+}
+
+func (g *grafanaImport) post(ctx context.Context, content []byte, dryRun bool) (json.RawMessage, error) {
+	ctx, cancel := context.WithTimeout(ctx, dashboardWait)
+	defer cancel()
+	query := url.Values{"dry_run": {strconv.FormatBool(dryRun)}, "overwrite": {strconv.FormatBool(g.overwrite)}}
+	if g.name != "" {
+		query.Set("name", g.name)
+	}
+	address := strings.TrimRight(g.url, "/") + "/api/v1/import/grafana?" + query.Encode()
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(content))
+	if err != nil {
+		return nil, unusableServer{fmt.Errorf("%w: %w", errUsage, err)}
+	}
+	request.Header.Set("Content-Type", "application/json")
+	response, err := g.client.Do(request)
+	if err != nil {
+		return nil, unusableServer{err}
+	}
+	defer response.Body.Close()
+	return readDashboardReport(response)
+}
+
+// readDashboardReport tells the refusal of one file from a fault of the server.
+func readDashboardReport(response *http.Response) (json.RawMessage, error) {
+	text, err := io.ReadAll(io.LimitReader(response.Body, dashboardBytesMax))
+	if err != nil {
+		return nil, unusableServer{fmt.Errorf("read the response: %w", err)}
+	}
+	var answer struct {
+		Status, Error string
+		Data          json.RawMessage
+	}
+	if json.Unmarshal(text, &answer) == nil && answer.Status == "success" {
+		return answer.Data, nil
+	}
+	err = errors.New(cmp.Or(answer.Error, fmt.Sprintf("status %s: %.400s", response.Status, bytes.TrimSpace(text))))
+	switch response.StatusCode {
+	case http.StatusBadRequest, http.StatusRequestEntityTooLarge:
+		return nil, err
+	case http.StatusConflict:
+		return nil, fmt.Errorf("%w (--name, --overwrite)", err)
+	case http.StatusNotFound:
+		err = fmt.Errorf("the server or its leader may run a release without this import: %w", err)
+	}
+	return nil, unusableServer{err}
+}
+
+func (g *grafanaImport) write(all []dashboardOutcome) error {
+	if g.json {
+		return writeJSON(g.stdout, all)
+	}
+	return writeAsText(g.stdout, func(w io.Writer) error {
+		for _, one := range all {
+			if err := g.writeOutcome(w, one); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (g *grafanaImport) writeOutcome(w io.Writer, one dashboardOutcome) error {
+	line := func(label, text string) { fmt.Fprintf(w, "  %-11s %s\n", label, terminal.Text(text)) }
+	fmt.Fprintln(w, terminal.Text(one.File))
+	if one.Error != "" {
+		line("failed", one.Error)
+		return nil
+	}
+	var r struct {
+		Name, Action          string
+		Panels, Kept, Changed int
+		LeftOut               int `json:"left_out"`
+		Notes                 []struct{ Kind, Subject, Title, Section, Reason string }
+	}
+	if err := json.Unmarshal(one.Report, &r); err != nil {
+		return fmt.Errorf("read the response: %w", err)
+	}
+	if g.dryRun {
+		r.Action = "would be " + r.Action
+	}
+	line("dashboard", fmt.Sprintf("%q %s", r.Name, r.Action))
+	line("panels", fmt.Sprintf("%d of %d keep their meaning, %d changed, %d left out", r.Kept, r.Panels, r.Changed, r.LeftOut))
+	for _, kind := range []string{"left_out", "changed", "redrawn"} {
+		for _, note := range r.Notes {
+			if note.Kind != kind {
+				continue
+			}
+			subject := fmt.Sprintf("%s %q", note.Subject, note.Title)
+			if note.Section != "" {
+				subject += fmt.Sprintf(" in %q", note.Section)
+			}
+			line(strings.ReplaceAll(kind, "_", " "), subject+": "+note.Reason)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,48 @@
+package main
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+func TestImportGrafana(t *testing.T) {
+	const shop = `{"title":"Shop","uid":"shop","panels":[{"type":"graph","targets":[{"expr":"orders"}]},{"type":"logs","title":"Log\u001b"}]}`
+	address := serveVarve(t)
+	older := httptest.NewServer(http.NotFoundHandler())
+	defer older.Close()
+	dir := t.TempDir()
+	err := os.CopyFS(dir, fstest.MapFS{
+		"a.json": {Data: []byte("{\n,")}, "b/shop.JSON": {Data: []byte(shop)}, "c.json": {Data: []byte(strings.Replace(shop, "orders", "sales", 1))},
+		"other.txt": {Data: []byte(strings.Replace(strings.Replace(shop, "orders", "up", 1), "shop", "other", 1))}, ".git/d.json": {}, "e/README": {},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		args []string
+		code int
+		want []string
+	}{
+		{nil, 2, []string{"needs a file"}},
+		{[]string{dir, "--name=x"}, 2, []string{"there are 3"}},
+		{[]string{dir, "--dry-run"}, 1, []string{`"Shop" would be created`}},
+		{[]string{dir}, 1, []string{"line 2", `"Shop" created`, "1 of 2 keep", `left out    panel "Log"`, `title "Shop" too`, "2 of 3 files"}},
+		{[]string{dir + "/b"}, 0, []string{`"Shop" unchanged`}},
+		{[]string{dir + "/absent", dir + "/e", dir + "/c.json", "--json"}, 1, []string{"no .json file", `"updated"`}},
+		{[]string{dir + "/other.txt"}, 1, []string{"another dashboard", "--overwrite"}},
+		{[]string{dir + "/other.txt", "--name=A & B"}, 0, []string{`"A & B" created`}},
+		{[]string{dir + "/other.txt", "--overwrite"}, 0, []string{`"Shop" replaced`}},
+		{[]string{dir, "--url=" + older.URL}, 1, []string{"stopped at", "release without this import"}},
+	} {
+		code, out, said := ask(t, append([]string{"import", "grafana", "--url=" + address}, c.args...)...)
+		for _, want := range c.want {
+			if code != c.code || !strings.Contains(out+said, want) {
+				t.Errorf("%q: exit code %d, want %d and %q:\n%s%s", c.args, code, c.code, want, out, said)
+			}
+		}
+	}
+}

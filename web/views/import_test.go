@@ -1,0 +1,90 @@
+package views
+
+import (
+	"encoding/json"
+	"errors"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestAnImportReplacesOnlyItsOwnDashboard(t *testing.T) {
+	s, _ := newStore(t)
+	put(t, s, at("shop", 0), simple, nil)
+	for i, c := range []struct {
+		uid, queries      string
+		overwrite, dryRun bool
+		want              string
+	}{
+		{uid: "u", queries: "a", want: "made or edited"},
+		{uid: "u", queries: "a", overwrite: true, dryRun: true, want: Replaced},
+		{uid: "u", queries: "a", overwrite: true, want: Replaced},
+		{uid: "u", queries: "a", want: Unchanged},
+		{uid: "u", queries: "b", want: Updated},
+		{uid: "v", queries: "b c", want: "another dashboard"},
+		{queries: "a b c", overwrite: true, want: Replaced},
+		{queries: "a b d", want: Updated},
+		{queries: "a x y", want: "another dashboard"},
+	} {
+		in := Import{View: View{Name: "shop"}, Origin: Origin{c.uid}, Overwrite: c.overwrite, DryRun: c.dryRun}
+		for query := range strings.FieldsSeq(c.queries) {
+			in.View.Panels = append(in.View.Panels, Panel{Queries: []string{query}})
+		}
+		e := at("shop", 0)
+		before, _ := s.version(e.Tenant, e.Name)
+		got, err := s.importView(t.Context(), e, in)
+		if errors.Is(err, ErrTaken) {
+			got = err.Error()
+		}
+		after, _ := s.version(e.Tenant, e.Name)
+		writes := !c.dryRun && (c.want == Replaced || c.want == Updated)
+		if !strings.Contains(got, c.want) || writes != (after > before) {
+			t.Errorf("step %d: got %q (%v) and version %d after %d, want %q", i, got, err, after, before, c.want)
+		}
+	}
+}
+
+func TestAnOlderReleaseSeesAPlaceholderForWhatItWouldMisread(t *testing.T) {
+	up := []string{"up"}
+	for name, v := range map[string]View{
+		"plain":     {Panels: slices.Repeat([]Panel{{Queries: up, Section: "All"}}, olderPanelsMax)},
+		"panels":    {Panels: slices.Repeat([]Panel{{Queries: up}}, olderPanelsMax+1)},
+		"queries":   {Panels: []Panel{{Queries: slices.Repeat(up, olderQueriesMax+1)}}},
+		"a mean":    {Panels: []Panel{{Queries: up, Styles: []Style{{Reduce: "mean"}}}}},
+		"variables": {Panels: []Panel{{Queries: up}}, Variables: []Variable{{Name: "a", Kind: KindText}}},
+	} {
+		v.Name = name
+		v.Version = 7
+		key := rowKey(3, name)
+		row, err := encode(v)
+		var older View
+		if err := errors.Join(err, json.Unmarshal(row[1:], &older)); err != nil {
+			t.Fatal(err)
+		}
+		if hidden := len(older.Panels) == 1 && older.check() != nil; hidden == (name == "plain") || older.checkPanels() != nil {
+			t.Errorf("%s: an older release reads %+v", name, older.Panels)
+		}
+		if got, err := decode(key, row); err != nil || !reflect.DeepEqual(got, v) || summarize(key, row).Panels != len(v.Panels) {
+			t.Errorf("%s: got %+v, %v", name, got, err)
+		}
+	}
+}
+
+func TestVariablesOutsideOfMatchersCountAsReads(t *testing.T) {
+	all := []Variable{{Name: "way", Kind: KindList, Options: []string{"in", "out"}}, {Name: "old", Label: "job"}}
+	got := Widen(`rate(${way}_total{a="$1"}[$__rate_interval]) / $__range_s + $old`, all)
+	want := []string{`rate(in_total{a="$1"}[5m]) / 3600 + $old`, `rate(out_total{a="$1"}[5m]) / 3600 + $old`}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestOnlyUnknownUnitsWarn(t *testing.T) {
+	for unit, warns := range map[string]bool{"": false, "ratio": false, "si:W": false, "suffix:°C": false, "percentunit": true} {
+		v := View{Panels: []Panel{{Styles: []Style{{Unit: unit}}}}}
+		if got := v.unitWarning(); (got != "") != warns {
+			t.Errorf("%q: got %q", unit, got)
+		}
+	}
+}
