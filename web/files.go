@@ -13,6 +13,8 @@ import (
 	"sync"
 
 	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/api"
 )
 
 //go:embed dist
@@ -128,7 +130,7 @@ func (f *Files) Handle(ctx *fasthttp.RequestCtx) {
 	h.Set("Cache-Control", found.cache)
 	h.Set("ETag", found.tag)
 	h.Set("Vary", "Accept-Encoding")
-	if string(ctx.Request.Header.Peek("If-None-Match")) == found.tag {
+	if api.OwnTag(string(ctx.Request.Header.Peek("If-None-Match"))) == found.tag {
 		ctx.SetStatusCode(fasthttp.StatusNotModified)
 		return
 	}

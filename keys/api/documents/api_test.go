@@ -94,7 +94,7 @@ func TestConditions(t *testing.T) {
 	first := created.Header.Get("ETag")
 	d.do(304, "GET", "/c/a", "", "If-None-Match", first)
 	_, patched := d.do(200, "PATCH", "/c/a", `{"$inc":{"n":1}}`, "If-Match", first)
-	for _, stale := range []string{first, `"0"`, "W/" + patched.Header.Get("ETag"), "nonsense"} {
+	for _, stale := range []string{first, `"0"`, "W/" + first, "nonsense"} {
 		d.do(412, "PUT", "/c/a", `{"n":0}`, "If-Match", stale)
 		d.do(412, "PATCH", "/c/a", `{"$inc":{"n":1}}`, "If-Match", stale)
 		d.do(412, "DELETE", "/c/a", "", "If-Match", stale)
@@ -103,7 +103,7 @@ func TestConditions(t *testing.T) {
 	if body != `{"_id":"a","n":2}`+"\n" || read.Header.Get("ETag") != patched.Header.Get("ETag") {
 		t.Errorf("%s with %s", body, read.Header.Get("ETag"))
 	}
-	d.do(204, "DELETE", "/c/a", "", "If-Match", read.Header.Get("ETag"))
+	d.do(204, "DELETE", "/c/a", "", "If-Match", "W/"+strings.TrimSuffix(read.Header.Get("ETag"), `"`)+`-gzip"`)
 }
 
 func TestLocationLeadsToTheDocument(t *testing.T) {

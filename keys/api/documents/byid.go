@@ -82,8 +82,6 @@ func (c *call) id(inBody value.Value) (value.Value, error) {
 	return first, nil
 }
 
-func entityTag(version uint64) string { return `"` + strconv.FormatUint(version, 10) + `"` }
-
 // condition reads If-Match, which is * or one entity tag, and If-None-Match, which is *.
 func (c *call) condition() (cond document.Condition, err error) {
 	switch text := strings.TrimSpace(string(c.http.Request.Header.Peek(fasthttp.HeaderIfNoneMatch))); text {
@@ -104,7 +102,7 @@ func (c *call) condition() (cond document.Condition, err error) {
 	if cond.Exists = true; text == "*" {
 		return cond, nil
 	}
-	if cond.Version, err = strconv.ParseUint(strings.Trim(text, `"`), 10, 64); err != nil || cond.Version == 0 {
+	if cond.Version, err = strconv.ParseUint(strings.Trim(api.OwnTag(text), `"`), 10, 64); err != nil || cond.Version == 0 {
 		return cond, document.ErrConditionFailed
 	}
 	return cond, nil
@@ -125,9 +123,8 @@ func (c *call) get() error {
 	if err != nil {
 		return err
 	}
-	tag := entityTag(found.Version)
-	c.http.Response.Header.Set(fasthttp.HeaderETag, tag)
-	if known := string(c.http.Request.Header.Peek(fasthttp.HeaderIfNoneMatch)); known == "*" || strings.Contains(known, tag) {
+	c.http.Response.Header.Set(fasthttp.HeaderETag, api.VersionTag(found.Version))
+	if known := string(c.http.Request.Header.Peek(fasthttp.HeaderIfNoneMatch)); api.NamesVersion(known, found.Version) {
 		c.http.SetStatusCode(fasthttp.StatusNotModified)
 		return nil
 	}
@@ -181,7 +178,7 @@ func (c *call) put() error {
 	if err != nil {
 		return err
 	}
-	c.http.Response.Header.Set(fasthttp.HeaderETag, entityTag(result.Version))
+	c.http.Response.Header.Set(fasthttp.HeaderETag, api.VersionTag(result.Version))
 	status := fasthttp.StatusOK
 	if result.Matched == 0 {
 		status = fasthttp.StatusCreated
@@ -233,7 +230,7 @@ func (c *call) patch() error {
 	if result.Document == nil {
 		return document.ErrNotFound
 	}
-	c.http.Response.Header.Set(fasthttp.HeaderETag, entityTag(result.Version))
+	c.http.Response.Header.Set(fasthttp.HeaderETag, api.VersionTag(result.Version))
 	if result.Warning != nil {
 		c.http.Response.Header.Set("Varve-Warning", strconv.QuoteToASCII(result.Warning.Error()))
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/varve-db/varve/api"
 	"github.com/varve-db/varve/internal/sse"
 	"github.com/varve-db/varve/keys/document"
 	"github.com/varve-db/varve/keys/document/expr"
@@ -84,7 +85,7 @@ func eventDocument(e document.Event) value.Value {
 	b.Add("time", value.Date(e.Time.UnixMilli()))
 	b.Add("_id", value.FromRaw(e.ID))
 	if e.ID.Type != 0 && e.Operation != "delete" {
-		b.Add("etag", value.String(entityTag(e.Version)))
+		b.Add("etag", value.String(api.VersionTag(e.Version)))
 	}
 	b.Add("document", value.Value(documentJSON(e.Document)))
 	if e.Operation == "update" {

@@ -21,7 +21,7 @@ func headerCondition(ctx *fasthttp.RequestCtx) (record.Condition, error) {
 		return record.Condition{}, err
 	}
 	noneMatch, err := parseTags(fasthttp.HeaderIfNoneMatch, text(fasthttp.HeaderIfNoneMatch))
-	return conditionOf(match, noneMatch), err
+	return record.Condition{Match: match, NoneMatch: noneMatch}, err
 }
 
 // condition reads if_match and if_none_match. Null is the same as a field that is left out.
@@ -31,7 +31,7 @@ func (o operation) condition() (record.Condition, error) {
 		return record.Condition{}, err
 	}
 	noneMatch, err := fieldTags("if_none_match", o.IfNoneMatch)
-	return conditionOf(match, noneMatch), err
+	return record.Condition{Match: match, NoneMatch: noneMatch}, err
 }
 
 func fieldTags(name string, text *string) (record.Tags, error) {
@@ -45,19 +45,7 @@ func fieldTags(name string, text *string) (record.Tags, error) {
 	return tags, err
 }
 
-const weakPrefix = "W/"
-
-// conditionOf compares as RFC 9110 has it: a weak tag never satisfies If-Match, and to
-// If-None-Match it is the same as the strong one.
-func conditionOf(match, noneMatch record.Tags) record.Condition {
-	for i, tag := range noneMatch.List {
-		noneMatch.List[i] = strings.TrimPrefix(tag, weakPrefix)
-	}
-	return record.Condition{Match: match, NoneMatch: noneMatch}
-}
-
-// parseTags reads *, or entity tags with commas between them, of which weak ones keep
-// their W/. Empty text is no condition.
+// parseTags reads *, or entity tags with commas between them. Empty text is no condition.
 func parseTags(what, text string) (record.Tags, error) {
 	text = strings.Trim(text, " \t")
 	if text == "" {
@@ -69,10 +57,7 @@ func parseTags(what, text string) (record.Tags, error) {
 		return list, nil
 	}
 	for {
-		weak, rest := "", text
-		if strings.HasPrefix(rest, weakPrefix) {
-			weak, rest = weakPrefix, rest[len(weakPrefix):]
-		}
+		rest := strings.TrimPrefix(text, "W/")
 		end := -1
 		if strings.HasPrefix(rest, `"`) {
 			end = strings.IndexByte(rest[1:], '"')
@@ -80,7 +65,7 @@ func parseTags(what, text string) (record.Tags, error) {
 		if end < 0 {
 			return record.Tags{}, api.BadRequest("%s is neither * nor a list of entity tags in quotes: %q", what, clip(text))
 		}
-		list.List = append(list.List, weak+rest[:end+2])
+		list.List = append(list.List, api.OwnTag(rest[:end+2]))
 		text = strings.TrimLeft(rest[end+2:], " \t")
 		if text == "" {
 			return list, nil
