@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/trailer"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/plan"
 )
@@ -163,6 +164,7 @@ func (m *missing) send(from source, send func(source) error) error {
 			header.SetCanonical([]byte(strings.ToLower(gap.Header)), []byte(known))
 		}
 		_ = header.AddTrailer(gap.Header) // The name is allowed.
+		body.trailers = trailer.Promise(m.call.http)
 	}
 	if body.done || len(header.Peek(headerDamaged)) > 0 {
 		return nil
@@ -176,6 +178,8 @@ type thenSource struct {
 	from source
 	then func() error
 	done bool
+	// trailers follow the last block, since the function may set some.
+	trailers trailer.Copy
 }
 
 func (s *thenSource) next(dst []byte) ([]byte, bool, error) {
@@ -184,5 +188,8 @@ func (s *thenSource) next(dst []byte) ([]byte, bool, error) {
 		return dst, false, err
 	}
 	s.done = true
-	return dst, true, s.then()
+	if err := s.then(); err != nil {
+		return dst, true, err
+	}
+	return s.trailers.Append(dst), true, nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/api"
+	"github.com/varve-db/varve/internal/trailer"
 	"github.com/varve-db/varve/series/restrict"
 	"github.com/varve-db/varve/tenant"
 )
@@ -45,7 +46,7 @@ var clientHeaders = canonical(
 	fasthttp.HeaderOrigin, fasthttp.HeaderAccessControlRequestMethod, fasthttp.HeaderAccessControlRequestHeaders,
 	fasthttp.HeaderIfMatch, fasthttp.HeaderIfNoneMatch, fasthttp.HeaderIfRange, fasthttp.HeaderRange, "Varve-TTL",
 	"X-Prometheus-Remote-Write-Version", "X-Prometheus-Use-Start-Timestamps", "X-Varve-Accept-Partial",
-	"X-Varve-Import", "X-Varve-Forwarded-By", "X-Varve-Gaps", "X-Prom-Label-Policy",
+	"X-Varve-Import", "X-Varve-Forwarded-By", "X-Varve-Gaps", "X-Prom-Label-Policy", trailer.Header,
 	"X-Grafana-User", "X-Dashboard-Uid", "X-Panel-Id", "X-Datasource-Uid", "X-Rule-Uid", "X-Rule-Name", "X-Rule-Folder",
 )
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/internal/trailer"
 	"github.com/varve-db/varve/keys/document"
 	"github.com/varve-db/varve/keys/document/value"
 	"github.com/varve-db/varve/kv"
@@ -42,6 +43,7 @@ type results struct {
 	h        *Handler
 	conn     net.Conn
 	header   *fasthttp.ResponseHeader
+	trailers trailer.Copy
 	progress *transfer // may be nil
 
 	mu        sync.Mutex // the handler's end closes the cursor from another goroutine
@@ -87,6 +89,7 @@ func (c *call) stream(cursor *document.Cursor, l layout, progress *transfer) err
 	}
 	c.http.SetContentType(l.contentType)
 	c.http.SetBodyStream(r, -1)
+	r.trailers = trailer.Promise(c.http)
 	return r.header.AddTrailer(headerDamaged)
 }
 
@@ -111,6 +114,9 @@ func (r *results) Read(p []byte) (int, error) {
 		r.piece, r.sent = r.piece[:0], 0
 		if r.fill(ctx); r.err != nil && r.err != io.EOF {
 			r.h.options.Logger.Warn("response truncated", "documents", r.documents, "error", r.err)
+		}
+		if r.err == io.EOF {
+			r.piece = r.trailers.Append(r.piece)
 		}
 	}
 	if r.sent == len(r.piece) {
