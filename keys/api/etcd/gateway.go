@@ -301,6 +301,9 @@ func (e *exchange) SendMsg(response any) error {
 	if err != nil {
 		return err
 	}
+	if !e.answered {
+		e.client.Header().Set("X-Accel-Buffering", "no") // nginx would hold the events of a watch back.
+	}
 	e.answered = true
 	if _, err := e.client.Write(text); err != nil {
 		return err
