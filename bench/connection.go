@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/internal/connect"
 )
 
 // connection sends the bodies of one source over one connection.
@@ -84,6 +86,15 @@ func (c *connection) send(ctx context.Context, body Body) {
 		switch {
 		case err != nil:
 			c.part.count("no reply", err.Error())
+		case status/100 == 3:
+			to, _, _ := strings.Cut(string(c.reply.Header.Peek(fasthttp.HeaderLocation)), "?")
+			c.part.count(strconv.Itoa(status), fmt.Sprintf("status %d: redirected to %.200q", status, to))
+			c.giveUp(body)
+			return
+		case status/100 == 2 && connect.IsPage(string(c.reply.Header.ContentType()), c.reply.Body()):
+			c.part.count("web page", connect.ErrForeign.Error())
+			c.giveUp(body)
+			return
 		case status/100 == 2:
 			c.part.count(strconv.Itoa(status), "")
 			c.part.acknowledge(body, took)
@@ -99,12 +110,17 @@ func (c *connection) send(ctx context.Context, body Body) {
 			}
 		}
 		if attempt == c.retries && c.retries > 0 || !sleepUntil(ctx, time.Now().Add(pause)) {
-			c.part.failed += body.Samples
-			c.broken = true
+			c.giveUp(body)
 			return
 		}
 		pause = min(2*pause, retryPauseMax)
 	}
+}
+
+// giveUp accounts for a body that no further attempt would deliver.
+func (c *connection) giveUp(body Body) {
+	c.part.failed += body.Samples
+	c.broken = true
 }
 
 // countRefusal accounts for a body of which the reply refuses all or a part.
@@ -132,6 +148,9 @@ func RefusedSamples(reply string) (total int) {
 
 func replyText(status int, body []byte) string {
 	text := strings.TrimSpace(string(body[:min(len(body), replyShown)]))
+	if connect.IsPage("", body) {
+		text = connect.DescribeError(status, body)
+	}
 	return fmt.Sprintf("status %d: %s", status, text)
 }
 

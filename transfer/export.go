@@ -2,10 +2,12 @@ package transfer
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"net/http"
 	"net/url"
@@ -19,6 +21,7 @@ import (
 
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/connect"
+	"github.com/varve-db/varve/internal/trailer"
 )
 
 // Exported says what an export wrote.
@@ -32,7 +35,9 @@ type Exported struct {
 	// describes damaged data that it left out. Both are empty if the export is whole.
 	Gone, Damaged string
 	Gaps          []gap.Gap
-	Took          time.Duration
+	// Unconfirmed says that a proxy has dropped the server's report of what the export lacks.
+	Unconfirmed bool
+	Took        time.Duration
 }
 
 // Export writes what a server exports to a file, compressed if its name ends in
@@ -50,13 +55,13 @@ func Export(ctx context.Context, from *Target, f Filter, path string, stdout io.
 		return Exported{}, err
 	}
 	e := Exported{Caveat: reply.Header.Get("Varve-Warning")}
-	_, err = io.Copy(io.MultiWriter(to, &e), reply.Body)
+	_, err = io.Copy(io.MultiWriter(&e, to), reply.Body)
 	if err = to.finish(err); err != nil {
 		return e, fmt.Errorf("export from %s: %w", from.URL, err)
 	}
 	e.Skipped = skippedHistograms(reply).N
 	e.Gone, e.Damaged = reply.Header.Get(headerGone), damageOf(reply)
-	e.Gaps = gapsOf(reply)
+	e.Gaps, e.Unconfirmed = gapsOf(reply), trailer.Absent(reply)
 	e.Took = time.Since(began)
 	return e, nil
 }
@@ -74,11 +79,17 @@ func (e *Exported) Missing() error {
 	if e.Damaged != "" {
 		all = append(all, errors.New(e.Damaged))
 	}
+	if e.Unconfirmed {
+		all = append(all, trailer.ErrDropped)
+	}
 	return errors.Join(all...)
 }
 
-// Write counts what is written.
+// Write counts what is written. It refuses what does not begin as JSON lines do.
 func (e *Exported) Write(p []byte) (int, error) {
+	if e.Bytes == 0 && len(p) > 0 && p[0] != '{' {
+		return 0, connect.ErrForeign
+	}
 	e.Bytes += int64(len(p))
 	e.Lines += bytes.Count(p, []byte{'\n'})
 	return len(p), nil
@@ -86,7 +97,10 @@ func (e *Exported) Write(p []byte) (int, error) {
 
 // export asks for an export.
 func export(ctx context.Context, client *http.Client, base string, header http.Header, form url.Values) (*http.Response, error) {
-	reply, err := connect.PostForm(ctx, client, base+"/api/v1/export", header, form)
+	asking := http.Header{}
+	maps.Copy(asking, header)
+	trailer.Ask(asking)
+	reply, err := connect.PostForm(ctx, client, base+"/api/v1/export", asking, form)
 	if err != nil {
 		return nil, err
 	}
@@ -94,17 +108,14 @@ func export(ctx context.Context, client *http.Client, base string, header http.H
 		defer reply.Body.Close()
 		return nil, statusError(reply)
 	}
+	trailer.Receive(reply)
 	return reply, nil
 }
 
 // skippedHistograms reads how many native histograms an export, whose body was
 // read, has left out.
 func skippedHistograms(reply *http.Response) Loss {
-	const header = "X-Varve-Histograms-Skipped"
-	text := reply.Trailer.Get(header)
-	if text == "" {
-		text = reply.Header.Get(header)
-	}
+	text := cmp.Or(reply.Trailer.Get(headerSkipped), reply.Header.Get(headerSkipped))
 	n, _ := strconv.Atoi(text) // absent: none
 	return Loss{Reason: "native_histogram", N: n, Example: "JSON lines have no place for native histograms; import by remote-read instead"}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/series/restrict"
 )
@@ -350,7 +351,8 @@ func (a *announcer) tell(ctx context.Context, news announcement, heard *listing)
 		a.older = true
 		return a.tell(ctx, news, heard)
 	}
-	return status == 0 || status/100 == 5, err
+	unanswered := status == 0 && !errors.Is(err, connect.ErrForeign)
+	return unanswered || status/100 == 5, err
 }
 
 // post returns the status 0 without a response. It also runs after an interrupt. No request is cancelled, or it could

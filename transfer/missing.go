@@ -7,12 +7,14 @@ import (
 	"strings"
 
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/trailer"
 )
 
 // Headers in which a Varve says what an export or a remote read lacks.
 const (
 	headerGone    = "X-Varve-Samples-Gone"
 	headerDamaged = "X-Varve-Damaged"
+	headerSkipped = "X-Varve-Histograms-Skipped"
 )
 
 // headerAccept tells a Varve that the client of a remote read looks at those headers.
@@ -28,12 +30,27 @@ func gapsOf(reply *http.Response) []gap.Gap {
 	return gap.Parse(cmp.Or(reply.Trailer.Get(gap.Header), reply.Header.Get(gap.Header)))
 }
 
+// trailersDropped reports whether a proxy may have dropped the trailers of an answer whose body was read.
+// That takes a server of release 0.6.0 or older, which does not repeat them in the body.
+func trailersDropped(reply *http.Response) bool {
+	// An export always has this trailer. A complete remote read has none, so only the header Server tells of
+	// a proxy there: Varve does not send it, and Caddy passes trailers on.
+	_, certain := reply.Trailer[headerSkipped]
+	proxy := reply.Header.Get("Server")
+	suspect := proxy != "" && proxy != "Caddy"
+	return trailer.Absent(reply) && (certain || suspect)
+}
+
 // dayLosses collects what the answers about one day lack.
-type dayLosses struct{ gone, damage, pending string }
+type dayLosses struct {
+	gone, damage, pending string
+	unconfirmed           bool
+}
 
 // read takes note of an answer whose body was read.
 func (d *dayLosses) read(reply *http.Response) {
 	d.gone, d.damage = cmp.Or(d.gone, reply.Header.Get(headerGone)), cmp.Or(d.damage, damageOf(reply))
+	d.unconfirmed = d.unconfirmed || trailersDropped(reply)
 	for _, g := range gapsOf(reply) {
 		if g.Copied() {
 			d.pending = string(g.Cause)
@@ -47,6 +64,9 @@ func (d *dayLosses) report(to Sink) {
 	}
 	if d.pending != "" {
 		to.Lost(Loss{Reason: "gap", N: 1, Example: "days that the source has yet to get by its " + d.pending + ": see varve gaps there"})
+	}
+	if d.unconfirmed {
+		to.Lost(Loss{Reason: "unconfirmed", N: 1, Example: trailer.ErrDropped.Error()})
 	}
 	if d.damage != "" {
 		to.Lost(Loss{Reason: "damaged", N: 1, Example: "days of which the source has damaged data: " + d.damage})

@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
 	"github.com/varve-db/varve/chunks"
+	"github.com/varve-db/varve/internal/trailer"
 )
 
 // remoteRead is a server that answers Prometheus's remote read.
@@ -90,6 +91,7 @@ func (r *remoteRead) readSelector(ctx context.Context, selector []*labels.Matche
 	q.Header.Set("Content-Encoding", "snappy")
 	q.Header.Set("X-Prometheus-Remote-Read-Version", "0.1.0")
 	q.Header.Set(headerAccept, "1")
+	trailer.Ask(q.Header)
 	reply, err := r.http.Do(q)
 	if err != nil {
 		return err
@@ -99,6 +101,7 @@ func (r *remoteRead) readSelector(ctx context.Context, selector []*labels.Matche
 	if reply.StatusCode != http.StatusOK && reply.StatusCode != http.StatusPartialContent {
 		return statusError(reply)
 	}
+	trailer.Receive(reply)
 	if r.stored && reply.Header.Get("X-Varve-Stored") == "" {
 		return errors.New("the server cannot return series as they are stored: a correction needs a release after 0.4.0")
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -19,6 +20,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/varve-db/varve/ingest/remotewrite"
+	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/series"
 )
 
@@ -142,7 +144,7 @@ func (t *Target) persist(ctx context.Context, body []byte, c *counts) (answered,
 		} else {
 			retries--
 		}
-		if retries < 0 {
+		if retries < 0 || errors.Is(err, connect.ErrForeign) {
 			return a, fmt.Errorf("send to %s: %w", t.URL, err)
 		}
 		c.retry()

@@ -149,7 +149,7 @@ func (t *Target) ask(ctx context.Context, route string, form url.Values, data an
 		return closedError{fmt.Errorf("/api/v1/%s returned %s", route, reply.Status)}
 	}
 	if reply.StatusCode != http.StatusOK {
-		return fmt.Errorf("/api/v1/%s returned %s", route, reply.Status)
+		return fmt.Errorf("/api/v1/%s: %w", route, statusError(reply))
 	}
 	return json.NewDecoder(io.LimitReader(reply.Body, listBytesMax)).Decode(&struct{ Data any }{data})
 }

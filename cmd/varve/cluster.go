@@ -254,7 +254,7 @@ func callNode(ctx context.Context, reach *connect.Options, method, node, path st
 		return nil, fmt.Errorf("request to %s: %w", node, err)
 	}
 	if err := json.Unmarshal(text, &answer); err != nil {
-		return nil, foreignReply{fmt.Errorf("request to %s: status %s: %.200s", node, response.Status, text), response.StatusCode}
+		return nil, foreignReply{fmt.Errorf("request to %s: status %s: %.400s", node, response.Status, text), response.StatusCode}
 	}
 	if answer.Status != "success" {
 		return nil, refusedCall{fmt.Errorf("%s says: %s", node, answer.Error), response.StatusCode}

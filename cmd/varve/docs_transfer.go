@@ -15,8 +15,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/internal/trailer"
 	"github.com/varve-db/varve/transfer/keys"
 )
 
@@ -73,6 +75,8 @@ func (p *program) docsImportCommand() *cobra.Command {
 		refusal, refused := errors.AsType[*keys.Refusal](err)
 		switch {
 		case refused && (json.Unmarshal(refusal.Body, &report) != nil || report.Failed+report.StoppedAt == 0):
+			return err
+		case errors.Is(err, connect.ErrForeign):
 			return err
 		case err != nil && !refused:
 			return fmt.Errorf("%w; a part of the documents may be stored", err)
@@ -143,6 +147,9 @@ func (p *program) docsExportCommand() *cobra.Command {
 			return err
 		}
 		defer response.Body.Close()
+		if kind, _, _ := strings.Cut(response.Header.Get("Content-Type"), ";"); kind != "text/csv" && !strings.HasSuffix(kind, "json") {
+			return fmt.Errorf("request to %s: %w", c.Server, connect.ErrForeign)
+		}
 		if err := p.copyOut(response.Body); err != nil {
 			return fmt.Errorf("the export is incomplete: %w", err)
 		}
@@ -151,6 +158,9 @@ func (p *program) docsExportCommand() *cobra.Command {
 		}
 		if damaged := cmp.Or(response.Trailer.Get("Varve-Damaged"), response.Header.Get("Varve-Damaged"), "0"); damaged != "0" {
 			return fmt.Errorf("damaged documents were left out: %s", damaged)
+		}
+		if trailer.Absent(response) {
+			return trailer.ErrDropped
 		}
 		return nil
 	}

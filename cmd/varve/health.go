@@ -72,6 +72,9 @@ func (p *program) health(ctx context.Context, a *asked) error {
 	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s says %s: %s", a.url, response.Status, terminal.Text(strings.TrimSpace(string(text))))
 	}
+	if !strings.Contains(strings.ToLower(string(text)), "ready") {
+		return fmt.Errorf("request to %s: %w", a.url, connect.ErrForeign)
+	}
 	fmt.Fprintln(p.stdout, terminal.Text(strings.TrimSpace(string(text))))
 	return nil
 }

@@ -180,7 +180,7 @@ func (p *program) kvGetCommand() *cobra.Command {
 		}
 		defer response.Body.Close()
 		if etag {
-			fmt.Fprintln(p.stderr, terminal.Text(response.Header.Get("ETag")))
+			fmt.Fprintln(p.stderr, terminal.Text(keys.TagOf(response)))
 		}
 		if !p.screen.Terminal {
 			_, err = io.Copy(p.stdout, response.Body)

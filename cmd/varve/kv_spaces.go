@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/server/config"
@@ -183,6 +184,9 @@ func (p *program) kvDeclareCommand() *cobra.Command {
 		var space declaredSpace
 		if err := c.Call(ctx, http.MethodPut, spacePath(c, force), bytes.NewReader(body), &space); err != nil {
 			return withOmittedFields(ctx, c, fields, err)
+		}
+		if space.Name == "" {
+			return fmt.Errorf("request to %s: %w", c.Server, connect.ErrForeign)
 		}
 		if space.Warning != "" {
 			if _, err := fmt.Fprintln(p.stderr, "warning:", terminal.Text(space.Warning)); err != nil {

@@ -117,8 +117,12 @@ func (r *retainer) ask(ctx context.Context, policies string) error {
 		Status, Error string
 		Data          json.RawMessage
 	}
-	if err := json.NewDecoder(response.Body).Decode(&answer); err != nil {
+	text, err := io.ReadAll(response.Body)
+	if err != nil {
 		return fmt.Errorf("request to %s: status %s: %w", r.url, response.Status, err)
+	}
+	if json.Unmarshal(text, &answer) != nil {
+		return fmt.Errorf("request to %s: status %s: %.400s", r.url, response.Status, terminal.Text(string(text)))
 	}
 	if answer.Status != "success" {
 		return errors.New(terminal.Text(answer.Error))

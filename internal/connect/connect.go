@@ -4,7 +4,7 @@
 //
 // Above: cmd/varve. Below: net/http.
 // Concurrency: the clients may be used together; Options belong to one command.
-// Read connect.go.
+// Read connect.go, then redirect.go and proxy.go for what a reverse proxy may answer.
 package connect
 
 import (
@@ -127,17 +127,13 @@ func (o *Options) Client(connections int) (*http.Client, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.TLSClientConfig, transport.MaxIdleConnsPerHost = secure, max(connections, 1)
 	if len(headers) == 0 {
-		return &http.Client{Transport: explained{transport}}, nil
+		return &http.Client{Transport: explained{transport}, CheckRedirect: followSame}, nil
 	}
 	signer := &signed{headers: headers, next: explained{transport}}
 	if info, err := os.Stat(o.TokenFile); err == nil && info.Mode().IsRegular() { // A pipe can be read only once.
 		signer.tokenFile = o.TokenFile
 	}
-	return &http.Client{
-		Transport: signer,
-		// A redirect might lead to a server that must not see the credentials.
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}, nil
+	return &http.Client{Transport: signer, CheckRedirect: followNever}, nil
 }
 
 // signed adds headers to requests.

@@ -37,7 +37,7 @@ func TestClient(t *testing.T) {
 		{Options{}, "/", "|"},
 		{Options{TokenFile: write(t, "secret\n"), Tenant: "team-a"}, "/", "Bearer secret|team-a"},
 		{Options{User: "alice", PasswordFile: write(t, "wonder")}, "/", "Basic YWxpY2U6d29uZGVy|"},
-		{Options{TokenFile: write(t, "secret")}, "/away", "Found"},
+		{Options{TokenFile: write(t, "secret")}, "/away", "redirected to " + server.URL},
 	}
 	for _, c := range cases {
 		c.options.CAFile = ca

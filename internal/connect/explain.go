@@ -20,6 +20,10 @@ type explained struct{ *http.Transport }
 func (e explained) RoundTrip(r *http.Request) (*http.Response, error) {
 	reply, err := e.Transport.RoundTrip(r)
 	if err == nil {
+		if err := screen(r, reply); err != nil {
+			reply.Body.Close()
+			return nil, err
+		}
 		return reply, nil
 	}
 	advice := ""

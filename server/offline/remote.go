@@ -17,6 +17,7 @@ import (
 
 	"github.com/varve-db/varve/api"
 	"github.com/varve-db/varve/backup"
+	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/server/config"
 )
@@ -174,6 +175,9 @@ func (b Backup) askWith(ctx context.Context, method, route, body string, data an
 	}
 	request.URL.RawQuery = query.Encode()
 	response, err := b.Client.Do(request)
+	if errors.Is(err, connect.ErrForeign) {
+		return err
+	}
 	if err != nil {
 		return fmt.Errorf("%w (is a server running? --offline backs up a folder that none uses)", err)
 	}
@@ -182,7 +186,13 @@ func (b Backup) askWith(ctx context.Context, method, route, body string, data an
 		Error string
 		Data  any
 	}{Data: data}
-	err = json.NewDecoder(io.LimitReader(response.Body, replyBytesMax)).Decode(&reply)
+	text, err := io.ReadAll(io.LimitReader(response.Body, replyBytesMax))
+	if err != nil {
+		return fmt.Errorf("read the response of %s: %w", at, err)
+	}
+	if err = json.Unmarshal(text, &reply); err != nil { // A proxy may have sent it.
+		reply.Error = fmt.Sprintf("%.400q", text)
+	}
 	switch {
 	case response.StatusCode == http.StatusNotFound:
 		return fmt.Errorf("%s returned %w", at, errNoRoute)

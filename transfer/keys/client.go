@@ -11,6 +11,10 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+
+	"github.com/varve-db/varve/api"
+	"github.com/varve-db/varve/internal/connect"
+	"github.com/varve-db/varve/internal/trailer"
 )
 
 // Client reaches one keyspace of a server.
@@ -74,6 +78,11 @@ func (c *Client) Get(ctx context.Context, key string) (*http.Response, error) {
 	return c.do(ctx, http.MethodGet, c.keyPath(key)+quorum("?r=", c.R), nil, nil)
 }
 
+// TagOf returns the entity tag of a response, as the server has sent it.
+func TagOf(response *http.Response) string {
+	return api.OwnTag(response.Header.Get("ETag"))
+}
+
 // Put writes a value of size bytes, or of -1 if that is not known, and returns its tag.
 func (c *Client) Put(ctx context.Context, key string, value io.Reader, size int64, how Put) (string, error) {
 	response, err := c.do(ctx, http.MethodPut, c.keyPath(key)+quorum("?w=", c.W), value, func(r *http.Request) {
@@ -86,7 +95,7 @@ func (c *Client) Put(ctx context.Context, key string, value io.Reader, size int6
 		return "", err
 	}
 	defer response.Body.Close()
-	return response.Header.Get("ETag"), nil
+	return TagOf(response), c.confirm(response)
 }
 
 // Delete removes a key, if it has the tag or that is empty.
@@ -96,7 +105,16 @@ func (c *Client) Delete(ctx context.Context, key, ifMatch string) error {
 	if err != nil {
 		return err
 	}
-	return response.Body.Close()
+	defer response.Body.Close()
+	return c.confirm(response)
+}
+
+// confirm checks the response to a write that returns nothing. The server sends 201 or 204 then, and a login page 200.
+func (c *Client) confirm(response *http.Response) error {
+	if response.StatusCode == http.StatusOK {
+		return fmt.Errorf("request to %s: %w", c.Server, connect.ErrForeign)
+	}
+	return nil
 }
 
 // Missing is what the pages of a scan have not shown.
@@ -156,12 +174,16 @@ func (c *Client) scan(ctx context.Context, prefix, parameters string, visit func
 }
 
 // Call sends a request and decodes its JSON into answer, unless that is nil.
+// A write without answer must return no content.
 func (c *Client) Call(ctx context.Context, method, path string, body io.Reader, answer any) error {
 	response, err := c.do(ctx, method, path, body, nil)
 	if err != nil {
 		return err
 	}
 	defer response.Body.Close()
+	if answer == nil && method != http.MethodGet {
+		return c.confirm(response)
+	}
 	if answer == nil {
 		_, err = io.Copy(io.Discard, response.Body)
 	} else {
@@ -176,9 +198,12 @@ func (c *Client) Call(ctx context.Context, method, path string, body io.Reader, 
 // Open is Read for an answer that is streamed. The caller closes its body.
 func (c *Client) Open(ctx context.Context, path string) (response *http.Response, err error) {
 	err = c.retry(ctx, func() (err error) {
-		response, err = c.do(ctx, http.MethodGet, path, nil, nil)
+		response, err = c.do(ctx, http.MethodGet, path, nil, func(r *http.Request) { trailer.Ask(r.Header) })
 		return err
 	})
+	if err == nil {
+		trailer.Receive(response)
+	}
 	return response, err
 }
 
@@ -227,7 +252,7 @@ func (c *Client) do(ctx context.Context, method, path string, body io.Reader, pr
 	text, _ := io.ReadAll(io.LimitReader(response.Body, refusalBytesMax)) // the status is known either way
 	var told struct{ Error string }
 	if json.Unmarshal(text, &told) != nil || told.Error == "" {
-		told.Error = fmt.Sprintf("%.200s", strings.TrimSpace(string(text)))
+		told.Error = fmt.Sprintf("%.400s", strings.TrimSpace(string(text)))
 	}
 	wait, _ := strconv.Atoi(response.Header.Get("Retry-After"))
 	return nil, &Refusal{response.StatusCode, told.Error, wait, text}

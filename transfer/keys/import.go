@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/intake"
 )
 
@@ -174,9 +175,13 @@ func (i *Import) send(ctx context.Context, batch []*line) error {
 	if err != nil {
 		return err
 	}
+	var answer struct{ Results []struct{} }
 	err = i.Client.retry(ctx, func() error {
-		return i.Client.Call(ctx, http.MethodPost, "/kv/v1/"+url.PathEscape(i.Client.Space), bytes.NewReader(body), nil)
+		return i.Client.Call(ctx, http.MethodPost, "/kv/v1/"+url.PathEscape(i.Client.Space), bytes.NewReader(body), &answer)
 	})
+	if err == nil && len(answer.Results) != len(batch) {
+		err = connect.ErrForeign
+	}
 	if !BlamesContent(err) {
 		return i.account(batch, err)
 	}

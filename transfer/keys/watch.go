@@ -11,8 +11,10 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
+	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/sleep"
 )
 
@@ -64,6 +66,9 @@ func (w *Watch) connect(ctx context.Context, connected *bool) (final bool, err e
 		return false, err
 	}
 	defer response.Body.Close()
+	if !strings.HasPrefix(response.Header.Get("Content-Type"), "text/event-stream") {
+		return false, fmt.Errorf("request to %s: %w", w.Client.Server, connect.ErrForeign)
+	}
 	if *connected = true; w.After == "" {
 		w.After = response.Header.Get("Varve-Position")
 	}
