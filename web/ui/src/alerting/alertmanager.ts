@@ -1,6 +1,6 @@
 // The embedded Alertmanager's API v2, and links to the pages of outside ones.
 
-import { ApiError, get, type Labels } from '../shared/api'
+import { ApiError, get, request, type Labels } from '../shared/api'
 import { seriesName } from '../shared/format'
 import type { Matcher } from '../shared/matchers'
 
@@ -22,7 +22,7 @@ export interface Deliveries {
 export interface Alertmanagers { embedded: boolean; outside: string[]; silences: Silence[]; held: Held[] }
 
 async function call(path: string, options: RequestInit): Promise<Response> {
-  const response = await fetch('./alertmanager/api/v2/' + path, options)
+  const response = await request('./alertmanager/api/v2/' + path, options)
   if (response.ok) return response
   const text = await response.text()
   throw new ApiError(reason(text) || `the server returned ${response.status}`, response.status < 500 ? 'bad_data' : 'unavailable', response.status)

@@ -1,6 +1,6 @@
 // Reads and writes one rule through the API for rules, which takes whole groups.
 
-import { ApiError, get, read, type Labels } from '../shared/api'
+import { ApiError, get, read, request, type Labels } from '../shared/api'
 import { formatDuration } from '../shared/time'
 import { builtInPrefix, isBuiltIn, replacesBuiltIn, type Group, type RuleList } from '../shared/rules'
 
@@ -35,14 +35,13 @@ export async function openRule(namespace: string, groupName: string, name: strin
   return { ...found, namespace: isBuiltIn(data.groups[0]) ? ownNamespace : namespace, index }
 }
 
-// A proxy that compresses marks the tag as weak.
-const versionOf = (response: Response) => response.headers.get('ETag')?.replace(/^W\//, '')
+const versionOf = (response: Response) => response.headers.get('ETag') ?? undefined
 
 // openGroup opens a built-in alert as the new group that would replace it.
 async function openGroup(running: Group, alert: string, signal: AbortSignal): Promise<Omit<Opened, 'namespace' | 'index'>> {
   if (isBuiltIn(running)) return { group: asWritten({ ...running, name: builtInPrefix + alert, rules: running.rules.filter((r) => r.name === alert) }) }
   if (running.source !== 'api') return { group: asWritten(running), readOnly: `This rule comes from ${running.file}, which the API cannot change.` }
-  const response = await fetch(`${address(running.file, running.name)}?format=json`, { signal })
+  const response = await request(`${address(running.file, running.name)}?format=json`, { signal })
   if (!response.ok && response.status !== 404) await read(response)
   const version = versionOf(response)
   // An older node answers in YAML.
@@ -76,14 +75,14 @@ export const turnOff = (opened: Opened) => change('POST', { ...opened, group: { 
 
 // turnOn leaves a replacement alone that somebody has saved meanwhile.
 export async function turnOn(namespace: string, alert: string) {
-  const response = await fetch(`${address(namespace, builtInPrefix + alert)}?format=json`)
+  const response = await request(`${address(namespace, builtInPrefix + alert)}?format=json`)
   if (!response.ok) await read(response)
   const group: WrittenGroup = await response.json()
   if (!group.rules?.length) await change('DELETE', { namespace, group, version: versionOf(response) })
 }
 
 export async function listTurnedOff(signal: AbortSignal) {
-  const response = await fetch('./config/v1/rules?format=json', { signal })
+  const response = await request('./config/v1/rules?format=json', { signal })
   if (response.status >= 500) await read(response)
   const all: Record<string, WrittenGroup[]> = response.ok && response.headers.get('Content-Type')?.includes('json') ? await response.json() : {}
   const data = Object.entries(all).flatMap(([namespace, groups]) =>
@@ -95,8 +94,8 @@ export async function listTurnedOff(signal: AbortSignal) {
 async function change(method: 'POST' | 'DELETE', { namespace, group, version }: Omit<Opened, 'index'>) {
   const headers = { 'Content-Type': 'application/yaml', ...(version ? { 'If-Match': version } : { 'If-None-Match': '*' }) }
   const response = method === 'POST'
-    ? await fetch(address(namespace), { method, headers, body: flowYAML(group) })
-    : await fetch(address(namespace, group.name), { method, headers })
+    ? await request(address(namespace), { method, headers, body: flowYAML(group) })
+    : await request(address(namespace, group.name), { method, headers })
   if (response.status === 412) {
     const taken = `The namespace ${namespace} already has a group ${group.name}. Choose another name.`
     throw new ApiError(version || replacesBuiltIn(group) ? 'The group has changed since you opened it. Reload the page.' : taken, 'conflict', 412)

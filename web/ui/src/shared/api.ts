@@ -195,6 +195,21 @@ export class ApiError extends Error {
 
 const base = './api/v1/'
 
+const proxyErrors: Record<number, string> = {
+  413: 'A proxy refuses the request as too large. In nginx, raise client_max_body_size.',
+  502: 'A proxy got no usable response from the server.',
+  504: 'A proxy stopped waiting for the server. In nginx, raise proxy_read_timeout.',
+}
+
+// request is fetch for the server's APIs. They send no HTML, so such a response is a proxy's error or login page, even with the status 200.
+export async function request(address: string, options?: RequestInit): Promise<Response> {
+  const response = await fetch(address, options)
+  const { status, headers } = response
+  if (status === 204 || !headers.get('Content-Type')?.startsWith('text/html')) return response
+  const otherwise = `A proxy sent a web page (${status}) in place of the server's response. If it needs a login, reload the page.`
+  throw new ApiError(proxyErrors[status] ?? otherwise, status === 404 ? 'not_found' : 'unreadable', status)
+}
+
 export async function read<T>(response: Response): Promise<Reply<T>> {
   const text = await response.text()
   let body: { status?: string; data?: T; error?: string; errorType?: string; warnings?: string[]; infos?: string[] }
@@ -220,45 +235,45 @@ function form(parameters: Parameters): URLSearchParams {
 
 export async function get<T>(path: string, parameters: Parameters = {}, signal?: AbortSignal): Promise<Reply<T>> {
   const query = form(parameters).toString()
-  return read<T>(await fetch(base + path + (query ? '?' + query : ''), { signal }))
+  return read<T>(await request(base + path + (query ? '?' + query : ''), { signal }))
 }
 
 // getKV asks a route below /kv/, whose answers have an envelope only when they are errors.
 export async function getKV<T>(path: string, signal?: AbortSignal): Promise<Reply<T>> {
-  const response = await fetch('./kv/' + path, { signal })
+  const response = await request('./kv/' + path, { signal })
   return response.ok ? { data: await response.json() as T } : read<T>(response)
 }
 
 // post asks with the parameters in the body, which may be long.
 export async function post<T>(path: string, parameters: Parameters, signal?: AbortSignal): Promise<Reply<T>> {
-  return read<T>(await fetch(base + path, { method: 'POST', body: form(parameters), signal }))
+  return read<T>(await request(base + path, { method: 'POST', body: form(parameters), signal }))
 }
 
 // postText asks with a body that is a text of its own.
 export async function postText<T>(path: string, body: string): Promise<Reply<T>> {
-  return read<T>(await fetch(base + path, { method: 'POST', body, headers: { 'Content-Type': 'application/yaml' } }))
+  return read<T>(await request(base + path, { method: 'POST', body, headers: { 'Content-Type': 'application/yaml' } }))
 }
 
 // send makes a request with any method, and with JSON if there is a body.
 export async function send<T>(method: string, path: string, headers: Record<string, string>, body?: unknown): Promise<Reply<T>> {
-  return read<T>(await fetch(base + path, { method, headers: { 'Content-Type': 'application/json', ...headers }, body: JSON.stringify(body) }))
+  return read<T>(await request(base + path, { method, headers: { 'Content-Type': 'application/json', ...headers }, body: JSON.stringify(body) }))
 }
 
 // metrics are the sums of the node's own metrics, as it exposes them.
 export async function metrics(signal?: AbortSignal): Promise<Reply<Map<string, number>>> {
-  const response = await fetch('./metrics', { signal })
+  const response = await request('./metrics', { signal })
   if (!response.ok) await read(response)
   return { data: sums(await response.text()) }
 }
 
 // change asks for something that is answered without content.
 export async function change(path: string, parameters: Parameters): Promise<void> {
-  const response = await fetch(base + path, { method: 'POST', body: form(parameters) })
+  const response = await request(base + path, { method: 'POST', body: form(parameters) })
   if (!response.ok) await read(response)
 }
 
 export async function remove(path: string, parameters: Parameters): Promise<void> {
-  const response = await fetch(base + path + '?' + form(parameters), { method: 'DELETE' })
+  const response = await request(base + path + '?' + form(parameters), { method: 'DELETE' })
   if (!response.ok) await read(response)
 }
 

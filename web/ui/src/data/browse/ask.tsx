@@ -3,14 +3,14 @@
 import type { ComponentChildren } from 'preact'
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { useAccess } from '../../shared/access'
-import { ApiError, read } from '../../shared/api'
+import { ApiError, read, request } from '../../shared/api'
 import { beginning, visible } from '../../shared/format'
 import { Problem } from '../../shared/parts'
 import './browse.css'
 
 // askKV returns the response of a route below /kv/, or throws its refusal.
 export async function askKV(path: string, options: RequestInit = {}): Promise<Response> {
-  const response = await fetch('./kv/' + path, options)
+  const response = await request('./kv/' + path, options)
   if (!response.ok) await read(response)
   return response
 }

@@ -46,7 +46,7 @@ async function load(view: Finding, signal: AbortSignal): Promise<{ data: Stored 
     // The server reads true, false and null as strings first.
     if (/^[a-z]/.test(view.id!) && member(text, '_id') !== view.id) throw new ApiError(`A string hides this _id: ${view.id}`, 'conflict', 409)
     const cut = text.length > shownLengthMax ? 'only the beginning of the document is shown, and saving that would lose the rest' : undefined
-    return { data: { text, etag: response.headers.get('ETag')!.replace(/^W\//, ''), refusal: response.headers.get('Varve-Warning') ?? cut } }
+    return { data: { text, etag: response.headers.get('ETag')!, refusal: response.headers.get('Varve-Warning') ?? cut } }
   } catch (e) {
     if (e instanceof ApiError && e.status === 404) return { data: null }
     throw e

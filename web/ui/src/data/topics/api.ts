@@ -1,6 +1,6 @@
 // The routes below /kv/topics. Nothing here takes a message from a group.
 
-import { ApiError, getKV } from '../../shared/api'
+import { ApiError, getKV, request } from '../../shared/api'
 import { formatRoute } from '../../shared/route'
 
 export interface Settings {
@@ -34,7 +34,7 @@ function segment(name: string): string {
 export const path = (topic: string, group?: string) => `topics/${segment(topic)}${group === undefined ? '' : `/groups/${segment(group)}`}`
 
 export async function send(method: string, to: string, body?: object): Promise<void> {
-  const response = await fetch('./kv/' + to, { method, body: JSON.stringify(body) })
+  const response = await request('./kv/' + to, { method, body: JSON.stringify(body) })
   if (response.ok) return
   const refusal = await response.json().catch(() => ({}))
   throw new ApiError(refusal.error ?? `the server returned ${response.status}`, refusal.errorType ?? 'unknown', response.status)
