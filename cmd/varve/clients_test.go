@@ -64,7 +64,7 @@ func TestTheEnvironmentNamesTheServer(t *testing.T) {
 		if name, password, ok := r.BasicAuth(); ok {
 			who = name + ":" + password
 		}
-		fmt.Fprintf(w, "[%s] [%s]", strings.ReplaceAll(who, "s3cret", "env"), r.Header.Get("X-Scope-OrgID"))
+		fmt.Fprintf(w, "ready for [%s] [%s]", strings.ReplaceAll(who, "s3cret", "env"), r.Header.Get("X-Scope-OrgID"))
 	}))
 	defer server.Close()
 	file, host := keysAt{t: t}.file("file\n"), strings.TrimPrefix(server.URL, "http://")
@@ -262,6 +262,7 @@ func scripted(t *testing.T, replies ...string) (u user, asked func() []string) {
 		status, reply := 0, replies[min(len(seen), len(replies)-1)]
 		seen = append(seen, r.URL.RequestURI())
 		_, _ = fmt.Sscan(reply, &status)
+		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Varve-Damaged", "2")
 		w.Header().Set("Varve-Omitted", "indexes")
 		w.WriteHeader(status)

@@ -91,7 +91,7 @@ func TestHealth(t *testing.T) {
 			t.Errorf("asked for %s", r.URL.Path)
 		}
 		w.WriteHeader(code)
-		w.Write([]byte("state of things\n"))
+		w.Write([]byte("ready or not\n"))
 	}))
 	ask := func() (int, string) {
 		var out, errs bytes.Buffer
@@ -99,11 +99,11 @@ func TestHealth(t *testing.T) {
 		got := p.run(t.Context())
 		return got, out.String() + errs.String()
 	}
-	if got, text := ask(); got != exitOK || text != "state of things\n" {
+	if got, text := ask(); got != exitOK || text != "ready or not\n" {
 		t.Errorf("ready: exit %d, %q", got, text)
 	}
 	code = http.StatusServiceUnavailable
-	if got, text := ask(); got != exitFailed || !strings.Contains(text, "503 Service Unavailable: state of things") {
+	if got, text := ask(); got != exitFailed || !strings.Contains(text, "503 Service Unavailable: ready or not") {
 		t.Errorf("not ready: exit %d, %q", got, text)
 	}
 	server.Close()

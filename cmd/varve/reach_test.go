@@ -18,6 +18,10 @@ func TestCommandsBringCredentials(t *testing.T) {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
+		if r.URL.Path == "/-/ready" {
+			_, _ = w.Write([]byte("Varve is ready.\n")) // The command reports a broken response.
+			return
+		}
 		w.Write([]byte(`{"status":"success","data":{"resultType":"scalar","result":[0,"1"]}}`))
 	}))
 	defer server.Close()

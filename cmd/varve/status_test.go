@@ -107,6 +107,8 @@ func TestKeyCommandsPassOnWarnings(t *testing.T) {
 		w.Header().Set("X-Varve-Stale", "7s")
 		if path.Base(r.URL.Path) == "absent" {
 			w.WriteHeader(http.StatusNotFound)
+		} else if r.Method != http.MethodGet {
+			w.WriteHeader(http.StatusNoContent)
 		}
 	}))
 	defer server.Close()
@@ -119,6 +121,7 @@ func TestKeyCommandsPassOnWarnings(t *testing.T) {
 func TestListingsPassOnWarnings(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Varve-Warning", "keys may be missing")
+		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write([]byte("{}\n")) // The command reports a broken response.
 	}))
 	defer server.Close()
