@@ -1,5 +1,5 @@
 import { afterEach, expect, test, vi } from 'vitest'
-import { change } from './api'
+import { change } from '../src/shared/api'
 
 afterEach(() => {
   vi.unstubAllGlobals()
