@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/metricsql"
 	"github.com/varve-db/varve/series"
 )
 
@@ -43,8 +44,14 @@ func (e *Engine) RunGroup(ctx context.Context, from storage.Queryable, r Request
 	return e.account(ctx, running, atPhase(err, "expression evaluation"))
 }
 
-// Parse is Engine.Parse.
-func (g *Group) Parse(text string) (parser.Expr, error) { return g.engine.Parse(text) }
+// Parse parses a text as the group runs it, so a user's text has to pass Engine.Translate first.
+func (g *Group) Parse(text string) (parser.Expr, error) {
+	expr, err := g.engine.parse(text)
+	if err != nil {
+		return nil, &InvalidError{Err: metricsql.Explain(text, err, g.engine.parse)}
+	}
+	return expr, nil
+}
 
 // Range evaluates a range query, of which only the text and the times are read. The result is void once use has returned.
 func (g *Group) Range(ctx context.Context, part Request, use func(promql.Matrix) error) (annotations.Annotations, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
 // pairwise are the functions that need two samples.
@@ -27,6 +28,7 @@ type stepWindows struct {
 	function    string // that needs two samples, or ""
 	width, step int64
 	anchor      int64 // how far before a window the earlier sample may lie
+	ahead       int64 // the part of width that follows the window as it was written
 }
 
 // narrowWindows returns those of the first selectors that sparse samples may leave without a value, apart from subqueries.
@@ -63,6 +65,7 @@ func windowsOf(node parser.Node, path []parser.Node, r Request) (w stepWindows, 
 		return w, false
 	}
 	width := r.Lookback
+	var margins *native.Window
 	for _, above := range path {
 		switch n := above.(type) {
 		case *parser.SubqueryExpr:
@@ -70,8 +73,9 @@ func windowsOf(node parser.Node, path []parser.Node, r Request) (w stepWindows, 
 		case *parser.MatrixSelector:
 			width = n.Range // 0 if it is computed
 		case *parser.Call:
-			if slices.Contains(pairwise, n.Func.Name) {
-				w.function = n.Func.Name
+			margins = native.WindowOf(n)
+			if name := native.Name(n); slices.Contains(pairwise, name) {
+				w.function = name
 			}
 		}
 	}
@@ -81,6 +85,12 @@ func windowsOf(node parser.Node, path []parser.Node, r Request) (w stepWindows, 
 	w.Selection = gap.Selections(v, r.Start, r.End, width)[0]
 	w.selector = (&parser.VectorSelector{Name: v.Name, LabelMatchers: v.LabelMatchers}).String()
 	w.width, w.step = width.Milliseconds(), max(r.Step.Milliseconds(), 1)
+	if margins != nil { // Its range includes them.
+		w.anchor, w.ahead = margins.Before, margins.Ahead
+		w.Min += w.anchor
+		w.width -= w.anchor
+		return w, w.function != ""
+	}
 	return w, w.width > 0 && (w.function != "" || w.step > w.width)
 }
 
@@ -126,7 +136,7 @@ func (w stepWindows) starved(ctx context.Context, from storage.Queryable) (seen 
 }
 
 func (w stepWindows) advice() string {
-	width := model.Duration(time.Duration(w.width) * time.Millisecond)
+	width := model.Duration(time.Duration(w.width-w.ahead) * time.Millisecond)
 	switch {
 	case w.function == "":
 		return fmt.Sprintf("%.200s has samples only between the steps, which look back %s: "+

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
+	"github.com/varve-db/varve/internal/metricsql/native"
 	"github.com/varve-db/varve/rules/definition"
 )
 
@@ -123,7 +124,11 @@ func shortestRate(expr parser.Expr) (shortest time.Duration) {
 	parser.Inspect(expr, func(node parser.Node, _ []parser.Node) error {
 		if call, ok := node.(*parser.Call); ok && len(call.Args) > 0 && !strings.HasSuffix(call.Func.Name, "_over_time") {
 			if m, ok := call.Args[0].(*parser.MatrixSelector); ok {
-				shortest = min(cmp.Or(shortest, m.Range), m.Range)
+				reach := m.Range
+				if w := native.WindowOf(call); w != nil {
+					reach = time.Duration(w.Width+w.Near) * time.Millisecond
+				}
+				shortest = min(cmp.Or(shortest, reach), reach)
 			}
 		}
 		return nil

@@ -3,6 +3,8 @@ package rules
 import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
 // effect is what a lack of samples can do to the result of an expression, beside taking series away.
@@ -33,10 +35,10 @@ func effectOn(node parser.Node, recorded func([]*labels.Matcher) effect) (e effe
 			e = falls
 		}
 	case *parser.Call:
-		switch n.Func.Name {
+		switch native.Name(n) {
 		case "absent", "absent_over_time":
 			e = appears
-		case "sum_over_time", "count_over_time", "increase", "changes":
+		case "sum_over_time", "count_over_time", "increase", "increase_pure", "integrate", "changes":
 			e = falls
 		case "abs":
 			e = effectOn(n.Args[0], recorded)

@@ -14,6 +14,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/template"
+
+	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
 const (
@@ -226,13 +228,19 @@ func (e *expansion) reset(ctx context.Context, f field) {
 	}
 }
 
+// translate reads the query of a template in the dialect of its rule.
+func (e *expansion) translate(text string) (string, error) {
+	if e.rule == nil || !e.rule.inputs.AsInVmalert {
+		return text, native.Refuse(text)
+	}
+	return e.group.settings.Parser.Translate(text)
+}
+
 func (e *expansion) execute(ctx context.Context, text string, data any) (string, error) {
 	query := func(ctx context.Context, text string, at time.Time) (promql.Vector, error) {
-		if e.rule != nil && e.rule.inputs.AsInVmalert {
-			var err error
-			if text, err = e.group.settings.Parser.Translate(text); err != nil {
-				return nil, err
-			}
+		text, err := e.translate(text)
+		if err != nil {
+			return nil, err
 		}
 		answer, err := e.group.tenant.query(ctx, text, at, 0)
 		if e.rule != nil {

@@ -19,5 +19,15 @@ func TestTheDialectAppliesToQueriesAndRules(t *testing.T) {
 	}
 	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.Scrape.Jobs, c.Query = read.Scrape.Jobs, read.Query })
 	n.query("m default 7", noon).want(t, "query", 200, `"7"`)
-	n.shows("/api/v1/rules", "increase(m[5m] anchored)")
+	n.shows("/api/v1/rules", "metricsql_increase(m[")
+}
+
+func TestRulesHaveADialectOfTheirOwn(t *testing.T) {
+	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.Rules.Dialect = "metricsql" })
+	const group = "{name: g, rules: [{record: r, expr: 'rate(m[1m])'}, {record: s, expr: m default 7}]}"
+	n.do("POST", "/config/v1/rules/n", group).want(t, "the group", 202, "success")
+	n.shows("/api/v1/rules?rule_name[]=r", `"query":"rate(m[1m])"`)
+	n.shows("/api/v1/rules?rule_name[]=r", `"dialect":"metricsql"`)
+	n.shows("/api/v1/rules?schedules=true", `"dialect":"metricsql","queryDialect":"promql"`)
+	n.query("m default 7", noon).want(t, "query", 400, "query.dialect")
 }

@@ -23,6 +23,7 @@ import (
 
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/connect"
+	"github.com/varve-db/varve/internal/metricsql"
 	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/query/plan"
 	"github.com/varve-db/varve/rules/definition"
@@ -97,7 +98,7 @@ func readRuleFiles(patterns []string) ([]definition.File, error) {
 
 // readIn gives the rules the meaning that they have on a server with these dialects.
 func (b *backfill) readIn(dialects definition.Dialects) (err error) {
-	p := definition.Parser{Expression: definition.AnyExpression, Dialects: dialects}
+	p := definition.Parser{Expression: definition.AnyExpression, Dialects: dialects, Lookback: time.Duration(b.lookback) * time.Millisecond}
 	for _, file := range b.files {
 		for i := range file.Groups {
 			if err := p.Reread(&file.Groups[i]); err != nil {
@@ -340,8 +341,11 @@ func (b *backfill) leaveOut(r recording, from, last int64, why string, to Sink) 
 // query evaluates some rounds. A warning that spoils the result is an incompleteError.
 func (b *backfill) query(ctx context.Context, r recording, from, to int64, spoils func(warning string) bool) ([]recorded, error) {
 	form := url.Values{"query": {r.Query}, "step": {fmt.Sprintf("%dms", r.step)}, "nocache": {"1"}, "histograms": {"exact"}}
-	// A rule keeps the meaning of PromQL, whatever the setting of the server.
-	form.Set("dialect", "promql")
+	dialect := r.QueryDialect()
+	form.Set("dialect", dialect)
+	if dialect == metricsql.MetricsQL { // It would look back a whole step, which a running rule does not.
+		r.lookback = cmp.Or(r.lookback, b.lookback)
+	}
 	if from == to { // windows may answer a single step roughly, without a warning
 		form.Set("max_source_resolution", "raw")
 	}

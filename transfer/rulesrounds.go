@@ -28,11 +28,11 @@ func (b *backfill) schedule(ctx context.Context) error {
 		b.warnings["server"] = fmt.Sprintf("the rules are read as PromQL, and "+
 			"the rounds lie on the multiples of their interval, as the server did not list its rules: %v", err)
 	}
+	b.lookback = cmp.Or(status.Milliseconds(running.Defaults.Lookback), lookback)
 	if err := b.readIn(definition.Dialects{Rules: running.Defaults.Dialect, Queries: running.Defaults.QueryDialect}); err != nil {
 		return err
 	}
 	running.Defaults.Interval = cmp.Or(b.interval.Seconds(), running.Defaults.Interval)
-	b.lookback = cmp.Or(status.Milliseconds(running.Defaults.Lookback), lookback)
 	from, to := b.filter.bounds()
 	for i := range b.rules {
 		r := &b.rules[i]

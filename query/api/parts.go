@@ -1,6 +1,8 @@
 package api
 
 import (
+	"github.com/prometheus/prometheus/promql/parser"
+
 	"github.com/varve-db/varve/internal/metricsql"
 	"github.com/varve-db/varve/query"
 )
@@ -17,4 +19,9 @@ func partTranslator(c *call, translated string) func(*query.Request) error {
 		return nil
 	}
 	return func(part *query.Request) error { return translate(c, part) }
+}
+
+// parseAnyDialect is for the texts of rules and dashboards, since rules may use MetricsQL while queries do not.
+func (a *API) parseAnyDialect(text string) (parser.Expr, error) {
+	return a.deps.Engine.ParseIn(metricsql.MetricsQL, text)
 }

@@ -89,7 +89,7 @@ func (a *API) usageQuestion(c *call) (reads.Question, error) {
 	since, err := model.ParseDuration(cmp.Or(c.params.get("since"), "30d"))
 	q := reads.Question{
 		Tenant: c.reading.tenants, Since: time.Duration(since), Ignore: c.params.all("ignore"),
-		Samples: c.from.Queryable, Usage: c.from.Usage, Parse: a.deps.Engine.Parse,
+		Samples: c.from.Queryable, Usage: c.from.Usage, Parse: a.parseAnyDialect,
 	}
 	if err != nil || q.Since < time.Second || q.Since > reads.KeptFor {
 		return q, invalidParam("since", fmt.Errorf("it must be a duration from 1s to %s, such as 30d", model.Duration(reads.KeptFor)))

@@ -26,9 +26,9 @@ func TestAnswersSayThatWindowsAreTooShort(t *testing.T) {
 		{minutes, `rate(m_total[45s] offset 10s) or vector(0)`, "window of 45s"},
 		{"query?", `irate(m_total[30s])`, "irate needs two samples"},
 		{hours + "1h", `increase(meter_total[1h])`, "$__rate_interval"},
-		{hours + "5m" + dialect, `increase(meter_total)`, "set query.lookback-delta"},
-		{hours + "5m" + dialect, `increase(meter_total[5m])`, "set query.lookback-delta"},
-		{hours + "5m" + dialect, `rate(meter_total)`, "set query.lookback-delta"},
+		{hours + "1m" + dialect, `irate(meter_total[5m])`, "at most one in a window of 5m and the lookback"},
+		{"query?time=7200" + dialect, `rate(meter_total)`, "set query.lookback-delta"},
+		{minutes, `rate(m_total[30s])`, "the data source's scrape interval"},
 		{days, `daily`, "daily has samples only between the steps, which look back 5m"},
 
 		{days + dialect, `daily > 100`, ""},

@@ -38,9 +38,9 @@ func (g Group) meansPromQL() bool { return isBuiltin(g.Source) || g.IsReplacemen
 // Translate returns what the engine runs for a query that accompanies rules, in a template or in a test.
 func (p Parser) Translate(text string) (string, error) {
 	if p.Dialects.Rules != metricsql.MetricsQL {
-		return text, nil
+		return text, native.Refuse(text)
 	}
-	return metricsql.Translate(text, metricsql.Times{}, p.promQL())
+	return metricsql.Translate(text, metricsql.Times{Lookback: p.Lookback}, p.promQL())
 }
 
 func (p Parser) promQL() metricsql.Parse {
@@ -50,37 +50,42 @@ func (p Parser) promQL() metricsql.Parse {
 	return p.Expression
 }
 
-// inDialect gives a valid rule of a group the meaning that the settings ask for. The argument in has that of PromQL.
+// inDialect gives a valid rule of a group the meaning that the settings ask for. The inputs stay those of the
+// written text, so that a retention is not blamed for the margins of a window.
 func (p Parser) inDialect(g Group, written string, in Inputs) (Inputs, error) {
 	if p.Dialects.syntax() == metricsql.PromQL {
 		return in, nil
 	}
-	parse := p.promQL()
-	asQuery, err := metricsql.Translate(in.Shown, metricsql.Times{}, parse)
-	differs := err != nil || asQuery != in.Shown
-	asInVmalert := p.Dialects.Rules == metricsql.MetricsQL && !g.meansPromQL()
-	_, invalid := parse(written)
-	in.ShownIn = metricsql.PromQL
-	switch {
-	case invalid != nil: // It is translated already. A second translation would turn rate_prometheus into MetricsQL's rate.
-		if !differs {
-			in.ShownIn = metricsql.MetricsQL
-		}
-	case !asInVmalert:
-		in.DiffersAsQuery = differs && !g.meansPromQL()
-	case err != nil:
-		return in, err
-	default:
-		expr, err := parse(asQuery)
-		if err != nil {
-			return in, err
-		}
-		shown := in.Shown
-		in = inputsOf(expr)
-		in.Shown, in.ShownIn = shown, metricsql.MetricsQL
+	parse, at := p.promQL(), metricsql.Times{Lookback: p.Lookback}
+	_, notPromQL := parse(written)
+	asQuery, err := metricsql.Translate(written, at, parse)
+	in.AsInVmalert = p.Dialects.Rules == metricsql.MetricsQL && !g.meansPromQL()
+	if notPromQL == nil && !in.AsInVmalert {
+		in.DiffersAsQuery = asQuery != written && !g.meansPromQL()
+		in.ShownIn = in.QueryDialect()
+		return in, nil
 	}
-	in.AsInVmalert = asInVmalert
+	if err != nil {
+		return in, err
+	}
+	expr, err := parse(asQuery)
+	if err != nil {
+		return in, err
+	}
+	in.Query, in.ShownIn = expr.String(), metricsql.MetricsQL
+	if notPromQL != nil { // Clients can parse only PromQL, and a graph would give a missing window another length.
+		in.Shown, in.ShownIn = in.Query, in.QueryDialect()
+	}
 	return in, nil
+}
+
+// QueryDialect returns the dialect in which a server runs Query unchanged. PromQL refuses the functions that a
+// translation adds. MetricsQL would translate a text without them a second time.
+func (in Inputs) QueryDialect() string {
+	if native.Refuse(in.Query) != nil {
+		return metricsql.MetricsQL
+	}
+	return metricsql.PromQL
 }
 
 // Omits reports whether a value of the rule's query is no result. VictoriaMetrics returns no NaN, so vmalert

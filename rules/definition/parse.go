@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
@@ -63,6 +64,8 @@ type Parser struct {
 	// Expression parses PromQL within the server's limits; nil: without limits.
 	Expression func(text string) (parser.Expr, error)
 	Dialects   Dialects
+	// Lookback is the server's. MetricsQL looks that far for the sample before a window.
+	Lookback time.Duration
 	// Names says which names are valid; default UTF-8.
 	Names model.ValidationScheme
 	// IgnoreUnknownFields accepts rule files with fields that Prometheus does not have.
