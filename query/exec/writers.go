@@ -71,7 +71,7 @@ func (s *overSelector) noteDenseResets(sc *rangeScratch, i int, h *chunks.Counte
 		return nil
 	}
 	var starts []int64
-	if recoversAtOnce(h) {
+	if alternates(h) {
 		r := s.set.Reader()
 		defer r.Close()
 		c, err := r.Read(s.selection.ctx, i)
@@ -92,12 +92,18 @@ func (s *overSelector) noteDenseResets(sc *rangeScratch, i int, h *chunks.Counte
 // turnSamplesMax is within how many samples the values of several writers are expected to fall and to recover.
 const turnSamplesMax = 16
 
-// recoversAtOnce reports whether the count soon regains its level after some reset. After a restart it seldom does.
-func recoversAtOnce(h *chunks.Counters) bool {
-	return slices.ContainsFunc(h.Resets, func(k int32) bool {
-		next := h.Samples[k:min(int(k)+turnSamplesMax, len(h.Samples))]
-		return slices.ContainsFunc(next, func(d chunks.Dense) bool { return d.Count >= h.Samples[k-1].Count })
-	})
+// alternates reports whether the count soon regains its level after some reset, and falls again unless the range is short.
+// After a restart it seldom does.
+func alternates(h *chunks.Counters) bool {
+	for i, reset := range h.Resets {
+		from, to := int(reset), min(int(reset)+turnSamplesMax, len(h.Samples))
+		recovers := slices.ContainsFunc(h.Samples[from:to], func(d chunks.Dense) bool { return d.Count >= h.Samples[from-1].Count })
+		fallsAgain := i+1 < len(h.Resets) && int(h.Resets[i+1]) <= to
+		if recovers && (fallsAgain || len(h.Samples) <= turnSamplesMax) {
+			return true
+		}
+	}
+	return false
 }
 
 // mayResetFalsely reports whether a summary has the resets of several senders.
