@@ -60,6 +60,10 @@ func newScraper(b *base, to *relabel.Relabeler, stored *sampleReads) *scrape.Scr
 		},
 		// Targets and firewalls recognize a scrape by the first name.
 		UserAgent: "Prometheus/" + api.PrometheusVersion + " Varve/" + n.options.Build.Version,
+		Marks: func() bool {
+			rules := n.Config().Rules
+			return rules.HostAlerts || rules.ServiceAlerts
+		},
 		Numbers: func() scrape.Numbers {
 			numbers, _ := b.db.Recognize(series.DefaultTenant).(scrape.Numbers)
 			return numbers

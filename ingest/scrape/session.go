@@ -54,6 +54,9 @@ func (s *Scraper) begin(ctx context.Context) (*session, error) {
 	}
 	r.metrics = newTargetMetrics(o.Registerer, r)
 	r.running.Go(func() { _ = r.found.Run() }) // its error is that its context ended
+	if o.Marks != nil {
+		r.running.Go(func() { r.markTargets(ctx) })
+	}
 	return r, nil
 }
 
