@@ -54,7 +54,10 @@ func (s *search) scanAll(ctx context.Context) error {
 	own := s.scope
 	s.report.Selector = selectorText(own)
 	err := s.scanAreas(early, []*area{{scope: own}}, math.MaxInt)
-	if err == nil && len(own) > 0 && (s.request.Jobs == AllJobs || s.request.Jobs == NearJobs) {
+	goesBeyond := len(own) > 0 && (s.request.Jobs == AllJobs || s.request.Jobs == NearJobs)
+	// If the whole scope is new, the past of other jobs would make its first samples look like a fault.
+	allNew := !s.history && s.report.Expression != nil
+	if err == nil && goesBeyond && !allNew {
 		err = s.scanOthers(early, own)
 	}
 	if err != nil && early.Err() == nil && !skippable(err) {
@@ -177,6 +180,9 @@ func (s *search) scanNext(ctx context.Context, a *area) error {
 	a.next++
 	if name == "ALERTS" || name == "ALERTS_FOR_STATE" {
 		s.skip(name, skippedAlerts)
+		return nil
+	}
+	if strings.HasPrefix(name, "builtin:") || name == "varve_scraped_target" { // They only serve the built-in alerts.
 		return nil
 	}
 	s.scope = a.scope

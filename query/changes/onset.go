@@ -110,6 +110,9 @@ func (s *search) probe(ctx context.Context, text string, back int64, cost float6
 	// The cause shows best soon after the onset. Over hours, the daily cycle and other events blur it.
 	start := g.time(e.from - 1)
 	longest := max(min(length, 3600), 1800, int64(rangeSteps*e.scale)*g.step)
+	if first, _ := ends(values); first > 0 { // The steps of a long range would leave too few points in a short history.
+		longest = min(longest, max(start-g.time(first), fitMin*g.step))
+	}
 	end := min(max(g.time(e.until-1), start+fitMin*g.step), start+longest, g.end)
 	s.report.Onset = g.time(e.from)
 	s.setGrid(newGrid(Request{Start: time.Unix(start, 0), End: time.Unix(end, 0)}, s.grid.interval))

@@ -52,7 +52,10 @@ func newTable(rows []row, v *view, g grid, ended func() error) *table {
 	t.scratch.gauge = v.form == formValue
 	t.byShare = v.form == formExpression && len(v.sources) == 2
 	first := slices.Index(t.sum(t.all()).seen, true)
-	t.periods = newPeriods(max(first, 0), g.before)
+	if first < 0 { // An empty table has no baseline.
+		first = g.before
+	}
+	t.periods = newPeriods(first, g.before)
 	t.indexLabels()
 	t.singles = make([]change, len(t.rows))
 	t.transient = make([]bool, len(t.rows))

@@ -1,0 +1,64 @@
+package changes
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/varve-db/varve/internal/metric"
+)
+
+// A site fails for the last ten minutes. It was probed for some seconds before that, and another job for longer.
+func TestANewTargetHasNoCauses(t *testing.T) {
+	failure := testNow.Unix() - 600
+	for _, healthy := range []int64{0, 45, 150} {
+		for _, older := range []int64{0, 60, 7200} {
+			s := newStore(t)
+			write := func(name, job string, first int64, holds func(at int64) bool) {
+				var times []int64
+				for at := first; at <= testNow.Unix(); at += 15 {
+					times = append(times, at)
+				}
+				s.add(labels.FromStrings("__name__", name, "job", job), times, func(i int) float64 { return metric.OneIf(holds(times[i])) })
+			}
+			write("probe_success", "sites", failure-healthy, func(at int64) bool { return at < failure })
+			for job, first := range map[string]int64{"sites": failure - healthy, "node": failure - healthy - older} {
+				write("scrape_series_added", job, first, func(at int64) bool { return at == first })
+			}
+			write("one_sample_has_no_rate_total", "sites", testNow.Unix(), func(int64) bool { return true })
+			s.commit()
+			report, err := s.find(Request{Query: "probe_success", Start: time.Unix(failure-120, 0), End: testNow})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, f := range report.Findings {
+				if f.Kind != Fell || f.Metric == "scrape_series_added" {
+					t.Errorf("healthy for %d s, the other job %d s older:%s", healthy, older, describe(report))
+				}
+			}
+			if len(report.Findings) == 0 && !strings.Contains(fmt.Sprint(report.Notes), "too few samples") {
+				t.Errorf("healthy for %d s, the other job %d s older: %q", healthy, older, report.Notes)
+			}
+		}
+	}
+}
+
+func TestAShortHistoryShortensTheRange(t *testing.T) {
+	s, failure := newStore(t), testNow.Unix()-1800
+	var times []int64
+	for at := failure - 420; at <= testNow.Unix(); at += 15 {
+		times = append(times, at)
+	}
+	s.add(labels.FromStrings("__name__", "redis_up", "job", "j"), times, func(i int) float64 { return metric.OneIf(times[i] < failure) })
+	s.commit()
+	report, err := s.find(Request{Query: `bottomk without () (1, {__name__=~"pg_up|redis_up"})`, Start: time.Unix(failure-120, 0), End: testNow})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if report.Expression.Kind != Fell {
+		t.Error(describe(report))
+	}
+}
