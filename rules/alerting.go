@@ -86,15 +86,19 @@ func (r *rule) evaluateAlerts(ctx context.Context, meter *roundMeter, result pro
 	}
 	var raw []labels.Labels
 	if at.Before(a.warmUntil) && (g.pause != nil || g.tenant.hadOutage(ctx)) {
-		for _, s := range result {
-			raw = append(raw, s.Metric)
-		}
+		raw = labelsOf(result)
 	}
 	meter.replaced = a.roundBytes
 	annotations, err := a.expand(ctx, expansion{group: g, rule: r, meter: meter, alert: r.name, at: at, samples: result})
 	if err = cmp.Or(ctx.Err(), err); err != nil {
 		meter.cancel()
 		return nil, err // a template may have failed for that, and changed the labels
+	}
+	if r.followsTargets() {
+		result = r.followTargets(ctx, h, result, annotations)
+		if raw != nil {
+			raw = labelsOf(result)
+		}
 	}
 	if err := g.grow(a.bytesWith(at, result, annotations)); err != nil {
 		meter.cancel()
@@ -124,6 +128,13 @@ func (r *rule) evaluateAlerts(ctx context.Context, meter *roundMeter, result pro
 		h.annotate()
 	}
 	return a.waitingSamples(samples, at.Add(-g.offset)), nil
+}
+
+func labelsOf(result promql.Vector) (all []labels.Labels) {
+	for _, s := range result {
+		all = append(all, s.Metric)
+	}
+	return all
 }
 
 // expandedTogether is how many alerts share one run of a template. Each needs a map of its labels meanwhile.

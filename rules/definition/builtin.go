@@ -11,6 +11,8 @@ const (
 	HostAlerts    = "builtin:host-alerts"
 	ServiceAlerts = "builtin:service-alerts"
 	OwnAlerts     = "builtin:own-alerts"
+	// targetRecordings comes with HostAlerts and with ServiceAlerts, which read it.
+	targetRecordings = "builtin:targets"
 )
 
 var (
@@ -18,7 +20,9 @@ var (
 	hostAlerts string
 	//go:embed services.yml
 	serviceAlerts string
-	ownAlerts     atomic.Value // of string
+	//go:embed targets.yml
+	targets   string
+	ownAlerts atomic.Value // of string
 )
 
 // RegisterOwnAlerts provides the text of OwnAlerts. It is a part of the manual, which only the command may import.
@@ -27,7 +31,7 @@ func RegisterOwnAlerts(text string) { ownAlerts.Store(text) }
 // builtinTexts returns the built-in files by their paths.
 func builtinTexts() map[string]string {
 	own, _ := ownAlerts.Load().(string)
-	return map[string]string{HostAlerts: hostAlerts, ServiceAlerts: serviceAlerts, OwnAlerts: own}
+	return map[string]string{HostAlerts: hostAlerts, ServiceAlerts: serviceAlerts, OwnAlerts: own, targetRecordings: targets}
 }
 
 func isBuiltin(path string) bool {

@@ -28,7 +28,7 @@ func (p Parser) CheckFiles(patterns []string) []FileReport {
 		replaced.Note(f.Groups...)
 		for _, g := range f.Groups {
 			for i, r := range g.Rules {
-				if r.Record != "" {
+				if r.Record != "" && !isBuiltin(g.Source) { // The built-in recordings are meant for other groups.
 					l.recorded[r.Record] = append(l.recorded[r.Record], place{g.Source, g.Name, i, g.CatchesUp()})
 				}
 			}

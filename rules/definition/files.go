@@ -54,6 +54,9 @@ func (p Parser) Files(patterns []string) []File {
 			}
 		}
 	}
+	if slices.Contains(patterns, HostAlerts) || slices.Contains(patterns, ServiceAlerts) {
+		files = append(files, p.builtin(targetRecordings))
+	}
 	return files
 }
 

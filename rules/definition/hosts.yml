@@ -1,22 +1,33 @@
 # The alerts that rules.host-alerts turns on. docs/metrics/HOSTS.md lists them, and server/offline tests them.
 # The label builtin keeps them apart from a user's alerts of the same names.
+# targets.yml records the metrics builtin:*. rules/targets.go keeps alerts firing while their targets are down.
 groups:
   - name: hosts
     labels: {builtin: hosts}
     rules:
       # A target is a host by the name of its job, or by its recent metrics.
       # The rule reads its own alert, so that it goes on firing when those metrics are old.
+      # TargetDown runs at other instants, and may see a flapping host first. Then its page is the only one.
       - alert: HostDown
         expr: |-
-          up == 0 and on (job, instance) (
+          (min without () (up unless builtin:host_silent or 0 * builtin:host_silent) == 0
+            or up and ignoring (alertname) builtin:check_flapping{alertname="TargetDown"})
+          and on (job, instance) (
             up{job=~"node([-_]exporter)?"}
+            or builtin:host_silent
             or last_over_time(node_boot_time_seconds[1h])
             or last_over_time(ALERTS{alertname="HostDown", builtin="hosts"}[1h])
           )
+          unless on (job, instance) (ALERTS{alertname="TargetDown", alertstate="firing", builtin="services"}
+            and on (job, instance) resets(builtin:check_failed[1h]) > 0)
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.instance }} does not respond'
+          summary: >-
+            {{ $labels.instance }}
+            {{ if $value }}has failed to respond repeatedly
+            {{- else if printf "builtin:host_silent{job=%q, instance=%q}" $labels.job $labels.instance | query }}has stopped sending samples
+            {{- else }}does not respond{{ end }}
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=a-host-is-down'
       # The boot time also changes when the clock is set. This counter begins again only at a boot.
       - alert: HostRestartsOften

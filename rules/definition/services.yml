@@ -1,27 +1,31 @@
 # The alerts that rules.service-alerts turns on. docs/metrics/SERVICES.md lists them, and server/offline tests them.
+# targets.yml records the metrics builtin:*. rules/targets.go keeps alerts firing while their targets are down.
 groups:
   - name: services
     labels: {builtin: services}
     rules:
       # The rule yields to the alerts themselves, pending or firing. So it covers their targets while they are off.
+      # VarveDown comes and goes with a flapping node, and this rule would fire in each pause.
       - alert: TargetDown
-        expr: up == 0 unless on (job, instance) ALERTS{alertname=~"HostDown|VarveDown"}
+        expr: |-
+          (min without () (up unless builtin:host_silent or 0 * builtin:host_silent) == 0
+            or up and ignoring (alertname) builtin:check_flapping{alertname="TargetDown"}
+            unless on (job, instance) last_over_time(varve_build_info[1h]))
+          unless on (job, instance) ALERTS{alertname=~"HostDown|VarveDown"}
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: 'The job {{ $labels.job }} gets no metrics for {{ $labels.instance }}'
+          summary: 'The job {{ $labels.job }} {{ if $value }}has repeatedly got{{ else }}gets{{ end }} no metrics for {{ $labels.instance }}'
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/SERVICES&section=a-target-is-down'
-      # A dead exporter is no recovery. So this rule and the last two read their own alerts while the scrape fails.
       - alert: ProbeFailed
-        expr: |-
-          (probe_success
-            or 0 * group without (alertname, alertstate, builtin, severity) (ALERTS{alertname="ProbeFailed", alertstate="firing", builtin="services"})
-            and on (job, instance) max by (job, instance) (up) == 0
-          ) == 0
+        expr: probe_success == 0 or probe_success and ignoring (alertname) builtin:check_flapping{alertname="ProbeFailed"}
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.instance }} fails its probe'
+          summary: >-
+            {{ $labels.instance }} {{ if $value }}has failed its probe repeatedly{{ else }}fails its probe{{ end }}
+            {{- with printf "max_over_time(probe_http_status_code{job=%q, instance=%q}[5m]) >= 300" $labels.job $labels.instance | query }}
+            with HTTP status {{ . | first | value }}{{ end }}
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/SERVICES&section=a-probe-fails'
       # A probe that cannot connect has no certificate. The range keeps the alert from ending and paging again.
       - alert: CertificateEndsSoon
@@ -32,23 +36,23 @@ groups:
           summary: 'The certificate of {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}'
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/SERVICES&section=a-certificate-ends'
       # A pattern such as .+_up would also match what may be down, such as node_network_up.
+      # bottomk leaves one service of a target, and keeps its name.
       - alert: ServiceDown
         expr: |-
-          apache_up == 0 or haproxy_up == 0 or memcached_up == 0 or mongodb_up == 0 or mysql_up == 0 or nginx_up == 0
-          or pg_up == 0 or pgbouncer_up == 0 or phpfpm_up == 0 or rabbitmq_up == 0 or redis_up == 0
-          or 0 * group without (alertname, alertstate, builtin, severity) (ALERTS{alertname="ServiceDown", alertstate="firing", builtin="services"})
-          and on (job, instance) max by (job, instance) (up) == 0
+          bottomk without () (1, {__name__=~"apache_up|haproxy_up|memcached_up|mongodb_up|mysql_up|nginx_up|pg_up|pgbouncer_up|phpfpm_up|rabbitmq_up|redis_up"}) == 0
+          or bottomk without () (1, {__name__=~"apache_up|haproxy_up|memcached_up|mongodb_up|mysql_up|nginx_up|pg_up|pgbouncer_up|phpfpm_up|rabbitmq_up|redis_up"})
+          and ignoring (alertname) builtin:check_flapping{alertname="ServiceDown"}
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: '{{ or $labels.__name__ "A service" | reReplaceAll "^pg_up" "postgres" | reReplaceAll "_up$" "" }} does not respond to its exporter {{ $labels.instance }}'
+          summary: >-
+            {{ or $labels.__name__ "A service" | reReplaceAll "^pg_up" "postgres" | reReplaceAll "_up$" "" }}
+            {{ if $value }}has repeatedly failed to{{ else }}does not{{ end }} respond to its exporter {{ $labels.instance }}
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/SERVICES&section=a-service-is-down'
       - alert: SystemdUnitFailed
         expr: |-
-          (node_systemd_unit_state{state="failed"}
-            or group without (alertname, alertstate, builtin, severity) (ALERTS{alertname="SystemdUnitFailed", alertstate="firing", builtin="services"})
-            and on (job, instance) max by (job, instance) (up) == 0
-          ) == 1
+          node_systemd_unit_state{state="failed"} == 1
+          or node_systemd_unit_state{state="failed"} and ignoring (alertname) builtin:check_flapping{alertname="SystemdUnitFailed"}
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -19,7 +19,8 @@ func builtinGroups(t *testing.T) []definition.Group {
 	t.Helper()
 	c := config.Defaults()
 	c.Rules.HostAlerts, c.Rules.ServiceAlerts = true, true
-	const want = "builtin:host-alerts: ok (groups: 2, rules: 12)\nbuiltin:service-alerts: ok (groups: 1, rules: 5)\n"
+	const want = "builtin:host-alerts: ok (groups: 2, rules: 12)\nbuiltin:service-alerts: ok (groups: 1, rules: 5)\n" +
+		"builtin:targets: ok (groups: 2, rules: 9)\n"
 	var out strings.Builder
 	if _, err := (RuleFiles{}).Check(&out, c.RuleFiles()); err != nil || out.String() != want {
 		t.Fatalf("%v: %s", err, &out)
@@ -28,6 +29,7 @@ func builtinGroups(t *testing.T) []definition.Group {
 	return append(files[0].Groups, files[1].Groups...)
 }
 
+//test:unraced
 func TestEachBuiltinAlertFires(t *testing.T) {
 	paths := []string{"testdata/host_alerts_test.yml", "testdata/service_alerts_test.yml", "testdata/all_alerts_test.yml"}
 	var out strings.Builder
@@ -91,6 +93,7 @@ func readCapture(t *testing.T, name string) (batch *series.Batch, start, end tim
 	return batch, time.UnixMilli(times[0]), time.UnixMilli(times[len(times)-1])
 }
 
+//test:unraced
 func TestBuiltinAlertsAreSilentOnTheCaptures(t *testing.T) {
 	for _, name := range []string{"node_1s", "node_15s"} {
 		batch, start, end := readCapture(t, name)

@@ -45,6 +45,7 @@ func (l *line) alerts(ctx context.Context) {
 			Lag, Interval float64
 			Rules         []struct {
 				Name, Type, Health, LastError string
+				Series                        int
 				Alerts                        []firingAlert
 			}
 		}
@@ -64,6 +65,9 @@ func (l *line) alerts(ctx context.Context) {
 		for _, rule := range group.Rules {
 			if rule.Type == "alerting" {
 				rules++
+			}
+			if rule.Name == silentTargets && rule.Series > 0 {
+				l.saySilent(rule.Series)
 			}
 			if rule.Health == "err" {
 				failing = append(failing, "rule "+rule.Name+": "+rule.LastError)
@@ -100,6 +104,15 @@ func (l *line) alerts(ctx context.Context) {
 	if err != nil && !errors.Is(err, ErrNoRoute) {
 		l.fail("the Alertmanager", err)
 	}
+}
+
+// silentTargets is a recording of rules/definition/targets.yml. The list of targets has only those that the server scrapes.
+const silentTargets = "builtin:target_silent"
+
+func (l *line) saySilent(targets int) {
+	f := l.say(health.Problem, "targets-down", "Agents have stopped sending the samples of %s", readable.Counted(targets, "target"))
+	f.Part, f.Link = "targets", "#/views?builtin=services"
+	f.Figure, f.Advice = readable.Count(targets)+" silent", adviceSilent
 }
 
 // mergeAlerts returns what the Alertmanager holds, and the alerts of rules that it lacks.

@@ -39,3 +39,16 @@ func TestTargetsThatLackMemoryGetTheirOwnAdvice(t *testing.T) {
 		t.Errorf("%+v", f)
 	}
 }
+
+func TestSilentTargetsAreAProblemOfTheTargets(t *testing.T) {
+	l := line{part: "alerts", source: source{get: func(_ context.Context, path string, response any) error {
+		if path != "/api/v1/rules" {
+			return ErrNoRoute
+		}
+		return json.Unmarshal([]byte(`{"data": {"groups": [{"rules": [{"name": "builtin:target_silent", "series": 2}]}]}}`), response)
+	}}}
+	l.alerts(t.Context())
+	if f := l.found[0]; f.Part != "targets" || f.Severity != health.Problem || f.Figure != "2 silent" {
+		t.Errorf("%+v", f)
+	}
+}

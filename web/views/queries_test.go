@@ -25,8 +25,13 @@ func serviceMetrics(t *testing.T, path string) []string {
 }
 
 func TestTheViewOfServicesReadsWhatTheirAlertsRead(t *testing.T) {
-	if got, want := serviceMetrics(t, servicesView), serviceMetrics(t, "../../rules/definition/services.yml"); !slices.Equal(got, want) {
-		t.Errorf("%v, want %v", got, want)
+	shown := serviceMetrics(t, servicesView)
+	for _, file := range []string{"services.yml", "targets.yml"} {
+		for _, metric := range serviceMetrics(t, "../../rules/definition/"+file) {
+			if !slices.Contains(shown, metric) {
+				t.Errorf("the view lacks %s of %s", metric, file)
+			}
+		}
 	}
 }
 

@@ -101,7 +101,7 @@ tests:
         exp_alerts:
           - exp_labels: {builtin: services, severity: critical, instance: bad}
             exp_annotations:
-              summary: A service does not respond to its exporter bad
+              summary: redis does not respond to its exporter bad
               runbook_url: /#/manual?page=metrics/SERVICES&section=a-service-is-down
     promql_expr_test:
       - expr: sum by (alertname, instance) (count_over_time(ALERTS{alertstate="firing",alertname!="TargetDown"}[2h]))

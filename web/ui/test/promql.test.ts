@@ -73,6 +73,7 @@ describe('rewrites', () => {
     ['-5 >= a', { measured: 'a', threshold: { op: '<=', value: -5 } }],
     ['a != on (x) b', { measured: 'a', limit: 'b' }],
     ['absent(up == 1)', { measured: 'absent(up == 1)' }],
-    ['a > 1 or b > 2', { measured: 'a > 1 or b > 2' }],
+    ['a > 1 or b > 2', { measured: '(a > 1 or b > 2) or a or b' }],
+    ['a > b > 1', { measured: 'a', threshold: { op: '>', value: 1 } }],
   ])('find the threshold of %s', (expr, wanted) => expect(condition(expr)).toEqual(wanted))
 })

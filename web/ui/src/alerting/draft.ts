@@ -1,6 +1,7 @@
 // An alerting rule as the fields of a form, and back. Whatever has no field stays as it was written.
 
 import type { Labels } from '../shared/api'
+import { asComparison, leadingPart } from '../promql/rewrite'
 import { comparisons, constant, parse, source, type Binary, type Expr } from '../promql/syntax'
 import { formatNumber, type Unit } from '../shared/format'
 import type { WrittenRule } from './ruler'
@@ -9,14 +10,7 @@ import { inUnit, isUnknown, plainNumber, thresholdPromQL } from './units'
 // An empty op leaves the expression as it is.
 export interface Draft { expr: string; op: string; threshold: string; wait: string; name: string; severity: string; summary: string }
 
-// leadingComparison finds the comparison that gives an alert its value, as in "a > 1 and b" or "(a > 1) * b_info".
-function leadingComparison(e: Expr | null): Binary | null {
-  if (e?.kind === 'wrapper' && e.by === 'parentheses') return leadingComparison(e.inner)
-  if (e?.kind !== 'binary') return null
-  const joinsInfo = e.op === '*' && e.right.kind === 'selector' && e.right.metric.endsWith('_info')
-  if (e.op === 'and' || e.op === 'unless' || joinsInfo) return leadingComparison(e.left)
-  return comparisons.includes(e.op) && !e.bool ? e : null
-}
+const leadingComparison = (e: Expr | null) => asComparison(leadingPart(e))
 
 function comparisonWithNumber(expr: string): Binary | null {
   const found = leadingComparison(parse(expr))

@@ -11,7 +11,7 @@ export const checkView = '/check'
 export function checkLink({ check = 'scrape', ...target }: Labels, pastMs?: number): string {
   const select = (metric: string, more: Labels = {}) =>
     `${metric}{${Object.entries({ ...target, ...more }).map(([name, value]) => `${labelName(name)}=${quoted(value)}`).join(', ')}}`
-  const graphs = [`0 * ${select('builtin:target_silent')} or ${select('up')}`]
+  const graphs = [`min without () (0 * ${select('builtin:target_silent')} or ${select('up')})`]
   if (check === 'probe') graphs.unshift(select('probe_success'), select('probe_http_status_code'), select('probe_duration_seconds'))
   else if (check.includes('.')) graphs.unshift(select('node_systemd_unit_state', { name: check, state: 'failed' }))
   else if (check !== 'scrape') graphs.unshift(select(`${check}_up`))

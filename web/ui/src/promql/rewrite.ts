@@ -2,7 +2,7 @@
 
 import type { Labels } from '../shared/api'
 import { labelName, quoted } from '../shared/format'
-import { children, choosers, comparisons, constant, parse, source, type Aggregation, type Expr, type Grouping, type Selector, type Span } from './syntax'
+import { children, choosers, comparisons, constant, parse, selectors, source, type Aggregation, type Expr, type Grouping, type Selector, type Span } from './syntax'
 
 export interface Edit extends Span { text: string }
 
@@ -99,17 +99,42 @@ export function labelOrigins(e: Expr, label: string): Selector[] | null {
 // the good side. The limit is a number or another expression.
 export interface Condition { measured: string; threshold?: { op: string; value: number }; limit?: string }
 
+// The built-in alerts add the checks that flap to those that fail. Both have the same series.
+const addsFlapping = (e: Expr) => selectors(e).some((s) => s.metric === 'builtin:check_flapping')
+
+// leadingPart finds what gives an alert its value: "a > 1" in "a > 1 and b" and in "(a > 1) * b_info".
+export function leadingPart(e: Expr | null): Expr | null {
+  if (e?.kind === 'wrapper' && e.by === 'parentheses') return leadingPart(e.inner)
+  if (e?.kind !== 'binary') return e
+  const joinsInfo = e.op === '*' && e.right.kind === 'selector' && e.right.metric.endsWith('_info')
+  const filters = e.op === 'and' || e.op === 'unless'
+  return filters || joinsInfo || (e.op === 'or' && addsFlapping(e.right)) ? leadingPart(e.left) : e
+}
+
+// asComparison returns e if it is a comparison that filters.
+export const asComparison = (e: Expr | null) => (e?.kind === 'binary' && comparisons.includes(e.op) && !e.bool ? e : null)
+
+// compared returns a and b of "a > 1 or b > 2".
+function compared(whole: Expr | null): Expr[] {
+  const e = leadingPart(whole)
+  if (e?.kind === 'binary' && e.op === 'or') return [...compared(e.left), ...compared(e.right)]
+  const comparison = asComparison(e)
+  return comparison && Number.isFinite(constant(comparison.right)) ? [comparison.left] : []
+}
+
 export function condition(text: string): Condition {
-  let e = parse(text)
-  // In "a > 1 and b" and in "(a > 1) * b_info", the value of the alert is that of a.
-  while (e) {
-    if (e.kind === 'wrapper' && e.by === 'parentheses') e = e.inner
-    else if (e.kind === 'binary' && (e.op === 'and' || e.op === 'unless' || (e.op === '*' && e.right.kind === 'selector' && e.right.metric.endsWith('_info')))) e = e.left
-    else break
+  const tree = parse(text)
+  const e = asComparison(leadingPart(tree))
+  if (!e) {
+    // Several conditions have no one threshold. Their values fill the times without an alert, so that a recovery shows.
+    const healthy = compared(tree).map((part) => source(part, text))
+    return { measured: healthy.length > 0 ? [parenthesized(text), ...healthy].join(' or ') : text }
   }
-  if (e?.kind !== 'binary' || !comparisons.includes(e.op) || e.bool) return { measured: text }
   const [left, right] = [constant(e.left), constant(e.right)]
-  if (Number.isFinite(right)) return { measured: source(e.left, text), threshold: { op: e.op, value: right! } }
+  // In "a > b > 1", the first comparison would hide the good values of a too.
+  const inner = asComparison(e.left)
+  const value = inner && selectors(inner.left).length > 0 ? inner.left : e.left
+  if (Number.isFinite(right)) return { measured: source(value, text), threshold: { op: e.op, value: right! } }
   if (Number.isFinite(left)) return { measured: source(e.right, text), threshold: { op: e.op.replace(/[<>]/, (c) => (c === '<' ? '>' : '<')), value: left! } }
   return { measured: source(e.left, text), limit: source(e.right, text) }
 }

@@ -36,7 +36,7 @@ async function deadExporter(s) {
   const page = await s.open()
   await s.go(page, '#/views?builtin=services')
   const rows = async () => (await page.locator('.joined tbody tr').allInnerTexts()).join(' | ').replace(/\s+/g, ' ')
-  await eventually(rows, /shop scrape down – [78].*\| shop probe – 80 days 0 %/, 'the site and its exporter')
+  await eventually(rows, /shop scrape down scrape fails – – – [78].*\| shop probe – – – – 80 days 0 %/, 'the site and its exporter')
 }
 
 async function hang(s) {

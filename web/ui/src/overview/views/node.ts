@@ -19,8 +19,9 @@ const jobs = 'job=~"$job|"' // A host that pushes its samples may have no job.
 const state = { name: 'State', unit: 'state', below: 1 }
 const share = { unit: 'ratio', above: 0.9 }
 
-// hostStates is 1 or 0 for each host. One that pushes has no series "up", so it is down for an hour after its last sample.
-export const hostStates = `0 * (up{job="$job"} == 0)
+// hostStates is 1 or 0 for each host. The built-in alerts record the hosts whose agents have stopped sending.
+// A host that pushes without a series "up" is down for an hour after its last sample.
+export const hostStates = `0 * (builtin:host_silent{job="$job"} or up{job="$job"} == 0)
 or group without () (node_load1{${jobs}})
 or 0 * last_over_time(node_load1{${jobs}}[1h]) unless last_over_time(up{${jobs}}[1h])`
 
@@ -65,7 +66,7 @@ export function oneHost(twin: Labels): Content {
       {
         title: 'Key figures', show: 'table', layout: 'number',
         ...styled([
-          [state, `group ${by} (${load(1)})\nor 0 * group ${by} (last_over_time(${load(1)}[${jobDays}d]) or up{${matchers.join(', ')}} == 0)`],
+          [state, `group ${by} (${load(1)} unless builtin:host_silent)\nor 0 * group ${by} (last_over_time(${load(1)}[${jobDays}d]) or up{${matchers.join(', ')}} == 0)`],
           [{ name: 'Since boot', unit: 'seconds' }, `time() - ${series('boot_time_seconds')}`],
           [{ name: 'Cores', unit: 'short' }, cores],
           [{ name: 'CPU', ...share }, `${cpuUsed}\nand ${load(1)}`],
