@@ -29,6 +29,9 @@ interface Context extends Silencing {
   external: Deliveries['alertmanagers']
 }
 
+const inactiveShownMax = 4
+const isInactive = (l: Listed) => l.alerts.length === 0 && !fails(l.rule)
+
 export function AlertsPage({ route }: { route: Route }) {
   const { data, warnings, error, again, stale } = usePolled('alerts', loadAlerting, refreshMs)
   const { data: access } = useAccess()
@@ -48,7 +51,11 @@ export function AlertsPage({ route }: { route: Route }) {
   const rules = data?.groups.flatMap((g) => g.rules).filter((r) => !r.received) ?? []
   const alerts = useMemo(() => allAlerts(data?.groups ?? []), [data])
   const listed = useMemo(() => listAlerts(data?.groups ?? [], state, search), [data, state, search])
-  const [shown, more] = useFirst(listed, 40, 'rules')
+  // Many rules without alerts would bury the rest of the page. A filter shows all that it finds.
+  const [unfolded, setUnfolded] = useState(false)
+  const inactive = listed.filter(isInactive).length
+  const foldable = state === '' && search === '' && inactive > inactiveShownMax
+  const [shown, more] = useFirst(foldable && !unfolded ? listed.filter((l) => !isInactive(l)) : listed, 40, 'rules')
   const context: Context = { alerts, managers, mayWrite, delivered, external: worstOfEach(deliveries?.alertmanagers ?? []), onChanged: again }
   if (!data) return error ? <Problem error={error} /> : stale || <p class="empty">Loading…</p>
   const { firing, pending, silenced, inhibited } = countAlerts(data.groups)
@@ -60,6 +67,8 @@ export function AlertsPage({ route }: { route: Route }) {
   // Silences, the history and receivers come after the rules that need attention.
   const cards = shown.map((l, i) => <RuleCard key={l.key} listed={l} leading={i === 0} context={context} />)
   const calm = shown.findLastIndex((l) => l.alerts.length > 0) + 1
+  const fold = <button type="button" aria-expanded={unfolded} onClick={() => setUnfolded(!unfolded)}>{unfolded ? 'Hide' : 'Show'} {count(inactive)} inactive rules</button>
+  if (foldable) cards.splice(calm, 0, <p key="fold">{fold}</p>)
   if (deliveries) cards.splice(calm, 0, <Receivers key="receivers" deliveries={deliveries} access={access} />)
   if (state === '') cards.splice(calm, 0, <History key="history" groups={data.groups} search={search} receivers={deliveries?.receivers} />)
   if (managers?.silences.length) cards.splice(calm, 0, <Silences key="silences" silences={managers.silences} {...context} />)
