@@ -81,7 +81,7 @@ func Convert(file []byte, o Options) (Result, error) {
 		return Result{}, errors.New("the dashboard has no panels")
 	}
 	if len(c.view.Panels) == 0 {
-		return Result{}, fmt.Errorf("no panel of the dashboard can be shown. The first is %q: %s", drafts[0].out.Title, drafts[0].omissions)
+		return Result{}, fmt.Errorf("no panel of the dashboard can be shown. The first panel: %s", drafts[0].omissions)
 	}
 	c.noteRest(board)
 	return Result{View: c.view, Origin: views.Origin{UID: oneLine(board.text("uid"))}, Report: c.report}, nil

@@ -41,6 +41,13 @@ func wantTexts(t *testing.T, file string, texts ...string) Result {
 		t.Fatal(err)
 	}
 	checkResult(t, r)
+	for _, p := range r.View.Panels {
+		for _, query := range p.Queries {
+			if _, err := promQL.Parse(views.Widen(query, r.View.Variables)[0]); err != nil {
+				t.Errorf("%s: %v", query, err)
+			}
+		}
+	}
 	got, _ := json.Marshal(r)
 	for _, text := range texts {
 		if strings.Contains(string(got), text[2:]) != (text[0] == '+') {
@@ -199,5 +206,5 @@ func FuzzConvert(f *testing.F) {
 func TestARepeatLeavesTheMenuOfOtherPanels(t *testing.T) {
 	const sum = `"type":"stat","targets":[{"expr":"sum(m{a=~'$a'})"}]}`
 	wantTexts(t, `{"templating":{"list":[{"name":"a","query":"label_values(a)","multi":true}]},"panels":[{"repeat":"a",`+sum+",{"+sum+"]}",
-		`+ "multiple":true`, `+ "kept":1,"changed":1`)
+		`+ "multiple":true`, `+ "name":"a_repeated","label":"a","kind"`, `+ '${a_repeated}'`, `+ '$a'`, `+ "kept":2`)
 }

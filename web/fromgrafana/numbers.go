@@ -98,7 +98,8 @@ func (c *conversion) chooseField(p *panelDraft, field string) {
 
 // reduce gives each query one copy for each calculation.
 func (p *panelDraft) reduce(calculations []string) {
-	if fitting := views.QueriesMax / len(p.queries); len(calculations) > fitting {
+	const calculationsMax = 8
+	if fitting := min(calculationsMax, views.QueriesMax/len(p.queries)); len(calculations) > fitting {
 		p.changes.addf("It shows only its first %d calculations.", fitting)
 		calculations = calculations[:fitting]
 	}

@@ -18,11 +18,10 @@ const (
 
 // panelDraft is a panel during its conversion.
 type panelDraft struct {
-	in        object
-	section   *section
-	queries   []*queryDraft
-	out       views.Panel
-	variables []string // that the converted queries name
+	in      object
+	section *section
+	queries []*queryDraft
+	out     views.Panel
 
 	// The transformations set these.
 	reducers     []string // by Grafana's names

@@ -31,6 +31,9 @@ type queryDraft struct {
 func (q *queryDraft) isInstant() bool { return q.in.flag("instant") && !q.in.flag("range") }
 func (q *queryDraft) isTable() bool   { return q.in.text("format") == "table" }
 
+// needsName reports whether the series may need their metric's name, which functions and operators drop.
+func (q *queryDraft) needsName() bool { return strings.Contains(q.expr+q.style.Name, "__name__") }
+
 func (q *queryDraft) rename(name string) {
 	q.style.Name = clip(name, legendRunesMax)
 	q.names = []string{q.names[0], q.style.Name}
@@ -105,9 +108,8 @@ func (c *conversion) convertExpr(text string) (string, parser.Expr, error) {
 	if len(text) > queryBytesMax {
 		return "", nil, fmt.Errorf("it has more than %d KiB", queryBytesMax>>10)
 	}
-	c.queryBytes += len(text)
 	if c.queryBytes > views.BytesMax {
-		return "", nil, fmt.Errorf("the queries of a dashboard may have %d KiB", views.BytesMax>>10)
+		return "", nil, fmt.Errorf("an import parses at most %d KiB of queries", views.BytesMax>>10)
 	}
 	text, unfillable := c.convertReferences(strings.TrimSpace(text))
 	if unfillable != "" {
@@ -115,6 +117,7 @@ func (c *conversion) convertExpr(text string) (string, parser.Expr, error) {
 	}
 	var first error
 	for _, form := range views.Widen(text, c.view.Variables) {
+		c.queryBytes += max(len(text), len(form))
 		parsed, err := c.parse(form)
 		if err == nil {
 			return text, parsed, nil

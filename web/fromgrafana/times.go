@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/promql/parser"
 )
 
 const defaultFrom = "now-6h" // Grafana's
@@ -66,18 +68,37 @@ func (p *panelDraft) convertOwnTime() {
 	}
 	length := duration(strings.TrimPrefix(from, "now-"))
 	for _, q := range p.queries {
-		namesRange := rangeVariable.MatchString(q.expr)
-		readsPoints := p.out.Layout == "" || q.style.Reduce != "" || stepOrStart.MatchString(q.expr)
-		switch {
-		case readsPoints, namesRange && length == 0:
+		readsPoints := p.out.Layout == "" || stepOrStart.MatchString(q.expr)
+		reduces := q.style.Reduce != ""
+		if !readsPoints && !reduces && !rangeVariable.MatchString(q.expr) { // The last value is the same in any range.
+			continue
+		}
+		inexpressible := readsPoints || reduces && !q.fitsSubquery()
+		if inexpressible || length < time.Second {
 			p.changes.addf("It covers the dashboard's time range instead of its own (%s).", from)
-		case namesRange:
-			q.expr = fixRange(q.expr, length)
-			if suffix := fmt.Sprintf("(last %s)", model.Duration(length)); !strings.HasSuffix(p.out.Title, suffix) {
-				p.out.Title = oneLine(p.out.Title + " " + suffix)
-			}
+			continue
+		}
+		q.expr = fixRange(q.expr, length)
+		if reduces {
+			q.reduceBySubquery(length)
+		}
+		if suffix := fmt.Sprintf("(last %s)", model.Duration(length)); !strings.HasSuffix(p.out.Title, suffix) {
+			p.out.Title = oneLine(p.out.Title + " " + suffix)
 		}
 	}
+}
+
+func (q *queryDraft) fitsSubquery() bool {
+	return slices.Contains([]string{"mean", "min", "max"}, q.style.Reduce) && q.parsed.Type() == parser.ValueTypeVector && !q.needsName()
+}
+
+// reduceBySubquery has the server reduce about as many points as a panel has.
+func (q *queryDraft) reduceBySubquery(length time.Duration) {
+	const points = 240
+	step := max(time.Second, (length / points).Truncate(time.Second))
+	window := fmt.Sprintf("[%s:%s]", model.Duration(length), model.Duration(step))
+	q.expr = aggregations[q.style.Reduce] + "_over_time(" + enclosed(q.expr) + window + ")"
+	q.style.Reduce = ""
 }
 
 func fixRange(expr string, length time.Duration) string {

@@ -84,9 +84,8 @@ func withoutFactor(id string) string {
 
 func (q *queryDraft) convertUnit() {
 	// A product lacks the metric's name, and would miss the mappings and limits.
-	needsName := strings.Contains(q.expr, "__name__") || strings.Contains(q.style.Name, "__name__")
 	hasLimits := q.style.Above != nil || q.style.Below != nil
-	if needsName || q.mapsValues() || hasLimits {
+	if q.needsName() || q.mapsValues() || hasLimits {
 		q.unit = withoutFactor(q.unit)
 	}
 	unit := lookUpUnit(q.unit)

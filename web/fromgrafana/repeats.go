@@ -1,0 +1,87 @@
+package fromgrafana
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/varve-db/varve/web/views"
+)
+
+// settleRepeats shows each repeated panel once, with a menu that takes a single value.
+// So the panel equals one of Grafana's copies, and adds up no values that Grafana keeps apart.
+func (c *conversion) settleRepeats(drafts []*panelDraft) {
+	usedElsewhere := map[string]bool{}
+	for _, v := range c.view.Variables {
+		for _, name := range referredNames(v.Match + " " + v.Regex) {
+			usedElsewhere[name] = true
+		}
+	}
+	repeated := map[string][]*panelDraft{}
+	for _, p := range drafts {
+		names := referredNames(strings.Join(p.out.Queries, " "))
+		slices.Sort(names)
+		for _, name := range slices.Compact(names) {
+			if p.in.text("repeat") == name || p.section.repeat == name {
+				repeated[name] = append(repeated[name], p)
+			} else {
+				usedElsewhere[name] = true
+			}
+		}
+	}
+	for _, v := range c.view.Variables {
+		if !v.Multiple || len(repeated[v.Name]) == 0 {
+			continue
+		}
+		menu, ok := c.singleMenu(v, usedElsewhere[v.Name])
+		for _, p := range repeated[v.Name] {
+			if !ok {
+				p.changes.addf("It shows all chosen values of %s together. Grafana repeats the panel for each value.", v.Name)
+				continue
+			}
+			p.redrawings.addf("It shows one value of the menu %q. Grafana repeats the panel for each value.", cmp.Or(menu.Title, menu.Name))
+			if menu.Name != v.Name {
+				p.renameVariable(v.Name, menu.Name)
+			}
+		}
+	}
+}
+
+// singleMenu restricts a variable to one value. If other panels need all its values, it tries to add a second menu instead.
+func (c *conversion) singleMenu(v views.Variable, usedElsewhere bool) (menu views.Variable, ok bool) {
+	v.Multiple = false
+	v.First = false
+	v.Hidden = false
+	v.All = ""
+	v.Values = v.Values[:min(1, len(v.Values))]
+	if !usedElsewhere {
+		*c.variable(v.Name) = v
+		return v, true
+	}
+	v.Title = cmp.Or(v.Title, v.Name) + " (repeated panels)"
+	v.Name += "_repeated"
+	if c.declared[v.Name] != nil || len(c.view.Variables) == views.VariablesMax {
+		return v, false
+	}
+	c.view.Variables = append(c.view.Variables, v)
+	return v, true
+}
+
+func (p *panelDraft) renameVariable(from, to string) {
+	rename := func(text string) string {
+		return reference.ReplaceAllStringFunc(text, func(found string) string {
+			if referredName(found) == from {
+				return "${" + to + "}"
+			}
+			return found
+		})
+	}
+	p.out.Title = oneLine(rename(p.out.Title))
+	if p.section.repeat == from {
+		p.section.title = oneLine(rename(p.section.title))
+	}
+	for i := range p.out.Queries {
+		p.out.Queries[i] = rename(p.out.Queries[i])
+		p.out.Styles[i].Name = rename(p.out.Styles[i].Name)
+	}
+}
