@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/internal/seeds"
 	"github.com/varve-db/varve/series"
 )
 
@@ -23,14 +24,16 @@ func inDialect(t testing.TB, e *Engine, r Request) Request {
 	return r
 }
 
-var windowFunctions = []string{"rate", "increase", "rate", "increase", "delta", "irate", "integrate", "increase_pure", "deriv_fast", "ideriv"}
+var windowFunctions = []string{
+	"rate", "increase", "rate", "increase", "delta", "irate", "integrate", "increase_pure", "deriv_fast", "ideriv", "idelta", "changes", "resets",
+}
 
 // The reference sees only the range of one step. So this also shows that no step depends on the others.
 //
 //test:unraced
 func TestDialectOnBothExecutorsAndOverShards(t *testing.T) {
 	pairs := newDuel().pairs
-	for seed := range uint64(4) {
+	for seed := range uint64(seeds.Count(t, "VARVE_DIALECT_WORLDS", 4, 100)) {
 		w, random := newWorld(seed), rand.New(rand.NewPCG(seed, 5))
 		whole := w.local(t)
 		shards := newFleet(t, w, whole, 2, pairs[0].one)
@@ -96,6 +99,26 @@ func TestDialectOnDownsampledDaysAndFromTheCache(t *testing.T) {
 				t.Errorf("%s at %v: the cache changes the answer", query, r.Start)
 			}
 		}
+	}
+}
+
+//test:unraced
+func TestDialectOverDaysReadsSummaries(t *testing.T) {
+	s, engine := newScraped(t, 2, time.Minute, 7*24*time.Hour), New(Options{})
+	from := Local(s.db, series.DefaultTenant)
+	for _, query := range []string{`increase(c_total[6d])`, `rate(c_total[150h])`, `delta(g[6d])`} {
+		r := inDialect(t, engine, Request{Query: query, Start: time.UnixMilli(s.to - hour)})
+		ask(t.Context(), engine, from, r) // It makes the summaries.
+		result, err := engine.Run(t.Context(), from, r)
+		s.must(nil, err)
+		if all := result.Stats.Samples.TotalSamples; result.Work.Decoded > all*3/4 {
+			t.Errorf("%s decodes %d samples of %d", query, result.Work.Decoded, all)
+		}
+		r.Reference = true
+		if d := difference(ask(t.Context(), engine, from, r), answerOf(r.Query, result, nil)); d != "" {
+			t.Errorf("%s: %s", query, d)
+		}
+		result.Close()
 	}
 }
 

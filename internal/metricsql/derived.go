@@ -30,7 +30,6 @@ var definitions = map[string]definition{
 	"zscore_over_time":    {"w", `(last_over_time(w) - avg_over_time(w)) / (stddev_over_time(w) > 0) or 0 * count_over_time(w)`},
 	"rate_over_sum":       {"w", `sum_over_time(w) / SECONDS`},
 	"decreases_over_time": {"w", `resets(w)`},
-	"increases_over_time": {"w", `changes(w) - resets(w)`},
 	"lag":                 {"w", `time() - SHIFT - tlast_over_time(w)`},
 	"lifetime":            {"w", `tlast_over_time(w) - tfirst_over_time(w) > 0`},
 	"scrape_interval":     {"w", `lifetime(w) / (count_over_time(w) - 1)`},

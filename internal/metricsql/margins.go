@@ -63,7 +63,7 @@ func (g grid) setMargins(w *native.Window, innerStep int64) {
 			w.Before = max(w.Before, 2*native.Tolerance(interval))
 		}
 	}
-	if w.FromZero {
+	if w.FromZero && w.Form == native.Change {
 		w.Before = max(w.Before, newAfter)
 	}
 }

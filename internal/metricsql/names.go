@@ -58,7 +58,7 @@ func (g grid) callKeepingNames(e *mql.FuncExpr) value {
 	text, m := carryName("m"), args[i]
 	if mql.IsRollupFunc(function) {
 		f, isNative := native.Find(function)
-		takesRepeats := isNative && f.Form != native.LastSlope || slices.Contains(anchorable, function)
+		takesRepeats := isNative && f.Form != native.LastSlope && f.Form != native.LastChange
 		if !takesRepeats { // The others must see each sample once.
 			text = carryName("SLICE")
 		}

@@ -47,6 +47,7 @@ var constructs = []string{
 	`holt_winters(g[1h], 0.5, 0.5)`,
 	`rate(c[5m])`, `increase(c[2h])`, `delta(g[5m])`, `rate(g[75s])`, `irate(g[5m])`,
 	`increase(sum(c)[1h:1m])`, `increase(brief[10m])`, `increase(brief)`, `sum(rate(brief[75s]))`, `rate(brief[15s])`, `rate(brief)`,
+	`changes(g[5m])`, `changes(brief[10m])`, `resets(brief[10m])`, `idelta(brief[75s])`, `increases_over_time(brief[10m])`,
 	`irate(brief[1m])`, `delta(brief[4h])`, `integrate(brief[5m])`, `integrate(brief[4h])`,
 	`avg(g * (g > bool 50) / (g > bool 50))`, `sum(g - g) / sum(g - g) or vector(0)`, `count(abs((g > bool 50) / (g > bool 50)) != 2)`,
 	`g @ (end() - 1h)`, `hour(time() + timezone_offset("Australia/Sydney"))`, `sum_over_time(timezone_offset("Europe/Berlin")[400d:1d])`,
@@ -69,7 +70,7 @@ var subqueries = []string{
 
 // differing are the queries whose difference docs/metrics/DIFFERENCES.md gives.
 var differing = []string{
-	`changes(g[5m])`, `integrate(g[1h])`, `deriv(g)`, `increase(meter)`, `rate(meter)`, `sensor`, `avg_over_time(sensor)`, `rate(c[15s])`,
+	`integrate(g[1h])`, `deriv(g)`, `increase(meter)`, `rate(meter)`, `sensor`, `avg_over_time(sensor)`, `rate(c[15s])`,
 	`lifetime(g[1h])`, `increase(meter[1h])`, `increase(meter[3h])`, `duration_over_time(g[1h], 1m)`,
 }
 

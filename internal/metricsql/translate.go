@@ -146,11 +146,10 @@ type grid struct {
 	back  int64 // from the last step to the query's end
 	phase int64 // from a multiple of step to each step
 	ahead int64 // from the time of evaluation to the step for which it stands
-	short int64 // the longest window in which changes, resets and idelta read the sample before it
 }
 
 func newGrid(at Times) grid {
-	g := grid{rewrite: &rewrite{now: at.Now, end: cmp.Or(at.End, at.Start)}, short: max(at.Step, time.Minute).Milliseconds()}
+	g := grid{rewrite: &rewrite{now: at.Now, end: cmp.Or(at.End, at.Start)}}
 	g.step = max(cmp.Or(at.Step, defaultStep).Milliseconds(), 1)
 	g.isGraph, g.lookback = at.Range, max(at.Lookback, defaultStep).Milliseconds()
 	if at.Range {

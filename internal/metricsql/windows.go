@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -121,9 +120,6 @@ func (g grid) newest(r *mql.RollupExpr) value {
 	return union(all)
 }
 
-// anchorable are the functions for which PromQL can read the sample before a window.
-var anchorable = []string{"changes", "resets"}
-
 // rollup rewrites the function name over a window. apply prints the call for a range of PromQL.
 func (g grid) rollup(name string, r *mql.RollupExpr, apply func(window string) string) value {
 	width := cmp.Or(g.duration(r.Window), g.step)
@@ -131,16 +127,12 @@ func (g grid) rollup(name string, r *mql.RollupExpr, apply func(window string) s
 	if all == nil || len(all) > 1 && name == "absent_over_time" {
 		return g.subquery(name, r, width, apply)
 	}
-	short, when := r.Window == nil || width <= g.short, g.modifiers(r, 0)
+	when := g.modifiers(r, 0)
 	for i, m := range all {
-		plain, wide := m+"["+durationText(width)+"]", m+"["+durationText(width+max(g.step, defaultStep.Milliseconds()))+"]"
-		switch {
-		case short && slices.Contains(anchorable, name):
-			all[i], g.differs = apply(plain+" anchored"+when), true
-		case short && name == "idelta", r.Window == nil && name == "deriv":
-			all[i], g.differs = "("+apply(plain+when)+" or "+apply(wide+when)+" and "+m+when+")", true
-		default:
-			all[i] = apply(plain + when)
+		all[i] = apply(m + "[" + durationText(width) + "]" + when)
+		if r.Window == nil && name == "deriv" { // A step may have only one sample.
+			wide := m + "[" + durationText(width+max(g.step, defaultStep.Milliseconds())) + "]"
+			all[i] = "(" + all[i] + " or " + apply(wide+when) + " and " + m + when + ")"
 		}
 		g.charge(all[i])
 	}
@@ -150,7 +142,6 @@ func (g grid) rollup(name string, r *mql.RollupExpr, apply func(window string) s
 // inner returns the grid of a subquery whose windows have a width.
 func (g grid) inner(r *mql.RollupExpr, width int64) grid {
 	in := grid{rewrite: g.rewrite, step: cmp.Or(g.duration(r.Step), g.step), back: g.back + g.duration(r.Offset) - g.ahead}
-	in.short = max(in.step, time.Minute.Milliseconds())
 	in.span = g.span + width + in.step + defaultStep.Milliseconds() // VictoriaMetrics begins a subquery that early.
 	return in
 }
@@ -161,9 +152,8 @@ func (g grid) subquery(name string, r *mql.RollupExpr, width int64, apply func(s
 	if r.Window == nil {
 		width = max(width, step)
 	}
-	bareDeriv := name == "deriv" && r.Window == nil
-	if slices.Contains(anchorable, name) || name == "idelta" || bareDeriv {
-		width, g.differs = max(width, step)+step, true // with the point before the window
+	if name == "deriv" && r.Window == nil {
+		width += step // with the point before the window
 	}
 	q := g.inner(r, width).lower(r.Expr)
 	text := fmt.Sprintf("(%s)[%s:%s]%s", q.vector(), durationText(width), durationText(step), g.modifiers(r, 0))

@@ -64,7 +64,7 @@ func (s *overSelector) fillCounters(w *Worker, sc *rangeScratch, c *chunks.Count
 	if own.empty() {
 		return nil
 	}
-	f.locate(b, &times, own)
+	f.locateCounters(b, &times, own)
 	out := denseRows.Get().(*denseRow)
 	out.class, out.extents = c.Class, c.Extents
 	if f.vs.SkipHistogramBuckets {
@@ -101,6 +101,9 @@ func (s *overSelector) fillCounters(w *Worker, sc *rangeScratch, c *chunks.Count
 		out.points = append(out.points, win.totals())
 		d := &out.points[len(out.points)-1]
 		factor := win.growth(c.Times, b.Ref(step)-f.span, b.Ref(step), d.Count) / seconds
+		if f.dialect != nil {
+			factor = f.dialectFactor(c.Times[win.from], c.Times[win.last])
+		}
 		d.Count, d.Sum, d.Zero = d.Count*factor, d.Sum*factor, d.Zero*factor
 		for k, all := range out.extents {
 			if all.Len() > 0 {

@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -56,7 +57,8 @@ func (f *rangeFunction) dialectRow(w *Worker, sc *rangeScratch, i int, s *sample
 	// Resets are sought in the whole series, as one window.
 	sc.bounds.Set(s.Samples, s.Time(len(s.Times)-1), 1, s.Time(len(s.Times)-1)-s.Time(0)+1, 1)
 	sc.alike = 0
-	floats := native.Floats{Times: s.Times, Values: s.Values}
+	sc.moves = call.AppendMoves(sc.moves[:0], s.Values)
+	floats := native.Floats{Times: s.Times, Values: s.Values, Moves: sc.moves}
 	if f.dialect.NeedsFalls() {
 		sc.scratch.FindResets(s.Samples, &sc.bounds)
 		floats.Falls = sc.scratch.Resets()
@@ -110,6 +112,63 @@ func (s *overSelector) dialectEndsOf(times *chunks.Columns) column.Sieve {
 	sieve := c.Ends(closes, f.step, d.Width+every, s.Grid().Count())
 	sieve.Rising = true
 	return sieve
+}
+
+// fillSummarizedInDialect is fillSummarized for a series whose ends decide the result.
+// A summary does not tell how far a counter has fallen, so one with resets is read.
+func (s *overSelector) fillSummarizedInDialect(w *Worker, i int, row *Row) (done bool, err error) {
+	f, d, ctx := s.rangeFunction, s.dialect, s.selection.ctx
+	r, can := s.readerOf(w).(SummaryReader)
+	isInstant := s.Grid().Count() == 1 && d.Near > 0 && d.Ahead == 0 && !d.Widens
+	needsOnlyEnds := (d.Form == native.Change || d.Form == native.Slope) && !f.usesStarts()
+	if !can || !isInstant || !needsOnlyEnds {
+		return false, nil
+	}
+	kind := chunks.SummaryEnds
+	if d.Counter {
+		kind = chunks.SummaryResets
+	}
+	summary, decoded, err := r.Summarize(ctx, i, kind)
+	if err != nil {
+		return false, cmp.Or(ended(ctx), err)
+	}
+	w.decoded += int64(decoded)
+	opens := f.start - d.Width
+	if summary == nil || len(summary.Resets) > 0 || summary.LastTime <= opens {
+		return false, nil
+	}
+	ends := native.Floats{Times: []int64{summary.FirstTime, summary.LastTime}, Values: []float64{summary.First, summary.Last}}
+	steps := native.Steps{Start: f.start, From: []int32{0}, To: []int32{2}}
+	// The second value of a new series decides whether a large first one is an increase.
+	known := summary.Count > 1 && (d.Form == native.Slope || d.Origin(summary.First, 0) == 0)
+	if summary.FirstTime <= opens {
+		steps.From[0] = 1
+		if ends.Times[0], ends.Values[0], known, err = s.lastFloat(w, i, opens-d.Near, opens); err != nil {
+			return false, cmp.Or(ended(ctx), err)
+		}
+	}
+	if !known || slices.ContainsFunc(ends.Values, math.IsNaN) {
+		return false, nil
+	}
+	*row = w.Row(1)
+	d.Fill(row.Floats, &ends, steps)
+	f.query.count(f.first, int64(summary.Count))
+	f.noteCounter(s.scratchOf(w), i, row)
+	return true, nil
+}
+
+// lastFloat returns the newest sample of series i in (from, to], if a reader finds it without the others.
+func (s *selection) lastFloat(w *Worker, i int, from, to int64) (t int64, v float64, ok bool, err error) {
+	r := s.lastReader.of(w)
+	if *r == nil {
+		*r = s.set.Reader()
+	}
+	finder, can := (*r).(LastReader)
+	if !can {
+		return 0, 0, false, nil
+	}
+	t, v, h, ok, err := finder.Last(s.ctx, i, from, to)
+	return t, v, ok && h == nil, err
 }
 
 // locateCounters sets b to the histograms that each step compares.

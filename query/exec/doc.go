@@ -17,5 +17,5 @@
 // only the stretch of steps in which its series lives, and what is held has no long holes.
 // Read row.go and operator.go first, then blocks.go, selector.go and build.go; packed.go,
 // aggregate_cells.go and holding.go for memory; dense.go for native
-// histograms; push.go for what shards evaluate.
+// histograms; push.go for what shards evaluate; dialect.go for MetricsQL's window function.
 package exec

@@ -29,6 +29,8 @@ type selection struct {
 	needed []string        // names of the only labels that are looked at; nil for all
 	set    Selection
 	reader perWorker[Reader]
+	// lastReader serves lastFloat, which a reader that gives dense histograms cannot.
+	lastReader perWorker[Reader]
 	// pick tells at which values is looked; nil if that may be all.
 	pick func(times *chunks.Columns) column.Sieve
 }
@@ -118,10 +120,12 @@ func (s *selection) read(w *Worker, i int) (*chunks.Columns, error) {
 
 // close gives back the readers.
 func (s *selection) close() {
-	for r := range s.reader.all {
-		if *r != nil {
-			(*r).Close()
-			*r = nil
+	for _, readers := range []*perWorker[Reader]{&s.reader, &s.lastReader} {
+		for r := range readers.all {
+			if *r != nil {
+				(*r).Close()
+				*r = nil
+			}
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 // sieve returns what tells at which values the function looks; nil if that may be all.
 func (s *overSelector) sieve() func(times *chunks.Columns) column.Sieve {
 	switch {
-	case s.dialect != nil && s.dialect.NeedsFalls() && !s.usesStarts():
+	case s.looksAtEnds() && s.dialect != nil:
 		return s.dialectEndsOf
 	case s.looksAtEnds():
 		return s.endsOf
@@ -32,7 +32,7 @@ var looksAtTimes = map[string]bool{
 // the first and last samples of the windows.
 func (s *overSelector) looksAtEnds() bool {
 	name := s.call.Func.Name
-	return (name == "rate" || name == "increase") && s.fast != nil && !s.usesStarts()
+	return (name == "rate" || name == "increase") && (s.fast != nil || s.dialect != nil) && !s.usesStarts()
 }
 
 // looksAtSums reports whether sums of whole numbers are all that the function needs.

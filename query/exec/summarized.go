@@ -13,6 +13,9 @@ const summarySpanMin = 2 * 24 * 60 * 60 * 1000
 // function or the series needs all samples.
 func (s *overSelector) fillSummarized(w *Worker, i int, row *Row) (done bool, err error) {
 	f := s.rangeFunction
+	if f.dialect != nil {
+		return s.fillSummarizedInDialect(w, i, row)
+	}
 	if s.Grid().Count() != 1 || f.fast == nil || f.usesStarts() {
 		return false, nil
 	}

@@ -255,7 +255,8 @@ func (r *resolver) reading(n *Node, call *parser.Call, parts []Coverage) *readin
 		d.what = vs.String()
 	}
 	counter := function == "rate" || function == "increase" || function == "irate"
-	d.able = n.Executor == Columnar && !r.samplesOnly && (answerable[function] || dialect != nil || function == "" && d.span == 0) &&
+	isAnswerable := answerable[function] || dialect != nil && dialect.Form != native.Count && dialect.Form != native.LastChange
+	d.able = n.Executor == Columnar && !r.samplesOnly && (isAnswerable || function == "" && d.span == 0) &&
 		!vs.Anchored && !vs.Smoothed && !(counter && o.StartTimestamps) &&
 		!(vs.Timestamp != nil && (n.Grid.Count() > 1 || function == "timestamp"))
 	return d

@@ -94,10 +94,11 @@ func Tolerance(interval int64) int64 {
 // First returns the position of the sample with which the last one of the window is compared.
 func (w *Window) First(s Span) int {
 	first := s.From
-	if s.Joined || s.Earlier && w.Form == Change { // What has changed during a pause counts after it.
+	spansPauses := w.Form == Change || w.FromZero // What has changed during a pause counts after it.
+	if s.Joined || s.Earlier && spansPauses {
 		first--
 	}
-	if w.Form == LastSlope {
+	if w.Form == LastSlope || w.Form == LastChange {
 		return max(first, s.To-2)
 	}
 	return first

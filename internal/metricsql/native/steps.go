@@ -28,6 +28,7 @@ func (w *Window) ForInterval(every int64) Window {
 // Fill sets dst to the values of the steps, and to a stale marker where there is none.
 func (w *Window) Fill(dst []float64, f *Floats, steps Steps) {
 	falls, isSteady := f.Falls, w.AlwaysJoins(steps.Every, 0)
+	hasLoop := w.Form == Change || w.Form == Slope || w.Form == LastSlope
 	for i := 0; i < len(dst); i++ {
 		for len(falls) > 0 && falls[0] < steps.From[i] {
 			falls = falls[1:]
@@ -38,7 +39,7 @@ func (w *Window) Fill(dst []float64, f *Floats, steps Steps) {
 			rising = rising[:falls[0]]
 		}
 		switch {
-		case w.Form == Area || steps.From[i] == 0:
+		case !hasLoop || steps.From[i] == 0:
 		case isSteady:
 			i += w.fillSteady(dst[i:], rising, steps.From[i:], steps.To[i:], steps.Every)
 		default:

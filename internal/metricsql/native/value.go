@@ -16,10 +16,29 @@ type Floats struct {
 	Values []float64
 	// Falls are the positions of the values that are below the one before. They are needed only if NeedsFalls says so.
 	Falls []int32
+	// Moves are what AppendMoves gives, for the form Count.
+	Moves []int32
 }
 
 // NeedsFalls reports whether the function adds up the resets of a window.
 func (f *Function) NeedsFalls() bool { return f.Counter && f.Form != LastSlope }
+
+// AppendMoves appends for each value how many moves the function counts up to it. It appends nothing unless the form is Count.
+func (f *Function) AppendMoves(dst []int32, values []float64) []int32 {
+	if f.Form != Count {
+		return dst
+	}
+	n := int32(0)
+	for k, v := range values {
+		before := values[max(k-1, 0)]
+		counts := f.Falls && v < before || f.Rises && v > before
+		if isRounding := math.Abs(v-before) < 1e-12*math.Abs(v); counts && !isRounding {
+			n++
+		}
+		dst = append(dst, n)
+	}
+	return dst
+}
 
 // Restart returns the value from which a counter has risen to low, after it fell from high.
 // A fall by less than an eighth is no reset to zero, but a part of a sum that has ended, or a meter's error.
@@ -58,7 +77,13 @@ func (w *Window) value(f *Floats, s Span) float64 {
 		return f.area(s, first)
 	case isEmpty:
 		return 0
-	case w.Form == Change && s.Earlier:
+	case w.Form == Count && w.FromZero && !s.Earlier:
+		return float64(f.Moves[last]-f.Moves[first]) + 1
+	case w.Form == Count:
+		return float64(f.Moves[last] - f.Moves[first])
+	case w.Form == LastChange && first == last: // It has risen from 0.
+		return f.Values[last]
+	case w.Form == Change && s.Earlier, w.Form == LastChange:
 		return f.change(first, last)
 	case w.Form == Change:
 		rise := 0.0

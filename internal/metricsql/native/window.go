@@ -18,10 +18,12 @@ type Form int
 
 // The forms.
 const (
-	Change    Form = iota // since the sample before the window
-	Slope                 // that change, for each second between the two samples
-	LastSlope             // between the last two samples
-	Area                  // where each value holds until the next sample
+	Change     Form = iota // since the sample before the window
+	Slope                  // that change, for each second between the two samples
+	LastSlope              // between the last two samples
+	Area                   // where each value holds until the next sample
+	LastChange             // between the last two samples
+	Count                  // of the samples that move from the one before
 )
 
 // Function is one meaning of the window function.
@@ -30,6 +32,8 @@ type Function struct {
 	Form Form
 	// Counter says that values only fall by resets.
 	Counter bool
+	// Falls and Rises say which moves the form Count counts.
+	Falls, Rises bool
 	// FromZero says that the first value of a series is a change, however large it is.
 	FromZero bool
 	// PromQL is the function that evaluates native histograms, or "" if they are ignored.
@@ -45,6 +49,10 @@ var functions = []Function{
 	{Name: "deriv_fast", Form: Slope},
 	{Name: "ideriv", Form: LastSlope},
 	{Name: "integrate", Form: Area},
+	{Name: "idelta", Form: LastChange, PromQL: "idelta"},
+	{Name: "changes", Form: Count, Falls: true, Rises: true, PromQL: "changes", FromZero: true},
+	{Name: "resets", Form: Count, Falls: true, PromQL: "resets"},
+	{Name: "increases_over_time", Form: Count, Rises: true},
 }
 
 // Find returns the function that has a name in MetricsQL.
