@@ -22,7 +22,7 @@ import (
 // scraped is the staggered targets of one job, each with a counter c_total and a gauge g. Times are milliseconds.
 type scraped struct {
 	*rand.Rand
-	t                  *testing.T
+	t                  testing.TB
 	job                string
 	interval, from, to int64
 	db                 *tsdb.DB
@@ -31,7 +31,7 @@ type scraped struct {
 
 var targetLives = []string{"steady", "starts", "appears", "idles", "dips", "resets", "pauses", "ends"}
 
-func newScraped(t *testing.T, seed uint64, interval, length time.Duration) *scraped {
+func newScraped(t testing.TB, seed uint64, interval, length time.Duration) *scraped {
 	s := &scraped{Rand: rand.New(rand.NewPCG(seed, 9)), t: t, job: fmt.Sprint(seed), interval: interval.Milliseconds(), to: thinnedFrom}
 	s.from = s.to - length.Milliseconds()
 	var err error

@@ -122,6 +122,29 @@ func TestDialectOverDaysReadsSummaries(t *testing.T) {
 	}
 }
 
+func TestDialectOfAnHourlyMeter(t *testing.T) {
+	w := tableWorld([]labels.Labels{labels.FromStrings("__name__", "meter")}, 6, func(_, k int) float64 { return 36 * float64(k) })
+	for k := range w.series[0].samples {
+		w.series[0].samples[k].time = w.from + int64(k)*hour
+	}
+	w.to = w.from + 6*hour
+	from, engine := w.local(t), New(Options{})
+	for _, c := range []struct {
+		query  string
+		length time.Duration
+		sum    float64 // 0 for no point
+	}{{`increase(meter)`, 2 * time.Hour, 3 * 36}, {`rate(meter)`, 2 * time.Hour, 121 * 0.01}, {`rate(meter)`, time.Hour, 0}} {
+		r := Request{Query: c.query, Start: epoch.Add(2 * time.Hour), End: epoch.Add(2*time.Hour + c.length), Step: time.Minute}
+		got, sum := ask(t.Context(), engine, from, inDialect(t, engine, r)), 0.0
+		for _, p := range got.points {
+			sum += p.float
+		}
+		if math.Abs(sum-c.sum) > 1e-9 || (len(got.points) == 0) != (c.sum == 0) {
+			t.Errorf("%s over %v: %d points add up to %v, want %v", c.query, c.length, len(got.points), sum, c.sum)
+		}
+	}
+}
+
 func TestDialectOfDeltasAndHistograms(t *testing.T) {
 	w := tableWorld([]labels.Labels{labels.FromStrings("__name__", "deltas"), labels.FromStrings("__name__", "h")}, 30, func(int, int) float64 { return 60 })
 	for k := range 30 {
@@ -145,28 +168,6 @@ func TestDialectOfDeltasAndHistograms(t *testing.T) {
 		}
 		if math.Abs(p.float-want) > 1e-9 {
 			t.Errorf("%s: %s, want %v", query, p, want)
-		}
-	}
-}
-
-// BenchmarkDialect compares the two languages on 6,000 counters with samples 15 s apart.
-func BenchmarkDialect(b *testing.B) {
-	for _, state := range []string{"flushed", "sealed"} {
-		from, engine := Local(openLastHour(b, state), series.DefaultTenant), New(Options{})
-		for _, c := range [][2]string{{"rate", "steady"}, {"rate", "gaps"}, {"increase", "steady"}, {"irate", "steady"}} {
-			r := Request{Start: tableEnd.Add(-time.Hour), End: tableEnd, Step: 15 * time.Second}
-			r.Query = fmt.Sprintf(`sum by (dc) (%s(b_bucket{sender=%q}[1m]))`, c[0], c[1])
-			for i, r := range []Request{r, inDialect(b, engine, r)} {
-				b.Run(state+"/"+c[0]+"/"+c[1]+[]string{"/promql", "/metricsql"}[i], func(b *testing.B) {
-					began := ownProcessorTime(b)
-					for b.Loop() {
-						if got := ask(b.Context(), engine, from, r); got.err != "" {
-							b.Fatal(got.err)
-						}
-					}
-					b.ReportMetric((ownProcessorTime(b)-began).Seconds()*1000/float64(b.N), "cpu-ms/op")
-				})
-			}
 		}
 	}
 }

@@ -43,7 +43,7 @@ func (e *Engine) explainWriters(ctx context.Context, from storage.Queryable, r R
 	if len(metrics) == 0 || r.Origin.Rule != "" {
 		return
 	}
-	expr, err := e.Parse(r.Query) // The evaluation has changed its own tree.
+	expr, err := e.parse(r.Query) // The evaluation has changed its own tree.
 	if err != nil {
 		return
 	}

@@ -14,6 +14,8 @@ import (
 const (
 	marginSteps = 20
 	marginMax   = 3600_000
+	// longGraph is the range from which on a margin of marginMax adds little to the cost.
+	longGraph = 2 * 3600_000
 	// newAfter is the pause after which a series counts as new, where a wrong guess would add its whole value.
 	newAfter = 2 * 3600_000
 )
@@ -55,10 +57,13 @@ func (g grid) setMargins(w *native.Window, innerStep int64) {
 	} else {
 		// A window is mostly chosen to be at least as long as the interval of its samples.
 		interval := max(g.lookback, innerStep, min(max(marginSteps*g.step, w.Width), marginMax))
-		w.Before = native.Tolerance(max(interval, g.step))
 		if g.isGraph {
 			w.Ahead = native.Tolerance(interval)
 		}
+		if g.isGraph && g.span >= longGraph && (w.SpansPauses() || w.Widens) { // Many meters report once an hour.
+			interval = max(interval, marginMax)
+		}
+		w.Before = native.Tolerance(max(interval, g.step))
 		if w.Widens || !g.isGraph { // The interval must show in the samples before the window.
 			w.Before = max(w.Before, 2*native.Tolerance(interval))
 		}

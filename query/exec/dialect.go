@@ -57,8 +57,11 @@ func (f *rangeFunction) dialectRow(w *Worker, sc *rangeScratch, i int, s *sample
 	// Resets are sought in the whole series, as one window.
 	sc.bounds.Set(s.Samples, s.Time(len(s.Times)-1), 1, s.Time(len(s.Times)-1)-s.Time(0)+1, 1)
 	sc.alike = 0
-	sc.moves = call.AppendMoves(sc.moves[:0], s.Values)
-	floats := native.Floats{Times: s.Times, Values: s.Values, Moves: sc.moves}
+	floats := native.Floats{Times: s.Times, Values: s.Values}
+	if call.Form == native.Count {
+		sc.moves = call.AppendMoves(sc.moves[:0], s.Values)
+		floats.Values = sc.moves
+	}
 	if f.dialect.NeedsFalls() {
 		sc.scratch.FindResets(s.Samples, &sc.bounds)
 		floats.Falls = sc.scratch.Resets()

@@ -84,7 +84,7 @@ type rangeScratch struct {
 	// windows and windowsAlike are bounds and alike without the margins of the dialect.
 	windows      window.Bounds
 	windowsAlike uint64
-	moves        []int32 // see native.Floats
+	moves        []float64 // see native.Floats
 
 	falselyReset string // the metric whose false resets were noted last
 }

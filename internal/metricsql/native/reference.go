@@ -116,7 +116,7 @@ func (w *Window) Call(_ []promql.Vector, m promql.Matrix, args parser.Expression
 
 // floats sets f, and returns the start timestamps of its samples.
 func (s *step) floats(f *Floats) (starts []int64) {
-	*f = Floats{f.Times[:0], f.Values[:0], f.Falls[:0], f.Moves[:0]}
+	*f = Floats{f.Times[:0], f.Values[:0], f.Falls[:0]}
 	for k, p := range s.series.Floats {
 		if math.IsNaN(p.F) {
 			continue
@@ -129,7 +129,9 @@ func (s *step) floats(f *Floats) (starts []int64) {
 			starts = append(starts, s.starts.Floats[k])
 		}
 	}
-	f.Moves = s.AppendMoves(f.Moves, f.Values)
+	if s.Form == Count {
+		f.Values = s.AppendMoves(f.Values[:0], f.Values)
+	}
 	return starts
 }
 

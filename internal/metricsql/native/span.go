@@ -36,6 +36,11 @@ func (w *Window) Locate(times []int64, closes int64, from, to int) Span {
 	if blind := w.Ahead == 0 && w.Near == 0; blind && to > 0 {
 		s.Continues = closes-times[to-1] < Tolerance(intervalAt(times, to, oldest, newest))
 	}
+	if s.From == s.To && s.Joined && s.Continues {
+		// If the margin is too short to show the changes, the zeros between them would be all that a graph has.
+		interval := intervalAt(times, to, oldest, newest)
+		s.Continues = interval <= w.Before && (!w.Widens || interval <= closes-s.Opens)
+	}
 	return s
 }
 
@@ -91,11 +96,13 @@ func Tolerance(interval int64) int64 {
 	return interval * 9 / 8
 }
 
+// SpansPauses reports whether what has changed during a pause of a series counts after it.
+func (f *Function) SpansPauses() bool { return f.Form == Change || f.FromZero }
+
 // First returns the position of the sample with which the last one of the window is compared.
 func (w *Window) First(s Span) int {
 	first := s.From
-	spansPauses := w.Form == Change || w.FromZero // What has changed during a pause counts after it.
-	if s.Joined || s.Earlier && spansPauses {
+	if s.Joined || s.Earlier && w.SpansPauses() {
 		first--
 	}
 	if w.Form == LastSlope || w.Form == LastChange {

@@ -18,7 +18,7 @@ func (w *Window) AlwaysJoins(every, late int64) bool {
 // It is widened already, where that is the same at all steps.
 func (w *Window) ForInterval(every int64) Window {
 	fixed := *w
-	if w.Widens && Tolerance(every) < 2*every {
+	if w.Widens && Tolerance(every) < 2*every && every <= w.Before/2 {
 		fixed.Widens, fixed.Width = false, w.widened(every)
 		fixed.Before -= fixed.Width - w.Width
 	}
@@ -28,7 +28,6 @@ func (w *Window) ForInterval(every int64) Window {
 // Fill sets dst to the values of the steps, and to a stale marker where there is none.
 func (w *Window) Fill(dst []float64, f *Floats, steps Steps) {
 	falls, isSteady := f.Falls, w.AlwaysJoins(steps.Every, 0)
-	hasLoop := w.Form == Change || w.Form == Slope || w.Form == LastSlope
 	for i := 0; i < len(dst); i++ {
 		for len(falls) > 0 && falls[0] < steps.From[i] {
 			falls = falls[1:]
@@ -39,7 +38,7 @@ func (w *Window) Fill(dst []float64, f *Floats, steps Steps) {
 			rising = rising[:falls[0]]
 		}
 		switch {
-		case !hasLoop || steps.From[i] == 0:
+		case w.Form == Area || steps.From[i] == 0:
 		case isSteady:
 			i += w.fillSteady(dst[i:], rising, steps.From[i:], steps.To[i:], steps.Every)
 		default:
@@ -66,6 +65,8 @@ func (w *Window) fillPlain(dst []float64, times []int64, values []float64, steps
 			dst[i] = perSecond(values[to-1]-values[from-1], times[to-1]-times[from-1])
 		case LastSlope:
 			dst[i] = perSecond(w.Rise(values[to-2], values[to-1]), times[to-1]-times[to-2])
+		case LastChange:
+			dst[i] = values[to-1] - values[to-2]
 		default:
 			dst[i] = values[to-1] - values[from-1]
 		}
@@ -84,8 +85,10 @@ func (w *Window) fillSteady(dst, values []float64, froms, tos []int32, every int
 			return i
 		case form == Slope:
 			dst[i] = perSecond(values[last]-values[first], int64(last-first)*every)
-		case form == Change:
+		case form == Change || form == Count:
 			dst[i] = values[last] - values[first]
+		case form == LastChange:
+			dst[i] = values[last] - values[last-1]
 		default:
 			dst[i] = perSecond(w.Rise(values[last-1], values[last]), every)
 		}

@@ -10,32 +10,26 @@ import (
 // none marks a step without a value, as in the columnar executor.
 var none = math.Float64frombits(value.StaleNaN)
 
-// Floats are the samples of a series, without NaN.
+// Floats are the samples of a series, without NaN. For the form Count, Values are those of AppendMoves.
 type Floats struct {
 	Times  []int64
 	Values []float64
 	// Falls are the positions of the values that are below the one before. They are needed only if NeedsFalls says so.
 	Falls []int32
-	// Moves are what AppendMoves gives, for the form Count.
-	Moves []int32
 }
 
 // NeedsFalls reports whether the function adds up the resets of a window.
 func (f *Function) NeedsFalls() bool { return f.Counter && f.Form != LastSlope }
 
-// AppendMoves appends for each value how many moves the function counts up to it. It appends nothing unless the form is Count.
-func (f *Function) AppendMoves(dst []int32, values []float64) []int32 {
-	if f.Form != Count {
-		return dst
-	}
-	n := int32(0)
-	for k, v := range values {
-		before := values[max(k-1, 0)]
+// AppendMoves appends for each value how many moves the function counts up to it. dst may be values[:0].
+func (f *Function) AppendMoves(dst, values []float64) []float64 {
+	n, before := 0.0, math.NaN()
+	for _, v := range values {
 		counts := f.Falls && v < before || f.Rises && v > before
 		if isRounding := math.Abs(v-before) < 1e-12*math.Abs(v); counts && !isRounding {
 			n++
 		}
-		dst = append(dst, n)
+		dst, before = append(dst, n), v
 	}
 	return dst
 }
@@ -78,12 +72,10 @@ func (w *Window) value(f *Floats, s Span) float64 {
 	case isEmpty:
 		return 0
 	case w.Form == Count && w.FromZero && !s.Earlier:
-		return float64(f.Moves[last]-f.Moves[first]) + 1
-	case w.Form == Count:
-		return float64(f.Moves[last] - f.Moves[first])
+		return f.change(first, last) + 1
 	case w.Form == LastChange && first == last: // It has risen from 0.
 		return f.Values[last]
-	case w.Form == Change && s.Earlier, w.Form == LastChange:
+	case w.Form == Change && s.Earlier, w.Form == LastChange, w.Form == Count:
 		return f.change(first, last)
 	case w.Form == Change:
 		rise := 0.0
