@@ -11,6 +11,7 @@ import { SortHead, sortRows, VisibleRows, type Sort } from '../shared/rows'
 import { legendName, wordFor, type Style } from '../shared/view'
 
 const numbersMax = 12 // of one expression
+const largeCharactersMax = 14
 
 interface Reading { labels: Labels; value: number }
 export interface Column extends Style { index: number; unit: Unit | 'state'; readings: Reading[] }
@@ -56,14 +57,14 @@ function Figure({ column, value }: { column: Column; value?: number }) {
 
 const reduction = (c: Column) => reducers.get(c.reduce ?? '')?.word
 
-// LargeNumber shows a text or a date in smaller letters.
+// LargeNumber shows a long text, such as a date, in smaller letters.
 function LargeNumber({ column, reading, caption }: { column: Column; reading?: Reading; caption: string }) {
   const text = reading && visible(legendName(column.text ?? '', reading.labels))
-  const wordy = text || (column.unit as string) === 'date'
+  const wordy = (text || (reading ? figureText(column, reading.value) : '')).length > largeCharactersMax
   return (
     <p>
       <b class={wordy ? 'wordy' : undefined}>{text || <Figure column={column} value={reading?.value} />}</b>
-      {[caption !== text && caption, !text && reduction(column)].filter(Boolean).join(', ')}
+      {[caption !== text && caption, reading && !text && reduction(column)].filter(Boolean).join(', ')}
     </p>
   )
 }

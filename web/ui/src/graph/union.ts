@@ -2,7 +2,7 @@
 
 import { ApiError, type QueryData } from '../shared/api'
 import { series } from '../shared/data'
-import { ask, askEach, type Answer, type Failure, type Question } from './answers'
+import { ask, askEach, gapSentences, type Answer, type Failure, type Question } from './answers'
 
 const place = 'varve_expression'
 
@@ -25,7 +25,8 @@ export async function askTogether(questions: Question[], signal: AbortSignal): P
   if (questions.length < 2 || !questions.every(fits)) return askEach(questions, signal)
   try {
     const whole = await ask({ ...questions[0], expr: union(questions.map((q) => q.expr)) }, signal)
-    if (whole.warnings.length === 0) return split(whole.data, questions.length).map((data, i) => ({ ...whole, ...questions[i], data }))
+    const onlyGaps = whole.warnings.length === gapSentences(whole.warnings).length
+    if (onlyGaps) return split(whole.data, questions.length).map((data, i) => ({ ...whole, ...questions[i], data }))
   } catch (error) {
     const refused = error instanceof ApiError && error.status < 500
     if (!refused) return questions.map((q) => ({ ...q, error: error as Error }))

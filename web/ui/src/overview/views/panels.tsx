@@ -47,9 +47,12 @@ export function Panels({ arranging, ...shared }: Shared & { arranging?: Arrangin
       onStale={(since) => setStale((old) => (old[panel.saved] === since ? old : { ...old, [panel.saved]: since }))} />
   )
   const grid = (own: Placed[]) => {
+    // A legend that is a table needs wider panels, and four graphs look best two by two.
+    const graphs = own.filter((p) => !p.layout)
+    const roomy = graphs.length === 4 || graphs.some((p) => !p.styles?.[0]?.name)
     let figureLines = 0
     return (
-      <div class={own.some((p) => !p.layout && !p.styles?.[0]?.name) ? 'board tabular' : 'board'}>
+      <div class={roomy ? 'board roomy' : 'board'}>
         {lines(own).flatMap((line) => (line.length > 1 ? <div key={figureLines++} class="card key-figures">{line.map(show)}</div> : line.map(show)))}
       </div>
     )

@@ -66,7 +66,7 @@ export function Shown({ panel, state, times, bindings, deployments, figure, thri
   const empty = answers.length > 0 && found === 0
   const layout = panel.layout ? `layout-${panel.layout}${panel.more.length >= 3 ? ' many' : ''}` : ''
   return (
-    <section class={figure ? 'figure' : `card ${layout}`} style={{ '--numbers': Math.max(found, panel.more.length + 1) }}>
+    <section class={figure ? 'key-figure' : `card ${layout}`} style={{ '--numbers': Math.max(found, panel.more.length + 1) }}>
       <header>
         <h2>
           {figure ? <a href={link(panel)} title="Open the query">{title}</a> : title}
