@@ -113,4 +113,11 @@ async function pasted(s) {
   await reads(page.locator('.values td.number'), '2', 'the pasted rate')
 }
 
-export const grafana = (s) => withServer(s, {}, [samples, imported, pasted])
+async function movedInEditor(s) {
+  const page = await s.open()
+  await s.go(page, '#/query?e0=1&v0=table&e1=2&v1=table')
+  await press(page, button(page, 'Move panel 1 down'))
+  await reads(page.locator('.cm-content, .scalar b'), '2 | 2 | 1 | 1', 'the expressions and their values')
+}
+
+export const grafana = (s) => withServer(s, {}, [samples, imported, pasted, movedInEditor])

@@ -24,6 +24,9 @@ export function lines<T extends Panel>(panels: T[]): T[][] {
   return all
 }
 
+// halves lets a line that is too long break in its middle, and not before its last number.
+const halves = (line: Placed[]) => [line.slice(0, line.length / 2), line.slice(line.length / 2)]
+
 interface Arranging { onSave(panels: Panel[]): Promise<void>; onClose(): void }
 
 export function Panels({ arranging, ...shared }: Shared & { arranging?: Arranging }) {
@@ -41,8 +44,8 @@ export function Panels({ arranging, ...shared }: Shared & { arranging?: Arrangin
     setMoved(next)
     return place
   }
-  const show = (panel: Placed, _: number, line: Placed[]) => (
-    <Shown key={[panel.saved, panel.expr, panel.more].join()} {...shared} panel={panel} figure={line.length > 1} thrifty={thrifty}
+  const show = (panel: Placed, figure: boolean) => (
+    <Shown key={[panel.saved, panel.expr, panel.more].join()} {...shared} panel={panel} figure={figure} thrifty={thrifty}
       mover={arranging && <MoveButtons name={panel.title || panel.expr} index={panels.indexOf(panel)} panels={panels} onMove={move} />}
       onStale={(since) => setStale((old) => (old[panel.saved] === since ? old : { ...old, [panel.saved]: since }))} />
   )
@@ -51,9 +54,14 @@ export function Panels({ arranging, ...shared }: Shared & { arranging?: Arrangin
     const graphs = own.filter((p) => !p.layout)
     const roomy = graphs.length === 4 || graphs.some((p) => !p.styles?.[0]?.name)
     let figureLines = 0
+    const keyFigures = (line: Placed[]) => (
+      <div key={figureLines++} class="card key-figures">
+        {halves(line).map((half) => <div style={{ flexGrow: half.length }}>{half.map((panel) => show(panel, true))}</div>)}
+      </div>
+    )
     return (
       <div class={roomy ? 'board roomy' : 'board'}>
-        {lines(own).flatMap((line) => (line.length > 1 ? <div key={figureLines++} class="card key-figures">{line.map(show)}</div> : line.map(show)))}
+        {lines(own).map((line) => (line.length > 1 ? keyFigures(line) : show(line[0], false)))}
       </div>
     )
   }

@@ -59,7 +59,7 @@ export function Shown({ panel, state, times, bindings, deployments, figure, thri
     location.hash = link({ ...panel, expr, more })
   }
   const filter = async (index: number, label: string, value: string) => rewrite(index, (await analysis()).filterBy(asked(index).expr, label, value))
-  const title = visible(worded.title || beginning(panel.expr, figure ? 40 : 120))
+  const title = visible(worded.title || panel.title || beginning(panel.expr, figure ? 40 : 120))
   const cut = `These are the first ${count(seriesMax)} series.`
   const quiet = figure || (thrifty && !curious)
   const found = answers.reduce((n, a) => n + (a.data.resultType === 'scalar' ? 1 : a.data.result.length), 0)
