@@ -2,7 +2,7 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { nameFault, nameMax, viewLink } from '../../graph/saved'
-import { ApiError, read } from '../../shared/api'
+import { ApiError, read, request } from '../../shared/api'
 import { counted, visible } from '../../shared/format'
 import { manualLink } from '../../shared/manuallinks'
 import { Card, Problem } from '../../shared/parts'
@@ -17,7 +17,7 @@ async function upload(body: Blob, name: string, overwrite: boolean): Promise<Rep
   // A browser may lose the server's refusal while it still sends.
   if (body.size > mebibytesMax * 2 ** 20) throw new ApiError(`A Grafana dashboard may have at most ${mebibytesMax} MiB.`, 'too_large', 413)
   const parameters = new URLSearchParams({ ...(name && { name }), ...(overwrite && { overwrite: 'true' }) })
-  const response = await fetch(`./api/v1/import/grafana?${parameters}`, { method: 'POST', body, headers: { 'Content-Type': 'application/json' } })
+  const response = await request(`./api/v1/import/grafana?${parameters}`, { method: 'POST', body, headers: { 'Content-Type': 'application/json' } })
   return (await read<Report>(response)).data
 }
 
