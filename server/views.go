@@ -37,7 +37,7 @@ func viewRoutes(b *base, queries *querying) []api.Route {
 	convert := put
 	convert.BodyBytesMax = fromgrafana.BytesMax
 	convert.Accepts = strict.Parameters("name dry_run overwrite")
-	grafana := fromgrafana.NewHandler(v, queries.engine.Parse, b.memory.Use("queries"))
+	grafana := fromgrafana.NewHandler(v, queries.engine.Parse)
 	return []api.Route{
 		convert.On("POST", "/api/v1/import/grafana", front.AnswerAPI(grafana.Import)),
 		read.On("GET", all, front.AnswerAPI(v.List)), read.On("GET", one, front.AnswerAPI(v.Get)),

@@ -11,7 +11,6 @@ import (
 
 	"github.com/prometheus/prometheus/promql/parser"
 
-	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/web/views"
 )
 
@@ -20,9 +19,8 @@ const itemsMax = 1000
 
 // Options are those of a conversion.
 type Options struct {
-	Name   string                            // replaces the title
-	Parse  func(string) (parser.Expr, error) // reads a query as the server will
-	Memory *memory.Account                   // may be nil
+	Name  string                            // replaces the title
+	Parse func(string) (parser.Expr, error) // reads a query as the server will
 }
 
 // Result is a converted dashboard.
@@ -54,7 +52,7 @@ type conversion struct {
 //  3. It settles repeated panels, which depends on the variables that the other panels use.
 //  4. It adds panels to the view while they fit, and counts each in the report.
 func Convert(file []byte, o Options) (Result, error) {
-	board, err := read(file, o.Memory)
+	board, err := read(file)
 	if err != nil {
 		return Result{}, err
 	}

@@ -182,7 +182,7 @@ func TestWhatExceedsAViewIsListed(t *testing.T) {
 
 func TestASenderMayNotImport(t *testing.T) {
 	sender := views.Handler{Caller: func(*fasthttp.RequestCtx) views.Caller { return views.Caller{User: "agent"} }}
-	_, refusal := NewHandler(sender, promQL.Parse, nil).Import(new(fasthttp.RequestCtx))
+	_, refusal := NewHandler(sender, promQL.Parse).Import(new(fasthttp.RequestCtx))
 	if refusal == nil || refusal.Status != fasthttp.StatusForbidden {
 		t.Errorf("got %+v", refusal)
 	}

@@ -2,7 +2,6 @@ package fromgrafana
 
 import (
 	"context"
-	"errors"
 	"strconv"
 	"time"
 
@@ -10,25 +9,23 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/api"
-	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/web/views"
 )
 
-// turnWait is how long a conversion waits for those before it, and for memory.
+// turnWait is how long a conversion waits for those before it.
 const turnWait = 20 * time.Second
 
 // Handler answers the requests that import a dashboard.
 type Handler struct {
-	views  views.Handler
-	parse  func(string) (parser.Expr, error)
-	memory *memory.Use
-	turn   chan struct{} // held during a conversion, since a file is unpacked before its cost is known
+	views views.Handler
+	parse func(string) (parser.Expr, error)
+	turn  chan struct{} // held during a conversion, since the server's charge for a compressed body is a guess
 }
 
 // NewHandler returns a Handler that checks queries with parse.
-func NewHandler(saved views.Handler, parse func(string) (parser.Expr, error), use *memory.Use) *Handler {
-	return &Handler{views: saved, parse: parse, memory: use, turn: make(chan struct{}, 1)}
+func NewHandler(saved views.Handler, parse func(string) (parser.Expr, error)) *Handler {
+	return &Handler{views: saved, parse: parse, turn: make(chan struct{}, 1)}
 }
 
 // Import converts and stores the dashboard in the body, and answers with a Report.
@@ -62,13 +59,8 @@ func (h *Handler) convert(file []byte, name string) (Result, *api.Refusal) {
 		return Result{}, api.Unavailable("other imports of dashboards have taken more than %s", turnWait)
 	}
 	defer func() { <-h.turn }()
-	account := h.memory.Open(wait.Done())
-	defer account.Close()
-	result, err := Convert(file, Options{Name: name, Parse: h.parse, Memory: account})
-	switch {
-	case errors.Is(err, memory.ErrBusy), errors.Is(err, memory.ErrEnded):
-		return Result{}, api.Unavailable("%v", err)
-	case err != nil:
+	result, err := Convert(file, Options{Name: name, Parse: h.parse})
+	if err != nil {
 		return Result{}, api.BadRequest("%v", err)
 	}
 	return result, nil

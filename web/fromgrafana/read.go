@@ -9,7 +9,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/varve-db/varve/internal/intake"
-	"github.com/varve-db/varve/internal/memory"
 )
 
 // Limits of a file.
@@ -18,11 +17,10 @@ const (
 
 	depthMax  = 64
 	valuesMax = 250_000
-	valueCost = 400 // bytes of the most expensive decoded value, an object with one field
 )
 
 // read returns the dashboard that a file holds.
-func read(file []byte, account *memory.Account) (object, error) {
+func read(file []byte) (object, error) {
 	text, err := intake.WholeWithin(file, BytesMax)
 	if err != nil {
 		return nil, err
@@ -30,11 +28,7 @@ func read(file []byte, account *memory.Account) (object, error) {
 	if !utf8.Valid(text) {
 		return nil, errors.New("the file is neither UTF-8 nor UTF-16: save it as UTF-8")
 	}
-	values, err := measure(text)
-	if err != nil {
-		return nil, err
-	}
-	if err := account.Take(int64(3*len(text) + valueCost*values)); err != nil {
+	if err := checkShape(text); err != nil {
 		return nil, err
 	}
 	var root any
@@ -47,9 +41,9 @@ func read(file []byte, account *memory.Account) (object, error) {
 	return unwrap(asObject(root))
 }
 
-// measure counts the values of a JSON text, and checks the limits before anything is decoded.
-func measure(text []byte) (values int, err error) {
-	depth := 0
+// checkShape checks the nesting and the number of values before anything is decoded.
+func checkShape(text []byte) error {
+	var depth, values int
 	inString := false
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; {
@@ -67,13 +61,13 @@ func measure(text []byte) (values int, err error) {
 			values++
 		}
 		if depth > depthMax {
-			return 0, fmt.Errorf("the file is nested more than %d levels deep", depthMax)
+			return fmt.Errorf("the file is nested more than %d levels deep", depthMax)
 		}
 		if values > valuesMax {
-			return 0, fmt.Errorf("the file has more than %d JSON values", valuesMax)
+			return fmt.Errorf("the file has more than %d JSON values", valuesMax)
 		}
 	}
-	return values, nil
+	return nil
 }
 
 func explainSyntax(text []byte, err error) error {
