@@ -11,7 +11,8 @@ import (
 	"github.com/varve-db/varve/internal/metric"
 )
 
-// A site fails for the last ten minutes. It was probed for some seconds before that, and another job for longer.
+// A site fails for eight minutes, and recovers if it was ever healthy.
+// It was probed for some seconds before that, and another job for longer.
 func TestANewTargetHasNoCauses(t *testing.T) {
 	failure := testNow.Unix() - 600
 	for _, healthy := range []int64{0, 45, 150} {
@@ -24,7 +25,7 @@ func TestANewTargetHasNoCauses(t *testing.T) {
 				}
 				s.add(labels.FromStrings("__name__", name, "job", job), times, func(i int) float64 { return metric.OneIf(holds(times[i])) })
 			}
-			write("probe_success", "sites", failure-healthy, func(at int64) bool { return at < failure })
+			write("probe_success", "sites", failure-healthy, func(at int64) bool { return at < failure || healthy > 0 && at > failure+480 })
 			for job, first := range map[string]int64{"sites": failure - healthy, "node": failure - healthy - older} {
 				write("scrape_series_added", job, first, func(at int64) bool { return at == first })
 			}

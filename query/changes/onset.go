@@ -104,6 +104,9 @@ func (s *search) probe(ctx context.Context, text string, back int64, cost float6
 	if !ok {
 		return done, nil
 	}
+	if e.endsFirstFault(values, g.before) {
+		return true, nil
+	}
 	if s.firing && e.from > g.before+fitMin {
 		return true, nil // A slow rise begins before it meets the condition, so the user knows better.
 	}
@@ -117,6 +120,13 @@ func (s *search) probe(ctx context.Context, text string, back int64, cost float6
 	s.report.Onset = g.time(e.from)
 	s.setGrid(newGrid(Request{Start: time.Unix(start, 0), End: time.Unix(end, 0)}, s.grid.interval))
 	return true, nil
+}
+
+// endsFirstFault reports whether an episode is the recovery from a fault in the first points of a line, which has too
+// few points before it to be an episode itself. Such a line begins in the marked range, and returns to its first value.
+func (e episode) endsFirstFault(values []float64, marked int) bool {
+	first, _ := ends(values)
+	return first > marked-2*fitMin && math.Abs(values[first]-e.expected-e.delta) < math.Abs(e.delta)/2
 }
 
 // chooseEpisode returns the episode that matters most to the points from marked on.
