@@ -6,6 +6,7 @@ import { draftOf } from '../src/alerting/draft'
 import { checkLink } from '../src/graph/checklink'
 import { alertQuery, asComparison, leadingPart } from '../src/promql/rewrite'
 import { parse, type Expr } from '../src/promql/syntax'
+import { alertChangedLink } from '../src/shared/changedlink'
 
 const alertsOf = (file: string) => file.split('- alert: ').slice(1).map((rule) =>
   [rule.split('\n')[0], /expr: (?:\|-)?(.*(?:\n {10}.*)*)/.exec(rule)![1].trim()])
@@ -31,6 +32,10 @@ describe('the graph of a built-in alert', () => {
     expect(Number(threshold)).not.toBeNaN()
     expect(draftOf({ alert, expr }).op).not.toBe('')
   })
+})
+
+it('the range of a built-in alert ends before its recovery', () => {
+  expect(alertChangedLink('up', new Date(1000e3).toISOString(), 1600e3, { builtin: 'hosts' })).toContain('start=880&end=1420')
 })
 
 it.each([['probe', 'probe_success'], ['redis', 'redis_up'], ['a.service', 'node_systemd_unit_state'], ['scrape', 'up']])(

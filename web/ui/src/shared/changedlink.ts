@@ -15,6 +15,8 @@ export function changedLink(expr: string, start: number, end: number, job?: stri
 // The expression must select the alert's own series, or the search may explain a larger change of another host.
 export function alertChangedLink(expr: string, activeAt: string, now = Date.now(), labels: Labels = {}, dialect?: Dialect): string {
   const start = Date.parse(activeAt) / 1000 - 120
+  // A built-in alert outlasts its fault by up to three minutes, and the search must not explain the recovery.
+  const beforeRecovery = labels.builtin ? Math.max(start + 240, now / 1000 - 180) : Infinity
   // A job would widen the search from the expression's instance to all of them.
-  return changedLink(expr, start, Math.min(now / 1000, start + 1920), labels.instance ? undefined : labels.job, dialect)
+  return changedLink(expr, start, Math.min(now / 1000, start + 1920, beforeRecovery), labels.instance ? undefined : labels.job, dialect)
 }
