@@ -171,8 +171,8 @@ function AlertRow({ alert, rule, unit, queries, context }: { alert: Alert; rule:
         {alert.state === 'firing' && !dropped && !rule.received && <ExternalLines all={context.external} />}
       </div>
       <div class="actions">
-        {queries && <a class="button" href={alertChangedLink(queries[0], alert.activeAt, Date.now(), labels)}>What changed?</a>}
-        {queries && <a class="button" href={queryLink(queries, `now-${hoursToShow([alert], Date.now())}h`)}>Open in Query</a>}
+        {queries && <a class="button" href={alertChangedLink(queries[0], alert.activeAt, Date.now(), labels, rule.dialect)}>What changed?</a>}
+        {queries && <a class="button" href={queryLink(queries, `now-${hoursToShow([alert], Date.now())}h`, 'now', rule.dialect)}>Open in Query</a>}
         {isLink(alert.source ?? '') && <a class="button" href={alert.source} title={visible(alert.source!)} target="_blank" rel="noopener noreferrer">Source</a>}
         {managers?.embedded && context.mayWrite && !dropped && <button type="button" ref={opener} aria-expanded={silencing} onClick={() => setSilencing(!silencing)}>Silence</button>}
         {managers?.outside[0] && !dropped && !rule.received && <a class="button" href={silenceLink(managers.outside[0], sent)} target="_blank" rel="noopener noreferrer">Silence in Alertmanager</a>}

@@ -2,6 +2,7 @@
 
 import type { ComponentType } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
+import type { Dialect } from '../shared/api'
 import { lasting } from '../shared/duration'
 import { count, counted, seriesName, unitNames, visible, type Unit } from '../shared/format'
 import { Card, Problem, useData, Warnings } from '../shared/parts'
@@ -14,7 +15,7 @@ import { describe, secondsOfData } from './measured'
 import { draftOf, obstacle, ruleOf, type Draft } from './draft'
 import { replacesBuiltIn, seriesLabels } from '../shared/rules'
 import { replay, type Firing, type Trial } from './replay'
-import { newRule, openRule, type Opened, type WrittenRule } from './ruler'
+import { dialectOf, newRule, openRule, type Opened, type WrittenRule } from './ruler'
 import { Saving, type Outcomes } from './saving'
 import { inUnit, onAxis, suggestSummary } from './units'
 
@@ -25,11 +26,12 @@ interface Props extends Outcomes {
 
 export function AlertForm(props: Props) {
   const text = (name: string) => props.parameters.get(name) ?? ''
-  const { data, error } = useData('rule', async (signal) => ({
-    data: props.parameters.has('expr') ? newRule(text('expr')) : await openRule(text('file'), text('group'), text('alert'), Number(text('nth')), signal),
-  }))
+  const { data, error } = useData('rule', async (signal) => {
+    const first = props.parameters.has('expr') ? newRule(text('expr')) : await openRule(text('file'), text('group'), text('alert'), Number(text('nth')), signal)
+    return { data: { first, dialect: await dialectOf(first.group, signal) } }
+  })
   if (!data) return error ? <Problem error={error} /> : <p class="empty">Loading…</p>
-  return <Form {...props} first={data} />
+  return <Form {...props} {...data} />
 }
 
 const conditions = { '>': 'above', '>=': 'at least', '<': 'below', '<=': 'at most', '==': 'equal to', '!=': 'other than' }
@@ -38,11 +40,11 @@ const typingMs = 400
 const typingPause = () => new Promise((done) => setTimeout(done, typingMs))
 
 // useMeasured has the unit and some series of an expression. Its first answer comes without a pause.
-function useMeasured(measured: string) {
+function useMeasured(measured: string, dialect: Dialect) {
   const first = useMemo(() => measured, [])
   return useData(measured, async (signal) => {
     if (measured !== first) await typingPause()
-    return { data: await describe(measured, signal) }
+    return { data: await describe(measured, signal, dialect) }
   }).data
 }
 
@@ -62,7 +64,7 @@ function readings(parameters: URLSearchParams, expr: string) {
   return [...(parameters.has('hosts') ? [ofHost] : []), { words: 'the height of the whole stack', expr: stackHeight(stack) }, alone]
 }
 
-function Form({ first, parameters, Graph, ...outcomes }: Props & { first: Opened }) {
+function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { first: Opened; dialect: Dialect }) {
   const original = first.group.rules[first.index]
   const variables = parseVariables(parameters.get('variables')) ?? []
   const [widened, setWidened] = useState<string[]>([])
@@ -74,7 +76,7 @@ function Form({ first, parameters, Graph, ...outcomes }: Props & { first: Opened
   const [typed, setTyped] = useState<Partial<Draft>>(parameters.get('op') === '<' && initial.op && !initial.threshold ? { op: '<' } : {})
   const conditionOf = (d: Draft) => condition(ruleOf(original, { ...d, threshold: '0' }).expr)
   const drawn = conditionOf({ ...initial, ...typed })
-  const values = useMeasured(drawn.measured)
+  const values = useMeasured(drawn.measured, dialect)
   const derived = values?.unit ?? 'short'
   // An edit may change the unit, such as a factor of 100.
   const edited = typed.expr !== undefined && arithmetic(drawn.measured) !== arithmetic(conditionOf(initial).measured)
@@ -93,7 +95,7 @@ function Form({ first, parameters, Graph, ...outcomes }: Props & { first: Opened
   const tried = useData(key, async (signal) => {
     await typingPause()
     const { data, warnings } = await replay(first.group, { ...original, expr: rule.expr, for: rule.for }, period, signal)
-    return { data: { key, firings: data, seconds: await secondsOfData(rule.expr, period, signal) }, warnings }
+    return { data: { key, firings: data, seconds: await secondsOfData(rule.expr, period, signal, dialect) }, warnings }
   })
   // The count for an earlier threshold must not stand beside a new one.
   const firings = tried.data?.key === key ? tried.data?.firings : undefined
@@ -142,7 +144,7 @@ function Form({ first, parameters, Graph, ...outcomes }: Props & { first: Opened
       <Warnings all={firings && tried.warnings} />
       {values && (
         <Graph measured={values.measured} limit={drawn.limit} threshold={missing ? undefined : condition(rule.expr).threshold}
-          unit={unit} period={period} firings={firings ?? []} />
+          unit={unit} period={period} firings={firings ?? []} dialect={dialect} />
       )}
       {firings && firings.length > 0 && <Firings firings={firings} rule={original} />}
       <div class="fields">

@@ -45,7 +45,7 @@ async function load(rule: Rule, wanted: Labels[], hours: number, signal: AbortSi
   const linked = alertQuery(rule.query, wanted.length === 1 ? wanted[0] : shared(wanted))
   const to = Math.floor(Date.now() / 1000) * 1000
   const range = { from: to - hours * hourMs, to, step: autoStep(hours * hourMs, points) }
-  const answers = await Promise.all(exprs.map((expr, index) => askAlerting({ expr, index, range, dialect: 'promql' }, rule, wanted, signal)))
+  const answers = await Promise.all(exprs.map((expr, index) => askAlerting({ expr, index, range, dialect: rule.dialect ?? 'promql' }, rule, wanted, signal)))
   const times = grid(range.from, range.to, range.step)
   const unit = answers[0].units.values // both sides of a comparison belong on one axis
   return { data: { answers, exprs, linked, threshold, times, unit, lines: graphLines(answers, times, unit), truncated: answers.some((a) => a.truncated) } }
@@ -62,14 +62,14 @@ export function AlertGraph({ rule, alerts }: { rule: Rule; alerts: Alert[] }) {
   if (!data || !chart) return <p class="empty coming">Loading…</p>
   const { answers, exprs, linked, threshold, unit } = data
   const unsaid = gapSentences(answers.flatMap((a) => [...a.warnings, ...a.infos])).filter((text) => !rule.warnings?.includes(text))
-  const zoom = (from: number, to: number) => { location.hash = queryLink(linked, fixedMoment(Math.floor(from) * 1000), fixedMoment(Math.ceil(to) * 1000)) }
+  const zoom = (from: number, to: number) => { location.hash = queryLink(linked, fixedMoment(Math.floor(from) * 1000), fixedMoment(Math.ceil(to) * 1000), rule.dialect) }
   return (
     <>
       <p class="note same">
         {threshold && <span class="threshold">alerts at {threshold.op} {formatNumber(threshold.value, unit)}</span>}
         {exprs.length > 1 && <span>A is the value, B its threshold.</span>}
         {data.truncated && <span>Only the first {count(seriesMax)} series were read; search for an alert to see its series.</span>}
-        <a href={queryLink(linked, `now-${hours}h`)}>Open in Query</a>
+        <a href={queryLink(linked, `now-${hours}h`, 'now', rule.dialect)}>Open in Query</a>
       </p>
       {data.lines.length === 0
         ? <><Warnings all={unsaid} /><p class="empty">No values in the last {hours} h.</p></>
@@ -82,7 +82,7 @@ export function AlertGraph({ rule, alerts }: { rule: Rule; alerts: Alert[] }) {
 const replayPoints = 700
 
 // ReplayGraph shades the times at which a rule would have fired. A zoom leaves the replay as it is.
-export function ReplayGraph({ measured, limit, threshold, period, firings, unit }: Trial) {
+export function ReplayGraph({ measured, limit, threshold, period, firings, unit, dialect }: Trial) {
   const [theme] = useTheme()
   const [utc] = useUTC()
   const { data: chart, error: chartError } = useChart()
@@ -93,7 +93,7 @@ export function ReplayGraph({ measured, limit, threshold, period, firings, unit 
     const step = autoStep(to - from, replayPoints)
     // The last point is at the end, so that a series shows in its first minutes.
     const range = { from: to - Math.ceil((to - from) / step / 1000) * step * 1000, to, step }
-    const answers = await Promise.all((limit ? [measured, limit] : [measured]).map((expr, index) => ask({ expr, index, range, dialect: 'promql' }, signal)))
+    const answers = await Promise.all((limit ? [measured, limit] : [measured]).map((expr, index) => ask({ expr, index, range, dialect }, signal)))
     const times = grid(range.from, to, step)
     const lines = graphLines(answers, times, unit)
     // On a new server, all values would hide at the right edge.

@@ -78,7 +78,7 @@ function Row({ firing, rule, period }: { firing: Firing; rule?: Rule; period: Pe
   const pendingSince = firing.from - (rule?.duration ?? 0) * 1000
   const graphed = rule ? analysed?.alertQuery(rule.query, seriesLabels(labels, rule)) : [storedAlerts(firing.labels)]
   const ends = [pendingSince - marginMs, Math.min(firing.to + marginMs, period.to)].map((ms) => fixedMoment(Math.floor(ms / 1000) * 1000))
-  const changed = graphed && alertChangedLink(graphed[0], new Date(pendingSince).toISOString(), firing.to, labels)
+  const changed = graphed && alertChangedLink(graphed[0], new Date(pendingSince).toISOString(), firing.to, labels, rule?.dialect)
   return (
     <div class="firing-row">
       <div>
@@ -89,7 +89,7 @@ function Row({ firing, rule, period }: { firing: Firing; rule?: Rule; period: Pe
         </p>
         <LabelList labels={labels} />
       </div>
-      {graphed && <a class="button" href={queryLink(graphed, ...ends)}>Graph</a>}
+      {graphed && <a class="button" href={queryLink(graphed, ends[0], ends[1], rule?.dialect)}>Graph</a>}
       {changed && <a class="button" href={changed}>What changed?</a>}
     </div>
   )

@@ -3,7 +3,7 @@
 import { findUnits } from '../promql/analysis'
 import { condition } from '../promql/rewrite'
 import { parse, selectors, source } from '../promql/syntax'
-import { queryRange } from '../shared/api'
+import { queryRange, type Dialect } from '../shared/api'
 import { series } from '../shared/data'
 import type { Period } from './replay'
 
@@ -13,24 +13,24 @@ const steps = 300
 const lookbackSeconds = 300
 
 // describe leaves it to the graph to report a failed query.
-export async function describe(measured: string, signal: AbortSignal) {
+export async function describe(measured: string, signal: AbortSignal, dialect: Dialect) {
   const now = Date.now()
-  const asked = queryRange(measured, now - 24 * hourSeconds * 1000, now, hourSeconds, signal, examplesMax, 'promql')
+  const asked = queryRange(measured, now - 24 * hourSeconds * 1000, now, hourSeconds, signal, examplesMax, dialect)
   const [units, examples] = await Promise.all([findUnits(measured), asked.then((reply) => series(reply.data), () => [])])
   signal.throwIfAborted()
   return { measured, unit: units.values, examples }
 }
 
 // secondsOfData says how much of a period has samples: of the metric that a threshold is about, or else of any in the rule.
-export async function secondsOfData(expr: string, { from, to }: Period, signal: AbortSignal): Promise<number> {
+export async function secondsOfData(expr: string, { from, to }: Period, signal: AbortSignal, dialect: Dialect): Promise<number> {
   const { measured, threshold } = condition(expr)
   const tree = parse(measured)
   const inputs = (tree ? selectors(tree) : []).slice(0, threshold && !/\bor\b/i.test(measured) ? 1 : undefined)
   const step = Math.ceil((to - from) / 1000 / steps)
   const query = inputs.map((s) => `count(last_over_time(${source(s, measured)}[${Math.max(step, lookbackSeconds)}s]))`).join(' or ')
-  const { data } = await queryRange(query || `count(${measured}\n)`, to - (steps - 1) * step * 1000, to, step, signal, 1, 'promql')
+  const { data } = await queryRange(query || `count(${measured}\n)`, to - (steps - 1) * step * 1000, to, step, signal, 1, query ? 'promql' : dialect)
   const points = series(data)[0]?.values ?? []
   // A step is too coarse for the first minutes of a series.
   const begin = points.length > 0 ? (points[0][0] - step) * 1000 : from
-  return step > 1 && to - begin < (to - from) / 10 ? secondsOfData(expr, { from: begin, to }, signal) : points.length * step
+  return step > 1 && to - begin < (to - from) / 10 ? secondsOfData(expr, { from: begin, to }, signal, dialect) : points.length * step
 }

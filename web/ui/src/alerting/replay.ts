@@ -1,6 +1,6 @@
 // When a rule would have fired.
 
-import { ApiError, post, type Labels, type Reply } from '../shared/api'
+import { ApiError, post, type Dialect, type Labels, type Reply } from '../shared/api'
 import { counted, type Unit } from '../shared/format'
 import { flowYAML, type WrittenGroup, type WrittenRule } from './ruler'
 
@@ -9,7 +9,7 @@ export interface Period { from: number; to: number }
 export interface Firing extends Period { labels: Labels; ongoing?: boolean }
 
 // Trial is what the graph of a replay draws.
-export interface Trial { measured: string; limit?: string; threshold?: { op: string; value: number }; period: Period; firings: Firing[]; unit: Unit }
+export interface Trial { measured: string; limit?: string; threshold?: { op: string; value: number }; period: Period; firings: Firing[]; unit: Unit; dialect: Dialect }
 
 interface Replayed {
   alerts: { labels: Labels; firing?: { start: string; end: string; ongoing?: boolean }[] }[] | null

@@ -1,6 +1,6 @@
 // Reads and writes one rule through the API for rules, which takes whole groups.
 
-import { ApiError, get, read, request, type Labels } from '../shared/api'
+import { ApiError, get, read, request, type Dialect, type Labels } from '../shared/api'
 import { formatDuration } from '../shared/time'
 import { builtInPrefix, isBuiltIn, replacesBuiltIn, type Group, type RuleList } from '../shared/rules'
 
@@ -36,6 +36,14 @@ export async function openRule(namespace: string, groupName: string, name: strin
 }
 
 const versionOf = (response: Response) => response.headers.get('ETag') ?? undefined
+
+// dialectOf returns the language in which the server reads the rules of a group.
+export async function dialectOf(group: WrittenGroup, signal: AbortSignal): Promise<Dialect> {
+  if (replacesBuiltIn(group)) return 'promql'
+  // The filter only keeps the response small.
+  const { data } = await get<RuleList>('rules', { schedules: 'true', exclude_alerts: 'true', 'file[]': ownNamespace }, signal)
+  return data.defaults?.dialect ?? 'promql'
+}
 
 // openGroup opens a built-in alert as the new group that would replace it.
 async function openGroup(running: Group, alert: string, signal: AbortSignal): Promise<Omit<Opened, 'namespace' | 'index'>> {

@@ -96,7 +96,7 @@ function RuleRow({ group, rule }: { group: Group; rule: Rule }) {
           <a href={alerting ? formatRoute('alerts', new URLSearchParams({ search: rule.name })) : queryLink([seriesName({ __name__: rule.name })])}>{breakable(rule.name)}</a>{' '}
           <em class={`state ${rule.state ?? ''}`}>{alerting ? `alert, ${rule.state}` : 'record'}</em>
           <LabelList labels={rule.labels} />
-          <a class="note" href={queryLink([rule.query])}>Open in Query</a>
+          <a class="note" href={queryLink([rule.query], 'now-1h', 'now', rule.dialect)}>Open in Query</a>
           {alerting && <> · <AdjustLink group={group} rule={rule} /></>}
         </p>
         <Long text={rule.query} />

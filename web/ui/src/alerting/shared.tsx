@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
-import type { Labels } from '../shared/api'
+import type { Dialect, Labels } from '../shared/api'
 import { count, labelPair, visible } from '../shared/format'
 import { encodeQuery, formatRoute, newPanel, replaceRoute, type Route } from '../shared/route'
 import { useChange, useUTC } from '../shared/store'
@@ -12,8 +12,8 @@ import './alerting.css'
 
 export const refreshMs = 5000
 
-export const queryLink = ([expr, ...more]: string[], from = 'now-1h', to = 'now') =>
-  formatRoute('query', encodeQuery({ panels: [{ ...newPanel(expr), more }], from, to, step: '', refresh: '' }))
+export const queryLink = ([expr, ...more]: string[], from = 'now-1h', to = 'now', dialect?: Dialect) =>
+  formatRoute('query', encodeQuery({ panels: [{ ...newPanel(expr), more, dialect }], from, to, step: '', refresh: '' }))
 
 // useFilter keeps a state and a search in the address, and returns the fields that set them.
 export function useFilter(route: Route, states: string[], beside?: ComponentChildren) {

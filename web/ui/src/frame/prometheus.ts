@@ -1,7 +1,7 @@
 // Translates the addresses of Prometheus's pages, as runbooks and notifications have them.
 // The server answers their paths with this application: see web/files.go.
 
-import { encodeQuery, formatRoute, newPanel, panelsMax, type Panel } from '../shared/route'
+import { asDialect, encodeQuery, formatRoute, newPanel, panelsMax, type Panel } from '../shared/route'
 import { fixedMoment, formatDuration, parseDuration, parseTime } from '../shared/time'
 
 // translateLink returns the route for an address of Prometheus, or null for any other.
@@ -59,6 +59,7 @@ function translatePanel(option: (name: string) => string | null): Panel {
     ...newPanel(option('expr')!),
     view: tab === '1' || tab === 'table' ? 'table' : tab === 'explain' ? 'plan' : 'graph',
     drawing: mode === 'stacked' || mode === 'heatmap' ? mode : option('stacked') === '1' ? 'stacked' : 'lines',
+    dialect: asDialect(option('dialect')),
     exemplars: option('show_exemplars') === '1',
   }
 }

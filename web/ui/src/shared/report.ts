@@ -15,7 +15,7 @@ const writesLink = formatRoute('query', encodeQuery({
   panels: [
     ['Samples stored', 'sum by (instance) (rate(varve_tsdb_appended_samples_total[5m]) + rate(varve_tsdb_appended_histograms_total[5m]))'],
     ['Write requests', 'sum by (code) (rate(varve_ingest_requests_total[5m]))'],
-  ].map(([title, expr]) => ({ ...newPanel(expr), title })),
+  ].map(([title, expr]) => ({ ...newPanel(expr), title, dialect: 'promql' })),
 }))
 
 const titles: Record<string, string> = { backup: 'Last backup', forward: 'Forwarding', ha: 'HA pairs' }

@@ -2,34 +2,35 @@
 
 import { useRestricted } from '../../shared/access'
 import { analysis } from '../../graph/answers'
-import { post } from '../../shared/api'
+import { post, type Dialect } from '../../shared/api'
 import { about, count, counted, plainUnits, visible, type Unit } from '../../shared/format'
 import { breakable, Long, Problem, useData, Warnings } from '../../shared/parts'
 import { RecordedNames } from '../../graph/refine'
-import { encodeQuery, formatRoute, newPanel, type Route } from '../../shared/route'
+import { asDialect, encodeQuery, formatRoute, newPanel, type Route } from '../../shared/route'
 import { useUTC } from '../../shared/store'
 import { fixedMoment, formatDuration, formatTime } from '../../shared/time'
 import { details, heading, measured, nowhere, sections, sentence, series, type Finding, type Report } from './model'
 import './changed.css'
 
-interface Loaded extends Report { units: Map<string, Unit> }
+interface Loaded extends Report { units: Map<string, Unit>; dialect?: Dialect }
 
 async function load(parameters: URLSearchParams, signal: AbortSignal) {
   const [query, start, end, job, limit, baseline, jobs = 'near'] = ['expr', 'start', 'end', 'job', 'limit', 'baseline', 'jobs']
     .map((name) => parameters.get(name) ?? undefined)
-  const asked = post<Report>('query_changes', { query, start, end, job, jobs, limit, baseline }, signal)
+  const dialect = asDialect(parameters.get('dialect'))
+  const asked = post<Report>('query_changes', { query, start, end, job, jobs, limit, baseline, dialect }, signal)
   const [reply, { findUnits }] = await Promise.all([asked, analysis()])
   const { expression, leads = [], labels, metrics } = reply.data
   const queries = [...(expression ? [expression] : []), ...leads, ...labels, ...metrics].map((f) => f.query)
   const units = await Promise.all(queries.map(async (q) => [q, (await findUnits(q).catch(() => plainUnits)).values] as const))
-  return { data: { ...reply.data, units: new Map(units) }, warnings: [...(reply.warnings ?? []), ...(reply.infos ?? [])] }
+  return { data: { ...reply.data, units: new Map(units), dialect }, warnings: [...(reply.warnings ?? []), ...(reply.infos ?? [])] }
 }
 
 // graphLink opens a query with the baseline, the range, and as much again after it.
-function graphLink(expr: string, r: Pick<Report, 'baselineStart' | 'start' | 'end'>): string {
+function graphLink(expr: string, r: Pick<Report, 'baselineStart' | 'start' | 'end'>, dialect?: Dialect): string {
   const to = Math.min(2 * r.end - r.start, Math.max(r.end, Math.floor(Date.now() / 1000)))
   const range = { from: fixedMoment(r.baselineStart * 1000), to: fixedMoment(to * 1000) }
-  return formatRoute('query', encodeQuery({ panels: [newPanel(expr)], ...range, step: '', refresh: '' }))
+  return formatRoute('query', encodeQuery({ panels: [{ ...newPanel(expr), dialect }], ...range, step: '', refresh: '' }))
 }
 
 export function ChangedPage({ route: { parameters } }: { route: Route }) {
@@ -87,7 +88,7 @@ function Search({ parameters }: { parameters: URLSearchParams }) {
             <p class="note">
               {formatDuration((report.end - report.start) * 1000)} from {formatTime(report.start * 1000, utc)}, against
               the {formatDuration((report.start - report.baselineStart + report.step) * 1000)} before.
-              {' '}<a href={graphLink(expr, report)}>Mark another range</a>
+              {' '}<a href={graphLink(expr, report, report.dialect)}>Mark another range</a>
               {report.onset && marked > 0 && <> · <a href={linkWith('baseline', String(4 * marked))}>Keep the range as marked</a></>}
             </p>
           )}
@@ -159,7 +160,7 @@ function Findings({ title, list, report, none, caveat }: { title: string; list: 
           {list.map((f) => (
             <li key={f.query} class="card">
               <h3>
-                <a href={graphLink(f.query, report)} title={visible(f.query)}>
+                <a href={graphLink(f.query, report, f.metric || f.rollout ? 'promql' : report.dialect)} title={visible(f.query)}>
                   <b>{breakable(heading(f))} </b>
                   <span>{breakable(series(f))}</span>
                 </a>

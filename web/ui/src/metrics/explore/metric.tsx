@@ -34,7 +34,7 @@ export function MetricView({ place, metric, relatives, onGo }: Props & { metric:
     scrollTo(0, 0)
     if (!document.activeElement?.matches('input, select')) back.current?.focus()
   }, [])
-  const link = (from: string, to: string) => formatRoute('query', encodeQuery({ panels: [newPanel(expr)], from, to, step: '', refresh: '' }))
+  const link = (from: string, to: string) => formatRoute('query', encodeQuery({ panels: [{ ...newPanel(expr), dialect: 'promql' }], from, to, step: '', refresh: '' }))
   const zoom = (from: number, to: number) => { location.hash = link(fixedMoment(Math.round(from) * 1000), fixedMoment(Math.round(to) * 1000)) }
   const widen = (name: string) => onGo({ labels: Object.fromEntries(Object.entries(place.labels).filter(([k]) => k !== name)) })
   const actions = (
