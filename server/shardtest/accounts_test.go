@@ -79,7 +79,7 @@ func allMoves() map[string][]storyMove {
 		"fault":    slices.Concat(storyFaults, []storyMove{owedFault}),
 		"recipe":   storyRecipes,
 		"routine":  slices.Concat(routineSteps, routinePairSteps, routineReplicaSteps),
-		"world":    slices.Concat(worldCommands, worldFaults, archiveSteps, []storyMove{dashboardStep}),
+		"world":    slices.Concat(worldCommands, worldFaults, archiveSteps, []storyMove{dashboardStep, dialectStep}),
 		"settings": settingsSteps,
 		"late":     lateSteps,
 	}
@@ -143,10 +143,10 @@ func accountSeeds(t *testing.T) (seeds []uint64) {
 		// One node takes each step with an archive, and a restored shard 1 lists replaced pieces. A partition leaves during a rename.
 		// Rules read a shard while two of its three nodes copy the store.
 		// An old store changes each setting that can delete or hide samples.
-		// Days with late samples expire, move, and are archived and corrected.
+		// Days with late samples expire, move, and are archived and corrected. Rules mean MetricsQL.
 		seeds = []uint64{
 			12, 400_004, 36, 84, 117, 238, 282, 5, 49, 53, 152, 100_001, 200_013, 23, 300_005, 8, 28, 500_001, 500_002, 700_001, 700_002,
-			800_001, 800_003, 800_004, 900_001, 900_016, 900_017, 900_155, 1_100_001, 1_100_002,
+			800_001, 800_003, 800_004, 850_001, 900_001, 900_016, 900_017, 900_155, 1_100_001, 1_100_002,
 		}
 		for tour := range uint64(len(settingsTours)) {
 			seeds = append(seeds, settingsFrom+tour)

@@ -115,6 +115,10 @@ func playWorld(t *testing.T, s *story, writers []writer) {
 	// Shortly before midnight, a partition is about to end, and another to be dropped.
 	l.startAfter = oneOf(s.random, 6*time.Hour+58*time.Minute, 23*time.Hour+57*time.Minute)
 	rules := worldRules
+	if s.inDialect() {
+		rules += dialectRules
+		l.flags = append(l.flags, "--rules.dialect=metricsql")
+	}
 	if s.archives() {
 		rules += archiveRules
 	}
@@ -156,6 +160,9 @@ func (w *livedIn) drawSteps() []storyMove {
 	}
 	if w.archives() {
 		steps = w.drawArchiveSteps()
+	}
+	if w.inDialect() {
+		steps[len(steps)-1] = dialectStep
 	}
 	w.random.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
 	return steps
