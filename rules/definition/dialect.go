@@ -2,6 +2,7 @@ package definition
 
 import (
 	"math"
+	"strings"
 
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
@@ -25,6 +26,18 @@ func (d Dialects) syntax() string {
 	}
 	return metricsql.PromQL
 }
+
+// ruleError is the error of an expression, with the advice for rules in place of that for queries.
+type ruleError struct{ cause error }
+
+// Error implements error.
+func (e ruleError) Error() string {
+	return strings.Replace(e.cause.Error(), "set query.dialect=metricsql",
+		"set rules.dialect=metricsql, or give rules check and rules test --dialect=metricsql", 1)
+}
+
+// Unwrap returns the parser's error.
+func (e ruleError) Unwrap() error { return e.cause }
 
 // AnyDialect returns a parser for all that a server may accept. It is for clients, whose server has the last word.
 func AnyDialect() Parser {

@@ -2,6 +2,7 @@ package definition
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -47,6 +48,18 @@ func TestBuiltInAlertsAlwaysMeanPromQL(t *testing.T) {
 			if marked || in.Query != in.Shown || in.ShownIn != "promql" {
 				t.Errorf("%+v: %+v", d, in)
 			}
+		}
+	}
+}
+
+func TestWithoutADialectRulesArePromQL(t *testing.T) {
+	for expr, want := range map[string]string{
+		`rate(m)`:                               "set rules.dialect=metricsql",
+		`metricsql_rate(m[10m], 60, 0, 300, 0)`: "unknown function",
+	} {
+		_, err := Parser{}.Group("n", fmt.Appendf(nil, "{name: g, rules: [{alert: A, expr: %q}]}", expr))
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %q", expr, err, want)
 		}
 	}
 }

@@ -89,10 +89,11 @@ type expressions struct {
 // ParseExpr implements parser.Parser.
 func (e expressions) ParseExpr(text string) (parser.Expr, error) {
 	expr, err := e.parse(text)
-	if err == nil {
-		e.inputs[text] = inputsOf(expr)
+	if err != nil {
+		return nil, ruleError{err}
 	}
-	return expr, err
+	e.inputs[text] = inputsOf(expr)
+	return expr, nil
 }
 
 func inputsOf(expr parser.Expr) Inputs {
