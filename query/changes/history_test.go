@@ -63,3 +63,30 @@ func TestAShortHistoryShortensTheRange(t *testing.T) {
 		t.Error(describe(report))
 	}
 }
+
+func TestASilentHostHasNoCauses(t *testing.T) {
+	s, noticed := newStore(t), testNow.Unix()-600
+	write := func(name, instance string, from, to int64, value func(at int64) float64) {
+		var times []int64
+		for at := from; at <= to; at += 15 {
+			times = append(times, at)
+		}
+		s.add(labels.FromStrings("__name__", name, "job", "node", "instance", instance), times, func(i int) float64 { return value(times[i]) })
+	}
+	falls := func(at int64) float64 { return metric.OneIf(at < noticed) }
+	write("up", "silent", noticed-7200, noticed-180, falls)
+	write("builtin:host_silent", "silent", noticed, testNow.Unix(), func(int64) float64 { return float64(noticed - 180) })
+	write("up", "failing", noticed-7200, testNow.Unix(), falls)
+	s.commit()
+	for instance, silent := range map[string]bool{"silent": true, "failing": false} {
+		expr := fmt.Sprintf(`min without () (up%[1]s unless builtin:host_silent%[1]s or 0 * builtin:host_silent%[1]s)`, `{instance="`+instance+`"}`)
+		report, err := s.find(Request{Query: expr, Start: time.Unix(noticed-120, 0), End: testNow})
+		if err != nil {
+			t.Fatal(err)
+		}
+		told := strings.Contains(fmt.Sprint(report.Notes), time.Unix(noticed-180, 0).UTC().Format(time.DateTime))
+		if told != silent || (len(report.Findings) == 0) != silent {
+			t.Errorf("%s: %q%s", instance, report.Notes, describe(report))
+		}
+	}
+}

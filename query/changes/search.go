@@ -102,6 +102,11 @@ func Find(ctx context.Context, group *query.Group, r Request) (*Report, annotati
 		s.note("There are too few samples before the range to compare it with. Mark a later or a shorter range.")
 		return s.report, s.warnings, nil
 	}
+	if silent, err := s.explainSilence(ctx); err != nil {
+		return nil, nil, err
+	} else if silent {
+		return s.report, s.warnings, nil
+	}
 	if err := s.rankRollouts(ctx); err != nil {
 		return nil, nil, err
 	}
