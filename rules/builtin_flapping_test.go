@@ -60,12 +60,7 @@ func TestAFlappingCheckPagesOnce(t *testing.T) {
 		}
 		f.hear(4)
 		broken = true
-		// A host may page as TargetDown. That alert waits a minute longer, which the rarest failures notice.
-		f.pass(15)
-		if len(f.events) < len(alerts)-1 {
-			t.Errorf("%d of %d checks have paged: %q", len(f.events), len(alerts), f.events)
-		}
-		f.pass(1)
+		f.pass(15) // A host may page as TargetDown.
 		f.wantSeries(`count by (job, instance) (ALERTS{alertstate="firing"}) == 1`, len(alerts))
 		random = rand.New(rand.NewPCG(1, 2))
 		f.pass(45)

@@ -30,6 +30,7 @@ type exporter struct {
 	change func(scrape int) // runs before each scrape; may be nil
 
 	failing, stopped, restarted bool
+	unscraped                   bool          // It has no up.
 	lag                         time.Duration // of each sample
 	pace                        int           // the most scrapes that arrive in a tick; 0: all
 
@@ -64,6 +65,9 @@ func (e *exporter) scrape(now time.Time) {
 	values["scrape_samples_post_metric_relabeling"], values["scrape_series_added"] = values["up"], 0
 	if e.restarted {
 		values["scrape_series_added"] = values["up"]
+	}
+	if e.unscraped {
+		values = maps.Clone(e.page)
 	}
 	e.queue = append(e.queue, queuedScrape{now, now.Add(e.lag), values})
 	e.last, e.restarted = now, false

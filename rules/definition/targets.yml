@@ -30,36 +30,83 @@ groups:
         expr: |-
           builtin:target_overdue
           unless (builtin:target_overdue == builtin:target_overdue offset 5m and count_over_time(builtin:target_overdue[6m]) >= 6)
-      # A restart, and the removal of a whole job, leave no stale marker. The three parts find such targets:
+      # A restart, and the removal of a whole job, leave no stale marker. The four parts find such targets:
       # 1. Its agent still sends: either no host at all, or only targets that it has restarted since. Agents without
       #    labels cannot be told apart, so vector(1) leaves them out.
       # 2. It counted as removed for two minutes. After the server's downtime, the evidence may be in a queue.
-      # 3. The host goes on under new labels.
+      # 3. The target goes on under new labels.
+      # 4. Another exporter responds at its address, with the same labels. A loopback address names no machine.
       - record: builtin:target_removed
         expr: |-
           builtin:target_awaited < ignoring (job, instance) group_left () (
             max without (job, instance) (builtin:target_last_sample unless builtin:target_overdue) - 90 unless vector(1)
           ) and (
-            builtin:target_awaited unless ignoring (job, instance) (node_boot_time_seconds unless builtin:target_overdue)
+            builtin:target_awaited
+            unless ignoring (job, instance) ((node_boot_time_seconds or windows_system_threads) unless builtin:target_overdue)
             or builtin:target_awaited < ignoring (job, instance) group_left () min without (job, instance) (
               (max_over_time(builtin:target_restarted[1h]) or 0 * builtin:target_last_sample) and up == 1 unless builtin:target_overdue
             )
           )
           or builtin:target_awaited == max_over_time((builtin:target_removed == builtin:target_removed offset 2m)[1h:1m])
           or builtin:target_awaited < on (job, instance) group_left () max by (job, instance) (
-            min_over_time(builtin:target_last_sample[1h]) and node_boot_time_seconds < time() - 600
+            min_over_time(builtin:target_last_sample[1h]) and up == 1 unless node_boot_time_seconds > time() - 600
           )
-      # A queue that catches up changes the overdue time, so that time has to stand still.
-      # The rule then reads itself until a newer sample arrives, for up to a week.
-      - record: builtin:host_silent
+          or max without (builtin_address) (
+            label_replace(builtin:target_awaited{instance!~`(localhost|127\..*|0\.0\.0\.0|\[::1?\]|):\d+`, instance=~`.*:\d+`},
+              "builtin_address", "$1", "instance", `(.+):\d+`)
+            < ignoring (job, instance) group_left () max without (job, instance) (
+              label_replace(builtin:target_last_sample and up == 1 unless probe_success unless builtin:target_overdue,
+                "builtin_address", "$1", "instance", `(.+):\d+`)
+            ) - 90
+          )
+      # The targets that ended without any sign of a removal. A queue that catches up changes the overdue time, so that
+      # time has to stand still. A target that pages stays here until a newer sample arrives, for up to a week.
+      - record: builtin:target_lost
         expr: |-
           builtin:target_awaited == builtin:target_awaited offset 90s
           and count_over_time(builtin:target_awaited[2m]) >= 2
-          and (builtin:target_awaited{job=~"node([-_]exporter)?"} or last_over_time(node_boot_time_seconds[1h]))
           unless builtin:target_removed
           or max_over_time(builtin:host_silent[1h]) > time() - 7 * 86400
           unless max_over_time(builtin:host_silent[1h]) < max_over_time(builtin:target_last_sample[1h])
           unless max_over_time(builtin:host_silent[1h]) < max_over_time(builtin:target_overdue[1h])
+      # The lost exporters of Linux and Windows hosts. The rule reads itself when their metrics are old.
+      - record: builtin:host_lost
+        expr: |-
+          builtin:target_lost and (
+            builtin:target_lost{job=~"node([-_]exporter)?"}
+            or last_over_time(node_boot_time_seconds[1h])
+            or last_over_time(windows_system_threads[1h])
+            or last_over_time(builtin:host_lost[1h])
+          )
+      # An agent's own metrics show which labels are the agent's. Labels that only one target has may be those of its job.
+      - record: builtin:agent_last_sample
+        expr: |-
+          max without (job, instance, remote_name, url) (
+            timestamp(varve_forward_queue_bytes)
+            or (timestamp(prometheus_ready) or timestamp(vm_promscrape_config_reloads_total))
+            and ignoring (job, instance) count without (job, instance) (builtin:target_last_sample) > 1
+          )
+          or last_over_time(builtin:agent_last_sample[1h]) and ignoring (job, instance) builtin:target_lost
+      # An agent is silent if its newest sample is that of a lost target. That target pages for all. The added seconds
+      # prefer a target that pages already, and then one that may only be slower.
+      - record: builtin:target_rank
+        expr: |-
+          (
+            (builtin:host_lost or builtin:target_lost and last_over_time(builtin:host_silent[1h])) + 300
+            or builtin:target_lost
+            or (builtin:target_overdue or builtin:target_last_sample or builtin:agent_last_sample > time() - 100) + 150
+          ) and on () (builtin:target_lost unless builtin:host_lost)
+      # The lost hosts, and one target of each other silent agent. Labels may belong to a removed job or pod, so each line
+      # has its evidence for an agent: its name, a host that scrapes itself, its own metrics, or that no agent is left.
+      - record: builtin:host_silent
+        expr: |-
+          builtin:host_lost or builtin:target_lost and (
+            topk by (agent) (1, builtin:target_rank{agent!=""})
+            or topk by (host, hostname) (1, builtin:target_rank{agent="", host!=""} or builtin:target_rank{agent="", hostname!=""})
+              and on (host, hostname) last_over_time({__name__=~"builtin:target_(awaited|silent)", instance=~`(localhost|127\..*|\[::1\]):\d+`}[1h])
+            or topk without (job, instance) (1, builtin:target_rank{agent="", pod=""}) and ignoring (job, instance) builtin:agent_last_sample
+            or topk(1, builtin:target_rank) unless on (job, instance) varve_scraped_target
+          )
       # The silent hosts, and the targets that fell silent with one of them, unless their own agent still sends.
       - record: builtin:target_silent
         expr: |-
@@ -90,13 +137,16 @@ groups:
           )
           or 0 * (max_over_time(builtin:check_failed[30m]) == 1)
       # The first part starts an alert: three or more failures in 20 minutes, whose number times their minutes exceeds 11.5.
+      # TargetDown waits longest, so three failed scrapes that add up to three of 13 minutes start it too.
       # One outage of five minutes is no flapping, whatever happens around it.
       # The second part keeps an alert firing until about three scrapes have succeeded, and for longer if failures have
       # come back. Rare scrapes see fewer failures, so they get longer ranges.
       - record: builtin:check_flapping
         expr: |-
-          (resets(builtin:check_failed[20m]) + builtin:check_failed >= 3) * sum_over_time(builtin:check_failed[20m:15s]) / 4 > 11.5
-          unless max_over_time(sum_over_time(builtin:check_failed[5m:15s])[20m:1m]) == 20
+          (
+            (resets(builtin:check_failed[20m]) + builtin:check_failed >= 3) * sum_over_time(builtin:check_failed[20m:15s]) / 4 > 11.5
+            or resets(builtin:check_failed{alertname="TargetDown"}[13m]) >= 3 and sum_over_time(builtin:check_failed[13m:15s]) / 4 >= 3
+          ) unless max_over_time(sum_over_time(builtin:check_failed[5m:15s])[20m:1m]) == 20
           or builtin:check_failed and (
             max_over_time(builtin:check_failed[75s]) == 1
             or changes(builtin:check_failed[10m]) >= 3
