@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -174,9 +175,37 @@ func (b *Budget) giveUp(w *waiter, err error) error {
 	if !b.dequeueLocked(w) {
 		return <-w.answer
 	}
-	w.account.use.refused++
+	a := w.account
+	a.use.refused++
+	// What lasting accounts hold is out of a request's reach, so one that grows meets this before the limit.
+	if isAlone := a.request && a.use.granted > 0 && b.requestsLocked() == 1; isAlone && errors.Is(err, ErrBusy) {
+		return &aloneError{left: max(b.limitLocked()-b.granted+a.granted.Load(), 0), setting: b.setting()}
+	}
 	return err
 }
+
+// requestsLocked returns how many requests of the uses that hold memory are open.
+func (b *Budget) requestsLocked() (n int) {
+	for _, u := range b.uses {
+		if u.granted > 0 {
+			n += u.accounts
+		}
+	}
+	return n
+}
+
+// aloneError is ErrBusy for a request that has waited for no other request.
+type aloneError struct {
+	left    int64
+	setting string
+}
+
+func (e *aloneError) Error() string {
+	return fmt.Sprintf("memory is short: the request needs more than the %d MiB that series, scrapes, rules and buffers leave free; "+
+		"ask for less, or raise %s", e.left>>20, e.setting)
+}
+
+func (e *aloneError) Unwrap() error { return ErrBusy }
 
 // admitLocked lets those through that fit now, the oldest accounts first.
 func (b *Budget) admitLocked() {
