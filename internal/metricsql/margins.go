@@ -10,12 +10,14 @@ import (
 )
 
 // In a graph, VictoriaMetrics finds the samples around a window anywhere within the query's range. A step that
-// is cached must not depend on that range, so it looks for them within some steps. Times are milliseconds.
+// is cached must not depend on where that range lies, so it looks within a margin. Times are milliseconds.
 const (
 	marginSteps = 20
 	marginMax   = 3600_000
 	// longGraph is the range from which on a margin of marginMax adds little to the cost.
 	longGraph = 2 * 3600_000
+	// pauseMax is the longest pause that a shorter graph spans.
+	pauseMax = 15 * 60_000
 	// newAfter is the pause after which a series counts as new, where a wrong guess would add its whole value.
 	newAfter = 2 * 3600_000
 )
@@ -60,8 +62,11 @@ func (g grid) setMargins(w *native.Window, innerStep int64) {
 		if g.isGraph {
 			w.Ahead = native.Tolerance(interval)
 		}
-		if g.isGraph && g.span >= longGraph && (w.SpansPauses() || w.Widens) { // Many meters report once an hour.
+		switch {
+		case g.isGraph && g.span >= longGraph && (w.SpansPauses() || w.Widens): // Many meters report once an hour.
 			interval = max(interval, marginMax)
+		case g.isGraph && w.SpansPauses():
+			interval = max(interval, pauseMax)
 		}
 		w.Before = native.Tolerance(max(interval, g.step))
 		if w.Widens || !g.isGraph { // The interval must show in the samples before the window.

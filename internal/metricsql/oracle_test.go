@@ -227,6 +227,14 @@ func TestAgainstVictoriaMetrics(t *testing.T) {
 }
 
 //test:unraced
+func TestDerivOfOneSampleIsZeroInARule(t *testing.T) {
+	db, _ := samples(t)
+	if got := evaluate(t, db, `deriv(meter[1h]) == 0`, grids[3]); len(got) != 3 {
+		t.Errorf("three meters give %v", got)
+	}
+}
+
+//test:unraced
 func TestAgainstRecordedAnswers(t *testing.T) {
 	data, err := os.ReadFile(recordedFile)
 	must(t, err)

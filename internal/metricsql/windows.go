@@ -129,10 +129,14 @@ func (g grid) rollup(name string, r *mql.RollupExpr, apply func(window string) s
 	}
 	when := g.modifiers(r, 0)
 	for i, m := range all {
-		all[i] = apply(m + "[" + durationText(width) + "]" + when)
+		plain := m + "[" + durationText(width) + "]" + when
+		all[i] = apply(plain)
 		if r.Window == nil && name == "deriv" { // A step may have only one sample.
 			wide := m + "[" + durationText(width+max(g.step, defaultStep.Milliseconds())) + "]"
 			all[i] = "(" + all[i] + " or " + apply(wide+when) + " and " + m + when + ")"
+		}
+		if name == "deriv" && g.span == 0 { // One sample has a slope of 0. In a graph, `or` would hold all rows.
+			all[i], g.differs = "("+all[i]+" or 0 * count_over_time("+plain+"))", true
 		}
 		g.charge(all[i])
 	}
