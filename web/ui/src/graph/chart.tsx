@@ -298,7 +298,9 @@ function usePlot(p: Props, shown: GraphLine[], hidden: Choice) {
     const element = host.current!
     const units = new Set(drawn.map((l) => l.unit))
     const list = exemplars.map((d) => ({ ...d, scale: d.unit !== p.unit && units.has(d.unit) ? 'right' : 'y' }))
-    const blank = (line: GraphLine) => stacked && hidden(line)
+    // A layer of zeros would draw the edge of the layer below it in its own colour.
+    const covers = (line: GraphLine) => line.summary.min === 0 && line.summary.max === 0 && line.values.some(Boolean)
+    const blank = (line: GraphLine) => stacked && (hidden(line) || covers(line))
     const setCursor = (i: number | null, u: uPlot) => setTip(i !== null && element.matches(':hover') ? tipAt(u, i, drawn, isHidden.current, dotAt(u, list, heat)) : null)
     const data = [p.times, ...drawn.map((l) => l.values)] as uPlot.AlignedData
     const settings = options(p, drawn, blank, list, element.clientWidth, setCursor)
