@@ -75,7 +75,8 @@ export function Numbers(p: Props) {
   const numbers = (c: Column) => {
     const differing = c.readings.length > 1 ? telling(c.readings.map((r) => r.labels)) : []
     const caption = (labels: Labels) => {
-      const name = legendName(c.name ?? '', labels) || differing.flatMap((label) => labels[label] ?? []).join(', ')
+      const values = differing.map((label) => labels[label]).filter((value) => value && value !== legendName(c.text ?? '', labels))
+      const name = legendName(c.name ?? '', labels) || values.join(', ')
       return visible(name) || (columns.length > 1 ? letter(c.index) : '')
     }
     if (c.readings.length === 0) return <LargeNumber column={c} caption={caption({})} />

@@ -15,6 +15,8 @@ import { beginning, count, visible } from '../../shared/format'
 import { Problem, Warnings } from '../../shared/parts'
 import { encodeQuery, formatRoute, type Panel, type QueryState } from '../../shared/route'
 import { lateMs } from '../../shared/stale'
+import { formatDuration } from '../../shared/time'
+import { legendName } from '../../shared/view'
 import { DeploymentLines, type Deployment } from './deployments'
 
 // Shared is what all panels of a dashboard have in common.
@@ -59,11 +61,14 @@ export function Shown({ panel, state, times, bindings, deployments, figure, thri
     location.hash = link({ ...panel, expr, more })
   }
   const filter = async (index: number, label: string, value: string) => rewrite(index, (await analysis()).filterBy(asked(index).expr, label, value))
-  const title = visible(worded.title || panel.title || beginning(panel.expr, figure ? 40 : 120))
+  const plainName = figure && panel.more.length === 0 && legendName(worded.styles?.[0]?.name ?? '', {})
+  const title = visible(worded.title || panel.title || plainName || beginning(panel.expr, figure ? 40 : 120))
   const cut = `These are the first ${count(seriesMax)} series.`
   const quiet = figure || (thrifty && !curious)
   const found = answers.reduce((n, a) => n + (a.data.resultType === 'scalar' ? 1 : a.data.result.length), 0)
   const empty = answers.length > 0 && found === 0
+  // The first samples of a new target may all lie after the last point.
+  const coarse = empty && panel.view === 'graph' && answers[0].range.step > 60
   const layout = panel.layout ? `layout-${panel.layout}${panel.more.length >= 3 ? ' many' : ''}` : ''
   return (
     <section class={figure ? 'key-figure' : `card ${layout}`} style={{ '--numbers': Math.max(found, panel.more.length + 1) }}>
@@ -88,6 +93,7 @@ export function Shown({ panel, state, times, bindings, deployments, figure, thri
           onExplain={(index, from, to) => { location.hash = changedLink(asked(index).expr, from, to, undefined, panel.dialect) }}
           onFilter={(index, label, value) => void filter(index, label, value).catch(setError)} />
       )}
+      {coarse && <p class="note coarse">The points lie {formatDuration(answers[0].range.step * 1000)} apart. For a target that has just started, choose a shorter range.</p>}
       {empty && quiet && !figure && <button type="button" class="link more" onClick={() => setCurious(true)}>Why is it empty?</button>}
       <Remarks panel={panel} />
     </section>
