@@ -21,8 +21,8 @@ func TestASilentHostPagesOnceAndKeepsItsAlerts(t *testing.T) {
 		f.downtime(20)
 		f.hear(10)
 		f.wantSeries("builtin:target_silent", 2)
-		f.wantSummary("localhost has stopped sending samples")
-		f.wantSummary("md0 on localhost lacks 2 of its disks")
+		f.wantSummary("localhost (a) has stopped sending samples")
+		f.wantSummary("md0 on localhost (a) lacks 2 of its disks")
 		redis.page["redis_up"] = 1
 		startAll(host, redis)
 		f.hear(2, "resolved HostDown a/localhost", "resolved ServiceDown a/cache")

@@ -24,7 +24,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: >-
-            {{ $labels.instance }}
+            {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
             {{ if $value }}has failed to respond repeatedly
             {{- else if printf "builtin:host_silent{job=%q, instance=%q}" $labels.job $labels.instance | query }}has stopped sending samples
             {{- else }}does not respond{{ end }}
@@ -34,7 +34,9 @@ groups:
         expr: resets(node_context_switches_total[1h]) >= 3
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} has restarted {{ $value }} times in an hour'
+          summary: >-
+            {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
+            has restarted {{ $value }} times in an hour
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=a-host-is-down'
       # A CPU that waits for a disk is free. The share of all modes is right even if scrapes are missing.
       - alert: HostCPUBusy
@@ -44,20 +46,26 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its CPU time'
+          summary: >-
+            {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
+            uses {{ $value | humanizePercentage }} of its CPU time
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=cpu-or-memory-is-short'
       - alert: HostMemoryLow
         expr: node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes < 0.05
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} has {{ $value | humanizePercentage }} of its memory left'
+          summary: >-
+            {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
+            has {{ $value | humanizePercentage }} of its memory left
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=cpu-or-memory-is-short'
       - alert: HostOutOfMemoryKill
         expr: increase(node_vmstat_oom_kill[15m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} has killed a process for lack of memory'
+          summary: >-
+            {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
+            has killed a process for lack of memory
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=cpu-or-memory-is-short'
       # The share leaves out reserved blocks, as df does.
       - alert: HostDiskAlmostFull
@@ -68,7 +76,9 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.mountpoint }} on {{ $labels.instance }} has {{ $value | humanizePercentage }} of its space left'
+          summary: >-
+            {{ $labels.mountpoint }} on {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
+            has {{ $value | humanizePercentage }} of its space left
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=a-disk-fills'
       - alert: HostInodesLow
         expr: |-
@@ -77,7 +87,9 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.mountpoint }} on {{ $labels.instance }} has {{ $value | humanizePercentage }} of its inodes left'
+          summary: >-
+            {{ $labels.mountpoint }} on {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
+            has {{ $value | humanizePercentage }} of its inodes left
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=a-disk-fills'
       # A file system that was always read-only is meant to be. The rule reads its own alert, as HostDown does.
       - alert: HostDiskReadOnly
@@ -89,14 +101,18 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.mountpoint }} on {{ $labels.instance }} has become read-only'
+          summary: >-
+            {{ $labels.mountpoint }} on {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
+            has become read-only
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=a-disk-fails'
       - alert: HostRAIDDegraded
         expr: node_md_disks_required - ignoring (state) node_md_disks{state="active"} > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.device }} on {{ $labels.instance }} lacks {{ $value }} of its disks'
+          summary: >-
+            {{ $labels.device }} on {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
+            lacks {{ $value }} of its disks
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=a-disk-fails'
       # The second condition leaves out single errors on an idle interface.
       - alert: HostNetworkErrors
@@ -107,7 +123,9 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.device }} on {{ $labels.instance }} has {{ $value | printf "%.1f" }} errors a second'
+          summary: >-
+            {{ $labels.device }} on {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
+            has {{ $value | printf "%.1f" }} errors a second
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=the-network-has-errors'
       # Many virtual machines have the right time without NTP, so the rule compares clocks. Its margin covers a slow scrape.
       - alert: HostClockWrong
@@ -115,7 +133,9 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: 'The clocks of {{ $labels.instance }} and of its scraper differ by {{ $value | humanizeDuration }}'
+          summary: >-
+            The clocks of {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
+            and of its scraper differ by {{ $value | humanizeDuration }}
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=a-clock-is-wrong'
   # This group reads hours of samples, so it runs less often.
   - name: hosts-forecast
@@ -131,5 +151,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.mountpoint }} on {{ $labels.instance }} has {{ $value | humanizePercentage }} left, and will be full within a day'
+          summary: >-
+            {{ $labels.mountpoint }} on {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
+            has {{ $value | humanizePercentage }} left, and will be full within a day
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=a-disk-fills'

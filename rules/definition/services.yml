@@ -15,7 +15,9 @@ groups:
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: 'The job {{ $labels.job }} {{ if $value }}has repeatedly got{{ else }}gets{{ end }} no metrics for {{ $labels.instance }}'
+          summary: >-
+            The job {{ $labels.job }} {{ if $value }}has repeatedly got{{ else }}gets{{ end }} no metrics for
+            {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/SERVICES&section=a-target-is-down'
       - alert: ProbeFailed
         expr: probe_success == 0 or probe_success and ignoring (alertname) builtin:check_flapping{alertname="ProbeFailed"}
@@ -47,7 +49,7 @@ groups:
         annotations:
           summary: >-
             {{ or $labels.__name__ "A service" | reReplaceAll "^pg_up" "postgres" | reReplaceAll "_up$" "" }}
-            {{ if $value }}has repeatedly failed to{{ else }}does not{{ end }} respond to its exporter {{ $labels.instance }}
+            {{ if $value }}has repeatedly failed to{{ else }}does not{{ end }} respond to its exporter {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/SERVICES&section=a-service-is-down'
       - alert: SystemdUnitFailed
         expr: |-
@@ -56,5 +58,5 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.name }} on {{ $labels.instance }} has failed'
+          summary: '{{ $labels.name }} on {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }} has failed'
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/SERVICES&section=a-service-is-down'
