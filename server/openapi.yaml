@@ -539,7 +539,7 @@ paths:
       parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/ifMatch'}, {$ref: '#/components/parameters/ifNoneMatch'}]
       requestBody:
         required: true
-        description: 'name, from, to, step, refresh, deployments, up to 40 variables with name, label, match, multiple, values, kind (label, query, list or text), title, options, regex, all, first, hidden and descending, and up to 300 panels with title, queries, show, drawing, unit, exemplars, week, layout (number or columns, with show table), link, section, collapsed, description, note, min_step and styles. Each query may have a style with name, unit, above, below, reduce, text and mappings (from, to, missing, text).'
+        description: 'name, from, to, step, refresh, deployments, up to 40 variables with name, label, match, multiple, values, kind (label, query, list or text), title, options, regex, all, first, hidden and descending, and up to 300 panels with title, queries, show, drawing, unit, exemplars, week, layout (number or columns, with show table), link, section, collapsed, description, note, min_step and styles. Each query may have a style with name, unit, above, below, reduce, text, join and mappings (from, to, missing, text).'
         content: {application/json: {schema: {type: object}}}
       responses:
         '200': {description: 'The view as it is stored, with warnings for unknown units.'}

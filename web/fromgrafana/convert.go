@@ -65,6 +65,7 @@ func Convert(file []byte, o Options) (Result, error) {
 	if err := resolveShared(board, drafts); err != nil {
 		return Result{}, err
 	}
+	adoptHeadings(drafts)
 	c := conversion{parse: o.Parse, sources: newDataSources(board, variables)}
 	c.view.Name = cmp.Or(o.Name, viewName(board))
 	c.report = Report{Name: c.view.Name, Notes: []Note{}}

@@ -97,7 +97,7 @@ var variableCases = map[string]string{
 	`"query":"label_values(up{a=\"$a\"}, e)"`:                                                `text field instead of a menu, because it names $a`,
 	`"query":"SHOW TAGS","datasource":{"type":"influxdb"},"current":{"value":["x","y"]}`:     `"values":["x|y"],"kind":"text"`,
 	`"type":"custom","query":"One : 1, a\\,b,1","current":{"value":1}`:                       `"values":["1"],"kind":"list","options":["1","a,b"]`,
-	`"type":"interval","query":"1m","auto":true,"current":{"value":"$__auto_interval_a"}`:    `"","kind":"list","options":["$__rate_interval","1m"]`,
+	`"type":"interval","query":"1m","auto":true,"current":{"value":"$__auto_interval_a"}`:    `"","kind":"list","options":["$__auto_30_10","1m"]`,
 	`"type":"constant","query":"${VAR_A}"`:                                                   `"options":["9100"],"hidden":true`,
 	`"type":"adhoc","filters":[{"key":"a"}]`:                                                 `"note":"The dashboard's ad hoc filters do not apply."`,
 }
@@ -121,7 +121,7 @@ const export = `{"title":"A/B","time":{"from":"now/d"},"refresh":"15s","__inputs
 {"type":"graph","gridPos":{"y":0},"id":1,"targets":[{"expr":"first"}]}]}`
 
 func TestAnExportKeepsItsOrderAndSections(t *testing.T) {
-	wantTexts(t, export, `+ "name":"A-B","from":"now-6h","to":"now","refresh":"30s","panels":[{"queries":["first"]`,
+	wantTexts(t, export, `+ "name":"A-B","from":"now-1d","to":"now","refresh":"30s","panels":[{"queries":["first"]`,
 		`+ "Copy","queries":["first"]`, `+ ["shared"],"unit":"short","styles":[{}],"section":"More","collapsed":true`,
 		`+ "panels":4,"kept":3`, `+ data source loki`, `+ instead of now/d`)
 }
@@ -207,4 +207,35 @@ func TestARepeatLeavesTheMenuOfOtherPanels(t *testing.T) {
 	const sum = `"type":"stat","targets":[{"expr":"sum(m{a=~'$a'})"}]}`
 	wantTexts(t, `{"templating":{"list":[{"name":"a","query":"label_values(a)","multi":true}]},"panels":[{"repeat":"a",`+sum+",{"+sum+"]}",
 		`+ "multiple":true`, `+ "name":"a_repeated","label":"a","kind"`, `+ '${a_repeated}'`, `+ '$a'`, `+ "kept":2`)
+}
+
+func TestACalendarRangeKeepsItsLength(t *testing.T) {
+	for times, want := range map[[2]string]string{
+		{"now/d", "now/d"}: "1d", {"now/w", "now"}: "1w", {"now-1M", "now"}: "30d", {"now-1M/M", "now-1M/M"}: "30d",
+		{"now-3d/d", "now"}: "3d", {"now/fy", "now"}: "1y", {"now-2d", "now+1h"}: "2d", {"now-9999Q", "now"}: "6h", {"soon", "now-1d"}: "6h",
+	} {
+		file := fmt.Sprintf(`{"time":{"from":%q,"to":%q},"panels":[%s]}`, times[0], times[1], plainPanel)
+		wantTexts(t, file, `+ "from":"now-`+want+`","to":"now"`, "+ instead of "+times[0])
+	}
+}
+
+func TestAnAutoIntervalIsAShareOfTheRange(t *testing.T) {
+	file := variableFile(`"type":"interval","auto":true,"auto_count":200,"auto_min":"1m"`)
+	wantTexts(t, strings.Replace(file, `"up"`, `"rate(m[$a])"`, 1), `+ "$__auto_200_60"`, `+ "kept":1`)
+}
+
+func TestARepeatOverAnUnusualMenu(t *testing.T) {
+	repeated := func(fields string) string {
+		return strings.Replace(variableFile(fields), `"up"}]`, `"min(up{a=~'$a'})"}],"repeat":"a"`, 1)
+	}
+	const allNamesVariable = `"query":"label_values(a)","includeAll":true,"allValue":"$b-.*"`
+	wantTexts(t, variableFile(allNamesVariable), `+ "multiple":true,"kind":"label"}`, "+ instead of $b-.*")
+	wantTexts(t, repeated(allNamesVariable), "+ one value of the menu")
+	wantTexts(t, repeated(`"query":"label_names()","includeAll":true`), `+ "note":"It shows all chosen values of a together`)
+}
+
+func TestAnUntitledPanelTakesTheHeadingAboveIt(t *testing.T) {
+	wantTexts(t, `{"panels":[{"type":"text","title":"Lag","gridPos":{"y":0,"w":2,"h":1}},
+{"type":"stat","gridPos":{"y":1},"targets":[{"expr":"below"}]},{"type":"stat","gridPos":{"x":2,"y":1},"targets":[{"expr":"beside"}]}]}`,
+		`+ {"title":"Lag","queries":["below"]`, `+ {"queries":["beside"]`)
 }

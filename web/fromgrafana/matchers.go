@@ -82,8 +82,11 @@ func (m fieldMatcher) mayChoose(q *queryDraft) bool {
 	fixed := legendLabel.Split(legend, -1)
 	switch m.id {
 	case "byName":
+		if m.option == "Time" {
+			return false
+		}
 		if legend == "" { // Grafana names such a series by its labels.
-			return m.option != "Time"
+			return true
 		}
 		return len(fixed) > 1 && strings.HasPrefix(m.option, fixed[0]) && strings.HasSuffix(m.option, fixed[len(fixed)-1])
 	case "byRegexp":

@@ -125,6 +125,10 @@ func (p *panelDraft) reduceQuery(q *queryDraft, calculation string) {
 	if acrossSeries {
 		q.expr = aggregations[reducer] + enclosed(q.expr)
 	}
+	addsPoints := !q.isInstant() && (reducer == "sum" || reducer == "count")
+	if p.grouped && addsPoints { // Without the groups, the result would be many times too large.
+		p.omissions.addf("It shows the %s of the groups of the transformation groupBy. Write the calculation in PromQL.", reducer)
+	}
 	mayJoinSeries := p.merged && p.out.Layout == numbers
 	if mayJoinSeries && reducer != "" && !acrossSeries {
 		p.noteTransformation("merge")

@@ -25,6 +25,7 @@ type panelDraft struct {
 
 	// The transformations set these.
 	reducers     []string // by Grafana's names
+	join         string   // as in views.Style
 	labelsAsText bool     // Labels have become fields.
 	merged       bool     // Several series may have become one field.
 	grouped      bool     // The rows of several times have become one.

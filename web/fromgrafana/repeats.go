@@ -30,7 +30,9 @@ func (c *conversion) settleRepeats(drafts []*panelDraft) {
 		}
 	}
 	for _, v := range c.view.Variables {
-		if !v.Multiple || len(repeated[v.Name]) == 0 {
+		in := c.declared[v.Name]
+		lostMenu := v.Kind == views.KindText && (in.flag("multi") || in.flag("includeAll"))
+		if !v.Multiple && !lostMenu || len(repeated[v.Name]) == 0 {
 			continue
 		}
 		menu, ok := c.singleMenu(v, usedElsewhere[v.Name])
@@ -49,6 +51,9 @@ func (c *conversion) settleRepeats(drafts []*panelDraft) {
 
 // singleMenu restricts a variable to one value. If other panels need all its values, it tries to add a second menu instead.
 func (c *conversion) singleMenu(v views.Variable, usedElsewhere bool) (menu views.Variable, ok bool) {
+	if v.Kind == views.KindText {
+		return v, false
+	}
 	v.Multiple = false
 	v.First = false
 	v.Hidden = false

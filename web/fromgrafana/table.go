@@ -7,7 +7,16 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
+// commonLabels joins rows by the labels that all of them have.
+const commonLabels = "*"
+
 func (p *panelDraft) convertTable() {
+	if p.isOld() && p.in.text("transform") == "table" { // It merges its queries by itself.
+		p.join = commonLabels
+	}
+	if len(p.queries) > 1 {
+		p.queries[0].style.Join = p.join
+	}
 	if p.isOld() && p.in.text("transform") == "timeseries_aggregations" {
 		for _, column := range p.in.children("columns") {
 			p.reducers = append(p.reducers, column.text("value"))
@@ -25,7 +34,8 @@ func (p *panelDraft) convertTable() {
 			}
 		}
 		labels, grouped := groupingLabels(q.parsed)
-		if grouped != firstGrouped || !slices.Equal(labels, firstLabels) {
+		differs := grouped != firstGrouped || !slices.Equal(labels, firstLabels)
+		if differs && p.join == "" {
 			p.redrawings.addf("Series share a row only if all their labels are equal.")
 		}
 	}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/varve-db/varve/web/views"
 )
 
 const defaultFrom = "now-6h" // Grafana's
@@ -18,6 +20,7 @@ const defaultFrom = "now-6h" // Grafana's
 var (
 	rangeVariable    = regexp.MustCompile(`\$(__range(_s|_ms)?\b|\{__range(_s|_ms)?\})`)
 	intervalVariable = regexp.MustCompile(`\$\{?__interval`)
+	calendarTime     = regexp.MustCompile(`^now(?:-(\d{1,4})([smhdwMQy]))?(?:/f?([mhdwMQy]))?$`)
 	stepOrStart      = regexp.MustCompile(`\$\{?__(interval|from)`)
 )
 
@@ -39,12 +42,52 @@ func isTime(text string) bool {
 	return text == "now" || err == nil
 }
 
+// calendarUnits are those that Prometheus lacks.
+var calendarUnits = map[string]int{"M": 30, "Q": 90} // in days
+
+func calendarDuration(count int, unit string) time.Duration {
+	if days, ok := calendarUnits[unit]; ok {
+		count, unit = count*days, "d"
+	}
+	return duration(strconv.Itoa(count) + unit)
+}
+
+// readCalendarTime reads a time such as now-1M/d. It returns zeros for any other text.
+func readCalendarTime(text string) (ago, rounding time.Duration) {
+	parts := calendarTime.FindStringSubmatch(text)
+	if parts == nil {
+		return 0, 0
+	}
+	count, _ := strconv.Atoi(parts[1]) // It may be empty.
+	return calendarDuration(count, parts[2]), calendarDuration(1, parts[3])
+}
+
+// similarFrom returns the start of a range that ends now, and is about as long as one that follows the calendar.
+func similarFrom(from, to string) string {
+	start, rounding := readCalendarTime(from)
+	end, _ := readCalendarTime(to)
+	if length := max(start-end, rounding); length > 0 {
+		return "now-" + model.Duration(length).String()
+	}
+	return defaultFrom
+}
+
+// autoInterval converts the option "auto" of an interval variable. The defaults are Grafana's.
+func autoInterval(in object) string {
+	parts, err := strconv.Atoi(in.text("auto_count"))
+	if err != nil || parts < 1 {
+		parts = 30
+	}
+	return views.AutoInterval(parts, cmp.Or(duration(in.text("auto_min")), 10*time.Second))
+}
+
 func (c *conversion) convertTimes(board object) {
 	c.view.From = cmp.Or(oneLine(board.text("time", "from")), defaultFrom)
 	c.view.To = cmp.Or(oneLine(board.text("time", "to")), "now")
 	if !isTime(c.view.From) || !isTime(c.view.To) {
-		c.report.noteDashboard(Changed, fmt.Sprintf("It opens with the last 6 hours instead of %s to %s.", c.view.From, c.view.To))
-		c.view.From = defaultFrom
+		from := similarFrom(c.view.From, c.view.To)
+		c.report.noteDashboard(Changed, fmt.Sprintf("It opens with the range %s to now instead of %s to %s.", from, c.view.From, c.view.To))
+		c.view.From = from
 		c.view.To = "now"
 	}
 	if every := duration(board.text("refresh")); every > 0 {

@@ -1,6 +1,7 @@
 package fromgrafana
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
@@ -18,8 +19,17 @@ func (p *panelDraft) convertTransformations() {
 	for _, t := range p.transformations() {
 		options := t.child("options")
 		switch id := t.text("id"); id {
-		case "joinByField", "joinByLabels", "seriesToColumns", "sortBy", "order", "prepareTimeSeries":
-		case "merge", "seriesToRows":
+		case "sortBy", "order", "prepareTimeSeries":
+		case "joinByField", "seriesToColumns":
+			if field := oneLine(options.text("byField")); field != "Time" {
+				p.join = cmp.Or(field, p.join)
+			}
+		case "joinByLabels":
+			p.join = commonLabels
+		case "merge":
+			p.merged = true
+			p.join = cmp.Or(p.join, commonLabels)
+		case "seriesToRows":
 			p.merged = true
 		case "labelsToFields":
 			p.labelsAsText = true
@@ -37,8 +47,10 @@ func (p *panelDraft) convertTransformations() {
 		case "groupBy":
 			p.groupBy(options)
 		case "calculateField":
-			// The inputs would stand under the title and in the unit of the result.
-			if options.flag("replaceFields") {
+			// The inputs would stand under the title and in the unit of the result. That is fair only for their mean and the like.
+			ofSameKind := options.text("mode") == "reduceRow" &&
+				slices.Contains([]string{"mean", "min", "max", "last", "lastNotNull"}, options.text("reduce", "reducer"))
+			if options.flag("replaceFields") && !ofSameKind {
 				p.omissions.addf("It shows only the result of the transformation calculateField. Write the calculation in PromQL.")
 			}
 			p.noteTransformation(id)

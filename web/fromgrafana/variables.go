@@ -99,8 +99,9 @@ func (c *conversion) addVariable(name string, in object) {
 			v = views.Variable{Kind: views.KindText, Values: []string{savedText(in)}}
 			c.report.noteVariable(Changed, name, fmt.Sprintf("It is a text field instead of a menu, because %v.", err))
 		}
-		if in.flag("auto") && kind == "interval" {
-			c.report.noteVariable(Changed, name, `Its option "auto" is $__rate_interval instead of a fixed share of the time range.`)
+		if c.namesVariable(v.All) {
+			c.report.noteVariable(Changed, name, fmt.Sprintf(`"All" stands for the values in its menu instead of %.100s.`, v.All))
+			v.All = ""
 		}
 		v.Name = name
 		v.Title = oneLine(in.text("label"))
@@ -142,12 +143,14 @@ func (c *conversion) convertVariable(in object) (v views.Variable, err error) {
 	default:
 		err = fmt.Errorf("its type is %.40q", kind)
 	}
-	for _, name := range referredNames(clip(strings.Join(v.Options, " ")+" "+v.All, queryBytesMax)) {
-		if c.declared[name] != nil {
-			return v, errors.New("its values name another variable")
-		}
+	if c.namesVariable(strings.Join(v.Options, " ")) {
+		return v, errors.New("its values name another variable")
 	}
 	return v, err
+}
+
+func (c *conversion) namesVariable(text string) bool {
+	return slices.ContainsFunc(referredNames(clip(text, queryBytesMax)), func(name string) bool { return c.declared[name] != nil })
 }
 
 func convertList(in object, v *views.Variable) {
@@ -165,7 +168,7 @@ func convertList(in object, v *views.Variable) {
 		}
 	}
 	if in.flag("auto") && in.text("type") == "interval" {
-		v.Options = []string{"$__rate_interval"}
+		v.Options = []string{autoInterval(in)}
 	}
 	offered := map[string]bool{}
 	for _, option := range options {

@@ -1,15 +1,25 @@
 package views
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // builtIns have an example value for each variable that the web UI derives from the time range.
 var builtIns = map[string]string{
 	"__window": "5m", "__interval": "5m", "__interval_ms": "300000", "__rate_interval": "5m", "__rate_interval_ms": "300000",
 	"__range": "1h", "__range_s": "3600", "__range_ms": "3600000", "__from": "0", "__to": "3600000",
+}
+
+// autoPrefix begins an option that the web UI computes: see AutoInterval.
+const autoPrefix = "$__auto_"
+
+// AutoInterval is the option of a list that stands for one of so many parts of the time range, rounded.
+func AutoInterval(parts int, least time.Duration) string {
+	return fmt.Sprintf("%s%d_%d", autoPrefix, parts, least/time.Second)
 }
 
 // guesses stand for a value that only the browser knows: a number or duration, a name, or nothing.
@@ -72,6 +82,9 @@ func fillExamples(query string, all []Variable, choice int) (filled string, vari
 			return guesses[choice%len(guesses)]
 		}
 		bytesLeft -= len(value)
+		if strings.HasPrefix(value, autoPrefix) {
+			return builtIns["__interval"]
+		}
 		if inner := strings.Trim(value, "${}"); IsBuiltIn(inner) {
 			return builtIns[inner]
 		}
