@@ -49,7 +49,8 @@ groups:
         annotations:
           summary: >-
             {{ or $labels.__name__ "A service" | reReplaceAll "^pg_up" "postgres" | reReplaceAll "_up$" "" }}
-            {{ if $value }}has repeatedly failed to{{ else }}does not{{ end }} respond to its exporter {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
+            {{ if $value }}has repeatedly failed to{{ else }}does not{{ end }} respond to its exporter
+            {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/SERVICES&section=a-service-is-down'
       - alert: SystemdUnitFailed
         expr: |-
