@@ -85,8 +85,10 @@ type Style struct {
 
 	Reduce   string    `json:"reduce,omitempty"` // one of reducers; a layout shows it instead of the last value
 	Text     string    `json:"text,omitempty"`   // labels that a number shows instead of its value, as in {{version}}
-	Join     string    `json:"join,omitempty"`   // of a table's first query: the label that joins rows, or * for the labels that all rows have
 	Mappings []Mapping `json:"mappings,omitempty"`
+
+	// Join counts in the first style of a table. It is the label that joins rows, or * for the labels that all rows have.
+	Join string `json:"join,omitempty"`
 }
 
 // reducers make one number of the points in the time range.

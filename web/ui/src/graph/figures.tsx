@@ -91,6 +91,33 @@ export function Numbers(p: Props) {
   )
 }
 
+// mergeRows makes one row of a group. It keeps the rows apart if a value would be lost.
+function mergeRows(group: Row[]): Row[] {
+  const values: Row['values'] = []
+  for (const [i, value] of group.flatMap((row) => [...row.values.entries()])) {
+    if (value === undefined) continue
+    if (values[i] !== undefined) return group
+    values[i] = value
+  }
+  const names = new Set(group.flatMap((row) => Object.keys(row.labels)))
+  const texts = (name: string) => [...new Set(group.flatMap((row) => row.labels[name] ?? []))].join(', ')
+  const labels = Object.fromEntries([...names].map((name) => [name, texts(name)]))
+  return [{ labels, text: Object.values(labels).join(' '), values }]
+}
+
+// joinBy merges the rows that agree in the label of a style's join.
+function joinBy(join: string, rows: Row[]): Row[] {
+  const names = join === '*' ? Object.keys(rows[0]?.labels ?? {}).filter((name) => rows.every((row) => name in row.labels)) : [join]
+  const groups = new Map<string | Row, Row[]>()
+  for (const row of rows) {
+    const shared = names.map((name) => row.labels[name])
+    const key = shared.some(Boolean) ? JSON.stringify(shared) : row
+    if (!groups.has(key)) groups.set(key, [])
+    groups.get(key)!.push(row)
+  }
+  return [...groups.values()].flatMap(mergeRows)
+}
+
 // joinRows puts series with equal labels into one row. A metric's name counts only where a column has several.
 export function joinRows(columns: Column[]): Row[] {
   const rows = new Map<string, Row>()
@@ -103,7 +130,9 @@ export function joinRows(columns: Column[]): Row[] {
       rows.get(key)!.values[i] = value
     }
   })
-  return sortRows([...rows.values()], false, (row) => row.text)
+  const all = [...rows.values()]
+  const join = columns[0]?.join
+  return sortRows(join ? joinBy(join, all) : all, false, (row) => row.text)
 }
 
 // badness ranks a mark above all marks in later columns. Among equal marks, the largest share of an upper limit decides.

@@ -17,8 +17,13 @@ export interface Clock { from: number; to: number; step: number; interval: numbe
 // timeless is for expressions that belong to no graph.
 export const timeless: Clock = { from: 0, to: 3600e3, step: 0, interval: 60, rateInterval: windowSecondsMin }
 
+const roundSeconds = [1, 2, 5, 10, 15, 20, 30, 60, 120, 300, 600, 900, 1200, 1800, ...[1, 2, 3, 6, 12, 24, 168, 720].map((hours) => hours * 3600)]
+const nearestRound = (seconds: number) => roundSeconds.reduce((best, s) => (Math.abs(s - seconds) <= Math.abs(best - seconds) ? s : best))
+
 function builtIn(name: string, { from, to, step, interval, rateInterval }: Clock): string | undefined {
   if (name === '__from' || name === '__to') return String(name === '__from' ? from : to)
+  const [, parts, least] = /^__auto_(\d+)_(\d+)$/.exec(name) ?? []
+  if (parts) return `${Math.max(Number(least), nearestRound((to - from) / 1000 / Number(parts)))}s`
   const [, base, suffix] = /^__(window|interval|rate_interval|range)(_s|_ms)?$/.exec(name) ?? []
   const exact = { window: Math.max(windowSecondsMin, step), interval, rate_interval: rateInterval, range: (to - from) / 1000 }[base]
   if (exact === undefined) return undefined

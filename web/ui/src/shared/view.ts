@@ -22,6 +22,7 @@ export interface Style {
   name?: string; unit?: string; above?: number; below?: number; mappings?: Mapping[]
   reduce?: string // makes one number of the points of the range
   text?: string // labels in the place of the value, as in "{{version}}"
+  join?: string // of a table's first expression: the label that joins rows, or * for the labels that all rows have
 }
 
 export interface Details {
@@ -71,6 +72,7 @@ const asFlag = (v: unknown) => v === true || undefined
 
 export const parseStyles = (json: string | null) => objects(fromAddress(json))?.map((s): Style => ({
   name: asText(s.name), unit: asText(s.unit), above: asNumber(s.above), below: asNumber(s.below), reduce: asText(s.reduce), text: asText(s.text),
+  join: asText(s.join),
   mappings: objects(s.mappings)?.map((m) => ({ from: asNumber(m.from), to: asNumber(m.to), missing: asFlag(m.missing), text: asText(m.text) ?? '' })),
 }))
 

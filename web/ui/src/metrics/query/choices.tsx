@@ -44,7 +44,7 @@ function OneValue({ name, offered, chosen, onChoose }: MenuProps) {
       {name}{' '}
       <select aria-label={name} value={chosen[0] ?? offered[0] ?? ''} onChange={(e) => onChoose([e.currentTarget.value])}>
         {offered.length === 0 && <option value="">no values</option>}
-        {offered.map((value) => <option key={value} value={value}>{/^\$__(rate_)?interval$/.test(value) ? 'auto' : visible(value)}</option>)}
+        {offered.map((value) => <option key={value} value={value}>{/^\$__((rate_)?interval$|auto_)/.test(value) ? 'auto' : visible(value)}</option>)}
       </select>
     </label>
   )

@@ -38,7 +38,8 @@ export function useQuestions({ panel, range, since, at, tick, variables, binding
   const texts = useMemo(() => expressions(panel).map((text) => text.trim()), [tick, instant, panel.view === 'plan', week])
   const untimed = useMemo(() => bindings && texts.map((text) => fill(text, bindings, null, variables).expr), [texts, bindings])
   const reduces = texts.map((_, i) => panel.layout && panel.styles?.[i]?.reduce)
-  const minStep = (parseDuration(fillText(panel.min_step ?? '', bindings, variables)) ?? 0) / 1000
+  const stepText = fillText(panel.min_step ?? '', bindings, variables)
+  const minStep = (parseDuration(stepText.startsWith('$__auto_') ? fillTimes(stepText, { ...timeless, from: since, to: at }) : stepText) ?? 0) / 1000
   const paced = minStep > 0 || reduces.some(Boolean) || /[${[]__(rate_)?interval/.test(String(untimed))
   const { data, error } = useIntervals(paced ? untimed : undefined, at)
   const measured = paced && data?.key === String(untimed) ? data : undefined
