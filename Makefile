@@ -45,6 +45,7 @@
 #   make bench-large    a start, queries, backups, a join and a scrub of a store of MEGABYTES (20000),
 #                  which stays in DIRECTORY if that is given
 #   make bench-regions  latencies and lags of two regions, 70 ms apart
+#   make bench-keys   keys on disk beside Kvrocks and etcd
 #   make bench-redis  CPU time, latency and memory beside redis-server
 #   make soak-redis  long: job queues with kills, random requests beside Redis, planted bugs
 #   make bench-mongo  CPU time of queries beside MongoDB
@@ -110,7 +111,7 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: run demo build release chart-files test-release test-kubernetes check lint types test test-all test-ui e2e overload clients drills soak soak-packages soak-storage soak-nodes soak-e2e soak-cluster soak-storm soak-accounts soak-race soak-flood fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-flood bench-shards bench-layout bench-cluster bench-scale bench-large bench-regions bench-redis soak-redis bench-mongo soak-mongo web web-browser clean
+.PHONY: run demo build release chart-files test-release test-kubernetes check lint types test test-all test-ui e2e overload clients drills soak soak-packages soak-storage soak-nodes soak-e2e soak-cluster soak-storm soak-accounts soak-race soak-flood fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-flood bench-shards bench-layout bench-cluster bench-scale bench-large bench-regions bench-keys bench-redis soak-redis bench-mongo soak-mongo web web-browser clean
 
 run: build
 	$(BINARY) serve
@@ -316,6 +317,10 @@ bench-scale: build
 bench-large: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_MEGABYTES=$(MEGABYTES) VARVE_DIRECTORY='$(abspath $(DIRECTORY))' \
 		$(STATIC) go test -vet=off -tags e2e -timeout 0 -run '^$$' -bench 'LargeStore/($(BENCH))' -benchtime 1x ./e2e/large
+
+# kvrocks and etcd must be in PATH. KEYFLAGS picks, as in '-servers varve,kvrocks -rows a,cold -keys 100000'.
+bench-keys: build
+	cd e2e/etcd && VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) go test -tags e2e -timeout 0 -run '^$$' -bench . -benchtime 1x ./diskkeys $(KEYFLAGS)
 
 # BENCH picks from ProcessorTime, OneClient, Memory, WhileSaving, LargeKeys and Defaults, which needs
 # the binary of Valkey in VARVE_VALKEY.
