@@ -91,7 +91,7 @@ func TestHealth(t *testing.T) {
 			t.Errorf("asked for %s", r.URL.Path)
 		}
 		w.WriteHeader(code)
-		w.Write([]byte("ready or not\n"))
+		_, _ = w.Write([]byte("ready or not\n"))
 	}))
 	ask := func() (int, string) {
 		var out, errs bytes.Buffer
