@@ -30,7 +30,7 @@ import (
 //  1. flushes the memtable, which lets the engine drop tables inside deleted ranges,
 //  2. removes the old logs, if the disk is full: the engine keeps up to nine to write the
 //     next ones into, of a memtable's size each,
-//  3. compacts where at least a quarter of the bytes is garbage, table by table; where
+//  3. compacts the tables of which at least a quarter is garbage (garbage.go); where
 //     less is, the engine weighs by itself when that is worth it. On a disk that is still
 //     full that follows too.
 //
@@ -57,6 +57,7 @@ type reclaimer struct {
 	dead     deadRows
 	remnants remnants
 	trimmed  trimmedLogs
+	tables   tableGarbage
 
 	mu    sync.Mutex
 	marks []garbageMark
@@ -252,32 +253,6 @@ func (s *Store) removeLogs(paths []string) error {
 		}
 	}
 	return nil
-}
-
-// compactGarbage brings the deletions at marks, which ascend, down to what they delete.
-// Where a mark before has done so already, there is nothing left above the last level,
-// and the engine does nothing. It returns the marks where that is not worth it.
-func (s *Store) compactGarbage(ctx context.Context, marks []garbageMark) (rest []garbageMark, err error) {
-	for i, m := range marks {
-		// The marks of a step lie behind the garbage that they stand for.
-		lower := m.key
-		if i > 0 {
-			lower = marks[i-1].key
-		}
-		around, err := s.db.EstimateDiskUsage(lower, after(m.key))
-		if err != nil {
-			s.log.Debug("garbage is left to the engine, as its place cannot be read", "error", err)
-			continue
-		}
-		if int64(around) > garbageShare*m.bytes {
-			rest = append(rest, m)
-			continue
-		}
-		if err := s.compactAt(ctx, m.key); err != nil {
-			return nil, err
-		}
-	}
-	return rest, nil
 }
 
 func (s *Store) compactAt(ctx context.Context, key []byte) error {
