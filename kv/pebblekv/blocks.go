@@ -16,6 +16,7 @@ import (
 
 	crdberrors "github.com/cockroachdb/errors"
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/objstorage"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/sstable/block/blockkind"
@@ -223,8 +224,13 @@ func (s *Store) findEnd(b *damagedBlock) error {
 	}
 	defer table.Close()
 	layout, err := table.Layout()
+	if pebble.IsCorruptionError(err) && table.Attributes.Has(sstable.AttributeTwoLevelIndex) {
+		b.last, err = lastOfIndexPart(ctx, table, readable, uint64(b.offset))
+		b.whole = pebble.IsCorruptionError(err) || err == nil && b.last == nil
+		return err
+	}
 	if err != nil {
-		b.whole = pebble.IsCorruptionError(err) && !table.Attributes.Has(sstable.AttributeTwoLevelIndex)
+		b.whole = pebble.IsCorruptionError(err)
 		return err
 	}
 	if !layout.Format.BlockColumnar() {
@@ -237,6 +243,18 @@ func (s *Store) findEnd(b *damagedBlock) error {
 		}
 	}
 	return errors.New("it holds no rows")
+}
+
+// lastOfIndexPart returns an upper bound of the keys in the part of a two-level index at offset, or nil if no part is there.
+func lastOfIndexPart(ctx context.Context, table *sstable.Reader, file objstorage.Readable, offset uint64) ([]byte, error) {
+	footer := make([]byte, footerBytes)
+	if err := file.ReadAt(ctx, footer, file.Size()-footerBytes); err != nil {
+		return nil, err
+	}
+	// A footer begins with the kind of its checksums, the place of the metaindex and that of the top index.
+	_, metaindexBytes := block.DecodeHandle(footer[1:])
+	top, _ := block.DecodeHandle(footer[1+metaindexBytes:])
+	return lastOfBlock(ctx, table, top, offset)
 }
 
 // lastOfBlock returns an upper bound of the keys in the block at offset, or nil if

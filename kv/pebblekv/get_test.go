@@ -17,7 +17,7 @@ import (
 	"github.com/varve-db/varve/kv"
 )
 
-const filterRows = 12_000 // of 400 bytes: 150 blocks
+const filterRows = 12_000 // of 400 bytes
 
 // numbered returns the key of a row; only even numbers are written.
 func numbered(family byte, n int) []byte { return fmt.Appendf(nil, "%c%08d", family, n) }
@@ -187,13 +187,14 @@ func TestDamageBelowCostsNoRow(t *testing.T) {
 		t.Fatal(err)
 	}
 	table := all[levels-1][0]
+	filter := layoutOf(t, s, fileOf(&table)).Filter[0]
 	put(t, s, kv.Sync, string(numbered('K', 0)), "newer")
 	mustClose(t, s)
 	file, err := os.OpenFile(fmt.Sprintf("%s/%s.sst", dir, table.FileNum), os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	inFilter := table.Properties.DataSize + table.Properties.IndexSize + table.Properties.FilterSize/2
+	inFilter := filter.Offset + filter.Length/2
 	for _, offset := range []uint64{100, inFilter} {
 		if _, err := io.WriteString(io.NewOffsetWriter(file, int64(offset)), "damage"); err != nil {
 			t.Fatal(err)

@@ -47,7 +47,7 @@ func openLocked(dir string, options Options, lock *pebble.Lock) (*Store, error) 
 	s.space = newSpace(dir, options)
 	s.events = newEvents(options)
 	sparing := sparingFiles{vfs.OnDiskFull(options.FS, s.space.diskFull), s.space}
-	s.files = tableFiles{logFiles{&tailFiles{FS: sparing}, dir, s.events.logFailed}, &s.damage}
+	s.files = tableFiles{logFiles{&tailFiles{FS: bufferedFiles{sparing}}, dir, s.events.logFailed}, &s.damage}
 	if !options.ReadOnly {
 		if err := s.prepare(formatted); err != nil {
 			return nil, fmt.Errorf("open store in %s: %w", dir, err)

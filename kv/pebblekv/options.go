@@ -94,9 +94,7 @@ const (
 	// cacheBytesLimited is for blocks while LimitCache holds.
 	cacheBytesLimited = 8 << 20
 
-	blockBytes      = 32 << 10
-	indexBlockBytes = 128 << 10
-	levels          = 7
+	levels = 7
 )
 
 // cacheBytes is an eighth of the memory for blocks. Pebble takes the memtables
@@ -156,9 +154,8 @@ func (o Options) pebbleOptions() *pebble.Options {
 	// Fast compression above, zstd on the last level; a block that does not
 	// shrink, as a sealed column, is stored as it is.
 	p.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionBalanced })
+	setBlockSizes(p)
 	for i := range p.Levels {
-		p.Levels[i].BlockSize = blockBytes
-		p.Levels[i].IndexBlockSize = indexBlockBytes
 		p.Levels[i].FilterPolicy = levelFilter(i)
 		p.Levels[i].FilterType = pebble.TableFilter
 	}

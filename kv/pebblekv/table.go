@@ -110,6 +110,11 @@ func (t *table) start(first []byte) {
 	if !keyValue(first) {
 		options.FilterPolicy = pebble.NoFilterPolicy
 	}
+	if readByKey(first) {
+		options.Compression = t.store.engineOptions.Levels[0].Compression() // as in family
+	} else {
+		useScanBlocks(&options)
+	}
 	// zstd would take several times the memory that an upload has, and much of a checkpoint's time.
 	if t.brief || largeValue(first) || len(first) > 0 && first[0] == keyspace.Structures {
 		options.Compression = t.store.engineOptions.Levels[0].Compression()
