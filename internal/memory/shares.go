@@ -29,6 +29,20 @@ type Shrinkable struct {
 	BytesMax int64
 	// Resize sets its size, and drops what exceeds that.
 	Resize func(bytes int64)
+	// Wanted returns how much of BytesMax it has use for; nil: all. The other caches do not
+	// shrink for the rest.
+	Wanted func() int64
+}
+
+func wantedBy(caches []Shrinkable) (bytes int64) {
+	for _, c := range caches {
+		if c.Wanted == nil {
+			bytes += c.BytesMax
+		} else {
+			bytes += c.Wanted()
+		}
+	}
+	return bytes
 }
 
 // Room returns what the series leave to requests now, borrowed bytes included.
@@ -92,14 +106,10 @@ func (b *Budget) Run(ctx context.Context) error {
 	b.mu.Lock()
 	caches := slices.Clone(b.caches)
 	b.mu.Unlock()
-	var wanted int64
-	for _, c := range caches {
-		wanted += c.BytesMax
-	}
 	tick := time.NewTicker(fitEvery)
 	defer tick.Stop()
 	for steps := int64(fitSteps); ; {
-		if fit := min(b.CacheRoom()/(wanted/fitSteps+1), fitSteps); fit != steps {
+		if fit := min(b.CacheRoom()/(wantedBy(caches)/fitSteps+1), fitSteps); fit != steps {
 			steps = fit
 			for _, c := range caches {
 				c.Resize(c.BytesMax / fitSteps * steps)

@@ -24,11 +24,27 @@ func sharedPool(t *testing.T, caches ...Shrinkable) (*Pool, *Budget) {
 	return pool, b
 }
 
+func TestAnUnusedCacheTakesNothingFromTheOthers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var size, wanted atomic.Int64
+		size.Store(64 * percent)
+		sharedPool(t, Shrinkable{BytesMax: 64 * percent, Resize: size.Store},
+			Shrinkable{BytesMax: 64 * percent, Resize: func(int64) {}, Wanted: wanted.Load})
+		for _, c := range []struct{ wanted, other int64 }{{0, 64}, {64, 34}, {1, 64}} {
+			wanted.Store(c.wanted * percent)
+			time.Sleep(time.Second)
+			if got := size.Load() / percent; got != c.other {
+				t.Errorf("%+v: the other cache has %d %%", c, got)
+			}
+		}
+	})
+}
+
 func TestCachesShrinkBeforeRequests(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var size atomic.Int64
 		size.Store(32 * percent)
-		pool, b := sharedPool(t, Shrinkable{32 * percent, size.Store})
+		pool, b := sharedPool(t, Shrinkable{BytesMax: 32 * percent, Resize: size.Store})
 		for _, c := range []struct{ series, cache, room int64 }{{0, 32, 65}, {50, 20, 15}, {60, 10, 10}, {70, 5, 10}, {10, 32, 55}} {
 			pool.Holder("index").Set(c.series * percent)
 			time.Sleep(time.Second)
