@@ -51,12 +51,14 @@ type Limit struct {
 	// Charge takes memory for the bytes read so far. It is called after each read, and its error
 	// ends the reading.
 	Charge func(bytes int) error
+	// Expected is how many bytes are allocated before they arrive, which saves copies. It may be 0.
+	Expected int
 }
 
 // ReadAll reads a Body, or the text that is decoded from one.
 func ReadAll(from io.Reader, limit Limit) ([]byte, error) {
 	r := &limitedReader{from: from, limit: limit}
-	all, err := io.ReadAll(r)
+	all, err := r.readAll()
 	switch body, raw := from.(*Body); {
 	case r.refused != nil:
 		return nil, r.refused
@@ -73,6 +75,15 @@ type limitedReader struct {
 	limit   Limit
 	bytes   int
 	refused error
+}
+
+func (r *limitedReader) readAll() ([]byte, error) {
+	if r.limit.Expected <= 0 {
+		return io.ReadAll(r)
+	}
+	all := bytes.NewBuffer(make([]byte, 0, r.limit.Expected+bytes.MinRead)) // With less it grows to find the end.
+	_, err := all.ReadFrom(r)
+	return all.Bytes(), err
 }
 
 func (r *limitedReader) Read(p []byte) (int, error) {

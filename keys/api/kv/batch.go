@@ -42,6 +42,8 @@ type operation struct {
 	ContentType string       `json:"content_type"`
 	IfMatch     *string      `json:"if_match"`
 	IfNoneMatch *string      `json:"if_none_match"`
+
+	decoded []byte // the value, which decodeUsual sets in place of Value or Value64
 }
 
 type batchAnswer struct {
@@ -114,6 +116,13 @@ func (h *Handler) checkOperations(n int) error {
 }
 
 func (h *Handler) decodeBatch(body []byte, t target) (*record.Batch, error) {
+	if operations, ok := decodeUsual(body, h.options.BatchOperationsMax); ok {
+		return h.batchOf(operations, t)
+	}
+	return h.decodeAnyBatch(body, t)
+}
+
+func (h *Handler) decodeAnyBatch(body []byte, t target) (*record.Batch, error) {
 	if err := h.checkItems(body); err != nil {
 		return nil, err
 	}
@@ -124,8 +133,12 @@ func (h *Handler) decodeBatch(body []byte, t target) (*record.Batch, error) {
 	if err := h.checkOperations(len(request.Operations)); err != nil {
 		return nil, err
 	}
-	batch := record.NewBatch(len(request.Operations))
-	for i, o := range request.Operations {
+	return h.batchOf(request.Operations, t)
+}
+
+func (h *Handler) batchOf(operations []operation, t target) (*record.Batch, error) {
+	batch := record.NewBatch(len(operations))
+	for i, o := range operations {
 		o.dropHarmless(t.request)
 		checked, err := h.operation(o, t)
 		if err == nil {
@@ -167,7 +180,7 @@ func (h *Handler) operation(o operation, t target) (checked record.Operation, er
 	switch o.Op {
 	case opPut:
 		s.Action = record.Put
-		if s.Value, err = bytesOf("value", (*string)(o.Value), o.Value64); err != nil {
+		if s.Value, err = o.value(); err != nil {
 			return s, err
 		}
 		if len(s.Value) > h.valueBytesMax(t) {
@@ -204,10 +217,17 @@ func checkContentType(text string) error {
 }
 
 func (o operation) checkNoValue() error {
-	if o.Value != nil || o.Value64 != nil || o.TTL != nil {
+	if o.Value != nil || o.Value64 != nil || o.decoded != nil || o.TTL != nil {
 		return api.BadRequest("only put has a value and a ttl")
 	}
 	return nil
+}
+
+func (o operation) value() ([]byte, error) {
+	if o.decoded != nil {
+		return o.decoded, nil
+	}
+	return bytesOf("value", (*string)(o.Value), o.Value64)
 }
 
 // bytesOf returns what a field says as text or as base64.

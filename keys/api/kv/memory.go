@@ -43,12 +43,21 @@ func (h *Handler) hold(ctx *fasthttp.RequestCtx, limit int) (*memory.Account, er
 
 // readCharged reads up to limit bytes, and charges what held does not cover yet. held may be nil.
 func readCharged(from io.Reader, limit int, held *memory.Account) ([]byte, error) {
-	return api.ReadAll(from, api.Limit{Bytes: limit, TooLarge: bodyTooLarge, Charge: func(bytes int) error {
+	return api.ReadAll(from, api.Limit{Bytes: limit, Expected: expectedBytes(from, held), TooLarge: bodyTooLarge, Charge: func(bytes int) error {
 		if missing := copies*int64(bytes) - held.Held(); missing > 0 && bytes >= countedBytesMin {
 			return held.Take(missing)
 		}
 		return nil
 	}})
+}
+
+// expectedBytes returns the announced size of a body that is small or charged already, or else 0.
+func expectedBytes(from io.Reader, held *memory.Account) int {
+	body, raw := from.(*api.Body)
+	if !raw || body.Announced > max(countedBytesMin, held.Held()/copies) {
+		return 0
+	}
+	return int(max(body.Announced, 0))
 }
 
 func bodyTooLarge(limit int) error { return api.TooLarge("the body has more than %d bytes", limit) }
