@@ -5,22 +5,14 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/zeebo/xxh3"
 
 	"github.com/varve-db/varve/kv"
 )
 
-const (
-	stripes = 256
-	// rowsPerStripe bounds the rows that stay in a Cache.
-	rowsPerStripe = 4
-	// rowShare keeps one row from taking more than that part of a Cache.
-	rowShare = 16
-	// keptMillis is how long a row stays after its last sample.
-	keptMillis = 2 * windowMillis
-)
+// stripes divide a Cache's lock and its bytes. So one row takes at most that part of it.
+const stripes = 16
 
 var errAborted = errors.New("the read of the row was aborted")
 
@@ -33,186 +25,226 @@ type Source interface {
 type CacheOptions struct {
 	// Family is the first byte of all rows that Get is asked for.
 	Family byte
-	// BytesMax bounds the values that are kept. With 0 only concurrent reads are shared.
+	// BytesMax bounds the memory of the rows that are kept. With 0 only concurrent reads are shared.
 	BytesMax int64
-	// Now is the clock; the default is time.Now.
-	Now func() time.Time
 }
 
-// CacheStats count how reads were answered.
+// CacheStats count how the calls of Get were answered.
 type CacheStats struct {
 	Cached, Shared, Stored int64
-	Bytes                  int64 // of the values that are kept
+	Bytes                  int64 // of the rows that are kept
 }
 
-// Cache reads rows. Concurrent reads of a row share one read of the store, and the result
-// for a frequently read row is kept.
+// Cache reads rows. Concurrent reads of a row share one read of the store, and recent results
+// are kept.
 //
 // A read is shared or kept only while its row cannot change: it is registered while no write
-// to its stripe is under way, and each write removes it before the store changes.
+// to its slot is under way, and each write removes it before the store changes.
 type Cache struct {
 	source  Source
 	options CacheOptions
-	tracker SharedTracker
 	stripes [stripes]stripe
 
-	sweeps                        atomic.Uint64
-	cached, shared, stored, bytes atomic.Int64
+	cached, shared, stored atomic.Int64
 }
 
-type stripe struct {
-	mu      sync.Mutex
-	writers int
-	reads   map[uint64]*read // by hash: under way, or kept
-	hot     map[uint64]int64 // until when the row with this hash is kept
-}
-
-// read is one read of the store. Its result is set before done is.
+// read is one read of the store. Its result is set before done is, and never changes.
 type read struct {
-	row   []byte
+	row   string
+	hash  uint64
 	done  sync.WaitGroup
 	value []byte
 	err   error
-	kept  bool // guarded by the stripe
+
+	// The stripe guards the rest.
+	older, newer *read // nil unless the result is kept
+	chances      int   // how often an eviction will pass it over
 }
 
 // NewCache returns a Cache. Observe has to surround every write to source.
 func NewCache(source Source, options CacheOptions) *Cache {
-	if options.Now == nil {
-		options.Now = time.Now
-	}
 	c := &Cache{source: source, options: options}
 	for i := range c.stripes {
-		c.stripes[i].reads, c.stripes[i].hot = map[uint64]*read{}, map[uint64]int64{}
+		c.stripes[i].clear()
 	}
+	c.Resize(options.BytesMax)
 	return c
+}
+
+// lock returns the locked stripe of a row's hash.
+func (c *Cache) lock(hash uint64) *stripe {
+	s := &c.stripes[hash%stripes]
+	s.mu.Lock()
+	return s
+}
+
+// eachStripe calls visit with one locked stripe after the other.
+func (c *Cache) eachStripe(visit func(*stripe)) {
+	for i := range uint64(stripes) {
+		s := c.lock(i)
+		visit(s)
+		s.mu.Unlock()
+	}
 }
 
 // Get returns what the source does. Callers share the value, and must not change it.
 func (c *Cache) Get(row []byte) ([]byte, error) {
 	hash := xxh3.Hash(row)
-	if c.tracker.Due() {
-		c.sample(row, hash)
-	}
-	s := &c.stripes[hash%stripes]
-	s.mu.Lock()
+	s := c.lock(hash)
 	r := s.reads[hash]
 	switch {
-	case r != nil && bytes.Equal(r.row, row):
+	case r != nil && r.row == string(row):
 		counter := &c.shared
-		if r.kept {
+		if r.kept() {
 			counter = &c.cached
 		}
+		r.chances = min(r.chances+1, chancesMax)
 		s.mu.Unlock()
 		counter.Add(1)
 		r.done.Wait()
 		return r.value, r.err
-	case r != nil || s.writers > 0:
+	case r != nil || s.slot(hash).busy():
 		s.mu.Unlock()
 		c.stored.Add(1)
 		return c.source.Get(row)
 	}
-	r = &read{row: row, err: errAborted}
+	r = &read{row: string(row), hash: hash, err: errAborted}
 	r.done.Add(1)
 	s.reads[hash] = r
 	s.mu.Unlock()
-	defer c.finish(s, hash, r)
+	defer c.finish(r)
 	c.stored.Add(1)
 	r.value, r.err = c.source.Get(row)
 	return r.value, r.err
 }
 
 // finish keeps the result of a read or forgets it.
-func (c *Cache) finish(s *stripe, hash uint64, r *read) {
+func (c *Cache) finish(r *read) {
 	defer r.done.Done()
-	s.mu.Lock()
+	s := c.lock(r.hash)
 	defer s.mu.Unlock()
-	if s.reads[hash] != r { // a write came in between
-		return
-	}
-	size := int64(len(r.value))
-	if _, hot := s.hot[hash]; hot && size <= c.options.BytesMax/rowShare && (r.err == nil || errors.Is(r.err, kv.ErrNotFound)) {
-		if c.bytes.Add(size) <= c.options.BytesMax {
-			r.row, r.kept = bytes.Clone(r.row), true
-			return
-		}
-		c.bytes.Add(-size)
-	}
-	delete(s.reads, hash)
-}
-
-// sample marks a row that is read often, and frees one stripe of rows that no longer are.
-func (c *Cache) sample(row []byte, hash uint64) {
-	if c.options.BytesMax == 0 {
-		return
-	}
-	now := c.options.Now().UnixMilli()
-	s := &c.stripes[c.sweeps.Add(1)%stripes]
-	s.mu.Lock()
-	for cold, until := range s.hot {
-		if until < now || until > now+2*keptMillis { // the latter after the clock was set back
-			delete(s.hot, cold)
-			c.forgetLocked(s, cold)
-		}
-	}
-	s.mu.Unlock()
-	if c.tracker.Sample(row, now) < samplesMin {
-		return
-	}
-	s = &c.stripes[hash%stripes]
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if _, known := s.hot[hash]; known || len(s.hot) < rowsPerStripe {
-		s.hot[hash] = now + keptMillis
+	switch {
+	case s.reads[r.hash] != r: // a write came in between
+	case r.err == nil || errors.Is(r.err, kv.ErrNotFound):
+		s.keep(r)
+	default:
+		s.forget(r.hash)
 	}
 }
 
-func (c *Cache) forgetLocked(s *stripe, hash uint64) {
-	if r := s.reads[hash]; r != nil && r.kept {
-		c.bytes.Add(-int64(len(r.value)))
+// Peek returns the value of a row that exists and is kept. It adds no row, so that a bulk
+// of writes does not evict what readers use.
+func (c *Cache) Peek(row []byte) (value []byte, kept bool) {
+	hash := xxh3.Hash(row)
+	s := c.lock(hash)
+	defer s.mu.Unlock()
+	if r := s.find(row, hash); r != nil && r.err == nil {
+		return r.value, true
 	}
-	delete(s.reads, hash)
+	return nil, false
 }
 
 // Observe has to be called before a batch is applied, and done after that, also if it failed.
 func (c *Cache) Observe(batch *kv.Batch) (done func()) {
-	var held []*stripe
-	hold := func(s *stripe) {
-		s.writers++
-		held = append(held, s)
-	}
-	family, everything := c.options.Family, false
 	for _, op := range batch.Ops() {
-		if op.Kind == kv.OpDeleteRange {
-			everything = everything || (len(op.Key) == 0 || op.Key[0] <= family) && (len(op.Value) == 0 || op.Value[0] >= family)
-		} else if len(op.Key) > 0 && op.Key[0] == family {
-			hash := xxh3.Hash(op.Key)
-			s := &c.stripes[hash%stripes]
-			s.mu.Lock()
-			hold(s)
-			c.forgetLocked(s, hash)
-			s.mu.Unlock()
+		if op.Kind == kv.OpDeleteRange && c.overlaps(op.Key, op.Value) {
+			// A search for the range's rows would delay the write by the size of the cache.
+			c.eachStripe((*stripe).beginAll)
+			return func() { c.eachStripe((*stripe).endAll) }
 		}
 	}
-	for i := 0; everything && i < stripes; i++ {
-		s := &c.stripes[i]
-		s.mu.Lock()
-		hold(s)
-		for hash := range s.reads {
-			c.forgetLocked(s, hash)
+	var written []uint64
+	for _, op := range batch.Ops() {
+		if op.Kind == kv.OpDeleteRange || len(op.Key) == 0 || op.Key[0] != c.options.Family {
+			continue
 		}
+		hash := xxh3.Hash(op.Key)
+		written = append(written, hash)
+		s := c.lock(hash)
+		s.slot(hash).begun++
+		s.forget(hash)
 		s.mu.Unlock()
 	}
 	return func() {
-		for _, s := range held {
-			s.mu.Lock()
-			s.writers--
+		for _, hash := range written {
+			s := c.lock(hash)
+			s.slot(hash).ended++
 			s.mu.Unlock()
 		}
 	}
 }
 
+// overlaps reports whether [lower, upper) may have rows of the family. An empty upper is no bound.
+func (c *Cache) overlaps(lower, upper []byte) bool {
+	beginsAfter := len(lower) > 0 && lower[0] > c.options.Family
+	endsBefore := len(upper) > 0 && bytes.Compare(upper, []byte{c.options.Family}) <= 0
+	return !beginsAfter && !endsBefore
+}
+
+// Apply applies a batch to a store whose writes the Cache observes. A kept row that the batch
+// sets stays, with its new value. Observe alone cannot do that: it does not learn of a failure.
+func (c *Cache) Apply(store kv.Store, batch *kv.Batch, durability kv.Durability) error {
+	updates := c.updatesOf(batch)
+	if err := store.Apply(batch, durability); err != nil {
+		return err
+	}
+	for _, u := range updates {
+		u.read.value = bytes.Clone(u.read.value) // The caller may reuse the batch's bytes.
+		s := c.lock(u.read.hash)
+		if *s.slot(u.read.hash) == u.alone {
+			s.keep(u.read)
+		}
+		s.mu.Unlock()
+	}
+	return nil
+}
+
+// update is what a kept row will hold after a write.
+type update struct {
+	read  *read
+	alone slot // the state of its slot afterwards, if no other write has begun
+}
+
+func (c *Cache) updatesOf(batch *kv.Batch) (updates []update) {
+	for _, op := range batch.Ops() {
+		if op.Kind == kv.OpDeleteRange { // It may remove what the batch has set.
+			return nil
+		}
+		hash := xxh3.Hash(op.Key)
+		s := c.lock(hash)
+		if old := s.find(op.Key, hash); old != nil && op.Kind == kv.OpSet {
+			writes := s.slot(hash).begun + 1
+			r := &read{row: old.row, hash: hash, value: op.Value, chances: old.chances}
+			updates = append(updates, update{r, slot{begun: writes, ended: writes}})
+		}
+		s.mu.Unlock()
+	}
+	return updates
+}
+
+// Resize sets how many bytes the Cache may hold, and evicts what exceeds them.
+func (c *Cache) Resize(bytes int64) {
+	c.eachStripe(func(s *stripe) {
+		s.bytesMax = bytes / stripes
+		s.evict()
+	})
+}
+
+// Wanted returns how much of BytesMax the Cache has use for.
+func (c *Cache) Wanted() (bytes int64) {
+	c.eachStripe(func(s *stripe) {
+		if s.filled {
+			bytes += c.options.BytesMax / stripes
+		} else {
+			bytes += s.bytes
+		}
+	})
+	return bytes
+}
+
 // Stats returns the counts so far.
 func (c *Cache) Stats() CacheStats {
-	return CacheStats{Cached: c.cached.Load(), Shared: c.shared.Load(), Stored: c.stored.Load(), Bytes: c.bytes.Load()}
+	stats := CacheStats{Cached: c.cached.Load(), Shared: c.shared.Load(), Stored: c.stored.Load()}
+	c.eachStripe(func(s *stripe) { stats.Bytes += s.bytes })
+	return stats
 }

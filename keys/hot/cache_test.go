@@ -1,29 +1,21 @@
 package hot
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"runtime"
-	"strconv"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/kv/memkv"
+	"github.com/varve-db/varve/kv/txn"
 )
 
 type sourceFunc func(row []byte) ([]byte, error)
 
 func (f sourceFunc) Get(row []byte) ([]byte, error) { return f(row) }
-
-func heat(c *Cache, row string) {
-	for range 40 * sampling {
-		_, _ = c.Get([]byte(row))
-	}
-}
 
 func TestConcurrentMissesReadOnce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
@@ -46,81 +38,80 @@ func TestConcurrentMissesReadOnce(t *testing.T) {
 	})
 }
 
-// A read must return at least the version that anybody saw in the store before it began.
-func TestTheCacheIsNeverStale(t *testing.T) {
-	var version atomic.Int64
-	c := NewCache(sourceFunc(func([]byte) ([]byte, error) {
-		defer runtime.Gosched()
-		return strconv.AppendInt(nil, version.Load(), 10), nil
-	}), CacheOptions{Family: 'K', BytesMax: 1 << 20})
-	heat(c, "Ka")
-	var readers sync.WaitGroup
-	const writes = 3000
-	for range 4 {
-		readers.Go(func() {
-			for before := int64(0); before < writes; runtime.Gosched() {
-				before = version.Load()
-				value, _ := c.Get([]byte("Ka"))
-				if got, _ := strconv.ParseInt(string(value), 10, 64); got < before {
-					t.Errorf("read version %d after %d was stored", got, before)
-					return
-				}
-			}
-		})
+// hits reads rows with a prefix once each, and returns how many came from the cache.
+func hits(c *Cache, prefix string, rows int) int {
+	before := c.Stats().Cached
+	for i := range rows {
+		_, _ = c.Get(fmt.Append(nil, prefix, i))
 	}
-	for i := range writes {
-		var batch kv.Batch
-		if i%10 == 0 {
-			batch.DeleteRange([]byte("J"), []byte("Kb"))
-		} else {
-			batch.Set([]byte("Ka"), nil)
-		}
-		done := c.Observe(&batch)
-		runtime.Gosched()
-		version.Add(1)
-		runtime.Gosched()
-		done()
-		for range i % 5 {
-			runtime.Gosched()
-		}
-	}
-	readers.Wait()
-	if stats := c.Stats(); stats.Cached == 0 || stats.Bytes > 4 {
-		t.Errorf("%+v", stats)
-	}
+	return int(c.Stats().Cached - before)
 }
 
 func TestWhatTheCacheKeeps(t *testing.T) {
-	now, damaged := time.Unix(1e6, 0), errors.New("damaged")
 	c := NewCache(sourceFunc(func(row []byte) ([]byte, error) {
 		switch string(row) {
-		case "Kabsent":
+		case "Kabsent0":
 			return nil, kv.ErrNotFound
-		case "Kdamaged":
-			return nil, damaged
-		case "Klarge":
-			return make([]byte, 101), nil
+		case "Kdamaged0":
+			return nil, errors.New("damaged")
+		case "Klarge0":
+			return make([]byte, 1001), nil
 		}
-		return bytes.Repeat([]byte{1}, 100), nil
-	}), CacheOptions{Family: 'K', BytesMax: 1600, Now: func() time.Time { return now }})
-	for row, want := range map[string]bool{"Ksmall": true, "Kabsent": true, "Kdamaged": false, "Klarge": false} {
-		heat(c, row)
-		before := c.Stats().Cached
-		if _, _ = c.Get([]byte(row)); c.Stats().Cached > before != want {
-			t.Errorf("%s is kept: %v", row, !want)
+		return make([]byte, 100), nil
+	}), CacheOptions{Family: 'K', BytesMax: 16_000})
+	for row, want := range map[string]int{"Ksmall": 1, "Kabsent": 1, "Kdamaged": 0, "Klarge": 0} {
+		hits(c, row, 1)
+		if got := hits(c, row, 1); got != want {
+			t.Errorf("%s: %d hits", row, got)
 		}
 	}
-	for i := range 30 {
-		heat(c, fmt.Sprint("K", i))
+	if held := c.Stats().Bytes; c.Wanted() != held {
+		t.Errorf("it wants %d bytes for rows of %d", c.Wanted(), held)
 	}
-	if kept := c.Stats().Bytes; kept != 1600 {
-		t.Errorf("%d bytes are kept", kept)
+	hits(c, "K", 1000)
+	for _, size := range []int64{16_000, 8000, 0} {
+		c.Resize(size)
+		if held := c.Stats().Bytes; held > size || held < size/2 || c.Wanted() != 16_000 {
+			t.Errorf("it holds %d of %d bytes, and wants %d", held, size, c.Wanted())
+		}
 	}
-	now = now.Add(time.Minute)
-	for i := range 2 * stripes * sampling {
-		_, _ = c.Get(fmt.Append(nil, "Kcold", i))
+}
+
+// The cache has the default size of a node with 256 MiB.
+func TestTheRowsInUseStay(t *testing.T) {
+	const rows = 10_000
+	value := make([]byte, 1041, 1152) // as a record of 1 KiB is allocated
+	c := NewCache(sourceFunc(func([]byte) ([]byte, error) { return value, nil }), CacheOptions{Family: 'K', BytesMax: 16 << 20})
+	for _, set := range []string{"Kfirst", "Ksecond"} {
+		for pass := range 8 {
+			if got := hits(c, set, rows); pass >= 4 && got < rows*95/100 {
+				t.Errorf("%s, pass %d: %d hits", set, pass, got)
+			}
+			hits(c, fmt.Sprint(set, pass, "once"), rows/10)
+		}
 	}
-	if kept := c.Stats().Bytes; kept != 0 {
-		t.Errorf("%d bytes of cold rows are kept", kept)
+}
+
+func TestAWriteUpdatesKeptRowsAndAddsNone(t *testing.T) {
+	store := txn.New(memkv.New(memkv.Options{}), nil, txn.Options{})
+	c := NewCache(store.Rows(), CacheOptions{Family: 'K', BytesMax: 1 << 20})
+	store.Observe(c.Observe)
+	hits(c, "K", 1)
+	var batch kv.Batch
+	value := []byte("new")
+	batch.Set([]byte("K0"), value)
+	batch.Set([]byte("K1"), value)
+	if err := c.Apply(store.Rows(), &batch, kv.Sync); err != nil {
+		t.Fatal(err)
+	}
+	clear(value)
+	batch.Reset()
+	batch.DeleteRange([]byte("J"), []byte("K"))
+	batch.DeleteRange([]byte("L"), []byte("M"))
+	c.Observe(&batch)()
+	for row, want := range map[string]string{"K0": "new", "K1": ""} {
+		if got, _ := c.Peek([]byte(row)); string(got) != want {
+			t.Errorf("%s is kept as %q", row, got)
+		}
 	}
 }

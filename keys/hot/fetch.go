@@ -11,6 +11,8 @@ const (
 	fetchEvery = 2 * time.Millisecond
 	// fetchedMax bounds the keys whose fetches are shared.
 	fetchedMax = 64
+	// keptMillis is how long a key's fetches are shared after its last sample.
+	keptMillis = 2 * windowMillis
 )
 
 // Fetches lets the readers of a hot key share its fetches from another node. A reader gets the first fetch

@@ -15,8 +15,8 @@ import (
 //
 //  1. Its keyspaces are locked, shared unless it reads a range or changes a policy, and then
 //     its rows. A caller that leaves while it waits for them writes nothing.
-//  2. Conditions are checked against rows that are read now: nothing is remembered from
-//     earlier, since another node may have written.
+//  2. Conditions are checked against rows that are read now, from the store or its Cache,
+//     since another node may have written.
 //  3. The store applies the batch, in a goroutine if the caller may leave. If other nodes
 //     write to it, it gets an empty one too, so that no answer is of the past.
 //  4. The caller gets the answer, or has left with ErrUnknown.

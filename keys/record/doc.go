@@ -14,8 +14,8 @@
 // written under its lock (locks.go). Several are locked in ascending order.
 // Invariants: an expired record is never returned and never satisfies a condition,
 // whether or not it has been removed. A lock is held until the store has answered, also
-// when the caller has left before (commit.go); nothing is kept that another node could
-// change.
+// when the caller has left before (commit.go); only the Cache keeps what another node
+// could change.
 //
 // Doors bound the sizes of names, keys and values.
 //

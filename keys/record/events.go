@@ -131,7 +131,7 @@ func (w *write) changed(row []byte, old, after *Record, kind Kind) {
 // apply hands the batch to the store, with its events.
 func (w *write) apply(durability kv.Durability) error {
 	if len(w.events) == 0 && w.more == nil {
-		return w.store.Apply(&w.batch, durability)
+		return w.options.Cache.Apply(w.store, &w.batch, durability)
 	}
 	logEvents := func(tx *txn.Tx, name string, events [][]byte) error {
 		_, err := w.options.changeLog(name).Append(tx, w.now, events...)

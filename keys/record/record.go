@@ -3,6 +3,7 @@ package record
 import (
 	"encoding/binary"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -96,7 +97,12 @@ func (r Record) Tag() string {
 	return formatTag(r.Version, xxh3.Hash(r.Payload))
 }
 
-func formatTag(version, hash uint64) string { return fmt.Sprintf("\"%x-%x\"", version, hash) }
+func formatTag(version, hash uint64) string {
+	tag := make([]byte, 0, len(`"-"`)+2*16)
+	tag = strconv.AppendUint(append(tag, '"'), version, 16)
+	tag = strconv.AppendUint(append(tag, '-'), hash, 16)
+	return string(append(tag, '"'))
+}
 
 // next is the record that replaces r, or follows nothing if r is nil.
 func (r *Record) next(payload []byte, expires int64, now time.Time) Record {

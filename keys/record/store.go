@@ -1,12 +1,12 @@
 package record
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -40,8 +40,8 @@ type Options struct {
 	Units *unit.Catalog
 	// Prepared has the locks and writes of transactions over shards; nil: there are none.
 	Prepared Prepared
-	// Get reads the rows of Store.Get in place of the kv.Store, if set. Its bytes are not changed.
-	Get func(row []byte) ([]byte, error)
+	// Cache saves reads of single rows, if set.
+	Cache Cache
 	// Retire adds to a batch what is to happen to a large value that loses its key, if set.
 	Retire func(b *kv.Batch, head []byte)
 }
@@ -84,8 +84,8 @@ type Store struct {
 // New returns a Store on store, which outlives it.
 func New(store kv.Store, options Options) *Store {
 	options = options.withDefaults()
-	if options.Get == nil {
-		options.Get = func(row []byte) ([]byte, error) { return store.Get(row) }
+	if options.Cache == nil {
+		options.Cache = uncached{store}
 	}
 	s := &Store{store: store, options: options, spaces: newSpaceLocks(), slots: make(chan struct{}, options.WritesMax)}
 	s.sweepMu = make(sleep.Mutex, 1)
@@ -117,7 +117,7 @@ func (k Keyspace) Unit() placement.Name {
 
 // row returns the row key of key: K | keyspace string | key bytes.
 func (k Keyspace) row(key []byte) []byte {
-	return append(bytes.Clone(k.prefix), key...)
+	return slices.Concat(k.prefix, key)
 }
 
 // Get returns the record of a key, or nil when there is none.
@@ -128,7 +128,7 @@ func (s *Store) Get(space Keyspace, key []byte) (live *Record, err error) {
 	}
 	err = s.options.Units.Read(context.Background(), space.Unit(), func(owned *unit.Row) (err error) {
 		if err = owned.Key(key); err == nil {
-			live, _, err = present(s.options.Get, row, s.options.Now())
+			live, _, err = present(s.options.Cache.Get, row, s.options.Now())
 		}
 		return err
 	})

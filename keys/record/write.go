@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
@@ -116,7 +117,7 @@ func NewBatch(operations int) *Batch {
 	return &Batch{
 		operations: make([]Operation, 0, operations),
 		rows:       make([][]byte, 0, operations),
-		writers:    map[string]int{},
+		writers:    make(map[string]int, operations),
 	}
 }
 
@@ -169,6 +170,8 @@ func (s *Store) writeBatch(ctx context.Context, b *Batch) ([]Result, error) {
 // judge adds the operations of b to w, which has their locks.
 func (s *Store) judge(ctx context.Context, w *write, b *Batch) (results []Result, err error) {
 	w.reading = b.Reading
+	w.batch.Grow(len(b.writers))
+	w.left = slices.Grow(w.left, len(b.writers))
 	results = make([]Result, len(b.operations))
 	for i := range b.operations {
 		if results[i], err = w.add(b.rows[i], &b.operations[i]); err != nil {
@@ -197,7 +200,7 @@ func (w *write) add(row []byte, o *Operation) (Result, error) {
 	if err := owned.Key(o.Key); err != nil {
 		return Result{}, err
 	}
-	before, stale, err := present(w.store.Get, row, w.now)
+	before, stale, err := present(w.get, row, w.now)
 	if err == nil {
 		err = o.If.Check(before)
 	}

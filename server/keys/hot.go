@@ -12,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/api"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/keys/hot"
 	"github.com/varve-db/varve/keys/persist"
@@ -32,9 +33,9 @@ type hotState struct {
 }
 
 func (h *hotState) init(n Node, store *txn.Store) {
-	h.cache = hot.NewCache(store.Rows(), hot.CacheOptions{
-		Family: keyspace.Generic, BytesMax: n.Config.Hot.Cache(n.Resources.Memory), Now: n.Now,
-	})
+	size := n.Config.Hot.Cache(n.Resources.Memory)
+	h.cache = hot.NewCache(store.Rows(), hot.CacheOptions{Family: keyspace.Generic, BytesMax: size})
+	n.Memory.AddCaches(memory.Shrinkable{BytesMax: size, Resize: h.cache.Resize, Wanted: h.cache.Wanted})
 	store.Observe(h.cache.Observe)
 	h.limited = metric.In(n.Registry, "varve_kv_").Counter("rate_limited_total",
 		"HTTP requests refused because of a keyspace's rate or client_rate.")

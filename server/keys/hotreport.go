@@ -68,7 +68,7 @@ func (v hotCollector) collectMetrics() {
 		"Estimated requests per second for each of the ten hottest keys of this node. Rank 1 is the hottest of its keyspace; GET /kv/hot names the keys.", "keyspace", "rank")
 	pointReads := with.Declare("point_reads_total",
 		"Reads of single keys on disk, by source: cache, shared (the read of another request) or store.", "source")
-	hotCache := with.Declare("hot_cache_bytes", "Bytes of the values in the cache of hot keys.")
+	hotCache := with.Declare("hot_cache_bytes", "Bytes in the cache of recently read keys on disk.")
 	with.Collect(func(to metric.Scrape) {
 		stats := v.hot.cache.Stats()
 		for source, n := range map[string]int64{"cache": stats.Cached, "shared": stats.Shared, "store": stats.Stored} {

@@ -65,7 +65,7 @@ func (v *values) keysPart(spaces *keyspaces.Service, blobs *blob.Store, s sites,
 		WriteWait: v.cluster.writeWait(), Now: v.node.Now, Log: v.node.Log, Registerer: v.node.Registry,
 		Memory: v.node.Memory, ValueBytesMax: int(c.KV.ValueBytesMax), BatchBytesMax: int(c.KV.BatchBytesMax),
 		Transactions: v.transactions, Policies: v.policies, Streams: v.streams, MayRead: front.MayRead,
-		Get: v.hot.cache.Get, Admit: v.delay, Engine: engine,
+		Cache: v.hot.cache, Admit: v.delay, Engine: engine,
 		Retire: blobs.Retire, Large: kvapi.NewLargeValues(blobs, v.node.Memory, c.HTTP.ReadTimeout, c.HTTP.WriteTimeout),
 		Cluster: kvapi.Cluster{Units: v.units, OldNodes: v.cluster.hasOldNodes},
 	}

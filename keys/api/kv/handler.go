@@ -59,8 +59,8 @@ type Options struct {
 	Streams *sse.Streams
 	// Engine has the keyspaces in memory; nil: there are none.
 	Engine Engine
-	// Get and Retire are as in record.Options.
-	Get    func(row []byte) ([]byte, error)
+	// Cache and Retire are as in record.Options.
+	Cache  record.Cache
 	Retire func(b *kv.Batch, head []byte)
 	// Admit is asked once for each keyspace of a transaction, if set. It returns how long the
 	// client has to wait, or 0.
@@ -147,7 +147,7 @@ func New(store kv.Store, options Options) *Handler {
 		records: record.New(store, record.Options{
 			Now: options.Now, Log: options.Log, Memory: held,
 			Transactions: options.Transactions, Policies: options.Policies, Units: options.Cluster.Units,
-			Get: options.Get, Retire: options.Retire, Prepared: prepared,
+			Cache: options.Cache, Retire: options.Retire, Prepared: prepared,
 		}),
 		options: options,
 		metrics: newMetrics(options.Registerer),

@@ -245,17 +245,24 @@ func TestDownloadKeepsItsValue(t *testing.T) {
 	}
 }
 
+// getter is a record.Cache that keeps nothing, and reads by a function.
+type getter func(row []byte) ([]byte, error)
+
+func (g getter) Get(row []byte) ([]byte, error)                     { return g(row) }
+func (getter) Peek([]byte) ([]byte, bool)                           { return nil, false }
+func (getter) Apply(s kv.Store, b *kv.Batch, d kv.Durability) error { return s.Apply(b, d) }
+
 // TestValueReplacedWhileItIsOpened replaces the value between the read of its head and its snapshot.
 func TestValueReplacedWhileItIsOpened(t *testing.T) {
 	var d *largeDoor
 	var between atomic.Pointer[func()]
-	d = openLargeDoor(t, Options{Get: func(row []byte) ([]byte, error) {
+	d = openLargeDoor(t, Options{Cache: getter(func(row []byte) ([]byte, error) {
 		stored, err := d.store.Get(row)
 		if act := between.Swap(nil); act != nil {
 			(*act)()
 		}
 		return stored, err
-	}})
+	})})
 	for _, next := range []string{letters(2, mib+2), "small", ""} {
 		d.want(201, "", "PUT", filePath+"?ttl=1h", letters(1, mib+1))
 		var tag string

@@ -1,0 +1,33 @@
+package record
+
+import "github.com/varve-db/varve/kv"
+
+// Cache keeps rows of the kv.Store in memory, as hot.Cache does. It sees every write of every
+// node, and never returns what the store would not. Its bytes are not changed.
+type Cache interface {
+	// Get is that of the store.
+	Get(row []byte) ([]byte, error)
+	// Peek returns a row's value if that needs no read of the store.
+	Peek(row []byte) (value []byte, kept bool)
+	// Apply is that of store, which may be fenced.
+	Apply(store kv.Store, batch *kv.Batch, durability kv.Durability) error
+}
+
+// uncached is a Cache that keeps nothing.
+type uncached struct{ kv.Reader }
+
+// Peek implements Cache.
+func (uncached) Peek([]byte) ([]byte, bool) { return nil, false }
+
+// Apply implements Cache.
+func (uncached) Apply(store kv.Store, batch *kv.Batch, durability kv.Durability) error {
+	return store.Apply(batch, durability)
+}
+
+// get reads a row that w has locked.
+func (w *write) get(row []byte) ([]byte, error) {
+	if value, kept := w.options.Cache.Peek(row); kept {
+		return value, nil
+	}
+	return w.store.Get(row)
+}
