@@ -117,12 +117,12 @@ func (h *Handler) checkOperations(n int) error {
 
 func (h *Handler) decodeBatch(body []byte, t target) (*record.Batch, error) {
 	if operations, ok := decodeUsual(body, h.options.BatchOperationsMax); ok {
-		return h.batchOf(operations, t)
+		return batchOf(h, operations, t)
 	}
-	return h.decodeAnyBatch(body, t)
+	return decodeAnyBatch(h, body, t)
 }
 
-func (h *Handler) decodeAnyBatch(body []byte, t target) (*record.Batch, error) {
+func decodeAnyBatch(h *Handler, body []byte, t target) (*record.Batch, error) {
 	if err := h.checkItems(body); err != nil {
 		return nil, err
 	}
@@ -133,10 +133,10 @@ func (h *Handler) decodeAnyBatch(body []byte, t target) (*record.Batch, error) {
 	if err := h.checkOperations(len(request.Operations)); err != nil {
 		return nil, err
 	}
-	return h.batchOf(request.Operations, t)
+	return batchOf(h, request.Operations, t)
 }
 
-func (h *Handler) batchOf(operations []operation, t target) (*record.Batch, error) {
+func batchOf(h *Handler, operations []operation, t target) (*record.Batch, error) {
 	batch := record.NewBatch(len(operations))
 	for i, o := range operations {
 		o.dropHarmless(t.request)

@@ -43,7 +43,8 @@ func (h *Handler) hold(ctx *fasthttp.RequestCtx, limit int) (*memory.Account, er
 
 // readCharged reads up to limit bytes, and charges what held does not cover yet. held may be nil.
 func readCharged(from io.Reader, limit int, held *memory.Account) ([]byte, error) {
-	return api.ReadAll(from, api.Limit{Bytes: limit, Expected: expectedBytes(from, held), TooLarge: bodyTooLarge, Charge: func(bytes int) error {
+	expected := expectedBytes(from, held)
+	return api.ReadAll(from, api.Limit{Bytes: limit, Expected: expected, TooLarge: bodyTooLarge, Charge: func(bytes int) error {
 		if missing := copies*int64(bytes) - held.Held(); missing > 0 && bytes >= countedBytesMin {
 			return held.Take(missing)
 		}

@@ -35,15 +35,15 @@ var unusualBatches = []string{
 // compareDecoders returns a check that a body gives the operations, error and warnings that encoding/json does.
 func compareDecoders() func(*testing.T, []byte) {
 	h := New(nil, Options{ValueBytesMax: 64, BatchOperationsMax: 2})
-	outcome := func(decode func([]byte, target) (*record.Batch, error), body []byte) []any {
+	outcome := func(decode func(*Handler, []byte, target) (*record.Batch, error), body []byte) []any {
 		to := target{space: record.NewKeyspace([]byte("ks")), request: new(fasthttp.RequestCtx)}
 		body = bytes.Clone(body)
 		defer clear(body) // Nothing may refer to it.
-		batch, err := decode(body, to)
+		batch, err := decode(h, body, to)
 		return []any{batch, fmt.Sprint(err), string(to.request.Response.Header.Peek(strict.WarningHeader))}
 	}
 	return func(t *testing.T, body []byte) {
-		if got, want := outcome(h.decodeBatch, body), outcome(h.decodeAnyBatch, body); !reflect.DeepEqual(got, want) {
+		if got, want := outcome((*Handler).decodeBatch, body), outcome(decodeAnyBatch, body); !reflect.DeepEqual(got, want) {
 			t.Fatalf("%q gives %+v %q, want %+v %q", body, got[0], got[1:], want[0], want[1:])
 		}
 	}
