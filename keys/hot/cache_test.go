@@ -77,7 +77,7 @@ func TestWhatTheCacheKeeps(t *testing.T) {
 	}
 }
 
-// The cache has the default size of a node with 256 MiB.
+// A new set of rows displaces the old one, and rows that are read once displace neither.
 func TestTheRowsInUseStay(t *testing.T) {
 	const rows = 10_000
 	value := make([]byte, 1041, 1152) // as a record of 1 KiB is allocated

@@ -7,7 +7,7 @@ type Hot struct {
 
 func (h *Hot) settings() []Setting {
 	return []Setting{
-		{Name: "kv.hot-cache-bytes", Default: "auto", Help: "Memory for caching recently read keys on disk; auto is 1/16 of storage.memory, at most 2GiB. 0 keeps none.",
+		{Name: "kv.hot-cache-bytes", Default: "auto", Help: "Memory for caching recently read keys on disk; auto is 1/10 of storage.memory, at most 2GiB. 0 keeps none.",
 			value: autoSizeValue{&h.CacheBytes}},
 	}
 }
@@ -19,7 +19,7 @@ func (h *Hot) validate(*Config) error {
 // Cache returns the bytes of the cache on a node with so much memory.
 func (h Hot) Cache(node uint64) int64 {
 	if h.CacheBytes.Auto {
-		return int64(min(node/16, 2<<30))
+		return int64(min(node/10, 2<<30))
 	}
 	return int64(h.CacheBytes.Bytes)
 }
