@@ -14,11 +14,11 @@ import (
 
 var (
 	serverNames  = flag.String("servers", "varve,kvrocks,etcd", "the servers, in the order in which they run")
-	rowNames     = flag.String("rows", "hits,c,cold,b,a,overwrite,sustained,neighbour", "the rows that follow the load, in order")
+	rowNames     = flag.String("rows", "few,hits,c,cold,b,a,overwrite,sustained,neighbour", "the rows that follow the load, in order")
 	keyCount     = flag.Int("keys", 1_000_000, "keys in the store")
 	requestCount = flag.Int("requests", 100_000, "requests of each YCSB workload")
 	clientCount  = flag.Int("clients", 16, "connections that send single reads and writes")
-	cacheMiB     = flag.Int("cache", 36, "MiB of Varve's block and row caches together, which Kvrocks gets for blocks")
+	cacheMiB     = flag.Int("cache", 58, "MiB of Varve's block and row caches together, which Kvrocks gets for blocks")
 	varveFlags   = flag.String("varve-flags", "", "further arguments for Varve")
 	kvrocksFlags = flag.String("kvrocks-flags", "", "further arguments for Kvrocks")
 	flushes      = flag.Bool("flush", true, "count the flush of the last memtable, for which Varve waits half a minute")

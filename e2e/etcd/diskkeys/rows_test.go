@@ -10,7 +10,8 @@ import (
 )
 
 var rows = map[string]func(*run){
-	"hits":      (*run).cacheHits,
+	"few":       func(r *run) { r.cacheHits(min(10_000, *keyCount)) },
+	"hits":      func(r *run) { r.cacheHits(workingSet()) },
 	"a":         func(r *run) { r.ycsb("YCSB A", 50) },
 	"b":         func(r *run) { r.ycsb("YCSB B", 5) },
 	"c":         func(r *run) { r.ycsb("YCSB C", 0) },
@@ -52,24 +53,24 @@ func (r *run) batches(row string, count int, numberOf func(int) int) {
 // workingSet is how many values fill a third of the cache.
 func workingSet() int { return *cacheMiB << 20 / 3 / valueBytes }
 
-func (r *run) cacheHits() {
+func (r *run) cacheHits(keys int) {
 	if r.blocksLoaded == nil {
 		return
 	}
-	keys, workers := workingSet(), r.workers(*clientCount)
-	reads := 3 * keys
+	row, workers := fmt.Sprint(keys, " keys in use"), r.workers(*clientCount)
+	const warmingPasses, reads = 3, 20_000
 	// YCSB's popular keys are at the other end of the permutation.
 	read := func(w *worker, n int) error { return w.read(r.data.scattered(*keyCount - 1 - n%keys)) }
-	r.share(workers, reads, read)
+	r.share(workers, warmingPasses*keys, read)
 	before := r.blocksLoaded()
 	used := r.measure(reads, func() {
 		r.share(workers, reads, func(w *worker, _ int) error { return read(w, w.random.IntN(keys)) })
 	})
 	// Each loaded block counts as one missed read, although a read may load several.
 	misses := (r.blocksLoaded() - before) / float64(reads)
-	r.report("working set: cache hits, at least, %", 100*max(1-misses, 0))
-	r.report("working set: blocks loaded per read", misses)
-	r.report("working set: CPU time per read, µs", used.micros)
+	r.report(row+": cache hits, at least, %", 100*max(1-misses, 0))
+	r.report(row+": blocks loaded per read", misses)
+	r.report(row+": CPU time per read, µs", used.micros)
 }
 
 func (r *run) ycsb(row string, writePercent int) {
