@@ -122,7 +122,7 @@ func (x *Index) setOption(name string, v value.Value, lenient bool) error {
 		}
 	case "prepareUnique", "clustered", "weights", "wildcardProjection": // MongoDB does not ignore these
 		if value.Truthy(v) {
-			return cannotCreate(name, "this option is not supported")
+			return value.Lacking("the index option "+name, cannotCreate(name, "this option is not supported"))
 		}
 	default:
 		if !lenient && !slices.Contains(idleOptions, name) {
@@ -148,7 +148,8 @@ func checkKind(keys bson.Raw, name string) error {
 		default:
 			continue
 		}
-		return cannotCreate("key."+dotted, "%.200s is a %s index, which is not supported; the keys of an index are 1 or -1", cmp.Or(name, "this"), kind)
+		return value.Lacking("a "+kind+" index", cannotCreate("key."+dotted,
+			"%.200s is a %s index, which is not supported; the keys of an index are 1 or -1", cmp.Or(name, "this"), kind))
 	}
 	return nil
 }

@@ -71,7 +71,8 @@ func (s *Service) Run(ctx context.Context) error {
 		})
 		running.Go(func() { listener.Accept(ctx, m.Door(mongo.Protocol), followersMax*most, s.server.ServeForwarded) })
 	}
-	listener.Accept(ctx, s.port.Listener(), most, s.serveClient)
+	monitorsMax := s.port.ClientsMax() // see mongo.Options.ClientsMax
+	listener.Accept(ctx, s.port.Listener(), most+monitorsMax, s.serveClient)
 	running.Wait()
 	s.server.CloseCursors()
 	return nil

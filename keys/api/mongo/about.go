@@ -22,11 +22,14 @@ const (
 
 func (r *request) acknowledge(context.Context) error { return nil }
 
-// hello has no topologyVersion, so drivers poll. It offers no compression.
+// hello describes the node at once; monitor.go has the form that waits. It offers no compression.
 func (r *request) hello(ctx context.Context) error {
 	o, leads := &r.server.options, true
+	var counter int64
 	if r.server.clustered() { // On a node that is cut off the handshake fails, so that drivers choose another.
-		err := r.untilLeader(ctx, func(v lead.View) (again bool, err error) {
+		err := r.untilLeader(ctx, func(lead.View) (again bool, err error) {
+			var v lead.View
+			v, counter = r.server.topology.current() // the role and its number have to match
 			leads = v.Here
 			return v.Err != nil, noLeader(v.Err)
 		})
@@ -34,6 +37,8 @@ func (r *request) hello(ctx context.Context) error {
 			return err
 		}
 	}
+	r.knownCounter = counter
+	r.reply("topologyVersion", r.server.topology.version(counter))
 	if o.ReplicaSet != "" {
 		r.reply(r.membership(leads)...)
 	}

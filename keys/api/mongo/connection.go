@@ -25,6 +25,7 @@ const (
 	pieceBytes   = 256 << 10
 	pieceTimeMax = 30 * time.Second
 	// guestIdleMax ends silent connections without a login. Drivers monitor over such ones.
+	// It does not run while a hello waits.
 	guestIdleMax = 5 * time.Minute
 	// watchAfter is how long a read runs before the connection is watched for its end.
 	watchAfter = 200 * time.Millisecond
@@ -93,6 +94,11 @@ func (c *connection) answer(ctx context.Context) bool {
 	c.server.bytesIn.Add(int64(len(message)))
 	r.beginReply(c.out[:0])
 	if err = r.run(ctx); err != nil {
+		if ctx.Err() != nil && !c.forwarded {
+			// The node stops. After an error with a known topologyVersion, a driver would spend its only retry here.
+			return false
+		}
+		logRefusal(r, err)
 		r.replyError(err)
 	}
 	if r.NoReply {

@@ -38,7 +38,10 @@ const (
 	interrupted          = 11601
 	leaderChanged        = 11602
 	outOfDiskSpace       = 14031
+	unknownAccumulator   = 15952
 	searchNotEnabled     = 31082
+	incompleteWait       = 31368
+	unknownStage         = 40324
 	missingField         = 40414
 	unknownField         = 40415
 	cursorOutside        = 50739
@@ -82,7 +85,7 @@ func codeName(code int32) string {
 }
 
 func unsupported(what string) error {
-	return errorf(value.NotImplemented, "%s is not supported by Varve", what)
+	return value.Lacking(what, errorf(value.NotImplemented, "%s is not supported by Varve", what))
 }
 
 func hasCode(err error, code int32) bool {
@@ -132,13 +135,18 @@ func (r *request) replyError(err error) {
 	r.out = append(r.out[:r.bodyStart+4], failedField...)
 	r.out = appendFields(r.out, errorFields(e, err))
 	r.reply("codeName", cmp.Or(codeNames[e.Code], e.Name), "$err", when(r.IsLegacyFind(), e.Error()))
+	stateChanged := e.Code == notPrimary || e.Code == leaderChanged || e.Code == shutdownInProgress
+	if stateChanged && r.server != nil { // Refuse has no server
+		_, counter := r.server.topology.current()
+		r.reply("topologyVersion", r.server.topology.version(counter))
+	}
 	var labels []string
 	switch {
 	case r.step != nil:
 		labels = r.step.labels(e.Code)
 	case e.Code == changeStreamFatal:
 		labels = append(labels, "NonResumableChangeStreamError")
-	case r.command == nil, e.Code != notPrimary && e.Code != leaderChanged && e.Code != shutdownInProgress:
+	case r.command == nil, !stateChanged:
 	case r.command.name == "getMore" || r.command.name == "aggregate":
 		labels = append(labels, "ResumableChangeStreamError")
 	case r.has("txnNumber"):

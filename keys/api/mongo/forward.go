@@ -37,8 +37,8 @@ type Shards interface {
 // group returns the log whose leader runs a command. What another node has forwarded runs in this shard or nowhere.
 func (r *request) group() lead.Group {
 	switch o := &r.server.options; {
-	case o.Shards == nil:
-		return o.Cluster
+	case o.Shards == nil, r.command.name == "hello":
+		return r.server.adminGroup()
 	case r.connection.forwarded:
 		return o.Shards.Own()
 	case r.step != nil && r.step.database != "":
@@ -47,6 +47,18 @@ func (r *request) group() lead.Group {
 		return o.Shards.Of(value.Text(value.Get(r.doc, r.command.name)))
 	default:
 		return o.Shards.Of(r.database)
+	}
+}
+
+// adminGroup returns the log that has the database admin. Drivers take its leader for the primary.
+func (s *Server) adminGroup() lead.Group {
+	switch o := &s.options; {
+	case o.Shards != nil:
+		return o.Shards.Of("admin")
+	case o.Cluster != nil:
+		return o.Cluster
+	default:
+		return lead.Alone
 	}
 }
 

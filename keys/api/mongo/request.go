@@ -38,6 +38,8 @@ type request struct {
 	timeLimit  time.Duration // maxTimeMS; 0: none
 	horizon    time.Time     // operationTime; zero: the reply has none
 
+	knownCounter int64 // of the last topologyVersion that the client of a hello has got
+
 	out       []byte
 	bodyStart int        // in out
 	relayed   bool       // out is the leader's reply
@@ -63,6 +65,9 @@ func (r *request) run(ctx context.Context) error {
 	if r.err != nil {
 		r.command.record(0, r.err)
 		return r.err
+	}
+	if isWaitingHello(r) {
+		return monitor(ctx, r)
 	}
 	if r.command.traits&(reads|writes|atLeader) == 0 {
 		return r.execute(ctx)

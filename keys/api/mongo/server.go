@@ -37,7 +37,7 @@ type Options struct {
 	Shards        Shards        // nil: Cluster has all databases
 	Memory        *memory.Use   // is charged for large messages and batches; may be nil
 	LeaderWait    time.Duration // 10 seconds
-	ClientsMax    int           // 10,000
+	ClientsMax    int           // 10,000; as many streams of hellos come on top
 	CursorsMax    int           // 10,000
 	CursorTimeout time.Duration // 10 minutes
 	Version       string        // Varve's
@@ -62,6 +62,8 @@ type Server struct {
 	commands  map[string]*command
 	cursors   *cursors
 	sessions  sessions
+	topology  *topology
+	refusals  refusals
 	buffers   *semaphore.Weighted
 	parked    *semaphore.Weighted
 	account   *memory.Account // holds what buffers and parked have handed out
@@ -69,6 +71,7 @@ type Server struct {
 	lastConnection, lastOperation atomic.Int32
 	lastTimestamp                 atomic.Uint64
 	clients, loginFailures        atomic.Int64
+	monitors                      atomic.Int64 // the clients that get a stream of hellos
 	bytesIn, bytesOut             atomic.Int64
 	latencies                     latencies
 
@@ -94,7 +97,9 @@ func New(documents *document.Store, rows *txn.Store, o Options) *Server {
 		buffers: semaphore.NewWeighted(min(buffersBytesMax, max(o.Memory.Limit()/2, messageBytesMax))),
 		parked:  semaphore.NewWeighted(parkedBytesMax),
 		account: o.Memory.Lasting(), connections: map[*connection]struct{}{},
+		refusals: refusals{byCode: map[int32]map[string]bool{}},
 	}
+	s.topology = newTopology(s.adminGroup)
 	s.collectMetrics()
 	return s
 }
@@ -117,13 +122,19 @@ func (s *Server) Run(ctx context.Context) {
 func (s *Server) ServeConn(ctx context.Context, conn net.Conn, encrypted bool) {
 	c := newConnection(s, conn)
 	c.encrypted = encrypted
-	if s.clients.Add(1) > int64(s.options.ClientsMax) {
+	if s.clients.Add(1) > int64(s.connectionsMax()) {
 		s.clients.Add(-1)
 		Refuse(conn, errorf(exceededLimit, "%d clients are connected, which is the limit (mongo.max-clients)", s.options.ClientsMax))
 		return
 	}
 	defer s.clients.Add(-1)
 	s.serve(ctx, c)
+}
+
+// connectionsMax adds the streams of hellos to ClientsMax. A driver with such a stream opens one
+// more connection to measure round trips, and as many drivers shall fit as if they polled.
+func (s *Server) connectionsMax() int {
+	return s.options.ClientsMax + min(int(s.monitors.Load()), s.options.ClientsMax)
 }
 
 func (s *Server) serve(ctx context.Context, c *connection) {

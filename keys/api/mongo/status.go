@@ -19,7 +19,7 @@ func (r *request) serverStatus(context.Context) error {
 	up, connected := now.Sub(s.started), int(s.clients.Load())
 	r.reply("host", s.options.Host, "version", version, "process", "varve", "localTime", now,
 		"uptime", float64(int64(up.Seconds())), "uptimeMillis", up.Milliseconds(), "uptimeEstimate", int64(up.Seconds()),
-		"connections", object("current", connected, "available", s.options.ClientsMax-connected, "totalCreated", s.lastConnection.Load()),
+		"connections", object("current", connected, "available", s.connectionsMax()-connected, "totalCreated", s.lastConnection.Load()),
 		"opcounters", object("insert", calls("insert"), "query", calls("find"), "update", calls("update"),
 			"delete", calls("delete"), "getmore", calls("getMore"), "command", others),
 		"network", object("bytesIn", s.bytesIn.Load(), "bytesOut", s.bytesOut.Load(), "numRequests", all),

@@ -32,7 +32,8 @@ type outcome struct {
 	upserted          []bson.Raw // {index, _id}
 	failures          []bson.Raw // {index, code, errmsg}
 	failureBytes      int
-	document          bson.Raw // of findAndModify
+	causes            []*value.Error // of the failures that have a text; a receipt omits them
+	document          bson.Raw       // of findAndModify
 }
 
 func (o *outcome) addFailure(index int, err error) {
@@ -40,6 +41,7 @@ func (o *outcome) addFailure(index int, err error) {
 	fields := []any{"code", e.Code, "errmsg", ""}
 	if o.failureBytes < errorsBytesMax {
 		fields = errorFields(e, err)
+		o.causes = append(o.causes, e)
 	}
 	failure := object(append([]any{"index", index}, fields...)...)
 	o.failures, o.failureBytes = append(o.failures, failure), o.failureBytes+len(failure)
@@ -99,6 +101,9 @@ func (r *request) apply(ctx context.Context, w *writeCommand) (o outcome, err er
 		for _, result := range results {
 			o.addWrite(result)
 		}
+	}
+	for _, cause := range o.causes {
+		logRefusal(r, cause)
 	}
 	if t := r.transaction(); t != nil && o.failures != nil {
 		t.Abort(errFailed)

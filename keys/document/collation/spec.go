@@ -58,16 +58,19 @@ func Parse(spec bson.Raw) (*Collation, error) {
 	case o.locale == "simple":
 		return nil, nil
 	case language == nil:
-		return nil, value.Errorf(value.BadValue, "collation.locale", "the locale %s is not supported; use simple or one of %s",
-			value.Brief(locale), strings.Join(slices.Sorted(maps.Keys(locales)), " "))
+		return nil, value.Lacking("this collation",
+			value.Errorf(value.BadValue, "collation.locale", "the locale %s is not supported; use simple or one of %s",
+				value.Brief(locale), strings.Join(slices.Sorted(maps.Keys(locales)), " ")))
 	case o.backwards && o.strength == 1:
 		return nil, value.Errorf(value.BadValue, "collation.backwards", "it needs a strength above 1")
 	case o.caseFirst != "off" && o.strength < 3 && !o.caseLevel:
 		return nil, value.Errorf(value.BadValue, "collation.caseFirst", "%q needs caseLevel or a strength above 2", o.caseFirst)
 	case language.tailored && (o.caseLevel || o.caseFirst != "off" && !language.upperFirst):
-		return nil, value.Errorf(value.NotImplemented, "collation", "the locale %s supports neither caseLevel nor caseFirst", o.locale)
+		return nil, value.Lacking("this collation",
+			value.Errorf(value.NotImplemented, "collation", "the locale %s supports neither caseLevel nor caseFirst", o.locale))
 	case o.shifted() && o.maxVariable == "space":
-		return nil, value.Errorf(value.NotImplemented, "collation", `maxVariable "space" is not supported with alternate "shifted"`)
+		return nil, value.Lacking("this collation",
+			value.Errorf(value.NotImplemented, "collation", `maxVariable "space" is not supported with alternate "shifted"`))
 	}
 	return &Collation{options: o, language: language, table: language.table()}, nil
 }

@@ -132,7 +132,7 @@ func (c *compiler) topLevel(name string, operand value.Value, place string) (*No
 	case "$jsonSchema":
 		return c.jsonSchema(operand, place)
 	case "$where", "$text", "$sampleRate":
-		return nil, value.Errorf(value.NotImplemented, place, "%s is not supported", name)
+		return nil, value.Lacking(name, value.Errorf(value.NotImplemented, place, "%s is not supported", name))
 	}
 	return nil, value.Errorf(value.BadValue, place, "unknown top level operator: %s", name)
 }
@@ -303,7 +303,7 @@ func (c *compiler) operator(name string, path value.Path, operand value.Value, p
 	case "$elemMatch":
 		return c.elemMatch(path, operand, place)
 	case "$near", "$nearSphere", "$geoWithin", "$geoIntersects", "$within":
-		return nil, value.Errorf(value.NotImplemented, place, "%s is not supported", name)
+		return nil, value.Lacking(name, value.Errorf(value.NotImplemented, place, "%s is not supported", name))
 	}
 	op := Op(slices.Index(opNames[:], name))
 	n := &Node{Op: op, Path: path, Operand: operand}

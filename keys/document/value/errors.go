@@ -84,6 +84,13 @@ type Error struct {
 	Path    string // the place in the request, such as filter.$or[1].age.$gtt; may be empty
 	Message string
 	Info    bson.Raw // MongoDB's errInfo; may be nil
+	Feature string   // what MongoDB has and Varve lacks, if that is the fault
+}
+
+// Lacking sets the Feature of a new *Error, and returns the error.
+func Lacking(feature string, err error) error {
+	AsError(err).Feature = feature
+	return err
 }
 
 // Errorf returns an *Error with the name that belongs to code.
@@ -116,7 +123,7 @@ func AsError(err error) *Error {
 // At gives err a place, unless it has one or is no *Error.
 func At(err error, path string) error {
 	if e := AsError(err); e != nil && e.Path == "" {
-		return &Error{Code: e.Code, Name: e.Name, Path: path, Message: e.Message, Info: e.Info}
+		return &Error{Code: e.Code, Name: e.Name, Path: path, Message: e.Message, Info: e.Info, Feature: e.Feature}
 	}
 	return err
 }

@@ -23,8 +23,9 @@ const (
 
 	opReply, opQuery, opMessage = 1, 2004, 2013
 
-	flagChecksum   = 1
-	flagMoreToCome = 2
+	flagChecksum       = 1
+	flagMoreToCome     = 2
+	flagExhaustAllowed = 1 << 16
 	// flagsRequired are those that a reader must know, if they are set.
 	flagsRequired = 0xffff
 
@@ -49,9 +50,11 @@ type Request struct {
 	Legacy    bool
 	Namespace string
 	// NoReply means that the client does not wait for a reply.
-	NoReply   bool
-	Body      []byte
-	Sequences []Sequence
+	NoReply bool
+	// ExhaustAllowed means that the client accepts several replies.
+	ExhaustAllowed bool
+	Body           []byte
+	Sequences      []Sequence
 }
 
 // IsLegacyFind reports whether r is an OP_QUERY for documents. Its reply is flagged as a failure,
@@ -99,6 +102,7 @@ func (r *Request) parseMessage(message []byte) (err error) {
 		return fmt.Errorf("flags %#x are not known", unknown)
 	}
 	r.NoReply = flags&flagMoreToCome != 0
+	r.ExhaustAllowed = flags&flagExhaustAllowed != 0
 	if flags&flagChecksum != 0 {
 		end := len(message) - 4
 		if len(rest) < 4 || crc32.Checksum(message[:end], castagnoli) != binary.LittleEndian.Uint32(message[end:]) {
@@ -168,6 +172,9 @@ func cutSized(from []byte) (sized, rest []byte, err error) {
 
 // ReplyBody returns the document of a reply that AppendReplyHead has begun for an OP_MSG.
 func ReplyBody(reply []byte) []byte { return reply[min(len(reply), HeaderBytes+5):] }
+
+// SetMoreToCome marks a reply that another one follows. The request must have ExhaustAllowed.
+func SetMoreToCome(reply []byte) { reply[HeaderBytes] |= flagMoreToCome }
 
 // AppendReplyHead appends what precedes the document of a reply to r, which has bodyBytes.
 func (r *Request) AppendReplyHead(to []byte, id int32, bodyBytes int) []byte {

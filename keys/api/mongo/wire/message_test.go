@@ -41,7 +41,7 @@ var wellFormed = []struct {
 	want    Request
 }{
 	{message(opMessage, 0, "\x00"+one), Request{ID: 7, Body: []byte(one)}},
-	{message(opMessage, 1<<16|flagChecksum|flagMoreToCome, "\x00"+one), Request{ID: 7, NoReply: true, Body: []byte(one)}},
+	{message(opMessage, 1<<16|flagChecksum|flagMoreToCome, "\x00"+one), Request{ID: 7, NoReply: true, ExhaustAllowed: true, Body: []byte(one)}},
 	{message(opMessage, 0, sequence("a", one+empty)+"\x00"+empty+sequence("b", "")), Request{
 		ID: 7, Body: []byte(empty), Sequences: []Sequence{{"a", [][]byte{[]byte(one), []byte(empty)}}, {"b", nil}},
 	}},
