@@ -26,8 +26,28 @@ func (uncached) Apply(store kv.Store, batch *kv.Batch, durability kv.Durability)
 
 // get reads a row that w has locked.
 func (w *write) get(row []byte) ([]byte, error) {
+	if value, read := w.ahead[string(row)]; read {
+		if value == nil {
+			return nil, kv.ErrNotFound
+		}
+		return value, nil
+	}
 	if value, kept := w.options.Cache.Peek(row); kept {
 		return value, nil
 	}
 	return w.store.Get(row)
+}
+
+const (
+	// aheadRowsMin is from how many rows on a batch reads them together.
+	aheadRowsMin = 8
+	// aheadBytesMax bounds the values that it holds for that.
+	aheadBytesMax = 1 << 20
+)
+
+// readAhead reads rows that w has locked, if that is cheaper than one at a time.
+func (w *write) readAhead(rows [][]byte) {
+	if w.options.GetMany != nil && len(rows) >= aheadRowsMin {
+		w.ahead = w.options.GetMany(rows, aheadBytesMax)
+	}
 }

@@ -35,6 +35,7 @@ type write struct {
 	options   *Options
 	events    map[string][][]byte // by watched keyspace, encoded
 	more      func(*txn.Tx) error // further writes in the same batch, if set
+	ahead     map[string][]byte   // what Options.GetMany has read
 	reading   func(bytes int) error
 	readBytes int
 	outcome   error // of apply

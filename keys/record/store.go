@@ -42,6 +42,9 @@ type Options struct {
 	Prepared Prepared
 	// Cache saves reads of single rows, if set.
 	Cache Cache
+	// GetMany reads the rows of a batch from the kv.Store, if set. An absent row has the value nil.
+	// It may leave any row out.
+	GetMany func(rows [][]byte, bytesMax int) map[string][]byte
 	// Retire adds to a batch what is to happen to a large value that loses its key, if set.
 	Retire func(b *kv.Batch, head []byte)
 }

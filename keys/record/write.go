@@ -170,6 +170,8 @@ func (s *Store) writeBatch(ctx context.Context, b *Batch) ([]Result, error) {
 // judge adds the operations of b to w, which has their locks.
 func (s *Store) judge(ctx context.Context, w *write, b *Batch) (results []Result, err error) {
 	w.reading = b.Reading
+	w.readAhead(b.rows)
+	defer clear(w.ahead) // The old values need not wait for the fsync.
 	w.batch.Grow(len(b.writers))
 	w.left = slices.Grow(w.left, len(b.writers))
 	results = make([]Result, len(b.operations))

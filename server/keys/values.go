@@ -75,6 +75,9 @@ func (v *values) keysPart(spaces *keyspaces.Service, blobs *blob.Store, s sites,
 	options.Cluster.Hidden = s.copies.Hidden
 	options.Cluster.CountKey = v.countKey
 	options.Cluster.Commits = v.commitOptions()
+	if v.cluster == nil { // A member reads through its guard, which knows the rows that need a repair.
+		options.GetMany = v.store.Own.GetMany
+	}
 	if recalled != nil {
 		options.Cluster.Withheld = func(name string) error { return recalled.Await(context.Background(), name) }
 	}

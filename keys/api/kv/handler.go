@@ -59,9 +59,10 @@ type Options struct {
 	Streams *sse.Streams
 	// Engine has the keyspaces in memory; nil: there are none.
 	Engine Engine
-	// Cache and Retire are as in record.Options.
-	Cache  record.Cache
-	Retire func(b *kv.Batch, head []byte)
+	// Cache, GetMany and Retire are as in record.Options.
+	Cache   record.Cache
+	GetMany func(rows [][]byte, bytesMax int) map[string][]byte
+	Retire  func(b *kv.Batch, head []byte)
 	// Admit is asked once for each keyspace of a transaction, if set. It returns how long the
 	// client has to wait, or 0.
 	Admit func(ctx *fasthttp.RequestCtx, space string) (retryAfter time.Duration)
@@ -147,7 +148,7 @@ func New(store kv.Store, options Options) *Handler {
 		records: record.New(store, record.Options{
 			Now: options.Now, Log: options.Log, Memory: held,
 			Transactions: options.Transactions, Policies: options.Policies, Units: options.Cluster.Units,
-			Cache: options.Cache, Retire: options.Retire, Prepared: prepared,
+			Cache: options.Cache, GetMany: options.GetMany, Retire: options.Retire, Prepared: prepared,
 		}),
 		options: options,
 		metrics: newMetrics(options.Registerer),
