@@ -178,7 +178,7 @@ func (c *connection) reachLeader(ctx context.Context, g lead.Group, v lead.View,
 		return nil
 	}
 	c.leaveLeader()
-	conn, err := lead.Dial(ctx, g, v, Protocol)
+	conn, err := c.server.dialInTurn(ctx, g, v)
 	if err != nil {
 		return err
 	}
@@ -187,6 +187,20 @@ func (c *connection) reachLeader(ctx context.Context, g lead.Group, v lead.View,
 		c.leaveLeader()
 	}
 	return err
+}
+
+// dialsMax bounds the handshakes with leaders at a time. After an election all busy clients need one,
+// and hundreds at once would keep the new leader from answering its members.
+const dialsMax = 8
+
+func (s *Server) dialInTurn(ctx context.Context, g lead.Group, v lead.View) (net.Conn, error) {
+	wait, cancel := context.WithTimeout(ctx, s.options.LeaderWait)
+	defer cancel()
+	if err := s.dials.Acquire(wait, 1); err != nil {
+		return nil, fmt.Errorf("other clients are connecting to the leader, %d at a time: %w", dialsMax, err)
+	}
+	defer s.dials.Release(1)
+	return lead.Dial(ctx, g, v, Protocol)
 }
 
 func (c *connection) leaveLeader() {

@@ -66,6 +66,7 @@ type Server struct {
 	refusals  refusals
 	buffers   *semaphore.Weighted
 	parked    *semaphore.Weighted
+	dials     *semaphore.Weighted
 	account   *memory.Account // holds what buffers and parked have handed out
 
 	lastConnection, lastOperation atomic.Int32
@@ -96,6 +97,7 @@ func New(documents *document.Store, rows *txn.Store, o Options) *Server {
 		cursors: &cursors{most: o.CursorsMax, bytesMax: min(cursorsBytesMax, o.Memory.Limit()), now: o.Now, byID: map[int64]*cursor{}},
 		buffers: semaphore.NewWeighted(min(buffersBytesMax, max(o.Memory.Limit()/2, messageBytesMax))),
 		parked:  semaphore.NewWeighted(parkedBytesMax),
+		dials:   semaphore.NewWeighted(dialsMax),
 		account: o.Memory.Lasting(), connections: map[*connection]struct{}{},
 		refusals: refusals{byCode: map[int32]map[string]bool{}},
 	}
