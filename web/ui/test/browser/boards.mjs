@@ -97,8 +97,9 @@ const services = (s) => eachLook(s, async (page, look) => {
   await s.go(page, '')
   await press(page, link(page, 'Services'))
   const worst = [
-    'scrape dead down – 0 % ! 0 % !', 'redis down – [34]', 'shop.example probe down 80 days [78]', 'backup.service down – 0 % ! –',
-    'blog.example probe up [56] days ! 100 %', 'docs.example probe up 60 days 98.\\d+ % !',
+    'scrape dead down scrape fails – – – 0 % ! 0 % !', 'redis down no response – – – [34]',
+    'shop.example probe down no response – – 80 days [78]', 'backup.service down unit failed – – – 0 % ! –',
+    'blog.example probe up – – – [56] days ! 100 %', 'docs.example probe up – – – 60 days 98.\\d+ % !',
   ]
   await reads(rows(page), new RegExp(`^[^|]*${worst.join('[^|]*\\|[^|]*')}(?!.*(cron|down|example))`), 'the checks')
   await reads(figures(page), /^\d+ \| 4 ! \| 3 \| [56] days !$/, 'the key figures')
