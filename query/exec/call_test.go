@@ -17,6 +17,8 @@ import (
 	"github.com/prometheus/prometheus/tsdb/tsdbutil"
 	"github.com/prometheus/prometheus/util/annotations"
 	"github.com/prometheus/prometheus/util/teststorage"
+
+	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
 // callLab compares operators of calls with Prometheus's engine over one storage.
@@ -398,7 +400,7 @@ func TestCallLeftToTheEngine(t *testing.T) {
 // TestEveryCallIsClaimed finds functions that Prometheus has and newCall forgot.
 func TestEveryCallIsClaimed(t *testing.T) {
 	for name, call := range promql.FunctionCalls {
-		f := parser.Functions[name]
+		f := native.Signature(name)
 		if call == nil || slices.Contains(f.ArgTypes, parser.ValueTypeMatrix) {
 			continue
 		}
