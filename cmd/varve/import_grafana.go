@@ -20,6 +20,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/varve-db/varve/internal/connect"
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
 )
 
@@ -115,7 +116,7 @@ func (g *grafanaImport) run(ctx context.Context, args []string) error {
 	if err := g.write(all); err != nil || failed == 0 {
 		return err
 	}
-	return fmt.Errorf("%w: %d of %d files failed", errLost, failed, len(all))
+	return fmt.Errorf("%w: %d of %s failed", errLost, failed, readable.Counted(len(all), "file"))
 }
 
 // findDashboards skips hidden entries, such as .git and the second copy in a mounted ConfigMap.
