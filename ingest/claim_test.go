@@ -74,6 +74,7 @@ func TestWhatARequestUnpacksToIsBounded(t *testing.T) {
 	long := field(2, field(1, times(4000, "v")))
 	symbols := slices.Concat(field(4), field(4, []byte("__name__")), field(4, times(60_000, "v")))
 	d := open(t, true, Options{Memory: memory.New(limit*2/3+2, memory.Options{})})
+	d.handler.writers() // All requests share this table, so the first one is not charged for it.
 	for what, c := range map[string]struct {
 		path, kind, encoding string
 		plain                []byte
