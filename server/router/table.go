@@ -14,7 +14,7 @@ import (
 // Table finds the route of a request.
 type Table struct {
 	exact    map[string][]*api.Route
-	patterns []*api.Route
+	patterns []pattern
 	// Fallback answers where there is no route.
 	Fallback fasthttp.RequestHandler
 }
@@ -28,7 +28,7 @@ func New(routes []api.Route, fallback fasthttp.RequestHandler) *Table {
 			panic("server: the route " + r.Path + " does not say where it runs")
 		}
 		if strings.ContainsAny(r.Path, "{*") {
-			t.patterns = append(t.patterns, r)
+			t.patterns = append(t.patterns, newPattern(r))
 		} else {
 			t.exact[r.Path] = append(t.exact[r.Path], r)
 		}
@@ -46,10 +46,11 @@ func (t *Table) Find(method, path string) (found *api.Route, values []PathValue,
 		}
 		allowed = append(allowed, r.Methods...)
 	}
-	for _, r := range t.patterns {
-		if !mayMatch(r.Path, path) {
+	for i := range t.patterns {
+		if !t.patterns[i].mayMatch(path) {
 			continue
 		}
+		r := t.patterns[i].route
 		values, ok := matchPath(r.Path, path)
 		if !ok {
 			continue
@@ -65,7 +66,10 @@ func (t *Table) Find(method, path string) (found *api.Route, values []PathValue,
 
 // Routes returns those with patterns in their order, and then all others by path.
 func (t *Table) Routes() []*api.Route {
-	list := slices.Clone(t.patterns)
+	var list []*api.Route
+	for _, p := range t.patterns {
+		list = append(list, p.route)
+	}
 	for _, path := range slices.Sorted(maps.Keys(t.exact)) {
 		list = append(list, t.exact[path]...)
 	}
@@ -80,11 +84,19 @@ func takes(r *api.Route, method string) bool {
 // PathValue is the unescaped text of a named segment.
 type PathValue struct{ Name, Value string }
 
-// mayMatch compares the fixed text at both ends of a pattern, which rules out most routes cheaply.
-func mayMatch(pattern, path string) bool {
-	first, last := strings.IndexByte(pattern, '{'), strings.LastIndexByte(pattern, '}')
-	return first < 0 || strings.HasPrefix(path, pattern[:first]) &&
-		(strings.HasSuffix(pattern, "*") || strings.HasSuffix(path, pattern[last+1:]))
+// pattern is a route with the fixed text at both ends of its path, which rules out most routes cheaply.
+type pattern struct {
+	route          *api.Route
+	prefix, suffix string
+}
+
+func newPattern(r *api.Route) pattern {
+	first, last := strings.IndexAny(r.Path, "{*"), strings.LastIndexAny(r.Path, "}*")
+	return pattern{r, r.Path[:first], r.Path[last+1:]}
+}
+
+func (p *pattern) mayMatch(path string) bool {
+	return strings.HasPrefix(path, p.prefix) && strings.HasSuffix(path, p.suffix)
 }
 
 func matchPath(pattern, path string) ([]PathValue, bool) {
