@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"bytes"
 	"encoding/base64"
 	"errors"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/api"
 	"github.com/varve-db/varve/internal/strict"
+	"github.com/varve-db/varve/keys/policy"
 	"github.com/varve-db/varve/keys/record"
 )
 
@@ -116,10 +118,18 @@ func (h *Handler) checkOperations(n int) error {
 }
 
 func (h *Handler) decodeBatch(body []byte, t target) (*record.Batch, error) {
-	if operations, ok := decodeUsual(body, h.options.BatchOperationsMax); ok {
-		return batchOf(h, operations, t)
+	operations, ok := decodeUsual(body, h.options.BatchOperationsMax)
+	if !ok {
+		return decodeAnyBatch(h, body, t)
 	}
-	return decodeAnyBatch(h, body, t)
+	// Other engines may keep a value, and with it the whole body. The server reuses a body that it did not stream.
+	mayShareBody := t.policy.Engine == policy.Disk && t.request.Request.IsBodyStream()
+	if !mayShareBody {
+		for i := range operations {
+			operations[i].decoded = bytes.Clone(operations[i].decoded)
+		}
+	}
+	return batchOf(h, operations, t)
 }
 
 func decodeAnyBatch(h *Handler, body []byte, t target) (*record.Batch, error) {

@@ -13,7 +13,7 @@ import (
 
 // decodeUsual reads a batch whose fields are all strings, many times faster than encoding/json.
 // It declines all other text, and a batch of more than most operations. decodeStrictly then
-// decides, and words the error. The result does not refer to body.
+// decides, and words the error. The decoded values may refer to body.
 func decodeUsual(body []byte, most int) (operations []operation, ok bool) {
 	if !utf8.Valid(body) {
 		return nil, false
@@ -77,7 +77,7 @@ func (r *usualReader) operation() (o operation) {
 	return o
 }
 
-// setField copies text into a field. It refuses an unknown name, a second value and wrong base64.
+// setField sets a field to text. It refuses an unknown name, a second value and wrong base64.
 func (o *operation) setField(name, text []byte) bool {
 	hadValue := o.decoded != nil
 	switch string(name) {
@@ -88,7 +88,7 @@ func (o *operation) setField(name, text []byte) bool {
 	case "key64":
 		o.Key64 = new(string(text))
 	case "value":
-		o.decoded = append([]byte{}, text...)
+		o.decoded = slices.Clip(text)
 		return !hadValue
 	case "value64":
 		value := make([]byte, base64.StdEncoding.DecodedLen(len(text)))
