@@ -77,7 +77,7 @@ type Store struct {
 	closing    sync.Once
 
 	// Where sweeps resume. What another node, or a clock that was set back, has written
-	// before it is removed in the next round of Sweep, or after SweepRests.
+	// before it is removed after the next call of Sweep or SweepRests.
 	sweepMu sleep.Mutex
 	sweepAt []byte // where the next step of Sweep begins; nil: at the first row
 	dueFrom []byte // the same of SweepDue

@@ -21,8 +21,9 @@ type Swept struct {
 }
 
 const (
-	// sweepBytesMax ends a step early where values are large.
-	sweepBytesMax = 64 << 20
+	// sweepBytesMax ends a step early where values are large. A step reads through the cache of blocks,
+	// so it stays well below the smallest one.
+	sweepBytesMax = 8 << 20
 	// sweepBatchRows is how many rows are locked and removed together.
 	sweepBatchRows = 256
 
@@ -85,8 +86,8 @@ func (s *Store) Sweep(ctx context.Context, now time.Time, max int) (Swept, error
 	if s.sweepAt == nil {
 		s.sweepAt = firstRow
 		s.round = sweepRound{}
-		s.dueFrom = nil // a clock that was set back has made expiry rows before it
 	}
+	s.dueFrom = nil // a clock that was set back has made expiry rows before it
 	var did Swept
 	var expired [][]byte
 	size := 0
