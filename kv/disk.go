@@ -19,6 +19,18 @@ type SpaceUser interface {
 	Usage(lower, upper []byte) (uint64, error)
 	// Garbage reports that size bytes under key were deleted or replaced, so that they are freed sooner.
 	Garbage(key []byte, size int)
+	// Overwritten is Garbage for bytes whose place as many new ones have taken. They may be freed later.
+	Overwritten(key []byte, size int)
+}
+
+// ReportReplaced tells disk that a row of oldSize bytes now has newSize, which is 0 after a deletion.
+func ReportReplaced(disk SpaceUser, key []byte, oldSize, newSize int) {
+	if both := min(oldSize, newSize); both > 0 {
+		disk.Overwritten(key, both)
+	}
+	if oldSize > newSize {
+		disk.Garbage(key, oldSize-newSize)
+	}
 }
 
 // Room says how full a disk is.
@@ -43,6 +55,9 @@ func (NoDisk) Usage(_, _ []byte) (uint64, error) { return 0, nil }
 
 // Garbage implements Disk.
 func (NoDisk) Garbage([]byte, int) {}
+
+// Overwritten implements Disk.
+func (NoDisk) Overwritten([]byte, int) {}
 
 // Backlogged implements Disk.
 func (NoDisk) Backlogged() bool { return false }

@@ -17,7 +17,10 @@ import (
 // find it. Most of the heap are samples, labels, memtables and cached blocks, in
 // which it has nothing to follow; by itself it would let as much garbage gather
 // beside them before it runs.
-type pace struct{ cores int }
+type pace struct {
+	cores    int
+	keyReads func() int64 // how many keys on disk were looked up so far
+}
 
 const (
 	paceEvery = time.Second
@@ -30,13 +33,17 @@ const (
 	// paceFloor is which part of the live heap may always gather. A seal beside a large index
 	// would otherwise spend half of its time in collections.
 	paceFloor = 10
+	// A lookup of a key on disk leaves about keyReadBytes of garbage, mostly a block that Pebble allocates.
+	// That of one paceEvery may gather on top, up to keyRoomMax. A node without keys needs no such room.
+	keyReadBytes = 16 << 10
+	keyRoomMax   = 64 << 20
 )
 
-func (n *Node) runPace(ctx context.Context) error {
-	if n.options.KeepPace {
+func (b *base) runPace(ctx context.Context) error {
+	if b.node.options.KeepPace {
 		return nil
 	}
-	return pace{n.resources.Cores}.run(ctx)
+	return pace{b.node.resources.Cores, b.store.KeyReads}.run(ctx)
 }
 
 // heapLimitJob keeps the collector's limit up to date, unless the user has set it.
@@ -62,9 +69,12 @@ func (p pace) run(ctx context.Context) error {
 	defer debug.SetGCPercent(int(full))
 	ticker := time.NewTicker(paceEvery)
 	defer ticker.Stop()
+	reads := p.keyReads()
 	for now := full; ; {
 		figures.Read(sample)
-		next := p.percent(full, sample[1].Value.Uint64(), sample[2].Value.Uint64())
+		newReads := p.keyReads() - reads
+		reads += newReads
+		next := p.percent(full, sample[1].Value.Uint64(), sample[2].Value.Uint64(), uint64(newReads))
 		if max(next, now)-min(next, now) > now/paceChange {
 			debug.SetGCPercent(int(next))
 			now = next
@@ -77,10 +87,11 @@ func (p pace) run(ctx context.Context) error {
 
 // percent returns the GOGC at which as much garbage gathers beside live bytes as at
 // full beside those of them in which there is something to follow.
-func (p pace) percent(full, live, followed uint64) uint64 {
+func (p pace) percent(full, live, followed, keyReads uint64) uint64 {
 	if live == 0 {
 		return full
 	}
 	followed = max(min(followed, live), uint64(p.cores)*paceRoom, live/paceFloor)
+	followed += min(keyReads*keyReadBytes, keyRoomMax)
 	return min(max(uint64(float64(full)*float64(followed)/float64(live)), 1), full)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime"
 	"runtime/debug"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,8 +28,16 @@ func TestPacePercent(t *testing.T) {
 		{"a small heap", 2, 100, 8 << 20, 1 << 20, 100},
 		{"a very large one", 2, 100, 20 << 30, 1 << 20, 10},
 	} {
-		if got := (pace{c.cores}).percent(c.full, c.live, c.followed); got != c.want {
+		if got := (pace{cores: c.cores}).percent(c.full, c.live, c.followed, 0); got != c.want {
 			t.Errorf("%s: %d, want %d", c.name, got, c.want)
+		}
+	}
+}
+
+func TestLookupsOfKeysGetBoundedRoom(t *testing.T) {
+	for lookups, want := range map[uint64]uint64{0: 10, 10: 10, 1024: 20, 1 << 30: 50} {
+		if got := (pace{cores: 2}).percent(100, 160<<20, 1<<20, lookups); got != want {
+			t.Errorf("%d lookups: %d, want %d", lookups, got, want)
 		}
 	}
 }
@@ -44,7 +53,8 @@ func TestPace(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
-		go func() { done <- pace{1}.run(ctx) }()
+		var lookups atomic.Int64
+		go func() { done <- pace{1, lookups.Load}.run(ctx) }()
 		synctest.Wait()
 		// What one test leaves to the heap is much less than this.
 		samples := make([]byte, 256<<20)
@@ -53,6 +63,15 @@ func TestPace(t *testing.T) {
 		synctest.Wait()
 		if got := percent(); got >= 60 {
 			t.Errorf("most of the heap has no pointers: %d, want less than 60", got)
+		}
+		percentAfter := func(more int64) int {
+			lookups.Add(more)
+			time.Sleep(paceEvery)
+			synctest.Wait()
+			return percent()
+		}
+		if busy, idle := percentAfter(10_000), percentAfter(0); idle >= busy {
+			t.Errorf("%d while keys are looked up, and %d afterwards", busy, idle)
 		}
 		runtime.KeepAlive(samples)
 		cancel()

@@ -106,7 +106,7 @@ func (m *machine) rows(e *log.Entry, body []byte) (void any, err error) {
 		}
 	}
 	for _, g := range old {
-		m.base.Disk().Garbage(g.key, g.size)
+		kv.ReportReplaced(m.base.Disk(), g.key, g.size, g.newSize)
 	}
 	return nil, nil
 }
@@ -135,8 +135,9 @@ func (m *machine) writeObserved() error {
 
 // garbage is what an entry replaces.
 type garbage struct {
-	key  []byte
-	size int
+	key     []byte
+	size    int
+	newSize int // of a key on disk that is written again
 }
 
 // replaced returns what the batch replaces or deletes. The proposer reports its own garbage.
@@ -150,7 +151,11 @@ func (m *machine) replaced(e *log.Entry) (old []garbage) {
 			continue
 		}
 		if value, err := m.base.Get(op.Key); err == nil {
-			old = append(old, garbage{op.Key, len(op.Key) + len(value)})
+			g := garbage{key: op.Key, size: len(op.Key) + len(value)}
+			if op.Kind == kv.OpSet && len(op.Key) > 0 && op.Key[0] == keyspace.Generic {
+				g.newSize = len(op.Key) + len(op.Value)
+			}
+			old = append(old, g)
 		}
 	}
 	return old

@@ -56,6 +56,7 @@ func deleteRow(b *kv.Batch, row []byte, old *Record) {
 type garbage struct {
 	row       []byte
 	size      int
+	newSize   int    // of the record that has taken its place
 	expiryRow []byte // that is wrong now, nil if none is
 }
 
@@ -67,6 +68,9 @@ func garbageOf(row []byte, old, after *Record) garbage {
 		return g
 	}
 	g.size = len(row) + recordHeaderBytes + len(old.Payload)
+	if after != nil {
+		g.newSize = len(row) + recordHeaderBytes + len(after.Payload)
+	}
 	if after != nil && old.Expires != 0 && old.Expires != after.Expires {
 		g.expiryRow = expiryRow(row, old.Expires)
 	}
@@ -81,9 +85,7 @@ func (s *Store) clean(w *write) {
 		if g.expiryRow != nil {
 			b.Delete(g.expiryRow)
 		}
-		if g.size > 0 {
-			s.store.Disk().Garbage(g.row, g.size)
-		}
+		kv.ReportReplaced(s.store.Disk(), g.row, g.size, g.newSize)
 	}
 	if len(b.Ops()) == 0 {
 		return

@@ -31,3 +31,18 @@ func TestGarbageAddsUpUntilItsTableIsWorthIt(t *testing.T) {
 		t.Errorf("the garbage of %d tables is remembered", n)
 	}
 }
+
+func TestOverwrittenRowsAreGarbageOnlyOnANearlyFullDisk(t *testing.T) {
+	for free, want := range map[uint64]int{10 << 30: 0, 3 << 29: 1} {
+		o := testOptions(t, vfs.NewMem())
+		o.Reserve, o.FreeBytes = 1<<30, func() (uint64, error) { return free, nil }
+		s := closeAtEnd(t, mustOpen(t, testDir, o))
+		if err := s.reclaim(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		s.Overwritten(numbered('K', 1), 1000)
+		if marks := s.reclaimer.take(0); len(marks) != want {
+			t.Errorf("%d bytes are free: %d marks, want %d", free, len(marks), want)
+		}
+	}
+}

@@ -13,7 +13,7 @@ import (
 // get reads one row. Pebble's Get ignores the filters of the last level, so rows of the
 // key-value families are sought with an iterator that uses them.
 func (s *Store) get(r pebble.Reader, key []byte) ([]byte, error) {
-	if !keyValue(key) || !s.gets.useFilters() {
+	if !keyValue(key) || !s.gets.useFilters(key) {
 		return getUnfiltered(r, key)
 	}
 	value, found, err := s.getFiltered(r, key)
@@ -76,11 +76,15 @@ type pointReads struct {
 	roundGets, roundBytesMax int64
 
 	total      atomic.Int64
+	ofKeys     atomic.Int64 // of the readByKey families
 	fromDisk   atomic.Int64 // filtered reads that missed the cache
 	unfiltered atomic.Int64
 	roundBytes atomic.Int64
 	resumeAt   atomic.Int64 // in total
 }
+
+// KeyReads returns how many keys on disk the store has looked up. A write of a key looks it up too.
+func (s *Store) KeyReads() int64 { return s.gets.ofKeys.Load() }
 
 // pausedRounds makes a failed round small beside the reads that follow it.
 const pausedRounds = 64
@@ -92,7 +96,10 @@ func (g *pointReads) prepare(cacheBytes int64) {
 }
 
 // useFilters counts a read and reports whether it uses the last level's filters.
-func (g *pointReads) useFilters() bool {
+func (g *pointReads) useFilters(key []byte) bool {
+	if readByKey(key) {
+		g.ofKeys.Add(1)
+	}
 	n := g.total.Add(1)
 	if n%g.roundGets == 0 {
 		g.roundBytes.Store(0)

@@ -224,7 +224,7 @@ func TestFiltersPauseWhenTheyDoNotFit(t *testing.T) {
 		var g pointReads
 		g.prepare(cacheBytesMin)
 		for range 100_000 {
-			if g.useFilters() {
+			if g.useFilters(nil) {
 				g.count(diskBytes, valueBytes)
 			}
 		}

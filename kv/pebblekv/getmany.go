@@ -33,8 +33,9 @@ func (s *Store) getSorted(keys [][]byte, bytesMax int) map[string][]byte {
 		return nil
 	}
 	values := make(map[string][]byte, len(keys))
-	for _, key := range keys {
-		if !s.gets.useFilters() {
+	// A seek to a greater key would first try the next rows, which is in vain for scattered keys.
+	for _, key := range slices.Backward(keys) {
+		if !s.gets.useFilters(key) {
 			break
 		}
 		var value []byte

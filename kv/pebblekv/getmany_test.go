@@ -34,10 +34,11 @@ func TestWhatGetManyLeavesOut(t *testing.T) {
 		put(t, s, kv.NoSync, key, value)
 	}
 	for keys, want := range map[string]map[string][]byte{
-		"Kd Kc Kb Ka": {"Ka": {}, "Kb": nil, "Kc": []byte("123")},
-		"Ka Sa":       nil,
-		"Pa":          nil,
-		"":            nil,
+		"Kb Kc Ka": {"Ka": {}, "Kb": nil, "Kc": []byte("123")},
+		"Kc Kd Ka": {"Kd": []byte("456")},
+		"Ka Sa":    nil,
+		"Pa":       nil,
+		"":         nil,
 	} {
 		if got := s.GetMany(bytes.Fields([]byte(keys)), 5); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: %q, want %q", keys, got, want)

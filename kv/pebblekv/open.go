@@ -89,6 +89,9 @@ func (s *Store) openEngine() (err error) {
 	}()
 	p := s.options.pebbleOptions()
 	s.space.shrink(p)
+	if !s.space.small() {
+		compactLater(p)
+	}
 	logs := &keptLogs{FS: s.files}
 	p.FS, p.Lock = logs, s.lock
 	p.Logger, p.EventListener = s.events, s.events.listener()

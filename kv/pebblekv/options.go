@@ -162,6 +162,15 @@ func (o Options) pebbleOptions() *pebble.Options {
 	return p
 }
 
+// compactLater lets more rows gather before each compaction, so that scattered keys are written less often.
+// That takes space, so a small disk goes without it. Still more tables in level 0 would slow reads: see ADR 0162.
+func compactLater(p *pebble.Options) {
+	p.L0CompactionThreshold *= 2
+	p.LBaseMaxBytes = baseBytes + baseBytes/2
+	p.TargetFileSizes[0] = memtableBytes // A flush writes one table for each family.
+	p.Experimental.MultiLevelCompactionHeuristic = pebble.NoMultiLevel{}
+}
+
 // family has tables end where the first byte of their keys changes. One that went
 // from the marks of epochs to the log's rows would lie over everything between, and
 // each flush of a memtable have the latest chunks written again.

@@ -44,12 +44,15 @@ const (
 	garbageMarksMax  = 1024
 	garbageStepBytes = 1 << 20
 	garbageShare     = 4
+	// roomyReserves is how many times its reserve a disk has free that is far from full.
+	roomyReserves = 2
 )
 
 // reclaimer knows where garbage is: it marks the key at each step of so many bytes. When
 // there are too many marks, every other goes, and steps become twice as long.
 type reclaimer struct {
 	deleted  atomic.Bool // something was, since the last flush for it
+	roomy    atomic.Bool // at the last look, the disk was far from full
 	end      context.CancelFunc
 	done     sync.WaitGroup
 	log      atomic.Pointer[pebble.KeyRange] // the deleted span of the samples' log, until it is compacted
@@ -73,6 +76,14 @@ type garbageMark struct {
 
 // Garbage says that size bytes stored under key were deleted or replaced.
 func (s *Store) Garbage(key []byte, size int) { s.reclaimer.mark(key, int64(size)) }
+
+// Overwritten counts as Garbage only if space is short. Otherwise the new rows fill the upper levels, and the
+// engine's own compactions drop the old ones at a lower cost.
+func (s *Store) Overwritten(key []byte, size int) {
+	if !s.reclaimer.roomy.Load() {
+		s.Garbage(key, size)
+	}
+}
 
 func (r *reclaimer) mark(key []byte, size int64) {
 	r.mu.Lock()
@@ -163,6 +174,8 @@ func (s *Store) reclaim(ctx context.Context) error {
 	defer s.leave()
 	s.space.followDisk()
 	s.space.ensureBallast()
+	free, reserve := s.Needs(kv.Plenty)
+	s.reclaimer.roomy.Store(!s.space.small() && free >= roomyReserves*reserve)
 	full := s.Room() >= kv.Reserved
 	if span := s.reclaimer.log.Load(); span != nil && (full || s.space.small()) {
 		if err := s.compactLog(ctx, span); err != nil {
