@@ -13,10 +13,10 @@ import (
 )
 
 var (
-	serverNames  = flag.String("servers", "varve,kvrocks,etcd", "the servers, in the order in which they run")
-	rowNames     = flag.String("rows", "few,hits,c,cold,b,a,overwrite,sustained,neighbour", "the rows that follow the load, in order")
+	serverNames  = flag.String("servers", "varve,bare,kvrocks,etcd", "the servers, in the order in which they run")
+	rowNames     = flag.String("rows", "few,hits,c,b,a,overwrite,sustained,neighbour,cold", "the rows that follow the load, in order")
 	keyCount     = flag.Int("keys", 1_000_000, "keys in the store")
-	requestCount = flag.Int("requests", 100_000, "requests of each YCSB workload")
+	requestCount = flag.Int("requests", 200_000, "requests of each YCSB workload")
 	clientCount  = flag.Int("clients", 16, "connections that send single reads and writes")
 	cacheMiB     = flag.Int("cache", 58, "MiB of Varve's block and row caches together, which Kvrocks gets for blocks")
 	varveFlags   = flag.String("varve-flags", "", "further arguments for Varve")
@@ -24,7 +24,7 @@ var (
 	flushes      = flag.Bool("flush", true, "count the flush of the last memtable, for which Varve waits half a minute")
 )
 
-var starters = map[string]func(*testing.B) *server{"varve": startVarve, "kvrocks": startKvrocks, "etcd": startEtcd}
+var starters = map[string]func(*testing.B) *server{"varve": startVarve, "bare": startBare, "kvrocks": startKvrocks, "etcd": startEtcd}
 
 // BenchmarkKeys prints each figure when it is measured, and a table of all at the end.
 func BenchmarkKeys(b *testing.B) {

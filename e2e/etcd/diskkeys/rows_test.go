@@ -91,6 +91,9 @@ func (r *run) ycsb(row string, writePercent int) {
 
 // coldReads evicts the server's files from the page cache before each read. The server keeps its own
 // caches and the pages that it has mapped, so the bytes from the disk show whether the reads were cold.
+//
+// It should be the last row. Once a file has been read back, Linux counts small writes into it several
+// times over, and Pebble reuses its log files.
 func (r *run) coldReads() {
 	const reads = 500
 	w := r.workers(1)[0]

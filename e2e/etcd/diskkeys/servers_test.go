@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -28,7 +29,7 @@ type server struct {
 	connect   func() client
 	// flush returns once the server has done what it would put off until further writes.
 	flush func()
-	// blocksLoaded counts the misses of the block cache. It is nil if there is no such cache.
+	// blocksLoaded counts the misses of the block cache. It is nil if the server does not count them.
 	blocksLoaded func() float64
 }
 
@@ -53,6 +54,23 @@ func startVarve(b *testing.B) *server {
 				return metric("varve_kv_log_bytes") < 1<<20
 			})
 		},
+	}
+}
+
+// startBare starts the lower bound of Varve's CPU time. It need not flush its last memtable.
+func startBare(b *testing.B) *server {
+	binary := filepath.Join(b.TempDir(), "barekeys")
+	if output, err := processtest.Build("../../..", binary, "./server/barekeys").CombinedOutput(); err != nil {
+		b.Fatalf("build barekeys: %v\n%s", err, output)
+	}
+	address, directory := processtest.FreeAddress(b), b.TempDir()
+	process := processtest.Start(b, binary, address, directory)
+	awaitPort(b, process, address)
+	return &server{
+		pid:       process.Pid(),
+		directory: directory,
+		connect:   func() client { return &varveClient{wire: dial(b, address)} },
+		flush:     func() {},
 	}
 }
 
