@@ -1,6 +1,7 @@
 package record
 
 import (
+	"context"
 	"testing"
 
 	"github.com/varve-db/varve/kv"
@@ -24,6 +25,8 @@ func TestOnlyWhatAKeyLosesCountsAsDeleted(t *testing.T) {
 	defer s.Close()
 	space, key := NewKeyspace([]byte("a")), []byte("k")
 	empty := len(space.row(key)) + recordHeaderBytes
+	// A write whose caller may leave reports its garbage after it has returned.
+	ctx := context.WithoutCancel(t.Context())
 	for i, step := range []struct {
 		action                     Action
 		size, deleted, overwritten int
@@ -34,7 +37,7 @@ func TestOnlyWhatAKeyLosesCountsAsDeleted(t *testing.T) {
 		{Delete, 0, empty + 20, 0},
 	} {
 		counter.deleted, counter.overwritten = 0, 0
-		_, err := s.Write(t.Context(), &Operation{Action: step.action, Space: space, Key: key, Value: make([]byte, step.size)})
+		_, err := s.Write(ctx, &Operation{Action: step.action, Space: space, Key: key, Value: make([]byte, step.size)})
 		if err != nil || counter.deleted != step.deleted || counter.overwritten != step.overwritten {
 			t.Errorf("step %d: %d deleted, %d overwritten, %v; want %+v", i, counter.deleted, counter.overwritten, err, step)
 		}
