@@ -231,6 +231,29 @@ func (s *story) checkKeys(i int) error {
 			got[b.id()] = append(got[b.id()], row.Value)
 		}
 		s.judge(a, got, func(b *booking) bool { return b.group == space })
+		if err := s.checkCachedKey(i, space); err != nil {
+			return err
+		}
 	}
+	return nil
+}
+
+// checkCachedKey reads the same key at each check. Unlike a listing, that read goes through the node's cache,
+// which has to follow the moves, restores and repairs in between.
+func (s *story) checkCachedKey(i int, space string) error {
+	first := slices.IndexFunc(s.books.entries, func(b *booking) bool { return b.key && b.group == space })
+	if first < 0 {
+		return nil
+	}
+	key := s.books.entries[first]
+	a := s.read(i, "one key", "/kv/v1/"+space+"/"+key.name, "")
+	got := reading{}
+	if a.code != http.StatusNotFound {
+		if err := s.accept(a); err != nil {
+			return err
+		}
+		got[key.id()] = []string{a.body}
+	}
+	s.judge(a, got, func(b *booking) bool { return b == key })
 	return nil
 }
