@@ -45,6 +45,7 @@ type keptMemory struct {
 var keptBy = []struct{ metric, name string }{
 	{"varve_tsdb_head_bytes", "samples that wait for their flush"},
 	{"varve_kv_cache_bytes", "blocks of tables"},
+	{"varve_kv_hot_cache_bytes", "recently read keys"},
 	{"varve_query_cache_bytes", "results of queries"},
 	{"varve_tsdb_facts_cache_bytes", "series that were found"},
 	{"varve_tsdb_times_cache_bytes", "timestamps of sealed days"},

@@ -230,6 +230,12 @@ func (c *Cache) Resize(bytes int64) {
 	})
 }
 
+// Limit returns how many bytes the Cache may hold now.
+func (c *Cache) Limit() (bytes int64) {
+	c.eachStripe(func(s *stripe) { bytes += s.bytesMax })
+	return bytes
+}
+
 // Wanted returns how much of BytesMax the Cache has use for.
 func (c *Cache) Wanted() (bytes int64) {
 	c.eachStripe(func(s *stripe) {

@@ -71,6 +71,9 @@ func TestWhatTheCacheKeeps(t *testing.T) {
 	hits(c, "K", 1000)
 	for _, size := range []int64{16_000, 8000, 0} {
 		c.Resize(size)
+		if c.Limit() != size {
+			t.Errorf("the limit is %d, want %d", c.Limit(), size)
+		}
 		if held := c.Stats().Bytes; held > size || held < size/2 || c.Wanted() != 16_000 {
 			t.Errorf("it holds %d of %d bytes, and wants %d", held, size, c.Wanted())
 		}
