@@ -54,23 +54,27 @@ func (r *run) batches(row string, count int, numberOf func(int) int) {
 func workingSet() int { return *cacheMiB << 20 / 3 / valueBytes }
 
 func (r *run) cacheHits(keys int) {
-	if r.blocksLoaded == nil {
-		return
-	}
 	row, workers := fmt.Sprint(keys, " keys in use"), r.workers(*clientCount)
 	const warmingPasses, reads = 3, 20_000
 	// YCSB's popular keys are at the other end of the permutation.
 	read := func(w *worker, n int) error { return w.read(r.data.scattered(*keyCount - 1 - n%keys)) }
 	r.share(workers, warmingPasses*keys, read)
+	measure := func() {
+		used := r.measure(reads, func() {
+			r.share(workers, reads, func(w *worker, _ int) error { return read(w, w.random.IntN(keys)) })
+		})
+		r.report(row+": CPU time per read, µs", used.micros)
+	}
+	if r.blocksLoaded == nil { // It reads all the same, so that the next row finds its cache as full as the others'.
+		measure()
+		return
+	}
 	before := r.blocksLoaded()
-	used := r.measure(reads, func() {
-		r.share(workers, reads, func(w *worker, _ int) error { return read(w, w.random.IntN(keys)) })
-	})
+	measure()
 	// Each loaded block counts as one missed read, although a read may load several.
 	misses := (r.blocksLoaded() - before) / float64(reads)
 	r.report(row+": cache hits, at least, %", 100*max(1-misses, 0))
 	r.report(row+": blocks loaded per read", misses)
-	r.report(row+": CPU time per read, µs", used.micros)
 }
 
 func (r *run) ycsb(row string, writePercent int) {
