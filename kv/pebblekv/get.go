@@ -11,35 +11,48 @@ import (
 )
 
 // get reads one row. Pebble's Get ignores the filters of the last level, so rows of the
-// key-value families are sought with an iterator that uses them.
-func (s *Store) get(r pebble.Reader, key []byte) ([]byte, error) {
-	if !keyValue(key) || !s.gets.useFilters(key) {
-		return getUnfiltered(r, key)
-	}
-	value, found, err := s.getFiltered(r, key)
+// key-value families are sought with an iterator that uses them, unless the row is likely to exist.
+func (s *Store) get(r pebble.Reader, key []byte) (value []byte, err error) {
 	switch {
-	case err != nil:
-		// The iterator reads a filter and a table of every level. Get stops at the newest
-		// version of the row, so damage elsewhere does not cost it.
+	case !keyValue(key) || !s.gets.useFilters(key):
 		return getUnfiltered(r, key)
-	case !found:
-		return nil, kv.ErrNotFound
+	case !readByKey(key):
+		return s.getFiltered(r, key)
+	case s.gets.presence.likely():
+		value, err = s.getLikely(r, key)
+	default:
+		value, err = s.getFiltered(r, key)
 	}
-	return value, nil
+	s.gets.presence.note(err == nil)
+	return value, err
 }
 
-func (s *Store) getFiltered(r pebble.Reader, key []byte) (value []byte, found bool, err error) {
-	it, err := r.NewIter(s.gets.options[key[0]])
+func (s *Store) getFiltered(r pebble.Reader, key []byte) ([]byte, error) {
+	value, diskBytes, err := seekRow(r, key, s.gets.options[key[0]])
+	s.gets.count(diskBytes, len(value))
+	return value, err
+}
+
+// seekRow reads a row with an iterator, which also tells how many bytes it has loaded from disk.
+func seekRow(r pebble.Reader, key []byte, options *pebble.IterOptions) (value []byte, diskBytes int64, err error) {
+	it, err := r.NewIter(options)
 	if err != nil {
-		return nil, false, err
+		return nil, 0, wrap("get", err)
 	}
-	if found = it.SeekPrefixGE(key); found { // a key is its own prefix
+	found := it.SeekPrefixGE(key) // a key is its own prefix
+	if found {
 		value, err = it.ValueAndErr()
 		value = append([]byte{}, value...)
 	}
 	loaded := it.Stats().InternalStats
-	s.gets.count(int64(loaded.BlockBytes-loaded.BlockBytesInCache), len(value))
-	return value, found, errors.Join(err, it.Close())
+	if err = errors.Join(err, it.Close()); err != nil {
+		// The iterator reads a filter and a table of every level. Get stops at the newest
+		// version of the row, so damage elsewhere does not cost it.
+		value, err = getUnfiltered(r, key)
+	} else if !found {
+		err = kv.ErrNotFound
+	}
+	return value, int64(loaded.BlockBytes - loaded.BlockBytesInCache), err
 }
 
 // filteredReads returns the iterator options of each key-value family. Their bound keeps a
@@ -77,10 +90,13 @@ type pointReads struct {
 
 	total      atomic.Int64
 	ofKeys     atomic.Int64 // of the readByKey families
-	fromDisk   atomic.Int64 // filtered reads that missed the cache
+	fromDisk   atomic.Int64 // reads that missed the cache, apart from the unfiltered ones
 	unfiltered atomic.Int64
 	roundBytes atomic.Int64
 	resumeAt   atomic.Int64 // in total
+
+	presence presence
+	likely   atomic.Int64 // calls of getLikely
 }
 
 // KeyReads returns how many keys on disk the store has looked up. A write of a key looks it up too.

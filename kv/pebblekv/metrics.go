@@ -69,7 +69,7 @@ var workRows = []plainRow{
 		func(_ *Store, m *pebble.Metrics) float64 { return float64(m.Filter.Misses) }},
 	{"gets_total", "Point reads of keys and documents.",
 		func(s *Store, _ *pebble.Metrics) float64 { return float64(s.gets.total.Load()) }},
-	{"gets_from_disk_total", "Point reads through bloom filters that read a block from disk.",
+	{"gets_from_disk_total", "Point reads through bloom filters that read a block from disk. While nearly all keys are found, it is estimated from every 31st read.",
 		func(s *Store, _ *pebble.Metrics) float64 { return float64(s.gets.fromDisk.Load()) }},
 	{"gets_unfiltered_total", "Point reads that skipped the last level's bloom filters, which do not fit into the cache.",
 		func(s *Store, _ *pebble.Metrics) float64 { return float64(s.gets.unfiltered.Load()) }},
