@@ -34,15 +34,29 @@ type Shrinkable struct {
 	Wanted func() int64
 }
 
-func wantedBy(caches []Shrinkable) (bytes int64) {
-	for _, c := range caches {
-		if c.Wanted == nil {
-			bytes += c.BytesMax
-		} else {
-			bytes += c.Wanted()
+// sizeAt returns the size of a cache at so many of fitSteps.
+func (c Shrinkable) sizeAt(steps int64) int64 { return c.BytesMax / fitSteps * steps }
+
+// stepsWithin returns the most steps at which the caches together hold no more than room.
+// A cache that wants little counts only for that, until its size falls below it.
+func stepsWithin(room int64, caches []Shrinkable) int64 {
+	wanted := make([]int64, len(caches))
+	for i, c := range caches {
+		wanted[i] = c.BytesMax
+		if c.Wanted != nil {
+			wanted[i] = c.Wanted()
 		}
 	}
-	return bytes
+	for steps := int64(fitSteps); steps > 0; steps-- {
+		var held int64
+		for i, c := range caches {
+			held += min(wanted[i], c.sizeAt(steps))
+		}
+		if held <= room {
+			return steps
+		}
+	}
+	return 0
 }
 
 // Room returns what the series leave to requests now, borrowed bytes included.
@@ -106,13 +120,21 @@ func (b *Budget) Run(ctx context.Context) error {
 	b.mu.Lock()
 	caches := slices.Clone(b.caches)
 	b.mu.Unlock()
+	// A setting may exceed all the room there can be. Such a cache would overrun it between two ticks.
+	roomMax := b.options.Pool.Part(PoolPercent - growthPercent)
+	for i, c := range caches {
+		if c.BytesMax > roomMax {
+			caches[i].BytesMax = roomMax
+			c.Resize(roomMax)
+		}
+	}
 	tick := time.NewTicker(fitEvery)
 	defer tick.Stop()
 	for steps := int64(fitSteps); ; {
-		if fit := min(b.CacheRoom()/(wantedBy(caches)/fitSteps+1), fitSteps); fit != steps {
+		if fit := stepsWithin(b.CacheRoom(), caches); fit != steps {
 			steps = fit
 			for _, c := range caches {
-				c.Resize(c.BytesMax / fitSteps * steps)
+				c.Resize(c.sizeAt(steps))
 			}
 		}
 		select {

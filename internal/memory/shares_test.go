@@ -30,7 +30,7 @@ func TestAnUnusedCacheTakesNothingFromTheOthers(t *testing.T) {
 		size.Store(64 * percent)
 		sharedPool(t, Shrinkable{BytesMax: 64 * percent, Resize: size.Store},
 			Shrinkable{BytesMax: 64 * percent, Resize: func(int64) {}, Wanted: wanted.Load})
-		for _, c := range []struct{ wanted, other int64 }{{0, 64}, {64, 34}, {1, 64}} {
+		for _, c := range []struct{ wanted, other int64 }{{0, 64}, {64, 35}, {1, 64}} {
 			wanted.Store(c.wanted * percent)
 			time.Sleep(time.Second)
 			if got := size.Load() / percent; got != c.other {
@@ -38,6 +38,29 @@ func TestAnUnusedCacheTakesNothingFromTheOthers(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAFillingCacheStaysWithinTheRoom(t *testing.T) {
+	for _, bytesMax := range []int64{64 * percent, 400 * percent} {
+		bubble.Test(t, func(t *testing.T) {
+			var blocks, rowsLimit, rows atomic.Int64
+			blocks.Store(32 * percent)
+			rowsLimit.Store(bytesMax)
+			_, b := sharedPool(t, Shrinkable{BytesMax: 32 * percent, Resize: blocks.Store},
+				Shrinkable{BytesMax: bytesMax, Resize: rowsLimit.Store, Wanted: rows.Load})
+			synctest.Wait()
+			if rowsLimit.Load() > b.CacheRoom() {
+				t.Errorf("an empty cache may take %d bytes at once, and the room is %d", rowsLimit.Load(), b.CacheRoom())
+			}
+			for read := int64(0); read < bytesMax; read += 5 * percent {
+				rows.Store(read)
+				time.Sleep(time.Second)
+				if held := blocks.Load() + min(read, rowsLimit.Load()); held > b.CacheRoom() {
+					t.Fatalf("after reads of %d bytes the caches hold %d, and the room is %d", read, held, b.CacheRoom())
+				}
+			}
+		})
+	}
 }
 
 func TestCachesShrinkBeforeRequests(t *testing.T) {
