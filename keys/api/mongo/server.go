@@ -126,7 +126,7 @@ func (s *Server) ServeConn(ctx context.Context, conn net.Conn, encrypted bool) {
 	c.encrypted = encrypted
 	if s.clients.Add(1) > int64(s.connectionsMax()) {
 		s.clients.Add(-1)
-		Refuse(conn, errorf(exceededLimit, "%d clients are connected, which is the limit (mongo.max-clients)", s.options.ClientsMax))
+		Refuse(conn, errorf(exceededLimit, "%d clients are connected, which is the limit (mongo.max-clients, or less if ulimit -n is low)", s.options.ClientsMax))
 		return
 	}
 	defer s.clients.Add(-1)
