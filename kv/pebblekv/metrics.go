@@ -67,7 +67,7 @@ var workRows = []plainRow{
 		func(_ *Store, m *pebble.Metrics) float64 { return float64(m.Filter.Hits) }},
 	{"filter_misses_total", "Table reads that a bloom filter did not save.",
 		func(_ *Store, m *pebble.Metrics) float64 { return float64(m.Filter.Misses) }},
-	{"gets_total", "Point reads of keys and documents.",
+	{"gets_total", "Point reads of keys and documents that reached the store, including those that writes make.",
 		func(s *Store, _ *pebble.Metrics) float64 { return float64(s.gets.total.Load()) }},
 	{"gets_from_disk_total", "Point reads through bloom filters that read a block from disk. While nearly all keys are found, it is estimated from every 31st read.",
 		func(s *Store, _ *pebble.Metrics) float64 { return float64(s.gets.fromDisk.Load()) }},
