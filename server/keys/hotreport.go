@@ -69,7 +69,7 @@ func (v hotCollector) collectMetrics() {
 	pointReads := with.Declare("point_reads_total",
 		"Reads of single keys on disk, by source: cache, shared (the read of another request) or store.", "source")
 	hotCache := with.Declare("hot_cache_bytes", "Bytes in the cache of recently read keys on disk.")
-	hotCacheLimit := with.Declare("hot_cache_limit_bytes", 
+	hotCacheLimit := with.Declare("hot_cache_limit_bytes",
 		"Bytes that the cache of recently read keys on disk may hold now. The limit falls when series or requests need the memory.")
 	with.Collect(func(to metric.Scrape) {
 		stats := v.hot.cache.Stats()
