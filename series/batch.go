@@ -45,6 +45,8 @@ type Batch struct {
 
 	// Refused counts what the decoder left out, and why.
 	Refused Refusals
+	// General counts the samples, float or histogram, that missed the decoder's fast path.
+	General int
 	// Patience is how long the commit may wait for those of others, to share an fsync.
 	Patience time.Duration
 	// Source is kept in the log. Only a node with regions sets it.
@@ -118,6 +120,7 @@ func (b *Batch) Reset() {
 	b.arena, b.open = b.arena[:0], 0
 	b.BeginLabels()
 	b.Refused = Refusals{}
+	b.General = 0
 	b.Patience = 0
 	b.Source = FromClient
 	b.OfRule = false
