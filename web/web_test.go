@@ -128,8 +128,8 @@ func TestTheFirstLoadIsSmall(t *testing.T) {
 		}
 	}
 	t.Logf("%v take %d bytes compressed", names, total)
-	if total >= 80_000 {
-		t.Error("the limit is 80,000")
+	if total >= 50_000 {
+		t.Error("the limit is 50,000")
 	}
 }
 

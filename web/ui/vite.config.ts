@@ -9,7 +9,8 @@ export default defineConfig({
     emptyOutDir: true,
     target: 'es2022',
     modulePreload: false,
-    cssCodeSplit: false,
+    // A page's style sheet comes with its code. A file that uses a sheet's classes must import that sheet.
+    cssCodeSplit: true,
     // The licenses of the bundled packages require their texts in each copy.
     license: { fileName: 'licenses.txt' },
     rollupOptions: {
@@ -28,7 +29,8 @@ export default defineConfig({
             { name: 'shading', test: /src\/graph\/(colours|shading)\.ts/ },
           ],
         },
-        assetFileNames: 'index[extname]',
+        assetFileNames: ({ names, originalFileNames }) =>
+          (names[0] === 'page.css' ? `${originalFileNames[0].split('/').at(-2)}.css` : '[name][extname]'),
       },
     },
   },

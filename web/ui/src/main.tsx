@@ -13,6 +13,7 @@ import { followPrometheusLink } from './frame/prometheus'
 import { Closed, SeesOnly } from './shared/restricted'
 import type { Route } from './shared/route'
 import { useTheme, useUTC, type Theme } from './shared/store'
+import './shared/operate.css' // Most pages use it, and their own sheets have to come after it.
 
 // Content draws the page of a route when its code has come, and when the caller is known to be allowed.
 function Content({ route, allowed }: { route: Route; allowed: boolean }) {
