@@ -8,7 +8,7 @@ import { alertChangedLink } from '../shared/changedlink'
 import { parseValue } from '../shared/data'
 import { cell, count, visible, type Unit } from '../shared/format'
 import { isLink, Prose } from '../shared/manuallinks'
-import { Facts, Long, Problem, useData, Warnings } from '../shared/parts'
+import { Facts, Problem, useData, Warnings } from '../shared/parts'
 import { formatRoute, type Route } from '../shared/route'
 import { usePolled } from '../shared/stale'
 import { useChange } from '../shared/store'
@@ -20,8 +20,8 @@ import { AlertGraph, hoursToShow } from './graph'
 import { History, JumpToHistory } from './history'
 import { allAlerts, countAlerts, loadAlerting } from './load'
 import { Retire, silentHostOf, useSilentHosts } from './retire'
-import { fails, isBuiltIn, listAlerts, roughly, sentLabels, seriesLabels, type Alert, type Listed, type Rule } from '../shared/rules'
-import { AdjustLink, LabelList, Moment, NoRules, queryLink, refreshMs, RuleErrors, SourceErrors, useFilter, useFirst } from './shared'
+import { fails, listAlerts, roughly, sentLabels, seriesLabels, type Alert, type Listed, type Rule } from '../shared/rules'
+import { AdjustLink, LabelList, Moment, NoRules, queryLink, refreshMs, RuleErrors, RuleExpression, SourceErrors, useFilter, useFirst } from './shared'
 import { SilenceForm, Silences, type Silencing } from './silences'
 
 interface Context extends Silencing {
@@ -134,7 +134,7 @@ function RuleCard({ listed: { group, rule, alerts }, leading, context }: { liste
       <RuleErrors rule={{ ...rule, warnings: rule.warnings?.filter((text) => !shown.some((a) => a.annotations.varve_gap === text)) }} />
       {shown.map((a) => <AlertRow key={JSON.stringify(a.labels)} alert={a} rule={rule} unit={analysed?.units.values ?? 'short'} queries={queries(a)} silent={silent} context={context} />)}
       {more}
-      {(active || graphed || fails(rule)) && !rule.received && (isBuiltIn(group) ? <details><summary>Expression</summary><Long text={rule.query} /></details> : <Long text={rule.query} />)}
+      {(active || graphed || fails(rule)) && !rule.received && <RuleExpression group={group} rule={rule} />}
       {graphed && <AlertGraph rule={rule} alerts={alerts} />}
     </section>
   )

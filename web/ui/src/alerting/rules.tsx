@@ -3,13 +3,13 @@
 import { useMemo, useRef } from 'preact/hooks'
 import { get } from '../shared/api'
 import { about, count, counted, seriesName, visible } from '../shared/format'
-import { breakable, Facts, Long, Problem, useData, Warnings } from '../shared/parts'
+import { breakable, Facts, Problem, useData, Warnings } from '../shared/parts'
 import { formatRoute, replaceRoute, type Route } from '../shared/route'
 import { usePolled } from '../shared/stale'
 import { formatDuration } from '../shared/time'
 import { fails, listGroups, type Group, type Rule, type RuleList } from '../shared/rules'
 import { TurnedOff } from './builtin'
-import { AdjustLink, Ago, LabelList, NoRules, queryLink, refreshMs, RuleErrors, SourceErrors, useFilter, useFirst } from './shared'
+import { AdjustLink, Ago, LabelList, NoRules, queryLink, refreshMs, RuleErrors, RuleExpression, SourceErrors, useFilter, useFirst } from './shared'
 
 export function RulesPage({ route }: { route: Route }) {
   const { parameters } = route
@@ -99,7 +99,7 @@ function RuleRow({ group, rule }: { group: Group; rule: Rule }) {
           <a class="note" href={queryLink([rule.query], 'now-1h', 'now', rule.dialect)}>Open in Query</a>
           {alerting && <> · <AdjustLink group={group} rule={rule} /></>}
         </p>
-        <Long text={rule.query} />
+        <RuleExpression group={group} rule={rule} />
         <RuleErrors rule={rule} />
       </td>
       <td class="number" data-name="Evaluated"><Ago at={rule.lastEvaluation} /></td>

@@ -7,7 +7,8 @@ import { count, labelPair, visible } from '../shared/format'
 import { encodeQuery, formatRoute, newPanel, replaceRoute, type Route } from '../shared/route'
 import { useChange, useUTC } from '../shared/store'
 import { formatTime } from '../shared/time'
-import { replacesBuiltIn, roughly, type Group, type Rule, type SourceError } from '../shared/rules'
+import { isBuiltIn, replacesBuiltIn, roughly, type Group, type Rule, type SourceError } from '../shared/rules'
+import { Expression } from '../promql/expression'
 import './alerting.css'
 
 export const refreshMs = 5000
@@ -56,6 +57,12 @@ export function Ago({ at }: { at: string }) {
   const [utc] = useUTC()
   const ms = Date.parse(at)
   return ms > 0 ? <time class="when" dateTime={at} title={formatTime(ms, utc)}>{roughly(Date.now() - ms)} ago</time> : <>not yet</>
+}
+
+// RuleExpression folds the expression of a built-in rule, which is long, and which the reader has not written.
+export function RuleExpression({ group, rule }: { group: Group; rule: Rule }) {
+  if (!isBuiltIn(group)) return <Expression text={rule.query} />
+  return <details class="built-in"><summary>Expression</summary><Expression whole text={rule.query} /></details>
 }
 
 export function RuleErrors({ rule }: { rule: Rule }) {

@@ -72,12 +72,12 @@ export function Card({ title, aside, children, class: more = '' }: { title: stri
 const [longMax, nameMax] = [400, 200] // characters
 
 // Long shows a text of any length: the beginning, and all of it when asked.
-export function Long({ text, title }: { text: string; title?: string }) {
+export function Long({ text, title, draw = String }: { text: string; title?: string; draw?(shown: string): ComponentChildren }) {
   const [whole, setWhole] = useState(false)
   const safe = visible(text)
   return (
     <div class="long">
-      <code title={title && beginning(visible(title), longMax)}>{whole ? safe : beginning(safe, longMax)}</code>
+      <code title={title && beginning(visible(title), longMax)}>{draw(whole ? safe : beginning(safe, longMax))}</code>
       {safe.length > longMax && <button type="button" class="link more" aria-expanded={whole} onClick={() => setWhole(!whole)}>{whole ? 'Show less' : `Show all ${count(safe.length)} characters`}</button>}
     </div>
   )

@@ -4,7 +4,8 @@ import { useState } from 'preact/hooks'
 import { against, useAccess } from '../shared/access'
 import { get, remove, type ActiveQuery, type LedgerEntry } from '../shared/api'
 import { count, formatNumber, visible } from '../shared/format'
-import { Card, Long, Problem, useData } from '../shared/parts'
+import { Card, Problem, useData } from '../shared/parts'
+import { Expression } from '../promql/expression'
 
 const orders = { cpuSeconds: 'CPU time', seconds: 'time', samples: 'samples', bytes: 'bytes', count: 'number of runs' } as const
 type Order = keyof typeof orders
@@ -32,7 +33,7 @@ export function QueriesPage() {
         {active.data?.queries.length === 0 && <p class="empty">No query runs at the moment.</p>}
         {(active.data?.queries ?? []).map((q) => (
           <div key={q.id} class="running asked">
-            <Long text={q.query} />
+            <Expression text={q.query} />
             <span class="cost">{String(q.phase)} · {formatNumber(Number(q.ageSeconds), 'seconds')} · {count(Number(q.samples ?? 0))} samples · {visible(`${q.client ?? ''} ${q.user ?? ''} ${q.dashboard ?? ''}`)}</span>
             {Number(q.seriesTotal) > 0 && <progress max={Number(q.seriesTotal)} value={Number(q.seriesDone)} aria-label="Series done" />}
             {refusal === '' && <button type="button" class="danger" onClick={() => void end(q.id)}>Cancel</button>}
@@ -51,7 +52,7 @@ export function QueriesPage() {
               <tbody>
                 {entries.map((e) => (
                   <tr key={e.query + (e.dashboard ?? '') + (e.panel ?? '') + (e.rule ?? '')}>
-                    <td><Long text={e.lastQuery} title={`Run with any numbers in place of these: ${e.query}`} /></td>
+                    <td><Expression text={e.lastQuery} title={`Run with any numbers in place of these: ${e.query}`} /></td>
                     <td>{visible([e.dashboard && `dashboard ${e.dashboard}`, e.panel && `panel ${e.panel}`, e.rule && `rule ${e.rule}`].filter(Boolean).join(', '))}</td>
                     <td class="number" data-name="Times">{count(e.count)}</td>
                     <td class="number" data-name="Errors">{e.errors > 0 ? count(e.errors) : ''}</td>

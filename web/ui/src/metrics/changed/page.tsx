@@ -3,13 +3,14 @@
 import { useRestricted } from '../../shared/access'
 import { analysis } from '../../graph/answers'
 import { post, type Dialect } from '../../shared/api'
-import { about, count, counted, plainUnits, visible, type Unit } from '../../shared/format'
-import { breakable, Long, Problem, useData, Warnings } from '../../shared/parts'
+import { beginning, about, count, counted, plainUnits, visible, type Unit } from '../../shared/format'
+import { breakable, Problem, useData, Warnings } from '../../shared/parts'
 import { RecordedNames } from '../../graph/refine'
 import { asDialect, encodeQuery, formatRoute, newPanel, type Route } from '../../shared/route'
 import { useUTC } from '../../shared/store'
 import { fixedMoment, formatDuration, formatTime } from '../../shared/time'
 import { details, heading, measured, nowhere, sections, sentence, series, type Finding, type Report } from './model'
+import { Expression } from '../../promql/expression'
 import './changed.css'
 
 interface Loaded extends Report { units: Map<string, Unit>; dialect?: Dialect }
@@ -78,14 +79,14 @@ function Search({ parameters }: { parameters: URLSearchParams }) {
       <section class="card subject">
         <div>
           <h2>What changed?</h2>
-          <Long text={expr} />
+          <Expression text={expr} />
           {report?.expression && (
             <p>
               {report.onset && <b>The change began at {clock(report.onset, report, utc)}. </b>}
               <Sentence finding={report.expression} report={report} />{report.expression.daily && ' It did the same a day earlier.'}
             </p>
           )}
-          {whole && <p class="note">The figures are those of <code>{breakable(whole)}</code>.</p>}
+          {whole && <p class="note">The figures are those of <Expression inline text={beginning(whole, 200)} />.</p>}
           {report && (
             <p class="note">
               {formatDuration((report.end - report.start) * 1000)} from {formatTime(report.start * 1000, utc)}, against
@@ -124,7 +125,7 @@ function Search({ parameters }: { parameters: URLSearchParams }) {
           <form class="toolbar" onSubmit={chooseJob}>
             <span class="note">
               Searched {counted(report.searched, 'metric')} with {count(report.series)} series
-              {report.selector && <> of <code>{visible(report.selector)}</code></>}
+              {report.selector && <> of <Expression inline text={report.selector} /></>}
               {report.otherJobs > 0 && ` and ${counted(report.otherJobs, 'other job')}`}.
             </span>
             {parameters.get('jobs') !== 'all' && <a class="button" href={linkWith('jobs', 'all')}>Search all jobs</a>}

@@ -11,6 +11,7 @@ import { graphFor, list, loadPicture, type Picture, type Subject } from './pictu
 import { ends, narrowing, noMetric, type Place } from './place'
 import { Preview } from './preview'
 import { More, pageSize, Tile, walk } from './tile'
+import { Expression } from '../../promql/expression'
 
 interface Props { place: Place; onGo(change: Partial<Place>): void }
 
@@ -51,7 +52,7 @@ export function MetricView({ place, metric, relatives, onGo }: Props & { metric:
           <span class="note">{guessed ? guess : visible([meta.type, meta.unit].filter(Boolean).join(', '))}</span>
         </p>
         <div class="toolbar slim">
-          <code>{expr}</code>
+          <Expression text={expr} />
           {(rate || subject.metric.kind === 'gauge') && (
             <label><input type="checkbox" checked={rate} onChange={() => onGo({ rate: !rate })} /> Show the rate</label>
           )}

@@ -6,6 +6,7 @@ import { count, formatNumber, seriesName, visible } from '../../shared/format'
 import { Card, Facts, Long, Problem, useData } from '../../shared/parts'
 import { useChange, useUTC } from '../../shared/store'
 import { formatTime, parseTime } from '../../shared/time'
+import { Expression } from '../../promql/expression'
 import '../../shared/operate.css'
 
 type Selection = { 'match[]': string; start?: number; end?: number }
@@ -91,7 +92,7 @@ export function Deletions() {
               {data!.deletions.toReversed().map((d) => (
                 <tr key={d.asked + d.selectors.join()}>
                   <td class="when lead">{formatTime(Math.floor(Date.parse(d.asked) / 1000) * 1000, utc)}</td>
-                  <td class="line"><Long text={d.selectors.join(' ')} /></td>
+                  <td class="line"><Expression text={d.selectors.join(' ')} /></td>
                   <td class="lead"><em class={'state ' + d.state}>{d.state}</em>{progress(d)}{d.error && visible(d.error)}{d.warning && visible(d.warning)}</td>
                   <td class="number" data-label="Samples">{count(d.samples)} of {count(d.series)} series</td>
                   <td class="number" data-label="Freed">{formatNumber(d.bytesFreed, 'bytes')}</td>
