@@ -9,7 +9,7 @@
 // Read main.go first, then servers.go and measure.go; for the queries
 // queries.go, questions.go and ask.go; for -what=rules rules.go; for several nodes cluster.go;
 // for series that begin and end history.go, then edges.go and week.go; for -what=flood flood.go;
-// for -what=layout layout.go, then traffic.go.
+// for -what=layout layout.go, then traffic.go; for the bytes of real senders replayloads.go, then replay.go.
 package main
 
 import (
@@ -47,6 +47,7 @@ type options struct {
 	queries  queryOptions
 	rules    ruleOptions
 	flood    floodOptions
+	replay   replayOptions
 }
 
 func main() {
@@ -72,6 +73,7 @@ func main() {
 	o.queries.register(flag.CommandLine)
 	o.rules.register(flag.CommandLine)
 	o.flood.register(flag.CommandLine)
+	o.replay.register(flag.CommandLine)
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

@@ -9,10 +9,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/snappy"
 
 	"github.com/varve-db/varve/bench"
@@ -24,15 +22,13 @@ type senderKind struct {
 	goal           float64 // ratio to the faster peer; 0: none
 	perRequest     int     // samples
 	within, across bool    // shuffled
-	otlp           bool
-	paced          bool // each request of a scrape has a TLS connection of its own, and a scrape takes a second
+	paced          bool    // each request of a scrape has a TLS connection of its own, and a scrape takes a second
 }
 
 var senderKinds = []senderKind{
 	{name: "in order", perRequest: 2000},
 	{name: "shuffled within each request", goal: 0.35, perRequest: 2000, within: true},
 	{name: "shuffled across requests", goal: 0.35, perRequest: 2000, across: true},
-	{name: "OTLP, protobuf with gzip", goal: 0.35, perRequest: 2000, otlp: true},
 	{name: "TLS connections of 100 samples a second", goal: 0.5, perRequest: 100, paced: true},
 }
 
@@ -77,7 +73,7 @@ type hostSample struct {
 func (s hostSample) instance() string { return fmt.Sprintf("host-%04d.example.net:9100", s.host) }
 
 // bodies returns the requests of each scrape of so many series. The last scrape is at end.
-func (k senderKind) bodies(page []hostSeries, series, scrapes int, end time.Time) ([][][]byte, error) {
+func (k senderKind) bodies(page []hostSeries, series, scrapes int, end time.Time) [][][]byte {
 	random := rand.New(rand.NewPCG(1, 2))
 	shuffle := func(s []hostSample) { random.Shuffle(len(s), func(i, j int) { s[i], s[j] = s[j], s[i] }) }
 	all := make([][][]byte, scrapes)
@@ -95,28 +91,10 @@ func (k senderKind) bodies(page []hostSeries, series, scrapes int, end time.Time
 			if k.within {
 				shuffle(request)
 			}
-			if !k.otlp {
-				all[scrape] = append(all[scrape], snappy.Encode(nil, remoteWriteOf(request, at)))
-				continue
-			}
-			body, err := gzipped(otlpOf(request, at, end.Add(-24*time.Hour)))
-			if err != nil {
-				return nil, err
-			}
-			all[scrape] = append(all[scrape], body)
+			all[scrape] = append(all[scrape], snappy.Encode(nil, remoteWriteOf(request, at)))
 		}
 	}
-	return all, nil
-}
-
-func gzipped(plain []byte) ([]byte, error) {
-	var packed bytes.Buffer
-	z := gzip.NewWriter(&packed)
-	if _, err := z.Write(plain); err != nil {
-		return nil, err
-	}
-	err := z.Close()
-	return packed.Bytes(), err
+	return all
 }
 
 // protoMessage is an encoded message of protobuf.
@@ -152,44 +130,6 @@ func remoteWriteOf(samples []hostSample, at time.Time) (request protoMessage) {
 		part = part[:0].fixed(1, math.Float64bits(s.value)).varint(2, uint64(at.UnixMilli()))
 		one = one.bytes(2, part)
 		request = request.bytes(1, one)
-	}
-	return request
-}
-
-// otlpOf returns an ExportMetricsServiceRequest with a resource for each host. Counters are
-// cumulative sums that began at start.
-func otlpOf(samples []hostSample, at, start time.Time) (request protoMessage) {
-	attribute := func(key, value string) protoMessage {
-		return protoMessage{}.text(1, key).bytes(2, protoMessage{}.text(1, value))
-	}
-	var scope, data, point protoMessage
-	for i, s := range samples {
-		counter := strings.HasSuffix(s.metric, "_total")
-		point = point[:0]
-		if counter {
-			point = point.fixed(2, uint64(start.UnixNano()))
-		}
-		point = point.fixed(3, uint64(at.UnixNano())).fixed(4, math.Float64bits(s.value))
-		for _, l := range s.labels {
-			point = point.bytes(7, attribute(l.Name, l.Value))
-		}
-		data = data.bytes(1, point)
-		lastOfHost := i+1 == len(samples) || samples[i+1].host != s.host
-		if lastOfHost || samples[i+1].metric != s.metric {
-			metric := protoMessage{}.text(1, s.metric).text(2, "The statistic "+s.metric+".")
-			if counter {
-				metric = metric.bytes(7, data.varint(2, 2).varint(3, 1))
-			} else {
-				metric = metric.bytes(5, data)
-			}
-			scope = scope.bytes(2, metric)
-			data = data[:0]
-		}
-		if lastOfHost {
-			resource := protoMessage{}.bytes(1, attribute("service.name", "node")).bytes(1, attribute("service.instance.id", s.instance()))
-			request = request.bytes(1, protoMessage{}.bytes(1, resource).bytes(2, scope))
-			scope = scope[:0]
-		}
 	}
 	return request
 }

@@ -50,10 +50,7 @@ func measureSenders(ctx context.Context, o options, servers []*running) (setRepo
 			scrapes = o.queries.scaled(6)
 		}
 		end := time.Now()
-		bodies, err := k.bodies(page, senderSeries, senderWarm+scrapes, end)
-		if err != nil {
-			return setReport{}, err
-		}
+		bodies := k.bodies(page, senderSeries, senderWarm+scrapes, end)
 		costs := make([]float64, len(servers))
 		peer := math.NaN()
 		for i, s := range servers {
@@ -126,13 +123,6 @@ func (k senderKind) measure(ctx context.Context, s running, bodies [][][]byte, e
 
 // sendScrape shares the requests out among the clients, and returns when all are answered.
 func (k senderKind) sendScrape(s *running, clients []fasthttp.Client, requests [][]byte) error {
-	path, encoding := "/api/v1/write", "snappy"
-	if k.otlp {
-		path, encoding = "/api/v1/otlp/v1/metrics", "gzip"
-		if s.name == "victoria-metrics" {
-			path = "/opentelemetry/v1/metrics"
-		}
-	}
 	errs := make([]error, len(clients))
 	var all sync.WaitGroup
 	began := time.Now()
@@ -143,10 +133,10 @@ func (k senderKind) sendScrape(s *running, clients []fasthttp.Client, requests [
 		all.Go(func() {
 			var request fasthttp.Request
 			var response fasthttp.Response
-			request.SetRequestURI(s.process.base + path)
+			request.SetRequestURI(s.process.base + "/api/v1/write")
 			request.Header.SetMethod(http.MethodPost)
 			request.Header.SetContentType("application/x-protobuf")
-			request.Header.SetContentEncoding(encoding)
+			request.Header.SetContentEncoding("snappy")
 			for i := c; i < len(requests) && errs[c] == nil; i += len(clients) {
 				request.SetBodyRaw(requests[i])
 				if errs[c] = clients[c].DoTimeout(&request, &response, minute); errs[c] == nil && response.StatusCode()/100 != 2 {
@@ -161,9 +151,6 @@ func (k senderKind) sendScrape(s *running, clients []fasthttp.Client, requests [
 
 // flags returns the further flags that the server needs for this sender.
 func (k senderKind) flags(s *running) ([]string, error) {
-	if k.otlp && s.name == "prometheus" {
-		return []string{"--web.enable-otlp-receiver"}, nil
-	}
 	if !k.paced {
 		return nil, nil
 	}

@@ -44,6 +44,9 @@ func scenarioNamed(name string) scenario {
 		// Senders other than ordered remote write.
 		"senders": measureSenders,
 
+		// The bytes of real senders.
+		"replay": measureReplays,
+
 		// Restarts, and many tenants.
 		"restart": measureRestart,
 		"growth":  measureGrowth,

@@ -62,7 +62,7 @@ func (p *tap) keep(sender string, body []byte, encoding string) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.requests = append(p.requests, recorded.Request{Sender: sender, Body: body})
+	p.requests = append(p.requests, recorded.NewRequest(sender, recorded.OTLP, body))
 }
 
 // sent returns the requests so far, retries included.

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
 )
 
@@ -39,8 +40,11 @@ var archives embed.FS
 // Request is one export.
 type Request struct {
 	Sender string
-	At     time.Time // its newest timestamp
-	Body   []byte    // protobuf, not compressed
+	Format Format
+	At     time.Time     // its newest timestamp
+	Span   time.Duration // from its oldest point to At
+	Points int           // A histogram is one point.
+	Body   []byte        // not compressed
 }
 
 // Load returns the requests of some recordings, oldest first. The newest one is at end, to the millisecond.
@@ -48,7 +52,7 @@ func Load(t testing.TB, end time.Time, recordings ...Recording) []Request {
 	t.Helper()
 	var requests []Request
 	for _, recording := range recordings {
-		more, err := read(recording)
+		more, err := Read(recording)
 		if err != nil {
 			t.Fatalf("read the recording %s: %v", recording, err)
 		}
@@ -63,7 +67,8 @@ func Load(t testing.TB, end time.Time, recordings ...Recording) []Request {
 	return requests
 }
 
-func read(recording Recording) ([]Request, error) {
+// Read returns the requests of a recording as they were sent.
+func Read(recording Recording) ([]Request, error) {
 	compressed, err := archives.ReadFile("testdata/" + string(recording) + ".tar.zst")
 	if err != nil {
 		return nil, err
@@ -86,22 +91,27 @@ func read(recording Recording) ([]Request, error) {
 		if err != nil {
 			return nil, err
 		}
-		requests = append(requests, Request{Sender: path.Dir(header.Name), At: newest(body), Body: body})
+		format := Format(slices.Index(extensions, path.Ext(header.Name)))
+		requests = append(requests, NewRequest(path.Dir(header.Name), format, body))
 	}
 }
 
 // Send posts the requests in their order to the server at a URL such as http://127.0.0.1:7480.
-// Each must get the status 200.
+// Each must succeed.
 func Send(t testing.TB, url string, requests []Request) {
 	t.Helper()
 	for _, request := range requests {
-		response, err := http.Post(url+Path, "application/x-protobuf", bytes.NewReader(request.Body))
+		body := request.Body
+		if request.Format == RemoteWrite1 || request.Format == RemoteWrite2 {
+			body = snappy.Encode(nil, body)
+		}
+		response, err := http.Post(url+request.Format.Path(), request.Format.ContentType(), bytes.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
 		reply, err := io.ReadAll(response.Body)
 		response.Body.Close()
-		if err != nil || response.StatusCode != http.StatusOK {
+		if err != nil || response.StatusCode/100 != 2 {
 			t.Fatalf("a request of %s got %s %q (%v)", request.Sender, response.Status, reply, err)
 		}
 	}

@@ -1,67 +1,122 @@
 package recorded
 
 import (
+	"bytes"
 	"encoding/binary"
 	"slices"
+	"strconv"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
+// Role says what a timestamp is the time of.
+type Role int
+
+// The roles of timestamps.
+const (
+	OfPoint Role = iota
+	OfStart
+	OfExemplar
+)
+
 // Shifted returns a copy of the request, with all timestamps of points, starts and exemplars later by shift.
 func (r Request) Shifted(shift time.Duration) Request {
-	body := slices.Clone(r.Body)
-	exportRequest().visit(body, func(timestamp []byte) {
-		if nanoseconds := binary.LittleEndian.Uint64(timestamp); nanoseconds != 0 { // 0 means unknown.
-			binary.LittleEndian.PutUint64(timestamp, nanoseconds+uint64(shift))
+	return r.Retimed(func(t time.Time, _ Role) time.Time { return t.Add(shift) })
+}
+
+// Retimed returns a copy of the request with other timestamps. They must lie in the years 2002 to 2108,
+// in which a timestamp of each format has one length.
+func (r Request) Retimed(move func(time.Time, Role) time.Time) Request {
+	r.Body = slices.Clone(r.Body)
+	r.At = move(r.At, OfPoint)
+	r.visitTimestamps(func(encoded []byte, role Role) {
+		if t := r.Format.readTime(encoded); t.UnixNano() != 0 { // 0 means unknown.
+			r.Format.writeTime(encoded, move(t, role))
 		}
 	})
-	return Request{Sender: r.Sender, At: r.At.Add(shift), Body: body}
+	return r
 }
 
-func newest(body []byte) time.Time {
-	var nanoseconds uint64
-	exportRequest().visit(body, func(timestamp []byte) {
-		nanoseconds = max(nanoseconds, binary.LittleEndian.Uint64(timestamp))
+// NewRequest describes a body without compression.
+func NewRequest(sender string, format Format, body []byte) Request {
+	r := Request{Sender: sender, Format: format, Body: body}
+	r.visitTimestamps(func(encoded []byte, role Role) {
+		t := format.readTime(encoded)
+		if t.After(r.At) {
+			r.At = t
+		}
+		if role == OfPoint {
+			r.Points++
+		}
 	})
-	return time.Unix(0, int64(nanoseconds))
+	r.visitTimestamps(func(encoded []byte, role Role) {
+		if role == OfPoint {
+			r.Span = max(r.Span, r.At.Sub(format.readTime(encoded)))
+		}
+	})
+	if format == Lines { // The fields of a line share its timestamp. No recorded line has an escape or a string.
+		for line := range bytes.Lines(body) {
+			_, values, _ := bytes.Cut(line, []byte(" "))
+			r.Points += bytes.Count(values, []byte(","))
+		}
+	}
+	return r
 }
 
-// message has the fields of a protobuf message that lead to timestamps. The value nil marks a timestamp.
-type message map[protowire.Number]message
-
-// exportRequest has the field numbers of opentelemetry-proto's metrics.proto.
-func exportRequest() message {
-	points := func(exemplars protowire.Number) message {
-		return message{1: {2: nil, 3: nil, exemplars: {2: nil}}}
+func (f Format) readTime(encoded []byte) time.Time {
+	switch f {
+	case OTLP:
+		return time.Unix(0, int64(binary.LittleEndian.Uint64(encoded)))
+	case Lines:
+		nanoseconds, _ := strconv.ParseInt(string(encoded), 10, 64) // A line without a timestamp gives 0.
+		return time.Unix(0, nanoseconds)
 	}
-	metric := message{
-		5:  points(5),             // gauge
-		7:  points(5),             // sum
-		9:  points(8),             // histogram
-		10: points(11),            // exponential histogram
-		11: {1: {2: nil, 3: nil}}, // summary
-	}
-	scope := message{2: metric}
-	resource := message{2: scope}
-	return message{1: resource}
+	milliseconds, _ := binary.Uvarint(encoded)
+	return time.UnixMilli(int64(milliseconds))
 }
 
-// visit calls found with the eight bytes of each timestamp. It stops at a malformed field.
-func (m message) visit(data []byte, found func(timestamp []byte)) {
-	for len(data) > 0 {
-		number, kind, size := protowire.ConsumeField(data)
-		if size < 0 {
-			return
+func (f Format) writeTime(encoded []byte, t time.Time) {
+	switch f {
+	case OTLP:
+		binary.LittleEndian.PutUint64(encoded, uint64(t.UnixNano()))
+	case Lines:
+		copy(encoded, strconv.FormatInt(t.UnixNano(), 10))
+	default:
+		binary.PutUvarint(encoded, uint64(t.UnixMilli()))
+	}
+}
+
+// visitTimestamps calls found with the bytes of each timestamp. The field numbers are those of
+// opentelemetry-proto's metrics.proto, and of Prometheus's two types.proto.
+func (r Request) visitTimestamps(found func(encoded []byte, role Role)) {
+	visit := func(role Role, message []byte, path ...protowire.Number) {
+		for encoded := range fields(message, path...) {
+			found(encoded, role)
 		}
-		inner, wanted := m[number]
-		switch {
-		case wanted && kind == protowire.Fixed64Type:
-			found(data[size-8 : size])
-		case wanted && kind == protowire.BytesType:
-			value, _ := protowire.ConsumeBytes(data[protowire.SizeTag(number):])
-			inner.visit(value, found)
+	}
+	switch r.Format {
+	case OTLP:
+		// Gauge, sum, histogram, exponential histogram and summary.
+		kinds := []struct{ data, exemplars protowire.Number }{{5, 5}, {7, 5}, {9, 8}, {10, 11}, {11, 0}}
+		for metric := range fields(r.Body, 1, 2, 2) {
+			for _, kind := range kinds {
+				for point := range fields(metric, kind.data, 1) {
+					visit(OfStart, point, 2)
+					visit(OfPoint, point, 3)
+					visit(OfExemplar, point, kind.exemplars, 2)
+				}
+			}
 		}
-		data = data[size:]
+	case RemoteWrite1: // The recordings of remote write have only float samples.
+		visit(OfPoint, r.Body, 1, 2, 2)
+	case RemoteWrite2:
+		visit(OfPoint, r.Body, 5, 2, 2)
+		visit(OfStart, r.Body, 5, 2, 3)
+	case Lines:
+		for line := range bytes.Lines(r.Body) {
+			line = bytes.TrimSpace(line)
+			found(line[bytes.LastIndexByte(line, ' ')+1:], OfPoint)
+		}
 	}
 }
