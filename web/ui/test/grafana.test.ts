@@ -112,7 +112,7 @@ describe('the expressions of a panel', () => {
 describe('a number', () => {
   it('has any unit', () => {
     expect(['si:bit/s', 'suffix:°C', 'percentunit'].map((unit) => [formatNumber(1200, unit as Unit), isKnownUnit(unit)]))
-      .toEqual([['1.2 kbit/s', true], ['1.2 k °C', true], ['1.2 k', false]])
+      .toEqual([['1.2 kbit/s', true], ['1200 °C', true], ['1.2 k', false]])
     expect(formatNumber(new Date(2026, 0, 31, 12).getTime(), 'date' as Unit)).toBe('2026-01-31 12:00:00')
     expect([-9, 9].map((days) => formatNumber(Date.now() + days * 86400e3, 'ago' as Unit))).toEqual(['9 d ago', 'in 9 d'])
   })

@@ -15,21 +15,31 @@ export const unitNames: Record<Unit, string> = {
   bytespersecond: 'bytes per second', milliseconds: 'milliseconds',
 }
 
-function scaled(v: number, base: number, names: string[], places: number): string {
-  let i = 0
-  let x = Math.abs(v)
-  while (x >= base && i < names.length - 1) {
-    x /= base
-    i++
-  }
-  return (v < 0 ? '-' : '') + digits(x, places) + names[i]
+// Precision is at most so many significant digits, or else exactly so many decimals.
+interface Precision { places: number; decimals?: number }
+
+export const decimalsMax = 15
+
+// digits rounds a number. It adds decimals rather than write "some" as 0, or "nearly all" as one of the wholes.
+function digits(v: number, { places, decimals }: Precision, wholes: number[] = []): string {
+  const x = Math.abs(v)
+  if (x === 0) return x.toFixed(decimals)
+  const roundTo = (n: number) => Math.round(x * 10 ** n) / 10 ** n
+  const tiny = x < 1e-4 && roundTo(decimals ?? 0) === 0
+  if (tiny || x >= 1e15) return v.toExponential(Math.max(0, places - 2))
+  // A sum of shares may miss its whole by the error of floating point alone.
+  const misleads = (near: number) => near === 0 || (wholes.includes(near) && x < near * (1 - 1e-12))
+  let n = decimals ?? places - 1 - Math.floor(Math.log10(x))
+  if (places > 2) n = Math.max(0, n) // Only an estimate writes 1013 as 1000.
+  while (misleads(roundTo(n))) n++
+  const text = (Math.sign(v) * roundTo(n)).toFixed(Math.max(0, n))
+  return decimals === undefined ? String(Number(text)) : text
 }
 
-// digits writes a positive number with at most so many significant digits.
-function digits(x: number, places: number): string {
-  if (x === 0) return '0'
-  if (x < 1e-4) return x.toExponential(places - 2)
-  return String(Number(x.toPrecision(places)))
+function scaled(v: number, base: number, names: string[], precision: Precision): string {
+  let i = 0
+  while (Math.abs(v) >= base ** (i + 1) && i < names.length - 1) i++
+  return digits(v / base ** i, precision) + names[i]
 }
 
 // placesFor says how many significant digits tell values of a range apart, each step a
@@ -39,70 +49,81 @@ export function placesFor(low: number, high: number): number {
   return high > low ? Math.min(15, Math.max(4, Math.ceil(Math.log10(most / (high - low))) + 2)) : 4
 }
 
-function seconds(v: number, places: number): string {
+function seconds(v: number, precision: Precision): string {
   const x = Math.abs(v)
   if (x === 0) return '0 s'
-  if (x < 1e-6) return small(v * 1e9, ' ns', places)
-  if (x < 1e-3) return small(v * 1e6, ' µs', places)
-  if (x < 1) return small(v * 1e3, ' ms', places)
-  if (x < 120) return small(v, ' s', places)
-  if (x < 7200) return small(v / 60, ' min', places)
-  if (x < 172800) return small(v / 3600, ' h', places)
-  return small(v / 86400, ' d', places)
+  if (x < 1) return scaled(v * 1e9, 1000, [' ns', ' µs', ' ms'], precision)
+  if (x < 120) return digits(v, precision) + ' s'
+  if (x < 7200) return digits(v / 60, precision) + ' min'
+  if (x < 172800) return digits(v / 3600, precision) + ' h'
+  return digits(v / 86400, precision) + ' d'
 }
 
-const small = (v: number, unit: string, places: number) => (v < 0 ? '-' : '') + digits(Math.abs(v), places) + unit
-
-// formatNumber writes a value in a unit, with at most so many significant digits.
-export function formatNumber(v: number | null | undefined, unit: Unit, places = 4): string {
+// formatNumber writes a value in a unit, with at most so many significant digits, or else with so many decimals.
+export function formatNumber(v: number | null | undefined, unit: Unit, places = 4, decimals?: number): string {
+  const precision = { places, decimals }
   if (v === null || v === undefined) return ''
   if (Number.isNaN(v)) return 'NaN'
   if (!Number.isFinite(v)) return v > 0 ? '+Inf' : '-Inf'
   switch (unit) {
     case 'none':
-      return String(v)
+      return decimals === undefined ? String(v) : digits(v, precision, plainWholes)
     case 'bytes':
-      return scaled(v, 1024, [' B', ' KiB', ' MiB', ' GiB', ' TiB', ' PiB'], places)
+      return scaled(v, 1024, [' B', ' KiB', ' MiB', ' GiB', ' TiB', ' PiB', ' EiB'], precision)
     case 'seconds':
-      return seconds(v, places)
+      return seconds(v, precision)
     case 'bytespersecond':
-      return formatNumber(v, 'bytes', places) + '/s'
+      return formatNumber(v, 'bytes', places, decimals) + '/s'
     case 'milliseconds':
-      return seconds(v / 1000, places)
+      return seconds(v / 1000, precision)
     case 'percent':
-      return small(v, ' %', places)
+      return digits(v, precision, [100]) + ' %'
     case 'ratio':
-      return small(v * 100, ' %', places)
+      return digits(v * 100, precision, [100]) + ' %'
     case 'persecond':
-      return scaled(v, 1000, ['/s', ' k/s', ' M/s', ' G/s'], places)
+      return scaled(v, 1000, ['/s', ' k/s', ' M/s', ' G/s'], precision)
     default:
-      return inChosenUnit(v, unit, places)
+      return inChosenUnit(v, unit, precision)
   }
 }
 
 // isKnownUnit includes the units that only a dashboard chooses, and that no expression implies.
 export const isKnownUnit = (unit: string) => Object.hasOwn(unitNames, unit) || /^(state|date|ago|(si|suffix):.*)$/.test(unit)
 
-const prefixes = ['', 'k', 'M', 'G', 'T', 'P']
+const prefixes = ['', 'k', 'M', 'G', 'T', 'P', 'E']
+const plainWholes = [1, 100] // A number without a unit may be a ratio or a percentage.
 const dateMsMax = 8.64e15
 
-function inChosenUnit(v: number, unit: string, places: number): string {
+function inChosenUnit(v: number, unit: string, precision: Precision): string {
   if (unit === 'date' && Math.abs(v) < dateMsMax) return toSecond(isUTC())(v)
   if (unit === 'ago') {
     const age = (Date.now() - v) / 1000
-    const text = seconds(Math.round(Math.abs(age)), 3)
+    const text = seconds(Math.round(Math.abs(age)), { places: 3 })
     return age < 0 ? `in ${text}` : `${text} ago`
   }
-  const [, kind, symbol] = /^(si|suffix):(.+)/.exec(unit) ?? []
-  if (kind === 'si') return scaled(v, 1000, prefixes.map((p) => ` ${p}`), places) + visible(symbol)
-  return scaled(v, 1000, prefixes.map((p) => p && ` ${p}`), places) + (kind ? ` ${visible(symbol)}` : '')
+  const x = Math.abs(v)
+  const [, kind, symbol] = /^(si|suffix):(.*)/.exec(visible(unit)) ?? []
+  if (kind === 'suffix') {
+    // With no prefix to shorten it, a number such as 1013.2 hPa needs a further digit.
+    const places = precision.places + Number(x >= 1000)
+    const text = digits(v, { ...precision, places }, /^(%|$)/.test(symbol) ? plainWholes : [])
+    return `${text.replace(/^-?\d{5,}/, (whole) => count(Number(whole)))} ${symbol}`.trim()
+  }
+  if (!kind && x < 1000) return digits(v, precision, plainWholes)
+  // Nobody counts millibytes, unless fixed decimals would lose the digits.
+  const divisible = precision.decimals !== undefined || !/^(B|bit|$)/.test(symbol)
+  if (x > 0 && x < 1 && divisible) return scaled(v * 1e12, 1000, [' p', ' n', ' µ', ' m'], precision) + symbol
+  return (scaled(v, 1000, prefixes.map((p) => ` ${p}`), precision) + (symbol ?? '')).trim()
 }
+
+// percentage writes a share of 1 in whole percent, but never "some" as 0 % or "nearly all" as 100 %.
+export const percentage = (share: number) => formatNumber(share, 'ratio', 2, 0)
 
 // about writes what a query took: three digits say enough.
 export const about = (v: number, unit: Unit) => formatNumber(v, unit, 3)
 
 // cell writes a value for a table, where whole numbers have the room to be exact.
-export const cell = (v: number, unit: Unit) => (unit === 'short' && Number.isSafeInteger(v) ? count(v) : formatNumber(v, unit))
+export const cell = (v: number, unit: Unit) => (['short', 'suffix:'].includes(unit) && Number.isSafeInteger(v) ? count(v) : formatNumber(v, unit))
 
 // count writes a whole number in groups of three digits. The browser's own way to write
 // numbers takes 45 ms when it is first used.
