@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/archive/catalog"
+	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb"
+	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/compact"
 )
 
@@ -30,6 +33,23 @@ func TestADayIsMergedWithItsLateSamplesForTheUpload(t *testing.T) {
 			n.step("40:1200 10:1201", "")
 			time.Sleep(time.Hour)
 			n.step("10:1201", "40:1200")
+		},
+		"outdated windows that nobody makes again": func(n *node) {
+			n.seal(40, "a", 1, 2)
+			n.downsample()
+			// A day's own widths are made again until they expire.
+			n.must(n.db.SetDownsampling(nil))
+			windows := func(_ series.TenantID, resolution uint8) bool { return resolution != block.Raw }
+			n.db.SetLifetimes([]tsdb.Lifetime{{Applies: windows, Keep: 30 * lifecycleDay}})
+			n.seal(40, "b", 3)
+			n.step("40:3 40:1h", "")
+			n.waitsFor("lack late samples")
+			// Retention drops the expired windows, and the samples leave alone.
+			hourly, _ := block.ResolutionOf(time.Hour)
+			n.must(n.db.Drop(n.t.Context(), []tsdb.Partition{{Start: n.start(40), Resolution: hourly}}))
+			n.step("40:3", "")
+			time.Sleep(time.Hour)
+			n.step("", "40:3")
 		},
 	})
 }

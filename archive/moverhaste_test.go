@@ -9,12 +9,11 @@ import (
 
 	"github.com/varve-db/varve/archive/bucket"
 	"github.com/varve-db/varve/internal/s3test"
-	"github.com/varve-db/varve/tsdb"
 )
 
 // hurry does what a paused import asks for.
 func (n *node) hurry(leaderDone bool) error {
-	n.must(tsdb.CompactHistory(n.t.Context(), n.db))
+	n.must(n.db.Compactions().CompactHistory(n.t.Context()))
 	return n.mover.Step(n.t.Context(), &Haste{LeaderDone: leaderDone, Awaited: func(string, int64, int64) error { return nil }})
 }
 
@@ -42,7 +41,7 @@ func TestHasteFreesTheDisk(t *testing.T) {
 				n.write(40, fmt.Sprint("m", i), 1)
 				n.must(n.hurry(false))
 			}
-			if left, err := tsdb.FootprintOf(n.db, math.MaxInt64); len(n.rows()) != hastyPiecesMax || left.Old == 0 {
+			if left, err := n.db.Compactions().Footprint(math.MaxInt64); len(n.rows()) != hastyPiecesMax || left.Old == 0 {
 				n.t.Errorf("%d pieces, and %+v on the disk: %v", len(n.rows()), left, err)
 			}
 		},
@@ -81,9 +80,9 @@ func TestMissingWindowsCountAsPending(t *testing.T) {
 		n := a.follower()
 		n.seal(3, "sparse", 1, 2, 3)
 		n.must(n.db.SetDownsampling([]time.Duration{time.Hour}))
-		before, err := tsdb.FootprintOf(n.db, n.start(35))
-		n.must(errors.Join(err, tsdb.CompactHistory(t.Context(), n.db)))
-		after, err := tsdb.FootprintOf(n.db, n.start(35))
+		before, err := n.db.Compactions().Footprint(n.start(35))
+		n.must(errors.Join(err, n.db.Compactions().CompactHistory(t.Context())))
+		after, err := n.db.Compactions().Footprint(n.start(35))
 		grown := after.Stored - before.Stored
 		if covered := grown > 0 && before.Pending >= grown; err != nil || !covered || after.Pending > 0 {
 			t.Errorf("%+v becomes %+v: %v", before, after, err)

@@ -15,6 +15,9 @@ type Disk interface {
 // SpaceUser accounts for the space of a Disk.
 type SpaceUser interface {
 	Room() Room
+	// Spare returns the free bytes above the reserve, which are negative once the reserve is in use.
+	// A disk that cannot be measured returns 0 and false.
+	Spare() (bytes int64, known bool)
 	// Usage estimates the bytes on disk of the keys in [lower, upper).
 	Usage(lower, upper []byte) (uint64, error)
 	// Garbage reports that size bytes under key were deleted or replaced, so that they are freed sooner.
@@ -49,6 +52,9 @@ type NoDisk struct{}
 
 // Room implements Disk.
 func (NoDisk) Room() Room { return Plenty }
+
+// Spare implements Disk.
+func (NoDisk) Spare() (bytes int64, known bool) { return 0, false }
 
 // Usage implements Disk.
 func (NoDisk) Usage(_, _ []byte) (uint64, error) { return 0, nil }

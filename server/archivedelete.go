@@ -9,7 +9,6 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/archive/erase"
-	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
 	queryapi "github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/replica/join"
@@ -53,7 +52,7 @@ func (a *archiving) withDeletions(deps queryapi.Deps) queryapi.Deps {
 
 // openScratch makes a temporary store, if so many bytes fit above the disk's reserve.
 func (a *archiving) openScratch(dir string, bytes int64) (tsdb.Store, error) {
-	if free, needed := a.b.store.Needs(kv.Plenty); needed > 0 && free-bytes < needed {
+	if spare, known := a.b.store.Spare(); known && a.b.store.Reserve() > 0 && spare < bytes {
 		return nil, fmt.Errorf("the disk needs %s free above its reserve", config.FormatSize(uint64(bytes)))
 	}
 	return pebblekv.Open(dir, pebblekv.Options{MemoryBytes: scratchMemoryBytes, Reserve: -1})

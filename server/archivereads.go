@@ -56,11 +56,11 @@ func (b *base) archiveCacheLimit() func() int64 {
 		if b.store.Room() != kv.Plenty {
 			return 0
 		}
-		free, reserve := b.store.Needs(kv.Plenty)
-		if free == 0 { // The disk does not tell.
+		spare, known := b.store.Spare()
+		if !known {
 			return most
 		}
-		return min(most, (free-reserve)/2+b.archive.reads.CachedBytes()/2)
+		return min(most, spare/2+b.archive.reads.CachedBytes()/2)
 	}
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/varve-db/varve/server/front"
 	"github.com/varve-db/varve/server/headroom"
 	"github.com/varve-db/varve/server/part"
-	"github.com/varve-db/varve/tsdb"
 )
 
 // importSpace tells imports what fits retention.size and the disks.
@@ -67,9 +66,9 @@ func (s *importSpace) measure() (d headroom.Disk, err error) {
 	b, job := s.archived.b, s.archived.kept.retention.Job
 	d = headroom.Disk{Spare: untold, LeastSpare: untold, Reserve: b.store.Reserve(), SizeLimit: job.Policy().BytesMax}
 	// The footprint comes first, so work that ends meanwhile counts twice rather than never.
-	d.Footprint, err = tsdb.FootprintOf(b.db, s.dueBy(job.Believed()))
+	d.Footprint, err = b.db.Compactions().Footprint(s.dueBy(job.Believed()))
 	b.store.Measure()
-	if spare, known := b.spareBytes(); known {
+	if spare, known := b.store.Spare(); known {
 		d.Spare = spare
 	}
 	if spare, known := b.leastSpareBytes(); known {
@@ -92,7 +91,7 @@ func (s *importSpace) compact(ctx context.Context) error {
 	if err := s.archived.b.group.Barrier(limited); err != nil {
 		return err
 	}
-	return tsdb.CompactHistory(ctx, s.archived.b.db)
+	return s.archived.b.db.Compactions().CompactHistory(ctx)
 }
 
 // awaited lets no day wait for an import, which may itself wait for the day's space.

@@ -37,7 +37,7 @@ func openTenants(ctx context.Context, n *Node, c config.Config, store tenant.Sto
 
 // blame tells the database what an exploding metric would harm, and which tenants bound their metrics themselves.
 func (b *base) blame() tsdb.Blame {
-	return tsdb.Blame{Limited: b.known.LimitsMetrics, FreeBytes: b.spareBytes}
+	return tsdb.Blame{Limited: b.known.LimitsMetrics, FreeBytes: b.store.Spare}
 }
 
 // tenantAppender is the storage for requests that name their tenant.

@@ -8,7 +8,6 @@ import (
 	"github.com/varve-db/varve/replica/gaps"
 	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/server/part"
 	"github.com/varve-db/varve/server/retain"
 	"github.com/varve-db/varve/tsdb"
@@ -48,8 +47,8 @@ func openRetention(ctx context.Context, b *base, listed *gaps.Keeper) *retain.Re
 	}
 	keeper := retain.Keeper{Store: b.store, DB: b.db, Known: b.known, DiskFull: func() bool { return b.store.Room() >= kv.Reserved }}
 	keeper.Lacking = func() int64 {
-		free, needed := b.store.Needs(kv.Plenty)
-		return needed - free
+		spare, _ := b.store.Spare()
+		return -spare
 	}
 	var cluster retain.Cluster
 	if c != nil {
@@ -68,19 +67,13 @@ func correcting(listed *gaps.Keeper) bool {
 	return false
 }
 
-// spareBytes returns the free bytes above the reserve of this node's disk.
-func (b *base) spareBytes() (spare int64, known bool) {
-	free, reserve := b.store.Needs(kv.Plenty)
-	return free - reserve, free > 0 || b.store.Room() > kv.Plenty // A disk that does not tell has 0.
-}
-
-// leastSpareBytes is spareBytes for the fullest node of this shard.
+// leastSpareBytes returns the free bytes above the reserve on the fullest node of this shard.
 func (b *base) leastSpareBytes() (spare int64, known bool) {
-	spare, known = b.spareBytes()
+	spare, known = b.store.Spare()
 	if b.common == nil {
 		return spare, known
 	}
-	if other, told := member.LeastSpare(b.common.Member); told && (!known || other < spare) {
+	if other, told := b.common.LeastSpare(); told && (!known || other < spare) {
 		return other, true
 	}
 	return spare, known

@@ -2,6 +2,12 @@ package tsdb
 
 import "github.com/varve-db/varve/tsdb/compact"
 
+// Compactions lets a caller that manages disk space see the pending flushes, seals and downsamplings, and hasten them.
+type Compactions struct{ db *DB }
+
+// Compactions returns those of the database.
+func (db *DB) Compactions() Compactions { return Compactions{db} }
+
 // Backlog is what the database flushes, seals and downsamples by itself soon after an import has ended.
 type Backlog struct {
 	Epochs, Partitions, Downsamplings int
@@ -9,8 +15,9 @@ type Backlog struct {
 	WindowBytes                       int64 // a generous estimate of the windows that flushed days lack
 }
 
-// BacklogOf leaves out the work that waits for the clock, such as the seal of a few late samples. It waits for no seal.
-func BacklogOf(db *DB) (b Backlog, _ error) {
+// Backlog leaves out the work that waits for the clock, such as the seal of a few late samples. It waits for no seal.
+func (c Compactions) Backlog() (b Backlog, _ error) {
+	db := c.db
 	v, err := db.current.Acquire()
 	if err != nil {
 		return b, err
@@ -29,7 +36,7 @@ func BacklogOf(db *DB) (b Backlog, _ error) {
 		}
 	}
 	for raw := range v.Partitions() {
-		s, _ := sealStateOf(&db.upkeep, v, raw, now)
+		s, _ := db.sealStateOf(v, raw, now)
 		if s.Ended {
 			s.Quiet = compact.SealQuiet
 		}

@@ -39,7 +39,7 @@ var (
 
 // lendingDisk is a disk that can take writes below its reserve for a while.
 type lendingDisk interface {
-	measuredDisk
+	Reserve() int64
 	Measure()
 	LendReserve() (giveBack func())
 }
@@ -48,8 +48,8 @@ type lendingDisk interface {
 func aboveReserve(disk kv.Disk) (spare, reserve int64) {
 	if lending, ok := disk.(lendingDisk); ok {
 		lending.Measure()
-		if free, reserve := lending.Needs(kv.Plenty); free > 0 {
-			return free - reserve, reserve
+		if spare, known := disk.Spare(); known {
+			return spare, lending.Reserve()
 		}
 	}
 	return spareUnknown, 0

@@ -41,9 +41,9 @@ func (s *tightStore) used() int64 {
 	return int64(bytes)
 }
 
-func (s *tightStore) Needs(kv.Room) (free, needed int64) {
-	return s.reserve + s.limit - s.used(), s.reserve
-}
+func (s *tightStore) Spare() (int64, bool) { return s.limit - s.used(), true }
+
+func (s *tightStore) Reserve() int64 { return s.reserve }
 
 func (s *tightStore) Measure() {}
 

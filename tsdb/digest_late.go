@@ -11,7 +11,7 @@ import (
 
 // digestLateDays computes the digests that days with late generations would have after a merge. So replicas compare
 // such days however each has divided the samples. It returns when the next seals may be due.
-func digestLateDays(ctx context.Context, u *upkeep) error {
+func (u *upkeep) digestLateDays(ctx context.Context) error {
 	u.sealMu.Lock()
 	defer u.sealMu.Unlock()
 	v, err := u.current.Acquire()

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/internal/invariant"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/tsdb/block"
 	"github.com/varve-db/varve/tsdb/need"
@@ -62,7 +63,7 @@ func (u *upkeep) thinned(parts []Partition) ([]Partition, error) {
 	for _, p := range parts {
 		goes[block.ID{Tenant: p.Tenant, Resolution: p.Resolution, Start: p.Start}] = true
 	}
-	return slices.DeleteFunc(slices.Clone(parts), func(p Partition) bool {
+	unneeded := slices.DeleteFunc(slices.Clone(parts), func(p Partition) bool {
 		day := v.Day(view.Partition{Tenant: p.Tenant, Start: p.Start}, p.Start+u.width.Milliseconds())
 		going := func(width time.Duration) bool { // what was made goes too
 			resolution, _ := block.ResolutionOf(width)
@@ -75,7 +76,32 @@ func (u *upkeep) thinned(parts []Partition) ([]Partition, error) {
 		}
 		outlasts := func(g *view.Generation) bool { return !going(g.ID.WindowWidth()) }
 		return p.Resolution == block.Raw && inDoubt && slices.ContainsFunc(day.Windows, outlasts)
-	}), nil
+	})
+	u.checkPromises(v, goes, unneeded)
+	return unneeded, nil
+}
+
+// checkPromises asserts the invariant of tsdb/need before a drop. A width whose own drop was asked for has expired.
+func (u *upkeep) checkPromises(v *view.View, asked map[block.ID]bool, going []Partition) {
+	resolutions := map[view.Partition][]uint8{}
+	for _, p := range going {
+		day := view.Partition{Tenant: p.Tenant, Start: p.Start}
+		resolutions[day] = append(resolutions[day], p.Resolution)
+	}
+	for p, gone := range resolutions {
+		day := v.Day(p, p.Start+u.width.Milliseconds())
+		policy := u.windows.Policy(day, u.lifetimes.Now())
+		promised := slices.ContainsFunc(policy.Promised, func(width time.Duration) bool {
+			resolution, _ := block.ResolutionOf(width)
+			return slices.Contains(policy.Kept, width) && !asked[block.ID{Tenant: p.Tenant, Resolution: resolution, Start: p.Start}]
+		})
+		// Other windows tell nothing once their samples are deleted.
+		outlivedSamples := func(g *view.Generation) bool { return g.Derivation().Partial }
+		hasData := len(day.Raw) > 0 || slices.ContainsFunc(day.Windows, outlivedSamples)
+		stays := func(g *view.Generation) bool { return !slices.Contains(gone, g.ID.Resolution) }
+		invariant.Check(!promised || !hasData || slices.ContainsFunc(slices.Concat(day.Raw, day.Windows), stays),
+			"a day keeps some data while a promised width lasts", uint64(p.Tenant), uint64(p.Start))
+	}
 }
 
 // DropBefore drops all samples before t, milliseconds: partitions that end at or

@@ -24,8 +24,9 @@ type Footprint struct {
 	Pending int64
 }
 
-// FootprintOf takes the millisecond by which old partitions end. It waits for no seal.
-func FootprintOf(db *DB, oldBy int64) (f Footprint, _ error) {
+// Footprint takes the millisecond by which old partitions end. It waits for no seal.
+func (c Compactions) Footprint(oldBy int64) (f Footprint, _ error) {
+	db := c.db
 	v, err := db.current.Acquire()
 	if err != nil {
 		return f, err
@@ -130,7 +131,8 @@ func unflushedHistory(v *view.View, now time.Time) (bytes int64) {
 
 // CompactHistory flushes, seals and downsamples imported samples now. Unlike SealSoon it waits for no quiet time, since
 // the import pauses. Unlike Seal it spares the live senders' partition, and each one whose copy would stop their writes.
-func CompactHistory(ctx context.Context, db *DB) error {
+func (c Compactions) CompactHistory(ctx context.Context) error {
+	db := c.db
 	db.jobs.Wanted.Add(1) // The log and the inputs then leave the disk at once.
 	defer db.jobs.Wanted.Add(-1)
 	v, err := db.current.Acquire()
@@ -144,7 +146,7 @@ func CompactHistory(ctx context.Context, db *DB) error {
 			return err
 		}
 	}
-	plans, err := planHistory(db)
+	plans, err := db.planHistory()
 	if err != nil {
 		return err
 	}
@@ -161,7 +163,7 @@ func CompactHistory(ctx context.Context, db *DB) error {
 	return errors.Join(failed, err, db.restingError(db.sealRests))
 }
 
-func planHistory(db *DB) (plans []sealPlan, _ error) {
+func (db *DB) planHistory() (plans []sealPlan, _ error) {
 	v, err := db.current.Acquire()
 	if err != nil {
 		return nil, err

@@ -11,18 +11,18 @@ func TestTheBacklogHasTheMissingWindows(t *testing.T) {
 	f := emptyLateFixture(t, memkv.New(memkv.Options{}), 3)
 	f.fill("m", time.Minute)
 	f.must(f.db.Seal(t.Context()))
-	before, err := FootprintOf(f.db, 0)
+	before, err := f.db.Compactions().Footprint(0)
 	f.must(nil, err)
-	backlog, err := BacklogOf(f.db)
+	backlog, err := f.db.Compactions().Backlog()
 	f.must(nil, err)
 
 	f.must(f.db.Downsample(t.Context()))
-	after, err := FootprintOf(f.db, 0)
+	after, err := f.db.Compactions().Footprint(0)
 	f.must(nil, err)
 	if grown := after.Stored - before.Stored; backlog.Downsamplings != 3 || grown <= 0 || backlog.WindowBytes < grown {
 		t.Errorf("the backlog was %+v, and the windows take %d bytes", backlog, grown)
 	}
-	if backlog, err = BacklogOf(f.db); err != nil || backlog != (Backlog{}) {
+	if backlog, err = f.db.Compactions().Backlog(); err != nil || backlog != (Backlog{}) {
 		t.Errorf("the backlog is %+v, %v", backlog, err)
 	}
 }

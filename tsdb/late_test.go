@@ -167,7 +167,7 @@ func (f *lateFixture) readWindows(metric string, width time.Duration, visit func
 }
 
 func (f *lateFixture) digests() (all []string) {
-	f.must(nil, digestLateDays(f.Context(), &f.db.upkeep))
+	f.must(nil, f.db.digestLateDays(f.Context()))
 	c, err := f.db.Contents(nil, 100)
 	f.must(nil, err)
 	for _, p := range c.Partitions {
@@ -194,12 +194,12 @@ func TestLateSamplesLeaveDaysWindowsAndMonthsAlone(t *testing.T) {
 	f.upkeep(48 * time.Hour)
 	f.expectGenerations(8)
 	f.expectAllWindows()
-	if b, err := BacklogOf(f.db); err != nil || b.Partitions > 0 {
+	if b, err := f.db.Compactions().Backlog(); err != nil || b.Partitions > 0 {
 		t.Errorf("backlog %+v, %v", b, err)
 	}
 	f.write("report", point{f.from + 20, 1})
-	f.must(nil, CompactHistory(t.Context(), f.db))
-	if size, err := FootprintOf(f.db, 0); err != nil || size.Pending > 0 {
+	f.must(nil, f.db.Compactions().CompactHistory(t.Context()))
+	if size, err := f.db.Compactions().Footprint(0); err != nil || size.Pending > 0 {
 		t.Errorf("footprint %+v, %v", size, err)
 	}
 	f.delete("report", math.MinInt64, math.MaxInt64)

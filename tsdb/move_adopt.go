@@ -99,18 +99,13 @@ func (u *upkeep) Stage(ctx context.Context, o Offered) (err error) {
 	return err
 }
 
-// measuredDisk knows its free bytes, 0 if it cannot tell, and how many a level of room needs.
-type measuredDisk interface {
-	Needs(room kv.Room) (free, needed int64)
-}
-
 // roomForStage returns kv.ErrFull a quarter above the reserve, at which the shard would take no samples.
 func roomForStage(disk kv.Disk) error {
 	if disk.Room() >= kv.Reserved {
 		return kv.ErrFull
 	}
-	if measured, ok := disk.(measuredDisk); ok {
-		if free, reserve := measured.Needs(kv.Plenty); free > 0 && free-reserve < reserve/4 {
+	if lending, ok := disk.(lendingDisk); ok {
+		if spare, known := disk.Spare(); known && spare < lending.Reserve()/4 {
 			return kv.ErrFull
 		}
 	}

@@ -104,7 +104,7 @@ func (u *upkeep) SealDue(ctx context.Context) error {
 		}
 	}
 	if u.epochs.options.Shared != nil && ctx.Err() == nil {
-		failed = errors.Join(failed, digestLateDays(ctx, u))
+		failed = errors.Join(failed, u.digestLateDays(ctx))
 	}
 	return failed
 }

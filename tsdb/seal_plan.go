@@ -61,7 +61,7 @@ func (u *upkeep) planSeals() ([]sealPlan, error) {
 			last = now
 		}
 		seals[p] = last
-		s, keptFrom := sealStateOf(u, v, raw, now)
+		s, keptFrom := u.sealStateOf(v, raw, now)
 		s.Since, s.Wanted = now.Sub(last), soon != nil && (*soon)[p]
 		// Wait until the replayed log is flushed too: one seal takes both.
 		s.Restarted = s.Restarted && flushed
@@ -83,7 +83,7 @@ func (u *upkeep) planSeals() ([]sealPlan, error) {
 }
 
 // sealStateOf returns what a view tells of a partition with the generations raw, and the keptFrom of its plan.
-func sealStateOf(u *upkeep, v *view.View, raw []*view.Generation, now time.Time) (s compact.State, keptFrom uint64) {
+func (u *upkeep) sealStateOf(v *view.View, raw []*view.Generation, now time.Time) (s compact.State, keptFrom uint64) {
 	p := raw[0].Partition()
 	end := p.Start + u.width.Milliseconds()
 	s = compact.State{Ended: now.UnixMilli() >= end+compact.SealGrace.Milliseconds(), Quiet: compact.SealQuiet}

@@ -48,15 +48,15 @@ func mainOf(generations []block.Generation, fast map[block.ID]bool) (main block.
 
 // SealSoon has the next round of seals merge some partitions whole, so that their size is known.
 // A partition that has ended still waits until no more samples arrive.
-func SealSoon(db *DB, parts []Partition) {
+func (c Compactions) SealSoon(parts []Partition) {
 	wanted := map[view.Partition]bool{}
 	for _, p := range parts {
 		if p.Resolution == block.Raw {
 			wanted[view.Partition{Tenant: p.Tenant, Start: p.Start}] = true
 		}
 	}
-	db.sealsSoon.Store(&wanted)
+	c.db.sealsSoon.Store(&wanted)
 }
 
 // IsSealing reports whether a seal is writing its result.
-func IsSealing(db *DB) bool { return db.jobs.Sealing.Running.Load() }
+func (c Compactions) IsSealing() bool { return c.db.jobs.Sealing.Running.Load() }

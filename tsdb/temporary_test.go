@@ -66,7 +66,7 @@ func TestSealSoonMergesAnOpenPartitionOnce(t *testing.T) {
 		if parts[0].Temporary == 0 {
 			t.Fatalf("a flush has no temporary bytes: %+v", parts)
 		}
-		SealSoon(db, parts)
+		db.Compactions().SealSoon(parts)
 		if p := afterSeals()[0]; p.Temporary > 0 || p.Generations != 1 {
 			t.Fatalf("after the seal: %+v", p)
 		}

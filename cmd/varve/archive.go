@@ -72,7 +72,7 @@ type archiveClient struct {
 	store, start, end                                string
 }
 
-func archiveCommand(p *program) *cobra.Command {
+func (p *program) archiveCommand() *cobra.Command {
 	c := &archiveClient{out: p.stdout, notes: p.stderr}
 	list := newCommand("list", "show the days in the bucket", archiveListHelp, c.list)
 	list.Flags().BoolVar(&c.asJSON, "json", false, "print the list as JSON")

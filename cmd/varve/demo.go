@@ -53,17 +53,17 @@ log: {level: warn}
 	demoRouting = "route: {receiver: demo}\nreceivers: [{name: demo}]\n"
 )
 
-func demoCommand(p *program) *cobra.Command {
+func (p *program) demoCommand() *cobra.Command {
 	var listen string
 	cmd := newCommand("demo", "try Varve on generated data, without any setup", demoHelp, func(ctx context.Context, _ []string) error {
-		return runDemo(ctx, p, listen)
+		return p.runDemo(ctx, listen)
 	})
 	cmd.Flags().StringVar(&listen, "http.listen", "127.0.0.1:7480", "address and port of the web UI and the API")
 	return cmd
 }
 
 // runDemo serves generated data until ctx ends.
-func runDemo(ctx context.Context, p *program, listen string) (err error) {
+func (p *program) runDemo(ctx context.Context, listen string) (err error) {
 	// A closed terminal must not leave the directory behind.
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGHUP)
 	defer stop()
@@ -72,7 +72,7 @@ func runDemo(ctx context.Context, p *program, listen string) (err error) {
 		return fmt.Errorf("create the demo's temporary directory: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(directory)) }()
-	node, err := openDemo(ctx, p, directory, listen)
+	node, err := p.openDemo(ctx, directory, listen)
 	if err != nil {
 		return p.advised(err, directory)
 	}
@@ -87,7 +87,7 @@ func runDemo(ctx context.Context, p *program, listen string) (err error) {
 		stopServing()
 	}()
 	if sleep.On(serving, node.Ready()) {
-		if fed := feedDemo(ctx, p, node.Address(), directory); fed != nil && ctx.Err() == nil {
+		if fed := p.feedDemo(ctx, node.Address(), directory); fed != nil && ctx.Err() == nil {
 			err = fmt.Errorf("write the demo's data: %w", fed)
 		}
 	}
@@ -96,7 +96,7 @@ func runDemo(ctx context.Context, p *program, listen string) (err error) {
 }
 
 // openDemo passes neither the environment nor a file of the user, so the node cannot reach real data or buckets.
-func openDemo(ctx context.Context, p *program, directory, listen string) (*server.Node, error) {
+func (p *program) openDemo(ctx context.Context, directory, listen string) (*server.Node, error) {
 	settings, routing := filepath.Join(directory, "varve.yml"), filepath.Join(directory, "alertmanager.yml")
 	for path, text := range map[string]string{settings: demoSettings, routing: demoRouting} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -122,7 +122,7 @@ func openDemo(ctx context.Context, p *program, directory, listen string) (*serve
 	})
 }
 
-func feedDemo(ctx context.Context, p *program, address, directory string) error {
+func (p *program) feedDemo(ctx context.Context, address, directory string) error {
 	feed := demo.Feed{
 		URL:    localURL(address),
 		Client: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, // This transport uses no proxy.

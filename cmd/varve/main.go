@@ -81,8 +81,8 @@ func (p *program) rootCommand() *cobra.Command {
 		PersistentPreRunE: p.readEnvironment,
 	}
 	sections := []helpSection{
-		section("Run", demoCommand(p), p.serveCommand(), p.prometheusCommand(), p.checkConfigCommand(), p.passwordCommand()),
-		section("Watch", p.statusCommand(), p.healthCommand(), p.usageCommand(), archiveCommand(p), p.gapsCommand()),
+		section("Run", p.demoCommand(), p.serveCommand(), p.prometheusCommand(), p.checkConfigCommand(), p.passwordCommand()),
+		section("Watch", p.statusCommand(), p.healthCommand(), p.usageCommand(), p.archiveCommand(), p.gapsCommand()),
 		section("Metrics", p.queryCommand(), p.importCommand(), p.exportCommand(), p.correctCommand(),
 			p.rulesCommand(), p.hostsCommand(), p.retentionCommand(), benchCommand(p.stdout)),
 		section("Keys and documents", p.kvCommand(), p.docsCommand(), p.topicCommand()),

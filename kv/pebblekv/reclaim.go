@@ -174,8 +174,8 @@ func (s *Store) reclaim(ctx context.Context) error {
 	defer s.leave()
 	s.space.followDisk()
 	s.space.ensureBallast()
-	free, reserve := s.Needs(kv.Plenty)
-	s.reclaimer.roomy.Store(!s.space.small() && free >= roomyReserves*reserve)
+	spare, _ := s.Spare()
+	s.reclaimer.roomy.Store(!s.space.small() && spare >= (roomyReserves-1)*s.Reserve())
 	full := s.Room() >= kv.Reserved
 	if span := s.reclaimer.log.Load(); span != nil && (full || s.space.small()) {
 		if err := s.compactLog(ctx, span); err != nil {

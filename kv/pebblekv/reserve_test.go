@@ -50,6 +50,21 @@ func TestReserveSuitsTheDisk(t *testing.T) {
 	}
 }
 
+func TestSpareTellsAFullDiskFromAnUnknownOne(t *testing.T) {
+	const reserve = 100 << 20
+	for _, c := range []struct {
+		free  uint64
+		err   error
+		spare int64
+	}{{free: reserve + 7, spare: 7}, {free: 0, spare: -reserve}, {err: errors.ErrUnsupported}} {
+		o := Options{FS: vfs.NewMem(), Reserve: reserve, FreeBytes: func() (uint64, error) { return c.free, c.err }}
+		s := Store{space: newSpace(testDir, o.withDefaults())}
+		if spare, known := s.Spare(); spare != c.spare || known != (c.err == nil) {
+			t.Errorf("%+v: %d bytes are spare, known: %t", c, spare, known)
+		}
+	}
+}
+
 func TestReserveFollowsTheDisk(t *testing.T) {
 	clock, disk := &testClock{}, newQuota(160<<20)
 	automatic := newSpace(testDir, Options{FS: disk, Now: clock.now}.withDefaults())

@@ -191,7 +191,17 @@ func (s *Store) Room() kv.Room { return s.space.room() }
 // Reserve returns the free bytes below which writes are refused; 0 if there is no such bound.
 func (s *Store) Reserve() int64 { return max(s.space.reserve.Load(), 0) }
 
+// Spare implements kv.Disk.
+func (s *Store) Spare() (bytes int64, known bool) {
+	free, known := s.space.left(0)
+	if !known {
+		return 0, false
+	}
+	return max(free, 0) - s.Reserve(), true
+}
+
 // Needs returns the free bytes, and how many the store needs to have a given room or more.
+// It is for a disk whose Room is not Plenty: the free bytes of such a disk are known.
 func (s *Store) Needs(room kv.Room) (free, needed int64) {
 	free, _ = s.space.left(0)
 	limits := [...]int64{kv.Plenty: s.Reserve(), kv.Reserved: s.space.floor(), kv.Low: s.space.relief(), kv.Stuck: 0}

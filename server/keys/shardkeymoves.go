@@ -47,7 +47,7 @@ func (v *values) keyMovesPart(
 			}
 			return v.placer.Copy(ctx, records)
 		},
-		Disk:     func() (free, reserve int64) { return v.store.Own.Needs(kv.Plenty) },
+		Disk:     v.store.Own,
 		Upgraded: feature.Fleet.Bind(c.Use), Leftover: leftover, Rate: c.CopyLimiter(), Log: n.Log, Registerer: n.Registry,
 	})
 	mover.Handle(shards.Server)

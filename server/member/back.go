@@ -159,7 +159,7 @@ func (m *Member) standingsOf(ctx context.Context, shards []placement.Number) ([]
 		if err == nil && m.InFirstShard() && s.revision <= m.shards.Logged().Revision {
 			_ = m.shards.Client.Bring(ctx, shard) // An older folder stops serving deleted keys before this node relays to it.
 			_ = m.adoptTenants(s.Tenants)         // Only the leader can, and it takes this step too.
-			_ = adoptArchive(ctx, m, shard, s)    // likewise
+			_ = m.adoptArchive(ctx, shard, s)     // likewise
 		}
 		return s, err
 	}))

@@ -295,7 +295,7 @@ func (m *Member) report(ctx context.Context) error {
 		figures.Hints.Process = m.shards.process.Load()
 		figures.Hints.MemoryLimit = m.options.Memory.Limit()
 		figures.Hints.ClockSkew = m.options.Clock.Skew()
-		figures.Hints.DiskSpare = diskSpare(m.store)
+		figures.Hints.DiskSpare, _ = m.store.Disk().Spare()
 		m.hintAtRedis(&figures.Hints)
 		if add := m.shards.hints.Load(); add != nil {
 			(*add)(&figures.Hints)

@@ -54,7 +54,7 @@ func (m *Member) adoptTenants(names []string) (err error) {
 }
 
 // adoptArchive takes the archived days that a first shard of the past lacks. The other shard has dropped them.
-func adoptArchive(ctx context.Context, m *Member, shard placement.Number, s standing) error {
+func (m *Member) adoptArchive(ctx context.Context, shard placement.Number, s standing) error {
 	if s.Archive <= m.catalog.Snapshot().Revision || m.shards.TakeArchive == nil {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (m *Member) hasAllOf(ctx context.Context, shard placement.Number) bool {
 	if err := m.adoptTenants(s.Tenants); err != nil {
 		return false
 	}
-	return adoptArchive(ctx, m, shard, s) == nil
+	return m.adoptArchive(ctx, shard, s) == nil
 }
 
 // standingOf asks a shard, and hears its map.

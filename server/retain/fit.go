@@ -12,7 +12,6 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/tsdb"
 )
 
 var methodFit = call.JSONMethod[struct{}, fit]{Name: "retention-fit", At: call.Leader}
@@ -84,7 +83,7 @@ func (r *Retention) dropped() fit {
 
 // shardFit reads in the order in which samples move, from backlog to partitions to horizon. So it misses none.
 func (r *Retention) shardFit(context.Context, struct{}) (fit, error) {
-	backlog, err := tsdb.BacklogOf(r.keeper.DB)
+	backlog, err := r.keeper.DB.Compactions().Backlog()
 	if err != nil {
 		return fit{}, err
 	}

@@ -20,7 +20,6 @@ import (
 	"github.com/varve-db/varve/replica/join"
 	"github.com/varve-db/varve/retention"
 	"github.com/varve-db/varve/server/config"
-	"github.com/varve-db/varve/tsdb"
 )
 
 // Decisions is what a cluster decides on retention. member.Member implements it.
@@ -98,8 +97,8 @@ func Open(ctx context.Context, keeper Keeper, cluster Cluster, o Options) *Reten
 		options.Current = r.current
 	}
 	options.Keeper, options.Around = r.keeper, o.Around
-	options.Around.Compacting = func() bool { return tsdb.IsSealing(keeper.DB) }
-	options.Around.Compact = func(parts []retention.Partition) { tsdb.SealSoon(keeper.DB, storedAs(parts)) }
+	options.Around.Compacting = keeper.DB.Compactions().IsSealing
+	options.Around.Compact = func(parts []retention.Partition) { keeper.DB.Compactions().SealSoon(storedAs(parts)) }
 	r.Job = retention.New(store, options)
 	if err := r.begin(ctx); err != nil {
 		r.o.Log.Error("retention step failed", "err", err)

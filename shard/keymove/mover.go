@@ -50,8 +50,8 @@ type Options struct {
 	Upgraded func() error
 	// Prepare gives a target what it needs besides the rows. It is called before the copy and after it.
 	Prepare func(ctx context.Context, name placement.Name) error
-	// Disk returns the free bytes of this node's disk, 0 if they are not known, and those below which writes are refused.
-	Disk func() (free, reserve int64)
+	// Disk is this node's disk. It may be nil.
+	Disk Disk
 	// Leftover returns the rows that the first shard takes over from one that ends. It fails while the shard
 	// has to stay, as for a transaction.
 	Leftover func(kv.Reader) (unit.Span, error)

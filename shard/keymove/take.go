@@ -72,12 +72,21 @@ func (v *Mover) prepare(ctx context.Context, name placement.Name) error {
 	return v.o.Prepare(ctx, name)
 }
 
+// Disk tells how much a node may store.
+type Disk interface {
+	// Spare returns the free bytes above the reserve.
+	Spare() (bytes int64, known bool)
+	// Reserve returns the free bytes below which writes are refused.
+	Reserve() int64
+}
+
 // checkDisk stops a copy at twice the disk's reserve, so that clients can still write.
 func (v *Mover) checkDisk() error {
 	if v.o.Disk == nil {
 		return nil
 	}
-	if free, reserve := v.o.Disk(); free > 0 && free-reserve < reserve {
+	reserve := v.o.Disk.Reserve()
+	if spare, known := v.o.Disk.Spare(); known && spare < reserve {
 		return fmt.Errorf("the keys do not fit: its disk has less than twice the %d bytes of storage.disk-reserve free; "+
 			"add disk space, delete data, or run varve cluster grow", reserve)
 	}

@@ -98,7 +98,7 @@ func (c *connection) answer(ctx context.Context) bool {
 			// The node stops. After an error with a known topologyVersion, a driver would spend its only retry here.
 			return false
 		}
-		logRefusal(r, err)
+		r.logRefusal(err)
 		r.replyError(err)
 	}
 	if r.NoReply {

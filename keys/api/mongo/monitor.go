@@ -83,7 +83,7 @@ func (t *topology) await(ctx context.Context, known int64, wait time.Duration) e
 }
 
 // isWaitingHello reports whether the client asks for a reply after the next change.
-func isWaitingHello(r *request) bool {
+func (r *request) isWaitingHello() bool {
 	if r.command.name != "hello" || r.NoReply {
 		return false
 	}
@@ -91,7 +91,7 @@ func isWaitingHello(r *request) bool {
 }
 
 // readWait sets r.knownCounter, and returns how long a hello may wait.
-func readWait(r *request) time.Duration {
+func (r *request) readWait() time.Duration {
 	if !r.has("topologyVersion") || !r.has("maxAwaitTimeMS") {
 		r.fail(errorf(incompleteWait, "a hello that waits needs both topologyVersion and maxAwaitTimeMS"))
 	}
@@ -112,8 +112,8 @@ func readWait(r *request) time.Duration {
 }
 
 // monitor answers a waiting hello, once or as a stream.
-func monitor(ctx context.Context, r *request) error {
-	wait := readWait(r)
+func (r *request) monitor(ctx context.Context) error {
+	wait := r.readWait()
 	if r.err != nil {
 		r.command.record(0, r.err)
 		return r.err
@@ -122,13 +122,13 @@ func monitor(ctx context.Context, r *request) error {
 	defer cancel(nil)
 	defer r.connection.watch(func() { cancel(errKilled) })()
 	if r.ExhaustAllowed {
-		return streamHellos(ctx, r, max(wait, streamPauseMin))
+		return r.streamHellos(ctx, max(wait, streamPauseMin))
 	}
-	return nextHello(ctx, r, wait)
+	return r.nextHello(ctx, wait)
 }
 
 // nextHello waits outside of execute, so that the wait does not count as the time of a command.
-func nextHello(ctx context.Context, r *request, wait time.Duration) error {
+func (r *request) nextHello(ctx context.Context, wait time.Duration) error {
 	if err := r.server.topology.await(ctx, r.knownCounter, wait); err != nil {
 		return err
 	}
@@ -137,13 +137,13 @@ func nextHello(ctx context.Context, r *request, wait time.Duration) error {
 }
 
 // streamHellos sends replies until one fails. Node's driver takes any other end for a failure too.
-func streamHellos(ctx context.Context, r *request, wait time.Duration) error {
+func (r *request) streamHellos(ctx context.Context, wait time.Duration) error {
 	c := r.connection
 	c.hangUp = true // another client may take its place within ClientsMax
 	r.server.monitors.Add(1)
 	defer r.server.monitors.Add(-1)
 	for {
-		if err := nextHello(ctx, r, wait); err != nil {
+		if err := r.nextHello(ctx, wait); err != nil {
 			return err
 		}
 		c.replies++

@@ -65,7 +65,7 @@ func (f *refusals) add(code int32, feature string) (added, last bool) {
 }
 
 // refusedFeature names what Varve lacks, or returns "" for another error. It quotes no document.
-func refusedFeature(r *request, e *value.Error) string {
+func (r *request) refusedFeature(e *value.Error) string {
 	if e.Feature != "" {
 		return e.Feature
 	}
@@ -92,12 +92,12 @@ func refusedFeature(r *request, e *value.Error) string {
 }
 
 // logRefusal warns if err is the first refusal of a feature. Clients without a login cause no warning.
-func logRefusal(r *request, err error) {
+func (r *request) logRefusal(err error) {
 	e := value.AsError(err)
 	if e == nil || r.connection.login == nil && r.server.needsLogin() {
 		return
 	}
-	feature := refusedFeature(r, e)
+	feature := r.refusedFeature(e)
 	if feature == "" {
 		return
 	}
@@ -108,7 +108,7 @@ func logRefusal(r *request, err error) {
 	}
 	log := r.server.options.Logger
 	log.Warn("a MongoDB client asked for a feature that Varve lacks; each feature is logged once",
-		"feature", feature, "collection", namespace(r), "command", r.where, "code", e.Code,
+		"feature", feature, "collection", r.namespace(), "command", r.where, "code", e.Code,
 		"client", r.connection.client, "remedy", cmp.Or(remedies[feature], usualRemedy))
 	if last {
 		log.Warn("further refused MongoDB features with this code are not logged", "code", e.Code, "limit", featuresMax)
@@ -116,7 +116,7 @@ func logRefusal(r *request, err error) {
 }
 
 // namespace names the command's collection for the log. The command may be unknown or invalid.
-func namespace(r *request) string {
+func (r *request) namespace() string {
 	collection := cmp.Or(value.Text(r.get(r.where)), value.Text(r.get("collection")), "$cmd")
 	return fmt.Sprintf("%.100s.%.255s", value.Text(r.get("$db")), collection)
 }

@@ -66,8 +66,8 @@ func (r *request) run(ctx context.Context) error {
 		r.command.record(0, r.err)
 		return r.err
 	}
-	if isWaitingHello(r) {
-		return monitor(ctx, r)
+	if r.isWaitingHello() {
+		return r.monitor(ctx)
 	}
 	if r.command.traits&(reads|writes|atLeader) == 0 {
 		return r.execute(ctx)

@@ -103,7 +103,7 @@ func (r *request) apply(ctx context.Context, w *writeCommand) (o outcome, err er
 		}
 	}
 	for _, cause := range o.causes {
-		logRefusal(r, cause)
+		r.logRefusal(cause)
 	}
 	if t := r.transaction(); t != nil && o.failures != nil {
 		t.Abort(errFailed)
