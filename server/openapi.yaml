@@ -518,7 +518,10 @@ paths:
         - {name: name, in: query, description: Replaces the title., schema: {type: string}}
         - {name: dry_run, in: query, description: Stores nothing., schema: {type: boolean}}
         - {name: overwrite, in: query, description: Replaces any dashboard of that name., schema: {type: boolean}}
-      requestBody: {required: true, content: {application/json: {schema: {type: object}}}}
+      requestBody:
+        required: true
+        description: One dashboard in the classic schema or in v2, by itself or in a ConfigMap.
+        content: {application/json: {schema: {type: object}}, application/yaml: {schema: {type: string}}}
       responses:
         '200': {description: 'name, action (created, updated, unchanged or replaced), dry_run, the counts panels, kept, changed and left_out, and notes with kind, subject, title, section and reason.'}
         '400': {description: 'The file is no Grafana dashboard, exceeds a limit, or has no panel that Varve can show.'}
@@ -540,7 +543,7 @@ paths:
       parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/ifMatch'}, {$ref: '#/components/parameters/ifNoneMatch'}]
       requestBody:
         required: true
-        description: 'name, from, to, step, refresh, deployments, up to 40 variables with name, label, match, multiple, values, kind (label, query, list or text), title, options, regex, all, first, hidden and descending, and up to 300 panels with title, queries, show, drawing, unit, exemplars, week, layout (number or columns, with show table), link, section, collapsed, description, note, min_step and styles. Each query may have a style with name, unit, above, below, reduce, text, join and mappings (from, to, missing, text).'
+        description: 'name, from, to, step, refresh, deployments, up to 40 variables with name, label, match, multiple, values, kind (label, query, list or text), title, options, regex, all, first, hidden, descending, preferred and names, and up to 300 panels with title, queries, show, drawing, unit, exemplars, week, layout (number or columns, with show table), link, section, collapsed, description, note, width (1 to 24), min_step, min_interval, interval_factor, min, max, soft_min, soft_max, legend, series (names, colour, mirror, hidden), columns (label, query or rest; name, hidden, mappings) and styles. Each query may have a style with name, unit, above, below, reduce, text, join, decimals, bar, min, max, colour, mirror, min_step, steps (from, level) and mappings (from, to, missing, value, text, level). A level is normal, warning or bad.'
         content: {application/json: {schema: {type: object}}}
       responses:
         '200': {description: 'The view as it is stored, with warnings for unknown units.'}

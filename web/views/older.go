@@ -13,26 +13,52 @@ const (
 
 const placeholderTitle = "This dashboard needs a newer release of Varve. Do not save or rename it here."
 
-// storedView hides the panels that release 0.6.0 would refuse or misread. That release sees one placeholder.
+// storedView hides the panels that an older release would refuse or misread. That release sees one placeholder.
 type storedView struct {
-	NewerPanels []Panel `json:"newer_panels,omitempty"` // summarize expects it first
+	NewerPanels    *[]Panel `json:"newer_panels,omitempty"`     // hidden from 0.6.0; summarize expects it first
+	PanelsAfter070 []Panel  `json:"panels_after_0_7,omitempty"` // hidden from 0.7.0 too
 	View
 }
 
 func toStored(v View) storedView {
 	stored := storedView{View: v}
-	if len(v.Panels) > olderPanelsMax || slices.ContainsFunc(v.Panels, isNewerPanel) || slices.ContainsFunc(v.Variables, isNewerVariable) {
-		stored.NewerPanels = v.Panels
-		stored.Panels = []Panel{{Title: placeholderTitle, Queries: []string{"NaN"}, Show: "table"}}
+	prefers := slices.ContainsFunc(v.Variables, func(v Variable) bool { return len(v.Preferred) > 0 })
+	switch {
+	case prefers, slices.ContainsFunc(v.Panels, isPanelAfter070):
+		stored.PanelsAfter070 = v.Panels
+		stored.NewerPanels = new([]Panel) // This null tells summarize, also that of 0.7.0, of the placeholder.
+	case len(v.Panels) > olderPanelsMax, slices.ContainsFunc(v.Panels, isNewerPanel), slices.ContainsFunc(v.Variables, isNewerVariable):
+		stored.NewerPanels = &v.Panels
+	default:
+		return stored
 	}
+	stored.Panels = []Panel{{Title: placeholderTitle, Queries: []string{"NaN"}, Show: "table"}}
 	return stored
 }
 
 func (s storedView) view() View {
-	if s.NewerPanels != nil {
-		s.Panels = s.NewerPanels
+	switch {
+	case s.PanelsAfter070 != nil:
+		s.Panels = s.PanelsAfter070
+	case s.NewerPanels != nil:
+		s.Panels = *s.NewerPanels
 	}
 	return s.View
+}
+
+// isPanelAfter070 reports whether release 0.7.0 would show another number or level. It may ignore widths, colours and the like.
+func isPanelAfter070(p Panel) bool {
+	ownInterval := p.MinInterval != "" || p.IntervalFactor > 1
+	leavesStack := slices.ContainsFunc(p.Series, func(r SeriesRule) bool { return r.Mirror || r.Hidden })
+	for _, s := range p.Styles {
+		newMapping := slices.ContainsFunc(s.Mappings, func(m Mapping) bool { return m.Level != "" || m.Value != nil })
+		if newMapping || s.Reduce == "last" || len(s.Steps) > 0 {
+			return true
+		}
+		ownInterval = ownInterval || s.MinStep != ""
+		leavesStack = leavesStack || s.Mirror
+	}
+	return ownInterval || leavesStack && p.Drawing == "stacked"
 }
 
 func isNewerPanel(p Panel) bool {

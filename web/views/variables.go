@@ -32,11 +32,14 @@ type Variable struct {
 	First      bool     `json:"first,omitempty"` // no Values means the first value, even if Multiple
 	Hidden     bool     `json:"hidden,omitempty"`
 	Descending bool     `json:"descending,omitempty"`
+
+	Preferred []string          `json:"preferred,omitempty"` // stands in for Values, as far as the menu offers it
+	Names     map[string]string `json:"names,omitempty"`     // what the menu shows for a value
 }
 
 var (
 	variableName = regexp.MustCompile(`^[a-zA-Z_]\w*$`)
-	reference    = regexp.MustCompile(`\$(\w+)|\$\{(\w+)\}`)
+	reference    = regexp.MustCompile(`\$(\w+)|\$\{(\w+)(?::\w+)?\}`)
 	// literal matches a comment, or a string with the operator of its matcher, if it has one.
 	literal = regexp.MustCompile(`#.*|(?:(?:=~|!~|!=|=)\s*)?(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|` + "`[^`]*`)")
 )

@@ -72,8 +72,23 @@ type Panel struct {
 	Section     string `json:"section,omitempty"`   // the title of a section that begins with this panel
 	Collapsed   bool   `json:"collapsed,omitempty"` // of that section
 	Description string `json:"description,omitempty"`
-	Note        string `json:"note,omitempty"`     // how an imported panel differs from its original
-	MinStep     string `json:"min_step,omitempty"` // a duration or a variable
+	Note        string `json:"note,omitempty"`  // how an imported panel differs from its original
+	Width       int    `json:"width,omitempty"` // in 24ths of a line
+
+	// Both minimums are a duration or a variable. Only MinStep counts as the scrape interval in $__rate_interval.
+	MinStep        string `json:"min_step,omitempty"`
+	MinInterval    string `json:"min_interval,omitempty"`
+	IntervalFactor int    `json:"interval_factor,omitempty"` // multiplies the step
+
+	// The axis of a graph ends at Min and Max, and covers at least SoftMin and SoftMax.
+	Min     *float64 `json:"min,omitempty"`
+	Max     *float64 `json:"max,omitempty"`
+	SoftMin *float64 `json:"soft_min,omitempty"`
+	SoftMax *float64 `json:"soft_max,omitempty"`
+
+	Legend  []string     `json:"legend,omitempty"` // the reducers that the legend shows
+	Series  []SeriesRule `json:"series,omitempty"`
+	Columns []Column     `json:"columns,omitempty"` // none means all labels and queries
 }
 
 // Style says how a panel shows one query. A layout marks the values above and below its limits.
@@ -89,17 +104,28 @@ type Style struct {
 
 	// Join counts in the first style of a table. It is the label that joins rows, or * for the labels that all rows have.
 	Join string `json:"join,omitempty"`
+
+	Decimals *int     `json:"decimals,omitempty"`
+	Steps    []Step   `json:"steps,omitempty"` // The last step that a value reaches gives its level.
+	Bar      bool     `json:"bar,omitempty"`   // draws the value between Min and Max
+	Min      *float64 `json:"min,omitempty"`
+	Max      *float64 `json:"max,omitempty"`
+	Colour   string   `json:"colour,omitempty"`
+	Mirror   bool     `json:"mirror,omitempty"`   // draws the series below the axis
+	MinStep  string   `json:"min_step,omitempty"` // replaces the panel's in the variables of this query
 }
 
 // reducers make one number of the points in the time range.
-var reducers = []string{"mean", "sum", "min", "max", "first", "range", "diff", "delta", "count"}
+var reducers = []string{"mean", "sum", "min", "max", "first", "last", "range", "diff", "delta", "count"}
 
-// Mapping shows a text for the values within inclusive bounds, or for a missing value.
+// Mapping shows a text for the values within inclusive bounds, for a missing value, or for the Value of a label.
 type Mapping struct {
 	From    *float64 `json:"from,omitempty"`
 	To      *float64 `json:"to,omitempty"`
 	Missing bool     `json:"missing,omitempty"`
-	Text    string   `json:"text"`
+	Value   *string  `json:"value,omitempty"`
+	Text    string   `json:"text"`            // An empty text keeps the value.
+	Level   string   `json:"level,omitempty"` // replaces that of the steps
 }
 
 // Parse reads a view that a client has sent. Its errors wrap ErrInvalid.
@@ -119,7 +145,7 @@ func Parse(text []byte) (v View, err error) {
 }
 
 func (v *View) check() error {
-	return cmp.Or(v.checkPanels(), v.checkLayouts(), checkVariables(v.Variables), v.checkNoPlaceholder())
+	return cmp.Or(v.checkPanels(), v.checkLayouts(), v.checkLooks(), checkVariables(v.Variables), v.checkNoPlaceholder())
 }
 
 func (v *View) checkPanels() error {

@@ -68,7 +68,7 @@ func fillExamples(query string, all []Variable, choice int) (filled string, vari
 		if found[0] != '$' {
 			return found
 		}
-		name := strings.Trim(found, "${}")
+		name, _, _ := strings.Cut(strings.Trim(found, "${}"), ":")
 		if IsBuiltIn(name) {
 			return builtIns[name]
 		}
