@@ -24,9 +24,9 @@ export default defineConfig({
         // What the first page needs is one file. So are the small parts that a dashboard shares with other pages.
         codeSplitting: {
           groups: [
-            { name: 'app', tags: ['$initial'], priority: 1 },
+            { name: 'app', tags: ['$initial'], priority: 2 },
             { name: 'panels', test: /src\/(graph\/(figures|identity|intervals|union)|metrics\/query\/choices|shared\/stale)\.ts/ },
-            { name: 'shading', test: /src\/graph\/(colours|shading)\.ts/ },
+            { name: 'shading', test: /src\/graph\/(colours|reduce|shading)\.ts/, priority: 1 },
           ],
         },
         assetFileNames: ({ names, originalFileNames }) =>

@@ -34,6 +34,7 @@ import { manual } from './browser/manual.mjs'
 import { archive } from './browser/archive.mjs'
 import { omitted } from './browser/omitted.mjs'
 import { allPages } from './browser/pages.mjs'
+import { panels } from './browser/panels.mjs'
 import { queryPage } from './browser/query.mjs'
 import { copies, regions } from './browser/regions.mjs'
 import { rest } from './browser/rest.mjs'
@@ -59,7 +60,7 @@ const parts = {
   // These come first, since the samples of the shared server end some minutes after its start.
   speed, charts, keyboard, queryPage, state, rest, incident, sites, texts, explore,
   doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), allPages,
-  changed, home, variables, boards, grafana, omitted, archive, why, unread, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
+  changed, home, variables, boards, grafana, panels, omitted, archive, why, unread, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
   alertForm, alertLife, alertPage, builtInAlerts, whatFired,
   deltas, demo: withBinary(demo),
   tutorial: withBinary(tutorial), secondWeek: withBinary(secondWeek),

@@ -62,7 +62,7 @@ describe('a variable with a kind', () => {
     expect(cover('rate(m{a=~"$x"}[$w])', variables).expr).toBe('rate(m{a=~"db.*"}[2m])')
   })
   it('offers what its regex finds', () => {
-    expect(['(?i)^DB', '([^:]+):', '(.):(?<value>.)'].map((regex) => extract(regex, ['db:1', 'web']))).toEqual([['db:1'], ['db'], ['1']])
+    expect(['(?i)^DB', '([^:]+):', '(.):(?<value>.)'].map((regex) => extract(regex, ['db:1', 'web']).map((o) => o.value))).toEqual([['db:1'], ['db'], ['1']])
   })
   it('loads despite a circle and a refused menu', async () => {
     serve((asked) => (asked.get('match[]') === 'm{a=""}' ? ['1', '2'] : undefined))
@@ -80,13 +80,20 @@ describe('the intervals', () => {
     ['rate(m[$__interval])', 60, 0, 'rate(m[120s])'],
     ['$__interval $__rate_interval $__range_ms', 15, 120, '120s 480s 3600000'],
   ])('fill %s at a scrape of %d s and a minimum step of %d s', (text, scrape, minStep, wanted) => {
-    const own = intervalsFor([text], range, scrape, minStep)
+    const own = intervalsFor([text], range, { scrape, minStep, utc: true })
     expect(fill(text, new Map(), { ...timeless, ...own.clock }).expr).toBe(wanted)
     expect(own.range).toEqual({ from: 0, to: 3600e3, step: own.clock.interval })
   })
-  it('cover a long step', () => expect(intervalsFor([], { ...range, step: 300 }, 15).clock.rateInterval).toBe(315))
+  it('cover a long step', () => expect(intervalsFor([], { ...range, step: 300 }, { scrape: 15, utc: true }).clock.rateInterval).toBe(315))
   it('are measured on selectors', () => {
     expect(selectorsOf('label_replace(rate(a{b="}"}[1m]) / rate(c [1m]), "d", "", "e", "sd[a-z]{1}") or {f=~"g[0-9]"} # h[1m]')).toEqual(['a{b="}"}', 'c'])
+  })
+  it('are measured on bare names', () => {
+    expect(selectorsOf('sum by (x) (a offset 5m) / on (y) group_left b:c > bool 1e3 * ${__range_s} or max(d) without (z) < Inf')).toEqual(['a', 'b:c', 'd'])
+  })
+  it('are measured beside an invalid selector', async () => {
+    serve((asked) => !asked.get('query')!.includes('{!}') && ofUnion(30))
+    expect(await Promise.all([['a{!}'], ['b']].map((exprs) => scrapeSeconds(exprs, 0)))).toEqual([60, 30])
   })
   it('of all panels are measured in one request', async () => {
     const server = serve(() => ofUnion(5, 119.99))
@@ -122,7 +129,7 @@ describe('a number', () => {
   })
   it('is made of the points of the range', () => {
     expect(Object.fromEntries([...reducers.keys(), 'novel'].map((way) => [way, reduce(way, [2, 9, NaN, 1, 8])])))
-      .toEqual({ mean: 5, sum: 20, min: 1, max: 9, first: 2, range: 8, diff: 6, delta: 15, count: 4, novel: NaN })
+      .toEqual({ mean: 5, sum: 20, min: 1, max: 9, first: 2, range: 8, diff: 6, delta: 15, last: 8, count: 5, novel: NaN })
   })
   it('shares a line with its neighbours', () => {
     const number = { ...newPanel(), layout: 'number' as const }

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
-import { joinRows, type Column } from '../src/graph/figures'
+import type { Column } from '../src/graph/figure'
+import { joinRows } from '../src/graph/figures'
 import { fill, timeless } from '../src/graph/variables'
 import type { Labels } from '../src/shared/api'
 

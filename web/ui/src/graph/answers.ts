@@ -12,6 +12,9 @@ export interface Range { from: number; to: number; step: number }
 
 export const weekMs = 7 * 86400e3
 
+// midnightMs is how much later than in UTC a day begins in the page's time zone, at some time.
+export const midnightMs = (at: number, utc: boolean) => (utc ? 0 : new Date(at).getTimezoneOffset() * 60e3)
+
 export interface Question {
   expr: string
   written?: string // before its variables were filled
@@ -21,6 +24,7 @@ export interface Question {
   at?: number // the time of an instant query
   reduce?: string // the number for that time is made of the points of the range
   clock?: Clock // of the built-in variables
+  assumedScrape?: number // in seconds, if the scrape interval could not be measured
   hasUnit?: boolean // so none has to be derived
   earlier?: boolean // a week before the range
   dialect?: Dialect
@@ -72,6 +76,9 @@ export interface GraphLine extends Line {
   earlier: boolean
   named?: boolean // by a style
   mappings?: Mapping[]
+  decimals?: number
+  colour?: string // in the place of its hue
+  mirror?: boolean
 }
 
 // lineName reads "{{input}}" as a word for a series without labels, as older Grafana dashboards expect.
@@ -98,4 +105,4 @@ export function graphLines(answers: Answer[], times: number[], chosen?: Unit, st
 export const caption = (line: GraphLine) => `${line.tag && line.tag + ': '}${line.earlier ? 'a week before: ' : ''}${line.brief}`
 
 export const valueText = (line: GraphLine, value: number | null | undefined, places?: number) =>
-  wordFor(line.mappings, value) ?? formatNumber(value, line.unit, places)
+  wordFor(line.mappings, value) ?? formatNumber(value, line.unit, places, line.decimals)

@@ -5,17 +5,19 @@ import type { ComponentChildren } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
 import { caption, valueText, type GraphLine } from './answers'
-import { colour } from './colours'
+import { lineColour } from './colours'
 import { stack, type Heatmap } from '../shared/data'
 import { about, count, formatNumber, placesFor, seriesName, type Unit } from '../shared/format'
 import type { Gap } from '../shared/gaps'
 import { Legend, ShortLegend } from './legend'
+import { axisEnds, mirrored, styledLines } from './looks'
 import { MarkControls, MarkLayer, proposal, type Span } from './mark'
 import { sortRows } from '../shared/rows'
 import { GapKey, Shading } from './shading'
 import { formatTime } from '../shared/time'
 import { traceLink, type Dot } from './traces'
 import type { Drawing } from '../shared/route'
+import type { Look } from '../shared/view'
 
 export const linesMax = 400
 
@@ -31,8 +33,9 @@ interface Props {
   exemplars?: Dot[]
   traceURL?: string
   threshold?: number
+  look?: Look
   compact?: boolean // for a view: lower, and with a short legend if all lines have names
-  overlay?: ComponentChildren // lies on the area between the axes
+  overlay?: ComponentChildren // lies on the area between the axes, and has a line above it for labels
   onZoom(from: number, to: number): void
   onPan?(share: number): void
   onFilter?(index: number, label: string, value: string): void
@@ -91,8 +94,8 @@ function largest(lines: GraphLine[]): GraphLine[] {
   return lines.filter((l) => kept.has(l.key))
 }
 
-// Each unit and each week has a stack of its own.
-const stackName = (line: GraphLine) => `${line.unit} ${line.earlier}`
+// Each unit, each week and each side of the axis has a stack of its own.
+const stackName = (line: GraphLine) => `${line.unit} ${line.earlier} ${line.mirror}`
 
 // stacks gives hidden lines no room, so that the others stand on other values.
 function stacks(lines: GraphLine[], hidden: Choice): GraphLine[] {
@@ -174,16 +177,22 @@ function place(heat: Heatmap, v: number): number {
 type Choice = (line: GraphLine) => boolean
 
 // valueScale spans the lines and some further values: exemplars, a threshold.
-function valueScale(further: number[], stacked: boolean): uPlot.Scale {
-  return {
-    range: (_u, min, max) => {
-      const [lo, hi] = [further.reduce((a, b) => Math.min(a, b), min ?? 0), further.reduce((a, b) => Math.max(a, b), max ?? 1)]
-      if (lo === hi && lo === 0) return [0, 1]
-      if (stacked && lo >= 0) return [0, hi * 1.08]
-      return uPlot.rangeNum(isFlat(lo, hi) ? hi : lo, hi, { min: { pad: 0.08, soft: 0, mode: 3 }, max: { pad: 0.08, soft: 0, mode: 3 } })
-    },
+function valueScale(further: number[], stacked: boolean, limits: Look = {}): uPlot.Scale {
+  const ends = (min: number | null, max: number | null): [number, number] => {
+    const [lo, hi] = [further.reduce((a, b) => Math.min(a, b), min ?? 0), further.reduce((a, b) => Math.max(a, b), max ?? 1)]
+    if (lo === hi && lo === 0) return [0, 1]
+    if (stacked && lo >= 0) return [0, hi * 1.08]
+    if (stacked && hi <= 0) return [lo * 1.08, 0]
+    // An axis that begins far below a steady line needs room above it in proportion.
+    const from = Math.min(lo, limits.min ?? limits.soft_min ?? lo)
+    const [low, high] = uPlot.rangeNum(isFlat(from, hi) ? hi : from, hi, { min: { pad: 0.08, soft: 0, mode: 3 }, max: { pad: 0.08, soft: 0, mode: 3 } })
+    return [low!, high!]
   }
+  return { range: (_u, min, max) => axisEnds(ends(min, max), limits) }
 }
+
+// halfDatePixels is how far the date below a mark at either end of the time axis juts out.
+const halfDatePixels = 36
 
 function valueAxis(unit: Unit, narrow: boolean): uPlot.Axis {
   const line = { stroke: cssColour('--line'), width: 1 }
@@ -194,7 +203,7 @@ function valueAxis(unit: Unit, narrow: boolean): uPlot.Axis {
     // As wide as its longest text and, where there is room, as those of the graphs above and below.
     size: (_u, texts) => {
       const longest = 7.5 * Math.max(0, ...(texts ?? []).map((t) => t?.length ?? 0))
-      return narrow ? 8 + longest : Math.max(74, 18 + longest)
+      return narrow ? Math.max(halfDatePixels, 8 + longest) : Math.max(74, 18 + longest)
     },
   }
 }
@@ -211,14 +220,14 @@ function options(p: Props, drawn: GraphLine[], blank: Choice, list: Mark[], widt
   const marked = (scale: string) => list.filter((d) => d.scale === scale).map((d) => d.value)
   return {
     width, height: height(p),
-    padding: [10, otherUnits.length > 0 ? 0 : 22, 0, 0],
+    padding: [p.overlay ? 20 : 10, otherUnits.length > 0 ? 0 : halfDatePixels, 0, 0],
     tzDate: (t) => (p.utc ? uPlot.tzDate(new Date(t * 1000), 'Etc/UTC') : new Date(t * 1000)),
     cursor: { sync: { key: 'varve', setSeries: false }, drag: { x: true, y: false, setScale: false }, focus: { prox: 24 }, points: { size: 7 } },
     focus: { alpha: 0.25 },
     legend: { show: false },
     scales: {
       x: { time: true, range: [p.times[0], p.times[p.times.length - 1]] },
-      y: heat ? { range: [0, heat.counts.length] } : valueScale(marked('y').concat(p.threshold ?? []), stacked),
+      y: heat ? { range: [0, heat.counts.length] } : valueScale(marked('y').concat(p.threshold ?? []), stacked, p.look),
       right: valueScale(marked('right'), stacked),
     },
     axes: [
@@ -236,9 +245,9 @@ function options(p: Props, drawn: GraphLine[], blank: Choice, list: Mark[], widt
     series: [
       {},
       ...drawn.map((line): uPlot.Series => ({
-        label: line.name, scale: line.unit === p.unit ? 'y' : 'right', stroke: blank(line) ? 'transparent' : colour(line.hue, p.dark), width: 1.5, spanGaps: false,
+        label: line.name, scale: line.unit === p.unit ? 'y' : 'right', stroke: blank(line) ? 'transparent' : lineColour(line, p.dark), width: 1.5, spanGaps: false,
         dash: line.earlier ? [4 * devicePixelRatio, 4 * devicePixelRatio] : undefined,
-        fill: stacked && !line.earlier ? (blank(line) ? 'transparent' : colour(line.hue, p.dark) + '44') : undefined,
+        fill: stacked && !line.earlier ? (blank(line) ? 'transparent' : lineColour(line, p.dark) + '44') : undefined,
         points: { show: (_u, _i, from, to) => to - from < 2 },
       })),
     ],
@@ -294,7 +303,7 @@ function usePlot(p: Props, shown: GraphLine[], hidden: Choice) {
   const [box, setBox] = useState<Record<string, number>>({}) // the area within the axes
   const heat = p.drawing === 'heatmap' ? p.heat : null
   const stacked = p.drawing === 'stacked'
-  const drawn = useMemo(() => (heat ? [] : stacked ? stacks(shown, hidden) : shown), [shown, heat, stacked && hidden])
+  const drawn = useMemo(() => (heat ? [] : stacked ? stacks(shown, hidden) : shown).map(mirrored), [shown, heat, stacked && hidden])
   const exemplars = p.exemplars ?? noDots
   const cursor = useRef({ left: -1, top: -1 })
   const isHidden = useRef(hidden)
@@ -332,27 +341,32 @@ function usePlot(p: Props, shown: GraphLine[], hidden: Choice) {
       u.destroy()
       setTip(null)
     }
-  }, [p.times, drawn, p.unit, p.utc, p.dark, p.threshold, heat, exemplars])
+  }, [p.times, drawn, p.unit, p.utc, p.dark, p.threshold, heat, exemplars, !p.overlay, p.look?.min, p.look?.max, p.look?.soft_min, p.look?.soft_max])
   useEffect(hideLines, [hidden])
   return { host, tip, heat, box }
 }
 
 export function Chart(p: Props) {
   const [picked, setPicked] = useState<string[]>([])
-  const shown = useMemo(() => largest(p.lines), [p.lines])
+  const lines = useMemo(() => styledLines(p.lines, p.look), [p.lines, p.look?.styles, p.look?.series])
+  const shown = useMemo(() => largest(lines), [lines])
   const places = useMemo(() => placesByUnit(shown), [shown])
   // A series that was picked from an earlier answer hides nothing once it is gone.
   const only = useMemo(() => picked.filter((key) => shown.some((l) => l.key === key)), [picked, shown])
   const hidden = useMemo((): Choice => (line) => only.length > 0 && !only.includes(line.key), [only])
-  const { host, tip, heat, box } = usePlot(p, shown, hidden)
+  const unit = lines.length < p.lines.length ? (lines[0]?.unit ?? p.unit) : p.unit // A hidden line leaves the left axis to the next one.
+  const { host, tip, heat, box } = usePlot({ ...p, unit }, shown, hidden)
   const [span, setSpan] = useState<Span | null>(null)
   const toggle = ({ key }: GraphLine, add: boolean) => {
     if (add) setPicked(only.includes(key) ? only.filter((other) => other !== key) : [...only, key])
     else setPicked(only.length === 1 && only[0] === key ? [] : [key])
   }
-  const Key = p.compact && shown.every((l) => l.named) ? ShortLegend : Legend
+  const columns = p.look?.legend?.length ? p.look.legend : undefined
+  const Key = p.compact && !columns && shown.every((l) => l.named) ? ShortLegend : Legend
   // The legend is not drawn again while the cursor moves.
-  const legend = useMemo(() => <Key lines={shown} places={places} dark={p.dark} hidden={hidden} onToggle={toggle} onFilter={p.onFilter} />, [hidden, p.dark, p.onFilter])
+  const legend = useMemo(() => (
+    <Key lines={shown} columns={columns} places={places} dark={p.dark} hidden={hidden} onToggle={toggle} onFilter={p.onFilter} />
+  ), [hidden, columns, p.dark, p.onFilter])
   const trace = traceLink(p.traceURL ?? '', tip?.dot?.trace ?? '')
   return (
     <div class="chart">
@@ -371,7 +385,7 @@ export function Chart(p: Props) {
         </div>
       )}
       {heat ? <Scale top={heat.top} dark={p.dark} /> : legend}
-      {p.lines.length > shown.length && !heat && <p class="note">The {shown.length} largest of {count(p.lines.length)} series are drawn; the table has all.</p>}
+      {lines.length > shown.length && !heat && <p class="note">The {shown.length} largest of {count(lines.length)} series are drawn; the table has all.</p>}
     </div>
   )
 }
@@ -400,7 +414,7 @@ function Tooltip({ tip, lines, hidden, heat, times, unit, places, utc, dark, lin
       .map((line) => ({ line, strong: line.key === tip.line?.key, v: line.values[tip.index] }))
       .filter((r) => r.v !== null && r.v !== undefined && !hidden(r.line))
     near.sort((a, b) => Number(b.strong) - Number(a.strong) || b.v! - a.v!)
-    for (const r of near.slice(0, 12)) rows.push({ key: caption(r.line), colour: colour(r.line.hue, dark), value: valueText(r.line, r.v, places.get(r.line.unit)), strong: r.strong })
+    for (const r of near.slice(0, 12)) rows.push({ key: caption(r.line), colour: lineColour(r.line, dark), value: valueText(r.line, r.v, places.get(r.line.unit)), strong: r.strong })
     if (near.length > 12) rows.push({ key: `and ${near.length - 12} more`, colour: 'transparent', value: '', strong: false })
   }
   return (

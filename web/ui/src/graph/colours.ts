@@ -1,4 +1,4 @@
-// The colours of series, by their place.
+// The colours of series, by their place or as their author chose.
 
 const palette = [
   '#0891b2', '#f59e0b', '#8b5cf6', '#10b981', '#ef4444', '#3b82f6', '#ec4899', '#84cc16', '#f97316', '#14b8a6',
@@ -11,6 +11,23 @@ const shades = { light: [[0, 0], [0, 0.38], [255, 0.42]], dark: [[0, 0], [255, 0
 
 export function colour(i: number, dark: boolean): string {
   const [towards, share] = shades[dark ? 'dark' : 'light'][Math.floor(i / palette.length) % 3]
-  const parts = palette[i % palette.length].slice(1).match(/../g)!.map((h) => parseInt(h, 16))
-  return '#' + parts.map((c) => Math.round(c + (towards - c) * share).toString(16).padStart(2, '0')).join('')
+  return mixed(palette[i % palette.length], towards, share)
+}
+
+const channels = (hex: string) => hex.slice(1).match(/../g)!.map((h) => parseInt(h, 16))
+
+const mixed = (hex: string, towards: number, share: number) =>
+  '#' + channels(hex).map((c) => Math.round(c + (towards - c) * share).toString(16).padStart(2, '0')).join('')
+
+const brightnessMin = 95 // of 255, on a dark ground
+const brightnessMax = 180 // on a light one
+
+// lineColour keeps a chosen colour visible in both themes, since its author looked at one.
+export function lineColour(line: { hue: number; colour?: string }, dark: boolean): string {
+  if (!line.colour) return colour(line.hue, dark)
+  const [red, green, blue] = channels(line.colour)
+  const brightness = 0.3 * red + 0.59 * green + 0.11 * blue
+  if (dark && brightness < brightnessMin) return mixed(line.colour, 255, (brightnessMin - brightness) / (255 - brightness))
+  if (!dark && brightness > brightnessMax) return mixed(line.colour, 0, 1 - brightnessMax / brightness)
+  return line.colour
 }

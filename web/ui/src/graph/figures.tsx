@@ -4,59 +4,47 @@ import { useMemo, useState } from 'preact/hooks'
 import { letter, lineUnit, type Answer } from './answers'
 import type { Labels, Point } from '../shared/api'
 import { hasWords, parseValue, samples, series, telling } from '../shared/data'
-import { about, cell, count, counted, visible, type Unit } from '../shared/format'
+import { count, counted, formatNumber, visible, type Unit } from '../shared/format'
+import { Figure, figureText, LabelFigure, wholeOf, type Column, type Reading } from './figure'
 import { labelsApart } from './identity'
+import { hasThreshold, levelOf } from './levels'
 import { reduce, reducers } from './reduce'
 import { SortHead, sortRows, VisibleRows, type Sort } from '../shared/rows'
-import { legendName, wordFor, type Style } from '../shared/view'
+import { legendName, wordFor, type Level, type Style, type TableColumn } from '../shared/view'
 
 const numbersMax = 12 // of one expression
 const largeCharactersMax = 14
 const cardFromColumns = 5
+const oldFromSeconds = 60
 
-interface Reading { labels: Labels; value: number }
-export interface Column extends Style { index: number; unit: Unit | 'state'; readings: Reading[] }
-interface Row { labels: Labels; text: string; values: (number | undefined)[] }
+interface Row { labels: Labels; text: string; values: (number | undefined)[]; age?: number }
 
 // readings takes the last sample of each series, or reduces them all. Of a histogram it takes the count.
-function readings({ data, reduce: way }: Answer): Reading[] {
+export function readings({ data, range, reduce: way }: Answer): Reading[] {
   if (data.resultType === 'scalar') return [{ labels: {}, value: parseValue((data.result as Point)[1]) }]
   return series(data).map((s) => {
-    const points = samples(s).map(([, v]) => parseValue(typeof v === 'string' ? v : v.count))
-    return { labels: s.metric, value: way ? reduce(way, points) : points.at(-1)! }
+    const all = samples(s)
+    const points = all.map(([, v]) => parseValue(typeof v === 'string' ? v : v.count))
+    const age = range.to / 1000 - all[points.findLastIndex((v) => !Number.isNaN(v))]?.[0]
+    const old = way === 'last' && age >= oldFromSeconds
+    return { labels: s.metric, value: way ? reduce(way, points) : points.at(-1)!, age: old ? age : undefined }
   })
 }
 
-interface Props { answers: Answer[]; styles?: Style[]; unit: string; linkFor?(labels: Labels): string }
+interface Props { answers: Answer[]; styles?: Style[]; columns?: TableColumn[]; unit: string; linkFor?(labels: Labels): string }
 
 const toColumns = ({ answers, styles, unit }: Props) => answers.map((a): Column =>
   ({ ...styles?.[a.index], index: a.index, reduce: a.reduce, unit: (styles?.[a.index]?.unit || unit || lineUnit(a)) as Unit, readings: readings(a) }))
 
-const hasLimit = (style: Style) => (style.above ?? style.below) !== undefined
-const beyond = (style: Style, value = NaN) => value > (style.above ?? Infinity) || value < (style.below ?? -Infinity)
-
-export function figureText({ unit, below }: Column, value: number): string {
-  if (unit === 'state') return value > 0 ? 'up' : 'down'
-  // A share that should be high is rounded down, so that an outage never reads 100 %.
-  if (unit === 'ratio' && below !== undefined && value > 0.1) return cell(Math.floor(value * 1e4 + 1e-6) / 1e4, unit)
-  // A time that runs out, such as a certificate's, reads best in whole days.
-  const days = value / 86400
-  if (unit === 'seconds' && below !== undefined && days >= 2 && Number.isFinite(days)) return counted(Math.round(days), 'day')
-  return unit === 'short' ? cell(value, unit) : about(value, unit)
+// withBarEnd ends a bar that has no maximum at the largest of several values.
+function withBarEnd(column: Column, peers: Column[]): Column {
+  if (!column.bar || (column.max ?? wholeOf(column.unit)) !== undefined) return column
+  const values = peers.flatMap((c) => c.readings.map((r) => r.value)).filter(Number.isFinite)
+  return values.length > 1 ? { ...column, max: values.reduce((a, b) => Math.max(a, b)) } : column
 }
 
-// Figure draws a state as a badge, and adds a bar to a share that has a limit.
-function Figure({ column, value }: { column: Column; value?: number }) {
-  const word = wordFor(column.mappings, value)
-  if (value === undefined) return <>{word ?? '–'}</>
-  const text = word ?? figureText(column, value)
-  if (column.unit === 'state') return <span class={`condition ${figureText(column, value)}`}>{text}</span>
-  const percent = { ratio: 100 * value, percent: value }[column.unit as 'ratio' | 'percent']
-  const bar = Number.isFinite(percent) && hasLimit(column) && <i class="fullness" style={{ '--share': `${Math.max(0, percent)}%` }} />
-  return beyond(column, value) ? <strong class="beyond">{text}<span role="img" aria-label="beyond its limit"> !</span>{bar}</strong> : <>{text}{bar}</>
-}
-
-const reduction = (c: Column) => reducers.get(c.reduce ?? '')?.word
+const reduction = (c: Column) => c.reduce !== 'last' && reducers.get(c.reduce ?? '')?.word
+const ageText = (age?: number) => age && `${formatNumber(age, 'seconds', 2)} old`
 
 // LargeNumber shows a long text, such as a date, in smaller letters.
 function LargeNumber({ column, reading, caption }: { column: Column; reading?: Reading; caption: string }) {
@@ -64,15 +52,15 @@ function LargeNumber({ column, reading, caption }: { column: Column; reading?: R
   const wordy = (text || (reading ? figureText(column, reading.value) : '')).length > largeCharactersMax
   return (
     <p>
-      <b class={wordy ? 'wordy' : undefined}>{text || <Figure column={column} value={reading?.value} />}</b>
-      {[caption !== text && caption, reading && !text && reduction(column)].filter(Boolean).join(', ')}
+      <b class={wordy ? 'wordy' : undefined}>{text ? <LabelFigure style={column} text={text} value={reading.value} /> : <Figure column={column} value={reading?.value} />}</b>
+      {[caption !== text && caption, reading && !text && reduction(column), ageText(reading?.age)].filter(Boolean).join(', ')}
     </p>
   )
 }
 
 export function Numbers(p: Props) {
   const [whole, setWhole] = useState(false)
-  const columns = toColumns(p)
+  const columns = toColumns(p).map((c, _, all) => withBarEnd(c, all))
   const numbers = (c: Column) => {
     const differing = c.readings.length > 1 ? telling(c.readings.map((r) => r.labels)) : []
     const caption = (labels: Labels) => {
@@ -103,7 +91,7 @@ function mergeRows(group: Row[]): Row[] {
   const names = new Set(group.flatMap((row) => Object.keys(row.labels)))
   const texts = (name: string) => [...new Set(group.flatMap((row) => row.labels[name] ?? []))].join(', ')
   const labels = Object.fromEntries([...names].map((name) => [name, texts(name)]))
-  return [{ labels, text: Object.values(labels).join(' '), values }]
+  return [{ labels, text: Object.values(labels).join(' '), values, age: Math.max(...group.map((row) => row.age ?? 0)) }]
 }
 
 // joinBy merges the rows that agree in the label of a style's join.
@@ -124,11 +112,13 @@ export function joinRows(columns: Column[]): Row[] {
   const rows = new Map<string, Row>()
   columns.forEach((column, i) => {
     const severalMetrics = new Set(column.readings.map((r) => r.labels.__name__)).size > 1
-    for (const { labels, value } of column.readings) {
+    for (const { labels, value, age } of column.readings) {
       const pairs = Object.entries(labels).filter(([name]) => severalMetrics || name !== '__name__').sort()
       const key = JSON.stringify(pairs)
       if (!rows.has(key)) rows.set(key, { labels: Object.fromEntries(pairs), text: pairs.map(([, text]) => text).join(' '), values: [] })
-      rows.get(key)!.values[i] = value
+      const row = rows.get(key)!
+      row.values[i] = value
+      if (age) row.age = Math.max(age, row.age ?? 0)
     }
   })
   const all = [...rows.values()]
@@ -136,68 +126,85 @@ export function joinRows(columns: Column[]): Row[] {
   return sortRows(join ? joinBy(join, all) : all, false, (row) => row.text)
 }
 
-// badness ranks a mark above all marks in later columns. Among equal marks, the largest share of an upper limit decides.
-// A table without upper limits goes by the value that is lowest for its lower limit.
-export function badness(columns: Column[], { values }: Row): number {
-  const marks = columns.reduce((bits, c, i) => 2 * bits + Number(beyond(c, values[i])), 0)
-  const upper = columns.flatMap((c, i) => (c.above && c.above > 0 ? (values[i] || 0) / c.above : []))
+const upperLimit = ({ above, steps }: Style) => above ?? (steps?.at(-1)?.level === 'normal' ? undefined : steps?.at(-1)?.from)
+
+// badness ranks a bad value above all those in later columns, and then counts warnings. Among equals, the largest share of
+// an upper limit decides. A table without upper limits goes by the value that is lowest for its lower limit.
+export function badness(columns: Column[], { values }: Row, levels = columns.map((c, i) => levelOf(c, values[i]))): number {
+  const bad = levels.reduce((bits, level) => 2 * bits + Number(level === 'bad'), 0)
+  const marks = bad * (levels.length + 1) + levels.filter((level) => level === 'warning').length
+  const upper = columns.map(upperLimit).flatMap((limit, i) => (limit && limit > 0 ? (values[i] || 0) / limit : []))
   const lower = columns.map((c, i) => (c.below && c.unit !== 'state' ? c.below / Math.max(0, values[i] ?? Infinity) || 0 : 0))
   const share = Math.min(1e6, Math.max(0, ...(upper.length > 0 ? upper : lower)))
   return marks + share / (1 + share)
 }
 
-// labelColumns puts the labels that name a target before the values, and its other labels after them.
-function labelColumns(rows: Row[]): [string[], string[]] {
+const heading = (c: Column) => [visible(legendName(c.name ?? '', {})) || letter(c.index), reduction(c)].filter(Boolean).join(', ')
+
+// Field is a column as it is shown: a label, or a place among the values of a row. A minor label has small letters.
+interface Field { key: string; heading: string; style: Style; label?: string; place?: number; minor?: boolean }
+
+// tableFields follows the chosen columns. Without them, the labels that name a target come before the values, and its other labels after them.
+export function tableFields(columns: Column[], rows: Row[], chosen: TableColumn[] = []): Field[] {
   const names = [...new Set(rows.flatMap((r) => Object.keys(r.labels)))]
+  const ofLabel = (label: string, style: Style = {}): Field => ({ key: `label ${label}`, heading: visible(style.name || label), style, label })
+  const values = columns.map((style, place) => ({ key: String(place), heading: heading(style), style, place }))
+  const fields = chosen.filter((c) => !c.hidden).flatMap((c) => {
+    if (c.rest) return names.filter((name) => !chosen.some((other) => other.label === name)).sort().map((name) => ofLabel(name))
+    if (c.label) return names.includes(c.label) ? ofLabel(c.label, c) : []
+    return values.filter((field) => field.style.index === c.query)
+  })
+  if (fields.length > 0) return fields
   const leading = names.includes('instance') ? ['instance', ...labelsApart(rows.map((r) => r.labels))] : names
-  return [leading, names.filter((name) => !leading.includes(name))]
+  const trailing = names.filter((name) => !leading.includes(name))
+  return [...leading.map((name) => ofLabel(name)), ...values, ...trailing.map((name) => ({ ...ofLabel(name), minor: true }))]
 }
 
-const heading = (c: Column) => [visible(legendName(c.name ?? '', {})) || letter(c.index), reduction(c)].filter(Boolean).join(', ')
+const valueIn = (row: Row, field: Field) => (field.label ? (row.labels[field.label] ?? '') : row.values[field.place!])
+
+// cardClasses makes a row with a state, or with one name and many numbers, a card on a phone.
+function cardClasses(fields: Field[], rows: Row[]): string {
+  const values = fields.filter((f) => !f.label)
+  const name = fields[0].label ?? ''
+  if (values[0]?.style.unit === 'state') return rows.some((r) => r.labels[name]?.includes('/')) ? 'states urls' : 'states'
+  const oneName = name !== '' && fields.length === values.length + 1
+  return oneName && values.length >= cardFromColumns ? 'states stateless' : ''
+}
 
 const worstFirst: Sort = { by: '', down: true }
 
 export function Columns(p: Props) {
   const [sort, setSort] = useState(worstFirst)
   const [search, setSearch] = useState('')
-  const columns = useMemo(() => toColumns(p), [p.answers, p.styles, p.unit])
+  const columns = useMemo(() => toColumns(p).map((c) => withBarEnd(c, [c])), [p.answers, p.styles, p.unit])
   const rows = useMemo(() => joinRows(columns), [columns])
-  const [leading, trailing] = useMemo(() => labelColumns(rows), [rows])
-  const sortKey = (row: Row) => {
-    if (sort === worstFirst) return badness(columns, row)
-    return sort.by.startsWith('label ') ? (row.labels[sort.by.slice('label '.length)] ?? '') : (row.values[Number(sort.by)] ?? null)
-  }
-  const found = useMemo(() => sortRows(rows.filter((r) => hasWords(r.text, search)), sort.down, sortKey), [rows, sort, search])
+  const fields = useMemo(() => tableFields(columns, rows, p.columns), [rows, p.columns])
+  const judged = fields.filter((f) => hasThreshold(f.style) || f.style.mappings?.some((m) => m.level))
+  const levels = (row: Row): Level[] => judged.map((f) => levelOf(f.style, valueIn(row, f)))
+  const sorted = fields.find((f) => f.key === sort.by)
+  const sortKey = (row: Row) => (sorted ? (valueIn(row, sorted) ?? null) : badness(columns, row, levels(row)))
+  const words = (row: Row) => [row.text, ...fields.map((f) => wordFor(f.style.mappings, valueIn(row, f)))].join(' ')
+  const found = useMemo(() => sortRows(rows.filter((r) => search === '' || hasWords(words(r), search)), sort.down, sortKey), [fields, sort, search])
   if (rows.length === 0) return <p class="empty">No series at this time.</p>
-  const marked = rows.filter((r) => columns.some((c, i) => beyond(c, r.values[i]))).length
-  const limited = columns.some(hasLimit)
-  const states = rows.some((r) => r.labels[leading[0]]?.includes('/')) ? 'states urls' : 'states'
-  // On a phone, a row with a state or with many numbers becomes a card.
-  const wide = columns.length >= cardFromColumns && leading.length + trailing.length === 1
-  const cards = columns[0].unit === 'state' ? states : wide ? 'states stateless' : ''
-  const labelHead = (name: string) => <SortHead by={`label ${name}`} text={visible(name)} sort={sort} onSort={setSort} />
-  const head = [
-    ...leading.map(labelHead),
-    ...columns.map((c, i) => <SortHead by={String(i)} text={heading(c)} numeric sort={sort} onSort={setSort} />),
-    ...trailing.map(labelHead),
-  ]
-  const row = ({ labels, values }: Row) => [
-    ...leading.map((name, i) => {
-      const text = visible(labels[name] ?? '')
-      return <td title={text}><bdi>{i === 0 && text && p.linkFor ? <a href={p.linkFor(labels)}>{text}</a> : text}</bdi></td>
-    }),
-    ...columns.map((c, i) => <td class="number" data-name={heading(c)}><Figure column={c} value={values[i]} /></td>),
-    ...trailing.map((name) => <td class="note">{visible(labels[name] ?? '')}</td>),
-  ]
+  const marked = rows.filter((r) => levels(r).some((level) => level !== 'normal')).length
+  const head = fields.map((f) => <SortHead by={f.key} text={f.heading} numeric={!f.label} sort={sort} onSort={setSort} />)
+  const row = (r: Row) => fields.map((f, i) => {
+    const value = valueIn(r, f)
+    const age = i === 0 && r.age ? <span class="note"> {ageText(r.age)}</span> : null
+    if (typeof value !== 'string') return <td class="number" data-name={f.heading}><Figure column={columns[f.place!]} value={value} />{age}</td>
+    if (f.minor) return <td class="note">{visible(value)}</td>
+    const text = <LabelFigure style={f.style} text={value} />
+    return <td title={visible(value)}><bdi>{i === 0 && value && p.linkFor ? <a href={p.linkFor(r.labels)}>{text}</a> : text}</bdi>{age}</td>
+  })
   return (
     <>
       <p class="note same">
         <span role="status">{search !== '' && `${count(found.length)} of `}{counted(rows.length, 'row')}{marked > 0 && `, ${count(marked)} marked`}</span>
         <span class="spread" />
-        {limited && sort !== worstFirst && <button type="button" onClick={() => setSort(worstFirst)}>Worst first</button>}
+        {judged.length > 0 && sort !== worstFirst && <button type="button" onClick={() => setSort(worstFirst)}>Worst first</button>}
         <input type="search" aria-label="Find rows" placeholder="Find rows" value={search} onInput={(e) => setSearch(e.currentTarget.value)} />
       </p>
-      <VisibleRows label="Result" class={`result joined ${cards}`} head={head} rows={found} row={row} order={JSON.stringify([sort, search])} />
+      <VisibleRows label="Result" class={`result joined ${cardClasses(fields, rows)}`} head={head} rows={found} row={row} order={JSON.stringify([sort, search])} />
     </>
   )
 }

@@ -2,16 +2,23 @@
 
 import { useMemo, useState } from 'preact/hooks'
 import { caption, valueText, type GraphLine } from './answers'
-import { colour } from './colours'
+import { lineColour } from './colours'
 import { labelName, quoted, visible, type Unit } from '../shared/format'
+import { reduce } from './reduce'
 import { FilterButton } from './refine'
 import { SortHead, sortRows, VisibleRows, type Sort } from '../shared/rows'
 
-const columns = ['last', 'min', 'mean', 'max'] as const
-type Column = (typeof columns)[number]
+const usualColumns = ['last', 'min', 'mean', 'max']
+
+// statistic is the value of a line in the column of a reducer.
+function statistic({ summary, values }: GraphLine, way: string): number | null {
+  if (usualColumns.includes(way)) return summary[way as keyof typeof summary]
+  return summary.last === null ? null : reduce(way, values.filter((v) => v !== null))
+}
 
 interface Props {
   lines: GraphLine[]
+  columns?: string[]
   places: Map<Unit, number>
   dark: boolean
   hidden(line: GraphLine): boolean
@@ -25,13 +32,13 @@ export function legendOrder(lines: GraphLine[], sort: Sort): GraphLine[] {
   const earlier = new Map(lines.filter((l) => l.earlier).map((l) => [l.key, l]))
   const current = new Set(lines.filter((l) => !l.earlier).map((l) => l.key))
   const units = [...new Set(lines.map((l) => l.unit))]
-  return sortRows(lines.filter((l) => !l.earlier || !current.has(l.key)), sort.down, (l) => (sort.by === 'series' ? l.tag + l.brief : l.summary[sort.by as Column]))
+  return sortRows(lines.filter((l) => !l.earlier || !current.has(l.key)), sort.down, (l) => (sort.by === 'series' ? l.tag + l.brief : statistic(l, sort.by)))
     .sort((a, b) => units.indexOf(a.unit) - units.indexOf(b.unit))
     .flatMap((l) => (!l.earlier && earlier.has(l.key) ? [l, earlier.get(l.key)!] : [l]))
 }
 
-export function Legend({ lines, places, dark, hidden, onToggle, onFilter }: Props) {
-  const [sort, setSort] = useState<Sort>({ by: 'mean', down: true })
+export function Legend({ lines, columns = usualColumns, places, dark, hidden, onToggle, onFilter }: Props) {
+  const [sort, setSort] = useState<Sort>({ by: columns.includes('mean') ? 'mean' : columns[0], down: true })
   const rows = useMemo(() => legendOrder(lines, sort), [lines, sort])
   const head = ['series', ...columns].map((by) => <SortHead key={by} by={by} text={by} numeric={by !== 'series'} sort={sort} onSort={setSort} />)
   const row = (line: GraphLine) => (
@@ -39,7 +46,7 @@ export function Legend({ lines, places, dark, hidden, onToggle, onFilter }: Prop
       <td>
         <div class="named" title={`${line.name}\nA click shows this series alone; Ctrl and a click add or remove it`} onClick={(e) => onToggle(line, e.ctrlKey || e.metaKey)}>
           <button type="button" class={hidden(line) ? 'swatch off' : 'swatch'} aria-label={caption(line)} aria-pressed={!hidden(line)}>
-            <i class={line.earlier ? 'earlier' : ''} style={{ backgroundColor: colour(line.hue, dark) }} />
+            <i class={line.earlier ? 'earlier' : ''} style={{ backgroundColor: lineColour(line, dark) }} />
           </button>
           {line.tag && <em>{line.tag}{line.unit !== lines[0].unit && ', right'}</em>}
           {!line.tag && line.unit !== lines[0].unit && <em>right</em>}
@@ -54,12 +61,14 @@ export function Legend({ lines, places, dark, hidden, onToggle, onFilter }: Prop
         </div>
       </td>
       {columns.map((c) => {
-        const text = valueText(line, line.summary[c], places.get(line.unit))
+        const value = statistic(line, c)
+        const text = c === 'count' ? value : valueText(line, value, places.get(line.unit))
         return <td key={c} class="number">{c === 'last' ? <b>{text}</b> : text}</td>
       })}
     </>
   )
-  return <div class="legend"><VisibleRows label="Series" class="result" head={head} rows={rows} row={row} order={JSON.stringify(sort)} /></div>
+  const kind = columns === usualColumns ? 'legend' : 'legend chosen'
+  return <div class={kind}><VisibleRows label="Series" class="result" head={head} rows={rows} row={row} order={JSON.stringify(sort)} /></div>
 }
 
 // ShortLegend has each line's name and its value at the end of the range, the largest first.
@@ -69,7 +78,7 @@ export function ShortLegend({ lines, places, dark, hidden, onToggle }: Props) {
       {legendOrder(lines, { by: 'mean', down: true }).map((line) => (
         <button type="button" key={line.key + line.earlier} class={hidden(line) ? 'off' : ''} title={line.name} aria-pressed={!hidden(line)}
           onClick={(e) => onToggle(line, e.ctrlKey || e.metaKey)}>
-          <i class={line.earlier ? 'earlier' : ''} style={{ backgroundColor: colour(line.hue, dark) }} />
+          <i class={line.earlier ? 'earlier' : ''} style={{ backgroundColor: lineColour(line, dark) }} />
           <span>{caption(line)}{line.unit !== lines[0].unit && ', right'}</span>
           <b>{valueText(line, line.values.at(-1), places.get(line.unit)! - 1) || '–'}</b>
         </button>

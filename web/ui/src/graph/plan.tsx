@@ -2,7 +2,7 @@
 
 import type { Explanation, Operator, PlanNode, Stats } from '../shared/api'
 import { about, count } from '../shared/format'
-import { Long } from '../shared/parts'
+import { Expression } from '../promql/expression'
 
 export function Plan({ explanation, stats }: { explanation: Explanation | null; stats?: Stats }) {
   if (!explanation) return <p class="empty">The plan comes with the result.</p>
@@ -29,7 +29,7 @@ function Node({ node, took, total }: { node: PlanNode; took?: Operator; total: n
       <div class="operator">
         <b>{node.operator}</b>
         {node.executor !== 'columnar' && <em>{node.executor}</em>}
-        <Long text={node.expr} />
+        <Expression text={node.expr} />
         <span class="cost">
           {[
             node.selector && `${count(node.selector.series)} series`,

@@ -8,7 +8,6 @@ import { explain, post, type ExemplarSeries } from '../shared/api'
 import { grid, heatmap, series } from '../shared/data'
 import { visible, type Unit } from '../shared/format'
 import { Problem, useData } from '../shared/parts'
-import { Plan } from './plan'
 import type { Panel } from '../shared/route'
 import { isDark, remember, useTheme, useUTC } from '../shared/store'
 import { Table } from './table'
@@ -96,14 +95,14 @@ function Figures(p: Props) {
   const { data: figures, error } = useData('figures', async () => ({ data: await import('./figures') }))
   const { layout, styles, unit, link } = p.panel
   const linked = useRestricted() === null && link // Views are closed to a restricted caller.
-  if (!figures) return <Problem error={error} />
+  if (!figures) return error ? <Problem error={error} /> : <p class="empty coming" />
   const Layout = layout === 'number' ? figures.Numbers : figures.Columns
   const [first] = p.answers
   const past = Date.now() - first.at! > recentMs ? first.at : undefined
   const rangeMs = first.clock && first.clock.to - first.clock.from
   return (
     <>
-      <Layout answers={p.answers} styles={styles} unit={unit} linkFor={linked ? (labels) => rowLink(linked, labels, past, rangeMs) : undefined} />
+      <Layout answers={p.answers} styles={styles} columns={p.panel.columns} unit={unit} linkFor={linked ? (labels) => rowLink(linked, labels, past, rangeMs) : undefined} />
       <IfEmpty key={first.expr} {...p} answer={first} />
     </>
   )
@@ -136,7 +135,8 @@ function Graph({ panel, answers, utc, traceURL, overlayFor, ...actions }: Props 
       {panel.drawing === 'heatmap' && heat === null && <p class="note">A heatmap needs native histograms, or buckets with the label le: sum by (le) (rate(…_bucket[5m])).</p>}
       {heat && panel.more.length > 0 && <p class="note">A heatmap shows one expression: {letter(first.index)}.</p>}
       {answers.some((a) => a.earlier) && !lines.some((l) => l.earlier) && <p class="note">There are no values a week before.</p>}
-      {chart && <chart.Chart times={times} lines={lines} heat={heat} drawing={panel.drawing} unit={heat ? (chosen ?? first.units.bounds) : lines[0].unit}
+      {!chart && !error && <p class="empty coming" />}
+      {chart && <chart.Chart look={panel} times={times} lines={lines} heat={heat} drawing={panel.drawing} unit={heat ? (chosen ?? first.units.bounds) : lines[0].unit}
         utc={utc} dark={isDark(theme)} gaps={gapsOf(answers)} exemplars={exemplars} traceURL={traceURL} overlay={overlayFor?.(first.range)} {...actions} />}
       {exemplars.length > 0 && <ExemplarList list={exemplars} template={traceURL} utc={utc} />}
     </>
@@ -161,7 +161,9 @@ function useExemplars(answers: Answer[], wanted: boolean, chosen?: Unit): Dot[] 
 // Explained does not wait for the answer: a query that is slow or over a limit has a plan too.
 export function Explained({ question: { expr, range, dialect }, answers }: { question: Question; answers: Answer[] }) {
   const plan = useData(JSON.stringify([expr, range, dialect]), (signal) => explain(expr, range.from, range.to, range.step, signal, dialect))
-  return <Plan explanation={plan.error ? null : (plan.data ?? null)} stats={answers.find((a) => a.expr === expr)?.data.stats} />
+  const { data: code, error } = useData('plan', async () => ({ data: await import('./plan') }))
+  if (!code) return <Problem error={error} />
+  return <code.Plan explanation={plan.error ? null : (plan.data ?? null)} stats={answers.find((a) => a.expr === expr)?.data.stats} />
 }
 
 const jsonCharactersMax = 500_000

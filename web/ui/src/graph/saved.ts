@@ -3,7 +3,7 @@
 import { get, send, type Access, type Labels } from '../shared/api'
 import { formatRoute, newPanel, type QueryState } from '../shared/route'
 import { formatDuration } from '../shared/time'
-import { applicationView, detailsOf, nodeView, type Content, type SavedPanel } from '../shared/view'
+import { applicationView, detailsOf, keepColumns, nodeView, type Content, type SavedPanel } from '../shared/view'
 import { checkLink, checkView } from './checklink'
 import { keepPanels } from './sections'
 
@@ -71,10 +71,11 @@ export function toContent({ from, to, step, refresh, variables, deployments, pan
       title: p.title?.trim(), queries: texts.filter(written),
       show: p.view, drawing: p.drawing, unit: p.unit, exemplars: p.exemplars, week: p.week,
       layout: p.layout, styles: p.styles?.filter(written), link: p.link || undefined, ...detailsOf(p),
+      columns: p.layout === 'columns' ? keepColumns(p.columns, texts.map(written)) : undefined,
     }
   })
-  // The server stores no empty list, so the choice of All has to replace "first".
-  const defaults = variables?.map((v) => (v.values?.length === 0 ? { ...v, first: undefined } : v))
+  // The server stores no empty list, so the choice of All has to replace "first" and "preferred".
+  const defaults = variables?.map((v) => (v.values?.length === 0 ? { ...v, first: undefined, preferred: undefined } : v))
   return {
     from, to, step, refresh, variables: defaults?.length ? defaults : undefined, deployments: deployments?.trim() || undefined,
     panels: keepPanels(all, (p) => p.queries.length > 0),

@@ -17,12 +17,13 @@ export function split(data: QueryData, count: number): QueryData[] {
 }
 
 // A union takes no scalar, and need not keep an order.
-const fits = (q: Question) => q.hasUnit && !q.earlier && !q.reduce && /^(?!scalar|sort)[^{]*\{/.test(q.expr)
+const fits = (q: Question) => q.hasUnit && !q.earlier && /^(?!scalar|sort)[^{]*\{/.test(q.expr)
+const sameTimes = (a: Question, b: Question) => a.reduce === b.reduce && JSON.stringify(a.range) === JSON.stringify(b.range)
 
 // askTogether asks the questions of one panel. If their union is refused or warned of, it asks
 // each alone, so that limits and messages are those of the expressions as they were written.
 export async function askTogether(questions: Question[], signal: AbortSignal): Promise<(Answer | Failure)[]> {
-  if (questions.length < 2 || !questions.every(fits)) return askEach(questions, signal)
+  if (questions.length < 2 || !questions.every((q) => fits(q) && sameTimes(q, questions[0]))) return askEach(questions, signal)
   try {
     const whole = await ask({ ...questions[0], expr: union(questions.map((q) => q.expr)) }, signal)
     const onlyGaps = whole.warnings.length === gapSentences(whole.warnings).length

@@ -38,7 +38,24 @@ const references = (text = '') => (text.match(reference) ?? []).map((written) =>
 // needs lists the variables that the menu of a variable depends on.
 export const needs = (v: Variable) => [...references(v.match), ...references(v.regex)]
 
-export const isAll = (v: Variable) => !!v.multiple && (v.values ? v.values.length === 0 : !v.first)
+// textsKey is where Bindings have the names of a variable's values, in the same order, if the values have names.
+export const textsKey = (name: string) => `${name}:text`
+
+const preferredAmong = (v: Variable, values: string[]) => v.preferred?.filter((value) => values.includes(value)) ?? []
+
+// isAll needs the offered or the bound values to tell whether a preference holds.
+export function isAll(v: Variable, values: string[] = []): boolean {
+  if (!v.multiple) return false
+  return v.values ? v.values.length === 0 : !v.first && preferredAmong(v, values).length === 0
+}
+
+// boundValues keeps a chosen value that the menu lacks, such as a host that is down. A preferred value has to be offered.
+export function boundValues(v: Variable, menu: string[]): string[] {
+  if (isAll(v, menu)) return menu
+  const wanted = v.values?.length ? v.values : preferredAmong(v, menu)
+  if (wanted.length === 0) return menu.slice(0, 1)
+  return v.multiple ? wanted : wanted.slice(0, 1)
+}
 
 // A token is a comment, a reference, or a string with the label and operator of its matcher, if it has one.
 const stringToken = /(?:(\b\w+\s*)?(=~|!~|!=|=)\s*)?("(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|`[^`]*`)/
@@ -63,11 +80,12 @@ function meaning(written: string, bindings: Bindings, variables: Variable[]): Me
   if (!bound) return undefined
   const v = variables.find((other) => other.name === name)
   if (!v?.kind) return format || written[0] === '[' ? undefined : { values: bound }
-  const values = bound.length > 0 ? bound : ['']
+  const texts = format === 'text' ? bindings.get(textsKey(name)) : undefined
+  const values = bound.length > 0 ? (texts ?? bound) : ['']
   const join = formats.get(format)
   // People write patterns into lists and fields. The value of a label always has to match itself.
   const typed = !v.multiple && v.kind !== 'label' && format !== 'regex'
-  return { values: join ? [join(values)] : values, anywhere: true, raw: !!join || typed, all: (isAll(v) && v.all) || undefined }
+  return { values: join ? [join(values)] : values, anywhere: true, raw: !!join || typed, all: (isAll(v, bound) && v.all) || undefined }
 }
 
 // The following functions work on the text between the double quotes of a PromQL string.
@@ -142,11 +160,11 @@ export function fill(text: string, bindings: Bindings, clock: Clock | null = tim
 export function fillText(text: string, bindings: Bindings | undefined, variables: Variable[] = [], write = inWords): string {
   return text.replace(reference, (written) => {
     const v = variables.find(({ name, kind }) => kind && name === nameAndFormat(written)[0])
-    return v ? write(v, bindings?.get(v.name) ?? []) : written
+    return v ? write(v, bindings?.get(v.name) ?? [], bindings?.get(textsKey(v.name))) : written
   })
 }
 
-const inWords = (v: Variable, values: string[]) => (isAll(v) ? 'All' : values.join(' + '))
+const inWords = (v: Variable, values: string[], texts = values) => (isAll(v, values) ? 'All' : texts.join(' + '))
 
 const filledToken = new RegExp(`${token.source}|\\w+`, 'g')
 
@@ -160,7 +178,7 @@ export function choose(all: Variable[], name: string, values: string[]): Variabl
     if (v.name === name) return { ...v, values }
     if (!needs(v).some((other) => changed.includes(other))) return v
     changed.push(v.name)
-    return { ...v, values: v.first ? undefined : [] }
+    return { ...v, values: v.first || v.preferred ? undefined : [] }
   })
 }
 

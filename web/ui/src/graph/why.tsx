@@ -9,6 +9,7 @@ import { reasonText, useRefused } from '../shared/refusals'
 import { SeesOnly } from '../shared/restricted'
 import { formatRoute } from '../shared/route'
 import '../shared/operate.css' // The first import places a sheet, and those of the pages have to come after this one.
+import { Expression } from '../promql/expression'
 import './why.css'
 
 interface Correction { text: string; query: string; start?: number; end?: number }
@@ -48,7 +49,7 @@ export function Why({ answer, tag, onQuery, onRange }: Props) {
           {f.corrections.map((c) => (
             <div key={c.text} class="correction">
               <button type="button" onClick={() => correct(c)}><span><Coded text={c.text} /></span></button>
-              {c.end === undefined && <code>{visible(c.query)}</code>}
+              {c.end === undefined && <Expression inline text={c.query} />}
             </div>
           ))}
         </div>

@@ -24,7 +24,7 @@ export const decimalsMax = 15
 function digits(v: number, { places, decimals }: Precision, wholes: number[] = []): string {
   const x = Math.abs(v)
   if (x === 0) return x.toFixed(decimals)
-  const roundTo = (n: number) => Math.round(x * 10 ** n) / 10 ** n
+  const roundTo = (n: number) => Math.abs(Math.round(v * 10 ** n)) / 10 ** n
   const tiny = x < 1e-4 && roundTo(decimals ?? 0) === 0
   if (tiny || x >= 1e15) return v.toExponential(Math.max(0, places - 2))
   // A sum of shares may miss its whole by the error of floating point alone.

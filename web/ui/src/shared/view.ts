@@ -1,6 +1,6 @@
 // The content of a view, as web/views stores it.
 
-import { visible } from './format'
+import { decimalsMax, visible } from './format'
 
 export type View = 'graph' | 'table' | 'plan' | 'json'
 export type Drawing = 'lines' | 'stacked' | 'heatmap'
@@ -12,17 +12,37 @@ export interface Variable {
   title?: string; hidden?: boolean; options?: string[]; regex?: string; descending?: boolean
   first?: boolean // begins with its first value although it is multiple
   all?: string // the pattern that stands for all values
+  preferred?: string[] // chosen at first, as far as the menu offers them
+  names?: Record<string, string> // what the menu calls its values
 }
 
-// Mapping is a word for the values between two inclusive bounds, or for a missing value.
-export interface Mapping { from?: number; to?: number; missing?: boolean; text: string }
+export const levels = ['normal', 'warning', 'bad'] as const
+export type Level = (typeof levels)[number]
 
-// Style belongs to one expression of a panel. A value above or below its limits is marked.
+// Step is a threshold. Its level holds from its bound, inclusive, up to the next step.
+export interface Step { from?: number; level: Level }
+
+// Mapping is a word or a level for the numbers between two inclusive bounds, for a missing number, or for the value of a label.
+export interface Mapping { from?: number; to?: number; missing?: boolean; value?: string; text: string; level?: Level }
+
+// TableColumn shows a label, an expression by its place, or the rest: all labels that no other column names.
+export interface TableColumn { label?: string; query?: number; rest?: boolean; hidden?: boolean; name?: string; mappings?: Mapping[] }
+
+// SeriesRule applies to the lines whose name in the legend matches one of its globs.
+export interface SeriesRule { names: string[]; colour?: string; mirror?: boolean; hidden?: boolean }
+
+// Style belongs to one expression of a panel. A value above or below its limits is bad.
 export interface Style {
   name?: string; unit?: string; above?: number; below?: number; mappings?: Mapping[]
   reduce?: string // makes one number of the points of the range
   text?: string // labels in the place of the value, as in "{{version}}"
   join?: string // of a table's first expression: the label that joins rows, or * for the labels that all rows have
+  decimals?: number
+  steps?: Step[] // ascending
+  bar?: boolean; min?: number; max?: number // a bar and its ends
+  colour?: string
+  mirror?: boolean // drawn below the axis
+  min_step?: string // in the place of the panel's
 }
 
 export interface Details {
@@ -30,7 +50,15 @@ export interface Details {
   collapsed?: boolean
   description?: string
   note?: string // how an imported panel differs from its original
-  min_step?: string
+  min_step?: string // also counts as the scrape interval
+  min_interval?: string // bounds only the step
+  interval_factor?: number
+  width?: number // in 24ths of a line
+  legend?: string[] // the reducers that are its columns
+  min?: number; max?: number // the ends of the axis
+  soft_min?: number; soft_max?: number // the axis covers at least these
+  series?: SeriesRule[]
+  columns?: TableColumn[]
 }
 
 export interface Look extends Details {
@@ -51,6 +79,7 @@ export interface Content {
 export const styled = (all: [Style, string][]) => ({ styles: all.map(([style]) => style), queries: all.map(([, query]) => query) })
 
 export const variablesMax = 40
+export const fullWidth = 24
 
 // nodeView names the built-in view of a host in a link. No saved view has a slash in its name.
 export const nodeView = '/node'
@@ -70,11 +99,20 @@ const asText = (v: unknown) => (typeof v === 'string' ? v : undefined)
 const asTexts = (v: unknown) => (Array.isArray(v) ? v.filter((value) => typeof value === 'string') : undefined)
 const asNumber = (v: unknown) => (typeof v === 'number' ? v : undefined)
 const asFlag = (v: unknown) => v === true || undefined
+const asLevel = (v: unknown) => levels.find((level) => level === v)
+const asColour = (v: unknown) => asText(v)?.match(/^#[\da-f]{6}$/i)?.[0]
+const asNames = (v: unknown) => (v ? Object.fromEntries(Object.entries(v).filter(([, name]) => asText(name))) : undefined)
+export const asWhole = (v: unknown, min: number, max: number) => (typeof v === 'number' ? Math.min(max, Math.max(min, Math.round(v))) : undefined)
+
+const asMappings = (v: unknown) => objects(v)?.map((m): Mapping => ({
+  from: asNumber(m.from), to: asNumber(m.to), missing: asFlag(m.missing), value: asText(m.value), text: asText(m.text) ?? '', level: asLevel(m.level),
+}))
 
 export const parseStyles = (json: string | null) => objects(fromAddress(json))?.map((s): Style => ({
   name: asText(s.name), unit: asText(s.unit), above: asNumber(s.above), below: asNumber(s.below), reduce: asText(s.reduce), text: asText(s.text),
-  join: asText(s.join),
-  mappings: objects(s.mappings)?.map((m) => ({ from: asNumber(m.from), to: asNumber(m.to), missing: asFlag(m.missing), text: asText(m.text) ?? '' })),
+  join: asText(s.join), mappings: asMappings(s.mappings), decimals: asWhole(s.decimals, 0, decimalsMax),
+  steps: objects(s.steps)?.map((step) => ({ from: asNumber(step.from), level: asLevel(step.level) ?? 'normal' })),
+  bar: asFlag(s.bar), min: asNumber(s.min), max: asNumber(s.max), colour: asColour(s.colour), mirror: asFlag(s.mirror), min_step: asText(s.min_step),
 }))
 
 const kinds = ['label', 'query', 'list', 'text'] as const
@@ -83,20 +121,37 @@ export const parseVariables = (json: string | null) => objects(fromAddress(json)
   name: asText(v.name) ?? '', label: asText(v.label) ?? '', match: asText(v.match), multiple: asFlag(v.multiple), values: asTexts(v.values),
   kind: kinds.find((kind) => kind === v.kind), title: asText(v.title), hidden: asFlag(v.hidden), options: asTexts(v.options),
   regex: asText(v.regex), descending: asFlag(v.descending), first: asFlag(v.first), all: asText(v.all),
+  preferred: asTexts(v.preferred), names: asNames(v.names),
 }))
 
 export const detailsOf = (p: Details): Details => ({
   section: asText(p.section), collapsed: asFlag(p.collapsed), description: asText(p.description), note: asText(p.note), min_step: asText(p.min_step),
+  min_interval: asText(p.min_interval), interval_factor: asWhole(p.interval_factor, 1, 10), width: asWhole(p.width, 1, fullWidth),
+  legend: asTexts(p.legend), min: asNumber(p.min), max: asNumber(p.max), soft_min: asNumber(p.soft_min), soft_max: asNumber(p.soft_max),
+  series: objects(p.series)?.map((s) => ({ names: asTexts(s.names) ?? [], colour: asColour(s.colour), mirror: asFlag(s.mirror), hidden: asFlag(s.hidden) })),
+  columns: objects(p.columns)?.map((c) => ({
+    label: asText(c.label), query: asNumber(c.query), rest: asFlag(c.rest), hidden: asFlag(c.hidden), name: asText(c.name), mappings: asMappings(c.mappings),
+  })),
 })
 
 export const parseDetails = (json: string | null) => detailsOf(Object(fromAddress(json)))
 
-// wordFor returns the text of the first mapping that fits a value.
-export function wordFor(mappings: Mapping[] | undefined, value?: number | null): string | undefined {
+// keepColumns renumbers the columns of a table that keeps only some of its expressions.
+export const keepColumns = (columns: TableColumn[] | undefined, kept: boolean[]) => columns?.flatMap((c) => {
+  if (c.query === undefined) return c
+  return kept[c.query] ? { ...c, query: kept.slice(0, c.query).filter(Boolean).length } : []
+})
+
+// mappingFor returns the first mapping that fits a number, or the value of a label.
+export function mappingFor(mappings: Mapping[] | undefined, value?: number | string | null): Mapping | undefined {
   const v = value ?? NaN
-  const found = mappings?.find((m) => (m.missing ? Number.isNaN(v) : v >= (m.from ?? -Infinity) && v <= (m.to ?? Infinity)))
-  return found?.text ? visible(found.text) : undefined
+  return mappings?.find((m) => {
+    if (typeof v === 'string' || m.value !== undefined) return m.value === v
+    return m.missing ? Number.isNaN(v) : v >= (m.from ?? -Infinity) && v <= (m.to ?? Infinity)
+  })
 }
+
+export const wordFor = (mappings: Mapping[] | undefined, value?: number | string | null) => visible(mappingFor(mappings, value)?.text ?? '') || undefined
 
 // legendName puts a series' labels into a name such as "{{device}} read".
 export const legendName = (name: string, labels: Record<string, string>) =>

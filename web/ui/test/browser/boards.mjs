@@ -1,10 +1,10 @@
 // Views tell the truth at a glance: hosts that share an instance, services, deployments, and a server that hangs.
 import { eachLook, press, reach } from './looks.mjs'
-import { eventually, importMetrics, offScreen, withServer } from './server.mjs'
+import { eventually, importMetrics, markedTexts, offScreen, withServer } from './server.mjs'
 
 const button = (page, name) => page.getByRole('button', { name, exact: true })
 const link = (within, name) => within.getByRole('link', { name, exact: true })
-const reads = (all, ...wanted) => eventually(async () => (await all.allInnerTexts()).join(' | ').replace(/\s+/g, ' '), ...wanted)
+const reads = (all, ...wanted) => eventually(async () => (await markedTexts(all)).join(' | ').replace(/\s+/g, ' '), ...wanted)
 const rows = (page) => page.locator('.joined tbody tr')
 const figures = (page) => page.locator('.large-numbers b')
 const shared = 'node-exporter:9100'

@@ -59,6 +59,14 @@ export async function importMetrics(s, lines) {
   if (!answer.ok) throw new Error(`import: ${answer.status} ${await answer.text()}`)
 }
 
+// markedTexts reads elements, with a ! after each bad value and a ? after each warning.
+export const markedTexts = (all) => all.evaluateAll((elements) => elements.map((element) => {
+  const signs = [...element.querySelectorAll('[data-level]')].map((marked) => marked.appendChild(new Text(marked.dataset.level === 'bad' ? ' !' : ' ?')))
+  const text = element.innerText
+  for (const sign of signs) sign.remove()
+  return text
+}))
+
 // offScreen lists the elements that a user would have to scroll sideways for.
 export const offScreen = (page, selector) => page.locator(selector).evaluateAll((all) => all.filter((x) => x.getBoundingClientRect().right > innerWidth || x.getBoundingClientRect().left < 0).map((x) => x.textContent))
 

@@ -1,6 +1,6 @@
 // The table of 1,000 hosts, a copy of a host's view, and a view with variables that is built by hand.
 import { eachLook, press, reach } from './looks.mjs'
-import { eventually, importMetrics, withServer } from './server.mjs'
+import { eventually, importMetrics, markedTexts, withServer } from './server.mjs'
 
 const button = (page, name) => page.getByRole('button', { name, exact: true })
 const link = (page, name) => page.getByRole('main').getByRole('link', { name, exact: true })
@@ -41,7 +41,7 @@ async function hosts(s) {
     const start = Date.now()
     await page.getByText('1,000 rows, 3 marked').waitFor()
     console.log(`the table of 1,000 hosts: ${Date.now() - start} ms`)
-    const text = async () => (await rows.allInnerTexts()).join(' ').replace(/\s+/g, ' ')
+    const text = async () => (await markedTexts(rows)).join(' ').replace(/\s+/g, ' ')
     await eventually(text, /^web-900:9100 down.{12} web-800:9100 up 1 ! 40 % 50 % 25 % 2 KiB.s 2 KiB.s web-700:9100 up – 97 % !/, 'the worst hosts')
     s.check(await rows.count() < 50, 'rows out of view are drawn')
     await look.check('view-hosts')

@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import { hasWords } from '../../shared/data'
 import { count, counted, visible } from '../../shared/format'
 import type { Variable } from '../../shared/view'
-import { choose, isAll, usable, type Bindings } from '../../graph/variables'
+import { boundValues, choose, isAll, textsKey, usable, type Bindings } from '../../graph/variables'
 
 export { loadMenus } from './offers'
 
@@ -18,14 +18,18 @@ export function Choices({ all, offers, onChange }: { all: Variable[]; offers?: B
         const Menu = v.kind === 'text' ? TypedValue : v.multiple ? SeveralValues : OneValue
         // A chosen value stays in the menu without samples, as that of a host that is down.
         const offered = [...new Set([...(offers?.get(v.name) ?? []), ...(v.values ?? [])])]
-        const chosen = v.values ?? (isAll(v) ? [] : offered.slice(0, 1))
-        return <Menu key={v.name} name={visible(v.title || v.name)} offered={offered} chosen={chosen} onChoose={(values) => onChange(choose(all, v.name, values))} />
+        const chosen = isAll(v, offered) ? [] : boundValues(v, offered)
+        const names = new Map(offers?.get(textsKey(v.name))?.map((text, i) => [offered[i], text]))
+        return (
+          <Menu key={v.name} name={visible(v.title || v.name)} offered={offered} chosen={chosen} textOf={(value) => visible(names.get(value) ?? value)}
+            onChoose={(values) => onChange(choose(all, v.name, values))} />
+        )
       })}
     </div>
   )
 }
 
-interface MenuProps { name: string; offered: string[]; chosen: string[]; onChoose(values: string[]): void }
+interface MenuProps { name: string; offered: string[]; chosen: string[]; textOf(value: string): string; onChoose(values: string[]): void }
 
 function TypedValue({ name, chosen: [value = ''], onChoose }: MenuProps) {
   const [text, setText] = useState(value)
@@ -38,19 +42,19 @@ function TypedValue({ name, chosen: [value = ''], onChoose }: MenuProps) {
   )
 }
 
-function OneValue({ name, offered, chosen, onChoose }: MenuProps) {
+function OneValue({ name, offered, chosen, textOf, onChoose }: MenuProps) {
   return (
     <label>
       {name}{' '}
       <select aria-label={name} value={chosen[0] ?? offered[0] ?? ''} onChange={(e) => onChoose([e.currentTarget.value])}>
         {offered.length === 0 && <option value="">no values</option>}
-        {offered.map((value) => <option key={value} value={value}>{/^\$__((rate_)?interval$|auto_)/.test(value) ? 'auto' : visible(value)}</option>)}
+        {offered.map((value) => <option key={value} value={value}>{/^\$__((rate_)?interval$|auto_)/.test(value) ? 'auto' : textOf(value)}</option>)}
       </select>
     </label>
   )
 }
 
-function SeveralValues({ name, offered, chosen, onChoose }: MenuProps) {
+function SeveralValues({ name, offered, chosen, textOf, onChoose }: MenuProps) {
   const [open, setOpen] = useState(false)
   const [search, setSearch] = useState('')
   const box = useRef<HTMLDivElement>(null)
@@ -65,8 +69,8 @@ function SeveralValues({ name, offered, chosen, onChoose }: MenuProps) {
     box.current!.querySelector('button')!.focus()
   }
   const toggle = (value: string) => onChoose(chosen.includes(value) ? chosen.filter((other) => other !== value) : [...chosen, value])
-  const found = offered.filter((value) => hasWords(value, search))
-  const summary = chosen.length > 2 ? counted(chosen.length, 'value') : visible(chosen.join(', ')) || (offered.length > 0 ? 'All' : 'no values')
+  const found = offered.filter((value) => hasWords(textOf(value), search))
+  const summary = chosen.length > 2 ? counted(chosen.length, 'value') : chosen.map(textOf).join(', ') || (offered.length > 0 ? 'All' : 'no values')
   return (
     <div class="several" ref={box} tabIndex={-1} onKeyDown={(e) => e.key === 'Escape' && close()}>
       {name} <button type="button" aria-label={`${name}: ${summary}`} aria-expanded={open} onClick={() => setOpen(!open)}>{summary} ▾</button>
@@ -77,7 +81,7 @@ function SeveralValues({ name, offered, chosen, onChoose }: MenuProps) {
           )}
           <label><input type="checkbox" checked={chosen.length === 0} onClick={(e) => (chosen.length > 0 ? onChoose([]) : e.preventDefault())} /> <b>All</b></label>
           {found.slice(0, boxesMax).map((value) => (
-            <label key={value}><input type="checkbox" checked={chosen.includes(value)} onChange={() => toggle(value)} /> {visible(value)}</label>
+            <label key={value}><input type="checkbox" checked={chosen.includes(value)} onChange={() => toggle(value)} /> {textOf(value)}</label>
           ))}
           {found.length > boxesMax && <span class="note">Search to find the other {count(found.length - boxesMax)}.</span>}
         </div>

@@ -5,7 +5,7 @@ import { against, isRestricted, useAccess } from '../../shared/access'
 import type { Answer } from '../../graph/answers'
 import { get, remove, seriesMax, type ActiveQuery, type Stats } from '../../shared/api'
 import { series } from '../../shared/data'
-import { about, count, counted } from '../../shared/format'
+import { about, count, counted, percentage } from '../../shared/format'
 
 // Progress looks for the query among those that run.
 export function Progress({ exprs }: { exprs: string[] }) {
@@ -22,7 +22,7 @@ export function Progress({ exprs }: { exprs: string[] }) {
         if (!mine) return
         setId(String(mine.id))
         const [done, total] = [Number(mine.seriesDone ?? 0), Number(mine.seriesTotal ?? 0)]
-        setText(mine.phase === 'queued' ? 'queued' : `${counted(Number(mine.samples ?? 0), 'sample')}${total > 0 ? `, ${Math.floor((done / total) * 100)} % of ${count(total)} series` : ''}`)
+        setText(mine.phase === 'queued' ? 'queued' : `${counted(Number(mine.samples ?? 0), 'sample')}${total > 0 ? `, ${percentage(done / total)} of ${count(total)} series` : ''}`)
       } catch {
         // The next turn tells.
       }

@@ -3,6 +3,7 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { beginning, visible } from '../../shared/format'
+import { useData } from '../../shared/parts'
 import { forget, useStored } from '../../shared/store'
 
 const exprMax = 400 // characters of an expression that are shown
@@ -10,6 +11,7 @@ const exprMax = 400 // characters of an expression that are shown
 interface Props { onPick(expr: string): void; onClose(): void }
 
 export function History({ onPick, onClose }: Props) {
+  const { data: code } = useData('expression', async () => ({ data: await import('../../promql/expression') }))
   const [favourites, setFavourites] = useStored<string[]>('favourites', [])
   const [past] = useStored<string[]>('history', [])
   const [text, setText] = useState('')
@@ -29,7 +31,9 @@ export function History({ onPick, onClose }: Props) {
   }
   const row = (expr: string, favourite: boolean) => (
     <li key={expr}>
-      <button type="button" class="pick" title={expr.length > exprMax ? visible(expr) : undefined} onClick={() => onPick(expr)}><code>{beginning(visible(expr), exprMax)}</code></button>
+      <button type="button" class="pick" title={expr.length > exprMax ? visible(expr) : undefined} onClick={() => onPick(expr)}>
+        {code ? <code.Expression inline text={beginning(expr, exprMax)} /> : <code>{beginning(visible(expr), exprMax)}</code>}
+      </button>
       <button type="button" class="plain" aria-pressed={favourite} aria-label={favourite ? 'Forget this favourite' : 'Keep as a favourite'} title={favourite ? 'Forget this favourite' : 'Keep as a favourite'}
         onClick={() => setFavourites(favourite ? favourites.filter((f) => f !== expr) : [expr, ...favourites])}>{favourite ? '★' : '☆'}</button>
       {!favourite && <button type="button" class="plain" aria-label="Remove from the history" title="Remove from the history" onClick={() => forget(expr)}>×</button>}

@@ -41,7 +41,7 @@ export function Menus({ menus, onChange }: { menus: ReturnType<typeof useMenus>;
 // forRule fixes the values of a variable, unless they are all those of a label.
 function forRule(v: Variable, values = v.values): Variable {
   if (v.kind && values?.length === 0 && !(isAll(v) && v.all)) return { ...v, values: [''] }
-  const open = isAll(v) && (v.kind !== 'list' || v.all)
+  const open = isAll(v, values) && (v.kind !== 'list' || v.all)
   return open ? v : { ...v, values }
 }
 
@@ -59,7 +59,8 @@ export function AlertLink({ answer, answers, panel, variables = [], bindings, ta
   const unit = style.unit || panel.unit
   if (chosen.length > 0) parameters.set('variables', JSON.stringify(chosen))
   if (unit) parameters.set('unit', unit)
-  if (style.below !== undefined) parameters.set('op', '<')
+  const worseWhenLow = style.below !== undefined || (style.steps?.at(-1)?.level === 'normal' && style.steps[0].level !== 'normal')
+  if (worseWhenLow) parameters.set('op', '<')
   if (panel.title && !(panel.layout && style.name)) parameters.set('title', panel.title)
   if (style.name) parameters.set('legend', style.name)
   if (panel.view === 'graph' && panel.drawing === 'stacked') addStack(parameters, answer, answers, panel)

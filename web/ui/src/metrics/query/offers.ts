@@ -4,7 +4,8 @@ import { ApiError, post, queryInstant, type Point, type Reply, type Series } fro
 import { series } from '../../shared/data'
 import { counted } from '../../shared/format'
 import type { Variable } from '../../shared/view'
-import { fill, fillText, isAll, needs, usable, type Bindings, type Clock } from '../../graph/variables'
+import { boundValues, fill, fillText, isAll, needs, textsKey, usable, type Bindings, type Clock } from '../../graph/variables'
+import type { Offer } from './regex'
 
 const valuesMax = 10_000 // of one menu
 const regexSecondsMax = 3
@@ -25,14 +26,14 @@ async function candidates(v: Variable, match: string, { from, to }: Clock, signa
 }
 
 // extractApart runs a dashboard's regex in a worker, since nothing else can stop one that backtracks without end.
-function extractApart(regex: string, values: string[], signal: AbortSignal): Promise<string[]> {
+function extractApart(regex: string, values: string[], signal: AbortSignal): Promise<Offer[]> {
   signal.throwIfAborted()
   const worker = new Worker(new URL('./regex.ts', import.meta.url), { type: 'module' })
-  return new Promise<string[]>((resolve, reject) => {
+  return new Promise<Offer[]>((resolve, reject) => {
     const refuse = (why: string) => reject(new ApiError(`its regex ${why}`, 'bad_data', 400))
     signal.addEventListener('abort', () => reject(signal.reason))
     worker.onerror = () => reject(new Error('the code for its regex did not load'))
-    worker.onmessage = ({ data }: MessageEvent<'started' | 'invalid' | string[]>) => {
+    worker.onmessage = ({ data }: MessageEvent<'started' | 'invalid' | Offer[]>) => {
       if (data === 'started') setTimeout(() => refuse(`took longer than ${regexSecondsMax} seconds`), regexSecondsMax * 1000)
       else if (data === 'invalid') refuse('is invalid')
       else resolve(data)
@@ -41,23 +42,23 @@ function extractApart(regex: string, values: string[], signal: AbortSignal): Pro
   }).finally(() => worker.terminate())
 }
 
-const inRegex = (v: Variable, values: string[]) => (isAll(v) && v.all) || `(?:${values.map((value) => value.replace(/\W/g, '\\$&')).join('|')})`
+const inRegex = (v: Variable, values: string[]) => (isAll(v, values) && v.all) || `(?:${values.map((value) => value.replace(/\W/g, '\\$&')).join('|')})`
 
 // loadMenus lets a menu wait only for the earlier ones that it names, so no circle can form.
 export async function loadMenus(all: Variable[], clock: Clock, signal: AbortSignal) {
   const offered: Bindings = new Map()
   const bindings: Bindings = new Map(usable(all).map((v) => [v.name, []]))
   const warnings: string[] = []
-  const offer = async (v: Variable) => {
+  const offer = async (v: Variable): Promise<Offer[]> => {
     const reply = await candidates(v, fill(v.match ?? '', bindings, clock, all).expr, clock, signal)
     warnings.push(...(reply.warnings ?? []).map((text) => `The menu ${v.name} has ${counted(reply.data.length, 'value')}: ${text}`))
-    const values = v.regex && reply.data.length > 0 ? await extractApart(fillText(v.regex, bindings, all, inRegex), reply.data, signal) : reply.data
-    return [...new Set(v.descending ? values.toReversed() : values)]
+    if (!v.regex || reply.data.length === 0) return reply.data.map((value) => ({ value }))
+    return extractApart(fillText(v.regex, bindings, all, inRegex), reply.data, signal)
   }
   const loading = new Map<string, Promise<void>>()
   const load = async (v: Variable) => {
     await Promise.all(needs(v).map((name) => loading.get(name)))
-    const menu = await offer(v).catch((error: Error) => {
+    const offers = await offer(v).catch((error: Error) => {
       // As in Grafana, a mistake in one menu leaves the rest of the dashboard working.
       if (v.kind && error instanceof ApiError && error.kind === 'bad_data') {
         warnings.push(`The menu ${v.name} has no values: ${error.message}`)
@@ -66,9 +67,13 @@ export async function loadMenus(all: Variable[], clock: Clock, signal: AbortSign
       if (!signal.aborted) error.message = `the menu ${v.name}: ${error.message}`
       throw error
     })
+    const menu = [...new Set((v.descending ? offers.toReversed() : offers).map((o) => o.value))]
     offered.set(v.name, menu)
-    if (v.values?.length) bindings.set(v.name, v.multiple ? v.values : v.values.slice(0, 1))
-    else bindings.set(v.name, isAll(v) ? menu : menu.slice(0, 1))
+    bindings.set(v.name, boundValues(v, menu))
+    const names = new Map(Object.entries(v.names ?? {}))
+    for (const { value, text } of offers) if (text) names.set(value, text)
+    if (names.size === 0) return
+    for (const values of [offered, bindings]) values.set(textsKey(v.name), values.get(v.name)!.map((value) => names.get(value) ?? value))
   }
   for (const v of usable(all)) loading.set(v.name, load(v))
   await Promise.all(loading.values())

@@ -17,6 +17,7 @@ import { RecordedNames, SplitButtons } from '../../graph/refine'
 import { Explained, Results, useAnswers, useChart, type Actions } from '../../graph/results'
 import { expressionsMax, type Panel } from '../../shared/route'
 import { useStored } from '../../shared/store'
+import { detailsOf, keepColumns } from '../../shared/view'
 import { unfill } from '../../graph/variables'
 import { expressions, useQuestions, useWording, type Asking } from './questions'
 
@@ -35,15 +36,25 @@ interface Props extends Asking, Omit<Actions, 'onFilter'> {
 
 const withExpressions = (panel: Panel, [expr, ...more]: string[]): Panel => ({ ...panel, expr, more })
 
+function withoutExpression(panel: Panel, index: number): Panel {
+  const texts = expressions(panel)
+  const columns = keepColumns(panel.columns, texts.map((_, i) => i !== index))
+  return withExpressions({ ...panel, columns, styles: panel.styles?.toSpliced(index, 1) }, texts.toSpliced(index, 1))
+}
+
+const withNewExpression = (panel: Panel): Panel => ({ ...panel, more: [...panel.more, ''], columns: panel.columns?.concat({ query: panel.more.length + 1 }) })
+
 // useForms loads the code of the forms for variables, names and saving.
 export const useForms = (wanted: boolean) => useData(wanted ? 'forms' : undefined, async () => ({ data: await import('./forms') }))
 
 // Remarks says where a panel shows something else than its author meant.
-export function Remarks({ panel }: { panel: Panel }) {
+export function Remarks({ panel, answers }: { panel: Panel; answers: Answer[] }) {
+  const assumed = answers[0]?.assumedScrape
   const unknown = [panel, ...(panel.styles ?? [])].find(({ unit }) => unit && !isKnownUnit(unit))?.unit
   return (
     <>
       {panel.note && <p class="note remark"><b>Changed by the import:</b> {visible(panel.note)}</p>}
+      {assumed && <p class="note remark">The scrape interval could not be measured. This panel assumes {assumed} s until the next refresh.</p>}
       {unknown && <p class="note remark">The unit “{visible(unknown)}” is unknown, so these are plain numbers.</p>}
     </>
   )
@@ -80,16 +91,16 @@ export function PanelView(p: Props) {
       ))}
       {answers.filter((a) => !a.earlier).map((a) => <RecordedNames key={a.index} expr={a.expr} onExpand={(expr) => rewrite(a.index, expr)} />)}
     </>
-  ), [answers, panel.view, panel.drawing, panel.unit, panel.exemplars, panel.layout, worded.styles, panel.link, texts.length])
+  ), [answers, panel.view, panel.drawing, panel.unit, panel.exemplars, panel.layout, worded.styles, panel.link, texts.length, JSON.stringify(detailsOf(panel))])
 
   return (
     <section class="card panel" aria-label={`Expression ${p.index + 1}`}>
       {worded.title && <header><h2>{visible(worded.title)}</h2></header>}
-      <Remarks panel={panel} />
+      <Remarks panel={panel} answers={answers} />
       {texts.map((text, i) => (
         <Expression key={i} text={text} tag={tag(i)} label={`Expression ${p.index + 1}${i > 0 ? letter(i) : ''}`} error={failures.find((f) => f.index === i)?.error}
           onChange={(e) => onChange(withExpressions(panel, texts.with(i, e)))} onRun={onRun} onCancel={cancel}
-          onClose={texts.length > 1 ? () => onRewrite(withExpressions({ ...panel, styles: panel.styles?.toSpliced(i, 1) }, texts.toSpliced(i, 1))) : p.onClose} />
+          onClose={texts.length > 1 ? () => onRewrite(withoutExpression(panel, i)) : p.onClose} />
       ))}
       <div class="toolbar slim">
         {p.mover}
@@ -99,7 +110,7 @@ export function PanelView(p: Props) {
             {panel.dialect === 'promql' ? 'PromQL' : 'MetricsQL'} ×
           </button>
         )}
-        {nameable && <button type="button" title="Name the series" aria-expanded={naming} onClick={() => setNaming(!naming)}>Names…</button>}
+        {nameable && <button type="button" title="Names, units, thresholds and layout" aria-expanded={naming} onClick={() => setNaming(!naming)}>Names…</button>}
         {answers.length > 0 && <button type="button" title="All values as a file. With Shift, text that looks like a formula gets no ' in front" onClick={(e) => void exportCSV(answers, e.shiftKey).then(() => setExportError(undefined), setExportError)}>CSV</button>}
         {answers.filter((a) => canAlert(a, panel)).map((a) => (
           <AlertLink key={a.index} answer={a} answers={answers} panel={worded} variables={p.variables} bindings={p.bindings}
@@ -173,7 +184,7 @@ function Options({ panel, answers, onChange }: { panel: Panel; answers: Answer[]
           </select>
           <label><input type="checkbox" checked={panel.exemplars} onChange={(e) => onChange({ ...panel, exemplars: e.currentTarget.checked })} /> exemplars</label>
           {!heat && <label><input type="checkbox" checked={panel.week} onChange={(e) => onChange({ ...panel, week: e.currentTarget.checked })} /> and a week before</label>}
-          {!heat && <button type="button" title="Add an expression to this graph" disabled={panel.more.length + 1 >= expressionsMax} onClick={() => onChange({ ...panel, more: [...panel.more, ''] })}>Compare with…</button>}
+          {!heat && <button type="button" title="Add an expression to this graph" disabled={panel.more.length + 1 >= expressionsMax} onClick={() => onChange(withNewExpression(panel))}>Compare with…</button>}
         </>
       )}
       {panel.view === 'table' && (
@@ -182,7 +193,7 @@ function Options({ panel, answers, onChange }: { panel: Panel; answers: Answer[]
         </select>
       )}
       {panel.layout && (
-        <button type="button" disabled={panel.more.length + 1 >= expressionsMax} onClick={() => onChange({ ...panel, more: [...panel.more, ''] })}>
+        <button type="button" disabled={panel.more.length + 1 >= expressionsMax} onClick={() => onChange(withNewExpression(panel))}>
           {panel.layout === 'columns' ? 'Add a column' : 'Add a number'}
         </button>
       )}

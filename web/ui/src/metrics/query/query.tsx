@@ -3,7 +3,7 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { useRestricted } from '../../shared/access'
-import type { Range } from '../../graph/answers'
+import { midnightMs, type Range } from '../../graph/answers'
 import { MoveButtons, SectionHead, useSections } from '../../graph/arrange'
 import { keepPanels, movePanel } from '../../graph/sections'
 import { withMetric } from '../../graph/variables'
@@ -40,7 +40,8 @@ export function resolve(s: QueryState, now: number, utc: boolean, points: number
   }
   // Steps that stand still let the server reuse what it has computed. A range that lies
   // between two has the one before it.
-  const aligned = Math.min(Math.ceil(from / 1000 / step), Math.floor(to / 1000 / step)) * step * 1000
+  const origin = s.step !== '' && step % 86400 === 0 ? midnightMs(to, utc) : 0 // Chosen days are those of the page's time zone.
+  const aligned = origin + Math.min(Math.ceil((from - origin) / 1000 / step), Math.floor((to - origin) / 1000 / step)) * step * 1000
   return { from: aligned, to: aligned + Math.floor((to - aligned) / 1000 / step) * step * 1000, step }
 }
 

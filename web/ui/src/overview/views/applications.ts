@@ -35,7 +35,7 @@ function figures(label: string, sources: Source[], service?: string) {
   const columns: [Style, string][] = [
     [{ name: 'Requests', unit: 'short' }, sumBy(label, requests(total), sources, range)],
     [{ name: 'Errors', unit: 'short' }, sumBy(label, errors(total), sources, range)],
-    [{ name: 'Error rate', unit: 'ratio', above: 0.01 }, errorShare(label, total, sources, range)],
+    [{ name: 'Error rate', unit: 'ratio', steps: [{ from: 0.005, level: 'warning' }], above: 0.01 }, errorShare(label, total, sources, range)],
     [{ name: 'p95', unit: 'seconds' }, highestP95(label, sources, range)],
     [{ name: 'Rate, last 5 min', unit: 'persecond' }, sumBy(label, requests(perSecond), sources, { service, window: '5m' })],
   ]

@@ -21,7 +21,7 @@ export const jobDays = 7
 const cpu = 'cpu_seconds_total'
 const jobs = 'job=~"$job|"' // A host that pushes its samples may have no job.
 const state = { name: 'State', unit: 'state', below: 1 }
-const share = { unit: 'ratio', above: 0.9 }
+const share: Style = { unit: 'ratio', steps: [{ from: 0.8, level: 'warning' }], above: 0.9 }
 
 // The built-in alerts record the hosts whose agents have stopped sending.
 // A host that pushes without a series "up" is down for an hour after its last sample.

@@ -21,10 +21,12 @@ import { DeploymentList, findDeployments } from './deployments'
 import { chosenName, chosenTwin, findHosts, type Hosts } from './hosts'
 import { allHosts, collectorHost, oneHost } from './node'
 import { hasChecks, services } from './services'
+import { useSticky } from './steady'
 import { labelsApart } from '../../graph/identity'
 import { applicationsViewLink, getView, mayNotSave, putView, toContent, toState, variableParameter, type SavedView } from '../../graph/saved'
 import { isAll, type Bindings } from '../../graph/variables'
 import '../../graph/views.css'
+import './board.css'
 
 const servicesState = inDialect(toState(services), 'promql')
 
@@ -164,10 +166,11 @@ function Board({ title, own, route, edit, instead, keepValues, instances, onArra
   const menus = useMenus(state.variables, times)
   const offered = instances?.length ? new Map([...(menus.offered ?? []), ['instance', instances]]) : menus.offered
   // The first value of a menu may be another one for whoever gets the link.
-  const pinned = state.variables?.map((v) => (isAll(v) ? v : { ...v, values: menus.bindings?.get(v.name) ?? v.values }))
+  const pinned = state.variables?.map((v) => (isAll(v, menus.bindings?.get(v.name)) ? v : { ...v, values: menus.bindings?.get(v.name) ?? v.values }))
   const deployments = useDeployments(state, times, menus.bindings)
   const editLink = useMemo(() => formatRoute('query', encodeQuery(inDialect(state))), [state])
   const [arranging, setArranging] = useState(false)
+  const controls = useSticky()
   const arranger = useRef<HTMLButtonElement>(null)
   const onClose = () => {
     setArranging(false)
@@ -180,7 +183,7 @@ function Board({ title, own, route, edit, instead, keepValues, instances, onArra
         {onArrange && <button type="button" ref={arranger} aria-expanded={arranging} onClick={() => setArranging(!arranging)}>Reorder</button>}
         <a class="button" href={editLink}>{edit}</a>
       </div>
-      <div class="view-controls">
+      <div class="view-controls" ref={controls}>
         {times.toolbar(null, (fixed) => address({ ...fixed, variables: pinned }))}
         <Menus menus={{ ...menus, offered }} onChange={(variables) => change({ ...state, variables })} />
       </div>

@@ -7,6 +7,7 @@ import { fillText } from '../../graph/variables'
 import { Problem } from '../../shared/parts'
 import type { Panel } from '../../shared/route'
 import { Stale } from '../../shared/stale'
+import { fullWidth } from '../../shared/view'
 import { Shown, type Shared } from './shown'
 
 const thriftyFromPanels = 13
@@ -14,11 +15,15 @@ const thriftyFromPanels = 13
 // Placed knows its place in the saved dashboard, so that a moved panel keeps its answers.
 interface Placed extends Panel { saved: number }
 
-// lines puts adjacent numbers together, and leaves each other panel alone.
+// lines puts adjacent numbers together, as far as their widths fit into one line, and leaves each other panel alone.
 export function lines<T extends Panel>(panels: T[]): T[][] {
   const all: T[][] = []
+  let used = 0
   panels.forEach((panel, i) => {
-    if (panel.layout === 'number' && panels[i - 1]?.layout === 'number') all.at(-1)!.push(panel)
+    const width = panel.width ?? 0
+    const fits = used + width <= fullWidth
+    used = fits ? used + width : width
+    if (fits && panel.layout === 'number' && panels[i - 1]?.layout === 'number') all.at(-1)!.push(panel)
     else all.push([panel])
   })
   return all
@@ -26,6 +31,11 @@ export function lines<T extends Panel>(panels: T[]): T[][] {
 
 // halves lets a line that is too long break in its middle, and not before its last number.
 const halves = (line: Placed[]) => [line.slice(0, line.length / 2), line.slice(line.length / 2)]
+
+// widthOf is 0 unless all panels have a width.
+const widthOf = (line: Panel[]) => line.reduce((sum, panel) => sum + (panel.width ?? NaN), 0) || 0
+
+const isKeyFigures = (line: Panel[]) => line.length > 1 || (line[0].layout === 'number' && widthOf(line) > 0)
 
 interface Arranging { onSave(panels: Panel[]): Promise<void>; onClose(): void }
 
@@ -55,13 +65,13 @@ export function Panels({ arranging, ...shared }: Shared & { arranging?: Arrangin
     const roomy = graphs.length === 4 || graphs.some((p) => !p.styles?.[0]?.name)
     let figureLines = 0
     const keyFigures = (line: Placed[]) => (
-      <div key={figureLines++} class="card key-figures">
+      <div key={figureLines++} class={widthOf(line) ? 'card key-figures sized' : 'card key-figures'} style={{ '--width': widthOf(line) }}>
         {halves(line).map((half) => <div style={{ flexGrow: half.length }}>{half.map((panel) => show(panel, true))}</div>)}
       </div>
     )
     return (
       <div class={roomy ? 'board roomy' : 'board'}>
-        {lines(own).map((line) => (line.length > 1 ? keyFigures(line) : show(line[0], false)))}
+        {lines(own).map((line) => (isKeyFigures(line) ? keyFigures(line) : show(line[0], false)))}
       </div>
     )
   }

@@ -2,7 +2,7 @@
 
 import { queryInstant } from '../../shared/api'
 import { checkView } from '../../graph/checklink'
-import { styled, type Content } from '../../shared/view'
+import { styled, type Content, type Style } from '../../shared/view'
 
 const exporters = `apache_up haproxy_up memcached_up mongodb_up mysql_up nginx_up
 pg_up pgbouncer_up phpfpm_up rabbitmq_up redis_up`.split(/\s/)
@@ -67,8 +67,9 @@ export async function hasChecks(atMs: number, signal: AbortSignal) {
   return { data: data.result.length > 0 || !!warnings?.length }
 }
 
-const soon = { unit: 'seconds', below: 10 * 86400 }
-const mostly = { unit: 'ratio', below: 0.99 }
+const warningBelow = (from: number): Style => ({ steps: [{ level: 'warning' }, { from, level: 'normal' }] })
+const soon = { unit: 'seconds', ...warningBelow(20 * 86400), below: 10 * 86400 }
+const mostly = { unit: 'ratio', ...warningBelow(0.995), below: 0.99 }
 
 export const services: Content = {
   refresh: '1m',

@@ -18,6 +18,7 @@ import { lateMs } from '../../shared/stale'
 import { formatDuration } from '../../shared/time'
 import { legendName } from '../../shared/view'
 import { DeploymentLines, type Deployment } from './deployments'
+import { useHeldHeight } from './steady'
 
 // Shared is what all panels of a dashboard have in common.
 export interface Shared { state: QueryState; times: Times; bindings?: Bindings; deployments?: Deployment[] }
@@ -52,6 +53,7 @@ export function Shown({ panel, state, times, bindings, deployments, figure, thri
   const [error, setError] = useState<Error>()
   const [described, setDescribed] = useState(false)
   const [curious, setCurious] = useState(false) // why there are no series
+  const box = useHeldHeight()
   useChart(panel.view === 'graph')
   const link = (p: Panel) => formatRoute('query', encodeQuery({ ...state, saved: undefined, panels: [{ ...p, section: undefined, collapsed: undefined }] }))
   const asked = (index: number) => answers.find((a) => a.index === index)!
@@ -71,7 +73,8 @@ export function Shown({ panel, state, times, bindings, deployments, figure, thri
   const coarse = empty && panel.view === 'graph' && answers[0].range.step > 60
   const layout = panel.layout ? `layout-${panel.layout}${panel.more.length >= 3 ? ' many' : ''}` : ''
   return (
-    <section class={figure ? 'key-figure' : `card ${layout}`} style={{ '--numbers': Math.max(found, panel.more.length + 1) }}>
+    <section ref={box} class={figure ? 'key-figure' : `card ${layout}${panel.width ? ' sized' : ''}`}
+      style={{ '--width': panel.width, '--numbers': Math.max(found, panel.more.length + 1) }}>
       <header>
         <h2>
           {figure ? <a href={link(panel)} title="Open the query">{title}</a> : title}
@@ -89,13 +92,13 @@ export function Shown({ panel, state, times, bindings, deployments, figure, thri
       {answers.length + failures.length === 0 && <p class="empty coming">{questions.length > 0 && 'Loading…'}</p>}
       {panel.view === 'plan' ? questions.map((q) => <Explained key={q.index} question={q} answers={answers} />) : (
         <Results panel={worded} quiet={quiet} answers={answers} onZoom={times.zoomTo} onPan={times.shift} onCorrect={rewrite} compact
-          overlayFor={deployments && ((range) => <DeploymentLines all={deployments} range={range} />)}
+          overlayFor={deployments?.length ? (range) => <DeploymentLines all={deployments} range={range} /> : undefined}
           onExplain={(index, from, to) => { location.hash = changedLink(asked(index).expr, from, to, undefined, panel.dialect, panel.styles?.[index]?.unit || panel.unit) }}
           onFilter={(index, label, value) => void filter(index, label, value).catch(setError)} />
       )}
       {coarse && <p class="note coarse">The points lie {formatDuration(answers[0].range.step * 1000)} apart. For a target that has just started, choose a shorter range.</p>}
       {empty && quiet && !figure && <button type="button" class="link more" onClick={() => setCurious(true)}>Why is it empty?</button>}
-      <Remarks panel={panel} />
+      <Remarks panel={panel} answers={answers} />
     </section>
   )
 }

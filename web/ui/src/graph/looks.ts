@@ -1,0 +1,50 @@
+// What the author of a graph chose for its lines and its axis.
+
+import type { Look } from '../shared/view'
+import type { GraphLine } from './answers'
+
+// matchesGlob knows * and ?. It returns only to the latest star, so no pattern takes exponential time.
+export function matchesGlob(glob: string, name: string): boolean {
+  const pattern = [...glob]
+  const text = [...name]
+  let p = 0
+  let t = 0
+  let star: { p: number; t: number } | undefined
+  while (t < text.length) {
+    if (pattern[p] === '*') {
+      p++
+      star = { p, t }
+    } else if (pattern[p] === '?' || pattern[p] === text[t]) {
+      p++
+      t++
+    } else if (star) {
+      star.t++
+      p = star.p
+      t = star.t
+    } else {
+      return false
+    }
+  }
+  return pattern.slice(p).every((c) => c === '*')
+}
+
+// styledLines applies the style of each line's expression, and then the rules for its name in their order.
+export function styledLines(lines: GraphLine[], { styles, series = [] }: Look = {}): GraphLine[] {
+  return lines.flatMap((line) => {
+    const style = styles?.[line.index] ?? {}
+    const rules = series.filter((rule) => rule.names.some((glob) => matchesGlob(glob, line.brief)))
+    if (rules.some((rule) => rule.hidden)) return []
+    const all = [style, ...rules]
+    return { ...line, decimals: style.decimals, colour: all.findLast((s) => s.colour)?.colour, mirror: all.some((s) => s.mirror) }
+  })
+}
+
+export const mirrored = (line: GraphLine): GraphLine => (line.mirror ? { ...line, values: line.values.map((v) => v && -v) } : line)
+
+// axisEnds lays the limits of an axis over the ends that its values ask for.
+export function axisEnds([low, high]: [number, number], look: Look): [number, number] {
+  const min = look.min ?? Math.min(low, look.soft_min ?? low)
+  const max = look.max ?? Math.max(high, look.soft_max ?? high)
+  // With all values beyond its one limit, the axis would be upside down.
+  return min < max ? [min, max] : [low, high]
+}
