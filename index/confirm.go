@@ -1,5 +1,10 @@
 package index
 
+import "github.com/varve-db/varve/series"
+
+// Tenant returns the tenant whose series the numbers stand for.
+func (w *Walk) Tenant() series.TenantID { return w.tenant }
+
 // Freed is Table.Freed. A caller that keeps numbers from one walk to the next keeps
 // this count with them.
 func (w *Walk) Freed() uint64 { return w.table.Freed() }

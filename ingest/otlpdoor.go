@@ -126,10 +126,6 @@ func (h *Handler) fillOTLP(ctx *fasthttp.RequestCtx, w *worker, asJSON bool, a *
 		}
 		if h.options.OTLP.Deltas != nil { // which are kept by tenant; else one is made by what is stored
 			w.otlp.Tenant = h.options.Tenant(ctx)
-			w.claim.await = func() error { // a second decoding would find its own deltas added already
-				_, err := h.large.pass(ctx, 1)
-				return err
-			}
 		}
 		w.otlp.SetUserAgent(ctx.UserAgent())
 		w.otlp.Watch(h.writers(), h.TenantName(ctx), h.mixtureFinder(ctx, a))
@@ -138,8 +134,13 @@ func (h *Handler) fillOTLP(ctx *fasthttp.RequestCtx, w *worker, asJSON bool, a *
 		if asJSON {
 			decode = w.otlp.DecodeJSON
 		}
+		w.batch.Recognize(h.options.Recognize(ctx))
 		if err := decode(&w.batch, plain); err != nil {
 			return undecodable(err, otlp.ErrTooLarge)
+		}
+		w.claim.await = func() error { // a second decoding would find its own deltas added already
+			_, err := h.large.pass(ctx, 1)
+			return err
 		}
 		if err := w.otlp.SettleDeltas(ctx); errors.Is(err, otlp.ErrSumsUnread) {
 			return fmt.Errorf("%w: %w", ErrOverloaded, err)

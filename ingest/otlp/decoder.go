@@ -36,12 +36,13 @@ type Decoder struct {
 	deltas   deltaRows
 	replaced replaced
 	watch    watch
+	known    recognition
 
 	spliced spliced
 	numbers numberTexts
+	natives nativeMemory
 
-	generalOnly bool // Tests compare the general path with the cache of resources, usual.go and layout.go.
-	general     int  // samples of the request that took the general path
+	generalOnly bool // Tests compare the general path with both caches, usual.go and layout.go.
 	rejected    int  // data points of the request
 	accepted    []accepted
 	changed     changes
@@ -75,11 +76,8 @@ func (d *Decoder) MemoryBytes() int {
 	buckets := 8 * (cap(p.counts) + cap(p.bounds) + cap(p.positive.counts) + cap(p.negative.counts))
 	lists := int(unsafe.Sizeof(attribute{}))*(cap(p.attributes)+cap(p.filtered)) + int(unsafe.Sizeof(exemplar{}))*cap(p.exemplars) +
 		int(unsafe.Sizeof(accepted{}))*cap(d.accepted) + deltaRowBytes*cap(d.deltas.rows) + labelsBytes*cap(d.deltas.stored)
-	return texts + buckets + lists + d.scope.own.memoryBytes() + d.resource.memoryBytes()
+	return texts + buckets + lists + d.scope.own.memoryBytes() + d.resource.memoryBytes() + d.known.memoryBytes() + d.natives.memoryBytes()
 }
-
-// GeneralSamples returns how many samples of the request that was decoded last took the general path for their labels.
-func (d *Decoder) GeneralSamples() int { return d.general }
 
 // How many bytes of batch a byte of body may become: a bucket of 16 bytes becomes
 // a series with all labels of its point, its scope and its resource.
@@ -126,7 +124,7 @@ func (d *Decoder) chargeMessage(m []byte) error {
 
 // Decode decodes body, an ExportMetricsServiceRequest in protobuf, into dst,
 // which should be empty. Data points that cannot be stored are counted in
-// dst.Refused.
+// dst.Refused. The native histograms of dst are valid until the next request.
 func (d *Decoder) Decode(dst *series.Batch, body []byte) error {
 	d.begin(len(body))
 	return d.end(d.readRequest(dst, body))
@@ -142,10 +140,13 @@ func (d *Decoder) end(err error) error { return cmp.Or(d.Allowance.Err(), err) }
 
 func (d *Decoder) readRequest(dst *series.Batch, body []byte) error {
 	d.dst, d.rejected, d.accepted = dst, 0, d.accepted[:0]
-	d.changed, d.general = changes{}, 0
+	d.changed = changes{}
 	d.deltas.rows = d.deltas.rows[:0]
 	d.watch.reported = d.watch.reported[:0]
 	d.request++
+	d.natives.reset()
+	d.attachStorage()
+	defer d.detachStorage()
 	f := fields{rest: body}
 	for f.next() {
 		if f.FieldNum != 1 {
@@ -224,6 +225,8 @@ func (d *Decoder) scopeMetrics(m []byte) error {
 	s.labels = s.frame.base
 	s.textBytes = len(d.text)
 	clear(d.watch.probes[:])
+	d.beginRecognition()
+	defer d.endRecognition()
 	for f = (fields{rest: m}); f.next(); {
 		if f.FieldNum == 2 {
 			if err := d.readMetric(f.message()); err != nil {

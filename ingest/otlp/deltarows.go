@@ -66,6 +66,7 @@ func (d *Decoder) SettleDeltas(ctx context.Context) error {
 	if len(all.rows) == 0 {
 		return nil
 	}
+	b.Spell() // What follows may wait, and a batch with numbers holds up the next flush.
 	if o := &d.options.Deltas.options; o.CheckClock != nil {
 		if err := o.CheckClock(o.Now(), b); err != nil {
 			return fmt.Errorf("%w: %w", ErrSumsUnread, err)

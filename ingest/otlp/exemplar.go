@@ -11,12 +11,13 @@ import (
 
 // exemplar is an Exemplar message; its attributes are read when it is stored.
 type exemplar struct {
-	message      []byte
-	milliseconds int64
-	value        float64
-	hasValue     bool
-	traceID      []byte
-	spanID       []byte
+	message       []byte
+	milliseconds  int64
+	value         float64
+	hasValue      bool
+	hasAttributes bool
+	traceID       []byte
+	spanID        []byte
 }
 
 // exemplarRunesMax is how long the labels of an exemplar may be together, names
@@ -45,6 +46,8 @@ func (p *point) readExemplar(f *fields) {
 			e.traceID = x.bytes()
 		case 6:
 			e.value, e.hasValue = float64(int64(x.fixed64())), true
+		case 7:
+			e.hasAttributes = true
 		}
 	}
 	if x.err != nil {
@@ -59,15 +62,17 @@ var errNoExemplarValue = errors.New("an exemplar has no value")
 func (d *Decoder) storeExemplar(e *exemplar) error {
 	p := &d.point
 	p.filtered = p.filtered[:0]
-	if err := d.attributes(e.message, 7, &p.filtered); err != nil {
-		return err
+	if e.hasAttributes {
+		if err := d.attributes(e.message, 7, &p.filtered); err != nil {
+			return err
+		}
 	}
 	if err := d.charge(len(e.message) + 3*(len(e.traceID)+len(e.spanID))); err != nil {
 		return err
 	}
 	runes := 0
 	d.dst.BeginLabels()
-	for _, id := range [...]label{{nameTraceID, e.traceID}, {nameSpanID, e.spanID}} {
+	for _, id := range [...]label{{nameSpanID, e.spanID}, {nameTraceID, e.traceID}} { // in order of name
 		if nothing(id.value) {
 			continue
 		}

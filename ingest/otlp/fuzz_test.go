@@ -31,20 +31,28 @@ func FuzzDecode(f *testing.F) {
 		NewDecoder(Options{PromoteAll: true, ScopeLabels: true, TypeAndUnitLabels: true, CustomBuckets: true}),
 		NewDecoder(Options{SeparateResources: true}),
 	}
+	stored := newSeriesStore()
 	f.Fuzz(func(t *testing.T, body []byte) {
 		kept := decoders[len(body)%len(decoders)]
 		for _, decode := range []func(*Decoder, *series.Batch) error{
 			func(d *Decoder, b *series.Batch) error { return d.Decode(b, body) },
 			func(d *Decoder, b *series.Batch) error { return d.DecodeJSON(b, body) },
 		} {
-			var fresh, again series.Batch
+			var fresh series.Batch
 			general := NewDecoder(kept.options)
 			general.generalOnly = true
 			freshErr := decode(general, &fresh)
-			_ = decode(kept, &again) // It fills the cache, and the second pass has the same error.
-			again.Reset()
-			err := decode(kept, &again)
-			if (err == nil) != (freshErr == nil) || err == nil && !same(&fresh, &again) {
+			if stored.table.Len() > 1<<16 {
+				stored.sweep()
+			}
+			for range 2 { // The passes create the series and fill the caches.
+				b := stored.batch(0)
+				_ = decode(kept, b) // The third pass has the same error.
+				stored.add(0, b)
+			}
+			again := stored.batch(0)
+			err := decode(kept, again)
+			if (err == nil) != (freshErr == nil) || err == nil && !same(&fresh, again) {
 				t.Fatalf("a decoder that was used before: %v and %v, %d rows and %d", freshErr, err, len(fresh.Rows), len(again.Rows))
 			}
 			for i := range fresh.Rows {

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/value"
 
+	"github.com/varve-db/varve/internal/slab"
 	"github.com/varve-db/varve/series"
 )
 
@@ -29,7 +30,7 @@ func (p *point) readHistogram(d *Decoder, m []byte) error {
 		case 8:
 			p.readExemplar(&f)
 		case 9:
-			p.readAttribute(d, &f)
+			p.scattered = true
 		case 10:
 			p.flags = f.varint()
 		default:
@@ -45,7 +46,7 @@ func (p *point) readExponential(d *Decoder, m []byte) error {
 	for p.nextUnusual(d, &f, usualOfExponential) {
 		switch f.FieldNum {
 		case 1:
-			p.readAttribute(d, &f)
+			p.scattered = true
 		case 4:
 			p.count = f.fixed64()
 		case 5:
@@ -137,9 +138,9 @@ func (d *Decoder) storeNative(k kind) error {
 	}
 	h := series.Histogram{Timestamp: p.time(), Start: p.start / nanosecondsPerMillisecond}
 	if k == kindExponential {
-		h.Int, err = p.exponential()
+		h.Int, err = p.exponential(&d.natives)
 	} else {
-		h.Int, err = p.customBuckets()
+		h.Int, err = p.customBuckets(&d.natives)
 	}
 	if err == nil && p.noValue() {
 		h.Int = &histogram.Histogram{Sum: math.Float64frombits(value.StaleNaN)}
@@ -159,18 +160,38 @@ func (d *Decoder) storeNative(k kind) error {
 	return d.complete(p.exemplars)
 }
 
+// nativeMemory holds the native histograms of a request.
+type nativeMemory struct {
+	histograms slab.Slab[histogram.Histogram]
+	spans      slab.Slab[histogram.Span]
+	deltas     slab.Slab[int64]
+	bounds     []float64 // the last ones; immutable, because copies of a histogram share its bounds
+	builder    spanBuilder
+}
+
+func (m *nativeMemory) reset() {
+	clear(m.histograms) // They may point to blocks that were full.
+	*m = nativeMemory{m.histograms[:0], m.spans[:0], m.deltas[:0], m.bounds, m.builder}
+}
+
+func (m *nativeMemory) memoryBytes() int {
+	words := cap(m.spans) + cap(m.deltas) + cap(m.bounds) + cap(m.builder.spans) + cap(m.builder.deltas)
+	return histogramBytes*cap(m.histograms) + 8*words
+}
+
 // defaultZeroThreshold is the width of the zero bucket when the sender tells none.
 const defaultZeroThreshold = 1e-128
 
 // exponential makes a native histogram of an exponential one. What is finer than
 // the finest schema is made coarser.
-func (p *point) exponential() (*histogram.Histogram, error) {
+func (p *point) exponential(m *nativeMemory) (*histogram.Histogram, error) {
 	if p.scale < histogram.ExponentialSchemaMin {
 		return nil, fmt.Errorf("scale %d of an exponential histogram, the lowest is %d", p.scale, histogram.ExponentialSchemaMin)
 	}
 	schema := min(p.scale, histogram.ExponentialSchemaMax)
 	coarser := p.scale - schema
-	h := &histogram.Histogram{Schema: schema, ZeroThreshold: p.zeroUpTo, ZeroCount: p.zeroCount, Count: p.count}
+	h := &m.histograms.Take(1)[0]
+	*h = histogram.Histogram{Schema: schema, ZeroThreshold: p.zeroUpTo, ZeroCount: p.zeroCount, Count: p.count}
 	if !(h.ZeroThreshold > 0) { // NaN, too
 		h.ZeroThreshold = defaultZeroThreshold
 	}
@@ -179,16 +200,21 @@ func (p *point) exponential() (*histogram.Histogram, error) {
 	}
 	var err error
 	// The index of a bucket is that of its lower bound in OTLP, here of its upper.
-	if h.PositiveSpans, h.PositiveBuckets, err = spansOf(p.positive.counts, int64(p.positive.offset), coarser, 1); err != nil {
+	if h.PositiveSpans, h.PositiveBuckets, err = m.spansOf(p.positive.counts, int64(p.positive.offset), coarser, 1); err != nil {
 		return nil, err
 	}
-	h.NegativeSpans, h.NegativeBuckets, err = spansOf(p.negative.counts, int64(p.negative.offset), coarser, 1)
+	h.NegativeSpans, h.NegativeBuckets, err = m.spansOf(p.negative.counts, int64(p.negative.offset), coarser, 1)
 	return h, err
 }
 
 // customBuckets makes a native histogram with custom buckets of an explicit one.
-func (p *point) customBuckets() (*histogram.Histogram, error) {
-	h := &histogram.Histogram{Schema: histogram.CustomBucketsSchema, Count: p.count, CustomValues: slices.Clone(p.bounds)}
+func (p *point) customBuckets(m *nativeMemory) (*histogram.Histogram, error) {
+	sameBits := func(x, y float64) bool { return math.Float64bits(x) == math.Float64bits(y) }
+	if !slices.EqualFunc(m.bounds, p.bounds, sameBits) {
+		m.bounds = slices.Clone(p.bounds)
+	}
+	h := &m.histograms.Take(1)[0]
+	*h = histogram.Histogram{Schema: histogram.CustomBucketsSchema, Count: p.count, CustomValues: m.bounds}
 	if p.hasSum {
 		h.Sum = p.sum
 	}
@@ -200,7 +226,7 @@ func (p *point) customBuckets() (*histogram.Histogram, error) {
 		empty++
 	}
 	var err error
-	h.PositiveSpans, h.PositiveBuckets, err = spansOf(p.counts[empty:], int64(empty), 0, 0)
+	h.PositiveSpans, h.PositiveBuckets, err = m.spansOf(p.counts[empty:], int64(empty), 0, 0)
 	return h, err
 }
 
@@ -209,7 +235,7 @@ var errBucketIndex = errors.New("the index of a bucket is out of range")
 // spansOf lays out dense buckets, of which the first has the given index, as
 // spans and differences. Each 2^coarser buckets become one, and the index of that
 // is moved by shift. Gaps of more than two empty buckets end a span.
-func spansOf(counts []uint64, first int64, coarser int32, shift int64) ([]histogram.Span, []int64, error) {
+func (m *nativeMemory) spansOf(counts []uint64, first int64, coarser int32, shift int64) ([]histogram.Span, []int64, error) {
 	if len(counts) == 0 {
 		return nil, nil, nil
 	}
@@ -217,7 +243,7 @@ func spansOf(counts []uint64, first int64, coarser int32, shift int64) ([]histog
 	if first>>coarser+shift < math.MinInt32 || last>>coarser+shift > math.MaxInt32 {
 		return nil, nil, errBucketIndex
 	}
-	s := spanBuilder{next: first>>coarser + shift, deltas: make([]int64, 0, len(counts)>>coarser+1)}
+	s := spanBuilder{next: first>>coarser + shift, spans: m.builder.spans[:0], deltas: m.builder.deltas[:0]}
 	s.spans = append(s.spans, histogram.Span{Offset: int32(s.next)})
 	var count uint64
 	for i, c := range counts {
@@ -231,7 +257,8 @@ func spansOf(counts []uint64, first int64, coarser int32, shift int64) ([]histog
 		}
 		count = 0
 	}
-	return s.spans, s.deltas, nil
+	m.builder = s
+	return m.spans.Clone(s.spans), m.deltas.Clone(s.deltas), nil
 }
 
 // spanBuilder collects buckets.

@@ -145,6 +145,11 @@ func (d *Decoder) row(metric []byte, extra label, c contents) (bool, error) {
 	if err := d.charge(size); err != nil {
 		return false, err
 	}
+	if r := &d.known; r.point != nil { // It is charged with its labels, because the storage may have to spell them.
+		d.dst.AddKnownRow(r.numbers[0])
+		r.numbers = r.numbers[1:]
+		return true, nil
+	}
 	if d.spliced.usable {
 		if d.splicedRow(metric, extra) {
 			return true, nil
@@ -154,7 +159,7 @@ func (d *Decoder) row(metric []byte, extra label, c contents) (bool, error) {
 			return false, err
 		}
 	}
-	d.general += c.samples + c.histograms
+	d.dst.General += c.samples + c.histograms
 	heads := [2]label{{nameMetric, metric}, extra}
 	left := heads[:]
 	if extra.name == nil {

@@ -94,6 +94,7 @@ const (
 
 // spliced is the encoded labels of the point at hand, with the metric's plain name and without the extra label.
 type spliced struct {
+	begun   bool // beginLayout has run for the metric at hand.
 	usable  bool
 	text    []byte
 	name    series.Span // of the name's label in text
@@ -103,6 +104,7 @@ type spliced struct {
 
 // beginLayout forgets the metric's layout if it was made for another frame.
 func (d *Decoder) beginLayout() {
+	d.spliced.begun = true
 	if l := &d.metric.layout; !bytes.Equal(l.shape, d.scope.frame.shape) {
 		l.places = l.places[:0]
 	}
@@ -114,6 +116,9 @@ func (d *Decoder) splice(k kind) bool {
 	const nameAndExtra = 2
 	if d.generalOnly || !f.usable || len(f.base)+len(attributes)+nameAndExtra > rules.LabelsMax {
 		return false
+	}
+	if !d.spliced.begun {
+		d.beginLayout()
 	}
 	if !l.fits(attributes) {
 		d.arrange(k)

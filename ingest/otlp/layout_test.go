@@ -74,15 +74,18 @@ func fillVaried(random *rand.Rand, m pmetric.Metric) {
 	case 0:
 		m.SetEmptyHistogram().SetAggregationTemporality(pmetric.AggregationTemporalityCumulative)
 		p := m.Histogram().DataPoints().AppendEmpty()
-		p.ExplicitBounds().FromRaw([]float64{random.Float64(), 1e200})
-		p.BucketCounts().FromRaw([]uint64{1, 2, 3})
+		p.ExplicitBounds().FromRaw([]float64{float64(random.IntN(2)), 1e200})
+		p.BucketCounts().FromRaw([]uint64{1, 2, 3}[:1+random.IntN(3)])
+		if random.IntN(2) == 0 {
+			p.SetSum(1)
+		}
 		p.SetCount(6)
 		putVaried(random, p.Exemplars().AppendEmpty().FilteredAttributes(), 2)
 		putVaried(random, p.Attributes(), 3)
 		return
 	case 1:
 		p := m.SetEmptySummary().DataPoints().AppendEmpty()
-		p.QuantileValues().AppendEmpty().SetQuantile(0.5)
+		p.QuantileValues().AppendEmpty().SetQuantile(0.5 * float64(random.IntN(2)))
 		putVaried(random, p.Attributes(), 3)
 		return
 	}
@@ -131,8 +134,9 @@ func TestFastPathsDecodeAsTheGeneralOne(t *testing.T) {
 	} {
 		fast, general := NewDecoder(o), NewDecoder(o)
 		general.generalOnly = true
-		spared := 0
-		for round := range 300 {
+		spared, numbered := 0, 0
+		stored := newSeriesStore()
+		for round := range 200 {
 			body := variedRequest(t, random)
 			if round%2 == 1 {
 				body = keysFirst(t, body)
@@ -140,16 +144,23 @@ func TestFastPathsDecodeAsTheGeneralOne(t *testing.T) {
 			if round%3 == 0 {
 				body[random.IntN(len(body))] ^= 1 << random.IntN(8)
 			}
-			for range 3 {
+			for range 5 {
 				set := forced[max(0, random.IntN(6)-3)]
-				got, want := decodeAndDescribe(fast, body, set), decodeAndDescribe(general, body, set)
-				if got != want {
-					t.Fatalf("options %d, round %d: got\n%s\nwant\n%s", i, round, got, want)
+				tenant := series.TenantID(random.IntN(8) / 7)
+				b := stored.batch(tenant)
+				got, want := decodeAndDescribe(fast, b, body, set), decodeAndDescribe(general, new(series.Batch), body, set)
+				stored.add(tenant, b)
+				if got.text != want.text {
+					t.Fatalf("options %d, round %d: got\n%s\nwant\n%s", i, round, got.text, want.text)
 				}
-				spared += general.GeneralSamples() - fast.GeneralSamples()
+				spared += want.general - got.general
+				numbered += got.numbered
+			}
+			if round%40 == 0 {
+				stored.sweep()
 			}
 		}
-		if spared == 0 {
+		if spared == 0 || numbered == 0 {
 			t.Errorf("options %d: both decoders took the same path", i)
 		}
 	}
@@ -172,20 +183,26 @@ func keysFirst(t *testing.T, body []byte) []byte {
 	return d.json.out
 }
 
-// decodeAndDescribe returns all that a caller learns from a request.
-func decodeAndDescribe(d *Decoder, body []byte, forced []labels.Label) string {
-	var b series.Batch
+// decoded is all that a caller learns from a request, and by which paths.
+type decoded struct {
+	text              string
+	general, numbered int
+}
+
+func decodeAndDescribe(d *Decoder, b *series.Batch, body []byte, forced []labels.Label) decoded {
 	var replaced []uint64
 	d.Force(forced, func(_ *series.Batch, row int, hash uint64) { replaced = append(replaced, uint64(row), hash) })
 	body = slices.Clone(body)
 	defer clear(body) // The decoder may keep nothing of it.
-	if err := d.Decode(&b, body); err != nil {
-		return err.Error()
+	if err := d.Decode(b, body); err != nil {
+		return decoded{text: err.Error()}
 	}
+	numbered := numberedRows(b)
 	var rows []string
 	for i := range b.Rows {
 		rows = append(rows, string(b.Labels(i)))
 	}
-	return fmt.Sprintf("%q\n%q\n%v\n%s\n%v", rows, lines(&b), b.Metadata, b.Refused.String(),
+	text := fmt.Sprintf("%q\n%q\n%v\n%s\n%v", rows, lines(b), b.Metadata, b.Refused.String(),
 		[]any{len(b.Exemplars), len(b.Histograms), d.rejected, d.accepted, replaced, d.Warning()})
+	return decoded{text, b.General, numbered}
 }

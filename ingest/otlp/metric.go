@@ -61,7 +61,7 @@ func (d *Decoder) readMetric(m []byte) error {
 		s.own.set(d.withForced(d.typeAndUnit(append([]baseLabel(nil), s.labels...))), d.options.LabelRules)
 		s.frame = &s.own
 	}
-	d.beginLayout()
+	d.spliced.begun = false
 	d.watchMetric(kind)
 	return d.points(data, kind)
 }
@@ -221,7 +221,14 @@ func (d *Decoder) points(data []byte, k kind) error {
 		if d.watch.candidatesLeft > 0 {
 			d.offer(row)
 		}
-		d.count(samples, refused, d.deltas.rows[deltas:])
+		if refusedIn(d.dst.Refused) > refused {
+			d.rejected++
+			continue
+		}
+		d.accept(samples, d.deltas.rows[deltas:])
+		if d.known.point == nil {
+			d.learn(k, row)
+		}
 	}
 	return f.broken("data points")
 }
@@ -256,11 +263,9 @@ func (d *Decoder) onePoint(m []byte, k kind) error {
 	}
 	d.resource.saw(p.nanoseconds)
 	d.replaced.ofPoint = 0
-	d.spliced.usable = d.splice(k)
-	if !d.spliced.usable {
-		if err := d.combine(p.attributes, d.scope.frame.base); err != nil {
-			d.refuse(reasonOf(err), 1, k, fmt.Errorf("metric %.256q: %w", d.metric.name, err))
-			return nil
+	if !d.recognize(k) {
+		if ok, err := d.labelPoint(m, k); !ok {
+			return err
 		}
 	}
 	switch {
@@ -273,4 +278,20 @@ func (d *Decoder) onePoint(m []byte, k kind) error {
 	default:
 		return d.storeNumber(k)
 	}
+}
+
+// labelPoint makes the labels of the point at hand, whose message is m. It counts the point as refused if that fails.
+func (d *Decoder) labelPoint(m []byte, k kind) (ok bool, err error) {
+	d.unlockIndex()
+	if err := d.point.readAttributes(d, m, k); err != nil {
+		return false, err
+	}
+	if d.spliced.usable = d.splice(k); d.spliced.usable {
+		return true, nil
+	}
+	if err := d.combine(d.point.attributes, d.scope.frame.base); err != nil {
+		d.refuse(reasonOf(err), 1, k, fmt.Errorf("metric %.256q: %w", d.metric.name, err))
+		return false, nil
+	}
+	return true, nil
 }

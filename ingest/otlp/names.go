@@ -46,6 +46,9 @@ type metric struct {
 	next   *metric // that followed it last time
 	hash   uint64  // of its name
 	layout layout  // of its last point
+
+	id       uint32 // in the series cache; 0 if it has none
+	idSerial uint64 // of the validity of id
 }
 
 func newNames(o Options) names {

@@ -11,6 +11,7 @@ import (
 // point is a data point of any kind.
 type point struct {
 	scalars
+	encoded    []byte // the fields of its attributes in the body, unless they are scattered
 	attributes []attribute
 	filtered   []attribute // of the exemplar at hand
 	exemplars  []exemplar
@@ -36,6 +37,7 @@ type scalars struct {
 	scale       int32
 	hasValue    bool
 	hasSum      bool
+	scattered   bool // encoded lacks some attribute.
 }
 
 // quantile is a ValueAtQuantile.
@@ -49,7 +51,7 @@ type buckets struct {
 
 // reset empties p and keeps its memory.
 func (p *point) reset() {
-	p.scalars = scalars{}
+	p.scalars, p.encoded = scalars{}, nil
 	p.attributes, p.exemplars, p.quantiles = p.attributes[:0], p.exemplars[:0], p.quantiles[:0]
 	p.counts, p.bounds = p.counts[:0], p.bounds[:0]
 	p.positive.counts, p.positive.offset = p.positive.counts[:0], 0
@@ -88,13 +90,42 @@ func (p *point) readTimes(f *fields) {
 	}
 }
 
-// readAttribute appends the attribute that is the field at hand.
-func (p *point) readAttribute(d *Decoder, f *fields) {
-	a, err := d.attribute(f.message())
-	if f.err == nil {
-		f.err = err
+// readAttributes decodes the attributes of a point's message m. The readers of the other fields pass over them.
+func (p *point) readAttributes(d *Decoder, m []byte, k kind) error {
+	number, what := attributesOf(k)
+	f := fields{rest: m}
+	if !p.scattered {
+		f.rest = p.encoded
 	}
-	p.attributes = append(p.attributes, a)
+	for f.next() {
+		if f.FieldNum != number {
+			continue
+		}
+		pair := f.message()
+		if !d.generalOnly && p.readUsualAttribute(d, pair) {
+			continue
+		}
+		a, err := d.attribute(pair)
+		if err != nil {
+			return malformed(what, err)
+		}
+		p.attributes = append(p.attributes, a)
+	}
+	return f.broken(what)
+}
+
+// attributesOf returns the field that has the attributes of a kind of point, and what errors call such a point.
+func attributesOf(k kind) (number uint32, what string) {
+	switch k {
+	case kindHistogram:
+		return 9, "a histogram data point"
+	case kindExponential:
+		return 1, "an exponential histogram data point"
+	case kindSummary:
+		return 7, "a summary data point"
+	default:
+		return 7, "a number data point"
+	}
 }
 
 // readNumber decodes a NumberDataPoint message.
@@ -109,7 +140,7 @@ func (p *point) readNumber(d *Decoder, m []byte) error {
 		case 6:
 			p.setInteger(d, f.fixed64())
 		case 7:
-			p.readAttribute(d, &f)
+			p.scattered = true
 		case 8:
 			p.flags = f.varint()
 		default:
@@ -150,7 +181,7 @@ func (p *point) readSummary(d *Decoder, m []byte) error {
 			}
 			p.quantiles = append(p.quantiles, one)
 		case 7:
-			p.readAttribute(d, &f)
+			p.scattered = true
 		case 8:
 			p.flags = f.varint()
 		default:

@@ -15,13 +15,8 @@ type accepted struct {
 	points  int32
 }
 
-// count takes note of the data point that was just decoded, before which dst had these
-// samples and this many were refused. deltas are its rows.
-func (d *Decoder) count(samples, refused int, deltas []deltaRow) {
-	if refusedIn(d.dst.Refused) > refused {
-		d.rejected++
-		return
-	}
+// accept takes note of the data point that was just decoded, before which dst had these samples. deltas are its rows.
+func (d *Decoder) accept(samples int, deltas []deltaRow) {
 	if n := samplesIn(d.dst) - samples; n > 0 {
 		for i := range deltas {
 			deltas[i].point = len(d.accepted)

@@ -21,16 +21,17 @@ const (
 	resourceBytesMax = 64 << 10
 )
 
-// Resources keeps the descriptions of resources for all decoders.
+// Resources keeps the descriptions of resources, and the numbers of their series, for all decoders of one storage.
 type Resources struct {
-	cache *memory.Cache[uint64, *description]
+	cache  *memory.Cache[uint64, *description]
+	series seriesCache
 }
 
 // NewResources returns an empty cache that charges use, which may be nil.
 func NewResources(use *memory.Use) *Resources {
 	cache := memory.NewCache[uint64, *description](resourcesBytesMax)
 	cache.ChargeTo(use)
-	return &Resources{cache}
+	return &Resources{cache: cache, series: seriesCache{use: use}}
 }
 
 // description is what a Resource message says of all its series. It is immutable once it is complete.
@@ -98,6 +99,7 @@ func (d *Decoder) resourceMetrics(m []byte) error {
 	if err := d.targetInfo(); err != nil {
 		return err
 	}
+	d.unlockIndex()
 	if !known && r.complete && len(message) <= resourceBytesMax {
 		d.options.Resources.cache.Put(r.forced.keyOf(message), r.description, r.memoryBytes())
 	}

@@ -36,11 +36,11 @@ func (p *point) readUsual(d *Decoder, m []byte, usual usualFields) []byte {
 	for len(m) >= fixedBytes {
 		tag := m[0]
 		if tag == usual.attributeTag {
-			end := 2 + int(m[1])
-			if m[1] >= 0x80 || end > len(m) || !p.readUsualAttribute(d, m[2:end]) {
+			rest := skipFields(m, tag>>3)
+			if len(rest) == len(m) || p.encoded != nil {
 				return m
 			}
-			m = m[end:]
+			p.encoded, m = m[:len(m)-len(rest)], rest
 			continue
 		}
 		bits := binary.LittleEndian.Uint64(m[1:])
@@ -71,7 +71,7 @@ const (
 
 // readUsualAttribute appends a KeyValue of less than 128 bytes, if it is a key and a string or an integer, in either order.
 func (p *point) readUsualAttribute(d *Decoder, m []byte) bool {
-	if len(m) < 2 {
+	if len(m) < 2 || len(m) >= 0x80 {
 		return false
 	}
 	middle := 2 + int(m[1])

@@ -38,6 +38,7 @@ type writerSlot struct {
 type probe struct {
 	rank      uint64 // The greater one wins.
 	row       int
+	series    uint64 // hashLabels of the row; 0 if that is not known yet
 	scope     uint64
 	counter   bool
 	start, at int64
@@ -97,11 +98,11 @@ func (d *Decoder) offer(row int) {
 	if row == len(d.dst.Rows) {
 		return
 	}
-	rank := uint64(0)
-	for i := range d.point.attributes {
-		rank += xxh3.Hash(d.point.attributes[i].value)
+	known := d.known.point
+	if known == nil {
+		known = &knownPoint{rank: d.point.rank()}
 	}
-	rank = d.metric.hash&rankOfMetric | rank&rankOfAttribute | 1
+	rank := d.metric.hash&rankOfMetric | uint64(known.rank) | 1
 	// The sum of a histogram falls with a negative observation, and its count does not.
 	value := d.point.value + float64(d.point.count)
 	if value != 0 {
@@ -111,11 +112,21 @@ func (d *Decoder) offer(row int) {
 	if rank <= w.probe.rank || d.point.noValue() || math.IsNaN(value) {
 		return
 	}
-	*w.probe = probe{rank: rank, row: row, scope: d.scope.id, counter: w.counter, at: d.point.time(), value: value}
+	*w.probe = probe{rank: rank, row: row, series: known.labelsHash, scope: d.scope.id, counter: w.counter, at: d.point.time(), value: value}
 	if w.counter {
 		w.probe.start = d.point.start / nanosecondsPerMillisecond
 	}
 }
+
+// rank returns the part of a rank that the attributes give.
+func (p *point) rank() (sum uint32) {
+	for i := range p.attributes {
+		sum += uint32(xxh3.Hash(p.attributes[i].value))
+	}
+	return sum
+}
+
+func (d *Decoder) hashLabels(row int) uint64 { return xxh3.HashSeed(d.dst.Labels(row), d.watch.seed) }
 
 // endScope adds the probes of a decoded scope to those of its resource.
 func (w *watch) endScope() {
@@ -141,14 +152,17 @@ func (d *Decoder) findWriters() {
 		if p.counter {
 			e = aFall
 		}
-		ls := d.dst.Labels(p.row)
 		sample := sourced{origin{r.id, p.scope, p.start}, r.traits, p.at, p.value}
-		hash := xxh3.HashSeed(ls, w.seed)
+		hash := p.series
+		if hash == 0 {
+			hash = d.hashLabels(p.row)
+		}
 		slot := w.shared.lockSlot(hash, len(r.instance) > 0, p.at)
 		peer, proven := slot.add(sample, e)
 		slot.Unlock()
 		if proven && len(w.reported) < reportsMax && !slices.Contains(w.reported, hash) {
 			w.reported = append(w.reported, hash)
+			ls := d.dst.Labels(p.row)
 			w.found(ls, d.mixture(ls, sample, peer, p.counter))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/histogram"
 
+	"github.com/varve-db/varve/internal/slab"
 	"github.com/varve-db/varve/series"
 )
 
@@ -234,9 +235,9 @@ func (m *histogramMessage) hint() histogram.CounterResetHint {
 
 // int makes an integer histogram of the scanned message b[i:].
 func (m *histogramMessage) int(b []byte, i int, memory *histogramMemory) *histogram.Histogram {
-	spans := memory.spans.split(m.spans)
-	deltas := memory.deltas.split(m.deltas)
-	h := &memory.ints.take(1)[0]
+	spans := sidesIn(&memory.spans, m.spans)
+	deltas := sidesIn(&memory.deltas, m.deltas)
+	h := &memory.ints.Take(1)[0]
 	*h = histogram.Histogram{
 		CounterResetHint: m.hint(),
 		Schema:           m.schema,
@@ -263,9 +264,9 @@ func (m *histogramMessage) int(b []byte, i int, memory *histogramMemory) *histog
 
 // float makes a float histogram of the scanned message b[i:].
 func (m *histogramMessage) float(b []byte, i int, memory *histogramMemory) *histogram.FloatHistogram {
-	spans := memory.spans.split(m.spans)
-	counts := memory.counts.split(m.counts)
-	h := &memory.floats.take(1)[0]
+	spans := sidesIn(&memory.spans, m.spans)
+	counts := sidesIn(&memory.counts, m.counts)
+	h := &memory.floats.Take(1)[0]
 	*h = histogram.FloatHistogram{
 		CounterResetHint: m.hint(),
 		Schema:           m.schema,
@@ -292,11 +293,11 @@ func (m *histogramMessage) float(b []byte, i int, memory *histogramMemory) *hist
 
 // histogramMemory holds the histograms of a request.
 type histogramMemory struct {
-	ints   slab[histogram.Histogram]
-	floats slab[histogram.FloatHistogram]
-	spans  slab[histogram.Span]
-	deltas slab[int64]
-	counts slab[float64] // and custom bounds
+	ints   slab.Slab[histogram.Histogram]
+	floats slab.Slab[histogram.FloatHistogram]
+	spans  slab.Slab[histogram.Span]
+	deltas slab.Slab[int64]
+	counts slab.Slab[float64] // and custom bounds
 }
 
 func (m *histogramMemory) reset() {
@@ -309,27 +310,11 @@ func (m *histogramMemory) bytes() int {
 	return histogramBytes*(cap(m.ints)+cap(m.floats)) + spanBytes*cap(m.spans) + 8*(cap(m.deltas)+cap(m.counts))
 }
 
-// slab is a block of which slices are handed out.
-type slab[T any] []T
-
-// slabMax is the length to which blocks grow. A full one lives on in what was taken of it.
-const slabMax = 1 << 17
-
-// take returns n elements with undefined contents.
-func (s *slab[T]) take(n int) []T {
-	if n > cap(*s)-len(*s) {
-		*s = make([]T, 0, max(n, min(2*cap(*s), slabMax)))
-	}
-	at := len(*s)
-	*s = (*s)[:at+n]
-	return (*s)[at : at+n : at+n]
-}
-
-// split returns two empty slices with room for n; nil where nothing comes.
-func (s *slab[T]) split(n [2]int) (sides [2][]T) {
+// sidesIn returns two empty slices with room for n; nil where nothing comes.
+func sidesIn[T any](s *slab.Slab[T], n [2]int) (sides [2][]T) {
 	for k := range sides {
 		if n[k] > 0 {
-			sides[k] = s.take(n[k])[:0]
+			sides[k] = s.Take(n[k])[:0]
 		}
 	}
 	return sides
@@ -345,7 +330,7 @@ func (m *histogramMessage) customOf(b []byte, i int, memory *histogramMemory) []
 	if m.customValues == 0 {
 		return nil
 	}
-	values := memory.counts.take(m.customValues)[:0]
+	values := memory.counts.Take(m.customValues)[:0]
 	eachField(b, i, func(t tag, at int) {
 		if t.field() == fieldCustomValues {
 			values = appendFloats(values, b, at, t)
