@@ -90,3 +90,36 @@ func TestASilentHostHasNoCauses(t *testing.T) {
 		}
 	}
 }
+
+func TestTheServersFirstStartIsNoChange(t *testing.T) {
+	failure := testNow.Unix() - 1500
+	for started, listed := range map[int64]bool{failure + 1200: false, failure - 9000: true} {
+		s := newStore(t)
+		write := func(name, job string, first int64) {
+			var times []int64
+			for at := first; at <= testNow.Unix(); at += 15 {
+				times = append(times, at)
+			}
+			s.add(labels.FromStrings("__name__", name, "job", job), times, func(i int) float64 { return 1 + 9*metric.OneIf(times[i] > failure) })
+		}
+		write("queue_length", "shop", failure-9000)
+		write("varve_memory_waiting", "varve", started)
+		s.commit()
+		report, err := s.find(Request{Query: "queue_length", Start: time.Unix(failure, 0), End: testNow})
+		if err != nil {
+			t.Fatal(err)
+		}
+		skipped := strings.Contains(fmt.Sprint(report.Remarks), "Varve's own metrics")
+		if strings.Contains(describe(report), "varve_memory_waiting") != listed || skipped == listed {
+			t.Errorf("started %d s after the failure: %q%s", started-failure, report.Notes, describe(report))
+		}
+	}
+}
+
+func TestOnlyAllIsAWholeShare(t *testing.T) {
+	for share, want := range map[float64]float64{0.456: 0.46, 0.998: 0.99, 1 - 1e-15: 1} {
+		if got := roundShare(share); got != want {
+			t.Errorf("%v becomes %v, want %v", share, got, want)
+		}
+	}
+}

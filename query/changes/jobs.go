@@ -33,6 +33,8 @@ const (
 	// otherJobsMax and followedMax bound the other jobs, and the pods or hosts that are followed into them.
 	otherJobsMax = 500
 	followedMax  = 50
+	// serverJob has the server's own metrics.
+	serverJob = "varve"
 )
 
 // area is the metrics of a selector.
@@ -97,6 +99,11 @@ func (s *search) scanOthers(ctx context.Context, own []*labels.Matcher) error {
 	for _, job := range jobs {
 		scope := append(slices.Clone(cluster), equal("job", job))
 		if !slices.Contains(ownJobs, job) {
+			if job == serverJob && s.lacksBaseline(ctx, scope) {
+				// The history was imported or sent late, so all of the server's own series would look like a change.
+				s.skip("Varve's own metrics", skippedSparse)
+				continue
+			}
 			rest = append(rest, &area{scope: scope, job: job})
 		} else if narrow && s.request.Jobs == AllJobs {
 			rest = append(rest, &area{scope: scope}) // Only a part of this job has been read.
@@ -110,6 +117,12 @@ func (s *search) scanOthers(ctx context.Context, own []*labels.Matcher) error {
 		return err
 	}
 	return s.scanAreas(ctx, rest, most)
+}
+
+// lacksBaseline reports whether a scope has no samples before the range. After an error it says no, so the scope is searched.
+func (s *search) lacksBaseline(ctx context.Context, scope []*labels.Matcher) bool {
+	present, err := s.line(ctx, "count("+selectorText(scope)+")", s.grid)
+	return err == nil && !slices.ContainsFunc(present[:s.grid.before], finite)
 }
 
 // trails select the pods and the hosts of the change in other jobs.

@@ -92,7 +92,7 @@ func (s *search) explainBy(ctx context.Context, v *view) error {
 		f := t.finding(v, spot)
 		f.Score = spot.strength()
 		if whole.z >= zSeen && !v.extreme {
-			f.Share = math.Round(100*t.share(spot, whole.change)) / 100
+			f.Share = roundShare(t.share(spot, whole.change))
 			f.Score = math.Sqrt(f.Score * f.Share)
 			if f.Share < shareMin {
 				continue
@@ -152,7 +152,15 @@ func (s *search) shareOfGraph(ctx context.Context, f *Finding) (float64, error) 
 	if !finite(share) {
 		return 0, err
 	}
-	return math.Round(100*min(max(share, 0), 1)) / 100, err
+	return roundShare(min(max(share, 0), 1)), err
+}
+
+// roundShare rounds to whole percent, but does not turn nearly all into all.
+func roundShare(share float64) float64 {
+	if share < 1-1e-9 { // Sums of floats miss 1 by less.
+		share = min(share, 0.99)
+	}
+	return math.Round(100*share) / 100
 }
 
 func byRank(a, b *Finding) int {
