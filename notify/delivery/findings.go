@@ -85,7 +85,7 @@ func judgeReceivers(byTenant map[string][]Receiver) (all []health.Finding) {
 	if len(all) > 0 {
 		return all
 	}
-	return []health.Finding{{Kind: "receivers", Severity: health.OK, Figure: "None failing", Text: "No receiver is known to fail."}}
+	return []health.Finding{{Kind: "receivers", Severity: health.OK, Figure: "None failing", Text: "No failing receivers."}}
 }
 
 // judgeExternal tells the tenants with alerting rules of a problem too, without the addresses.

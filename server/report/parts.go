@@ -105,7 +105,7 @@ func (l *line) targets(ctx context.Context) {
 	}
 	switch all := len(data.ActiveTargets); {
 	case all == 0:
-		l.off("No targets", l.owner()+" has no targets to scrape")
+		l.off("None scraped here", l.owner()+" has no targets to scrape")
 	case states["down"] > 0:
 		l.sayDown(down, crowded, all)
 	default:

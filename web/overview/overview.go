@@ -301,7 +301,7 @@ func (d Disk) foresee(t diskTrend) Disk {
 	}
 	if t.samples == nil {
 		d.Early = true
-		return d.says("unknown", fmt.Sprintf("When the disk will be full is not known yet. That needs a whole partition of samples (%s).",
+		return d.says("unknown", fmt.Sprintf("A forecast needs one whole partition of samples (%s).",
 			model.Duration(t.width)))
 	}
 	caveat := ""
