@@ -4,7 +4,7 @@ import { graphFor, list, loadPicture, type Subject } from '../src/metrics/explor
 import { oddFirst } from '../src/metrics/explore/odd'
 import { decode, encode } from '../src/metrics/explore/place'
 import { queue } from '../src/metrics/explore/queue'
-import { path } from '../src/metrics/explore/tile'
+import { area, path } from '../src/metrics/explore/path'
 
 // catalog takes names, and metadata as family=type.
 function catalog(names: string, types = '') {
@@ -110,4 +110,13 @@ it('measures the extremes of many lines by ordinary ones', () => {
   const extremes = [...Array.from({ length: 80 }, (_, k) => line(k % 2 ? 42 : 58, 4)), line(4)]
   expect(oddFirst(extremes)[0]).not.toBe(extremes[80])
   expect(oddFirst(extremes, ordinary)[0]).toBe(extremes[80])
+})
+
+it('lists the recordings of built-in alerts only for a search that names them', () => {
+  const found = (search: string) => find(catalog('builtin:target_last_sample varve_scraped_target target_info'), search).map((m) => m.name)
+  expect(['', 'target', 'builtin:'].map(found)).toEqual([['target_info'], ['target_info'], ['builtin:target_last_sample']])
+})
+
+it('fills no area below a missing value', () => {
+  expect(area([1, 1, null, 0, 1], 0, 1)).toBe('M0.0 0.0h0.1L25.0 0.0V100H0.0ZM75.0 100.0h0.1L100.0 0.0V100H75.0Z')
 })

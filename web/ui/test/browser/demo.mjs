@@ -10,7 +10,10 @@ async function tour(s, at, page, look) {
   const follow = (name) => press(page, banner.getByRole('link', { name, exact: true }))
   const shows = (wanted, what) => eventually(() => page.getByRole('main').innerText(), wanted, what)
   await s.go(page, '', at)
-  await shows(/1 alert firing/, 'Home')
+  await page.waitForURL(/#\/views\?name=Shop/)
+  await press(page, page.getByRole('link', { name: 'Varve', exact: true }))
+  await eventually(() => page.locator('.glance svg').count(), 6, 'the graphs of Home')
+  await shows(/Requests\s+\d{3}\/s.*Failed requests\s+[1-9].*1 alert firing/s, 'Home')
   await look.check('demo-home')
 
   await follow('shop’s dashboard')
@@ -24,8 +27,12 @@ async function tour(s, at, page, look) {
   }
 
   await follow('its alert')
+  await eventually(() => page.locator('.expression').innerText(), /^sum.*\n> /s, 'the formatted expression')
+  await look.check('demo-alert')
   await press(page, page.getByRole('region', { name: 'ShopErrorRateHigh', exact: true }).getByRole('link', { name: 'What changed?' }))
   await shows(/Likely causes(?=.*\/checkout).*with version 2\.4\.0.*What else changed/s, 'the causes')
+  s.check(!/varve_|go_mem/.test(await page.getByRole('main').innerText()), 'the start of the demo counts as a change')
+  await look.check('demo-changed')
 
   await follow('applications')
   await shows(/payments\s+[\d,]+\s/, 'the list of applications')
@@ -42,6 +49,10 @@ async function tour(s, at, page, look) {
   const others = { hosts: /6 rows, 1 marked/, services: /23 days/, keys: /carts\//, documents: /shop\.orders/ }
   for (const [name, wanted] of Object.entries(others)) {
     await follow(name)
+    await shows(wanted, name)
+  }
+  for (const [name, wanted] of Object.entries({ status: /Memory limit of Go\s+none.*series cache\s.*timestamp cache/s, storage: /\nWAL .*\nBallast /s })) {
+    await s.go(page, `#/${name}`, at)
     await shows(wanted, name)
   }
 }

@@ -37,10 +37,11 @@ async function fresh(s) {
     page.on('request', (r) => scripts.push(r.url()))
     await s.go(page, '')
     await page.getByRole('heading', { name: 'First steps' }).waitFor()
-    await says(page, 'Disk', /not known yet/)
+    await says(page, 'Disk', /A forecast needs/)
     s.check(!/data format|up for/.test(await tile(page, 'Server').innerText()), 'the tile Server says too much')
     await says(page, 'Last backup', /Not set up/)
-    s.check(!scripts.some((url) => /chart|codemirror/.test(url)), 'the front page loads the chart or the editor')
+    s.check(!scripts.some((url) => /chart|codemirror|parser/.test(url)), 'the front page loads the chart or the editor')
+    await tile(page, 'Graph: Active series').waitFor({ timeout: 40000 })
     await agreesWithStatus(s, page)
     await look.check('home-fresh')
   })
@@ -51,6 +52,7 @@ async function withoutTargets(s) {
   const page = await s.open()
   await s.go(page, '')
   await page.getByRole('heading', { name: 'First steps' }).waitFor()
+  await says(page, 'Graph: temperature', /21\.5/)
   await press(page, link(page, 'Services'))
   await link(page, '“Services” in the manual').waitFor()
 }
@@ -73,6 +75,8 @@ async function machines(s) {
   await importMetrics(s, lines)
   await eachLook(s, async (page, look) => {
     await s.go(page, '')
+    await says(page, 'Graph: Load average', /14\s+highest host\s+10\.5\s+average/)
+    await says(page, 'Graph: Memory used', /62\.5 %/)
     await press(page, link(page, 'One host'))
     const card = (title) => page.locator('.board .card', { hasText: title })
     await eventually(() => page.locator('.board .legend').count(), 8, 'the graphs')
@@ -151,6 +155,7 @@ async function incident(s) {
   await s.go(page, '')
   await page.getByText('not shown to the tenant team').waitFor()
   await says(page, 'Writes', /too old/)
+  await eventually(() => page.locator('.glances > *').count(), 0, 'the graphs of a tenant without samples')
   s.check(await link(page, 'Store phone').count() === 0, 'a tenant sees the view of another')
   for (const address of ['#/targets', '#/views?builtin=node']) {
     await s.go(page, address)

@@ -51,9 +51,13 @@ export const relatives = (name: string, names: Set<string>) =>
 // Client libraries and scrapes add these metrics to every job.
 const boilerplate = (name: string) => Number(/^(go|process|promhttp|scrape|python|jvm|nodejs)_/.test(name))
 
+// The built-in alerts record these for themselves, with the job of each target.
+const internal = /^(builtin:|varve_scraped_target$)/
+
 // find lists the metrics that match a search, the best first. Scattered letters count only if no words match.
-// A histogram or summary stands for its _sum and _count.
-export function find(all: Metric[], search: string): Metric[] {
+// A histogram or summary stands for its _sum and _count. Only a search for its name finds an internal metric.
+export function find(metrics: Metric[], search: string): Metric[] {
+  const all = /builtin|varve_scraped/.test(search) ? metrics : metrics.filter((m) => !internal.test(m.name))
   const byWords = all.filter((m) => hasWords(`${m.name} ${m.meta?.help ?? ''}`, search))
   const found = byWords.length > 0 ? byWords : all.filter((m) => matches(m.name, search) !== null)
   const wholes = new Set(found.filter((m) => ['classic', 'native', 'summary'].includes(m.kind)).map((m) => stem(m.name)))

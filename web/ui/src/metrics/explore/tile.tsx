@@ -10,6 +10,7 @@ import { deriveUnits } from '../../promql/units'
 import { band } from '../../graph/shading'
 import { metadataOf, type Described } from './catalog'
 import { emptyText, loadPicture, type Picture, type Subject } from './picture'
+import { path } from './path'
 
 export const Descriptions = createContext<Described>({})
 
@@ -69,15 +70,6 @@ export function Tile({ title, help, subject, onOpen, onValue }: Props) {
       {error && <p class="warning">{visible(error.message)} <button type="button" onClick={() => setResult({})}>Try again</button></p>}
     </li>
   )
-}
-
-// path draws values into a box of 100 by 100. A missing value breaks the line, and a lone one is a dot.
-export function path(values: (number | null)[], low: number, high: number): string {
-  return values.map((v, i) => {
-    if (v === null) return ''
-    const point = `${(100 * i / (values.length - 1)).toFixed(1)} ${(high > low ? 100 * (high - v) / (high - low) : 50).toFixed(1)}`
-    return i > 0 && values[i - 1] !== null ? `L${point}` : `M${point}h0.1`
-  }).join('')
 }
 
 function Spark({ picture: { lines, gaps, times }, unit }: { picture: Picture; unit: Unit }) {

@@ -1,4 +1,4 @@
-// The front page: what needs attention, a tile for each part of the server, and the views.
+// The front page: what needs attention, live graphs, a tile for each part of the server, and the views.
 
 import { ofNode, useAccess } from '../../shared/access'
 import { get } from '../../shared/api'
@@ -8,6 +8,7 @@ import { Prose } from '../../shared/manuallinks'
 import { useData } from '../../shared/parts'
 import { applicationsViewLink, hostsViewLink, listViews, nodeViewLink, servicesViewLink, viewLink } from '../../graph/saved'
 import { partLink, partTitle, summary, type Finding, type Line, type Part, type Report } from '../../shared/report'
+import { useStored } from '../../shared/store'
 import { headlined } from './headline'
 import { FirstSteps } from './steps'
 import './home.css'
@@ -31,6 +32,7 @@ export function HomePage() {
     <div class="home">
       <p class={`overall ${tones[report?.state ?? 'unknown']}`} role="status">{text}</p>
       <FirstSteps />
+      <Graphs />
       <div class="tiles">
         {report?.parts.map((part) => <Tile key={part.name} part={headlined(part)} />)}
         <Views key="views" />
@@ -38,6 +40,15 @@ export function HomePage() {
       {access && !access.wholeNode && <p class="note">{ofNode(access, 'Nodes, disk and backups are')}</p>}
     </div>
   )
+}
+
+// Graphs keeps the room that they took at the last visit, so that the tiles do not jump.
+function Graphs() {
+  const [expected, setExpected] = useStored('homeGraphs', 6)
+  const { data: code, error } = useData('glances', async () => ({ data: await import('./glances') }))
+  if (error) return <p class="warning">The graphs did not load. Reload the page.</p>
+  const room = Array.from({ length: expected }, (_, i) => <div key={i} class="card" />)
+  return <div class="glances">{code ? <code.Glances onChosen={setExpected}>{room}</code.Glances> : room}</div>
 }
 
 function Tile({ part }: { part: Part }) {
