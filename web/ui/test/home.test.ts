@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { summary, type Severity } from '../src/shared/report'
 import { headlined } from '../src/overview/home/headline'
-import { reason } from '../src/system/status/memory'
+import { goLimit, reason } from '../src/system/status/memory'
 import { parseRoute } from '../src/frame/pages'
 import { decodeQuery, encodeQuery, newPanel } from '../src/shared/route'
 import { findSettings } from '../src/system/status/settings'
@@ -55,5 +55,7 @@ describe('the status page', () => {
     const node = { limitBytes: 2 ** 31, source: 'control group' }
     expect(reason(basis, node)).toMatch(/2 GiB of what the container allows\. Varve adjusts/)
     expect(reason({ ...basis, keyBytes: 2 ** 28, gomemlimit: true }, node)).toMatch(/256 MiB for keys.* GOMEMLIMIT/)
+    expect(reason({ ...basis, gomemlimit: true }, node, 2 ** 63)).toMatch(/allows\.$/)
+    expect([2 ** 30, Number('9223372036854775807')].map(goLimit)).toEqual(['1 GiB', 'none'])
   })
 })

@@ -256,15 +256,15 @@ describe('the node', () => {
   })
   it('shows jobs with their progress', () => {
     const m = new Map([['varve_tsdb_seals_running', 1], ['varve_tsdb_seal_samples', 200], ['varve_tsdb_seal_samples_done', 50], ['varve_tsdb_seal_start_time_seconds', 10]])
-    expect(jobs(m, 12_000)).toEqual([{ name: 'Compacting a partition', text: '50 of 200 samples, since 2 s', done: 50, of: 200 }])
+    expect(jobs(m, 12_000)).toEqual([{ name: 'Compacting a partition', text: '50 of 200 samples, for 2 s', done: 50, of: 200 }])
     expect(jobs(new Map(), 0)).toEqual([])
     const long = new Map(Object.entries({
       tsdb_downsample_partitions: 90, tsdb_downsample_partitions_done: 2, tsdb_downsample_samples: 900, tsdb_downsample_samples_done: 25, tsdb_downsample_start_time_seconds: 10,
       tsdb_deletion_partitions: 4, tsdb_deletion_partitions_done: 1, tsdb_deletion_start_time_seconds: 11, tsdb_expired_partitions: 3,
     }).map(([name, value]) => ['varve_' + name, value]))
     expect(jobs(long, 12_000)).toEqual([
-      { name: 'Downsampling', text: '2 of 90 partitions, 25 of 900 samples, since 2 s', done: 25, of: 900 },
-      { name: 'Deleting samples', text: '1 of 4 partitions, since 1 s', done: 1, of: 4 },
+      { name: 'Downsampling', text: '2 of 90 partitions, 25 of 900 samples, for 2 s', done: 25, of: 900 },
+      { name: 'Deleting samples', text: '1 of 4 partitions, for 1 s', done: 1, of: 4 },
       { name: 'Removing expired data', text: '3 partitions waiting to be rewritten' },
     ])
   })

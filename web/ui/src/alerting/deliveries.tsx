@@ -17,7 +17,7 @@ function Line({ to, outcome: o }: { to: string; outcome: Outcome }) {
 }
 
 export function ReceiverLines({ receiver: { name, integrations }, prefix = '' }: { receiver: Receiver; prefix?: string }) {
-  if (integrations.length === 0) return <p class="note">{prefix}{visible(name)}: has no integration, and notifies nobody</p>
+  if (integrations.length === 0) return <p class="note">The receiver {visible(name)} sends no notifications: it has no email, webhook or other integration.</p>
   return <>{integrations.map((i) => <Line key={i.name} to={`${prefix}${name} by ${i.name}`} outcome={i} />)}</>
 }
 

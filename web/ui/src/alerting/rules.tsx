@@ -10,6 +10,7 @@ import { formatDuration } from '../shared/time'
 import { fails, listGroups, type Group, type Rule, type RuleList } from '../shared/rules'
 import { TurnedOff } from './builtin'
 import { AdjustLink, Ago, LabelList, NoRules, queryLink, refreshMs, RuleErrors, RuleExpression, SourceErrors, useFilter, useFirst } from './shared'
+import { wholePercent } from '../shared/percent'
 
 export function RulesPage({ route }: { route: Route }) {
   const { parameters } = route
@@ -60,7 +61,8 @@ function GroupCard({ group, whole }: { group: Group; whole: Group }) {
   const failing = group.rules.filter(fails)
   const warned = group.rules.filter((r) => !fails(r) && r.warnings)
   const [shown, more] = useFirst([...failing, ...warned, ...group.rules.filter((r) => !fails(r) && !r.warnings)], 15, 'rules')
-  const share = (100 * group.evaluationTime) / group.interval
+  const interval = formatDuration(group.interval * 1000)
+  const share = group.evaluationTime / group.interval
   return (
     <section class={`card rule ${failing.length > 0 || group.lastError ? 'failed' : group.late ? 'pending' : ''}`} aria-label={visible(group.name)}>
       <header>
@@ -73,7 +75,9 @@ function GroupCard({ group, whole }: { group: Group; whole: Group }) {
         </div>
       </header>
       <p class="note">
-        Evaluated <Ago at={group.lastEvaluation} /> · took {about(group.evaluationTime, 'seconds')}, {share < 1 ? 'under 1' : Math.round(share)} % of its interval of {formatDuration(group.interval * 1000)}
+        {Date.parse(group.lastEvaluation) > 0
+          ? <>Evaluated <Ago at={group.lastEvaluation} /> · took {about(group.evaluationTime, 'seconds')}, {wholePercent(share)} of its interval of {interval}</>
+          : `Not evaluated yet · runs every ${interval}`}
         {Boolean(group.missedEvaluations) && ` · missed ${counted(group.missedEvaluations!, 'evaluation')}`}
         {group.late && group.slowestRule && ` · slowest rule: ${visible(group.slowestRule)}`}
       </p>

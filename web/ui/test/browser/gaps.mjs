@@ -57,7 +57,7 @@ async function forgotten(s) {
   await s.go(page, '#/status')
   await press(page, button(page, 'Forget…'))
   await press(page, button(page, 'Forget the gap'))
-  await page.getByText('No samples are known to be missing').waitFor()
+  await page.getByText('No gaps were found').waitFor()
   await s.go(page, graph)
   await page.locator('.legend').waitFor()
   s.check(await page.locator('.shading').count() === 0, 'a forgotten gap is shaded')

@@ -88,7 +88,7 @@ async function looks(s, view) {
   await inspect(s, page, 'incident-days', view)
   await s.go(page, '#/storage')
   await onScreen(s, page.getByRole('region', { name: 'Partitions' }).getByText(/^[\d.]+ [KM]iB$/).first(), `the size of a partition (${view})`)
-  for (const name of ['Log', 'Reserve']) await onScreen(s, page.locator('.folder tr', { has: page.getByText(name, { exact: true }) }).locator('.number'), `${name} (${view})`)
+  for (const name of ['WAL', 'Ballast']) await onScreen(s, page.locator('.folder tr', { has: page.getByText(name, { exact: true }) }).locator('.number'), `${name} (${view})`)
   const shown = await preview(page, '{job="checkout"}')
   s.check((await shown.locator('li').count()) === 10 && (await shown.innerText()).includes('and 890 more'), 'the preview does not name ten series of 900')
   await inspect(s, page, 'incident-deletion', view)

@@ -39,7 +39,7 @@ const tasks = (s) => eachLook(s, async (page, look) => {
   const facts = async () => (await page.locator('.facts').innerText()).replace(/\s+/g, ' ')
   await s.go(page, 'alertmanager/')
   await eventually(facts, 'Firing 4 Of these inhibited 1 Pending 0 Rules 1 Failing 0', 'the counts')
-  await eventually(() => page.getByRole('region', { name: 'SiteDown' }).innerText(), /<b>south<\/b> is down.*To on-call: has no integration/s, 'a received alert')
+  await eventually(() => page.getByRole('region', { name: 'SiteDown' }).innerText(), /<b>south<\/b> is down.*The receiver on-call sends no notifications/s, 'a received alert')
   s.check((await page.getByRole('link', { name: 'Source' }).count()) === 1, 'a source that is no web address has a link')
 
   await press(page, button('New silence'))

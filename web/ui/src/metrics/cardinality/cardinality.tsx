@@ -112,7 +112,7 @@ function InMemory({ limit, choose }: { limit: number; choose(changed: Partial<Ch
     <>
       <Problem error={error} />
       {h && <Facts rows={[['Active series', count(h.numSeries)], ['Label pairs', count(h.numLabelPairs)], ['Open chunks', count(h.chunkCount)],
-        ...(born ? [['New series per hour', count(Math.round(born.seriesCreated / hours))], ['Counted since', formatTime(Date.parse(born.since), utc)]] as [string, string][] : [])]} />}
+        ...(born ? [['New series per hour', count(Math.ceil(born.seriesCreated / hours))], ['Counted since', formatTime(Date.parse(born.since), utc)]] as [string, string][] : [])]} />}
       <div class="columns">
         <Card title="Metrics with the most series"><Bars unit="series" rows={data?.seriesCountByMetricName ?? []} onPick={toMetric} /></Card>
         <Card title="Labels with the most values"><Bars unit="values" rows={data?.labelValueCountByLabelName ?? []} onPick={toLabel} /></Card>

@@ -2,6 +2,7 @@
 
 import type { Labels } from '../../shared/api'
 import { about, count, counted, labelPair, type Unit } from '../../shared/format'
+import { wholePercent } from '../../shared/percent'
 
 export interface Names { label?: string; count: number; first: string[] }
 export interface Finding {
@@ -27,6 +28,7 @@ function factor(before: number, during: number): string {
   if (!(ratio > 0 && Number.isFinite(ratio))) return ''
   if (ratio >= 1.95) return ` (${about(Number(ratio.toPrecision(2)), 'short')} times as much)`
   const percent = Math.round(100 * (ratio - 1))
+  if (percent === -100) return ' (down by over 99\u00a0%)'
   return percent === 0 ? '' : ` (${percent > 0 ? '+' : '−'}${Math.abs(percent)}\u00a0%)`
 }
 
@@ -85,7 +87,7 @@ const listed = (names: Names, most: number) => {
 export function details({ share, peers, alike, implied }: Finding): string[] {
   return [
     peers && `The same happened in ${peers.label} ${listed(peers, 5)}.`,
-    share && `${peers ? 'Together they explain' : 'This explains'} ${Math.round(100 * share)} % of the change.`,
+    share && `${peers ? 'Together they explain' : 'This explains'} ${wholePercent(share)} of the change.`,
     alike && `${counted(alike.count, 'other metric')} did the same: ${listed(alike, 3)}.`,
     implied && `These series have ${pairs(implied)}.`,
   ].filter((text) => typeof text === 'string')

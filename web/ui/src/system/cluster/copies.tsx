@@ -6,13 +6,14 @@ import { Listing, State } from '../../shared/listing'
 import { quorums } from './nodes'
 import { Card } from '../../shared/parts'
 import type { When } from '../../shared/time'
+import { wholePercent } from '../../shared/percent'
 
 type Peer = CopyNode['peers'][number]
 
 // remarks says what is wrong or under way between a node and another.
 const remarks = (p: Peer) => [
   p.state !== 'ok' && `${p.state}${p.error ? `: ${p.error}` : ''}`,
-  p.phase && `comparing: ${p.phase}, ${Math.floor((p.progress ?? 0) * 100)} %`,
+  p.phase && `comparing: ${p.phase}, ${wholePercent(p.progress ?? 0)}`,
   p.repairError && `the last repair failed: ${p.repairError}`,
   p.comparison?.lost && 'the last comparison found that this copy had lost rows',
 ].filter(Boolean).map((text) => `${p.node}: ${text}`)

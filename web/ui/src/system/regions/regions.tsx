@@ -9,6 +9,7 @@ import { breakable, Card, Problem, useData } from '../../shared/parts'
 import { useUTC } from '../../shared/store'
 import { toSecond, type When } from '../../shared/time'
 import { versionsLink } from './versions'
+import { wholePercent } from '../../shared/percent'
 
 interface Peer {
   name: string; state: 'up' | 'unreachable' | 'refused'; rttSeconds: number; clockOffsetSeconds: number
@@ -89,7 +90,7 @@ export function RegionsPage() {
   )
 }
 
-const seconds = (s: number | null) => (s === null ? '–' : about(Math.round(s * 1000) / 1000, 'seconds'))
+const seconds = (s: number | null) => (s === null ? '–' : about(s, 'seconds'))
 
 function Peers({ all, when }: { all: Peer[]; when: When }) {
   return (
@@ -129,7 +130,7 @@ function Keyspaces({ all }: { all: Keyspace[] }) {
 }
 
 function Copies({ all, when }: { all: Copy[]; when: When }) {
-  const state = (c: Copy) => (c.state === 'copying' ? <State text={`copying, ${Math.floor(c.progress * 100)} %`} tone="suspect" /> : <State text={c.state} tone={c.state === 'done' ? 'up' : ''} />)
+  const state = (c: Copy) => (c.state === 'copying' ? <State text={`copying, ${wholePercent(c.progress)}`} tone="suspect" /> : <State text={c.state} tone={c.state === 'done' ? 'up' : ''} />)
   return (
     <Card title="Gaps and copy jobs">
       <Listing label="Gaps and copy jobs" rows={[...all].sort((a, b) => Number(b.state === 'copying') - Number(a.state === 'copying'))} columns={[

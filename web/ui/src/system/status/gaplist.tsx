@@ -18,7 +18,7 @@ export function GapList({ access, utc }: { access: Access; utc: boolean }) {
     <Card title="Gaps" aside={gaps.length > 0 && <span class="note">{against(access) && `Accept and forget: ${against(access)}`}</span>}>
       <Problem error={error} />
       <Warnings all={warnings} />
-      {data && !error && gaps.length === 0 && <p class="note">No samples are known to be missing.</p>}
+      {data && !error && gaps.length === 0 && <p class="note">No gaps were found.</p>}
       {gaps.map((g) => <Row key={g.id + g.state} gap={g} access={access} utc={utc} onChanged={again} />)}
     </Card>
   )

@@ -3,6 +3,7 @@
 import { get, type MemoryBasis, type MemoryShares, type MemoryStatus } from '../../shared/api'
 import { count, counted, formatNumber } from '../../shared/format'
 import { Card, Problem, useData } from '../../shared/parts'
+import { holderName } from './holders'
 
 // summary says in a sentence how much is taken, and whether somebody waits for it.
 export function summary(m: MemoryStatus): string {
@@ -16,16 +17,21 @@ const sources: Record<string, string> = {
   'storage.memory-limit': 'storage.memory-limit allows',
 }
 
+// Go reports the largest int64 if it has no limit.
+const unlimited = 2 ** 63
+
+export const goLimit = (bytes: number) => (bytes < unlimited ? formatNumber(bytes, 'bytes') : 'none')
+
 // reason says below which limit the node stays, and how the limit of Go relates to that.
-export function reason(b: MemoryBasis, node: Pick<MemoryShares, 'limitBytes' | 'source'>): string {
+export function reason(b: MemoryBasis, node: Pick<MemoryShares, 'limitBytes' | 'source'>, goBytes = 0): string {
   const keys = b.keyBytes > 0 ? `, beside ${formatNumber(b.keyBytes, 'bytes')} for keys in memory (redis.max-memory)` : ''
   const go = b.gomemlimit ? 'The variable GOMEMLIMIT sets the memory limit of Go.' : 'Varve adjusts the memory limit of Go to fit.'
-  return `The node may use ${formatNumber(node.limitBytes, 'bytes')} of what ${sources[node.source] ?? node.source}${keys}. ${go}`
+  return `The node may use ${formatNumber(node.limitBytes, 'bytes')} of what ${sources[node.source] ?? node.source}${keys}.${goBytes < unlimited ? ` ${go}` : ''}`
 }
 
-export function MemoryReason() {
+export function MemoryReason({ goBytes }: { goBytes: number }) {
   const { data } = useData('basis', (signal) => get<MemoryStatus>('status/memory', {}, signal))
-  return data?.basis && data.node ? <p class="note">{reason(data.basis, data.node)}</p> : null
+  return data?.basis && data.node ? <p class="note">{reason(data.basis, data.node, goBytes)}</p> : null
 }
 
 export function Memory() {
@@ -41,7 +47,7 @@ export function Memory() {
             <tbody>
               {data.uses.map((u) => (
                 <tr key={u.name}>
-                  <td>{u.name}</td>
+                  <td>{holderName(u.name)}</td>
                   <td class="number">{formatNumber(u.bytes, 'bytes')}</td>
                   <td class="timeline"><div class="gauge"><div class="most" style={{ width: share(u.peakBytes) }} /><div class="bar" style={{ width: share(u.bytes) }} /></div></td>
                   <td class="number">{formatNumber(u.peakBytes, 'bytes')}</td>
@@ -50,7 +56,7 @@ export function Memory() {
               ))}
               {data.kept.map((k) => (
                 <tr key={k.name}>
-                  <td>{k.name}</td>
+                  <td>{holderName(k.name)}</td>
                   <td class="number">{formatNumber(k.bytes, 'bytes')}</td>
                   <td class="timeline" /><td /><td />
                 </tr>
@@ -58,7 +64,7 @@ export function Memory() {
             </tbody>
           </table>
           {data.node && <p>Series hold {formatNumber(data.node.seriesBytes, 'bytes')} of their {formatNumber(data.node.seriesMaxBytes, 'bytes')}. As they grow, caches and then requests get less.</p>}
-          <p class="note">Requests share one budget. Peak and Refused cover the time since the node started. Memory that no request holds has separate limits.</p>
+          <p class="note">The rows with a bar share the request memory. Peak and Refused cover the time since the node started. The other rows have separate limits.</p>
         </div>
       )}
     </Card>

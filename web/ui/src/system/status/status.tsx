@@ -3,10 +3,9 @@
 import { ofNode, useAccess } from '../../shared/access'
 import { get } from '../../shared/api'
 import { Damaged, Repairs } from './damage'
-import { formatNumber } from '../../shared/format'
 import { Forwarding } from './forward'
 import { GapList } from './gaplist'
-import { Memory, MemoryReason } from './memory'
+import { goLimit, Memory, MemoryReason } from './memory'
 import { OmittedConfiguration } from '../../shared/omitted'
 import { Pairs } from './pairs'
 import { Facts, Problem, useData } from '../../shared/parts'
@@ -33,10 +32,10 @@ export function StatusPage({ route }: { route: Route }) {
       <Problem error={run.error ?? build.error} />
       {r && <Facts rows={[
         ['Version', String(build.data?.varveVersion ?? '')], ['Started', when(r.startTime)], ['Go', String(build.data?.goVersion ?? '')],
-        ['CPUs', String(r.GOMAXPROCS)], ['Memory limit of Go', formatNumber(Number(r.GOMEMLIMIT), 'bytes')], ['Goroutines', String(r.goroutineCount)],
+        ['CPUs', String(r.GOMAXPROCS)], ['Memory limit of Go', goLimit(Number(r.GOMEMLIMIT))], ['Goroutines', String(r.goroutineCount)],
         ['Retention', String(r.storageRetention)], ['Configuration', r.reloadConfigSuccess ? `read ${when(r.lastConfigTime)}` : 'the last reload failed'],
       ]} />}
-      {r && access?.wholeNode && <MemoryReason />}
+      {r && access?.wholeNode && <MemoryReason goBytes={Number(r.GOMEMLIMIT)} />}
       {access && <GapList access={access} utc={utc} />}
       <OmittedConfiguration />
       {access?.wholeNode && <><Takeover /><Forwarding configured={/^remote_write:/m.test(settings.data?.sections ?? '')} when={time} /></>}

@@ -5,10 +5,10 @@ import { Card, Problem } from '../../shared/parts'
 import '../../shared/operate.css'
 
 const purposes = [
-  ['partitionBytes', 'In partitions', 'Samples, their index and downsampled copies.'],
-  ['logBytes', 'Log', 'Recent writes. Its files are allocated ahead and reused, so they use space on an idle node too.'],
-  ['ballastBytes', 'Reserve', 'The file BALLAST. The node frees it when the disk is full, so that deletions still work.'],
-  ['otherTableBytes', 'Other rows', 'Keyspaces, metadata, monthly copies of small days for faster queries, and removed rows that wait for Pebble’s compaction.'],
+  ['partitionBytes', 'In partitions', 'Samples, their index and downsampled windows.'],
+  ['logBytes', 'WAL', 'The write-ahead log. Its files are allocated ahead and reused, so they use space on an idle node too.'],
+  ['ballastBytes', 'Ballast', 'The file BALLAST. The node frees it when the disk is full, so that deletions still work.'],
+  ['otherTableBytes', 'Other data', 'Keyspaces, metadata, merged months, and deleted data that waits for Pebble’s compaction.'],
   ['snapshotBytes', 'Snapshots', 'Files that only snapshots hold. Delete a snapshot’s directory to free them.'],
   ['damagedBytes', 'Damaged tables', 'Tables that were set aside in store/damaged.'],
   ['otherFileBytes', 'Other files', 'The store’s manifest, temporary files, and anything else in the directory.'],

@@ -20,16 +20,16 @@ export function remarks(m: Metrics): Remark[] {
   const [freeText, reserveText] = [formatNumber(free, 'bytes'), formatNumber(reserve, 'bytes')]
   if (free < 0) say('warn', 'The file system does not report how much space is free.')
   else if (free < reserve) say('bad', `Only ${freeText} of the disk are free: writes are refused until there are ${reserveText}.`)
-  else if (free < 2 * reserve) say('warn', `${freeText} of the disk are free; below ${reserveText} writes are refused.`)
-  else say('good', `${freeText} of the disk are free; writes stop below ${reserveText}.`)
+  else if (free < 2 * reserve) say('warn', `${freeText} of the disk are free; below the disk reserve of ${reserveText} writes are refused.`)
+  else say('good', `${freeText} of the disk are free; writes stop below the disk reserve of ${reserveText}.`)
 
   if (damaged(m).length > 0) say('bad', 'Some of the stored data is damaged and left out of query results: the status page says what, and what to do.')
-  else say('good', 'No damage is known.')
+  else say('good', 'No damage was found.')
 
   const waiting = v('tsdb_frozen_epochs')
   if (waiting > 4) say('bad', `${waiting} epochs wait to be flushed: writes get 503.`)
   else if (waiting > 2) say('warn', `${waiting} epochs wait to be flushed: flushes do not keep up.`)
-  else say('good', `${count(v('tsdb_head_samples'))} samples are in memory and in the log, the oldest for ${lasting(v('tsdb_epoch_age_seconds'))}: they wait to be flushed.`)
+  else say('good', `${count(v('tsdb_head_samples'))} samples are in memory and in the WAL, the oldest for ${lasting(v('tsdb_epoch_age_seconds'))}: they wait to be flushed.`)
 
   const syncs = v('kv_fsync_seconds_count')
   if (syncs > 0) {
@@ -48,7 +48,7 @@ export function remarks(m: Metrics): Remark[] {
 export function jobs(m: Metrics, now: number): Job[] {
   const v = reader(m)
   const all: Job[] = []
-  const since = (job: string) => `since ${lasting(Math.max(0, now / 1000 - v(`tsdb_${job}_start_time_seconds`)))}`
+  const since = (job: string) => `for ${lasting(Math.max(0, now / 1000 - v(`tsdb_${job}_start_time_seconds`)))}`
   const parts = (job: string) => `${count(v(`tsdb_${job}_partitions_done`))} of ${count(v(`tsdb_${job}_partitions`))} partitions`
   if (v('tsdb_seals_running') > 0) {
     const [done, of] = [v('tsdb_seal_samples_done'), v('tsdb_seal_samples')]

@@ -6,7 +6,7 @@ import { Archive } from './archive'
 import { BackupLine } from './backup'
 import { Deletions } from './deletions'
 import { Folder, type DiskStatus } from './folder'
-import { count, formatNumber } from '../../shared/format'
+import { about, count, formatNumber } from '../../shared/format'
 import { jobs, remarks } from './health'
 import { Card, Facts, Problem, useData } from '../../shared/parts'
 import { Retention, RetentionNotices } from './retention'
@@ -81,7 +81,7 @@ function Stored({ maySeal }: { maySeal: boolean }) {
       <Problem error={error} />
       <Facts rows={[
         ['Data directory', formatNumber(disk.data?.totalBytes, 'bytes')], ['In partitions', formatNumber(disk.data?.partitionBytes ?? bytes, 'bytes')], ['Raw samples on disk', formatNumber(samples, 'short')],
-        ['Bytes per raw sample', samples > 0 ? (ofSamples('bytes') / samples).toFixed(2) : '–'], ['Partitions', count(all.length)],
+        ['Bytes per raw sample', samples > 0 ? about(ofSamples('bytes') / samples, 'short') : '–'], ['Partitions', count(all.length)],
         ['Samples in memory', formatNumber(own.data?.get('varve_tsdb_head_samples'), 'short')],
       ]} />
       <div class="columns even">
@@ -101,7 +101,7 @@ function Stored({ maySeal }: { maySeal: boolean }) {
       <Card title="Timeline"><Timeline all={all} head={(own.data?.get('varve_tsdb_head_samples') ?? 0) > 0 ? (own.data?.get('varve_tsdb_epoch_age_seconds') ?? 0) * 1000 : 0} utc={utc} /></Card>
       <Card title="Partitions" aside={maySeal && <span><span class="note">{done} </span><button type="button" onClick={() => void seal()}>Compact now</button></span>}>
         <Problem error={failed} />
-        {all.length === 0 && <p class="empty">Nothing has been flushed yet: what arrived in the last minutes is in memory and in the log.</p>}
+        {all.length === 0 && <p class="empty">Nothing has been flushed yet: what arrived in the last minutes is in memory and in the WAL.</p>}
         {all.length > 0 && <div class="scroll" tabIndex={0} role="region" aria-label="Partitions">
           <table class="result stacked-rows">
             <thead><tr><th>Begins</th><th>Ends</th><th>State</th><th>Resolution</th><th class="number">Generations</th><th class="number">Series</th><th class="number">Samples</th><th class="number">Bytes</th><th class="number">Bytes per sample</th><th class="timeline">Size</th></tr></thead>
@@ -116,7 +116,7 @@ function Stored({ maySeal }: { maySeal: boolean }) {
                   <td class="number" data-label="Series">{count(p.series)}</td>
                   <td class="number" data-label="Samples">{count(p.samples)}</td>
                   <td class="number lead">{formatNumber(p.bytes, 'bytes')}</td>
-                  <td class="number" data-label="Bytes per sample">{p.samples > 0 ? (p.bytes / p.samples).toFixed(2) : ''}</td>
+                  <td class="number" data-label="Bytes per sample">{p.samples > 0 ? about(p.bytes / p.samples, 'short') : ''}</td>
                   <td class="timeline"><div class="bar" style={{ width: `${(p.bytes / most) * 100}%` }} /></td>
                 </tr>
               ))}
@@ -145,7 +145,7 @@ export function lanes(all: Partition[], head: number, now: number, name: (ms: nu
       title: `${name(p.start)} to ${name(p.end)}: ${stateName(state)}, ${count(p.series)} series, ${count(p.samples)} samples, ${formatNumber(p.bytes, 'bytes')}`,
     })
   }
-  if (head > 0) by.get('raw')!.bars.push({ key: 'head', state: 'head', ...place(now - head, now), title: `The last ${formatNumber(head / 1000, 'seconds')} are in memory and in the log` })
+  if (head > 0) by.get('raw')!.bars.push({ key: 'head', state: 'head', ...place(now - head, now), title: `The last ${formatNumber(head / 1000, 'seconds')} are in memory and in the WAL` })
   return [...by.values()]
 }
 
