@@ -217,10 +217,11 @@ function options(p: Props, drawn: GraphLine[], blank: Choice, list: Mark[], widt
   const stacked = p.drawing === 'stacked'
   const narrow = width < 500
   const otherUnits = [...new Set(drawn.map((l) => l.unit))].filter((unit) => unit !== p.unit)
+  const [firstDay, lastDay] = [p.times[0], p.times.at(-1)!].map((t) => formatTime(t * 1000, p.utc).slice(0, 10))
   const marked = (scale: string) => list.filter((d) => d.scale === scale).map((d) => d.value)
   return {
     width, height: height(p),
-    padding: [p.overlay ? 20 : 10, otherUnits.length > 0 ? 0 : halfDatePixels, 0, 0],
+    padding: [p.overlay ? 20 : 10, otherUnits.length > 0 ? 0 : lastDay === firstDay ? 22 : halfDatePixels, 0, 0],
     tzDate: (t) => (p.utc ? uPlot.tzDate(new Date(t * 1000), 'Etc/UTC') : new Date(t * 1000)),
     cursor: { sync: { key: 'varve', setSeries: false }, drag: { x: true, y: false, setScale: false }, focus: { prox: 24 }, points: { size: 7 } },
     focus: { alpha: 0.25 },

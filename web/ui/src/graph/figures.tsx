@@ -58,9 +58,12 @@ function LargeNumber({ column, reading, caption }: { column: Column; reading?: R
   )
 }
 
+// A series that has ended must not push a current one out of sight.
+const currentFirst = (c: Column): Column => ({ ...c, readings: c.readings.toSorted((a, b) => (a.age ?? 0) - (b.age ?? 0)) })
+
 export function Numbers(p: Props) {
   const [whole, setWhole] = useState(false)
-  const columns = toColumns(p).map((c, _, all) => withBarEnd(c, all))
+  const columns = toColumns(p).map((c, _, all) => withBarEnd(c, all)).map(currentFirst)
   const numbers = (c: Column) => {
     const differing = c.readings.length > 1 ? telling(c.readings.map((r) => r.labels)) : []
     const caption = (labels: Labels) => {
@@ -71,11 +74,14 @@ export function Numbers(p: Props) {
     if (c.readings.length === 0) return <LargeNumber column={c} caption={caption({})} />
     return c.readings.slice(0, whole ? undefined : numbersMax).map((r) => <LargeNumber column={c} reading={r} caption={caption(r.labels)} />)
   }
-  const further = columns.reduce((n, c) => n + Math.max(0, c.readings.length - numbersMax), 0)
+  const further = columns.flatMap((c) => c.readings.slice(numbersMax).map((r) => levelOf(c, r.value)))
+  const marked = further.filter((level) => level !== 'normal').length
+  const more = `Show ${count(further.length)} more${marked > 0 ? `, ${count(marked)} marked` : ''}`
+  const gauges = columns.every((c) => c.bar) && (columns.length > 1 || columns[0].readings.length > 1)
   return (
-    <div class="large-numbers">
+    <div class={gauges ? 'large-numbers gauges' : 'large-numbers'}>
       {columns.map(numbers)}
-      {further > 0 && <button type="button" class="link more" onClick={() => setWhole(!whole)}>{whole ? 'Show fewer' : `Show ${count(further)} more`}</button>}
+      {further.length > 0 && <button type="button" class="link more" onClick={() => setWhole(!whole)}>{whole ? 'Show fewer' : more}</button>}
     </div>
   )
 }

@@ -13,6 +13,7 @@ const steps = [{ from: 80, level: 'warning' }, { from: 95, level: 'bad' }]
 const increase = 'round(increase(orders_total[$__rate_interval]))'
 
 const dashboard = {
+  step: '15s',
   deployments: 'build_info',
   variables: [
     { name: 'env', label: 'env', kind: 'label', multiple: true, preferred: ['prod'], names: { prod: 'Production' } },

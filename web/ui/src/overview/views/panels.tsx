@@ -35,6 +35,8 @@ const halves = (line: Placed[]) => [line.slice(0, line.length / 2), line.slice(l
 // widthOf is 0 unless all panels have a width.
 const widthOf = (line: Panel[]) => line.reduce((sum, panel) => sum + (panel.width ?? NaN), 0) || 0
 
+const widthClasses = (width: number) => (width === 0 ? '' : width < fullWidth ? 'sized beside' : 'sized')
+
 const isKeyFigures = (line: Panel[]) => line.length > 1 || (line[0].layout === 'number' && widthOf(line) > 0)
 
 interface Arranging { onSave(panels: Panel[]): Promise<void>; onClose(): void }
@@ -65,7 +67,7 @@ export function Panels({ arranging, ...shared }: Shared & { arranging?: Arrangin
     const roomy = graphs.length === 4 || graphs.some((p) => !p.styles?.[0]?.name)
     let figureLines = 0
     const keyFigures = (line: Placed[]) => (
-      <div key={figureLines++} class={widthOf(line) ? 'card key-figures sized' : 'card key-figures'} style={{ '--width': widthOf(line) }}>
+      <div key={figureLines++} class={`card key-figures ${widthClasses(widthOf(line))}`} style={{ '--width': widthOf(line) }}>
         {halves(line).map((half) => <div style={{ flexGrow: half.length }}>{half.map((panel) => show(panel, true))}</div>)}
       </div>
     )
