@@ -5,13 +5,14 @@
 // Promise: a body that is not the message is an error and nothing of it may be
 // stored; a data point that cannot be stored is left out, counted in
 // Batch.Refused, and does not harm its neighbours. Decoding copies what it keeps;
-// the memory that a body can claim is bounded by a multiple of its length. Gauges
-// and sums are decoded without allocation once the decoder has seen their names and resources.
+// the memory that a body can claim is bounded by a multiple of its length. Points
+// are decoded without allocation once the decoder has seen their names and resources.
 //
 // How a door uses it: one Options for all requests, with one Deltas in it if
 // senders may send deltas; a Decoder per worker, made by NewDecoder and kept. A
 // request's uncompressed body goes to Decode (application/x-protobuf) or to
-// DecodeJSON (application/json), with an empty batch; SettleDeltas follows. An error of
+// DecodeJSON (application/json), with an empty batch, which may recognize
+// the series of the storage; SettleDeltas follows. An error of
 // the decoding is answered 400, and is errors.Is ErrMalformed or ErrTooLarge.
 // What Batch.Refused and the
 // storage's refusals count is partial_success.rejected_data_points, in words
@@ -21,7 +22,8 @@
 // histogram types.
 // Concurrency: a Decoder belongs to one goroutine at a time; Deltas, Resources and Writers are shared.
 // Read decoder.go first, then resource.go, labels.go, point.go and histogram.go. promote.go chooses the labels of a
-// resource, usual.go and layout.go are shorter paths to the fields and the labels of most points,
+// resource. A point takes the first of three paths that can: recognize.go finds its series in seriescache.go, and
+// knownnumbers.go does so for runs of plain points; layout.go splices its labels; labels.go is the general path.
 // json.go rewrites JSON as protobuf,
 // deltas.go adds up what came in pieces, and deltarows.go applies it to a batch.
 // writers.go chooses the series in which sources.go looks for mixed resources.

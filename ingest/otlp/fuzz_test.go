@@ -2,7 +2,9 @@ package otlp
 
 import (
 	"bytes"
+	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -80,4 +82,20 @@ func same(x, y *series.Batch) bool {
 		}
 	}
 	return slices.Equal(lines(x), lines(y))
+}
+
+// FuzzFields compares the short steps of a walk with those of the library.
+func FuzzFields(f *testing.F) {
+	f.Add(variedRequest(f, rand.New(rand.NewPCG(1, 2))))
+	f.Add([]byte("\x08\x01\x10\x81\x01\x1912345678\x22\x81\x00a\x82\x01\x01b\x2d1234\x00\x00\x0a\x00"))
+	f.Fuzz(func(t *testing.T, m []byte) {
+		for own := (fields{rest: m}); len(own.rest) > 0 && own.err == nil; {
+			library := own
+			own.step()
+			library.stepAny()
+			if got, want := fmt.Sprint(own.err), fmt.Sprint(library.err); got != want || own.err == nil && !reflect.DeepEqual(own, library) {
+				t.Fatalf("got %+v, want %+v", own, library)
+			}
+		}
+	})
 }

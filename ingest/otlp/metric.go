@@ -198,7 +198,14 @@ func (d *Decoder) describe() error {
 // points decodes the data points of a metric, which are field 1 of its data.
 func (d *Decoder) points(data []byte, k kind) error {
 	f := fields{rest: data}
-	for {
+	hasKnown := d.hasKnownNumbers(k)
+	for len(f.rest) > 0 {
+		if hasKnown {
+			var err error
+			if f.rest, err = d.storeKnownNumbers(f.rest, k); err != nil || len(f.rest) == 0 {
+				return err
+			}
+		}
 		var m []byte
 		if m, f.rest = cutField(f.rest, 1); m == nil {
 			if !f.next() {

@@ -93,29 +93,37 @@ func (d *Decoder) watchMetric(k kind) {
 
 // offer makes the point at hand a candidate. Its first row is row, and a refused point has none.
 func (d *Decoder) offer(row int) {
-	w := &d.watch
-	w.candidatesLeft--
-	if row == len(d.dst.Rows) {
+	p := &d.point
+	d.watch.candidatesLeft--
+	// A stale marker may come long after its process has ended.
+	if row == len(d.dst.Rows) || p.noValue() {
 		return
 	}
 	known := d.known.point
 	if known == nil {
-		known = &knownPoint{rank: d.point.rank()}
+		known = &knownPoint{rank: p.rank()}
 	}
-	rank := d.metric.hash&rankOfMetric | uint64(known.rank) | 1
 	// The sum of a histogram falls with a negative observation, and its count does not.
-	value := d.point.value + float64(d.point.count)
-	if value != 0 {
+	d.compete(row, known, plainNumber{p.start, p.nanoseconds, p.value + float64(p.count)})
+}
+
+// compete makes a candidate the probe if it has the greater rank.
+func (d *Decoder) compete(row int, known *knownPoint, p plainNumber) {
+	w := &d.watch
+	rank := d.metric.hash&rankOfMetric | uint64(known.rank) | 1
+	if p.value != 0 {
 		rank |= rankOfNonZero
 	}
-	// A stale marker may come long after its process has ended.
-	if rank <= w.probe.rank || d.point.noValue() || math.IsNaN(value) {
+	if rank <= w.probe.rank || math.IsNaN(p.value) {
 		return
 	}
-	*w.probe = probe{rank: rank, row: row, series: known.labelsHash, scope: d.scope.id, counter: w.counter, at: d.point.time(), value: value}
-	if w.counter {
-		w.probe.start = d.point.start / nanosecondsPerMillisecond
+	if !w.counter {
+		p.start = 0
 	}
+	best := w.probe
+	best.rank, best.row, best.series = rank, row, known.labelsHash
+	best.scope, best.counter = d.scope.id, w.counter
+	best.start, best.at, best.value = p.start/nanosecondsPerMillisecond, p.at/nanosecondsPerMillisecond, p.value
 }
 
 // rank returns the part of a rank that the attributes give.
