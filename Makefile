@@ -55,6 +55,7 @@
 #   make bench-mongo  CPU time of queries beside MongoDB
 #   make soak-mongo  long: random operations beside MongoDB, its tools, planted bugs
 #   make soak-otel  OpenTelemetry's Collector, two SDKs and a Prometheus write to a cluster through kills
+#   make recordings  renew the requests of real senders that tests and benchmarks replay
 #   make web       web/dist from web/ui; needs Node.js
 #   make web-browser  the application in Chromium, against the built binary; some
 #                     minutes, or BROWSERPARTS=speed alone
@@ -122,7 +123,7 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: run demo build release chart-files test-release test-kubernetes check lint types test test-changed test-all oracles test-ui e2e overload clients drills soak soak-packages soak-storage soak-nodes soak-e2e soak-archive soak-cluster soak-storm soak-accounts soak-race soak-flood fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-flood bench-shards bench-layout bench-cluster bench-scale bench-large bench-regions bench-keys bench-redis soak-redis bench-mongo soak-mongo soak-otel bin/otel web web-browser clean
+.PHONY: run demo build release chart-files test-release test-kubernetes check lint types test test-changed test-all oracles test-ui e2e overload clients drills soak soak-packages soak-storage soak-nodes soak-e2e soak-archive soak-cluster soak-storm soak-accounts soak-race soak-flood fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-flood bench-shards bench-layout bench-cluster bench-scale bench-large bench-regions bench-keys bench-redis soak-redis bench-mongo soak-mongo soak-otel bin/otel recordings web web-browser clean
 
 run: build
 	$(BINARY) serve
@@ -383,6 +384,12 @@ bin/otel:
 	$(STATIC) go build -C e2e/otel/programs -ldflags '-s -w' -o $(CURDIR)/$@/ ./collector ./shop
 	cp e2e/otel/programs/node/*.* $@/node/
 	cd $@/node && npm ci --ignore-scripts --no-audit --no-fund
+
+recordings: bin/otel
+	$(STATIC) go build -C e2e/otel/programs -o $(CURDIR)/bin/otel/ ./influx
+	$(STATIC) go build -C bench/peers -tags remove_all_sd -o $(CURDIR)/bin/otel/ \
+		github.com/prometheus/prometheus/cmd/prometheus github.com/VictoriaMetrics/VictoriaMetrics/app/vmagent
+	e2e/otel/record.sh bin/otel
 
 # Everything else takes web/dist as it is; a test says when it is out of date.
 web:

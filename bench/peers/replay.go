@@ -110,7 +110,7 @@ func (l replayLoad) compare(ctx context.Context, o options, servers []*running) 
 	return nil
 }
 
-// measure sends the steps to a new server. The first fifth of a lap makes the series known, and is not measured.
+// measure sends the steps to a new server. The first quarter of a lap makes the series known, and is not measured.
 func (l replayLoad) measure(ctx context.Context, o options, s *running, steps []replayStep) (cost replayCost, err error) {
 	defer discard([]*running{s})
 	target, err := openReplayTarget(ctx, s, l)
@@ -119,7 +119,7 @@ func (l replayLoad) measure(ctx context.Context, o options, s *running, steps []
 	}
 	defer target.client.CloseIdleConnections()
 	if !l.dense {
-		warm := len(steps) / l.laps / 5
+		warm := len(steps) / l.laps / 4
 		if err := target.deliver(ctx, steps[:warm]); err != nil {
 			return cost, err
 		}

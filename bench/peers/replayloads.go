@@ -44,13 +44,19 @@ const (
 
 var replayLoads = []replayLoad{
 	{name: "hosts-http", goal: 0.2, recording: recorded.Hosts, copies: 160, laps: 1, batch: collectorBatch, encoding: "gzip"},
-	{name: "hosts-grpc", goal: 0.2, recording: recorded.Hosts, copies: 160, laps: 1, batch: collectorBatch, encoding: "gzip", grpc: true},
+	{name: "hosts-grpc", goal: 0.2, recording: recorded.CollectorGRPC, copies: 480, laps: 1, batch: collectorBatch, encoding: "gzip", grpc: true},
 	{name: "hosts-direct", goal: 0.2, recording: recorded.Hosts, copies: 128, laps: 1, encoding: "gzip"},
 	{name: "file", goal: 0.1, copies: 1, laps: 6, encoding: "gzip"},
 	{name: "dense", goal: 0.2, copies: 2, laps: 135, encoding: "gzip", dense: true},
 	{name: "explicit", goal: 0.25, recording: recorded.Services, sender: "storefront", copies: 400, laps: 2, batch: 2000, encoding: "gzip"},
 	{name: "exponential", goal: 0.25, recording: recorded.Services, sender: "checkout", copies: 100, laps: 2, batch: 2000, encoding: "gzip"},
 	{name: "sdk", goal: 0.25, recording: recorded.Services, copies: 64, laps: 1},
+	{name: "collector-rw1", goal: 0.25, recording: recorded.CollectorRemoteWrite, copies: 800, laps: 1, batch: collectorBatch, encoding: "snappy"},
+	{name: "prometheus-rw1", goal: 0.25, recording: recorded.Prometheus1, copies: 64, laps: 1, encoding: "snappy"},
+	// More laps would repeat the tables of symbols, which this sender does not.
+	{name: "prometheus-rw2", goal: 0.25, recording: recorded.Prometheus2, copies: 64, laps: 1, encoding: "snappy"},
+	{name: "vmagent", goal: 0.25, recording: recorded.VMAgent, copies: 64, laps: 5, batch: 8000, encoding: "zstd"},
+	{name: "influx", goal: 0.25, recording: recorded.InfluxClient, copies: 1000, laps: 1, batch: 10_000},
 }
 
 // replayStep has all copies of a recorded request. Its bodies may be sent in any order.
@@ -75,12 +81,14 @@ func (l replayLoad) requests(file string) (requests []recorded.Request, err erro
 			requests[i] = request.Without("k8s.node.name")
 		}
 	}
-	requests = slices.DeleteFunc(requests, func(r recorded.Request) bool { return r.Points == 0 || !strings.HasPrefix(r.Sender, l.sender) })
-	if len(requests) == 0 {
+	requests = slices.DeleteFunc(requests, func(r recorded.Request) bool { return !strings.HasPrefix(r.Sender, l.sender) })
+	if !slices.ContainsFunc(requests, hasPoints) {
 		return nil, errors.New("no request has a point")
 	}
 	return requests, nil
 }
+
+func hasPoints(r recorded.Request) bool { return r.Points > 0 }
 
 // readRequestFile reads a file that repeats a length of four bytes, little-endian, and a gzipped OTLP request.
 func readRequestFile(path string) ([]recorded.Request, error) {
@@ -118,13 +126,14 @@ func (l replayLoad) steps(requests []recorded.Request, end time.Time) ([]replayS
 	if l.dense {
 		variation = recorded.NewVariation(requests)
 	}
+	timed := slices.DeleteFunc(slices.Clone(requests), func(r recorded.Request) bool { return !hasPoints(r) })
 	var steps []replayStep
 	for lap := range l.laps {
-		clock := l.clock(requests, lap, end)
+		clock := l.clock(timed, lap, end)
 		for i, request := range requests {
 			request = request.Retimed(clock)
 			step := replayStep{format: request.Format, points: l.copies * request.Points}
-			perBody := l.batch/request.Points + 1
+			perBody := l.batch/cmp.Or(request.Points, timed[0].Points) + 1 // A request may have only metadata.
 			for first := 0; first < l.copies; first += perBody {
 				var joined []byte
 				for n := first; n < min(first+perBody, l.copies); n++ {

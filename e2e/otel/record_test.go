@@ -56,7 +56,7 @@ func pack(t *testing.T, requests []recorded.Request) []byte {
 	var plain bytes.Buffer
 	archive := tar.NewWriter(&plain)
 	for i, request := range requests {
-		name := fmt.Sprintf("%s/%03d.pb", request.Sender, i)
+		name := fmt.Sprintf("%s/%03d%s", request.Sender, i, request.Format.Extension())
 		must(t, archive.WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: int64(len(request.Body))}))
 		_, err := archive.Write(request.Body)
 		must(t, err)

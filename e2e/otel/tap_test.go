@@ -4,7 +4,6 @@ package otel
 
 import (
 	"bytes"
-	"compress/gzip"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -51,14 +50,9 @@ func (p *tap) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (p *tap) keep(sender string, body []byte, encoding string) {
-	if encoding == "gzip" {
-		plain, err := gzip.NewReader(bytes.NewReader(body))
-		if err == nil {
-			body, err = io.ReadAll(plain)
-		}
-		if err != nil {
-			p.t.Errorf("inflate a request of %s: %v", sender, err)
-		}
+	body, err := decompress(encoding, body)
+	if err != nil {
+		p.t.Errorf("inflate a request of %s: %v", sender, err)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

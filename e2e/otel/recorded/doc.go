@@ -1,10 +1,11 @@
-// Package recorded has OTLP requests of OpenTelemetry's real Collector and SDKs, and replays them in tests.
+// Package recorded has the requests of real senders, and replays them in tests and benchmarks.
 //
-// All recordings are from one run of five minutes, in which each sender exported every 15 seconds.
+// The recordings of OTLP over HTTP are from one run of five minutes, in which each sender exported every 15 seconds.
+// Those of Protocols are from another run, and have 16 requests each. Half of vmagent's have only metadata.
 // Load moves their timestamps, and leaves every other byte as the sender wrote it. Counts says
-// which requests the services handled. e2e/otel/record.sh renews the recordings.
+// which requests the services handled. make recordings renews the recordings.
 //
-// Above: the tests of any package. Below: nothing of this module.
+// Above: the tests of any package, and bench/peers. Below: nothing of this module.
 // Concurrency: tests that run in parallel may call everything.
 // Read recordings.go first.
 package recorded

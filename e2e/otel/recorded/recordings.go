@@ -29,7 +29,25 @@ const (
 	Services Recording = "services"
 	// Spans has the span metrics of the same services, and of payments, which sends no metrics itself.
 	Spans Recording = "spans"
+
+	// CollectorGRPC has the messages of a host's Collector with the exporter otlp_grpc.
+	CollectorGRPC Recording = "collector-grpc"
+	// CollectorRemoteWrite has the same points from the exporter prometheus_remote_write.
+	CollectorRemoteWrite Recording = "collector-rw1"
+	// Prometheus1 has five node exporters from Prometheus 3.16, by remote write 1.0.
+	Prometheus1 Recording = "prometheus-rw1"
+	// Prometheus2 has the same by remote write 2.0, with metadata.
+	Prometheus2 Recording = "prometheus-rw2"
+	// VMAgent has the same exporters from vmagent 1.151.
+	VMAgent Recording = "vmagent"
+	// InfluxClient has the statistics of a host from InfluxDB's client for Go.
+	InfluxClient Recording = "influx"
 )
+
+// Protocols returns the recordings of all protocols but OTLP over HTTP.
+func Protocols() []Recording {
+	return []Recording{CollectorGRPC, CollectorRemoteWrite, Prometheus1, Prometheus2, VMAgent, InfluxClient}
+}
 
 // Path is the path of OTLP's metrics in Varve's HTTP API.
 const Path = "/api/v1/otlp/v1/metrics"
