@@ -3,6 +3,7 @@
 #   make run       build bin/varve and start it on ./data
 #   make demo      build bin/varve and start it on generated data
 #   make build     bin/varve, static; with TAGS=sd_all it has all kinds of service discovery
+#   make install   the same binary, where go install puts it
 #   make release   archives, packages, images and the chart in dist/, with sd_all unless
 #                  TAGS is given; for all systems, or TARGETS='linux/amd64 darwin/arm64'
 #   make chart-files  copy the alerts and dashboards into the chart
@@ -123,7 +124,7 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: run demo build release chart-files test-release test-kubernetes check lint types test test-changed test-all oracles test-ui e2e overload clients drills soak soak-packages soak-storage soak-nodes soak-e2e soak-archive soak-cluster soak-storm soak-accounts soak-race soak-flood fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-flood bench-shards bench-layout bench-cluster bench-scale bench-large bench-regions bench-keys bench-redis soak-redis bench-mongo soak-mongo soak-otel bin/otel recordings web web-browser clean
+.PHONY: run demo build install release chart-files test-release test-kubernetes check lint types test test-changed test-all oracles test-ui e2e overload clients drills soak soak-packages soak-storage soak-nodes soak-e2e soak-archive soak-cluster soak-storm soak-accounts soak-race soak-flood fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-flood bench-shards bench-layout bench-cluster bench-scale bench-large bench-regions bench-keys bench-redis soak-redis bench-mongo soak-mongo soak-otel bin/otel recordings web web-browser clean
 
 run: build
 	$(BINARY) serve
@@ -134,6 +135,9 @@ demo: build
 # A compiler that collects less garbage is about a tenth faster, for up to 160 MB more.
 build:
 	$(STATIC) GOGC=$${GOGC:-400} go build -tags '$(TAGS)' -ldflags '$(LDFLAGS)' -o $(BINARY) ./cmd/varve
+
+install:
+	$(STATIC) GOGC=$${GOGC:-400} go install -tags '$(TAGS)' -ldflags '$(LDFLAGS)' ./cmd/varve
 
 # A module of its own: the product does not depend on its packaging.
 release: TAGS := sd_all
