@@ -43,7 +43,7 @@ type Decoder struct {
 func (d *Decoder) MemoryBytes() int {
 	return int(unsafe.Sizeof(series.Place{}))*cap(d.symbols.Places) +
 		int(unsafe.Sizeof(series.SymbolPair{}))*cap(d.symbols.Pairs) + 4*cap(d.refs) +
-		int(unsafe.Sizeof(metadataRefs{}))*cap(d.seen) + d.strings.bytes + cap(d.ahead.text) + d.histograms.bytes()
+		int(unsafe.Sizeof(metadataRefs{}))*cap(d.seen) + d.strings.bytes + d.ahead.memoryBytes() + d.histograms.bytes()
 }
 
 // How many bytes of batch a byte of body may become. In 1.0 a label is sent as
@@ -100,6 +100,7 @@ func (c contents) bytes() int {
 // the series's contents are counted as refused and will be discarded. The
 // collected labels may be fewer than the series has: labels is the true number.
 func (d *Decoder) beginRow(labels int, c contents) {
+	d.dst.General += c.samples + c.histograms
 	var reason series.Reason
 	var detail string
 	if labels > d.rules.LabelsMax {

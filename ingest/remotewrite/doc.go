@@ -11,7 +11,7 @@
 //
 // Above: ingest. Below: series, cluster/placement and Prometheus's histogram types.
 // Concurrency: the functions are pure; a Decoder belongs to one goroutine at a time.
-// Read decoder.go first, then v1.go, v1ahead.go, v2.go and histogram.go; wire.go holds
+// Read decoder.go first, then v1.go, v1ahead.go, v1sort.go, v2.go and histogram.go; wire.go holds
 // the protobuf wire format, encode.go the way back. cut.go finds the series of a body for shards,
 // and divide.go, divideusual.go and extract.go those of each replica of an HA pair. label.go sets labels in a body.
 package remotewrite

@@ -3,6 +3,7 @@ package remotewrite
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/varve-db/varve/index"
@@ -73,7 +74,7 @@ func recognize(t *testing.T, body []byte, decode func(*Decoder, *series.Batch, [
 	}
 	table := index.New(index.Options{})
 	body = append(make([]byte, 0, len(body)+labelWindow), body...) // so that the last series is looked up too
-	for range 2 {
+	for range 3 {                                                  // The table learns the series, and then how each differs from the one before.
 		b.Reset()
 		b.Recognize(&walker{table.Walk(0, 1)})
 		if err := decode(&d, &b, body, series.LabelRules{}); err != nil {
@@ -93,6 +94,7 @@ func FuzzDecodeV1(f *testing.F) {
 		f.Fatal(err)
 	}
 	seed(f, body)
+	f.Add(disorderedRequest(rand.New(rand.NewPCG(1, 2)), []int{0, 1, 2, 3, 4}))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		agree(t, body, "v1")
 		recognize(t, body, (*Decoder).V1)

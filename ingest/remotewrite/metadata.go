@@ -155,17 +155,22 @@ var (
 	summarySuffixes        = []string{"_sum", "_count", "_created"}
 )
 
-// addMetadata adds an entry unless it repeats one of the latest.
+// addMetadata adds an entry unless it repeats what the request said last about the metric. vmagent repeats
+// the metadata of every target with every scrape.
 func (d *Decoder) addMetadata(metric []byte, kind model.MetricType, help, unit []byte) error {
-	const looksBack = 4 // the parts of one histogram follow each other
 	list := d.dst.Metadata
-	for _, e := range list[max(0, len(list)-looksBack):] {
-		if e.Metric == string(metric) && e.Type == kind && e.Help == string(help) && e.Unit == string(unit) {
-			return nil
-		}
+	last := d.strings.latest[string(metric)]
+	unchanged := last != nil && last.says(kind, help, unit)
+	if unchanged && last.index < len(list) && list[last.index] == last.metadata {
+		return nil
 	}
 	if err := d.charge(metadataBytes + len(metric) + len(help) + len(unit)); err != nil {
 		return err
+	}
+	if unchanged {
+		last.index = len(list)
+		d.dst.Metadata = append(list, last.metadata)
+		return nil
 	}
 	m := series.Metadata{Metric: d.strings.of(metric), Type: kind, Unit: d.strings.of(unit), Help: d.strings.of(help)}
 	if reason, detail := m.Fault(); reason != "" {
@@ -174,21 +179,34 @@ func (d *Decoder) addMetadata(metric []byte, kind model.MetricType, help, unit [
 		})
 		return nil
 	}
+	d.strings.setLatest(checkedMetadata{m, len(list)})
 	d.dst.Metadata = append(list, m)
 	return nil
+}
+
+// checkedMetadata has no fault.
+type checkedMetadata struct {
+	metadata series.Metadata
+	index    int // in the batch that got it last
+}
+
+func (c *checkedMetadata) says(kind model.MetricType, help, unit []byte) bool {
+	return c.metadata.Type == kind && c.metadata.Help == string(help) && c.metadata.Unit == string(unit)
 }
 
 // interned keeps the strings of metadata, which every request repeats.
 type interned struct {
 	strings map[string]string
+	latest  map[string]*checkedMetadata // by metric
 	bytes   int
 }
 
 // Bounds of interned: beyond them it starts anew, and longer strings are not kept.
 const (
-	internedBytesMax = 1 << 20
+	internedBytesMax = 2 << 20
 	internedLongest  = 1 << 10
 	internedEntry    = 64 // what the map takes for an entry
+	latestEntry      = 128
 )
 
 func (t *interned) of(b []byte) string {
@@ -200,9 +218,33 @@ func (t *interned) of(b []byte) string {
 		return s
 	}
 	if t.strings == nil || t.bytes > internedBytesMax {
-		t.strings, t.bytes = map[string]string{}, 0
+		t.reset()
 	}
 	t.strings[s] = s
 	t.bytes += len(s) + internedEntry
 	return s
+}
+
+func (t *interned) reset() {
+	*t = interned{strings: map[string]string{}, latest: map[string]*checkedMetadata{}}
+}
+
+// setLatest replaces what was said about a metric.
+func (t *interned) setLatest(c checkedMetadata) {
+	if t.latest == nil || t.bytes > internedBytesMax {
+		t.reset()
+	}
+	m := &c.metadata
+	for _, text := range [...]string{m.Metric, m.Help, m.Unit} {
+		if len(text) > internedLongest { // The others are counted already.
+			t.bytes += len(text)
+		}
+	}
+	entry := t.latest[m.Metric]
+	if entry == nil {
+		entry = new(checkedMetadata)
+		t.latest[m.Metric] = entry
+		t.bytes += latestEntry
+	}
+	*entry = c
 }

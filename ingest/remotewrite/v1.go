@@ -146,7 +146,7 @@ func (d *Decoder) seriesV1(b []byte, i int) error {
 }
 
 // knownSeriesV1 is seriesV1 for a series b[from:] that has the labels of a known one before
-// rest. It leaves all to seriesV1 unless only samples, histograms and exemplars follow.
+// rest. It leaves all to seriesV1 if an unknown field follows, or a label that was not compared.
 func (d *Decoder) knownSeriesV1(number uint32, b []byte, from, rest int) error {
 	n, i := countRun(b, rest)
 	c := contents{samples: n}
@@ -158,6 +158,10 @@ func (d *Decoder) knownSeriesV1(number uint32, b []byte, from, rest int) error {
 			c.exemplars++
 		case tagHistogramV1:
 			c.histograms++
+		case tagLabelV1:
+			if !d.ahead.sorting {
+				return d.seriesV1(b, from)
+			}
 		default:
 			return d.seriesV1(b, from)
 		}
@@ -340,6 +344,11 @@ func sampleOf(b []byte, i int, hasStart bool) (s sample, ok bool) {
 	if len(b)-i > usual && b[i] == 1<<3|wireFixed64 && b[i+9] == 2<<3|wireVarint {
 		if v, end := timestampVarint(b, i+usual); end == len(b) {
 			return sample{math.Float64frombits(binary.LittleEndian.Uint64(b[i+1:])), int64(v), 0}, true
+		}
+	}
+	if len(b)-i > 1 && i > 0 && b[i] == 2<<3|wireVarint { // Encoders leave out the value 0, which many series have.
+		if v, end := timestampVarint(b, i+1); end == len(b) {
+			return sample{timestamp: int64(v)}, true
 		}
 	}
 	for i < len(b) {

@@ -1,6 +1,7 @@
 package remotewrite
 
 import (
+	"bytes"
 	"encoding/binary"
 	"slices"
 
@@ -30,6 +31,13 @@ type lookahead struct {
 	sets    [aheadMax]series.Labels
 	lengths [aheadMax]int // of the labels in the request
 	numbers [aheadMax]uint32
+
+	// sorting begins with the first series of a request that is not spelled as Prometheus does it. From then on
+	// a recognized series has no further labels, but its labels may stand between its samples.
+	sorting bool
+	sorter  labelSorter
+	sorted  []byte // the labels of the series at hand
+	matched []byte // those of the last match: known reads them again, so they must not change
 }
 
 // begin starts a request whose series k knows; k may be nil.
@@ -37,7 +45,10 @@ func (a *lookahead) begin(k series.Known) {
 	a.known = k
 	a.finder, _ = k.(series.Finder)
 	a.run, a.next, a.count = 0, 0, 0
+	a.sorting = false
 }
+
+func (a *lookahead) memoryBytes() int { return cap(a.text) + cap(a.sorted) + cap(a.matched) }
 
 // recognize returns the number of a known series whose labels begin body[from:to], and their
 // length; otherwise 0. It is called for each series field in turn, which begins at start.
@@ -46,10 +57,19 @@ func (a *lookahead) recognize(body []byte, start, from, to int) (number uint32, 
 		if a.known == nil {
 			return 0, 0
 		}
-		if number, length = a.known.Match(body[from:to]); number != 0 || a.finder == nil {
+		if a.sorting {
+			number, length = a.matchSorted(body[from:to])
+		} else {
+			number, length = a.known.Match(body[from:to])
+		}
+		if number != 0 || a.finder == nil {
 			a.run = 0
 			return number, length
 		}
+		a.find(body, start)
+	}
+	if a.numbers[a.next] == 0 && !a.sorting && a.sortingChanges(body[from:to], a.lengths[a.next]) {
+		a.sorting = true
 		a.find(body, start)
 	}
 	number, length = a.numbers[a.next], a.lengths[a.next]
@@ -58,6 +78,26 @@ func (a *lookahead) recognize(body []byte, start, from, to int) (number uint32, 
 		a.finder.Pass(number, a.run < aheadMax || a.runs%learnEvery == 0)
 	}
 	return number, length
+}
+
+// matchSorted is Match for all labels of a series, in any order. It returns where the first other field begins.
+func (a *lookahead) matchSorted(raw []byte) (number uint32, contentsAt int) {
+	a.sorted, contentsAt = a.sorter.appendSorted(a.sorted[:0], raw)
+	number, length := a.known.Match(a.sorted)
+	if number == 0 {
+		return 0, 0
+	}
+	a.sorted, a.matched = a.matched, a.sorted
+	if length != len(a.matched) {
+		return 0, 0
+	}
+	return number, contentsAt
+}
+
+// sortingChanges reports whether the sorted labels of a series differ from raw[:length], which was looked up.
+func (a *lookahead) sortingChanges(raw []byte, length int) bool {
+	a.sorted, _ = a.sorter.appendSorted(a.sorted[:0], raw)
+	return len(a.sorted) > 0 && !bytes.Equal(a.sorted, raw[:length])
 }
 
 // find looks up the series field at body[i:], which is whole, and those that follow it.
@@ -75,7 +115,12 @@ func (a *lookahead) find(body []byte, i int) {
 			break
 		}
 		begin := len(text)
-		text, a.lengths[n] = appendUsualLabels(text, body[from:to])
+		if a.sorting {
+			a.sorted, a.lengths[n] = a.sorter.appendSorted(a.sorted[:0], body[from:to])
+			text, _ = appendUsualLabels(text, a.sorted)
+		} else {
+			text, a.lengths[n] = appendUsualLabels(text, body[from:to])
+		}
 		a.sets[n] = text[begin:]
 		i = to
 	}

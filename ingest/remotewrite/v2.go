@@ -28,6 +28,7 @@ func (d *Decoder) readV2(dst *series.Batch, body []byte) error {
 	if k := dst.Known(); k != nil {
 		defer k.Rest()
 	}
+	d.ahead.begin(dst.Known())
 	repeater := d.recall(body[:first])
 	for i := first; i < len(body); {
 		start := i
@@ -292,7 +293,11 @@ func (d *Decoder) readRefs(b []byte, i int, t tag) int {
 // Otherwise it makes refs the pending label set. The rest is as addLabels returns it.
 func (d *Decoder) identify(at int, c contents) (known, metric uint32, size int, err error) {
 	if k := d.dst.Known(); k != nil && !c.none() {
-		if known = k.MatchSymbols(d.refs, &d.symbols); known != 0 {
+		known = k.MatchSymbols(d.refs, &d.symbols)
+		if known == 0 {
+			known = d.ahead.findSymbols(d.refs, &d.symbols)
+		}
+		if known != 0 {
 			return known, d.metricSymbol(), 0, nil
 		}
 	}
