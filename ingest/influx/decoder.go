@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"unicode/utf8"
 	"unsafe"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -131,7 +132,7 @@ func (d *Decoder) Line(dst *series.Batch, line []byte) error {
 		return err
 	}
 	d.useNameTag()
-	return d.emit(dst, timestamp, isASCII(line[:n]))
+	return d.emit(dst, timestamp, utf8.Valid(line[:n]))
 }
 
 // readKey reads the measurement and the tags.
@@ -240,6 +241,11 @@ func (d *Decoder) number(b []byte) (float64, bool) {
 		}
 		return float64(v), ok
 	case 'u':
+		const exactDigits = 15 // A float holds them all, and strconv is several times slower.
+		if len(b) <= exactDigits+1 && b[0] != '-' {
+			v, ok := decimal.Int(b[:len(b)-1])
+			return float64(v), ok
+		}
 		v, err := strconv.ParseUint(string(b[:len(b)-1]), 10, 64)
 		if err == nil && !fitsFloat(v) {
 			d.Changed.Integers = true

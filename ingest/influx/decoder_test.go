@@ -197,6 +197,7 @@ func FuzzLine(f *testing.F) {
 	for _, s := range []string{
 		"cpu,cpu=cpu-total,host=h1 usage_idle=98.5,n=3i,up=true,s=\"x\\\"\ny\" 1700000000000000001",
 		`my\ m\,x,ta\=g\ 1=a\,b\ c\=d\\ fi\ eld\=\,=1 1`, ",a=b c=1u", "# c", "m,__name__=x,__a=1,_=2,Z=3 f=1,g=2", "größe,ü=ä ö=1 -5",
+		"m,ü=" + strings.Repeat("ä", 100) + " f=1u,g=18446744073709551615u",
 	} {
 		f.Add([]byte(s), true)
 	}

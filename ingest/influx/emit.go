@@ -3,6 +3,7 @@ package influx
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -23,15 +24,15 @@ const (
 // metricNameKey is series.MetricName as a sortKey, all of it.
 var metricNameKey = sortKey([]byte(series.MetricName))
 
-// emit adds a row for each field that was read. ascii tells that the measurement
-// and the tags are.
-func (d *Decoder) emit(dst *series.Batch, timestamp int64, ascii bool) error {
+// emit adds a row for each field that was read. valid tells that the measurement
+// and the tags are UTF-8.
+func (d *Decoder) emit(dst *series.Batch, timestamp int64, valid bool) error {
 	d.completeTags()
 	labelBytes, before, simple := d.inspectTags()
 	if len(d.fields)*(labelBytes+len(d.measurement)+rowBytes) > expandedBytesMax {
 		return fmt.Errorf("%w: %d fields with %d bytes of tags each", ErrTooLarge, len(d.fields), labelBytes)
 	}
-	if simple && ascii {
+	if simple && valid {
 		d.emitEncoded(dst, timestamp, before)
 		return nil
 	}
@@ -112,14 +113,15 @@ func (t *tag) before(other *tag) bool {
 }
 
 // inspectTags returns how many bytes the encoded tags take, how many tags sort
-// before the metric's name, and whether they need no check but for ASCII: they
-// are short, not too many, and none occurs twice or is a metric's name.
+// before the metric's name, and whether they need no check but for UTF-8: they
+// have short names, keep the limits, and none occurs twice or is a metric's name.
 func (d *Decoder) inspectTags() (size, before int, simple bool) {
 	simple = d.simple && len(d.tags) < d.options.Rules.LabelsMax
 	for i := range d.tags {
 		t := &d.tags[i]
 		size += 2 + len(t.name) + len(t.value)
-		simple = simple && len(t.name) <= shortBytes && len(t.value) <= shortBytes && len(t.value) > 0 && t.key != metricNameKey
+		fits := len(t.name) <= shortBytes && len(t.value) > 0 && len(t.value) <= d.options.Rules.ValueBytesMax
+		simple = simple && fits && t.key != metricNameKey
 		if t.key < metricNameKey {
 			before++
 		}
@@ -130,7 +132,8 @@ func (d *Decoder) inspectTags() (size, before int, simple bool) {
 	for _, g := range d.given {
 		simple = simple && isASCII(g.name) && isASCII(g.value)
 	}
-	return size, before, simple && isASCII(d.database.value)
+	roomForName := size+len(series.MetricName)+shortBytes <= d.options.Rules.BytesMax
+	return size, before, simple && roomForName && isASCII(d.database.value)
 }
 
 // emitEncoded adds the rows of tags that need no further check. They are encoded
@@ -174,12 +177,13 @@ func (d *Decoder) emitEncoded(dst *series.Batch, timestamp int64, before int) {
 func (t *tag) append(dst []byte) []byte {
 	dst = append(dst, byte(len(t.name)))
 	dst = append(dst, t.name...)
-	dst = append(dst, byte(len(t.value)))
+	dst = binary.AppendUvarint(dst, uint64(len(t.value)))
 	return append(dst, t.value...)
 }
 
 // emitField adds the row of a field after all checks.
 func (d *Decoder) emitField(dst *series.Batch, timestamp int64, f field) {
+	dst.General++
 	name := d.unescaped[len(d.unescaped):]
 	name = append(name, d.measurement...)
 	if len(d.measurement) > 0 {
