@@ -14,6 +14,7 @@ type account struct {
 	series.Outcome
 	byStorage series.Refusals // which Refused has, too
 	points    int64           // data points of OTLP of which not all was stored
+	general   int             // see series.Batch.General
 	mixture   string          // describes an OTLP series that several resources write
 	warning   string          // what OTLP has left out of stored data points
 	lines     badLines

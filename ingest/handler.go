@@ -178,6 +178,7 @@ func (h *Handler) remoteWrite(ctx *fasthttp.RequestCtx, a *account) (protocol, e
 // decoder refused included. Unit is that in which the timestamps were read.
 func (h *Handler) store(ctx *fasthttp.RequestCtx, w *worker, a *account, unit time.Duration) error {
 	b := &w.batch
+	a.general += b.General
 	var mistaken series.Refusals
 	if h.options.Now().Year() > 1970 { // A clock that was never set gives such times to lines that have none.
 		timeunit.Refuse(b, unit, &mistaken)

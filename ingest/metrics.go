@@ -12,6 +12,7 @@ type metrics struct {
 	samples       [protocols]prometheus.Counter // by protocol
 	histograms    [protocols]prometheus.Counter
 	exemplars     [protocols]prometheus.Counter
+	slowPath      [protocols]prometheus.Counter
 	refused       *prometheus.CounterVec // by reason and kind
 	lines         *prometheus.CounterVec // by protocol
 	overloaded    prometheus.Counter
@@ -23,6 +24,8 @@ func newMetrics(reg prometheus.Registerer, received, decoded, large, parts *gate
 	samples := with.CounterVec("samples_total", "Float samples stored.", "protocol")
 	histograms := with.CounterVec("histograms_total", "Native histogram samples stored.", "protocol")
 	exemplars := with.CounterVec("exemplars_total", "Exemplars stored.", "protocol")
+	slowPath := with.CounterVec("slow_path_samples_total",
+		"Samples of remote write, OTLP and line protocol that missed the decoder's fast path, which costs CPU time. New series may miss it.", "protocol")
 	m := &metrics{
 		requests:   with.CounterVec("requests_total", "Requests handled.", "protocol", "code"),
 		refused:    with.CounterVec("refused_total", "What was refused, by reason and kind.", "reason", "kind"),
@@ -35,6 +38,9 @@ func newMetrics(reg prometheus.Registerer, received, decoded, large, parts *gate
 		m.samples[p+1] = samples.WithLabelValues(name)
 		m.histograms[p+1] = histograms.WithLabelValues(name)
 		m.exemplars[p+1] = exemplars.WithLabelValues(name)
+	}
+	for _, p := range []protocol{version1, version2, influxLines, otlpMetrics} { // The others have one path.
+		m.slowPath[p] = slowPath.WithLabelValues(protocolNames[p])
 	}
 	with.GaugeFunc("in_flight_bytes", "Bytes of uncompressed bodies and batches in flight.", func() float64 {
 		used, _ := decoded.load()
@@ -64,6 +70,9 @@ func (m *metrics) stored(p protocol, o *account) {
 	m.samples[p].Add(float64(o.Samples))
 	m.histograms[p].Add(float64(o.Histograms))
 	m.exemplars[p].Add(float64(o.Exemplars))
+	if counter := m.slowPath[p]; counter != nil {
+		counter.Add(float64(o.general))
+	}
 	for _, r := range o.Refused.All() {
 		for _, k := range []struct {
 			kind string
