@@ -22,7 +22,8 @@ describe('a number', () => {
     [99.95, 'percent', 3, '99.950 %'], [0.9996, 'ratio', undefined, '99.96 %'], [99.86, 'percent', undefined, '99.86 %'],
     [50.04, 'si:Hz', undefined, '50.04 Hz'], [1013.2, 'suffix:hPa', undefined, '1013.2 hPa'], [2048, 'suffix:MiB', undefined, '2048 MiB'],
     [99.95, 'percent', 0, '99.95 %'], [0.9999999, 'ratio', undefined, '99.99999 %'], [0.99999, 'short', undefined, '0.99999'],
-    [0.00004, 'ratio', 1, '0.004 %'], [-0.2, 'short', 0, '-0.2'], [1e-9, 'short', 2, '1.0e-9'], [0, 'percent', 1, '0.0 %'],
+    [0.00004, 'ratio', 1, '0.004 %'], [-0.2, 'short', 0, '-0.2'], [1e-9, 'short', 2, '1.00e-9'], [2.34e-7, 'ratio', undefined, '0.0000234 %'],
+    [0, 'percent', 1, '0.0 %'],
     [0.7 + 0.2 + 0.1, 'ratio', undefined, '100 %'], [1234567.8, 'suffix:', undefined, '1,234,568'],
   ])('%d in %s with %s decimals reads %s', (value, unit, decimals, wanted) => expect(figureText({ unit, decimals } as Column, value)).toBe(wanted))
   it('is a percentage', () => expect([0, 0.003, 0.424, 0.997, 1].map(percentage)).toEqual(['0 %', '0.3 %', '42 %', '99.7 %', '100 %']))
@@ -69,6 +70,8 @@ describe('a table', () => {
     const columns = [0, 2].map((index): Column => ({ index, unit: 'short', readings: [{ labels: { z: '1', instance: '2', pod: '3', a: '4' }, value: 1 }] }))
     const chosen = [{ label: 'pod', name: 'Pod' }, { query: 2 }, { label: 'absent' }, { rest: true }, { label: 'instance', hidden: true }]
     expect(tableFields(columns, joinRows(columns), chosen).map((f) => f.heading)).toEqual(['Pod', 'C', 'a', 'z'])
+    const renamed = [{ label: 'z', name: 'Zone', rest: true }, { rest: true }]
+    expect(tableFields(columns, joinRows(columns), renamed).map((f) => f.heading)).toEqual(['a', 'instance', 'pod', 'Zone'])
   })
   it('renumbers them when an expression goes', () => {
     const state = toState({ panels: [{ layout: 'columns', queries: ['', 'b'], columns: [{ query: 1 }, { label: 'a' }, { query: 0 }] }] })

@@ -15,6 +15,7 @@ import { legendName, wordFor, type Level, type Style, type TableColumn } from '.
 const numbersMax = 12 // of one expression
 const largeCharactersMax = 14
 const cardFromColumns = 5
+const cardHeadingCharactersMax = 14 // that fit a third of a phone
 const oldFromSeconds = 60
 
 interface Row { labels: Labels; text: string; values: (number | undefined)[]; age?: number }
@@ -155,8 +156,13 @@ export function tableFields(columns: Column[], rows: Row[], chosen: TableColumn[
   const names = [...new Set(rows.flatMap((r) => Object.keys(r.labels)))]
   const ofLabel = (label: string, style: Style = {}): Field => ({ key: `label ${label}`, heading: visible(style.name || label), style, label })
   const values = columns.map((style, place) => ({ key: String(place), heading: heading(style), style, place }))
+  const rest = ({ mappings }: TableColumn) => names.toSorted().flatMap((name) => {
+    const own = chosen.find((c) => c.label === name)
+    if (!own) return ofLabel(name, { mappings })
+    return own.rest && !own.hidden ? ofLabel(name, own) : []
+  })
   const fields = chosen.filter((c) => !c.hidden).flatMap((c) => {
-    if (c.rest) return names.filter((name) => !chosen.some((other) => other.label === name)).sort().map((name) => ofLabel(name))
+    if (c.rest) return c.label ? [] : rest(c)
     if (c.label) return names.includes(c.label) ? ofLabel(c.label, c) : []
     return values.filter((field) => field.style.index === c.query)
   })
@@ -174,7 +180,8 @@ function cardClasses(fields: Field[], rows: Row[]): string {
   const name = fields[0].label ?? ''
   if (values[0]?.style.unit === 'state') return rows.some((r) => r.labels[name]?.includes('/')) ? 'states urls' : 'states'
   const oneName = name !== '' && fields.length === values.length + 1
-  return oneName && values.length >= cardFromColumns ? 'states stateless' : ''
+  if (!oneName || values.length < cardFromColumns) return ''
+  return values.some((f) => f.heading.length > cardHeadingCharactersMax) ? 'states stateless long-headings' : 'states stateless'
 }
 
 const worstFirst: Sort = { by: '', down: true }

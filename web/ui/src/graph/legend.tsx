@@ -68,7 +68,11 @@ export function Legend({ lines, columns = usualColumns, places, dark, hidden, on
     </>
   )
   const kind = columns === usualColumns ? 'legend' : 'legend chosen'
-  return <div class={kind}><VisibleRows label="Series" class="result" head={head} rows={rows} row={row} order={JSON.stringify(sort)} /></div>
+  return (
+    <div class={kind} style={{ '--columns': columns.length }}>
+      <VisibleRows label="Series" class="result" head={head} rows={rows} row={row} order={JSON.stringify(sort)} />
+    </div>
+  )
 }
 
 // ShortLegend has each line's name and its value at the end of the range, the largest first.

@@ -25,8 +25,8 @@ function digits(v: number, { places, decimals }: Precision, wholes: number[] = [
   const x = Math.abs(v)
   if (x === 0) return x.toFixed(decimals)
   const roundTo = (n: number) => Math.abs(Math.round(v * 10 ** n)) / 10 ** n
-  const tiny = x < 1e-4 && roundTo(decimals ?? 0) === 0
-  if (tiny || x >= 1e15) return v.toExponential(Math.max(0, places - 2))
+  const tiny = x < 1e-6 && roundTo(decimals ?? 0) === 0
+  if (tiny || x >= 1e15) return v.toExponential(Math.max(2, places - 2))
   // A sum of shares may miss its whole by the error of floating point alone.
   const misleads = (near: number) => near === 0 || (wholes.includes(near) && x < near * (1 - 1e-12))
   let n = decimals ?? places - 1 - Math.floor(Math.log10(x))

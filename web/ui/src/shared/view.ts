@@ -26,6 +26,7 @@ export interface Step { from?: number; level: Level }
 export interface Mapping { from?: number; to?: number; missing?: boolean; value?: string; text: string; level?: Level }
 
 // TableColumn shows a label, an expression by its place, or the rest: all labels that no other column names.
+// With both label and rest, it gives a heading and mappings to a label that stays among the rest.
 export interface TableColumn { label?: string; query?: number; rest?: boolean; hidden?: boolean; name?: string; mappings?: Mapping[] }
 
 // SeriesRule applies to the lines whose name in the legend matches one of its globs.

@@ -105,7 +105,7 @@ function ColumnFields({ look: { columns }, expressions, onChange }: Props) {
   for (let query = 0; query < expressions; query++) kinds[`the value of ${letter(query)}`] = { query }
   const [newColumn, ...usual] = Object.values(kinds)
   const kindNames = Object.fromEntries(Object.keys(kinds).map((kind) => [kind, kind]))
-  const kindOf = (c: TableColumn) => Object.keys(kinds).find((kind) => kinds[kind].query === c.query && kinds[kind].rest === c.rest)
+  const kindOf = (c: TableColumn) => (c.label ? 'a label' : Object.keys(kinds).find((kind) => kinds[kind].query === c.query && kinds[kind].rest === c.rest))
   const all = columns ?? usual
   const fields = (c: TableColumn, set: (change: TableColumn) => void, i: number) => (
     <>
@@ -115,6 +115,7 @@ function ColumnFields({ look: { columns }, expressions, onChange }: Props) {
           <Field label="Label" value={c.label} onSet={(label) => set({ label })} />
           <Field label="Heading" value={c.name} onSet={(name) => set({ name })} />
           <Tick label="hidden" value={c.hidden} onSet={(hidden) => set({ hidden })} />
+          {c.rest && <Tick label="among the other labels" value onSet={(rest) => set({ rest })} />}
           <button type="button" onClick={() => set({ mappings: [...(c.mappings ?? []), { value: '', text: '' }] })}>Map a value</button>
         </>
       )}
