@@ -8,11 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/http"
 	"net/url"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -24,13 +21,15 @@ import (
 	"github.com/varve-db/varve/internal/terminal"
 )
 
-const importGrafanaHelp = `Import Grafana dashboards from their JSON.
+const importGrafanaHelp = `Import Grafana dashboards from their JSON, or from Kubernetes ConfigMaps.
 
   varve import grafana node-exporter.json
   varve import grafana dashboards/ --dry-run
+  varve import grafana manifests/grafana-dashboardDefinitions.yaml
   varve import grafana redis.json --name='Redis, staging' --tenant=team
 
-A directory stands for all .json files below it, and - for standard input.
+A directory stands for all .json files below it or, if it has none, for its YAML files.
+- stands for standard input.
 The report lists each panel that is left out, changed, or drawn in another form.
 
 Importing a dashboard again updates it. A dashboard that was made or edited in Varve,
@@ -57,12 +56,17 @@ type grafanaImport struct {
 	fileByName map[string]string // of the dashboards of this run
 }
 
-// dashboardOutcome has the server's report on a file, or an error.
+// dashboardOutcome has the server's report on a dashboard, or an error.
 type dashboardOutcome struct {
 	File   string          `json:"file"`
+	Entry  string          `json:"entry,omitempty"` // in a manifest
 	Report json.RawMessage `json:"report,omitempty"`
 	Error  string          `json:"error,omitempty"`
+
+	content []byte
 }
+
+func (o dashboardOutcome) source() string { return strings.TrimSuffix(o.File+": "+o.Entry, ": ") }
 
 // unusableServer is an error that each further file would meet too.
 type unusableServer struct{ error }
@@ -72,7 +76,7 @@ func importGrafanaCommand(stdin io.Reader, stdout io.Writer) *cobra.Command {
 	cmd := newCommand("grafana FILE|DIRECTORY...", "import Grafana dashboards", importGrafanaHelp, g.run)
 	set := cmd.Flags()
 	bindAddress(set, &g.url, "address of the server")
-	set.StringVar(&g.name, "name", "", "name of the dashboard, for a single file (default: its title)")
+	set.StringVar(&g.name, "name", "", "name of the dashboard, for a single dashboard (default: its title)")
 	set.BoolVar(&g.dryRun, "dry-run", false, "report what an import would do, and store nothing")
 	set.BoolVar(&g.overwrite, "overwrite", false, "replace any dashboard of the same name")
 	set.BoolVar(&g.json, "json", false, "report in JSON")
@@ -91,18 +95,18 @@ func (g *grafanaImport) run(ctx context.Context, args []string) error {
 	g.client = client
 	var all []dashboardOutcome
 	for _, path := range args {
-		all = append(all, findDashboards(path)...)
+		all = append(all, g.findDashboards(path)...)
 	}
 	if g.name != "" && len(all) > 1 {
-		return fmt.Errorf("%w: --name is for a single file, and there are %d", errUsage, len(all))
+		return fmt.Errorf("%w: --name is for a single dashboard, and there are %d", errUsage, len(all))
 	}
 	failed := 0
 	for i := range all {
 		one := &all[i]
 		if one.Error == "" {
-			report, err := g.importFile(ctx, one.File)
+			report, err := g.importFile(ctx, *one)
 			if unusable, ok := errors.AsType[unusableServer](err); ok {
-				return errors.Join(g.write(all[:i]), fmt.Errorf("the import stopped at %s: %w", terminal.Text(one.File), unusable.error))
+				return errors.Join(g.write(all[:i]), fmt.Errorf("the import stopped at %s: %w", terminal.Text(one.source()), unusable.error))
 			}
 			one.Report = report
 			if err != nil {
@@ -119,38 +123,12 @@ func (g *grafanaImport) run(ctx context.Context, args []string) error {
 	return fmt.Errorf("%w: %d of %s failed", errLost, failed, readable.Counted(len(all), "file"))
 }
 
-// findDashboards skips hidden entries, such as .git and the second copy in a mounted ConfigMap.
-func findDashboards(root string) (found []dashboardOutcome) {
-	if info, err := os.Stat(root); err != nil || !info.IsDir() {
-		return []dashboardOutcome{{File: root}}
-	}
-	_ = fs.WalkDir(os.DirFS(root), ".", func(path string, entry fs.DirEntry, err error) error { // Each error becomes an outcome.
-		file := filepath.Join(root, path)
-		switch {
-		case err != nil:
-			found = append(found, dashboardOutcome{File: file, Error: err.Error()})
-		case path != "." && strings.HasPrefix(entry.Name(), "."):
-			if entry.IsDir() {
-				return fs.SkipDir
-			}
-		case entry.Type()&^fs.ModeSymlink == 0 && strings.EqualFold(filepath.Ext(path), ".json"):
-			found = append(found, dashboardOutcome{File: file})
-		}
-		return nil
-	})
-	if len(found) == 0 {
-		return []dashboardOutcome{{File: root, Error: "the directory has no .json file"}}
-	}
-	return found
-}
-
 // importFile first learns the dashboard's name by a dry run, so that a file cannot replace an earlier file's dashboard.
-func (g *grafanaImport) importFile(ctx context.Context, file string) (json.RawMessage, error) {
-	content, err := g.read(file)
-	if err != nil {
-		return nil, err
+func (g *grafanaImport) importFile(ctx context.Context, one dashboardOutcome) (json.RawMessage, error) {
+	if len(one.content) > dashboardBytesMax {
+		return nil, fmt.Errorf("the file has more than %d MiB", dashboardBytesMax>>20)
 	}
-	report, err := g.post(ctx, content, true)
+	report, err := g.post(ctx, one.content, true)
 	if err != nil {
 		return nil, err
 	}
@@ -161,28 +139,11 @@ func (g *grafanaImport) importFile(ctx context.Context, file string) (json.RawMe
 	if earlier, taken := g.fileByName[dashboard.Name]; taken {
 		return nil, fmt.Errorf("%s has the title %q too: import this file by itself with --name", earlier, dashboard.Name)
 	}
-	g.fileByName[dashboard.Name] = file
+	g.fileByName[dashboard.Name] = one.source()
 	if g.dryRun {
 		return report, nil
 	}
-	return g.post(ctx, content, false)
-}
-
-func (g *grafanaImport) read(file string) ([]byte, error) {
-	from := io.NopCloser(g.stdin)
-	if file != "-" {
-		opened, err := os.Open(file)
-		if err != nil {
-			return nil, err
-		}
-		from = opened
-	}
-	defer from.Close()
-	content, err := io.ReadAll(io.LimitReader(from, dashboardBytesMax+1))
-	if len(content) > dashboardBytesMax {
-		return nil, fmt.Errorf("the file has more than %d MiB", dashboardBytesMax>>20)
-	}
-	return content, err
+	return g.post(ctx, one.content, false)
 }
 
 func (g *grafanaImport) post(ctx context.Context, content []byte, dryRun bool) (json.RawMessage, error) {
@@ -247,7 +208,7 @@ func (g *grafanaImport) write(all []dashboardOutcome) error {
 
 func (g *grafanaImport) writeOutcome(w io.Writer, one dashboardOutcome) error {
 	line := func(label, text string) { fmt.Fprintf(w, "  %-11s %s\n", label, terminal.Text(text)) }
-	fmt.Fprintln(w, terminal.Text(one.File))
+	fmt.Fprintln(w, terminal.Text(one.source()))
 	if one.Error != "" {
 		line("failed", one.Error)
 		return nil

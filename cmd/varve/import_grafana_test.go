@@ -14,10 +14,15 @@ func TestImportGrafana(t *testing.T) {
 	address := serveVarve(t)
 	older := httptest.NewServer(http.NotFoundHandler())
 	defer older.Close()
+	configMap := func(title string) string {
+		return "\n- metadata: {name: " + title + "}\n  data:\n    a.json: |-\n      " + strings.Replace(shop, "Shop", title, 1)
+	}
 	dir := t.TempDir()
 	err := os.CopyFS(dir, fstest.MapFS{
 		"a.json": {Data: []byte("{\n,")}, "b/shop.JSON": {Data: []byte(shop)}, "c.json": {Data: []byte(strings.Replace(shop, "orders", "sales", 1))},
 		"other.txt": {Data: []byte(strings.Replace(strings.Replace(shop, "orders", "up", 1), "shop", "other", 1))}, ".git/d.json": {}, "e/README": {},
+		"k/service.yaml": {Data: []byte("kind: Service")}, "k/values.yml": {Data: []byte("a: 1")},
+		"k/all.yaml": {Data: []byte("kind: ConfigMapList\nitems:" + configMap("Pods") + configMap("Nodes"))},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -36,6 +41,9 @@ func TestImportGrafana(t *testing.T) {
 		{[]string{dir + "/other.txt"}, 1, []string{"another dashboard", "--overwrite"}},
 		{[]string{dir + "/other.txt", "--name=A & B"}, 0, []string{`"A & B" created`}},
 		{[]string{dir + "/other.txt", "--overwrite"}, 0, []string{`"Shop" replaced`}},
+		{[]string{dir + "/k/all.yaml"}, 0, []string{"all.yaml: Pods/a.json", `"Pods" created`, `"Nodes" created`}},
+		{[]string{dir + "/k"}, 0, []string{`"Nodes" unchanged`}},
+		{[]string{dir + "/k/service.yaml"}, 1, []string{"no ConfigMap"}},
 		{[]string{dir, "--url=" + older.URL}, 1, []string{"stopped at", "release without this import"}},
 	} {
 		code, out, said := ask(t, append([]string{"import", "grafana", "--url=" + address}, c.args...)...)

@@ -99,6 +99,7 @@ func (c *conversion) addPanels(drafts []*panelDraft) {
 	const reserveBytes = 4 << 10 // for what the store adds
 	bytesLeft := views.BytesMax - reserveBytes - encodedBytes(c.view)
 	var current *section
+	var added []*panelDraft
 	for _, p := range drafts {
 		p.out.Note = p.changes.String()
 		if p.section != current {
@@ -112,11 +113,13 @@ func (c *conversion) addPanels(drafts []*panelDraft) {
 			p.omissions.addf("A dashboard may have %d panels and %d KiB.", views.PanelsMax, views.BytesMax>>10)
 		default:
 			c.view.Panels = append(c.view.Panels, p.out)
+			added = append(added, p)
 			bytesLeft -= size
 			current = p.section
 		}
 		c.report.countPanel(p)
 	}
+	keepLines(added, c.view.Panels)
 }
 
 // encodedBytes returns the size of a value in JSON. A value that JSON cannot hold fits no limit.

@@ -1,9 +1,11 @@
 package fromgrafana
 
 import (
+	_ "embed"
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -89,14 +91,14 @@ func TestPanels(t *testing.T) {
 
 var variableCases = map[string]string{
 	`"query":{"query":"label_values(up{a=\"$b\",c=\"d\"}, e)"},"multi":true,"current":{"value":"mine"}`: `"label":"e",` +
-		`"match":"up{a=\"$b\",c=\"d\"}","multiple":true,"kind":"label","first":true}`,
+		`"match":"up{a=\"$b\",c=\"d\"}","multiple":true,"kind":"label","first":true,"preferred":["mine"]}`,
 	`"query":"label_values(e)","includeAll":true,"allValue":".*","regex":"/a(.)/i","sort":2`: `"regex":"(?i)a(.)","all":".*","descending":true`,
 	`"query":"label_values(up == 1, e)","regex":"a.","hide":2`:                               `"kind":"query","regex":"^a.$","hidden":true`,
 	`"query":"query_result(topk($b, up))"`:                                                   `"label":"","match":"topk($b, up)","kind":"query"`,
 	`"query":"metrics(node_)"`:                                                               `"label":"__name__"`,
 	`"query":"label_values(up{a=\"$a\"}, e)"`:                                                `text field instead of a menu, because it names $a`,
 	`"query":"SHOW TAGS","datasource":{"type":"influxdb"},"current":{"value":["x","y"]}`:     `"values":["x|y"],"kind":"text"`,
-	`"type":"custom","query":"One : 1, a\\,b,1","current":{"value":1}`:                       `"values":["1"],"kind":"list","options":["1","a,b"]`,
+	`"type":"custom","query":"One : 1, a\\,b,1","current":{"value":1}`:                       `"values":["1"],"kind":"list","options":["1","a,b"],"names":{"1":"One"}`,
 	`"type":"interval","query":"1m","auto":true,"current":{"value":"$__auto_interval_a"}`:    `"","kind":"list","options":["$__auto_30_10","1m"]`,
 	`"type":"constant","query":"${VAR_A}"`:                                                   `"options":["9100"],"hidden":true`,
 	`"type":"adhoc","filters":[{"key":"a"}]`:                                                 `"note":"The dashboard's ad hoc filters do not apply."`,
@@ -136,6 +138,7 @@ func TestWrappersAndEncodings(t *testing.T) {
 	want, _ := json.Marshal(wantTexts(t, export))
 	for _, file := range []string{
 		`{"shop.json":` + export + "}",
+		"kind: ConfigMap\ndata:\n a.json: |\n  " + strings.ReplaceAll(export, "\n", "\n  "),
 		`{"meta":{},"dashboard":` + export + "}",
 		`{"apiVersion":"dashboard.grafana.app/v1beta1","kind":"Dashboard","spec":` + export + "}",
 		"\xef\xbb\xbf" + strings.ReplaceAll(export, "\n", "\r\n"),
@@ -151,7 +154,10 @@ func TestRefusals(t *testing.T) {
 		"line 2":                  "{\n]",
 		"several dashboards":      `{"a.json":{"rows":[]},"b.json":{"rows":[]}}`,
 		"HTML":                    "<html>",
-		"YAML":                    "apiVersion: 1",
+		"2 dashboards":            `{"kind":"ConfigMap","data":{"a.json":"{\"rows\":[]}","b.json":"{\"rows\":[]}"}}`,
+		"too large for one":       "kind: [" + strings.Repeat("a,", manifestMarksMax),
+		"which the file lacks":    `{"elements":{},"layout":{"spec":{"items":[{}]}}}`,
+		"has no dashboard":        "apiVersion: 1",
 		"UTF-8":                   "{\"title\":\"\xe4\"}",
 		"JSON list":               "[]",
 		"not a Grafana dashboard": "null",
@@ -190,6 +196,7 @@ func TestASenderMayNotImport(t *testing.T) {
 
 func FuzzConvert(f *testing.F) {
 	f.Add(export)
+	f.Add(schema2File)
 	for _, c := range panelCases(f) {
 		f.Add(c.file)
 	}
@@ -238,4 +245,41 @@ func TestAnUntitledPanelTakesTheHeadingAboveIt(t *testing.T) {
 	wantTexts(t, `{"panels":[{"type":"text","title":"Lag","gridPos":{"y":0,"w":2,"h":1}},
 {"type":"stat","gridPos":{"y":1},"targets":[{"expr":"below"}]},{"type":"stat","gridPos":{"x":2,"y":1},"targets":[{"expr":"beside"}]}]}`,
 		`+ {"title":"Lag","queries":["below"]`, `+ {"queries":["beside"]`)
+}
+
+//go:embed testdata/schema2.yaml
+var schema2File string
+
+func TestSchema2(t *testing.T) {
+	wantTexts(t, schema2File, `+ "name":"Shop","from":"now-2h","to":"now","refresh":"1m"`, `+ "uid":"shop"`,
+		`+ "kind":"label","hidden":true,"preferred":["prod"]`, `+ "values":["0"],"kind":"list","options":["1","0"]`,
+		`+ [{"name":"Count","decimals":1}],"section":"Sales","width":8,"min_interval":"1m"`, "- secret",
+		`+ "section":"Hosts / EU","collapsed":true`, `+ "width":12`, "+ data source loki", "+ variable env of its own", "+ library panel")
+}
+
+func TestNoPanelSlipsIntoTheLineAbove(t *testing.T) {
+	var panels []string
+	for _, place := range [][3]int{{0, 0, 8}, {8, 0, 4}, {0, 5, 12}, {12, 6, 8}, {0, 11, 6}} {
+		panels = append(panels, fmt.Sprintf(`{"gridPos":{"x":%d,"y":%d,"w":%d,"h":5},%s`, place[0], place[1], place[2], plainPanel[1:]))
+	}
+	var got []int
+	for _, p := range wantTexts(t, `{"panels":[`+strings.Join(panels, ",")+"]}").View.Panels {
+		got = append(got, p.Width)
+	}
+	if want := []int{16, 8, 12, 8, 6}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	wantTexts(t, `{"rows":[{"panels":[{"span":3,`+plainPanel[1:]+"]}]}", `+ "width":6`)
+}
+
+func TestEachShadeHasTheLevelOfItsHue(t *testing.T) {
+	for hue, want := range map[string]string{
+		"red": views.Bad, "orange": views.Warning, "yellow": views.Warning, "green": views.Normal, "blue": views.Normal, "purple": views.Normal,
+	} {
+		for _, shade := range []string{"super-light-", "light-", "", "semi-dark-", "dark-"} {
+			if got := levelOf(shade + hue); got != want {
+				t.Errorf("%s%s is %s, want %s", shade, hue, got, want)
+			}
+		}
+	}
 }

@@ -60,10 +60,57 @@ func (p *panelDraft) convertGraph() {
 			p.changes.addf(reason)
 		}
 	}
+	p.convertLegend()
+	p.convertAxis()
 	base := itemAt(p.in.children("yaxes"), 0).number("logBase")
 	if base != nil && *base > 1 || strings.HasSuffix(p.defaults().text("custom", "scaleDistribution", "type"), "log") {
 		p.redrawings.addf("Its axis is linear instead of logarithmic.")
 	}
+}
+
+// legendCalculations returns Grafana's names of the figures in a visible legend.
+func (p *panelDraft) legendCalculations() []string {
+	if !p.isOld() {
+		legend := p.in.child("options", "legend")
+		if legend.text("showLegend") == "false" || legend.text("displayMode") == "hidden" {
+			return nil
+		}
+		return legend.texts("calcs")
+	}
+	legend := p.in.child("legend")
+	if legend.text("show") == "false" || !legend.flag("values") {
+		return nil
+	}
+	return slices.DeleteFunc([]string{"min", "max", "avg", "current", "total"}, func(name string) bool { return !legend.flag(name) })
+}
+
+func (p *panelDraft) convertLegend() {
+	for _, calculation := range p.legendCalculations() {
+		reducer := reducers[calculation]
+		if reducer == "" {
+			p.redrawings.addf("Its legend lacks the calculation %.40q.", calculation)
+		} else if !slices.Contains(p.out.Legend, reducer) {
+			p.out.Legend = append(p.out.Legend, reducer)
+		}
+	}
+}
+
+// convertAxis keeps the limits only if they apply to all series, since they would cut off the others.
+func (p *panelDraft) convertAxis() {
+	first := p.queries[0]
+	differs := slices.ContainsFunc(p.queries, func(q *queryDraft) bool {
+		sameLimits := q.settings.text("min") == first.settings.text("min") && q.settings.text("max") == first.settings.text("max")
+		return !sameLimits || q.finalUnit() != first.finalUnit()
+	})
+	if differs || p.secondAxis || p.stacking() == "percent" {
+		return
+	}
+	unit := first.finalUnit()
+	low, high := first.limits()
+	p.out.Min = unit.scale(low)
+	p.out.Max = unit.scale(high)
+	p.out.SoftMin = unit.scale(p.defaults().number("custom", "axisSoftMin"))
+	p.out.SoftMax = unit.scale(p.defaults().number("custom", "axisSoftMax"))
 }
 
 func (p *panelDraft) convertHeatmap() {

@@ -8,19 +8,31 @@ import (
 	"strings"
 )
 
+const sharedBytesMax = 1 << 20 // of the copies of panels and queries in one file
+
 // section is a row of Grafana. The panels above the first row have one without a title.
 type section struct {
 	title     string
 	collapsed bool
-	repeat    string // the name of a variable
+	repeats   []string // names of variables
+	isOld     bool     // It is from the list "rows", whose panels have no position.
 }
 
 func newSection(row object) *section {
 	return &section{
 		title:     cmp.Or(oneLine(row.text("title")), "Row"),
 		collapsed: row.flag("collapsed") || row.flag("collapse"),
-		repeat:    row.text("repeat"),
+		repeats:   row.texts("repeat"),
 	}
+}
+
+// next returns the section of the following row. A row that hides its title continues s, unless that would collapse the row.
+func (s *section) next(row object, hidesTitle bool) *section {
+	next := newSection(row)
+	if hidesTitle && !next.collapsed && !s.collapsed {
+		next.title = ""
+	}
+	return next
 }
 
 // listPanels returns the panels in reading order.
@@ -37,17 +49,13 @@ func listPanels(board object) (all []*panelDraft) {
 		if in.text("type") != "row" {
 			add(in)
 		} else if !isRepetition(in) {
-			current = newSection(in)
+			current = current.next(in, in.flag(untitledRow))
 			add(byPosition(in.children("panels"))...)
 		}
 	}
 	for _, row := range slices.DeleteFunc(board.children("rows"), isRepetition) {
-		next := newSection(row)
-		// A row that hides its title continues the section above, unless that would collapse the row.
-		if !row.flag("showTitle") && !next.collapsed && !current.collapsed {
-			next.title = ""
-		}
-		current = next
+		current = current.next(row, !row.flag("showTitle"))
+		current.isOld = true
 		add(row.children("panels")...)
 	}
 	return all
@@ -83,7 +91,6 @@ func byPosition(panels []object) []object {
 
 // resolveShared fills in the library panels that an export includes, and the queries that a panel takes from another.
 func resolveShared(board object, drafts []*panelDraft) error {
-	const sharedBytesMax = 1 << 20
 	library := map[string]object{}
 	for _, element := range board.children("__elements") { // Grafana 8 wrote a list.
 		library[element.text("uid")] = element.child("model")
@@ -102,7 +109,7 @@ func resolveShared(board object, drafts []*panelDraft) error {
 		shared := library[p.in.text("libraryPanel", "uid")]
 		target := itemAt(p.in.children("targets"), 0)
 		lender := byID[target.text("panelId")]
-		if lender != nil && sourceName(p.in["datasource"]) == "-- Dashboard --" && !target.flag("withTransforms") {
+		if lender != nil && sourceName(querySource(p.in, target)) == "-- Dashboard --" && !target.flag("withTransforms") {
 			shared = object{"targets": lender["targets"], "datasource": lender["datasource"], "interval": lender["interval"]}
 		}
 		sharedBytes += encodedBytes(shared)

@@ -7,7 +7,7 @@ import (
 )
 
 // matchWorkMax bounds the sum of pattern length times name length. Beyond it a pattern counts as undecidable.
-const matchWorkMax = 50_000_000
+const matchWorkMax = 100_000_000
 
 // matchOverhead is added to each length, so that short texts count too.
 const matchOverhead = 20
@@ -32,20 +32,9 @@ func patternMatcher(text string) fieldMatcher {
 // matchQueries returns the queries of which a matcher chooses all series, and those for which the data decides.
 // A matcher that surely chooses a query is taken to mean no other.
 func (c *conversion) matchQueries(p *panelDraft, m fieldMatcher) (sure, possible []*queryDraft) {
-	var pattern *regexp.Regexp
-	c.matchWork += (1 + len(m.option)) * legendRunesMax
-	if c.matchWork > matchWorkMax {
+	pattern, ok := c.compile(m)
+	if !ok {
 		return nil, p.queries
-	}
-	if m.id == "byRegexp" {
-		if largeRepeat.MatchString(m.option) {
-			return nil, p.queries
-		}
-		var err error
-		pattern, err = regexp.Compile(regexSource(m.option))
-		if err != nil { // JavaScript has a wider syntax.
-			return nil, p.queries
-		}
 	}
 	for _, q := range p.queries {
 		c.matchWork += (matchOverhead + len(m.option)) * (matchOverhead + len(q.names[0]) + len(q.style.Name))
@@ -59,6 +48,21 @@ func (c *conversion) matchQueries(p *panelDraft, m fieldMatcher) (sure, possible
 		return sure, nil
 	}
 	return nil, possible
+}
+
+// compile returns the regex of a matcher that has one. It fails if the matcher cannot be decided.
+func (c *conversion) compile(m fieldMatcher) (pattern *regexp.Regexp, ok bool) {
+	c.matchWork += (1 + len(m.option)) * legendRunesMax
+	switch {
+	case c.matchWork > matchWorkMax:
+		return nil, false
+	case m.id != "byRegexp":
+		return nil, true
+	case largeRepeat.MatchString(m.option):
+		return nil, false
+	}
+	pattern, err := regexp.Compile(regexSource(m.option))
+	return pattern, err == nil // JavaScript has a wider syntax.
 }
 
 func (m fieldMatcher) choosesAll(q *queryDraft, pattern *regexp.Regexp) bool {

@@ -10,9 +10,9 @@ import (
 	"github.com/varve-db/varve/web/views"
 )
 
-// reducers maps Grafana's calculations, old and new, to a style's. The last value needs none.
+// reducers maps Grafana's calculations, old and new, to a style's.
 var reducers = map[string]string{
-	"": "", "last": "", "lastNotNull": "", "current": "", "name": "",
+	"": "last", "last": "last", "lastNotNull": "last", "current": "last", "name": "last",
 	"mean": "mean", "avg": "mean", "sum": "sum", "total": "sum", "min": "min", "max": "max",
 	"first": "first", "firstNotNull": "first", "range": "range", "diff": "diff", "delta": "delta", "count": "count",
 }
@@ -26,6 +26,9 @@ func (c *conversion) convertNumbers(p *panelDraft) {
 		options = p.in.child("options", "fieldOptions")
 	}
 	calculations := options.texts("calcs")
+	if len(calculations) == 0 {
+		calculations = []string{"lastNotNull"}
+	}
 	field := options.text("fields")
 	showsName := p.in.text("options", "textMode") == "name"
 	if p.isOld() {
@@ -47,7 +50,7 @@ func (c *conversion) convertNumbers(p *panelDraft) {
 	switch {
 	case len(p.reducers) > 0:
 		calculations = p.reducers
-		if !p.isOld() && !options.flag("values") && reducers[itemAt(options.texts("calcs"), 0)] != "" {
+		if !p.isOld() && !options.flag("values") && reducers[itemAt(options.texts("calcs"), 0)] != "last" {
 			p.changes.addf("It shows a number for each series. Grafana combines them.")
 		}
 	case options.flag("values"):
@@ -89,6 +92,7 @@ func (c *conversion) chooseField(p *panelDraft, field string) {
 	case hasLabels && identifier.MatchString(name) && name != "Time":
 		for _, q := range p.queries {
 			q.style.Text = "{{" + name + "}}"
+			q.showsLabel = true
 			q.style.Name = ""
 		}
 	default:
@@ -110,7 +114,7 @@ func (p *panelDraft) reduce(calculations []string) {
 	for _, q := range p.queries {
 		for _, calculation := range calculations {
 			reduced := *q
-			if q.style.Text == "" {
+			if !q.showsLabel {
 				p.reduceQuery(&reduced, calculation)
 			}
 			all = append(all, &reduced)
@@ -130,17 +134,37 @@ func (p *panelDraft) reduceQuery(q *queryDraft, calculation string) {
 		p.omissions.addf("It shows the %s of the groups of the transformation groupBy. Write the calculation in PromQL.", reducer)
 	}
 	mayJoinSeries := p.merged && p.out.Layout == numbers
-	if mayJoinSeries && reducer != "" && !acrossSeries {
+	if mayJoinSeries && reducer != "last" && !acrossSeries {
 		p.noteTransformation("merge")
 	}
-	keepsOnePoint := slices.Contains([]string{"", "mean", "sum", "min", "max", "first"}, reducer)
+	keepsOnePoint := slices.Contains([]string{"last", "mean", "sum", "min", "max", "first"}, reducer)
 	switch {
 	case !known, q.isInstant() && !keepsOnePoint && !acrossSeries:
 		p.changes.addf("It shows the last value instead of the calculation %.40q.", calculation)
+	case reducer == "last" && q.isTable(): // The last row is from the latest time, so series that have ended do not count.
+	case calculation == "last" && mayBeNaN(q.parsed): // Unlike lastNotNull it shows a NaN, and so does an instant query.
 	case !q.isInstant():
 		q.style.Reduce = reducer
+		if reducer == "delta" {
+			p.changes.addf("Its delta includes the increase around a counter reset, which Grafana leaves out.")
+		}
 		if reducer == "count" || reducer == "sum" && !intervalVariable.MatchString(q.expr) {
 			p.changes.addf("Its %s depends on the number of points, which differs from Grafana's.", reducer)
 		}
 	}
+}
+
+// mayBeNaN looks for a quantile, and for a division by anything but a number.
+func mayBeNaN(expr parser.Expr) (found bool) {
+	parser.Inspect(expr, func(node parser.Node, _ []parser.Node) error {
+		switch e := node.(type) {
+		case *parser.Call:
+			found = found || e.Func.Name == "histogram_quantile"
+		case *parser.BinaryExpr:
+			_, byNumber := e.RHS.(*parser.NumberLiteral)
+			found = found || e.Op == parser.DIV && !byNumber
+		}
+		return nil
+	})
+	return found
 }

@@ -47,6 +47,9 @@ func (o object) texts(path ...string) (all []string) {
 }
 
 func asObject(value any) object {
+	if made, ok := value.(object); ok {
+		return made
+	}
 	fields, _ := value.(map[string]any)
 	return fields
 }

@@ -23,6 +23,10 @@ type panelDraft struct {
 	queries []*queryDraft
 	out     views.Panel
 
+	table      *tableDraft // nil unless the columns of Grafana's table are labels and queries
+	mappings   int         // counts those of all queries and columns
+	secondAxis bool
+
 	// The transformations set these.
 	reducers     []string // by Grafana's names
 	join         string   // as in views.Style
@@ -38,6 +42,7 @@ func (c *conversion) convertPanel(p *panelDraft) {
 	p.out.Title = c.convertTitle(cmp.Or(p.in.text("title"), p.in.text("libraryPanel", "name")))
 	p.out.Description = clip(strings.TrimSpace(p.in.text("description")), descriptionRunesMax)
 	p.section.title = c.convertTitle(p.section.title)
+	p.out.Width = p.width()
 	p.chooseForm()
 	if len(p.omissions) > 0 {
 		return
@@ -50,7 +55,9 @@ func (c *conversion) convertPanel(p *panelDraft) {
 	if c.filtered {
 		p.changes.addf("The dashboard's ad hoc filters do not apply.")
 	}
-	p.convertTransformations()
+	p.noteSchema2()
+	p.beginTable()
+	c.convertTransformations(p)
 	p.applyDefaults()
 	c.applyOverrides(p)
 	switch p.out.Layout {
@@ -107,6 +114,8 @@ func (p *panelDraft) isOld() bool {
 		return true
 	case "table":
 		return p.in["styles"] != nil
+	case "stat", "gauge", "bargauge", "timeseries":
+		return false
 	}
 	return p.defaults() == nil && p.in["options"] == nil
 }
@@ -126,7 +135,8 @@ func (p *panelDraft) assemble() {
 		if q.in.text("format") == "heatmap" && p.out.Drawing != "heatmap" && hasBuckets(q) {
 			p.changes.addf("Each bucket includes the lower buckets, which Grafana subtracts.")
 		}
-		q.convertUnit()
+		p.applySettings(q)
+		q.convertUnit(p.out.Layout)
 		p.out.Unit = cmp.Or(p.out.Unit, q.style.Unit)
 		if q.style.Unit == p.out.Unit {
 			q.style.Unit = ""
@@ -134,5 +144,7 @@ func (p *panelDraft) assemble() {
 		p.out.Queries = append(p.out.Queries, q.expr)
 		p.out.Styles = append(p.out.Styles, q.style)
 	}
-	p.queries = nil // Their syntax trees are large.
+	// The syntax trees of the queries are large.
+	p.queries = nil
+	p.table = nil
 }

@@ -26,10 +26,19 @@ type queryDraft struct {
 	names []string
 	unit  string // Grafana's
 	style views.Style
+
+	settings   object // see keptSettings
+	mappings   []mappingRule
+	showsLabel bool // Grafana shows the field of a label instead of the values.
 }
 
 func (q *queryDraft) isInstant() bool { return q.in.flag("instant") && !q.in.flag("range") }
 func (q *queryDraft) isTable() bool   { return q.in.text("format") == "table" }
+
+// isNamedByData reports whether labels decide the name by which Grafana knows the values.
+func (q *queryDraft) isNamedByData() bool {
+	return q.names[0] == "" || legendLabel.MatchString(q.names[0])
+}
 
 // needsName reports whether the series may need their metric's name, which functions and operators drop.
 func (q *queryDraft) needsName() bool { return strings.Contains(q.expr+q.style.Name, "__name__") }
@@ -51,7 +60,7 @@ func (c *conversion) convertQueries(p *panelDraft) {
 			p.changes.addf("It shows only its first %d queries.", views.QueriesMax)
 			break
 		}
-		q := &queryDraft{in: in, ref: cmp.Or(oneLine(in.text("refId")), string(rune('A'+i%26)))}
+		q := &queryDraft{in: in, settings: object{}, ref: cmp.Or(oneLine(in.text("refId")), string(rune('A'+i%26)))}
 		if err := c.convertQuery(q, source); err != nil {
 			p.changes.addf("Query %s is left out, because %v.", q.ref, err)
 			continue
@@ -100,6 +109,9 @@ func (c *conversion) convertQuery(q *queryDraft, source any) (err error) {
 		q.style.Name, _ = c.convertReferences(clip(legend, legendRunesMax))
 	}
 	q.expr, q.parsed, err = c.convertExpr(q.in.text("expr"))
+	if labels, _ := q.resultLabels(); len(labels) == 1 && q.in.text("legendFormat") == "__auto" {
+		q.style.Name = "{{" + labels[0] + "}}"
+	}
 	return err
 }
 

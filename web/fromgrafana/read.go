@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/varve-db/varve/internal/dashboardfile"
 	"github.com/varve-db/varve/internal/intake"
 )
 
@@ -17,11 +18,16 @@ const (
 
 	depthMax  = 64
 	valuesMax = 250_000
+	// manifestMarksMax bounds the characters that can begin a value of YAML, whose parser has no limit of its own.
+	manifestMarksMax = 100_000
 )
 
 // read returns the dashboard that a file holds.
 func read(file []byte) (object, error) {
 	text, err := intake.WholeWithin(file, BytesMax)
+	if err == nil && dashboardfile.IsManifest(text) {
+		text, err = onlyDashboard(text)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -39,6 +45,26 @@ func read(file []byte) (object, error) {
 		return nil, errors.New("the file is a JSON list, such as a result of Grafana's search: import each dashboard from its own file")
 	}
 	return unwrap(asObject(root))
+}
+
+// onlyDashboard takes the dashboard out of a manifest. The command splits larger ones, and reports on each dashboard.
+func onlyDashboard(manifest []byte) ([]byte, error) {
+	const advice = "import it with the command varve import grafana FILE"
+	marks := 0
+	for _, mark := range []byte(",:-?[{") {
+		marks += bytes.Count(manifest, []byte{mark})
+	}
+	if marks > manifestMarksMax {
+		return nil, errors.New("the manifest is too large for one request: " + advice)
+	}
+	all, err := dashboardfile.Split(manifest)
+	if err != nil {
+		return nil, err
+	}
+	if len(all) > 1 {
+		return nil, fmt.Errorf("the file has %d dashboards: %s", len(all), advice)
+	}
+	return intake.WholeWithin(all[0].Content, BytesMax)
 }
 
 // checkShape checks the nesting and the number of values before anything is decoded.
@@ -77,8 +103,6 @@ func explainSyntax(text []byte, err error) error {
 		return errors.New("the file is empty")
 	case trimmed[0] == '<':
 		return errors.New("the file is HTML or XML: download the raw JSON of the dashboard")
-	case trimmed[0] != '{' && bytes.Contains(text, []byte("apiVersion:")):
-		return errors.New("the file is YAML for Kubernetes or for Grafana's provisioning: import the JSON that it holds or names")
 	}
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		line := 1 + bytes.Count(text[:min(int(syntax.Offset), len(text))], []byte("\n"))
@@ -101,6 +125,12 @@ func unwrap(root object) (object, error) {
 		}
 	}
 	spec := root.child("spec")
+	if isSchema2(spec) {
+		return fromSchema2(spec, root.text("metadata", "name"))
+	}
+	if isSchema2(root) && !hasPanels(root) {
+		return fromSchema2(root, root.text("uid"))
+	}
 	if strings.HasPrefix(root.text("apiVersion"), "dashboard.grafana.app/") && hasPanels(spec) {
 		if spec["uid"] == nil {
 			spec["uid"] = root.text("metadata", "name")
@@ -108,7 +138,7 @@ func unwrap(root object) (object, error) {
 		return spec, nil
 	}
 	if schema := otherSchema(root); schema != "" {
-		return nil, fmt.Errorf("the file is %s, and Varve reads only the classic JSON of a Grafana dashboard", schema)
+		return nil, fmt.Errorf("the file is %s, and Varve reads only Grafana's dashboards", schema)
 	}
 	if !hasPanels(root) {
 		return nil, errors.New(`the file is not a Grafana dashboard: it has no list "panels" or "rows"`)
@@ -131,7 +161,9 @@ func otherSchema(root object) string {
 	case hasPanels(root):
 		return ""
 	case hasElements, strings.HasPrefix(version, "dashboard.grafana.app/v2"):
-		return `in Grafana's schema v2 (export it with the model "Classic")`
+		return "an incomplete dashboard of schema v2, without its elements or its layout"
+	case root.text("kind") == "GrafanaDashboard":
+		return "a GrafanaDashboard without the field json"
 	case strings.HasPrefix(version, "perses.dev/"), root.get("spec", "layouts") != nil, root.child("spec", "panels") != nil:
 		return "a Perses dashboard"
 	case root.text("kind") != "":

@@ -15,6 +15,9 @@ var reference = regexp.MustCompile(`\$(\w+)|\$\{(\w+)([.:][^${}]*)?\}|\[\[(\w+)(
 // plainFormats are those that the web UI's filling replaces, since it goes by the place of a variable.
 var plainFormats = []string{"", ":regex", ":pipe", ":raw", ":csv", ":glob", ":value", ":text"}
 
+// keptFormats say whether the values of a menu are escaped, or stand for their names.
+var keptFormats = []string{":regex", ":pipe", ":raw", ":csv", ":text"}
+
 func splitReference(text string) (name, format string) {
 	parts := reference.FindStringSubmatch(text)
 	if parts == nil || parts[0] != text {
@@ -36,13 +39,15 @@ func referredNames(text string) (names []string) {
 	return names
 }
 
-// convertReferences writes variables as $name or ${name}. It also returns the first one that the web UI cannot fill.
+// convertReferences writes variables as $name, ${name} or ${name:format}. It also returns the first one that the web UI cannot fill.
 func (c *conversion) convertReferences(text string) (converted, unfillable string) {
 	converted = reference.ReplaceAllStringFunc(text, func(found string) string {
 		name, format := splitReference(found)
 		known := views.IsBuiltIn(name) || c.variable(name) != nil
 		switch {
 		case known && found == "$"+name:
+		case c.variable(name) != nil && slices.Contains(keptFormats, format):
+			return "${" + name + format + "}"
 		case known && slices.Contains(plainFormats, format):
 			return "${" + name + "}"
 		case views.IsBuiltIn(name) && format == ":date:seconds":

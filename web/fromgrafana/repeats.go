@@ -22,7 +22,7 @@ func (c *conversion) settleRepeats(drafts []*panelDraft) {
 		names := referredNames(strings.Join(p.out.Queries, " "))
 		slices.Sort(names)
 		for _, name := range slices.Compact(names) {
-			if p.in.text("repeat") == name || p.section.repeat == name {
+			if p.in.text("repeat") == name || slices.Contains(p.section.repeats, name) {
 				repeated[name] = append(repeated[name], p)
 			} else {
 				usedElsewhere[name] = true
@@ -59,6 +59,7 @@ func (c *conversion) singleMenu(v views.Variable, usedElsewhere bool) (menu view
 	v.Hidden = false
 	v.All = ""
 	v.Values = v.Values[:min(1, len(v.Values))]
+	v.Preferred = v.Preferred[:min(1, len(v.Preferred))]
 	if !usedElsewhere {
 		*c.variable(v.Name) = v
 		return v, true
@@ -75,14 +76,14 @@ func (c *conversion) singleMenu(v views.Variable, usedElsewhere bool) (menu view
 func (p *panelDraft) renameVariable(from, to string) {
 	rename := func(text string) string {
 		return reference.ReplaceAllStringFunc(text, func(found string) string {
-			if referredName(found) == from {
-				return "${" + to + "}"
+			if name, format := splitReference(found); name == from {
+				return "${" + to + format + "}"
 			}
 			return found
 		})
 	}
 	p.out.Title = oneLine(rename(p.out.Title))
-	if p.section.repeat == from {
+	if slices.Contains(p.section.repeats, from) {
 		p.section.title = oneLine(rename(p.section.title))
 	}
 	for i := range p.out.Queries {

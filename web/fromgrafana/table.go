@@ -10,6 +10,14 @@ import (
 // commonLabels joins rows by the labels that all of them have.
 const commonLabels = "*"
 
+// beginTable leaves out the tables whose columns are calculations.
+func (p *panelDraft) beginTable() {
+	reduces := p.hasTransformation("reduce") || p.isOld() && p.in.text("transform") == "timeseries_aggregations"
+	if p.out.Layout == columns && !reduces {
+		p.table = newTable(p.queries)
+	}
+}
+
 func (p *panelDraft) convertTable() {
 	if p.isOld() && p.in.text("transform") == "table" { // It merges its queries by itself.
 		p.join = commonLabels
@@ -38,6 +46,9 @@ func (p *panelDraft) convertTable() {
 		if differs && p.join == "" {
 			p.redrawings.addf("Series share a row only if all their labels are equal.")
 		}
+	}
+	if p.table != nil {
+		p.convertColumns()
 	}
 	p.reduce(p.reducers)
 }

@@ -2,68 +2,138 @@ package fromgrafana
 
 import (
 	"cmp"
-	"fmt"
-	"math"
 	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/varve-db/varve/web/views"
 )
 
-// shownThresholds returns the thresholds of a panel if they colour its numbers. Most panels have unused ones.
-func (p *panelDraft) shownThresholds() object {
-	if p.out.Layout != numbers {
-		return nil
-	}
-	if !p.isOld() {
-		if p.in.text("options", "colorMode") == "none" || cmp.Or(p.defaults().text("color", "mode"), "thresholds") != "thresholds" {
-			return nil
-		}
-		return p.defaults().child("thresholds")
-	}
-	if !p.in.flag("colorValue") && !p.in.flag("colorBackground") && !p.in.flag("gauge", "show") {
-		return nil
-	}
-	colours := p.in.texts("colors")
+const stepsMax = 40
+
+// gradients stand in for the colour schemes that run into red. Their bounds are percentages.
+var gradients = map[string]object{
+	"continuous-GrYlRd": thresholdsOf([]string{"50", "85"}, []string{"green", "yellow", "red"}),
+	"continuous-BlYlRd": thresholdsOf([]string{"50", "85"}, []string{"blue", "yellow", "red"}),
+	"continuous-RdYlGr": thresholdsOf([]string{"15", "50"}, []string{"red", "yellow", "green"}),
+}
+
+// thresholdsOf reads the two lists of an old panel. The first colour has no bound.
+func thresholdsOf(bounds, colours []string) object {
 	var steps []any
-	for i, value := range strings.Split(","+oneLine(p.in.text("thresholds")), ",") {
-		steps = append(steps, map[string]any{"value": value, "color": itemAt(colours, i)})
-	}
-	return object{"steps": steps}
-}
-
-// convertThresholds marks the values in the red steps at either end.
-func (q *queryDraft) convertThresholds(thresholds object) {
-	const stepsMax = 20
-	q.style.Above = nil
-	q.style.Below = nil
-	if thresholds.text("mode") == "percentage" || len(asList(thresholds["steps"])) > stepsMax {
-		return
-	}
-	steps := thresholds.children("steps")
-	first := slices.IndexFunc(steps, func(step object) bool { return !isRed(step) })
-	// Grafana gives each new panel a red step at 80, whatever it shows.
-	isPreset := len(steps) == 2 && steps[1].text("value") == "80" && q.unit != "percent"
-	if first < 0 || isPreset {
-		return
-	}
-	if first > 0 {
-		q.style.Below = steps[first].number("value")
-	}
-	for i := len(steps) - 1; isRed(steps[i]); i-- {
-		q.style.Above = steps[i].number("value")
-	}
-	// A step includes its value, and a limit does not. That matters for counts, such as red from one error on.
-	if above := q.style.Above; above != nil && *above > 0 && lookUpUnit(q.unit).name == "short" {
-		*above = math.Nextafter(*above, 0)
-	}
-}
-
-func isRed(step object) bool {
-	colour := strings.ReplaceAll(oneLine(step.text("color")), " ", "")
-	for _, format := range []string{"#%02x%02x%02x", "rgba(%d,%d,%d", "rgb(%d,%d,%d"} {
-		var red, green, blue int
-		if _, err := fmt.Sscanf(colour, format, &red, &green, &blue); err == nil {
-			return red > 120 && red > 2*max(green, blue) && green < 100
+	for i, bound := range bounds[:min(len(bounds), stepsMax)] {
+		if asNumber(bound) != nil && i+1 < len(colours) {
+			steps = append(steps, object{"value": bound, "color": colours[i+1]})
 		}
 	}
-	return strings.HasSuffix(colour, "red")
+	if len(steps) == 0 {
+		return nil
+	}
+	return object{"steps": slices.Insert(steps, 0, any(object{"color": colours[0]}))}
+}
+
+// showsColour reports whether Grafana colours the numbers of a query. Most graphs and tables have unused thresholds.
+func (p *panelDraft) showsColour(q *queryDraft) bool {
+	switch kind := p.in.text("type"); {
+	case strings.HasPrefix(kind, "table"):
+		return strings.HasPrefix(q.settings.text(cellType), "color") || p.showsBar(q)
+	case strings.Contains(kind, "singlestat"):
+		return p.in.flag("colorValue") || p.in.flag("colorBackground") || p.showsBar(q)
+	case kind == "stat":
+		return p.in.text("options", "colorMode") != "none"
+	}
+	return p.showsBar(q)
+}
+
+func (p *panelDraft) showsBar(q *queryDraft) bool {
+	kind, cell := p.in.text("type"), q.settings.text(cellType)
+	switch {
+	case kind == "table":
+		return strings.HasSuffix(cell, "gauge") || cell == "basic"
+	case strings.Contains(kind, "singlestat"):
+		return p.in.flag("gauge", "show")
+	}
+	return kind == "gauge" || kind == "bargauge"
+}
+
+// convertLevels turns the colours of a number into steps.
+func (p *panelDraft) convertLevels(q *queryDraft) {
+	if !p.showsColour(q) {
+		return
+	}
+	switch mode := cmp.Or(q.settings.text("color", "mode"), "thresholds"); {
+	case mode == "thresholds":
+		q.style.Steps = p.convertSteps(q.settings["thresholds"])
+		if q.settings.text("thresholds", "mode") == "percentage" {
+			p.resolvePercentages(q, &p.changes)
+		}
+	case gradients[mode] != nil:
+		q.style.Steps = p.convertSteps(gradients[mode])
+		p.resolvePercentages(q, &p.redrawings)
+		if q.style.Steps != nil {
+			p.redrawings.addf("Its colour gradient becomes three levels.")
+		}
+	case mode == "continuous-reds", mode == "continuous-YlRd", levelOf(fixedColour(q.settings)) != views.Normal:
+		p.redrawings.addf("It is not marked, since Grafana colours it red, orange or yellow whatever its value.")
+	}
+}
+
+func fixedColour(settings object) string {
+	if mode := settings.text("color", "mode"); mode != "fixed" && mode != "shades" {
+		return ""
+	}
+	return settings.text("color", "fixedColor")
+}
+
+// convertSteps returns only the steps that change the level.
+func (p *panelDraft) convertSteps(thresholds any) (all []views.Step) {
+	list, isList := thresholds.([]any) // Grafana 6 has only the list.
+	if !isList {
+		list = asList(asObject(thresholds)["steps"])
+	}
+	if len(list) > stepsMax {
+		p.changes.addf("It has only its first %d thresholds.", stepsMax)
+		list = list[:stepsMax]
+	}
+	level := views.Normal
+	var from *float64 // The first step has no bound, whatever the file says.
+	for i, item := range list {
+		step := asObject(item)
+		// Grafana stops at the first step that a value does not reach, so a bound never falls.
+		if bound := cmp.Or(step.number("value"), new(0.0)); i > 0 && (from == nil || *bound > *from) {
+			from = bound
+		}
+		if next := levelOf(step.text("color")); next != level {
+			all = append(all, views.Step{From: from, Level: next})
+			level = next
+		}
+	}
+	return all
+}
+
+// resolvePercentages makes the bounds of steps absolute. Grafana takes a missing min or max from the data.
+func (p *panelDraft) resolvePercentages(q *queryDraft, ifLost *reasons) {
+	if !slices.ContainsFunc(q.style.Steps, func(s views.Step) bool { return s.From != nil }) {
+		return
+	}
+	whole := map[string]*float64{"percent": new(100.0), "percentunit": new(1.0)}[q.unit]
+	low, high := q.limits()
+	isGaugeOfShare := whole != nil && p.in.text("type") == "gauge" // It runs from 0 to 100 % by itself.
+	assumed := (low == nil || high == nil) && !isGaugeOfShare
+	low = cmp.Or(low, new(0.0))
+	high = cmp.Or(high, whole)
+	if high == nil || *high <= *low {
+		ifLost.addf("It lacks its levels, which are percentages of the largest value shown. Set Max in Grafana.")
+		q.style.Steps = nil
+		return
+	}
+	if assumed {
+		p.redrawings.addf("Its levels are percentages of %g to %g. Grafana takes a missing Min or Max from the data.", *low, *high)
+	}
+	for i, step := range q.style.Steps {
+		if step.From != nil {
+			bound := *low + (*high-*low)*(*step.From)/100
+			q.style.Steps[i].From = asNumber(strconv.FormatFloat(bound, 'g', 15, 64)) // 99.9 % of 1 is 0.999, without a remainder.
+		}
+	}
 }

@@ -17,6 +17,9 @@ import (
 
 const defaultFrom = "now-6h" // Grafana's
 
+// recentRangeMax is the longest range of a panel by which its author means "now", and excludes the series that have ended.
+const recentRangeMax = 15 * time.Minute
+
 var (
 	rangeVariable    = regexp.MustCompile(`\$(__range(_s|_ms)?\b|\{__range(_s|_ms)?\})`)
 	intervalVariable = regexp.MustCompile(`\$\{?__interval`)
@@ -112,7 +115,10 @@ func (p *panelDraft) convertOwnTime() {
 	length := duration(strings.TrimPrefix(from, "now-"))
 	for _, q := range p.queries {
 		readsPoints := p.out.Layout == "" || stepOrStart.MatchString(q.expr)
-		reduces := q.style.Reduce != ""
+		if q.style.Reduce == "last" && length > 0 && length <= recentRangeMax {
+			q.style.Reduce = ""
+		}
+		reduces := q.reducesRange()
 		if !readsPoints && !reduces && !rangeVariable.MatchString(q.expr) { // The last value is the same in any range.
 			continue
 		}
@@ -156,26 +162,58 @@ func fixRange(expr string, length time.Duration) string {
 	})
 }
 
-// convertStep gives the panel one minimum step. In Grafana each query may have its own.
+// reducesRange reports whether a number depends on all points of the range.
+func (q *queryDraft) reducesRange() bool { return q.style.Reduce != "" && q.style.Reduce != "last" }
+
+// convertMinimum returns a duration, a variable, or "".
+func (c *conversion) convertMinimum(text string) string {
+	step := c.convertTitle(strings.TrimPrefix(text, ">"))
+	if asNumber(step) != nil {
+		step += "s"
+	}
+	if duration(step) > 0 || c.variable(referredName(step)) != nil {
+		return step
+	}
+	return ""
+}
+
+func (q *queryDraft) intervalFactor() int {
+	return int(min(max(*cmp.Or(q.in.number("intervalFactor"), new(1.0)), 1), views.IntervalFactorMax))
+}
+
+// convertStep keeps the minimum steps. The queries of a panel share one interval factor.
 func (c *conversion) convertStep(p *panelDraft) {
 	const fewPoints = 50
-	steps := make([]string, len(p.queries))
-	for i, q := range p.queries {
-		step := c.convertTitle(strings.TrimPrefix(cmp.Or(q.in.text("interval"), p.in.text("interval")), ">"))
-		if asNumber(step) != nil {
-			step += "s"
-		}
-		if duration(step) > 0 || c.variable(referredName(step)) != nil {
-			steps[i] = step
-		}
+	p.out.MinInterval = c.convertMinimum(p.in.text("interval"))
+	factor, stepsDiffer := views.IntervalFactorMax, false
+	for _, q := range p.queries {
+		q.style.MinStep = c.convertMinimum(q.in.text("interval"))
+		stepsDiffer = stepsDiffer || q.style.MinStep != p.queries[0].style.MinStep
+		factor = min(factor, q.intervalFactor())
 	}
-	p.out.MinStep = cmp.Or(steps...)
+	if factor > 1 {
+		p.out.IntervalFactor = factor
+	}
 	points := p.in.number("maxDataPoints")
 	hasFewPoints := points != nil && *points > 0 && *points < fewPoints
-	for i, q := range p.queries {
-		dependsOnStep := intervalVariable.MatchString(q.expr) && q.style.Reduce != "sum"
-		if dependsOnStep && (hasFewPoints || steps[i] != p.out.MinStep) {
+	for _, q := range p.queries {
+		if !stepsDiffer {
+			p.out.MinStep = q.style.MinStep
+			q.style.MinStep = ""
+		}
+		otherInterval := hasFewPoints || q.intervalFactor() != factor || referredName(q.in.text("interval")) == "__rate_interval"
+		switch {
+		case otherInterval && intervalVariable.MatchString(q.expr) && q.style.Reduce != "sum":
 			p.changes.addf("Query %s gets another $__interval than in Grafana.", q.ref)
+		case hasFewPoints && strings.Contains(q.expr, "__rate_interval"):
+			p.changes.addf("Query %s gets another $__rate_interval than in Grafana, which limits the panel to %g points.", q.ref, *points)
+		}
+		switch {
+		case q.style.MinStep == "" || p.out.Layout != "": // Only the lines of a graph share their times.
+		case slices.Contains(p.out.Legend, "sum"):
+			p.changes.addf("Query %s is calculated from the points of the panel's step instead of its own (%s).", q.ref, q.style.MinStep)
+		default:
+			p.redrawings.addf("Query %s is drawn at the panel's step instead of its own (%s).", q.ref, q.style.MinStep)
 		}
 	}
 }

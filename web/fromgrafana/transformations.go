@@ -15,14 +15,25 @@ func (p *panelDraft) hasTransformation(id string) bool {
 }
 
 // convertTransformations runs none of them. It tells those that only tidy from those that compute or filter.
-func (p *panelDraft) convertTransformations() {
-	for _, t := range p.transformations() {
+func (c *conversion) convertTransformations(p *panelDraft) {
+	const transformationsMax = 50
+	for i, t := range p.transformations() {
+		if i == transformationsMax {
+			p.changes.addf("It ignores all but its first %d transformations.", transformationsMax)
+			return
+		}
 		options := t.child("options")
 		switch id := t.text("id"); id {
 		case "sortBy", "order", "prepareTimeSeries":
 		case "joinByField", "seriesToColumns":
 			if field := oneLine(options.text("byField")); field != "Time" {
 				p.join = cmp.Or(field, p.join)
+			}
+			if p.table != nil && len(p.queries) > 1 {
+				p.table.joinBy(p.join)
+			}
+			if options.text("mode") == "inner" && p.join != "" {
+				p.redrawings.addf("It also shows the rows that only some of its queries have.")
 			}
 		case "joinByLabels":
 			p.join = commonLabels
@@ -33,38 +44,76 @@ func (p *panelDraft) convertTransformations() {
 			p.merged = true
 		case "labelsToFields":
 			p.labelsAsText = true
+			p.nameValues("Value")
 		case "organize":
 			p.organize(options)
 		case "filterFieldsByName", "filterByRefId":
-			p.showHidden()
+			if p.table != nil && id == "filterFieldsByName" {
+				c.filterColumns(p, options)
+			} else {
+				p.showHidden()
+			}
 		case "renameByRegex":
 			p.redrawings.addf("Its names are not rewritten by a regex.")
+			p.loseNames()
 		case "reduce":
 			if p.out.Layout == "" {
 				p.noteTransformation(id)
 			}
 			p.reducers = options.texts("reducers")
+			if len(p.reducers) == 1 {
+				p.nameValues(reducedColumns[p.reducers[0]])
+			}
 		case "groupBy":
 			p.groupBy(options)
 		case "calculateField":
-			// The inputs would stand under the title and in the unit of the result. That is fair only for their mean and the like.
-			ofSameKind := options.text("mode") == "reduceRow" &&
-				slices.Contains([]string{"mean", "min", "max", "last", "lastNotNull"}, options.text("reduce", "reducer"))
-			if options.flag("replaceFields") && !ofSameKind {
-				p.omissions.addf("It shows only the result of the transformation calculateField. Write the calculation in PromQL.")
-			}
-			p.noteTransformation(id)
+			p.calculateField(options)
 		default:
 			p.noteTransformation(id)
 		}
 	}
 }
 
+// reducedColumns are the names of the columns that the transformation reduce makes.
+var reducedColumns = map[string]string{"last": "Last", "lastNotNull": "Last *", "mean": "Mean", "min": "Min", "max": "Max", "sum": "Total"}
+
+// nameValues adds a name by which later settings know the values of time series.
+func (p *panelDraft) nameValues(name string) {
+	for _, q := range p.queries {
+		if name != "" && !q.isTable() {
+			q.names = append(q.names, name)
+		}
+	}
+}
+
+func (p *panelDraft) calculateField(options object) {
+	// The inputs would stand under the title and in the unit of the result. That is fair only for their mean and the like.
+	ofSameKind := options.text("mode") == "reduceRow" &&
+		slices.Contains([]string{"mean", "min", "max", "last", "lastNotNull"}, options.text("reduce", "reducer"))
+	if options.flag("replaceFields") && !ofSameKind {
+		p.omissions.addf("It shows only the result of the transformation calculateField. Write the calculation in PromQL.")
+	}
+	p.noteTransformation("calculateField")
+}
+
 func (p *panelDraft) noteTransformation(id string) {
 	p.changes.addf("It shows the results of its queries without the transformation %.40s.", id)
+	if !slices.Contains([]string{"filterByValue", "limit", "convertFieldType"}, id) {
+		p.loseNames()
+	}
+}
+
+func (p *panelDraft) loseNames() {
+	if p.table != nil {
+		p.table.namesLost = true
+	}
 }
 
 func (p *panelDraft) organize(options object) {
+	if p.table != nil {
+		p.table.organize(options)
+		return
+	}
 	for _, q := range p.queries {
 		for _, name := range q.names {
 			if renamed := options.text("renameByName", name); renamed != "" {
@@ -101,7 +150,10 @@ func (p *panelDraft) groupBy(options object) {
 	}
 	if computes {
 		p.noteTransformation("groupBy")
-	} else {
-		p.redrawings.addf("It has a row for each series instead of each group.")
+		return
+	}
+	p.redrawings.addf("It has a row for each series instead of each group.")
+	if p.table != nil {
+		p.table.group(options.child("fields"))
 	}
 }

@@ -35,6 +35,21 @@ var plainUnits = map[string]string{
 	"mwatt": "suffix:mW", "mvolt": "suffix:mV", "mamp": "suffix:mA", "mamph": "suffix:mAh", "Wm2": "suffix:W/m²",
 	"pressurepa": "si:Pa", "pressurehpa": "suffix:hPa", "pressurekpa": "suffix:kPa", "pressurehg": "suffix:inHg",
 	"velocityms": "suffix:m/s", "velocitykmh": "suffix:km/h", "litre": "suffix:L", "m3": "suffix:m³", "conμgm3": "suffix:μg/m³",
+	"candela": "suffix:cd", "pixel": "suffix:px", "accMS2": "suffix:m/s²", "accFS2": "suffix:ft/s²", "accG": "suffix:g",
+	"radian": "suffix:rad", "areaM2": "suffix:m²", "areaF2": "suffix:ft²", "areaMI2": "suffix:mi²", "acres": "suffix:ac",
+	"hectares": "suffix:ha", "conppb": "suffix:ppb", "conngm3": "suffix:ng/m³", "conngNm3": "suffix:ng/Nm³",
+	"conμgNm3": "suffix:μg/Nm³", "conmgm3": "suffix:mg/m³", "conmgNm3": "suffix:mg/Nm³", "congm3": "suffix:g/m³",
+	"congNm3": "suffix:g/Nm³", "conmgdL": "suffix:mg/dL", "conmmolL": "suffix:mmol/L", "kwattm": "suffix:kW·min",
+	"mohm": "suffix:mΩ", "µfarad": "suffix:µF", "nfarad": "suffix:nF", "pfarad": "suffix:pF", "ffarad": "suffix:fF",
+	"mhenry": "suffix:mH", "µhenry": "suffix:µH", "flowgpm": "suffix:gpm", "flowcms": "suffix:m³/s", "flowcfs": "suffix:cfs",
+	"flowcfm": "suffix:cfm", "litreh": "suffix:L/h", "flowlpm": "suffix:L/min", "flowmlpm": "suffix:mL/min", "radmsv": "suffix:mSv",
+	"radusv": "suffix:µSv", "radmsvh": "suffix:mSv/h", "radusvh": "suffix:µSv/h", "rotrads": "suffix:rad/s", "rotdegs": "suffix:°/s",
+	"velocityknot": "suffix:kn", "mlitre": "suffix:mL", "Nm3": "suffix:Nm³", "dm3": "suffix:dm³", "gallons": "suffix:gal",
+	"Kibits": "suffix:Kibit/s", "Mibits": "suffix:Mibit/s", "Gibits": "suffix:Gibit/s", "Tibits": "suffix:Tibit/s",
+	"Pibits": "suffix:Pibit/s", "eflops": "suffix:EFLOPS", "zflops": "suffix:ZFLOPS", "yflops": "suffix:YFLOPS",
+	"EHs": "suffix:EH/s", "voltampreact": "si:var", "watthperkg": "si:Wh/kg", "ev": "si:eV", "farad": "si:F", "henry": "si:H",
+	"lumens": "si:lm", "forceNm": "si:Nm", "forceN": "si:N", "radbq": "si:Bq", "radci": "si:Ci", "radgy": "si:Gy",
+	"radrad": "si:rad", "radsv": "si:Sv", "radrem": "si:rem", "radexpckg": "si:C/kg", "radr": "si:R", "radsvh": "si:Sv/h",
 }
 
 var scaledUnits = map[string]scaledUnit{
@@ -48,6 +63,15 @@ var scaledUnits = map[string]scaledUnit{
 	"KBs":  {"si:B/s", 1e3, "kB/s"}, "MBs": {"si:B/s", 1e6, "MB/s"}, "GBs": {"si:B/s", 1e9, "GB/s"},
 	"Kbits": {"si:bit/s", 1e3, "kbit/s"}, "Mbits": {"si:bit/s", 1e6, "Mbit/s"}, "Gbits": {"si:bit/s", 1e9, "Gbit/s"},
 	"kwatt": {"si:W", 1e3, "kW"}, "megwatt": {"si:W", 1e6, "MW"}, "kwatth": {"si:Wh", 1e3, "kWh"}, "kvolt": {"si:V", 1e3, "kV"},
+	"pbytes": {"bytes", 1 << 50, "PiB"}, "TiBs": {"bytespersecond", 1 << 40, "TiB/s"}, "PiBs": {"bytespersecond", 1 << 50, "PiB/s"},
+	"mflops": {"si:FLOPS", 1e6, "MFLOPS"}, "gflops": {"si:FLOPS", 1e9, "GFLOPS"}, "tflops": {"si:FLOPS", 1e12, "TFLOPS"},
+	"pflops": {"si:FLOPS", 1e15, "PFLOPS"}, "decpbytes": {"si:B", 1e15, "PB"}, "TBs": {"si:B/s", 1e12, "TB/s"},
+	"PBs": {"si:B/s", 1e15, "PB/s"}, "Tbits": {"si:bit/s", 1e12, "Tbit/s"}, "Pbits": {"si:bit/s", 1e15, "Pbit/s"},
+	"gwatt": {"si:W", 1e9, "GW"}, "kvoltamp": {"si:VA", 1e3, "kVA"}, "kvoltampreact": {"si:var", 1e3, "kvar"},
+	"mwatth": {"si:Wh", 1e6, "MWh"}, "kamph": {"si:Ah", 1e3, "kAh"}, "kamp": {"si:A", 1e3, "kA"}, "kohm": {"si:Ω", 1e3, "kΩ"},
+	"Mohm": {"si:Ω", 1e6, "MΩ"}, "forcekNm": {"si:Nm", 1e3, "kNm"}, "forcekN": {"si:N", 1e3, "kN"}, "KHs": {"si:H/s", 1e3, "kH/s"},
+	"MHs": {"si:H/s", 1e6, "MH/s"}, "GHs": {"si:H/s", 1e9, "GH/s"}, "THs": {"si:H/s", 1e12, "TH/s"}, "PHs": {"si:H/s", 1e15, "PH/s"},
+	"rotkhz": {"si:Hz", 1e3, "kHz"}, "rotmhz": {"si:Hz", 1e6, "MHz"}, "rotghz": {"si:Hz", 1e9, "GHz"},
 }
 
 // truthWords are the texts of Grafana's Boolean units, for 0 and for all other values.
@@ -82,14 +106,37 @@ func withoutFactor(id string) string {
 	return id
 }
 
-func (q *queryDraft) convertUnit() {
-	// A product lacks the metric's name, and would miss the mappings and limits.
-	hasLimits := q.style.Above != nil || q.style.Below != nil
-	if q.needsName() || q.mapsValues() || hasLimits {
-		q.unit = withoutFactor(q.unit)
+// scale multiplies a bound as the server multiplies the query, so a value that equals the bound still does.
+func (u scaledUnit) scale(bound *float64) *float64 {
+	if bound == nil || u.factor == 0 {
+		return bound
 	}
-	unit := lookUpUnit(q.unit)
+	return new(*bound * u.factor)
+}
+
+func (q *queryDraft) finalUnit() scaledUnit {
+	if q.needsName() { // A product lacks the metric's name.
+		return lookUpUnit(withoutFactor(q.unit))
+	}
+	return lookUpUnit(q.unit)
+}
+
+func (q *queryDraft) convertUnit(layout string) {
+	unit := q.finalUnit()
 	q.style.Unit = unit.name
+	// Grafana writes these numbers without a prefix. Only a graph without decimals loses nothing by one.
+	if slices.Contains([]string{"", "none", "locale"}, q.unit) && (layout != "" || q.style.Decimals != nil) {
+		q.style.Unit = "suffix:"
+	}
+	q.style.Min = unit.scale(q.style.Min)
+	q.style.Max = unit.scale(q.style.Max)
+	for i, step := range q.style.Steps {
+		q.style.Steps[i].From = unit.scale(step.From)
+	}
+	for i, m := range q.style.Mappings {
+		q.style.Mappings[i].From = unit.scale(m.From)
+		q.style.Mappings[i].To = unit.scale(m.To)
+	}
 	if unit.factor != 0 {
 		q.expr = enclosed(q.expr) + " * " + strconv.FormatFloat(unit.factor, 'f', -1, 64)
 	}

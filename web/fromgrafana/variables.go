@@ -2,6 +2,7 @@ package fromgrafana
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
@@ -153,28 +154,46 @@ func (c *conversion) namesVariable(text string) bool {
 	return slices.ContainsFunc(referredNames(clip(text, queryBytesMax)), func(name string) bool { return c.declared[name] != nil })
 }
 
+type listOption struct{ text, value string }
+
+func listOptions(in object) (all []listOption) {
+	query, saved := menuQuery(in), in.children("options")
+	var decoded []object
+	if in.text("valuesFormat") == "json" && json.Unmarshal([]byte(query), &decoded) == nil {
+		query = ""
+		saved = decoded
+	}
+	for _, option := range customOption.FindAllString(query, -1) {
+		text, value, named := strings.Cut(strings.ReplaceAll(option, `\,`, ","), " : ")
+		if !named {
+			value = text
+		}
+		all = append(all, listOption{strings.TrimSpace(text), strings.TrimSpace(value)})
+	}
+	if len(all) == 0 {
+		for _, option := range saved {
+			all = append(all, listOption{option.text("text"), option.text("value")})
+		}
+	}
+	return all
+}
+
 func convertList(in object, v *views.Variable) {
 	v.Kind = views.KindList
-	var options []string
-	for _, option := range customOption.FindAllString(menuQuery(in), -1) {
-		if _, value, named := strings.Cut(option, " : "); named {
-			option = value
-		}
-		options = append(options, strings.TrimSpace(strings.ReplaceAll(option, `\,`, ",")))
-	}
-	if len(options) == 0 {
-		for _, option := range in.children("options") {
-			options = append(options, option.text("value"))
-		}
-	}
+	options := listOptions(in)
 	if in.flag("auto") && in.text("type") == "interval" {
 		v.Options = []string{autoInterval(in)}
 	}
 	offered := map[string]bool{}
-	for _, option := range options {
+	v.Names = map[string]string{}
+	for _, named := range options {
+		option := named.value
 		if !offered[option] && option != allValue && !strings.HasPrefix(option, "$__auto") {
 			offered[option] = true
 			v.Options = append(v.Options, option)
+			if named.text != "" && named.text != option {
+				v.Names[option] = oneLine(named.text)
+			}
 		}
 	}
 	for _, value := range in.texts("current", "value") {
@@ -184,7 +203,7 @@ func convertList(in object, v *views.Variable) {
 	}
 }
 
-// convertMenuQuery drops the saved choice, which mostly names a host of the dashboard's author.
+// convertMenuQuery only prefers the saved choice, which may name a host of the dashboard's author.
 func (c *conversion) convertMenuQuery(in object, v *views.Variable) error {
 	if kind := c.sources.foreignType(in["datasource"]); kind != "" {
 		return fmt.Errorf("it reads the data source %s", kind)
@@ -192,6 +211,15 @@ func (c *conversion) convertMenuQuery(in object, v *views.Variable) error {
 	regex, unfillable := c.convertReferences(regexSource(in.text("regex")))
 	if unfillable != "" {
 		return fmt.Errorf("its regex names %.40s", unfillable)
+	}
+	for _, value := range in.texts("current", "value") {
+		hasRoom := v.Multiple || len(v.Preferred) == 0
+		if hasRoom && value != "" && value != allValue {
+			v.Preferred = append(v.Preferred, value)
+		}
+	}
+	if len(in.children("staticOptions")) > 0 {
+		c.report.noteVariable(Changed, in.text("name"), "Its menu lacks the static options.")
 	}
 	v.Regex = regex
 	v.Descending = slices.Contains([]string{"2", "4", "6", "8"}, in.text("sort"))

@@ -56,7 +56,7 @@ function ImportForm({ onDone, onClose }: { onDone(report: Report): void; onClose
   return (
     <Card title="Import a Grafana dashboard" aside={<a href={manualLink('metrics/FROM-GRAFANA')}>What is imported?</a>}>
       <form class="saving" onSubmit={run} onKeyDown={(e) => e.key === 'Escape' && onClose()}>
-        <label>JSON file<input ref={file} type="file" accept=".json,application/json" onChange={(e) => take(e.currentTarget.files?.[0], pasted.current!)} /></label>
+        <label>YAML or JSON file<input ref={file} type="file" accept=".json,.yaml,.yml" onChange={(e) => take(e.currentTarget.files?.[0], pasted.current!)} /></label>
         <label>Or paste JSON<textarea ref={pasted} rows={4} wrap="off" spellcheck={false} onInput={(e) => take(new Blob([e.currentTarget.value]), file.current!)} /></label>
         <label>
           Dashboard name
