@@ -106,7 +106,8 @@ func (g *grafanaImport) run(ctx context.Context, args []string) error {
 		if one.Error == "" {
 			report, err := g.importFile(ctx, *one)
 			if unusable, ok := errors.AsType[unusableServer](err); ok {
-				return errors.Join(g.write(all[:i]), fmt.Errorf("the import stopped at %s: %w", terminal.Text(one.source()), unusable.error))
+				stopped := fmt.Errorf("the import stopped at %s: %w", terminal.Text(one.source()), unusable.error)
+				return errors.Join(g.write(all[:i]), stopped)
 			}
 			one.Report = report
 			if err != nil {

@@ -31,6 +31,7 @@ type columnDraft struct {
 	mappings []mappingRule
 	removed  bool // by a transformation, which no override undoes
 	hidden   bool
+	unplaced bool // The author has not ordered this label, so it is sorted by name among otherLabels.
 }
 
 // tableDraft follows the columns through Grafana's transformations and overrides. Only the data knows all labels,
@@ -126,6 +127,10 @@ func (t *tableDraft) splitOff(label, name string) {
 	split.label = label
 	split.original = name
 	split.heading = name
+	split.unplaced = true
+	for at > 0 && t.columns[at-1].unplaced && t.columns[at-1].original > name {
+		at--
+	}
 	t.columns = slices.Insert(t.columns, at, &split)
 }
 
@@ -143,6 +148,7 @@ func (t *tableDraft) order(places object) {
 		for _, name := range d.names() {
 			if place := places.number(name); place != nil {
 				found[d] = *place
+				d.unplaced = false
 			}
 		}
 	}
@@ -278,10 +284,14 @@ func (c *conversion) filterColumns(p *panelDraft, options object) {
 // overrideLabels applies an override to the columns of labels.
 func (c *conversion) overrideLabels(p *panelDraft, o override) {
 	_, setsHidden := o.settings[hiddenField]
-	if !setsHidden && o.name == "" && len(o.mappings) == 0 {
+	hasUnit := !slices.Contains([]string{"short", "none"}, lookUpUnit(o.unit).name)
+	readsNumber := o.matcher.id == "byName" && (hasUnit || len(asList(o.settings.get("thresholds", "steps"))) > 1)
+	changesText := o.name != "" || len(o.mappings) > 0
+	if !setsHidden && !changesText && !readsNumber {
 		return
 	}
 	chosen, complete := c.matchColumns(p.table, o.matcher)
+	c.matchWork += len(chosen) * o.copyWork()
 	if !complete && (o.settings.flag(hiddenField) || len(chosen) == 0) {
 		p.redrawings.addf(patternIncomplete)
 	}
@@ -294,6 +304,11 @@ func (c *conversion) overrideLabels(p *panelDraft, o override) {
 		}
 		if o.name != "" && !strings.Contains(o.name, "${__") {
 			d.rename(o.name)
+		}
+		// A capitalized name that is no heading is that of a column that is long gone.
+		mayExist := d.label == strings.ToLower(d.label) || d.heading != d.original
+		if isShown := !d.removed && !d.hidden; readsNumber && mayExist && isShown {
+			p.redrawings.addf("The label %s is shown as text, without a unit or thresholds.", oneLine(d.label))
 		}
 		d.mappings = joinMappings(o.mappings, d.mappings)
 	}
@@ -338,6 +353,7 @@ func (p *panelDraft) convertColumns() {
 			}
 		default:
 			column = views.Column{Label: d.label, Mappings: p.convertMappings(d.mappings, true, true)}
+			column.Rest = d.unplaced && shown[otherLabels] != nil
 			if d.heading != d.original {
 				column.Name = d.heading
 			}

@@ -63,6 +63,9 @@ func readMappings(list []object) (all []mappingRule) {
 
 // joinMappings puts those of an override first, as Grafana does. One mapping beyond the limit stays, so that the report can tell.
 func joinMappings(first, second []mappingRule) []mappingRule {
+	if len(first) == 0 {
+		return second
+	}
 	all := slices.Concat(first, second)
 	return all[:min(len(all), mappingsMax+1)]
 }

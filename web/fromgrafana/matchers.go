@@ -40,7 +40,7 @@ func (c *conversion) matchQueries(p *panelDraft, m fieldMatcher) (sure, possible
 		c.matchWork += (matchOverhead + len(m.option)) * (matchOverhead + len(q.names[0]) + len(q.style.Name))
 		if m.choosesAll(q, pattern) {
 			sure = append(sure, q)
-		} else if m.mayChoose(q) {
+		} else if m.mayChoose(p, q) {
 			possible = append(possible, q)
 		}
 	}
@@ -81,13 +81,20 @@ func (m fieldMatcher) choosesAll(q *queryDraft, pattern *regexp.Regexp) bool {
 	return false
 }
 
-func (m fieldMatcher) mayChoose(q *queryDraft) bool {
+func (m fieldMatcher) mayChoose(p *panelDraft, q *queryDraft) bool {
 	legend := q.names[0]
 	fixed := legendLabel.Split(legend, -1)
 	switch m.id {
 	case "byName":
 		if m.option == "Time" {
 			return false
+		}
+		isCalculation := slices.ContainsFunc(p.reducers, func(reducer string) bool { return reducedColumns[reducer] == m.option })
+		if isCalculation {
+			return true
+		}
+		if q.in["legendFormat"] == "" && p.in["transformations"] == nil { // The name has labels in braces, or is from the query.
+			return m.option == "Value" || strings.ContainsAny(m.option, "{(") || strings.Contains(q.expr, m.option)
 		}
 		if legend == "" { // Grafana names such a series by its labels.
 			return true

@@ -142,6 +142,9 @@ func (p *panelDraft) reduceQuery(q *queryDraft, calculation string) {
 	case !known, q.isInstant() && !keepsOnePoint && !acrossSeries:
 		p.changes.addf("It shows the last value instead of the calculation %.40q.", calculation)
 	case reducer == "last" && q.isTable(): // The last row is from the latest time, so series that have ended do not count.
+		if labels, known := q.resultLabels(); !known || len(labels) > 0 {
+			p.redrawings.addf("If a query has several series, it shows a number for each. Grafana shows only the last one.")
+		}
 	case calculation == "last" && mayBeNaN(q.parsed): // Unlike lastNotNull it shows a NaN, and so does an instant query.
 	case !q.isInstant():
 		q.style.Reduce = reducer

@@ -79,6 +79,7 @@ func (c *conversion) applyOverrides(p *panelDraft) {
 		}
 		p.applyDrawing(o.drawing)
 		p.applyStyle(o, sure)
+		c.matchWork += len(sure) * o.copyWork()
 		for _, q := range possible {
 			p.noteLostOverride(o, q)
 		}
@@ -96,7 +97,7 @@ func (c *conversion) addSeriesRule(p *panelDraft, o override, dataDecides bool) 
 		return
 	}
 	rule.Names = o.matcher.globs()
-	c.matchWork += len(rule.Names) * (matchOverhead + len(o.matcher.option)) * matchOverhead
+	c.matchWork += (len(rule.Names) + len(o.matcher.option)) * len(o.matcher.option) * matchOverhead // Each character may copy all globs.
 	switch {
 	case rule.Names != nil:
 		p.out.Series = append(p.out.Series, rule)
@@ -139,6 +140,9 @@ func (p *panelDraft) noteLostOverride(o override, q *queryDraft) {
 // overrides returns those of a panel. A later one wins.
 func (p *panelDraft) overrides() (all []override) {
 	for _, in := range p.in.children("fieldConfig", "overrides") {
+		if in["properties"] == nil {
+			continue
+		}
 		o := override{matcher: fieldMatcher{in.text("matcher", "id"), in.text("matcher", "options")}, settings: object{}}
 		for _, property := range in.children("properties") {
 			o.set(p, property.text("id"), property)
@@ -210,6 +214,9 @@ func (p *panelDraft) oldColumnStyles() (all []override) {
 	return all
 }
 
+// copyWork is the cost of applying an override to one query or column, in the measure of matchWorkMax.
+func (o *override) copyWork() int { return min(len(o.mappings), 1) * mappingsMax * matchOverhead }
+
 func (o *override) set(p *panelDraft, id string, property object) {
 	value := property.text("value")
 	switch id {
@@ -260,9 +267,7 @@ func (p *panelDraft) applyStyle(o override, queries []*queryDraft) {
 	name := labelInName.ReplaceAllString(clip(o.name, legendRunesMax), "{{$1}}")
 	for _, q := range queries {
 		q.unit = cmp.Or(oneLine(o.unit), q.unit)
-		if len(o.mappings) > 0 {
-			q.mappings = joinMappings(o.mappings, q.mappings)
-		}
+		q.mappings = joinMappings(o.mappings, q.mappings)
 		maps.Copy(q.settings, o.settings)
 		q.style.Mirror = q.style.Mirror || o.drawing.mirrored && p.out.Layout == ""
 		renamed := legendInName.ReplaceAllLiteralString(name, q.style.Name)

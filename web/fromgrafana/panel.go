@@ -136,7 +136,7 @@ func (p *panelDraft) assemble() {
 			p.changes.addf("Each bucket includes the lower buckets, which Grafana subtracts.")
 		}
 		p.applySettings(q)
-		q.convertUnit(p.out.Layout)
+		q.convertUnit(p.out.Layout != "" || len(p.out.Legend) > 0)
 		p.out.Unit = cmp.Or(p.out.Unit, q.style.Unit)
 		if q.style.Unit == p.out.Unit {
 			q.style.Unit = ""

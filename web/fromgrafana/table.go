@@ -47,6 +47,9 @@ func (p *panelDraft) convertTable() {
 			p.redrawings.addf("Series share a row only if all their labels are equal.")
 		}
 	}
+	if !p.labelsAsText && !p.queries[0].isTable() && len(p.reducers) > 0 {
+		p.redrawings.addf("Its rows have the labels of the series instead of their names.")
+	}
 	if p.table != nil {
 		p.convertColumns()
 	}

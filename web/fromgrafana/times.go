@@ -208,6 +208,10 @@ func (c *conversion) convertStep(p *panelDraft) {
 		case hasFewPoints && strings.Contains(q.expr, "__rate_interval"):
 			p.changes.addf("Query %s gets another $__rate_interval than in Grafana, which limits the panel to %g points.", q.ref, *points)
 		}
+		hasStatistic := q.reducesRange() || slices.ContainsFunc(p.out.Legend, func(reducer string) bool { return reducer != "last" })
+		if hasStatistic && q.intervalFactor() != factor {
+			p.redrawings.addf("Its queries share one resolution, so a mean or sum covers more points than in Grafana.")
+		}
 		switch {
 		case q.style.MinStep == "" || p.out.Layout != "": // Only the lines of a graph share their times.
 		case slices.Contains(p.out.Legend, "sum"):

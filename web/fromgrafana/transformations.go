@@ -45,6 +45,9 @@ func (c *conversion) convertTransformations(p *panelDraft) {
 		case "labelsToFields":
 			p.labelsAsText = true
 			p.nameValues("Value")
+			if p.table != nil && !p.queries[0].isTable() { // The labels follow the values.
+				p.table.order(object{"Value": 0.0})
+			}
 		case "organize":
 			p.organize(options)
 		case "filterFieldsByName", "filterByRefId":

@@ -121,11 +121,11 @@ func (q *queryDraft) finalUnit() scaledUnit {
 	return lookUpUnit(q.unit)
 }
 
-func (q *queryDraft) convertUnit(layout string) {
+func (q *queryDraft) convertUnit(showsFigures bool) {
 	unit := q.finalUnit()
 	q.style.Unit = unit.name
-	// Grafana writes these numbers without a prefix. Only a graph without decimals loses nothing by one.
-	if slices.Contains([]string{"", "none", "locale"}, q.unit) && (layout != "" || q.style.Decimals != nil) {
+	// Grafana writes these numbers without a prefix. Only a graph without figures and decimals loses nothing by one.
+	if slices.Contains([]string{"", "none", "locale"}, q.unit) && (showsFigures || q.style.Decimals != nil) {
 		q.style.Unit = "suffix:"
 	}
 	q.style.Min = unit.scale(q.style.Min)
@@ -141,6 +141,14 @@ func (q *queryDraft) convertUnit(layout string) {
 		q.expr = enclosed(q.expr) + " * " + strconv.FormatFloat(unit.factor, 'f', -1, 64)
 	}
 	if words, ok := truthWords[q.unit]; ok {
+		for i, m := range q.style.Mappings {
+			if m.Text == "" && m.From != nil { // It only sets a level, and would hide the word.
+				q.style.Mappings[i].Text = words[1]
+				if *m.From == 0 {
+					q.style.Mappings[i].Text = words[0]
+				}
+			}
+		}
 		zero := new(float64)
 		q.style.Mappings = slices.Concat(q.style.Mappings, []views.Mapping{{From: zero, To: zero, Text: words[0]}, {Text: words[1]}})
 	}

@@ -33,7 +33,7 @@ type Step struct {
 type Column struct {
 	Label string `json:"label,omitempty"`
 	Query *int   `json:"query,omitempty"` // by its place, from 0; its style has the heading
-	Rest  bool   `json:"rest,omitempty"`
+	Rest  bool   `json:"rest,omitempty"`  // With a Label, that label is sorted among the rest.
 
 	// These apply to a label.
 	Hidden   bool      `json:"hidden,omitempty"`
@@ -98,15 +98,9 @@ func (s Style) check() (err error) {
 }
 
 func (c Column) check(queries int) error {
-	kinds := 0
-	for _, set := range []bool{c.Label != "", c.Query != nil, c.Rest} {
-		if set {
-			kinds++
-		}
-	}
-	switch {
-	case kinds != 1:
-		return errors.New("a column needs exactly one of label, query and rest")
+	switch hasLabels := c.Label != "" || c.Rest; {
+	case hasLabels == (c.Query != nil):
+		return errors.New("a column needs either query, or label or rest")
 	case c.Query != nil && (*c.Query < 0 || *c.Query >= queries):
 		return fmt.Errorf("query of a column is not 0 to %d", queries-1)
 	}

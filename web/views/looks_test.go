@@ -23,7 +23,7 @@ func TestAWrongLookIsRefused(t *testing.T) {
 		{`"styles":[{"colour":"url(x)"}]`, "colour"},
 		{`"series":[{"mirror":true}]`, "no names"},
 		{`"columns":[{"query":1}]`, "0 to 0"},
-		{`"columns":[{"label":"a","rest":true}]`, "exactly one"},
+		{`"columns":[{"label":"a","query":0}]`, "either"},
 	} {
 		if _, err := parsePanel(c[0]); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), c[1]) {
 			t.Errorf("%s: got %v", c[0], err)
