@@ -2,7 +2,7 @@
 
 import { useMemo, useRef } from 'preact/hooks'
 import { get } from '../shared/api'
-import { about, count, counted, seriesName, visible } from '../shared/format'
+import { about, count, counted, percentage, seriesName, visible } from '../shared/format'
 import { breakable, Facts, Problem, useData, Warnings } from '../shared/parts'
 import { formatRoute, replaceRoute, type Route } from '../shared/route'
 import { usePolled } from '../shared/stale'
@@ -10,7 +10,6 @@ import { formatDuration } from '../shared/time'
 import { fails, listGroups, type Group, type Rule, type RuleList } from '../shared/rules'
 import { TurnedOff } from './builtin'
 import { AdjustLink, Ago, LabelList, NoRules, queryLink, refreshMs, RuleErrors, RuleExpression, SourceErrors, useFilter, useFirst } from './shared'
-import { wholePercent } from '../shared/percent'
 
 export function RulesPage({ route }: { route: Route }) {
   const { parameters } = route
@@ -76,7 +75,7 @@ function GroupCard({ group, whole }: { group: Group; whole: Group }) {
       </header>
       <p class="note">
         {Date.parse(group.lastEvaluation) > 0
-          ? <>Evaluated <Ago at={group.lastEvaluation} /> · took {about(group.evaluationTime, 'seconds')}, {wholePercent(share)} of its interval of {interval}</>
+          ? <>Evaluated <Ago at={group.lastEvaluation} /> · took {about(group.evaluationTime, 'seconds')}, {share < 0.01 ? 'under 1 %' : percentage(share)} of its interval of {interval}</>
           : `Not evaluated yet · runs every ${interval}`}
         {Boolean(group.missedEvaluations) && ` · missed ${counted(group.missedEvaluations!, 'evaluation')}`}
         {group.late && group.slowestRule && ` · slowest rule: ${visible(group.slowestRule)}`}

@@ -2,10 +2,9 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { ApiError } from '../../shared/api'
-import { count, counted, formatNumber } from '../../shared/format'
+import { count, counted, formatNumber, percentage } from '../../shared/format'
 import { escape, ofBase64, toBase64, toParameter, unescape } from './bytes'
 import { keyOf, load, path, type Row } from './source'
-import { wholePercent } from '../../shared/percent'
 
 // A Name is a group or a key. It has a row while it stands for one key.
 export interface Name { name64: string; group?: boolean; keys: number; bytes: number; row?: Row }
@@ -43,7 +42,7 @@ export function totalText(level: Level): string {
 }
 
 export const partialText = ({ searched, keys }: Level) => 'The counts are partial, and names may be missing: ' +
-  (searched === undefined ? `the search has found ${count(keys)} so far.` : `the search has read ${wholePercent(searched)} of the keys.`)
+  (searched === undefined ? `the search has found ${count(keys)} so far.` : `the search has read ${percentage(searched)} of the keys.`)
 
 // In a pattern \\ stays as it is, and so matches a backslash.
 export const patternBytes = (text: string) => unescape(text.replaceAll('\\\\', '\\\\\\\\'))

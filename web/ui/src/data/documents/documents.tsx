@@ -8,10 +8,9 @@ import { NewDocument } from '../browse/document'
 import { SlowQueries, type SlowQuery } from '../browse/explain'
 import { Find } from '../browse/find'
 import { Loading } from '../browse/progress'
-import { count, counted, formatNumber, visible } from '../../shared/format'
+import { count, counted, formatNumber, percentage, visible } from '../../shared/format'
 import { Card, Facts, Long, Problem, useData, Warnings } from '../../shared/parts'
 import { formatRoute, type Route } from '../../shared/route'
-import { wholePercent } from '../../shared/percent'
 import '../../shared/operate.css'
 
 export interface Index {
@@ -109,7 +108,7 @@ function Stored({ overview: { collections, slow_queries, transfers } }: { overvi
 function schemaText({ schema, migration: m }: Collection): string {
   if (!schema) return 'none'
   return [
-    `version ${schema.version}`, schema.action === 'warn' ? 'warns' : 'strict', m?.running && `migrating, ${wholePercent(m.progress)}`,
+    `version ${schema.version}`, schema.action === 'warn' ? 'warns' : 'strict', m?.running && `migrating, ${percentage(m.progress)}`,
     m && m.failed > 0 && `${counted(m.failed, 'document')} not migrated`, m?.error,
   ].filter(Boolean).join(', ')
 }
@@ -125,7 +124,7 @@ function Indexes({ collection: c }: { collection: Collection }) {
               <td class="lead"><Long text={i.name} /></td>
               <td class="number" data-label="Uses">{count(i.uses)}</td>
               <td class="line"><Long text={`${JSON.stringify(i.key)} ${traits(i)}`} /></td>
-              <td data-label="State" class={i.error ? 'reason' : undefined}>{i.state === 'building' ? `building, ${wholePercent(i.progress)}` : i.state}{i.error && `: ${visible(i.error)}`}</td>
+              <td data-label="State" class={i.error ? 'reason' : undefined}>{i.state === 'building' ? `building, ${percentage(i.progress)}` : i.state}{i.error && `: ${visible(i.error)}`}</td>
               <td class="number" data-label="Entries">{count(i.entries)}</td>
               <td class="number" data-label="Size">{bytes(i.bytes)}</td>
             </tr>

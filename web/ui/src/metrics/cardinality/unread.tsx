@@ -3,10 +3,9 @@
 import { useState } from 'preact/hooks'
 import { get } from '../../shared/api'
 import { lasting } from '../../shared/duration'
-import { count, counted, visible } from '../../shared/format'
+import { count, counted, percentage, visible } from '../../shared/format'
 import { breakable, Card, download, Problem, useData } from '../../shared/parts'
 import { formatAmount } from './usage'
-import { wholePercent } from '../../shared/percent'
 
 interface Metric { name: string; series: number; bytes: number; lastRead?: string; by?: string; unread: boolean; spared?: string }
 interface Report {
@@ -33,7 +32,7 @@ export function Unread({ limit, onPick }: { limit: number; onPick(name: string, 
         </div>
         <Problem error={error} />
         {r?.knownSeconds === 0 && <p>Reads are not known, so a metric that seems unread may have readers.</p>}
-        {r && r.knownSeconds > 0 && <p><strong>{wholePercent(r.unreadBytes / Math.max(1, r.bytes))}</strong> of the bytes of {r.date} were not read in the last {lasting(Math.min(r.knownSeconds, parseInt(since) * 86400))}. Reads are known for {lasting(r.knownSeconds)}.</p>}
+        {r && r.knownSeconds > 0 && <p><strong>{percentage(r.unreadBytes / Math.max(1, r.bytes))}</strong> of the bytes of {r.date} were not read in the last {lasting(Math.min(r.knownSeconds, parseInt(since) * 86400))}. Reads are known for {lasting(r.knownSeconds)}.</p>}
         {reasons.length > 0 && <div class="note">No policy is advised:<ul>{reasons.map((text) => <li key={text}>{visible(text)}</li>)}</ul></div>}
         {r?.broad?.map((b) => (
           <p key={b.selector} class="note">

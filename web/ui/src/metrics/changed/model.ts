@@ -1,8 +1,7 @@
 // The server's report on what changed, and its findings in words.
 
 import type { Labels } from '../../shared/api'
-import { about, count, counted, labelPair, type Unit } from '../../shared/format'
-import { wholePercent } from '../../shared/percent'
+import { about, count, counted, labelPair, percentage, type Unit } from '../../shared/format'
 
 export interface Names { label?: string; count: number; first: string[] }
 export interface Finding {
@@ -27,9 +26,8 @@ function factor(before: number, during: number): string {
   const ratio = during / before
   if (!(ratio > 0 && Number.isFinite(ratio))) return ''
   if (ratio >= 1.95) return ` (${about(Number(ratio.toPrecision(2)), 'short')} times as much)`
-  const percent = Math.round(100 * (ratio - 1))
-  if (percent === -100) return ' (down by over 99\u00a0%)'
-  return percent === 0 ? '' : ` (${percent > 0 ? '+' : '−'}${Math.abs(percent)}\u00a0%)`
+  const change = Math.abs(ratio - 1)
+  return change < 0.005 ? '' : ` (${ratio > 1 ? '+' : '−'}${percentage(change).replace(' ', '\u00a0')})`
 }
 
 // sentence puts figures with units, and the user's times, into the server's sentence.
@@ -87,7 +85,7 @@ const listed = (names: Names, most: number) => {
 export function details({ share, peers, alike, implied }: Finding): string[] {
   return [
     peers && `The same happened in ${peers.label} ${listed(peers, 5)}.`,
-    share && `${peers ? 'Together they explain' : 'This explains'} ${wholePercent(share)} of the change.`,
+    share && `${peers ? 'Together they explain' : 'This explains'} ${percentage(share)} of the change.`,
     alike && `${counted(alike.count, 'other metric')} did the same: ${listed(alike, 3)}.`,
     implied && `These series have ${pairs(implied)}.`,
   ].filter((text) => typeof text === 'string')

@@ -52,7 +52,7 @@ export function MetricView({ place, metric, relatives, onGo }: Props & { metric:
           <span class="note">{guessed ? guess : visible([meta.type, meta.unit].filter(Boolean).join(', '))}</span>
         </p>
         <div class="toolbar slim">
-          <Expression text={expr} />
+          <Expression inline text={expr} />
           {(rate || subject.metric.kind === 'gauge') && (
             <label><input type="checkbox" checked={rate} onChange={() => onGo({ rate: !rate })} /> Show the rate</label>
           )}

@@ -1,19 +1,18 @@
 // The part of the cluster page about keyspaces with copies.
 
 import type { Copies, CopyNode } from '../../shared/api'
-import { count, counted, visible } from '../../shared/format'
+import { count, counted, percentage, visible } from '../../shared/format'
 import { Listing, State } from '../../shared/listing'
 import { quorums } from './nodes'
 import { Card } from '../../shared/parts'
 import type { When } from '../../shared/time'
-import { wholePercent } from '../../shared/percent'
 
 type Peer = CopyNode['peers'][number]
 
 // remarks says what is wrong or under way between a node and another.
 const remarks = (p: Peer) => [
   p.state !== 'ok' && `${p.state}${p.error ? `: ${p.error}` : ''}`,
-  p.phase && `comparing: ${p.phase}, ${wholePercent(p.progress ?? 0)}`,
+  p.phase && `comparing: ${p.phase}, ${percentage(p.progress ?? 0)}`,
   p.repairError && `the last repair failed: ${p.repairError}`,
   p.comparison?.lost && 'the last comparison found that this copy had lost rows',
 ].filter(Boolean).map((text) => `${p.node}: ${text}`)

@@ -2,14 +2,13 @@
 
 import { ofNode, useAccess } from '../../shared/access'
 import { get } from '../../shared/api'
-import { about, count, visible } from '../../shared/format'
+import { about, count, percentage, visible } from '../../shared/format'
 import { Listing, State } from '../../shared/listing'
 import { list, type Verdict } from '../cluster/nodes'
 import { breakable, Card, Problem, useData } from '../../shared/parts'
 import { useUTC } from '../../shared/store'
 import { toSecond, type When } from '../../shared/time'
 import { versionsLink } from './versions'
-import { wholePercent } from '../../shared/percent'
 
 interface Peer {
   name: string; state: 'up' | 'unreachable' | 'refused'; rttSeconds: number; clockOffsetSeconds: number
@@ -130,7 +129,7 @@ function Keyspaces({ all }: { all: Keyspace[] }) {
 }
 
 function Copies({ all, when }: { all: Copy[]; when: When }) {
-  const state = (c: Copy) => (c.state === 'copying' ? <State text={`copying, ${wholePercent(c.progress)}`} tone="suspect" /> : <State text={c.state} tone={c.state === 'done' ? 'up' : ''} />)
+  const state = (c: Copy) => (c.state === 'copying' ? <State text={`copying, ${percentage(c.progress)}`} tone="suspect" /> : <State text={c.state} tone={c.state === 'done' ? 'up' : ''} />)
   return (
     <Card title="Gaps and copy jobs">
       <Listing label="Gaps and copy jobs" rows={[...all].sort((a, b) => Number(b.state === 'copying') - Number(a.state === 'copying'))} columns={[

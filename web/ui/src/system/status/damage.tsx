@@ -1,11 +1,10 @@
 // What of the stored data cannot be read, and what to do then.
 
 import { get, metrics, type Damage, type DamagedPart } from '../../shared/api'
-import { count, counted, formatNumber } from '../../shared/format'
+import { count, counted, formatNumber, percentage } from '../../shared/format'
 import { Manual } from '../../shared/manuallinks'
 import { Card, Problem, useData } from '../../shared/parts'
 import { formatTime } from '../../shared/time'
-import { wholePercent } from '../../shared/percent'
 
 type Metrics = Map<string, number>
 
@@ -89,7 +88,7 @@ export function Repairs({ utc }: { utc: boolean }) {
   return (
     <Card title="Checks and repairs">
       <p class="note">
-        {scrub.running && `The scrubber is checking all data: ${wholePercent(Math.min(0.99, scrub.bytes / Math.max(scrub.totalBytes, 1)))} done. `}
+        {scrub.running && `The scrubber is checking all data: ${percentage(Math.min(0.99, scrub.bytes / Math.max(scrub.totalBytes, 1)))} done. `}
         {scrub.error && `It is held up: ${scrub.error}. `}
         {scrub.finished ? `The last check ended ${when(scrub.finished)}.` : 'No check has ended yet.'} <code>varve scrub</code> starts one.
       </p>
