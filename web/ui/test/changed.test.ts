@@ -21,6 +21,7 @@ test('a sentence gets units and times', () => {
   expect(said({})).toBe('From 40 ms to 500 ms (13 times as much).')
   expect(said({ during: 0.03 })).toBe('From 40 ms to 30 ms (−25\u00a0%).')
   expect(said({ template: 'It reached {last}.', points: [1, 0] })).toBe('It reached 0 s.')
+  expect(said({ during: 0.00012 })).toContain('(−99.7\u00a0%)')
   expect(said({ before: 0 })).toBe('From 0 s to 500 ms.')
   expect(said({ template: '{before}, and {during}.', before: null })).toBe('no value, and 500 ms.')
   expect(said({ template: 'Between {from} and {until}.', rollout: { from: 1, until: 2 } })).toBe('Between 1 and 2.')

@@ -16,6 +16,7 @@ test.each([
   ['sum(\n  up\n)', 'sum(up)'],
   ['first_metric > 1 and on (job) second or third * -1', 'first_metric > 1\nand on (job) second\nor third * -1'],
   ['a_rather_long_metric_name * -another_name', 'a_rather_long_metric_name\n* -another_name'],
+  ['requests{code="500",job!="a name that is too long for it"}[2m]', 'requests{\n  code="500",\n  job!="a name that is too long for it"\n}[2m]'],
   ['topk(3, sum by (job, instance) (rate(a[$__interval])))', 'topk(\n  3,\n  sum by (job, instance) (\n    rate(a[$__interval])\n  )\n)'],
 ])('%j is formatted', (expr, wanted) => expect(pretty(expr, 30)).toBe(wanted))
 

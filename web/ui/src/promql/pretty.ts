@@ -72,23 +72,27 @@ function nest(tokens: Token[]): Piece[] | undefined {
 
 const oneLine = (pieces: Piece[]) => pieces.map((p, i) => (i > 0 && p.spaced ? ' ' : '') + p.text).join('')
 
-// layOut breaks between arguments, or else before the weakest operators, or else within the longest parentheses.
+// layOut breaks between arguments, or else before the weakest operators, or else within the longest brackets.
 function layOut(pieces: Piece[], indent: string, width: number): string {
   const line = indent + oneLine(pieces)
   if (line.length <= width) return line
   const starts = lineStarts(pieces)
   if (starts) return [0, ...starts].map((from, i) => layOut(pieces.slice(from, starts[i]), indent, width)).join('\n')
-  const [longest] = pieces.filter(holdsExpression).sort((a, b) => b.text.length - a.text.length)
+  const [longest] = pieces.filter(canOpen).sort((a, b) => b.text.length - a.text.length)
   if (!longest) return line
-  const text = `(\n${layOut(longest.inner!, indent + '  ', width)}\n${indent})`
+  const text = `${longest.text[0]}\n${layOut(longest.inner!, indent + '  ', width)}\n${indent}${longest.text.at(-1)}`
   return indent + oneLine(pieces.map((p) => (p === longest ? { ...p, text } : p)))
 }
 
-const holdsExpression = ({ text, inner = [] }: Piece) => text[0] === '(' && inner.length > 0 && inner[0].kind !== 'label'
+// A single matcher, a window and a list of labels stay on their line.
+function canOpen({ text, inner = [] }: Piece): boolean {
+  if (text[0] === '{') return inner.some((p) => p.text === ',')
+  return text[0] === '(' && inner.length > 0 && inner[0].kind !== 'label'
+}
 
 function lineStarts(pieces: Piece[]): number[] | undefined {
   const places = [...pieces.keys()].slice(1)
-  const afterOperands = places.filter((i) => pieces[i - 1].kind !== 'keyword') // A minus after an operator is a sign.
+  const afterOperands = places.filter((i) => pieces[i].kind === 'keyword' && pieces[i - 1].kind !== 'keyword') // A minus after an operator is a sign.
   return [
     places.filter((i) => pieces[i - 1].text === ','),
     ...precedence.map((operators) => afterOperands.filter((i) => operators.test(pieces[i].text))),

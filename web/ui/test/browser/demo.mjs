@@ -51,7 +51,7 @@ async function tour(s, at, page, look) {
     await follow(name)
     await shows(wanted, name)
   }
-  for (const [name, wanted] of Object.entries({ status: /Memory limit of Go\s+none.*series cache\s.*timestamp cache/s, storage: /\nWAL .*\nBallast /s })) {
+  for (const [name, wanted] of Object.entries({ status: /Memory limit of Go\s+none.*series cache\s.*timestamp cache/s, storage: /\nWAL\s.*\nBallast\s/s })) {
     await s.go(page, `#/${name}`, at)
     await shows(wanted, name)
   }
