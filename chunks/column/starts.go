@@ -1,8 +1,8 @@
 package column
 
 import (
+	"bytes"
 	"encoding/binary"
-	"slices"
 )
 
 // A column of start timestamps belongs to a column of values and is absent when
@@ -25,6 +25,26 @@ func (e *Encoder) AppendStarts(dst []byte, times, starts []int64) []byte {
 	if len(starts) < 1 || len(starts) > SamplesMax || len(times) != len(starts) {
 		panic("column: number of start timestamps")
 	}
+	form, ints, p := e.planStarts(times, starts)
+	at := len(dst)
+	dst = e.appendInts(append(dst, form), ints, &p)
+	check := e.ordered[:len(starts)]
+	if e.decoder.Starts(check, times, dst[at:]) == nil && bytes.Equal(bytesOf(check), bytesOf(starts)) {
+		return dst
+	}
+	dst = append(dst[:at], startsPlain, predictNone|streamPacked<<intsStream, 0)
+	return appendPacked(dst, e.plainWords(starts))
+}
+
+// sharedStartsMin is from how many samples on a start that they share is not tried as startsAgo.
+const sharedStartsMin = 8
+
+// planStarts returns the form of a column of starts, and the integers to write.
+func (e *Encoder) planStarts(times, starts []int64) (byte, []int64, intsPlan) {
+	if n := len(starts); n >= sharedStartsMin && bytes.Equal(bytesOf(starts[1:]), bytesOf(starts[:n-1])) {
+		few := starts[:sharedStartsMin] // The bytes of equal integers do not tell their number.
+		return startsPlain, few, e.planInts(few)
+	}
 	ago := e.x[:len(starts)]
 	previous := times[0]
 	for i, start := range starts {
@@ -35,14 +55,7 @@ func (e *Encoder) AppendStarts(dst []byte, times, starts []int64) []byte {
 	if plain := e.planInts(starts); plain.bits < p.bits {
 		form, ints, p = startsPlain, starts, plain
 	}
-	at := len(dst)
-	dst = e.appendInts(append(dst, form), ints, &p)
-	check := e.ordered[:len(starts)]
-	if e.decoder.Starts(check, times, dst[at:]) == nil && slices.Equal(check, starts) {
-		return dst
-	}
-	dst = append(dst[:at], startsPlain, predictNone|streamPacked<<intsStream, 0)
-	return appendPacked(dst, e.plainWords(starts))
+	return form, ints, p
 }
 
 // Starts decodes src, the start timestamps of samples at times, into dst, which
