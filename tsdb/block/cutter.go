@@ -25,6 +25,8 @@ type cutter struct {
 	buffer  []byte
 	times   []int64
 	values  []float64
+	starts  []int64
+	encoder chunks.StartEncoder
 
 	// cursors spare a series of many partitions a walk from its beginning for each of them.
 	cursors map[index.Ref]head.Cursor
@@ -56,7 +58,7 @@ func (c *cutter) join(s *head.Series, others []chunks.Sample) (list []chunks.Chu
 	open := &s.Open
 	apart := len(others) == 0 || others[len(others)-1].Time < open.MinTime || others[0].Time > open.MaxTime
 	c.list = c.list[:0]
-	if open.Count == 0 || apart && s.Start == 0 {
+	if open.Count == 0 || apart && s.Starts.None() {
 		if open.Count > 0 {
 			c.list = append(c.list, *open)
 		}
@@ -67,9 +69,14 @@ func (c *cutter) join(s *head.Series, others []chunks.Sample) (list []chunks.Chu
 	if err != nil {
 		return nil, 0, err
 	}
+	if start, shared := s.Starts.Shared(); shared && len(others) == 0 {
+		c.list = c.encoder.Encode(c.list, c.times, c.values, start)
+		return c.list, 0, nil
+	}
+	c.starts = s.Starts.AppendFor(c.starts[:0], c.times)
 	c.samples = c.samples[:0]
 	for i, t := range c.times {
-		c.samples = append(c.samples, chunks.Sample{Time: t, Start: s.Start, Bits: math.Float64bits(c.values[i])})
+		c.samples = append(c.samples, chunks.Sample{Time: t, Start: c.starts[i], Bits: math.Float64bits(c.values[i])})
 	}
 	c.samples, conflicts = chunks.SortAndJoin(append(c.samples, others...))
 	c.list, err = chunks.Encode(c.list, c.samples)

@@ -49,7 +49,7 @@ func (e *Epoch) AppendChunks(ref index.Ref, span Span, number int, scratch *Scra
 		}
 		list = append(list, chunk.WithList(number, 0))
 	}
-	x := s.extra[uint16(position)]
+	x := s.extra[position]
 	if x == nil || len(x.samples) == 0 {
 		s.mu.Unlock()
 		return list, nil
@@ -82,25 +82,22 @@ func (e *Epoch) AppendChunks(ref index.Ref, span Span, number int, scratch *Scra
 // start timestamps, so samples with one come as columns. The caller holds mu.
 func (s *stripe) openAt(e *Epoch, position uint32, span Span, scratch *Scratch) (chunk chunks.Chunk, err error) {
 	chunk, scratch.bytes, err = s.open[position].copy(&e.pages, span, scratch.bytes)
-	start := s.startOf(position)
-	if err != nil || start == 0 {
+	starts := s.startsOf(position)
+	if err != nil || starts.None() {
 		return chunk, err
 	}
-	return scratch.started(chunk, start)
+	return scratch.started(chunk, starts)
 }
 
-// started returns a chunk of floats as columns, all samples with one start timestamp.
-func (s *Scratch) started(c chunks.Chunk, start int64) (chunks.Chunk, error) {
+// started returns a chunk of floats as columns, with their start timestamps.
+func (s *Scratch) started(c chunks.Chunk, starts Starts) (chunks.Chunk, error) {
 	at, from := len(s.times), len(s.starts)
 	times, values, err := chunks.DecodeFloats(s.times, s.values, c.Data, c.Count)
 	if err != nil {
 		return chunks.Chunk{}, fmt.Errorf("read open chunk: %w", err)
 	}
 	s.times, s.values = times, values
-	s.starts = slices.Grow(s.starts, c.Count)
-	for range c.Count {
-		s.starts = append(s.starts, start)
-	}
+	s.starts = starts.AppendFor(slices.Grow(s.starts, c.Count), times[at:])
 	return chunks.FromColumns(slices.Clip(times[at:]), slices.Clip(values[at:]), slices.Clip(s.starts[from:])), nil
 }
 

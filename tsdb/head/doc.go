@@ -7,8 +7,7 @@
 // (no Append left) may be walked by Series. Locks: one mutex a stripe of
 // neighbouring series; stripe locks are leaves.
 // Invariant: in-order floats of a series are in its open chunk, ascending
-// strictly in time, and have the start timestamp of the first one; everything else
-// (late, duplicate, conflicting, histograms, other start timestamps) is in its extra
-// samples. Reading joins the two.
+// strictly in time; everything else (late, duplicate, conflicting, histograms) is in
+// its extra samples. Reading joins the two.
 // Read epoch.go first, then stripe.go, openchunk.go and pages.go.
 package head

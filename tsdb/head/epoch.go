@@ -150,21 +150,23 @@ func (e *Epoch) Append(batch *series.Batch, refs []index.Ref) (earliest int64) {
 		for i := row.Samples.Start; i < row.Samples.End; i++ {
 			t, bits, start := batch.Timestamps[i], math.Float64bits(batch.Values[i]), batch.StartOf(i)
 			minTime, maxTime = min(minTime, t), max(maxTime, t)
-			if c := &s.open[position]; start == s.startOf(position) || s.adoptStart(e, position, start) {
-				if c.count == 0 || t > c.state.Time {
-					s.append(&e.pages, position, t, bits)
-					added++
-					if end := row.Samples.End; i+1 < end && len(batch.Starts) == 0 {
-						n := c.appendRun(&e.pages, batch.Timestamps[i+1:end], batch.Values[i+1:end])
-						i += n
-						added += int64(n)
-						maxTime = max(maxTime, c.state.Time)
-					}
-					continue
+			c := &s.open[position]
+			if c.count == 0 || t > c.state.Time {
+				if start != s.startOf(position) {
+					s.changeStart(e, position, start)
 				}
-				if t == c.state.Time && bits == c.state.Bits {
-					continue
+				s.append(&e.pages, position, t, bits)
+				added++
+				if end := row.Samples.End; i+1 < end && len(batch.Starts) == 0 {
+					n := c.appendRun(&e.pages, batch.Timestamps[i+1:end], batch.Values[i+1:end])
+					i += n
+					added += int64(n)
+					maxTime = max(maxTime, c.state.Time)
 				}
+				continue
+			}
+			if t == c.state.Time && bits == c.state.Bits && start == s.startOf(position) {
+				continue
 			}
 			e.addExtra(s, position, chunks.Sample{Time: t, Start: start, Bits: bits})
 			added++
@@ -178,7 +180,7 @@ func (e *Epoch) Append(batch *series.Batch, refs []index.Ref) (earliest int64) {
 		for i := row.Exemplars.Start; i < row.Exemplars.End; i++ {
 			x := &batch.Exemplars[i]
 			minTime, maxTime = min(minTime, x.Timestamp), max(maxTime, x.Timestamp)
-			e.addExemplar(s, position, Exemplar{x.Timestamp, x.Value, slices.Clone(batch.ExemplarLabels(i))})
+			e.addExemplar(s, position, Exemplar{x.Timestamp, x.Value, batch.ExemplarLabels(i)})
 		}
 	}
 	l.unlock()
@@ -193,7 +195,7 @@ func (e *Epoch) Append(batch *series.Batch, refs []index.Ref) (earliest int64) {
 const (
 	extraSampleBytes = 64
 	exemplarBytes    = 40
-	extraSeriesBytes = 96
+	extraSeriesBytes = 112
 )
 
 // extraSpare is how many samples may wait to be joined before a burst of
@@ -216,13 +218,16 @@ func (e *Epoch) addExtra(s *stripe, position uint32, sample chunks.Sample) {
 // replace the earliest.
 const exemplarsMax = 128
 
+// addExemplar copies the labels of an exemplar that is new.
 func (e *Epoch) addExemplar(s *stripe, position uint32, x Exemplar) {
 	extra := s.extraOf(e, position)
-	if slices.ContainsFunc(extra.exemplars, func(o Exemplar) bool {
-		return o.Timestamp == x.Timestamp && math.Float64bits(o.Value) == math.Float64bits(x.Value) && string(o.Labels) == string(x.Labels)
-	}) {
-		return
+	for i := len(extra.exemplars) - 1; i >= 0; i-- { // A sender mostly repeats its last one.
+		o := &extra.exemplars[i]
+		if o.Timestamp == x.Timestamp && math.Float64bits(o.Value) == math.Float64bits(x.Value) && string(o.Labels) == string(x.Labels) {
+			return
+		}
 	}
+	x.Labels = slices.Clone(x.Labels)
 	if len(extra.exemplars) == exemplarsMax {
 		e.extraBytes.Add(-int64(cap(extra.exemplars[0].Labels)))
 		extra.exemplars = slices.Delete(extra.exemplars, 0, 1)
@@ -278,7 +283,7 @@ func (s *stripe) overlaps(i uint32, mint, maxt int64) bool {
 	if len(s.extra) == 0 {
 		return false
 	}
-	x := s.extra[uint16(i)]
+	x := s.extra[i]
 	return x != nil &&
 		(slices.ContainsFunc(x.samples, func(s chunks.Sample) bool { return s.Time >= mint && s.Time <= maxt }) ||
 			slices.ContainsFunc(x.exemplars, func(x Exemplar) bool { return x.Timestamp >= mint && x.Timestamp <= maxt }))
@@ -302,7 +307,7 @@ func (e *Epoch) Chunks(ref index.Ref, mint, maxt int64, number int, list []chunk
 		list = append(list, chunk.WithList(number, 0))
 	}
 	var samples []chunks.Sample
-	if x := s.extra[uint16(position)]; x != nil && len(x.samples) > 0 {
+	if x := s.extra[position]; x != nil && len(x.samples) > 0 {
 		samples = slices.Clone(x.joined(e))
 	}
 	s.mu.Unlock()
@@ -327,7 +332,7 @@ func (e *Epoch) Exemplars(ref index.Ref, mint, maxt int64, dst []Exemplar) []Exe
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if x := s.extra[uint16(ref%index.PageRefs)]; x != nil {
+	if x := s.extra[uint32(ref%index.PageRefs)]; x != nil {
 		for _, exemplar := range x.exemplars {
 			if exemplar.Timestamp >= mint && exemplar.Timestamp <= maxt {
 				dst = append(dst, exemplar)

@@ -94,7 +94,11 @@ func TestOpenChunksOverPages(t *testing.T) {
 		var walked []index.Ref
 		if err := e.Series(func(s *Series) error {
 			walked = append(walked, s.Ref)
-			times, _, err := chunks.DecodeFloats(nil, nil, s.Open.Data, s.Open.Count)
+			whole := Series{Ref: s.Ref}
+			if _, err := e.Cut(&whole, new(Cursor), always.Min, always.Max, new([]byte)); err != nil {
+				return err
+			}
+			times, _, err := chunks.DecodeFloats(nil, nil, whole.Open.Data, s.Open.Count)
 			if err != nil || len(times) != len(want[s.Ref]) || s.Open.MinTime != times[0] || s.Open.MaxTime != times[len(times)-1] {
 				return fmt.Errorf("ref %d: %v, %v", s.Ref, times, err)
 			}
@@ -307,12 +311,12 @@ func TestStartsInOpenChunks(t *testing.T) {
 	}
 	var one Series
 	one.Ref = 1
-	if _, err := e.Cut(&one, new(Cursor), always.Min, always.Max, new([]byte)); err != nil || one.Open.Count != 990 || one.Start != 5 || len(one.Extra) != 10 {
-		t.Errorf("%d samples with start %d are in the open chunk, %d are extra", one.Open.Count, one.Start, len(one.Extra))
+	if _, err := e.Cut(&one, new(Cursor), always.Min, always.Max, new([]byte)); err != nil || one.Open.Count != 1000 || len(one.Extra) != 0 {
+		t.Errorf("%d samples are in the open chunk, %d are extra", one.Open.Count, len(one.Extra))
 	}
 	one.Ref = 2
-	if _, err := e.Cut(&one, new(Cursor), always.Min, always.Max, new([]byte)); err != nil || one.Start != 0 {
-		t.Errorf("the neighbour has start %d", one.Start)
+	if _, err := e.Cut(&one, new(Cursor), always.Min, always.Max, new([]byte)); err != nil || !one.Starts.None() {
+		t.Errorf("the neighbour has starts %v", one.Starts)
 	}
 	for _, from := range []int{0, 700, 989, 995} {
 		span := Span{want[from].Time, math.MaxInt64}

@@ -21,7 +21,7 @@ func (e *Epoch) Extent(ref index.Ref) (x Extent, complete bool) {
 	defer s.mu.Unlock()
 	c := &s.open[position]
 	x = Extent{Span: Span{c.minTime, c.state.Time}, Samples: int(c.count)}
-	if c.count > 0 && s.startOf(position) == 0 { // Samples with a start timestamp come as columns.
+	if c.count > 0 && s.startsOf(position).None() { // Samples with a start timestamp come as columns.
 		x.Bytes = int(c.used)
 		for id := c.first; id != c.tail; {
 			page := e.pages.from(id)
@@ -29,6 +29,6 @@ func (e *Epoch) Extent(ref index.Ref) (x Extent, complete bool) {
 			id = pageNext(page)
 		}
 	}
-	others := s.extra[uint16(position)]
+	others := s.extra[position]
 	return x, others == nil || len(others.samples) == 0
 }

@@ -32,7 +32,7 @@ func (s *stripe) last(e *Epoch, position uint32, to int64) (time int64, bits uin
 	if len(s.extra) == 0 {
 		return time, bits, found, true
 	}
-	x := s.extra[uint16(position)]
+	x := s.extra[position]
 	if x == nil {
 		return time, bits, found, true
 	}

@@ -13,8 +13,8 @@ import (
 type stripe struct {
 	mu     sync.Mutex
 	open   *[index.PageRefs]openChunk // apart, so that the collector has nothing to follow in it
-	starts *[index.PageRefs]int64     // of all samples of each open chunk; nil while none has one
-	extra  map[uint16]*extra
+	starts *[index.PageRefs]int64     // of the last sample of each open chunk; nil while none has one
+	extra  map[uint32]*extra
 	unused uint32 // units taken from the epoch's and not used yet: [unused, end)
 	end    uint32
 
@@ -65,33 +65,12 @@ type extra struct {
 	// rest came since.
 	sorted    int
 	exemplars []Exemplar
+	starts    []startRun // of the open chunk
 }
 
 // overlaps reports whether the chunk has samples that may lie in [mint, maxt].
 func (c *openChunk) overlaps(mint, maxt int64) bool {
 	return c.count > 0 && c.minTime <= maxt && c.state.Time >= mint
-}
-
-// startOf returns the start timestamp of the samples in the open chunk at position i.
-func (s *stripe) startOf(i uint32) int64 {
-	if s.starts == nil {
-		return 0
-	}
-	return s.starts[i]
-}
-
-// adoptStart gives the open chunk at position i a start timestamp if it is empty, and reports
-// whether it has done so. The caller holds mu.
-func (s *stripe) adoptStart(e *Epoch, i uint32, start int64) bool {
-	if s.open[i].count > 0 {
-		return false
-	}
-	if s.starts == nil {
-		s.starts = new([index.PageRefs]int64)
-		e.stripeBytes.Add(index.PageRefs * 8)
-	}
-	s.starts[i] = start
-	return true
 }
 
 // append adds a float to the open chunk of the series at position i. The caller
@@ -178,14 +157,14 @@ func (s *stripe) take(p *pages, units uint32) uint32 {
 
 // extraOf returns the extra samples of the series at position i.
 func (s *stripe) extraOf(epoch *Epoch, i uint32) *extra {
-	e := s.extra[uint16(i)]
+	e := s.extra[i]
 	if e == nil {
 		if s.extra == nil {
-			s.extra = map[uint16]*extra{}
+			s.extra = map[uint32]*extra{}
 		}
 		e = &extra{}
 		epoch.extraBytes.Add(extraSeriesBytes)
-		s.extra[uint16(i)] = e
+		s.extra[i] = e
 	}
 	return e
 }
