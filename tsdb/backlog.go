@@ -28,7 +28,7 @@ func (c Compactions) Backlog() (b Backlog, _ error) {
 		if _, late := lateWrite(e.OpenEpoch, now); e.Flushed || !late {
 			continue
 		}
-		soon := stateOf(e.OpenEpoch, now)
+		soon := db.stateOf(e.OpenEpoch, now)
 		soon.age = max(soon.age, aheadMax[len(aheadMax)-1].clock)
 		if frozen := i < len(v.Epochs)-1; frozen || soon.due(db.options.EpochAgeMax, db.room.epochBytesMax()) {
 			b.Epochs++

@@ -301,7 +301,7 @@ func (db *DB) Step(ctx context.Context) error {
 	}
 	if open.Sequence.Load() > 0 {
 		ageMax, bytesMax := db.options.EpochAgeMax, db.room.epochBytesMax()
-		switch state := stateOf(open, db.options.Now()); {
+		switch state := db.stateOf(open, db.options.Now()); {
 		case (db.room.endsEarly(open, db.log) || state.due(ageMax, bytesMax)) && !db.turnWaits(): // or it waits for the flush below
 			if err := db.freeze(ctx); err != nil && !errors.Is(err, ErrFollowing) {
 				return err

@@ -17,17 +17,26 @@ var aheadMax = [...]struct{ data, clock time.Duration }{
 	{compact.SealAhead, 30 * time.Second},
 }
 
+// An import of dense samples would hold hundreds of megabytes until then. Its epoch is frozen once it is
+// denseAhead of the clock, has denseBytes, and its series are so long that longer ones would save no work.
+const (
+	denseAhead       = 5 * time.Minute
+	denseBytes       = 32 << 20
+	denseSeriesBytes = 8 << 10
+)
+
 // epochState is what is known of the open epoch.
 type epochState struct {
 	age    time.Duration
 	bytes  int64
+	series int64                // in memory, of any epoch
 	span   time.Duration        // from its first sample to its last
 	spread func() time.Duration // see head.Epoch; at most about span
 }
 
 // stateOf returns what is known of an epoch at a moment.
-func stateOf(e *view.OpenEpoch, now time.Time) epochState {
-	s := epochState{age: now.Sub(e.Opened), bytes: e.Bytes(), spread: e.Spread}
+func (es *epochs) stateOf(e *view.OpenEpoch, now time.Time) epochState {
+	s := epochState{age: now.Sub(e.Opened), bytes: e.Bytes(), series: es.room.series.Load(), spread: e.Spread}
 	if first, last := e.Range(); first <= last {
 		s.span = time.Duration(min(last-first, math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
 	}
@@ -36,7 +45,7 @@ func stateOf(e *view.OpenEpoch, now time.Time) epochState {
 
 // due reports whether the epoch is to be frozen.
 func (e epochState) due(ageMax time.Duration, bytesMax int64) bool {
-	if e.age >= ageMax || e.bytes >= bytesMax {
+	if e.age >= ageMax || e.bytes >= bytesMax || e.isDenseImport() {
 		return true
 	}
 	for _, m := range aheadMax {
@@ -45,6 +54,12 @@ func (e epochState) due(ageMax time.Duration, bytesMax int64) bool {
 		}
 	}
 	return false
+}
+
+// isDenseImport leaves longer spans to aheadMax: each of their flushes may write to many partitions.
+func (e epochState) isDenseImport() bool {
+	long := e.series > 0 && e.bytes >= max(denseBytes, e.series*denseSeriesBytes)
+	return long && e.span < compact.SealEvery && e.spread()-e.age >= denseAhead
 }
 
 // halfway reports whether the epoch has half the age or the size at which it is

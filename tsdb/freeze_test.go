@@ -36,6 +36,25 @@ func TestFreezeDue(t *testing.T) {
 	}
 }
 
+func TestADenseImportIsFrozenEarly(t *testing.T) {
+	const m = time.Minute
+	for name, c := range map[string]struct {
+		epochState
+		want bool
+	}{
+		"dense":        {epochState{age: time.Second, bytes: 32 << 20, series: 3400, span: 20 * m}, true},
+		"small":        {epochState{age: time.Second, bytes: 31 << 20, series: 340, span: 20 * m}, false},
+		"short series": {epochState{age: time.Second, bytes: 64 << 20, series: 34_000, span: 20 * m}, false},
+		"live":         {epochState{age: 9 * m, bytes: 64 << 20, series: 3400, span: 9 * m}, false},
+		"many days":    {epochState{age: time.Second, bytes: 64 << 20, series: 3400, span: 100 * time.Hour}, false},
+	} {
+		c.spread = func() time.Duration { return c.span }
+		if got := c.due(10*m, 1<<30); got != c.want {
+			t.Errorf("%s: %t", name, got)
+		}
+	}
+}
+
 // TestFreezeLooksSeldom expects that nobody walks the series while no epoch can be
 // ahead of the clock.
 func TestFreezeLooksSeldom(t *testing.T) {

@@ -8,7 +8,10 @@ import (
 	"github.com/varve-db/varve/kv/pebblekv"
 )
 
-var _ lendingDisk = (*pebblekv.Store)(nil)
+var (
+	_ lendingDisk = (*pebblekv.Store)(nil)
+	_ onceReader  = (*pebblekv.Store)(nil)
+)
 
 // nearlyFull has a reserve of 1000 bytes.
 type nearlyFull struct {

@@ -145,8 +145,10 @@ func (u *upkeep) sealPartition(ctx context.Context, plan sealPlan) (SealReport, 
 	if erased != nil {
 		s.Taker = erased
 	}
+	rows, release := u.sealReader(v.Generations)
+	defer release()
 	for _, g := range v.Generations {
-		s.Inputs = append(s.Inputs, compact.Input{Reader: block.NewReader(u.store, g.Generation), Held: g})
+		s.Inputs = append(s.Inputs, compact.Input{Reader: block.NewReader(rows, g.Generation), Held: g})
 	}
 	if len(s.Inputs) == 0 || !plan.again && len(s.Inputs) == 1 && s.Inputs[0].Sealed() && s.Inputs[0].Held.Flushes[0].Samples > 0 {
 		u.lastSeal[p] = started

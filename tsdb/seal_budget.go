@@ -5,6 +5,7 @@ import (
 
 	"github.com/varve-db/varve/internal/spill"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/tsdb/view"
 )
 
 // jobBudget returns what seals and the other jobs may take. It removes the temporary files that
@@ -28,4 +29,30 @@ func (r *resources) jobBudget(o Memory) spill.Budget {
 	}
 	b.Disk = spill.NewDisk(folder.Create, spill.DiskOptions{Free: free})
 	return b
+}
+
+// onceReader is a store that can keep a long read from growing its cache.
+type onceReader interface {
+	ReadOnce(workingBytes int64) (rows kv.Reader, release func())
+}
+
+// A seal stands in a block of each flush, and in its index. It comes back to blocks of short rows,
+// because a flush has its series in another order.
+const (
+	cachedFlushBytes = 512 << 10
+	cachedRowBytes   = 256
+)
+
+// sealReader returns the reader of a seal's inputs. Nobody reads them after the seal, so long series need little cache.
+func (u *upkeep) sealReader(inputs []*view.Generation) (rows kv.Reader, release func()) {
+	var working int64
+	for _, g := range inputs {
+		for _, f := range g.Flushes {
+			working += cachedFlushBytes + cachedRowBytes*int64(f.FirstOrdinal+f.NewSeries)
+		}
+	}
+	if store, ok := u.store.(onceReader); ok && int64(totalWeight(inputs)) > 2*working {
+		return store.ReadOnce(working)
+	}
+	return u.store, func() {}
 }

@@ -2,6 +2,7 @@ package pebblekv
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -11,9 +12,10 @@ type blockCache struct {
 	*pebble.Cache
 
 	mu      sync.Mutex
-	yielded int64  // bytes that ResizeCache has taken away
-	limits  int    // calls of LimitCache that hold
-	release func() // ends the reservation; nil if there is none
+	yielded int64                     // bytes that ResizeCache has taken away
+	limits  int                       // calls of LimitCache that hold
+	hold    atomic.Pointer[cacheHold] // nil if there is none
+	release func()                    // ends the reservation; nil if there is none
 }
 
 // CacheBytesMax returns the full size of the cache of blocks, without the memtables.
@@ -35,6 +37,11 @@ func (s *Store) changeCache(change func()) {
 		return
 	}
 	defer s.leave()
+	s.changeOpenCache(change)
+}
+
+// changeOpenCache is for a caller that keeps the store open.
+func (s *Store) changeOpenCache(change func()) {
 	c := &s.cache
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -42,6 +49,9 @@ func (s *Store) changeCache(change func()) {
 	reserved := c.yielded
 	if c.limits > 0 {
 		reserved = max(reserved, s.CacheBytesMax()-cacheBytesLimited)
+	}
+	if h := c.hold.Load(); h != nil {
+		reserved = max(reserved, s.CacheBytesMax()-h.bytesMax)
 	}
 	if c.release != nil { // first, since two reservations would empty the cache
 		c.release()

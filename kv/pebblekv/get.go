@@ -13,6 +13,7 @@ import (
 // get reads one row. Pebble's Get ignores the filters of the last level, so rows of the
 // key-value families are sought with an iterator that uses them, unless the row is likely to exist.
 func (s *Store) get(r pebble.Reader, key []byte) (value []byte, err error) {
+	s.wantCache(smallBlockBytes) // Pebble's Get does not tell what it loads.
 	switch {
 	case !keyValue(key) || !s.gets.useFilters(key):
 		return getUnfiltered(r, key)

@@ -20,6 +20,7 @@ func (s *Store) GetMany(keys [][]byte, bytesMax int) map[string][]byte {
 	}
 	defer s.leave()
 	family, replacements := int(keys[0][0]), s.damage.replaced.number.Load()
+	s.wantCache(smallBlockBytes * int64(len(keys)))
 	values := s.getSorted(keys, bytesMax)
 	if s.damage.replaced.await(replacements, family, family) {
 		return nil

@@ -14,6 +14,7 @@ type iterator struct {
 	cursor *pebble.Iterator
 	upper  []byte // of its own, mostly in bound
 	beyond bool   // a key at or above upper was sought
+	once   bool   // it belongs to a cacheHold
 	err    error  // of a value that could not be read
 	bound  [32]byte
 	start  scanStart
@@ -121,6 +122,10 @@ func (i *iterator) Err() error {
 func (i *iterator) Close() error {
 	told := i.Err() != nil
 	i.reportDead()
+	if !i.once && i.store.cache.hold.Load() != nil {
+		loaded := i.cursor.Stats().InternalStats
+		i.store.wantCache(int64(loaded.BlockBytes - loaded.BlockBytesInCache))
+	}
 	err := i.cursor.Close()
 	if told || pebble.IsCorruptionError(err) {
 		return nil
