@@ -52,7 +52,7 @@
 // (gather.go).
 //
 // An epoch is frozen after ten minutes, when it is large, when memory is short, or when an import has
-// brought two hours of data. flush.go writes its chunks, labels and postings as tables, which enter the
+// brought two hours of data or long series. flush.go writes its chunks, labels and postings as tables, which enter the
 // store in one ingest. Its log rows are then deleted, unless a destination of forward has yet to read them:
 // the log is its queue (ADR 0056). The epoch stays readable in memory for a while.
 //

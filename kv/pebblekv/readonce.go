@@ -9,6 +9,9 @@ import (
 // holdCoreBytes is what the cache may grow by for each core during a hold. The engine divides it into shards by the cores.
 const holdCoreBytes = 4 << 20
 
+// holdOthersBytes is what other readers may load from the disk before a hold ends. Those bytes are compressed.
+const holdOthersBytes = 1 << 20
+
 // cacheHold keeps the cache near its present size for one reader, since the engine caches each block that it reads.
 type cacheHold struct {
 	store    *Store
@@ -29,7 +32,7 @@ func (s *Store) ReadOnce(workingBytes int64) (rows kv.Reader, release func()) {
 
 // wantCache counts the bytes that another reader than that of a hold has loaded.
 func (s *Store) wantCache(bytes int64) {
-	if h := s.cache.hold.Load(); h != nil && h.wanted.Add(bytes) > holdCoreBytes {
+	if h := s.cache.hold.Load(); h != nil && h.wanted.Add(bytes) > holdOthersBytes {
 		s.changeOpenCache(h.end)
 	}
 }

@@ -3,6 +3,7 @@ package pebblekv
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -13,8 +14,12 @@ import (
 func TestReadOnceLeavesTheCacheToOtherReaders(t *testing.T) {
 	s := closeAtEnd(t, mustOpen(t, t.TempDir(), testOptions(t, vfs.Default)))
 	const stored = 3*holdCoreBytes + 2*memtableBytes
+	value := make([]byte, blockBytes)
+	if _, err := rand.NewChaCha8([32]byte{}).Read(value[:blockBytes/8]); err != nil {
+		t.Fatal(err)
+	}
 	for i := range stored / blockBytes {
-		put(t, s, kv.NoSync, fmt.Sprintf("k%04d", i), string(make([]byte, blockBytes)))
+		put(t, s, kv.NoSync, fmt.Sprintf("k%04d", i), string(value))
 	}
 	if err := s.db.Flush(); err != nil {
 		t.Fatal(err)
@@ -36,7 +41,7 @@ func TestReadOnceLeavesTheCacheToOtherReaders(t *testing.T) {
 		"the release": func(release func()) { release() },
 		"a query":     func(func()) { scan(s) },
 		"reads of keys": func(func()) {
-			for range holdCoreBytes/smallBlockBytes + 1 {
+			for range holdOthersBytes/smallBlockBytes + 1 {
 				if _, err := s.Get([]byte("a")); !errors.Is(err, kv.ErrNotFound) {
 					t.Fatal(err)
 				}
