@@ -14,7 +14,6 @@ import (
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/tsdb/block"
-	"github.com/varve-db/varve/tsdb/compact"
 	"github.com/varve-db/varve/tsdb/head"
 	"github.com/varve-db/varve/tsdb/view"
 )
@@ -345,8 +344,8 @@ func (u *upkeep) letFlushedGo() {
 	}
 }
 
-// importSamplesMin is from how many samples of a partition on the compression of a flush takes noticeable time.
-const importSamplesMin = 1 << 18
+// largeSamplesMin is from how many samples of a partition on the compression of a flush takes noticeable time.
+const largeSamplesMin = 1 << 18
 
 // add writes the flush of one partition, and uses its references up.
 func (f *flusher) add(ctx context.Context, p *part) error {
@@ -363,7 +362,7 @@ func (f *flusher) add(ctx context.Context, p *part) error {
 		Members: make([]block.Member, 0, len(p.refs)), Order: &f.order,
 		New: p.refs[:0], // filtered in place
 	}
-	flush.Imported = p.spread.Average() >= compact.SealAhead && p.spread.Samples() >= importSamplesMin
+	flush.Large = p.spread.Samples() >= largeSamplesMin
 	for _, ref := range p.refs {
 		if ordinal, ok := g.ordinal(ref); ok {
 			flush.Members = append(flush.Members, block.Member{Ordinal: ordinal, Ref: ref})

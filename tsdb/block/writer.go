@@ -113,8 +113,8 @@ type Flush struct {
 	New     []index.Ref  // the members that have no labels in the generation yet, in ordinal order
 	First   uint32       // ordinal of New[0]
 	Order   *index.Order // has sorted New last
-	// Imported says that the chunks are a large piece of history. A seal will soon replace them, so they get a fast compression.
-	Imported bool
+	// Large says that there are many chunks. A seal will soon replace them, so they get a fast compression.
+	Large bool
 	// Counters are the origins' batches that the epoch holds.
 	Counters []CounterRange
 }
@@ -127,12 +127,12 @@ func (w *Writer) AddFlush(f *Flush) (s Summary, conflicts int, err error) {
 		FirstOrdinal: f.First, NewSeries: uint32(len(f.New)), Counters: f.Counters, MinTime: f.ID.Start + f.Width, MaxTime: f.ID.Start,
 	}
 	prefix := f.ID.Prefix()
-	if f.Imported { // A table keeps the compression with which it began.
+	if f.Large { // A table keeps the compression with which it began.
 		if err := w.Cut(); err != nil {
 			return s, 0, err
 		}
 	}
-	w.brief = f.Imported
+	w.brief = f.Large
 	exemplars, conflicts, err := w.addChunks(f, prefix, &s)
 	w.brief = false
 	if err != nil {

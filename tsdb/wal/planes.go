@@ -2,6 +2,7 @@ package wal
 
 import (
 	"encoding/binary"
+	"math/bits"
 	"slices"
 
 	"github.com/varve-db/varve/internal/fields"
@@ -78,25 +79,64 @@ func (p *planes) split(body []byte) bool {
 	if floats < planeFloatsMin {
 		return false
 	}
-	for i := range p.values {
-		p.values[i] = p.values[i][:0]
+	// Each plane has room for its most bytes, and for a whole word behind them.
+	for i, most := range [planeCount]int{1, 1, 5, 1, 1, 6} {
+		p.values[i] = slices.Grow(p.values[i][:0], most*floats+8)
 	}
-	p.head = p.head[:0]
-	copied := 0
-	for range floats {
-		roles := skipToValue(&r)
-		p.head = append(p.head, body[copied:r.At()]...)
-		for i, b := range r.Take(uint64(len(roles))) {
-			p.values[roles[i]] = append(p.values[roles[i]], b)
-		}
-		copied = r.At()
-	}
-	var sizes []byte
+	p.head = append(slices.Grow(p.head[:0], len(body)+planeSizesMax), body[:r.At()]...)
+	rest := p.splitFloats(slices.Grow(body[r.At():], 8), floats)
+	sizes := make([]byte, 0, planeSizesMax)
 	for _, plane := range p.values {
 		sizes = binary.AppendUvarint(sizes, uint64(len(plane)))
 	}
-	p.head = slices.Insert(append(p.head, body[copied:]...), 0, sizes...)
-	return !r.Bad()
+	p.head = slices.Insert(append(p.head, rest...), 0, sizes...)
+	return true
+}
+
+// splitFloats takes n floats from src, which has the capacity for a word behind its end. It returns the rest.
+func (p *planes) splitFloats(src []byte, n int) []byte {
+	head, at := p.head, 0
+	for range n {
+		h, from := src[at], at
+		at++
+		present := ^h&(sampleNextRef|sampleSameTime) | h&sampleStart
+		for varints := bits.OnesCount8(present); varints > 0; at++ {
+			if src[at] < 0x80 {
+				varints--
+			}
+		}
+		if at-from <= 8 {
+			head = appendLow(head, binary.LittleEndian.Uint64(src[from:from+8]), at-from)
+		} else {
+			head = append(head, src[from:at]...)
+		}
+		class, raw := h>>classShift, binary.LittleEndian.Uint64(src[at:at+8])
+		width := int(valueClasses[class].width)
+		at += width
+		switch v := &p.values; {
+		case width == 0:
+		case class > classInteger:
+			v[planeIntegerHigh] = append(v[planeIntegerHigh], src[at-1])
+			if width > 1 {
+				v[planeIntegerLow] = append(v[planeIntegerLow], byte(raw))
+				v[planeIntegerMiddle] = appendLow(v[planeIntegerMiddle], raw>>8, width-2)
+			}
+		default:
+			v[planeFloatHigh] = append(v[planeFloatHigh], src[at-1])
+			if width > 1 {
+				v[planeFloatSecond] = append(v[planeFloatSecond], src[at-2])
+				v[planeFloatLow] = appendLow(v[planeFloatLow], raw, width-2)
+			}
+		}
+	}
+	p.head = head
+	return src[at:]
+}
+
+// appendLow appends the n low bytes of a word. Dst has the capacity for all eight.
+func appendLow(dst []byte, word uint64, n int) []byte {
+	binary.LittleEndian.PutUint64(dst[len(dst):len(dst)+8], word)
+	return dst[:len(dst)+n]
 }
 
 // joinPlanes appends the body that src has in planes to dst.

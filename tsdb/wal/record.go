@@ -136,7 +136,7 @@ func (w *Encoder) appendRegistrations(dst []byte, batch *series.Batch, refs []in
 	if n := s2.MaxEncodedLen(len(block)); cap(w.compressed) < n {
 		w.compressed = make([]byte, n)
 	}
-	encoded := s2.EncodeBetter(w.compressed[:cap(w.compressed)], block)
+	encoded := s2.Encode(w.compressed[:cap(w.compressed)], block)
 	dst = binary.AppendUvarint(dst, uint64(len(encoded)))
 	return append(dst, encoded...), true
 }
