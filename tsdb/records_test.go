@@ -2,6 +2,7 @@ package tsdb
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"reflect"
 	"testing"
@@ -68,4 +69,53 @@ func TestLongRowsEqualSingleSamples(t *testing.T) {
 			t.Error("the flushed samples differ")
 		}
 	}
+}
+
+// TestLargeBatchesWithStarts follows senders that restart through the log, a flush and a seal.
+func TestLargeBatchesWithStarts(t *testing.T) {
+	store := memkv.New(memkv.Options{})
+	db := openDB(t, store, testOptions())
+	const sets, scrapes = 16, compressedStartsMin / 16
+	first := testNow.UnixMilli() - 3_600_000
+	// Series 0 has one start, and the others change it ever more often. Each third start is unknown.
+	startOf := func(set, scrape int64) int64 {
+		run := scrape * set * set / scrapes
+		if run%3 == 2 {
+			return 0
+		}
+		return first - 1000 + run
+	}
+	var b series.Batch
+	for scrape := range int64(scrapes) {
+		for set, ls := range encodedSeries("a", sets) {
+			b.AddEncodedRow(ls)
+			b.AddSample(first+1000*scrape, startOf(int64(set), scrape), float64(set))
+		}
+	}
+	mustAppend(t, db, series.DefaultTenant, &b)
+	if logged := db.rows.tail.sizes[0].bytes; logged > 3*sets*scrapes {
+		t.Errorf("the log has %d bytes for %d samples", logged, sets*scrapes)
+	}
+	check := func(place string) {
+		right := 0
+		for _, samples := range readAll(t, db, series.DefaultTenant) {
+			for _, s := range samples {
+				if s.Start == startOf(int64(math.Float64frombits(s.Bits)), (s.Time-first)/1000) {
+					right++
+				}
+			}
+		}
+		if right != sets*scrapes {
+			t.Errorf("%s: %d samples have their start", place, right)
+		}
+	}
+	db = openDB(t, store, testOptions()) // as after a crash
+	check("replayed")
+	mustFlush(t, db)
+	db.letFlushedGo()
+	check("flushed")
+	if _, err := db.Seal(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	check("sealed")
 }
