@@ -108,15 +108,18 @@ func readDecimal(c *cursor, n int) decimal {
 
 // decimal decodes the integers (and corrections) that c is at into dst.
 func (d *Decoder) decimal(c *cursor, head decimal, dst []float64) {
-	d.pass, d.direct = d.passable(c), head.scaling == scaling{} && d.part.Sieve.Every == 0
+	d.pass, d.direct = d.passable(c), head.scaling == scaling{} && d.part.Sieve.Every == 0 || d.wantsFew()
 	d.narrows = d.direct && d.sums.Sums && d.pass == 0
 	p := d.readInts(c, len(dst))
 	d.pass, d.direct, d.narrows = 0, false, false
 	if c.err != nil {
 		return
 	}
+	summable := d.sums.Sums && d.Facts().Whole && !head.ulps
 	switch {
-	case p.tokens != nil && d.sums.Sums && d.Facts().Whole && d.sumTokens(p, dst):
+	case d.wantsFew() && p.predictor == predictDelta && !p.steps():
+		d.pickFew(dst, p, head.scaled)
+	case p.tokens != nil && summable && d.sumTokens(p, dst):
 	case p.tokens != nil && d.walk(p, dst):
 	case p.steps():
 		d.decimalSteps(p, head.scaling, dst)

@@ -22,6 +22,8 @@ type Sieve struct {
 	// Rising says that it is for values that never fall: where the column does not
 	// say so itself (Facts), it lets all through.
 	Rising bool
+	// Plain is like Rising, for values without stale markers.
+	Plain bool
 	// Stale says that only stale markers matter: where the column says itself that it is
 	// plain (Facts), it lets nothing through, neither first nor last, else all.
 	Stale bool
@@ -29,6 +31,26 @@ type Sieve struct {
 	// to there and of those before the part. They do where values are whole numbers whose
 	// sums are exact (Facts); else it lets all through.
 	Sums bool
+	// Starts is for the reader of a whole series. Decoders ignore it.
+	Starts WantedStarts
+}
+
+// WantedStarts says of which series the start timestamps are wanted.
+type WantedStarts uint8
+
+// The start timestamps of all series, of those whose values may fall, or of none.
+const (
+	AllStarts WantedStarts = iota
+	StartsIfFalling
+	NoStarts
+)
+
+// Suits reports whether the sieve may leave out values with these facts.
+func (s Sieve) Suits(known Facts) bool {
+	if s.Rising {
+		return known.Rising
+	}
+	return known.Plain || !s.Plain && !s.Stale
 }
 
 // Behind returns what p, a part of columns one after the other, wants of a column of n
@@ -81,10 +103,10 @@ const placesKept = 4
 // nil if there is little that it does not want.
 func (d *Decoder) placesOf(n int) *places {
 	part := d.part
-	if part.Sieve.Rising && !d.Facts().Rising {
+	if !part.Sieve.Suits(d.Facts()) {
 		part.Sieve = Sieve{}
 	}
-	part.Sieve.Rising, part.Sieve.Stale = false, false
+	part.Sieve = Sieve{Every: part.Sieve.Every, First: part.Sieve.First, Second: part.Sieve.Second}
 	part.Total = Total{} // each series has its own
 	if part == (Part{}) {
 		return nil

@@ -46,6 +46,20 @@ func (c *cursor) skipSummary() {
 	}
 }
 
+// summarizedPlain reports whether the column behind whose head c is has a summary of floats that shows it to be plain (Facts).
+func (c *cursor) summarizedPlain() bool {
+	if c.flags&flagSummary == 0 || c.err != nil {
+		return false
+	}
+	s := c.src[c.summarized:] // skipSummary has checked its length
+	if s[0]&summaryForm != summaryFloat || s[1] != 0 {
+		return false
+	}
+	least := math.Float64frombits(binary.LittleEndian.Uint64(s[2+2*8:]))
+	most := math.Float64frombits(binary.LittleEndian.Uint64(s[2+3*8:]))
+	return least > 0 || most < 0 // A summary does not tell whether a 0 has a sign.
+}
+
 // summary reads a summary for a column of n values; units are applied by
 // settle when the scaling is known.
 type storedSummary struct {

@@ -30,7 +30,7 @@ import (
 type Decoder struct {
 	streams
 	x     [SamplesMax]int64
-	plain bool // the values decoded last are constant or decimals without exceptions or corrections
+	plain bool // the values decoded last are known to be plain (Facts)
 	flags byte // of their column
 	part  Part // what is wanted of the column being decoded
 	left  bool // something between the first and last wanted was left out
@@ -141,10 +141,8 @@ func (d *Decoder) body(c *cursor, kind byte, dst []float64) {
 		d.plain = true
 	case kindDecimal:
 		head := readDecimal(c, len(dst))
-		d.plain = head.exceptions == 0 && !head.ulps
-		if d.plain && d.part.Sieve.Stale && c.err == nil {
-			c.off, d.left = len(c.src), true
-			d.flags = flagResets // of values that are not there nothing more is known
+		d.plain = head.exceptions == 0 && (!head.ulps || c.summarizedPlain())
+		if done := d.settleSieve(c); done {
 			return
 		}
 		if c.err == nil {
@@ -154,7 +152,10 @@ func (d *Decoder) body(c *cursor, kind byte, dst []float64) {
 			overlay(c.src, head.exceptions, dst)
 		}
 	case kindBits:
-		d.bits(c, dst)
+		d.plain = c.summarizedPlain()
+		if done := d.settleSieve(c); !done {
+			d.bits(c, dst)
+		}
 	case kindDict:
 		d.dict(c, dst)
 	case kindRaw:
@@ -167,6 +168,19 @@ func (d *Decoder) body(c *cursor, kind byte, dst []float64) {
 	default:
 		c.fail("unknown kind of column")
 	}
+}
+
+// settleSieve drops a sieve that does not suit the column. If the sieve wants no value, it passes over the body.
+func (d *Decoder) settleSieve(c *cursor) (done bool) {
+	if !d.part.Sieve.Suits(d.Facts()) {
+		d.part.Sieve = Sieve{}
+	}
+	if !d.part.Sieve.Stale || c.err != nil {
+		return false
+	}
+	c.off, d.left = len(c.src), true
+	d.flags = flagResets // of values that are not there nothing more is known
+	return true
 }
 
 func (c *cursor) constInt() int64 {
@@ -182,12 +196,25 @@ func (d *Decoder) bits(c *cursor, dst []float64) {
 	if c.err != nil {
 		return
 	}
-	x := d.x[:len(dst)]
-	d.ints(x, p)
-	for i, o := range x {
-		dst[i] = math.Float64frombits(orderedBits(uint64(o)))
+	if d.wantsFew() && p.predictor == predictDelta {
+		d.pickFew(dst, p, orderedFloat)
+		return
+	}
+	x, done := d.x[:len(dst)], 0
+	if p.predictor == predictDelta && !p.sparse {
+		deltas := vector.Deltas{Sum: p.first, Base: p.base}
+		done = deltas.Ordered(dst, d.u[:len(dst)], p.zigzag == 1)
+		p.first = deltas.Sum
+		predictInts[predictDelta][p.zigzag](x[done:], d.u[done:len(dst)], &p.prediction)
+	} else {
+		d.ints(x, p)
+	}
+	for i := done; i < len(x); i++ {
+		dst[i] = orderedFloat(x[i])
 	}
 }
+
+func orderedFloat(x int64) float64 { return math.Float64frombits(orderedBits(uint64(x))) }
 
 func (d *Decoder) dict(c *cursor, dst []float64) {
 	entries := int(c.u8()) + 1

@@ -37,6 +37,17 @@ func (d *Deltas) Zigzag(dst []float64, u []uint64) int {
 	return n
 }
 
+// Ordered is Offset or Zigzag for sums of any size that are the bits of floats, with all but the sign inverted in
+// negative ones. It does not use Scale.
+func (d *Deltas) Ordered(dst []float64, u []uint64, zigzag bool) int {
+	n := len(u) &^ 3
+	if !available || n == 0 {
+		return 0
+	}
+	deltaOrdered(&dst[:n][0], &u[0], n, d, zigzag)
+	return n
+}
+
 // FoursOffset sets x to the sums, from sum on, of four residuals each; last is the one
 // behind the part that is done.
 func FoursOffset(x []int64, u []uint64, sum int64) (n int, last int64) {

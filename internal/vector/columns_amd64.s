@@ -194,3 +194,44 @@ loop:
 	VMOVDQU (SI), Y0
 	UNZIGZAG(Y0, Y1)
 	DELTAS
+
+// The rest of a round of deltaOrdered, where Y0 holds the next four residuals.
+#define ORDERED \
+	PREFIX(Y0, Y1)       \
+	VPCMPGTQ Y0, Y14, Y1 \
+	VPSRLQ   $1, Y1, Y1  \
+	VPXOR    Y1, Y0, Y0  \
+	VMOVDQU  Y0, (DI)    \
+	ADDQ     $32, SI     \
+	ADDQ     $32, DI     \
+	SUBQ     $4, CX
+
+// func deltaOrdered(dst *float64, u *uint64, n int, d *Deltas, zigzag bool)
+TEXT ·deltaOrdered(SB), NOSPLIT, $0-33
+	MOVQ         dst+0(FP), DI
+	MOVQ         u+8(FP), SI
+	MOVQ         n+16(FP), CX
+	MOVQ         d+24(FP), R9
+	VPBROADCASTQ 0(R9), Y13
+	VPBROADCASTQ 8(R9), Y12
+	VPBROADCASTQ one<>(SB), Y15
+	VPXOR        Y14, Y14, Y14
+	CMPB         zigzag+32(FP), $0
+	JNE          zigzags
+
+offsets:
+	VPADDQ (SI), Y12, Y0
+	ORDERED
+	JG     offsets
+	JMP    done
+
+zigzags:
+	VMOVDQU (SI), Y0
+	UNZIGZAG(Y0, Y1)
+	ORDERED
+	JG      zigzags
+
+done:
+	VMOVQ X13, (R9)
+	VZEROUPPER
+	RET

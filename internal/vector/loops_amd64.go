@@ -14,6 +14,9 @@ func deltaOffset(dst *float64, u *uint64, n int, d *Deltas) (large uint64)
 func deltaZigzag(dst *float64, u *uint64, n int, d *Deltas) (large uint64)
 
 //go:noescape
+func deltaOrdered(dst *float64, u *uint64, n int, d *Deltas, zigzag bool)
+
+//go:noescape
 func foursOffset(x *int64, u *uint64, n int, sum int64) int64
 
 //go:noescape
@@ -48,6 +51,11 @@ func seconds(dst *float64, times *int64, n int, origin int64)
 
 //go:noescape
 func products(sums *[4]float64, x, y *[4][]float64, n int)
+
+// totals takes any even n above 0.
+//
+//go:noescape
+func totals(t *Totals, windows *[4][]float64, n int)
 
 // welford takes any n above 0.
 //

@@ -21,3 +21,5 @@ func survey(*float64, int) (uint64, uint64, uint64)             { return 0, 0, 0
 func seconds(*float64, *int64, int, int64)                      {}
 func products(*[4]float64, *[4][]float64, *[4][]float64, int)   {}
 func welford(*Spreads, *float64, *[Lanes]int, int)              {}
+func deltaOrdered(*float64, *uint64, int, *Deltas, bool)        {}
+func totals(*Totals, *[4][]float64, int)                        {}

@@ -27,6 +27,21 @@ func Products(sums *[4]float64, x, y *[4][]float64, n int) bool {
 	return true
 }
 
+// Totals are the sums of four windows, and what rounding has taken from each.
+type Totals struct{ Sum, Compensation [4]float64 }
+
+// Sums sets t to the totals of equally many values at the beginning of each window, added in their order.
+// A total is not finite if anything on its way was not.
+func Sums(t *Totals, windows *[4][]float64) int {
+	n := min(len(windows[0]), len(windows[1]), len(windows[2]), len(windows[3])) &^ 1
+	if !available || n == 0 {
+		*t = Totals{}
+		return 0
+	}
+	totals(t, windows, n)
+	return n
+}
+
 // Lanes is how many windows Welford takes. Each operation of a window waits for the one before it,
 // and so many fill the waits.
 const Lanes = 16

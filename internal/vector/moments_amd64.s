@@ -101,6 +101,37 @@ loop:
 	VZEROUPPER
 	RET
 
+// func totals(t *Totals, windows *[4][]float64, n int)
+TEXT ·totals(SB), NOSPLIT, $0-24
+	MOVQ   windows+8(FP), AX
+	MOVQ   0(AX), R8
+	MOVQ   24(AX), R9
+	MOVQ   48(AX), R10
+	MOVQ   72(AX), R11
+	MOVQ   n+16(FP), CX
+	XORQ   AX, AX
+	VXORPD Y12, Y12, Y12 // the sums
+	VXORPD Y14, Y14, Y14 // their compensations
+
+loop:
+	// Two values of each window become one value of all windows, twice.
+	VMOVUPD     (R8)(AX*8), X2
+	VMOVUPD     (R9)(AX*8), X3
+	VINSERTF128 $1, (R10)(AX*8), Y2, Y2
+	VINSERTF128 $1, (R11)(AX*8), Y3, Y3
+	VUNPCKLPD   Y3, Y2, Y0
+	VUNPCKHPD   Y3, Y2, Y1
+	COMPENSATED(Y0, Y12, Y13, Y14, Y4, Y5)
+	COMPENSATED(Y1, Y13, Y12, Y14, Y4, Y5)
+	ADDQ        $2, AX
+	CMPQ        AX, CX
+	JLT         loop
+	MOVQ        t+0(FP), AX
+	VMOVUPD     Y12, (AX)
+	VMOVUPD     Y14, 32(AX)
+	VZEROUPPER
+	RET
+
 // Sets v to the values of four lanes; at is the lanes' place in an array.
 #define LOAD(at, v, vx) \
 	MOVQ        (at+0)(BX), R8      \

@@ -314,3 +314,53 @@ func TestSeconds(t *testing.T) {
 		}
 	}
 }
+
+func TestOrdered(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 20))
+	for round := range rounds {
+		u, zigzag := residuals(r, r.IntN(40)), round%2 == 0
+		d := Deltas{Sum: int64(r.Uint64()), Base: r.Int64N(2000) - 1000}
+		got, want, sum := make([]float64, len(u)), make([]float64, len(u)), d.Sum
+		n := d.Ordered(got, u, zigzag)
+		for i, v := range u[:n] {
+			if zigzag {
+				sum += unzigzag(v)
+			} else {
+				sum += d.Base + int64(v)
+			}
+			want[i] = math.Float64frombits(uint64(sum) ^ uint64(sum>>63)>>1)
+		}
+		if tooFew := available && n != len(u)&^3; tooFew || !sameBits(got, want) || d.Sum != sum {
+			t.Fatalf("%d of %v: got %v and %d, want %v and %d", n, u, got, d.Sum, want, sum)
+		}
+	}
+}
+
+func TestSums(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 21))
+	for range rounds {
+		var windows [4][]float64
+		least := r.IntN(30)
+		for lane := range windows {
+			windows[lane] = floats(r, least+r.IntN(4))
+		}
+		var got Totals
+		n := Sums(&got, &windows)
+		if available && n < least-1 {
+			t.Fatalf("added %d of %d values", n, least)
+		}
+		for lane, values := range windows {
+			var sum, c float64
+			for _, v := range values[:n] {
+				next := sum + v
+				part := next - sum
+				c += (sum - (next - part)) + (v - part)
+				sum = next
+			}
+			bothNaN := math.IsNaN(c) && math.IsNaN(got.Compensation[lane])
+			if !bothNaN && !sameBits([]float64{got.Sum[lane], got.Compensation[lane]}, []float64{sum, c}) {
+				t.Fatalf("lane %d of %v: got %v, want %v and %v", lane, windows, got, sum, c)
+			}
+		}
+	}
+}
