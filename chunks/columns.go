@@ -69,13 +69,13 @@ func (c *Columns) Load(list []Chunk) error {
 
 // add appends a group of chunks that overlap each other and nothing else.
 func (c *Columns) add(group []Chunk) (err error) {
-	if len(group) == 1 && group[0].isPlainFloats() {
+	if len(group) == 1 && group[0].IsPlainFloats() {
 		before := len(c.Times)
-		c.Times, c.Values, err = group[0].appendFloats(c.Times, c.Values)
-		if len(c.Starts) > 0 || len(group[0].Starts) > 0 {
+		c.Times, c.Values, err = group[0].AppendFloats(c.Times, c.Values)
+		if err == nil && (len(c.Starts) > 0 || group[0].HasStarts()) {
 			c.padStarts(before)
-			c.Starts = append(c.Starts, group[0].Starts...)
-			c.padStarts(len(c.Times))
+			c.Starts = slices.Grow(c.Starts, len(c.Times)-before)[:len(c.Times)]
+			group[0].FillStarts(c.Starts[before:])
 		}
 		return err
 	}
@@ -104,15 +104,41 @@ func (c *Columns) padStarts(n int) {
 // Len returns the number of samples.
 func (c *Columns) Len() int { return len(c.Times) + len(c.Histograms) }
 
-// isPlainFloats reports whether c holds floats that decode into columns.
-func (c Chunk) isPlainFloats() bool { return c.Encoding == EncFloat || c.Encoding == EncColumns }
+// IsPlainFloats reports whether c holds floats that decode into columns.
+func (c *Chunk) IsPlainFloats() bool {
+	return c.Encoding == EncFloat || c.Encoding == EncColumns || c.hasOneStart()
+}
 
-// appendFloats appends the samples of a chunk of plain floats.
-func (c Chunk) appendFloats(times []int64, values []float64) ([]int64, []float64, error) {
-	if c.Encoding == EncColumns {
+// AppendFloats appends the samples of a chunk of plain floats.
+func (c *Chunk) AppendFloats(times []int64, values []float64) ([]int64, []float64, error) {
+	switch c.Encoding {
+	case EncColumns:
 		return append(times, c.Times...), append(values, c.Values...), nil
+	case EncFloat:
+		return DecodeFloats(times, values, c.Data, c.Count)
 	}
-	return DecodeFloats(times, values, c.Data, c.Count)
+	allTimes := slices.Grow(times, c.Count)[:len(times)+c.Count]
+	allValues := slices.Grow(values, c.Count)[:len(values)+c.Count]
+	if !decodeXOR2(allTimes[len(times):], allValues[len(values):], c.Data) {
+		return times, values, corrupt(*c, errXOR2)
+	}
+	return allTimes, allValues, nil
+}
+
+// HasStarts reports whether a chunk of plain floats has start timestamps.
+func (c *Chunk) HasStarts() bool { return len(c.Starts) > 0 || c.hasOneStart() }
+
+// FillStarts sets dst to the start timestamps of a chunk that AppendFloats has decoded.
+func (c *Chunk) FillStarts(dst []int64) {
+	if !c.hasOneStart() {
+		n := copy(dst, c.Starts)
+		clear(dst[n:])
+		return
+	}
+	first, _, _ := firstOfXOR2(c.Data)
+	for i := range dst {
+		dst[i] = first.Start
+	}
 }
 
 // FromColumns returns a chunk of decoded floats, which are not copied; starts

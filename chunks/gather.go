@@ -42,7 +42,7 @@ func (g *Gatherer) Append(c *Columns, chunks []Chunk, mint, maxt int64) error {
 	switch {
 	case len(chunks) > 1:
 		err = g.merge(c, chunks, mint, maxt)
-	case chunks[0].isPlainFloats():
+	case chunks[0].IsPlainFloats():
 		err = c.add(chunks)
 	default:
 		err = g.single(c, chunks[0], mint, maxt)

@@ -79,8 +79,8 @@ func join(scratch []Sample, list []Chunk) (joined []Sample, conflicts int, err e
 // appendSamples appends the samples of a chunk, with records of their own; source
 // identifies the chunk among those that are merged.
 func appendSamples(dst []Sample, c Chunk, source int) ([]Sample, error) {
-	if c.isPlainFloats() {
-		times, values, err := c.appendFloats(nil, nil)
+	if c.Encoding == EncFloat || c.Encoding == EncColumns {
+		times, values, err := c.AppendFloats(nil, nil)
 		if err != nil {
 			return dst, err
 		}

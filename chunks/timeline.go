@@ -86,6 +86,19 @@ func (l *Timeline) Decode(values []float64, src []byte) bool {
 	return found.count >= min(len(values), 2)
 }
 
+// AddTimes adds some timestamps if they are evenly spaced, and reports whether they are.
+func (l *Timeline) AddTimes(times []int64) bool {
+	next, every := times[0], times[min(1, len(times)-1)]-times[0]
+	for _, t := range times {
+		if t != next {
+			return false
+		}
+		next += every
+	}
+	l.AddEven(column.Rhythm{First: times[0], Every: every}, len(times))
+	return true
+}
+
 // AddEven adds n timestamps of an exact rhythm.
 func (l *Timeline) AddEven(rhythm column.Rhythm, n int) {
 	for k := range min(n, 2) {
