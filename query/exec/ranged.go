@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/internal/metricsql/native"
+	"github.com/varve-db/varve/internal/vector"
 	"github.com/varve-db/varve/query/exec/window"
 )
 
@@ -189,7 +191,7 @@ func samplesOf(c *chunks.Columns) window.Samples {
 // firstAbsent returns the position of the first of values that is absent, which a
 // stale marker is, -1 if none is.
 func firstAbsent(values []float64) int {
-	i := 0
+	i := vector.Below(values, math.Inf(1)) // A marker is a NaN.
 	for ; i+4 <= len(values); i += 4 {
 		if v := values[i : i+4 : i+4]; IsAbsent(v[0]) || IsAbsent(v[1]) || IsAbsent(v[2]) || IsAbsent(v[3]) {
 			break

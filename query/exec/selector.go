@@ -188,11 +188,14 @@ func newInstant(q *Query, vs *parser.VectorSelector, grid Grid, take takes) *ins
 func (s *instant) newestOf(times *chunks.Columns) column.Sieve {
 	start, step := s.reference()
 	c := samplesOf(times)
-	shape, regular := c.Newest(start, step, s.query.Lookback, s.grid.Count())
-	if !regular {
-		return column.Sieve{}
+	var sieve column.Sieve
+	if shape, regular := c.Newest(start, step, s.query.Lookback, s.grid.Count()); regular {
+		sieve = shape.Sieve()
 	}
-	return shape.Sieve()
+	if s.take != takesStart {
+		sieve.Starts = column.NoStarts
+	}
+	return sieve
 }
 
 func (s *instant) Grid() Grid { return s.grid }

@@ -5,13 +5,32 @@ import (
 	"github.com/varve-db/varve/chunks/column"
 )
 
-// sieve returns what tells at which values the function looks; nil if that may be all.
+// sieve returns what tells at which values and start timestamps the function looks.
 func (s *overSelector) sieve() func(times *chunks.Columns) column.Sieve {
+	values, starts := s.valueSieve(), column.NoStarts
+	if s.usesStarts() {
+		starts = column.AllStarts
+	} else if s.addsResets { // for noteWriters
+		starts = column.StartsIfFalling
+	}
+	return func(times *chunks.Columns) (sieve column.Sieve) {
+		if values != nil {
+			sieve = values(times)
+		}
+		sieve.Starts = starts
+		return sieve
+	}
+}
+
+// valueSieve returns what tells at which values the function looks; nil if that may be all.
+func (s *overSelector) valueSieve() func(times *chunks.Columns) column.Sieve {
 	switch {
 	case s.looksAtEnds() && s.dialect != nil:
 		return s.dialectEndsOf
 	case s.looksAtEnds():
 		return s.endsOf
+	case s.fast != nil && looksAtGaugeEnds[s.call.Func.Name]:
+		return s.gaugeEndsOf
 	case s.looksAtSums():
 		return s.sumsOf
 	case looksAtTimes[s.call.Func.Name]:
@@ -27,6 +46,9 @@ var looksAtTimes = map[string]bool{
 	"absent_over_time": true, "count_over_time": true, "present_over_time": true,
 	"ts_of_first_over_time": true, "ts_of_last_over_time": true,
 }
+
+// looksAtGaugeEnds are the functions that look only at the first and last samples of the windows, even if values fall.
+var looksAtGaugeEnds = map[string]bool{"delta": true, "first_over_time": true, "last_over_time": true}
 
 // looksAtEnds reports whether of a counter that never falls the function only looks at
 // the first and last samples of the windows.
@@ -55,5 +77,16 @@ func (s *overSelector) endsOf(times *chunks.Columns) column.Sieve {
 	c := samplesOf(times)
 	sieve := c.Ends(s.rangeFunction.start, s.rangeFunction.step, s.rangeFunction.span, s.Grid().Count())
 	sieve.Rising = true
+	return sieve
+}
+
+// gaugeEndsOf is endsOf for any values without stale markers.
+func (s *overSelector) gaugeEndsOf(times *chunks.Columns) column.Sieve {
+	sieve := s.endsOf(times)
+	if sieve.Every < column.FewEvery { // The gain would not make up for decoding series with markers twice.
+		return column.Sieve{}
+	}
+	sieve.Rising = false
+	sieve.Plain = true
 	return sieve
 }

@@ -75,7 +75,7 @@ type SievingReader interface {
 	Reader
 	// Sieve has Read ask pick, with the times of a series' floats, at which values is
 	// looked: besides the first and the last those that the sieve lets through. The
-	// others may have any contents.
+	// others may have any contents, and start timestamps that it does not want may be missing.
 	Sieve(pick func(times *chunks.Columns) column.Sieve)
 }
 

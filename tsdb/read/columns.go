@@ -115,6 +115,8 @@ type columnMemory struct {
 	runs     []*block.SealedEntry
 	plain    []float64 // its values before sums took their place
 	timeline chunkTimes
+	// chunkScratch has the timestamps of one chunk on their way into timeline.
+	chunkScratch []int64
 	// spelledLine is what sharedTimes.spelled was made of.
 	spelledLine chunkTimes
 
@@ -185,7 +187,7 @@ func (r *ColumnReader) Read(ctx context.Context, i int) (*chunks.Columns, error)
 
 // Sieve has Read leave values out where it pays: all but the first, the last and those
 // that the sieve lets through, which pick returns for the times of the floats, may
-// then have any contents. Positions are those in the times.
+// then have any contents. Positions are those in the times. Unwanted start timestamps may be missing.
 func (r *ColumnReader) Sieve(pick func(times *chunks.Columns) column.Sieve) { r.pick = pick }
 
 // tick looks at the context once in a while.

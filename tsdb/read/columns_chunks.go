@@ -39,7 +39,7 @@ func (r *ColumnReader) decodeAround(total, from, to int) (at int, err error) {
 			before, times = len(times), append(times, r.out.Times...)
 		}
 		if s := &r.sources[at]; at < from || at >= to {
-			if times, _, err = chunks.DecodeFloats(times, r.values[:len(times)], s.Data, s.Count); err != nil {
+			if times, _, err = s.AppendFloats(times, r.values[:len(times)]); err != nil {
 				return at, err
 			}
 		}
@@ -59,7 +59,7 @@ func (r *ColumnReader) decodePunctual(from, to int) bool {
 		s := &r.sources[at]
 		switch {
 		case at < from || at >= to:
-			if !line.Decode(values[:s.Count], s.Data) {
+			if !r.decodeOnto(line, values[:s.Count], s) {
 				return false
 			}
 		case at > from:
@@ -71,6 +71,16 @@ func (r *ColumnReader) decodePunctual(from, to int) bool {
 		values = values[s.Count:]
 	}
 	return true
+}
+
+// decodeOnto is line.Decode for any chunk of plain floats.
+func (r *ColumnReader) decodeOnto(line *chunks.Timeline, values []float64, s *source) bool {
+	if s.Encoding == chunks.EncFloat {
+		return line.Decode(values, s.Data)
+	}
+	var err error
+	r.chunkScratch, _, err = s.AppendFloats(r.chunkScratch[:0], values[:0])
+	return err == nil && line.AddTimes(r.chunkScratch)
 }
 
 // spellTimes gives out the times of r.timeline. Series of one target share them.

@@ -21,30 +21,39 @@ func (r *ColumnReader) overlapping(from int) int {
 // decode sets out to the samples of the sources. On an error it returns the number
 // of the first of the sources that were being decoded.
 func (r *ColumnReader) decode() (at int, err error) {
-	total, from, to, starts, columns := 0, 0, 0, false, true // sources [from, to) are sealed
+	total, from, to, columns := 0, 0, 0, true // sources [from, to) are sealed
+	spare := false
 	for i := range r.sources {
 		s := &r.sources[i]
 		total += s.Count
 		columns = columns && (i == 0 || r.sources[i-1].MaxTime < s.MinTime)
 		if s.sealed < 0 {
-			columns = columns && s.Encoding == chunks.EncFloat
+			columns = columns && s.IsPlainFloats()
+			spare = spare || r.outside(s)
 			continue
 		}
 		if from == to {
 			from, to = i, i
 		}
 		columns = columns && to == i
-		to, starts = i+1, starts || r.entries[s.sealed].HasStarts
+		to = i + 1
+	}
+	if columns && spare { // A flush cuts floats with start timestamps into many chunks.
+		r.sources = slices.DeleteFunc(r.sources, func(s source) bool { return r.outside(&s) })
+		return r.decode()
 	}
 	if cap(r.values) < total {
 		r.values = make([]float64, total+total/4)
 	}
 	r.values = r.values[:cap(r.values)]
-	if !columns || starts && to-from < len(r.sources) {
+	if !columns {
 		return r.decodeMixed(total)
 	}
 	return r.decodeColumns(total, from, to)
 }
+
+// outside reports whether a source has no sample in the range.
+func (r *ColumnReader) outside(s *source) bool { return s.MaxTime < r.mint || s.MinTime > r.set.maxt }
 
 // decodeColumns is decode for sources that do not overlap, of which those from number
 // from up to to are sealed. The others are chunks of floats, as a series has them that
@@ -123,6 +132,9 @@ func (r *ColumnReader) decodeValues(part column.Part) (at int, err error) {
 				part.Total = c.Total()
 			}
 			sieved = sieved || c.Sieved()
+			if needsFacts := part.Sieve.Rising || part.Sieve.Plain; needsFacts && !facts.Plain && !c.Sieved() {
+				facts = surveyed(r.values[before+wanted.From : before+wanted.To])
+			}
 		}
 		if part.Sieve.Sums && !facts.Summed {
 			part.Sieve = column.Sieve{}
@@ -134,13 +146,25 @@ func (r *ColumnReader) decodeValues(part column.Part) (at int, err error) {
 			facts = r.out.Known.Before(facts, r.values[before-1], r.values[before])
 		}
 		r.out.Known, first = facts, false
-	}
-	if sieved && (part.Sieve.Rising && !r.out.Known.Rising || part.Sieve.Stale && !r.out.Known.Plain) {
-		// Another run falls, or begins below the one before; or it may have markers, for
-		// which all values are looked through.
-		return r.decodeUnsieved(part)
+		if !part.Sieve.Suits(facts) {
+			// This run falls, or begins below the one before; or it may have markers, for
+			// which all values are looked through.
+			if sieved {
+				return r.decodeUnsieved(part)
+			}
+			part.Sieve = column.Sieve{}
+		}
 	}
 	return 0, nil
+}
+
+// surveyed returns the facts of a run that does not tell them, such as a short one with all digits.
+// Without them no run of the series could be sieved.
+func surveyed(values []float64) column.Facts {
+	if values[len(values)-1] >= 0 {
+		return column.FactsOf(values)
+	}
+	return column.Facts{} // A marker ends the series, or the values are negative and slow to survey.
 }
 
 // decodeUnsieved begins decodeValues anew, without a sieve.
@@ -150,22 +174,34 @@ func (r *ColumnReader) decodeUnsieved(part column.Part) (at int, err error) {
 	return r.decodeValues(part)
 }
 
-// decodeStarts decodes the start timestamps of a part of the runs, if there are any.
+// decodeStarts decodes the start timestamps of a part of the sources, if there are any and its sieve wants them.
 func (r *ColumnReader) decodeStarts(total int, part column.Part) (at int, err error) {
-	if !slices.ContainsFunc(r.runs, func(e *block.SealedEntry) bool { return e.HasStarts }) {
+	wanted := part.Sieve.Starts == column.AllStarts || part.Sieve.Starts == column.StartsIfFalling && !r.out.Known.Rising
+	if !wanted || !r.hasStarts() {
 		return 0, nil
 	}
 	r.starts = slices.Grow(r.starts[:0], total)[:total]
-	n := 0
-	for i, e := range r.runs {
-		end := n + len(e.All)
-		if err := r.cursors[r.sources[i].reader].Starts(r.starts[n:end:end], e); err != nil {
+	rest := r.starts
+	for i := range r.sources {
+		s := &r.sources[i]
+		if s.sealed < 0 {
+			s.FillStarts(rest[:s.Count])
+		} else if err := r.cursors[s.reader].Starts(rest[:s.Count:s.Count], &r.entries[s.sealed]); err != nil {
 			return i, err
 		}
-		n = end
+		rest = rest[s.Count:]
 	}
 	r.out.Starts = r.starts[part.From:part.To:part.To]
 	return 0, nil
+}
+
+func (r *ColumnReader) hasStarts() bool {
+	for i := range r.sources {
+		if s := &r.sources[i]; s.HasStarts() || s.sealed >= 0 && r.entries[s.sealed].HasStarts {
+			return true
+		}
+	}
+	return false
 }
 
 // decodeMixed is decode for all other sources.
@@ -245,7 +281,7 @@ func (r *ColumnReader) joinFloats(sources []source) (err error) {
 	for i := range sources {
 		s, before := &sources[i], len(out.Times)
 		switch {
-		case s.MaxTime < r.mint || s.MinTime > r.set.maxt:
+		case r.outside(s):
 		case s.sealed >= 0:
 			err = r.appendSealed(s)
 		case s.Encoding == chunks.EncFloat:

@@ -47,6 +47,9 @@ func (b *Bounds) summing(values []float64, gain int64) summing {
 		return summing{} // nothing is added twice
 	}
 	values = values[from:to]
+	if last := values[len(values)-1]; b.Looked < gain*int64(to-from) && float64(int64(last)) != last {
+		return summing{} // One fraction decides it.
+	}
 	most, least := uint64(0), uint64(math.MaxUint64)
 	whole := true
 	for _, v := range values {

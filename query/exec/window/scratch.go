@@ -1,5 +1,7 @@
 package window
 
+import "github.com/varve-db/varve/internal/vector"
+
 // Scratch is memory that functions reuse.
 type Scratch struct {
 	// Estimated is set by DialectRollup.
@@ -58,6 +60,37 @@ func eachWindow(dst []float64, s Samples, b *Bounds, compute func(values []float
 			dst[i] = dst[i-1]
 		default:
 			dst[i] = compute(s.Values[from:to])
+		}
+	}
+}
+
+// stepGroup is the numbers of n steps. A slice of them would move to the heap.
+type stepGroup struct {
+	at [vector.Lanes]int
+	n  int
+}
+
+// inGroups is eachWindow for a function that sets dst at up to size steps at a time.
+func (b *Bounds) inGroups(dst []float64, size int, compute func(stepGroup)) {
+	var steps stepGroup
+	for i, to := range b.To {
+		dst[i] = Absent
+		if b.From[i] >= to || b.sameAsBefore(i) {
+			continue
+		}
+		steps.at[steps.n] = i
+		steps.n++
+		if steps.n == size {
+			compute(steps)
+			steps.n = 0
+		}
+	}
+	if steps.n > 0 {
+		compute(steps)
+	}
+	for i, to := range b.To {
+		if b.From[i] < to && b.sameAsBefore(i) {
+			dst[i] = dst[i-1]
 		}
 	}
 }

@@ -124,7 +124,7 @@ func (n Newest) Sieve() column.Sieve {
 
 // sieve returns a sieve of two positions of every stride.
 func sieve(stride int64, first, second int) column.Sieve {
-	if stride < 2 || stride > column.SamplesMax {
+	if stride < 2 || stride > math.MaxInt32/2 {
 		return column.Sieve{}
 	}
 	return column.Sieve{Every: int(stride), First: first, Second: second}

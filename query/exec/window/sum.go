@@ -4,6 +4,8 @@ import (
 	"math"
 
 	"github.com/prometheus/prometheus/util/kahansum"
+
+	"github.com/varve-db/varve/internal/vector"
 )
 
 // sum is sum_over_time: a compensated sum, from the first sample to the last.
@@ -21,7 +23,7 @@ func sum(dst []float64, s Samples, b *Bounds, _ [][]float64, scratch *Scratch) b
 		if s.Known.Whole {
 			eachWindow(dst, s, b, wholeSum)
 		} else {
-			eachWindow(dst, s, b, compensated)
+			eachSum(dst, s, b, compensated, finishSum)
 		}
 	}
 	return true
@@ -45,10 +47,34 @@ func average(dst []float64, s Samples, b *Bounds, _ [][]float64, scratch *Scratc
 		if s.Known.Whole {
 			eachWindow(dst, s, b, wholeMean)
 		} else {
-			eachWindow(dst, s, b, mean)
+			eachSum(dst, s, b, mean, finishMean)
 		}
 	}
 	return true
+}
+
+// vectorWindowMin is the mean length of windows from which vector instructions pay.
+const vectorWindowMin = 16
+
+// eachSum is eachWindow for a compensated sum. Its order decides its bits, so vectors take four windows at a time, and
+// finish completes each.
+func eachSum(dst []float64, s Samples, b *Bounds, alone func([]float64) float64, finish func([]float64, int, float64, float64) float64) {
+	if len(b.To) == 1 || b.Looked < vectorWindowMin*int64(len(b.To)) {
+		eachWindow(dst, s, b, alone)
+		return
+	}
+	b.inGroups(dst, 4, func(steps stepGroup) {
+		var windows [4][]float64
+		for lane := range windows {
+			i := steps.at[min(lane, steps.n-1)]
+			windows[lane] = s.Values[b.From[i]:b.To[i]]
+		}
+		var totals vector.Totals
+		seen := vector.Sums(&totals, &windows)
+		for lane, i := range steps.at[:steps.n] {
+			dst[i] = finish(windows[lane], seen, totals.Sum[lane], totals.Compensation[lane])
+		}
+	})
 }
 
 // fromSums gives the sums of windows over samples that hold sums from the first on.
@@ -89,9 +115,11 @@ func add(v, t, c float64) (float64, float64) {
 func finite(v float64) bool { return v-v == 0 }
 
 // compensated returns the sum of values.
-func compensated(values []float64) float64 {
-	var t, c float64
-	for _, v := range values {
+func compensated(values []float64) float64 { return finishSum(values, 0, 0, 0) }
+
+// finishSum is compensated where the first seen values have added up to t + c.
+func finishSum(values []float64, seen int, t, c float64) float64 {
+	for _, v := range values[seen:] {
 		t, c = add(v, t, c)
 	}
 	if finite(t) && finite(c) {
@@ -151,10 +179,11 @@ func unboundedSum(values []float64) float64 {
 
 // mean returns the average of values: that of their sum or, once that overflows,
 // the running one.
-func mean(values []float64) float64 {
-	var c float64
-	t := values[0]
-	for _, v := range values[1:] {
+func mean(values []float64) float64 { return finishMean(values, 1, values[0], 0) }
+
+// finishMean is mean where the first seen values have added up to t + c.
+func finishMean(values []float64, seen int, t, c float64) float64 {
+	for _, v := range values[seen:] {
 		t, c = add(v, t, c)
 	}
 	if finite(t) && finite(c) {

@@ -21,24 +21,7 @@ func stddev(dst []float64, s Samples, b *Bounds, params [][]float64, scratch *Sc
 // stdvar computes several windows at a time: each operation waits for the one before it,
 // and there is time for those of other windows.
 func stdvar(dst []float64, s Samples, b *Bounds, _ [][]float64, _ *Scratch) bool {
-	steps := make([]int, 0, vector.Lanes)
-	for i, to := range b.To {
-		dst[i] = Absent
-		if b.From[i] >= to || b.sameAsBefore(i) {
-			continue
-		}
-		steps = append(steps, i)
-		if len(steps) == vector.Lanes {
-			variances(dst, s.Values, b, steps)
-			steps = steps[:0]
-		}
-	}
-	variances(dst, s.Values, b, steps)
-	for i, to := range b.To {
-		if b.From[i] < to && b.sameAsBefore(i) {
-			dst[i] = dst[i-1]
-		}
-	}
+	b.inGroups(dst, vector.Lanes, func(steps stepGroup) { variances(dst, s.Values, b, steps.at[:steps.n]) })
 	return true
 }
 
