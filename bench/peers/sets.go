@@ -27,6 +27,9 @@ func scenarioNamed(name string) scenario {
 		"lasthour": trialOf(name, tryLastHour),
 		queriedSet: measureQueried,
 
+		// A sample each second, with all digits.
+		"dense": trialOf(name, tryDense),
+
 		// A label with a million values.
 		"wide": measureWide,
 
