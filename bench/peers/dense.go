@@ -17,7 +17,7 @@ import (
 
 const (
 	denseEpochs   = 27 // of ten minutes
-	denseUnsealed = 6  // the last ones; Varve seals every two hours, so this is the average
+	denseUnsealed = 3  // the last ones: two flushes, and memory. Varve seals three flushes when queries read them.
 	denseEpoch    = 10 * minute
 	denseRequest  = 30 * time.Second
 )
