@@ -103,13 +103,18 @@ type xor2Reader struct {
 // steadyValues decodes the samples that keep the interval and the window, and returns their number.
 func (r *xor2Reader) steadyValues(values []float64) (n int) {
 	src, at, bits := r.src, r.at, r.bits
+	scale := uint64(1) << (r.shift % 64) // A product is cheaper than a shift.
 	for ; n < len(values) && at < r.end; n++ {
-		control := binary.BigEndian.Uint16(src[at/8:at/8+2]) << (at % 8) >> 13
-		if control > 0b100 {
+		word := binary.BigEndian.Uint64(src[at/8:at/8+8:at/8+8]) << (at % 8) // at least 57 bits
+		if word>>61 > 0b100 {
 			break
 		}
-		if control == 0b100 {
-			bits ^= wordAt(src, at+3) >> (-r.width % 64) << (r.shift % 64)
+		if word>>61 == 0b100 {
+			word <<= 3
+			if r.width > 57-3 {
+				word = wordAt(src, at+3)
+			}
+			bits ^= word >> (-r.width % 64) * scale
 			at += 2 + r.width
 		}
 		at++
@@ -178,6 +183,6 @@ func (r *xor2Reader) readXOR() uint64 {
 
 // wordAt returns the 64 bits from a bit on.
 func wordAt(src []byte, bit uint) uint64 {
-	b := src[bit/8 : bit/8+9]
+	b := src[bit/8 : bit/8+9 : bit/8+9]
 	return binary.BigEndian.Uint64(b)<<(bit%8) | uint64(b[8])<<(bit%8)>>8
 }

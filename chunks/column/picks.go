@@ -8,17 +8,23 @@ const FewEvery = 48
 
 func (d *Decoder) wantsFew() bool { return d.part.Sieve.Every >= FewEvery }
 
-// pickFew sets the wanted places of dst to the floats of a column of differences. It only adds up the residuals between them.
+// pickFew sets the wanted places of dst to the floats of a column. Between them it only adds up differences.
 func (d *Decoder) pickFew(dst []float64, p *ints, floatOf func(x int64) float64) {
 	d.dense(p, len(dst))
+	if p.predictor != predictDelta {
+		d.ints(d.x[:len(dst)], p)
+	}
 	d.left = true
 	part := d.part.within(len(dst))
 	stops := part.Sieve.stops(part.From+1, part.To-1)
 	x, from := p.first, 0
 	for at := part.From; from <= at && at < part.To; at = stops.next() {
-		if p.tokens != nil {
+		switch {
+		case p.predictor != predictDelta:
+			x = d.x[at]
+		case p.tokens != nil:
 			x, _ = p.addUp(p.tokens[from:at+1], x, 0)
-		} else {
+		default:
 			x += d.longSum(p, d.u[from:at+1])
 		}
 		dst[at] = floatOf(x)

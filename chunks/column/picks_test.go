@@ -15,6 +15,7 @@ func TestAllDigits(t *testing.T) {
 		want        Facts
 	}{
 		{"counter", 1.1e6, 100, 0, Facts{Plain: true, Rising: true}},
+		{"counter that passes a power of two", 1.02e6, 100, 0, Facts{Plain: true, Rising: true}},
 		{"gauge", 1e4, 0, 0, Facts{Plain: true}},
 		{"negative", -1.1e6, -100, 0, Facts{Plain: true}},
 		{"marker", 1.1e6, 100, staleBits, Facts{}},

@@ -196,7 +196,7 @@ func (d *Decoder) bits(c *cursor, dst []float64) {
 	if c.err != nil {
 		return
 	}
-	if d.wantsFew() && p.predictor == predictDelta {
+	if d.wantsFew() {
 		d.pickFew(dst, p, orderedFloat)
 		return
 	}

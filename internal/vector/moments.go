@@ -27,6 +27,9 @@ func Products(sums *[4]float64, x, y *[4][]float64, n int) bool {
 	return true
 }
 
+// Available reports whether the functions of this package do anything.
+func Available() bool { return available }
+
 // Totals are the sums of four windows, and what rounding has taken from each.
 type Totals struct{ Sum, Compensation [4]float64 }
 

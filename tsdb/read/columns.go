@@ -26,6 +26,7 @@ type ColumnSet struct {
 	epochs     []*view.Epoch
 	lists      []int   // a reader's first list number; then that of the epochs
 	latest     []int64 // a reader's last time
+	blockBits  uint8   // see usualBlockBits
 }
 
 // SelectColumns returns the series that satisfy ms and may have samples in
@@ -38,12 +39,16 @@ func (q *Querier) SelectColumns(ctx context.Context, mint, maxt int64, ms ...*la
 // columnSet returns a set without series.
 func (q *Querier) columnSet(ctx context.Context, mint, maxt int64) *ColumnSet {
 	s := &ColumnSet{q: q, mint: mint, maxt: maxt, budget: series.BudgetFrom(ctx), epochs: q.memory(mint, maxt)}
+	s.blockBits = usualBlockBits
 	list := 0
 	for i := range q.readers {
 		s.lists = append(s.lists, list)
 		latest := int64(math.MinInt64)
 		for _, f := range q.readers[i].flushes {
 			latest = max(latest, f.MaxTime)
+			if isDense(f) {
+				s.blockBits = denseBlockBits
+			}
 		}
 		s.latest = append(s.latest, latest)
 		if r := &q.readers[i]; r.Sealed() {

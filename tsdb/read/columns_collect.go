@@ -15,13 +15,28 @@ import (
 // flush lie side by side, so one pass serves them all.
 type rowBlock struct {
 	loaded   int // number of the block, -1 for none
-	rows     [blockSeries][]source
+	rows     [1 << usualBlockBits][]source
 	arena    []byte // of the rows' bytes
 	places   []place
 	ordinals []uint32
 	sealed   block.SealedReader
 	unkept   block.RowScratch
 }
+
+// A block has 1<<usualBlockBits series, or fewer if a flush has denseFlushSamples of each. Usual blocks of such rows
+// overflow the processor's cache, and each worker that takes a part of one copies it all.
+const (
+	usualBlockBits    = 7
+	denseBlockBits    = 4
+	denseFlushSamples = 256
+)
+
+func isDense(f block.Summary) bool {
+	return f.Sealed == nil && f.Samples > denseFlushSamples*uint64(f.FirstOrdinal+f.NewSeries)
+}
+
+// rowsOf returns the chunks of series i, whose block is loaded.
+func (r *ColumnReader) rowsOf(i int) []source { return r.rows[i&(1<<r.set.blockBits-1)] }
 
 // collect finds the chunks of series i, in the order in which they are walked,
 // and charges for them.
@@ -63,13 +78,13 @@ func (r *ColumnReader) collectRows(ctx context.Context, i int) error {
 	}
 	r.sources = r.sources[:0]
 	err := r.collectSealed(&r.set.entries[i]) // mostly older than the flushes: nothing to sort
-	r.sources = append(r.sources, r.rows[i%blockSeries]...)
+	r.sources = append(r.sources, r.rowsOf(i)...)
 	return err
 }
 
 // ensureRows loads the rows of the block of series i.
 func (r *ColumnReader) ensureRows(ctx context.Context, i int) error {
-	number := i / blockSeries
+	number := i >> r.set.blockBits
 	if number == r.loaded {
 		return nil
 	}
@@ -190,8 +205,8 @@ func (r *ColumnReader) collectMemory(e *entry) error {
 
 // loadRows reads the chunk rows of a block of series.
 func (r *ColumnReader) loadRows(ctx context.Context, number int) error {
-	from := number * blockSeries
-	entries := r.set.entries[from:min(from+blockSeries, len(r.set.entries))]
+	from := number << r.set.blockBits
+	entries := r.set.entries[from:min(from+1<<r.set.blockBits, len(r.set.entries))]
 	for i := range entries {
 		r.rows[i] = r.rows[i][:0]
 	}

@@ -97,9 +97,7 @@ func (r *ColumnReader) decodeColumns(total, from, to int) (at int, err error) {
 			part.Sieve = part.Sieve.Behind(-part.From)
 		}
 	}
-	if r.plain = r.plain[:0]; part.Sieve.Sums && !sealed {
-		r.plain = append(r.plain, r.values[:total]...)
-	}
+	r.plain = r.plain[:0]
 	if at, err = r.decodeValues(part); err != nil {
 		return at, err
 	}
@@ -122,7 +120,12 @@ func (r *ColumnReader) decodeValues(part column.Part) (at int, err error) {
 		if s.sealed < 0 {
 			values := r.values[before+wanted.From : before+wanted.To]
 			facts = column.FactsOf(values)
-			facts.Summed = part.Sieve.Sums && facts.Whole && part.Total.AddUp(values)
+			if part.Sieve.Sums && facts.Whole {
+				if len(r.plain) == 0 {
+					r.plain = append(r.plain, r.values[:part.To]...)
+				}
+				facts.Summed = part.Total.AddUp(values)
+			}
 		} else {
 			c := r.cursors[s.reader]
 			if err := c.PartOf(r.values[before:n:n], &r.entries[s.sealed], wanted); err != nil {

@@ -97,7 +97,7 @@ func (r *ColumnReader) lastInRows(ctx context.Context, i int, n *newest) (exact 
 	if err := r.ensureRows(ctx, i); err != nil {
 		return false, err
 	}
-	rows := r.rows[i%blockSeries]
+	rows := r.rowsOf(i)
 	for at := len(rows) - 1; at >= 0; at-- {
 		s := &rows[at]
 		if s.MinTime > n.to || !n.wants(s.MaxTime) {

@@ -47,7 +47,7 @@ func (r *ColumnReader) Summarize(ctx context.Context, i int, kind chunks.Summary
 	if err := cmp.Or(r.tick(ctx), r.ensureRows(ctx, i)); err != nil {
 		return nil, 0, err
 	}
-	if slices.ContainsFunc(r.rows[i%blockSeries], func(s source) bool { return s.Encoding.HoldsHistograms() }) {
+	if slices.ContainsFunc(r.rowsOf(i), func(s source) bool { return s.Encoding.HoldsHistograms() }) {
 		return nil, 0, nil
 	}
 	if r.summarizer == nil {
@@ -151,7 +151,7 @@ func (r *ColumnReader) decodeRest(i int) (ok bool, err error) {
 	if err := r.collectSealed(rest); err != nil {
 		return false, err
 	}
-	r.sources = append(r.sources, r.rows[i%blockSeries]...)
+	r.sources = append(r.sources, r.rowsOf(i)...)
 	if err := r.collectMemory(rest); err != nil || rest.ref != 0 && r.head.GaveRecords {
 		return false, err
 	}

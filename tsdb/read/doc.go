@@ -5,7 +5,7 @@
 // Cheap matchers run first, and series outside the time range are left out (ADR 0018). A limit reaches the
 // memory and each generation, which return their first series in label order.
 //
-// read.ColumnReader decodes blocks of 128 neighbouring series into columns. Series with equal timestamps
+// read.ColumnReader decodes blocks of up to 128 neighbouring series into columns. Series with equal timestamps
 // share them and their window bounds. block.Facts caches selections, label values and cells of a
 // generation. In the room that these leave, it keeps the rows that queries have read from flushes.
 // Under rate, ordinary counter histograms are decoded as dense arrays of counts

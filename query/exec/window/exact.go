@@ -37,6 +37,8 @@ const (
 	// How many times the windows must look at a sample on average for fixed sums to
 	// be faster than adding up each window.
 	sumGain, meanGain = 8, 8
+	// longMeanGain is meanGain where vectors add up long windows.
+	longMeanGain = 24
 )
 
 // summing returns how the windows' values can be added: fixed, only if windows look

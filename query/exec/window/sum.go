@@ -37,7 +37,11 @@ func average(dst []float64, s Samples, b *Bounds, _ [][]float64, scratch *Scratc
 		b.divide(dst)
 		return true
 	}
-	switch how := b.summing(s.Values, meanGain); how.kind {
+	gain := int64(meanGain)
+	if vector.Available() && b.Looked >= 8*vectorWindowMin*int64(len(dst)) {
+		gain = longMeanGain
+	}
+	switch how := b.summing(s.Values, gain); how.kind {
 	case sumWhole:
 		wholeSums(dst, s.Values, b, scratch)
 		b.divide(dst)
