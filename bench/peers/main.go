@@ -84,6 +84,9 @@ func main() {
 }
 
 func run(ctx context.Context, o options) error {
+	if o.replay.floorAddress != "" {
+		return serveFloor(o.scratch, o.replay.floorAddress)
+	}
 	if o.what == "layout" {
 		o.only = "varve,varve-by-pod"
 		if o.baseline != "" {

@@ -24,6 +24,7 @@ import (
 type replayOptions struct {
 	file         string
 	copies, laps int
+	floorAddress string
 	profiles     string
 }
 
@@ -31,6 +32,7 @@ func (o *replayOptions) register(f *flag.FlagSet) {
 	f.StringVar(&o.file, "replay-file", "", "replay: gzipped OTLP requests for the rows file and dense, each behind its length as a u32 LE")
 	f.IntVar(&o.copies, "replay-copies", 0, "replay: copies of a recording's hosts (default: each row has its own)")
 	f.IntVar(&o.laps, "replay-laps", 0, "replay: times that a recording is sent, with later timestamps (default: each row has its own)")
+	f.StringVar(&o.floorAddress, "floor-listen", "", "replay: be the server that -only names as floor; the benchmark sets this itself")
 	f.StringVar(&o.profiles, "replay-perf", "", "replay: folder for a profile of each server and row, which perf records")
 }
 
@@ -45,8 +47,8 @@ type replayCost struct {
 
 // measureReplays sends each of replayLoads that -match selects to one server after the other.
 func measureReplays(ctx context.Context, o options, servers []*running) (setReport, error) {
-	if min(o.replay.copies, o.replay.laps, o.rounds-1) < 0 || o.replay.copies > recorded.CopiesMax {
-		return setReport{}, fmt.Errorf("copies, laps and rounds must be positive, and copies at most %d", recorded.CopiesMax)
+	if min(o.replay.copies, o.replay.laps, o.rounds-1) < 0 {
+		return setReport{}, errors.New("copies, laps and rounds must be positive")
 	}
 	fmt.Println("| load | server | points | samples stored | by the general path | CPU-us per point | to the faster peer | goal |" +
 		" peak MiB | bytes written per point |\n|---|---|" + strings.Repeat("---:|", 8))
@@ -96,14 +98,14 @@ func (l replayLoad) compare(ctx context.Context, o options, servers []*running) 
 	var peer time.Duration
 	for i, s := range servers {
 		slices.SortFunc(costs[i], func(a, b replayCost) int { return cmp.Compare(a.cpu, b.cpu) })
-		if !s.isVarve() {
+		if !s.isVarve() && s.name != floorName {
 			peer = min(cmp.Or(peer, math.MaxInt64), costs[i][o.rounds/2].cpu)
 		}
 	}
 	for i, s := range servers {
 		c := costs[i][o.rounds/2]
-		row := fmt.Sprintf("| %s | %s | %d | %.0f | %.0f | %.3f | %s | %.2f | %d | %.1f |", l.name, s.name, c.points, c.stored, c.general,
-			c.cpu.Seconds()*1e6/float64(c.points), per(c.cpu.Seconds(), peer.Seconds(), "%.2f"), l.goal,
+		row := fmt.Sprintf("| %s | %s | %d | %.0f | %.0f | %.3f | %s | %s | %d | %.1f |", l.name, s.name, c.points, c.stored, c.general,
+			c.cpu.Seconds()*1e6/float64(c.points), per(c.cpu.Seconds(), peer.Seconds(), "%.2f"), per(l.goal, math.Ceil(l.goal), "%.2f"),
 			c.peakBytes>>20, float64(c.writtenBytes)/float64(c.points))
 		fmt.Println(strings.ReplaceAll(row, "NaN", "-"))
 	}

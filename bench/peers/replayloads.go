@@ -35,6 +35,7 @@ type replayLoad struct {
 	// dense leaves out Kubernetes, runs the clock denseFactor times as fast, and varies the values.
 	// Its measurement includes the new series, and a flush with its compactions.
 	dense bool
+	flood bool // Each request has only new hosts.
 }
 
 const (
@@ -46,6 +47,7 @@ var replayLoads = []replayLoad{
 	{name: "hosts-http", goal: 0.2, recording: recorded.Hosts, copies: 160, laps: 1, batch: collectorBatch, encoding: "gzip"},
 	{name: "hosts-grpc", goal: 0.2, recording: recorded.CollectorGRPC, copies: 480, laps: 1, batch: collectorBatch, encoding: "gzip", grpc: true},
 	{name: "hosts-direct", goal: 0.2, recording: recorded.Hosts, copies: 128, laps: 1, encoding: "gzip"},
+	{name: "flood", recording: recorded.CollectorGRPC, copies: 200, laps: 1, batch: collectorBatch, encoding: "gzip", flood: true},
 	{name: "file", goal: 0.1, copies: 1, laps: 6, encoding: "gzip"},
 	{name: "dense", goal: 0.2, copies: 2, laps: 135, encoding: "gzip", dense: true},
 	{name: "explicit", goal: 0.25, recording: recorded.Services, sender: "storefront", copies: 400, laps: 2, batch: 2000, encoding: "gzip"},
@@ -134,10 +136,17 @@ func (l replayLoad) steps(requests []recorded.Request, end time.Time) ([]replayS
 			request = request.Retimed(clock)
 			step := replayStep{format: request.Format, points: l.copies * request.Points}
 			perBody := l.batch/cmp.Or(request.Points, timed[0].Points) + 1 // A request may have only metadata.
+			firstCopy := 0
+			if l.flood {
+				firstCopy = len(steps) * l.copies
+			}
+			if firstCopy+l.copies > recorded.CopiesMax {
+				return nil, fmt.Errorf("there are names for only %d copies", recorded.CopiesMax)
+			}
 			for first := 0; first < l.copies; first += perBody {
 				var joined []byte
 				for n := first; n < min(first+perBody, l.copies); n++ {
-					body := request.Renamed(n).Body
+					body := request.Renamed(firstCopy + n).Body
 					if l.dense {
 						variation.Apply(body, i, lap)
 					}

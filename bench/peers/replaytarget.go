@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"time"
 
@@ -80,10 +81,10 @@ func (t *replayTarget) sendStep(ctx context.Context, step replayStep) error {
 	for c := range errs {
 		all.Go(func() {
 			for i := c; i < len(step.bodies) && errs[c] == nil; i += len(errs) {
-				errs[c] = t.post(ctx, step.format, step.bodies[i])
+				errs[c] = t.post(ctx, step, step.bodies[i])
 				for errors.Is(errs[c], errOverloaded) {
 					time.Sleep(time.Second)
-					errs[c] = t.post(ctx, step.format, step.bodies[i])
+					errs[c] = t.post(ctx, step, step.bodies[i])
 				}
 			}
 		})
@@ -92,7 +93,8 @@ func (t *replayTarget) sendStep(ctx context.Context, step replayStep) error {
 	return cmp.Or(errs[:]...)
 }
 
-func (t *replayTarget) post(ctx context.Context, format recorded.Format, body []byte) error {
+func (t *replayTarget) post(ctx context.Context, step replayStep, body []byte) error {
+	format := step.format
 	address := t.server.process.base + format.Path()
 	header := http.Header{"Content-Type": {format.ContentType()}, "Content-Encoding": {t.load.encoding}}
 	switch {
@@ -101,6 +103,8 @@ func (t *replayTarget) post(ctx context.Context, format recorded.Format, body []
 		address = "http://" + t.grpcAddress + "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export"
 		header = http.Header{"Content-Type": {"application/grpc"}, "Grpc-Encoding": {t.load.encoding}, "Te": {"trailers"}}
 		body = append(binary.BigEndian.AppendUint32([]byte{compressed}, uint32(len(body))), body...)
+	case t.server.name == floorName:
+		header.Set(floorPointsHeader, strconv.Itoa(step.points/len(step.bodies)))
 	case format == recorded.OTLP && t.server.name == "victoria-metrics":
 		address = t.server.process.base + "/opentelemetry/v1/metrics"
 	}
