@@ -19,11 +19,15 @@ type Cutter struct {
 	last    int64
 	samples int
 	set     labelSet // of the series at hand, or of the last usual one
+	// sorting begins with the first series of a request whose labels are not in order. From then on
+	// set refers to sorted, which has the labels of the latest series, and not to the request.
+	sorting bool
+	sorted  []byte
 }
 
 // MemoryBytes returns how much memory c keeps for reuse.
 func (c *Cutter) MemoryBytes() int {
-	return c.decoder.MemoryBytes() + c.scratch.MemoryBytes() + cap(c.set.text)
+	return c.decoder.MemoryBytes() + c.scratch.MemoryBytes() + cap(c.set.text) + cap(c.sorted)
 }
 
 // Begin sets the tenant of the next request with its layout, and the rules and times that it is held to.
@@ -33,6 +37,7 @@ func (c *Cutter) Begin(tenant string, layout placement.Layout, rules series.Labe
 	c.first = first
 	c.last = last
 	c.samples = 0
+	c.sorting = false
 	c.scratch.Reset()
 	c.set.truncate(0, 0)
 	c.set.hashed = false // The tenant is part of the slot.

@@ -6,11 +6,13 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/prometheus/prometheus/prompb"
 	writev2 "github.com/prometheus/prometheus/prompb/io/prometheus/write/v2"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/e2e/otel/recorded"
 	"github.com/varve-db/varve/series"
 )
 
@@ -141,6 +143,28 @@ func TestCutterKeepsToTheTimes(t *testing.T) {
 	}
 }
 
+// TestTheCutterDecodesNoRealSeries looks at the batch into which the general path decodes.
+func TestTheCutterDecodesNoRealSeries(t *testing.T) {
+	for _, recording := range []recorded.Recording{recorded.CollectorRemoteWrite, recorded.Prometheus1, recorded.VMAgent} {
+		requests := recorded.Load(t, time.Now(), recording)
+		body := requests[len(requests)-1].Body
+		var whole series.Batch
+		if err := DecodeV1(&whole, body, series.LabelRules{}); err != nil {
+			t.Fatal(err)
+		}
+		var got, want []placement.Slot
+		for row := range whole.Rows {
+			want = append(want, new(placement.Map).Hasher("a").Encoded(whole.Labels(row)))
+		}
+		var c Cutter
+		c.Begin("a", placement.Layout{}, series.LabelRules{}, math.MinInt64, math.MaxInt64)
+		c.Cut(1, body, func(slot placement.Slot, _, _ int) { got = append(got, slot) })
+		if decoded := cap(c.scratch.Rows) > 0; decoded || !slices.Equal(got, want) {
+			t.Errorf("%s: decoded a series: %v; the slots agree: %v", recording, decoded, slices.Equal(got, want))
+		}
+	}
+}
+
 func FuzzCut(f *testing.F) {
 	random := rand.New(rand.NewPCG(3, 4))
 	for range 8 {
@@ -148,6 +172,7 @@ func FuzzCut(f *testing.F) {
 		f.Add(v1)
 		f.Add(v2)
 	}
+	f.Add(disorderedRequest(random, []int{0, 1, 7}))
 	v1, _ := requestV1().Marshal()
 	v2, _ := requestV2().Marshal()
 	f.Add(v1)

@@ -54,14 +54,34 @@ func (c *Cutter) usualSlot() placement.Slot {
 	return c.set.slot
 }
 
-// usualV1 takes the series b[from:] if it has short labels in order, and then one sample.
+// usualV1 takes the series b[from:] if it has valid labels, and then one sample.
 func (c *Cutter) usualV1(b []byte, from int) bool {
-	end, ok := c.readLabels(b, from, 1)
+	var end int
+	var ok bool
+	if !c.sorting {
+		end, ok = c.readLabels(b, from, 1)
+		c.sorting = !ok // The failure has emptied the set.
+	}
+	if c.sorting {
+		end, ok = c.readSorted(b, from)
+	}
 	if !ok {
 		return false
 	}
 	s, lone := loneSample(b, end)
 	return lone && end-from <= c.decoder.rules.BytesMax && c.accept(s, 0)
+}
+
+// readSorted is readLabels for labels of version 1 in any order. It returns where the first other field begins.
+func (c *Cutter) readSorted(b []byte, from int) (end int, ok bool) {
+	if len(c.sorted) > sortedBytesMax {
+		c.sorted = c.sorted[:0]
+		c.set.truncate(0, 0)
+	}
+	begin := len(c.sorted)
+	c.sorted, end = c.decoder.ahead.sorter.appendSorted(c.sorted, b[from:])
+	_, ok = c.readLabels(c.sorted, begin, 1)
+	return from + end, ok
 }
 
 // usualV2 is usualV1 for packed label references, one sample and perhaps metadata, in this order.
@@ -149,6 +169,13 @@ func textAt(b []byte, p series.Place) []byte { return b[p.At : p.At+p.Length] }
 
 func labelV1(b []byte, i int, l *sentLabel) bool {
 	end := shortFieldEnd(b, i, tagLabelV1)
+	if end == 0 { // The Collector gives each series the long name of its scope.
+		name, value, length := longLabel(b[i:])
+		l.end = i + length
+		l.name = series.Place{At: uint32(i + 5), Length: uint32(len(name))}
+		l.value = series.Place{At: uint32(l.end - len(value)), Length: uint32(len(value))}
+		return length > 0 && utf8.Valid(name) && utf8.Valid(value)
+	}
 	middle := shortFieldEnd(b[:end], i+2, 1<<3|wireBytes)
 	l.name = series.Place{At: uint32(i + 4), Length: uint32(middle - i - 4)}
 	l.value = series.Place{At: uint32(middle + 2), Length: uint32(end - middle - 2)}
