@@ -25,7 +25,8 @@ func newMetrics(reg prometheus.Registerer, received, decoded, large, parts *gate
 	histograms := with.CounterVec("histograms_total", "Native histogram samples stored.", "protocol")
 	exemplars := with.CounterVec("exemplars_total", "Exemplars stored.", "protocol")
 	slowPath := with.CounterVec("slow_path_samples_total",
-		"Samples of remote write, OTLP and line protocol that missed the decoder's fast path, which costs CPU time. New series may miss it.", "protocol")
+		"Samples of remote write, OTLP and line protocol that missed the decoder's fast path, which costs CPU time. "+
+			"New series may miss it. Remote write that is divided among shards or HA replicas is not counted.", "protocol")
 	m := &metrics{
 		requests:   with.CounterVec("requests_total", "Requests handled.", "protocol", "code"),
 		refused:    with.CounterVec("refused_total", "What was refused, by reason and kind.", "reason", "kind"),
