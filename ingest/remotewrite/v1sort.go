@@ -10,7 +10,7 @@ import (
 
 // Bounds of a series whose labels are sorted to recognize it. A larger one takes the general path.
 const (
-	sortedLabelsMax = 128
+	sortedLabelsMax = 64 // Sorting by insertion may take the square of this.
 	sortedBytesMax  = 16 << 10
 )
 
