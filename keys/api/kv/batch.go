@@ -120,7 +120,7 @@ func (h *Handler) checkOperations(n int) error {
 func (h *Handler) decodeBatch(body []byte, t target) (*record.Batch, error) {
 	operations, ok := decodeUsual(body, h.options.BatchOperationsMax)
 	if !ok {
-		return decodeAnyBatch(h, body, t)
+		return h.decodeAnyBatch(body, t)
 	}
 	// Other engines may keep a value, and with it the whole body. The server reuses a body that it did not stream.
 	mayShareBody := t.policy.Engine == policy.Disk && t.request.Request.IsBodyStream()
@@ -129,10 +129,10 @@ func (h *Handler) decodeBatch(body []byte, t target) (*record.Batch, error) {
 			operations[i].decoded = bytes.Clone(operations[i].decoded)
 		}
 	}
-	return batchOf(h, operations, t)
+	return h.batchOf(operations, t)
 }
 
-func decodeAnyBatch(h *Handler, body []byte, t target) (*record.Batch, error) {
+func (h *Handler) decodeAnyBatch(body []byte, t target) (*record.Batch, error) {
 	if err := h.checkItems(body); err != nil {
 		return nil, err
 	}
@@ -143,10 +143,10 @@ func decodeAnyBatch(h *Handler, body []byte, t target) (*record.Batch, error) {
 	if err := h.checkOperations(len(request.Operations)); err != nil {
 		return nil, err
 	}
-	return batchOf(h, request.Operations, t)
+	return h.batchOf(request.Operations, t)
 }
 
-func batchOf(h *Handler, operations []operation, t target) (*record.Batch, error) {
+func (h *Handler) batchOf(operations []operation, t target) (*record.Batch, error) {
 	batch := record.NewBatch(len(operations))
 	for i, o := range operations {
 		o.dropHarmless(t.request)

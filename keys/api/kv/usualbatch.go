@@ -4,14 +4,15 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/binary"
+	"encoding/hex"
+	"math/bits"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 )
 
-// decodeUsual reads a batch whose fields are all strings, many times faster than encoding/json.
+// decodeUsual reads a batch as JSON encoders write it, many times faster than encoding/json.
 // It declines all other text, and a batch of more than most operations. decodeStrictly then
 // decides, and words the error. The decoded values may refer to body.
 func decodeUsual(body []byte, most int) (operations []operation, ok bool) {
@@ -39,11 +40,7 @@ type usualReader struct {
 
 func (r *usualReader) decline() { r.rest, r.declined = nil, true }
 
-func (r *usualReader) skipSpace() {
-	if len(r.rest) > 0 && r.rest[0] <= ' ' {
-		r.rest = bytes.TrimLeft(r.rest, " \t\r\n")
-	}
-}
+func (r *usualReader) skipSpace() { r.rest = r.rest[endOfSpace(r.rest, 0):] }
 
 // skip passes a token if it comes next.
 func (r *usualReader) skip(token string) (found bool) {
@@ -66,7 +63,7 @@ func (r *usualReader) operation() (o operation) {
 	for more := true; more; more = r.skip(",") {
 		name := r.text()
 		r.expect(":")
-		understood := o.setField(name, r.text())
+		understood := r.field(&o, name)
 		repeated := slices.ContainsFunc(seen, func(other []byte) bool { return bytes.Equal(other, name) })
 		if repeated || !understood {
 			r.decline()
@@ -75,6 +72,24 @@ func (r *usualReader) operation() (o operation) {
 	}
 	r.expect("}")
 	return o
+}
+
+// field reads what follows a name into o, and reports whether that is understood.
+func (r *usualReader) field(o *operation, name []byte) bool {
+	r.skipSpace()
+	switch {
+	case byteAt(r.rest, 0) == '"':
+		return o.setField(name, r.text())
+	case r.skip("null"): // The field counts as missing, but its name must be known.
+		return new(operation).setField(name, nil)
+	}
+	end := endOfValue(r.rest, 0, 0)
+	if end == notJSON || string(name) != "value" {
+		return false
+	}
+	value := r.rest[:end]
+	r.rest = r.rest[end:]
+	return o.setField(name, value)
 }
 
 // setField sets a field to text. It refuses an unknown name, a second value and wrong base64.
@@ -110,44 +125,66 @@ func (o *operation) setField(name, text []byte) bool {
 }
 
 // text reads a string. One without escapes refers to the body.
-func (r *usualReader) text() (text []byte) {
-	r.expect(`"`)
+func (r *usualReader) text() []byte {
+	r.skipSpace()
+	end := endOfString(r.rest, 0)
+	if end == notJSON {
+		r.decline()
+		return nil
+	}
+	text := r.rest[1 : end-1]
+	r.rest = r.rest[end:]
+	if bytes.IndexByte(text, '\\') < 0 {
+		return text
+	}
+	return unescapeJSON(text)
+}
+
+const (
+	escapeLetters  = `"\/bfnrt`
+	escapeMeanings = "\"\\/\b\f\n\r\t"
+	codeUnitBytes  = len(`\u0000`)
+)
+
+// unescapeJSON decodes the inside of a string that endOfString has accepted.
+func unescapeJSON(text []byte) []byte {
+	plain := make([]byte, 0, len(text))
 	for {
-		end := literalBytes(r.rest)
-		if end == len(r.rest) || r.rest[end] < ' ' {
-			r.decline()
-			return nil
+		end := literalBytes(text)
+		plain = append(plain, text[:end]...)
+		if end == len(text) {
+			return plain
 		}
-		literal, closed := r.rest[:end], r.rest[end] == '"'
-		r.rest = r.rest[end+1:]
-		if closed && text == nil {
-			return literal
-		}
-		text = append(text, literal...)
-		if closed {
-			return text
-		}
-		text = utf8.AppendRune(text, r.escape())
+		meaning, size := decodeEscape(text[end:])
+		plain = utf8.AppendRune(plain, meaning)
+		text = text[end+size:]
 	}
 }
 
-// escape reads what follows a backslash. It declines surrogates.
-func (r *usualReader) escape() rune {
-	const letters, meanings, codeBytes = `"\/bfnrt`, "\"\\/\b\f\n\r\t", len("u0000")
-	if len(r.rest) >= codeBytes && r.rest[0] == 'u' {
-		code, err := strconv.ParseUint(string(r.rest[1:codeBytes]), 16, 16)
-		if err == nil && !utf16.IsSurrogate(rune(code)) {
-			r.rest = r.rest[codeBytes:]
-			return rune(code)
-		}
-	} else if len(r.rest) > 0 {
-		if i := strings.IndexByte(letters, r.rest[0]); i >= 0 {
-			r.rest = r.rest[1:]
-			return rune(meanings[i])
-		}
+// decodeEscape reads a valid escape. Half of a surrogate pair becomes U+FFFD, as in encoding/json.
+func decodeEscape(text []byte) (meaning rune, size int) {
+	first, ok := codeUnit(text)
+	if !ok {
+		return rune(escapeMeanings[strings.IndexByte(escapeLetters, text[1])]), len(`\n`)
 	}
-	r.decline()
-	return 0
+	if !utf16.IsSurrogate(first) {
+		return first, codeUnitBytes
+	}
+	second, _ := codeUnit(text[codeUnitBytes:]) // Python writes each emoji as such a pair.
+	if meaning = utf16.DecodeRune(first, second); meaning != utf8.RuneError {
+		return meaning, 2 * codeUnitBytes
+	}
+	return utf8.RuneError, codeUnitBytes
+}
+
+// codeUnit reads an escape such as \u00e4, if text begins with one.
+func codeUnit(text []byte) (_ rune, ok bool) {
+	if len(text) < codeUnitBytes || text[0] != '\\' || text[1] != 'u' {
+		return 0, false
+	}
+	var code [2]byte
+	_, err := hex.Decode(code[:], text[2:codeUnitBytes])
+	return rune(binary.BigEndian.Uint16(code[:])), err == nil
 }
 
 // literalBytes returns how many bytes precede the first quote, backslash or control character.
@@ -159,8 +196,8 @@ func literalBytes(text []byte) (n int) {
 		controls := word - each*' '
 		quotes := (word ^ each*'"') - each
 		backslashes := (word ^ each*'\\') - each
-		if (controls|quotes|backslashes)&^word&(each*0x80) != 0 {
-			break
+		if found := (controls | quotes | backslashes) &^ word & (each * 0x80); found != 0 {
+			return n + bits.TrailingZeros64(found)/8 // A borrow only marks later bytes.
 		}
 	}
 	for n < len(text) && text[n] >= ' ' && text[n] != '"' && text[n] != '\\' {
