@@ -21,6 +21,7 @@ var (
 	cacheMiB     = flag.Int("cache", 58, "MiB of Varve's block and row caches together, which Kvrocks gets for blocks")
 	varveFlags   = flag.String("varve-flags", "", "further arguments for Varve")
 	kvrocksFlags = flag.String("kvrocks-flags", "", "further arguments for Kvrocks")
+	valueKind    = flag.String("values", "text", "text; objects, which are JSON; or quoted, which sends those objects as strings")
 	flushes      = flag.Bool("flush", true, "count the flush of the last memtable, for which Varve waits half a minute")
 )
 
@@ -31,6 +32,12 @@ func BenchmarkKeys(b *testing.B) {
 	servers, picked := pick(b, *serverNames, starters), pick(b, *rowNames, rows)
 	if *keyCount < workingSet() || min(*requestCount, *clientCount, *cacheMiB) < 1 {
 		b.Fatalf("-keys must be at least %d, and -requests, -clients and -cache at least 1", workingSet())
+	}
+	if !slices.Contains([]string{"text", "objects", "quoted"}, *valueKind) {
+		b.Fatal("-values is text, objects or quoted")
+	}
+	if *valueKind != "text" && slices.Contains(servers, "bare") {
+		b.Fatal("the bare server reads only -values text: leave it out of -servers")
 	}
 	var disk unix.Statfs_t
 	must(b, unix.Statfs(b.TempDir(), &disk))

@@ -96,7 +96,14 @@ func (c *varveClient) put(key string, value []byte) error {
 func (c *varveClient) putAll(pairs []pair) error {
 	c.batch = append(c.batch[:0], `{"operations":[`...)
 	for _, p := range pairs {
-		c.batch = fmt.Appendf(c.batch, `{"op":"put","key":"%s","value":"%s"},`, p.key, p.value)
+		switch *valueKind {
+		case "objects":
+			c.batch = fmt.Appendf(c.batch, `{"key": "%s", "value": %s, "op": "put"},`, p.key, p.value)
+		case "quoted": // Go quotes printable ASCII as JSON does.
+			c.batch = fmt.Appendf(c.batch, `{"key": "%s", "value": %q, "op": "put"},`, p.key, p.value)
+		default:
+			c.batch = fmt.Appendf(c.batch, `{"op":"put","key":"%s","value":"%s"},`, p.key, p.value)
+		}
 	}
 	c.batch = append(bytes.TrimSuffix(c.batch, []byte(",")), "]}"...)
 	_, err := c.exchange(http.MethodPost, "", c.batch)

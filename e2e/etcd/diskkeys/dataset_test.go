@@ -10,6 +10,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 )
@@ -34,11 +35,36 @@ func keyOf(number int) string {
 	return fmt.Sprintf("user%016x", (hash^hash>>32)*odd)
 }
 
-// appendValue appends random text twice, so that a value compresses to about half and needs no escapes in JSON.
 func appendValue(to []byte, number int, version uint32) []byte {
+	source := rand.NewPCG(uint64(number), uint64(version))
+	if *valueKind == "text" {
+		return appendText(to, source)
+	}
+	return appendObject(to, rand.New(source))
+}
+
+// appendObject appends an order with 40 fields, with the spaces and escapes of Python's json.dumps.
+// A random token fills it up, so that it compresses about as the text does.
+func appendObject(to []byte, random *rand.Rand) []byte {
+	const items, closing = 8, `"}`
+	end := len(to) + valueBytes - len(closing)
+	to = fmt.Appendf(to, `{"id": %d, "customer": {"name": "Zo\u00eb \"%x\"", "phone": null}, "paid": %t, "tags": ["new", "\ud83d\ude00"], "items": [`,
+		random.Uint32(), random.Uint32(), random.IntN(2) == 0)
+	for range items {
+		to = fmt.Appendf(to, `{"sku": "%x", "count": %d, "price": %.2f, "gift": %t}, `,
+			random.Uint32(), 1+random.IntN(20), 200*random.Float64(), random.IntN(8) == 0)
+	}
+	to = append(bytes.TrimSuffix(to, []byte(", ")), `], "token": "`...)
+	for len(to) < end {
+		to = strconv.AppendUint(to, random.Uint64(), 36)
+	}
+	return append(to[:end], closing...)
+}
+
+// appendText appends random text twice, so that a value compresses to about half and needs no escapes in JSON.
+func appendText(to []byte, source *rand.PCG) []byte {
 	const randomBytes = valueBytes / 2 * 3 / 4
 	var random [randomBytes + 8]byte
-	source := rand.NewPCG(uint64(number), uint64(version))
 	for i := 0; i < randomBytes; i += 8 {
 		binary.LittleEndian.PutUint64(random[i:], source.Uint64())
 	}
