@@ -75,7 +75,9 @@ type Decoder struct {
 	nameColumn int                // that of the label __name__, or -1; it is set with units
 	units      map[unitKey]string // the base unit of each metric's first value
 	o          Options
-	rows       int // that were taken
+	rows       int    // that were taken
+	header     []byte // the last row above the data
+	headerRow  int    // the last row that has repeated it
 	cells      splitter
 
 	labels  []label
@@ -104,6 +106,8 @@ func (d *Decoder) Begin(o Options) {
 		o.Zone = time.UTC
 	}
 	d.o, d.rows = o, 0
+	d.header = nil
+	d.headerRow = 0
 	d.cells.delimiter = o.Delimiter
 	d.cells.timeless = !o.Annotated && !slices.ContainsFunc(o.Columns, func(c Column) bool { return c.Kind == Time })
 	d.table = annotated{}
@@ -113,6 +117,9 @@ func (d *Decoder) Begin(o Options) {
 // Line decodes one row. A row without values is nothing.
 func (d *Decoder) Line(dst *series.Batch, line []byte) error {
 	d.rows++
+	if d.rows == d.o.Skip {
+		d.header = bytes.Clone(line)
+	}
 	if d.rows <= d.o.Skip || len(bytes.TrimSpace(line)) == 0 {
 		return nil
 	}
@@ -132,10 +139,30 @@ func (d *Decoder) Line(dst *series.Batch, line []byte) error {
 		}
 	}
 	at, err := d.read(cells)
+	if err != nil && d.o.Skip > 0 && d.named(cells) {
+		return d.skipRepeatedHeader(line, cells, err)
+	}
 	if err != nil || len(d.samples) == 0 {
 		return err
 	}
 	return d.emit(dst, at)
+}
+
+// skipRepeatedHeader returns the error of a row without times and values, unless the row is the header again.
+// HWiNFO ends a file with its header, and a row that names the device of each column.
+func (d *Decoder) skipRepeatedHeader(line []byte, cells [][]byte, err error) error {
+	column := slices.IndexFunc(d.o.Columns, func(c Column) bool { return c.Kind == Time })
+	if column < 0 || column >= len(cells) {
+		return err
+	}
+	if bytes.Equal(line, d.header) {
+		d.headerRow = d.rows
+		return nil
+	}
+	if d.headerRow == d.rows-1 && len(cells[column]) == 0 {
+		return nil
+	}
+	return err
 }
 
 // surplus refuses a row that has numbers beyond the last column, and counts the strings there.
@@ -410,10 +437,12 @@ type splitter struct {
 	timeless  bool // The table has no column of times.
 	cells     [][]byte
 	text      []byte // of cells that had quotes
+	formulas  []int  // the columns of cells such as ="0123"
 }
 
 func (s *splitter) split(line []byte) ([][]byte, error) {
 	s.cells = s.cells[:0]
+	s.formulas = s.formulas[:0]
 	if bytes.IndexByte(line, '"') >= 0 {
 		return s.quoted(line)
 	}
@@ -430,6 +459,9 @@ func (s *splitter) split(line []byte) ([][]byte, error) {
 
 // quoted splits a row that has quotation marks.
 func (s *splitter) quoted(line []byte) ([][]byte, error) {
+	if bytes.Contains(line, []byte(`="`)) {
+		line = s.withoutTextFormulas(line)
+	}
 	r := csv.NewReader(bytes.NewReader(line))
 	r.Comma, r.TrimLeadingSpace, r.FieldsPerRecord = rune(s.delimiter), s.delimiter != '\t', -1
 	cells, err := r.Read()

@@ -164,6 +164,10 @@ type notation struct {
 }
 
 func notationOf(layout string) notation {
+	if layout != time.RFC3339 {
+		// HWiNFO writes 16:5:0.813. Without seconds the zero stays required, since 16:9 is no time.
+		layout = strings.Replace(layout, ":04:05", ":4:5", 1)
+	}
 	return notation{layout: layout, named: strings.Contains(layout, "MST")}
 }
 

@@ -52,7 +52,8 @@ type Guess struct {
 	Titles []Title
 	Doubts Doubts
 
-	zoneTitle Title // the first zone that a line above the data names
+	zoneTitle   Title // the first zone that a line above the data names
+	textColumns []int // those whose cell in the first row is like ="0123", unless all cells are
 }
 
 // Title is a line above the data, which is not imported.
@@ -178,6 +179,9 @@ func (g *Guess) visit(in io.Reader, see func(line int, cells [][]byte)) error {
 			}
 			if got, err := cells.split(bytes.TrimRight(row, "\r\n")); err == nil && !blank(got) {
 				g.Rows++
+				if g.Rows == 1 && len(cells.formulas) < filled(got) {
+					g.textColumns = slices.Clone(cells.formulas)
+				}
 				see(line, got)
 			}
 		} else if got := splitHeader(bytes.TrimSpace(row), g.Delimiter); len(g.Titles) < titlesMax &&
@@ -231,8 +235,12 @@ func (g *Guess) decide(columns []survey, names [][]byte, metric string) error {
 		if g.Columns[i].Kind != Ignored || s.cells == 0 || s.numbers > 0 && counters.MatchString(s.header) && !wanted {
 			continue
 		}
+		if g.endsInterval(columns, i) && !wanted {
+			continue
+		}
 		c := Column{Kind: Label}
-		if s.isNumber() && !identifiers.MatchString(s.header) && !wanted {
+		isName := identifiers.MatchString(s.header) || slices.Contains(g.textColumns, i) && !s.fractions
+		if s.isNumber() && !isName && !wanted {
 			c = metricColumn(s, i, metric)
 			metrics++
 			numeric = append(numeric, s)
@@ -256,6 +264,21 @@ func (g *Guess) decide(columns []survey, names [][]byte, metric string) error {
 	}
 	g.review(columns)
 	return g.findDecimal(numeric)
+}
+
+// intervalEnds are the headers of the columns that say when a row's interval ends.
+var intervalEnds = regexp.MustCompile(`(?i)(^|[ _(])(to|until|end|stop|bis|ende|tot|fin)($|[ _)]|date|time)`)
+
+// endsInterval reports whether a column is of the second pair in From date;From time;To date;To time.
+// As labels, that pair would make a series of each sample.
+func (g *Guess) endsInterval(columns []survey, column int) bool {
+	from := slices.IndexFunc(g.Columns, func(c Column) bool { return c.Kind == Time })
+	day, clock := from+2, from+3
+	inSecondPair := column == day || column == clock
+	if !inSecondPair || clock >= len(columns) || g.Columns[from+1].Kind != Time {
+		return false
+	}
+	return columns[day].isTime(false) && columns[clock].isTime(true) && intervalEnds.MatchString(columns[day].header)
 }
 
 // wantsLabel reports whether the hints make a column a label.

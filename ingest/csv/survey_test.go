@@ -104,3 +104,31 @@ func TestALongTableIsSurveyedWhole(t *testing.T) {
 		t.Errorf("%+v, %v", g, err)
 	}
 }
+
+func TestExportsOfMetersAndHWiNFO(t *testing.T) {
+	const interval = "31/01/2024;10:45:00;31/01/2024;11:00:00;"
+	for name, c := range map[string]struct{ table, want string }{
+		"times without zeros": {
+			"Date,Time,\"CPU [%]\",\n31.1.2024,10:45:0.813,1.5,\n31.1.2024,11:5:10.000,2,\n",
+			"{__name__=\"CPU\"} 1706697900813 1.5\n{__name__=\"CPU\"} 1706699110000 2\n",
+		},
+		"a footer": {
+			"Date,v\n" + strings.Repeat("31.1.2024,1\n", 6) + "Date,v\n,Board\n,Other\n",
+			"malformed row: column 2: \"Other\" is no number\n" + strings.Repeat("{__name__=\"v\"} 1706659200000 1\n", 6),
+		},
+		"a ratio is no time": {"Date,screen,v\n31.1.2024,16:9,1\n", "{__name__=\"v\", screen=\"16:9\"} 1706659200000 1\n"},
+		"an interval": {
+			"From date;From time;To date;To time;ean;v\n" + interval + "=\"012345678901234567\";0,5\n",
+			"{__name__=\"v\", ean=\"012345678901234567\"} 1706697900000 0.5\n",
+		},
+		"a forecast keeps its second time": {
+			"date;time;day;hour;v\n" + interval + "1\n", "{__name__=\"v\", day=\"31/01/2024\", hour=\"11:00:00\"} 1706697900000 1\n",
+		},
+		"all cells as text": {"time,v\n=\"2024-01-31 10:45\",=\"7\"\n", "{__name__=\"v\"} 1706697900000 7\n"},
+		"no formula":        {"time,a,v\n2024-01-31 10:45,\"x,=\",1\n", "{__name__=\"v\", a=\"x,=\"} 1706697900000 1\n"},
+	} {
+		if got := read(t, c.table, Hints{}); got != c.want {
+			t.Errorf("%s\n%s\n got %s\nwant %s", name, c.table, got, c.want)
+		}
+	}
+}
