@@ -48,7 +48,8 @@ func newService(r *rand.Rand, native bool) *service {
 	histograms := []prometheus.HistogramOpts{{Name: "classic_seconds", Buckets: []float64{0, 0.25, 1}}}
 	if native {
 		histograms = append(histograms, prometheus.HistogramOpts{Name: "native", NativeHistogramBucketFactor: 2},
-			prometheus.HistogramOpts{Name: "both", NativeHistogramBucketFactor: 1.1, Buckets: []float64{1}})
+			prometheus.HistogramOpts{Name: "both", NativeHistogramBucketFactor: 1.1, Buckets: []float64{1}},
+			prometheus.HistogramOpts{Name: "older", NativeHistogramBucketFactor: 4, Buckets: []float64{0}, NativeHistogramMaxExemplars: -1})
 	}
 	for _, o := range histograms {
 		v := prometheus.NewHistogramVec(o, names)

@@ -15,7 +15,8 @@
 //
 // A scrape compares the page with the previous one and reads only the values; new lines go through
 // Prometheus's parser (ADR 0036). A target keeps hashes of its lines, and its labels compressed (ADR 0139).
-// protobuf.go does the same for protobuf. A repeated page does not bring the exemplars that are stored already.
+// protobuf.go does the same for protobuf, and protonative.go for its native histograms.
+// A repeated page does not bring the exemplars that are stored already.
 //
 // Above: server, which reads the file and wires the storage. Below: Prometheus's
 // discovery, relabelling and parsers, series for the batch; the storage is an Appender to

@@ -2,6 +2,7 @@ package scrape
 
 import (
 	"math"
+	"math/bits"
 	"time"
 
 	"github.com/prometheus/prometheus/model/histogram"
@@ -186,6 +187,8 @@ func histogramBits(h *histogram.Histogram, fh *histogram.FloatHistogram) uint64 
 
 type fingerprint uint64
 
+const oddMixer = 0x9e3779b97f4a7c15
+
 func (f *fingerprint) add(values ...float64) {
 	for _, v := range values {
 		f.addBits(math.Float64bits(v))
@@ -193,8 +196,7 @@ func (f *fingerprint) add(values ...float64) {
 }
 
 func (f *fingerprint) addBits(bits uint64) {
-	const odd = 0x9e3779b97f4a7c15
-	mixed := (uint64(*f) ^ bits + 1) * odd
+	mixed := (uint64(*f) ^ bits + 1) * oddMixer
 	*f = fingerprint(mixed ^ mixed>>32)
 }
 
@@ -202,6 +204,7 @@ func (f *fingerprint) addBits(bits uint64) {
 func addBuckets[T int64 | float64](f *fingerprint, spans []histogram.Span, buckets []T, deltas bool) {
 	var index int32
 	var count T
+	var sum uint64 // Unlike a chain of hashes, it lets no bucket wait for the one before.
 	for _, span := range spans {
 		index += span.Offset
 		for _, b := range buckets[:span.Length] {
@@ -210,11 +213,12 @@ func addBuckets[T int64 | float64](f *fingerprint, spans []histogram.Span, bucke
 			}
 			count += b
 			if count != 0 {
-				f.add(float64(index), float64(count))
+				high, low := bits.Mul64(math.Float64bits(float64(count))^oddMixer, uint64(2*int64(index)+1)*oddMixer)
+				sum += high ^ low
 			}
 			index++
 		}
 		buckets = buckets[span.Length:]
 	}
-	f.add(math.Inf(1)) // ends the side
+	f.addBits(sum)
 }

@@ -221,6 +221,7 @@ func (s *parsing) takeSample(i int, r *reading, ownTime, again bool) (bool, erro
 		r.start = s.parser.StartTimestamp()
 	}
 	s.readExemplars(r)
+	ofNative := s.to.nativeExemplars(r)
 	if s.family.open != nil && !belongs(s.cache.nameOf(e), s.family.open) {
 		s.family.open = nil
 	}
@@ -244,6 +245,8 @@ func (s *parsing) takeSample(i int, r *reading, ownTime, again bool) (bool, erro
 			_ = s.to.addExemplars(string(r.text), s.exemplars) // one that breaks a rule does not fail the scrape
 		} else if r.exemplar != nil {
 			s.to.addPlainExemplar(i, r)
+		} else if ofNative.count > 0 {
+			s.to.addNativeExemplars(i, r, ofNative)
 		}
 	}
 	return accepted, nil

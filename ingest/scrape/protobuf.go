@@ -14,16 +14,19 @@ import (
 //  1. protoPage reads the values, and gives each sample a mark. If it cannot, the whole page goes to the parser.
 //  2. A page with the marks and the metadata of the last one repeats its layout.
 //  3. In any other page, a metric is known if the last page had the marks of all its samples.
-//  4. The parser reads the other metrics, and the families with native histograms, when their turn comes.
+//  4. The parser reads the other metrics, and the families that protoPage has declined, when their turn comes.
 //     So all labels are the parser's, and every error is its own, at its own place.
 
 // readProtobuf takes step 1, unless the pass has taken it with success.
 func (p *pass) readProtobuf(body []byte) bool {
 	if !p.hasProto {
+		o := p.parserOptions()
 		p.hasProto = p.to.proto.read(body, protoOptions{
-			itemsMax:  skimLines * p.cache.size(),
-			converted: p.parserOptions().ConvertClassicHistogramsToNHCB,
-			starts:    p.loop.scraper.options.Features.StartTimestamps,
+			itemsMax:     skimLines * p.cache.size(),
+			converted:    o.ConvertClassicHistogramsToNHCB,
+			ignoreNative: o.IgnoreNativeHistograms,
+			keepClassic:  o.KeepClassicOnClassicAndNativeHistograms,
+			starts:       p.loop.scraper.options.Features.StartTimestamps,
 		})
 		p.loop.claim.hold(p.to.proto.bytes())
 	}
@@ -42,7 +45,7 @@ func (p *pass) matchProtobuf(body []byte) bool {
 // repeatProtobuf is repeat for protobuf.
 func (p *pass) repeatProtobuf(body []byte) error {
 	c := p.cache
-	r := reading{protobuf: true}
+	r := reading{protobuf: true, page: body}
 	for i := range p.to.proto.samples {
 		one := &p.to.proto.samples[i]
 		p.scraped++
@@ -52,15 +55,18 @@ func (p *pass) repeatProtobuf(body []byte) error {
 			continue
 		}
 		ownTime := one.at != 0 && c.config.HonorTimestamps
-		r.v = one.v
-		r.start = one.start
+		p.to.proto.setValue(&r, one)
 		r.at = p.at
 		if ownTime {
 			r.at = one.at
 		}
+		exemplars := p.to.nativeExemplars(&r)
 		accepted, err := p.add(i, &r, ownTime)
 		if err != nil {
 			return err
+		}
+		if accepted && exemplars.count > 0 {
+			p.to.addNativeExemplars(i, &r, exemplars)
 		}
 		if accepted && one.exemplar.to != 0 && !c.layout.hasExemplar(i, one.exemplar.of(body)) {
 			r.exemplar = one.exemplar.of(body)
@@ -129,6 +135,10 @@ func (p *protoParsing) takeFamily(f *protoFamily, samples []protoSample) error {
 	}
 	for err == nil && len(samples) > 0 {
 		count, known := firstMetrics(samples)
+		if f.hasNative && count < len(samples) {
+			// The parser and exemplarCursor cannot take over each other's position.
+			count, known = len(samples), false
+		}
 		if known {
 			err = p.takeKnownSamples(samples[:count])
 		} else {
@@ -158,7 +168,8 @@ func (p *protoParsing) takeKnownSamples(samples []protoSample) error {
 	for i := range samples {
 		one := &samples[i]
 		p.scraped++
-		r := reading{v: one.v, start: one.start, skimmed: true, protobuf: true}
+		r := reading{skimmed: true, protobuf: true, page: p.body}
+		p.to.proto.setValue(&r, one)
 		if one.exemplar.to != 0 {
 			r.exemplar = one.exemplar.of(p.body)
 		}

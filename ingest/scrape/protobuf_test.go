@@ -1,6 +1,7 @@
 package scrape
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -24,17 +25,23 @@ func servicePage(t testing.TB, seed uint64) []byte {
 	floats := &dto.Histogram{SampleCountFloat: new(2.5), Bucket: []*dto.Bucket{
 		{CumulativeCountFloat: new(1.5), Exemplar: &dto.Exemplar{}}, {UpperBound: new(math.Inf(1)), CumulativeCount: new(uint64(2))},
 	}}
-	families := append(newService(rand.New(rand.NewPCG(seed, 4)), false).work(t), &dto.MetricFamily{
+	families := append(newService(rand.New(rand.NewPCG(seed, 4)), true).work(t), &dto.MetricFamily{
 		Name: new("g_bytes"), Unit: new("bytes"), Type: dto.MetricType_GAUGE_HISTOGRAM.Enum(),
 		Metric: []*dto.Metric{{TimestampMs: new(int64(-5)), Histogram: floats}},
 	})
-	return []byte(encodeFamilies(families, kindProtobuf))
+	return append([]byte(encodeFamilies(families, kindProtobuf)), packedNatives(t)...)
 }
 
 // FuzzProtoPage holds what protoPage accepts to Prometheus's parser.
 func FuzzProtoPage(f *testing.F) {
-	f.Add(servicePage(f, 1))
-	f.Fuzz(func(t *testing.T, body []byte) { compareProtoPage(t, body, map[fingerprint]string{}) })
+	for settings := range uint8(8) {
+		f.Add(servicePage(f, 1), settings)
+		f.Add(packedNatives(f), settings)
+		f.Add(nativePages(f, 3, 1, true)[0], settings)
+	}
+	f.Fuzz(func(t *testing.T, body []byte, settings uint8) {
+		compareProtoPage(t, body, settings, map[fingerprint]string{})
+	})
 }
 
 func TestDamagedProtobufReadsAsInPrometheus(t *testing.T) {
@@ -43,25 +50,27 @@ func TestDamagedProtobufReadsAsInPrometheus(t *testing.T) {
 		var intact []byte
 		bubble.Test(t, func(t *testing.T) { intact = servicePage(t, seed) }) // for the same timestamps in each run
 		spellings := map[fingerprint]string{}
-		if !compareProtoPage(t, intact, spellings) {
+		if !compareProtoPage(t, intact, uint8(seed%4), spellings) {
 			t.Fatal("the intact page needs the parser")
 		}
 		for i := range intact {
 			body := slices.Clone(intact)
 			body[i] = oneOf(r, body[i]^1<<r.IntN(8), body[i]+8, byte(r.Uint32()))
-			compareProtoPage(t, body, spellings)
-			compareProtoPage(t, intact[:i], spellings)
+			compareProtoPage(t, body, uint8(seed%4), spellings)
+			compareProtoPage(t, intact[:i], uint8(seed%4), spellings)
 		}
 	}
 }
 
 // compareProtoPage reports whether protoPage has read all of a page. spellings gathers the series of each mark.
-func compareProtoPage(t *testing.T, body []byte, spellings map[fingerprint]string) bool {
+// The bits of settings are those of a job for histograms.
+func compareProtoPage(t *testing.T, body []byte, settings uint8, spellings map[fingerprint]string) bool {
 	var page protoPage
-	if !page.read(body, protoOptions{itemsMax: 1000, starts: true}) || !page.complete {
+	o := protoOptions{itemsMax: 1000, starts: true, keepClassic: settings&1 != 0, ignoreNative: settings&2 != 0, converted: settings&4 != 0}
+	if !page.read(body, o) || !page.complete {
 		return false
 	}
-	parser := textparse.NewProtobufParser(body, false, false, false, true, nil)
+	parser := textparse.NewProtobufParser(body, o.ignoreNative, o.keepClassic, o.converted, true, nil)
 	for samples := page.samples; ; {
 		item, err := parser.Next()
 		if len(samples) == 0 {
@@ -78,12 +87,21 @@ func compareProtoPage(t *testing.T, body []byte, spellings map[fingerprint]strin
 			}
 			return false
 		}
-		if item == textparse.EntryHistogram {
-			t.Fatalf("%q has a native histogram", body)
-		} else if item != textparse.EntrySeries {
+		if item != textparse.EntryHistogram && item != textparse.EntrySeries {
 			continue
 		}
-		text, at, v := parser.Series()
+		var got, want reading
+		var at *int64
+		if item == textparse.EntrySeries {
+			want.text, at, want.v = parser.Series()
+		} else {
+			want.text, at, want.h, want.fh = parser.Histogram()
+		}
+		page.setValue(&got, &one)
+		if want.fh != nil || !bytes.Equal(recordOf(got.h), recordOf(want.h)) {
+			t.Fatalf("%q: got %#v, want %#v %v", body, got.h, want.h, want.fh)
+		}
+		text, v := want.text, want.v
 		if at == nil {
 			at = new(int64)
 		}
@@ -91,7 +109,10 @@ func compareProtoPage(t *testing.T, body []byte, spellings map[fingerprint]strin
 		if !sameValues || isKnown && known != string(text) {
 			t.Fatalf("%q: got %q %+v, want %q %v at %d since %d", body, known, one, text, v, *at, parser.StartTimestamp())
 		}
-		compareProtoExemplar(t, body, one.exemplar, parser)
+		if got.native != nil {
+			compareNativeExemplars(t, body, page.natives.cursor.advance(got.native, body), parser)
+		}
+		compareProtoExemplar(t, body, one.exemplar, parser) // Of a native histogram, none may be left.
 		spellings[one.mark] = string(text)
 		samples = samples[1:]
 	}

@@ -1,11 +1,13 @@
 package scrape
 
 import (
+	"cmp"
 	"math"
 	"unicode/utf8"
 	"unsafe"
 
 	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/histogram"
 	dto "github.com/prometheus/prometheus/prompb/io/prometheus/client"
 
 	"github.com/varve-db/varve/series"
@@ -18,14 +20,17 @@ type protoPage struct {
 	protoOptions
 	families []protoFamily
 	samples  []protoSample
+	natives  protoNatives
 	shape    fingerprint // of all metadata and marks
 	complete bool        // No family needs the parser.
 }
 
 type protoOptions struct {
-	itemsMax  int  // bounds the families and samples
-	converted bool // Classic histograms become native ones.
-	starts    bool // see Features.StartTimestamps
+	itemsMax     int  // bounds the families and samples
+	converted    bool // Classic histograms become native ones.
+	ignoreNative bool // Native histograms count as classic ones.
+	keepClassic  bool // The classic buckets of a native histogram become series too.
+	starts       bool // see Features.StartTimestamps
 }
 
 type protoFamily struct {
@@ -33,6 +38,7 @@ type protoFamily struct {
 	name, help, unit stretch
 	kind             dto.MetricType
 	samples          int // 0: the family needs the parser
+	hasNative        bool
 }
 
 type protoSample struct {
@@ -43,6 +49,7 @@ type protoSample struct {
 	metric    stretch // the field of the family that has the sample
 	exemplar  stretch // zero: none
 	entry     int32   // see findMarks
+	native    int32   // its place in natives.list, from 1; 0: It is a float.
 }
 
 // These tell the marks of one summary or histogram apart.
@@ -71,12 +78,14 @@ func (f fingerprint) with(bits uint64) fingerprint {
 func (g *protoPage) full() bool { return len(g.families)+len(g.samples) > g.itemsMax }
 
 func (g *protoPage) bytes() int64 {
-	return int64(len(g.families))*int64(unsafe.Sizeof(protoFamily{})) + int64(len(g.samples))*int64(unsafe.Sizeof(protoSample{}))
+	families := int64(len(g.families)) * int64(unsafe.Sizeof(protoFamily{}))
+	return families + int64(len(g.samples))*int64(unsafe.Sizeof(protoSample{})) + g.natives.bytes()
 }
 
 // read reports false if the whole page needs the parser.
 func (g *protoPage) read(body []byte, o protoOptions) bool {
-	*g = protoPage{protoOptions: o, families: g.families[:0], samples: g.samples[:0], complete: true}
+	*g = protoPage{protoOptions: o, families: g.families[:0], samples: g.samples[:0], natives: g.natives, complete: true}
+	g.natives.reset()
 	if int64(len(body)) > math.MaxInt32 {
 		return false
 	}
@@ -109,6 +118,7 @@ func (g *protoPage) readFamily(m message, whole stretch) bool {
 	mark := fingerprint(textKey(name)).with(kind).with(textKey(f.unit.of(m.page)))
 	g.shape.addBits(textKey(help))
 	first, ok := len(g.samples), true
+	firstNative := len(g.natives.list)
 	for ok && !metrics.done() && !g.full() {
 		from := metrics.at
 		metric, _ := metrics.nested(4) // list has found it.
@@ -119,6 +129,7 @@ func (g *protoPage) readFamily(m message, whole stretch) bool {
 		g.complete = false
 	}
 	f.samples = len(g.samples) - first
+	f.hasNative = len(g.natives.list) > firstNative
 	g.families = append(g.families, f)
 	return ok || protoKinds[kind].field == histogramField // The parser reads histograms the same without the rest of their page.
 }
@@ -145,7 +156,7 @@ func (g *protoPage) readMetric(m message, kind dto.MetricType, one protoSample) 
 	case dto.MetricType_SUMMARY:
 		ok = g.readSummary(&values, &one)
 	default:
-		ok = !g.converted && g.readHistogram(&values, &one)
+		ok = g.readHistogram(&values, &one, kind)
 	}
 	return ok && values.done() && m.done()
 }
@@ -184,37 +195,102 @@ func (g *protoPage) readSummary(m *message, one *protoSample) bool {
 	return true
 }
 
-// readHistogram reads a classic histogram. It stops at the first field of a native one.
-func (g *protoPage) readHistogram(m *message, one *protoSample) bool {
-	count := float64(m.varint(1))
-	sum := m.double(2)
+// readHistogram reads a histogram that is classic, native or both.
+func (g *protoPage) readHistogram(m *message, one *protoSample, kind dto.MetricType) bool {
+	var native protoNative
+	h := &native.histogram
+	h.Count = m.varint(1)
+	h.Sum = m.double(2)
 	buckets := m.list(3)
-	if asFloat := m.double(4); asFloat != 0 {
-		count = asFloat
+	floatCount := m.double(4)
+	isNative, ok := g.natives.readFields(m, h)
+	if !ok {
+		return false
 	}
 	one.start = g.readStart(m, 15)
+	native.exemplars, ok = cutExemplarList(m, false)
+	if !ok {
+		return false
+	}
+	count := cmp.Or(floatCount, float64(h.Count))
+	if !isNative || g.ignoreNative {
+		return !g.converted && g.readClassic(buckets, one, count, h.Sum)
+	}
+	if kind == dto.MetricType_GAUGE_HISTOGRAM {
+		h.CounterResetHint = histogram.GaugeType
+	}
+	if floatCount != 0 || !g.addNative(one, &native, buckets) {
+		return false
+	}
+	return !g.keepClassic || buckets.done() || g.readClassic(buckets, one, count, h.Sum)
+}
+
+// addNative adds a native histogram. It checks the classic buckets, since damage to them fails a scrape in Prometheus.
+func (g *protoPage) addNative(one *protoSample, native *protoNative, buckets message) bool {
+	inBuckets, ok := cutExemplarList(&buckets, true)
+	if native.exemplars.count == 0 {
+		native.exemplars = inBuckets
+	}
+	place := int32(len(g.natives.list)) + 1
+	native.run = place
+	if len(g.samples) > 0 {
+		last := &g.samples[len(g.samples)-1]
+		if last.native != 0 && last.metric.to == one.metric.from {
+			native.run = g.natives.list[last.native-1].run
+		}
+	}
+	g.natives.list = append(g.natives.list, *native)
+	g.add(one, one.mark, 0)
+	g.samples[len(g.samples)-1].native = place
+	return ok
+}
+
+// readClassic adds the series of a classic histogram.
+func (g *protoPage) readClassic(buckets message, one *protoSample, count, sum float64) bool {
 	g.add(one, one.mark.with(countPart), count)
 	g.add(one, one.mark.with(sumPart), sum)
 	mark := one.mark.with(boundPart)
 	for !buckets.done() {
-		bucket, _ := buckets.nested(3) // list has found it.
-		below := float64(bucket.varint(1))
-		bound := bucket.double(2)
-		exemplar, ok := cutProtoExemplar(&bucket, 3)
-		if asFloat := bucket.double(4); asFloat != 0 {
-			below = asFloat
-		}
-		if !ok || !bucket.done() || g.full() {
+		bucket, ok := cutProtoBucket(&buckets)
+		if !ok || g.full() {
 			return false
 		}
-		g.add(one, mark.with(math.Float64bits(bound)), below)
-		g.samples[len(g.samples)-1].exemplar = exemplar
-		if math.IsInf(bound, 1) {
+		g.add(one, mark.with(math.Float64bits(bucket.bound)), bucket.below)
+		g.samples[len(g.samples)-1].exemplar = bucket.exemplar
+		if math.IsInf(bucket.bound, 1) {
 			return buckets.done()
 		}
 	}
 	g.add(one, mark.with(math.Float64bits(math.Inf(1))), count) // A page may leave this bucket out.
 	return true
+}
+
+type protoBucket struct {
+	bound, below float64
+	exemplar     stretch // zero: none
+}
+
+// cutProtoBucket takes the next bucket of a classic histogram.
+func cutProtoBucket(buckets *message) (b protoBucket, ok bool) {
+	m, _ := buckets.nested(3) // list has found it.
+	b.below = float64(m.varint(1))
+	b.bound = m.double(2)
+	b.exemplar, ok = cutProtoExemplar(&m, 3)
+	if asFloat := m.double(4); asFloat != 0 {
+		b.below = asFloat
+	}
+	return b, ok && m.done()
+}
+
+// setValue gives r the value and the start of a sample.
+func (g *protoPage) setValue(r *reading, one *protoSample) {
+	r.v = one.v
+	r.start = one.start
+	r.native, r.h = nil, nil
+	if one.native != 0 {
+		r.native = &g.natives.list[one.native-1]
+		r.h = &r.native.histogram
+	}
 }
 
 // cutProtoExemplar takes the exemplar with that field number, if there is one.

@@ -50,10 +50,12 @@ type reading struct {
 	v         float64
 	h         *histogram.Histogram
 	fh        *histogram.FloatHistogram
-	marker    bool // a stale marker of the loop
-	skimmed   bool // The parser has not read its line.
-	protobuf  bool // is the format of its page
-	skipped   bool // It became an origin, and has no row.
+	native    *protoNative // h as protoPage has read it; nil: The parser has.
+	page      []byte       // which has the exemplars of native
+	marker    bool         // a stale marker of the loop
+	skimmed   bool         // The parser has not read its line.
+	protobuf  bool         // is the format of its page
+	skipped   bool         // It became an origin, and has no row.
 }
 
 // spelling names the series of an entry's reading in a refusal.
@@ -269,7 +271,7 @@ func (t *transaction) release() {
 	t.refused = series.Refusals{}
 	t.samples, t.unknown = t.samples[:0], t.unknown[:0]
 	t.batch.Reset()
-	small := int64(t.batch.MemoryBytes()) <= min(batchKept, t.scraper.options.Pool.Part(1))
+	small := int64(t.batch.MemoryBytes())+t.proto.natives.bytes() <= min(batchKept, t.scraper.options.Pool.Part(1))
 	if small && !t.scraper.memory.spare.CompareAndSwap(nil, t) {
 		t.scraper.memory.transactions.Put(t)
 	}

@@ -13,6 +13,8 @@ type stretch struct{ from, to uint32 }
 
 func (s stretch) of(page []byte) []byte { return page[s.from:s.to] }
 
+func (s stretch) message(page []byte) message { return message{page[:s.to], int(s.from)} }
+
 // message reads the fields of a protobuf message in the order of their numbers, as encoders write them.
 // Each method takes the next field if that has the given number, which is below 16, and returns zero otherwise.
 // So no method passes a field that is damaged, unknown, duplicated or out of order, and done reports it.
@@ -39,6 +41,11 @@ func (m *message) varint(number byte) uint64 {
 		m.at += 1 + size
 	}
 	return v
+}
+
+func (m *message) sint32(number byte) int32 {
+	zigzag := uint32(m.varint(number))
+	return int32(zigzag>>1) ^ -int32(zigzag&1)
 }
 
 func (m *message) double(number byte) float64 {
