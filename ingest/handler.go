@@ -165,7 +165,7 @@ func (h *Handler) remoteWrite(ctx *fasthttp.RequestCtx, a *account) (protocol, e
 	w := h.workers.Get().(*worker)
 	defer h.putWorker(w)
 	if err := h.fill(ctx, w, p, e, a); err != nil {
-		return p, err
+		return p, withTextHint(&ctx.Request.Header, err)
 	}
 	w.batch.Patience = h.arrivals.patienceOf(ctx)
 	if SourceOf(ctx)&series.History != 0 { // An import has checked its times, or copies them from a store.

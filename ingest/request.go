@@ -45,6 +45,19 @@ const (
 	messageV2 = "io.prometheus.write.v2.Request"
 )
 
+// textHint is for people who try remote write with curl.
+const textHint = "this path takes remote write; send samples as text to /api/v1/import/prometheus"
+
+// withTextHint adds the hint to the refusal of a body that has none of remote write's headers, as Python's requests sends text.
+func withTextHint(header *fasthttp.RequestHeader, err error) error {
+	refusal, _ := errors.AsType[rejection](err)
+	declared := len(header.ContentType()) > 0 || len(header.ContentEncoding()) > 0
+	if declared || refusal.status != fasthttp.StatusBadRequest {
+		return err
+	}
+	return bad("%w: %s", err, textHint)
+}
+
 // protocolOf tells the message that contentType announces. Without one it is
 // version 1, whose senders did not always set it.
 func protocolOf(contentType []byte) (protocol, error) {
@@ -56,7 +69,7 @@ func protocolOf(contentType []byte) (protocol, error) {
 	}
 	media, params, err := mime.ParseMediaType(string(contentType))
 	if err != nil || media != mediaType {
-		return unknown, unsupported("content type %q is not supported, %s is", contentType, mediaType)
+		return unknown, unsupported("content type %q is not supported, %s is: %s", contentType, mediaType, textHint)
 	}
 	message, given := params["proto"]
 	switch {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -22,6 +23,7 @@ import (
 	"github.com/varve-db/varve/internal/machine"
 	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
@@ -185,8 +187,7 @@ func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) 
 	if err := keys.SetMemoryAside(&n.resources, c); err != nil {
 		return nil, fmt.Errorf("check the configuration: %w", err)
 	}
-	limit := machine.LimitMemory(n.resources, o.KeepMemoryLimit)
-	n.log.Info("resources found", "cores", n.resources.Cores, "memory", n.resources.Memory, "memory_from", n.resources.Source, "memory_limit", limit)
+	n.logResources(machine.LimitMemory(n.resources, o.KeepMemoryLimit))
 	n.folder.shelf.Shelf = n.openShelf(c.Storage.Path)
 	n.registry = newRegistry(o.Build, n.resources)
 	n.metrics = newMetrics(n.registry)
@@ -260,7 +261,7 @@ func (n *Node) serve(ctx context.Context) error {
 	secure := n.access.Gate.TLS()
 	incoming := listener.BoundHTTP(n.listener, settings.ConnectionsMax, settings.AddressConnectionsMax, secure, n.metrics.crowded.Inc)
 	go func() { broken <- server.Serve(incoming) }()
-	n.log.Info("listening", "address", n.Address(), "tls", secure != nil, "guarded", n.access.Gate.Guarded())
+	n.log.Info("listening", "address", n.Address(), "tls", secure != nil, "authentication", n.access.Gate.Guarded())
 
 	n.health.set(phaseRecovering)
 	defer n.keepShelf(ctx)()
@@ -365,7 +366,21 @@ func (n *Node) enter(p phase, routes *router.Table) {
 	}
 	n.front.Routes.Store(routes)
 	n.health.set(p)
-	n.log.Info(p.name, "address", n.Address(), "after", n.options.Now().Sub(n.started).Round(time.Millisecond))
+	details := []any{"address", n.Address(), "after", n.options.Now().Sub(n.started).Round(time.Millisecond)}
+	if p.ready {
+		details = append(details, "web_ui", n.externalURL().Redacted()+"/")
+	}
+	n.log.Info(p.name, details...)
+}
+
+// logResources logs what the node may use. limit is that of the garbage collector.
+func (n *Node) logResources(limit int64) {
+	limitText := "none"
+	if limit < math.MaxInt64 {
+		limitText = terminal.Bytes(uint64(limit))
+	}
+	n.log.Info("resources found", "cores", n.resources.Cores,
+		"memory", terminal.Bytes(n.resources.Memory), "memory_from", n.resources.Source, "memory_limit", limitText)
 }
 
 // wait returns when the node has to stop, or true when it has recovered.

@@ -184,8 +184,14 @@ func TestOwnRoutes(t *testing.T) {
 			n.get(prefix+path).want(t, path, 404, "/kv/v1/KEYSPACE/KEY")
 		}
 		n.get(prefix+"/-/reload").want(t, "reload by GET", 405, "POST")
-		n.do("POST", prefix+"/-/reload", "").want(t, "reload", 403, "Lifecycle API is not enabled.")
+		n.do("POST", prefix+"/-/reload", "").want(t, "reload", 403, "Lifecycle API is not enabled. Start Varve with --web.enable-lifecycle.")
+		n.do("PUT", prefix+"/metrics/job/backup", "done 1\n").want(t, "a push", 404, "/api/v1/import/prometheus")
 		n.do("PUT", prefix+"/-/quit", "").want(t, "quit", 403, "Lifecycle API is not enabled.")
+	}
+	for _, want := range []string{`msg=ready .* web_ui=http://\S+/\s`, `memory="[\d.]+ .iB"`, `authentication=false`} {
+		if !regexp.MustCompile(want).MatchString(n.log.String()) {
+			t.Errorf("the log lacks %s:\n%s", want, n.log.String())
+		}
 	}
 	n.get("/metrics").want(t, "metrics", 200, `varve_server_requests_total{code="404",route="none"}`)
 	n.get("/metrics").want(t, "metrics", 200, `go_goroutines`)

@@ -33,7 +33,7 @@ func otlpGRPCPart(ctx context.Context, b *base) (part.Part, error) {
 	}
 	gate := n.access.Gate
 	n.log.Info("accepting OTLP over gRPC", "otlp_grpc_address", socket.Addr().String(),
-		"tls", gate.TLS() != nil, "guarded", gate.Guarded())
+		"tls", gate.TLS() != nil, "authentication", gate.Guarded())
 	if !gate.Guarded() && !listener.AddrPort(socket.Addr()).Addr().IsLoopback() {
 		n.log.Warn("OTLP senders of other machines need no credentials: whoever reaches the port can write samples")
 	}

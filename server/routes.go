@@ -99,7 +99,7 @@ func (n *Node) version(ctx *fasthttp.RequestCtx) { front.SendJSON(ctx, n.options
 func (n *Node) lifecycle(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
 	return func(ctx *fasthttp.RequestCtx) {
 		if !n.Config().Web.EnableLifecycle {
-			front.Forbidden(ctx, "Lifecycle API is not enabled.")
+			front.Forbidden(ctx, "Lifecycle API is not enabled. Start Varve with --web.enable-lifecycle.")
 			return
 		}
 		handle(ctx)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -102,15 +101,6 @@ func FailText(ctx *fasthttp.RequestCtx, code int, message string) {
 	ctx.SetStatusCode(code)
 	ctx.SetContentType("text/plain; charset=utf-8")
 	ctx.SetBodyString(message + "\n")
-}
-
-// NotFound answers a request that has no route.
-func NotFound(ctx *fasthttp.RequestCtx) {
-	message := "404 page not found"
-	if path := string(ctx.Path()); path == "/kv" || strings.HasPrefix(path, "/kv/") {
-		message += ": a key is at /kv/v1/KEYSPACE/KEY, /kv/v1/KEYSPACE lists keys, and /kv/spaces lists keyspaces. See docs/reference/API.md"
-	}
-	FailText(ctx, fasthttp.StatusNotFound, message)
 }
 
 func wrongMethod(ctx *fasthttp.RequestCtx, allowed string) {

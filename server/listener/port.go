@@ -65,7 +65,8 @@ func Open(ctx context.Context, o Options) (*Port, error) {
 		o.ClientsMax = most
 	}
 	p := &Port{options: o, listener: listener}
-	o.Log.Info("accepting "+o.Protocol+" clients", o.Section+"_address", p.Address(), "tls", p.tls() != nil, "guarded", o.Gate.Guarded())
+	o.Log.Info("accepting "+o.Protocol+" clients", o.Section+"_address", p.Address(),
+		"tls", p.tls() != nil, "authentication", o.Gate.Guarded())
 	switch {
 	case AddrPort(listener.Addr()).Addr().IsLoopback() || o.Gate.Guarded():
 	case o.ProtectedMode:
