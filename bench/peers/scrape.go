@@ -52,7 +52,7 @@ func (l scrapeLoad) measure(ctx context.Context, servers []*running) error {
 	if l.format == expfmt.TypeProtoDelim { // VictoriaMetrics reads no protobuf.
 		servers = slices.DeleteFunc(slices.Clone(servers), func(s *running) bool { return s.name == "victoria-metrics" })
 	}
-	served := make([]atomic.Int64, len(servers))
+	served := make([]atomic.Int64, len(servers)+1) // The last one is the floor's.
 	addresses := make([]string, l.targets)
 	for i, pages := range l.newTargets() {
 		target := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -65,22 +65,32 @@ func (l scrapeLoad) measure(ctx context.Context, servers []*running) error {
 		addresses[i] = target.Listener.Addr().String()
 	}
 	defer discard(servers) // before the targets, which wait for their requests to end
+	var pids []int
 	for i, s := range servers {
 		if err := s.openScraping(ctx, i, addresses, l); err != nil {
 			return err
 		}
+		pids = append(pids, s.process.pid())
 	}
-	cpu, scrapes := make([]time.Duration, len(servers)), make([]int64, len(servers))
+	if l.service != nil && len(servers) > 0 {
+		pid, stop, err := l.startFloor(ctx, filepath.Dir(servers[0].dir), len(servers), addresses)
+		if err != nil {
+			return err
+		}
+		defer stop()
+		pids = append(pids, pid)
+	}
+	cpu, scrapes := make([]time.Duration, len(pids)), make([]int64, len(pids))
 	for phase, wait := range []time.Duration{scrapeStart + scrapeWarmup*l.every, scrapeSpan * l.every} {
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		for i, s := range servers {
-			used, err := bench.CPUTime(s.process.pid())
+		for i, pid := range pids {
+			used, err := bench.CPUTime(pid)
 			if err == nil && phase == 0 {
-				err = bench.ForgetPeakMemory(s.process.pid())
+				err = bench.ForgetPeakMemory(pid)
 			}
 			if err != nil {
 				return err
@@ -90,8 +100,8 @@ func (l scrapeLoad) measure(ctx context.Context, servers []*running) error {
 		}
 	}
 	fmt.Printf("scrape %s: %d targets of %d samples, gzip, every %v for %v\n\n", l.name, l.targets, l.samples, l.every, scrapeSpan*l.every)
-	micros := make([]float64, len(servers))
-	for i := range servers {
+	micros := make([]float64, len(pids))
+	for i := range pids {
 		micros[i] = float64(cpu[i].Microseconds()) / float64(scrapes[i]*int64(l.samples))
 	}
 	return printScraping(ctx, servers, micros, l)
@@ -137,6 +147,9 @@ func printScraping(ctx context.Context, servers []*running, micros []float64, l 
 		}
 		fmt.Printf("| %s | %.2f | %.2f | %d | %d | %d | %d |\n", s.name, micros[i], micros[i]/peer, resident>>20, mapped>>20, found, failed)
 	}
+	for _, floor := range micros[len(servers):] {
+		fmt.Printf("| only fetching and unpacking | %.2f | %.2f | | | | |\n", floor, floor/peer)
+	}
 	fmt.Println()
 	return missing
 }
@@ -162,7 +175,7 @@ func (s *running) openScraping(ctx context.Context, number int, addresses []stri
 	text := fmt.Sprintf("scrape_configs:\n- {job_name: node, scrape_interval: %v, metrics_path: /%d, static_configs: [{targets: ['%s']}]}\n",
 		l.every, number, strings.Join(addresses, "', '"))
 	if l.format == expfmt.TypeProtoDelim {
-		text += "global: {scrape_native_histograms: true}\n"
+		text += fmt.Sprintf("global: {scrape_native_histograms: true, always_scrape_classic_histograms: %t}\n", l.keepClassic)
 	}
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		return err

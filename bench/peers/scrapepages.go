@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/gzip"
-	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 )
@@ -26,8 +25,10 @@ type scrapeLoad struct {
 	format           expfmt.FormatType
 	// lingers says that the series of former pods count too. Samples with timestamps get no stale markers.
 	lingers bool
-	// native says that the histograms have native buckets too.
-	native bool
+	// keepClassic sets always_scrape_classic_histograms.
+	keepClassic bool
+	// service writes the pages in place of write.
+	service *nativeService
 	// write writes the text of a target's page in an interval.
 	write func(w io.Writer, target, tick int)
 }
@@ -56,7 +57,22 @@ func scrapeLoads() ([]scrapeLoad, error) {
 			name: "protobuf-changing", targets: 25, samples: cadvisorSamples, every: fast,
 			format: protobuf, write: cadvisorPage(1), lingers: true,
 		},
-		{name: "protobuf-native", targets: 50, samples: serviceRoutes, every: fast, format: protobuf, write: servicePage(0), native: true},
+		{
+			name: "protobuf-native", targets: 50, samples: serviceRoutes, every: fast,
+			format: protobuf, service: newNativeService(serviceRoutes, false),
+		},
+		{
+			name: "protobuf-native-large", targets: 10, samples: 10 * serviceRoutes, every: fast,
+			format: protobuf, service: newNativeService(10*serviceRoutes, false),
+		},
+		{
+			name: "protobuf-native-exemplars", targets: 50, samples: serviceRoutes, every: fast,
+			format: protobuf, service: newNativeService(serviceRoutes, true),
+		},
+		{
+			name: "protobuf-native-classic", targets: 50, samples: serviceRoutes * seriesOfBothKinds, every: fast,
+			format: protobuf, service: newNativeService(serviceRoutes, true), keepClassic: true,
+		},
 	}, nil
 }
 
@@ -206,29 +222,15 @@ func (l scrapeLoad) gzipped(target, tick int) (_ []byte, err error) {
 }
 
 func (l scrapeLoad) writeProtobuf(w io.Writer, target, tick int) error {
+	if l.service != nil {
+		return l.service.writeNextPage(w)
+	}
 	var text bytes.Buffer
 	l.write(&text, target, tick)
 	parser := expfmt.NewTextParser(model.UTF8Validation)
 	families, err := parser.TextToMetricFamilies(&text)
 	for _, name := range slices.Sorted(maps.Keys(families)) {
-		if l.native {
-			addNativeBuckets(families[name])
-		}
 		err = errors.Join(err, expfmt.NewEncoder(w, expfmt.NewFormat(expfmt.TypeProtoDelim)).Encode(families[name]))
 	}
 	return err
-}
-
-// addNativeBuckets spreads the observations of each histogram over native buckets.
-func addNativeBuckets(family *dto.MetricFamily) {
-	const buckets = 32
-	for _, m := range family.Metric {
-		h := m.Histogram
-		each, rest := int64(h.GetSampleCount()/buckets), h.GetSampleCount()%buckets
-		h.Schema = new(int32(3))
-		h.ZeroCount = &rest
-		h.PositiveSpan = []*dto.BucketSpan{{Offset: new(int32(-buckets)), Length: new(uint32(buckets))}}
-		h.PositiveDelta = make([]int64, buckets)
-		h.PositiveDelta[0] = each
-	}
 }
