@@ -10,8 +10,13 @@ import (
 const (
 	// gatherRecordBytesMax is the size from which a record is worth an fsync of its own.
 	gatherRecordBytesMax = 8 << 10
-	// gatherWritesMax is the number of writes at which a gathering ends early.
+	// A batch with longPatience, as a scrape has it, finds so many others that a larger record gains too.
+	// A hundred native histograms make a record of about 10 KiB.
+	longPatience          = 50 * time.Millisecond
+	patientRecordBytesMax = 32 << 10
+	// A gathering ends early at so many writes or bytes.
 	gatherWritesMax = 128
+	gatherBytesMax  = gatherWritesMax * gatherRecordBytesMax
 )
 
 // gatherer lets small records that come one after another share a commit. The store shares an
@@ -25,6 +30,7 @@ type gatherer struct {
 // gathering is one shared commit. Its first member carries it out.
 type gathering struct {
 	batch kv.Batch
+	bytes int // of the values in batch
 	due   time.Time
 	timer *time.Timer
 	done  chan struct{}
@@ -33,7 +39,11 @@ type gathering struct {
 
 // commit makes the log's record in s durable, with what else s.batch sets.
 func (db *DB) commit(s *appendScratch, patience time.Duration) error {
-	if patience <= 0 || len(s.payload) >= gatherRecordBytesMax {
+	bytesMax := gatherRecordBytesMax
+	if patience >= longPatience {
+		bytesMax = patientRecordBytesMax
+	}
+	if patience <= 0 || len(s.payload) >= bytesMax {
 		return db.store.Apply(&s.batch, kv.Sync)
 	}
 	g, first := db.appends.gatherer.join(&s.batch, db.options.Now(), patience)
@@ -67,8 +77,9 @@ func (r *gatherer) join(batch *kv.Batch, now time.Time, patience time.Duration) 
 	g = r.open
 	for _, op := range batch.Ops() {
 		g.batch.Set(op.Key, op.Value)
+		g.bytes += len(op.Value)
 	}
-	if len(g.batch.Ops()) >= gatherWritesMax {
+	if len(g.batch.Ops()) >= gatherWritesMax || g.bytes >= gatherBytesMax {
 		patience = 0
 	}
 	if due := now.Add(patience); due.Before(g.due) {

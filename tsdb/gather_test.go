@@ -23,11 +23,14 @@ func TestPatientBatchesShareACommit(t *testing.T) {
 		commits  int32
 		took     time.Duration
 		fail     bool
+		large    bool
 	}{
 		{name: "one alone does not wait", patience: []time.Duration{long}, commits: 1},
 		{name: "the first is alone, the others share", patience: []time.Duration{long, long, long, long}, commits: 2, took: ms + long},
 		{name: "the least patient decides", patience: []time.Duration{long, long, 5 * ms, long}, commits: 2, took: 7 * ms},
 		{name: "the impatient go ahead", patience: []time.Duration{0, 0, 0}, commits: 3, took: 2 * ms},
+		{name: "large records share with long patience", patience: []time.Duration{long, long, long}, commits: 2, took: ms + long, large: true},
+		{name: "and not with short", patience: []time.Duration{5 * ms, 5 * ms, 5 * ms}, commits: 3, took: 2 * ms, large: true},
 		{name: "all learn of a failure", patience: []time.Duration{long, long, long}, commits: 2, took: ms + long, fail: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -48,6 +51,9 @@ func TestPatientBatchesShareACommit(t *testing.T) {
 						b := series.Batch{Patience: patience}
 						b.AddSeries(labels.FromStrings("__name__", fmt.Sprint("m", i)))
 						b.AddSample(testNow.UnixMilli(), 0, 1)
+						for n := int64(1); c.large && n < 2000; n++ {
+							b.AddSample(testNow.UnixMilli()+n, 0, 1/float64(n))
+						}
 						if _, err := db.Append(t.Context(), series.DefaultTenant, &b); (err != nil) != c.fail {
 							t.Errorf("batch %d: error %v", i, err)
 						}
