@@ -132,7 +132,8 @@ async function zones(s) {
   const read = async (at) => {
     await at.locator('.u-over').waitFor()
     await at.waitForLoadState('networkidle')
-    const plot = await at.locator('.u-over').boundingBox()
+    // A change of the zone asks again, and the answer may replace the plot at any moment.
+    const plot = await at.evaluate(() => document.querySelector('.u-over').getBoundingClientRect().toJSON())
     await at.mouse.move(0, 0)
     await at.mouse.move(plot.x + plot.width / 2, plot.y + 50)
     const cursor = await at.locator('.tip time').innerText()
