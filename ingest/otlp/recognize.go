@@ -33,9 +33,10 @@ const learnedBytesMax = 1 << 20
 // recognition is a decoder's use of the series cache.
 type recognition struct {
 	// For the request at hand:
-	storage  numbering // nil if the batch has none
-	validity validity
-	full     bool
+	storage   numbering // nil if the batch has none
+	validity  validity
+	full      bool
+	described *description // the latest new resource, whose series are mostly new too
 
 	// For the scope at hand:
 	usable   bool
@@ -70,7 +71,7 @@ func (d *Decoder) attachStorage() {
 func (d *Decoder) detachStorage() {
 	d.unlockIndex()
 	r := &d.known
-	r.storage, r.of, r.table = nil, nil, nil
+	r.storage, r.described, r.of, r.table = nil, nil, nil, nil
 }
 
 // unlockIndex comes before anything that may wait or take long.
@@ -116,11 +117,6 @@ func (d *Decoder) endRecognition() {
 	r.learned.reset()
 }
 
-// recognizable reports whether the point at hand may be in the cache. Deltas need their labels for their sums.
-func (d *Decoder) recognizable() bool {
-	return d.known.usable && !d.point.scattered && !d.deltas.metric
-}
-
 // metricID returns the cache's number of the metric at hand, or 0.
 func (d *Decoder) metricID(create bool) uint32 {
 	m, v := d.metric, &d.known.validity
@@ -154,7 +150,8 @@ func (d *Decoder) pointKey(k kind) []byte {
 func (d *Decoder) recognize(k kind) bool {
 	r := &d.known
 	r.point = nil
-	if r.table == nil || !d.recognizable() {
+	hasTable := r.usable && r.table != nil
+	if !hasTable || d.point.scattered || d.deltas.metric { // Deltas need their labels for their sums.
 		return false
 	}
 	index, numbers := r.table.find(r.expected, d.metricID(false), d.pointKey(k))
@@ -172,16 +169,21 @@ func (d *Decoder) recognize(k kind) bool {
 	return true
 }
 
-// learn notes the numbers of the point at hand, whose rows begin at first.
+// learn notes the numbers of the point at hand, whose rows begin at first. It counts a point that the cache cannot take.
 func (d *Decoder) learn(k kind, first int) {
 	r, l := &d.known, &d.known.learned
-	hasRoom := !r.full && listBytes(len(l.points), len(l.keys), len(l.numbers)) < learnedBytesMax
 	// The report of merged series needs the labels that forced ones have replaced.
-	if !hasRoom || !d.recognizable() || d.replaced.ofPoint != 0 {
+	if !r.usable || d.deltas.metric || d.replaced.ofPoint != 0 {
 		return
 	}
 	key := d.pointKey(k)
-	if len(key) > pointKeyBytesMax {
+	if missesForGood := r.full || d.point.scattered || len(key) > pointKeyBytesMax; missesForGood {
+		if d.spliced.usable { // The general path has counted its own rows.
+			d.dst.General += len(d.dst.Rows) - first
+		}
+		return
+	}
+	if r.described == d.resource.description || listBytes(len(l.points), len(l.keys), len(l.numbers)) >= learnedBytesMax {
 		return
 	}
 	r.found = r.found[:0]

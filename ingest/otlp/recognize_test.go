@@ -134,6 +134,9 @@ func TestAFullSeriesCacheKeepsWhatItHas(t *testing.T) {
 	if n := recognized[2]; n == 0 || n == 3000 || recognized[3] != n {
 		t.Errorf("the rounds recognized %v of 3000 points", recognized)
 	}
+	if missed := s.reused.General; missed != 100 {
+		t.Errorf("the last request counts %d of its 100 samples as missed", missed)
+	}
 }
 
 func TestDecodersShareTheSeriesCache(t *testing.T) {

@@ -154,6 +154,7 @@ func (d *Decoder) describeResource(message []byte) error {
 	}
 	r := &d.resource
 	r.description = &description{message: bytes.Clone(message), options: d.names.followed, forcedText: r.forced.text}
+	d.known.described = r.description
 	own := d.text
 	d.text = nil
 	defer func() { d.text = own }()
