@@ -93,7 +93,8 @@ func (m fieldMatcher) mayChoose(p *panelDraft, q *queryDraft) bool {
 		if isCalculation {
 			return true
 		}
-		if q.in["legendFormat"] == "" && p.in["transformations"] == nil { // The name has labels in braces, or is from the query.
+		if legend == "" && q.in["legendFormat"] == "" && p.in["transformations"] == nil {
+			// The name has labels in braces, or is from the query.
 			return m.option == "Value" || strings.ContainsAny(m.option, "{(") || strings.Contains(q.expr, m.option)
 		}
 		if legend == "" { // Grafana names such a series by its labels.

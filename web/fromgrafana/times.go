@@ -210,7 +210,7 @@ func (c *conversion) convertStep(p *panelDraft) {
 		}
 		hasStatistic := q.reducesRange() || slices.ContainsFunc(p.out.Legend, func(reducer string) bool { return reducer != "last" })
 		if hasStatistic && q.intervalFactor() != factor {
-			p.redrawings.addf("Its queries share one resolution, so a mean or sum covers more points than in Grafana.")
+			p.changes.addf("Its queries share one resolution, so a mean or sum covers more points than in Grafana.")
 		}
 		switch {
 		case q.style.MinStep == "" || p.out.Layout != "": // Only the lines of a graph share their times.

@@ -59,7 +59,8 @@ async function compare(s, file) {
   for (const [i, panel] of panels.entries()) {
     const isThis = ({ title }) => title.startsWith(`${i}.`)
     // Varve shows the first copy of a repeated panel.
-    const own = Array.isArray(variables[panel.repeat]) ? { [panel.repeat]: variables[panel.repeat].slice(0, 1) } : {}
+    const repeats = [panel.repeat, panel.repeatOfRow].filter((name) => Array.isArray(variables[name]))
+    const own = Object.fromEntries(repeats.map((name) => [name, variables[name].slice(0, 1)]))
     const frames = await framesOf(panel, { ...variables, ...own }, source)
     const expected = frames.length > 0 && await expectedOf(panel, frames)
     judge(`${file}: ${panel.title}`, expected, shown.find(isThis), report.notes.find(isThis))

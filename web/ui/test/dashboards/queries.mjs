@@ -9,8 +9,15 @@ export const reference = /\$([a-zA-Z_]\w*)|\$\{(\w+)(?::(\w+))?\}|\[\[(\w+)\]\]/
 export const menuQuery = (v) => String(v.query?.query ?? v.query ?? '').trim()
 
 // panelsOf includes the panels of rows. It leaves out the saved copies of repeated panels.
-export const panelsOf = (owner) => [...(owner.panels ?? []), ...(owner.rows ?? []).map((row) => ({ ...row, type: 'row' }))]
-  .filter((panel) => !panel.repeatPanelId).flatMap((panel) => (panel.type === 'row' ? panelsOf(panel) : [panel]))
+export function panelsOf(owner) {
+  let { repeat } = owner
+  return [...(owner.panels ?? []), ...(owner.rows ?? []).map((row) => ({ ...row, type: 'row' }))].flatMap((panel) => {
+    if (panel.repeatPanelId) return []
+    if (panel.type !== 'row') return Object.assign(panel, { repeatOfRow: repeat })
+    repeat = panel.repeat
+    return panelsOf(panel)
+  })
+}
 
 async function ask({ base }, path, parameters) {
   const reply = await (await fetch(`${base}api/v1/${path}?${new URLSearchParams(parameters)}`)).json()

@@ -1,4 +1,5 @@
-// Invents series for the metrics that a dashboard names. Each selector gets two, whose free labels are n1 and n2.
+// Invents series for the metrics that a dashboard names. Each selector gets two, whose free labels are 0a and 0b.
+// These values come first in a menu that also offers the server's own series.
 import { createHash } from 'node:crypto'
 import { menuQuery, panelsOf, reference, scrapeSeconds } from './queries.mjs'
 
@@ -8,7 +9,7 @@ const matcher = /(\w+)\s*(=~|!~|!=|=)\s*["']((?:\\.|[^"'\\])*)["']/g
 const magnitudes = [0.04, 0.9, 0.9996, 7, 85, 99.95, 1300, 5e6, 3e10]
 
 const chance = (...texts) => createHash('md5').update(texts.join()).digest().readUInt32BE() / 2 ** 32
-const example = (pattern) => pattern.split('|')[0].replace(/\(.*\)[?*]|\.\*|[()^$\\]/g, '').replace(/\.\+/g, 'x')
+const example = (pattern) => pattern.split('|')[0].replace(/\([^()]*\)[?*]|\.\*|[()^$\\]/g, '').replace(/\.\+/g, 'x')
 
 function mentionedLabels(board, exprs) {
   const json = JSON.stringify(board)
@@ -19,7 +20,7 @@ function mentionedLabels(board, exprs) {
 }
 
 function* labelSets(name, matchers, labels) {
-  for (const member of ['n1', 'n2']) {
+  for (const member of ['0a', '0b']) {
     const own = Object.fromEntries(labels.map((label) => [label, member]))
     for (const [, label, operator, text] of matchers.matchAll(matcher)) {
       const value = /^\(?\$.*\$/.test(text) ? member : text.replace(reference, member) // Several variables are alternatives.
@@ -37,6 +38,7 @@ export function generate(board, from, to, seed) {
     ...(board.templating?.list ?? []).filter((v) => v.type === 'query').map(menuQuery),
   ]
   const labels = mentionedLabels(board, exprs)
+  const needsPort = exprs.some((expr) => expr.includes('(.*):.*')) // label_replace cuts it off.
   const all = new Map()
   for (const [, name, matchers = ''] of exprs.join('\n').replace(labelList, '').matchAll(selector)) {
     if (!name) continue
@@ -44,6 +46,7 @@ export function generate(board, from, to, seed) {
     const isState = /(^up|_up|_in|_info|_status|_metadata|_human|_state)$/.test(name)
     for (const [own, member, times] of labelSets(name, matchers, labels)) {
       const size = times * magnitudes[Math.floor(chance(seed, name, member) * magnitudes.length)]
+      if (needsPort) own.instance += ':9100'
       const text = Object.entries(own).sort().map(([label, value]) => `${label}=${JSON.stringify(value)}`)
       // The wave makes each rate window and each reducer give another number.
       all.set(`${name}{${text}}`, (t) => (isCounter ? size * (t - from + 40 + 35 * Math.sin((t - to) / 45)) : isState ? 1 : size * (1 + 0.3 * Math.sin((t - to) / 200))))
