@@ -46,14 +46,24 @@ func (l *Timeline) AppendTo(times []int64) []int64 {
 	times = slices.Grow(times, l.count)[:from+l.count]
 	rest := times[from:]
 	for _, s := range slices.Backward(l.stretches) {
-		part, t := rest[s.at:], s.first
-		for i := range part {
-			part[i] = t
-			t += s.every
-		}
+		fillEven(rest[s.at:], s.first, s.every)
 		rest = rest[:s.at]
 	}
 	return times
+}
+
+// fillEven sets times to evenly spaced ones from t on.
+func fillEven(times []int64, t, every int64) {
+	i := 0
+	for ; i+4 <= len(times); i += 4 {
+		four := times[i : i+4 : i+4]
+		four[0], four[1], four[2], four[3] = t, t+every, t+2*every, t+3*every
+		t += 4 * every
+	}
+	for ; i < len(times); i++ {
+		times[i] = t
+		t += every
+	}
 }
 
 // Decode fills values with those of a float chunk, and adds its timestamps. It gives up on
@@ -89,11 +99,13 @@ func (l *Timeline) Decode(values []float64, src []byte) bool {
 // AddTimes adds some timestamps if they are evenly spaced, and reports whether they are.
 func (l *Timeline) AddTimes(times []int64) bool {
 	next, every := times[0], times[min(1, len(times)-1)]-times[0]
-	for _, t := range times {
-		if t != next {
-			return false
-		}
-		next += every
+	i, differ := 0, int64(0)
+	for ; i+2 <= len(times); i += 2 {
+		differ |= (times[i] - next) | (times[i+1] - next - every)
+		next += 2 * every
+	}
+	if differ != 0 || i < len(times) && times[i] != next {
+		return false
 	}
 	l.AddEven(column.Rhythm{First: times[0], Every: every}, len(times))
 	return true

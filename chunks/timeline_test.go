@@ -97,3 +97,23 @@ func FuzzTimeline(f *testing.F) {
 		}
 	})
 }
+
+func TestAddTimesTakesOnlyEvenOnes(t *testing.T) {
+	for n := 1; n < 10; n++ {
+		times := make([]int64, n)
+		for i := range times {
+			times[i] = 5 + 1000*int64(i)
+		}
+		var line Timeline
+		if !line.AddTimes(times) || !slices.Equal(line.AppendTo(nil), times) {
+			t.Errorf("%v became %v", times, line.AppendTo(nil))
+		}
+		for late := 2; late < n; late++ {
+			times[late]++
+			if line.AddTimes(times) {
+				t.Errorf("%v count as even", times)
+			}
+			times[late]--
+		}
+	}
+}

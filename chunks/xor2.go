@@ -78,15 +78,13 @@ func decodeXOR2(times []int64, values []float64, data []byte) bool {
 		if r.at >= r.end {
 			return false
 		}
-		t := times[i-1]
-		steady := r.steadyValues(values[i:])
-		if steady == 0 {
+		n := r.steadyValues(values[i:])
+		if n == 0 {
 			values[i] = floatOf(r.otherSample())
+			n = 1
 		}
-		for end := i + max(steady, 1); i < end; i++ {
-			t += r.delta
-			times[i] = t
-		}
+		fillEven(times[i:i+n], times[i-1]+r.delta, r.delta)
+		i += n
 	}
 	return r.at <= r.end
 }
