@@ -1,1 +1,1 @@
-import{Fn as e,nn as t}from"./app.js";var n=(n=0)=>t(`refused`,t=>e(`status/refused`,{},t),n),r=e=>e.replaceAll(`_`,` `);export{n,r as t};
+import{Hn as e,cn as t}from"./app.js";var n=(n=0)=>t(`refused`,t=>e(`status/refused`,{},t),n),r=e=>e.replaceAll(`_`,` `);export{n,r as t};
