@@ -297,7 +297,9 @@ func (b *Batch) BeginRow(rules LabelRules) (Reason, string) {
 // addRow adds a row for the series that labels names.
 func (b *Batch) addRow(labels Span) {
 	at, h, x := len(b.Timestamps), len(b.Histograms), len(b.Exemplars)
-	b.Rows = append(b.Rows, Row{labels: labels, Samples: Span{at, at}, Histograms: Span{h, h}, Exemplars: Span{x, x}})
+	b.Rows = append(b.Rows, Row{})
+	row := &b.Rows[len(b.Rows)-1] // A literal would be built on the stack, and its copy would wait for those stores.
+	row.labels, row.Samples, row.Histograms, row.Exemplars = labels, Span{at, at}, Span{h, h}, Span{x, x}
 }
 
 // keepLabels makes the set being built part of the batch.

@@ -43,6 +43,11 @@ func readPlainNumber(m []byte) (p plainNumber, attributes []byte, plain bool) {
 	return p, attributes, plain && len(m) == 0
 }
 
+// isShortFlag reports whether two bytes are a whole field with the temporality of a sum, or with whether it is monotonic.
+func isShortFlag(tag, value byte) bool {
+	return (tag == 2<<3|wireVarint || tag == 3<<3|wireVarint) && value < 0x80
+}
+
 // hasKnownNumbers reports whether storeKnownNumbers may take points of the metric at hand.
 func (d *Decoder) hasKnownNumbers(k kind) bool {
 	isNumber := k == kindGauge || k == kindCounter || k == kindSum
@@ -57,6 +62,10 @@ func (d *Decoder) storeKnownNumbers(data []byte, k kind) ([]byte, error) {
 	first := len(dst.Rows)
 	for len(data) > 0 {
 		m, rest := cutField(data, 1)
+		if m == nil && len(data) >= 2 && isShortFlag(data[0], data[1]) { // kindOf has read it.
+			data = data[2:]
+			continue
+		}
 		p, attributes, plain := readPlainNumber(m)
 		if !plain {
 			break

@@ -22,28 +22,65 @@ const (
 	temporalityCumulative = 2
 )
 
-// readMetric decodes a Metric message.
-func (d *Decoder) readMetric(m []byte) error {
-	var data []byte
-	var number uint32
-	var called, help, unit []byte
+// metricFields are the fields of a Metric message.
+type metricFields struct {
+	called, help, unit, data []byte
+	number                   uint32 // of data
+}
+
+// place returns where the field with a number goes, or nil if it is not needed.
+func (h *metricFields) place(number uint32) *[]byte {
+	switch number {
+	case 1:
+		return &h.called
+	case 2:
+		return &h.help
+	case 3:
+		return &h.unit
+	case dataGauge, dataSum, dataHistogram, dataExponential, dataSummary:
+		h.number = number
+		return &h.data
+	}
+	return nil
+}
+
+func (h *metricFields) read(m []byte) error {
 	f := fields{rest: m}
 	for f.next() {
-		switch f.FieldNum {
-		case 1:
-			called = f.bytes()
-		case 2:
-			help = f.bytes()
-		case 3:
-			unit = f.bytes()
-		case dataGauge, dataSum, dataHistogram, dataExponential, dataSummary:
-			data, number = f.message(), f.FieldNum
+		if to := h.place(f.FieldNum); to != nil {
+			*to = f.bytes()
 		}
 	}
-	if f.err != nil {
-		return malformed("a metric", f.err)
+	return f.broken("a metric")
+}
+
+// readUsual is read for a message whose fields all have less than 16 KiB of bytes. A host's metric has few points,
+// so its own fields weigh much.
+func (h *metricFields) readUsual(m []byte) bool {
+	const longTagOrWire = 0x87
+	for len(m) > 2 && m[0]&longTagOrWire == wireBytes {
+		from, end := boundsOf(m[1], m[2])
+		if m[from-1] >= 0x80 || end > len(m) {
+			return false
+		}
+		if to := h.place(uint32(m[0] >> 3)); to != nil {
+			*to = m[from:end]
+		}
+		m = m[end:]
 	}
-	kind, temporality, err := kindOf(number, data)
+	return len(m) == 0
+}
+
+// readMetric decodes a Metric message.
+func (d *Decoder) readMetric(m []byte) error {
+	var h metricFields
+	if d.generalOnly || !h.readUsual(m) {
+		if err := h.read(m); err != nil {
+			return err
+		}
+	}
+	called, help, unit, data := h.called, h.help, h.unit, h.data
+	kind, temporality, err := kindOf(h.number, data)
 	if err != nil {
 		return malformed("a metric's data", err)
 	}

@@ -125,11 +125,11 @@ var kinds = [...]struct {
 
 // metric returns the metric for one of the given kind. Deltas that are stored as they are have no type, as in Prometheus.
 func (n *names) metric(k kind, untyped bool, called, unit, help []byte) *metric {
-	n.key = append(append(append(append(n.key[:0], byte(k)), unit...), 0), called...)
+	form := byte(k)
 	if untyped {
-		n.key[0] += byte(len(kinds))
+		form += byte(len(kinds))
 	}
-	m := n.follow()
+	m := n.follow(form, called, unit)
 	if m == nil {
 		m = n.build(k, string(called), string(unit))
 		if untyped {
@@ -149,16 +149,27 @@ func (n *names) metric(k kind, untyped bool, called, unit, help []byte) *metric 
 	return m
 }
 
-// follow returns the metric of n.key, nil if there is none. Senders repeat their order, so it
+// follow returns a known metric. Otherwise it returns nil, and sets n.key. Senders repeat their order, so it
 // first tries the one that followed the last metric before.
-func (n *names) follow() *metric {
-	if n.last == nil {
-		return n.metrics[string(n.key)]
+func (n *names) follow(form byte, called, unit []byte) *metric {
+	if n.last != nil && n.last.next.hasKey(form, called, unit) {
+		return n.last.next
 	}
-	if m := n.last.next; m == nil || m.key != string(n.key) {
-		n.last.next = n.metrics[string(n.key)]
+	n.key = append(append(append(append(n.key[:0], form), unit...), 0), called...)
+	m := n.metrics[string(n.key)]
+	if n.last != nil {
+		n.last.next = m
 	}
-	return n.last.next
+	return m
+}
+
+// hasKey compares the key of m, which may be nil, with its parts.
+func (m *metric) hasKey(form byte, called, unit []byte) bool {
+	end := 1 + len(unit)
+	if m == nil || len(m.key) != end+1+len(called) || m.key[0] != form {
+		return false
+	}
+	return m.key[1:end] == string(unit) && m.key[end] == 0 && m.key[end+1:] == string(called)
 }
 
 func (n *names) build(k kind, called, unit string) *metric {
