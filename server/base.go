@@ -203,8 +203,8 @@ func openDB(ctx context.Context, n *Node, c config.Config, store kv.Store, o tsd
 	return tsdb.Start(ctx, store, tsdb.Options{
 		Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 		Width: c.Storage.PartitionWidth, Retention: c.Retention.Time, AheadMax: c.Storage.FutureBound,
-		EpochAgeMax:   c.Storage.EpochAge,
-		CompressLog:   c.Storage.LogCompression,
+		EpochAgeMax: c.Storage.EpochAge,
+		CompressLog: c.Storage.LogCompression, CompressStarts: c.Storage.LogCompressionAuto,
 		EpochBytesMax: min(max(int64(n.resources.Memory/epochShare), epochBytesMin), cmp.Or(o.EpochBytesMax, epochBytesMax)),
 		Yield:         o.Yield, Quota: o.Quota, Shared: o.Shared, MapVersion: o.MapVersion, LogHold: o.LogHold,
 		Journal: c.Cluster.Region.Name != "", LateWrites: true,

@@ -67,9 +67,11 @@ type Options struct {
 	// BacklogMax bounds the frozen epochs that wait to be flushed; beyond it
 	// Append returns ErrBacklog. Those that wait for a deletion count by their size. Default 4.
 	BacklogMax int
-	// CompressLog compresses large records of the database's own log, also those without start timestamps. Records of a shared
+	// CompressLog compresses large records of the database's own log. Records of a shared
 	// log stay plain, because a replica of the first release could not read them.
 	CompressLog bool
+	// CompressStarts does so only for large batches with start timestamps.
+	CompressStarts bool
 	// Memory bounds the series and the jobs.
 	Memory Memory
 	// Quota bounds the series of tenants; nil: nothing does.

@@ -11,7 +11,7 @@ import (
 // store reuses its buffers for rows of up to 256 KiB, and allocates several times the size of a larger one.
 const recordSamplesMax = 12 << 10
 
-// compressedStartsMin is from how many floats with start timestamps on a batch is always compressed. Its record
+// compressedStartsMin is from how many floats with start timestamps on CompressStarts applies to a batch. Its record
 // repeats the start for each sample, and writing those bytes takes about as long as compressing them.
 const compressedStartsMin = 2048
 
@@ -37,7 +37,7 @@ func (s *appendScratch) beginRecords(db *DB, e *view.OpenEpoch, tenant series.Te
 		begin := len(s.payload)
 		batch.Rows = rows[from:to]
 		s.payload = s.writer.Append(s.payload, header, batch, s.refs[from:to], s.labelled)
-		if db.options.CompressLog || len(batch.Starts) >= compressedStartsMin {
+		if db.options.CompressLog || db.options.CompressStarts && len(batch.Starts) >= compressedStartsMin {
 			s.payload = s.payload[:begin+len(s.writer.Compress(s.payload[begin:]))]
 		}
 		s.records = append(s.records, ownRecord{db.rows.tail.begin(e, len(s.payload)-begin), len(s.payload)})

@@ -74,7 +74,9 @@ func TestLongRowsEqualSingleSamples(t *testing.T) {
 // TestLargeBatchesWithStarts follows senders that restart through the log, a flush and a seal.
 func TestLargeBatchesWithStarts(t *testing.T) {
 	store := memkv.New(memkv.Options{})
-	db := openDB(t, store, testOptions())
+	o := testOptions()
+	o.CompressStarts = true
+	db := openDB(t, store, o)
 	const sets, scrapes = 16, compressedStartsMin / 16
 	first := testNow.UnixMilli() - 3_600_000
 	// Series 0 has one start, and the others change it ever more often. Each third start is unknown.

@@ -40,6 +40,28 @@ func (v boolValue) Set(s string) error {
 func (v boolValue) String() string { return strconv.FormatBool(*v.p) }
 func (v boolValue) Type() string   { return "bool" }
 
+// autoBoolValue is true, false or auto.
+type autoBoolValue struct{ p, auto *bool }
+
+func (v autoBoolValue) Set(s string) error {
+	b, err := strconv.ParseBool(s)
+	if err != nil && s != "auto" {
+		return fmt.Errorf("%q is neither true, false nor auto", s)
+	}
+	*v.p, *v.auto = b, s == "auto"
+	return nil
+}
+
+func (v autoBoolValue) String() string {
+	if *v.auto {
+		return "auto"
+	}
+	return strconv.FormatBool(*v.p)
+}
+
+// Type lets the flag stand without a value.
+func (v autoBoolValue) Type() string { return "bool" }
+
 type countValue struct{ p *int }
 
 func (v countValue) Set(s string) error {
