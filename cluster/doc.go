@@ -46,5 +46,5 @@
 //   - levels: whether all nodes understand a feature
 //   - aside: stores that a node has given up
 //
-// Read members.go first, then roster.go and notes.go.
+// Read members.go first, then roster.go, notes.go and address.go.
 package cluster

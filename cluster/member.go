@@ -125,6 +125,8 @@ type Member struct {
 	Notes *Notes
 	// NoPackets says that its heartbeats come by stream alone.
 	NoPackets bool
+	// SendsTo is the IP address and port to which it sends its packets for this node.
+	SendsTo string
 }
 
 // about is a member's metadata in the gossip.
@@ -168,4 +170,5 @@ type heartbeat struct {
 	Ahead    *int64  `json:"ahead,omitempty"`    // how the sender sees the receiver's clock: see offset
 	Deaf     bool    `json:"deaf,omitempty"`     // the sender gets no packets from the receiver
 	Stream   bool    `json:"stream,omitempty"`   // this heartbeat is no packet
+	To       string  `json:"to,omitempty"`       // where packets for the receiver go; nodes up to 0.7.0 send none
 }

@@ -10,7 +10,6 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -37,6 +36,8 @@ const (
 type Options struct {
 	// Node needs a name that no other node has. Without an address it is that of the port.
 	Node
+	// Located returns the address of a node that joins without one, or "" while that is unknown. It may be nil.
+	Located func() string
 	// Seeds are addresses of other nodes' wire ports. One that answers is enough; the
 	// others are tried again and again. This node's own may be among them.
 	Seeds []string
@@ -90,12 +91,13 @@ func Join(ctx context.Context, port *wire.Port, o Options) (*Members, error) {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	t := newTransport(port)
-	advertise, err := ownAddress(ctx, port, o.Address)
+	advertise, err := advertised(ctx, port, o.Address, o.seeds())
 	if err != nil {
 		return nil, errors.Join(err, t.Shutdown())
 	}
 	t.advertise = advertise
-	if o.Address == "" {
+	provisional := o.Address == ""
+	if provisional {
 		o.Address = advertise.String()
 	}
 	now := o.Now()
@@ -106,6 +108,7 @@ func Join(ctx context.Context, port *wire.Port, o Options) (*Members, error) {
 	m.id = o.Name + " " + strconv.FormatInt(m.self.Start, 36) + " " + advertise.String()
 	m.beat.Life = m.id
 	m.roster = newRoster(m.id, o.Log, now)
+	t.route = m.route
 	if m.meta, err = m.self.encode(); err != nil {
 		return nil, errors.Join(err, t.Shutdown())
 	}
@@ -117,6 +120,10 @@ func Join(ctx context.Context, port *wire.Port, o Options) (*Members, error) {
 	m.judge()
 	m.running.Go(func() { m.pulse(life) })
 	m.running.Go(func() { m.seek(life) })
+	m.running.Go(func() { m.follow(life) })
+	if provisional && o.Located != nil {
+		m.running.Go(func() { m.announce(life, o.Located) })
+	}
 	return m, nil
 }
 
@@ -276,29 +283,17 @@ func (m *Members) seek(ctx context.Context) {
 	}
 }
 
-// visit exchanges what is known with the node at an address, whose name is resolved by
-// the wire's network, and returns where that is.
+// visit exchanges what is known with the node at an address, and returns where that is.
 func (m *Members) visit(ctx context.Context, address string) (string, error) {
-	conn, err := m.port.Dial(ctx, address, wire.ProtocolGossip)
+	place, self, err := m.reach(ctx, address)
 	if err != nil {
 		return "", err
 	}
-	place, here := conn.RemoteAddr().String(), conn.LocalAddr().String()
-	conn.Close()
-	listener := m.port.Addr().String()
-	host, port, _ := net.SplitHostPort(listener)
-	listens := net.ParseIP(host).IsUnspecified() || sameHost(place, listener)
-	if listens && sameHost(place, here) && strings.HasSuffix(place, ":"+port) {
-		return m.own, nil // this node has another address, too
+	if self {
+		return m.own, nil
 	}
-	_, err = m.gossip.Join([]string{place})
-	return place, err
-}
-
-func sameHost(a, b string) bool {
-	one, _, err := net.SplitHostPort(a)
-	other, _, err2 := net.SplitHostPort(b)
-	return err == nil && err2 == nil && one == other
+	_, err = m.gossip.Join([]string{place.String()})
+	return place.String(), err
 }
 
 // delegate is what memberlist calls, with its lock held.

@@ -45,9 +45,10 @@ type exchange struct {
 
 	packet       time.Time // when its last heartbeat came as a packet
 	packetNumber uint64
-	streams      int  // heartbeats by stream since then
-	deaf         bool // it gets no packets from this node
-	calling      bool // a stream to it is open
+	streams      int    // heartbeats by stream since then
+	deaf         bool   // it gets no packets from this node
+	calling      bool   // a stream to it is open
+	to           string // where it sends its packets for this node
 }
 
 // take reads the parts of a heartbeat that count even if the same heartbeat came another way.
@@ -81,6 +82,7 @@ func (r *roster) letters(b heartbeat, now time.Time) []letter {
 		}
 		has := l.link.revision
 		b.Has = &has
+		b.To = l.gossip
 		b.Ahead = l.offset.best()
 		b.Deaf = now.Sub(l.link.packet) >= freshMax
 		one := letter{id: id, address: l.gossip, beat: b}

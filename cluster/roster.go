@@ -40,7 +40,7 @@ type life struct {
 	about
 	figures Figures
 	number  uint64
-	gossip  string // address for packets
+	gossip  string // IP address and port for packets: see address.go
 	known   bool   // to the gossip, as alive
 	met     time.Time
 	heard   time.Time
@@ -48,6 +48,9 @@ type life struct {
 	offset  offset
 	warned  bool
 	link    exchange
+
+	resolved string    // the Address that was last reached
+	doubted  time.Time // when Address was last due to be resolved
 }
 
 // view is what a change of which is told.
@@ -79,10 +82,10 @@ func (r *roster) meet(id string, a about, gossip string, now time.Time) {
 		if r.admit(id) != nil {
 			return
 		}
-		l = &life{met: now, heard: now, link: exchange{packet: now}}
+		l = &life{gossip: gossip, met: now, heard: now, link: exchange{packet: now}}
 		r.lives[id] = l
 	}
-	l.about, l.gossip, l.known = a, gossip, true
+	l.about, l.known = a, true
 }
 
 // lose notes that the gossip has given a node up. Whether it is there is judged by its
@@ -106,6 +109,7 @@ func (r *roster) hear(b heartbeat, now time.Time) {
 	}
 	l.link.has = b.Has
 	l.link.deaf = b.Deaf
+	l.link.to = b.To
 	l.number, l.figures, l.heard = b.Number, b.Figures, now
 	if b.Time != 0 {
 		l.ahead = time.UnixMilli(b.Time).Sub(now)
@@ -214,6 +218,9 @@ func (r *roster) list(now time.Time) []Member {
 		}
 		m.Notes = l.link.notes
 		m.NoPackets = m.State == Up && l.link.streams >= streamsNoticed
+		if self := r.lives[r.self]; self != nil {
+			m.SendsTo = cmp.Or(l.link.to, self.gossip)
+		}
 		m.Applied = maps.Clone(l.figures.Applied)
 		members = append(members, m)
 	}

@@ -2,13 +2,10 @@ package cluster
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
-	"strconv"
 	"sync"
 	"time"
 
@@ -25,11 +22,13 @@ const (
 )
 
 // transport lets memberlist speak over the wire's port. It implements
-// memberlist.Transport.
+// memberlist.NodeAwareTransport.
 type transport struct {
 	port      *wire.Port
 	advertise netip.AddrPort
 	lane      net.Listener
+	// route returns the IP address and port for a receiver. memberlist knows only what that one advertised at its start.
+	route func(memberlist.Address) string
 
 	packets chan *memberlist.Packet
 	streams chan net.Conn
@@ -37,6 +36,8 @@ type transport struct {
 	end     context.CancelFunc
 	running sync.WaitGroup
 }
+
+var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
 // stream is a connection that ends with the transport.
 type stream struct {
@@ -113,6 +114,14 @@ func (t *transport) WriteTo(b []byte, address string) (time.Time, error) {
 	return time.Now(), err
 }
 
+func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
+	return t.WriteTo(b, t.route(to))
+}
+
+func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
+	return t.DialTimeout(t.route(to), timeout)
+}
+
 func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
 func (t *transport) DialTimeout(address string, timeout time.Duration) (net.Conn, error) {
@@ -135,71 +144,4 @@ func (t *transport) Shutdown() error {
 	}
 	t.running.Wait()
 	return err
-}
-
-// ownAddress finds out at which address of the network others reach this node: where
-// its name leads, if it leads here; else an address of this machine.
-func ownAddress(ctx context.Context, port *wire.Port, address string) (netip.AddrPort, error) {
-	bound, err := netip.ParseAddrPort(port.Addr().String())
-	if err != nil {
-		return bound, fmt.Errorf("address of the wire's port: %w", err)
-	}
-	if host, number, err := net.SplitHostPort(address); err == nil {
-		n, err := strconv.ParseUint(number, 10, 16)
-		if err != nil {
-			return bound, fmt.Errorf("port of this node's address %s: %w", address, err)
-		}
-		bound = netip.AddrPortFrom(bound.Addr().Unmap(), cmp.Or(uint16(n), bound.Port()))
-		if ip, err := netip.ParseAddr(host); err == nil && !ip.IsUnspecified() {
-			return netip.AddrPortFrom(ip.Unmap().WithZone(""), bound.Port()), nil
-		}
-	}
-	if !bound.Addr().IsUnspecified() {
-		return bound, nil
-	}
-	if address != "" {
-		ctx, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
-		if conn, err := port.Dial(ctx, address, wire.ProtocolGossip); err == nil {
-			defer conn.Close()
-			there, err := netip.ParseAddrPort(conn.RemoteAddr().String())
-			if err == nil && !there.Addr().Unmap().IsLoopback() { // as a machine's own name may be
-				return netip.AddrPortFrom(there.Addr().Unmap().WithZone(""), bound.Port()), nil
-			}
-		}
-	}
-	addresses, err := net.InterfaceAddrs()
-	if err != nil {
-		return bound, fmt.Errorf("look for an address of this machine: %w", err)
-	}
-	return netip.AddrPortFrom(reachable(addresses), bound.Port()), nil
-}
-
-// reachable returns the address by which others are likeliest to reach this machine.
-func reachable(addresses []net.Addr) netip.Addr {
-	best, rank := netip.IPv6Loopback(), 0
-	for _, a := range addresses {
-		prefix, err := netip.ParsePrefix(a.String())
-		if err != nil {
-			continue
-		}
-		ip, r := prefix.Addr().Unmap(), 0
-		switch {
-		case ip.IsLoopback() && ip.Is4():
-			r = 1
-		case !ip.IsGlobalUnicast():
-		case ip.Is4() && ip.IsPrivate():
-			r = 5
-		case ip.Is4():
-			r = 4
-		case ip.IsPrivate():
-			r = 3
-		default:
-			r = 2
-		}
-		if r > rank {
-			best, rank = ip, r
-		}
-	}
-	return best
 }

@@ -172,29 +172,48 @@ func (n *Node) single(ctx context.Context, address string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, helloMax)
 	defer cancel()
-	found, err := net.DefaultResolver.LookupHost(ctx, host)
+	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	if err != nil {
 		return err
 	}
-	var four, six []string
-	for _, text := range found {
-		at, err := netip.ParseAddr(text)
-		switch {
-		case err != nil:
-			return fmt.Errorf("look up %s: %w", host, err)
-		case at.Unmap().Is4():
-			four = append(four, at.Unmap().String())
+	if several := ofSeveralMachines(found, isLocal); several != nil {
+		return fmt.Errorf("%s has the addresses %v: %w", host, several, errSeveral)
+	}
+	return nil
+}
+
+// ofSeveralMachines returns the addresses of one family if they may lead to several machines, or else nil.
+// A machine's own name often has more addresses than others see: Debian adds 127.0.1.1, and systemd-resolved
+// lists every interface.
+func ofSeveralMachines(found []netip.Addr, local func(netip.Addr) bool) []netip.Addr {
+	var four, six []netip.Addr
+	for _, at := range found {
+		switch at = at.Unmap(); {
+		case at.IsLoopback():
+		case at.Is4():
+			four = append(four, at)
 		default:
-			six = append(six, at.String())
+			six = append(six, at)
 		}
 	}
-	for _, family := range [][]string{four, six} {
-		slices.Sort(family)
-		if family = slices.Compact(family); len(family) > 1 {
-			return fmt.Errorf("%s has the addresses %v: %w", host, family, errSeveral)
+	foreign := func(at netip.Addr) bool { return !local(at) }
+	for _, family := range [][]netip.Addr{four, six} {
+		slices.SortFunc(family, netip.Addr.Compare)
+		family = slices.Compact(family)
+		if len(family) > 1 && slices.ContainsFunc(family, foreign) {
+			return family
 		}
 	}
 	return nil
+}
+
+// isLocal reports whether an interface of this machine has the address.
+func isLocal(at netip.Addr) bool {
+	own, _ := net.InterfaceAddrs() // Without the list, every address counts as another machine's.
+	return slices.ContainsFunc(own, func(a net.Addr) bool {
+		prefix, err := netip.ParsePrefix(a.String())
+		return err == nil && prefix.Addr() == at.WithZone("")
+	})
 }
 
 // replace puts a complete copy in the place of the store, which is kept until the copy has

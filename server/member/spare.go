@@ -84,7 +84,7 @@ func (m *Member) startGossip(ctx context.Context, place cluster.Place) (*cluster
 		Name: m.name, RaftID: m.node.ID(), Address: m.node.Address(), HTTP: o.HTTP, Version: o.Version, Level: level, Place: place,
 	}
 	members, err := cluster.Join(ctx, m.port, cluster.Options{
-		Node: self, Seeds: o.Nodes(), Listed: listed, Notes: m.board.get, Now: o.Now, Log: o.Log,
+		Node: self, Located: m.node.Address, Seeds: o.Nodes(), Listed: listed, Notes: m.board.get, Now: o.Now, Log: o.Log,
 	})
 	m.gossip.Store(members)
 	return members, err

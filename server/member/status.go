@@ -172,13 +172,14 @@ func (w *wholeCluster) blocked(self string) []Problem {
 	var names []string
 	for _, m := range w.heard {
 		if m.NoPackets || w.logOnly[m.RaftID] {
-			names = append(names, m.Name)
+			names = append(names, m.Name+" to "+m.SendsTo)
 		}
 	}
 	if len(names) == 0 {
 		return nil
 	}
-	text := "UDP from " + strings.Join(names, ", ") + " does not get through, but TCP does: open the port of cluster.listen for UDP"
+	text := "UDP from " + strings.Join(names, " and from ") + " does not get through, but TCP does: " +
+		"open that port for UDP, or set cluster.address if the address is wrong"
 	return []Problem{{Node: self, Kind: ProblemUDP, Text: text}}
 }
 

@@ -42,14 +42,14 @@ func TestMemberThatALogHearsIsUp(t *testing.T) {
 	for id, silence := range map[uint64]time.Duration{2: time.Second, 3: time.Minute} {
 		name := fmt.Sprint("n", id)
 		old := cluster.Figures{Applied: map[uint16]uint64{1: 5}}
-		w.heard = append(w.heard, cluster.Member{Node: cluster.Node{Name: name, RaftID: id}, State: cluster.Down, Figures: old})
+		w.heard = append(w.heard, cluster.Member{Node: cluster.Node{Name: name, RaftID: id}, State: cluster.Down, Figures: old, SendsTo: "192.0.2.1:7481"})
 		s.Members = append(s.Members, log.MemberStatus{Member: log.Member{ID: id, Name: name}, Heard: now.Add(-silence)})
 	}
 	w.add(1, s, 600)
 	if leader, other := w.nodes[2], w.nodes[3]; leader.State != "up" || len(leader.Lag) != 0 || other.State != "down" {
 		t.Errorf("%+v, %+v", leader, other)
 	}
-	if found := w.blocked("n1"); len(found) != 1 || !strings.HasPrefix(found[0].Text, "UDP from n2 does not") {
+	if found := w.blocked("n1"); len(found) != 1 || !strings.HasPrefix(found[0].Text, "UDP from n2 to 192.0.2.1:7481 does not") {
 		t.Errorf("%+v", found)
 	}
 }
