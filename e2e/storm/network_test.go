@@ -17,18 +17,21 @@ import (
 // switches counts the networks that this process has made. Each storm has its own.
 var switches int
 
+// hostNumber returns an address in the newest network. Like that of a mesh VPN, it lies outside RFC 1918.
+func hostNumber(number int) string { return fmt.Sprintf("100.64.%d.%d", switches, number) }
+
 // makeSwitch adds a bridge to the test's namespace. Clients reach all nodes through it, also
 // while the nodes do not reach each other.
 func (s *storm) makeSwitch() {
 	switches++
-	s.host = fmt.Sprintf("10.77.%d.254", switches)
+	s.host = hostNumber(254)
 	s.configure(nil, "ip -batch -", fmt.Sprintf(`link set lo up
 link add switch%d type bridge forward_delay 0
 address add %s/24 dev switch%[1]d
 link set switch%[1]d up`, switches, s.host))
 }
 
-// plugIn gives a node a namespace and an address of its own.
+// plugIn gives a node a namespace and an address of its own, and the idle bridge that Docker installs.
 func (s *storm) plugIn(n *node) {
 	s.must(returning(func() (err error) {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
@@ -38,15 +41,16 @@ func (s *storm) plugIn(n *node) {
 		return err
 	}))
 	s.t.Cleanup(func() { n.network.Close() })
-	host := fmt.Sprintf("10.77.%d.%d", switches, n.index+1)
+	host := hostNumber(n.index + 1)
 	if n.region == farRegion {
-		host = fmt.Sprintf("10.77.%d.200", switches)
+		host = hostNumber(200)
 	}
 	s.configure(nil, "ip -batch -", fmt.Sprintf("link add %s type veth peer name out netns /proc/%d/fd/%d\nlink set %[1]s master switch%[4]d up",
 		n.port(), os.Getpid(), n.network.Fd(), switches))
 	s.configure(n.network, "ip -batch -", "link set lo up\naddress add "+host+"/24 dev out\nlink set out up")
+	s.configure(n.network, "ip -batch -", "link add docker0 type bridge\naddress add 172.17.0.1/16 dev docker0\nlink set docker0 up")
 	n.HTTP = host + ":7480"
-	n.Between = host + ":7481"
+	n.Between = n.Name + ":7481"
 	n.link = host + ":7482"
 	n.redis = host + ":6379"
 	n.redisCluster = host + ":6380"

@@ -65,6 +65,7 @@ var eagerFlags = []string{"--storage.scrub-interval=5s", "--storage.scrub-rate=0
 // flags returns the flags that the storm gives to a node. The node's own flags override them.
 func (s *storm) flags(n *node) []string {
 	args := []string{"--self-scrape.interval=0s", "--web.enable-admin-api=true", "--storage.memory=512MiB", "--storage.disk-reserve=128MiB"}
+	args = append(args, n.addressFlags()...)
 	if n.plain {
 		return args
 	}
@@ -124,8 +125,11 @@ func (s *storm) start(nodes ...*node) {
 		s.must(err)
 		cmd := command(context.Background(), n.Binary, n.Arguments(s.flags(n)...)...)
 		if n.skew != 0 {
-			cmd = command(context.Background(), "/proc/self/exe", n.Arguments(s.flags(n)...)...)
+			cmd = command(context.Background(), fmt.Sprintf("/proc/%d/exe", os.Getpid()), n.Arguments(s.flags(n)...)...)
 			cmd.Env = append(cmd.Env, skewVariable+"="+n.skew.String())
+		}
+		if n.network != nil {
+			cmd = s.onHost(n, cmd)
 		}
 		cmd.Stdout = log
 		cmd.Stderr = log

@@ -1,0 +1,110 @@
+//go:build e2e
+
+package storm
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// writeHosts writes a node's /etc/hosts in place, so that a running node sees the change.
+func (s *storm) writeHosts(n *node) (path string) {
+	text := "127.0.0.1 localhost\n"
+	if n.Binary == program { // Releases up to 0.7.0 do not start with this line of Debian's installer.
+		text += "127.0.1.1 " + n.Name + "\n"
+	}
+	for _, o := range s.all() {
+		text += o.host() + " " + o.Name + "\n"
+	}
+	s.save(n.Name+".hosts", text)
+	return filepath.Join(s.folder, n.Name+".hosts")
+}
+
+// onHost returns a command that runs cmd with the node's host name and /etc/hosts, in namespaces of its own.
+func (s *storm) onHost(n *node, cmd *exec.Cmd) *exec.Cmd {
+	const script = `hostname "$0" && mount --no-mtab --bind "$1" /etc/hosts && shift && exec "$@"`
+	shell := command(context.Background(), "sh", append([]string{"-c", script, n.Name, s.writeHosts(n)}, cmd.Args...)...)
+	shell.Env = cmd.Env
+	shell.SysProcAttr.Unshareflags = syscall.CLONE_NEWUTS | syscall.CLONE_NEWNS
+	return shell
+}
+
+// addressFlags leave it to a member to find its address. Releases up to 0.7.0 would take that of docker0.
+func (n *node) addressFlags() []string {
+	switch {
+	case n.network == nil || n.Cluster == nil:
+		return nil
+	case n.Binary == program:
+		return []string{"--cluster.listen=:7481"}
+	case n.second:
+		return nil // It listens where its name leads.
+	}
+	return []string{"--cluster.address=" + n.Between}
+}
+
+// hearsAllAfter returns an error unless the node has heard every member after a time, and lists no problem.
+func (n *node) hearsAllAfter(since time.Time) error {
+	var answer struct {
+		Data struct {
+			Nodes []struct {
+				Name  string
+				Heard time.Time
+			}
+			Problems []any
+		}
+	}
+	if err := n.decode(context.Background(), http.MethodGet, "/api/v1/status/cluster", "", &answer); err != nil {
+		return err
+	}
+	for _, m := range answer.Data.Nodes {
+		if m.Name != n.Name && !m.Heard.After(since) {
+			return fmt.Errorf("it last heard %s at %s", m.Name, clock(m.Heard))
+		}
+	}
+	if len(answer.Data.Problems) > 0 {
+		return fmt.Errorf("it lists %v", answer.Data.Problems)
+	}
+	return nil
+}
+
+// TestChangedAddress gives a running follower another IP address, as DHCP does. No log connects two followers,
+// so they hear each other only if heartbeats follow the name.
+func TestChangedAddress(t *testing.T) {
+	if !isolated {
+		t.Skip("it needs root, ip and namespaces")
+	}
+	s := newStorm(t, 1)
+	for _, n := range s.nodes {
+		n.plain = true
+		n.Flags = []string{"--http.listen=:7480"}
+	}
+	s.start(s.nodes...)
+	s.awaitWhole()
+	moved := s.follower()
+	s.stop(moved) // After a restart, a member begins to gossip before it knows its address.
+	s.start(moved)
+	s.awaitWhole()
+
+	host := hostNumber(100)
+	s.notef("%s moves to %s", moved, host)
+	s.configure(moved.network, "ip -batch -", "address delete "+moved.host()+"/24 dev out\naddress add "+host+"/24 dev out")
+	moved.HTTP = host + ":7480"
+	for _, n := range s.nodes {
+		s.writeHosts(n)
+	}
+	changed := time.Now().Add(time.Second) // Earlier heartbeats may wait in a socket.
+	for _, n := range s.nodes {
+		s.await(n.Name+" hears the others", func() error { return n.hearsAllAfter(changed) })
+		s.await(n.Name+" takes a write", func() error {
+			_, err := n.call(t.Context(), http.MethodPut, "/kv/v1/moved/"+n.Name, "yes")
+			return err
+		})
+	}
+	s.awaitWhole()
+}
