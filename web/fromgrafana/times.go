@@ -201,7 +201,8 @@ func (c *conversion) convertStep(p *panelDraft) {
 			p.out.MinStep = q.style.MinStep
 			q.style.MinStep = ""
 		}
-		otherInterval := hasFewPoints || q.intervalFactor() != factor || referredName(q.in.text("interval")) == "__rate_interval"
+		stepIsWindow := referredName(q.in.text("interval")) == "__rate_interval"
+		otherInterval := hasFewPoints || q.intervalFactor() != factor || stepIsWindow
 		switch {
 		case otherInterval && intervalVariable.MatchString(q.expr) && q.style.Reduce != "sum":
 			p.changes.addf("Query %s gets another $__interval than in Grafana.", q.ref)
@@ -209,6 +210,9 @@ func (c *conversion) convertStep(p *panelDraft) {
 			p.changes.addf("Query %s gets another $__rate_interval than in Grafana, which limits the panel to %g points.", q.ref, *points)
 		}
 		hasStatistic := q.reducesRange() || slices.ContainsFunc(p.out.Legend, func(reducer string) bool { return reducer != "last" })
+		if hasStatistic && stepIsWindow {
+			p.changes.addf("Query %s ignores its Min step $__rate_interval, so a mean or sum covers more points than in Grafana.", q.ref)
+		}
 		if hasStatistic && q.intervalFactor() != factor {
 			p.changes.addf("Its queries share one resolution, so a mean or sum covers more points than in Grafana.")
 		}

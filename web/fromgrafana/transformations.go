@@ -43,11 +43,7 @@ func (c *conversion) convertTransformations(p *panelDraft) {
 		case "seriesToRows":
 			p.merged = true
 		case "labelsToFields":
-			p.labelsAsText = true
-			p.nameValues("Value")
-			if p.table != nil && !p.queries[0].isTable() { // The labels follow the values.
-				p.table.order(object{"Value": 0.0})
-			}
+			p.labelsToFields(options)
 		case "organize":
 			p.organize(options)
 		case "filterFieldsByName", "filterByRefId":
@@ -74,6 +70,28 @@ func (c *conversion) convertTransformations(p *panelDraft) {
 		default:
 			p.noteTransformation(id)
 		}
+	}
+}
+
+func (p *panelDraft) labelsToFields(options object) {
+	p.labelsAsText = true
+	p.nameValues("Value")
+	if p.table == nil || p.queries[0].isTable() {
+		return
+	}
+	p.table.order(object{"Value": 0.0}) // The labels follow the values.
+	if kept := options.texts("keepLabels"); len(kept) > 0 {
+		p.table.filter(p.table.named(append(kept, "Value")), true)
+	}
+	switch label := oneLine(options.text("valueLabel")); {
+	case options.text("mode") == "rows":
+		p.redrawings.addf("It has a column for each label. Grafana has a row for each.")
+		p.loseNames()
+	case label != "":
+		p.changes.addf("It has a row for each value of the label %.60s. Grafana has a column for each, with its own settings.", label)
+		p.loseNames()
+	case p.hasTransformation("merge"):
+		p.redrawings.addf("It has a row for each series. Grafana merges the rows that agree in their value and their common labels.")
 	}
 }
 

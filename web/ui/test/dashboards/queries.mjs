@@ -63,10 +63,13 @@ export async function resolveVariables(board, source) {
 
 async function runTarget(panel, target, variables, source) {
   const seconds = (text) => (text ? grafana.rangeUtil.intervalToSeconds(interpolate(text, { ...variables, __interval: '15s' }).replace('>', '')) : 0)
-  const scrape = seconds(target.interval) || scrapeSeconds
-  const interval = Math.max(scrapeSeconds, seconds(target.interval) || seconds(panel.interval))
-  const step = interval * (target.intervalFactor || 1)
-  const query = interpolate(target.expr, { ...variables, __interval: `${step}s`, __rate_interval: `${Math.max(interval + scrape, 4 * scrape)}s` })
+  const stepIsWindow = target.interval === '$__rate_interval'
+  const minStep = stepIsWindow ? 0 : seconds(target.interval)
+  const scrape = minStep || scrapeSeconds
+  const interval = Math.max(scrapeSeconds, minStep || seconds(panel.interval))
+  const window = Math.max(interval + scrape, 4 * scrape)
+  const step = stepIsWindow ? window : interval * (target.intervalFactor || 1)
+  const query = interpolate(target.expr, { ...variables, __interval: `${step}s`, __rate_interval: `${window}s` })
   const from = panel.timeFrom ? source.to - seconds(panel.timeFrom) : source.from
   const data = target.instant && !target.range ? await ask(source, 'query', { query, time: source.to })
     : await ask(source, 'query_range', { query, step, start: from - from % step, end: source.to - source.to % step })
