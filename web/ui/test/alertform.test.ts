@@ -3,6 +3,7 @@ import { draftOf, obstacle, ruleOf } from '../src/alerting/draft'
 import { cover, stackHeight } from '../src/alerting/coverage'
 import { fairShare, firingsOf } from '../src/alerting/fired'
 import { onAxis, suggestSummary, thresholdPromQL } from '../src/alerting/units'
+import type { Unit } from '../src/shared/format'
 import type { Point } from '../src/shared/api'
 import type { Group } from '../src/shared/rules'
 import { layerLabels } from '../src/shared/layers'
@@ -86,6 +87,12 @@ test('the summary names the quantity and the host', () => {
   expect(suggestSummary([{ metric: { __name__: 'a', disk: 'd', job: 'j', 'host.name': 'h' } }], 'bytes', ['{{a}}: {{b}}', 'Disks {{disk}} read']))
     .toBe('Disks read on {{ index $labels "host.name" }} is at {{ $value | humanize1024 }}B{{ with $labels.disk }}, disk {{ . }}{{ end }}')
   expect(suggestSummary([{ metric: {}, values: [[0, '0.5']] }], 'short')).toBe('The value is at {{ $value | printf "%.5g" }}')
+  const nearlyAll = (value: string, unit: Unit) => suggestSummary([{ metric: {}, values: [[0, value]] }], unit)
+  expect(nearlyAll('0.5', 'ratio')).toContain('(gt $value 0.9999) (lt $value 1.0) }}over 99.99%{{ else }}{{ $value | humanizePercentage }}{{ end }}')
+  expect(nearlyAll('50', 'percent')).toContain('(gt $value 99.99) (lt $value 100.0) }}over 99.99%')
+  expect(nearlyAll('99.996', 'short')).toContain('over 99.99{{')
+  expect(nearlyAll('0.999', 'short')).toContain('over 0.9999{{')
+  expect(nearlyAll('3', 'milliseconds')).toContain('under 0.1ms')
 })
 
 test.each([

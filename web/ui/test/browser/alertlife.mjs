@@ -52,6 +52,8 @@ export async function alertLife(s) {
     await page.getByText(/Would not have fired, but there is only [45] min/).waitFor()
     await importMetrics(s, pool('web3', 'prod', 0.951234))
     await eventually(mailed, /Subject: \[FIRING:1\] PoolFull \(prod web3 warning\).*pool_used on web3 is at 95.12%, env prod/s, 'the mail')
+    await importMetrics(s, pool('web4', 'prod', 0.99996))
+    await eventually(async () => (await fetch(`${s.base}api/v1/alerts`)).text(), /on web4 is at over 99.99%, env/, 'nearly all')
 
     await page.reload()
     deepStrictEqual(await field(page, 'Threshold').inputValue(), '90%')
