@@ -39,6 +39,7 @@ export function useStored<T>(name: string, otherwise: T): [T, (value: T) => void
     const changed = () => setValue(current(name, otherwise))
     if (!listeners.has(name)) listeners.set(name, new Set())
     listeners.get(name)!.add(changed)
+    changed() // An effect runs after the paint, and the value may have changed since the first draw.
     return () => {
       listeners.get(name)!.delete(changed)
     }
