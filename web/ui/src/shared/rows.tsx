@@ -2,6 +2,7 @@
 
 import type { ComponentChildren } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { useCrowded } from './crowded'
 
 const viewPixelsMax = 640 // the greatest height of .scroll
 const spareRows = 8 // above and below the view, for quick scrolling and for Tab
@@ -36,6 +37,7 @@ export function VisibleRows<T>({ label, class: kind, head, rows, row, order }: P
     return () => observer.disconnect()
   }, [])
   useLayoutEffect(() => { if (scrollTop > 0) box.current!.scrollTop = 0 }, [order])
+  useCrowded(box)
   const [first, end] = visibleRange(rows.length, scrollTop, rowPixels)
   return (
     <div class="scroll windowed" ref={box} tabIndex={0} role="region" aria-label={label} onScroll={(e) => setScrollTop(e.currentTarget.scrollTop)}>

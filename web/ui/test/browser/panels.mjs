@@ -48,7 +48,11 @@ async function samples(s) {
     series('traffic{env="prod",way="in"}', (i) => 5000 + 1000 * Math.sin(i / 9)), series('traffic{env="prod",way="out"}', (i) => 2000 + 500 * Math.sin(i / 5)),
     ...[['api', 'True', 40], ['cart', 'True', 85], ['web', 'False', 10]].map(([pod, ready, v]) => series(`pod_memory{instance="a",pod="${pod}",ready="${ready}"}`, () => v)),
   ].flat())
-  const reply = await fetch(`${s.base}api/v1/views/Shop`, { method: 'PUT', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(dashboard) })
+  await save(s, 'Shop', dashboard)
+}
+
+async function save(s, name, view) {
+  const reply = await fetch(`${s.base}api/v1/views/${name}`, { method: 'PUT', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(view) })
   s.check(reply.ok, await reply.text())
 }
 
@@ -105,4 +109,28 @@ const edited = (s) => eachLook(s, async (page, look) => {
   await look.check('panels-editor')
 })
 
-export const panels = (s) => withServer(s, {}, [samples, shown, unmeasured, edited])
+async function longValues(s) {
+  const style = { unit: 'suffix:requests/min', decimals: 2 }
+  const long = (count) => ({ width: 12, queries: Array(count).fill('queue_depth * 1234567.891'), styles: Array(count).fill(style) })
+  const legends = [undefined, ['min', 'max'], ['min', 'mean', 'max', 'last']].map((legend) => ({ ...long(1), legend }))
+  const tables = [1, 5].map((count) => ({ ...long(count), width: 24, show: 'table', layout: 'columns' }))
+  await save(s, 'Long', { panels: [...legends, ...tables] })
+  await eachLook(s, async (page, look) => {
+    await s.go(page, '#/views?name=Long')
+    const cells = page.locator('td.number')
+    await eventually(() => cells.count(), 32, 'the values')
+    const cut = () => cells.evaluateAll((all) => all.filter((cell) => [cell, cell.closest('.scroll')].some((x) => x.scrollWidth > x.clientWidth)).length)
+    await eventually(cut, 0, `cut values (${look.name})`, 5000)
+    await look.check('panels-long')
+  })
+}
+
+async function automaticStep(s) {
+  await save(s, 'Hour', { from: 'now-1h', panels: [number('Orders', increase, { unit: 'short' })] })
+  await eachLook(s, async (page, look) => {
+    await s.go(page, '#/views?name=Hour')
+    await reads(page.locator('.large-numbers'), '40', `the increase (${look.name})`, 10000)
+  })
+}
+
+export const panels = (s) => withServer(s, {}, [samples, shown, automaticStep, longValues, unmeasured, edited])

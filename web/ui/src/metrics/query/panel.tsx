@@ -200,7 +200,7 @@ function Options({ panel, answers, onChange }: { panel: Panel; answers: Answer[]
       <select aria-label="Unit" value={panel.unit} onChange={(e) => onChange({ ...panel, unit: e.currentTarget.value })}>
         <option value="">unit: {derived.length === 1 ? derived[0] : 'automatic'}</option>
         {Object.entries(unitNames).map(([u, name]) => <option key={u} value={u}>{name}</option>)}
-        {panel.unit && !(panel.unit in unitNames) && <option value={panel.unit}>{visible(panel.unit)}</option>}
+        {panel.unit && !(panel.unit in unitNames) && <option value={panel.unit}>{visible(panel.unit).replace(/^(si|suffix):/, '') || 'no unit'}</option>}
       </select>
     </>
   )

@@ -19,6 +19,7 @@ import { Menus, useMenus } from './menus'
 import '../../graph/views.css'
 
 const ranges = ['1m', '5m', '15m', '30m', '1h', '3h', '6h', '12h', '1d', '2d', '7d', '30d', '90d']
+const pointsMin = 360 // With fewer, a phone would have longer rate windows than in Grafana, and so other numbers.
 const refreshes = ['', '5s', '10s', '30s', '1m', '5m']
 const giveUpMs = 300e3 // A connection may die without a sign. The server ends a query far earlier by default.
 
@@ -54,7 +55,7 @@ export function useTimes(state: QueryState, change: (next: QueryState, route?: t
   const [tick, setTick] = useState(0)
   const [now, setNow] = useState(() => Date.now())
 
-  const points = Math.max(100, Math.min(600, Math.floor((innerWidth - 120) / 2.5)))
+  const points = Math.max(pointsMin, Math.min(600, Math.floor((innerWidth - 120) / 2.5)))
   const range = useMemo(() => resolve(state, now, utc, points), [state.from, state.to, state.step, now, utc, points])
 
   const run = () => {
