@@ -115,6 +115,7 @@ async function longValues(s) {
   const legends = [undefined, ['min', 'max'], ['min', 'mean', 'max', 'last']].map((legend) => ({ ...long(1), legend }))
   const tables = [1, 5].map((count) => ({ ...long(count), width: 24, show: 'table', layout: 'columns' }))
   await save(s, 'Long', { panels: [...legends, ...tables] })
+  await save(s, 'Wide', { panels: [{ ...tables[0], ...long(3) }] })
   await eachLook(s, async (page, look) => {
     await s.go(page, '#/views?name=Long')
     const cells = page.locator('td.number')
@@ -122,6 +123,13 @@ async function longValues(s) {
     const cut = () => cells.evaluateAll((all) => all.filter((cell) => [cell, cell.closest('.scroll')].some((x) => x.scrollWidth > x.clientWidth)).length)
     await eventually(cut, 0, `cut values (${look.name})`, 5000)
     await look.check('panels-long')
+
+    await s.go(page, '#/views?name=Wide')
+    const table = page.getByRole('region', { name: 'Result' })
+    const fades = () => table.evaluate((box) => getComputedStyle(box).maskImage !== 'none')
+    await eventually(fades, look.phone, 'a table that goes on fades', 5000)
+    await table.evaluate((box) => box.scrollTo(1e4, 0))
+    await eventually(fades, false, 'the end of a table fades', 5000)
   })
 }
 
