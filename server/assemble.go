@@ -79,6 +79,7 @@ func assembleStorage(ctx context.Context, n *Node) (part.List, error) {
 	all = append(all, part.List{linked, certificatesPart(b)}.OwnedBy(join.GroupSamples)...)
 
 	n.folder.reading.restrict(all)
+	n.health.store.Store(b.store)
 	n.health.attach(all, b.common)
 	for _, p := range all {
 		b.mount(p.Log, p.EarlyRoutes, s.queries)
@@ -130,7 +131,7 @@ func assembleSamples(ctx context.Context, b *base, later *circles) sampleParts {
 
 	// Rules and alerts come first, so that a reload reaches them before it waits for scrapes.
 	all := slices.Concat(part.List{listing}, sharing, part.List{
-		ruler.part(), alerts.part(b, ruler), samplesPart(b, writes, space, ruler, queries),
+		ruler.part(), alerts.part(b, ruler, keeper), samplesPart(b, writes, space, ruler, queries),
 		writes.pairs.part(), routerPart(writes.appender.router), watchPart(b, outages, keeper, ruler, peers),
 		writes.pairs.appender.clock.part(),
 		queries.part(deleting), catchUpPart(b, catchUp), recording, pressurePart(b), archived.part(), archived.auditPart(), space.part(),

@@ -9,6 +9,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/api"
+	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/replica/join"
 	"github.com/varve-db/varve/server/crashes"
 	"github.com/varve-db/varve/server/front"
@@ -37,8 +38,9 @@ var (
 // vitals answers whether the node lives and whether it can serve.
 type vitals struct {
 	current   atomic.Pointer[phase]
-	member    atomic.Pointer[member.Member] // nil: not yet, or the node is alone
-	reporters atomic.Pointer[reporters]     // nil: not yet
+	member    atomic.Pointer[member.Member]  // nil: not yet, or the node is alone
+	reporters atomic.Pointer[reporters]      // nil: not yet
+	store     atomic.Pointer[pebblekv.Store] // nil: not yet
 	// staleReads returns cluster.stale-reads. It is set before member.
 	staleReads func() time.Duration
 	progress   progress
@@ -62,6 +64,9 @@ func (h *vitals) healthy(ctx *fasthttp.RequestCtx) {
 
 // obstacle returns why requests do not work on this node, or nil. It does not block.
 func (h *vitals) obstacle() error {
+	if err := h.stall(); err != nil {
+		return err
+	}
 	p, m := h.phase(), h.member.Load()
 	var inCluster error
 	if m != nil && (p.ready || p == phaseReplaying) {
@@ -113,6 +118,9 @@ func (h *vitals) publish() (reason string) {
 
 // copiesObstacle is obstacle for keyspaces with copies, which need no leader.
 func (h *vitals) copiesObstacle() error {
+	if err := h.stall(); err != nil {
+		return err
+	}
 	p, r := h.phase(), h.reporters.Load()
 	if m := h.member.Load(); r == nil || !p.ready && p != phaseReplaying || m != nil && m.IsSpare() {
 		return errors.New(h.doing())
@@ -168,5 +176,6 @@ func (h *vitals) attach(all part.List, c *clustered) {
 			p.Hooks = append(p.Hooks, report.Hook{Name: one.Name, Find: one.Findings})
 		}
 	}
+	p.Hooks = append(p.Hooks, report.Hook{Name: "the disk", Find: h.stallFindings})
 	h.judge.Attach(p)
 }

@@ -211,6 +211,7 @@ func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) 
 	n.listener = listener
 	n.warnWhenOpen()
 	n.front = front.New(n.access, c.Web.RoutePrefix, o.Now, n.registry)
+	n.front.Stall = n.health.stall
 	n.health.crashes = crashes.New(o.Now, n.log, n.registry)
 	n.health.judge = n.newJudge()
 	n.front.Routes.Store(router.New(n.ownRoutes(), n.unassembled))

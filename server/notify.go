@@ -19,9 +19,11 @@ import (
 	"github.com/varve-db/varve/notify"
 	"github.com/varve-db/varve/notify/delivery"
 	queryapi "github.com/varve-db/varve/query/api"
+	"github.com/varve-db/varve/replica/gaps"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/front"
+	"github.com/varve-db/varve/server/fulldisk"
 	"github.com/varve-db/varve/server/part"
 	"github.com/varve-db/varve/shard/outage"
 	"github.com/varve-db/varve/tenant"
@@ -34,6 +36,8 @@ type alerting struct {
 	outside *notify.Notifier
 	omitted omissions
 	losses  delivery.Losses
+
+	watchdogs fulldisk.Watchdogs
 
 	embedded *alertmanager.Service // nil: it is off, or runs in the first shard
 	deputy   *alertmanager.Deputy  // nil: it is off, or this node is of the first shard
@@ -55,7 +59,7 @@ func newAlerting(b *base, outages *outage.Watch, scraper *scrape.Scraper) *alert
 	return a
 }
 
-func (a *alerting) part(b *base, ruler *ruling) part.Part {
+func (a *alerting) part(b *base, ruler *ruling, keeper *gaps.Keeper) part.Part {
 	board := &delivery.Board{
 		External: a.outside.Deliveries, Alerting: ruler.Healthy, Unheard: a.unheard.Load,
 		Group: b.group, Calls: b.common.calls(), Losses: &a.losses,
@@ -64,7 +68,7 @@ func (a *alerting) part(b *base, ruler *ruling) part.Part {
 		board.Serve(b.common.Shards().Server)
 	}
 	p := part.Part{
-		Name: "alerts", EarlyJobs: []part.Job{{Name: "notifier", Run: a.outside.Run}, crashAlertJob(b, a), diskAlertJob(b, a)},
+		Name: "alerts", EarlyJobs: []part.Job{{Name: "notifier", Run: a.outside.Run}, crashAlertJob(b, a), diskAlertJob(b, a, keeper)},
 		Routes: append(slices.Concat(a.embeddedRoutes(), deliveryRoutes(board)), a.omitted.route()),
 		Reload: a.apply, Findings: board.Findings,
 	}
@@ -124,6 +128,10 @@ func (a *alerting) apply(c config.Config) error {
 // send passes on the alerts of this node's rules. It waits for neither network nor disk. Outside
 // the first shard, the ruler has posted them to that one or its deputy.
 func (a *alerting) send(id series.TenantID, name string, alerts []*notifier.Alert) {
+	a.deliver(id, name, a.watchdogs.Pass(id, name, alerts, a.node.options.Now()))
+}
+
+func (a *alerting) deliver(id series.TenantID, name string, alerts []*notifier.Alert) {
 	alerts = a.relabel(id, name, alerts)
 	a.warnUnheard(len(alerts) > 0 && !a.node.Config().HasAlertmanager()) // Rules also come by the API.
 	a.outside.Send(alerts)

@@ -41,6 +41,8 @@ type events struct {
 	backlog                      backlog
 	flaws                        flaws
 	failures                     failures
+	hangs                        diskHangs
+	logsSlow                     atomic.Bool // see diskSlow
 
 	mu           sync.Mutex
 	corruptFiles map[string]struct{}
@@ -56,6 +58,7 @@ func newEvents(options Options) *events {
 	return &events{
 		log: options.Logger, fatal: options.Fatal, failures: failures{now: options.Now}, corruptFiles: map[string]struct{}{},
 		failedWork: map[string]struct{}{}, uncounted: map[string]struct{}{}, closing: make(chan struct{}),
+		hangs: diskHangs{slow: map[string]slowOperation{}},
 	}
 }
 
@@ -96,10 +99,7 @@ func (e *events) listener() *pebble.EventListener {
 	l := &pebble.EventListener{
 		DataCorruption:  e.dataCorruption,
 		BackgroundError: e.backgroundError,
-		DiskSlow: func(info pebble.DiskSlowInfo) {
-			e.slowWrites.Add(1)
-			e.log.Warn("disk is slow", "file", info.Path, "operation", info.OpType.String(), "duration", info.Duration)
-		},
+		DiskSlow:        e.diskSlow,
 		WALCreated: func(info pebble.WALCreateInfo) {
 			if info.Err != nil {
 				e.logFailed(fmt.Errorf("create log %s: %w", info.Path, info.Err))
@@ -116,6 +116,19 @@ func (e *events) listener() *pebble.EventListener {
 	}
 	l.EnsureDefaults(e)
 	return l
+}
+
+// diskSlow is called each reportEvery while an operation lasts.
+func (e *events) diskSlow(info pebble.DiskSlowInfo) {
+	e.slowWrites.Add(1)
+	e.hangs.report(info.Path, info.Duration, e.commits.Load())
+	// The process may log to the same disk, and the next report must not wait for that.
+	if e.logsSlow.CompareAndSwap(false, true) {
+		go func() {
+			defer e.logsSlow.Store(false)
+			e.log.Warn("disk is slow", "file", info.Path, "operation", info.OpType.String(), "duration", info.Duration)
+		}()
+	}
 }
 
 // dataCorruption is called on every read that meets damage; the read returns

@@ -46,6 +46,7 @@ func openLocked(dir string, options Options, lock *pebble.Lock) (*Store, error) 
 	s.gets.prepare(options.cacheBytes())
 	s.space = newSpace(dir, options)
 	s.events = newEvents(options)
+	s.space.ask = s.events.reportingSlow(s.space.ask)
 	sparing := sparingFiles{vfs.OnDiskFull(options.FS, s.space.diskFull), s.space}
 	s.files = tableFiles{logFiles{&tailFiles{FS: bufferedFiles{sparing}}, dir, s.events.logFailed}, &s.damage}
 	if !options.ReadOnly {

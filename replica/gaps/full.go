@@ -46,6 +46,18 @@ func (k *Keeper) Full(oldest int64) {
 	}
 }
 
+// Stalled notes that a stalled disk has stored no samples for some time, up to now. It does not touch the disk.
+// The gap has the cause of a full disk, so it holds alerts in the same way.
+func (k *Keeper) Stalled(lasted time.Duration) {
+	now := k.o.Now()
+	k.Lose(gap.Gap{
+		Cause: gap.Full, Source: "stall", Min: now.Add(-lasted).UnixMilli(), Max: now.Add(fullAhead).UnixMilli(),
+		Text: "a stalled disk has stored no samples",
+		Advice: "If the disk still hangs, bring its volume back. Senders repeat their samples, and groups with catch_up their rounds. " +
+			"The scrapes and the results of other rules of these times are lost. When the senders have caught up, run varve gaps forget.",
+	})
+}
+
 // extendFull reports whether the gap had to grow to last for some more time.
 func (k *Keeper) extendFull(oldest int64, more time.Duration) bool {
 	now := k.o.Now()

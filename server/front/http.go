@@ -25,7 +25,10 @@ import (
 
 // Handler is the listener's handler: everything that is the same for all routes.
 type Handler struct {
-	Routes   atomic.Pointer[router.Table]
+	Routes atomic.Pointer[router.Table]
+	// Stall returns an error while writes would hang. It may be nil, and is set before the first request.
+	Stall func() error
+
 	prefixes []string
 	log      *slog.Logger
 	metrics  *metrics
@@ -193,6 +196,9 @@ func (f *Handler) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 	for _, v := range values {
 		ctx.SetUserValue(v.Name, v.Value)
 	}
+	if f.refuseStalled(ctx, r) {
+		return
+	}
 	if r.BodyBytesMax > 0 && !readBody(ctx, r) {
 		return
 	}
@@ -205,11 +211,31 @@ func (f *Handler) dispatch(ctx *fasthttp.RequestCtx, name *string) {
 	if r.Admit == nil || r.Admit(ctx) {
 		f.access.handleWhilePermitted(ctx, r, users)
 	}
-	if warnings != "" { // The response may be that of another node, which has not seen the ignored parts.
-		for warning := range strings.SplitSeq(warnings, "; ") {
-			strict.Warn(&ctx.Response.Header, warning)
-		}
+	repeatWarnings(ctx, warnings)
+}
+
+// repeatWarnings follows a handler. The response may be that of another node, which has not seen the ignored parts.
+func repeatWarnings(ctx *fasthttp.RequestCtx, warnings string) {
+	if warnings == "" {
+		return
 	}
+	for warning := range strings.SplitSeq(warnings, "; ") {
+		strict.Warn(&ctx.Response.Header, warning)
+	}
+}
+
+// refuseStalled responds 503 to a write that would hang, and reports whether it has.
+func (f *Handler) refuseStalled(ctx *fasthttp.RequestCtx, r *api.Route) bool {
+	if f.Stall == nil || r.Needs&api.Write == 0 {
+		return false
+	}
+	err := f.Stall()
+	// The Alertmanager takes alerts and silences into memory, and notifies from there.
+	if err == nil || !api.Changes(ctx, r) || strings.HasPrefix(r.Path, "/alertmanager/") {
+		return false
+	}
+	refuse(ctx, r, &refusal{fasthttp.StatusServiceUnavailable, KindUnavailable, err.Error()})
+	return true
 }
 
 // elsewhere sends a request on whose path is that of a route but for slashes too

@@ -15,15 +15,36 @@ const (
 	resendEvery = 15 * time.Second
 	// validFor lets the next leader renew an alert before it ends.
 	validFor = 4 * time.Minute
-	// resolveAfter is how long a disk must have room. So a disk that hovers at its reserve pages once, and a short
+	// resolveAfter is how long a disk must be sound. So a disk that hovers at its reserve pages once, and a short
 	// alert outlasts the usual group_wait.
 	resolveAfter = time.Minute
 )
 
-// Alarm has one alert for each node with a full disk.
+// Fault is what is wrong with a disk, in the words of its alert.
+type Fault struct{ name, summary, action, runbook string }
+
+var (
+	// Full has the texts of the rule in docs/alerts.yml, which is for a server that scrapes this one.
+	Full = Fault{
+		name:    "VarveDiskFull",
+		summary: "The disk reserve is reached, and writes get 503 unless most replicas have space",
+		action:  "Make space as `varve status` advises; senders keep their samples, and writing goes on by itself.",
+		runbook: "/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-full",
+	}
+	// Stalled is a disk that does not respond.
+	Stalled = Fault{
+		name:    "VarveDiskStalled",
+		summary: "The disk has not responded for 30 seconds, so the node stores nothing and evaluates no rules",
+		action:  "Bring the volume back. On a single node, other alerts may resolve meanwhile although their causes last.",
+		runbook: "/#/manual?page=operating/NODE-FAILURES&section=the-disk-has-stalled",
+	}
+)
+
+// Alarm has one alert for each node whose disk has a fault.
 type Alarm struct {
-	// Full returns the label instance of each node whose disk is full.
-	Full func() []string
+	Fault Fault
+	// Faulty returns the label instance of each such node.
+	Faulty func() []string
 	// Sends reports whether this node sends the alerts now. All nodes watch, so the next leader can resolve an alert.
 	Sends       func() bool
 	Send        func(*notifier.Alert)
@@ -31,7 +52,7 @@ type Alarm struct {
 	Now         func() time.Time
 }
 
-// episode is a time in which a disk is full.
+// episode is a time in which a disk has the fault.
 type episode struct{ began, seen, sent time.Time }
 
 // Run sends and resolves the alerts until ctx ends.
@@ -45,7 +66,7 @@ func (a Alarm) Run(ctx context.Context) error {
 
 func (a Alarm) look(episodes map[string]*episode) {
 	now := a.Now()
-	for _, instance := range a.Full() {
+	for _, instance := range a.Faulty() {
 		if episodes[instance] == nil {
 			episodes[instance] = &episode{began: now}
 		}
@@ -67,14 +88,11 @@ func (a Alarm) look(episodes map[string]*episode) {
 	}
 }
 
-// alert has the labels and the texts of the rule in docs/alerts.yml, which is for a server that scrapes this one.
 func (a Alarm) alert(instance string, began, ends time.Time) *notifier.Alert {
 	return &notifier.Alert{
-		Labels: labels.FromStrings(labels.AlertName, "VarveDiskFull", "severity", "critical", "job", "varve", "instance", instance),
+		Labels: labels.FromStrings(labels.AlertName, a.Fault.name, "severity", "critical", "job", "varve", "instance", instance),
 		Annotations: labels.FromStrings(
-			"summary", "The disk reserve is reached, and writes get 503 unless most replicas have space",
-			"action", "Make space as `varve status` advises; senders keep their samples, and writing goes on by itself.",
-			"runbook_url", a.ExternalURL()+"/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-full"),
+			"summary", a.Fault.summary, "action", a.Fault.action, "runbook_url", a.ExternalURL()+a.Fault.runbook),
 		StartsAt: began, EndsAt: ends,
 	}
 }

@@ -16,8 +16,8 @@ func TestADiskThatHoversIsOneAlert(t *testing.T) {
 	var sent []string
 	a := Alarm{
 		Now: func() time.Time { return time.Unix(second, 0) }, ExternalURL: func() string { return "" },
-		Full:  func() []string { return map[int64][]string{10: {"n1", "n1"}, 40: {"n1"}}[second] },
-		Sends: func() bool { return second >= 60 }, // The node becomes the leader.
+		Faulty: func() []string { return map[int64][]string{10: {"n1", "n1"}, 40: {"n1"}}[second] },
+		Sends:  func() bool { return second >= 60 }, // The node becomes the leader.
 		Send: func(a *notifier.Alert) {
 			sent = append(sent, fmt.Sprint(second, ": ", a.StartsAt.Unix(), "-", a.EndsAt.Unix()))
 		},
@@ -35,7 +35,7 @@ func TestTheAlertHasTheTextsOfItsRule(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	alert := Alarm{ExternalURL: func() string { return "" }}.alert("n1", time.Time{}, time.Time{})
+	alert := Alarm{Fault: Full, ExternalURL: func() string { return "" }}.alert("n1", time.Time{}, time.Time{})
 	_, rule, _ := strings.Cut(string(rules), "- alert: "+alert.Name())
 	rule, _, _ = strings.Cut(rule, "- alert: ")
 	alert.Annotations.Range(func(l labels.Label) {
