@@ -35,7 +35,7 @@
 #   make soak-race  all tests of shards under the race detector
 #   make soak-flood  long: cardinality explosions on 512 MiB; FLOOD selects trials,
 #                  FLOODSERIES and FLOODSECONDS scale them
-#   make fuzz      every fuzz target for FUZZTIME
+#   make fuzz      every fuzz target for FUZZTIME; FUZZDIRS=./keys picks some
 #   make fuzz-columns  ten million fuzzed columns, encoded and decoded
 #   make fuzz-promql  the columnar executor against Prometheus's engine, for PROMQLTIME
 #   make bench     Go benchmarks
@@ -97,14 +97,16 @@ TESTENV = $(STATIC) GOGC=$${GOGC:-400} GOTMPDIR='$(GOTMPDIR)'
 GOTEST := go run ./internal/testrun -go
 
 FUZZTIME ?= 20s
+FUZZDIRS ?= .
 ROUNDS   ?= 20
 SOAKTIME ?= 30m
 STORMTIME ?= 30m
 STORMBITS ?= 200
 SEEDS    ?= 200
 # Each range has stories of its own: see server/shardtest/README.md.
-ACCOUNTS ?= 1-300 100001-100100 200001-200100 300001-300020 400001-400050 500001-500100 700001-700050 \
-	800001-800400 850001-850050 900001-900200 1000001-1000200 1100001-1100100
+STORY_SEEDS := 1-300 100001-100100 200001-200100 300001-300020 400001-400050 500001-500100 700001-700050
+WORLD_SEEDS := 800001-800400 850001-850050 900001-900200 1000001-1000200 1100001-1100100
+ACCOUNTS ?= $(STORY_SEEDS) $(WORLD_SEEDS)
 # The release from which a cluster is upgraded, a commit; empty: no upgrade is tested.
 OLDER    ?=
 FIRST    := b9fae1b
@@ -305,7 +307,7 @@ soak-flood: build $(if $(VARVE_OLDER),,bin/varve-$(UNBOUNDED))
 
 # go test fuzzes one target of one package at a time.
 fuzz:
-	@set -e; grep -rHoE --include='*_test.go' --exclude-dir=node_modules '^func Fuzz[A-Za-z0-9_]+' . \
+	@set -e; grep -rHoE --include='*_test.go' --exclude-dir=node_modules '^func Fuzz[A-Za-z0-9_]+' $(FUZZDIRS) \
 	| sed 's|/[^/]*:func |/ |' | sort -u \
 	| while read -r package target; do \
 		echo "== $$target in $$package"; \

@@ -34,6 +34,9 @@ func onSmallDisk(t *testing.T, size string, test func(folder string)) {
 	child.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
 	switch out, err := child.CombinedOutput(); {
 	case errors.Is(err, syscall.EPERM), errors.Is(err, syscall.ENOSYS), bytes.Contains(out, []byte("--- SKIP")):
+		if os.Getenv("CI") != "" && os.Geteuid() != 0 {
+			t.Fatal("CI has to run as root, to mount a disk:", err)
+		}
 		t.Skip("a disk cannot be mounted:", err)
 	case err != nil:
 		t.Errorf("%v\n%s", err, out)

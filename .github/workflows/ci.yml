@@ -33,7 +33,7 @@ jobs:
           cache-dependency-path: |
             **/go.sum
             .ci/job
-      - run: .ci/run ${{ matrix.job }}
+      - run: .github/as-root .ci/run ${{ matrix.job }}
 
   containers:
     runs-on: ubuntu-24.04

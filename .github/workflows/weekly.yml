@@ -33,10 +33,13 @@ jobs:
           - soak-mongo
           - soak-otel
           - soak-storm OLDER=c7c633dd # The last release.
-          - soak-accounts
+          - soak-accounts ACCOUNTS='$(STORY_SEEDS)'
+          - soak-accounts ACCOUNTS='$(WORLD_SEEDS)'
           - soak-race
           - soak-flood
-          - fuzz FUZZTIME=1m
+          - fuzz FUZZTIME=1m FUZZDIRS='./[a-j]*'
+          - fuzz FUZZTIME=1m FUZZDIRS='./k*'
+          - fuzz FUZZTIME=1m FUZZDIRS='./[l-z]*'
           - fuzz-columns
           - fuzz-promql
     runs-on: ubuntu-24.04
@@ -54,14 +57,7 @@ jobs:
           cache: false
       - name: Free disk space for the stores
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
-      - name: Allow the user namespaces in which the manual's examples, the drills and SeaweedFS run
-        run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - name: Install the exporters that the browser test scrapes
         if: matrix.make == 'web-browser'
         run: sudo apt-get -qq update && sudo apt-get -qq -y install prometheus-blackbox-exporter prometheus-redis-exporter
-      - name: Run the target
-        if: ${{ !startsWith(matrix.make, 'soak-storm') }}
-        run: .ci/run make -k ${{ matrix.make }}
-      - name: Run the storm as root, for its cuts and disk faults
-        if: startsWith(matrix.make, 'soak-storm')
-        run: sudo env "PATH=$PATH" .ci/run make -k ${{ matrix.make }}
+      - run: .github/as-root .ci/run make -k ${{ matrix.make }}

@@ -35,6 +35,10 @@ func TestMain(m *testing.M) {
 	child.Env, child.Stdout, child.Stderr = append(os.Environ(), inside+"=1"), os.Stdout, os.Stderr
 	child.SysProcAttr.Unshareflags = syscall.CLONE_NEWNS
 	if err := child.Start(); err != nil {
+		if os.Getenv("CI") != "" && os.Geteuid() != 0 {
+			fmt.Println("CI has to run as root, to mount a disk:", err)
+			os.Exit(1)
+		}
 		fmt.Println("skipped, because no disk can be mounted:", err)
 	} else if child.Wait() != nil {
 		os.Exit(1)
