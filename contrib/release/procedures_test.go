@@ -144,6 +144,16 @@ func TestChartSetsUpTheArchive(t *testing.T) {
 	if out, err := check.CombinedOutput(); err != nil {
 		t.Errorf("the binary says %v: %s", err, out)
 	}
+	const mounted = "\nextraVolumes: [{name: old, nfs: {server: files, path: /}}]\nextraVolumeMounts: [{name: old, mountPath: /old}]"
+	for flag, values := range map[string]string{
+		"--archive.to=/old/a":     "archive: {to: /old/a}" + mounted,
+		"--archive.after=never":   "archive: {after: never}\nextraArgs: [--archive.to=/old/a]" + mounted,
+		"--archive.s3.sse=AES256": "archive: {to: s3://metrics/p, s3: {sse: AES256}}",
+	} {
+		if args := render(t, values).statefulSet().Template.Spec.Containers[0].Args; !slices.Contains(args, flag) {
+			t.Errorf("%s is not among %q", flag, args)
+		}
+	}
 	for _, wrong := range []string{values + "backup: {existingSecret: others}", "archive: {to: /old}", "archive: {s3: {regoin: a}}"} {
 		if _, err := template(t, wrong); err == nil {
 			t.Errorf("the chart accepts %q", wrong)

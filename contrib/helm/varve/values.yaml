@@ -117,10 +117,11 @@ backup:
   restore: ""
 
 archive:
-  # Where old days go: s3://bucket/path. Empty keeps them on the volumes (docs/operating/ARCHIVE.md).
+  # Where old days go: s3://bucket/path, or a directory that all pods share through extraVolumes
+  # and extraVolumeMounts. Empty keeps them on the volumes (docs/operating/ARCHIVE.md).
   to: ""
   after: "" # the age at which a day leaves; empty is 35d
-  s3: {} # endpoint, region, insecure, path-style
+  s3: {} # endpoint, region, insecure, path-style, sse
   # As backup.existingSecret. The archive and backups use the same keys.
   existingSecret: ""
 

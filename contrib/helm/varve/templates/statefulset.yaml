@@ -11,6 +11,9 @@
 {{- end }}
 {{- $archive := .Values.archive | default dict }}
 {{- $backup := .Values.backup | default dict }}
+{{- if and $archive.to (not (hasPrefix "s3://" $archive.to)) (not .Values.extraVolumeMounts) }}
+{{- fail "archive.to names a directory: mount it with extraVolumes and extraVolumeMounts, or use s3://bucket/path" }}
+{{- end }}
 {{- if and $backup.restore (or (not $backup.to) $secrets.cluster) }}
 {{- fail "backup.restore needs backup.to and replicas: 1; add the other nodes after the restore" }}
 {{- end }}
@@ -171,12 +174,13 @@ spec:
             {{- end }}
             {{- if $archive.to }}
             - {{ printf "--archive.to=%s" $archive.to | quote }}
-            {{- with $archive.after }}
-            - {{ printf "--archive.after=%s" . | quote }}
-            {{- end }}
             {{- range $flag, $value := $archive.s3 }}
             - {{ printf "--archive.s3.%s=%v" $flag $value | quote }}
             {{- end }}
+            {{- end }}
+            {{- /* archive.to may also be in config or extraArgs. */}}
+            {{- with $archive.after }}
+            - {{ printf "--archive.after=%s" . | quote }}
             {{- end }}
             {{- range .Values.extraArgs }}
             - {{ quote . }}
