@@ -12,8 +12,10 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/klauspost/compress/gzip"
@@ -21,6 +23,7 @@ import (
 
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/connect"
+	"github.com/varve-db/varve/internal/platform"
 	"github.com/varve-db/varve/internal/trailer"
 )
 
@@ -181,5 +184,18 @@ func (o *output) finish(err error) error {
 	if err != nil {
 		return errors.Join(err, os.Remove(o.file.Name()))
 	}
-	return os.Rename(o.file.Name(), o.path)
+	if err := os.Rename(o.file.Name(), o.path); err != nil {
+		return err
+	}
+	return syncName(o.path)
+}
+
+// syncName makes the name of a file outlast a power cut. The user has chosen the directory, which may
+// be writable but not readable, or lie on a share that syncs no directories. Neither is a failure.
+func syncName(path string) error {
+	err := platform.SyncFolder(filepath.Dir(path))
+	if errors.Is(err, os.ErrPermission) || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) {
+		return nil
+	}
+	return err
 }

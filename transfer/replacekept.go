@@ -77,7 +77,10 @@ func (k *kept) save(path string) error {
 	if err := errors.Join(gob.NewEncoder(f).Encode(k), f.Sync(), f.Close()); err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
-	return os.Rename(f.Name(), path)
+	if err := os.Rename(f.Name(), path); err != nil {
+		return err
+	}
+	return syncName(path)
 }
 
 func startAt(runs []startRun, t int64) int64 {
