@@ -46,8 +46,13 @@ func tagOf(t *testing.T, url string) string {
 	defer reply.Body.Close()
 	text, err := io.ReadAll(reply.Body)
 	check(t, err)
-	if reply.StatusCode != http.StatusOK || !reply.Uncompressed {
-		t.Fatalf("%s: want a compressed response, got %s %s", url, reply.Status, text)
+	// nginx ignores no-transform. Whether Caddy obeys it depends on its version.
+	mustCompress := strings.HasPrefix(reply.Header.Get("Server"), "nginx")
+	if reply.StatusCode != http.StatusOK || mustCompress && !reply.Uncompressed {
+		t.Fatalf("%s: got %s, compressed: %t, %s", url, reply.Status, reply.Uncompressed, text)
+	}
+	if control := reply.Header.Get("Cache-Control"); strings.Count(control, "no-transform") != 1 {
+		t.Errorf("%s: Cache-Control is %q, so Envoy would remove the tag", url, control)
 	}
 	return reply.Header.Get("ETag")
 }

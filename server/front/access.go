@@ -1,6 +1,7 @@
 package front
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"log/slog"
@@ -267,12 +268,28 @@ func (a *Access) secure(ctx *fasthttp.RequestCtx) {
 	if ctx.IsTLS() && ctx.UserValue(passedKey{}) == nil { // The port between nodes says nothing of the client's.
 		h.Set(fasthttp.HeaderStrictTransportSecurity, "max-age=31536000")
 	}
+	protectTag(h)
 	for name, value := range a.Gate.Headers() {
 		if value == "" {
 			h.Del(name)
 		} else {
 			h.Set(name, value)
 		}
+	}
+}
+
+// protectTag forbids a proxy to compress a response that has an entity tag. Envoy would
+// remove the tag, and the client could not send If-Match.
+func protectTag(h *fasthttp.ResponseHeader) {
+	const directive = "no-transform"
+	if len(h.Peek(fasthttp.HeaderETag)) == 0 {
+		return
+	}
+	switch present := h.Peek(fasthttp.HeaderCacheControl); {
+	case len(present) == 0:
+		h.Set(fasthttp.HeaderCacheControl, directive)
+	case !bytes.Contains(present, []byte(directive)): // A response from another node has it already.
+		h.Set(fasthttp.HeaderCacheControl, string(present)+", "+directive)
 	}
 }
 
