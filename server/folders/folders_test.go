@@ -19,12 +19,15 @@ var container = `700 600 0:50 / / rw master:1 - overlay overlay rw,lowerdir=/l,u
 704 700 8:1 /var/lib/kubelet/pods/1/volumes/kubernetes.io~empty-dir/data /pod rw - ext4 /dev/sda1 rw
 705 700 0:52 / /hidden rw - tmpfs tmpfs rw
 706 705 8:1 /srv /hidden rw - ext4 /dev/sda1 rw
+707 700 0:53 / /bucket rw - fuse.rclone remote:metrics rw
+708 700 0:54 / /amazon rw - fuse mountpoint-s3 rw
+709 700 0:55 / /share rw - fuse.glusterfs rclone rw
 `
 
 func TestFoldersThatEnd(t *testing.T) {
 	for folder, want := range map[string]string{
 		"/unnamed/a": "unnamed volume", "/my data": "", "/my data2": "own layer", "/memory": "reboot", "/pod": "the pod",
-		"/hidden/a": "", "s3://bucket": "",
+		"/hidden/a": "", "s3://bucket": "", "/bucket/a": "object storage (rclone)", "/amazon": "(mountpoint-s3)", "/share": "",
 	} {
 		c := config.Defaults()
 		c.Storage.Path, c.Backup.To = folder, folder
