@@ -183,6 +183,22 @@ func TestTemplatesCountWithoutHavingRun(t *testing.T) {
 	}
 }
 
+func TestACancelledReportParsesNoFurtherDashboards(t *testing.T) {
+	w := newWorld(t, "a")
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	parsed := 0
+	w.question.Views = []string{"a", "b", "c"}
+	w.question.Parse = func(text string) (parser.Expr, error) {
+		parsed++
+		cancel()
+		return promQL.ParseExpr(text)
+	}
+	if _, _, err := w.leader.Report(ctx, w.question); !errors.Is(err, context.Canceled) || parsed != 1 {
+		t.Errorf("%v after %d queries", err, parsed)
+	}
+}
+
 func TestMissedReadsForbidThePolicy(t *testing.T) {
 	for _, c := range []struct {
 		want  string

@@ -116,8 +116,7 @@ func (r *Recorder) Report(ctx context.Context, q Question) (*Report, annotations
 		rows = slices.DeleteFunc(rows, func(e entry) bool { return e.key == lapse(q.Tenant, lapseShared) })
 	}
 	s.readRows(rows)
-	s.readStanding()
-	for _, step := range []func(context.Context) error{s.measure, s.findOld, s.resolve} {
+	for _, step := range []func(context.Context) error{s.readStanding, s.measure, s.findOld, s.resolve} {
 		if err := step(ctx); err != nil {
 			return nil, nil, err
 		}
@@ -289,6 +288,9 @@ func (s *survey) resolve(ctx context.Context) error {
 	}
 	byName := maps.Clone(s.families)
 	for _, read := range s.selectors {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		broad := Broad{Selector: read.Text}
 		if read.Kind == kindAcross {
 			broad.Selector = fmt.Sprintf("across-tenants-%08x", crc32.ChecksumIEEE([]byte(read.Text)))

@@ -1,6 +1,7 @@
 package reads
 
 import (
+	"context"
 	"fmt"
 	"regexp"
 	"slices"
@@ -24,12 +25,15 @@ var (
 		`\bprintf\s+` + literal + `[^|"` + "`" + `]*\|\s*query\b`)
 )
 
-func (s *survey) readStanding() {
+func (s *survey) readStanding(ctx context.Context) error {
 	for _, broken := range s.Rules.SourceErrors {
 		s.refuse("the rules of %s do not load, so their reads are unknown: run varve rules check", broken.File)
 	}
 	for _, g := range s.Rules.Groups {
 		for _, rule := range g.Rules {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
 			known := s.readQuery(rule.Query, Rule, false)
 			if rule.Alerting != nil {
 				template := func(l labels.Label) { known = s.readTemplate(l.Value) && known }
@@ -43,8 +47,12 @@ func (s *survey) readStanding() {
 		}
 	}
 	for _, text := range s.Views {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		s.readQuery(text, Dashboard, false) // A query that does not parse reads nothing.
 	}
+	return nil
 }
 
 // readTemplate reports whether it has understood each call of query in an alert's template.
