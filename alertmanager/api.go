@@ -32,6 +32,9 @@ func (s *Service) Serve(tenant series.TenantID, w http.ResponseWriter, r *http.R
 	if err := t.session.confirm(r.Context()); err != nil {
 		return err
 	}
+	if err := checkFilterPatterns(r.URL.Query()); err != nil {
+		return writeJSON(w, http.StatusBadRequest, err.Error())
+	}
 	switch {
 	case r.Method != http.MethodGet:
 		return t.change(w, r)
@@ -53,6 +56,9 @@ func (t *tenantState) change(w http.ResponseWriter, r *http.Request) error {
 	}
 	if listsNull(body) {
 		return writeJSON(w, http.StatusBadRequest, "an alert or a matcher is null: it must be an object")
+	}
+	if err := checkSilencePatterns(body); err != nil {
+		return writeJSON(w, http.StatusBadRequest, err.Error())
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	t.api.Handler.ServeHTTP(w, r)

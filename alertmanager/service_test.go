@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -337,5 +338,16 @@ func TestALongStopWaitsForARuleWithALongInterval(t *testing.T) {
 		s.start(Options{})
 		s.expect(interval + flush)
 		s.expect(interval, "pager resolved Slow")
+	})
+}
+
+func TestMatchersShareTheLimitOnPatterns(t *testing.T) {
+	onSite(t, func(t *testing.T, s *site) {
+		p := s.start(Options{})
+		const matcher = `{"name":"a","value":"\\pL{150}","isRegex":true}`
+		contains(t, p.ask(0, "POST", "silences", `{"matchers":[`+matcher+","+matcher+"]}"), "262,144 steps")
+		filter := "filter=" + url.QueryEscape(`a=~"\\pL{150}"`)
+		contains(t, p.ask(0, "GET", "alerts?"+filter, ""), "200 ")
+		contains(t, p.ask(0, "GET", "alerts?"+filter+"&"+filter, ""), "262,144 steps")
 	})
 }

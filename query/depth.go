@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/varve-db/varve/internal/regexlimit"
 )
 
 // The parser takes time that grows with the square of an expression's depth, and
@@ -19,6 +21,13 @@ func (e *Engine) checkText(query string) error {
 		return e.tooDeep()
 	}
 	return checkPatterns(query)
+}
+
+func checkPatterns(texts ...string) error {
+	if err := regexlimit.CheckQuery(texts...); err != nil {
+		return &InvalidError{Err: err}
+	}
+	return nil
 }
 
 func (e *Engine) checkSize(size int) error {

@@ -32,7 +32,4 @@ func TestLargePatternsAreRefused(t *testing.T) {
 			}
 		}
 	}
-	if CheckPattern("("+many+"){1000}") == nil || CheckPattern(many) != nil || CheckPattern("(") != nil {
-		t.Error("patterns by themselves")
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/varve-db/varve/internal/intake"
+	"github.com/varve-db/varve/internal/regexlimit"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/rules/definition"
@@ -50,7 +51,9 @@ func (r *Ruler) Parse(namespace string, content []byte) (Draft, error) {
 	var g definition.Group
 	text, err := intake.WholeWithin(content, definition.SentBytesMax)
 	if err == nil {
-		g, err = r.settings.Load().Parser.Group(namespace, text)
+		parser := r.settings.Load().Parser
+		parser.Patterns = new(regexlimit.Budget)
+		g, err = parser.Group(namespace, text)
 	}
 	switch {
 	case err != nil:

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/varve-db/varve/internal/regexlimit"
 	"github.com/varve-db/varve/series"
 )
 
@@ -111,6 +112,9 @@ func hostPicker(host string) (func(labels.Labels) bool, error) {
 			machine, _, _ := net.SplitHostPort(instance) // It is empty without a port.
 			return slices.Contains([]string{l.Get(agentLabel), l.Get("host"), instance, machine}, host)
 		}, nil
+	}
+	if err := regexlimit.CheckQuery(host); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrBadHost, err)
 	}
 	matchers, err := parser.NewParser(parser.Options{}).ParseMetricSelector(host)
 	if err != nil {

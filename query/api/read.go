@@ -15,7 +15,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/gap"
-	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/internal/regexlimit"
 )
 
 // readBytesMax bounds a remote read request, compressed and not.
@@ -94,7 +94,26 @@ func (a *API) decodeRead(ctx context.Context, c *call) (*prompb.ReadRequest, err
 	if err := request.Unmarshal(raw); err != nil {
 		return nil, badData(err)
 	}
+	if err := checkReadPatterns(request); err != nil {
+		return nil, badData(err)
+	}
 	return request, nil
+}
+
+// checkReadPatterns bounds the regular expressions of all queries together.
+func checkReadPatterns(request *prompb.ReadRequest) error {
+	var budget regexlimit.Budget
+	for _, q := range request.Queries {
+		for _, m := range q.Matchers {
+			if m.Type != prompb.LabelMatcher_RE && m.Type != prompb.LabelMatcher_NRE {
+				continue
+			}
+			if err := budget.AddPattern(m.Value); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // holdRead charges the memory of a large request until it is answered.
@@ -169,11 +188,6 @@ func readMatchers(from []*prompb.LabelMatcher) ([]*labels.Matcher, error) {
 		kind, ok := types[m.Type]
 		if !ok {
 			return nil, errors.New("invalid matcher type")
-		}
-		if kind == labels.MatchRegexp || kind == labels.MatchNotRegexp {
-			if err := query.CheckPattern(m.Value); err != nil {
-				return nil, err
-			}
 		}
 		matcher, err := labels.NewMatcher(kind, m.Name, m.Value)
 		if err != nil {

@@ -239,6 +239,7 @@ func TestReadRefusals(t *testing.T) {
 		"matcher type":  readRequest(t, nil, &prompb.LabelMatcher{Type: 9, Name: "a", Value: "b"}),
 		"regexp":        readRequest(t, nil, &prompb.LabelMatcher{Type: prompb.LabelMatcher_RE, Name: "a", Value: "("}),
 		"chunks regexp": readRequest(t, []prompb.ReadRequest_ResponseType{1}, &prompb.LabelMatcher{Type: prompb.LabelMatcher_RE, Name: "a", Value: "("}),
+		"large regexps": readRequest(t, nil, matching("a", `\pL{150}`), matching("b", `\pL{150}`)),
 		"samples":       readRequest(t, nil, equals("__name__", "up")),
 	} {
 		if got := read(t, s, body); got.code != 400 || !strings.HasPrefix(got.header.Get("Content-Type"), "text/plain") {

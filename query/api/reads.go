@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/common/model"
 
+	"github.com/varve-db/varve/internal/regexlimit"
 	"github.com/varve-db/varve/query/ledger"
 	"github.com/varve-db/varve/query/reads"
 )
@@ -93,6 +94,9 @@ func (a *API) usageQuestion(c *call) (reads.Question, error) {
 	}
 	if err != nil || q.Since < time.Second || q.Since > reads.KeptFor {
 		return q, invalidParam("since", fmt.Errorf("it must be a duration from 1s to %s, such as 30d", model.Duration(reads.KeptFor)))
+	}
+	if err := regexlimit.CheckQuery(q.Ignore...); err != nil {
+		return q, invalidParam("ignore", err)
 	}
 	if a.deps.Reads == nil {
 		return q, &failure{kindUnavailable, errors.New("this server records no reads")}

@@ -21,6 +21,7 @@ import (
 	"github.com/varve-db/varve/internal/intake"
 	"github.com/varve-db/varve/internal/metricsql"
 	"github.com/varve-db/varve/internal/metricsql/native"
+	"github.com/varve-db/varve/internal/regexlimit"
 )
 
 // Group is a valid rule group.
@@ -64,6 +65,8 @@ type Parser struct {
 	// Expression parses PromQL within the server's limits; nil: without limits.
 	Expression func(text string) (parser.Expr, error)
 	Dialects   Dialects
+	// Patterns bounds all rules of a request together. It is nil for files and stored groups.
+	Patterns *regexlimit.Budget
 	// Lookback is the server's. MetricsQL looks that far for the sample before a window.
 	Lookback time.Duration
 	// Names says which names are valid; default UTF-8.
@@ -122,6 +125,9 @@ func inputsOf(expr parser.Expr) Inputs {
 
 func (p Parser) expressions() expressions {
 	parse := metricsql.Parser(p.Dialects.syntax(), p.promQL())
+	if p.Patterns != nil {
+		parse = p.Patterns.Parser(parse)
+	}
 	return expressions{parser.NewParser(parser.Options{EnableExperimentalFunctions: true}), parse, map[string]Inputs{}}
 }
 
@@ -263,6 +269,9 @@ func (p Parser) Group(namespace string, content []byte) (Group, error) {
 		return Group{}, err
 	}
 	groups, errs := p.parse(namespace, file)
+	if p.Patterns != nil && p.Patterns.Err() != nil { // Each further rule has the same error.
+		return Group{}, fmt.Errorf("in all rules of the request together, %w", p.Patterns.Err())
+	}
 	for i, err := range errs {
 		errs[i] = errors.New(string(bytes.TrimLeft([]byte(err.Error()), "0123456789: ")))
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/regexlimit"
 	"github.com/varve-db/varve/rules"
 	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/rules/status"
@@ -89,6 +90,7 @@ func (p Replayer) Replay(ctx context.Context, from status.History, request statu
 func (r *run) parse(ctx context.Context, parser definition.Parser) ([][]*alerting, error) {
 	groups := make([][]*alerting, len(r.Groups))
 	found := map[string]bool{}
+	parser.Patterns = new(regexlimit.Budget)
 	for i, text := range r.Groups {
 		if err := errors.Join(ctx.Err(), r.history.Hold(int64(len(text))*parsingBytes)); err != nil {
 			return nil, fmt.Errorf("parse group %d: %w", i+1, err)

@@ -82,6 +82,9 @@ func (r *Retention) ServeDryRun(ctx *fasthttp.RequestCtx) (any, *api.Refusal) {
 
 // tried returns the policy of a JSON object of settings. A list replaces only the rules of the policy in force.
 func (r *Retention) tried(policies []byte) (p retention.Policy, err error) {
+	if err := checkPatterns(policies); err != nil {
+		return p, err
+	}
 	if bytes.HasPrefix(bytes.TrimSpace(policies), []byte("{")) {
 		var settings config.Common
 		err = settings.UnmarshalJSON(policies)

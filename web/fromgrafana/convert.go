@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/varve-db/varve/internal/regexlimit"
 	"github.com/varve-db/varve/web/views"
 )
 
@@ -66,13 +67,17 @@ func Convert(file []byte, o Options) (Result, error) {
 		return Result{}, err
 	}
 	adoptHeadings(drafts)
-	c := conversion{parse: o.Parse, sources: newDataSources(board, variables)}
+	var budget regexlimit.Budget // The panels hold the compiled patterns of all their queries.
+	c := conversion{parse: budget.Parser(o.Parse), sources: newDataSources(board, variables)}
 	c.view.Name = cmp.Or(o.Name, viewName(board))
 	c.report = Report{Name: c.view.Name, Notes: []Note{}}
 	c.convertTimes(board)
 	c.convertVariables(variables)
 	for _, p := range drafts {
 		c.convertPanel(p)
+	}
+	if err := budget.Err(); err != nil {
+		return Result{}, fmt.Errorf("in all queries of the dashboard together, %w", err)
 	}
 	c.settleRepeats(drafts)
 	c.addPanels(drafts)

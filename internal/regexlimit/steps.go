@@ -1,6 +1,8 @@
-package query
+package regexlimit
 
 import (
+	"errors"
+	"iter"
 	"regexp/syntax"
 	"strings"
 
@@ -8,17 +10,33 @@ import (
 	"github.com/prometheus/prometheus/util/strutil"
 )
 
-// patternsMax bounds the steps of the regular expressions of a request. They are
+// stepsMax bounds the steps of the regular expressions of a request. They are
 // compiled when it is parsed, before anything else bounds it, and a count such as
 // {1000} makes a thousand copies of what it stands behind: 150 kB of text took 2.6 GB.
-const patternsMax = 1 << 18
+const stepsMax = 1 << 18
 
-// checkPatterns refuses queries or selectors whose regular expressions are too large.
-func checkPatterns(texts ...string) error {
+// ErrTooLarge refuses a request whose regular expressions exceed the limit.
+var ErrTooLarge = errors.New("the regular expressions have more than 262,144 steps: repeat less with {n}")
+
+// CheckQuery refuses a query, or the selectors of one, if the regular expressions are too large.
+func CheckQuery(texts ...string) error {
 	steps := 0
 	for _, text := range texts {
-		if !counts(text) && strings.IndexByte(text, '\\') < 0 { // which may write a brace
-			continue // the patterns are no larger than the text
+		for pattern := range candidates(text) {
+			steps += patternSteps(pattern)
+			if steps > stepsMax {
+				return ErrTooLarge
+			}
+		}
+	}
+	return nil
+}
+
+// candidates yields the strings of a query, or nothing if no pattern can be larger than its text.
+func candidates(text string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		if !counts(text) && strings.IndexByte(text, '\\') < 0 { // A backslash may write a brace.
+			return
 		}
 		var item parser.Item
 		for lexer := parser.Lex(text); item.Typ != parser.EOF && item.Typ != parser.ERROR; {
@@ -26,26 +44,12 @@ func checkPatterns(texts ...string) error {
 			if item.Typ != parser.STRING {
 				continue
 			}
-			if pattern, err := strutil.Unquote(item.Val); err == nil {
-				steps += patternSteps(pattern)
-			}
-			if steps > patternsMax {
-				return errPatterns
+			if pattern, err := strutil.Unquote(item.Val); err == nil && !yield(pattern) {
+				return
 			}
 		}
 	}
-	return nil
 }
-
-// CheckPattern refuses a regular expression that is too large.
-func CheckPattern(pattern string) error {
-	if counts(pattern) && patternSteps(pattern) > patternsMax {
-		return errPatterns
-	}
-	return nil
-}
-
-var errPatterns = invalidf("the regular expressions have more than %s steps: repeat less with {n}", grouped(patternsMax))
 
 // counts reports whether text may have a repetition by number.
 func counts(text string) bool {
