@@ -81,16 +81,17 @@ func ipPort(a net.Addr) netip.AddrPort {
 	return at
 }
 
-// announce tells the others this node's address, as soon as located knows it.
-func (m *Members) announce(ctx context.Context, located func() string) {
-	for located() == "" {
-		if !sleep.For(ctx, beatPause) {
-			return
+// announce tells the others each address of this node that follows the one that they were told.
+func (m *Members) announce(ctx context.Context, told string, located func() string) {
+	for sleep.For(ctx, beatPause) {
+		address := located()
+		if address == "" || address == told {
+			continue
 		}
-	}
-	address := located()
-	if err := m.tell(func(a *about) { a.Address = address }); err != nil {
-		m.log.Error("the address of this node is not sent to the others", "address", address, "error", err)
+		told = address
+		if err := m.tell(func(a *about) { a.Address = address }); err != nil {
+			m.log.Error("the address of this node is not sent to the others", "address", address, "error", err)
+		}
 	}
 }
 

@@ -1,7 +1,6 @@
 package cluster_test
 
 import (
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,11 +17,12 @@ func TestPacketsGoWhereAMembersNameLeads(t *testing.T) {
 		a := s.start("a", 1, 1, 0)
 		defer a.stop(t)
 		b := join(t, wire.Options{Address: "b:7481", Network: s.net.Host("b", "127.0.0.2")},
-			cluster.Options{Node: cluster.Node{Name: "b", Address: "127.0.0.99:7481"}, Seeds: []string{"a:7481"}})
+			cluster.Options{
+				Node:    cluster.Node{Name: "b", Address: "127.0.0.99:7481"}, // It advertises this for good, and nobody listens there.
+				Located: func() string { return "b:7481" },
+				Seeds:   []string{"a:7481"},
+			})
 		defer b.stop(t)
-		if err := b.SetAddress("b:7481"); err != nil { // It still advertises the address at which nobody listens.
-			t.Fatal(err)
-		}
 		pass(15 * time.Second)
 		for range 60 {
 			want(t, a, "a up, b up")
@@ -31,27 +31,6 @@ func TestPacketsGoWhereAMembersNameLeads(t *testing.T) {
 				t.Fatalf("%+v; a gossips with %d, b with %d", m, a.Gossips(), b.Gossips())
 			}
 			pass(time.Second)
-		}
-	})
-}
-
-func TestAMemberTellsItsAddressOnceItKnowsIt(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		defer pass(time.Minute) // memberlist ends its last probes
-		s := simulated{t, wiretest.New(1)}
-		a := s.start("a", 1, 1, 0)
-		defer a.stop(t)
-		var address atomic.Pointer[string]
-		address.Store(new(string))
-		b := join(t, wire.Options{Address: "b:7481", Network: s.net.Host("b", "127.0.0.2")},
-			cluster.Options{Node: cluster.Node{Name: "b"}, Located: func() string { return *address.Load() }})
-		defer b.stop(t)
-		pass(5 * time.Second)
-		name := "b:7481"
-		address.Store(&name)
-		pass(3 * time.Second)
-		if m := a.List()[1]; m.Address != name {
-			t.Fatalf("%+v", m)
 		}
 	})
 }

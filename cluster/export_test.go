@@ -5,8 +5,3 @@ func (m *Members) Gossips() int { return m.gossip.NumMembers() }
 
 // SetRaftID changes what this node tells the others about itself.
 func (m *Members) SetRaftID(id uint64) error { return m.tell(func(a *about) { a.RaftID = id }) }
-
-// SetAddress changes the address that this node tells the others.
-func (m *Members) SetAddress(address string) error {
-	return m.tell(func(a *about) { a.Address = address })
-}

@@ -36,7 +36,7 @@ const (
 type Options struct {
 	// Node needs a name that no other node has. Without an address it is that of the port.
 	Node
-	// Located returns the address of a node that joins without one, or "" while that is unknown. It may be nil.
+	// Located is asked each second for the present address, which is "" while it is unknown. It may be nil.
 	Located func() string
 	// Seeds are addresses of other nodes' wire ports. One that answers is enough; the
 	// others are tried again and again. This node's own may be among them.
@@ -96,8 +96,7 @@ func Join(ctx context.Context, port *wire.Port, o Options) (*Members, error) {
 		return nil, errors.Join(err, t.Shutdown())
 	}
 	t.advertise = advertise
-	provisional := o.Address == ""
-	if provisional {
+	if o.Address == "" {
 		o.Address = advertise.String()
 	}
 	now := o.Now()
@@ -121,8 +120,8 @@ func Join(ctx context.Context, port *wire.Port, o Options) (*Members, error) {
 	m.running.Go(func() { m.pulse(life) })
 	m.running.Go(func() { m.seek(life) })
 	m.running.Go(func() { m.follow(life) })
-	if provisional && o.Located != nil {
-		m.running.Go(func() { m.announce(life, o.Located) })
+	if o.Located != nil {
+		m.running.Go(func() { m.announce(life, o.Address, o.Located) })
 	}
 	return m, nil
 }

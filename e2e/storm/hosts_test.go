@@ -73,28 +73,31 @@ func (n *node) hearsAllAfter(since time.Time) error {
 	return nil
 }
 
-// TestChangedAddress gives a running follower another IP address, as DHCP does. No log connects two followers,
-// so they hear each other only if heartbeats follow the name.
+// TestChangedAddress gives running followers other IP addresses, as DHCP does. No log connects two followers,
+// so they hear each other only if heartbeats follow the change.
 func TestChangedAddress(t *testing.T) {
 	if !isolated {
 		t.Skip("it needs root, ip and namespaces")
 	}
 	s := newStorm(t, 1)
+	unnamed := s.addNode(s.nodes[0].Cluster.Add(1)[0]) // It is not in cluster.join, so it is known by its IP address.
 	for _, n := range s.nodes {
 		n.plain = true
-		n.Flags = []string{"--http.listen=:7480"}
+		n.Flags = []string{"--http.listen=:7480", "--cluster.spare=false"}
 	}
 	s.start(s.nodes...)
 	s.awaitWhole()
-	moved := s.follower()
+	moved := s.others(append(s.leaders(), unnamed)...)[0]
 	s.stop(moved) // After a restart, a member begins to gossip before it knows its address.
 	s.start(moved)
 	s.awaitWhole()
 
-	host := hostNumber(100)
-	s.notef("%s moves to %s", moved, host)
-	s.configure(moved.network, "ip -batch -", "address delete "+moved.host()+"/24 dev out\naddress add "+host+"/24 dev out")
-	moved.HTTP = host + ":7480"
+	for _, n := range []*node{moved, unnamed} {
+		host := hostNumber(100 + n.index)
+		s.notef("%s moves to %s", n, host)
+		s.configure(n.network, "ip -batch -", "address delete "+n.host()+"/24 dev out\naddress add "+host+"/24 dev out")
+		n.HTTP = host + ":7480"
+	}
 	for _, n := range s.nodes {
 		s.writeHosts(n)
 	}

@@ -292,12 +292,3 @@ func (n *Node) outward(answers []answer) string {
 
 // Address returns the address by which others reach the node, empty while it is not known.
 func (n *Node) Address() string { return n.self(0).Address }
-
-// locate finds out by which address others reach a member that went on without asking.
-func (n *Node) locate(ctx context.Context) {
-	for !n.located() {
-		if n.find(n.askAll(ctx)); !sleep.For(ctx, locatePause) {
-			return
-		}
-	}
-}

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -136,6 +137,8 @@ type Node struct {
 	copies chan struct{} // has an element for each store that is being copied from here
 	server *http.Server
 	client *http.Client
+
+	hadAddress atomic.Bool // an interface of this machine has had the node's address
 
 	// shunned has, by life, when a member sent a damaged copy. It belongs to Enter or CopyAnew.
 	shunned map[string]time.Time

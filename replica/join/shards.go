@@ -159,6 +159,7 @@ func (n *Node) survey(ctx context.Context) (decision, []answer) {
 	}
 	n.changePlace(func(p *place) { p.outsiders = len(named) - len(answers) })
 	n.find(named)
+	n.checkAddress(ctx)
 	p := n.placed()
 	if p.shard == noShard {
 		return n.standBy(ctx, named), nil
@@ -266,7 +267,7 @@ func (n *Node) askListed(ctx context.Context) []answer {
 	if s == nil {
 		return nil
 	}
-	heard := append(n.o.Shards.Heard(), Heard{Name: n.o.Name, Address: n.Address()})
+	heard := append(slices.DeleteFunc(n.o.Shards.Heard(), n.isBlindGuess), Heard{Name: n.o.Name, Address: n.Address()})
 	addresses := make([]string, len(s.Nodes))
 	for i, listed := range s.Nodes {
 		addresses[i] = listed.Address

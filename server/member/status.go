@@ -169,17 +169,19 @@ func (w *wholeCluster) revive(n *NodeStatus, member log.MemberStatus) {
 
 // blocked names the members whose packets do not reach this node.
 func (w *wholeCluster) blocked(self string) []Problem {
-	var names []string
+	var names, addresses []string
 	for _, m := range w.heard {
 		if m.NoPackets || w.logOnly[m.RaftID] {
-			names = append(names, m.Name+" to "+m.SendsTo)
+			names = append(names, m.Name)
+			addresses = append(addresses, m.SendsTo)
 		}
 	}
 	if len(names) == 0 {
 		return nil
 	}
-	text := "UDP from " + strings.Join(names, " and from ") + " does not get through, but TCP does: " +
-		"open that port for UDP, or set cluster.address if the address is wrong"
+	slices.Sort(addresses)
+	text := "UDP from " + strings.Join(names, ", ") + " to " + strings.Join(slices.Compact(addresses), ", ") +
+		" does not get through, but TCP does: open that port for UDP, or set cluster.address if the address is wrong"
 	return []Problem{{Node: self, Kind: ProblemUDP, Text: text}}
 }
 
