@@ -167,7 +167,7 @@ func (s *shard) newNode(ip string, m *placement.Map) *node {
 			placement.Keyspace: n.records.Mover(blob.RowsOf),
 			placement.Database: n.documents.Mover(func(a, b []byte) bool { return bytes.Compare(a, b) > 0 }),
 		},
-		Disk:     func() (free, reserve int64) { return s.free.Load(), 100 },
+		Disk:     freeDisk{&s.free},
 		Upgraded: func() error { return nil }, Leftover: blob.Retired, Rate: rate.NewLimiter(rate.Inf, unit.FrameBytes), Log: logger,
 	})
 	n.server = call.NewServer(n.directory, &n.group, &n.group)
@@ -449,4 +449,14 @@ func (b *bucket) Remove(_ context.Context, address string) error {
 	defer b.lock.Unlock()
 	delete(b.objects, address)
 	return nil
+}
+
+// freeDisk has so many free bytes, or an unknown number if that is 0.
+type freeDisk struct{ free *atomic.Int64 }
+
+func (freeDisk) Reserve() int64 { return 100 }
+
+func (d freeDisk) Spare() (bytes int64, known bool) {
+	free := d.free.Load()
+	return free - d.Reserve(), free > 0
 }
