@@ -65,7 +65,7 @@ func loadDenseHosts(b *testing.B, connections int) {
 	for b.Loop() {
 		store, err := pebblekv.Open(b.TempDir(), pebblekv.Options{MemoryBytes: 16 << 30})
 		must(err)
-		db, err := Open(b.Context(), store, Options{})
+		db, err := Open(b.Context(), store, Options{CompressStarts: true})
 		must(err)
 		h := denseHosts{
 			labels: encodedSeries("a", denseSeries), values: make([]float64, denseSeries), random: rand.New(rand.NewPCG(1, 2)),
