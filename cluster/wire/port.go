@@ -168,7 +168,7 @@ func (p *Port) Dial(ctx context.Context, address, protocol string) (net.Conn, er
 	if p.life.Err() != nil {
 		return nil, net.ErrClosed
 	}
-	raw, err := p.network.Dial(ctx, address)
+	raw, err := p.connect(ctx, address)
 	if err != nil {
 		return nil, err // names the address
 	}
