@@ -76,7 +76,11 @@ func selfScrapePart(b *base, to appender) part.Part {
 		Gatherer: n.registry, Appender: to, Instance: b.instance(), Label: b.regionLabel(),
 		Every: b.config.SelfScrape.Interval, Now: n.options.Now, Log: n.log, Scrapes: n.metrics.scrapes, Failures: n.metrics.failures,
 	}
-	p := part.Part{Name: "self-scrape", EarlyJobs: []part.Job{{Name: "self-scrape", Run: b.regions.sources.Job(s.Run, nil)}}}
+	run := func(ctx context.Context) error {
+		n.Member().AwaitServing(ctx) // A member has no leader yet, so its first scrape would fail.
+		return s.Run(ctx)
+	}
+	p := part.Part{Name: "self-scrape", EarlyJobs: []part.Job{{Name: "self-scrape", Run: b.regions.sources.Job(run, nil)}}}
 	if b.common != nil {
 		s.Appender = sending{s.Appender, b.common}
 		return p // A member writes no stale markers, since its logs end with the jobs.

@@ -1,6 +1,9 @@
 package log
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Status is how a group stands, as one node sees it.
 type Status struct {
@@ -62,6 +65,36 @@ func (g *Group) Status() Status {
 		s.Members = append(s.Members, MemberStatus{Member: m, Match: p.match, Heard: g.inbox.heard[m.ID], Behind: p.behind, Full: full})
 	}
 	return s
+}
+
+// Fitness is what the reports of the members say about one of them.
+type Fitness struct {
+	// SlowSync is how long its syncs take, if those of a majority are much faster. Otherwise it is 0.
+	SlowSync time.Duration
+	// LeaderHears says that this node has a leader, which gets the member's reports.
+	LeaderHears bool
+}
+
+// Fitness returns what the last reports say about a member, which may be this one.
+func (g *Group) Fitness(id uint64) Fitness {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	f := Fitness{LeaderHears: slices.Contains(g.reportLocked(g.lead.id).heard, id)}
+	r := g.reportLocked(id)
+	// A member that starts writes its backlog in large batches, which take long on any disk.
+	starts := r.starting || r.handicap&unready == unready
+	if r.handicap&slowDisk != 0 && !starts {
+		f.SlowSync = r.sync
+	}
+	return f
+}
+
+// reportLocked returns the last report of a member, or an empty one.
+func (g *Group) reportLocked(id uint64) report {
+	if id == g.host.options.ID {
+		return g.steering.own
+	}
+	return g.steering.reports[id]
 }
 
 // Lag is how far this node is from serving a group.

@@ -267,6 +267,12 @@ func TestLeaderWithASlowDiskHandsOver(t *testing.T) {
 			a, b, c := f.roles()
 			f.nodes[a].disk.sync.Store(int64(sync))
 			f.want(fmt.Sprint("syncs of ", sync), f.settles(12*time.Second), b, c)
+			for _, id := range []uint64{a, b, c} {
+				g := f.nodes[id].groups[0]
+				if slow, fast := g.Fitness(a), g.Fitness(b); slow.SlowSync < sync || !slow.LeaderHears || fast.SlowSync != 0 {
+					t.Errorf("with syncs of %s, member %d sees %+v and %+v", sync, id, slow, fast)
+				}
+			}
 		})
 	}
 }

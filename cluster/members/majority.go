@@ -26,6 +26,19 @@ func (s *Status) TakesNoPart(name string) bool {
 	})
 }
 
+// Condition is the node's Activity, unless the node is up and takes no writes.
+func (s *Status) Condition(n *NodeStatus) string {
+	unready := func(p Problem) bool { return p.Node == n.Name && p.Kind == ProblemUnready }
+	switch {
+	case n.Activity() != cluster.Up.String():
+	case n.Unreachable:
+		return ProblemUnreachable
+	case s.TakesNoPart(n.Name), slices.ContainsFunc(s.Problems, unready):
+		return ProblemUnready
+	}
+	return n.Activity()
+}
+
 // votesIn reports whether the member votes in the log of this name.
 func (n *NodeStatus) votesIn(log string) bool {
 	if n.VotesOnly != "" {
@@ -59,7 +72,9 @@ func (s *Status) voting(log string) (working []string, voters int) {
 			continue
 		}
 		voters++
-		if n.State == cluster.Up.String() && !n.Behind && (n.Heard == nil || now.Sub(*n.Heard) <= SilentAfter) {
+		silent := n.Heard != nil && now.Sub(*n.Heard) > SilentAfter
+		follows := !n.Behind && !n.Unreachable
+		if n.State == cluster.Up.String() && follows && !silent {
 			working = append(working, n.Name)
 		}
 	}

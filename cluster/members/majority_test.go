@@ -59,3 +59,17 @@ func TestAVoterThatTakesNoPartDoesNotCount(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeThatTakesNoWritesIsNotPlainlyUp(t *testing.T) {
+	s := Status{Problems: []Problem{{"a", ProblemUnreachable, "x"}, {"b", ProblemUnready, "x"}}}
+	for want, n := range map[string]NodeStatus{
+		"up":          {Name: "a", State: "up"},
+		"unready":     {Name: "b", State: "up"},
+		"unreachable": {Name: "b", State: "up", Unreachable: true},
+		"down":        {Name: "b", State: "down"},
+	} {
+		if got := s.Condition(&n); got != want {
+			t.Errorf("%+v is %s, want %s", n, got, want)
+		}
+	}
+}

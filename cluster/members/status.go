@@ -63,6 +63,8 @@ type NodeStatus struct {
 	Copy *CopyStatus `json:"copy,omitempty"`
 	// VotesOnly names a group if the member votes there, and not in the other one.
 	VotesOnly string `json:"votesOnly,omitempty"`
+	// Unreachable says that its heartbeats arrive, but that it has no connection with a leader. It confirms no writes.
+	Unreachable bool `json:"unreachable,omitempty"`
 	// Full says that its disk space reserve is reached: it follows the others and does not lead
 	// while they have space.
 	Full bool `json:"full"`
@@ -87,7 +89,7 @@ type Problem struct {
 // Advisory reports whether the cluster can lose a node as safely with this problem as without.
 func (p Problem) Advisory() bool {
 	return p.Kind == ProblemUDP || p.Kind == ProblemSettings || p.Kind == ProblemReplicaLabel ||
-		p.Kind == ProblemForward || p.Kind == "voters"
+		p.Kind == ProblemForward || p.Kind == ProblemSlowDisk || p.Kind == "voters"
 }
 
 // StandingBy is the Status.Waiting of a spare to which a member has responded.
@@ -101,6 +103,10 @@ const (
 	ProblemUDP      = "udp"
 	ProblemSettings = "settings"
 	ProblemForward  = "forward"
+	// ProblemUnreachable belongs to the node that cannot connect. Its text names the other node.
+	ProblemUnreachable = "unreachable"
+	// ProblemSlowDisk is about a disk that syncs much more slowly than those of a majority.
+	ProblemSlowDisk = "slow-disk"
 	// ProblemReplicaLabel is about senders: both replicas of an HA pair are stored.
 	ProblemReplicaLabel = "replica-label"
 )

@@ -23,6 +23,11 @@ const (
 	dialPauseMin = 100 * time.Millisecond
 	dialPauseMax = 2 * time.Second
 
+	// A path that lets the handshake through may still drop larger packets. Then each connection falls
+	// silent, and ends within shortLife. After breaksMax such ends in a row, the peer counts as not connected.
+	shortLife = silenceMax + 3*time.Second
+	breaksMax = 3
+
 	// linksMax bounds the connections with one peer. There are two when both sides
 	// dialled at once, and more while one has not noticed that an old one is dead.
 	linksMax = 2
@@ -77,6 +82,10 @@ type peer struct {
 	queue  [][]byte
 	queued int     // bytes
 	links  []*link // frames go out on the last one
+	// failure is the error of the last dial. It is nil while there is a link.
+	failure error
+	broke   time.Time // when a connection last ended
+	breaks  int       // short connections in a row
 	// changed wakes who keeps the peer connected.
 	changed chan struct{}
 }
@@ -180,6 +189,22 @@ func (p *Peers) Send(to uint64, frame []byte) {
 	}
 }
 
+var errBreaks = errors.New("each connection breaks within seconds (check the MTU: the path may drop large packets)")
+
+// Failure returns why there is no lasting connection with a member in either direction, or nil.
+func (p *Peers) Failure(id uint64) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.peers[id]
+	switch {
+	case m == nil:
+		return nil
+	case m.breaks >= breaksMax && time.Since(m.broke) < shortLife:
+		return errBreaks
+	}
+	return m.failure
+}
+
 // dropLocked gives up what waits for a member.
 func (p *Peers) dropLocked(m *peer) {
 	p.metrics.dropped.Add(float64(len(m.queue)))
@@ -259,9 +284,11 @@ func (p *Peers) unreachable(m *peer, address string, err error) {
 	p.mu.Lock()
 	if len(m.links) == 0 {
 		p.dropLocked(m)
+		m.failure = err
+		m.breaks = 0 // A member that restarts ends its connections too.
 	}
 	p.mu.Unlock()
-	if p.port.notices.due(fmt.Sprint("peer ", m.id, err)) {
+	if p.port.notices.failureDue(fmt.Sprint("peer ", m.id, err)) {
 		p.o.Log.Warn("member not reached", "raft_id", m.id, "address", address, "error", err)
 	}
 }
@@ -340,6 +367,7 @@ func (p *Peers) add(l *link, id uint64) error {
 		m = p.enterLocked(id)
 	}
 	l.peer = m
+	m.failure = nil
 	if len(m.links) == 0 {
 		p.metrics.connected.Inc()
 	}
@@ -366,6 +394,7 @@ func (p *Peers) take(l *link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := l.peer
+	m.countBreak()
 	for i, other := range m.links {
 		if other == l {
 			m.links = append(m.links[:i:i], m.links[i+1:]...)
@@ -381,4 +410,15 @@ func (p *Peers) take(l *link) {
 		}
 	}
 	sleep.Wake(m.changed)
+}
+
+// countBreak records the end of a connection. The next one may be there already.
+func (m *peer) countBreak() {
+	switch since := time.Since(m.broke); {
+	case since >= shortLife:
+		m.breaks = 1
+	case since >= silenceMax/2: // Connections that end together count once.
+		m.breaks++
+	}
+	m.broke = time.Now()
 }

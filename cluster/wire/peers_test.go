@@ -360,3 +360,25 @@ func BenchmarkFramesBetweenTwoNodes(b *testing.B) {
 		})
 	}
 }
+
+func TestRefusedProtocolIsLoggedOnlyIfItLasts(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := wiretest.New(1)
+		a := start(t, n.Host("a", "127.0.0.1"), "a:7481", wire.PeersOptions{ID: 1})
+		b := start(t, n.Host("b", "127.0.0.2"), "b:7481", wire.PeersOptions{ID: 2})
+		defer a.stop(t)
+		defer b.stop(t)
+		if err := b.peers.Close(); err != nil {
+			t.Fatal(err)
+		}
+		a.peers.Set(2, "b:7481")
+		for _, want := range []int{0, 1} {
+			settle(10 * time.Second)
+			for _, log := range []string{a.log.String(), b.log.String()} {
+				if strings.Count(log, "level=WARN") != want {
+					t.Errorf("want %d warnings: %s", want, log)
+				}
+			}
+		}
+	})
+}

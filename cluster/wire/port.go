@@ -36,6 +36,10 @@ const (
 	acceptPause = 10 * time.Millisecond
 	// packetTries is how often a port that the system chose may be taken for packets.
 	packetTries = 20
+	// shakeUsual is more than a handshake takes. A caller that gives up sooner learns nothing about the path.
+	shakeUsual = time.Second
+	// refusedProtocol is in the errors of crypto/tls on both sides, if the listener lacks the protocol.
+	refusedProtocol = "application protocol"
 )
 
 // Options are where a node listens, and how nodes know each other.
@@ -177,8 +181,13 @@ func (p *Port) Dial(ctx context.Context, address, protocol string) (net.Conn, er
 		return nil, fmt.Errorf("connect to %s: without a secret or certificates only nodes on this machine can be reached", address)
 	}
 	conn := tls.Client(raw, p.identity().config(protocol))
+	connected := time.Now()
 	if err := conn.HandshakeContext(ctx); err != nil {
 		raw.Close()
+		if errors.Is(err, context.DeadlineExceeded) && time.Since(connected) >= shakeUsual {
+			// The handshake has the first packets of full size.
+			err = fmt.Errorf("TCP connects, but the TLS handshake hangs (if the node runs, check the MTU: the path may drop large packets): %w", err)
+		}
 		return nil, fmt.Errorf("connect to %s: %w", address, explained(err))
 	}
 	return conn, nil
@@ -190,7 +199,7 @@ func explained(err error) error {
 	if !errors.As(err, &alert) || alert.Op != "remote error" {
 		return err
 	}
-	if strings.Contains(alert.Err.Error(), "application protocol") {
+	if strings.Contains(alert.Err.Error(), refusedProtocol) {
 		return fmt.Errorf("the other node does not accept such connections now: %w", err)
 	}
 	return fmt.Errorf("the other node does not accept this node's certificate (have both the same secret or CA?): %w", err)
@@ -274,7 +283,7 @@ func (p *Port) shake(raw net.Conn) {
 	if err := conn.HandshakeContext(ctx); err != nil {
 		raw.Close()
 		// A balancer that looks whether the port is open says nothing.
-		if !errors.Is(err, io.EOF) && p.life.Err() == nil && p.notices.due(err.Error()) {
+		if !errors.Is(err, io.EOF) && p.life.Err() == nil && p.notices.failureDue(err.Error()) {
 			p.log.Warn("connection of another node refused", "from", raw.RemoteAddr().String(), "error", explained(err))
 		}
 		return

@@ -66,7 +66,7 @@ func writeCluster(w io.Writer, data []byte) error {
 		if s.TakesNoPart(n.Name) {
 			lag = "stopped"
 		}
-		fmt.Fprintf(table, "%s%s\t%s\t%s\t%s\t%s\t%s\t%s", n.Name, self, n.Activity(), n.Role,
+		fmt.Fprintf(table, "%s%s\t%s\t%s\t%s\t%s\t%s\t%s", n.Name, self, s.Condition(&n), n.Role,
 			orDash(strings.Join(n.Leads, ", ")), lag, orDash(n.HTTP), orDash(n.Version))
 		endRow(orDash(n.Zone))
 	}

@@ -21,6 +21,7 @@ func TestClusterStatusExitCodes(t *testing.T) {
 		{`[]`, `[{"node":"b","kind":"settings"},{"node":"a","kind":"udp"}]`, "", exitOK},
 		{`[]`, `[{"node":"b","kind":"unready"}]`, "b has a problem (unready)", exitDegraded},
 		{`"b","state":"up"`, `"b","state":"down"`, "b is down", exitDegraded},
+		{`"b","state":"up"`, `"b","state":"up","unreachable":true`, "b has no connection with a leader", exitDegraded},
 		{":08Z", ":02Z", "b is silent", exitDegraded},
 		{`"keyspaces":0`, `"keyspaces":7`, "b is not known to have all data", exitDegraded},
 		{`"leader":"a"`, `"leader":""`, "no leader of samples", exitNotServing},

@@ -76,6 +76,8 @@ type hello struct {
 	Floor uint32 `json:"floor,omitempty"`
 	// Listens says that it starts in the first shard, and that no further shard has brought it the map.
 	Listens bool `json:"listens,omitempty"`
+	// Fresh says that it has founded the cluster, and takes no writes until the other nodes are there.
+	Fresh bool `json:"fresh,omitempty"`
 	// Progress is how far it is on its way in.
 	Progress Progress `json:"progress,omitzero"`
 	// Clock is the time of its machine, in Unix microseconds.

@@ -99,6 +99,7 @@ func (n *Node) hello() hello {
 		Damage: fmt.Sprintf("%.500s", damage), Shard: further(n.place.shard), Spare: n.place.shard == noShard,
 	}
 	h.Listens = n.parts == nil && n.place.shard == placement.First && n.place.brought == nil
+	h.Fresh = i.Fresh
 	h.Progress = n.progress
 	h.Progress.Waiting = fmt.Sprintf("%.300s", h.Progress.Waiting)
 	if h.Member {

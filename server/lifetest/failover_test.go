@@ -23,15 +23,17 @@ import (
 
 // trio is a cluster of three whole nodes. They are numbered from 0.
 type trio struct {
-	t       *testing.T
-	network *wiretest.Network
-	client  http.Client
-	nodes   [3]*node
-	log     logLines
-	closed  [3]atomic.Bool // Its firewall drops new connections of other nodes.
-	refuses [3]atomic.Bool // Its machine refuses them at once, as it does when the process has died.
-	slow    [3]atomic.Bool // It receives 1 MiB a second from other nodes.
-	writes  atomic.Int64
+	t          *testing.T
+	network    *wiretest.Network
+	client     http.Client
+	nodes      [3]*node
+	log        logLines
+	closed     [3]atomic.Bool  // Its firewall drops new connections of other nodes.
+	refuses    [3]atomic.Bool  // Its machine refuses them at once, as it does when the process has died.
+	slow       [3]atomic.Bool  // It receives 1 MiB a second from other nodes.
+	narrow     [3]atomic.Int64 // Its paths to other nodes drop writes above so many bytes; 0: none.
+	selfScrape time.Duration
+	writes     atomic.Int64
 }
 
 // uplink is the network as one node of a trio has it.
@@ -55,7 +57,7 @@ func (u uplink) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slowConn{conn, &u.slow[u.number]}, nil
+	return u.wrap(conn), nil
 }
 
 func (u uplink) Listen(ctx context.Context, address string) (net.Listener, error) {
@@ -63,12 +65,16 @@ func (u uplink) Listen(ctx context.Context, address string) (net.Listener, error
 	if err != nil || !strings.HasSuffix(address, ":7481") {
 		return l, err
 	}
-	return slowListener{l, &u.slow[u.number]}, nil
+	return slowListener{l, u}, nil
+}
+
+func (u uplink) wrap(conn net.Conn) net.Conn {
+	return slowConn{&narrowConn{Conn: conn, uplink: u}, &u.slow[u.number]}
 }
 
 type slowListener struct {
 	net.Listener
-	slow *atomic.Bool
+	uplink uplink
 }
 
 func (l slowListener) Accept() (net.Conn, error) {
@@ -76,7 +82,7 @@ func (l slowListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slowConn{conn, l.slow}, nil
+	return l.uplink.wrap(conn), nil
 }
 
 type slowConn struct {
@@ -95,6 +101,16 @@ func (c slowConn) Read(b []byte) (int, error) {
 }
 
 func withTrio(t *testing.T, test func(c *trio)) {
+	withStoppedTrio(t, func(c *trio) {
+		for i := range c.nodes {
+			c.start(i)
+		}
+		time.Sleep(15 * time.Second)
+		test(c)
+	})
+}
+
+func withStoppedTrio(t *testing.T, test func(c *trio)) {
 	inBubble(t, seeds.Of(t), func(t *testing.T) {
 		c := &trio{t: t, network: wiretest.New(1)}
 		host := c.network.Host("client", "127.0.0.9")
@@ -114,10 +130,6 @@ func withTrio(t *testing.T, test func(c *trio)) {
 			}
 			time.Sleep(time.Hour) // fasthttp's workers end
 		}()
-		for i := range c.nodes {
-			c.start(i)
-		}
-		time.Sleep(15 * time.Second)
 		test(c)
 	})
 }
@@ -126,7 +138,7 @@ func (c *trio) start(i int) {
 	n := c.nodes[i]
 	settings, err := config.Load(config.Sources{Args: []string{
 		"--storage.path=" + n.folder, "--http.listen=" + n.address + ":7480", "--storage.memory=256MiB", "--storage.disk-reserve=0",
-		"--self-scrape.interval=0", "--cluster.join=127.0.0.1:7481,127.0.0.2:7481,127.0.0.3:7481",
+		"--self-scrape.interval=" + c.selfScrape.String(), "--cluster.join=127.0.0.1:7481,127.0.0.2:7481,127.0.0.3:7481",
 		"--cluster.listen=" + n.address + ":7481", "--cluster.name=" + n.name,
 	}})
 	if err != nil {

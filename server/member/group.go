@@ -23,14 +23,13 @@ const (
 	// lostAfter is how long a node may say nothing until no response is expected from it.
 	// Members report to each other every second.
 	lostAfter = 1500 * time.Millisecond
-	// completeLook is how often a founder looks whether its cluster is complete.
-	completeLook = 20 * time.Millisecond
 )
 
 // leading is what a member needs to find the leaders, and to leave the lead to others.
 type leading struct {
-	groups [2]*group // by number, from 1
-	reach  reach
+	groups   [2]*group // by number, from 1
+	reach    reach
+	founding founding // see complete.go
 
 	mu      sync.Mutex
 	host    *log.Host // nil until the logs are open
@@ -82,20 +81,6 @@ func (l *leading) close() {
 	}
 }
 
-// awaitComplete lets a founder take writes once its cluster is complete.
-func (m *Member) awaitComplete(ctx context.Context) error {
-	for !m.Complete() {
-		if !sleep.For(ctx, completeLook) {
-			return nil
-		}
-	}
-	for _, g := range m.leading.groups {
-		g.change(func() { g.incomplete = false })
-	}
-	<-ctx.Done()
-	return nil
-}
-
 // Group returns a log, for doors and jobs. A nil Member is a single node, which always leads.
 func (m *Member) Group(id uint16) lead.Group {
 	if m == nil {
@@ -132,7 +117,15 @@ func (g *group) change(edit func()) {
 }
 
 // View implements lead.Group.
-func (g *group) View() lead.View { return g.source.View() }
+func (g *group) View() lead.View {
+	v := g.source.View()
+	if errors.Is(v.Err, lead.ErrIncomplete) && g.m.Complete() {
+		// Nodes are ready from this moment on, so a write may come before awaitComplete has looked.
+		g.change(func() { g.incomplete = false })
+		return g.source.View()
+	}
+	return v
+}
 
 // Dial implements lead.Group.
 func (g *group) Dial(ctx context.Context, address, protocol string) (net.Conn, error) {

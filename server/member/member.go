@@ -232,7 +232,7 @@ func (m *Member) Run(ctx context.Context) error {
 		Leader: func() string { return m.group(join.GroupValues).View().Address },
 	}
 	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.repair, large.Run, m.keys.levels.Run, m.keepKeys}
-	jobs = append(jobs, m.awaitComplete, m.confirm, m.probe, m.serveCalls, m.keepListed, m.keepTime)
+	jobs = append(jobs, m.awaitComplete, m.followFounder, m.confirm, m.probe, m.serveCalls, m.keepListed, m.keepTime)
 	jobs = append(jobs, m.shards.Leaders.Run, m.shards.mover.Run, m.yieldToSuccessor)
 	failed := make(chan error, len(jobs))
 	for _, run := range jobs {
@@ -287,6 +287,7 @@ func (m *Member) Logs() map[uint16]*log.Group {
 // report tells the others each second how far this node is.
 func (m *Member) report(ctx context.Context) error {
 	limits := memoryLimits{}
+	var seen symptoms
 	for range sleep.Ticks(ctx, time.Second) {
 		figures := cluster.Figures{Applied: map[uint16]uint64{}}
 		m.samples.FitReplicas(limits.smallest(m.name, m.samples.Log().Status().Members, m.heardInShard()))
@@ -309,6 +310,7 @@ func (m *Member) report(ctx context.Context) error {
 			m.overtake()
 		}
 		m.running.Load().note(m.committed())
+		m.diagnose(&seen)
 		if err := m.gossip.Load().Report(figures); err != nil {
 			m.options.Log.Warn("could not send statistics to other nodes", "error", err)
 		}

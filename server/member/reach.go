@@ -23,16 +23,15 @@ const (
 	probeEvery, probeSoon = 10 * time.Second, time.Second
 	// probeMax leaves a request time to reach the next leader.
 	probeMax = 2 * time.Second
-	// problemUnreached is the kind of problem that the status shows for a failed probe.
-	problemUnreached = "unreachable"
 )
 
 // reach knows the members to which no connection can be opened.
 type reach struct {
 	wake chan struct{}
 
-	mu     sync.Mutex
-	failed map[string]error // by address
+	mu      sync.Mutex
+	failed  map[string]error // by address
+	problem string           // about a failed probe; diagnose publishes it
 }
 
 // failure returns why the leader at an address could not be dialled, or nil.
@@ -43,6 +42,12 @@ func (r *reach) failure(address string) error {
 		return fmt.Errorf("%w at %s: %w", lead.ErrUnreached, address, err)
 	}
 	return nil
+}
+
+func (r *reach) lastProblem() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.problem
 }
 
 // probe dials the leaders, and the members that could not be dialled, until ctx ends.
@@ -147,5 +152,8 @@ func (m *Member) tellUnreached(failed map[string]error, heardBefore map[string]b
 		problem = fmt.Sprintf("It cannot open a connection to %s at %s, although the logs go on: %v", other.Name, other.Address, err)
 	}
 	m.host.SetUnreached(ids)
-	m.SetProblem(problemUnreached, problem)
+	r := &m.leading.reach
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.problem = problem
 }

@@ -30,7 +30,7 @@ const (
 )
 
 // Serves returns why requests would not work on this node now, or nil. It does not block. The
-// error wraps lead.ErrNoLeader, ErrBehind, ErrUnreached or ErrDiverged.
+// error wraps lead.ErrNoLeader, ErrBehind, ErrUnreached, ErrIncomplete or ErrDiverged.
 func (m *Member) Serves() error {
 	if err := m.diverged(); err != nil {
 		return err
@@ -48,7 +48,13 @@ func (m *Member) Serves() error {
 	if starts {
 		return fmt.Errorf("%w: this node has not caught up with a majority since its start", lead.ErrNoLeader)
 	}
-	return m.forming()
+	if err := m.forming(); err != nil {
+		return err
+	}
+	if m.awaitsNodes() {
+		return lead.ErrIncomplete
+	}
+	return nil
 }
 
 func (g *group) reachesLeader() error {
@@ -82,6 +88,7 @@ func (m *Member) Recovered(ctx context.Context) error {
 			return err
 		}
 	}
+	m.askComplete(ctx)
 	m.options.Clock.Compare(ctx, m.node) // The other nodes may have started after this one.
 	return nil
 }

@@ -61,7 +61,7 @@ func (m *Member) Status() Status {
 		s.Problems = m.problems(nil, nil)
 		return s
 	}
-	s.Complete = m.node.Complete()
+	s.Complete = !m.awaitsNodes()
 	w := wholeCluster{self: m.node.ID(), now: m.options.Now(), heard: m.heardInShard(), silent: stateUnknown, nodes: map[uint64]*NodeStatus{}}
 	w.logOnly = map[uint64]bool{}
 	if w.now.Sub(r.since) > meetMax {
@@ -73,7 +73,9 @@ func (m *Member) Status() Status {
 	differing := m.comparer.Last().Differing
 	voters := map[string]bool{}
 	copiers, idle := m.node.Copiers()
+	found := r.lastDiagnosis()
 	for id, n := range w.nodes {
+		n.Unreachable = slices.Contains(found.unreachable, id)
 		if n.Copying && idle[id] {
 			n.Copying, n.State = false, w.silent
 		}
@@ -91,7 +93,7 @@ func (m *Member) Status() Status {
 	slices.SortFunc(s.Nodes, func(a, b NodeStatus) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.RaftID, b.RaftID))
 	})
-	s.Problems = m.problems(w.heard, append(w.blocked(m.name), members.Doubles(s.Nodes)...))
+	s.Problems = m.problems(w.heard, slices.Concat(w.blocked(m.name), members.Doubles(s.Nodes), found.slowDisks))
 	return s
 }
 
@@ -112,6 +114,7 @@ type running struct {
 	mu sync.Mutex
 	// committed has what was committed in each group now, a second ago, and so on.
 	committed [lagAfter]map[uint16]uint64
+	diagnosis diagnosis
 }
 
 // lagAfter is how many seconds a member has to apply what is committed. What it tells of

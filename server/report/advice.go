@@ -28,6 +28,8 @@ var advice = map[string]string{
 	"spare-waits":  "Check cluster.join and the log of the spare. See docs/operating/CLUSTER-FAILURES.md#a-node-does-not-join",
 	"node-down":    "Start or replace the missing nodes, and stop no other. See docs/operating/CLUSTER-FAILURES.md#a-node-is-down",
 	"node-behind":  "Stop no other node until it has caught up. See docs/operating/CLUSTER-FAILURES.md#a-node-is-behind",
+	"unreachable":  "Repair the network, and stop no other node. See docs/operating/CLUSTER-FAILURES.md#a-node-does-not-serve",
+	"slow-disk":    "Take other load off that disk, or replace it. See docs/operating/CLUSTER-FAILURES.md#a-node-is-behind",
 	"node-differs": "Run varve cluster compare. See docs/operating/CLUSTER-FAILURES.md#nodes-have-different-data",
 	"node-problem": "Run varve cluster status at that node. See docs/operating/CLUSTER-FAILURES.md#a-node-does-not-serve",
 	"cut": "Repair the network. Do not give up any shard. " +

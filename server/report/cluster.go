@@ -38,7 +38,11 @@ func (l *line) cluster(ctx context.Context) {
 		l.say(health.Problem, f.kind, "%s", f.text)
 	}
 	if caution := s.Caution(); caution != "" {
-		l.say(health.Warning, "node-down", "Caution, %s", caution)
+		kind := "node-down"
+		if slices.ContainsFunc(s.Nodes, func(n members.NodeStatus) bool { return n.Unreachable }) {
+			kind = members.ProblemUnreachable // A new node would not help.
+		}
+		l.say(health.Warning, kind, "Caution, %s", caution)
 	}
 	l.problems(s.problems())
 	l.frailties(&s)
@@ -57,7 +61,7 @@ func (l *line) size(s *clusterStatus) {
 		}
 	}
 	for _, n := range s.Nodes {
-		count(n.Name, n.State == stateUp)
+		count(n.Name, n.State == stateUp && !n.Unreachable && !s.TakesNoPart(n.Name))
 	}
 	if s.Sharding != nil && len(s.Sharding.Shards) > 1 {
 		where = fmt.Sprintf("%d shards. This one has ", len(s.Sharding.Shards))
@@ -98,7 +102,8 @@ func (l *line) problems(all []members.Problem) {
 		if first.Advisory() {
 			severity = health.Warning
 		}
-		if first.Kind == members.ProblemDamage || first.Kind == members.ProblemClock || first.Kind == "quarantine" {
+		switch first.Kind { // These have advice of their own.
+		case members.ProblemDamage, members.ProblemClock, members.ProblemUnreachable, members.ProblemSlowDisk, "quarantine":
 			kind = first.Kind
 		}
 		f := l.say(severity, kind, "There is a problem (%s) on %s", first.Kind, strings.Join(union(nodes), ", "))

@@ -104,6 +104,8 @@ func (s *clusterStatus) nodeFaults() (faults []fault) {
 			f = fault{"node-down", "is " + n.State}
 		case n.Heard != nil && now.Sub(*n.Heard) > members.SilentAfter: // A script asks just after it has stopped the node.
 			f = fault{"node-down", "is silent"}
+		case n.Unreachable:
+			f = fault{members.ProblemUnreachable, "has no connection with a leader"}
 		}
 		if f.kind != "" {
 			faults = append(faults, fault{f.kind, memberName(s.Nodes, n) + " " + f.text})

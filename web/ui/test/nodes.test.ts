@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { ClusterNode, ClusterStatus, Copies, Placed, Shard, Sharding } from '../src/shared/api'
-import { follow, judge, judgeCopies, lags, lagText, present, quorums, secondsLeft, trouble, withCopies } from '../src/system/cluster/nodes'
+import { condition, follow, judge, judgeCopies, lags, lagText, present, quorums, secondsLeft, trouble, withCopies } from '../src/system/cluster/nodes'
 import { partsText } from '../src/system/cluster/placed'
 import { moveText } from '../src/system/cluster/shards'
 
@@ -18,6 +18,13 @@ describe('a cluster', () => {
   it('is well', () => {
     expect(said(cluster([a, b, c]))).toEqual({ state: 'good', text: 'All is well: 3 nodes are up and have the same data, and any one of them may fail.', reasons: [] })
     expect(said(cluster(['a', 'b', 'c', 'd', 'e'].map((name) => node(name)))).text).toContain('any 2 of them')
+  })
+  it('does not show a node that takes no writes as up', () => {
+    const status = cluster([a, b, node('c', { unreachable: true })])
+    expect(said(status).text).toBe('Writes and queries work, but c is unreachable.')
+    expect(said(status).reasons).toContain('No other voting node may fail now.')
+    status.problems = [{ node: 'b', kind: 'unready', text: 'it is behind' }]
+    expect(status.nodes!.map((n) => condition(n, status))).toEqual(['up', 'unready', 'unreachable'])
   })
   it('shows the problems that nodes publish', () => {
     const problems = [{ node: 'b', kind: 'damage', text: 'a table is damaged' }]

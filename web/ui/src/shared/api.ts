@@ -183,6 +183,7 @@ export interface ClusterNode {
   applied: Record<string, number>; lag: Record<string, number> // entries, by group
   behind: boolean // too far to catch up from the log
   copying: boolean
+  unreachable?: boolean // its heartbeats arrive, but it has no connection with a leader
 }
 export interface ExemplarSeries { seriesLabels: Labels; exemplars: { labels: Labels; value: string; timestamp: number }[] }
 

@@ -9,7 +9,7 @@ import { lasting } from '../../shared/duration'
 import { formatNumber, visible } from '../../shared/format'
 import { Manual } from '../../shared/manuallinks'
 import {
-  follow, judge, judgeCopies, lags, lagText, list, present, secondsLeft, shardsOf, trouble, withCopies,
+  condition, connected, follow, judge, judgeCopies, lags, lagText, list, present, secondsLeft, shardsOf, trouble, withCopies,
   type Trail, type Trouble, type Verdict,
 } from './nodes'
 import { Card, Facts, Problem, useData } from '../../shared/parts'
@@ -79,12 +79,12 @@ function Together({ c, trail, error }: { c: ClusterStatus; trail: Trail; error?:
         {shards.length > 0 && <h2 class="section">Shard {c.sharding.shard}, which this node is part of</h2>}
       </>}
       {nodes.length > 0 && <Facts rows={[
-        ['Nodes up', `${nodes.filter((n) => n.state === 'up').length} of ${nodes.length}`],
+        ['Nodes up', `${nodes.filter(connected).length} of ${nodes.length}`],
         ...(c.groups ?? []).map((g): [string, string] => [`Leader of ${visible(g.name)}`, visible(g.leader) || 'none']),
         ['This node', visible(c.node ?? '')],
       ]} />}
       <div class="columns even">
-        {nodes.map((n) => <Member key={n.raftId} n={n} trail={trail} now={now} when={when} refused={refused} />)}
+        {nodes.map((n) => <Member key={n.raftId} n={n} state={condition(n, c)} trail={trail} now={now} when={when} refused={refused} />)}
       </div>
       {c.copies?.map((k) => <CopiesCard key={`${k.keyspace}/${k.id}`} k={k} when={when} />)}
     </>
@@ -106,10 +106,10 @@ function Copy({ from, done, total }: { from: string; done: number; total: number
   )
 }
 
-interface MemberProps { n: ClusterNode; trail: Trail; now: string; when(time: string): string; refused: boolean }
+interface MemberProps { n: ClusterNode; state: string; trail: Trail; now: string; when(time: string): string; refused: boolean }
 
 // Member is a node, with what to do about it. now is the time by the clock that heard it.
-function Member({ n, trail, now, when, refused }: MemberProps) {
+function Member({ n, state, trail, now, when, refused }: MemberProps) {
   const wrong = trouble(n, trail)
   const behind = lags(n, trail)
   const ago = now && n.heard ? (Date.parse(now) - Date.parse(n.heard)) / 1000 : 0
@@ -120,7 +120,7 @@ function Member({ n, trail, now, when, refused }: MemberProps) {
     ['Version', visible(n.version)], ['Address', <code>{visible(n.http || n.address)}</code>],
   ]
   return (
-    <Card title={n.name} class={wrong === 'down' ? 'alarm' : ''} aside={<span>{n.self && <em class="state">this node</em>}<em class={'state ' + n.state}>{n.copying ? 'copying' : states[n.state] ?? n.state}</em></span>}>
+    <Card title={n.name} class={wrong === 'down' ? 'alarm' : ''} aside={<span>{n.self && <em class="state">this node</em>}<em class={'state ' + (state === n.state ? state : 'suspect')}>{n.copying ? 'copying' : states[state] ?? state}</em></span>}>
       <dl class="pairs">{rows.map(([name, value]) => <div key={name}><dt>{name}</dt><dd>{value}</dd></div>)}</dl>
       {wrong !== '' && <ToDo wrong={wrong} name={n.name} refused={refused} />}
     </Card>
@@ -142,6 +142,7 @@ function ToDo({ wrong, name, refused }: { wrong: Trouble; name: string; refused:
       <>If it will not come back, remove it from the cluster: <code>varve cluster remove {node}</code>. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-is-down" /> has more.</>,
     ],
     silent: [<>Wait for half a minute: then it is back, or down.</>],
+    unreachable: [<>Check TCP port 7481 and the MTU between the nodes, and stop no other node. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-does-not-serve" /> has more.</>],
     outrun: [<>Nothing. If it takes long, its log says why.</>],
     copying: [<>Nothing: it rejoins once it has copied all data.</>],
     late: [<>Wait. If its lag keeps growing, its disk, CPU or network is too slow: watch it with <code>varve cluster status</code>. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-is-behind" /> has more.</>],

@@ -38,7 +38,7 @@ const sentence = (parts: string[]) => [parts.slice(0, -1).join(', '), ...parts.s
 export const list = (names: string[]) => sentence(names.map(visible))
 
 // Trouble is what is wrong with a node, the worst first.
-export const troubles = ['down', 'silent', 'outrun', 'copying', 'late', ''] as const
+export const troubles = ['down', 'silent', 'unreachable', 'outrun', 'copying', 'late', ''] as const
 export type Trouble = (typeof troubles)[number]
 
 export function trouble(n: ClusterNode, trail: Trail): Trouble {
@@ -46,12 +46,23 @@ export function trouble(n: ClusterNode, trail: Trail): Trouble {
   if (n.state === 'down') return 'down'
   if (n.behind) return 'outrun'
   if (n.state !== 'up') return 'silent'
+  if (n.unreachable) return 'unreachable'
   return lags(n, trail).length > 0 ? 'late' : ''
+}
+
+export const connected = (n: ClusterNode) => n.state === 'up' && !n.unreachable
+
+// condition is a node's state, unless the node is up and takes no writes.
+export function condition(n: ClusterNode, c: ClusterStatus): string {
+  if (n.state !== 'up') return n.state
+  if (n.unreachable) return 'unreachable'
+  return c.problems?.some((p) => p.node === n.name && p.kind === 'unready') ? 'unready' : 'up'
 }
 
 // brief says it after the name of one node, and after those of several.
 const brief: Record<Trouble, [string, string]> = {
   down: ['is down', 'are down'], silent: ['is silent', 'are silent'], outrun: ['needs a new copy', 'need a new copy'],
+  unreachable: ['is unreachable', 'are unreachable'],
   copying: ['copies the data', 'copy the data'], late: ['is behind', 'are behind'], '': ['', ''],
 }
 
@@ -62,6 +73,8 @@ function full(n: ClusterNode, wrong: Trouble, when: (time: string) => string): s
     case 'down':
     case 'silent':
       return n.heard ? `${name} was last seen ${when(n.heard)}.` : `${name} has been unreachable since this node started.`
+    case 'unreachable':
+      return `${name} runs, but has no connection with a leader.`
     case 'outrun':
       return `${name} was unreachable for too long to catch up from the log: it copies all data again.`
     case 'copying':
@@ -148,7 +161,7 @@ export function withCopies(nodes: Verdict, copies?: Verdict): Verdict {
 export function judge(c: ClusterStatus, trail: Trail, when: (time: string) => string): Verdict {
   const [groups, nodes] = [c.groups ?? [], present(c.nodes ?? [], trail)]
   const voters = (c.nodes ?? []).filter((n) => n.role === 'voter')
-  const up = voters.filter((n) => n.state === 'up').length
+  const up = voters.filter(connected).length
   const needed = Math.floor(voters.length / 2) + 1
   const wrong = troubles.filter((t) => t !== '').map((t) => ({ t, of: nodes.filter((n) => trouble(n, trail) === t) })).filter(({ of }) => of.length > 0)
   const faults = wrong.map(({ t, of }) => `${list(of.map((n) => n.name))} ${brief[t][of.length > 1 ? 1 : 0]}`)
