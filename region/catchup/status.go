@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -142,7 +143,7 @@ func (s *Service) Report(_ context.Context, to *region.Status) {
 		to.Details["copies"] = append(to.Details["copies"], c)
 		if c.State == StateCopying && !c.History {
 			warn("Samples of tenant %s from %s are missing, as %s. %.0f %% are copied.",
-				c.Tenant, c.Peer, c.Cause, 100*c.Progress)
+				c.Tenant, c.Peer, c.Cause, math.Floor(100*c.Progress))
 		}
 		if c.LastError != "" {
 			warn("The copy of tenant %s from %s is held up: %s",
