@@ -52,7 +52,8 @@ type contact struct {
 	address     string
 	index       uint32 // of the address
 	rtt, offset time.Duration
-	err         error // nil: the peer has answered
+	clock       clockEstimate // from this ping and the earlier ones
+	err         error         // nil: the peer has answered
 	// life ends the calls to the address when a ping fails.
 	life context.Context
 	end  context.CancelFunc
@@ -198,6 +199,12 @@ func (p *peer) ping() *contact {
 	}
 	p.pings.Add(1)
 	c := p.pingAny(last)
+	if last != nil {
+		c.clock = last.clock
+	}
+	if c.err == nil {
+		c.clock = c.clock.refine(c.offset, c.rtt)
+	}
 	if last != nil && last.life != nil && last.life.Err() == nil {
 		c.life = last.life
 		c.end = last.end

@@ -183,7 +183,7 @@ func (p *peer) status() PeerStatus {
 		s.ID = c.ID
 		s.Level = min(level, c.Level)
 		s.RTTSeconds = c.rtt.Seconds()
-		s.ClockOffsetSeconds = c.offset.Seconds()
+		s.ClockOffsetSeconds = c.clock.offset.Seconds()
 	case errors.Is(c.err, ErrForbidden):
 		s.State = StateRefused
 	}
