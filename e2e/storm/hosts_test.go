@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -73,6 +74,22 @@ func (n *node) hearsAllAfter(since time.Time) error {
 	return nil
 }
 
+// announces returns an error unless the node lists an address for clients of Redis Cluster.
+func (n *node) announces(ctx context.Context, address string) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	conn, err := dialRedis(ctx, n.host()+":6380")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	nodes, err := conn.do(ctx, []string{"CLUSTER", "NODES"})
+	if err == nil && !strings.Contains(string(nodes), address) {
+		return fmt.Errorf("it lists %s", nodes)
+	}
+	return err
+}
+
 // TestChangedAddress gives running followers other IP addresses, as DHCP does. No log connects two followers,
 // so they hear each other only if heartbeats follow the change.
 func TestChangedAddress(t *testing.T) {
@@ -83,7 +100,7 @@ func TestChangedAddress(t *testing.T) {
 	unnamed := s.addNode(s.nodes[0].Cluster.Add(1)[0]) // It is not in cluster.join, so it is known by its IP address.
 	for _, n := range s.nodes {
 		n.plain = true
-		n.Flags = []string{"--http.listen=:7480", "--cluster.spare=false"}
+		n.Flags = []string{"--http.listen=:7480", "--cluster.spare=false", "--redis.cluster-listen=:6380", "--redis.protected-mode=false"}
 	}
 	s.start(s.nodes...)
 	s.awaitWhole()
@@ -104,6 +121,8 @@ func TestChangedAddress(t *testing.T) {
 	changed := time.Now().Add(time.Second) // Earlier heartbeats may wait in a socket.
 	for _, n := range s.nodes {
 		s.await(n.Name+" hears the others", func() error { return n.hearsAllAfter(changed) })
+		s.await(n.Name+" tells Redis clients of the restarted node", func() error { return n.announces(t.Context(), moved.Name+":6380") })
+		s.await(n.Name+" tells Redis clients the new address", func() error { return n.announces(t.Context(), unnamed.host()+":6380") })
 		s.await(n.Name+" takes a write", func() error {
 			_, err := n.call(t.Context(), http.MethodPut, "/kv/v1/moved/"+n.Name, "yes")
 			return err

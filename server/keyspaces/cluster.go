@@ -45,7 +45,7 @@ type clusterPort struct {
 	units    *unit.Catalog
 	listener *listener.Port
 	toMaster listener.Relay
-	self     redis.Node
+	self     redis.Node // without a host if the settings name none
 	known    atomic.Pointer[knownShards]
 	inbox    inbox
 }
@@ -65,17 +65,27 @@ func (s *Service) openCluster(ctx context.Context, units *unit.Catalog) error {
 	s.own = o.Member.Group(join.GroupValues)
 	c := &clusterPort{service: s, units: units, listener: port}
 	c.toMaster = listener.Relay{Section: "redis", Gate: o.Gate, Group: s.own, Protocol: clusterProtocol}
-	c.self = c.advertised()
+	c.self = c.configured()
 	if m := o.Member; m != nil {
-		m.AdvertiseRedis(net.JoinHostPort(c.self.Host, strconv.Itoa(c.self.Port)))
+		m.AdvertiseRedis(func() string { return net.JoinHostPort(c.advertised().Host, strconv.Itoa(c.self.Port)) })
 		m.Shards().Server.Handle(methodPublish, call.Method{Serve: c.serveMessages})
 	}
 	s.cluster = c
 	return nil
 }
 
-// advertised returns this node as clients are to reach it.
+// advertised returns this member as clients are to reach it. A member may learn its address after its start,
+// and DHCP may change that address.
 func (c *clusterPort) advertised() redis.Node {
+	self := c.self
+	if self.Host == "" {
+		self.Host, _ = config.SplitAdvertised(c.service.options.Member.Address())
+	}
+	return self
+}
+
+// configured returns this node as the settings describe it.
+func (c *clusterPort) configured() redis.Node {
 	o := &c.service.options
 	self := redis.Node{Name: "varve"}
 	bound := listener.AddrPort(c.listener.Listener().Addr())
@@ -85,8 +95,6 @@ func (c *clusterPort) advertised() redis.Node {
 		self.Host = bound.Addr().String()
 	}
 	if o.Member != nil {
-		host, _ := config.SplitAdvertised(o.Member.Address())
-		self.Host = cmp.Or(self.Host, host)
 		self.Name = o.Member.Name()
 	}
 	return self
@@ -208,7 +216,7 @@ func (c *clusterPort) nodes(shard placement.Number, addresses map[string]string)
 	m := c.service.options.Member
 	leader := m.KeyspacesOf(shard).View().Address
 	if shard == m.Shards().Shard() {
-		nodes = append(nodes, c.self)
+		nodes = append(nodes, c.advertised())
 	}
 	rank := func(r call.Replica) int {
 		return slices.Index([]bool{r.Address == leader && !r.Silent, r.Leads && !r.Silent, !r.Silent, true}, true)

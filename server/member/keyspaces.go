@@ -24,10 +24,10 @@ func (m *Member) BeginTerm(ctx context.Context) (*strong.Term, error) {
 func (m *Member) Address() string { return m.node.Address() }
 
 // AdvertiseRedis tells the other nodes where clients of Redis Cluster reach this one.
-func (m *Member) AdvertiseRedis(address string) { m.shards.redis.Store(&address) }
+func (m *Member) AdvertiseRedis(address func() string) { m.shards.redis.Store(&address) }
 
 func (m *Member) hintAtRedis(h *cluster.Hints) {
 	if address := m.shards.redis.Load(); address != nil {
-		h.Redis = *address
+		h.Redis = (*address)()
 	}
 }

@@ -38,8 +38,8 @@ type Shards struct {
 	tenants *tenant.Registry // see regain.go
 	// TakeArchive gives the first shard the catalog of a shard that is ahead. It is set before Run, or stays nil.
 	TakeArchive func(context.Context, placement.Number) error
-	mover       *move.Mover            // see shardmoves.go
-	redis       atomic.Pointer[string] // see keyspaces.go
+	mover       *move.Mover                   // see shardmoves.go
+	redis       atomic.Pointer[func() string] // see keyspaces.go
 
 	process atomic.Uint64 // see regions.go
 	hints   atomic.Pointer[func(*cluster.Hints)]
