@@ -102,7 +102,12 @@ func TestChangedAddress(t *testing.T) {
 		n.plain = true
 		n.Flags = []string{"--http.listen=:7480", "--cluster.spare=false", "--redis.cluster-listen=:6380", "--redis.protected-mode=false"}
 	}
-	s.start(s.nodes...)
+	s.start(s.others(unnamed)...)
+	s.await("the cluster has its three voters", func() error { // Only then does it take writes.
+		_, err := s.nodes[0].call(t.Context(), http.MethodPut, "/kv/v1/moved/none", "yet")
+		return err
+	})
+	s.start(unnamed)
 	s.awaitWhole()
 	moved := s.others(append(s.leaders(), unnamed)...)[0]
 	s.stop(moved) // After a restart, a member begins to gossip before it knows its address.

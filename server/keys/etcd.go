@@ -71,7 +71,7 @@ func (v *values) etcdPart(ctx context.Context, browser *kvapi.Handler) (_ part.P
 		o.Cluster = cluster
 		d.peers = v.cluster.Member.Door(etcd.Protocol)
 		d.openRelay(v.cluster.Member)
-		address = cluster.Reachable(address)
+		o.Reachable = cluster.Reachable
 	}
 	o.Guessed = o.URL == ""
 	if o.Guessed {

@@ -97,8 +97,15 @@ func (s clusterService) MemberList(ctx context.Context, _ *pb.MemberListRequest)
 // clientURL returns where clients reach this node.
 func (s *Server) clientURL(ctx context.Context) string {
 	own, err := url.Parse(s.options.URL)
+	if err != nil || !s.options.Guessed {
+		return s.options.URL
+	}
+	if s.options.Reachable != nil {
+		own.Host = s.options.Reachable(own.Host)
+		return own.String()
+	}
 	used := metadata.ValueFromIncomingContext(ctx, ":authority")
-	if err != nil || !s.options.Guessed || s.options.Cluster != nil || len(used) == 0 {
+	if s.options.Cluster != nil || len(used) == 0 {
 		return s.options.URL
 	}
 	if _, _, err := net.SplitHostPort(used[0]); err == nil {

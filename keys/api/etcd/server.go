@@ -53,6 +53,9 @@ type Options struct {
 	// the address that the client has used.
 	URL     string
 	Guessed bool
+	// Reachable completes the host and port of a guessed URL. It is asked each time, because a member may
+	// learn its address after its start. It may be nil.
+	Reachable func(listener string) string
 	// Disk returns the bytes that the keys take, and whether writes are refused for lack of space.
 	Disk func() (bytes int64, full bool)
 
