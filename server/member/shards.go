@@ -78,7 +78,11 @@ func (m *Member) openShards() error {
 		d.Renew(m.lease(d, time.Time{}))
 	}
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
-		return m.port.Dial(ctx, address, call.Protocol)
+		conn, err := m.port.Dial(ctx, address, call.Protocol)
+		if err == nil {
+			_ = endOnDeadPath(conn) // The connection also works where a sandbox refuses the options.
+		}
+		return conn, err
 	}
 	m.shards = &Shards{
 		Directory: d,
