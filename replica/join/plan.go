@@ -77,6 +77,35 @@ func plan(s *log.Status, now time.Time) (changes []log.Member) {
 	return changes
 }
 
+// planAlike swaps a voter and a learner, so that a group gets the voters of a model group. If four nodes start together,
+// each log promotes the two that it has served first. It plans nothing unless this node leads both groups, and both
+// have the same members, all of them complete.
+func planAlike(s, model *log.Status, now time.Time) []log.Member {
+	if model.Leader != model.ID || len(model.Members) != len(s.Members) {
+		return nil
+	}
+	var demoted, promoted []log.Member
+	for _, m := range s.Members {
+		at := slices.IndexFunc(model.Members, func(x log.MemberStatus) bool { return x.ID == m.ID })
+		if at < 0 || !ready(s, m, now) {
+			return nil
+		}
+		if model.Members[at].Role == m.Role {
+			continue
+		}
+		m.Role = model.Members[at].Role
+		if m.Role == log.Voter {
+			promoted = append(promoted, m.Member)
+		} else {
+			demoted = append(demoted, m.Member)
+		}
+	}
+	if len(promoted) == 0 || len(demoted) == 0 {
+		return nil
+	}
+	return []log.Member{demoted[0], promoted[0]}
+}
+
 // ghost returns the place of a silent voter whose name a complete voter has too, or -1. An earlier release let a member's
 // folder start under a dead member's name, and nobody comes to take that one's place.
 func ghost(s *log.Status, voters []log.MemberStatus, now time.Time) int {

@@ -25,6 +25,10 @@ func TestPlan(t *testing.T) {
 		{"a fourth stays", "1A 2B 3C 4d", ""},
 		{"five", "1A 2B 3C 4e 5d", "+5d +4e"},
 		{"no more than five", "1A 2B 3C 4D 5E 6f 7g", ""},
+		{"like A B c D: the swap", "1A 2B 3C 4d", "=3C +4d"},
+		{"like A B c D: it is done", "1A 2B 3c 4D", ""},
+		{"like A B c D: not while one is away", "1A 2B? 3C 4d", ""},
+		{"like A B c D: not with other members", "1A 2B 3C 5e", ""},
 		{"a successor", "1A 2B? 3C 4b", "-2B +4b"},
 		{"no successor yet", "1A 2B? 3C 4b-", ""},
 		{"a successor and two more", "1A 2B? 3C 4b 5d 6e", "-2B +4b +5d +6e"},
@@ -78,6 +82,13 @@ func TestPlan(t *testing.T) {
 			r = &placement.Replacement{By: placement.Node{Name: "d"}, Out: []string{"b"}}
 		}
 		changes := planReplacing(&s, r, now)
+		if strings.HasPrefix(c.name, "like") {
+			model := log.Status{ID: 1, Leader: 1}
+			for i, role := range []log.Role{log.Voter, log.Voter, log.Learner, log.Voter} {
+				model.Members = append(model.Members, log.MemberStatus{Member: log.Member{ID: uint64(i + 1), Role: role}})
+			}
+			changes = planAlike(&s, &model, now)
+		}
 		if strings.HasPrefix(c.name, "without b") {
 			var err error
 			if changes, err = planWithout(s, removal{Name: "b", KeepVoters: strings.HasSuffix(c.name, "kept")}, now); err != nil {

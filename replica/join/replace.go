@@ -98,10 +98,15 @@ func successor(s *log.Status, r *placement.Replacement, now time.Time) int {
 
 // planGroup returns the changes that are due in a group which this node leads. A swap waits for the other
 // groups that it leads: the node that leaves serves no client once one log lacks it.
-func (n *Node) planGroup(s *log.Status, groups map[uint16]*log.Group) []log.Member {
+func (n *Node) planGroup(id uint16, s *log.Status, groups map[uint16]*log.Group) []log.Member {
 	r := n.replacement()
 	now := n.o.Now()
 	changes := planReplacing(s, r, now)
+	settled := r == nil && len(changes) == 0
+	if model := groups[GroupSamples]; settled && model != nil && id != GroupSamples {
+		samples := model.Status()
+		return planAlike(s, &samples, now)
+	}
 	if !slices.ContainsFunc(changes, func(m log.Member) bool { return r.Leaves(m.Name) || r.Enters(m.Name) }) {
 		return changes
 	}

@@ -138,7 +138,7 @@ func (n *Node) leadGroup(ctx context.Context, id uint16, groups map[uint16]*log.
 		if s.Leader != s.ID {
 			continue
 		}
-		changes := n.planGroup(&s, groups)
+		changes := n.planGroup(id, &s, groups)
 		if len(changes) == 0 {
 			continue
 		}
