@@ -131,8 +131,20 @@ func Survey(r io.Reader, h Hints) (Guess, error) {
 		}
 	}
 	numberings := g.newNumberings(columns)
-	other := 0 // the line of a header with other names
+	other := 0  // the line of a header with other names
+	header := 0 // the last line that has repeated the header
 	if err := g.visit(in, func(line int, cells [][]byte) {
+		if shape.isHeader(cells) {
+			header = line
+		}
+		// HWiNFO ends a file with its header, and a row that names the device of each column. Neither is data.
+		belowHeader := header > 0 && line == header+1
+		lacksTime := shape.time < len(cells) && len(cells[shape.time]) == 0
+		namesDevices := belowHeader && lacksTime && !hasValues(cells)
+		if line == header || namesDevices {
+			g.Rows--
+			return
+		}
 		if other == 0 && shape.renames(cells) {
 			other = line
 		}

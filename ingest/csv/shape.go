@@ -192,6 +192,11 @@ func (s *shape) renames(cells [][]byte) bool {
 		!slices.EqualFunc(cells, s.names, func(cell, name []byte) bool { return len(name) == 0 || bytes.Equal(cell, name) })
 }
 
+// isHeader reports whether a row repeats the header.
+func (s *shape) isHeader(cells [][]byte) bool {
+	return s.names != nil && slices.EqualFunc(cells, s.names, bytes.Equal)
+}
+
 // filled counts the cells that are not empty.
 func filled(cells [][]byte) (n int) {
 	for _, c := range cells {
