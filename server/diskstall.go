@@ -114,12 +114,13 @@ func (w *stallWatch) majorityWrites(stalled []string) bool {
 	if c == nil {
 		return false
 	}
-	replicas := c.calls().Replicas(c.Shards().Shard())
+	voters := c.Voters() // No write waits for a replica without a vote.
 	working := 0
-	for _, r := range replicas {
-		if !r.Self && !r.Silent && !slices.Contains(stalled, r.Name) {
+	for _, r := range c.calls().Replicas(c.Shards().Shard()) {
+		writes := !r.Self && !r.Silent && !slices.Contains(stalled, r.Name)
+		if writes && slices.Contains(voters, r.Name) {
 			working++
 		}
 	}
-	return working > len(replicas)/2
+	return working > len(voters)/2
 }

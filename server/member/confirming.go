@@ -19,3 +19,16 @@ func (m *Member) Confirming() (replicas int, clustered bool) {
 	}
 	return voters / 2, true
 }
+
+// Voters returns the names of the members that vote in the log of samples, or nil until this member runs.
+func (m *Member) Voters() (names []string) {
+	if m.running.Load() == nil {
+		return nil
+	}
+	for _, one := range m.samples.Log().Status().Members {
+		if one.Role == log.Voter {
+			names = append(names, one.Name)
+		}
+	}
+	return names
+}

@@ -88,3 +88,23 @@ func TestAStalledDiskPages(t *testing.T) {
 		})
 	}
 }
+
+func TestAStalledReplicaWithoutAVoteLeavesNoGap(t *testing.T) {
+	frozen := blockSyncs(t)
+	withShippedAlerts(t, layout{shards: []int{2}}, func(c *onCall) {
+		defer frozen.Store(nil)
+		voter := c.leader(1)
+		replica := 3 - voter
+		time.Sleep(20 * time.Second)
+
+		frozen.Store(&c.nodes[replica].folder)
+		time.Sleep(time.Minute)
+		c.want("VarveDiskStalled", "firing")
+
+		frozen.Store(nil)
+		time.Sleep(30 * time.Second)
+		for _, node := range []int{voter, replica} {
+			c.contains("the gaps", c.get(node, "/api/v1/gaps"), `"gaps":[]`)
+		}
+	})
+}
