@@ -5,6 +5,7 @@ import (
 	"context"
 	"log"
 	"log/slog"
+	"net"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -24,7 +25,8 @@ func gossipLog(l *slog.Logger) *log.Logger {
 
 func (w gossipWriter) Write(line []byte) (int, error) {
 	text, level := bytes.TrimSpace(line), slog.LevelDebug
-	if bytes.HasPrefix(text, []byte("[ERR]")) && w.errors.Allow() {
+	stopping := bytes.Contains(text, []byte(net.ErrClosed.Error())) // This node has closed its own port.
+	if bytes.HasPrefix(text, []byte("[ERR]")) && !stopping && w.errors.Allow() {
 		level = slog.LevelWarn
 	}
 	if w.log.Enabled(context.Background(), level) {
