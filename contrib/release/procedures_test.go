@@ -149,6 +149,7 @@ func TestChartSetsUpTheArchive(t *testing.T) {
 		"--archive.to=/old/a":     "archive: {to: /old/a}" + mounted,
 		"--archive.after=never":   "archive: {after: never}\nextraArgs: [--archive.to=/old/a]" + mounted,
 		"--archive.s3.sse=AES256": "archive: {to: s3://metrics/p, s3: {sse: AES256}}",
+		"--archive.s3.region=eu":  "archive: {s3: {region: eu}}\nextraArgs: [--archive.to=s3://metrics/p]",
 	} {
 		if args := render(t, values).statefulSet().Template.Spec.Containers[0].Args; !slices.Contains(args, flag) {
 			t.Errorf("%s is not among %q", flag, args)

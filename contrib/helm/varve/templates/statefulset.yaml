@@ -174,11 +174,11 @@ spec:
             {{- end }}
             {{- if $archive.to }}
             - {{ printf "--archive.to=%s" $archive.to | quote }}
+            {{- end }}
+            {{- /* archive.to may also be in config or extraArgs. */}}
             {{- range $flag, $value := $archive.s3 }}
             - {{ printf "--archive.s3.%s=%v" $flag $value | quote }}
             {{- end }}
-            {{- end }}
-            {{- /* archive.to may also be in config or extraArgs. */}}
             {{- with $archive.after }}
             - {{ printf "--archive.after=%s" . | quote }}
             {{- end }}
