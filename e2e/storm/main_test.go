@@ -46,6 +46,10 @@ func run(m *testing.M) int {
 			return code
 		}
 	}
+	if os.Getenv("CI") != "" && os.Geteuid() != 0 { // The storm would pass on loopback, without hosts and cuts.
+		fmt.Println("CI has to run as root, to give each node a host of its own")
+		return 1
+	}
 	return m.Run()
 }
 
