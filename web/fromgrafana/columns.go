@@ -29,7 +29,8 @@ type columnDraft struct {
 	original string // the label, perhaps with the number of its copy
 	heading  string
 	mappings []mappingRule
-	removed  bool // by a transformation, which no override undoes
+	settings object // of a label; see keptSettings
+	removed  bool   // by a transformation, which no override undoes
 	hidden   bool
 	unplaced bool // The author has not ordered this label, so it is sorted by name among otherLabels.
 }
@@ -51,6 +52,13 @@ func (d *columnDraft) names() []string {
 	return []string{d.label, d.original, d.heading}
 }
 
+func (d *columnDraft) shownNames() []string {
+	if d.query != nil {
+		return d.query.shownNames()
+	}
+	return d.names()
+}
+
 func (d *columnDraft) rename(name string) {
 	if d.query != nil {
 		d.query.rename(name)
@@ -60,7 +68,7 @@ func (d *columnDraft) rename(name string) {
 }
 
 func labelColumn(label string) *columnDraft {
-	return &columnDraft{label: label, original: label, heading: label}
+	return &columnDraft{label: label, original: label, heading: label, settings: object{}}
 }
 
 func newTable(queries []*queryDraft) *tableDraft {
@@ -124,6 +132,7 @@ func (t *tableDraft) splitOff(label, name string) {
 	if sibling := t.find(label); sibling >= 0 {
 		split.removed = t.columns[sibling].removed
 	}
+	split.settings = maps.Clone(split.settings)
 	split.label = label
 	split.original = name
 	split.heading = name
@@ -242,7 +251,7 @@ func (c *conversion) matchColumns(t *tableDraft, m fieldMatcher) (chosen []*colu
 	}
 	t.mention(word.FindAllString(m.option, columnsMax)...)
 	for _, d := range t.columns {
-		if slices.ContainsFunc(d.names(), pattern.MatchString) {
+		if slices.ContainsFunc(d.shownNames(), pattern.MatchString) {
 			chosen = append(chosen, d)
 		}
 	}
@@ -285,14 +294,18 @@ func (c *conversion) filterColumns(p *panelDraft, options object) {
 func (c *conversion) overrideLabels(p *panelDraft, o override) {
 	_, setsHidden := o.settings[hiddenField]
 	hasUnit := !slices.Contains([]string{"short", "none"}, lookUpUnit(o.unit).name)
-	readsNumber := o.matcher.id == "byName" && (hasUnit || len(asList(o.settings.get("thresholds", "steps"))) > 1)
+	hasSteps := len(asList(o.settings.get("thresholds", "steps"))) > 1
+	hasRanges := slices.ContainsFunc(o.mappings, func(m mappingRule) bool { return m.from != m.to })
+	readsNumber := o.matcher.id == "byName" && (hasUnit || hasSteps || hasRanges)
 	changesText := o.name != "" || len(o.mappings) > 0
-	if !setsHidden && !changesText && !readsNumber {
+	changesColour := o.settings[cellType] != nil || o.settings["color"] != nil || o.settings["thresholds"] != nil
+	if !setsHidden && !changesText && !readsNumber && !changesColour {
 		return
 	}
 	chosen, complete := c.matchColumns(p.table, o.matcher)
 	c.matchWork += len(chosen) * o.copyWork()
-	if !complete && (o.settings.flag(hiddenField) || len(chosen) == 0) {
+	missesLabels := len(chosen) == 0 && (setsHidden || changesText || readsNumber)
+	if !complete && (o.settings.flag(hiddenField) || missesLabels) {
 		p.redrawings.addf(patternIncomplete)
 	}
 	for _, d := range chosen {
@@ -308,9 +321,26 @@ func (c *conversion) overrideLabels(p *panelDraft, o override) {
 		// A capitalized name that is no heading is that of a column that is long gone.
 		mayExist := d.label == strings.ToLower(d.label) || d.heading != d.original
 		if isShown := !d.removed && !d.hidden; readsNumber && mayExist && isShown {
-			p.redrawings.addf("The label %s is shown as text, without a unit or thresholds.", oneLine(d.label))
+			p.redrawings.addf("The label %s is shown as text, without a unit, thresholds or ranges.", oneLine(d.label))
 		}
 		d.mappings = joinMappings(o.mappings, d.mappings)
+		maps.Copy(d.settings, o.settings)
+	}
+}
+
+// noteUnmappedColour reports a column in which Grafana marks each text that has no colour of its own.
+func (p *panelDraft) noteUnmappedColour(d *columnDraft) {
+	colour := fixedColour(d.settings)
+	if cmp.Or(d.settings.text("color", "mode"), "thresholds") == "thresholds" {
+		colour = itemAt(d.settings.children("thresholds", "steps"), 0).text("color")
+	}
+	if !strings.HasPrefix(d.settings.text(cellType), "color") || levelOf(colour) == views.Normal {
+		return
+	}
+	if len(d.mappings) > 0 {
+		p.changes.addf("Only the mapped values of its labels have a level. Grafana colours all others red, orange or yellow.")
+	} else {
+		p.redrawings.addf("Its labels are not marked, since Grafana colours them red, orange or yellow whatever their value.")
 	}
 }
 
@@ -350,9 +380,11 @@ func (p *panelDraft) convertColumns() {
 			column.Rest = true
 			if !p.table.allKnown {
 				column.Mappings = p.convertMappings(d.mappings, true, true)
+				p.noteUnmappedColour(d)
 			}
 		default:
 			column = views.Column{Label: d.label, Mappings: p.convertMappings(d.mappings, true, true)}
+			p.noteUnmappedColour(d)
 			column.Rest = d.unplaced && shown[otherLabels] != nil
 			if d.heading != d.original {
 				column.Name = d.heading

@@ -70,7 +70,7 @@ func (m fieldMatcher) choosesAll(q *queryDraft, pattern *regexp.Regexp) bool {
 	case "byName":
 		return m.option != "" && slices.Contains(q.names, m.option)
 	case "byRegexp":
-		return slices.ContainsFunc(q.names, func(name string) bool {
+		return slices.ContainsFunc(q.shownNames(), func(name string) bool {
 			return pattern.MatchString(legendLabel.ReplaceAllString(name, "\x00"))
 		})
 	case "byFrameRefID":

@@ -46,6 +46,7 @@ func (p *panelDraft) applyDefaults() {
 	if p.table != nil {
 		for _, d := range p.table.columns {
 			d.mappings = all.mappings
+			d.settings = maps.Clone(all.settings)
 			d.hidden = all.settings.flag(hiddenField)
 		}
 	}
@@ -275,6 +276,7 @@ func (p *panelDraft) applyStyle(o override, queries []*queryDraft) {
 			p.redrawings.addf("Its series keep the names of their queries.")
 		} else if renamed != "" {
 			q.rename(renamed)
+			q.renamed = !p.isOld() // The patterns of an old table match the original names.
 		}
 	}
 }

@@ -26,6 +26,8 @@ type queryDraft struct {
 	names []string
 	unit  string // Grafana's
 	style views.Style
+	// renamed means that a regex no longer sees the original name.
+	renamed bool
 
 	settings   object // see keptSettings
 	mappings   []mappingRule
@@ -43,9 +45,18 @@ func (q *queryDraft) isNamedByData() bool {
 // needsName reports whether the series may need their metric's name, which functions and operators drop.
 func (q *queryDraft) needsName() bool { return strings.Contains(q.expr+q.style.Name, "__name__") }
 
+// shownNames returns the names that a regex may match.
+func (q *queryDraft) shownNames() []string {
+	if q.renamed {
+		return q.names[1:]
+	}
+	return q.names
+}
+
 func (q *queryDraft) rename(name string) {
 	q.style.Name = clip(name, legendRunesMax)
 	q.names = []string{q.names[0], q.style.Name}
+	q.renamed = true
 }
 
 // convertQueries takes the queries that Grafana shows and that this server can run.
