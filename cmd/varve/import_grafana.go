@@ -121,7 +121,7 @@ func (g *grafanaImport) run(ctx context.Context, args []string) error {
 	if err := g.write(all); err != nil || failed == 0 {
 		return err
 	}
-	return fmt.Errorf("%w: %d of %s failed", errLost, failed, readable.Counted(len(all), "file"))
+	return fmt.Errorf("%w: %d of %s failed", errLost, failed, readable.Counted(len(all), "dashboard"))
 }
 
 // importFile first learns the dashboard's name by a dry run, so that a file cannot replace an earlier file's dashboard.

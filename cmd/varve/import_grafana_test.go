@@ -35,7 +35,7 @@ func TestImportGrafana(t *testing.T) {
 		{nil, 2, []string{"needs a file"}},
 		{[]string{dir, "--name=x"}, 2, []string{"there are 3"}},
 		{[]string{dir, "--dry-run"}, 1, []string{`"Shop" would be created`}},
-		{[]string{dir}, 1, []string{"line 2", `"Shop" created`, "1 of 2 keep", `left out    panel "Log"`, `title "Shop" too`, "2 of 3 files"}},
+		{[]string{dir}, 1, []string{"line 2", `"Shop" created`, "1 of 2 keep", `left out    panel "Log"`, `title "Shop" too`, "2 of 3 dashboards"}},
 		{[]string{dir + "/b"}, 0, []string{`"Shop" unchanged`}},
 		{[]string{dir + "/absent", dir + "/e", dir + "/c.json", "--json"}, 1, []string{"no .json file", `"updated"`}},
 		{[]string{dir + "/other.txt"}, 1, []string{"another dashboard", "--overwrite"}},
