@@ -17,7 +17,7 @@ it('joins the rows of a table only if it asks for that', () => {
 })
 
 it('loses no value or label in a join', () => {
-  expect(rowsOf('id', [{ id: 'a' }], [{ id: 'a', disk: 'x' }, { id: 'a', disk: 'y' }])).toHaveLength(3)
+  expect(rowsOf('id', [{ id: 'a' }], [{ id: 'a', disk: 'x' }, { id: 'a', disk: 'y' }])).toEqual(['x a: 0,1', 'y a: 0,1'])
   expect(rowsOf('id', [{ id: 'a', job: 'x' }], [{ id: 'a', job: 'y' }])).toEqual(['a x, y: 0,1'])
   expect(rowsOf('id', [{ job: 'x' }], [{ job: 'y' }])).toHaveLength(2)
 })

@@ -87,18 +87,25 @@ export function Numbers(p: Props) {
   )
 }
 
-// mergeRows makes one row of a group. It keeps the rows apart if a value would be lost.
-function mergeRows(group: Row[]): Row[] {
+// oneRow merges rows that have their values in different columns.
+function oneRow(group: Row[]): Row {
   const values: Row['values'] = []
-  for (const [i, value] of group.flatMap((row) => [...row.values.entries()])) {
-    if (value === undefined) continue
-    if (values[i] !== undefined) return group
-    values[i] = value
-  }
+  for (const row of group) row.values.forEach((value, i) => { values[i] = value })
   const names = new Set(group.flatMap((row) => Object.keys(row.labels)))
   const texts = (name: string) => [...new Set(group.flatMap((row) => row.labels[name] ?? []))].join(', ')
   const labels = Object.fromEntries([...names].map((name) => [name, texts(name)]))
-  return [{ labels, text: Object.values(labels).join(' '), values, age: Math.max(...group.map((row) => row.age ?? 0)) }]
+  return { labels, text: Object.values(labels).join(' '), values, age: Math.max(...group.map((row) => row.age ?? 0)) }
+}
+
+// mergeRows makes one row of a group. Rows with a value in the same column stay apart, and each gets the values of the
+// other rows, as each container of a pod gets the pod's age.
+function mergeRows(group: Row[]): Row[] {
+  const filled: number[] = [] // the number of values in each column
+  for (const row of group) row.values.forEach((_, i) => { filled[i] = (filled[i] ?? 0) + 1 })
+  const competes = (row: Row) => row.values.some((_, i) => filled[i] > 1)
+  const common = group.filter((row) => !competes(row))
+  if (common.length === group.length) return [oneRow(group)]
+  return group.filter(competes).map((row) => oneRow([row, ...common]))
 }
 
 // joinBy merges the rows that agree in the label of a style's join.
