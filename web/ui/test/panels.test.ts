@@ -4,7 +4,7 @@ import { lineColour } from '../src/graph/colours'
 import { figureText, type Column } from '../src/graph/figure'
 import { badness, joinRows, readings, tableFields } from '../src/graph/figures'
 import { intervalsFor, type Pace } from '../src/graph/intervals'
-import { axisEnds, matchesGlob, mirrored, styledLines } from '../src/graph/looks'
+import { axisEnds, axisMarks, enclosing, matchesGlob, mirrored, styledLines } from '../src/graph/looks'
 import { toContent, toState } from '../src/graph/saved'
 import { fill, fillText, timeless } from '../src/graph/variables'
 import { loadMenus } from '../src/metrics/query/offers'
@@ -99,8 +99,20 @@ describe('a graph', () => {
     const look = { styles: [{ colour: '#111111' }], series: [{ names: ['o*'], colour: '#222222', mirror: true }, { names: ['total'], hidden: true }] }
     expect(styledLines(all, look).map(mirrored).map((l) => [l.colour, l.values])).toEqual([['#111111', [2, null]], ['#222222', [-2, null]]])
   })
+  it('gives no other line a chosen colour', () => {
+    const all = ['a', 'b', 'c', 'limits'].map((brief, hue) => ({ brief, hue, index: 0 }) as GraphLine)
+    const colours = (colour: string) => styledLines(all, { series: [{ names: ['limits'], colour }] }).map((line) => lineColour(line, true))
+    expect(colours('#ff9830')).toEqual(['#0891b2', '#10b981', '#8b5cf6', '#ff9830'])
+    expect(colours('#808080')).toEqual(['#0891b2', '#f59e0b', '#8b5cf6', '#808080'])
+  })
   it('keeps white and black visible', () => {
     expect(['#ffffff', '#000000'].flatMap((colour) => [true, false].map((dark) => lineColour({ hue: 0, colour }, dark)))).toEqual(['#ffffff', '#b4b4b4', '#5f5f5f', '#000000'])
+  })
+  it('has an axis for values just below a whole', () => {
+    expect(enclosing([0, 10], 2, 8)).toEqual([0, 10])
+    const [low, high] = enclosing([1, 1], 0.99999982, 0.999999997)
+    expect(axisMarks(low, high, 5e-8).map((mark) => mark.toFixed(8))).toEqual(['0.99999985', '0.99999990', '0.99999995', '1.00000000'])
+    expect(axisMarks(0.3, 0.7, 0.1)).toHaveLength(5)
   })
   it('has the limits of its axis', () => {
     expect([{ min: 0, max: 5 }, { soft_min: 0, soft_max: 5 }, { max: 1 }].map((look) => axisEnds([2, 8], look))).toEqual([[0, 5], [0, 8], [2, 8]])

@@ -10,7 +10,7 @@ import { stack, type Heatmap } from '../shared/data'
 import { about, count, formatNumber, placesFor, seriesName, type Unit } from '../shared/format'
 import type { Gap } from '../shared/gaps'
 import { Legend, ShortLegend } from './legend'
-import { axisEnds, mirrored, styledLines } from './looks'
+import { axisEnds, axisMarks, enclosing, mirrored, styledLines } from './looks'
 import { MarkControls, MarkLayer, proposal, type Span } from './mark'
 import { sortRows } from '../shared/rows'
 import { GapKey, Shading } from './shading'
@@ -185,8 +185,9 @@ function valueScale(further: number[], stacked: boolean, limits: Look = {}): uPl
     if (stacked && hi <= 0) return [lo * 1.08, 0]
     // An axis that begins far below a steady line needs room above it in proportion.
     const from = Math.min(lo, limits.min ?? limits.soft_min ?? lo)
-    const [low, high] = uPlot.rangeNum(isFlat(from, hi) ? hi : from, hi, { min: { pad: 0.08, soft: 0, mode: 3 }, max: { pad: 0.08, soft: 0, mode: 3 } })
-    return [low!, high!]
+    const flat = isFlat(from, hi)
+    const [low, high] = uPlot.rangeNum(flat ? hi : from, hi, { min: { pad: 0.08, soft: 0, mode: 3 }, max: { pad: 0.08, soft: 0, mode: 3 } })
+    return flat ? [low!, high!] : enclosing([low!, high!], from, hi)
   }
   return { range: (_u, min, max) => axisEnds(ends(min, max), limits) }
 }
@@ -199,6 +200,7 @@ function valueAxis(unit: Unit, narrow: boolean): uPlot.Axis {
   return {
     stroke: cssColour('--muted'), grid: line, ticks: { ...line, show: !narrow },
     ...(unit === 'bytes' || unit === 'bytespersecond' ? { incrs: powersOfTwo } : {}),
+    splits: (_u, _axis, low, high, step) => axisMarks(low, high, step),
     values: (_u, splits) => splits.map((v) => formatNumber(v, unit, placesFor(splits[0], splits[splits.length - 1]))),
     // As wide as its longest text and, where there is room, as those of the graphs above and below.
     size: (_u, texts) => {

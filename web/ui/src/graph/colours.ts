@@ -19,6 +19,25 @@ const channels = (hex: string) => hex.slice(1).match(/../g)!.map((h) => parseInt
 const mixed = (hex: string, towards: number, share: number) =>
   '#' + channels(hex).map((c) => Math.round(c + (towards - c) * share).toString(16).padStart(2, '0')).join('')
 
+const distanceMin = 60 // between the channels of two colours that a reader tells apart
+
+// apartFromChosen gives a line an unused hue if its own looks like a chosen colour. The other lines keep theirs,
+// so that a series has one colour in all graphs.
+export function apartFromChosen<T extends { hue: number; colour?: string }>(lines: T[]): T[] {
+  const chosen = [...new Set(lines.flatMap((line) => line.colour ?? []))].map(channels)
+  const taken = palette.map(channels).map((own) => chosen.some((other) => Math.hypot(...own.map((c, i) => c - other[i])) < distanceMin))
+  if (taken.every(Boolean)) return lines
+  const clashes = (hue: number) => taken[hue % palette.length]
+  const plainHues = new Set(lines.filter((line) => !line.colour).map((line) => line.hue))
+  const moved = new Map<number, number>()
+  let next = 0
+  for (const hue of [...plainHues].filter(clashes)) {
+    while (clashes(next) || plainHues.has(next)) next++
+    moved.set(hue, next++)
+  }
+  return lines.map((line) => ({ ...line, hue: moved.get(line.hue) ?? line.hue }))
+}
+
 const brightnessMin = 95 // of 255, on a dark ground
 const brightnessMax = 180 // on a light one
 

@@ -2,6 +2,7 @@
 
 import type { Look } from '../shared/view'
 import type { GraphLine } from './answers'
+import { apartFromChosen } from './colours'
 
 // matchesGlob knows * and ?. It returns only to the latest star, so no pattern takes exponential time.
 export function matchesGlob(glob: string, name: string): boolean {
@@ -30,13 +31,14 @@ export function matchesGlob(glob: string, name: string): boolean {
 
 // styledLines applies the style of each line's expression, and then the rules for its name in their order.
 export function styledLines(lines: GraphLine[], { styles, series = [] }: Look = {}): GraphLine[] {
-  return lines.flatMap((line) => {
+  const styled = lines.flatMap((line) => {
     const style = styles?.[line.index] ?? {}
     const rules = series.filter((rule) => rule.names.some((glob) => matchesGlob(glob, line.brief)))
     if (rules.some((rule) => rule.hidden)) return []
     const all = [style, ...rules]
     return { ...line, decimals: style.decimals, colour: all.findLast((s) => s.colour)?.colour, mirror: all.some((s) => s.mirror) }
   })
+  return apartFromChosen(styled)
 }
 
 export const mirrored = (line: GraphLine): GraphLine => (line.mirror ? { ...line, values: line.values.map((v) => v && -v) } : line)
@@ -47,4 +49,19 @@ export function axisEnds([low, high]: [number, number], look: Look): [number, nu
   const max = look.max ?? Math.max(high, look.soft_max ?? high)
   // With all values beyond its one limit, the axis would be upside down.
   return min < max ? [min, max] : [low, high]
+}
+
+// enclosing replaces the ends of an axis if they miss its values. uPlot takes 0.9999998 for 1 with a rounding error,
+// so an availability or a hit ratio may get an axis from 1 to 1.
+export function enclosing([low, high]: [number, number], least: number, most: number): [number, number] {
+  const room = 0.08 * (most - least)
+  return low <= least && high >= most ? [low, high] : [least - room, most + room]
+}
+
+// axisMarks lists the multiples of a step. uPlot's own list has the same fault, and may then never end.
+export function axisMarks(low: number, high: number, step: number): number[] {
+  const slack = 1e-6 // 0.7 / 0.1 is just below 7.
+  const first = Math.ceil(low / step - slack)
+  const last = Math.floor(high / step + slack)
+  return Array.from({ length: last - first + 1 }, (_, i) => (first + i) * step)
 }
