@@ -19,6 +19,8 @@ async function tour(s, at, page, look) {
   await follow('shop’s dashboard')
   await eventually(() => page.locator('.board canvas').count(), 6, 'the graphs')
   await shows(/1 deployment marked/, 'the dashboard')
+  const cutNames = await page.locator('.deployment small').evaluateAll((all) => all.filter((name) => name.scrollWidth > name.clientWidth).length)
+  s.check(cutNames === 0, 'the version of the deployment is cut off')
   if (!look.phone) {
     await page.setViewportSize({ width: 1440, height: 1020 })
     await s.go(page, '#/views?name=Shop', at)
