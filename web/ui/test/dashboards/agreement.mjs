@@ -18,6 +18,8 @@ function quantity(text) {
 
 function sameNumber(expected, text, inTooltip) {
   if (expected.text === text) return true
+  // Grafana writes an age as "an hour ago", so only its value can be compared.
+  if (expected.unit === 'dateTimeFromNow') return Math.abs(quantity(text.replace(' ago', ''))?.value / (Date.now() - expected.numeric) * 1000 - 1) < 0.01
   const composed = /^(dt|clock)/.test(expected.unit) // as in "2 days, 3 hours"
   const theirs = composed ? { value: expected.numeric / (/(duration|clock)ms/.test(expected.unit) ? 1000 : 1), digit: 0, unit: 's' } : quantity(expected.text)
   const ours = quantity(text)

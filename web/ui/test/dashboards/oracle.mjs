@@ -5,9 +5,10 @@ const theme = grafana.createTheme()
 const same = (text) => text
 // Grafana removes the bound of the first threshold when it loads a panel. A file has null there, or 0, or nothing.
 const withBase = (thresholds) => thresholds?.steps && { ...thresholds, steps: thresholds.steps.map((step, i) => (i === 0 ? { ...step, value: -Infinity } : step)) }
+const processors = { thresholds: withBase, displayName: grafana.displayNameOverrideProcessor } // Later overrides see the new name.
 const settings = 'unit decimals min max displayName noValue thresholds mappings color custom.hidden custom.hideFrom.viz custom.cellOptions custom.displayMode'
 const fieldConfigRegistry = new grafana.FieldConfigOptionsRegistry(() => settings.split(' ').map((id) => ({
-  id, name: id, path: id.replace('custom.', ''), isCustom: id.startsWith('custom.'), process: id === 'thresholds' ? withBase : same,
+  id, name: id, path: id.replace('custom.', ''), isCustom: id.startsWith('custom.'), process: processors[id] ?? same,
   shouldApply: (field) => field.type !== 'time',
 })))
 

@@ -7,6 +7,7 @@ const labelList = /\b(?:by|without|on|ignoring|group_left|group_right)\s*\(([^)]
 const selector = /"(?:\\.|[^"\\])*"|\[[^\]]*\]|\w+\s*\(|(?<![\w:$.])([a-zA-Z_][\w:]*)\s*(?:\{((?:"(?:\\.|[^"\\])*"|[^"}])*)\})?/g
 const matcher = /(\w+)\s*(=~|!~|!=|=)\s*["']((?:\\.|[^"'\\])*)["']/g
 const magnitudes = [0.04, 0.9, 0.9996, 7, 85, 99.95, 1300, 5e6, 3e10]
+const downShare = 0.4 // of the states, so that their mappings and levels are compared too
 
 const chance = (...texts) => createHash('md5').update(texts.join()).digest().readUInt32BE() / 2 ** 32
 const example = (pattern) => pattern.split('|')[0].replace(/\([^()]*\)[?*]|\.\*|[()^$\\]/g, '').replace(/\.\+/g, 'x')
@@ -43,13 +44,15 @@ export function generate(board, from, to, seed) {
   for (const [, name, matchers = ''] of exprs.join('\n').replace(labelList, '').matchAll(selector)) {
     if (!name) continue
     const isCounter = new RegExp(`(rate|increase)\\(\\s*${name}\\b`).test(exprs.join())
-    const isState = /(^up|_up|_in|_info|_status|_metadata|_human|_state)$/.test(name)
+    const isState = /(^up|_up|_in|_status|_state|_successful)$/.test(name)
+    const isOne = /(_info|_metadata|_human)$/.test(name) || new RegExp(`${name}\\{[^}]*\\} == 1`).test(exprs.join())
     for (const [own, member, times] of labelSets(name, matchers, labels)) {
       const size = times * magnitudes[Math.floor(chance(seed, name, member) * magnitudes.length)]
+      const state = Number(isOne || chance(seed, member, name) >= downShare)
       if (needsPort) own.instance += ':9100'
       const text = Object.entries(own).sort().map(([label, value]) => `${label}=${JSON.stringify(value)}`)
       // The wave makes each rate window and each reducer give another number.
-      all.set(`${name}{${text}}`, (t) => (isCounter ? size * (t - from + 40 + 35 * Math.sin((t - to) / 45)) : isState ? 1 : size * (1 + 0.3 * Math.sin((t - to) / 200))))
+      all.set(`${name}{${text}}`, (t) => (isCounter ? size * (t - from + 40 + 35 * Math.sin((t - to) / 45)) : isState || isOne ? state : size * (1 + 0.3 * Math.sin((t - to) / 200))))
     }
   }
   const times = Array.from({ length: (to - from) / scrapeSeconds + 1 }, (_, i) => from + i * scrapeSeconds)
