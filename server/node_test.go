@@ -186,8 +186,11 @@ func TestOwnRoutes(t *testing.T) {
 		n.get(prefix+"/-/reload").want(t, "reload by GET", 405, "POST")
 		n.do("POST", prefix+"/-/reload", "").want(t, "reload", 403, "Lifecycle API is not enabled. Start Varve with --web.enable-lifecycle.")
 		n.do("PUT", prefix+"/metrics/job/backup", "done 1\n").want(t, "a push", 404, "/api/v1/import/prometheus")
+		n.do("POST", prefix+"/api/v1/otlp/v1/traces", "").want(t, "traces", 404, "only metrics")
+		n.do("POST", prefix+"/api/v1/otlp", "").want(t, "OTLP without a signal", 404, "/api/v1/otlp/v1/metrics")
 		n.do("PUT", prefix+"/-/quit", "").want(t, "quit", 403, "Lifecycle API is not enabled.")
 	}
+	n.get("/api/v2/alerts").want(t, "alerts without their prefix", 404, "/alertmanager")
 	for _, want := range []string{`msg=ready .* web_ui=http://\S+/\s`, `memory="[\d.]+ .iB"`, `authentication=false`} {
 		if !regexp.MustCompile(want).MatchString(n.log.String()) {
 			t.Errorf("the log lacks %s:\n%s", want, n.log.String())

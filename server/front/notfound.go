@@ -15,6 +15,13 @@ func NotFound(ctx *fasthttp.RequestCtx) {
 	case strings.Contains(path, "/metrics/job/") || strings.Contains(path, "/metrics/job@base64/"):
 		// A Pushgateway's client appends this to any URL that it is given.
 		message += ": Varve is not a Pushgateway. POST the same text to /api/v1/import/prometheus?extra_label=job=NAME"
+	case strings.HasSuffix(path, "/v1/traces") || strings.HasSuffix(path, "/v1/logs"):
+		// An SDK with one endpoint sends all three signals there.
+		message += ": Varve stores only metrics. Send traces and logs elsewhere, or set OTEL_TRACES_EXPORTER=none and OTEL_LOGS_EXPORTER=none"
+	case strings.HasSuffix(strings.TrimSuffix(path, "/"), "/otlp"):
+		message += ": OTLP goes to /api/v1/otlp/v1/metrics"
+	case path == "/api/v2/alerts" || path == "/api/v2/silences":
+		message += ": the Alertmanager's API begins with /alertmanager"
 	}
 	FailText(ctx, fasthttp.StatusNotFound, message)
 }
