@@ -2,11 +2,14 @@
 package influx
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/varve-db/varve/e2e/otel/recorded"
 	"github.com/varve-db/varve/series"
 )
 
@@ -26,18 +29,18 @@ func cpuLines(hosts int) [][]byte {
 }
 
 // BenchmarkDecodeCPU measures what a sample costs from text to a batch's row.
-func BenchmarkDecodeCPU(b *testing.B) {
-	const hosts, fields = 1000, 10
-	lines := cpuLines(hosts)
-	bytes := 0
+func BenchmarkDecodeCPU(b *testing.B) { measureLines(b, cpuLines(1000)) }
+
+func measureLines(b *testing.B, lines [][]byte) {
+	size := 0
 	for _, line := range lines {
-		bytes += len(line) + 1
+		size += len(line) + 1
 	}
 	var d Decoder
 	d.Begin(Options{Database: "benchmark"})
 	var dst series.Batch
 	b.ReportAllocs()
-	b.SetBytes(int64(bytes))
+	b.SetBytes(int64(size))
 	var before, after syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &before)
 	for b.Loop() {
@@ -52,8 +55,17 @@ func BenchmarkDecodeCPU(b *testing.B) {
 		}
 	}
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &after)
-	if len(dst.Rows) != hosts*fields {
+	if len(dst.Rows) < len(lines) {
 		b.Fatalf("%d rows", len(dst.Rows))
 	}
-	b.ReportMetric(float64(after.Utime.Nano()-before.Utime.Nano())/float64(b.N*hosts*fields), "CPU-ns/sample")
+	b.ReportMetric(float64(after.Utime.Nano()-before.Utime.Nano())/float64(b.N*len(dst.Rows)), "CPU-ns/sample")
+}
+
+// BenchmarkDecodeRecorded is BenchmarkDecodeCPU for the lines that InfluxDB's client has written.
+func BenchmarkDecodeRecorded(b *testing.B) {
+	var lines [][]byte
+	for _, request := range recorded.Load(b, time.UnixMilli(now), recorded.InfluxClient) {
+		lines = append(lines, bytes.Split(request.Body, []byte("\n"))...)
+	}
+	measureLines(b, lines)
 }

@@ -60,6 +60,7 @@ type Decoder struct {
 	tags        []tag // in order of name; those of the options included
 	fields      []field
 	escapes     bool   // whether the line has any
+	ascii       bool   // whether the whole line is
 	unescaped   []byte // what the slices above point to where there were escapes
 	row         []byte // the labels of a field, encoded
 }
@@ -132,7 +133,8 @@ func (d *Decoder) Line(dst *series.Batch, line []byte) error {
 		return err
 	}
 	d.useNameTag()
-	return d.emit(dst, timestamp, utf8.Valid(line[:n]))
+	d.ascii = isASCII(line)
+	return d.emit(dst, timestamp, d.ascii || utf8.Valid(line[:n]))
 }
 
 // readKey reads the measurement and the tags.
@@ -179,9 +181,7 @@ func (d *Decoder) readFields(b []byte) (rest []byte, err error) {
 			}
 			d.Strings++
 		} else {
-			for n = 0; n < len(b) && b[n] != ',' && b[n] != ' '; {
-				n++
-			}
+			n = valueEnd(b)
 			value, ok := d.number(b[:n])
 			if !ok {
 				return nil, fmt.Errorf("%w: field %q has the value %q, which is no number, truth value or quoted string", ErrMalformed, clip(name), clip(b[:n]))
@@ -201,7 +201,7 @@ func (d *Decoder) readFields(b []byte) (rest []byte, err error) {
 // fieldName returns the length of the name that b starts with: up to the first
 // byte that no name has unless it is escaped.
 func fieldName(b []byte) int {
-	for i := 0; i < len(b); i++ {
+	for i := ordinaryBytes(b); i < len(b); i++ {
 		switch b[i] {
 		case '=', ',', ' ':
 			return i
@@ -212,6 +212,15 @@ func fieldName(b []byte) int {
 		}
 	}
 	return len(b)
+}
+
+// valueEnd returns the length of the value that b starts with, which is no string.
+func valueEnd(b []byte) int {
+	n := ordinaryBytes(b)
+	for n < len(b) && b[n] != ',' && b[n] != ' ' {
+		n++
+	}
+	return n
 }
 
 // stringEnd returns the length of the quoted string that b starts with, -1 when

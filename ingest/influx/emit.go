@@ -161,7 +161,7 @@ func (d *Decoder) emitEncoded(dst *series.Batch, timestamp int64, before int) {
 	}
 	fieldAt := len(row)
 	for _, f := range d.fields {
-		if n := prefix + len(f.name); n > shortBytes || !isASCII(f.name) {
+		if n := prefix + len(f.name); n > shortBytes || !d.ascii && !isASCII(f.name) {
 			d.emitField(dst, timestamp, f)
 			continue
 		}

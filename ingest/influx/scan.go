@@ -3,6 +3,7 @@ package influx
 import (
 	"bytes"
 	"encoding/binary"
+	"math/bits"
 )
 
 // quotedBytesMax is how far a string that has line feeds may reach into the next
@@ -66,6 +67,23 @@ func indexUnescaped(b []byte, c byte) int {
 		}
 		from = n + 1
 	}
+}
+
+// ordinaryBytes returns a number of leading bytes of which none is a comma, a space, an equals sign or a backslash.
+// It looks at eight bytes at a time, and leaves the last few to the caller.
+func ordinaryBytes(b []byte) (n int) {
+	const each = 0x0101010101010101
+	for ; n+8 <= len(b); n += 8 {
+		word := binary.LittleEndian.Uint64(b[n:])
+		commas := (word ^ each*',') - each
+		spaces := (word ^ each*' ') - each
+		signs := (word ^ each*'=') - each
+		backslashes := (word ^ each*'\\') - each
+		if found := (commas | spaces | signs | backslashes) &^ word & (each * 0x80); found != 0 {
+			return n + bits.TrailingZeros64(found)/8 // A borrow only marks later bytes.
+		}
+	}
+	return n
 }
 
 // isEscaped reports whether a backslash before c, in a name or a tag's value, goes away.
