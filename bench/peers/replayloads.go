@@ -36,15 +36,21 @@ type replayLoad struct {
 	// Its measurement includes the new series, and a flush with its compactions.
 	dense bool
 	flood bool // Each request has only new hosts.
+	// promoted gives Varve promotedAttributes in place of otlp.separate-resources.
+	promoted bool
 }
 
 const (
 	collectorBatch = 8192 // send_batch_size
 	denseFactor    = 10
+
+	promotedAttributes = "host.name,host.id,host.arch,os.type,k8s.node.name,k8s.namespace.name,k8s.pod.name,k8s.pod.uid," +
+		"k8s.container.name,k8s.volume.name"
 )
 
 var replayLoads = []replayLoad{
 	{name: "hosts-http", goal: 0.2, recording: recorded.Hosts, copies: 160, laps: 1, batch: collectorBatch, encoding: "gzip"},
+	{name: "hosts-promoted", goal: 0.2, recording: recorded.Hosts, copies: 160, laps: 1, batch: collectorBatch, encoding: "gzip", promoted: true},
 	{name: "hosts-grpc", goal: 0.2, recording: recorded.CollectorGRPC, copies: 480, laps: 1, batch: collectorBatch, encoding: "gzip", grpc: true},
 	{name: "hosts-direct", goal: 0.2, recording: recorded.Hosts, copies: 128, laps: 1, encoding: "gzip"},
 	{name: "flood", recording: recorded.CollectorGRPC, copies: 200, laps: 1, batch: collectorBatch, encoding: "gzip", flood: true},

@@ -39,6 +39,9 @@ func openReplayTarget(ctx context.Context, s *running, l replayLoad) (_ *replayT
 	switch {
 	case s.isVarve():
 		flags = []string{"--otlp.separate-resources"}
+		if l.promoted || s.name == "baseline" { // Releases up to 0.7.0 lack that setting.
+			flags = []string{"--otlp.promote-resource-attributes=" + promotedAttributes}
+		}
 		if l.grpc {
 			t.grpcAddress, err = freeAddress()
 			flags = append(flags, "--otlp.grpc-listen="+t.grpcAddress)
