@@ -20,8 +20,8 @@ func TestDiskOutlook(t *testing.T) {
 	nan := math.NaN()
 	for want, trend := range map[string]diskTrend{
 		"unknown 0 A forecast needs one whole partition": {nil, nan, nan, 24 * time.Hour},
-		"fills 0.25 At the rate of the last hours":              {nil, nan, 4000, 0},
-		"fills 12.5 At the rate of the last days":               {growing(80, 90), 0, 500, 0},
+		"fills 0.25 At the rate of the last hours":       {nil, nan, 4000, 0},
+		"fills 12.5 At the rate of the last days":        {growing(80, 90), 0, 500, 0},
 		"fills 100 ": {growing(50, 10), 5, nan, 0},
 		"levels the partitions off at about 1000 B.": {growing(50, 10), -5, nan, 0},
 		"more than a year. Only samples are counted": {growing(1, 999), nan, nan, 0},
