@@ -139,9 +139,7 @@ func Survey(r io.Reader, h Hints) (Guess, error) {
 		}
 		// HWiNFO ends a file with its header, and a row that names the device of each column. Neither is data.
 		belowHeader := header > 0 && line == header+1
-		lacksTime := shape.time < len(cells) && len(cells[shape.time]) == 0
-		namesDevices := belowHeader && lacksTime && !hasValues(cells)
-		if line == header || namesDevices {
+		if line == header || belowHeader && shape.hasOnlyText(cells) {
 			g.Rows--
 			return
 		}

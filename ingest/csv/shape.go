@@ -197,6 +197,12 @@ func (s *shape) isHeader(cells [][]byte) bool {
 	return s.names != nil && slices.EqualFunc(cells, s.names, bytes.Equal)
 }
 
+// hasOnlyText reports whether a row has neither a time nor a value.
+func (s *shape) hasOnlyText(cells [][]byte) bool {
+	lacksTime := s.time < len(cells) && len(cells[s.time]) == 0
+	return lacksTime && !hasValues(cells)
+}
+
 // filled counts the cells that are not empty.
 func filled(cells [][]byte) (n int) {
 	for _, c := range cells {

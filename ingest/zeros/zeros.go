@@ -66,7 +66,8 @@ func (w *Writer) Append(ctx context.Context, tenant series.TenantID, b *series.B
 	all := findBegun(tenant, b)
 	if zeros := w.zeros(ctx, tenant, all); zeros != nil && len(zeros.Rows) > 0 {
 		zeros.Source = b.Source
-		b.Spell()                                                    // The zeros may wait for a flush, which a batch with numbers would hold up.
+		// The zeros may wait for a flush, which a batch with numbers would hold up.
+		b.Spell()
 		if _, err := w.next.Append(ctx, tenant, zeros); err != nil { // What refuses a series tells the sender below.
 			return series.Outcome{}, err
 		}
