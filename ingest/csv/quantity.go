@@ -71,19 +71,11 @@ var (
 	currencyAfter  = regexp.MustCompile(`(?:` + currencies + `)$`)
 	// temperatures are the names of columns in which K is kelvin.
 	temperatures = regexp.MustCompile(`(?i)(^|[^a-z])temp|kelvin`)
-	// flags are the headers of HWiNFO's columns of Yes and No, and the names that are made of them.
-	flags = regexp.MustCompile(`\[Yes/No\]|_Yes_No(_\d+)?$`)
 )
-
-// flagDigits are the values of flags. As a label, each change of a flag would begin all series of the file anew.
-var flagDigits = map[string][]byte{"No": []byte("0"), "Yes": []byte("1")}
 
 // quantityOf cuts a cell that is no plain number. Name is that of its column.
 func quantityOf(cell []byte, name string) (q quantity, ok bool) {
 	cell = bytes.TrimSpace(cell)
-	if digits := flagDigits[string(cell)]; digits != nil && flags.MatchString(name) {
-		return quantity{digits: digits, scale: scale{factor: 1}}, true
-	}
 	accounting := len(cell) > 2 && cell[0] == '(' && cell[len(cell)-1] == ')'
 	if accounting {
 		cell = cell[1 : len(cell)-1]

@@ -119,10 +119,6 @@ func TestExportsOfMetersAndHWiNFO(t *testing.T) {
 		"a short log with a footer": {
 			"Date,v,\n31.1.2024,1,\nDate,v,\n,Drive [C:, D:],\n", "{__name__=\"v\"} 1706659200000 1\n",
 		},
-		"flags": {
-			"Date,Hot [Yes/No],Hot [Yes/No],open\n31.1.2024,Yes,No,No\n",
-			"{__name__=\"Hot_Yes_No\", open=\"No\"} 1706659200000 1\n{__name__=\"Hot_Yes_No_2\", open=\"No\"} 1706659200000 0\n",
-		},
 		"a ratio is no time": {"Date,screen,v\n31.1.2024,16:9,1\n", "{__name__=\"v\", screen=\"16:9\"} 1706659200000 1\n"},
 		"an interval": {
 			"From date;From time;To date;To time;ean;v\n" + interval + "=\"012345678901234567\";0,5\n",
