@@ -14,33 +14,47 @@ type plainNumber struct {
 	value     float64
 }
 
-// readPlainNumber returns the point of message m and its attributes' fields, and reports whether it is a plain one.
-func readPlainNumber(m []byte) (p plainNumber, attributes []byte, plain bool) {
-	const fixedBytes, attributeField = 1 + 8, 7
-	for len(m) >= fixedBytes {
-		bits := binary.LittleEndian.Uint64(m[1:])
-		switch m[0] {
-		case fieldTime<<3 | wireFixed64:
-			p.at = int64(bits)
-		case fieldStart<<3 | wireFixed64:
-			p.start = int64(bits)
-		case 4<<3 | wireFixed64:
-			p.value, plain = math.Float64frombits(bits), true
-		case 6<<3 | wireFixed64:
-			if p.value, plain = exactly(int64(bits)); !plain {
-				return p, nil, false
-			}
-		default:
-			rest := skipFields(m, attributeField)
-			if len(rest) == len(m) || attributes != nil {
-				return p, nil, false
-			}
-			attributes, m = m[:len(m)-len(rest)], rest
-			continue
+// The tags of a plain point's times and values.
+const (
+	startTag      = fieldStart<<3 | wireFixed64
+	timeTag       = fieldTime<<3 | wireFixed64
+	asDoubleTag   = 4<<3 | wireFixed64
+	asIntTag      = 6<<3 | wireFixed64
+	bothValueTags = 1<<asDoubleTag | 1<<asIntTag // as bits of a set
+)
+
+// readPlainNumber takes the times and the value from both ends of a point's message m. It does not walk the rest,
+// so it may misread the end of an attribute. But the keys of a table are whole fields of attributes: if one equals
+// the rest, then p is right, and the point is a plain one.
+func readPlainNumber(m []byte) (p plainNumber, rest []byte, hasValue bool) {
+	const fixedBytes = 1 + 8
+	missing := uint64(1<<startTag | 1<<timeTag | bothValueTags)
+	for missing != 0 && len(m) >= fixedBytes {
+		field, others := m, m[fixedBytes:]
+		if missing&(1<<field[0]) == 0 {
+			field, others = m[len(m)-fixedBytes:], m[:len(m)-fixedBytes]
 		}
-		m = m[fixedBytes:]
+		if missing&(1<<field[0]) == 0 {
+			break
+		}
+		bits := binary.LittleEndian.Uint64(field[1:])
+		switch field[0] {
+		case startTag:
+			p.start = int64(bits)
+			missing &^= 1 << startTag
+		case timeTag:
+			p.at = int64(bits)
+			missing &^= 1 << timeTag
+		case asDoubleTag:
+			p.value, hasValue = math.Float64frombits(bits), true
+			missing &^= bothValueTags
+		case asIntTag:
+			p.value, hasValue = exactly(int64(bits))
+			missing &^= bothValueTags
+		}
+		m = others
 	}
-	return p, attributes, plain && len(m) == 0
+	return p, m, hasValue
 }
 
 // isShortFlag reports whether two bytes are a whole field with the temporality of a sum, or with whether it is monotonic.
@@ -66,15 +80,18 @@ func (d *Decoder) storeKnownNumbers(data []byte, k kind) ([]byte, error) {
 			data = data[2:]
 			continue
 		}
-		p, attributes, plain := readPlainNumber(m)
-		if !plain {
+		p, attributes, hasValue := readPlainNumber(m)
+		if !hasValue {
 			break
 		}
 		index, numbers := r.table.find(r.expected, id, attributes)
-		if len(numbers) == 0 || !r.storage.Confirm(numbers[0], r.validity.freed) {
+		if len(numbers) == 0 {
 			break
 		}
 		known := &r.table.points[index]
+		if !r.isValid(known, numbers) {
+			break
+		}
 		if err := d.charge(rowBytes + int(known.setBytes) + len(d.metric.name) + sampleBytes); err != nil {
 			return nil, err
 		}

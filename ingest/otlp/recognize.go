@@ -3,6 +3,7 @@ package otlp
 import (
 	"encoding/binary"
 	"math"
+	"sync/atomic"
 
 	"github.com/varve-db/varve/series"
 )
@@ -10,7 +11,7 @@ import (
 // A point whose series are stored needs no labels: its rows name the series by their numbers.
 //
 //  1. beginRecognition locks the table of a scope for reading.
-//  2. recognize looks each point up there. The storage confirms the numbers, and keeps them valid for the batch.
+//  2. recognize looks each point up there. The storage confirms the numbers, and keeps them valid for its epoch.
 //  3. Any other point gets labels, and learn asks the storage for their numbers. So a series is created by its
 //     first point and learned from its second, and a flood of new series leaves the cache empty.
 //  4. endRecognition adds those points to the table.
@@ -21,6 +22,8 @@ import (
 type numbering interface {
 	series.Known
 	Tenant() series.TenantID
+	// Epoch numbers the periods within which a found or confirmed number stays valid.
+	Epoch() uint32
 	// Freed rises whenever numbers may come to stand for other series.
 	Freed() uint64
 	// Confirm reports whether a number that Find returned at that count of Freed is still valid.
@@ -34,6 +37,7 @@ const learnedBytesMax = 1 << 20
 type recognition struct {
 	// For the request at hand:
 	storage   numbering // nil if the batch has none
+	epoch     uint32    // of storage
 	validity  validity
 	full      bool
 	described *description // the latest new resource, whose series are mostly new too
@@ -63,6 +67,7 @@ func (d *Decoder) attachStorage() {
 	r := &d.known
 	r.storage, _ = d.dst.Known().(numbering)
 	if r.storage != nil {
+		r.epoch = r.storage.Epoch()
 		r.validity, r.full = d.options.Resources.series.begin(r.storage.Freed(), d.names.followed)
 	}
 }
@@ -159,13 +164,27 @@ func (d *Decoder) recognize(k kind) bool {
 		return false
 	}
 	r.expected = index + 1
+	known := &r.table.points[index]
+	if !r.isValid(known, numbers) {
+		return false
+	}
+	r.point, r.numbers = known, numbers
+	d.point.setBytes = int(known.setBytes)
+	return true
+}
+
+// isValid reports whether the numbers of a point still stand for its series. It asks the storage once in an epoch.
+func (r *recognition) isValid(p *knownPoint, numbers []uint32) bool {
+	return atomic.LoadUint32(&p.validIn) == r.epoch || r.confirm(p, numbers)
+}
+
+func (r *recognition) confirm(p *knownPoint, numbers []uint32) bool {
 	for _, number := range numbers {
 		if !r.storage.Confirm(number, r.validity.freed) {
 			return false
 		}
 	}
-	r.point, r.numbers = &r.table.points[index], numbers
-	d.point.setBytes = int(r.point.setBytes)
+	atomic.StoreUint32(&p.validIn, r.epoch)
 	return true
 }
 
@@ -195,7 +214,9 @@ func (d *Decoder) learn(k kind, first int) {
 		r.found = append(r.found, number)
 	}
 	if id := d.metricID(true); id != 0 {
-		p := knownPoint{labelsHash: d.hashLabels(first), rank: d.point.rank(), metric: id, setBytes: uint32(d.point.setBytes)}
+		p := knownPoint{
+			labelsHash: d.hashLabels(first), rank: d.point.rank(), metric: id, setBytes: uint32(d.point.setBytes), validIn: r.epoch,
+		}
 		l.add(p, key, r.found)
 	}
 }

@@ -155,3 +155,16 @@ func TestDecodersShareTheSeriesCache(t *testing.T) {
 	}
 	senders.Wait()
 }
+
+func TestRecognizedSeriesAreNotIdle(t *testing.T) {
+	s, d, pods := newSeriesStore(), NewDecoder(Options{}), podNames("p", 3)
+	for range 2 {
+		s.sendPods(t, d, 0, pods)
+	}
+	for epoch := range 3 {
+		s.sweep()
+		if n := s.sendPods(t, d, 0, pods); n != len(pods) {
+			t.Errorf("after %d sweeps, %d of %d points were recognized", epoch+1, n, len(pods))
+		}
+	}
+}

@@ -123,6 +123,7 @@ type knownPoint struct {
 	rank               uint32 // of its attributes, likewise
 	metric             uint32
 	setBytes           uint32 // as in scalars
+	validIn            uint32 // an epoch in which the storage has vouched for the numbers; readers set it atomically
 	keyEnd, numbersEnd uint32 // They begin at the ends of the point before.
 }
 
