@@ -1,6 +1,7 @@
 package otlp
 
 import (
+	"encoding/binary"
 	"strings"
 	"unsafe"
 
@@ -155,7 +156,8 @@ func (n *names) follow(form byte, called, unit []byte) *metric {
 	if n.last != nil && n.last.next.hasKey(form, called, unit) {
 		return n.last.next
 	}
-	n.key = append(append(append(append(n.key[:0], form), unit...), 0), called...)
+	n.key = binary.LittleEndian.AppendUint32(append(n.key[:0], form), uint32(len(unit)))
+	n.key = append(append(n.key, unit...), called...)
 	m := n.metrics[string(n.key)]
 	if n.last != nil {
 		n.last.next = m
@@ -165,11 +167,13 @@ func (n *names) follow(form byte, called, unit []byte) *metric {
 
 // hasKey compares the key of m, which may be nil, with its parts.
 func (m *metric) hasKey(form byte, called, unit []byte) bool {
-	end := 1 + len(unit)
-	if m == nil || len(m.key) != end+1+len(called) || m.key[0] != form {
+	const head = 1 + 4 // the form, and the length of the unit
+	end := head + len(unit)
+	if m == nil || len(m.key) != end+len(called) || m.key[0] != form {
 		return false
 	}
-	return m.key[1:end] == string(unit) && m.key[end] == 0 && m.key[end+1:] == string(called)
+	sameUnit := binary.LittleEndian.Uint32([]byte(m.key[1:head])) == uint32(len(unit)) && m.key[head:end] == string(unit)
+	return sameUnit && m.key[end:] == string(called)
 }
 
 func (n *names) build(k kind, called, unit string) *metric {
@@ -191,7 +195,7 @@ func (n *names) build(k kind, called, unit string) *metric {
 
 // target returns the metric target_info.
 func (n *names) target() *metric {
-	const key = "target" // longer than the kind, and without the byte after a unit
+	const key = "target" // No kind is its first byte.
 	m, ok := n.metrics[key]
 	if !ok {
 		m = &metric{meta: series.Metadata{Metric: string(nameTarget), Type: model.MetricTypeGauge, Help: "Target metadata"}}

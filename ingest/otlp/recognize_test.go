@@ -168,3 +168,14 @@ func TestRecognizedSeriesAreNotIdle(t *testing.T) {
 		}
 	}
 }
+
+func TestAUnitDoesNotRunIntoTheName(t *testing.T) {
+	n := newNames(Options{}.withDefaults())
+	for range 3 { // The later rounds follow the order of the first.
+		first := n.metric(kindGauge, false, []byte("c"), []byte("a\x00b"), nil)
+		second := n.metric(kindGauge, false, []byte("b\x00c"), []byte("a"), nil)
+		if string(first.name) == string(second.name) {
+			t.Fatalf("both metrics are called %s", first.name)
+		}
+	}
+}
