@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/chunks/column"
+	"github.com/varve-db/varve/internal/vector"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
@@ -23,6 +26,41 @@ const denseSeries, denseSamples = 72, 4 * 3600 // of each metric
 func BenchmarkDense(b *testing.B) {
 	b.Run("sealed", func(b *testing.B) { benchmarkDense(b, denseSamples) })
 	b.Run("hour flushed", func(b *testing.B) { benchmarkDense(b, denseSamples-3600) })
+	b.Run("floor", func(b *testing.B) { b.Run("avg_over_time(ratio[5m])", benchmarkDenseFloor) })
+}
+
+func nextRatio(r *rand.Rand, v float64) float64 { return min(math.Abs(v+r.NormFloat64()/20), 1) }
+
+// benchmarkDenseFloor only decodes compacted ratios, and adds up their windows. It finds no series, and reads no file.
+func benchmarkDenseFloor(b *testing.B) {
+	const window, columnSamples = 300, 3 * 300
+	r, encoder := rand.New(rand.NewPCG(1, 1)), column.NewEncoder(column.Balanced)
+	values := make([]float64, denseSamples)
+	var columns [denseSeries][][]byte
+	for host := range columns {
+		for i := 1; i < len(values); i++ {
+			values[i] = nextRatio(r, values[i-1])
+		}
+		for part := range slices.Chunk(values, columnSamples) {
+			columns[host] = append(columns[host], encoder.AppendValues(nil, part))
+		}
+	}
+	var decoder column.Decoder
+	var totals vector.Totals
+	began := processorTime(b)
+	for b.Loop() {
+		for _, encoded := range columns {
+			for i, part := range encoded {
+				if err := decoder.Values(values[i*columnSamples:][:columnSamples], part); err != nil {
+					b.Fatal(err)
+				}
+			}
+			for four := range slices.Chunk(values, 4*window) {
+				vector.Sums(&totals, &[4][]float64{four[:window], four[window:], four[2*window:], four[3*window:]})
+			}
+		}
+	}
+	b.ReportMetric(float64(processorTime(b)-began)/float64(b.N)/denseSeries/denseSamples, "cpu-ns/sample")
 }
 
 func benchmarkDense(b *testing.B, sealed int) {
@@ -65,7 +103,7 @@ func denseStore(b *testing.B, sealed int) *tsdb.DB {
 		values [denseSeries]float64
 	}{
 		{name: "cpu_total", next: func(v float64) float64 { return v + 100 + 5*r.NormFloat64() }},
-		{name: "ratio", next: func(v float64) float64 { return min(math.Abs(v+r.NormFloat64()/20), 1) }},
+		{name: "ratio", next: func(v float64) float64 { return nextRatio(r, v) }},
 		{name: "bytes", next: func(v float64) float64 { return max(1e9, v+math.Round(5*r.NormFloat64())) }},
 	}
 	write := func(from, to int) {

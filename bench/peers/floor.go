@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -24,7 +25,7 @@ import (
 
 const (
 	floorName = "floor"
-	// floorPointsHeader has the number of a request's points.
+	// floorPointsHeader has the number of a request's points. Without it, that is -samples-per-request.
 	floorPointsHeader = "Points"
 	floorPointBytes   = 8
 	// floorLogBytes are written in advance and used again, so that a sync changes no metadata of the file.
@@ -32,15 +33,18 @@ const (
 )
 
 // floorServer runs this program again.
-func floorServer() server {
+func floorServer(o options) server {
 	return server{
 		name: floorName, binary: os.Args[0], readyPath: "/",
-		args:  func(dir, address string) []string { return []string{"-scratch=" + dir, "-floor-listen=" + address} },
+		args: func(dir, address string) []string {
+			return []string{"-scratch=" + dir, "-floor-listen=" + address, "-samples-per-request=" + strconv.Itoa(o.perBody)}
+		},
 		flush: func(_ context.Context, _, dir string) (string, error) { return dir, nil },
 	}
 }
 
 type floorHandler struct {
+	points  string // of a request without the header
 	zstd    *zstd.Decoder
 	buffers sync.Pool // *[]byte
 	log     *os.File
@@ -54,8 +58,8 @@ type floorCommit struct {
 }
 
 // serveFloor runs until the process is killed.
-func serveFloor(dir, address string) (err error) {
-	h := &floorHandler{zeros: make([]byte, floorLogBytes), commits: make(chan floorCommit, replayConnections)}
+func serveFloor(dir, address string, points int) (err error) {
+	h := &floorHandler{points: strconv.Itoa(points), zeros: make([]byte, floorLogBytes), commits: make(chan floorCommit, replayConnections)}
 	h.buffers.New = func() any { return new([]byte) }
 	h.zstd, err = zstd.NewReader(nil)
 	if err != nil {
@@ -82,7 +86,7 @@ func (h *floorHandler) handle(ctx *fasthttp.RequestCtx) {
 		return
 	}
 	buffer := h.buffers.Get().(*[]byte)
-	points, err := strconv.Atoi(string(ctx.Request.Header.Peek(floorPointsHeader)))
+	points, err := strconv.Atoi(cmp.Or(string(ctx.Request.Header.Peek(floorPointsHeader)), h.points))
 	if err == nil {
 		*buffer, err = h.decompress((*buffer)[:0], ctx.PostBody(), string(ctx.Request.Header.ContentEncoding()))
 	}

@@ -85,7 +85,7 @@ func main() {
 
 func run(ctx context.Context, o options) error {
 	if o.replay.floorAddress != "" {
-		return serveFloor(o.scratch, o.replay.floorAddress)
+		return serveFloor(o.scratch, o.replay.floorAddress, o.perBody)
 	}
 	if o.what == "layout" {
 		o.only = "varve,varve-by-pod"

@@ -53,7 +53,7 @@ func known(o options) []server {
 		return append(baseline.args(dir, address), strings.Fields(o.queries.varveFlags)...)
 	}
 	return []server{
-		varve, baseline, floorServer(),
+		varve, baseline, floorServer(o),
 		clusterOf(varve, "varve-cluster", replicas, o.follower),
 		clusterOf(baseline, "baseline-cluster", replicas, o.follower),
 		clusterOf(varve, "varve-shards", 2*replicas, o.follower),

@@ -114,13 +114,16 @@ func (s *running) costRow(ctx context.Context, o options) error {
 	if err := errors.Join(costErr, err); err != nil {
 		return err
 	}
-	asked := s.askBriefly(ctx, question{kind: rangeQuery, query: costQuery, span: 2 * hour, step: minute}, end, 2*time.Second)
-	if asked.Error != "" {
-		return errors.New(asked.Error)
+	var query asked
+	if s.name != floorName {
+		query = s.askBriefly(ctx, question{kind: rangeQuery, query: costQuery, span: 2 * hour, step: minute}, end, 2*time.Second)
+	}
+	if query.Error != "" {
+		return errors.New(query.Error)
 	}
 	samples := float64(f.Series * (costEpochs*costScrapes + 1))
 	fmt.Printf("| %s | %.2f | %.2f | %.2f | %.1f | %.2f | %.1f |\n",
-		s.name, knownShort, known, all.CPUSeconds*1e6/samples, float64(all.WrittenBytes)/samples, float64(disk)/samples, asked.CPU)
+		s.name, knownShort, known, all.CPUSeconds*1e6/samples, float64(all.WrittenBytes)/samples, float64(disk)/samples, query.CPU)
 	return nil
 }
 
