@@ -39,6 +39,7 @@
 #   make fuzz-columns  ten million fuzzed columns, encoded and decoded
 #   make fuzz-promql  the columnar executor against Prometheus's engine, for PROMQLTIME
 #   make bench     Go benchmarks
+#   make bench-metrics  all sections of BENCHMARKS.md on metrics, into bin/bench; PARTS picks from bench/metrics.sh
 #   make bench-peers  the same load on Varve, VictoriaMetrics and Prometheus
 #   make bench-queries  the same questions on all three
 #   make bench-rules    the same rules on Varve and Prometheus
@@ -126,7 +127,7 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: run demo build install release chart-files test-release test-kubernetes check lint types test test-changed test-all oracles test-ui e2e overload clients drills soak soak-packages soak-storage soak-nodes soak-e2e soak-archive soak-cluster soak-storm soak-accounts soak-race soak-flood fuzz fuzz-columns fuzz-promql bench bench-peers bench-queries bench-rules bench-flood bench-shards bench-layout bench-cluster bench-scale bench-large bench-regions bench-keys bench-redis soak-redis bench-mongo soak-mongo soak-otel bin/otel recordings web web-browser clean
+.PHONY: run demo build install release chart-files test-release test-kubernetes check lint types test test-changed test-all oracles test-ui e2e overload clients drills soak soak-packages soak-storage soak-nodes soak-e2e soak-archive soak-cluster soak-storm soak-accounts soak-race soak-flood fuzz fuzz-columns fuzz-promql bench bench-metrics bench-peers bench-queries bench-rules bench-flood bench-shards bench-layout bench-cluster bench-scale bench-large bench-regions bench-keys bench-redis soak-redis bench-mongo soak-mongo soak-otel bin/otel recordings web web-browser clean
 
 run: build
 	$(BINARY) serve
@@ -324,6 +325,9 @@ fuzz-promql:
 
 bench:
 	VARVE_DATA=$(CAPTURES) go test -run '^$$' -bench '$(BENCH)' -benchmem $(PACKAGES)
+
+bench-metrics: build
+	$(STATIC) REPLAYFILE='$(abspath $(REPLAYFILE))' bench/metrics.sh $(BINARY) $(PEERS) bin/bench $(PARTS)
 
 # The peers are a module of their own: the product never depends on them.
 bench-peers: build

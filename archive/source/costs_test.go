@@ -87,7 +87,7 @@ type costs struct {
 
 // TestCosts bounds the GETs of panels, and with -v prints their bytes and times. For a benchmark, VARVE_ARCHIVE_FLEET
 // is series,days,seconds between scrapes, VARVE_ARCHIVE_DIR keeps the store for the next run, and VARVE_ARCHIVE_S3 is the
-// host:port of a server with the bucket "varve".
+// host:port of a server with the bucket "metrics".
 //
 //test:unraced
 func TestCosts(t *testing.T) {
@@ -145,7 +145,7 @@ func (c *costs) upload(t *testing.T) {
 	if os.Getenv("AWS_ACCESS_KEY_ID") == "" || os.Getenv("AWS_SECRET_ACCESS_KEY") == "" {
 		t.Fatal("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	}
-	b := must(bucket.New("s3://varve/costs", s3client.Options{Endpoint: endpoint, Region: "us-east-1", Insecure: true, PathStyle: true}, nil))
+	b := must(bucket.New("s3://metrics/costs", s3client.Options{Endpoint: endpoint, Region: "us-east-1", Insecure: true, PathStyle: true}, nil))
 	t.Cleanup(b.Close)
 	path, total := filepath.Join(t.TempDir(), "object"), 0
 	for name, content := range c.shelf.Objects {
