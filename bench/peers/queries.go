@@ -180,7 +180,7 @@ func arrange(servers []server, dir string) []*running {
 		var more []string
 		if s.name == "victoria-metrics" {
 			more = []string{"-search.disableCache", "-search.latencyOffset=0s", "-search.maxSeriesPerAggrFunc=20000000",
-				"-search.maxSeries=20000000", "-search.maxLabelsAPISeries=20000000", "-search.maxLabelsAPIDuration=1m"}
+				"-search.maxSeries=20000000"}
 			more = s.offered(more)
 		}
 		s.args = func(dir, address string) []string { return append(plain(dir, address), more...) }

@@ -64,7 +64,8 @@ func known(o options) []server {
 			buildEnv: []string{"CGO_ENABLED=1"}, // its releases use the C library of zstd
 			args: func(dir, address string) []string {
 				return []string{"-storageDataPath=" + dir, "-httpListenAddr=" + address, "-retentionPeriod=100y",
-					"-search.maxUniqueTimeseries=20000000", "-search.maxSamplesPerQuery=10000000000", "-search.maxQueryDuration=10m"}
+					"-search.maxUniqueTimeseries=20000000", "-search.maxSamplesPerQuery=10000000000", "-search.maxQueryDuration=10m",
+					"-search.maxLabelsAPISeries=20000000", "-search.maxLabelsAPIDuration=1m"}
 			},
 			params: url.Values{"nocache": {"1"}},
 			flush: func(ctx context.Context, base, dir string) (string, error) {
