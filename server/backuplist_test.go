@@ -35,6 +35,10 @@ func TestAServerListsItsBackupsAndMarksBrokenOnes(t *testing.T) {
 		}
 	}
 	eventually(t, "the status and the metric", func() string {
+		// The survey that follows the backup may have begun before the removal, and end after the list above.
+		if err := command.ListOnServer(t.Context()); err == nil {
+			return "the list has no broken backup"
+		}
 		text := n.get("/api/v1/status/backup").body + n.get("/metrics").body
 		if strings.Contains(text, "1 backup cannot be restored") && strings.Contains(text, "varve_backup_broken 1") {
 			return ""

@@ -218,13 +218,20 @@ func (o *oldStore) judgeLiveWork() {
 	if got := number("count_over_time(beat[6h])"); got != len(o.beats) {
 		o.t.Errorf("WRONG: the live sender has %d of its %d samples", got, len(o.beats))
 	}
+	const current = "last_over_time(shop:recent[1m])"
+	last := number(current)
+	// The rule runs every two rounds. After a start, the leader may take over just after the rule's turn.
+	if last == 0 && time.Since(o.started) < 3*storyRound {
+		o.runFor(storyRound)
+		last = number(current)
+	}
 	owed, sent := 0, int(2*aDay/sampleInterval)
 	for _, p := range o.promises.all {
 		if p.name == "shop" && time.Since(time.UnixMilli(p.time)) < 2*aDay && o.promises.readable(p, rawResolution) {
 			owed++
 		}
 	}
-	last, most := number("last_over_time(shop:recent[1m])"), number("max_over_time(shop:recent[6h])")
+	most := number("max_over_time(shop:recent[6h])")
 	if last < owed || most > sent {
 		o.t.Errorf("WRONG: the rule has last counted %d samples, and once %d; want %d to %d", last, most, owed, sent)
 	}
