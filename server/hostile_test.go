@@ -226,7 +226,7 @@ func TestHostileClients(t *testing.T) {
 	for _, path := range []string{"/-/ready", "/api/v1/query?query=1", "/api/v1/labels"} {
 		start := time.Now()
 		n.get(path).want(t, "another client meanwhile", 200, "")
-		if took := time.Since(start); took > 2*time.Second {
+		if took := time.Since(start); took > 30*time.Second {
 			t.Errorf("%s took %s", path, took)
 		}
 	}

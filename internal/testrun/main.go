@@ -14,11 +14,12 @@
 // With -race there are two passes. The second has no race detector, and runs the tests that
 // are marked for it. The flags go to go test in the first pass. A value picks one pass.
 // The unraced tests of a slow package start first, and run beside both passes.
+// Those tests, and the tests of server in each pass, run in several processes: see parts.go.
 //
 // If TESTRUN_SKIPPED names a file, the skipped tests are also appended to it.
 //
 // Above: the Makefile. Below: go test, go list and git.
-// Concurrency: the parts of a slow package share the report with the passes.
+// Concurrency: the parts of a package share the report with the passes.
 // Read marks.go first.
 package main
 
@@ -96,7 +97,7 @@ func runPackages(r *report, passes, patterns []string) (err error) {
 	var waits []func() error
 	for _, s := range suites {
 		if s.slow && slices.Contains(passes, unracedPass) {
-			waits = append(waits, startParts(r, s))
+			waits = append(waits, startParts(r, s, unracedPass, nil))
 		}
 	}
 	for _, pass := range passes {
@@ -134,16 +135,33 @@ func listSuites(patterns []string) (suites []suite, err error) {
 	return suites, nil
 }
 
-// runPass runs the packages that have a test for the pass, apart from those that run in parts.
+// runPass runs the packages that have a test for the pass. The unraced tests of slow packages have started before.
 func runPass(r *report, suites []suite, pass string, flags []string) (err error) {
 	if pass == unracedPass {
 		flags = nil
 		suites = slices.DeleteFunc(slices.Clone(suites), func(s suite) bool { return s.slow })
 	}
+	if pass != plainPass {
+		r.print("== " + pass + " tests\n")
+	}
+	wait := func() error { return nil }
+	if i := slices.IndexFunc(suites, func(s suite) bool { return s.name() == waitingPackage }); i >= 0 {
+		wait = startParts(r, suites[i], pass, flags)
+		suites = slices.Concat(suites[:i], suites[i+1:])
+	}
 	for _, group := range groupSuites(pass, suites) {
 		err = errors.Join(err, runGroup(r, group, pass, flags))
 	}
-	return err
+	return errors.Join(err, wait())
+}
+
+// passEnvironment returns the variables with which a pass compiles and runs its tests. Nil keeps those of this process.
+func passEnvironment(pass string) []string {
+	if pass != racedPass {
+		return nil
+	}
+	// The detector otherwise waits a second at the end of each package.
+	return append(os.Environ(), "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"))
 }
 
 // runGroup calls go test once. It passes only flags with which Go caches the results.
@@ -155,14 +173,10 @@ func runGroup(r *report, suites []suite, pass string, flags []string) error {
 	// Many tests wait for timers, so more packages run at once than there are cores.
 	parallel := runtime.GOMAXPROCS(0) + 2
 	test := exec.Command("go", "test", "-json", "-short", "-vet=off", "-timeout=40m", skipFlag(pass, suites...))
-	if pass != plainPass {
-		r.print("== " + pass + " tests\n")
-	}
+	test.Env = passEnvironment(pass)
 	if pass == racedPass {
 		parallel--
 		test.Args = append(test.Args, "-race")
-		// The detector otherwise waits a second at the end of each package.
-		test.Env = append(os.Environ(), "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"))
 	}
 	test.Args = slices.Concat(test.Args, []string{fmt.Sprint("-p=", parallel)}, flags, paths)
 	return r.follow(test, pass)
