@@ -96,7 +96,7 @@ func (p *program) archiveCommand() *cobra.Command {
 			cmd.Flags().BoolVar(&c.dryRun, "dry-run", false, "only show the days")
 		}
 	}
-	return newGroup("archive", "list and change the days in a bucket", archiveHelp, list, attach, forget, c.deleteCommand())
+	return newGroup("archive", "list and manage the history in object storage", archiveHelp, list, attach, forget, c.deleteCommand())
 }
 
 // coverAllTenants prepares calls to routes of the whole node, which refuse a tenant.

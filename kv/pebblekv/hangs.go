@@ -11,8 +11,8 @@ import (
 const (
 	// The engine reports a file operation each reportEvery, once the operation has taken slowAfter.
 	slowAfter, reportEvery = 5 * time.Second, 2 * time.Second
-	// stalledReports about one operation take 30 seconds. Reports count, and time does not: a paused process or
-	// virtual machine makes only one, however long its pause was.
+	// The disk counts as stalled after 13 reports of one operation, or 30 seconds. Counting reports keeps
+	// a paused machine from looking stalled: it makes only one report, however long its pause was.
 	stalledReports = 13
 	// endedAfter is the silence after which an operation has ended.
 	endedAfter = 5 * reportEvery / 2
