@@ -1,35 +1,36 @@
-// Package ingest is the HTTP door for samples: it turns what senders post, in
-// whatever protocol, into batches, hands the batches to the storage, and answers
-// with the status, the counts and the words that the protocol asks for.
+// Package ingest receives samples over HTTP: remote write, OTLP, line protocol, CSV and the text formats. It decodes
+// a request into a batch and hands the batch to the storage. Then it answers with the status, counts and words that
+// the protocol asks for.
 //
-// Promise: a reply of 204 (200 of OTLP) means that every sample, histogram and
-// exemplar of the request is stored. A reply of 400 (409 where that says something
-// else to senders: senders.go) says how much was refused and why, and that sending the
-// request again is pointless; 429 and 5xx mean that it must be sent again, which is
-// harmless. Bytes in flight, what a body unpacks to and requests waiting
-// are bounded; beyond the bounds requests are answered 503 with Retry-After. Only the standby of an
-// HA pair gets 202, which promises nothing (offer.go).
+// Promise: 204, or 200 for OTLP, means that every sample, histogram and exemplar of the request is stored.
+// 400 says how much was refused and why, and that a retry is pointless. Senders that read 400 otherwise get 409
+// (senders.go). 429 and 5xx ask for a retry, which is harmless. The bytes in flight, the size of a decompressed body
+// and the number of waiting requests are bounded. Beyond these bounds a request gets 503 with Retry-After. Only the
+// standby of an HA pair gets 202, which promises nothing (offer.go).
 //
-// There are two kinds of doors. Bodies of remote write and OTLP are read whole
-// and stored at once (handler.go, otlpdoor.go). Bodies of lines are streamed:
-// read, decoded and stored piece by piece (stream.go, lines.go), with all doors
-// of that kind differing in a lineFormat alone. A new door is a folder with a
-// decoder, a file that reads its parameters and writes its reply, a protocol in
-// request.go, and a line in routes.go; gates, compression, buffers, the account
-// of a request, its metrics and its log are shared.
+// The handler of a protocol is called a door, and there are two kinds. Remote write and OTLP read a body whole and
+// store it at once (handler.go, otlpdoor.go). Formats of lines read, decode and store a body piece by piece
+// (stream.go, lines.go), and differ only in their lineFormat.
+//
+// A new protocol needs a folder with its decoder, a file that reads its parameters and writes its reply, an entry in
+// request.go and a line in routes.go. It shares the limits, decompression, buffers, counts, metrics and log of the others.
 //
 // A decoder fills a series.Batch without allocating per sample. Remote write recognizes known series by
 // their bytes and skips their labels (ADR 0009, ADR 0038). ingest/otlpgrpc turns a gRPC call into an HTTP
 // request (ADR 0051).
 //
-// Above: server, which serves Routes. Below: ingest/remotewrite, otlp, influx,
-// text and csv, and series/jsonl, for the formats; series for the batch, kv for the error
-// of a full disk; the storage is an Appender.
+// Above: server, which serves Routes. Below: ingest/remotewrite, otlp, influx, text and csv, and series/jsonl,
+// for the formats; series for the batch; kv for the error of a full disk. The storage is an Appender.
 // Concurrency: a Handler serves any number of requests at once. No lock is held
 // while another is taken or while anything waits.
-// Read handler.go first, then reply.go, senders.go, stream.go, body.go, gate.go and claim.go.
-// room.go is for a node whose series fill their share, parts.go for shards,
-// receive.go for regions, and lost.go tells server what was refused.
-// forced.go has the labels of extra_label and of credentials, which every door must set.
-// forcedmerges.go reports the series that they merge, and mixtures.go those that several OpenTelemetry resources write.
+//
+// Read handler.go first, then reply.go, senders.go, stream.go, body.go, gate.go and claim.go. Of the other files:
+//
+//	room.go          admits large requests while series fill their share of the memory
+//	parts.go         takes a shard's part of a request
+//	receive.go       takes samples from another region
+//	lost.go          tells server which samples were refused
+//	forced.go        sets the labels of extra_label and of credentials, for every protocol
+//	forcedmerges.go  reports different series that those labels make equal
+//	mixtures.go      reports series that several OpenTelemetry resources write
 package ingest

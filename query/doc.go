@@ -1,26 +1,27 @@
-// Package query answers PromQL within limits: it admits a query, gives it a
-// deadline and a budget, and runs it on the columnar executor, or on Prometheus's
-// engine over any storage that speaks Prometheus's Queryable.
+// Package query evaluates PromQL within limits. It lets a query wait for its turn, gives it a timeout and limits
+// of samples, series and bytes, and runs it. query/exec evaluates whole series at a time. Prometheus's engine
+// evaluates what query/exec does not know, and reads any storage that has Prometheus's Queryable.
 //
-// The queue of queries is bounded, and a budget counts samples, series and bytes. query/plan rewrites a
-// query only where the result cannot change. Panels share the samples that they read. A query borrows
-// goroutines while cores are free.
+// The queue of queries is bounded. query/plan rewrites a query only where the result cannot change. Queries that
+// select the same series, such as the panels of a dashboard, share the samples that they read. A query uses further
+// goroutines while cores are idle.
 //
-// query/across shows several tenants to the engine as one source, whose series have the label __tenant_id__
-// (ADR 0055). Filtered shows only the series that a caller may read. The keys of both caches and the
-// parts that shards evaluate carry its filter.
+// query/across lets one query read several tenants, whose series then have the label __tenant_id__ (ADR 0055).
+// Filtered shows only the series that a caller may read. Its filter is part of each cache key, and goes to the
+// shards with their part of a query.
 //
-// Two notes go beyond Prometheus's. After an empty or zero result, a short read looks for the cause (starts.go, sparse.go).
-// The executor warns of false counter resets, and the node that evaluates them keeps the finding (falseresets.go).
-// If several processes write a series, writers.go names their job and the attributes that separate them.
+// A result can have two kinds of warning that Prometheus lacks:
 //
-// Above: query/api. Below: query/plan, query/exec, query/cache and query/ledger,
-// Prometheus's parser and engine, and series, whose Budget storage charges. Storage
-// is behind the interfaces in source.go; server/local has them for tsdb.
-// Concurrency: an Engine's methods may be called together; a Result belongs to
-// one goroutine.
-// Invariant: a query that runs holds one slot, or slots for archived days (archivegate.go). It gives them back
-// before its result is written to a client.
-// Read engine.go first, then columnar.go, gate.go and budget.go; push.go for what
-// shards evaluate.
+//   - After an empty or zero result, a short read looks for the cause (starts.go, sparse.go).
+//   - A counter that seems to reset but does not gives a wrong rate. The node also reports that in varve status
+//     (falseresets.go). If several processes write one series, writers.go names their job and the attributes
+//     that would separate them.
+//
+// Above: query/api. Below: query/plan, query/exec, query/cache and query/ledger, Prometheus's parser and engine,
+// and series, whose Budget counts what the storage reads. The storage is behind the interfaces in source.go, and
+// server/local implements them for tsdb.
+// Concurrency: an Engine's methods may be called together. A Result belongs to one goroutine.
+// Invariant: a running query takes one place of the limit on concurrent queries, or places of the limit for archived
+// days (archivegate.go). It gives them back before its result is written, so a slow client blocks no other query.
+// Read engine.go first, then columnar.go, gate.go and budget.go. push.go has what shards evaluate.
 package query
