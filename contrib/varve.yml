@@ -13,7 +13,7 @@ retention:
   time: 90d
 
 # Daily backups (docs/operating/BACKUP.md). Keys for S3 go into /etc/varve/varve.env. The service can also
-# write to /var/lib/varve-backups: mount another disk there.
+# write to /var/lib/varve-backups: mount another disk there, with the option nofail.
 # backup:
 #   to: s3://bucket/varve
 #   schedule: "30 2 * * *"

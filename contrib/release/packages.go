@@ -53,8 +53,17 @@ func (b *bundle) writePackage(w io.Writer, d distribution) error {
 }
 
 // packagedUnit adapts the unit to a package. Its fixed user can be given secret files and
-// can run commands on the data folder.
-var packagedUnit = strings.NewReplacer("/usr/local/bin/", "/usr/bin/", "DynamicUser=yes\n", "")
+// can run commands on the data folder. It also lets the service start without the disk of its
+// backups. A dynamic user cannot: it reaches its backups only through StateDirectory=.
+var packagedUnit = strings.NewReplacer(
+	"/usr/local/bin/", "/usr/bin/",
+	"DynamicUser=yes\n", "",
+	"time-sync.target\n", `time-sync.target var-lib-varve\x2dbackups.mount`+"\n",
+	"StateDirectory=varve varve-backups\n", `# StateDirectory= would keep the service down while a disk that is mounted here is missing.
+ExecStartPre=-+/usr/bin/install -d -o varve -g varve -m 750 /var/lib/varve-backups
+ReadWritePaths=-/var/lib/varve-backups
+StateDirectory=varve
+`)
 
 // installedFiles returns the files of a package by their places in the system.
 func (b *bundle) installedFiles(d distribution) (tree, error) {
