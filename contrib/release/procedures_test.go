@@ -80,6 +80,26 @@ func TestChartAdvisesALayoutBeforeTheFirstGrow(t *testing.T) {
 	}
 }
 
+func TestChartWarnsOfADiscoveryWithoutRights(t *testing.T) {
+	const job = "config: {scrape_configs: [{job_name: a, kubernetes_sd_configs: [{role: pod}]}]}\n"
+	for values, want := range map[string]bool{
+		job:                                     true,
+		job + "serviceAccount: {create: false}": true,
+		"config: {alerting: {alertmanagers: [{kubernetes_sd_configs: [{role: pod}]}]}}": true,
+
+		"":                           false,
+		job + "rbac: {create: true}": false,
+		job + "serviceAccount: {create: false, name: mine}":                                               false,
+		"config: {scrape_configs: [{kubernetes_sd_configs: [{role: pod, api_server: 'https://other'}]}]}": false,
+	} {
+		files, err := template(t, values)
+		must(t, err)
+		if notes := files["varve/templates/NOTES.txt"]; strings.Contains(notes, "rbac.create is false") != want {
+			t.Errorf("%q: %s", values, notes)
+		}
+	}
+}
+
 func TestChartRollsAClusterNoFasterThanDNS(t *testing.T) {
 	for values, want := range map[string]int32{
 		"": 0, "replicas: 3": 30, "{replicas: 3, cluster: {dnsCacheSeconds: null}}": 30, "{replicas: 3, cluster: {dnsCacheSeconds: 0}}": 0,

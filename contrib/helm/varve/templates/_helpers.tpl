@@ -60,6 +60,22 @@ labels:
 {{- .Values.serviceAccount.name | default (.Values.serviceAccount.create | ternary (include "varve.name" .) "default") -}}
 {{- end -}}
 
+{{/* Not empty if a job or a set of Alertmanagers in config asks this cluster's API server, as the pod's account. */}}
+{{- define "varve.discoversInCluster" -}}
+{{- $config := .Values.config | default dict }}
+{{- /* A section of the wrong type is left to varve check-config, which names it. */}}
+{{- $alertmanagers := kindIs "map" $config.alerting | ternary $config.alerting dict }}
+{{- range list $config.scrape_configs $alertmanagers.alertmanagers }}
+{{- range kindIs "slice" . | ternary . list }}
+{{- if and (kindIs "map" .) (kindIs "slice" .kubernetes_sd_configs) }}
+{{- range .kubernetes_sd_configs }}
+{{- if and (kindIs "map" .) (not .api_server) (not .kubeconfig_file) }}true{{ end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
 {{- define "varve.scheme" -}}
 {{- .Values.web.tls | ternary "https" "http" -}}
 {{- end -}}
