@@ -16,7 +16,7 @@ const (
 	CauseJob       Cause = "job"       // it cannot be built, or not by the new configuration
 	CauseTarget    Cause = "target"    // a target is invalid after relabelling
 	CauseFile      Cause = "file"      // a file of file_sd_configs cannot be read
-	CauseDiscovery Cause = "discovery" // another discovery cannot be built, or its last refresh failed
+	CauseDiscovery Cause = "discovery" // another discovery cannot be built, or fails
 )
 
 // Failure is a reason why a job lacks targets. These have no series up.

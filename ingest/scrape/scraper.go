@@ -162,7 +162,7 @@ func New(to Appender, stored storage.Queryable, config Config, o Options) *Scrap
 		changes: make(chan change), ended: make(chan struct{}),
 		newest: newNewestTable(time.Now(), o.Pool), refusals: newRefusedByTarget(), files: filesd.NewStatus(o.Registerer),
 	}
-	s.discoveryErrors.failed = map[*watched]string{}
+	s.discoveryErrors.failed, s.discoveryErrors.second = map[*watched]discoveryError{}, o.UpdateInterval
 	s.registerFailures()
 	s.memory = &reused{room: newRoom(o.Pool, o.Memory)}
 	s.memory.transactions.New = func() any { return &transaction{scraper: s} }

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 // apiServer is a fake Kubernetes API server. It serves lists and watches of one namespace
@@ -17,6 +19,10 @@ type apiServer struct {
 	mu      sync.Mutex
 	events  []event // the resource version of events[i] is i+1
 	changed chan struct{}
+
+	watches   atomic.Int32 // that are open
+	forbidden atomic.Value // the kind that the client may not read, as a string
+	expire    atomic.Int32 // how many of the next watches end with 410 Gone
 }
 
 type event struct{ change, kind, name, object string }
@@ -48,13 +54,22 @@ func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case kind == "":
 		http.NotFound(w, r)
+	case s.forbidden.Load() == kind:
+		w.WriteHeader(http.StatusForbidden)
+		_, _ = fmt.Fprint(w, status(http.StatusForbidden, "Forbidden", path.Base(r.URL.Path)+" is forbidden"))
 	case query.Has("sendInitialEvents"):
 		w.WriteHeader(http.StatusUnprocessableEntity) // no streaming lists: the client lists, then watches
+	case query.Has("watch") && s.expire.Add(-1) >= 0:
+		_, _ = fmt.Fprintf(w, `{"type":"ERROR","object":%s}`, status(http.StatusGone, "Expired", "too old resource version"))
 	case query.Has("watch"):
 		s.watch(w, r, kind)
 	default:
 		s.list(w, kind)
 	}
+}
+
+func status(code int, reason, message string) string {
+	return fmt.Sprintf(`{"apiVersion":"v1","kind":"Status","status":"Failure","code":%d,"reason":%q,"message":%q}`, code, reason, message)
 }
 
 func (s *apiServer) list(w http.ResponseWriter, kind string) {
@@ -77,6 +92,8 @@ func (s *apiServer) watch(w http.ResponseWriter, r *http.Request, kind string) {
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}
+	s.watches.Add(1)
+	defer s.watches.Add(-1)
 	for r.Context().Err() == nil {
 		events, changed := s.history()
 		for _, e := range events[seen:] {

@@ -3,6 +3,7 @@
 //
 // Every build has the kinds that compile quickly. The build tag sd_kubernetes adds
 // Kubernetes, and sd_all adds every kind.
+// Kubernetes's client logs for the whole process, so Observe tells each discovery its own errors.
 //
 // Above: ingest/scrape and server/config. Below: Prometheus's discovery packages.
 // Concurrency: all functions may be called together.

@@ -87,11 +87,15 @@ func startScraper(t *testing.T, apiURL string) *scrape.Scraper {
 	}
 	text := strings.NewReplacer("\n  - role: endpoints", "\n  - role: endpoints\n    api_server: "+apiURL,
 		"/var/run/secrets/kubernetes.io/serviceaccount/", "", "15s", "1s").Replace(string(file))
+	return runScraper(t, text, folder)
+}
+
+func runScraper(t *testing.T, text, folder string) *scrape.Scraper {
 	config, err := scrape.Parse([]byte(text), folder, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	scraper := scrape.New(discard{}, discard{}, config, scrape.Options{UpdateInterval: 100 * time.Millisecond})
+	scraper := scrape.New(discard{}, discard{}, config, scrape.Options{UpdateInterval: 20 * time.Millisecond})
 	ended := make(chan error)
 	go func() { ended <- scraper.Run(t.Context()) }()
 	t.Cleanup(func() {

@@ -2,7 +2,13 @@
 
 package discoveries
 
-import "log/slog"
+import (
+	"context"
+	"log/slog"
+)
 
 // RouteLogs does nothing: every kind in this build uses the logger that it is given.
 func RouteLogs(*slog.Logger) {}
+
+// Observe does nothing, for the same reason.
+func Observe(context.Context, Observer) (stop func()) { return func() {} }
