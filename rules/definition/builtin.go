@@ -8,9 +8,10 @@ import (
 
 // The paths of the built-in rule files. Stored alerts name their group by its path, so these must not change.
 const (
-	HostAlerts    = "builtin:host-alerts"
-	ServiceAlerts = "builtin:service-alerts"
-	OwnAlerts     = "builtin:own-alerts"
+	HostAlerts       = "builtin:host-alerts"
+	ServiceAlerts    = "builtin:service-alerts"
+	KubernetesAlerts = "builtin:kubernetes-alerts"
+	OwnAlerts        = "builtin:own-alerts"
 	// The recordings come with HostAlerts and with ServiceAlerts, which read them.
 	targetRecordings    = "builtin:targets"
 	collectorRecordings = "builtin:collector"
@@ -21,6 +22,8 @@ var (
 	hostAlerts string
 	//go:embed services.yml
 	serviceAlerts string
+	//go:embed kubernetes.yml
+	kubernetesAlerts string
 	//go:embed targets.yml
 	targets string
 	//go:embed collector.yml
@@ -35,7 +38,8 @@ func RegisterOwnAlerts(text string) { ownAlerts.Store(text) }
 func builtinTexts() map[string]string {
 	own, _ := ownAlerts.Load().(string)
 	return map[string]string{
-		HostAlerts: hostAlerts, ServiceAlerts: serviceAlerts, OwnAlerts: own, targetRecordings: targets, collectorRecordings: collector,
+		HostAlerts: hostAlerts, ServiceAlerts: serviceAlerts, KubernetesAlerts: kubernetesAlerts, OwnAlerts: own,
+		targetRecordings: targets, collectorRecordings: collector,
 	}
 }
 

@@ -67,7 +67,7 @@ func (f *Forward) validate(c *Config) error {
 		check(f.QueueBytesMax.Auto || f.QueueBytesMax.Bytes >= queueBytesMin,
 			"forward.max-queue-bytes is %s: use at least 1MiB, or auto", FormatSize(f.QueueBytesMax.Bytes)),
 		check(!f.Agent || len(c.RuleFiles()) == 0 && !c.Rules.EnableAPI,
-			"an agent evaluates no rules: remove rule_files, rules.host-alerts, rules.service-alerts, rules.own-alerts and rules.enable-api, or agent"),
+			"an agent evaluates no rules: remove rule_files, rules.host-alerts, rules.service-alerts, rules.kubernetes-alerts, rules.own-alerts and rules.enable-api, or agent"),
 		check(!f.Agent || !keys, "an agent serves no keys: remove redis.listen, etcd.listen and mongo.listen, or agent"),
 	)
 }

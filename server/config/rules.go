@@ -14,16 +14,17 @@ import (
 
 // Rules tunes recording and alerting rules. The sections of Prometheus's file name the rule files.
 type Rules struct {
-	Dialect         string
-	EnableAPI       bool
-	HostAlerts      bool
-	ServiceAlerts   bool
-	OwnAlerts       bool
-	PerTenantMax    int
-	ConcurrencyMax  int // 0: by the number of cores
-	ResendDelay     time.Duration
-	OutageTolerance time.Duration
-	WarmUp          time.Duration
+	Dialect          string
+	EnableAPI        bool
+	HostAlerts       bool
+	ServiceAlerts    bool
+	KubernetesAlerts bool
+	OwnAlerts        bool
+	PerTenantMax     int
+	ConcurrencyMax   int // 0: by the number of cores
+	ResendDelay      time.Duration
+	OutageTolerance  time.Duration
+	WarmUp           time.Duration
 }
 
 func (r *Rules) settings() []Setting {
@@ -36,6 +37,8 @@ func (r *Rules) settings() []Setting {
 			value: boolValue{&r.HostAlerts}},
 		{Name: "rules.service-alerts", Default: "false", Live: true, Help: "Evaluates the built-in alerts for sites and services: targets, probes, certificates, systemd units and common exporters.",
 			value: boolValue{&r.ServiceAlerts}},
+		{Name: "rules.kubernetes-alerts", Default: "false", Live: true, Help: "Evaluates the built-in alerts for Kubernetes: failing workloads and Jobs, nodes and volumes. They read the metrics of kube-state-metrics and of the kubelets.",
+			value: boolValue{&r.KubernetesAlerts}},
 		{Name: "rules.own-alerts", Default: "false", Live: true, Help: "Evaluates the built-in alerts for Varve itself. They need a self-scrape.interval above 0.",
 			value: boolValue{&r.OwnAlerts}},
 		{Name: "rules.max-per-tenant", Default: "10000", Live: true, Help: "Maximum number of rules that one tenant may store through the API; 0 means no limit. Rules in files do not count.",
@@ -79,6 +82,9 @@ func (c Config) RuleFiles() []string {
 	}
 	if c.Rules.ServiceAlerts {
 		files = append(files, definition.ServiceAlerts)
+	}
+	if c.Rules.KubernetesAlerts {
+		files = append(files, definition.KubernetesAlerts)
 	}
 	if c.Rules.OwnAlerts {
 		files = append(files, definition.OwnAlerts)
