@@ -1,0 +1,70 @@
+package kubetest
+
+import (
+	"embed"
+	"encoding/json"
+	"fmt"
+	"math"
+
+	"github.com/klauspost/compress/zstd"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
+)
+
+//go:embed testdata
+var files embed.FS
+
+// The recordings. Each was scraped every 30 seconds on 2027-01-04, and the times are UTC.
+const (
+	// Scenarios has 16 workloads that fail from 14:20:30, and 12 that change without a fault.
+	Scenarios = "scenarios"
+	// Incident has all jobs of a cluster. At 13:52, a rollout of shop/web begins to exceed its memory limit.
+	Incident = "incident"
+)
+
+// Series is a recorded series, with its stale markers. Times are in milliseconds.
+type Series struct {
+	Labels labels.Labels
+	Times  []int64
+	Values []float64
+}
+
+// Recording reads a recording.
+func Recording(name string) (all []Series, err error) {
+	file, err := files.Open("testdata/" + name + ".jsonl.zst")
+	if err != nil {
+		return nil, err
+	}
+	unpacked, err := zstd.NewReader(file, zstd.WithDecoderConcurrency(1))
+	if err != nil {
+		return nil, err
+	}
+	defer unpacked.Close()
+	for decoder := json.NewDecoder(unpacked); decoder.More(); {
+		var line struct {
+			Metric     map[string]string
+			Values     []any
+			Timestamps []int64
+		}
+		if err := decoder.Decode(&line); err != nil {
+			return nil, fmt.Errorf("read the recording %s: %w", name, err)
+		}
+		s := Series{Labels: labels.FromMap(line.Metric), Times: line.Timestamps}
+		for _, v := range line.Values {
+			s.Values = append(s.Values, sampleValue(v))
+		}
+		all = append(all, s)
+	}
+	return all, nil
+}
+
+// sampleValue reads a value of varve export. The only text in the recordings is NaN.
+func sampleValue(v any) float64 {
+	switch v := v.(type) {
+	case float64:
+		return v
+	case nil:
+		return math.Float64frombits(value.StaleNaN)
+	}
+	return math.NaN()
+}
