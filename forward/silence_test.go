@@ -22,6 +22,7 @@ func TestADestinationJudgesSilenceOnItsOwn(t *testing.T) {
 		for name, sent := range map[string]bool{
 			"up": true, "builtin:check_flapping": true, "builtin:target_removed": true,
 			"varve_scraped_target": false, "builtin:host_silent": false, "builtin:target_silent": false, "builtin:collector_overdue": false,
+			"builtin:kubernetes_pod": false,
 		} {
 			ls := labels.FromStrings("__name__", name)
 			b.AddSeries(ls)

@@ -174,9 +174,12 @@ func judgesSilence(name []byte) bool {
 	return bytes.HasPrefix(name, []byte("builtin:target_")) || bytes.HasPrefix(name, []byte("builtin:collector_"))
 }
 
+// judgesKubernetes reports whether a metric is a recording of rules.kubernetes-alerts. A destination records its own.
+func judgesKubernetes(name []byte) bool { return bytes.HasPrefix(name, []byte("builtin:kubernetes_")) }
+
 // relabel adds the external labels that a series lacks, and applies the rules. A dropped series has no labels.
 func (t *table) relabel(ls series.Labels) series.Labels {
-	if !t.region && judgesSilence(ls.Get(series.MetricName)) {
+	if name := ls.Get(series.MetricName); !t.region && (judgesSilence(name) || judgesKubernetes(name)) {
 		return nil
 	}
 	if len(t.external) == 0 && len(t.rules) == 0 {

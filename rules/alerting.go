@@ -95,6 +95,7 @@ func (r *rule) evaluateAlerts(ctx context.Context, meter *roundMeter, result pro
 		return nil, err // a template may have failed for that, and changed the labels
 	}
 	if r.followsTargets() {
+		result = r.yieldToKubernetes(ctx, h, result, annotations)
 		result = r.followTargets(ctx, h, result, annotations)
 		if raw != nil {
 			raw = labelsOf(result)

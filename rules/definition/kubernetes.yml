@@ -3,6 +3,7 @@
 #
 # Each rule aggregates by the labels that it names. So replicas of kube-state-metrics and external labels change no result.
 # The labels cluster, namespace, workload and owner_kind identify a workload.
+# A scrape without honor_labels gives each series the labels of kube-state-metrics's own pod. exported_namespace="" leaves it out.
 groups:
   - name: kubernetes
     interval: 30s
@@ -31,7 +32,7 @@ groups:
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/KUBERNETES-ALERTS&section=kube-state-metrics-is-absent'
 
       - record: builtin:kubernetes_node_not_ready
-        expr: max by (cluster, node) (kube_node_status_condition{condition="Ready", status="true", node!=""}) == 0
+        expr: max by (cluster, node) (kube_node_status_condition{condition="Ready", status="true", node!="", exported_node=""}) == 0
       # A drained node is cordoned and runs no Deployment or StatefulSet. It gets half an hour for its maintenance.
       # The last part keeps the alert firing when someone drains the node, and while kube-state-metrics is absent.
       - alert: NodeNotReady
@@ -62,11 +63,12 @@ groups:
       - record: builtin:kubernetes_pod
         expr: |-
           group by (cluster, namespace, workload, owner_kind, pod) (
-            label_replace(kube_pod_owner{owner_is_controller="true", owner_kind="ReplicaSet"}, "workload", "$1", "owner_name", "(.+?)(-[^-]+)?")
-            or label_replace(kube_pod_owner{owner_is_controller="true", owner_kind="Job"}, "workload", "$1", "owner_name", "(.+?)(-[0-9]{8})?")
-            or label_join(kube_pod_owner{owner_is_controller="true", owner_kind!~"ReplicaSet|Job|Node|"}, "workload", "", "owner_name")
-            or on (cluster, namespace, pod) label_join(group by (cluster, namespace, pod) (kube_pod_owner{pod!=""}), "workload", "", "pod")
-          ) and on (cluster) kube_pod_status_ready{condition="true", exported_pod=""}
+            label_replace(kube_pod_owner{owner_kind="ReplicaSet", exported_namespace=""}, "workload", "$1", "owner_name", "(.+?)(-[^-]+)?")
+            or label_replace(kube_pod_owner{owner_kind="Job", exported_namespace=""}, "workload", "$1", "owner_name", "(.+?)(-[0-9]{8})?")
+            or label_join(kube_pod_owner{owner_is_controller="true", owner_kind!~"ReplicaSet|Job|Node|", exported_namespace=""}, "workload", "", "owner_name")
+            or on (cluster, namespace, pod)
+            label_join(group by (cluster, namespace, pod) (kube_pod_owner{pod!="", exported_namespace=""}), "workload", "", "pod")
+          ) and on (cluster) kube_pod_status_ready{condition="true"}
       # The pods that need nobody. The parts, in their order:
       #  1. It is ready, and has not just restarted. A crashing pod is ready at times.
       #  2. It has finished, or is being deleted.
@@ -77,7 +79,9 @@ groups:
         expr: |-
           builtin:kubernetes_pod and on (cluster, namespace, pod) (
             kube_pod_status_ready{condition="true"} == 1
-            unless on (cluster, namespace, pod) (kube_pod_container_state_started > time() - 180 and kube_pod_container_status_restarts_total > 0)
+            unless on (cluster, namespace, pod) (
+              kube_pod_container_state_started{exported_namespace=""} > time() - 180 and kube_pod_container_status_restarts_total > 0
+            )
             or kube_pod_status_phase{phase=~"Succeeded|Failed"} == 1 or kube_pod_deletion_timestamp
             or kube_pod_info and on (cluster, node) builtin:kubernetes_node_not_ready
             or kube_pod_restart_policy{type="Never"} and on (cluster, namespace, pod) kube_pod_container_status_terminated_reason{reason="Completed"} == 1
@@ -90,7 +94,7 @@ groups:
       - record: builtin:kubernetes_pod_oom_killed
         expr: |-
           builtin:kubernetes_pod * on (cluster, namespace, pod) group_left () max by (cluster, namespace, pod) (
-            kube_pod_container_status_last_terminated_timestamp > time() - 600
+            kube_pod_container_status_last_terminated_timestamp{exported_namespace=""} > time() - 600
             and ignoring (reason) kube_pod_container_status_last_terminated_reason{reason="OOMKilled"} == 1
           )
       # The workloads that have fewer pods than they ask for, and get no new ones. A StatefulSet also waits for an unhealthy pod.
@@ -98,15 +102,15 @@ groups:
         expr: |-
           group by (cluster, namespace, workload, owner_kind) (
             label_replace(label_replace(
-              kube_replicaset_spec_replicas > kube_replicaset_status_replicas
+              kube_replicaset_spec_replicas{exported_namespace=""} > kube_replicaset_status_replicas
               unless kube_replicaset_status_replicas > kube_replicaset_status_replicas offset 90s,
               "workload", "$1", "replicaset", "(.+?)(-[^-]+)?"), "owner_kind", "ReplicaSet", "", "")
             or label_replace(label_join(
-              kube_statefulset_replicas > kube_statefulset_status_replicas
+              kube_statefulset_replicas{exported_namespace=""} > kube_statefulset_status_replicas
               unless kube_statefulset_status_replicas > kube_statefulset_status_replicas offset 90s,
               "workload", "", "statefulset"), "owner_kind", "StatefulSet", "", "")
             or label_replace(label_join(
-              kube_daemonset_status_desired_number_scheduled > kube_daemonset_status_current_number_scheduled
+              kube_daemonset_status_desired_number_scheduled{exported_namespace=""} > kube_daemonset_status_current_number_scheduled
               unless kube_daemonset_status_current_number_scheduled > kube_daemonset_status_current_number_scheduled offset 90s,
               "workload", "", "daemonset"), "owner_kind", "DaemonSet", "", "")
           ) unless on (cluster, namespace, workload, owner_kind) builtin:kubernetes_pod_unhealthy{owner_kind="StatefulSet"}
@@ -115,7 +119,7 @@ groups:
         labels: {owner_kind: Job}
         expr: |-
           label_replace(max by (cluster, namespace, job_name) (
-            kube_job_status_start_time > time() - 86400 and ignoring (condition) kube_job_failed{condition="true"} == 1
+            kube_job_status_start_time{exported_namespace=""} > time() - 86400 and ignoring (condition) kube_job_failed{condition="true"} == 1
           ), "workload", "$1", "job_name", "(.+?)(-[0-9]{8})?")
       # The workloads with a failed Job. A later success of their CronJob ends that, and so does its suspension.
       # The ranges bridge a restart of kube-state-metrics, and the time between two Jobs.
@@ -157,14 +161,16 @@ groups:
             or 5 * label_replace(kube_pod_spec_volumes_persistentvolumeclaims_info and on (cluster, namespace, persistentvolumeclaim)
               kube_persistentvolumeclaim_status_phase{phase="Pending"} == 1, "reason", "UnboundClaim", "", "")
             or 4 * label_replace(kube_pod_status_unschedulable == 1, "reason", "Unschedulable", "", "")
-            or label_replace(builtin:kubernetes_pod_unhealthy, "reason", "NotReady", "", "")
+            or on (cluster, namespace, pod) label_replace(builtin:kubernetes_pod_unhealthy, "reason", "NotReady", "", "")
           )
           or 3 * group by (cluster, namespace, workload, owner_kind, reason) (
             label_replace(builtin:kubernetes_pods_missing, "reason", "FailedCreate", "", "")
             or label_replace(label_replace(kube_job_status_failed{reason!=""} > 0, "workload", "$1", "job_name", "(.+?)(-[0-9]{8})?"), "owner_kind", "Job", "", "")
             and on (cluster, namespace, workload) builtin:kubernetes_jobs_failing
           )
-          or 2 * group by (cluster, namespace, workload, owner_kind, reason) (label_replace(builtin:kubernetes_jobs_failing, "reason", "Failed", "", ""))
+          or on (cluster, namespace, workload, owner_kind) 2 * group by (cluster, namespace, workload, owner_kind, reason) (
+            label_replace(builtin:kubernetes_jobs_failing, "reason", "Failed", "", "")
+          )
       # The alerts below that have paged, and have to go on: their workload still has any reason, or nobody can tell.
       # The first alert of a workload stays its only one, so a changed reason pages nobody again.
       - record: builtin:kubernetes_still_firing
@@ -197,11 +203,11 @@ groups:
               {{- $reason := first . | label "reason" }}{{ $container := first . | label "container" }}
               {{- $pod := printf "cluster=%q, namespace=%q, pod=%q" $labels.cluster $labels.namespace (first . | label "pod") }}
               {{- if eq $reason "OOMKilled" }}is killed for memory
-                {{- with printf "{__name__=~'kube_pod_(init_)?container_resource_limits', resource='memory', %s, container=%q}" $pod $container | query -}}
+                {{- with printf "last_over_time({__name__=~'kube_pod_(init_)?container_resource_limits', resource='memory', %s, container=%q}[2m])" $pod $container | query -}}
                   , at a limit of {{ first . | value | humanize1024 | reReplaceAll "^([0-9.]+)(.*)" "$1 ${2}B" }}
                 {{- end }}
               {{- else if match "Image" $reason }}cannot pull its image
-                {{- with printf "{__name__=~'kube_pod_(init_)?container_info', %s, container=%q}" $pod $container | query }} {{ first . | label "image_spec" }}{{ end }}
+                {{- with printf "last_over_time({__name__=~'kube_pod_(init_)?container_info', %s, container=%q}[2m])" $pod $container | query }} {{ first . | label "image_spec" }}{{ end }}
               {{- else if eq $reason "CreateContainerConfigError" }}cannot start: its container {{ $container }} lacks a Secret or a ConfigMap, or has a wrong setting
               {{- else if eq $reason "ContainerCreating" }}cannot start: a pod waits for a volume, its network or its image
               {{- else if eq $reason "UnboundClaim" }}cannot be scheduled, and its volume claim is not bound
@@ -213,9 +219,9 @@ groups:
               {{- else if eq $reason "Failed" "Evicted" }}has failed
               {{- else if eq $reason "Error" "Completed" "CrashLoopBackOff" }}
                 {{- if eq $labels.owner_kind "Job" }}fails{{ else }}keeps restarting{{ end }}: its container {{ $container }} exits
-                {{- with printf "{__name__=~'kube_pod_(init_)?container_status_last_terminated_exitcode', %s, container=%q}" $pod $container | query }} with code {{ first . | value }}
+                {{- with printf "last_over_time({__name__=~'kube_pod_(init_)?container_status_last_terminated_exitcode', %s, container=%q}[2m])" $pod $container | query }} with code {{ first . | value }}
                   {{- if eq (first . | value) 137.0 143.0 }}, as after a failed liveness probe{{ end }}
-                {{- else }} with an error{{ end }}
+                {{- else }}{{ if ne $reason "Completed" }} with an error{{ end }}{{ end }}
               {{- else }}cannot run its container {{ $container }}: {{ $reason }}{{ end }}
             {{- else }}was failing when kube-state-metrics last reported{{ end }}
             {{- with $labels.cluster }} (cluster {{ . }}){{ end }}
