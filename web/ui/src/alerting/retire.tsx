@@ -10,8 +10,9 @@ import { refreshMs } from './shared'
 
 // useSilentHosts asks only for a rule that reports them and has alerts.
 export function useSilentHosts(rule: Rule, alerts: Alert[]): Labels[] {
-  const reports = ['HostDown', 'TargetDown'].includes(rule.name) && alerts.some((a) => a.labels.builtin)
-  const { data } = useData(reports ? rule.name : undefined, (signal) => queryInstant('group without () (builtin:host_silent)', Date.now(), signal, 0, 'promql'), refreshMs)
+  const reports = ['HostDown', 'TargetDown', 'HostDisappeared'].includes(rule.name) && alerts.some((a) => a.labels.builtin)
+  const recording = rule.name === 'HostDisappeared' ? 'builtin:target_disappeared' : 'builtin:host_silent'
+  const { data } = useData(reports ? rule.name : undefined, (signal) => queryInstant(`group without () (${recording})`, Date.now(), signal, 0, 'promql'), refreshMs)
   return reports && data ? series(data).map((s) => s.metric) : []
 }
 
