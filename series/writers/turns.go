@@ -54,7 +54,6 @@ func (t *Turns) Add(start, at int64, value float64) bool {
 	left, before := t.current, t.previous
 	t.current = run{start, at, value}
 	if start == left.start {
-		t.fell = false
 		return false
 	}
 	t.previous = left

@@ -24,6 +24,7 @@ func TestTurns(t *testing.T) {
 		"the older one has counted more":   {two, older, true},
 		"the younger one has counted more": {two, younger, true},
 		"short range, much time":           {"a3600 b3630 a3660", older, true},
+		"the younger one sends more often": {"a60 b67 b97 a120 b127 b157 a180 b187 b217 a240 b247 b277 a300", older, true},
 		"restarts":                         {"a60 a70 b80 c90 d100 e110", older, false},
 		"rolling updates":                  {"a60 b61 a70 b71 a72 b81 c82 b91 c92 b93 d100 c102 d110", older, false},
 		"slow rolling update":              {"a100 b910 a1000 b1810", older, false},
@@ -61,6 +62,31 @@ func TestAnyNumberOfWriters(t *testing.T) {
 			}
 			if several != (apart > 0) {
 				t.Errorf("%d writers whose values are %d apart: got %v", n, apart, several)
+			}
+		}
+	}
+}
+
+func TestWritersWithDifferentIntervals(t *testing.T) {
+	random := rand.New(rand.NewPCG(3, 4))
+	for range 300 {
+		n := 2 + random.IntN(5)
+		levels, phases, intervals := random.Perm(n), random.Perm(15), make([]int, n)
+		for i := range intervals {
+			intervals[i] = 15 << random.IntN(3)
+		}
+		for _, apart := range []int{0, 10_000} { // With equal levels they read one counter.
+			var turns Turns
+			several := false
+			for second := 60; second < 3600; second++ {
+				for i, interval := range intervals {
+					if second%interval == phases[i] {
+						several = turns.Add(epoch+int64(i), epoch+1000*int64(second), float64(levels[i]*apart+second)) || several
+					}
+				}
+			}
+			if several != (apart > 0) {
+				t.Errorf("intervals of %v s, and the levels %v times %d: got %v", intervals, levels, apart, several)
 			}
 		}
 	}
