@@ -25,6 +25,10 @@ const (
 	fullBack = 10 * time.Minute
 )
 
+// whatReturns tells the operator which samples of a full or stalled disk's gap still arrive.
+const whatReturns = "Senders repeat their samples only until they give up: by default, an OpenTelemetry Collector does after five minutes. " +
+	"Groups with catch_up repeat their rounds. The scrapes and the results of other rules of these times are lost. "
+
 // methodFull tells a node of gaps, and returns whether its disk has room for the log.
 var methodFull = call.JSONMethod[question, bool]{Name: "gaps-full"}
 
@@ -32,8 +36,7 @@ func ofFullDisk(first, last int64) gap.Gap {
 	return gap.Gap{
 		Cause: gap.Full, Min: first, Max: last,
 		Text: "a full disk has refused samples",
-		Advice: "If the disk is still full, free space. Senders repeat their samples, and groups with catch_up their rounds. " +
-			"The scrapes and the results of other rules of these times are lost. " +
+		Advice: "If the disk is still full, free space. " + whatReturns +
 			"The gap keeps alerts firing for at most rules.alert.warm-up after the last refusal. After that, run varve gaps forget.",
 	}
 }
@@ -53,8 +56,8 @@ func (k *Keeper) Stalled(lasted time.Duration) {
 	k.Lose(gap.Gap{
 		Cause: gap.Full, Source: "stall", Min: now.Add(-lasted).UnixMilli(), Max: now.Add(fullAhead).UnixMilli(),
 		Text: "a stalled disk has stored no samples",
-		Advice: "If the disk still hangs, bring its volume back. Senders repeat their samples, and groups with catch_up their rounds. " +
-			"The scrapes and the results of other rules of these times are lost. When the senders have caught up, run varve gaps forget.",
+		Advice: "If the disk still hangs, bring its volume back. " + whatReturns +
+			"When the senders have caught up, and you accept what is still missing, run varve gaps forget.",
 	})
 }
 

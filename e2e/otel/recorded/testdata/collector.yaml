@@ -23,6 +23,7 @@ processors:
 exporters:
   otlp_http:
     endpoint: ${env:VARVE_URL}/api/v1/otlp
+    retry_on_failure: {max_elapsed_time: 0s}
 service:
   pipelines:
     metrics:
