@@ -67,6 +67,15 @@ func TestTheHostAlertsCoverACollector(t *testing.T) {
 				sdk.page[usedMemory] = 96
 			}
 		}
+		node := f.collector("", "idle") // The SDK of Node.js has other names for these labels.
+		exporter := f.host("", "summed")
+		node.change = func(minute int) {
+			m := float64(minute)
+			node.page[`system_cpu_time_seconds_total{system_cpu_state="idle",system_cpu_logical_number="0"}`] = m * 60
+			node.page[`system_network_errors_total{network_io_direction="receive"}`] = m * 60
+			node.page[`system_network_packets_total{network_io_direction="receive"}`] = m * 60
+			exporter.page[`node_cpu_seconds_total{cpu="0"}`] = m * 60
+		}
 		want := []string{"firing HostMemoryLow /app"}
 		for _, alert := range strings.Fields("RestartsOften CPUBusy MemoryLow DiskAlmostFull DiskFillsSoon InodesLow DiskReadOnly NetworkErrors") {
 			want = append(want, "firing Host"+alert+" web1/web1", "firing Host"+alert+" /old")

@@ -15,11 +15,11 @@ groups:
           )[50m:30s]))
       - record: builtin:collector_restarts_in_hour
         expr: resets(system_uptime_seconds[1h])
-      # Some releases of the Collector have a label cpu.
+      # Some releases of the Collector have a label cpu. Some SDKs send this metric without the label state.
       - record: builtin:collector_cpu_busy_ratio
         expr: |-
-          sum without (cpu, state) (rate(system_cpu_time_seconds_total{state!~"idle|wait"}[5m]))
-          / sum without (cpu, state) (rate(system_cpu_time_seconds_total[5m]))
+          sum without (cpu, state) (rate(system_cpu_time_seconds_total{state!="", state!~"idle|wait"}[5m]))
+          / sum without (cpu, state) (rate(system_cpu_time_seconds_total{state!=""}[5m]))
       # The states of memory overlap, so their sum is not the total. The Collector sends these metrics only on request.
       - record: builtin:collector_memory_available_ratio
         expr: |-
@@ -35,16 +35,16 @@ groups:
       - record: builtin:collector_inodes_free_ratio
         expr: |-
           sum without (mode, state) (system_filesystem_inodes_usage{state="free", mode="rw", type!~"tmpfs|ramfs|fuse\\..+"})
-          / sum without (mode, state) (system_filesystem_inodes_usage{mode="rw"})
+          / sum without (mode, state) (system_filesystem_inodes_usage{state!="", mode="rw"})
       # A remount starts new series. Queries find the old ones for five more minutes, so the newer one decides.
       - record: builtin:collector_filesystem_readonly
         expr: |-
           group without (mode, state) (
             system_filesystem_usage_bytes{state="used", mode="ro", type!~"tmpfs|ramfs|fuse\\..+"}
-            and topk without (mode) (1, timestamp(system_filesystem_usage_bytes{state="used"}))
+            and topk without (mode) (1, timestamp(system_filesystem_usage_bytes{state="used", mode!=""}))
           )
-          or 0 * group without (mode, state) (system_filesystem_usage_bytes{state="used", type!~"tmpfs|ramfs|fuse\\..+"})
+          or 0 * group without (mode, state) (system_filesystem_usage_bytes{state="used", mode!="", type!~"tmpfs|ramfs|fuse\\..+"})
       - record: builtin:collector_network_errors_per_second
-        expr: sum without (direction) (rate(system_network_errors_total[5m]))
+        expr: sum without (direction) (rate(system_network_errors_total{direction!=""}[5m]))
       - record: builtin:collector_network_packets_per_second
-        expr: sum without (direction) (rate(system_network_packets_total[5m]))
+        expr: sum without (direction) (rate(system_network_packets_total{direction!=""}[5m]))

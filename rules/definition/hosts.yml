@@ -41,8 +41,8 @@ groups:
       # A CPU that waits for a disk is free. The share of all modes is right even if scrapes are missing.
       - alert: HostCPUBusy
         expr: |-
-          (sum without (cpu, mode) (rate(node_cpu_seconds_total{mode!~"idle|iowait"}[5m]))
-            / sum without (cpu, mode) (rate(node_cpu_seconds_total[5m]))
+          (sum without (cpu, mode) (rate(node_cpu_seconds_total{mode!="", mode!~"idle|iowait"}[5m]))
+            / sum without (cpu, mode) (rate(node_cpu_seconds_total{mode!=""}[5m]))
             or builtin:collector_cpu_busy_ratio) > 0.9
         for: 30m
         labels: {severity: warning}

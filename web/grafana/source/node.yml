@@ -36,7 +36,7 @@ rows:
       - title: CPU time by mode
         about: Cores in use by mode. iowait points to slow disks, steal to a busy hypervisor.
         queries:
-          - ['{{mode}}', 'sum by (mode) (rate(node_cpu_seconds_total{$i,mode!="idle"}[$r]))']
+          - ['{{mode}}', 'sum by (mode) (rate(node_cpu_seconds_total{$i,mode!="",mode!="idle"}[$r]))']
       - title: Load
         about: Load averages. A load above the number of cores means that tasks wait.
         queries:
@@ -63,8 +63,8 @@ rows:
         about: Bytes received and sent per second, without the loopback device.
         unit: Bps
         queries:
-          - ['in {{device}}', 'sum by (device) (rate(node_network_receive_bytes_total{$i,device!="lo"}[$r]))']
-          - ['out {{device}}', 'sum by (device) (rate(node_network_transmit_bytes_total{$i,device!="lo"}[$r]))']
+          - ['in {{device}}', 'sum by (device) (rate(node_network_receive_bytes_total{$i,device!="",device!="lo"}[$r]))']
+          - ['out {{device}}', 'sum by (device) (rate(node_network_transmit_bytes_total{$i,device!="",device!="lo"}[$r]))']
   - title: Disks
     panels:
       - title: Disk throughput

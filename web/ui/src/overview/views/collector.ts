@@ -14,18 +14,20 @@ export function collectorExpressions(hosts: string, window: string) {
   const series = (name: string, more = '') => `${name}{${hosts}${more && ', ' + more}}`
   const rate = (name: string, more = '') => `rate(${series(name, more)}[${window}])`
   const cpu = 'system_cpu_time_seconds_total'
+  // Some SDKs send this metric without the label state.
+  const allStates = rate(cpu, 'state!=""')
   const files = (state: string) =>
     `sum without (state) (${series('system_filesystem_usage_bytes', `state=~"${state}", type!~"tmpfs|ramfs|squashfs|iso9660|erofs"`)})`
   const memory = (state: string) => series(memoryMetric, `state="${state}"`)
   return {
-    series, rate, memory, cpu,
+    series, rate, memory, cpu, allStates,
     // sending is 1 for each host that has a current sample, or one within a past time.
     sending: (past = '') => `group without (state) (${hostSelectors(hosts).map((s) => (past ? `last_over_time(${s}[${past}])` : s)).join(' or ')})`,
-    disk: (name: string, more = '') => rate(name, `device!~"(loop|ram|zram|sr)[0-9]+"${more && ', ' + more}`),
-    net: (name: string, more = '') => rate(name, `device!~"lo|veth.*"${more && ', ' + more}`),
+    disk: (name: string, more = '') => rate(name, `device!="", device!~"(loop|ram|zram|sr)[0-9]+"${more && ', ' + more}`),
+    net: (name: string, more = '') => rate(name, `device!="", device!~"lo|veth.*"${more && ', ' + more}`),
     // Earlier Collectors have the label cpu in place of the count.
     cores: `max without () (${series('system_cpu_logical_count')})\nor count without (cpu, state) (${series(cpu, 'state="idle", cpu!=""')})`,
-    cpuUsed: `1 - sum without (cpu, state) (i${rate(cpu, 'state="idle"')}) / sum without (cpu, state) (i${rate(cpu)})`,
+    cpuUsed: `1 - sum without (cpu, state) (i${rate(cpu, 'state="idle"')}) / sum without (cpu, state) (i${allStates})`,
     // The states of memory overlap, so their sum is not the total.
     memoryUsed: `max without (state) (${memory('used')}) / ${series('system_memory_limit_bytes')}
 or max without (state) (${series('system_memory_utilization_ratio', 'state="used"')})`,
@@ -44,10 +46,10 @@ or max without () (${select('host_name="", instance!=""')}))`
 
 // collectorGraphs has the expressions of each graph by their legend names.
 export function collectorGraphs(hosts: string) {
-  const { series, rate, memory, cpu, disk, net, cores, filesUsed } = collectorExpressions(hosts, windowName)
-  const bothWays = (name: string) => `sum without (direction) (${net(name)})`
+  const { series, rate, memory, cpu, allStates, disk, net, cores, filesUsed } = collectorExpressions(hosts, windowName)
+  const bothWays = (name: string) => `sum without (direction) (${net(name, 'direction!=""')})`
   return {
-    cpu: { '{{state}}': `sum without (cpu) (${rate(cpu, 'state!="idle"')})\n/ ignoring (state) group_left () sum without (cpu, state) (${rate(cpu)})` },
+    cpu: { '{{state}}': `sum without (cpu) (${rate(cpu, 'state!="", state!="idle"')})\n/ ignoring (state) group_left () sum without (cpu, state) (${allStates})` },
     load: { '1m': series(loadMetric), '5m': series('system_cpu_load_average_5m'), '15m': series('system_cpu_load_average_15m'), cores },
     memory: {
       used: memory('used'), total: series('system_memory_limit_bytes'),

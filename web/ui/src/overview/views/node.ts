@@ -19,6 +19,7 @@ export const loadOfAnyHost = `{__name__=~"node_load1|${loadMetric}"}`
 export const jobDays = 7
 
 const cpu = 'cpu_seconds_total'
+const idleCores = 'mode="idle", cpu!=""' // A series without the label cpu may be the sum of all cores.
 const jobs = 'job=~"$job|"' // A host that pushes its samples may have no job.
 const state = { name: 'State', unit: 'state', below: 1 }
 const share: Style = { unit: 'ratio', steps: [{ from: 0.8, level: 'warning' }], above: 0.9 }
@@ -49,11 +50,11 @@ function expressions(hosts: string, window: string) {
   const memory = (name: string) => series(`memory_${name}_bytes`)
   return {
     series, rate, memory,
-    disk: (name: string) => rate(`disk_${name}_total`, 'device!~"(loop|ram|zram|sr)[0-9]+"'),
-    net: (name: string) => rate(`network_${name}_total`, 'device!~"lo|veth.*"'),
+    disk: (name: string) => rate(`disk_${name}_total`, 'device!="", device!~"(loop|ram|zram|sr)[0-9]+"'),
+    net: (name: string) => rate(`network_${name}_total`, 'device!="", device!~"lo|veth.*"'),
     load: (minutes: number) => series(`load${minutes}`),
     // irate is right from a host's second sample on, where rate would show a new host as busy.
-    cpuUsed: `clamp_min(1 - avg without (cpu, mode) (i${rate(cpu, 'mode="idle"')}), 0)`,
+    cpuUsed: `clamp_min(1 - avg without (cpu, mode) (i${rate(cpu, idleCores)}), 0)`,
     memoryUsed: `1 - ${memory('MemAvailable')} / ${memory('MemTotal')}`,
     // As df has it: the blocks that are reserved for root do not count.
     filesUsed: `1 - ${files('avail')}\n/ (${files('size')} - ${files('free')} + ${files('avail')} > 0)`,
@@ -105,14 +106,14 @@ function menus(metric: string, nameLabel: string, twin: Labels) {
 export function oneHost(twin: Labels): Content {
   const { variables, host, by } = menus(nodeMetric, 'instance', twin)
   const { series, rate, disk, net, memory, load, cpuUsed, memoryUsed, filesUsed } = expressions(host, windowName)
-  const cores = `count without (cpu, mode) (${series(cpu, 'mode="idle"')})`
+  const cores = `count without (cpu, mode) (${series(cpu, idleCores)})`
   const figures = {
     state: `group ${by} (${load(1)} unless builtin:host_silent)\nor 0 * group ${by} (last_over_time(${load(1)}[${jobDays}d]) or up{${host}} == 0)`,
     uptime: `time() - ${series('boot_time_seconds')}`,
     cores, cpu: `${cpuUsed}\nand ${load(1)}`, memory: memoryUsed, disk: `max ${by} (${filesUsed})`,
   }
   const lines = {
-    cpu: { '{{mode}}': `sum without (cpu) (${rate(cpu, 'mode!="idle"')})\n/ ignoring (mode) group_left () sum without (cpu, mode) (${rate(cpu)})` },
+    cpu: { '{{mode}}': `sum without (cpu) (${rate(cpu, 'mode!="", mode!="idle"')})\n/ ignoring (mode) group_left () sum without (cpu, mode) (${rate(cpu, 'mode!=""')})` },
     load: { '1m': load(1), '5m': load(5), '15m': load(15), cores },
     memory: {
       used: `${memory('MemTotal')} - ${memory('MemAvailable')}`, total: memory('MemTotal'),

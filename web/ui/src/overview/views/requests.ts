@@ -63,8 +63,8 @@ export const outgoing: Convention[] = [
     labels: [...http, 'server_address', 'server_port'], row: joined(':', 'server_address', 'server_port'),
   },
   {
-    // A call without a response has no status.
-    protocol: 'HTTP', metric: 'http_client_duration', errors: ['http_status_code!~"[123].."'],
+    // A call without a response has no status. A series without http_method follows another convention, and never has one.
+    protocol: 'HTTP', metric: 'http_client_duration', errors: ['http_method!="", http_status_code!~"[123].."'],
     labels: [...earlierHTTP, 'net_peer_name', 'net_peer_port', 'http_host'], row: joined(':', 'net_peer_name', 'net_peer_port'),
   },
   {
