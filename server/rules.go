@@ -83,7 +83,7 @@ func newRuling(b *base, from readable, to appender, alerts *alerting, peers rule
 }
 
 func (r *ruling) part() part.Part {
-	p := part.Part{Name: "rules", Jobs: []part.Job{{Name: "rules", Run: r.Run}}, Reload: r.apply}
+	p := part.Part{Name: "rules", Jobs: []part.Job{{Name: "rules", Run: r.Run}}, Reload: r.apply, Findings: r.otlpNameFindings}
 	if r.node.Config().Rules.EnableAPI {
 		p.Routes = r.routes()
 	}
