@@ -107,22 +107,20 @@ func TestOrdinaryChangesPageNobody(t *testing.T) {
 			f.labelled("batch1", "nightly_etl"),
 			f.labelled("spot", bootTime, "agent", "spot", "ephemeral", "true"),
 			f.labelled("laptop", bootTime, "ephemeral", "true"),
-			f.labelled("last-job", bootTime, "agent", "varve"),
 			f.labelled("federated", bootTime, "agent", "source", "site", "us"),
 			f.labelled("service", "app", "host", "unnamed"),
 			f.collector("", "unnamed"),
 		}
-		ending[7].page[scrapeMark] = 2
+		ending[6].page[scrapeMark] = 2
 		server := f.labelled("replaced:9100", bootTime, "job", "node")
 		server.page[scrapeMark] = 2
 		successor := f.labelled("localhost:9100", bootTime, "agent", "new")
 		f.labelled("kept", bootTime, "agent", "k8s", "pod", "y").every = time.Minute
-		f.pushed("varve", "anything", "agent", "varve").every = time.Minute
 		f.hear(5)
 		ending[4].failing = true // A shutdown stops the exporter before the agent.
 		f.hear(0.5)
 		stopAll(ending...)
-		f.hear(10)
+		f.hear(10, "firing HostDisappeared k8s/drained") // It has no stale marker.
 		f.wantSeries("last_over_time(builtin:target_silent[1h])", 0)
 		server.page[bootTime], successor.page[bootTime] = 2, 2
 		f.downtime(10)

@@ -106,9 +106,13 @@ func TestNoFalsePageForAHost(t *testing.T) {
 			f.redis("a", 1)
 			f.pass(5)
 			stopAll(host)
+			f.hear(6, "firing HostDisappeared a/host")
 		},
 		"the agent restarts without a service": func(f *fleet) { restart(f, f.redis("", 1), f.host("", "host")) },
-		"the agent restarts without a host":    func(f *fleet) { restart(f, f.host("a", "gone"), f.host("a", "kept")) },
+		"the agent restarts without a host": func(f *fleet) {
+			restart(f, f.host("a", "gone"), f.host("a", "kept"))
+			f.hear(6, "firing HostDisappeared a/gone")
+		},
 		"an unnamed agent restarts without a host, and later has a queue": func(f *fleet) {
 			kept := f.labelled("kept", bootTime, "site", "eu")
 			kept.pace = 3

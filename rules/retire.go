@@ -30,9 +30,18 @@ var (
 const (
 	removedTargets = "builtin:target_removed"
 	agentsTargets  = `max_over_time(builtin:target_last_sample[1h]) unless last_over_time(varve_scraped_target[1h]) == 2
-		or max_over_time(builtin:target_silent[1h])`
+		or max_over_time(builtin:target_silent[1h]) or max_over_time(builtin:target_disappeared[1h])`
 	pagingTargets = `builtin:host_silent unless max_over_time(builtin:target_removed[2h]) >= builtin:host_silent`
 )
+
+const (
+	agentLabel = "agent"
+	// silentAfter is the age of a last sample from which the recordings miss its target.
+	silentAfter = 140 * time.Second
+)
+
+// endedByRetiring are the recordings that keep the alerts of a silent target firing.
+var endedByRetiring = []string{"builtin:target_missing", "builtin:host_silent", "builtin:target_silent", "builtin:target_disappeared"}
 
 // RetiredTarget is a target that pages no more for the samples that it has sent so far.
 type RetiredTarget struct {
@@ -88,11 +97,12 @@ func RetireHost(ctx context.Context, b Backend, tenant series.TenantID, host str
 
 // addRetirement also ends the target's recordings. After a restart or a change of leader, no rule would end them.
 func addRetirement(batch *series.Batch, lastSample promql.Sample, now time.Time) error {
-	stale := math.Float64frombits(value.StaleNaN)
-	until := max(float64(now.UnixMilli())/1000, lastSample.F) // The agent's clock may be ahead.
-	for name, v := range map[string]float64{
-		removedTargets: until, missingTargets: stale, "builtin:host_silent": stale, "builtin:target_silent": stale,
-	} {
+	// The agent's clock may be ahead. The time of the last sample itself would read as the rules' own guess of a removal.
+	values := map[string]float64{removedTargets: max(float64(now.UnixMilli())/1000, lastSample.F+0.001)}
+	for _, name := range endedByRetiring {
+		values[name] = math.Float64frombits(value.StaleNaN)
+	}
+	for name, v := range values {
 		if reason, detail := batch.AddSeries(labels.NewBuilder(lastSample.Metric).Set(model.MetricNameLabel, name).Labels()); reason != "" {
 			return fmt.Errorf("retire %s: %s", lastSample.Metric, detail)
 		}

@@ -129,10 +129,7 @@ func (g *Group) evaluate(ctx context.Context, rule int, at time.Time) (results, 
 		g.pin(max(found.series.bytes()-r.written.bytes(), 0)) // The alerts have moved on, so their series have to follow.
 		return found, err
 	}
-	switch {
-	case r.name == missingTargets:
-		answer.Vector = g.withoutLivingAgents(ctx, r, answer.Vector, at)
-	case strings.HasPrefix(r.name, collectorPrefix):
+	if strings.HasPrefix(r.name, collectorPrefix) {
 		answer.Vector = nameCollectorHosts(answer.Vector)
 	}
 	samples, err := r.recording.Eval(ctx, g.offset, at, given(answer.Vector), nil, g.definition.Limit)

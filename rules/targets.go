@@ -42,9 +42,10 @@ or 2 * group without () (` + awaitedTargets + ` or builtin:target_silent) or gro
 const targetStates = troubledTargets + ` or 0 * group without () (up) and on (job, instance) (` + troubledTargets + `)`
 
 // followsTargets is also true for a changed copy of a built-in alert, which keeps the label.
+// HostDisappeared is left out: it reports a target that has stopped, and must end when that target sends anything.
 func (r *rule) followsTargets() bool {
 	kind := r.labels.Get("builtin")
-	return kind == "hosts" || kind == "services"
+	return (kind == "hosts" || kind == "services") && r.name != "HostDisappeared"
 }
 
 // followTargets applies both points to a result that has the labels of its alerts. It adds to annotations.

@@ -59,6 +59,7 @@ func TestEachAlertLeadsToSteps(t *testing.T) {
 
 func TestEachBuiltinAlertLeadsToSteps(t *testing.T) {
 	checkRunbooks(t, "hosts.yml", "metrics/HOSTS")
+	checkRunbooks(t, "targets.yml", "metrics/HOSTS")
 	checkRunbooks(t, "services.yml", "metrics/SERVICES")
 }
 

@@ -1,8 +1,9 @@
-# The recordings that hosts.yml and services.yml share. ADR 0157 and 0163 have the reasons, and rules/builtin_*_test.go the tests.
-# rules/targets.go, rules/silent.go, server/report and the built-in dashboards read them too.
+# The recordings that hosts.yml and services.yml share. ADR 0157, 0163 and 0168 have the reasons, and rules/builtin_*_test.go the tests.
+# rules/targets.go, rules/retire.go, server/report and the built-in dashboards read them too.
 groups:
   # Finds the hosts whose agents have stopped sending. Each value is the time of a target's last sample.
-  #  1. An agent with the label agent is alive while anything with that name arrives. Its death pages for each host, or once.
+  #  1. An agent with the label agent is alive while up, or a Collector's host metrics, arrive with that name.
+  #     Its death pages for each host, or once. A host that stops while the name goes on gets a warning.
   #  2. Without that label, only a host can be silent, and only while no other sender reports its machine.
   - name: silent-hosts
     interval: 30s
@@ -22,24 +23,31 @@ groups:
           (max_over_time((timestamp(up) < time() - clamp_min(750 / count_over_time(up[10m]), 75))[50m:30s]) or builtin:collector_overdue)
           >= max_over_time(builtin:target_last_sample[1h]) and changes(builtin:target_last_sample[1h]) >= 2
           unless changes(builtin:target_last_sample[75s]) > 0 unless last_over_time(varve_scraped_target[1h]) == 2
-      # Its named agent goes on, or its unnamed agent has restarted without it, or another sender has its instance and boot time.
-      # Retiring a host writes this metric too.
+      # The machine goes on under other labels: another target has its instance and boot time, or another Collector its host name.
+      - record: builtin:target_relabeled
+        expr: |-
+          builtin:target_overdue and ignoring (boot) (
+            count_values without () ("boot", last_over_time({__name__=~"node_boot_time_seconds|windows_system_(boot_time_timestamp.*|system_up_time)"}[1h]) and builtin:target_overdue)
+            and on (instance, boot) count_values without () ("boot", {__name__=~"node_boot_time_seconds|windows_system_(boot_time_timestamp.*|system_up_time)"} unless builtin:target_overdue)
+          )
+          or builtin:target_overdue and builtin:collector_overdue and on (instance) (builtin:collector_last_sample unless builtin:target_overdue)
+      # Its named agent goes on. Or it has no named agent, and its agent has restarted without it, or it has other labels now.
+      # Retiring a host writes this metric too, with a time after the last sample.
       - record: builtin:target_removed
         expr: |-
           (builtin:target_overdue or builtin:target_silent) < on (agent) group_left () max by (agent) (builtin:target_last_sample{agent!=""}) - 140
           or builtin:target_overdue{agent=""} < time() - 130 > time() - 600 < ignoring (job, instance) group_left () (min without (job, instance) (
             (max_over_time(builtin:target_restarted[1h]) or 0 * builtin:target_last_sample) and up == 1 unless builtin:target_overdue
           ) unless vector(1))
-          or builtin:target_overdue{agent=""} and ignoring (boot) (
-            count_values without () ("boot", last_over_time({__name__=~"node_boot_time_seconds|windows_system_(boot_time_timestamp.*|system_up_time)"}[1h]) and builtin:target_overdue)
-            and on (instance, boot) count_values without () ("boot", {__name__=~"node_boot_time_seconds|windows_system_(boot_time_timestamp.*|system_up_time)"} unless builtin:target_overdue)
-          )
-      # Nothing has arrived during four evaluations, so a queue has had time after the server's downtime. A target that has been
-      # silent for five minutes stays until a newer sample arrives, for up to a week. rules/silent.go leaves out living agents.
+          or builtin:target_relabeled{agent=""}
+      # Nothing has arrived during four evaluations, so a queue has had time after the server's downtime.
+      # A named agent that has sent up lately may be alive: its next scrape decides.
+      # A target that has been silent for five minutes stays until a newer sample arrives, for up to a week.
       - record: builtin:target_missing
         expr: |-
           (builtin:target_overdue{ephemeral!="true"} < time() - 140 and changes(builtin:target_overdue[2m]) == 0
             and (count_over_time(builtin:target_last_sample[150s]) >= 4 or count_over_time(builtin:target_overdue[150s]) >= 4)
+            unless on (agent) builtin:target_last_sample{agent!=""} > time() - 140
           or max_over_time(builtin:target_silent[1h]) > time() - 7 * 86400 and count_over_time(builtin:target_silent[1h]) > 10
             unless max_over_time(builtin:target_silent[1h]) < (builtin:target_overdue or timestamp(up) or max_over_time(builtin:target_last_sample[1h])))
           unless max_over_time(builtin:target_removed[2h]) >= (builtin:target_overdue or max_over_time(builtin:target_silent[1h]))
@@ -54,6 +62,41 @@ groups:
           )
       - record: builtin:target_silent
         expr: builtin:host_silent or builtin:target_missing{agent!=""}
+      # The hosts that count as removed only because their agent's name goes on. The value is the time of that finding.
+      # The first part keeps a host for a day, once it has been here for five minutes. A newer sample or retiring ends that.
+      # The second part finds a host. It waits as builtin:target_missing does, or takes over a host that has paged for minutes.
+      - record: builtin:target_disappeared
+        expr: |-
+          (
+            max_over_time(builtin:target_disappeared[1h]) > time() - 86400 and count_over_time(builtin:target_disappeared[1h]) > 10
+            unless max_over_time(builtin:target_disappeared[1h]) < (timestamp(up) or max_over_time(builtin:target_last_sample[1h]))
+            unless max_over_time(builtin:target_disappeared[1h]) <= max_over_time(builtin:target_removed[2h])
+            or time() + 0 * (
+              max_over_time(builtin:target_removed{agent!="", ephemeral!="true"}[2h]) == (
+                builtin:target_overdue < time() - 140 and changes(builtin:target_overdue[2m]) == 0
+                and (count_over_time(builtin:target_last_sample[150s]) >= 4 or count_over_time(builtin:target_overdue[150s]) >= 4)
+                and (builtin:target_overdue{job=~"node([-_]exporter)?"}
+                  or last_over_time({__name__=~"node_boot_time_seconds|windows_system_threads|builtin:collector_last_sample", agent!=""}[1h]))
+                or max_over_time(builtin:host_silent[1h]) and count_over_time(builtin:host_silent[1h]) > 10
+              )
+              unless max_over_time(builtin:target_removed[2h]) < (timestamp(up) or max_over_time(builtin:target_last_sample[1h]))
+            )
+          ) unless max_over_time(builtin:target_relabeled[2h]) == max_over_time(builtin:target_removed[2h])
+  # This alert stands in for HostDown and for TargetDown, so it comes with the alerts for hosts and with those for services.
+  - name: disappeared-hosts
+    interval: 30s
+    labels: {builtin: hosts}
+    rules:
+      - alert: HostDisappeared
+        expr: builtin:target_disappeared
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }}{{ with $labels.host }}{{ if ne . $labels.instance }} ({{ . }}){{ end }}{{ end }}
+            has stopped sending samples, while its agent's name {{ $labels.agent }} goes on.
+            Either the host was removed, or several senders share that name and the host is dead
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=a-host-has-disappeared'
   # Finds the checks that fail again and again. The label alertname names the kind of check by its alert.
   - name: flapping
     interval: 15s

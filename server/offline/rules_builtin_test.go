@@ -20,7 +20,7 @@ func builtinGroups(t *testing.T) []definition.Group {
 	c := config.Defaults()
 	c.Rules.HostAlerts, c.Rules.ServiceAlerts = true, true
 	const want = "builtin:host-alerts: ok (groups: 2, rules: 12)\nbuiltin:service-alerts: ok (groups: 1, rules: 5)\n" +
-		"builtin:targets: ok (groups: 2, rules: 9)\nbuiltin:collector: ok (groups: 1, rules: 10)\n"
+		"builtin:targets: ok (groups: 3, rules: 12)\nbuiltin:collector: ok (groups: 1, rules: 10)\n"
 	var out strings.Builder
 	if _, err := (RuleFiles{}).Check(&out, c.RuleFiles()); err != nil || out.String() != want {
 		t.Fatalf("%v: %s", err, &out)

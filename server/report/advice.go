@@ -11,8 +11,10 @@ var advice = map[string]string{
 	"rules-fail":    "Remove the cause of each error: these rules may hide alerts. See docs/operating/TROUBLESHOOTING.md#rules-fail-or-are-late",
 	"rules-lag": "Remove the cause of each wait. A group skips an evaluation that has waited for 24 hours. " +
 		"See docs/metrics/AGGREGATION.md#a-group-lags",
-	"targets-down":     "Start each target, or correct its address. See docs/operating/TROUBLESHOOTING.md#a-target-is-down-or-missing",
-	"jobs-fail":        "Correct the service discovery and the relabeling of these jobs. See docs/operating/TROUBLESHOOTING.md#a-target-is-down-or-missing",
+	"targets-down": "Start each target, or correct its address. See docs/operating/TROUBLESHOOTING.md#a-target-is-down-or-missing",
+	"jobs-fail":    "Correct the service discovery and the relabeling of these jobs. See docs/operating/TROUBLESHOOTING.md#a-target-is-down-or-missing",
+	"hosts-disappeared": "Start each host, or run varve hosts retire NAME. Give each sender its own label agent. " +
+		"See docs/metrics/HOSTS.md#a-host-has-disappeared",
 	"writes-unknown":   "Check self-scrape.interval and the log, unless the server has just started.",
 	"refused":          "Find the sender and the reason at /api/v1/status/refused. See docs/operating/TROUBLESHOOTING.md#samples-are-refused",
 	"writes-fail":      "Read the errors in the log of the sender. See docs/operating/TROUBLESHOOTING.md#requests-fail",

@@ -37,19 +37,22 @@ func (a firingAlert) severity() health.Severity {
 	return health.Problem
 }
 
-func (l *line) alerts(ctx context.Context) {
-	var data struct {
-		SourceErrors []struct{ File, Error string }
-		Groups       []struct {
-			Name, Waiting string
-			Lag, Interval float64
-			Rules         []struct {
-				Name, Type, Health, LastError string
-				Series                        int
-				Alerts                        []firingAlert
-			}
+// listedRules is what the report reads of /api/v1/rules.
+type listedRules struct {
+	SourceErrors []struct{ File, Error string }
+	Groups       []struct {
+		Name, Waiting string
+		Lag, Interval float64
+		Rules         []struct {
+			Name, Type, Health, LastError string
+			Series                        int
+			Alerts                        []firingAlert
 		}
 	}
+}
+
+func (l *line) alerts(ctx context.Context) {
+	var data listedRules
 	if !l.read(ctx, "the rules", "rules", &data) {
 		return
 	}
@@ -78,6 +81,9 @@ func (l *line) alerts(ctx context.Context) {
 				}
 			}
 			firing := slices.DeleteFunc(slices.Clone(rule.Alerts), func(a firingAlert) bool { return a.State != "firing" })
+			if rule.Name == disappearedHosts {
+				l.sayDisappeared(firing)
+			}
 			own = append(own, firing...)
 			pending += len(rule.Alerts) - len(firing)
 		}
@@ -113,6 +119,32 @@ func (l *line) saySilent(targets int) {
 	f := l.say(health.Problem, "targets-down", "Agents have stopped sending the samples of %s", readable.Counted(targets, "target"))
 	f.Part, f.Link = "targets", "#/views?builtin=services"
 	f.Figure, f.Advice = readable.Count(targets)+" silent", adviceSilent
+}
+
+// disappearedHosts is an alert of rules/definition/targets.yml.
+const disappearedHosts = "HostDisappeared"
+
+// sayDisappeared names each host, where the list of firing alerts would only count them.
+func (l *line) sayDisappeared(firing []firingAlert) {
+	var names []string
+	for _, a := range firing {
+		if a.Labels["builtin"] != "hosts" { // A user's own alert may have the same name.
+			continue
+		}
+		name := string(a.Labels[model.InstanceLabel])
+		if host := string(a.Labels["host"]); host != "" && host != name {
+			name += " (" + host + ")"
+		}
+		names = append(names, fmt.Sprintf("%s of the agent %s", name, a.Labels["agent"]))
+	}
+	if len(names) == 0 {
+		return
+	}
+	slices.Sort(names)
+	f := l.say(health.Warning, "hosts-disappeared", "%s stopped sending under an agent's name that goes on: "+
+		"either removed, or dead while other senders share that name", readable.Counted(len(names), "host"))
+	f.Part, f.Link = "targets", search("alerts?", disappearedHosts)
+	f.Figure, f.Details = readable.Count(len(names))+" disappeared", details(names...)
 }
 
 // mergeAlerts returns what the Alertmanager holds, and the alerts of rules that it lacks.

@@ -3,6 +3,7 @@ package report
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 
@@ -49,6 +50,24 @@ func TestSilentTargetsAreAProblemOfTheTargets(t *testing.T) {
 	}}}
 	l.alerts(t.Context())
 	if f := l.found[0]; f.Part != "targets" || f.Severity != health.Problem || f.Figure != "2 silent" {
+		t.Errorf("%+v", f)
+	}
+}
+
+func TestEachDisappearedHostIsNamed(t *testing.T) {
+	l := line{part: "alerts", source: source{get: func(_ context.Context, path string, response any) error {
+		if path != "/api/v1/rules" {
+			return ErrNoRoute
+		}
+		return json.Unmarshal([]byte(`{"data": {"groups": [{"rules": [{"name": "HostDisappeared", "alerts": [
+			{"state": "firing", "labels": {"builtin": "hosts", "agent": "alloy", "instance": "localhost:9100", "host": "b"}},
+			{"state": "firing", "labels": {"builtin": "hosts", "agent": "alloy", "instance": "a:9100"}},
+			{"state": "pending", "labels": {"builtin": "hosts", "agent": "alloy", "instance": "rebooting"}},
+			{"state": "firing", "labels": {"instance": "of another rule"}}]}]}]}}`), response)
+	}}}
+	l.alerts(t.Context())
+	want := details("a:9100 of the agent alloy", "localhost:9100 (b) of the agent alloy")
+	if f := l.found[0]; f.Part != "targets" || f.Severity != health.Warning || !slices.Equal(f.Details, want) {
 		t.Errorf("%+v", f)
 	}
 }

@@ -69,6 +69,7 @@ func TestOnlyADeadBranchPagesAndIsRetired(t *testing.T) {
 
 		f.kill(reference)
 		time.Sleep(6 * time.Minute)
+		f.wantValue(1, `count(ALERTS{alertname="HostDisappeared"}) or vector(0)`, 0)
 		wantPaged(``, 2)
 		wantPaged(`, agent="branch"`, 2)
 
@@ -105,5 +106,42 @@ func TestTheHostAlertsReadTheRealCollector(t *testing.T) {
 		f.wantValue(1, `count(ALERTS{alertstate="firing"}) or vector(0)`, 0)
 		time.Sleep(6 * time.Minute)
 		f.wantValue(1, `count(ALERTS{alertname="HostDown", alertstate="firing", instance=~"web-.|db-1"})`, 3)
+	})
+}
+
+// A branch office forwards the hosts of senders that share a name. Both servers judge their silence on their own.
+//
+//test:unraced
+func TestADisappearedHostWarnsAtBothEndsOfForwarding(t *testing.T) {
+	const alerts = "rules: {host-alerts: true}\n"
+	branch := filepath.Join(t.TempDir(), "branch.yml")
+	plan := layout{shards: []int{1}, file: alerts, flagsOf: map[int][]string{reference: {"--config.file=" + branch}}}
+	withFleet(t, plan, func(f *fleet) {
+		f.must(os.WriteFile(branch, fmt.Appendf(nil, "remote_write: [{url: 'http://%s:7480/api/v1/write'}]\n%s", f.nodes[1].address, alerts), 0o600))
+		f.start(reference)
+		time.Sleep(5 * time.Second) // It opens its store.
+		send := func(minutes int, hosts ...string) {
+			for range 4 * minutes {
+				var lines string
+				for _, host := range hosts {
+					lines += fmt.Sprintf("up{job=\"node\",instance=\"%s:9100\",agent=\"alloy\"} 1\n", host)
+				}
+				f.demand(reference, http.MethodPost, "/api/v1/import/prometheus", lines)
+				time.Sleep(15 * time.Second)
+			}
+		}
+		const health = "/api/v1/status/health"
+		send(3, "a1", "a2")
+		send(9, "a2")
+		for _, node := range []int{reference, 1} {
+			f.contains("the status", f.demand(node, http.MethodGet, health, ""), "hosts-disappeared", "a1:9100 of the agent alloy")
+		}
+		f.demand(reference, http.MethodPost, "/api/v1/hosts/retire?host=a1", "")
+		send(2, "a2")
+		for _, node := range []int{reference, 1} {
+			if status := f.demand(node, http.MethodGet, health, ""); strings.Contains(status.body, "a1:9100") {
+				f.t.Errorf("node %d still names the retired host: %s", node, status.body)
+			}
+		}
 	})
 }
