@@ -150,18 +150,6 @@ func TestSplitBoundsLabels(t *testing.T) {
 	}
 }
 
-func TestRequestCacheIsBounded(t *testing.T) {
-	var c requestCache
-	r := &request{packed: make([]byte, 100_000)}
-	for hash := range uint64(3 * requestsMax) {
-		c.get(hash)
-		c.put(hash, r)
-		if len(c.byHash) > requestsMax || c.bytes > requestsBytesMax || c.bytes == 0 {
-			t.Fatalf("%d requests of %d bytes", len(c.byHash), c.bytes)
-		}
-	}
-}
-
 // TestLimitsAndStatsCountUnpostedSeries asks between Replay and Post, as clients do during a start.
 func TestLimitsAndStatsCountUnpostedSeries(t *testing.T) {
 	table, plain := New(Options{}), New(Options{})

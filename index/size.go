@@ -25,7 +25,7 @@ func (t *Table) Size() Size {
 	bytes := (len(t.pages) - len(t.vacant)) * PageRefs * int(unsafe.Sizeof(entry{}))
 	bytes += len(t.slots) * int(unsafe.Sizeof(slot{}))
 	bytes += (cap(t.free) + cap(t.dead)) * numberBytes
-	bytes += t.lists.size() + t.pairs.size() + t.steps.size() + t.requests.size()
+	bytes += t.lists.size() + t.pairs.size() + t.steps.size()
 	return Size{
 		Bytes: int64(bytes), Series: t.live, Pairs: len(t.pairs.entries), Current: t.churn.marked.current, Steady: t.churn.marked.steady,
 	}
@@ -47,10 +47,4 @@ func (s *steps) size() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.bytes
-}
-
-func (c *requestCache) size() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.bytes
 }

@@ -59,7 +59,6 @@ func (t *Table) freeBatch(most int, thorough bool, removed func([]Ref)) int {
 	n := min(len(t.dead), most)
 	if n == 0 {
 		t.trim(thorough)
-		t.requests.clear()
 		return 0
 	}
 	batch := t.dead[len(t.dead)-n:]

@@ -55,8 +55,7 @@ type Table struct {
 	churn churn
 	dead  []Ref // removed from slots, still in postings
 
-	requests requestCache
-	reads    readers
+	reads readers
 }
 
 // entry is the pointer-free state of one series.

@@ -23,7 +23,6 @@ type Walk struct {
 	// spelling is how last was spelled, nil if that is not known. It is a part of
 	// the request.
 	spelling []byte
-	repeat   repetition
 	// strangers says that the last FindAll met only new series, so that Find need not look again.
 	strangers bool
 }

@@ -13,8 +13,6 @@ import (
 	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
 	"github.com/valyala/fasthttp"
-
-	"github.com/varve-db/varve/ingest/remotewrite"
 )
 
 // declaredBytes returns how long the body is or may be.
@@ -134,7 +132,7 @@ func (h *Handler) packedBlock(body []byte, e encoding) (wholeBody, error) {
 }
 
 func unpackSnappy(c *claim, buf, body []byte) ([]byte, error) {
-	out, err := remotewrite.Unpack(emptyBuffer(buf, c.body)[:c.body], body)
+	out, err := snappy.Decode(emptyBuffer(buf, c.body)[:c.body], body)
 	if err != nil {
 		return buf, bad("decompress the body as snappy: %w", err)
 	}

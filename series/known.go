@@ -26,21 +26,6 @@ type Known interface {
 	Close()
 }
 
-// Repeater is a Known that remembers requests by their symbol tables. Where a sender repeats
-// a table, the same label references name the same series and need no decoding.
-type Repeater interface {
-	// Recall begins a request whose encoded symbols are table.
-	Recall(table []byte)
-	// Repeat returns what was noted for the next series, if it had the same packed label
-	// references; otherwise 0.
-	Repeat(packed []byte) (number, metric uint32)
-	// Note follows a Repeat that returned 0. It takes the result of MatchSymbols, and the
-	// symbol of the metric's name.
-	Note(packed []byte, number, metric uint32)
-	// Remember ends a request that was well-formed.
-	Remember()
-}
-
 // Finder is a Known that looks up many series at once, for senders that keep no order.
 type Finder interface {
 	// FindAll sets numbers[i] to the number of the series with the labels sets[i]. The sets may

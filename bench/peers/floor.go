@@ -16,7 +16,6 @@ import (
 	"github.com/valyala/fasthttp"
 	"golang.org/x/sys/unix"
 
-	"github.com/varve-db/varve/ingest/remotewrite"
 	"github.com/varve-db/varve/internal/inflate"
 )
 
@@ -109,7 +108,7 @@ func (h *floorHandler) decompress(dst, body []byte, encoding string) ([]byte, er
 		if err != nil {
 			return dst, err
 		}
-		return remotewrite.Unpack(slices.Grow(dst, size)[:size], body)
+		return snappy.Decode(slices.Grow(dst, size)[:size], body)
 	case "zstd":
 		return h.zstd.DecodeAll(body, dst)
 	case "gzip":

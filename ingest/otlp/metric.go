@@ -54,30 +54,11 @@ func (h *metricFields) read(m []byte) error {
 	return f.broken("a metric")
 }
 
-// readUsual is read for a message whose fields all have less than 16 KiB of bytes. A host's metric has few points,
-// so its own fields weigh much.
-func (h *metricFields) readUsual(m []byte) bool {
-	const longTagOrWire = 0x87
-	for len(m) > 2 && m[0]&longTagOrWire == wireBytes {
-		from, end := boundsOf(m[1], m[2])
-		if m[from-1] >= 0x80 || end > len(m) {
-			return false
-		}
-		if to := h.place(uint32(m[0] >> 3)); to != nil {
-			*to = m[from:end]
-		}
-		m = m[end:]
-	}
-	return len(m) == 0
-}
-
 // readMetric decodes a Metric message.
 func (d *Decoder) readMetric(m []byte) error {
 	var h metricFields
-	if d.generalOnly || !h.readUsual(m) {
-		if err := h.read(m); err != nil {
-			return err
-		}
+	if err := h.read(m); err != nil {
+		return err
 	}
 	called, help, unit, data := h.called, h.help, h.unit, h.data
 	kind, temporality, err := kindOf(h.number, data)

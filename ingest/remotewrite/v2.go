@@ -29,11 +29,11 @@ func (d *Decoder) readV2(dst *series.Batch, body []byte) error {
 		defer k.Rest()
 	}
 	d.ahead.begin(dst.Known())
-	repeater := d.recall(body[:first])
+	recognizes := dst.Known() != nil
 	for i := first; i < len(body); {
 		start := i
-		if end := shortSeriesEnd(body, i); end > 0 && repeater != nil {
-			if err := d.usualSeriesV2(repeater, body[:end], start); err != nil {
+		if end := shortSeriesEnd(body, i); end > 0 && recognizes {
+			if err := d.usualSeriesV2(body[:end], start); err != nil {
 				return err
 			}
 			i = end
@@ -49,13 +49,7 @@ func (d *Decoder) readV2(dst *series.Batch, body []byte) error {
 			return err
 		}
 	}
-	if err := d.chargeKnown(body, first); err != nil {
-		return err
-	}
-	if repeater != nil {
-		repeater.Remember()
-	}
-	return nil
+	return d.chargeKnown(body, first)
 }
 
 // knownLabelBytesMax is how long the labels of a request's known series may be without a charge.

@@ -1,18 +1,5 @@
 package remotewrite
 
-import "github.com/varve-db/varve/series"
-
-// recall passes head, all that precedes the first series, to the batch's Repeater. It
-// returns nil if there is none, or if more symbols follow.
-func (d *Decoder) recall(head []byte) series.Repeater {
-	r, ok := d.dst.Known().(series.Repeater)
-	if last := d.symbols.Places[len(d.symbols.Places)-1]; !ok || int(last.At) > len(head) {
-		return nil
-	}
-	r.Recall(head)
-	return r
-}
-
 // shortFieldEnd returns the end of the field at b[i:] if it has the tag t and fewer than 128
 // bytes; otherwise 0. Its contents begin at i+2.
 func shortFieldEnd(b []byte, i int, t byte) int {
@@ -27,7 +14,7 @@ func shortSeriesEnd(body []byte, i int) int { return shortFieldEnd(body, i, 5<<3
 // usualSeriesV2 decodes the short series field b[start:] in one pass, if it has packed label
 // references, one sample and perhaps metadata, in this order. It leaves any other series,
 // and the wording of every error, to seriesV2.
-func (d *Decoder) usualSeriesV2(r series.Repeater, b []byte, start int) error {
+func (d *Decoder) usualSeriesV2(b []byte, start int) error {
 	from := start + 2
 	refsEnd := shortFieldEnd(b, from, tagRefsV2)
 	sampleEnd := shortFieldEnd(b, refsEnd, tagSampleV2)
@@ -43,16 +30,13 @@ func (d *Decoder) usualSeriesV2(r series.Repeater, b []byte, start int) error {
 	if !ok {
 		return d.seriesV2(b, from, start)
 	}
-	packed, one := b[from+2:refsEnd], contents{samples: 1}
-	number, metric := r.Repeat(packed)
+	if d.refs = d.refs[:0]; d.readRefs(b, from+1, tagRefsV2) < 0 {
+		return d.seriesV2(b, from, start)
+	}
+	one := contents{samples: 1}
+	number := d.dst.Known().MatchSymbols(d.refs, &d.symbols)
 	if number == 0 {
-		if d.refs = d.refs[:0]; d.readRefs(b, from+1, tagRefsV2) < 0 {
-			return d.seriesV2(b, from, start)
-		}
-		number, metric = d.dst.Known().MatchSymbols(d.refs, &d.symbols), d.metricSymbol()
-		if r.Note(packed, number, metric); number == 0 {
-			return d.rowV2(b, refsEnd, start, one, m)
-		}
+		return d.rowV2(b, refsEnd, start, one, m)
 	}
 	if err := d.charge(one.bytes()); err != nil {
 		return err
@@ -66,5 +50,5 @@ func (d *Decoder) usualSeriesV2(r series.Repeater, b []byte, start int) error {
 	if m.none() {
 		return nil
 	}
-	return d.metadataV2(metric, false, m)
+	return d.metadataV2(d.metricSymbol(), false, m)
 }

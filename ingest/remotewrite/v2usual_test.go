@@ -12,7 +12,7 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-// countingWalk is a series.Known that counts repeated series.
+// countingWalk is a series.Known that counts recognized series.
 type countingWalk struct {
 	index.Walk
 	repeated *int
@@ -20,11 +20,12 @@ type countingWalk struct {
 
 func (w *countingWalk) Close() { w.Rest() }
 
-func (w *countingWalk) Repeat(packed []byte) (number, metric uint32) {
-	if number, metric = w.Walk.Repeat(packed); number != 0 {
+func (w *countingWalk) MatchSymbols(refs []uint32, symbols *series.Symbols) uint32 {
+	number := w.Walk.MatchSymbols(refs, symbols)
+	if number != 0 {
 		*w.repeated++
 	}
-	return number, metric
+	return number
 }
 
 func floatRowsText(b *series.Batch) string {
