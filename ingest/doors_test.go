@@ -185,6 +185,11 @@ func TestInfluxIsThere(t *testing.T) {
 		{"GET", "/influx/health", 200, `"status":"pass"`},
 		{"POST", "/query?q=CREATE+DATABASE+%22telegraf%22", 200, `{"results":[{"statement_id":0}]}`},
 		{"GET", "/query?q=SHOW%20DATABASES", 200, `"name":"databases"`},
+		{"GET", "/query?q=+select+count(v)+from+t", 200, `{"results":[{"statement_id":0,"error":"Varve does not run InfluxQL: query with PromQL`},
+		{"GET", "/query?q=SHOW+TAG+KEYS", 200, `"error":"Varve does not run InfluxQL`},
+		{"POST", "/query?q=DELETE+FROM+t", 200, `nothing was deleted`},
+		{"POST", "/query?q=CREATE+DATABASE+a%3B%0ADROP+DATABASE+b", 200, `nothing was deleted`},
+		{"POST", "/query?q=CREATE+DATABASE+dropped", 200, `{"results":[{"statement_id":0}]}`},
 	} {
 		resp := d.ask(t, c.method, c.uri, nil)
 		if resp.StatusCode() != c.status || !strings.Contains(string(resp.Body()), c.body) || string(resp.Header.Peek("X-Influxdb-Version")) != influxVersion {

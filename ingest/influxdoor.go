@@ -2,7 +2,6 @@ package ingest
 
 import (
 	"encoding/json"
-	"strings"
 
 	"github.com/valyala/fasthttp"
 
@@ -115,19 +114,6 @@ func influxCode(status int) string {
 		return "internal error"
 	}
 	return "invalid"
-}
-
-// InfluxQuery answers what senders ask before they write: whether a database is
-// there, or that it be made. There is one of every name.
-func (h *Handler) InfluxQuery(ctx *fasthttp.RequestCtx) {
-	ctx.Response.Header.Set("X-Influxdb-Version", influxVersion)
-	ctx.SetContentType("application/json")
-	q := strings.ToUpper(strings.Join(strings.Fields(string(ctx.FormValue("q"))), " "))
-	if strings.HasPrefix(q, "CREATE DATABASE") {
-		ctx.SetBodyString(`{"results":[{"statement_id":0}]}` + "\n")
-		return
-	}
-	ctx.SetBodyString(`{"results":[{"statement_id":0,"series":[{"name":"databases","columns":["name"],"values":[["_internal"]]}]}]}` + "\n")
 }
 
 // InfluxPing answers whether the server is there.

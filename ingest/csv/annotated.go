@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/series/decimal"
 )
 
 // AnnotatedFormat is the format of InfluxDB's exports, whose tables say what their columns are.
@@ -157,6 +158,7 @@ func (d *Decoder) annotatedRecord(dst *series.Batch, cells [][]byte) error {
 			cells[i] = []byte("1")
 		case kind != "string" && word == "false":
 			cells[i] = []byte("0")
+		case kind == "string" && decimal.IsPlain(cells[i]): // Line protocol stores a number in quotes too.
 		case kind == "string", kind == "" && !isNumber && a.isString(cells[i]):
 			cells[i] = nil
 			d.Strings++

@@ -23,6 +23,7 @@ const fluxExport = `#group,false,false,true,true,false,false,true,true,true
 #default,_result,,,,,
 ,result,table,_time,_value,_field,_measurement
 ,,3,2024-01-31T10:45:00Z,12,note,door
+,,4,2024-01-31T10:45:00Z,ajar,state,door
 `
 
 func TestExportsOfInfluxDBAndGrafana(t *testing.T) {
@@ -31,7 +32,7 @@ func TestExportsOfInfluxDBAndGrafana(t *testing.T) {
 	const pivot = "#group,false,false,false,true,true,false,false,false\n#datatype,string,long,dateTime:RFC3339,string,string,double,long,string\n" +
 		",result,table,_time,_measurement,host,idle,cores,note\n,,0," + at + ",cpu,a,1.5,4,x\n"
 	for name, c := range map[string]struct{ table, want string }{
-		"annotated":                  {fluxExport, "mem_used host=a 15.432; mem_used host=101 1706697900500 7; door_open 1"},
+		"annotated":                  {fluxExport, "mem_used host=a 15.432; mem_used host=101 1706697900500 7; door_open 1; door_note 12"},
 		"without annotations":        {",result,table,_time,_value,_field,_measurement,n\n,_result,0," + at + ",1,f,m,7\n\n,result,table,_time,_value,_field\n,_result,1," + at + ",2,g\n", "m_f n=7 1; g 2"},
 		"pivoted":                    {pivot, "cpu_idle host=a 1.5; cpu_cores host=a 4"},
 		"ended by an error":          {pivot + "\n#datatype,string,long\n,error,reference\n,out of memory,897\n", `malformed row: InfluxDB ended the export with the error "out of memory"; cpu_idle host=a 1.5; cpu_cores host=a 4`},

@@ -40,7 +40,7 @@ type Options struct {
 // Decoder decodes lines one after another and keeps its memory for the next one.
 // The zero value decodes with the zero Options.
 type Decoder struct {
-	// Strings counts the fields that were skipped because they are strings.
+	// Strings counts the fields that were skipped because they are strings, and no numbers in quotes.
 	Strings int
 	// Changed says what else was not stored as it was written, since Begin.
 	Changed Changes
@@ -148,6 +148,10 @@ func (d *Decoder) readKey(key []byte) error {
 		if equals == n {
 			return fmt.Errorf("%w: tag %q has no value", ErrMalformed, clip(key[:n]))
 		}
+		if d.escapes && swallowsTag(key[equals+1:n]) {
+			return fmt.Errorf("%w: in tag %q, the second of two backslashes escapes the comma before the next tag: "+
+				"a value cannot end with a backslash", ErrMalformed, clip(key[:n]))
+		}
 		name, value := d.plain(key[:equals]), d.plain(key[equals+1:n])
 		if len(name) > 0 && len(value) > 0 {
 			d.tags = append(d.tags, newTag(name, value))
@@ -179,7 +183,7 @@ func (d *Decoder) readFields(b []byte) (rest []byte, err error) {
 			if n = stringEnd(b); n < 0 {
 				return nil, fmt.Errorf("%w: the string of field %q does not end", ErrMalformed, clip(name))
 			}
-			d.Strings++
+			d.quotedField(name, b[1:n-1])
 		} else {
 			n = valueEnd(b)
 			value, ok := d.number(b[:n])
@@ -196,6 +200,17 @@ func (d *Decoder) readFields(b []byte) (rest []byte, err error) {
 		}
 		b = b[1:]
 	}
+}
+
+// quotedField takes a string field. Scripts and gateways often put their readings in quotes.
+func (d *Decoder) quotedField(name, text []byte) {
+	if decimal.IsPlain(text) {
+		if value, ok := decimal.Float(text); ok {
+			d.fields = append(d.fields, field{name, value})
+			return
+		}
+	}
+	d.Strings++
 }
 
 // fieldName returns the length of the name that b starts with: up to the first

@@ -82,6 +82,9 @@ func TestLines(t *testing.T) {
 		{"no tags, no time", Options{Now: now}, "m f=1\nm f=2 \n", "{__name__=\"m_f\"} 1700000123456:1\n{__name__=\"m_f\"} 1700000123456:2\n"},
 		{"no time in seconds", Options{Now: now, Precision: precision("s")}, "m f=1\n", "{__name__=\"m_f\"} 1700000123000:1\n"},
 		{"strings are left out", Options{}, `m a="x y=1,z",b=2,c="" 1000000` + "\n" + `m s="only" 1000000` + "\n", "{__name__=\"m_b\"} 1:2\n"},
+		{"numbers in quotes", Options{}, `m a="61.5",b="-007",c="+.5",commit="12e45",v="1.2.3",w="inf",x="-",y=".",z="1 " 1000000` + "\n",
+			"{__name__=\"m_a\"} 1:61.5\n{__name__=\"m_b\"} 1:-7\n{__name__=\"m_c\"} 1:0.5\n"},
+		{"an equals sign in a tag's value", Options{}, `m,dn=CN=a\,OU=b f=1 1000000` + "\n", "{__name__=\"m_f\", dn=\"CN=a,OU=b\"} 1:1\n"},
 		{"strings with line feeds and escapes", Options{}, "m a=\"one\ntwo \\\" three\\\\\",b=2 1000000\nm b=3 2000000\n", "{__name__=\"m_b\"} 1:2\n{__name__=\"m_b\"} 2:3\n"},
 		{"quotation marks in tags", Options{}, "m,t=\"q f=1 1000000\nm,t=q\" f=2 1000000\n", "{__name__=\"m_f\", t=\"\\\"q\"} 1:1\n{__name__=\"m_f\", t=\"q\\\"\"} 1:2\n"},
 		{"comments, blank lines, carriage returns", Options{}, "# m f=\"\n\n  \nm f=1 1000000\r\n  m f=2 2000000\n", "{__name__=\"m_f\"} 1:1\n{__name__=\"m_f\"} 2:2\n"},
@@ -128,7 +131,7 @@ func TestBadLines(t *testing.T) {
 	for _, line := range []string{
 		"m", "m,a=1", "m f", "m f=", "m =1", "m f=1,", "m f=1,,g=1", "m,a f=1", "m f=x", "m f=1x", "m f=1ii", "m f=1.5i", "m f=-1u", "m f=1 x",
 		"m f=1 1 2", "m f=1 1.5", `m f="x`, `m f="x"y`, `m f="x" y`, "m f g=1", "m f=true1", "m f=0x10", "m f=1_0", "m f=99999999999999999999i",
-		"m f=1 99999999999999999999", "m f=1,g=bad,h=2 1", "m ", " ", "m f=1 HTTP/1.1",
+		"m f=1 99999999999999999999", "m f=1,g=bad,h=2 1", "m ", " ", "m f=1 HTTP/1.1", `disk,drive=F:\\,host=w1 free=5`,
 	} {
 		got, err := decode(t, Options{}, line)
 		if line != " " && !errors.Is(err, ErrMalformed) || got != "" {
@@ -197,7 +200,7 @@ func FuzzLine(f *testing.F) {
 	for _, s := range []string{
 		"cpu,cpu=cpu-total,host=h1 usage_idle=98.5,n=3i,up=true,s=\"x\\\"\ny\" 1700000000000000001",
 		`my\ m\,x,ta\=g\ 1=a\,b\ c\=d\\ fi\ eld\=\,=1 1`, ",a=b c=1u", "# c", "m,__name__=x,__a=1,_=2,Z=3 f=1,g=2", "größe,ü=ä ö=1 -5",
-		"m,ü=" + strings.Repeat("ä", 100) + " f=1u,g=18446744073709551615u",
+		`m,d=F:\\,h=w f="-61.5",g="1.2.3"`, "m,ü=" + strings.Repeat("ä", 100) + " f=1u,g=18446744073709551615u",
 	} {
 		f.Add([]byte(s), true)
 	}

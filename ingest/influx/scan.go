@@ -69,6 +69,13 @@ func indexUnescaped(b []byte, c byte) int {
 	}
 }
 
+// swallowsTag reports whether a tag's value runs on into the next tag, as in drive=F:\\,host=w1.
+// Its sender has meant one backslash at the value's end. InfluxDB refuses such a line too.
+func swallowsTag(value []byte) bool {
+	_, rest, found := bytes.Cut(value, []byte(`\\,`))
+	return found && indexUnescaped(rest, '=') < len(rest)
+}
+
 // ordinaryBytes returns a number of leading bytes of which none is a comma, a space, an equals sign or a backslash.
 // It looks at eight bytes at a time, and leaves the last few to the caller.
 func ordinaryBytes(b []byte) (n int) {
