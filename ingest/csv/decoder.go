@@ -480,6 +480,7 @@ func (s *splitter) quoted(line []byte) ([][]byte, error) {
 	if s.joinsRows(line, len(cells)) {
 		return nil, fmt.Errorf("%w: a quotation mark is closed only in a later row", ErrMalformed)
 	}
+	s.unwrapQuotedFormulas(cells)
 	s.text = append(s.text[:0], strings.Join(cells, "")...)
 	rest := s.text
 	for _, c := range cells {

@@ -1,5 +1,7 @@
 package csv
 
+import "strings"
+
 // withoutTextFormulas turns each cell such as ="0123" into "0123", and notes its column.
 // Exports write long numbers so, as a spreadsheet would round them.
 func (s *splitter) withoutTextFormulas(line []byte) []byte {
@@ -20,4 +22,17 @@ func (s *splitter) withoutTextFormulas(line []byte) []byte {
 		plain = append(plain, c)
 	}
 	return plain
+}
+
+// unwrapQuotedFormulas does the same for a formula that a writer of CSV has quoted, as "=""0123""".
+// The cells have lost those outer quotes already.
+func (s *splitter) unwrapQuotedFormulas(cells []string) {
+	for column, cell := range cells {
+		rest, opens := strings.CutPrefix(cell, `="`)
+		text, closes := strings.CutSuffix(rest, `"`)
+		if opens && closes && !strings.Contains(text, `"`) {
+			cells[column] = text
+			s.formulas = append(s.formulas, column)
+		}
+	}
 }

@@ -164,7 +164,7 @@ func (s *survey) addMoment(line int, cell []byte, h *Hints) {
 	var first time.Time
 	for _, c := range s.moments {
 		t, ok := c.parse(cell, h.Zone)
-		if !ok || c.unit > 0 && !plausible(t) {
+		if !ok || c.unit > 0 && !plausible(t) || c.clock && portOrRatio.Match(cell) {
 			continue
 		}
 		if len(left) == 0 {
@@ -182,6 +182,10 @@ func (s *survey) addMoment(line int, cell []byte, h *Hints) {
 	s.latest = first
 	s.times++
 }
+
+// portOrRatio matches cells such as 0:1:2, which are not guessed to be times of day.
+// HWiNFO leaves out the zeros of its times too, but it writes a fraction of a second.
+var portOrRatio = regexp.MustCompile(`^\d+:(\d:\d+|\d+:\d)$`)
 
 // isTime reports whether the column has times, of day alone if clock is set.
 func (s *survey) isTime(clock bool) bool {

@@ -120,6 +120,12 @@ func TestExportsOfMetersAndHWiNFO(t *testing.T) {
 			"Date,v,\n31.1.2024,1,\nDate,v,\n,Drive [C:, D:],\n", "{__name__=\"v\"} 1706659200000 1\n",
 		},
 		"a ratio is no time": {"Date,screen,v\n31.1.2024,16:9,1\n", "{__name__=\"v\", screen=\"16:9\"} 1706659200000 1\n"},
+		"a port is no time": {
+			"date,port,v\n2024-01-31,0:1:1,1\n2024-01-31,1:12:1,2\n",
+			"{__name__=\"v\", port=\"0:1:1\"} 1706659200000 1\n{__name__=\"v\", port=\"1:12:1\"} 1706659200000 2\n",
+		},
+		"a port before the time": {"date,port,time,v\n2024-01-31,0:1:2,10:45:00,1\n", "{__name__=\"v\", port=\"0:1:2\"} 1706697900000 1\n"},
+		"a quoted formula":       {"time,id,v\n2024-01-31 10:45,\"=\"\"0012\"\"\",1\n", "{__name__=\"v\", id=\"0012\"} 1706697900000 1\n"},
 		"an interval": {
 			"From date;From time;To date;To time;ean;v\n" + interval + "=\"012345678901234567\";0,5\n",
 			"{__name__=\"v\", ean=\"012345678901234567\"} 1706697900000 0.5\n",
