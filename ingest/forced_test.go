@@ -178,7 +178,8 @@ func TestARefusalTellsARestrictedCallerNothingOfOthers(t *testing.T) {
 func TestARequestWithoutForcedLabelsAllocatesNothingForThem(t *testing.T) {
 	h, ctx := New(nil, Options{}), new(fasthttp.RequestCtx)
 	ctx.Request.SetRequestURI("/api/v1/write")
-	if n := testing.AllocsPerRun(10, func() { _, _ = h.forcedLabelsOrWarn(ctx) }); n != 0 {
+	// The count includes the allocations of other goroutines. Over so many runs, their average is rounded down to 0.
+	if n := testing.AllocsPerRun(100_000, func() { _, _ = h.forcedLabelsOrWarn(ctx) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
