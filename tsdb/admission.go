@@ -359,7 +359,7 @@ func (a *admission) describe(reason series.Reason, row int, t int64) string {
 		return at + ", and only a window is left of the series' samples of that time, so a new sample cannot be distinguished from a repeated one; " +
 			"to replace the window, delete that time of the series first"
 	}
-	return fmt.Sprintf("%s, the limit is %s ahead of the clock, which reads %s",
+	return fmt.Sprintf("%s, the limit is %s ahead of the clock, which reads %s (storage.future-bound)",
 		at, a.db.options.AheadMax, formatTime(a.bounds.now.UnixMilli()))
 }
 

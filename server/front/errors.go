@@ -154,7 +154,8 @@ func failRequest(ctx *fasthttp.RequestCtx, err error) {
 	var network net.Error
 	switch {
 	case errors.As(err, &small):
-		FailText(ctx, fasthttp.StatusRequestHeaderFieldsTooLarge, "the request's line and headers are too large")
+		FailText(ctx, fasthttp.StatusRequestHeaderFieldsTooLarge,
+			"the request's line and headers are too large: raise http.max-header-bytes, or send the parameters by POST")
 	case errors.Is(err, fasthttp.ErrBodyTooLarge):
 		FailText(ctx, fasthttp.StatusRequestEntityTooLarge, "the request's body is too large")
 	case errors.As(err, &network) && network.Timeout():
