@@ -182,7 +182,7 @@ func openStore(n *Node, c config.Config) (*pebblekv.Store, error) {
 		reserve = int64(r.Bytes)
 	}
 	return n.beginRun(filepath.Join(c.Storage.Path, config.StoreFolder), pebblekv.Options{
-		Logger: n.log, Registerer: n.registry, Now: n.options.Now,
+		Logger: n.log, FlushLog: n.options.LogQueue.Flush, Registerer: n.registry, Now: n.options.Now,
 		MemoryBytes: int64(n.resources.Memory), Cores: n.resources.Cores, FilesMax: n.resources.StoreFiles(),
 		Reserve: reserve, SyncInterval: c.Storage.Sync.Interval,
 	})

@@ -34,7 +34,7 @@ const (
 	reloadFailed    = "failure"
 )
 
-func newMetrics(r prometheus.Registerer) *metrics {
+func newMetrics(r prometheus.Registerer, log *LogQueue) *metrics {
 	with := metric.In(r, "varve_server_")
 	m := &metrics{
 		crowded:  with.Counter("refused_connections_total", "Connections refused because their address had too many."),
@@ -42,6 +42,8 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		scrapes:  with.Counter("self_scrapes_total", "Times that the node's own metrics were stored."),
 		failures: with.Counter("failed_self_scrapes_total", "Times that the node's own metrics could not be stored."),
 	}
+	with.CounterFunc("lost_log_lines_total", "Lines of the log that were lost, because standard error was blocked or closed.",
+		func() float64 { return float64(log.Lost()) })
 	for _, outcome := range []string{reloadSucceeded, reloadFailed} {
 		m.reloads.WithLabelValues(outcome) // one that begins with its first failure has not increased
 	}

@@ -42,6 +42,8 @@ type Options struct {
 	Log   *slog.Logger
 	// Level is the level of Log, which a reload moves; nil: it stays.
 	Level *slog.LevelVar
+	// LogQueue is what Log writes to. It may be nil.
+	LogQueue *LogQueue
 	// Reload reads the Config again; nil: it cannot be.
 	Reload func() (config.Config, error)
 	// KeepMemoryLimit leaves the garbage collector's limit as it is.
@@ -190,7 +192,7 @@ func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) 
 	n.logResources(machine.LimitMemory(n.resources, o.KeepMemoryLimit))
 	n.folder.shelf.Shelf = n.openShelf(c.Storage.Path)
 	n.registry = newRegistry(o.Build, n.resources)
-	n.metrics = newMetrics(n.registry)
+	n.metrics = newMetrics(n.registry, o.LogQueue)
 	reloadGauges(metric.In(n.registry, ""), n.config.loaded.Load)
 	metric.In(n.registry, "varve_server_").GaugeFunc("settings_awaiting_restart", "Changed settings that a reload has read, and that need a restart.",
 		func() float64 { return float64(len(n.config.awaitingRestart())) })

@@ -21,6 +21,7 @@ import (
 
 	"github.com/varve-db/varve/docs"
 	"github.com/varve-db/varve/internal/terminal"
+	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/report"
 )
@@ -55,6 +56,7 @@ type program struct {
 	stdout, stderr io.Writer
 	screen         terminal.Size // behind stdout
 	readFile       func(path string) ([]byte, error)
+	logQueue       *server.LogQueue // is stderr once a server has started
 }
 
 // description says what the product is. The README, the packages, the unit and the chart say the same.
@@ -129,7 +131,9 @@ func (p *program) run(ctx context.Context) int {
 	case p.inImage() && strings.HasPrefix(args[0], "-"): // docker run varve --retention.time=1y
 		args = slices.Concat(imageCommand, args)
 	}
-	return p.exitCode(execute(ctx, root, args, p.stdout))
+	code := p.exitCode(execute(ctx, root, args, p.stdout))
+	p.logQueue.Flush()
+	return code
 }
 
 func (p *program) exitCode(err error) int {

@@ -71,6 +71,10 @@ func (p *program) serveWith(ctx context.Context, o server.Options) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
+	// A log whose reader has gone must not end the server, and a blocked one must not hold it up.
+	signal.Ignore(syscall.SIGPIPE)
+	o.LogQueue = server.NewLogQueue(p.stderr, c.Log)
+	p.stderr, p.logQueue = o.LogQueue, o.LogQueue // The last error goes the same way.
 	log, level := server.NewLogger(p.stderr, c.Log)
 	log.Info("varve starts", "version", build().Version, "storage", c.Storage.Path)
 	if o.Prometheus == nil && hasPrometheusData(c.Storage.Path) {

@@ -42,7 +42,6 @@ type events struct {
 	flaws                        flaws
 	failures                     failures
 	hangs                        diskHangs
-	logsSlow                     atomic.Bool // see diskSlow
 
 	mu           sync.Mutex
 	corruptFiles map[string]struct{}
@@ -122,13 +121,7 @@ func (e *events) listener() *pebble.EventListener {
 func (e *events) diskSlow(info pebble.DiskSlowInfo) {
 	e.slowWrites.Add(1)
 	e.hangs.report(info.Path, info.Duration, e.commits.Load())
-	// The process may log to the same disk, and the next report must not wait for that.
-	if e.logsSlow.CompareAndSwap(false, true) {
-		go func() {
-			defer e.logsSlow.Store(false)
-			e.log.Warn("disk is slow", "file", info.Path, "operation", info.OpType.String(), "duration", info.Duration)
-		}()
-	}
+	e.log.Warn("disk is slow", "file", info.Path, "operation", info.OpType.String(), "duration", info.Duration)
 }
 
 // dataCorruption is called on every read that meets damage; the read returns

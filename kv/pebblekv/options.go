@@ -47,6 +47,8 @@ type Options struct {
 	// If it returns, the call that failed never does, because nothing may be
 	// acknowledged any more, and the store must be abandoned.
 	Fatal func(error)
+	// FlushLog is called by the default of Fatal, so that its line is written before the exit. It may be nil.
+	FlushLog func()
 
 	// ReadOnly opens an existing folder without changing it.
 	ReadOnly bool
@@ -74,6 +76,9 @@ func (o Options) withDefaults() Options {
 		log := o.Logger
 		o.Fatal = func(err error) {
 			log.Error("store failed for good, ending the process", "error", err)
+			if o.FlushLog != nil {
+				o.FlushLog()
+			}
 			os.Exit(1)
 		}
 	}
