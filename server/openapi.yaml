@@ -88,7 +88,7 @@ paths:
   /query:
     get: &influxquery
       tags: [write]
-      summary: Queries that senders of the line protocol run before they write; CREATE DATABASE does nothing
+      summary: Queries that senders of the line protocol run before they write; CREATE DATABASE does nothing, and SELECT, DELETE and DROP get an error
       x-example: 'curl ''http://127.0.0.1:7480/query?q=CREATE+DATABASE+telegraf'''
       parameters: [{name: q, in: query, schema: {type: string}}]
       responses: {'200': {description: What they want to hear., content: {application/json: {schema: {type: object}, example: {results: []}}}}}
