@@ -203,6 +203,6 @@ func decodeAndDescribe(d *Decoder, b *series.Batch, body []byte, forced []labels
 		rows = append(rows, string(b.Labels(i)))
 	}
 	text := fmt.Sprintf("%q\n%q\n%v\n%s\n%v", rows, lines(b), b.Metadata, b.Refused.String(),
-		[]any{len(b.Exemplars), len(b.Histograms), d.rejected, d.accepted, replaced, d.Warning()})
+		[]any{len(b.Exemplars), len(b.Histograms), len(d.deltas.rows), d.rejected, d.accepted, replaced, d.Warning()})
 	return decoded{text, b.General, numbered}
 }
