@@ -34,7 +34,8 @@ and target files that the jobs name, and opens no connection. It warns of ignore
 of jobs that cannot work, and of retention policies that do not fit downsample.widths.
 --config.strict turns these warnings into errors. Two others always stay warnings: alerting
 rules without an Alertmanager, and rules that look further back than the retention.
-Exits with 1 after an error.
+With CHECK_CONFIG_MISSING_FILES=warn in the environment, a file that the settings name and
+that does not exist is a warning too. Exits with 1 after an error.
 `
 
 func (p *program) checkConfigCommand() *cobra.Command {
@@ -42,15 +43,30 @@ func (p *program) checkConfigCommand() *cobra.Command {
 	cmd = newCommand("check-config [FILE...]", "check a configuration and the files that it names", checkConfigHelp, func(_ context.Context, args []string) error {
 		var flags []string
 		set := config.Flags()
+		pid := set.String(flagsOfFlag, "", flagsOfHelp)
 		err := set.ParseAll(args, func(f *pflag.Flag, value string) error {
+			if f.Name == flagsOfFlag {
+				return f.Value.Set(value)
+			}
 			flags = append(flags, "--"+f.Name+"="+value)
 			return nil
 		})
 		if err != nil {
 			return fmt.Errorf("%w%s", flagError(cmd, err), config.PrometheusAdvice(args)) // For pflag.ErrHelp, cobra shows the help.
 		}
+		if *pid != "" {
+			running, err := p.flagsOfServer(*pid)
+			if err != nil {
+				fmt.Fprintf(p.stdout, "warning: --%s=%s: %v\n", flagsOfFlag, *pid, err)
+			}
+			if errors.Is(err, errOtherCommand) { // Such as varve prometheus, whose reload must go on.
+				return nil
+			}
+			flags = append(flags, running...)
+		}
 		return p.checkConfigs(set.Args(), flags)
 	})
+	cmd.Flags().String(flagsOfFlag, "", flagsOfHelp)
 	return withSettings(cmd)
 }
 
@@ -80,11 +96,12 @@ func (p *program) checkConfigs(files, flags []string) error {
 }
 
 func (p *program) checkConfig(flags []string) error {
-	c, err := config.Load(config.Sources{Args: flags, Env: p.env, ReadFile: p.readFile})
+	var report strings.Builder
+	missing := missingFiles{onlyWarn: slices.Contains(p.env, missingFilesWarn), report: &report}
+	c, err := missing.load(config.Sources{Args: flags, Env: p.env, ReadFile: p.readFile})
 	if err != nil {
 		return err
 	}
-	var report strings.Builder
 	for _, omitted := range c.Omitted() {
 		fmt.Fprintf(&report, "warning: %s\n", omitted)
 	}
@@ -98,9 +115,12 @@ func (p *program) checkConfig(flags []string) error {
 	if c.AlertsUnheard() {
 		fmt.Fprintf(&report, "warning: %s\n", config.UnheardWarning)
 	}
-	scrapeErr := checkScraping(&report, c)
-	_, rulesErr := offline.RuleFiles{Syntax: c.RuleParser()}.Check(&report, c.RuleFiles())
+	scrapeErr := checkScraping(&report, c, missing)
+	_, rulesErr := offline.RuleFiles{Syntax: c.RuleParser()}.Check(&report, missing.ruleFiles(c))
 	_, webErr := auth.Open(c.Web.ConfigFile, auth.Options{Log: slog.New(slog.DiscardHandler), Now: time.Now})
+	if webErr != nil && missing.excuse(webErr) == nil {
+		c.Web.ConfigFile, webErr = "", nil // It is neither valid nor wrong.
+	}
 	if err = errors.Join(c.StrictRetention(), scrapeErr, rulesErr, webErr); err == nil {
 		report.WriteString(describeValid(c))
 	}
@@ -110,17 +130,18 @@ func (p *program) checkConfig(flags []string) error {
 
 // checkScraping warns of jobs that would scrape nothing. With config.strict it returns
 // as errors what cannot be intended.
-func checkScraping(report io.Writer, c config.Config) error {
-	faults, warnings := c.CheckScraping()
+func checkScraping(report io.Writer, c config.Config, missing missingFiles) error {
+	faults, doubts := c.CheckScraping()
 	var errs []error
-	if c.Scrape.Strict {
-		for _, fault := range faults {
+	var warnings []config.Omission
+	for _, fault := range faults {
+		if c.Scrape.Strict && !missing.excuses(fault.Reason) {
 			errs = append(errs, errors.New(fault.String()))
+		} else {
+			warnings = append(warnings, fault)
 		}
-	} else {
-		warnings = append(faults, warnings...)
 	}
-	for _, warning := range warnings {
+	for _, warning := range append(warnings, doubts...) {
 		fmt.Fprintf(report, "warning: %s\n", warning)
 	}
 	return errors.Join(errs...)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -19,7 +20,9 @@ var configFiles = map[string]string{
 	"rules.yml":    "groups:\n- name: a\n  rules:\n  - {alert: Down, expr: up == 0}\n",
 	"broken.yml":   "groups:\n- name: a\n  rules:\n  - {alert: Down, expr: up ==}\n",
 	"routes.yml":   "route: {receiver: pager}\nreceivers: [{name: pager}]\n",
+	"private.yml":  "route: {receiver: a}\nreceivers: [{name: a, webhook_configs: [{url: 'https://a', http_config: {tls_config: {ca_file: gone.crt}}}]}]\n",
 	"lost.yml":     "route: {receiver: nobody}\nreceivers: [{name: pager}]\n",
+	"token.yml":    "scrape_configs:\n- {job_name: a, authorization: {credentials_file: gone}}\n",
 	"web.yml":      "tls_server_config: {cert_file: gone.crt, key_file: gone.key}\n",
 }
 
@@ -53,6 +56,18 @@ func TestCheckConfig(t *testing.T) {
 		{"", "good.yml --alertmanager.config.file=lost.yml", exitFailed, "", "nobody"},
 		{"", "good.yml --web.config.file=web.yml", exitFailed, "", "gone.crt"},
 		{"VARVE_RETENTION_TIME=long", "good.yml", exitFailed, "", "VARVE_RETENTION_TIME"},
+		{"", "token.yml --config.strict", exitFailed, "", "gone"},
+		{missingFilesWarn, "token.yml --config.strict", exitOK, "gone", ""},
+		{missingFilesWarn, "norules.yml", exitOK, "warning: not checked: ", ""},
+		{missingFilesWarn, "norules.yml --config.strict", exitOK, "missing.yml", ""},
+		{missingFilesWarn, "good.yml --web.config.file=web.yml", exitOK, "gone.crt", ""},
+		{missingFilesWarn, "good.yml --web.config.file=gone.yml", exitOK, "gone.yml", ""},
+		{missingFilesWarn, "good.yml --alertmanager.config.file=gone.yml", exitOK, "gone.yml", ""},
+		{missingFilesWarn, "good.yml --alertmanager.config.file=private.yml", exitOK, "gone.crt", ""},
+		{missingFilesWarn, "badrules.yml --alertmanager.config.file=gone.yml", exitFailed, "broken.yml", ""},
+		{missingFilesWarn, "good.yml --alertmanager.config.file=lost.yml", exitFailed, "", "nobody"},
+		{missingFilesWarn, "absent.yml", exitFailed, "", "absent.yml"},
+		{"", "typo.yml --flags-of=0", exitFailed, "warning: --flags-of=0", "typo.yml:2"},
 		{"", "", exitUsage, "", "name a file"},
 		{"", "good.yml --config.file=typo.yml", exitUsage, "", "unexpected argument"},
 		{"", "good.yml --config.strikt", exitUsage, "", "did you mean --config.strict?"},
@@ -72,6 +87,19 @@ func TestCheckConfigWarnsOfAPortWithoutASecret(t *testing.T) {
 		code, out, errs := call(t, nil, "check-config", "--region.name=eu", "--region.listen="+listen)
 		if code != exitOK || strings.Contains(out, "region.secret-file") != warns {
 			t.Errorf("%s: exit %d, %s%s", listen, code, out, errs)
+		}
+	}
+}
+
+func TestCheckConfigReadsTheFlagsOfAServer(t *testing.T) {
+	for line, want := range map[string][]string{
+		"/usr/bin/varve\x00serve\x00--region.name\x00eu\x00--web.external-url=\x00": {"--region.name", "eu", "--web.external-url="},
+		"varve\x00prometheus\x00--web.listen-address=:9090\x00":                     nil,
+		"": nil,
+	} {
+		p := program{readFile: func(string) ([]byte, error) { return []byte(line), nil }}
+		if got, err := p.flagsOfServer("7"); !slices.Equal(got, want) || (err == nil) != (want != nil) {
+			t.Errorf("%q: got %q (%v), want %q", line, got, err, want)
 		}
 	}
 }
