@@ -1,8 +1,9 @@
 # Settings of Varve. `man varve-serve` lists them all: the flag --retention.time is
 # written here as retention: {time: ...}. Sections of a prometheus.yml are read too.
 #
-# After a change:  varve check-config /etc/varve/varve.yml && systemctl reload varve
-# The log names the settings that need a restart instead.
+# After a change:  systemctl reload varve
+# It fails for a wrong setting, which `systemctl status varve` names. The log names the settings
+# that need a restart instead.
 
 http:
   # Only this machine can connect. Set up users or tokens (docs/operating/SECURITY.md) before you
