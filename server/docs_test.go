@@ -67,13 +67,10 @@ func TestSettingsAreDocumented(t *testing.T) {
 		second, _, _ := strings.Cut(b.Name, ".")
 		return cmp.Compare(first, second)
 	})
-	var names strings.Builder
 	for _, setting := range settings {
-		fmt.Fprintln(&names, setting.Name)
 		row(setting.Name, setting.Type(), setting.Default, setting.Help, setting.Live)
 	}
 	checkSection(t, configuration, "settings", s.String())
-	checkSection(t, "../contrib/helm/varve/files/settings.txt", "settings", names.String()) // The chart refuses other names.
 }
 
 // TestRoutesAreDocumented lists every route with what openapi.yaml says of it.

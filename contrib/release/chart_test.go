@@ -146,10 +146,14 @@ func (o objects) mountBelow(t *testing.T, root string, pod core.PodSpec) []strin
 
 func TestChartLintsAndRenders(t *testing.T) {
 	const always = "ConfigMap/varve Service/varve Service/varve-nodes Service/varve-write StatefulSet/varve "
+	const monitoring = `ServiceAccount/varve ClusterRole/varve-metrics ClusterRoleBinding/varve-metrics
+		ServiceAccount/varve-kube-state-metrics Service/varve-kube-state-metrics Deployment/varve-kube-state-metrics
+		ClusterRole/varve-metrics-kube-state-metrics ClusterRoleBinding/varve-metrics-kube-state-metrics `
 	for name, c := range map[string]struct{ values, want string }{
 		"default":    {"", "ServiceAccount/varve"},
 		"cluster":    {exampleValues(t, "cluster"), "ServiceAccount/varve Secret/varve-cluster PodDisruptionBudget/varve ServiceMonitor/varve"},
-		"monitoring": {exampleValues(t, "monitoring"), "ServiceAccount/varve Secret/varve-alertmanager ClusterRole/varve-metrics ClusterRoleBinding/varve-metrics"},
+		"monitoring": {exampleValues(t, "monitoring"), monitoring + "Secret/varve-alertmanager"},
+		"kubernetes": {exampleValues(t, "kubernetes"), monitoring + "DaemonSet/varve-node-exporter"},
 		"shards": {exampleValues(t, "shards"), `ServiceAccount/varve Secret/varve-cluster PodDisruptionBudget/varve
 			StatefulSet/varve-shard2 StatefulSet/varve-shard3 PodDisruptionBudget/varve-shard2 PodDisruptionBudget/varve-shard3`},
 		"regions": {exampleValues(t, "regions"), "ServiceAccount/varve Secret/varve-cluster PodDisruptionBudget/varve Service/varve-region"},
@@ -164,6 +168,7 @@ func TestChartLintsAndRenders(t *testing.T) {
 				}
 			}
 			o := render(t, c.values)
+			maps.DeleteFunc(o, func(key string, _ any) bool { return strings.Contains(key, checkName) })
 			if got, want := slices.Sorted(maps.Keys(o)), slices.Sorted(strings.FieldsSeq(always+c.want)); !slices.Equal(got, want) {
 				t.Fatalf("got %q, want %q", got, want)
 			}
@@ -237,6 +242,8 @@ func TestChartRefusesBadValues(t *testing.T) {
 		"backup: {to: /backups}":                                  "backup.existingClaim",
 		"{replicas: 3, backup: {to: 's3://b', restore: latest}}":  "replicas: 1",
 		"region: {name: eu}":                                      "region.existingSecret",
+		"kubernetes: {nodeExporter: {enabled: true}}":             "needs kubernetes.enabled",
+		"kubernetes: {jobs: {kubelets: false}}":                   "kubelets",
 		"web: {tls: true}":                                        "web.existingSecret",
 		"{rbac: {create: true}, serviceAccount: {create: false}}": "serviceAccount.name",
 	} {
@@ -248,9 +255,9 @@ func TestChartRefusesBadValues(t *testing.T) {
 
 func TestChartConfigurationPassesCheckConfig(t *testing.T) {
 	o := render(t, exampleValues(t, "monitoring"))
-	wantAll(t, o["ConfigMap/varve"].(*core.ConfigMap).Data["rules-targets.yml"], "{{ $labels.pod }}")
+	wantAll(t, o["ConfigMap/varve"].(*core.ConfigMap).Data["rules-targets.yml"], "{{ $labels.instance }}")
 	report := command(t, artifact(t, hostName+"/varve"), append([]string{"check-config"}, o.mount(t)...)...)
-	wantAll(t, report, "scrape jobs: 1", "rules-targets.yml: ok (groups: 1, rules: 1)", "alertmanager.yml", "varve-alerts.yml: ok")
+	wantAll(t, report, "scrape jobs: 6", "builtin:kubernetes-alerts: ok", "rules-targets.yml: ok (groups: 1, rules: 1)", "alertmanager.yml", "varve-alerts.yml: ok")
 }
 
 func TestChartServesSendersEarlyAndDeclaresUDP(t *testing.T) {

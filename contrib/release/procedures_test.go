@@ -12,36 +12,6 @@ import (
 	core "k8s.io/api/core/v1"
 )
 
-func TestChartRefusesTheNamesThatTheBinaryRefuses(t *testing.T) {
-	for values, unknown := range map[string]string{
-		"config: {retention: {tiem: 180d}}":              "config.retention.tiem",
-		"config: {retention.tim: 180d}":                  "config.retention.tim",
-		"config: {retention: 180d}":                      "config.retention",
-		"config: {scrape_config: []}":                    "config.scrape_config",
-		"config: {backup: {s3: {regoin: a}}}":            "config.backup.s3.regoin",
-		"extraArgs: [--retention.tiem=180d]":             "--retention.tiem",
-		"extraEnv: [{name: VARVE_RETENTION, value: 1d}]": "VARVE_RETENTION",
-
-		"config: {retention.time: 180d, log: null, backup: {s3.region: a}}":                                          "",
-		"config: {global: {scrape_interval: 1m}, storage: {tsdb: {}}, otlp: {promote_resource_attributes: [a]}}":     "",
-		"config: {otlp: {separate-resources: true}}":                                                                 "",
-		"extraArgs: [--web.enable-admin-api, --retention.time, 180d]":                                                "",
-		"extraEnv: [{name: VARVE_RETENTION_MIN_TIME, value: 1d}, {name: VARVE_URL}, {name: VARVE_PORT}, {name: TZ}]": "",
-	} {
-		if _, err := template(t, values); (err == nil) != (unknown == "") || err != nil && !strings.Contains(err.Error(), ": "+unknown+". ") {
-			t.Errorf("%s: got %v, want %q", values, err, unknown)
-		}
-		o := render(t, values+"\ncheckSettings: false")
-		check := exec.Command(artifact(t, hostName+"/varve"), append([]string{"check-config"}, o.mount(t)...)...)
-		for _, v := range o.statefulSet().Template.Spec.Containers[0].Env {
-			check.Env = append(check.Env, v.Name+"="+v.Value)
-		}
-		if out, err := check.CombinedOutput(); (err == nil) != (unknown == "") {
-			t.Errorf("%s: the binary says %v: %s", values, err, out)
-		}
-	}
-}
-
 func TestChartShrinksOnlyAfterItsStatefulSet(t *testing.T) {
 	o := render(t, "replicas: 5")
 	for _, pods := range []int32{5, 4, 3, 0} {
@@ -87,8 +57,9 @@ func TestChartWarnsOfADiscoveryWithoutRights(t *testing.T) {
 		job + "serviceAccount: {create: false}": true,
 		"config: {alerting: {alertmanagers: [{kubernetes_sd_configs: [{role: pod}]}]}}": true,
 
-		"":                           false,
-		job + "rbac: {create: true}": false,
+		"":                                  false,
+		job + "kubernetes: {enabled: true}": false,
+		job + "rbac: {create: true}":        false,
 		job + "serviceAccount: {create: false, name: mine}":                                               false,
 		"config: {scrape_configs: [{kubernetes_sd_configs: [{role: pod, api_server: 'https://other'}]}]}": false,
 	} {

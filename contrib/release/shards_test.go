@@ -94,7 +94,8 @@ func TestChartKeepsItsPodsWhenShardsChange(t *testing.T) {
 			t.Errorf("%d shards have %d sets", n, got)
 		}
 		for key, object := range next {
-			if old, ok := o[key]; ok && key != "PodDisruptionBudget/varve" && key != "Job/varve-check" && !reflect.DeepEqual(old, object) {
+			mayChange := key == "PodDisruptionBudget/varve" || strings.HasPrefix(key, "Job/")
+			if old, ok := o[key]; ok && !mayChange && !reflect.DeepEqual(old, object) {
 				t.Errorf("shards: %d changes %s", n, key)
 			}
 		}

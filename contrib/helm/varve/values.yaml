@@ -19,20 +19,48 @@ fullnameOverride: ""
 # An upgrade first has Kubernetes check a copy of a StatefulSet without pods, so that an invalid
 # value applies nothing. Turn it off if a policy or a quota refuses the copy.
 upgradeTrial: true
-# Refuse a name in config, extraArgs or extraEnv that is no setting of the chart's version.
-# Turn it off to use a setting of a newer image.
+# Before an install or upgrade, a Job runs varve check-config on the new values, so that a wrong
+# one applies nothing. Turn it off if a policy or a quota refuses the Job.
 checkSettings: true
+
+kubernetes:
+  # Monitor this cluster (docs/metrics/KUBERNETES-MONITORING.md). It brings the rights,
+  # kube-state-metrics, the built-in alerts and the scrape jobs.
+  enabled: false
+  # Changes of the jobs apiserver, cadvisor, kube-state-metrics, kubelet, node-exporter and pods.
+  # A map replaces fields of the job, and false removes the job.
+  jobs: {}
+  #  pods: {scrape_interval: 15s}
+  #  apiserver: false
+  kubeStateMetrics:
+    # HOST:PORT of one that runs already, such as kube-state-metrics.kube-system.svc:8080.
+    # The chart then starts none.
+    address: ""
+    image: registry.k8s.io/kube-state-metrics/kube-state-metrics:v2.20.0
+    extraArgs: []
+    resources:
+      requests: {cpu: 50m, memory: 64Mi}
+      limits: {memory: 1Gi}
+  nodeExporter:
+    # A node exporter on each node. It needs the Pod Security level privileged.
+    enabled: false
+    image: quay.io/prometheus/node-exporter:v1.9.1
+    port: 9100 # on the node's address, without credentials; each release needs its own
+    extraArgs: []
+    resources:
+      requests: {cpu: 50m, memory: 32Mi}
+      limits: {memory: 128Mi}
 
 # The configuration file, as a map: Varve's settings and the sections of a prometheus.yml.
 # The pods reload it within about two minutes. Only a setting that follows no reload restarts
 # them, one at a time. It goes into a ConfigMap, so keep passwords in files (extraVolumes).
 config: {}
-#  retention: {time: 180d}
+#  retention: {time: 180d, size: 16GiB} # without a size below persistence.size, the volume can fill
 #  otlp: {separate-resources: true} # for OpenTelemetry: each host, pod and process gets its own series
 #  scrape_configs: []
 
-# Rule files by name, each a map or a text. They are added to rule_files. Helm does not
-# expand the templates in them.
+# Rule files by name, each a map or a text, with groups or a PrometheusRule. They are added to
+# rule_files. Helm does not expand the templates in them.
 rules: {}
 #  node.yml:
 #    groups: []
@@ -52,6 +80,9 @@ web:
   # Without one, whoever reaches the Service can read and write.
   existingSecret: ""
   tls: false # set it if web.yml turns TLS on
+  # Where browsers reach Varve, for the links in notifications, such as https://varve.example.org.
+  # By default they lead to localhost:7480, which works during a kubectl port-forward.
+  externalUrl: ""
 
 # Take OTLP over gRPC on port 4317, with the users and TLS of HTTP.
 otlpGrpc: false
@@ -127,6 +158,7 @@ archive:
 
 rbac:
   # Let kubernetes_sd_configs list targets in all namespaces, and scrape the kubelets.
+  # kubernetes.enabled gives these rights too.
   create: false
 serviceAccount:
   create: true

@@ -1,31 +1,22 @@
-# One node that finds pods, scrapes them, evaluates rules and sends notifications.
-rbac:
-  create: true
+# One node that monitors its cluster, and has a job and a rule of its own.
+kubernetes:
+  enabled: true
 config:
-  retention: {time: 180d}
+  retention: {time: 180d, size: 16GiB}
   scrape_configs:
-    - job_name: pods
-      sample_limit: 1000000
-      kubernetes_sd_configs:
-        - role: pod
-      relabel_configs:
-        - source_labels: [__meta_kubernetes_pod_annotation_prometheus_io_scrape]
-          action: keep
-          regex: "true"
-        - source_labels: [__meta_kubernetes_namespace]
-          target_label: namespace
-        - source_labels: [__meta_kubernetes_pod_name]
-          target_label: pod
+    - job_name: router
+      static_configs:
+        - targets: ["router.example:9100"]
 rules:
   targets.yml:
     groups:
       - name: targets
         rules:
-          - alert: TargetDown
-            expr: up == 0
+          - alert: RouterDown
+            expr: up{job="router"} == 0
             for: 5m
             annotations:
-              summary: "{{ $labels.pod }} does not respond"
+              summary: "{{ $labels.instance }} does not respond"
 alertmanager:
   config:
     route: {receiver: pager}

@@ -113,6 +113,7 @@ region.tenants retention.time retention.size retention.min-time retention.grace 
 storage.month-copies web.trace-url otlp.translation-strategy otlp.promote-resource-attributes otlp.ignore-resource-attributes
 otlp.keep-identifying-resource-attributes otlp.label-name-underscore-sanitization otlp.label-name-preserve-multiple-underscores
 otlp.separate-resources otlp.promote-scope otlp.convert-histograms-to-nhcb rules.host-alerts rules.service-alerts rules.own-alerts
+rules.kubernetes-alerts
 {{- end -}}
 
 {{/* The part of config that a node reads only when it starts. */}}
@@ -127,6 +128,22 @@ otlp.separate-resources otlp.promote-scope otlp.convert-histograms-to-nhcb rules
 {{- end }}
 {{- end }}
 {{- toJson $config }}
+{{- end -}}
+
+{{/* Gives a setting a value, unless the configuration has one. It takes that map, the section, the key and the value. */}}
+{{- define "varve.setDefault" -}}
+{{- $config := first . }}
+{{- $name := printf "%s.%s" (index . 1) (index . 2) }}
+{{- $section := get $config (index . 1) }}
+{{- $isInSection := and (kindIs "map" $section) (hasKey $section (index . 2)) }}
+{{- if not (or $isInSection (hasKey $config $name)) }}
+{{- $_ := set $config $name (last .) }}
+{{- end }}
+{{- end -}}
+
+{{/* The StatefulSet of shard 1, from which the hooks copy. */}}
+{{- define "varve.firstStatefulSet" -}}
+{{- index (splitList "\n---\n" (include (print .Template.BasePath "/statefulset.yaml") .)) 1 -}}
 {{- end -}}
 
 {{/* The protocols that are served besides HTTP, with their ports in the pod. */}}

@@ -13,6 +13,14 @@
 {{- with $patterns }}
 {{- $_ := set $config "rule_files" (concat ($config.rule_files | default list) .) }}
 {{- end }}
+{{- if (.Values.kubernetes | default dict).enabled }}
+{{- include "varve.addKubernetes" (list . $config) }}
+{{- end }}
+{{- /* No browser resolves a pod's name. This address works during the port-forward of the notes. Flags override it. */}}
+{{- $hasPrefix := list .Values.config .Values.extraArgs .Values.extraEnv | toJson | regexMatch "(?i)route[-_]prefix" }}
+{{- if not $hasPrefix }}
+{{- include "varve.setDefault" (list $config "web" "external-url" (printf "%s://localhost:7480" (include "varve.scheme" .))) }}
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -10,9 +10,9 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 {{- end }}
-{{- if .Values.rbac.create }}
+{{- if include "varve.hasRole" . }}
 {{- if eq (include "varve.serviceAccount" .) "default" }}
-{{- fail "rbac.create would give its rights to all pods of the namespace: set serviceAccount.create or serviceAccount.name" }}
+{{- fail "rbac.create or kubernetes.enabled would give rights to all pods of the namespace: set serviceAccount.create or serviceAccount.name" }}
 {{- end }}
 {{- $role := printf "%s-%s" (include "varve.name" .) .Release.Namespace }}
 ---

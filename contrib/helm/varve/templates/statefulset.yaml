@@ -151,6 +151,9 @@ spec:
             {{- if $secrets.web }}
             - --web.config.file=/etc/varve/web/web.yml
             {{- end }}
+            {{- with .Values.web.externalUrl }}
+            - {{ printf "--web.external-url=%s" . | quote }}
+            {{- end }}
             {{- if $secrets.alertmanager }}
             - --alertmanager.config.file=/etc/varve/alertmanager/alertmanager.yml
             {{- end }}
@@ -217,6 +220,18 @@ spec:
             {{- /* Not minReadySeconds: many versions of Kubernetes ignore it in the rollout of a Parallel set. */}}
             initialDelaySeconds: {{ dig "dnsCacheSeconds" 30 .Values.cluster }}
             {{- end }}
+          {{- end }}
+          {{- /* Kubernetes refuses a sleep that is longer than the grace period, which is 30 s by default. */}}
+          {{- $hasTimeToSleep := gt (.Values.terminationGracePeriodSeconds | default 30 | int) 5 }}
+          {{- if and $hasTimeToSleep (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
+          # The server goes on responding until the Services have dropped the pod.
+          lifecycle:
+            preStop: {sleep: {seconds: 5}}
+          {{- end }}
+          {{- if semverCompare ">=1.33-0" .Capabilities.KubeVersion.Version }}
+          # The server reads its memory limit only at its start.
+          resizePolicy:
+            - {resourceName: memory, restartPolicy: RestartContainer}
           {{- end }}
           resources:
             {{- toYaml .Values.resources | nindent 12 }}

@@ -52,7 +52,7 @@ The pods would then reload the ConfigMap of a failed upgrade. So this file finds
 
 {{- /* 5. Kubernetes judges a copy of a StatefulSet, without pods and with the other objects' annotations. helm template renders no copy. */}}
 {{- if and (ne (toString .Values.upgradeTrial) "false") (lookup "v1" "ConfigMap" .Release.Namespace $name) }}
-{{- $set := index (splitList "\n---\n" (include (print .Template.BasePath "/statefulset.yaml") .)) 1 | fromYaml }}
+{{- $set := include "varve.firstStatefulSet" . | fromYaml }}
 {{- $annotations := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
 {{- range list .Values.service .Values.serviceAccount (.Values.region | default dict).service }}
 {{- $annotations = merge $annotations (omit ((. | default dict).annotations | default dict) "helm.sh/resource-policy") }}

@@ -1,0 +1,140 @@
+{{/*
+The value kubernetes as YAML, with its defaults. They repeat values.yaml, which an upgrade
+with --reuse-values does not read. A test keeps the two equal.
+*/}}
+{{- define "varve.kubernetes" -}}
+{{- $given := .Values.kubernetes | default dict }}
+{{- $state := $given.kubeStateMetrics | default dict }}
+{{- $exporter := $given.nodeExporter | default dict }}
+enabled: {{ $given.enabled | default false }}
+jobs: {{ $given.jobs | default dict | toJson }}
+kubeStateMetrics:
+  address: {{ $state.address | default "" | quote }}
+  image: {{ $state.image | default "registry.k8s.io/kube-state-metrics/kube-state-metrics:v2.20.0" | quote }}
+  extraArgs: {{ $state.extraArgs | default list | toJson }}
+  resources: {{ $state.resources | default (fromYaml "{requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 1Gi}}") | toJson }}
+nodeExporter:
+  enabled: {{ $exporter.enabled | default false }}
+  image: {{ $exporter.image | default "quay.io/prometheus/node-exporter:v1.9.1" | quote }}
+  port: {{ $exporter.port | default 9100 }}
+  extraArgs: {{ $exporter.extraArgs | default list | toJson }}
+  resources: {{ $exporter.resources | default (fromYaml "{requests: {cpu: 50m, memory: 32Mi}, limits: {memory: 128Mi}}") | toJson }}
+{{- end -}}
+
+{{/* Not empty if the pods' account gets the chart's ClusterRole. */}}
+{{- define "varve.hasRole" -}}
+{{- if or .Values.rbac.create (.Values.kubernetes | default dict).enabled }}true{{ end -}}
+{{- end -}}
+
+{{/* The name of an exporter's objects. It takes the root and the exporter's name. */}}
+{{- define "varve.exporterName" -}}
+{{- include "varve.name" (first .) | trunc 44 | trimSuffix "-" }}-{{ last . -}}
+{{- end -}}
+
+{{/* The labels of an exporter's pods, which Varve's Services do not select. It takes the root and the exporter's name. */}}
+{{- define "varve.exporterSelector" -}}
+app.kubernetes.io/name: varve-{{ last . }}
+app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+{{- end -}}
+
+{{/*
+The scrape jobs of kubernetes.enabled, by their keys in kubernetes.jobs. The labels are those of kube-prometheus.
+Each sets the label job itself, so that job_name cannot collide with a job in config.
+*/}}
+{{- define "varve.kubernetesJobs" -}}
+{{- $values := include "varve.kubernetes" . | fromYaml }}
+{{- $account := "/var/run/secrets/kubernetes.io/serviceaccount" }}
+{{- range $job, $path := dict "kubelet" "/metrics" "cadvisor" "/metrics/cadvisor" }}
+{{ $job }}:
+  kubernetes_sd_configs: [{role: node}]
+  scheme: https
+  metrics_path: {{ $path }}
+  authorization: {credentials_file: {{ $account }}/token}
+  tls_config: {insecure_skip_verify: true} # Most kubelets sign their own certificates.
+  honor_labels: true
+  honor_timestamps: false # With cAdvisor's timestamps, the series of a deleted pod would stay for five minutes.
+  relabel_configs:
+    - {target_label: job, replacement: kubelet}
+    - {target_label: instance, source_labels: [__address__]}
+    - {target_label: node, source_labels: [__meta_kubernetes_node_name]}
+    - {target_label: metrics_path, source_labels: [__metrics_path__]}
+  {{- if eq $job "kubelet" }}
+  metric_relabel_configs:
+    # The kubelet of k3s repeats the metrics of the API server.
+    - {action: drop, source_labels: [__name__], regex: "(apiserver|etcd)_.*"}
+  {{- end }}
+{{- end }}
+apiserver:
+  kubernetes_sd_configs:
+    - role: endpointslice
+      namespaces: {names: [default]}
+  scheme: https
+  authorization: {credentials_file: {{ $account }}/token}
+  tls_config: {ca_file: {{ $account }}/ca.crt, server_name: kubernetes.default.svc}
+  relabel_configs:
+    - {action: keep, source_labels: [__meta_kubernetes_service_name, __meta_kubernetes_endpointslice_port_name], regex: kubernetes;https}
+    - {target_label: job, replacement: apiserver}
+kube-state-metrics:
+  # The address of a Service keeps the series the same when the pod changes, and gives up == 0 while there is no pod.
+  {{- $own := printf "%s.%s.svc:8080" (include "varve.exporterName" (list . "kube-state-metrics")) .Release.Namespace }}
+  static_configs:
+    - targets: [{{ $values.kubeStateMetrics.address | default $own | quote }}]
+      labels: {job: kube-state-metrics}
+  honor_labels: true
+pods:
+  kubernetes_sd_configs: [{role: pod}]
+  sample_limit: 1000000
+  fallback_scrape_protocol: PrometheusText0.0.4 # for the many programs that send no Content-Type
+  tls_config: {insecure_skip_verify: true} # No certificate names a pod's address, and this job sends no credentials.
+  relabel_configs:
+    - {action: keep, source_labels: [__meta_kubernetes_pod_annotation_prometheus_io_scrape, __meta_kubernetes_pod_phase], regex: true;Running}
+    # kube-state-metrics has its own job. Here its labels namespace and pod would be overwritten.
+    - {action: drop, source_labels: [__meta_kubernetes_pod_label_app_kubernetes_io_name], regex: kube-state-metrics}
+    # The annotation names the port. Without it, each TCP port of a container is a target, unless that is an init container.
+    - target_label: __tmp_port
+      source_labels: [__meta_kubernetes_pod_container_init, __meta_kubernetes_pod_container_port_protocol, __meta_kubernetes_pod_container_port_number]
+      regex: false;TCP;(.+)
+    - {target_label: __tmp_port, source_labels: [__meta_kubernetes_pod_annotation_prometheus_io_port], regex: '(\d+)'}
+    - {action: keep, source_labels: [__tmp_port], regex: .+}
+    - {target_label: __address__, source_labels: [__meta_kubernetes_pod_ip, __tmp_port], regex: "([^:]+);(.+)", replacement: "$1:$2"}
+    - {target_label: __address__, source_labels: [__meta_kubernetes_pod_ip, __tmp_port], regex: "(.*:.*);(.+)", replacement: "[$1]:$2"}
+    - {target_label: __scheme__, source_labels: [__meta_kubernetes_pod_annotation_prometheus_io_scheme], regex: "(https?)"}
+    - {target_label: __metrics_path__, source_labels: [__meta_kubernetes_pod_annotation_prometheus_io_path], regex: (.+)}
+    - {action: labelmap, regex: __meta_kubernetes_pod_annotation_prometheus_io_param_(.+), replacement: __param_$1}
+    - {target_label: job, replacement: kubernetes-pods}
+    - {target_label: namespace, source_labels: [__meta_kubernetes_namespace]}
+    - {target_label: pod, source_labels: [__meta_kubernetes_pod_name]}
+{{- if $values.nodeExporter.enabled }}
+node-exporter:
+  kubernetes_sd_configs:
+    - role: pod
+      namespaces: {names: [{{ .Release.Namespace | quote }}]}
+      selectors:
+        - {role: pod, label: "app.kubernetes.io/name=varve-node-exporter,app.kubernetes.io/instance={{ .Release.Name }}"}
+  relabel_configs:
+    - {action: keep, source_labels: [__meta_kubernetes_pod_phase], regex: Running}
+    - {target_label: job, replacement: node-exporter}
+    - {target_label: instance, source_labels: [__meta_kubernetes_pod_node_name]}
+    - {target_label: namespace, source_labels: [__meta_kubernetes_namespace]}
+    - {target_label: pod, source_labels: [__meta_kubernetes_pod_name]}
+{{- end }}
+{{- end -}}
+
+{{/* Adds the jobs and the alerts of kubernetes.enabled to a configuration. It takes the root and that map. */}}
+{{- define "varve.addKubernetes" -}}
+{{- $config := last . }}
+{{- $changes := (include "varve.kubernetes" (first .) | fromYaml).jobs }}
+{{- $jobs := $config.scrape_configs | default list }}
+{{- range $key, $job := include "varve.kubernetesJobs" (first .) | fromYaml }}
+{{- $change := get $changes $key }}
+{{- if ne (toString $change) "false" }}
+{{- $job = merge $job (dict "job_name" (print "kubernetes/" $key) "scrape_interval" "30s") }}
+{{- range $field, $value := kindIs "map" $change | ternary $change dict }}
+{{- $_ := set $job $field $value }}
+{{- end }}
+{{- $jobs = append $jobs $job }}
+{{- end }}
+{{- end }}
+{{- $_ := set $config "scrape_configs" $jobs }}
+{{- include "varve.setDefault" (list $config "rules" "kubernetes-alerts" true) }}
+{{- end -}}

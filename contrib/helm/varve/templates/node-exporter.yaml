@@ -1,0 +1,65 @@
+{{- $values := include "varve.kubernetes" . | fromYaml }}
+{{- if $values.nodeExporter.enabled }}
+{{- if not $values.enabled }}
+{{- fail "kubernetes.nodeExporter.enabled needs kubernetes.enabled, whose jobs scrape the exporters" }}
+{{- end }}
+{{- $selector := include "varve.exporterSelector" (list . "node-exporter") }}
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: {{ include "varve.exporterName" (list . "node-exporter") }}
+  {{- include "varve.metadata" . | nindent 2 }}
+spec:
+  selector:
+    matchLabels:
+      {{- $selector | nindent 6 }}
+  updateStrategy:
+    rollingUpdate: {maxUnavailable: 10%}
+  template:
+    metadata:
+      labels:
+        {{- $selector | nindent 8 }}
+    spec:
+      # It reports on the node's network and mounts, so the namespace needs the Pod Security level privileged.
+      hostNetwork: true
+      hostPID: true
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      nodeSelector: {kubernetes.io/os: linux}
+      tolerations: [{operator: Exists}]
+      securityContext:
+        {{- toYaml .Values.podSecurityContext | nindent 8 }}
+      {{- range list "imagePullSecrets" "priorityClassName" }}
+      {{- if index $.Values . }}
+      {{- pick $.Values . | toYaml | nindent 6 }}
+      {{- end }}
+      {{- end }}
+      containers:
+        - name: node-exporter
+          image: {{ quote $values.nodeExporter.image }}
+          args:
+            - --web.listen-address=[$(NODE_IP)]:{{ $values.nodeExporter.port }}
+            - --path.rootfs=/host
+            - --path.sysfs=/host/sys
+            # The mounts and the network devices of pods come and go with the pods.
+            - --collector.filesystem.mount-points-exclude=^/(dev|proc|sys|run/.+|var/lib/(docker|containerd|containers|kubelet|rancher)/.+)($|/)
+            - --collector.netdev.device-exclude=^(veth|cali|lxc|eni|azv|gke).+
+            - --collector.netclass.ignored-devices=^(veth|cali|lxc|eni|azv|gke).+
+            {{- range $values.nodeExporter.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
+          env:
+            - name: NODE_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+          ports:
+            - {name: http, containerPort: {{ $values.nodeExporter.port }}}
+          resources:
+            {{- toYaml $values.nodeExporter.resources | nindent 12 }}
+          securityContext:
+            {{- toYaml .Values.securityContext | nindent 12 }}
+          volumeMounts:
+            - {name: root, mountPath: /host, readOnly: true, mountPropagation: HostToContainer}
+      volumes:
+        - name: root
+          hostPath: {path: /}
+{{- end }}
