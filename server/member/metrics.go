@@ -16,6 +16,7 @@ func describe(name, help string, labels ...string) *prometheus.Desc {
 
 var (
 	descMembers    = describe("members", "Members of the cluster, by how long they have not been heard.", "state")
+	descDown       = describe("member_down", "1 for each member that this node counts as down.", "node")
 	descLeaderless = describe("leaderless_groups", "Logs that have no leader as far as this node knows: what they hold cannot be written.")
 	descLag        = describe("lag_entries", "Entries of the logs that a member should have applied by now, and has not.", "node")
 	descAhead      = describe("clock_ahead_seconds", "How far the clock of a member is ahead of this node's.", "node")
@@ -33,6 +34,7 @@ func (m *Member) Metrics() prometheus.Collector { return metrics{m} }
 // Describe is part of prometheus.Collector.
 func (metrics) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descSpare
+	ch <- descDown
 	ch <- descCorrection
 	for _, d := range []*prometheus.Desc{descMembers, descLeaderless, descLag, descAhead, descProblem, descWaiting, descCopied, descCopy} {
 		ch <- d
@@ -74,15 +76,21 @@ func (c metrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	tell(descLeaderless, float64(leaderless))
 	states := map[string]int{cluster.Up.String(): 0, cluster.Suspect.String(): 0, cluster.Down.String(): 0, stateUnknown: 0}
-	lag := map[string]uint64{}
+	lag, down := map[string]uint64{}, map[string]bool{}
 	for _, n := range s.Nodes {
 		states[n.State]++
+		if n.State == cluster.Down.String() {
+			down[n.Name] = true
+		}
 		for _, entries := range n.Lag {
 			lag[n.Name] = max(lag[n.Name], entries)
 		}
 	}
 	for state, n := range states {
 		tell(descMembers, float64(n), state)
+	}
+	for name := range down {
+		tell(descDown, 1, name)
 	}
 	for name, entries := range lag {
 		tell(descLag, float64(entries), name)
