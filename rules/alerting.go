@@ -80,6 +80,9 @@ func (a *alerting) each(visit func(alert *promrules.Alert, may sending)) {
 // of ALERTS and ALERTS_FOR_STATE.
 func (r *rule) evaluateAlerts(ctx context.Context, meter *roundMeter, result promql.Vector, h holding) (promql.Vector, error) {
 	a, g, at := r.alerting, h.group, h.at
+	if h.full != nil && r.name == ownDownAlert {
+		result = withoutAbsence(result)
+	}
 	if len(result) == 0 && len(a.waiting) == 0 && a.machine.ActiveAlertsCount() == 0 {
 		a.roundBytes = 0
 		return nil, nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
 	promrules "github.com/prometheus/prometheus/rules"
 
 	"github.com/varve-db/varve/gap"
@@ -26,6 +27,14 @@ const (
 	// reservedAnnotationsMax keeps a row within what kv.Batch.Relieves allows.
 	reservedAnnotationsMax = 1 << 10
 )
+
+// ownDownAlert is the alert of docs/alerts.yml that also fires, without labels, while Varve's own metrics are absent.
+const ownDownAlert = "VarveDown"
+
+// withoutAbsence removes that result. A full disk refuses the metrics of a node that runs, and VarveDiskFull has paged.
+func withoutAbsence(result promql.Vector) promql.Vector {
+	return slices.DeleteFunc(slices.Clone(result), func(s promql.Sample) bool { return s.Metric.IsEmpty() })
+}
 
 // fullDisk returns the newest gap of a full disk if a restored alert can be from that time, or else nil.
 // The gap covers those that it continues.

@@ -57,6 +57,13 @@ func TestAFullDiskResolvesNoAlert(t *testing.T) {
 	}
 }
 
+func TestAFullDiskIsNoReasonForVarveDown(t *testing.T) {
+	const rules = "{record: refused, expr: vector(1)}, {alert: VarveDown, expr: absent(x)}, {alert: Gone, expr: absent(x)}"
+	onAFullDisk(t, []string{rules}, func(n *node, _ func(int, float64, ...string)) {
+		n.wantAlerts(10, "Gone firing?")
+	})
+}
+
 func TestRangesAndRecordingsGetTheirInputBackAfterAFullDisk(t *testing.T) {
 	groups := []string{"{alert: A, expr: 'sum(delta(x[3m])) == 0'}, {alert: B, expr: y == 2}", "{record: y, expr: sum(x)}"}
 	for _, backlog := range []int{0, 1} {
