@@ -30,7 +30,7 @@
 // alone.go covers the time in which the first shard is away, and due.go the rounds that an absent shard costs.
 // memory.go counts what rules take, and fails those that do not fit. written.go keeps their series small.
 // full.go keeps alerts firing on a full disk.
-// targets.go, silent.go, collector.go and kubernetes.go do for the built-in alerts what PromQL cannot. retire.go retires a host.
+// targets.go, collector.go and kubernetes.go do for the built-in alerts what PromQL cannot. retire.go retires a host.
 // regions.go decides which region sends an alert.
 // peers.go has recordings wait for the samples of other regions.
 package rules

@@ -141,7 +141,7 @@ groups:
               (kube_pod_container_status_last_terminated_timestamp or kube_pod_init_container_status_last_terminated_timestamp) < time() - 600
               or kube_pod_init_container_status_ready == 1
             )
-            or (kube_pod_container_status_terminated_reason{reason!="Completed"} or kube_pod_init_container_status_terminated_reason{reason!="Completed"}) == 1
+            or (kube_pod_container_status_terminated_reason{reason!="", reason!="Completed"} or kube_pod_init_container_status_terminated_reason{reason!="", reason!="Completed"}) == 1
           )
       # What is wrong with each workload. The summary tells the reason with the highest value.
       # A pod counts from an age of 90 seconds, so the new pods of a rollout do not.
@@ -153,8 +153,8 @@ groups:
             or builtin:kubernetes_pod{owner_kind="Job"} and on (cluster, namespace, workload) builtin:kubernetes_jobs_failing
             and on (cluster, namespace, pod) kube_pod_status_phase{phase="Failed"} == 1
           )) * on (cluster, namespace, pod) group_right (workload, owner_kind) max by (cluster, namespace, pod, container, reason) (
-            9 * (kube_pod_container_status_waiting_reason{reason!~"CrashLoopBackOff|ContainerCreating|PodInitializing"} == 1)
-            or 9 * (kube_pod_init_container_status_waiting_reason{reason!~"CrashLoopBackOff|ContainerCreating|PodInitializing"} == 1)
+            9 * (kube_pod_container_status_waiting_reason{reason!="", reason!~"CrashLoopBackOff|ContainerCreating|PodInitializing"} == 1)
+            or 9 * (kube_pod_init_container_status_waiting_reason{reason!="", reason!~"CrashLoopBackOff|ContainerCreating|PodInitializing"} == 1)
             or 8 * builtin:kubernetes_container_ended{reason="OOMKilled"}
             or 7 * builtin:kubernetes_container_ended
             or 6 * (kube_pod_container_status_waiting_reason{reason=~"CrashLoopBackOff|ContainerCreating"} == 1)
