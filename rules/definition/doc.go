@@ -1,5 +1,5 @@
 // Package definition reads and checks rule groups as people write them: Prometheus's rule
-// files, and single groups as Mimir's ruler API takes them.
+// files, the Operator's PrometheusRules, and single groups as Mimir's ruler API takes them.
 //
 // Above: rules and its commands. Below: Prometheus's rulefmt, internal/intake, internal/metricsql.
 // Concurrency: everything may be called together.

@@ -70,21 +70,30 @@ func Unmatched(patterns []string) []string {
 	})
 }
 
-// File parses the content of a rule file, in any encoding that editors save.
+// File parses the content of a rule file, in any encoding that editors save. The file may hold PrometheusRules.
 func (p Parser) File(path string, content []byte) File {
 	text, err := intake.Whole(content)
 	if err != nil {
 		return File{Path: path, Errors: []error{err}}
 	}
 	f := File{Path: path}
-	f.Groups, f.Errors = p.parse(path, text)
+	objects, err := readManifest(text)
+	switch {
+	case err != nil:
+		f.Errors = []error{err}
+	case objects != nil:
+		f.Groups, f.Errors = p.parse(path, objects.ruleFile())
+		f.Warnings = objects.warnings
+	default:
+		f.Groups, f.Errors = p.parse(path, text)
+	}
 	if len(f.Errors) > 0 {
 		f.Broken = text
 	}
 	if warning := PlaceholderWarning(text); warning != "" {
 		f.Warnings = append(f.Warnings, warning)
 	}
-	if moreDocuments(text) {
+	if objects == nil && err == nil && moreDocuments(text) {
 		f.Warnings = append(f.Warnings, "only the first YAML document is read: rules after --- are ignored")
 	}
 	return f

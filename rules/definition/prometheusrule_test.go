@@ -1,0 +1,106 @@
+package definition
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+const operatorRules = `# Source: shop/templates/rules.yaml
+---
+apiVersion: v1
+kind: Service
+metadata: {name: shop}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: shop
+  labels: &team {team: shop}
+spec:
+  groups:
+  - name: general
+    partial_response_strategy: warn
+    limit: 10
+    rules:
+    - alert: Down
+      expr: |
+        up{job="shop"}
+        == 0
+      for: 5m
+      labels:
+        <<: *team
+        page: true
+      annotations: {summary: "{{ $labels.instance }} ist \\ \"weg\" ☠", empty: }
+    - {record: one, expr: 1, labels: *team}
+---
+`
+
+const sameRulesPlain = `groups:
+- name: general
+  limit: 10
+  rules:
+  - alert: Down
+    expr: "up{job=\"shop\"}\n== 0\n"
+    for: 5m
+    labels: {team: shop, page: "true"}
+    annotations: {summary: '{{ $labels.instance }} ist \ "weg" ☠', empty: }
+  - {record: one, expr: "1", labels: {team: shop}}
+`
+
+func TestAPrometheusRuleMeansItsGroups(t *testing.T) {
+	want := Parser{}.File("f", []byte(sameRulesPlain))
+	for _, text := range []string{operatorRules, "\ufeff" + strings.ReplaceAll(operatorRules, "\n", "\r\n")} {
+		if got := (Parser{}).File("f", []byte(text)); len(want.Groups) != 1 || !reflect.DeepEqual(got, want) {
+			t.Errorf("got  %+v\nwant %+v", got, want)
+		}
+	}
+}
+
+func TestFilesOfKubernetesObjects(t *testing.T) {
+	const spec = `"metadata": {"name": "b"}, "spec": {"groups": [{"name": "general", "catch_up": true, "rules": []}]}`
+	const object = `{"kind": "PrometheusRule", ` + spec + `}`
+	for text, want := range map[string]string{
+		operatorRules + object: "[general b/general] [] []",
+		`{"kind": "List", "items": [{"kind": "Secret"}, ` + object + `]}`: "[general] [] []",
+		`{"kind": "PrometheusRuleList", "items": [{` + spec + `}]}`:       "[general] [] []",
+		"- " + object + "\n- " + object:                                   "[general b/general] [] []",
+		"{kind: List, items: []}":                                         "[] [] []",
+		"{kind: PrometheusRule, spec: {}}":                                "[] [] []",
+		operatorRules + "{kind: VMRule, spec: {groups: []}}":              "[general] [] [line 29: the groups of a VMRule are ignored",
+		"groups: [{name: first}]\n---\n" + object:                         "[first] [] [only the first YAML document is read",
+
+		"kind: Service\n---\nkind: ConfigMap":                            "[] [the file has no PrometheusRule, only the kinds ConfigMap, Service]",
+		"{kind: PrometheusRule, metadata: {name: a}, spec: {group: []}}": `[] [line 1: the PrometheusRule "a" needs a spec with the list groups`,
+		"{kind: PrometheusRule, spec: {groups: [{name: a}, {name: a}]}}": `groupname: "a" is repeated`,
+		operatorRules + "groups: []":                                     "[] [line 29: this part has no kind",
+		operatorRules + "kind: [":                                        "[] [yaml: line 29",
+		strings.Replace(operatorRules, "== 0", "== ", 1):                 `[] [19:`,
+		strings.Replace(operatorRules, "for: 5m", "for: 5", 1):           `[] [line 22: for is "5"`,
+		strings.Replace(operatorRules, "for: 5m", "four: 5m", 1):         "line 22: field four not found",
+	} {
+		f := Parser{}.File("f", []byte(text))
+		var names []string
+		for _, g := range f.Groups {
+			names = append(names, g.Name)
+		}
+		if got := fmt.Sprint(names, f.Errors, f.Warnings); !strings.Contains(got, want) {
+			t.Errorf("%s\ngot  %s\nwant %s", text, got, want)
+		}
+	}
+}
+
+// FuzzPrometheusRule requires the same groups from a plain file and from the PrometheusRule around it.
+func FuzzPrometheusRule(f *testing.F) {
+	f.Add(sameRulesPlain)
+	f.Add(operatorRules)
+	f.Add("groups: &a [*a, {name: !!str 1, rules: ~}]")
+	f.Fuzz(func(t *testing.T, text string) {
+		plain := Parser{}.File("f", []byte(text))
+		wrapped := Parser{}.File("f", []byte("kind: PrometheusRule\nspec:\n  "+strings.ReplaceAll(text, "\n", "\n  ")))
+		if len(plain.Groups) > 0 && len(wrapped.Groups) > 0 && !reflect.DeepEqual(plain.Groups, wrapped.Groups) {
+			t.Errorf("plain   %+v\nwrapped %+v", plain.Groups, wrapped.Groups)
+		}
+	})
+}
