@@ -42,10 +42,10 @@ func (s *search) fault() bool {
 // chooseLeads fills the report's Leads and Findings. The best label value comes first: it says where, and the others say why.
 func (s *search) chooseLeads() {
 	r := s.report
-	open := slices.Concat(r.Labels, r.Rollouts, s.drawn)
+	open := slices.DeleteFunc(slices.Concat(r.Labels, r.Rollouts, s.drawn), func(f *Finding) bool { return !s.mayCause(f) })
 	for len(open) > 0 && len(r.Leads) < leadsMax {
 		best := slices.MaxFunc(open, func(a, b *Finding) int { return cmp.Compare(s.news(a), s.news(b)) })
-		if len(r.Leads) == 0 && len(r.Labels) > 0 && !r.Labels[0].Daily {
+		if len(r.Leads) == 0 && len(r.Labels) > 0 && !r.Labels[0].Daily && s.mayCause(r.Labels[0]) {
 			best = r.Labels[0]
 		}
 		r.Leads = append(r.Leads, best)

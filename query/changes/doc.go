@@ -13,6 +13,8 @@
 //     earlier too. Three become the leads, which count as causes only if the expression has a fault (causes.go).
 //     The next best label sets fill the leads of a ratio (alternatives.go).
 //
+// If the expression names a pod or a workload of Kubernetes, its own reason and rollout lead (workload.go, reasons.go).
+//
 // ADR 0105 has the reasons for this design.
 //
 // Above: query/api. Below: query, whose Group runs all queries as one request.

@@ -17,10 +17,14 @@ const placesMax = 200
 type places struct {
 	pods  map[string]bool // or instances, where there are no pods
 	hosts map[string]bool // nodes, or else instances without their ports
+	// namespaces has each namespace after its cluster. Series without a namespace count as one more.
+	namespaces map[string]bool
 }
 
+const namespaceSeparator = "\xff"
+
 func (t *table) places(rows []int32) places {
-	p := places{pods: map[string]bool{}, hosts: map[string]bool{}}
+	p := places{pods: map[string]bool{}, hosts: map[string]bool{}, namespaces: map[string]bool{}}
 	for _, r := range rows {
 		ls := t.rows[r].labels
 		_, pod := firstLabel(ls, podLabels)
@@ -33,6 +37,7 @@ func (t *table) places(rows []int32) places {
 		}
 		addPlace(p.pods, pod)
 		addPlace(p.hosts, host)
+		addPlace(p.namespaces, ls.Get("cluster")+namespaceSeparator+ls.Get("namespace"))
 	}
 	return p
 }

@@ -32,6 +32,10 @@ func (t *table) lives() (all []life) {
 		return nil
 	}
 	identity := slices.DeleteFunc(slices.Clone(t.columns), func(c column) bool { return !slices.Contains(runLabels, c.name) })
+	if first := t.rows[0].labels; first.Has("pod") && first.Has("uid") {
+		// The pod stays when its container restarts, and when kube-state-metrics gets a new address.
+		identity = slices.DeleteFunc(identity, func(c column) bool { return c.name == "container_id" || c.name == "instance" })
+	}
 	for _, rows := range cells(t.all(), identity) {
 		seen := t.sum(rows).seen
 		l := life{rows: rows, first: slices.Index(seen, true), last: len(seen) - 1}

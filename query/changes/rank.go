@@ -314,6 +314,7 @@ func (s *search) inExpression(f *Finding, t *table, at spot) bool {
 // rank fills the report's Metrics with the best candidates, one for each quantity and place.
 func (s *search) rank(ctx context.Context, candidates []*Finding) error {
 	slices.SortStableFunc(candidates, byRank)
+	candidates = s.nearFirst(candidates)
 	early, cancel := withPartOfTime(ctx, scanPart)
 	defer cancel()
 	var fresh, daily []*Finding

@@ -138,7 +138,8 @@ func (s *search) rankRollouts(ctx context.Context) error {
 			continue
 		}
 		f.Score = 1 / max(1, ahead/float64(max(900, 4*s.grid.step)))
-		if !slices.ContainsFunc(s.symptoms(), func(l *Finding) bool { return overlap(l.origin.places.pods, f.origin.places.pods) > 0 }) {
+		sharesPods := func(l *Finding) bool { return overlap(l.origin.places.pods, f.origin.places.pods) > 0 }
+		if !s.workload.owns(f) && !slices.ContainsFunc(s.symptoms(), sharesPods) {
 			f.Score /= 3
 		}
 	}

@@ -72,6 +72,8 @@ type search struct {
 	// rows has the most rows that a table had, by metric and job. Areas overlap, and nothing may count twice.
 	rows      map[string]map[string]int
 	otherJobs map[string]bool
+	// workload is nil unless the expression is about one workload of Kubernetes.
+	workload *workload
 }
 
 // Find searches with the queries of a group. If time runs short or a metric exceeds a limit, the report says what it lacks.
@@ -92,7 +94,8 @@ func Find(ctx context.Context, group *query.Group, r Request) (*Report, annotati
 	s.report = &Report{Findings: []*Finding{}, Rollouts: []*Finding{}, Labels: []*Finding{}, Metrics: []*Finding{}, Notes: []string{}}
 	s.report.Leads = []*Finding{}
 	s.report.ReadFrom = r.Start.Unix()
-	for _, step := range []func(context.Context) error{s.chooseGrid, s.checkDeltas, s.findOnset, s.explain, s.chooseScope, s.scanAll} {
+	steps := []func(context.Context) error{s.chooseGrid, s.checkDeltas, s.findOnset, s.explain, s.findWorkload, s.chooseScope, s.scanAll}
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return nil, nil, err
 		}
@@ -100,6 +103,7 @@ func Find(ctx context.Context, group *query.Group, r Request) (*Report, annotati
 	if !s.history {
 		s.report.Labels = []*Finding{}
 		s.note("There are too few samples before the range to compare it with. Mark a later or a shorter range.")
+		s.leadWithWorkload()
 		return s.report, s.warnings, nil
 	}
 	if silent, err := s.explainSilence(ctx); err != nil {
@@ -114,6 +118,7 @@ func Find(ctx context.Context, group *query.Group, r Request) (*Report, annotati
 		return nil, nil, err
 	}
 	s.chooseLeads()
+	s.leadWithWorkload()
 	early, cancel := withPartOfTime(ctx, scanPart)
 	defer cancel()
 	if err := s.fillLeads(early); err != nil {

@@ -1,0 +1,143 @@
+package changes
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
+)
+
+// reason is a state in which kube-state-metrics says why a pod or a workload fails. No comparison with a baseline finds it,
+// because the pod is often as new as its reason.
+type reason struct {
+	metric string
+	// In query, METRIC stands for the metric. PODS, JOBS, DEPLOYMENT and NAMESPACE stand for matchers.
+	query string
+	// In sentence, a name in brackets stands for the value of that label.
+	sentence string
+	// vague reasons count only if there is no other.
+	vague bool
+}
+
+const (
+	// Kubernetes keeps the last reason of a container for ever, so an old one is left out.
+	endedLately = `METRIC{PODS} == 1 unless on (pod, container) (
+  kube_pod_container_status_last_terminated_timestamp{PODS} < time() - 600
+  or kube_pod_init_container_status_last_terminated_timestamp{PODS} < time() - 600 or kube_pod_init_container_status_ready{PODS} == 1)`
+	cannotStart = `METRIC{PODS, reason!~"CrashLoopBackOff|ContainerCreating|PodInitializing"} == 1`
+	// A pod that has finished stays until someone deletes it.
+	unlessLongFinished = ` unless on (pod) kube_pod_completion_time{PODS} < time() - 600`
+	// Each new pod waits for a moment, and is not ready for a moment.
+	lasts = ` and METRIC{PODS} offset 2m == 1`
+)
+
+// reasons are in the order in which they lead.
+var reasons = []reason{
+	{metric: "kube_pod_container_status_waiting_reason", query: cannotStart, sentence: "The container [container] cannot start: [reason]."},
+	{metric: "kube_pod_init_container_status_waiting_reason", query: cannotStart, sentence: "The init container [container] cannot start: [reason]."},
+	{metric: "kube_pod_container_status_last_terminated_reason", query: endedLately, sentence: "The container [container] ended with [reason]."},
+	{metric: "kube_pod_init_container_status_last_terminated_reason", query: endedLately, sentence: "The init container [container] ended with [reason]."},
+	{
+		metric: "kube_pod_container_status_terminated_reason", sentence: "The container [container] ended with [reason].",
+		query: `METRIC{PODS, reason!="Completed"} == 1 unless on (pod) kube_pod_deletion_timestamp{PODS}` + unlessLongFinished,
+	},
+	{
+		metric: "kube_persistentvolumeclaim_status_phase", sentence: "The volume claim [persistentvolumeclaim] is not bound.",
+		query: `kube_pod_spec_volumes_persistentvolumeclaims_info{PODS} and on (persistentvolumeclaim) METRIC{NAMESPACE, phase="Pending"} == 1
+  and on (pod) kube_pod_status_unschedulable{PODS} == 1`,
+	},
+	{metric: "kube_pod_status_unschedulable", query: `METRIC{PODS} == 1`, sentence: "The scheduler finds no node for the pod."},
+	{
+		metric: "kube_pod_status_reason", sentence: "Kubernetes stopped the pod: [reason].",
+		query: `METRIC{PODS, reason!="SchedulingGated"} == 1 unless METRIC{PODS} offset 10m == 1`,
+	},
+	{
+		metric: "kube_node_status_condition", sentence: "The node [node] is not ready.",
+		query: `kube_pod_info{PODS} and on (cluster, node) METRIC{condition="Ready", status="true"} == 0`,
+	},
+	{metric: "kube_job_status_failed", query: `METRIC{JOBS, reason!=""} > 0 unless METRIC{JOBS} offset 10m > 0`, sentence: "The Job has failed: [reason]."},
+	{
+		metric: "kube_deployment_status_condition", sentence: "The Deployment cannot create its pods. A quota or a policy may refuse them.",
+		query: `METRIC{DEPLOYMENT, condition="ReplicaFailure", status="true"} == 1`,
+	},
+	{
+		metric: "kube_pod_container_status_waiting_reason", vague: true, sentence: "The container [container] waits: [reason].",
+		query: `METRIC{PODS, reason=~"CrashLoopBackOff|ContainerCreating"} == 1` + lasts,
+	},
+	{
+		metric: "kube_pod_status_ready", vague: true, sentence: "The pod is not ready for minutes, and Kubernetes gives no reason.",
+		query: `METRIC{PODS, condition="false"} == 1` + lasts + ` unless on (pod) kube_pod_status_phase{PODS, phase=~"Succeeded|Failed"} == 1`,
+	},
+}
+
+var labelInSentence = regexp.MustCompile(`\[\w+\]`)
+
+// findReasons returns what Kubernetes reports in the range about the pods that the expression names.
+func (s *search) findReasons(ctx context.Context, w *workload) (found []*Finding, _ error) {
+	bare := func(ms ...*labels.Matcher) string { return strings.Trim(selectorText(w.matchers(ms...)), "{}") }
+	jobs := labels.MustNewMatcher(labels.MatchRegexp, "job_name", regexp.QuoteMeta(strings.ToValidUTF8(w.name, ""))+"(-[0-9]{8})?")
+	for _, r := range reasons {
+		if r.vague && len(found) > 0 || strings.Contains(r.query, "PODS") && len(w.named) == 0 {
+			continue
+		}
+		text := strings.NewReplacer("METRIC", r.metric, "PODS", bare(oneOf("pod", w.named, "")), "JOBS", bare(jobs),
+			"DEPLOYMENT", bare(equal("deployment", w.name)), "NAMESPACE", bare()).Replace(r.query)
+		f, err := s.findReason(ctx, w, r, text)
+		if err != nil {
+			return nil, err
+		}
+		// A container that ends again and again has its reason in two metrics.
+		if f != nil && !slices.ContainsFunc(found, func(other *Finding) bool { return other.Sentence == f.Sentence }) {
+			found = append(found, f)
+		}
+	}
+	return found, nil
+}
+
+// findReason returns nil if the query of a reason has no result in the range. Of several results it takes the last to end.
+// The finding's points count the pods, Jobs or Deployments that have that reason.
+func (s *search) findReason(ctx context.Context, w *workload, r reason, text string) (*Finding, error) {
+	var by []string
+	for _, name := range labelInSentence.FindAllString(r.sentence, -1) {
+		by = append(by, strings.Trim(name, "[]"))
+	}
+	text = fmt.Sprintf("count by (%s) (group by (%s) (%s))", strings.Join(by, ", "), strings.Join(append(by, "pod", "job_name"), ", "), text)
+	var own labels.Labels
+	var values []float64
+	latest := -1
+	err := s.run(ctx, text, s.grid, func(m promql.Matrix) error {
+		for i := range m {
+			points := s.grid.values(&m[i])
+			_, last := ends(points)
+			if cmp.Or(last-latest, labels.Compare(m[i].Metric, own)) > 0 {
+				own, values, latest = m[i].Metric.Copy(), points, last
+			}
+		}
+		return nil
+	})
+	if err != nil || latest < s.grid.before {
+		return nil, err
+	}
+	f := &Finding{Metric: r.metric, Form: formPods, Kind: Appeared, Labels: own.Map(), Score: 1, Query: text}
+	for _, m := range matchers(f.Labels) {
+		f.Query += fmt.Sprintf(` and on (%s) label_replace(vector(1), %[1]q, %q, "", "")`, m.Name, strings.ReplaceAll(m.Value, "$", "$$"))
+	}
+	f.Sentence = labelInSentence.ReplaceAllStringFunc(r.sentence, func(name string) string { return own.Get(strings.Trim(name, "[]")) })
+	if own.Get("reason") == "OOMKilled" {
+		f.Sentence += " It ran out of memory."
+	}
+	f.Template = f.Sentence
+	f.Labels["namespace"] = w.namespace
+	if len(w.named) == 1 && strings.Contains(r.query, "PODS") {
+		f.Labels["pod"] = w.named[0]
+	} else {
+		f.Implied = map[string]string{"workload": w.name}
+	}
+	f.setPoints(values, s.grid)
+	return f, nil
+}

@@ -1,0 +1,250 @@
+package changes
+
+import (
+	"context"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/promql/parser"
+)
+
+// workload is the Kubernetes workload that an expression is about.
+type workload struct {
+	cluster, namespace, name string
+	// pods are all that it had in the baseline and the range. named are those of them that the expression selects.
+	pods, named []string
+	reasons     []*Finding
+}
+
+// The labels by which an expression names a pod's controller, or the workload above that.
+var (
+	ownerLabels = []string{"owner_name", "created_by_name", "replicaset", "job_name"}
+	nameLabels  = []string{"workload", "deployment", "statefulset", "daemonset", "cronjob"}
+)
+
+// ownerSuffixes are what a Deployment and a CronJob add to the name of a pod's controller. The built-in alerts cut off the same.
+var ownerSuffixes = map[string]*regexp.Regexp{"ReplicaSet": regexp.MustCompile(`-[^-]+$`), "Job": regexp.MustCompile(`-[0-9]{8}$`)}
+
+// workloadName takes a series of kube_pod_owner. A static pod and a pod without a controller are workloads themselves.
+func workloadName(owner labels.Labels) string {
+	kind, name := owner.Get("owner_kind"), owner.Get("owner_name")
+	if suffix := ownerSuffixes[kind]; suffix != nil {
+		return suffix.ReplaceAllString(name, "")
+	} else if kind == "Node" || owner.Get("owner_is_controller") != "true" {
+		return owner.Get("pod")
+	}
+	return name
+}
+
+// filters are the matchers by which an expression chooses its series.
+type filters []*labels.Matcher
+
+// filtersOf also reads `and on (pod) label_replace(vector(1), "pod", "a", "", "")`, by which the web UI filters a computed label.
+func filtersOf(e parser.Node) (all filters) {
+	switch n := e.(type) {
+	case *parser.VectorSelector:
+		return slices.Clone(n.LabelMatchers)
+	case *parser.BinaryExpr:
+		if n.Op == parser.LUNLESS {
+			return filtersOf(n.LHS)
+		}
+	case *parser.Call:
+		if n.Func.Name == "label_replace" && n.Args[0].String() == "vector(1)" {
+			name, okName := n.Args[1].(*parser.StringLiteral)
+			value, okValue := n.Args[2].(*parser.StringLiteral)
+			if okName && okValue {
+				return filters{equal(name.Val, value.Val)}
+			}
+		}
+	}
+	for _, child := range parser.Children(e) {
+		all = append(all, filtersOf(child)...)
+	}
+	return all
+}
+
+func (all filters) on(names ...string) filters {
+	return slices.DeleteFunc(slices.Clone(all), func(m *labels.Matcher) bool { return !slices.Contains(names, m.Name) })
+}
+
+func (all filters) accept(value string) bool {
+	return !slices.ContainsFunc(all, func(m *labels.Matcher) bool { return !m.Matches(value) })
+}
+
+// exact returns the value that a matcher asks for, or nothing.
+func (all filters) exact() string {
+	if i := slices.IndexFunc(all, func(m *labels.Matcher) bool { return m.Type == labels.MatchEqual }); i >= 0 {
+		return all[i].Value
+	}
+	return ""
+}
+
+// findWorkload sets the search's workload, if the expression names one or some of its pods. It adds its reasons and rollouts.
+func (s *search) findWorkload(ctx context.Context) error {
+	all := filtersOf(s.expr)
+	chooses := func(m *labels.Matcher) bool {
+		return !m.Matches("") && (m.Type == labels.MatchEqual || m.Type == labels.MatchRegexp)
+	}
+	if !slices.ContainsFunc(all.on(slices.Concat([]string{"pod"}, ownerLabels, nameLabels)...), chooses) {
+		return nil
+	}
+	early, cancel := withPartOfTime(ctx, probePart)
+	defer cancel()
+	err := s.readWorkload(early, all)
+	if err != nil && ctx.Err() == nil && (early.Err() != nil || skippable(err)) {
+		s.note("The state of the pods was not searched, because %v.", err)
+		return nil
+	}
+	return err
+}
+
+func (s *search) readWorkload(ctx context.Context, all filters) error {
+	found, err := s.selectedWorkloads(ctx, all)
+	if err != nil || len(found) > 1 {
+		return err
+	}
+	w := s.workloadWithoutOwners(all)
+	if len(found) == 1 {
+		w = found[0]
+	}
+	if w.namespace == "" {
+		return nil
+	}
+	if w.reasons, err = s.findReasons(ctx, w); err != nil || len(w.pods)+len(w.reasons) == 0 {
+		return err
+	}
+	s.workload = w
+	if len(found) == 0 {
+		return nil
+	}
+	// The search may never reach these metrics in a large cluster, and new pods that fail report nothing themselves.
+	s.scope = w.matchers(oneOf("pod", w.pods, ""))
+	for _, name := range []string{"kube_pod_owner", "kube_pod_container_info"} {
+		if err := s.scan(ctx, name, nil, func(_ *view, t *table) { s.collectRollouts(name, t) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// selectedWorkloads returns the workloads of which the filters select a pod.
+func (s *search) selectedWorkloads(ctx context.Context, all filters) (selected []*workload, _ error) {
+	last := grid{end: s.grid.end, step: s.grid.step, points: 1}
+	owners := s.selector("kube_pod_owner", all.on("cluster", "namespace")) + brackets(s.grid.end-s.grid.time(0)+s.grid.step)
+	text := "group by (cluster, namespace, pod, owner_kind, owner_name, owner_is_controller) (last_over_time(" + owners + "))"
+	ofPod, ofOwner, ofName := all.on("pod"), all.on(ownerLabels...), all.on(nameLabels...)
+	byName := map[[3]string]*workload{}
+	err := s.run(ctx, text, last, func(m promql.Matrix) error {
+		for _, series := range m {
+			owner := series.Metric.Copy()
+			pod, key := owner.Get("pod"), [3]string{owner.Get("cluster"), owner.Get("namespace"), workloadName(owner)}
+			w := byName[key]
+			if w == nil {
+				w = &workload{cluster: key[0], namespace: key[1], name: key[2]}
+				byName[key] = w
+			}
+			w.pods = append(w.pods, pod)
+			if ofPod.accept(pod) && ofOwner.accept(owner.Get("owner_name")) && ofName.accept(w.name) {
+				w.named = append(w.named, pod)
+			}
+		}
+		return nil
+	})
+	return slices.DeleteFunc(slices.Collect(maps.Values(byName)), func(w *workload) bool { return len(w.named) == 0 }), err
+}
+
+// workloadWithoutOwners takes the expression's word. A quota may refuse all pods, or there is no kube-state-metrics.
+func (s *search) workloadWithoutOwners(all filters) *workload {
+	w := &workload{cluster: all.on("cluster").exact(), namespace: all.on("namespace").exact(), name: all.on(nameLabels...).exact()}
+	if job := all.on("job_name").exact(); job != "" {
+		w.name = ownerSuffixes["Job"].ReplaceAllString(job, "")
+	}
+	if pod := all.on("pod").exact(); pod != "" {
+		w.pods, w.named = []string{pod}, []string{pod}
+	}
+	if whole := s.report.Expression; whole != nil && len(whole.origin.places.namespaces) == 1 {
+		for both := range whole.origin.places.namespaces {
+			w.cluster, w.namespace, _ = strings.Cut(both, namespaceSeparator)
+		}
+	}
+	return w
+}
+
+// matchers selects the series of the workload's namespace that further matchers select.
+func (w *workload) matchers(more ...*labels.Matcher) []*labels.Matcher {
+	ms := append([]*labels.Matcher{equal("namespace", w.namespace)}, more...)
+	if w.cluster != "" {
+		ms = append(ms, equal("cluster", w.cluster))
+	}
+	return ms
+}
+
+// inNamespace reports whether all series of a finding are in the workload's namespace.
+func (w *workload) inNamespace(f *Finding) bool {
+	in := f.origin.places.namespaces
+	return len(in) == 1 && in[w.cluster+namespaceSeparator+w.namespace]
+}
+
+// owns reports whether a finding is only about pods of the workload. w may be nil.
+func (w *workload) owns(f *Finding) bool {
+	isOther := func(pod string) bool { return !slices.Contains(w.pods, pod) }
+	return w != nil && w.inNamespace(f) && !slices.ContainsFunc(slices.Collect(maps.Keys(f.origin.places.pods)), isOther)
+}
+
+// mayCause reports whether a finding is near enough to be a lead: in the namespace, or on the pods' node.
+// If Kubernetes gives a reason, only the workload's own changes add to it. All series of a new pod are new, which adds nothing.
+func (s *search) mayCause(f *Finding) bool {
+	w := s.workload
+	switch {
+	case w == nil:
+		return true
+	case len(w.reasons) > 0:
+		return w.owns(f) && f.Metric != "" && (f.Kind == Rose || f.Kind == Fell)
+	case f.Metric == "" && f.Rollout == nil: // It is a part of the expression.
+		return true
+	}
+	onNode := strings.HasPrefix(f.Metric, "node_") && s.report.Expression != nil &&
+		overlap(f.origin.places.hosts, s.report.Expression.origin.places.hosts) > 0
+	return onNode || w.inNamespace(f)
+}
+
+// nearFirst moves the changes to the front that may be likely causes, so that no stronger stranger takes their place.
+func (s *search) nearFirst(candidates []*Finding) []*Finding {
+	if s.workload == nil {
+		return candidates
+	}
+	var near, others []*Finding
+	for _, f := range candidates {
+		if f.origin.change.standsOut() && s.mayCause(f) {
+			near = append(near, f)
+		} else {
+			others = append(others, f)
+		}
+	}
+	return append(near, others...)
+}
+
+// leadWithWorkload puts the workload's reason and its rollout before the other leads and likely causes.
+func (s *search) leadWithWorkload() {
+	w, r := s.workload, s.report
+	if w == nil {
+		return
+	}
+	own := slices.Clone(w.reasons)
+	precedes := func(f *Finding) bool { return w.owns(f) && f.Score > 0 }
+	if i := slices.IndexFunc(r.Rollouts, precedes); i >= 0 && (len(own) > 0 || s.fault()) {
+		own = slices.Insert(own, min(len(own), 1), r.Rollouts[i])
+	}
+	if len(own) == 0 {
+		return
+	}
+	afterOwn := func(list []*Finding, most int) []*Finding {
+		list = slices.Concat(own, slices.DeleteFunc(list, func(f *Finding) bool { return f == r.Expression || slices.Contains(own, f) }))
+		return list[:min(len(list), most)]
+	}
+	r.Leads, r.Findings = afterOwn(r.Leads, leadsMax), afterOwn(r.Findings, min(leadsMax, s.request.Limit))
+}
