@@ -35,7 +35,7 @@ func TestOnlyRulesThatTheDialectChangesAreMarked(t *testing.T) {
 func TestBuiltInAlertsAlwaysMeanPromQL(t *testing.T) {
 	for _, d := range []Dialects{{Rules: "metricsql"}, {Queries: "metricsql"}} {
 		all := []Inputs{inputsIn(t, d, "builtin:HostDown", `rate(m[1m]) > 0`)}
-		for _, f := range (Parser{Dialects: d}).Files([]string{HostAlerts, ServiceAlerts}) {
+		for _, f := range (Parser{Dialects: d}).Files([]string{HostAlerts, ServiceAlerts, KubernetesAlerts}) {
 			if len(f.Groups) == 0 {
 				t.Fatal(f.Errors)
 			}
