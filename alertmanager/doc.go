@@ -14,4 +14,5 @@
 // order Service.mu, alertStore.mu, journal.mu.
 // Read service.go first, then pipeline.go, which has the steps of one notification.
 // deputy.go has those of a further shard that notifies while the first one is away.
+// leaderless.go notifies from a node whose cluster has no leader.
 package alertmanager

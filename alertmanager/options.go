@@ -49,7 +49,9 @@ type Options struct {
 
 	// deputy says that the ends of firing alerts include heldFor.
 	deputy bool
-	// lacks is Deputy.lacks, or nil.
+	// leaderless says that the Service belongs to a Leaderless.
+	leaderless bool
+	// lacks returns a note for each notification about state that is missing. It may be nil.
 	lacks func() string
 	// gained is gainedSince, unless a test steps the clock.
 	gained func(time.Time) time.Duration

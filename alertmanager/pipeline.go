@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/alertmanager/eventrecorder"
 	"github.com/prometheus/alertmanager/inhibit"
 	"github.com/prometheus/alertmanager/notify"
+	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/internal/sleep"
 )
@@ -51,8 +52,10 @@ func startPipeline(t *tenantState, r *routing) *pipeline {
 	// Receivers such as PagerDuty merge incidents by the group's key, so it names the tenant.
 	p.route.Walk(func(route *dispatch.Route) {
 		for name := range t.alerts.labels {
-			route.RouteOpts.GroupBy = maps.Clone(route.RouteOpts.GroupBy)
-			route.RouteOpts.GroupBy[name] = struct{}{}
+			groupAlsoBy(route, name)
+		}
+		if t.session.options.leaderless {
+			adaptToLeaderless(route)
 		}
 	})
 	receivers := map[string][]notify.Integration{}
@@ -75,6 +78,12 @@ func startPipeline(t *tenantState, r *routing) *pipeline {
 	p.running.Go(func() { p.dispatcher.Run(time.Now()) })
 	p.dispatcher.WaitForLoading()
 	return p
+}
+
+// groupAlsoBy adds a label to a route's group_by, which the route may share with its parent.
+func groupAlsoBy(route *dispatch.Route, name model.LabelName) {
+	route.RouteOpts.GroupBy = maps.Clone(route.RouteOpts.GroupBy)
+	route.RouteOpts.GroupBy[name] = struct{}{}
 }
 
 // Exec implements notify.Stage for one flush of a group.

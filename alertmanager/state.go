@@ -43,13 +43,19 @@ type namedRow struct {
 	Value  []byte `json:"value"`
 }
 
-// ServeDeputy has a node of the first shard answer the deputy, unless closed fails. Number registers a tenant.
+// ServeDeputy has a node of the first shard answer the other shards, unless closed fails. Number registers a tenant.
 func (s *Service) ServeDeputy(to call.Registry, closed func() error, number func(tenant string) (series.TenantID, error)) {
 	methodCopy.Serve(to, func(_ context.Context, known int64) (state, error) {
 		if err := closed(); err != nil {
 			return state{}, err
 		}
 		return s.copyUnless(known)
+	})
+	methodSilences.Serve(to, func(context.Context, call.None) ([][]byte, error) {
+		if err := closed(); err != nil {
+			return nil, err
+		}
+		return readSilences(s.store)
 	})
 	methodHandBack.Serve(to, func(_ context.Context, handed state) (call.None, error) {
 		if err := closed(); err != nil {

@@ -20,6 +20,7 @@ const (
 	Recording Cause = "recording" // Rules have recorded results of incomplete input.
 	Owed      Cause = "owed"      // Rules wait for their input, or have skipped rounds.
 	Full      Cause = "full"      // A store has refused samples for lack of space. The gap is lost, and grows with each refusal.
+	NoLeader  Cause = "no-leader" // A cluster that scrapes has had no leader.
 	Lag       Cause = "lag"       // A rule group with catch_up is behind. The gap is pending, and never stored.
 )
 
@@ -94,6 +95,8 @@ var causes = map[Cause]Policy{
 	Restore: {},
 	Repair:  {},
 	HA:      {},
+	// Rules hold their alerts after such an outage by themselves, as they do after a restart.
+	NoLeader: {},
 	// The cause of the recording's input holds alerts in its place.
 	Recording: {},
 	Shard: {

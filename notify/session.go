@@ -25,6 +25,8 @@ import (
 const (
 	// drainMax is how long a Notifier that stops keeps sending.
 	drainMax = 3 * time.Second
+	// drainLook is how often it looks whether its requests have ended.
+	drainLook = 5 * time.Millisecond
 	// failingAfter lies above the usual timeout, so one Alertmanager that hangs beside one that works is no failure.
 	failingAfter = 30 * time.Second
 )
@@ -159,7 +161,9 @@ func (s *session) stop() {
 	defer time.AfterFunc(drainMax, s.cancel).Stop()
 	close(s.stopping)
 	s.sending.Wait()
-	s.inFlight.Lock()
+	for !s.inFlight.TryLock() { // Lock would stop the virtual time of tests, and with it the request.
+		time.Sleep(drainLook)
+	}
 	s.cancel()
 	s.inFlight.Unlock()
 	s.finding.Wait()

@@ -50,10 +50,12 @@ func (a *alerting) openEmbedded(b *base, outages *outage.Watch) {
 		o.Confirm = func(ctx context.Context) error { return cmp.Or(b.confirm(ctx), outages.MayNotify()) }
 		a.embedded = alertmanager.New(b.rows, c.Loaded, o)
 		a.embedded.ServeDeputy(m.Shards().Server, m.Shards().Closed, a.adoptTenant)
+		a.leaderless = alertmanager.NewLeaderless(b.store, c.Loaded, o)
 	default:
 		shards := alertmanager.Shards{Node: m.Name(), Leader: m.calls().Leader, Deputy: outages.DeputyShard, Role: outages.Role}
 		shards.Succeeds = outages.Succeeds
 		a.deputy = alertmanager.NewDeputy(c.Loaded, shards, m.Shards().Server, o)
+		a.leaderless = alertmanager.NewLeaderlessInShard(m.calls().Leader, c.Loaded, o)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/notifier"
@@ -43,6 +44,9 @@ type alerting struct {
 	deputy   *alertmanager.Deputy  // nil: it is off, or this node is of the first shard
 	warned   atomic.Bool           // The log has said that no Alertmanager is configured.
 	unheard  atomic.Bool           // config.Config.AlertsUnheard
+
+	leaderless        *alertmanager.Leaderless  // nil: the embedded Alertmanager is off, or the node is alone
+	sentWithoutLeader atomic.Pointer[time.Time] // when VarveNoLeader was last sent, or nil
 }
 
 func newAlerting(b *base, outages *outage.Watch, scraper *scrape.Scraper) *alerting {
@@ -51,7 +55,8 @@ func newAlerting(b *base, outages *outage.Watch, scraper *scrape.Scraper) *alert
 	a := &alerting{node: n, known: b.known, omitted: newOmissions(n, b.config, scraper.Failures)}
 	a.outside = notify.New(jobs.Alerting(), notify.Options{
 		ExternalLabels: jobs.ExternalLabels(), DiscoveryMetrics: scraper.DiscoveryMetrics,
-		Confirm: b.confirm, Client: n.options.notifierClient(), Log: n.log, Registerer: n.registry, Losses: &a.losses,
+		Confirm: a.confirmOutside(b.confirm), Client: n.options.notifierClient(),
+		Log: n.log, Registerer: n.registry, Losses: &a.losses,
 	})
 	a.openEmbedded(b, outages)
 	a.unheard.Store(b.config.AlertsUnheard())
@@ -121,6 +126,9 @@ func (a *alerting) apply(c config.Config) error {
 		err = errors.Join(err, a.embedded.Apply(c.Alertmanager.Loaded))
 	} else if a.deputy != nil {
 		err = errors.Join(err, a.deputy.Apply(c.Alertmanager.Loaded))
+	}
+	if a.leaderless != nil {
+		err = errors.Join(err, a.leaderless.Apply(c.Alertmanager.Loaded))
 	}
 	return err
 }

@@ -140,8 +140,8 @@ func TestOrderOfParts(t *testing.T) {
 	}
 	compare("a single node", startFull(t, t.TempDir(), everything), want)
 
-	want["early jobs"] = "cluster, cluster log, copies, crash alert, disk alert, etcd, flushes, forward, heap limit, keyspaces, mongo, notifier, pace, requests of other nodes, " +
-		"scrape, self-scrape, settings, shares"
+	want["early jobs"] = "cluster, cluster log, copies, crash alert, disk alert, etcd, flushes, forward, heap limit, keyspaces, mongo, no leader, notifier, pace, " +
+		"requests of other nodes, scrape, self-scrape, settings, shares"
 	want["recovered"] = "log, gaps, keyspaces, settings"
 	want["jobs"] = "absent shards, alertmanager, commits, deletions, documents, downsampling, expiry of keys, gaps, lags of topics, " +
 		"large values, lent snapshots, limits, months, moved, moves of keys, places of keyspaces, quarantine, reads, replica labels, " +

@@ -67,6 +67,7 @@ func watchPart(b *base, outages *outage.Watch, keeper *gaps.Keeper, ruler *rulin
 		},
 	}
 	p.Jobs = []part.Job{{Name: p.Name, Run: func(ctx context.Context) error { return outages.Run(ctx, duties) }}}
+	p.EarlyJobs = []part.Job{noLeaderJob(b, alerts, outages, keeper)}
 	p.Findings = func(context.Context) []health.Finding {
 		return append(outages.Findings(c.InFirstShard() || ruler.Evaluates(), alerts.deputy != nil), alerts.deputy.Findings()...)
 	}

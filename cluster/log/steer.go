@@ -38,6 +38,9 @@ type steering struct {
 	ticks    int
 	heardAll time.Time // when this member last heard all that others hear
 	led      time.Time // when a leader was last known
+	leader   uint64    // as of the last cycle
+	everLed  bool      // A leader was known since the start.
+	vacancy  Vacancy   // that nobody has taken yet
 	// committed is what was known to be committed anywhere: now, a second ago, and so on.
 	committed [lateSeconds + 1]uint64
 	// offered is the highest commit index that came with entries. Reports wait behind a backlog.
@@ -125,9 +128,7 @@ func (g *Group) steer(now time.Time, tick bool) {
 	if g.lead.id != g.host.options.ID {
 		g.steering.heir = 0
 	}
-	if g.lead.id != 0 {
-		g.steering.led = now
-	}
+	g.noteLeaderLocked(now)
 	g.announceLocked()
 }
 

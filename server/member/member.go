@@ -85,6 +85,8 @@ type Member struct {
 	leading leading // see group.go
 	running atomic.Pointer[running]
 	needed  func() bool // see copyanew.go
+	// completeAtStart is when the last process of this node last had a leader, or zero.
+	completeAtStart time.Time
 }
 
 // Enter makes this node a member of its cluster. It waits for other nodes as long as it has
@@ -168,6 +170,7 @@ func (m *Member) Take(store kv.Engine, last func() (epoch uint64, err error)) er
 	if err != nil {
 		return err
 	}
+	m.completeAtStart = m.node.CompleteAt()
 	m.openLevels()
 	o := &m.options
 	opened := make(chan struct{}) // frames may come before there is a host

@@ -8,6 +8,8 @@
 //  3. Meanwhile the deputy notifies. It is the leader of the lowest further shard that owns slots.
 //  4. The first shard's leader, or the deputy, sends an alert for each shard that has lacked a leader for a minute.
 //     The deputy also sends an alert for each shard whose rule groups have stopped.
+//  5. A voter that has heard neither of them, nor a leader of its own shard, for a minute sends VarveNoLeader
+//     (noleader.go, ADR 0170). That is also the page of a cluster with one shard.
 //
 // None of this changes who owns a slot. A wrong verdict costs a second notification, or a warning.
 //
