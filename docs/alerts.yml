@@ -447,6 +447,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A node of the cluster has been unreachable for over half a minute
+          description: 'Down:{{ range query "group by (node) (last_over_time(varve_cluster_member_down[1m]))" | sortByLabel "node" }} {{ .Labels.node }}{{ end }}'
           action: Start or replace the node that `varve cluster status` names, and stop no other node. If its replacement is copying the data, wait for the copy.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveNodeBehind
