@@ -61,6 +61,7 @@ func TestEachBuiltinAlertLeadsToSteps(t *testing.T) {
 	checkRunbooks(t, "hosts.yml", "metrics/HOSTS")
 	checkRunbooks(t, "targets.yml", "metrics/HOSTS")
 	checkRunbooks(t, "services.yml", "metrics/SERVICES")
+	checkRunbooks(t, "kubernetes.yml", "metrics/KUBERNETES-ALERTS")
 }
 
 func checkRunbooks(t *testing.T, rules, guide string) {
