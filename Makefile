@@ -57,6 +57,8 @@
 #   make bench-mongo  CPU time of queries beside MongoDB
 #   make soak-mongo  long: random operations beside MongoDB, its tools, planted bugs
 #   make soak-otel  OpenTelemetry's Collector, two SDKs and a Prometheus write to a cluster through kills
+#   make soak-kubernetes CONTEXT=kind-varve  the chart in dist/ on that test cluster, which needs
+#                  the image; e2e/kubernetes/doc.go has the steps
 #   make recordings  renew the requests of real senders that tests and benchmarks replay
 #   make web       web/dist from web/ui; needs Node.js
 #   make web-browser  the application in Chromium, against the built binary; some
@@ -127,7 +129,7 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: help run demo build install release chart-files test-release test-kubernetes check lint types test test-changed test-all oracles test-ui e2e overload clients drills soak soak-packages soak-storage soak-nodes soak-e2e soak-archive soak-cluster soak-storm soak-accounts soak-race soak-flood fuzz fuzz-columns fuzz-promql bench bench-metrics bench-peers bench-queries bench-rules bench-flood bench-shards bench-layout bench-cluster bench-scale bench-large bench-regions bench-keys bench-redis soak-redis bench-mongo soak-mongo soak-otel bin/otel recordings web web-browser clean
+.PHONY: help run demo build install release chart-files test-release test-kubernetes check lint types test test-changed test-all oracles test-ui e2e overload clients drills soak soak-packages soak-storage soak-nodes soak-e2e soak-archive soak-cluster soak-storm soak-accounts soak-race soak-flood fuzz fuzz-columns fuzz-promql bench bench-metrics bench-peers bench-queries bench-rules bench-flood bench-shards bench-layout bench-cluster bench-scale bench-large bench-regions bench-keys bench-redis soak-redis bench-mongo soak-mongo soak-otel soak-kubernetes bin/otel recordings web web-browser clean
 
 # A bare make prints the head of this file.
 help:
@@ -391,6 +393,13 @@ soak-mongo: build
 # It needs prometheus and Node.js in PATH.
 soak-otel: build bin/otel
 	VARVE_BINARY=$(CURDIR)/$(BINARY) $(LONGTEST) -tags e2e -v ./e2e/otel -programs=$(CURDIR)/bin/otel
+
+# CONTEXT counts only on the command line, so that no variable of the environment picks a cluster.
+soak-kubernetes:
+	$(if $(and $(filter command,$(origin CONTEXT)),$(CONTEXT)),,$(error name a test cluster, as in make soak-kubernetes CONTEXT=kind-varve))
+	$(if $(wildcard dist/varve-*.tgz),,$(error run make release first, and load its image into the cluster))
+	$(STATIC) go test -vet=off -tags e2e -count=1 -timeout 1h -parallel 8 -v $(TESTFLAGS) ./e2e/kubernetes \
+		-context='$(CONTEXT)' -chart='$(abspath $(wildcard dist/varve-*.tgz))'
 
 # A module of its own: the product does not depend on its senders.
 bin/otel:
