@@ -9,7 +9,7 @@ import './shading.css'
 const causes: Record<string, string> = {
   takeover: 'Takeover', cut: 'Region link down', refill: 'Region refill', refused: 'Refused from a region', shard: 'Shard', detour: 'Shard’s writes rerouted',
   'lose-data': 'Shard abandoned', restore: 'Restore', repair: 'Repair', ha: 'HA pair', damage: 'Damage', recording: 'Recorded from partial input',
-  owed: 'Missed rule evaluations', import: 'Import', full: 'Full disk', lag: 'Rule group lags',
+  owed: 'Missed rule evaluations', import: 'Import', full: 'Full disk', lag: 'Rule group lags', 'no-leader': 'No leader',
 }
 
 const states: Record<string, string> = { away: 'source unreachable' }
