@@ -375,8 +375,8 @@ groups:
           summary: A buffer of an HA pair was lost, or samples were not deduplicated, so series may have holes or duplicated samples
           action: "`/api/v1/status/ha` names the pair and the time. After a lost buffer, the storage of the standby has the missing samples."
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HA&section=an-ha-pair-has-a-fault'
-  # Of a cluster. Without a leader nothing can be stored, so VarveNoLeader and
-  # VarveNodeWaits, too, need somebody else who scrapes the nodes.
+  # Of a cluster. Without a leader nothing can be stored, so the rules VarveNoLeader and
+  # VarveNodeWaits need somebody else who scrapes the nodes. Voters also send VarveNoLeader without a rule.
       - alert: VarveSamplesLost
         expr: max by (cause) (varve_gaps_recent_losses{cause=~"cut|refill|refused"}) > 0
         labels: {severity: warning}
