@@ -115,7 +115,7 @@ func TestBackUpRestoreAndDrainTwoShards(t *testing.T) {
 	n.awaitOutput("kubectl logs"+showLog, "lacks")
 	n.run(restore[1])
 	n.awaitOutput("kubectl exec varve-0 -- /varve cluster status || true", `(?s)awaits varve cluster restore`)
-	n.awaitOutput("kubectl exec varve-0 -- /varve cluster restore", "")
+	n.awaitOutput("kubectl exec varve-0 -- /varve cluster restore --yes", "")
 	n.awaitVoters(3)
 	n.awaitSamples()
 
