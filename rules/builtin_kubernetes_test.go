@@ -3,9 +3,14 @@ package rules
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/rulefmt"
 
 	"github.com/varve-db/varve/internal/kubetest"
 	"github.com/varve-db/varve/rules/definition"
@@ -39,6 +44,32 @@ func TestRecordedWorkloadsPageOnceWithTheirReason(t *testing.T) {
 	)
 }
 
+// The innocent workloads are agent and moved on the lost node, evicted, parallel, pipeline, queue, store, and swap in rec-batch.
+func TestRecordedOutagesPageOnce(t *testing.T) {
+	w := newKubeWatch(t, time.Date(2027, 1, 4, 15, 20, 48, 0, time.UTC), definition.KubernetesAlerts, definition.ServiceAlerts)
+	w.load(kubetest.Outages)
+	w.evaluate(0, 21.5)
+	for _, p := range w.pages {
+		p.summaries = p.summaries[:1]
+	}
+	const long = "rec-shop/a-name-that-is-so-long-that-kubernetes-cuts-the-names-of-pods"
+	w.wantPages(
+		"JobFailed rec-batch/hungry 6-: rec-batch/hungry is killed for memory, at a limit of 32 MiB",
+		"JobFailed rec-batch/indexed 6-: rec-batch/indexed fails: its container app exits with an error",
+		"JobFailed rec-batch/late 6-: rec-batch/late has failed: it ran longer than its deadline",
+		"KubeStateMetricsAbsent 16.5-20: kube-state-metrics does not respond, so no workload or node can page",
+		"NodeNotReady rec-worker 6-11: The node rec-worker is not ready: its kubelet has stopped reporting",
+		"PodsRefused rec-strict/exporter 5.5-: rec-strict/exporter cannot create its pods: a quota or a policy refuses them",
+		"VolumeFillsUp rec-shop/files 6-13.5: The volume rec-shop/files has 2.344% of its space left",
+		"WorkloadFails rec-batch/stuck 7.5-: rec-batch/stuck cannot pull its image missing:test",
+		"WorkloadFails "+long+" 7.5-: "+long+" keeps restarting: its container app exits with code 1",
+		"WorkloadFails rec-shop/debug-shell 7.5-: rec-shop/debug-shell keeps restarting: its container app exits with code 3",
+		"WorkloadFails rec-shop/settings 7.5-: rec-shop/settings cannot start: a pod waits for a volume, its network or its image",
+		"WorkloadFails rec-shop/swap 7.5-: rec-shop/swap cannot pull its image missing:test",
+		"WorkloadFails rec-shop/typo 7.5-: rec-shop/typo cannot run its container app: StartError",
+	)
+}
+
 // Two Prometheus servers send each cluster. kube-prometheus-stack adds the labels of its target to kube-state-metrics.
 func TestRecordedClustersStayApart(t *testing.T) {
 	w := newKubeWatch(t, scenariosStart, definition.KubernetesAlerts)
@@ -63,6 +94,38 @@ func TestRecordedClustersStayApart(t *testing.T) {
 			t.Errorf("%s is %q, want %q", name, got, want)
 		}
 	}
+}
+
+func TestAUserChangesWorkloadFailsOrTurnsItOff(t *testing.T) {
+	simulateFleet(t, func(f *fleet) {
+		f.files = append(f.files, definition.KubernetesAlerts)
+		f.reload()
+		replace := func(rules ...rulefmt.Rule) {
+			text, err := definition.Encode(definition.Written{RuleGroup: rulefmt.RuleGroup{Name: "builtin:WorkloadFails", Rules: rules}})
+			must(t, err)
+			draft, err := f.Parse("mine", text)
+			must(t, err)
+			_, err = f.Put(Edit{Namespace: "mine"}, draft)
+			must(t, err)
+		}
+		rules := definition.Parser{}.Files([]string{definition.KubernetesAlerts})[0].Groups[0].Rules
+		changed := rules[slices.IndexFunc(rules, func(r rulefmt.Rule) bool { return r.Alert == "WorkloadFails" })]
+		changed.For, changed.KeepFiringFor = model.Duration(5*time.Minute), 0
+		replace(changed)
+
+		const pod = `namespace="shop", pod="db-0"`
+		f.add("", "kube-state-metrics", "ksm", map[string]float64{
+			`kube_pod_owner{` + pod + `, owner_kind="StatefulSet", owner_name="db", owner_is_controller="true"}`: 1,
+			`kube_pod_created{` + pod + `}`: 1, `kube_pod_status_ready{` + pod + `, condition="true"}`: 0,
+		})
+		target := f.add("", "pods", "db", map[string]float64{})
+		target.labels, target.failing = labels.FromStrings("job", "pods", "instance", "db", "namespace", "shop", "pod", "db-0"), true
+		f.hear(8.5)
+		f.hear(3, "firing WorkloadFails /")
+		f.wantSummary("shop/db has a pod that is not ready")
+		replace()
+		f.hear(6, "resolved WorkloadFails /", "firing TargetDown /db")
+	})
 }
 
 func TestMadeUpClustersPageOnceOrNever(t *testing.T) {
@@ -97,6 +160,10 @@ var kubeCases = []struct {
 		old := s.pod("web-1-a", "ReplicaSet/web-1", -60, true)
 		s.set(s.date(-1), `kube_pod_deletion_timestamp{%s}`, old)
 		s.target(old, false)
+	}, nil},
+	{"all pods restart after a power cut", 6, func(s kubeScrape) {
+		pod := s.pod("web-1-a", "ReplicaSet/web-1", -600, s.minute >= 1)
+		s.restarted(pod, min(s.minute, 1), "Unknown")
 	}, nil},
 	{"a lost node", 16, func(s kubeScrape) {
 		s.node(!s.between(1, 12))

@@ -18,6 +18,10 @@ var files embed.FS
 const (
 	// Scenarios has 16 workloads that fail from 14:20:30, and 12 that change without a fault.
 	Scenarios = "scenarios"
+	// Outages begins at 15:20:48. A node stops its heartbeats, a volume fills, and more kinds of workloads fail or only look so.
+	// That node is an object without a kubelet, whose status a script has kept fresh. It returns after 7.5 minutes.
+	// The volume gets room after 8 minutes, and kube-state-metrics is away from minute 12 to 17.5.
+	Outages = "outages"
 	// Incident has all jobs of a cluster. At 13:52, a rollout of shop/web begins to exceed its memory limit.
 	Incident = "incident"
 )

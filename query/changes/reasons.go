@@ -38,10 +38,22 @@ const (
 
 // reasons are in the order in which they lead.
 var reasons = []reason{
-	{metric: "kube_pod_container_status_waiting_reason", query: cannotStart, sentence: "The container [container] cannot start: [reason]."},
-	{metric: "kube_pod_init_container_status_waiting_reason", query: cannotStart, sentence: "The init container [container] cannot start: [reason]."},
-	{metric: "kube_pod_container_status_last_terminated_reason", query: endedLately, sentence: "The container [container] ended with [reason]."},
-	{metric: "kube_pod_init_container_status_last_terminated_reason", query: endedLately, sentence: "The init container [container] ended with [reason]."},
+	{
+		metric: "kube_pod_container_status_waiting_reason", sentence: "The container [container] cannot start: [reason].",
+		query: cannotStart,
+	},
+	{
+		metric: "kube_pod_init_container_status_waiting_reason", sentence: "The init container [container] cannot start: [reason].",
+		query: cannotStart,
+	},
+	{
+		metric: "kube_pod_container_status_last_terminated_reason", sentence: "The container [container] ended with [reason].",
+		query: endedLately,
+	},
+	{
+		metric: "kube_pod_init_container_status_last_terminated_reason", sentence: "The init container [container] ended with [reason].",
+		query: endedLately,
+	},
 	{
 		metric: "kube_pod_container_status_terminated_reason", sentence: "The container [container] ended with [reason].",
 		query: `METRIC{PODS, reason!="Completed"} == 1 unless on (pod) kube_pod_deletion_timestamp{PODS}` + unlessLongFinished,
@@ -60,7 +72,10 @@ var reasons = []reason{
 		metric: "kube_node_status_condition", sentence: "The node [node] is not ready.",
 		query: `kube_pod_info{PODS} and on (cluster, node) METRIC{condition="Ready", status="true"} == 0`,
 	},
-	{metric: "kube_job_status_failed", query: `METRIC{JOBS, reason!=""} > 0 unless METRIC{JOBS} offset 10m > 0`, sentence: "The Job has failed: [reason]."},
+	{
+		metric: "kube_job_status_failed", sentence: "The Job has failed: [reason].",
+		query: `METRIC{JOBS, reason!=""} > 0 unless METRIC{JOBS} offset 10m > 0`,
+	},
 	{
 		metric: "kube_deployment_status_condition", sentence: "The Deployment cannot create its pods. A quota or a policy may refuse them.",
 		query: `METRIC{DEPLOYMENT, condition="ReplicaFailure", status="true"} == 1`,
@@ -106,7 +121,8 @@ func (s *search) findReason(ctx context.Context, w *workload, r reason, text str
 	for _, name := range labelInSentence.FindAllString(r.sentence, -1) {
 		by = append(by, strings.Trim(name, "[]"))
 	}
-	text = fmt.Sprintf("count by (%s) (group by (%s) (%s))", strings.Join(by, ", "), strings.Join(append(by, "pod", "job_name"), ", "), text)
+	counted := append(slices.Clone(by), "pod", "job_name")
+	text = fmt.Sprintf("count by (%s) (group by (%s) (%s))", strings.Join(by, ", "), strings.Join(counted, ", "), text)
 	var own labels.Labels
 	var values []float64
 	latest := -1

@@ -96,6 +96,7 @@ groups:
           builtin:kubernetes_pod * on (cluster, namespace, pod) group_left () max by (cluster, namespace, pod) (
             kube_pod_container_status_last_terminated_timestamp{exported_namespace=""} > time() - 600
             and ignoring (reason) kube_pod_container_status_last_terminated_reason{reason="OOMKilled"} == 1
+            unless on (cluster, namespace, pod) kube_pod_deletion_timestamp
           )
       # The workloads that have fewer pods than they ask for, and get no new ones. A StatefulSet also waits for an unhealthy pod.
       - record: builtin:kubernetes_pods_missing
@@ -184,10 +185,12 @@ groups:
 
       # A pod has not been healthy for five minutes, or was killed for memory.
       # Each pod has its own five minutes, so a long rollout of healthy pods is quiet.
+      # The offset is for a cluster that was switched off. All its pods have just restarted, and none was seen healthy.
       - alert: WorkloadFails
         expr: |-
           group by (cluster, namespace, workload, owner_kind) (
             (builtin:kubernetes_pod_unhealthy unless last_over_time(builtin:kubernetes_pod_healthy[5m]))
+            and last_over_time(builtin:kubernetes_pod_unhealthy[10m] offset 4m)
             and on (cluster, namespace, pod) kube_pod_created < time() - 300
             or builtin:kubernetes_pod_oom_killed > time() - 300
             or builtin:kubernetes_still_firing{alertname="WorkloadFails"}
@@ -277,13 +280,14 @@ groups:
             unless on (cluster, namespace, persistentvolumeclaim) last_over_time(kube_persistentvolumeclaim_access_mode{access_mode=~"ReadWrite.+"}[1h])
           )
       # The parts: it is almost full; it will be full in six hours, and still fills; it has paged, and has not yet got more room.
+      # The ranges of two minutes bridge a failed scrape of the kubelet.
       - alert: VolumeFillsUp
         expr: |-
-          builtin:kubernetes_volume_free_ratio < 0.05
-          or builtin:kubernetes_volume_free_ratio < 0.15
+          last_over_time(builtin:kubernetes_volume_free_ratio[2m]) < 0.05
+          or last_over_time(builtin:kubernetes_volume_free_ratio[2m]) < 0.15
           and predict_linear(builtin:kubernetes_volume_free_ratio[1h], 6 * 3600) < 0
           and predict_linear(builtin:kubernetes_volume_free_ratio[4m], 6 * 3600) < 0
-          or builtin:kubernetes_volume_free_ratio < 0.15
+          or last_over_time(builtin:kubernetes_volume_free_ratio[2m]) < 0.15
           and on (cluster, namespace, persistentvolumeclaim) ALERTS{alertname="VolumeFillsUp", alertstate="firing", builtin="kubernetes"}
         for: 5m
         keep_firing_for: 5m
@@ -293,6 +297,7 @@ groups:
             The volume {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }}{{ with $labels.cluster }} of the cluster {{ . }}{{ end }}
             {{- $claim := printf "{cluster=%q, namespace=%q, persistentvolumeclaim=%q}" $labels.cluster $labels.namespace $labels.persistentvolumeclaim }}
             has {{ $value | humanizePercentage }} of its
-            {{ if printf "kubelet_volume_stats_inodes_free%s / kubelet_volume_stats_inodes%s <= %g" $claim $claim $value | query }}inodes{{ else }}space{{ end }} left
+            {{ if printf "last_over_time(kubelet_volume_stats_inodes_free%s[2m]) / last_over_time(kubelet_volume_stats_inodes%s[2m]) <= %g"
+              $claim $claim $value | query }}inodes{{ else }}space{{ end }} left
           dashboard_url: '{{ $externalURL }}/#/views?builtin=kubernetes-namespace&var-cluster={{ urlquery $labels.cluster }}&var-namespace={{ urlquery $labels.namespace }}'
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/KUBERNETES-ALERTS&section=a-volume-fills'

@@ -84,7 +84,8 @@ func (m *manifest) addDocument(root *yaml.Node) error {
 		case kind == "":
 			return fmt.Errorf("line %d: this part has no kind: put plain rule groups into another file than Kubernetes objects", object.Line)
 		case !isNull(member(member(object, "spec"), "groups")):
-			m.warnings = append(m.warnings, fmt.Sprintf("line %d: the groups of a %s are ignored: change its kind to %s", object.Line, kind, operatorKind))
+			warning := fmt.Sprintf("line %d: the groups of a %s are ignored: change its kind to %s", object.Line, kind, operatorKind)
+			m.warnings = append(m.warnings, warning)
 			fallthrough
 		default:
 			m.others = append(m.others, kind)
