@@ -299,7 +299,9 @@ func (c *conversion) overrideLabels(p *panelDraft, o override) {
 	readsNumber := o.matcher.id == "byName" && (hasUnit || hasSteps || hasRanges)
 	changesText := o.name != "" || len(o.mappings) > 0
 	changesColour := o.settings[cellType] != nil || o.settings["color"] != nil || o.settings["thresholds"] != nil
-	if !setsHidden && !changesText && !readsNumber && !changesColour {
+	_, setsLinks := o.settings["links"]
+	concernsLabels := setsHidden || changesText || readsNumber || changesColour || setsLinks
+	if !concernsLabels {
 		return
 	}
 	chosen, complete := c.matchColumns(p.table, o.matcher)
@@ -358,7 +360,7 @@ func (t *tableDraft) shownCopies() map[string]*columnDraft {
 	return shown
 }
 
-func (p *panelDraft) convertColumns() {
+func (c *conversion) convertColumns(p *panelDraft) {
 	if p.table.overflows {
 		p.changes.addf("It lacks the settings of some columns, because there are too many.")
 	}
@@ -390,6 +392,7 @@ func (p *panelDraft) convertColumns() {
 				column.Name = d.heading
 			}
 		}
+		column.Link = c.convertLink(p, d)
 		p.out.Columns = append(p.out.Columns, column)
 	}
 	if len(p.out.Columns) == 0 {

@@ -191,10 +191,13 @@ func (p *panelDraft) oldColumnStyles() (all []override) {
 	styles := p.in.children("styles")
 	for _, in := range slices.Backward(styles[:min(len(styles), columnsMax)]) { // The first style that fits a column wins.
 		o := override{matcher: patternMatcher(in.text("pattern")), name: in.text("alias"), unit: "short"}
-		o.settings = object{hiddenField: in.text("type") == "hidden", "decimals": nil, cellType: ""}
+		o.settings = object{hiddenField: in.text("type") == "hidden", "decimals": nil, cellType: "", "links": nil}
 		if in.text("colorMode") != "" {
 			o.settings[cellType] = "color-text"
 			o.settings["thresholds"] = thresholdsOf(in.texts("thresholds"), in.texts("colors"))
+		}
+		if in.flag("link") {
+			o.settings["links"] = object{"url": in["linkUrl"]}
 		}
 		switch in.text("type") {
 		case "number":

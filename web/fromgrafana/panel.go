@@ -33,6 +33,7 @@ type panelDraft struct {
 	labelsAsText bool     // Labels have become fields.
 	merged       bool     // Several series may have become one field.
 	grouped      bool     // The rows of several times have become one.
+	sorted       *views.Sort
 
 	omissions, changes, redrawings reasons
 }
@@ -64,7 +65,7 @@ func (c *conversion) convertPanel(p *panelDraft) {
 	case numbers:
 		c.convertNumbers(p)
 	case columns:
-		p.convertTable()
+		c.convertTable(p)
 	default:
 		p.convertGraph()
 	}

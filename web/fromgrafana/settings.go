@@ -11,7 +11,7 @@ import (
 )
 
 // keptSettings are Grafana's names of those that count only once all overrides are applied.
-var keptSettings = []string{"decimals", "min", "max", "thresholds", "color", "noValue"}
+var keptSettings = []string{"decimals", "min", "max", "thresholds", "color", "noValue", "links"}
 
 // Two further settings stand for several of Grafana's.
 const (
@@ -84,9 +84,4 @@ func (p *panelDraft) applySettings(q *queryDraft) {
 	}
 	coloured := p.showsColour(q) || p.out.Layout == columns
 	q.style.Mappings = p.convertMappings(list, q.showsLabel, coloured)
-	for i, m := range q.style.Mappings {
-		if base := itemAt(q.style.Steps, 0); m.Missing && base.From == nil { // A missing value has the colour of the first step.
-			q.style.Mappings[i].Level = cmp.Or(m.Level, base.Level)
-		}
-	}
 }

@@ -18,7 +18,7 @@ func (p *panelDraft) beginTable() {
 	}
 }
 
-func (p *panelDraft) convertTable() {
+func (c *conversion) convertTable(p *panelDraft) {
 	if p.isOld() && p.in.text("transform") == "table" { // It merges its queries by itself.
 		p.join = commonLabels
 	}
@@ -51,8 +51,9 @@ func (p *panelDraft) convertTable() {
 		p.redrawings.addf("Its rows have the labels of the series instead of their names.")
 	}
 	if p.table != nil {
-		p.convertColumns()
+		c.convertColumns(p)
 	}
+	p.out.Sort = p.convertSort()
 	p.reduce(p.reducers)
 }
 

@@ -24,7 +24,10 @@ func (c *conversion) convertTransformations(p *panelDraft) {
 		}
 		options := t.child("options")
 		switch id := t.text("id"); id {
-		case "sortBy", "order", "prepareTimeSeries":
+		case "sortBy":
+			by := itemAt(options.children("sort"), 0)
+			p.sorted = p.sortByName(by.text("field"), by.flag("desc"))
+		case "order", "prepareTimeSeries":
 		case "joinByField", "seriesToColumns":
 			if field := oneLine(options.text("byField")); field != "Time" {
 				p.join = cmp.Or(field, p.join)

@@ -61,12 +61,12 @@ func (s *Store) importView(ctx context.Context, e Edit, in Import) (action strin
 	in.View.Imported = &in.Origin
 	e.Expects = func(uint64) bool { return true }
 	errNoWrite := errors.New("nothing is to be written")
-	err = s.edit(ctx, e, func(present uint64, batch *kv.Batch) (err error) {
+	err = s.edit(ctx, e, func(present Entry, batch *kv.Batch) (err error) {
 		action, err = s.judgeImport(e, in)
 		if err != nil {
 			return err
 		}
-		if err := s.stage(e, &in.View, present, batch); err != nil {
+		if err := s.stage(e, &in.View, present.Version, batch); err != nil {
 			return err
 		}
 		if in.DryRun || action == Unchanged {
@@ -110,6 +110,7 @@ func sameContent(old, next View) bool {
 	next.Changed = old.Changed
 	next.Author = old.Author
 	next.Imported = old.Imported
+	next.UID = old.UID
 	before, oldErr := encode(old)
 	after, nextErr := encode(next)
 	return oldErr == nil && nextErr == nil && bytes.Equal(before, after)

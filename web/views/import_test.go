@@ -32,16 +32,34 @@ func TestAnImportReplacesOnlyItsOwnDashboard(t *testing.T) {
 			in.View.Panels = append(in.View.Panels, Panel{Queries: []string{query}})
 		}
 		e := at("shop", 0)
-		before, _ := s.version(e.Tenant, e.Name)
+		before, _ := s.entry(e.Tenant, e.Name)
 		got, err := s.importView(t.Context(), e, in)
 		if errors.Is(err, ErrTaken) {
 			got = err.Error()
 		}
-		after, _ := s.version(e.Tenant, e.Name)
+		after, _ := s.entry(e.Tenant, e.Name)
 		writes := !c.dryRun && (c.want == Replaced || c.want == Updated)
-		if !strings.Contains(got, c.want) || writes != (after > before) {
-			t.Errorf("step %d: got %q (%v) and version %d after %d, want %q", i, got, err, after, before, c.want)
+		if !strings.Contains(got, c.want) || writes != (after.Version > before.Version) {
+			t.Errorf("step %d: got %q (%v) and version %d after %d, want %q", i, got, err, after.Version, before.Version, c.want)
 		}
+	}
+}
+
+func TestTheUIDOutlivesAnEditAndARename(t *testing.T) {
+	s, _ := newStore(t)
+	e := at("shop", 0)
+	if _, err := s.importView(t.Context(), e, Import{View: View{Name: "shop", Panels: simple.Panels}, Origin: Origin{"u"}}); err != nil {
+		t.Fatal(err)
+	}
+	e.Expects = func(uint64) bool { return true }
+	for _, next := range []string{"shop", "store", "store"} {
+		if list, err := s.List(e.Tenant); err != nil || len(list) != 1 || list[0].UID != "u" {
+			t.Fatalf("before it is saved as %s: %+v, %v", next, list, err)
+		}
+		if v, err := s.Put(t.Context(), e, View{Name: next, Panels: simple.Panels}); err != nil || v.Imported != nil {
+			t.Fatalf("got %+v, %v", v, err)
+		}
+		e.Name = next
 	}
 }
 

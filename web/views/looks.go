@@ -34,11 +34,27 @@ type Column struct {
 	Label string `json:"label,omitempty"`
 	Query *int   `json:"query,omitempty"` // by its place, from 0; its style has the heading
 	Rest  bool   `json:"rest,omitempty"`  // With a Label, that label is sorted among the rest.
+	Link  *Link  `json:"link,omitempty"`
 
 	// These apply to a label.
 	Hidden   bool      `json:"hidden,omitempty"`
 	Name     string    `json:"name,omitempty"`
 	Mappings []Mapping `json:"mappings,omitempty"`
+}
+
+// Link is the view that the cells of a column open, with the range and the menus of their own view.
+type Link struct {
+	Dashboard string `json:"dashboard,omitempty"` // the name of a view
+	UID       string `json:"uid,omitempty"`       // or its UID in Grafana, since it may be imported later
+	// Variables chooses values in that view. A value is a $variable of this view, or a text with the row's {{labels}}.
+	Variables map[string]string `json:"variables,omitempty"`
+}
+
+// Sort orders the rows of a table by a label, or by the values of a query.
+type Sort struct {
+	Label      string `json:"label,omitempty"`
+	Query      *int   `json:"query,omitempty"` // by its place, from 0
+	Descending bool   `json:"descending,omitempty"`
 }
 
 // SeriesRule applies to the series of a graph that have one of its names in the legend. A later rule wins.
@@ -78,6 +94,9 @@ func (p Panel) checkLook() (err error) {
 	for _, column := range p.Columns {
 		err = cmp.Or(err, column.check(len(p.Queries)))
 	}
+	if p.Sort != nil {
+		err = cmp.Or(err, p.Sort.check(len(p.Queries)))
+	}
 	for _, rule := range p.Series {
 		if len(rule.Names) == 0 {
 			return errors.New("an entry of series has no names")
@@ -103,8 +122,20 @@ func (c Column) check(queries int) error {
 		return errors.New("a column needs either query, or label or rest")
 	case c.Query != nil && (*c.Query < 0 || *c.Query >= queries):
 		return fmt.Errorf("query of a column is not 0 to %d", queries-1)
+	case c.Link != nil && (c.Link.Dashboard == "") == (c.Link.UID == ""):
+		return errors.New("the link of a column needs either dashboard or uid")
 	}
 	return checkMappings(c.Mappings)
+}
+
+func (s Sort) check(queries int) error {
+	switch {
+	case (s.Label != "") == (s.Query != nil):
+		return errors.New("sort needs either query or label")
+	case s.Query != nil && (*s.Query < 0 || *s.Query >= queries):
+		return fmt.Errorf("query of sort is not 0 to %d", queries-1)
+	}
+	return nil
 }
 
 func checkMappings(all []Mapping) (err error) {

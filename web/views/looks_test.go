@@ -24,6 +24,9 @@ func TestAWrongLookIsRefused(t *testing.T) {
 		{`"series":[{"mirror":true}]`, "no names"},
 		{`"columns":[{"query":1}]`, "0 to 0"},
 		{`"columns":[{"label":"a","query":0}]`, "either"},
+		{`"columns":[{"label":"a","link":{}}]`, "dashboard or uid"},
+		{`"sort":{"descending":true}`, "either"},
+		{`"sort":{"query":1}`, "0 to 0"},
 	} {
 		if _, err := parsePanel(c[0]); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), c[1]) {
 			t.Errorf("%s: got %v", c[0], err)

@@ -36,6 +36,7 @@ type Entry struct {
 	Version uint64    `json:"version"`
 	Changed time.Time `json:"changed,omitzero"`
 	Author  string    `json:"author,omitempty"`
+	UID     string    `json:"uid,omitempty"`   // in Grafana, if the view was imported
 	Error   string    `json:"error,omitempty"` // why it cannot be read
 }
 
@@ -82,8 +83,9 @@ func (s *Store) Put(ctx context.Context, e Edit, v View) (View, error) {
 	if err := checkName(v.Name); err != nil {
 		return View{}, err
 	}
-	err := s.edit(ctx, e, func(present uint64, batch *kv.Batch) error {
-		if err := s.stage(e, &v, present, batch); err != nil {
+	err := s.edit(ctx, e, func(present Entry, batch *kv.Batch) error {
+		v.UID = present.UID
+		if err := s.stage(e, &v, present.Version, batch); err != nil {
 			return err
 		}
 		return s.allow()
@@ -116,11 +118,11 @@ func (s *Store) stage(e Edit, v *View, present uint64, batch *kv.Batch) error {
 // checkRoom returns an error if an edit takes the name of another view, or makes one view too many.
 func (s *Store) checkRoom(e Edit, name string, present uint64) error {
 	if name != e.Name {
-		other, err := s.version(e.Tenant, name)
+		other, err := s.entry(e.Tenant, name)
 		if err != nil {
 			return err
 		}
-		if other != 0 {
+		if other.Version != 0 {
 			return fmt.Errorf("%w: %q", ErrTaken, name)
 		}
 	}
@@ -146,23 +148,23 @@ func (s *Store) checkRoom(e Edit, name string, present uint64) error {
 	return nil
 }
 
-// version returns the version that a list shows, or 0 if there is no such view.
-func (s *Store) version(tenant series.TenantID, name string) (uint64, error) {
+// entry returns what a list shows of a view. Its version is 0 if there is no such view.
+func (s *Store) entry(tenant series.TenantID, name string) (Entry, error) {
 	key := rowKey(tenant, name)
 	value, err := s.rows.Get(key)
 	switch {
 	case errors.Is(err, kv.ErrNotFound):
-		return 0, nil
+		return Entry{}, nil
 	case err != nil:
-		return 0, fmt.Errorf("read view %q: %w", name, err)
+		return Entry{}, fmt.Errorf("read view %q: %w", name, err)
 	}
-	return summarize(key, value).Version, nil
+	return summarize(key, value), nil
 }
 
 // Delete removes a view durably.
 func (s *Store) Delete(ctx context.Context, e Edit) error {
-	return s.edit(ctx, e, func(present uint64, batch *kv.Batch) error {
-		if present == 0 {
+	return s.edit(ctx, e, func(present Entry, batch *kv.Batch) error {
+		if present.Version == 0 {
 			return ErrNotFound
 		}
 		batch.Delete(rowKey(e.Tenant, e.Name))
@@ -174,7 +176,7 @@ func (s *Store) Delete(ctx context.Context, e Edit) error {
 //
 // It first has a batch confirmed that changes nothing. Batches are applied in order, so the rows then
 // show the outcome of every earlier edit, also of one that timed out or that another leader made.
-func (s *Store) edit(ctx context.Context, e Edit, change func(present uint64, batch *kv.Batch) error) error {
+func (s *Store) edit(ctx context.Context, e Edit, change func(present Entry, batch *kv.Batch) error) error {
 	if !sleep.Lock(ctx, s.turn) {
 		return fmt.Errorf("wait for other edits of views: %w", ctx.Err())
 	}
@@ -184,15 +186,15 @@ func (s *Store) edit(ctx context.Context, e Edit, change func(present uint64, ba
 	if err := s.rows.Apply(&probe, kv.Sync); err != nil {
 		return fmt.Errorf("confirm earlier edits of views: %w", err)
 	}
-	present, err := s.version(e.Tenant, e.Name)
+	present, err := s.entry(e.Tenant, e.Name)
 	if err != nil {
 		return err
 	}
-	if !e.Expects(present) {
-		if present == 0 {
+	if !e.Expects(present.Version) {
+		if present.Version == 0 {
 			return fmt.Errorf("%w: it does not exist", ErrVersion)
 		}
-		return fmt.Errorf("%w: it is %d", ErrVersion, present)
+		return fmt.Errorf("%w: it is %d", ErrVersion, present.Version)
 	}
 	if err := change(present, &batch); err != nil {
 		return err

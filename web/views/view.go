@@ -50,6 +50,8 @@ type View struct {
 	Author  string    `json:"author,omitempty"`
 	// Imported is set by an import, and removed by any other edit.
 	Imported *Origin `json:"imported,omitempty"`
+	// UID is that of Imported, after an edit has removed it. Imported links still find the view by it.
+	UID string `json:"uid,omitempty"`
 
 	Warnings []string `json:"warnings,omitempty"` // only in the response to an edit
 }
@@ -68,12 +70,14 @@ type Panel struct {
 	Layout string  `json:"layout,omitempty"`
 	Styles []Style `json:"styles,omitempty"` // by the place of the query
 	Link   string  `json:"link,omitempty"`   // the view that a row opens
+	Sort   *Sort   `json:"sort,omitempty"`   // the order in which a table opens
 
 	Section     string `json:"section,omitempty"`   // the title of a section that begins with this panel
 	Collapsed   bool   `json:"collapsed,omitempty"` // of that section
 	Description string `json:"description,omitempty"`
-	Note        string `json:"note,omitempty"`  // how an imported panel differs from its original
-	Width       int    `json:"width,omitempty"` // in 24ths of a line
+	Note        string `json:"note,omitempty"`    // how an imported panel differs from its original
+	NoData      string `json:"no_data,omitempty"` // what a graph or a table says if it has no series
+	Width       int    `json:"width,omitempty"`   // in 24ths of a line
 
 	// Both minimums are a duration or a variable. Only MinStep counts as the scrape interval in $__rate_interval.
 	MinStep        string `json:"min_step,omitempty"`
@@ -140,6 +144,7 @@ func Parse(text []byte) (v View, err error) {
 		return View{}, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	v.Imported = nil
+	v.UID = ""
 	v.Warnings = nil
 	return v, nil
 }
@@ -246,12 +251,20 @@ func summarize(key, value []byte) Entry {
 		if bytes.HasPrefix(value[1:], []byte(`{"newer_panels":`)) {
 			e.Panels-- // The placeholder does not count.
 		}
-		if json.Unmarshal(append([]byte("{"), value[at+len("],"):]...), &e) == nil && e.Panels > 0 && e.Version > 0 {
+		tail := struct {
+			*Entry
+			Imported Origin
+		}{Entry: &e}
+		if json.Unmarshal(append([]byte("{"), value[at+len("],"):]...), &tail) == nil && e.Panels > 0 && e.Version > 0 {
+			e.UID = cmp.Or(e.UID, tail.Imported.UID)
 			return e
 		}
 	}
 	v, err := decode(key, value)
-	e := Entry{Name: v.Name, Panels: len(v.Panels), Version: v.Version, Changed: v.Changed, Author: v.Author}
+	e := Entry{Name: v.Name, Panels: len(v.Panels), Version: v.Version, Changed: v.Changed, Author: v.Author, UID: v.UID}
+	if v.Imported != nil {
+		e.UID = v.Imported.UID
+	}
 	if err != nil {
 		e.Version = damagedVersion
 		e.Error = err.Error()
