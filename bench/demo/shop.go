@@ -36,12 +36,20 @@ var (
 	bucketBounds = []float64{0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, math.Inf(1)}
 )
 
-func (w *world) scrapeShop() {
-	const poolSize = 50
+// shopPods returns the pods that run at the time of the scrape.
+func (w *world) shopPods() (running []pod) {
 	for _, p := range pods {
 		if p.host == canary.host && !w.at.Before(w.rollout) {
 			p = canary
 		}
+		running = append(running, p)
+	}
+	return running
+}
+
+func (w *world) scrapeShop() {
+	const poolSize = 50
+	for _, p := range w.shopPods() {
 		l := target("shop", p.host+":8080").with("pod", p.name).with("version", p.version)
 		connections := w.about(9*w.traffic, 0.07)
 		if p.faulty {

@@ -42,6 +42,7 @@ func (w *world) advance(now time.Time) {
 		w.scrapeShop()
 		w.scrapeHosts()
 		w.scrapeServices()
+		w.scrapeKubernetes()
 		w.recordPastAlert()
 		if w.at.Sub(w.exported) >= exportInterval {
 			w.exported = w.at
