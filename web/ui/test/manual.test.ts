@@ -2,7 +2,7 @@ import type { VNode } from 'preact'
 import { expect, test } from 'vitest'
 import { Prose } from '../src/shared/manuallinks'
 import { markdown } from '../src/overview/manual/markdown'
-import { excerpt, find, pagesOf, sectionsOf, wordsOf } from '../src/overview/manual/search'
+import { excerpt, find, guidesOf, pagesOf, sectionsOf, wordsOf } from '../src/overview/manual/search'
 
 const files = import.meta.glob<string>(['../../../docs/*/*.md', '../../../docs/README.md', '!../../../docs/internals/*'], { query: '?raw', import: 'default', eager: true })
 
@@ -53,6 +53,7 @@ test.each([
   ['See docs/operating/DAMAGE.md.', 'See a=#/manual?page=operating/DAMAGE‹“Damage” in the manual›.'],
   ['http://pod:7480/v/#/manual?page=operating/GAPS&section=a-gap-is-lost', 'a=#/manual?page=operating/GAPS&section=a-gap-is-lost‹“A gap is lost” in the manual›'],
   ['docs/metrics/SERVICES.md#a-certificate-ends', 'a=#/manual?page=metrics/SERVICES&section=a-certificate-ends‹“A certificate expires” in the manual›'],
+  ['http://pod:7480/#/views?builtin=kubernetes-node&var-cluster=&var-node=a', 'a=#/views?builtin=kubernetes-node&var-cluster=&var-node=a‹the dashboard Kubernetes›'],
   ['one ` and <b>', 'one ` and <b>'],
 ])('shows the text %j', (text, want) => expect(drawn(Prose({ text }))).toBe(want))
 
@@ -74,9 +75,16 @@ test.each([
   ['HostInodesLow', 'metrics/HOSTS'],
   ['--rules.service-alerts', 'metrics/SERVICES'],
   ['dashboard', 'metrics/WEB-UI'],
+  ['delete a metric', 'metrics/RETENTION'],
+  ['query timed out', 'metrics/QUERYING'],
+  ['keep data for 2 years', 'metrics/RETENTION'],
+  ['mute alerts at night', 'metrics/ALERTS'],
+  ['run under a sub path', 'operating/PROXY'],
+  ['subpath', 'operating/PROXY'],
+  ['service.name missing label', 'metrics/OPENTELEMETRY'],
   ['disk xyzzy plugh', undefined],
   ['.*', undefined],
-])('the search for %j leads to %s', (search, page) => expect(find(sections, wordsOf(search))[0]?.page).toBe(page))
+])('the search for %j leads to %s', (search, page) => expect(find(sections, wordsOf(search), guidesOf(textOf('README')))[0]?.page).toBe(page))
 
 test.each([
   ['migrate', 'A migration', true], ['migration', 'Migrate it', true], ['relabeling', 'relabel_configs', true], ['relabeling', 'relabelled', true],

@@ -21,10 +21,14 @@ export function Manual({ to }: { to: string }) {
 const marked = /(`[^`\n]+`|https?:\/\/[^\s<>"`]*[^\s<>"`.,;:!?)']|\bdocs\/(?:start|metrics|keys|operating|reference)\/[A-Z-]+\.md(?:#[\w-]+)?)/
 // The host of a shipped runbook_url may be a name that only the server knows, so the link opens this server's manual.
 const runbook = /\/#\/manual\?page=(\w+\/[A-Z-]+)&section=([\w-]+)$/
+// The same holds for the dashboard_url of a built-in alert.
+const dashboard = /\/(#\/views\?builtin=kubernetes\S*)$/
 
 function piece(text: string) {
   if (text[0] === '`') return <code>{visible(text.slice(1, -1))}</code>
   if (text.startsWith('docs/')) return <Manual to={text} />
+  const view = dashboard.exec(text)
+  if (view) return <a href={view[1]}>the dashboard Kubernetes</a>
   const own = runbook.exec(text)
   return own ? <Manual to={`${own[1]}#${own[2]}`} /> : <a href={text} target="_blank" rel="noopener noreferrer">{visible(text)}</a>
 }

@@ -5,7 +5,7 @@ import { Problem, useData } from '../../shared/parts'
 import type { Route } from '../../shared/route'
 import { manualLink } from '../../shared/manuallinks'
 import { anchor, isPage, markdown } from './markdown'
-import { excerpt, find, pagesOf, sectionsOf, wordsOf, type Section } from './search'
+import { excerpt, find, guidesOf, pagesOf, sectionsOf, wordsOf, type Section } from './search'
 import './manual.css'
 
 const missing = '# No such page\n\nThe manual of this version has no page of that name.'
@@ -21,11 +21,14 @@ async function load(page: string, signal: AbortSignal): Promise<string> {
 }
 
 let sections: Section[] | undefined
+let guides: string[] = []
 
 // loadSections reads all pages at the first search. So the server needs no index.
 async function loadSections(signal: AbortSignal): Promise<Section[]> {
   if (sections) return sections
-  const pages = pagesOf(await load('README', signal))
+  const contents = await load('README', signal)
+  const pages = pagesOf(contents)
+  guides = guidesOf(contents)
   sections = (await Promise.all(pages.map(async (page) => sectionsOf(page, await load(page, signal))))).flat()
   return sections
 }
@@ -85,7 +88,7 @@ function count(hits: number) {
 
 function Found({ search }: { search: string }) {
   const words = wordsOf(search)
-  const { data: hits, error } = useData(search, async (signal) => ({ data: find(await loadSections(signal), words) }))
+  const { data: hits, error } = useData(search, async (signal) => ({ data: find(await loadSections(signal), words, guides) }))
   const heading = useRef<HTMLHeadingElement>(null)
   useEffect(() => heading.current?.focus(), [])
   return (

@@ -7,6 +7,9 @@ export interface Section { page: string; pageTitle: string; title: string; ancho
 // pagesOf lists the pages that the table of contents links to, in its order.
 export const pagesOf = (contents: string) => [...new Set(contents.match(/(?<=\]\()[\w/.-]+(?=\.md[#)])/g))].filter(isPage)
 
+// guidesOf lists the pages of the first part of the table of contents, "One node".
+export const guidesOf = (contents: string) => pagesOf(contents.split(/^## /m)[1] ?? '')
+
 // plain removes the marks of Markdown and the addresses of links from a line. A dot follows each cell of a table.
 const plain = (line: string) =>
   line.replace(/!?\[([^\]]*)\]\([^)]*\)/g, '$1').replace(/<!--.*-->|<a id=.*<\/a>|^[|:-]+$|^\||`|\*\*/g, '').replaceAll(' |', ' ·')
@@ -76,8 +79,11 @@ function term(sections: Section[], source: string) {
   return { weights, rarity: Math.log(1 + sections.length / (1 + weights.filter(Boolean).length)) }
 }
 
-// A guide comes before the reference, and both before the notes of a release.
-const pageWeight = (page: string) => (/releases/i.test(page) ? 0.5 : page.startsWith('reference/') ? 0.8 : 1)
+// Most readers run one node, so its guides come first. Then come the other guides, the reference, and the notes of a release.
+function pageWeight(page: string, guides: string[]): number {
+  if (guides.includes(page)) return 2
+  return /releases/i.test(page) ? 0.5 : page.startsWith('reference/') ? 0.8 : 1
+}
 
 const sum = (values: number[]) => values.reduce((a, b) => a + b, 0)
 
@@ -88,13 +94,13 @@ export interface Hit extends Section { missing: string[]; score: number }
 
 // find returns the sections that have at least half of the words, the best first.
 // Equal ones keep their order, in which the guides for one node lead.
-export function find(sections: Section[], words: string[]): Hit[] {
+export function find(sections: Section[], words: string[], guides: string[] = []): Hit[] {
   const singles = words.map((word) => term(sections, pattern(word)))
   const neighbours = words.slice(1).map((word, i) => term(sections, phrase([words[i], word])))
   const hits = sections.map((section, at) => {
     const points = (terms: typeof singles) => sum(terms.map((t) => t.rarity * t.weights[at]))
     const covered = sum(singles.map((t) => (t.weights[at] > 0 ? t.rarity : 0))) / sum(singles.map((t) => t.rarity))
-    const score = (points(singles) + neighboursWeight * points(neighbours)) * covered ** 2 * pageWeight(section.page)
+    const score = (points(singles) + neighboursWeight * points(neighbours)) * covered ** 2 * pageWeight(section.page, guides)
     return { ...section, score, missing: words.filter((_, i) => singles[i].weights[at] === 0) }
   })
   // A page that is about the words throughout beats one that mentions them in one section.
