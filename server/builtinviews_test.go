@@ -28,20 +28,26 @@ type builtInViews struct {
 
 func startWithViews(t *testing.T, separate bool) builtInViews {
 	t.Helper()
-	v := builtInViews{t: t, node: startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.OTLP.SeparateResources = separate })}
-	file, err := os.Open("../web/ui/test/builtin.json.gz")
+	node := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.OTLP.SeparateResources = separate })
+	return builtInViews{t: t, node: node, queries: readViewQueries(t, "builtin.json.gz")}
+}
+
+// readViewQueries reads a file in which a test of the web UI keeps the queries of built-in dashboards.
+func readViewQueries(t *testing.T, name string) (queries map[string][]string) {
+	t.Helper()
+	file, err := os.Open("../web/ui/test/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer file.Close()
 	plain, err := gzip.NewReader(file)
 	if err == nil {
-		err = json.NewDecoder(plain).Decode(&v.queries)
+		err = json.NewDecoder(plain).Decode(&queries)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	return v
+	return queries
 }
 
 // ask sends each query of a legend as the web UI does. chosen is the value of the dashboard's menu.

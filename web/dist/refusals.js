@@ -1,1 +1,1 @@
-import{Hn as e,cn as t}from"./app.js";var n=(n=0)=>t(`refused`,t=>e(`status/refused`,{},t),n),r=e=>e.replaceAll(`_`,` `);export{n,r as t};
+import{Wn as e,un as t}from"./app.js";var n=(n=0)=>t(`refused`,t=>e(`status/refused`,{},t),n),r=e=>e.replaceAll(`_`,` `);export{n,r as t};

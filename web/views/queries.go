@@ -26,10 +26,29 @@ apache_up haproxy_up memcached_up mongodb_up mysql_up nginx_up pg_up pgbouncer_u
 const builtInHistograms = `http_server_request_duration http_server_duration rpc_server_call_duration rpc_server_duration
 http_client_request_duration http_client_duration db_client_operation_duration traces_span_metrics_duration duration`
 
+// kubernetesMetrics are those of the folder kubernetes beside these files.
+const kubernetesMetrics = `container_cpu_usage_seconds_total container_memory_working_set_bytes
+container_cpu_cfs_periods_total container_cpu_cfs_throttled_periods_total
+kubelet_volume_stats_available_bytes kubelet_volume_stats_capacity_bytes kubelet_volume_stats_used_bytes
+kube_node_spec_unschedulable kube_node_status_allocatable kube_node_status_condition kube_persistentvolumeclaim_status_phase
+kube_cronjob_spec_suspend kube_cronjob_status_last_successful_time kube_job_failed kube_job_status_start_time
+kube_daemonset_metadata_generation kube_daemonset_status_current_number_scheduled kube_daemonset_status_desired_number_scheduled
+kube_deployment_status_condition kube_replicaset_created kube_replicaset_spec_replicas
+kube_statefulset_replicas kube_statefulset_status_replicas kube_statefulset_status_replicas_ready kube_statefulset_status_update_revision
+kube_pod_created kube_pod_deletion_timestamp kube_pod_info kube_pod_owner kube_pod_spec_volumes_persistentvolumeclaims_info
+kube_pod_status_phase kube_pod_status_ready kube_pod_status_unschedulable kube_pod_init_container_status_running`
+
+// containerMetrics follow kube_pod_container_ and kube_pod_init_container_.
+const containerMetrics = `info resource_limits resource_requests status_restarts_total status_waiting_reason
+status_last_terminated_exitcode status_last_terminated_reason`
+
 // Queries returns the queries of all views of a tenant, with the metrics of the built-in views.
 // A matcher with a variable matches every value.
 func (s *Store) Queries(tenant series.TenantID) (all []string, err error) {
-	all = strings.Fields(builtInMetrics)
+	all = append(strings.Fields(builtInMetrics), strings.Fields(kubernetesMetrics)...)
+	for _, name := range strings.Fields(containerMetrics) {
+		all = append(all, "kube_pod_container_"+name, "kube_pod_init_container_"+name)
+	}
 	for _, histogram := range strings.Fields(builtInHistograms) {
 		for _, name := range []string{histogram + "_seconds", histogram + "_milliseconds"} {
 			all = append(all, name, name+"_count", name+"_bucket")

@@ -1,6 +1,8 @@
 package views
 
 import (
+	"compress/gzip"
+	"io"
 	"os"
 	"regexp"
 	"slices"
@@ -63,6 +65,32 @@ func namesIn(t *testing.T, pattern string, files ...string) (names []string) {
 	return names
 }
 
+// metricsOfKubernetes returns the metrics in the queries of that dashboard.
+func metricsOfKubernetes(t *testing.T) (names []string) {
+	t.Helper()
+	file, err := os.Open("../ui/test/kubernetes.json.gz")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	plain, err := gzip.NewReader(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	queries, err := io.ReadAll(plain)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, match := range regexp.MustCompile(`\b([a-z_]+)\{|\(init_\)\?(\w+)`).FindAllStringSubmatch(string(queries), -1) {
+		if match[1] != "" {
+			names = append(names, match[1])
+		} else {
+			names = append(names, "kube_pod_"+match[2], "kube_pod_init_"+match[2])
+		}
+	}
+	return names
+}
+
 func TestTheBuiltInViewReadsItsMetrics(t *testing.T) {
 	source, err := os.ReadFile("../ui/src/overview/views/node.ts")
 	if err != nil {
@@ -81,6 +109,7 @@ func TestTheBuiltInViewReadsItsMetrics(t *testing.T) {
 			want = append(want, histogram+"_seconds"+suffix, histogram+"_milliseconds"+suffix)
 		}
 	}
+	want = append(want, metricsOfKubernetes(t)...)
 	got, err := New(memkv.New(memkv.Options{}), nil, nil).Queries(0)
 	slices.Sort(got)
 	slices.Sort(want)

@@ -1,7 +1,7 @@
 // The application: the frame with its navigation, and the page of the address.
 
 import { render } from 'preact'
-import { useEffect, useMemo, useState } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks'
 import 'uplot/dist/uPlot.min.css'
 import './frame/style.css'
 import './frame/menu.css'
@@ -46,7 +46,8 @@ function App() {
   useEffect(() => {
     document.documentElement.dataset.theme = theme
   }, [theme])
-  useEffect(() => {
+  // This runs before the effects of the page, so that a dashboard can put its name there.
+  useLayoutEffect(() => {
     document.title = `${title} · Varve`
     setOpen(false)
   }, [title])

@@ -30,6 +30,8 @@ import { home } from './browser/home.mjs'
 import { incident } from './browser/incident.mjs'
 import { keyboard } from './browser/keyboard.mjs'
 import { keyspaces } from './browser/keyspaces.mjs'
+import { kubernetes } from './browser/kubernetes.mjs'
+import { links } from './browser/links.mjs'
 import { manual } from './browser/manual.mjs'
 import { archive } from './browser/archive.mjs'
 import { omitted } from './browser/omitted.mjs'
@@ -60,7 +62,7 @@ const parts = {
   // These come first, since the samples of the shared server end some minutes after its start.
   speed, charts, keyboard, queryPage, state, rest, incident, sites, texts, explore,
   doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), allPages,
-  changed, home, variables, boards, grafana, panels, omitted, archive, why, unread, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
+  changed, home, variables, boards, grafana, panels, links, kubernetes, omitted, archive, why, unread, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
   alertForm, alertLife, alertPage, builtInAlerts, whatFired,
   deltas, demo: withBinary(demo),
   tutorial: withBinary(tutorial), secondWeek: withBinary(secondWeek),

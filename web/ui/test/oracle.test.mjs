@@ -86,6 +86,14 @@ it('thresholds, mappings and bars are Grafana’s', () => {
   for (const value of [-20, 0, 95, 200]) expect(barShare(column(style), value)).toBe(display({ min: -20, max: 200 })(value).percent)
 })
 
+it('NaN, and a word for a missing value, have Grafana’s base colour', () => {
+  const steps = [{ level: 'bad' }, { from: 1, level: 'normal' }]
+  const thresholds = { mode: ThresholdsMode.Absolute, steps: steps.map((s) => ({ value: s.from ?? -Infinity, color: colours[s.level] })) }
+  expect(colours[levelOf({ steps }, NaN)]).toBe(display({ thresholds })(NaN).color)
+  expect(colours[levelOf({ steps, mappings: [{ missing: true, text: '0' }] })]).toBe(display({ thresholds, noValue: '0' })(null).color)
+  expect(levelOf({ steps }), 'an empty cell').toBe('normal')
+})
+
 it('the mapping of a label is Grafana’s', () => {
   const style = { mappings: [{ value: 'False', text: 'Not Ready', level: 'bad' }] }
   const grafana = display({ mappings: [{ type: MappingType.ValueToText, options: { False: { text: 'Not Ready', color: colours.bad } } }] }, FieldType.string)

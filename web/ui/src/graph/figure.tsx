@@ -42,6 +42,9 @@ export function Figure({ column, value }: { column: Column; value?: number }) {
   return <Marked level={levelOf(column, value)}>{text}{share !== undefined && <i class="fullness" style={{ '--share': `${100 * share}%` }} />}</Marked>
 }
 
+// NoData stands for the number of a panel without series, at its base level.
+export const NoData = ({ style }: { style: Style }) => <Marked level={levelOf(style, NaN)}>{wordFor(style.mappings) ?? 'No data'}</Marked>
+
 // LabelFigure shows the value of a label. In the place of a number, it has that number's level unless it is mapped to its own.
 export function LabelFigure({ style, text, value }: { style: Style; text: string; value?: number }) {
   const level = mappingFor(style.mappings, text)?.level ?? levelOf(style, value ?? text)

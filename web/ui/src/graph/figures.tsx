@@ -1,16 +1,18 @@
 // Two layouts for the answers of instant queries: large numbers, and one table with a column for each expression.
 
+import type { ComponentChildren } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import { letter, lineUnit, type Answer } from './answers'
 import type { Labels, Point } from '../shared/api'
 import { hasWords, parseValue, samples, series, telling } from '../shared/data'
 import { count, counted, formatNumber, visible, type Unit } from '../shared/format'
-import { Figure, figureText, LabelFigure, wholeOf, type Column, type Reading } from './figure'
+import { Figure, figureText, LabelFigure, NoData, wholeOf, type Column, type Reading } from './figure'
 import { labelsApart } from './identity'
 import { hasThreshold, levelOf } from './levels'
+import { cellLink, type Origin } from './links'
 import { reduce, reducers } from './reduce'
 import { SortHead, sortRows, VisibleRows, type Sort } from '../shared/rows'
-import { legendName, wordFor, type Level, type Style, type TableColumn } from '../shared/view'
+import { legendName, wordFor, type Level, type Link, type Look, type Style, type TableColumn, type TableSort } from '../shared/view'
 
 const numbersMax = 12 // of one expression
 const largeCharactersMax = 14
@@ -32,7 +34,8 @@ export function readings({ data, range, reduce: way }: Answer): Reading[] {
   })
 }
 
-interface Props { answers: Answer[]; styles?: Style[]; columns?: TableColumn[]; unit: string; linkFor?(labels: Labels): string }
+// Without an origin, a table has no links.
+interface Props extends Look { answers: Answer[]; unit: string; origin?: Origin }
 
 const toColumns = ({ answers, styles, unit }: Props) => answers.map((a): Column =>
   ({ ...styles?.[a.index], index: a.index, reduce: a.reduce, unit: (styles?.[a.index]?.unit || unit || lineUnit(a)) as Unit, readings: readings(a) }))
@@ -65,6 +68,7 @@ const currentFirst = (c: Column): Column => ({ ...c, readings: c.readings.toSort
 export function Numbers(p: Props) {
   const [whole, setWhole] = useState(false)
   const columns = toColumns(p).map((c, _, all) => withBarEnd(c, all)).map(currentFirst)
+  const empty = columns.every((c) => c.readings.length === 0)
   const numbers = (c: Column) => {
     const differing = c.readings.length > 1 ? telling(c.readings.map((r) => r.labels)) : []
     const caption = (labels: Labels) => {
@@ -72,6 +76,7 @@ export function Numbers(p: Props) {
       const name = legendName(c.name ?? '', labels) || values.join(', ')
       return visible(name) || (columns.length > 1 ? letter(c.index) : '')
     }
+    if (empty) return <p><b><NoData style={c} /></b>{caption({})}</p>
     if (c.readings.length === 0) return <LargeNumber column={c} caption={caption({})} />
     return c.readings.slice(0, whole ? undefined : numbersMax).map((r) => <LargeNumber column={c} reading={r} caption={caption(r.labels)} />)
   }
@@ -156,22 +161,24 @@ export function badness(columns: Column[], { values }: Row, levels = columns.map
 const heading = (c: Column) => [visible(legendName(c.name ?? '', {})) || letter(c.index), reduction(c)].filter(Boolean).join(', ')
 
 // Field is a column as it is shown: a label, or a place among the values of a row. A minor label has small letters.
-interface Field { key: string; heading: string; style: Style; label?: string; place?: number; minor?: boolean }
+interface Field { key: string; heading: string; style: Style; label?: string; place?: number; minor?: boolean; link?: Link }
+
+const labelKey = (label: string) => `label ${label}`
 
 // tableFields follows the chosen columns. Without them, the labels that name a target come before the values, and its other labels after them.
 export function tableFields(columns: Column[], rows: Row[], chosen: TableColumn[] = []): Field[] {
   const names = [...new Set(rows.flatMap((r) => Object.keys(r.labels)))]
-  const ofLabel = (label: string, style: Style = {}): Field => ({ key: `label ${label}`, heading: visible(style.name || label), style, label })
+  const ofLabel = (label: string, style: TableColumn = {}): Field => ({ key: labelKey(label), heading: visible(style.name || label), style, label, link: style.link })
   const values = columns.map((style, place) => ({ key: String(place), heading: heading(style), style, place }))
-  const rest = ({ mappings }: TableColumn) => names.toSorted().flatMap((name) => {
+  const rest = ({ mappings, link }: TableColumn) => names.toSorted().flatMap((name) => {
     const own = chosen.find((c) => c.label === name)
-    if (!own) return ofLabel(name, { mappings })
+    if (!own) return ofLabel(name, { mappings, link })
     return own.rest && !own.hidden ? ofLabel(name, own) : []
   })
   const fields = chosen.filter((c) => !c.hidden).flatMap((c) => {
     if (c.rest) return c.label ? [] : rest(c)
     if (c.label) return names.includes(c.label) ? ofLabel(c.label, c) : []
-    return values.filter((field) => field.style.index === c.query)
+    return values.filter((field) => field.style.index === c.query).map((field) => ({ ...field, link: c.link }))
   })
   if (fields.length > 0) return fields
   const leading = names.includes('instance') ? ['instance', ...labelsApart(rows.map((r) => r.labels))] : names
@@ -193,35 +200,48 @@ function cardClasses(fields: Field[], rows: Row[]): string {
 
 const worstFirst: Sort = { by: '', down: true }
 
+// storedField is the field by which a table opens sorted. It may be a hidden one.
+function storedField(columns: Column[], { label, query }: TableSort = {}): Field | undefined {
+  if (label) return { key: labelKey(label), heading: label, style: {}, label }
+  const place = columns.findIndex((c) => c.index === query)
+  return place < 0 ? undefined : { key: String(place), heading: '', style: {}, place }
+}
+
 export function Columns(p: Props) {
-  const [sort, setSort] = useState(worstFirst)
+  const [chosenSort, setSort] = useState<Sort>()
   const [search, setSearch] = useState('')
   const columns = useMemo(() => toColumns(p).map((c) => withBarEnd(c, [c])), [p.answers, p.styles, p.unit])
   const rows = useMemo(() => joinRows(columns), [columns])
   const fields = useMemo(() => tableFields(columns, rows, p.columns), [rows, p.columns])
   const judged = fields.filter((f) => hasThreshold(f.style) || f.style.mappings?.some((m) => m.level))
   const levels = (row: Row): Level[] => judged.map((f) => levelOf(f.style, valueIn(row, f)))
-  const sorted = fields.find((f) => f.key === sort.by)
+  const stored = storedField(columns, p.sort)
+  const sort = chosenSort ?? (stored ? { by: stored.key, down: !!p.sort?.descending } : worstFirst)
+  const sorted = [...fields, stored].find((f) => f?.key === sort.by)
   const sortKey = (row: Row) => (sorted ? (valueIn(row, sorted) ?? null) : badness(columns, row, levels(row)))
   const words = (row: Row) => [row.text, ...fields.map((f) => wordFor(f.style.mappings, valueIn(row, f)))].join(' ')
-  const found = useMemo(() => sortRows(rows.filter((r) => search === '' || hasWords(words(r), search)), sort.down, sortKey), [fields, sort, search])
-  if (rows.length === 0) return <p class="empty">No series at this time.</p>
+  const found = useMemo(() => sortRows(rows.filter((r) => search === '' || hasWords(words(r), search)), sort.down, sortKey), [fields, sort.by, sort.down, search])
+  if (rows.length === 0) return <p class="empty">{visible(p.no_data ?? 'No series at this time.')}</p>
   const marked = rows.filter((r) => levels(r).some((level) => level !== 'normal')).length
+  const buriesMarks = marked > 0 && marked < rows.length
+  const mayShowWorst = judged.length > 0 && sort !== worstFirst && (chosenSort !== undefined || buriesMarks)
   const head = fields.map((f) => <SortHead by={f.key} text={f.heading} numeric={!f.label} sort={sort} onSort={setSort} />)
   const row = (r: Row) => fields.map((f, i) => {
     const value = valueIn(r, f)
+    const link = f.link ?? (i === 0 && f.label ? p.link : undefined)
+    const href = link && p.origin && value !== undefined && value !== '' && cellLink(link, r.labels, p.origin)
+    const linked = (content: ComponentChildren) => (href ? <a href={href}>{content}</a> : content)
     const age = i === 0 && r.age ? <span class="note"> {ageText(r.age)}</span> : null
-    if (typeof value !== 'string') return <td class="number" data-name={f.heading}><Figure column={columns[f.place!]} value={value} />{age}</td>
+    if (typeof value !== 'string') return <td class="number" data-name={f.heading}>{linked(<Figure column={columns[f.place!]} value={value} />)}{age}</td>
     if (f.minor) return <td class="note">{visible(value)}</td>
-    const text = <LabelFigure style={f.style} text={value} />
-    return <td title={visible(value)}><bdi>{i === 0 && value && p.linkFor ? <a href={p.linkFor(r.labels)}>{text}</a> : text}</bdi>{age}</td>
+    return <td title={visible(value)} class={value === r.labels.pod && !age ? 'pod' : undefined}><bdi>{linked(<LabelFigure style={f.style} text={value} />)}</bdi>{age}</td>
   })
   return (
     <>
       <p class="note same">
         <span role="status">{search !== '' && `${count(found.length)} of `}{counted(rows.length, 'row')}{marked > 0 && `, ${count(marked)} marked`}</span>
         <span class="spread" />
-        {judged.length > 0 && sort !== worstFirst && <button type="button" onClick={() => setSort(worstFirst)}>Worst first</button>}
+        {mayShowWorst && <button type="button" onClick={() => setSort(worstFirst)}>Worst first</button>}
         <input type="search" aria-label="Find rows" placeholder="Find rows" value={search} onInput={(e) => setSearch(e.currentTarget.value)} />
       </p>
       <VisibleRows label="Result" class={`result joined ${cardClasses(fields, rows)}`} head={head} rows={found} row={row} order={JSON.stringify([sort, search])} />

@@ -12,7 +12,7 @@ import type { Panel } from '../shared/route'
 import { isDark, remember, useTheme, useUTC } from '../shared/store'
 import { Table } from './table'
 import { distinctDots, dots, ExemplarList, type Dot } from './traces'
-import { rowLink } from './saved'
+import type { Place } from './links'
 
 interface Outcome { answers: Answer[]; failures: Failure[]; tookMs: number; askedAt: number; kept?: boolean }
 
@@ -60,6 +60,7 @@ interface Props extends Actions {
   answers: Answer[]
   compact?: boolean
   quiet?: boolean // does not ask why an answer is empty
+  place?: Place // of a dashboard, for the links of its tables
   overlayFor?(range: Range): ComponentChildren
   onExplain(index: number, from: number, to: number): void
   onCorrect(index: number, text: string): void
@@ -87,22 +88,17 @@ export function Results(p: Props) {
   )
 }
 
-// recentMs is the age up to which a table counts as the present.
-const recentMs = 600e3
-
 // Figures loads the code of the layouts.
 function Figures(p: Props) {
   const { data: figures, error } = useData('figures', async () => ({ data: await import('./figures') }))
-  const { layout, styles, unit, link } = p.panel
-  const linked = useRestricted() === null && link // Views are closed to a restricted caller.
+  const linked = useRestricted() === null // Views are closed to a restricted caller.
   if (!figures) return error ? <Problem error={error} /> : <p class="empty coming" />
-  const Layout = layout === 'number' ? figures.Numbers : figures.Columns
+  const Layout = p.panel.layout === 'number' ? figures.Numbers : figures.Columns
   const [first] = p.answers
-  const past = Date.now() - first.at! > recentMs ? first.at : undefined
-  const rangeMs = first.clock && first.clock.to - first.clock.from
+  const origin = { atMs: first.at!, rangeMs: first.clock && first.clock.to - first.clock.from, place: p.place }
   return (
     <>
-      <Layout answers={p.answers} styles={styles} columns={p.panel.columns} unit={unit} linkFor={linked ? (labels) => rowLink(linked, labels, past, rangeMs) : undefined} />
+      <Layout {...p.panel} answers={p.answers} origin={linked ? origin : undefined} />
       <IfEmpty key={first.expr} {...p} answer={first} />
     </>
   )
@@ -112,7 +108,7 @@ function Figures(p: Props) {
 function IfEmpty({ answer, answers, panel, quiet, onCorrect, onZoom }: Props & { answer: Answer }) {
   // A named expression may lack series beside others, as the swap of a host that has none.
   const optional = panel.styles?.[answer.index]?.name && (answer !== answers[0] || answers.some((a) => a.data.result.length > 0))
-  const wanted = !quiet && !optional && !answer.earlier
+  const wanted = !quiet && !optional && !answer.earlier && !panel.no_data
   const empty = wanted && answer.data.result.length === 0
   const { data: why } = useData(empty ? 'why' : undefined, async () => ({ data: await import('./why') }))
   const tag = panel.more.length > 0 ? letter(answer.index) : ''
@@ -128,7 +124,7 @@ function Graph({ panel, answers, utc, traceURL, overlayFor, ...actions }: Props 
   const lines = useMemo(() => graphLines(answers, times, chosen, panel.styles), [answers, chosen, panel.styles])
   const heat = useMemo(() => (panel.drawing === 'heatmap' ? heatmap(series(first.data), times, first.range.step) : null), [first, panel.drawing])
   const exemplars = useExemplars(answers, panel.exemplars, chosen)
-  if (lines.length === 0) return <p class="empty">No series in this range.</p>
+  if (lines.length === 0) return <p class="empty">{visible(panel.no_data ?? 'No series in this range.')}</p>
   return (
     <>
       <Problem error={error} />

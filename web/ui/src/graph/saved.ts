@@ -3,13 +3,13 @@
 import { get, send, type Access, type Labels } from '../shared/api'
 import { formatRoute, newPanel, type QueryState } from '../shared/route'
 import { formatDuration } from '../shared/time'
-import { applicationView, detailsOf, keepColumns, nodeView, type Content, type SavedPanel } from '../shared/view'
+import { applicationView, detailsOf, keepColumns, type Content, type SavedPanel } from '../shared/view'
 import { checkLink, checkView } from './checklink'
 import { keepPanels } from './sections'
 
 interface Stamp { name: string; version: number; changed?: string; author?: string }
 export interface SavedView extends Content, Stamp {}
-export interface Entry extends Stamp { panels: number; error?: string }
+export interface Entry extends Stamp { panels: number; uid?: string; error?: string }
 
 export const nameMax = 100 // characters, also of a title
 
@@ -39,17 +39,18 @@ export const viewLink = (name: string) => formatRoute('views', new URLSearchPara
 export const nodeViewLink = formatRoute('views', new URLSearchParams({ builtin: 'node' }))
 export const hostsViewLink = formatRoute('views', new URLSearchParams({ builtin: 'hosts' }))
 export const servicesViewLink = formatRoute('views', new URLSearchParams({ builtin: 'services' }))
+export const kubernetesViewLink = formatRoute('views', new URLSearchParams({ builtin: 'kubernetes' }))
 export const applicationsViewLink = formatRoute('views', new URLSearchParams({ builtin: 'applications' }))
 
 // variableName is the usual name of a label's variable.
 export const variableName = (label: string) => label.replace(/\W/g, '_').replace(/^[\d_]+/, '')
 export const variableParameter = (name: string) => `var-${name}`
 
-// rowLink opens a view. The labels of a row choose the values of the variables that have their names.
+// rowLink opens a check, a host or a service. The labels of a row choose the values of the variables that have their names.
 // The row of a past time opens the hour before that time. The row of a service counts a range, and opens the same range.
 export function rowLink(view: string, labels: Labels, pastMs?: number, rangeMs = 3600e3): string {
   if (view === checkView) return checkLink(labels, pastMs)
-  const p = new URLSearchParams(view === nodeView || view === applicationView ? { builtin: view.slice(1) } : { name: view })
+  const p = new URLSearchParams({ builtin: view.slice(1) })
   const seconds = view === applicationView ? Math.round(rangeMs / 1000) : 3600
   for (const [name, value] of Object.entries(labels)) p.set(variableParameter(variableName(name)), value)
   if (pastMs !== undefined) {
@@ -71,7 +72,7 @@ export function toContent({ from, to, step, refresh, variables, deployments, pan
       title: p.title?.trim(), queries: texts.filter(written),
       show: p.view, drawing: p.drawing, unit: p.unit, exemplars: p.exemplars, week: p.week,
       layout: p.layout, styles: p.styles?.filter(written), link: p.link || undefined, ...detailsOf(p),
-      columns: p.layout === 'columns' ? keepColumns(p.columns, texts.map(written)) : undefined,
+      ...keepColumns(p.layout === 'columns' ? p : {}, texts.map(written)),
     }
   })
   // The server stores no empty list, so the choice of All has to replace "first" and "preferred".

@@ -25,9 +25,15 @@ export interface Step { from?: number; level: Level }
 // Mapping is a word or a level for the numbers between two inclusive bounds, for a missing number, or for the value of a label.
 export interface Mapping { from?: number; to?: number; missing?: boolean; value?: string; text: string; level?: Level }
 
+// Link names a dashboard, or the uid that it had in Grafana. The value of a variable is a $menu, or a text with the row's {{labels}}.
+export interface Link { dashboard?: string; uid?: string; variables?: Record<string, string> }
+
+// TableSort orders rows by a label, or by an expression's place.
+export interface TableSort { label?: string; query?: number; descending?: boolean }
+
 // TableColumn shows a label, an expression by its place, or the rest: all labels that no other column names.
 // With both label and rest, it gives a heading and mappings to a label that stays among the rest.
-export interface TableColumn { label?: string; query?: number; rest?: boolean; hidden?: boolean; name?: string; mappings?: Mapping[] }
+export interface TableColumn { label?: string; query?: number; rest?: boolean; hidden?: boolean; name?: string; mappings?: Mapping[]; link?: Link }
 
 // SeriesRule applies to the lines whose name in the legend matches one of its globs.
 export interface SeriesRule { names: string[]; colour?: string; mirror?: boolean; hidden?: boolean }
@@ -60,6 +66,8 @@ export interface Details {
   soft_min?: number; soft_max?: number // the axis covers at least these
   series?: SeriesRule[]
   columns?: TableColumn[]
+  sort?: TableSort
+  no_data?: string // what a graph or a table says if it has no series
 }
 
 export interface Look extends Details {
@@ -109,6 +117,9 @@ const asMappings = (v: unknown) => objects(v)?.map((m): Mapping => ({
   from: asNumber(m.from), to: asNumber(m.to), missing: asFlag(m.missing), value: asText(m.value), text: asText(m.text) ?? '', level: asLevel(m.level),
 }))
 
+const asLink = (l?: Record<string, unknown>) => l && { dashboard: asText(l.dashboard), uid: asText(l.uid), variables: asNames(l.variables) }
+const asSort = (s?: TableSort) => (s ? { label: asText(s.label), query: asNumber(s.query), descending: asFlag(s.descending) } : undefined)
+
 export const parseStyles = (json: string | null) => objects(fromAddress(json))?.map((s): Style => ({
   name: asText(s.name), unit: asText(s.unit), above: asNumber(s.above), below: asNumber(s.below), reduce: asText(s.reduce), text: asText(s.text),
   join: asText(s.join), mappings: asMappings(s.mappings), decimals: asWhole(s.decimals, 0, decimalsMax),
@@ -132,16 +143,21 @@ export const detailsOf = (p: Details): Details => ({
   series: objects(p.series)?.map((s) => ({ names: asTexts(s.names) ?? [], colour: asColour(s.colour), mirror: asFlag(s.mirror), hidden: asFlag(s.hidden) })),
   columns: objects(p.columns)?.map((c) => ({
     label: asText(c.label), query: asNumber(c.query), rest: asFlag(c.rest), hidden: asFlag(c.hidden), name: asText(c.name), mappings: asMappings(c.mappings),
+    link: asLink(c.link ? Object(c.link) : undefined),
   })),
+  sort: asSort(p.sort), no_data: asText(p.no_data),
 })
 
 export const parseDetails = (json: string | null) => detailsOf(Object(fromAddress(json)))
 
-// keepColumns renumbers the columns of a table that keeps only some of its expressions.
-export const keepColumns = (columns: TableColumn[] | undefined, kept: boolean[]) => columns?.flatMap((c) => {
-  if (c.query === undefined) return c
-  return kept[c.query] ? { ...c, query: kept.slice(0, c.query).filter(Boolean).length } : []
-})
+// keepColumns renumbers the columns and the sort of a table that keeps only some of its expressions.
+export function keepColumns({ columns, sort }: Details, kept: boolean[]): Details {
+  const renumbered = <T extends { query?: number }>(c: T): T[] => {
+    if (c.query === undefined) return [c]
+    return kept[c.query] ? [{ ...c, query: kept.slice(0, c.query).filter(Boolean).length }] : []
+  }
+  return { columns: columns?.flatMap(renumbered), sort: sort && renumbered(sort)[0] }
+}
 
 // mappingFor returns the first mapping that fits a number, or the value of a label.
 export function mappingFor(mappings: Mapping[] | undefined, value?: number | string | null): Mapping | undefined {

@@ -48,6 +48,11 @@ async function tour(s, at, page, look) {
   await eventually(() => page.locator('.board canvas').count(), 8, 'the graphs of a Collector’s host')
   await look.check('demo-collector')
 
+  await follow('Kubernetes')
+  await shows(/1 row, 1 marked.*thumbnails\s+OOMKilled/s, 'what is broken in Kubernetes')
+  await shows(/2 rollouts marked/, 'the rollouts')
+  await look.check('demo-kubernetes')
+
   const others = { hosts: /6 rows, 1 marked/, services: /23 days/, keys: /carts\//, documents: /shop\.orders/ }
   for (const [name, wanted] of Object.entries(others)) {
     await follow(name)

@@ -31,7 +31,7 @@ function sameNumber(expected, text, inTooltip) {
   return Math.abs(ours.value - theirs.value) <= 0.500001 * (theirs.digit + (mayRound ? ours.digit : 0))
 }
 
-const isBlank = ({ text }) => /^(|–|NaN)$/.test(text)
+const isBlank = ({ text }) => /^(|–|NaN|No data)$/.test(text)
 const list = (figures) => figures.slice(0, 5).map((f) => (f.level === 'normal' ? f.text : `${f.text} (${f.level})`)).join(', ') || 'nothing'
 
 // difference returns '' if a panel shows the expected figures and no others. The order of series and rows does not count.

@@ -38,8 +38,8 @@ const withExpressions = (panel: Panel, [expr, ...more]: string[]): Panel => ({ .
 
 function withoutExpression(panel: Panel, index: number): Panel {
   const texts = expressions(panel)
-  const columns = keepColumns(panel.columns, texts.map((_, i) => i !== index))
-  return withExpressions({ ...panel, columns, styles: panel.styles?.toSpliced(index, 1) }, texts.toSpliced(index, 1))
+  const table = keepColumns(panel, texts.map((_, i) => i !== index))
+  return withExpressions({ ...panel, ...table, styles: panel.styles?.toSpliced(index, 1) }, texts.toSpliced(index, 1))
 }
 
 const withNewExpression = (panel: Panel): Panel => ({ ...panel, more: [...panel.more, ''], columns: panel.columns?.concat({ query: panel.more.length + 1 }) })

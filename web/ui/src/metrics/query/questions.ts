@@ -56,8 +56,10 @@ export function useQuestions({ panel, range, since, at, tick, variables, binding
   const pace = { minStep: seconds(panel.min_step), minInterval: seconds(panel.min_interval), factor: panel.interval_factor }
   const minSteps = texts.map((_, i) => seconds(panel.styles?.[i]?.min_step) || pace.minStep)
   const paced = [pace.minInterval, pace.factor, ...minSteps, ...reduces].some(Boolean) || /[${[]__(rate_)?interval/.test(String(untimed))
-  const { data, error } = useIntervals(paced ? untimed : undefined, at, range)
-  const measured = paced && data?.key === String(untimed) ? data : undefined
+  // Measuring reads ten minutes of all series. With a minimum interval, only the window of a rate depends on the result.
+  const toMeasure = pace.minInterval > 0 && !/__rate_interval|\[\W{1,4}__interval/.test(String(untimed)) ? [] : untimed
+  const { data, error } = useIntervals(paced ? toMeasure : undefined, at, range)
+  const measured = paced && data?.key === String(toMeasure) ? data : undefined
   const waiting = paced && !measured && !error
   return useMemo(() => {
     if (range === null || !bindings || waiting) return []

@@ -41,12 +41,12 @@ export function DeploymentLines({ all, range }: { all: Deployment[]; range: Rang
   ))
 }
 
-export function DeploymentList({ all }: { all: Deployment[] }) {
+export function DeploymentList({ all, word }: { all: Deployment[]; word: string }) {
   const [utc] = useUTC()
-  if (all.length === 0) return <p class="deployments note">No deployment in this range.</p>
+  if (all.length === 0) return <p class="deployments note">No {word} in this range.</p>
   return (
     <details class="deployments note">
-      <summary>{counted(all.length, 'deployment')}{all.length > marksMax && `, the last ${marksMax}`} marked by dashed lines</summary>
+      <summary>{counted(all.length, word)}{all.length > marksMax && `, the last ${marksMax}`} marked by dashed lines</summary>
       <ul>{all.slice(-marksMax).map((d) => <li key={d.time}><time>{formatTime(d.time * 1000, utc)}</time> {caption(d, 200)}</li>)}</ul>
     </details>
   )

@@ -4,17 +4,22 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import { useAccess } from '../../shared/access'
 import { ApiError } from '../../shared/api'
 import { useHasApplications } from '../../shared/applications'
+import { hasWords } from '../../shared/data'
 import { counted, visible } from '../../shared/format'
 import { Card, Problem, useData } from '../../shared/parts'
 import { useUTC } from '../../shared/store'
 import { toSecond } from '../../shared/time'
 import { Import } from './import'
-import { applicationsViewLink, deleteView, hostsViewLink, listViews, mayNotSave, nameFault, nameMax, nodeViewLink, renameView, servicesViewLink, viewLink, type Entry } from '../../graph/saved'
+import { useHasKubernetes } from './kubernetes/found'
+import { useTabTitle } from './tab'
+import { applicationsViewLink, deleteView, hostsViewLink, kubernetesViewLink, listViews, mayNotSave, nameFault, nameMax, nodeViewLink, renameView, servicesViewLink, viewLink, type Entry } from '../../graph/saved'
 
 export function ViewList() {
   const { data, error, again } = useData('views', listViews)
   const refusal = mayNotSave(useAccess().data)
   const applications = useHasApplications()
+  const kubernetes = useHasKubernetes()
+  useTabTitle('Dashboards')
   const [search, setSearch] = useState('')
   const [done, setDone] = useState('')
   const [failed, setFailed] = useState<Error>()
@@ -28,8 +33,15 @@ export function ViewList() {
     again()
   }
   const all = data?.views ?? []
-  const shown = all.filter((v) => v.name.toLowerCase().includes(search.toLowerCase())).sort((a, b) => a.name.localeCompare(b.name))
-  const find = <input type="search" aria-label="Search dashboards" placeholder="name" onInput={(e) => setSearch(e.currentTarget.value)} />
+  const shown = all.filter((v) => hasWords(v.name, search)).sort((a, b) => a.name.localeCompare(b.name))
+  const builtIn = [
+    { name: 'All hosts', link: hostsViewLink, note: 'one table, with the worst host first' },
+    { name: 'One host', link: nodeViewLink, note: 'CPU, load, memory, disks and network' },
+    { name: 'Services', link: servicesViewLink, note: 'targets, sites, certificates and services, with the worst first' },
+    { name: 'Applications', link: applicationsViewLink, note: 'requests, errors and durations from OpenTelemetry', absent: !applications },
+    { name: 'Kubernetes', link: kubernetesViewLink, note: 'what is broken, and each namespace, workload, pod and node', absent: !kubernetes },
+  ].filter((v) => !v.absent && hasWords(`${v.name} ${v.note}`, search))
+  const find = <input type="search" aria-label="Search dashboards" placeholder="words of the name" onInput={(e) => setSearch(e.currentTarget.value)} />
   const [importing, setImporting] = useState(false)
   const importer = useRef<HTMLButtonElement>(null)
   const closeImport = () => {
@@ -46,10 +58,7 @@ export function ViewList() {
     <Card title="Dashboards" aside={tools}>
       <Problem error={failed ?? error} />
       <ul class="views">
-        <li><div><a href={hostsViewLink}>All hosts</a><span class="note">Built in: one table, with the worst host first</span></div></li>
-        <li><div><a href={nodeViewLink}>One host</a><span class="note">Built in: CPU, load, memory, disks and network</span></div></li>
-        <li><div><a href={servicesViewLink}>Services</a><span class="note">Built in: targets, sites, certificates and services, with the worst first</span></div></li>
-        {applications && <li><div><a href={applicationsViewLink}>Applications</a><span class="note">Built in: requests, errors and durations from OpenTelemetry</span></div></li>}
+        {builtIn.map((v) => <li key={v.name}><div><a href={v.link}>{v.name}</a><span class="note">Built in: {v.note}</span></div></li>)}
         {shown.map((v) => <Row key={`${v.version} ${v.name}`} view={v} refusal={refusal} act={act} />)}
       </ul>
       <p class="note" role="status" ref={status} tabIndex={-1}>

@@ -68,7 +68,7 @@ export function Shown({ panel, state, times, bindings, deployments, figure, thri
   const cut = `These are the first ${count(seriesMax)} series.`
   const quiet = figure || (thrifty && !curious)
   const found = answers.reduce((n, a) => n + (a.data.resultType === 'scalar' ? 1 : a.data.result.length), 0)
-  const empty = answers.length > 0 && found === 0
+  const empty = answers.length > 0 && found === 0 && !panel.no_data // and needs an explanation
   // The first samples of a new target may all lie after the last point.
   const coarse = empty && panel.view === 'graph' && answers[0].range.step > 60
   const layout = panel.layout ? `layout-${panel.layout}${panel.more.length >= 3 ? ' many' : ''}` : ''
@@ -92,6 +92,7 @@ export function Shown({ panel, state, times, bindings, deployments, figure, thri
       {answers.length + failures.length === 0 && <p class="empty coming">{questions.length > 0 && 'Loading…'}</p>}
       {panel.view === 'plan' ? questions.map((q) => <Explained key={q.index} question={q} answers={answers} />) : (
         <Results panel={worded} quiet={quiet} answers={answers} onZoom={times.zoomTo} onPan={times.shift} onCorrect={rewrite} compact
+          place={{ from: state.from, to: state.to, variables: state.variables, bindings }}
           overlayFor={deployments?.length ? (range) => <DeploymentLines all={deployments} range={range} /> : undefined}
           onExplain={(index, from, to) => { location.hash = changedLink(asked(index).expr, from, to, undefined, panel.dialect, panel.styles?.[index]?.unit || panel.unit) }}
           onFilter={(index, label, value) => void filter(index, label, value).catch(setError)} />

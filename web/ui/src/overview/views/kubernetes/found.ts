@@ -1,0 +1,44 @@
+// Finds what the dashboard Kubernetes depends on: whether there is a cluster, how it is labelled, and where a pod belongs.
+
+import { fill, timeless } from '../../../graph/variables'
+import { get, queryInstant } from '../../../shared/api'
+import { series } from '../../../shared/data'
+import { useData } from '../../../shared/parts'
+import { workloads, type Cadvisor } from './pods'
+
+const searchedDays = 7
+
+async function labelValues(label: string, match: string, fromMs: number, toMs: number, signal: AbortSignal) {
+  return (await get<string[]>(`label/${label}/values`, { 'match[]': match, start: fromMs / 1000, end: toMs / 1000 }, signal)).data
+}
+
+const hasSeries = async (match: string, fromMs: number, toMs: number, signal: AbortSignal) => (await labelValues('__name__', match, fromMs, toMs, signal)).length > 0
+
+// useHasKubernetes is false after a failure, which the page's other requests report.
+export const useHasKubernetes = () => !!useData('kubernetes', async (signal) =>
+  ({ data: await hasSeries('kube_pod_owner', Date.now() - searchedDays * 86400e3, Date.now(), signal) }), 30000).data
+
+// findClusters also looks before the range, so that a cluster that has fallen silent stays in the menu.
+export async function findClusters(fromMs: number, toMs: number, signal: AbortSignal): Promise<string[]> {
+  const sinceMs = Math.min(fromMs, toMs - 86400e3)
+  const [named, unnamed] = await Promise.all([labelValues('cluster', 'kube_pod_owner', sinceMs, toMs, signal), hasSeries('kube_pod_owner{cluster=""}', sinceMs, toMs, signal)])
+  return unnamed ? ['', ...named] : named
+}
+
+const filled = (expr: string, values: Record<string, string>) => fill(expr, new Map(Object.entries(values).map(([name, value]) => [name, [value]])), timeless).expr
+
+export async function findCadvisor(cluster: string, fromMs: number, toMs: number, signal: AbortSignal): Promise<Cadvisor> {
+  const has = (matcher: string) => hasSeries(filled(`container_memory_working_set_bytes{cluster="$cluster", pod!="", ${matcher}}`, { cluster }), fromMs, toMs, signal)
+  const [container, withoutNode] = await Promise.all([has('container!=""'), has('node=""')])
+  return { container, node: !withoutNode }
+}
+
+// findPod returns the workload of a pod, and when the pod was last seen in the week before a time.
+export async function findPod(cluster: string, namespace: string, pod: string, atMs: number, signal: AbortSignal) {
+  const ask = async (expr: string) => series((await queryInstant(filled(expr, { cluster, namespace, pod }), atMs, signal, 1, 'promql')).data).at(0)
+  const [owner, seen] = await Promise.all([
+    ask(workloads('pod', (selector) => `last_over_time(${selector}[${searchedDays}d])`)),
+    ask(`max(max_over_time(timestamp(kube_pod_owner{cluster="$cluster", namespace="$namespace", pod="$pod"})[${searchedDays}d:30s]))`),
+  ])
+  return { workload: owner?.metric.workload, seenMs: seen?.value && 1000 * Number(seen.value[1]) }
+}

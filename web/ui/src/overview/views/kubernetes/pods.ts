@@ -1,0 +1,125 @@
+// The expressions about pods that all levels of the dashboard Kubernetes share. web/views/queries.go lists their metrics.
+//
+// They need no recording rule and name no job. Each takes the maximum by the labels that it needs,
+// so that replicas of kube-state-metrics or of a Prometheus count once.
+
+export const levels = ['cluster', 'namespace', 'workload', 'pod', 'node'] as const
+export type Level = (typeof levels)[number]
+
+export const onPod = 'on (namespace, pod)'
+export const byPod = 'by (namespace, pod)'
+export const byContainer = 'by (namespace, pod, container)'
+
+// Read turns a selector into an instant vector.
+type Read = (selector: string) => string
+export const current: Read = (selector) => selector
+export const seenIn = (window: string): Read => (selector) => `last_over_time(${selector}[${window}])`
+
+export const withLabel = (expr: string, label: string, value: string) => `label_replace(${expr}, "${label}", "${value}", "", "")`
+export const copyLabel = (expr: string, label: string, source: string, pattern = '(.+)') =>
+  `label_replace(${expr}, "${label}", "$1", "${source}", "${pattern}")`
+
+// A Deployment and a CronJob add a suffix to the names of their ReplicaSets and Jobs. rules/definition/kubernetes.yml cuts the same.
+export const ofReplicaSet = (expr: string, label: string) => copyLabel(expr, 'workload', label, '(.+?)(-[^-]+)?')
+export const ofJob = (expr: string, label: string) => copyLabel(expr, 'workload', label, '(.+?)(-[0-9]{8})?')
+
+// selectorFor writes selectors with the menus of a level. Without the label cluster, its menu is empty, and cluster="" matches.
+export function selectorFor(level: Level) {
+  const menus = ['cluster="$cluster"']
+  if (level !== 'cluster' && level !== 'node') menus.push('namespace="$namespace"')
+  if (level === 'pod') menus.push('pod="$pod"')
+  return (metric: string, ...more: string[]) => `${metric}{${[...menus, ...more].join(', ')}}`
+}
+
+// Of all series with the label workload, ofChosenWorkload keeps those of the menu's choice.
+export const ofChosenWorkload = (expr: string) => `(${expr})\nand on (workload) ${withLabel('vector(1)', 'workload', '$workload')}`
+
+// workloads gives each pod the label workload. A static pod and a pod without a controller are workloads themselves.
+// A name that two workloads have used within a range gets one of them, since a join needs that.
+export function workloads(level: Level, read: Read): string {
+  const owners = (...matchers: string[]) => read(selectorFor(level)('kube_pod_owner', ...matchers))
+  const controlled = (kinds: string) => owners('owner_is_controller="true"', `owner_kind${kinds}`)
+  return `topk ${byPod} (1, group by (namespace, pod, workload) (
+  ${ofReplicaSet(controlled('="ReplicaSet"'), 'owner_name')}
+  or ${ofJob(controlled('="Job"'), 'owner_name')}
+  or ${copyLabel(controlled('!~"ReplicaSet|Job|Node|"'), 'workload', 'owner_name')}
+  or ${onPod} ${copyLabel(`(${owners('owner_is_controller!="true"')} or ${controlled('=~"Node|"')})`, 'workload', 'pod')}
+))`
+}
+
+export type Resource = 'cpu' | 'memory'
+export type Pods = ReturnType<typeof podsOf>
+
+// Cadvisor says which labels the series of cAdvisor have. With cri-dockerd they lack container, and there is only the total of each pod.
+// The label node depends on the scrape job. It saves a join over all pods.
+export interface Cadvisor { container: boolean; node: boolean }
+
+// podsOf returns the expressions for the pods of a level.
+export function podsOf(level: Level, has: Cadvisor) {
+  const select = selectorFor(level)
+  // withInit also reads the metric of init containers.
+  const withInit = (name: string, ...more: string[]) => select('', `__name__=~"kube_pod_(init_)?container_${name}"`, ...more)
+  // cAdvisor also reports the total of a pod, and its sandbox.
+  const ofNode = level === 'node' && has.node ? ['node="$node"'] : []
+  const cadvisor = (metric: string) => select(metric, has.container ? 'container!~"POD|"' : 'container=""', ...(level === 'pod' ? [] : ['pod!=""']), ...ofNode)
+
+  // only narrows what the selectors cannot, since few series name their workload or node.
+  function only(expr: string, read = current): string {
+    if (level === 'node') return `(${expr})\nand ${onPod} ${read(select('kube_pod_info', 'node="$node"'))}`
+    return level === 'workload' ? `(${expr})\nand ${onPod} (${ofChosenWorkload(workloads(level, read))})` : expr
+  }
+
+  const phase = (pattern: string) => `${select('kube_pod_status_phase', `phase=~"${pattern}"`)} == 1`
+  const finished = phase('Succeeded|Failed')
+  const unfinished = `group ${byPod} (${phase('Pending|Running')})`
+  // A pod without a node has no condition Ready.
+  const notReady = `group ${byPod} (${select('kube_pod_status_ready', 'condition="true"')} == 0 or ${phase('Pending')}) unless ${onPod} ${finished}`
+
+  // A dead container's series overlaps that of its successor.
+  const used = (resource: Resource, window: string, by = byContainer) => `max ${by} (${resource === 'cpu'
+    ? `rate(${cadvisor('container_cpu_usage_seconds_total')}[${window}])`
+    : cadvisor('container_memory_working_set_bytes')})`
+
+  // A pod holds its requests from its scheduling until it finishes. An init container counts while it runs, as a sidecar does.
+  // The pages of a workload and a pod also show what a pod without a node asks for.
+  function held(what: 'requests' | 'limits', resource: Resource, by = byContainer): string {
+    const nodes = { cluster: ['node!=""'], namespace: ['node!=""'], workload: [], pod: [], node: ['node="$node"'] }[level]
+    const of = (kind: string) => select(`kube_pod_${kind}_resource_${what}`, `resource="${resource}"`, ...nodes)
+    const sidecars = `${of('init_container')} and on (namespace, pod, container) ${select('kube_pod_init_container_status_running')} == 1`
+    return `max ${by} (${of('container')} or ${sidecars})\nunless ${onPod} ${finished}`
+  }
+
+  // restarts counts whole restarts, also across a restart of kube-state-metrics. increase would do neither.
+  // The label uid keeps the pods of a StatefulSet apart, which reuse their names.
+  const counters = withInit('status_restarts_total')
+  const count = (extreme: 'min' | 'max', expr: string) => `${extreme} by (namespace, pod, uid, container) (${expr})`
+  const highest = (window: string) => count('max', `max_over_time(${counters}[${window}])`)
+  const lowest = (window: string) => count('min', `min_over_time(${counters}[${window}])`)
+  const before = (window: string) => count('min', `${counters} offset ${window}`)
+  const restarts = (window: string) => `${highest(window)}\n- (${before(window)} or ${lowest(window)})`
+  // recentRestarts is cheaper, and misses a restart before the first sample of its window.
+  const recentRestarts = (window: string) => `${highest(window)}\n- ${lowest(window)}`
+
+  // A pod that began within the range may have restarted before its first scrape.
+  const young = `last_over_time(${select('kube_pod_created')}[$__range]) > time() - $__range_s`
+  const restartsInRange = `${highest('$__range')}
+- (${before('$__range')} or ${lowest('$__range')} * 0 and on (namespace, pod, uid) ${young} or ${lowest('$__range')})`
+
+  return { level, has, select, withInit, cadvisor, only, phase, finished, unfinished, notReady, used, held, restarts, recentRestarts, restartsInRange }
+}
+
+// rollouts has a series only at the step after a workload has got another template. Scaling is no rollout.
+// The constant tells findDeployments when the range begins, and the label job names the mark.
+export function rollouts(level: Level): string {
+  const select = selectorFor(level === 'pod' ? 'workload' : level)
+  const named = (expr: string) => `label_join(${level === 'workload' || level === 'pod' ? ofChosenWorkload(expr) : expr}, "job", "/", "namespace", "workload")`
+  const changed = (read: (offset: string) => string) => `${read('')}\n!= ${read(' offset $__interval')}`
+  // A rollback returns to an older ReplicaSet.
+  const newestReplicaSet = (offset: string) => `max by (namespace, workload) (${ofReplicaSet(
+    `${select('kube_replicaset_created')}${offset} and ${select('kube_replicaset_spec_replicas')}${offset} > 0`, 'replicaset')})`
+  const generation = (offset: string) => `max by (namespace, workload) (${copyLabel(select('kube_daemonset_metadata_generation') + offset, 'workload', 'daemonset')})`
+  const revision = select('kube_statefulset_status_update_revision')
+  const newRevision = copyLabel(`${revision} unless on (namespace, statefulset, revision) ${revision} offset $__interval
+and on (namespace, statefulset) ${revision} offset $__interval`, 'workload', 'statefulset')
+  return `max by (job, revision) (${named(`${changed(newestReplicaSet)}\nor ${changed(generation)}\nor ${newRevision}`)})\nor vector(0)`
+}
