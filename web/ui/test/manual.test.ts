@@ -76,6 +76,7 @@ test.each([
   ['--rules.service-alerts', 'metrics/SERVICES'],
   ['dashboard', 'metrics/WEB-UI'],
   ['delete a metric', 'metrics/RETENTION'],
+  ['change the port', 'operating/RUNNING'],
   ['query timed out', 'metrics/QUERYING'],
   ['keep data for 2 years', 'metrics/RETENTION'],
   ['mute alerts at night', 'metrics/ALERTS'],
