@@ -191,7 +191,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A scrape job cannot be built, has an invalid target, or its discovery fails
-          action: The missing targets have no series `up`. The Targets page names the job and the reason, and so does `varve check-config`.
+          action: The missing targets have no series `up`. The Targets page and `varve status` name the job and the reason.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-target-is-down-or-missing'
       - alert: VarveFlushesLag
         expr: varve_tsdb_frozen_epochs > 2
@@ -441,7 +441,7 @@ groups:
         annotations:
           summary: No majority of the nodes reach each other, and writes get 503
           action: Start the nodes that are down, or repair the network. `varve cluster status` names them. Reset the cluster only if most nodes are gone for good.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=the-cluster-has-no-leader'
       - alert: VarveNodeDown
         expr: max(min_over_time(varve_cluster_members{state="down"}[2m]) and varve_cluster_members{state="down"} offset 2m > 0) > 0
         labels: {severity: warning}

@@ -77,7 +77,7 @@ func gapRoutes(keeper *gaps.Keeper, known *tenant.Registry) []api.Route {
 	admin := api.Route{Needs: api.Admin, Runs: api.AtLeader, AtShard1: true, BodyBytesMax: api.Bodyless}
 	write := api.Route{Needs: api.Write, Runs: api.AtLeader, AtShard1: true, BodyBytesMax: gap.NamesBytesMax}
 	write = write.Accepting(gaps.ImportParameters)
-	write.Accepts = write.Accepts.WithFilters()
+	write.Accepts = write.Accepts.WithFilters().WithRepeated("reads")
 	progress := func(ctx *fasthttp.RequestCtx) (any, *api.Refusal) {
 		name := front.CallerOf(ctx).Name
 		if _, err := known.Register(name); errors.Is(err, tenant.ErrTooMany) {

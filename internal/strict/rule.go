@@ -27,6 +27,7 @@ type Rule struct {
 	fields      bool
 	filters     bool
 	vital       string
+	repeatable  string
 }
 
 // Parameters returns the rule of a route with up to 64 parameters, separated by spaces. Only
@@ -57,6 +58,14 @@ func (r Rule) WithFilters() Rule {
 	r.filters = true
 	return r
 }
+
+// WithRepeated returns r for a route that takes one of its parameters any number of times, although the name has no [].
+func (r Rule) WithRepeated(name string) Rule {
+	r.repeatable = name
+	return r
+}
+
+func (r Rule) mayRepeat(name string) bool { return strings.HasSuffix(name, "[]") || name == r.repeatable }
 
 // IsFilter reports whether a parameter narrows the series of a request, as in VictoriaMetrics.
 func IsFilter(name string) bool {
@@ -123,7 +132,7 @@ func (r Rule) CheckQuery(args *fasthttp.Args) (harmless error) {
 			harmless = Harmless{r.unknown(string(name))}
 			continue
 		}
-		if seen&(1<<i) != 0 && !strings.HasSuffix(r.names[i], "[]") {
+		if seen&(1<<i) != 0 && !r.mayRepeat(r.names[i]) {
 			if !bytes.Equal(value, args.Peek(r.names[i])) && (r.vital == "" || r.vital == r.names[i]) {
 				return repeated(r.names[i])
 			}
@@ -141,7 +150,7 @@ func (r Rule) CheckForm(form url.Values) error {
 		case r.exempt(name), r.filters && IsFilter(name):
 		case !slices.Contains(r.names, name):
 			return r.unknown(name)
-		case len(form[name]) > 1 && !strings.HasSuffix(name, "[]"):
+		case len(form[name]) > 1 && !r.mayRepeat(name):
 			return repeated(name)
 		}
 	}

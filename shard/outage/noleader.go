@@ -65,7 +65,7 @@ func (n NoLeader) alert(fired, ends time.Time) Alert {
 				"Without a majority, writes get 503, no target is scraped and no rule is evaluated.",
 			"action", "Start the nodes that are down, or repair the network. `varve cluster status` names them. "+
 				"Reset the cluster only if most nodes are gone for good.",
-			"runbook_url", n.ExternalURL()+"/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down"),
+			"runbook_url", n.ExternalURL()+"/#/manual?page=operating/CLUSTER-FAILURES&section=the-cluster-has-no-leader"),
 		StartsAt: fired, EndsAt: ends,
 	}
 }

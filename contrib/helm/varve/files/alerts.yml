@@ -191,7 +191,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A scrape job cannot be built, has an invalid target, or its discovery fails
-          action: The missing targets have no series `up`. The Targets page names the job and the reason, and so does `varve check-config`.
+          action: The missing targets have no series `up`. The Targets page and `varve status` name the job and the reason.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=a-target-is-down-or-missing'
       - alert: VarveFlushesLag
         expr: varve_tsdb_frozen_epochs > 2
@@ -375,8 +375,8 @@ groups:
           summary: A buffer of an HA pair was lost, or samples were not deduplicated, so series may have holes or duplicated samples
           action: "`/api/v1/status/ha` names the pair and the time. After a lost buffer, the storage of the standby has the missing samples."
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HA&section=an-ha-pair-has-a-fault'
-  # Of a cluster. Without a leader nothing can be stored, so VarveNoLeader and
-  # VarveNodeWaits, too, need somebody else who scrapes the nodes.
+  # Of a cluster. Without a leader nothing can be stored, so the rules VarveNoLeader and
+  # VarveNodeWaits need somebody else who scrapes the nodes. Voters also send VarveNoLeader without a rule.
       - alert: VarveSamplesLost
         expr: max by (cause) (varve_gaps_recent_losses{cause=~"cut|refill|refused"}) > 0
         labels: {severity: warning}
@@ -441,12 +441,13 @@ groups:
         annotations:
           summary: No majority of the nodes reach each other, and writes get 503
           action: Start the nodes that are down, or repair the network. `varve cluster status` names them. Reset the cluster only if most nodes are gone for good.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=the-cluster-has-no-leader'
       - alert: VarveNodeDown
         expr: max(min_over_time(varve_cluster_members{state="down"}[2m]) and varve_cluster_members{state="down"} offset 2m > 0) > 0
         labels: {severity: warning}
         annotations:
           summary: A node of the cluster has been unreachable for over half a minute
+          description: 'Down:{{ range query "group by (node) (last_over_time(varve_cluster_member_down[1m]))" | sortByLabel "node" }} {{ .Labels.node }}{{ end }}'
           action: Start or replace the node that `varve cluster status` names, and stop no other node. If its replacement is copying the data, wait for the copy.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveNodeBehind
