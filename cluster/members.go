@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -43,6 +44,8 @@ type Options struct {
 	Seeds []string
 	// Listed returns further seeds, which may change. It may be nil.
 	Listed func() []string
+	// LevelMin is the lowest level of the nodes that List returns. See TooOld for the others.
+	LevelMin uint32
 	// Notes is asked each second for this node's notes. Another pointer means a change.
 	Notes func() *Notes
 	Now   func() time.Time // its differences count alone; default: time.Now
@@ -65,6 +68,9 @@ type Members struct {
 	log    *slog.Logger
 	port   *wire.Port
 	gossip *memberlist.Memberlist
+
+	levelMin uint32
+	tooOld   atomic.Pointer[[]Node] // replaced, never changed
 
 	end       context.CancelFunc
 	running   sync.WaitGroup
@@ -102,7 +108,7 @@ func Join(ctx context.Context, port *wire.Port, o Options) (*Members, error) {
 	now := o.Now()
 	m := &Members{
 		seeds: o.seeds, now: o.Now, log: o.Log, port: port, own: advertise.String(), found: map[string]string{}, misses: map[string]int{},
-		ownNotes: ownNotes{source: o.Notes}, self: about{Node: o.Node, Start: now.UnixNano()},
+		ownNotes: ownNotes{source: o.Notes}, self: about{Node: o.Node, Start: now.UnixNano()}, levelMin: o.LevelMin,
 	}
 	m.id = o.Name + " " + strconv.FormatInt(m.self.Start, 36) + " " + advertise.String()
 	m.beat.Life = m.id
@@ -144,7 +150,7 @@ func (m *Members) settings(t *transport) *memberlist.Config {
 func (m *Members) List() []Member {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.roster.list(m.now())
+	return slices.DeleteFunc(m.roster.list(m.now()), m.isTooOld)
 }
 
 // Report sets the figures that go out with each heartbeat from now on.
@@ -217,6 +223,7 @@ func (m *Members) judge() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.roster.tick(m.now())
+	m.noteTooOldLocked()
 }
 
 // pulse sends heartbeats and judges those of others.
@@ -336,6 +343,7 @@ func (d delegate) NotifyJoin(n *memberlist.Node) {
 	d.m.mu.Lock()
 	defer d.m.mu.Unlock()
 	d.m.roster.meet(n.Name, a, net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port))), d.m.now())
+	d.m.noteTooOldLocked()
 }
 
 func (d delegate) NotifyUpdate(n *memberlist.Node) { d.NotifyJoin(n) }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/call"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
 )
 
@@ -35,10 +36,12 @@ type pong struct {
 	Level     int       `json:"level"`
 	LevelMin  int       `json:"levelMin"`
 	Time      time.Time `json:"time"`
+	// Features is the level of its release in package feature.
+	Features uint32 `json:"features,omitempty"`
 }
 
 func (l *Link) servePing(_ context.Context, c *Call) error {
-	p := pong{ID: l.ID(), Processes: []uint64{l.o.Process}, Level: level, LevelMin: levelMin}
+	p := pong{ID: l.ID(), Processes: []uint64{l.o.Process}, Level: level, LevelMin: levelMin, Features: feature.Newest.Level()}
 	if l.o.Cluster != nil {
 		p.Processes = append(p.Processes, l.o.Cluster.Processes()...)
 	}
@@ -234,7 +237,7 @@ func (p *peer) pingAny(last *contact) *contact {
 	for i := range uint32(len(p.addresses)) {
 		index := (first + i) % uint32(len(p.addresses))
 		address := p.addresses[index]
-		c, failed := p.pingAt(address)
+		c, failed := p.pingAt(address, last)
 		if failed == nil {
 			c.index = index
 			p.next.CompareAndSwap(first, index)
@@ -268,7 +271,7 @@ func explain(address string, err error) error {
 	return fmt.Errorf("%s: %s", address, text)
 }
 
-func (p *peer) pingAt(address string) (*contact, error) {
+func (p *peer) pingAt(address string, last *contact) (*contact, error) {
 	ctx, cancel := context.WithTimeout(p.life, pingMax)
 	defer cancel()
 	if err := p.pinger.Warm(ctx, address, 1); err != nil { // A handshake is no part of the round trip.
@@ -289,7 +292,7 @@ func (p *peer) pingAt(address string) (*contact, error) {
 		return nil, fmt.Errorf("%w: it speaks protocol levels %d to %d, and this region %d to %d: upgrade the older one",
 			ErrForbidden, c.LevelMin, c.Level, levelMin, level)
 	}
-	return c, nil
+	return c, p.checkRelease(ctx, c, last)
 }
 
 // await returns the last contact if the peer has answered. It waits only for the first ping.

@@ -134,6 +134,9 @@ func (l *Link) serveEntered(ctx context.Context, out *call.Call) error {
 		return err
 	}
 	c := p.contact.Load()
+	if c != nil && errors.Is(c.err, errTooOld) { // The peer's pings fail too, so it keeps its queue.
+		return errTooOld
+	}
 	h.Believed = c.vouches(h)
 	if !h.Believed && !r.Open {
 		if err := p.confirm(h); err != nil {

@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strings"
 
 	"github.com/varve-db/varve/cluster/lead"
 )
@@ -81,10 +80,10 @@ func Unserved(kind error, who, name string) error {
 	return e
 }
 
-// IsUnserved reports whether an error comes from Unserved. Releases up to 0.5.0 say so only in its text.
+// IsUnserved reports whether an error comes from Unserved.
 func IsUnserved(err error) bool {
 	e, ok := errors.AsType[*Error](err)
-	return ok && (e.Reason == reasonUnserved || strings.Contains(err.Error(), ` does not serve "`))
+	return ok && e.Reason == reasonUnserved
 }
 
 // unsent adds ErrUnsent to an error, and leaves its text alone.

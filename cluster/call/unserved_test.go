@@ -12,9 +12,6 @@ func TestUnservedNeedsNoText(t *testing.T) {
 	if !ok || !errors.Is(got, ErrUnavailable) {
 		t.Fatalf("the frame is %s", frame)
 	}
-	if older := (&Error{Code: got.Code, Text: got.Text}); !IsUnserved(older) {
-		t.Errorf("an older node cannot read %q", got.Text)
-	}
 	got.Text = "other words"
 	if !IsUnserved(got) {
 		t.Errorf("the frame %s lacks the reason", frame)

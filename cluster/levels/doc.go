@@ -3,5 +3,5 @@
 // Above: server/member. Below: internal/feature, the gossip, and two rows of the node's own store.
 // Concurrency: all methods may be called together.
 // Invariant: the level in use never falls.
-// Read levels.go first, then fleet.go and heard.go.
+// Read levels.go first, then fleet.go.
 package levels

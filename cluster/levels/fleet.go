@@ -3,7 +3,6 @@ package levels
 import (
 	"fmt"
 	"maps"
-	"slices"
 	"sync/atomic"
 
 	"github.com/varve-db/varve/cluster"
@@ -68,9 +67,6 @@ func (l *Levels) lastFleet(newest *placement.Map) fleet {
 	}
 	last := stored.merge(OtherNodes(newest, l.o.Directory.Shard()), l.o.Heard())
 	last.Used = max(last.Used, row.used.Load())
-	if slices.ContainsFunc(newest.Shards, func(s placement.Shard) bool { return s.Succession != nil }) {
-		last.Used = max(last.Used, feature.Fleet.Level())
-	}
 	if newest.Scaled() {
 		last.Used = max(last.Used, feature.Scale.Level())
 	}

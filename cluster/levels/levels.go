@@ -3,6 +3,7 @@ package levels
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -19,6 +20,18 @@ import (
 	"github.com/varve-db/varve/kv/keyspace"
 )
 
+// ErrMixedVersions means that a member could not apply what this version would write.
+var ErrMixedVersions = errors.New("not all nodes of the cluster are upgraded")
+
+// unknownVersionError names a node that has not told its version. The node may be older, so it counts as ErrMixedVersions.
+type unknownVersionError string
+
+func (node unknownVersionError) Error() string {
+	return "the version of " + string(node) + " is not known yet: try again when all nodes are ready"
+}
+
+func (unknownVersionError) Unwrap() error { return ErrMixedVersions }
+
 // levelsKey, N | "levels", holds the last level of each member in JSON, by Raft id. Each node
 // writes its own. The gossip forgets a member that is down; the row does not.
 var levelsKey = keyspace.AppendString([]byte{keyspace.Node}, "levels")
@@ -31,9 +44,8 @@ type Options struct {
 	ID        uint64 // this node's, in the logs
 	Store     kv.Store
 	Directory *directory.Directory
-	// Members returns those of both logs. Samples returns how those of the samples' log stand, or nil before the node runs.
+	// Members returns those of both logs.
 	Members func() []log.Member
-	Samples func() []log.MemberStatus
 	// Heard returns what the gossip knows of all nodes, and HeardInShard of this shard's.
 	Heard, HeardInShard func() []cluster.Member
 	// AllowRegions raises the store's format, since the leader's log records may have the flags of regions.
@@ -51,22 +63,22 @@ type Levels struct {
 	fleet  fleetRow          // see fleet.go
 }
 
-// Has returns nil if all nodes in a feature's scope understand it. The error wraps ErrMixedVersions.
+// Has returns nil if the nodes of all shards understand a feature, also those that are down. The error wraps ErrMixedVersions.
 func (l *Levels) Has(f feature.Feature) error {
-	if f.Scope() == feature.HeardMembers {
-		return l.allUnderstand(f.Level())
+	if f <= feature.Oldest { // A node without it is refused when it returns, so its last level does not count.
+		return nil
 	}
 	if l.fleet.used.Load() >= f.Level() { // The level of a node that copies its store is not known.
 		return nil
 	}
-	if err := allHave(f.Level(), l.o.Members(), l.lastLevels()); err != nil || f.Scope() == feature.AllMembers {
+	if err := allHave(f.Level(), l.o.Members(), l.lastLevels()); err != nil {
 		return err
 	}
 	newest := l.o.Directory.Newest()
 	return l.lastFleet(newest).allHave(f.Level(), OtherNodes(newest, l.o.Directory.Shard()))
 }
 
-// Use is Has for a part that is about to write what needs a feature of all shards. Once it has returned nil the
+// Use is Has for a part that is about to write what needs a feature. Once it has returned nil the
 // level is in use for good: all nodes learn that, and no older node may join. It then costs two atomic loads.
 func (l *Levels) Use(f feature.Feature) error {
 	err := l.Has(f)
@@ -83,11 +95,7 @@ func (l *Levels) Floor() uint32 {
 	for _, one := range l.lastLevels() {
 		floor = min(floor, one)
 	}
-	floor = max(floor, l.fleet.used.Load())
-	if l.o.Directory.Newest().Revision > 0 {
-		return max(floor, feature.Shards.Level())
-	}
-	return floor
+	return max(floor, l.fleet.used.Load(), feature.Oldest.Level())
 }
 
 func allHave(needed uint32, members []log.Member, last map[uint64]uint32) error {

@@ -34,14 +34,6 @@ func TestLevelOfAMemberThatIsDownCounts(t *testing.T) {
 	}
 }
 
-func TestAMemberThatHasLeftIsJudgedByItsLastLevel(t *testing.T) {
-	members := []log.MemberStatus{{Member: log.Member{ID: 1}}, {Member: log.Member{ID: 2}}, {Member: log.Member{ID: 3}}}
-	doubted := inDoubt(members, map[uint64]uint32{1: feature.Rows.Level(), 2: feature.Rows.Level() - 1}, feature.Rows.Level())
-	if len(doubted) != 2 || doubted[0].ID != 2 || doubted[1].ID != 3 {
-		t.Errorf("in doubt are %v, want the older member and the unknown one", doubted)
-	}
-}
-
 func TestFeaturesKeepTheNumbersOfTheReleases(t *testing.T) {
 	for f, want := range map[feature.Feature][2]int{
 		feature.Rows: {2, 1}, feature.NamedKeyspaces: {3, 1}, feature.Grace: {4, 1}, feature.Repairs: {5, 1}, feature.Shards: {6, 2},
@@ -50,6 +42,30 @@ func TestFeaturesKeepTheNumbersOfTheReleases(t *testing.T) {
 	} {
 		if got := [2]int{int(f.Level()), f.Format()}; got != want {
 			t.Errorf("a feature has the level and format %d, want %d", got, want)
+		}
+	}
+}
+
+func TestRememberedLevelsOfRefusedReleasesBlockNothing(t *testing.T) {
+	l := &Levels{stored: map[uint64]uint32{2: feature.Rows.Level()}, o: Options{
+		ID: 1, Members: func() []log.Member { return []log.Member{{ID: 1}, {ID: 2}, {ID: 3}} },
+		HeardInShard: func() []cluster.Member { return nil },
+	}}
+	if floor := l.Floor(); floor != feature.Oldest.Level() {
+		t.Errorf("nodes from level %d on may join", floor)
+	}
+	if err := l.Use(feature.Oldest); err != nil {
+		t.Error(err)
+	}
+	if err := l.Has(feature.Oldest + 1); !errors.Is(err, ErrMixedVersions) {
+		t.Errorf("a later feature: %v", err)
+	}
+}
+
+func TestEachRefusedReleaseNamesTheNextOne(t *testing.T) {
+	for level, want := range map[uint32][2]string{3: {"0.2.0", "0.3.0"}, 11: {"0.3.0", "0.4.0"}, 12: {"0.4.0", "0.5.0"}, 14: {"0.5.0", "0.6.0"}} {
+		if release, next := feature.ReleaseOf(level); [2]string{release, next} != want {
+			t.Errorf("level %d: %s, and then %s", level, release, next)
 		}
 	}
 }

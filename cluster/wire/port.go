@@ -48,6 +48,8 @@ type Options struct {
 	Credentials
 	// NoPackets opens the port for connections only. Packets then returns nil.
 	NoPackets bool
+	// MayDial returns why no connection but the gossip's may go to an address, or nil. It may be nil itself.
+	MayDial func(address string) error
 
 	Network Network          // default: TCP
 	Now     func() time.Time // judges the operator's certificates; default: time.Now
@@ -62,6 +64,7 @@ type Port struct {
 	prover   *prover
 	log      *slog.Logger
 	notices  *notices
+	mayDial  func(address string) error
 
 	life    context.Context
 	end     context.CancelFunc
@@ -88,7 +91,7 @@ func Listen(ctx context.Context, o Options) (*Port, error) {
 		return nil, err
 	}
 	p := &Port{
-		network: o.Network, prover: prover, log: o.Log, notices: newNotices(o.Now),
+		network: o.Network, prover: prover, log: o.Log, notices: newNotices(o.Now), mayDial: o.MayDial,
 		shaking: make(chan struct{}, shakingMax), lanes: map[string]*lane{},
 	}
 	p.life, p.end = context.WithCancel(context.Background())
@@ -171,6 +174,11 @@ func (p *Port) Dial(ctx context.Context, address, protocol string) (net.Conn, er
 	defer context.AfterFunc(p.life, cancel)()
 	if p.life.Err() != nil {
 		return nil, net.ErrClosed
+	}
+	if p.mayDial != nil && protocol != ProtocolGossip {
+		if err := p.mayDial(address); err != nil {
+			return nil, fmt.Errorf("connect to %s: %w", address, err)
+		}
 	}
 	raw, err := p.connect(ctx, address)
 	if err != nil {

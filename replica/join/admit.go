@@ -1,7 +1,6 @@
 package join
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,7 +44,7 @@ func (n *Node) recent(g *log.Group, a admission) error {
 		return err
 	}
 	known := slices.ContainsFunc(g.Status().Members, func(m log.MemberStatus) bool { return m.ID == a.Member.ID })
-	if level, floor := cmp.Or(a.Level, levelUntold), parts.LevelFloor(); !known && level < floor {
+	if level, floor := a.Level, parts.LevelFloor(); !known && level < floor {
 		return fmt.Errorf("%w (%q has level %d, the cluster %d)", errOld, a.Member.Name, level, floor)
 	}
 	return nil

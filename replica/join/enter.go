@@ -88,6 +88,9 @@ func (n *Node) Enter(ctx context.Context) error {
 		case d.wait != "":
 			n.progressed(Progress{Waiting: d.wait})
 		default:
+			if err := n.o.MayCopy(ctx); err != nil {
+				return err
+			}
 			downloaded = "" // A copy uses the same folder.
 			err := c.run(ctx, d.join[0].hello.Cluster, n.withMembers(ctx, answers))
 			if err == nil {

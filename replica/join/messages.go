@@ -26,9 +26,6 @@ const (
 	pathMap         = "/v1/map"
 	pathCharter     = "/v1/charter"
 
-	// levelUntold is the level of the last version whose admissions name none.
-	levelUntold = 4
-
 	nodesMax      = 100
 	nameBytesMax  = 128
 	addressMax    = 512

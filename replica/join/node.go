@@ -86,6 +86,8 @@ type Options struct {
 	Problem func(kind, text string)
 	// Level says which formats this version reads, see Parts.LevelFloor.
 	Level uint32
+	// MayCopy is called before Enter copies a store. An error ends Enter. It may be nil.
+	MayCopy func(context.Context) error
 	// Shards says which shard the node may enter.
 	Shards ShardOptions
 	// MachineNow is the clock without corrections, which other nodes compare with theirs. It may be nil.
@@ -110,6 +112,9 @@ func (o Options) withDefaults() (Options, error) {
 	o.CopyRate = cmp.Or(o.CopyRate, rateDefault)
 	if o.Shards.Heard == nil {
 		o.Shards.Heard = func() []Heard { return nil }
+	}
+	if o.MayCopy == nil {
+		o.MayCopy = func(context.Context) error { return nil }
 	}
 	if o.Problem == nil {
 		o.Problem = func(string, string) {}

@@ -16,12 +16,6 @@ func (m *Member) openLevels() {
 	o := levels.Options{
 		ID: m.node.ID(), Store: m.store, Directory: m.shards.Directory, Members: m.logMembers, Heard: m.Heard, HeardInShard: m.heardInShard,
 		AllowRegions: func() error { return nil }, Now: m.options.Now, Log: m.options.Log,
-		Samples: func() []log.MemberStatus {
-			if m.running.Load() == nil {
-				return nil
-			}
-			return m.samples.Log().Status().Members
-		},
 	}
 	if store, ok := m.store.(*pebblekv.Store); ok {
 		o.AllowRegions = store.AllowRegions

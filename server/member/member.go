@@ -99,28 +99,33 @@ func Enter(ctx context.Context, o Options) (m *Member, err error) {
 		}
 	}
 	credentials := wire.Credentials{SecretFile: o.SecretFile, CertFile: o.CertFile, KeyFile: o.KeyFile, CAFile: o.CAFile}
-	port, err := wire.Listen(ctx, wire.Options{Address: o.Listen, Credentials: credentials, Network: o.Network, Now: o.Now, Log: o.Log})
+	m = &Member{options: o, name: name}
+	m.port, err = wire.Listen(ctx, wire.Options{
+		Address: o.Listen, Credentials: credentials, MayDial: m.checkAddress, Network: o.Network, Now: o.Now, Log: o.Log,
+	})
 	if err != nil {
 		return nil, err
 	}
 	if len(o.Nodes()) == 2 {
 		o.Log.Warn("a cluster of two nodes survives the loss of the second only: name a third one in cluster.join to survive any")
 	}
-	m = &Member{options: o, name: name, port: port}
 	m.leading.init(m)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, m.Close())
 		}
 	}()
+	if err := m.checkReleases(ctx); err != nil {
+		return m, err
+	}
 	m.samples = m.newSamples()
 	rate := int64(o.CopyRate)
 	rate = cmp.Or(rate, -1) // no limit
 	m.node, err = join.Open(join.Options{
-		Port: port, Name: name, Address: m.given(), Nodes: o.Nodes(), Folder: o.Folder, Store: config.StoreFolder,
+		Port: m.port, Name: name, Address: m.given(), Nodes: o.Nodes(), Folder: o.Folder, Store: config.StoreFolder,
 		CopyRate: rate, Now: o.Now, MachineNow: o.Clock.Machine, Random: o.Random, Log: o.Log,
 		Verify: pebblekv.VerifyExcept, Read: readStore, Free: pebblekv.FreeBytes, Problem: m.SetProblem, Level: level,
-		Shards: m.shardOptions(), Aside: o.Aside,
+		Shards: m.shardOptions(), Aside: o.Aside, MayCopy: m.checkReleases,
 	})
 	if err != nil {
 		return m, err // for the deferred Close
@@ -177,7 +182,7 @@ func (m *Member) Take(store kv.Engine, last func() (epoch uint64, err error)) er
 	m.peers, err = wire.OpenPeers(m.port, wire.PeersOptions{
 		Cluster: m.node.Cluster(), ID: m.node.ID(), Log: o.Log, Registerer: o.Registerer,
 		Receive: func(from uint64, frame []byte) {
-			if sleep.Ended(opened) {
+			if sleep.Ended(opened) && !m.refusesID(from) {
 				m.host.Receive(from, frame)
 			}
 		},
@@ -185,8 +190,13 @@ func (m *Member) Take(store kv.Engine, last func() (epoch uint64, err error)) er
 	if err != nil {
 		return err
 	}
+	send := func(to uint64, frame []byte) {
+		if !m.refusesID(to) {
+			m.peers.Send(to, frame)
+		}
+	}
 	m.host, err = log.Open(log.Options{
-		ID: m.node.ID(), Store: store, Send: m.peers.Send, Now: o.Now, Random: o.Random, Logger: o.Log, Registerer: o.Registerer,
+		ID: m.node.ID(), Store: store, Send: send, Now: o.Now, Random: o.Random, Logger: o.Log, Registerer: o.Registerer,
 	})
 	close(opened)
 	return err
@@ -314,6 +324,7 @@ func (m *Member) report(ctx context.Context) error {
 		}
 		m.running.Load().note(m.committed())
 		m.diagnose(&seen)
+		m.reportTooOld()
 		if err := m.gossip.Load().Report(figures); err != nil {
 			m.options.Log.Warn("could not send statistics to other nodes", "error", err)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/replica/join"
 )
 
@@ -85,6 +86,7 @@ func (m *Member) startGossip(ctx context.Context, place cluster.Place) (*cluster
 	}
 	members, err := cluster.Join(ctx, m.port, cluster.Options{
 		Node: self, Located: m.node.Address, Seeds: o.Nodes(), Listed: listed, Notes: m.board.get, Now: o.Now, Log: o.Log,
+		LevelMin: feature.Oldest.Level(),
 	})
 	m.gossip.Store(members)
 	return members, err

@@ -1,0 +1,150 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"log"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/varve-db/varve/cluster/wire"
+)
+
+// askMax bounds each of the two rounds of FindTooOld.
+const askMax = 2 * time.Second
+
+// TooOld returns the nodes below Options.LevelMin that are not down. List leaves those nodes out. The call does not block.
+func (m *Members) TooOld() []Node {
+	if nodes := m.tooOld.Load(); nodes != nil {
+		return *nodes
+	}
+	return nil
+}
+
+// noteTooOldLocked updates the result of TooOld.
+func (m *Members) noteTooOldLocked() {
+	var nodes []Node
+	now := m.now()
+	for _, l := range m.roster.current(now) {
+		if l.Level < m.levelMin && l.state(now) != Down {
+			nodes = append(nodes, l.Node)
+		}
+	}
+	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(a.Name, b.Name) })
+	m.tooOld.Store(&nodes)
+}
+
+func (m *Members) isTooOld(one Member) bool { return one.Level < m.levelMin }
+
+// FindTooOld returns a running member below a level, if the nodes at some addresses know one. It only reads their
+// gossip, so no node learns of this one. Spares, and members that do not respond, do not count.
+func FindTooOld(ctx context.Context, port *wire.Port, seeds []string, levelMin uint32) (old Node, found bool) {
+	isOld := func(n Node) bool { return n.Level < levelMin && !n.Place.Spare }
+	var suspects []string
+	for _, n := range askFirst(ctx, port, seeds) {
+		if isOld(n) {
+			suspects = append(suspects, n.Address)
+		}
+	}
+	// The gossip lists a member for some seconds after its end. So each suspect has to speak for itself.
+	ctx, cancel := context.WithTimeout(ctx, askMax)
+	defer cancel()
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for _, address := range suspects {
+		asking.Go(func() {
+			for _, n := range readGossip(ctx, port, address) {
+				if n.Address == address && isOld(n) {
+					mu.Lock()
+					old, found = n, true
+					mu.Unlock()
+				}
+			}
+		})
+	}
+	asking.Wait()
+	return old, found
+}
+
+// askFirst returns the nodes that the first seed to respond knows. So a seed that is down delays no start.
+func askFirst(ctx context.Context, port *wire.Port, seeds []string) []Node {
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	ctx, cancel := context.WithTimeout(ctx, askMax)
+	defer cancel()
+	replies := make(chan []Node, len(seeds))
+	for _, address := range seeds {
+		asking.Go(func() { replies <- readGossip(ctx, port, address) })
+	}
+	for range seeds {
+		if nodes := <-replies; len(nodes) > 0 {
+			return nodes
+		}
+	}
+	return nil
+}
+
+// readGossip returns the nodes that the gossip at an address takes for alive, or none if it does not respond.
+func readGossip(ctx context.Context, port *wire.Port, address string) (nodes []Node) {
+	conn, err := port.Dial(ctx, address, wire.ProtocolGossip)
+	if err != nil {
+		return nil
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	reader := &gossipReader{conn: conn}
+	c := memberlist.DefaultLANConfig()
+	c.Name = "reader"
+	c.Transport, c.Alive = reader, reader
+	c.SecretKey = port.Key("gossip")
+	c.Logger = log.New(io.Discard, "", 0)
+	c.EnableCompression = false
+	c.ProbeInterval, c.PushPullInterval, c.GossipInterval = 0, 0, 0
+	list, err := memberlist.Create(c)
+	if err != nil {
+		return nil
+	}
+	_, _ = list.Join([]string{"127.0.0.1:1"}) // The reader uses its connection for any address. A failure leaves it empty.
+	_ = list.Shutdown()                       // It returns nil.
+
+	// Of several processes at one address, only the latest can still run.
+	slices.SortFunc(reader.heard, func(a, b about) int { return cmp.Compare(b.Start, a.Start) })
+	for i, a := range reader.heard {
+		replaced := slices.ContainsFunc(reader.heard[:i], func(later about) bool { return later.Address == a.Address })
+		if !replaced && !a.Left {
+			nodes = append(nodes, a.Node)
+		}
+	}
+	return nodes
+}
+
+// gossipReader is the transport and the AliveDelegate of a memberlist that exchanges its state once, over one connection.
+// It admits no node, not even its own, so the state that it sends is empty.
+type gossipReader struct {
+	conn  net.Conn
+	heard []about
+}
+
+var errOnlyReads = errors.New("this gossip only reads")
+
+func (r *gossipReader) NotifyAlive(n *memberlist.Node) error {
+	if a, err := decodeAbout(n.Meta); err == nil {
+		r.heard = append(r.heard, a)
+	}
+	return errOnlyReads
+}
+
+func (r *gossipReader) DialTimeout(string, time.Duration) (net.Conn, error) { return r.conn, nil }
+func (*gossipReader) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+	return net.IPv4(127, 0, 0, 1), 1, nil
+}
+func (*gossipReader) WriteTo([]byte, string) (time.Time, error) { return time.Time{}, errOnlyReads }
+func (*gossipReader) PacketCh() <-chan *memberlist.Packet       { return nil }
+func (*gossipReader) StreamCh() <-chan net.Conn                 { return nil }
+func (*gossipReader) Shutdown() error                           { return nil }
