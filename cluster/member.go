@@ -85,7 +85,7 @@ type Hints struct {
 	OwesGaps bool `json:"owesGaps,omitempty"`
 	// RulesStopped says that it cannot run its rule groups until the first shard returns.
 	RulesStopped bool `json:"rulesStopped,omitempty"`
-	// MemoryLimit is the bytes by which its series are bounded. Nodes up to 0.4.0 send none.
+	// MemoryLimit is the bytes by which its series are bounded.
 	MemoryLimit int64 `json:"memoryLimit,omitempty"`
 	// ClockSkew is how far its machine's clock is ahead of the time that it uses, which is the time of its heartbeats.
 	ClockSkew time.Duration `json:"clockSkew,omitempty"`

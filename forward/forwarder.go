@@ -42,8 +42,6 @@ type Log interface {
 
 // Cluster is what a member knows of the other nodes.
 type Cluster interface {
-	// Upgraded returns nil once all nodes understand the rows of this package.
-	Upgraded() error
 	// Abstain leaves the lead to other members until withdraw is called.
 	Abstain(reason string) (withdraw func())
 	// Revision returns that of the map of shards which this node has applied.

@@ -128,11 +128,6 @@ func (s *sender) follow(ctx context.Context) (err error) {
 
 // load reads the row, or stores a new one.
 func (s *sender) load(ctx context.Context) error {
-	if c := s.options.Cluster; c != nil {
-		if err := c.Upgraded(); err != nil {
-			return err
-		}
-	}
 	r, err := readRow(s.rows, s.Name)
 	fresh := row{Origin: s.options.Origin, Since: s.state.since, Gaps: r.Gaps, URL: s.urlHash()}
 	switch {

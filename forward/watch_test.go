@@ -15,7 +15,6 @@ type firstShard struct {
 	abstains, abstained atomic.Bool
 }
 
-func (*firstShard) Upgraded() error                                             { return nil }
 func (*firstShard) Revision() uint64                                            { return 0 }
 func (*firstShard) Since(_ context.Context, _ string, own int64) (int64, error) { return own, nil }
 func (*firstShard) Reached(context.Context, string, uint64) error               { return nil }

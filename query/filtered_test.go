@@ -224,17 +224,6 @@ func TestACensusCountsEachAllowedSeriesOnce(t *testing.T) {
 	}
 }
 
-func TestShardsThatKnowNoFiltersGetNoPlan(t *testing.T) {
-	w, r := Counters(4, 10)
-	e := New(Options{})
-	older := newFleet(t, w.world, w.local(t), 2, e)
-	for filter, shards := range map[*restrict.Filter]int{nil: 2, filterOf(t, `c_total`): 0} {
-		if result, err := e.Run(t.Context(), Filtered(older, filter), r); err != nil || len(result.Shards) != shards {
-			t.Errorf("through %q: %+v, %v", filter, result, err)
-		}
-	}
-}
-
 func TestWithoutAFilterThereIsNoWrapper(t *testing.T) {
 	if from := new(unmarked); Filtered(from, nil) != Columnar(from) {
 		t.Error("the storage is wrapped")

@@ -27,12 +27,6 @@ type Sharded interface {
 	Shards() exec.Shards
 }
 
-// FilterEvaluator is a Sharded view whose evaluators may know filters. Otherwise a filtered query fetches its series.
-type FilterEvaluator interface {
-	// EvaluatesFilters reports whether all evaluators do. A node of an older release does not.
-	EvaluatesFilters() bool
-}
-
 // Evaluator is a shard that evaluates some of a view's series.
 type Evaluator struct {
 	Shard int
@@ -77,10 +71,7 @@ func (v *evaluation) shards() Sharded {
 	if s, ok := view.(sharing); ok {
 		view = s.Querier
 	}
-	view, filter := splitView(view)
-	if able, ok := view.(FilterEvaluator); filter != nil && (!ok || !able.EvaluatesFilters()) {
-		return nil
-	}
+	view, _ = splitView(view)
 	shards, _ := view.(Sharded)
 	return shards
 }

@@ -3,7 +3,6 @@ package query
 import (
 	"bytes"
 	"context"
-	"regexp"
 	"slices"
 	"testing"
 	"time"
@@ -25,7 +24,7 @@ type fleet struct {
 	shards    []Columnar
 	evaluator *Engine
 	by        []string // of the layout
-	older     bool     // the coordinator asks as release 0.5.0 does
+	older     bool     // the shards lack MetricsQL, as release 0.6.0 does
 	guessing  bool     // the evaluators are of release 0.7.0
 }
 
@@ -81,9 +80,6 @@ func (f fleet) Columns(mint, maxt int64) (exec.Querier, error) {
 	return fleetQuerier{q, q.(exec.Windowed), f, mint, maxt}, nil
 }
 
-// newerFields are those of a request that release 0.5.0 refuses.
-var newerFields = regexp.MustCompile(`"(Part|Text|Matching|Subquery)":|metricsql_`)
-
 type fleetQuerier struct {
 	exec.Querier
 	exec.Windowed
@@ -92,13 +88,13 @@ type fleetQuerier struct {
 }
 
 func (q fleetQuerier) Shards() exec.Shards {
-	return exec.Shards{Combine: !q.fleet.older, LacksDialect: q.fleet.older, LacksResampling: q.fleet.guessing, By: q.fleet.by}
+	return exec.Shards{LacksDialect: q.fleet.older, LacksResampling: q.fleet.guessing, By: q.fleet.by}
 }
 
 func (q fleetQuerier) Evaluators(context.Context, int64, int64) (all []Evaluator, _ error) {
 	for k, shard := range q.fleet.shards {
 		all = append(all, Evaluator{Shard: k + 1, Run: func(ctx context.Context, request []byte, receive func([]byte) error) error {
-			if q.fleet.older && newerFields.Match(request) || q.fleet.guessing && bytes.Contains(request, []byte("SamplesFrom")) {
+			if q.fleet.older && bytes.Contains(request, []byte("metricsql_")) || q.fleet.guessing && bytes.Contains(request, []byte("SamplesFrom")) {
 				return plan.ErrCorrupt
 			}
 			view, err := shard.Columns(q.mint, q.maxt)

@@ -34,9 +34,8 @@ type pushRequest struct {
 	// Watch asks whether the result may be kept; see watched.
 	Watch, Ordered bool `json:",omitempty"`
 	// Filter has the selectors of the coordinator's filter.
-	Filter []string `json:",omitempty"`
-	// Part is zero unless all evaluators know it.
-	Part exec.Part `json:",omitzero"`
+	Filter []string  `json:",omitempty"`
+	Part   exec.Part `json:",omitzero"`
 }
 
 // decodeRequest refuses unknown fields: to ignore one might change the answer.

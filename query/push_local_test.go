@@ -244,17 +244,3 @@ func TestBucketsInsideTheZeroBucketOverShards(t *testing.T) {
 	expectSame(t, e, f, minutes(`sum(latency)`, podSteps))
 	expectSame(t, e, f, minutes(`sum(rate(latency[5m]))`, podSteps))
 }
-
-// TestBesideOlderNodes has requests without a Part. Nodes of release 0.5.0 send them, and take no others.
-func TestBesideOlderNodes(t *testing.T) {
-	e, w := New(Options{}), Pods(12, true)
-	f := podFleet(t, w, e)
-	f.older = true
-	ComparePods(t, w, 1, func(e *Engine, r Request) (*Result, error) { return e.Run(t.Context(), f, r) })
-	if did := expectSame(t, e, f, minutes(`sum(latency)`, podSteps)); did.Discarded != 4 {
-		t.Errorf("evaluators sum histograms unasked: %+v", did)
-	}
-	if pushed, why := whyNotPushed(t, e, f, instant(`avg(memory)`)); pushed != "" || !strings.Contains(why, "older release") {
-		t.Errorf("pushed as %q, not pushed because %q", pushed, why)
-	}
-}

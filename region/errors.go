@@ -29,8 +29,3 @@ var (
 	// its shard the data. The link routes the request again, and at last returns ErrUnavailable.
 	ErrNotLeader error = &Error{Code: codeNotLeader, Text: "the node does not lead"}
 )
-
-// LacksRoute reports whether a peer does not know a request's route.
-func LacksRoute(err error) bool {
-	return errors.Is(err, ErrUnavailable) && call.IsUnserved(err)
-}

@@ -98,12 +98,6 @@ func (l *Link) HasHeard() bool {
 	return len(heard) > 0
 }
 
-// Serves reports whether a peer has lately given a hello, which it does only once it has recovered.
-func (l *Link) Serves(peer string) bool {
-	_, heard := l.hellos.snapshot()
-	return slices.ContainsFunc(slices.Collect(maps.Values(heard[peer])), func(h Heard) bool { return l.o.Now().Sub(h.At) < pingMax })
-}
-
 // Announce has the leaders of the peers pull a hello now. One that misses this pulls the next hello within a second.
 func (l *Link) Announce(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, pingPause)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -59,11 +58,6 @@ type PeerStatus struct {
 	Stuck bool `json:"stuck,omitempty"`
 }
 
-// isStuck also reads the share of a release up to 0.5.0, which has only the text.
-func (p *PeerStatus) isStuck() bool {
-	return p.Stuck || strings.HasPrefix(p.LastError, "samples stay queued")
-}
-
 // KeyspaceStatus is a row of the table of keyspaces: the keys of one rule, or of none.
 type KeyspaceStatus struct {
 	Keyspace  string   `json:"keyspace"`
@@ -104,7 +98,7 @@ func (s *Status) Add(share Status) {
 		if theirs.LastErrorTime.After(p.LastErrorTime) {
 			p.LastError = theirs.LastError
 			p.LastErrorTime = theirs.LastErrorTime
-			p.Stuck = theirs.isStuck()
+			p.Stuck = theirs.Stuck
 		}
 	}
 	s.Keyspaces = append(s.Keyspaces, share.Keyspaces...)

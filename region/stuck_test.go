@@ -13,7 +13,6 @@ func TestStuckFollowsTheLastError(t *testing.T) {
 	}{
 		{"any words", true, true},
 		{"us does not respond", false, false},
-		{"samples stay queued: the disk is full", false, true}, // release 0.5.0
 	} {
 		s.Add(Status{Peers: []PeerStatus{{Name: "us", LastError: c.text, LastErrorTime: time.Unix(int64(i), 0), Stuck: c.flag}}})
 		if got := s.Peers[0].Stuck; got != c.want {

@@ -66,7 +66,7 @@ func TestTheBacklogAndTheDueRoundOfRelease040AreRead(t *testing.T) {
 			must(t, n.disk.Apply(&batch, kv.Sync))
 			n.storeOwed(id, "owed", stopped.Add(-2*time.Minute))
 		}
-		n.options.Shards.Upgraded = func() bool { return true }
+		n.options.Shards.Several = func() bool { return true }
 		n.restart(5)
 		n.wait(1)
 		n.wantSeries("count_over_time(owed[1h]) == 3 + 5 + 1", 1)

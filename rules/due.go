@@ -41,7 +41,7 @@ func (p *plan) hasDueRound() bool { return p.records() && !p.catchesUp() }
 // readDueRounds returns those that the first shard has stored. A group whose row is damaged begins like a new group.
 func (e *environment) readDueRounds() (DueRounds, error) {
 	all := DueRounds{}
-	if e.Shards.Upgraded == nil {
+	if e.Shards.Several == nil {
 		return all, nil
 	}
 	damaged := func(_ []byte, err error) {
@@ -88,9 +88,8 @@ func (r *Ruler) dueRoundsLocked() DueRounds {
 // keepDueRounds takes step 3 until the leadership ends. A failure only widens the gap that a successor may note.
 func (r *Ruler) keepDueRounds(ctx context.Context, l *leadership) {
 	shards := r.env.Shards
-	for shards.Upgraded != nil && sleep.For(ctx, retryEvery) {
-		// An evaluator of an older release would leave its rows behind.
-		if shards.FirstAway() || len(l.due) == 0 && !shards.Upgraded() || !sleep.Lock(ctx, r.mu) {
+	for shards.Several != nil && sleep.For(ctx, retryEvery) {
+		if shards.FirstAway() || len(l.due) == 0 && !shards.Several() || !sleep.Lock(ctx, r.mu) {
 			continue
 		}
 		var due DueRounds

@@ -71,7 +71,6 @@ func (t *tenant) awaitedElsewhere(old *retired, at time.Time) bool {
 }
 
 // alertsElsewhere returns the rows that groups of other shards have for the hashes of some alerts.
-// A first shard of release 0.3.0 returns none.
 func (g *Group) alertsElsewhere(ctx context.Context, hashes []uint64) []rows.Alert {
 	t := g.tenant
 	if len(hashes) == 0 {

@@ -52,8 +52,8 @@ type Shards struct {
 	Deputy    func(ctx context.Context, tenant series.TenantID, name string, alerts []*notifier.Alert) error
 	// UseCatchUp fails while a node would refuse a stored group with that key. It is nil on a single node.
 	UseCatchUp func() error
-	// Upgraded reports whether there are further shards, and all nodes store due rounds. It is nil on a single node.
-	Upgraded func() bool
+	// Several reports whether there are further shards. It is nil on a single node.
+	Several func() bool
 	// Unavailable is in the error of a query that lacks a shard.
 	Unavailable error
 

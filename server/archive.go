@@ -15,7 +15,6 @@ import (
 	"github.com/varve-db/varve/archive/source"
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/gap"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/replica/gaps"
 	"github.com/varve-db/varve/server/config"
@@ -128,13 +127,10 @@ func (a *archiving) part() part.Part {
 
 func (a *archiving) leads() bool { return a.b.group.View().Here }
 
-// begin lets an upload start once all nodes understand its entry, and the day rests on its shard.
+// begin lets an upload start once the day rests on its shard.
 func (a *archiving) begin(ctx context.Context, start, end int64) (archive.Publish, error) {
 	if a.b.common == nil {
 		return a.publish, nil
-	}
-	if err := a.b.common.Has(feature.Archive); err != nil {
-		return nil, err
 	}
 	return a.listUpload, a.shards.Ready(ctx, start, end)
 }

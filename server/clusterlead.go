@@ -11,7 +11,6 @@ import (
 
 	"github.com/varve-db/varve/api"
 	"github.com/varve-db/varve/cluster/lead"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sse"
 	queryapi "github.com/varve-db/varve/query/api"
@@ -36,7 +35,7 @@ func newRelay(n *Node, m *member.Member, shared *memory.Budget) *relay.Relay {
 	limits := n.Config().HTTP
 	return relay.New(relay.Options{
 		Leaders: m.Shards().Leaders, Dial: m.Dial(), Caller: front.ForwardedCaller, Unavailable: front.ComeAgain,
-		Watch: watch.New(watch.Options{Every: front.ReadersLook}).Conn, KnowRestrictions: feature.Restrictions.Bind(m.Has),
+		Watch:  watch.New(watch.Options{Every: front.ReadersLook}).Conn,
 		Bodies: shared.Use("bodies"), Streams: sse.New(sse.Options{Permit: n.access.PermitStream}),
 		ReadTimeout: limits.ReadTimeout, WriteTimeout: limits.WriteTimeout, RetryAfter: front.RetryAfter,
 	})
@@ -180,14 +179,6 @@ func (c *clustered) deletedHere(ctx context.Context) error {
 // soundSamples has another replica answer a read of samples that meets damage here.
 func (c *clustered) soundSamples(handle fasthttp.RequestHandler) fasthttp.RequestHandler {
 	return func(ctx *fasthttp.RequestCtx) {
-		// A replica of an older version would take the names for that of one empty tenant.
-		if front.ReadsSeveral(ctx) {
-			if err := c.Has(feature.Fleet); err != nil {
-				ctx.SetConnectionClose() // nobody has read the body
-				front.ComeAgain(ctx, "a read across tenants needs this version on all nodes: "+err.Error())
-				return
-			}
-		}
 		if err := c.deletedHere(context.Background()); err != nil {
 			ctx.SetUserValue(queryapi.Note{}, err)
 		}
@@ -201,10 +192,7 @@ func (c *clustered) soundSamples(handle fasthttp.RequestHandler) fasthttp.Reques
 // soundKeys has the leader answer a read that this node cannot because its keys await a repair.
 func (c *clustered) soundKeys(log uint16, here fasthttp.RequestHandler) fasthttp.RequestHandler {
 	atLeader := c.lead(log, here)
-	// A leader of an older version would send an answer of any size.
-	passes := func() bool {
-		return c.KeysDamaged() && c.Group(log).View().Address != "" && c.Has(feature.Repairs) == nil
-	}
+	passes := func() bool { return c.KeysDamaged() && c.Group(log).View().Address != "" }
 	return func(ctx *fasthttp.RequestCtx) {
 		switch {
 		case front.Forwarded(ctx):

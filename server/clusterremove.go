@@ -66,10 +66,7 @@ func (n *Node) unreached(m *member.Member, name string) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), commandMax)
 	defer cancel()
-	warnings, err := m.Absent(ctx, m.Shards().Shard(), name)
-	for _, warning := range warnings {
-		n.log.Warn("a node was not asked before a removal", "node", name, "reason", warning)
-	}
+	err := m.Absent(ctx, m.Shards().Shard(), name)
 	switch {
 	case !errors.Is(err, join.ErrReached):
 		return err

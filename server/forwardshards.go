@@ -9,7 +9,6 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/forward"
-	"github.com/varve-db/varve/internal/feature"
 )
 
 // The calls by which shards keep the order of what they forward.
@@ -47,7 +46,7 @@ func (c *clustered) withShard(all []forward.Status) []forward.Status {
 
 // forwardedAll returns nil if a shard without slots has no samples left to forward.
 func (c *clustered) forwardedAll(ctx context.Context, shard placement.Number) error {
-	if len(c.node.Config().Forwarding(0).Destinations) == 0 || c.Has(feature.Fleet) != nil { // No shard forwards.
+	if len(c.node.Config().Forwarding(0).Destinations) == 0 { // No shard forwards.
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, shardCallMax)
@@ -58,9 +57,6 @@ func (c *clustered) forwardedAll(ctx context.Context, shard placement.Number) er
 
 // forwardCluster implements forward.Cluster.
 type forwardCluster struct{ *clustered }
-
-// Upgraded implements forward.Cluster.
-func (c forwardCluster) Upgraded() error { return c.Use(feature.Fleet) }
 
 // Revision implements forward.Cluster.
 func (c forwardCluster) Revision() uint64 { return c.Shards().Logged().Revision }

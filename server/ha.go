@@ -13,7 +13,6 @@ import (
 	"github.com/varve-db/varve/ingest/ha"
 	"github.com/varve-db/varve/ingest/relabel"
 	"github.com/varve-db/varve/ingest/remotewrite"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/metric"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/replica/gaps"
@@ -58,7 +57,7 @@ func newPairing(b *base, to appender, relabeler *relabel.Relabeler, stored *samp
 			Appender: p.appender, Recognize: b.recognize, Forward: p.toShards, Stored: relabeler.Stored,
 			Read: stored.run, LabelRules: labelRules(b.config), Label: b.regionLabel(),
 		},
-		Tenants: b.known, Group: b.group, Rows: b.rows, Gaps: keeper, Upgraded: func() error { return nil },
+		Tenants: b.known, Group: b.group, Rows: b.rows, Gaps: keeper,
 		Now: n.options.Now, Log: n.log, Registerer: n.registry,
 	}
 	if p.on() {
@@ -66,7 +65,6 @@ func newPairing(b *base, to appender, relabeler *relabel.Relabeler, stored *samp
 		o.Holder = n.resources.Pool.Pinned("HA pairs")
 	}
 	if b.common != nil {
-		o.Upgraded = feature.Fleet.Bind(b.common.Use)
 		o.Shards = ha.Shards{Directory: b.common.Shards().Directory, Leader: b.common.Shards().Client.Leader}
 	}
 	p.Tracker = ha.New(o)

@@ -38,8 +38,7 @@ type regions struct {
 }
 
 // use returns nil if the rows, record flags and entries of regions and quorums may be written. From
-// then on no older version opens the store or joins the cluster, and the call costs two atomic loads.
-// While a node of any shard is older, the error wraps levels.ErrMixedVersions.
+// then on no older version opens the store, and the call costs two atomic loads.
 func (r *regions) use() error {
 	if r.member != nil {
 		if err := r.member.Use(feature.Regions); err != nil {
@@ -138,7 +137,7 @@ func (b *base) tellRegions(request *fasthttp.RequestCtx) {
 	s := b.regions.link.Status()
 	if b.common == nil {
 		s.Add(b.regions.board.Share(ctx))
-	} else if b.common.Has(feature.Regions) == nil { // Else no shard has anything to tell.
+	} else {
 		for _, r := range methodRegionStatus.AskEach(ctx, b.common.calls().Leader, b.common.Shards().Newest().Serving(), struct{}{}) {
 			if r.Err != nil {
 				r.Reply.Warnings = []string{fmt.Sprintf("The lags and keyspaces of shard %d are not known: %v", r.From, r.Err)}

@@ -14,7 +14,6 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/forward"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/query"
 	queryapi "github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/query/spread"
@@ -122,9 +121,6 @@ func (b *base) queuedDeletions(
 	later, err := regionStore{b: b}.Erased(name, epoch)
 	return digest, later, err
 }
-
-// Upgraded implements catchup.Cluster.
-func (s regionStore) Upgraded() bool { return s.b.common.Has(feature.Scale) == nil }
 
 // Erased implements catchup.Shard.
 func (s regionStore) Erased(name string, epoch uint64) (later []forward.Deletion, err error) {

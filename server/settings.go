@@ -9,7 +9,6 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/api"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/replica/join"
 	"github.com/varve-db/varve/server/agree"
@@ -35,7 +34,7 @@ func (b *base) agreement() *agree.Agreement {
 		Board: c, Keys: b.values, Sharded: c.Shards().Sharded, Gate: n.access.Gate, Memory: n.resources.Memory + n.resources.KeyMemory,
 		Abstain: c.Abstain, SetProblem: c.SetProblem, Publish: n.health.publish, Log: n.log,
 		Decides: func() bool {
-			return c.InFirstShard() && c.Leads(join.GroupValues) && c.Complete() && c.Has(feature.Repairs) == nil
+			return c.InFirstShard() && c.Leads(join.GroupValues) && c.Complete()
 		},
 	})
 }
@@ -116,10 +115,6 @@ func (k settingsDoor) change(ctx *fasthttp.RequestCtx) {
 		case now.PartitionWidth != own.Storage.PartitionWidth:
 			front.FailAPI(ctx, front.KindBadData, fmt.Sprintf("%s is %s here and %s in the cluster, where it cannot change any more: start this node with that first",
 				config.WidthSetting, model.Duration(own.Storage.PartitionWidth), model.Duration(now.PartitionWidth)))
-			return
-		}
-		if err := k.Settleable(own.Common()); err != nil {
-			front.ComeAgain(ctx, err.Error())
 			return
 		}
 		body, err := own.Common().Stored()

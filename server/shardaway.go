@@ -10,7 +10,6 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/health"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/notify"
 	"github.com/varve-db/varve/region/samples"
 	"github.com/varve-db/varve/replica/gaps"
@@ -26,10 +25,7 @@ func newWatch(b *base) *outage.Watch {
 	if c == nil {
 		return nil
 	}
-	return outage.New(outage.Options{
-		Directory: c.directory(), Group: b.group, Heard: c.Heard, Upgraded: feature.Scale.Bind(c.Has),
-		Now: b.node.options.Now, Log: b.node.log,
-	})
+	return outage.New(outage.Options{Directory: c.directory(), Group: b.group, Heard: c.Heard, Now: b.node.options.Now, Log: b.node.log})
 }
 
 // watchPart has rules and notifications go on without a shard.

@@ -49,14 +49,14 @@ func (c *clustered) ruleShards(outages *outage.Watch, alerts *alerting) rules.Sh
 	ask := func(ctx context.Context, q rules.Request) (rules.Reply, error) {
 		ctx, cancel := context.WithTimeout(ctx, workCallMax)
 		defer cancel()
-		q.GoesOn = outages.Upgraded()
+		q.GoesOn = outages.SeveralShards()
 		q.Leaderless = outages.Leaderless()
 		return methodRules.Ask(ctx, outages.Through(shards.Client.Leader), placement.First, q)
 	}
 	return rules.Shards{
 		Own: shards.Shard(), Sharded: shards.Sharded, Working: outages.Working, Ask: ask, Receive: alerts.receive,
 		FirstAway: shards.FirstAway, Deputy: alerts.postToDeputy, UseCatchUp: feature.Scale.Bind(c.Use),
-		Upgraded: outages.Upgraded, Unavailable: api.ErrUnavailable,
+		Several: outages.SeveralShards, Unavailable: api.ErrUnavailable,
 	}
 }
 

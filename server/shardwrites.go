@@ -13,7 +13,6 @@ import (
 	"github.com/varve-db/varve/ingest"
 	"github.com/varve-db/varve/ingest/relabel"
 	"github.com/varve-db/varve/ingest/remotewrite"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/part"
 	"github.com/varve-db/varve/shard/route"
@@ -31,7 +30,7 @@ func newRouter(b *base) *route.Router {
 		Store: unlessClosed{b.db, shards.Directory}, Counts: b.db.Counts(), Tenants: b.known, Log: b.node.log,
 		NewCutter: func() route.Cutter { return new(remotewrite.Cutter) },
 	})
-	router.UseCaps(shards.Server, feature.Scale.Bind(b.common.Has))
+	router.UseCaps(shards.Server)
 	shards.ReturnTenants(b.known)
 	return router
 }

@@ -15,10 +15,8 @@ import (
 // viewRoutes serves the saved views. Their rows lie beside those of rule groups, in the samples' log of shard 1.
 func viewRoutes(b *base, queries *querying) []api.Route {
 	allow := func() error { return nil } // The store raises its format by itself.
-	upgraded := allow
 	if b.common != nil {
 		allow = feature.Views.Bind(b.common.Use)
-		upgraded = feature.Views.Bind(b.common.Has)
 	}
 	v := views.Handler{Store: views.New(b.rows, allow, b.node.options.Now), Tenants: b.known, Log: b.node.log}
 	v.Caller = func(ctx *fasthttp.RequestCtx) views.Caller {
@@ -31,7 +29,6 @@ func viewRoutes(b *base, queries *querying) []api.Route {
 	read := api.Route{Needs: api.Read, Runs: api.AfterBarrier, BodyBytesMax: api.Bodyless}.OnShard1()
 	conditions := strict.Rule{}.WithConditions()
 	put := api.Route{Needs: api.Write, Runs: api.AtLeader, BodyBytesMax: views.BytesMax, Accepts: conditions}.OnShard1()
-	put.Admit = admitViews(upgraded)
 	remove := put
 	remove.BodyBytesMax = api.Bodyless
 	convert := put
@@ -42,16 +39,5 @@ func viewRoutes(b *base, queries *querying) []api.Route {
 		convert.On("POST", "/api/v1/import/grafana", front.AnswerAPI(grafana.Import)),
 		read.On("GET", all, front.AnswerAPI(v.List)), read.On("GET", one, front.AnswerAPI(v.Get)),
 		put.On("PUT", one, front.AnswerAPI(v.Edit)), remove.On("DELETE", one, front.AnswerAPI(v.Edit)),
-	}
-}
-
-// admitViews refuses an edit before it is passed on, since an older leader lacks the route and would answer 404.
-func admitViews(upgraded func() error) func(*fasthttp.RequestCtx) bool {
-	return func(ctx *fasthttp.RequestCtx) bool {
-		err := upgraded()
-		if err != nil {
-			front.ComeAgain(ctx, "views cannot be edited yet: "+err.Error())
-		}
-		return err == nil
 	}
 }

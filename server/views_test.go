@@ -2,13 +2,10 @@ package server
 
 import (
 	"encoding/json"
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/offline"
@@ -57,17 +54,6 @@ func TestViews(t *testing.T) {
 	n.do("DELETE", "/api/v1/views/shop", "").want(t, "delete", 200, "")
 	n.get("/api/v1/views").want(t, "after the deletion", 200, `"views":[]`)
 	n.do("GET", path, "", "X-Scope-OrgID", "team").want(t, "the other tenant's", 200, "now-6h")
-}
-
-func TestEditsOfViewsNameAnOlderNode(t *testing.T) {
-	var ctx fasthttp.RequestCtx
-	if !admitViews(func() error { return nil })(&ctx) {
-		t.Error("an upgraded cluster refuses an edit")
-	}
-	admitted := admitViews(func() error { return errors.New("n1 runs an older version") })(&ctx)
-	if admitted || ctx.Response.StatusCode() != 503 || !strings.Contains(string(ctx.Response.Body()), "n1 runs an older version") {
-		t.Errorf("admitted: %t, with %s", admitted, &ctx.Response)
-	}
 }
 
 func TestImportOfGrafanaDashboards(t *testing.T) {

@@ -52,7 +52,7 @@ type Member interface {
 	Heard() []cluster.Member       // the nodes that the gossip knows
 	Describe(next *placement.Map)  // records the first shard's id and members
 	// Absent returns an error if any node reaches a shard, or its node with a name.
-	Absent(ctx context.Context, shard placement.Number, node string) (warnings []string, err error)
+	Absent(ctx context.Context, shard placement.Number, node string) error
 }
 
 // Options connect a Service to its node. All must be set.

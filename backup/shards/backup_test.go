@@ -47,8 +47,8 @@ func (n *node) Term() uint64                  { return n.Group.View().Term }
 func (n *node) CatchUp(context.Context) error { return nil }
 func (n *node) Heard() []cluster.Member       { return nil }
 func (n *node) Describe(*placement.Map)       {}
-func (n *node) Absent(context.Context, placement.Number, string) ([]string, error) {
-	return nil, n.reaches
+func (n *node) Absent(context.Context, placement.Number, string) error {
+	return n.reaches
 }
 
 // run runs a subtest on virtual time. No node may have a checkpoint afterwards.

@@ -76,7 +76,7 @@ func (s *Service) ServeRestore(request *fasthttp.RequestCtx) (any, *api.Refusal)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), orderMax)
 	defer cancel()
-	warnings, err := s.lost(ctx, o) // The leader asks too, unless it runs an older release.
+	warnings, err := s.lost(ctx, o) // The leader asks too, and may reach other nodes.
 	if err != nil {
 		return nil, api.Refuse(fasthttp.StatusConflict, "bad_data", "%v", err)
 	}
@@ -102,13 +102,11 @@ func (s *Service) lost(ctx context.Context, o restoreOrder) (map[placement.Numbe
 		if n == placement.First || n != o.Shard && (o.Shard != 0 || !slices.Contains(m.Absent(), n)) {
 			continue
 		}
-		untold, err := s.member.Absent(ctx, n, "")
-		if err != nil {
+		if err := s.member.Absent(ctx, n, ""); err != nil {
 			return nil, err
 		}
-		warnings[n] = untold
 		if shard := m.Shard(n); shard.Restore == "" { // Else the map lists the nodes that restore it.
-			warnings[n] = append(untold, s.options.StopFirst(shard)...)
+			warnings[n] = s.options.StopFirst(shard)
 		}
 	}
 	return warnings, nil

@@ -18,7 +18,7 @@ import (
 //  2. A member compares that checksum when it has taken the same index, within the leader's term.
 //  3. Checksums with different origins prove nothing. The member then goes on from the leader's.
 //
-// Release 0.3.0 ignores the frame and the row.
+// Release 0.3.0 has left the row as it was.
 
 // frameChain has version u8, and u64 each: the leader's term, and its origin, index and sum.
 const frameChain byte = 17

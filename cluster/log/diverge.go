@@ -20,7 +20,7 @@ import (
 //
 //  1. A follower compares each entry that it gets again, by term and by data.
 //  2. A leader's first appends to a member have a checksum of an entry before them, in the
-//     message's context: index u64 | CRC-32 u32. Release 0.3.0 sends none, and ignores it.
+//     message's context: index u64 | CRC-32 u32.
 //  3. A leader refuses the confirmation of an entry that it lacks.
 //
 // These checks stop a member before it applies the leader's entries. chain.go finds the remaining differences.

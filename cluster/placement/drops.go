@@ -29,7 +29,7 @@ func (m *Map) Kept(n Name, then *Map) bool {
 // DropsSince returns the deletions that an earlier map lacks. Whole is false if m may have forgotten some.
 func (m *Map) DropsSince(then *Map) (drops []Drop, whole bool) {
 	for _, d := range m.Drops {
-		// Detach lowers a revision, and release 0.3.0 removes the list from a map that it edits. So neither tells alone.
+		// Detach lowers a revision, and release 0.3.0 has removed the list from each map that it edited. So neither tells alone.
 		if d.Revision > then.Revision && !slices.Contains(then.Drops, d) {
 			drops = append(drops, d)
 		}

@@ -54,7 +54,7 @@ type Placed struct {
 	Move *KeyMove `json:"move,omitempty"`
 	// Settling are the shards whose rows have yet to follow Parts. No further move begins before they have.
 	Settling []Number `json:"settling,omitempty"`
-	// Since is the revision that has made this entry or has last deleted its keyspace. Release 0.3.0 leaves it 0.
+	// Since is the revision that has made this entry or has last deleted its keyspace. Release 0.3.0 has left it 0.
 	Since uint64 `json:"since,omitempty"`
 }
 

@@ -46,7 +46,7 @@ type Usage struct {
 	DiskTotal int64 `json:"diskTotal"`
 	Days      []Day `json:"days,omitempty"` // the newest first
 
-	// KeyBytes are those of all keys and documents on disk. Release 0.3.0 reports nothing from here on.
+	// KeyBytes are those of all keys and documents on disk.
 	KeyBytes int64 `json:"keyBytes,omitempty"`
 	// RedisBytes is the memory of the Redis Cluster database, which only a leader has.
 	RedisBytes    int64 `json:"redisBytes,omitempty"`

@@ -67,13 +67,6 @@ func TestUpgradeThenRegions(t *testing.T) {
 		n.AwaitReady()
 	}
 	restart(eu[0], later[eu[0]])
-	if !eu[1].Knows("--region.name") { // Then that was too early.
-		eu[0].Insist(http.MethodGet, "/api/v1/status/regions", "", "runs an older version")
-		us.Insist(http.MethodGet, "/api/v1/status/regions", "", `"state":"unreachable"`)
-		if format := formatOf(t, eu[0]); !strings.Contains(format, `"format":1`) {
-			t.Errorf("beside older nodes the store has %s", format)
-		}
-	}
 	restart(eu[1], nil)
 	restart(eu[2], nil)
 	restart(eu[1], later[eu[1]])

@@ -36,7 +36,7 @@ func (s *storm) expectNoGaps() {
 
 func (s *storm) explains(n *node, lost gap.Gap) bool {
 	replaced := s.suffered["restore the other region"]+s.suffered["replace the other region"] > 0
-	if lost.Cause == gap.Refill && strings.HasPrefix(lost.Text, "a deletion from") && (unspared(lost) || doomed(lost)) {
+	if lost.Cause == gap.Refill && strings.HasPrefix(lost.Text, "a deletion from") && doomed(lost) {
 		return true
 	}
 	switch lost.Cause {
@@ -47,15 +47,9 @@ func (s *storm) explains(n *node, lost gap.Gap) bool {
 	case gap.Restore:
 		return replaced && n.region == farRegion
 	case gap.Refill: // It leaves out what is older than the first contact, and the results of rules.
-		return replaced && n.region == farRegion || len(lost.Names) > 0 || strings.HasSuffix(lost.Text, "as it runs release 0.3.0")
+		return replaced && n.region == farRegion || len(lost.Names) > 0
 	}
 	return false
-}
-
-// unspared reports whether a gap has only series that an upgrade deletes while the new program leads shard 1, and
-// the older one shard 2. That shard cannot put later writes back, nor say that there were none.
-func unspared(lost gap.Gap) bool {
-	return slices.ContainsFunc(lost.Matchers, func(m *labels.Matcher) bool { return strings.HasPrefix(m.Value, "storm_deleted_1_") })
 }
 
 // doomed reports whether a gap has only series that cutRegionsForLong deletes. Queues that overflow lose the order of writes and deletions.

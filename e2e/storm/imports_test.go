@@ -16,10 +16,6 @@ import (
 
 // killInImport kills a node while varve import reads a pipe. It then interrupts the import, and repeats it.
 func killInImport(s *storm, n *node) {
-	if slices.ContainsFunc(slices.Concat(s.nodes, s.far), func(n *node) bool { return n.Binary != program }) {
-		killNode(s, n) // Release 0.3.0 has no gaps.
-		return
-	}
 	var lines strings.Builder
 	first := time.Now().Add(-20 * time.Minute).UnixMilli() // A pipe of newer samples counts as a sender.
 	for i := range int64(12_000) {                         // more than one request

@@ -3,7 +3,6 @@
 package storm
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -84,7 +83,7 @@ func (s *storm) flags(n *node) []string {
 	if n.index > 0 && n.Knows("--storage.memory-limit") { // members differ, and the first has no limit of its own
 		args = append(args, "--storage.memory-limit="+[]string{"1GiB", "768MiB"}[n.index%2])
 	}
-	if s.sharded && n.knowsShards() {
+	if s.sharded {
 		args = append(args, "--redis.cluster-listen="+n.redisCluster, "--backup.to="+s.backups, "--backup.schedule=none")
 	}
 	if n.region != "" {
@@ -222,11 +221,6 @@ func (s *storm) supervise() {
 		}
 		log := s.logOf(n)
 		log = log[max(len(log)-600, 0):]
-		if n.older.Load() && bytes.Contains(log, []byte("open the database: no majority")) {
-			s.notef("  %s has given up catching up, as earlier releases do", n)
-			s.start(n)
-			continue
-		}
 		s.failf("%s ended by itself with %v: %s", n, n.Process.Err, log)
 		n.Process = nil
 		n.exits++

@@ -39,16 +39,9 @@ func TestShards(t *testing.T) {
 			n.Binary = cmp.Or(older, program)
 		}
 	}
-	more := []func(*storm) *door{flowDoor, singlesDoor, fixedDoor, bankDoor}
-	if first[0].knowsShards() {
-		more = append(more, redisClusterDoor, redisHashDoor, mongoBankDoor, mongoStagesDoor)
-	}
-	s.found(more...)
+	s.found(flowDoor, singlesDoor, fixedDoor, bankDoor, redisClusterDoor, redisHashDoor, mongoBankDoor, mongoStagesDoor)
 	s.seal()
 	for _, n := range first {
-		if !n.knowsShards() {
-			s.expectNoGrowth(n)
-		}
 		if n.Binary != program {
 			s.suffer(upgrade(n))
 		}
@@ -103,8 +96,6 @@ func (s *storm) addSpares() (spares []*node) {
 	}
 	return spares
 }
-
-func (n *node) knowsShards() bool { return n.Knows("--cluster.spare") }
 
 // withMoves allows for the requests that wait for a move which the fault has stopped, and fail after 5 s.
 func withMoves(f fault) fault {
@@ -222,15 +213,6 @@ func (s *storm) rests(state string, slots int) error {
 }
 
 const halfOfSlots = 8192
-
-// expectNoGrowth asks the upgraded nodes to grow while an older one is left.
-func (s *storm) expectNoGrowth(older *node) {
-	for _, n := range s.serving()[:older.index] {
-		if err := s.varve("cluster", "grow", "--yes", "--url="+n.URL()); err == nil || !strings.Contains(err.Error(), "upgrade") {
-			s.failf("%s is of an older release, and grow at %s ends with %v", older, n, err)
-		}
-	}
-}
 
 func (s *storm) grow() {
 	s.await("grow is accepted", func() error {

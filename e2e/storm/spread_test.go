@@ -264,8 +264,7 @@ func sharedRedisDoor(s *storm) *door {
 	d := p.door("replicated Redis", 700*time.Millisecond)
 	d.prepare = declare("redis:4", "{"+bothRegions+"}")
 	d.breaks = func(err error) bool { // A refusal can come before the connection closes.
-		return closed(err) || strings.HasSuffix(err.Error(), "another node accepts writes") ||
-			strings.HasSuffix(err.Error(), "another node takes writes") // as 0.3.0 says
+		return closed(err) || strings.HasSuffix(err.Error(), "another node accepts writes")
 	}
 	return d
 }

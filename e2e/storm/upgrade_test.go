@@ -35,9 +35,6 @@ func TestUpgradeOfShardsAndRegions(t *testing.T) {
 	for _, n := range s.all() {
 		n.Binary = older
 	}
-	if !first[0].Knows("--region.name") {
-		t.Skip("the older program has no regions")
-	}
 	s.load = newLoad(s, append(slices.Concat(doors, regionDoors), bankDoor, redisClusterDoor))
 	if os.Getenv("VARVE_STORM_LIGHT") != "" {
 		for _, d := range s.load.doors {

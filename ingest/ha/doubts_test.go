@@ -91,21 +91,6 @@ func TestTheStandbyWaitsForItsEntry(t *testing.T) {
 	n.send("a", 21, 204)
 }
 
-func TestAnEntryThatTheFirstShardDropsIsSaid(t *testing.T) {
-	for _, old := range []bool{true, false} {
-		n := newNode(t, nil)
-		if old {
-			n.behindOldFirstShard()
-		}
-		n.send("a", 0, 204)
-		n.send("b", 20, 202)
-		n.options.Shards = Shards{}
-		if _, warnings := n.Pairs(t.Context(), n.tenant); (len(warnings) == 1) != old {
-			t.Errorf("with an old first shard (%v): %q", old, warnings)
-		}
-	}
-}
-
 func TestEntriesAreBoundedAndStillCoverAll(t *testing.T) {
 	var all []lease
 	for i := range int64(3 * leasesMax) {

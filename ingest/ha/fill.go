@@ -54,9 +54,8 @@ type part struct {
 // verdicts are the due samples of a request that the stored series may lack.
 type verdicts struct {
 	chosen []remotewrite.Stamp
-	// old and unrecorded lie in holes too, but are not stored.
-	old, unrecorded []remotewrite.Stamp
-	unread          []remotewrite.Stamp // The decoder has refused them.
+	old    []remotewrite.Stamp // They lie in holes too, but are not stored.
+	unread []remotewrite.Stamp // The decoder has refused them.
 }
 
 func (t *Tracker) allPairs() []*pair {
@@ -285,11 +284,10 @@ func (r *round) carryOut(ctx context.Context) error {
 	if err := r.choose(ctx, r.parts[0].owner.ID); err != nil {
 		return fmt.Errorf("read the stored samples: %w", err)
 	}
-	kept, err := r.record(ctx, r.trailing())
-	if err != nil {
+	if err := r.record(ctx, r.trailing()); err != nil {
 		return err
 	}
-	r.noteChosen(kept)
+	r.noteChosen()
 	for _, part := range r.parts {
 		r.loseUnstorable(ctx, part)
 		if len(part.due.chosen) == 0 {
@@ -310,19 +308,18 @@ func (r *round) carryOut(ctx context.Context) error {
 
 // loseUnstorable notes the gaps of the due samples that the round will not offer to the storage.
 func (r *round) loseUnstorable(ctx context.Context, part *part) {
-	r.metrics.unfilled.Add(float64(len(part.due.old) + len(part.due.unrecorded)))
+	r.metrics.unfilled.Add(float64(len(part.due.old)))
 	r.loseStamps(ctx, r.pair, part.held, part.due.old, whyOld)
-	r.loseStamps(ctx, r.pair, part.held, part.due.unrecorded, whyOldShard)
 	r.loseRefused(ctx, r.pair, part.held, part.due.unread, len(part.due.unread))
 }
 
-// record takes step 4, and reports whether the row has kept the time. A first shard of release 0.3.0 drops it.
-func (r *round) record(ctx context.Context, trailing int64) (kept bool, err error) {
+// record takes step 4.
+func (r *round) record(ctx context.Context, trailing int64) error {
 	r.mu.Lock()
 	r.pair.reach(trailing, r.now)
 	r.mu.Unlock()
 	if trailing <= r.pair.tracks.recorded {
-		return true, nil
+		return nil
 	}
 	next := r.row
 	next.Filled = trailing
@@ -331,14 +328,10 @@ func (r *round) record(ctx context.Context, trailing int64) (kept bool, err erro
 		err = tryAgain("the pair has switched meanwhile")
 	}
 	if err != nil {
-		return false, err
-	}
-	if stored.Filled < trailing {
-		r.warn(r.pair, "the standby's newest samples fill no hole until the first shard is upgraded")
-		return false, nil
+		return err
 	}
 	r.pair.tracks.recorded = trailing
-	return true, nil
+	return nil
 }
 
 // finish gives up the claims, and frees the requests that are needed no longer.

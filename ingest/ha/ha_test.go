@@ -279,11 +279,6 @@ func TestARowChangesOnlyFromWhatItsHomeHasRead(t *testing.T) {
 	n.has("a0 b10 b40")
 }
 
-func TestNoElectionBeforeAllNodesAreUpgraded(t *testing.T) {
-	n := newNode(t, func(o *Options) { o.Upgraded = func() error { return errors.New("n2 runs an older version") } })
-	n.contains(string(n.expect(one("a", 0), 503).Body()), "n2 runs an older version")
-}
-
 func TestTheBufferIsBounded(t *testing.T) {
 	account := memory.New(1<<30, memory.Options{}).Use("test").Lasting()
 	n := newNode(t, func(o *Options) {

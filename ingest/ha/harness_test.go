@@ -70,7 +70,7 @@ func (n *node) restart() {
 				return f(n.db.Queryable(id))
 			},
 		},
-		Tenants: n.tenants, Group: &n.group, Rows: n.store, Upgraded: func() error { return nil },
+		Tenants: n.tenants, Group: &n.group, Rows: n.store,
 		Now: n.now, Log: slog.New(slog.DiscardHandler),
 	}
 	n.listed = gaps.New(gaps.Options{Rows: n.store, Group: &n.group, Now: n.now, Log: o.Log})

@@ -354,8 +354,8 @@ func (r *round) trailing() (newest int64) {
 }
 
 // noteChosen enters the chosen samples in the tracks, before they are stored: a write that fails may take effect.
-// It gives up the old ones, and the trailing ones unless the row has recorded them.
-func (r *round) noteChosen(recorded bool) {
+// It gives up the old ones.
+func (r *round) noteChosen() {
 	all := r.pair.tracks
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -368,9 +368,6 @@ func (r *round) noteChosen(recorded bool) {
 			case o.old():
 				o.chosen = false
 				o.part.due.old = append(o.part.due.old, s)
-			case o.at > g.last && !recorded:
-				o.chosen = false
-				o.part.due.unrecorded = append(o.part.due.unrecorded, s)
 			default:
 				o.part.due.chosen = append(o.part.due.chosen, s)
 			}

@@ -2,12 +2,10 @@ package ha
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"testing"
 	"time"
 
-	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/series"
 )
@@ -73,43 +71,5 @@ type secondShard struct{ m *placement.Map }
 
 func (secondShard) Shard() placement.Number  { return 2 }
 func (s secondShard) Newest() *placement.Map { return s.m }
-
-// behindOldFirstShard lets a first shard of release 0.3.0 keep the rows, until the node restarts.
-func (n *node) behindOldFirstShard() {
-	first := New(Options{Group: &n.group, Rows: n.store, Upgraded: n.options.Upgraded, Now: n.now})
-	m := &placement.Map{Revision: 1, Shards: []placement.Shard{{Number: 2, Slots: placement.Range(0, placement.Slots)}}}
-	n.options.Shards = Shards{secondShard{m}, func(ctx context.Context, _ placement.Number, r call.Request) ([]byte, error) {
-		if r.Method == methodStatus.Name {
-			return []byte("[]"), nil
-		}
-		c, err := call.JSON[change](r.Body, nil)
-		if n.must(err); c.To != nil {
-			c.To.Filled = 0
-		}
-		c.Lease = nil
-		stored, err := first.changeRow(ctx, c)
-		n.must(err)
-		return json.Marshal(stored)
-	}}
-}
-
-func TestNoTrailingFillThatTheRowHasNotKept(t *testing.T) {
-	w := newWatched(t, 30*time.Second)
-	w.behindOldFirstShard()
-	w.during(0, 150, func(s int) {
-		if s != 30 {
-			w.scrapes(75, 150)(s)
-		}
-		w.accept(add(new(series.Batch), "other", "a", s, 1))
-	})
-	w.has("a0 a15 b24 a45 a60")
-	w.expectGaps(`[__name__="m" prometheus="p"] 69 114`)
-	if w.metric("unfilled_samples_total") == 0 {
-		t.Error("no sample is counted")
-	}
-	w.restart()
-	w.expect(one("a", 75, 90, 105), 204)
-	w.has("a0 a15 b24 a45 a60 a75 a90 a105")
-}
 
 func (secondShard) Changed() <-chan struct{} { return nil }

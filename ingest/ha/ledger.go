@@ -70,7 +70,6 @@ type ledger struct {
 	tenure  tenure
 	others  []lease
 	read    int64 // when others were read
-	ignored bool  // The first shard has dropped the last entry, as release 0.3.0 does.
 
 	guests   bool  // as in lease. The turn alone guards it.
 	unseamed doubt // Tracker.mu alone guards it.
@@ -126,14 +125,12 @@ func (t *Tracker) writeLease(ctx context.Context, p *pair, oldest int64) error {
 		l.tenure = tenure{}
 		return err
 	}
-	entries := len(stored.Leases)
 	others := slices.DeleteFunc(stored.Leases, func(one lease) bool { return one.Holder == own.Holder })
 	for _, one := range others {
 		if here && one.Listed && !slices.Contains(l.others, one) && at-one.Until < doubtShown.Milliseconds() {
 			t.options.Log.Warn("HA buffer lost", "tenant", p.Tenant, "pair", p.Pair, "problem", lostBuffer(one).problem(p.Pair))
 		}
 	}
-	l.ignored = own.From != 0 && stored.Replica != "" && len(others) == entries
 	l.own = own
 	l.written = own.From != 0
 	l.tenure = now

@@ -39,7 +39,7 @@ type row struct {
 	Leases []lease `json:"buffers,omitempty"`
 }
 
-// same reports whether two rows are of one election. A first shard of release 0.3.0 drops the fields after Renewed.
+// same reports whether two rows are of one election.
 func (r row) same(other row) bool {
 	return r.Replica == other.Replica && r.Previous == other.Previous && r.Since == other.Since &&
 		r.Switches == other.Switches && r.Last == other.Last
@@ -115,9 +115,6 @@ func (t *Tracker) changeRow(ctx context.Context, c change) (stored row, err erro
 	}
 	if c.To == nil || !stored.same(c.From) {
 		return stored, nil
-	}
-	if err := t.options.Upgraded(); err != nil {
-		return stored, err
 	}
 	if stored.Replica == "" {
 		if err := t.makeRoom(c.Tenant, t.rank(c.Pair, *c.To), &b); err != nil {

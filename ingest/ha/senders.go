@@ -44,7 +44,7 @@ const (
 	nameBytes, exportedBytes = 128, 24
 )
 
-// Pair.Basis says why the default pair labels name a sender. An election of release 0.3.0 has none.
+// Pair.Basis says why the default pair labels name a sender. An election that release 0.3.0 has stored has none.
 const basisUp, basisGuess = "up", "guess"
 
 // proof says how sure it is that some labels name a sender.

@@ -28,8 +28,6 @@ type Pair struct {
 	Refusal  string    `json:"refusal,omitempty"` // why the elected replica's last request failed
 	// Uncertain has the times in which a buffer was lost, or samples got no seam.
 	Uncertain []Uncertain `json:"uncertain,omitempty"`
-	// OldFirstShard says that the first shard's release records neither buffers nor fills.
-	OldFirstShard bool `json:"oldFirstShard,omitempty"`
 	// Problems name the replicas that lag, the senders that are no replicas of the elected one, and the recent uncertain times.
 	Problems []string `json:"problems,omitempty"`
 }
@@ -69,10 +67,6 @@ func (t *Tracker) Pairs(ctx context.Context, tenant string) (all []Pair, warning
 	}
 	all = slices.AppendSeq([]Pair{}, maps.Values(byLabels))
 	slices.SortFunc(all, func(a, b Pair) int { return cmp.Compare(a.Labels, b.Labels) })
-	if slices.ContainsFunc(all, func(p Pair) bool { return p.OldFirstShard }) {
-		warnings = append(warnings, "the first shard runs an older release: until it is upgraded, HA pairs at other shards fill "+
-			"nothing after the elected replica's last sample, and a buffer that a crash loses is not listed")
-	}
 	return all, warnings
 }
 
@@ -114,7 +108,6 @@ func (t *Tracker) known(tenant string) (all []Pair, err error) {
 			one.Problems = append(one.Problems, t.problemsLocked(p, name)...)
 		}
 		one.addDoubts(p.doubtsLocked(), t)
-		one.OldFirstShard = p.ledger.ignored
 		if p.refusal != nil {
 			one.Refusal = p.refusal.Error()
 		}

@@ -57,9 +57,7 @@ type Options struct {
 	Group   lead.Group // the log of the samples
 	Rows    kv.Store   // in that log
 	Gaps    Gaps
-	// Upgraded fails while some node could not read the rows.
-	Upgraded func() error
-	Shards   Shards // zero on a single node
+	Shards  Shards // zero on a single node
 
 	Now        func() time.Time
 	Log        *slog.Logger

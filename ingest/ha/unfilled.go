@@ -27,7 +27,6 @@ const (
 	whyUntracked = "the memory for series was full, or their timestamps were wrong"
 	whyOld       = "they were over 3 hours old"
 	whyRefused   = "the storage refused them"
-	whyOldShard  = "shard 1 runs an older release"
 )
 
 // unfilled is what a home knows of such samples. The mutex of the tracks guards it.

@@ -62,17 +62,9 @@ func (w *Writer) useCollation(d *declaration) error {
 		return err
 	}
 	if !w.definition.collated() {
-		d.Tables = w.store.newestTables()
+		d.Tables = w.store.tables
 	}
 	return nil
-}
-
-// newestTables returns the newest tables that all nodes have.
-func (s *Store) newestTables() string {
-	if has := s.options.HasNewTables; has != nil && has() != nil {
-		return collation.OldTables
-	}
-	return collation.Tables
 }
 
 // collated reports whether the collection stores keys of a collation.
@@ -110,7 +102,7 @@ func (s *Store) Findings(ctx context.Context) []health.Finding {
 		Part: "keys", Kind: "old-collation-tables", Severity: health.Warning,
 		Text: "These collections have the collation tables of 0.3.0, which differ from MongoDB's on rare characters: " +
 			strings.Join(names, ", ") + ".",
-		Advice: "Upgrade all nodes, and then renew each collection. See docs/keys/COLLATIONS.md#renew-the-tables",
+		Advice: "Renew each collection. See docs/keys/COLLATIONS.md#renew-the-tables",
 	}}
 }
 

@@ -1,21 +1,22 @@
 package document
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/varve-db/varve/keys/document/collation"
 	"github.com/varve-db/varve/keys/document/value"
 	"github.com/varve-db/varve/kv/memkv"
 )
 
 // Only the new tables know that the Cherokee letters Ꭰ and ꭰ differ in nothing but case.
 
-// besideOldNode returns a fixture whose cluster has a node of 0.3.0 until upgrade is called.
-func besideOldNode(t *testing.T) (f *fixture, upgrade func()) {
-	older := errors.New("a node is older")
-	return fixtureOn(t, memkv.New(memkv.Options{}), Options{HasNewTables: func() error { return older }}), func() { older = nil }
+// withOldTables returns a fixture that stores collections as release 0.3.0 did, until upgrade is called.
+func withOldTables(t *testing.T) (f *fixture, upgrade func()) {
+	f = fixtureOn(t, memkv.New(memkv.Options{}), Options{})
+	f.tables = collation.OldTables
+	return f, func() { f.tables = collation.Tables }
 }
 
 func (f *fixture) wantOldTables(old bool) {
@@ -25,7 +26,7 @@ func (f *fixture) wantOldTables(old bool) {
 }
 
 func TestIndexesAndScansShareTheirTables(t *testing.T) {
-	f, upgrade := besideOldNode(t)
+	f, upgrade := withOldTables(t)
 	f.insert(parseAll("{'_id':1,'a':'Ꭰ'}", "{'_id':2,'a':'ꭰ'}")...)
 	check := func(want string, hints ...string) {
 		t.Helper()
@@ -56,7 +57,7 @@ func TestIndexesAndScansShareTheirTables(t *testing.T) {
 }
 
 func TestOutRenewsTheTables(t *testing.T) {
-	f, upgrade := besideOldNode(t)
+	f, upgrade := withOldTables(t)
 	must(t, f.CreateWith(t.Context(), users, parse(withoutCase), nil))
 	f.index("{'a':1}")
 	f.insert(parseAll("{'_id':'Ꭰ','a':'x'}", "{'_id':'ꭰ'}")...)
@@ -71,7 +72,7 @@ func TestOutRenewsTheTables(t *testing.T) {
 }
 
 func TestPipelinesCrossTables(t *testing.T) {
-	f, upgrade := besideOldNode(t)
+	f, upgrade := withOldTables(t)
 	must(t, f.CreateWith(t.Context(), users+"_old", parse(withoutCase), nil))
 	upgrade()
 	must(t, f.CreateWith(t.Context(), users, parse(withoutCase), nil))

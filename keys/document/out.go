@@ -106,7 +106,7 @@ func (r *replacement) begin(ctx context.Context, tx *txn.Tx) error {
 	r.staged.state.version = old.state.version
 	r.declared = declared
 	if declared.hasOldTables() { // All keys are made anew.
-		declared.Tables = r.store.newestTables()
+		declared.Tables = r.store.tables
 	}
 	w := r.writer(ctx, tx)
 	tx.Set(lastIDKey, encodeNumber(id))

@@ -15,6 +15,7 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/spill"
+	"github.com/varve-db/varve/keys/document/collation"
 	"github.com/varve-db/varve/keys/document/expr"
 	"github.com/varve-db/varve/keys/unit"
 	"github.com/varve-db/varve/kv/changes"
@@ -63,14 +64,13 @@ type Options struct {
 	Everywhere func(ctx context.Context, database string) ([]Collection, error)
 	// MayExtend returns an error while a node of the cluster cannot read format 7. It may be nil.
 	MayExtend func() error
-	// HasNewTables returns an error while a node of the cluster lacks collation.Tables. It may be nil.
-	HasNewTables func() error
 }
 
 // Store holds the collections of a node.
 type Store struct {
 	rows        *txn.Store
 	options     Options
+	tables      string // of new collations
 	metrics     metrics
 	slow        slowLog
 	traffic     traffic
@@ -108,7 +108,7 @@ func New(rows *txn.Store, options Options) *Store {
 	options.Group = cmp.Or(options.Group, lead.Alone)
 	options.Interval = cmp.Or(options.Interval, 10*time.Second)
 	s := &Store{
-		rows: rows, options: options, metrics: newMetrics(options.Registerer),
+		rows: rows, options: options, tables: collation.Tables, metrics: newMetrics(options.Registerer),
 		work: make(chan struct{}, 1), caches: map[string]*cache{}, evaluating: options.Memory.Lasting(),
 	}
 	rows.Observe(s.traffic.observe)

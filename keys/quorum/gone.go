@@ -131,8 +131,7 @@ func (s *Service) hear(ctx context.Context, from string, n news) (*news, error) 
 	}, nil
 }
 
-// trade exchanges news with some nodes. A node of release 0.3.0 has none. Noticed counts the other nodes that
-// have stored a notice of this one.
+// trade exchanges news with some nodes. Noticed counts the other nodes that have stored a notice of this one.
 func (s *Service) trade(ctx context.Context, stored string, nodes ...string) (noticed int, _ error) {
 	own, err := s.hear(ctx, s.options.Name, news{Stored: stored})
 	if err != nil {

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -24,8 +23,6 @@ const (
 	droppedTriedMax = 200
 )
 
-var errOldLeader = errors.New("a leader runs an older version, so its targets were not checked")
-
 // namedTargets describes the targets that a selector names. In a cluster only the leaders know them.
 func (a *API) namedTargets(ctx context.Context, selector string) (all why.Targets, warnings annotations.Annotations) {
 	ctx, cancel := context.WithTimeout(ctx, namedTargetsTimeout)
@@ -41,9 +38,7 @@ func (a *API) namedTargets(ctx context.Context, selector string) (all why.Target
 		warnings.Add(fmt.Errorf("the targets were not checked: %w", err))
 	}
 	for _, s := range shares {
-		if s.Named == nil {
-			warnings.Add(errOldLeader)
-		} else {
+		if s.Named != nil {
 			all.Merge(*s.Named)
 		}
 	}

@@ -29,7 +29,7 @@ type Pusher interface {
 	Push(ctx context.Context, n *plan.Node, part Part) (Replies, error)
 }
 
-// Part says how evaluators compute a node. It travels as JSON. The zero value asks for what release 0.5.0 computes.
+// Part says how evaluators compute a node. It travels as JSON.
 type Part struct {
 	Sends plan.Pushed
 	// Combines says that the local part may be more than a chain. Evaluators then finish it before they
@@ -59,11 +59,9 @@ func BuildPushed(q *Query, tree *plan.Tree, to Pusher, shards Shards) (Operator,
 // pushed returns the coordinator's operator for a marked node.
 func (b *builder) pushed(n *plan.Node) (Operator, error) {
 	parts := &gathered{query: b.query, pusher: b.pusher, node: n, layout: plainLayout(n.Grid.Count())}
-	if b.shards.Combine {
-		e, ok := n.Expr.(*parser.BinaryExpr)
-		alerts := ok && n == b.result && e.Op.IsComparisonOperator() // Few of its series have points.
-		parts.part = Part{Sends: n.Pushed, Combines: alerts || !isChain(rowsBelow(n, n.Pushed)), By: b.shards.By}
-	}
+	e, ok := n.Expr.(*parser.BinaryExpr)
+	alerts := ok && n == b.result && e.Op.IsComparisonOperator() // Few of its series have points.
+	parts.part = Part{Sends: n.Pushed, Combines: alerts || !isChain(rowsBelow(n, n.Pushed)), By: b.shards.By}
 	p := &attempt{Operator: parts, parts: parts, shards: b.shards, release: func() {}}
 	if n.Pushed == plan.PushedRows {
 		return p, nil
@@ -186,9 +184,6 @@ func (p *attempt) replan(err error) bool {
 		p.shards.onlyChains = true
 	case needsRows(err) && n.Pushed != plan.PushedRows:
 		n.Pushed, n.NotPushed = "", errNeedsRows.Error()
-		if !p.shards.Combine {
-			n.NotPushed += "; a shard runs an older release, which sums no histograms"
-		}
 		p.shards.mark(n.Children[0])
 		return true
 	default:

@@ -15,8 +15,6 @@ import (
 
 // Shards is what the planner knows of the evaluators.
 type Shards struct {
-	// Combine says that all of them take a Part. Others compute only chains, and neither means nor sums of histograms.
-	Combine bool
 	// LacksDialect says that one of them does not know the functions of package native.
 	LacksDialect bool
 	// LacksResampling says that one of them does not know plan.Piece.SamplesFrom.
@@ -99,7 +97,7 @@ func (s Shards) pushable(n *plan.Node) plan.Pushed {
 		return plan.PushedRows
 	case !ok || !s.local(n.Children[0], 0):
 		return ""
-	case e.Op == parser.SUM, e.Op == parser.MIN, e.Op == parser.MAX, e.Op == parser.AVG && s.Combine:
+	case e.Op == parser.SUM, e.Op == parser.MIN, e.Op == parser.MAX, e.Op == parser.AVG:
 		return plan.PushedGroups
 	case (e.Op == parser.TOPK || e.Op == parser.BOTTOMK) && isConstant(n.Children[1], 0):
 		return plan.PushedCandidates
@@ -191,10 +189,7 @@ func (s Shards) callObstacle(e *parser.Call) string {
 
 // beyondChains returns why only chains are local, or nothing.
 func (s Shards) beyondChains() string {
-	switch {
-	case !s.Combine:
-		return "a shard runs an older release"
-	case s.onlyChains:
+	if s.onlyChains {
 		return s.setback
 	}
 	return ""

@@ -18,7 +18,7 @@ var ErrCorrupt = errors.New("corrupt plan")
 
 // Encoded is a node and all below it in a form that survives JSON. It has all that the rules
 // decided and the positions in the query, so the receiver parses and chooses nothing.
-// It cannot hold fill values. Release 0.5.0 refuses Text, Matching and Subquery.
+// It cannot hold fill values.
 type Encoded struct {
 	Kind Kind
 	Grid Grid

@@ -206,8 +206,7 @@ func TestMissedReadsForbidThePolicy(t *testing.T) {
 	}{
 		{"", func(w *world) { w.node.Close(); w.start() }},
 		{"", func(w *world) { w.cut = kv.ErrUnconfirmed; w.report(); w.cut = nil }},
-		{"", func(w *world) { w.report(); w.join(false) }},
-		{lapseChain, func(w *world) { w.join(true) }},
+		{"", func(w *world) { w.report(); w.join() }},
 		{lapseCrash, func(w *world) { w.start() }},
 		{lapseCrash, func(w *world) { w.start(); w.node.Close(); w.start() }},
 		{lapseChain, func(w *world) { w.options.Note = nil; w.start() }},
@@ -224,7 +223,6 @@ func TestMissedReadsForbidThePolicy(t *testing.T) {
 		}},
 		{"node records no reads", func(w *world) { w.options.Off = true; w.start() }},
 		{"node does not respond", func(w *world) { w.cut = call.ErrBroken }},
-		{"node runs an older", func(w *world) { w.cut = call.ErrUnavailable; w.nodes[1].Older = true }},
 		{"recording began", func(w *world) { w.question.Since = 41 * day }},
 		{"no client but rules", func(w *world) { w.now = w.now.Add(31 * day); w.read("anonymous", "up") }},
 		{"x.yml do not load", func(w *world) { w.question.Rules.SourceErrors = []status.SourceError{{File: "x.yml"}} }},
@@ -246,29 +244,10 @@ func TestMissedReadsForbidThePolicy(t *testing.T) {
 	}
 }
 
-func TestAShortStayOfAnOlderNodeIsALapse(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		w, began := newWorld(t), time.Now()
-		w.leader.o.Nodes = func() []Node {
-			if time.Since(began).Truncate(2*time.Second) == 10*time.Second {
-				return append(slices.Clip(w.nodes), Node{Name: "guest", Older: true})
-			}
-			return w.nodes
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), sendEvery/2)
-		defer cancel()
-		w.must(w.leader.Run(ctx))
-		if missed := fmt.Sprint(w.report().Missed); !strings.Contains(missed, lapseRemoved) {
-			t.Errorf("the report misses %s", missed)
-		}
-	})
-}
-
-// join adds a node, which may first run an older release.
-func (w *world) join(older bool) {
-	w.nodes = append(w.nodes, Node{Name: "new", Older: older, Send: w.nodes[1].Send})
+// join adds a node.
+func (w *world) join() {
+	w.nodes = append(w.nodes, Node{Name: "new", Send: w.nodes[1].Send})
 	w.must(w.leader.tend(w.Context()))
-	w.nodes[2].Older = false
 	w.options.Name, w.options.Note = "new", nil
 	w.start()
 }

@@ -43,7 +43,6 @@ const (
 type Node struct {
 	Name  string
 	Shard placement.Number
-	Older bool // Its release records nothing.
 	Send  call.Send
 }
 

@@ -141,8 +141,6 @@ func (r *Recorder) gather(ctx context.Context, s *survey) ([]entry, error) {
 		}
 		switch {
 		case result.Err == nil:
-		case result.From.Older:
-			s.refuse("%s runs an older release, which records no reads: upgrade it", name)
 		case errors.Is(result.Err, errOff):
 			s.refuse("%s records no reads: start it with --usage.record", name)
 		default:

@@ -28,10 +28,9 @@ const (
 	kindLapse    = 'l' // a cause; until when reads may have been missed
 	kindBegan    = 'b' // no text; when recording began
 	kindOrigin   = 'o' // no text; Options.Origin
-	kindNode     = 'n' // a node's name; its chain, or one of the next two
+	kindNode     = 'n' // a node's name; its chain, or chainUnheard
 
 	chainUnheard = 1
-	chainOlder   = 2
 )
 
 // The causes of lapses.
@@ -200,15 +199,11 @@ func (r *Recorder) nodes() []Node {
 	return r.o.Nodes()
 }
 
-// compareNodes gives each member a row, so that its removal or its upgrade is noticed.
+// compareNodes gives each member a row, so that its removal is noticed.
 func (r *Recorder) compareNodes(b *kv.Batch) (found []entry, err error) {
 	nodes := r.nodes()
 	for _, n := range nodes {
-		e := entry{key{Kind: kindNode, Text: n.Name}, chainUnheard}
-		if n.Older {
-			e.Value = chainOlder
-		}
-		found = append(found, e)
+		found = append(found, entry{key{Kind: kindNode, Text: n.Name}, chainUnheard})
 	}
 	listed, err := r.list(key{Kind: kindNode}.bytes())
 	for _, e := range listed {
@@ -223,7 +218,7 @@ func (r *Recorder) compareNodes(b *kv.Batch) (found []entry, err error) {
 // watchNodes notices a member that stays for less than sendEvery. It touches the rows only after a change.
 func (r *Recorder) watchNodes(ctx context.Context) {
 	var noted []Node
-	same := func(a, b Node) bool { return a.Name == b.Name && a.Older == b.Older }
+	same := func(a, b Node) bool { return a.Name == b.Name }
 	for range sleep.Ticks(ctx, time.Second) {
 		if !r.leads() {
 			noted = nil

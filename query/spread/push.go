@@ -43,18 +43,12 @@ func (q *Querier) Evaluators(_ context.Context, mint, maxt int64) ([]query.Evalu
 	return evaluators, err
 }
 
-// EvaluatesFilters implements query.FilterEvaluator. The querier has opened the views of all its evaluators.
-func (q *Querier) EvaluatesFilters() bool {
-	return !slices.ContainsFunc(q.views.all(), func(h *handle) bool { return h.err == nil && !h.opened.Filters })
-}
-
 // Shards implements query.Sharded. An evaluator has whole slots, also while they move, so the layout holds for it.
 func (q *Querier) Shards() exec.Shards {
 	lacks := func(has func(opened) bool) bool {
 		return slices.ContainsFunc(q.views.all(), func(h *handle) bool { return h.err == nil && !has(h.opened) })
 	}
 	return exec.Shards{
-		Combine:         !lacks(func(o opened) bool { return o.Combines }),
 		LacksDialect:    lacks(func(o opened) bool { return o.Dialect }),
 		LacksResampling: lacks(func(o opened) bool { return o.Resamples }),
 		By:              q.views.Map.Layout(q.views.Tenant).By,

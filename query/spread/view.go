@@ -69,9 +69,9 @@ type opened struct {
 	Extent extent        `json:"extent"`
 	// Gaps are the tenant's, if the replica has another version.
 	Gaps []gap.Gap `json:"gaps,omitempty"`
-	// Filters says that the node evaluates parts of queries with a filter.
+	// Filters is always set. Without it, releases up to 0.8.0 fetch the series of a query with a filter.
 	Filters bool `json:"filters,omitempty"`
-	// Combines says that the node takes an exec.Part.
+	// Combines is always set. Without it, those releases send no exec.Part.
 	Combines bool `json:"combines,omitempty"`
 	// Dialect says that the node evaluates MetricsQL's own functions.
 	Dialect bool `json:"dialect,omitempty"`

@@ -70,7 +70,7 @@ func (s *Service) lags(ctx context.Context, w waiter, due time.Time) (all []gap.
 	return all
 }
 
-// askWaiter tries for some time, unless the first shard is known to be away. A leader of release 0.3.0 tells of no lag.
+// askWaiter tries for some time, unless the first shard is known to be away.
 func (s *Service) askWaiter(ctx context.Context, w waiter, due time.Time, limit time.Duration) (lags []gap.Gap, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

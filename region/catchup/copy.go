@@ -28,8 +28,7 @@ var (
 	errNotMet  = fmt.Errorf("%w: the regions have only just met", region.ErrUnavailable)
 	errChanged = errors.New("the job has changed")
 
-	errOpenRounds = errors.New("results of the peer's rules wait until this region's rules have ended their rounds of those times, " +
-		"and until release 0.3.0 leads none of its shards")
+	errOpenRounds = errors.New("results of the peer's rules wait until this region's rules have ended their rounds of those times")
 )
 
 // jobKey names a job. A peer and a tenant have one for gaps and one for history. Each stays until the next.
@@ -289,9 +288,8 @@ func (j *job) count(slice span, got fetched) {
 // advance ends a slice that was cut at a width.
 func (j *job) advance(slice span, width int64, got fetched) {
 	j.Done += length([]span{slice})
-	j.Plan.Extras = j.Plan.Extras || got.whole
-	j.Plan.Bare = j.Plan.Bare || !got.whole
-	if got.refused > 0 || got.gone || !got.whole || got.withheld.metrics != nil {
+	j.Plan.Extras = true
+	if got.refused > 0 || got.gone || got.withheld.metrics != nil {
 		j.Plan.Brings = minus(j.Plan.Brings, []span{slice})
 	}
 	if got.found.erased.metrics != nil && j.History {

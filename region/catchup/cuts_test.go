@@ -1,7 +1,6 @@
 package catchup
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -10,9 +9,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/lead"
-	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/forward"
-	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/memkv"
@@ -69,26 +66,6 @@ func TestACutFollowsTheLag(t *testing.T) {
 			t.Errorf("%+v: got %q", step, got)
 		}
 	}
-}
-
-// olderLeader has one refill, and no list of gaps.
-type olderLeader struct{ Cluster }
-
-func (olderLeader) Ask(context.Context, placement.Number, Question) (Reply, error) {
-	return Reply{Gaps: []openGap{{"us", "a", 7}}}, nil
-}
-
-func TestAFollowerShowsOnlyTheRefillsOfAnOlderLeader(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		keeper := gaps.New(gaps.Options{Rows: memkv.New(memkv.Options{}), Further: true, Now: time.Now})
-		keeper.Publish(gap.Cut, []gap.Gap{{Cause: gap.Cut, State: gap.Away}})
-		ctx, cancel := context.WithTimeout(t.Context(), olderEvery+time.Second)
-		defer cancel()
-		(&Service{o: Options{Gaps: keeper, Cluster: olderLeader{}}}).followOlder(ctx)
-		if all := keeper.List("a"); len(all) != 1 || all[0].Cause != gap.Refill || all[0].Min != 7 {
-			t.Errorf("got %+v", all)
-		}
-	})
 }
 
 func TestALateMarkLowersNoHave(t *testing.T) {

@@ -53,7 +53,7 @@ type deletion struct {
 	Selectors []string  `json:"selectors"`
 	Min       int64     `json:"min"`
 	Max       int64     `json:"max"`
-	// Until is when it ceases to take new writes, by the asker's clock. Release 0.3.0 does not tell.
+	// Until is when it ceases to take new writes, by the asker's clock. A row of release 0.3.0 lacks it.
 	Until int64 `json:"until,omitempty"`
 	// Former are the regions that had ceased to share the tenant.
 	Former []string `json:"former,omitempty"`

@@ -19,7 +19,7 @@ type drainedRequest struct {
 	Logged span   `json:"logged"`
 }
 
-// drained is false if the peer cannot tell, as release 0.3.0 cannot.
+// drained is false if the peer cannot tell.
 func (t *term) drained(peer, tenant string, logged span) bool {
 	ctx, cancel := context.WithTimeout(t.ctx, drainedWait)
 	defer cancel()

@@ -30,13 +30,3 @@ func TestLookupsCoverASliceOnceInSmallParts(t *testing.T) {
 		}
 	}
 }
-
-func TestACopyFromAnOlderPeerSaysWhatItOmits(t *testing.T) {
-	var j job
-	for i, whole := range []bool{true, false, true} {
-		j.advance(span{1, 2}, sliceMin, fetched{whole: whole})
-		if c := j.status(); (c.Omitted != "") != (i > 0) || len(c.Notes) > 0 {
-			t.Errorf("after slice %d: %+v", i, c)
-		}
-	}
-}

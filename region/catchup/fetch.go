@@ -22,7 +22,6 @@ type fetched struct {
 	samples, refused int64
 	note             string
 	lost, gone       bool // Samples within the retention were refused, or the peer has only windows.
-	whole            bool // The peer has left out no metric.
 	found            findings
 	withheld         extent
 	check            tally
@@ -91,7 +90,6 @@ func (f *fetcher) take(frame []byte) error {
 		if err := json.Unmarshal(frame[1:], &f.told); err != nil {
 			return err
 		}
-		f.got.whole = true
 		f.got.withheld = extent{f.told.WithheldTimes, f.told.Withheld}
 		return f.term.learn(f.job.Tenant, f.told.Facts...)
 	}
@@ -195,10 +193,6 @@ func (f *fetcher) merger() *merger {
 	j := &f.job
 	facts := f.term.pedigreeOf(j.Tenant)
 	peer := holder{j.Peer, f.told.Kept}
-	if !f.got.whole {
-		peer.kept = facts.own(j.Peer)
-		facts = facts.with(pedigree{{Kind: factUntimed, By: j.Peer, Spans: []span{always}}})
-	}
 	var adds pedigree
 	if j.Asked != nil && j.Asked.Name != "" {
 		adds = pedigree{j.copying(f.term.o.Link.Name(), []span{f.slice})}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/sleep"
-	"github.com/varve-db/varve/region"
 )
 
 // A peer answers a flush once all its shards have delivered what they had acknowledged. So this region has all
@@ -27,8 +26,6 @@ const (
 type flushed struct {
 	// Since is the log time from which on the queues have lost nothing.
 	Since int64 `json:"since"`
-	// Older says that a leader runs release 0.3.0. Only its hellos tell how far it has delivered.
-	Older bool `json:"older,omitempty"`
 }
 
 // flusher is what a term has asked of one peer. The times are those of this node.
@@ -115,8 +112,7 @@ func (t *term) keepFlushing(peer string) {
 		}
 		asked, next := t.o.Now(), time.After(flushesApart)
 		reply, err := callPeer[flushed](t.ctx, t.o.Link, peer, routeFlush, 0)
-		if err == nil || region.LacksRoute(err) {
-			reply.Older = reply.Older || err != nil
+		if err == nil {
 			t.lookout.flushers.edit(peer, func(f *flusher) bool {
 				*f = flusher{flushed: reply, asked: asked, wanted: f.wanted, waits: asked}
 				return true
@@ -129,7 +125,6 @@ func (t *term) keepFlushing(peer string) {
 func (t *term) serveFlush(ctx context.Context, peer string, _ int64) (all flushed, err error) {
 	replies, err := t.askAll(ctx, Question{Op: opFlush, Peer: peer})
 	for _, r := range replies {
-		all.Older = all.Older || !r.Drained
 		all.Since = max(all.Since, r.Breaks.Dropped)
 	}
 	return all, err
@@ -188,15 +183,11 @@ func (t *term) arrived(f flow, due time.Time) bool {
 	if s == nil || due.After(last.asked) {
 		return false
 	}
-	_, ahead := t.o.Sharing.Contact(f.peer)
 	if t.parted(f.peer, f.tenant) {
-		return !last.Older || t.o.Flows.Passed(f.peer) >= due.Add(ahead).UnixMilli()
+		return true
 	}
 	p, ok := t.o.Delivered(f.peer, f.tenant)
 	need := max(p.Through, last.Since) // A have stays below these at a break of the queue.
-	if last.Older {
-		need = max(need, due.Add(ahead).UnixMilli())
-	}
 	return ok && t.have(s, f.tenant) >= need
 }
 
@@ -214,14 +205,9 @@ type waiter struct {
 	Doubts []doubt `json:"doubts,omitempty"`
 }
 
-// needs reports whether a waiter waits for a flow. A peer of release 0.3.0 that declines a tenant would delay each round
-// until its next hello, so it counts only while its queues lag.
-func (t *term) needs(w *waiter, f flow, due time.Time) bool {
-	if !t.o.Flows.Declines(f.peer, f.tenant) {
-		return t.sends(f)
-	}
-	last, _ := t.lookout.flushers.get(f.peer)
-	return w.Round && t.sends(f) && (!last.Older || due.After(last.asked) || !t.arrived(f, due.Add(-awaitMax)))
+// needs reports whether a waiter waits for a flow.
+func (t *term) needs(w *waiter, f flow) bool {
+	return t.sends(f) && (w.Round || !t.o.Flows.Declines(f.peer, f.tenant))
 }
 
 // await returns a gap for each flow that has not arrived in time. It does not wait in a cut that has a warning.
@@ -229,7 +215,7 @@ func (t *term) await(ctx context.Context, w *waiter, due time.Time) (lags []gap.
 	until := map[flow]time.Time{}
 	for _, peer := range t.o.Link.Peers() {
 		for _, tenant := range w.Tenants {
-			if f := (flow{peer, tenant}); t.needs(w, f, due) {
+			if f := (flow{peer, tenant}); t.needs(w, f) {
 				since := t.wantFlush(peer, due)
 				if w.Patient && !t.parted(peer, tenant) {
 					since = latest(since, due)
@@ -241,7 +227,7 @@ func (t *term) await(ctx context.Context, w *waiter, due time.Time) (lags []gap.
 	for {
 		_, changed := t.lookout.flushers.get("")
 		for f, end := range until {
-			if t.arrived(f, due) || !t.needs(w, f, due) {
+			if t.arrived(f, due) || !t.needs(w, f) {
 				delete(until, f)
 			} else if ctx.Err() != nil || !t.o.Now().Before(end) || t.loudCut(f) != nil {
 				lags = append(lags, lagOf(f))

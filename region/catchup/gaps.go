@@ -73,7 +73,7 @@ type reader struct {
 	Vouched []string `json:"vouched,omitempty"`
 	// Missed has, by tenant, when the last deletion was asked for that this region has missed and has listed.
 	Missed map[string]int64 `json:"missed,omitempty"`
-	// Traced says that the pedigrees know all times that the peer's queue has brought. Release 0.3.0 drops the field.
+	// Traced says that the pedigrees know all times that the peer's queue has brought. A row of release 0.3.0 lacks the field.
 	Traced bool `json:"traced,omitempty"`
 }
 
@@ -81,11 +81,12 @@ type reader struct {
 type echo struct {
 	Echo    int64    `json:"echo"`
 	Tenants []string `json:"tenants"` // sorted
-	// GivenUp counts the shards that have ended without their history. Release 0.3.0 does not tell, nor any of the rest.
+	// GivenUp counts the shards that have ended without their history.
 	GivenUp *int `json:"givenUp,omitempty"`
 	// Have is how far the region has the caller's samples.
 	Have int64 `json:"have,omitempty"`
-	// Spares says that its deletions spare later writes. Doubts has the times in which they may not have, by deletion.
+	// Spares is always set, because releases up to 0.8.0 fetch no spared writes without it. Doubts has the times in which
+	// deletions may not have spared later writes, by deletion.
 	Spares    bool                `json:"spares,omitempty"`
 	Doubts    map[uint64]span     `json:"doubts,omitempty"`
 	Pedigrees map[string]pedigree `json:"pedigrees,omitempty"` // by tenant
@@ -311,7 +312,7 @@ func (t *term) meet(ctx context.Context, peer string, tenants []string, have int
 		return r, err
 	}
 	_, others, ended := t.shards()
-	r = reader{History: map[string]span{}, Ended: ended, Traced: t.upgraded()}
+	r = reader{History: map[string]span{}, Ended: ended, Traced: true}
 	if stored != nil {
 		r = *stored
 	}
@@ -365,7 +366,7 @@ type spansRequest struct {
 type spansReply struct {
 	Spans   []span `json:"spans"`
 	History span   `json:"history"`
-	// Whole says that the region sends all metrics, and tells the rest. Release 0.3.0 does neither.
+	// Whole is always set. Releases up to 0.8.0 take a region without it for one of release 0.3.0.
 	Whole bool     `json:"whole,omitempty"`
 	Facts pedigree `json:"facts,omitempty"`
 	// Shared says that it has ever shared the tenant with a third region. Thirds has its haves of the present ones.

@@ -59,7 +59,7 @@ func (t *term) expectThirds(tenant string, offer *spansReply) error {
 		r := s.reader
 		if r.Told.IsZero() {
 			_, _, ended := t.shards()
-			r = reader{History: map[string]span{}, Ended: ended, Told: time.UnixMilli(have), Traced: t.upgraded()}
+			r = reader{History: map[string]span{}, Ended: ended, Told: time.UnixMilli(have), Traced: true}
 		}
 		r.Relayed = earlier(have, r.Relayed)
 		if slices.Contains(offer.Vouched, s.peer) {

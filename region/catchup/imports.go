@@ -13,7 +13,6 @@ import (
 
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/internal/sleep"
-	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/replica/gaps"
 )
 
@@ -214,7 +213,7 @@ func (t *term) sendImports(ctx context.Context, peer string, h *importHearer, to
 	}
 	h.next = time.Time{}
 	waits, err := callPeer[bool](ctx, t.o.Link, peer, routeImports, told)
-	if err != nil && !region.LacksRoute(err) { // Release 0.3.0 has no gaps.
+	if err != nil {
 		return err
 	}
 	h.version = version

@@ -207,11 +207,5 @@ func (j *job) losses(slice span, got fetched) (lost []gap.Gap) {
 	if got.gone {
 		lost = append(lost, j.loss("downsampled", slice, "left out days that are downsampled there", "Query these days in "+j.Peer+"."))
 	}
-	if !got.whole {
-		g := j.loss("rules", slice, "left out the metrics that its rules record, as it runs release 0.3.0",
-			"If clients send these metrics too, export their series from "+j.Peer+" and import them here.")
-		g.Ordered = true // Mostly nothing is missing.
-		lost = append(lost, g)
-	}
 	return lost
 }

@@ -35,7 +35,7 @@ func (s *Service) AwaitCopies(ctx context.Context, tenant string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, callMax+landingMax)
 	defer cancel()
-	q := Question{Op: opGaps, Tenants: []string{tenant}} // Release 0.3.0 copies no results, and answers this at once.
+	q := Question{Op: opGaps, Tenants: []string{tenant}}
 	for {
 		if _, err := s.askFirst(ctx, q); err == nil || !sleep.For(ctx, pause/10) {
 			return

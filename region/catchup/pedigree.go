@@ -199,7 +199,6 @@ func (t *term) noteContacts() error {
 	}
 	name := t.o.Link.Name()
 	own := map[string][]span{}
-	upgraded := t.upgraded()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, s := range all {
@@ -213,7 +212,7 @@ func (t *term) noteContacts() error {
 				met = append(met, untraced(name, s.peer))
 			}
 			facts := t.history.pedigrees[tenant].with(met)
-			t.history.pedigrees[tenant] = facts.with(t.upgradeFacts(facts, upgraded))
+			t.history.pedigrees[tenant] = facts.with(t.upgradeFacts(facts))
 		}
 	}
 	for tenant, times := range own {

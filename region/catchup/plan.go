@@ -29,9 +29,6 @@ func (t *term) plan(j job) error {
 	if err != nil {
 		return err
 	}
-	if !reply.Whole && j.Asked != nil && len(t.o.Link.Peers()) == 1 {
-		reply.Facts = pedigree{{Kind: factOwn, By: j.Peer, Spans: []span{reply.History}}, untraced(j.Peer, t.o.Link.Name())}
-	}
 	if _, others, ended := t.shards(); len(others)+ended > 0 && j.Plan.Loss.Contact != 0 && j.Cause != causeReplaced {
 		reply.Facts = append(reply.Facts, t.untimedUntil(j.Plan.Loss.Found)) // Other shards may have a lost shard's results.
 	}
@@ -99,7 +96,6 @@ func (t *term) adopt(p *planner, recorded []string) error {
 	if err := t.learn(j.Tenant, j.copying(p.self, begun)); err != nil {
 		return err
 	}
-	j.Plan.Loss.Unsure = j.Plan.Loss.Unsure || !p.offer.Whole
 	j.Spans = union(slices.Concat(j.Spans, spans))
 	j.Plan.Brings = union(slices.Concat(j.Plan.Brings, history))
 	j.Plan.Doubted = p.doubted()
@@ -152,9 +148,6 @@ func (p *planner) objection(spans []span) string {
 				f.By, command, timeText(a.Start), f.Name, f.Value)
 		}
 	}
-	if !p.offer.Whole && len(p.peers) > 1 {
-		return peer + " runs release 0.3.0, and cannot tell which samples it has from third regions: upgrade it, or leave out --label"
-	}
 	own := minus(p.facts.own(peer), p.facts.adopted(peer, p.self))
 	shared := minus(spans, own)
 	if !p.offer.Shared || len(shared) == 0 {
@@ -190,16 +183,12 @@ func (p *planner) refill() (spans []span, lost []gap.Gap) {
 // apart returns the times that a refill leaves out, and those that the refill from another peer brings.
 func (p *planner) apart() (apart, elsewhere []span) {
 	j := p.job
-	before := []span{p.offer.History}
-	if !p.offer.Whole { // It does not tell of its labels.
-		return union(before), nil
-	}
 	own := p.facts.own(j.Peer)
 	counts := func(name string) bool { return name != j.Peer && name != p.self }
 	apart = overlap(own, slices.Concat(p.kept, p.had,
 		p.facts.times(factMet, func(f fact) bool { return f.From == j.Peer && counts(f.By) }),
 		p.facts.times(factOwn, func(f fact) bool { return counts(f.By) })))
-	apart = slices.Concat(apart, overlap(before, p.kept), p.unjoined())
+	apart = slices.Concat(apart, overlap([]span{p.offer.History}, p.kept), p.unjoined())
 	apart = minus(apart, p.facts.times(factCopies, func(f fact) bool { return f.By == p.self && f.From == j.Peer }))
 	var mixed []span
 	if !p.held { // The label would go on the history of others too.
@@ -230,7 +219,7 @@ func (p *planner) unjoined() (all []span) {
 // region's rules, and fading tells of its retention.
 func (p *planner) beyondThePeer(recorded []string, fading span) (lost []gap.Gap) {
 	j := p.job
-	if j.Plan.Loss.Contact == 0 || !p.offer.Whole {
+	if j.Plan.Loss.Contact == 0 {
 		return nil
 	}
 	since := j.Owed - lateMax

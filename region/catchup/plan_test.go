@@ -14,7 +14,7 @@ func planFromUS(j job, facts ...fact) *planner {
 	j.Peer = "us"
 	return &planner{
 		self: "eu", peers: []string{"ap", "us"}, job: &j, facts: pedigree{{Kind: factOwn, By: "us", Spans: []span{{10, 20}}}}.with(facts),
-		offer: spansReply{Whole: true, Shared: true, Spans: []span{{10, 90}}, History: span{10, 50}},
+		offer: spansReply{Shared: true, Spans: []span{{10, 90}}, History: span{10, 50}},
 	}
 }
 
@@ -39,8 +39,6 @@ func TestALabelGoesOnlyOnAPeersOwnHistory(t *testing.T) {
 
 func TestARefillMixesNoHistoriesUnasked(t *testing.T) {
 	ofAP := fact{Kind: factOwn, By: "ap", Spans: []span{{0, 15}}}
-	older := planFromUS(job{})
-	older.offer.Whole = false
 	for name, c := range map[string]struct {
 		*planner
 		from int64
@@ -48,7 +46,6 @@ func TestARefillMixesNoHistoriesUnasked(t *testing.T) {
 		"one history":   {planFromUS(job{}), 10},
 		"two histories": {planFromUS(job{}, ofAP), 16},
 		"asked before":  {planFromUS(job{}, ofAP, fact{Kind: factCopies, By: "eu", From: "us", Spans: []span{always}}), 10},
-		"release 0.3.0": {older, 51},
 	} {
 		spans, lost := c.refill()
 		if !slices.Equal(spans, []span{{c.from, 90}}) || (len(lost) > 0) != (c.from > 10) {

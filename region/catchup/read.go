@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/prometheus/prometheus/model/labels"
@@ -27,7 +26,7 @@ const (
 	routeRead     = "read"
 	frameRows     = 'r' // an S2 block of route.AppendRows
 	frameGone     = 'g' // the times of which only windows are left, as text
-	framePreface  = 'p' // a preface in JSON, if the request is Whole; again whenever it changes
+	framePreface  = 'p' // a preface in JSON, sent again whenever it changes
 	frameMetadata = 'm' // a list of series.Metadata in JSON
 
 	// A frame ends at about frameBytes before compression, and none may have more than frameBytesMax.
@@ -43,7 +42,7 @@ type readRequest struct {
 	Tenant string `json:"tenant"`
 	Digest string `json:"digest"`
 	Span   span   `json:"span"`
-	// Whole asks for the metrics of rules too. Release 0.3.0 knows none of the rest.
+	// Whole is always set. Without it, releases up to 0.8.0 leave out the metrics of rules.
 	Whole     bool     `json:"whole,omitempty"`
 	Selectors []string `json:"selectors,omitempty"` // none: all series
 	Facts     pedigree `json:"facts,omitempty"`
@@ -86,9 +85,6 @@ func (s *Service) serveRead(ctx context.Context, c *region.Call) error {
 			return err
 		}
 	}
-	if !q.Whole && len(t.pedigreeOf(q.Tenant).labelled(q.Span)) > 0 {
-		return fmt.Errorf("%w: a copy has labelled these times, and release 0.3.0 would double them: upgrade %s", errIncomplete, c.Peer)
-	}
 	return t.send(ctx, c, q)
 }
 
@@ -107,7 +103,7 @@ func (t *term) send(ctx context.Context, c *region.Call, q readRequest) error {
 	}
 	tell := func(always bool) error {
 		facts := t.pedigreeOf(q.Tenant)
-		if !q.Whole || !always && reflect.DeepEqual(facts, told.Facts) {
+		if !always && reflect.DeepEqual(facts, told.Facts) {
 			return nil
 		}
 		told.Facts = facts
@@ -120,10 +116,7 @@ func (t *term) send(ctx context.Context, c *region.Call, q readRequest) error {
 		}
 		return c.Send(frame)
 	}
-	hides := func(ls labels.Labels) bool {
-		_, recorded := slices.BinarySearch(metrics, ls.Get(series.MetricName))
-		return recorded && !q.Whole || t.o.Hides != nil && t.o.Hides(c.Peer, ls.Get)
-	}
+	hides := func(ls labels.Labels) bool { return t.o.Hides != nil && t.o.Hides(c.Peer, ls.Get) }
 	var p packer
 	err = tell(true)
 	for i := 0; i < len(selectors) && err == nil; i++ {
@@ -137,9 +130,6 @@ func (t *term) send(ctx context.Context, c *region.Call, q readRequest) error {
 	}
 	if err != nil || p.withheld.metrics == nil {
 		return err
-	}
-	if !q.Whole {
-		return fmt.Errorf("%w: some series name another tenant, and release 0.3.0 cannot list them as a gap: upgrade %s", errIncomplete, c.Peer)
 	}
 	told.Withheld = p.withheld.metrics
 	told.WithheldTimes = p.withheld.times

@@ -149,13 +149,10 @@ func (t *term) askRulers(ctx context.Context, tenant string) ([]string, openRoun
 	}
 	names := AlertMetrics()
 	open := openRounds{}
-	facts := t.upgradeFacts(t.pedigreeOf(tenant), t.upgraded())
+	facts := t.upgradeFacts(t.pedigreeOf(tenant))
 	for _, r := range replies {
 		names = append(names, r.Names...)
 		facts = append(facts, running(r.Schedules, t.o.Now().UnixMilli())...)
-		if !r.Timed {
-			facts = append(facts, t.stillUntimed())
-		}
 		open.addShard(&r)
 	}
 	if t.lossUnplanned(tenant, replies) {
@@ -168,12 +165,9 @@ func (t *term) askRulers(ctx context.Context, tenant string) ([]string, openRoun
 // group's next evaluator. A copy asks for them before it reads the store, so it sees the results of all other rounds.
 type openRounds map[string][]*status.Schedule
 
-// addShard adds the groups of a reply. A leader of release 0.3.0 tells of no rounds, so all of them count as open.
+// addShard adds the groups of a reply.
 func (o openRounds) addShard(r *Reply) {
 	groups := r.Groups
-	if !r.Timed {
-		groups = []status.Schedule{{Every: timeMax, Open: -timeMax, Metrics: append(AlertMetrics(), r.Names...)}}
-	}
 	for i := range groups {
 		for _, metric := range sortedSet(groups[i].Metrics) {
 			o[metric] = append(o[metric], &groups[i])

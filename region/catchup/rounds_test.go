@@ -67,33 +67,6 @@ func TestAHoleBetweenTwoSchedulesIsAGap(t *testing.T) {
 	}
 }
 
-func TestResultsWaitForALeaderOfAnOlderRelease(t *testing.T) {
-	m := mergerFromUS(nil, runsAt(0, 0))
-	m.open = openRounds{}
-	m.open.addShard(&Reply{Names: []string{"m"}})
-	got := merged(t, m, `n 10=1`, `m 20=1 25=1 90=1; n 20=1`)
-	if got != textOf(batchOf(t, `m 25=1; n 20=1`)) || m.found.postponed.times != (span{20, 90}) {
-		t.Errorf("got %s and %+v", got, m.found.postponed)
-	}
-}
-
-func TestSchedulesAreUnknownUntilTheLastNodeIsUpgraded(t *testing.T) {
-	now := time.UnixMilli(0)
-	link := region.New(region.Options{Name: "eu", Store: memkv.New(memkv.Options{})})
-	tm := (&Service{o: Options{Link: link, Now: func() time.Time { return now }}}).newTerm(t.Context())
-	if got := tm.upgradeFacts(nil, false); got != nil {
-		t.Errorf("a region that has never run release 0.3.0 notes %+v", got)
-	}
-	facts := pedigree{untraced("eu", "us")}
-	for hour, upgraded := range []bool{false, false, true, false, true} { // The version of a new node is unknown at first.
-		now = now.Add(time.Hour)
-		facts = facts.with(tm.upgradeFacts(facts, upgraded))
-		if unknown := facts.untimed().times(); covers(unknown, now.UnixMilli()-1) != (hour <= 2) {
-			t.Errorf("hour %d: got %v", hour, unknown)
-		}
-	}
-}
-
 func TestASecondFetchCountsOnlyWhatIsNew(t *testing.T) {
 	var j job
 	j.count(span{10, 50}, fetched{samples: 2, refused: 1})

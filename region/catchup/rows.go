@@ -12,7 +12,6 @@ import (
 )
 
 // A row is F | kind | names, divided by zero bytes, and holds JSON. All but marks and timetables lie in the first shard.
-// Of kindMark, release 0.3.0 reads only the marks.
 const (
 	kindJob      = 'c' // peer, tenant, "gap" or "history": a job
 	kindMark     = 'h' // peer: a mark; no peer, tenant: a pedigreeRow; 1, tenant: a timetable; 2, peer: an untoldRow; nothing: a birth

@@ -87,8 +87,6 @@ type Cluster interface {
 	Shards() (placement.Number, *placement.Map)
 	// Ask has a shard's leader call Service.Answer.
 	Ask(ctx context.Context, shard placement.Number, q Question) (Reply, error)
-	// Upgraded reports whether all nodes are known to be newer than release 0.3.0.
-	Upgraded() bool
 }
 
 // Flows tells how the exchange of a shared tenant stands.
@@ -97,8 +95,6 @@ type Flows interface {
 	Allows(peer, tenant string) bool
 	// Declines reports whether a peer cannot send a tenant before this region has agreed.
 	Declines(peer, tenant string) bool
-	// Passed returns the log time up to which a peer's queues have sent or skipped all samples.
-	Passed(peer string) int64
 	// Receives returns nil if this leader may fetch the samples of a tenant from a peer now.
 	Receives(peer, tenant string) error
 	// Resumed returns when a tenant's samples last began to flow to a peer after a break.
@@ -234,11 +230,6 @@ func (t *term) stillLeads() error {
 
 // Run works until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
-	var all sync.WaitGroup
-	defer all.Wait()
-	if s.o.Cluster != nil {
-		all.Go(func() { s.followOlder(ctx) })
-	}
 	if own, _, _ := s.shards(); own != placement.First {
 		return nil
 	}

@@ -31,15 +31,15 @@ const (
 	opMark    = "mark"    // the mark of Peer, which Mark replaces if it is set
 	opWritten = "written" // the spans that Tenants have written since After
 	opStored  = "stored"  // one span of each of Tenants: all from before the queue for Peer, or from before After
-	// opRequeue puts back what Deletions spare in the queue for Peer. Release 0.3.0 takes it for opMark, and returns no spans.
+	// opRequeue puts back what Deletions spare in the queue for Peer. Deletions tell it from opMark.
 	opRequeue  = opMark
 	opRecorded = "recorded" // the metrics that the rules of Tenants record
 	opDrained  = "drained"  // whether the queue for Peer has sent all that one tenant has logged from After to Until
-	opFlush    = "flush"    // delivers the queue for Peer; release 0.3.0 replies without Drained
+	opFlush    = "flush"    // delivers the queue for Peer
 	opAwait    = "await"    // the wait or the doubts of Waiter
 	opRuns     = "runs"     // adds Schedules to the pedigree of one tenant
 	opDigest   = "digest"   // Service.Digest of Peer and each of Tenants
-	opGaps     = "gaps"     // the open gaps, for nodes of release 0.3.0; with a tenant, the wait of AwaitCopies
+	opGaps     = "gaps"     // with a tenant, the wait of AwaitCopies
 )
 
 // Reply is the reply to a Question.
@@ -48,15 +48,14 @@ type Reply struct {
 	Restored bool           `json:"restored,omitempty"` // Another store has written Mark.
 	Spans    []span         `json:"spans,omitempty"`
 	Names    []string       `json:"names,omitempty"`
-	Gaps     []openGap      `json:"gaps,omitempty"`
-	Listed   bool           `json:"listed,omitempty"` // The leader has Gaps in its list too.
+	Listed   bool           `json:"listed,omitempty"` // Releases up to 0.8.0 drop their cuts after an opGaps without it.
 	Drained  bool           `json:"drained,omitempty"`
 	Breaks   forward.Breaks `json:"breaks,omitzero"`
 	Lags     []gap.Gap      `json:"lags,omitempty"`
 
 	Schedules []Schedule        `json:"schedules,omitempty"`
 	Groups    []status.Schedule `json:"groups,omitempty"`
-	Timed     bool              `json:"timed,omitempty"` // The leader tells of both. One of release 0.3.0 has only Names.
+	Timed     bool              `json:"timed,omitempty"` // Releases up to 0.8.0 ignore both without it.
 }
 
 // Answer answers a question. This node has to lead its shard.
@@ -104,7 +103,7 @@ func (s *Service) Answer(ctx context.Context, q Question) (r Reply, err error) {
 
 func (t *term) answer(q Question) (r Reply, err error) {
 	if q.Op == opGaps {
-		return Reply{Gaps: t.openGaps(), Listed: true}, nil
+		return Reply{Listed: true}, nil
 	}
 	if q.Op == opRuns && len(q.Tenants) == 1 {
 		return r, t.learn(q.Tenants[0], running(q.Schedules, t.o.Now().UnixMilli())...)

@@ -148,15 +148,7 @@ func (t *term) conclude(erased []deletion) error {
 // refetch is step 4 for one peer.
 func (t *term) refetch(peer string) (rest time.Duration, err error) {
 	for _, d := range t.awaiting(peer) {
-		told, err := callPeer[echo](t.ctx, t.o.Link, peer, routeHave, 0)
-		if err != nil {
-			return 0, err
-		}
-		got := fetched{lost: true}
-		if told.Spares {
-			j := job{jobKey: jobKey{Peer: peer, Tenant: d.Tenant}}
-			got, err = t.fetch(j, d.times(), d.Selectors)
-		}
+		got, err := t.fetch(job{jobKey: jobKey{Peer: peer, Tenant: d.Tenant}}, d.times(), d.Selectors)
 		if err == nil && got.found.postponed.metrics != nil {
 			err = errOpenRounds
 		}

@@ -65,8 +65,7 @@ func (j *job) status() Copy {
 		c.LastError = j.pace.failure.text
 	}
 	if j.Plan.Bare {
-		c.Omitted = fmt.Sprintf("exemplars and metadata, which release 0.3.0 does not send: upgrade %s, and run %s --start=TIME",
-			j.Peer, copyCommand(j.Peer, j.Tenant))
+		c.Omitted = fmt.Sprintf("exemplars and metadata, which release 0.3.0 did not send: run %s --start=TIME", copyCommand(j.Peer, j.Tenant))
 		if j.Asked != nil && j.Asked.Name != "" {
 			c.Omitted += " with the same --label"
 		}
@@ -172,28 +171,6 @@ func (s *Service) Report(_ context.Context, to *region.Status) {
 	}
 }
 
-// openGap says that a tenant may lack a peer's samples from a time on.
-type openGap struct {
-	Peer   string `json:"peer"`
-	Tenant string `json:"tenant"`
-	From   int64  `json:"from"`
-}
-
-func (t *term) openGaps() (all []openGap) {
-	for _, peer := range t.o.Link.Peers() {
-		for _, j := range t.openJobs(peer) {
-			gap := openGap{peer, j.Tenant, hull(j.Spans...).Min}
-			if j.After != 0 {
-				gap.From = -timeMax
-			}
-			if j.refills() {
-				all = append(all, gap)
-			}
-		}
-	}
-	return all
-}
-
 var (
 	gapsDesc = prometheus.NewDesc("varve_region_open_gaps",
 		"Tenants that lack samples of another region, which are being copied. The leader of shard 1 reports it.", []string{"peer"}, nil)
@@ -219,8 +196,12 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	}
 	gaps := map[string]float64{}
 	pending := map[string]float64{}
-	for _, g := range t.openGaps() {
-		gaps[g.Peer]++
+	for _, peer := range c.o.Link.Peers() {
+		for _, j := range t.openJobs(peer) {
+			if j.refills() {
+				gaps[peer]++
+			}
+		}
 	}
 	for _, p := range t.pending() {
 		pending[p.Region]++

@@ -64,11 +64,6 @@ func (t *term) untimedUntil(end int64) fact {
 	return fact{Kind: factUntimed, By: t.o.Link.Name(), Spans: []span{{-timeMax, end}}}
 }
 
-// stillUntimed returns such a fact that outlasts the next turn of keepSchedules.
-func (t *term) stillUntimed() fact {
-	return t.untimedUntil(t.o.Now().Truncate(schedulesEvery).Add(2 * schedulesEvery).UnixMilli())
-}
-
 // marksShowLoss reports whether this shard was restored, or another one given up, and watch has yet to act on that.
 func (s *Service) marksShowLoss() (bool, error) {
 	for _, peer := range s.o.Link.Peers() {
@@ -99,18 +94,12 @@ func (t *term) lossUnplanned(tenant string, replies []Reply) bool {
 	return slices.ContainsFunc(replies, func(r Reply) bool { return r.Restored })
 }
 
-func (t *term) upgraded() bool { return t.o.Cluster == nil || t.o.Cluster.Upgraded() }
-
-// upgradeFacts returns what a pedigree lacks about this region's upgrade from release 0.3.0. Schedules count as
-// stored only once all nodes are upgraded, since an older node may lead between two questions.
-func (t *term) upgradeFacts(p pedigree, upgraded bool) pedigree {
+// upgradeFacts returns what a pedigree lacks about this region's upgrade from release 0.3.0.
+func (t *term) upgradeFacts(p pedigree) pedigree {
 	own := func(f fact) bool { return f.By == t.o.Link.Name() }
 	wasOlder := slices.Contains(p.times(factMixed, own), always) // See untraced.
-	switch {
-	case !wasOlder || len(p.times(factTimed, own)) > 0:
+	if !wasOlder || len(p.times(factTimed, own)) > 0 {
 		return nil
-	case !upgraded:
-		return pedigree{t.stillUntimed()}
 	}
 	return pedigree{{Kind: factTimed, By: t.o.Link.Name(), Spans: []span{{t.o.Now().UnixMilli(), timeMax}}}}
 }

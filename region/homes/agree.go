@@ -102,11 +102,9 @@ func stamp(l residency.Ledger) string {
 	return strconv.FormatUint(xxh3.Hash(text), 16)
 }
 
-// checkStamp returns errStale if a peer has another ledger of a part. A node of release 0.3.0 sends no stamp, and
-// may relay to all that its region names. It may lead there since the last report.
-func (s *state) checkStamp(peer, prefix, theirs string) error {
-	p := s.Parts[prefix]
-	if theirs != "" && theirs != p.stamp || theirs == "" && len(p.Ledger.Objectors(s.Reports[peer].Parts[prefix].Regions...)) > 0 {
+// checkStamp returns errStale if a peer has another ledger of a part.
+func (s *state) checkStamp(prefix, theirs string) error {
+	if theirs != s.Parts[prefix].stamp {
 		return errStale
 	}
 	return nil
@@ -142,9 +140,6 @@ func (s *state) awaitedFor(peer, prefix string) []string {
 	ledger := s.Parts[prefix].Ledger
 	said := s.Reports[peer]
 	awaited := append(ledger.Objectors(s.Region, peer), said.Parts[prefix].Awaited...)
-	if !said.Ledgers { // Release 0.3.0 may relay to all that it names.
-		awaited = append(awaited, ledger.Objectors(said.Parts[prefix].Regions...)...)
-	}
 	if len(awaited) == 0 && !ledger.Has(peer) {
 		return []string{peer}
 	}

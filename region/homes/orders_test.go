@@ -47,7 +47,7 @@ func storedStates(t *testing.T) residencytest.Subject {
 		},
 		Sends: func(s, peer residencytest.Store) (own, all bool) {
 			from, to := shared(s), shared(peer)
-			all = from.checkStamp(to.Region, "", to.Parts[""].stamp) == nil &&
+			all = from.checkStamp("", to.Parts[""].stamp) == nil &&
 				from.allows(to.Region, "", true) == nil && to.allows(s.Region, "", true) == nil
 			return all, all
 		},

@@ -42,18 +42,6 @@ func (s *Service) noteLacked(l lacked) {
 	}
 }
 
-// Asked returns the keyspaces that a peer has lately shared with this region while they had no regions here.
-func (s *Service) Asked(peer string) (names []string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for l, asked := range s.lacked {
-		if l.Peer == peer && time.Since(asked) <= lackedFor {
-			names = append(names, l.Keyspace)
-		}
-	}
-	return names
-}
-
 // DeclaredAt returns the time of a peer's last declaration of a keyspace, by that peer's clock. It returns 0 if this
 // shard has heard of none.
 func (s *Service) DeclaredAt(name, peer string) (unixMillis int64) {

@@ -96,9 +96,7 @@ func (s *Service) askAll(ctx context.Context, peer string, changed bool) {
 	q := question{Digests: map[string]uint64{}, Changed: changed}
 	var names []string
 	for name, st := range all {
-		said := st.Reports[peer]
-		// Release 0.3.0 would warn for ever of a keyspace that it has left.
-		if !slices.Contains(st.peers(), peer) || !st.names(peer) && said.Verdict == undeclared && !said.Ledgers {
+		if !slices.Contains(st.peers(), peer) {
 			continue
 		}
 		q.Digests[name] = digest(st.Sites)
@@ -285,7 +283,7 @@ func (s *Service) serveSync(ctx context.Context, c *region.Call) error {
 		if st == nil || !st.holds(id.Prefix) || onlyStatus { // No key moves.
 			return err
 		}
-		return cmp.Or(s.allows(st, id, c.Peer, true), st.checkStamp(c.Peer, id.Prefix, c.Args[argStamp]))
+		return cmp.Or(s.allows(st, id, c.Peer, true), st.checkStamp(id.Prefix, c.Args[argStamp]))
 	}
 	if err := check(); err != nil {
 		return err

@@ -409,6 +409,6 @@ func (s *Service) runPassed(ctx context.Context, peer string, p *passed) (_ *crd
 		if err := s.allows(st, part.ID, peer, keeps); err != nil || !keeps {
 			return err
 		}
-		return st.checkStamp(peer, part.ID.Prefix, p.Stamps[part.ID.Prefix])
+		return st.checkStamp(part.ID.Prefix, p.Stamps[part.ID.Prefix])
 	})
 }

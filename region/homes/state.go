@@ -33,7 +33,7 @@ type part struct {
 	Forced bool `json:"forced,omitempty"`
 	// Ledger has the declarations of all regions whose writes may be here.
 	Ledger residency.Ledger `json:"ledger,omitempty"`
-	// Admitted are the peers with which rows are exchanged, and Former the rest of the ledger. Release 0.3.0 goes by them.
+	// Admitted are the peers with which rows are exchanged, and Former the rest of the ledger. A row of release 0.3.0 has only these.
 	Admitted []string `json:"admitted,omitempty"`
 	Former   []string `json:"former,omitempty"`
 
@@ -64,7 +64,7 @@ type report struct {
 	Verdict string                `json:"verdict,omitempty"`
 	Outside string                `json:"outside,omitempty"`
 	Parts   map[string]partReport `json:"parts,omitempty"`
-	// Ledgers says that the region keeps ledgers, which release 0.3.0 does not.
+	// Ledgers is always set. Releases up to 0.8.0 take a region without it for one of release 0.3.0.
 	Ledgers bool `json:"ledgers,omitempty"`
 }
 

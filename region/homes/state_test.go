@@ -77,17 +77,12 @@ func TestARestoredDeclarationYieldsToALaterOne(t *testing.T) {
 	}
 }
 
-func TestRegionsOfTheFormerReleaseGoOn(t *testing.T) {
+func TestTheStateOfRelease030IsRead(t *testing.T) {
 	const row = `{"region":"eu","sites":{"regions":["eu","us"]},"parts":{"":{"admitted":["us"],"former":["ap"]}},"reports":{` +
 		`"us":{"parts":{"":{"regions":["eu","us"],"admitted":["eu"]}}},"ap":{"parts":{"":{"regions":["ap","eu"]}}}}}`
 	eu, err := decodeState([]byte(row))
 	if err != nil || eu.allows("us", "", true) != nil {
 		t.Fatalf("got %+v, %v", eu, err)
-	}
-	for _, c := range [][2]string{{"eu us", "us"}, {"cn eu us", ""}, {"eu us", "us"}} {
-		eu.hear("us", report{Parts: map[string]partReport{"": {Regions: strings.Fields(c[0]), Admitted: []string{"eu"}}}})
-		eu.settle("eu")
-		eu.expectAdmitted(t, "while us declares "+c[0], c[1])
 	}
 }
 
@@ -165,20 +160,7 @@ func TestAPassedWriteGoesOnlyToNamedRegions(t *testing.T) {
 	}
 }
 
-// The leader of us becomes one of release 0.3.0, which would go on relaying to ap. It has yet to report.
-func TestACallerWithoutAStampMayNameNoFurtherRegion(t *testing.T) {
-	eu := declaredIn("eu", "ap eu us")
-	eu.ask(declaredIn("us", "ap eu us"))
-	if err := eu.checkStamp("us", "", ""); err != nil {
-		t.Error(err)
-	}
-	eu.set("eu us")
-	if err := eu.checkStamp("us", "", ""); !errors.Is(err, errStale) {
-		t.Errorf("got %v", err)
-	}
-}
-
-// A leader of release 0.3.0 stores the state without its ledgers, and so without their versions.
+// Release 0.3.0 has stored the state without its ledgers, and so without their versions.
 func TestAFormerLeaderBringsNoWiderDeclarationBack(t *testing.T) {
 	eu, us, ap := declaredIn("eu", "ap eu us"), declaredIn("us", "ap eu us"), declaredIn("ap", "ap eu us")
 	eu.declare(0, 1<<40, false)

@@ -54,7 +54,7 @@ func (s *Service) check(ctx context.Context, peer string) bool {
 	ctx, cancel := context.WithTimeout(ctx, askMax)
 	defer cancel()
 	a, err := region.Ask[answer](ctx, s.o.Link, peer, region.Request{Route: topic}, struct{}{})
-	if older := region.LacksRoute(err) && s.o.Link.Serves(peer); err != nil && !older || s.o.Group.Barrier(ctx) != nil {
+	if err != nil || s.o.Group.Barrier(ctx) != nil {
 		return false
 	}
 	p, _, err := s.read()

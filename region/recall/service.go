@@ -26,8 +26,6 @@ const (
 	topic = "declarations"
 	// askEvery lies between two rounds, and askMax bounds the questions of one.
 	askEvery, askMax = time.Second, 5 * time.Second
-	// olderWait is how long a peer of release 0.3.0 gets to ask about the keyspaces that it shares.
-	olderWait = 3 * time.Second
 	// restoredFor is how long a store without a progress counts as just restored. Its backup is from release 0.3.0.
 	restoredFor = time.Hour
 )
@@ -56,8 +54,6 @@ type Options struct {
 	Released func()
 	// Serves reports whether a Redis database has kept its clients, because it has keys.
 	Serves func(database int) bool
-	// Asked returns the undeclared keyspaces about which a peer has lately asked.
-	Asked func(peer string) []string
 	// DeclaredAt returns when a peer has declared a keyspace, in Unix milliseconds of that peer's clock, or 0.
 	DeclaredAt func(name, peer string) int64
 	Now        func() time.Time
@@ -75,8 +71,7 @@ type Service struct {
 	complete, local sync.Map
 
 	mu       sync.Mutex
-	deposits map[string]deposit   // the last one for each peer
-	older    map[string]time.Time // since when a peer of release 0.3.0 answers
+	deposits map[string]deposit // the last one for each peer
 }
 
 // stored is the row as it was read at some time.
@@ -87,7 +82,7 @@ type stored struct {
 
 // Open looks whether the store is new, and adds a route and a section to the link. It comes before the link runs.
 func Open(o Options) *Service {
-	s := &Service{o: o, wake: make(chan struct{}, 1), deposits: map[string]deposit{}, older: map[string]time.Time{}}
+	s := &Service{o: o, wake: make(chan struct{}, 1), deposits: map[string]deposit{}}
 	s.blank = s.markBlank()
 	o.Link.Say(topic, region.Section{Say: s.say, Stored: true})
 	o.Link.Handle(topic, region.Route{Serve: s.serve})
@@ -120,7 +115,7 @@ func (s *Service) hasRows(families ...byte) bool {
 
 // read returns the progress of this store, and its row. A damaged row counts as none.
 func (s *Service) read() (*progress, []byte, error) {
-	// A leader of release 0.3.0 stores keys without a progress. This look comes first, since it also sees that row.
+	// Release 0.3.0 has stored keys without a progress. This look comes first, since it also sees that row.
 	blank := s.blank && !s.hasRows(keyspace.Generic, keyspace.Regional)
 	row, err := s.o.Rows.Rows().Get(rowKey)
 	if err != nil && !errors.Is(err, kv.ErrNotFound) && !errors.Is(err, kv.ErrCorrupt) {
@@ -293,18 +288,9 @@ func (s *Service) askAll(ctx context.Context, peers []string) map[string]answer 
 	for _, peer := range peers {
 		all.Go(func() {
 			a, err := region.Ask[answer](ctx, s.o.Link, peer, region.Request{Route: topic}, struct{}{})
-			older := region.LacksRoute(err) && s.o.Link.Serves(peer)
-			if older {
-				a.Shared = s.o.Asked(peer)
-			}
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			if !older {
-				delete(s.older, peer)
-			} else if s.older[peer].IsZero() {
-				s.older[peer] = time.Now()
-			}
-			if err == nil || older && time.Since(s.older[peer]) >= olderWait {
+			if err == nil {
 				answers[peer] = a
 			}
 		})

@@ -92,7 +92,7 @@ func (h Hello) bystanders(all Ledger) (awaited []string) {
 	return awaited
 }
 
-// Assume returns the ledger of a peer of release 0.3.0, which tells none. Regions is what that peer declares at present,
+// Assume returns the ledger of a peer whose line release 0.3.0 has stored. Regions is what that peer declares,
 // and others has the regions whose writes it may have. What l knows of those comes first.
 func (l Ledger) Assume(peer string, regions []string, others map[string][]string) Ledger {
 	theirs := Ledger{}

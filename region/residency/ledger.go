@@ -37,7 +37,7 @@ func (d Declaration) equal(o Declaration) bool {
 }
 
 // doubts reports whether o names further regions, and may be the older one in spite of its version. That is so if d
-// has lost its version, as under a leader of release 0.3.0.
+// has lost its version, as in a row of release 0.3.0.
 func (d Declaration) doubts(o Declaration) bool {
 	return d.Version > 0 && d.Version < Upgraded && o.Version >= Upgraded && !d.Names(o.Regions...)
 }

@@ -13,5 +13,5 @@
 // Above: server. Below: region, region/residency, forward, ingest and kv.
 // Concurrency: all methods may be called together. Service.mu is a leaf.
 // Read share.go first, then service.go, write.go and hello.go. claims.go is for alerts, names.go for the
-// own metrics, overrule.go for removed writers, and older.go for release 0.3.0.
+// own metrics, overrule.go for removed writers, and older.go for the rows of release 0.3.0.
 package samples

@@ -31,8 +31,7 @@ type hello struct {
 	Progress *forward.Progress `json:"progress,omitempty"`
 	// Again has standing.Again by class, where there was a break.
 	Again map[string]int64 `json:"again,omitempty"`
-	// Claims are those of the shared tenants; see claims.go. Release 0.3.0 has the field rules instead, by which
-	// it leaves all alerts of a rule to the speaker. So that field is neither sent nor read, and both regions page.
+	// Claims are those of the shared tenants; see claims.go.
 	Claims []uint64 `json:"claims,omitempty"`
 	// Unable ends the promises of earlier hellos. Else they last for pagingFor, since a region that starts or
 	// elects a leader has no working rules until their first round.
@@ -268,12 +267,4 @@ func (s *Service) Delivered(peer, tenant string) (p forward.Progress, ok bool) {
 		p.Since = max(p.Since, again+sharingFor.Milliseconds())
 	}
 	return p, p.Through >= p.Since
-}
-
-// Passed returns the log time up to which a peer's queues have sent or skipped all samples, or 0.
-func (s *Service) Passed(peer string) int64 {
-	if h := s.heardOf(peer); h != nil && h.Progress != nil {
-		return h.Progress.Through - marginMillis
-	}
-	return 0
 }

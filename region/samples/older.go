@@ -36,10 +36,10 @@ func (s *Sharing) ledger(class string) (l residency.Ledger) {
 	return l
 }
 
-// assume returns the ledger of a peer of release 0.3.0. Its lines have no versions, so only a fresh one is news.
-func (l line) assume(own residency.Ledger, peer string, fresh bool) residency.Ledger {
+// assume returns the ledger for a peer's line that release 0.3.0 has stored. It counts until the peer's next hello.
+func (l line) assume(own residency.Ledger, peer string) residency.Ledger {
 	regions := withSelf(peer, l.Regions)
-	if !fresh && own.Has(peer) {
+	if own.Has(peer) {
 		regions = own[peer].Regions
 	}
 	others := maps.Clone(l.Origins)
@@ -47,34 +47,4 @@ func (l line) assume(own residency.Ledger, peer string, fresh bool) residency.Le
 		others[origin] = withSelf(origin, allowed)
 	}
 	return own.Assume(peer, regions, others)
-}
-
-// moveOrigins puts the line of a region that was never a peer where a leader of release 0.3.0 keeps it up to date.
-func (d decision) moveOrigins(all map[string]standing) {
-	for _, peer := range d.peers {
-		is := all[peer]
-		theirs := lookUp(d.Offers[peer].Lines, d.class)
-		for origin, declared := range d.Ledgers[d.class] {
-			far := origin != d.own && !slices.Contains(d.peers, origin) && all[origin].Again == 0
-			if far && is.Admitted && (theirs.Ledger.Has(origin) || theirs.Origins[origin] != nil) {
-				if is.Origins == nil {
-					is.Origins = origins{}
-				}
-				is.Origins[origin] = declared.Regions
-				all[origin] = standing{}
-			}
-		}
-		all[peer] = is
-	}
-}
-
-// originsFor returns what a peer of release 0.3.0 is told of third regions.
-func (s *Sharing) originsFor(peer, class string) origins {
-	all := origins{}
-	for origin, declared := range s.Ledgers[class] {
-		if _, other := s.Classes[class][origin]; other && origin != peer && declared.Names(peer) {
-			all[origin] = declared.Regions
-		}
-	}
-	return all
 }

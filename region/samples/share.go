@@ -57,7 +57,7 @@ type offer struct {
 type line struct {
 	Regions  []string `json:"regions,omitempty"`
 	Admitted bool     `json:"admitted,omitempty"`
-	// Ledger is missing in release 0.3.0, which tells and is told Origins.
+	// A line that release 0.3.0 has stored has Origins in place of a Ledger.
 	Ledger  residency.Ledger `json:"ledger,omitempty"`
 	Origins origins          `json:"origins,omitempty"`
 }
@@ -117,7 +117,7 @@ func (s *Sharing) next(own string, p Policy, heard map[string]offer, now int64) 
 	}
 	for _, class := range slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(classes, maps.Keys(named))))) {
 		d := decision{Sharing: n, own: own, peers: p.Peers, restored: p.Restored, class: class, before: lookUp(s.Classes, class)}
-		n.Classes[class] = d.standings(d.agree(s.ledger(class), heard, now), now)
+		n.Classes[class] = d.standings(d.agree(s.ledger(class), now), now)
 	}
 	for peer, why := range s.Waits {
 		if _, stays := n.Offers[peer]; stays && why == "" {
@@ -145,7 +145,7 @@ type decision struct {
 
 // agree stores the ledger of the class, and returns by peer the regions that have yet to agree. The queues relay nothing,
 // so they wait for no region that has left region.peers.
-func (d decision) agree(l residency.Ledger, fresh map[string]offer, now int64) map[string][]string {
+func (d decision) agree(l residency.Ledger, now int64) map[string][]string {
 	own := withSelf(d.own, lookUp(d.Lines, d.class))
 	l = l.Declare(d.own, own, now)
 	if !allows(own, everyone) { // No forgotten line can have been wider than that.
@@ -164,8 +164,8 @@ func (d decision) agree(l residency.Ledger, fresh map[string]offer, now int64) m
 		if !allows(theirs.Regions, d.own) {
 			continue
 		}
-		if _, isFresh := fresh[peer]; theirs.Ledger == nil {
-			theirs.Ledger = theirs.assume(l, peer, isFresh)
+		if theirs.Ledger == nil {
+			theirs.Ledger = theirs.assume(l, peer)
 		}
 		h := residency.Hello{From: peer, To: d.own, Ledger: theirs.Ledger, Others: others, Only: withSelf(d.own, d.peers)}
 		l, awaited[peer] = l.Hear(h)
@@ -213,7 +213,6 @@ func (d decision) standings(awaited map[string][]string, now int64) map[string]s
 		}
 		all[peer] = is
 	}
-	d.moveOrigins(all)
 	return all
 }
 
@@ -224,12 +223,7 @@ func (s *Sharing) offerTo(peer string) offer {
 		if !allows(regions, peer) {
 			return line{}
 		}
-		is := s.Classes[class][peer]
-		l := line{Regions: regions, Admitted: is.Admitted, Ledger: s.Ledgers[class]}
-		if is.Admitted && lookUp(s.Offers[peer].Lines, class).Ledger == nil {
-			l.Origins = s.originsFor(peer, class)
-		}
-		return l
+		return line{Regions: regions, Admitted: s.Classes[class][peer].Admitted, Ledger: s.Ledgers[class]}
 	}
 	why, known := s.Waits[peer]
 	rest := lineOf(everyone)
@@ -269,11 +263,7 @@ func (s *Sharing) checkHistory(own, reader, tenant string) error {
 	}
 	theirs := lookUp(s.Offers[reader].Lines, class)
 	for origin, declared := range ledger {
-		known := theirs.Ledger.Knows(origin, declared)
-		if theirs.Ledger == nil {
-			known = origin == own || declared.Names(everyone) || theirs.Origins[origin] != nil
-		}
-		if !known && origin != reader {
+		if !theirs.Ledger.Knows(origin, declared) && origin != reader {
 			return fmt.Errorf("%s has yet to hear the lines of all regions that have written this tenant", reader)
 		}
 	}

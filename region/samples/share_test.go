@@ -239,7 +239,7 @@ func TestOnlyAnExceptionFromTheStarTellsAHash(t *testing.T) {
 	expect(true, false)
 }
 
-func TestAPeerOfTheFormerReleaseGoesOn(t *testing.T) {
+func TestTheSharingOfRelease030IsRead(t *testing.T) {
 	const row = `{"lines":{"*":["ap","eu","us"]},"waits":{"us":""},"offers":{"us":{"settled":true,"lines":{"*":` +
 		`{"regions":["ap","eu","us"],"admitted":true,"origins":{"ap":["eu","us"]}}}}},"classes":{"*":{"us":` +
 		`{"allows":["ap","eu","us"],"origins":{"ap":["eu","us"]},"admitted":true,"flows":true,"again":-1}}}}`
@@ -249,11 +249,8 @@ func TestAPeerOfTheFormerReleaseGoesOn(t *testing.T) {
 	}
 	s = s.next("eu", Policy{Peers: []string{"ap", "us"}, Tenants: s.Lines}, s.Offers, 10)
 	is := s.Classes[everyone]["us"]
-	if !is.Flows || is.Behind || is.Again != -1 || s.checkHistory("eu", "us", everyone) != nil {
+	if !is.Flows || is.Behind || is.Again != -1 {
 		t.Errorf("got %+v", s)
-	}
-	if told := s.offerTo("us").Lines[everyone]; told.Origins["ap"] == nil {
-		t.Errorf("us is told %+v", told)
 	}
 }
 
@@ -304,7 +301,7 @@ func TestARequestThatIsTooLargeForTheLinkIsHalved(t *testing.T) {
 	}
 }
 
-// A leader of release 0.3.0 stores the row without its ledgers, and so without their versions.
+// Release 0.3.0 has stored the row without its ledgers, and so without their versions.
 func TestAFormerLeaderBringsNoWiderLineBack(t *testing.T) {
 	f := newFederation(t)
 	f.now = 1 << 40
@@ -325,7 +322,7 @@ func TestAFormerLeaderBringsNoWiderLineBack(t *testing.T) {
 	f.expect("a", "ap>eu ap>us eu>ap eu>us us>ap us>eu")
 }
 
-// A leader of release 0.3.0 notes the line of a region that is no peer only among the origins.
+// Release 0.3.0 has noted the line of a region that is no peer only among the origins.
 func TestAFormerLeaderCanNarrowTheLineOfAFarRegion(t *testing.T) {
 	f := newFederation(t)
 	f.peers = map[string][]string{"eu": {"us"}, "us": {"eu", "ap"}, "ap": {"us"}}
@@ -338,6 +335,7 @@ func TestAFormerLeaderCanNarrowTheLineOfAFarRegion(t *testing.T) {
 	if !s.ledger(everyone).Has("eu") {
 		t.Error("eu is forgotten")
 	}
+	s.Classes[everyone]["eu"] = standing{}
 	s.Classes[everyone]["us"] = standing{Allows: []string{everyone}, Origins: origins{"eu": everyRegion}}
 	if err := s.checkHistory("ap", "sa", everyone); !errors.Is(err, region.ErrWithheld) {
 		t.Errorf("the history for sa: %v", err)

@@ -20,7 +20,7 @@ const lostWriter = "a writer lost to damage"
 
 type ledgers = map[string]residency.Ledger
 
-// keepSpare stores ledgers that have changed. A leader of release 0.3.0 tells none.
+// keepSpare stores ledgers that have changed.
 func (s *Service) keepSpare(all ledgers) error {
 	if last := s.view.Load(); all == nil || last != nil && maps.EqualFunc(last.Ledgers, all, residency.Ledger.Equal) {
 		return nil

@@ -168,7 +168,7 @@ func (s *Service) loseRefused(ctx context.Context, c *region.Call, refused serie
 	s.o.Gaps.Lose(g)
 	ctx, cancel := context.WithTimeout(ctx, refusedWait)
 	defer cancel()
-	_ = s.o.Gaps.Sync(ctx) // The note stays, and an absent or older leader of shard 1 must not hold up the queue.
+	_ = s.o.Gaps.Sync(ctx) // The note stays, and an absent leader of shard 1 must not hold up the queue.
 }
 
 // Append stores samples that come from a peer. A tenant beyond tenants.max has them refused, since an error

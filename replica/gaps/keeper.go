@@ -129,14 +129,6 @@ func (k *Keeper) Board() *gap.Board { return k.board }
 
 func (k *Keeper) leads() bool { return !k.o.Further && k.o.Group.View().Here }
 
-// Current reports whether this node leads the first shard, or has lately heard from that leader.
-func (k *Keeper) Current() bool {
-	leads := k.leads()
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return leads || k.o.Now().Sub(k.heard) < heardFor
-}
-
 // Publish replaces the pending gaps of a cause. They need no ID, and a zero Opened means now. A source calls it
 // when its node begins to lead, also with no gaps. A node that hears from the leader ignores it.
 func (k *Keeper) Publish(cause gap.Cause, gaps []gap.Gap) {

@@ -33,7 +33,7 @@ type copyRequest struct {
 	Cluster string `json:"cluster"`
 	// Held are the files that the other side has.
 	Held []listedFile `json:"held,omitempty"`
-	// Verifies says that the other side verifies the copy. Older versions do not.
+	// Verifies is always set. Without it, releases up to 0.8.0 verify the copy for the other side.
 	Verifies bool `json:"verifies,omitempty"`
 	// Damaged says that it takes a damaged store, because no member has a whole one.
 	Damaged bool `json:"damaged,omitempty"`
@@ -81,7 +81,7 @@ func (n *Node) serveCopy(w http.ResponseWriter, r *http.Request) {
 		err = errors.New("this node has no leader, or lags behind it")
 	}
 	if err == nil {
-		request.Damaged, err = n.withhold(r.Context(), request)
+		request.Damaged, err = n.withhold(request)
 	}
 	if err != nil {
 		refuse(w, http.StatusServiceUnavailable, err)
@@ -138,18 +138,7 @@ func (n *Node) sendStore(ctx context.Context, w http.ResponseWriter, dir string,
 	if err := s.line(beginning{len(files), total, s.quick}); err != nil {
 		return 0, err
 	}
-	verdict := func() error { return nil }
-	if !request.Verifies && !request.Damaged {
-		var stop func()
-		verdict, stop = n.verifyBeside(ctx, dir)
-		defer stop()
-	}
-	for i, f := range files {
-		if i == len(files)-1 {
-			if err := errors.Join(s.out.Flush(), verdict()); err != nil {
-				return s.sent, err
-			}
-		}
+	for _, f := range files {
 		if err := s.file(dir, f, held[f.Path]); err != nil {
 			return s.sent, fmt.Errorf("file %s: %w", f.Path, err)
 		}

@@ -25,7 +25,7 @@ import (
 
 const (
 	pathSight = "/v1/sight"
-	// sightMax is how long a witness may take. An older one asks all shards for its status.
+	// sightMax is how long a witness may take.
 	sightMax = 15 * time.Second
 	// quietFor is how long a node has to miss its heartbeats until it counts as unheard.
 	quietFor = 3 * time.Second
@@ -61,13 +61,10 @@ type testimony struct {
 	err     error // why it does not tell
 }
 
-// errOlder is the testimony of a node without a store whose release cannot tell whom it reaches.
-var errOlder = errors.New("it runs an older release")
-
 // Absent returns nil if no node that this one can reach reaches a shard, or the member of it with a name. It waits
 // until their last heartbeats are old enough, and until the shard has fenced itself if it can.
-// The warnings name the nodes without a store that could not tell. A refusal wraps ErrReached.
-func (n *Node) Absent(ctx context.Context, shard placement.Number, name string) (warnings []string, err error) {
+// A refusal wraps ErrReached.
+func (n *Node) Absent(ctx context.Context, shard placement.Number, name string) error {
 	subject, quiet := name, quietFor
 	if name == "" {
 		subject = fmt.Sprint("shard ", shard)
@@ -79,14 +76,14 @@ func (n *Node) Absent(ctx context.Context, shard placement.Number, name string) 
 	for waited := false; ; waited = true {
 		all := n.inquire(ctx, shard)
 		if ctx.Err() != nil { // The silence of the nodes proves nothing.
-			return nil, fmt.Errorf("ask the nodes whether they reach %s: %w", subject, context.Cause(ctx))
+			return fmt.Errorf("ask the nodes whether they reach %s: %w", subject, context.Cause(ctx))
 		}
 		alive := func(s Sighting) bool { return concerns(s) && (s.Responds || waited && s.Silence < quietFor) }
 		if err := reached(all, shard, name, alive); err != nil {
-			return nil, err
+			return err
 		}
-		if warnings, err = untold(all, subject); err != nil {
-			return nil, err
+		if err := untold(all, subject); err != nil {
+			return err
 		}
 		silence := quiet
 		for _, t := range all {
@@ -97,7 +94,7 @@ func (n *Node) Absent(ctx context.Context, shard placement.Number, name string) 
 			}
 		}
 		if silence >= quiet {
-			return warnings, nil
+			return nil
 		}
 		sleep.For(ctx, quiet-silence+askPause)
 	}
@@ -143,18 +140,15 @@ func reached(all []testimony, shard placement.Number, member string, alive func(
 		"To do without it, stop each of these nodes and move its folder away", ErrReached, shard, text)
 }
 
-// untold returns a refusal if a witness does not tell. An older node without a store never can, so it gets a warning.
-func untold(all []testimony, subject string) (warnings []string, err error) {
+// untold returns a refusal if a witness does not tell.
+func untold(all []testimony, subject string) error {
 	for i := range all {
-		switch t := &all[i]; {
-		case errors.Is(t.err, errOlder):
-			warnings = append(warnings, fmt.Sprintf("%s cannot say whether it reaches %s: %v", t.witness.described(), subject, t.err))
-		case t.err != nil:
-			return nil, fmt.Errorf("%w: %s does not say whether it reaches %s (%w). Try again, or stop that node",
+		if t := &all[i]; t.err != nil {
+			return fmt.Errorf("%w: %s does not say whether it reaches %s (%w). Try again, or stop that node",
 				ErrReached, t.witness.described(), subject, t.err)
 		}
 	}
-	return warnings, nil
+	return nil
 }
 
 func (h *hello) described() string {
@@ -189,14 +183,6 @@ func (n *Node) question(ctx context.Context, address string, shard placement.Num
 	ctx, cancel := context.WithTimeout(ctx, sightMax)
 	defer cancel()
 	t.err = n.ask(ctx, address, fmt.Sprint(pathSight, "?shard=", shard), nil, &t.seen)
-	var refused *refusedError
-	switch {
-	case !errors.As(t.err, &refused) || refused.status != http.StatusNotFound:
-	case !h.Member:
-		t.err = errOlder
-	case n.o.Shards.AskOlder != nil:
-		t.seen, t.err = n.o.Shards.AskOlder(ctx, address, shard)
-	}
 	if h.stores(shard) {
 		t.seen = append(t.seen, h.sighting())
 	}

@@ -35,8 +35,6 @@ type ShardOptions struct {
 	Heard func() []Heard
 	// Gossip returns all nodes that the gossip knows. It may be nil.
 	Gossip func() []Gossiper
-	// AskOlder returns what a member of an older release finds of a shard. It may be nil.
-	AskOlder func(ctx context.Context, address string, shard placement.Number) ([]Sighting, error)
 	// Download fills a folder with a store from a backup, and goes on where an earlier call has stopped.
 	Download func(context.Context, Download) error
 }

@@ -57,7 +57,7 @@ func (n *Node) rivals(ctx context.Context) (r rivalry) {
 			}
 		}
 	}
-	_, r.untold = untold(all, "the old nodes")
+	r.untold = untold(all, "the old nodes")
 	return r
 }
 

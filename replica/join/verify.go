@@ -19,7 +19,6 @@ import (
 //  1. A member that knows of damage says so in its hello, and refuses to be copied.
 //  2. The copier verifies what it got. It drops a bad copy, tells the source, and asks the next.
 //  3. The source verifies its own files before it believes that: the copier's disk may be at fault.
-//  4. An older copier verifies nothing, so the source does it, and holds back the last file.
 //
 // Only when no member has a whole store is a damaged one copied, see copying.lastResort. It never replaces
 // a store that is damaged or repaired.
@@ -67,16 +66,13 @@ func (n *Node) differs() bool {
 
 // withhold returns an error if this node is damaged and the request should go to another one.
 // Otherwise it reports whether the store is given although it is damaged.
-func (n *Node) withhold(ctx context.Context, request copyRequest) (damaged bool, err error) {
+func (n *Node) withhold(request copyRequest) (damaged bool, err error) {
 	damage := n.damage()
 	switch {
 	case damage == "":
 		return false, nil
 	case n.differs(): // The copier would serve deleted or wrong rows as sound ones.
 	case request.Damaged:
-		return true, nil
-	// An older copier cannot ask for a damaged store, so this node looks for a whole one.
-	case !request.Verifies && !n.repairing().suspected && noneWhole(n.askMembers(ctx), func(a answer) bool { return a.hello.Damage != "" }):
 		return true, nil
 	}
 	return false, fmt.Errorf("this node gives no copy, because its store is damaged: %.500s", damage)
@@ -147,25 +143,4 @@ func (n *Node) withCheckpoint(store kv.Checkpointer, use func(dir string) error)
 		return err
 	}
 	return use(dir)
-}
-
-// verifyBeside verifies a checkpoint while it is sent. Verdict waits for the result, and stop
-// ends the work.
-func (n *Node) verifyBeside(ctx context.Context, dir string) (verdict func() error, stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	var err error
-	go func() {
-		defer close(done)
-		err = n.verify(ctx, dir)
-	}()
-	verdict = func() error {
-		<-done
-		return err
-	}
-	stop = func() {
-		cancel()
-		<-done
-	}
-	return verdict, stop
 }

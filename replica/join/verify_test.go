@@ -3,17 +3,12 @@ package join_test
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
-	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
@@ -130,47 +125,6 @@ func TestSourceVerifiesWhatItIsTold(t *testing.T) {
 		if damage := all[1].damaged(); verified != 2 || damage != nil {
 			t.Errorf("%d copies, and the source has the damage %v", verified, damage)
 		}
-	})
-}
-
-// copyAsOlder asks for a copy as versions do that verify none.
-func (x *process) copyAsOlder(t *testing.T) error {
-	t.Helper()
-	host, _, _ := net.SplitHostPort(x.address)
-	port, err := wire.Listen(t.Context(), wire.Options{Address: host + ":7490", Network: x.network})
-	must(t, err)
-	defer port.Close()
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
-		return port.Dial(ctx, address, join.Protocol)
-	}}}
-	answer, err := client.Post("http://"+x.address+"/v1/copy", "", strings.NewReader(fmt.Sprintf(`{"cluster":%q}`, x.member().Cluster())))
-	if err != nil {
-		return err
-	}
-	defer answer.Body.Close()
-	body, err := io.ReadAll(answer.Body)
-	if answer.StatusCode != http.StatusOK {
-		return errors.New(string(body))
-	}
-	return err
-}
-
-func TestOlderCopierGetsNoDamage(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		all := virtual(t, "a", "b", "c")
-		running := startThree(t, all)
-		must(t, running[1].copyAsOlder(t))
-		all[1].flip("*.sst")
-		if err := running[1].copyAsOlder(t); !errors.Is(err, io.ErrUnexpectedEOF) {
-			t.Fatalf("a copy with unknown damage ends with %v", err)
-		}
-		all[1].learnsOfDamage()
-		if err := running[1].copyAsOlder(t); err == nil || !strings.Contains(err.Error(), "gives no copy") {
-			t.Fatalf("a copy with known damage ends with %v", err)
-		}
-		all[0].known.Store(new("a block"))
-		all[2].known.Store(new("a block"))
-		must(t, running[1].copyAsOlder(t))
 	})
 }
 

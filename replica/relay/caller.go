@@ -26,7 +26,7 @@ const (
 	headerUser   = "Varve-Passed-User"
 	headerScopes = "Varve-Passed-Scopes" // A node's own request has none.
 	headerEvery  = "Varve-Passed-Every-Tenant"
-	headerHops   = "Varve-Passed-Hops" // Release 0.3.0 does not count.
+	headerHops   = "Varve-Passed-Hops"
 	// The client's address has one name within a shard, and another between shards.
 	headerSender = "Varve-Passed-Sender"
 	headerClient = "Varve-Relayed-Client"
@@ -65,8 +65,7 @@ type Caller struct {
 	Scopes uint32
 	// Restriction is nil unless the user is held to some series.
 	Restriction *restrict.Restriction
-	// Tenant is empty only if a node of release 0.3.0 has left it out.
-	Tenant string
+	Tenant      string
 	// Every says that Tenant stands for all tenants, and is not the name of one.
 	Every bool
 	// Own says that a node asks for itself. It has no user, and Tenant is the default one.
@@ -124,9 +123,6 @@ func (c *Caller) introduce(add func(name, value string)) {
 func itself() *Caller { return &Caller{Own: true, Tenant: tenant.Default} }
 
 // ReadCaller returns the caller of a request that another node has sent. After an error the request must be refused.
-//
-// Releases up to 0.3.0 copy a client's headers, and a client can make them leave theirs out by announcing
-// them as trailers. They send no headers with their own requests, and no tenant with reads of topics.
 func ReadCaller(h *fasthttp.RequestHeader) (c Caller, err error) {
 	for name := range h.Trailers() {
 		if bytes.HasPrefix(bytes.ToLower(name), []byte("varve-")) || bytes.EqualFold(name, []byte(HeaderTenant)) {
@@ -145,7 +141,7 @@ func ReadCaller(h *fasthttp.RequestHeader) (c Caller, err error) {
 	}
 	user, hasUser := read(headerUser)
 	scopes, hasScopes := read(headerScopes)
-	hops, hasHops := read(headerHops)
+	hops, _ := read(headerHops)
 	c.Tenant, _ = read(HeaderTenant)
 	_, c.Every = read(headerEvery)
 	c.Address, c.Relayed = read(headerClient)
@@ -162,16 +158,14 @@ func ReadCaller(h *fasthttp.RequestHeader) (c Caller, err error) {
 		c.Hops = max(int(count), 1)
 	}
 	c.Scopes, c.Restriction, err = parseScopes(scopes)
-	switch older := !hasHops && c.Address == ""; {
+	switch {
 	case c.Hops > hopsMax:
 		return c, ErrHops
-	case c.Own && older && !hasUser && c.Tenant == "":
-		c.Tenant = tenant.Default
 	case !hasUser:
 		return c, errors.New("the request names no user")
 	case c.Own && (c.Address != "" || user != "" || c.Tenant != tenant.Default), hasScopes && err != nil:
 		return c, errors.New("the request names no scopes")
-	case c.Tenant == "" && !older:
+	case c.Tenant == "":
 		return c, errors.New("the request names no tenant")
 	}
 	return c, nil

@@ -56,9 +56,6 @@ func (q *Request) findLeader(life context.Context, g lead.Group, there func(*poo
 			q.ctx.Response.Header.Set(api.HeaderUndone, "1")
 			return false, errMoved
 		}
-		if err := q.checkLevel(); err != nil {
-			return false, err
-		}
 		return there(q.relay.pool(g, v))
 	})
 	return here, err

@@ -43,8 +43,6 @@ type Options struct {
 	Dial    Dial
 	// Caller returns who has sent a request.
 	Caller func(*fasthttp.RequestCtx) Caller
-	// KnowRestrictions returns nil if all nodes understand restrictions and filters. Ordinary requests do not call it.
-	KnowRestrictions func() error
 	// Unavailable responds with 503. RetryAfter is what it tells the client to wait.
 	Unavailable func(ctx *fasthttp.RequestCtx, reason string)
 	RetryAfter  time.Duration

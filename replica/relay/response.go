@@ -22,10 +22,6 @@ type target func(life context.Context, send sender) (*http.Response, error)
 // stream has a target serve the request. Bodies stream in both directions, so the response outlasts the handler.
 // After an error the client has no response yet.
 func (q *Request) stream(to target) error {
-	if err := q.checkLevel(); err != nil {
-		q.ctx.SetConnectionClose() // The body may not have been read.
-		return err
-	}
 	r := q.relay
 	life := r.requests
 	polls := q.ctx.QueryArgs().Has("wait") && q.ctx.IsGet()

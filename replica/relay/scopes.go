@@ -11,7 +11,6 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/valyala/fasthttp"
 
-	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/series/restrict"
 )
 
@@ -27,39 +26,8 @@ const (
 	labelPrefix     = "label."
 )
 
-// checkLevel keeps two kinds of request from an older node. Its 403 would make a restricted sender drop its samples,
-// and it would delete without a filter.
-func (q *Request) checkLevel() error {
-	var what string
-	switch {
-	case q.caller.Restriction != nil:
-		what = "a caller with match or labels"
-	case isFilteredDeletion(&q.ctx.Request):
-		what = "a deletion with a filter"
-	default:
-		return nil
-	}
-	if err := q.relay.o.KnowRestrictions(); err != nil {
-		return fmt.Errorf("%s needs this version on all nodes: %w", what, err)
-	}
-	return nil
-}
-
 func isDeletion(r *fasthttp.Request) bool {
 	return bytes.HasSuffix(r.URI().PathOriginal(), []byte("/api/v1/admin/tsdb/delete_series"))
-}
-
-// isFilteredDeletion looks where proxies put their filters. The body is not read yet.
-func isFilteredDeletion(r *fasthttp.Request) bool {
-	if !isDeletion(r) {
-		return false
-	}
-	for name := range r.URI().QueryArgs().All() {
-		if strict.IsFilter(string(name)) {
-			return true
-		}
-	}
-	return len(r.Header.Peek("X-Prom-Label-Policy")) > 0
 }
 
 func formatScopes(scopes uint32, r *restrict.Restriction) string {

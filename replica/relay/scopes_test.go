@@ -1,8 +1,6 @@
 package relay
 
 import (
-	"errors"
-	"net/http"
 	"strconv"
 	"strings"
 	"testing"
@@ -42,29 +40,6 @@ func TestAnUnreadableRestrictionIsRefused(t *testing.T) {
 		h.Set(headerScopes, text)
 		if got, err := ReadCaller(&h); err == nil {
 			t.Errorf("%q is read as %+v", text, got)
-		}
-	}
-}
-
-func TestARestrictedCallerWaitsForTheLastUpgrade(t *testing.T) {
-	team := &restrict.Restriction{Labels: labels.FromStrings("team", "a")}
-	older := errors.New("n2 runs an older version")
-	for _, c := range []struct {
-		restriction *restrict.Restriction
-		level       error
-		status      int
-		tries       int64
-	}{{team, older, http.StatusServiceUnavailable, 0}, {team, nil, http.StatusOK, 2}, {nil, older, http.StatusOK, 2}} {
-		r := newRig(t, func(ctx *fasthttp.RequestCtx, _ int64) { echo(ctx) })
-		r.o.Caller = func(*fasthttp.RequestCtx) Caller { return Caller{User: "a", Tenant: "t", Restriction: c.restriction} }
-		r.o.KnowRestrictions = func() error { return c.level }
-		for _, handle := range []fasthttp.RequestHandler{r.atLeader(true), r.atShard2()} {
-			if got, body, err := r.ask(handle, put("v", false)); err != nil || got.StatusCode != c.status {
-				t.Errorf("%+v: got %d %q, %v", c, got.StatusCode, body, err)
-			}
-		}
-		if got := r.tries.Load(); got != c.tries {
-			t.Errorf("%+v: other nodes got %d requests", c, got)
 		}
 	}
 }

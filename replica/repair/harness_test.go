@@ -42,7 +42,6 @@ type replica struct {
 	applied      int
 	// lags keeps entries from it, down keeps it from answering, and givesUp makes its deletions fail.
 	lags, down, givesUp bool
-	old                 bool // it says that it is of an earlier release
 	listener            *pipes
 	stop                func()
 }
@@ -119,7 +118,7 @@ func (r *replica) restart() {
 func (r *replica) peers() (up []Peer, all bool) {
 	for _, other := range []*replica{r.c, r.b, r.a} {
 		if other != r && !other.down {
-			up = append(up, Peer{other.name, other.name, other.old})
+			up = append(up, Peer{other.name, other.name})
 		}
 	}
 	return up, len(up) == 2

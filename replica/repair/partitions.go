@@ -19,7 +19,6 @@ import (
 // Peer is another node.
 type Peer struct {
 	Name, Address string
-	Old           bool // of a release that gives no partitions, only its whole store
 }
 
 // PartitionStore is the store below the database.
@@ -124,12 +123,8 @@ func (r *Partitions) repair(ctx context.Context, d Damage) (source string, err e
 func (r *Partitions) fromAny(d *Damage, try func(Peer) error) (source string, err error) {
 	var reasons []string
 	peers, allIncomplete := r.o.Peers()
-	// A new copy of the store may be as incomplete as this one, and would be made again and again.
-	if len(peers) > 0 && d.Cause != Incomplete && !slices.ContainsFunc(peers, func(p Peer) bool { return !p.Old }) {
-		return "", fmt.Errorf("%w: the other nodes are of an earlier release", ErrWholeStore)
-	}
 	for _, peer := range peers {
-		if peer.Old || slices.Contains(d.Unsound, peer.Name) {
+		if slices.Contains(d.Unsound, peer.Name) {
 			continue
 		}
 		err := try(peer)

@@ -245,21 +245,6 @@ func TestTableStaysUntilItsPartitionIsReplaced(t *testing.T) {
 	}
 }
 
-func TestAmongEarlierReleasesTheStoreIsCopied(t *testing.T) {
-	inGroup(t, func(t *testing.T, g *group) {
-		g.write("m", 2)
-		g.must(g.b.db.Flush(t.Context()))
-		g.a.old = true
-		g.c.old = true
-		g.b.spoil()
-		g.b.scrub()
-		g.b.mend()
-		if !g.b.queue.Has(Store) {
-			t.Errorf("pending: %s", pendingOf(g.b.queue))
-		}
-	})
-}
-
 func TestSealOfAReplicaLeavesNothingOut(t *testing.T) {
 	inGroup(t, func(t *testing.T, g *group) {
 		g.write("m", 2)

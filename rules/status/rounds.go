@@ -13,7 +13,7 @@ import (
 type Defaults struct {
 	Interval    float64 `json:"interval"`
 	QueryOffset float64 `json:"queryOffset"`
-	// Lookback is for how long a rule sees a sample. Release 0.5.0 does not tell it.
+	// Lookback is for how long a rule sees a sample.
 	Lookback float64 `json:"lookback,omitempty"`
 	// Dialect is rules.dialect, and QueryDialect is query.dialect. Release 0.6.0 tells neither.
 	Dialect      string `json:"dialect,omitempty"`

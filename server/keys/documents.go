@@ -31,7 +31,6 @@ func (v *values) documentsPart() (store *document.Store, _ part.Part) {
 			return v.placer.Collections(ctx, store, database)
 		}
 		options.MayExtend = feature.ExtendedDocuments.Bind(v.cluster.Member.Use)
-		options.HasNewTables = feature.Scale.Bind(v.cluster.Member.Has)
 	}
 	store = document.New(v.transactions, options)
 	h := documents.New(store, documents.Options{

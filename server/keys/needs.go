@@ -12,7 +12,6 @@ import (
 
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/wire"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/machine"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/kv"
@@ -101,9 +100,6 @@ func (c *Cluster) relayToLeader() func(context.Context, *fasthttp.RequestCtx) (*
 	}
 	return c.Relay.Poll
 }
-
-// hasOldNodes reports whether a member may be of a release that takes a next for a key.
-func (c *Cluster) hasOldNodes() bool { return c != nil && c.Member.Has(feature.Repairs) != nil }
 
 // touchAge is how long a stream of events trusts the last barrier.
 const touchAge = 2 * time.Second

@@ -74,7 +74,7 @@ func (v *values) recallParts(
 		Declare: func(ctx context.Context, name string, p policy.Policy) error {
 			return handler.Get().Redeclare(homes.Recalled(ctx), name, p)
 		},
-		Ready: v.regions.Use, Released: spaces.FollowDatabases, Asked: regions.Asked, DeclaredAt: regions.DeclaredAt,
+		Ready: v.regions.Use, Released: spaces.FollowDatabases, DeclaredAt: regions.DeclaredAt,
 		Now: v.node.Now, Log: v.node.Log,
 	})
 	v.regions.Board.Report(s.Report)

@@ -6,7 +6,6 @@ import (
 	"errors"
 
 	"github.com/varve-db/varve/cluster/placement"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/keys/api/mongo"
 	"github.com/varve-db/varve/keys/blob"
 	"github.com/varve-db/varve/keys/commit"
@@ -48,7 +47,7 @@ func (v *values) keyMovesPart(
 			return v.placer.Copy(ctx, records)
 		},
 		Disk:     v.store.Own,
-		Upgraded: feature.Fleet.Bind(c.Use), Leftover: leftover, Rate: c.CopyLimiter(), Log: n.Log, Registerer: n.Registry,
+		Leftover: leftover, Rate: c.CopyLimiter(), Log: n.Log, Registerer: n.Registry,
 	})
 	mover.Handle(shards.Server)
 	own := v.placer.Serve(shards.Server, policies.Stores{

@@ -27,7 +27,7 @@ func (v *values) topicsPart(spaces *keyspaces.Service) part.Part {
 	})
 	h := topics.New(broker, v.streams, topics.Options{
 		MessageBytesMax: int(v.node.Config.Topics.MessageBytesMax), Memory: memory,
-		Relay: v.cluster.relayToLeader(), OldNodes: v.cluster.hasOldNodes,
+		Relay: v.cluster.relayToLeader(),
 		Watch: watch.New(watch.Options{Every: front.ReadersLook}).Conn, Log: v.node.Log, Registerer: v.node.Registry,
 	})
 	admit := func(ctx *fasthttp.RequestCtx) bool {

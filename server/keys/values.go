@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/varve-db/varve/cluster/lead"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sse"
 	kvapi "github.com/varve-db/varve/keys/api/kv"
 	"github.com/varve-db/varve/keys/blob"
@@ -49,7 +48,7 @@ func newValues(n Node, store Store, c *Cluster, r Regions) *values {
 		v.units.Guard(m.Shards().Withheld)
 		v.placer = policies.New(policies.Options{
 			Directory: m.Shards().Directory, Client: m.Shards().Client, Samples: m.Group(join.GroupSamples), Keys: v.own,
-			Policies: v.policies, Units: v.units, Upgraded: feature.Fleet.Bind(m.Use), Fits: c.Fits, Log: n.Log,
+			Policies: v.policies, Units: v.units, Fits: c.Fits, Log: n.Log,
 		})
 	}
 	v.losses = policies.NewLosses(v.placer, store.Rows)
@@ -67,7 +66,7 @@ func (v *values) keysPart(spaces *keyspaces.Service, blobs *blob.Store, s sites,
 		Transactions: v.transactions, Policies: v.policies, Streams: v.streams, MayRead: front.MayRead,
 		Cache: v.hot.cache, Admit: v.delay, Engine: engine,
 		Retire: blobs.Retire, Large: kvapi.NewLargeValues(blobs, v.node.Memory, c.HTTP.ReadTimeout, c.HTTP.WriteTimeout),
-		Cluster: kvapi.Cluster{Units: v.units, OldNodes: v.cluster.hasOldNodes},
+		Cluster: kvapi.Cluster{Units: v.units},
 	}
 	options.Cluster.Sites = keyspaces.NewSites(spaces)
 	options.Cluster.CheckHidden = v.checkHidden
@@ -85,7 +84,6 @@ func (v *values) keysPart(spaces *keyspaces.Service, blobs *blob.Store, s sites,
 		options.Cluster.Placer = v.placer
 		options.Cluster.Drops = v.placer
 		options.Cluster.Fits = v.cluster.Fits
-		options.Cluster.Scaled = feature.Scale.Bind(v.cluster.Member.Has)
 	}
 	h := kvapi.New(v.transactions.Rows(), options)
 	routes := append(v.early(h.Routes(v.admitKey)), kvapi.NewBrowser(h, engine).Routes(v.admitBrowsing)...)

@@ -17,7 +17,6 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/keys/api/redis"
 	"github.com/varve-db/varve/keys/unit"
@@ -115,9 +114,6 @@ func (c *clusterPort) serveClient(ctx context.Context, conn net.Conn) {
 		return
 	}
 	err := lead.Do(ctx, c.service.own, leaderWait, func(v lead.View) (again bool, err error) {
-		if err := c.allowed(); err != nil {
-			return true, err
-		}
 		if t := c.service.open(v); t != nil {
 			t.Server.ServeClusterConn(ctx, conn, "")
 			return false, nil
@@ -135,14 +131,6 @@ func (c *clusterPort) serveClient(ctx context.Context, conn net.Conn) {
 	if err != nil && ctx.Err() == nil {
 		refuse(conn, "CLUSTERDOWN "+err.Error())
 	}
-}
-
-// allowed returns nil once all nodes know the database.
-func (c *clusterPort) allowed() error {
-	if m := c.service.options.Member; m != nil {
-		return m.Use(feature.Fleet)
-	}
-	return nil
 }
 
 type prefixedConn struct {
@@ -175,7 +163,6 @@ func (c *clusterPort) door() *redis.Cluster {
 	door := &redis.Cluster{Row: func() *unit.Row { return c.units.Get(clusterUnit) }, Shards: c.shards}
 	if m := c.service.options.Member; m != nil {
 		door.Further = m.Shards().Shard() != placement.First
-		door.Scaled = feature.Scale.Bind(m.Has)
 	}
 	return door
 }
@@ -263,10 +250,7 @@ func (c *clusterPort) wantAllShards(ctx context.Context) {
 		var again <-chan time.Time
 		if m := shards.Logged(); len(m.Shards) > 1 && m.PlaceOf(clusterUnit) == nil {
 			again = time.After(wantPause)
-			err := c.allowed()
-			if err == nil {
-				_, err = shards.Change(ctx, func(next *placement.Map) error { return next.Want(clusterUnit, placement.All) })
-			}
+			_, err := shards.Change(ctx, func(next *placement.Map) error { return next.Want(clusterUnit, placement.All) })
 			if err != nil && !told && ctx.Err() == nil {
 				told = true
 				c.service.options.Log.Info("the Redis Cluster database stays on shard 1 for now", "reason", err)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/varve-db/varve/internal/feature"
 	kvapi "github.com/varve-db/varve/keys/api/kv"
 	"github.com/varve-db/varve/keys/persist"
 	"github.com/varve-db/varve/keys/policy"
@@ -21,11 +20,6 @@ func (e *Engine) Declare(ctx context.Context, name string, p policy.Policy, stor
 	wanted, err := spacePolicy(p)
 	if err != nil {
 		return err
-	}
-	if m := e.service.options.Member; m != nil {
-		if err := m.Has(feature.NamedKeyspaces); err != nil { // an older node would take their log for damage
-			return fmt.Errorf("%w: %w", kvapi.ErrUnavailable, err)
-		}
 	}
 	return e.change(ctx, name, store, func(t *Term) error {
 		set := t.Set

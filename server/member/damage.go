@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/varve-db/varve/cluster"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/replica/repair"
 	"github.com/varve-db/varve/tsdb"
@@ -53,7 +52,7 @@ func (m *Member) sources() (up []repair.Peer, all bool) {
 	for _, member := range members {
 		for _, other := range others {
 			if other.RaftID == member.ID && member.ID != m.node.ID() && other.State == cluster.Up {
-				up = append(up, repair.Peer{Name: other.Name, Address: other.Address, Old: other.Level < feature.Repairs.Level()})
+				up = append(up, repair.Peer{Name: other.Name, Address: other.Address})
 				break
 			}
 		}

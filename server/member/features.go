@@ -23,10 +23,8 @@ func (m *Member) openLevels() {
 	m.keys.levels = levels.Open(o)
 }
 
-// Has returns nil if all nodes that need to understand a feature do. It may be called once Open has returned.
-func (m *Member) Has(f feature.Feature) error { return m.keys.levels.Has(f) }
-
-// Use is Has, and keeps older nodes from joining afterwards.
+// Use returns nil if all nodes understand a feature, and keeps older nodes from joining afterwards. All nodes then raise
+// their data format as far as the logs need it. Use may be called once Open has returned.
 func (m *Member) Use(f feature.Feature) error { return m.keys.levels.Use(f) }
 
 // LevelFloor returns the level below which no node may join.

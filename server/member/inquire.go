@@ -2,22 +2,18 @@ package member
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/replica/join"
-	"github.com/varve-db/varve/shard/control"
 )
 
 // unrivalledFor is how long logs that the map does not list yet rely on one inquiry.
 const unrivalledFor = 10 * time.Second
 
 // Absent asks all nodes whether they reach a shard, or its member with a name. See join.Node.Absent.
-func (m *Member) Absent(ctx context.Context, shard placement.Number, name string) (warnings []string, err error) {
+func (m *Member) Absent(ctx context.Context, shard placement.Number, name string) error {
 	return m.node.Absent(ctx, shard, name)
 }
 
@@ -38,65 +34,6 @@ func (m *Member) gossipers() (all []join.Gossiper) {
 		})
 	}
 	return all
-}
-
-// askOlder implements join.ShardOptions.AskOlder. The status of release 0.3.0 says which nodes respond to it.
-func (m *Member) askOlder(ctx context.Context, address string, shard placement.Number) ([]join.Sighting, error) {
-	body, err := m.Dial().Get(ctx, address, "/api/v1/status/cluster")
-	if err != nil {
-		return nil, errors.New("it runs an older release, and gives no status")
-	}
-	return sightingsIn(body, shard)
-}
-
-// sightingsIn returns what a node's status shows of a shard.
-func sightingsIn(status []byte, shard placement.Number) (seen []join.Sighting, err error) {
-	var reply struct {
-		Data struct {
-			Status
-			Sharding *control.Status
-		}
-	}
-	if err := json.Unmarshal(status, &reply); err != nil {
-		return nil, fmt.Errorf("read its status: %w", err)
-	}
-	s := &reply.Data
-	own := placement.First // A cluster that has never grown shows no shards.
-	if s.Sharding != nil {
-		own = s.Sharding.Shard
-	}
-	if len(s.Groups) == 0 || s.Sharding == nil && shard != own {
-		return nil, errors.New("it runs an older release, and is still starting")
-	}
-	if shard == own {
-		return sightings(&s.Status), nil
-	}
-	for _, other := range s.Sharding.Shards {
-		for _, n := range other.Nodes {
-			if other.Number == shard && n.Up {
-				seen = append(seen, join.Sighting{Name: n.Name, Leads: n.Leads, Responds: true})
-			}
-		}
-	}
-	return seen, nil
-}
-
-// sightings returns the members that the node of the status has heard.
-func sightings(s *Status) (seen []join.Sighting) {
-	var now time.Time // by that node's clock
-	for _, n := range s.Nodes {
-		if n.Self && n.Heard != nil {
-			now = *n.Heard
-		}
-	}
-	for _, n := range s.Nodes {
-		if n.Heard != nil {
-			silence := max(now.Sub(*n.Heard), 0)
-			leads := len(n.Leads) > 0 && silence < silentAfter
-			seen = append(seen, join.Sighting{Name: n.Name, Cluster: s.Cluster, Leads: leads, Silence: silence})
-		}
-	}
-	return seen
 }
 
 // clearance records when an inquiry last found no rival, and under which map.

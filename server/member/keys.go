@@ -9,7 +9,6 @@ import (
 
 	"github.com/varve-db/varve/cluster/levels"
 	"github.com/varve-db/varve/cluster/strong"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/replica/gaps"
 	"github.com/varve-db/varve/replica/repair"
 	"github.com/varve-db/varve/replica/repair/spans"
@@ -33,7 +32,7 @@ type keysPart struct {
 func (m *Member) openKeys() error {
 	o, queue := &m.options, m.Damage()
 	m.keys.keeper = spans.New(spans.Options{
-		Name: m.name, Cluster: m.node.Cluster(), Store: m.values, Local: m.store, Upgraded: feature.Repairs.Bind(m.Has),
+		Name: m.name, Cluster: m.node.Cluster(), Store: m.values, Local: m.store,
 		Folder: filepath.Join(o.Folder, outvotedFolder), Now: o.Now, Log: o.Log,
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return m.port.Dial(ctx, address, spans.Protocol)
@@ -62,14 +61,11 @@ func (m *Member) keepKeys(ctx context.Context) error {
 	return nil
 }
 
-// repairKeys fetches a span. Older versions give none, but they give a copy of their store.
+// repairKeys fetches a span.
 func (m *Member) repairKeys(ctx context.Context, d repair.Damage) (source string, err error) {
 	source, err = m.keys.keeper.Repair(ctx, strong.Span{Lower: d.Lower, Upper: d.Upper}, d.Cause == repair.Outvoted)
-	switch {
-	case !errors.Is(err, spans.ErrNoSource):
+	if !errors.Is(err, spans.ErrNoSource) {
 		return source, err
-	case m.LevelFloor() < feature.Repairs.Level():
-		return "", fmt.Errorf("%w: %w", repair.ErrWholeStore, err)
 	}
 	return "", fmt.Errorf("%w: %w", repair.ErrWait, err)
 }

@@ -7,8 +7,6 @@ import (
 	"slices"
 
 	"github.com/varve-db/varve/cluster"
-	"github.com/varve-db/varve/cluster/levels"
-	"github.com/varve-db/varve/internal/feature"
 )
 
 // Why a node is not removed.
@@ -33,12 +31,6 @@ func (m *Member) Remove(ctx context.Context, name string, keepVoters bool) error
 		return same(n) && (n.Self || n.State == cluster.Up.String() || n.State == stateUnknown)
 	}) {
 		return fmt.Errorf("remove %q: %w", name, ErrAlive)
-	}
-	for _, other := range m.heardInShard() {
-		// An older leader would ignore the choice.
-		if keepVoters && other.Name != name && other.Level < feature.Repairs.Level() {
-			return fmt.Errorf("remove %q and keep the voters: %w: %s runs %s", name, levels.ErrMixedVersions, other.Name, other.Version)
-		}
 	}
 	return m.node.Remove(ctx, name, keepVoters)
 }

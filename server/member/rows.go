@@ -8,7 +8,6 @@ import (
 
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/strong"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/replica/join"
 )
@@ -40,9 +39,6 @@ func (m *Member) WriteRows(b *kv.Batch) error {
 	term := m.Term()
 	if term == 0 {
 		return kv.ErrNotLeader
-	}
-	if err := m.Has(feature.Rows); err != nil {
-		return err
 	}
 	if err := m.samples.Log().Room(); err != nil && !b.Relieves() {
 		return err

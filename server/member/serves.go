@@ -140,7 +140,7 @@ func (g *group) catchUp(ctx context.Context) (caughtUp bool, err error) {
 }
 
 // confirm passes a first barrier in each log, in case Recovered has given up. Afterwards it passes one whenever the reports
-// of the members do not tell the age of the data, as beside an earlier version.
+// of the members do not tell the age of the data.
 func (m *Member) confirm(ctx context.Context) error {
 	for _, g := range m.leading.groups {
 		for g.lastConfirmed().IsZero() && sleep.For(ctx, time.Second/4) {

@@ -11,8 +11,6 @@ import (
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/log"
-	"github.com/varve-db/varve/internal/feature"
-	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/server/config"
@@ -143,21 +141,6 @@ func (m *Member) settle(e *log.Entry, body []byte) (any, error) {
 		changed()
 	}
 	return nil, nil
-}
-
-// GrantsGrace returns nil if all members know retention.grace. A node that has just started waits
-// until it has met the others.
-func (m *Member) GrantsGrace(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, meetMax)
-	defer cancel()
-	for {
-		err := m.Has(feature.Grace)
-		r := m.running.Load()
-		met := r != nil && m.options.Now().Sub(r.since) > meetMax
-		if err == nil || met || !sleep.For(ctx, leaderLook) {
-			return err
-		}
-	}
 }
 
 // AnyFull reports whether a running member has reached its disk reserve.

@@ -51,7 +51,7 @@ func (m *Member) shardOptions() join.ShardOptions {
 	}
 	return join.ShardOptions{
 		Spare: o.Spare, Only: placement.Number(o.Shard), Offer: offer, Heard: heard, Download: o.Download,
-		Gossip: m.gossipers, AskOlder: m.askOlder,
+		Gossip: m.gossipers,
 	}
 }
 

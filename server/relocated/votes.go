@@ -73,7 +73,7 @@ func (v Votes) settle(ctx context.Context, id uint16, g *log.Group, news <-chan 
 }
 
 // record returns once this node has applied the records of a vote. Each log has the record of its own loss, because a read
-// waits for only one log. Under a leader of release 0.3.0 it tries until another node leads.
+// waits for only one log.
 func (v Votes) record(ctx context.Context, id uint16, voted time.Time) bool {
 	if id == join.GroupValues {
 		retry(ctx, func(ctx context.Context) error { return keymove.ReportCopied(ctx, v.Leader, v.Shard, voted) })

@@ -3,7 +3,6 @@ package report
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -36,7 +35,7 @@ type question struct {
 	Wait time.Duration `json:"wait"`
 	// Whole asks for the checks of the node too.
 	Whole bool `json:"whole"`
-	// Only names the one hook to call. Release 0.4.0 calls all.
+	// Only names the one hook to call.
 	Only string `json:"only,omitempty"`
 }
 
@@ -220,7 +219,7 @@ const silentNode = "silent-node"
 // gather joins the shares of all nodes.
 func (s *Service) gather(ctx context.Context, q question) (all share) {
 	p := s.parts.Load()
-	var silent, older []string
+	var silent []string
 	led := map[placement.Number]bool{}
 	results := call.Each(ctx, p.nodes(), func(ctx context.Context, n node) (share, error) {
 		switch {
@@ -232,9 +231,7 @@ func (s *Service) gather(ctx context.Context, q question) (all share) {
 		return methodFindings.Ask(ctx, p.Calls.To(n.Address), n.shard, q)
 	})
 	for _, r := range results {
-		if errors.Is(r.Err, call.ErrUnavailable) && call.IsUnserved(r.Err) {
-			older = append(older, r.From.Name)
-		} else if r.Err != nil {
+		if r.Err != nil {
 			silent = append(silent, r.From.Name)
 			continue
 		}
@@ -244,10 +241,6 @@ func (s *Service) gather(ctx context.Context, q question) (all share) {
 	}
 	lacks := func(part string) health.Finding {
 		return *(&line{part: part}).say(health.Unknown, silentNode, "The findings of %s are missing", strings.Join(silent, ", "))
-	}
-	if len(older) > 0 && q.Whole {
-		l := line{part: "disk"}
-		all.Checks = append(all.Checks, *l.fine("Ask %s directly: an earlier release runs there", strings.Join(older, ", ")))
 	}
 	if len(silent) > 0 && q.Whole {
 		all.Checks = append(all.Checks, lacks("disk"))

@@ -164,16 +164,6 @@ func TestACrowdedShardNamesOnlyTenantsThatTheCallerMayName(t *testing.T) {
 	})
 }
 
-func TestAnOlderNodeIsNoFinding(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.refusal = &call.Error{Code: "unavailable", Text: `the node cannot serve the call now: it does not serve "health"`}
-		if r := w.report(tenant.Default); r[""].State != health.OK {
-			t.Errorf("%+v", r)
-		}
-	})
-}
-
 func TestFindingsMergeAndStayWithTheirTenants(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -2,7 +2,6 @@ package retain
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -36,7 +35,6 @@ type Members interface {
 	Leads(log uint16) bool
 	Group(log uint16) lead.Group
 	AnyFull() bool
-	GrantsGrace(context.Context) error
 }
 
 // Cluster is empty on a single node.
@@ -174,25 +172,8 @@ func (r *Retention) tell(differences []config.Difference) {
 	r.told = differences
 }
 
-// Settleable returns nil if all nodes can obey wanted. The node that is asked and the leader both
-// check, as either may be of an earlier version.
-func (r *Retention) Settleable(wanted config.Common) error {
-	before, after := r.policy(), wanted.Policy()
-	if !wanted.OwnGrace() && !before.KeepsMore(&after) {
-		return nil
-	}
-	if err := r.cluster.GrantsGrace(context.Background()); err != nil {
-		return fmt.Errorf("%w: earlier versions do not know %s and drop data at once; finish the upgrade before you keep less or set it",
-			err, config.GraceSetting)
-	}
-	return nil
-}
-
 // Settle has the first shard's leader change the settings of all shards. A majority has to confirm that within wait.
 func (r *Retention) Settle(wanted config.Common, wait time.Duration) error {
-	if err := r.Settleable(wanted); err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), wait)
 	defer cancel()
 	err := r.cluster.Settle(ctx, wanted)

@@ -40,7 +40,6 @@ func (*shard) DropBefore(context.Context, int64) error { return errors.New("noth
 func (*shard) Leads(uint16) bool                       { return true }
 func (s *shard) Group(uint16) lead.Group               { return &s.Node.Group }
 func (*shard) AnyFull() bool                           { return false }
-func (s *shard) GrantsGrace(context.Context) error     { return s.older }
 
 func (s *shard) Settle(_ context.Context, c config.Common) error {
 	s.settings.Store(&c)
@@ -104,10 +103,6 @@ func TestAShardRemovesNothingUnderSettingsThatMayBeOld(t *testing.T) {
 		wants("after a missed change", err, 60, false)
 		wants("after it has fetched them", second.retention.followFirst(t.Context()), 90, true)
 
-		first.older = errors.New("a node runs an older version")
-		if err := first.retention.Settle(keepingDays(1), time.Second); !errors.Is(err, first.older) {
-			t.Errorf("keeping less beside a node without a grace: %v", err)
-		}
 		first.Stop()
 		wants("without shard 1", nil, 90, false)
 	})

@@ -23,7 +23,6 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/cluster/clock"
-	"github.com/varve-db/varve/cluster/levels"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/cluster/wire/wiretest"
 	"github.com/varve-db/varve/internal/bubble"
@@ -471,7 +470,7 @@ func (f *fleet) form(shard placement.Number, nodes ...int) {
 	}
 	f.await(fmt.Sprint("the spares ", names), func() bool {
 		err := membertest.Form(f.t.Context(), f.member(f.leader(placement.First)), shard, names)
-		if !errors.Is(err, membertest.ErrNoSpare) && !errors.Is(err, levels.ErrMixedVersions) {
+		if !errors.Is(err, membertest.ErrNoSpare) {
 			f.must(err)
 		}
 		return err == nil

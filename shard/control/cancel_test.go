@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
-	"github.com/varve-db/varve/internal/feature"
 )
 
 // cancelAfter drains a shard, and cancels that after some steps: copies, or changes of the map.
@@ -168,23 +167,5 @@ func TestAGrowIsCancelledAndIsTheWayOutOfADrain(t *testing.T) {
 		w.await("the moves", calm, idly)
 		w.says(2, "ended")
 		w.expectEven()
-	})
-}
-
-func TestAnOlderNodeBlocksCancelAndTheDrainOfShard1(t *testing.T) {
-	withWorld(t, 1, func(w *world) {
-		w.grow(2, placement.HistoryNone)
-		o := w.options(1)
-		o.Has = func(f feature.Feature) error {
-			if f == feature.Scale {
-				return errors.New("n001 runs an older version")
-			}
-			return nil
-		}
-		for _, c := range []Command{{Verb: Cancel}, {Verb: Drain, Shard: 1}, {Verb: Drain, Shard: 2}} {
-			if _, err := New(o).Do(w.t.Context(), c); errors.Is(err, ErrRefused) != (c.Shard != 2) {
-				w.t.Errorf("%+v returns %v", c, err)
-			}
-		}
 	})
 }

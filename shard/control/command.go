@@ -109,9 +109,6 @@ type receipt struct {
 	Map     json.RawMessage `json:"map"`
 }
 
-const warnLibraries = "if you use Redis functions, upgrade all nodes first: a node of release 0.3.0 moves slots " +
-	"without their function libraries, and a newer node waits for the upgrade"
-
 // Do carries out a command at the first shard's leader. It returns once the map has the change; the
 // job loop does the rest. An error that wraps neither ErrInvalid nor ErrRefused leaves that open.
 func (c *Control) Do(ctx context.Context, command Command) (Outcome, error) {
@@ -120,21 +117,12 @@ func (c *Control) Do(ctx context.Context, command Command) (Outcome, error) {
 	if err := cmp.Or(command.check(), c.checkDrainOfFirst(command)); err != nil {
 		return Outcome{}, &call.Error{Code: "control-invalid", Text: err.Error()}
 	}
-	if err := c.options.Has(command.needs()); err != nil { // An older leader would misread the command.
-		return Outcome{}, refuse(err)
-	}
-	warnings, err := c.lost(ctx, command) // The leader asks too, unless it runs an older release.
+	warnings, err := c.lost(ctx, command) // The leader asks too, and may reach other nodes.
 	if err != nil {
 		return Outcome{}, refuse(err)
 	}
 	outcome, m, err := c.send(ctx, order{Command: command})
 	outcome.Warnings = append(outcome.Warnings, warnings...)
-	for _, moved := range outcome.Keys {
-		if moved.Kind == placement.Redis && c.options.Has(feature.Scale) != nil {
-			outcome.Warnings = append(outcome.Warnings, warnLibraries)
-			break
-		}
-	}
 	if err != nil || command.DryRun || command.Verb == Plan {
 		return outcome, err
 	}
@@ -162,17 +150,6 @@ func (c *Control) checkDrainOfFirst(command Command) error {
 	return leavesTwo(m, placement.First)
 }
 
-// needs returns what all nodes have to understand.
-func (command *Command) needs() feature.Feature {
-	switch {
-	case command.Verb == Cancel, command.Verb == Layout, command.Verb == Drain && command.Shard == placement.First:
-		return feature.Scale
-	case command.Node != "":
-		return feature.Fleet
-	}
-	return feature.Shards
-}
-
 // lost returns nil unless a command would give up the data of a shard or node that any node reaches.
 func (c *Control) lost(ctx context.Context, command Command) (warnings []string, err error) {
 	if command.Verb == Drain && command.Node != "" {
@@ -182,7 +159,7 @@ func (c *Control) lost(ctx context.Context, command Command) (warnings []string,
 	if !command.LoseData || s == nil || s.State == placement.Ended || s.State == placement.Forming || s.History != "" {
 		return nil, nil
 	}
-	warnings, err = c.options.Inquiry.Absent(ctx, s.Number, "")
+	err = c.options.Inquiry.Absent(ctx, s.Number, "")
 	if c.options.Inquiry.Archives {
 		warnings = append(warnings, fmt.Sprintf("what shard %d has archived stays, but further days are lost "+
 			"if only the other shards have archived them", s.Number))
@@ -328,12 +305,8 @@ func (c *Control) prepare(ctx context.Context, command Command) decision {
 
 func (c *Control) gather(ctx context.Context, command Command) (*facts, error) {
 	m := c.options.Maps.Logged()
-	if err := c.options.Has(command.needs()); err != nil {
-		return nil, err
-	}
 	s := c.survey(ctx, m, true)
 	f := &facts{Command: command, survey: s, planner: c.planner(s), spares: c.options.Spares()}
-	f.mixed = c.options.Has(feature.Fleet)
 	f.now = c.options.Now()
 	if c.options.Pinned != nil && command.Verb == Drain && command.Shard > placement.First {
 		f.pinned = c.options.Pinned(command.Shard)

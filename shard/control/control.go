@@ -63,8 +63,8 @@ type Spare struct {
 type Inquiry struct {
 	// Archives says that old days leave the disks, so that one shard's days do not tell those of another.
 	Archives bool
-	// Absent asks all nodes, and returns nil if none reaches a shard, or its node with a name. The warnings are for the operator.
-	Absent func(ctx context.Context, shard placement.Number, node string) (warnings []string, err error)
+	// Absent asks all nodes, and returns nil if none reaches a shard, or its node with a name.
+	Absent func(ctx context.Context, shard placement.Number, node string) error
 	// Alone returns the keyspaces of which a node may be the only one to have a write. It may be nil.
 	Alone func(node string) []string
 	// GiveUp records that the samples of a shard are lost, before the map ends the shard. It may be nil.
@@ -93,8 +93,8 @@ type Options struct {
 	Measure func(days bool, keys []placement.Name) (u placement.Usage, full bool, err error)
 	Spares  func() []Spare
 	Inquiry Inquiry
-	// Has returns nil if all nodes understand a feature. Use also keeps older nodes from joining afterwards.
-	Has, Use func(feature.Feature) error
+	// Use returns nil if all nodes understand a feature, and keeps older nodes from joining afterwards.
+	Use func(feature.Feature) error
 	// Roster returns how the nodes of this shard stand, if this node leads it.
 	Roster func() []placement.Presence
 	// Describe records the first shard's nodes and ID in an edit of the map.

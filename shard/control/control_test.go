@@ -73,10 +73,7 @@ func TestWrongCommandsAreRefusedBeforeAnythingMoves(t *testing.T) {
 		w.refused(Command{Verb: Grow}, "shard 2 needs 3 spares, and has 2")
 		w.addSpares(1)
 		w.refused(Command{Verb: Grow, Spares: []string{"n000", "n001", "x"}}, "x is no spare")
-		w.set(func() { w.mixed = errors.New("f2 runs an older version") })
-		w.refused(Command{Verb: Grow}, "f2 runs an older version")
 		w.set(func() {
-			w.mixed = nil
 			w.spares[1].DiskTotal = 55 * sampleBytes
 		})
 		w.refused(Command{Verb: Grow, History: placement.HistoryAll}, "a disk of shard 2 would be 90 % full")
@@ -225,16 +222,8 @@ func TestALostShardIsForgotten(t *testing.T) {
 func TestTheSettingGrowsButDoesNotUndoADrain(t *testing.T) {
 	withWorld(t, 1, func(w *world) {
 		w.write(20, 3)
-		w.set(func() {
-			w.settings.GrowAuto = true
-			w.mixed = errors.New("f2 runs an older version")
-		})
+		w.set(func() { w.settings.GrowAuto = true })
 		w.addSpares(3)
-		time.Sleep(time.Minute)
-		if warnings := fmt.Sprint(w.nodes[1].Status(w.t.Context()).Warnings); !strings.Contains(warnings, "cannot grow now: f2 runs") {
-			w.t.Errorf("the warnings are %s", warnings)
-		}
-		w.set(func() { w.mixed = nil })
 		serving := func(count int) func(*placement.Map) bool {
 			return func(m *placement.Map) bool { return calm(m) && len(m.Serving()) == count }
 		}

@@ -141,11 +141,11 @@ func (c *Control) lostWith(ctx context.Context, node string) (warnings []string,
 		if !slices.ContainsFunc(all.roster(), down) || m.Shard(n).Replacement().Leaves(node) {
 			continue
 		}
-		if warnings, err = c.options.Inquiry.Absent(ctx, n, node); err != nil {
+		if err := c.options.Inquiry.Absent(ctx, n, node); err != nil {
 			return nil, fmt.Errorf("%s may have the only copy of keys of %s, and its leader does not hear it: %w. "+
 				"To do without those keys, stop it", node, spaces, err)
 		}
-		return append(warnings, fmt.Sprintf("%s is down: the keys of %s that only it has are lost", node, spaces)), nil
+		return []string{fmt.Sprintf("%s is down: the keys of %s that only it has are lost", node, spaces)}, nil
 	}
 	return nil, nil
 }

@@ -13,14 +13,14 @@ import (
 )
 
 // absent is the inquiry. Some node reaches each shard that is not away.
-func (w *world) absent(_ context.Context, n placement.Number, _ string) ([]string, error) {
+func (w *world) absent(_ context.Context, n placement.Number, _ string) error {
 	if locked(w, func() bool { return w.shards[n] != nil && !w.shards[n].away }) {
-		return nil, fmt.Errorf("shard %d has a majority", n)
+		return fmt.Errorf("shard %d has a majority", n)
 	}
-	return nil, nil
+	return nil
 }
 
-// Either node may reach a witness that the other does not, or run a release that does not ask.
+// Either node may reach a witness that the other does not.
 func TestTheNodeOfACommandAndTheLeaderBothAsk(t *testing.T) {
 	withWorld(t, 1, func(w *world) {
 		w.set(func() { w.settings.DetourAfter = 0 })
@@ -28,7 +28,7 @@ func TestTheNodeOfACommandAndTheLeaderBothAsk(t *testing.T) {
 		w.set(func() { w.shards[3].away = true })
 		lose := Command{Verb: Drain, Shard: 3, LoseData: true}
 		for _, i := range []int{0, 1} {
-			w.nodes[i].options.Inquiry.Absent = func(context.Context, placement.Number, string) ([]string, error) { return nil, errAway }
+			w.nodes[i].options.Inquiry.Absent = func(context.Context, placement.Number, string) error { return errAway }
 			w.refused(lose, errAway.Error())
 			w.nodes[i].options.Inquiry.Absent = w.absent
 		}

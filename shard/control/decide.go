@@ -22,9 +22,7 @@ type facts struct {
 	undeleted error
 	// pinned says what the command's shard has that cannot move.
 	pinned error
-	// mixed says which node does not understand replacements.
-	mixed error
-	now   time.Time
+	now    time.Time
 }
 
 func (c *Control) pause(m *placement.Map, paused bool) error {

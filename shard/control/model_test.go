@@ -71,7 +71,6 @@ type world struct {
 	random    *rand.Rand
 	unruly    bool // Calls and changes fail, come late or come twice.
 	settings  Settings
-	mixed     error
 	leader    int
 	current   *placement.Map
 	changed   chan struct{}
@@ -146,7 +145,6 @@ func (w *world) options(i int) Options {
 		Shard: placement.First, Group: &w.groups[i], Maps: nodeMaps{w, i}, Calls: w, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 		Settings: func() Settings { return locked(w, func() Settings { return w.settings }) },
 		Spares:   func() []Spare { return locked(w, func() []Spare { return slices.Clone(w.spares) }) },
-		Has:      func(feature.Feature) error { return locked(w, func() error { return w.mixed }) },
 		Use:      func(feature.Feature) error { return nil },
 		Roster: func() []placement.Presence {
 			return locked(w, func() []placement.Presence { return w.rosterLocked(1) })

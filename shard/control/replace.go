@@ -11,7 +11,6 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/cluster/placement"
-	"github.com/varve-db/varve/internal/feature"
 )
 
 const (
@@ -237,7 +236,7 @@ func (l *loop) begin(ctx context.Context, r Replacement, found survey, outage er
 	var started *placement.Replacement
 	err := l.change(ctx, func(next *placement.Map) (err error) {
 		l.options.Describe(next)
-		f := facts{Command: Command{Node: r.Node}, survey: found, spares: l.options.Spares(), mixed: l.options.Has(feature.Fleet), now: now}
+		f := facts{Command: Command{Node: r.Node}, survey: found, spares: l.options.Spares(), now: now}
 		started, err = f.replace(next, r.Shard)
 		return err
 	})
@@ -342,8 +341,6 @@ func (f *facts) replace(m *placement.Map, n placement.Number) (*placement.Replac
 		return nil, errors.New("replacements are paused: run varve cluster resume")
 	case err != nil:
 		return nil, err
-	case f.mixed != nil:
-		return nil, f.mixed
 	}
 	err = m.Replace(n, placement.Replacement{Node: f.Node, By: by, Since: f.now.UnixMilli(), Drain: f.Verb == Drain})
 	return m.Shard(n).Replacement(), err

@@ -96,13 +96,8 @@ func TestASpareOfTheSameZoneReplacesANode(t *testing.T) {
 		w.set(func() { w.returning = "" })
 		w.do(Command{Verb: Pause})
 		w.expect(2*time.Minute, founders, "blocked n001 is down, and its replacement waits: replacements are paused")
-		w.set(func() {
-			w.copying = true
-			w.mixed = fmt.Errorf("n005 is old")
-		})
+		w.set(func() { w.copying = true })
 		w.set(func() { _, _ = w.changeLocked(func(m *placement.Map) error { return w.nodes[0].pause(m, false) }) })
-		w.expect(5*time.Second, founders, "blocked n001 is down, and its replacement waits: n005 is old")
-		w.set(func() { w.mixed = nil })
 		w.expect(5*time.Second, founders, "running n010 replaces n001: 25 % copied")
 		w.refused(Command{Verb: Drain, Node: "n002"}, "one node at a time")
 		w.refused(Command{Verb: Grow}, "has 2")

@@ -30,11 +30,11 @@ type report struct {
 	Full  bool `json:"full,omitempty"`
 	// Deleted is the number of the last deletion that the node has carried out.
 	Deleted uint64 `json:"deleted,omitempty"`
-	// Hears says what the node hears of each serving shard. Release 0.3.0 leaves it out.
+	// Hears says what the node hears of each serving shard.
 	Hears map[placement.Number]hearing `json:"hears,omitempty"`
-	// Problems are the node's own. Release 0.3.0 leaves them out.
+	// Problems are the node's own.
 	Problems []members.Problem `json:"problems,omitempty"`
-	// Unended and AtLimit are as in Inquiry. AtLimit comes only with days. Release 0.3.0 leaves both out.
+	// Unended and AtLimit are as in Inquiry. AtLimit comes only with days.
 	Unended int      `json:"unended,omitempty"`
 	AtLimit []string `json:"atLimit,omitempty"`
 	// Roster comes from a shard's leader alone.

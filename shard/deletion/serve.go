@@ -32,7 +32,7 @@ type request struct {
 	Await uint64 `json:"await,omitempty"`
 	// Tenant asks for the reports of a tenant.
 	Tenant string `json:"tenant,omitempty"`
-	// Estimate asks for the cost of a deletion. Release 0.5.0 does not tell.
+	// Estimate asks for the cost of a deletion.
 	Estimate *replica.Deletion `json:"estimate,omitempty"`
 }
 

@@ -85,9 +85,6 @@ func (j *job) choose(ctx context.Context, m *placement.Map, name placement.Name,
 	if p == nil || p.Move != nil || len(p.Settling) > 0 {
 		return k, errMoot
 	}
-	if err := j.o.Upgraded(); err != nil {
-		return k, err
-	}
 	unfit := map[placement.Number]error{}
 	fit := func(n placement.Number) bool {
 		if _, asked := unfit[n]; !asked {

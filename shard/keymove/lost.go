@@ -17,8 +17,7 @@ import (
 )
 
 // A shard records a loss before it serves the keys, and keeps the record until the operator accepts the loss.
-// A move takes the record along. It is a row of a kind of its own, which has the slots of an absent row, so
-// that release 0.3.0 finds nothing to settle in it.
+// A move takes the record along. It is a row of a kind of its own, which has the slots of an absent row.
 //
 // The first shard cannot list what it has lost by a reset or a restore, since it had all that the map does
 // not name. It records that in a row of the family Node, which needs no later data format.

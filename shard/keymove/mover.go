@@ -46,8 +46,6 @@ type Options struct {
 	// Replica is nil on a single node.
 	Replica Replica
 
-	// Upgraded returns nil once all nodes of all shards know moves.
-	Upgraded func() error
 	// Prepare gives a target what it needs besides the rows. It is called before the copy and after it.
 	Prepare func(ctx context.Context, name placement.Name) error
 	// Disk is this node's disk. It may be nil.
@@ -153,9 +151,6 @@ func (v *Mover) serve(ctx context.Context, c *call.Call, serve func(context.Cont
 	}
 	if err == nil {
 		err = v.o.Directory.Listed()
-	}
-	if err == nil {
-		err = v.o.Upgraded()
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", call.ErrUnavailable, err)

@@ -168,7 +168,7 @@ func (s *shard) newNode(ip string, m *placement.Map) *node {
 			placement.Database: n.documents.Mover(func(a, b []byte) bool { return bytes.Compare(a, b) > 0 }),
 		},
 		Disk:     freeDisk{&s.free},
-		Upgraded: func() error { return nil }, Leftover: blob.Retired, Rate: rate.NewLimiter(rate.Inf, unit.FrameBytes), Log: logger,
+		Leftover: blob.Retired, Rate: rate.NewLimiter(rate.Inf, unit.FrameBytes), Log: logger,
 	})
 	n.server = call.NewServer(n.directory, &n.group, &n.group)
 	n.mover.Handle(n.server)

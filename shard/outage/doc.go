@@ -18,6 +18,6 @@
 // recordings miss become a gap (ADR 0117).
 //
 // Above: server. Below: cluster, cluster/directory, cluster/call and health.
-// Concurrency: all methods may be called together. Heard, Upgraded and the Duties run without the lock.
+// Concurrency: all methods may be called together. Heard and the Duties run without the lock.
 // Read watch.go first, then first.go and further.go.
 package outage

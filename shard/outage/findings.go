@@ -27,12 +27,9 @@ func (w *Watch) Findings(evaluates, embedded bool) (all []health.Finding) {
 		say("alerts", "groups-moved", health.Warning, n, "Shard %d does not respond, and other shards evaluate its rule groups.", n)
 	}
 	if w.since.IsZero() {
-		why := "Too few shards agree that shard 1 is unreachable."
-		if !w.upgraded {
-			why = "The shards go on without shard 1 only if all nodes run this release."
-		}
 		if w.missesLocked() {
-			say("alerts", "shard-1-missed", health.Warning, first, "Shard %d does not reach shard 1, and sends no alerts. %s", own, why)
+			say("alerts", "shard-1-missed", health.Warning, first,
+				"Shard %d does not reach shard 1, and sends no alerts. Too few shards agree that shard 1 is unreachable.", own)
 		}
 		return all
 	}

@@ -34,12 +34,8 @@ func (w *Watch) Through(send call.Send) call.Send {
 	}
 }
 
-// Upgraded reports whether the further shards can go on without the first one.
-func (w *Watch) Upgraded() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.upgraded
-}
+// SeveralShards reports whether more than one shard serves.
+func (w *Watch) SeveralShards() bool { return len(w.o.Directory.Newest().Serving()) > 1 }
 
 // Leaderless returns the further shards that the first one would have left out by now.
 func (w *Watch) Leaderless() (shards []placement.Number) {
@@ -57,7 +53,7 @@ func (w *Watch) Leaderless() (shards []placement.Number) {
 func (w *Watch) MissesFirst() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.upgraded && w.missesLocked()
+	return w.missesLocked()
 }
 
 func (w *Watch) missesLocked() bool {
@@ -74,7 +70,7 @@ func (w *Watch) agreedLocked(leads bool) bool {
 			return false
 		}
 	}
-	return w.upgraded && 2*votes > len(w.shards)-1 && (!leads || w.missesLocked())
+	return 2*votes > len(w.shards)-1 && (!leads || w.missesLocked())
 }
 
 // agree begins or ends an absence. It takes and returns the start of the one that Duties.Back has yet to end.
@@ -171,7 +167,7 @@ func (w *Watch) DeputyShard() placement.Number {
 func (w *Watch) Role() (standsBy, acts bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.upgraded && w.DeputyShard() == w.o.Directory.Shard(), w.deputy
+	return w.DeputyShard() == w.o.Directory.Shard(), w.deputy
 }
 
 // RulesStopped is a bit in the heartbeats of this node: it was elected while the first shard is away, and has no lease.

@@ -28,10 +28,8 @@ type Options struct {
 	Directory *directory.Directory
 	Group     lead.Group // of the samples
 	Heard     func() []cluster.Member
-	// Upgraded returns nil if all nodes can go on without the first shard.
-	Upgraded func() error
-	Now      func() time.Time
-	Log      *slog.Logger
+	Now       func() time.Time
+	Log       *slog.Logger
 }
 
 // Watch is one node's knowledge of the absent shards.
@@ -42,8 +40,6 @@ type Watch struct {
 
 	mu     sync.Mutex
 	shards map[placement.Number]*shard // the serving ones
-	// upgraded is the last result of Options.Upgraded.
-	upgraded bool
 	// missed is when the first unanswered call began. It is zero after an answer.
 	missed time.Time
 	// since is when this node has last heard of the first shard. It is zero unless that shard is away.
@@ -123,10 +119,8 @@ func (w *Watch) Run(ctx context.Context, duties Duties) error {
 func (w *Watch) listen() {
 	serving := w.o.Directory.Newest().Serving()
 	heard := w.o.Heard()
-	upgraded := len(serving) > 1 && w.o.Upgraded() == nil
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.upgraded = upgraded
 	now := w.o.Now()
 	for n := range w.shards {
 		if !slices.Contains(serving, n) {

@@ -30,7 +30,6 @@ type scene struct {
 
 	playMu  sync.Mutex
 	leaders map[placement.Number]cluster.Hints
-	older   error
 	alerts  []string
 }
 
@@ -48,7 +47,7 @@ func play(t *testing.T, own placement.Number, shards int, test func(*testing.T, 
 		}
 		d.Hear(m)
 		s := &scene{views: lead.NewSource(nil), leaders: map[placement.Number]cluster.Hints{}}
-		s.Watch = New(Options{Directory: d, Group: s, Heard: s.heard, Upgraded: s.level, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
+		s.Watch = New(Options{Directory: d, Group: s, Heard: s.heard, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
 		go func() {
 			_ = s.Run(t.Context(), Duties{Alone: func(time.Time) {}, Back: func(time.Time, []placement.Number) {}, Alert: s.page})
 		}()
@@ -68,12 +67,6 @@ func (s *scene) heard() (all []cluster.Member) {
 		all = append(all, cluster.Member{Node: node, Figures: cluster.Figures{Hints: hints}, Heard: time.Now()})
 	}
 	return all
-}
-
-func (s *scene) level() error {
-	s.playMu.Lock()
-	defer s.playMu.Unlock()
-	return s.older
 }
 
 func (s *scene) page(a Alert) {
@@ -101,21 +94,19 @@ func (s *scene) callFirst(result error) {
 func TestAgreement(t *testing.T) {
 	for name, c := range map[string]struct {
 		shards, others int // the further shards that miss the first one, beside shard 2
-		result, older  error
+		result         error
 		finding        string
 	}{
-		"the second of two":         {2, 0, lead.ErrNoLeader, nil, "shard-1-away"},
-		"three of four":             {5, 2, lead.ErrNoLeader, nil, "shard-1-away"},
-		"two of four":               {5, 1, lead.ErrNoLeader, nil, "Too few shards agree"},
-		"an older node":             {5, 3, lead.ErrNoLeader, errors.New("older"), "only if all nodes run this release"},
-		"all but this shard":        {5, 3, nil, nil, "[]"},
-		"an error that it has sent": {2, 0, errors.New("the disk is full"), nil, "[]"},
+		"the second of two":         {2, 0, lead.ErrNoLeader, "shard-1-away"},
+		"three of four":             {5, 2, lead.ErrNoLeader, "shard-1-away"},
+		"two of four":               {5, 1, lead.ErrNoLeader, "Too few shards agree"},
+		"all but this shard":        {5, 3, nil, "[]"},
+		"an error that it has sent": {2, 0, errors.New("the disk is full"), "[]"},
 	} {
 		play(t, 2, c.shards, func(t *testing.T, s *scene) {
 			s.pass(missAfter-time.Second, func() {
 				s.elect()
 				s.callFirst(c.result)
-				s.older = c.older
 				for n := 2; n <= c.shards; n++ {
 					s.leaders[placement.Number(n)] = cluster.Hints{MissesFirst: n <= 2+c.others}
 				}

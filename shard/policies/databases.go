@@ -154,7 +154,7 @@ func (p *Placer) PlaceDatabase(ctx *fasthttp.RequestCtx) (any, *api.Refusal) {
 	limited, cancel := context.WithTimeout(context.Background(), placeMax)
 	defer cancel()
 	name, shard := document.Unit(database), placement.Number(number)
-	refused := cmp.Or(p.o.Upgraded(), p.o.Fits(limited, name, shard))
+	refused := p.o.Fits(limited, name, shard)
 	if refused == nil {
 		_, err = p.o.Directory.Change(limited, func(next *placement.Map) error {
 			refused = next.Want(name, shard)

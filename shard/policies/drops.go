@@ -3,7 +3,6 @@ package policies
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -52,7 +51,7 @@ func (p *Placer) recordDrop(ctx context.Context, space record.Keyspace) error {
 	return p.tell(ctx, m, parts, client.Bring)
 }
 
-// serveDropped serves a call of methodWant that names a keyspace. Release 0.3.0 takes that call too, and records nothing.
+// serveDropped serves a call of methodWant that names a keyspace.
 func (p *Placer) serveDropped(ctx context.Context, name string) (call.Raw, error) {
 	next, err := p.o.Directory.Change(ctx, func(next *placement.Map) error {
 		next.Drop(name)
@@ -95,11 +94,7 @@ func (p *Placer) Repeat(ctx context.Context, present, next *placement.Map) error
 	if drops, _ := next.DropsSince(present); len(drops) == 0 {
 		return nil
 	}
-	known, err := p.askReturn(ctx, &returnStep{Next: next.Encode(), Unchecked: !p.o.Directory.Returning()})
-	if err == nil && !known {
-		p.o.Log.Error("deleted keys may be back: the leader of this shard's keys runs an older release")
-	}
-	return err
+	return p.askReturn(ctx, &returnStep{Next: next.Encode(), Unchecked: !p.o.Directory.Returning()})
 }
 
 // SetUnchecked implements member.Keys.
@@ -113,17 +108,13 @@ func (s *Shard) SetUnchecked(ctx context.Context, is bool) error {
 	if rows, _, _ := s.o.Units.Rows(); len(rows) == 0 || s.stores.Mover.Unchecked() == is { // Damaged rows serve no key.
 		return nil
 	}
-	_, err := s.askReturn(ctx, &returnStep{Unchecked: is})
-	return err
+	return s.askReturn(ctx, &returnStep{Unchecked: is})
 }
 
-// askReturn reports whether the leader knows such steps. One of release 0.3.0 takes the call, and clears no slots.
-func (p *Placer) askReturn(ctx context.Context, step *returnStep) (known bool, err error) {
-	reply, err := methodClear.Ask(ctx, p.o.Client.Leader, p.o.Directory.Shard(), keyspacePart{Name: "-", Return: step})
-	if errors.Is(err, errKeysMoved) {
-		return false, nil
-	}
-	return reply.Repeated, err
+// askReturn has the leader of this shard's keys take a step.
+func (p *Placer) askReturn(ctx context.Context, step *returnStep) error {
+	_, err := methodClear.Ask(ctx, p.o.Client.Leader, p.o.Directory.Shard(), keyspacePart{Name: "-", Return: step})
+	return err
 }
 
 // currentFence returns the fence of this node, which leads its shard's keys, once it has applied both logs.

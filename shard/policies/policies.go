@@ -65,8 +65,6 @@ type Options struct {
 	Samples, Keys lead.Group
 	Policies      *policy.Catalog
 	Units         *unit.Catalog
-	// Upgraded returns nil once all nodes know placed keys.
-	Upgraded func() error
 	// Fits returns why a database does not fit where it is wanted, or nil.
 	Fits func(context.Context, placement.Name, placement.Number) error
 	Log  *slog.Logger
@@ -117,7 +115,7 @@ type keyspacePart struct {
 
 // cleared is the reply to methodClear.
 type cleared struct {
-	Repeated bool `json:"repeated,omitempty"`
+	Repeated bool `json:"repeated,omitempty"` // Releases up to 0.8.0 log an error without it.
 }
 
 // Serve lets other nodes call this one.
@@ -306,9 +304,6 @@ func (p *Placer) want(ctx context.Context) error {
 	if len(p.misplaced(p.o.Directory.Logged())) == 0 {
 		return nil
 	}
-	if err := p.o.Upgraded(); err != nil {
-		return err
-	}
 	var refused error
 	_, err := p.o.Directory.Change(ctx, func(next *placement.Map) error {
 		changed := false
@@ -330,9 +325,6 @@ func (p *Placer) want(ctx context.Context) error {
 
 // Map implements keys/api/kv.Placer.
 func (p *Placer) Map() *placement.Map { return p.o.Directory.Newest() }
-
-// MayPlace implements keys/api/kv.Placer.
-func (p *Placer) MayPlace() error { return p.o.Upgraded() }
 
 // Settle implements keys/api/kv.Placer.
 func (p *Placer) Settle(ctx context.Context, space record.Keyspace) error {

@@ -47,7 +47,7 @@ func withShards(t *testing.T, f func(t *testing.T, first, second node)) {
 			t.Cleanup(store.Close)
 			log := slog.New(slog.DiscardHandler)
 			o := Options{
-				Directory: n.Directory, Client: n.Client, Samples: &n.Group, Keys: &n.Group, Upgraded: func() error { return nil },
+				Directory: n.Directory, Client: n.Client, Samples: &n.Group, Keys: &n.Group,
 				Policies: policy.NewCatalog(store, log), Units: unit.NewCatalog(store, shard), Log: log,
 			}
 			records := record.New(store.Rows(), record.Options{Transactions: store, Policies: o.Policies, Units: o.Units})

@@ -30,7 +30,7 @@ const capWait = 2*reportEvery + time.Second
 
 // caps are those of this node's shard. They implement tenant.Caps.
 type caps struct {
-	upgraded func() error  // nil: there are no caps
+	used     bool          // UseCaps was called.
 	wake     chan struct{} // has the claims sent at once
 	anyMoved atomic.Bool
 
@@ -53,10 +53,10 @@ type caps struct {
 	answered chan struct{}    // closed and replaced after each call
 }
 
-// UseCaps divides the limits of series into caps once upgraded returns nil. It comes before the first Append.
-func (r *Router) UseCaps(to call.Registry, upgraded func() error) {
+// UseCaps divides the limits of series into caps. It comes before the first Append.
+func (r *Router) UseCaps(to call.Registry) {
 	c := &r.limits.caps
-	c.upgraded = upgraded
+	c.used = true
 	c.wake = make(chan struct{}, 1)
 	c.wanted = map[string]int{}
 	c.answered = make(chan struct{})
@@ -67,12 +67,9 @@ func (r *Router) UseCaps(to call.Registry, upgraded func() error) {
 
 // follow takes over a logged map. Grants end with the owners for which they were made.
 func (c *caps) follow(m *placement.Map, owners uint64, own placement.Number) {
-	several := c.upgraded != nil && len(m.Working()) > 1
-	upgraded := several && c.upgraded() == nil
+	on := c.used && len(m.Working()) > 1
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// The version of a node that copies its store is not known, so caps stay while the first shard responds.
-	on := upgraded || several && c.on && !c.alone
 	if owners != c.owners || on != c.on {
 		c.held = nil
 		c.shared = false

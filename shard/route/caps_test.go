@@ -25,7 +25,6 @@ import (
 // cappedFleet limits the default tenant to 1,000 series.
 type cappedFleet struct {
 	*fleet
-	old      atomic.Bool  // a node is of an older release
 	cut      atomic.Int32 // the shard whose claims do not arrive; with the first one, none do
 	slow     atomic.Bool  // grants take a second to arrive
 	claimed  atomic.Int64 // tenants in all claims
@@ -38,12 +37,7 @@ func withCaps(t *testing.T, m *placement.Map, test func(f *cappedFleet)) {
 		f.limit(tenant.Limits{SeriesMax: 1000})
 		f.intercept = f.serveCaps
 		for _, n := range f.nodes {
-			n.UseCaps(n, func() error {
-				if f.old.Load() {
-					return errors.New("a node is older")
-				}
-				return nil
-			})
+			n.UseCaps(n)
 		}
 		var running sync.WaitGroup
 		t.Cleanup(running.Wait)
@@ -212,27 +206,6 @@ func TestSilentShardKeepsItsCap(t *testing.T) {
 		f.cut.Store(4)
 		time.Sleep(2 * reportLate)
 		f.expect(f.on(2, "m", 900), 700, "shard 4 does not respond")
-	})
-}
-
-func TestCapsWaitForTheLastOlderNode(t *testing.T) {
-	withCaps(t, evenMap(1, 3, 3), func(f *cappedFleet) {
-		f.old.Store(true) // The first shard is taken back to a release without the method.
-		f.cut.Store(1)
-		time.Sleep(3 * reportLate)
-		before := f.capCalls.Load()
-		f.expect(numbered("m", 0, 1000), 1000, "")
-		time.Sleep(reportLate)
-		f.expect(numbered("m", 0, 1100), 1000, "which is its limit")
-		if f.capCalls.Load() != before {
-			f.t.Error("an older node is asked for caps")
-		}
-		f.old.Store(false)
-		f.cut.Store(0)
-		for range 40 {
-			f.expect(numbered("m", 1000, 1030), 0, "which is its limit")
-			time.Sleep(2 * claimAgain)
-		}
 	})
 }
 

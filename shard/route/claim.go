@@ -28,7 +28,7 @@ type claimer struct {
 // reports whether the next call is due soon.
 func (s *reporter) claimCaps(ctx context.Context, limited []*tenant.Tenant) (soon bool) {
 	c := &s.limits.caps
-	if c.upgraded == nil {
+	if !c.used {
 		return false
 	}
 	term := s.options.Group.View().OwnTerm()

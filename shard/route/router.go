@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"time"
 
@@ -201,13 +200,7 @@ func (r *Router) send(ctx context.Context, version uint64, w *write, p *part) (s
 			return outcome, err
 		}
 	}
-	outcome, err := r.call(ctx, version, w.head, p)
-	// Releases up to 0.3.0 refuse the flag series.History as damage, before they store anything. So does 0.4.0 with series.Filled.
-	if h := w.head; err != nil && h.source != h.source.Base() && strings.Contains(err.Error(), errCorrupt.Error()) {
-		h.source = h.source.Base()
-		return r.call(ctx, version, h, p)
-	}
-	return outcome, err
+	return r.call(ctx, version, w.head, p)
 }
 
 // call sends a part to the leader of its shard.

@@ -348,7 +348,7 @@ func TestExpiredKeyIsNew(t *testing.T) {
 }
 
 func TestList(t *testing.T) {
-	d := open(t, doorOptions{options: Options{Cluster: Cluster{OldNodes: func() bool { return true }}}}) // next is as they read it
+	d := open(t, doorOptions{})
 	d.want(200, `{"rows":[]}`, "GET", "/kv/v1/ks", "")
 	for _, p := range []string{"ks/a", "ks/a%00", "ks/b%2F1", "ks/b%2F2", "ks/b%ff", "ks/c%20d", "ks2/z", "k/y"} {
 		d.want(201, "", "PUT", "/kv/v1/"+p, "v<>")

@@ -81,11 +81,6 @@ type Cluster struct {
 	Placer Placer
 	// Drops is nil if the node is alone.
 	Drops Drops
-	// OldNodes reports whether the cluster may have a node that takes every after for a key.
-	// Pages then have a next that it can read. It may be nil.
-	OldNodes func() bool
-	// Scaled fails while a node would give a prefix with a {tag} to all shards. It may be nil.
-	Scaled func() error
 	// Fits refuses a placement for which the shards have no room. It may be nil.
 	Fits func(ctx context.Context, name placement.Name, wanted placement.Number) error
 	// Commits connects batches to the other shards.

@@ -172,10 +172,6 @@ func (h *Handler) readPage(t target, request pageRequest) (pageAnswer, error) {
 	} else {
 		next, err = h.scan(t, keys, add)
 	}
-	if len(next) > 0 && request.slots == nil && h.options.Cluster.OldNodes != nil && h.options.Cluster.OldNodes() {
-		page.Next = escape(next)
-	} else {
-		page.Next = strict.Next(next)
-	}
+	page.Next = strict.Next(next)
 	return page, err
 }

@@ -29,8 +29,6 @@ import (
 type Placer interface {
 	// Map returns the newest map that this node knows.
 	Map() *placement.Map
-	// MayPlace precedes a policy that names a shard. It fails while a node does not know that field.
-	MayPlace() error
 	// Settle returns once the shards of a keyspace have its policy, and the map says where it is to lie.
 	Settle(ctx context.Context, space record.Keyspace) error
 	// Clear removes the keys of a keyspace on all shards.
@@ -98,7 +96,6 @@ func (h *Handler) anchor(s api.Shards, name string) placement.Number {
 	if len(m.Placed) == 0 && !h.options.Policies.AnyCopies() {
 		return highest
 	}
-	scaled := sync.OnceValue(func() bool { return h.options.Cluster.Scaled == nil || h.options.Cluster.Scaled() == nil })
 	for _, o := range h.operationsIn(s.Body(h.options.BatchBytesMax)) {
 		if name != "" {
 			o.Space = name
@@ -111,7 +108,7 @@ func (h *Handler) anchor(s api.Shards, name string) placement.Number {
 			highest = max(highest, m.OwnerOf(unit, key))
 		} else {
 			parts := m.PartsOf(unit)
-			if prefix, err := bytesOf("prefix", o.Prefix, o.Prefix64); err == nil && len(parts) > 1 && scaled() {
+			if prefix, err := bytesOf("prefix", o.Prefix, o.Prefix64); err == nil && len(parts) > 1 {
 				parts = placement.PartsWithPrefix(parts, prefix)
 			}
 			highest = max(highest, parts[len(parts)-1].Shard)
@@ -346,15 +343,4 @@ func (h *Handler) checkMove(space record.Keyspace, p policy.Policy) (warning str
 func onlyOnFirst(m *placement.Map, name placement.Name) bool {
 	parts := m.PartsOf(name)
 	return len(parts) == 1 && parts[0].Shard == placement.First
-}
-
-// checkVersions refuses a policy whose shard an older node would not see.
-func (h *Handler) checkVersions(p policy.Policy) error {
-	if p.Shard == 0 || h.options.Cluster.Placer == nil {
-		return nil
-	}
-	if err := h.options.Cluster.Placer.MayPlace(); err != nil {
-		return api.Unavailable("a policy cannot have shard yet: %v", err)
-	}
-	return nil
 }

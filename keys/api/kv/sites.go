@@ -241,7 +241,7 @@ func (h *Handler) Redeclare(ctx context.Context, name string, p policy.Policy) e
 		p.Shard = 0
 	}
 	p, err := p.Complete(name)
-	if err = errors.Join(err, checkName(name), h.checkVersions(p)); err != nil {
+	if err = errors.Join(err, checkName(name)); err != nil {
 		return err
 	}
 	_, err = h.declareOnSites(ctx, space, &p, false)

@@ -18,7 +18,7 @@ import (
 // spacesBytesMax bounds what a shard responds about keyspaces.
 const spacesBytesMax = 64 << 20
 
-// partSizes is a shard's response about the placed keyspaces on disk, by name. A release up to 0.3.0 has none.
+// partSizes is a shard's response about the placed keyspaces on disk, by name.
 type partSizes struct {
 	Parts map[string]partSize `json:"parts"`
 }

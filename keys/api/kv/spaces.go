@@ -155,9 +155,6 @@ func (h *Handler) declare(ctx *fasthttp.RequestCtx, space record.Keyspace) error
 		return err
 	}
 	force, err := forced(ctx.QueryArgs())
-	if err == nil {
-		err = h.checkVersions(p)
-	}
 	moves := ""
 	if err == nil {
 		moves, err = h.checkMove(space, p)

@@ -37,8 +37,6 @@ type Cluster struct {
 	Shards func() []Shard
 	// Further says that this is not the first shard, so only the clients of its slots call its functions.
 	Further bool
-	// Scaled fails while a node would take the libraries in a move for damage. It may be nil.
-	Scaled func() error
 }
 
 // clusterState is what a Server keeps for the clients of the cluster listener.

@@ -29,11 +29,6 @@ func (e *Export) sendLibraries(ctx context.Context, send func(frame []byte) erro
 	if err != nil || len(frame) == empty {
 		return err
 	}
-	if s.cluster.Scaled != nil {
-		if err := s.cluster.Scaled(); err != nil {
-			return fmt.Errorf("the slots would move without their function libraries: upgrade all nodes first (%s)", err.Error())
-		}
-	}
 	return send(frame)
 }
 

@@ -1,7 +1,6 @@
 package redis
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -56,20 +55,6 @@ func TestLibrariesThatDifferStopAMove(t *testing.T) {
 	m.target.row.Store(&unit.Row{Attempt: 1}) // Without slots it has only what an earlier attempt has left.
 	m.source.must(m.finish())
 	m.own.Expect(":1", "FCALL", "f", "0")
-}
-
-func TestAMoveWithLibrariesWaitsForOlderNodes(t *testing.T) {
-	m := newTightMove(t, "noeviction", 1)
-	m.source.cluster.Scaled = func() error { return errors.New("a node is older") }
-	m.source.must(m.send()) // There is no library yet.
-	loadConstant(m.source.client(""), "a", "f", 1)
-	if err := m.finish(); err == nil || !strings.Contains(err.Error(), "upgrade all nodes first (a node is older)") {
-		t.Errorf("beside an older node: %v", err)
-	}
-	m.source.cluster.Scaled = nil
-	m.source.must(m.finish())
-	m.own.Expect(":1", "FCALL", "f", "0")
-	m.expectStored(1)
 }
 
 func FuzzDecodeLibraries(f *testing.F) {

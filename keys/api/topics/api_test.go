@@ -443,9 +443,3 @@ func TestBatchesAreBoundedByBytes(t *testing.T) {
 		}
 	}
 }
-
-func TestNextIsANameWhileOldNodesRemain(t *testing.T) {
-	start(t, Options{OldNodes: func() bool { return true }}).script(`PUT /a%2Fb%20c -> 201 ...
-		PUT /t -> 201 ...
-		GET ?limit=1 -> 200 ..."next":"a%2Fb+c"}`)
-}

@@ -33,9 +33,6 @@ type Options struct {
 	Relay func(ctx context.Context, request *fasthttp.RequestCtx) (*http.Response, error)
 	// Watch calls gone when the client of a long poll or a stream has left, if it is set.
 	Watch func(conn net.Conn, gone func()) (stop func())
-	// OldNodes reports whether the cluster may have a node that takes every after for a name.
-	// Lists then have a next that it can read. It may be nil.
-	OldNodes func() bool
 
 	Log        *slog.Logger
 	Registerer prometheus.Registerer

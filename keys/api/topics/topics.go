@@ -3,7 +3,6 @@ package topics
 import (
 	"cmp"
 	"errors"
-	"net/url"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -142,9 +141,6 @@ func (h *Handler) list(r *request) error {
 		Topics []topicAnswer `json:"topics"`
 		Next   string        `json:"next,omitempty"`
 	}{[]topicAnswer{}, strict.Next([]byte(next))}
-	if next != "" && h.options.OldNodes != nil && h.options.OldNodes() {
-		page.Next = url.QueryEscape(next)
-	}
 	for _, t := range topics {
 		page.Topics = append(page.Topics, showTopic(t.Name, t.TopicInfo, since))
 	}

@@ -192,7 +192,7 @@ func (n *node) options(t *testing.T, dial func(context.Context, string) (net.Con
 	t.Helper()
 	return Options{
 		Name: n.name, Cluster: "c", Store: n.store, Local: n.disk, Dial: dial, Folder: t.TempDir(),
-		Now: time.Now, Log: slog.New(slog.DiscardHandler), Upgraded: func() error { return nil },
+		Now: time.Now, Log: slog.New(slog.DiscardHandler),
 		Damaged: func(s strong.Span, _ bool, _ string) {
 			n.mu.Lock()
 			defer n.mu.Unlock()

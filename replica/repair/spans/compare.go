@@ -70,9 +70,6 @@ type verdict struct {
 
 // Compare has the leader compare the keys of all nodes now.
 func (k *Keeper) Compare(ctx context.Context) (Report, error) {
-	if err := k.o.Upgraded(); err != nil {
-		return Report{Skipped: err.Error()}, nil
-	}
 	s := k.o.Store.Group().Status()
 	if s.Leader == s.ID {
 		return k.compareAsLeader(ctx)
@@ -109,9 +106,6 @@ func (k *Keeper) compareFor(ctx context.Context, l *link) (Report, error) {
 // full may have dropped large values ahead of the first entry. Their deletion was committed by
 // then, so it comes before the second.
 func (k *Keeper) compareAsLeader(ctx context.Context) (Report, error) {
-	if err := k.o.Upgraded(); err != nil {
-		return Report{Skipped: err.Error()}, nil
-	}
 	if err := take(ctx, k.comparing); err != nil {
 		return Report{}, err
 	}

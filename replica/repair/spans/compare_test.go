@@ -100,14 +100,10 @@ func TestDifferenceThatTheLogEndsIsNone(t *testing.T) {
 	})
 }
 
-func TestLeaderComparesByItselfOnceAllAreUpgraded(t *testing.T) {
+func TestLeaderComparesByItself(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes := start(t)
 		nodes[2].spoil(t, "Ja", []byte("stray"))
-		old := Keeper{o: Options{Upgraded: func() error { return os.ErrInvalid }}}
-		if r, err := old.compareAsLeader(t.Context()); err != nil || r.Skipped == "" {
-			t.Errorf("with an old member: %+v, %v", r, err)
-		}
 		nodes[0].Keeper.mu.Lock()
 		nodes[0].digestAt = time.Now().Add(-every)
 		nodes[0].Keeper.mu.Unlock()

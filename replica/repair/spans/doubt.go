@@ -19,10 +19,9 @@ type doubts struct {
 	shared [256]bool
 }
 
-// doubt distrusts a row and asks for its repair, unless that cannot help. Older versions give only
-// whole stores, and a node would copy one for ever if the row were shared.
+// doubt distrusts a row and asks for its repair, unless that cannot help.
 func (k *Keeper) doubt(key []byte, cause error) (distrusted bool) {
-	if len(key) == 0 || k.o.Upgraded() != nil {
+	if len(key) == 0 {
 		return false
 	}
 	s := strong.Span{Lower: slices.Clone(key), Upper: append(slices.Clone(key), 0)}

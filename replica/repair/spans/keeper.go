@@ -33,8 +33,6 @@ type Options struct {
 	Store   *strong.Store
 	Local   Local
 	Dial    func(ctx context.Context, address string) (net.Conn, error)
-	// Upgraded returns nil if all members know digests.
-	Upgraded func() error
 	// Damaged asks for a call of Repair.
 	Damaged func(s strong.Span, outvoted bool, reason string)
 	// Undecided reports how this node differs from others without a majority; empty: in none.

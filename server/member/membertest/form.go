@@ -7,9 +7,7 @@ import (
 	"slices"
 
 	"github.com/varve-db/varve/cluster"
-	"github.com/varve-db/varve/cluster/levels"
 	"github.com/varve-db/varve/cluster/placement"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/server/member"
 )
 
@@ -19,17 +17,9 @@ var ErrNoSpare = errors.New("the node is no spare for this shard")
 // Form lists spares as a new shard, which becomes active by itself and has no slots. Number is the next
 // one, or that of a shard that has ended. The member has to lead the first shard.
 func Form(ctx context.Context, m *member.Member, number placement.Number, names []string) error {
-	if err := m.Has(feature.Shards); err != nil {
-		return err
-	}
 	nodes, err := sparesNamed(m.Spares(), number, names)
 	if err != nil {
 		return err
-	}
-	for _, s := range m.Spares() {
-		if s.Level < m.LevelFloor() && slices.Contains(names, s.Name) {
-			return fmt.Errorf("%w: %s runs %s", levels.ErrMixedVersions, s.Name, s.Version)
-		}
 	}
 	_, err = m.Shards().Change(ctx, func(next *placement.Map) error {
 		m.Describe(next)
@@ -44,11 +34,8 @@ func sparesNamed(spares []cluster.Member, number placement.Number, names []strin
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		i := slices.IndexFunc(spares, func(s cluster.Member) bool { return s.Name == name })
-		switch {
-		case i < 0 || spares[i].Place.For != 0 && spares[i].Place.For != uint16(number):
+		if i < 0 || spares[i].Place.For != 0 && spares[i].Place.For != uint16(number) {
 			return nil, fmt.Errorf("%w: %s", ErrNoSpare, name)
-		case spares[i].Level < feature.Shards.Level():
-			return nil, fmt.Errorf("%w: %s runs %s", levels.ErrMixedVersions, name, spares[i].Version)
 		}
 		nodes = append(nodes, placement.Node{Name: name, Address: spares[i].Address, Zone: spares[i].Place.Zone})
 	}

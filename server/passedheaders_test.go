@@ -18,7 +18,7 @@ import (
 	"github.com/varve-db/varve/server/router"
 )
 
-// TestWhatANodeBelievesOfAnother has the headers that nodes of this release and of 0.3.0 send.
+// TestWhatANodeBelievesOfAnother has the headers that nodes send, and some that they do not.
 func TestWhatANodeBelievesOfAnother(t *testing.T) {
 	tell := func(ctx *fasthttp.RequestCtx) {
 		ctx.SetBodyString(fmt.Sprintf("%q for %s", front.CallerOf(ctx).Identity.Name, front.CallerOf(ctx).Name))
@@ -39,11 +39,8 @@ func TestWhatANodeBelievesOfAnother(t *testing.T) {
 	)
 	for _, c := range []struct{ what, path, headers, want string }{
 		{"a client's request", "/tenant", user + scopes + team + sender + hop, `200 "ann" for team`},
-		{"the same from 0.3.0", "/tenant", user + scopes + team + sender, `200 "ann" for team`},
 		{"the same with a harmless trailer", "/tenant", user + scopes + team + sender + "Trailer: Digest\n", `200 "ann" for team`},
 		{"a node's own request", "/kv/hot", own, `200 "" for anonymous`},
-		{"the same from 0.3.0", "/kv/hot", "", `200 "" for anonymous`},
-		{"a read of a topic from 0.3.0", "/node", user + scopes, `200 "ann" for anonymous`},
 		{"the tenant as a trailer", "/tenant", user + scopes + sender + "Trailer: x-scope-orgid\n", "cannot be a trailer"},
 		{"the client's own scopes", "/tenant", user + scopes + team + sender + "Trailer: Digest, Varve-Passed-Scopes\n", "cannot be a trailer"},
 		{"no tenant", "/tenant", user + scopes, "names no tenant"},
