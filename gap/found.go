@@ -60,7 +60,7 @@ type DamageWarning struct {
 	Repairs bool
 }
 
-// Error keeps the words that nodes of release 0.5.0 look for.
+// Error keeps the words that AsDamage looks for on other nodes.
 func (w DamageWarning) Error() string { return damageWarning + w.What + damageWarningEnd }
 
 // Gap returns the gap of the warning, for partitions of some width.
@@ -74,7 +74,7 @@ func (w DamageWarning) Gap(tenant string, width time.Duration) Gap {
 
 var damagedStart = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:]{8}Z`)
 
-// AsDamage finds the damage in a warning. That of another shard has only a text, since release 0.5.0 shares its frame.
+// AsDamage finds the damage in a warning. That of another shard has only a text.
 func AsDamage(warning error) (w DamageWarning, isDamage bool) {
 	if w, typed := errors.AsType[DamageWarning](warning); typed {
 		return w, true

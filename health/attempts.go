@@ -15,7 +15,7 @@ const (
 	Brief = Patience(5 * time.Minute)
 	// Long is for steps that grow with the data, or that wait for such a step.
 	Long = Patience(time.Hour)
-	// awaiting applies during Await. It has an end, because a node of release 0.3.0 watches no job.
+	// awaiting applies during Await. It has an end, because the awaited node may fail to report its own stall.
 	awaiting = Patience(24 * time.Hour)
 )
 

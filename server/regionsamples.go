@@ -109,7 +109,7 @@ func rulePeers(b *base, alerts *alerting, peers *samples.Service, catchUp *catch
 	return p
 }
 
-// localSource returns the source of samples that stay in this region. Older versions take its flag for damage.
+// localSource returns the source of samples that stay in this region. Its flag needs the data format of regions.
 func (b *base) localSource() series.Source {
 	if b.regions.link != nil && b.regions.use() == nil {
 		return series.FromLocal

@@ -72,7 +72,7 @@ type witness struct {
 }
 
 // Current returns a time before which this node has applied all that was acknowledged. It is about two seconds ago while a
-// majority is heard, and zero if there is none since the start. Members of an earlier version do not count.
+// majority is heard, and zero if there is none since the start.
 func (g *Group) Current() time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()

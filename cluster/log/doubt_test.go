@@ -98,7 +98,7 @@ func TestVoteOfACopyStaysOpenUntilEachMemberClosesIt(t *testing.T) {
 	}
 	vote := *voter.Doubt()
 	s.must(voter.Trust())
-	leader.CloseVotes(leader.OpenVotes()) // So it passes nothing on, like release 0.3.0.
+	leader.CloseVotes(leader.OpenVotes()) // So it passes nothing on.
 	s.start(3, "2")
 	s.run(3 * tick)
 	voter.CloseVotes(voter.OpenVotes())

@@ -14,8 +14,8 @@ import (
 //
 //	handicap u8 | sync time in µs | committed | count, ids heard | count, ids not reached | echo (current.go)
 //
-// with all numbers as uvarint. Later versions may append to it. A member of an older version
-// ignores the frame and sends none: it counts as fit once it has been heard for standingMax.
+// with all numbers as uvarint. Later versions may append to it. A member whose reports
+// are lost counts as fit once it has been heard for standingMax.
 const frameStanding byte = 16
 
 const (

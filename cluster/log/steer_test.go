@@ -305,7 +305,7 @@ func TestNodeThatReachesAllLeads(t *testing.T) {
 	})
 }
 
-func TestLeaverHandsOverToAnOlderVersion(t *testing.T) {
+func TestLeaverHandsOverToANodeWhoseReportsAreLost(t *testing.T) {
 	withFleet(t, func(f *fleet) {
 		a, b, c := f.roles()
 		f.nodes[b].old.Store(true)

@@ -14,12 +14,12 @@ import (
 // A vote in doubt is open at a member until that member has applied a record of the possible loss from this log.
 //
 //  1. Each message of a member tells its open votes. So whoever gets a vote, entries or a barrier from it learns of them first.
-//  2. The member also tells all others at each tick, because a leader of release 0.3.0 passes nothing on.
+//  2. The member also tells all others at each tick, so the news does not depend on the leader.
 //  3. A member stores its open votes before it acts on the message. Its owner shows the loss, and has the record logged.
 //  4. A member in doubt or with open votes is no witness to the age of data (current.go).
 //
-// The news is in the field Snapshot, which Raft reads only in a MsgSnap. Step 2 uses MsgBeat, which Raft accepts from no peer,
-// and which release 0.3.0 drops. A MsgBeat without news says that its sender holds back its vote.
+// The news is in the field Snapshot, which Raft reads only in a MsgSnap. Step 2 uses MsgBeat, which Raft accepts from no peer.
+// A MsgBeat without news says that its sender holds back its vote.
 
 // anyMember is the id in the row of open votes. They count for whoever opens the store.
 const anyMember = 0

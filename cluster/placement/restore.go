@@ -39,7 +39,7 @@ func (s *Shard) Pick(spares []Spare, count int) ([]Node, error) {
 // Restore has nodes found a shard again from a backup that had the map then, in an edit of Next. The shard
 // keeps its state and slots. Restore returns the slots whose history may have come to it since.
 //
-// A store finds by itself what it has given away. Nodes of release 0.3.0 need Erasing for that.
+// Erasing lists what the shard has given away since. Its store also finds that by itself.
 func (m *Map) Restore(n Number, nodes []Node, backup string, then *Map) (adopted Set) {
 	s := m.Shard(n)
 	s.ID = ""

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/series"
 )
 
@@ -65,11 +64,3 @@ func TestWhatIsDroppedUnfilledIsCounted(t *testing.T) {
 		}
 	}
 }
-
-// secondShard is the map of a node whose shard is the home of all pairs.
-type secondShard struct{ m *placement.Map }
-
-func (secondShard) Shard() placement.Number  { return 2 }
-func (s secondShard) Newest() *placement.Map { return s.m }
-
-func (secondShard) Changed() <-chan struct{} { return nil }

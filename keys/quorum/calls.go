@@ -165,7 +165,7 @@ func (s *Service) serveSync(ctx context.Context, c *call.Call, e envelope) error
 	if err != nil {
 		return err
 	}
-	return c.Reply(s.attachLoss(c.Version, e, reply))
+	return c.Reply(s.attachLoss(e, reply))
 }
 
 func (s *Service) checkList(e envelope) error {

@@ -13,17 +13,16 @@ import (
 // A node that is complete again counts in quorums, even if its news has reached nobody. So its rows travel with the
 // loss that it knows, and the caller stores that loss before it uses them.
 const (
-	// takesLosses is the call.Request.Version of a caller that understands such a reply. No method of this package goes
-	// by the map, so a node of release 0.3.0 sends 0 and ignores the field.
+	// takesLosses is the call.Request.Version of each call. Without it, releases up to 0.8.0 attach no loss.
 	takesLosses = 1
 	// lossFollows begins no answer of keys/antientropy. The news follows as JSON behind its size, and then the answer.
 	lossFollows = 0xff
 )
 
 // attachLoss puts a keyspace's loss, if it has one, before an answer that was read earlier.
-func (s *Service) attachLoss(callerVersion uint64, e envelope, answer []byte) []byte {
+func (s *Service) attachLoss(e envelope, answer []byte) []byte {
 	readsRows := e.route == antientropy.RouteExchange || e.route == antientropy.RouteList || e.route == antientropy.RoutePage
-	if callerVersion < takesLosses || !readsRows {
+	if !readsRows {
 		return answer
 	}
 	l := s.lossOf(e.stored)

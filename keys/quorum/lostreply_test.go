@@ -9,7 +9,7 @@ import (
 	"github.com/varve-db/varve/keys/crdt"
 )
 
-// A node of release 0.3.0 calls with version 0, and its answers begin with 0, 1 or 2.
+// The answers of keys/antientropy begin with 0, 1 or 2.
 func TestTheBytesOfACallAndOfItsReplyWithALoss(t *testing.T) {
 	withIdle(t, nil, func(s idle) {
 		ctx := context.Background()
@@ -19,11 +19,12 @@ func TestTheBytesOfACallAndOfItsReplyWithALoss(t *testing.T) {
 		}
 		_, err := s.editLoss(ctx, e.stored, func(_ *crdt.Tx, l *loss) { l.raise(time.Unix(1, 0)) })
 		s.must(err)
-		for version, before := range []string{"", "\xff\x2e" + `{"Stored":"s/a","Lost":"1970-01-01T00:00:01Z"}`} {
-			for _, answer := range []string{"\x00\xffrows", "\x01", "\x02"} {
-				if got := s.attachLoss(uint64(version), e, []byte(answer)); string(got) != before+answer {
-					s.t.Errorf("a caller of version %d gets %q", version, got)
-				}
+		const loss = "\xff\x2e" + `{"Stored":"s/a","Lost":"1970-01-01T00:00:01Z"}`
+		for _, answer := range []string{"\x00\xffrows", "\x01", "\x02"} {
+			if got := s.attachLoss(e, []byte(answer)); string(got) != loss+answer {
+				s.t.Errorf("the caller gets %q", got)
+			}
+			for _, before := range []string{"", loss} {
 				if got, err := s.detachLoss(ctx, "n2", []byte(before+answer)); string(got) != answer {
 					s.t.Errorf("%q reads as %q: %v", before+answer, got, err)
 				}

@@ -25,11 +25,6 @@ const (
 	sourceWaitMax = 10 * time.Minute
 )
 
-// askMembers asks the named nodes, and the other members that they know of.
-func (n *Node) askMembers(ctx context.Context) []answer {
-	return n.withMembers(ctx, n.askAll(ctx))
-}
-
 // withMembers adds the answers of members that are not among the named nodes.
 func (n *Node) withMembers(ctx context.Context, named []answer) []answer {
 	lacking := map[string]string{}

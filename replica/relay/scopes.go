@@ -17,9 +17,6 @@ import (
 // The header of the scopes is a number. A restriction follows it in the form of a URL's query:
 //
 //	6;label.team=a&match=%7Bteam%3D%22a%22%7D
-//
-// A node that knows no restrictions cannot parse that as a number, and refuses the request.
-// It would ignore a header of its own, and serve the caller as if it were unrestricted.
 const (
 	restrictionMark = ";"
 	matchKey        = "match"

@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"strconv"
 	"strings"
 	"testing"
 
@@ -11,7 +10,7 @@ import (
 	"github.com/varve-db/varve/series/restrict"
 )
 
-func TestARestrictionTravelsWhereAnOlderNodeRefusesIt(t *testing.T) {
+func TestARestrictionTravelsWithTheScopes(t *testing.T) {
 	filter, err := restrict.Parse(`{team="a;b&c\n"}`, `{"job.name"=~"ü+"}`)
 	if err != nil {
 		t.Fatal(err)
@@ -20,9 +19,6 @@ func TestARestrictionTravelsWhereAnOlderNodeRefusesIt(t *testing.T) {
 	for _, sent := range []restrict.Restriction{{Filter: filter}, {Labels: forced}, {Filter: filter, Labels: forced}} {
 		var h fasthttp.RequestHeader
 		(&Caller{User: "a", Scopes: 6, Tenant: "t", Restriction: &sent}).introduce(h.Add)
-		if _, err := strconv.ParseUint(string(h.Peek(headerScopes)), 10, 32); err == nil {
-			t.Errorf("an older node accepts the scopes %q", h.Peek(headerScopes))
-		}
 		got, err := ReadCaller(&h)
 		if err != nil || got.Scopes != 6 || got.Restriction == nil {
 			t.Fatalf("got %+v, %v", got, err)

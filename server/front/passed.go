@@ -1,7 +1,6 @@
 package front
 
 import (
-	"cmp"
 	"errors"
 	"net"
 	"net/netip"
@@ -73,8 +72,6 @@ func (a *Access) distrust(ctx *fasthttp.RequestCtx, r *api.Route) *refusal {
 		return a.denyPassed(p.err.Error())
 	case p.Own && !slices.Contains(ownPaths, r.Path):
 		return a.denyPassed("the request names no user")
-	case p.Tenant == "" && !r.Shared: // A shared route has only the default tenant.
-		return a.denyPassed("the request names no tenant")
 	}
 	return nil
 }
@@ -88,7 +85,7 @@ func (a *Access) denyPassed(why string) *refusal {
 func (a *Access) adopt(ctx *fasthttp.RequestCtx, p *passed, r *api.Route) *refusal {
 	c := &Caller{
 		Identity: &auth.Identity{Name: p.User, Scopes: auth.Scope(p.Scopes), Restriction: p.Restriction},
-		Name:     cmp.Or(p.Tenant, tenant.Default),
+		Name:     p.Tenant,
 		Several:  strings.Contains(p.Tenant, tenant.Separator) || p.Every,
 	}
 	if why := a.attachCaller(ctx, c, r); why != nil {

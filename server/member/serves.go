@@ -21,8 +21,6 @@ const (
 	// behindEvery is how often a node that starts logs how far it is.
 	behindEvery = 5 * time.Second
 	appliedLook = 10 * time.Millisecond
-	// leaderLook is how often the start looks for what no view announces.
-	leaderLook = 20 * time.Millisecond
 	// confirmLook is how often a member looks whether its data is older than confirmAfter.
 	confirmLook, confirmAfter = time.Second, 3 * time.Second
 	// lingerAfterHandOver lets requests arrive that other nodes sent just before a handover.

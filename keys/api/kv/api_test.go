@@ -16,6 +16,7 @@ import (
 	"github.com/valyala/fasthttp"
 	"github.com/valyala/fasthttp/fasthttputil"
 
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/keys/record"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/memkv"
@@ -370,7 +371,7 @@ func TestList(t *testing.T) {
 			}
 			got = append(got, row.Key+row.Key64)
 		}
-		return strings.Join(got, ",") + ";" + page.Next
+		return strings.Join(got, ",") + ";" + escape(strict.After([]byte(page.Next)))
 	}
 	for query, want := range map[string]string{
 		"":                            "a,a\x00,b/1,b/2,Yv8=,c d;",
