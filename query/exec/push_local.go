@@ -109,7 +109,9 @@ func (s Shards) pushable(n *plan.Node) plan.Pushed {
 const localDepthMax = 32
 
 // isChain reports whether n is one selector, at most one range function, then functions of one row and arithmetic with constants.
-func isChain(n *plan.Node) bool { return Shards{}.local(n, 0) }
+func isChain(n *plan.Node) bool {
+	return Shards{onlyChains: true, setback: "it is more than a chain"}.local(n, 0)
+}
 
 // local reports whether each evaluator can compute its share of the series of n alone.
 func (s Shards) local(n *plan.Node, depth int) bool {

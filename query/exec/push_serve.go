@@ -17,7 +17,7 @@ import (
 // A frame is valid until send returns. What precedes an error is sent before Serve returns it.
 func (q *Query) Serve(ctx context.Context, n *plan.Node, part Part, send func(frame []byte) error) (err error) {
 	defer guard(&err)
-	pushed := cmp.Or(part.Sends, Shards{}.pushable(n))
+	pushed := part.Sends
 	if pushed == "" || pushed != plan.PushedRows && n.Kind != plan.KindAggregate {
 		return fmt.Errorf("%w: evaluators do not compute this %s", plan.ErrCorrupt, n.Kind)
 	}
