@@ -47,7 +47,8 @@ func TestChartChecksTheNewValuesWithTheBinary(t *testing.T) {
 
 		exampleValues(t, "monitoring"): "",
 		exampleValues(t, "regions"):    "",
-		otherValues:                    "",
+		"rules: {a.yml: {apiVersion: monitoring.coreos.com/v1, kind: PrometheusRule, spec: {groups: [{name: a, rules: []}]}}}": "",
+		otherValues: "",
 		"{config: {config: {strict: true}, rule_files: [/claim/a.yml]}, ruleConfigMaps: [later]}": "",
 	} {
 		if out, err := runCheck(t, values); (err == nil) != (mistake == "") || !strings.Contains(out, mistake) {

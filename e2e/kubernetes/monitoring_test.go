@@ -128,7 +128,8 @@ func TestFailingKubeStateMetricsPages(t *testing.T) {
 
 func TestThreeReplicasMonitorThroughADeletedLeader(t *testing.T) {
 	n := newNamespace(t, "leader", "privileged")
-	n.monitor("--set replicas=3 --set kubernetes.nodeExporter.enabled=true")
+	// Starved pods would hold elections of their own.
+	n.monitor("--set replicas=3,resources.requests.cpu=200m,kubernetes.nodeExporter.enabled=true")
 	const targets = `up{job=~"apiserver|kubelet|kube-state-metrics|node-exporter"}`
 	n.awaitSeries(targets+" == 1", 5)
 	began := time.Now()
