@@ -80,13 +80,6 @@ func (s *state) hear(peer string, r report) {
 func (s *state) helloOf(peer, prefix string, r *report) residency.Hello {
 	theirs := r.Parts[prefix]
 	h := residency.Hello{From: peer, To: s.Region, Ledger: theirs.Ledger, Others: residency.Ledger{}}
-	if !r.Ledgers {
-		others := map[string][]string{}
-		for _, other := range theirs.Admitted {
-			others[other] = append(slices.Clip(theirs.Admitted), peer)
-		}
-		h.Ledger = s.Parts[prefix].Ledger.Assume(peer, allowed(theirs.Regions, r.Outside), others)
-	}
 	for _, other := range s.holders(prefix) {
 		_, heard := s.Reports[other]
 		if said, held := s.heldBy(other, prefix); held || !heard {
