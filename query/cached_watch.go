@@ -107,6 +107,12 @@ func (r watchedReader) AcceptCounters(totalsOnly bool) {
 	}
 }
 
+// Narrow implements exec.NarrowingReader.
+func (r watchedReader) Narrow(mint, maxt int64) bool {
+	narrowing, ok := r.Reader.(exec.NarrowingReader)
+	return ok && narrowing.Narrow(mint, maxt)
+}
+
 // watchedLastReader is for readers that find the last sample fast.
 type watchedLastReader struct {
 	watchedReader

@@ -182,6 +182,7 @@ func (v *evaluation) unwatched() *exec.Query {
 			return series.WithBudget(ctx, &selectorBudget{whole: budget, matchers: vs.LabelMatchers})
 		},
 	}
+	q.Windows.KeepEstimates = r.keepsEstimates
 	if r.UseStartTimestamps != nil {
 		q.StartTimestamps = *r.UseStartTimestamps
 	}

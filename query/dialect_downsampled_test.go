@@ -122,7 +122,7 @@ func TestDialectDoesNotWarnOfSamplesThatOnlyItsMarginLacks(t *testing.T) {
 	}
 }
 
-func TestDialectReadsTheSamplesOfDownsampledHistograms(t *testing.T) {
+func TestDialectOfDownsampledHistogramsDoesNotExtrapolate(t *testing.T) {
 	w := tableWorld([]labels.Labels{labels.FromStrings("__name__", "h")}, 24*60, func(int, int) float64 { return 0 })
 	for k := range w.series[0].samples {
 		n := float64(k * k)

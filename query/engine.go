@@ -123,6 +123,9 @@ type Request struct {
 	admitted bool // its Group has a slot
 
 	subqueryStep int64 // see evaluation.subqueryStep
+
+	translated     *translation // nil unless Translate has rewritten Query
+	keepsEstimates bool         // see withinLimits
 }
 
 // Observer sees each valid query before it runs, also one that then fails or is answered from the cache.
@@ -224,8 +227,20 @@ func (e *Engine) run(ctx context.Context, from storage.Queryable, r Request, bud
 	r.NoCache = r.NoCache || r.Measure
 	ctx, r.running = e.active.begin(ctx, r, budget)
 	defer e.active.end(r.running)
+	deadline := time.Now().Add(e.Timeout(r.Timeout))
 	result, err := e.execute(ctx, from, r, query, budget)
 	err = inMemory(budget.samples(e.options.SamplesMax, err))
+	if cheaper, limit := e.withinLimits(r, err, time.Until(deadline)); limit != nil {
+		budget.reset()
+		if second, invalid := build(ctx, Limited(from, budget), cheaper); invalid == nil {
+			query.Close()
+			query = second
+			if result, err = e.execute(ctx, from, cheaper, query, budget); err == nil {
+				result.Warnings.Add(readLess(limit))
+			}
+			err = inMemory(budget.samples(e.options.SamplesMax, err))
+		}
+	}
 	if errors.Is(err, memory.ErrEnded) {
 		if err = ctx.Err(); err == nil { // it is the deadline that this request has of its own
 			err = context.DeadlineExceeded

@@ -48,12 +48,15 @@ func (g grid) windowOfSubquery(w native.Window, r *mql.RollupExpr) value {
 
 // setMargins says how far a step looks around its window. innerStep is that of a subquery, or 0.
 func (g grid) setMargins(w *native.Window, innerStep int64) {
-	if g.span == 0 {
+	switch {
+	case g.span == 0:
 		w.Before, w.Near = g.lookback+max(g.step-w.Width, 0)+2*innerStep, g.step
 		if g.lookback > defaultStep.Milliseconds() { // The user has said that samples are sparse.
 			w.Near = max(g.step, g.lookback)
 		}
-	} else {
+	case g.shortMargins:
+		g.setShortMargins(w, innerStep)
+	default:
 		// A window is mostly chosen to be at least as long as the interval of its samples.
 		likely, reach := max(marginSteps*g.step, w.Width), g.reach(w.Width)
 		interval := max(g.lookback, innerStep, min(likely, hour))
@@ -74,6 +77,25 @@ func (g grid) setMargins(w *native.Window, innerStep int64) {
 	}
 	if w.FromZero && w.Form == native.Change {
 		w.Before = max(w.Before, newAfter)
+	}
+}
+
+// setShortMargins is for a query that exceeds a limit with the usual margins.
+// These margins must not grow: release 0.7.0 had no others, and what it has answered must stay within the limits.
+func (g grid) setShortMargins(w *native.Window, innerStep int64) {
+	interval := max(g.lookback, innerStep, min(max(marginSteps*g.step, w.Width), hour))
+	if g.isGraph {
+		w.Ahead = native.Tolerance(interval)
+	}
+	switch isLong := g.span >= 2*hour; {
+	case g.isGraph && isLong && (w.SpansPauses() || w.Widens):
+		interval = max(interval, hour)
+	case g.isGraph && w.SpansPauses():
+		interval = max(interval, hour/4)
+	}
+	w.Before = native.Tolerance(max(interval, g.step))
+	if w.Widens || !g.isGraph {
+		w.Before = max(w.Before, 2*native.Tolerance(interval))
 	}
 }
 

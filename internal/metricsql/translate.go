@@ -36,6 +36,8 @@ type Times struct {
 	Now time.Time
 	// Lookback lets windows find samples that are more than 5 minutes before them.
 	Lookback time.Duration
+	// ShortMargins limits the search for the samples around a window to about an hour.
+	ShortMargins bool
 }
 
 // Translate returns the PromQL for a query in MetricsQL. The result has passed parse.
@@ -136,6 +138,8 @@ type rewrite struct {
 	now, end time.Time
 	isGraph  bool
 	lookback int64 // milliseconds
+
+	shortMargins bool
 }
 
 // grid is the steps at which a subexpression is evaluated. Times are milliseconds.
@@ -149,7 +153,7 @@ type grid struct {
 }
 
 func newGrid(at Times) grid {
-	g := grid{rewrite: &rewrite{now: at.Now, end: cmp.Or(at.End, at.Start)}}
+	g := grid{rewrite: &rewrite{now: at.Now, end: cmp.Or(at.End, at.Start), shortMargins: at.ShortMargins}}
 	g.step = max(cmp.Or(at.Step, defaultStep).Milliseconds(), 1)
 	g.isGraph, g.lookback = at.Range, max(at.Lookback, defaultStep).Milliseconds()
 	if at.Range {

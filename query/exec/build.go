@@ -37,6 +37,7 @@ func Plan(q *Query, expr parser.Expr, grid Grid, claims func(parser.Expr) bool) 
 		Coarsest:        q.Windows.Coarsest,
 		CoverageOf:      q.Windows.CoverageOf,
 		Partial:         q.Windows.Partial,
+		KeepEstimates:   q.Windows.KeepEstimates,
 		StartTimestamps: q.StartTimestamps,
 		DelayedNames:    q.DelayedNames,
 		Refuses: func(expr parser.Expr) string {

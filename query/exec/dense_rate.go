@@ -26,7 +26,7 @@ func (s *overSelector) fillDense(w *Worker, i int, row *Row) error {
 			return err
 		}
 	}
-	c, err := s.read(w, i)
+	c, err := s.readNeeded(w, i)
 	if err != nil {
 		return err
 	}

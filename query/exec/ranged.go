@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
@@ -369,6 +370,10 @@ func (f *rangeFunction) slowRow(sc *rangeScratch, i int, s *samples, row *Row) e
 	if f.dialect != nil {
 		slow = f.dialect.Call
 	}
+	var starts, histStarts []int64
+	if withStarts {
+		starts, histStarts = zerosOr(s.starts, len(s.Times)), zerosOr(s.histStarts, len(s.histograms))
+	}
 	sc.helper.StartTimestamps = nil
 	sc.matrix[0].Metric = f.series[i].Labels
 	for at := range row.Floats {
@@ -387,7 +392,7 @@ func (f *rangeFunction) slowRow(sc *rangeScratch, i int, s *samples, row *Row) e
 		}
 		sc.matrix[0].Floats, sc.matrix[0].Histograms = sc.points[from:to:to], s.histograms[hFrom:hTo:hTo]
 		if withStarts {
-			sc.starts.Floats, sc.starts.Histograms = zerosOr(s.starts, len(s.Times))[from:to], zerosOr(s.histStarts, len(s.histograms))[hFrom:hTo]
+			sc.starts.Floats, sc.starts.Histograms = starts[from:to], histStarts[hFrom:hTo]
 			sc.helper.StartTimestamps = &sc.starts
 		}
 		for k := range f.params {
@@ -397,7 +402,7 @@ func (f *rangeFunction) slowRow(sc *rangeScratch, i int, s *samples, row *Row) e
 		out, notes := slow(sc.vectors, sc.matrix, f.seen, &sc.helper)
 		f.query.note(notes)
 		if f.counted {
-			f.query.count(f.first+step, int64(to-from)+histogramsSize(s.histograms[hFrom:hTo]))
+			f.query.count(f.first+step, f.windowSize(step, sc.matrix[0]))
 		}
 		if len(out) > 0 {
 			row.Set(step, out[0].F, out[0].H)
@@ -412,6 +417,22 @@ func zerosOr(starts []int64, n int) []int64 {
 		return starts
 	}
 	return make([]int64, n)
+}
+
+// windowSize returns what the points in the range of a step count for. The margins of MetricsQL do not count.
+func (f *rangeFunction) windowSize(step int, in promql.Series) int64 {
+	if d := f.dialect; d != nil {
+		closes := f.looks().end(step) - d.Ahead
+		in.Floats = pointsWithin(in.Floats, closes-d.Width, closes, func(p promql.FPoint) int64 { return p.T })
+		in.Histograms = pointsWithin(in.Histograms, closes-d.Width, closes, func(p promql.HPoint) int64 { return p.T })
+	}
+	return int64(len(in.Floats)) + histogramsSize(in.Histograms)
+}
+
+// pointsWithin returns the points in (opens, closes].
+func pointsWithin[P any](points []P, opens, closes int64, timeOf func(P) int64) []P {
+	after := func(t int64) int { return sort.Search(len(points), func(k int) bool { return timeOf(points[k]) > t }) }
+	return points[after(opens):after(closes)]
 }
 
 func histogramsSize(points []promql.HPoint) (n int64) {
@@ -444,6 +465,7 @@ func (f *rangeFunction) noteCounter(sc *rangeScratch, i int, row *Row) {
 type overSelector struct {
 	*rangeFunction
 	selection
+	marginReaders perWorker[marginReaders]
 }
 
 func newOverSelector(q *Query, c rangeCall, ms *parser.MatrixSelector) *overSelector {

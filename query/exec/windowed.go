@@ -183,8 +183,8 @@ func newOverWindows(p *windowed, c rangeCall, m *parser.MatrixSelector) *overWin
 	over.rollup, p.part = window.FindRollup(c.Func.Name)
 	if d := c.dialect; d != nil {
 		over.rollup, p.part = window.DialectRollup(d, p.of.Maxt+p.of.Tail)
-		over.exact = newResampler(p, c, m)
 		p.before, f.span, p.ahead = d.Before, d.Width, d.Ahead
+		over.exact = newResampler(p, c, m)
 	}
 	return over
 }
@@ -216,12 +216,15 @@ func (s *overWindows) fill(w *Worker, i int, row *Row) error {
 		return nil
 	}
 	*row = Row{First: own.from, Floats: w.Floats(own.steps())}
+	d := s.function.dialect
+	hasHistograms := len(all.Histograms) > 0 && (d == nil || d.PromQL != "")
+	if d != nil && d.Form != native.LastSlope && hasHistograms && rows.Len() == 0 {
+		return s.fillDialectHistograms(w, i, all.Histograms, row)
+	}
 	b := s.locate(s.bounds.of(w), rows.End, s.of.Span, row)
 	sc := s.function.scratchOf(w)
 	s.rollup(row.Floats, rows, b, &sc.scratch)
 	s.function.countWindows(w, b)
-	d := s.function.dialect
-	hasHistograms := len(all.Histograms) > 0 && (d == nil || d.PromQL != "")
 	if hasHistograms {
 		s.fillHistograms(w, i, all.Histograms, rows, row)
 	}
@@ -231,7 +234,17 @@ func (s *overWindows) fill(w *Worker, i int, row *Row) error {
 		return nil
 	}
 	s.function.notePauses(i, &native.Floats{Times: rows.FirstTime, Values: rows.First}, rows.LastTime)
-	return s.replaceEstimates(w, i, rows, row, hasHistograms)
+	if d.Form == native.LastSlope || d.Form == native.Area { // The plan has warned of these.
+		return nil
+	}
+	estimated := estimates{steps: sc.scratch.Estimated, rows: rows, bounds: b, isMixed: hasHistograms}
+	if hasHistograms { // Beside floats, their windows give PromQL's result.
+		estimated.steps = nil
+		for k := range row.Floats {
+			estimated.steps = append(estimated.steps, k)
+		}
+	}
+	return s.replaceEstimates(w, i, &estimated, row)
 }
 
 // scale makes what adds up over time that of the range, where that is not of whole

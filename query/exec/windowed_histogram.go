@@ -38,7 +38,7 @@ func (s *atWindows) fillHistograms(b, floats *window.Bounds, rows *aggregates.Wi
 // fillHistograms adds what windows of native histograms say to the row of series i,
 // which has what those of floats do.
 func (s *overWindows) fillHistograms(w *Worker, i int, all aggregates.Histograms, floats *aggregates.Windows, row *Row) {
-	rows := slices.DeleteFunc(slices.Clone(all), func(r aggregates.HistogramWindow) bool { return r.Count == 0 })
+	rows := withSamples(all)
 	b := s.locate(s.ofHistograms.of(w), rows.Times().End, s.of.Span, row)
 	s.function.countWindows(w, b)
 	of := *s.bounds.of(w)
@@ -53,6 +53,37 @@ func (s *overWindows) fillHistograms(w *Worker, i int, all aggregates.Histograms
 		v, h := o.value()
 		row.Set(row.First+step, v, h)
 	}
+}
+
+// withSamples leaves out the windows that have only stale markers.
+func withSamples(all aggregates.Histograms) aggregates.Histograms {
+	return slices.DeleteFunc(slices.Clone(all), func(r aggregates.HistogramWindow) bool { return r.Count == 0 })
+}
+
+// fillDialectHistograms sets the row of series i, which has no floats, to the result of MetricsQL's rate, increase or delta.
+func (s *overWindows) fillDialectHistograms(w *Worker, i int, all aggregates.Histograms, row *Row) error {
+	rows := withSamples(all)
+	times := rows.Times()
+	b := s.locate(s.ofHistograms.of(w), times.End, s.of.Span, row)
+	s.function.countWindows(w, b)
+	function := window.NewDialectHistograms(s.function.dialect, rows, times)
+	o := overHistograms{overWindows: s, metric: s.function.series[i].Labels}
+	estimated := estimates{rows: times, bounds: b}
+	for step, to := range b.To {
+		h, isEstimate, err := function.At(b, step)
+		row.Set(row.First+step, Absent, h)
+		if isEstimate {
+			estimated.steps = append(estimated.steps, step)
+		}
+		if err != nil {
+			o.note(annotations.NewMixedExponentialCustomHistogramsWarning(o.name(), s.function.argument))
+		} else if h != nil {
+			o.rows = rows[b.From[step]:to]
+			o.noteKind(s.function.call.Func.Name)
+		}
+	}
+	s.scale(row)
+	return s.replaceEstimates(w, i, &estimated, row)
 }
 
 // overHistograms is a step of a function that looks at windows of native histograms, and

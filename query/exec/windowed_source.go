@@ -27,6 +27,8 @@ type Windows struct {
 	CoverageOf func(ms []*labels.Matcher) []plan.Coverage
 	// Partial says that the steps may be a part of the query's: see plan.Options.
 	Partial bool
+	// KeepEstimates says that MetricsQL reads no samples to correct what windows give.
+	KeepEstimates bool
 }
 
 // WindowRead says which windows to read.

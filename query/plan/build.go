@@ -24,6 +24,8 @@ type Options struct {
 	// Partial says that the grid may be a part of the query's: its last step is read like
 	// the others.
 	Partial bool
+	// KeepEstimates says that MetricsQL reads no samples to correct what windows give, and no windows after its last step.
+	KeepEstimates bool
 	// StartTimestamps says that counters look at them.
 	StartTimestamps bool
 	// DelayedNames says that metric names are removed at the end of a query.

@@ -23,8 +23,8 @@ type Piece struct {
 	// From is which windows are read; the samples of the rest are made windows
 	// of Width.
 	From []Source
-	// SamplesFrom is the time from which on all samples exist too. It is 0 unless the
-	// function is MetricsQL's. Release 0.7.0 refuses it.
+	// SamplesFrom is the time from which on all samples exist too. It is 0 unless MetricsQL's
+	// window function may read them. Release 0.7.0 refuses it.
 	SamplesFrom int64 `json:",omitempty"`
 }
 
@@ -84,7 +84,10 @@ func (d *reading) runs(steps int) []Piece {
 		for _, c := range within(d.parts, mint, looks) {
 			// A long margin must not make a step approximate whose window has samples.
 			w := d.width(c, mint+d.far)
-			if isNear := c.Max >= mint+d.far; isNear || w > 0 && d.aligned(w) && d.allows(w) {
+			isNear, isExact := c.Max >= mint+d.far, w > 0 && d.aligned(w) && d.allows(w)
+			// To make windows of recent samples costs more than to read the old samples of a few paused series.
+			isCheaper := c.Max > looks-d.back-d.usual || !c.hasSamples(mint)
+			if isNear || isExact && isCheaper {
 				width = max(width, w)
 			}
 		}
@@ -132,7 +135,7 @@ func (d *reading) fill(p *Piece) {
 		// The earlier sample makes one window enough, so Grafana's step plus 15 s need not take one more.
 		p.Span = max(floor(d.span+p.Width/2, p.Width), p.Width)
 		p.Mint -= ceil(d.margin, p.Width)
-		if p.Grid.Count() > 1 { // A single step is answered as of Maxt.
+		if p.Grid.Count() > 1 && !d.keepsEstimates { // A single step is answered as of Maxt.
 			p.Maxt = floor(d.looks(p.Grid.Last())+d.ahead, p.Width)
 		}
 	}
@@ -145,7 +148,7 @@ func (d *reading) fill(p *Piece) {
 
 // addSamplesFrom tells MetricsQL's window function where it can read samples instead of an estimate.
 func (d *reading) addSamplesFrom(p *Piece) {
-	if d.margin == 0 || p.Width == 0 {
+	if d.margin == 0 || p.Width == 0 || d.keepsEstimates {
 		return
 	}
 	p.SamplesFrom = math.MinInt64

@@ -87,8 +87,11 @@ type reading struct {
 
 	margin    int64 // how far before its range MetricsQL's window function looks for a sample
 	far       int64 // the part of margin beyond the lookback, which only a series with a pause needs
+	usual     int64 // the part of margin that the executor reads of every series
 	ahead     int64 // how far after its range it looks
 	estimated bool  // windows only approximate it, so it reads them where samples are gone
+
+	keepsEstimates bool // see Options.KeepEstimates
 }
 
 func (r *resolver) resolve(n *Node, function *parser.Call) {
@@ -256,6 +259,7 @@ func (r *resolver) reading(n *Node, call *parser.Call, parts []Coverage) *readin
 		d.start -= dialect.Ahead
 		d.span, d.back, d.margin = dialect.Width, dialect.Width, dialect.Before
 		d.far, d.ahead = max(d.margin-o.Lookback, 0), dialect.Ahead
+		d.usual, d.keepsEstimates = dialect.UsualBefore(), o.KeepEstimates
 		d.estimated = dialect.Form == native.LastSlope || dialect.Form == native.Area
 	}
 	if d.what == "" {

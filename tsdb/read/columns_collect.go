@@ -137,7 +137,7 @@ func (r *ColumnReader) collectSealed(e *entry) error {
 	r.entries = r.entries[:0]
 	for _, row := range e.rows {
 		q := r.set.q
-		if !q.readers[row.reader].Sealed() {
+		if !q.readers[row.reader].Sealed() || r.set.beginsAfter(int(row.reader)) {
 			continue
 		}
 		c, err := r.cursor(int(row.reader))
@@ -223,6 +223,9 @@ func (r *ColumnReader) loadRows(ctx context.Context, number int) error {
 }
 
 func (r *ColumnReader) loadReader(reader int, entries []entry) error {
+	if r.set.beginsAfter(reader) {
+		return nil
+	}
 	g := &r.set.q.readers[reader]
 	if g.Sealed() {
 		if c, err := r.cursor(reader); err != nil {

@@ -72,7 +72,13 @@ type step struct {
 	closes   int64
 }
 
-var freeFloats = sync.Pool{New: func() any { return new(Floats) }}
+// stepMemory is the slices that one step leaves to the next.
+type stepMemory struct {
+	floats                 Floats
+	starts, histogramTimes []int64
+}
+
+var freeMemory = sync.Pool{New: func() any { return new(stepMemory) }}
 
 // Call is the window function as a promql.FunctionCall. m has the whole range of one series.
 func (w *Window) Call(_ []promql.Vector, m promql.Matrix, args parser.Expressions, h *helper) (promql.Vector, notes) {
@@ -85,15 +91,17 @@ func (w *Window) Call(_ []promql.Vector, m promql.Matrix, args parser.Expression
 	if h.StartTimestamps != nil {
 		s.starts = *h.StartTimestamps
 	}
-	f := freeFloats.Get().(*Floats)
-	defer freeFloats.Put(f)
-	starts := s.floats(f)
+	s.dropFarSamples()
+	memory := freeMemory.Get().(*stepMemory)
+	defer freeMemory.Put(memory)
+	f, starts := s.floats(memory)
 	span := s.locate(f.Times)
 	if len(s.series.Histograms) > 0 && w.PromQL != "" {
-		times := make([]int64, len(s.series.Histograms))
-		for k, p := range s.series.Histograms {
-			times[k] = p.T
+		times := memory.histogramTimes[:0]
+		for _, p := range s.series.Histograms {
+			times = append(times, p.T)
 		}
+		memory.histogramTimes = times
 		switch own := s.locate(times); {
 		case own.From == own.To:
 		case span.From < span.To: // Prometheus warns of the mixture.
@@ -114,11 +122,11 @@ func (w *Window) Call(_ []promql.Vector, m promql.Matrix, args parser.Expression
 	return append(h.Out, promql.Sample{F: v}), nil
 }
 
-// floats sets f, and returns the start timestamps of its samples.
-func (s *step) floats(f *Floats) (starts []int64) {
+// floats returns the float samples and their start timestamps. Both lie in memory.
+func (s *step) floats(memory *stepMemory) (f *Floats, starts []int64) {
+	f, starts = &memory.floats, memory.starts[:0]
 	*f = Floats{f.Times[:0], f.Values[:0], f.Falls[:0]}
-	for k := s.firstNeeded(); k < len(s.series.Floats); k++ {
-		p := s.series.Floats[k]
+	for k, p := range s.series.Floats {
 		if math.IsNaN(p.F) {
 			continue
 		}
@@ -133,22 +141,25 @@ func (s *step) floats(f *Floats) (starts []int64) {
 	if s.Form == Count {
 		f.Values = s.AppendMoves(f.Values[:0], f.Values)
 	}
-	return starts
+	memory.starts = starts
+	return f, starts
 }
 
-// firstNeeded skips the floats of a long margin that lie far before the window.
-func (s *step) firstNeeded() int {
-	if s.Widens {
-		return 0
+// dropFarSamples keeps the window and its neighbours, so that long margins add nothing to the cost of a step.
+func (s *step) dropFarSamples() {
+	floats, histograms := s.series.Floats, s.series.Histograms
+	from, to := s.needed(len(floats), s.closes, func(k int) (int64, bool) { return floats[k].T, !math.IsNaN(floats[k].F) })
+	s.series.Floats, s.starts.Floats = floats[from:to], startsOf(s.starts.Floats, from, to)
+	from, to = s.needed(len(histograms), s.closes, func(k int) (int64, bool) { return histograms[k].T, true })
+	s.series.Histograms, s.starts.Histograms = histograms[from:to], startsOf(s.starts.Histograms, from, to)
+}
+
+// startsOf returns the start timestamps of the points [from, to), or nil if the query uses none.
+func startsOf(starts []int64, from, to int) []int64 {
+	if len(starts) < to {
+		return nil
 	}
-	points, opens := s.series.Floats, s.closes-s.Width
-	k := sort.Search(len(points), func(k int) bool { return points[k].T > opens })
-	for kept := 0; k > 0 && kept <= neighbours; k-- {
-		if !math.IsNaN(points[k-1].F) {
-			kept++
-		}
-	}
-	return k
+	return starts[from:to]
 }
 
 func (s *step) locate(times []int64) Span {
@@ -202,8 +213,5 @@ func (s *step) ask(mint, maxt, width int64) (promql.Vector, notes) {
 func between[P any](points []P, starts []int64, mint, maxt int64, timeOf func(P) int64) ([]P, []int64) {
 	from := sort.Search(len(points), func(k int) bool { return timeOf(points[k]) >= mint })
 	to := sort.Search(len(points), func(k int) bool { return timeOf(points[k]) > maxt })
-	if len(starts) < to {
-		return points[from:to], nil
-	}
-	return points[from:to], starts[from:to]
+	return points[from:to], startsOf(starts, from, to)
 }

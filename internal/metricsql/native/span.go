@@ -46,7 +46,7 @@ func (w *Window) Locate(times []int64, closes int64, from, to int) Span {
 
 // widened returns the width for an interval. It leaves half of the margin for the sample before the window.
 func (w *Window) widened(interval int64) int64 {
-	return min(max(w.Width, Tolerance(interval)), w.Width+w.Before/2)
+	return min(max(w.Width, Tolerance(interval)), w.Width+w.Widening())
 }
 
 // samplesMin is how many samples show that a window is long enough.

@@ -98,6 +98,9 @@ func seconds(ms int64) float64 { return float64(ms) / 1000 }
 // Is reports whether a call is of a function of this package.
 func Is(call *parser.Call) bool { return strings.HasPrefix(call.Func.Name, prefix) }
 
+// IsCalledIn reports whether a query may call a function of this package.
+func IsCalledIn(query string) bool { return strings.Contains(query, prefix) }
+
 // Name returns the name that the user wrote, such as rate for both rate and metricsql_rate.
 func Name(call *parser.Call) string { return strings.TrimPrefix(call.Func.Name, prefix) }
 

@@ -2,6 +2,7 @@ package window
 
 import (
 	"math"
+	"slices"
 
 	aggregates "github.com/varve-db/varve/chunks/window"
 	"github.com/varve-db/varve/internal/metricsql/native"
@@ -17,10 +18,9 @@ func DialectRollup(call *native.Window, until int64) (Rollup, aggregates.Part) {
 	return func(dst []float64, w *aggregates.Windows, b *Bounds, scratch *Scratch) {
 		r := dialectRows{call: call, Windows: w, until: until}
 		scratch.Estimated = scratch.Estimated[:0]
-		for i, to := range b.To {
-			s := native.Span{Opens: b.AsOf(i) - b.Range, Closes: b.AsOf(i), From: int(b.From[i]), To: int(to)}
-			r.unsure = false
-			if dst[i] = r.value(&s); r.unsure {
+		for i := range b.To {
+			s, hasEnded := r.locate(b, i)
+			if dst[i] = r.value(&s, hasEnded); r.unsure {
 				scratch.Estimated = append(scratch.Estimated, i)
 			}
 		}
@@ -38,12 +38,18 @@ type dialectRows struct {
 // denseCount is how many samples of a row show that the interval is at most half of its width.
 const denseCount = 4
 
-func (r *dialectRows) value(s *native.Span) float64 {
+// locate returns the span of step i. hasEnded says that the series has stopped, and is not just slow.
+func (r *dialectRows) locate(b *Bounds, i int) (s native.Span, hasEnded bool) {
+	s = native.Span{Opens: b.AsOf(i) - b.Range, Closes: b.AsOf(i), From: int(b.From[i]), To: int(b.To[i])}
 	s.Earlier = s.From > 0 && r.LastTime[s.From-1] > s.Opens-r.call.Before
 	s.Later = s.To < r.Len() && r.FirstTime[s.To] <= s.Closes+r.call.Ahead
-	hasEnded := s.Earlier && !s.Later && r.Count[s.From-1] >= denseCount
-	mayWiden := r.call.Widens && s.Earlier && !hasEnded && r.hasFew(s)
+	hasEnded = s.Earlier && !s.Later && r.Count[s.From-1] >= denseCount
+	mayWiden := r.call.Widens && s.Earlier && !hasEnded && r.hasFew(&s) && !r.isWideEnough(&s)
 	r.unsure = mayWiden
+	return s, hasEnded
+}
+
+func (r *dialectRows) value(s *native.Span, hasEnded bool) float64 {
 	switch form := r.call.Form; {
 	case s.From == s.To:
 		return r.empty(s, hasEnded)
@@ -67,6 +73,12 @@ func (r *dialectRows) hasFew(s *native.Span) bool {
 		n += r.Count[k]
 	}
 	return n < 3
+}
+
+// isWideEnough reports whether a span is longer than the scrape interval, although a pause has left it few samples.
+func (r *dialectRows) isWideEnough(s *native.Span) bool {
+	scrapes, isKnown := r.scrapesAround(s.To, s)
+	return isKnown && max(native.Tolerance(scrapes.shortest), native.Tolerance(scrapes.longest)) <= s.Closes-s.Opens
 }
 
 // empty returns the value of a span without rows.
@@ -109,7 +121,8 @@ func (r *dialectRows) origin(s *native.Span) float64 {
 }
 
 // joins reports whether no sample is missing between the earlier row and the next one.
-// Rows tell only the mean interval, which is good enough where the distance of the rows agrees with it.
+// Rows tell only the mean interval, which is good enough where the distance of the rows agrees with it,
+// or where the rows on both sides of a pause agree with each other.
 func (r *dialectRows) joins(s *native.Span) bool {
 	if !s.Earlier {
 		return false
@@ -126,8 +139,66 @@ func (r *dialectRows) joins(s *native.Span) bool {
 		}
 	}
 	isEven := distance < native.Tolerance(interval) && interval < native.Tolerance(distance)
-	r.unsure = r.unsure || !isEven
-	return age < native.Tolerance(interval)
+	if isEven {
+		return age < native.Tolerance(interval)
+	}
+	scrapes, isKnown := r.scrapesAround(s.From, s)
+	if !isKnown {
+		r.unsure = true
+		return age < native.Tolerance(interval)
+	}
+	isRecent := age < native.Tolerance(scrapes.shortest)
+	r.unsure = r.unsure || isRecent != (age < native.Tolerance(scrapes.longest))
+	return isRecent || age < scrapes.next
+}
+
+// scrapes are the distances of the samples on both sides of a pause, in milliseconds.
+type scrapes struct {
+	shortest, longest int64 // between which the scrape interval lies
+	next              int64 // between the first two samples after the pause
+}
+
+const (
+	// sideDistances is how many distances on each side tell the interval, as they do for samples.
+	sideDistances = native.Beside - 1
+	// agreeingMin of these must agree. They are more than one row gives.
+	agreeingMin = 2*sideDistances - 1
+	// agreeingShare is by which part they may differ, because scrapes fail or are late.
+	agreeingShare = 16
+)
+
+// scrapesAround returns the scrape interval before and after the beginning of row k, if it is the same on both sides.
+func (r *dialectRows) scrapesAround(k int, s *native.Span) (_ scrapes, isKnown bool) {
+	distances := r.appendDistances(make([]int64, 0, 2*sideDistances), k, 1, s)
+	distances = r.appendDistances(distances, k-1, -1, s)
+	if len(distances) < agreeingMin {
+		return scrapes{}, false
+	}
+	next := distances[0]
+	slices.Sort(distances)
+	for ; len(distances) >= agreeingMin; distances = distances[1:] {
+		if shortest, longest := distances[0], distances[agreeingMin-1]; longest-shortest <= shortest/agreeingShare {
+			return scrapes{shortest, longest, next}, true
+		}
+	}
+	return scrapes{}, false
+}
+
+// appendDistances appends up to sideDistances distances of samples, from row k on in a direction of 1 or -1.
+// It takes the samples within a row to be equally far apart.
+func (r *dialectRows) appendDistances(dst []int64, k, direction int, s *native.Span) []int64 {
+	inRange := func(k int) bool {
+		return k >= 0 && k < r.Len() && r.FirstTime[k] > s.Opens-r.call.Before && r.LastTime[k] <= s.Closes+r.call.Ahead
+	}
+	for full := len(dst) + sideDistances; len(dst) < full && inRange(k); k += direction {
+		for n := 1.0; n < r.Count[k] && len(dst) < full; n++ {
+			dst = append(dst, r.interval(k, s))
+		}
+		if next := k + direction; len(dst) < full && inRange(next) {
+			dst = append(dst, r.FirstTime[max(k, next)]-r.LastTime[min(k, next)])
+		}
+	}
+	return dst
 }
 
 // continues reports whether the series has not ended within a span.

@@ -1,0 +1,59 @@
+package native
+
+import "sort"
+
+// Beside is how many samples on each side of its window a step needs at most. The rest of the margins cannot change its result.
+const Beside = neighbours + 1
+
+// BesideTime is the time in which a series has Beside samples, if it is scraped at least every five minutes.
+const BesideTime = Beside * Silence * 9 / 8
+
+// Widening returns by how much a window may widen at most.
+func (w *Window) Widening() int64 {
+	if w.Widens {
+		return w.Before / 2
+	}
+	return 0
+}
+
+// UsualBefore returns the part of Before that a series needs if it is scraped without pauses.
+func (w *Window) UsualBefore() int64 { return min(w.Widening()+BesideTime, w.Before) }
+
+// needed returns the points [from, to) that decide the step whose window ends at closes.
+// point returns the time of one of n points, and whether that point is a sample. A NaN is none.
+func (w *Window) needed(n int, closes int64, point func(k int) (t int64, isSample bool)) (from, to int) {
+	after := func(t int64) int {
+		return sort.Search(n, func(k int) bool {
+			at, _ := point(k)
+			return at > t
+		})
+	}
+	// pass moves a position over Beside samples, backwards with -1 and forwards with 1.
+	pass := func(k, direction int) int {
+		for passed := 0; passed < Beside; k += direction {
+			next := min(k, k+direction)
+			if next < 0 || next >= n {
+				break
+			}
+			if _, isSample := point(next); isSample {
+				passed++
+			}
+		}
+		return k
+	}
+	end, width := after(closes), w.Width
+	to = pass(end, 1)
+	if w.Widens { // The samples around the window's end tell the interval.
+		times, at := make([]int64, 0, 2*Beside), 0
+		for k := pass(end, -1); k < to; k++ {
+			if t, isSample := point(k); isSample {
+				times = append(times, t)
+			}
+			if k < end {
+				at = len(times)
+			}
+		}
+		width = w.widened(intervalAt(times, at, closes-w.Width-w.Before, closes+w.Ahead))
+	}
+	return pass(after(closes-width), -1), to
+}
