@@ -22,9 +22,6 @@ type NarrowingReader interface {
 	Narrow(mint, maxt int64) bool
 }
 
-// skippedMin is the shortest time whose samples are worth leaving out, in milliseconds.
-const skippedMin = 30 * 60_000
-
 // marginReaders are a worker's readers for the two parts of a selection. Its usual reader reads both parts.
 type marginReaders struct {
 	old, recent Reader // nil if storage cannot read a part
@@ -43,7 +40,8 @@ func (s *overSelector) recentTimes() (from, until int64) {
 // readNeeded is read, but leaves out the old samples that cannot change a graph in MetricsQL.
 func (s *overSelector) readNeeded(w *Worker, i int) (*chunks.Columns, error) {
 	d := s.dialect
-	if isGraph := d != nil && d.Ahead > 0; !isGraph || d.Before-d.UsualBefore() < skippedMin {
+	isNearLimit := s.selection.query.Windows.KeepEstimates // A paused series would be charged twice.
+	if d == nil || d.UsualBefore() == d.Before || isNearLimit {
 		return s.read(w, i)
 	}
 	readers := s.marginReadersOf(w)

@@ -260,6 +260,9 @@ func (r *resolver) reading(n *Node, call *parser.Call, parts []Coverage) *readin
 		d.span, d.back, d.margin = dialect.Width, dialect.Width, dialect.Before
 		d.far, d.ahead = max(d.margin-o.Lookback, 0), dialect.Ahead
 		d.usual, d.keepsEstimates = dialect.UsualBefore(), o.KeepEstimates
+		if d.keepsEstimates { // Windows serve every step whose margin reaches them.
+			d.far = 0
+		}
 		d.estimated = dialect.Form == native.LastSlope || dialect.Form == native.Area
 	}
 	if d.what == "" {

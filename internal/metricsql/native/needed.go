@@ -16,8 +16,17 @@ func (w *Window) Widening() int64 {
 	return 0
 }
 
-// UsualBefore returns the part of Before that a series needs if it is scraped without pauses.
-func (w *Window) UsualBefore() int64 { return min(w.Widening()+BesideTime, w.Before) }
+// skippedMin is the shortest part of a margin whose samples are worth leaving out, in milliseconds.
+const skippedMin = 50 * 60_000
+
+// UsualBefore returns the part of Before that is read of every series. Only a series with a pause needs the rest.
+func (w *Window) UsualBefore() int64 {
+	usual, isGraph := w.Widening()+BesideTime, w.Ahead > 0
+	if !isGraph || w.Before-usual < skippedMin {
+		return w.Before
+	}
+	return usual
+}
 
 // needed returns the points [from, to) that decide the step whose window ends at closes.
 // point returns the time of one of n points, and whether that point is a sample. A NaN is none.
