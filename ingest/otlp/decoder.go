@@ -75,7 +75,8 @@ func (d *Decoder) MemoryBytes() int {
 	texts := d.names.bytes + cap(d.text) + cap(d.json.out) + cap(d.spliced.text) + cap(d.spliced.row) + cap(d.resource.merged)
 	buckets := 8 * (cap(p.counts) + cap(p.bounds) + cap(p.positive.counts) + cap(p.negative.counts))
 	lists := int(unsafe.Sizeof(attribute{}))*(cap(p.attributes)+cap(p.filtered)) + int(unsafe.Sizeof(exemplar{}))*cap(p.exemplars) +
-		int(unsafe.Sizeof(accepted{}))*cap(d.accepted) + deltaRowBytes*cap(d.deltas.rows) + labelsBytes*cap(d.deltas.stored)
+		int(unsafe.Sizeof(accepted{}))*cap(d.accepted) + deltaRowBytes*cap(d.deltas.rows) + labelsBytes*cap(d.deltas.stored) +
+		hashedFieldBytes*cap(d.resource.hashed)
 	return texts + buckets + lists + d.scope.own.memoryBytes() + d.resource.memoryBytes() + d.known.memoryBytes() + d.natives.memoryBytes()
 }
 

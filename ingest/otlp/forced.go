@@ -33,9 +33,6 @@ type forced struct {
 	hash   uint64 // of text
 }
 
-// keyOf returns the key of a Resource message in Resources.
-func (f *forced) keyOf(message []byte) uint64 { return xxh3.Hash(message) + f.hash }
-
 // withForced lays the forced labels over base. Nothing may change base afterwards.
 func (d *Decoder) withForced(base []baseLabel) []baseLabel {
 	for _, l := range d.resource.forced.labels {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math"
+	"slices"
 	"unsafe"
 
 	"github.com/zeebo/xxh3"
@@ -13,7 +14,8 @@ import (
 )
 
 // A sender repeats its resources in every request, and the Collector even for each scraper of a host. So a resource is
-// recognized by its bytes, whatever the order of its fields, and only a new one is read and translated.
+// recognized by its bytes, whatever the order of its attributes (resourceorder.go).
+// Only a new one is read and translated.
 
 const (
 	resourcesBytesMax = 32 << 20
@@ -40,6 +42,8 @@ type description struct {
 	message    []byte
 	options    *Options
 	forcedText string
+	// fields are those of message. They are nil if another order of them could give other labels.
+	fields []hashedField
 
 	attributes    []attribute
 	id            uint64 // of the attributes, in any order
@@ -66,6 +70,9 @@ type resource struct {
 	sentBySDK       bool  // as are all resources of the request
 	forced          forced
 	merged          []byte // of a message with several Resource fields
+	// hash and hashed are what hashFields has found, if the Resource differs from the one before.
+	hash   uint64
+	hashed []hashedField
 }
 
 // resourceMetrics decodes a ResourceMetrics message: the resource is field 1, its scopes are 2.
@@ -101,7 +108,7 @@ func (d *Decoder) resourceMetrics(m []byte) error {
 	}
 	d.unlockIndex()
 	if !known && r.complete && len(message) <= resourceBytesMax {
-		d.options.Resources.cache.Put(r.forced.keyOf(message), r.description, r.memoryBytes())
+		d.options.Resources.cache.Put(r.key(), r.description, r.memoryBytes())
 	}
 	return nil
 }
@@ -132,19 +139,26 @@ func (d *Decoder) resourceMessage(m []byte) (message []byte, err error) {
 // recallResource makes a kept description the one at hand, and reports whether there is one.
 func (d *Decoder) recallResource(message []byte) bool {
 	r := &d.resource
-	if d.fits(r.description, message) {
+	if d.applies(r.description) && bytes.Equal(r.message, message) {
 		return true
 	}
-	r.description = d.options.Resources.cache.Get(r.forced.keyOf(message))
-	return d.fits(r.description, message)
+	r.hash, r.hashed = hashFields(message, r.hashed[:0])
+	r.description = d.options.Resources.cache.Get(r.key())
+	if !d.applies(r.description) {
+		return false
+	}
+	return bytes.Equal(r.message, message) || sameFields(r.message, r.fields, message, r.hashed)
 }
 
-func (d *Decoder) fits(known *description, message []byte) bool {
+// key returns the key of the Resource in Resources.
+func (r *resource) key() uint64 { return r.hash + r.forced.hash }
+
+// applies reports whether a description was made with the request's options and forced labels.
+func (d *Decoder) applies(known *description) bool {
 	if known == nil || !known.complete || d.generalOnly {
 		return false
 	}
-	sameLabels := known.options == d.names.followed && known.forcedText == d.resource.forced.text
-	return sameLabels && bytes.Equal(known.message, message)
+	return known.options == d.names.followed && known.forcedText == d.resource.forced.text
 }
 
 // describeResource reads a Resource message. The description shares no memory with the body or the decoder.
@@ -167,7 +181,13 @@ func (d *Decoder) describeResource(message []byte) error {
 	r.traits = traitsOf(r.attributes)
 	r.bySDK = madeBySDK(r.attributes)
 	hasJob := d.identifyResource()
-	r.problem = d.promote(hasJob)
+	var replaces bool
+	replaces, r.problem = d.promote(hasJob)
+	// Of two attributes with one key or one label name the later one wins, and a problem is that of the first bad one.
+	orderMatters := replaces || r.problem != nil || len(r.hashed) == 0 || repeatsKey(r.attributes)
+	if !orderMatters {
+		r.fields = slices.Clone(r.hashed)
+	}
 	r.base = d.identity(r.base)
 	r.replaced = d.hashForced(r.base)
 	r.frame.set(d.withForced(append([]baseLabel(nil), r.base...)), d.options.LabelRules)
@@ -206,8 +226,9 @@ func (d *Decoder) identifyResource() (named bool) {
 	return named
 }
 
-// promote makes labels of the resource's promoted attributes. After an error none of its points can be stored.
-func (d *Decoder) promote(hasJob bool) error {
+// promote makes labels of the resource's promoted attributes, and reports whether one replaces another.
+// After an error none of its points can be stored.
+func (d *Decoder) promote(hasJob bool) (replaces bool, err error) {
 	r := &d.resource
 	for _, a := range r.attributes {
 		if !d.options.promotes(string(a.key), hasJob) {
@@ -215,14 +236,16 @@ func (d *Decoder) promote(hasJob bool) error {
 		}
 		name, err := d.names.label(a.key)
 		if err != nil {
-			return fmt.Errorf("resource attribute: %w", err)
+			return false, fmt.Errorf("resource attribute: %w", err)
 		}
 		if len(r.base) > d.options.LabelRules.LabelsMax {
-			return errAttributes
+			return false, errAttributes
 		}
+		before := len(r.base)
 		r.base = setBase(r.base, baseLabel{label{name, a.value}, true})
+		replaces = replaces || len(r.base) == before
 	}
-	return nil
+	return replaces, nil
 }
 
 // identity adds job and instance to base.
@@ -246,7 +269,7 @@ func (r *description) memoryBytes() int {
 		texts += len(a.value) // Only strings lie in the message.
 	}
 	lists := int(unsafe.Sizeof(attribute{}))*cap(r.attributes) + int(unsafe.Sizeof(baseLabel{}))*(cap(r.base)+cap(r.frame.base))
-	return int(unsafe.Sizeof(*r)) + texts + lists + r.frame.memoryBytes()
+	return int(unsafe.Sizeof(*r)) + texts + lists + hashedFieldBytes*cap(r.fields) + r.frame.memoryBytes()
 }
 
 func (a attribute) hash() uint64 { return xxh3.HashSeed(a.value, xxh3.Hash(a.key)) }
