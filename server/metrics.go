@@ -118,7 +118,7 @@ func newRegistry(build Build, r machine.Resources) *prometheus.Registry {
 			anonymous(to, float64(bytes))
 		}
 	})
-	with.Gauge("cores", "CPU cores that the machine or the container allows.").Set(float64(r.Cores))
+	with.Gauge("cores", "CPU cores that the machine or the container allows.").Set(float64(r.CoresFound))
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), info)
 	return registry
 }

@@ -48,7 +48,7 @@ type Options struct {
 	Reload func() (config.Config, error)
 	// KeepMemoryLimit leaves the garbage collector's limit as it is.
 	KeepMemoryLimit bool
-	// KeepPace leaves GOGC as it is. Several nodes in one process would each lower it further.
+	// KeepPace leaves GOGC and GOMAXPROCS as they are. Several nodes in one process would each lower them further.
 	KeepPace bool
 	// CacheCostMin is that of query.Options. On virtual time no query takes as long as its default.
 	CacheCostMin time.Duration
@@ -186,6 +186,9 @@ func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) 
 	n.config.loaded.Store(&loaded{n.started, true})
 	n.config.waiting.Store(new([]string))
 	n.resources.Configure(c.Storage.MemoryLimit.OrZero(), c.Storage.Memory.OrZero())
+	if !o.KeepPace {
+		n.resources.LimitCores()
+	}
 	if err := keys.SetMemoryAside(&n.resources, c); err != nil {
 		return nil, fmt.Errorf("check the configuration: %w", err)
 	}
@@ -382,8 +385,11 @@ func (n *Node) logResources(limit int64) {
 	if limit < math.MaxInt64 {
 		limitText = terminal.Bytes(uint64(limit))
 	}
-	n.log.Info("resources found", "cores", n.resources.Cores,
+	n.log.Info("resources found", "cores", n.resources.CoresFound,
 		"memory", terminal.Bytes(n.resources.Memory), "memory_from", n.resources.Source, "memory_limit", limitText)
+	if n.resources.Cores < n.resources.CoresFound {
+		n.log.Info("GOMAXPROCS lowered to fit the memory limit; a higher limit allows more cores", "cores_used", n.resources.Cores)
+	}
 }
 
 // wait returns when the node has to stop, or true when it has recovered.

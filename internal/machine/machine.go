@@ -19,7 +19,9 @@ import (
 
 // Resources are what the node may use of its machine.
 type Resources struct {
-	Cores  int
+	Cores      int // that the node uses
+	CoresFound int // that the machine, its container or GOMAXPROCS allows
+
 	Memory uint64 // bytes; 0: nothing is known
 	Source string // where Memory was found
 	Files  int    // that may be open, sockets included; 0: nothing is known
@@ -67,6 +69,7 @@ func FindResources(root fs.FS) Resources { return findResources(root, platform.S
 
 func findResources(root fs.FS, system platform.Limits) Resources {
 	r := Resources{Cores: runtime.GOMAXPROCS(0), Memory: system.MemoryBytes, Source: "machine"}
+	r.CoresFound = r.Cores
 	if m, ok := machineMemory(root); ok {
 		r.Memory, r.Source = m, "machine"
 	}
@@ -117,6 +120,22 @@ func LimitMemory(r Resources, userSet bool) int64 {
 		debug.SetMemoryLimit(int64(min(r.Memory/100*aimPercent, math.MaxInt64)))
 	}
 	return debug.SetMemoryLimit(-1)
+}
+
+// The Go runtime, the store and each pool of buffers keep memory for each core, which no budget counts.
+// So a node uses one core for each bytesPerCore of its memory limit, but coresMin under any limit.
+const (
+	bytesPerCore = 32 << 20
+	coresMin     = 2
+)
+
+// LimitCores lowers Cores and GOMAXPROCS to what the memory limit can carry, even if the user has set GOMAXPROCS.
+func (r *Resources) LimitCores() {
+	// Only a node that has too many cores sets GOMAXPROCS: after that the runtime no longer follows its container's limit.
+	if most := max(r.Limit/bytesPerCore, coresMin); uint64(r.Cores) > most {
+		r.Cores = int(most)
+		runtime.GOMAXPROCS(r.Cores)
+	}
 }
 
 func machineMemory(root fs.FS) (uint64, bool) {

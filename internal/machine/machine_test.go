@@ -2,6 +2,7 @@ package machine
 
 import (
 	"io/fs"
+	"runtime"
 	"runtime/debug"
 	"testing"
 	"testing/fstest"
@@ -85,5 +86,28 @@ func TestLimitMemory(t *testing.T) {
 	}
 	if got := LimitMemory(Resources{Memory: 1 << 30}, false); got != (1<<30)/100*85 {
 		t.Errorf("got %d, want 85 %% of a GiB", got)
+	}
+}
+
+func TestTheMemoryLimitBoundsTheCores(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	for _, c := range []struct {
+		found       int
+		limit, hint uint64
+		want        int
+	}{
+		{384, 128 << 20, 0, 4},
+		{384, 2 << 30, 128 << 20, 64},
+		{384, 16 << 30, 0, 384},
+		{384, 16 << 20, 0, 2},
+		{1, 16 << 20, 0, 1},
+	} {
+		runtime.GOMAXPROCS(c.found)
+		r := findResources(fstest.MapFS{}, platform.Limits{MemoryBytes: 1 << 40})
+		r.Configure(c.limit, c.hint)
+		r.LimitCores()
+		if used := runtime.GOMAXPROCS(0); used != c.want || r.Cores != c.want || r.CoresFound != c.found {
+			t.Errorf("%+v: GOMAXPROCS is %d, and the node counts on %d of %d cores", c, used, r.Cores, r.CoresFound)
+		}
 	}
 }

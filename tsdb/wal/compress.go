@@ -2,6 +2,7 @@ package wal
 
 import (
 	"fmt"
+	"runtime"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
@@ -17,9 +18,14 @@ const (
 	planeSizesMax = 4 * planeCount
 )
 
+// encodersMax bounds the records that are compressed at once. zstd uses its encoders in turn and
+// keeps them, so by default even one sender would fill one for each core.
+const encodersMax = 8
+
 var (
 	compressor = sync.OnceValues(func() (*zstd.Encoder, error) {
 		return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithAllLitEntropyCompression(true),
+			zstd.WithEncoderConcurrency(min(runtime.GOMAXPROCS(0), encodersMax)),
 			zstd.WithEncoderCRC(false), zstd.WithWindowSize(128<<10)) // the store has checksums
 	})
 	decompressor = sync.OnceValues(func() (*zstd.Decoder, error) {
