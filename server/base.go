@@ -135,6 +135,7 @@ func (b *base) openDatabase(ctx context.Context, log tsdb.SharedLog, share shari
 	if b.known, err = openTenants(ctx, b.node, c, b.store, share); err != nil {
 		return err
 	}
+	b.queries.cores = b.node.resources.Cores
 	o := tsdb.Options{Yield: b.queries.yield, Quota: b.known, Shared: log, EpochBytesMax: b.store.BufferBytesMax()}
 	o.Memory.Blame = b.blame()
 	if b.common != nil {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/internal/bubble"
 )
 
 func TestYield(t *testing.T) {
@@ -45,5 +47,20 @@ func TestYield(t *testing.T) {
 	}
 	if late := time.Since(<-ended); late >= yieldMax {
 		t.Errorf("it went on %v after the query", late)
+	}
+}
+
+func TestJobsPauseOnlyIfQueriesLackCores(t *testing.T) {
+	for cores, fewest := range map[int]int64{1: 1, 2: 1, 3: 2, 4: 3, 6: 5, 64: 63} {
+		bubble.Test(t, func(t *testing.T) {
+			c := &courtesy{cores: cores}
+			for queries, want := range map[int64]time.Duration{fewest - 1: 0, fewest: yieldMax} {
+				c.queries.Store(queries)
+				began := time.Now()
+				if err := c.yield(t.Context()); err != nil || time.Since(began) != want {
+					t.Errorf("%d queries on %d cores: a pause of %v, want %v; %v", queries, cores, time.Since(began), want, err)
+				}
+			}
+		})
 	}
 }
