@@ -257,7 +257,9 @@ func (db *DB) Close() error {
 		e.Active.Wait()
 	}
 	db.current.Release(v)
-	db.sealMu.Lock() // a seal under way sees that the database is closed
+	db.downsampleMu.Lock() // a job under way sees that the database is closed
+	defer db.downsampleMu.Unlock()
+	db.sealMu.Lock()
 	defer db.sealMu.Unlock()
 	db.flushMu.Lock()
 	defer db.flushMu.Unlock()

@@ -28,7 +28,7 @@
 //
 // Concurrency: a DB's methods may be called together, except Turn and Follow, which belong
 // to one goroutine. One flush runs at a time.
-// Lock order: eraseMu, sealMu, roomMu, flushMu, dropMu, moves.mu, epochMu; room.mu before the index.
+// Lock order: eraseMu, downsampleMu, sealMu, roomMu, flushMu, dropMu, moves.mu, epochMu; room.mu before the index.
 // No lock is taken under holds.mu, or under the locks of view, index, head and metadata.
 //
 // Invariants: a query sees a sample only after its batch is on disk. An epoch's records leave the WAL only
@@ -66,8 +66,8 @@
 // Late samples are merged with each other first. They are merged into their day once they are a sixteenth of it,
 // or before the day is archived or loses series to retention (ADR 0153).
 //
-// tsdb/rollup downsamples finished partitions (ADR 0008, ADR 0031). months.go keeps a merged copy of days with
-// few samples, so that long queries open fewer generations (ADR 0019).
+// tsdb/rollup downsamples finished partitions (ADR 0008, ADR 0031), beside seals and deletions (ADR 0177).
+// months.go keeps a merged copy of days with few samples, so that long queries open fewer generations (ADR 0019).
 //
 // Retention removes whole partitions, and their rows go when the last query has left. While a shortened retention
 // can still be undone, queries follow lifetime.ExpiryAt and removals follow RemovableAt. A deletion copies the

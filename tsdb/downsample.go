@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/varve-db/varve/health"
@@ -43,6 +44,8 @@ func (u *upkeep) DownsampleDue(ctx context.Context) (int, error) {
 }
 
 func (u *upkeep) downsample(ctx context.Context, background bool) (reports []rollup.Report, failed error) {
+	u.downsampleMu.Lock()
+	defer u.downsampleMu.Unlock()
 	v, err := u.current.Acquire()
 	if err != nil {
 		return nil, err
@@ -72,54 +75,50 @@ func (u *upkeep) downsample(ctx context.Context, background bool) (reports []rol
 	return reports, failed
 }
 
-// downsamplePartition makes the missing windows of a partition. It holds sealMu, so
-// that nothing takes the samples meanwhile but a drop.
+// errInputsChanged means that the windows being made would show samples that a partition no longer has.
+var errInputsChanged = errors.New("the partition has changed meanwhile")
+
+// downsamplePartition makes the missing windows of a partition. That can take hours, so
+// compactions and deletions run beside it (ADR 0177).
+//
+//  1. Choose the inputs under sealMu, and hold them in a view (beginDownsample).
+//  2. Write the windows to tables outside the store, without a lock. Give up as soon as a job has
+//     replaced an input (checkInputs). The next round then begins with what that job has left.
+//  3. Let the inputs go before the wait for sealMu: its holder may wait for their disk space.
+//  4. Check the inputs again, store the tables and switch to them, all under sealMu (commitWindows).
 func (u *upkeep) downsamplePartition(ctx context.Context, p view.Partition, background bool) (rollup.Report, error) {
-	u.sealMu.Lock()
-	defer u.sealMu.Unlock()
-	started := u.now()
 	report := rollup.Report{Tenant: p.Tenant, Start: p.Start, End: p.Start + u.width.Milliseconds()}
-	if background && started.Before(u.downsampleRests[p].until) {
-		return report, nil
-	}
-	v, err := u.current.Acquire()
-	if err != nil {
+	plan, inputs, err := u.beginDownsample(p, background)
+	if inputs == nil {
 		return report, err
 	}
-	day := v.Day(p, report.End)
-	defer u.current.Release(u.current.WithoutEpochs(v, day.Raw, day.Windows))
-	plan, due := u.windows.PlanDay(day, started)
-	if !due {
-		return report, nil
-	}
+	release := sync.OnceFunc(func() { u.current.Release(inputs) })
+	defer release()
+	started := u.now()
 	d := rollup.Maker{
 		Store: u.store, Width: u.width, Plan: plan, IDs: u.nextWindowIDs(&plan), Report: &report,
 		Pace: compact.NewPace(&u.jobs, started, background), Env: &u.jobs, Progress: &u.downsampling,
 	}
+	d.Pace.Obsolete = func() error { return u.checkInputs(&plan) }
 	d.Commit = func(ctx context.Context, made []block.Generation, tables []kv.Table) error {
-		err := u.store.Ingest(ctx, tables)
-		if err == nil {
-			err = u.commitWindows(day, made, d.Old)
-		}
-		if err != nil {
-			for _, g := range made {
-				u.rows.discard(g.ID)
-			}
-		}
-		return err
+		release()
+		return u.commitWindows(ctx, &d, made, tables)
 	}
 	err = d.Run(ctx)
-	if errors.Is(err, errDropped) {
+	release()
+	if errors.Is(err, errInputsChanged) {
+		u.log.Info("downsampling given up, because the partition has changed; it is repeated if needed", "generation", d.ID().String())
 		return report, nil
 	}
 	if err != nil {
 		if ctx.Err() == nil {
 			u.metrics.downsamples.failures.Inc()
+			u.sealMu.Lock()
 			u.downsampleRests[p] = retryPause{started.Add(compact.SealRetry), err}
+			u.sealMu.Unlock()
 		}
 		return report, fmt.Errorf("downsample %s: %w", d.ID(), err)
 	}
-	delete(u.downsampleRests, p)
 	report.Widths = d.Widths
 	report.Took, report.Waited = u.now().Sub(started), d.Pace.Waited
 	u.metrics.downsampled(&report)
@@ -127,6 +126,43 @@ func (u *upkeep) downsamplePartition(ctx context.Context, p view.Partition, back
 	u.log.Info("partition downsampled", "generation", d.ID().String(), "widths", fmt.Sprint(d.Widths), "series", report.Series,
 		"samples", report.Samples, "windows", report.Windows, "bytes_out", report.BytesOut, "partitions_left", f.Partitions-f.PartitionsDone-1, "seconds", report.Took.Seconds(), "waited_seconds", report.Waited.Seconds())
 	return report, nil
+}
+
+// beginDownsample returns what a partition lacks, and a view that keeps the rows to be read.
+// The view is nil if nothing is due.
+func (u *upkeep) beginDownsample(p view.Partition, background bool) (plan rollup.Plan, inputs *view.View, err error) {
+	u.sealMu.Lock() // a job under way may be about to replace the inputs
+	defer u.sealMu.Unlock()
+	now := u.now()
+	if background && now.Before(u.downsampleRests[p].until) {
+		return plan, nil, nil
+	}
+	v, err := u.current.Acquire()
+	if err != nil {
+		return plan, nil, err
+	}
+	plan, due := u.windows.PlanDay(v.Day(p, p.Start+u.width.Milliseconds()), now)
+	if !due {
+		u.current.Release(v)
+		return plan, nil, nil
+	}
+	var samples []*view.Generation
+	if plan.Sealed != nil {
+		samples = append(samples, plan.Sealed)
+	}
+	return plan, u.current.WithoutEpochs(v, samples, plan.Windows), nil
+}
+
+// checkInputs returns errInputsChanged unless queries still read the plan's samples, and exactly its windows.
+// Late samples may come and be compacted: the new windows name their source, so readers know what they lack.
+func (u *upkeep) checkInputs(plan *rollup.Plan) error {
+	samples, windows := u.current.Listed()
+	isSource := func(g *view.Generation) bool { return g.ID == plan.Sealed.ID }
+	sourceStays := plan.Sealed == nil || slices.ContainsFunc(plan.Of(samples), isSource)
+	if !sourceStays || !slices.Equal(plan.Of(windows), plan.Windows) {
+		return errInputsChanged
+	}
+	return nil
 }
 
 // nextWindowIDs numbers the generations of windows to come.
@@ -142,13 +178,32 @@ func (f *flushing) nextWindowIDs(plan *rollup.Plan) []block.ID {
 	return ids
 }
 
-// commitWindows makes the windows that are in the store readable, in one synced batch, and
+// commitWindows stores the windows that d has made, and switches to them.
+func (u *upkeep) commitWindows(ctx context.Context, d *rollup.Maker, made []block.Generation, tables []kv.Table) error {
+	u.sealMu.Lock() // no deletion may be under way, and RewriteRows must not meet rows that nothing lists
+	defer u.sealMu.Unlock()
+	if err := d.Pace.GoOn(ctx); err != nil {
+		return err
+	}
+	err := u.store.Ingest(ctx, tables)
+	if err == nil {
+		err = u.switchToWindows(&d.Plan, made, d.Old)
+	}
+	if err != nil {
+		u.discardAll(made)
+		return err
+	}
+	delete(u.downsampleRests, d.Partition)
+	return nil
+}
+
+// switchToWindows makes the windows that are in the store readable, in one synced batch, and
 // those in whose place they are unreadable.
-func (u *upkeep) commitWindows(day *view.Day, made []block.Generation, olds []*view.Generation) error {
-	u.dropMu.Lock()
+func (u *upkeep) switchToWindows(plan *rollup.Plan, made []block.Generation, olds []*view.Generation) error {
+	u.dropMu.Lock() // retention takes no sealMu
 	defer u.dropMu.Unlock()
-	if view.AnyDropped(day.Raw) || view.AnyDropped(day.Windows) {
-		return errDropped
+	if err := u.checkInputs(plan); err != nil {
+		return err
 	}
 	var batch kv.Batch
 	replaced := map[block.ID]bool{}

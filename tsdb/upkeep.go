@@ -29,7 +29,8 @@ type upkeep struct {
 	deletions deletions
 	moves     moves
 	stored    *read.Storage
-	// downsampling is how far that job is.
+	// downsampleMu lets one downsampling run at a time, and downsampling is how far that is.
+	downsampleMu sleep.Mutex
 	downsampling compact.Job
 	// windows says which are to be made; downsampleRests is as sealRests.
 	windows         *rollup.Wanted
@@ -86,6 +87,7 @@ func (u *upkeep) open(r resources, readable *read.Storage, o *Options) {
 	u.lastSeal = map[view.Partition]time.Time{}
 	u.sealRests = map[view.Partition]retryPause{}
 	u.downsampleRests = map[view.Partition]retryPause{}
+	u.downsampleMu = make(sleep.Mutex, 1)
 	u.sealMu = make(sleep.Mutex, 1)
 	u.flushMu = make(sleep.Mutex, 1)
 	u.windows = rollup.NewWanted(r.lifetimes, r.width)

@@ -75,6 +75,9 @@ type Env struct {
 
 // Pace lets a job yield and end.
 type Pace struct {
+	// Obsolete, if set, returns an error once the job's result would be of no use.
+	Obsolete func() error
+
 	env             *Env
 	started, logged time.Time
 	Waited          time.Duration
@@ -130,6 +133,11 @@ func (p *Pace) GoOn(ctx context.Context) error {
 	health.Progress(ctx)
 	if err := p.env.Ended(); err != nil {
 		return err
+	}
+	if p.Obsolete != nil {
+		if err := p.Obsolete(); err != nil {
+			return err
+		}
 	}
 	return ctx.Err()
 }

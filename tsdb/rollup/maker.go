@@ -21,6 +21,10 @@ const (
 	histogramTimesShare = 32
 )
 
+// reopenEvery is how often a Maker opens its cursors anew. An open cursor keeps all files of the
+// store on the disk, also those that a deletion or a compaction has replaced meanwhile.
+const reopenEvery = 5 * time.Second
+
 // Store has the samples, and takes the tables of windows.
 type Store interface {
 	kv.Reader
@@ -40,13 +44,14 @@ type Maker struct {
 	Pace     compact.Pace
 	Env      *compact.Env
 	Progress *compact.Job
-	// Commit stores what was made, and makes it readable in place of Old.
+	// Commit stores what was made, and makes it readable in place of Old. The Maker reads no more by then.
 	Commit func(ctx context.Context, made []block.Generation, tables []kv.Table) error
 	// Old are the windows that there are of the same widths, nil where there are none.
 	Old []*view.Generation
 
 	targets []target // by width
 	made    window.Windows
+	opened  time.Time // when the cursors were opened; zero while they are closed
 
 	windowScratch block.WindowScratch
 	samples
@@ -90,6 +95,9 @@ func (d *Maker) Run(ctx context.Context) (err error) {
 	if err := d.open(); err != nil {
 		return err
 	}
+	if err := d.openCursors(); err != nil {
+		return err
+	}
 	d.divideBudget(ctx)
 	if d.Sealed == nil {
 		return d.finish(ctx)
@@ -114,9 +122,6 @@ func (d *Maker) open() (err error) {
 	if d.Sealed != nil {
 		d.source = block.NewReader(d.Store, d.Sealed.Generation)
 		if d.nextHistograms, err = d.source.NextHistograms(0); err != nil {
-			return err
-		}
-		if d.cursor, err = d.source.NewSealedCursor(d.Start, d.End, &d.scratch); err != nil {
 			return err
 		}
 	}
@@ -144,7 +149,6 @@ func (d *Maker) openTarget(t *target, width time.Duration, id block.ID) error {
 		t.mixed = t.mixed || g.Derivation().Mixed
 		t.incomplete = t.incomplete || g.Incomplete
 		b := base{NewStoredSeries(block.NewReader(d.Store, g.Generation)), g.ID.WindowWidth(), g.Derivation().Apart()}
-		b.windows = b.NewWindowCursor(&d.windowScratch)
 		t.bases = append(t.bases, b)
 		if _, _, err := b.Next(); err != nil {
 			return err
@@ -167,14 +171,40 @@ func (d *Maker) divideBudget(ctx context.Context) {
 	d.sealed.TimesBytes = b.Part(histogramTimesShare).AtMost(block.TimesBytesMax)
 }
 
-func (d *Maker) close() {
+// openCursors opens a cursor over each input. The caller closes them, also after an error.
+func (d *Maker) openCursors() (err error) {
+	d.opened = d.Env.Now()
+	for _, t := range d.targets {
+		for _, b := range t.bases {
+			b.windows = b.NewWindowCursor(&d.windowScratch)
+		}
+	}
+	if d.source != nil {
+		d.cursor, err = d.source.NewSealedCursor(d.Start, d.End, &d.scratch)
+	}
+	return err
+}
+
+// closeCursors may be called between two series.
+func (d *Maker) closeCursors() {
+	if d.opened.IsZero() {
+		return
+	}
+	d.opened = time.Time{}
 	if d.cursor != nil {
-		d.cursor.Close()
+		_ = d.cursor.Close() // a failed read has reported its error
+		d.scratch.Reset()
 	}
 	for _, t := range d.targets {
 		for _, b := range t.bases {
-			_ = b.windows.Close() // a failed read has reported its error
+			_ = b.windows.Close()
 		}
+	}
+}
+
+func (d *Maker) close() {
+	d.closeCursors()
+	for _, t := range d.targets {
 		if t.writer != nil {
 			t.writer.Abandon()
 		}
@@ -243,6 +273,12 @@ func (d *Maker) step(ctx context.Context) error {
 		return err
 	}
 	now, p := d.Env.Now(), d.Progress
+	if now.Sub(d.opened).Abs() >= reopenEvery {
+		d.closeCursors()
+		if err := d.openCursors(); err != nil {
+			return err
+		}
+	}
 	p.Reach(d.Report.Samples)
 	if d.Pace.Tells(now) {
 		f, since := p.Report()
@@ -357,13 +393,15 @@ func (d *Maker) keepBefore(ctx context.Context, t *target, labels series.Labels)
 
 // finish stores what was made and switches to it.
 func (d *Maker) finish(ctx context.Context) error {
-	var made []block.Generation
-	var all []kv.Table
 	for i := range d.targets {
-		t := &d.targets[i]
-		if err := d.keepBefore(ctx, t, nil); err != nil {
+		if err := d.keepBefore(ctx, &d.targets[i], nil); err != nil {
 			return err
 		}
+	}
+	d.closeCursors()
+	var made []block.Generation
+	var all []kv.Table
+	for _, t := range d.targets {
 		g, tables, err := t.writer.Finish()
 		if err != nil {
 			return err
