@@ -22,6 +22,9 @@ const (
 	sealLogEvery    = 10 * time.Second
 )
 
+// pauseMin is the shortest pause for queries. A call of Env.Pause that takes less has not paused.
+const pauseMin = time.Millisecond
+
 // Progress is how far the running seal is; there is at most one. Its fields
 // are read while the seal goes on.
 type Progress struct {
@@ -153,7 +156,7 @@ func (p *Pace) Yield(ctx context.Context, now time.Time) error {
 		return err
 	}
 	waited := e.Now().Sub(now)
-	if waited <= 0 {
+	if waited < pauseMin {
 		return nil
 	}
 	p.Waited += waited
