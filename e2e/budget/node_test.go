@@ -44,12 +44,15 @@ func must[T any](v T, err error) T {
 type node struct {
 	t                        *testing.T
 	http, redis, mongo, etcd string
+	cores                    int
 	flags                    []string
 	process                  *processtest.Process
 }
 
-func startNode(t *testing.T, flags ...string) *node {
-	n := &node{t: t}
+func startNode(t *testing.T, flags ...string) *node { return startNodeOn(t, 4, flags...) }
+
+func startNodeOn(t *testing.T, cores int, flags ...string) *node {
+	n := &node{t: t, cores: cores}
 	for name, address := range map[string]*string{"http": &n.http, "redis": &n.redis, "mongo": &n.mongo, "etcd": &n.etcd} {
 		*address = processtest.FreeAddress(t)
 		flags = append(flags, "--"+name+".listen="+*address)
@@ -65,7 +68,7 @@ func (n *node) start() {
 	cmd := processtest.Command(context.Background(), "sh", append([]string{"-c", capped, processtest.Binary(n.t)}, n.flags...)...)
 	cmd.Env = append(slices.DeleteFunc(cmd.Env, func(v string) bool {
 		return strings.HasPrefix(v, "GOGC=") || strings.HasPrefix(v, "GOMEMLIMIT=")
-	}), "GOMAXPROCS=4", "MALLOC_ARENA_MAX=2")
+	}), "GOMAXPROCS="+strconv.Itoa(n.cores), "MALLOC_ARENA_MAX=2")
 	n.process = processtest.StartCommand(n.t, cmd)
 	for deadline := time.Now().Add(patience); !n.ready(); time.Sleep(20 * time.Millisecond) {
 		if n.checkAlive("the start"); time.Now().After(deadline) {
