@@ -48,8 +48,8 @@ const timesCacheBytes = 64 << 20
 // summariesBytes bounds the summaries of sealed generations, each of about 130 bytes a series.
 const summariesBytes = 128 << 20
 
-// listPercent is the part of the memory limit from which on a selection is walked. Two lists
-// below it fit into what requests have when the series fill their share.
+// listPercent is the part of the memory limit that the label sets of a selection may take at once. Two such lists
+// fit into what requests have when the series fill their share.
 const listPercent = 4
 
 // openReading makes what queriers read.

@@ -40,7 +40,7 @@ func appendOddSets(t *testing.T, db *DB, r *rand.Rand, at int64) {
 	}
 }
 
-// walkable returns the answers of all readers that may walk.
+// walkable returns the answers of all readers that can take label sets a few at a time.
 func walkable(ctx context.Context, q *read.Querier, now int64, ms []*labels.Matcher) (lines []string, err error) {
 	set, err := q.SelectNeeded(ctx, 0, now, ms, []string{"le"})
 	if err != nil {
@@ -58,7 +58,11 @@ func walkable(ctx context.Context, q *read.Querier, now int64, ms []*labels.Matc
 	for first := q.Select(ctx, true, &storage.SelectHints{End: now, Limit: 1500}, ms...); first.Next(); {
 		lines = append(lines, first.At().Labels().String())
 	}
-	for all := q.Select(ctx, true, nil, ms...); all.Next(); {
+	var before labels.Labels
+	for all := q.Select(ctx, true, nil, ms...); all.Next(); before = all.At().Labels() {
+		if labels.Compare(before, all.At().Labels()) >= 0 {
+			return nil, fmt.Errorf("%v comes after %v", all.At().Labels(), before)
+		}
 		samples, err := readSamples(all.At().Iterator(nil))
 		lines = append(lines, fmt.Sprint(all.At().Labels(), samples, err))
 	}
@@ -76,7 +80,7 @@ func walkable(ctx context.Context, q *read.Querier, now int64, ms []*labels.Matc
 }
 
 //test:unraced
-func TestWalkAnswersAsTheList(t *testing.T) {
+func TestASelectionIsTheSameWithAnyMemory(t *testing.T) {
 	r, now := rand.New(rand.NewPCG(seeds.Of(t), 0)), int64(1000*dayMillis+3_600_000)
 	db, err := Open(t.Context(), memkv.New(memkv.Options{}), Options{Now: func() time.Time { return time.UnixMilli(now) }})
 	if err != nil {
@@ -97,22 +101,23 @@ func TestWalkAnswersAsTheList(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, m := range []*labels.Matcher{matcher(t, labels.MatchEqual, "Early", ""), matcher(t, labels.MatchNotEqual, "a", "5")} {
-			var answers [2][]string
-			for bytesMax := range answers {
-				db.readable.ListBytesMax = int64(bytesMax)
+			// With all labels at once; a few at a time and by each value of le; and some places in each way.
+			var answers [3][]string
+			for i, bytesMax := range []int64{0, 2, 600_000} {
+				db.readable.ListBytesMax = bytesMax
 				db.readable.Facts.Forget()
 				q, err := db.Querier(series.DefaultTenant, 0, math.MaxInt64)
 				if err != nil {
 					t.Fatal(err)
 				}
-				answers[bytesMax], err = walkable(t.Context(), q, now, []*labels.Matcher{m})
+				answers[i], err = walkable(t.Context(), q, now, []*labels.Matcher{m})
 				q.Close()
 				if err != nil {
 					t.Fatal(err)
 				}
 			}
-			if len(answers[0]) < 5000 || !slices.Equal(answers[0], answers[1]) {
-				t.Errorf("step %d, %v: the list's %d lines differ from the walk's %d", step, m, len(answers[0]), len(answers[1]))
+			if len(answers[0]) < 5000 || !slices.Equal(answers[0], answers[1]) || !slices.Equal(answers[0], answers[2]) {
+				t.Errorf("step %d, %v: answers of %d, %d and %d lines differ", step, m, len(answers[0]), len(answers[1]), len(answers[2]))
 			}
 		}
 	}

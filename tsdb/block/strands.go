@@ -24,14 +24,14 @@ const (
 )
 
 // Strands divides series into strands, so that a merge finds their label order with few label sets
-// in memory. Each flush is a strand. A sealed generation sorts by le last, so each bound is one.
+// in memory. Each flush is a strand, and so is a sealed generation.
 func (r *Reader) Strands(among *roaring.Bitmap) (strands []Strand, err error) {
 	floor, err := r.floorOf(among)
 	if err != nil {
 		return nil, err
 	}
 	if r.Sealed() {
-		return r.boundStrands(among.Clone(), floor)
+		return []Strand{{among, floor}}, nil
 	}
 	for _, f := range r.generation.Flushes {
 		if own := ordinalsIn(among, uint64(f.FirstOrdinal), uint64(f.NewSeries)); !own.IsEmpty() {
@@ -41,8 +41,13 @@ func (r *Reader) Strands(among *roaring.Bitmap) (strands []Strand, err error) {
 	return strands, nil
 }
 
-// boundStrands takes the strands of frequent bounds out of rest, which becomes the last strand.
-func (r *Reader) boundStrands(rest *roaring.Bitmap, ofAll floor) (strands []Strand, err error) {
+// BoundStrands divides series of a sealed generation by their frequent values of le. Such a generation sorts by le
+// last, so these strands follow label order more closely than the whole does. It changes rest, which becomes the last strand.
+func (r *Reader) BoundStrands(rest *roaring.Bitmap) (strands []Strand, err error) {
+	ofAll, err := r.floorOf(rest)
+	if err != nil {
+		return nil, err
+	}
 	it, err := r.store.Scan(r.key(familyPostings), r.key(familyPostings+1))
 	if err != nil {
 		return nil, err

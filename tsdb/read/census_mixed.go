@@ -67,9 +67,9 @@ func (n *census) ofMixed(readers []int, epochs []*view.Epoch) (groups []index.Ce
 	if uint64(m.count)*decidedShare < largest {
 		return nil, false, nil
 	}
-	b := n.q.newBuilder(series.WithBudget(n.ctx, nil), listing{pieces: true})
+	b := n.q.newBuilder(series.WithBudget(n.ctx, nil), listing{})
 	defer b.memory.Release()
-	left, err := m.listLeft(&b)
+	left, err := m.listLeft(b)
 	if errors.Is(err, errLarge) {
 		return nil, false, nil
 	}
@@ -181,17 +181,13 @@ func (m *mixedCensus) listLeft(b *selectionBuilder) ([]entry, error) {
 		if err := m.q.tolerate(m.listStored(b, part), m.q.readers[part.reader].held.ID, DamagedIndex); err != nil {
 			return nil, err
 		}
-		b.endList()
 	}
-	if err := b.beginList(len(m.left)); err != nil {
-		return nil, err
-	}
-	err := m.q.storage.Series.EachLabels(m.left, func(i int, ls series.Labels) error { return b.add(ls, entry{ref: m.left[i]}) })
+	found, err := b.listMemory(m.left)
 	if err != nil {
 		return nil, err
 	}
-	b.endList()
-	return b.merged()
+	b.addFound(found)
+	return b.mergeAll()
 }
 
 // listStored adds the series of a generation that are in the range and not decided.
@@ -221,13 +217,13 @@ func (m *mixedCensus) listStored(b *selectionBuilder, part storedPart) error {
 		}
 		return m.ctx.Err()
 	}
-	return r.SiftLabels(ordinals, dropDecided, func(i int, ls series.Labels) error {
+	list := labelList{builder: b}
+	err = r.SiftLabels(ordinals, dropDecided, func(i int, ls series.Labels) error {
 		if !block.Accepts(part.pending, ls) {
 			return nil
 		}
-		if err := b.hold(entryBytes + placeBytes); err != nil {
-			return err
-		}
-		return b.add(ls, entry{rows: []rowPlace{{reader: int32(part.reader), ordinal: ordinals[i]}}})
+		return list.add(ordinals[i], ls)
 	})
+	b.addListed(part.reader, list.sorted(r.Sealed()))
+	return err
 }

@@ -11,24 +11,14 @@ import (
 	"github.com/varve-db/varve/tsdb/view"
 )
 
-// expire finds out which series of a selection have less to read than the querier's
-// range, and takes out those of which nothing up to maxt is left.
-func (q *Querier) expire(list []entry, mint, maxt int64) []entry {
-	if q.expiry.Last <= max(mint, q.mint) {
-		return list // all that is asked for is kept of every series
-	}
-	kept := list[:0]
-	for _, e := range list {
-		at := q.expiry.Find(func(m *labels.Matcher) bool { return m.Matches(e.labels.Get(m.Name)) })
-		if e.cutoff = uint16(at + 1); q.expiry.Cutoffs[at].Oldest <= maxt {
-			kept = append(kept, e)
-		}
-	}
-	clear(list[len(kept):])
-	return kept
+// cutoffOf returns entry.cutoff for a series, and reports whether anything of the series up to maxt is left.
+func (q *Querier) cutoffOf(ls labels.Labels, maxt int64) (cutoff uint16, lasts bool) {
+	at := q.expiry.Find(func(m *labels.Matcher) bool { return m.Matches(ls.Get(m.Name)) })
+	return uint16(at + 1), q.expiry.Cutoffs[at].Oldest <= maxt
 }
 
-// lasting returns a function that reports whether expire keeps a series, nil if it keeps all.
+// lasting returns a function that reports whether anything of a series in [mint, maxt] is left.
+// It returns nil if nothing in that range has expired.
 func (q *Querier) lasting(mint, maxt int64) func(ls series.Labels) bool {
 	if q.expiry.Last <= max(mint, q.mint) {
 		return nil

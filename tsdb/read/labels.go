@@ -13,7 +13,8 @@ import (
 // has 255 bytes, a copy is all that it takes, less the second byte of each length
 // from 128 on. The copies of many sets lie in one block.
 type labelArena struct {
-	block   []byte
+	block   []byte // the unused end of the last allocation
+	size    int    // of that allocation
 	builder labels.ScratchBuilder
 }
 
@@ -22,31 +23,57 @@ const (
 	labelBlockMax = 32 << 10
 )
 
-// sameForm says that Prometheus's label sets are strings of length-prefixed
-// strings in this build.
-const sameForm = labels.ImplementationName == "stringlabels"
+// Prometheus's label set is one string: names and values by turns, each behind its length.
+// This does not compile with a build tag that gives label sets another form.
+var _ = map[bool]struct{}{false: {}, labels.ImplementationName == "stringlabels": {}}
+
+// textOf returns the string that a label set is.
+func textOf(ls labels.Labels) string { return *(*string)(unsafe.Pointer(&ls)) }
+
+// labelsIn returns the label set whose string some bytes are. It shares their memory.
+func labelsIn(b []byte) labels.Labels {
+	text := unsafe.String(unsafe.SliceData(b), len(b))
+	return *(*labels.Labels)(unsafe.Pointer(&text))
+}
+
+// stringAt returns the bounds of the name or value whose length stands at a position of a label set's string.
+func stringAt(text string, at int) (from, to int) {
+	const long = 255 // The length follows in three more bytes.
+	if n := text[at]; n != long {
+		return at + 1, at + 1 + int(n)
+	}
+	return at + 4, at + 4 + int(text[at+1]) + int(text[at+2])<<8 + int(text[at+3])<<16
+}
 
 // decode returns a well-formed set; ls may change afterwards.
 func (a *labelArena) decode(ls series.Labels) (labels.Labels, error) {
-	if !sameForm {
-		return ls.Decode(&a.builder)
-	}
-	const align = 8
-	n := (len(ls) + align - 1) &^ (align - 1)
-	switch {
-	case len(a.block) >= n:
-	case n > labelBlockMin/2: // a second set would not fit behind it
-		a.block = make([]byte, n)
-	default:
-		a.block = make([]byte, max(n, min(max(labelBlockMin, 2*cap(a.block)), labelBlockMax)))
-	}
-	copied, ok := appendShort(a.block[:0], ls)
+	copied, ok := appendShort(a.take(len(ls)), ls)
 	if !ok {
 		return ls.Decode(&a.builder)
 	}
+	return labelsIn(copied), nil
+}
+
+// copy returns a copy of a set.
+func (a *labelArena) copy(ls labels.Labels) labels.Labels {
+	return labelsIn(append(a.take(len(textOf(ls))), textOf(ls)...))
+}
+
+// take returns an empty slice with room for size bytes.
+func (a *labelArena) take(size int) []byte {
+	const align = 8
+	n := (size + align - 1) &^ (align - 1)
+	switch {
+	case len(a.block) >= n:
+	case n > labelBlockMin/2: // A set that outlives its query keeps no others alive.
+		return make([]byte, 0, n)
+	default:
+		a.size = min(max(labelBlockMin, 2*a.size), labelBlockMax)
+		a.block = make([]byte, a.size)
+	}
+	room := a.block[:0:n]
 	a.block = a.block[n:]
-	text := unsafe.String(unsafe.SliceData(copied), len(copied))
-	return *(*labels.Labels)(unsafe.Pointer(&text)), nil
+	return room
 }
 
 // labelBytes is what a label set of a size takes, with what the allocator rounds up.

@@ -72,10 +72,11 @@ func (q *Querier) addOutlasting(ctx context.Context, s *selection, ms []*labels.
 		if err != nil {
 			return err
 		}
-		for i := range found.entries {
-			found.entries[i] = entry{labels: found.entries[i].labels}
+		for _, e := range found.entries {
+			s.entries = append(s.entries, entry{labels: e.labels})
 		}
-		s.entries = (&selectionBuilder{}).merge(s.entries, found.entries)
+		slices.SortStableFunc(s.entries, func(x, y entry) int { return labels.Compare(x.labels, y.labels) })
+		s.entries = slices.CompactFunc(s.entries, func(x, y entry) bool { return labels.Equal(x.labels, y.labels) })
 	}
 	return nil
 }

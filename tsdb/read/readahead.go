@@ -92,10 +92,14 @@ func (a *readingAhead) read(reader int, ms []index.Matcher) bool {
 	b.bytesMax = aheadBytes / 4
 	r := &b.q.readers[reader]
 	ordinals, pending, ok := r.MatchFew(ms)
-	if !ok || b.addOrdinals(reader, ordinals, pending) != nil || len(b.list) > fewSeries {
+	if !ok {
 		return false
 	}
-	kept := r.Keep(a.text, selectedOf(b.list), b.last)
+	list, err := b.listStored(reader, ordinals, pending)
+	if err != nil || len(list.Ordinals) > fewSeries {
+		return false
+	}
+	kept := r.Keep(a.text, list, b.last)
 	if b.want.labelsOnly || r.held.ID.Resolution != block.Raw || len(kept.Ordinals) == 0 {
 		return true
 	}

@@ -42,8 +42,8 @@ type Storage struct {
 	// CensusSeriesMin is from how many stored series on a census of memory and generations
 	// together beats a listing.
 	CensusSeriesMin int
-	// ListBytesMax is from which size on a selection is walked and not listed, if its reader does
-	// not need all labels at once. 0 means never.
+	// ListBytesMax bounds the label sets that a selection reads at once. It reads further ones
+	// a few at a time. 0 sets no bound.
 	ListBytesMax int64
 
 	remote       Remote       // nil unless a querier has made the storage: see Attach
@@ -102,9 +102,8 @@ type generationReader struct {
 //     samples expire.
 //  3. Find the generations that overlap the range (collect). A flush whose epoch is in the
 //     view is read from memory instead, so that no sample is read twice.
-//  4. Find the series (selectSeries). Each generation, and the memory, gives a list in the
+//  4. Find the series (selectSeries). Each generation, and the memory, gives its series in the
 //     order of labels; merged they name each series once, with all places of its samples.
-//     The lists are charged to the request. Large ones are merged in pieces (selectwalk.go).
 //  5. Read the samples, series by series (ColumnReader, or the iterators in queryable.go).
 //     Versions of one sample are joined by a fixed order, so that it does not matter in
 //     which place each lies.
@@ -281,7 +280,7 @@ type rowPlace struct {
 // selection is the series that match, in label order.
 type selection struct {
 	entries []entry
-	rest    *seriesWalk // has the series after entries; nil unless listing.pieces allows it
+	rest    *merger // has the series after entries; nil unless listing.pieces allows it
 	memory  *series.Lease
 }
 
@@ -289,7 +288,7 @@ type selection struct {
 func (s *selection) advance() (err error) {
 	s.entries = nil
 	if s.rest != nil {
-		s.entries, err = s.rest.next()
+		s.entries, err = s.rest.nextPiece()
 	}
 	return err
 }

@@ -1,6 +1,7 @@
 package read
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -60,73 +61,58 @@ func (b *selectionBuilder) addSorted(refs []index.Ref) error {
 	if b.lasts == nil {
 		refs = firstOf(refs, b.want.limit)
 	}
-	if err := b.beginList(len(refs)); err != nil {
-		return err
-	}
-	b.ordered = true
-	return b.q.storage.Series.EachLabels(refs, func(i int, ls series.Labels) error { return b.add(ls, entry{ref: refs[i]}) })
+	b.add(cursor{reader: inMemory, stream: &labelStream{unread: len(refs), refs: refs}, borrowed: true}, len(refs))
+	return b.memory.Borrow(int64(len(refs)) * ordinalBytes)
 }
 
-// addMemory adds series in memory that text selects.
-func (b *selectionBuilder) addMemory(refs []index.Ref, text string) error {
+// addMemory adds series in memory that text selects. The cache keeps their order, and the labels of a small selection.
+func (b *selectionBuilder) addMemory(matched []index.Ref, text string) error {
 	from, tenant := b.q.storage, b.q.tenant
-	if len(refs) == 0 {
+	if len(matched) == 0 {
 		return nil
 	}
-	if err := b.expect(len(refs)); err != nil {
+	if err := b.expect(len(matched)); err != nil {
 		return err
 	}
 	freed := from.Series.Freed()
-	if found := from.Facts.Found(tenant, text); found != nil && found.Freed == freed && slices.Equal(found.Matched, refs) {
-		if found.Labels == nil {
-			return b.addSorted(found.Refs)
-		}
-		if err := b.beginList(len(refs)); err != nil {
+	found := from.Facts.Found(tenant, text)
+	if found == nil || found.Freed != freed || !slices.Equal(found.Matched, matched) {
+		var err error
+		if found, err = b.sortMemory(slices.Clone(matched)); err != nil {
 			return err
 		}
-		b.ordered = true
-		for i, ref := range found.Refs {
-			if err := b.append(entry{labels: found.Labels[i], ref: ref}); err != nil {
-				return err
-			}
+		if found.Labels != nil || from.Facts.KeepsOrder(len(matched)) {
+			found.Matched, found.Freed = slices.Clone(matched), freed
+			from.Facts.KeepFound(tenant, text, found)
 		}
-		return nil
 	}
-	if b.want.limit == 0 && b.exceeds(int64(len(refs))*(entryBytes+int64(len(from.Series.AppendLabels(nil, refs[0]))))) {
-		return errLarge // before the sort, which the walk would repeat
+	if found.Labels == nil {
+		return b.addSorted(found.Refs)
 	}
-	matched := refs
-	refs = slices.Clone(matched)
-	if !from.Facts.KeepsSelection(len(refs)) {
-		if err := b.sortRefs(refs); err != nil {
-			return err
-		}
-		if from.Facts.KeepsOrder(len(refs)) {
-			from.Facts.KeepFound(tenant, text, &block.Found{Refs: refs, Matched: slices.Clone(matched), Freed: freed})
-		}
-		return b.addSorted(refs)
-	}
-	b.arena = labelArena{} // no others share their memory
-	defer func() { b.arena = labelArena{} }()
-	if len(refs) > rankedMin {
-		from.Series.SortByLabels(refs)
-	}
-	if err := b.beginList(len(refs)); err != nil {
-		return err
-	}
-	err := from.Series.EachLabels(refs, func(i int, ls series.Labels) error {
-		return b.add(ls, entry{ref: refs[i]})
-	})
-	if err != nil {
-		return err
-	}
-	order(b.list)
-	found := &block.Found{Refs: refs, Labels: make([]labels.Labels, len(refs)), Matched: matched, Freed: freed}
-	for i := range b.list {
-		found.Refs[i], found.Labels[i] = b.list[i].ref, b.list[i].labels
-	}
-	from.Facts.KeepFound(tenant, text, found)
+	b.addFound(found)
 	return nil
+}
+
+// sortMemory puts series in memory into label order. The result has their labels if those may be kept.
+func (b *selectionBuilder) sortMemory(refs []index.Ref) (*block.Found, error) {
+	keeps := b.q.storage.Facts.KeepsSelection(len(refs))
+	ranks := !keeps || len(refs) > rankedMin
+	if ranks {
+		if err := b.sortRefs(refs); err != nil {
+			return nil, err
+		}
+	}
+	if keeps {
+		before := b.memory.Held()
+		if found, err := b.listMemory(refs); !errors.Is(err, errLarge) {
+			return found, err
+		}
+		b.memory.ShrinkTo(before)
+	}
+	if ranks {
+		return &block.Found{Refs: refs}, nil
+	}
+	return &block.Found{Refs: refs}, b.sortRefs(refs)
 }
 
 // sortRefs puts series in memory into the order of their labels.

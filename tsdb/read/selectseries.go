@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"unsafe"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -12,6 +13,14 @@ import (
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
 )
+
+// A selector finds its series in several places: in each generation, and in memory.
+//
+//  1. Each place gives its matching series as one or more cursors, each in label order (selectstored.go,
+//     selectmemory.go). The cursor of a small selection has all its label sets, which a cache keeps for
+//     the next query. Any other cursor reads a few label sets at a time (selectcursor.go).
+//  2. A merge of the cursors names each series once, with all places of its samples (selectmerge.go).
+//     It copies only the labels that the query needs (selectneeded.go).
 
 // selectSeries finds the series that satisfy ms and may have samples in
 // [mint, maxt].
@@ -29,7 +38,7 @@ type listing struct {
 
 // selectFirst is selectSeries for a listing. Each place gives its own first series, so the
 // answer does not depend on where the samples lie.
-func (q *Querier) selectFirst(ctx context.Context, mint, maxt int64, ms []*labels.Matcher, want listing) (*selection, error) {
+func (q *Querier) selectFirst(ctx context.Context, mint, maxt int64, ms []*labels.Matcher, want listing) (s *selection, err error) {
 	if err := ctx.Err(); err != nil { // A request may have many selectors.
 		return nil, err
 	}
@@ -37,32 +46,75 @@ func (q *Querier) selectFirst(ctx context.Context, mint, maxt int64, ms []*label
 		return nil, err
 	}
 	b := q.newBuilder(ctx, want)
-	b.lasts = q.lasting(mint, maxt)
-	if request, ok := b.budget.(interface{ Room() int64 }); ok && q.storage.ListBytesMax > 0 {
-		b.severalMax = request.Room() / 3 * 2 // The rest is for the operators.
-	}
-	entries, err := b.listAll(mint, maxt, ms)
-	if errors.Is(err, errLarge) {
-		b.memory.Release()
-		walker := q.newBuilder(ctx, want)
-		walker.charged = b.charged
-		b = selectionBuilder{} // frees the lists
-		return walker.selectLarge(mint, maxt, ms)
-	}
-	if err != nil {
-		b.memory.Release()
+	defer func() {
+		if err != nil {
+			b.memory.Release()
+		}
+	}()
+	b.maxt, b.lasts = maxt, q.lasting(mint, maxt)
+	if err := b.addPlaces(mint, maxt, ms); err != nil {
 		return nil, err
 	}
-	return &selection{entries: firstOf(q.expire(entries, mint, maxt), want.limit), memory: b.memory}, nil
+	if !want.pieces {
+		entries, err := b.mergeAll()
+		return &selection{entries: entries, memory: b.memory}, err
+	}
+	// A stream cannot be refused once it has begun. So it counts first if it may pass its limit.
+	if l, ok := b.budget.(interface{ SeriesMax() int64 }); ok && l.SeriesMax() > 0 && int64(b.places) > l.SeriesMax() {
+		if err := cmp.Or(b.countAndRestart(), b.addPlaces(mint, maxt, ms)); err != nil {
+			return nil, err
+		}
+	}
+	s = &selection{memory: b.memory}
+	if s.rest, err = b.beginMerge(); err != nil {
+		return nil, err
+	}
+	return s, s.advance()
 }
 
+// selectionBuilder gathers the cursors of a selection, and charges the request for them.
+type selectionBuilder struct {
+	q       *Querier
+	ctx     context.Context
+	budget  series.Budget
+	charged int // series
+	memory  *series.Lease
+	// bytesMax bounds the label sets that are read at once. Further places read theirs a few at a time. 0 sets no bound.
+	bytesMax int64
+
+	cursors []cursor // in the order of their places
+	places  int      // the series of all cursors together, so the selection has no more
+
+	activity  *block.Activity // of the generation being added; nil: all its series count
+	last      *block.Selected // has exactly the series of the last cursor; may be nil
+	missedFew bool            // the caches lacked a small selection of a sealed generation
+
+	want  listing
+	lasts func(ls series.Labels) bool // see Querier.lasting
+	maxt  int64                       // of the range; only if lasts is not nil
+}
+
+// What a selection takes for a series besides its labels.
+const (
+	entryBytes   = int64(unsafe.Sizeof(entry{}))
+	placeBytes   = int64(unsafe.Sizeof(rowPlace{}))
+	ordinalBytes = 4
+	// listedBytes is what a cursor takes for a label set, with the room to sort it.
+	listedBytes = 2 * (int64(unsafe.Sizeof(labels.Labels{})) + 3*ordinalBytes)
+	// sortBytes is what the index takes to sort a series in memory.
+	sortBytes = 40
+	// typicalBytes stands for a listed series whose labels are not known yet.
+	typicalBytes = 512
+)
+
+// errLarge means that some label sets do not fit the memory all at once.
+var errLarge = errors.New("the selection is too large to be listed")
+
 // newBuilder returns a builder that charges the request of ctx.
-func (q *Querier) newBuilder(ctx context.Context, want listing) selectionBuilder {
-	b := selectionBuilder{q: q, ctx: ctx, budget: series.BudgetFrom(ctx), memory: series.NewLease(ctx), want: want}
-	if want.pieces || want.limit > 0 || want.needed != nil {
-		b.bytesMax = q.storage.ListBytesMax
+func (q *Querier) newBuilder(ctx context.Context, want listing) *selectionBuilder {
+	return &selectionBuilder{
+		q: q, ctx: ctx, budget: series.BudgetFrom(ctx), memory: series.NewLease(ctx), want: want, bytesMax: q.storage.ListBytesMax,
 	}
-	return b
 }
 
 // overlaps reports whether a generation may have samples in [mint, maxt].
@@ -70,8 +122,8 @@ func (r *generationReader) overlaps(mint, maxt int64) bool {
 	return slices.ContainsFunc(r.flushes, func(f block.Summary) bool { return f.MinTime <= maxt && f.MaxTime >= mint })
 }
 
-// listAll lists the series of each place, and merges the lists.
-func (b *selectionBuilder) listAll(mint, maxt int64, ms []*labels.Matcher) ([]entry, error) {
+// addPlaces adds the cursors of each generation, and of the memory.
+func (b *selectionBuilder) addPlaces(mint, maxt int64, ms []*labels.Matcher) error {
 	q, ctx := b.q, b.ctx
 	prepared, text := index.PrepareUntil(ctx.Err, ms), index.MatchersText(ms)
 	mayReadAhead := b.want.limit == 0 && q.storage.remote == nil
@@ -80,116 +132,75 @@ func (b *selectionBuilder) listAll(mint, maxt int64, ms []*labels.Matcher) ([]en
 			continue
 		}
 		if err := ctx.Err(); err != nil {
-			return nil, err
+			return err
 		}
 		b.activity = q.activity(&q.readers[i], mint, maxt)
 		if err := q.tolerate(b.addReader(i, prepared, text), q.readers[i].held.ID, DamagedIndex); err != nil {
-			return nil, err
+			return err
 		}
-		b.endList()
 		if b.missedFew && mayReadAhead {
 			mayReadAhead = false
 			b.readAhead(i+1, span{mint, maxt}, ms, text)
 		}
 	}
-	if err := cmp.Or(b.selectMemory(mint, maxt, ms, text), ctx.Err()); err != nil {
-		return nil, err
-	}
-	b.endList()
-	return b.merged()
+	return cmp.Or(b.selectMemory(mint, maxt, ms, text), ctx.Err())
 }
 
-// chargeSeries is after how many series the budget and the context are looked at.
-const chargeSeries = 128
-
-// merged merges the lists, neighbours first: days mostly have the same series.
-func (b *selectionBuilder) merged() ([]entry, error) {
-	b.addAgain()
-	several := len(b.lists) > 1
-	b.stackAlike()
-	if len(b.lists) > 1 {
-		for _, list := range b.lists {
-			if err := b.hold(int64(len(list)) * entryBytes); err != nil {
-				return nil, err
-			}
-		}
-	}
-	for len(b.lists) > 1 {
-		half := b.lists[:0]
-		for i := 0; i < len(b.lists); i += 2 {
-			if i+1 == len(b.lists) {
-				half = append(half, b.lists[i])
-				continue
-			}
-			if err := b.ctx.Err(); err != nil {
-				return nil, err
-			}
-			half = append(half, b.merge(b.lists[i], b.lists[i+1]))
-		}
-		b.lists = half
-	}
-	if len(b.lists) == 0 {
-		return nil, nil
-	}
-	if several { // one copy of each label set is left
-		b.memory.ShrinkTo(bytesOf(b.lists[0]))
-	}
-	return b.lists[0], b.charge(len(b.lists[0]))
-}
-
-// stackAlike makes one list of neighbours that have the same series.
-func (b *selectionBuilder) stackAlike() {
-	alike := func(x, y []entry) bool {
-		return slices.EqualFunc(x, y, func(e, o entry) bool { return labels.Equal(e.labels, o.labels) })
-	}
-	out := b.lists[:0]
-	for rest := b.lists; len(rest) > 0; {
-		n, places := 1, 0
-		for n < len(rest) && alike(rest[0], rest[n]) {
-			n++
-		}
-		if n > 1 {
-			for _, list := range rest[:n] {
-				for i := range list {
-					places += len(list[i].rows)
-				}
-			}
-			stack(rest[:n], make([]rowPlace, 0, places))
-		}
-		out = append(out, rest[0])
-		rest = rest[n:]
-	}
-	b.lists = out
-}
-
-// stack adds to the first list the places of the others, in the memory of rows.
-func stack(lists [][]entry, rows []rowPlace) {
-	for i := range lists[0] {
-		e, from := &lists[0][i], len(rows)
-		for _, list := range lists {
-			rows, e.ref = append(rows, list[i].rows...), max(e.ref, list[i].ref)
-		}
-		e.rows = rows[from:len(rows):len(rows)]
+// add adds a cursor that gives n series at most.
+func (b *selectionBuilder) add(c cursor, n int) {
+	if n > 0 {
+		c.count = n
+		b.cursors = append(b.cursors, c)
+		b.places += n
+		b.last = nil
 	}
 }
 
-// merge merges two lists; the places of x come first.
-func (b *selectionBuilder) merge(x, y []entry) []entry {
-	out := make([]entry, 0, max(len(x), len(y)))
-	for len(x) > 0 && len(y) > 0 {
-		if len(out) == cap(out) { // once, where append would copy a long list several times
-			out = slices.Grow(out, len(x)+len(y))
-		}
-		switch c := labels.Compare(x[0].labels, y[0].labels); {
-		case c < 0:
-			out, x = append(out, x[0]), x[1:]
-		case c > 0:
-			out, y = append(out, y[0]), y[1:]
-		default:
-			out = append(out, x[0])
-			b.join(&out[len(out)-1], &y[0])
-			x, y = x[1:], y[1:]
-		}
+// countAndRestart charges for all series of the cursors, and leaves the builder without cursors.
+func (b *selectionBuilder) countAndRestart() error {
+	m, err := b.beginMerge()
+	for err == nil && !m.ended() {
+		_, err = m.nextPiece()
 	}
-	return append(append(out, x...), y...)
+	b.cursors, b.places, b.last = nil, 0, nil
+	b.memory.Release()
+	return err
+}
+
+// hold charges n bytes that are about to be allocated, or returns errLarge.
+func (b *selectionBuilder) hold(n int64) error {
+	if b.exceeds(n) {
+		return errLarge
+	}
+	return b.memory.Borrow(n)
+}
+
+func (b *selectionBuilder) exceeds(more int64) bool {
+	return b.bytesMax > 0 && b.memory.Held()+more > b.bytesMax
+}
+
+// expect charges for n different series before they are read, so that a refusal comes at once.
+func (b *selectionBuilder) expect(n int) error {
+	if b.want.limit > 0 {
+		return nil
+	}
+	return b.charge(n)
+}
+
+// charge charges for n different series at least, those charged for included.
+func (b *selectionBuilder) charge(n int) error {
+	if b.budget == nil || n <= b.charged {
+		return nil
+	}
+	more := n - b.charged
+	b.charged = n
+	return b.budget.ChargeSeries(more)
+}
+
+// bytesOf returns what a list takes, with its labels and places.
+func bytesOf(list []entry) (bytes int64) {
+	for i := range list {
+		bytes += labelBytes(int(list[i].labels.ByteSize())) + entryBytes + int64(len(list[i].rows))*placeBytes
+	}
+	return bytes
 }

@@ -2,6 +2,7 @@ package read
 
 import (
 	"encoding/binary"
+	"errors"
 	"slices"
 	"strconv"
 
@@ -43,13 +44,21 @@ func (b *selectionBuilder) addReader(reader int, ms []index.Matcher, text string
 		if err == nil {
 			return b.addFirst(reader, ordinals, text)
 		}
-		if !block.IsDamage(err) { // else all that can be read is listed
+		if !block.IsDamage(err) && !errors.Is(err, errLarge) { // Otherwise the merge stops at the limit.
 			return err
 		}
 	}
 	if r.Keeps(int(found.GetCardinality())) {
-		return b.keep(reader, found.ToArray(), pending, text)
+		if err := b.keep(reader, found.ToArray(), pending, text); !errors.Is(err, errLarge) {
+			return err
+		}
 	}
+	return b.addActive(reader, found, pending, text)
+}
+
+// addActive adds those of the found series that have samples in the range and satisfy pending.
+func (b *selectionBuilder) addActive(reader int, found *roaring.Bitmap, pending []index.Matcher, text string) error {
+	r := &b.q.readers[reader]
 	active, err := b.activity.Active(b.ctx, found)
 	if err != nil || active.IsEmpty() {
 		return err
@@ -59,19 +68,36 @@ func (b *selectionBuilder) addReader(reader int, ms []index.Matcher, text string
 			return err
 		}
 	}
-	if err := b.hold(int64(active.GetCardinality()) * ordinalBytes); err != nil {
+	if r.Keeps(int(active.GetCardinality())) {
+		ordinals := active.ToArray()
+		text += ordinalsName(ordinals) // All ranges that leave the same series share a kept selection.
+		if kept := r.Selected(text); kept != nil {
+			return b.addKept(reader, kept, nil)
+		}
+		if err := b.keep(reader, ordinals, pending, text); !errors.Is(err, errLarge) {
+			return err
+		}
+	}
+	return b.addStreams(reader, active, pending)
+}
+
+// addStreams adds cursors that read the label sets of some series a few at a time.
+func (b *selectionBuilder) addStreams(reader int, among *roaring.Bitmap, pending []index.Matcher) error {
+	r := &b.q.readers[reader]
+	strands, err := r.Strands(among)
+	if block.IsDamage(err) { // The label sets may be whole, but their order is unknown.
+		strands = []block.Strand{{Ordinals: among, Floor: func(series.Labels) series.Labels { return nil }}}
+	} else if err != nil {
 		return err
 	}
-	ordinals := active.ToArray()
-	if !r.Keeps(len(ordinals)) {
-		return b.addOrdinals(reader, ordinals, pending)
+	var bytes uint64
+	for _, s := range strands {
+		c := storedCursor(int32(reader), s, pending)
+		c.stream.divisible = r.Sealed() && err == nil
+		b.add(c, c.stream.unread)
+		bytes += s.Ordinals.GetSizeInBytes()
 	}
-	// All ranges that leave the same series share a kept selection.
-	text += ordinalsName(ordinals)
-	if kept := r.Selected(text); kept != nil {
-		return b.addKept(reader, kept, nil)
-	}
-	return b.keep(reader, ordinals, pending, text)
+	return b.memory.Borrow(int64(bytes))
 }
 
 // firstOrdinals finds the first series of a generation. The search holds twice the limit.
@@ -107,10 +133,12 @@ func (b *selectionBuilder) keptFirst(reader int, text string) *block.Selected {
 // addFirst adds the first series of a generation.
 func (b *selectionBuilder) addFirst(reader int, ordinals []uint32, text string) error {
 	name := b.firstName(text)
-	if name == "" || len(ordinals) > block.SelectedFew || !b.q.readers[reader].Keeps(len(ordinals)) {
-		return b.addOrdinals(reader, ordinals, nil)
+	if name != "" && len(ordinals) <= block.SelectedFew && b.q.readers[reader].Keeps(len(ordinals)) {
+		if err := b.keep(reader, ordinals, nil, name); !errors.Is(err, errLarge) {
+			return err
+		}
 	}
-	return b.keep(reader, ordinals, nil, name)
+	return b.addStreams(reader, roaring.BitmapOf(ordinals...), nil)
 }
 
 // ordinalsName returns a suffix that tells lists of ordinals apart, and that no text of
@@ -124,90 +152,53 @@ func ordinalsName(ordinals []uint32) string {
 	return "\x00" + string(hash[:])
 }
 
-// addOrdinals reads the labels of series, and adds those that satisfy pending.
-func (b *selectionBuilder) addOrdinals(reader int, ordinals []uint32, pending []index.Matcher) error {
-	if len(pending) == 0 {
-		if err := b.beginList(len(ordinals)); err != nil {
-			return err
-		}
-	}
-	places := make([]rowPlace, len(ordinals)) // one allocation for all entries
-	return b.q.readers[reader].Labels(ordinals, func(i int, ls series.Labels) error {
-		if !block.Accepts(pending, ls) {
-			return nil
-		}
-		places[i] = rowPlace{reader: int32(reader), ordinal: ordinals[i]}
-		return b.add(ls, entry{rows: places[i : i+1 : i+1]})
-	})
-}
-
 // keep keeps the series that satisfy pending under the name text, and adds the active ones.
+// With errLarge it has done neither.
 func (b *selectionBuilder) keep(reader int, ordinals []uint32, pending []index.Matcher, text string) error {
 	before := b.memory.Held()
-	all := selectionBuilder{q: b.q, ctx: b.ctx, memory: b.memory, bytesMax: b.bytesMax}
-	if err := all.addOrdinals(reader, ordinals, pending); err != nil {
-		b.list = all.list // what damage has left
+	list, err := b.listStored(reader, ordinals, pending)
+	if errors.Is(err, errLarge) {
+		b.memory.ShrinkTo(before)
 		return err
 	}
-	r := &b.q.readers[reader]
-	kept := r.Keep(text, selectedOf(all.list), b.last)
+	if err != nil {
+		b.addListed(reader, list) // what damage has left
+		return err
+	}
+	r, last := &b.q.readers[reader], b.last
+	kept := r.Keep(text, list, last)
 	b.missedFew = r.Sealed() && len(kept.Ordinals) <= fewSeries
-	b.memory.ShrinkTo(before)
-	if err := b.addKept(reader, kept, b.activity); err != nil {
-		return err
+	// The cache may drop the labels at once, so the request pays for them, unless an earlier generation has the same.
+	if kept.SharesLabels(last) {
+		b.memory.ShrinkTo(before)
 	}
-	// Facts may drop the labels at once, so the request pays for those that it has listed.
-	return b.hold(labelBytesOf(b.list))
-}
-
-// selectedOf sorts the series of one generation, and returns them to be kept.
-func selectedOf(list []entry) *block.Selected {
-	order(list) // The ordinals of buckets are in the order of their bounds.
-	s := &block.Selected{Ordinals: make([]uint32, len(list)), Labels: make([]labels.Labels, len(list)), Distinct: true}
-	for i, e := range list {
-		s.Distinct = s.Distinct && (i == 0 || !labels.Equal(list[i-1].labels, e.labels))
-		s.Ordinals[i], s.Labels[i] = e.rows[0].ordinal, e.labels
-	}
-	return s
+	return b.addKept(reader, kept, b.activity)
 }
 
 // addKept adds the active series of a kept selection.
 func (b *selectionBuilder) addKept(reader int, kept *block.Selected, activity *block.Activity) (err error) {
-	count := len(kept.Ordinals)
-	var active []bool
+	c, count := listCursor(reader, kept), len(kept.Ordinals)
 	if activity != nil {
-		active = make([]bool, count)
-		if count, err = activity.Mark(kept.Ordinals, active); err != nil {
+		c.active = make([]bool, count)
+		if count, err = activity.Mark(kept.Ordinals, c.active); err != nil {
 			return err
 		}
 	}
-	all := count == len(kept.Ordinals)
-	same := func(e entry, ls labels.Labels) bool { return labels.Equal(e.labels, ls) }
-	if n := len(b.lists); all && n > 0 && (kept.SharesLabels(b.last) || slices.EqualFunc(b.lists[n-1], kept.Labels, same)) {
-		b.last = kept
-		if !b.want.labelsOnly {
-			b.again = append(b.again, keptPlaces{int32(reader), kept})
-			return b.hold(int64(count) * placeBytes)
-		}
+	if count < len(kept.Ordinals) {
+		b.add(c, count)
 		return nil
 	}
-	if all && count > 0 && b.q.readers[reader].Sealed() {
-		b.whole = kept
-	}
-	if err := b.beginList(count); err != nil {
-		return err
-	}
-	b.ordered = kept.Distinct || b.q.readers[reader].Sealed()
-	places := make([]rowPlace, count)
-	for i, ordinal := range kept.Ordinals {
-		if !all && !active[i] {
-			continue
+	// Most days have the series of the day before. One cursor serves them all, and no labels are compared.
+	if b.last != nil && (kept.SharesLabels(b.last) || slices.EqualFunc(b.last.Labels, kept.Labels, labels.Equal)) {
+		if first := &b.cursors[len(b.cursors)-1]; !b.want.labelsOnly {
+			first.again = append(first.again, keptPlaces{int32(reader), kept})
 		}
-		places[0] = rowPlace{int32(reader), ordinal, kept.NewestAt(i)}
-		if err := b.append(entry{labels: kept.Labels[i], rows: places[:1:1]}); err != nil {
-			return err
-		}
-		places = places[1:]
+		b.last = kept
+		return nil
+	}
+	c.active = nil
+	if b.add(c, count); count > 0 {
+		b.last = kept
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package read
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"sync"
@@ -120,7 +121,7 @@ func (q *Querier) selectStored(ctx context.Context, list []*view.Generation, ms 
 	if err := q.expect(ctx, s.readers, span{math.MinInt64, math.MaxInt64}, Expected{Matchers: ms}); err != nil {
 		return nil, err
 	}
-	b := selectionBuilder{q: &Querier{storage: q.storage, readers: s.readers}, ctx: ctx, budget: s.budget, memory: series.NewLease(ctx)}
+	b := (&Querier{storage: q.storage, readers: s.readers, parent: cmp.Or(q.parent, q)}).newBuilder(ctx, listing{})
 	prepared, text := index.PrepareUntil(ctx.Err, ms), index.MatchersText(ms)
 	for i := range s.readers {
 		if err := ctx.Err(); err != nil {
@@ -129,10 +130,9 @@ func (q *Querier) selectStored(ctx context.Context, list []*view.Generation, ms 
 		if err := q.tolerate(b.addReader(i, prepared, text), s.readers[i].held.ID, DamagedIndex); err != nil {
 			return nil, err
 		}
-		b.endList()
 	}
 	var err error
-	s.entries, err = b.merged()
+	s.entries, err = b.mergeAll()
 	return s, err
 }
 
