@@ -11,8 +11,9 @@ const labelsAtOnce = 512
 
 // labelBatch is what was read while the table was locked.
 type labelBatch struct {
-	text []byte
-	ends [labelsAtOnce]int // of each set in text
+	text     []byte
+	ends     [labelsAtOnce]int // of each set in text
+	pairEnds []int             // where each label of the last series ends in its text
 }
 
 // labelBatchMax is how large the text of a batch may be that is kept.
@@ -48,15 +49,28 @@ func (b *labelBatch) read(t *Table, refs []Ref) {
 	b.text = b.text[:0]
 	t.mu.RLock()
 	defer t.mu.RUnlock()
+	var before []pairID // the labels of the series before
+	beforeAt := 0       // where its text begins
 	for i, ref := range refs {
 		if i%findRun == 0 && len(t.pages) > scatteredPages && isScattered(refs[i:]) {
 			t.touchLabels(refs[i:min(i+findRun, len(refs))])
 		}
 		e := t.entry(ref)
-		for _, id := range t.lists.get(e.labels, int(e.count)) {
-			b.text = append(b.text, t.pairs.segment(id)...)
+		ids := t.lists.get(e.labels, int(e.count))
+		// Sorted series begin with the labels of the one before, and one copy takes them all.
+		shared := 0
+		for shared < min(len(ids), len(before)) && ids[shared] == before[shared] {
+			shared++
 		}
-		b.ends[i] = len(b.text)
+		from := len(b.text)
+		if b.pairEnds = b.pairEnds[:shared]; shared > 0 {
+			b.text = append(b.text, b.text[beforeAt:beforeAt+b.pairEnds[shared-1]]...)
+		}
+		for _, id := range ids[shared:] {
+			b.text = append(b.text, t.pairs.segment(id)...)
+			b.pairEnds = append(b.pairEnds, len(b.text)-from)
+		}
+		b.ends[i], before, beforeAt = len(b.text), ids, from
 	}
 }
 

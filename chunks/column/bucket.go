@@ -196,6 +196,30 @@ func (d *Decoder) bucketSums(c *cursor, x, below []int64, wanted *places, n int)
 	}
 }
 
+// addChanges adds each value of a sparse stream to the change of the next wanted place.
+func (d *Decoder) addChanges(changes []int64, p *ints, wanted *places) {
+	at, u := d.at[:p.entries], d.u[:p.entries]
+	if p.zigzag == 1 {
+		for i := range at {
+			changes[wanted.before[at[i]]] += unzigzag(u[i] + 1)
+		}
+		return
+	}
+	// A range that begins late in a run has most values before its first places. Additions to one
+	// place in memory would wait for each other, so those are added up first.
+	i := 0
+	for place := range min(len(changes), 2) {
+		sum := uint64(0)
+		for ; i < len(at) && int(wanted.before[at[i]]) == place; i++ {
+			sum += u[i] + 1
+		}
+		changes[place] = int64(sum)
+	}
+	for ; i < len(at); i++ {
+		changes[wanted.before[at[i]]] += int64(u[i] + 1)
+	}
+}
+
 // addSteps is bucketSums for differences that change where the sparse stream of p says
 // so. Runs between changes are short: adding up the changes takes less than filling in
 // the runs.
@@ -211,14 +235,8 @@ func (d *Decoder) addSteps(x, below []int64, p *ints, wanted *places) {
 		for i, at := range d.at[:p.entries] {
 			changes[at] = p.residual(d.u[i])
 		}
-	case p.zigzag == 1:
-		for i, at := range d.at[:p.entries] {
-			changes[wanted.before[at]] += unzigzag(d.u[i] + 1)
-		}
 	default:
-		for i, at := range d.at[:p.entries] {
-			changes[wanted.before[at]] += int64(d.u[i] + 1)
-		}
+		d.addChanges(changes, p, wanted)
 	}
 	difference := p.first
 	below = below[:len(x)]

@@ -65,7 +65,9 @@ func (r Rule) WithRepeated(name string) Rule {
 	return r
 }
 
-func (r Rule) mayRepeat(name string) bool { return strings.HasSuffix(name, "[]") || name == r.repeatable }
+func (r Rule) mayRepeat(name string) bool {
+	return strings.HasSuffix(name, "[]") || name == r.repeatable
+}
 
 // IsFilter reports whether a parameter narrows the series of a request, as in VictoriaMetrics.
 func IsFilter(name string) bool {

@@ -139,7 +139,13 @@ func (w *rowWalk) at(prefix []byte) (ordinal uint32, ok bool) {
 // The labels are valid until visit returns. Series that are set aside are passed over. It
 // returns a PartialError if only the labels of some series cannot be read.
 func (r *Reader) Labels(ordinals []uint32, visit func(i int, ls series.Labels) error) error {
-	return r.uncheckedLabels(ordinals, func(i int, ls series.Labels) error { return visitChecked(ordinals, i, ls, visit) })
+	var usual usualCheck
+	return r.uncheckedLabels(ordinals, func(i int, ls series.Labels) error {
+		if usual.passes(ls) {
+			return visit(i, ls)
+		}
+		return visitChecked(ordinals, i, ls, visit)
+	})
 }
 
 // visitChecked visits the label set of ordinals[i], unless it has a fault.

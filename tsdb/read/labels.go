@@ -1,6 +1,7 @@
 package read
 
 import (
+	"encoding/binary"
 	"slices"
 	"unsafe"
 
@@ -33,6 +34,12 @@ func textOf(ls labels.Labels) string { return *(*string)(unsafe.Pointer(&ls)) }
 // labelsIn returns the label set whose string some bytes are. It shares their memory.
 func labelsIn(b []byte) labels.Labels {
 	text := unsafe.String(unsafe.SliceData(b), len(b))
+	return *(*labels.Labels)(unsafe.Pointer(&text))
+}
+
+// labelsFrom returns the labels of a set from a position of its string on, at which a name's length stands.
+func labelsFrom(ls labels.Labels, at int) labels.Labels {
+	text := textOf(ls)[at:]
 	return *(*labels.Labels)(unsafe.Pointer(&text))
 }
 
@@ -96,8 +103,26 @@ var allocated = func() (table [512]int) {
 	return table
 }()
 
+func isASCII(b []byte) bool {
+	var all uint64
+	for ; len(b) >= 32; b = b[32:] {
+		all |= binary.LittleEndian.Uint64(b) | binary.LittleEndian.Uint64(b[8:])
+		all |= binary.LittleEndian.Uint64(b[16:]) | binary.LittleEndian.Uint64(b[24:])
+	}
+	for ; len(b) >= 8; b = b[8:] {
+		all |= binary.LittleEndian.Uint64(b)
+	}
+	for _, c := range b {
+		all |= uint64(c)
+	}
+	return all&0x8080808080808080 == 0
+}
+
 // appendShort appends ls with one byte for each length. It fails if a name or value has 255 bytes or more.
 func appendShort(dst []byte, ls series.Labels) (_ []byte, ok bool) {
+	if isASCII(ls) { // Then each length has one byte already.
+		return append(dst, ls...), true
+	}
 	copied := 0
 	for at := 0; at < len(ls); {
 		n := int(ls[at])

@@ -2,6 +2,7 @@ package read
 
 import (
 	"cmp"
+	"slices"
 	"sort"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -110,8 +111,12 @@ func (s *labelStream) drop(n int) {
 	}
 }
 
-// add copies a label set behind the others.
-func (s *labelStream) add(ls series.Labels, builder *labels.ScratchBuilder) error {
+// add copies a label set behind the others. Further is how many more the present read may bring.
+func (s *labelStream) add(ls series.Labels, further int, builder *labels.ScratchBuilder) error {
+	const growMax = 1 << 20 // One long set says little about the others.
+	if cap(s.text)-len(s.text) < len(ls) {
+		s.text = slices.Grow(s.text, len(ls)+min(further*len(ls), growMax))
+	}
 	from := len(s.text)
 	text, ok := appendShort(s.text, ls)
 	if !ok {
@@ -128,7 +133,9 @@ func (s *labelStream) add(ls series.Labels, builder *labels.ScratchBuilder) erro
 func (m *merger) readMemory(c *cursor, n int) error {
 	s := c.stream
 	c.refs, s.refs = s.refs[:n], s.refs[n:]
-	err := m.builder.q.storage.Series.EachLabels(c.refs, func(_ int, ls series.Labels) error { return s.add(ls, &m.arena.builder) })
+	err := m.builder.q.storage.Series.EachLabels(c.refs, func(i int, ls series.Labels) error {
+		return s.add(ls, n-1-i, &m.arena.builder)
+	})
 	c.sets = s.sets
 	return err
 }
@@ -148,7 +155,7 @@ func (m *merger) readStored(c *cursor, n int) error {
 		if err != nil || !block.Accepts(s.pending, ls) {
 			return err
 		}
-		if err = s.add(ls, &m.arena.builder); err == nil {
+		if err = s.add(ls, n-1-i, &m.arena.builder); err == nil {
 			s.ids = append(s.ids, s.batch[i])
 		}
 		return err

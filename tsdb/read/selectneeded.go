@@ -29,6 +29,8 @@ func (q *Querier) SelectNeeded(ctx context.Context, mint, maxt int64, ms []*labe
 type labelCutter struct {
 	names          []string
 	needed, others []byte
+	// skipped is how many bytes the last set had before its first needed label. They begin others.
+	skipped int
 }
 
 // cut returns the needed labels of a set, and a hash of the others. The result is valid until the next call.
@@ -37,13 +39,20 @@ func (c *labelCutter) cut(ls labels.Labels) labels.Labels {
 		return ls
 	}
 	text, names := textOf(ls), c.names
-	c.needed, c.others = c.needed[:0], c.others[:0]
-	sorted := 0 // The bytes before lie in needed or in others.
-	for at := 0; at < len(text) && len(names) > 0; {
+	// Neighbours mostly begin alike, so their first labels need no second look.
+	if len(text) < c.skipped || text[:c.skipped] != string(c.others[:c.skipped]) {
+		c.skipped = 0
+	}
+	c.needed, c.others = c.needed[:0], c.others[:c.skipped]
+	sorted := c.skipped // The bytes before lie in needed or in others.
+	for at := sorted; at < len(text) && len(names) > 0; {
 		from, to := stringAt(text, at)
 		name := text[from:to]
 		_, end := stringAt(text, to)
 		if names = namesFrom(names, name); len(names) > 0 && names[0] == name {
+			if len(c.needed) == 0 {
+				c.skipped = at
+			}
 			c.others = append(c.others, text[sorted:at]...)
 			c.needed = append(c.needed, text[at:end]...)
 			sorted, names = end, names[1:]

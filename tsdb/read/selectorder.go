@@ -30,7 +30,7 @@ func (s *labelSorter) sort(sets []labels.Labels, ids []uint32, sealed bool) (dis
 	}
 	if sealed {
 		s.orderByBounds(sets)
-		if s.apply(sets, ids); ascends(sets) {
+		if s.apply(sets, ids); s.ascendsInRuns(sets) {
 			return true
 		}
 	}
@@ -46,6 +46,22 @@ func (s *labelSorter) sort(sets []labels.Labels, ids []uint32, sealed bool) (dis
 func ascends(sets []labels.Labels) bool {
 	for i := 1; i < len(sets); i++ {
 		if labels.Compare(sets[i-1], sets[i]) >= 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// ascendsInRuns is ascends after orderByBounds. Within a run it compares only the labels from le on.
+func (s *labelSorter) ascendsInRuns(sets []labels.Labels) bool {
+	shared := 0 // bytes before le
+	for i, set := range sets {
+		if int(s.run[i]) == i {
+			shared = max(len(upToBound(textOf(set)))-1-len(labels.BucketLabel), 0)
+			if i > 0 && labels.Compare(sets[i-1], set) >= 0 {
+				return false
+			}
+		} else if labels.Compare(labelsFrom(sets[i-1], shared), labelsFrom(set, shared)) >= 0 {
 			return false
 		}
 	}
