@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/valyala/fasthttp"
 
+	"github.com/varve-db/varve/internal/dashboardfile"
 	"github.com/varve-db/varve/web/views"
 )
 
@@ -213,7 +214,7 @@ func FuzzConvert(f *testing.F) {
 func TestARepeatLeavesTheMenuOfOtherPanels(t *testing.T) {
 	const sum = `"type":"stat","targets":[{"expr":"sum(m{a=~'$a'})"}]}`
 	wantTexts(t, `{"templating":{"list":[{"name":"a","query":"label_values(a)","multi":true}]},"panels":[{"repeat":"a",`+sum+",{"+sum+"]}",
-		`+ "multiple":true`, `+ "name":"a_repeated","label":"a","kind"`, `+ '${a_repeated}'`, `+ '$a'`, `+ "kept":2`)
+		`+ "multiple":true`, `+ "name":"a_repeated","label":"a","kind"`, `+ '${a_repeated}'`, `+ '$a'`, `+ "kept":1,"changed":1`)
 }
 
 func TestACalendarRangeKeepsItsLength(t *testing.T) {
@@ -255,6 +256,15 @@ func TestSchema2(t *testing.T) {
 		`+ "kind":"label","hidden":true,"preferred":["prod"]`, `+ "values":["0"],"kind":"list","options":["1","0"]`,
 		`+ [{"name":"Count","decimals":1}],"section":"Sales","width":8,"min_interval":"1m"`, "- secret",
 		`+ "section":"Hosts / EU","collapsed":true`, `+ "width":12`, "+ data source loki", "+ variable env of its own", "+ library panel")
+}
+
+func TestABackupOfGdg(t *testing.T) {
+	entries, err := dashboardfile.Split([]byte(schema2File))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want, _ := json.Marshal(wantTexts(t, schema2File))
+	wantTexts(t, `{"resource":`+string(entries[0].Content)+`,"nested_path":"General"}`, "+ "+string(want))
 }
 
 func TestNoPanelSlipsIntoTheLineAbove(t *testing.T) {

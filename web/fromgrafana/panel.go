@@ -76,11 +76,13 @@ func (c *conversion) convertPanel(p *panelDraft) {
 
 // chooseForm decides between a graph, numbers and a table.
 func (p *panelDraft) chooseForm() {
+	if p.showsStates() {
+		p.redrawings.addf("Its states are drawn as lines.")
+		return
+	}
 	switch kind := p.in.text("type"); kind {
 	case "graph", "timeseries":
 		p.chooseGraphForm()
-	case "state-timeline", "status-history", "natel-discrete-panel", "flant-statusmap-panel":
-		p.redrawings.addf("Its states are drawn as lines.")
 	case "heatmap", "heatmap-new":
 		p.out.Drawing = "heatmap"
 	case "histogram":

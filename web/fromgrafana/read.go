@@ -113,6 +113,9 @@ func explainSyntax(text []byte, err error) error {
 
 // unwrap takes a dashboard out of the wrappers of Grafana's APIs, and refuses other schemas.
 func unwrap(root object) (object, error) {
+	if root.child("resource", "spec") != nil { // a backup of the tool gdg
+		root = root.child("resource")
+	}
 	if inner := root.child("dashboard"); inner != nil {
 		root = inner
 	}

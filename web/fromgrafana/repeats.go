@@ -41,7 +41,11 @@ func (c *conversion) settleRepeats(drafts []*panelDraft) {
 				p.changes.addf("It shows all chosen values of %s together. Grafana repeats the panel for each value.", v.Name)
 				continue
 			}
-			p.redrawings.addf("It shows one value of the menu %q. Grafana repeats the panel for each value.", cmp.Or(menu.Title, menu.Name))
+			notes := &p.redrawings
+			if p.out.Layout != "" { // One calm number or table would hide a red one of another value.
+				notes = &p.changes
+			}
+			notes.addf("It shows one value of the menu %q. Grafana repeats the panel for each value.", cmp.Or(menu.Title, menu.Name))
 			if menu.Name != v.Name {
 				p.renameVariable(v.Name, menu.Name)
 			}

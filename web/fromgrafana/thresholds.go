@@ -58,6 +58,9 @@ func (p *panelDraft) showsBar(q *queryDraft) bool {
 
 // convertLevels turns the colours of a number into steps.
 func (p *panelDraft) convertLevels(q *queryDraft) {
+	if p.showsStates() && p.marksStates(q) {
+		p.changes.addf("It does not mark the states that Grafana colours red, orange or yellow.")
+	}
 	if !p.showsColour(q) {
 		return
 	}
@@ -65,17 +68,43 @@ func (p *panelDraft) convertLevels(q *queryDraft) {
 	case mode == "thresholds":
 		q.style.Steps = p.convertSteps(q.settings["thresholds"])
 		if q.settings.text("thresholds", "mode") == "percentage" {
-			p.resolvePercentages(q, &p.changes)
+			p.resolvePercentages(q)
 		}
 	case gradients[mode] != nil:
 		q.style.Steps = p.convertSteps(gradients[mode])
-		p.resolvePercentages(q, &p.redrawings)
+		p.resolvePercentages(q)
 		if q.style.Steps != nil {
 			p.redrawings.addf("Its colour gradient becomes three levels.")
 		}
-	case mode == "continuous-reds", mode == "continuous-YlRd", levelOf(fixedColour(q.settings)) != views.Normal:
+	case isAlwaysMarked(q.settings):
 		p.redrawings.addf("It is not marked, since Grafana colours it red, orange or yellow whatever its value.")
 	}
+}
+
+// showsStates reports whether the panel is a state timeline, or a type like it. Varve draws these as lines.
+func (p *panelDraft) showsStates() bool {
+	return slices.Contains([]string{"state-timeline", "status-history", "natel-discrete-panel", "flant-statusmap-panel"}, p.in.text("type"))
+}
+
+// marksStates reports whether Grafana gives some state of a query the colour of a warning or worse.
+func (p *panelDraft) marksStates(q *queryDraft) bool {
+	if slices.ContainsFunc(q.mappings, func(m mappingRule) bool { return levelOf(m.result.text("color")) != views.Normal }) {
+		return true
+	}
+	switch mode := q.settings.text("color", "mode"); mode {
+	case "": // The default colours include red.
+		return true
+	case "thresholds":
+		return len(p.convertSteps(q.settings["thresholds"])) > 0
+	default:
+		return gradients[mode] != nil || isAlwaysMarked(q.settings)
+	}
+}
+
+// isAlwaysMarked reports whether Grafana colours every value red, orange or yellow.
+func isAlwaysMarked(settings object) bool {
+	mode := settings.text("color", "mode")
+	return mode == "continuous-reds" || mode == "continuous-YlRd" || levelOf(fixedColour(settings)) != views.Normal
 }
 
 func fixedColour(settings object) string {
@@ -99,6 +128,9 @@ func (p *panelDraft) convertSteps(thresholds any) (all []views.Step) {
 	var from *float64 // The first step has no bound, whatever the file says.
 	for i, item := range list {
 		step := asObject(item)
+		if _, hasValue := step["value"]; i > 0 && !hasValue {
+			break // No value reaches this step in Grafana, nor the later ones. A value of null counts as 0.
+		}
 		// Grafana stops at the first step that a value does not reach, so a bound never falls.
 		if bound := cmp.Or(step.number("value"), new(0.0)); i > 0 && (from == nil || *bound > *from) {
 			from = bound
@@ -112,7 +144,7 @@ func (p *panelDraft) convertSteps(thresholds any) (all []views.Step) {
 }
 
 // resolvePercentages makes the bounds of steps absolute. Grafana takes a missing min or max from the data.
-func (p *panelDraft) resolvePercentages(q *queryDraft, ifLost *reasons) {
+func (p *panelDraft) resolvePercentages(q *queryDraft) {
 	if !slices.ContainsFunc(q.style.Steps, func(s views.Step) bool { return s.From != nil }) {
 		return
 	}
@@ -123,7 +155,7 @@ func (p *panelDraft) resolvePercentages(q *queryDraft, ifLost *reasons) {
 	low = cmp.Or(low, new(0.0))
 	high = cmp.Or(high, whole)
 	if high == nil || *high <= *low {
-		ifLost.addf("It lacks its levels, which are percentages of the largest value shown. Set Max in Grafana.")
+		p.changes.addf("It lacks its levels, which are percentages of the largest value shown. Set Max in Grafana.")
 		q.style.Steps = nil
 		return
 	}
