@@ -68,6 +68,16 @@ type dashboardOutcome struct {
 
 func (o dashboardOutcome) source() string { return strings.TrimSuffix(o.File+": "+o.Entry, ": ") }
 
+// panelCounts are those of a report, or the sums of several.
+type panelCounts struct {
+	Panels, Kept, Changed int
+	LeftOut               int `json:"left_out"`
+}
+
+func (c panelCounts) String() string {
+	return fmt.Sprintf("%d of %d keep their meaning, %d changed, %d left out", c.Kept, c.Panels, c.Changed, c.LeftOut)
+}
+
 // unusableServer is an error that each further file would meet too.
 type unusableServer struct{ error }
 
@@ -198,27 +208,49 @@ func (g *grafanaImport) write(all []dashboardOutcome) error {
 		return writeJSON(g.stdout, all)
 	}
 	return writeAsText(g.stdout, func(w io.Writer) error {
+		var total panelCounts
+		imported := 0
 		for _, one := range all {
-			if err := g.writeOutcome(w, one); err != nil {
+			if err := g.writeOutcome(w, one, &total); err != nil {
 				return err
 			}
+			if one.Error == "" {
+				imported++
+			}
+		}
+		if len(all) > 1 {
+			g.writeTotal(w, imported, len(all), total)
 		}
 		return nil
 	})
 }
 
-func (g *grafanaImport) writeOutcome(w io.Writer, one dashboardOutcome) error {
-	line := func(label, text string) { fmt.Fprintf(w, "  %-11s %s\n", label, terminal.Text(text)) }
+func writeImportLine(w io.Writer, label, text string) {
+	fmt.Fprintf(w, "  %-11s %s\n", label, terminal.Text(text))
+}
+
+func (g *grafanaImport) writeTotal(w io.Writer, imported, dashboards int, panels panelCounts) {
+	action := "imported"
+	if g.dryRun {
+		action = "would be imported"
+	}
+	fmt.Fprintln(w, "Total")
+	writeImportLine(w, "dashboards", fmt.Sprintf("%d of %d %s", imported, dashboards, action))
+	writeImportLine(w, "panels", panels.String())
+}
+
+// writeOutcome also adds the dashboard's panels to the total.
+func (g *grafanaImport) writeOutcome(w io.Writer, one dashboardOutcome, total *panelCounts) error {
+	line := func(label, text string) { writeImportLine(w, label, text) }
 	fmt.Fprintln(w, terminal.Text(one.source()))
 	if one.Error != "" {
 		line("failed", one.Error)
 		return nil
 	}
 	var r struct {
-		Name, Action          string
-		Panels, Kept, Changed int
-		LeftOut               int `json:"left_out"`
-		Notes                 []struct{ Kind, Subject, Title, Section, Reason string }
+		panelCounts
+		Name, Action string
+		Notes        []struct{ Kind, Subject, Title, Section, Reason string }
 	}
 	if err := json.Unmarshal(one.Report, &r); err != nil {
 		return fmt.Errorf("read the response: %w", err)
@@ -227,7 +259,11 @@ func (g *grafanaImport) writeOutcome(w io.Writer, one dashboardOutcome) error {
 		r.Action = "would be " + r.Action
 	}
 	line("dashboard", fmt.Sprintf("%q %s", r.Name, r.Action))
-	line("panels", fmt.Sprintf("%d of %d keep their meaning, %d changed, %d left out", r.Kept, r.Panels, r.Changed, r.LeftOut))
+	line("panels", r.String())
+	total.Panels += r.Panels
+	total.Kept += r.Kept
+	total.Changed += r.Changed
+	total.LeftOut += r.LeftOut
 	for _, kind := range []string{"left_out", "changed", "redrawn"} {
 		for _, note := range r.Notes {
 			if note.Kind != kind {

@@ -34,7 +34,7 @@ func TestImportGrafana(t *testing.T) {
 	}{
 		{nil, 2, []string{"needs a file"}},
 		{[]string{dir, "--name=x"}, 2, []string{"there are 3"}},
-		{[]string{dir, "--dry-run"}, 1, []string{`"Shop" would be created`}},
+		{[]string{dir, "--dry-run"}, 1, []string{`"Shop" would be created`, "1 of 3 would be imported"}},
 		{[]string{dir}, 1, []string{"line 2", `"Shop" created`, "1 of 2 keep", `left out    panel "Log"`, `title "Shop" too`, "2 of 3 dashboards"}},
 		{[]string{dir + "/b"}, 0, []string{`"Shop" unchanged`}},
 		{[]string{dir + "/absent", dir + "/e", dir + "/c.json", "--json"}, 1, []string{"no .json file", `"updated"`}},
@@ -42,7 +42,9 @@ func TestImportGrafana(t *testing.T) {
 		{[]string{dir + "/other.txt", "--name=A & B"}, 0, []string{`"A & B" created`}},
 		{[]string{dir + "/other.txt", "--overwrite"}, 0, []string{`"Shop" replaced`}},
 		{[]string{dir + "/k/all.yaml"}, 0, []string{"all.yaml: Pods/a.json", `"Pods" created`, `"Nodes" created`}},
-		{[]string{dir + "/k"}, 0, []string{`"Nodes" unchanged`}},
+		{[]string{dir + "/k"}, 0, []string{
+			`"Nodes" unchanged`, "Total\n  dashboards  2 of 2 imported\n  panels      2 of 4 keep their meaning, 0 changed, 2 left out\n",
+		}},
 		{[]string{dir + "/k/service.yaml"}, 1, []string{"no ConfigMap"}},
 		{[]string{dir, "--url=" + older.URL}, 1, []string{"stopped at", "release without this import"}},
 	} {
