@@ -88,11 +88,18 @@ test('the summary names the quantity and the host', () => {
     .toBe('Disks read on {{ index $labels "host.name" }} is at {{ $value | humanize1024 }}B{{ with $labels.disk }}, disk {{ . }}{{ end }}')
   expect(suggestSummary([{ metric: {}, values: [[0, '0.5']] }], 'short')).toBe('The value is at {{ $value | printf "%.5g" }}')
   const nearlyAll = (value: string, unit: Unit) => suggestSummary([{ metric: {}, values: [[0, value]] }], unit)
-  expect(nearlyAll('0.5', 'ratio')).toContain('(gt $value 0.9999) (lt $value 1.0) }}over 99.99%{{ else }}{{ $value | humanizePercentage }}{{ end }}')
-  expect(nearlyAll('50', 'percent')).toContain('(gt $value 99.99) (lt $value 100.0) }}over 99.99%')
+  expect(nearlyAll('0.995', 'ratio')).toContain('(gt $value 0.9999) (lt $value 1.0) }}over 99.99%{{ else }}{{ $value | humanizePercentage }}{{ end }}')
+  expect(nearlyAll('99.5', 'percent')).toContain('(gt $value 99.99) (lt $value 100.0) }}over 99.99%')
   expect(nearlyAll('99.996', 'short')).toContain('over 99.99{{')
   expect(nearlyAll('0.999', 'short')).toContain('over 0.9999{{')
-  expect(nearlyAll('3', 'milliseconds')).toContain('under 0.1ms')
+  expect(nearlyAll('0.3', 'milliseconds')).toContain('under 0.1ms')
+})
+
+test('the summary is short, unless a value or the threshold is close to 100 %', () => {
+  const summary = (value: string, unit: Unit, threshold: number) => suggestSummary([{ metric: {}, values: [[0, value]] }], unit, [], threshold)
+  expect(summary('0.277', 'ratio', 0.9)).toBe('The value is at {{ $value | humanizePercentage }}')
+  expect(summary('27.7', 'percent', 90) + summary('3', 'milliseconds', 300)).not.toContain('{{ if')
+  for (const threshold of [0.9999, 1]) expect(summary('1', 'ratio', threshold)).toContain('over 99.99%')
 })
 
 test.each([

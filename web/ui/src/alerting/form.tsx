@@ -17,7 +17,7 @@ import { replacesBuiltIn, seriesLabels } from '../shared/rules'
 import { replay, type Firing, type Trial } from './replay'
 import { dialectOf, newRule, openRule, type Opened, type WrittenRule } from './ruler'
 import { Saving, type Outcomes } from './saving'
-import { inUnit, onAxis, suggestSummary } from './units'
+import { inUnit, onAxis, plainNumber, suggestSummary, thresholdPromQL } from './units'
 
 interface Props extends Outcomes {
   parameters: URLSearchParams
@@ -83,7 +83,8 @@ function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { firs
   const unit = edited ? derived : (givenUnit(parameters.get('unit'), initial.summary) ?? derived)
   const caption = edited ? '' : [parameters.get('title'), reading.expr === original.expr ? parameters.get('legend') : ''].join(' ')
   const quantities = [caption, values?.examples[0]?.metric.__name__ ?? '', typed.name ?? '']
-  const draft = { ...initial, ...(!original.alert && values && { summary: suggestSummary(values.examples, unit, quantities) }), ...typed }
+  const threshold = plainNumber(thresholdPromQL(typed.threshold ?? initial.threshold, unit) ?? '') ?? undefined
+  const draft = { ...initial, ...(!original.alert && values && { summary: suggestSummary(values.examples, unit, quantities, threshold) }), ...typed }
   const [history, setHistory] = useState('3d')
   const period = useMemo(() => {
     const to = Math.floor(Date.now() / 1000) * 1000
@@ -150,7 +151,7 @@ function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { firs
       <div class="fields">
         <label>Name<input readOnly={replacesBuiltIn(first.group)} {...field('name')} /></label>
         <label>Severity<input {...field('severity')} /></label>
-        <label class="summary">Summary<input {...field('summary')} /></label>
+        <label class="summary whole-line">Summary<textarea rows={2} spellcheck={false} {...field('summary')} /></label>
       </div>
       <Saving first={first} rule={rule} ready={!missing && rule.alert !== '' && values?.measured === drawn.measured} {...outcomes} />
     </Card>

@@ -65,7 +65,7 @@ const labelValue = (name: string) => (labelName(name) === name ? `$labels.${name
 const withoutTemplates = (text: string) => text.replace(/\{\{.*?\}\}|[{}]/g, '').replace(/\s+/g, ' ').trim()
 
 // suggestSummary names the first quantity that has words, the host of some series, the value, and what else tells them apart.
-export function suggestSummary(examples: Series[], unit: Unit, quantities: string[] = []): string {
+export function suggestSummary(examples: Series[], unit: Unit, quantities: string[] = [], threshold = NaN): string {
   const all = examples.map((s) => s.metric)
   const present = all.length === 0 ? ['instance'] : [...new Set(all.flatMap(Object.keys))]
   const first = [...leadingLabels.filter((name) => present.includes(name)), ...(all.length > 1 ? telling(all) : [])]
@@ -74,19 +74,22 @@ export function suggestSummary(examples: Series[], unit: Unit, quantities: strin
   const host = hostLabels.includes(names[0]) ? ` on {{ ${labelValue(names.shift()!)} }}` : ''
   const further = names.map((name) => `{{ with ${labelValue(name)} }}, ${withoutTemplates(name)} {{ . }}{{ end }}`)
   const values = examples.flatMap((s) => s.values?.map(([, value]) => Number(value)) ?? NaN)
-  return `${what}${host} is at ${valueTemplate(values, unit)}${further.join('')}`
+  return `${what}${host} is at ${valueTemplate(values, unit, threshold)}${further.join('')}`
 }
 
 // valueTemplate has words for the values that Prometheus's functions would round to "all" or to 0.
-function valueTemplate(examples: number[], unit: Unit): string {
+// They make the template long, so it has them only if the examples or the threshold come close to such values.
+function valueTemplate(examples: number[], unit: Unit, threshold: number): string {
   // humanize would write a load of 0.5 as 500m.
   const small = examples.every((value) => Math.abs(value) < 10)
   const usual = small ? inUnit[unit].template.replace('humanize ', 'printf "%.5g" ') : inUnit[unit].template
   // Go's templates compare a float only with a number that has a point.
   const between = (low: string, high: string, words: string) => `{{ if and (gt $value ${low}) (lt $value ${high}) }}${words}{{ else }}${usual}{{ end }}`
-  if (unit === 'ratio') return between('0.9999', '1.0', 'over 99.99%')
-  if (unit === 'percent') return between('99.99', '100.0', 'over 99.99%')
-  if (unit === 'milliseconds') return between('0.0', '0.1', 'under 0.1ms')
+  const expected = [...examples, threshold]
+  const closeTo = (whole: number) => expected.some((value) => value > 0.99 * whole && value < whole) || threshold === whole
+  if (unit === 'ratio' && closeTo(1)) return between('0.9999', '1.0', 'over 99.99%')
+  if (unit === 'percent' && closeTo(100)) return between('99.99', '100.0', 'over 99.99%')
+  if (unit === 'milliseconds' && expected.some((value) => value > 0 && value < 1)) return between('0.0', '0.1', 'under 0.1ms')
   // A number without a unit may be a share if it comes close to a whole, and never passes it.
   const nears = (whole: number) => examples.every((value) => !(value > whole)) && examples.some((value) => value > 0.99 * whole && value < whole)
   if (unit === 'short' && nears(1)) return between('0.9999', '1.0', 'over 0.9999')

@@ -245,10 +245,18 @@ export async function getKV<T>(path: string, signal?: AbortSignal): Promise<Repl
   return response.ok ? { data: await response.json() as T } : read<T>(response)
 }
 
+// Asker names a panel of a dashboard, so that the page Query load can list its costs.
+export interface Asker { dashboard: string; panel: string }
+
+// headerText writes a text as its bytes in UTF-8, since a header takes no wider characters and no line break.
+const headerText = (text: string) => String.fromCharCode(...new TextEncoder().encode(text.slice(0, 200).replace(/\p{Cc}/gu, ' ')))
+
 // post asks with the parameters in the body, which may be long.
-export async function post<T>(path: string, parameters: Parameters, signal?: AbortSignal): Promise<Reply<T>> {
+export async function post<T>(path: string, parameters: Parameters, signal?: AbortSignal, asker?: Asker): Promise<Reply<T>> {
+  // Grafana sends the same headers.
+  const headers: Record<string, string> = asker ? { 'X-Dashboard-Uid': headerText(asker.dashboard), 'X-Panel-Id': headerText(asker.panel) } : {}
   // The function start_timestamp has no values in a query that does not use start timestamps.
-  const headers = /\bstart_timestamp\(/.test(String(parameters.query)) ? { 'X-Prometheus-Use-Start-Timestamps': 'true' } : undefined
+  if (/\bstart_timestamp\(/.test(String(parameters.query))) headers['X-Prometheus-Use-Start-Timestamps'] = 'true'
   return read<T>(await request(base + path, { method: 'POST', body: form(parameters), headers, signal }))
 }
 
@@ -286,11 +294,11 @@ export const seriesMax = 2000
 // Dialect is the language of an expression. Without one, the server's query.dialect applies.
 export type Dialect = 'promql' | 'metricsql'
 
-export const queryRange = (query: string, start: number, end: number, step: number, signal?: AbortSignal, limit = seriesMax, dialect?: Dialect) =>
-  post<QueryData>('query_range', { query, start: start / 1000, end: end / 1000, step, stats: 'all', limit, dialect }, signal)
+export const queryRange = (query: string, start: number, end: number, step: number, signal?: AbortSignal, limit = seriesMax, dialect?: Dialect, asker?: Asker) =>
+  post<QueryData>('query_range', { query, start: start / 1000, end: end / 1000, step, stats: 'all', limit, dialect }, signal, asker)
 
-export const queryInstant = (query: string, time: number, signal?: AbortSignal, limit = seriesMax, dialect?: Dialect) =>
-  post<QueryData>('query', { query, time: time / 1000, stats: 'all', limit, dialect }, signal)
+export const queryInstant = (query: string, time: number, signal?: AbortSignal, limit = seriesMax, dialect?: Dialect, asker?: Asker) =>
+  post<QueryData>('query', { query, time: time / 1000, stats: 'all', limit, dialect }, signal, asker)
 
 export const explain = (query: string, start: number, end: number, step: number, signal?: AbortSignal, dialect?: Dialect) =>
   post<Explanation>('query_explain', { query, start: start / 1000, end: end / 1000, step, dialect }, signal)

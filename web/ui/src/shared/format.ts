@@ -122,8 +122,12 @@ export const percentage = (share: number) => formatNumber(share, 'ratio', 2, 0)
 // about writes what a query took: three digits say enough.
 export const about = (v: number, unit: Unit) => formatNumber(v, unit, 3)
 
-// cell writes a value for a table, where whole numbers have the room to be exact.
-export const cell = (v: number, unit: Unit) => (['short', 'suffix:'].includes(unit) && Number.isSafeInteger(v) ? count(v) : formatNumber(v, unit))
+// cell writes a value for a table, where a number without a unit has the room for all its whole digits.
+export function cell(v: number, unit: Unit): string {
+  const inFull = ['short', 'suffix:'].includes(unit) && Math.abs(v) <= Number.MAX_SAFE_INTEGER
+  if (!inFull) return formatNumber(v, unit)
+  return Number.isInteger(v) ? count(v) : formatNumber(v, 'suffix:' as Unit).replace(/^-?\d{4,}/, (whole) => count(Number(whole)))
+}
 
 // count writes a whole number in groups of three digits. The browser's own way to write
 // numbers takes 45 ms when it is first used.

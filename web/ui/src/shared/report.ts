@@ -5,7 +5,7 @@ import { encodeQuery, formatRoute, newPanel } from './route'
 export type Severity = 'off' | 'ok' | 'unknown' | 'warning' | 'problem'
 export interface Line { text: string; link?: string }
 export interface Finding extends Line {
-  severity: Severity; figure?: string; tenant?: string; since?: string; advice?: string; rule?: string; details?: Line[]; nodes?: string[]
+  severity: Severity; kind?: string; figure?: string; tenant?: string; since?: string; advice?: string; rule?: string; details?: Line[]; nodes?: string[]
 }
 export interface Part { name: string; state: Severity; figure?: string; findings: Finding[] }
 export interface Report { state: Severity; parts: Part[] }
@@ -20,7 +20,12 @@ const writesLink = formatRoute('query', encodeQuery({
 
 const titles: Record<string, string> = { backup: 'Last backup', forward: 'Forwarding', ha: 'HA pairs' }
 
-export const partTitle = ({ name }: Part) => titles[name] ?? name[0].toUpperCase() + name.slice(1)
+export function partTitle({ name, state }: Part): string {
+  // Others may scrape targets for a server that scrapes none, and Home then has a graph Targets.
+  if (name === 'targets' && state === 'off') return 'Scraping'
+  return titles[name] ?? name[0].toUpperCase() + name.slice(1)
+}
+
 export const partLink = ({ name, findings }: Part) =>
   name === 'writes' ? writesLink : (findings.find((f) => f.link?.startsWith('#/'))?.link ?? '#/status')
 

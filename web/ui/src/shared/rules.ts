@@ -62,12 +62,12 @@ export function listAlerts(groups: Group[], state: string, search: string): List
   })).sort((a, b) => urgency(a.rule) - urgency(b.rule) || severity(b) - severity(a))
 }
 
-// listGroups puts failing groups first, then late ones.
+// listGroups puts failing groups first, then late ones. Among equals, the user's groups come before the built-in ones.
 export function listGroups(groups: Group[], state: string, search: string): Group[] {
   const wanted = (g: Group, r: Rule) => state === '' || r.type === state || (state === 'failing' && fails(r)) || (state === 'late' && g.late)
   const trouble = (g: Group) => (g.lastError || g.rules.some(fails) ? 2 : Number(g.late ?? false))
   return groups.map((g) => ({ ...g, rules: g.rules.filter((r) => wanted(g, r) && (search === '' || hasWords(ruleText(g, r), search))) }))
-    .filter((g) => g.rules.length > 0).sort((a, b) => trouble(b) - trouble(a))
+    .filter((g) => g.rules.length > 0).sort((a, b) => trouble(b) - trouble(a) || Number(isBuiltIn(a)) - Number(isBuiltIn(b)))
 }
 
 // seriesLabels leaves out the labels that a rule drops or sets. The rest is the same for an

@@ -1,0 +1,17 @@
+// The order of the buckets of a classic histogram.
+
+import type { Labels } from './api'
+import { parseValue } from './data'
+
+// inBucketOrder sorts the buckets of each histogram by le as a number. Histograms keep their order.
+export function inBucketOrder<T extends { labels: Labels }>(all: T[]): T[] {
+  const bound = (item: T) => parseValue(item.labels.le ?? 'NaN')
+  if (all.some((item) => Number.isNaN(bound(item)))) return all
+  const histograms = new Map<string, T[]>()
+  for (const item of all) {
+    const key = JSON.stringify({ ...item.labels, le: undefined })
+    if (!histograms.has(key)) histograms.set(key, [])
+    histograms.get(key)!.push(item)
+  }
+  return [...histograms.values()].flatMap((buckets) => buckets.sort((a, b) => bound(a) - bound(b)))
+}
