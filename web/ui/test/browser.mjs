@@ -38,6 +38,7 @@ import { omitted } from './browser/omitted.mjs'
 import { allPages } from './browser/pages.mjs'
 import { panels } from './browser/panels.mjs'
 import { queryPage } from './browser/query.mjs'
+import { queryLoad } from './browser/queryload.mjs'
 import { copies, regions } from './browser/regions.mjs'
 import { rest } from './browser/rest.mjs'
 import { secondWeek } from './browser/secondweek.mjs'
@@ -64,7 +65,7 @@ const parts = {
   doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), allPages,
   changed, home, variables, boards, grafana, panels, links, kubernetes, omitted, archive, why, unread, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
   alertForm, alertLife, alertPage, builtInAlerts, whatFired,
-  deltas, demo: withBinary(demo),
+  queryLoad, deltas, demo: withBinary(demo),
   tutorial: withBinary(tutorial), secondWeek: withBinary(secondWeek),
   cluster: withBinary(cluster), shards: withBinary(shards), placements: withBinary(placements), regions: withBinary(regions),
   copies: withBinary(copies), compare, slowMachine, topics, silencing, alerts, manual, deliveries, gaps, teams: withBinary(teams),

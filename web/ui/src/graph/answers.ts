@@ -1,6 +1,6 @@
 // Asks the expressions of a graph and turns their answers into lines.
 
-import { queryInstant, queryRange, type Dialect, type Labels, type QueryData } from '../shared/api'
+import { queryInstant, queryRange, type Asker, type Dialect, type Labels, type QueryData } from '../shared/api'
 import { lines, series, type Line } from '../shared/data'
 import { formatNumber, plainUnits, visible, type Unit, type Units } from '../shared/format'
 import type { Gap } from '../shared/gaps'
@@ -28,6 +28,7 @@ export interface Question {
   hasUnit?: boolean // so none has to be derived
   earlier?: boolean // a week before the range
   dialect?: Dialect
+  asker?: Asker
 }
 
 // Answer carries the units of the expression that was asked, whatever is typed meanwhile.
@@ -36,12 +37,12 @@ export interface Answer extends Question { data: QueryData; units: Units; warnin
 export const analysis = () => import('../promql/analysis')
 
 export async function ask(question: Question, signal?: AbortSignal, limit?: number): Promise<Answer> {
-  const { expr, range, at, dialect } = question
+  const { expr, range, at, dialect, asker } = question
   const shift = question.earlier ? weekMs : 0
   const [reply, units] = await Promise.all([
     at === undefined || question.reduce
-      ? queryRange(expr, range.from - shift, range.to - shift, range.step, signal, limit, dialect)
-      : queryInstant(expr, at, signal, limit, dialect),
+      ? queryRange(expr, range.from - shift, range.to - shift, range.step, signal, limit, dialect, asker)
+      : queryInstant(expr, at, signal, limit, dialect, asker),
     question.hasUnit ? plainUnits : analysis().then((a) => a.findUnits(expr)).catch(() => plainUnits),
   ])
   return { ...question, data: reply.data, units, warnings: reply.warnings ?? [], infos: reply.infos ?? [], gaps: reply.gaps }

@@ -4,6 +4,7 @@ import type { ComponentChildren } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import { letter, lineUnit, type Answer } from './answers'
 import type { Labels, Point } from '../shared/api'
+import { inBucketOrder } from '../shared/buckets'
 import { hasWords, parseValue, samples, series, telling } from '../shared/data'
 import { count, counted, formatNumber, visible, type Unit } from '../shared/format'
 import { Figure, figureText, LabelFigure, NoData, wholeOf, type Column, type Reading } from './figure'
@@ -63,7 +64,7 @@ function LargeNumber({ column, reading, caption }: { column: Column; reading?: R
 }
 
 // A series that has ended must not push a current one out of sight.
-const currentFirst = (c: Column): Column => ({ ...c, readings: c.readings.toSorted((a, b) => (a.age ?? 0) - (b.age ?? 0)) })
+const currentFirst = (c: Column): Column => ({ ...c, readings: inBucketOrder(c.readings).toSorted((a, b) => (a.age ?? 0) - (b.age ?? 0)) })
 
 export function Numbers(p: Props) {
   const [whole, setWhole] = useState(false)
@@ -142,7 +143,7 @@ export function joinRows(columns: Column[]): Row[] {
   })
   const all = [...rows.values()]
   const join = columns[0]?.join
-  return sortRows(join ? joinBy(join, all) : all, false, (row) => row.text)
+  return inBucketOrder(sortRows(join ? joinBy(join, all) : all, false, (row) => row.text))
 }
 
 const upperLimit = ({ above, steps }: Style) => above ?? (steps?.at(-1)?.level === 'normal' ? undefined : steps?.at(-1)?.from)

@@ -25,7 +25,7 @@ export async function agreesWithStatus(s, page) {
     if (tiles.length !== lines.length) return [tiles, lines]
     if ((code === 3) !== await page.locator('.overall.bad').isVisible()) return [`exit code ${code}`]
     const sentences = (line) => [line.text, line.advice ?? []].flat()
-      .flatMap((text) => text.replace(/docs\/\S+|Its directory has data format \d+/, '').split(/[.,](?: |$)/).map(plain))
+      .flatMap((text) => text.replace(/docs\/\S+|Its directory has data format \d+|Ask again after the next interval/, '').split(/[.,](?: |$)/).map(plain))
     return lines.filter((line, i) => line.state !== tiles[i][0] || !sentences(line).every((text) => plain(tiles[i][1]).includes(text)))
   }
   await eventually(differences, [], 'what varve status says and Home does not')

@@ -100,7 +100,7 @@ export function Board({ title, own, route, edit, instead, keepValues, parents, s
       <Warnings all={deployments.warnings?.map((text) => `Deployments: ${text}`)} />
       {deployments.data && <DeploymentList all={deployments.data} word={rollouts ? 'rollout' : 'deployment'} />}
       {instead || (
-        <Panels state={state} times={times} bindings={menus.bindings} deployments={deployments.data}
+        <Panels dashboard={title} state={state} times={times} bindings={menus.bindings} deployments={deployments.data}
           arranging={arranging && onArrange ? { onSave: onArrange, onClose } : undefined} />
       )}
     </>

@@ -21,7 +21,7 @@ import { DeploymentLines, type Deployment } from './deployments'
 import { useHeldHeight } from './steady'
 
 // Shared is what all panels of a dashboard have in common.
-export interface Shared { state: QueryState; times: Times; bindings?: Bindings; deployments?: Deployment[] }
+export interface Shared { state: QueryState; times: Times; bindings?: Bindings; deployments?: Deployment[]; dashboard?: string }
 
 interface Props extends Shared {
   panel: Panel
@@ -36,12 +36,14 @@ function hasUnit(p: Panel): boolean {
   return p.unit !== '' || (readsStyles && expressions(p).every((_, i) => p.styles?.[i]?.unit))
 }
 
-export function Shown({ panel, state, times, bindings, deployments, figure, thrifty, mover, onStale }: Props) {
+export function Shown({ panel, state, times, bindings, deployments, dashboard, figure, thrifty, mover, onStale }: Props) {
   const asking = { panel, variables: state.variables, bindings, ...times }
   const questions = useQuestions(asking, hasUnit(panel))
   const worded = useWording(asking, questions[0]?.clock)
   const together = thrifty && panel.view !== 'plan'
-  const { answers, failures, askedAt, tookMs, kept, cancel } = useAnswers(questions, times.underWay, false, together ? askTogether : askEach)
+  const asker = dashboard ? { dashboard, panel: panel.title ?? '' } : undefined
+  const askAll: typeof askEach = (all, signal) => (together ? askTogether : askEach)(all.map((q) => ({ ...q, asker })), signal)
+  const { answers, failures, askedAt, tookMs, kept, cancel } = useAnswers(questions, times.underWay, false, askAll)
   useEffect(() => {
     if (!kept && !cancel) return
     const timer = setTimeout(() => onStale(askedAt), kept ? 0 : lateMs(tookMs))
