@@ -78,6 +78,15 @@ func TestSeveralWritersWarnOnEachPath(t *testing.T) {
 	}
 }
 
+func TestTheAdviceForEqualResourcesNamesDeltas(t *testing.T) {
+	for setting, attributes := range map[string][]string{"otlp.convert-deltas": nil, "otlp.separate-resources": {"host_name"}} {
+		advice := writersFinding("a", []writers.Sighting{{Metric: "m", Job: "a", Attributes: attributes}}).Advice
+		if !strings.Contains(advice, setting) || strings.Count(advice, "otlp.") != 1 {
+			t.Errorf("with the differing attributes %q: %s", attributes, advice)
+		}
+	}
+}
+
 func TestTheFindingOfSeveralWritersIsBoundedAndEnds(t *testing.T) {
 	var f FalseResets
 	now := time.UnixMilli(thinnedFrom)

@@ -24,6 +24,7 @@ type exportedSeries struct {
 	atFirst         int // the count in the first export
 	perMinute       int
 	slow            bool
+	deltas          bool // each export has the requests of its minute
 }
 
 const (
@@ -62,14 +63,21 @@ func (s exportedSeries) addPoints(metric pmetric.Metric) {
 	} else {
 		metric.SetEmptyHistogram().SetAggregationTemporality(pmetric.AggregationTemporalityCumulative)
 	}
+	if s.deltas {
+		metric.Histogram().SetAggregationTemporality(pmetric.AggregationTemporalityDelta)
+	}
 	ago := func(minutes int) pcommon.Timestamp {
 		return pcommon.NewTimestampFromTime(noon.Add(-time.Duration(minutes)*time.Minute - 7*time.Second))
 	}
 	for minute := s.first; minute >= s.last; minute-- {
 		count := uint64(s.atFirst + s.perMinute*(s.first-minute))
-		buckets := []uint64{count, 0, 0}
+		started := s.started
+		if s.deltas {
+			count, started = uint64(s.perMinute), minute+1
+		}
+		buckets, seconds := []uint64{count, 0, 0}, 0.2
 		if s.slow {
-			buckets = []uint64{0, 0, count}
+			buckets, seconds = []uint64{0, 0, count}, 0.9
 		}
 		var point interface {
 			Attributes() pcommon.Map
@@ -89,10 +97,10 @@ func (s exportedSeries) addPoints(metric pmetric.Metric) {
 			p.BucketCounts().FromRaw(append(buckets, 0))
 			point = p
 		}
-		point.SetStartTimestamp(ago(s.started))
+		point.SetStartTimestamp(ago(started))
 		point.SetTimestamp(ago(minute))
 		point.SetCount(count)
-		point.SetSum(float64(count) * second / 5)
+		point.SetSum(float64(count) * second * seconds)
 		for pair := range strings.FieldsSeq(s.attributes) {
 			name, value, _ := strings.Cut(pair, "=")
 			point.Attributes().PutStr(name, value)
@@ -137,11 +145,11 @@ func TestApplicationsCountsFirstErrorsAndNoOldRequests(t *testing.T) {
 	want["ended"] = [2]float64{3, 3}
 	want["restarted"] = [2]float64{7, 7}
 	want["relabeled"] = [2]float64{19 * 60, 0}
-	v.wantTable(servicesTable, "", "job", want)
 	v.wantTable("application: Routes", "python", "route", tally{"GET /items/{id}": want["python"]})
 
-	rates, errors := v.graph("applications: Requests per second: {{job}}", ""), v.graph("applications: Error rate: {{job}}", "")
 	for service, counts := range want {
+		v.wantTable(keyFigures, service, "job", tally{service: counts})
+		rates, errors := v.graph("application: Requests per second: requests", service), v.graph("application: Error rate: errors", service)
 		if len(rates[service]) == 0 || len(errors[service]) == 0 {
 			t.Fatalf("%s has no line: %v, %v", service, rates[service], errors[service])
 		}

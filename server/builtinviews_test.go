@@ -28,7 +28,10 @@ type builtInViews struct {
 
 func startWithViews(t *testing.T, separate bool) builtInViews {
 	t.Helper()
-	node := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.OTLP.SeparateResources = separate })
+	node := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) {
+		c.OTLP.SeparateResources = separate
+		c.OTLP.NativeDeltas = true
+	})
 	return builtInViews{t: t, node: node, queries: readViewQueries(t, "builtin.json.gz")}
 }
 
@@ -50,13 +53,14 @@ func readViewQueries(t *testing.T, name string) (queries map[string][]string) {
 	return queries
 }
 
-// ask sends each query of a legend as the web UI does. chosen is the value of the dashboard's menu.
+// ask sends each query of a legend as the web UI does. chosen is the value of the dashboard's menu, or "job@environment".
 func (v builtInViews) ask(path, legend, chosen string, form url.Values) (answers []answer) {
 	v.t.Helper()
 	if len(v.queries[legend]) == 0 {
 		v.t.Fatalf("there is no %q among %q", legend, slices.Sorted(maps.Keys(v.queries)))
 	}
-	variables := strings.NewReplacer("$__range", "3600s", "$__window", "300s", "$job", chosen, "$instance", chosen)
+	job, environment, _ := strings.Cut(chosen, "@")
+	variables := strings.NewReplacer("$__range", "3600s", "$__window", "300s", "$job", job, "${environment:regex}", environment, "$instance", chosen)
 	for _, query := range v.queries[legend] {
 		form.Set("query", variables.Replace(query))
 		headers := []string{"Content-Type", "application/x-www-form-urlencoded"}
@@ -76,7 +80,7 @@ func beforeNoon(d time.Duration) []string {
 	return []string{strconv.FormatInt(noon.Add(-d).Unix(), 10)}
 }
 
-// points returns the values of each series by one of its labels.
+// points returns the values of each series by one of its labels. A row of an environment is named "job@environment".
 func (v builtInViews) points(label string, answers []answer) map[string][]float64 {
 	v.t.Helper()
 	all := map[string][]float64{}
@@ -98,7 +102,8 @@ func (v builtInViews) points(label string, answers []answer) map[string][]float6
 				if err != nil || math.IsNaN(value) {
 					v.t.Fatalf("%v has the value %v", s.Metric, point[1])
 				}
-				all[s.Metric[label]] = append(all[s.Metric[label]], value)
+				row := strings.TrimSuffix(s.Metric[label]+"@"+s.Metric["environment"], "@")
+				all[row] = append(all[row], value)
 			}
 		}
 	}
@@ -148,7 +153,10 @@ func (v builtInViews) wantTable(table, chosen, label string, want tally) {
 	}
 }
 
-const servicesTable = "applications: Services in this range, worst first"
+const (
+	servicesTable = "applications: Services in the last 5 minutes of the range, worst first"
+	keyFigures    = "application: Key figures of this range"
+)
 
 func TestApplicationsShowsTheCountsOfRealSenders(t *testing.T) {
 	for _, separate := range []bool{false, true} {
@@ -169,15 +177,17 @@ func TestApplicationsShowsTheCountsOfRealSenders(t *testing.T) {
 				operations.add("postgresql "+c.Name+" orders", c)
 			}
 		}
-		v.wantTable(servicesTable, "", "job", services)
+		if states := v.column(servicesTable+": State", "", "job"); len(states) != len(services) {
+			t.Errorf("the list has the rows %v, want those of %v", states, services)
+		}
 		v.wantTable("application: Database calls", "checkout", "operation", operations)
 		for service, want := range routes {
 			v.wantTable("application: Routes", service, "route", want)
-			v.wantTable("application: Key figures of this range", service, "job", tally{service: services[service]})
+			v.wantTable(keyFigures, service, "job", tally{service: services[service]})
 		}
-		for _, legend := range []string{"Requests per second: {{job}}", "Error rate: {{job}}"} {
-			lines := v.graph("applications: "+legend, "")
+		for _, legend := range []string{"Requests per second: requests", "Error rate: errors"} {
 			for service := range services {
+				lines := v.graph("application: "+legend, service)
 				if len(lines[service]) == 0 || slices.Max(lines[service]) <= 0 {
 					t.Errorf("%s of %s: %v", legend, service, lines[service])
 				}

@@ -52,7 +52,7 @@ func (f *fleet) checkDashboards(node *processtest.Node, hosts []string, rounds i
 		}
 		switch count.Kind {
 		case recorded.HTTPServer, recorded.RPCServer, recorded.ServerSpans:
-			add(table{"applications: Services in this range, worst first", "", "job"}, count.Service)
+			add(table{"application: Key figures of this range", count.Service, "job"}, count.Service)
 			add(table{"application: Routes", count.Service, "route"}, strings.TrimSpace(count.Method+" "+count.Name))
 		case recorded.HTTPClient:
 			add(table{"application: Outgoing HTTP calls", count.Service, "server"}, f.addresses[count.Name+"-1"])

@@ -81,7 +81,8 @@ func (d *Decoder) mixture(ls series.Labels, p, peer sourced, counter bool) Mixtu
 	case p.scope != peer.scope && !d.options.ScopeLabels:
 		m.Remedy = "The resources are equal, and their instrumentation scopes differ. Set otlp.promote-scope"
 	default:
-		m.Remedy = "The resources are equal. Give each sender its own service.instance.id, or its own host.name and set otlp.separate-resources"
+		m.Remedy = "The resources are equal. Give each sender its own service.instance.id, or its own host.name and set otlp.separate-resources. " +
+			"For the workers of one server, send deltas and set otlp.convert-deltas"
 	}
 	return m
 }

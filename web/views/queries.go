@@ -51,7 +51,7 @@ func (s *Store) Queries(tenant series.TenantID) (all []string, err error) {
 	}
 	for _, histogram := range strings.Fields(builtInHistograms) {
 		for _, name := range []string{histogram + "_seconds", histogram + "_milliseconds"} {
-			all = append(all, name, name+"_count", name+"_bucket")
+			all = append(all, name, name+"_count", name+"_sum", name+"_bucket")
 		}
 	}
 	list, err := s.List(tenant)

@@ -105,7 +105,7 @@ func TestTheBuiltInViewReadsItsMetrics(t *testing.T) {
 	}
 	want = append(want, namesIn(t, `\b(system_\w+)'`, "node.ts", "collector.ts")...)
 	for _, histogram := range namesIn(t, `'(\w*duration)'`, "requests.ts") {
-		for _, suffix := range []string{"", "_count", "_bucket"} {
+		for _, suffix := range []string{"", "_count", "_sum", "_bucket"} {
 			want = append(want, histogram+"_seconds"+suffix, histogram+"_milliseconds"+suffix)
 		}
 	}

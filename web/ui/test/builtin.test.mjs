@@ -5,14 +5,16 @@ import { gunzipSync, gzipSync } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { allApplications, oneApplication } from '../src/overview/views/applications'
 import { allHosts, collectorHost } from '../src/overview/views/node'
-import { outgoing, searchFor, served } from '../src/overview/views/requests'
+import { environmentLabels, outgoing, searchFor, served } from '../src/overview/views/requests'
 import { servedMatchers } from '../src/shared/applications'
 import { decodeQuery, encodeQuery } from '../src/shared/route'
 import { rowLink, toContent, toState } from '../src/graph/saved'
+import { toShow } from '../src/graph/warnings'
 import { distinctDots, dots } from '../src/graph/traces'
 
 const spans = 'traces_span_metrics_duration_milliseconds_count'
 const metrics = {
+  labels: ['instance', 'service_version', 'otel_metric_overflow'],
   served: [
     'http_server_request_duration_seconds', 'http_server_request_duration_seconds_count', 'http_server_duration_milliseconds_count',
     'rpc_server_call_duration_seconds_count', 'rpc_server_duration_milliseconds_count', spans,
@@ -27,6 +29,8 @@ const dashboards = {
   applications: allApplications(metrics), application: oneApplication(metrics),
   earlier: oneApplication({ served: ['http_server_duration_milliseconds_count'], outgoing: [] }),
   exponential: oneApplication({ served: ['http_server_request_duration_seconds'], outgoing: [] }),
+  environments: oneApplication({ ...metrics, labels: [...metrics.labels, ...environmentLabels], environments: ['staging', 'production'] }),
+  deltas: oneApplication({ served: ['http_server_request_duration_seconds_count'], outgoing: [], deltas: true }),
   hosts: allHosts([], true), host: hostWith({ includes: () => true }),
 }
 
@@ -58,6 +62,19 @@ test('a panel without metrics is left out', () => {
   expect(allApplications({ served: [], outgoing: [] }).panels).toEqual([])
   expect(dashboards.earlier.panels.at(-1).title).toBe('Routes')
   expect(oneApplication({ served: [spans], outgoing: [spans] }).panels.at(-1).title).toBe('Outgoing calls')
+})
+
+test('environments have a column where they differ, and a menu that begins with production', () => {
+  const labels = (environments) => allApplications({ ...metrics, environments }).panels[0].columns.flatMap((c) => c.label ?? [])
+  expect([[], ['a'], ['', 'a']].map(labels)).toEqual([['job'], ['job'], ['job', 'environment']])
+  expect(dashboards.environments.variables[1].options).toEqual(['production', 'staging'])
+  expect(dashboards.application.variables).toHaveLength(1)
+})
+
+test('a page shows each kind of warning once', () => {
+  const mixed = (name, column) => `several senders write "${name}" (${column} occurrences) (1:${column})`
+  const panels = [[mixed('a_count', 1), mixed('a_count', 9)], ['a shard is away', mixed('a_bucket', 4)], [mixed('b', 2)]]
+  expect(panels.map((_, i) => toShow(panels, i))).toEqual([['several senders write "a_count" (also in 2 other panels)'], ['a shard is away'], []])
 })
 
 test('the row of a service opens the range that it counts', () => {

@@ -37,10 +37,10 @@ async function tour(s, at, page, look) {
   await look.check('demo-changed')
 
   await follow('applications')
-  await shows(/payments\s+[\d,]+\s/, 'the list of applications')
+  await shows(/payments\s+(OK|Failing)\s/, 'the list of applications')
   await look.check('demo-applications')
   await press(page, page.getByRole('link', { name: 'payments', exact: true }))
-  await shows(/\d+ exemplars.*POST \/refunds.*bank\.example\.com.*postgresql SELECT/s, 'the service')
+  await shows(/\d+ exemplars.*Errors by status.*Instances.*POST \/refunds.*bank\.example\.com.*postgresql SELECT/s, 'the service')
   await look.check('demo-application')
 
   await follow('hosts')

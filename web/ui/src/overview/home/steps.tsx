@@ -1,6 +1,7 @@
 // What to do first with a server that has no target but itself. A sample that was sent by hand does not hide it.
 
 import { get } from '../../shared/api'
+import { Manual } from '../../shared/manuallinks'
 import { Card, useData } from '../../shared/parts'
 import { useStored } from '../../shared/store'
 
@@ -29,6 +30,11 @@ export function FirstSteps() {
           <h3>Receive from Prometheus</h3>
           <pre tabIndex={0}>{`remote_write:\n  - url: ${server}api/v1/write`}</pre>
           <p>Add this to <code>prometheus.yml</code>. <code>varve import</code> copies its history.</p>
+        </div>
+        <div>
+          <h3>Receive from OpenTelemetry</h3>
+          <pre tabIndex={0}>{`exporters:\n  otlp_http:\n    endpoint: ${server}api/v1/otlp`}</pre>
+          <p>Add this to a Collector. For the settings and for SDKs, see <Manual to="metrics/OPENTELEMETRY" />.</p>
         </div>
       </div>
     </Card>

@@ -1,90 +1,137 @@
 // The built-in views of the services that OpenTelemetry instruments: all of them, and one.
 
-import { post } from '../../shared/api'
+import { get, post, type Metadata } from '../../shared/api'
 import { servedMatchers } from '../../shared/applications'
 import { quoted } from '../../shared/format'
-import { applicationView, styled, type Content, type SavedPanel, type Style } from '../../shared/view'
+import { styled, type Content, type SavedPanel, type Style, type Variable } from '../../shared/view'
 import { windowName } from '../../graph/variables'
-import { errors, outgoing, perSecond, quantileBy, requests, searchFor, served, sourcesAmong, sumBy, total, type Measure, type Scope, type Source } from './requests'
+import { environmentLabels, errors, errorShare, highestP95, narrowed, outgoing, overflow, perSecond, plainRate, quantileBy, requests } from './requests'
+import { searchFor, served, sourcesAmong, sumBy, total, withNewSeries, withStatus, type Source } from './requests'
+import { errorRateStyle, overflowNote, overflowStyle, serviceList } from './servicelist'
 
-// Metrics has the names of the histograms that have series. The views read only these, which keeps their queries short.
-export interface Metrics { served: string[]; outgoing: string[] }
+// Metrics says what the series of a range have. The views read only that, which keeps their queries short.
+export interface Metrics {
+  served: string[]; outgoing: string[] // the names of histograms
+  labels?: string[]
+  environments?: string[] // has an empty one if some series have none
+  deltas?: boolean
+}
 
 // findMetrics searches all services if job is undefined, and the first service if it is empty.
 export async function findMetrics(job: string | undefined, fromMs: number, toMs: number, signal: AbortSignal): Promise<Metrics> {
-  const values = async (label: string, match: string[]) =>
-    (await post<string[]>(`label/${label}/values`, { 'match[]': match, start: fromMs / 1000, end: toMs / 1000 }, signal)).data
-  if (job === undefined) return { served: await values('__name__', searchFor(served)), outgoing: [] }
-  const [first = ''] = job ? [job] : await values('job', [`{${servedMatchers}}`])
-  const names = await Promise.all([served, outgoing].map((all) => values('__name__', searchFor(all, `job=${quoted(first)}`))))
-  return { served: names[0], outgoing: names[1] }
+  const find = async (path: string, match: string[]) => (await post<string[]>(path, { 'match[]': match, start: fromMs / 1000, end: toMs / 1000 }, signal)).data
+  const values = (label: string, match: string[]) => find(`label/${label}/values`, match)
+  const chosen = job === '' ? ((await values('job', [`{${servedMatchers}}`]))[0] ?? '') : job
+  const service = chosen === undefined ? undefined : `job=${quoted(chosen)}`
+  const own = searchFor(served, service)
+  const [names, calls, labels] = await Promise.all([values('__name__', own), service ? values('__name__', searchFor(outgoing, service)) : [], find('labels', own)])
+  const findEnvironments = async () => {
+    const used = environmentLabels.filter((label) => labels.includes(label))
+    if (used.length === 0) return []
+    const without = searchFor(served, [service, ...used.map((label) => `${label}=""`)].filter(Boolean).join(', '))
+    const [lacking, ...named] = await Promise.all([values('__name__', without), ...used.map((label) => values(label, own))])
+    return [...new Set([...(lacking.length > 0 ? [''] : []), ...named.flat().sort()])]
+  }
+  // Varve gives native deltas the type unknown.
+  const mayBeDeltas = async ({ name }: Source) =>
+    !!(await get<Record<string, Metadata[]>>('metadata', { metric: name }, signal)).data[name]?.some((m) => m.type === 'unknown')
+  const histograms = service ? [...sourcesAmong(served, names), ...sourcesAmong(outgoing, calls)] : []
+  const [environments, ...deltas] = await Promise.all([findEnvironments(), ...histograms.map(mayBeDeltas)])
+  return { served: names, outgoing: calls, labels, environments, deltas: deltas.includes(true) }
 }
 
-const errorShare = (label: string, measure: Measure, sources: Source[], scope: Scope) =>
-  `${sumBy(label, errors(measure), sources, scope)}\n/ (${sumBy(label, requests(measure), sources, scope)} > 0)`
-
-// highestP95 does not merge histograms, since their buckets and units differ.
-function highestP95(label: string, sources: Source[], scope: Scope): string {
-  const all = sources.map((s) => quantileBy(label, 0.95, s, scope))
-  return all.length === 1 ? all[0] : `max by (${label}) (${all.map((expr, i) => `label_replace(${expr}, "source", "${i}", "", "")`).join('\nor ')})`
-}
-
-// figures has the columns of a table whose rows are the values of a label.
-function figures(label: string, sources: Source[], service?: string) {
-  const range = { service, window: '$__range' }
-  const columns: [Style, string][] = [
-    [{ name: 'Requests', unit: 'short' }, sumBy(label, requests(total), sources, range)],
-    [{ name: 'Errors', unit: 'short' }, sumBy(label, errors(total), sources, range)],
-    [{ name: 'Error rate', unit: 'ratio', steps: [{ from: 0.005, level: 'warning' }], above: 0.01 }, errorShare(label, total, sources, range)],
-    [{ name: 'p95', unit: 'seconds' }, highestP95(label, sources, range)],
-    [{ name: 'Rate, last 5 min', unit: 'persecond' }, sumBy(label, requests(perSecond), sources, { service, window: '5m' })],
-  ]
-  return styled(columns)
-}
-
-const table = (title: string, label: string, sources: Source[], service?: string): SavedPanel =>
-  ({ title, show: 'table', layout: 'columns', ...figures(label, sources, service) })
-
-// graphs keep the form of a sum, a ratio of sums or a quantile, which "What changed?" splits by labels.
-function graphs(sources: Source[], service?: string): SavedPanel[] {
-  const scope = { service, window: windowName }
-  const name = (ofOne: string) => (service ? ofOne : '{{job}}')
-  const protocols = new Set(sources.map((s) => s.protocol)).size
-  const durations = (percentile: number) => styled(sources.map((s) =>
-    [{ name: name(`p${percentile}`) + (protocols > 1 ? ` (${s.protocol})` : '') }, quantileBy('job', percentile / 100, s, scope)]))
-  const panels: SavedPanel[] = [
-    { title: 'Requests per second', unit: 'persecond', ...styled([[{ name: name('requests') }, sumBy('job', requests(perSecond), sources, scope)]]) },
-    { title: 'Error rate', unit: 'ratio', ...styled([[{ name: name('errors') }, errorShare('job', perSecond, sources, scope)]]) },
-    { title: 'Duration, p95', unit: 'seconds', ...durations(95) },
-  ]
-  // Exemplars would cover the line of p95, and the slowest would flatten it.
-  if (service) panels.push({ title: 'Duration, p99 and exemplars', unit: 'seconds', exemplars: true, ...durations(99) })
-  return panels
-}
+const overflows = (metrics: Metrics) => !!metrics.labels?.includes('otel_metric_overflow')
 
 export function allApplications(metrics: Metrics): Content {
   const sources = sourcesAmong(served, metrics.served)
-  const panels = sources.length > 0 ? [{ ...table('Services in this range, worst first', 'job', sources), link: applicationView }, ...graphs(sources)] : []
-  return { refresh: '1m', panels }
+  const severalEnvironments = (metrics.environments?.length ?? 0) > 1
+  return { refresh: '1m', panels: sources.length > 0 ? [serviceList(sources, severalEnvironments, overflows(metrics))] : [] }
+}
+
+// Service has the matchers of the chosen service and environment.
+interface Service { matchers: string; buckets: typeof plainRate }
+
+// figures has the columns of a table whose rows are the values of a label.
+function figures(label: string, sources: Source[], { matchers, buckets }: Service): [Style, string][] {
+  const range = { service: matchers, window: '$__range' }
+  const now = { service: matchers, window: '5m' }
+  return [
+    [{ name: 'Requests', unit: 'short' }, sumBy(label, requests(total), sources, range)],
+    [{ name: 'Errors', unit: 'short' }, sumBy(label, errors(total), sources, withStatus(range))],
+    [{ name: 'Error rate', ...errorRateStyle }, errorShare(label, total, sources, range)],
+    [{ name: 'p95', unit: 'seconds' }, highestP95(label, sources, range, buckets)],
+    [{ name: 'Rate, last 5 min', unit: 'persecond' }, sumBy(label, requests(perSecond), sources, now)],
+    [{ name: 'Errors, last 5 min', ...errorRateStyle }, errorShare(label, perSecond, sources, now)],
+  ]
+}
+
+function table(title: string, label: string, values: [Style, string][], name = label[0].toUpperCase() + label.slice(1)): SavedPanel {
+  return { title, show: 'table', layout: 'columns', columns: [{ label, name }, ...values.map((_, query) => ({ query }))], ...styled(values) }
+}
+
+function errorsByStatus(sources: Source[], { matchers }: Service): SavedPanel {
+  const failed = (measure: typeof total, window: string) => `${sumBy('status', errors(measure), sources, { service: matchers, window })} > 0`
+  const values: [Style, string][] = [
+    [{ name: 'Errors', unit: 'short' }, failed(total, '$__range')],
+    [{ name: 'Rate, last 5 min', unit: 'persecond' }, failed(perSecond, '5m')],
+  ]
+  return { ...table('Errors by status', 'status', values), sort: { query: 0, descending: true }, no_data: 'No request has failed in this range.' }
+}
+
+// graphs keep the form of a sum, a ratio of sums or a quantile, which "What changed?" splits by labels.
+function graphs(sources: Source[], { matchers, buckets }: Service): SavedPanel[] {
+  const scope = { service: matchers, window: windowName }
+  const protocols = new Set(sources.map((s) => s.protocol)).size
+  const durations = (percentile: number) => styled(sources.map((s) =>
+    [{ name: `p${percentile}${protocols > 1 ? ` (${s.protocol})` : ''}` }, quantileBy('job', percentile / 100, s, scope, buckets)]))
+  return [
+    { title: 'Requests per second', unit: 'persecond', ...styled([[{ name: 'requests' }, sumBy('job', requests(perSecond), sources, scope)]]) },
+    { title: 'Error rate', unit: 'ratio', ...styled([[{ name: 'errors' }, errorShare('job', perSecond, sources, scope)]]) },
+    { title: 'Duration, p95', unit: 'seconds', ...durations(95) },
+    // Exemplars would cover the line of p95, and the slowest would flatten it.
+    { title: 'Duration, p99 and exemplars', unit: 'seconds', exemplars: true, ...durations(99) },
+  ]
+}
+
+// environmentMenu begins with the series that have no environment, since their row's link names none. Production is next.
+function environmentMenu(environments: string[]): Variable {
+  const rank = (name: string) => (name === '' ? 0 : /^prod/i.test(name) ? 1 : 2)
+  return {
+    name: 'environment', label: '', kind: 'list', options: environments.toSorted((a, b) => rank(a) - rank(b)), names: { '': 'without a name' },
+    match: '{job="$job"}', // The choice of another service resets this menu.
+  }
+}
+
+// environmentMatchers let a series lack either label if a service uses both.
+function environmentMatchers({ labels = [] }: Metrics): string[] {
+  const used = environmentLabels.filter((label) => labels.includes(label))
+  return used.map((label) => (used.length === 1 ? `${label}="$environment"` : `${label}=~"\${environment:regex}|"`))
+}
+
+function keyFigures(metrics: Metrics, sources: Source[], service: Service): SavedPanel {
+  const values = figures('job', sources, service)
+  const unknown = sumBy('job', requests(total), sources, narrowed({ service: service.matchers, window: '$__range' }, overflow))
+  if (overflows(metrics)) values.push([{ ...overflowStyle, unit: 'short' }, unknown])
+  return { title: 'Key figures of this range', show: 'table', layout: 'number', ...styled(values), ...(overflows(metrics) && { description: overflowNote }) }
 }
 
 export function oneApplication(metrics: Metrics): Content {
-  const service = 'job="$job"'
-  const content: Content = { refresh: '1m', variables: [{ name: 'job', label: 'job', match: `{${servedMatchers}}` }], panels: [] }
+  const variables: Variable[] = [{ name: 'job', label: 'job', match: `{${servedMatchers}}` }]
+  if (metrics.environments?.length) variables.push(environmentMenu(metrics.environments))
   const sources = sourcesAmong(served, metrics.served)
-  if (sources.length === 0) return content
-  content.panels.push(
-    { title: 'Key figures of this range', show: 'table', layout: 'number', ...figures('job', sources, service) },
-    ...graphs(sources, service),
-    table('Routes', 'route', sources, service),
-  )
-  const calls = sourcesAmong(outgoing, metrics.outgoing)
-  const addCalls = (title: string, label: string, protocol: Source['protocol']) => {
-    const own = calls.filter((s) => s.protocol === protocol)
-    if (own.length > 0) content.panels.push(table(title, label, own, service))
+  if (sources.length === 0) return { refresh: '1m', variables, panels: [] }
+  const service = { matchers: ['job="$job"', ...environmentMatchers(metrics)].join(', '), buckets: metrics.deltas ? plainRate : withNewSeries }
+  const panels = [keyFigures(metrics, sources, service), ...graphs(sources, service), errorsByStatus(sources, service)]
+  const addTable = (title: string, label: string, own: Source[], name?: string) => {
+    if (own.length > 0) panels.push(table(title, label, figures(label, own, service), name))
   }
-  addCalls('Outgoing HTTP calls', 'server', 'HTTP')
-  addCalls('Database calls', 'operation', 'database')
-  if (calls.every((s) => s.protocol === 'spans')) addCalls('Outgoing calls', 'span', 'spans')
-  return content
+  if (metrics.labels?.includes('instance')) addTable('Instances', 'instance', sources)
+  if (metrics.labels?.includes('service_version')) addTable('Versions', 'service_version', sources, 'Version')
+  addTable('Routes', 'route', sources)
+  const calls = sourcesAmong(outgoing, metrics.outgoing)
+  const callsBy = (protocol: Source['protocol']) => calls.filter((s) => s.protocol === protocol)
+  addTable('Outgoing HTTP calls', 'server', callsBy('HTTP'))
+  addTable('Database calls', 'operation', callsBy('database'))
+  if (calls.every((s) => s.protocol === 'spans')) addTable('Outgoing calls', 'span', calls)
+  return { refresh: '1m', variables, panels }
 }

@@ -7,6 +7,7 @@ interface Convention {
   metric: string // without its unit
   only?: string // a matcher
   errors: string[] // a request has failed if it fits any of these matchers
+  statuses: string[] // the first of these labels that a series has says how its requests ended
   labels: string[] // in which the series of one process differ
   row(expr: string, label: string): string // adds the label that names a row of a table
 }
@@ -18,12 +19,14 @@ const joined = (separator: string, ...names: string[]) => (expr: string, label: 
 }
 
 // Several instrumentations for Python write the route into http_target.
-const earlierRoute = (expr: string, label: string) => {
-  const from = (name: string, inner: string) => `label_replace(${inner}, "${label}", "$1", "${name}", "(.+)")`
-  return joined(' ', 'http_method', label)(from('http_route', from('http_target', expr)), label)
-}
+const earlierRoute = (expr: string, label: string) => joined(' ', 'http_method', label)(firstOf(['http_route', 'http_target'], expr, label), label)
+
+// firstOf copies into a label the first of some others that a series has.
+export const firstOf = (names: string[], expr: string, label: string) =>
+  names.reduceRight((inner, name) => `label_replace(${inner}, "${label}", "$1", "${name}", "(.+)")`, expr)
 
 const failed = 'error_type!=""'
+const httpStatuses = ['http_response_status_code', 'http_status_code', 'error_type']
 const http = ['http_request_method', 'http_response_status_code', 'error_type', 'network_protocol_version']
 const earlierHTTP = ['http_method', 'http_status_code', 'error_type', 'http_flavor', 'net_protocol_version']
 
@@ -31,13 +34,14 @@ const earlierHTTP = ['http_method', 'http_status_code', 'error_type', 'http_flav
 const grpcFaults = '(?i)2|4|12|13|14|15|unknown|deadline_?exceeded|unimplemented|internal|unavailable|data_?loss'
 const rpcStatuses = ['rpc_status_code', 'rpc_response_status_code', 'rpc_grpc_status_code']
 const rpc = {
-  protocol: 'RPC' as const, errors: [...rpcStatuses.map((label) => `${label}=~"${grpcFaults}"`), failed],
+  protocol: 'RPC' as const, errors: [...rpcStatuses.map((label) => `${label}=~"${grpcFaults}"`), failed], statuses: [...rpcStatuses, 'error_type'],
   labels: ['rpc_service', 'rpc_method', ...rpcStatuses, 'error_type'], row: joined('/', 'rpc_service', 'rpc_method'),
 }
 
 // The connector's earlier releases give their metrics no prefix.
 const spans = (kind: string) => ['traces_span_metrics_duration', 'duration'].map((metric): Convention => ({
   protocol: 'spans', metric, only: `span_kind="SPAN_KIND_${kind}"`, errors: ['status_code="STATUS_CODE_ERROR"', 'otel_status_code="ERROR"'],
+  statuses: [...httpStatuses, 'status_code', 'otel_status_code'],
   labels: ['span_name', 'status_code', 'otel_status_code', 'http_response_status_code', 'http_status_code', 'error_type'], row: joined(' ', 'span_name'),
 }))
 
@@ -46,11 +50,11 @@ export const served: Convention[] = [
   {
     // Go's server sets no error_type, and a request that ends in an exception may have no status.
     protocol: 'HTTP', metric: 'http_server_request_duration', errors: ['http_response_status_code=~"5.."', `${failed}, http_response_status_code!~"4.."`],
-    labels: [...http, 'http_route'], row: joined(' ', 'http_request_method', 'http_route'),
+    statuses: httpStatuses, labels: [...http, 'http_route'], row: joined(' ', 'http_request_method', 'http_route'),
   },
   {
     protocol: 'HTTP', metric: 'http_server_duration', errors: ['http_status_code=~"5.."'],
-    labels: [...earlierHTTP, 'http_route', 'http_target'], row: earlierRoute,
+    statuses: httpStatuses, labels: [...earlierHTTP, 'http_route', 'http_target'], row: earlierRoute,
   },
   { ...rpc, metric: 'rpc_server_call_duration' },
   { ...rpc, metric: 'rpc_server_duration' },
@@ -60,15 +64,15 @@ export const served: Convention[] = [
 export const outgoing: Convention[] = [
   {
     protocol: 'HTTP', metric: 'http_client_request_duration', errors: ['http_response_status_code=~"[45].."', failed],
-    labels: [...http, 'server_address', 'server_port'], row: joined(':', 'server_address', 'server_port'),
+    statuses: httpStatuses, labels: [...http, 'server_address', 'server_port'], row: joined(':', 'server_address', 'server_port'),
   },
   {
     // A call without a response has no status. A series without http_method follows another convention, and never has one.
     protocol: 'HTTP', metric: 'http_client_duration', errors: ['http_method!="", http_status_code!~"[123].."'],
-    labels: [...earlierHTTP, 'net_peer_name', 'net_peer_port', 'http_host'], row: joined(':', 'net_peer_name', 'net_peer_port'),
+    statuses: httpStatuses, labels: [...earlierHTTP, 'net_peer_name', 'net_peer_port', 'http_host'], row: joined(':', 'net_peer_name', 'net_peer_port'),
   },
   {
-    protocol: 'database', metric: 'db_client_operation_duration', errors: [failed],
+    protocol: 'database', metric: 'db_client_operation_duration', errors: [failed], statuses: ['db_response_status_code', 'error_type'],
     labels: ['db_operation_name', 'db_collection_name', 'db_query_summary', 'db_response_status_code', 'error_type'],
     row: joined(' ', 'db_system', 'db_system_name', 'db_operation_name', 'db_collection_name'),
   },
@@ -79,12 +83,12 @@ export const outgoing: Convention[] = [
 export interface Source extends Convention { name: string; native: boolean; rivals: Source[] }
 
 // countName is the metric that has the number of requests.
-const countName = (s: Source) => (s.native ? s.name : `${s.name}_count`)
+export const countName = (s: Source) => (s.native ? s.name : `${s.name}_count`)
 
 const forms = (c: Convention) => ['seconds', 'milliseconds'].flatMap((unit) =>
   [true, false].map((native): Source => ({ ...c, name: `${c.metric}_${unit}`, native, rivals: [] })))
 
-const selector = (name: string, ...matchers: (string | undefined)[]) =>
+export const selector = (name: string, ...matchers: (string | undefined)[]) =>
   (matchers.some(Boolean) ? `${name}{${matchers.filter(Boolean).join(', ')}}` : name)
 
 // searchFor returns the selectors of all series that sourcesAmong can use.
@@ -97,18 +101,26 @@ export function sourcesAmong(conventions: Convention[], names: string[]): Source
   return all.map((s, i) => ({ ...s, rivals: all.slice(0, i).filter((other) => other.protocol === s.protocol || s.protocol === 'spans') }))
 }
 
-// Scope has a matcher for one service, or none for all, and the window of the expression.
+// Scope has the matchers for one service, or none for all, and the window of the expression.
 export interface Scope { service?: string; window: string }
+
+// environmentLabels are the current and the earlier name of the resource attribute.
+export const environmentLabels = ['deployment_environment_name', 'deployment_environment']
+
+// An SDK that has reached its limit of series counts further requests in one series, without their status or route.
+export const overflow = 'otel_metric_overflow="true"'
+export const narrowed = (scope: Scope, matcher: string): Scope => ({ ...scope, service: [scope.service, matcher].filter(Boolean).join(', ') })
+export const withStatus = (scope: Scope) => narrowed(scope, 'otel_metric_overflow=""')
 
 function withoutRivals(s: Source, { service, window }: Scope, offset = ''): string {
   return s.rivals.map((rival) => {
     // The replicas of a service change their conventions one by one. Span metrics may lack the replica's instance.
-    const sender = s.protocol === 'spans' ? 'job' : 'job, instance'
+    const sender = ['job', ...environmentLabels, ...(s.protocol === 'spans' ? [] : ['instance'])].join(', ')
     return `\nunless on (${sender}) last_over_time(${selector(countName(rival), service, rival.only)}[${window}]${offset})`
   }).join('')
 }
 
-const counted = (s: Source, expr: string) => (s.native ? `histogram_count(${expr})` : expr)
+export const counted = (s: Source, expr: string) => (s.native ? `histogram_count(${expr})` : expr)
 
 // firstValues are the counts of the series that began within the window, such as that of a service's first error.
 // rate misses them, also with start timestamps, since many SDKs give each series the start of the process.
@@ -133,8 +145,11 @@ function firstValues(s: Source, { service, window }: Scope, ended = false): stri
 // A Measure gives a number for each series of a source.
 export type Measure = (s: Source, scope: Scope) => string
 
-export const perSecond: Measure = (s, scope) =>
-  `(${firstValues(s, scope)} / ${scope.window}\n  or ${counted(s, `rate(${selector(countName(s), scope.service, s.only)}[${scope.window}])`)})`
+// perSecond prefers the larger number, since the last value of a new series of native deltas is only a part of its count.
+export const perSecond: Measure = (s, scope) => {
+  const rate = counted(s, `rate(${selector(countName(s), scope.service, s.only)}[${scope.window}])`)
+  return `(${firstValues(s, scope)} / ${scope.window}\n  > ${rate}\n  or ${rate})`
+}
 
 // total is exact, since an anchored range is not extrapolated. The increase is the larger number after a restart.
 // It counts the first value of a process that has ended too, but not that of a native histogram.
@@ -151,20 +166,49 @@ export const errors = (measure: Measure): Measure => (s, scope) => {
   return `(${measure(s, scope)}\nand (${s.errors.map(seen).join('\n  or ')})\nor 0 * ${counted(s, seen())})${withoutRivals(s, scope)}`
 }
 
-// rows gives each series the label of its row. The label job is there already.
-const rows = (s: Source, expr: string, label: string) => (label === 'job' ? expr : s.row(expr, label))
+// rows gives each series the label of its row. The labels of a resource, such as job, are there already.
+function rows(s: Source, expr: string, label: string): string {
+  if (label === 'status') return firstOf(s.statuses, expr, label)
+  if (!['route', 'server', 'operation', 'span'].includes(label)) return expr
+  return `label_replace(${s.row(expr, label)}, "${label}", "otel.metric.overflow", "otel_metric_overflow", "true")`
+}
 
 export const sumBy = (label: string, measure: Measure, sources: Source[], scope: Scope) =>
   `sum by (${label}) (\n${sources.map((s) => rows(s, measure(s, scope), label)).join('\nor\n')}\n)`
 
-// quantileBy is in seconds. Every new series counts whole, since old requests have usual durations.
-export function quantileBy(label: string, quantile: number, s: Source, scope: Scope): string {
+// errorShare leaves out the requests whose status is unknown.
+export const errorShare = (label: string, measure: Measure, sources: Source[], scope: Scope, regroup = (sum: string) => sum) =>
+  `${regroup(sumBy(label, errors(measure), sources, withStatus(scope)))}\n/ (${regroup(sumBy(label, requests(measure), sources, withStatus(scope)))} > 0)`
+
+export const inSeconds = (s: Source, expr: string) => (s.name.endsWith('_milliseconds') ? `${expr} / 1000` : expr)
+
+// Buckets gives the rate of the buckets that a selector has.
+type Buckets = (series: string, window: string) => string
+
+// withNewSeries counts every new series whole, since old requests have usual durations.
+export const withNewSeries: Buckets = (series, window) =>
+  `((last_over_time(${series}[${window}]) unless ${series} offset ${window}) / ${window}\n  or rate(${series}[${window}]))`
+
+// plainRate reads each bucket once, and is right for native deltas too. It cannot read downsampled data.
+export const plainRate: Buckets = (series, window) =>
+  `rate(${series}[${window}]) # The mention of start_timestamp() makes the web UI turn on start timestamps.\n`
+
+// quantileBy is in seconds.
+export function quantileBy(label: string, quantile: number, s: Source, scope: Scope, buckets: Buckets): string {
   const { service, window } = scope
-  const series = selector(s.native ? s.name : `${s.name}_bucket`, service, s.only)
-  const recent = `((last_over_time(${series}[${window}]) unless ${series} offset ${window}) / ${window}\n  or rate(${series}[${window}]))`
+  const recent = buckets(selector(s.native ? s.name : `${s.name}_bucket`, service, s.only), window)
   // The spans of a new service arrive before its SDK's first export, and would get a line of their own.
   const own = recent + withoutRivals(s, scope) + (s.protocol === 'spans' ? withoutRivals(s, { service, window: '2m' }, ' offset -2m') : '')
   const sum = `sum by (${s.native ? label : `${label}, le`}) (\n${rows(s, own, label)}\n)`
   // The comparison removes the NaN of a time without requests.
-  return `histogram_quantile(${quantile}, ${sum})${s.name.endsWith('_milliseconds') ? ' / 1000' : ''} >= 0`
+  return `${inSeconds(s, `histogram_quantile(${quantile}, ${sum})`)} >= 0`
+}
+
+// apart joins one expression for each source, so that none hides the series of another.
+export const apart = (all: string[]) => (all.length === 1 ? all[0] : all.map((expr, i) => `label_replace(${expr}, "source", "${i}", "", "")`).join('\nor '))
+
+// highestP95 does not merge histograms, since their buckets and units differ.
+export function highestP95(label: string, sources: Source[], scope: Scope, buckets: Buckets): string {
+  const all = apart(sources.map((s) => quantileBy(label, 0.95, s, scope, buckets)))
+  return sources.length === 1 ? all : `max by (${label}) (${all})`
 }
