@@ -25,6 +25,7 @@ func scenarioNamed(name string) scenario {
 		"year":     measureYear,
 		"live":     measureLive,
 		"lasthour": trialOf(name, tryLastHour),
+		"widelive": trialOf(name, tryWideLive),
 		queriedSet: measureQueried,
 
 		// A sample each second, with all digits.

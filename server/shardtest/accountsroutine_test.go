@@ -109,7 +109,9 @@ func (s *story) work(f *fleet, steps []storyMove) {
 	s.live(5*time.Minute - storyRound)
 	s.note("five minutes have passed")
 	for key, page := range s.pages.all() {
-		if key.incident == "" {
+		// A suspended node of this test runs on, and is in truth cut off. A real suspension counts no time without a leader.
+		ofCut := s.reached[longSuspension] > 0 && page.labels["alertname"] == "VarveNoLeader"
+		if key.incident == "" && !ofCut {
 			s.t.Errorf("WRONG: routine work has paged at %s: %v", page.at.Format(storyClock), page.labels)
 		}
 	}
@@ -289,6 +291,8 @@ func (s *story) restartPrometheus() {
 	s.live(storyRound)
 }
 
+const longSuspension = "a leader suspended for over a minute"
+
 // suspendLeader silences a node towards its peers, its senders and its receivers. Its goroutines cannot be stopped.
 func (s *story) suspendLeader() {
 	i := s.leader(placement.First)
@@ -301,6 +305,10 @@ func (s *story) suspendLeader() {
 		}
 	}
 	suspend(true)
-	s.live(oneOf(s.random, 7*storyRound, 7*storyRound, 2*storyRound))
+	lasts := oneOf(s.random, 7*storyRound, 7*storyRound, 2*storyRound)
+	if lasts > time.Minute {
+		s.reached[longSuspension]++
+	}
+	s.live(lasts)
 	suspend(false)
 }

@@ -22,6 +22,6 @@
 // reader by one. What they return is void once the querier is closed.
 // Invariants: a querier reads the samples of one moment, each once wherever it lies. What
 // cannot be read is left out, and the answer says so.
-// Read select.go first, which has the outline of the path, then selectseries.go and
+// Read select.go first, which has the outline of the path, then selectseries.go (ADR 0180) and
 // columns.go; columns_summary.go for ranges of many days; usage_pairs.go for the cardinality.
 package read
