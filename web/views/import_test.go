@@ -106,3 +106,16 @@ func TestOnlyUnknownUnitsWarn(t *testing.T) {
 		}
 	}
 }
+
+func TestADeletedViewThatIsPutBackKeepsItsUID(t *testing.T) {
+	s, _ := newStore(t)
+	sent, err := Parse([]byte(`{"panels": [{"queries": ["up"]}], "imported": {"uid": "u"}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ name, want string }{{"restored", "u"}, {"a copy", ""}} {
+		if v, err := s.Put(t.Context(), at(c.name, 0), sent); err != nil || v.UID != c.want || v.Imported != nil {
+			t.Errorf("%s: got %+v, %v, want the UID %q", c.name, v, err, c.want)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/varve-db/varve/internal/sleep"
@@ -83,14 +84,29 @@ func (s *Store) Put(ctx context.Context, e Edit, v View) (View, error) {
 	if err := checkName(v.Name); err != nil {
 		return View{}, err
 	}
-	err := s.edit(ctx, e, func(present Entry, batch *kv.Batch) error {
-		v.UID = present.UID
+	err := s.edit(ctx, e, func(present Entry, batch *kv.Batch) (err error) {
+		if v.UID, err = s.uidAfterPut(e.Tenant, present, v.UID); err != nil {
+			return err
+		}
 		if err := s.stage(e, &v, present.Version, batch); err != nil {
 			return err
 		}
 		return s.allow()
 	})
 	return v, err
+}
+
+// uidAfterPut keeps the UID of a view that exists. A new view gets the UID that was sent, unless another
+// view has it. So links find a deleted view that is put back, and do not turn to a copy.
+func (s *Store) uidAfterPut(tenant series.TenantID, present Entry, sent string) (string, error) {
+	if present.Version != 0 || sent == "" {
+		return present.UID, nil
+	}
+	all, err := s.List(tenant)
+	if err != nil || slices.ContainsFunc(all, func(other Entry) bool { return other.UID == sent }) {
+		return "", err
+	}
+	return sent, nil
 }
 
 // stage gives a view its next version, and adds its row to a batch.

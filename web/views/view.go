@@ -143,8 +143,10 @@ func Parse(text []byte) (v View, err error) {
 	if err != nil {
 		return View{}, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
+	if v.Imported != nil {
+		v.UID = v.Imported.UID
+	}
 	v.Imported = nil
-	v.UID = ""
 	v.Warnings = nil
 	return v, nil
 }
