@@ -22,6 +22,7 @@ import { deltas } from './browser/deltas.mjs'
 import { demo } from './browser/demo.mjs'
 import { documents } from './browser/documents.mjs'
 import { doors } from './browser/doors.mjs'
+import { editing } from './browser/editing.mjs'
 import { explore } from './browser/explore.mjs'
 import { fleet } from './browser/fleet.mjs'
 import { gaps } from './browser/gaps.mjs'
@@ -63,7 +64,7 @@ const parts = {
   // These come first, since the samples of the shared server end some minutes after its start.
   speed, charts, keyboard, queryPage, state, rest, incident, sites, texts, explore,
   doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), allPages,
-  changed, home, variables, boards, grafana, panels, links, kubernetes, omitted, archive, why, unread, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
+  changed, home, variables, boards, editing, grafana, panels, links, kubernetes, omitted, archive, why, unread, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
   alertForm, alertLife, alertPage, builtInAlerts, whatFired,
   queryLoad, deltas, demo: withBinary(demo),
   tutorial: withBinary(tutorial), secondWeek: withBinary(secondWeek),

@@ -39,9 +39,8 @@ describe('a view', () => {
   it('keeps all that the Query page has, but empty panels', () => {
     expect(toState(toContent({ ...state, panels: [panel, newPanel(' ')] }))).toEqual(state)
   })
-  it('keeps in the address the version that is edited', () => {
-    const edited = { ...state, saved: { name: 'x y', version: 1893585600001 } }
-    expect(decodeQuery(encodeQuery(edited))).toEqual(edited)
+  it('is not edited by an address of the Query page that names it', () => {
+    expect(encodeQuery(decodeQuery(new URLSearchParams('e0=up&view=Shop&version=7'))).toString()).toBe('e0=up')
   })
 })
 

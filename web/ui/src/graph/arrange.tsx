@@ -1,4 +1,4 @@
-// The controls that open a section and move a panel, on a dashboard and in its editor.
+// The controls that open a section and move a panel on a dashboard.
 
 import { useState } from 'preact/hooks'
 import { counted, visible } from '../shared/format'

@@ -24,10 +24,6 @@ export const deleteView = (view: Stamp) => send('DELETE', path(view.name), ifMat
 export const putView = (name: string, content: Content & { name?: string }, version?: number) =>
   send<SavedView>('PUT', path(name), ifMatch(version), content)
 
-export async function renameView(view: Stamp, name: string) {
-  await putView(view.name, { ...(await getView(view.name)).data, name }, view.version)
-}
-
 // nameFault says why a path cannot carry a name; it is empty if one can.
 export const nameFault = (name: string) => (/[/\\]|^\.\.?$/.test(name) ? 'A name may not be . or .., or have a / or \\.' : '')
 

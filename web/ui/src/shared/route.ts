@@ -41,7 +41,7 @@ export interface QueryState {
   panels: Panel[]; from: string; to: string; step: string; refresh: string
   variables?: Variable[]
   deployments?: string
-  saved?: { name: string; version: number } // the view that is being edited, as it was opened
+  saved?: string // the name of a saved dashboard; the address of the Query page never has it
 }
 
 export const panelsMax = 300
@@ -83,7 +83,6 @@ export function decodeQuery(p: URLSearchParams): QueryState {
     from: p.get('from') ?? 'now-1h', to: p.get('to') ?? 'now', step: p.get('step') ?? '', refresh: p.get('refresh') ?? '',
     variables: parseVariables(p.get('variables')),
     deployments: p.get('deployments') ?? undefined,
-    saved: p.has('view') ? { name: p.get('view')!, version: Number(p.get('version')) } : undefined,
   }
 }
 
@@ -111,7 +110,5 @@ export function encodeQuery(s: QueryState): URLSearchParams {
   if (s.refresh !== '') p.set('refresh', s.refresh)
   if (s.variables?.length) p.set('variables', JSON.stringify(s.variables))
   if (s.deployments) p.set('deployments', s.deployments)
-  if (s.saved) p.set('view', s.saved.name)
-  if (s.saved) p.set('version', String(s.saved.version))
   return p
 }

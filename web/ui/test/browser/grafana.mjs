@@ -79,11 +79,9 @@ const imported = (s) => eachLook(s, async (page, look) => {
   await look.check('grafana-dashboard')
 
   const before = await stored()
+  await press(page, button(page, 'Menu of “Door”'))
   await press(page, link(page, 'Edit'))
-  await button(page, 'Add an expression').waitFor()
-  if (look.phone) await press(page, button(page, 'More'))
-  await button(page, 'Save…').click()
-  await page.getByLabel('Dashboard name').press('Enter')
+  await button(page, 'Save').click()
   await press(page, button(page, 'Reorder'))
   s.check(isDeepStrictEqual(await stored(), before), 'the editor has changed the dashboard')
 
@@ -113,11 +111,4 @@ async function pasted(s) {
   await reads(page.locator('.values td.number'), '2', 'the pasted rate')
 }
 
-async function movedInEditor(s) {
-  const page = await s.open()
-  await s.go(page, '#/query?e0=1&v0=table&e1=2&v1=table')
-  await press(page, button(page, 'Move panel 1 down'))
-  await reads(page.locator('.cm-content, .scalar b'), '2 | 2 | 1 | 1', 'the expressions and their values')
-}
-
-export const grafana = (s) => withServer(s, {}, [samples, imported, pasted, movedInEditor])
+export const grafana = (s) => withServer(s, {}, [samples, imported, pasted])

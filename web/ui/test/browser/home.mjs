@@ -90,30 +90,14 @@ async function machines(s) {
 async function saved(s) {
   await eachLook(s, async (page, look) => {
     const name = `Shop <b>${look.name}`
-    const path = `${s.base}api/v1/views/${encodeURIComponent(name)}`
-    const openForm = async () => {
-      if (look.phone) await press(page, button(page, 'More'))
-      await press(page, button(page, 'Save…'))
-    }
     await s.go(page, '#/query?e0=node_load1&from=now-30m')
-    await openForm()
+    if (look.phone) await press(page, button(page, 'More'))
+    await press(page, button(page, 'Add to dashboard…'))
     await fill(page, 'Dashboard name', name)
     await fill(page, 'Title of panel 1', 'Load of all')
     await press(page, button(page, 'Save the dashboard'))
     await page.locator('.board .card', { hasText: 'Load of all' }).locator('.legend').waitFor()
     s.check(await page.getByLabel('Range up to now').inputValue() === '30m', 'the view has lost its range')
-
-    await press(page, link(page, 'Edit'))
-    await fetch(path, { method: 'PUT', headers: { 'If-Match': '*' }, body: '{"panels": [{"title": "Theirs", "queries": ["1"]}]}' })
-    await openForm()
-    page.tolerant = true // The browser logs the refusal.
-    await press(page, button(page, 'Overwrite the dashboard'))
-    await page.getByText('after you opened it').waitFor()
-    s.check((await (await fetch(path)).text()).includes('Theirs'), 'the work of somebody else is lost')
-    await look.check('view-conflict')
-    await press(page, button(page, 'Replace it with mine'))
-    await page.locator('.board .card', { hasText: 'Load of all' }).waitFor()
-    page.tolerant = false
 
     await press(page, link(page, 'Dashboards'))
     await press(page, button(page, `Rename ${name}`))

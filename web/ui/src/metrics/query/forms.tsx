@@ -7,7 +7,7 @@ import { variableFault } from '../../graph/variables'
 import { Field, Pick, Tick } from './fields'
 
 export { SaveForm } from './save'
-export { StylesForm } from './styles'
+export { StylesForm, ThresholdFields, UnitFields, unitsOf } from './styles'
 
 const kindNames = { label: 'a label', query: 'an expression', list: 'a list', text: 'a text field' }
 

@@ -1,6 +1,5 @@
 // A panel of the query page: the expressions of one graph, its options and its answers.
 
-import type { ComponentChildren } from 'preact'
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { analysis, ask, letter, lineUnit, type Answer } from '../../graph/answers'
 import { seriesMax } from '../../shared/api'
@@ -9,7 +8,7 @@ import { Cost, Progress } from './cost'
 import { toCSV } from './csv'
 import { series } from '../../shared/data'
 import { Editor } from './editor'
-import { count, isKnownUnit, unitNames, visible } from '../../shared/format'
+import { count, isKnownUnit, unitNames, visible, type Unit } from '../../shared/format'
 import { History } from './history'
 import { AlertLink } from './menus'
 import { download, Problem, useData } from '../../shared/parts'
@@ -26,7 +25,6 @@ export const truncated = 'results truncated due to limit'
 
 interface Props extends Asking, Omit<Actions, 'onFilter'> {
   index: number
-  mover?: ComponentChildren
   underWay: { current: number }
   onChange(p: Panel): void
   onRewrite(p: Panel): void // changes and runs; the browser's Back undoes it
@@ -34,15 +32,22 @@ interface Props extends Asking, Omit<Actions, 'onFilter'> {
   onClose?: () => void
 }
 
-const withExpressions = (panel: Panel, [expr, ...more]: string[]): Panel => ({ ...panel, expr, more })
+export const withExpressions = (panel: Panel, [expr, ...more]: string[]): Panel => ({ ...panel, expr, more })
 
-function withoutExpression(panel: Panel, index: number): Panel {
+export function withoutExpression(panel: Panel, index: number): Panel {
   const texts = expressions(panel)
   const table = keepColumns(panel, texts.map((_, i) => i !== index))
   return withExpressions({ ...panel, ...table, styles: panel.styles?.toSpliced(index, 1) }, texts.toSpliced(index, 1))
 }
 
-const withNewExpression = (panel: Panel): Panel => ({ ...panel, more: [...panel.more, ''], columns: panel.columns?.concat({ query: panel.more.length + 1 }) })
+export const withNewExpression = (panel: Panel): Panel => ({ ...panel, more: [...panel.more, ''], columns: panel.columns?.concat({ query: panel.more.length + 1 }) })
+
+// derivedUnits has the unit that each expression implies, by its place.
+export function derivedUnits(answers: Answer[], { view, drawing }: Panel): Unit[] {
+  const units: Unit[] = []
+  for (const a of answers) if (!a.earlier) units[a.index] = view === 'graph' && drawing === 'heatmap' ? a.units.bounds : lineUnit(a)
+  return units
+}
 
 // useForms loads the code of the forms for variables, names and saving.
 export const useForms = (wanted: boolean) => useData(wanted ? 'forms' : undefined, async () => ({ data: await import('./forms') }))
@@ -103,7 +108,6 @@ export function PanelView(p: Props) {
           onClose={texts.length > 1 ? () => onRewrite(withoutExpression(panel, i)) : p.onClose} />
       ))}
       <div class="toolbar slim">
-        {p.mover}
         <Options panel={panel} answers={answers} onChange={onChange} />
         {panel.dialect && (
           <button type="button" title="The link chose this language. Press to use the server’s" onClick={() => onRewrite({ ...panel, dialect: undefined })}>
@@ -118,7 +122,7 @@ export function PanelView(p: Props) {
         ))}
         {cancel ? <Progress exprs={questions.map((q) => q.expr)} /> : answers.length > 0 && <Cost answers={answers} tookMs={tookMs} />}
       </div>
-      {forms.data && <forms.data.StylesForm look={panel} expressions={texts.length} onChange={(look) => onChange({ ...panel, ...look })} />}
+      {forms.data && <forms.data.StylesForm look={panel} units={forms.data.unitsOf(panel, derivedUnits(answers, panel))} onChange={(look) => onChange({ ...panel, ...look })} />}
       <Problem error={exportError ?? forms.error} />
       {[...new Set(answers.flatMap((a) => a.warnings))].map((w) => <p key={w} class="warning">{w === truncated ? `These are the first ${count(seriesMax)} series; the CSV has all.` : w}</p>)}
       {[...new Set(answers.flatMap((a) => a.infos))].map((w) => <p key={w} class="note">{w}</p>)}
@@ -169,7 +173,7 @@ function Expression({ text, tag, label, error, onChange, onRun, onCancel, onClos
 
 function Options({ panel, answers, onChange }: { panel: Panel; answers: Answer[]; onChange(p: Panel): void }) {
   const heat = panel.view === 'graph' && panel.drawing === 'heatmap'
-  const derived = [...new Set(answers.filter((a) => !a.earlier).map((a) => unitNames[heat ? a.units.bounds : lineUnit(a)]))]
+  const derived = [...new Set(derivedUnits(answers, panel).flatMap((unit) => unitNames[unit]))]
   return (
     <>
       <div class="tabs" role="tablist" aria-label="View">

@@ -4,8 +4,6 @@ import type { ComponentChildren } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { useRestricted } from '../../shared/access'
 import { midnightMs, type Range } from '../../graph/answers'
-import { MoveButtons, SectionHead, useSections } from '../../graph/arrange'
-import { keepPanels, movePanel } from '../../graph/sections'
 import { withMetric } from '../../graph/variables'
 import { ApiError } from '../../shared/api'
 import { PanelView, useForms } from './panel'
@@ -150,21 +148,10 @@ export function QueryPage({ route }: { route: Route }) {
     setLast(encodeQuery(next).toString())
     route('query', encodeQuery(next))
   }
-  const { sections, reveal } = useSections(state.saved?.name ?? '', state.panels)
-  const setPanels = (panels: Panel[], edited: number, route = replaceRoute) => {
-    reveal(panels, edited)
-    change({ ...state, panels }, route)
-  }
-  const setPanel = (i: number, p: Panel, route = replaceRoute) => setPanels(state.panels.with(i, p), i, route)
-  const move = (i: number, by: -1 | 1) => {
-    const [panels, place] = movePanel(state.panels, i, by)
-    numbers.inUse.splice(place, 0, ...numbers.inUse.splice(i, 1))
-    setPanels(panels, place)
-    return place
-  }
+  const setPanel = (i: number, p: Panel, route = replaceRoute) => change({ ...state, panels: state.panels.with(i, p) }, route)
   const remove = (i: number) => {
     numbers.inUse.splice(i, 1)
-    change({ ...state, panels: keepPanels(state.panels, (p) => p !== state.panels[i]) })
+    change({ ...state, panels: state.panels.toSpliced(i, 1) })
   }
   const { range, since, at, tick, underWay, run, shift, zoomTo, toolbar } = useTimes(state, change)
   useChange(route, () => { setState(current()); run() })
@@ -179,22 +166,21 @@ export function QueryPage({ route }: { route: Route }) {
   const editor = (panel: Panel, i: number) => (
     <PanelView key={numbers.inUse[i]} index={i} panel={panel} range={range} since={since} at={at} tick={tick} underWay={underWay}
       variables={menus.all} bindings={menus.bindings} onZoom={zoomTo} onPan={shift} onClose={several ? () => remove(i) : undefined}
-      onChange={(p) => setPanel(i, p)} onRewrite={(p) => { setPanel(i, p, pushRoute); run() }} onRun={run}
-      mover={several && <MoveButtons name={panel.title || `panel ${i + 1}`} index={i} panels={state.panels} onMove={move} />} />
+      onChange={(p) => setPanel(i, p)} onRewrite={(p) => { setPanel(i, p, pushRoute); run() }} onRun={run} />
   )
 
   return (
     <>
       {toolbar(<>
         <button type="button" aria-expanded={defining} onClick={() => setDefining(!defining)}>Variables…</button>
-        {!restricted && <button type="button" ref={saver} title="Save as a dashboard" aria-expanded={saving} onClick={() => setSaving(!saving)}>Save…</button>}
+        {!restricted && <button type="button" ref={saver} aria-expanded={saving} onClick={() => setSaving(!saving)}>Add to dashboard…</button>}
       </>)}
-      {saving && forms.data && <forms.data.SaveForm state={state} onChange={change} onClose={closeForm} />}
+      {saving && forms.data && <forms.data.SaveForm state={state} bindings={menus.bindings} onChange={change} onClose={closeForm} />}
       <Problem error={forms.error} />
       {defining && forms.data && <forms.data.VariablesForm all={menus.all} onChange={(variables) => change({ ...state, variables })} />}
       <Menus menus={menus} onChange={(variables) => change({ ...state, variables }, pushRoute)} />
-      {sections.flatMap((s) => [<SectionHead {...s} />, ...(s.open ? s.panels.map((panel, i) => editor(panel, s.start + i)) : [])])}
-      <p><button type="button" disabled={state.panels.length >= panelsMax} onClick={() => setPanels([...state.panels, newPanel()], state.panels.length)}>Add an expression</button></p>
+      {state.panels.map(editor)}
+      <p><button type="button" disabled={state.panels.length >= panelsMax} onClick={() => change({ ...state, panels: [...state.panels, newPanel()] })}>Add an expression</button></p>
     </>
   )
 }

@@ -1,56 +1,54 @@
-// The form of the Query page that saves its panels as a view.
+// The form of the Query page that adds its panels to a dashboard. It never replaces a panel.
 
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useState } from 'preact/hooks'
+import { listViews, mayNotSave, nameMax, toContent, viewLink, type SavedView } from '../../graph/saved'
+import { fill, type Bindings } from '../../graph/variables'
+import { createDashboard, updateDashboard, useSaving } from '../../overview/views/edit/changes'
+import { NameField } from '../../overview/views/edit/name'
 import { useAccess } from '../../shared/access'
-import { ApiError } from '../../shared/api'
-import { beginning, visible } from '../../shared/format'
-import { Problem } from '../../shared/parts'
+import { beginning, counted, visible } from '../../shared/format'
+import { Problem, useData } from '../../shared/parts'
 import type { QueryState } from '../../shared/route'
-import { useUTC } from '../../shared/store'
-import { shownTime, toSecond } from '../../shared/time'
-import { getView, mayNotSave, nameFault, nameMax, putView, toContent, viewLink, type SavedView } from '../../graph/saved'
 
-interface Props { state: QueryState; onChange(next: QueryState): void; onClose(): void }
+interface Props { state: QueryState; bindings?: Bindings; onChange(next: QueryState): void; onClose(): void }
 
-export function SaveForm({ state, onChange, onClose }: Props) {
-  const [utc] = useUTC()
+export function SaveForm({ state, bindings, onChange, onClose }: Props) {
   const refusal = mayNotSave(useAccess().data)
-  const [text, setText] = useState(state.saved?.name ?? '')
-  const [busy, setBusy] = useState(false)
-  const [error, setError] = useState<Error>()
-  const [other, setOther] = useState<SavedView | 'deleted'>() // what the server has instead of the expected version
-  const field = useRef<HTMLInputElement>(null)
-  useEffect(() => field.current?.focus(), [])
-  const name = text.trim()
-  const own = state.saved?.name === name ? state.saved.version : undefined
-  const content = toContent(state)
-  const fault = refusal || nameFault(name) || (content.panels.length === 0 ? 'Write an expression first.' : '')
+  const list = useData('views', listViews)
+  const [target, setTarget] = useState('') // empty for a new dashboard
+  const [name, setName] = useState('')
+  const { run, error } = useSaving()
+  // A range that was zoomed into would show the past for ever.
+  const content = toContent(state.to === 'now' && state.from.startsWith('now-') ? state : { ...state, from: 'now-1h', to: 'now' })
+  const fault = refusal || (content.panels.length === 0 ? 'Write an expression first.' : '')
 
-  const save = async (version?: number) => {
-    setBusy(true)
-    setError(undefined)
-    setOther(undefined)
-    try {
-      const { data } = await putView(name, content, version)
-      onChange({ ...state, saved: { name, version: data.version } })
-      location.hash = viewLink(name)
-    } catch (e) {
-      if (!(e instanceof ApiError) || e.status !== 412) setError(e as Error)
-      else await getView(name).then((r) => setOther(r.data), (e) => (e.status === 404 ? setOther('deleted') : setError(e)))
-    }
-    setBusy(false)
+  const withPanels = (view: SavedView) => {
+    const lacking = new Map([...(bindings ?? [])].filter(([variable]) => !view.variables?.some((v) => v.name === variable)))
+    const added = content.panels.map((p) => ({ ...p, queries: p.queries.map((text) => fill(text, lacking, null, state.variables).expr) }))
+    return { ...view, panels: [...view.panels, ...added] }
+  }
+  const save = async () => {
+    const view = await (target ? updateDashboard(target, `The Query page has added ${counted(content.panels.length, 'panel')}.`, withPanels) : createDashboard(name.trim(), content))
+    location.hash = viewLink(view.name)
   }
   const submit = (e: Event) => {
     e.preventDefault()
-    if (!busy) void save(own)
+    void run(save)
   }
   const retitle = (i: number, title: string) => onChange({ ...state, panels: state.panels.with(i, { ...state.panels[i], title }) })
+  const outcome = target
+    ? `The dashboard keeps its panels, range and menus.${content.variables ? ' A variable that it lacks is replaced by its present value.' : ''}`
+    : `It opens with the last ${content.from!.slice('now-'.length)}, for all users of this tenant.`
   return (
-    <form class="card saving" aria-label="Save as a dashboard" onSubmit={submit} onKeyDown={(e) => e.key === 'Escape' && onClose()}>
+    <form class="card saving" aria-label="Add to a dashboard" onSubmit={submit} onKeyDown={(e) => e.key === 'Escape' && onClose()}>
       <label>
-        <b>Dashboard name</b>
-        <input ref={field} required maxLength={nameMax} value={text} onInput={(e) => { setText(e.currentTarget.value); setOther(undefined) }} />
+        Add to
+        <select value={target} onChange={(e) => setTarget(e.currentTarget.value)}>
+          <option value="">a new dashboard</option>
+          {list.data?.views.filter((v) => !v.error).map((v) => <option key={v.name} value={v.name}>{visible(v.name)}</option>)}
+        </select>
       </label>
+      {!target && <NameField value={name} onInput={setName} />}
       <div class="titles">
         {state.panels.map((p, i) => p.expr.trim() !== '' && (
           <label key={i}>
@@ -59,32 +57,11 @@ export function SaveForm({ state, onChange, onClose }: Props) {
           </label>
         ))}
       </div>
-      <label>
-        <span>Mark deployments</span>
-        <input value={state.deployments ?? ''} placeholder={'optional, such as process_start_time_seconds{job="shop"}'} spellcheck={false} autocapitalize="off"
-          onInput={(e) => onChange({ ...state, deployments: e.currentTarget.value })} />
-      </label>
-      <Problem error={error} />
-      {other && (
-        <div class="problem" role="alert">
-          <b>Not saved</b>
-          {other === 'deleted' ? <span>Somebody has deleted or renamed this dashboard since you opened it.</span> : (
-            <span>
-              {visible(other.author || 'Somebody')} saved {own ? 'this dashboard' : 'a dashboard with this name'} at {toSecond(utc)(other.changed!)}
-              {own ? ', after you opened it' : ''}. <a href={viewLink(name)} target="_blank">Look at it</a>, or choose another name.
-            </span>
-          )}
-          <button type="button" class="danger" onClick={() => void save(other === 'deleted' ? undefined : other.version)}>
-            {other === 'deleted' ? 'Save it again' : 'Replace it with mine'}
-          </button>
-        </div>
-      )}
+      <Problem error={error ?? list.error} />
       <div class="toolbar">
-        <button type="submit" class="primary" disabled={fault !== ''}>{own ? 'Overwrite the dashboard' : 'Save the dashboard'}</button>
+        <button type="submit" class="primary" disabled={fault !== '' || !bindings}>{target ? 'Add to the dashboard' : 'Save the dashboard'}</button>
         <button type="button" onClick={onClose}>Cancel</button>
-        <span class="note" role="status">
-          {fault || `It opens with the range ${shownTime(state.from, utc)} to ${shownTime(state.to, utc)}, for all users of this tenant.`}
-        </span>
+        <span class="note" role="status">{fault || outcome}</span>
       </div>
     </form>
   )

@@ -11,7 +11,7 @@ export function frozen(state: QueryState, now: number, utc: boolean): QueryState
     const at = parseTime(text, now, utc)
     return at === null ? text : fixedMoment(at)
   }
-  return { ...state, from: fix(state.from), to: fix(state.to), refresh: '', saved: undefined }
+  return { ...state, from: fix(state.from), to: fix(state.to), refresh: '' }
 }
 
 type Address = (state: QueryState) => string

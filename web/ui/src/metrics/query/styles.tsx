@@ -3,21 +3,27 @@
 import { letter } from '../../graph/answers'
 import { reducers } from '../../graph/reduce'
 import { decimalsMax, unitNames } from '../../shared/format'
+import type { Panel } from '../../shared/route'
 import { asWhole, fullWidth, levels, nodeView, type Level, type Look, type Mapping, type Step, type Style, type TableColumn } from '../../shared/view'
+import { BoundField } from './bounds'
 import { Field, FieldList, NumberField, Pick, Tick } from './fields'
+import { expressions } from './questions'
 
 const levelNames = Object.fromEntries(levels.map((level) => [level, level]))
 const reducerNames = { '': 'current', ...Object.fromEntries([...reducers].map(([way, { word }]) => [way, word])), last: 'last in the range' }
 const colourNames = { '': 'automatic', '#10b981': 'green', '#f59e0b': 'amber', '#ef4444': 'red', '#3b82f6': 'blue', '#8b5cf6': 'purple', '#808080': 'grey' }
 const legendNames = { '': 'automatic', 'last': 'last', 'mean, max': 'mean, max', 'min, mean, max': 'min, mean, max', 'last, min, mean, max': 'last, min, mean, max' }
 
-function MappingFields({ all, onChange }: { all?: Mapping[]; onChange(next?: Mapping[]): void }) {
+// unitsOf has the unit in which a panel shows each expression.
+export const unitsOf = (panel: Panel, derived: string[]) => expressions(panel).map((_, i) => panel.styles?.[i]?.unit || panel.unit || derived[i] || 'short')
+
+function MappingFields({ all, unit = 'none', onChange }: { all?: Mapping[]; unit?: string; onChange(next?: Mapping[]): void }) {
   const fields = (m: Mapping, set: (change: Partial<Mapping>) => void) => {
     const numeric = !m.missing && m.value === undefined
     return (
       <>
-        {numeric && <NumberField label="Values from" value={m.from} onSet={(from) => set({ from })} />}
-        {numeric && <NumberField label="up to" value={m.to} onSet={(to) => set({ to })} />}
+        {numeric && <BoundField unit={unit} label="Values from" value={m.from} onSet={(from) => set({ from })} />}
+        {numeric && <BoundField unit={unit} label="up to" value={m.to} onSet={(to) => set({ to })} />}
         {m.value !== undefined && <Field label="Labels with the value" value={m.value} onSet={(value) => set({ value })} />}
         <Field label={m.missing ? 'A missing value reads' : 'read'} value={m.text} onSet={(text) => set({ text })} />
         <Pick label="Level" value={m.level} names={{ '': 'unchanged', ...levelNames }} onSet={(level) => set({ level: (level as Level) || undefined })} />
@@ -27,16 +33,51 @@ function MappingFields({ all, onChange }: { all?: Mapping[]; onChange(next?: Map
   return <FieldList name="Value mapping" all={all} fields={fields} onChange={onChange} />
 }
 
-const stepFields = (step: Step, set: (change: Partial<Step>) => void) => (
-  <>
-    <NumberField label="Threshold from" value={step.from} hint="the lowest value" onSet={(from) => set({ from })} />
-    <Pick label="Level" value={step.level} names={levelNames} onSet={(level) => set({ level: level as Level })} />
-  </>
-)
-
 const ascending = (steps?: Step[]) => steps?.toSorted((a, b) => (a.from ?? -Infinity) - (b.from ?? -Infinity))
 
-const withNewStep = (steps: Step[] = []): Step[] => [...steps, { from: (steps.at(-1)?.from ?? 0) + 1, level: steps.length > 0 ? 'bad' : 'warning' }]
+// withNewStep begins a share at 80 %, and goes on in tenths.
+function withNewStep(unit: string, steps: Step[] = []): Step[] {
+  const whole = unit === 'ratio' ? 1 : unit === 'percent' ? 100 : undefined
+  const last = steps.at(-1)?.from
+  const from = whole ? (last ?? 0.7 * whole) + 0.1 * whole : (last ?? 0) + 1
+  return [...steps, { from: Number(from.toPrecision(12)), level: steps.length > 0 ? 'bad' : 'warning' }]
+}
+
+interface StyleProps { style: Style; unit: string; set(change: Style): void }
+
+export function ThresholdFields({ style, unit, set }: StyleProps) {
+  const fields = (step: Step, setStep: (change: Partial<Step>) => void) => (
+    <>
+      <BoundField label="Threshold from" unit={unit} value={step.from} hint="the lowest value" onSet={(from) => setStep({ from })} />
+      <Pick label="Level" value={step.level} names={levelNames} onSet={(level) => setStep({ level: level as Level })} />
+    </>
+  )
+  return (
+    <>
+      <BoundField label="Bad above" unit={unit} value={style.above} onSet={(above) => set({ above })} />
+      <BoundField label="Bad below" unit={unit} value={style.below} onSet={(below) => set({ below })} />
+      <FieldList name="Threshold" all={style.steps} fields={fields} onChange={(steps) => set({ steps: ascending(steps) })} />
+      <button type="button" onClick={() => set({ steps: withNewStep(unit, style.steps) })}>Add a threshold</button>
+    </>
+  )
+}
+
+// unset names the choice of no unit. Only numbers and tables can show states.
+interface UnitProps { label?: string; value?: string; unset: string; states: boolean; onSet(unit: string): void }
+
+export function UnitFields({ label = 'Unit', value, unset, states, onSet }: UnitProps) {
+  const [, family, symbol] = /^(si:|suffix:)(.*)/.exec(value ?? '') ?? []
+  const names = {
+    '': unset, ...unitNames, percent: 'percent (0 to 100)', ratio: 'percent (0 to 1)', 'suffix:': 'other, such as °C', 'si:': 'other with a prefix, such as kW',
+    date: 'date, from milliseconds', ago: 'time ago, from milliseconds', ...(states && { state: 'up or down' }),
+  }
+  return (
+    <>
+      <Pick label={label} value={family ?? value} names={names} onSet={onSet} />
+      {family && <Field label="Symbol" value={symbol} onSet={(text) => onSet(family + text)} />}
+    </>
+  )
+}
 
 const LineFields = ({ style, set }: { style: Style; set(change: Style): void }) => (
   <>
@@ -45,45 +86,41 @@ const LineFields = ({ style, set }: { style: Style; set(change: Style): void }) 
   </>
 )
 
-const FigureFields = ({ style, set }: { style: Style; set(change: Style): void }) => (
+const FigureFields = ({ style, unit, set }: StyleProps) => (
   <>
     <Pick label="Value" value={style.reduce} names={reducerNames} onSet={(way) => set({ reduce: way || undefined })} />
-    <NumberField label="Bad above" value={style.above} onSet={(above) => set({ above })} />
-    <NumberField label="Bad below" value={style.below} onSet={(below) => set({ below })} />
     <Tick label="bar" value={style.bar} onSet={(bar) => set({ bar, min: undefined, max: undefined })} />
-    {style.bar && <NumberField label="Bar from" value={style.min} hint="0" onSet={(min) => set({ min })} />}
-    {style.bar && <NumberField label="Bar up to" value={style.max} onSet={(max) => set({ max })} />}
-    <button type="button" onClick={() => set({ steps: withNewStep(style.steps) })}>Add a threshold</button>
+    {style.bar && <BoundField unit={unit} label="Bar from" value={style.min} hint="0" onSet={(min) => set({ min })} />}
+    {style.bar && <BoundField unit={unit} label="Bar up to" value={style.max} onSet={(max) => set({ max })} />}
   </>
 )
 
-function StyleFields({ style, tag, layout, set }: { style: Style; tag: string; layout: Look['layout']; set(change: Style): void }) {
-  const [, family, symbol] = /^(si:|suffix:)(.*)/.exec(style.unit ?? '') ?? []
-  const units = {
-    '': 'as the panel', ...unitNames, 'suffix:': 'other, such as °C', 'si:': 'other with a prefix, such as kW',
-    date: 'date, from milliseconds', ago: 'time ago, from milliseconds', ...(layout && { state: 'up or down' }),
-  }
+function StyleFields({ style, unit, tag, layout, inEditor, set }: StyleProps & { tag: string; layout: Look['layout']; inEditor?: boolean }) {
   return (
     <div class="view-fields" role="group" aria-label={`Style of ${tag}`}>
-      <Field label={`Name of ${tag}`} value={style.name} hint={layout === 'columns' ? '' : '{{device}} read'} onSet={(name) => set({ name })} />
-      <Pick label="Unit" value={family ?? style.unit} names={units} onSet={(unit) => set({ unit })} />
-      {family && <Field label="Symbol" value={symbol} onSet={(text) => set({ unit: family + text })} />}
+      {!inEditor && <Field label={`Name of ${tag}`} value={style.name} hint={layout === 'columns' ? '' : '{{device}} read'} onSet={(name) => set({ name })} />}
+      <UnitFields label={`Unit of ${tag}`} value={style.unit} unset="as the panel" states={!!layout} onSet={(chosen) => set({ unit: chosen })} />
       <NumberField label="Decimals" value={style.decimals} hint="automatic" onSet={(n) => set({ decimals: asWhole(n, 0, decimalsMax) })} />
       {style.min_step && <Field label={`Minimum step of ${tag}`} value={style.min_step} onSet={(text) => set({ min_step: text || undefined })} />}
       {layout === 'number' && <Field label="Text instead" value={style.text} hint="{{version}}" onSet={(text) => set({ text: text || undefined })} />}
-      {layout ? <FigureFields style={style} set={set} /> : <LineFields style={style} set={set} />}
+      {layout ? <FigureFields style={style} unit={unit} set={set} /> : <LineFields style={style} set={set} />}
       <button type="button" onClick={() => set({ mappings: [...(style.mappings ?? []), { from: 0, to: 0, text: '' }] })}>Map a value</button>
-      {layout && <FieldList name="Threshold" all={style.steps} fields={stepFields} onChange={(steps) => set({ steps: ascending(steps) })} />}
-      <MappingFields all={style.mappings} onChange={(mappings) => set({ mappings })} />
+      {layout && !inEditor && <ThresholdFields style={style} unit={unit} set={set} />}
+      <MappingFields unit={unit} all={style.mappings} onChange={(mappings) => set({ mappings })} />
     </div>
   )
 }
 
-interface Props { look: Look; expressions: number; onChange(change: Look): void }
+interface Props {
+  look: Look
+  units: string[] // of each expression
+  inEditor?: boolean // The editor of a panel has fields of its own for names and thresholds.
+  onChange(change: Look): void
+}
 
-function GraphFields({ look, onChange }: Props) {
+function GraphFields({ look, units, onChange }: Props) {
   const limit = (name: 'min' | 'max' | 'soft_min' | 'soft_max', label: string) =>
-    <NumberField label={label} value={look[name]} onSet={(value) => onChange({ [name]: value })} />
+    <BoundField label={label} unit={units[0]} value={look[name]} onSet={(value) => onChange({ [name]: value })} />
   return (
     <div class="view-fields">
       {limit('min', 'Axis minimum')}{limit('max', 'Axis maximum')}{limit('soft_min', 'Soft minimum')}{limit('soft_max', 'Soft maximum')}
@@ -100,9 +137,9 @@ function GraphFields({ look, onChange }: Props) {
   )
 }
 
-function ColumnFields({ look: { columns }, expressions, onChange }: Props) {
+function ColumnFields({ look: { columns }, units, onChange }: Props) {
   const kinds: Record<string, TableColumn> = { 'a label': { label: 'instance' }, 'all other labels': { rest: true } }
-  for (let query = 0; query < expressions; query++) kinds[`the value of ${letter(query)}`] = { query }
+  for (let query = 0; query < units.length; query++) kinds[`the value of ${letter(query)}`] = { query }
   const [newColumn, ...usual] = Object.values(kinds)
   const kindNames = Object.fromEntries(Object.keys(kinds).map((kind) => [kind, kind]))
   const kindOf = (c: TableColumn) => (c.label ? 'a label' : Object.keys(kinds).find((kind) => kinds[kind].query === c.query && kinds[kind].rest === c.rest))
@@ -133,13 +170,14 @@ function ColumnFields({ look: { columns }, expressions, onChange }: Props) {
 
 export function StylesForm(p: Props) {
   const { look, onChange } = p
-  const styles = Array.from({ length: p.expressions }, (_, i) => look.styles?.[i] ?? {})
+  const styles = p.units.map((_, i) => look.styles?.[i] ?? {})
   const field = (name: 'section' | 'description' | 'min_step' | 'min_interval' | 'link', label: string) =>
     <Field label={label} value={look[name]} onSet={(text) => onChange({ [name]: text || undefined })} />
   return (
     <>
       {styles.map((style, i) => (
-        <StyleFields key={i} style={style} tag={letter(i)} layout={look.layout} set={(change) => onChange({ styles: styles.with(i, { ...style, ...change }) })} />
+        <StyleFields key={i} style={style} unit={p.units[i]} tag={letter(i)} layout={look.layout} inEditor={p.inEditor}
+          set={(change) => onChange({ styles: styles.with(i, { ...style, ...change }) })} />
       ))}
       {!look.layout && <GraphFields {...p} />}
       {look.layout === 'columns' && <ColumnFields {...p} />}

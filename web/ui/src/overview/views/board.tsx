@@ -4,18 +4,21 @@ import type { ComponentChildren } from 'preact'
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { ask } from '../../graph/answers'
 import type { Place } from '../../graph/links'
-import { variableParameter } from '../../graph/saved'
+import { mayNotSave, toContent, variableParameter } from '../../graph/saved'
 import { isAll, type Bindings } from '../../graph/variables'
 import { Menus, useMenus } from '../../metrics/query/menus'
 import { useTimes, type Times } from '../../metrics/query/query'
 import { useQuestions } from '../../metrics/query/questions'
+import { useAccess } from '../../shared/access'
 import { series } from '../../shared/data'
 import { Problem, useData, Warnings } from '../../shared/parts'
-import { encodeQuery, formatRoute, inDialect, newPanel, type Panel, type QueryState, type Route } from '../../shared/route'
+import { formatRoute, newPanel, type QueryState, type Route } from '../../shared/route'
 import { useChange } from '../../shared/store'
 import { parseTime } from '../../shared/time'
 import { DeploymentList, findDeployments } from './deployments'
-import { Panels } from './panels'
+import { CopyForm } from './edit/name'
+import { Panels, type Editing, type Placed } from './panels'
+import type { Shared } from './shown'
 import { useSticky } from './steady'
 import { useTabTitle } from './tab'
 import '../../graph/views.css'
@@ -41,17 +44,21 @@ export function rangeOf(state: QueryState, utc: boolean): [number, number] {
   return [Math.min(from, to), to]
 }
 
-interface BoardProps {
-  title: string; own: QueryState; route: Route; edit: string; instead?: ComponentChildren; keepValues?: boolean
+interface BoardProps extends Editing {
+  title: string; own: QueryState; route: Route; instead?: ComponentChildren; keepValues?: boolean
   parents?(place: Place): [title: string, link: string][] // the dashboards that lead to this one
   subject?: string // the menu whose value the tab shows
   rollouts?: boolean // calls deployments so, since Kubernetes has another use for that word
   instances?: string[] // for the menu instance, if no single label has them all
-  onArrange?(panels: Panel[]): Promise<void>
+  edit?: string // the text of the button that copies a built-in dashboard
+  tools?: ComponentChildren // the buttons of a saved dashboard
+  editor?(shared: Shared): ComponentChildren // takes the place of the panels
+  onArrange?(panels: Placed[]): Promise<void>
 }
 
 // Board keeps in the address the chosen values, and those times that differ from the view's own.
-export function Board({ title, own, route, edit, instead, keepValues, parents, subject, rollouts, instances, onArrange }: BoardProps) {
+export function Board(props: BoardProps) {
+  const { title, own, route, edit, instead, keepValues, parents, subject, rollouts, instances, tools, editor, menuFor, returnTo, onArrange } = props
   const state = useMemo(() => withAddress(own, route.parameters, keepValues), [own, route])
   const address = (next: QueryState) => {
     const p = new URLSearchParams(route.parameters)
@@ -77,7 +84,9 @@ export function Board({ title, own, route, edit, instead, keepValues, parents, s
   const deployments = useDeployments(state, times, menus.bindings)
   const place = { from: state.from, to: state.to, variables: state.variables, bindings: menus.bindings }
   useTabTitle(menus.bindings?.get(subject ?? '')?.[0], title)
-  const editLink = useMemo(() => formatRoute('query', encodeQuery(inDialect(state))), [state])
+  const shared = { state, times, bindings: menus.bindings, deployments: deployments.data, dashboard: title }
+  const refusal = mayNotSave(useAccess().data)
+  const [copying, setCopying] = useState(false)
   const [arranging, setArranging] = useState(false)
   const controls = useSticky()
   const arranger = useRef<HTMLButtonElement>(null)
@@ -89,9 +98,11 @@ export function Board({ title, own, route, edit, instead, keepValues, parents, s
     <>
       <div class="toolbar view-head">
         <h2><a href="#/views">Dashboards</a> / {parents?.(place).map(([text, link]) => <><a href={link}>{text}</a> / </>)}{title}</h2>
+        {tools}
         {onArrange && <button type="button" ref={arranger} aria-expanded={arranging} onClick={() => setArranging(!arranging)}>Reorder</button>}
-        <a class="button" href={editLink}>{edit}</a>
+        {edit && <button type="button" disabled={!!(refusal || instead)} title={refusal} aria-expanded={copying} onClick={() => setCopying(!copying)}>{edit}</button>}
       </div>
+      {copying && <CopyForm title={title} content={toContent({ ...own, variables: state.variables })} onClose={() => setCopying(false)} />}
       <div class="view-controls" ref={controls}>
         {times.toolbar(null, (fixed) => address({ ...fixed, variables: pinned }))}
         <Menus menus={{ ...menus, offered }} onChange={(variables) => change({ ...state, variables })} />
@@ -99,8 +110,8 @@ export function Board({ title, own, route, edit, instead, keepValues, parents, s
       <Problem error={deployments.error} />
       <Warnings all={deployments.warnings?.map((text) => `Deployments: ${text}`)} />
       {deployments.data && <DeploymentList all={deployments.data} word={rollouts ? 'rollout' : 'deployment'} />}
-      {instead || (
-        <Panels dashboard={title} state={state} times={times} bindings={menus.bindings} deployments={deployments.data}
+      {editor?.(shared) || instead || (
+        <Panels {...shared} menuFor={menuFor} returnTo={returnTo}
           arranging={arranging && onArrange ? { onSave: onArrange, onClose } : undefined} />
       )}
     </>

@@ -1,4 +1,4 @@
-// The list of views, where they are imported, renamed and deleted.
+// The list of views, where they are created, imported, renamed and deleted.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { useAccess } from '../../shared/access'
@@ -9,10 +9,11 @@ import { counted, visible } from '../../shared/format'
 import { Card, Problem, useData } from '../../shared/parts'
 import { useUTC } from '../../shared/store'
 import { toSecond } from '../../shared/time'
+import { deleteDashboard, undo, updateDashboard, useChanges } from './edit/changes'
 import { Import } from './import'
 import { useHasKubernetes } from './kubernetes/found'
 import { useTabTitle } from './tab'
-import { applicationsViewLink, deleteView, hostsViewLink, kubernetesViewLink, listViews, mayNotSave, nameFault, nameMax, nodeViewLink, renameView, servicesViewLink, viewLink, type Entry } from '../../graph/saved'
+import { applicationsViewLink, hostsViewLink, kubernetesViewLink, listViews, mayNotSave, nameFault, nameMax, nodeViewLink, servicesViewLink, viewLink, type Entry } from '../../graph/saved'
 
 export function ViewList() {
   const { data, error, again } = useData('views', listViews)
@@ -23,8 +24,8 @@ export function ViewList() {
   const [search, setSearch] = useState('')
   const [done, setDone] = useState('')
   const [failed, setFailed] = useState<Error>()
-  const status = useRef<HTMLParagraphElement>(null)
-  const act = async (work: Promise<unknown>, text: string) => {
+  const status = useRef<HTMLDivElement>(null)
+  const act = async (work: Promise<unknown>, text = '') => {
     setDone('')
     setFailed(undefined)
     await work.then(() => setDone(text), (e: Error) => setFailed(e instanceof ApiError && [404, 412].includes(e.status)
@@ -42,6 +43,13 @@ export function ViewList() {
     { name: 'Kubernetes', link: kubernetesViewLink, note: 'what is broken, and each namespace, workload, pod and node', absent: !kubernetes },
   ].filter((v) => !v.absent && hasWords(`${v.name} ${v.note}`, search))
   const find = <input type="search" aria-label="Search dashboards" placeholder="words of the name" onInput={(e) => setSearch(e.currentTarget.value)} />
+  const changes = useChanges()
+  // A deletion is offered while its name is free, and a new name until the dashboard changes again.
+  const undoable = changes.filter(({ before, after }, i) => {
+    if (!before || !data || changes.slice(0, i).some((later) => later.before?.name === before.name)) return false
+    if (!after) return !all.some((v) => v.name === before.name)
+    return after.name !== before.name && all.some((v) => v.version === after.version)
+  })
   const [importing, setImporting] = useState(false)
   const importer = useRef<HTMLButtonElement>(null)
   const closeImport = () => {
@@ -52,24 +60,31 @@ export function ViewList() {
     <div class="toolbar">
       {(all.length > 8 || search !== '') && find}
       <button type="button" ref={importer} disabled={!!refusal} aria-expanded={importing} onClick={() => setImporting(!importing)}>Import from Grafana…</button>
+      {!refusal && <a class="button primary" href="#/views?edit=new">New dashboard</a>}
     </div>
   )
   const list = (
     <Card title="Dashboards" aside={tools}>
       <Problem error={failed ?? error} />
+      <div role="status" ref={status} tabIndex={-1} style={{ outline: 'none' }}>
+        {undoable.map((change) => (
+          <p key={change.at} class="toolbar slim">
+            {visible(change.text)}
+            <button type="button" aria-label={`Undo: ${visible(change.text)}`} disabled={!!refusal} onClick={() => act(undo(change), `“${visible(change.before!.name)}” is back.`)}>Undo</button>
+          </p>
+        ))}
+        {(done || refusal) && <p class="note">{done} {refusal}</p>}
+      </div>
       <ul class="views">
         {builtIn.map((v) => <li key={v.name}><div><a href={v.link}>{v.name}</a><span class="note">Built in: {v.note}</span></div></li>)}
         {shown.map((v) => <Row key={`${v.version} ${v.name}`} view={v} refusal={refusal} act={act} />)}
       </ul>
-      <p class="note" role="status" ref={status} tabIndex={-1}>
-        {done} {refusal || <>To create a dashboard, draw its graphs on an <a href="#/query?e0=">empty Query page</a>, and press <b>Save…</b></>}
-      </p>
     </Card>
   )
   return <>{importing && <Import onImported={again} onClose={closeImport} />}{list}</>
 }
 
-function Row({ view, refusal, act }: { view: Entry; refusal: string; act(work: Promise<unknown>, text: string): void }) {
+function Row({ view, refusal, act }: { view: Entry; refusal: string; act(work: Promise<unknown>, text?: string): void }) {
   const when = toSecond(useUTC()[0])
   const [doing, setDoing] = useState<'' | 'rename' | 'delete'>('')
   const [text, setText] = useState(view.name)
@@ -83,8 +98,8 @@ function Row({ view, refusal, act }: { view: Entry; refusal: string; act(work: P
   const wanted = text.trim()
   const submit = (e: Event) => {
     e.preventDefault()
-    if (doing === 'delete') act(deleteView(view), `“${name}” is deleted.`)
-    else act(renameView(view, wanted), `“${name}” is called “${visible(wanted)}”.`)
+    if (doing === 'delete') act(deleteDashboard(view), view.error && `“${name}” is deleted.`)
+    else act(updateDashboard(view.name, `“${view.name}” is called “${wanted}”.`, (latest) => ({ ...latest, name: wanted })))
   }
   return (
     <li ref={row}>

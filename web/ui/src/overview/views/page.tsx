@@ -1,11 +1,11 @@
 // The Views page: the list of views, or one of them.
 
-import { useEffect, useMemo, useState } from 'preact/hooks'
+import { useEffect, useMemo } from 'preact/hooks'
 import { scrapesOf, useAccess } from '../../shared/access'
 import { visible } from '../../shared/format'
 import { Manual } from '../../shared/manuallinks'
 import { Card, Problem, useData, Warnings } from '../../shared/parts'
-import { formatRoute, inDialect, type Panel, type Route } from '../../shared/route'
+import { formatRoute, inDialect, type Route } from '../../shared/route'
 import { useUTC } from '../../shared/store'
 import { ViewList } from './list'
 import { parseTime } from '../../shared/time'
@@ -14,9 +14,10 @@ import { Board, rangeOf, withAddress } from './board'
 import { chosenName, chosenTwin, findHosts, type Hosts } from './hosts'
 import { Kubernetes, levelIn } from './kubernetes/kubernetes'
 import { allHosts, collectorHost, oneHost } from './node'
+import { Saved, Unsaved } from './saved'
 import { hasChecks, services } from './services'
 import { labelsApart } from '../../graph/identity'
-import { applicationsViewLink, getView, listViews, mayNotSave, putView, toContent, toState, variableParameter, type SavedView } from '../../graph/saved'
+import { applicationsViewLink, listViews, toState, variableParameter } from '../../graph/saved'
 
 const servicesState = inDialect(toState(services), 'promql')
 
@@ -30,7 +31,8 @@ export function ViewsPage({ route }: { route: Route }) {
   const level = levelIn(builtIn)
   if (level) return <Kubernetes key={level} level={level} route={route} />
   if (uid) return <Imported key={uid} uid={uid} route={route} />
-  return name ? <Saved key={name} name={name} route={route} /> : <ViewList />
+  if (name) return <Saved key={name} name={name} route={route} />
+  return route.parameters.has('edit') ? <Unsaved route={route} /> : <ViewList />
 }
 
 // Imported goes on to the dashboard that had a uid in Grafana. The links of imported tables lead here.
@@ -44,18 +46,6 @@ function Imported({ uid, route }: { uid: string; route: Route }) {
   if (error) return <Problem error={error} />
   if (name || !data) return <p class="empty">Loading…</p>
   return <><Warnings all={[`This link needs the Grafana dashboard with the uid ${visible(uid)}. Import that dashboard too.`]} /><ViewList /></>
-}
-
-function Saved({ name, route }: { name: string; route: Route }) {
-  const { data: opened, error } = useData(name, (signal) => getView(name, signal))
-  const [arranged, setArranged] = useState<SavedView>()
-  const data = arranged ?? opened
-  const refusal = mayNotSave(useAccess().data)
-  const state = useMemo(() => data && { ...toState(data), saved: { name, version: data.version } }, [data])
-  if (error) return <><Problem error={error} /><ViewList /></>
-  if (!state) return <p class="empty">Loading…</p>
-  const arrange = async (panels: Panel[]) => setArranged((await putView(name, toContent({ ...state, panels }), state.saved.version)).data)
-  return <Board title={visible(name)} own={state} route={route} edit="Edit" onArrange={refusal || state.panels.length < 2 ? undefined : arrange} />
 }
 
 // OfHosts fits a built-in view to the labels of the hosts, and says how to begin while there is none.

@@ -1,6 +1,7 @@
 // The panels of a dashboard in their sections, and the change of their order.
 
-import { useEffect, useRef, useState } from 'preact/hooks'
+import type { ComponentChildren } from 'preact'
+import { useEffect, useState } from 'preact/hooks'
 import { MoveButtons, SectionHead, useSections } from '../../graph/arrange'
 import { movePanel } from '../../graph/sections'
 import { fillText } from '../../graph/variables'
@@ -8,12 +9,14 @@ import { Problem } from '../../shared/parts'
 import type { Panel } from '../../shared/route'
 import { Stale } from '../../shared/stale'
 import { fullWidth } from '../../shared/view'
+import { useSaving } from './edit/changes'
+import { menuButtonId } from './edit/menu'
 import { Shown, type Shared } from './shown'
 
 const thriftyFromPanels = 13
 
 // Placed knows its place in the saved dashboard, so that a moved panel keeps its answers.
-interface Placed extends Panel { saved: number }
+export interface Placed extends Panel { saved: number }
 
 // lines puts adjacent numbers together, as far as their widths fit into one line, and leaves each other panel alone.
 export function lines<T extends Panel>(panels: T[]): T[][] {
@@ -39,25 +42,39 @@ const widthClasses = (width: number) => (width === 0 ? '' : width < fullWidth ? 
 
 const isKeyFigures = (line: Panel[]) => line.length > 1 || (line[0].layout === 'number' && widthOf(line) > 0)
 
-interface Arranging { onSave(panels: Panel[]): Promise<void>; onClose(): void }
+interface Arranging { onSave(panels: Placed[]): Promise<void>; onClose(): void }
 
-export function Panels({ arranging, ...shared }: Shared & { arranging?: Arranging }) {
+export interface Editing {
+  menuFor?(index: number): ComponentChildren
+  returnTo?: { index: number } // the panel whose editor has just closed
+}
+
+export function Panels({ arranging, menuFor, returnTo, ...shared }: Shared & Editing & { arranging?: Arranging }) {
   const { state, bindings } = shared
-  const [moved, setMoved] = useState<Placed[]>()
+  // A new order belongs to the version in which the first panel was moved, so it keeps that version's onSave.
+  const [moved, setMoved] = useState<{ panels: Placed[]; onSave: Arranging['onSave'] }>()
   useEffect(() => setMoved(undefined), [!arranging])
-  const panels = moved ?? state.panels.map((panel, saved) => ({ ...panel, saved }))
-  const { sections, reveal } = useSections(state.saved?.name ?? '', panels)
+  const panels = moved?.panels ?? state.panels.map((panel, saved) => ({ ...panel, saved }))
+  const { sections, reveal } = useSections(state.saved ?? '', panels)
+  const [, redraw] = useState({})
+  useEffect(() => {
+    if (!returnTo) return
+    reveal(panels, returnTo.index)
+    redraw({})
+    setTimeout(() => document.getElementById(menuButtonId(returnTo.index))?.focus())
+  }, [returnTo])
   const [stale, setStale] = useState<Record<number, number | undefined>>({}) // by the saved place of the panel
   const staleTimes = Object.values(stale).filter((time) => time !== undefined)
   const thrifty = panels.length >= thriftyFromPanels || panels.some((p) => p.section)
   const move = (index: number, by: -1 | 1) => {
     const [next, place] = movePanel(panels, index, by)
     reveal(next, place)
-    setMoved(next)
+    setMoved({ panels: next, onSave: (moved ?? arranging!).onSave })
     return place
   }
   const show = (panel: Placed, figure: boolean) => (
     <Shown key={[panel.saved, panel.expr, panel.more].join()} {...shared} panel={panel} figure={figure} thrifty={thrifty}
+      menu={!arranging && !moved && menuFor?.(panel.saved)}
       mover={arranging && <MoveButtons name={panel.title || panel.expr} index={panels.indexOf(panel)} panels={panels} onMove={move} />}
       onStale={(since) => setStale((old) => (old[panel.saved] === since ? old : { ...old, [panel.saved]: since }))} />
   )
@@ -79,7 +96,7 @@ export function Panels({ arranging, ...shared }: Shared & { arranging?: Arrangin
   }
   return (
     <>
-      {arranging && <OrderForm {...arranging} moved={moved} />}
+      {arranging && <OrderForm onClose={arranging.onClose} onSave={moved && (() => moved.onSave(moved.panels))} />}
       {staleTimes.length > 0 && <Stale since={Math.min(...staleTimes)} />}
       {sections.map((s) => (
         <div key={s.key} class={state.saved ? 'section saved' : 'section'}>
@@ -91,19 +108,12 @@ export function Panels({ arranging, ...shared }: Shared & { arranging?: Arrangin
   )
 }
 
-function OrderForm({ moved, onSave, onClose }: Arranging & { moved?: Panel[] }) {
-  const [error, setError] = useState<Error>()
-  const busy = useRef(false)
-  const save = async () => {
-    if (busy.current) return
-    busy.current = true
-    await onSave(moved!).then(onClose, setError)
-    busy.current = false
-  }
+function OrderForm({ onSave, onClose }: { onSave?(): Promise<void>; onClose(): void }) {
+  const { run, error } = useSaving()
   return (
     <div class="card toolbar arranging">
       <span class="spread">Move panels with their arrows.</span>
-      <button type="button" class="primary" disabled={!moved} onClick={() => void save()}>Save the order</button>
+      <button type="button" class="primary" disabled={!onSave} onClick={() => run(() => onSave!().then(onClose))}>Save the order</button>
       <button type="button" onClick={onClose}>Cancel</button>
       <Problem error={error} />
     </div>

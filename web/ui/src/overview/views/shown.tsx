@@ -6,12 +6,12 @@ import { analysis, askEach, gapSentences } from '../../graph/answers'
 import { Explained, Results, useAnswers, useChart } from '../../graph/results'
 import { askTogether } from '../../graph/union'
 import { unfill, type Bindings } from '../../graph/variables'
-import { Remarks, truncated } from '../../metrics/query/panel'
+import { derivedUnits, Remarks, truncated } from '../../metrics/query/panel'
 import type { Times } from '../../metrics/query/query'
 import { expressions, useQuestions, useWording } from '../../metrics/query/questions'
 import { seriesMax } from '../../shared/api'
 import { changedLink } from '../../shared/changedlink'
-import { beginning, count, visible } from '../../shared/format'
+import { beginning, count, visible, type Unit } from '../../shared/format'
 import { Problem, Warnings } from '../../shared/parts'
 import { encodeQuery, formatRoute, type Panel, type QueryState } from '../../shared/route'
 import { lateMs } from '../../shared/stale'
@@ -28,7 +28,9 @@ interface Props extends Shared {
   figure: boolean // one of a line of key figures
   thrifty: boolean // saves requests
   mover?: ComponentChildren
-  onStale(since?: number): void // with the time of the last answers while newer ones are late or fail
+  menu?: ComponentChildren
+  preview?: { onUnits(derived: Unit[]): void; onRewrite(texts: string[]): void } // in the editor
+  onStale?(since?: number): void // with the time of the last answers while newer ones are late or fail
 }
 
 function hasUnit(p: Panel): boolean {
@@ -36,7 +38,7 @@ function hasUnit(p: Panel): boolean {
   return p.unit !== '' || (readsStyles && expressions(p).every((_, i) => p.styles?.[i]?.unit))
 }
 
-export function Shown({ panel, state, times, bindings, deployments, dashboard, figure, thrifty, mover, onStale }: Props) {
+export function Shown({ panel, state, times, bindings, deployments, dashboard, figure, thrifty, mover, menu, preview, onStale }: Props) {
   const asking = { panel, variables: state.variables, bindings, ...times }
   const questions = useQuestions(asking, hasUnit(panel))
   const worded = useWording(asking, questions[0]?.clock)
@@ -45,24 +47,26 @@ export function Shown({ panel, state, times, bindings, deployments, dashboard, f
   const askAll: typeof askEach = (all, signal) => (together ? askTogether : askEach)(all.map((q) => ({ ...q, asker })), signal)
   const { answers, failures, askedAt, tookMs, kept, cancel } = useAnswers(questions, times.underWay, false, askAll)
   useEffect(() => {
-    if (!kept && !cancel) return
+    if (!onStale || (!kept && !cancel)) return
     const timer = setTimeout(() => onStale(askedAt), kept ? 0 : lateMs(tookMs))
     return () => {
       clearTimeout(timer)
       onStale()
     }
   }, [askedAt, kept, kept || !!cancel])
+  useEffect(() => preview?.onUnits(derivedUnits(answers, panel)), [answers, panel.drawing])
   const [error, setError] = useState<Error>()
   const [described, setDescribed] = useState(false)
   const [curious, setCurious] = useState(false) // why there are no series
   const box = useHeldHeight()
   useChart(panel.view === 'graph')
-  const link = (p: Panel) => formatRoute('query', encodeQuery({ ...state, saved: undefined, panels: [{ ...p, section: undefined, collapsed: undefined }] }))
+  const link = (p: Panel) => formatRoute('query', encodeQuery({ ...state, panels: [{ ...p, section: undefined, collapsed: undefined }] }))
   const asked = (index: number) => answers.find((a) => a.index === index)!
   // A changed expression opens on the Query page, and the view stays as it is.
   const rewrite = (index: number, text: string) => {
     const [expr, ...more] = expressions(panel).with(index, unfill(text, asked(index).sources))
-    location.hash = link({ ...panel, expr, more })
+    if (preview) preview.onRewrite([expr, ...more])
+    else location.hash = link({ ...panel, expr, more })
   }
   const filter = async (index: number, label: string, value: string) => rewrite(index, (await analysis()).filterBy(asked(index).expr, label, value))
   const plainName = figure && panel.more.length === 0 && legendName(worded.styles?.[0]?.name ?? '', {})
@@ -74,6 +78,7 @@ export function Shown({ panel, state, times, bindings, deployments, dashboard, f
   // The first samples of a new target may all lie after the last point.
   const coarse = empty && panel.view === 'graph' && answers[0].range.step > 60
   const layout = panel.layout ? `layout-${panel.layout}${panel.more.length >= 3 ? ' many' : ''}` : ''
+  const queryLink = !figure && !preview && <a href={link(panel)} aria-label={`Query ${title}`}>Query</a>
   return (
     <section ref={box} class={figure ? 'key-figure' : `card ${layout}${panel.width ? ' sized' : ''}`}
       style={{ '--width': panel.width, '--numbers': Math.max(found, panel.more.length + 1) }}>
@@ -84,7 +89,7 @@ export function Shown({ panel, state, times, bindings, deployments, dashboard, f
             <button type="button" class="about" title={visible(panel.description)} aria-label="Description" aria-expanded={described} onClick={() => setDescribed(!described)} />
           )}
         </h2>
-        {mover || (!figure && <a href={link(panel)} aria-label={`Query ${title}`}>Query</a>)}
+        {mover || ((queryLink || menu) && <div class="panel-tools">{queryLink}{menu}</div>)}
       </header>
       {described && <p class="note description">{visible(panel.description ?? '')}</p>}
       {[...new Map(failures.map((f) => [f.error.message, f.error]))].map(([text, error]) => <Problem key={text} error={error} />)}

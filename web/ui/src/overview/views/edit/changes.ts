@@ -1,0 +1,136 @@
+// Saves the changes of dashboards, and keeps the latest ones in the browser so that it can undo them.
+
+import { useEffect, useState } from 'preact/hooks'
+import { deleteView, getView, putView, type Entry, type SavedView } from '../../../graph/saved'
+import { useAccess } from '../../../shared/access'
+import { ApiError, get, type Access } from '../../../shared/api'
+import type { Content } from '../../../shared/view'
+import { Conflict, merge, type Named } from './merge'
+
+// Change has no before if it created the dashboard, and no after if it deleted it.
+export interface Change { text: string; at: number; tenant: string; before?: SavedView; after?: SavedView }
+
+const attemptsMax = 5
+const changesMax = 20
+const charactersMax = 2_500_000 // half of what a browser stores for a site
+const keepMs = 86400e3
+const changedEvent = 'varve-changes'
+
+const storageKey = () => `varve.changes ${location.pathname}`
+let unstored: Change[] | undefined // while the browser's storage is full or forbidden
+
+function readChanges(): Change[] {
+  try {
+    const all: Change[] = unstored ?? JSON.parse(localStorage.getItem(storageKey()) ?? '[]')
+    return all.filter((change) => Date.now() - change.at < keepMs)
+  } catch {
+    return []
+  }
+}
+
+function writeChanges(all: Change[]) {
+  const kept = all.slice(0, changesMax)
+  while (kept.length > 1 && JSON.stringify(kept).length > charactersMax) kept.pop()
+  try {
+    localStorage.setItem(storageKey(), JSON.stringify(kept))
+    unstored = undefined
+  } catch {
+    unstored = kept
+  }
+  dispatchEvent(new Event(changedEvent))
+}
+
+// useChanges returns the changes that this browser can undo for the tenant, the latest first.
+export function useChanges(): Change[] {
+  const tenant = useAccess().data?.tenant
+  const [all, setAll] = useState(readChanges)
+  useEffect(() => {
+    const control = new AbortController()
+    for (const kind of [changedEvent, 'storage']) addEventListener(kind, () => setAll(readChanges()), { signal: control.signal })
+    return () => control.abort()
+  }, [])
+  return all.filter((change) => change.tenant === tenant)
+}
+
+async function recorded<T extends Pick<Change, 'before' | 'after'>>(text: string, work: () => Promise<T>): Promise<T> {
+  const { tenant } = (await get<Access>('status/access')).data
+  const versions = await work()
+  writeChanges([{ text, at: Date.now(), tenant, ...versions }, ...readChanges()])
+  return versions
+}
+
+export const hasStatus = (error: unknown, status: number) => error instanceof ApiError && error.status === status
+
+// update edits the latest version. It begins again if somebody saves between its read and its write.
+async function update(name: string, edit: (latest: SavedView) => Named) {
+  for (let attempt = 1; ; attempt++) {
+    const { data: before } = await getView(name).catch((error) => {
+      throw hasStatus(error, 404) ? new ApiError('Somebody has deleted or renamed this dashboard.', 'conflict', 404) : error
+    })
+    const wanted = edit(before)
+    try {
+      return { before, after: (await putView(name, wanted, before.version)).data }
+    } catch (error) {
+      if (!hasStatus(error, 412) || attempt === attemptsMax) throw error
+    }
+  }
+}
+
+async function create(name: string, content: Content) {
+  const { data } = await putView(name, content).catch((error) => {
+    throw hasStatus(error, 412) ? new ApiError(`A dashboard with the name “${name}” exists already.`, 'conflict', 409) : error
+  })
+  return { after: data }
+}
+
+// The text of each of these functions tells the user what has happened.
+export const updateDashboard = async (name: string, text: string, edit: (latest: SavedView) => Named) => (await recorded(text, () => update(name, edit))).after
+
+// saveChange replaces some fields of the version that the user saw, and keeps what others have changed since.
+export const saveChange = (seen: SavedView, text: string, fields: Partial<Named>) =>
+  updateDashboard(seen.name, text, (latest) => merge(seen, { ...seen, ...fields }, latest))
+
+export const createDashboard = async (name: string, content: Content) => (await recorded(`“${name}” is created.`, () => create(name, content))).after
+
+export async function deleteDashboard(view: Pick<Entry, 'name' | 'version' | 'error'>) {
+  if (view.error) return void await deleteView(view) // A damaged dashboard has no content to bring back.
+  await recorded(`“${view.name}” is deleted.`, async () => {
+    const { data: before } = await getView(view.name)
+    await deleteView(view)
+    return { before }
+  })
+}
+
+async function revert({ before, after }: Change): Promise<SavedView | undefined> {
+  if (!after) return (await create(before!.name, before!)).after
+  if (before) return (await update(after.name, (latest) => merge(after, before, latest))).after
+  const { data: latest } = await getView(after.name)
+  const content = (view: SavedView) => JSON.stringify({ ...view, version: 0, changed: '', author: '' })
+  if (content(latest) !== content(after)) throw new Conflict('Somebody has changed this dashboard since you created it.')
+  await deleteView(latest)
+}
+
+// undo returns the dashboard, unless it has undone its creation. A change that conflicts is dropped, so that it hides no earlier one.
+export async function undo(change: Change): Promise<SavedView | undefined> {
+  const drop = () => writeChanges(readChanges().filter((other) => other.at !== change.at))
+  const view = await revert(change).catch((error) => {
+    if (error instanceof Conflict) drop()
+    throw error
+  })
+  drop()
+  return view
+}
+
+// useSaving runs one request at a time, so that a double click saves once.
+export function useSaving() {
+  const [running] = useState({ now: false })
+  const [error, setError] = useState<Error>()
+  const run = async (work: () => Promise<unknown>) => {
+    if (running.now) return
+    running.now = true
+    setError(undefined)
+    await work().catch(setError)
+    running.now = false
+  }
+  return { run, error, dismiss: () => setError(undefined) }
+}

@@ -1,0 +1,199 @@
+// The editor of one panel, with a preview. The settings of a dashboard load with it.
+
+import type { ComponentChildren } from 'preact'
+import { useEffect, useRef, useState } from 'preact/hooks'
+import { letter } from '../../../graph/answers'
+import { nameMax, toState, type SavedView } from '../../../graph/saved'
+import { Editor } from '../../../metrics/query/editor'
+import { Field, Tick } from '../../../metrics/query/fields'
+import { StylesForm, ThresholdFields, UnitFields, unitsOf } from '../../../metrics/query/forms'
+import { withExpressions, withNewExpression, withoutExpression } from '../../../metrics/query/panel'
+import { expressions } from '../../../metrics/query/questions'
+import { ApiError } from '../../../shared/api'
+import { unitNames, visible, type Unit } from '../../../shared/format'
+import { Problem, Warnings } from '../../../shared/parts'
+import { expressionsMax, newPanel, type Panel } from '../../../shared/route'
+import type { SavedPanel, Style, Variable } from '../../../shared/view'
+import { Shown, type Shared } from '../shown'
+import { createDashboard, saveChange, useSaving } from './changes'
+import { commonUnit, kindOf, kinds, namedVariables, toSaved, withKind, withUnit } from './draft'
+import { Conflict } from './merge'
+import { NameField } from './name'
+import { panelName } from './menu'
+import './editor.css'
+
+export { Settings } from './settings'
+
+interface Common { shared: Shared; cancelLink: string }
+
+// OnSaved gets the place of the panel, or none if the user goes on to add another one.
+type OnSaved = (view: SavedView, place?: number) => void
+
+// EditPanel adds a panel if it has no index.
+export function EditPanel({ view, index, onSaved, ...common }: Common & { view: SavedView; index?: number; onSaved: OnSaved }) {
+  const [seen] = useState(view) // The dashboard follows the changes of others, but the editor keeps its panel.
+  const [first] = useState(() => (index === undefined ? newPanel() : toState(seen).panels[index]))
+  const append = (panel: SavedPanel) => saveChange(seen, `${panelName(panel)} is added.`, { panels: [...seen.panels, panel] })
+  const add = async (panel: SavedPanel, another: boolean) => {
+    const saved = await append(panel)
+    onSaved(saved, another ? undefined : saved.panels.length - 1)
+  }
+  const replace = async (panel: SavedPanel) => onSaved(await saveChange(seen, `${panelName(panel)} is saved.`, { panels: seen.panels.with(index!, panel) }), index)
+  if (!first) return <p class="empty">This dashboard has no such panel. <a href={common.cancelLink}>Show the dashboard</a></p>
+  if (index === undefined) return <PanelForm {...common} heading="Add a panel" first={first} onSave={add} adding />
+  return <PanelForm {...common} heading="Edit the panel" first={first} onSave={replace} onKeepBoth={(panel) => add({ ...panel, section: undefined, collapsed: undefined }, false)} />
+}
+
+// NewDashboard saves nothing before the first panel, since a dashboard needs one.
+export function NewDashboard({ onVariables, onSaved, ...common }: Common & { onVariables(all: Variable[]): void; onSaved: OnSaved }) {
+  const [name, setName] = useState('')
+  const save = async (panel: SavedPanel, another: boolean) =>
+    onSaved(await createDashboard(name.trim(), { variables: namedVariables(panel.queries), panels: [panel] }), another ? undefined : 0)
+  return (
+    <PanelForm {...common} heading="The first panel" first={newPanel()} onSave={save} onRun={(texts) => onVariables(namedVariables(texts))} adding>
+      <div class="card view-fields">
+        <NameField value={name} onInput={setName} />
+        <span class="note">A matcher such as <code>{'{instance="$instance"}'}</code> in this panel gives the dashboard a menu. Settings has the range and further variables.</span>
+      </div>
+    </PanelForm>
+  )
+}
+
+interface FormProps extends Common {
+  heading: string
+  first: Panel
+  adding?: boolean
+  children?: ComponentChildren
+  onSave(panel: SavedPanel, another: boolean): Promise<void>
+  onKeepBoth?(panel: SavedPanel): Promise<void> // after somebody else has changed the same panel
+  onRun?(texts: string[]): void
+}
+
+function PanelForm({ shared, cancelLink, heading, first, adding, children, onSave, onKeepBoth, onRun }: FormProps) {
+  const [panel, setPanel] = useState(first)
+  const [ran, setRan] = useState(expressions(first)) // The preview asks for no half-typed expression.
+  const [derived, setDerived] = useState<Unit[]>([])
+  const { run: attempt, error } = useSaving()
+  const form = useRef<HTMLFormElement>(null)
+  useEffect(() => {
+    scrollTo(0, 0)
+    if (!form.current!.contains(document.activeElement)) form.current!.querySelector('input')!.focus({ preventScroll: true })
+  }, [])
+  const run = (next: Panel) => {
+    setPanel(next)
+    setRan(expressions(next))
+    onRun?.(expressions(next))
+  }
+  const save = (store: (saved: SavedPanel) => Promise<void>) => attempt(async () => {
+    if (!form.current!.reportValidity()) return
+    const saved = toSaved(panel)
+    if (!saved) throw new ApiError('Write an expression first.', 'conflict', 0)
+    await store(saved)
+  })
+  const unknown = onRun ? [] : namedVariables(ran).filter(({ name }) => !shared.state.variables?.some((v) => v.name === name))
+  // A new key makes the preview ask again, and derive the units that are not chosen.
+  const previewKey = JSON.stringify([ran, unitsOf(panel, []).map((unit) => unit === 'short')])
+  return (
+    <form ref={form} class="panel-editor" aria-label={heading} onSubmit={(e) => e.preventDefault()}>
+      {children}
+      <div class="toolbar">
+        <h2 class="spread">{heading}</h2>
+        <a class="button" href={cancelLink}>Cancel</a>
+        {adding && <button type="button" onClick={() => save((saved) => onSave(saved, true))}>Save and add another</button>}
+        <button type="button" class="primary" onClick={() => save((saved) => onSave(saved, false))}>Save</button>
+      </div>
+      <Problem error={error} />
+      {error instanceof Conflict && onKeepBoth && <p><button type="button" onClick={() => save(onKeepBoth)}>Save mine as a new panel</button></p>}
+      <div class="editor-grid">
+        <TitleAndKind panel={panel} onChange={setPanel} />
+        <div class="card expressions">
+          <Expressions panel={panel} onChange={setPanel} onRun={run} />
+          <Warnings all={unknown.map((v) => `This dashboard has no variable $${v.name}. Save the panel, and add the variable in Settings.`)} />
+        </div>
+        <div class="section saved preview" role="region" aria-label="Preview">
+          {ran.join('').trim() === '' ? <p class="card empty">Write an expression and press Enter to see the panel.</p> : (
+            <div class="board">
+              <Shown key={previewKey} {...shared} panel={withExpressions({ ...panel, width: undefined }, ran)} figure={false} thrifty={false}
+                preview={{ onUnits: setDerived, onRewrite: (texts) => run(withExpressions(panel, texts)) }} />
+            </div>
+          )}
+        </div>
+        <Options panel={panel} derived={derived} onChange={setPanel} />
+      </div>
+    </form>
+  )
+}
+
+interface PartProps { panel: Panel; onChange(next: Panel): void }
+
+const withStyle = (panel: Panel, index: number, change: Style): Panel =>
+  ({ ...panel, styles: expressions(panel).map((_, i) => ({ ...panel.styles?.[i], ...(i === index && change) })) })
+
+const TitleAndKind = ({ panel, onChange }: PartProps) => (
+  <div class="card view-fields title-and-kind">
+    <label>Title<input maxLength={nameMax} value={panel.title ?? ''} onInput={(e) => onChange({ ...panel, title: e.currentTarget.value })} /></label>
+    <fieldset>
+      <legend>Kind</legend>
+      {kinds.map((kind) => (
+        <label key={kind} class="tick"><input type="radio" name="kind" checked={kindOf(panel) === kind} onChange={() => onChange(withKind(panel, kind))} /> {kind}</label>
+      ))}
+    </fieldset>
+  </div>
+)
+
+function Expressions({ panel, onChange, onRun }: PartProps & { onRun(next: Panel): void }) {
+  const texts = expressions(panel)
+  return (
+    <>
+      <h3>Expressions</h3>
+      {texts.map((text, i) => (
+        <div key={`${i} of ${texts.length}`} class="expression-row">
+          <div class="ask" onFocusOut={() => onRun(panel)}>
+            <i class="letter" aria-hidden="true">{letter(i)}</i>
+            <Editor value={text} error="" label={`Expression ${letter(i)}`} onChange={(typed) => onChange(withExpressions(panel, texts.with(i, typed)))} onRun={() => onRun(panel)} />
+          </div>
+          <div class="view-fields">
+            <Field label={`${panel.layout ? 'Name' : 'Legend'} of ${letter(i)}`} value={panel.styles?.[i]?.name} hint={panel.layout ? 'optional' : '{{instance}}'}
+              onSet={(name) => onChange(withStyle(panel, i, { name }))} />
+            {texts.length > 1 && <button type="button" aria-label={`Remove expression ${letter(i)}`} onClick={() => onRun(withoutExpression(panel, i))}>×</button>}
+          </div>
+        </div>
+      ))}
+      <div class="toolbar slim">
+        <button type="button" disabled={texts.length >= expressionsMax} onClick={() => onRun(withNewExpression(panel))}>Add an expression</button>
+        <button type="button" onClick={() => onRun(panel)}>Run</button>
+      </div>
+    </>
+  )
+}
+
+function Options({ panel, derived, onChange }: PartProps & { derived: Unit[] }) {
+  const [more, setMore] = useState(false)
+  const units = unitsOf(panel, derived)
+  const unit = commonUnit(panel)
+  const automatic = unit === '' && derived[0] ? `automatic: ${unitNames[derived[0]]}` : 'automatic'
+  const thresholds = (own: string, i: number) => (
+    <div key={i} class="view-fields" role="group" aria-label={`Thresholds of ${letter(i)}`}>
+      {units.length > 1 && <span class="note">{letter(i)} {visible(panel.styles?.[i]?.name ?? '')}</span>}
+      <ThresholdFields style={panel.styles?.[i] ?? {}} unit={own} set={(change) => onChange(withStyle(panel, i, change))} />
+    </div>
+  )
+  return (
+    <div class="card options">
+      <div class="view-fields">
+        <UnitFields value={unit ?? 'differs by expression'} unset={automatic} states={!!panel.layout} onSet={(chosen) => onChange(withUnit(panel, chosen))} />
+      </div>
+      <h3>Thresholds</h3>
+      {panel.layout ? units.map(thresholds) : <p class="note">Thresholds mark the values of a number or a table.</p>}
+      <button type="button" aria-expanded={more} onClick={() => setMore(!more)}>More options</button>
+      {more && kindOf(panel) === 'Graph' && (
+        <div class="view-fields">
+          <Tick label="stacked" value={panel.drawing === 'stacked'} onSet={(stacked) => onChange({ ...panel, drawing: stacked ? 'stacked' : 'lines' })} />
+          <Tick label="exemplars" value={panel.exemplars} onSet={(exemplars) => onChange({ ...panel, exemplars: !!exemplars })} />
+          <Tick label="and a week before" value={panel.week} onSet={(week) => onChange({ ...panel, week: !!week })} />
+        </div>
+      )}
+      {more && <StylesForm look={panel} units={units} onChange={(look) => onChange({ ...panel, ...look })} inEditor />}
+    </div>
+  )
+}

@@ -1,0 +1,37 @@
+// The field for the name of a dashboard, and the form that copies a built-in dashboard.
+
+import { useEffect, useRef, useState } from 'preact/hooks'
+import { nameFault, nameMax, viewLink } from '../../../graph/saved'
+import { Problem } from '../../../shared/parts'
+import type { Content } from '../../../shared/view'
+import { createDashboard, useSaving } from './changes'
+
+// NameField keeps its form from saving a name that the server would refuse.
+export function NameField({ value, onInput }: { value: string; onInput(text: string): void }) {
+  const field = useRef<HTMLInputElement>(null)
+  useEffect(() => field.current!.focus({ preventScroll: true }), [])
+  const check = (input: HTMLInputElement) => {
+    input.setCustomValidity(input.value.trim() === '' ? 'Enter a name.' : nameFault(input.value.trim()))
+    onInput(input.value)
+  }
+  return <label>Dashboard name<input ref={field} required maxLength={nameMax} value={value} onInput={(e) => check(e.currentTarget)} /></label>
+}
+
+export function CopyForm({ title, content, onClose }: { title: string; content: Content; onClose(): void }) {
+  const [name, setName] = useState(`Copy of ${title}`)
+  const { run, error } = useSaving()
+  const submit = (e: Event) => {
+    e.preventDefault()
+    void run(async () => { location.hash = viewLink((await createDashboard(name.trim(), content)).name) })
+  }
+  return (
+    <form class="card" aria-label="Copy the dashboard" onSubmit={submit} onKeyDown={(e) => e.key === 'Escape' && onClose()}>
+      <div class="view-fields">
+        <NameField value={name} onInput={setName} />
+        <button type="submit" class="primary">Save the copy</button>
+        <button type="button" onClick={onClose}>Cancel</button>
+      </div>
+      <Problem error={error} />
+    </form>
+  )
+}
