@@ -1,4 +1,6 @@
 import { describe, expect, it } from 'vitest'
+import type { GraphLine } from '../src/graph/answers'
+import { thresholdLines } from '../src/graph/looks'
 import { toState } from '../src/graph/saved'
 import { keepPanels } from '../src/graph/sections'
 import { readBound } from '../src/metrics/query/bounds'
@@ -55,6 +57,13 @@ describe('an edited panel', () => {
   it('renumbers its columns when an expression is emptied', () =>
     expect(toSaved({ ...panel, expr: '' })).toMatchObject({ queries: ['b'], columns: [{ label: 'pod' }, { query: 0 }], sort: { query: 0 } }))
   it('gives a chosen unit to all expressions', () => expect([panel, withUnit(panel, 'seconds')].map(commonUnit)).toEqual([undefined, 'seconds']))
+})
+
+it('draws the thresholds of the expressions that have lines', () => {
+  const lines = [{ index: 0, unit: 'ratio' }, { index: 2, unit: 'bytes', mirror: true }] as GraphLine[]
+  expect(thresholdLines(lines, { styles: [{ steps: [{ level: 'bad' }, { from: 1, level: 'warning' }, { from: 2, level: 'normal' }] }, { above: 3 }, { above: 4 }] })).toEqual([
+    { value: 1, level: 'bad', unit: 'ratio' }, { value: 2, level: 'warning', unit: 'ratio' }, { value: -4, level: 'bad', unit: 'bytes' },
+  ])
 })
 
 it('makes menus of the variables in matchers', () => {

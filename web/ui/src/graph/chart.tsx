@@ -10,14 +10,14 @@ import { stack, type Heatmap } from '../shared/data'
 import { about, count, formatNumber, placesFor, seriesName, type Unit } from '../shared/format'
 import type { Gap } from '../shared/gaps'
 import { Legend, ShortLegend } from './legend'
-import { axisEnds, axisMarks, enclosing, mirrored, styledLines } from './looks'
+import { axisEnds, axisMarks, enclosing, mirrored, styledLines, thresholdLines } from './looks'
 import { MarkControls, MarkLayer, proposal, type Span } from './mark'
 import { sortRows } from '../shared/rows'
 import { GapKey, Shading } from './shading'
 import { formatTime } from '../shared/time'
 import { traceLink, type Dot } from './traces'
 import type { Drawing } from '../shared/route'
-import type { Look } from '../shared/view'
+import type { Level, Look } from '../shared/view'
 
 export const linesMax = 400
 
@@ -103,11 +103,12 @@ function stacks(lines: GraphLine[], hidden: Choice): GraphLine[] {
   return [...new Set(lines.map(stackName))].flatMap((name) => stack(flattened.filter((l) => stackName(l) === name)))
 }
 
-function drawThreshold(u: uPlot, value: number) {
+function drawThreshold(u: uPlot, { value, level, scale }: { value: number; level: Level; scale: string }) {
   const { ctx, bbox } = u
-  const y = u.valToPos(value, 'y', true)
+  const y = u.valToPos(value, scale, true)
+  if (y < bbox.top - 1 || y > bbox.top + bbox.height + 1) return // beyond a chosen end of the axis
   ctx.save()
-  ctx.strokeStyle = cssColour('--bad')
+  ctx.strokeStyle = cssColour(level === 'bad' ? '--bad' : '--accent-2')
   ctx.lineWidth = 2 * devicePixelRatio
   ctx.setLineDash([8 * devicePixelRatio, 5 * devicePixelRatio])
   ctx.beginPath()
@@ -220,7 +221,9 @@ function options(p: Props, drawn: GraphLine[], blank: Choice, list: Mark[], widt
   const narrow = width < 500
   const otherUnits = [...new Set(drawn.map((l) => l.unit))].filter((unit) => unit !== p.unit)
   const [firstDay, lastDay] = [p.times[0], p.times.at(-1)!].map((t) => formatTime(t * 1000, p.utc).slice(0, 10))
-  const marked = (scale: string) => list.filter((d) => d.scale === scale).map((d) => d.value)
+  const thresholds = (heat ? [] : thresholdLines(drawn, p.look)).map((t) => ({ ...t, scale: t.unit === p.unit ? 'y' : 'right' }))
+  if (p.threshold !== undefined) thresholds.push({ value: p.threshold, level: 'bad', unit: p.unit, scale: 'y' })
+  const marked = (scale: string) => [...list, ...thresholds].filter((d) => d.scale === scale).map((d) => d.value)
   return {
     width, height: height(p),
     padding: [p.overlay ? 20 : 10, otherUnits.length > 0 ? 0 : lastDay === firstDay ? 22 : halfDatePixels, 0, 0],
@@ -230,7 +233,7 @@ function options(p: Props, drawn: GraphLine[], blank: Choice, list: Mark[], widt
     legend: { show: false },
     scales: {
       x: { time: true, range: [p.times[0], p.times[p.times.length - 1]] },
-      y: heat ? { range: [0, heat.counts.length] } : valueScale(marked('y').concat(p.threshold ?? []), stacked, p.look),
+      y: heat ? { range: [0, heat.counts.length] } : valueScale(marked('y'), stacked, p.look),
       right: valueScale(marked('right'), stacked),
     },
     axes: [
@@ -259,7 +262,7 @@ function options(p: Props, drawn: GraphLine[], blank: Choice, list: Mark[], widt
       drawClear: heat ? [(u) => drawHeat(u, heat, p.times, p.dark)] : [],
       draw: [(u) => {
         if (list.length > 0) drawDots(u, list, heat)
-        if (p.threshold !== undefined) drawThreshold(u, p.threshold)
+        for (const threshold of thresholds) drawThreshold(u, threshold)
       }],
       setCursor: [(u) => setCursor(u.cursor.left !== undefined && u.cursor.left >= 0 ? (u.cursor.idx ?? null) : null, u)],
       setSelect: [(u) => {
@@ -344,7 +347,7 @@ function usePlot(p: Props, shown: GraphLine[], hidden: Choice) {
       u.destroy()
       setTip(null)
     }
-  }, [p.times, drawn, p.unit, p.utc, p.dark, p.threshold, heat, exemplars, !p.overlay, p.look?.min, p.look?.max, p.look?.soft_min, p.look?.soft_max])
+  }, [p.times, drawn, p.unit, p.utc, p.dark, p.threshold, p.look?.styles, heat, exemplars, !p.overlay, p.look?.min, p.look?.max, p.look?.soft_min, p.look?.soft_max])
   useEffect(hideLines, [hidden])
   return { host, tip, heat, box }
 }

@@ -1,6 +1,6 @@
 // What the author of a graph chose for its lines and its axis.
 
-import type { Look } from '../shared/view'
+import type { Level, Look } from '../shared/view'
 import type { GraphLine } from './answers'
 import { apartFromChosen } from './colours'
 
@@ -39,6 +39,19 @@ export function styledLines(lines: GraphLine[], { styles, series = [] }: Look = 
     return { ...line, decimals: style.decimals, colour: all.findLast((s) => s.colour)?.colour, mirror: all.some((s) => s.mirror) }
   })
   return apartFromChosen(styled)
+}
+
+// ThresholdLine lies on the axis of its unit.
+export interface ThresholdLine { value: number; level: Level; unit: string }
+
+// thresholdLines lists the thresholds of the expressions that have lines. A threshold has the worse of the levels on its two sides.
+export function thresholdLines(lines: GraphLine[], { styles = [] }: Look = {}): ThresholdLine[] {
+  return styles.flatMap(({ steps = [], above, below }, index) => {
+    const line = lines.find((l) => l.index === index)
+    const ofSteps = steps.map(({ from, level }, i) => ({ value: from, level: [level, steps[i - 1]?.level].includes('bad') ? 'bad' : 'warning' } as const))
+    const all = [...ofSteps, { value: above, level: 'bad' }, { value: below, level: 'bad' }] as const
+    return all.flatMap(({ value, level }) => (line && value !== undefined ? { value: line.mirror ? -value : value, level, unit: line.unit } : []))
+  })
 }
 
 export const mirrored = (line: GraphLine): GraphLine => (line.mirror ? { ...line, values: line.values.map((v) => v && -v) } : line)

@@ -134,6 +134,14 @@ const bounds = (s) => eachLook(s, async (page, look) => {
   await button(page, 'Save').click()
   await shows(page, ['Load', 'Memory', 'All'])
   same((await stored(s, name)).panels[1].styles, [{ above: 0.25, steps: [{ from: 0.2, level: 'warning' }] }])
+
+  await fromMenu(page, 'Load', 'Edit')
+  const picture = () => page.locator('.preview canvas').evaluate((canvas) => canvas.toDataURL())
+  const plain = await picture()
+  await field(page, 'Bad above').fill('4')
+  await page.keyboard.press('Enter')
+  await eventually(async () => (await picture()) !== plain, true, 'the graph draws its threshold')
+  await s.shoot(page, `edit-graph-${look.name}`, { fullPage: true })
 })
 
 const undoing = (s) => eachLook(s, async (page, look) => {
@@ -142,9 +150,9 @@ const undoing = (s) => eachLook(s, async (page, look) => {
   const before = await stored(s, name)
   await fromMenu(page, 'Memory', 'Duplicate')
   await shows(page, ['Load', 'Memory', 'Memory', 'All'])
+  await look.check('edit-duplicated')
   await fromMenu(page, 'Load', 'Remove')
   await shows(page, ['Memory', 'Memory', 'All'])
-  await look.check('edit-removed')
   await press(page, button(page, 'Undo'))
   await shows(page, ['Load', 'Memory', 'Memory', 'All'])
   await page.reload()
@@ -166,7 +174,8 @@ const undoing = (s) => eachLook(s, async (page, look) => {
 })
 
 async function twoPeople(s) {
-  const [ann, bob, wall] = [await openShop(s, 'Shared'), await openShop(s, 'Shared'), await openShop(s, 'Shared')]
+  const [ann, bob, wall] = [await openShop(s, 'Shared'), await s.open(), await s.open()]
+  for (const page of [bob, wall]) await s.go(page, '#/views?name=Shared')
   await retitle(ann, 'Load', 'Ann’s')
   await retitle(bob, 'All', 'Bob’s')
   // Ann saves between Bob's read and his write.

@@ -17,7 +17,7 @@ export function SaveForm({ state, bindings, onChange, onClose }: Props) {
   const list = useData('views', listViews)
   const [target, setTarget] = useState('') // empty for a new dashboard
   const [name, setName] = useState('')
-  const { run, error } = useSaving()
+  const { run, error, dismiss } = useSaving()
   // A range that was zoomed into would show the past for ever.
   const content = toContent(state.to === 'now' && state.from.startsWith('now-') ? state : { ...state, from: 'now-1h', to: 'now' })
   const fault = refusal || (content.panels.length === 0 ? 'Write an expression first.' : '')
@@ -43,7 +43,7 @@ export function SaveForm({ state, bindings, onChange, onClose }: Props) {
     <form class="card saving" aria-label="Add to a dashboard" onSubmit={submit} onKeyDown={(e) => e.key === 'Escape' && onClose()}>
       <label>
         Add to
-        <select value={target} onChange={(e) => setTarget(e.currentTarget.value)}>
+        <select value={target} onChange={(e) => { setTarget(e.currentTarget.value); dismiss() }}>
           <option value="">a new dashboard</option>
           {list.data?.views.filter((v) => !v.error).map((v) => <option key={v.name} value={v.name}>{visible(v.name)}</option>)}
         </select>

@@ -48,7 +48,7 @@ interface StyleProps { style: Style; unit: string; set(change: Style): void }
 export function ThresholdFields({ style, unit, set }: StyleProps) {
   const fields = (step: Step, setStep: (change: Partial<Step>) => void) => (
     <>
-      <BoundField label="Threshold from" unit={unit} value={step.from} hint="the lowest value" onSet={(from) => setStep({ from })} />
+      <BoundField label="Threshold from" unit={unit} value={step.from} hint="base" onSet={(from) => setStep({ from })} />
       <Pick label="Level" value={step.level} names={levelNames} onSet={(level) => setStep({ level: level as Level })} />
     </>
   )
@@ -105,7 +105,7 @@ function StyleFields({ style, unit, tag, layout, inEditor, set }: StyleProps & {
       {layout === 'number' && <Field label="Text instead" value={style.text} hint="{{version}}" onSet={(text) => set({ text: text || undefined })} />}
       {layout ? <FigureFields style={style} unit={unit} set={set} /> : <LineFields style={style} set={set} />}
       <button type="button" onClick={() => set({ mappings: [...(style.mappings ?? []), { from: 0, to: 0, text: '' }] })}>Map a value</button>
-      {layout && !inEditor && <ThresholdFields style={style} unit={unit} set={set} />}
+      {!inEditor && <ThresholdFields style={style} unit={unit} set={set} />}
       <MappingFields unit={unit} all={style.mappings} onChange={(mappings) => set({ mappings })} />
     </div>
   )

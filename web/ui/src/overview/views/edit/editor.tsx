@@ -184,7 +184,7 @@ function Options({ panel, derived, onChange }: PartProps & { derived: Unit[] }) 
         <UnitFields value={unit ?? 'differs by expression'} unset={automatic} states={!!panel.layout} onSet={(chosen) => onChange(withUnit(panel, chosen))} />
       </div>
       <h3>Thresholds</h3>
-      {panel.layout ? units.map(thresholds) : <p class="note">Thresholds mark the values of a number or a table.</p>}
+      {panel.layout || kindOf(panel) === 'Graph' ? units.map(thresholds) : <p class="note">Only a graph, a number or a table with columns shows thresholds.</p>}
       <button type="button" aria-expanded={more} onClick={() => setMore(!more)}>More options</button>
       {more && kindOf(panel) === 'Graph' && (
         <div class="view-fields">
