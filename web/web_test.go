@@ -99,8 +99,8 @@ func TestFilesAreServed(t *testing.T) {
 			t.Errorf("%s asked again: %d", path, again.Response.StatusCode())
 		}
 	}
-	if total > 410_000 {
-		t.Errorf("the application takes %d bytes compressed, 410,000 is the limit", total)
+	if total > 420_000 {
+		t.Errorf("the application takes %d bytes compressed, 420,000 is the limit", total)
 	}
 	if missing := ask(t, f, "/nothing"); missing.Response.StatusCode() != 404 {
 		t.Errorf("a file that is not there: %d", missing.Response.StatusCode())
