@@ -1,1 +1,1 @@
-import{Wn as e,un as t}from"./app.js";var n=(n=0)=>t(`refused`,t=>e(`status/refused`,{},t),n),r=e=>e.replaceAll(`_`,` `);export{n,r as t};
+import{Zn as e,gn as t}from"./app.js";var n=(n=0)=>t(`refused`,t=>e(`status/refused`,{},t),n),r=e=>e.replaceAll(`_`,` `);export{n,r as t};
