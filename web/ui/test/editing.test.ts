@@ -5,7 +5,7 @@ import { toState } from '../src/graph/saved'
 import { keepPanels } from '../src/graph/sections'
 import { readBound } from '../src/metrics/query/bounds'
 import { commonUnit, namedVariables, toSaved, withKind, withUnit } from '../src/overview/views/edit/draft'
-import { Conflict, merge, type Named } from '../src/overview/views/edit/merge'
+import { Conflict, merge, type Named } from '../src/graph/merge'
 import type { SavedPanel } from '../src/shared/view'
 
 // board reads "a One:b" as the panel a, and the panel b that begins the section One.

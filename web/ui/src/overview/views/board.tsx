@@ -16,7 +16,7 @@ import { formatRoute, newPanel, type QueryState, type Route } from '../../shared
 import { useChange } from '../../shared/store'
 import { parseTime } from '../../shared/time'
 import { DeploymentList, findDeployments } from './deployments'
-import { CopyForm } from './edit/name'
+import { CopyForm } from '../../graph/naming'
 import { Panels, type Editing, type Placed } from './panels'
 import type { Shared } from './shown'
 import { useSticky } from './steady'

@@ -9,7 +9,7 @@ import { Problem } from '../../shared/parts'
 import type { Panel } from '../../shared/route'
 import { Stale } from '../../shared/stale'
 import { fullWidth } from '../../shared/view'
-import { useSaving } from './edit/changes'
+import { useSaving } from '../../graph/changes'
 import { menuButtonId } from './edit/menu'
 import { Shown, type Shared } from './shown'
 

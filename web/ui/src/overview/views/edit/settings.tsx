@@ -11,8 +11,8 @@ import { Problem, Warnings } from '../../../shared/parts'
 import { useUTC } from '../../../shared/store'
 import { fixedTime, parseDuration, shownTime } from '../../../shared/time'
 import type { Variable } from '../../../shared/view'
-import { deleteDashboard, saveChange, useSaving } from './changes'
-import { NameField } from './name'
+import { deleteDashboard, saveChange, useSaving } from '../../../graph/changes'
+import { NameField } from '../../../graph/naming'
 
 interface Props {
   view: SavedView

@@ -1,9 +1,9 @@
 // The field for the name of a dashboard, and the form that copies a built-in dashboard.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { nameFault, nameMax, viewLink } from '../../../graph/saved'
-import { Problem } from '../../../shared/parts'
-import type { Content } from '../../../shared/view'
+import { nameFault, nameMax, viewLink } from './saved'
+import { Problem } from '../shared/parts'
+import type { Content } from '../shared/view'
 import { createDashboard, useSaving } from './changes'
 
 // NameField keeps its form from saving a name that the server would refuse.

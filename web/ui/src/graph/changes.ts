@@ -1,10 +1,10 @@
 // Saves the changes of dashboards, and keeps the latest ones in the browser so that it can undo them.
 
 import { useEffect, useState } from 'preact/hooks'
-import { deleteView, getView, putView, type Entry, type SavedView } from '../../../graph/saved'
-import { useAccess } from '../../../shared/access'
-import { ApiError, get, type Access } from '../../../shared/api'
-import type { Content } from '../../../shared/view'
+import { deleteView, getView, putView, type Entry, type SavedView } from './saved'
+import { useAccess } from '../shared/access'
+import { ApiError, get, type Access } from '../shared/api'
+import type { Content } from '../shared/view'
 import { Conflict, merge, type Named } from './merge'
 
 // Change has no before if it created the dashboard, and no after if it deleted it.

@@ -1,7 +1,7 @@
 // Merges a change of a dashboard with what others have saved meanwhile. An undo is the same merge, from after to before.
 
-import { ApiError } from '../../../shared/api'
-import type { Content, SavedPanel } from '../../../shared/view'
+import { ApiError } from '../shared/api'
+import type { Content, SavedPanel } from '../shared/view'
 
 export interface Named extends Content { name: string }
 
