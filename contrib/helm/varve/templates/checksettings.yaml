@@ -99,8 +99,8 @@ metadata:
 spec:
   backoffLimit: 0
   activeDeadlineSeconds: 240
-  # A Job that has failed stays for its log, and is gone before it would page as a failed Job.
-  ttlSecondsAfterFinished: 180
+  # A Job that has failed stays for its log. JobFailed would page for one that stays for two minutes.
+  ttlSecondsAfterFinished: 60
   template:
     metadata:
       # No Service and no budget may select this pod. The proxy of a service mesh would keep it from ending.
