@@ -107,7 +107,7 @@ async function revert({ before, after }: Change): Promise<SavedView | undefined>
   const { data: latest } = await getView(after.name)
   const content = (view: SavedView) => JSON.stringify({ ...view, version: 0, changed: '', author: '' })
   if (content(latest) !== content(after)) throw new Conflict('Somebody has changed this dashboard since you created it.')
-  await deleteView(latest)
+  await deleteDashboard(latest) // This is a change of its own, so one Undo too many loses nothing.
 }
 
 // undo returns the dashboard, unless it has undone its creation. A change that conflicts is dropped, so that it hides no earlier one.

@@ -223,6 +223,18 @@ async function fromQueryPage(s) {
   same(await stored(s, 'Team'), { ...before, panels: [...before.panels, { title: 'Mine', queries: ['node_load1{instance="web-2"}'], show: 'graph', drawing: 'lines' }] })
 }
 
+async function undoneCreation(s) {
+  const page = await s.open()
+  await s.go(page, '#/query?e0=node_load1&from=2020-01-01&to=2020-01-02')
+  await button(page, 'Add to dashboard…').click()
+  await field(page, 'Dashboard name').fill('Fresh')
+  await page.keyboard.press('Enter')
+  await button(page, 'Undo the last change').click()
+  await button(page, 'Undo: “Fresh” is deleted.').click()
+  await link(page, 'Fresh').waitFor()
+  same((await stored(s, 'Fresh')).to, 'now')
+}
+
 async function settings(s) {
   const page = await openShop(s, 'Old')
   await field(page, 'instance').selectOption('web-2')
@@ -243,4 +255,4 @@ async function settings(s) {
   same(await stored(s, 'Old'), { name: 'Old', ...shop })
 }
 
-export const editing = (s) => withServer(s, {}, [samples, firstDashboard, zoomEditSave, bounds, undoing, twoPeople, fromQueryPage, settings])
+export const editing = (s) => withServer(s, {}, [samples, firstDashboard, zoomEditSave, bounds, undoing, twoPeople, fromQueryPage, undoneCreation, settings])
