@@ -10,6 +10,7 @@ import { alertForm } from './browser/alertform.mjs'
 import { alertLife, builtInAlerts, whatFired } from './browser/alertlife.mjs'
 import { alertPage } from './browser/alertpage.mjs'
 import { alerts } from './browser/alerts.mjs'
+import { applications } from './browser/applications.mjs'
 import { boards } from './browser/boards.mjs'
 import { browseAsReader, browseDocuments, browseKeys } from './browser/browse.mjs'
 import { changed } from './browser/changed.mjs'
@@ -66,7 +67,7 @@ const parts = {
   doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), allPages,
   changed, home, variables, boards, editing, grafana, panels, links, kubernetes, omitted, archive, why, unread, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
   alertForm, alertLife, alertPage, builtInAlerts, whatFired,
-  queryLoad, deltas, demo: withBinary(demo),
+  queryLoad, applications, deltas, demo: withBinary(demo),
   tutorial: withBinary(tutorial), secondWeek: withBinary(secondWeek),
   cluster: withBinary(cluster), shards: withBinary(shards), placements: withBinary(placements), regions: withBinary(regions),
   copies: withBinary(copies), compare, slowMachine, topics, silencing, alerts, manual, deliveries, gaps, teams: withBinary(teams),

@@ -9,6 +9,7 @@ import { unfill, type Bindings } from '../../graph/variables'
 import { derivedUnits, Remarks, truncated } from '../../metrics/query/panel'
 import type { Times } from '../../metrics/query/query'
 import { expressions, useQuestions, useWording } from '../../metrics/query/questions'
+import { PanelWarnings } from '../../graph/warnings'
 import { seriesMax } from '../../shared/api'
 import { changedLink } from '../../shared/changedlink'
 import { beginning, count, visible, type Unit } from '../../shared/format'
@@ -94,7 +95,8 @@ export function Shown({ panel, state, times, bindings, deployments, dashboard, f
       {described && <p class="note description">{visible(panel.description ?? '')}</p>}
       {[...new Map(failures.map((f) => [f.error.message, f.error]))].map(([text, error]) => <Problem key={text} error={error} />)}
       <Problem error={error} />
-      <Warnings all={[...new Set(answers.flatMap((a) => a.warnings))].map((w) => (w === truncated ? cut : w))} />
+      <Warnings all={answers.some((a) => a.warnings.includes(truncated)) ? [cut] : []} />
+      <PanelWarnings panel={box} all={answers.flatMap((a) => a.warnings).filter((w) => w !== truncated)} />
       {gapSentences(answers.flatMap((a) => a.infos)).map((text) => <p key={text} class="note">{visible(text)}</p>)}
       {answers.length + failures.length === 0 && <p class="empty coming">{questions.length > 0 && 'Loading…'}</p>}
       {panel.view === 'plan' ? questions.map((q) => <Explained key={q.index} question={q} answers={answers} />) : (
