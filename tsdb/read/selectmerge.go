@@ -259,7 +259,9 @@ func (m *merger) nextPiece() (piece []entry, err error) {
 // those that have not expired, and charges for them.
 func (m *merger) appendSeries(list []entry, n int) ([]entry, error) {
 	b := m.builder
-	var bytes int64
+	first := len(list)
+	list = m.appendAlone(list, n)
+	bytes := int64(len(list)-first) * entryBytes
 	for more := n - len(list); more > 0 && !m.root.ended; more-- {
 		e, lasts := entry{labels: m.root.lowest}, true
 		if b.lasts != nil {
@@ -279,6 +281,26 @@ func (m *merger) appendSeries(list []entry, n int) ([]entry, error) {
 	}
 	m.resultBytes += bytes
 	return list, cmp.Or(b.ctx.Err(), b.charge(m.count), m.hold(bytes))
+}
+
+// appendAlone is the short way for the selections of most rules, which lie only in memory and whose labels the cache has.
+// It leaves the last series to the usual way, which ends the cursor.
+func (m *merger) appendAlone(list []entry, n int) []entry {
+	c := m.root.cursor
+	isAtHand := c != nil && c.reader == inMemory && !c.borrowed
+	if !isAtHand || m.builder.lasts != nil || m.cutter.names != nil {
+		return list
+	}
+	first, count := len(list), min(n-len(list), len(c.sets)-1-c.at)
+	list = list[:first+count]
+	for i := range count {
+		list[first+i].labels, list[first+i].ref = c.sets[c.at+i], c.refs[c.at+i]
+	}
+	c.at += count
+	m.count += count
+	m.taken += count
+	m.root.lowest = c.sets[c.at]
+	return list
 }
 
 // takeSeries sets ref and rows to the places of the lowest series, and moves on to the next series.
