@@ -16,10 +16,14 @@ import (
 	"github.com/varve-db/varve/cluster/wire"
 )
 
+// Each node gossips its level, a number that rises with the releases' features (internal/feature). This file finds the
+// nodes whose level is too low to work beside this one: among the members while it runs, and before it joins.
+
 // askMax bounds each of the two rounds of FindTooOld.
 const askMax = 2 * time.Second
 
-// TooOld returns the nodes below Options.LevelMin that are not down. List leaves those nodes out. The call does not block.
+// TooOld returns the nodes below Options.LevelMin that are not down. Members.List leaves those nodes out.
+// The call does not block.
 func (m *Members) TooOld() []Node {
 	if nodes := m.tooOld.Load(); nodes != nil {
 		return *nodes
@@ -128,7 +132,7 @@ func readGossip(ctx context.Context, port *wire.Port, address string) (nodes []N
 // It admits no node, not even its own, so the state that it sends is empty.
 type gossipReader struct {
 	conn  net.Conn
-	heard []about
+	heard []about // what each node says of itself
 }
 
 var errOnlyReads = errors.New("this gossip only reads")

@@ -33,14 +33,14 @@ const (
 // steering is the state by which a group chooses its leader and members. Group.mu guards it.
 // Only the cycle writes heir, so the cycle may read it without the lock. Offered is the cycle's alone.
 type steering struct {
-	reports  map[uint64]report // of other members
-	own      report            // as last sent
-	ticks    int
-	heardAll time.Time // when this member last heard all that others hear
-	led      time.Time // when a leader was last known
-	leader   uint64    // as of the last cycle
-	everLed  bool      // A leader was known since the start.
-	vacancy  Vacancy   // that nobody has taken yet
+	reports   map[uint64]report // of other members
+	own       report            // as last sent
+	ticks     int
+	heardAll  time.Time // when this member last heard all that others hear
+	led       time.Time // when a leader was last known
+	leader    uint64    // as of the last cycle
+	hadLeader bool      // A leader was known since the start.
+	vacancy   Vacancy   // that nobody has taken yet
 	// committed is what was known to be committed anywhere: now, a second ago, and so on.
 	committed [lateSeconds + 1]uint64
 	// offered is the highest commit index that came with entries. Reports wait behind a backlog.

@@ -17,17 +17,22 @@ func (g *Group) TakeVacancy() (v Vacancy, ok bool) {
 	return v, !v.To.IsZero()
 }
 
-// noteLeaderLocked is part of each cycle. It keeps the time at which a leader was last known.
+// noteLeaderLocked is part of each cycle. It keeps the time at which any leader was last known, and notes a vacancy
+// when this node has just been elected.
 func (g *Group) noteLeaderLocked(now time.Time) {
 	s := &g.steering
-	elected := g.lead.id == g.host.options.ID && s.leader == 0
-	if elected && !s.vacancy.SinceStart && now.Sub(s.led) >= s.vacancy.To.Sub(s.vacancy.From) {
+	leader, leaderBefore := g.lead.id, s.leader // 0 stands for none.
+	justElected := leader == g.host.options.ID && leaderBefore == 0
+	leaderless := now.Sub(s.led)
+	// A vacancy that began before the start may be of any length, so no later one replaces it.
+	isLongest := !s.vacancy.SinceStart && leaderless >= s.vacancy.To.Sub(s.vacancy.From)
+	if justElected && isLongest {
 		// The subtraction keeps the length right if the wall clock has stepped meanwhile.
-		s.vacancy = Vacancy{From: now.Add(-now.Sub(s.led)), To: now, SinceStart: !s.everLed}
+		s.vacancy = Vacancy{From: now.Add(-leaderless), To: now, SinceStart: !s.hadLeader}
 	}
-	s.leader = g.lead.id
-	if s.leader != 0 {
+	s.leader = leader
+	if leader != 0 {
 		s.led = now
-		s.everLed = true
+		s.hadLeader = true
 	}
 }

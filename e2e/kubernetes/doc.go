@@ -1,6 +1,6 @@
 // Package kubernetes tests the Helm chart and the manual's procedures on a real Kubernetes cluster.
 //
-// The tests run only against the context that the caller names, and are skipped without one. Each has its own
+// The tests run only against the kubectl context that you name, and are skipped without one. Each has its own
 // namespace, and they run side by side. The cluster needs one node, a default storage class, and the release's image:
 //
 //	kind create cluster --name varve

@@ -2,13 +2,19 @@ package native
 
 import "sort"
 
-// Beside is how many samples on each side of its window a step needs at most. The rest of the margins cannot change its result.
+// MetricsQL also looks at the samples around a range such as [5m]. So a step reads a margin before that window
+// (Window.Before), and in a range query also one after it (Window.Ahead). The margins are long enough to bridge a
+// pause of a series. This file finds the small part of them that a step really needs.
+
+// Beside is the number of samples that a step needs on each side of its window, at most.
 const Beside = neighbours + 1
 
-// BesideTime is the time in which a series has Beside samples, if it is scraped at least every five minutes.
+// BesideTime is the time in which a series has that many samples, if it is scraped at least every five minutes.
+// An eighth is added for late scrapes.
 const BesideTime = Beside * Silence * 9 / 8
 
-// Widening returns by how much a window may widen at most.
+// Widening returns by how much a window that is too short for its samples may widen at most.
+// The other half of the margin is left for the sample before the window.
 func (w *Window) Widening() int64 {
 	if w.Widens {
 		return w.Before / 2
@@ -21,7 +27,8 @@ const skippedMin = 50 * 60_000
 
 // UsualBefore returns the part of Before that is read of every series. Only a series with a pause needs the rest.
 func (w *Window) UsualBefore() int64 {
-	usual, isGraph := w.Widening()+BesideTime, w.Ahead > 0
+	usual := w.Widening() + BesideTime
+	isGraph := w.Ahead > 0 // Only range queries look ahead.
 	if !isGraph || w.Before-usual < skippedMin {
 		return w.Before
 	}
@@ -33,8 +40,8 @@ func (w *Window) UsualBefore() int64 {
 func (w *Window) needed(n int, closes int64, point func(k int) (t int64, isSample bool)) (from, to int) {
 	after := func(t int64) int {
 		return sort.Search(n, func(k int) bool {
-			at, _ := point(k)
-			return at > t
+			pointTime, _ := point(k)
+			return pointTime > t
 		})
 	}
 	// pass moves a position over Beside samples, backwards with -1 and forwards with 1.

@@ -52,6 +52,7 @@ export function useChanges(): Change[] {
   return all.filter((change) => change.tenant === tenant)
 }
 
+// recorded runs a change, and puts the versions before and after it on this browser's list for Undo. The user sees text beside that button.
 async function recorded<T extends Pick<Change, 'before' | 'after'>>(text: string, work: () => Promise<T>): Promise<T> {
   const { tenant } = (await get<Access>('status/access')).data
   const versions = await work()
@@ -83,7 +84,7 @@ async function create(name: string, content: Content) {
   return { after: data }
 }
 
-// The text of each of these functions tells the user what has happened.
+// updateDashboard applies an edit to the latest version of a dashboard. Text tells the user what has happened.
 export const updateDashboard = async (name: string, text: string, edit: (latest: SavedView) => Named) => (await recorded(text, () => update(name, edit))).after
 
 // saveChange replaces some fields of the version that the user saw, and keeps what others have changed since.
@@ -110,7 +111,8 @@ async function revert({ before, after }: Change): Promise<SavedView | undefined>
   await deleteDashboard(latest) // This is a change of its own, so one Undo too many loses nothing.
 }
 
-// undo returns the dashboard, unless it has undone its creation. A change that conflicts is dropped, so that it hides no earlier one.
+// undo takes a change back, and returns the resulting dashboard. It returns nothing if the change had created the dashboard.
+// A change that conflicts with a later one leaves the list too, so that Undo can reach the changes before it.
 export async function undo(change: Change): Promise<SavedView | undefined> {
   const drop = () => writeChanges(readChanges().filter((other) => other.at !== change.at))
   const view = await revert(change).catch((error) => {

@@ -1,4 +1,6 @@
 // The panels and menus of the dashboard Kubernetes, for the cluster, a namespace, a workload, a pod and a node.
+// Pods (pods.ts) builds the expressions for a level's pods: used is their use of CPU or memory, held their requests or limits,
+// and only leaves the series of those pods.
 
 import { windowName } from '../../../graph/variables'
 import { styled, type Content, type Link, type Mapping, type SavedPanel, type Style, type TableColumn, type Variable } from '../../../shared/view'
@@ -15,8 +17,10 @@ const [amber, red, grey] = ['#f59e0b', '#e5484d', '#8b95a1']
 const resources: Resource[] = ['cpu', 'memory']
 const whole: Style = { unit: 'short', decimals: 0 }
 const warningFrom = (from: number): Style => ({ steps: [{ from, level: 'warning' }] })
+// share is the style of a used part of a limit or a capacity.
 const share: Style = { unit: 'ratio', ...warningFrom(0.8), above: 0.9 }
 const amount = (resource: Resource): Style => (resource === 'cpu' ? { unit: 'short', decimals: 3 } : { unit: 'bytes' })
+// words shows the first text for the value 0, the second for 1, and so on. So an expression multiplies each state by its position.
 const words = (...all: [string, Mapping['level']?][]): Style => ({ unit: 'short', mappings: all.map(([text, level], i) => ({ from: i, to: i, text, level })) })
 
 // linkTo opens a level. Some labels of the row choose its menus.
@@ -26,7 +30,8 @@ const linkTo = (level: string, ...labels: string[]): Link =>
 // LastLabel is a column after the values. It may need an expression of its own, whose value is not shown.
 type LastLabel = [TableColumn, string?]
 
-// table begins with the label that names a row. The series of a row agree in the labels that all expressions have.
+// table has a column for the label that names a row, then one for each expression, then the last labels.
+// The join '*' puts series into one row if they agree in the labels that all expressions return.
 function table(title: string, name: TableColumn, values: Columns, last: LastLabel[] = []): SavedPanel {
   const ofLabels = last.flatMap(([column, expr]): Columns => (expr ? [[{ name: column.name, unit: 'short' }, expr]] : []))
   const { styles, queries } = styled([...values, ...ofLabels])
@@ -50,6 +55,7 @@ function brokenNow(pods: Pods): SavedPanel {
   ]
   return {
     title: 'Broken at the end of the range', show: 'table', layout: 'columns', columns, sort: { label: 'kind' }, no_data: 'Nothing is broken.',
+    // A trouble without pods has the value 0, which shows as a dash.
     ...styled([[{ name: 'Pods', ...words(['–']) }, troubles(pods)]]),
   }
 }
@@ -129,7 +135,7 @@ function workloadTable(pods: Pods): SavedPanel {
 
 const podStates = words(['gone'], ['finished'], ['failed', 'warning'], ['ready'], ['not ready', 'bad'])
 
-// podState has the places of podStates.
+// podState gives each pod the position of its state in podStates.
 function podState({ phase, notReady, unfinished, select }: Pods): string {
   const states = [`4 * (${notReady})`, `3 * (${unfinished})`, `2 * group ${byPod} (${phase('Failed')})`, `group ${byPod} (${phase('Succeeded')})`]
   return [...states, `0 * group ${byPod} (${inRange(select('kube_pod_owner'))})`].join('\nor ')
