@@ -1,7 +1,7 @@
 // PromQL with completion, help and errors in place, by CodeMirror. It is most of the
 // application, so it is loaded after the page has been drawn: see editor.tsx.
 
-import { autocompletion, closeBrackets, closeBracketsKeymap, completionKeymap } from '@codemirror/autocomplete'
+import { autocompletion, closeBrackets, closeBracketsKeymap, closeCompletion, completionKeymap, selectedCompletionIndex } from '@codemirror/autocomplete'
 import { defaultKeymap, history, historyKeymap, insertNewlineAndIndent } from '@codemirror/commands'
 import { bracketMatching, forceParsing, HighlightStyle, indentOnInput, syntaxHighlighting, syntaxTree } from '@codemirror/language'
 import { forceLinting, linter, lintKeymap, type Diagnostic } from '@codemirror/lint'
@@ -90,12 +90,20 @@ export function edit(parent: HTMLElement, start: Start, calls: () => Calls): Fie
     calls().onRun(v.state.doc.toString())
     return true
   }
+  // After a closing bracket, completion offers operators that nobody has begun to type. Enter takes one only after an arrow key.
+  const runIfComplete = (v: EditorView) => {
+    const afterBracket = /[)\]}]\s*$/.test(v.state.sliceDoc(0, v.state.selection.main.head))
+    if (!afterBracket || selectedCompletionIndex(v.state)) return false
+    closeCompletion(v)
+    return run(v)
+  }
   const view = new EditorView({
     parent,
     state: EditorState.create({
       doc: start.text,
       selection: start.selection,
       extensions: [
+        Prec.highest(keymap.of([{ key: 'Enter', run: runIfComplete }])),
         history(), indentOnInput(), bracketMatching(), closeBrackets(), autocompletion(), EditorView.lineWrapping,
         syntaxHighlighting(colours), placeholder(start.hint),
         EditorView.contentAttributes.of({ 'aria-label': start.label }),
