@@ -45,17 +45,22 @@ async function queries(s) {
   await page.keyboard.press('Enter')
   await list.waitFor({ state: 'detached' })
   s.check((await page.locator('.cm-content').innerText()) === 'shop_queue_length', 'Enter does not take what completion offers')
-  await page.keyboard.type('{}', { delay: 30 })
-  await list.waitFor() // It offers operators.
-  await page.waitForTimeout(200)
-  await page.keyboard.press('Enter')
-  await list.waitFor({ state: 'detached' })
-  s.check((await page.locator('.cm-content').innerText()) === 'shop_queue_length{}', 'Enter after a bracket adds an operator')
-  await page.keyboard.press('Backspace')
-  await page.keyboard.press('Backspace')
-  await page.keyboard.press('Escape')
   await page.keyboard.press('Enter')
   await page.locator('.legend b').first().waitFor()
+
+  // After a closing bracket the list offers operators, and Enter runs the query all the same.
+  const complete = 'sum(rate(shop_queue_length[5m]))'
+  await page.keyboard.press('Control+A')
+  await page.keyboard.type(complete, { delay: 30 })
+  await list.waitFor()
+  await page.waitForTimeout(600)
+  await page.keyboard.press('Enter')
+  await list.waitFor({ state: 'detached' })
+  s.check((await page.locator('.cm-content').innerText()) === complete, 'Enter after a bracket adds an operator')
+  await page.keyboard.press('Control+A')
+  await page.keyboard.insertText('shop_queue_length')
+  await page.keyboard.press('Control+Enter')
+  await page.keyboard.press('Escape')
 
   // The history is searched and walked through by arrows, and left by Escape.
   await walk(s, page, /^History$/)
@@ -63,7 +68,7 @@ async function queries(s) {
   await page.getByRole('region', { name: 'History' }).waitFor()
   s.check((await focused(page)).name === 'Search the history', 'one cannot search the history at once')
   await page.keyboard.press('ArrowDown')
-  s.check((await focused(page)).name.startsWith('shop_queue_length'), 'the arrow does not go into the history')
+  s.check((await focused(page)).name === 'shop_queue_length', 'the arrow does not go into the history')
   await page.keyboard.press('Escape')
   await page.getByRole('region', { name: 'History' }).waitFor({ state: 'detached' })
   s.check((await focused(page)).name === 'History', 'Escape does not lead back')
