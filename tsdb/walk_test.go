@@ -103,7 +103,7 @@ func TestASelectionIsTheSameWithAnyMemory(t *testing.T) {
 		for _, m := range []*labels.Matcher{matcher(t, labels.MatchEqual, "Early", ""), matcher(t, labels.MatchNotEqual, "a", "5")} {
 			// With all labels at once; a few at a time and by each value of le; and some places in each way.
 			var answers [3][]string
-			for i, bytesMax := range []int64{0, 2, 600_000} {
+			for i, bytesMax := range []int64{0, 8, 600_000} {
 				db.readable.ListBytesMax = bytesMax
 				db.readable.Facts.Forget()
 				q, err := db.Querier(series.DefaultTenant, 0, math.MaxInt64)

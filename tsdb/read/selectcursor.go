@@ -2,7 +2,6 @@ package read
 
 import (
 	"cmp"
-	"slices"
 	"sort"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -98,24 +97,38 @@ func (m *merger) refill(c *cursor) error {
 
 // drop forgets the first n sets, and moves the waiting ones to the front.
 func (s *labelStream) drop(n int) {
-	waiting := s.sets[n:]
-	s.ids, s.sets = append(s.ids[:0], s.ids[len(s.ids)-len(waiting):]...), s.sets[:0]
-	if len(waiting) > 0 {
+	waiting := len(s.sets) - n
+	s.ids, s.sets = append(s.ids[:0], s.ids[len(s.ids)-waiting:]...), append(s.sets[:0], s.sets[n:]...)
+	if waiting > 0 {
 		s.text, s.spare = s.spare, s.text
 	}
-	s.text = s.text[:0]
-	for _, set := range waiting {
+	s.moveTo(s.text, 0)
+}
+
+// moveTo copies the bytes of all sets into a buffer, and leaves room for more behind them. A buffer that is too small
+// is replaced, and no set keeps it alive.
+func (s *labelStream) moveTo(buffer []byte, more int) {
+	size := more
+	for _, set := range s.sets {
+		size += len(textOf(set))
+	}
+	if cap(buffer) < size {
+		buffer = make([]byte, 0, size)
+	}
+	s.text = buffer[:0]
+	for i, set := range s.sets {
 		from := len(s.text)
 		s.text = append(s.text, textOf(set)...)
-		s.sets = append(s.sets, labelsIn(s.text[from:]))
+		s.sets[i] = labelsIn(s.text[from:])
 	}
 }
 
 // add copies a label set behind the others. Further is how many more the present read may bring.
 func (s *labelStream) add(ls series.Labels, further int, builder *labels.ScratchBuilder) error {
-	const growMax = 1 << 20 // One long set says little about the others.
-	if cap(s.text)-len(s.text) < len(ls) {
-		s.text = slices.Grow(s.text, len(ls)+min(further*len(ls), growMax))
+	const guessMax = 256 << 10   // One long set says little about the others.
+	size := len(ls) + len(ls)/64 // Prometheus's form has up to two more bytes for a long name or value.
+	if cap(s.text)-len(s.text) < size {
+		s.moveTo(nil, size+max(min(further*size, guessMax), len(s.text)/4))
 	}
 	from := len(s.text)
 	text, ok := appendShort(s.text, ls)
@@ -172,9 +185,12 @@ func (m *merger) readStored(c *cursor, n int) error {
 	return nil
 }
 
+// crowdedShare is the part of Storage.ListBytesMax that the streams of a selection may fill with waiting sets.
+const crowdedShare = 8
+
 // crowded reports whether too many sets wait in a stream. That happens if many buckets agree in all labels before le.
 func (m *merger) crowded(s *labelStream) bool {
-	most := m.builder.bytesMax / 2
+	most := m.builder.bytesMax / crowdedShare
 	return s.divisible && len(s.sets) >= m.ahead && most > 0 && m.streamBytes > most
 }
 
