@@ -1,4 +1,10 @@
-// Saves the changes of dashboards, and keeps the latest ones in the browser so that it can undo them.
+// Every change that the web UI makes to a saved dashboard goes through this file: creating, updating, deleting and undoing.
+//
+// Several people may edit one dashboard. So each write names the version that it builds on, and the server answers 412 if that version
+// is outdated. This file then reads the latest version and applies the change again (merge.ts).
+// The latest changes are kept in localStorage, each with the dashboard before and after it, for the Undo button.
+//
+// In names, a view is a dashboard. A SavedView is a dashboard as the server returns it, with its name and version.
 
 import { useEffect, useState } from 'preact/hooks'
 import { deleteView, getView, putView, type Entry, type SavedView } from './saved'
@@ -7,16 +13,21 @@ import { ApiError, get, type Access } from '../shared/api'
 import type { Content } from '../shared/view'
 import { Conflict, merge, type Named } from './merge'
 
-// Change has no before if it created the dashboard, and no after if it deleted it.
+// Change is one entry of the list for Undo. text describes it to the user, and at is its time in milliseconds. It has no before if it
+// created the dashboard, and no after if it deleted the dashboard.
 export interface Change { text: string; at: number; tenant: string; before?: SavedView; after?: SavedView }
 
+// How often a save is tried while others keep saving first.
 const attemptsMax = 5
+// The list for Undo is limited in entries, in size and in age.
 const changesMax = 20
 const charactersMax = 2_500_000 // half of what a browser stores for a site
 const keepMs = 86400e3
+// The browser's event "storage" only reaches other tabs. This event tells the components of this tab.
 const changedEvent = 'varve-changes'
 
 const storageKey = () => `varve.changes ${location.pathname}`
+// unstored holds the list in memory instead.
 let unstored: Change[] | undefined // while the browser's storage is full or forbidden
 
 function readChanges(): Change[] {
@@ -28,6 +39,7 @@ function readChanges(): Change[] {
   }
 }
 
+// writeChanges stores the list, the latest change first. It drops the oldest changes that exceed the limits.
 function writeChanges(all: Change[]) {
   const kept = all.slice(0, changesMax)
   while (kept.length > 1 && JSON.stringify(kept).length > charactersMax) kept.pop()
@@ -77,6 +89,7 @@ async function update(name: string, edit: (latest: SavedView) => Named) {
   }
 }
 
+// create writes without a version, which the server refuses with 412 if the name is taken.
 async function create(name: string, content: Content) {
   const { data } = await putView(name, content).catch((error) => {
     throw hasStatus(error, 412) ? new ApiError(`A dashboard with the name “${name}” exists already.`, 'conflict', 409) : error
@@ -102,6 +115,8 @@ export async function deleteDashboard(view: Pick<Entry, 'name' | 'version' | 'er
   })
 }
 
+// revert does the opposite of a change. It creates a deleted dashboard again, or applies an update backwards, or deletes a created
+// dashboard if nobody has changed it since.
 async function revert({ before, after }: Change): Promise<SavedView | undefined> {
   if (!after) return (await create(before!.name, before!)).after
   if (before) return (await update(after.name, (latest) => merge(after, before, latest))).after
@@ -123,7 +138,8 @@ export async function undo(change: Change): Promise<SavedView | undefined> {
   return view
 }
 
-// useSaving runs one request at a time, so that a double click saves once.
+// useSaving gives a form the function run, and the error of the last run. run ignores calls while one is in progress, so that a double
+// click saves once.
 export function useSaving() {
   const [running] = useState({ now: false })
   const [error, setError] = useState<Error>()

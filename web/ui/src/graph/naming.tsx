@@ -1,4 +1,4 @@
-// The field for the name of a dashboard, and the form that copies a built-in dashboard.
+// Two components that ask the user for the name of a dashboard: the input field, and the form behind "Edit a copy".
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { nameFault, nameMax, viewLink } from './saved'
@@ -6,7 +6,8 @@ import { Problem } from '../shared/parts'
 import type { Content } from '../shared/view'
 import { createDashboard, useSaving } from './changes'
 
-// NameField keeps its form from saving a name that the server would refuse.
+// NameField is the input for a dashboard's name, and takes the focus when it appears. nameFault says why the server would refuse a
+// name, or returns ''. The browser shows that text and does not submit the form.
 export function NameField({ value, onInput }: { value: string; onInput(text: string): void }) {
   const field = useRef<HTMLInputElement>(null)
   useEffect(() => field.current!.focus({ preventScroll: true }), [])
@@ -17,6 +18,8 @@ export function NameField({ value, onInput }: { value: string; onInput(text: str
   return <label>Dashboard name<input ref={field} required maxLength={nameMax} value={value} onInput={(e) => check(e.currentTarget)} /></label>
 }
 
+// CopyForm saves a built-in dashboard, which is read-only, as a new dashboard of the user. Then it opens the copy. title and content
+// are those of the built-in dashboard.
 export function CopyForm({ title, content, onClose }: { title: string; content: Content; onClose(): void }) {
   const [name, setName] = useState(`Copy of ${title}`)
   const { run, error } = useSaving()

@@ -1,29 +1,38 @@
-// The field for a threshold or the end of an axis. It takes a number as the panel writes it, such as 20%, 500ms or 2GiB.
+// The input field for a bound in a panel's options, which is a threshold or the end of an axis. The user types the number with its
+// unit, such as 20%, 500ms or 2GiB. The panel stores the plain number, such as 0.2.
 
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { inUnit, onAxis, plainNumber, thresholdPromQL } from '../../alerting/units'
 import { formatNumber, unitNames, type Unit } from '../../shared/format'
 
+// basicUnit returns 'short', the unit of plain numbers, for any unit that is not one of the standard ones.
 const basicUnit = (unit: string) => (Object.hasOwn(unitNames, unit) ? (unit as Unit) : 'short')
 
-// readBound returns a number, undefined for an empty text, or a sentence that says what is wrong.
+// readBound parses what the user typed for a panel with this unit. It returns the number, undefined for an empty text, or an error
+// message.
 export function readBound(typed: string, unit: string): number | string | undefined {
+  // A custom unit such as si:W or suffix:rpm has a symbol, which the user may type after the number.
   const symbol = /^(?:si|suffix):(.+)/.exec(unit)?.[1]
   const trimmed = typed.trim()
   if (trimmed === '') return undefined
   const text = symbol && trimmed.endsWith(symbol) ? trimmed.slice(0, -symbol.length) : trimmed
+  // thresholdPromQL translates the text into PromQL, and plainNumber turns that into a number, or null.
   const value = plainNumber(thresholdPromQL(text, basicUnit(unit)) ?? '')
   if (value === null) return `Write a number such as ${inUnit[basicUnit(unit)].example}, or choose a unit that fits “${trimmed}”.`
+  // In a panel of ratios, 80 means 8000 %. The user has most likely forgotten the percent sign.
   const isDoubtfulShare = unit === 'ratio' && Math.abs(value) > 1 && !text.endsWith('%')
   return isDoubtfulShare ? `For a share, ${value} means ${formatNumber(value, unit)}. Write ${value}%, or ${formatNumber(value, unit)} if you mean that.` : value
 }
 
+// writeBound formats a stored number with its unit, for display in the field.
 const writeBound = (value: number | undefined, unit: string) => (value === undefined ? '' : onAxis(String(value), basicUnit(unit)))
 
 interface Props { label: string; value?: number; unit: string; hint?: string; onSet(value?: number): void }
 
-// BoundField keeps a text that it cannot read, and so stops its form from saving. It tries again with another unit.
+// BoundField calls onSet when the user commits a valid text. An invalid text stays in the field with its error message, and keeps the
+// form from saving. That text is parsed again when the panel's unit changes.
 export function BoundField({ label, value, unit, hint, onSet }: Props) {
+  // typed is the text that is not accepted yet. While it is undefined, the field shows the stored value.
   const [typed, setTyped] = useState<string>()
   const [fault, setFault] = useState('')
   const field = useRef<HTMLInputElement>(null)

@@ -1,4 +1,9 @@
-// One dashboard: its name, its range and menus as the address has them, and its panels.
+// Board renders any dashboard, saved or built in: the heading with its buttons, the time controls, the drop-downs of the variables
+// (called menus), and the panels. saved.tsx and the pages of the built-in dashboards pass it their content.
+//
+// A dashboard comes with its own time range and variable values (own). What the user chooses instead is kept in the URL (the address),
+// so that a link shows the same to everybody. In names, a view is a dashboard. A deployment is a marked time in the graphs at which a
+// new version went live.
 
 import type { ComponentChildren } from 'preact'
 import { useMemo, useRef, useState } from 'preact/hooks'
@@ -26,8 +31,9 @@ import './board.css'
 
 const timeNames = ['from', 'to', 'step', 'refresh'] as const
 
-// withAddress lays the times and chosen values of the address over those of a view.
-// An empty value chooses none. With keepValues, the view has read its values from the address already.
+// withAddress returns a dashboard's state with the times and variable values from the URL parameters p in place of its own. An empty
+// parameter selects no value. With keepValues, a variable that has values keeps them, because the caller has already taken them from
+// the URL.
 export function withAddress(own: QueryState, p: URLSearchParams, keepValues = false): QueryState {
   const variables = own.variables?.map((v) => {
     if (keepValues && v.values) return v
@@ -38,28 +44,30 @@ export function withAddress(own: QueryState, p: URLSearchParams, keepValues = fa
   return { ...own, variables, ...Object.fromEntries(timeNames.filter((name) => p.has(name)).map((name) => [name, p.get(name)])) }
 }
 
-// rangeOf is in milliseconds.
+// rangeOf returns the start and the end of the time range, in Unix milliseconds. A time that cannot be parsed counts as now.
 export function rangeOf(state: QueryState, utc: boolean): [number, number] {
   const [from, to] = [state.from, state.to].map((text) => parseTime(text, Date.now(), utc) ?? Date.now())
   return [Math.min(from, to), to]
 }
 
 interface BoardProps extends Editing {
+  // own is the dashboard's content and defaults. instead is shown in place of the panels, such as a note that there is no data.
   title: string; own: QueryState; route: Route; instead?: ComponentChildren; keepValues?: boolean
   parents?(place: Place): [title: string, link: string][] // the dashboards that lead to this one
-  subject?: string // the menu whose value the tab shows
-  rollouts?: boolean // calls deployments so, since Kubernetes has another use for that word
-  instances?: string[] // for the menu instance, if no single label has them all
+  subject?: string // the variable whose value goes into the title of the browser's tab
+  rollouts?: boolean // says "rollout" for the marks, since "deployment" means something else in Kubernetes
+  instances?: string[] // the values to offer for the variable instance, if no single label has them all
   edit?: string // the text of the button that copies a built-in dashboard
   tools?: ComponentChildren // the buttons of a saved dashboard
   editor?(shared: Shared): ComponentChildren // takes the place of the panels
   onArrange?(panels: Placed[]): Promise<void>
 }
 
-// Board keeps in the address the chosen values, and those times that differ from the view's own.
+// Board has no state of its own for the times and the variables. It writes each change to the URL, and renders from there.
 export function Board(props: BoardProps) {
   const { title, own, route, edit, instead, keepValues, parents, subject, rollouts, instances, tools, editor, menuFor, returnTo, onArrange } = props
   const state = useMemo(() => withAddress(own, route.parameters, keepValues), [own, route])
+  // address returns the URL for a state. It has the chosen values, and those times that differ from the dashboard's own.
   const address = (next: QueryState) => {
     const p = new URLSearchParams(route.parameters)
     for (const name of timeNames) {
@@ -68,7 +76,7 @@ export function Board(props: BoardProps) {
     }
     for (const { name, values } of next.variables ?? []) {
       p.delete(variableParameter(name))
-      // A menu that has lost its choice must not return to the saved one.
+      // If the user has cleared a variable that has a saved value, write an empty parameter. Otherwise the saved value would return.
       if (!values && !own.variables?.find((v) => v.name === name)?.values) continue
       for (const value of values?.length ? values : ['']) p.append(variableParameter(name), value)
     }
@@ -79,12 +87,14 @@ export function Board(props: BoardProps) {
   useChange(route, times.run)
   const menus = useMenus(state.variables, times)
   const offered = instances?.length ? new Map([...(menus.offered ?? []), ['instance', instances]]) : menus.offered
-  // The first value of a menu may be another one for whoever gets the link.
+  // pinned spells out the current value of each variable, for the link that the user shares. A variable without a choice takes the
+  // first value of its menu, and that may be another one when somebody opens the link.
   const pinned = state.variables?.map((v) => (isAll(v, menus.bindings?.get(v.name)) ? v : { ...v, values: menus.bindings?.get(v.name) ?? v.values }))
   const deployments = useDeployments(state, times, menus.bindings)
   const place = { from: state.from, to: state.to, variables: state.variables, bindings: menus.bindings }
   useTabTitle(menus.bindings?.get(subject ?? '')?.[0], title)
   const shared = { state, times, bindings: menus.bindings, deployments: deployments.data, dashboard: title }
+  // refusal says why this user may not save dashboards. It is empty if they may.
   const refusal = mayNotSave(useAccess().data)
   const [copying, setCopying] = useState(false)
   const [arranging, setArranging] = useState(false)
@@ -118,7 +128,8 @@ export function Board(props: BoardProps) {
   )
 }
 
-// useDeployments holds up no refresh of the panels.
+// useDeployments runs the dashboard's expression for deployments, and returns the times to mark in the graphs. It is a request of its
+// own, so the panels do not wait for it.
 function useDeployments({ deployments, variables, panels }: QueryState, times: Times, bindings?: Bindings) {
   // The marks need no finer steps than the graphs have.
   const intervals = new Set(panels.filter((p) => p.view === 'graph').map((p) => p.min_interval))

@@ -1,4 +1,7 @@
-// A saved dashboard, with the ways to change it, and a new one.
+// The pages of the dashboards that users make. Saved shows a stored dashboard, with the buttons to edit it and to undo. Unsaved is the
+// page "New dashboard". page.tsx chooses between them by the URL, and both render a Board (board.tsx).
+//
+// In names, a view is a dashboard. The URL parameter edit says which form is open: a panel's index, "new" or "settings".
 
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { getView, mayNotSave, toState, viewLink, type SavedView } from '../../graph/saved'
@@ -15,14 +18,17 @@ import { ViewList } from './list'
 import type { Placed } from './panels'
 import type { Shared } from './shown'
 
+// followMs is how often the page reloads the dashboard, to show what others have saved. noticeMs is how long a Notice stays.
 const followMs = 15_000
 const noticeMs = 12_000
 
 type Report = Pick<Change, 'text' | 'at'>
 
+// useEditor downloads the code of the editor once it is wanted, so that people who only look at dashboards never load it.
 const useEditor = (wanted: boolean) => useData(wanted ? 'editor' : undefined, async () => ({ data: await import('./edit/editor') }))
 
-// withEdit keeps the range and the menus of the address. The parameter edit is a panel's place, new or settings.
+// withEdit returns the current URL with another value of edit, or without it, and optionally with another dashboard name. The time
+// range and the variables stay.
 function withEdit(route: Route, edit?: string | number, name?: string): string {
   const p = new URLSearchParams(route.parameters)
   if (name) p.set('name', name)
@@ -31,7 +37,8 @@ function withEdit(route: Route, edit?: string | number, name?: string): string {
   return formatRoute('views', p)
 }
 
-// useLatest follows what anybody saves. It returns the same object as long as the version stays.
+// useLatest polls the dashboard, and returns its newest version. setWritten shows the user's own save at once, without waiting for the
+// next poll. The object stays the same while the version does, so that a poll does not reset the panels.
 function useLatest(name: string) {
   const { data: loaded, error } = useData(name, (signal) => getView(name, signal), followMs)
   const [written, setWritten] = useState<SavedView>()
@@ -42,22 +49,27 @@ function useLatest(name: string) {
 export function Saved({ name, route }: { name: string; route: Route }) {
   const { view, error, setWritten } = useLatest(name)
   const access = useAccess().data
+  // refusal says why this user may not save dashboards. It is empty if they may.
   const refusal = mayNotSave(access)
   const edit = refusal ? null : route.parameters.get('edit')
   const code = useEditor(edit !== null)
   const lastChange = useChanges().find((change) => change.after?.name === name)
   const saving = useSaving()
+  // returnTo is the panel to go back to after the editor closes.
   const [returnTo, setReturnTo] = useState<{ index: number }>()
   const [added, setAdded] = useState(0) // gives each further panel an empty editor
   const [undone, setUndone] = useState<Report>()
   const own = useMemo(() => view && { ...toState(view), saved: name }, [view])
   if (!view || !own) return error ? <><Problem error={error} /><ViewList /></> : <p class="empty">Loading…</p>
 
+  // show displays the result of a save or an undo. If that has renamed or deleted the dashboard, it goes to the new name or to the
+  // list.
   const show = (next?: SavedView) => {
     if (next?.name === name) setWritten(next)
     else location.hash = next ? viewLink(next.name) : '#/views'
   }
   const setPanels = async (text: string, panels: SavedPanel[]) => show(await saveChange(view, text, { panels }))
+  // arrange saves a new order of the panels. In each entry, saved is the panel's index in the stored dashboard.
   const arrange = (moved: Placed[]) => setPanels('The order is saved.', moved.map(({ saved, section, collapsed }) => ({ ...view.panels[saved], section, collapsed })))
   const menuFor = (index: number) => {
     const panel = view.panels[index]
@@ -68,6 +80,7 @@ export function Saved({ name, route }: { name: string; route: Route }) {
         onRemove={view.panels.length > 1 ? () => saving.run(remove) : undefined} />
     )
   }
+  // panelSaved gets no index after "Save and add another". The editor then stays open, and starts empty.
   const panelSaved = (next: SavedView, index?: number) => {
     show(next)
     if (index === undefined) return setAdded(added + 1)
@@ -88,6 +101,7 @@ export function Saved({ name, route }: { name: string; route: Route }) {
     show(await undo(lastChange!))
     setUndone({ text: `Undone: ${lastChange!.text}`, at: Date.now() })
   })
+  // The notice reports the last undo or the last change, whichever is newer.
   const report = undone && undone.at >= (lastChange?.at ?? 0) ? undone : lastChange
   const mayChange = access && !refusal && edit === null
   const tools = mayChange && (
@@ -124,6 +138,7 @@ function Notice({ change, error, onUndo, onDismiss }: { change?: Report; error?:
   )
 }
 
+// Unsaved shows the editor for the first panel of a new dashboard. After the save, it goes to the page of the stored dashboard.
 export function Unsaved({ route }: { route: Route }) {
   const code = useEditor(true)
   const [variables, setVariables] = useState<Variable[]>([])

@@ -1,31 +1,43 @@
-// The table of Applications: one row for each service and environment, and what is wrong with it now.
+// Builds the table of the built-in dashboard Applications, with its PromQL. applications.ts calls serviceList. The table has a row for
+// each service and environment that reports OpenTelemetry request metrics. A row shows the state (Failing, Slow, Silent or OK), the
+// error rate, the 95th percentile of the duration, and the request rate.
+//
+// A Source is one histogram of request durations that exists in the data, such as http_server_request_duration_seconds. It is native
+// or classic, and s.only has its extra matchers. The helpers from requests.ts write PromQL that works for both kinds.
 
 import { applicationView, styled, type Mapping, type SavedPanel, type Style, type TableColumn } from '../../shared/view'
 import { apart, counted, countName, environmentLabels, errorShare, firstOf, highestP95, inSeconds, overflow, perSecond, plainRate } from './requests'
 import { requests, selector, sumBy, type Source } from './requests'
 
+// The rates of the table cover the last five minutes of the range.
 const now = { window: '5m' }
+// The limits of the states. The text in description, below, explains them to the user.
 const failingAbove = 0.01
 const slowFactor = 3
 const slowMarginSeconds = 0.1 // keeps a rise from 2 ms to 10 ms unmarked
-const slowFromRequests = 5 // within the window
+const slowFromRequests = 5 // With fewer requests in the window, a service never counts as slow.
 const silentAfter = '3m' // Applications needs an export at least every two minutes.
 
 export const errorRateStyle: Style = { unit: 'ratio', steps: [{ from: failingAbove / 2, level: 'warning' }], above: failingAbove }
+// The column for the requests that overflowNote explains. Number.MIN_VALUE makes any value above zero a warning.
 export const overflowStyle: Style = { name: 'Status unknown', steps: [{ from: Number.MIN_VALUE, level: 'warning' }] }
 export const overflowNote = 'An SDK has reached its cardinality limit, and counts some requests as otel.metric.overflow. Their status is unknown, so the error rate leaves them out.'
 
-// The expressions group by the labels as they are stored. byRow then gives both names of the environment one label.
+// OpenTelemetry has an old and a new name for the environment's label. The inner aggregations group by both (stored). byRow then
+// copies whichever is set into the label environment, and aggregates to one series for each row of the table.
 const stored = ['job', ...environmentLabels].join(', ')
 const byRow = (expr: string, aggregation = 'sum') => `${aggregation} by (job, environment) (${firstOf(environmentLabels, expr, 'environment')})`
+// ofSources writes an expression for each source, and aggregates all of them to the table's rows.
 const ofSources = (sources: Source[], each: (s: Source) => string, aggregation = 'sum') =>
   byRow(apart(sources.map((s) => `${aggregation} by (${stored}) (${each(s)})`)), aggregation)
 
 const errorRate = (sources: Source[]) => errorShare(stored, perSecond, sources, now, byRow)
 
+// sentWithin has the value 1 for each row whose service has sent a sample within the window.
 const sentWithin = (sources: Source[], window: string) => ofSources(sources, (s) => `present_over_time(${selector(countName(s), s.only)}[${window}])`, 'group')
 
-// slow compares mean durations, which need no buckets. The median of the two hours before stays usual for an hour of an incident.
+// slow selects the rows whose mean duration is far above its median of the two hours before. It compares means, because they need no
+// buckets. A median over two hours still shows the normal duration during the first hour of an incident.
 function slow(sources: Source[]): string {
   const rate = (s: Source, name: string) => `rate(${selector(name, s.only)}[${now.window}])`
   const seconds = ofSources(sources, (s) => inSeconds(s, s.native ? `histogram_sum(${rate(s, s.name)})` : rate(s, `${s.name}_sum`)))
@@ -34,11 +46,12 @@ function slow(sources: Source[]): string {
   return `${mean}\n> ${slowFactor} * quantile_over_time(0.5, (${mean})[2h:${now.window}] offset ${now.window}) + ${slowMarginSeconds}`
 }
 
-// A state below 1 is marked.
+// The query returns a state as a number, and stateWords maps it back to its name. The table marks values below OK as bad.
 const states = { Failing: -2, Slow: -1, Silent: 0, OK: 1 }
 const stateWords = Object.entries(states).map(([text, value]): Mapping => ({ from: value, to: value, text }))
 
-// state gives each row the first reason that holds.
+// state returns the PromQL for the column State. "0 * (expr) + value" gives each row that meets a condition the number of its state.
+// "or" keeps the first state that a row has.
 function state(sources: Source[]): string {
   const sending = sentWithin(sources, silentAfter)
   const reasons: [number, string][] = [
@@ -54,6 +67,7 @@ const description = `Failing: over ${100 * failingAbove} % of the requests fail.
   `Slow: the mean duration exceeds ${slowFactor} times its median of the two hours before by ${1000 * slowMarginSeconds} ms. ` +
   `Silent: the service has sent within the range, but not in the last ${parseInt(silentAfter)} minutes.`
 
+// serviceList returns the table panel. severalEnvironments adds the column Environment. overflows adds the column Status unknown.
 export function serviceList(sources: Source[], severalEnvironments: boolean, overflows: boolean): SavedPanel {
   const rate = (service?: string) => byRow(sumBy(stored, requests(perSecond), sources, { ...now, service }))
   const values: [Style, string][] = [

@@ -1,4 +1,7 @@
-// A panel while it is edited: its kind, its unit, the menus that it names, and its saved form.
+// Helpers for the panel editor (editor.tsx). They read and change the panel that is being edited, and never modify their arguments.
+//
+// A Panel is the form in which the UI holds a panel, and a SavedPanel is the form that the server stores. The editor offers one
+// choice, the kind. A Panel spreads it over three fields: view (graph or table), layout (of a table) and drawing (of a graph).
 
 import { toContent, toState } from '../../../graph/saved'
 import { withMetric } from '../../../graph/variables'
@@ -9,27 +12,31 @@ import { keepColumns, type SavedPanel, type Variable } from '../../../shared/vie
 export const kinds = ['Graph', 'Number', 'Table', 'Heatmap'] as const
 type Kind = (typeof kinds)[number]
 
-// kindOf is undefined for a plan or JSON, which only the Query page makes.
+// kindOf returns the kind of a panel. It is undefined for a panel that shows a query plan or raw JSON, which only the Query page
+// creates.
 export function kindOf({ view, layout, drawing }: Panel): Kind | undefined {
   if (view === 'table') return layout === 'number' ? 'Number' : 'Table'
   if (view === 'graph') return drawing === 'heatmap' ? 'Heatmap' : 'Graph'
 }
 
+// withKind changes the kind of a panel. A stacked graph stays stacked.
 export function withKind(panel: Panel, kind: Kind): Panel {
   if (kind === 'Number' || kind === 'Table') return { ...panel, view: 'table', layout: kind === 'Number' ? 'number' : 'columns' }
   const lines = panel.drawing === 'stacked' ? 'stacked' : 'lines'
   return { ...panel, view: 'graph', layout: undefined, drawing: kind === 'Heatmap' ? 'heatmap' : lines }
 }
 
-// commonUnit is undefined if the expressions have different units.
+// commonUnit returns the unit that all expressions of the panel share, or undefined if their units differ.
 export function commonUnit(panel: Panel): string | undefined {
   const [first, ...others] = expressions(panel).map((_, i) => panel.styles?.[i]?.unit || panel.unit)
   return others.every((unit) => unit === first) ? first : undefined
 }
 
+// withUnit sets one unit for the whole panel, and clears the units of the single expressions.
 export const withUnit = (panel: Panel, unit: string): Panel => ({ ...panel, unit, styles: panel.styles?.map((style) => ({ ...style, unit: undefined })) })
 
-// toSaved is undefined for a panel without an expression. It keeps the columns and the sort under every kind.
+// toSaved converts a panel to its stored form, without empty expressions and default values. It returns undefined if no expression is
+// left. It keeps the table's columns and sort even for a graph, so that the user can switch back without losing them.
 export function toSaved(panel: Panel): SavedPanel | undefined {
   const [saved] = toContent({ ...toState({ panels: [] }), panels: [panel] }).panels
   return saved && {
@@ -38,9 +45,11 @@ export function toSaved(panel: Panel): SavedPanel | undefined {
   }
 }
 
+// Matches label="$name" and label=~"${name}". The groups are the label, the operator and the variable's name.
 const matcherWithVariable = /(\w+)\s*(=~?)\s*"\$\{?([a-zA-Z]\w*)\}?"/g
 
-// namedVariables makes a menu for each matcher such as instance="$host". With =~, the menu takes several values.
+// namedVariables returns a dashboard variable for each name that the expressions use in a matcher such as instance="$host". The
+// variable's drop-down offers the values of that label. With =~, the user may choose several values.
 export function namedVariables(texts: string[]): Variable[] {
   const all = texts.flatMap((text) => [...text.matchAll(matcherWithVariable)]).map(([, label, operator, name]) =>
     withMetric({ name, label, kind: 'label', match: '', multiple: operator === '=~' || undefined }, texts))

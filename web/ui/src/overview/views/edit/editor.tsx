@@ -1,4 +1,9 @@
-// The editor of one panel, with a preview. The settings of a dashboard load with it.
+// The form in which a user adds or edits one panel of a dashboard, with a live preview. saved.tsx loads this module on demand. The
+// module also exports the form Settings, so that both forms come in one download.
+//
+// EditPanel and NewDashboard decide how a panel is saved. Both render PanelForm, which holds the unsaved panel.
+// In names, a view is a dashboard. A Panel is the form in which the UI holds a panel, and a SavedPanel is the form that the server
+// stores.
 
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
@@ -24,14 +29,15 @@ import './editor.css'
 
 export { Settings } from './settings'
 
+// shared is what all panels of the dashboard have in common, such as the time range and the values of the variables.
 interface Common { shared: Shared; cancelLink: string }
 
-// OnSaved gets the place of the panel, or none if the user goes on to add another one.
+// OnSaved gets the saved dashboard and the index of the saved panel. It gets no index after "Save and add another".
 type OnSaved = (view: SavedView, place?: number) => void
 
-// EditPanel adds a panel if it has no index.
+// EditPanel edits the panel at index of a saved dashboard. Without an index, it adds a panel at the end.
 export function EditPanel({ view, index, onSaved, ...common }: Common & { view: SavedView; index?: number; onSaved: OnSaved }) {
-  const [seen] = useState(view) // The dashboard follows the changes of others, but the editor keeps its panel.
+  const [seen] = useState(view) // view changes when others save. seen stays the version that this edit started from.
   const [first] = useState(() => (index === undefined ? newPanel() : toState(seen).panels[index]))
   const append = (panel: SavedPanel) => saveChange(seen, `${panelName(panel)} is added.`, { panels: [...seen.panels, panel] })
   const add = async (panel: SavedPanel, another: boolean) => {
@@ -44,7 +50,8 @@ export function EditPanel({ view, index, onSaved, ...common }: Common & { view: 
   return <PanelForm {...common} heading="Edit the panel" first={first} onSave={replace} onKeepBoth={(panel) => add({ ...panel, section: undefined, collapsed: undefined }, false)} />
 }
 
-// NewDashboard saves nothing before the first panel, since a dashboard needs one.
+// NewDashboard asks for a name and a first panel, and creates the dashboard with both, since a dashboard needs a panel. onVariables
+// reports the variables that the expressions use, so that the page can show their drop-downs before the save.
 export function NewDashboard({ onVariables, onSaved, ...common }: Common & { onVariables(all: Variable[]): void; onSaved: OnSaved }) {
   const [name, setName] = useState('')
   const save = async (panel: SavedPanel, another: boolean) =>
@@ -69,9 +76,12 @@ interface FormProps extends Common {
   onRun?(texts: string[]): void
 }
 
+// PanelForm starts with the panel first. It shows the title, the expressions, the preview and the options.
 function PanelForm({ shared, cancelLink, heading, first, adding, children, onSave, onKeepBoth, onRun }: FormProps) {
   const [panel, setPanel] = useState(first)
-  const [ran, setRan] = useState(expressions(first)) // The preview asks for no half-typed expression.
+  // ran has the expressions as they were last run. The preview uses these, so that it sends no half-typed query.
+  const [ran, setRan] = useState(expressions(first))
+  // derived has the unit that the preview has worked out for each expression. It applies where the user chooses none.
   const [derived, setDerived] = useState<Unit[]>([])
   const { run: attempt, error } = useSaving()
   const form = useRef<HTMLFormElement>(null)
@@ -90,8 +100,11 @@ function PanelForm({ shared, cancelLink, heading, first, adding, children, onSav
     if (!saved) throw new ApiError('Write an expression first.', 'conflict', 0)
     await store(saved)
   })
+  // unknown has the variables that the expressions use and the dashboard lacks. A new dashboard, which passes onRun, creates them
+  // itself.
   const unknown = onRun ? [] : namedVariables(ran).filter(({ name }) => !shared.state.variables?.some((v) => v.name === name))
-  // A new key makes the preview ask again, and derive the units that are not chosen.
+  // A new key remounts the preview, which then queries again and works out the units. The key changes when other expressions are run,
+  // and when the user sets or clears a unit ('short' is the default).
   const previewKey = JSON.stringify([ran, unitsOf(panel, []).map((unit) => unit === 'short')])
   return (
     <form ref={form} class="panel-editor" aria-label={heading} onSubmit={(e) => e.preventDefault()}>
@@ -126,6 +139,7 @@ function PanelForm({ shared, cancelLink, heading, first, adding, children, onSav
 
 interface PartProps { panel: Panel; onChange(next: Panel): void }
 
+// withStyle changes the style, such as the legend or the thresholds, of the expression at index.
 const withStyle = (panel: Panel, index: number, change: Style): Panel =>
   ({ ...panel, styles: expressions(panel).map((_, i) => ({ ...panel.styles?.[i], ...(i === index && change) })) })
 
@@ -141,6 +155,8 @@ const TitleAndKind = ({ panel, onChange }: PartProps) => (
   </div>
 )
 
+// Expressions has a row for each PromQL expression, lettered A, B and so on. Typing calls onChange. Enter, or leaving the field, calls
+// onRun, which also updates the preview. panel.layout is set for a table or a number, which has names instead of a legend.
 function Expressions({ panel, onChange, onRun }: PartProps & { onRun(next: Panel): void }) {
   const texts = expressions(panel)
   return (
@@ -167,6 +183,7 @@ function Expressions({ panel, onChange, onRun }: PartProps & { onRun(next: Panel
   )
 }
 
+// Options has the unit and the thresholds. The rarer settings are behind "More options".
 function Options({ panel, derived, onChange }: PartProps & { derived: Unit[] }) {
   const [more, setMore] = useState(false)
   const units = unitsOf(panel, derived)

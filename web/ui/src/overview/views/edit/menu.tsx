@@ -1,21 +1,23 @@
-// The menu in the corner of a panel: Edit, Duplicate and Remove.
+// The "⋮" menu in the corner of each panel of a saved dashboard: Edit, Duplicate and Remove. saved.tsx supplies the actions.
 
 import { useRef } from 'preact/hooks'
 import { beginning, visible } from '../../../shared/format'
 import type { SavedPanel } from '../../../shared/view'
 
+// panelName names a panel in messages: by its title, or else by the first 40 characters of its first query.
 export const panelName = (panel: SavedPanel) => `“${panel.title || beginning(panel.queries[0], 40)}”`
 
-// menuButtonId lets the page return to a panel after its editor.
+// menuButtonId is the DOM id of a panel's menu button. The page uses it to return to that panel when the editor closes.
 export const menuButtonId = (index: number) => `panel-${index}`
 
-// A dashboard's last panel has no onRemove.
+// onRemove is missing for the only panel of a dashboard, because a dashboard needs at least one.
 interface Props { panel: SavedPanel; index: number; editLink: string; onDuplicate(): void; onRemove?(): void }
 
-// PanelMenu is a popover, which the edges of a small panel do not cut.
+// PanelMenu shows its actions in a popover, so that the edges of a small panel do not clip them.
 export function PanelMenu({ panel, index, editLink, onDuplicate, onRemove }: Props) {
   const list = useRef<HTMLDivElement>(null)
   const id = menuButtonId(index)
+  // place moves the popover to the button's bottom right corner.
   const place = (button: HTMLElement) => {
     const { right, bottom } = button.getBoundingClientRect()
     Object.assign(list.current!.style, { top: `${bottom + scrollY}px`, left: `${right + scrollX}px` })

@@ -1,4 +1,7 @@
-// The settings of a saved dashboard. Only this form changes its range and its variables.
+// The form Settings of a saved dashboard: its name, default time range, step, refresh interval and variables. It can also delete the
+// dashboard. Only this form saves the range and the variables. The controls above the panels change just the URL.
+//
+// In names, a view is a dashboard. A menu is the drop-down of a variable. saved.tsx shows this form in place of the panels.
 
 import { useRef, useState } from 'preact/hooks'
 import { toContent, toState, type SavedView } from '../../../graph/saved'
@@ -22,22 +25,28 @@ interface Props {
 }
 
 export function Settings({ view, chosen, cancelLink, onSaved }: Props) {
+  // seen is the dashboard as it was when the form opened, and draft has the user's edits. saveChange saves only their difference, so
+  // it keeps what other people have changed meanwhile.
   const [seen] = useState(view)
   const [draft, setDraft] = useState(view)
+  // keepChosen is the checkbox that saves the menus' current values as their defaults.
   const [keepChosen, setKeepChosen] = useState<true>()
   const [utc] = useUTC()
   const { run, error } = useSaving()
   const form = useRef<HTMLFormElement>(null)
   const state = toState(draft)
   const set = (change: Partial<SavedView>) => setDraft({ ...draft, ...change })
+  // withMetric lets a new variable take its values from the first metric of the dashboard that uses it.
   const setVariables = (all: Variable[]) => set({ variables: all.map((v) => withMetric(v, seen.panels.flatMap((p) => p.queries))) })
 
+  // fault returns the message for the first invalid setting, if there is one. resolve returns a string for an invalid range.
   const fault = () => {
     const range = resolve(state, Date.now(), utc, 1)
     if (typeof range === 'string') return range
     if (state.refresh && !parseDuration(state.refresh)) return `“${state.refresh}” is not an interval: write 30s or 5m`
     return draft.variables?.map(variableFault).find(Boolean)
   }
+  // withChoice gives a variable the values that its menu has now. A variable without multiple choice keeps only the first.
   const withChoice = (v: Variable) => ({ ...v, values: chosen?.find((other) => other.name === v.name)?.values?.slice(0, v.multiple ? undefined : 1) })
   const save = () => run(async () => {
     if (!form.current!.reportValidity()) return
@@ -50,6 +59,7 @@ export function Settings({ view, chosen, cancelLink, onSaved }: Props) {
     await deleteDashboard(view)
     location.hash = '#/views'
   })
+  // A relative end begins with "now" or a minus sign. Any other end is a fixed time.
   const isFixed = !/^\s*(now|-)/.test(state.to)
   return (
     <form ref={form} class="panel-editor" aria-label="Settings" onSubmit={(e) => e.preventDefault()}>

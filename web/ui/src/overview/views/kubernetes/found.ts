@@ -1,4 +1,7 @@
-// Finds what the dashboard Kubernetes depends on: whether there is a cluster, how it is labelled, and where a pod belongs.
+// The lookups that the built-in dashboard Kubernetes makes before it builds its panels (kubernetes.tsx). They ask the Prometheus API
+// which clusters exist, which labels cAdvisor's series have, and to which workload a pod belongs.
+//
+// kube-state-metrics exports kube_pod_owner for every pod. So that metric serves as the sign that a cluster or a pod exists.
 
 import { fill, timeless } from '../../../graph/variables'
 import { get, queryInstant } from '../../../shared/api'
@@ -14,26 +17,32 @@ async function labelValues(label: string, match: string, fromMs: number, toMs: n
 
 const hasSeries = async (match: string, fromMs: number, toMs: number, signal: AbortSignal) => (await labelValues('__name__', match, fromMs, toMs, signal)).length > 0
 
-// useHasKubernetes is false after a failure, which the page's other requests report.
+// useHasKubernetes tells the list of dashboards whether to offer Kubernetes, and asks again every 30 seconds. It is false if its
+// request fails. The page's other requests show such an error.
 export const useHasKubernetes = () => !!useData('kubernetes', async (signal) =>
   ({ data: await hasSeries('kube_pod_owner', Date.now() - searchedDays * 86400e3, Date.now(), signal) }), 30000).data
 
-// findClusters also looks before the range, so that a cluster that has fallen silent stays in the menu.
+// findClusters returns the values of the label cluster, with '' first if some series lack that label. It looks back at least a day, so
+// that a cluster that has stopped reporting stays in the drop-down.
 export async function findClusters(fromMs: number, toMs: number, signal: AbortSignal): Promise<string[]> {
   const sinceMs = Math.min(fromMs, toMs - 86400e3)
   const [named, unnamed] = await Promise.all([labelValues('cluster', 'kube_pod_owner', sinceMs, toMs, signal), hasSeries('kube_pod_owner{cluster=""}', sinceMs, toMs, signal)])
   return unnamed ? ['', ...named] : named
 }
 
+// filled replaces variables such as $cluster in an expression with these values.
 const filled = (expr: string, values: Record<string, string>) => fill(expr, new Map(Object.entries(values).map(([name, value]) => [name, [value]])), timeless).expr
 
+// findCadvisor reports whether cAdvisor's series have the labels container and node. That depends on the container runtime and on the
+// scrape job, and the panels need other queries without these labels.
 export async function findCadvisor(cluster: string, fromMs: number, toMs: number, signal: AbortSignal): Promise<Cadvisor> {
   const has = (matcher: string) => hasSeries(filled(`container_memory_working_set_bytes{cluster="$cluster", pod!="", ${matcher}}`, { cluster }), fromMs, toMs, signal)
   const [container, withoutNode] = await Promise.all([has('container!=""'), has('node=""')])
   return { container, node: !withoutNode }
 }
 
-// findPod returns the workload of a pod, and when the pod was last seen in the week before a time.
+// findPod returns the workload of a pod, such as its Deployment, and the time of the pod's last sample. It searches the week before
+// atMs, so it also finds a pod that has been deleted.
 export async function findPod(cluster: string, namespace: string, pod: string, atMs: number, signal: AbortSignal) {
   const ask = async (expr: string) => series((await queryInstant(filled(expr, { cluster, namespace, pod }), atMs, signal, 1, 'promql')).data).at(0)
   const [owner, seen] = await Promise.all([

@@ -1,4 +1,8 @@
-// The page of the built-in dashboard Kubernetes. It fits a level to the data, and links to the levels above it.
+// The page of the built-in dashboard Kubernetes. The user drills down through five levels: the cluster, a namespace, a workload (such
+// as a Deployment), a pod and a node. Each level is a dashboard of its own, and the URL says which object it shows.
+//
+// This file looks up what the data has (found.ts), builds the level's panels from that (levels.ts), and renders them in a Board, the
+// component for any dashboard.
 
 import { useMemo } from 'preact/hooks'
 import { dashboardLink, type Place } from '../../../graph/links'
@@ -14,9 +18,10 @@ import { findCadvisor, findClusters, findPod } from './found'
 import { kubernetes } from './levels'
 import { levels, type Level } from './pods'
 
-// levelIn reads the name of a built-in dashboard, such as kubernetes-pod.
+// levelIn returns the level for the name of a built-in dashboard, such as 'pod' for kubernetes-pod. Other names give undefined.
 export const levelIn = (name: string | null) => (name === 'kubernetes' ? 'cluster' : levels.find((level) => name === `kubernetes-${level}`))
 
+// above has the levels that the breadcrumb of each level links to.
 const above: Record<Level, Level[]> = {
   cluster: [], namespace: ['cluster'], workload: ['cluster', 'namespace'], pod: ['cluster', 'namespace', 'workload'], node: ['cluster'],
 }
@@ -25,6 +30,8 @@ export function Kubernetes({ level, route }: { level: Level; route: Route }) {
   const [utc] = useUTC()
   const state = withAddress(toState({ panels: [] }), route.parameters)
   const [cluster, namespace, pod] = ['cluster', 'namespace', 'pod'].map((name) => route.parameters.get(variableParameter(name)) ?? '')
+  // subject identifies what the lookups are about. useData may still return the result for the previous subject while it loads, so
+  // ready, below, is the result only once it is for this one.
   const subject = level === 'pod' && pod ? [cluster, namespace, pod].join('/') : cluster
   const { data, error } = useData(JSON.stringify([subject, state.from, state.to]), async (signal) => {
     const [from, to] = rangeOf(state, utc)
@@ -34,13 +41,17 @@ export function Kubernetes({ level, route }: { level: Level; route: Route }) {
       findCadvisor(chosen, from, to, signal),
       level === 'pod' && pod ? findPod(chosen, namespace, pod, to, signal) : undefined,
     ])
+    // goneMs is the time of the pod's last sample, if that is before the range.
     const goneMs = ofPod?.seenMs && ofPod.seenMs < from ? ofPod.seenMs : undefined
     return { data: { subject, goneMs, found: { clusters, cadvisor, workload: ofPod?.workload } } }
   }, 60000)
   const ready = data?.subject === subject ? data : undefined
-  // The workload of the pod before must not become the default of this one.
+  // Until the lookups return, the panels assume the usual labels. The workload comes from ready only, so that the previous pod's
+  // workload does not become the default for this pod.
   const content = kubernetes(level, { clusters: [], cadvisor: { container: true, node: true }, ...data?.found, workload: ready?.found.workload })
+  // The panels are written in PromQL, also on a server whose default language is MetricsQL.
   const own = useMemo(() => inDialect(toState(content), 'promql'), [JSON.stringify(content)])
+  // The first of waiting, firstSteps and gone that applies is shown instead of the panels.
   const waiting = !ready && (error ? <Problem error={error} /> : <p class="empty">Loading…</p>)
   const firstSteps = ready?.found.clusters.length === 0 && (
     <Card title="kube-state-metrics has no samples in this range">
@@ -48,6 +59,7 @@ export function Kubernetes({ level, route }: { level: Level; route: Route }) {
     </Card>
   )
   const gone = ready?.goneMs && <Gone atMs={ready.goneMs} route={route} />
+  // parents returns the breadcrumb's titles and links. Each link keeps the time range, and only the variables that its level has.
   const parents = (place: Place) => above[level].map((parent): [string, string] => {
     const variables = place.variables?.filter((v) => v.name === parent || above[parent].includes(v.name as Level))
     const title = parent === 'cluster' ? 'Kubernetes' : visible(place.bindings?.get(parent)?.[0] ?? parent)
@@ -59,7 +71,7 @@ export function Kubernetes({ level, route }: { level: Level; route: Route }) {
   )
 }
 
-// Gone leads to the last hour of a pod that ended before the range.
+// Gone tells the user that the pod ended before the time range, and links to the last hour of its life.
 function Gone({ atMs, route }: { atMs: number; route: Route }) {
   const [utc] = useUTC()
   const lastHour = new URLSearchParams(route.parameters)

@@ -1,6 +1,14 @@
-// The panels and menus of the dashboard Kubernetes, for the cluster, a namespace, a workload, a pod and a node.
-// Pods (pods.ts) builds the expressions for a level's pods: used is their use of CPU or memory, held their requests or limits,
-// and only leaves the series of those pods.
+// Defines the panels and variables of the built-in dashboard Kubernetes. It has five levels, and each is a page: the cluster, a
+// namespace, a workload (such as a Deployment), a pod and a node. kubernetes.tsx calls kubernetes(), at the end of this file. Start
+// reading there. The other functions each build one table, or the graphs.
+//
+// Most functions take a Pods (pods.ts), which writes PromQL for the pods of the current level:
+//   select(metric)        a selector with the page's variables, such as namespace="$namespace"
+//   used(resource, ...)   the CPU or memory that each container uses
+//   held(what, resource)  the requests or limits of each container
+//   only(expr)            expr, limited to the pods of the chosen workload or node
+//
+// A menu is the drop-down of a variable. "or 0 * x" adds a zero for each series of x that would otherwise have no value.
 
 import { windowName } from '../../../graph/variables'
 import { styled, type Content, type Link, type Mapping, type SavedPanel, type Style, type TableColumn, type Variable } from '../../../shared/view'
@@ -8,8 +16,10 @@ import { byPod, current, ofChosenWorkload, onPod, podsOf, rollouts, seenIn, sele
 import type { Cadvisor, Level, Pods, Resource } from './pods'
 import { troubles, volumesUsed } from './troubles'
 
+// Columns pairs the display style of each column, or of each line in a graph, with its PromQL.
 type Columns = [Style, string][]
 
+// inRange(selector) also finds series that ended within the dashboard's time range.
 const inRange = seenIn('$__range')
 const units = { cpu: 'short', memory: 'bytes' }
 const names = { cpu: 'CPU', memory: 'Memory' }
@@ -17,17 +27,19 @@ const [amber, red, grey] = ['#f59e0b', '#e5484d', '#8b95a1']
 const resources: Resource[] = ['cpu', 'memory']
 const whole: Style = { unit: 'short', decimals: 0 }
 const warningFrom = (from: number): Style => ({ steps: [{ from, level: 'warning' }] })
-// share is the style of a used part of a limit or a capacity.
+// share is the style of the used part of a limit or a capacity. It is a warning from 80 %, and bad above 90 %.
 const share: Style = { unit: 'ratio', ...warningFrom(0.8), above: 0.9 }
 const amount = (resource: Resource): Style => (resource === 'cpu' ? { unit: 'short', decimals: 3 } : { unit: 'bytes' })
-// words shows the first text for the value 0, the second for 1, and so on. So an expression multiplies each state by its position.
+// words is the style of a column of states. It shows the first text for the value 0, the second for 1, and so on. So the column's
+// expression returns the index of the state.
 const words = (...all: [string, Mapping['level']?][]): Style => ({ unit: 'short', mappings: all.map(([text, level], i) => ({ from: i, to: i, text, level })) })
 
-// linkTo opens a level. Some labels of the row choose its menus.
+// linkTo links to the page of a level. Each named label of the clicked row sets the variable of the same name there.
 const linkTo = (level: string, ...labels: string[]): Link =>
   ({ dashboard: `/kubernetes-${level}`, variables: Object.fromEntries(labels.map((label) => [label, `{{${label}}}`])) })
 
-// LastLabel is a column after the values. It may need an expression of its own, whose value is not shown.
+// LastLabel is a column that shows a label, after the columns with values. If no other expression returns that label, the second
+// element is an expression that does. Its value is not shown.
 type LastLabel = [TableColumn, string?]
 
 // table has a column for the label that names a row, then one for each expression, then the last labels.
@@ -39,8 +51,11 @@ function table(title: string, name: TableColumn, values: Columns, last: LastLabe
   return { title, show: 'table', layout: 'columns', queries, styles: styles.with(0, { ...styles[0], join: '*' }), columns }
 }
 
+// linked is the column for the label namespace, workload, pod or node. A click on a name opens that object's page.
 const linked = (level: Level): TableColumn => ({ label: level, name: level[0].toUpperCase() + level.slice(1), link: level === 'node' ? linkTo(level, level) : linkTo(level, 'namespace', level) })
 
+// brokenNow is the first table of each page. It lists what is broken, and why (troubles.ts). The label kind of a row is the level that
+// the row links to, and kinds has the word that the user sees for it.
 function brokenNow(pods: Pods): SavedPanel {
   const kinds = { cluster: 'Exporter', node: 'Node', namespace: 'Volume claim', workload: 'Workload', pod: 'Pod' }
   const ofManyNamespaces = pods.level === 'cluster' || pods.level === 'node'
@@ -55,23 +70,26 @@ function brokenNow(pods: Pods): SavedPanel {
   ]
   return {
     title: 'Broken at the end of the range', show: 'table', layout: 'columns', columns, sort: { label: 'kind' }, no_data: 'Nothing is broken.',
-    // A trouble without pods has the value 0, which shows as a dash.
+    // The value counts the failing pods. A row that is not about pods has the value 0, which shows as a dash.
     ...styled([[{ name: 'Pods', ...words(['–']) }, troubles(pods)]]),
   }
 }
 
+// allocatable is the CPU or memory that each node offers to pods.
 const allocatable = (level: Level, resource: string) =>
   `max by (node) (kube_node_status_allocatable{cluster="$cluster", ${level === 'node' ? 'node="$node", ' : ''}resource="${resource}"})`
 
+// ofMemoryLimit is the share of its memory limit that each container uses.
 const ofMemoryLimit = ({ used, held }: Pods) => `${used('memory', '5m')}\n/ ((${held('limits', 'memory')}) > 0)`
 
-// The graphs show totals, so they have a few lines however many pods there are. The tables split the totals.
+// graphs returns CPU, memory and restarts for every level, and more graphs for the levels with few pods. The graphs show totals, so
+// they have a few lines however many pods there are. windowName is the variable for the window of a rate.
 function graphs(pods: Pods): SavedPanel[] {
   const { level, only, used, held, restarts, notReady, select, cadvisor } = pods
   // The pods of a workload stay known while kube-state-metrics restarts.
   const own = (expr: string) => only(expr, level === 'workload' ? seenIn(windowName) : current)
   const total = (expr: string) => `sum(${own(expr)})`
-  // These two levels read the series of all pods.
+  // The pages of the cluster and of a node read the series of all pods. A longer step keeps them fast.
   const minInterval = level === 'cluster' || level === 'node' ? '1m' : '30s'
   const graph = (title: string, unit: string, lines: Columns): SavedPanel => ({ title, unit, soft_min: 0, min_interval: minInterval, ...styled(lines) })
   const ofResource = (resource: Resource) => graph(resource === 'cpu' ? 'CPU, in cores' : 'Memory', units[resource], [
@@ -102,7 +120,8 @@ function graphs(pods: Pods): SavedPanel[] {
 // Group adds up the series of containers or pods to the rows of a table.
 type Group = (expr: string, aggregation?: string) => string
 
-// The cluster's table leaves the limits to the page of each namespace, since every column reads all pods.
+// resourceColumns are the use, requests and limits of CPU and memory. The cluster's table omits the limits, since each of its columns
+// reads the series of all pods.
 const resourceColumns = ({ level, used, held }: Pods, group: Group): Columns => resources.flatMap((resource): Columns => [
   [{ name: names[resource], ...amount(resource) }, group(used(resource, '5m'))],
   [{ name: `${names[resource]} requests`, ...amount(resource) }, group(held('requests', resource))],
@@ -112,7 +131,8 @@ const resourceColumns = ({ level, used, held }: Pods, group: Group): Columns => 
 const restartColumn = (pods: Pods, group: Group): Columns[number] => [{ name: 'Restarts', ...whole, ...warningFrom(1) }, group(pods.restartsInRange)]
 const limitColumn = (pods: Pods, group: Group): Columns[number] => [{ name: 'Memory, of its limit', ...share }, group(ofMemoryLimit(pods), 'max')]
 
-// A namespace or workload whose pods are gone keeps its row, which leads to their pages.
+// groupColumns are the columns that the tables of namespaces and of workloads share. seen has a series for each row that had pods in
+// the range. So a row whose pods are gone stays, with 0 pods, and still links to its page.
 const groupColumns = (pods: Pods, group: Group, seen: string): Columns => [
   [{ name: 'Pods', ...whole }, `${group(pods.unfinished)}\nor 0 * ${seen}`],
   [{ name: 'Not ready', ...whole, above: 0 }, group(pods.notReady)],
@@ -135,7 +155,7 @@ function workloadTable(pods: Pods): SavedPanel {
 
 const podStates = words(['gone'], ['finished'], ['failed', 'warning'], ['ready'], ['not ready', 'bad'])
 
-// podState gives each pod the position of its state in podStates.
+// podState returns for each pod the index of its state in podStates. "or" keeps the first state that applies.
 function podState({ phase, notReady, unfinished, select }: Pods): string {
   const states = [`4 * (${notReady})`, `3 * (${unfinished})`, `2 * group ${byPod} (${phase('Failed')})`, `group ${byPod} (${phase('Succeeded')})`]
   return [...states, `0 * group ${byPod} (${inRange(select('kube_pod_owner'))})`].join('\nor ')
@@ -147,7 +167,7 @@ function nodeOf({ select }: Pods): string {
   return `topk ${byPod} (1, group by (namespace, pod, node) (${info} or ${onPod} ${inRange(info)}))`
 }
 
-// A workload lists all its pods of the range, and a node those that it has now.
+// podTable lists pods. The page of a workload lists all its pods of the range, and that of a node lists the pods that it has now.
 function podTable(pods: Pods): SavedPanel {
   const ofNode = pods.level === 'node'
   const group: Group = (expr, aggregation = 'sum') => `${aggregation} ${byPod} (${pods.only(expr, ofNode ? current : inRange)})`
@@ -156,7 +176,7 @@ function podTable(pods: Pods): SavedPanel {
   return { ...table('Pods', linked('pod'), columns, [[linked('node'), pods.only(nodeOf(pods), inRange)]]), sort: { query: 0, descending: true } }
 }
 
-// The containers of a pod that is gone keep their last settings and termination.
+// containerTable lists the containers of one pod. For a pod that is gone, it shows their last settings and termination.
 function containerTable(pods: Pods): SavedPanel {
   const { withInit, used } = pods
   const group: Group = (expr) => `max by (container) (${expr})`
@@ -172,6 +192,7 @@ function containerTable(pods: Pods): SavedPanel {
   ], [lastLabel('reason', 'Last termination', 'status_last_terminated_reason'), lastLabel('image_spec', 'Image', 'info')])
 }
 
+// podFigures is a table of one row, with the state, age and node of the chosen pod.
 function podFigures(pods: Pods): SavedPanel {
   const panel = table('Pod', { label: 'pod', name: 'Pod' }, [
     [{ name: 'State', ...podStates }, podState(pods)],
@@ -180,15 +201,18 @@ function podFigures(pods: Pods): SavedPanel {
   return { ...panel, no_data: 'This pod did not exist in this range.' }
 }
 
+// nodeTable has a row for each node, or one row on the page of a node. Use and requests are shares of what the node can allocate.
 function nodeTable(pods: Pods): SavedPanel {
   const { level, has, select, used, held, finished } = pods
   const chosen = level === 'node' ? ['node="$node"'] : []
   const placed = `group by (namespace, pod, node) (${select('kube_pod_info', 'node!=""', ...chosen)})`
   const withNode = 'by (namespace, pod, container, node)'
+  // If cAdvisor's series lack the label node, a join with kube_pod_info adds it.
   const usedOnNode = (r: Resource) => (has.node ? used(r, '5m', withNode) : `${used(r, '5m')}\n* ${onPod} group_left (node) topk ${byPod} (1, ${placed})`)
   const group: Group = (expr) => `sum by (node) (${expr})`
   const ofNode = (metric: string, ...more: string[]) => `max by (node) (${select(metric, ...chosen, ...more)})`
   const ready = ofNode('kube_node_status_condition', 'condition="Ready"', 'status="true"')
+  // The state is 0 for a node that is not ready, 2 for a cordoned one, and otherwise 1.
   const state = `${ready} == 0 or 2 * (${ofNode('kube_node_spec_unschedulable')} == 1) or ${ready}`
   return table(level === 'node' ? 'Node' : 'Nodes', level === 'node' ? { label: 'node', name: 'Node' } : linked('node'), [
     [{ name: 'State', ...words(['not ready', 'bad'], ['ready'], ['cordoned', 'warning']) }, state],
@@ -211,14 +235,15 @@ function volumeTable(pods: Pods): SavedPanel {
   return { ...panel, no_data: 'This namespace has no volume claims.' }
 }
 
-// Found is what the page has learned of the data.
+// Found has the results of the lookups in found.ts.
 export interface Found {
   clusters: string[] // with an empty name first, if some samples lack the label
   cadvisor: Cadvisor
   workload?: string // of the chosen pod
 }
 
-// The menus offer all that existed within the range.
+// menus returns the variables of a level: the cluster, and each level down to this one. They offer all values that existed in the
+// range. The cluster's menu is hidden if no series has that label. It is a fixed list if only some series have the label.
 function menus(level: Level, { clusters, workload }: Found): Variable[] {
   const cluster: Variable = clusters.includes('') && clusters.length > 1
     ? { name: 'cluster', label: '', kind: 'list', options: clusters, names: { '': 'without a name' } }
@@ -233,6 +258,8 @@ function menus(level: Level, { clusters, workload }: Found): Variable[] {
   return [cluster, ...(level === 'node' ? [ofLabel('node', 'kube_node_status_condition')] : below.slice(0, ['cluster', 'namespace', 'workload', 'pod'].indexOf(level)))]
 }
 
+// kubernetes returns the dashboard of a level. Each level has some tables above its graphs, and some below them. deployments is the
+// expression whose changes the graphs mark as rollouts.
 export function kubernetes(level: Level, found: Found): Content {
   const pods = podsOf(level, found.cadvisor)
   const [above, below] = {

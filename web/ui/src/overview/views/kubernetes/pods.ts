@@ -1,7 +1,11 @@
-// The expressions about pods that all levels of the dashboard Kubernetes share. web/views/queries.go lists their metrics.
+// Writes the PromQL about pods for the built-in dashboard Kubernetes. levels.ts and troubles.ts build their panels from these parts.
+// The functions return PromQL as text, in which $cluster, $namespace and so on are the dashboard's variables. web/views/queries.go
+// lists the metrics that they read.
 //
-// They need no recording rule and name no job. Each takes the maximum by the labels that it needs,
-// so that replicas of kube-state-metrics or of a Prometheus count once.
+// A level is one page of that dashboard. A workload is what the user deploys, such as a Deployment or a CronJob.
+//
+// The expressions need no recording rule and name no job. Each takes the maximum by the labels that it needs, so that replicas of
+// kube-state-metrics or of a Prometheus count once.
 
 export const levels = ['cluster', 'namespace', 'workload', 'pod', 'node'] as const
 export type Level = (typeof levels)[number]
@@ -10,7 +14,7 @@ export const onPod = 'on (namespace, pod)'
 export const byPod = 'by (namespace, pod)'
 export const byContainer = 'by (namespace, pod, container)'
 
-// Read turns a selector into an instant vector.
+// Read says which series of a selector count: those that exist now (current), or all that existed within a window (seenIn).
 type Read = (selector: string) => string
 export const current: Read = (selector) => selector
 export const seenIn = (window: string): Read => (selector) => `last_over_time(${selector}[${window}])`
@@ -19,11 +23,13 @@ export const withLabel = (expr: string, label: string, value: string) => `label_
 export const copyLabel = (expr: string, label: string, source: string, pattern = '(.+)') =>
   `label_replace(${expr}, "${label}", "$1", "${source}", "${pattern}")`
 
-// A Deployment and a CronJob add a suffix to the names of their ReplicaSets and Jobs. rules/definition/kubernetes.yml cuts the same.
+// These two derive the label workload from the name of a ReplicaSet or a Job. They cut off the hash that a Deployment appends, and the
+// eight digits that a CronJob appends. rules/definition/kubernetes.yml cuts off the same.
 export const ofReplicaSet = (expr: string, label: string) => copyLabel(expr, 'workload', label, '(.+?)(-[^-]+)?')
 export const ofJob = (expr: string, label: string) => copyLabel(expr, 'workload', label, '(.+?)(-[0-9]{8})?')
 
-// selectorFor writes selectors with the menus of a level. Without the label cluster, its menu is empty, and cluster="" matches.
+// selectorFor returns a function that writes a selector with the variables of a level. If the series have no label cluster, $cluster
+// is empty, and cluster="" matches them.
 export function selectorFor(level: Level) {
   const menus = ['cluster="$cluster"']
   if (level !== 'cluster' && level !== 'node') menus.push('namespace="$namespace"')
@@ -31,11 +37,11 @@ export function selectorFor(level: Level) {
   return (metric: string, ...more: string[]) => `${metric}{${[...menus, ...more].join(', ')}}`
 }
 
-// Of all series with the label workload, ofChosenWorkload keeps those of the menu's choice.
+// ofChosenWorkload keeps the series whose label workload equals $workload. That label is computed, so no selector can match it.
 export const ofChosenWorkload = (expr: string) => `(${expr})\nand on (workload) ${withLabel('vector(1)', 'workload', '$workload')}`
 
-// workloads gives each pod the label workload. A static pod and a pod without a controller are workloads themselves.
-// A name that two workloads have used within a range gets one of them, since a join needs that.
+// workloads has one series for each pod, with the label workload. A static pod and a pod without a controller are workloads
+// themselves. Two workloads may have used the same pod name within a range. topk then picks one, because a join needs a unique match.
 export function workloads(level: Level, read: Read): string {
   const owners = (...matchers: string[]) => read(selectorFor(level)('kube_pod_owner', ...matchers))
   const controlled = (kinds: string) => owners('owner_is_controller="true"', `owner_kind${kinds}`)
@@ -57,13 +63,15 @@ export interface Cadvisor { container: boolean; node: boolean }
 // podsOf returns the expressions for the pods of a level.
 export function podsOf(level: Level, has: Cadvisor) {
   const select = selectorFor(level)
-  // withInit also reads the metric of init containers.
+  // withInit selects kube_pod_container_NAME together with kube_pod_init_container_NAME.
   const withInit = (name: string, ...more: string[]) => select('', `__name__=~"kube_pod_(init_)?container_${name}"`, ...more)
-  // cAdvisor also reports the total of a pod, and its sandbox.
+  // cadvisor selects a metric of cAdvisor for the containers. It leaves out the pod's total (container="") and the sandbox
+  // (container="POD"), which would count twice. Where there are no series for containers, it takes the total.
   const ofNode = level === 'node' && has.node ? ['node="$node"'] : []
   const cadvisor = (metric: string) => select(metric, has.container ? 'container!~"POD|"' : 'container=""', ...(level === 'pod' ? [] : ['pod!=""']), ...ofNode)
 
-  // only narrows what the selectors cannot, since few series name their workload or node.
+  // only limits an expression to the pods of the chosen workload or node. That takes a join, because few series name their workload or
+  // node. On the other levels, the selectors already do it.
   function only(expr: string, read = current): string {
     if (level === 'node') return `(${expr})\nand ${onPod} ${read(select('kube_pod_info', 'node="$node"'))}`
     return level === 'workload' ? `(${expr})\nand ${onPod} (${ofChosenWorkload(workloads(level, read))})` : expr
@@ -72,14 +80,16 @@ export function podsOf(level: Level, has: Cadvisor) {
   const phase = (pattern: string) => `${select('kube_pod_status_phase', `phase=~"${pattern}"`)} == 1`
   const finished = phase('Succeeded|Failed')
   const unfinished = `group ${byPod} (${phase('Pending|Running')})`
-  // A pod without a node has no condition Ready.
+  // A pod that is not scheduled yet has no condition Ready, so the phase Pending also counts as not ready.
   const notReady = `group ${byPod} (${select('kube_pod_status_ready', 'condition="true"')} == 0 or ${phase('Pending')}) unless ${onPod} ${finished}`
 
-  // A dead container's series overlaps that of its successor.
+  // used is each container's use of CPU, in cores, or of memory, in bytes. After a restart, the series of the dead container overlaps
+  // that of the new one, so it takes the maximum and not the sum.
   const used = (resource: Resource, window: string, by = byContainer) => `max ${by} (${resource === 'cpu'
     ? `rate(${cadvisor('container_cpu_usage_seconds_total')}[${window}])`
     : cadvisor('container_memory_working_set_bytes')})`
 
+  // held is the requests or the limits of each container.
   // A pod holds its requests from its scheduling until it finishes. An init container counts while it runs, as a sidecar does.
   // The pages of a workload and a pod also show what a pod without a node asks for.
   function held(what: 'requests' | 'limits', resource: Resource, by = byContainer): string {
@@ -89,8 +99,9 @@ export function podsOf(level: Level, has: Cadvisor) {
     return `max ${by} (${of('container')} or ${sidecars})\nunless ${onPod} ${finished}`
   }
 
-  // restarts counts whole restarts, also across a restart of kube-state-metrics. increase would do neither.
-  // The label uid keeps the pods of a StatefulSet apart, which reuse their names.
+  // restarts, below, counts the restarts within a window: the counter's highest value minus its value before the window. That gives
+  // whole numbers, also across a restart of kube-state-metrics. increase() would do neither. The label uid keeps the pods of a
+  // StatefulSet apart, which reuse their names.
   const counters = withInit('status_restarts_total')
   const count = (extreme: 'min' | 'max', expr: string) => `${extreme} by (namespace, pod, uid, container) (${expr})`
   const highest = (window: string) => count('max', `max_over_time(${counters}[${window}])`)
@@ -100,7 +111,8 @@ export function podsOf(level: Level, has: Cadvisor) {
   // recentRestarts is cheaper, and misses a restart before the first sample of its window.
   const recentRestarts = (window: string) => `${highest(window)}\n- ${lowest(window)}`
 
-  // A pod that began within the range may have restarted before its first scrape.
+  // restartsInRange counts over the dashboard's whole range. A young pod, created within the range, counts from 0, because it may have
+  // restarted before its first scrape.
   const young = `last_over_time(${select('kube_pod_created')}[$__range]) > time() - $__range_s`
   const restartsInRange = `${highest('$__range')}
 - (${before('$__range')} or ${lowest('$__range')} * 0 and on (namespace, pod, uid) ${young} or ${lowest('$__range')})`
@@ -108,13 +120,15 @@ export function podsOf(level: Level, has: Cadvisor) {
   return { level, has, select, withInit, cadvisor, only, phase, finished, unfinished, notReady, used, held, restarts, recentRestarts, restartsInRange }
 }
 
-// rollouts has a series only at the step after a workload has got another template. Scaling is no rollout.
-// The constant tells findDeployments when the range begins, and the label job names the mark.
+// rollouts is the expression from which the graphs get their marks for rollouts. It has a series only at the step after a workload has
+// got another pod template, so scaling makes no mark. The signs are another newest ReplicaSet of a Deployment, a new generation of a
+// DaemonSet, and a new revision of a StatefulSet.
+// findDeployments reads the result. It names each mark by the label job, and learns from vector(0) when the range begins.
 export function rollouts(level: Level): string {
   const select = selectorFor(level === 'pod' ? 'workload' : level)
   const named = (expr: string) => `label_join(${level === 'workload' || level === 'pod' ? ofChosenWorkload(expr) : expr}, "job", "/", "namespace", "workload")`
   const changed = (read: (offset: string) => string) => `${read('')}\n!= ${read(' offset $__interval')}`
-  // A rollback returns to an older ReplicaSet.
+  // Only ReplicaSets with replicas count, so that a rollback to an older ReplicaSet is a change too.
   const newestReplicaSet = (offset: string) => `max by (namespace, workload) (${ofReplicaSet(
     `${select('kube_replicaset_created')}${offset} and ${select('kube_replicaset_spec_replicas')}${offset} > 0`, 'replicaset')})`
   const generation = (offset: string) => `max by (namespace, workload) (${copyLabel(select('kube_daemonset_metadata_generation') + offset, 'workload', 'daemonset')})`

@@ -1,40 +1,52 @@
-// What is broken now in a Kubernetes cluster, and why. It needs no alert, so it also shows what has not yet paged.
+// Writes the PromQL for the table "Broken at the end of the range", which tops each page of the built-in dashboard Kubernetes.
+// levels.ts calls troubles(), at the end of this file. A trouble is one row of that table: a broken pod, workload, node or volume,
+// with the cause in the label reason. The table does not depend on alerts, so it also shows what has not paged yet.
+//
+// The functions take a Pods (pods.ts), which writes PromQL for the current page. Its level says whether the page shows the cluster, a
+// namespace, a workload, a pod or a node. select writes a selector with the page's variables, and withInit does so for a metric of
+// both ordinary and init containers. A row's value counts its failing pods, so "0 *" marks a row that is not about pods.
 
 import { byContainer, byPod, copyLabel, current, ofChosenWorkload, ofJob, onPod, withLabel, workloads, type Pods } from './pods'
 
+// because sets the label reason, which is the text that the user sees.
 const because = (reason: string, expr: string) => withLabel(expr, 'reason', reason)
 const onContainer = 'on (namespace, pod, container)'
 const onWorkload = 'on (namespace, workload)'
 
-// troubledPods has each pod that needs somebody, with one reason.
+// troubledPods has a series for each failing pod, with one reason. Pods that have finished or are being deleted are left out.
 function troubledPods({ select, withInit, phase, finished, recentRestarts }: Pods): string {
   const waiting = (matcher: string) => `${withInit('status_waiting_reason', matcher)} == 1`
   const backingOff = waiting('reason="CrashLoopBackOff"')
+  // These containers wait for a specific cause, such as ImagePullBackOff. The excluded values name no cause.
   const cannotStart = waiting('reason!~"CrashLoopBackOff|ContainerCreating|PodInitializing"')
   const unschedulable = `${select('kube_pod_status_unschedulable')} == 1`
   const unboundClaim = `${select('kube_pod_spec_volumes_persistentvolumeclaims_info')} and on (namespace, persistentvolumeclaim)
   kube_persistentvolumeclaim_status_phase{cluster="$cluster", phase="Pending"} == 1 and ${onPod} ${unschedulable}`
 
-  // Kubernetes keeps the last termination for ever, so it counts only for a container that has just restarted, or is about to.
-  // CrashLoopBackOff alone would not do: it flickers, and a crashing pod is ready at times. Its restarts slow down to one in five minutes.
+  // A crashing container shows why it last ended: OOMKilled, or else its exit code, which count_values turns into a label. Kubernetes
+  // keeps the last termination for ever, so it counts only if the container has just restarted or is in CrashLoopBackOff. That state
+  // alone would not do, because it comes and goes. Restarts slow down to one in five minutes, hence the window of 6m. An exit code
+  // also needs a second restart within 15m, or CrashLoopBackOff, so that a single exit is not listed.
   const killedForMemory = `${withInit('status_last_terminated_reason', 'reason="OOMKilled"')} == 1`
   const exitCodes = `count_values ${byContainer} ("code", ${withInit('status_last_terminated_exitcode')})`
   const exits = `label_replace(${exitCodes}, "reason", "Exit code $1", "code", "(.+)") and ${onContainer} (${recentRestarts('15m')} > 1 or ${backingOff})`
   const crashing = `(${killedForMemory} or ${onContainer} ${exits})\nand ${onContainer} (${recentRestarts('6m')} > 0 or ${backingOff})`
 
-  // A pod gets five minutes for its start, and two for a later fault.
+  // A pod is stuck if it is not ready, already existed five minutes ago, and was never ready in the last two minutes.
   const ready = select('kube_pod_status_ready', 'condition="true"')
   const stuck = `(${waiting('reason="ContainerCreating"')} or ${onPod} ${because('Not ready', `${ready} == 0 or ${phase('Pending')}`)})
 and on (namespace, pod, uid) last_over_time(${select('kube_pod_owner')}[3m] offset 5m) unless ${onPod} max_over_time(${ready}[2m]) == 1`
 
-  // The first reason that a pod has is the most telling.
+  // The reasons are ordered from the most specific to the least. "or" keeps the first one that a pod has.
   const reasons = [
     because('Unbound claim', unboundClaim), because('Unschedulable', unschedulable), cannotStart, crashing, backingOff, stuck,
   ].map((expr) => `group by (namespace, pod, reason) (${expr})`).join(`\nor ${onPod} `)
   return `topk ${byPod} (1, ${reasons})\nunless ${onPod} (${finished} or ${select('kube_pod_deletion_timestamp')})`
 }
 
-// refused has the workloads that get no new pods, as under a quota. A StatefulSet also waits for a pod that is not ready.
+// refused has the workloads whose pods Kubernetes does not create, as under a quota. A Deployment reports that as ReplicaFailure. A
+// StatefulSet or DaemonSet counts if it lacks pods now and lacked them two minutes ago. A StatefulSet with a pod that is not ready is
+// left out, because it waits for that pod before it creates the next.
 function refused({ select }: Pods): string {
   const lacking = (kind: string, wanted: string, present: string) => {
     const fewer = (offset = '') => `${select(`kube_${kind}_${wanted}`)}${offset} > ${select(`kube_${kind}_${present}`)}${offset}`
@@ -55,21 +67,23 @@ function failedJobs({ select }: Pods): string {
 unless ${ofCronJob(`${select('kube_cronjob_spec_suspend')} == 1`)}`)
 }
 
-// A built-in alert may know more, or fire for some minutes longer. Its page must not lead to a dashboard that denies it.
+// alerts has the firing built-in Kubernetes alerts that have a given label, with the alert's name as the reason. An alert may know
+// more than these queries, or fire some minutes longer. Its notification links here, so the table must list it too.
 const alerts = ({ select }: Pods, label: string) => copyLabel(select('ALERTS', 'builtin="kubernetes"', 'alertstate="firing"', `${label}!=""`), 'reason', 'alertname')
 
-// notOfPods has the troubles of workloads that no pod shows.
+// notOfPods has the failures of workloads that no pod shows: refused pods, failed Jobs, and otherwise a firing alert.
 function notOfPods(pods: Pods): string {
   const all = `group by (namespace, workload, reason) (${refused(pods)}\nor ${failedJobs(pods)})`
   return `${all}\nor ${onWorkload} group by (namespace, workload, reason) (${alerts(pods, 'workload')})`
 }
 
-// troubledWorkloads counts the troubled pods of each workload and reason. A trouble without pods has the value 0.
+// troubledWorkloads counts the failing pods of each workload and reason. It adds the workloads that fail without a failing pod.
 function troubledWorkloads(pods: Pods): string {
   const counts = `count by (namespace, workload, reason) ((${pods.only(troubledPods(pods))})\n* ${onPod} group_left (workload) ${workloads(pods.level, current)})`
   return pods.level === 'node' ? counts : `${counts}\nor ${onWorkload} 0 * (${notOfPods(pods)})`
 }
 
+// troubledNodes has the nodes that are not ready, or that report a condition such as MemoryPressure.
 function troubledNodes({ level }: Pods): string {
   const condition = (matchers: string) => `kube_node_status_condition{cluster="$cluster", ${level === 'node' ? 'node="$node", ' : ''}status="true", ${matchers}}`
   const pressure = copyLabel(`${condition('condition=~".+Pressure|NetworkUnavailable"')} == 1`, 'reason', 'condition')
@@ -85,13 +99,15 @@ export function volumesUsed({ select }: Pods): string {
 const troubledVolumes = (pods: Pods) => `0 * group by (namespace, persistentvolumeclaim, reason) (${because('Over 95 % full', `${volumesUsed(pods)} > 0.95`)}
 or on (namespace, persistentvolumeclaim) ${alerts(pods, 'persistentvolumeclaim')})`
 
-// troubles has the rows of a level's first table. A row has a name and a reason, and its kind says which page it opens.
+// troubles returns the whole expression for the table. Each row gets the labels name and reason, and the label kind, which is the
+// level of the page that a click opens. A volume opens the page of its namespace.
 export function troubles(pods: Pods): string {
   const rows = (kind: string, label: string, expr: string) => withLabel(copyLabel(expr, 'name', label), 'kind', kind)
   const ofWorkloads = () => rows('workload', 'workload', troubledWorkloads(pods))
   const ofNodes = () => rows('node', 'node', troubledNodes(pods))
   const ofVolumes = () => rows('namespace', 'persistentvolumeclaim', troubledVolumes(pods))
   const ofPods = () => rows('pod', 'pod', pods.only(troubledPods(pods)))
+  // This part follows an "or". With "on (namespace)", the workload's own row appears only if none of its pods has a row.
   const ofThisWorkload = () => `on (namespace) ${rows('workload', 'workload', `0 * (${ofChosenWorkload(notOfPods(pods))})`)}`
   const kinds = {
     cluster: [ofNodes, ofWorkloads, ofVolumes], namespace: [ofWorkloads, ofVolumes], workload: [ofPods, ofThisWorkload], pod: [ofPods], node: [ofNodes, ofWorkloads],
