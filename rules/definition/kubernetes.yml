@@ -1,9 +1,17 @@
-# The alerts that rules.kubernetes-alerts turns on. docs/metrics/KUBERNETES-ALERTS.md lists them, and ADR 0174 has the reasons.
-# rules/builtin_kubernetes_test.go replays recordings of a real node. rules/kubernetes.go keeps the host and service alerts from paging too.
+# Varve's built-in alerts for Kubernetes, as an ordinary Prometheus rule file. The setting rules.kubernetes-alerts turns them on. They
+# read the metrics of kube-state-metrics and of the kubelets. docs/metrics/KUBERNETES-ALERTS.md lists them, and ADR 0174 has the
+# reasons.
+#
+# The aim is one page for each failing workload, with the cause in its summary. A workload is what the user deploys: a Deployment,
+# StatefulSet, DaemonSet, CronJob, Job or single pod. The labels cluster, namespace, workload and owner_kind identify it. The
+# recording rules, named builtin:..., judge the pods and find the cause. The alerts read their results.
 #
 # Each rule aggregates by the labels that it names. So replicas of kube-state-metrics and external labels change no result.
-# The labels cluster, namespace, workload and owner_kind identify a workload.
-# A scrape without honor_labels gives each series the labels of kube-state-metrics's own pod. exported_namespace="" leaves it out.
+# A scrape without honor_labels gives each series the namespace and pod of kube-state-metrics itself, and moves the real ones to
+# exported_namespace and exported_pod. The matcher exported_namespace="" leaves such series out.
+#
+# rules/builtin_kubernetes_test.go tests these rules with samples of a real node. rules/kubernetes.go keeps the built-in host and
+# service alerts from paging for the same failure.
 groups:
   - name: kubernetes
     interval: 30s
@@ -11,7 +19,9 @@ groups:
       # The clusters for which kube-state-metrics reports.
       - record: builtin:kubernetes_cluster
         expr: group by (cluster) (kube_pod_owner or kube_node_status_condition{condition="Ready"})
-      # A cluster is expected if its job fails, or if it has reported before. The alert of a removed cluster ends after a day.
+      # The alerts for nodes and workloads are blind without kube-state-metrics. This one fires if its scrape fails or is empty, or if
+      # a cluster reported in the last hour and no longer does. ALERTS_FOR_STATE keeps it firing, but only for a day, so that the
+      # alert of a removed cluster ends.
       - alert: KubeStateMetricsAbsent
         expr: |-
           group by (cluster) (
@@ -31,10 +41,12 @@ groups:
           dashboard_url: '{{ $externalURL }}/#/views?builtin=kubernetes&var-cluster={{ urlquery $labels.cluster }}'
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/KUBERNETES-ALERTS&section=kube-state-metrics-is-absent'
 
+      # The nodes whose condition Ready is false or unknown.
       - record: builtin:kubernetes_node_not_ready
         expr: max by (cluster, node) (kube_node_status_condition{condition="Ready", status="true", node!="", exported_node=""}) == 0
-      # A drained node is cordoned and runs no Deployment or StatefulSet. It gets half an hour for its maintenance.
-      # The last part keeps the alert firing when someone drains the node, and while kube-state-metrics is absent.
+      # A node is not ready. A drained node, which is cordoned and runs no pod of a Deployment or StatefulSet, gets half an hour for
+      # its maintenance: the offset of 25m, and the 5m of "for".
+      # The two parts with ALERTS keep a firing alert going when someone drains the node, and while kube-state-metrics is absent.
       - alert: NodeNotReady
         expr: |-
           group by (cluster, node) (
@@ -57,9 +69,10 @@ groups:
           dashboard_url: '{{ $externalURL }}/#/views?builtin=kubernetes-node&var-cluster={{ urlquery $labels.cluster }}&var-node={{ urlquery $labels.node }}'
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/KUBERNETES-ALERTS&section=a-node-is-not-ready'
 
-      # Each pod with its workload. A Deployment and a CronJob add a suffix to the name of the pod's owner.
+      # Each pod, with the name of its workload in the label workload. The regular expressions cut off the hash that a Deployment
+      # appends to the name of its ReplicaSet, and the eight digits that a CronJob appends to the name of its Job.
       # A static pod and a pod without a controller are workloads themselves.
-      # Some agents drop kube_pod_status_ready. All pods of their clusters would look broken, so they are left out.
+      # Some agents drop kube_pod_status_ready. All pods of their clusters would look broken, so those clusters are left out.
       - record: builtin:kubernetes_pod
         expr: |-
           group by (cluster, namespace, workload, owner_kind, pod) (
@@ -69,7 +82,7 @@ groups:
             or on (cluster, namespace, pod)
             label_join(group by (cluster, namespace, pod) (kube_pod_owner{pod!="", exported_namespace=""}), "workload", "", "pod")
           ) and on (cluster) kube_pod_status_ready{condition="true"}
-      # The pods that need nobody. The parts, in their order:
+      # The pods that need no attention. A pod counts if one of these parts holds, in the order of the expression:
       #  1. It is ready, and has not just restarted. A crashing pod is ready at times.
       #  2. It has finished, or is being deleted.
       #  3. Its node is not ready, which has its own alert.
@@ -88,6 +101,7 @@ groups:
             or kube_pod_owner{owner_kind="Job"} and on (cluster, namespace, pod) kube_pod_status_unschedulable == 1
             and on (cluster, namespace, owner_name) (kube_pod_owner{owner_kind="Job"} and on (cluster, namespace, pod) kube_pod_status_phase{phase="Running"} == 1)
           )
+      # All other pods.
       - record: builtin:kubernetes_pod_unhealthy
         expr: builtin:kubernetes_pod unless builtin:kubernetes_pod_healthy
       # The time of a pod's last OOM kill, for ten minutes.
@@ -98,7 +112,8 @@ groups:
             and ignoring (reason) kube_pod_container_status_last_terminated_reason{reason="OOMKilled"} == 1
             unless on (cluster, namespace, pod) kube_pod_deletion_timestamp
           )
-      # The workloads that have fewer pods than they ask for, and get no new ones. A StatefulSet also waits for an unhealthy pod.
+      # The workloads that have fewer pods than they ask for, and have gained none in 90 seconds, as under a quota. A StatefulSet with
+      # an unhealthy pod is left out, because it waits for that pod before it creates the next.
       - record: builtin:kubernetes_pods_missing
         expr: |-
           group by (cluster, namespace, workload, owner_kind) (
@@ -144,8 +159,10 @@ groups:
             )
             or (kube_pod_container_status_terminated_reason{reason!="", reason!="Completed"} or kube_pod_init_container_status_terminated_reason{reason!="", reason!="Completed"}) == 1
           )
-      # What is wrong with each workload. The summary tells the reason with the highest value.
-      # A pod counts from an age of 90 seconds, so the new pods of a rollout do not.
+      # What is wrong with each workload, in the label reason. The factors 9 to 2 rank the reasons, and an alert's summary tells the
+      # one with the highest value. The part before group_right selects the failing pods, and the part after it finds their reasons.
+      # The last two parts, with 3 and 2, are for failures that no pod shows.
+      # An unhealthy pod counts from an age of 90 seconds, so that the starting pods of a rollout do not count.
       - record: builtin:kubernetes_reason
         expr: |-
           topk by (cluster, namespace, pod) (1, group by (cluster, namespace, workload, owner_kind, pod) (
@@ -172,8 +189,8 @@ groups:
           or on (cluster, namespace, workload, owner_kind) 2 * group by (cluster, namespace, workload, owner_kind, reason) (
             label_replace(builtin:kubernetes_jobs_failing, "reason", "Failed", "", "")
           )
-      # The alerts below that have paged, and have to go on: their workload still has any reason, or nobody can tell.
-      # The first alert of a workload stays its only one, so a changed reason pages nobody again.
+      # The firing workload alerts that must go on, because the workload still has some reason, or because kube-state-metrics is
+      # absent. So the first alert of a workload stays its only one, and a changed reason does not page again.
       - record: builtin:kubernetes_still_firing
         expr: |-
           group by (cluster, namespace, workload, owner_kind, alertname) (
@@ -185,7 +202,9 @@ groups:
 
       # A pod has not been healthy for five minutes, or was killed for memory.
       # Each pod has its own five minutes, so a long rollout of healthy pods is quiet.
-      # The offset is for a cluster that was switched off. All its pods have just restarted, and none was seen healthy.
+      # The part with "offset 4m" requires that the pod was already seen unhealthy. That protects a cluster that was switched off: all
+      # its pods have just restarted, and none was seen healthy in the last five minutes.
+      # The final "unless" keeps a workload from having two alerts. PodsRefused and JobFailed have the same guard.
       - alert: WorkloadFails
         expr: |-
           group by (cluster, namespace, workload, owner_kind) (
@@ -199,6 +218,8 @@ groups:
         keep_firing_for: 3m
         labels: {builtin: kubernetes, severity: critical}
         annotations:
+          # The summary looks up the workload's highest-ranked reason, and says it in words. The next two alerts share these
+          # annotations.
           summary: &summary >-
             {{ $labels.namespace }}/{{ $labels.workload }}
             {{ with printf "topk(1, last_over_time(builtin:kubernetes_reason{cluster=%q, namespace=%q, workload=%q, owner_kind=%q}[2m]))"
@@ -237,6 +258,7 @@ groups:
             {{ $externalURL }}/#/views?builtin=kubernetes-workload&var-cluster={{ urlquery $labels.cluster -}}
             &var-namespace={{ urlquery $labels.namespace }}&var-workload={{ urlquery $labels.workload }}
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/KUBERNETES-ALERTS&section=a-workload-fails'
+      # Kubernetes does not create the pods that a workload asks for. Usually a quota or an admission policy refuses them.
       - alert: PodsRefused
         expr: |-
           group by (cluster, namespace, workload, owner_kind) (
@@ -250,6 +272,7 @@ groups:
           reason: *reason
           dashboard_url: *dashboard
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/KUBERNETES-ALERTS&section=pods-are-refused'
+      # A Job has failed, and no later run of its CronJob has succeeded.
       - alert: JobFailed
         expr: |-
           group by (cluster, namespace, workload, owner_kind) (
@@ -279,7 +302,10 @@ groups:
             last_over_time(kube_persistentvolumeclaim_access_mode{access_mode="ReadOnlyMany"}[1h])
             unless on (cluster, namespace, persistentvolumeclaim) last_over_time(kube_persistentvolumeclaim_access_mode{access_mode=~"ReadWrite.+"}[1h])
           )
-      # The parts: it is almost full; it will be full in six hours, and still fills; it has paged, and has not yet got more room.
+      # A persistent volume runs out of room. The three parts of the expression:
+      #  1. Less than 5 % is free.
+      #  2. Less than 15 % is free, and the trends of the last hour and of the last four minutes both reach zero within six hours.
+      #  3. The alert already fires, and less than 15 % is free.
       # The ranges of two minutes bridge a failed scrape of the kubelet.
       - alert: VolumeFillsUp
         expr: |-

@@ -14,6 +14,10 @@ import (
 	"github.com/varve-db/varve/internal/intake"
 )
 
+// This file lets rule_files name Kubernetes manifests with PrometheusRule objects of the Prometheus Operator, such as
+// the output of kubectl get prometheusrules -o yaml. files.go calls readManifest for each rule file. If the file is a
+// manifest, ruleFile rewrites its groups as a plain Prometheus rule file, which the usual parser then reads.
+
 // operatorKind is the kind of Kubernetes object in which the Prometheus Operator keeps rule groups.
 const operatorKind = "PrometheusRule"
 
@@ -26,11 +30,13 @@ type manifest struct {
 	warnings []string
 }
 
-// readManifest returns nil for a text that does not begin with a Kubernetes object.
+// readManifest collects the rule groups from all YAML documents in text. It returns nil and no error if the text does
+// not begin with a Kubernetes object, and so is a plain rule file.
 func readManifest(text []byte) (*manifest, error) {
 	if !bytes.Contains(text, []byte("kind")) {
 		return nil, nil
 	}
+	// m stays nil until the first document has shown that the text is a manifest.
 	var m *manifest
 	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var document yaml.Node
@@ -55,6 +61,8 @@ func readManifest(text []byte) (*manifest, error) {
 	}
 }
 
+// beginsManifest reports whether a document is a Kubernetes object, or a list that starts with one. Such an object has
+// the key kind, and lacks the key groups of a plain rule file.
 func beginsManifest(root *yaml.Node) bool {
 	if root.Kind == yaml.SequenceNode && len(root.Content) > 0 {
 		root = root.Content[0]
@@ -73,6 +81,7 @@ func (m *manifest) addDocument(root *yaml.Node) error {
 	}
 	for _, object := range objects {
 		kind := member(object, "kind").Value
+		// The items of a list such as PrometheusRuleList may omit their kind.
 		if kind == "" && isList {
 			kind = itemKind
 		}
@@ -98,6 +107,8 @@ func (m *manifest) addDocument(root *yaml.Node) error {
 func (m *manifest) addRules(object *yaml.Node) error {
 	name, spec := member(member(object, "metadata"), "name").Value, member(object, "spec")
 	groups := member(spec, "groups")
+	// The spec must be empty, or have the single key groups. Content holds keys and values in turn, so one key makes
+	// two entries.
 	isEmpty := spec.Kind != 0 && isNull(spec) || spec.Kind == yaml.MappingNode && len(spec.Content) == 0
 	isList := groups.Kind == yaml.SequenceNode || groups.Tag == "!!null"
 	if !isEmpty && (!isList || len(spec.Content) > 2) {
@@ -110,7 +121,8 @@ func (m *manifest) addRules(object *yaml.Node) error {
 		if i := keyIndex(group, "partial_response_strategy"); i >= 0 {
 			group.Content = slices.Delete(group.Content, i, i+2)
 		}
-		// The Operator writes a file for each object, so two objects may have groups of one name.
+		// Two objects may have groups of the same name, because the Operator writes a file for each object. Here all
+		// groups share one file, so a repeated name gets the object's name as a prefix.
 		groupName := member(group, "name")
 		for groupName.Value != "" && m.names[groupName.Value] {
 			groupName.Value = name + "/" + groupName.Value
@@ -124,6 +136,7 @@ func (m *manifest) addRules(object *yaml.Node) error {
 	return nil
 }
 
+// checkKinds fails if the file has Kubernetes objects, but no PrometheusRule among them.
 func (m *manifest) checkKinds() error {
 	if m.hasRules || len(m.others) == 0 {
 		return nil
@@ -141,13 +154,15 @@ func (m *manifest) ruleFile() []byte {
 	return w.text.Bytes()
 }
 
-// flowWriter writes YAML with brackets, in which indentation has no meaning.
+// flowWriter writes YAML in flow style, with braces and brackets. Indentation has no meaning in that style, so each
+// value can stay at its original line. anchors numbers the YAML anchors that have been written.
 type flowWriter struct {
 	text            bytes.Buffer
 	line, lineStart int
 	anchors         map[*yaml.Node]int
 }
 
+// write pads the output up to the node's original line and column, and then writes the node with its children.
 func (w *flowWriter) write(node *yaml.Node) {
 	for ; w.line < node.Line; w.line++ {
 		w.text.WriteByte('\n')
@@ -171,6 +186,7 @@ func (w *flowWriter) write(node *yaml.Node) {
 		w.writeAll("[", node.Content, ",,", "]")
 	case isNull(node):
 		w.text.WriteString("null")
+	// An unquoted number or boolean stays unquoted, so that it keeps its type.
 	case node.Style == 0 && node.Tag != "!!str":
 		w.text.WriteString(node.Value)
 	default:
@@ -178,7 +194,8 @@ func (w *flowWriter) write(node *yaml.Node) {
 	}
 }
 
-// writeAll puts the two separators after the nodes in turn.
+// writeAll writes nodes between the brackets open and end. The two characters of separators follow the nodes in turn:
+// ":," for the keys and values of a mapping, and ",," for a list.
 func (w *flowWriter) writeAll(open string, nodes []*yaml.Node, separators, end string) {
 	w.text.WriteString(open)
 	for i, node := range nodes {
@@ -197,6 +214,7 @@ func member(mapping *yaml.Node, key string) *yaml.Node {
 	return &yaml.Node{}
 }
 
+// keyIndex returns the index of a key in mapping.Content, or -1. The key's value is at the next index.
 func keyIndex(mapping *yaml.Node, key string) int {
 	for i := 0; mapping.Kind == yaml.MappingNode && i < len(mapping.Content); i += 2 {
 		if mapping.Content[i].Value == key {
@@ -206,6 +224,7 @@ func keyIndex(mapping *yaml.Node, key string) int {
 	return -1
 }
 
+// resolved returns the node to which a YAML alias refers, or else the node itself.
 func resolved(node *yaml.Node) *yaml.Node {
 	if node.Kind == yaml.AliasNode {
 		return node.Alias
@@ -213,4 +232,5 @@ func resolved(node *yaml.Node) *yaml.Node {
 	return node
 }
 
+// isNull reports whether a value is null or missing. member returns a node of Kind 0 for a missing key.
 func isNull(node *yaml.Node) bool { return node.Kind == 0 || node.Tag == "!!null" }

@@ -1,6 +1,11 @@
 {{/*
-The value kubernetes as YAML, with its defaults. They repeat values.yaml, which an upgrade
-with --reuse-values does not read. A test keeps the two equal.
+The helpers behind the value kubernetes.enabled, with which Varve monitors the cluster that it runs in.
+They add Prometheus scrape jobs and the built-in Kubernetes alerts to Varve's configuration. They also name the
+two exporters that the chart can install: kube-state-metrics and the node exporter.
+A helper with two arguments takes them as a list. "The root" is the chart's top-level context.
+
+varve.kubernetes returns .Values.kubernetes as YAML, with defaults filled in. The defaults repeat values.yaml,
+because an upgrade with --reuse-values does not read that file. A test keeps the two equal.
 */}}
 {{- define "varve.kubernetes" -}}
 {{- $given := .Values.kubernetes | default dict }}
@@ -21,12 +26,13 @@ nodeExporter:
   resources: {{ $exporter.resources | default (fromYaml "{requests: {cpu: 50m, memory: 32Mi}, limits: {memory: 128Mi}}") | toJson }}
 {{- end -}}
 
-{{/* Not empty if the pods' account gets the chart's ClusterRole. */}}
+{{/* Returns "true" if the ServiceAccount of Varve's pods gets the chart's ClusterRole, and otherwise nothing. */}}
 {{- define "varve.hasRole" -}}
 {{- if or .Values.rbac.create (.Values.kubernetes | default dict).enabled }}true{{ end -}}
 {{- end -}}
 
-{{/* The name of an exporter's objects. It takes the root and the exporter's name. */}}
+{{/* The name of an exporter's objects. It takes the root and the exporter's name.
+44 characters leave room for "-kube-state-metrics" within the 63 that Kubernetes allows. */}}
 {{- define "varve.exporterName" -}}
 {{- include "varve.name" (first .) | trunc 44 | trimSuffix "-" }}-{{ last . -}}
 {{- end -}}
@@ -39,7 +45,8 @@ app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
 
 {{/*
 The scrape jobs of kubernetes.enabled, by their keys in kubernetes.jobs. The labels are those of kube-prometheus.
-Each sets the label job itself, so that job_name cannot collide with a job in config.
+Each job sets the label job by itself. So its job_name can have the prefix kubernetes/, and does not collide with
+a job that the user has written in the value config.
 */}}
 {{- define "varve.kubernetesJobs" -}}
 {{- $values := include "varve.kubernetes" . | fromYaml }}
@@ -120,7 +127,11 @@ node-exporter:
 {{- end }}
 {{- end -}}
 
-{{/* Adds the jobs and the alerts of kubernetes.enabled to a configuration. It takes the root and that map. */}}
+{{/*
+Adds the scrape jobs above to Varve's configuration, and turns the Kubernetes alerts on unless the user has set them.
+It takes the root and the configuration as a map, and changes that map in place.
+The user's kubernetes.jobs.KEY changes a job: false leaves the job out, and a map replaces single fields of it.
+*/}}
 {{- define "varve.addKubernetes" -}}
 {{- $config := last . }}
 {{- $changes := (include "varve.kubernetes" (first .) | fromYaml).jobs }}

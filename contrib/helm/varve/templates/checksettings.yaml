@@ -1,6 +1,9 @@
 {{- /*
-A server does not start with a wrong setting, and any pod may restart at any time. So before Helm applies anything,
-a Job runs varve check-config in the new image, with the flags and the variables of the new pods.
+A Helm hook that makes an install or upgrade fail early if Varve's configuration is invalid. checkSettings: false turns it off.
+
+Varve does not start with a wrong setting, and any pod may restart at any time. So before Helm applies anything,
+a Job runs varve check-config in the new image, with the flags and the environment variables of the new pods.
+To get these, the template renders the chart's StatefulSet, and copies from its pod ($pod) and Varve's container ($server).
 */}}
 {{- if ne (toString .Values.checkSettings) "false" }}
 {{- $name := include "varve.name" . }}
@@ -10,7 +13,8 @@ a Job runs varve check-config in the new image, with the flags and the variables
 {{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade" "helm.sh/hook-weight" "1" }}
 {{- $_ := set $hook "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 
-{{- /* 1. The release still has its old files, so the hook brings copies of the new ones. */}}
+{{- /* 1. The release's ConfigMap and Secret are still the old ones, so the hook creates temporary copies of the new ones.
+$copies maps the name of a pod's volume to the copy that replaces it. */}}
 {{- $copies := dict "config" (dict "configMap" (dict "name" $check)) }}
 ---
 apiVersion: v1
@@ -34,7 +38,8 @@ data:
   alertmanager.yml: {{ toYaml .Values.alertmanager.config | b64enc | quote }}
 {{- end }}
 
-{{- /* 2. Other Secrets and ConfigMaps may not exist yet. No other kind of volume is mounted: a claim may be in use. */}}
+{{- /* 2. The Job's volumes and environment. Other Secrets and ConfigMaps may not exist yet, so they become optional.
+No other kind of volume is mounted, because a running server may be using a volume claim. */}}
 {{- $volumes := dict }}
 {{- range $pod.volumes }}
 {{- if hasKey $copies .name }}
@@ -64,14 +69,15 @@ data:
 {{- $_ := set .secretRef "optional" true }}
 {{- end }}
 
-{{- /* 3. The pod. It takes little room, so that it fits beside the server. */}}
+{{- /* 3. The Job's pod. It requests few resources, so that it fits beside the running server.
+CHECK_CONFIG_MISSING_FILES makes a file that is not mounted here a warning instead of an error. */}}
 {{- $container := pick $server "name" "image" "imagePullPolicy" "envFrom" "securityContext" }}
 {{- $_ = set $container "args" (prepend (rest $server.args) "check-config") }}
 {{- $_ = set $container "env" (append ($server.env | default list) (dict "name" "CHECK_CONFIG_MISSING_FILES" "value" "warn")) }}
 {{- $_ = set $container "volumeMounts" $mounts }}
 {{- $_ = set $container "resources" (fromYaml "{requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 256Mi}}") }}
 {{- with (($server.resources | default dict).limits | default dict).cpu }}
-{{- /* A quota may demand a limit of each pod. */}}
+{{- /* If the server has a CPU limit, the Job gets it too, because a ResourceQuota may demand one of every pod. */}}
 {{- $_ := set $container.resources.limits "cpu" . }}
 {{- end }}
 {{- $spec := pick $pod "enableServiceLinks" "securityContext" "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
@@ -79,12 +85,13 @@ data:
 {{- with $pod.affinity.nodeAffinity }}
 {{- $_ := set $spec "affinity" (dict "nodeAffinity" .) }}
 {{- end }}
-{{- /* The account may hold the secrets for pulling the image. At an install it does not exist yet. */}}
+{{- /* The ServiceAccount may hold the secrets for pulling the image. At the first install it does not exist yet. */}}
 {{- if lookup "v1" "ServiceAccount" .Release.Namespace $pod.serviceAccountName }}
 {{- $_ := set $spec "serviceAccountName" $pod.serviceAccountName }}
 {{- end }}
 
-{{- /* A list is empty only under helm template. kubectl apply cannot change a Job, so there each pod gets a Job of another name. */}}
+{{- /* This lookup returns nothing only under helm template, whose output people pass to kubectl apply.
+kubectl apply cannot change an existing Job. So in that case the Job's name includes a hash of its pod. */}}
 {{- $job := $check }}
 {{- if not (lookup "v1" "Service" .Release.Namespace "") }}
 {{- $job = printf "%s-check-config-%s" (trunc 41 $name) (toJson $spec | sha256sum | trunc 8) }}

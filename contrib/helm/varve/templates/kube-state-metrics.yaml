@@ -1,9 +1,16 @@
+{{- /*
+Installs kube-state-metrics, whose metrics Varve's Kubernetes dashboard and alerts read. It is installed with
+kubernetes.enabled, unless kubernetes.kubeStateMetrics.address points at one that the cluster already has.
+_kubernetes.tpl has the scrape job, and the helpers: varve.kubernetes returns .Values.kubernetes with its defaults.
+*/}}
 {{- $values := include "varve.kubernetes" . | fromYaml }}
 {{- if and $values.enabled (not $values.kubeStateMetrics.address) }}
 {{- $name := include "varve.exporterName" (list . "kube-state-metrics") }}
 {{- $selector := include "varve.exporterSelector" (list . "kube-state-metrics") }}
+{{- /* A ClusterRole has no namespace. Its name includes the release's namespace, so that two releases do not collide. */}}
 {{- $role := printf "%s-%s-kube-state-metrics" (include "varve.name" .) .Release.Namespace }}
-{{- /* What it reports on, by API group. It may not read Secrets or ConfigMaps. */}}
+{{- /* The resources that kube-state-metrics reports on, by API group. They make both its ClusterRole and, collected
+in $all, its flag --resources. Secrets and ConfigMaps are left out, so that it cannot read them. */}}
 {{- $resources := dict
   "" (list "namespaces" "nodes" "persistentvolumeclaims" "persistentvolumes" "pods" "replicationcontrollers" "resourcequotas" "services")
   "apps" (list "daemonsets" "deployments" "replicasets" "statefulsets")

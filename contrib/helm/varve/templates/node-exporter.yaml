@@ -1,3 +1,8 @@
+{{- /*
+Runs Prometheus's node exporter on every Linux node, if kubernetes.nodeExporter.enabled is set. Varve's built-in
+host dashboard and alerts read its metrics. The pod uses the node's network, so its own IP is the node's IP.
+_kubernetes.tpl has the scrape job, and the helpers: varve.kubernetes returns .Values.kubernetes with its defaults.
+*/}}
 {{- $values := include "varve.kubernetes" . | fromYaml }}
 {{- if $values.nodeExporter.enabled }}
 {{- if not $values.enabled }}
