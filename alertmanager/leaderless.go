@@ -20,19 +20,28 @@ import (
 	"github.com/varve-db/varve/tenant"
 )
 
+// Varve has an Alertmanager built in, which normally runs on the leader of the cluster. This file lets a node that has
+// lost its leader still page somebody. server/noleader.go uses it to send the alert VarveNoLeader.
+//
+// A large cluster consists of shards, which are groups of nodes with a leader each. The first shard stores the
+// silences.
+
 const (
 	// silencesEvery is how often a node copies the silences.
 	silencesEvery = 5 * time.Second
-	// leaderlessIntervalMax bounds group_interval. So the resolution goes out before somebody restarts the node.
+	// leaderlessIntervalMax caps the group_interval of each route. The "resolved" notification then goes out soon after
+	// the outage, before somebody restarts the node and so loses it.
 	leaderlessIntervalMax = 15 * time.Second
 )
 
-// methodSilences returns the stored silences of the default tenant.
+// methodSilences is the call by which a node asks the first shard's leader for the silences of the default tenant.
 var methodSilences = call.JSONMethod[call.None, [][]byte]{Name: "alertmanager.silences", At: call.Leader}
 
-// Leaderless notifies receivers of the default tenant from a node whose cluster has no leader. Like the deputy, it
-// runs a Service on a copy in memory. That copy has only the silences: a leader on the other side of a
-// network partition may still notify of all other alerts.
+// Leaderless sends notifications to the default tenant's receivers from a node that has no leader.
+//
+// Run copies the silences while the cluster works. When an outage starts, Begin starts a temporary Alertmanager (a
+// Service) on an in-memory store with those silences, and Put hands it alerts. The other alerts are not copied, because
+// a leader on the other side of a network partition may still notify of them.
 type Leaderless struct {
 	options  Options
 	fetch    func(context.Context) ([][]byte, error)
@@ -121,7 +130,7 @@ func (l *Leaderless) Put(alerts []model.Alert) {
 	l.service.Put(series.DefaultTenant, alerts)
 }
 
-// Apply puts a configuration in force.
+// Apply takes a reloaded Alertmanager configuration. It also updates the temporary Alertmanager, if that runs.
 func (l *Leaderless) Apply(c *Config) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -134,7 +143,8 @@ func (l *Leaderless) Apply(c *Config) error {
 	return nil
 }
 
-// lacks returns the note that notifications carry if the silences are unknown.
+// lacks returns a warning that is added to each notification if the silences were never copied. Otherwise it returns
+// "".
 func (l *Leaderless) lacks() string {
 	if l.silences.Load() != nil {
 		return ""
@@ -142,14 +152,15 @@ func (l *Leaderless) lacks() string {
 	return "This node has no copy of the silences, so it also notifies of silenced alerts."
 }
 
-// adaptToLeaderless changes a route for the Service of a Leaderless. Receivers such as PagerDuty merge incidents by
-// the group's key. With alertname in that key, a resolution cannot close the incident of the leader's alerts.
+// adaptToLeaderless changes a route for the temporary Alertmanager. It adds alertname to group_by, because receivers
+// such as PagerDuty merge incidents by the group's key. Otherwise the end of VarveNoLeader could close an incident that
+// the leader has opened for other alerts.
 func adaptToLeaderless(route *dispatch.Route) {
 	groupAlsoBy(route, model.AlertNameLabel)
 	route.RouteOpts.GroupInterval = min(route.RouteOpts.GroupInterval, leaderlessIntervalMax)
 }
 
-// readSilences returns the values of the default tenant's silences.
+// readSilences returns the default tenant's silences, encoded as they are in the store.
 func readSilences(store kv.Reader) (values [][]byte, _ error) {
 	prefix := rowKey(series.DefaultTenant, kindSilence, nil)
 	rows, err := store.Scan(prefix, keyspace.PrefixEnd(prefix))

@@ -16,10 +16,14 @@ import (
 	"github.com/varve-db/varve/cluster/wire"
 )
 
-// Each node gossips its level, a number that rises with the releases' features (internal/feature). This file finds the
-// nodes whose level is too low to work beside this one: among the members while it runs, and before it joins.
+// This file protects a rolling upgrade that skips a release. It finds the nodes whose release is too old to work with
+// this one. server/member calls FindTooOld before a node starts, and Members.TooOld while the node runs.
+//
+// Nodes learn of each other by gossip (hashicorp/memberlist, as in Alertmanager). Each node announces its level there.
+// The level is a version number that rises when a release adds a feature (internal/feature).
 
-// askMax bounds each of the two rounds of FindTooOld.
+// askMax is the timeout for each of the two rounds of FindTooOld: asking the seeds, and asking the nodes that seem too
+// old.
 const askMax = 2 * time.Second
 
 // TooOld returns the nodes below Options.LevelMin that are not down. Members.List leaves those nodes out.
@@ -31,7 +35,7 @@ func (m *Members) TooOld() []Node {
 	return nil
 }
 
-// noteTooOldLocked updates the result of TooOld.
+// noteTooOldLocked recomputes the result of TooOld from the nodes that the gossip currently lists.
 func (m *Members) noteTooOldLocked() {
 	var nodes []Node
 	now := m.now()
@@ -46,8 +50,9 @@ func (m *Members) noteTooOldLocked() {
 
 func (m *Members) isTooOld(one Member) bool { return one.Level < m.levelMin }
 
-// FindTooOld returns a running member below a level, if the nodes at some addresses know one. It only reads their
-// gossip, so no node learns of this one. Spares, and members that do not respond, do not count.
+// FindTooOld looks for a running node whose level is below levelMin. The seeds are the addresses of the nodes to ask.
+// It reads their list of members without joining, so no node learns of this one. It ignores nodes that do not respond,
+// and spares, which are empty nodes that wait to be used.
 func FindTooOld(ctx context.Context, port *wire.Port, seeds []string, levelMin uint32) (old Node, found bool) {
 	isOld := func(n Node) bool { return n.Level < levelMin && !n.Place.Spare }
 	var suspects []string
@@ -56,7 +61,8 @@ func FindTooOld(ctx context.Context, port *wire.Port, seeds []string, levelMin u
 			suspects = append(suspects, n.Address)
 		}
 	}
-	// The gossip lists a member for some seconds after its end. So each suspect has to speak for itself.
+	// The gossip still lists a node for some seconds after it has stopped. So ask each old node directly whether it
+	// runs.
 	ctx, cancel := context.WithTimeout(ctx, askMax)
 	defer cancel()
 	var mu sync.Mutex
@@ -76,7 +82,8 @@ func FindTooOld(ctx context.Context, port *wire.Port, seeds []string, levelMin u
 	return old, found
 }
 
-// askFirst returns the nodes that the first seed to respond knows. So a seed that is down delays no start.
+// askFirst asks all seeds at once for the nodes that they know, and returns the first answer that is not empty. So a
+// seed that is down does not delay the start.
 func askFirst(ctx context.Context, port *wire.Port, seeds []string) []Node {
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -94,7 +101,8 @@ func askFirst(ctx context.Context, port *wire.Port, seeds []string) []Node {
 	return nil
 }
 
-// readGossip returns the nodes that the gossip at an address takes for alive, or none if it does not respond.
+// readGossip returns the nodes that the node at address believes to be alive, or none if it does not respond.
+// memberlist has no call that only reads. So this function joins with a throwaway memberlist, which announces nothing.
 func readGossip(ctx context.Context, port *wire.Port, address string) (nodes []Node) {
 	conn, err := port.Dial(ctx, address, wire.ProtocolGossip)
 	if err != nil {

@@ -8,7 +8,11 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// refusedStatements are the InfluxQL statements that read or delete data. A success would be a false answer.
+// Varve accepts writes in InfluxDB's line protocol, but does not run InfluxQL. Clients such as Telegraf still send
+// CREATE DATABASE or SHOW DATABASES to /query before they write. This file answers them, so that they go on to write.
+
+// refusedStatements are the InfluxQL statements that read or delete data. They get an error with advice, because an
+// empty success would mislead the user. Each pattern matches at the start of the query, or after a semicolon.
 var refusedStatements = []struct {
 	begins *regexp.Regexp
 	advice string
@@ -17,8 +21,8 @@ var refusedStatements = []struct {
 	{regexp.MustCompile(`(?i)(^|;)\s*(DELETE|DROP)\b`), "nothing was deleted; delete series at /api/v1/admin/tsdb/delete_series"},
 }
 
-// InfluxQuery answers what senders ask before they write: whether a database is
-// there, or that it be made. There is one of every name.
+// InfluxQuery serves /query and /influx/query. CREATE DATABASE succeeds and does nothing, because a write may name any
+// database. Every other statement that is not refused gets the answer to SHOW DATABASES, with one placeholder name.
 func (h *Handler) InfluxQuery(ctx *fasthttp.RequestCtx) {
 	ctx.Response.Header.Set("X-Influxdb-Version", influxVersion)
 	ctx.SetContentType("application/json")

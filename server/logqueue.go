@@ -20,9 +20,12 @@ const (
 	logFlushWait = 3 * time.Second
 )
 
-// LogQueue stands before standard error, so that a full pipe or a hung disk holds up no write and no alert.
-// While the log keeps up, a line is written before Write returns, and so a crash loses none.
-// A full queue drops its oldest lines. All methods may be called together.
+// LogQueue is the io.Writer between the server's logger and standard error. It keeps a blocked log, such as a full pipe
+// or a hung disk, from stalling ingestion and alerting. varve serve creates one for the process.
+//
+// Write puts a line into a queue, and a goroutine writes the queue out. While the log keeps up, Write waits for its
+// line, so a crash loses none. While the log is blocked, Write returns at once, and a full queue drops its oldest
+// lines. All methods are safe for concurrent use.
 type LogQueue struct {
 	to      io.Writer
 	notices *slog.Logger // writes to the log directly
@@ -35,7 +38,7 @@ type LogQueue struct {
 	empty   chan struct{} // is closed when the goroutine that writes has ended; nil while there is none
 }
 
-// NewLogQueue returns a queue before w. Its own notices have the format of c.
+// NewLogQueue returns a queue that writes to w. c gives the format of the queue's own warning about dropped lines.
 func NewLogQueue(w io.Writer, c config.Log) *LogQueue {
 	notices, _ := NewLogger(w, config.Log{Format: c.Format})
 	return &LogQueue{to: w, notices: notices}
@@ -64,6 +67,8 @@ func (q *LogQueue) Lost() uint64 {
 	return q.lost.Load()
 }
 
+// add queues a line, and drops the oldest lines to make room. If no goroutine was writing, it starts one and returns
+// true.
 func (q *LogQueue) add(line []byte) (wasEmpty bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

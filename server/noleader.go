@@ -16,14 +16,24 @@ import (
 	"github.com/varve-db/varve/shard/outage"
 )
 
-// leaderlessSendFor is how long after each VarveNoLeader a node that does not lead may call outside Alertmanagers.
+// Only the leader of a cluster stores scrapes and evaluates rules. So no alerting rule can report that the leader is
+// missing. This file connects the parts that tell the user instead:
+//
+//   - During the outage, the nodes send the alert VarveNoLeader themselves. It goes to the built-in Alertmanager, and to
+//     the "outside" Alertmanagers, which are those that the user runs separately.
+//   - After the outage, the new leader records a gap, which is a listed period in which samples may be missing.
+
+// leaderlessSendFor is how long a node that is not the leader may call outside Alertmanagers after it has queued
+// VarveNoLeader.
 const leaderlessSendFor = 30 * time.Second
 
-// noLeaderJob sends VarveNoLeader while a voter has no leader. At the next leader it records that time as a gap.
+// noLeaderJob returns the background job that sends VarveNoLeader and records the gap.
 func noLeaderJob(b *base, alerts *alerting, outages *outage.Watch, keeper *gaps.Keeper) part.Job {
 	n, c := b.node, b.common
 	alarm := outage.NoLeader{
 		Lacks: func() bool {
+			// Only a node that votes in elections sends the alert. It stays quiet if it hears of another node that can
+			// report the outage.
 			votes := slices.Contains(c.Voters(), c.Name())
 			return votes && !c.KnowsLeader() && !outages.HearsSender(c.Name())
 		},
@@ -37,7 +47,8 @@ func noLeaderJob(b *base, alerts *alerting, outages *outage.Watch, keeper *gaps.
 		ExternalURL: func() string { return n.externalURL().String() },
 	}
 	return part.Job{Name: "no leader", Run: func(ctx context.Context) error {
-		// The Alertmanager ends after the alarm, which starts it.
+		// alarm.Run may start the temporary Alertmanager in alerts.leaderless. So that one gets a context of its own,
+		// which ends only after alarm.Run has returned.
 		notifying, stop := context.WithCancel(context.WithoutCancel(ctx))
 		var running sync.WaitGroup
 		if alerts.leaderless != nil {
@@ -51,7 +62,8 @@ func noLeaderJob(b *base, alerts *alerting, outages *outage.Watch, keeper *gaps.
 	}}
 }
 
-// recordVacancies has a newly elected leader record the time before its election as a gap, if the cluster scrapes.
+// recordVacancies checks each second whether this node's election has ended a period without a leader. It records that
+// period as a gap. Without scrape jobs it records nothing, because clients that push samples send them again.
 func recordVacancies(ctx context.Context, b *base, keeper *gaps.Keeper) {
 	for sleep.For(ctx, time.Second) {
 		if from, to, ok := b.common.TakeVacancy(); ok && len(b.node.Config().Scrape.Jobs.JobNames()) > 0 {
@@ -60,7 +72,7 @@ func recordVacancies(ctx context.Context, b *base, keeper *gaps.Keeper) {
 	}
 }
 
-// sendWithoutLeader sends an alert from a node that does not lead.
+// sendWithoutLeader relabels an alert, and hands it to the outside Alertmanagers and to the built-in one.
 func (a *alerting) sendWithoutLeader(alert *notifier.Alert) {
 	sent := a.relabel(series.DefaultTenant, "", []*notifier.Alert{alert})
 	a.sentWithoutLeader.Store(new(a.node.options.Now()))
@@ -70,8 +82,9 @@ func (a *alerting) sendWithoutLeader(alert *notifier.Alert) {
 	}
 }
 
-// confirmOutside returns the check before each request to an outside Alertmanager. The node must lead, unless it has
-// just sent VarveNoLeader. By then the queues have no alerts of its rules.
+// confirmOutside returns the check that runs before each request to an outside Alertmanager. Normally the check is
+// leads, which fails unless this node is the leader. So a former leader sends no outdated alerts. The check is skipped
+// just after the node has queued VarveNoLeader. By then the queues hold no more alerts from the node's rules.
 func (a *alerting) confirmOutside(leads func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if sent := a.sentWithoutLeader.Load(); sent != nil && a.node.options.Now().Sub(*sent) < leaderlessSendFor {

@@ -10,8 +10,12 @@ import (
 	"github.com/varve-db/varve/tenant"
 )
 
-// otlpNameFindings warns while the built-in host alerts cannot see the OpenTelemetry Collector.
-// They read its metrics only under the names of the default translation.
+// otlpNameFindings warns the user of a setting that leaves some hosts without alerts. A health.Finding is a warning
+// with advice that varve status shows. ruling is the part of the server that evaluates rules.
+//
+// The built-in host alerts also cover hosts that send their metrics through the OpenTelemetry Collector. But they know
+// those metrics only by the names that the default otlp.translation-strategy gives them. With another strategy, the
+// alerts match no series of those hosts, and never fire for them.
 func (r *ruling) otlpNameFindings(context.Context) []health.Finding {
 	known := string(otlptranslator.UnderscoreEscapingWithSuffixes)
 	c := r.node.Config()

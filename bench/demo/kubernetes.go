@@ -5,9 +5,16 @@ import (
 	"time"
 )
 
+// The demo fills Varve with made-up metrics of a web shop, and the type world simulates that shop one scrape at a time.
+// This file adds a small Kubernetes cluster, so that the Kubernetes dashboard has something to show. One Deployment,
+// media/thumbnails, gets a version that leaks memory and is OOM-killed again and again.
+//
+// w.start is when the demo starts, and w.at is the time of the simulated scrape. w.gauge records a value, and w.count
+// adds to a counter. w.about adds relative noise to a value.
+
 const (
 	mib = 1 << 20
-	// leakAge is how long before the start the workload thumbnails gets a version that leaks memory.
+	// leakAge is how long before the demo's start the leaking version of thumbnails is rolled out.
 	leakAge = 48 * time.Minute
 	// The leaking container runs for leakLifetime, is killed for memory, and then waits for leakBackOff.
 	leakLifetime = 3 * time.Minute
@@ -39,6 +46,7 @@ func (w *world) clusterPods() []clusterPod {
 	}
 	for _, p := range w.shopPods() {
 		shop := clusterPod{namespace: "shop", name: p.name, node: p.host, cores: 1, bytes: 512 * mib, created: old}
+		// The canary is the pod that runs the shop's new version, so it is as old as that rollout.
 		if p == canary {
 			shop.created = w.rollout
 		}
@@ -80,6 +88,7 @@ func (w *world) scrapeKubernetes() {
 	}
 }
 
+// scrapeContainer records the requests, limits, state and resource use of a pod's only container.
 func (w *world) scrapeContainer(p clusterPod, pod labels) {
 	container := pod.with("container", "app")
 	placed := container.with("node", p.node)
@@ -93,6 +102,8 @@ func (w *world) scrapeContainer(p clusterPod, pod labels) {
 	var restarts float64
 	ready := 1.0
 	if p.leaks {
+		// In each cycle the memory grows linearly up to the limit. Then the container is killed (exit code 137 is
+		// SIGKILL), and waits in CrashLoopBackOff.
 		const cycle = leakLifetime + leakBackOff
 		age := w.at.Sub(p.created)
 		restarts = float64(age / cycle)
@@ -108,6 +119,7 @@ func (w *world) scrapeContainer(p clusterPod, pod labels) {
 	}
 	w.gauge("kube_pod_container_status_restarts_total", container, restarts)
 	w.gauge("kube_pod_status_ready", pod.with("condition", "true"), ready)
+	// cAdvisor reports nothing for a container that does not run.
 	if ready == 0 {
 		return
 	}
@@ -115,6 +127,7 @@ func (w *world) scrapeContainer(p clusterPod, pod labels) {
 	cadvisor = cadvisor.with("container", "app")
 	w.gauge("container_memory_working_set_bytes", cadvisor, w.whole(used))
 	w.count("container_cpu_usage_seconds_total", cadvisor, w.about(p.cores*w.traffic*interval.Seconds(), 0.06))
+	// The kernel's CPU quota has ten periods a second.
 	w.count("container_cpu_cfs_periods_total", cadvisor, 10*interval.Seconds())
 	w.count("container_cpu_cfs_throttled_periods_total", cadvisor, w.events(0.1))
 }

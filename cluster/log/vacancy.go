@@ -2,14 +2,18 @@ package log
 
 import "time"
 
-// Vacancy is a time in which a node knew no leader, and which its own election has ended.
+// This file measures how long a Raft group had no leader. No scrapes are stored in such a period. So the server asks a
+// newly elected leader for the period, and tells the user that samples are missing there (server/noleader.go).
+
+// Vacancy is a period in which this node knew no leader. It ended when this node won the election.
 type Vacancy struct {
 	From, To time.Time
 	// SinceStart says that the node has known no leader since its start, so the vacancy may have begun before From.
 	SinceStart bool
 }
 
-// TakeVacancy returns the longest vacancy since its last call, if there was one.
+// TakeVacancy returns the longest period without a leader that has ended since the last call, and forgets it. ok is
+// false if there was none.
 func (g *Group) TakeVacancy() (v Vacancy, ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -17,8 +21,8 @@ func (g *Group) TakeVacancy() (v Vacancy, ok bool) {
 	return v, !v.To.IsZero()
 }
 
-// noteLeaderLocked is part of each cycle. It keeps the time at which any leader was last known, and notes a vacancy
-// when this node has just been elected.
+// noteLeaderLocked runs in each round of the group's control loop (steer.go), with g.mu held. It remembers in s.led
+// when this node last knew a leader. If this node has just been elected, it records the time since then as a Vacancy.
 func (g *Group) noteLeaderLocked(now time.Time) {
 	s := &g.steering
 	leader, leaderBefore := g.lead.id, s.leader // 0 stands for none.

@@ -12,19 +12,26 @@ import (
 	"github.com/varve-db/varve/server/config"
 )
 
-// This file lets check-config run for a server from another place: a service manager, or a hook of the Helm chart.
+// varve check-config validates a configuration, as promtool check config does. This file serves two callers that do not
+// have all of the server's settings at hand:
+//
+//   - systemd checks before a reload. It passes --flags-of with the server's process ID, so that the check also sees the
+//     server's command-line flags.
+//   - The Helm chart checks in a Job before an install or upgrade. Some Secrets and volumes are not mounted there, so the
+//     Job asks that a missing file be only a warning.
 
 const (
 	flagsOfFlag = "flags-of"
 	flagsOfHelp = "Adds the flags of the running varve serve with this process ID. Linux only."
 
-	// missingFilesWarn is a variable and no flag, because the chart also runs older images, which refuse an unknown flag.
+	// missingFilesWarn is the environment variable that makes missing files warnings. It is not a flag, because the
+	// chart also runs older images, which refuse an unknown flag.
 	missingFilesWarn = "CHECK_CONFIG_MISSING_FILES=warn"
 )
 
 var errOtherCommand = errors.New("the process does not run varve serve, so its settings are not checked")
 
-// flagsOfServer returns the flags with which a process was started.
+// flagsOfServer returns the arguments after "varve serve" of a running process. /proc separates them by zero bytes.
 func (p *program) flagsOfServer(pid string) ([]string, error) {
 	line, err := p.readFile("/proc/" + pid + "/cmdline")
 	if err != nil {
@@ -43,7 +50,7 @@ type missingFiles struct {
 	report   io.Writer
 }
 
-// excuse returns nil in place of an error that it reports as a warning.
+// excuse prints a warning and returns nil if err is about a missing file and onlyWarn is set. Otherwise it returns err.
 func (m missingFiles) excuse(err error) error {
 	if err == nil || !m.excuses(err.Error()) {
 		return err
@@ -52,13 +59,15 @@ func (m missingFiles) excuse(err error) error {
 	return nil
 }
 
-// excuses reports whether a message stays a warning. The checks of scrape jobs and of receivers keep only an error's words.
+// excuses reports whether an error message should be only a warning. It compares text and cannot use errors.Is, because
+// the checks of scrape jobs and of receivers keep only the text of an error.
 func (m missingFiles) excuses(message string) bool {
 	isMissing := strings.Contains(message, syscall.ENOENT.Error()) || strings.Contains(message, fs.ErrNotExist.Error())
 	return m.onlyWarn && isMissing
 }
 
-// load reads the settings. After a missing file it reads them again, without the two settings that open further files.
+// load reads the configuration. If a missing file is excused, it tries again with the two settings turned off that open
+// further files. So the rest of the configuration is still checked.
 func (m missingFiles) load(from config.Sources) (config.Config, error) {
 	c, err := config.Load(from)
 	if err == nil || m.excuse(err) != nil {
@@ -68,7 +77,8 @@ func (m missingFiles) load(from config.Sources) (config.Config, error) {
 	return config.Load(from)
 }
 
-// ruleFiles returns the patterns of the rule files to check.
+// ruleFiles returns the patterns of the rule files to check. With onlyWarn, it warns of each missing file and leaves it
+// out.
 func (m missingFiles) ruleFiles(c config.Config) []string {
 	patterns := c.RuleFiles()
 	if !m.onlyWarn {

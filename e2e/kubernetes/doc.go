@@ -1,4 +1,5 @@
-// Package kubernetes tests the Helm chart and the manual's procedures on a real Kubernetes cluster.
+// Package kubernetes tests Varve's Helm chart on a real Kubernetes cluster. It also runs the commands that the user
+// manual (docs/) gives for operating Varve there.
 //
 // The tests run only against the kubectl context that you name, and are skipped without one. Each has its own
 // namespace, and they run side by side. The cluster needs one node, a default storage class, and the release's image:

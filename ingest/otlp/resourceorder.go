@@ -7,20 +7,26 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// The Collector's Kubernetes processor adds a pod's attributes from a Go map, so their order changes with each export.
-// This file recognizes a Resource message in any order. A hash only finds a candidate; the bytes decide.
+// In OTLP, a Resource is the protobuf message with the attributes of a sender, such as a pod. Turning it into labels is
+// costly, so resource.go caches the result. But the Kubernetes processor of the OpenTelemetry Collector adds attributes
+// from a Go map, so their order changes with each export, and a cache keyed by the bytes would miss.
+//
+// This file lets the cache recognize a Resource whatever the order of its fields. hashFields gives the cache key, and
+// sameFields compares the bytes to rule out a hash collision.
 
 const (
-	// hashedFieldsMax bounds the comparisons, which grow with the square of the fields.
-	hashedFieldsMax  = 256
+	// hashedFieldsMax is the most fields that are matched in any order. The work of sameFields grows with their square.
+	hashedFieldsMax = 256
+	// hashedFieldBytes is the size of a hashedField, for the accounting of memory.
 	hashedFieldBytes = 12
 )
 
 // hashedField is a field of a Resource message, usually an attribute. It lies in message[from:to].
 type hashedField struct{ hash, from, to uint32 }
 
-// hashFields returns a hash of a Resource message that ignores the order of its fields, and appends these to an empty list.
-// A message that is too large or malformed is hashed as a whole, and leaves the list empty.
+// hashFields returns the sum of the hashes of a Resource's fields, which does not depend on their order. It also
+// appends the fields to list, which must be empty. A message that is too large or malformed is hashed as a whole, and
+// the list stays empty.
 func hashFields(message []byte, list []hashedField) (sum uint64, _ []hashedField) {
 	if len(message) > resourceBytesMax {
 		return xxh3.Hash(message), list
@@ -40,6 +46,7 @@ func hashFields(message []byte, list []hashedField) (sum uint64, _ []hashedField
 
 // fieldBytes returns the length of the field at the start of m, or 0 if it is malformed.
 func fieldBytes(m []byte) int {
+	// This is the fast path for field number 1, which is an attribute.
 	if _, rest := cutField(m, 1); len(rest) < len(m) {
 		return len(m) - len(rest)
 	}
@@ -50,8 +57,8 @@ func fieldBytes(m []byte) int {
 	return len(f.field)
 }
 
-// sameFields reports whether two messages have the same fields, each equally often. Without fields it
-// reports false. It changes the order of others, which still lists the same fields afterwards.
+// sameFields reports whether two messages have the same fields, each equally often. list and others are the results of
+// hashFields for message and other. It returns false for empty lists. It may reorder others.
 func sameFields(message []byte, list []hashedField, other []byte, others []hashedField) bool {
 	if len(list) == 0 || len(list) != len(others) {
 		return false
@@ -61,13 +68,15 @@ func sameFields(message []byte, list []hashedField, other []byte, others []hashe
 		if at < 0 || !bytes.Equal(message[f.from:f.to], other[others[at].from:others[at].to]) {
 			return false
 		}
+		// Take the matched field out, so that it cannot match twice.
 		others[0], others[at] = others[at], others[0]
 		others = others[1:]
 	}
 	return true
 }
 
-// repeatsKey reports whether two attributes have the same key.
+// repeatsKey reports whether two attributes have the same key. The later one then wins, so the order of such a Resource
+// matters.
 func repeatsKey(attributes []attribute) bool {
 	for i, a := range attributes {
 		if slices.ContainsFunc(attributes[:i], func(earlier attribute) bool { return bytes.Equal(earlier.key, a.key) }) {

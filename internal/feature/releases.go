@@ -1,12 +1,21 @@
 package feature
 
-// Oldest has the level of OldestRelease. Every running node has all features up to it, so no part asks for those.
+// This file says which older releases may run in one cluster with this version during a rolling upgrade. It also gives
+// the release names for the error that refuses an older node (server/member/tooold.go).
+//
+// A Feature is an ability that a release has added. Features are numbered in the order of their arrival. A node
+// announces the number of its newest Feature to the others, and that number is its level.
+
+// Oldest is the newest Feature of OldestRelease. Every node that may run has all features up to it, so no code needs to
+// check for those.
 const Oldest = Archive
 
-// OldestRelease is the oldest release whose nodes and regions run beside this version. The stores of all releases open.
+// OldestRelease is the oldest release that this version works with, in one cluster or as a replicating region. The
+// limit is only for running nodes: this version opens the data directory of any release.
 const OldestRelease = "0.6.0"
 
-// refused lists the releases with clusters before OldestRelease, each with its level and its successor.
+// refused lists the releases before OldestRelease that could form a cluster, oldest first. Each has its newest Feature,
+// and the release to upgrade to next.
 var refused = []struct {
 	newest        Feature
 	release, next string

@@ -15,6 +15,10 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
+// This file makes up the metrics of a Kubernetes cluster of any size, for benchmarks and tests. It starts from three
+// /metrics pages that were saved on a real node (testdata): those of kube-state-metrics, the kubelet and cAdvisor.
+// Cluster copies the series of that node and of two of its pods many times, under new names.
+
 // The shape of a large cluster.
 const (
 	podsPerDeployment = 5
@@ -27,7 +31,8 @@ const (
 // pagesTime is when the real pages were saved, in seconds.
 const pagesTime = 1799070135
 
-// original is a Deployment of the real pages, in the namespace shop.
+// original names a Deployment in the saved pages that serves as a template, with its ReplicaSet and one pod. All are in
+// the namespace shop.
 type original struct{ deployment, replicaSet, pod string }
 
 var (
@@ -35,30 +40,38 @@ var (
 	oomKilled = original{"leak", "leak-75c8bd8c7b", "leak-75c8bd8c7b-dw6c8"}
 )
 
-// Target is a page of a cluster. Its Labels are those that kube-prometheus adds to each series.
+// Target is a scrape target with the series of its /metrics page. Labels are the target labels that kube-prometheus
+// would add.
 type Target struct {
 	Labels labels.Labels
 	Lines  []Line
 }
 
-// Line is a series of a page.
+// Line is one series of a /metrics page. saved is its value in the saved page.
 type Line struct {
 	Labels labels.Labels
 	saved  float64
 }
 
-// Value returns the line's value at a time. Dates keep their age, and the use of CPU, memory and network varies.
+// Value returns the value that a scrape at a given time sees. Timestamps move along with that time, cAdvisor's
+// measurements vary, and all other values stay as they were saved.
 func (l Line) Value(at time.Time) float64 {
 	name, seconds := l.Labels.Get("__name__"), float64(at.Unix())
+	// A value within a day of pagesTime is taken for a Unix timestamp.
 	isDate := math.Abs(l.saved-pagesTime) < 86400
 	switch {
 	case isDate && strings.HasSuffix(name, "_last_terminated_timestamp"):
+		// A crashing container has always ended within the last four minutes.
 		return math.Floor(seconds/240) * 240
 	case isDate:
+		// Other timestamps are as long before the last midnight as they were before pagesTime.
 		return math.Floor(seconds/86400)*86400 - pagesTime + l.saved
 	case l.saved == 0 || !strings.HasPrefix(name, "container_") || strings.HasPrefix(name, "container_spec_"):
 		return l.saved
 	}
+	// Each series follows a sine wave with a phase of its own. A counter starts at the Unix time 1.7e9, and grows on
+	// average by 0.02 a second if it counts seconds, or else by 20. The wave is too weak to make it fall. A gauge
+	// varies by 10 %.
 	wave := math.Sin(seconds/100 + float64(l.Labels.Hash()%1000))
 	if strings.HasSuffix(name, "_seconds_total") {
 		return math.Round((seconds-1.7e9+50*wave)*2e4) / 1e6
@@ -88,6 +101,7 @@ func Cluster(pods int) ([]Target, error) {
 		kubelets[i].Labels = labels.FromStrings("job", "kubelet", "instance", node, "node", node, "metrics_path", "/metrics")
 		cadvisors[i].Labels = labels.NewBuilder(kubelets[i].Labels).Set("metrics_path", "/metrics/cadvisor").Labels()
 		renamed := map[string]string{"node": node}
+		// The real node had the name "node". Series without a namespace are about the node itself.
 		state.copy(linesWith(linesWith(pages["kube-state-metrics"], "node", "node"), "namespace", ""), renamed)
 		kubelets[i].copy(linesWith(pages["kubelet"], "namespace", ""), renamed)
 		cadvisors[i].copy(linesWith(pages["cadvisor"], "namespace", ""), renamed)
@@ -124,7 +138,7 @@ func (t *Target) addDeployment(page []Line, from original, renamed map[string]st
 	}
 }
 
-// withReplicas changes the lines that count some pods.
+// withReplicas returns the lines with each replica count that is not zero set to pods.
 func withReplicas(lines []Line, pods float64) (changed []Line) {
 	for _, l := range lines {
 		if l.saved > 0 && strings.Contains(l.Labels.Get("__name__"), "_replicas") {
@@ -138,7 +152,8 @@ func withReplicas(lines []Line, pods float64) (changed []Line) {
 // identifier matches the UID of a pod, and the ID of a container.
 var identifier = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f-]{27}|[0-9a-f]{64}`)
 
-// copy adds lines with some label values renamed. A renamed pod gets identifiers of its own.
+// copy adds lines to the target, and replaces each label value that is a key of renamed. A renamed pod also gets a UID
+// and container IDs of its own, which are derived from its new name.
 func (t *Target) copy(lines []Line, renamed map[string]string) {
 	made := map[string]string{}
 	for _, l := range lines {
@@ -159,6 +174,7 @@ func (t *Target) copy(lines []Line, renamed map[string]string) {
 	}
 }
 
+// linesWith returns the lines whose label name has this value. An empty value selects the lines without that label.
 func linesWith(page []Line, name, value string) (found []Line) {
 	for _, l := range page {
 		if l.Labels.Get(name) == value {
@@ -168,6 +184,7 @@ func linesWith(page []Line, name, value string) (found []Line) {
 	return found
 }
 
+// readPage parses a saved /metrics page from testdata.
 func readPage(name string) (page []Line, err error) {
 	file, err := files.Open("testdata/" + name + ".txt.gz")
 	if err != nil {
@@ -183,6 +200,7 @@ func readPage(name string) (page []Line, err error) {
 		if strings.HasPrefix(text, "#") {
 			continue
 		}
+		// The series ends at its closing brace, or at the first space if it has no labels.
 		end := max(strings.LastIndex(text, "}")+1, strings.Index(text, " "))
 		ls, err := promQL.ParseMetric(text[:end])
 		if err != nil {

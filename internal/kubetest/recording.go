@@ -11,18 +11,24 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 )
 
+// A recording holds the samples that were scraped from a real Kubernetes node while workloads were made to fail. Tests
+// replay recordings to check that the built-in alerts and the search for causes name the right workload. Each is a
+// compressed output of varve export in testdata.
+
 //go:embed testdata
 var files embed.FS
 
-// The recordings. Each was scraped every 30 seconds on 2027-01-04, and the times are UTC.
+// These are the names that Recording takes. Each recording was scraped every 30 seconds on 2027-01-04. Times are in
+// UTC.
 const (
 	// Scenarios has 16 workloads that fail from 14:20:30, and 12 that change without a fault.
 	Scenarios = "scenarios"
-	// Outages begins at 15:20:48. A node stops its heartbeats, a volume fills, and more kinds of workloads fail or only look so.
-	// That node is an object without a kubelet, whose status a script has kept fresh. It returns after 7.5 minutes.
-	// The volume gets room after 8 minutes, and kube-state-metrics is away from minute 12 to 17.5.
+	// Outages begins at 15:20:48. A node stops its heartbeats, and returns after 7.5 minutes. A volume fills, and gets
+	// room after 8 minutes. kube-state-metrics is down from minute 12 to 17.5. Further kinds of workloads fail, or only
+	// seem to. The failing node was a Node object without a kubelet, and a script sent its heartbeats.
 	Outages = "outages"
-	// Incident has all jobs of a cluster. At 13:52, a rollout of shop/web begins to exceed its memory limit.
+	// Incident has the samples of all scrape jobs. At 13:52, a new version of the Deployment shop/web begins to exceed
+	// its memory limit.
 	Incident = "incident"
 )
 
@@ -33,7 +39,7 @@ type Series struct {
 	Values []float64
 }
 
-// Recording reads a recording.
+// Recording returns all series of the recording with this name.
 func Recording(name string) (all []Series, err error) {
 	file, err := files.Open("testdata/" + name + ".jsonl.zst")
 	if err != nil {
@@ -62,7 +68,8 @@ func Recording(name string) (all []Series, err error) {
 	return all, nil
 }
 
-// sampleValue reads a value of varve export. The only text in the recordings is NaN.
+// sampleValue converts a JSON value that varve export has written. null is a stale marker. The only string in the
+// recordings is "NaN".
 func sampleValue(v any) float64 {
 	switch v := v.(type) {
 	case float64:

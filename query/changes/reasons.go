@@ -12,31 +12,43 @@ import (
 	"github.com/prometheus/prometheus/promql"
 )
 
-// reason is a state in which kube-state-metrics says why a pod or a workload fails. No comparison with a baseline finds it,
-// because the pod is often as new as its reason.
+// This file lets the search "What changed?" answer with what Kubernetes itself reports, such as "The container app
+// ended with OOMKilled." workload.go calls findReasons if the user's expression is about one workload, such as a
+// Deployment.
+//
+// The rest of the search compares the user's time range with the time before it, the baseline. That misses these
+// failures, because a failing pod is often new and has no baseline. So this file runs a fixed list of queries on the
+// metrics of kube-state-metrics. Each query with a result becomes a Finding, which is one entry of the search's report.
+
+// reason is one way in which a pod or a workload can fail, with the query that detects it.
 type reason struct {
 	metric string
-	// In query, METRIC stands for the metric. PODS, JOBS, DEPLOYMENT and NAMESPACE stand for matchers.
+	// query is PromQL with placeholders. METRIC stands for metric. PODS, JOBS, DEPLOYMENT and NAMESPACE stand for the
+	// label matchers that select the workload's pods, its Jobs, its Deployment and its namespace.
 	query string
-	// In sentence, a name in brackets stands for the value of that label.
+	// sentence is what the user reads. A name in brackets stands for the value of that label.
 	sentence string
-	// vague reasons count only if there is no other.
+	// vague marks a reason that explains little. It is reported only if no earlier reason was found.
 	vague bool
 }
 
 const (
-	// Kubernetes keeps the last reason of a container for ever, so an old one is left out.
+	// endedLately selects the containers that ended in the last ten minutes. Kubernetes keeps a container's last reason
+	// for ever, so older ones are left out. So are init containers that have succeeded since.
 	endedLately = `METRIC{PODS} == 1 unless on (pod, container) (
   kube_pod_container_status_last_terminated_timestamp{PODS} < time() - 600
   or kube_pod_init_container_status_last_terminated_timestamp{PODS} < time() - 600 or kube_pod_init_container_status_ready{PODS} == 1)`
+	// cannotStart selects the containers that wait for a specific cause, such as ImagePullBackOff. The excluded values
+	// name no cause.
 	cannotStart = `METRIC{PODS, reason!~"CrashLoopBackOff|ContainerCreating|PodInitializing"} == 1`
-	// A pod that has finished stays until someone deletes it.
+	// unlessLongFinished leaves out the pods that finished over ten minutes ago. They stay until someone deletes them.
 	unlessLongFinished = ` unless on (pod) kube_pod_completion_time{PODS} < time() - 600`
-	// Each new pod waits for a moment, and is not ready for a moment.
+	// lasts requires that the state also held two minutes earlier. Every new pod waits and is not ready for a moment.
 	lasts = ` and METRIC{PODS} offset 2m == 1`
 )
 
-// reasons are in the order in which they lead.
+// reasons are in the order in which the report lists them, the most telling first. "unless ... offset 10m" keeps only a
+// state that began in the last ten minutes.
 var reasons = []reason{
 	{
 		metric: "kube_pod_container_status_waiting_reason", sentence: "The container [container] cannot start: [reason].",
@@ -92,12 +104,17 @@ var reasons = []reason{
 
 var labelInSentence = regexp.MustCompile(`\[\w+\]`)
 
-// findReasons returns what Kubernetes reports in the range about the pods that the expression names.
+// findReasons returns the failures that Kubernetes reports in the time range for the workload, and for those of its
+// pods that the user's expression selects.
 func (s *search) findReasons(ctx context.Context, w *workload) (found []*Finding, _ error) {
+	// bare writes the matchers, with those for the workload's namespace and cluster, without braces.
 	bare := func(ms ...*labels.Matcher) string { return strings.Trim(selectorText(w.matchers(ms...)), "{}") }
+	// A CronJob names each Job after itself, and appends the scheduled time as eight digits.
 	jobs := labels.MustNewMatcher(labels.MatchRegexp, "job_name", regexp.QuoteMeta(strings.ToValidUTF8(w.name, ""))+"(-[0-9]{8})?")
 	for _, r := range reasons {
-		if r.vague && len(found) > 0 || strings.Contains(r.query, "PODS") && len(w.named) == 0 {
+		hasBetterReason := r.vague && len(found) > 0
+		lacksPods := strings.Contains(r.query, "PODS") && len(w.named) == 0
+		if hasBetterReason || lacksPods {
 			continue
 		}
 		text := strings.NewReplacer("METRIC", r.metric, "PODS", bare(oneOf("pod", w.named, "")), "JOBS", bare(jobs),
@@ -114,8 +131,9 @@ func (s *search) findReasons(ctx context.Context, w *workload) (found []*Finding
 	return found, nil
 }
 
-// findReason returns nil if the query of a reason has no result in the range. Of several results it takes the last to end.
-// The finding's points count the pods, Jobs or Deployments that have that reason.
+// findReason runs text, which is the query of r with its placeholders filled. It returns nil if the query has no result
+// in the user's time range. If there are several results, such as for two containers, it takes the one that lasts
+// latest. The points of the Finding count the pods, Jobs or Deployments that fail in this way.
 func (s *search) findReason(ctx context.Context, w *workload, r reason, text string) (*Finding, error) {
 	var by []string
 	for _, name := range labelInSentence.FindAllString(r.sentence, -1) {
@@ -123,6 +141,7 @@ func (s *search) findReason(ctx context.Context, w *workload, r reason, text str
 	}
 	counted := append(slices.Clone(by), "pod", "job_name")
 	text = fmt.Sprintf("count by (%s) (group by (%s) (%s))", strings.Join(by, ", "), strings.Join(counted, ", "), text)
+	// own, values and latest describe the best result so far: its labels, its points, and the index of its last point.
 	var own labels.Labels
 	var values []float64
 	latest := -1
@@ -136,10 +155,12 @@ func (s *search) findReason(ctx context.Context, w *workload, r reason, text str
 		}
 		return nil
 	})
+	// The first s.grid.before points belong to the baseline.
 	if err != nil || latest < s.grid.before {
 		return nil, err
 	}
 	f := &Finding{Metric: r.metric, Form: formPods, Kind: Appeared, Labels: own.Map(), Score: 1, Query: text}
+	// The user can graph f.Query. Narrow it to the chosen result, with one "and on" for each label.
 	for _, m := range matchers(f.Labels) {
 		f.Query += fmt.Sprintf(` and on (%s) label_replace(vector(1), %[1]q, %q, "", "")`, m.Name, strings.ReplaceAll(m.Value, "$", "$$"))
 	}

@@ -12,10 +12,20 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
+// The search "What changed?" takes a PromQL expression and a time range, and ranks the likely causes of a change. This
+// file handles an expression about one Kubernetes workload, such as a Deployment. It puts that workload's own failures
+// and rollout first, and keeps unrelated changes elsewhere in the cluster from being named as causes. search.go calls
+// findWorkload before it scans the metrics, and leadWithWorkload at the end.
+//
+// A Finding is one entry of the report, usually a group of series that changed. The leads are the best three findings.
+// A reason is a finding for a failure that Kubernetes reports, such as OOMKilled (reasons.go). The baseline is the time
+// before the user's range, with which the search compares.
+
 // workload is the Kubernetes workload that an expression is about.
 type workload struct {
 	cluster, namespace, name string
-	// pods are all that it had in the baseline and the range. named are those of them that the expression selects.
+	// pods are all pods that the workload had in the baseline and the range. named are those that the expression
+	// selects.
 	pods, named []string
 	reasons     []*Finding
 }
@@ -26,10 +36,12 @@ var (
 	nameLabels  = []string{"workload", "deployment", "statefulset", "daemonset", "cronjob"}
 )
 
-// ownerSuffixes are what a Deployment and a CronJob add to the name of a pod's controller. The built-in alerts cut off the same.
+// ownerSuffixes match what a Deployment appends to the name of its ReplicaSet (a hash), and a CronJob to the name of
+// its Job (a time of eight digits). The built-in alerts cut off the same suffixes.
 var ownerSuffixes = map[string]*regexp.Regexp{"ReplicaSet": regexp.MustCompile(`-[^-]+$`), "Job": regexp.MustCompile(`-[0-9]{8}$`)}
 
-// workloadName takes a series of kube_pod_owner. A static pod and a pod without a controller are workloads themselves.
+// workloadName returns the name of a pod's workload, given the pod's series of kube_pod_owner. A static pod, whose
+// owner is a Node, and a pod without a controller count as workloads themselves.
 func workloadName(owner labels.Labels) string {
 	kind, name := owner.Get("owner_kind"), owner.Get("owner_name")
 	if suffix := ownerSuffixes[kind]; suffix != nil {
@@ -43,7 +55,9 @@ func workloadName(owner labels.Labels) string {
 // filters are the matchers by which an expression chooses its series.
 type filters []*labels.Matcher
 
-// filtersOf also reads `and on (pod) label_replace(vector(1), "pod", "a", "", "")`, by which the web UI filters a computed label.
+// filtersOf collects the label matchers of an expression, except those on the right of an "unless". It also reads `and
+// on (pod) label_replace(vector(1), "pod", "a", "", "")` as pod="a". The web UI writes that to filter by a computed
+// label.
 func filtersOf(e parser.Node) (all filters) {
 	switch n := e.(type) {
 	case *parser.VectorSelector:
@@ -67,15 +81,17 @@ func filtersOf(e parser.Node) (all filters) {
 	return all
 }
 
+// on returns the matchers for any of these label names.
 func (all filters) on(names ...string) filters {
 	return slices.DeleteFunc(slices.Clone(all), func(m *labels.Matcher) bool { return !slices.Contains(names, m.Name) })
 }
 
+// accept reports whether all matchers match a value.
 func (all filters) accept(value string) bool {
 	return !slices.ContainsFunc(all, func(m *labels.Matcher) bool { return !m.Matches(value) })
 }
 
-// exact returns the value that a matcher asks for, or nothing.
+// exact returns the value of the first = matcher, or "" if there is none.
 func (all filters) exact() string {
 	if i := slices.IndexFunc(all, func(m *labels.Matcher) bool { return m.Type == labels.MatchEqual }); i >= 0 {
 		return all[i].Value
@@ -83,15 +99,18 @@ func (all filters) exact() string {
 	return ""
 }
 
-// findWorkload sets the search's workload, if the expression names one or some of its pods. It adds its reasons and rollouts.
+// findWorkload sets s.workload if the expression selects one workload or some of its pods. It also finds that
+// workload's reasons and rollouts. If that takes too long or exceeds a query limit, the search goes on with a note.
 func (s *search) findWorkload(ctx context.Context) error {
 	all := filtersOf(s.expr)
+	// chooses is true for a matcher that asks for certain values, unlike pod!="" or pod=~".*".
 	chooses := func(m *labels.Matcher) bool {
 		return !m.Matches("") && (m.Type == labels.MatchEqual || m.Type == labels.MatchRegexp)
 	}
 	if !slices.ContainsFunc(all.on(slices.Concat([]string{"pod"}, ownerLabels, nameLabels)...), chooses) {
 		return nil
 	}
+	// This step may use only a part of the search's time.
 	early, cancel := withPartOfTime(ctx, probePart)
 	defer cancel()
 	err := s.readWorkload(early, all)
@@ -102,6 +121,8 @@ func (s *search) findWorkload(ctx context.Context) error {
 	return err
 }
 
+// readWorkload runs the queries of findWorkload. It leaves s.workload nil if the matchers select several workloads, or
+// none.
 func (s *search) readWorkload(ctx context.Context, all filters) error {
 	found, err := s.selectedWorkloads(ctx, all)
 	if err != nil || len(found) > 1 {
@@ -121,7 +142,8 @@ func (s *search) readWorkload(ctx context.Context, all filters) error {
 	if len(found) == 0 {
 		return nil
 	}
-	// The search may never reach these metrics in a large cluster, and new pods that fail report nothing themselves.
+	// Look for rollouts now, in two metrics of kube-state-metrics. In a large cluster the general scan may run out of
+	// time before it reaches them. And new pods that fail export no metrics of their own that would show the rollout.
 	s.scope = w.matchers(oneOf("pod", w.pods, ""))
 	for _, name := range []string{"kube_pod_owner", "kube_pod_container_info"} {
 		if err := s.scan(ctx, name, nil, func(_ *view, t *table) { s.collectRollouts(name, t) }); err != nil {
@@ -133,6 +155,7 @@ func (s *search) readWorkload(ctx context.Context, all filters) error {
 
 // selectedWorkloads returns the workloads of which the filters select a pod.
 func (s *search) selectedWorkloads(ctx context.Context, all filters) (selected []*workload, _ error) {
+	// One evaluation at the end, with a window over the baseline and the range, lists every pod of that time.
 	last := grid{end: s.grid.end, step: s.grid.step, points: 1}
 	owners := s.selector("kube_pod_owner", all.on("cluster", "namespace")) + brackets(s.grid.end-s.grid.time(0)+s.grid.step)
 	text := "group by (cluster, namespace, pod, owner_kind, owner_name, owner_is_controller) (last_over_time(" + owners + "))"
@@ -157,7 +180,8 @@ func (s *search) selectedWorkloads(ctx context.Context, all filters) (selected [
 	return slices.DeleteFunc(slices.Collect(maps.Values(byName)), func(w *workload) bool { return len(w.named) == 0 }), err
 }
 
-// workloadWithoutOwners takes the expression's word. A quota may refuse all pods, or there is no kube-state-metrics.
+// workloadWithoutOwners builds the workload from the expression alone, for when kube_pod_owner has no matching pod.
+// That happens if a quota refuses all pods, or if kube-state-metrics is not scraped.
 func (s *search) workloadWithoutOwners(all filters) *workload {
 	w := &workload{cluster: all.on("cluster").exact(), namespace: all.on("namespace").exact(), name: all.on(nameLabels...).exact()}
 	if job := all.on("job_name").exact(); job != "" {
@@ -166,6 +190,7 @@ func (s *search) workloadWithoutOwners(all filters) *workload {
 	if pod := all.on("pod").exact(); pod != "" {
 		w.pods, w.named = []string{pod}, []string{pod}
 	}
+	// If all series of the expression are in one namespace, that is the workload's namespace.
 	if whole := s.report.Expression; whole != nil && len(whole.origin.places.namespaces) == 1 {
 		for both := range whole.origin.places.namespaces {
 			w.cluster, w.namespace, _ = strings.Cut(both, namespaceSeparator)
@@ -174,7 +199,7 @@ func (s *search) workloadWithoutOwners(all filters) *workload {
 	return w
 }
 
-// matchers selects the series of the workload's namespace that further matchers select.
+// matchers returns the given matchers together with those for the workload's namespace and cluster.
 func (w *workload) matchers(more ...*labels.Matcher) []*labels.Matcher {
 	ms := append([]*labels.Matcher{equal("namespace", w.namespace)}, more...)
 	if w.cluster != "" {
@@ -195,8 +220,11 @@ func (w *workload) owns(f *Finding) bool {
 	return w != nil && w.inNamespace(f) && !slices.ContainsFunc(slices.Collect(maps.Keys(f.origin.places.pods)), isOther)
 }
 
-// mayCause reports whether a finding is near enough to be a lead: in the namespace, or on the pods' node.
-// If Kubernetes gives a reason, only the workload's own changes add to it. All series of a new pod are new, which adds nothing.
+// mayCause reports whether a finding is related closely enough to the workload to be a lead. It must be in the
+// workload's namespace, or be a node_ metric of a node on which the pods run.
+//
+// If Kubernetes already gives a reason, only a rise or fall in the workload's own metrics counts. Series that appear or
+// vanish do not count then, because all series of a new pod are new.
 func (s *search) mayCause(f *Finding) bool {
 	w := s.workload
 	switch {
@@ -212,7 +240,8 @@ func (s *search) mayCause(f *Finding) bool {
 	return onNode || w.inNamespace(f)
 }
 
-// nearFirst moves the changes to the front that may be likely causes, so that no stronger stranger takes their place.
+// nearFirst moves the significant findings that pass mayCause to the front. So a larger but unrelated change cannot
+// push them out of the report.
 func (s *search) nearFirst(candidates []*Finding) []*Finding {
 	if s.workload == nil {
 		return candidates
@@ -228,7 +257,7 @@ func (s *search) nearFirst(candidates []*Finding) []*Finding {
 	return append(near, others...)
 }
 
-// leadWithWorkload puts the workload's reason and its rollout before the other leads and likely causes.
+// leadWithWorkload puts the workload's reasons and its rollout at the top of the report's leads and likely causes.
 func (s *search) leadWithWorkload() {
 	w, r := s.workload, s.report
 	if w == nil {
@@ -236,6 +265,8 @@ func (s *search) leadWithWorkload() {
 	}
 	own := slices.Clone(w.reasons)
 	precedes := func(f *Finding) bool { return w.owns(f) && f.Score > 0 }
+	// The rollout comes after the first reason. It counts only if there is a reason, or if the expression really
+	// changed (s.fault).
 	if i := slices.IndexFunc(r.Rollouts, precedes); i >= 0 && (len(own) > 0 || s.fault()) {
 		own = slices.Insert(own, min(len(own), 1), r.Rollouts[i])
 	}

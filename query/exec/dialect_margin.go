@@ -12,35 +12,48 @@ import (
 	"github.com/varve-db/varve/internal/metricsql/native"
 )
 
-// A graph in MetricsQL selects up to a day before its first window, to find the sample before a pause.
-// Most series have enough samples just before that window. So the old samples are read only for the other series.
+// This file makes range queries in MetricsQL, the language of VictoriaMetrics, read fewer samples. It changes no
+// result.
+//
+// In MetricsQL, rate(x[5m]) also uses the last sample before its window, even after a long pause of the series. So a
+// range query selects up to a day of extra time before its first window. That time is called the margin. Most series
+// have the few samples that matter (native.Beside) at the very end of the margin.
+//
+// So the selected time is split in two. The recent part is the end of the margin and all that follows. The old part is
+// the rest of the margin, and is read only for a series with too few recent samples. dense_rate.go calls readNeeded.
 
-// NarrowingReader is a Reader that can read a part of its selection's times.
+// NarrowingReader is a Reader that can be limited to a part of the selected time range.
 type NarrowingReader interface {
 	Reader
 	// Narrow limits all reads to [mint, maxt], and reports whether it could. It is called before the first read.
 	Narrow(mint, maxt int64) bool
 }
 
-// marginReaders are a worker's readers for the two parts of a selection. Its usual reader reads both parts.
+// marginReaders are the readers of one worker goroutine for the old and the recent part. The worker's usual reader
+// reads both.
 type marginReaders struct {
 	old, recent Reader // nil if storage cannot read a part
 	isOpen      bool
-	// neededOld says that the last series needed old samples. The next one is likely to have the same interval.
+	// neededOld says that the previous series needed old samples. The next series probably has the same scrape
+	// interval, so readNeeded reads both parts of it at once.
 	neededOld bool
 }
 
-// recentTimes returns where the recent samples begin, and before which time a series needs native.Beside of them.
+// recentTimes returns the start of the recent part, and the earliest time at which the first window can begin. A series
+// with native.Beside samples between the two needs no old samples.
 func (s *overSelector) recentTimes() (from, until int64) {
 	d := s.dialect
 	opens := s.rangeFunction.start - d.Ahead - d.Width
 	return opens - d.UsualBefore() + 1, opens - d.Widening()
 }
 
-// readNeeded is read, but leaves out the old samples that cannot change a graph in MetricsQL.
+// readNeeded returns the samples of series i, as s.read does. But it skips the old part where that cannot change the
+// result. s.dialect describes the MetricsQL window, and is nil for PromQL.
 func (s *overSelector) readNeeded(w *Worker, i int) (*chunks.Columns, error) {
 	d := s.dialect
-	isNearLimit := s.selection.query.Windows.KeepEstimates // A paused series would be charged twice.
+	// KeepEstimates marks the second attempt of a query that has exceeded a limit. That attempt reads each series once,
+	// in full. The code below reads a series with a pause twice, which counts twice towards the limits.
+	isNearLimit := s.selection.query.Windows.KeepEstimates
 	if d == nil || d.UsualBefore() == d.Before || isNearLimit {
 		return s.read(w, i)
 	}
@@ -54,7 +67,7 @@ func (s *overSelector) readNeeded(w *Worker, i int) (*chunks.Columns, error) {
 		if err != nil || isEmpty(c) || hasEnoughSamples(c, from, until) {
 			return c, err
 		}
-		if old, err := s.readWith(w, readers.old, i); err != nil || isEmpty(old) { // The series is new.
+		if old, err := s.readWith(w, readers.old, i); err != nil || isEmpty(old) { // The series has no old samples, so c is complete.
 			return c, err
 		}
 	}
@@ -63,6 +76,7 @@ func (s *overSelector) readNeeded(w *Worker, i int) (*chunks.Columns, error) {
 	return c, err
 }
 
+// marginReadersOf returns the worker's two readers, and opens them at the first call.
 func (s *overSelector) marginReadersOf(w *Worker) *marginReaders {
 	readers := s.marginReaders.of(w)
 	if !readers.isOpen {
@@ -80,6 +94,7 @@ func (s *overSelector) narrowReader(mint, maxt int64) Reader {
 		r.Close()
 		return nil
 	}
+	// Let the reader skip the same unneeded values as the usual reader does.
 	if sieving, ok := r.(SievingReader); ok {
 		sieving.Sieve(s.pick)
 	}
@@ -87,7 +102,7 @@ func (s *overSelector) narrowReader(mint, maxt int64) Reader {
 	return r
 }
 
-// readWith is read with another reader than the worker's usual one.
+// readWith reads series i with r, and counts the decoded samples for the worker.
 func (s *overSelector) readWith(w *Worker, r Reader, i int) (*chunks.Columns, error) {
 	c, err := r.Read(s.selection.ctx, i)
 	if err != nil {
@@ -97,7 +112,7 @@ func (s *overSelector) readWith(w *Worker, r Reader, i int) (*chunks.Columns, er
 	return c, nil
 }
 
-// close gives back all readers.
+// close closes the usual readers, and those for the old and the recent part.
 func (s *overSelector) close() {
 	s.selection.close()
 	for readers := range s.marginReaders.all {
@@ -114,7 +129,8 @@ func isEmpty(c *chunks.Columns) bool {
 	return len(c.Times)+len(c.Histograms) == 0 && (c.Counters == nil || len(c.Counters.Times) == 0)
 }
 
-// hasEnoughSamples reports whether c has native.Beside samples in [from, until], for floats and for histograms if it has both.
+// hasEnoughSamples reports whether c has native.Beside samples in [from, until]. NaNs and stale markers do not count. A
+// series with both floats and native histograms needs that many of each.
 func hasEnoughSamples(c *chunks.Columns, from, until int64) bool {
 	hasEnough := func(n int, timeAt func(k int) int64, isSample func(k int) bool) bool {
 		found := 0

@@ -8,15 +8,20 @@ import (
 	"github.com/varve-db/varve/tenant"
 )
 
+// A gap is a period in which Varve may lack samples. The Keeper maintains the list of gaps, which the user sees with
+// the command varve gaps. This file adds a gap for a period in which the cluster had no leader, because only a leader
+// stores scrapes. server/noleader.go calls it on the newly elected leader.
+
 const (
 	// noLeaderMin is the shortest time without a leader that becomes a gap. An election or a restart is over sooner.
 	noLeaderMin = time.Minute
-	// noLeaderBefore covers the scrapes that failed before the nodes noticed the loss of their leader.
+	// noLeaderBefore moves the start of the gap back. Scrapes already failed before the nodes noticed that their leader
+	// was gone.
 	noLeaderBefore = 10 * time.Second
 )
 
-// NoLeader notes that this node's shard has had no leader from one time to another, and so has stored no scrapes.
-// It ignores short times.
+// NoLeader records a gap for a period in which this node's shard had no leader. A shard is a group of nodes that
+// replicate the same series, and a small cluster is one shard. Periods shorter than noLeaderMin are ignored.
 func (k *Keeper) NoLeader(from, to time.Time) {
 	if to.Sub(from) < noLeaderMin {
 		return

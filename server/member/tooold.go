@@ -11,10 +11,13 @@ import (
 	"github.com/varve-db/varve/internal/feature"
 )
 
-// A running cluster takes one release at a time (ADR 0171). A member is too old below feature.OldestRelease.
+// A rolling upgrade must not skip releases (ADR 0171). This file keeps a node from working with members of the cluster
+// whose release is older than feature.OldestRelease, and tells the operator what to upgrade.
 //
-//  1. A starting node exits if such a member runs. It looks before it touches its folder.
-//  2. A running node treats such a member as stopped: it exchanges no log entries with it, and sends it no requests.
+//  1. A starting node exits if such a member runs. It checks that before it changes its data directory.
+//  2. A running node treats such a member as stopped: it exchanges no Raft messages with it, and sends it no requests.
+//
+// Members announce their release by gossip as a level, which is a version number that rises with each new feature.
 
 // ErrTooOld means that a running member has a release which does not work beside this version.
 var ErrTooOld = errors.New("a running cluster takes one release at a time")
@@ -24,7 +27,7 @@ const (
 	upgradeGuide  = "See docs/operating/CLUSTER-CHANGES.md#restart-or-upgrade"
 )
 
-// checkReleases takes step 1.
+// checkReleases fails with ErrTooOld if a member that is too old runs. A starting node calls it (case 1 above).
 func (m *Member) checkReleases(ctx context.Context) error {
 	old, found := cluster.FindTooOld(ctx, m.port, m.options.Nodes(), feature.Oldest.Level())
 	if !found {
@@ -35,6 +38,7 @@ func (m *Member) checkReleases(ctx context.Context) error {
 		"This node has not changed its data. %s", ErrTooOld, old.Name, old.Address, release, next, upgradeGuide)
 }
 
+// tooOld returns the running members that are too old. It returns none before the gossip has started.
 func (m *Member) tooOld() []cluster.Node {
 	if members := m.gossip.Load(); members != nil {
 		return members.TooOld()
@@ -42,12 +46,13 @@ func (m *Member) tooOld() []cluster.Node {
 	return nil
 }
 
-// refusesID reports whether the member with a Raft id is too old. The logs ask for each frame.
+// refusesID reports whether the member with this Raft ID is too old. It is called for each Raft message, in and out.
 func (m *Member) refusesID(id uint64) bool {
 	return slices.ContainsFunc(m.tooOld(), func(n cluster.Node) bool { return n.RaftID == id })
 }
 
-// checkAddress implements wire.Options.MayDial.
+// checkAddress fails if the member at an address is too old. The node calls it before it connects to another node
+// (wire.Options.MayDial).
 func (m *Member) checkAddress(address string) error {
 	for _, n := range m.tooOld() {
 		if n.Address == address {
@@ -58,7 +63,8 @@ func (m *Member) checkAddress(address string) error {
 	return nil
 }
 
-// reportTooOld publishes the refused members as a problem of this node, and logs each change.
+// reportTooOld names the members that are too old in this node's list of problems, which the operator sees in the
+// status. It withdraws the entry when there are none, and logs each new text.
 func (m *Member) reportTooOld() {
 	text := ""
 	if old := m.tooOld(); len(old) > 0 {

@@ -12,16 +12,23 @@ import (
 	"github.com/varve-db/varve/internal/sleep"
 )
 
+// This file decides when a node sends the alert VarveNoLeader. Only a leader evaluates rules, so no rule can report
+// that the leader is missing. server/noleader.go runs a NoLeader on each node.
+//
+// A shard is a group of nodes that replicate the same series and elect a leader. In a cluster with several shards, the
+// leader of the first shard sends the notifications. While the first shard is unreachable, the leader of another shard
+// sends them, and is called the deputy.
+
 // startGrace is how long after its start a node sends no VarveNoLeader. The other nodes may still be starting.
 const startGrace = 5 * time.Minute
 
-// NoLeader sends the alert VarveNoLeader from a voter. Only leaders evaluate rules, so no rule can report their absence.
+// NoLeader sends the alert VarveNoLeader while this node has no leader, and resolves it afterwards.
 type NoLeader struct {
-	// Lacks reports whether this node votes and knows no leader.
+	// Lacks reports whether the alert's condition holds: this node votes in elections, and knows no leader.
 	Lacks func() bool
 	// Begin is called before the first Send of each outage.
 	Begin func()
-	// Send gets the firing alert again and again, and at last the resolved one.
+	// Send gets the firing alert every resendEvery, and the resolved alert once at the end.
 	Send        func(Alert)
 	Node        string // this node's name
 	ExternalURL func() string
@@ -30,7 +37,8 @@ type NoLeader struct {
 
 // Run sends and resolves the alert until ctx ends.
 func (n NoLeader) Run(ctx context.Context) {
-	// Both durations count looks, so a process that was suspended does not page when it wakes up.
+	// running is the time since the start, and lacking is the time without a leader. Both add up rounds of this loop
+	// and ignore the clock. So a process that was suspended does not page when it wakes up.
 	var running, lacking time.Duration
 	var firing *alarm
 	for sleep.For(ctx, lookEvery) {
@@ -55,7 +63,8 @@ func (n NoLeader) Run(ctx context.Context) {
 	}
 }
 
-// alert has the labels of the rule in docs/alerts.yml, so an Alertmanager takes the alerts of all senders for one.
+// alert builds VarveNoLeader. Its labels are those of the rule in docs/alerts.yml, and do not name the node. So an
+// Alertmanager merges the alerts of all nodes into one.
 func (n NoLeader) alert(fired, ends time.Time) Alert {
 	return &notifier.Alert{
 		Labels: labels.FromStrings(labels.AlertName, "VarveNoLeader", "severity", "critical"),
@@ -70,10 +79,12 @@ func (n NoLeader) alert(fired, ends time.Time) Alert {
 	}
 }
 
-// HearsSender reports whether the heartbeats show another node that sends the alerts about this node's shard. That is
-// the leader of this shard, the leader of the first shard, or the deputy. Self is this node's name.
+// HearsSender reports whether the heartbeats show another node that can send alerts about this node's shard. This node,
+// whose name is self, then need not send VarveNoLeader. The other node is the leader of this shard, the leader of the
+// first shard, or the deputy.
 func (w *Watch) HearsSender(self string) bool {
 	d := w.o.Directory
+	// missFirst has the shards whose leaders say that they cannot reach the first shard.
 	missFirst := map[placement.Number]bool{}
 	for _, h := range w.o.Heard() {
 		if !leadsNow(h, w.o.Now()) || h.Name == self {
@@ -87,6 +98,8 @@ func (w *Watch) HearsSender(self string) bool {
 			missFirst[shard] = true
 		}
 	}
+	// The deputy counts only if its shard, and a majority of the shards besides the first, cannot reach the first
+	// shard.
 	further := len(d.Newest().Serving()) - 1
 	return missFirst[w.DeputyShard()] && 2*len(missFirst) > further
 }

@@ -10,18 +10,30 @@ import (
 	"github.com/varve-db/varve/web/views"
 )
 
+// This package converts a Grafana dashboard into a Varve dashboard. This file converts the data links of a table, so
+// that a click on a cell still opens another dashboard for that row. columns.go calls convertLink for each column.
+//
+// For example, /d/abc/pods?var-pod=${__data.fields.pod} becomes a link to the UID abc, with the variable pod set to
+// {{pod}}. The web UI replaces {{pod}} with that label of the clicked row. The types panelDraft, tableDraft and
+// columnDraft hold a panel, its table and a column during the conversion. A column shows either a label or the values
+// of a query.
+
+// linkBytesMax is the length of the longest URL that is converted.
 const linkBytesMax = 2 << 10
 
 var (
 	// dashboardURL matches the address of a dashboard in Grafana. Its groups are the UID and the parameters.
 	dashboardURL = regexp.MustCompile(`^(?:[^?]*/)?d/([\w-]{1,100})(?:/[^?]*)?(?:\?([^#]*))?(?:#.*)?$`)
-	// cellReference matches the ways in which a link names a cell of its row. Its groups are the
-	// name of a column, with or without brackets, and the place of a column. Without them it means the clicked cell.
+	// cellReference matches the ways in which a Grafana link refers to a cell of its row:
+	//   - by the column's name: ${__data.fields.pod} or ${__field.labels.pod} (group 1), ${__data.fields["pod"]} (group 2)
+	//   - by the column's index, in the old table panel: ${__cell_2} (group 3), $__cell_2 (group 4)
+	//   - the clicked cell itself: ${__value.raw}, ${__value.text}, ${__cell} or $__cell (no group)
+	// A format such as :raw may stand before the closing brace.
 	cellReference = regexp.MustCompile(`\$\{(?:__data\.fields|__field\.labels)(?:\.([^.:}]+)|\[["']?([^\]"']+)["']?\])(?:\.text)?(?::\w+)?\}` +
 		`|\$\{__value\.(?:raw|text)(?::\w+)?\}|\$\{__cell(?:_(\d+))?(?::\w+)?\}|\$__cell(?:_(\d+))?`)
 )
 
-// convertLink returns the first data link of a column that opens a dashboard.
+// convertLink returns the first data link of a column that opens a dashboard and can be converted, or nil.
 func (c *conversion) convertLink(p *panelDraft, d *columnDraft) *views.Link {
 	settings := d.settings
 	if d.query != nil {
@@ -31,6 +43,7 @@ func (c *conversion) convertLink(p *panelDraft, d *columnDraft) *views.Link {
 	links := asList(settings["links"])
 	for _, in := range links[:min(len(links), linksMax)] {
 		address := asObject(in).text("url")
+		// matchWork is a budget for the whole dashboard, so that a huge file cannot keep the conversion busy.
 		if len(address) > linkBytesMax || c.matchWork > matchWorkMax {
 			continue
 		}
@@ -46,11 +59,13 @@ func (c *conversion) convertLink(p *panelDraft, d *columnDraft) *views.Link {
 	return nil
 }
 
-// linkVariables reads the parameters of a link. It fails if one of them needs a cell that is no label,
-// since the link would then open another row's data.
+// linkVariables turns the var-NAME=VALUE parameters of a link into the variables of the target dashboard. It skips
+// values that Varve cannot fill in. It fails if a value needs a cell that is not a label, because the link would then
+// open another row's data.
 func (c *conversion) linkVariables(parameters string, t *tableDraft, clicked *columnDraft) (variables map[string]string, ok bool) {
 	variables = map[string]string{}
 	for parameter := range strings.SplitSeq(parameters, "&") {
+		// ${name:queryparam} is Grafana's short form of var-name=$name.
 		if name, format := splitReference(parameter); format == ":queryparam" {
 			parameter = "var-" + name + "=$" + name
 		}
@@ -63,6 +78,8 @@ func (c *conversion) linkVariables(parameters string, t *tableDraft, clicked *co
 			value = plain
 		}
 		value, ok = t.fillCells(value, clicked)
+		// A value is either a variable of this dashboard, whose current choice is passed on, or All, or a text without
+		// variables.
 		switch menu := referredName(value); {
 		case !ok:
 			return nil, false
@@ -75,7 +92,8 @@ func (c *conversion) linkVariables(parameters string, t *tableDraft, clicked *co
 	return variables, true
 }
 
-// fillCells writes each reference to a cell as {{label}}.
+// fillCells replaces each reference to a cell in text with {{label}}. ok is false if a cell is not a known label, or if
+// another of Grafana's built-in variables remains.
 func (t *tableDraft) fillCells(text string, clicked *columnDraft) (filled string, ok bool) {
 	ok = true
 	filled = cellReference.ReplaceAllStringFunc(text, func(found string) string {
@@ -96,7 +114,8 @@ func (t *tableDraft) fillCells(text string, clicked *columnDraft) (filled string
 	return filled, ok && !strings.Contains(filled, "${__")
 }
 
-// column returns the column that Grafana knows by a name, or nil. A name that the file mentions nowhere else may be a label.
+// column returns the column that has this name in Grafana, or nil. The dashboard's JSON does not list all labels. So an
+// unknown name counts as a label, unless it is Time or Value, or a transformation has made the names unknown.
 func (t *tableDraft) column(name string) *columnDraft {
 	if at := t.find(name); name != "" && at >= 0 {
 		return t.columns[at]
@@ -107,7 +126,8 @@ func (t *tableDraft) column(name string) *columnDraft {
 	return nil
 }
 
-// oldColumn returns a column of an old table by its place, or nil. The time has the place 0.
+// oldColumn returns a column by its index, as Grafana's old table panel refers to it. Index 0 is the time, which has no
+// column here. It returns nil for that index, and if the queries do not tell which labels the table has.
 func (t *tableDraft) oldColumn(place int) *columnDraft {
 	if !t.allKnown {
 		return nil

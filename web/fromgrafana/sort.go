@@ -9,21 +9,30 @@ import (
 	"github.com/varve-db/varve/web/views"
 )
 
-// convertSort returns the order in which Grafana opens a table, or nil. The panel's option overrules
-// the transformation sortBy, and both overrule the order of the query.
+// This package converts a Grafana dashboard into a Varve dashboard. This file makes an imported table open with its
+// rows in the same order as in Grafana. The result is a views.Sort, which names either a label or the index of a query.
+//
+// A panelDraft is a panel during its conversion, and p.in is its Grafana JSON. table.go calls convertSort.
+
+// convertSort returns the order in which Grafana opens a table, or nil. The first of these that is set decides: the
+// panel's sort option, the transformation sortBy (p.sorted), and a sorting function around the first query.
 func (p *panelDraft) convertSort() *views.Sort {
 	by := itemAt(p.in.children("options", "sortBy"), 0)
 	option := p.sortByName(by.text("displayName"), by.flag("desc"))
+	// Grafana's old table panel names the column by its index.
 	if place := p.in.number("sort", "col"); p.isOld() && p.table != nil && place != nil {
 		option = p.sortByColumn(p.table.oldColumn(int(*place)), p.in.flag("sort", "desc"))
 	}
 	sort := cmp.Or(option, p.sorted, sortOfQuery(p.queries[0].parsed))
+	// With several reducers, such as min and max, a query becomes several columns. Its index then names no single
+	// column.
 	if sort != nil && sort.Query != nil && len(p.reducers) > 1 {
-		return nil // Each query becomes several columns.
+		return nil
 	}
 	return sort
 }
 
+// sortByName returns the order by the column with this heading, or nil if there is no such column.
 func (p *panelDraft) sortByName(name string, descending bool) *views.Sort {
 	if name == "" {
 		return nil
@@ -39,6 +48,7 @@ func (p *panelDraft) sortByName(name string, descending bool) *views.Sort {
 	return nil
 }
 
+// sortByColumn returns the order by a column, which shows either a query's values or a label. d may be nil.
 func (p *panelDraft) sortByColumn(d *columnDraft, descending bool) *views.Sort {
 	switch {
 	case d == nil:
@@ -49,7 +59,8 @@ func (p *panelDraft) sortByColumn(d *columnDraft, descending bool) *views.Sort {
 	return &views.Sort{Label: d.label, Descending: descending}
 }
 
-// sortOfQuery keeps the order of sort, sort_desc, topk and bottomk around the first query.
+// sortOfQuery returns the order by the first query's values if its outermost call is sort, sort_desc, topk or bottomk.
+// Otherwise it returns nil.
 func sortOfQuery(expr parser.Expr) *views.Sort {
 	switch e := expr.(type) {
 	case *parser.ParenExpr:

@@ -1,7 +1,14 @@
-// Command generate offers a cluster of 5,000 pods to a running server, for measurements.
+// Command generate makes up the metrics of a Kubernetes cluster with 5,000 pods. Developers use it to measure Varve's
+// dashboards and alerts at that size without a real cluster.
 //
-//	generate history 1h 'kube_.*' > history.jsonl   the last hour of some metrics, for varve import jsonl
-//	generate serve 127.0.0.1:9400                   all pages, for a job with honor_labels and http_sd_configs at /targets
+// It prints the past samples of the metrics that match a regular expression, for varve import jsonl:
+//
+//	generate history 1h 'kube_.*' > history.jsonl
+//
+// Or it serves a /metrics page for each target. Scrape them with honor_labels, and with http_sd_configs that point at
+// /targets:
+//
+//	generate serve 127.0.0.1:9400
 package main
 
 import (
@@ -42,6 +49,8 @@ func run(args []string) error {
 	return errors.New("usage: generate history DURATION METRICS_REGEXP, or generate serve ADDRESS")
 }
 
+// writeHistory prints one JSON line for each series whose metric name matches pattern. The line has a sample for each
+// scrapeInterval of the last duration.
 func writeHistory(targets []kubetest.Target, duration, pattern string) error {
 	length, errLength := time.ParseDuration(duration)
 	metrics, errPattern := regexp.Compile("^(?:" + pattern + ")$")
@@ -70,12 +79,15 @@ func writeHistory(targets []kubetest.Target, duration, pattern string) error {
 	return out.Flush()
 }
 
+// serve serves the metrics of target i at /pages/i, and the list of targets at /targets in the format of HTTP service
+// discovery.
 func serve(targets []kubetest.Target, address string) error {
 	var groups []map[string]any
 	for i, t := range targets {
 		own := t.Labels.Map()
 		own["__metrics_path__"] = fmt.Sprint("/pages/", i)
 		groups = append(groups, map[string]any{"targets": []string{address}, "labels": own})
+		// Each series is formatted once as name{labels}, so that a scrape only computes the values.
 		names := make([]string, len(t.Lines))
 		for j, l := range t.Lines {
 			names[j] = l.Labels.Get("__name__") + l.Labels.MatchLabels(false, "__name__").StringNoSpace()
