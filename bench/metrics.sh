@@ -68,10 +68,8 @@ part_storage() {
 part_queries() {
 	show compare --what=queries "${briefly[@]}" --sets=main,histogram --span=3h
 	show compare --what=queries --budget=90s --sets=lasthour,largereads $no_prometheus
-	local wide=(--what=queries --sets=widelive --samples-per-request=10000 $no_prometheus)
-	show compare "${wide[@]}" --varve-flags=--storage.memory-limit=4GiB
-	show compare "${wide[@]}" --varve-flags=--storage.memory-limit=16GiB
-	GOMAXPROCS=32 show compare "${wide[@]}" --varve-flags=--storage.memory-limit=4GiB --match='^$'
+	show compare --what=queries --sets=widelive --samples-per-request=10000 --repeats-min=5 $no_prometheus
+	show compare --what=queries --sets=widelive --samples-per-request=10000 --repeats-min=5 --scale=0.25 --only=varve
 	show compare --what=queries "${briefly[@]}" --sets=node,wide --scale=0.2
 	show compare --what=queries "${briefly[@]}" --scale=0.5 \
 		--sets=shortlived,month,deletion,backfill,paths,federation,single,names,sealednative

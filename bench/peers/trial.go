@@ -116,7 +116,10 @@ func (t *trial) measure(ctx context.Context, q question, work func(*running) (as
 		var a answer
 		r, err := work(s)
 		if err == nil && r.Error == "" {
-			a, err = readReply(q, s.client.reply.Body())
+			var body []byte
+			if body, err = s.client.reply.BodyUncompressed(); err == nil {
+				a, err = readReply(q, body)
+			}
 		}
 		r.Series = a.series()
 		results = append(results, r)

@@ -17,13 +17,17 @@ import (
 )
 
 const (
-	wideLiveSeries = 400_000
+	// With these series and this life of a pod, the buckets have 180,000 series in two hours.
+	wideLiveSeries     = 500_000
+	wideLivePodMinutes = 120
 	// Varve compacts the first costEpochs by itself. The last epoch stays in memory, and those between are flushes.
 	wideLiveEpochs = costEpochs + 4
 	bucketRates    = `rate(http_request_duration_seconds_bucket[5m])`
 	// profileSeconds is how long a server is profiled, and profiledQueries how many queries it answers meanwhile.
-	profileSeconds  = 20
+	profileSeconds  = 15
 	profiledQueries = 3
+	// profiledCores stands for a large machine. A server then divides all the work that it can divide.
+	profiledCores = "GOMAXPROCS=32"
 )
 
 // wideLiveQuestions returns the panels that a large team opens in an incident. The first one is also profiled.
@@ -44,34 +48,79 @@ func wideLiveQuestions() []question {
 }
 
 // tryWideLive asks wide queries of a Kubernetes fleet whose samples lie as they do after live writes.
+// Varve is loaded and asked once for each of two memory limits.
 func tryWideLive(ctx context.Context, t *trial) {
 	t.end = time.Now().Truncate(minute)
 	f := podFleet(t.options, t.scaled(wideLiveSeries), t.end.Add(-wideLiveEpochs*costScrapes*costInterval), costInterval)
+	f.ChurnPerMinute = f.Series / wideLivePodMinutes
 	t.report.Series, t.report.Samples = f.Series, f.Series*wideLiveEpochs*costScrapes
 	// Varve comes last, because it flushes its memory after ten minutes.
-	for _, s := range slices.Backward(t.servers) {
-		if t.err == nil {
-			t.err = s.loadAsLive(ctx, f)
+	t.each(func(s *running) error {
+		if s.isVarve() {
+			return nil
+		}
+		return s.loadAsLive(ctx, f)
+	})
+	var varveFlags []string
+	for _, limit := range []string{"16GiB", "4GiB"} {
+		varveFlags = []string{"--web.enable-pprof", "--storage.memory-limit=" + limit}
+		t.each(func(s *running) error {
+			if !s.isVarve() {
+				return nil
+			}
+			discard([]*running{s})
+			return s.loadAsLive(ctx, f, varveFlags...)
+		})
+		t.settle(ctx, 2)
+		for _, q := range wideLiveQuestions() {
+			q.title += ", " + limit
+			if len(t.options.queries.chosen([]question{q})) > 0 {
+				t.measure(ctx, q, func(s *running) (asked, error) { return s.askRepeatedly(ctx, q, t.end, t.options.queries.repeatsMin) })
+			}
 		}
 	}
-	t.settle(ctx, 2)
-	questions := wideLiveQuestions()
-	for _, q := range questions {
-		t.ask(ctx, q)
-	}
-	t.each(func(s *running) error {
-		all, serial, err := s.profileQuery(ctx, questions[0], t.end)
-		t.report.Notes = append(t.report.Notes, fmt.Sprintf("%s, by a profile of %q: %d ms of CPU time, and %d ms on one goroutine.",
-			s.name, questions[0].title, all.Milliseconds(), serial.Milliseconds()))
-		return err
-	})
+	t.each(func(s *running) error { return t.noteSerialTime(ctx, s, varveFlags) })
 }
 
-func (s *running) loadAsLive(ctx context.Context, f bench.FleetOptions) error {
+// askRepeatedly measures a question some times after a first one. Slow questions too get a median that way.
+func (s *running) askRepeatedly(ctx context.Context, q question, end time.Time, times int) (asked, error) {
+	first := asked{Server: s.name}
+	err := s.measure(ctx, q, end, 1, &first)
+	first.sum()
+	r := asked{Server: s.name, FirstCPU: first.CPU}
+	for i := 0; i < times && err == nil; i++ {
+		err = s.measure(ctx, q, end, 1, &r)
+	}
+	r.sum()
+	return r, err
+}
+
+// noteSerialTime restarts a server as on a large machine, and profiles the first question.
+// The server is killed, so that Varve replays its last samples into memory and does not flush them.
+func (t *trial) noteSerialTime(ctx context.Context, s *running, varveFlags []string) error {
+	s.process.kill()
+	s.env = append(s.env, profiledCores)
 	var flags []string
 	if s.isVarve() {
-		flags = []string{"--web.enable-pprof"}
+		flags = varveFlags
 	}
+	if err := s.open(ctx, flags...); err != nil {
+		return err
+	}
+	q := wideLiveQuestions()[0]
+	for range profiledQueries { // They fill the caches.
+		if _, err := s.ask(ctx, q, t.end); err != nil {
+			return err
+		}
+	}
+	all, serial, err := s.profileQuery(ctx, q, t.end)
+	t.report.Notes = append(t.report.Notes, fmt.Sprintf("%s, by a profile of %q with %s: %d ms of CPU time, and %d ms on one goroutine.",
+		s.name, q.title, profiledCores, all.Milliseconds(), serial.Milliseconds()))
+	return err
+}
+
+// loadAsLive starts an empty server, and sends it the fleet's scrapes. Varve flushes as often as it would in real time.
+func (s *running) loadAsLive(ctx context.Context, f bench.FleetOptions, flags ...string) error {
 	fleet, err := bench.NewFleet(f)
 	err = errors.Join(err, s.open(ctx, flags...))
 	for epoch := 1; epoch <= wideLiveEpochs && err == nil; epoch++ {
