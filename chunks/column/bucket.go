@@ -10,10 +10,48 @@ type integers struct {
 	x      []int64
 }
 
-// belowPlaces is how many buckets a reader keeps the integers of, in the place of their
-// number modulo this: series are read in the order of their labels, which is not that
-// of the bounds of buckets, and the highest is mostly the first.
-const belowPlaces = chainMax
+// knownBuckets has the integers of the buckets that were decoded last. A bucket is stored as its difference to the one
+// below, but series are read in the order of their labels. There +Inf comes first, and the buckets of neighbouring
+// histograms take turns.
+type knownBuckets struct {
+	slots   []integers // a bucket lies at its number modulo their length, which is a power of two
+	highest int        // the highest entry that was asked for
+}
+
+const (
+	// A reader begins with chainMax slots. It takes slotsMax once it is asked for a bucket that it has had to forget.
+	slotsMax = 128
+	// Longer entries than shortMax use only the first chainMax slots, which bounds the memory.
+	shortMax = 256
+)
+
+// forget empties the slots.
+func (k *knownBuckets) forget() {
+	k.highest = 0
+	for i := range k.slots {
+		k.slots[i].entry = 0
+	}
+}
+
+// prepare makes room before entry i is decoded.
+func (k *knownBuckets) prepare(i int) {
+	k.highest = max(k.highest, i)
+	if k.slots == nil {
+		k.slots = make([]integers, chainMax)
+	}
+	if hasForgotten := k.highest-i >= chainMax; hasForgotten && len(k.slots) < slotsMax {
+		k.slots = append(k.slots, make([]integers, slotsMax-len(k.slots))...)
+	}
+}
+
+// slotOf returns where the integers of entry i are kept.
+func (r *CellReader) slotOf(i int) *integers {
+	slots := r.below.slots
+	if r.length(i) > shortMax {
+		slots = slots[:chainMax]
+	}
+	return &slots[i&(len(slots)-1)]
+}
 
 // bucket decodes entry i, a bucket difference behind whose head c is, from the entries
 // below it.
@@ -27,6 +65,7 @@ func (r *CellReader) bucket(dst []float64, c cursor, i int) error {
 	}
 	d.plain, d.flags = flags == 0, c.flags
 	wanted := d.placesOf(len(dst))
+	r.below.prepare(i)
 	if err := r.chain(i, wanted); err != nil {
 		return err
 	}
@@ -64,10 +103,7 @@ func (p *places) number() uint64 {
 
 // known returns the integers of entry i at the wanted places, nil if they are not there.
 func (r *CellReader) known(i int, wanted *places) *integers {
-	if r.below == nil {
-		return nil
-	}
-	if s := &r.below[i%belowPlaces]; s.entry == i+1 && s.places == wanted.number() {
+	if s := r.slotOf(i); s.entry == i+1 && s.places == wanted.number() {
 		return s
 	}
 	return nil
@@ -76,10 +112,7 @@ func (r *CellReader) known(i int, wanted *places) *integers {
 // roomFor returns the place for the integers of entry i at the wanted places. What it
 // had stays in front, as it may be that of the bucket below.
 func (r *CellReader) roomFor(i int, wanted *places) *integers {
-	if r.below == nil {
-		r.below = &[belowPlaces]integers{}
-	}
-	s := &r.below[i%belowPlaces]
+	s := r.slotOf(i)
 	n := r.length(i)
 	if wanted != nil {
 		n = len(wanted.at)
@@ -96,9 +129,10 @@ func (r *CellReader) roomFor(i int, wanted *places) *integers {
 // not known.
 func (r *CellReader) chain(i int, wanted *places) error {
 	var chain [chainMax]uint32
+	var c cursor
 	n := 0
 	for at := i; r.known(at, wanted) == nil; {
-		c, kind := r.plain(at)
+		kind := r.plain(&c, at)
 		if kind == kindDecimal {
 			if r.root(&c, at, wanted); c.err != nil {
 				return c.result()
@@ -119,7 +153,7 @@ func (r *CellReader) chain(i int, wanted *places) error {
 	}
 	for n--; n >= 0; n-- {
 		at := int(chain[n])
-		c, _ := r.plain(at)
+		r.plain(&c, at)
 		below := r.known(r.back(&c, at), wanted)
 		sums := r.roomFor(at, wanted)
 		if r.decoder.bucketSums(&c, sums.x, below.x, wanted, r.length(at)); c.err != nil {
@@ -130,15 +164,14 @@ func (r *CellReader) chain(i int, wanted *places) error {
 	return nil
 }
 
-// plain returns the cursor behind the head of entry i, which must be a bucket
-// difference or a decimal.
-func (r *CellReader) plain(i int) (c cursor, kind byte) {
-	c = r.cursorAt(i)
+// plain moves c behind the head of entry i, which must be a bucket difference or a decimal.
+func (r *CellReader) plain(c *cursor, i int) (kind byte) {
+	r.moveTo(c, i)
 	kind = c.head(r.length(i))
 	if c.err == nil && kind != kindBucketDiff && kind != kindDecimal {
 		c.fail("bucket difference to a column without integers")
 	}
-	return c, kind
+	return kind
 }
 
 // root decodes the integers of entry i, a decimal.

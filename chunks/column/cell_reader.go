@@ -8,7 +8,7 @@ import (
 )
 
 // CellReader decodes a cell. Its zero value is ready for Open and may be opened
-// again. It keeps a Decoder and up to 256 KiB for buckets.
+// again. It keeps a Decoder and up to 448 KiB for buckets.
 type CellReader struct {
 	decoder Decoder
 	src     []byte // without the checksum
@@ -17,8 +17,7 @@ type CellReader struct {
 	entries []cellEntry
 	bodies  int // where they begin in src
 
-	// below are the integers of buckets, made when they are needed first.
-	below *[belowPlaces]integers
+	below knownBuckets
 }
 
 type cellEntry struct {
@@ -36,11 +35,7 @@ func (r *CellReader) Open(src []byte, limits Limits) error {
 		most = EntriesMax
 	}
 	r.slices, r.entries = r.slices[:0], r.entries[:0]
-	if r.below != nil {
-		for i := range r.below {
-			r.below[i].entry = 0
-		}
-	}
+	r.below.forget()
 	r.whole, r.src = src, nil
 	if len(src) < checksumSize || uint64(len(src)) > math.MaxUint32 {
 		return &CorruptError{What: "size of a cell"}
@@ -244,13 +239,19 @@ func (r *CellReader) Find(series uint32) (first, end int) {
 func (r *CellReader) length(i int) int { return int(r.Times(i).Length) }
 
 // cursorAt returns a cursor at the column of values of entry i.
-func (r *CellReader) cursorAt(i int) cursor {
+func (r *CellReader) cursorAt(i int) (c cursor) {
+	r.moveTo(&c, i)
+	return c
+}
+
+// moveTo is cursorAt in place. That is faster, because a copy of a new cursor waits for the stores of its fields.
+func (r *CellReader) moveTo(c *cursor, i int) {
 	entry := &r.entries[i]
-	c := cursor{src: r.src[:r.bodies+int(entry.end)], off: r.bodies + int(entry.start)}
+	c.src, c.off = r.src[:r.bodies+int(entry.end)], r.bodies+int(entry.start)
+	c.err, c.flags, c.summarized = nil, 0, 0
 	if entry.starts {
 		c.take(c.count(len(c.src), "starts end early"))
 	}
-	return c
 }
 
 // back reads how far back the entry lies that entry i refers to, and returns

@@ -273,6 +273,38 @@ func TestEqualColumnsAndBuckets(t *testing.T) {
 	checkEntry(t, &reader, chainMax*2-1, entries[chainMax*2-1])
 }
 
+// Queries read the buckets of neighbouring histograms by turns, and the highest bucket first.
+func TestBucketsAreReadByTurns(t *testing.T) {
+	const histograms, buckets = 9, 11
+	for _, samples := range []int{shortMax, shortMax + 1} {
+		r := newRand(18, 19)
+		var entries []Entry
+		for range histograms {
+			var bucket []float64
+			for range buckets {
+				bucket = nextBucket(r, bucket)
+				entries = append(entries, Entry{Series: uint32(len(entries)), Times: Slice{1, 2, uint32(samples)}, Values: bucket[:samples], Bucket: true})
+			}
+		}
+		var reader CellReader
+		if err := reader.Open(writeCell(t, NewCellWriter(NewEncoder(Fast)), entries), Limits{}); err != nil {
+			t.Fatal(err)
+		}
+		for bucket := buckets - 1; bucket >= 0; bucket-- {
+			for i := bucket; i < len(entries); i += buckets {
+				checkEntry(t, &reader, i, entries[i])
+			}
+		}
+		used := 0
+		for _, slot := range reader.below.slots {
+			used += min(slot.entry, 1)
+		}
+		if isLong := samples > shortMax; isLong != (used <= chainMax) {
+			t.Errorf("the reader keeps %d buckets of %d samples", used, samples)
+		}
+	}
+}
+
 // craft returns a cell of one slice with n samples and the given bodies.
 func craft(n byte, bodies ...string) []byte {
 	src := []byte{cellVersion, byte(len(bodies)), 1, 0, 0, n, 0}

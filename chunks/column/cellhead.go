@@ -7,12 +7,12 @@ type CellHead struct {
 	slices     []Slice
 	entries    []cellEntry
 	bodies     int
-	below      *[belowPlaces]integers
+	below      knownBuckets
 }
 
 // Forget gives up the integers of buckets, which take most of the memory that h keeps
 // for the next cell.
-func (h *CellHead) Forget() { h.below = nil }
+func (h *CellHead) Forget() { h.below = knownBuckets{} }
 
 // Swap sets the open cell aside in h and takes up the one that was there.
 func (r *CellReader) Swap(h *CellHead) {
