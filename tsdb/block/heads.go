@@ -11,9 +11,7 @@ import (
 func (c *SealedCursor) eachGroup(ordinals []uint32, visit func(from, to int) error) error {
 	for from, to := 0, 0; from < len(ordinals); from = to {
 		if !c.holds(ordinals[from]) {
-			c.wheel.forget()
-			if err := c.open(ordinals[from]); err != nil {
-				c.opened = false
+			if err := c.turnTo(ordinals[from]); err != nil {
 				return err
 			}
 		}

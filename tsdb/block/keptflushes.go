@@ -14,8 +14,13 @@ type keptFlush struct {
 	pages map[uint32]*rowPage // by ordinal / pageRows
 }
 
-// rowPage has the rows of neighbouring series. A row is nil until it is read, and empty if the series has none.
-type rowPage [pageRows][]byte
+// rowPage has the rows of neighbouring series. They share one slice, because a pointer to each row would slow down
+// every garbage collection.
+type rowPage struct {
+	bytes    []byte
+	from, to [pageRows]uint32 // where each row lies in bytes; it is empty if the series has none
+	isRead   [pageRows]bool
+}
 
 const (
 	pageRows     = 16
@@ -76,10 +81,10 @@ func (f *keptFlush) each(ordinals []uint32, s *RowScratch, visit func(i int, row
 		if beginsPage(ordinals, i) {
 			page = f.pages[ordinal/pageRows]
 		}
-		if page == nil || page[ordinal%pageRows] == nil {
+		if at := ordinal % pageRows; page == nil || !page.isRead[at] {
 			s.ordinals = append(s.ordinals, ordinal)
 			s.missed = append(s.missed, missedRow{index: i})
-		} else if row := page[ordinal%pageRows]; len(row) > 0 {
+		} else if row := page.bytes[page.from[at]:page.to[at]:page.to[at]]; len(row) > 0 {
 			if err := visit(i, row); err != nil {
 				return err
 			}
@@ -105,15 +110,30 @@ func (f *keptFlush) add(s *RowScratch, charge func(bytes int) bool) {
 	if !charge(bytes) {
 		return
 	}
-	rows := append([]byte{}, s.rows...) // never nil
-	for i, ordinal := range s.ordinals {
-		page := f.pages[ordinal/pageRows]
-		if page == nil {
-			page = new(rowPage)
-			f.pages[ordinal/pageRows] = page
+	rows := s.rows
+	for from, to := 0, 0; from < len(s.ordinals); from = to {
+		size := s.missed[from].bytes
+		for to = from + 1; to < len(s.ordinals) && !beginsPage(s.ordinals, to); to++ {
+			size += s.missed[to].bytes
 		}
-		page[ordinal%pageRows] = slices.Clip(rows[:s.missed[i].bytes])
-		rows = rows[s.missed[i].bytes:]
+		f.addToPage(s.ordinals[from:to], s.missed[from:to], rows[:size])
+		rows = rows[size:]
+	}
+}
+
+// addToPage adds the rows of some series that lie on one page. The caller holds mu.
+func (f *keptFlush) addToPage(ordinals []uint32, missed []missedRow, rows []byte) {
+	page := f.pages[ordinals[0]/pageRows]
+	if page == nil {
+		page = new(rowPage)
+		f.pages[ordinals[0]/pageRows] = page
+	}
+	end := uint32(len(page.bytes))
+	page.bytes = slices.Concat(page.bytes, rows)
+	for i, ordinal := range ordinals {
+		at := ordinal % pageRows
+		page.from[at], page.to[at], page.isRead[at] = end, end+uint32(missed[i].bytes), true
+		end = page.to[at]
 	}
 }
 

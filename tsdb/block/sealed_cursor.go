@@ -99,17 +99,34 @@ type SealedCursor struct {
 	key         []byte
 	prefix      int
 
-	opened   bool   // [from, to] are the series whose cells are open
-	kept     bool   // and these have not been found by it
-	from, to uint32 // from is the first one that they may have
-	lost     error  // why some of their slices may be missing
-	leapt    bool   // c.it has come to where it stands past damage
-	cells    []*sealedCell
+	openCells
+	// Queries read the buckets of histograms in label order, which is not the stored one. So they go back and forth
+	// where two groups of cells meet. Once the cursor has gone back, it keeps the earlier group open too.
+	earlier  openCells
+	goesBack bool
+
+	walks  bool   // it stands behind the cells that end with the series behind
+	behind uint32 // see walks
+	leapt  bool   // it has come to where it stands past damage
+
 	wheel    *cellWheel // nil until many cells are open
 	table    *timesTable
 	times    timesRows
 	badTimes map[uint32]error // timestamp columns that cannot be read
 	lasts    lastsMemo
+}
+
+// openCells are the cells of a group of neighbouring series.
+type openCells struct {
+	opened   bool
+	from, to uint32 // the cells have all that the series [from, to] have
+	lost     error  // why some of their slices may be missing
+	cells    []*sealedCell
+}
+
+// holds reports whether the cells of a series are open.
+func (o *openCells) holds(ordinal uint32) bool {
+	return o.opened && ordinal >= o.from && ordinal <= o.to
 }
 
 // sealedCell is the cell of a slice, with its row.
@@ -171,7 +188,8 @@ func (c *SealedCursor) findHistograms() error {
 // Close ends the use of the cursor, whose memory goes to the next of its scratch.
 func (c *SealedCursor) Close() error {
 	c.scratch.keep(c.cells[:cap(c.cells)])
-	c.cells, c.opened = nil, false
+	c.scratch.keep(c.earlier.cells[:cap(c.earlier.cells)])
+	c.openCells, c.earlier, c.walks = openCells{}, openCells{}, false
 	c.times.close()
 	if c.it == nil {
 		return nil
@@ -187,14 +205,9 @@ func (c *SealedCursor) HasHistograms() bool { return c.table.histograms.Load() =
 // another series. With a PartialError it returns those that can be read.
 func (c *SealedCursor) Entries(dst []SealedEntry, ordinal uint32) ([]SealedEntry, error) {
 	if !c.holds(ordinal) {
-		if err := c.open(ordinal); err != nil {
-			c.opened = false
+		if err := c.turnTo(ordinal); err != nil {
 			return dst, err
 		}
-		if c.wheel == nil && len(c.cells) >= wheelCellsMin {
-			c.wheel = new(cellWheel)
-		}
-		c.wheel.forget()
 	}
 	lost := c.lost
 	for due := c.wheel.turn(ordinal, len(c.cells)); due != 0; due &= due - 1 {
@@ -234,9 +247,36 @@ func (c *SealedCursor) Entries(dst []SealedEntry, ordinal uint32) ([]SealedEntry
 	return dst, lost
 }
 
-// holds reports whether the cells of a series are open.
-func (c *SealedCursor) holds(ordinal uint32) bool {
-	return c.opened && ordinal >= c.from && ordinal <= c.to
+// turnTo makes the cells of a series the present ones.
+func (c *SealedCursor) turnTo(ordinal uint32) error {
+	c.goesBack = c.goesBack || c.opened && ordinal < c.from
+	if c.goesBack {
+		c.openCells, c.earlier = c.earlier, c.openCells
+	}
+	if !c.holds(ordinal) {
+		if err := c.open(ordinal); err != nil {
+			c.opened = false
+			return err
+		}
+		c.reachBack()
+	}
+	if c.wheel == nil && len(c.cells) >= wheelCellsMin {
+		c.wheel = new(cellWheel)
+	}
+	c.wheel.forget()
+	return nil
+}
+
+// reachBack lets the open cells serve the series before the one that opened them, back to their first.
+func (c *SealedCursor) reachBack() {
+	if c.lost != nil { // The damage may concern only the later series.
+		return
+	}
+	for _, s := range c.cells {
+		if cell := c.scratch.enter(s); cell.Len() > 0 {
+			c.from = min(c.from, cell.Series(0))
+		}
+	}
 }
 
 // open opens the cells that hold a series.
@@ -246,7 +286,7 @@ func (c *SealedCursor) open(ordinal uint32) error {
 	}
 	if known := c.reader.keptRows(ordinal, c.first, c.last); known != nil {
 		c.cells, c.lost = c.cells[:0], nil
-		c.opened, c.kept, c.from, c.to = true, true, ordinal, known.to
+		c.opened, c.from, c.to = true, ordinal, known.to
 		for _, row := range known.rows {
 			if err := c.addCell(row); err != nil {
 				return err
@@ -266,16 +306,23 @@ func (c *SealedCursor) open(ordinal uint32) error {
 // find opens the cells that hold a series in the store. Where damage hides some, c.lost
 // tells, and the cells behind it are open for all series up to theirs: the damage is met
 // once, not for each series in it.
-func (c *SealedCursor) find(ordinal uint32) (err error) {
+func (c *SealedCursor) find(ordinal uint32) error {
+	err := c.readCells(ordinal)
+	c.walks, c.behind = err == nil && !c.leapt, c.to
+	return err
+}
+
+// readCells moves c.it to the cells that hold a series, and opens them.
+func (c *SealedCursor) readCells(ordinal uint32) (err error) {
 	if c.it == nil {
 		r := c.reader
 		if c.it, err = r.store.Scan(r.key(familyValues), r.key(familyValues+1)); err != nil {
 			return err
 		}
 	}
-	walking := c.opened && !c.kept && !c.leapt && ordinal > c.to && c.it.Key() != nil
+	walking := c.walks && ordinal > c.behind && c.it.Key() != nil
 	c.cells, c.lost, c.leapt = c.cells[:0], nil, false
-	c.opened, c.kept, c.from = true, false, ordinal
+	c.opened, c.from, c.to = true, ordinal, c.behind
 	if walking {
 		// The iterator stands behind the cells that were open, mostly on the
 		// next ones.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/chunks/column"
+	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/series"
 )
@@ -96,6 +97,13 @@ func TestCursorsKeepCells(t *testing.T) {
 		}
 		for range 12 {
 			ordinal := uint32(random.IntN(hosts))
+			switch {
+			case cursor.holds(ordinal) || cursor.earlier.holds(ordinal):
+			case reader.keptRows(ordinal, cursor.first, cursor.last) != nil:
+				kept++
+			default:
+				found++
+			}
 			entries, err := cursor.Entries(nil, ordinal)
 			if err != nil || len(entries) == 0 {
 				t.Fatalf("%d entries, %v", len(entries), err)
@@ -108,11 +116,6 @@ func TestCursorsKeepCells(t *testing.T) {
 			if want := float64(int64(ordinal)*samples + (e.First-sealedID.Start)/every); values[0] != want || e.First > mint || e.Last < mint {
 				t.Fatalf("series %d has %v at %d, want %v", ordinal, values[0], e.First, want)
 			}
-			if cursor.kept {
-				kept++
-			} else {
-				found++
-			}
 		}
 		if err := cursor.Close(); err != nil {
 			t.Fatal(err)
@@ -121,5 +124,69 @@ func TestCursorsKeepCells(t *testing.T) {
 	}
 	if found < 200 || kept < 200 {
 		t.Errorf("%d series were found in the store and %d where they were kept", found, kept)
+	}
+}
+
+// valueCounter counts the rows whose values are read.
+type valueCounter struct {
+	kv.Reader
+	read *int
+}
+
+type countedIterator struct {
+	kv.Iterator
+	read *int
+}
+
+func (c valueCounter) Scan(lower, upper []byte) (kv.Iterator, error) {
+	it, err := c.Reader.Scan(lower, upper)
+	return countedIterator{it, c.read}, err
+}
+
+func (it countedIterator) Value() []byte {
+	*it.read++
+	return it.Iterator.Value()
+}
+
+// A query reads the buckets of neighbouring histograms by turns, so it crosses the border of two cells many times.
+func TestACursorThatGoesBackAndForthReadsEachCellOnce(t *testing.T) {
+	const histograms, buckets, inTurn = 120, 11, 6
+	store := memkv.New(memkv.Options{})
+	c := chunks.Columns{Times: []int64{sealedID.Start, sealedID.Start + 1000}}
+	w := NewSealWriter(store, sealedID, 86_400_000, PlanSlices(c.Times[0], c.Times[1], 2), column.Fast)
+	for i := range histograms * buckets {
+		c.Values = []float64{0, float64(i)}
+		if err := w.Add(series.AppendLabels(nil, labels.FromStrings("__name__", "m", "h", fmt.Sprintf("%04d", i))), &c, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	finish(t, store, w)
+	rowsFor := func(ordinalAt func(i int) int) (rows int) {
+		reader := NewReader(valueCounter{store, &rows}, list(t, store).Readable[0])
+		cursor, err := reader.NewSealedCursor(c.Times[0], c.Times[1], new(SealedScratch))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cursor.Close()
+		for i := range histograms * buckets {
+			values := make([]float64, len(c.Times))
+			entries, err := cursor.Entries(nil, uint32(ordinalAt(i)))
+			if err != nil || len(entries) != 1 {
+				t.Fatalf("series %d has %d entries, %v", ordinalAt(i), len(entries), err)
+			}
+			if err := cursor.Values(values, &entries[0]); err != nil || values[1] != float64(ordinalAt(i)) {
+				t.Fatalf("series %d has %v, %v", ordinalAt(i), values, err)
+			}
+		}
+		return rows
+	}
+	ascending := rowsFor(func(i int) int { return i })
+	byTurns := rowsFor(func(i int) int {
+		first, at := i/(inTurn*buckets)*inTurn*buckets, i%(inTurn*buckets)
+		return first + at%inTurn*buckets + (buckets - 1 - at/inTurn)
+	})
+	// The first step back finds the earlier cell closed.
+	if ascending < histograms*buckets/cellSeriesMax || byTurns > ascending+1 {
+		t.Errorf("the cursor read %d rows in ascending order, and %d by turns", ascending, byTurns)
 	}
 }
