@@ -89,6 +89,7 @@ func (b *selectionBuilder) addListed(reader int, list *block.Selected) {
 
 // addFound adds a cursor over series in memory whose labels are at hand.
 func (b *selectionBuilder) addFound(found *block.Found) {
+	b.join.refs = found.Refs
 	b.add(cursor{reader: inMemory, sets: found.Labels, refs: found.Refs}, len(found.Refs))
 }
 

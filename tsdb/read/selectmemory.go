@@ -61,6 +61,7 @@ func (b *selectionBuilder) addSorted(refs []index.Ref) error {
 	if b.lasts == nil {
 		refs = firstOf(refs, b.want.limit)
 	}
+	b.join.refs = refs
 	b.add(cursor{reader: inMemory, stream: &labelStream{unread: len(refs), refs: refs}, borrowed: true}, len(refs))
 	return b.memory.Borrow(int64(len(refs)) * ordinalBytes)
 }

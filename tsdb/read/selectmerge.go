@@ -57,7 +57,7 @@ type mergeNode struct {
 
 // beginMerge reads the first label sets of each cursor.
 func (b *selectionBuilder) beginMerge() (m *merger, err error) {
-	m = &merger{builder: b}
+	m = &merger{builder: b, rowsMax: len(b.join.parts), rowsLeft: b.join.rows}
 	streams := 0
 	for i := range b.cursors {
 		c := &b.cursors[i]
@@ -222,7 +222,7 @@ func (b *selectionBuilder) mergeAll() (list []entry, err error) {
 	if b.memory.Held() > m.resultBytes { // The cursors have held label sets, and some of those now belong to the list.
 		b.memory.ShrinkTo(bytesOf(list))
 	}
-	b.cursors = nil
+	b.cursors, b.join = nil, twinJoin{}
 	return list, nil
 }
 
@@ -236,6 +236,9 @@ func (m *merger) estimateRest() int {
 			if mayBeFew := c.stream != nil && len(c.stream.pending) > 0; !mayBeFew {
 				largest = max(largest, c.count)
 			}
+		}
+		if b.join.rows > 0 { // Then few series are in several cursors.
+			return min(b.places, 3*largest+chargeSeries)
 		}
 		return max(largest, min(b.places, 8))
 	}
@@ -288,7 +291,7 @@ func (m *merger) appendSeries(list []entry, n int) ([]entry, error) {
 func (m *merger) appendAlone(list []entry, n int) []entry {
 	c := m.root.cursor
 	isAtHand := c != nil && c.reader == inMemory && !c.borrowed
-	if !isAtHand || m.builder.lasts != nil || m.cutter.names != nil {
+	if !isAtHand || len(m.builder.join.parts) > 0 || m.builder.lasts != nil || m.cutter.names != nil {
 		return list
 	}
 	first, count := len(list), min(n-len(list), len(c.sets)-1-c.at)
@@ -311,7 +314,11 @@ func (m *merger) takeSeries() error {
 	if cap(m.rows) < min(m.rowsMax, m.rowsLeft) {
 		m.rows = make([]rowPlace, 0, min(m.rowsLeft, max(placesAtOnce, 8*m.rowsMax)))
 	}
-	return m.take(m.root)
+	err := m.take(m.root)
+	if join := &m.builder.join; m.ref != 0 && len(join.parts) > 0 {
+		m.rows = join.complete(m.ref, m.rows)
+	}
+	return err
 }
 
 // hold charges n further bytes, as far as they exceed the peak.

@@ -25,12 +25,17 @@ func (q *Querier) SelectNeeded(ctx context.Context, mint, maxt int64, ms []*labe
 	return s, nil
 }
 
-// labelCutter makes the label sets of SelectNeeded. Without names it leaves them whole.
+// labelCutter shortens label sets for SelectNeeded, so that a wide aggregation does not keep all labels of all series.
+// Without names it leaves the sets whole.
 type labelCutter struct {
 	names          []string
-	needed, others []byte
-	// skipped is how many bytes the last set had before its first needed label. They begin others.
-	skipped int
+	needed, others []byte // the two kinds of labels of the last set
+
+	// The buckets of a histogram are neighbours, and agree in all labels before le. So the cutter remembers that
+	// beginning of a set, and how far it had come at its end.
+	beginning            []byte
+	neededEnd, othersEnd int
+	namesLeft            []string
 }
 
 // cut returns the needed labels of a set, and a hash of the others. The result is valid until the next call.
@@ -38,28 +43,31 @@ func (c *labelCutter) cut(ls labels.Labels) labels.Labels {
 	if c.names == nil {
 		return ls
 	}
-	text, names := textOf(ls), c.names
-	// Neighbours mostly begin alike, so their first labels need no second look.
-	if len(text) < c.skipped || text[:c.skipped] != string(c.others[:c.skipped]) {
-		c.skipped = 0
+	text := textOf(ls)
+	resumes := len(c.beginning) > 0 && len(text) >= len(c.beginning) && text[:len(c.beginning)] == string(c.beginning)
+	if !resumes {
+		c.beginning, c.neededEnd, c.othersEnd, c.namesLeft = c.beginning[:0], 0, 0, c.names
 	}
-	c.needed, c.others = c.needed[:0], c.others[:c.skipped]
-	sorted := c.skipped // The bytes before lie in needed or in others.
-	for at := sorted; at < len(text) && len(names) > 0; {
+	names := c.namesLeft
+	c.needed, c.others = c.needed[:c.neededEnd], c.others[:c.othersEnd]
+	copied := len(c.beginning) // The bytes before lie in needed or in others.
+	for at := copied; at < len(text) && len(names) > 0; {
 		from, to := stringAt(text, at)
 		name := text[from:to]
+		if !resumes && name == labels.BucketLabel {
+			c.others, copied = append(c.others, text[copied:at]...), at
+			c.beginning = append(c.beginning, text[:at]...)
+			c.neededEnd, c.othersEnd, c.namesLeft = len(c.needed), len(c.others), names
+		}
 		_, end := stringAt(text, to)
 		if names = namesFrom(names, name); len(names) > 0 && names[0] == name {
-			if len(c.needed) == 0 {
-				c.skipped = at
-			}
-			c.others = append(c.others, text[sorted:at]...)
+			c.others = append(c.others, text[copied:at]...)
 			c.needed = append(c.needed, text[at:end]...)
-			sorted, names = end, names[1:]
+			copied, names = end, names[1:]
 		}
 		at = end
 	}
-	c.others = append(c.others, text[sorted:]...)
+	c.others = append(c.others, text[copied:]...)
 	const hashBytes = 8
 	c.needed = append(append(append(c.needed, byte(len(series.OthersLabel))), series.OthersLabel...), hashBytes)
 	c.needed = binary.LittleEndian.AppendUint64(c.needed, xxh3.Hash(c.others))

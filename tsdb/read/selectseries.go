@@ -20,7 +20,8 @@ import (
 //     selectmemory.go). The cursor of a small selection has all its label sets, which a cache keeps for
 //     the next query. Any other cursor reads a few label sets at a time (selectcursor.go).
 //  2. A merge of the cursors names each series once, with all places of its samples (selectmerge.go).
-//     It copies only the labels that the query needs (selectneeded.go).
+//     It copies only the labels that the query needs (selectneeded.go). No cursor reads the stored labels of a
+//     series that is known to be in memory too (selecttwins.go).
 
 // selectSeries finds the series that satisfy ms and may have samples in
 // [mint, maxt].
@@ -84,6 +85,7 @@ type selectionBuilder struct {
 
 	cursors []cursor // in the order of their places
 	places  int      // the series of all cursors together, so the selection has no more
+	join    twinJoin
 
 	activity  *block.Activity // of the generation being added; nil: all its series count
 	last      *block.Selected // has exactly the series of the last cursor; may be nil
@@ -122,10 +124,14 @@ func (r *generationReader) overlaps(mint, maxt int64) bool {
 	return slices.ContainsFunc(r.flushes, func(f block.Summary) bool { return f.MinTime <= maxt && f.MaxTime >= mint })
 }
 
-// addPlaces adds the cursors of each generation, and of the memory.
+// addPlaces adds the cursors of the memory, and of each generation. The memory comes first, because the generations
+// leave out series that it has.
 func (b *selectionBuilder) addPlaces(mint, maxt int64, ms []*labels.Matcher) error {
 	q, ctx := b.q, b.ctx
 	prepared, text := index.PrepareUntil(ctx.Err, ms), index.MatchersText(ms)
+	if err := b.selectMemory(mint, maxt, ms, text); err != nil {
+		return err
+	}
 	mayReadAhead := b.want.limit == 0 && q.storage.remote == nil
 	for i := range q.readers {
 		if !q.readers[i].overlaps(mint, maxt) {
@@ -143,7 +149,7 @@ func (b *selectionBuilder) addPlaces(mint, maxt int64, ms []*labels.Matcher) err
 			b.readAhead(i+1, span{mint, maxt}, ms, text)
 		}
 	}
-	return cmp.Or(b.selectMemory(mint, maxt, ms, text), ctx.Err())
+	return ctx.Err()
 }
 
 // add adds a cursor that gives n series at most.
@@ -162,7 +168,7 @@ func (b *selectionBuilder) countAndRestart() error {
 	for err == nil && !m.ended() {
 		_, err = m.nextPiece()
 	}
-	b.cursors, b.places, b.last = nil, 0, nil
+	b.cursors, b.places, b.last, b.join = nil, 0, nil, twinJoin{}
 	b.memory.Release()
 	return err
 }

@@ -78,6 +78,9 @@ func (b *selectionBuilder) addActive(reader int, found *roaring.Bitmap, pending 
 			return err
 		}
 	}
+	if active, err = b.withoutTwins(reader, active); err != nil || active.IsEmpty() {
+		return err
+	}
 	return b.addStreams(reader, active, pending)
 }
 
