@@ -130,7 +130,9 @@ func blockRows(n, steps int) int {
 	rows := blockPoints / max(steps, 1)
 	switch {
 	case rows >= readRows:
-		rows = readRows
+		// Two workers each decode the buckets of a histogram that lies in both their blocks. So many series get larger blocks.
+		const readsMax, blocksMin = 4, 4 * workersMax
+		rows = readRows * max(min(rows/readRows, readsMax, n/(blocksMin*readRows)), 1)
 	case rows < 1:
 		rows = 1
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/bits"
 	"slices"
+	"strings"
 
 	"github.com/prometheus/prometheus/model/labels"
 )
@@ -16,7 +17,9 @@ func (q *Query) merged(op Operator, rangeEval bool) Operator {
 	if q.DelayedNames && (!rangeEval || op.Grid().Instant()) {
 		return op
 	}
-	return &merge{query: q, child: op}
+	m := &merge{query: q, child: op}
+	m.selector, _ = op.(*overSelector)
+	return m
 }
 
 // merge is what merged returns.
@@ -26,6 +29,8 @@ type merge struct {
 	series []Series
 	to     []int   // the series that each of the child's becomes; nil if they are unique
 	early  *Matrix // the child's rows, which are needed for the order
+
+	selector *overSelector // that child computes; nil if it is another operator
 }
 
 func (m *merge) Grid() Grid { return m.child.Grid() }
@@ -34,6 +39,9 @@ func (m *merge) Series(ctx context.Context) ([]Series, error) {
 	series, err := m.child.Series(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if m.selector != nil && loseTheSame(m.selector.series, series) {
+		return series, nil
 	}
 	m.series, m.to = unite(series)
 	if m.to == nil {
@@ -48,6 +56,20 @@ func (m *merge) Series(ctx context.Context) ([]Series, error) {
 		m.to = ascending(len(m.series))
 	}
 	return m.series, nil
+}
+
+// loseTheSame reports whether all series of a selection have lost the same first labels, such as one metric name.
+// Then they are still distinct.
+func loseTheSame(selected, left []Series) bool {
+	lost := ""
+	for i := range selected {
+		before, isEnd := strings.CutSuffix(encoded(selected[i].Labels), encoded(left[i].Labels))
+		if !isEnd || i > 0 && before != lost {
+			return false
+		}
+		lost = before
+	}
+	return true
 }
 
 func ascending(n int) []int {

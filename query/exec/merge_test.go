@@ -73,3 +73,23 @@ func BenchmarkUniteSeries(b *testing.B) {
 		})
 	}
 }
+
+func TestOnlySeriesThatLoseTheSameLabelsSkipTheMerge(t *testing.T) {
+	q := &Query{}
+	for _, c := range []struct {
+		name   string
+		second []string
+		want   bool
+	}{
+		{"one name", []string{"__name__", "m", "a", "2"}, true},
+		{"another name", []string{"__name__", "n", "a", "1"}, false},
+		{"no name", []string{"a", "1"}, false},
+		{"a unit besides", []string{"__name__", "m", "__unit__", "s", "a", "1"}, false},
+		{"a label before the name", []string{"A", "1", "__name__", "m"}, false},
+	} {
+		selected := []Series{{Labels: labels.FromStrings("__name__", "m", "a", "1")}, {Labels: labels.FromStrings(c.second...)}}
+		if got := loseTheSame(selected, []Series{q.withoutName(selected[0]), q.withoutName(selected[1])}); got != c.want {
+			t.Errorf("%s: got %v", c.name, got)
+		}
+	}
+}

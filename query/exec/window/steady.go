@@ -208,6 +208,16 @@ func (s *Samples) walk(step int64) walk {
 // fill sets dst to the positions of the steps, of which the first is at, and a rest
 // beyond it.
 func (w walk) fill(dst []int32, at, rest int64) {
+	if w.rest == 0 && w.whole > 0 { // The usual case needs no rest, and bounds only at both ends.
+		i := 0
+		for ; i < len(dst) && at < 0; i, at = i+1, at+w.whole {
+			dst[i] = 0
+		}
+		for ; i < len(dst) && at < w.samples; i, at = i+1, at+w.whole {
+			dst[i] = int32(at)
+		}
+		dst = dst[i:]
+	}
 	for i := range dst {
 		dst[i] = int32(max(0, min(at, w.samples)))
 		at += w.whole

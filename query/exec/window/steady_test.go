@@ -76,3 +76,17 @@ func TestShortWindows(t *testing.T) {
 		}
 	}
 }
+
+func TestAWalkClampsItsPositions(t *testing.T) {
+	for _, step := range []int64{0, 10, 15, 30} {
+		for at := int64(-9); at < 12; at++ {
+			w, got := walk{whole: step / 10, rest: step % 10, every: 10, samples: 8}, make([]int32, 7)
+			w.fill(got, at, 3)
+			for i := range got {
+				if want := min(max(at+(3+int64(i)*step)/10, 0), 8); int64(got[i]) != want {
+					t.Fatalf("steps of %d from %d: got %v, want %d at %d", step, at, got, want, i)
+				}
+			}
+		}
+	}
+}
