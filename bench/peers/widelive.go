@@ -24,8 +24,8 @@ const (
 	wideLiveEpochs = costEpochs + 4
 	bucketRates    = `rate(http_request_duration_seconds_bucket[5m])`
 	// profileSeconds is how long a server is profiled, and profiledQueries how many queries it answers meanwhile.
-	profileSeconds  = 15
-	profiledQueries = 3
+	profileSeconds  = 12
+	profiledQueries = 5
 	// profiledCores stands for a large machine. A server then divides all the work that it can divide.
 	profiledCores = "GOMAXPROCS=32"
 )
@@ -48,7 +48,7 @@ func wideLiveQuestions() []question {
 }
 
 // tryWideLive asks wide queries of a Kubernetes fleet whose samples lie as they do after live writes.
-// Varve is loaded and asked once for each of two memory limits.
+// Varve is loaded and asked once for each of two memory limits. At last both servers are profiled as on a large machine.
 func tryWideLive(ctx context.Context, t *trial) {
 	t.end = time.Now().Truncate(minute)
 	f := podFleet(t.options, t.scaled(wideLiveSeries), t.end.Add(-wideLiveEpochs*costScrapes*costInterval), costInterval)
@@ -61,17 +61,18 @@ func tryWideLive(ctx context.Context, t *trial) {
 		}
 		return s.loadAsLive(ctx, f)
 	})
-	var varveFlags []string
-	for _, limit := range []string{"16GiB", "4GiB"} {
-		varveFlags = []string{"--web.enable-pprof", "--storage.memory-limit=" + limit}
+	loadVarve := func(limit string) {
 		t.each(func(s *running) error {
 			if !s.isVarve() {
 				return nil
 			}
 			discard([]*running{s})
-			return s.loadAsLive(ctx, f, varveFlags...)
+			return s.loadAsLive(ctx, f, "--web.enable-pprof", "--storage.memory-limit="+limit)
 		})
 		t.settle(ctx, 2)
+	}
+	for _, limit := range []string{"4GiB", "16GiB"} {
+		loadVarve(limit)
 		for _, q := range wideLiveQuestions() {
 			q.title += ", " + limit
 			if len(t.options.queries.chosen([]question{q})) > 0 {
@@ -79,7 +80,17 @@ func tryWideLive(ctx context.Context, t *trial) {
 			}
 		}
 	}
-	t.each(func(s *running) error { return t.noteSerialTime(ctx, s, varveFlags) })
+	// A restart would flush Varve's memory, so only the peer keeps its data.
+	t.each(func(s *running) error {
+		s.env = append(s.env, profiledCores)
+		if s.isVarve() {
+			return nil
+		}
+		s.process.kill()
+		return s.open(ctx)
+	})
+	loadVarve("4GiB")
+	t.each(func(s *running) error { return t.noteSerialTime(ctx, s) })
 }
 
 // askRepeatedly measures a question some times after a first one. Slow questions too get a median that way.
@@ -95,18 +106,8 @@ func (s *running) askRepeatedly(ctx context.Context, q question, end time.Time, 
 	return r, err
 }
 
-// noteSerialTime restarts a server as on a large machine, and profiles the first question.
-// The server is killed, so that Varve replays its last samples into memory and does not flush them.
-func (t *trial) noteSerialTime(ctx context.Context, s *running, varveFlags []string) error {
-	s.process.kill()
-	s.env = append(s.env, profiledCores)
-	var flags []string
-	if s.isVarve() {
-		flags = varveFlags
-	}
-	if err := s.open(ctx, flags...); err != nil {
-		return err
-	}
+// noteSerialTime profiles the first question, and adds to the report how much of it ran on one goroutine.
+func (t *trial) noteSerialTime(ctx context.Context, s *running) error {
 	q := wideLiveQuestions()[0]
 	for range profiledQueries { // They fill the caches.
 		if _, err := s.ask(ctx, q, t.end); err != nil {
