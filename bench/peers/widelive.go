@@ -16,6 +16,12 @@ import (
 	"github.com/varve-db/varve/bench"
 )
 
+// This file is the benchmark "Wide queries" of BENCHMARKS.md. It sends the scrapes of a large Kubernetes cluster to Varve
+// and to VictoriaMetrics, and measures queries over all buckets of a histogram. Nothing forces a compaction, so the samples
+// lie as on a running server: the oldest are compacted, newer ones are flushed to disk, and the newest are in memory.
+//
+// An epoch is the ten minutes between two flushes. The constants that begin with cost are those of writecost.go.
+
 const (
 	// With these series and this life of a pod, the buckets have 180,000 series in two hours.
 	wideLiveSeries     = 500_000

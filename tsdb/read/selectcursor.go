@@ -12,7 +12,13 @@ import (
 	"github.com/varve-db/varve/tsdb/block"
 )
 
-// inMemory stands for the series in memory where the number of a generation's reader would.
+// A selector such as up{job="api"} finds series in several places: in memory, and in each generation on disk. A
+// generation is like a block of Prometheus, and numbers its series by ordinals. It is sealed once it is compacted.
+//
+// This file lists the matching series of one place in label order, so that selectmerge.go can merge the places. A
+// selector may match millions of series. So a cursor can read their label sets in batches, into memory that it reuses.
+
+// inMemory is the value of cursor.reader for the series in memory.
 const inMemory = -1
 
 // cursor goes through some series of one place in label order.
@@ -35,7 +41,7 @@ type cursor struct {
 	borrowed bool         // The bytes of sets belong to a stream, so a selection must copy them.
 }
 
-// keptPlaces are what was selected before from one of the querier's readers.
+// keptPlaces are the series that an earlier query selected from a generation, as the cache has them.
 type keptPlaces struct {
 	reader int32
 	*block.Selected
@@ -43,23 +49,24 @@ type keptPlaces struct {
 
 // labelStream reads the label sets of a cursor a few at a time. Each read overwrites the sets of the read before.
 //
-// The ordinals of a sealed generation follow label order only nearly. So a set waits until the floor has
-// reached it, which no unread set lies below.
+// A sealed generation stores the buckets of a histogram side by side, so its ordinals follow label order only nearly.
+// Each batch is sorted, and tells a floor: a label set that no unread set sorts before. The cursor gets the sets up to
+// the floor. The others wait for the next batch.
 type labelStream struct {
 	unread int
 	refs   []index.Ref // the unread series in memory
 
-	strand    block.Strand
+	strand    block.Strand            // the series on disk, and how to find the floor
 	ordinals  roaring.ManyIntIterable // the unread part of strand
 	batch     []uint32                // of ordinals, read last
-	pending   []index.Matcher
-	divisible bool // block.Reader.BoundStrands may take over the unread series
+	pending   []index.Matcher         // that the index has not applied, so each label set is checked
+	divisible bool                    // the unread series may be split by their value of le: see divide
 
 	// sets and ids have the series of the cursor, and behind them those that wait. Their bytes lie in text.
 	sets        []labels.Labels
 	ids         []uint32
 	text, spare []byte
-	charged     int64 // bytes
+	charged     int64 // bytes that count against the query's memory
 }
 
 // storedCursor returns a cursor that reads the series of a strand, as far as they satisfy pending.
@@ -69,7 +76,7 @@ func storedCursor(reader int32, s block.Strand, pending []index.Matcher) cursor 
 	return cursor{reader: reader, stream: stream, borrowed: true}
 }
 
-// refill gives a cursor at least one further series, unless it has ended or is crowded.
+// refill reads batches until a cursor has a further series. It stops early if too many sets wait: see crowded.
 func (m *merger) refill(c *cursor) error {
 	s := c.stream
 	s.drop(len(c.sets))
@@ -143,6 +150,7 @@ func (s *labelStream) add(ls series.Labels, further int, builder *labels.Scratch
 	return nil
 }
 
+// readMemory reads the next n label sets of a cursor from the index in memory.
 func (m *merger) readMemory(c *cursor, n int) error {
 	s := c.stream
 	c.refs, s.refs = s.refs[:n], s.refs[n:]
@@ -153,6 +161,7 @@ func (m *merger) readMemory(c *cursor, n int) error {
 	return err
 }
 
+// readStored reads the next n label sets of a cursor from disk, and gives the cursor all sets up to the new floor.
 func (m *merger) readStored(c *cursor, n int) error {
 	s, r := c.stream, &m.builder.q.readers[c.reader]
 	if cap(s.batch) < n {

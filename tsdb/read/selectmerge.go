@@ -10,8 +10,15 @@ import (
 	"github.com/varve-db/varve/index"
 )
 
+// The samples of one series can lie in several places: in memory, and in generations on disk, which are like blocks of
+// Prometheus. For a selector, each place gives a cursor over its matching series in label order (selectcursor.go).
+//
+// This file merges those cursors, as Prometheus merges the series of its blocks. The result has one entry for each
+// series: its labels, its reference in memory, and its number in each generation. No sample is read yet. A query takes
+// the whole list (mergeAll), and an export takes it in pieces (nextPiece). Both are charged for the memory that they use.
+
 const (
-	// pieceSeries is how many series a piece has.
+	// pieceSeries is how many series nextPiece returns at a time.
 	pieceSeries = 8 * blockSeries
 	// aheadSeries is how many label sets all cursors read at a time together, and aheadMin each at least.
 	aheadSeries = 4096
@@ -31,10 +38,10 @@ type merger struct {
 	count   int        // of the series so far
 	taken   int        // of the cursors' series so far
 
-	// ref and rows are the places of the series being taken. The next series' rows will follow in the same array.
+	// ref and rows tell where the present series lies in memory and on disk. The rows of many series share an array.
 	ref               index.Ref
 	rows              []rowPlace
-	rowsMax, rowsLeft int // of one series, and of all that are still to come
+	rowsMax, rowsLeft int // the most rows of one series, and the rows of all series still to come
 
 	arena  labelArena
 	cutter labelCutter // has no names if the labels stay whole
@@ -46,11 +53,12 @@ type merger struct {
 	resultBytes int64 // of bytes, for the last piece or the whole list
 }
 
+// mergeNode is a node of the merger's tree. It has either two children or a cursor.
 type mergeNode struct {
 	left, right *mergeNode
-	cursor      *cursor // of a leaf
-	lowest      labels.Labels
-	borrowed    bool // The bytes of lowest belong to a stream, which will overwrite them.
+	cursor      *cursor       // of a leaf
+	lowest      labels.Labels // the next series below this node
+	borrowed    bool          // The bytes of lowest belong to a stream, which will overwrite them.
 	ended       bool
 	order       int // below 0: only left has lowest; above 0: only right; 0: both
 }
@@ -150,6 +158,7 @@ func (m *merger) settle(n *mergeNode) error {
 	return nil
 }
 
+// replaceCrowded replaces a leaf whose cursor needs too much memory by a subtree with a cursor for each value of le.
 func (m *merger) replaceCrowded(n *mergeNode) error {
 	parts, err := m.divide(n.cursor)
 	if err != nil {
@@ -258,8 +267,8 @@ func (m *merger) nextPiece() (piece []entry, err error) {
 	return piece, err
 }
 
-// appendSeries takes so many further series as a list needs to reach n, which is at most its capacity. It appends
-// those that have not expired, and charges for them.
+// appendSeries merges further series until a list would have n, which is at most its capacity. It leaves out series
+// that a retention policy has expired, and charges the query for the others.
 func (m *merger) appendSeries(list []entry, n int) ([]entry, error) {
 	b := m.builder
 	first := len(list)
@@ -286,8 +295,8 @@ func (m *merger) appendSeries(list []entry, n int) ([]entry, error) {
 	return list, cmp.Or(b.ctx.Err(), b.charge(m.count), m.hold(bytes))
 }
 
-// appendAlone is the short way for the selections of most rules, which lie only in memory and whose labels the cache has.
-// It leaves the last series to the usual way, which ends the cursor.
+// appendAlone skips the tree if all series lie in memory and the cache has their labels, as for most rules.
+// It leaves the last series to appendSeries, which marks the cursor as ended.
 func (m *merger) appendAlone(list []entry, n int) []entry {
 	c := m.root.cursor
 	isAtHand := c != nil && c.reader == inMemory && !c.borrowed

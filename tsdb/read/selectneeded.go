@@ -11,9 +11,12 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-// SelectNeeded is SelectColumns for a reader that looks only at the labels with some names, which
-// ascend. The series keep the order of their whole sets. In a large selection one label stands for
-// all others, so two sets are equal after the loss of a needed label only if the whole sets are.
+// A query such as sum by (namespace) (rate(x[5m])) looks at few labels of each series. This file drops the other labels
+// from a large selection, which saves most of its memory. A hash of the dropped labels takes their place, in the label
+// series.OthersLabel. So two series still differ, also after rate has removed their metric names.
+
+// SelectNeeded is SelectColumns for a query that looks only at the labels with some names, which must be sorted.
+// The series keep the order of their whole label sets. A small selection keeps all labels.
 func (q *Querier) SelectNeeded(ctx context.Context, mint, maxt int64, ms []*labels.Matcher, names []string) (*ColumnSet, error) {
 	mint, maxt = max(mint, q.mint), min(maxt, q.maxt)
 	selected, err := q.selectFirst(ctx, mint, maxt, ms, listing{needed: names})
@@ -39,6 +42,7 @@ type labelCutter struct {
 }
 
 // cut returns the needed labels of a set, and a hash of the others. The result is valid until the next call.
+// It works on the string that a labels.Labels is: names and values by turns, each behind its length.
 func (c *labelCutter) cut(ls labels.Labels) labels.Labels {
 	if c.names == nil {
 		return ls
@@ -76,7 +80,7 @@ func (c *labelCutter) cut(ls labels.Labels) labels.Labels {
 
 // namesFrom returns those of some sorted names that are not below name.
 func namesFrom(names []string, name string) []string {
-	if first := names[0]; first != "" && first[0] > name[0] || first == name { // That decides for most labels.
+	if first := names[0]; first != "" && first[0] > name[0] || first == name { // For most labels, that saves the search.
 		return names
 	}
 	below, _ := slices.BinarySearch(names, name)

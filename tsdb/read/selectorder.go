@@ -7,23 +7,30 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 )
 
-// labelSorter puts the label sets of one place into label order. It keeps its memory for the next call.
+// Queries need their series sorted by labels, as labels.Compare sorts them. Most stored series are in that order already.
+// But compacted ("sealed") data keeps the buckets of each histogram together, as if le were the last label:
 //
-// Mostly they are in order already. But a sealed generation keeps the buckets of a histogram together, as if le were
-// the last label. Neighbours that agree in all labels before le form a run. Sorting each run by le alone restores label order.
+//	stored:       {le="1", pod="a"} {le="2", pod="a"} {le="1", pod="b"} {le="2", pod="b"}
+//	label order:  {le="1", pod="a"} {le="1", pod="b"} {le="2", pod="a"} {le="2", pod="b"}
+//
+// This file restores label order without a full sort. Neighbours that agree in all labels before le are called a run,
+// and a value of le is called a bound. A stable sort of each run by its bounds is enough.
+
+// labelSorter sorts the label sets that a selector has found in one block of data. It keeps its memory for the next call.
 type labelSorter struct {
-	order   []int32 // the positions of the sets, once sorted
-	byBound []int32 // the same, sorted only by le
-	run     []int32 // of each set: the position at which its run begins
-	bound   []int32 // of each set: the number of its value of le
-	next    []int32 // where a counting sort puts the next set of a bound, or of a run
-	numbers map[string]int32
-	bounds  []string // by number
-	sets    []labels.Labels
+	order   []int32          // the positions of the sets, once sorted
+	byBound []int32          // the same, sorted only by le
+	run     []int32          // of each set: the position at which its run begins
+	bound   []int32          // of each set: the number of its value of le
+	next    []int32          // where a counting sort puts the next set of a bound, or of a run
+	numbers map[string]int32 // of the values of le
+	bounds  []string         // by number
+	sets    []labels.Labels  // scratch of apply, like ids
 	ids     []uint32
 }
 
-// sort sorts sets with their ids, and reports whether the sets are distinct. Equal sets keep their order.
+// sort sorts sets together with ids, the numbers of their series, and reports whether the sets are distinct.
+// Equal sets keep their order. If the quick way for sealed data fails, a full sort follows.
 func (s *labelSorter) sort(sets []labels.Labels, ids []uint32, sealed bool) (distinct bool) {
 	if ascends(sets) {
 		return true
@@ -43,6 +50,7 @@ func (s *labelSorter) sort(sets []labels.Labels, ids []uint32, sealed bool) (dis
 	return ascends(sets)
 }
 
+// ascends reports whether each set is above the one before.
 func ascends(sets []labels.Labels) bool {
 	for i := 1; i < len(sets); i++ {
 		if labels.Compare(sets[i-1], sets[i]) >= 0 {
@@ -123,6 +131,7 @@ func (s *labelSorter) findRuns(sets []labels.Labels) {
 	}
 }
 
+// numberOf returns the number of a value of le. A new value gets the next one.
 func (s *labelSorter) numberOf(bound string) int32 {
 	number, known := s.numbers[bound]
 	if !known {
