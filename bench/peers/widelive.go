@@ -20,15 +20,18 @@ import (
 // and to VictoriaMetrics, and measures queries over all buckets of a histogram. Nothing forces a compaction, so the samples
 // lie as on a running server: the oldest are compacted, newer ones are flushed to disk, and the newest are in memory.
 //
-// An epoch is the ten minutes between two flushes. The constants that begin with cost are those of writecost.go.
+// An epoch is the ten minutes between two flushes: costScrapes scrapes, costInterval apart. Varve compacts by itself after
+// costEpochs of them. A question is a query to measure, a trial is the run with its report, and running is one server.
 
 const (
-	// With these series and this life of a pod, the buckets have 180,000 series in two hours.
+	// 88,000 of the active series are buckets. Each pod is replaced once in two hours, so a query selects about 180,000.
 	wideLiveSeries     = 500_000
 	wideLivePodMinutes = 120
-	// Varve compacts the first costEpochs by itself. The last epoch stays in memory, and those between are flushes.
+	// Three epochs after the compacted ones are flushed, and the fourth stays in memory.
 	wideLiveEpochs = costEpochs + 4
 	bucketRates    = `rate(http_request_duration_seconds_bucket[5m])`
+	// wideLiveGoal is the share of VictoriaMetrics's CPU time that Varve may take.
+	wideLiveGoal = 0.35
 	// profileSeconds is how long a server is profiled, and profiledQueries how many queries it answers meanwhile.
 	profileSeconds  = 12
 	profiledQueries = 5
@@ -36,7 +39,7 @@ const (
 	profiledCores = "GOMAXPROCS=32"
 )
 
-// wideLiveQuestions returns the panels that a large team opens in an incident. The first one is also profiled.
+// wideLiveQuestions returns the queries that a large team runs in an incident. The first one is also profiled.
 func wideLiveQuestions() []question {
 	quantile := `histogram_quantile(0.99, sum by (le, namespace) (` + bucketRates + `))`
 	byPod := `sum by (pod, route) (` + bucketRates + `)`
@@ -48,19 +51,19 @@ func wideLiveQuestions() []question {
 		{title: "sum by pod and route, 2 h, gzip", kind: rangeQuery, query: byPod, span: 2 * hour, gzip: true},
 	}
 	for i := range all {
-		all[i].step, all[i].state, all[i].target = costInterval, asItLies, 0.35
+		all[i].step, all[i].state, all[i].target = costInterval, asItLies, wideLiveGoal
 	}
 	return all
 }
 
-// tryWideLive asks wide queries of a Kubernetes fleet whose samples lie as they do after live writes.
+// tryWideLive runs the benchmark.
 // Varve is loaded and asked once for each of two memory limits. At last both servers are profiled as on a large machine.
 func tryWideLive(ctx context.Context, t *trial) {
 	t.end = time.Now().Truncate(minute)
 	f := podFleet(t.options, t.scaled(wideLiveSeries), t.end.Add(-wideLiveEpochs*costScrapes*costInterval), costInterval)
 	f.ChurnPerMinute = f.Series / wideLivePodMinutes
 	t.report.Series, t.report.Samples = f.Series, f.Series*wideLiveEpochs*costScrapes
-	// Varve comes last, because it flushes its memory after ten minutes.
+	// The peer is loaded first. Otherwise Varve would flush its memory while it waits for the peer.
 	t.each(func(s *running) error {
 		if s.isVarve() {
 			return nil
@@ -86,7 +89,7 @@ func tryWideLive(ctx context.Context, t *trial) {
 			}
 		}
 	}
-	// A restart would flush Varve's memory, so only the peer keeps its data.
+	// The servers need a new start for GOMAXPROCS. That would flush Varve's memory, so Varve is loaded anew instead.
 	t.each(func(s *running) error {
 		s.env = append(s.env, profiledCores)
 		if s.isVarve() {
@@ -99,7 +102,7 @@ func tryWideLive(ctx context.Context, t *trial) {
 	t.each(func(s *running) error { return t.noteSerialTime(ctx, s) })
 }
 
-// askRepeatedly measures a question some times after a first one. Slow questions too get a median that way.
+// askRepeatedly runs a query once to fill the caches, and then measures it the given number of times.
 func (s *running) askRepeatedly(ctx context.Context, q question, end time.Time, times int) (asked, error) {
 	first := asked{Server: s.name}
 	err := s.measure(ctx, q, end, 1, &first)
@@ -169,7 +172,8 @@ func (s *running) profileQuery(ctx context.Context, q question, end time.Time) (
 	for _, sample := range p.Sample {
 		took := time.Duration(sample.Value[len(sample.Value)-1]) / profiledQueries
 		all += took
-		// Varve's request is one of the workers that read samples. VictoriaMetrics finds and loads all blocks before its workers start.
+		// In Varve the request's goroutine also works as one of the parallel readers, and that part does not count.
+		// VictoriaMetrics finds and loads all blocks before its workers start.
 		inRequest := isInFunction(sample, "varve/query/api.") && !isInFunction(sample, "exec.(*run).work")
 		if inRequest || isInFunction(sample, "netstorage.ProcessSearchQuery") {
 			serial += took

@@ -16,14 +16,17 @@ import (
 // This file merges those cursors, as Prometheus merges the series of its blocks. The result has one entry for each
 // series: its labels, its reference in memory, and its number in each generation. No sample is read yet. A query takes
 // the whole list (mergeAll), and an export takes it in pieces (nextPiece). Both are charged for the memory that they use.
+//
+// A rowPlace names a series in one generation, and an entry's rows are all of those. A cursor has a stream if it reads
+// its label sets in batches. The join (selecttwins.go) has the rowPlaces that no cursor needs to read.
 
 const (
 	// pieceSeries is how many series nextPiece returns at a time.
 	pieceSeries = 8 * blockSeries
-	// aheadSeries is how many label sets all cursors read at a time together, and aheadMin each at least.
+	// All streams together read aheadSeries label sets at a time. Each one reads at least aheadMin.
 	aheadSeries = 4096
 	aheadMin    = 32
-	// placesAtOnce bounds the places of series that share an allocation.
+	// placesAtOnce is how many rowPlaces are allocated together.
 	placesAtOnce = 4096
 )
 
@@ -35,8 +38,8 @@ type merger struct {
 	builder *selectionBuilder
 	root    *mergeNode // nil without cursors
 	ahead   int        // how many label sets a cursor reads at a time
-	count   int        // of the series so far
-	taken   int        // of the cursors' series so far
+	count   int        // how many series the merge has found
+	taken   int        // how many it has taken from the cursors; a series counts in each cursor that has it
 
 	// ref and rows tell where the present series lies in memory and on disk. The rows of many series share an array.
 	ref               index.Ref
@@ -44,13 +47,13 @@ type merger struct {
 	rowsMax, rowsLeft int // the most rows of one series, and the rows of all series still to come
 
 	arena  labelArena
-	cutter labelCutter // has no names if the labels stay whole
+	cutter labelCutter // drops the labels that the query does not need
 	sorter labelSorter
 
-	// The merger charges its peak, so that a long stream does not ask for memory again and again.
+	// The merger charges its peak, so that a long export does not ask for memory again and again.
 	bytes, peak int64
-	streamBytes int64 // of bytes, for the cursors
-	resultBytes int64 // of bytes, for the last piece or the whole list
+	streamBytes int64 // the part of bytes that the cursors' streams hold
+	resultBytes int64 // the part of bytes that the last piece or the whole list holds
 }
 
 // mergeNode is a node of the merger's tree. It has either two children or a cursor.
@@ -158,7 +161,8 @@ func (m *merger) settle(n *mergeNode) error {
 	return nil
 }
 
-// replaceCrowded replaces a leaf whose cursor needs too much memory by a subtree with a cursor for each value of le.
+// replaceCrowded handles a cursor that has to hold too many histogram buckets to sort them. It replaces the cursor's
+// leaf by a subtree with one cursor for each value of le, whose buckets are in order already.
 func (m *merger) replaceCrowded(n *mergeNode) error {
 	parts, err := m.divide(n.cursor)
 	if err != nil {
@@ -252,6 +256,7 @@ func (m *merger) estimateRest() int {
 		return max(largest, min(b.places, 8))
 	}
 	left := max(b.places-m.taken, 1)
+	// The rest will overlap as the series so far did. The bounds keep a wrong guess from wasting much memory.
 	likely := int(int64(left) * int64(m.count) / int64(m.taken))
 	return min(left, max(likely+likely/8, chargeSeries), 4*m.count+pieceSeries)
 }
@@ -275,18 +280,18 @@ func (m *merger) appendSeries(list []entry, n int) ([]entry, error) {
 	list = m.appendAlone(list, n)
 	bytes := int64(len(list)-first) * entryBytes
 	for more := n - len(list); more > 0 && !m.root.ended; more-- {
-		e, lasts := entry{labels: m.root.lowest}, true
+		e, isRetained := entry{labels: m.root.lowest}, true
 		if b.lasts != nil {
-			e.cutoff, lasts = b.q.cutoffOf(e.labels, b.maxt)
+			e.cutoff, isRetained = b.q.cutoffOf(e.labels, b.maxt)
 		}
-		if lasts && (m.root.borrowed || m.cutter.names != nil) {
+		if isRetained && (m.root.borrowed || m.cutter.names != nil) {
 			e.labels = m.arena.copy(m.cutter.cut(e.labels))
 			bytes += labelBytes(int(e.labels.ByteSize()))
 		}
 		if err := m.takeSeries(); err != nil {
 			return nil, err
 		}
-		if e.ref, e.rows = m.ref, slices.Clip(m.rows); lasts {
+		if e.ref, e.rows = m.ref, slices.Clip(m.rows); isRetained {
 			list = append(list, e)
 			bytes += entryBytes + int64(len(e.rows))*placeBytes
 		}
