@@ -82,8 +82,8 @@ func (a *alerting) sendWithoutLeader(alert *notifier.Alert) {
 	}
 }
 
-// confirmOutside returns the check that runs before each request to an outside Alertmanager. Normally the check is
-// leads, which fails unless this node is the leader. So a former leader sends no outdated alerts. The check is skipped
+// confirmOutside returns the check that runs before each request to an outside Alertmanager. It normally calls the
+// argument, which fails unless this node is the leader. So a former leader sends no outdated alerts. The check is skipped
 // just after the node has queued VarveNoLeader. By then the queues hold no more alerts from the node's rules.
 func (a *alerting) confirmOutside(leads func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
