@@ -131,7 +131,7 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: help run demo build install release chart-files test-release test-kubernetes check lint types test test-changed test-all oracles test-ui e2e overload clients drills soak soak-packages soak-storage soak-nodes soak-e2e soak-archive soak-cluster soak-storm soak-accounts soak-race soak-flood fuzz fuzz-columns fuzz-promql bench bench-metrics bench-peers bench-queries bench-rules bench-flood bench-shards bench-layout bench-cluster bench-scale bench-large bench-regions bench-keys bench-redis soak-redis bench-mongo soak-mongo soak-otel soak-kubernetes bin/otel recordings web web-browser clean
+.PHONY: help run demo build install release chart-files test-release test-kubernetes check lint types test test-changed test-all oracles test-ui e2e e2e-waiting e2e-first overload clients drills soak soak-packages soak-storage soak-nodes soak-e2e soak-archive soak-cluster soak-storm soak-accounts soak-race soak-flood fuzz fuzz-columns fuzz-promql bench bench-metrics bench-peers bench-queries bench-rules bench-flood bench-shards bench-layout bench-cluster bench-scale bench-large bench-regions bench-keys bench-redis soak-redis bench-mongo soak-mongo soak-otel soak-kubernetes bin/otel recordings web web-browser clean
 
 # A bare make prints the head of this file.
 help:
@@ -214,12 +214,21 @@ endif
 # Under these tests the binary stops at a broken invariant, as every test binary does.
 e2e drills soak soak-e2e soak-archive soak-redis soak-mongo soak-otel soak-storm soak-flood: LDFLAGS += -X github.com/varve-db/varve/internal/invariant.enforced=yes
 
+E2ETEST = VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) $(GOTEST) -vet=off -parallel 6 -count=1 -timeout 25m
+# It waits a minute for its senders. In its own process it need not wait for the serial tests of its package as well.
+WAITING := ^TestRemoteWriteThroughKills$$
+
 # The first package has deadlines, so it runs alone. The others run beside the storm.
 e2e: build
-	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) $(GOTEST) -vet=off -tags e2e -parallel 6 -count=1 -timeout 25m ./e2e
-	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) $(GOTEST) -vet=off -tags e2e -p 2 -parallel 6 -count=1 -timeout 25m \
-		./e2e/storm $$(go list -tags e2e ./e2e/... | grep '/e2e/')
-	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) $(GOTEST) -C e2e/etcd -vet=off -parallel 6 -count=1 ./...
+	$(MAKE) -k -j2 e2e-waiting e2e-first
+	$(E2ETEST) -tags e2e -p 2 ./e2e/storm $$(go list -tags e2e ./e2e/... | grep '/e2e/')
+	$(E2ETEST) -C e2e/etcd ./...
+
+e2e-waiting:
+	$(E2ETEST) -tags e2e -run '$(WAITING)' ./e2e
+
+e2e-first:
+	$(E2ETEST) -tags e2e -skip '$(WAITING)' ./e2e
 
 overload: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_OVERLOAD_SECONDS=60 $(STATIC) go test -tags e2e -count=1 -run '^TestOverload$$' -v ./e2e
