@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/teststorage"
 
 	"github.com/varve-db/varve/query"
@@ -111,13 +112,35 @@ func TestALongExport(t *testing.T) {
 	if err != nil || !response.Uncompressed || strings.Count(string(body), "\n") != 3*seriesCount || response.Trailer.Get(headerSkipped) != "0" {
 		t.Errorf("%d lines, compressed %v, trailer %v, %v", strings.Count(string(body), "\n"), response.Uncompressed, response.Trailer, err)
 	}
+	s = serve(t, depsOf(endless{db}), Options{}, true)
 	response, err = s.Get(s.base + "/api/v1/export?match[]=long")
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.api.Close() // what the server stops is no whole answer
-	if _, err := io.ReadAll(response.Body); err == nil {
-		t.Error("an export that was cut off looks whole")
+	if _, err := io.Copy(io.Discard, io.LimitReader(response.Body, 1<<30)); err == nil {
+		t.Error("an export that was cut off looks whole, or goes on")
 	}
 	response.Body.Close()
 }
+
+// endless is storage that repeats the first series for ever. A finite export could fit into the buffers of its
+// connection, and end before the test cuts it off.
+type endless struct{ storage.Queryable }
+
+type endlessQuerier struct{ storage.Querier }
+
+type endlessSet struct{ storage.SeriesSet }
+
+func (e endless) Querier(mint, maxt int64) (storage.Querier, error) {
+	q, err := e.Queryable.Querier(mint, maxt)
+	return endlessQuerier{q}, err
+}
+
+func (q endlessQuerier) Select(ctx context.Context, sorted bool, hints *storage.SelectHints, ms ...*labels.Matcher) storage.SeriesSet {
+	set := q.Querier.Select(ctx, sorted, hints, ms...)
+	set.Next()
+	return endlessSet{set}
+}
+
+func (endlessSet) Next() bool { return true }
