@@ -105,9 +105,9 @@ type SealedCursor struct {
 	earlier  openCells
 	goesBack bool
 
-	walks  bool   // it stands behind the cells that end with the series behind
-	behind uint32 // see walks
-	leapt  bool   // it has come to where it stands past damage
+	walks  bool   // c.it stands just after the cells that it read last, so the next ones need no seek
+	behind uint32 // the last series of those cells
+	leapt  bool   // c.it has skipped damage on its way there
 
 	wheel    *cellWheel // nil until many cells are open
 	table    *timesTable
