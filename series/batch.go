@@ -53,6 +53,8 @@ type Batch struct {
 	Source Source
 	// OfRule marks the results of a rule. An exploding label of other metrics does not stop them.
 	OfRule bool
+	// Check says with which stored samples the storage compares those of the batch.
+	Check Check
 
 	arena     []byte // encoded label sets; the one being built is its tail from open on
 	open      int
@@ -124,6 +126,7 @@ func (b *Batch) Reset() {
 	b.Patience = 0
 	b.Source = FromClient
 	b.OfRule = false
+	b.Check = CheckNone
 	if b.known != nil {
 		b.known.Close()
 		b.known = nil

@@ -7,6 +7,20 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 )
 
+// Check says how far the storage looks for another value at a sample's time. A sample that loses to that value
+// is refused with ReasonDuplicate. A stale marker never is.
+type Check uint8
+
+const (
+	// CheckNone refuses no duplicate, and the greater value wins. It is for all that no client can send again in
+	// a better way: what Varve computes or adds, and copies of stored samples.
+	CheckNone Check = iota
+	// CheckNewest compares with the series' newest sample in memory, which costs no read.
+	CheckNewest
+	// CheckStored also reads older samples, where the series has any.
+	CheckStored
+)
+
 // CompareFloat compares the bits of two floats in the order of the join: two
 // versions of a sample are joined to the greater. Stale markers come first, then
 // other NaN by bits, then numbers by value and bits, -0 below +0. Histograms,

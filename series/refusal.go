@@ -23,6 +23,7 @@ const (
 	ReasonInvalidHistogram Reason = "invalid_histogram"
 	ReasonInvalidExemplar  Reason = "invalid_exemplar"
 	ReasonNoSamples        Reason = "no_samples"
+	ReasonDuplicate        Reason = "duplicate"
 	ReasonTooOld           Reason = "too_old"
 	ReasonDownsampled      Reason = "downsampled"
 	ReasonTooFarAhead      Reason = "too_far_ahead"
