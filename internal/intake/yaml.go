@@ -2,11 +2,77 @@ package intake
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"regexp"
 	"strconv"
 	"strings"
+
+	"go.yaml.in/yaml/v3"
 )
+
+// IgnoredYAML names the part of a text that a reader of one YAML document would leave out: a repeated key, or a
+// further document with content. Files that were joined from parts have both. A syntax error in the first document
+// is left to the reader.
+func IgnoredYAML(text []byte) error {
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	var first yaml.Node
+	if decoder.Decode(&first) != nil {
+		return nil
+	}
+	if err := RepeatedKey(&first); err != nil {
+		return err
+	}
+	for {
+		var document yaml.Node
+		err := decoder.Decode(&document)
+		switch {
+		case errors.Is(err, io.EOF):
+			return nil
+		case err != nil:
+			line, cause, _ := YAMLSyntax(text, err)
+			return fmt.Errorf("line %d: the text after the first YAML document is not read (%s): "+
+				"move it into the first document, or remove it", line, cause)
+		case !emptyDocument(&document):
+			return fmt.Errorf("line %d: a second YAML document begins here, and only the first is read: "+
+				"move its content into the first, and remove the ---", document.Line)
+		}
+	}
+}
+
+// emptyDocument reports whether a document has only comments, null, {} or [].
+func emptyDocument(document *yaml.Node) bool {
+	if len(document.Content) == 0 {
+		return true
+	}
+	root := document.Content[0]
+	return root.Tag == "!!null" || root.Kind != yaml.ScalarNode && len(root.Content) == 0
+}
+
+// RepeatedKey names the first key that a mapping in or below node has twice. The YAML package does not check a Node.
+func RepeatedKey(node *yaml.Node) error {
+	if node.Kind == yaml.MappingNode {
+		lines := make(map[string]int, len(node.Content)/2)
+		for i := 0; i < len(node.Content); i += 2 {
+			key := node.Content[i]
+			// Each of several merge keys (<<) adds its mapping, so none is lost.
+			if key.Kind != yaml.ScalarNode || key.Tag == "!!merge" {
+				continue
+			}
+			if first, repeated := lines[key.Value]; repeated {
+				return fmt.Errorf("line %d: the key %q is repeated from line %d, and only one of them is read", key.Line, key.Value, first)
+			}
+			lines[key.Value] = key.Line
+		}
+	}
+	for _, child := range node.Content {
+		if err := RepeatedKey(child); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 var syntaxLine = regexp.MustCompile(`^line (\d+): `)
 
