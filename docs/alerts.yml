@@ -66,7 +66,7 @@ groups:
         annotations:
           summary: Checkpoints of Redis keys fail, and writes are refused once their log is full
           action: The server's log says why.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=background-work-fails'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=compaction-or-other-background-work-fails'
       - alert: VarveStoreNotRestored
         expr: varve_backup_unrestored_stores > 0
         for: 2m
@@ -207,7 +207,7 @@ groups:
         annotations:
           summary: The compaction of a partition has failed
           action: The log names the partition and the cause. The partition stays readable, but uses more space. Varve retries after an hour.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=background-work-fails'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=compaction-or-other-background-work-fails'
       - alert: VarveSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(varve_kv_fsync_seconds_bucket[5m]))) > 0.2
         for: 10m
@@ -222,21 +222,21 @@ groups:
         annotations:
           summary: Flushes or compactions fail in Pebble, the embedded store
           action: Look at the disk (`dmesg`, SMART) and the log.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=background-work-fails'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=compaction-or-other-background-work-fails'
       - alert: VarveRetentionFails
         expr: increase(varve_retention_failed_steps_total[1h]) > 3
         labels: {severity: warning}
         annotations:
           summary: Expired data is not dropped and the disk fills
           action: The log names the partition and the cause.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=background-work-fails'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=compaction-or-other-background-work-fails'
       - alert: VarveRetentionWillDrop
         expr: varve_retention_grace_partitions > 0
         labels: {severity: critical}
         annotations:
           summary: History will be dropped when `retention.grace` ends, because the retention was shortened or the data has outgrown `retention.size`
           action: The Storage page and `varve retention --dry-run` say what will be dropped, and when. To keep it, raise the retention, or delete the series that have grown. If the drop is intended, wait or set `retention.grace` to 0.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=undo-a-change'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=undo-a-shorter-retention'
       - alert: VarveRetentionDropped
         expr: varve_retention_forced_partitions > 0
         labels: {severity: critical}
@@ -250,7 +250,7 @@ groups:
         annotations:
           summary: The clock jumped ahead, and samples will expire once retention trusts it
           action: Fix the clock within a day; a clock that is right now needs nothing.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-clock-is-wrong'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-clock-is-wrong-clock-skew'
       - alert: VarveMemory
         expr: (varve_server_anonymous_memory_bytes or process_resident_memory_bytes) / on (instance, job) varve_server_memory_limit_bytes > 0.95
         for: 10m
@@ -258,7 +258,7 @@ groups:
         annotations:
           summary: Memory is nearly used up
           action: Lower `query.max-samples` or `query.max-concurrency`, send fewer series, or add memory.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-runs-out-of-memory'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-runs-out-of-memory-oom'
       - alert: VarveSeriesExplode
         expr: max by (tenant, metric, label, culprit_job, rule) (max_over_time(varve_tenant_culprit_refused[2m]))
         labels: {severity: warning}
@@ -279,7 +279,7 @@ groups:
         annotations:
           summary: The memory limit is too low for the series, and no metric or label is to blame
           action: Add memory, or send fewer series; `varve status` names the limit and the smallest member.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-runs-out-of-memory'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-runs-out-of-memory-oom'
       - alert: VarveQueriesRejected
         expr: sum by (instance, reason) (rate(varve_query_rejected_total{reason!="canceled"}[2m])) > 0
         for: 5m
@@ -303,7 +303,7 @@ groups:
         annotations:
           summary: A certificate expires soon, or has expired
           action: Renew the certificate that the labels `setting` and `file` name; `varve status` has the date.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-certificate-ends'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-certificate-in-varves-configuration-expires'
       - alert: VarveReloadFailed
         expr: varve_server_last_reload_successful == 0
         for: 5m
@@ -520,7 +520,7 @@ groups:
         annotations:
           summary: The clocks of two nodes are more than ten seconds apart
           action: Synchronize the clocks with NTP. The leader's clock decides which samples are too old or too far ahead.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-clock-is-wrong'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-clock-is-wrong-clock-skew'
       - alert: VarveManyElections
         expr: sum by (group) (increase(varve_log_failovers_total[1h])) > 7
         labels: {severity: warning}
@@ -579,7 +579,7 @@ groups:
         annotations:
           summary: The clock of a node is too far from the others for commit_wait
           action: Synchronize the clocks with NTP, or raise `cluster.clock-offset-max` on all nodes.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-clock-is-wrong'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-clock-is-wrong-clock-skew'
       - alert: VarveShardOnDetour
         expr: max by (shard) (varve_cluster_shard_detour) > 0
         for: 1m
@@ -707,7 +707,7 @@ groups:
         annotations:
           summary: The clocks of two regions differ, so one wins conflicts and expires keys early
           action: Synchronize the clocks with NTP.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-clock-is-wrong'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-clock-is-wrong-clock-skew'
       - alert: VarveRegionGapOpen
         expr: max by (peer) (varve_region_open_gaps) > 0
         for: 15m
@@ -787,7 +787,7 @@ groups:
         annotations:
           summary: Background work on documents keeps failing, so indexes may not be built and documents may not expire
           action: The log names the step and the cause.
-          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=background-work-fails'
+          runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=compaction-or-other-background-work-fails'
       - alert: VarveDocumentQueriesSlow
         expr: rate(varve_document_slow_queries_total[5m]) > 1
         for: 15m

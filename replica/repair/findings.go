@@ -22,7 +22,7 @@ func (q *Queue) Findings(context.Context) (all []health.Finding) {
 		all = append(all, health.Finding{
 			Part: "data", Kind: "before-repair", Severity: health.Warning,
 			Text:   "A repair has removed a damaged file from the store. " + filepath.Join(q.o.Folder, name) + " still has the file.",
-			Advice: "Keep the directory until the cluster lacks nothing. See docs/operating/CLUSTER-DAMAGE.md#the-folder-before-repair-time",
+			Advice: "Keep the directory until the cluster lacks nothing. See docs/operating/CLUSTER-DAMAGE.md#the-directory-before-repair-time",
 		})
 	}
 	return all

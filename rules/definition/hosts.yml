@@ -50,7 +50,7 @@ groups:
           summary: >-
             {{ $labels.instance }}{{ with or $labels.agent $labels.host }}{{ if ne . $labels.instance }} ({{ . }}){{ end }}{{ end }}
             uses {{ $value | humanizePercentage }} of its CPU time
-          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=cpu-or-memory-is-short'
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=cpu-usage-is-high-or-memory-is-low'
       - alert: HostMemoryLow
         expr: (node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes or builtin:collector_memory_available_ratio) < 0.05
         for: 10m
@@ -59,7 +59,7 @@ groups:
           summary: >-
             {{ $labels.instance }}{{ with or $labels.agent $labels.host }}{{ if ne . $labels.instance }} ({{ . }}){{ end }}{{ end }}
             has {{ $value | humanizePercentage }} of its memory left
-          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=cpu-or-memory-is-short'
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=cpu-usage-is-high-or-memory-is-low'
       - alert: HostOutOfMemoryKill
         expr: increase(node_vmstat_oom_kill[15m]) > 0
         labels: {severity: warning}
@@ -67,7 +67,7 @@ groups:
           summary: >-
             {{ $labels.instance }}{{ with or $labels.agent $labels.host }}{{ if ne . $labels.instance }} ({{ . }}){{ end }}{{ end }}
             has killed a process for lack of memory
-          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=cpu-or-memory-is-short'
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=cpu-usage-is-high-or-memory-is-low'
       # The share leaves out reserved blocks, as df does.
       - alert: HostDiskAlmostFull
         expr: |-

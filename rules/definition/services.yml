@@ -36,7 +36,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'The certificate of {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}'
-          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/SERVICES&section=a-certificate-ends'
+          runbook_url: '{{ $externalURL }}/#/manual?page=metrics/SERVICES&section=a-certificate-expires'
       # A pattern such as .+_up would also match what may be down, such as node_network_up.
       # bottomk leaves one service of a target, and keeps its name.
       - alert: ServiceDown

@@ -24,7 +24,7 @@ const (
 	readEvery = time.Minute
 )
 
-const advice = "Renew the certificate, and replace its files. See docs/operating/NODE-FAILURES.md#a-certificate-ends"
+const advice = "Renew the certificate, and replace its files. See docs/operating/NODE-FAILURES.md#a-certificate-in-varves-configuration-expires"
 
 // Use is the certificate that limits how long a setting works.
 type Use struct {

@@ -13,7 +13,7 @@ import (
 	"github.com/varve-db/varve/server/config"
 )
 
-const manual = "See docs/operating/NODE-FAILURES.md#where-the-data-lies"
+const manual = "See docs/operating/NODE-FAILURES.md#where-the-data-is-stored"
 
 // Watch tells the log and the status about a node's folders.
 type Watch struct {

@@ -24,7 +24,7 @@ var ErrTooOld = errors.New("a running cluster takes one release at a time")
 
 const (
 	problemTooOld = "too-old"
-	upgradeGuide  = "See docs/operating/CLUSTER-CHANGES.md#restart-or-upgrade"
+	upgradeGuide  = "See docs/operating/CLUSTER-CHANGES.md#rolling-restart-or-upgrade"
 )
 
 // checkReleases fails with ErrTooOld if a member that is too old runs. A starting node calls it (case 1 above).

@@ -108,7 +108,7 @@ func shortage(p tsdb.Pressure, symptom string) health.Finding {
 	f := health.Finding{
 		Part: health.SeriesPart, Kind: "memory-short", Severity: health.Warning, Figure: "Memory is short", Link: page,
 		Text:   fmt.Sprintf("The memory limit of %s is too low for the series, so %s.", readable.Bytes.Format(float64(p.Limit)), symptom),
-		Advice: "Add memory, or send fewer series. See docs/operating/TROUBLESHOOTING.md#the-server-runs-out-of-memory",
+		Advice: "Add memory, or send fewer series. See docs/operating/TROUBLESHOOTING.md#the-server-runs-out-of-memory-oom",
 	}
 	if p.Member != "" {
 		f.Text = fmt.Sprintf("%s, the smallest member, sets the limit for its shard. %s", p.Member, f.Text)

@@ -20,7 +20,7 @@ var advice = map[string]string{
 	"writes-fail":      "Read the errors in the log of the sender. See docs/operating/TROUBLESHOOTING.md#requests-fail",
 	"disk-outlook":     "Watch the free space yourself until a forecast is available.",
 	"disk-fills":       "Add disk space, or delete other files. See docs/operating/TROUBLESHOOTING.md#the-disk-is-full",
-	"background-fails": "Remove the cause that the log names. See docs/operating/NODE-FAILURES.md#background-work-fails",
+	"background-fails": "Remove the cause that the log names. See docs/operating/NODE-FAILURES.md#compaction-or-other-background-work-fails",
 	"set-aside":        "Export what you need, and delete the directory. See docs/operating/CLUSTER-DAMAGE.md#a-store-is-set-aside",
 	"damage": "Check the disk. If no healthy replica repairs the damage, repair or restore the node. " +
 		"See docs/operating/NODE-FAILURES.md#data-is-damaged",
@@ -44,7 +44,7 @@ var advice = map[string]string{
 		"See docs/operating/SHARD-FAILURES.md#detours",
 	"replacement":       "See in varve cluster status what the replacement waits for. See docs/operating/CLUSTER-FAILURES.md#a-move-or-a-replacement-waits",
 	"quarantine":        "Keep or delete the keys, at a node with web.enable-admin-api. See docs/operating/SHARD-FAILURES.md#keys-in-quarantine",
-	"upgrade":           "Finish the upgrade. See docs/operating/UPGRADING.md#upgrading",
+	"upgrade":           "Finish the upgrade. See docs/operating/UPGRADING.md",
 	"transactions-wait": "Bring back the shard that varve cluster status names. See docs/operating/SHARD-FAILURES.md#bring-a-shard-back",
 	"frail":             "Give each shard three nodes, in three zones. See docs/operating/CLUSTER-FAILURES.md#a-shard-has-too-few-nodes-or-zones",
 	"copies":            "Start or replace the nodes that have the copies. See docs/operating/CLUSTER-FAILURES.md#a-node-is-down",
@@ -62,9 +62,9 @@ var advice = map[string]string{
 	"crash-loop":        "Read the log before each start. See docs/operating/TROUBLESHOOTING.md#the-server-keeps-crashing",
 	"restart-needed":    "Restart the server, or put the earlier values back and reload. See docs/operating/CONFIGURATION.md#reload",
 	"job-stalls":        "Find what the job waits for. See docs/reference/FINDINGS.md#a-job-stalls",
-	"clock":             "Check the clocks. If they are right, do nothing. See docs/operating/NODE-FAILURES.md#a-clock-is-wrong",
+	"clock":             "Check the clocks. If they are right, do nothing. See docs/operating/NODE-FAILURES.md#a-clock-is-wrong-clock-skew",
 	"retention-will-drop": "The retention was shortened, or the data has outgrown retention.size. " +
-		"Run varve retention --dry-run to see what will be dropped, and how to keep it. See docs/operating/NODE-FAILURES.md#undo-a-change",
+		"Run varve retention --dry-run to see what will be dropped, and how to keep it. See docs/operating/NODE-FAILURES.md#undo-a-shorter-retention",
 	"settings-overruled": "Run varve cluster settings. See docs/operating/CLUSTER-CHANGES.md#settings-that-differ",
 	"deletion-waits":     "Give each shard a majority and disk space. See docs/operating/SHARD-FAILURES.md#bring-a-shard-back",
 }

@@ -1,5 +1,5 @@
 # 1 is a single node. 3 or 5 form a cluster in which every node has all data of its shard.
-# Remove nodes before you lower it (docs/operating/KUBERNETES.md#shrink).
+# Remove nodes before you lower it (docs/operating/KUBERNETES.md#scale-down).
 replicas: 1
 # More than 1 spreads the samples over shards. Shard 1 has the pods of `replicas`, which must
 # be 3 or 5, and each further shard has 3. Drain the highest shards before you lower it

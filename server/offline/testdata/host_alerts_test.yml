@@ -55,7 +55,7 @@ tests:
           - exp_labels: {builtin: hosts, severity: warning, instance: bad}
             exp_annotations:
               summary: bad uses 95% of its CPU time
-              runbook_url: /#/manual?page=metrics/HOSTS&section=cpu-or-memory-is-short
+              runbook_url: /#/manual?page=metrics/HOSTS&section=cpu-usage-is-high-or-memory-is-low
   - name: HostMemoryLow
     input_series:
       - {series: 'node_memory_MemAvailable_bytes{instance="bad"}', values: 4x15}
@@ -69,7 +69,7 @@ tests:
           - exp_labels: {builtin: hosts, severity: warning, instance: bad}
             exp_annotations:
               summary: bad has 4% of its memory left
-              runbook_url: /#/manual?page=metrics/HOSTS&section=cpu-or-memory-is-short
+              runbook_url: /#/manual?page=metrics/HOSTS&section=cpu-usage-is-high-or-memory-is-low
   - name: HostOutOfMemoryKill
     input_series:
       - {series: 'node_vmstat_oom_kill{instance="bad"}', values: 0 0 1}
@@ -81,7 +81,7 @@ tests:
           - exp_labels: {builtin: hosts, severity: warning, instance: bad}
             exp_annotations:
               summary: bad has killed a process for lack of memory
-              runbook_url: /#/manual?page=metrics/HOSTS&section=cpu-or-memory-is-short
+              runbook_url: /#/manual?page=metrics/HOSTS&section=cpu-usage-is-high-or-memory-is-low
   - name: HostDiskAlmostFull
     input_series:
       - {series: 'node_filesystem_avail_bytes{instance="reserved",mountpoint="/"}', values: 40x10}

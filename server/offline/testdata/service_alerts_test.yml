@@ -45,11 +45,11 @@ tests:
           - exp_labels: {builtin: services, severity: warning, instance: bad}
             exp_annotations:
               summary: The certificate of bad expires in 4d 23h 55m 0s
-              runbook_url: /#/manual?page=metrics/SERVICES&section=a-certificate-ends
+              runbook_url: /#/manual?page=metrics/SERVICES&section=a-certificate-expires
           - exp_labels: {builtin: services, severity: warning, instance: over}
             exp_annotations:
               summary: The certificate of over has expired
-              runbook_url: /#/manual?page=metrics/SERVICES&section=a-certificate-ends
+              runbook_url: /#/manual?page=metrics/SERVICES&section=a-certificate-expires
   - name: ServiceDown
     input_series:
       - {series: 'redis_up{instance="bad"}', values: 0x3}

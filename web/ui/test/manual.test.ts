@@ -52,7 +52,7 @@ test.each([
   ['https://a.example/b_(c)', 'a=https://a.example/b_(c)‹https://a.example/b_(c)›'],
   ['See docs/operating/DAMAGE.md.', 'See a=#/manual?page=operating/DAMAGE‹“Damage” in the manual›.'],
   ['http://pod:7480/v/#/manual?page=operating/GAPS&section=a-gap-is-lost', 'a=#/manual?page=operating/GAPS&section=a-gap-is-lost‹“A gap is lost” in the manual›'],
-  ['docs/metrics/SERVICES.md#a-certificate-ends', 'a=#/manual?page=metrics/SERVICES&section=a-certificate-ends‹“A certificate expires” in the manual›'],
+  ['docs/metrics/SERVICES.md#a-certificate-expires', 'a=#/manual?page=metrics/SERVICES&section=a-certificate-expires‹“A certificate expires” in the manual›'],
   ['http://pod:7480/#/views?builtin=kubernetes-node&var-cluster=&var-node=a', 'a=#/views?builtin=kubernetes-node&var-cluster=&var-node=a‹the dashboard Kubernetes›'],
   ['one ` and <b>', 'one ` and <b>'],
 ])('shows the text %j', (text, want) => expect(drawn(Prose({ text }))).toBe(want))

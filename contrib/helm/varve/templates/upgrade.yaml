@@ -47,7 +47,7 @@ The pods would then reload the ConfigMap of a failed upgrade. So this file finds
 {{- /* 4. Pods that just vanish keep their votes, so each restart of the others would take the majority away. */}}
 {{- $pods := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int }}
 {{- if gt $pods (int .Values.replicas) }}
-{{- fail (printf "replicas cannot fall from %d to %d before the nodes are removed, so nothing was applied. Set it back, or follow docs/operating/KUBERNETES.md#shrink" $pods (int .Values.replicas)) }}
+{{- fail (printf "replicas cannot fall from %d to %d before the nodes are removed, so nothing was applied. Set it back, or follow docs/operating/KUBERNETES.md#scale-down" $pods (int .Values.replicas)) }}
 {{- end }}
 
 {{- /* 5. Kubernetes judges a copy of a StatefulSet, without pods and with the other objects' annotations. helm template renders no copy. */}}
