@@ -32,7 +32,7 @@ jobs:
           - soak-redis
           - soak-mongo
           - soak-otel
-          - soak-storm OLDER=1d86785d # The last release.
+          - soak-storm OLDER=a91a246b # The last release.
           - soak-accounts ACCOUNTS='$(STORY_SEEDS)'
           - soak-accounts ACCOUNTS='$(WORLD_SEEDS)'
           - soak-race
