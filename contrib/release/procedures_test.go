@@ -17,7 +17,7 @@ func TestChartShrinksOnlyAfterItsStatefulSet(t *testing.T) {
 	for _, pods := range []int32{5, 4, 3, 0} {
 		*o.statefulSet().Replicas = pods
 		_, err := o.template(t, "replicas: 3")
-		if (err != nil) != (pods > 3) || err != nil && !strings.Contains(err.Error(), "KUBERNETES.md#shrink") {
+		if (err != nil) != (pods > 3) || err != nil && !strings.Contains(err.Error(), "KUBERNETES.md#scale-down") {
 			t.Errorf("from %d pods: %v", pods, err)
 		}
 	}

@@ -58,12 +58,6 @@ func lacks(path, fragment string) string {
 	if err != nil {
 		return err.Error()
 	}
-	kept := `<a id="` + fragment + `"></a>`
-	moved := strings.Contains(string(text), kept+"[")
-	renamed := strings.Contains(string(text), "\n"+kept+"\n#") || strings.HasPrefix(string(text), kept+"\n#")
-	if moved || renamed {
-		return ""
-	}
 	for _, m := range heading.FindAllStringSubmatch(fence.ReplaceAllString(string(text), ""), -1) {
 		if anchor(m[1]) == fragment {
 			return ""

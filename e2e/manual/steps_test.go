@@ -24,14 +24,13 @@ func readPage(t *testing.T, name string) string {
 
 // hasSteps reports whether a numbered list follows a heading of a page, before the next heading.
 func hasSteps(text, fragment string) bool {
-	inside, previous := false, ""
+	inside := false
 	for line := range strings.Lines(text) {
 		if title, ok := strings.CutPrefix(strings.TrimLeft(line, "#"), " "); ok && line[0] == '#' {
-			inside = anchor(title) == fragment || previous == `<a id="`+fragment+`"></a>`
+			inside = anchor(title) == fragment
 		} else if inside && strings.HasPrefix(line, "1. ") {
 			return true
 		}
-		previous = strings.TrimSpace(line)
 	}
 	return false
 }

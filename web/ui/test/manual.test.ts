@@ -20,8 +20,6 @@ test.each([
   ['| a |\n|---|\n| `b\\|c` |', 'div‹table‹thead‹tr‹th‹a›››tbody‹tr‹td‹code‹b|c››››››'],
   ['[a](#b) [c](../start/INSTALL.md)', 'p‹a=#/manual?page=keys/KEYS&section=b‹a› a=#/manual?page=start/INSTALL‹c››'],
   ['<b>a</b> [b](javascript:c)![d](e.png)', 'p‹<b>a</b> b›'],
-  ['- <a id="a-b"></a>[c](#d)', 'ul‹li‹p=section-a-b‹a=#/manual?page=keys/KEYS&section=d‹c››››'],
-  ['<a id="a"></a>\n## B', 'div=section-a‹›h3=section-b‹B›'],
   ['[a](../releases/0.6.0.md)', 'p‹a=#/manual?page=releases/0.6.0‹a››'],
   ['```\nopen', 'pre‹open›'],
 ])('renders %j', (text, want) => expect(drawn(markdown(text, 'keys/KEYS'))).toBe(want))

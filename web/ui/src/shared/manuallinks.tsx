@@ -4,20 +4,15 @@ import { visible } from './format'
 
 export const manualLink = (page: string, section = '') => `#/manual?page=${page}${section && `&section=${section}`}`
 
-// A link is named after its anchor. These released anchors have older words than their headings, and one page has a capital inside.
-const headings = new Map([
-  ['a-certificate-ends', 'A certificate expires'],
-  ['where-the-data-lies', 'Where the data is stored'],
-  ['OPENTELEMETRY', 'OpenTelemetry'],
-])
-
-const sentence = (name: string) => name[0].toUpperCase() + name.slice(1).toLowerCase().replaceAll('-', ' ').replace(' ha ', ' HA ')
+// sentence makes the title of a link from its anchor, or from the name of its page.
+const sentence = (name: string) =>
+  (name[0].toUpperCase() + name.slice(1).toLowerCase().replaceAll('-', ' ')).replace(' ha ', ' HA ').replace('Opentelemetry', 'OpenTelemetry')
 
 // Manual leads to a section of the manual. Write `to` as a literal, so that the test of the manual follows it.
 export function Manual({ to }: { to: string }) {
   const [page, section] = to.replace(/^docs\/|\.md/g, '').split('#')
   const name = section || page.split('/')[1]
-  return <a href={manualLink(page, section)}>“{headings.get(name) ?? sentence(name)}” in the manual</a>
+  return <a href={manualLink(page, section)}>“{sentence(name)}” in the manual</a>
 }
 
 const marked = /(`[^`\n]+`|https?:\/\/[^\s<>"`]*[^\s<>"`.,;:!?)']|\bdocs\/(?:start|metrics|keys|operating|reference)\/[A-Z-]+\.md(?:#[\w-]+)?)/

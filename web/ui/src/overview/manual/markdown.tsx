@@ -1,4 +1,4 @@
-// The Markdown that the manual uses, as elements. HTML in a page stays text, apart from the anchor of a moved or renamed section.
+// The Markdown that the manual uses, as elements. HTML in a page stays text.
 
 import { h, type ComponentChild } from 'preact'
 import { manualLink } from '../../shared/manuallinks'
@@ -77,16 +77,6 @@ function block(lines: string[], page: string): ComponentChild {
   if (first[0] === '|') return table(take(lines, (line) => line[0] === '|'), page)
   if (bullet.test(first)) return <ul>{items(lines, bullet, page)}</ul>
   if (numbered.test(first)) return <ol start={parseInt(first)}>{items(lines, numbered, page)}</ol>
-  const renamed = /^<a id="([\w-]+)"><\/a>$/.exec(first)
-  if (renamed) {
-    lines.shift()
-    return <div class="renamed" id={`section-${renamed[1]}`} tabIndex={-1} />
-  }
-  const moved = /^<a id="([\w-]+)"><\/a>(.+)/.exec(first)
-  if (moved) {
-    lines.shift()
-    return <p class="moved" id={`section-${moved[1]}`} tabIndex={-1}>{inline(moved[2], page)}</p>
-  }
   if (!blockStart.test(first)) return <p>{inline(take(lines, (line) => !blockStart.test(line)).join(' '), page)}</p>
   lines.shift()
   const heading = /^(#+) (.+)/.exec(first) // The frame has the h1.

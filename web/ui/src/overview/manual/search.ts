@@ -12,7 +12,7 @@ export const guidesOf = (contents: string) => pagesOf(contents.split(/^## /m)[1]
 
 // plain removes the marks of Markdown and the addresses of links from a line. A dot follows each cell of a table.
 const plain = (line: string) =>
-  line.replace(/!?\[([^\]]*)\]\([^)]*\)/g, '$1').replace(/<!--.*-->|<a id=.*<\/a>|^[|:-]+$|^\||`|\*\*/g, '').replaceAll(' |', ' ·')
+  line.replace(/!?\[([^\]]*)\]\([^)]*\)/g, '$1').replace(/<!--.*-->|^[|:-]+$|^\||`|\*\*/g, '').replaceAll(' |', ' ·')
 
 export function sectionsOf(page: string, markdown: string): Section[] {
   const all: Section[] = []
