@@ -9,7 +9,7 @@
 //	VARVE_FLOOD_SERIES   the series of a flood, in place of each trial's own number
 //	VARVE_FLOOD_MIB      the limit, by default 512
 //	VARVE_FLOOD_SECONDS  the length of TestPrometheus, by default 1800
-//	VARVE_OLDER          a release without storage.memory-limit, for TestDay and TestCrashLoops
+//	VARVE_OLDER          a release without storage.memory-limit, for TestCrashLoops
 //
 // Read node_test.go first, then load_test.go and flood_test.go.
 package flood

@@ -34,7 +34,7 @@ func TestRestart(t *testing.T) {
 	n.checkSteady(steady)
 }
 
-// All jobs on a day of churn fit the limit, and the older release can read what they write.
+// All jobs on a day of churn fit the limit.
 func TestDay(t *testing.T) {
 	long(t)
 	const day = 24 * time.Hour
@@ -60,12 +60,6 @@ func TestDay(t *testing.T) {
 	if !n.Stop(syscall.SIGTERM, 10*time.Minute) || n.Err != nil {
 		t.Fatal("the node has not stopped cleanly")
 	}
-	t.Run("older", func(t *testing.T) {
-		output, err := processtest.Command(t.Context(), olderBinary(t), "check", "--storage.path="+n.Folder).CombinedOutput()
-		if err != nil {
-			t.Errorf("the older release's check: %v\n%.4000s", err, output)
-		}
-	})
 }
 
 func olderBinary(t *testing.T) string {

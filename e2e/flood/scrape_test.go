@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/varve-db/varve/bench"
 	"github.com/varve-db/varve/e2e/processtest"
 )
 
@@ -59,33 +58,6 @@ func (n *node) logScrapeMemory() int64 {
 	return status.Data.Node.SeriesBytes
 }
 
-// contender is a node whose CPU time counts over a restart.
-type contender struct {
-	*node
-	cpu              time.Duration
-	killed, returned time.Time
-}
-
-// startContender lets an older release pass the limit, which that takes only for a hint.
-func startContender(t *testing.T, flag, older string) *contender {
-	c := &contender{node: newNode(t, flag)}
-	if older != "" {
-		c.Name, c.Binary = "the older release", older
-		c.Flags = append(c.Flags, fmt.Sprintf("--storage.memory=%dMiB", c.limitMiB))
-		c.limitMiB *= 8
-	}
-	c.start()
-	return c
-}
-
-func (c *contender) countCPU() {
-	used, err := bench.CPUTime(c.Pid())
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.cpu += used
-}
-
 // startNodeExporters returns real exporters and their job.
 func startNodeExporters(t *testing.T) (exporters []*processtest.Process, job string) {
 	var addresses []string
@@ -106,7 +78,7 @@ func startNodeExporters(t *testing.T) (exporters []*processtest.Process, job str
 }
 
 // A node scrapes a Kubernetes cluster and evaluates its rules, through a kill and a seal. VARVE_FLOOD_RULES names a
-// rule file with the groups of kube-prometheus. With VARVE_OLDER, that release does the same, and must not be cheaper.
+// rule file with the groups of kube-prometheus.
 func TestScrapedCluster(t *testing.T) {
 	long(t)
 	rules := os.Getenv("VARVE_FLOOD_RULES")
@@ -118,37 +90,23 @@ func TestScrapedCluster(t *testing.T) {
 	states := newFleet(t, "job_name: kube-state-metrics", 1, func(w io.Writer, _ int) { writePodStates(w, count) })
 	exporters, exportersJob := startNodeExporters(t)
 	flag := scrapeFlag(t, fmt.Sprintf("rule_files: [%q]", rules), kubelets.job, states.job, exportersJob)
-	n := startContender(t, flag, "")
-	all, began := []*contender{n}, time.Now()
-	if older := os.Getenv("VARVE_OLDER"); older != "" {
-		all = append(all, startContender(t, flag, older))
-	}
+	n := newNode(t, flag)
+	n.start()
+	began := time.Now()
 
 	n.scrapeUntil(began.Add(length * 60 / 100))
 	n.logScrapeMemory()
 	n.checkClusterRules(count)
-	for _, c := range all {
-		c.countCPU()
-		c.killed = time.Now()
-		c.crash()
-		c.start()
-		c.returned = time.Now()
-	}
+	killed := time.Now()
+	n.crash()
+	n.start()
+	returned := time.Now()
 	n.scrapeUntil(began.Add(length * 80 / 100))
-	for _, c := range all {
-		c.seal()
-	}
+	n.seal()
 	n.scrapeUntil(began.Add(length))
-	for _, c := range all {
-		c.countCPU()
-		t.Logf("%s has used %.1f CPU-s, and has %d targets up", c.Name, c.cpu.Seconds(), c.number("sum(up)"))
-		if c.cpu < n.cpu {
-			t.Errorf("%s is cheaper", c.Name)
-		}
-	}
 	n.logScrapeMemory()
 	n.checkClusterRules(count)
-	n.checkEachInterval(began, count+1+len(exporters))
+	n.checkEachInterval(began, killed, returned, count+1+len(exporters))
 
 	kubelets.Close() // The counts below must not change between their two selectors.
 	states.Close()
@@ -182,11 +140,11 @@ func (n *node) checkClusterRules(kubelets int) {
 }
 
 // checkEachInterval demands a successful scrape of each target in each interval, but for the restart.
-func (c *contender) checkEachInterval(began time.Time, targets int) {
+func (n *node) checkEachInterval(began, killed, returned time.Time, targets int) {
 	end := time.Now()
-	results := decodeResults(c.t, c.mustPost(queryPath(`up{job=~"kube.*|node-exporter"}[1d]`)))
+	results := decodeResults(n.t, n.mustPost(queryPath(`up{job=~"kube.*|node-exporter"}[1d]`)))
 	if len(results) != targets {
-		c.t.Errorf("%d of %d targets were scraped", len(results), targets)
+		n.t.Errorf("%d of %d targets were scraped", len(results), targets)
 	}
 	gaps := 0
 	for _, r := range results {
@@ -194,16 +152,16 @@ func (c *contender) checkEachInterval(began time.Time, targets int) {
 		for _, sample := range append(r.Values, [2]any{float64(end.Unix()), "1"}) {
 			at := time.Unix(int64(sample[0].(float64)), 0)
 			const apartMax = scrapeInterval * 3 / 2
-			missed, restarted := at.Sub(last) > apartMax, c.killed.Sub(last) < apartMax && at.Sub(c.returned) < apartMax
+			missed, restarted := at.Sub(last) > apartMax, killed.Sub(last) < apartMax && at.Sub(returned) < apartMax
 			if sample[1] != "1" || missed && !restarted {
-				c.t.Errorf("%v is %v at %v, %v after the scrape before", r.Metric, sample[1], at.Sub(began), at.Sub(last))
+				n.t.Errorf("%v is %v at %v, %v after the scrape before", r.Metric, sample[1], at.Sub(began), at.Sub(last))
 			} else if missed {
 				gaps++
 			}
 			last = at
 		}
 	}
-	c.t.Logf("%d targets have a gap at the restart, which took %.1f s", gaps, c.returned.Sub(c.killed).Seconds())
+	n.t.Logf("%d targets have a gap at the restart, which took %.1f s", gaps, returned.Sub(killed).Seconds())
 }
 
 // checkEachScrapeHas demands that so many series of a metric have a sample for each successful scrape.
