@@ -121,6 +121,8 @@ FLOOD    ?= .
 FUZZRUNS ?= 3400000x
 PROMQLTIME ?= 14400
 PACKAGES ?= ./...
+# The last release.
+LAST     := a91a246b
 BENCH    ?= .
 PEERS    ?= bin/peers
 # The programs that tests compare with: those of make oracles, and those of .ci/oracles.
@@ -237,9 +239,9 @@ overload: build
 clients: build
 	VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) $(GOTEST) -C e2e/clients -count=1 ./...
 
-# The drills of upgrades start the first three releases by these names.
-drills: build bin/varve-$(FIRST) bin/varve-6c0f1dd bin/varve-f855a188
-	ln -sf varve-$(FIRST) bin/varve-0.1.0 && ln -sf varve-6c0f1dd bin/varve-0.2.0 && ln -sf varve-f855a188 bin/varve-0.3.0
+# The drill of an upgrade starts the last release by this name.
+drills: build bin/varve-$(LAST)
+	ln -sf varve-$(LAST) bin/varve-last
 	PATH="$$PATH:$(CURDIR)/bin" VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_DRILLS=1 $(STATIC) \
 		$(GOTEST) -tags e2e -count=1 -timeout 1h -parallel 4 -run TestDrills ./e2e/manual
 

@@ -97,6 +97,8 @@ alertmanager() { other "$1" prometheus-alertmanager --config.file=alertmanager.y
 
 empty() { machine "$1" && flag "$@" && start "$1" && ready "$1"; }
 single() { empty n1 "$@" && fill; }
+# recorded gives n1 a data folder that release 0.3.0 has written.
+recorded() { tar --zstd -xf "$docs/../e2e/testdata/release-f855a188.tar.zst" && mv stores/alone n1; }
 cluster() { each machine n1 n2 n3 && each clustered n1 n2 n3 && each start n1 n2 n3 && each ready n1 n2 n3 && fill && retry voters 3; }
 # shards forms so many shards of one node each.
 shards() {
